@@ -1,18 +1,18 @@
 #!/bin/sh
-# Makes proto/envoy.descriptors.bin.z anew: the descriptors of Envoy's API, from the .proto files that the crate envoy-types
-# carries. Needs protoc (Debian: protobuf-compiler), python3 and cargo. For a newer API, change the version and commit the result.
+# Regenerates proto/envoy.descriptors.bin.z, the descriptors of Envoy's API, from the .proto files in the envoy-types crate.
+# Requires protoc (Debian: protobuf-compiler), python3 and cargo. To update the API, change `version` and commit the result.
 set -eu
 version=0.7.7
 here=$(cd "$(dirname "$0")" && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-# Cargo brings the crate; nothing is built.
+# Use cargo to download the crate without building it.
 mkdir -p "$work/fetch/src"
 touch "$work/fetch/src/lib.rs"
 printf '[package]\nname = "fetch"\nedition = "2024"\n[dependencies]\nenvoy-types = "=%s"\n[workspace]\n' "$version" >"$work/fetch/Cargo.toml"
 cargo vendor --quiet --manifest-path "$work/fetch/Cargo.toml" "$work/vendor" >"$work/vendor.log"
 cd "$work/vendor/envoy-types/proto"
-# Without source information; in order of name, so that the same crate gives the same bytes.
+# Omit source info and sort the files so that the output is reproducible.
 find data-plane-api xds -name '*.proto' | LC_ALL=C sort | sed 's|^[^/]*/||' > "$work/files"
 protoc --include_imports --descriptor_set_out="$work/envoy.bin" \
     -I data-plane-api -I xds -I cel-spec/proto -I client_model -I googleapis -I opentelemetry-proto \

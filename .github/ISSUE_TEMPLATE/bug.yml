@@ -1,31 +1,32 @@
-name: Something is wrong
-description: A gateway, a plane or a command does not do what it should
+name: Bug report
+description: Report incorrect behavior in a gateway, a control plane or the CLI
 labels: [bug]
 body:
   - type: textarea
-    id: seen
+    id: description
     attributes:
-      label: What happens, and what should happen instead
+      label: Description
+      description: What happened, and what did you expect?
     validations:
       required: true
   - type: textarea
-    id: again
+    id: reproduction
     attributes:
-      label: How to see it again
-      description: The smallest files and commands that show it. `torii translate` and `torii explain` need no control plane. Leave out tokens and keys.
+      label: Steps to reproduce
+      description: A minimal set of files and commands. `torii translate` and `torii explain` work without a control plane. Remove tokens and keys.
       render: console
     validations:
       required: true
   - type: textarea
-    id: says
+    id: logs
     attributes:
-      label: What Torii says
-      description: "`torii status`, and the lines of the log from that time."
+      label: Status and logs
+      description: The output of `torii status` and the relevant log lines.
       render: text
   - type: input
     id: versions
     attributes:
       label: Versions
-      description: "`torii version`, of Envoy, and of Kuma if it is part of it."
+      description: The output of `torii version`, the Envoy version, and the Kuma version if you use Kuma.
     validations:
       required: true

@@ -1,4 +1,4 @@
-# Everything that a change must pass is in .ci/run, so that it can be run anywhere. This only prepares a machine for it.
+# All checks are in .ci/run so that they can run anywhere. This workflow only sets up the runner.
 name: CI
 on:
   push:
@@ -14,27 +14,27 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     env:
-      # New lints of a newer compiler are a change of their own.
+      # Pinned so that lints from a newer compiler are fixed in a separate change.
       RUSTUP_TOOLCHAIN: "1.95.0"
     steps:
       - uses: actions/checkout@v5
         with:
-          # The upgrade in a cluster begins with the chart of an older commit.
+          # The Helm upgrade test installs the chart from an older commit first.
           fetch-depth: 0
       - uses: actions/setup-go@v6
         with:
           go-version-file: zone/kube/tests/programs/go.mod
           cache: false
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
-      # What .ci/dependencies keeps between runs.
+      # Compiled dependencies saved by .ci/dependencies.
       - uses: actions/cache@v4
         with:
           path: ~/.cache/torii-ci
           key: dependencies-${{ env.RUSTUP_TOOLCHAIN }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/config.toml') }}
-      # What zone/kube/tests/programs/build makes.
+      # Binaries built by zone/kube/tests/programs/build.
       - uses: actions/cache@v4
         with:
           path: ~/.cache/torii-cluster
           key: cluster-${{ hashFiles('zone/kube/tests/programs/**', 'common/store/benches/etcd/go.mod') }}
-      # Only root can have the networks of clusters.
+      # The Kubernetes tests need root to set up cluster networking.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run

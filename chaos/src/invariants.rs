@@ -1,5 +1,7 @@
-//! Invariants of a Raft cluster, which must hold at every moment. One rule a file; each is a function of what all nodes hold
-//! now and of what it remembers. It knows nothing of how the moment came about.
+//! Invariants that a Raft cluster must satisfy at all times.
+//!
+//! Each module checks one invariant. A checker uses only the current state of all nodes and its own
+//! record of earlier states. It does not know which faults were injected.
 
 pub mod committed;
 pub mod election_safety;
@@ -13,43 +15,43 @@ pub mod state_machine_safety;
 
 use torii_store::sim::simulated::{EntrySummary, NodeProbe};
 
-/// State that one machine would still have after a power loss now.
+/// State that would survive if the host lost power now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DurableState {
-    /// The log.
+    /// Log entries on disk.
     pub entries: Vec<EntrySummary>,
-    /// Index up to which the log was purged: what lies before is in a snapshot.
+    /// Last purged log index. Earlier entries are covered by a snapshot.
     pub purged: Option<u64>,
-    /// Index that the newest snapshot reaches. Only looked up when the log was purged beyond the snapshot that the node says it
-    /// has, or ends before what is committed.
+    /// Last index covered by the newest snapshot on disk. Only set if the log was purged beyond the
+    /// snapshot that the node reports, or if the log ends before the commit index.
     pub snapshot: Option<u64>,
     /// Term and candidate of the vote.
     pub vote: Option<(u64, u64)>,
 }
 
-/// State of one node at one moment.
+/// State of one node at one point in time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeView {
-    /// Number of the node.
+    /// Node ID.
     pub node: u64,
-    /// Number of its starts.
-    pub life: u32,
-    /// Number of times that an old copy of its disks was put back.
-    pub copies: u32,
-    /// State of its Raft and its store, when it runs.
+    /// Number of times the node has started.
+    pub incarnation: u32,
+    /// Number of times the node's disks were restored from an old image.
+    pub disk_restores: u32,
+    /// Raft and store state. `None` if the node is down.
     pub probe: Option<NodeProbe>,
-    /// Log of the node, when it runs.
+    /// Log entries. Empty if the node is down.
     pub entries: Vec<EntrySummary>,
-    /// State that its machine would keep.
+    /// State that would survive a power loss.
     pub durable: DurableState,
 }
 
-/// A rule that was broken.
+/// An invariant violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokenInvariant {
-    /// The rule.
+    /// Name of the invariant.
     pub rule: &'static str,
-    /// Observation that breaks it.
+    /// Description of the state that violates it.
     pub detail: String,
 }
 
@@ -59,19 +61,19 @@ impl std::fmt::Display for BrokenInvariant {
     }
 }
 
-/// A rule.
+/// Checker of one invariant.
 pub trait Invariant {
-    /// Name of the rule.
+    /// Returns the name of the invariant.
     fn name(&self) -> &'static str;
 
-    /// Looks at the next moment.
+    /// Checks the next observed state of the cluster.
     ///
     /// # Errors
-    /// What breaks the rule.
+    /// Returns a description of the violation.
     fn check(&mut self, nodes: &[NodeView]) -> Result<(), String>;
 }
 
-/// All rules, with empty memories.
+/// Returns a new checker for every invariant.
 pub fn all() -> Vec<Box<dyn Invariant>> {
     vec![
         Box::<election_safety::ElectionSafety>::default(),
@@ -86,10 +88,10 @@ pub fn all() -> Vec<Box<dyn Invariant>> {
     ]
 }
 
-/// Checks a moment against all rules.
+/// Checks one state of the cluster against all invariants.
 ///
 /// # Errors
-/// The first rule that is broken.
+/// Returns the first violation.
 pub fn check(rules: &mut [Box<dyn Invariant>], nodes: &[NodeView]) -> Result<(), BrokenInvariant> {
     for rule in rules {
         rule.check(nodes).map_err(|detail| BrokenInvariant {
@@ -100,7 +102,7 @@ pub fn check(rules: &mut [Box<dyn Invariant>], nodes: &[NodeView]) -> Result<(),
     Ok(())
 }
 
-/// The nodes that run.
+/// Iterates over the running nodes.
 fn running(nodes: &[NodeView]) -> impl Iterator<Item = (&NodeView, &NodeProbe)> {
     nodes
         .iter()

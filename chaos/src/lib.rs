@@ -1,8 +1,8 @@
-//! Fault injection for tests: what networks and machines do to Torii, done on purpose.
+//! Network and host fault injection for Torii's tests.
 //!
-//! [`proxy`] stands between real processes. [`sim`] runs the real store, with openraft, on simulated machines, network
-//! and time, everything from one seed; [`invariants`] and [`oracle`] judge what they see. No product code depends on
-//! this crate.
+//! [`proxy`] injects faults into TCP connections between real processes. [`sim`] runs the real
+//! store, including openraft, with simulated hosts, network and time, all derived from one seed.
+//! [`invariants`] and [`oracle`] check the results. No production code depends on this crate.
 
 #[cfg(not(any(tokio_unstable, doc, doctest)))]
 compile_error!(

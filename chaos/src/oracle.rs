@@ -1,5 +1,7 @@
-//! Oracle of what clients saw: whether a store that keeps its promises could have shown it. An operation whose outcome is not
-//! known may have happened, then or later, or never: unknown is not absent.
+//! Checks that a correct store could have produced what clients and watchers observed.
+//!
+//! An operation with an unknown outcome may have taken effect immediately, later or never. It must
+//! not be treated as failed.
 
 pub mod feed;
 pub mod history;

@@ -1,4 +1,4 @@
-//! A TCP proxy that misbehaves on command, as a network or the other end may.
+//! A TCP proxy that injects network and peer faults on demand.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,42 +11,42 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// Bytes that a slow reader takes at once.
-const SIP: u64 = 512;
+/// Number of bytes that a slow reader reads at a time.
+const SLOW_READ_BYTES: u64 = 512;
 
 /// Fault that the proxy injects into connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectionFault {
-    /// Passes everything on.
+    /// Forwards all data.
     None,
-    /// Ends every connection at once, and each new one as soon as it is accepted.
+    /// Closes all connections immediately, and closes new ones as soon as they are accepted.
     Cut,
-    /// Ends connections as [`ConnectionFault::Cut`] does, but both ends see a reset.
+    /// Like [`ConnectionFault::Cut`], but both peers see a TCP reset.
     Reset,
-    /// Passes nothing on, but keeps connections open: a half-open network.
+    /// Forwards nothing but keeps connections open, like a half-open connection.
     Stall,
-    /// Passes on what clients say, but no answer: half-open in one direction.
-    StallAnswers,
-    /// Passes everything on this much later.
+    /// Forwards data from client to server only: half-open in one direction.
+    StallResponses,
+    /// Delays all data by this duration.
     Delay(Duration),
-    /// Reads only so many bytes a second: a slow reader.
+    /// Limits reading to this many bytes per second.
     Slow(u32),
-    /// Ends a connection when this many more bytes went from the server to the client.
+    /// Closes a connection after this many more bytes were sent from server to client.
     CutAfter(u64),
 }
 
 impl ConnectionFault {
-    /// Whether no connection survives it.
-    fn ends(self) -> bool {
+    /// Returns whether this fault closes all connections.
+    fn closes_connections(self) -> bool {
         matches!(self, Self::Cut | Self::Reset)
     }
 
-    fn stalls(self, way: Way) -> bool {
-        self == Self::Stall || (self == Self::StallAnswers && way == Way::ToClient)
+    fn stalls(self, direction: Direction) -> bool {
+        self == Self::Stall || (self == Self::StallResponses && direction == Direction::ToClient)
     }
 
-    /// Delay for so many bytes.
-    fn pause(self, bytes: usize) -> Duration {
+    /// Returns the delay to apply before forwarding `bytes` bytes.
+    fn delay_for(self, bytes: usize) -> Duration {
         match self {
             Self::Delay(delay) => delay,
             Self::Slow(rate) => Duration::from_secs_f64(bytes as f64 / f64::from(rate.max(1))),
@@ -55,7 +55,7 @@ impl ConnectionFault {
     }
 }
 
-/// A running proxy; it ends when dropped.
+/// A running proxy. Dropping it stops the proxy.
 #[derive(Debug)]
 pub struct FaultProxy {
     address: SocketAddr,
@@ -65,10 +65,10 @@ pub struct FaultProxy {
 }
 
 impl FaultProxy {
-    /// Listens on `listen` and passes connections on to `target`.
+    /// Listens on `listen` and forwards connections to `target`.
     ///
     /// # Errors
-    /// When the address cannot be bound.
+    /// Fails if `listen` cannot be bound.
     pub async fn start(listen: SocketAddr, target: SocketAddr) -> io::Result<Self> {
         let listener = TcpListener::bind(listen).await?;
         let address = listener.local_addr()?;
@@ -90,17 +90,17 @@ impl FaultProxy {
         })
     }
 
-    /// Address that the proxy listens on.
+    /// Returns the address that the proxy listens on.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Changes what happens to present and future connections.
+    /// Sets the fault for existing and future connections.
     pub fn set(&self, fault: ConnectionFault) {
         self.fault.send_replace(fault);
     }
 
-    /// Connections accepted so far.
+    /// Returns the number of connections accepted so far.
     pub fn accepted(&self) -> u64 {
         self.accepted.load(Ordering::Relaxed)
     }
@@ -133,37 +133,37 @@ async fn accept(
         tokio::spawn(async move {
             tokio::select! {
                 () = stop.cancelled() => {}
-                // Either end may go away at any time: that is what the proxy is for.
-                _ = carry(client, target, fault) => {}
+                // Errors are expected here, because either peer may disconnect at any time.
+                _ = forward(client, target, fault) => {}
             }
         });
     }
 }
 
-async fn carry(
+async fn forward(
     mut client: TcpStream,
     target: SocketAddr,
     fault: watch::Receiver<ConnectionFault>,
 ) -> io::Result<()> {
-    if fault.borrow().ends() {
-        return end(&client, &fault);
+    if fault.borrow().closes_connections() {
+        return prepare_close(&client, &fault);
     }
     let mut server = TcpStream::connect(target).await?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
     let (client_read, client_write) = client.split();
     let (server_read, server_write) = server.split();
-    let ended = tokio::select! {
-        ended = copy(client_read, server_write, fault.clone(), Way::ToServer) => ended,
-        ended = copy(server_read, client_write, fault.clone(), Way::ToClient) => ended,
+    let result = tokio::select! {
+        result = copy(client_read, server_write, fault.clone(), Direction::ToServer) => result,
+        result = copy(server_read, client_write, fault.clone(), Direction::ToClient) => result,
     };
-    end(&server, &fault)?;
-    end(&client, &fault)?;
-    ended
+    prepare_close(&server, &fault)?;
+    prepare_close(&client, &fault)?;
+    result
 }
 
-/// Prepares the end of a connection: with a reset, if that is the fault.
-fn end(stream: &TcpStream, fault: &watch::Receiver<ConnectionFault>) -> io::Result<()> {
+/// Makes closing `stream` send a TCP reset if that is the current fault.
+fn prepare_close(stream: &TcpStream, fault: &watch::Receiver<ConnectionFault>) -> io::Result<()> {
     if *fault.borrow() == ConnectionFault::Reset {
         stream.set_zero_linger()?;
     }
@@ -171,58 +171,58 @@ fn end(stream: &TcpStream, fault: &watch::Receiver<ConnectionFault>) -> io::Resu
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Way {
+enum Direction {
     ToServer,
     ToClient,
 }
 
-/// Copies until the end, a cut, or an error.
+/// Copies data until EOF, an error, or a fault that closes the connection.
 async fn copy(
     mut from: impl AsyncReadExt + Unpin,
     mut to: impl AsyncWriteExt + Unpin,
     mut fault: watch::Receiver<ConnectionFault>,
-    way: Way,
+    direction: Direction,
 ) -> io::Result<()> {
     let mut buffer = vec![0; 16 * 1024];
-    let mut passed = 0_u64;
+    let mut forwarded = 0_u64;
     loop {
-        let present = *fault.borrow_and_update();
-        let room = match present {
-            present if present.ends() => 0,
-            present if present.stalls(way) => {
+        let current = *fault.borrow_and_update();
+        let max_bytes = match current {
+            current if current.closes_connections() => 0,
+            current if current.stalls(direction) => {
                 if fault.changed().await.is_err() {
                     return Ok(());
                 }
                 continue;
             }
-            ConnectionFault::CutAfter(limit) if way == Way::ToClient => {
-                limit.saturating_sub(passed)
+            ConnectionFault::CutAfter(limit) if direction == Direction::ToClient => {
+                limit.saturating_sub(forwarded)
             }
-            ConnectionFault::Slow(_) => SIP,
+            ConnectionFault::Slow(_) => SLOW_READ_BYTES,
             _ => buffer.len() as u64,
         };
-        if room == 0 {
+        if max_bytes == 0 {
             return Ok(());
         }
         let length = buffer
             .len()
-            .min(usize::try_from(room).unwrap_or(usize::MAX));
+            .min(usize::try_from(max_bytes).unwrap_or(usize::MAX));
         let slice = buffer.get_mut(..length).unwrap_or_default();
         tokio::select! {
             changed = fault.changed() => {
                 if changed.is_err() {
                     return Ok(());
                 }
-                passed = 0;
+                forwarded = 0;
             }
             read = from.read(slice) => {
                 let read = read?;
                 if read == 0 {
                     return Ok(());
                 }
-                tokio::time::sleep(present.pause(read)).await;
+                tokio::time::sleep(current.delay_for(read)).await;
                 to.write_all(slice.get(..read).unwrap_or_default()).await?;
-                passed += read as u64;
+                forwarded += read as u64;
             }
         }
     }

@@ -1,7 +1,9 @@
-//! The store in simulation: a cluster on machines in memory, over turmoil's network and time, from one seed.
+//! Deterministic simulation of a store cluster, with in-memory disks and turmoil's network and
+//! time.
 //!
-//! A run has a phase under faults and a phase without, in which the cluster must converge and take fresh writes. The
-//! same seed gives the same run, byte for byte: [`trace::Trace`] is what is compared.
+//! A run has a phase with faults and then a phase without, in which the cluster must converge and
+//! accept new writes. The same seed produces the same run, byte for byte, which tests verify by
+//! comparing the [`trace::Trace`].
 
 pub mod cluster;
 pub mod nemesis;

@@ -1,30 +1,31 @@
-//! A process that needs little memory for itself, from its first moment on.
+//! Reduces the baseline memory use of a control plane process.
 
 use std::env;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
-/// Memory that the allocator reserves at a time, in KiB. It keeps a table of what it has reserved: with its usual 1 GiB one of
-/// 2 MiB.
-const RESERVED: (&str, &str) = ("MIMALLOC_ARENA_RESERVE", "65536");
+/// Size of mimalloc's arena reservations, in KiB. The default of 1 GiB needs 2 MiB of bookkeeping.
+const ARENA_RESERVE: (&str, &str) = ("MIMALLOC_ARENA_RESERVE", "65536");
 
-/// Takes small pages only, and has the allocator take little at a time. Both have to be settled before the program begins, so it begins
-/// once more, as the same process. Where that cannot be, it goes on as it is.
-pub(crate) fn stay_small() {
-    torii_runtime::memory::in_small_pages();
-    let (name, value) = RESERVED;
-    // The second time, or somebody knows better.
+/// Disables huge pages and shrinks the allocator's reservations.
+///
+/// Both must be set before the program starts, so this re-executes the binary in the same process.
+/// If that fails, the process continues unchanged.
+pub(crate) fn reexec_with_small_footprint() {
+    torii_runtime::memory::disable_huge_pages();
+    let (name, value) = ARENA_RESERVE;
+    // Already re-executed, or the user has set a value.
     if env::var_os(name).is_some() {
         return;
     }
     let Ok(program) = env::current_exe() else {
         return;
     };
-    let mut line = env::args_os();
-    let mut again = Command::new(program);
-    if let Some(zeroth) = line.next() {
-        again.arg0(zeroth);
+    let mut args = env::args_os();
+    let mut command = Command::new(program);
+    if let Some(arg0) = args.next() {
+        command.arg0(arg0);
     }
-    // Returns only when it fails.
-    let _ = again.args(line).env(name, value).exec();
+    // Returns only on failure.
+    let _ = command.args(args).env(name, value).exec();
 }

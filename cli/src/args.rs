@@ -1,4 +1,4 @@
-//! The command line as a whole.
+//! Top-level command-line definition.
 
 use std::ffi::OsString;
 
@@ -12,36 +12,43 @@ use crate::commands::{
 };
 
 const EXAMPLES: &str = "\
-Try it on this machine:
-  torii demo                                 a whole site: three global nodes, two zones, two gateways
+Try it on this host:
+  torii demo                                 run three global nodes, two zones and two gateways
 
 Work with a control plane:
-  torii diff -f gateway.yaml                 what a file would change
-  torii apply -f gateway.yaml --wait         write resources; return when every gateway serves them
-  torii get meshgateways                     what is stored
-  torii status                               who serves which revision, and what is wrong
-  torii audit                                who changed what; `torii undo REVISION` puts it back
-  torii inspect proxy default/edge-gateway-1 what a gateway's Envoy is to have
-  torii explain https://foo.example.com/api  which route a request gets, and why
+  torii diff -f gateway.yaml                 preview the changes in a file
+  torii apply -f gateway.yaml --wait         apply resources and wait until every gateway serves them
+  torii get meshgateways                     list stored resources
+  torii status                               show each proxy's revision and any problems
+  torii audit                                show who changed what; `torii undo REVISION` reverts a change
+  torii inspect proxy default/edge-gateway-1 show the Envoy configuration generated for a proxy
+  torii explain https://foo.example.com/api  show which route matches a request, and why
 
-Without one:
+Work offline:
   torii translate -f gateway.yaml --proxy default/edge-gateway-1
-                                             what a gateway's Envoy would get
+                                             render a gateway's Envoy configuration from files
 
-Start one:
-  torii global run                           a global of one node
+Start a control plane (run each `run` command in its own terminal):
+  torii global run                           start a single-node global control plane
   torii generate zone-token --zone east > east.token
-  torii zone run --name east --token-file east.token
-  torii dp run --dataplane-file gateway.yaml --dataplane-token-file gateway.token --ca-cert-file ca.crt
-  torii install transparent-proxy            applications beside a proxy need no settings
+  torii zone run --name east --address 127.0.0.21 --token-file east.token
 
-Exit codes: 0 done, 1 error, 2 wrong command line, 3 not served: by --wait, rejected by an
-Envoy or not served in time; by status --check, something is wrong; by explain, no route takes
-the request.";
+Start a proxy for the Dataplane in dataplane.yaml:
+  torii generate dataplane-token --dataplane-file dataplane.yaml > dataplane.token
+  torii dp run --cp-address https://127.0.0.21:5678 --ca-cert-file ~/.local/share/torii/zone-east/ca.crt \\
+    --dataplane-file dataplane.yaml --dataplane-token-file dataplane.token
 
-/// A control plane for gateways in many zones.
+Exit codes:
+  0  success
+  1  error
+  2  invalid command line
+  3  not served: Envoy rejected the change or --wait timed out, `status --check` found a problem,
+     or `explain` found no matching route";
+
+/// A multi-zone control plane for Envoy gateways.
 ///
-/// Gateways are written once, at the global; every zone serves them with its own Envoys, also while the global is away.
+/// Configure gateways once, on the global control plane. Each zone serves them with its own Envoy
+/// proxies, even while the global control plane is unavailable.
 #[derive(Debug, Parser)]
 #[command(
     name = "torii",
@@ -51,12 +58,12 @@ the request.";
     arg_required_else_help = true
 )]
 pub(crate) struct Torii {
-    /// What to do.
+    /// The command to run.
     #[command(subcommand)]
     pub(crate) command: Command,
 }
 
-/// What to do.
+/// Top-level commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     Apply(apply::Apply),
@@ -84,16 +91,16 @@ pub(crate) enum Command {
     Completions(completions::Completions),
     DemoApp(demo_app::DemoApp),
     #[command(alias = "exec-bound")]
-    ExecBound(exec_child::ExecChild),
+    ExecChild(exec_child::ExecChild),
 }
 
 impl Torii {
-    /// Reads a command line, and the variables that stand for flags.
-    pub(crate) fn read(line: Vec<OsString>) -> Result<Self, clap::Error> {
+    /// Parses the command line and the environment variables that correspond to flags.
+    pub(crate) fn parse_args(line: Vec<OsString>) -> Result<Self, clap::Error> {
         let mut command = without_empty_variables(with_legacy_variables(Self::command()));
         let mut matches = command.try_get_matches_from_mut(line)?;
-        let read = Self::from_arg_matches_mut(&mut matches);
-        read.map_err(|error| error.format(&mut command))
+        let parsed = Self::from_arg_matches_mut(&mut matches);
+        parsed.map_err(|error| error.format(&mut command))
     }
 }
 
@@ -137,19 +144,19 @@ mod tests {
     use clap::error::ErrorKind;
 
     use super::*;
-    use crate::argv::arranged;
+    use crate::argv::normalize;
 
     fn parse(line: &str) -> Result<Torii, clap::Error> {
-        Torii::read(arranged(line.split_whitespace().map(Into::into)))
+        Torii::parse_args(normalize(line.split_whitespace().map(Into::into)))
     }
 
     #[test]
-    fn the_definition_has_no_contradictions() {
+    fn command_definition_is_consistent() {
         Torii::command().debug_assert();
     }
 
     #[test]
-    fn wait_takes_its_time_with_or_without_an_equals_sign() {
+    fn wait_accepts_duration_with_or_without_equals_sign() {
         let wait = |line: &str| match parse(line).unwrap().command {
             Command::Apply(apply) => apply.wait.map(|span| span.to_string()),
             other => panic!("{other:?}"),
@@ -166,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_command_lines_end_with_code_2() {
+    fn invalid_command_lines_exit_with_code_2() {
         for line in [
             "torii apply",
             "torii delete",
@@ -187,7 +194,7 @@ mod tests {
             "torii install",
             "torii install transparent-proxy --exclude-inbound-ports 0",
             "torii install transparent-proxy --exclude-outbound-ports-for-uids tcp:80:bob",
-            "torii install transparent-proxy --vip-range 10.0.0.0",
+            "torii install transparent-proxy --vip-cidr 10.0.0.0",
             "torii uninstall",
             "torii fly",
         ] {
@@ -197,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_diff_is_of_files_or_of_a_revision() {
+    fn diff_takes_either_files_or_revision() {
         for line in ["torii diff a.yaml", "torii diff --revision 12..20"] {
             assert!(parse(line).is_ok(), "{line}");
         }
@@ -207,20 +214,20 @@ mod tests {
     }
 
     #[test]
-    fn files_of_several_zones_are_explained_for_applications_too() {
+    fn explain_from_accepts_files_with_zone() {
         let line = "torii explain http://b.mesh --from a -f a.yaml --zone east";
         assert!(parse(line).is_ok());
     }
 
     #[test]
-    fn files_to_delete_need_no_name_beside_them() {
+    fn delete_accepts_files_or_name() {
         for line in ["torii delete -f a.yaml", "torii delete zone/east"] {
             assert!(parse(line).is_ok(), "{line}");
         }
     }
 
     #[test]
-    fn help_and_version_are_no_errors() {
+    fn help_and_version_exit_with_code_0() {
         for (line, kind) in [
             ("torii --help", ErrorKind::DisplayHelp),
             ("torii help", ErrorKind::DisplayHelp),
@@ -234,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn every_command_explains_itself() {
+    fn every_command_and_argument_has_help() {
         fn check(command: &clap::Command) {
             for sub in command.get_subcommands() {
                 assert!(sub.get_about().is_some(), "{} has no help", sub.get_name());

@@ -1,11 +1,11 @@
-//! The command line as hands type it, brought into the one form that the parser takes. PURE.
+//! Normalizes common command-line variants to the form that the parser accepts.
 
 use std::ffi::{OsStr, OsString};
 
 use torii_runtime::duration::DurationArg;
 
-/// Flags of the connection that people put in front of the command, as other tools have them there. Each takes a value.
-const CONNECTION: [&str; 6] = [
+/// Connection flags that may precede the subcommand, as in other tools. Each takes a value.
+const CONNECTION_FLAGS: [&str; 6] = [
     "--address",
     "--ca-file",
     "--config-file",
@@ -14,45 +14,46 @@ const CONNECTION: [&str; 6] = [
     "--token-file",
 ];
 
-/// `torii --context east status` as `torii status --context east`, and `--wait 30s` as `--wait=30s`.
-pub(crate) fn arranged(arguments: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+/// Rewrites `torii --context east status` as `torii status --context east`, and `--wait 30s` as
+/// `--wait=30s`.
+pub(crate) fn normalize(arguments: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut arguments = arguments.into_iter();
-    let mut arranged: Vec<OsString> = arguments.next().into_iter().collect();
+    let mut normalized: Vec<OsString> = arguments.next().into_iter().collect();
     let mut moved = Vec::new();
     let mut rest = arguments.peekable();
-    while let Some(flag) = rest.next_if(|argument| is_connection(argument)) {
-        let whole = flag.as_encoded_bytes().contains(&b'=');
+    while let Some(flag) = rest.next_if(|argument| is_connection_flag(argument)) {
+        let has_value = flag.as_encoded_bytes().contains(&b'=');
         moved.push(flag);
-        if !whole {
+        if !has_value {
             moved.extend(rest.next());
         }
     }
     let rest: Vec<OsString> = rest.collect();
-    // What follows `--` belongs to another program.
+    // Arguments after `--` belong to another program.
     let end = rest.iter().position(|argument| argument == "--");
-    let (ours, others) = rest.split_at(end.unwrap_or(rest.len()));
-    arranged.extend(with_times(ours));
-    arranged.append(&mut moved);
-    arranged.extend(others.iter().cloned());
-    arranged
+    let (own_args, passthrough) = rest.split_at(end.unwrap_or(rest.len()));
+    normalized.extend(join_wait_duration(own_args));
+    normalized.append(&mut moved);
+    normalized.extend(passthrough.iter().cloned());
+    normalized
 }
 
-fn is_connection(argument: &OsStr) -> bool {
+fn is_connection_flag(argument: &OsStr) -> bool {
     let text = argument.to_string_lossy();
     let name = text.split_once('=').map_or(&*text, |(name, _)| name);
-    CONNECTION.contains(&name)
+    CONNECTION_FLAGS.contains(&name)
 }
 
-fn with_times(arguments: &[OsString]) -> Vec<OsString> {
+fn join_wait_duration(arguments: &[OsString]) -> Vec<OsString> {
     let mut joined: Vec<OsString> = Vec::with_capacity(arguments.len());
     for argument in arguments {
-        let time = argument
+        let duration = argument
             .to_str()
             .filter(|text| text.parse::<DurationArg>().is_ok());
-        match (joined.last_mut(), time) {
-            (Some(wait), Some(time)) if wait == "--wait" => {
+        match (joined.last_mut(), duration) {
+            (Some(wait), Some(duration)) if wait == "--wait" => {
                 wait.push("=");
-                wait.push(time);
+                wait.push(duration);
             }
             _ => joined.push(argument.clone()),
         }
@@ -65,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn habits_of_other_tools_become_the_one_form() {
+    fn normalize_moves_connection_flags_and_joins_wait() {
         let cases = [
             ("torii --context east status", "torii status --context east"),
             (
@@ -85,9 +86,9 @@ mod tests {
             ("torii", "torii"),
         ];
         for (typed, expected) in cases {
-            let arranged = arranged(typed.split(' ').map(OsString::from));
+            let normalized = normalize(typed.split(' ').map(OsString::from));
             let expected: Vec<OsString> = expected.split(' ').map(OsString::from).collect();
-            assert_eq!(arranged, expected, "{typed}");
+            assert_eq!(normalized, expected, "{typed}");
         }
     }
 }

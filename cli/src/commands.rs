@@ -1,4 +1,4 @@
-//! The commands: a file a verb. Each asks the API, a pure crate or a module of this crate, and prints.
+//! One module per command. Each calls the REST API or a library and prints the result.
 
 use crate::error::Failure;
 use crate::output::{Terminal, error};
@@ -39,11 +39,11 @@ pub(crate) mod version;
 mod wait;
 pub(crate) mod zone;
 
-/// The control plane that the flags and the context file name.
+/// Creates a client for the control plane selected by the flags and the context file.
 fn connect(flags: &ConnectionFlags, terminal: Terminal) -> Result<RestClient, Failure> {
     let target = ControlPlaneTarget::resolve(flags)?;
     for warning in &target.warnings {
         error::warn(warning, terminal);
     }
-    Ok(RestClient::new(&target)?.telling())
+    Ok(RestClient::new(&target)?.with_progress())
 }

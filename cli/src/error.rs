@@ -1,4 +1,4 @@
-//! Why a command ended without success, and the exit code that says so.
+//! Command failures and exit codes.
 
 use std::io;
 use std::path::PathBuf;
@@ -15,27 +15,28 @@ use torii_local::PlaygroundError;
 /// The exit codes of `torii`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
-    /// 0: done.
+    /// 0: success.
     Success,
-    /// 1: an error, which was printed.
+    /// 1: an error, which has been printed.
     Error,
-    /// 2: the command line is wrong.
+    /// 2: invalid command line.
     Usage,
-    /// 3: `--wait`: an Envoy rejected the change, or the time was over; `explain`: no route takes the request.
+    /// 3: with `--wait`, Envoy rejected the change or the wait timed out; with `explain`, no route
+    /// matches.
     NotServed,
-    /// The code of the program that `torii` ran in its own place.
-    Of(u8),
+    /// A specific code, such as that of a child process.
+    Code(u8),
 }
 
 impl Exit {
-    /// The number.
+    /// Returns the numeric exit code.
     pub fn code(self) -> u8 {
         match self {
             Self::Success => 0,
             Self::Error => 1,
             Self::Usage => 2,
             Self::NotServed => 3,
-            Self::Of(code) => code,
+            Self::Code(code) => code,
         }
     }
 }
@@ -49,59 +50,59 @@ impl From<Exit> for ExitCode {
 /// Why a command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    /// Usage errors that clap cannot see: arguments that do not go together, or that name nothing.
+    /// A usage error that clap cannot detect, such as conflicting arguments or an unknown name.
     #[error("{0}")]
     Usage(String),
-    /// The context file, or the connection that it describes.
+    /// The context file or connection settings are invalid.
     #[error(transparent)]
     Context(#[from] ContextError),
-    /// The control plane said no, or could not be asked.
+    /// A request to the control plane failed.
     #[error(transparent)]
     Client(#[from] ClientError),
-    /// `torii dp run`.
+    /// `torii dp run` failed.
     #[error(transparent)]
     Dataplane(#[from] DataplaneError),
-    /// `torii install transparent-proxy`, and `uninstall`.
+    /// Installing or uninstalling the transparent proxy failed.
     #[error(transparent)]
     Redirect(#[from] RedirectError),
-    /// `torii demo`.
+    /// `torii demo` failed.
     #[error(transparent)]
-    Site(#[from] PlaygroundError),
-    /// `torii translate`.
+    Demo(#[from] PlaygroundError),
+    /// Offline rendering failed.
     #[error(transparent)]
     Offline(#[from] OfflineError),
-    /// A file that the user named.
-    #[error("cannot read {path}: {source}")]
+    /// A file given by the user could not be read.
+    #[error("failed to read {path}: {source}")]
     Read {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// Error of the system.
+        /// Underlying I/O error.
         source: io::Error,
     },
-    /// Standard output could not be written to.
-    #[error("cannot write to standard output: {0}")]
+    /// Writing to standard output failed.
+    #[error("failed to write to standard output: {0}")]
     Output(io::Error),
-    /// Errors without a type of their own: the text says all.
+    /// Any other error.
     #[error("{0}")]
     Other(String),
-    /// The change is stored, but is not served everywhere: already printed.
+    /// The change was stored but is not served everywhere. The details have already been printed.
     #[error("the change is stored, but not every gateway serves it")]
     NotServed,
 }
 
 impl Failure {
-    /// The exit code.
+    /// Returns the exit code.
     pub fn exit(&self) -> Exit {
         match self {
             Self::Usage(_) => Exit::Usage,
             Self::NotServed => Exit::NotServed,
-            // Whoever read our output has seen enough (`torii get … | head -1`).
+            // The reader closed the pipe on purpose (`torii get … | head -1`).
             Self::Output(error) if error.kind() == io::ErrorKind::BrokenPipe => Exit::Success,
             _ => Exit::Error,
         }
     }
 
-    /// Whether there is anything left to tell.
+    /// Returns whether there is no error message to print.
     pub fn is_silent(&self) -> bool {
         matches!(self, Self::NotServed) || self.exit() == Exit::Success
     }
@@ -112,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn exit_codes_are_fixed() {
+    fn exit_codes_are_stable() {
         let codes = [
             (Failure::Usage("x".into()), 2),
             (Failure::Other("x".into()), 1),
@@ -123,11 +124,11 @@ mod tests {
         for (failure, code) in codes {
             assert_eq!(failure.exit().code(), code, "{failure}");
         }
-        assert_eq!(Exit::Of(137).code(), 137);
+        assert_eq!(Exit::Code(137).code(), 137);
     }
 
     #[test]
-    fn a_broken_pipe_is_not_reported() {
+    fn broken_pipe_is_silent() {
         assert!(Failure::Output(io::ErrorKind::BrokenPipe.into()).is_silent());
         assert!(!Failure::Output(io::ErrorKind::StorageFull.into()).is_silent());
     }

@@ -1,7 +1,8 @@
-//! The `torii` program: starts the planes, talks to their REST API, runs Envoy, and plays a whole site on one machine.
+//! The `torii` command line: runs the control planes, calls their REST API, runs Envoy, and starts
+//! a local demo.
 //!
-//! Holds no rules of its own: what a resource may say is judged by `torii_resource` and by the control planes. Data goes
-//! to standard output, everything else to standard error.
+//! The CLI has no validation rules of its own: `torii_resource` and the control planes validate
+//! resources. Data goes to standard output and everything else to standard error.
 
 mod allocator;
 mod args;

@@ -1,8 +1,9 @@
-//! The `torii` program: everything it does is in `torii_cli`.
+//! The `torii` binary. The implementation is in `torii_cli`.
 
 use std::process::ExitCode;
 
-/// Allocator for messages of a few kilobytes, which a control plane keeps and drops all the time (decision 015).
+/// Control planes constantly allocate and free messages of a few kilobytes, which mimalloc handles
+/// well (decision 001).
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

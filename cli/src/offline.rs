@@ -1,7 +1,6 @@
-//! Configuration that a proxy's Envoy would get for given documents, without a server.
+//! Renders a proxy's Envoy configuration from resource documents, without a control plane.
 //!
-//! PURE: documents in, parts out, through the very rules and generators that the planes run. Reads no file, asks
-//! nobody, prints nothing.
+//! Uses the same validation and renderers as the control planes. Pure: no I/O, clock or randomness.
 
 mod admission;
 mod defaults;
@@ -22,78 +21,79 @@ use torii_resource::Document;
 
 pub use error::{FieldViolation, OfflineError};
 
-/// Configuration that a proxy would get.
+/// The configuration rendered for a proxy.
 #[derive(Clone, Debug)]
 pub struct Translated {
-    /// Resources for Envoy, by type and name.
-    pub parts: XdsSnapshot,
-    /// Warnings about what is left out or may surprise, with resource and field; in a fixed order.
+    /// xDS resources by type and name.
+    pub snapshot: XdsSnapshot,
+    /// Warnings about omitted or surprising configuration, with resource and field, in a stable
+    /// order.
     pub warnings: Vec<XdsResourceError>,
 }
 
-/// Renders the configuration of `proxy` in a site where these documents were written in their order, one after another; a later
-/// document of the same key is an update of the earlier. Without `zone` there are no zones: no Dataplane gets a zone's tag.
+/// Renders the configuration of `proxy` as if `documents` were applied in order. A later document
+/// with the same key updates the earlier one. Without `zone`, Dataplanes get no zone tag.
 ///
 /// # Errors
-/// When a document would be refused, or the proxy is none of the documents.
+/// Fails if a document would be rejected or the proxy is not among the documents.
 pub fn translate(
     documents: &[Document],
     proxy: &ProxyId,
     zone: Option<&str>,
 ) -> Result<Translated, OfflineError> {
-    let index = index(documents, zone)?;
+    let index = build_index(documents, zone)?;
     let rendered = if let Some(view) = index.view(proxy) {
-        gateway(&view)
+        render_builtin_gateway(&view)
     } else if let Some(view) = index.sidecar(proxy) {
         let id = &view.proxy.id;
-        let program = DataplaneFeatures {
+        let features = DataplaneFeatures {
             log_pipe: Some(access_log_path("", &id.name, &id.mesh).into()),
             ..DataplaneFeatures::default()
         };
-        render_sidecar(&view, None, &program)
+        render_sidecar(&view, None, &features)
     } else if let Some(view) = index.ingress(proxy) {
         render_ingress(&view, Some(&ProxyIdentity::placeholder()))
     } else if let Some(view) = index.egress(proxy) {
         render_egress(&view, &BTreeMap::new())
     } else {
-        return Err(OfflineError::NoDataplane(proxy.clone()));
+        return Err(OfflineError::DataplaneNotFound(proxy.clone()));
     };
     let mut warnings = rendered.errors;
     warnings.extend(rendered.notes);
     Ok(Translated {
-        parts: rendered.parts,
+        snapshot: rendered.resources,
         warnings,
     })
 }
 
-/// Explains what a gateway of such a site would do with a request.
+/// Explains how a gateway in `documents` would handle a request.
 ///
 /// # Errors
-/// When a document would be refused, or it is not clear which gateway is meant.
+/// Fails if a document would be rejected or the gateway is ambiguous.
 pub fn explain(
     documents: &[Document],
-    question: &ExplainRequest,
+    query: &ExplainRequest,
     zone: Option<&str>,
 ) -> Result<Explanation, OfflineError> {
-    let view = question.which.view(&index(documents, zone)?)?;
-    Ok(torii_render::explain(&view, &question.request))
+    let view = query.selector.view(&build_index(documents, zone)?)?;
+    Ok(torii_render::explain(&view, &query.request))
 }
 
-/// Explains what would become of a request that an application beside a proxy of such a site makes.
+/// Explains how a sidecar in `documents` would handle an outbound request.
 ///
 /// # Errors
-/// When a document would be refused, or there is no such proxy.
-pub fn explain_client(
+/// Fails if a document would be rejected or the sidecar does not exist.
+pub fn explain_outbound(
     documents: &[Document],
-    question: &OutboundQuery,
+    query: &OutboundQuery,
     zone: Option<&str>,
 ) -> Result<OutboundExplanation, OfflineError> {
-    let scene = question.scene(&index(documents, zone)?)?;
-    Ok(torii_render::explain_client(&scene, question))
+    let view = query.context(&build_index(documents, zone)?)?;
+    Ok(torii_render::explain_outbound(&view, query))
 }
 
-/// The mesh after all documents were written.
-fn index(documents: &[Document], zone: Option<&str>) -> Result<Index, OfflineError> {
+/// Builds the index that results from applying all documents.
+fn build_index(documents: &[Document], zone: Option<&str>) -> Result<Index, OfflineError> {
     let resources = admission::resources(documents, zone)?;
     let mut index = Index::new(zone.unwrap_or_default()).with_placeholders();
     let changes = resources.into_iter();
@@ -101,13 +101,14 @@ fn index(documents: &[Document], zone: Option<&str>) -> Result<Index, OfflineErr
     Ok(index)
 }
 
-/// Renders the configuration of a builtin gateway. Its data plane is one that reads access logs, and has no folder of its own.
-fn gateway(view: &GatewayView) -> Rendered {
+/// Renders a builtin gateway, assuming an agent that reads access logs and has no working
+/// directory.
+fn render_builtin_gateway(view: &GatewayView) -> Rendered {
     let id = &view.proxy.id;
-    let own = PerProxyInput {
+    let input = PerProxyInput {
         log_pipe: Some(access_log_path("", &id.name, &id.mesh).into()),
         ..PerProxyInput::new(view.proxy.clone())
     };
-    let shared = GroupRenderer::default().render(&view.shape);
-    PerProxyRenderer::default().render(&shared, &own)
+    let shared = GroupRenderer::default().render(&view.group);
+    PerProxyRenderer::default().render(&shared, &input)
 }

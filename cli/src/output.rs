@@ -1,4 +1,4 @@
-//! Output of the CLI: data to standard output, everything else to standard error.
+//! CLI output. Data goes to standard output and everything else to standard error.
 
 pub(crate) mod age;
 pub(crate) mod data;
@@ -12,7 +12,9 @@ pub(crate) mod status;
 pub(crate) mod table;
 pub(crate) mod terminal;
 
-pub(crate) use data::{OutputFormat, print, print_document, print_on, to_yaml, written};
+pub(crate) use data::{
+    OutputFormat, print, print_document, print_streaming, serialize_document, to_yaml,
+};
 pub(crate) use format::DataFormat;
 pub(crate) use terminal::Terminal;
 pub(crate) use torii_client::sanitize;

@@ -1,4 +1,4 @@
-//! From the command line to an exit code.
+//! Entry point: parses the command line, runs the command and returns its exit code.
 
 use std::process::ExitCode;
 
@@ -6,15 +6,15 @@ use clap::error::ErrorKind;
 
 use crate::allocator;
 use crate::args::{Command, Torii};
-use crate::argv::arranged;
+use crate::argv::normalize;
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error};
 
-/// Runs the program: parses the arguments of the process, does what they say, prints errors.
+/// Parses the process arguments, runs the command and prints any error.
 pub fn main() -> ExitCode {
-    let torii = match Torii::read(arranged(std::env::args_os())) {
+    let torii = match Torii::parse_args(normalize(std::env::args_os())) {
         Ok(torii) => torii,
-        Err(error) => return wrong_line(&error).into(),
+        Err(error) => return print_parse_error(&error).into(),
     };
     let terminal = Terminal::detect();
     match run(torii.command, terminal) {
@@ -26,8 +26,8 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Prints help, the version, or what is wrong; a broken pipe is no error here either.
-fn wrong_line(error: &clap::Error) -> Exit {
+/// Prints the help, version or usage error, ignoring a broken pipe.
+fn print_parse_error(error: &clap::Error) -> Exit {
     let _ = error.print();
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => Exit::Success,
@@ -36,22 +36,22 @@ fn wrong_line(error: &clap::Error) -> Exit {
 }
 
 fn run(command: Command, terminal: Terminal) -> Result<Exit, Failure> {
-    // Before there is a runtime: it replaces the process.
-    if let Command::ExecBound(exec) = command {
+    // This command replaces the process, so it runs before the runtime starts.
+    if let Command::ExecChild(exec) = command {
         return Err(exec.run());
     }
     if matches!(command, Command::Zone(_) | Command::Global(_)) {
-        // Before anything takes much.
-        allocator::stay_small();
+        // This must run before any large allocation.
+        allocator::reexec_with_small_footprint();
     }
-    // An error means that it is installed already.
+    // An error means that a provider is already installed.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
-        .map_err(|error| Failure::Other(format!("cannot start the runtime: {error}")))?;
+        .map_err(|error| Failure::Other(format!("failed to start the runtime: {error}")))?;
     let exit = runtime.block_on(dispatch(command, terminal));
-    // Whatever still runs (a read of standard input, say) does not keep the process.
+    // Do not wait for remaining tasks, such as a blocked read of standard input.
     runtime.shutdown_background();
     exit
 }
@@ -82,6 +82,6 @@ async fn dispatch(command: Command, terminal: Terminal) -> Result<Exit, Failure>
         Command::Version(command) => command.run(),
         Command::Completions(command) => command.run(),
         Command::DemoApp(command) => command.run().await,
-        Command::ExecBound(command) => Err(command.run()),
+        Command::ExecChild(command) => Err(command.run()),
     }
 }

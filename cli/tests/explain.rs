@@ -1,6 +1,6 @@
-//! `torii explain -f` as a user runs it.
+//! Tests of `torii explain -f` that run the binary.
 
-#![expect(clippy::unwrap_used, reason = "tests, their functions included")]
+#![expect(clippy::unwrap_used, reason = "tests and test helpers")]
 
 use std::process::{Command, Output};
 
@@ -21,7 +21,7 @@ fn text(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn a_request_is_explained_from_its_listener_to_its_backends() {
+fn explain_traces_request_from_listener_to_backends() {
     let output = explain(&[
         "http://any.com//x/../api?q=1",
         "-H",
@@ -34,7 +34,7 @@ fn a_request_is_explained_from_its_listener_to_its_backends() {
 }
 
 #[test]
-fn programs_get_the_same_as_json_and_yaml() {
+fn json_and_yaml_output_are_equivalent() {
     let output = explain(&["http://any.com/", "-X", "POST", "-o", "json"]);
     let json: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(json["request"]["method"], "POST");
@@ -49,7 +49,7 @@ fn programs_get_the_same_as_json_and_yaml() {
 }
 
 #[test]
-fn variables_that_name_a_control_plane_or_nothing_are_no_obstacle() {
+fn offline_explain_ignores_context_and_empty_variables() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_torii"));
     command.args(["explain", "-f", SITE, "http://any.com/"]);
     let variables = [("TORII_CONTEXT", "east"), ("TORII_CA_FILE", "")];
@@ -58,13 +58,13 @@ fn variables_that_name_a_control_plane_or_nothing_are_no_obstacle() {
 }
 
 #[test]
-fn the_exit_code_says_whether_a_route_takes_the_request() {
+fn exit_code_reports_whether_route_matches() {
     for (arguments, code) in [
         (&["http://any.com:8080/"][..], 0),
         (&["http://any.com/a%2Fb"], 3),
         (&["http://any.com:1/"], 3),
         (&["https://any.com/"], 3),
-        (&["http://any.com/", "--proxy", "default/nobody"], 1),
+        (&["http://any.com/", "--proxy", "default/missing"], 1),
         (&["http://any.com/", "--mesh", "other"], 1),
         (&["http://any.com/", "--context", "east"], 2),
         (&["any.com"], 2),

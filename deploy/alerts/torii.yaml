@@ -1,67 +1,68 @@
-# Rules for Prometheus, a file of `rule_files` as it stands. `torii status` says more of each: which resource or proxy, why, and what to do.
+# Prometheus alerting rules for Torii. Add this file to `rule_files`.
+# When an alert fires, run `torii status` to see the affected resource or proxy, the cause and the fix.
 groups:
   - name: torii
     rules:
-      - alert: ToriiProxyMissing
-        expr: sum by (zone) (torii_zone_proxies{state="missing"}) > 0
+      - alert: ToriiProxyDisconnected
+        expr: sum by (zone) (torii_zone_proxies{state="disconnected"}) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} proxies of zone {{ $labels.zone }} should serve and do not'
+          summary: '{{ $value }} expected proxies in zone {{ $labels.zone }} are disconnected'
       - alert: ToriiOutage
         expr: sum by (zone, kind) (torii_zone_problems{severity="outage"}) > 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: 'Problems with {{ $labels.kind }} in zone {{ $labels.zone }} turn visitors away'
-      - alert: ToriiRejected
+          summary: 'Problems with {{ $labels.kind }} resources in zone {{ $labels.zone }} are causing requests to fail'
+      - alert: ToriiConfigRejected
         expr: sum by (zone) (torii_zone_proxies{state="rejected"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value }} Envoys of zone {{ $labels.zone }} have refused a change and go on with what they had'
-      - alert: ToriiDeadEndpoints
-        expr: torii_zone_dead_endpoints > 0
+          summary: '{{ $value }} proxies in zone {{ $labels.zone }} rejected an update and are using their previous configuration'
+      - alert: ToriiEndpointsUnhealthy
+        expr: torii_zone_unhealthy_endpoints > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value }} endpoints in zone {{ $labels.zone }} take no connections'
-      - alert: ToriiZoneAlone
+          summary: '{{ $value }} endpoints in zone {{ $labels.zone }} are not accepting connections'
+      - alert: ToriiZoneDisconnected
         expr: torii_zone_global_connected == 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: 'Zone {{ $labels.zone }} does not reach its global: it goes on with what it has'
-      - alert: ToriiGlobalRefused
-        expr: torii_zone_global_refused == 1
+          summary: 'Zone {{ $labels.zone }} is disconnected from the global control plane and is serving its last synced configuration'
+      - alert: ToriiGlobalFenced
+        expr: torii_zone_global_fenced == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: 'Zone {{ $labels.zone }} does not follow its global, which is another one or has lost data'
-      - alert: ToriiCertificatesFail
+          summary: 'Zone {{ $labels.zone }} stopped syncing because the global control plane is a different cluster or has lost data'
+      - alert: ToriiCertificateIssuanceFailing
         expr: increase(torii_zone_certificate_failures_total[10m]) > 0
         for: 10m
         labels: {severity: critical}
         annotations:
           summary: 'Zone {{ $labels.zone }} cannot issue certificates to its proxies'
-      - alert: ToriiEndsSoon
-        expr: torii_ends_timestamp_seconds - time() < 7 * 86400
+      - alert: ToriiCredentialExpiringSoon
+        expr: torii_credential_expiration_timestamp_seconds - time() < 7 * 86400
         labels: {severity: warning}
         annotations:
-          summary: 'A {{ $labels.what }} ends in {{ $value | humanizeDuration }}'
+          summary: 'A credential ({{ $labels.kind }}) expires in {{ $value | humanizeDuration }}'
       - alert: ToriiDiskFull
         expr: torii_store_disk_full == 1
         labels: {severity: critical}
         annotations:
-          summary: 'A {{ $labels.role }} control plane takes no writes: its disk is full'
-      - alert: ToriiNodesDiffer
-        expr: torii_store_differing_nodes > 0
+          summary: 'A {{ $labels.role }} control plane is rejecting writes because its disk is full'
+      - alert: ToriiStoreInconsistent
+        expr: torii_store_inconsistent_nodes > 0
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} nodes of the global hold another state than the others'
-      - alert: ToriiWaits
-        expr: torii_keeper_obstacles > 0
+          summary: '{{ $value }} global control plane nodes have state that differs from the other nodes'
+      - alert: ToriiReconcilerBlocked
+        expr: torii_reconciler_blocked > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: 'A {{ $labels.role }} control plane wants something and cannot have it'
+          summary: 'Reconciler {{ $labels.reconciler }} on a {{ $labels.role }} control plane is blocked'

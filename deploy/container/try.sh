@@ -1,13 +1,13 @@
 #!/bin/sh
-# Runs a global, a zone and a gateway in a container of the image `torii-dp`, and looks that the gateway serves. Then leads applications
-# to a proxy, as each pod with one begins.
+# Smoke test for the `torii-dp` image. Runs a global control plane, a zone control plane and a gateway in one container
+# and checks that the gateway is serving. Then installs the transparent proxy rules, as a pod with a sidecar does at startup.
 #
-#   deploy/container/try.sh [TAG]
+# Usage: deploy/container/try.sh [TAG]
 #
-# Needs root and buildah, after build.sh. It has a network of its own, and leaves nothing.
+# Run build.sh first. Requires root and buildah. Runs in its own network namespace and removes the container on exit.
 set -eu
-if [ "${TORII_TRY:-}" != inside ]; then
-    TORII_TRY=inside exec unshare --net --mount --pid --fork --kill-child --mount-proc "$0" "$@"
+if [ "${TORII_SMOKE_TEST:-}" != inside ]; then
+    TORII_SMOKE_TEST=inside exec unshare --net --mount --pid --fork --kill-child --mount-proc "$0" "$@"
 fi
 ip link set lo up
 container=$(buildah from "localhost/torii-dp:${1:-latest}")
@@ -26,7 +26,7 @@ buildah run --isolation chroot --user 5678:5678 --env HOME=/tmp "$container" -- 
     until torii apply -f /tmp/gateway.yaml --wait; do sleep 0.3; done
     torii status --check
     trap - EXIT
-    echo "a gateway serves in a container"
+    echo "ok: the gateway is serving in the container"
 '
 buildah run --isolation chroot --user 0:0 --cap-add CAP_NET_ADMIN "$container" -- torii install transparent-proxy --user 5678
-echo "applications are led to their proxy"
+echo "ok: installed the transparent proxy rules"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# A certificate for trying the examples out: writes NAME.crt and NAME.key, and prints a Secret with both.
+# Creates a self-signed certificate for the examples. Writes NAME.crt and NAME.key, and prints a Secret that contains both.
 # Usage: sh certificate.sh NAME HOST rsa|ecdsa
 set -eu
 name=$1 host=$2
@@ -7,11 +7,11 @@ case $3 in
 rsa) key="rsa:2048" ;;
 ecdsa) key="ec -pkeyopt ec_paramgen_curve:prime256v1" ;;
 *)
-    echo "the key is rsa or ecdsa, not $3" >&2
+    echo "invalid key type $3: use rsa or ecdsa" >&2
     exit 2
     ;;
 esac
-# Two words for an ECDSA key.
+# $key is unquoted because it expands to several arguments for ECDSA.
 # shellcheck disable=SC2086
 openssl req -x509 -newkey $key -nodes -days 30 -subj "/CN=$host" -addext "subjectAltName=DNS:$host" \
     -keyout "$name.key" -out "$name.crt" 2>/dev/null

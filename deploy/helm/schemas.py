@@ -1,6 +1,6 @@
-"""Kubernetes' own description of its kinds, as kubeconform reads it: a file for each kind, where unknown fields are errors.
+"""Converts the Kubernetes OpenAPI spec to JSON schemas for kubeconform, current file per kind, that reject unknown fields.
 
-    schemas.py SWAGGER FOLDER
+    schemas.py SWAGGER OUT_DIR
 """
 
 import json
@@ -8,8 +8,8 @@ import pathlib
 import sys
 
 PREFIX = "#/definitions/"
-# What the description calls texts and the API server takes as numbers too.
-EITHER = {"io.k8s.apimachinery.pkg.util.intstr.IntOrString", "io.k8s.apimachinery.pkg.api.resource.Quantity"}
+# Types that the spec declares as strings, but for which the API server also accepts numbers.
+STRING_OR_NUMBER = {"io.k8s.apimachinery.pkg.util.intstr.IntOrString", "io.k8s.apimachinery.pkg.api.resource.Quantity"}
 
 
 def references(node):
@@ -23,27 +23,27 @@ def references(node):
             yield from references(child)
 
 
-def main(swagger, folder):
+def main(swagger, out_dir):
     definitions = json.loads(pathlib.Path(swagger).read_text())["definitions"]
     for name, definition in definitions.items():
-        if name in EITHER:
+        if name in STRING_OR_NUMBER:
             definition["type"] = ["string", "number"]
         elif "properties" in definition:
             definition["additionalProperties"] = False
-    folder = pathlib.Path(folder)
-    folder.mkdir(parents=True, exist_ok=True)
+    out_dir = pathlib.Path(out_dir)
+    out_dir.mkdir(parents=True, exist_ok=True)
     for name, definition in definitions.items():
         for kind in definition.get("x-kubernetes-group-version-kind", []):
-            used, waiting = {}, [name]
-            while waiting:
-                one = waiting.pop()
-                if one not in used:
-                    used[one] = definitions[one]
-                    waiting += references(definitions[one])
+            used, pending = {}, [name]
+            while pending:
+                current = pending.pop()
+                if current not in used:
+                    used[current] = definitions[current]
+                    pending += references(definitions[current])
             group = kind["group"].split(".")[0]
             file = "-".join(filter(None, [kind["kind"], group, kind["version"]])).lower()
             schema = {"$schema": "http://json-schema.org/draft-07/schema#", "$ref": PREFIX + name, "definitions": used}
-            (folder / f"{file}.json").write_text(json.dumps(schema))
+            (out_dir / f"{file}.json").write_text(json.dumps(schema))
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
-# What `torii-kube run` needs of a cluster, beside the definitions that `torii-kube crds` prints: its rights, its Service, and
-# the webhook. The pod with it and the control plane has `serviceAccountName: torii-kube` and the label `app: torii-kube`.
+# RBAC rules, Service and webhooks for running `torii-kube run` without the Helm chart. Install the CRDs from
+# `torii-kube crds` as well. The pod that runs `torii-kube` and the control plane must have
+# `serviceAccountName: torii-kube` and the label `app: torii-kube`.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -22,7 +23,7 @@ rules:
   - apiGroups: [kuma.io]
     resources: ["*/status"]
     verbs: [patch]
-  # Some clusters ask for this of whoever makes an object that goes with its owner.
+  # Clusters with the OwnerReferencesPermissionEnforcement admission plugin require this to create owned objects.
   - apiGroups: [kuma.io]
     resources: [meshgatewayinstances/finalizers]
     verbs: [update]
@@ -38,7 +39,7 @@ rules:
   - apiGroups: [apps]
     resources: [deployments]
     verbs: [get, list, watch, create, patch]
-  # The tokens of gateways, in their namespaces: written, never read.
+  # Write-only access, for storing dataplane tokens in the gateways' namespaces.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [create, patch]
@@ -66,7 +67,7 @@ metadata:
   name: torii-kube
   namespace: torii-system
 rules:
-  # Secrets of meshes are here, and the webhook's authority.
+  # Mesh secrets and the webhook's CA are stored in this namespace.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, list, watch, create, patch]
@@ -101,8 +102,8 @@ spec:
       port: 443
       targetPort: 5443
 ---
-# Says at once what is wrong with an object. `torii-kube` writes into it whom the API server has to trust; while nobody answers,
-# objects are stored, and what is wrong with them is said on them.
+# Rejects invalid objects at admission. `torii-kube` sets the caBundle. While the webhook is unavailable, objects are
+# admitted and validation errors appear in their status.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
 metadata:
@@ -124,7 +125,7 @@ webhooks:
         operations: [CREATE, UPDATE]
         resources: ["*"]
 ---
-# Gives new pods their proxies. Pods that are to have one wait while nobody answers.
+# Injects sidecars into new pods. While the webhook is unavailable, pods that need a sidecar cannot be created.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:

@@ -1,7 +1,7 @@
-# Settings of torii-global.service: the flags of `torii global run --help` as keys.
+# Configuration for torii-global.service. Each key is a flag from `torii global run --help`.
 
-# Where zones, other nodes and `torii` reach this node.
+# Address that zones, other nodes and the CLI use to reach this node.
 address: 127.0.0.1
 
-# One of several nodes: the folder that `torii global init` has made for it.
+# For a multi-node cluster: the directory that `torii global init` created for this node.
 # dir: /var/lib/torii/node

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What a `torii` for TARGET is made of, as a CycloneDX document, from Cargo's own account and Cargo.lock.
+"""Prints a CycloneDX SBOM of the `torii` binary for TARGET, based on `cargo metadata` and Cargo.lock.
 
 Usage: deploy/package/sbom.py TARGET > torii.cdx.json
 """
@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-PROGRAM = "torii-cli"
+ROOT_PACKAGE = "torii-cli"
 
 
 def purl(package):
@@ -25,32 +25,32 @@ def main():
     packages = {package["id"]: package for package in metadata["packages"]}
     nodes = {node["id"]: node for node in metadata["resolve"]["nodes"]}
     lock = (ROOT / "Cargo.lock").read_text()
-    sums = dict(
+    checksums = dict(
         ((name, version), digest)
         for name, version, digest in re.findall(
             r'name = "(.+)"\nversion = "(.+)"\nsource = .+\nchecksum = "(.+)"', lock
         )
     )
 
-    # What is linked in, or makes it; nothing that only tests need.
-    root = next(id for id, package in packages.items() if package["name"] == PROGRAM)
-    needs, waiting = {}, [root]
-    while waiting:
-        id = waiting.pop()
-        if id in needs:
+    # Include normal and build dependencies, but not dev-dependencies.
+    root = next(id for id, package in packages.items() if package["name"] == ROOT_PACKAGE)
+    dependencies, pending = {}, [root]
+    while pending:
+        id = pending.pop()
+        if id in dependencies:
             continue
-        needs[id] = sorted(
+        dependencies[id] = sorted(
             {
                 dep["pkg"]
                 for dep in nodes[id]["deps"]
                 if any(kind["kind"] in (None, "build") for kind in dep["dep_kinds"])
             }
         )
-        waiting.extend(needs[id])
+        pending.extend(dependencies[id])
 
     def component(id):
         package = packages[id]
-        about = {
+        entry = {
             "type": "application" if id == root else "library",
             "bom-ref": purl(package),
             "name": "torii" if id == root else package["name"],
@@ -58,13 +58,13 @@ def main():
             "purl": purl(package),
         }
         if package["license"]:
-            about["licenses"] = [{"expression": package["license"].replace("/", " OR ")}]
-        digest = sums.get((package["name"], package["version"]))
+            entry["licenses"] = [{"expression": package["license"].replace("/", " OR ")}]
+        digest = checksums.get((package["name"], package["version"]))
         if digest:
-            about["hashes"] = [{"alg": "SHA-256", "content": digest}]
-        return about
+            entry["hashes"] = [{"alg": "SHA-256", "content": digest}]
+        return entry
 
-    ids = sorted(needs, key=lambda id: (packages[id]["name"], packages[id]["version"]))
+    ids = sorted(dependencies, key=lambda id: (packages[id]["name"], packages[id]["version"]))
     document = {
         "bomFormat": "CycloneDX",
         "specVersion": "1.5",
@@ -75,7 +75,7 @@ def main():
         },
         "components": [component(id) for id in ids if id != root],
         "dependencies": [
-            {"ref": purl(packages[id]), "dependsOn": [purl(packages[need]) for need in needs[id]]}
+            {"ref": purl(packages[id]), "dependsOn": [purl(packages[dependency]) for dependency in dependencies[id]]}
             for id in ids
         ],
     }

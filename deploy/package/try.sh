@@ -1,16 +1,17 @@
 #!/bin/sh
-# Installs a Debian package where nothing of it stays, and starts what its unit starts, as the unit's user.
+# Smoke test for the Debian package. Installs it in a temporary root, runs the command of torii-global.service as the
+# service user, and removes the package.
 #
-#   deploy/package/try.sh PACKAGE.deb
+# Usage: deploy/package/try.sh PACKAGE.deb
 #
-# Needs root and namespaces: the machine's own files are the lower layer of a throw-away root. Ends with 77 where that is
-# not allowed, else with 0 when everything works.
+# Requires root, namespaces and overlayfs: the temporary root is an overlay on the host's root file system.
+# Exits with 0 on success, or with 77 (skipped) if a requirement is not met.
 set -eu
 package=$(realpath "$1")
 case ${2:-} in
 '')
-    [ "$(id -u)" = 0 ] || { echo 'only root can install a package'; exit 77; }
-    unshare --mount --net --pid --fork true 2>/dev/null || { echo 'there are no namespaces here'; exit 77; }
+    [ "$(id -u)" = 0 ] || { echo 'installing a package requires root'; exit 77; }
+    unshare --mount --net --pid --fork true 2>/dev/null || { echo 'cannot create namespaces on this host'; exit 77; }
     exec unshare --mount --net --pid --fork --kill-child "$0" "$package" inside
     ;;
 inside)
@@ -18,7 +19,7 @@ inside)
     mount -t tmpfs none "$work"
     mkdir "$work/upper" "$work/work" "$work/root"
     mount -t overlay overlay -o "lowerdir=/,upperdir=$work/upper,workdir=$work/work" "$work/root" 2>/dev/null || {
-        echo 'there can be no overlay of the root here'
+        echo 'cannot mount an overlay of the root file system on this host'
         exit 77
     }
     root=$work/root
@@ -33,7 +34,7 @@ inside)
     ;;
 esac
 
-# In the throw-away root, as a machine has it after `apt install ./torii.deb`.
+# The rest runs in the temporary root, and is equivalent to `apt install ./torii.deb` on a host.
 cd /
 export DEBIAN_FRONTEND=noninteractive LC_ALL=C.UTF-8
 dpkg --install "$package"
@@ -42,40 +43,40 @@ if command -v systemd-analyze >/dev/null; then
     systemd-analyze verify /lib/systemd/system/torii-global.service /lib/systemd/system/torii-zone.service \
         /lib/systemd/system/torii-transparent-proxy.service
 fi
-limit=$(sed -n 's/^LimitNOFILE=//p' "$unit")
-start=$(sed -n 's/^ExecStart=//p' "$unit")
+nofile_limit=$(sed -n 's/^LimitNOFILE=//p' "$unit")
+exec_start=$(sed -n 's/^ExecStart=//p' "$unit")
 home=$(sed -n 's/^Environment=HOME=//p' "$unit")
 install -d -o torii -g torii -m 0700 "$home"
-# Becomes a program that runs as the unit's do.
-become() {
-    ulimit -n "$limit" 2>/dev/null || true
+# Replaces the shell with the given command, using the unit's user, environment and limits.
+exec_as_service() {
+    ulimit -n "$nofile_limit" 2>/dev/null || true
     exec setpriv --reuid torii --regid torii --clear-groups --no-new-privs --inh-caps=-all \
         env -i HOME="$home" PATH=/usr/bin "$@"
 }
-# shellcheck disable=SC2086 # the unit's line is words
-become $start &
-service=$!
-tries=0
-until (become torii get meshes) >/dev/null 2>&1; do
-    tries=$((tries + 1))
-    if [ "$tries" -gt 100 ] || ! kill -0 "$service" 2>/dev/null; then
-        echo 'the service does not answer' >&2
-        (become torii get meshes) || true
+# shellcheck disable=SC2086 # ExecStart must be split into arguments
+exec_as_service $exec_start &
+service_pid=$!
+attempts=0
+until (exec_as_service torii get meshes) >/dev/null 2>&1; do
+    attempts=$((attempts + 1))
+    if [ "$attempts" -gt 100 ] || ! kill -0 "$service_pid" 2>/dev/null; then
+        echo 'the service is not responding' >&2
+        (exec_as_service torii get meshes) || true
         exit 1
     fi
     sleep 0.2
 done
-(become torii get meshes)
-kill -TERM "$service"
-wait "$service" || { echo "the service ended with $? when it was stopped" >&2; exit 1; }
-rules() { nft list table inet torii >/dev/null 2>&1; }
+(exec_as_service torii get meshes)
+kill -TERM "$service_pid"
+wait "$service_pid" || { echo "the service exited with status $? after SIGTERM" >&2; exit 1; }
+has_nft_rules() { nft list table inet torii >/dev/null 2>&1; }
 if command -v nft >/dev/null && torii install transparent-proxy; then
-    rules
+    has_nft_rules
 fi
 dpkg --remove torii
 [ ! -e /usr/bin/torii ] && [ -d "$home" ]
-if rules; then
-    echo 'rules are left that lead to a proxy which is gone' >&2
+if has_nft_rules; then
+    echo 'transparent proxy rules remain after removing the package' >&2
     exit 1
 fi
 echo 'installed, started, stopped, removed'

@@ -1,11 +1,11 @@
-# Settings of torii-zone.service: the flags of `torii zone run --help` as keys.
+# Configuration for torii-zone.service. Each key is a flag from `torii zone run --help`.
 
 name: east
 
-# Where proxies and `torii` reach this zone.
+# Address that proxies and the CLI use to reach this zone.
 address: 127.0.0.1
 
-# The global, and what `torii generate zone-token --zone east` printed there.
+# Connection to the global control plane. Issue the token with `torii generate zone-token --zone east`.
 # global-address: grpcs://10.0.0.11:5685
 # global-ca-file: /etc/torii/global-ca.crt
 # token-file: /etc/torii/zone.token

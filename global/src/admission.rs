@@ -1,7 +1,8 @@
-//! Additions of the global to writes, and refusals beyond the rules of a kind: the rules that look at more than one
-//! resource, or at who is connected.
+//! Admission hooks of the global control plane: dependent resources, and checks that involve
+//! several resources or zone connectivity.
 //!
-//! Asked while a write is planned (`torii_api::AdmissionHooks`); proposes and remembers nothing itself.
+//! The write path calls these hooks (`torii_api::AdmissionHooks`) while it plans a write. They are
+//! stateless and propose nothing themselves.
 
 mod mesh_ca;
 pub(crate) mod mesh_defaults;
@@ -17,7 +18,7 @@ use torii_store::{Change, Membership};
 
 use crate::status::gossip::SharedStatus;
 
-/// The global's word on writes.
+/// The global control plane's implementation of the admission hooks.
 #[derive(Clone, Debug)]
 pub(crate) struct GlobalAdmissionHooks {
     shared: SharedStatus,
@@ -25,44 +26,47 @@ pub(crate) struct GlobalAdmissionHooks {
 }
 
 impl GlobalAdmissionHooks {
-    /// Asks `shared` which zones are connected to any of the `members`.
+    /// Creates hooks that use `shared` to find the zones connected to any of the `members`.
     pub(crate) fn new(shared: SharedStatus, members: watch::Receiver<Membership>) -> Self {
         Self { shared, members }
     }
 
-    /// A connected zone comes back with its next stream, so that removing it would only look like it (resources §4.4).
-    fn zone_is_gone(&self, zone: &str) -> Result<(), Problem> {
-        let told = self.shared.zones(std::iter::once(zone));
-        let told = told.iter().find(|told| told.name == zone);
-        match told.and_then(|told| told.connected) {
+    /// Rejects the deletion of a connected zone, because its next stream would recreate the Zone
+    /// (resources §4.4).
+    fn check_zone_disconnected(&self, zone: &str) -> Result<(), Problem> {
+        let reported = self.shared.zones(std::iter::once(zone));
+        let reported = reported.iter().find(|reported| reported.name == zone);
+        match reported.and_then(|reported| reported.connected) {
             Some(true) => Err(Problem::invalid_field(
                 title::DELETE,
                 "zone",
                 "unable to delete Zone, Zone CP is still connected, please shut it down first",
             )),
             Some(false) => Ok(()),
-            None => self.shared.all_heard(zone, &self.members.borrow()),
+            None => self
+                .shared
+                .check_all_peers_connected(zone, &self.members.borrow()),
         }
     }
 }
 
 impl AdmissionHooks for GlobalAdmissionHooks {
-    fn companions(&self, write: &PlannedWrite<'_>) -> Result<Vec<Change>, Problem> {
+    fn dependent_changes(&self, write: &PlannedWrite<'_>) -> Result<Vec<Change>, Problem> {
         match write.resource.key.kind.as_str() {
             kind if kind == Mesh::DESCRIPTOR.name => {
-                zone_scope::of_mesh(write, &self.shared)?;
-                let mut changes = of_mesh(write)?;
-                changes.extend(zone_scope::taken_back(write));
+                zone_scope::validate_mesh(write, &self.shared)?;
+                let mut changes = admit_mesh(write)?;
+                changes.extend(zone_scope::withdraw_out_of_scope(write));
                 Ok(changes)
             }
             kind if kind == Secret::DESCRIPTOR.name => {
-                zone_scope::of_secret(write, &self.shared).map(|()| Vec::new())
+                zone_scope::validate_secret(write, &self.shared).map(|()| Vec::new())
             }
             kind if kind == ExternalService::DESCRIPTOR.name => {
-                rate_limit_conflict::of_external_service(write).map(|()| Vec::new())
+                rate_limit_conflict::validate_external_service(write).map(|()| Vec::new())
             }
             kind if kind == RateLimit::DESCRIPTOR.name => {
-                rate_limit_conflict::of_rate_limit(write).map(|()| Vec::new())
+                rate_limit_conflict::validate_rate_limit(write).map(|()| Vec::new())
             }
             _ => Ok(Vec::new()),
         }
@@ -70,21 +74,21 @@ impl AdmissionHooks for GlobalAdmissionHooks {
 
     fn before_delete(&self, key: &ResourceKey, after: &ProjectedState<'_>) -> Result<(), Problem> {
         match key.kind.as_str() {
-            kind if kind == Secret::DESCRIPTOR.name => mesh_ca::not_in_use(key, after),
-            kind if kind == Zone::DESCRIPTOR.name => self.zone_is_gone(&key.name),
+            kind if kind == Secret::DESCRIPTOR.name => mesh_ca::check_not_in_use(key, after),
+            kind if kind == Zone::DESCRIPTOR.name => self.check_zone_disconnected(&key.name),
             _ => Ok(()),
         }
     }
 }
 
-fn of_mesh(write: &PlannedWrite<'_>) -> Result<Vec<Change>, Problem> {
-    // Cannot fail with what has passed the door.
+fn admit_mesh(write: &PlannedWrite<'_>) -> Result<Vec<Change>, Problem> {
+    // Cannot fail for a resource that passed validation.
     let spec = write
         .resource
         .decode::<Mesh>()
-        .map_err(|error| Problem::bad_request(format!("the Mesh cannot be read: {error}")))?;
-    let mut changes = mesh_ca::companions(write, &spec)?;
-    changes.extend(mesh_defaults::companions(write, &spec)?);
+        .map_err(|error| Problem::bad_request(format!("failed to decode Mesh: {error}")))?;
+    let mut changes = mesh_ca::dependent_changes(write, &spec)?;
+    changes.extend(mesh_defaults::dependent_changes(write, &spec)?);
     Ok(changes)
 }
 

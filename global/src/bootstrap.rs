@@ -1,4 +1,5 @@
-//! The first start of a cluster: its keeper plants the first resources, then this node's seed is deleted.
+//! Bootstraps a new cluster: commits the initial resources, then deletes this node's bootstrap
+//! secrets.
 
 use std::path::PathBuf;
 
@@ -12,39 +13,41 @@ use crate::cluster::cluster_id;
 use crate::node_dir::BootstrapSecrets;
 use crate::reconcilers::bootstrap::BootstrapReconciler;
 
-/// Sees to it that the cluster has its first resources, `cluster` among them, and deletes the seed from this node's folder
-/// then: it has private keys and the admin's token in clear text, and the store has them encrypted.
+/// Creates the cluster's initial resources with ID `cluster` unless they exist, then deletes the
+/// bootstrap secrets from the node directory. That file holds private keys and the admin token in
+/// plaintext, whereas the store encrypts them.
 ///
 /// # Errors
-/// When keys cannot be made.
+/// Fails if key generation fails.
 pub(crate) async fn run(
     store: Store,
     cluster: String,
-    seed: BootstrapSecrets,
-    folder: PathBuf,
-    board: ReconcileStatus,
+    secrets: BootstrapSecrets,
+    dir: PathBuf,
+    status: ReconcileStatus,
 ) -> Result<(), KeyError> {
     if cluster_id(&store.view()).is_none() {
-        let founding = tokio::task::block_in_place(|| BootstrapReconciler::new(&cluster, &seed))?;
-        let nudge = Notify::new();
+        let reconciler =
+            tokio::task::block_in_place(|| BootstrapReconciler::new(&cluster, &secrets))?;
+        let trigger = Notify::new();
         tokio::select! {
-            () = torii_reconcile::run(store.clone(), founding, board, &nudge) => {}
-            () = founded(&store) => {}
+            () = torii_reconcile::run(store.clone(), reconciler, status, &trigger) => {}
+            () = wait_for_cluster_id(&store) => {}
         }
     }
-    // Without an id the node is being stopped before its time.
+    // A missing ID means that the node is shutting down before bootstrap has finished.
     if cluster_id(&store.view()).is_some()
-        && let Err(error) = tokio::task::block_in_place(|| BootstrapSecrets::delete(&folder))
+        && let Err(error) = tokio::task::block_in_place(|| BootstrapSecrets::delete(&dir))
     {
-        tracing::warn!(%error, "the seed of the cluster has private keys in clear text: delete it");
+        tracing::warn!(%error, "failed to delete the bootstrap secrets; delete the file manually, it contains plaintext private keys");
     }
     Ok(())
 }
 
-/// Waits until the cluster has its id, or the store has stopped.
-async fn founded(store: &Store) {
-    let mut feed = store.watch(store.view().revision());
-    while cluster_id(&store.view()).is_none() && feed.next().await.is_some() {}
+/// Waits until the cluster has an ID or the store stops.
+async fn wait_for_cluster_id(store: &Store) {
+    let mut events = store.watch(store.view().revision());
+    while cluster_id(&store.view()).is_none() && events.next().await.is_some() {}
 }
 
 #[cfg(test)]

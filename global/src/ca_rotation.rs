@@ -1,8 +1,9 @@
-//! The authority (CA) of the cluster can be succeeded by another one, in steps that cut nobody off. Where that is, is in the
-//! replicated state, so that every step goes on after a crash.
+//! Rotates the cluster CA in phases, so that no node, zone or user loses access.
 //!
-//! `plan` decides, `routes` takes the operator's word, `follow` is what each node does about it. Zones learn of it by KDS,
-//! contexts of users with the answers that they get.
+//! The current phase is part of the replicated state, so a rotation resumes after a crash. `plan`
+//! computes the next phase, `routes` serves the operator's requests, and `node` applies each phase
+//! on this node. Zones receive the new trust bundle over KDS. CLI contexts detect it from a
+//! response header.
 
 mod node;
 mod plan;
@@ -19,32 +20,33 @@ use tokio::sync::watch;
 
 pub use torii_api_types::ca::{CaRotationRequest, CaStatus, TrustBundleAck};
 
-pub(crate) use self::node::follow;
-pub(crate) use self::plan::own_keys;
+pub(crate) use self::node::watch_ca_rotation;
+pub(crate) use self::plan::ca_resource_keys;
 pub(crate) use self::routes::routes;
 pub use crate::ca_state::CaRotationPhase;
 use crate::ca_state::{AppliedTrustBundle, CurrentTrust};
 
-/// Header of answers: another digest means that there are other authorities to trust.
-const HEADER: &str = "torii-authorities";
+/// Response header with the digest of the trust bundle. A client fetches the bundle again when the
+/// digest changes.
+const DIGEST_HEADER: &str = "torii-trust-bundle";
 
-/// Has every answer say which authorities there are to trust, once there was more than one.
-pub(crate) fn told(router: Router, present: &CurrentTrust) -> Router {
-    router.layer(from_fn_with_state(present.taken(), tell))
+/// Adds the trust bundle digest to every response, starting with the first rotation.
+pub(crate) fn with_digest_header(router: Router, trust: &CurrentTrust) -> Router {
+    router.layer(from_fn_with_state(trust.subscribe(), add_digest_header))
 }
 
-async fn tell(
-    State(taken): State<watch::Receiver<Option<Arc<AppliedTrustBundle>>>>,
+async fn add_digest_header(
+    State(applied): State<watch::Receiver<Option<Arc<AppliedTrustBundle>>>>,
     request: Request,
     next: Next,
 ) -> Response {
     let mut response = next.run(request).await;
-    let digest = taken
+    let digest = applied
         .borrow()
         .as_ref()
-        .and_then(|taken| HeaderValue::from_str(&taken.digest).ok());
+        .and_then(|applied| HeaderValue::from_str(&applied.digest).ok());
     if let Some(digest) = digest {
-        response.headers_mut().insert(HEADER, digest);
+        response.headers_mut().insert(DIGEST_HEADER, digest);
     }
     response
 }

@@ -1,6 +1,6 @@
-//! Succession of the cluster's authority (CA) by another one, as the replicated state and this node have it.
+//! State of the cluster CA rotation, both replicated and as applied on this node.
 //!
-//! Steps and what each takes are in `authorities`.
+//! The `ca_rotation` module implements the phases.
 
 use std::sync::Arc;
 
@@ -12,99 +12,103 @@ pub use torii_api_types::ca::CaRotationPhase;
 use torii_auth::TrustBundle;
 use torii_auth::tls::{CertificateInfo, ReloadableTrustStore, certificates_from_pem};
 use torii_resource::ResourceKey;
-use torii_resource::kinds::{AUTHORITIES, Config};
+use torii_resource::kinds::{Config, TRUST_BUNDLE_CONFIG};
 use torii_store::View;
 
-/// Succession of authorities, as the replicated state says it. Zones read the authorities out of it.
+/// The replicated state of a CA rotation. Zones read the trust bundle from it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CaRotation {
-    pub(crate) step: CaRotationPhase,
+    #[serde(rename = "step")]
+    pub(crate) phase: CaRotationPhase,
     #[serde(flatten)]
-    pub(crate) authorities: TrustBundle,
+    pub(crate) trust_bundle: TrustBundle,
 }
 
-/// Authorities that this node has taken over from the state.
+/// The rotation state that this node has applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AppliedTrustBundle {
-    pub(crate) succession: CaRotation,
+    pub(crate) rotation: CaRotation,
     pub(crate) digest: String,
-    /// Name of the authority that issues.
+    /// Name of the issuing CA.
     pub(crate) issuer: String,
 }
 
-/// Authorities that this node trusts, and what it knows of the succession. Cheap to clone.
+/// The CAs that this node trusts, and the rotation state that it has applied. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct CurrentTrust {
-    pub(crate) trusted: ReloadableTrustStore,
-    pub(crate) taken: watch::Sender<Option<Arc<AppliedTrustBundle>>>,
-    /// The node has another certificate.
+    pub(crate) trust_store: ReloadableTrustStore,
+    pub(crate) applied: watch::Sender<Option<Arc<AppliedTrustBundle>>>,
+    /// Notified when the node's certificate is replaced.
     pub(crate) renewed: Arc<Notify>,
 }
 
 impl CurrentTrust {
-    /// Of a node that trusts these.
-    pub(crate) fn new(trusted: ReloadableTrustStore) -> Self {
+    /// Starts with `trust_store` and no applied rotation.
+    pub(crate) fn new(trust_store: ReloadableTrustStore) -> Self {
         Self {
-            trusted,
-            taken: watch::Sender::new(None),
+            trust_store,
+            applied: watch::Sender::new(None),
             renewed: Arc::default(),
         }
     }
 
-    /// Returns the authorities that were taken over; changes with them.
-    pub(crate) fn taken(&self) -> watch::Receiver<Option<Arc<AppliedTrustBundle>>> {
-        self.taken.subscribe()
+    /// Subscribes to the applied rotation state.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Option<Arc<AppliedTrustBundle>>> {
+        self.applied.subscribe()
     }
 
-    /// The node has another certificate.
-    pub(crate) fn renewed(&self) {
+    /// Signals that the node's certificate was replaced.
+    pub(crate) fn notify_renewed(&self) {
         self.renewed.notify_one();
     }
 }
 
 impl CaRotation {
-    pub(crate) fn taken(self) -> AppliedTrustBundle {
-        let issuer = self.authorities.trusted.first().map(|pem| name(pem));
+    pub(crate) fn into_applied(self) -> AppliedTrustBundle {
+        let issuer = self
+            .trust_bundle
+            .trusted
+            .first()
+            .map(|pem| common_name(pem));
         AppliedTrustBundle {
-            digest: self.authorities.digest(),
+            digest: self.trust_bundle.digest(),
             issuer: issuer.unwrap_or_default(),
-            succession: self,
+            rotation: self,
         }
     }
 }
 
-/// Common name of the first certificate of a PEM text.
-fn name(pem: &str) -> String {
+/// Returns the common name of the first certificate in `pem`.
+fn common_name(pem: &str) -> String {
     let certificates = certificates_from_pem(pem.as_bytes()).unwrap_or_default();
     let info = certificates
         .first()
-        .and_then(|one| CertificateInfo::read(one).ok());
+        .and_then(|certificate| CertificateInfo::parse(certificate).ok());
     info.map(|info| info.common_name).unwrap_or_default()
 }
 
-/// Returns the key under which the state has the succession.
+/// Returns the key of the Config that stores the rotation state.
 pub(crate) fn key() -> ResourceKey {
-    ResourceKey::of::<Config>("", AUTHORITIES)
+    ResourceKey::of::<Config>("", TRUST_BUNDLE_CONFIG)
 }
 
-/// The succession in a state; none: the cluster has the authority that it began with.
-pub(crate) fn of(view: &View) -> Option<CaRotation> {
+/// Returns the rotation state in `view`, or `None` if the CA has never been rotated.
+pub(crate) fn load(view: &View) -> Option<CaRotation> {
     let config = view.get(&key())?.decode::<Config>().ok()?;
     serde_json::from_str(&config.config).ok()
 }
 
-/// Returns what an operator should know while a succession is under way.
+/// Returns a status warning while a rotation is in progress.
 pub(crate) fn warning(view: &View) -> Option<String> {
-    let step = of(view)?.step;
-    (step != CaRotationPhase::Done).then(|| {
-        "the cluster's CA is being succeeded by another one: `torii global authority` says who is waited for, and with --rotate it \
-         goes on"
+    let phase = load(view)?.phase;
+    (phase != CaRotationPhase::Complete).then(|| {
+        "a cluster CA rotation is in progress. Run `torii global ca` to see what it is waiting for, and add --rotate to continue it"
             .to_owned()
     })
 }
 
-/// Puts into the metrics when an authority (PEM) ends.
-pub(crate) fn measure(authority: &str) {
-    let end = expiry::of_authority("the cluster", authority);
-    expiry::measure(&end.into_iter().collect::<Vec<_>>());
+/// Exports the expiry time of a CA certificate (PEM) as a metric.
+pub(crate) fn record_ca_expiry(ca_pem: &str) {
+    let credential = expiry::control_plane_ca("the cluster", ca_pem);
+    expiry::record_metrics(&credential.into_iter().collect::<Vec<_>>());
 }

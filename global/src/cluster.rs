@@ -1,15 +1,16 @@
-//! Identity of the cluster in its replicated state: its id, and the key of its authority.
+//! The cluster's identity in the replicated state: its ID and its CA key.
 
 use torii_resource::ResourceKey;
 use torii_resource::kinds::Config;
 use torii_store::View;
 
-/// Name of the Config that holds the cluster's id; a zone waits for it.
+/// Name of the Config that holds the cluster ID. Zones wait for this resource.
 pub(crate) const CLUSTER_ID: &str = "kuma-cluster-id";
-/// Name of the GlobalSecret with the key of the cluster's CA, which signs the certificates of new nodes.
+/// Name of the GlobalSecret that holds the key of the cluster CA, which signs the certificates of
+/// new nodes.
 pub(crate) const CA_KEY: &str = "cluster-ca-key";
 
-/// The id of the cluster in a state; `None` before the first start is done.
+/// Returns the cluster ID, or `None` if the cluster has not been bootstrapped.
 pub(crate) fn cluster_id(view: &View) -> Option<String> {
     let resource = view.get(&ResourceKey::of::<Config>("", CLUSTER_ID))?;
     let config = resource.decode::<Config>().ok()?.config;

@@ -1,6 +1,8 @@
-//! Flags, environment and file of `torii global run`, merged into one checked [`GlobalConfig`].
+//! Merges the flags, environment variables and configuration file of `torii global run` into a
+//! validated [`GlobalConfig`].
 //!
-//! The only place of this crate that knows a default, or (through clap) the environment.
+//! This is the only module of the crate that defines defaults or reads the environment (through
+//! clap).
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -14,29 +16,33 @@ use torii_runtime::settings::{self, SettingsError};
 
 use crate::zone_allowlist::{UnauthenticatedZoneError, ZoneAllowlist};
 
-/// Port of the diagnostics server.
+/// Default port of the diagnostics server.
 pub const DIAGNOSTICS_PORT: u16 = 5680;
-/// Port of the REST API without TLS (off unless asked for).
+/// Port of the plaintext REST API, which is disabled by default.
 pub const HTTP_PORT: u16 = 5681;
-/// Port of the REST API.
+/// Default port of the REST API.
 pub const API_PORT: u16 = 5682;
-/// Port of KDS.
+/// Default port of the KDS server.
 pub const KDS_PORT: u16 = 5685;
-/// Port of Raft and the peer services.
+/// Port for Raft and the other peer services.
 pub const PEER_PORT: u16 = 5686;
 
-/// What the user said, each value possibly absent.
+/// Settings from flags, environment variables or the configuration file, before defaults are
+/// applied.
 #[derive(Args, Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct GlobalFlags {
-    /// YAML file with the same keys as these flags; flags and environment win over it
+    /// YAML configuration file with the same keys as these flags. Flags and environment variables
+    /// take precedence
     #[arg(long, env = "TORII_GLOBAL_CONFIG", value_name = "FILE")]
     #[serde(skip)]
     pub config: Option<PathBuf>,
-    /// Folder of this node from `torii global init`; without it the node is a cluster of one and makes its own CA
-    #[arg(long, env = "TORII_GLOBAL_DIR", value_name = "FOLDER")]
+    /// Node directory created by `torii global init`. If omitted, the node runs as a single-node
+    /// cluster and generates its own CA
+    #[arg(long, env = "TORII_GLOBAL_DIR", value_name = "DIR")]
     pub dir: Option<PathBuf>,
-    /// Join the cluster that this node belongs to; with --token-file. Later starts do not need it
+    /// Address of a node in the cluster to join. Requires --token-file. Only needed on the first
+    /// start
     #[arg(
         long,
         env = "TORII_GLOBAL_JOIN",
@@ -44,20 +50,21 @@ pub struct GlobalFlags {
         requires = "token_file"
     )]
     pub join: Option<String>,
-    /// File with the token that `torii global members add` has made for this machine
+    /// File with the join token that `torii global members add` issued for this node
     #[arg(long, env = "TORII_GLOBAL_TOKEN_FILE", value_name = "FILE")]
     pub token_file: Option<PathBuf>,
-    /// Where the node keeps its data [default: FOLDER/data, or ~/.local/share/torii/global]
-    #[arg(long, env = "TORII_GLOBAL_DATA_DIR", value_name = "FOLDER")]
+    /// Data directory [default: `data` in the node directory, or ~/.local/share/torii/global]
+    #[arg(long, env = "TORII_GLOBAL_DATA_DIR", value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
-    /// IP address that the node listens on; diagnostics have --diagnostics-address, and --http stays on loopback [default: the one it has had, or 127.0.0.1]
+    /// IP address to advertise and listen on. Diagnostics use --diagnostics-address, and --http
+    /// always uses loopback [default: the previous address, or 127.0.0.1]
     #[arg(long, env = "TORII_GLOBAL_ADDRESS", value_name = "IP")]
     pub address: Option<IpAddr>,
-    /// IP address that the ports are opened on when the node's own one leads there, e.g. 0.0.0.0 behind an address that stays
-    /// while machines change
+    /// Bind address, if different from the advertised --address, e.g. 0.0.0.0 behind a stable
+    /// virtual IP
     #[arg(long, env = "TORII_GLOBAL_LISTEN_ADDRESS", value_name = "IP")]
     pub listen_address: Option<IpAddr>,
-    /// More names or addresses that clients reach the node by, for its certificate
+    /// Additional DNS names or IP addresses for the node's certificate
     #[arg(
         long,
         env = "TORII_GLOBAL_SAN",
@@ -65,57 +72,60 @@ pub struct GlobalFlags {
         value_delimiter = ','
     )]
     pub san: Vec<String>,
-    /// Port of KDS, for zones [default: 5685]
+    /// KDS port, which zones connect to [default: 5685]
     #[arg(long, env = "TORII_GLOBAL_KDS_PORT", value_name = "PORT")]
     pub kds_port: Option<u16>,
-    /// Port of the REST API (HTTPS) [default: 5682]
+    /// REST API port (HTTPS) [default: 5682]
     #[arg(long, env = "TORII_GLOBAL_API_PORT", value_name = "PORT")]
     pub api_port: Option<u16>,
-    /// Port of `/healthy`, `/ready` and `/metrics` (plain HTTP, read-only) [default: 5680]
+    /// Port for `/healthy`, `/ready` and `/metrics` (plain HTTP, read-only) [default: 5680]
     #[arg(long, env = "TORII_GLOBAL_DIAGNOSTICS_PORT", value_name = "PORT")]
     pub diagnostics_port: Option<u16>,
-    /// IP address of the diagnostics port when it is not a loopback one
+    /// Bind address of the diagnostics port [default: loopback]
     #[arg(long, env = "TORII_GLOBAL_DIAGNOSTICS_ADDRESS", value_name = "IP")]
     pub diagnostics_address: Option<IpAddr>,
-    /// Past revisions that the node keeps, to read them and for zones that were away [default: 4096]
+    /// Number of past revisions to retain, for history queries and for zones that reconnect
+    /// [default: 4096]
     #[arg(long, env = "TORII_GLOBAL_HISTORY_REVISIONS", value_name = "NUMBER")]
     pub history_revisions: Option<usize>,
-    /// Megabytes that past revisions may take in memory [default: 64]
+    /// Memory limit for past revisions, in MiB [default: 64]
     #[arg(long, env = "TORII_GLOBAL_HISTORY_SIZE", value_name = "MIB")]
     pub history_size: Option<usize>,
-    /// Age at which a past revision is forgotten, e.g. 720h [default: none]
-    #[arg(long, env = "TORII_GLOBAL_HISTORY_AGE", value_name = "TIME")]
+    /// Maximum age of past revisions, e.g. 720h [default: none]
+    #[arg(long, env = "TORII_GLOBAL_HISTORY_AGE", value_name = "DURATION")]
     pub history_age: Option<String>,
-    /// Serve the REST API without TLS too, on 127.0.0.1:5681; a token is needed there as well
+    /// Also serve the REST API without TLS on 127.0.0.1:5681. Requests still need a token
     #[arg(long, env = "TORII_GLOBAL_HTTP")]
     pub http: bool,
-    /// Admit a zone without a token, from these addresses only: a Kuma zone up to 2.14 has none (repeatable). Whoever calls from
-    /// there by its name gets the private keys of all meshes. A name alone is a zone on this machine
+    /// Accept this zone without a token from the given addresses (repeatable), for Kuma zones up to
+    /// 2.14, which send none. Any client at these addresses that uses the zone's name receives the
+    /// private keys of all meshes. Without a CIDR, only this host is allowed
     #[arg(
         long,
         env = "TORII_GLOBAL_KDS_UNAUTHENTICATED_ZONE",
-        value_name = "ZONE@RANGE",
+        value_name = "ZONE@CIDR",
         value_delimiter = ','
     )]
     pub kds_unauthenticated_zone: Vec<String>,
 }
 
-/// A checked configuration.
+/// The validated configuration of a global control plane node.
 #[derive(Clone, Debug)]
 pub struct GlobalConfig {
-    /// Folder from `torii global init`, if the node belongs to a cluster of several.
+    /// Node directory created by `torii global init`, for a multi-node cluster.
     pub dir: Option<PathBuf>,
-    /// REST address of a node of the cluster that this one is to join.
+    /// REST address of a node in the cluster to join.
     pub join: Option<String>,
-    /// File with the token for that.
+    /// File with the join token.
     pub token_file: Option<PathBuf>,
-    /// Folder of the node's data.
+    /// Data directory of the node.
     pub data_dir: PathBuf,
-    /// Address of every port; `None`: the one that the folder's member list names, or 127.0.0.1.
+    /// Advertised address for all ports. Defaults to the address in the node directory's member
+    /// list, or 127.0.0.1.
     pub address: Option<IpAddr>,
-    /// Address that the ports are opened on; `None`: the node's own.
+    /// Bind address. Defaults to the advertised address.
     pub listen_address: Option<IpAddr>,
-    /// More names for the node's certificate.
+    /// Additional SANs for the node's certificate.
     pub san: Vec<String>,
     /// KDS port.
     pub kds_port: u16,
@@ -123,29 +133,31 @@ pub struct GlobalConfig {
     pub api_port: u16,
     /// Diagnostics port.
     pub diagnostics_port: u16,
-    /// Diagnostics address; `None`: the node's when that is loopback, else 127.0.0.1.
+    /// Bind address for diagnostics. Defaults to the node's address if that is a loopback address,
+    /// otherwise 127.0.0.1.
     pub diagnostics_address: Option<IpAddr>,
-    /// Bounds of what is kept of the past.
-    pub history: HistoryBounds,
-    /// Whether plain HTTP is served on loopback.
+    /// Retention limits for past revisions.
+    pub history: HistoryLimits,
+    /// Whether to serve plain HTTP on loopback.
     pub http: bool,
-    /// Zones admitted without a token.
+    /// Zones that may connect without a token.
     pub unauthenticated_zones: ZoneAllowlist,
 }
 
-/// Bounds of the window of past revisions; whatever is exceeded first. `None`: the store's own.
+/// Retention limits for past revisions. The first limit reached applies. `None` selects the store's
+/// default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct HistoryBounds {
-    /// Number of revisions.
+pub struct HistoryLimits {
+    /// Maximum number of revisions.
     pub revisions: Option<usize>,
-    /// Bytes of resources.
+    /// Maximum total size of the retained resources, in bytes.
     pub bytes: Option<usize>,
-    /// Age.
+    /// Maximum age of a revision.
     pub age: Option<Duration>,
 }
 
-impl HistoryBounds {
-    /// Puts the bounds into a store's configuration.
+impl HistoryLimits {
+    /// Applies the limits to a store configuration.
     pub(crate) fn apply(self, store: &mut torii_store::StoreConfig) {
         store.ring = self.revisions.unwrap_or(store.ring).max(1);
         store.ring_bytes = self.bytes.unwrap_or(store.ring_bytes);
@@ -153,49 +165,50 @@ impl HistoryBounds {
     }
 }
 
-/// A configuration that cannot be used.
+/// An invalid configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum GlobalConfigError {
-    /// The file cannot be used.
+    /// The configuration file cannot be read or parsed.
     #[error(transparent)]
     File(#[from] SettingsError),
-    /// No place for the data.
-    #[error("there is no home directory to keep data in: say --data-dir FOLDER")]
+    /// No data directory is set and there is no home directory.
+    #[error("cannot determine the home directory: set --data-dir DIR")]
     NoHome,
-    /// A zone without a place.
+    /// Invalid `--kds-unauthenticated-zone` value.
     #[error("--kds-unauthenticated-zone: {0}")]
     Unauthenticated(#[from] UnauthenticatedZoneError),
-    /// A name that is none.
+    /// Invalid `--san` value.
     #[error("--san: {0}")]
     San(#[from] TlsError),
-    /// A time that is none.
+    /// Invalid `--history-age` value.
     #[error("--history-age: {0}")]
     Age(String),
 }
 
 impl GlobalFlags {
-    /// Reads the file if there is one, and fills in defaults.
+    /// Merges the configuration file, if any, and applies defaults.
     ///
     /// # Errors
-    /// When the file cannot be read or parsed, or when no data directory can be found.
+    /// Fails if the file cannot be read or parsed, a value is invalid, or the data directory cannot
+    /// be determined.
     pub fn resolve(self) -> Result<GlobalConfig, GlobalConfigError> {
         let file: Self = settings::read(self.config.as_deref())?;
         let dir = self.dir.or(file.dir);
         let data_dir = match self.data_dir.or(file.data_dir) {
-            Some(folder) => folder,
+            Some(path) => path,
             None => match &dir {
                 Some(dir) => dir.join("data"),
                 None => settings::default_data_dir("global").ok_or(GlobalConfigError::NoHome)?,
             },
         };
-        let mut san = settings::list(self.san, file.san);
-        // Of a variable that is set to nothing.
+        let mut san = settings::flags_or_file(self.san, file.san);
+        // An empty environment variable yields one empty name.
         san.retain(|name| !name.is_empty());
         san.iter().try_for_each(|name| check_name(name))?;
         let age = self.history_age.or(file.history_age);
         let age = age.map(|age| torii_auth::duration::parse(&age)).transpose();
         let size = self.history_size.or(file.history_size);
-        let history = HistoryBounds {
+        let history = HistoryLimits {
             revisions: self.history_revisions.or(file.history_revisions),
             bytes: size.map(|size| size.saturating_mul(1 << 20)),
             age: age.map_err(|error| GlobalConfigError::Age(error.to_string()))?,
@@ -217,7 +230,7 @@ impl GlobalFlags {
                 .unwrap_or(DIAGNOSTICS_PORT),
             diagnostics_address: self.diagnostics_address.or(file.diagnostics_address),
             http: self.http || file.http,
-            unauthenticated_zones: ZoneAllowlist::parse(&settings::list(
+            unauthenticated_zones: ZoneAllowlist::parse(&settings::flags_or_file(
                 self.kds_unauthenticated_zone,
                 file.kds_unauthenticated_zone,
             ))?,
@@ -226,19 +239,19 @@ impl GlobalFlags {
 }
 
 impl GlobalConfig {
-    /// Folder with the node's certificate and the member list.
-    pub fn folder(&self) -> PathBuf {
-        let own = || self.data_dir.join("node");
-        self.dir.clone().unwrap_or_else(own)
+    /// Returns the node directory, which holds the node's certificate and the member list.
+    pub fn node_dir(&self) -> PathBuf {
+        let default = || self.data_dir.join("node");
+        self.dir.clone().unwrap_or_else(default)
     }
 
-    /// Folder of the node's store.
-    pub fn store(&self) -> PathBuf {
+    /// Returns the directory of the node's store.
+    pub fn store_dir(&self) -> PathBuf {
         self.data_dir.join("store")
     }
 
-    /// Returns the address of the diagnostics server when the node's own address is `node`.
-    pub fn diagnostics(&self, node: IpAddr) -> SocketAddr {
+    /// Returns the bind address of the diagnostics server, given the node's address.
+    pub fn diagnostics_socket_addr(&self, node: IpAddr) -> SocketAddr {
         let address = self.diagnostics_address;
         let address = address.unwrap_or_else(|| settings::loopback(node));
         SocketAddr::new(address, self.diagnostics_port)
@@ -252,7 +265,7 @@ mod tests {
     use super::GlobalFlags;
 
     #[test]
-    fn the_age_that_the_help_names_is_understood() {
+    fn history_age_example_in_help_parses() {
         let command = GlobalFlags::augment_args(Command::new("run"));
         let mut flags = command.get_arguments();
         let flag = flags.find(|flag| flag.get_long() == Some("history-age"));
@@ -269,9 +282,10 @@ mod tests {
         assert!(flags.resolve().unwrap().history.age.is_some());
     }
 
-    /// With such a name no certificate could be renewed: a month later the node would be cut off from the others.
+    /// An invalid SAN would make every certificate renewal fail, and the node would lose contact
+    /// with its peers a month later.
     #[test]
-    fn a_name_that_no_certificate_can_have_is_refused_at_the_start() {
+    fn invalid_san_is_rejected_at_startup() {
         let resolved = |san: &str| {
             let flags = GlobalFlags {
                 san: san.split(',').map(str::to_owned).collect(),
@@ -280,22 +294,22 @@ mod tests {
             };
             flags.resolve().map_err(|error| error.to_string())
         };
-        for wrong in ["https://torii.example.com", "a.test,torii.example.com:5682"] {
-            let error = resolved(wrong).unwrap_err();
+        for invalid in ["https://torii.example.com", "a.test,torii.example.com:5682"] {
+            let error = resolved(invalid).unwrap_err();
             assert!(
                 error.contains("--san") && error.contains("torii"),
                 "{error}"
             );
         }
-        // A variable that is set to nothing says nothing.
+        // An empty environment variable means no SANs.
         assert_eq!(resolved("").unwrap().san, Vec::<String>::new());
         assert_eq!(resolved("a.test,10.0.0.1,").unwrap().san.len(), 2);
     }
 
     #[test]
-    fn a_flag_wins_over_the_file_and_the_file_over_the_default() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("global.yaml");
+    fn flag_overrides_file_and_file_overrides_default() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("global.yaml");
         std::fs::write(&path, "kds-port: 7001\napi-port: 7002\ndata-dir: data\n").unwrap();
         let config = GlobalFlags {
             config: Some(path),
@@ -311,9 +325,9 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_key_of_the_file_is_an_error_that_names_file_and_key() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("global.yaml");
+    fn unknown_key_error_names_file_and_key() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("global.yaml");
         std::fs::write(&path, "kds-prot: 7001\n").unwrap();
         let error = GlobalFlags {
             config: Some(path),

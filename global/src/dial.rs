@@ -1,4 +1,5 @@
-//! Connections from a node to others: it shows its own certificate, the newest, and takes only those of the cluster's CA.
+//! Opens mTLS connections to other nodes. The node presents its current certificate and trusts only
+//! the cluster CA.
 
 use std::fmt;
 use std::io;
@@ -12,32 +13,32 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Error};
 
-use torii_auth::tls::{ReloadableCert, ReloadableTrustStore, TlsError, client_config_showing};
-use torii_store::{Member, PeerTransport, sim::failpoint, tuned};
+use torii_auth::tls::{ReloadableCert, ReloadableTrustStore, TlsError, reloadable_client_config};
+use torii_store::{Member, PeerTransport, sim::failpoint, tune_endpoint};
 
-/// The way to other nodes. Cheap to clone.
+/// Creates gRPC channels to other nodes. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Dialer(Arc<ClientConfig>);
 
 impl Dialer {
-    /// Of a node that proves itself by `shown`.
+    /// Creates a dialer that authenticates with `certificate`.
     ///
     /// # Errors
-    /// When there is no TLS.
+    /// Fails if the TLS configuration cannot be built.
     pub(crate) fn new(
-        trusted: &ReloadableTrustStore,
-        shown: &ReloadableCert,
+        trust_store: &ReloadableTrustStore,
+        certificate: &ReloadableCert,
     ) -> Result<Self, TlsError> {
-        let tls = client_config_showing(trusted.clone(), shown.clone())?;
+        let tls = reloadable_client_config(trust_store.clone(), certificate.clone())?;
         Ok(Self(Arc::new(tls)))
     }
 
-    /// A channel that connects when it is used.
+    /// Returns a channel to `member` that connects on first use.
     pub(crate) fn channel(&self, member: &Member) -> Result<Channel, Error> {
-        let address = failpoint::detour(&member.address);
-        // TLS is the connector's: tonic's own takes a certificate once and for all.
-        let endpoint = tuned(Endpoint::from_shared(format!("http://{address}"))?);
-        // The certificate names the node by its name, whatever its address.
+        let address = failpoint::dial_address(&member.address);
+        // The connector handles TLS because tonic's TLS support cannot reload certificates.
+        let endpoint = tune_endpoint(Endpoint::from_shared(format!("http://{address}"))?);
+        // Verify the peer by its node name, which does not change with its address.
         let (tls, name) = (Arc::clone(&self.0), member.name.clone());
         let connector = tower::service_fn(move |_| {
             let (tls, name, address) = (Arc::clone(&tls), name.clone(), address.clone());
@@ -46,7 +47,7 @@ impl Dialer {
         Ok(endpoint.connect_with_connector_lazy(connector))
     }
 
-    /// The same for the store.
+    /// Returns a store transport that connects through this dialer.
     pub(crate) fn transport(&self) -> PeerTransport {
         let dialer = self.clone();
         PeerTransport::new(move |member| dialer.channel(member))

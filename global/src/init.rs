@@ -1,6 +1,7 @@
-//! `torii global init`: the folders of a new cluster, and the operator's way in.
+//! Implements `torii global init`, which creates the node directories and admin credentials of a
+//! new cluster.
 //!
-//! Pure but for the files it writes at the end: randomness comes from key generation only.
+//! The only side effects are writing files and generating random keys and IDs.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -18,148 +19,154 @@ use crate::node_dir::{
     BootstrapSecrets, ClusterFile, ClusterMember, KeyPem, NodeDir, NodeDirError, write_file,
 };
 
-/// Validity of a node's certificate. The node renews it long before its end ([`crate::members`]).
+/// Lifetime of a node certificate. Nodes renew it long before it expires ([`crate::members`]).
 pub(crate) const CERTIFICATE_VALIDITY: Duration = Duration::from_secs(30 * 24 * 3600);
-/// Name of the cluster's CA certificate.
+/// Subject name of the cluster CA certificate.
 pub(crate) const CA_NAME: &str = "Torii cluster CA";
-/// The serial of the first signing keys.
-pub(crate) const FIRST: u64 = 1;
+/// Serial number of the initial signing keys.
+pub(crate) const INITIAL_KEY_SERIAL: u64 = 1;
 
-/// Access for an operator; the caller makes a CLI context of it.
+/// Initial admin credentials, from which the caller builds a CLI context.
 #[derive(Clone)]
 pub struct GlobalAdminCredentials {
-    /// Address of every node.
+    /// Addresses of all nodes.
     pub addresses: Vec<IpAddr>,
-    /// PEM of the CA certificate.
+    /// Cluster CA certificate (PEM).
     pub ca_pem: String,
-    /// User token of the admin.
+    /// The admin's user token.
     pub token: String,
 }
 
 impl std::fmt::Debug for GlobalAdminCredentials {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("GlobalOperator")
+        f.debug_struct("GlobalAdminCredentials")
             .field("addresses", &self.addresses)
             .finish_non_exhaustive()
     }
 }
 
-/// Why a cluster's folders could not be made.
+/// An error creating the node directories of a cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum InitError {
-    /// No node.
-    #[error("a cluster needs at least one node: say --node NAME=ADDRESS")]
+    /// No nodes were specified.
+    #[error("a cluster needs at least one node: set --node NAME=ADDRESS")]
     NoNodes,
-    /// Two nodes with one name or address.
-    #[error("the {what} {value} is given twice: every node needs its own")]
-    Twice {
+    /// Two nodes have the same name or address.
+    #[error("duplicate node {field} {value}: names and addresses must be unique")]
+    Duplicate {
         /// `name` or `address`.
-        what: &'static str,
-        /// The value.
+        field: &'static str,
+        /// The duplicated value.
         value: String,
     },
-    /// The target is not empty.
-    #[error("{0} exists already: a cluster's keys are never overwritten; choose another --out")]
+    /// A node directory already exists.
+    #[error("{0} already exists, and cluster keys are never overwritten. Choose a different --out")]
     Exists(PathBuf),
-    /// Files.
+    /// A node directory cannot be read or written.
     #[error(transparent)]
-    Folder(#[from] NodeDirError),
-    /// CA files.
+    NodeDir(#[from] NodeDirError),
+    /// The CA cannot be loaded or created.
     #[error(transparent)]
-    Authority(#[from] local_ca::LocalCaError),
-    /// Certificates.
+    Ca(#[from] local_ca::LocalCaError),
+    /// A certificate cannot be issued.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// Keys.
+    /// A signing key cannot be generated.
     #[error(transparent)]
     Key(#[from] KeyError),
-    /// The admin token.
+    /// The admin token cannot be issued.
     #[error(transparent)]
     Token(#[from] IssueError),
 }
 
-/// Writes `OUT/NODE/` for every node and `OUT/ca/` for the operator to keep; gives the operator's way in.
+/// Writes `OUT/NODE/` for every node and `OUT/ca/` for the operator to keep, and returns the admin
+/// credentials.
 ///
-/// Makes an RSA key: not on an async worker.
+/// Blocks while it generates an RSA key, so do not call it on an async worker.
 ///
 /// # Errors
-/// When the members are not distinct, the target exists, or keys or files cannot be made.
+/// Fails if names or addresses are not unique, a node directory exists, or keys or files cannot be
+/// created.
 pub fn init(
     out: &Path,
     members: &[ClusterMember],
     now: Timestamp,
 ) -> Result<GlobalAdminCredentials, InitError> {
-    distinct(members)?;
-    if let Some(taken) = members
+    check_unique(members)?;
+    if let Some(existing) = members
         .iter()
         .map(|member| out.join(&member.name))
         .find(|path| path.exists())
     {
-        return Err(InitError::Exists(taken));
+        return Err(InitError::Exists(existing));
     }
     let ca = local_ca::load_or_create(&out.join("ca"), CA_NAME, now)?;
     let cluster_id = uuid::Uuid::new_v4().to_string();
-    let seed = seed(&ca, now)?;
+    let secrets = generate_secrets(&ca, now)?;
     let keys = StoreKeys::generate();
     for member in members {
-        let names = certified_names(&member.name, member.address);
+        let names = node_sans(&member.name, member.address);
         let cluster = ClusterFile {
             cluster_id: cluster_id.clone(),
             name: member.name.clone(),
             number: None,
             members: members.to_vec(),
         };
-        let folder = folder(&ca, cluster, &seed, &keys, &names, now)?;
-        folder.write(&out.join(&member.name))?;
+        let node_dir = build_node_dir(&ca, cluster, &secrets, &keys, &names, now)?;
+        node_dir.write(&out.join(&member.name))?;
     }
     write_file(
         &out.join(local_ca::CA_CERTIFICATE),
         ca.certificate_pem().as_bytes(),
         false,
     )?;
-    Ok(operator(&ca, members, &seed))
+    Ok(admin_credentials(&ca, members, &secrets))
 }
 
-/// The folder of a cluster of one: read, or made at first start. Its CA stays with it, so its certificate is issued
-/// anew at every start for the names it has then; its key stays, because other nodes may know it by now.
+/// Reads the node directory of a single-node cluster, or creates it on first start.
 ///
-/// The second value is the operator's way in, until the first start is done. `begun`: whether the node has data; one that
-/// has lost them has nobody to get them from, and so another first start.
+/// The directory holds the CA, so the certificate is reissued on every start with the current SANs.
+/// The node key is reused, because nodes that joined later may have pinned it.
+///
+/// Also returns the admin credentials until bootstrap has finished. `has_data` says whether the
+/// node's store has data. A single node that lost its data has no peer to recover from, so it
+/// bootstraps again.
 ///
 /// # Errors
-/// When keys or files cannot be made or read.
-pub fn single(
+/// Fails if keys or files cannot be created or read.
+pub fn init_single_node(
     path: &Path,
     address: IpAddr,
-    more: &[String],
+    extra_sans: &[String],
     now: Timestamp,
-    begun: bool,
+    has_data: bool,
 ) -> Result<(NodeDir, Option<GlobalAdminCredentials>), InitError> {
     let ca = local_ca::load_or_create(path, CA_NAME, now)?;
     let member = ClusterMember {
         name: "global-1".to_owned(),
         address,
     };
-    let mut names = certified_names(&member.name, address);
+    let mut names = node_sans(&member.name, address);
     names.push("localhost".to_owned());
-    names.extend(more.iter().cloned());
+    names.extend(extra_sans.iter().cloned());
     if NodeDir::exists(path) {
-        let mut known = NodeDir::read(path)?;
-        let request = CertificateRequest::for_key(&known.key_pem.0)?.request_pem;
+        let mut existing = NodeDir::read(path)?;
+        let request = CertificateRequest::for_key(&existing.key_pem.0)?.request_pem;
         let names = names.iter().map(String::as_str);
-        known.certificate_pem =
-            ca.certify(&request, &member.name, names, CERTIFICATE_VALIDITY, now)?;
-        known.write_certificate(path)?;
-        if known.seed.is_none() && !begun && known.cluster.members.len() == 1 {
-            let seed = seed(&ca, now)?;
-            seed.write(path)?;
-            known.seed = Some(seed);
+        existing.certificate_pem =
+            ca.sign_request(&request, &member.name, names, CERTIFICATE_VALIDITY, now)?;
+        existing.write_certificate(path)?;
+        if existing.bootstrap_secrets.is_none() && !has_data && existing.cluster.members.len() == 1
+        {
+            let secrets = generate_secrets(&ca, now)?;
+            secrets.write(path)?;
+            existing.bootstrap_secrets = Some(secrets);
         }
-        let seed = known.seed.as_ref();
-        let operator = seed.map(|seed| operator(&ca, &[member], seed));
-        return Ok((known, operator));
+        let secrets = existing.bootstrap_secrets.as_ref();
+        let admin = secrets.map(|secrets| admin_credentials(&ca, &[member], secrets));
+        return Ok((existing, admin));
     }
-    let seed = seed(&ca, now)?;
+    let secrets = generate_secrets(&ca, now)?;
     let cluster_id = uuid::Uuid::new_v4().to_string();
     let members = [member];
     let [member] = &members;
@@ -169,45 +176,55 @@ pub fn single(
         number: None,
         members: members.to_vec(),
     };
-    folder(&ca, cluster, &seed, &StoreKeys::generate(), &names, now)?.write(path)?;
-    // As it is on the disk: keys that were read from a file are kept there when they change.
-    Ok((NodeDir::read(path)?, Some(operator(&ca, &members, &seed))))
+    build_node_dir(&ca, cluster, &secrets, &StoreKeys::generate(), &names, now)?.write(path)?;
+    // Read the directory back, because only store keys loaded from a file are saved to that file
+    // when they rotate.
+    Ok((
+        NodeDir::read(path)?,
+        Some(admin_credentials(&ca, &members, &secrets)),
+    ))
 }
 
-fn distinct(members: &[ClusterMember]) -> Result<(), InitError> {
+fn check_unique(members: &[ClusterMember]) -> Result<(), InitError> {
     if members.is_empty() {
         return Err(InitError::NoNodes);
     }
     for (i, member) in members.iter().enumerate() {
         for other in members.iter().skip(i + 1) {
-            let (what, value) = if member.name == other.name {
+            let (field, value) = if member.name == other.name {
                 ("name", member.name.clone())
             } else if member.address == other.address {
                 ("address", member.address.to_string())
             } else {
                 continue;
             };
-            return Err(InitError::Twice { what, value });
+            return Err(InitError::Duplicate { field, value });
         }
     }
     Ok(())
 }
 
-/// Returns the names and addresses that a node's certificate is valid for.
-pub(crate) fn certified_names(name: &str, address: IpAddr) -> Vec<String> {
+/// Returns the default SANs of a node certificate.
+pub(crate) fn node_sans(name: &str, address: IpAddr) -> Vec<String> {
     vec![name.to_owned(), address.to_string()]
 }
 
-fn seed(ca: &Ca, now: Timestamp) -> Result<BootstrapSecrets, InitError> {
+fn generate_secrets(ca: &Ca, now: Timestamp) -> Result<BootstrapSecrets, InitError> {
     let key = SigningKey::generate()?;
     Ok(BootstrapSecrets {
-        admin_token: issue(&UserClaims::admin(), &key, FIRST, now, TEN_YEARS)?,
+        admin_token: issue(
+            &UserClaims::admin(),
+            &key,
+            INITIAL_KEY_SERIAL,
+            now,
+            TEN_YEARS,
+        )?,
         user_signing_key: key.to_pem()?,
         ca_key: ca.key_pem(),
     })
 }
 
-fn certificate(
+fn issue_certificate(
     ca: &Ca,
     name: &str,
     names: &[String],
@@ -221,18 +238,18 @@ fn certificate(
     )
 }
 
-fn folder(
+fn build_node_dir(
     ca: &Ca,
     cluster: ClusterFile,
-    seed: &BootstrapSecrets,
+    secrets: &BootstrapSecrets,
     keys: &StoreKeys,
     names: &[String],
     now: Timestamp,
 ) -> Result<NodeDir, InitError> {
-    let issued = certificate(ca, &cluster.name, names, now)?;
+    let issued = issue_certificate(ca, &cluster.name, names, now)?;
     Ok(NodeDir {
         cluster,
-        seed: Some(seed.clone()),
+        bootstrap_secrets: Some(secrets.clone()),
         ca_pem: ca.certificate_pem().to_owned(),
         certificate_pem: issued.certificate_pem,
         key_pem: KeyPem(issued.key_pem),
@@ -240,11 +257,15 @@ fn folder(
     })
 }
 
-fn operator(ca: &Ca, members: &[ClusterMember], seed: &BootstrapSecrets) -> GlobalAdminCredentials {
+fn admin_credentials(
+    ca: &Ca,
+    members: &[ClusterMember],
+    secrets: &BootstrapSecrets,
+) -> GlobalAdminCredentials {
     GlobalAdminCredentials {
         addresses: members.iter().map(|member| member.address).collect(),
         ca_pem: ca.certificate_pem().to_owned(),
-        token: seed.admin_token.clone(),
+        token: secrets.admin_token.clone(),
     }
 }
 
@@ -266,29 +287,29 @@ mod tests {
     }
 
     #[test]
-    fn every_node_gets_a_folder_of_the_same_cluster() {
+    fn init_writes_one_directory_per_node_with_same_cluster_id() {
         let out = tempfile::tempdir().unwrap();
         let members = [member("n1", 11), member("n2", 12), member("n3", 13)];
-        let operator = init(out.path(), &members, now()).unwrap();
-        let folders: Vec<_> = members
+        let admin = init(out.path(), &members, now()).unwrap();
+        let node_dirs: Vec<_> = members
             .iter()
             .map(|member| NodeDir::read(&out.path().join(&member.name)).unwrap())
             .collect();
         assert!(
-            folders
+            node_dirs
                 .iter()
-                .all(|folder| folder.cluster.members == members)
+                .all(|node_dir| node_dir.cluster.members == members)
         );
         assert!(
-            folders
+            node_dirs
                 .iter()
-                .all(|folder| folder.cluster.cluster_id == folders[0].cluster.cluster_id)
+                .all(|node_dir| node_dir.cluster.cluster_id == node_dirs[0].cluster.cluster_id)
         );
         assert!(
-            folders
+            node_dirs
                 .iter()
-                .filter_map(|folder| folder.seed.as_ref())
-                .all(|seed| seed.admin_token == operator.token)
+                .filter_map(|node_dir| node_dir.bootstrap_secrets.as_ref())
+                .all(|secrets| secrets.admin_token == admin.token)
         );
         assert!(matches!(
             init(out.path(), &members, now()),
@@ -297,47 +318,57 @@ mod tests {
     }
 
     #[test]
-    fn two_nodes_of_one_address_are_refused() {
+    fn duplicate_node_address_is_rejected() {
         let out = tempfile::tempdir().unwrap();
         let error = init(out.path(), &[member("n1", 11), member("n2", 11)], now()).unwrap_err();
         assert!(error.to_string().contains("127.0.0.11"), "{error}");
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_new_store_key_outlives_the_first_process_too() {
-        let place = tempfile::tempdir().unwrap();
-        let path = place.path().join("node");
+    async fn store_key_rotated_on_first_run_is_persisted() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("node");
         let address = IpAddr::from([127, 0, 0, 1]);
-        let (folder, _) = single(&path, address, &[], now(), false).unwrap();
-        let mut config = StoreConfig::single("one", place.path().join("store"));
-        config.keys = Some(folder.store_keys.clone());
+        let (node_dir, _) = init_single_node(&path, address, &[], now(), false).unwrap();
+        let mut config = StoreConfig::single("one", dir.path().join("store"));
+        config.keys = Some(node_dir.store_keys.clone());
         let store = Store::open(config, None).await.unwrap();
         let key = store.rotate_keys().await.unwrap();
         store.shutdown().await;
-        let kept = NodeDir::read(&path).unwrap().store_keys;
-        assert_eq!(kept.numbers().first(), Some(&key));
+        let saved = NodeDir::read(&path).unwrap().store_keys;
+        assert_eq!(saved.ids().first(), Some(&key));
     }
 
     #[test]
-    fn a_cluster_of_one_keeps_its_identity_and_gives_its_operator_a_way_in_at_first_start() {
+    fn single_node_keeps_identity_and_returns_admin_credentials_until_bootstrapped() {
         let data = tempfile::tempdir().unwrap();
         let address = IpAddr::from([127, 0, 0, 1]);
-        let start = |begun| single(data.path(), address, &[], now(), begun).unwrap();
-        let token =
-            |operator: Option<GlobalAdminCredentials>| operator.map(|operator| operator.token);
-        let (first, operator) = start(false);
-        let given = token(operator);
-        assert!(given.is_some());
-        assert_eq!(token(start(true).1), given, "it is not done yet");
+        let start =
+            |has_data| init_single_node(data.path(), address, &[], now(), has_data).unwrap();
+        let token = |admin: Option<GlobalAdminCredentials>| admin.map(|admin| admin.token);
+        let (first, admin) = start(false);
+        let first_token = token(admin);
+        assert!(first_token.is_some());
+        assert_eq!(
+            token(start(true).1),
+            first_token,
+            "bootstrap has not finished"
+        );
 
         BootstrapSecrets::delete(data.path()).unwrap();
-        let (later, operator) = start(true);
-        assert!(operator.is_none());
+        let (later, admin) = start(true);
+        assert!(admin.is_none());
         assert_eq!((first.cluster, first.ca_pem), (later.cluster, later.ca_pem));
 
-        let (lost, operator) = start(false);
-        let anew = token(operator);
-        assert!(anew.is_some() && anew != given, "its keys are lost too");
-        assert_eq!(lost.seed.map(|seed| seed.admin_token), anew);
+        let (lost, admin) = start(false);
+        let new_token = token(admin);
+        assert!(
+            new_token.is_some() && new_token != first_token,
+            "losing the data must produce a new admin token"
+        );
+        assert_eq!(
+            lost.bootstrap_secrets.map(|seed| seed.admin_token),
+            new_token
+        );
     }
 }

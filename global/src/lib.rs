@@ -1,7 +1,8 @@
-//! The replicated global control plane: first start, REST, KDS sessions, what zones report, and the nodes among each
-//! other.
+//! The Raft-replicated global control plane: cluster bootstrap and membership, the REST API, the
+//! KDS server, and zone status.
 //!
-//! Renders nothing and knows nothing of the zone crates: what passes between them is in `torii-proto` and `torii-sync`.
+//! This crate renders no Envoy configuration and does not depend on the zone crates. The types that
+//! it shares with them are in `torii-proto` and `torii-kds`.
 
 mod admission;
 mod bootstrap;

@@ -1,7 +1,9 @@
-//! Membership of the cluster: joining, leaving, leadership, and a node that comes back with nothing.
+//! Cluster membership: joining, removal, leadership transfer, and recovery of a node that lost its
+//! data.
 //!
-//! `plan` decides; the leader does it (`lead`); any node takes the operator's word (`routes`) and passes it on
-//! (`peer`). A node sees to its own place (`belong`).
+//! `plan` computes membership changes and `leader` executes them. Any node accepts operator
+//! requests (`routes`) and forwards them to the leader (`rpc`). Each node requests its own
+//! membership (`self_register`).
 
 pub mod api_types;
 mod certificate;
@@ -32,121 +34,121 @@ use crate::node_dir::NodeDir;
 
 use self::peer_authz::{PeerAuthorizer, PeerCaller};
 
-pub(crate) use self::certificate::keep as keep_certificate;
+pub(crate) use self::certificate::renew_periodically as renew_certificate;
 pub(crate) use self::routes::routes;
-pub(crate) use self::self_register::belong;
+pub(crate) use self::self_register::maintain_membership;
 
-/// Means to speak with the other nodes about members. Cheap to clone.
+/// Handle for membership operations and RPCs. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Members {
     store: Store,
     dialer: Dialer,
     keys: TokenKeys,
-    folder: Arc<NodeDir>,
-    /// Certificate and key by which this node proves itself.
-    shown: ReloadableCert,
-    present: CurrentTrust,
-    gate: PeerAuthorizer,
-    /// Held from a look at the membership until what follows from it is done: of two changes at a time, the later would undo the
-    /// earlier.
-    changing: Arc<Mutex<()>>,
-    /// By what else than its address clients reach this node.
-    more: Arc<[String]>,
+    node_dir: Arc<NodeDir>,
+    /// The certificate and key that this node presents.
+    certificate: ReloadableCert,
+    trust: CurrentTrust,
+    authorizer: PeerAuthorizer,
+    /// Held from reading the membership until the resulting change completes. Otherwise, the later
+    /// of two concurrent changes would undo the earlier one.
+    change_lock: Arc<Mutex<()>>,
+    /// Additional SANs for this node's certificate.
+    extra_sans: Arc<[String]>,
 }
 
 impl Members {
-    /// Of this node, which starts from `folder`.
+    /// Creates the handle for the node that `node_dir` describes.
     pub(crate) fn new(
         store: Store,
         keys: TokenKeys,
-        folder: &NodeDir,
+        node_dir: &NodeDir,
         dialer: Dialer,
-        shown: ReloadableCert,
-        present: CurrentTrust,
+        certificate: ReloadableCert,
+        trust: CurrentTrust,
     ) -> Self {
         Self {
-            gate: PeerAuthorizer::new(store.clone(), folder),
-            changing: Arc::default(),
+            authorizer: PeerAuthorizer::new(store.clone(), node_dir),
+            change_lock: Arc::default(),
             store,
             dialer,
             keys,
-            folder: Arc::new(folder.clone()),
-            shown,
-            present,
-            more: Arc::default(),
+            node_dir: Arc::new(node_dir.clone()),
+            certificate,
+            trust,
+            extra_sans: Arc::default(),
         }
     }
 
-    /// With more names and addresses that clients reach this node by.
-    pub(crate) fn reached_by(mut self, more: &[String]) -> Self {
-        self.more = more.into();
+    /// Adds DNS names and IP addresses to the SANs of this node's certificate.
+    pub(crate) fn with_extra_sans(mut self, extra_sans: &[String]) -> Self {
+        self.extra_sans = extra_sans.into();
         self
     }
 
-    /// The replicated state.
+    /// Returns the replicated store.
     pub(crate) fn store(&self) -> &Store {
         &self.store
     }
 
-    /// Authorities that this node trusts.
-    pub(crate) fn present(&self) -> &CurrentTrust {
-        &self.present
+    /// Returns the CAs that this node trusts.
+    pub(crate) fn trust(&self) -> &CurrentTrust {
+        &self.trust
     }
 
-    /// Name of this node.
+    /// Returns the name of this node.
     pub(crate) fn name(&self) -> &str {
-        &self.folder.cluster.name
+        &self.node_dir.cluster.name
     }
 
-    /// Names of all nodes.
+    /// Returns the names of all members.
     pub(crate) fn names(&self) -> Vec<String> {
-        let nodes = self.now().nodes.into_iter();
+        let nodes = self.membership().nodes.into_iter();
         nodes.map(|node| node.name).collect()
     }
 
-    /// Name of the authority whose certificate this node shows.
+    /// Returns the name of the CA that issued this node's certificate.
     pub(crate) fn issuer(&self) -> String {
-        self.shown.info().issuer.clone()
+        self.certificate.info().issuer.clone()
     }
 
-    /// PEM of all authorities that are to be trusted as this cluster.
-    pub(crate) fn certificates(&self) -> String {
-        let succession = ca_state::of(&self.store.view());
-        succession.map_or_else(
-            || self.folder.ca_pem.clone(),
-            |succession| succession.authorities.bundle(),
+    /// Returns the cluster's trust bundle (PEM).
+    pub(crate) fn trust_bundle_pem(&self) -> String {
+        let rotation = ca_state::load(&self.store.view());
+        rotation.map_or_else(
+            || self.node_dir.ca_pem.clone(),
+            |rotation| rotation.trust_bundle.bundle(),
         )
     }
 
-    /// Gate of this node's peer port, which knows who may call.
-    pub(crate) fn gate(&self) -> &PeerAuthorizer {
-        &self.gate
+    /// Returns the authorizer of this node's peer port.
+    pub(crate) fn authorizer(&self) -> &PeerAuthorizer {
+        &self.authorizer
     }
 
-    /// Address of this node.
+    /// Returns the address of this node.
     fn address(&self) -> IpAddr {
-        let this = self.folder.this();
-        this.map_or(IpAddr::V4(Ipv4Addr::LOCALHOST), |this| this.address)
+        let local = self.node_dir.local_member();
+        local.map_or(IpAddr::V4(Ipv4Addr::LOCALHOST), |local| local.address)
     }
 
-    fn reached(&self) -> certificate::NodeSans<'_> {
+    fn sans(&self) -> certificate::NodeSans<'_> {
         certificate::NodeSans {
             address: self.address(),
-            more: &self.more,
+            extra: &self.extra_sans,
         }
     }
 
-    /// Identity of this node, as others see it when it calls.
+    /// Returns this node's identity as its peers see it.
     fn caller(&self) -> PeerCaller {
-        PeerCaller::from(&*self.shown.info())
+        PeerCaller::from(&*self.certificate.info())
     }
 
-    /// Service for the peer port, which answers other nodes.
+    /// Returns the membership gRPC service for the peer port.
     pub(crate) fn service(&self) -> MemberPeerServer<Self> {
         MemberPeerServer::new(self.clone())
     }
 
-    fn now(&self) -> Membership {
+    fn membership(&self) -> Membership {
         self.store.members().borrow().clone()
     }
 }
@@ -159,11 +161,11 @@ impl fmt::Debug for Members {
     }
 }
 
-/// Fingerprint of the key that a certificate (PEM) is for.
-fn key_of(certificate: &str) -> Result<String, TlsError> {
+/// Returns the fingerprint of the public key in a PEM certificate.
+fn key_fingerprint(certificate: &str) -> Result<String, TlsError> {
     let certificates = certificates_from_pem(certificate.as_bytes())?;
     let leaf = certificates.first().ok_or(TlsError::NoPem("certificate"))?;
-    Ok(CertificateInfo::read(leaf)?.key_fingerprint())
+    Ok(CertificateInfo::parse(leaf)?.key_fingerprint())
 }
 
 fn member(node: &Node) -> Member {

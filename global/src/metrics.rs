@@ -1,4 +1,4 @@
-//! Names and units of the global's metrics, and the only places that record them.
+//! Defines and records the metrics of the global control plane.
 
 use std::time::Duration;
 
@@ -6,61 +6,61 @@ use torii_api::admin::expiry;
 use torii_auth::tls::CertificateInfo;
 use torii_telemetry::metrics::{Description, Type};
 
-const ZONE_STORED: &str = "torii_global_zone_stored_seconds";
-const ZONE_REJECTIONS: &str = "torii_global_zone_rejections_total";
+const SYNC_DURATION: &str = "torii_kds_sync_duration_seconds";
+const NACKS: &str = "torii_kds_nacks_total";
 const UNAUTHENTICATED_ZONES: &str = "torii_global_unauthenticated_zones";
 
-/// Every metric of this crate.
+/// Descriptions of all metrics of this crate.
 const DESCRIPTIONS: &[Description] = &[
     Description::new(expiry::METRIC, Type::Gauge, expiry::METRIC_HELP),
     Description::new(
-        ZONE_STORED,
+        SYNC_DURATION,
         Type::Histogram,
-        "From the change feed of this node to the zone's word that it has stored the revision.",
+        "Time from a revision appearing on this node's watch stream until a zone acknowledges storing it.",
     ),
     Description::new(
-        ZONE_REJECTIONS,
+        NACKS,
         Type::Counter,
-        "Responses that a zone refused, by kind.",
+        "Number of KDS responses that a zone rejected (NACKs), by kind.",
     ),
     Description::new(
         UNAUTHENTICATED_ZONES,
         Type::Gauge,
-        "Zone names that the operator admits without a token.",
+        "Number of zone names allowed to connect without a token.",
     ),
 ];
 
-/// Tells the recorder what the metrics of a node mean.
+/// Registers the descriptions of a node's metrics with the recorder.
 pub fn describe() {
     torii_telemetry::metrics::describe(DESCRIPTIONS);
     torii_store::metrics::describe();
     torii_reconcile::metrics::describe();
 }
 
-/// A zone has stored a revision.
-pub(crate) fn stored_in_zone(after: Duration) {
-    metrics::histogram!(ZONE_STORED).record(after);
+/// Records how long a zone took to store a revision.
+pub(crate) fn record_sync_duration(elapsed: Duration) {
+    metrics::histogram!(SYNC_DURATION).record(elapsed);
 }
 
-/// A zone refused resources of a kind.
-pub(crate) fn rejected(kind: &str) {
-    metrics::counter!(ZONE_REJECTIONS, "kind" => kind.to_owned()).increment(1);
+/// Counts a NACK from a zone for resources of `kind`.
+pub(crate) fn record_nack(kind: &str) {
+    metrics::counter!(NACKS, "kind" => kind.to_owned()).increment(1);
 }
 
-/// Records how many names the operator admits without a token.
-pub(crate) fn unauthenticated_zones(count: usize) {
+/// Records the number of zone names allowed to connect without a token.
+pub(crate) fn set_unauthenticated_zones(count: usize) {
     metrics::gauge!(UNAUTHENTICATED_ZONES).set(count as f64);
 }
 
-/// The node shows this certificate.
-pub(crate) fn certificate_ends(certificate: &CertificateInfo) {
-    metrics::gauge!(expiry::METRIC, "what" => "node certificate").set(certificate.not_after as f64);
+/// Records the expiry of the node's current certificate.
+pub(crate) fn set_certificate_expiry(certificate: &CertificateInfo) {
+    metrics::gauge!(expiry::METRIC, "kind" => "node certificate").set(certificate.not_after as f64);
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
-    fn names_follow_the_rules() {
+    fn metric_names_follow_conventions() {
         assert_eq!(
             torii_telemetry::metrics::name_problems(super::DESCRIPTIONS),
             Vec::<String>::new()

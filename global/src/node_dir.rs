@@ -1,6 +1,8 @@
-//! The folder of a node: its certificate, the cluster's CA certificate, the member list, and the seed of first start.
+//! The node directory: the node's certificate and key, the cluster CA certificate, the member list,
+//! and the bootstrap secrets.
 //!
-//! `torii global init` writes one per node; a cluster of one writes its own at first start.
+//! `torii global init` writes one directory per node. A single-node cluster writes its own on first
+//! start.
 
 use std::fmt;
 use std::fs;
@@ -19,63 +21,64 @@ use torii_auth::tls::{
 };
 use torii_store::StoreKeys;
 
-const CLUSTER: &str = "cluster.yaml";
-const SEED: &str = "seed.yaml";
-const CERTIFICATE: &str = "node.crt";
-const KEY: &str = "node.key";
-/// The key of a renewed certificate, until that one is in its place.
-const NEXT_KEY: &str = "node.key.next";
-const STORE_KEYS: &str = "store.keys";
+const CLUSTER_FILE: &str = "cluster.yaml";
+const BOOTSTRAP_SECRETS_FILE: &str = "seed.yaml";
+const CERTIFICATE_FILE: &str = "node.crt";
+const KEY_FILE: &str = "node.key";
+/// Holds the key of a renewed certificate until the certificate has been written.
+const NEXT_KEY_FILE: &str = "node.key.next";
+const STORE_KEYS_FILE: &str = "store.keys";
 
-/// Members of the cluster, and which of them this folder is for.
+/// Contents of `cluster.yaml`: the member list and this node's identity.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ClusterFile {
-    /// Id of the cluster: zones remember it.
+    /// Cluster ID. Zones use it to recognize their global control plane.
     pub cluster_id: String,
     /// Name of this node.
     pub name: String,
-    /// Number of this node in the cluster, once it has been a member.
+    /// Node number in the cluster, set once the node has become a member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub number: Option<u64>,
-    /// Every node.
+    /// All members, including this node.
     pub members: Vec<ClusterMember>,
 }
 
-/// Secrets that the first leader puts into the store. Shows nothing of itself.
+/// Secrets that the first leader commits to the store. The `Debug` output is redacted.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct BootstrapSecrets {
-    /// PEM of the key that user tokens are signed with.
+    /// Signing key for user tokens (PEM).
     pub user_signing_key: String,
-    /// The operator's token.
+    /// The initial admin token.
     pub admin_token: String,
-    /// PEM of the key of the cluster's CA, so that nodes can be added.
+    /// Key of the cluster CA (PEM), needed to add nodes.
     pub ca_key: String,
 }
 
 impl BootstrapSecrets {
-    /// Writes it into a node's folder.
+    /// Writes the secrets to a node directory.
     ///
     /// # Errors
-    /// When the file cannot be written.
-    pub(crate) fn write(&self, folder: &Path) -> Result<(), NodeDirError> {
-        let text = to_yaml(self, folder)?;
-        write_file(&folder.join(SEED), text.as_bytes(), true)
+    /// Fails if the file cannot be written.
+    pub(crate) fn write(&self, dir: &Path) -> Result<(), NodeDirError> {
+        let text = to_yaml(self, dir)?;
+        write_file(&dir.join(BOOTSTRAP_SECRETS_FILE), text.as_bytes(), true)
     }
 
-    /// Deletes it from a node's folder, if it is there: it is in the store, encrypted.
+    /// Deletes the secrets from a node directory, if present. Call this once the store holds an
+    /// encrypted copy.
     ///
     /// # Errors
-    /// When the file cannot be deleted.
-    pub(crate) fn delete(folder: &Path) -> Result<(), NodeDirError> {
-        let path = folder.join(SEED);
+    /// Fails if the file cannot be deleted.
+    pub(crate) fn delete(dir: &Path) -> Result<(), NodeDirError> {
+        let path = dir.join(BOOTSTRAP_SECRETS_FILE);
         let deleted = match fs::remove_file(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-            deleted => deleted.and_then(|()| fs::File::open(folder)?.sync_all()),
+            deleted => deleted.and_then(|()| fs::File::open(dir)?.sync_all()),
         };
         deleted.map_err(|source| NodeDirError::File {
-            what: "delete",
+            operation: "delete",
             path,
             source,
         })
@@ -83,10 +86,11 @@ impl BootstrapSecrets {
 }
 
 impl ClusterFile {
-    /// Takes over who the members are; whether that is news. A list without the node itself is none for its folder.
-    pub(crate) fn learn(&mut self, members: Vec<ClusterMember>, number: u64) -> bool {
-        let own = members.iter().any(|member| member.name == self.name);
-        if !own || (self.members == members && self.number.is_some()) {
+    /// Updates the member list and returns whether anything changed. Ignores a list that does not
+    /// include this node.
+    pub(crate) fn update_members(&mut self, members: Vec<ClusterMember>, number: u64) -> bool {
+        let includes_self = members.iter().any(|member| member.name == self.name);
+        if !includes_self || (self.members == members && self.number.is_some()) {
             return false;
         }
         self.members = members;
@@ -94,49 +98,51 @@ impl ClusterFile {
         true
     }
 
-    /// Writes the list into a node's folder.
+    /// Writes `cluster.yaml` to a node directory.
     ///
     /// # Errors
-    /// When the file cannot be written.
-    pub(crate) fn write(&self, folder: &Path) -> Result<(), NodeDirError> {
+    /// Fails if the file cannot be written.
+    pub(crate) fn write(&self, dir: &Path) -> Result<(), NodeDirError> {
         write_file(
-            &folder.join(CLUSTER),
-            to_yaml(self, folder)?.as_bytes(),
+            &dir.join(CLUSTER_FILE),
+            to_yaml(self, dir)?.as_bytes(),
             false,
         )
     }
 }
 
-/// Whether a node can have this name: it is part of paths and certificates.
+/// Returns whether `name` is a valid node name: 1 to 63 lowercase letters, digits or hyphens. Node
+/// names appear in paths and certificates.
 pub fn is_node_name(name: &str) -> bool {
-    let fits = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    !name.is_empty() && name.len() <= 63 && name.chars().all(fits)
+    let is_valid_char = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    !name.is_empty() && name.len() <= 63 && name.chars().all(is_valid_char)
 }
 
 impl fmt::Debug for BootstrapSecrets {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Seed(…)")
+        f.write_str("BootstrapSecrets(…)")
     }
 }
 
-/// Everything in a node's folder.
+/// The contents of a node directory.
 #[derive(Clone, Debug)]
 pub struct NodeDir {
-    /// Members of the cluster, and which of them this node is.
+    /// The member list and this node's identity.
     pub cluster: ClusterFile,
-    /// For the first leader; `None` once the first start is done, and on a node that has joined.
-    pub seed: Option<BootstrapSecrets>,
-    /// PEM of the cluster's CA certificate; of two while one succeeds the other.
+    /// Secrets for the first leader. `None` after bootstrap, and on a node that joined an existing
+    /// cluster.
+    pub bootstrap_secrets: Option<BootstrapSecrets>,
+    /// Cluster CA certificate (PEM). Contains two certificates during a CA rotation.
     pub ca_pem: String,
-    /// PEM of the node's certificate.
+    /// The node's certificate (PEM).
     pub certificate_pem: String,
-    /// PEM of the node's key.
+    /// The node's private key (PEM).
     pub key_pem: KeyPem,
-    /// Keys with which the store encrypts its data; the same on every node.
+    /// Keys for encryption at rest, shared by all nodes.
     pub store_keys: StoreKeys,
 }
 
-/// A private key that does not show itself.
+/// A PEM private key with redacted `Debug` output.
 #[derive(Clone)]
 pub struct KeyPem(pub String);
 
@@ -146,123 +152,125 @@ impl fmt::Debug for KeyPem {
     }
 }
 
-/// A folder that cannot be used.
+/// An error accessing a node directory.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeDirError {
-    /// A file cannot be read or written.
-    #[error("cannot {what} {path}: {source}")]
+    /// A file operation failed.
+    #[error("failed to {operation} {path}: {source}")]
     File {
-        /// `read` or `write`.
-        what: &'static str,
-        /// The file.
+        /// The operation, such as `read` or `write`.
+        operation: &'static str,
+        /// Path of the file.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
-    /// A file is not what it should be.
-    #[error("{path} is not valid: {reason}; make the folder again with `torii global init`")]
+    /// A file has invalid contents.
+    #[error("invalid {path}: {reason}. Recreate the node directory with `torii global init`")]
     Content {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// The parser's words.
+        /// The parse error.
         reason: String,
     },
 }
 
 impl NodeDir {
-    /// Whether there is a node's folder at this path.
+    /// Returns whether `path` contains a node directory.
     pub fn exists(path: &Path) -> bool {
-        path.join(CLUSTER).exists()
+        path.join(CLUSTER_FILE).exists()
     }
 
-    /// Reads a folder.
+    /// Reads a node directory.
     ///
     /// # Errors
-    /// When a file is missing or not valid.
+    /// Fails if a file is missing or invalid.
     pub fn read(path: &Path) -> Result<Self, NodeDirError> {
-        let cluster: ClusterFile = read_yaml(&path.join(CLUSTER))?;
+        let cluster: ClusterFile = read_yaml(&path.join(CLUSTER_FILE))?;
         if !cluster
             .members
             .iter()
             .any(|member| member.name == cluster.name)
         {
             return Err(NodeDirError::Content {
-                path: path.join(CLUSTER),
-                reason: format!("`members` does not name the node itself, {}", cluster.name),
+                path: path.join(CLUSTER_FILE),
+                reason: format!("`members` does not include this node ({})", cluster.name),
             });
         }
         Ok(Self {
             cluster,
-            seed: path
-                .join(SEED)
+            bootstrap_secrets: path
+                .join(BOOTSTRAP_SECRETS_FILE)
                 .exists()
-                .then(|| read_yaml(&path.join(SEED)))
+                .then(|| read_yaml(&path.join(BOOTSTRAP_SECRETS_FILE)))
                 .transpose()?,
             ca_pem: read_text(&path.join(CA_CERTIFICATE))?,
-            certificate_pem: read_text(&path.join(CERTIFICATE))?,
+            certificate_pem: read_text(&path.join(CERTIFICATE_FILE))?,
             key_pem: read_key(path)?,
-            store_keys: read_keys(&path.join(STORE_KEYS))?,
+            store_keys: read_keys(&path.join(STORE_KEYS_FILE))?,
         })
     }
 
-    /// Writes a folder; the member list comes last, so that a folder is whole when it [exists](Self::exists).
+    /// Writes a node directory. The member list is written last, so a directory that
+    /// [exists](Self::exists) is complete.
     ///
     /// # Errors
-    /// When a file cannot be written.
+    /// Fails if a file cannot be written.
     pub fn write(&self, path: &Path) -> Result<(), NodeDirError> {
         fs::create_dir_all(path).map_err(|source| NodeDirError::File {
-            what: "create",
+            operation: "create",
             path: path.to_owned(),
             source,
         })?;
         write_file(&path.join(CA_CERTIFICATE), self.ca_pem.as_bytes(), false)?;
         self.write_certificate(path)?;
-        let keys = path.join(STORE_KEYS);
+        let keys = path.join(STORE_KEYS_FILE);
         self.store_keys
             .save(&keys)
             .map_err(|source| NodeDirError::File {
-                what: "write",
+                operation: "write",
                 path: keys,
                 source,
             })?;
-        if let Some(seed) = &self.seed {
-            seed.write(path)?;
+        if let Some(bootstrap_secrets) = &self.bootstrap_secrets {
+            bootstrap_secrets.write(path)?;
         }
         self.cluster.write(path)
     }
 
-    /// Writes the node's key and certificate only.
+    /// Writes only the node's key and certificate.
     ///
     /// # Errors
-    /// When a file cannot be written.
+    /// Fails if a file cannot be written.
     pub fn write_certificate(&self, path: &Path) -> Result<(), NodeDirError> {
-        write_file(&path.join(KEY), self.key_pem.0.as_bytes(), true)?;
+        write_file(&path.join(KEY_FILE), self.key_pem.0.as_bytes(), true)?;
         write_file(
-            &path.join(CERTIFICATE),
+            &path.join(CERTIFICATE_FILE),
             self.certificate_pem.as_bytes(),
             false,
         )
     }
 
-    /// Puts a renewed certificate (PEM) with its key into a node's folder: at every moment there is a pair that fits.
+    /// Replaces the node's certificate and key (PEM). The directory holds a matching pair even
+    /// after a crash.
     ///
     /// # Errors
-    /// When a file cannot be written.
+    /// Fails if a file cannot be written.
     pub(crate) fn replace_certificate(
         path: &Path,
         certificate: &str,
         key: &str,
     ) -> Result<(), NodeDirError> {
-        write_file(&path.join(NEXT_KEY), key.as_bytes(), true)?;
-        write_file(&path.join(CERTIFICATE), certificate.as_bytes(), false)?;
-        rename(path, NEXT_KEY, KEY)
+        write_file(&path.join(NEXT_KEY_FILE), key.as_bytes(), true)?;
+        write_file(&path.join(CERTIFICATE_FILE), certificate.as_bytes(), false)?;
+        rename(path, NEXT_KEY_FILE, KEY_FILE)
     }
 
-    /// Returns the certificate and the key by which the node proves itself.
+    /// Returns the certificate and key that the node presents.
     ///
     /// # Errors
-    /// When key and certificate are none, or do not belong together.
-    pub(crate) fn shown(&self) -> Result<ReloadableCert, TlsError> {
+    /// Fails if the certificate or key is invalid, or if they do not match.
+    pub(crate) fn certificate(&self) -> Result<ReloadableCert, TlsError> {
         let certificate = self.certificate_pem.as_bytes();
         ReloadableCert::new(TlsIdentity::from_pem(
             certificate,
@@ -270,16 +278,16 @@ impl NodeDir {
         )?)
     }
 
-    /// Returns the CAs by whose certificates the node trusts others as members of its cluster.
+    /// Returns the trust store for verifying other nodes of the cluster.
     ///
     /// # Errors
-    /// When the certificate of the CA cannot be used.
-    pub(crate) fn trusted(&self) -> Result<ReloadableTrustStore, TlsError> {
+    /// Fails if a CA certificate is invalid.
+    pub(crate) fn trust_store(&self) -> Result<ReloadableTrustStore, TlsError> {
         ReloadableTrustStore::new(&certificates_from_pem(self.ca_pem.as_bytes())?)
     }
 
-    /// Says where the node is now.
-    pub(crate) fn place(&mut self, address: IpAddr) {
+    /// Sets this node's address in the member list.
+    pub(crate) fn set_address(&mut self, address: IpAddr) {
         let name = &self.cluster.name;
         for member in &mut self.cluster.members {
             if member.name == *name {
@@ -288,8 +296,8 @@ impl NodeDir {
         }
     }
 
-    /// The member that the folder is for.
-    pub fn this(&self) -> Option<&ClusterMember> {
+    /// Returns this node's entry in the member list.
+    pub fn local_member(&self) -> Option<&ClusterMember> {
         self.cluster
             .members
             .iter()
@@ -304,7 +312,7 @@ pub(crate) fn write_file(path: &Path, content: &[u8], private: bool) -> Result<(
         write_public(path, content)
     };
     written.map_err(|source| NodeDirError::File {
-        what: "write",
+        operation: "write",
         path: path.to_owned(),
         source,
     })
@@ -312,32 +320,33 @@ pub(crate) fn write_file(path: &Path, content: &[u8], private: bool) -> Result<(
 
 fn read_text(path: &Path) -> Result<String, NodeDirError> {
     fs::read_to_string(path).map_err(|source| NodeDirError::File {
-        what: "read",
+        operation: "read",
         path: path.to_owned(),
         source,
     })
 }
 
-/// The key of the certificate that is there; finishes a replacement that was cut off.
+/// Reads the key that matches the stored certificate, and completes an interrupted replacement if
+/// necessary.
 fn read_key(path: &Path) -> Result<KeyPem, NodeDirError> {
-    let next = path.join(NEXT_KEY);
+    let next = path.join(NEXT_KEY_FILE);
     if next.exists() {
-        let (certificate, key) = (read_text(&path.join(CERTIFICATE))?, read_text(&next)?);
-        let fits = TlsIdentity::from_pem(certificate.as_bytes(), key.as_bytes())
+        let (certificate, key) = (read_text(&path.join(CERTIFICATE_FILE))?, read_text(&next)?);
+        let pair = TlsIdentity::from_pem(certificate.as_bytes(), key.as_bytes())
             .and_then(ReloadableCert::new);
-        if fits.is_ok() {
-            rename(path, NEXT_KEY, KEY)?;
+        if pair.is_ok() {
+            rename(path, NEXT_KEY_FILE, KEY_FILE)?;
         }
     }
-    Ok(KeyPem(read_text(&path.join(KEY))?))
+    Ok(KeyPem(read_text(&path.join(KEY_FILE))?))
 }
 
-fn rename(folder: &Path, from: &str, to: &str) -> Result<(), NodeDirError> {
-    let renamed = fs::rename(folder.join(from), folder.join(to));
-    let renamed = renamed.and_then(|()| fs::File::open(folder)?.sync_all());
+fn rename(dir: &Path, from: &str, to: &str) -> Result<(), NodeDirError> {
+    let renamed = fs::rename(dir.join(from), dir.join(to));
+    let renamed = renamed.and_then(|()| fs::File::open(dir)?.sync_all());
     renamed.map_err(|source| NodeDirError::File {
-        what: "write",
-        path: folder.join(to),
+        operation: "write",
+        path: dir.join(to),
         source,
     })
 }
@@ -351,7 +360,8 @@ fn read_keys(path: &Path) -> Result<StoreKeys, NodeDirError> {
 
 fn read_yaml<T: DeserializeOwned>(path: &Path) -> Result<T, NodeDirError> {
     let text = read_text(path)?;
-    // Without a snippet: the seed has private keys.
+    // Omit the source snippet from errors, because the bootstrap secrets file contains private
+    // keys.
     let options = serde_saphyr::options! { with_snippet: false };
     serde_saphyr::from_str_with_options(&text, options).map_err(|error| NodeDirError::Content {
         path: path.to_owned(),

@@ -1,4 +1,4 @@
-//! Nodes of a cluster as each other's peers: names, numbers and addresses, and TLS with the cluster's CA.
+//! Peer names, numbers and addresses, and the TLS configuration of a node's ports.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -12,30 +12,30 @@ use torii_store::{Member, Membership, node_id};
 use crate::config::PEER_PORT;
 use crate::node_dir::{self, NodeDir};
 
-/// The store's view of the members: peer addresses are the node's address with the peer port.
-pub(crate) fn members(folder: &NodeDir) -> Vec<Member> {
-    let members = folder.cluster.members.iter();
+/// Returns the members in the node directory as store peers.
+pub(crate) fn members(dir: &NodeDir) -> Vec<Member> {
+    let members = dir.cluster.members.iter();
     members
         .map(|member| Member::new(&member.name, &peer_address(member.address)))
         .collect()
 }
 
-/// Returns the address and port at which a node of this address serves the others.
+/// Returns the peer port address of the node at `address`.
 pub(crate) fn peer_address(address: IpAddr) -> String {
     SocketAddr::new(address, PEER_PORT).to_string()
 }
 
-/// The number that a node has in the log until it loses its data.
-pub(crate) fn number(folder: &NodeDir) -> u64 {
-    let cluster = &folder.cluster;
+/// Returns the node's Raft ID, which it keeps until it loses its data.
+pub(crate) fn raft_id(dir: &NodeDir) -> u64 {
+    let cluster = &dir.cluster;
     cluster.number.unwrap_or_else(|| node_id(&cluster.name))
 }
 
-/// The members as folders list them, by name.
-pub(crate) fn listed(now: &Membership) -> Vec<node_dir::ClusterMember> {
+/// Converts a membership to the member list of a node directory, sorted by name.
+pub(crate) fn member_list(membership: &Membership) -> Vec<node_dir::ClusterMember> {
     let mut members = BTreeMap::new();
-    // For a moment a name can have two numbers: who votes counts.
-    let (voters, learners): (Vec<_>, Vec<_>) = now.nodes.iter().partition(|node| node.voter);
+    // A name can briefly belong to two node IDs. The voter takes precedence.
+    let (voters, learners): (Vec<_>, Vec<_>) = membership.nodes.iter().partition(|node| node.voter);
     for node in learners.into_iter().chain(voters) {
         if let Ok(address) = node.address.parse::<SocketAddr>() {
             members.insert(node.name.clone(), address.ip());
@@ -47,17 +47,18 @@ pub(crate) fn listed(now: &Membership) -> Vec<node_dir::ClusterMember> {
         .collect()
 }
 
-/// TLS of the peer port: a certificate of a CA of the cluster is required. Whose it is, is the affair of the members' gate.
+/// Returns the TLS configuration of the peer port, which requires a client certificate from the
+/// cluster CA. `PeerAuthorizer` checks the caller's identity.
 pub(crate) fn server_tls(
-    trusted: &ReloadableTrustStore,
-    shown: &ReloadableCert,
+    trust_store: &ReloadableTrustStore,
+    certificate: &ReloadableCert,
 ) -> Result<Arc<ServerConfig>, TlsError> {
-    tls::server_config_showing(shown.clone(), ClientAuth::Present(trusted))
+    tls::reloadable_server_config(certificate.clone(), ClientAuth::Reloadable(trust_store))
 }
 
-/// TLS of the ports that users and zones call.
-pub(crate) fn public_tls(shown: &ReloadableCert) -> Result<Arc<ServerConfig>, TlsError> {
-    tls::server_config_showing(shown.clone(), ClientAuth::None)
+/// Returns the TLS configuration of the REST and KDS ports.
+pub(crate) fn public_tls(certificate: &ReloadableCert) -> Result<Arc<ServerConfig>, TlsError> {
+    tls::reloadable_server_config(certificate.clone(), ClientAuth::None)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The node's ports: each one with its listener, its TLS and what it serves. Decides nothing.
+//! Binds and serves the ports of a node.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -22,17 +22,17 @@ use crate::members::{Members, peer_authz};
 use crate::peers;
 use crate::zone_query::ZoneQueryRouter;
 
-/// Listeners of a node.
+/// The bound listeners of a node.
 #[derive(Debug)]
 pub(crate) struct GlobalPorts {
-    /// A cluster of one can do without.
+    /// `None` if a single-node cluster could not bind the peer port.
     peers: Option<TcpListener>,
     kds: TcpListener,
     api: TcpListener,
     plain: PlaintextListeners,
 }
 
-/// Routes that each port serves.
+/// The router for each port.
 pub(crate) struct GlobalRouters {
     pub(crate) peers: Router,
     pub(crate) kds: Router,
@@ -41,49 +41,50 @@ pub(crate) struct GlobalRouters {
     pub(crate) http: Router,
 }
 
-/// The port for peers while it is served. It closes after the others: what clients and zones have begun needs the peers
-/// to end, and streams from the leader end with the store.
+/// Handle of the running peer port. It closes last, because in-flight client and zone requests need
+/// the peers to complete, and the leader's streams end only when the store stops.
 pub(crate) struct PeerPort {
     tasks: Tasks,
     stop: CancellationToken,
 }
 
 impl PeerPort {
-    /// Closes it once the store has stopped, within `deadline`.
+    /// Closes the port and waits up to `deadline` for its tasks. Call this after the store has
+    /// stopped.
     pub(crate) async fn close(self, deadline: Duration) {
         self.stop.cancel();
         self.tasks.join(deadline).await;
     }
 }
 
-/// Builds the router of the port for peers, for those that the gate lets through.
-pub(crate) fn for_peers(store: &Store, members: &Members, desk: &ZoneQueryRouter) -> Router {
+/// Builds the router of the peer port, behind the membership check.
+pub(crate) fn peer_router(store: &Store, members: &Members, queries: &ZoneQueryRouter) -> Router {
     let services = Routes::new(store.peer_service())
         .add_service(members.service())
-        .add_service(StatusPeerServer::new(desk.shared.clone()))
-        .add_service(desk.service())
+        .add_service(StatusPeerServer::new(queries.shared.clone()))
+        .add_service(queries.service())
         .prepare()
         .into_axum_router();
     services.layer(from_fn_with_state(
-        members.gate().clone(),
-        peer_authz::guard,
+        members.authorizer().clone(),
+        peer_authz::authorize,
     ))
 }
 
 impl GlobalPorts {
-    /// Listens on all ports.
+    /// Binds all ports.
     ///
     /// # Errors
-    /// When one is taken.
+    /// Fails if a port cannot be bound. The peer port is optional unless `multi_node` is set.
     pub(crate) async fn bind(
         config: &GlobalConfig,
         address: IpAddr,
-        several: bool,
+        multi_node: bool,
     ) -> Result<Self, BindError> {
-        let at = |port| SocketAddr::new(address, port);
-        let peers = match bind(at(PEER_PORT), "Raft and peer services", "--address").await {
-            Err(error) if !several => {
-                tracing::warn!(%error, "no node can join this one");
+        let with_port = |port| SocketAddr::new(address, port);
+        let peers = match bind(with_port(PEER_PORT), "Raft and peer services", "--address").await {
+            Err(error) if !multi_node => {
+                tracing::warn!(%error, "failed to bind the peer port; other nodes cannot join");
                 None
             }
             peers => Some(peers?),
@@ -92,21 +93,22 @@ impl GlobalPorts {
         let http = config.http.then_some(loopback);
         Ok(Self {
             peers,
-            kds: bind(at(config.kds_port), "KDS", "--kds-port").await?,
-            api: bind(at(config.api_port), "the REST API", "--api-port").await?,
-            plain: PlaintextListeners::bind(config.diagnostics(address), http).await?,
+            kds: bind(with_port(config.kds_port), "KDS", "--kds-port").await?,
+            api: bind(with_port(config.api_port), "the REST API", "--api-port").await?,
+            plain: PlaintextListeners::bind(config.diagnostics_socket_addr(address), http).await?,
         })
     }
 
-    /// Starts a task for each; those with TLS prove themselves by `shown`. All but the port for peers end with the process's shutdown.
+    /// Spawns a server task for each port. TLS ports present `certificate`. All ports except the
+    /// peer port stop on process shutdown.
     ///
     /// # Errors
-    /// When there is no TLS.
+    /// Fails if a TLS configuration cannot be built.
     pub(crate) fn serve(
         self,
         tasks: &Tasks,
-        trusted: &ReloadableTrustStore,
-        shown: &ReloadableCert,
+        trust_store: &ReloadableTrustStore,
+        certificate: &ReloadableCert,
         routers: GlobalRouters,
     ) -> Result<PeerPort, TlsError> {
         let port = PeerPort {
@@ -115,14 +117,14 @@ impl GlobalPorts {
         };
         if let Some(listener) = self.peers {
             let (tls, options) = (
-                peers::server_tls(trusted, shown)?,
+                peers::server_tls(trust_store, certificate)?,
                 ServeOptions::for_peers("peers"),
             );
             let serving = serve_tls(listener, tls, routers.peers, port.stop.clone(), options);
             port.tasks.spawn("port peers", TaskRule::ESSENTIAL, serving);
         }
         let stop = || tasks.shutdown().token();
-        let public = peers::public_tls(shown)?;
+        let public = peers::public_tls(certificate)?;
         let tls = [
             ("kds", self.kds, Arc::clone(&public), routers.kds),
             ("api", self.api, public, routers.api),

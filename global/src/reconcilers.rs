@@ -1,4 +1,4 @@
-//! Keepers of the global: a file each, and a line where the node starts.
+//! Reconcilers of the global control plane. Each has its own module and is spawned in `start`.
 
 pub(crate) mod bootstrap;
 pub(crate) mod gc;

@@ -1,4 +1,7 @@
-//! `/torii/snapshot/{number}`: a backup comes in parts, each a small backup itself, and then replaces everything.
+//! Restores a backup through `/torii/snapshot/{number}`.
+//!
+//! The client uploads the backup in parts, each of which is a valid backup itself, and then commits
+//! them to replace the whole state.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,101 +33,117 @@ use torii_store::{Committed, Error as StoreError, Proposal, Restore, Store, View
 use crate::reconcilers::vips;
 use crate::{ca_rotation, zones};
 
-/// The user token for the time after a restore: `None` when the present one stays good, else a new one of the admin. It
-/// is signed with the backup's own key, which whoever has the backup has, so nothing is given away.
+/// Returns a new admin token for use after the restore, or `None` if the current token will remain
+/// valid.
+///
+/// The token is signed with a key from the backup, so it grants nothing that the holder of the
+/// backup does not already have.
 ///
 /// # Errors
-/// When the backup has no key to sign with: nobody could get in after it was restored.
+/// Fails if the backup has no user token signing key, because restoring it would lock everyone out.
 pub fn next_token(
     backup: &Backup,
-    present: Option<&str>,
+    current: Option<&str>,
     now: Timestamp,
 ) -> Result<Option<String>, IssueError> {
     let keys = KeyRing::from_resources(&backup.resources);
-    if present.is_some_and(|token| verify_user(token, &keys, now).is_ok()) {
+    if current.is_some_and(|token| verify_user(token, &keys, now).is_ok()) {
         return Ok(None);
     }
     keys.issue(&UserClaims::admin(), now, TEN_YEARS).map(Some)
 }
 
-/// The routes.
+/// Returns the restore routes.
 pub(crate) fn routes() -> Routes {
     Routes::new()
-        .at(
+        .route(
             "/torii/snapshot/{number}/{part}",
             [(Method::PUT, Action::ManageStore)],
             put(stage),
         )
-        .at(
+        .route(
             "/torii/snapshot/{number}",
             [(Method::POST, Action::ManageStore)],
-            post(install),
+            post(commit),
         )
 }
 
-/// Returns the keys of what stays as it is, whatever a backup says: what the nodes of this cluster prove themselves by, which
-/// zones are known as Torii's, which meshes are at home in them, whose each virtual address is, and which tokens were made.
-pub(crate) fn ours(view: &View) -> Vec<ResourceKey> {
-    let zones = zones::remembered(view).chain(zones::at_home(view));
-    let own = ca_rotation::own_keys().into_iter();
-    let own = own.chain(zones).chain(vips::remembered(view));
-    own.chain(token_records::records(view)).collect()
+/// Returns the keys of the resources that a restore preserves: the cluster CA, the zone types, the
+/// mesh placements, the VIP leases and the token records.
+pub(crate) fn preserved_keys(view: &View) -> Vec<ResourceKey> {
+    let zones = zones::zone_type_keys(view).chain(zones::placement_keys(view));
+    let keys = ca_rotation::ca_resource_keys().into_iter();
+    let keys = keys.chain(zones).chain(vips::lease_keys(view));
+    keys.chain(token_records::record_keys(view)).collect()
 }
 
 async fn stage(
     Path((number, part)): Path<(u64, u32)>,
-    call: AuthenticatedRequest,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    call.require(Action::ManageStore)?;
-    let backup = Backup::read(&*call.body, None)
-        .map_err(|error| Problem::bad_request(format!("part {part}: {error}")))?;
-    let now = call.api.store.linearizable().await?;
-    let resources = staged(part == 0, backup.resources, &now);
-    call.api.store.stage(number, part, resources).await?;
+    request.require(Action::ManageStore)?;
+    let backup = Backup::read(&*request.body, None)
+        .map_err(|error| Problem::bad_request(format!("invalid backup part {part}: {error}")))?;
+    let view = request.api.store.linearizable().await?;
+    let resources = prepare_part(part == 0, backup.resources, &view);
+    request.api.store.stage(number, part, resources).await?;
     Ok(axum::Json(serde_json::json!({})).into_response())
 }
 
-/// Returns a part of a backup as it is laid aside. The `first` one also gets the Zones that are here: one that has come since the
-/// backup is connected, and would lose the private keys of its meshes. Where the backup has a Zone, that comes later and counts.
-pub(crate) fn staged(first: bool, resources: Vec<Resource>, now: &View) -> Vec<Resource> {
-    let zones = now.list(Zone::DESCRIPTOR.name).filter(|_| first);
+/// Prepares a part of a backup for staging.
+///
+/// The `first` part also gets the current Zones. A zone that was added after the backup is
+/// connected and would otherwise lose the private keys of its meshes. A Zone in the backup is
+/// staged later and takes precedence.
+pub(crate) fn prepare_part(first: bool, resources: Vec<Resource>, view: &View) -> Vec<Resource> {
+    let zones = view.list(Zone::DESCRIPTOR.name).filter(|_| first);
     let zones = zones.map(|zone| Resource::clone(zone));
-    zones.chain(still_revoked(first, resources, now)).collect()
+    zones
+        .chain(merge_revocations(first, resources, view))
+        .collect()
 }
 
-/// A part of a backup with the tokens that have been revoked since: a stolen one must not be good again. The `first` part gets every
-/// list that there is, for the backup may have none; where it has one, that comes with another part and takes its place.
-fn still_revoked(first: bool, mut resources: Vec<Resource>, now: &View) -> Vec<Resource> {
-    for known in revocations(now) {
-        match resources.iter_mut().find(|one| one.key == known.key) {
-            Some(restored) => restored.spec = joined(restored, known),
-            None if first => resources.push(Resource::clone(known)),
+/// Adds the current token revocations to a part of a backup, so that a restore does not make a
+/// stolen token valid again.
+///
+/// The `first` part gets every current revocation list, because the backup may lack some. A list in
+/// a later part replaces it.
+fn merge_revocations(first: bool, mut resources: Vec<Resource>, view: &View) -> Vec<Resource> {
+    for current in revocations(view) {
+        match resources
+            .iter_mut()
+            .find(|resource| resource.key == current.key)
+        {
+            Some(restored) => restored.spec = merged_spec(restored, current),
+            None if first => resources.push(Resource::clone(current)),
             None => {}
         }
     }
     resources
 }
 
-/// The lists of revoked tokens.
+/// Returns the Secrets that hold token revocation lists.
 fn revocations(view: &View) -> impl Iterator<Item = &Arc<Resource>> {
     let secrets =
         [GlobalSecret::DESCRIPTOR.name, Secret::DESCRIPTOR.name].map(|kind| view.list(kind));
     let secrets = secrets.into_iter().flatten();
     secrets.filter(|secret| {
-        let role = TokenFamily::of_resource(&secret.key);
+        let role = TokenFamily::from_resource_key(&secret.key);
         matches!(role, Some((_, KeySecretRole::Revocations)))
     })
 }
 
-/// A list with the ids of another one that it lacks.
-fn joined(list: &Resource, other: &Resource) -> Bytes {
-    let [text, more] = [list, other].map(|list| {
+/// Returns the spec of `list`, extended with the token IDs that only `other` contains.
+fn merged_spec(list: &Resource, other: &Resource) -> Bytes {
+    let [text, other_text] = [list, other].map(|list| {
         let secret = proto::Secret::decode(list.spec.clone()).unwrap_or_default();
         String::from_utf8_lossy(&secret.data.unwrap_or_default()).into_owned()
     });
     let ids = |text| str::split(text, ',').map(str::trim);
-    let known: BTreeSet<&str> = ids(&text).collect();
-    let missing: Vec<&str> = ids(&more).filter(|id| !known.contains(id)).collect();
+    let existing: BTreeSet<&str> = ids(&text).collect();
+    let missing: Vec<&str> = ids(&other_text)
+        .filter(|id| !existing.contains(id))
+        .collect();
     if missing.is_empty() {
         return list.spec.clone();
     }
@@ -132,70 +151,74 @@ fn joined(list: &Resource, other: &Resource) -> Bytes {
     proto::Secret { data }.encode_to_vec().into()
 }
 
-/// Number of attempts to add to a restored state what has happened since the backup came.
-const ATTEMPTS: usize = 8;
+/// Maximum number of attempts to reapply the revocations made during the upload.
+const MAX_REAPPLY_ATTEMPTS: usize = 8;
 
-/// Makes a backup that was laid aside the state, but for what stays. It is done whole, also when nobody waits for it any more:
-/// half of it would make revoked tokens good again.
-async fn replace(
+/// Replaces the state with a staged backup, except for the preserved resources.
+///
+/// # Cancel safety
+/// The restore runs to completion even if this future is dropped, because a partial restore would
+/// make revoked tokens valid again.
+async fn restore_to_completion(
     store: &Store,
     restore: Restore,
     token: Option<TokenRecord>,
 ) -> Result<Committed, StoreError> {
-    let replacing = tokio::spawn(replace_and_add(store.clone(), restore, token));
-    let replaced = replacing.await;
-    replaced.unwrap_or_else(|error| Err(StoreError::Unknown(error.to_string())))
+    let task = tokio::spawn(restore_and_reapply(store.clone(), restore, token));
+    let result = task.await;
+    result.unwrap_or_else(|error| Err(StoreError::Unknown(error.to_string())))
 }
 
-async fn replace_and_add(
+async fn restore_and_reapply(
     store: Store,
     restore: Restore,
     token: Option<TokenRecord>,
 ) -> Result<Committed, StoreError> {
     let before = store.linearizable().await?;
-    let keep = ours(&before);
+    let keep = preserved_keys(&before);
     let by = restore.by.clone();
     let restored = store.restore(Restore { keep, ..restore }).await;
     if !matches!(restored, Ok(_) | Err(StoreError::Unknown(_))) {
         return restored;
     }
     let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
-    for _ in 0..ATTEMPTS {
-        match add(&store, &before, token.as_ref(), &by).await {
+    for _ in 0..MAX_REAPPLY_ATTEMPTS {
+        match reapply_revocations(&store, &before, token.as_ref(), &by).await {
             Ok(added) => return added.map_or(restored, Ok),
             Err(error) => {
-                tracing::warn!(%error, "what was revoked since the backup is not added yet")
+                tracing::warn!(%error, "failed to reapply token revocations after restore; retrying")
             }
         }
         backoff.wait().await;
     }
-    // Never "nothing was changed": whoever believes that throws away the only token that is good now.
+    // Report an unknown outcome, never a plain failure. A client that assumes that nothing changed
+    // would discard the only valid token.
     let reason =
-        "everything was replaced by the backup, but what was revoked meanwhile is not in it";
+        "the backup was restored, but tokens revoked during the restore could not be revoked again";
     Err(StoreError::Unknown(reason.to_owned()))
 }
 
-/// Adds to a restored state what it lacks: the parts know what was revoked when they came; somebody may have been since.
-/// `None`: it lacks nothing.
-async fn add(
+/// Reapplies the revocations made after the parts were staged, and records `token`. Returns `None`
+/// if there is nothing to add.
+async fn reapply_revocations(
     store: &Store,
     before: &View,
     token: Option<&TokenRecord>,
     by: &str,
 ) -> Result<Option<Committed>, StoreError> {
-    let now = store.linearizable().await?;
-    if now.epoch() == before.epoch() {
-        // Nobody knew, and it was not done.
+    let restored = store.linearizable().await?;
+    if restored.epoch() == before.epoch() {
+        // The outcome of the restore was unknown, and it did not take effect.
         return Ok(None);
     }
-    let changes = revocations(before).filter_map(|known| {
-        let stored = now.get(&known.key).map(Arc::as_ref);
-        let mut list = Resource::clone(stored.unwrap_or(known));
-        list.spec = joined(&list, known);
+    let changes = revocations(before).filter_map(|previous| {
+        let stored = restored.get(&previous.key).map(Arc::as_ref);
+        let mut list = Resource::clone(stored.unwrap_or(previous));
+        list.spec = merged_spec(&list, previous);
         copy(list, stored)
     });
-    let record = token.map(token_records::recorded);
-    let record = record.filter(|record| now.get(&record.key).is_none());
+    let record = token.map(token_records::to_change);
+    let record = record.filter(|record| restored.get(&record.key).is_none());
     let changes: Vec<_> = changes.chain(record).collect();
     if changes.is_empty() {
         return Ok(None);
@@ -208,31 +231,34 @@ async fn add(
     store.propose(proposal).await.map(Some)
 }
 
-async fn install(Path(number): Path<u64>, call: AuthenticatedRequest) -> Result<Response, Problem> {
-    call.require(Action::ManageStore)?;
+async fn commit(
+    Path(number): Path<u64>,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    request.require(Action::ManageStore)?;
     let RestoreCommitRequest {
         parts,
         revision,
         epoch,
         token,
-    } = serde_json::from_slice(&call.body)
+    } = serde_json::from_slice(&request.body)
         .map_err(|error| Problem::bad_request(error.to_string()))?;
-    let store = &call.api.store;
+    let store = &request.api.store;
     let restore = Restore {
-        number,
+        id: number,
         parts,
         revision,
         epoch,
         keep: Vec::new(),
-        by: call.identity.to_string(),
+        by: request.identity.to_string(),
     };
     let token = token.map(|token| TokenRecord {
-        by: call.identity.to_string(),
+        by: request.identity.to_string(),
         ..token
     });
-    let Committed { revision, .. } = replace(store, restore, token).await?;
+    let Committed { revision, .. } = restore_to_completion(store, restore, token).await?;
     let epoch = store.view().epoch();
-    tracing::warn!(%revision, epoch, by = %call.identity, "everything was replaced by a backup");
+    tracing::warn!(%revision, epoch, by = %request.identity, "restored state from backup");
     Ok(axum::Json(RestoreResponse { revision, epoch }).into_response())
 }
 
@@ -271,10 +297,10 @@ mod tests {
     }
 
     #[test]
-    fn a_token_of_other_keys_is_replaced_by_one_that_the_backup_takes() {
+    fn token_from_other_cluster_is_replaced_by_one_valid_after_restore() {
         let now = Timestamp::from_second(1_800_000_000).unwrap();
         let backup = backup(Some(&SigningKey::generate().unwrap()));
-        let token = next_token(&backup, Some("of another cluster"), now).unwrap();
+        let token = next_token(&backup, Some("token-from-another-cluster"), now).unwrap();
         let keys = KeyRing::from_resources(&backup.resources);
         let claims = verify_user(token.as_ref().unwrap(), &keys, now).unwrap();
         assert_eq!(claims, UserClaims::admin());
@@ -282,14 +308,14 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_that_nobody_could_log_in_to_is_found_out_before_it_is_restored() {
+    fn backup_without_signing_key_is_rejected_before_restore() {
         assert!(next_token(&backup(None), None, Timestamp::UNIX_EPOCH).is_err());
     }
 
     #[tokio::test]
-    async fn a_backup_makes_no_token_good_again_that_was_revoked_since() {
-        let folder = tempfile::tempdir().unwrap();
-        let store = Store::open(StoreConfig::single("a", folder.path()), None).await;
+    async fn restore_keeps_later_revocations() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(StoreConfig::single("a", dir.path()), None).await;
         let store = store.unwrap();
         let mesh = TokenFamily::Dataplane {
             mesh: "default".to_owned(),
@@ -305,7 +331,7 @@ mod tests {
 
         let view = store.view();
         let revoked = |first, part| {
-            let keys = KeyRing::from_resources(&still_revoked(first, part, &view));
+            let keys = KeyRing::from_resources(&merge_revocations(first, part, &view));
             let user = ["then", "since", "other"].map(|id| keys.is_revoked(&TokenFamily::User, id));
             let mesh = TokenFamily::Dataplane {
                 mesh: "default".to_owned(),
@@ -325,11 +351,11 @@ mod tests {
         store.shutdown().await;
     }
 
-    /// Requests may go away, or run out of patience.
+    /// A request may be canceled or time out.
     #[tokio::test]
-    async fn a_restore_is_done_whole_whatever_becomes_of_its_request() {
-        let folder = tempfile::tempdir().unwrap();
-        let store = Store::open(StoreConfig::single("a", folder.path()), None).await;
+    async fn restore_completes_after_request_is_canceled() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(StoreConfig::single("a", dir.path()), None).await;
         let store = store.unwrap();
         let list = TokenFamily::User.revocations();
         store.stage(1, 0, Vec::new()).await.unwrap();
@@ -338,25 +364,25 @@ mod tests {
             ..Proposal::default()
         };
         store.propose(proposal).await.unwrap();
-        let mut feed = store.watch(store.view().revision());
+        let mut events = store.watch(store.view().revision());
         tokio::select! {
             biased;
-            event = feed.next() => assert!(event.is_some(), "everything is replaced"),
-            _ = replace(&store, restoring(), None) => unreachable!("it was quicker"),
+            event = events.next() => assert!(event.is_some(), "the restore should be committed"),
+            _ = restore_to_completion(&store, restore_request(), None) => unreachable!("the restore finished before it could be canceled"),
         }
-        let whole = async {
+        let completed = async {
             while store.view().get(&list).is_none() {
-                feed.next().await.unwrap();
+                events.next().await.unwrap();
             }
         };
-        let whole = tokio::time::timeout(Duration::from_secs(30), whole).await;
-        whole.expect("the token is good again");
+        let completed = tokio::time::timeout(Duration::from_secs(30), completed).await;
+        completed.expect("the revocation should be reapplied");
         store.shutdown().await;
     }
 
-    fn restoring() -> Restore {
+    fn restore_request() -> Restore {
         Restore {
-            number: 1,
+            id: 1,
             parts: 1,
             revision: Revision(1),
             epoch: 1,
@@ -366,16 +392,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_happened_to_tokens_while_a_backup_was_sent_stays_so() {
-        let folder = tempfile::tempdir().unwrap();
-        let store = Store::open(StoreConfig::single("a", folder.path()), None).await;
+    async fn revocations_and_token_records_made_during_upload_are_kept() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(StoreConfig::single("a", dir.path()), None).await;
         let store = store.unwrap();
         let family = TokenFamily::User;
         let list = family.revocations();
         let backup = vec![secret(&list, "then")];
         store.stage(1, 0, backup).await.unwrap();
 
-        let made = |id: &str| TokenRecord {
+        let record = |id: &str| TokenRecord {
             id: id.to_owned(),
             kind: "user".to_owned(),
             name: "ann".to_owned(),
@@ -389,13 +415,15 @@ mod tests {
         let proposal = Proposal {
             changes: vec![
                 create_secret(list, "since"),
-                token_records::recorded(&made("since")),
+                token_records::to_change(&record("since")),
             ],
             ..Proposal::default()
         };
         store.propose(proposal).await.unwrap();
-        let next = Some(made("next"));
-        replace(&store, restoring(), next).await.unwrap();
+        let next = Some(record("next"));
+        restore_to_completion(&store, restore_request(), next)
+            .await
+            .unwrap();
 
         let view = store.view();
         let added = view.audit().records().next_back().unwrap();
@@ -405,10 +433,10 @@ mod tests {
         for id in ["then", "since"] {
             assert!(keys.is_revoked(&family, id), "{id}");
         }
-        let known = token_records::tokens(&view, &keys, Timestamp::UNIX_EPOCH);
-        let known: Vec<_> = known.iter().map(|token| &*token.id).collect();
-        let why = "they are good, and somebody may have to revoke them";
-        assert_eq!(known, ["next", "since"], "{why}");
+        let records = token_records::tokens(&view, &keys, Timestamp::UNIX_EPOCH);
+        let records: Vec<_> = records.iter().map(|token| &*token.id).collect();
+        let why = "valid tokens must stay listed so that they can be revoked";
+        assert_eq!(records, ["next", "since"], "{why}");
         store.shutdown().await;
     }
 }

@@ -1,4 +1,5 @@
-//! The global's own REST routes: status, and receipts for `--wait`.
+//! REST routes specific to the global control plane, including status and the propagation stream
+//! behind `--wait`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,36 +36,37 @@ use crate::members;
 use crate::restore;
 use crate::status::gossip::SharedStatus;
 use crate::status::out_of_scope;
-use crate::status::propagation::receipt;
+use crate::status::propagation::propagation_status;
 use crate::zone_query::ZoneQueryRouter;
 use crate::zones;
 
-/// Time for which a receipt is followed: unless the caller says otherwise, and at most.
-const USUAL: Duration = Duration::from_secs(30);
-const LONGEST: Duration = Duration::from_secs(3600);
+/// Default and maximum duration of a propagation stream.
+const DEFAULT_WAIT: Duration = Duration::from_secs(30);
+const MAX_WAIT: Duration = Duration::from_secs(3600);
 
-/// State that the routes read.
+/// State shared by the route handlers.
 #[derive(Debug)]
 pub(crate) struct GlobalRouteState {
     pub(crate) node: String,
     pub(crate) store: Store,
     pub(crate) shared: SharedStatus,
     pub(crate) warnings: Vec<String>,
-    /// PEM of the authority that the node began with.
-    pub(crate) authority: String,
-    /// Certificates that the meshes need, with their ends.
+    /// The CA certificate (PEM) that the node started with.
+    pub(crate) initial_ca_pem: String,
+    /// The certificates that meshes depend on, with their expiry times.
     pub(crate) certificates: watch::Receiver<Arc<Vec<ExpiringCredential>>>,
-    /// Board of what the control plane keeps true and is not yet so.
-    pub(crate) board: ReconcileStatus,
+    /// Blocked work of the reconcilers.
+    pub(crate) reconcile_status: ReconcileStatus,
 }
 
-/// Every REST route of a node of the global, with the right that it needs.
+/// Lists all REST routes of a global node, with their required permissions.
 pub fn rest_routes() -> Vec<RestRoute> {
-    torii_api::routes(own()).list().to_vec()
+    torii_api::routes(global_routes()).list().to_vec()
 }
 
-/// Routes that only the global has; their handlers need a [`GlobalRouteState`] and the members.
-pub(crate) fn own() -> Routes {
+/// Returns the routes specific to the global control plane. The handlers need the
+/// [`GlobalRouteState`] and `Members` extensions.
+pub(crate) fn global_routes() -> Routes {
     routes()
         .merge(restore::routes())
         .merge(members::routes())
@@ -76,84 +78,92 @@ pub(crate) fn own() -> Routes {
 fn routes() -> Routes {
     let read = || [(Method::GET, Action::ReadStatus)];
     Routes::new()
-        .at("/torii/status", read(), get(status))
-        .at("/torii/receipts/{revision}", read(), get(follow_receipt))
-        .at(
+        .route("/torii/status", read(), get(status))
+        .route(
+            "/torii/propagation/{revision}",
+            read(),
+            get(watch_propagation),
+        )
+        .route(
             "/torii/secrets",
             [(Method::GET, Action::ReadResource(Access::Admin))],
             get(secrets),
         )
-        .at(
+        .route(
             "/torii/zones/{name}/kuma",
             [(Method::POST, Action::AcceptZone)],
             post(accept_kuma_zone),
         )
 }
 
-/// Secrets that zones have.
+/// Lists which zones hold each Secret.
 async fn secrets(
-    Extension(picture): Extension<Arc<GlobalRouteState>>,
-    call: AuthenticatedRequest,
+    Extension(state): Extension<Arc<GlobalRouteState>>,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    call.require(Action::ReadResource(Access::Admin))?;
-    let view = picture.store.view();
-    let found =
-        blocking_pool::run(blocking_pool::SMALL + 1, move || zones::holdings(&view)).await?;
+    request.require(Action::ReadResource(Access::Admin))?;
+    let view = state.store.view();
+    let found = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, move || {
+        zones::secret_placements(&view)
+    })
+    .await?;
     Ok(axum::Json(found).into_response())
 }
 
-/// A zone that was Torii's may be Kuma's from now on.
+/// Allows a zone that is pinned as a Torii zone to connect as a Kuma zone.
 async fn accept_kuma_zone(
-    Extension(picture): Extension<Arc<GlobalRouteState>>,
+    Extension(state): Extension<Arc<GlobalRouteState>>,
     Path(name): Path<String>,
-    call: AuthenticatedRequest,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    call.require(Action::AcceptZone)?;
-    let known = picture.store.linearizable().await?;
-    if known.get(&ResourceKey::of::<Zone>("", &name)).is_none() {
-        return Err(Problem::not_found("There is no such Zone"));
+    request.require(Action::AcceptZone)?;
+    let view = state.store.linearizable().await?;
+    if view.get(&ResourceKey::of::<Zone>("", &name)).is_none() {
+        return Err(Problem::not_found("Zone not found"));
     }
-    let told = picture.shared.zones(std::iter::once(name.as_str()));
-    let told = told.iter().find(|zone| zone.name == name);
-    let connected = told.and_then(|zone| zone.connected);
+    let reported = state.shared.zones(std::iter::once(name.as_str()));
+    let reported = reported.iter().find(|zone| zone.name == name);
+    let connected = reported.and_then(|zone| zone.connected);
     if connected.is_none() {
-        let members = picture.store.members();
-        picture.shared.all_heard(&name, &members.borrow())?;
+        let members = state.store.members();
+        state
+            .shared
+            .check_all_peers_connected(&name, &members.borrow())?;
     }
-    if told.is_some_and(|zone| connected == Some(true) && zone.kind == "torii") {
+    if reported.is_some_and(|zone| connected == Some(true) && zone.kind == "torii") {
         return Err(Problem::conflict(format!(
-            "zone {name} is connected, and Torii's: until it comes back as such, whoever has its token could be Kuma's. Stop it \
-             first if it is to be Kuma's"
+            "zone {name} is connected as a Torii zone. Until it reconnects, anyone with its token could connect as a Kuma zone. Stop the zone first if you are migrating it to Kuma"
         )));
     }
-    zones::accept_kuma(&picture.store, &name, &call.identity.to_string()).await?;
+    zones::accept_kuma(&state.store, &name, &request.identity.to_string()).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 async fn status(
-    Extension(picture): Extension<Arc<GlobalRouteState>>,
-    call: AuthenticatedRequest,
+    Extension(state): Extension<Arc<GlobalRouteState>>,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    call.require(Action::ReadStatus)?;
-    let own = expiry::of_caller(&call.proof);
-    Ok(axum::Json(picture.status(own).await).into_response())
+    request.require(Action::ReadStatus)?;
+    let caller_token = expiry::caller_token(&request.principal);
+    Ok(axum::Json(state.status(caller_token).await).into_response())
 }
 
-/// Changes of the receipt, each a line of JSON, until waiting for longer is of no use or the time is up.
-async fn follow_receipt(
-    Extension(picture): Extension<Arc<GlobalRouteState>>,
+/// Streams the propagation status of a revision as newline-delimited JSON, until it settles or the
+/// timeout elapses.
+async fn watch_propagation(
+    Extension(state): Extension<Arc<GlobalRouteState>>,
     Path(revision): Path<u64>,
-    call: AuthenticatedRequest,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    call.require(Action::ReadStatus)?;
-    let limit = match call.parameter("timeout") {
+    request.require(Action::ReadStatus)?;
+    let limit = match request.parameter("timeout") {
         Some(text) => torii_auth::duration::parse(text)
-            .map_err(|error| Problem::bad_request(format!("timeout: {error}")))?
-            .min(LONGEST),
-        None => USUAL,
+            .map_err(|error| Problem::bad_request(format!("invalid timeout: {error}")))?
+            .min(MAX_WAIT),
+        None => DEFAULT_WAIT,
     };
-    let lines = receipts(picture, revision);
-    let lines = call.while_allowed(lines.take_until(tokio::time::sleep(limit)));
+    let lines = propagation_updates(state, revision);
+    let lines = request.while_authorized(lines.take_until(tokio::time::sleep(limit)));
     let response = (
         [(CONTENT_TYPE, "application/x-ndjson")],
         Body::from_stream(lines),
@@ -161,30 +171,32 @@ async fn follow_receipt(
     Ok(response.into_response())
 }
 
-fn receipts(
-    picture: Arc<GlobalRouteState>,
+fn propagation_updates(
+    global: Arc<GlobalRouteState>,
     revision: u64,
 ) -> impl Stream<Item = Result<Bytes, serde_json::Error>> {
-    let changes = picture.shared.changes();
-    let begin = Some((picture, changes, None::<document::PropagationStatus>));
-    futures::stream::unfold(begin, move |state| async move {
-        let (picture, mut changes, told) = state?;
+    let changes = global.shared.changes();
+    let initial = Some((global, changes, None::<document::PropagationStatus>));
+    futures::stream::unfold(initial, move |state| async move {
+        let (global, mut changes, last_sent) = state?;
         loop {
             changes.mark_unchanged();
-            let epoch = picture.store.view().epoch();
-            let now = receipt(revision, epoch, picture.zones());
+            let epoch = global.store.view().epoch();
+            let current = propagation_status(revision, epoch, global.zones());
             let time = clock::now().as_millisecond().try_into().unwrap_or_default();
-            let settled = now.settled_at();
-            let left = settled.map(|settled| Duration::from_millis(settled.saturating_sub(time)));
-            let settled = left.is_some_and(|left| left.is_zero());
-            if settled || told.as_ref() != Some(&now) {
-                let line = line(&now);
+            let settled = current.settled_at();
+            let remaining =
+                settled.map(|settled| Duration::from_millis(settled.saturating_sub(time)));
+            let settled = remaining.is_some_and(|remaining| remaining.is_zero());
+            if settled || last_sent.as_ref() != Some(&current) {
+                let line = json_line(&current);
                 let last = settled || line.is_err();
-                let next = (!last).then_some((picture, changes, Some(now)));
+                let next = (!last).then_some((global, changes, Some(current)));
                 return Some((line, next));
             }
-            // A proxy that stays away changes nothing, and is waited for no more at some time.
-            let wait = left.unwrap_or(LONGEST);
+            // No update is sent when the wait for a disconnected proxy expires, so wake up at that
+            // time.
+            let wait = remaining.unwrap_or(MAX_WAIT);
             if let Ok(changed) = timeout(wait, changes.changed()).await {
                 changed.ok()?;
             }
@@ -192,64 +204,66 @@ fn receipts(
     })
 }
 
-fn line(receipt: &document::PropagationStatus) -> Result<Bytes, serde_json::Error> {
-    let mut line = serde_json::to_vec(receipt)?;
+fn json_line(status: &document::PropagationStatus) -> Result<Bytes, serde_json::Error> {
+    let mut line = serde_json::to_vec(status)?;
     line.push(b'\n');
     Ok(line.into())
 }
 
 impl InsightSnapshot for GlobalRouteState {
     fn zones(&self) -> Vec<document::ReportedZone> {
-        self.shared.of_resources(&self.store.view())
+        self.shared.all_zones(&self.store.view())
     }
 }
 
 impl GlobalRouteState {
-    /// Returns the problems of the nodes, whatever else there is. Who puts status into his monitoring hears of them.
-    async fn of_nodes(&self) -> Vec<document::ReportedProblem> {
-        let differs = self.store.who_differs().await;
-        // Who differs was asked first: when no leader answers, it has been said.
-        let unreached = self.store.unreached().await.unwrap_or_default();
-        of_nodes(differs, &unreached)
+    /// Returns the problems of the cluster's nodes. They are always part of the status, so that
+    /// monitoring picks them up.
+    async fn node_problems(&self) -> Vec<document::ReportedProblem> {
+        let inconsistent = self.store.inconsistent_nodes().await;
+        // A missing leader is already reported through the consistency check above.
+        let unreachable = self.store.unreachable_voters().await.unwrap_or_default();
+        to_node_problems(inconsistent, &unreachable)
     }
 
-    /// Collects everything that ends: what the caller has, what the node has, what the zones and meshes have.
-    fn endings(
+    /// Collects the expiring credentials of the caller, the cluster, the zones and the meshes.
+    fn expiring_credentials(
         &self,
-        own: Option<ExpiringCredential>,
+        caller_token: Option<ExpiringCredential>,
         zones: &[document::ReportedZone],
     ) -> Vec<ExpiringCredential> {
-        let of_zones = zones.iter().filter_map(|zone| {
+        let zone_tokens = zones.iter().filter_map(|zone| {
             let remedy = format!(
-                "`torii generate zone-token --zone {}`, into the file that the zone reads",
+                "run `torii generate zone-token --zone {}` and write the output to the zone's token file",
                 zone.name
             );
             Some(ExpiringCredential {
-                sort: CredentialKind::ZoneToken,
-                of: format!("Zone {}", zone.name),
+                kind: CredentialKind::ZoneToken,
+                owner: format!("Zone {}", zone.name),
                 validity: zone.token.filter(|_| zone.connected == Some(true))?,
                 remedy,
             })
         });
-        let mut endings: Vec<ExpiringCredential> = own.into_iter().chain(of_zones).collect();
-        endings.extend(self.end_of_authority());
-        endings.extend_from_slice(&self.certificates.borrow());
-        endings
+        let mut credentials: Vec<ExpiringCredential> =
+            caller_token.into_iter().chain(zone_tokens).collect();
+        credentials.extend(self.ca_expiry());
+        credentials.extend_from_slice(&self.certificates.borrow());
+        credentials
     }
 
-    /// The end of the cluster's present authority.
-    fn end_of_authority(&self) -> Option<ExpiringCredential> {
-        let succession = ca_state::of(&self.store.view());
-        let present = succession.and_then(|it| it.authorities.trusted.into_iter().next());
-        let pem = present.as_ref().unwrap_or(&self.authority);
+    /// Returns the expiry of the issuing cluster CA.
+    fn ca_expiry(&self) -> Option<ExpiringCredential> {
+        let rotation = ca_state::load(&self.store.view());
+        let issuing = rotation.and_then(|it| it.trust_bundle.trusted.into_iter().next());
+        let pem = issuing.as_ref().unwrap_or(&self.initial_ca_pem);
         Some(ExpiringCredential {
-            remedy: "`torii global authority --rotate` makes another one".to_owned(),
-            ..expiry::of_authority("the cluster", pem)?
+            remedy: "run `torii global ca --rotate` to generate a new CA".to_owned(),
+            ..expiry::control_plane_ca("the cluster", pem)?
         })
     }
 
-    async fn status(&self, own: Option<ExpiringCredential>) -> document::Status {
-        let of_nodes = self.of_nodes().await;
+    async fn status(&self, caller_token: Option<ExpiringCredential>) -> document::Status {
+        let node_problems = self.node_problems().await;
         let view = self.store.view();
         let mut warnings = self.warnings.clone();
         warnings.extend(ca_state::warning(&view));
@@ -265,16 +279,24 @@ impl GlobalRouteState {
                 reachable: if node.id == members.this {
                     Some(true)
                 } else {
-                    self.shared.hears(&node.name)
+                    self.shared.is_peer_connected(&node.name)
                 },
             })
             .collect();
         let zones = self.zones();
-        let (ends, mut problems) = expiry::told(&self.endings(own, &zones), clock::now());
-        problems.extend(of_nodes);
-        problems.extend(out_of_scope::proxies(&view));
-        problems.extend(zones::unanswered(&view));
-        problems.extend(self.board.pending().into_iter().map(blocked_problem));
+        let (expirations, mut problems) = expiry::report(
+            &self.expiring_credentials(caller_token, &zones),
+            clock::now(),
+        );
+        problems.extend(node_problems);
+        problems.extend(out_of_scope::problems(&view));
+        problems.extend(zones::withheld_secret_problems(&view));
+        problems.extend(
+            self.reconcile_status
+                .blocked()
+                .into_iter()
+                .map(blocked_problem),
+        );
         document::Status {
             role: "global".to_owned(),
             name: self.node.clone(),
@@ -286,15 +308,16 @@ impl GlobalRouteState {
             zones,
             warnings,
             problems,
-            ends,
+            expirations,
         }
     }
 }
 
-/// From what the leader says of the nodes; an error: there is none.
-fn of_nodes(
-    differs: Result<Vec<String>, StoreError>,
-    unreached: &[UnreachableVoter],
+/// Converts the leader's view of the nodes to problems. An error in `inconsistent` means that no
+/// leader responded.
+fn to_node_problems(
+    inconsistent: Result<Vec<String>, StoreError>,
+    unreachable: &[UnreachableVoter],
 ) -> Vec<document::ReportedProblem> {
     let problem = |resource: String, reason: String| document::ReportedProblem {
         severity: document::Severity::Degraded,
@@ -302,28 +325,27 @@ fn of_nodes(
         reason,
         ..document::ReportedProblem::default()
     };
-    let differs = match differs {
+    let inconsistent = match inconsistent {
         Ok(nodes) => nodes,
         Err(error) => {
-            let reason =
-                format!("no leader answers, without which nothing can be written: {error}");
+            let reason = format!("no leader is reachable, so writes are unavailable: {error}");
             return vec![problem(String::new(), reason)];
         }
     };
-    let differing = differs.iter().map(|node| {
+    let differing = inconsistent.iter().map(|node| {
         let remedy =
-            "compare a backup with its data, then set its data folder aside and let it join anew";
-        let reason = format!("does not hold the same as the others: {remedy}");
+            "compare its data with a backup, then move its data directory aside and let the node rejoin";
+        let reason = format!("state differs from the other nodes: {remedy}");
         problem(format!("node {node}"), reason)
     });
-    let unreached = unreached.iter().map(|node| {
+    let unreachable = unreachable.iter().map(|node| {
         let reason = format!(
-            "gets no entries: the leader does not reach it at {}; at the next failure the majority may be missing",
+            "is not receiving log entries: the leader cannot reach it at {}. Another failure may lose quorum",
             node.address
         );
         problem(format!("node {}", node.name), reason)
     });
-    differing.chain(unreached).collect()
+    differing.chain(unreachable).collect()
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Builds a node's parts in order and runs them until the process is asked to stop. No decisions.
+//! Starts the components of a node in order and runs them until shutdown.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -33,7 +33,7 @@ use crate::metrics;
 use crate::node_dir::{NodeDir, NodeDirError};
 use crate::ports::{self, GlobalPorts, GlobalRouters};
 use crate::reconcilers::gc::OrphanCollector;
-use crate::reconcilers::hostname_generators::HostnameGenerators;
+use crate::reconcilers::hostname_generators::HostnameGeneratorReconciler;
 use crate::reconcilers::mesh_placement::MeshPlacementReconciler;
 use crate::reconcilers::vips::GlobalVipReconciler;
 use crate::routes::{self, GlobalRouteState};
@@ -44,245 +44,284 @@ use crate::zone_allowlist::ZoneAllowlist;
 use crate::zone_query::{ZoneQueryRouter, ZoneQueryStreams};
 use crate::zones::{self, KdsServerState};
 
-/// Time limit for the end of all tasks once the process is asked to stop, and then for that of the port for peers.
-const STOP: Duration = Duration::from_secs(8);
+/// How long to wait for tasks to finish on shutdown. The peer port then gets the same time again.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Why a node did not start.
+/// An error starting a node.
 #[derive(Debug, thiserror::Error)]
 pub enum GlobalStartError {
-    /// The node's folder.
+    /// The node directory cannot be read.
     #[error(transparent)]
-    Folder(#[from] NodeDirError),
-    /// The folder of a cluster of one could not be made.
+    NodeDir(#[from] NodeDirError),
+    /// The node directory of a single-node cluster cannot be created.
     #[error(transparent)]
     Init(#[from] InitError),
-    /// Certificates.
+    /// A certificate or key is invalid.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// A taken port.
+    /// A port cannot be bound.
     #[error(transparent)]
     Bind(#[from] BindError),
-    /// The store.
+    /// The store cannot be opened.
     #[error(transparent)]
     Store(#[from] OpenError),
-    /// The only node of a cluster has no data, and nothing to begin with.
+    /// The only node of the cluster has neither data nor bootstrap secrets.
     #[error(
-        "the data of this node are gone, and it was the only one of its cluster: make a new cluster with `torii global init`, and restore a backup into it"
+        "this node has lost its data and was the only member of its cluster. Create a new cluster with `torii global init` and restore a backup into it"
     )]
-    Lost,
-    /// The metrics recorder.
+    DataLost,
+    /// The metrics recorder cannot be installed.
     #[error(transparent)]
     Metrics(#[from] MetricsError),
 }
 
-/// Runs a node until `shutdown`. `first_start` is told the operator's way in when a cluster of one is made.
+/// Runs a node until `shutdown` fires. Calls `on_bootstrap` with the admin credentials when it
+/// creates a single-node cluster.
 ///
 /// # Errors
-/// When the node cannot start; a part that fails later stops the process through `shutdown`.
+/// Fails if the node cannot start. A component that fails later stops the process through
+/// `shutdown`.
 pub async fn run(
     config: GlobalConfig,
     shutdown: Shutdown,
-    first_start: impl FnOnce(&GlobalAdminCredentials),
+    on_bootstrap: impl FnOnce(&GlobalAdminCredentials),
 ) -> Result<(), GlobalStartError> {
     fd_limit::raise_limit();
-    core_dumps::forbid();
-    let path = config.folder();
-    let known = (config.dir.is_some() || NodeDir::exists(&path))
+    core_dumps::disable();
+    let path = config.node_dir();
+    let existing = (config.dir.is_some() || NodeDir::exists(&path))
         .then(|| NodeDir::read(&path))
         .transpose()?;
-    let address = address(&config, known.as_ref());
-    let several = known
+    let address = advertised_address(&config, existing.as_ref());
+    let multi_node = existing
         .as_ref()
-        .is_some_and(|folder| folder.cluster.members.len() > 1);
-    // Every port first: a taken one is told before anything else happens.
-    let listening = config.listen_address.unwrap_or(address);
-    let ports = GlobalPorts::bind(&config, listening, several).await?;
-    let mut folder = match known {
-        // With a CA of its own a node can have a certificate for whatever address it has now.
-        Some(folder) if !local_ca::exists(&path) => folder,
-        _ => alone(&config, address, first_start)?,
+        .is_some_and(|node_dir| node_dir.cluster.members.len() > 1);
+    // Bind first, so that a port conflict is reported before anything is written.
+    let bind_address = config.listen_address.unwrap_or(address);
+    let ports = GlobalPorts::bind(&config, bind_address, multi_node).await?;
+    let mut node_dir = match existing {
+        // A node that holds its own CA takes the other branch, which reissues its certificate for
+        // the current address.
+        Some(node_dir) if !local_ca::exists(&path) => node_dir,
+        _ => single_node_dir(&config, address, on_bootstrap)?,
     };
-    if folder.seed.is_none() && folder.cluster.members.len() == 1 && !store::begun(&config) {
-        return Err(GlobalStartError::Lost);
+    if node_dir.bootstrap_secrets.is_none()
+        && node_dir.cluster.members.len() == 1
+        && !store::has_data(&config)
+    {
+        return Err(GlobalStartError::DataLost);
     }
-    folder.place(address);
-    let node = folder.cluster.name.clone();
+    node_dir.set_address(address);
+    let node = node_dir.cluster.name.clone();
     let telemetry = Metrics::install(&[("role", "global"), ("node", &node)])?;
     metrics::describe();
 
     let tasks = Tasks::new(shutdown.clone());
     let readiness = Readiness::new();
-    let waiting = readiness.register("store");
-    // Kept until the process ends: one that is no member never becomes ready.
-    let unplaced = Arc::new(readiness.register("membership"));
-    let shown = folder.shown()?;
-    let present = CurrentTrust::new(folder.trusted()?);
-    ca_state::measure(&folder.ca_pem);
-    let dialer = Dialer::new(&present.trusted, &shown)?;
-    let store = store::open(&config, &folder, &dialer).await?;
+    let store_gate = readiness.register("store");
+    // Held until the process exits, so that a node that is not a member never becomes ready.
+    let membership_gate = Arc::new(readiness.register("membership"));
+    let certificate = node_dir.certificate()?;
+    let trust = CurrentTrust::new(node_dir.trust_store()?);
+    ca_state::record_ca_expiry(&node_dir.ca_pem);
+    let dialer = Dialer::new(&trust.trust_store, &certificate)?;
+    let store = store::open(&config, &node_dir, &dialer).await?;
     let shared = SharedStatus::new(&node, shutdown.token());
-    let keys = TokenKeys::of(&store);
-    let board = ReconcileStatus::default();
-    if let Some(seed) = folder.seed.clone() {
-        let cluster = folder.cluster.cluster_id.clone();
-        let first = bootstrap::run(store.clone(), cluster, seed, path.clone(), board.clone());
-        tasks.spawn("first start", TaskRule::LOOP, first);
+    let keys = TokenKeys::new(&store);
+    let reconcile_status = ReconcileStatus::default();
+    if let Some(secrets) = node_dir.bootstrap_secrets.clone() {
+        let cluster = node_dir.cluster.cluster_id.clone();
+        let bootstrap_task = bootstrap::run(
+            store.clone(),
+            cluster,
+            secrets,
+            path.clone(),
+            reconcile_status.clone(),
+        );
+        tasks.spawn("cluster bootstrap", TaskRule::LOOP, bootstrap_task);
     }
     tasks.spawn_loop(
-        "keeper orphans",
-        keep(store.clone(), OrphanCollector, board.clone()),
+        "reconciler garbage-collector",
+        run_reconciler(store.clone(), OrphanCollector, reconcile_status.clone()),
     );
     tasks.spawn_loop(
-        "keeper homes",
-        keep(store.clone(), MeshPlacementReconciler, board.clone()),
+        "reconciler mesh-placement",
+        run_reconciler(
+            store.clone(),
+            MeshPlacementReconciler,
+            reconcile_status.clone(),
+        ),
     );
     tasks.spawn_loop(
-        "keeper names",
-        keep(store.clone(), GlobalVipReconciler::default(), board.clone()),
+        "reconciler vips",
+        run_reconciler(
+            store.clone(),
+            GlobalVipReconciler::default(),
+            reconcile_status.clone(),
+        ),
     );
     tasks.spawn_loop(
-        "keeper hostnames",
-        keep(store.clone(), HostnameGenerators, board.clone()),
+        "reconciler hostname-generators",
+        run_reconciler(
+            store.clone(),
+            HostnameGeneratorReconciler,
+            reconcile_status.clone(),
+        ),
     );
-    let machine = admin_socket::serve(
+    let admin_server = admin_socket::serve(
         config.data_dir.clone(),
         format!("node {node}"),
         store.clone(),
         keys.clone(),
     );
-    tasks.spawn("socket of the machine", TaskRule::OPTIONAL, machine);
+    tasks.spawn("admin socket", TaskRule::OPTIONAL, admin_server);
     let members = Members::new(
         store.clone(),
         keys.clone(),
-        &folder,
+        &node_dir,
         dialer.clone(),
-        shown.clone(),
-        present.clone(),
+        certificate.clone(),
+        trust.clone(),
     )
-    .reached_by(&config.san);
-    members.revive(&path);
-    let renewing = members::keep_certificate(members.clone(), path.clone());
-    tasks.spawn_loop("certificate", renewing);
-    let following = ca_rotation::follow(members.clone(), path.clone());
-    tasks.spawn_loop("authorities", following);
-    // Only of use to a machine that has just joined; later it may be gone.
+    .with_extra_sans(&config.san);
+    members.reissue_if_expired(&path);
+    let renewal = members::renew_certificate(members.clone(), path.clone());
+    tasks.spawn_loop("certificate", renewal);
+    let watcher = ca_rotation::watch_ca_rotation(members.clone(), path.clone());
+    tasks.spawn_loop("CA rotation", watcher);
+    // Only a node that has just joined needs the token. The file may be gone on later starts.
     let token = config.token_file.as_deref();
     let token = token.and_then(|file| std::fs::read_to_string(file).ok());
-    let belonging = members::belong(members.clone(), path, token, Arc::clone(&unplaced));
-    tasks.spawn("membership", TaskRule::LOOP, belonging);
-    tasks.spawn_loop("readiness", follow_readiness(store.clone(), waiting));
-    tasks.spawn_loop("metrics upkeep", telemetry.clone().upkeep(shutdown.token()));
-    let desk = ZoneQueryRouter {
+    let membership =
+        members::maintain_membership(members.clone(), path, token, Arc::clone(&membership_gate));
+    tasks.spawn("membership", TaskRule::LOOP, membership);
+    tasks.spawn_loop("readiness", update_readiness(store.clone(), store_gate));
+    tasks.spawn_loop(
+        "metrics maintenance",
+        telemetry.clone().drain_histograms(shutdown.token()),
+    );
+    let queries = ZoneQueryRouter {
         node: node.as_str().into(),
         store: store.clone(),
         shared: shared.clone(),
         dialer: dialer.clone(),
-        lines: ZoneQueryStreams::default(),
+        streams: ZoneQueryStreams::default(),
     };
-    let following = peer_watch::follow(store.clone(), shared.clone(), dialer);
-    tasks.spawn_loop("status of other nodes", following);
+    let watcher = peer_watch::watch_peers(store.clone(), shared.clone(), dialer);
+    tasks.spawn_loop("peer status", watcher);
 
-    let followed = watch::Sender::default();
-    let certificates = followed.subscribe();
+    let certificates_tx = watch::Sender::default();
+    let certificates = certificates_tx.subscribe();
     tasks.spawn_loop(
-        "ends of certificates",
-        expiry::follow(store.clone(), followed),
+        "certificate expiry",
+        expiry::watch_certificates(store.clone(), certificates_tx),
     );
 
-    let about = ServerInfo::this_process(&node);
-    let zones = zones(&config, &desk, &keys, &about, &shutdown);
-    let resyncing = zones::resync(store.clone(), zones.roster.clone());
-    tasks.spawn_loop("zones that tell all again", resyncing);
-    let picture = Arc::new(GlobalRouteState {
+    let server_info = ServerInfo::for_current_process(&node);
+    let zones = kds_server_state(&config, &queries, &keys, &server_info, &shutdown);
+    let resync = zones::resync(store.clone(), zones.registry.clone());
+    tasks.spawn_loop("zone resync", resync);
+    let route_state = Arc::new(GlobalRouteState {
         node,
         store: store.clone(),
         shared: shared.clone(),
-        warnings: warnings(&config.unauthenticated_zones),
-        authority: folder.ca_pem.clone(),
+        warnings: log_allowlist_warnings(&config.unauthenticated_zones),
+        initial_ca_pem: node_dir.ca_pem.clone(),
         certificates,
-        board,
+        reconcile_status,
     });
-    let companions = GlobalAdmissionHooks::new(shared.clone(), store.members());
-    let api = Api::new(store.clone(), Mode::Global, keys, about)
-        .with_companions(Arc::new(companions))
+    let hooks = GlobalAdmissionHooks::new(shared.clone(), store.members());
+    let api = Api::new(store.clone(), Mode::Global, keys, server_info)
+        .with_admission_hooks(Arc::new(hooks))
         .with_stop(shutdown.token());
-    let own = || {
-        let observer = InsightSource(Arc::<GlobalRouteState>::clone(&picture));
-        let routes = routes::own().with(Arc::clone(&picture)).with(observer);
-        let routes = routes.with(members.clone()).with(shared.clone());
-        routes.with(desk.clone())
+    let global_routes = || {
+        let insights = InsightSource(Arc::<GlobalRouteState>::clone(&route_state));
+        let routes = routes::global_routes()
+            .with_extension(Arc::clone(&route_state))
+            .with_extension(insights);
+        let routes = routes
+            .with_extension(members.clone())
+            .with_extension(shared.clone());
+        routes.with_extension(queries.clone())
     };
     let routers = GlobalRouters {
-        peers: ports::for_peers(&store, &members, &desk),
+        peers: ports::peer_router(&store, &members, &queries),
         kds: zones::router(&zones),
-        http: router_with(api.clone().over_plain_http(), own()),
-        api: ca_rotation::told(router_with(api, own()), &present),
+        http: router_with(api.clone().without_tls(), global_routes()),
+        api: ca_rotation::with_digest_header(router_with(api, global_routes()), &trust),
         diagnostics: diagnostics::router(readiness, telemetry),
     };
-    let peer_port = ports.serve(&tasks, &present.trusted, &shown, routers)?;
+    let peer_port = ports.serve(&tasks, &trust.trust_store, &certificate, routers)?;
 
-    tasks.spawn("store", TaskRule::LOOP, failure(store.clone()));
-    tracing::info!(%address, "global node runs");
+    tasks.spawn("store", TaskRule::LOOP, watch_store_failure(store.clone()));
+    tracing::info!(%address, "global control plane node started");
     shutdown.stopping().await;
-    // First the streams and requests, then the store under them, then its peers.
-    tasks.join(STOP).await;
-    store::close(&store, &config, &folder).await;
-    peer_port.close(STOP).await;
+    // Stop streams and requests first, then the store, then the peer port.
+    tasks.join(SHUTDOWN_TIMEOUT).await;
+    store::close(&store, &config, &node_dir).await;
+    peer_port.close(SHUTDOWN_TIMEOUT).await;
     Ok(())
 }
 
-/// Runs a keeper whose wish depends on the state alone.
-async fn keep<K: Reconciler>(store: Store, keeper: K, board: ReconcileStatus) {
-    torii_reconcile::run(store, keeper, board, &Notify::new()).await;
+/// Runs a reconciler that is triggered only by state changes.
+async fn run_reconciler<R: Reconciler>(
+    store: Store,
+    reconciler: R,
+    reconcile_status: ReconcileStatus,
+) {
+    torii_reconcile::run(store, reconciler, reconcile_status, &Notify::new()).await;
 }
 
-/// The one asked for, else the one that the node has had.
-fn address(config: &GlobalConfig, known: Option<&NodeDir>) -> IpAddr {
-    let known = known.and_then(NodeDir::this).map(|this| this.address);
+/// Returns the configured address, falling back to the node's previous address and then to
+/// loopback.
+fn advertised_address(config: &GlobalConfig, existing: Option<&NodeDir>) -> IpAddr {
+    let existing = existing
+        .and_then(NodeDir::local_member)
+        .map(|member| member.address);
     config
         .address
-        .or(known)
+        .or(existing)
         .unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST))
 }
 
-/// The folder of a cluster of one, made at first start.
-fn alone(
+/// Reads or creates the node directory of a single-node cluster.
+fn single_node_dir(
     config: &GlobalConfig,
     address: IpAddr,
-    first_start: impl FnOnce(&GlobalAdminCredentials),
+    on_bootstrap: impl FnOnce(&GlobalAdminCredentials),
 ) -> Result<NodeDir, GlobalStartError> {
-    let path = config.folder();
-    let begun = store::begun(config);
-    let made = || init::single(&path, address, &config.san, clock::now(), begun);
-    let (folder, operator) = tokio::task::block_in_place(made)?;
-    if let Some(operator) = &operator {
-        first_start(operator);
+    let path = config.node_dir();
+    let has_data = store::has_data(config);
+    let create = || init::init_single_node(&path, address, &config.san, clock::now(), has_data);
+    let (node_dir, admin) = tokio::task::block_in_place(create)?;
+    if let Some(admin) = &admin {
+        on_bootstrap(admin);
     }
-    Ok(folder)
+    Ok(node_dir)
 }
 
-fn zones(
+fn kds_server_state(
     config: &GlobalConfig,
-    desk: &ZoneQueryRouter,
+    queries: &ZoneQueryRouter,
     keys: &TokenKeys,
-    about: &ServerInfo,
+    server_info: &ServerInfo,
     shutdown: &Shutdown,
 ) -> KdsServerState {
-    metrics::unauthenticated_zones(config.unauthenticated_zones.len());
+    metrics::set_unauthenticated_zones(config.unauthenticated_zones.len());
     KdsServerState {
-        store: desk.store.clone(),
+        store: queries.store.clone(),
         keys: keys.clone(),
-        shared: desk.shared.clone(),
-        about: Arc::new(about.clone()),
-        unauthenticated: Arc::new(config.unauthenticated_zones.clone()),
+        shared: queries.shared.clone(),
+        server_info: Arc::new(server_info.clone()),
+        allowlist: Arc::new(config.unauthenticated_zones.clone()),
         encoder: zones::Encoder::default(),
-        roster: zones::ZoneRegistry::default(),
-        lines: desk.lines.clone(),
+        registry: zones::ZoneRegistry::default(),
+        query_streams: queries.streams.clone(),
         stop: shutdown.token(),
     }
 }
 
-fn warnings(unauthenticated: &ZoneAllowlist) -> Vec<String> {
+fn log_allowlist_warnings(unauthenticated: &ZoneAllowlist) -> Vec<String> {
     let warnings = unauthenticated.warnings();
     for warning in &warnings {
         tracing::warn!("{warning}");
@@ -290,37 +329,40 @@ fn warnings(unauthenticated: &ZoneAllowlist) -> Vec<String> {
     warnings
 }
 
-/// Ready when this node takes part in elections, a leader is known and the first start is done; not ready whenever the
-/// leader is lost. Whoever restarts one node after another waits for this, and so never stops two that are needed.
-async fn follow_readiness(store: Store, waiting: Blocker) {
-    let mut takes_part = false;
+/// Keeps the readiness gate up to date. The node is ready while it participates in elections, a
+/// leader is known, and bootstrap has completed.
+///
+/// Rolling restarts wait for readiness, so they never stop two nodes that the quorum needs.
+async fn update_readiness(store: Store, store_gate: Blocker) {
+    let mut participates = false;
     let mut members = store.members();
-    let mut feed = store.watch(store.view().revision());
+    let mut events = store.watch(store.view().revision());
     loop {
         let leader = members.borrow_and_update().leader.is_some();
-        let done = cluster_id(&store.view()).is_some();
-        match (leader, done) {
-            (true, true) if takes_part => waiting.clear(),
-            (true, true) => waiting.block("this node catches up with the others"),
-            (false, _) => waiting.block("no leader known: is a majority of the nodes up?"),
-            (true, false) => waiting.block("the first start is not done"),
+        let bootstrapped = cluster_id(&store.view()).is_some();
+        match (leader, bootstrapped) {
+            (true, true) if participates => store_gate.clear(),
+            (true, true) => store_gate.block("this node is catching up with the cluster"),
+            (false, _) => store_gate
+                .block("no leader is elected; check that a majority of the nodes is running"),
+            (true, false) => store_gate.block("cluster bootstrap has not completed"),
         }
-        let runs = tokio::select! {
-            () = store.takes_part(), if !takes_part => {
-                takes_part = true;
+        let running = tokio::select! {
+            () = store.wait_until_active(), if !participates => {
+                participates = true;
                 true
             }
             changed = members.changed() => changed.is_ok(),
-            event = feed.next(), if !done => event.is_some(),
+            event = events.next(), if !bootstrapped => event.is_some(),
         };
-        if !runs {
-            waiting.block("the store has stopped");
+        if !running {
+            store_gate.block("the store stopped");
             return;
         }
     }
 }
 
-/// Returns when the store has stopped for another reason than the end of the process.
-async fn failure(store: Store) -> Result<(), torii_store::Error> {
+/// Waits until the store stops, and returns an error unless it stopped because of shutdown.
+async fn watch_store_failure(store: Store) -> Result<(), torii_store::Error> {
     store.stopped().await.map_or(Ok(()), Err)
 }

@@ -1,4 +1,5 @@
-//! Status, as zones and their Envoys last told it: soft state, never in the log, resent by its zone after every reconnect.
+//! The latest status reported by zones and their proxies. It is kept in memory, not in the Raft
+//! log, and each zone resends it after reconnecting.
 
 pub(crate) mod aggregate;
 pub(crate) mod gossip;

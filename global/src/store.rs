@@ -1,5 +1,7 @@
-//! Opens the node's store. Data that cannot be used are set aside, and the node comes back with nothing, as another one
-//! that the leader takes in again ([`belong`](crate::members::belong)).
+//! Opens and closes the node's store.
+//!
+//! Unusable data is quarantined. The node then starts empty with a new ID, and the leader adds it
+//! again (`members::self_register`).
 
 use futures::FutureExt as _;
 
@@ -10,77 +12,80 @@ use crate::dial::Dialer;
 use crate::node_dir::NodeDir;
 use crate::peers::{self, peer_address};
 
-/// Whether the node has data: a log that was begun has something in it.
-pub(crate) fn begun(config: &GlobalConfig) -> bool {
-    config.store().join("log").exists()
+/// Returns whether the node's store has a Raft log.
+pub(crate) fn has_data(config: &GlobalConfig) -> bool {
+    config.store_dir().join("log").exists()
 }
 
-/// Opens the store of the node that starts from `folder`; `dialer` is its way to the others.
+/// Opens the store of the node that `node_dir` describes. The store reaches its peers through
+/// `dialer`.
 ///
 /// # Errors
-/// As [`Store::open`]; damaged data are an error only where there is nobody to get them from again.
+/// See [`Store::open`]. Corrupt data is an error only if there is no peer to recover from.
 pub(crate) async fn open(
     config: &GlobalConfig,
-    folder: &NodeDir,
+    node_dir: &NodeDir,
     dialer: &Dialer,
 ) -> Result<Store, OpenError> {
-    let begun = begun(config);
-    let (config, data) = (store_config(config, folder), config.store());
+    let has_data = has_data(config);
+    let (config, data) = (store_config(config, node_dir), config.store_dir());
     let transport = dialer.transport();
-    // A member's folder is there, if only an empty one.
-    let there = data.exists();
-    if there || !config.join {
+    // A member always has a store directory, even if it is empty.
+    let dir_exists = data.exists();
+    if dir_exists || !config.join {
         match Store::open(config.clone(), Some(transport.clone())).await {
-            Err(error) if is_beyond_use(&error) => {
-                tracing::error!(%error, "the data of this node cannot be used");
+            Err(error) if is_unrecoverable(&error) => {
+                tracing::error!(%error, "store data is corrupt");
             }
-            Ok(store) if begun && config.join && store.members().borrow().nodes.is_empty() => {
+            Ok(store) if has_data && config.join && store.members().borrow().nodes.is_empty() => {
                 store.shutdown().await;
-                tracing::error!(folder = %data.display(), "the store of this node is empty");
+                tracing::error!(dir = %data.display(), "store is empty");
             }
             opened => return opened,
         }
     } else {
-        tracing::error!(folder = %data.display(), "the data of this node are gone");
+        tracing::error!(dir = %data.display(), "store directory is missing");
     }
-    quarantine::set_aside(&config)?;
+    quarantine::quarantine_data(&config)?;
     Store::open(config, Some(transport)).await
 }
 
-/// Stops the store. Data that turned out to be older than what the node has told others are set aside, as damaged ones are,
-/// for the next start to begin anew.
-pub(crate) async fn close(store: &Store, config: &GlobalConfig, folder: &NodeDir) {
+/// Stops the store. If its data turned out to be older than what the node acknowledged to its
+/// peers, quarantines the data so that the next start is empty.
+pub(crate) async fn close(store: &Store, config: &GlobalConfig, node_dir: &NodeDir) {
     let stopped = store.stopped().now_or_never().flatten();
     store.shutdown().await;
     if let Some(Error::Outdated(_)) = stopped
-        && let Err(error) = quarantine::set_aside(&store_config(config, folder))
+        && let Err(error) = quarantine::quarantine_data(&store_config(config, node_dir))
     {
-        tracing::error!(%error, "the data of this node cannot be set aside");
+        tracing::error!(%error, "failed to quarantine store data");
     }
 }
 
-/// Whether the node must not go on with its data, and has to get them anew.
-fn is_beyond_use(error: &OpenError) -> bool {
-    matches!(error, OpenError::Damaged { .. })
+/// Returns whether the node must discard its data and replicate it again.
+fn is_unrecoverable(error: &OpenError) -> bool {
+    matches!(error, OpenError::Corrupt { .. })
 }
 
-fn store_config(config: &GlobalConfig, folder: &NodeDir) -> StoreConfig {
-    let cluster = &folder.cluster;
-    let address = folder.this().map(|this| peer_address(this.address));
-    let this = Member {
-        id: peers::number(folder),
+fn store_config(config: &GlobalConfig, node_dir: &NodeDir) -> StoreConfig {
+    let cluster = &node_dir.cluster;
+    let address = node_dir
+        .local_member()
+        .map(|local| peer_address(local.address));
+    let local = Member {
+        id: peers::raft_id(node_dir),
         name: cluster.name.clone(),
         address: address.unwrap_or_default(),
     };
-    // Who has been a member never forms a cluster again, except one of its own.
+    // A node that has been a member never bootstraps again, unless it is the only member.
     let join = cluster.number.is_some() && cluster.members.len() > 1;
     let members = match &*cluster.members {
         _ if join => Vec::new(),
-        [_] => vec![this.clone()],
-        _ => peers::members(folder),
+        [_] => vec![local.clone()],
+        _ => peers::members(node_dir),
     };
-    let keys = folder.store_keys.clone();
-    let mut store = StoreConfig::replicated(&this, members, config.store(), keys);
+    let keys = node_dir.store_keys.clone();
+    let mut store = StoreConfig::replicated(&local, members, config.store_dir(), keys);
     store.join = join;
     config.history.apply(&mut store);
     store

@@ -1,71 +1,72 @@
-//! Zones that an operator lets in without a token: by name, and only from where they are (`--kds-unauthenticated-zone`).
+//! Allowlist of zones that may connect without a token, by name and source address
+//! (`--kds-unauthenticated-zone`).
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use torii_resource::meta::label;
 
-/// Addresses that may call themselves by a zone's name, for each zone.
+/// The source CIDRs from which each zone may connect without a token.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ZoneAllowlist(BTreeMap<String, Vec<Range>>);
+pub struct ZoneAllowlist(BTreeMap<String, Vec<Cidr>>);
 
-/// Addresses that begin alike.
+/// An IP network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Range {
+struct Cidr {
     address: IpAddr,
-    /// Leading bits that count.
-    bits: u32,
+    /// Prefix length in bits.
+    prefix_len: u32,
 }
 
-/// A text that names no zone with a place.
+/// An invalid allowlist entry.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not of the form ZONE@RANGE, e.g. east@10.1.0.0/16 or east@10.1.0.7")]
+#[error("invalid value {0:?}: expected ZONE@CIDR, e.g. east@10.1.0.0/16 or east@10.1.0.7")]
 pub struct UnauthenticatedZoneError(String);
 
 impl ZoneAllowlist {
-    /// From the values of the flag: `ZONE@RANGE`; a zone without a range is one on this machine.
+    /// Parses flag values of the form `ZONE@CIDR`. A zone name without a CIDR allows loopback
+    /// addresses.
     ///
     /// # Errors
-    /// The first value that is neither.
+    /// Returns the first invalid value.
     pub fn parse(values: &[String]) -> Result<Self, UnauthenticatedZoneError> {
-        let mut zones: BTreeMap<String, Vec<Range>> = BTreeMap::new();
+        let mut zones: BTreeMap<String, Vec<Cidr>> = BTreeMap::new();
         for value in values {
-            let (zone, ranges) = match value.split_once('@') {
-                Some((zone, range)) => (zone, Range::parse(range).map(|range| vec![range])),
-                None => (value.as_str(), Some(Range::LOOPBACK.to_vec())),
+            let (zone, cidrs) = match value.split_once('@') {
+                Some((zone, cidr)) => (zone, Cidr::parse(cidr).map(|cidr| vec![cidr])),
+                None => (value.as_str(), Some(Cidr::LOOPBACK.to_vec())),
             };
-            let ranges = ranges
+            let cidrs = cidrs
                 .filter(|_| !zone.is_empty())
                 .ok_or_else(|| UnauthenticatedZoneError(value.clone()))?;
-            zones.entry(zone.to_owned()).or_default().extend(ranges);
+            zones.entry(zone.to_owned()).or_default().extend(cidrs);
         }
         Ok(Self(zones))
     }
 
-    /// Number of zones.
+    /// Returns the number of zones.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether every zone needs a token.
+    /// Returns whether the list is empty, in which case every zone needs a token.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Whether a caller from there is taken for the zone.
-    pub(crate) fn admits(&self, zone: &str, from: IpAddr) -> bool {
-        let ranges = self.0.get(zone);
-        ranges.is_some_and(|ranges| ranges.iter().any(|range| range.has(from)))
+    /// Returns whether a client at `from` may connect as `zone`.
+    pub(crate) fn allows(&self, zone: &str, from: IpAddr) -> bool {
+        let cidrs = self.0.get(zone);
+        cidrs.is_some_and(|cidrs| cidrs.iter().any(|cidr| cidr.contains(from)))
     }
 
-    /// Returns what an operator has to know of each zone.
+    /// Returns a security warning for each zone.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let warning = |(zone, ranges): (&String, &Vec<Range>)| {
-            let ranges: Vec<String> = ranges.iter().map(Range::to_string).collect();
+        let warning = |(zone, cidrs): (&String, &Vec<Cidr>)| {
+            let cidrs: Vec<String> = cidrs.iter().map(Cidr::to_string).collect();
             format!(
-                "zone {zone} is admitted without a token from {}: whoever calls from there by this name gets the private keys of \
-                 all meshes that are for it (--kds-unauthenticated-zone; label {} of a Mesh)",
-                ranges.join(", "),
+                "zone {zone} may connect without a token from {}: any client there that uses this name receives the private keys of all meshes in the zone's scope (see --kds-unauthenticated-zone and the Mesh label {})",
+                cidrs.join(", "),
                 label::ZONES
             )
         };
@@ -73,51 +74,56 @@ impl ZoneAllowlist {
     }
 }
 
-impl Range {
+impl Cidr {
     const LOOPBACK: [Self; 2] = [
         Self {
             address: IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 0)),
-            bits: 8,
+            prefix_len: 8,
         },
         Self {
             address: IpAddr::V6(std::net::Ipv6Addr::LOCALHOST),
-            bits: 128,
+            prefix_len: 128,
         },
     ];
 
     fn parse(text: &str) -> Option<Self> {
-        let (address, bits) = match text.split_once('/') {
-            Some((address, bits)) => (address, Some(bits.parse().ok()?)),
+        let (address, prefix_len) = match text.split_once('/') {
+            Some((address, prefix_len)) => (address, Some(prefix_len.parse().ok()?)),
             None => (text, None),
         };
         let address: IpAddr = address.parse().ok()?;
-        let most = if address.is_ipv4() { 32 } else { 128 };
-        let bits = bits.unwrap_or(most);
-        (bits <= most).then_some(Self { address, bits })
+        let max_len = if address.is_ipv4() { 32 } else { 128 };
+        let prefix_len = prefix_len.unwrap_or(max_len);
+        (prefix_len <= max_len).then_some(Self {
+            address,
+            prefix_len,
+        })
     }
 
-    fn has(&self, other: IpAddr) -> bool {
-        // A socket for both versions shows IPv4 addresses as mapped ones.
+    fn contains(&self, other: IpAddr) -> bool {
+        // A dual-stack socket reports IPv4 clients as IPv4-mapped IPv6 addresses.
         match (self.address, other.to_canonical()) {
-            (IpAddr::V4(own), IpAddr::V4(other)) => {
-                alike(own.to_bits().into(), other.to_bits().into(), 32 - self.bits)
-            }
-            (IpAddr::V6(own), IpAddr::V6(other)) => {
-                alike(own.to_bits(), other.to_bits(), 128 - self.bits)
+            (IpAddr::V4(network), IpAddr::V4(other)) => same_prefix(
+                network.to_bits().into(),
+                other.to_bits().into(),
+                32 - self.prefix_len,
+            ),
+            (IpAddr::V6(network), IpAddr::V6(other)) => {
+                same_prefix(network.to_bits(), other.to_bits(), 128 - self.prefix_len)
             }
             _ => false,
         }
     }
 }
 
-/// Whether two numbers are the same but for their last bits.
-fn alike(one: u128, other: u128, last: u32) -> bool {
-    (one ^ other).checked_shr(last).unwrap_or_default() == 0
+/// Returns whether two addresses are equal except for their lowest `host_bits` bits.
+fn same_prefix(one: u128, other: u128, host_bits: u32) -> bool {
+    (one ^ other).checked_shr(host_bits).unwrap_or_default() == 0
 }
 
-impl std::fmt::Display for Range {
+impl std::fmt::Display for Cidr {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}/{}", self.address, self.bits)
+        write!(f, "{}/{}", self.address, self.prefix_len)
     }
 }
 
@@ -131,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_zone_is_taken_from_its_places_only() {
+    fn zone_is_allowed_only_from_its_cidrs() {
         let zones = parse(&[
             "kz@10.1.0.0/16",
             "kz@2001:db8::/32",
@@ -140,7 +146,7 @@ mod tests {
             "near",
         ])
         .unwrap();
-        for (zone, from, admitted) in [
+        for (zone, from, allowed) in [
             ("kz", "10.1.255.3", true),
             ("kz", "::ffff:10.1.255.3", true),
             ("kz", "2001:db8:1::1", true),
@@ -156,8 +162,8 @@ mod tests {
             ("other", "127.0.0.1", false),
         ] {
             assert_eq!(
-                zones.admits(zone, from.parse().unwrap()),
-                admitted,
+                zones.allows(zone, from.parse().unwrap()),
+                allowed,
                 "{zone} from {from}"
             );
         }
@@ -165,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_of_another_form_is_refused_with_the_form() {
+    fn invalid_value_error_shows_expected_format() {
         for value in [
             "kz@",
             "kz@east",
@@ -174,8 +180,8 @@ mod tests {
             "kz@10.0.0.0/x",
             "",
         ] {
-            let refused = parse(&[value]).unwrap_err().to_string();
-            assert!(refused.contains("ZONE@RANGE"), "{refused}");
+            let error = parse(&[value]).unwrap_err().to_string();
+            assert!(error.contains("ZONE@CIDR"), "{error}");
         }
     }
 }

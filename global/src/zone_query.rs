@@ -1,5 +1,4 @@
-//! Questions at the global that only a zone can answer for its proxies: passed on to the zone, whichever node it is
-//! connected to.
+//! Forwards queries about a proxy to its zone, through whichever node the zone is connected to.
 
 mod peer;
 mod select_zone;
@@ -13,9 +12,9 @@ use tonic::Request;
 
 use torii_api::Problem;
 use torii_api_types::status::ReportedZone;
-use torii_proto::torii::status::v1::question_peer_client::QuestionPeerClient;
-use torii_proto::torii::status::v1::question_peer_server::QuestionPeerServer;
-use torii_proto::torii::status::v1::{Answer, Question, ZoneQuestion};
+use torii_proto::torii::status::v1::query_peer_client::QueryPeerClient;
+use torii_proto::torii::status::v1::query_peer_server::QueryPeerServer;
+use torii_proto::torii::status::v1::{Query, QueryResult, ZoneQuery};
 use torii_store::{Member, Store};
 
 use crate::dial::Dialer;
@@ -23,12 +22,14 @@ use crate::status::gossip::SharedStatus;
 
 pub(crate) use streams::{ZoneQueryStream, ZoneQueryStreams};
 
-/// Time limit for a zone's answer. An Envoy's configuration of thousands of routes takes seconds.
-const PATIENCE: Duration = Duration::from_secs(15);
-/// Largest answer, in bytes: what a zone may send, and what surrounds it.
-const MESSAGE_LIMIT: usize = 11 << 20;
+/// How long to wait for a zone's response. Dumping an Envoy configuration with thousands of routes
+/// takes seconds.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(15);
+/// Maximum size of a forwarded response, in bytes: the limit for a zone's response plus the
+/// envelope.
+const MAX_RESPONSE_BYTES: usize = 11 << 20;
 
-/// Asks zones. Cheap to clone.
+/// Routes queries to zones. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct ZoneQueryRouter {
     /// Name of this node.
@@ -36,85 +37,93 @@ pub(crate) struct ZoneQueryRouter {
     pub(crate) store: Store,
     pub(crate) shared: SharedStatus,
     pub(crate) dialer: Dialer,
-    /// The zones that are connected to this node.
-    pub(crate) lines: ZoneQueryStreams,
+    /// Query streams of the zones connected to this node.
+    pub(crate) streams: ZoneQueryStreams,
 }
 
 impl ZoneQueryRouter {
-    /// Answers the other nodes.
-    pub(crate) fn service(&self) -> QuestionPeerServer<ZoneQueryStreams> {
-        QuestionPeerServer::new(self.lines.clone())
+    /// Returns the gRPC service that handles queries forwarded by other nodes.
+    pub(crate) fn service(&self) -> QueryPeerServer<ZoneQueryStreams> {
+        QueryPeerServer::new(self.streams.clone())
     }
 
-    /// Every zone, by name.
+    /// Returns all zones, sorted by name.
     fn zones(&self) -> Vec<ReportedZone> {
-        self.shared.of_resources(&self.store.view())
+        self.shared.all_zones(&self.store.view())
     }
 
-    /// The zone's answer, as its own REST API would have given it.
+    /// Queries a zone and returns the response that its own REST API would give.
     ///
     /// # Errors
-    /// When it is not connected, does not take questions, or does not answer in time.
-    async fn ask(&self, zone: &ReportedZone, question: Question) -> Result<Answer, Problem> {
+    /// Fails if the zone is disconnected, does not accept queries, or times out.
+    async fn query_zone(&self, zone: &ReportedZone, query: Query) -> Result<QueryResult, Problem> {
         let name = &zone.name;
         if zone.connected != Some(true) {
             let reason = format!(
-                "zone {name} is not connected to the global, and only it knows: ask it itself, with --context ZONE"
+                "zone {name} is not connected to the global control plane. Query the zone directly with --context ZONE"
             );
-            // A node that has only just started may not have heard of it yet.
-            return Err(match zone.ended.is_empty() {
+            // A node that has just started may not have the zone's status yet, so let the client
+            // retry.
+            return Err(match zone.disconnect_reason.is_empty() {
                 true => Problem::unavailable(reason),
-                false => silent(reason),
+                false => bad_gateway(reason),
             });
         }
-        let asking = async {
+        let pending = async {
             if zone.node == *self.node {
-                self.lines.ask(name, question).await
+                self.streams.query_zone(name, query).await
             } else {
-                self.ask_peer(&zone.node, name, question).await
+                self.forward_to_peer(&zone.node, name, query).await
             }
         };
-        match tokio::time::timeout(PATIENCE, asking).await {
-            Ok(answer) => {
-                answer.map_err(|reason| Problem::unavailable(format!("zone {name}: {reason}")))
+        match tokio::time::timeout(QUERY_TIMEOUT, pending).await {
+            Ok(result) => {
+                result.map_err(|reason| Problem::unavailable(format!("zone {name}: {reason}")))
             }
-            Err(_) => Err(silent(format!("zone {name} does not answer"))),
+            Err(_) => Err(bad_gateway(format!("query to zone {name} timed out"))),
         }
     }
 
-    /// Has the node ask that the zone is connected to.
-    async fn ask_peer(&self, node: &str, zone: &str, question: Question) -> Result<Answer, String> {
+    /// Forwards a query to the node that the zone is connected to.
+    async fn forward_to_peer(
+        &self,
+        node: &str,
+        zone: &str,
+        query: Query,
+    ) -> Result<QueryResult, String> {
         let members = self.store.members().borrow().clone();
         let address = members.nodes.iter().find(|member| member.name == node);
-        let address = address.ok_or_else(|| format!("node {node} is no member any more"))?;
+        let address = address.ok_or_else(|| format!("node {node} is no longer a member"))?;
         let channel = self
             .dialer
             .channel(&Member::new(node, &address.address))
             .map_err(|error| error.to_string())?;
-        let mut client = QuestionPeerClient::new(channel).max_decoding_message_size(MESSAGE_LIMIT);
-        let question = ZoneQuestion {
+        let mut client =
+            QueryPeerClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES);
+        let query = ZoneQuery {
             zone: zone.to_owned(),
-            question: Some(question),
+            query: Some(query),
         };
-        let answer = client.ask(Request::new(question)).await;
-        let answer = answer.map_err(|status| format!("node {node}: {}", status.message()))?;
-        Ok(answer.into_inner())
+        let result = client.forward(Request::new(query)).await;
+        let result = result.map_err(|status| format!("node {node}: {}", status.message()))?;
+        Ok(result.into_inner())
     }
 }
 
-/// 502: unlike "unavailable" it is no reason to ask every node again and again before anybody is told.
-fn silent(reason: String) -> Problem {
-    Problem::new(StatusCode::BAD_GATEWAY, "The zone does not answer", reason)
+/// Returns a 502. Unlike a 503, it does not make the client retry on every node before it reports
+/// the error.
+fn bad_gateway(reason: String) -> Problem {
+    Problem::new(StatusCode::BAD_GATEWAY, "Zone unreachable", reason)
 }
 
-/// Turns a zone's answer into the response for whoever asked.
-fn relayed(answer: Answer) -> Result<axum::response::Response, Problem> {
+/// Converts a zone's query result to an HTTP response.
+fn to_http_response(result: QueryResult) -> Result<axum::response::Response, Problem> {
     use axum::http::header::CONTENT_TYPE;
     use axum::response::IntoResponse as _;
 
-    let status = u16::try_from(answer.status).ok();
+    let status = u16::try_from(result.status).ok();
     let status = status.and_then(|status| StatusCode::from_u16(status).ok());
-    let status = status.ok_or_else(|| Problem::internal("Strange answer of a zone"))?;
-    let document = [(CONTENT_TYPE, "application/json")];
-    Ok((status, document, answer.body).into_response())
+    let status = status.ok_or_else(|| Problem::internal("Invalid response from zone"))?;
+    let headers = [(CONTENT_TYPE, "application/json")];
+    Ok((status, headers, result.body).into_response())
 }

@@ -1,4 +1,4 @@
-//! Zones: who may come in, and the streams of each one that did.
+//! The KDS server: authenticates zones and serves their streams.
 
 mod attestation;
 mod authn;
@@ -26,10 +26,12 @@ mod zone_type;
 mod zone_view;
 
 pub(crate) use encode::Encoder;
-pub(crate) use mesh_placement::{at_home, founded, may_end_with, upkeep};
+pub(crate) use mesh_placement::{
+    create_marker, may_end_placement, placement_keys, reconcile_placements,
+};
 pub(crate) use registry::ZoneRegistry;
 pub(crate) use resync::resync;
-pub(crate) use secret_placement::{holdings, unanswered};
+pub(crate) use secret_placement::{secret_placements, withheld_secret_problems};
 pub(crate) use server::router;
 pub(crate) use state::KdsServerState;
-pub(crate) use zone_type::{accept_kuma, remembered};
+pub(crate) use zone_type::{accept_kuma, zone_type_keys};

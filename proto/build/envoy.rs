@@ -1,5 +1,5 @@
-//! Envoy's messages that are generated: those that `envoy.messages` names, and what they are made of. The whole API has three
-//! times as many, and each costs time to compile.
+//! Selects the Envoy messages to generate: those listed in `envoy.messages` and their dependencies.
+//! The full API has three times as many, and each adds compile time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read as _;
@@ -9,18 +9,22 @@ use prost_types::{DescriptorProto, FileDescriptorSet};
 
 type Error = Box<dyn std::error::Error>;
 
-/// The part of a packed descriptor set that the names in `wanted`, one a line, need.
-pub(crate) fn descriptors(packed: &[u8], wanted: &str) -> Result<FileDescriptorSet, Error> {
+/// Decompresses a descriptor set and reduces it to the types listed in `roots`, one per line, and
+/// their dependencies.
+pub(crate) fn pruned_descriptors(
+    compressed: &[u8],
+    roots: &str,
+) -> Result<FileDescriptorSet, Error> {
     let mut bytes = Vec::new();
-    flate2::read::ZlibDecoder::new(packed).read_to_end(&mut bytes)?;
+    flate2::read::ZlibDecoder::new(compressed).read_to_end(&mut bytes)?;
     let mut set = FileDescriptorSet::decode(bytes.as_slice())?;
-    let needed = needed(&references(&set), wanted)?;
+    let needed = transitive_closure(&dependency_graph(&set), roots)?;
     for file in &mut set.file {
         let package = format!(".{}", file.package());
         let is_needed = |name: &str| needed.contains(&format!("{package}.{name}"));
-        file.enum_type.retain(|of| is_needed(of.name()));
-        file.service.retain(|of| is_needed(of.name()));
-        keep(&mut file.message_type, &package, &needed);
+        file.enum_type.retain(|item| is_needed(item.name()));
+        file.service.retain(|item| is_needed(item.name()));
+        retain_needed(&mut file.message_type, &package, &needed);
     }
     set.file.retain(|file| {
         !(file.message_type.is_empty() && file.enum_type.is_empty() && file.service.is_empty())
@@ -28,75 +32,75 @@ pub(crate) fn descriptors(packed: &[u8], wanted: &str) -> Result<FileDescriptorS
     Ok(set)
 }
 
-/// Full name of every message, enum and service, with the names that it cannot do without.
-fn references(set: &FileDescriptorSet) -> BTreeMap<String, Vec<String>> {
-    let mut all = BTreeMap::new();
+/// Maps the full name of every message, enum and service to its direct dependencies.
+fn dependency_graph(set: &FileDescriptorSet) -> BTreeMap<String, Vec<String>> {
+    let mut graph = BTreeMap::new();
     for file in &set.file {
         let package = format!(".{}", file.package());
-        for of in &file.enum_type {
-            all.insert(format!("{package}.{}", of.name()), Vec::new());
+        for item in &file.enum_type {
+            graph.insert(format!("{package}.{}", item.name()), Vec::new());
         }
-        for of in &file.service {
-            let methods = of.method.iter();
+        for item in &file.service {
+            let methods = item.method.iter();
             let types = methods.flat_map(|method| [method.input_type(), method.output_type()]);
-            all.insert(
-                format!("{package}.{}", of.name()),
+            graph.insert(
+                format!("{package}.{}", item.name()),
                 types.map(str::to_owned).collect(),
             );
         }
-        for of in &file.message_type {
-            message(of, &package, None, &mut all);
+        for item in &file.message_type {
+            add_message(item, &package, None, &mut graph);
         }
     }
-    all
+    graph
 }
 
-fn message(
-    of: &DescriptorProto,
+fn add_message(
+    item: &DescriptorProto,
     scope: &str,
     parent: Option<&str>,
-    all: &mut BTreeMap<String, Vec<String>>,
+    graph: &mut BTreeMap<String, Vec<String>>,
 ) {
-    let name = format!("{scope}.{}", of.name());
-    let types = of.field.iter().map(|field| field.type_name());
+    let name = format!("{scope}.{}", item.name());
+    let types = item.field.iter().map(|field| field.type_name());
     let types = types.filter(|name| !name.is_empty());
-    // What is inside of a message is generated with it.
-    let needs = types.chain(parent).map(str::to_owned).collect();
-    for inner in &of.enum_type {
-        all.insert(format!("{name}.{}", inner.name()), vec![name.clone()]);
+    // A nested type depends on its parent, because it is generated as part of it.
+    let dependencies = types.chain(parent).map(str::to_owned).collect();
+    for inner in &item.enum_type {
+        graph.insert(format!("{name}.{}", inner.name()), vec![name.clone()]);
     }
-    for inner in &of.nested_type {
-        message(inner, &name, Some(&name), all);
+    for inner in &item.nested_type {
+        add_message(inner, &name, Some(&name), graph);
     }
-    all.insert(name, needs);
+    graph.insert(name, dependencies);
 }
 
-fn needed(
-    references: &BTreeMap<String, Vec<String>>,
-    wanted: &str,
+fn transitive_closure(
+    graph: &BTreeMap<String, Vec<String>>,
+    roots: &str,
 ) -> Result<BTreeSet<String>, Error> {
-    let lines = wanted.lines().map(str::trim);
+    let lines = roots.lines().map(str::trim);
     let names = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
-    let mut open: Vec<String> = names.map(|name| format!(".{name}")).collect();
+    let mut pending: Vec<String> = names.map(|name| format!(".{name}")).collect();
     let mut needed = BTreeSet::new();
-    while let Some(name) = open.pop() {
-        let Some(needs) = references.get(&name) else {
+    while let Some(name) = pending.pop() {
+        let Some(dependencies) = graph.get(&name) else {
             let name = name.trim_start_matches('.');
-            return Err(format!("proto/envoy.messages: Envoy's API has no `{name}`").into());
+            return Err(format!("proto/envoy.messages: `{name}` not found in Envoy's API").into());
         };
         if needed.insert(name) {
-            open.extend(needs.iter().cloned());
+            pending.extend(dependencies.iter().cloned());
         }
     }
     Ok(needed)
 }
 
-fn keep(messages: &mut Vec<DescriptorProto>, scope: &str, needed: &BTreeSet<String>) {
-    messages.retain(|of| needed.contains(&format!("{scope}.{}", of.name())));
-    for of in messages {
-        let name = format!("{scope}.{}", of.name());
-        of.enum_type
+fn retain_needed(messages: &mut Vec<DescriptorProto>, scope: &str, needed: &BTreeSet<String>) {
+    messages.retain(|item| needed.contains(&format!("{scope}.{}", item.name())));
+    for item in messages {
+        let name = format!("{scope}.{}", item.name());
+        item.enum_type
             .retain(|inner| needed.contains(&format!("{name}.{}", inner.name())));
-        keep(&mut of.nested_type, &name, needed);
+        retain_needed(&mut item.nested_type, &name, needed);
     }
 }

@@ -1,4 +1,4 @@
-//! Compiles every `.proto` file of this folder with protox: no `protoc` is needed on the machine.
+//! Compiles all `.proto` files of this crate with protox, so that the build does not need `protoc`.
 
 use std::path::{Path, PathBuf};
 
@@ -6,45 +6,48 @@ use prost::Message as _;
 
 mod envoy;
 
-/// Folders of the messages.
-const FOLDERS: [&str; 2] = ["kuma", "torii"];
+/// Directories that contain the `.proto` files.
+const PROTO_DIRS: [&str; 2] = ["kuma", "torii"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
-    let mut messages = Vec::new();
-    for folder in FOLDERS {
-        println!("cargo::rerun-if-changed={folder}");
-        find(Path::new(folder), &mut messages)?;
+    let mut files = Vec::new();
+    for dir in PROTO_DIRS {
+        println!("cargo::rerun-if-changed={dir}");
+        find_proto_files(Path::new(dir), &mut files)?;
     }
-    // The same files always give the same bytes.
-    messages.sort();
-    let descriptors = protox::compile(messages, ["."])?;
-    // Every process keeps these: comments and where they stand are for the code that is made below.
-    let mut kept = descriptors.clone();
-    for file in &mut kept.file {
+    // Sort for reproducible output.
+    files.sort();
+    let descriptors = protox::compile(files, ["."])?;
+    // The descriptors are embedded in every binary, so strip comments and source locations. Only
+    // code generation needs them.
+    let mut stripped = descriptors.clone();
+    for file in &mut stripped.file {
         file.source_code_info = None;
     }
-    std::fs::write(out.join("torii.descriptors.bin"), kept.encode_to_vec())?;
+    std::fs::write(out.join("torii.descriptors.bin"), stripped.encode_to_vec())?;
 
     let mut config = prost_build::Config::new();
-    // Ordered maps: the same message always has the same bytes (kds §1.5).
+    // Use ordered maps so that encoding is deterministic (kds §1.5).
     config.btree_map(["."]);
     tonic_prost_build::configure()
         .out_dir(&out)
         .compile_fds_with_config(descriptors, config)?;
-    sync_service(&out);
-    envoy_messages(&out.join("envoy"))
+    generate_kds_service(&out);
+    generate_envoy_messages(&out.join("envoy"))
 }
 
-/// Envoy's messages, from the descriptors that `regenerate-envoy-descriptors.sh` made.
-fn envoy_messages(out: &Path) -> Result<(), Box<dyn std::error::Error>> {
-    const PACKED: &str = "envoy.descriptors.bin.z";
-    const WANTED: &str = "envoy.messages";
-    println!("cargo::rerun-if-changed={PACKED}");
-    println!("cargo::rerun-if-changed={WANTED}");
+/// Generates Envoy's messages from the descriptors written by `regenerate-envoy-descriptors.sh`.
+fn generate_envoy_messages(out: &Path) -> Result<(), Box<dyn std::error::Error>> {
+    const DESCRIPTORS_FILE: &str = "envoy.descriptors.bin.z";
+    const MESSAGE_LIST_FILE: &str = "envoy.messages";
+    println!("cargo::rerun-if-changed={DESCRIPTORS_FILE}");
+    println!("cargo::rerun-if-changed={MESSAGE_LIST_FILE}");
     std::fs::create_dir_all(out)?;
-    let descriptors =
-        envoy::descriptors(&std::fs::read(PACKED)?, &std::fs::read_to_string(WANTED)?)?;
+    let descriptors = envoy::pruned_descriptors(
+        &std::fs::read(DESCRIPTORS_FILE)?,
+        &std::fs::read_to_string(MESSAGE_LIST_FILE)?,
+    )?;
     let mut config = prost_build::Config::new();
     config
         .btree_map(["."])
@@ -58,25 +61,25 @@ fn envoy_messages(out: &Path) -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// Adds the `.proto` files of a folder and of those below it.
-fn find(folder: &Path, messages: &mut Vec<PathBuf>) -> std::io::Result<()> {
-    for entry in std::fs::read_dir(folder)? {
+/// Recursively collects the `.proto` files in `dir`.
+fn find_proto_files(dir: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()> {
+    for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
         if path.is_dir() {
-            find(&path, messages)?;
+            find_proto_files(&path, files)?;
         } else if path
             .extension()
             .is_some_and(|extension| extension == "proto")
         {
-            messages.push(path);
+            files.push(path);
         }
     }
     Ok(())
 }
 
-/// Kuma's sync service speaks Envoy's delta messages: its stubs are made from this description
-/// instead of a `.proto` that would have to import Envoy's API.
-fn sync_service(out: &Path) {
+/// Generates the stubs of Kuma's KDS service. The service uses Envoy's delta xDS messages, so it is
+/// defined here instead of in a `.proto` file that would have to import Envoy's API.
+fn generate_kds_service(out: &Path) {
     const REQUEST: &str = "crate::envoy::service::discovery::v3::DeltaDiscoveryRequest";
     const RESPONSE: &str = "crate::envoy::service::discovery::v3::DeltaDiscoveryResponse";
     let method = |name: &str, route: &str, input: &str, output: &str| {

@@ -1,5 +1,5 @@
-//! Envoy's API, as far as `proto/envoy.messages` names it: what is missing gets a line there. Note that it has its own
-//! `google.protobuf.Any`.
+//! The subset of Envoy's API that is listed in `proto/envoy.messages`. Add a line to that file to
+//! generate another message. This module has its own copy of `google.protobuf.Any`.
 
 #![allow(
     missing_docs,

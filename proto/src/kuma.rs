@@ -1,4 +1,4 @@
-//! Kuma's messages by protobuf package; numbers as in resources §2 and kds §1.4.
+//! Kuma's messages, by protobuf package. Field numbers follow resources §2 and kds §1.4.
 
 #![allow(
     missing_docs,
@@ -17,7 +17,7 @@
 pub mod mesh {
     pub mod v1alpha1 {
         include!(concat!(env!("OUT_DIR"), "/kuma.mesh.v1alpha1.rs"));
-        /// `KDSSyncService`: its messages are Envoy's delta discovery messages.
+        /// `KDSSyncService`, which uses Envoy's delta discovery messages.
         pub mod sync {
             include!(concat!(
                 env!("OUT_DIR"),

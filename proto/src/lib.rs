@@ -1,6 +1,8 @@
-//! Wire contracts: Kuma's resources and KDS, Torii's own peer and status services, and Envoy's API.
+//! Protobuf definitions: Kuma's resources and KDS, Torii's peer and status services, and Envoy's
+//! API.
 //!
-//! Generated code and descriptors only; no logic and no hand-made message types.
+//! This crate contains only generated code and descriptors. It has no business logic and no
+//! handwritten message types.
 
 pub mod descriptor;
 pub mod envoy;

@@ -1,4 +1,5 @@
-//! Torii's own services: Raft and status between global nodes, status from zones.
+//! Torii's own services: Raft and status exchange between global nodes, and status reports from
+//! zones.
 
 #![allow(
     missing_docs,

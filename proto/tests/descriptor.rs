@@ -1,12 +1,15 @@
-//! Envoy's pool: everything resolves; messages go through JSON and come back.
+//! Tests Envoy's descriptor pool: type resolution, JSON round trips and patches.
 
-#![expect(clippy::unwrap_used, reason = "tests, their functions included")]
+#![expect(
+    clippy::unwrap_used,
+    reason = "unwrap is fine in tests and their helpers"
+)]
 
 use prost::Message as _;
 use prost_reflect::Kind;
 use serde_json::Value;
 
-use torii_proto::descriptor::{Patch, canonical, envoy, from_json, texts, to_json};
+use torii_proto::descriptor::{Patch, canonical, envoy, from_json, visit_strings, to_json};
 use torii_proto::envoy::config::core::v3::{Address, Metadata, SocketAddress, address, socket_address};
 use torii_proto::envoy::config::listener::v3::filter::ConfigType;
 use torii_proto::envoy::config::listener::v3::{Filter, FilterChain, Listener};
@@ -61,7 +64,7 @@ fn listener() -> Listener {
 }
 
 #[test]
-fn a_listener_with_a_connection_manager_goes_through_json_and_back() {
+fn listener_round_trips_through_json() {
     let bytes = listener().encode_to_vec();
     let json = to_json(LISTENER, &bytes).unwrap();
     let expected = serde_json::json!({
@@ -82,7 +85,7 @@ fn a_listener_with_a_connection_manager_goes_through_json_and_back() {
 }
 
 #[test]
-fn maps_are_encoded_in_order_of_key_also_inside_of_an_any() {
+fn maps_are_sorted_by_key_inside_any() {
     let text = |text: &str| StructValue {
         kind: Some(value::Kind::StringValue(text.to_owned())),
     };
@@ -105,16 +108,19 @@ fn maps_are_encoded_in_order_of_key_also_inside_of_an_any() {
         canonical("google.protobuf.Any", &again.encode_to_vec()).unwrap(),
         bytes
     );
-    let opened = Any::decode(bytes.as_slice()).unwrap();
-    assert_eq!(Metadata::decode(opened.value.as_slice()).unwrap(), metadata);
-    let json = to_json(name, &opened.value).unwrap();
+    let decoded = Any::decode(bytes.as_slice()).unwrap();
+    assert_eq!(
+        Metadata::decode(decoded.value.as_slice()).unwrap(),
+        metadata
+    );
+    let json = to_json(name, &decoded.value).unwrap();
     let order: Vec<&String> = json["filterMetadata"].as_object().unwrap().keys().collect();
     assert!(order.is_sorted(), "{order:?}");
-    assert_eq!(from_json(name, &json).unwrap(), opened.value);
+    assert_eq!(from_json(name, &json).unwrap(), decoded.value);
 }
 
 #[test]
-fn an_any_without_a_type_is_an_empty_object() {
+fn empty_any_is_empty_json_object() {
     let json = serde_json::json!({
         "name": "table",
         "typedPerFilterConfig": {
@@ -122,22 +128,22 @@ fn an_any_without_a_type_is_an_empty_object() {
         },
         "virtualHosts": [{"name": "host", "metadata": {"filterMetadata": {"limit": {"empty": {}}}}}],
     });
-    let of = "envoy.config.route.v3.RouteConfiguration";
-    let bytes = from_json(of, &json).unwrap();
+    let type_name = "envoy.config.route.v3.RouteConfiguration";
+    let bytes = from_json(type_name, &json).unwrap();
     let table = RouteConfiguration::decode(&*bytes).unwrap();
-    // `FilterConfig.config` is field 1, and is there.
+    // `FilterConfig.config` is field 1, and it is present but empty.
     assert_eq!(table.typed_per_filter_config["limit"].value, [10, 0]);
-    assert_eq!(to_json(of, &bytes).unwrap(), json);
-    let patch = Patch::from_json(of, json.clone()).unwrap();
+    assert_eq!(to_json(type_name, &bytes).unwrap(), json);
+    let patch = Patch::from_json(type_name, json.clone()).unwrap();
     let patched = patch.apply(&[]).unwrap().unwrap();
-    assert_eq!(to_json(of, &patched).unwrap(), json);
-    // Elsewhere something is missing.
+    assert_eq!(to_json(type_name, &patched).unwrap(), json);
+    // In any other field, an `Any` without a type is an error.
     let filter = serde_json::json!({"name": "limit", "typedConfig": {}});
     from_json("envoy.config.core.v3.TypedExtensionConfig", &filter).unwrap_err();
 }
 
 #[test]
-fn every_message_that_a_message_refers_to_is_in_the_pool() {
+fn pool_contains_all_referenced_messages() {
     let mut count = 0;
     for message in envoy().all_messages() {
         count += 1;
@@ -166,7 +172,7 @@ fn every_message_that_a_message_refers_to_is_in_the_pool() {
 }
 
 #[test]
-fn unknown_types_and_fields_are_errors_that_name_them() {
+fn errors_name_unknown_types_and_fields() {
     let error = to_json("type.googleapis.com/envoy.Nothing", b"")
         .unwrap_err()
         .to_string();
@@ -190,7 +196,7 @@ fn unknown_types_and_fields_are_errors_that_name_them() {
 
 const CLUSTER: &str = "envoy.config.cluster.v3.Cluster";
 
-/// The cluster with the changes; none when it has them already.
+/// Returns the patched cluster, or `None` if the patch changes nothing.
 fn patched(base: Value, patch: Value) -> Option<Value> {
     let base = from_json(CLUSTER, &base).unwrap();
     let patch = Patch::from_json(CLUSTER, patch).unwrap();
@@ -199,7 +205,7 @@ fn patched(base: Value, patch: Value) -> Option<Value> {
 }
 
 #[test]
-fn a_patch_overwrites_scalars_appends_to_lists_and_changes_messages() {
+fn patch_overwrites_scalars_appends_lists_and_merges_messages() {
     let result = patched(
         serde_json::json!({
             "name": "a",
@@ -225,7 +231,7 @@ fn a_patch_overwrites_scalars_appends_to_lists_and_changes_messages() {
 }
 
 #[test]
-fn a_patch_replaces_whole_values_map_entries_and_members_of_a_oneof() {
+fn patch_replaces_well_known_types_map_entries_and_oneof_members() {
     let any = |version: &str| {
         serde_json::json!({
             "@type": "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext",
@@ -263,7 +269,7 @@ fn a_patch_replaces_whole_values_map_entries_and_members_of_a_oneof() {
 }
 
 #[test]
-fn a_patch_writes_what_it_names_also_when_that_is_a_default_or_nothing() {
+fn patch_applies_explicit_defaults_and_nulls() {
     let base = || {
         serde_json::json!({
             "name": "a",
@@ -274,7 +280,7 @@ fn a_patch_writes_what_it_names_also_when_that_is_a_default_or_nothing() {
             "typedDnsResolverConfig": { "name": "x" },
         })
     };
-    for (patch, field, ours) in [
+    for (patch, field, expected_value) in [
         (r#"{"respectDnsTtl": false}"#, "respectDnsTtl", Value::Null),
         (r#"{"respect_dns_ttl": null}"#, "respectDnsTtl", Value::Null),
         (r#"{"dnsResolvers": []}"#, "dnsResolvers", Value::Null),
@@ -291,7 +297,7 @@ fn a_patch_writes_what_it_names_also_when_that_is_a_default_or_nothing() {
         ),
     ] {
         let mut expected = base();
-        expected[field] = ours;
+        expected[field] = expected_value;
         expected
             .as_object_mut()
             .unwrap()
@@ -302,7 +308,7 @@ fn a_patch_writes_what_it_names_also_when_that_is_a_default_or_nothing() {
 }
 
 #[test]
-fn a_patch_that_says_what_is_there_changes_nothing() {
+fn redundant_patch_changes_nothing() {
     let base = || {
         serde_json::json!({
             "name": "a",
@@ -323,10 +329,10 @@ fn a_patch_that_says_what_is_there_changes_nothing() {
 }
 
 #[test]
-fn texts_are_found_in_lists_maps_and_anys_with_their_message_and_field() {
+fn visit_strings_reports_locations_in_nested_fields() {
     let mut found = Vec::new();
-    texts(LISTENER, &listener().encode_to_vec(), |place, text| {
-        found.push(format!("{place}={text}"));
+    visit_strings(LISTENER, &listener().encode_to_vec(), |location, text| {
+        found.push(format!("{location}={text}"));
     })
     .unwrap();
     assert_eq!(

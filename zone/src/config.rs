@@ -1,6 +1,8 @@
-//! Flags, environment and file of `torii zone run`, merged into one checked [`ZoneConfig`].
+//! Merges the flags, environment variables and configuration file of `torii zone run` into a
+//! validated [`ZoneConfig`].
 //!
-//! The only place of this crate that knows a default, or (through clap) the environment.
+//! This is the only module of the crate that defines defaults or reads the environment (through
+//! clap).
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -14,29 +16,31 @@ use torii_runtime::duration::DurationOrSeconds;
 use torii_runtime::settings::{self, SettingsError};
 use torii_vip::{VipCidrError, VipCidrs};
 
-/// Port of bootstrap and ADS, for data plane proxies.
+/// Default port for bootstrap and ADS.
 pub const DATAPLANE_PORT: u16 = 5678;
-/// Port of the diagnostics server.
+/// Default port of the diagnostics server.
 pub const DIAGNOSTICS_PORT: u16 = 5680;
-/// Port of the REST API without TLS (off unless asked for).
+/// Port of the plaintext REST API, which is disabled by default.
 pub const HTTP_PORT: u16 = 5681;
-/// Port of the REST API.
+/// Default port of the REST API.
 pub const API_PORT: u16 = 5682;
-/// Address of the global when none is named.
-const GLOBAL_ADDRESS: &str = "grpcs://127.0.0.1:5685";
+/// Default address of the global control plane.
+const DEFAULT_GLOBAL_ADDRESS: &str = "grpcs://127.0.0.1:5685";
 
-/// What the user said, each value possibly absent.
+/// Settings of `torii zone run`, before defaults are applied.
 #[derive(Args, Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct ZoneFlags {
-    /// YAML file with the same keys as these flags; flags and environment win over it
+    /// YAML configuration file with the same keys as these flags. Flags and environment variables
+    /// take precedence
     #[arg(long, env = "TORII_ZONE_CONFIG", value_name = "FILE")]
     #[serde(skip)]
     pub config: Option<PathBuf>,
-    /// Name of the zone; its token must be for this name
+    /// Zone name. Must match the zone token
     #[arg(long, env = "TORII_ZONE_NAME", value_name = "ZONE")]
     pub name: Option<String>,
-    /// Where the global is: one address a node (repeatable) [default: grpcs://127.0.0.1:5685]
+    /// Address of a global control plane node. Repeat for each node [default:
+    /// grpcs://127.0.0.1:5685]
     #[arg(
         long,
         env = "TORII_ZONE_GLOBAL_ADDRESS",
@@ -44,20 +48,23 @@ pub struct ZoneFlags {
         value_delimiter = ','
     )]
     pub global_address: Vec<String>,
-    /// Certificate of the CA that the global's certificate comes from, or that very certificate, as a Kuma global makes it
-    /// [default: the one of a global that runs on this machine with its default data folder]
+    /// CA certificate for verifying the global control plane, or the self-signed certificate of a
+    /// Kuma global [default: the CA of a local global that uses the default data directory]
     #[arg(long, env = "TORII_ZONE_GLOBAL_CA_FILE", value_name = "FILE")]
     pub global_ca_file: Option<PathBuf>,
-    /// File with the zone's token (`torii generate zone-token --zone ZONE`); read again at every connection
+    /// File containing the zone token (`torii generate zone-token --zone ZONE`). Reloaded on every
+    /// connection
     #[arg(long, env = "TORII_ZONE_TOKEN_FILE", value_name = "FILE")]
     pub token_file: Option<PathBuf>,
-    /// Where the zone keeps its durable copy and its own resources [default: ~/.local/share/torii/zone-ZONE]
-    #[arg(long, env = "TORII_ZONE_DATA_DIR", value_name = "FOLDER")]
+    /// Directory for the zone's resources and its replica of the global's [default:
+    /// ~/.local/share/torii/zone-ZONE]
+    #[arg(long, env = "TORII_ZONE_DATA_DIR", value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
-    /// IP address that the zone listens on; diagnostics have --diagnostics-address, and --http stays on loopback [default: 127.0.0.1]
+    /// IP address to listen on. Does not apply to diagnostics (see --diagnostics-address) or --http
+    /// [default: 127.0.0.1]
     #[arg(long, env = "TORII_ZONE_ADDRESS", value_name = "IP")]
     pub address: Option<IpAddr>,
-    /// More names or addresses that proxies and clients reach the zone by, for its certificate
+    /// Additional DNS names or IP addresses for the zone's serving certificate
     #[arg(
         long,
         env = "TORII_ZONE_SAN",
@@ -65,79 +72,84 @@ pub struct ZoneFlags {
         value_delimiter = ','
     )]
     pub san: Vec<String>,
-    /// Port of bootstrap and ADS [default: 5678]
+    /// Port for bootstrap and ADS [default: 5678]
     #[arg(long, env = "TORII_ZONE_DATAPLANE_PORT", value_name = "PORT")]
     pub dataplane_port: Option<u16>,
-    /// Port of the REST API (HTTPS) [default: 5682]
+    /// Port for the REST API (HTTPS) [default: 5682]
     #[arg(long, env = "TORII_ZONE_API_PORT", value_name = "PORT")]
     pub api_port: Option<u16>,
-    /// Port of `/healthy`, `/ready` and `/metrics` (plain HTTP, read-only) [default: 5680]
+    /// Port for `/healthy`, `/ready` and `/metrics` (plain HTTP, read-only) [default: 5680]
     #[arg(long, env = "TORII_ZONE_DIAGNOSTICS_PORT", value_name = "PORT")]
     pub diagnostics_port: Option<u16>,
-    /// IP address of the diagnostics port when it is not a loopback one
+    /// IP address for the diagnostics port [default: loopback]
     #[arg(long, env = "TORII_ZONE_DIAGNOSTICS_ADDRESS", value_name = "IP")]
     pub diagnostics_address: Option<IpAddr>,
-    /// Serve the REST API without TLS too, on 127.0.0.1:5681; a token is needed there as well
+    /// Also serve the REST API without TLS on 127.0.0.1:5681. A token is still required
     #[arg(long, env = "TORII_ZONE_HTTP")]
     pub http: bool,
-    /// Seconds that a changed route waits for its new clusters to be warm in Envoy [default: 2]
+    /// Maximum time that a route update waits for its new clusters to warm in Envoy. A bare number
+    /// is seconds [default: 2s]
     #[arg(
         long,
         alias = "warming-seconds",
-        env = "TORII_ZONE_WARMING_SECONDS",
+        env = "TORII_ZONE_WARMING_TIMEOUT",
         value_name = "DURATION"
     )]
     #[serde(alias = "warming-seconds")]
-    pub warming_seconds: Option<DurationOrSeconds>,
-    /// Seconds after which the Dataplane of a proxy that went away is deleted, if the proxy registered it [default: 10]
+    pub warming_timeout: Option<DurationOrSeconds>,
+    /// Grace period after a self-registered proxy disconnects before it is deregistered. A bare
+    /// number is seconds [default: 10s]
     #[arg(
         long,
         alias = "deregistration-seconds",
-        env = "TORII_ZONE_DEREGISTRATION_SECONDS",
+        env = "TORII_ZONE_DEREGISTRATION_DELAY",
         value_name = "DURATION"
     )]
     #[serde(alias = "deregistration-seconds")]
-    pub deregistration_seconds: Option<DurationOrSeconds>,
-    /// Let a proxy whose token names no service bring a Dataplane of any service, as Kuma does
+    pub deregistration_delay: Option<DurationOrSeconds>,
+    /// Allow a proxy whose token names no service to register a Dataplane for any service, as Kuma
+    /// does
     #[arg(long, env = "TORII_ZONE_NAME_ONLY_DATAPLANE_TOKENS")]
     pub name_only_dataplane_tokens: bool,
-    /// Give gateways a route table for each host: with thousands of routes a change sends that of its host alone
-    #[arg(long, alias = "host-tables", env = "TORII_ZONE_HOST_TABLES")]
+    /// Give gateways one route configuration per host (SRDS), so that a route change sends only
+    /// that host's routes. Useful with thousands of routes
+    #[arg(long, alias = "host-tables", env = "TORII_ZONE_SCOPED_ROUTES")]
     #[serde(alias = "host-tables")]
-    pub host_tables: bool,
-    /// Network from which names have their virtual addresses in this zone, e.g. 10.240.0.0/16, where 240.0.0.0/8 is in use or refused;
-    /// one of IPv6, e.g. fd00:240::/64, gives them IPv6 addresses too [default: 240.0.0.0/8, the same in every zone]
+    pub scoped_routes: bool,
+    /// CIDR for this zone's virtual IPs, such as 10.240.0.0/16, if 240.0.0.0/8 is in use or
+    /// blocked. Add an IPv6 CIDR, such as fd00:240::/64, to also allocate IPv6 VIPs [default:
+    /// 240.0.0.0/8, with the same VIPs in every zone]
     #[arg(
         long,
         alias = "vip-range",
-        env = "TORII_ZONE_VIP_RANGE",
-        value_name = "NETWORK",
+        env = "TORII_ZONE_VIP_CIDR",
+        value_name = "CIDR",
         value_delimiter = ','
     )]
     #[serde(alias = "vip-range")]
-    pub vip_range: Vec<String>,
-    /// Address of the Kubernetes cluster that the zone is in; every pod has it
+    pub vip_cidr: Vec<String>,
+    /// Address of the Kubernetes API server, set in every pod
     #[arg(long, env = "KUBERNETES_SERVICE_HOST", value_name = "IP", hide = true)]
     #[serde(skip)]
     pub kubernetes: Option<String>,
 }
 
-/// A checked configuration.
+/// Validated configuration of a zone control plane.
 #[derive(Clone, Debug)]
 pub struct ZoneConfig {
     /// Zone name.
     pub name: String,
-    /// `host:port` of each global node.
+    /// Addresses of the global control plane nodes.
     pub globals: Vec<GlobalAddress>,
-    /// CA certificate of the global.
+    /// CA certificate for verifying the global control plane.
     pub global_ca_file: Option<PathBuf>,
-    /// File with the zone's token.
+    /// File containing the zone token.
     pub token_file: Option<PathBuf>,
-    /// Data folder.
+    /// Data directory.
     pub data_dir: PathBuf,
-    /// Address of every port.
+    /// IP address of the data plane and REST listeners.
     pub address: IpAddr,
-    /// More names for the certificate.
+    /// Additional SANs for the serving certificate.
     pub san: Vec<String>,
     /// Bootstrap and ADS port.
     pub dataplane_port: u16,
@@ -147,33 +159,33 @@ pub struct ZoneConfig {
     pub diagnostics: SocketAddr,
     /// Whether plain HTTP is served on loopback.
     pub http: bool,
-    /// Bound of the hold for warming clusters.
-    pub warming: Duration,
-    /// Grace of a registered proxy that went away.
-    pub deregistration: Duration,
-    /// Whether a data plane token without a service is good for a Dataplane that the proxy brings.
+    /// Maximum time that a route update waits for clusters to warm.
+    pub warming_timeout: Duration,
+    /// Grace period before a disconnected proxy is deregistered.
+    pub deregistration_delay: Duration,
+    /// Whether a proxy may self-register with a token that names no service.
     pub name_only_dataplane_tokens: bool,
-    /// Whether gateways get a route table for each host.
-    pub host_tables: bool,
-    /// Networks of the names' virtual addresses.
-    pub vip_ranges: VipCidrs,
-    /// Address of the Kubernetes cluster that the zone is in.
+    /// Whether gateways use scoped routes (one route configuration per host).
+    pub scoped_routes: bool,
+    /// CIDRs from which VIPs are allocated.
+    pub vip_cidrs: VipCidrs,
+    /// Address of the Kubernetes API server, if the zone runs in a cluster.
     pub kubernetes: Option<IpAddr>,
 }
 
-/// Address of a node of the global; shown as `grpcs://HOST:PORT`.
+/// Address of a global control plane node. Displayed as `grpcs://HOST:PORT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GlobalAddress {
-    /// Host name or IP address, for TLS.
+    /// Hostname or IP address, also used for TLS verification.
     pub host: String,
     /// Port.
     pub port: u16,
-    /// `grpcs`; plain `grpc` is taken for a global on this machine only.
+    /// Whether the scheme is `grpcs`. Plaintext `grpc` is allowed only for loopback addresses.
     pub tls: bool,
 }
 
 impl GlobalAddress {
-    /// `HOST:PORT`, with brackets around an IPv6 address.
+    /// Returns `HOST:PORT`, with brackets around an IPv6 address.
     pub fn authority(&self) -> String {
         let Self { host, port, .. } = self;
         if host.contains(':') {
@@ -191,55 +203,56 @@ impl fmt::Display for GlobalAddress {
     }
 }
 
-/// A configuration that cannot be used.
+/// An invalid zone configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum ZoneConfigError {
-    /// The file cannot be used.
+    /// The configuration file cannot be read or parsed.
     #[error(transparent)]
     File(#[from] SettingsError),
-    /// No name.
-    #[error("a zone needs a name: say --name ZONE")]
-    NoName,
-    /// A name that Kuma's and Torii's globals would refuse.
+    /// No zone name was given.
+    #[error("zone name is required: set --name ZONE")]
+    MissingName,
+    /// The zone name would be rejected by a Kuma or Torii global control plane.
     #[error(
-        "the zone name {0:?} is not a DNS label: lower-case letters, digits and '-', at most 63 characters"
+        "invalid zone name {0:?}: must be a DNS label (lowercase letters, digits and '-', at most 63 characters)"
     )]
-    BadName(String),
-    /// A global address of another form.
-    #[error("the global address {0:?} is not of the form grpcs://HOST:PORT")]
-    BadGlobal(String),
-    /// The zone's token would be readable on its way.
-    #[error(
-        "the global address {0:?} would send the zone's token over the network in the clear: use grpcs://"
-    )]
-    ClearText(String),
-    /// Names cannot have addresses there.
-    #[error("--vip-range: {0}")]
-    BadRange(#[from] VipCidrError),
-    /// No place for the data.
-    #[error("there is no home directory to keep data in: say --data-dir FOLDER")]
-    NoHome,
+    InvalidName(String),
+    /// A global address is malformed.
+    #[error("invalid global address {0:?}: must be grpcs://HOST:PORT")]
+    InvalidGlobalAddress(String),
+    /// The zone token would be sent over the network unencrypted.
+    #[error("invalid global address {0:?}: the zone token would be sent unencrypted. Use grpcs://")]
+    PlaintextGlobalAddress(String),
+    /// A VIP CIDR is invalid.
+    #[error("invalid --vip-cidr: {0}")]
+    InvalidVipCidr(#[from] VipCidrError),
+    /// There is no default data directory.
+    #[error("cannot determine the home directory: set --data-dir DIR")]
+    NoHomeDir,
 }
 
 impl ZoneFlags {
-    /// Reads the file if there is one, fills in defaults and checks.
+    /// Reads the configuration file, if any, applies defaults and validates the result.
     ///
     /// # Errors
-    /// When something is missing or malformed.
+    /// Fails if a required setting is missing or a value is invalid.
     pub fn resolve(self) -> Result<ZoneConfig, ZoneConfigError> {
         let file: Self = settings::read(self.config.as_deref())?;
-        let name = self.name.or(file.name).ok_or(ZoneConfigError::NoName)?;
+        let name = self
+            .name
+            .or(file.name)
+            .ok_or(ZoneConfigError::MissingName)?;
         if !is_zone_name(&name) {
-            return Err(ZoneConfigError::BadName(name));
+            return Err(ZoneConfigError::InvalidName(name));
         }
         let data_dir = match self.data_dir.or(file.data_dir) {
-            Some(folder) => folder,
+            Some(dir) => dir,
             None => settings::default_data_dir(&format!("zone-{name}"))
-                .ok_or(ZoneConfigError::NoHome)?,
+                .ok_or(ZoneConfigError::NoHomeDir)?,
         };
-        let mut globals = settings::list(self.global_address, file.global_address);
+        let mut globals = settings::flags_or_file(self.global_address, file.global_address);
         if globals.is_empty() {
-            globals.push(GLOBAL_ADDRESS.to_owned());
+            globals.push(DEFAULT_GLOBAL_ADDRESS.to_owned());
         }
         let address = self
             .address
@@ -252,7 +265,7 @@ impl ZoneFlags {
                 .or(file.diagnostics_port)
                 .unwrap_or(DIAGNOSTICS_PORT),
         );
-        let vip_ranges = VipCidrs::read(settings::list(self.vip_range, file.vip_range))?;
+        let vip_cidrs = VipCidrs::parse(settings::flags_or_file(self.vip_cidr, file.vip_cidr))?;
         let seconds = |flag: Option<DurationOrSeconds>, file, default| {
             flag.or(file)
                 .map_or(Duration::from_secs(default), |value| value.0)
@@ -269,7 +282,7 @@ impl ZoneFlags {
             token_file: self.token_file.or(file.token_file),
             data_dir,
             address,
-            san: settings::list(self.san, file.san),
+            san: settings::flags_or_file(self.san, file.san),
             dataplane_port: self
                 .dataplane_port
                 .or(file.dataplane_port)
@@ -277,55 +290,56 @@ impl ZoneFlags {
             api_port: self.api_port.or(file.api_port).unwrap_or(API_PORT),
             diagnostics,
             http: self.http || file.http,
-            warming: seconds(self.warming_seconds, file.warming_seconds, 2),
-            deregistration: seconds(self.deregistration_seconds, file.deregistration_seconds, 10),
+            warming_timeout: seconds(self.warming_timeout, file.warming_timeout, 2),
+            deregistration_delay: seconds(self.deregistration_delay, file.deregistration_delay, 10),
             name_only_dataplane_tokens: self.name_only_dataplane_tokens
                 || file.name_only_dataplane_tokens,
-            host_tables: self.host_tables || file.host_tables,
-            vip_ranges,
+            scoped_routes: self.scoped_routes || file.scoped_routes,
+            vip_cidrs,
             kubernetes: self.kubernetes.and_then(|address| address.parse().ok()),
             name,
         })
     }
 }
 
-/// The CA certificate of a global that runs on this machine with its default data folder.
+/// Returns the CA certificate path of a local global control plane that uses the default data
+/// directory.
 fn local_global_ca() -> Option<PathBuf> {
     let path = settings::default_data_dir("global")?.join("node/ca.crt");
     path.exists().then_some(path)
 }
 
-/// Whether a zone can have this name: it is a DNS label.
+/// Returns whether `name` is a valid zone name, which must be a DNS label.
 pub fn is_zone_name(name: &str) -> bool {
-    let inner = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+    let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     (1..=63).contains(&name.len())
-        && name.bytes().all(inner)
+        && name.bytes().all(is_allowed)
         && !name.starts_with('-')
         && !name.ends_with('-')
 }
 
 fn parse_global(url: &str) -> Result<GlobalAddress, ZoneConfigError> {
-    let bad = || ZoneConfigError::BadGlobal(url.to_owned());
-    let (scheme, rest) = url.split_once("://").ok_or_else(bad)?;
+    let invalid = || ZoneConfigError::InvalidGlobalAddress(url.to_owned());
+    let (scheme, rest) = url.split_once("://").ok_or_else(invalid)?;
     let tls = match scheme {
         "grpcs" => true,
         "grpc" => false,
-        _ => return Err(bad()),
+        _ => return Err(invalid()),
     };
     let (host, port) = rest
         .trim_end_matches('/')
         .rsplit_once(':')
-        .ok_or_else(bad)?;
+        .ok_or_else(invalid)?;
     let host = host.trim_start_matches('[').trim_end_matches(']');
     if host.is_empty() {
-        return Err(bad());
+        return Err(invalid());
     }
     if !tls && !settings::is_loopback(host) {
-        return Err(ZoneConfigError::ClearText(url.to_owned()));
+        return Err(ZoneConfigError::PlaintextGlobalAddress(url.to_owned()));
     }
     Ok(GlobalAddress {
         host: host.to_owned(),
-        port: port.parse().map_err(|_| bad())?,
+        port: port.parse().map_err(|_| invalid())?,
         tls,
     })
 }
@@ -343,15 +357,15 @@ mod tests {
     }
 
     #[test]
-    fn a_zone_without_a_name_is_told_the_flag() {
+    fn zone_name_is_required() {
         assert!(matches!(
             ZoneFlags::default().resolve(),
-            Err(ZoneConfigError::NoName)
+            Err(ZoneConfigError::MissingName)
         ));
     }
 
     #[test]
-    fn global_addresses_are_urls_with_host_and_port() {
+    fn global_address_must_be_grpc_url_with_port() {
         let mut flags = named("east");
         flags.global_address = vec!["grpcs://[::1]:5685".to_owned()];
         let expected = GlobalAddress {
@@ -371,24 +385,24 @@ mod tests {
         }
         for remote in ["grpc://10.0.0.1:5685", "grpc://global:5685"] {
             flags.global_address = vec![remote.to_owned()];
-            let refused = flags.clone().resolve();
+            let result = flags.clone().resolve();
             assert!(
-                matches!(refused, Err(ZoneConfigError::ClearText(_))),
+                matches!(result, Err(ZoneConfigError::PlaintextGlobalAddress(_))),
                 "{remote}"
             );
         }
         flags.global_address = vec!["https://global".to_owned()];
         assert!(matches!(
             flags.resolve(),
-            Err(ZoneConfigError::BadGlobal(_))
+            Err(ZoneConfigError::InvalidGlobalAddress(_))
         ));
     }
 
     #[test]
-    fn names_that_are_not_dns_labels_are_refused() {
+    fn zone_name_must_be_dns_label() {
         for name in ["", "East", "-east", "a.b", &"x".repeat(64)] {
             assert!(
-                matches!(named(name).resolve(), Err(ZoneConfigError::BadName(_))),
+                matches!(named(name).resolve(), Err(ZoneConfigError::InvalidName(_))),
                 "{name}"
             );
         }

@@ -1,7 +1,8 @@
-//! From committed batches to desired configuration: the one task that owns the mesh index.
+//! The engine: a single task that owns the mesh index and turns committed batches into xDS
+//! snapshots.
 //!
-//! Work follows the change: only proxies that a batch touched and that have a stream are rendered. What is rendered is
-//! decided by `torii-mesh` and `torii-render`; this file only passes things on.
+//! It renders only proxies that are connected and affected by a batch. `torii-mesh` determines
+//! which those are, and `torii-render` builds their configuration.
 
 mod disconnected;
 mod handle;
@@ -42,339 +43,368 @@ use handle::EngineRequest;
 use render::{GatewayJob, GroupRenderers, RenderedProxy, SidecarJob};
 pub(crate) use status::EngineStatus;
 
-/// Proxies that are rendered together when their streams open at the same time, as after a restart of the zone: several certificates are
-/// issued at once then, and problems looked through once.
-const TOGETHER: usize = 64;
+/// Maximum number of newly connected proxies rendered together, as after a zone restart. Batching
+/// issues their certificates in parallel and refreshes the problem list once.
+const MAX_RENDER_BATCH: usize = 64;
 
-/// Progress of the engine: the newest mark of the global whose effect is in every slot, and the zone's own revision.
+/// The state that all published snapshots reflect.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct EngineProgress {
-    /// Mark of the global; none before the first one.
-    pub(crate) mark: Option<Checkpoint>,
-    /// Revision of the zone's own store.
+    /// The latest KDS checkpoint, or `None` before the first one.
+    pub(crate) checkpoint: Option<Checkpoint>,
+    /// Revision of the zone's store.
     pub(crate) local: Revision,
 }
 
-/// Mark of the global that the copy has reached without any change, so that no batch tells it.
+/// A KDS checkpoint that came without resource changes, and therefore appears in no batch.
 #[derive(Clone, Debug)]
 pub(crate) struct IdleCheckpoint {
-    /// Newest mark.
-    pub(crate) mark: Checkpoint,
-    /// Mark in the store: the same, or an older one since which nothing has come. The newest one counts while that is so.
+    /// The latest checkpoint.
+    pub(crate) checkpoint: Checkpoint,
+    /// The persisted checkpoint, which may be older. The latest one is valid only while the store
+    /// still has this one.
     pub(crate) stored: Checkpoint,
-    /// Revision of the zone's own store that has everything up to it.
+    /// Revision of the zone's store that contains everything up to the checkpoint.
     pub(crate) local: Revision,
 }
 
-/// The engine's own side.
+/// State of the engine task.
 #[derive(Debug)]
 pub(crate) struct Engine {
     store: Store,
-    slots: SnapshotCache,
+    snapshots: SnapshotCache,
     index: Index,
-    classes: GroupRenderers,
+    groups: GroupRenderers,
     interner: XdsInterner,
     certificates: ProxyCertificates,
-    backends: EndpointHealthTracker,
-    offer: AdvertisedServices,
+    endpoint_health: EndpointHealthTracker,
+    advertised_services: AdvertisedServices,
     tunnel: Option<TunnelIdentity>,
-    faults: ConfigErrors,
+    config_errors: ConfigErrors,
     problems: ProblemSources,
-    wishes: mpsc::UnboundedReceiver<EngineRequest>,
-    /// Newest progress that no batch told; it counts once the engine has seen its revision of the zone's store.
-    followed: Option<IdleCheckpoint>,
-    generated: watch::Sender<EngineProgress>,
-    picture: watch::Sender<Arc<EngineStatus>>,
+    requests: mpsc::UnboundedReceiver<EngineRequest>,
+    /// The latest idle checkpoint. It takes effect once the engine has reached its local revision.
+    idle_checkpoint: Option<IdleCheckpoint>,
+    progress: watch::Sender<EngineProgress>,
+    status: watch::Sender<Arc<EngineStatus>>,
 }
 
 impl Engine {
-    /// An engine that has read nothing yet, and the handle on it.
+    /// Creates an engine with an empty index, and a handle to it.
     pub(crate) fn new(
         zone: &str,
         store: Store,
-        slots: SnapshotCache,
+        snapshots: SnapshotCache,
         certificates: ProxyCertificates,
-        backends: EndpointHealthTracker,
+        endpoint_health: EndpointHealthTracker,
     ) -> (Self, EngineHandle) {
-        let (send_wish, wishes) = mpsc::unbounded_channel();
-        let (generated, generated_seen) = watch::channel(EngineProgress::default());
-        let (picture, picture_seen) = watch::channel(Arc::default());
+        let (requests_tx, requests) = mpsc::unbounded_channel();
+        let (progress, progress_rx) = watch::channel(EngineProgress::default());
+        let (status, status_rx) = watch::channel(Arc::default());
         let engine = Self {
             store,
-            slots,
+            snapshots,
             index: Index::new(zone),
-            classes: GroupRenderers::default(),
+            groups: GroupRenderers::default(),
             interner: XdsInterner::default(),
             certificates,
-            backends,
-            offer: AdvertisedServices::default(),
+            endpoint_health,
+            advertised_services: AdvertisedServices::default(),
             tunnel: None,
-            faults: ConfigErrors::default(),
+            config_errors: ConfigErrors::default(),
             problems: ProblemSources::default(),
-            wishes,
-            followed: None,
-            generated,
-            picture,
+            requests,
+            idle_checkpoint: None,
+            progress,
+            status,
         };
         let handle = EngineHandle {
-            wishes: send_wish,
-            generated: generated_seen,
-            picture: picture_seen,
+            requests: requests_tx,
+            progress: progress_rx,
+            status: status_rx,
         };
         (engine, handle)
     }
 
-    /// The same engine; whether gateways get a route table for each host.
-    pub(crate) fn with_host_tables(mut self, host_tables: bool) -> Self {
-        self.classes = GroupRenderers::new(host_tables);
+    /// Sets whether gateways use scoped routes (one route configuration per host).
+    pub(crate) fn with_scoped_routes(mut self, scoped_routes: bool) -> Self {
+        self.groups = GroupRenderers::new(scoped_routes);
         self
     }
 
-    /// The same engine; where it tells what the zone has for others.
-    pub(crate) fn with_offer(mut self, offer: AdvertisedServices) -> Self {
-        self.offer = offer;
+    /// Sets where the engine publishes the services advertised to other zones.
+    pub(crate) fn with_advertised_services(
+        mut self,
+        advertised_services: AdvertisedServices,
+    ) -> Self {
+        self.advertised_services = advertised_services;
         self
     }
 
-    /// The same engine; what ingresses show at the other end of their tunnels, without which they have none.
+    /// Sets the identity that ingresses present on reverse tunnels. Without it, tunnels are
+    /// disabled.
     pub(crate) fn with_tunnels(mut self, identity: TunnelIdentity) -> Self {
         self.tunnel = Some(identity);
         self
     }
 
-    /// Follows the store until it stops.
+    /// Watches the store and renders affected proxies until the store stops or `stop` is cancelled.
     pub(crate) async fn run(mut self, stop: CancellationToken) {
         let view = self.store.view();
-        let mut feed = self.store.watch(view.revision());
-        self.index.resolve(resolver::stored(&view));
-        self.replace(&view).await;
+        let mut watch = self.store.watch(view.revision());
+        self.index
+            .set_host_addresses(resolver::stored_addresses(&view));
+        self.rebuild(&view).await;
         let certificates = self.certificates.clone();
         loop {
             tokio::select! {
                 () = stop.cancelled() => return,
-                event = feed.next() => match event {
-                    Some(StoreEvent::Batch(batch)) => self.batch(&batch).await,
-                    Some(StoreEvent::Snapshot(view)) => self.replace(&view).await,
+                event = watch.next() => match event {
+                    Some(StoreEvent::Batch(batch)) => self.apply_batch(&batch).await,
+                    Some(StoreEvent::Snapshot(view)) => self.rebuild(&view).await,
                     None => return,
                 },
-                Some(wish) = self.wishes.recv() => self.wish(wish).await,
+                Some(request) = self.requests.recv() => self.handle_requests(request).await,
                 due = certificates.due() => {
-                    let concerned = self.concerned(due);
-                    if !concerned.is_empty() {
-                        let generated = self.generated.borrow().clone();
-                        self.render(concerned, generated).await;
+                    let affected = self.affected_by_renewal(due);
+                    if !affected.is_empty() {
+                        let progress = self.progress.borrow().clone();
+                        self.render(affected, progress).await;
                     }
                 }
             }
         }
     }
 
-    async fn batch(&mut self, batch: &Batch) {
-        for dataplane in batch.changes.iter().filter_map(|it| it.after.as_ref()) {
-            self.look_again(dataplane);
+    async fn apply_batch(&mut self, batch: &Batch) {
+        for dataplane in batch
+            .changes
+            .iter()
+            .filter_map(|change| change.after.as_ref())
+        {
+            self.reauthorize(dataplane);
         }
-        let removed = batch.changes.iter().filter(|it| it.after.is_none());
-        for id in removed.filter_map(|it| ProxyId::of(&it.key)) {
-            self.forsake(&id);
+        let removed = batch.changes.iter().filter(|change| change.after.is_none());
+        for id in removed.filter_map(|change| ProxyId::from_key(&change.key)) {
+            self.disconnect_if_deleted(&id);
         }
         let changes = batch
             .changes
             .iter()
             .map(|change| (change.key.clone(), change.after.clone()));
-        let mut touched = self
+        let mut affected = self
             .index
             .apply_with(last_known_good::changed(batch), changes);
-        self.note_lost(replica::registered_in(batch), &mut touched);
-        let mut generated = self.generated.borrow().clone();
-        generated.local = generated.local.max(batch.revision);
-        if let Some(mark) = replica::mark_in(batch) {
-            generated.mark = Some(mark);
+        self.update_disconnected(replica::changed_registrations(batch), &mut affected);
+        let mut progress = self.progress.borrow().clone();
+        progress.local = progress.local.max(batch.revision);
+        if let Some(checkpoint) = replica::checkpoint_in(batch) {
+            progress.checkpoint = Some(checkpoint);
         }
-        self.follow(touched, generated).await;
+        self.process_affected(affected, progress).await;
     }
 
-    /// A proxy whose Dataplane has become one that its token does not fit gets nothing of what follows from it.
-    fn look_again(&self, resource: &Resource) {
+    /// Re-authorizes the streams of a changed Dataplane, so that a proxy whose token no longer
+    /// matches gets no configuration derived from it.
+    fn reauthorize(&self, resource: &Resource) {
         if resource.key.kind.as_str() == Dataplane::DESCRIPTOR.name {
             let id = ProxyId {
                 mesh: resource.key.mesh.clone(),
                 name: resource.key.name.clone(),
             };
-            self.slots.rewritten(&id, resource);
+            self.snapshots.reauthorize(&id, resource);
         }
     }
 
-    /// A proxy without a Dataplane would go on with what it has, and nobody would miss it. So it connects again: one that brings
-    /// its Dataplane has it back.
-    fn forsake(&self, id: &ProxyId) {
-        // It may be back already.
+    /// Closes the streams of a proxy whose Dataplane was deleted. Otherwise it would keep serving
+    /// stale configuration unnoticed. A self-registering proxy recreates its Dataplane when it
+    /// reconnects.
+    fn disconnect_if_deleted(&self, id: &ProxyId) {
+        // The Dataplane may have been recreated already.
         if self.store.view().get(&id.key()).is_none() {
-            self.slots.give_way(id);
+            self.snapshots.evict(id);
         }
     }
 
-    async fn replace(&mut self, view: &View) {
+    async fn rebuild(&mut self, view: &View) {
         for dataplane in view.list(Dataplane::DESCRIPTOR.name) {
-            self.look_again(dataplane);
+            self.reauthorize(dataplane);
         }
-        // Which of them were deleted, nobody tells.
-        for id in self.slots.all() {
-            self.forsake(&id);
+        // A snapshot does not list deletions, so check every connected proxy.
+        for id in self.snapshots.connected_proxies() {
+            self.disconnect_if_deleted(&id);
         }
         let resources = view.iter().cloned();
-        let mut touched = self
+        let mut affected = self
             .index
             .replace_with(last_known_good::all(view), resources);
-        let back = self.index.lost().into_iter().map(|id| (id, false));
-        let lost: BTreeMap<ProxyId, bool> = back
-            .chain(replica::lost(view).map(|id| (id, true)))
+        let reconnected = self.index.disconnected().into_iter().map(|id| (id, false));
+        let disconnected: BTreeMap<ProxyId, bool> = reconnected
+            .chain(replica::unready_proxies(view).map(|id| (id, true)))
             .collect();
-        touched.sidecars.extend(self.index.lose(lost));
-        self.note_registered(view);
-        let stored = replica::mark(view);
-        let later = self.followed.as_ref();
-        let later = later.filter(|later| Some(&later.stored) == stored.as_ref());
-        let generated = EngineProgress {
-            mark: later.map(|later| later.mark.clone()).or(stored),
+        affected
+            .sidecars
+            .extend(self.index.set_disconnected(disconnected));
+        self.expect_registered(view);
+        let stored = replica::checkpoint(view);
+        let idle = self.idle_checkpoint.as_ref();
+        let idle = idle.filter(|idle| Some(&idle.stored) == stored.as_ref());
+        let progress = EngineProgress {
+            checkpoint: idle.map(|idle| idle.checkpoint.clone()).or(stored),
             local: view.revision(),
         };
-        self.follow(touched, generated).await;
+        self.process_affected(affected, progress).await;
     }
 
-    async fn wish(&mut self, wish: EngineRequest) {
-        let mut next = Some(wish);
-        while let Some(wish) = next.take() {
-            next = self.take_in(wish).await;
+    async fn handle_requests(&mut self, requests: EngineRequest) {
+        let mut next = Some(requests);
+        while let Some(request) = next.take() {
+            next = self.handle_request(request).await;
         }
     }
 
-    /// Does what is wished. Returns another wish that has been taken out for it.
-    async fn take_in(&mut self, wish: EngineRequest) -> Option<EngineRequest> {
-        let generated = self.generated.borrow().clone();
-        match wish {
-            // A stream may open before the index has the Dataplane that its proxy has just registered: then the batch
-            // that brings it renders it.
+    /// Handles a request. Returns the next request if it was dequeued while batching.
+    async fn handle_request(&mut self, request: EngineRequest) -> Option<EngineRequest> {
+        let progress = self.progress.borrow().clone();
+        match request {
+            // A stream can open before the index has the proxy's newly registered Dataplane. The
+            // proxy is then rendered when that batch arrives.
             EngineRequest::Render(id) => {
                 let mut proxies = BTreeSet::from([id]);
                 let mut other = None;
-                while other.is_none() && proxies.len() < TOGETHER {
-                    match self.wishes.try_recv() {
+                while other.is_none() && proxies.len() < MAX_RENDER_BATCH {
+                    match self.requests.try_recv() {
                         Ok(EngineRequest::Render(id)) => {
                             proxies.insert(id);
                         }
-                        Ok(wish) => other = Some(wish),
+                        Ok(request) => other = Some(request),
                         Err(_) => break,
                     }
                 }
-                self.render(proxies.clone(), generated).await;
-                // Others are sent to one that was lost when it has its configuration.
-                self.follow_lost(proxies.into_iter()).await;
+                self.render(proxies.clone(), progress).await;
+                // Route to a reconnected proxy only after it has its configuration.
+                self.sync_disconnected(proxies.into_iter()).await;
                 return other;
             }
-            EngineRequest::Lost(id) => self.follow_lost(std::iter::once(id)).await,
-            EngineRequest::Followed(followed) => {
-                self.followed = Some(followed);
-                self.follow(AffectedProxies::default(), generated).await;
+            EngineRequest::SyncDisconnected(id) => {
+                self.sync_disconnected(std::iter::once(id)).await
+            }
+            EngineRequest::Checkpoint(idle_checkpoint) => {
+                self.idle_checkpoint = Some(idle_checkpoint);
+                self.process_affected(AffectedProxies::default(), progress)
+                    .await;
             }
             EngineRequest::Resolved(addresses) => {
-                let touched = self.index.resolve(addresses);
-                self.follow(touched, generated).await;
+                let affected = self.index.set_host_addresses(addresses);
+                self.process_affected(affected, progress).await;
             }
-            EngineRequest::Problems => self.note_problems(false),
-            EngineRequest::Look(look) => look.at(&self.index),
+            EngineRequest::RefreshProblems => self.refresh_problems(false),
+            EngineRequest::Query(query) => query.run(&self.index),
         }
         None
     }
 
-    async fn follow(&mut self, touched: AffectedProxies, mut generated: EngineProgress) {
-        if let Some(followed) = &self.followed
-            && followed.local <= generated.local
+    async fn process_affected(&mut self, affected: AffectedProxies, mut progress: EngineProgress) {
+        if let Some(idle_checkpoint) = &self.idle_checkpoint
+            && idle_checkpoint.local <= progress.local
         {
-            // A batch may have overtaken the word, and brought the store's mark further.
-            match replica::mark(&self.store.view()).as_ref() == Some(&followed.stored) {
-                true => generated.mark = Some(followed.mark.clone()),
-                false => self.followed = None,
+            // A newer batch may have advanced the stored checkpoint in the meantime.
+            match replica::checkpoint(&self.store.view()).as_ref() == Some(&idle_checkpoint.stored)
+            {
+                true => progress.checkpoint = Some(idle_checkpoint.checkpoint.clone()),
+                false => self.idle_checkpoint = None,
             }
         }
-        let known = self.generated.borrow().mark.clone();
-        if known.is_some_and(|known| starts_over(&known, generated.mark.as_ref())) {
-            self.slots.start_over();
+        let previous = self.progress.borrow().checkpoint.clone();
+        if previous
+            .is_some_and(|previous| revision_restarts(&previous, progress.checkpoint.as_ref()))
+        {
+            self.snapshots.close_all_streams();
         }
         let AffectedProxies {
             mut proxies,
-            gone,
+            removed,
             mut sidecars,
             ..
-        } = touched;
-        self.note_proxies(&proxies, &gone);
-        let mut cured = false;
-        for id in &gone {
-            cured |= self.faults.forget(id);
+        } = affected;
+        self.update_expected(&proxies, &removed);
+        let mut errors_cleared = false;
+        for id in &removed {
+            errors_cleared |= self.config_errors.remove(id);
             self.certificates.forget(id);
         }
-        self.forget_egresses(&gone);
-        if cured {
-            self.note_problems(true);
+        self.drop_egress_certificates(&removed);
+        if errors_cleared {
+            self.refresh_problems(true);
         }
-        if !gone.is_empty() {
+        if !removed.is_empty() {
             let index = &self.index;
-            self.classes
-                .retain(|mesh, class| index.has_class(mesh, class));
+            self.groups
+                .retain(|mesh, group| index.has_group(mesh, group));
         }
-        if sidecars.iter().chain(&gone).any(ProxyId::is_ingress) {
-            // Other zones hear of it when the ingresses know the way, and wait for nobody else here.
+        if sidecars.iter().chain(&removed).any(ProxyId::is_ingress) {
+            // Render ingresses first, so that services are advertised as soon as the ingresses can
+            // route to them, without waiting for other proxies.
             let ingresses = sidecars.extract_if(.., |id| id.is_ingress()).collect();
-            self.render_now(ingresses, &generated).await;
-            self.offer.put(self.index.available());
-            // The keeper that this wakes is next on this very thread, and would wait until all others are rendered.
+            self.render_and_publish(ingresses, &progress).await;
+            self.advertised_services.put(self.index.available());
+            // The reconciler that this wakes runs on the same thread. Yield, or it would wait until
+            // all other proxies are rendered.
             tokio::task::yield_now().await;
         }
         proxies.extend(sidecars);
-        self.render(proxies, generated).await;
+        self.render(proxies, progress).await;
     }
 
-    async fn render(&mut self, proxies: BTreeSet<ProxyId>, generated: EngineProgress) {
-        self.render_now(proxies, &generated).await;
-        self.generated.send_if_modified(|known| {
-            let moved = *known != generated;
-            *known = generated;
-            moved
+    async fn render(&mut self, proxies: BTreeSet<ProxyId>, progress: EngineProgress) {
+        self.render_and_publish(proxies, &progress).await;
+        self.progress.send_if_modified(|previous| {
+            let changed = *previous != progress;
+            *previous = progress;
+            changed
         });
     }
 
-    /// Renders and publishes some of those that a change touches: it is not generated until the rest is.
-    async fn render_now(&mut self, proxies: BTreeSet<ProxyId>, generated: &EngineProgress) {
-        let revision = generated
-            .mark
+    /// Renders and publishes proxies without advancing the engine's progress.
+    async fn render_and_publish(&mut self, proxies: BTreeSet<ProxyId>, progress: &EngineProgress) {
+        let revision = progress
+            .checkpoint
             .as_ref()
-            .map_or(Revision::ZERO, |mark| mark.revision);
+            .map_or(Revision::ZERO, |checkpoint| checkpoint.revision);
         let started = Instant::now();
-        let (wanted, away): (Vec<_>, Vec<_>) =
-            proxies.into_iter().partition(|id| self.slots.wanted(id));
-        // What was wrong with their configuration may be right now, and nobody looks before they are back.
-        let cured = away.iter().filter(|id| self.faults.forget(id)).count() > 0;
-        let done = self.render_connected(wanted).await;
-        if !done.is_empty() {
-            metrics::rendered(started.elapsed());
+        let (connected, disconnected): (Vec<_>, Vec<_>) = proxies
+            .into_iter()
+            .partition(|id| self.snapshots.is_connected(id));
+        // Drop the errors of disconnected proxies. They may be fixed now, and are not checked again
+        // until the proxy reconnects.
+        let errors_cleared = disconnected
+            .iter()
+            .filter(|id| self.config_errors.remove(id))
+            .count()
+            > 0;
+        let results = self.render_connected(connected).await;
+        if !results.is_empty() {
+            metrics::record_render(started.elapsed());
         }
-        // What is wrong first: whoever hears that a proxy has a revision has heard what is wrong with it.
-        let news = self.note_done(&done) || cured;
-        self.note_problems(news);
-        self.publish(done, revision);
+        // Publish problems first, so that a reader who sees a proxy at a revision also sees that
+        // revision's problems.
+        let errors_changed = self.record_results(&results) || errors_cleared;
+        self.refresh_problems(errors_changed);
+        self.publish(results, revision);
     }
 
-    /// Renders proxies that somebody waits for. Those of a mesh that is not there keep what they have: nothing would be asked of whoever
-    /// connects to them, neither mTLS nor a permission.
-    async fn render_connected(&mut self, mut wanted: Vec<ProxyId>) -> Vec<RenderedProxy> {
-        wanted.retain(|id| self.index.has_mesh_of(id));
+    /// Renders connected proxies. Those whose Mesh is missing keep their last configuration,
+    /// because rendering without it would disable mTLS and traffic permissions.
+    async fn render_connected(&mut self, mut connected: Vec<ProxyId>) -> Vec<RenderedProxy> {
+        connected.retain(|id| self.index.has_mesh_of(id));
         let state = self.store.view();
-        let in_mesh = wanted.iter().filter(|id| self.index.has_mtls(&id.mesh));
-        let in_mesh: Vec<ProxyId> = in_mesh.cloned().collect();
-        if in_mesh.len() > 1 {
-            self.certificates.prepare(&state, in_mesh).await;
+        let with_mtls = connected.iter().filter(|id| self.index.has_mtls(&id.mesh));
+        let with_mtls: Vec<ProxyId> = with_mtls.cloned().collect();
+        if with_mtls.len() > 1 {
+            self.certificates.prepare(&state, with_mtls).await;
         }
-        let (mut gateways, mut done) = (Vec::new(), Vec::new());
-        for id in wanted {
+        let (mut gateways, mut results) = (Vec::new(), Vec::new());
+        for id in connected {
             let identity = || {
                 if !self.index.has_mtls(&id.mesh) {
                     self.certificates.forget(&id);
@@ -384,60 +414,61 @@ impl Engine {
                 Some(render::identity(&issued))
             };
             if let Some(view) = self.index.view(&id) {
-                let Some(taken) = self.slots.take(&id) else {
+                let Some(input) = self.snapshots.take_render_input(&id) else {
                     continue;
                 };
                 gateways.push(GatewayJob {
-                    own: PerProxyInput {
+                    proxy_input: PerProxyInput {
                         identity: identity(),
-                        log_pipe: taken.program.log_pipe,
-                        also_at: taken.program.also_at,
+                        log_pipe: input.features.log_pipe,
+                        extra_addresses: input.features.extra_listen_addresses,
                         proxy: view.proxy,
                     },
-                    shape: view.shape,
-                    renderer: taken.renderer,
+                    group_view: view.group,
+                    renderer: input.renderer,
                 });
             } else if let Some(view) = self.index.sidecar(&id) {
-                let Some(taken) = self.slots.take(&id) else {
+                let Some(input) = self.snapshots.take_render_input(&id) else {
                     continue;
                 };
                 let job = SidecarJob {
                     identity: identity(),
-                    program: taken.program,
-                    renderer: taken.renderer,
+                    features: input.features,
+                    renderer: input.renderer,
                     view,
                 };
-                done.push(job.run(&self.interner));
+                results.push(job.run(&self.interner));
             } else {
-                done.extend(self.render_zone_proxy(&id, &state));
+                results.extend(self.render_zone_proxy(&id, &state));
             }
         }
-        done.extend(self.classes.render(gateways).await);
-        done
+        results.extend(self.groups.render(gateways).await);
+        results
     }
 
-    fn publish(&self, done: Vec<RenderedProxy>, revision: Revision) {
+    fn publish(&self, results: Vec<RenderedProxy>, revision: Revision) {
         for RenderedProxy {
             id,
             rendered,
             renderer,
             ..
-        } in done
+        } in results
         {
             let desired = DesiredConfig {
                 revision,
-                parts: Arc::new(rendered.parts),
+                snapshot: Arc::new(rendered.resources),
             };
-            self.slots.publish(&id, desired, renderer);
+            self.snapshots.publish(&id, desired, renderer);
         }
     }
 }
 
-/// Whether revisions after `known` may be lower: an operator has accepted another global, or one that lost data.
-fn starts_over(known: &Checkpoint, now: Option<&Checkpoint>) -> bool {
-    now.is_some_and(|now| {
-        (&now.cluster_id, now.epoch) != (&known.cluster_id, known.epoch)
-            || now.revision < known.revision
+/// Returns whether revisions may go backward after `previous`, because an operator accepted a
+/// different or rolled-back global.
+fn revision_restarts(previous: &Checkpoint, current: Option<&Checkpoint>) -> bool {
+    current.is_some_and(|now| {
+        (&now.cluster_id, now.epoch) != (&previous.cluster_id, previous.epoch)
+            || now.revision < previous.revision
     })
 }
 

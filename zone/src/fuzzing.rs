@@ -1,13 +1,13 @@
-//! Doors for fuzz targets: what reads bytes of callers who have proven nothing yet.
+//! Entry points for fuzzing the parsers of untrusted input.
 
 use torii_mesh::ProxyId;
 
-/// The body of `POST /bootstrap`, and the document that is made from it.
+/// Parses a `POST /bootstrap` body and builds the bootstrap configuration from it.
 pub fn bootstrap(body: &[u8]) {
     crate::proxies::bootstrap::fuzz(body);
 }
 
-/// The Dataplane that a proxy sends, in a bootstrap request or in its node's metadata.
+/// Parses a Dataplane as submitted in a bootstrap request or in node metadata.
 pub fn dataplane(text: &str) {
     let id = ProxyId {
         mesh: "default".to_owned(),

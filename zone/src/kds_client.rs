@@ -1,6 +1,8 @@
-//! Following a global: one connection, three streams on it, each with its own retries.
+//! The KDS client: one connection to the global control plane, carrying several streams that are
+//! retried independently.
 //!
-//! What to follow and what to refuse is decided in `torii-sync`. Losing the global changes nothing that the zone serves.
+//! `torii-kds` decides what to accept or reject. Losing the connection does not change what the
+//! zone serves.
 
 mod attestation;
 mod connect;
@@ -45,54 +47,57 @@ use standby_fallback::FailedAttempts;
 
 pub(crate) use ingest::accept_global;
 
-/// First and longest pause between two attempts.
-const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(10));
+/// Initial and maximum delay between connection attempts.
+const RECONNECT_BACKOFF: (Duration, Duration) =
+    (Duration::from_millis(100), Duration::from_secs(10));
 
-/// Relation of the zone to its global, for status.
+/// State of the connection to the global control plane, for status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KdsClientStatus {
-    /// Address of the global that the zone follows now; empty while it follows none.
+    /// Address of the connected global. Empty while disconnected.
     pub(crate) connected_to: String,
-    /// Since when, in milliseconds since 1970; 0 before the first time.
+    /// Unix time in milliseconds when the connection was established, or 0 if never.
     pub(crate) connected_at_unix_ms: u64,
-    /// Why what the global sends is refused or held; empty when it is not.
-    pub(crate) guard: String,
-    /// Something is held on the stream that runs now: storing other types does not clear `guard`.
-    pub(crate) holds: bool,
-    /// Why the last attempt failed; empty while connected.
+    /// Why updates from the global are rejected or pending approval. Empty otherwise.
+    pub(crate) fence_reason: String,
+    /// Whether the current stream has updates pending approval. While set, storing other types does
+    /// not clear `fence_reason`.
+    pub(crate) approval_pending: bool,
+    /// Why the last attempt failed. Empty while connected.
     pub(crate) error: String,
-    /// From when until when the zone's token is good, as the file has it; `None` without one.
+    /// Validity period of the token in the token file, if there is one.
     pub(crate) token: Option<Validity>,
-    /// Resources of the global that are not taken over: unreadable, or a resource of the zone has their name.
+    /// Resources from the global that were not imported, because they are invalid or a zone
+    /// resource has the same name.
     pub(crate) conflicts: BTreeSet<InvalidResource>,
-    /// Why the global does not have all of the zone's resources, by their types.
-    pub(crate) refused: BTreeMap<KindName, String>,
-    /// Why the last stream to offer them has ended, until there is another.
-    pub(crate) unoffered: String,
-    /// Since when the global is not followed, for a zone that goes on with what its standby had.
-    pub(crate) inherited: Option<Timestamp>,
+    /// Per resource type, why the global does not have all of the zone's resources.
+    pub(crate) rejected: BTreeMap<KindName, String>,
+    /// Why the last zone-to-global stream ended. Cleared when a new one opens.
+    pub(crate) upload_error: String,
+    /// Time of the last sync, if the zone is running from the standby snapshot.
+    pub(crate) standby_since: Option<Timestamp>,
 }
 
-/// End of a connection to a global, or of the attempt at one.
+/// Why a connection to the global ended or could not be established.
 #[derive(Debug)]
-struct Parting {
+struct Disconnected {
     reason: String,
-    /// Another process has the zone's name there.
-    is_taken: bool,
+    /// Whether the global rejected the zone because another process has its name.
+    name_conflict: bool,
 }
 
-impl From<String> for Parting {
+impl From<String> for Disconnected {
     fn from(reason: String) -> Self {
         Self {
             reason,
-            is_taken: false,
+            name_conflict: false,
         }
     }
 }
 
 impl KdsClientStatus {
-    /// The zone follows a global, or goes on following it.
-    fn connect(&mut self, address: &str) {
+    /// Records that the zone is connected to a global.
+    fn set_connected(&mut self, address: &str) {
         if self.connected_to.is_empty() {
             let now = clock::now().as_millisecond();
             self.connected_at_unix_ms = now.try_into().unwrap_or_default();
@@ -101,233 +106,240 @@ impl KdsClientStatus {
         self.error.clear();
     }
 
-    /// The global has all of a type, or refuses some.
-    fn refuse(&mut self, type_name: &KindName, refusal: Option<String>) {
-        match refusal {
-            Some(reason) => self.refused.insert(type_name.clone(), reason),
-            None => self.refused.remove(type_name),
+    /// Sets or clears the global's rejection of a resource type.
+    fn set_rejection(&mut self, type_name: &KindName, rejection: Option<String>) {
+        match rejection {
+            Some(reason) => self.rejected.insert(type_name.clone(), reason),
+            None => self.rejected.remove(type_name),
         };
     }
 
-    /// Problems with what the zone lacks of its global, or has not taken over, and the global of the zone.
+    /// Returns the problems with syncing in either direction.
     pub(crate) fn problems(&self, zone: &str) -> impl Iterator<Item = Problem> {
         let zone = ResourceKey::of::<kinds::Zone>("", zone);
-        let inherited = self.inherited.map(|since| {
+        let standby_since = self.standby_since.map(|since| {
             let reason = format!(
-                "until a global is followed the zone goes on with what the control plane before this one had at {since:.0}"
+                "serving the previous control plane's state as of {since:.0} until the zone connects to the global control plane"
             );
             problem(&zone, Severity::Notice, "", reason)
         });
-        let is_heard = self.unoffered.is_empty() || self.connected_to.is_empty();
-        let unoffered = (!is_heard).then(|| {
+        let upload_ok = self.upload_error.is_empty() || self.connected_to.is_empty();
+        let upload_error = (!upload_ok).then(|| {
             let reason = format!(
-                "the global, and other zones, hear nothing new of the proxies here: {}",
-                self.unoffered
+                "proxy updates from this zone are not reaching the global control plane or other zones: {}",
+                self.upload_error
             );
             problem(&zone, Severity::Degraded, "", reason)
         });
-        let conflicts = self.conflicts.iter().map(|refused| {
-            let key = refused.key.as_ref();
+        let conflicts = self.conflicts.iter().map(|rejected| {
+            let key = rejected.key.as_ref();
             Problem {
-                kind: refused.type_name.to_string(),
+                kind: rejected.type_name.to_string(),
                 mesh: key.map(|key| key.mesh.to_string()).unwrap_or_default(),
                 name: key.map(|key| key.name.to_string()).unwrap_or_default(),
-                reason: format!("not taken over from the global: {}", refused.reason),
+                reason: format!(
+                    "not imported from the global control plane: {}",
+                    rejected.reason
+                ),
                 severity: Severity::Degraded.into(),
                 ..Problem::default()
             }
         });
-        let refused = self.refused.iter().map(|(type_name, reason)| Problem {
+        let rejected = self.rejected.iter().map(|(type_name, reason)| Problem {
             kind: type_name.to_string(),
-            reason: format!("the global does not take all that this zone has: {reason}"),
+            reason: format!("the global control plane rejected resources of this zone: {reason}"),
             severity: Severity::Degraded.into(),
             ..Problem::default()
         });
-        let zone = inherited.into_iter().chain(unoffered);
-        zone.chain(conflicts).chain(refused)
+        let zone = standby_since.into_iter().chain(upload_error);
+        zone.chain(conflicts).chain(rejected)
     }
 }
 
-/// State that every stream needs. Cheap to clone.
+/// The KDS client and the state shared by its streams. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct KdsClient {
     pub(crate) config: Arc<ZoneConfig>,
     pub(crate) store: Store,
     pub(crate) engine: engine::EngineHandle,
-    pub(crate) census: ProxyInventory,
-    /// Answers to what the global may ask.
-    pub(crate) insight: ProxyQueryHandler,
-    /// Tokens that show the global that proxies of a mesh are wanted here.
-    pub(crate) vouchers: AttestationTokens,
-    /// Proxies that are refused for their names.
-    pub(crate) rivals: NameConflicts,
-    pub(crate) about: Arc<ServerInfo>,
-    /// Identity of this process, which tells the zone from another that has its name by mistake.
-    pub(crate) process: Arc<ZoneInstanceId>,
-    pub(crate) standing: Arc<watch::Sender<KdsClientStatus>>,
-    /// Told when an operator has accepted the global: try again at once.
-    pub(crate) again: Arc<Notify>,
-    /// Transactions that are being stored; at most one.
-    pub(crate) storing: TaskTracker,
-    /// Second copies of the zone's own resources, as the global has them.
-    pub(crate) second_copies: ReplicationTracker,
-    /// Progress with the global beyond what the store says.
-    pub(crate) unstored: Arc<PendingFenceState>,
+    pub(crate) inventory: ProxyInventory,
+    /// Handles queries forwarded by the global.
+    pub(crate) queries: ProxyQueryHandler,
+    /// Tokens that prove to the global that this zone runs proxies of a mesh.
+    pub(crate) attestation_tokens: AttestationTokens,
+    /// Proxies rejected for a duplicate name.
+    pub(crate) name_conflicts: NameConflicts,
+    pub(crate) server_info: Arc<ServerInfo>,
+    /// Identifies this process, so that the global can detect two zones with the same name.
+    pub(crate) instance: Arc<ZoneInstanceId>,
+    pub(crate) status: Arc<watch::Sender<KdsClientStatus>>,
+    /// Notified to reconnect immediately after an operator accepts the global.
+    pub(crate) reconnect: Arc<Notify>,
+    /// Tracks the transaction that is being persisted. There is at most one.
+    pub(crate) persist_tasks: TaskTracker,
+    /// Tracks which of the zone's writes the global has stored.
+    pub(crate) replication: ReplicationTracker,
+    /// Sync progress that has not been persisted yet.
+    pub(crate) pending_fence: Arc<PendingFenceState>,
 }
 
 impl KdsClient {
-    /// Follows a global until `stop`.
+    /// Syncs with the global control plane until `stop` is cancelled.
     pub(crate) async fn run(self, stop: CancellationToken) {
-        // Closed only means that `wait` may return; spawning goes on.
-        self.storing.close();
-        self.follow(stop).await;
-        if let Err(error) = self.come_to_rest().await {
-            tracing::debug!(%error, "how far the global was followed is not stored: the next start begins earlier");
+        // Closing only allows `wait` to return. Tasks can still be spawned.
+        self.persist_tasks.close();
+        self.reconnect_loop(stop).await;
+        if let Err(error) = self.flush().await {
+            tracing::debug!(%error, "failed to persist the KDS checkpoint; the next start will resume from an earlier one");
         }
     }
 
-    /// Returns when the store has all that the last stream has brought.
-    async fn come_to_rest(&self) -> Result<(), Error> {
-        self.storing.wait().await;
-        ingest::settle(&self.store, &self.unstored).await
+    /// Waits until everything received on the last stream is persisted.
+    async fn flush(&self) -> Result<(), Error> {
+        self.persist_tasks.wait().await;
+        ingest::flush_checkpoint(&self.store, &self.pending_fence).await
     }
 
-    async fn follow(&self, stop: CancellationToken) {
-        let mut backoff = Backoff::new(PAUSE.0, PAUSE.1);
-        let mut silence = FailedAttempts::new();
-        for address in turns(&self.config) {
-            let parting = tokio::select! {
+    async fn reconnect_loop(&self, stop: CancellationToken) {
+        let mut backoff = Backoff::new(RECONNECT_BACKOFF.0, RECONNECT_BACKOFF.1);
+        let mut failures = FailedAttempts::new();
+        for address in rotate_addresses(&self.config) {
+            let disconnect = tokio::select! {
                 () = stop.cancelled() => return,
-                parting = self.attempt(address) => parting,
-                () = self.again.notified() => {
-                    self.not_following(None);
+                disconnect = self.attempt(address) => disconnect,
+                () = self.reconnect.notified() => {
+                    self.set_disconnected(None);
                     backoff.reset();
                     continue;
                 }
             };
-            let error = parting.reason;
-            let news = error != self.standing.borrow().error;
-            if news {
-                tracing::warn!(global = %address, %error, "not following the global: serving what is stored");
+            let error = disconnect.reason;
+            let changed = error != self.status.borrow().error;
+            if changed {
+                tracing::warn!(global = %address, %error, "not connected to the global control plane; serving cached configuration");
             } else {
-                tracing::debug!(global = %address, %error, "still not following the global");
+                tracing::debug!(global = %address, %error, "still not connected to the global control plane");
             }
-            if self.not_following(Some(error)) {
+            if self.set_disconnected(Some(error)) {
                 backoff.reset();
             }
-            silence.note(parting.is_taken);
+            failures.record(disconnect.name_conflict);
             tokio::select! {
                 () = stop.cancelled() => return,
                 () = backoff.wait() => {}
-                () = silence.lasts(self.config.globals.len()) => self.inherit().await,
-                () = self.again.notified() => backoff.reset(),
+                () = failures.wait_for_fallback(self.config.globals.len()) => self.restore_standby_snapshot().await,
+                () = self.reconnect.notified() => backoff.reset(),
             }
         }
     }
 
-    /// Makes one connection; returns why it ended.
-    async fn attempt(&self, address: &GlobalAddress) -> Parting {
-        let channel = match connect::channel(&self.config, &self.authorities(), address).await {
+    /// Runs one connection and returns why it ended.
+    async fn attempt(&self, address: &GlobalAddress) -> Disconnected {
+        let channel = match connect::channel(&self.config, &self.trust_bundle(), address).await {
             Ok(channel) => channel,
             Err(error) => return error.to_string().into(),
         };
-        let offering = async {
-            // A zone that lost its disk would tell the global that it has nothing, and the global would believe it.
-            if !replica::followed(&self.store.view()) {
-                self.has_followed().await;
+        let upload = async {
+            // Sync from the global first. A zone that lost its disk would otherwise report no
+            // resources, and the global would delete them.
+            if !replica::has_synced(&self.store.view()) {
+                self.wait_until_connected().await;
             }
             retry(|| async {
                 let reason = zone_to_global::run(self, channel.clone()).await;
-                self.set(|standing| standing.unoffered.clone_from(&reason));
+                self.update_status(|status| status.upload_error.clone_from(&reason));
                 reason
             })
             .await
         };
-        let telling = retry(|| status_stream::run(self, channel.clone()));
-        let vouching = retry(|| attestation::run(self, channel.clone()));
-        let answering = async {
-            // Another one's global is told nothing.
-            self.has_followed().await;
+        let reporting = retry(|| status_stream::run(self, channel.clone()));
+        let attesting = retry(|| attestation::run(self, channel.clone()));
+        let serving_queries = async {
+            // Do not serve queries until the global has passed the fencing checks.
+            self.wait_until_connected().await;
             retry(|| query_stream::run(self, channel.clone())).await
         };
         tokio::select! {
-            parting = global_to_zone::run(self, address, channel.clone()) => parting,
-            never = offering => match never {},
-            never = telling => match never {},
-            never = vouching => match never {},
-            never = answering => match never {},
+            disconnect = global_to_zone::run(self, address, channel.clone()) => disconnect,
+            never = upload => match never {},
+            never = reporting => match never {},
+            never = attesting => match never {},
+            never = serving_queries => match never {},
         }
     }
 
-    /// Authorities of the global, as it has said itself; nothing while it has its first one.
-    fn authorities(&self) -> TrustBundle {
-        let key = ResourceKey::of::<kinds::Config>("", kinds::AUTHORITIES);
+    /// Returns the trust bundle synced from the global. Empty until its first CA rotation.
+    fn trust_bundle(&self) -> TrustBundle {
+        let key = ResourceKey::of::<kinds::Config>("", kinds::TRUST_BUNDLE_CONFIG);
         let view = self.store.view();
         let config = view
             .get(&key)
-            .and_then(|it| it.decode::<kinds::Config>().ok());
-        let read = config.and_then(|config| serde_json::from_str(&config.config).ok());
-        read.unwrap_or_default()
+            .and_then(|resource| resource.decode::<kinds::Config>().ok());
+        let bundle = config.and_then(|config| serde_json::from_str(&config.config).ok());
+        bundle.unwrap_or_default()
     }
 
-    /// Returns when everything is stored that a global sent first.
-    pub(crate) async fn has_followed(&self) {
-        let mut standing = self.standing.subscribe();
-        // Never closed: this upstream has the other end.
-        let _ = standing
-            .wait_for(|standing| !standing.connected_to.is_empty())
+    /// Waits until the initial sync is stored.
+    pub(crate) async fn wait_until_connected(&self) {
+        let mut status = self.status.subscribe();
+        // Cannot fail, because `self` holds the sender.
+        let _ = status
+            .wait_for(|status| !status.connected_to.is_empty())
             .await;
     }
 
-    /// Returns when there is something to serve from: that, or what a standby had.
-    pub(crate) async fn has_begun(&self) {
-        let mut standing = self.standing.subscribe();
-        // As above.
-        let _ = standing
-            .wait_for(|standing| !standing.connected_to.is_empty() || standing.inherited.is_some())
+    /// Waits until the zone has configuration to serve, from the initial sync or the standby
+    /// snapshot.
+    pub(crate) async fn wait_until_serving(&self) {
+        let mut status = self.status.subscribe();
+        // Cannot fail, because `self` holds the sender.
+        let _ = status
+            .wait_for(|status| !status.connected_to.is_empty() || status.standby_since.is_some())
             .await;
     }
 
-    /// Notes that no global is followed, and why; returns whether one was.
-    fn not_following(&self, error: Option<String>) -> bool {
-        let followed = !self.standing.borrow().connected_to.is_empty();
-        self.set(|standing| {
-            standing.connected_to.clear();
-            standing.unoffered.clear();
+    /// Records a disconnect and its cause. Returns whether the zone was connected.
+    fn set_disconnected(&self, error: Option<String>) -> bool {
+        let was_connected = !self.status.borrow().connected_to.is_empty();
+        self.update_status(|status| {
+            status.connected_to.clear();
+            status.upload_error.clear();
             if let Some(error) = error {
-                standing.error = error;
+                status.error = error;
             }
         });
-        followed
+        was_connected
     }
 
-    fn set(&self, change: impl FnOnce(&mut KdsClientStatus)) {
-        self.standing.send_if_modified(|standing| {
-            let before = standing.clone();
-            change(standing);
-            metrics::connected(!standing.connected_to.is_empty());
-            metrics::guarded(!standing.guard.is_empty());
-            *standing != before
+    fn update_status(&self, change: impl FnOnce(&mut KdsClientStatus)) {
+        self.status.send_if_modified(|status| {
+            let before = status.clone();
+            change(status);
+            metrics::connected(!status.connected_to.is_empty());
+            metrics::fenced(!status.fence_reason.is_empty());
+            *status != before
         });
     }
 }
 
-/// Streams that are not the one that is followed fail and come back on their own (kds §10.2 P11). Never returns.
+/// Reopens a stream with backoff, forever. Secondary streams fail independently of the
+/// global-to-zone stream (kds §10.2 P11).
 async fn retry<F: Future<Output = String>>(mut stream: impl FnMut() -> F) -> Infallible {
-    let mut backoff = Backoff::new(PAUSE.0, PAUSE.1);
+    let mut backoff = Backoff::new(RECONNECT_BACKOFF.0, RECONNECT_BACKOFF.1);
     loop {
         let started = tokio::time::Instant::now();
         let error = stream().await;
-        tracing::debug!(%error, "stream to the global ended");
-        if started.elapsed() > PAUSE.1 {
+        tracing::debug!(%error, "stream to the global control plane ended");
+        if started.elapsed() > RECONNECT_BACKOFF.1 {
             backoff.reset();
         }
         backoff.wait().await;
     }
 }
 
-/// The nodes of the global, again and again. Zones spread over them by their names.
-fn turns(config: &ZoneConfig) -> impl Iterator<Item = &GlobalAddress> {
+/// Cycles through the global's nodes. The starting node depends on the zone name, which spreads
+/// zones across nodes.
+fn rotate_addresses(config: &ZoneConfig) -> impl Iterator<Item = &GlobalAddress> {
     let first = config
         .name
         .bytes()

@@ -1,7 +1,9 @@
-//! The shell of a zone: it follows a global, keeps a durable copy, and drives the Envoys of its site.
+//! The zone control plane. It syncs resources from the global control plane over KDS, keeps a
+//! durable replica, and configures the zone's Envoy proxies over xDS.
 //!
-//! Decisions are elsewhere: what a global may do in `torii-sync`, what a gateway is in `torii-mesh`, what Envoy gets in
-//! `torii-render`, in which order in `torii-ads`. This crate only connects them.
+//! This crate is the I/O layer that connects the others: `torii-kds` implements the KDS protocol
+//! and fencing, `torii-mesh` indexes resources, `torii-render` builds Envoy configuration, and
+//! `torii-ads` orders xDS updates.
 
 mod api;
 pub mod config;

@@ -1,4 +1,4 @@
-//! Names and units of the zone's metrics, and the only places that record them.
+//! Defines and records the metrics of the zone control plane.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,67 +11,67 @@ use torii_telemetry::metrics::{Description, Type};
 
 use crate::pki::certificates;
 
-const STORED: &str = "torii_zone_stored_seconds";
-const RENDERED: &str = "torii_zone_rendered_seconds";
-const GENERATIONS: &str = "torii_zone_generations_total";
+const PERSIST_DURATION: &str = "torii_zone_persist_duration_seconds";
+const RENDER_DURATION: &str = "torii_zone_render_duration_seconds";
+const RENDERS: &str = "torii_zone_renders_total";
 const PROBLEMS: &str = "torii_zone_problems";
-const DEAD_ENDPOINTS: &str = "torii_zone_dead_endpoints";
+const UNHEALTHY_ENDPOINTS: &str = "torii_zone_unhealthy_endpoints";
 const PROXIES: &str = "torii_zone_proxies";
 const CONNECTED: &str = "torii_zone_global_connected";
-const GUARD: &str = "torii_zone_global_refused";
+const FENCED: &str = "torii_zone_global_fenced";
 const REVISION: &str = "torii_zone_global_revision";
 
-/// Every metric of this crate.
+/// Descriptions of this module's metrics.
 const DESCRIPTIONS: &[Description] = &[
     Description::new(expiry::METRIC, Type::Gauge, expiry::METRIC_HELP),
     Description::new(
-        STORED,
+        PERSIST_DURATION,
         Type::Histogram,
-        "From what the global sent to the durable copy of it.",
+        "Time from receiving an update from the global control plane to persisting it.",
     ),
     Description::new(
-        RENDERED,
+        RENDER_DURATION,
         Type::Histogram,
-        "Generation of the configuration of all proxies that a change touched.",
+        "Time to render the configuration of all proxies affected by a change.",
     ),
     Description::new(
-        GENERATIONS,
+        RENDERS,
         Type::Counter,
-        "Generations of what the gateways of one class have in common.",
+        "Renders of the shared configuration of a gateway group.",
     ),
     Description::new(
         PROBLEMS,
         Type::Gauge,
-        "Problems with resources of this kind, by severity: outage, degraded, notice; status says which.",
+        "Resource problems by kind and severity (outage, degraded, notice). See `torii status` for details.",
     ),
     Description::new(
-        DEAD_ENDPOINTS,
+        UNHEALTHY_ENDPOINTS,
         Type::Gauge,
-        "Endpoints of services that take no connections, as the proxies of the zone tell; status says which.",
+        "Service endpoints that the zone's proxies report as unhealthy. See `torii status` for details.",
     ),
     Description::new(
         PROXIES,
         Type::Gauge,
-        "Proxies that serve or should, by state: acknowledged, pending, rejected, missing; status says who and why.",
+        "Expected proxies by state (acknowledged, pending, rejected, disconnected). See `torii status` for details.",
     ),
     Description::new(
         CONNECTED,
         Type::Gauge,
-        "1 while the zone follows its global, else 0.",
+        "1 if the zone is connected to the global control plane, otherwise 0.",
     ),
     Description::new(
-        GUARD,
+        FENCED,
         Type::Gauge,
-        "1 while the zone refuses or holds what its global sends, else 0; status says why.",
+        "1 if updates from the global control plane are rejected or pending approval, otherwise 0. See `torii status` for the reason.",
     ),
     Description::new(
         REVISION,
         Type::Gauge,
-        "Newest revision of the global that the zone has stored.",
+        "Latest global revision that the zone has stored.",
     ),
 ];
 
-/// Tells the recorder what the metrics of a zone mean.
+/// Registers the descriptions of all metrics that a zone exports.
 pub fn describe() {
     torii_telemetry::metrics::describe(DESCRIPTIONS);
     torii_telemetry::metrics::describe(certificates::metrics::DESCRIPTIONS);
@@ -80,22 +80,22 @@ pub fn describe() {
     torii_reconcile::metrics::describe();
 }
 
-/// A transaction of the global is durable.
-pub(crate) fn stored(took: Duration) {
-    metrics::histogram!(STORED).record(took);
+/// Records the time taken to persist a KDS transaction.
+pub(crate) fn record_persist(elapsed: Duration) {
+    metrics::histogram!(PERSIST_DURATION).record(elapsed);
 }
 
-/// The proxies that a change touched are rendered.
-pub(crate) fn rendered(took: Duration) {
-    metrics::histogram!(RENDERED).record(took);
+/// Records the time taken to render the proxies affected by a change.
+pub(crate) fn record_render(elapsed: Duration) {
+    metrics::histogram!(RENDER_DURATION).record(elapsed);
 }
 
-/// So many classes of gateways are generated.
-pub(crate) fn generated(classes: usize) {
-    metrics::counter!(GENERATIONS).increment(classes as u64);
+/// Counts rendered gateway groups.
+pub(crate) fn count_renders(groups: usize) {
+    metrics::counter!(RENDERS).increment(groups as u64);
 }
 
-/// Counts problems by kind of resource and severity.
+/// Sets the problem gauges by resource kind and severity.
 pub(crate) fn problems(problems: &[Problem]) {
     let mut counts: BTreeMap<(&str, Severity), usize> = BTreeMap::new();
     for problem in problems {
@@ -116,18 +116,18 @@ pub(crate) fn problems(problems: &[Problem]) {
     }
 }
 
-/// So many endpoints take no connections.
-pub(crate) fn dead_endpoints(count: usize) {
-    metrics::gauge!(DEAD_ENDPOINTS).set(count as f64);
+/// Sets the number of unhealthy endpoints.
+pub(crate) fn unhealthy_endpoints(count: usize) {
+    metrics::gauge!(UNHEALTHY_ENDPOINTS).set(count as f64);
 }
 
-/// Sets the gauge of proxies for every state; one that is absent from `states` has none.
+/// Sets the proxy gauge for every state. States missing from `states` are set to 0.
 pub(crate) fn proxies(states: &BTreeMap<ProxyState, usize>) {
     let all = [
         (ProxyState::Acknowledged, "acknowledged"),
         (ProxyState::Pending, "pending"),
         (ProxyState::Rejected, "rejected"),
-        (ProxyState::Missing, "missing"),
+        (ProxyState::Disconnected, "disconnected"),
     ];
     for (state, label) in all {
         let count = states.get(&state).copied().unwrap_or_default();
@@ -135,26 +135,26 @@ pub(crate) fn proxies(states: &BTreeMap<ProxyState, usize>) {
     }
 }
 
-/// Whether the zone follows its global.
+/// Sets whether the zone is connected to the global control plane.
 pub(crate) fn connected(connected: bool) {
     metrics::gauge!(CONNECTED).set(f64::from(u8::from(connected)));
 }
 
-/// Whether the guard stands in the way.
-pub(crate) fn guarded(guarded: bool) {
-    metrics::gauge!(GUARD).set(f64::from(u8::from(guarded)));
+/// Sets whether updates from the global are rejected or pending approval.
+pub(crate) fn fenced(fenced: bool) {
+    metrics::gauge!(FENCED).set(f64::from(u8::from(fenced)));
 }
 
-/// Sets the gauge of the revision up to which the global has been followed.
+/// Sets the latest global revision that the zone has stored.
 pub(crate) fn revision(revision: u64) {
-    // A gauge is a float; revisions stay far below 2^53.
+    // Revisions stay far below 2^53, so the conversion is exact.
     metrics::gauge!(REVISION).set(revision as f64);
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
-    fn names_follow_the_rules() {
+    fn metric_names_follow_conventions() {
         assert_eq!(
             torii_telemetry::metrics::name_problems(super::DESCRIPTIONS),
             Vec::<String>::new()

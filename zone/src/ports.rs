@@ -1,4 +1,4 @@
-//! The zone's ports: each one with its listener and what it serves. Decides nothing.
+//! Binds and serves the zone's listeners.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,15 +14,15 @@ use torii_runtime::{
 
 use crate::config::{HTTP_PORT, ZoneConfig};
 
-/// Listeners of a zone.
+/// The bound listeners of a zone.
 #[derive(Debug)]
 pub(crate) struct ZonePorts {
     dataplane: TcpListener,
     api: TcpListener,
-    plain: PlaintextListeners,
+    plaintext: PlaintextListeners,
 }
 
-/// Routers of the ports.
+/// The router for each listener.
 pub(crate) struct ZoneRouters {
     pub(crate) dataplane: Router,
     pub(crate) api: Router,
@@ -31,23 +31,23 @@ pub(crate) struct ZoneRouters {
 }
 
 impl ZonePorts {
-    /// Listens on all ports.
+    /// Binds all listeners.
     ///
     /// # Errors
-    /// When one is taken.
+    /// Fails if a port cannot be bound.
     pub(crate) async fn bind(config: &ZoneConfig) -> Result<Self, BindError> {
-        let at = |port| SocketAddr::new(config.address, port);
-        let dataplane = at(config.dataplane_port);
+        let socket_addr = |port| SocketAddr::new(config.address, port);
+        let dataplane = socket_addr(config.dataplane_port);
         let loopback = SocketAddr::new(settings::loopback(config.address), HTTP_PORT);
         let http = config.http.then_some(loopback);
         Ok(Self {
             dataplane: bind(dataplane, "bootstrap and ADS", "--dataplane-port").await?,
-            api: bind(at(config.api_port), "the REST API", "--api-port").await?,
-            plain: PlaintextListeners::bind(config.diagnostics, http).await?,
+            api: bind(socket_addr(config.api_port), "the REST API", "--api-port").await?,
+            plaintext: PlaintextListeners::bind(config.diagnostics, http).await?,
         })
     }
 
-    /// Starts a task for each.
+    /// Spawns a server task for each listener.
     pub(crate) fn serve(self, tasks: &Tasks, tls: &Arc<ServerConfig>, routers: ZoneRouters) {
         let stop = || tasks.shutdown().token();
         let secure = [
@@ -57,12 +57,13 @@ impl ZonePorts {
         for (name, listener, router) in secure {
             let mut options = ServeOptions::new(name);
             if name == "dataplane" {
-                // An Envoy that hangs is missed soon, also when nothing is sent to it.
+                // Detect a hung Envoy quickly, even when there is nothing to send to it.
                 options.keepalive_interval = Duration::from_secs(5);
             }
             let serving = serve_tls(listener, Arc::clone(tls), router, stop(), options);
             tasks.spawn(format!("port {name}"), TaskRule::ESSENTIAL, serving);
         }
-        self.plain.serve(tasks, routers.diagnostics, routers.http);
+        self.plaintext
+            .serve(tasks, routers.diagnostics, routers.http);
     }
 }

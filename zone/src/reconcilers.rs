@@ -1,4 +1,4 @@
-//! Keepers of a zone: a file each, and a line where the zone starts.
+//! The zone's reconcilers. Each has its own module and is registered at startup.
 
 pub(crate) mod deregistration;
 pub(crate) mod vips;

@@ -1,4 +1,4 @@
-//! Builds a zone's parts in order and runs them until the process is asked to stop. No decisions.
+//! Starts the components of a zone control plane and runs them until shutdown.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use tonic::service::Routes;
 
 use torii_ads::{AdsServer, ProxyStatusTable};
 use torii_api::admin::expiry::{self, ExpiringCredential};
-use torii_api::authn::authn_layer::prove_first;
+use torii_api::authn::authn_layer::require_authentication;
 use torii_api::inspect::InsightSource;
 use torii_api::{Api, ServerInfo, TokenKeys, admin::admin_socket, router_with};
 use torii_auth::token::{self, TokenFileError};
@@ -45,7 +45,7 @@ use crate::metrics;
 use crate::pki::certificates::ProxyCertificates;
 use crate::pki::identity::{self, IdentityError, ZoneAdminCredentials, ZoneIdentity};
 use crate::ports::{ZonePorts, ZoneRouters};
-use crate::proxies::admission::{ProxyAdmission, UNTIL_FREE};
+use crate::proxies::admission::{NAME_RELEASE_TIMEOUT, ProxyAdmission};
 use crate::proxies::attestation::AttestationTokens;
 use crate::proxies::bootstrap::{self, Bootstrap};
 use crate::proxies::grace_period::DisconnectTracker;
@@ -57,137 +57,144 @@ use crate::reconcilers::zone_ingress::ZoneIngressReconciler;
 use crate::storage::local_state::{self, LocalStateError};
 use crate::storage::replica;
 
-/// Time that everything has to end once the process is asked to stop.
-const STOP: Duration = Duration::from_secs(8);
+/// Time allowed for all tasks to finish on shutdown.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Why a zone did not start.
+/// A failure to start the zone control plane.
 #[derive(Debug, thiserror::Error)]
 pub enum ZoneStartError {
-    /// Certificates and keys.
+    /// Certificates or keys could not be loaded or created.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// The file with the zone's token.
+    /// The zone token file could not be read.
     #[error(transparent)]
     Token(#[from] TokenFileError),
-    /// A taken port.
+    /// A port could not be bound.
     #[error(transparent)]
     Bind(#[from] BindError),
-    /// The store.
+    /// The store could not be opened.
     #[error(transparent)]
     Store(#[from] OpenError),
-    /// File with what only the zone has.
+    /// Zone-only state could not be restored.
     #[error(transparent)]
-    Own(#[from] LocalStateError),
-    /// Networks in which names are to have their addresses.
+    LocalState(#[from] LocalStateError),
+    /// The VIP CIDRs could not be applied.
     #[error(transparent)]
-    Range(#[from] ZoneVipCidrError),
-    /// The metrics recorder.
+    VipCidr(#[from] ZoneVipCidrError),
+    /// The metrics recorder could not be installed.
     #[error(transparent)]
     Metrics(#[from] MetricsError),
 }
 
-/// Runs a zone until `shutdown`. `way_in` is told how an operator gets in.
+/// Runs a zone control plane until `shutdown`. Calls `on_credentials` with the initial admin
+/// credentials if they are still current.
 ///
 /// # Errors
-/// When the zone cannot start; a part that fails later stops the process through `shutdown`.
+/// Fails if the zone cannot start. A component that fails later stops the process through
+/// `shutdown`.
 pub async fn run(
     config: ZoneConfig,
     shutdown: Shutdown,
-    way_in: impl FnOnce(&ZoneAdminCredentials),
+    on_credentials: impl FnOnce(&ZoneAdminCredentials),
 ) -> Result<(), ZoneStartError> {
     fd_limit::raise_limit();
-    core_dumps::forbid();
+    core_dumps::disable();
     let config = Arc::new(config);
     let telemetry = Metrics::install(&[("role", "zone"), ("zone", &config.name)])?;
     metrics::describe();
 
-    // Every port first: a taken one is told before anything else happens.
+    // Bind first, so that a port conflict is reported before anything else happens.
     let ports = ZonePorts::bind(&config).await?;
-    let identity = identity::certificates(&config, clock::now())?;
+    let identity = identity::load_identity(&config, clock::now())?;
     let data = config.data_dir.join("store");
-    // Before the first start there is nothing to serve from: a command that has failed to write the token is told at once.
+    // On first start there is no cached configuration to serve, so fail fast on a bad token file.
     if let Some(path) = config.token_file.as_ref().filter(|_| !data.exists()) {
         token::from_file(path)?;
     }
     let store = Store::open(StoreConfig::single(&config.name, data), None).await?;
-    // A zone that has something to serve from starts whatever its token is; the file is read again at each call.
+    // A zone with cached configuration starts even with a bad token file. The file is read again on
+    // every connection.
     if let Some(path) = config
         .token_file
         .as_ref()
-        .filter(|_| !replica::followed(&store.view()))
+        .filter(|_| !replica::has_synced(&store.view()))
         && let Err(error) = token::from_file(path)
     {
         store.shutdown().await;
         return Err(error.into());
     }
-    let came_back = local_state::restore(&store, &config.data_dir).await?;
-    let networks = HostInfo::networks();
-    if let Err(error) = vip_cidr::choose(&config, &store, &networks, came_back, clock::now()).await
-    {
+    let restored = local_state::restore(&store, &config.data_dir).await?;
+    let networks = HostInfo::detect_networks();
+    if let Err(error) = vip_cidr::apply(&config, &store, &networks, restored, clock::now()).await {
         store.shutdown().await;
         return Err(error.into());
     }
-    let operator = identity::operator(&config, &identity.ca_pem, &store, clock::now());
-    if let Some(operator) = operator.await? {
-        way_in(&operator);
+    let credentials = identity::admin_credentials(&config, &identity.ca_pem, &store, clock::now());
+    if let Some(credentials) = credentials.await? {
+        on_credentials(&credentials);
     }
 
     let tasks = Tasks::new(shutdown.clone());
-    let kept = local_state::keep(store.clone(), config.data_dir.clone());
-    tasks.spawn_loop("file of what only the zone has", kept);
+    let save_local_state = local_state::run(store.clone(), config.data_dir.clone());
+    tasks.spawn_loop("local state file", save_local_state);
     let readiness = Readiness::new();
-    let parts = Parts::new(&config, &identity, store.clone(), &tasks, &readiness);
-    tasks.spawn_loop("metrics upkeep", telemetry.clone().upkeep(shutdown.token()));
-    let tls = Arc::clone(&identity.tls);
-    let followed = watch::Sender::default();
-    let certificates = followed.subscribe();
+    let components = Components::new(&config, &identity, store.clone(), &tasks, &readiness);
     tasks.spawn_loop(
-        "ends of certificates",
-        expiry::follow(store.clone(), followed),
+        "metrics maintenance",
+        telemetry.clone().drain_histograms(shutdown.token()),
     );
-    let authority = expiry::of_authority("the zone", &identity.ca_pem);
-    expiry::measure(authority.as_slice());
-    let picture = parts.picture(authority, certificates, &shutdown);
-    let own = || {
-        let observer = InsightSource(Arc::<ZoneRouteState>::clone(&picture));
-        let routes = routes::own().with(picture.insight.clone());
-        routes.with(Arc::clone(&picture)).with(observer)
+    let tls = Arc::clone(&identity.tls);
+    let expiry_tx = watch::Sender::default();
+    let certificates = expiry_tx.subscribe();
+    tasks.spawn_loop(
+        "certificate expiry",
+        expiry::watch_certificates(store.clone(), expiry_tx),
+    );
+    let ca_expiry = expiry::control_plane_ca("the zone", &identity.ca_pem);
+    expiry::record_metrics(ca_expiry.as_slice());
+    let route_state = components.route_state(ca_expiry, certificates, &shutdown);
+    let zone_routes = || {
+        let observer = InsightSource(Arc::<ZoneRouteState>::clone(&route_state));
+        let routes = routes::zone_routes().with_extension(route_state.queries.clone());
+        routes
+            .with_extension(Arc::clone(&route_state))
+            .with_extension(observer)
     };
-    let api = parts.api(&shutdown);
-    let plain = api.clone().over_plain_http();
+    let api = components.api(&shutdown);
+    let plain = api.clone().without_tls();
     let routers = ZoneRouters {
-        dataplane: parts.dataplane(identity, &shutdown),
-        http: router_with(plain, own()),
-        api: router_with(api, own()),
+        dataplane: components.dataplane(identity, &shutdown),
+        http: router_with(plain, zone_routes()),
+        api: router_with(api, zone_routes()),
         diagnostics: diagnostics::router(readiness, telemetry),
     };
     ports.serve(&tasks, &tls, routers);
 
-    tasks.spawn("store", TaskRule::LOOP, failure(store.clone()));
-    tracing::info!(zone = %config.name, address = %config.address, "zone runs");
+    tasks.spawn("store", TaskRule::LOOP, wait_for_store(store.clone()));
+    tracing::info!(zone = %config.name, address = %config.address, "zone control plane started");
     shutdown.stopping().await;
-    // First the streams and requests, then the store under them.
-    tasks.join(STOP).await;
-    // What the last requests have written.
+    // Stop streams and requests before the store that they use.
+    tasks.join(SHUTDOWN_TIMEOUT).await;
+    // Save what the last requests wrote.
     local_state::save(&store, &config.data_dir);
     store.shutdown().await;
     Ok(())
 }
 
-/// Parts that the routes and services of a zone are made from.
-struct Parts {
-    upstream: KdsClient,
-    slots: SnapshotCache,
+/// The shared components from which the zone's routes and services are built.
+struct Components {
+    kds_client: KdsClient,
+    snapshots: SnapshotCache,
     reports: ProxyStatusTable,
-    backends: EndpointHealthTracker,
-    absences: DisconnectTracker,
-    offer: AdvertisedServices,
-    board: ReconcileStatus,
+    endpoint_health: EndpointHealthTracker,
+    disconnects: DisconnectTracker,
+    advertised_services: AdvertisedServices,
+    reconcile_status: ReconcileStatus,
     keys: TokenKeys,
 }
 
-impl Parts {
-    /// Puts the parts together and starts those that are tasks.
+impl Components {
+    /// Creates the components and spawns their tasks.
     fn new(
         config: &Arc<ZoneConfig>,
         identity: &ZoneIdentity,
@@ -195,249 +202,279 @@ impl Parts {
         tasks: &Tasks,
         readiness: &Readiness,
     ) -> Self {
-        let slots = SnapshotCache::default();
+        let snapshots = SnapshotCache::default();
         let certificates = ProxyCertificates::new(clock::now);
-        let backends = EndpointHealthTracker::default();
+        let endpoint_health = EndpointHealthTracker::default();
         let (engine, handle) = Engine::new(
             &config.name,
             store.clone(),
-            slots.clone(),
+            snapshots.clone(),
             certificates,
-            backends.clone(),
+            endpoint_health.clone(),
         );
-        let offer = AdvertisedServices::default();
+        let advertised_services = AdvertisedServices::default();
         let engine = engine
-            .with_host_tables(config.host_tables)
-            .with_offer(offer.clone())
+            .with_scoped_routes(config.scoped_routes)
+            .with_advertised_services(advertised_services.clone())
             .with_tunnels(identity.tunnel.clone());
         let reports = ProxyStatusTable::new();
-        let (absences, board) = (DisconnectTracker::default(), ReconcileStatus::default());
-        let departures = DeregistrationReconciler {
-            absences: absences.clone(),
-            slots: slots.clone(),
+        let (disconnects, reconcile_status) =
+            (DisconnectTracker::default(), ReconcileStatus::default());
+        let deregistration = DeregistrationReconciler {
+            disconnects: disconnects.clone(),
+            snapshots: snapshots.clone(),
             reports: reports.clone(),
             engine: handle.clone(),
         };
-        let departures = keep(store.clone(), departures, board.clone(), absences.clone());
-        tasks.spawn_loop("keeper departures", departures);
+        let deregistration = run_deregistration(
+            store.clone(),
+            deregistration,
+            reconcile_status.clone(),
+            disconnects.clone(),
+        );
+        tasks.spawn_loop("reconciler deregistration", deregistration);
         let ingresses = ZoneIngressReconciler {
-            offer: offer.clone(),
-            slots: slots.clone(),
+            advertised_services: advertised_services.clone(),
+            snapshots: snapshots.clone(),
             zone: config.name.clone(),
             tunnel_key: identity.tunnel.key.clone(),
         };
-        let ingresses = keep_ingresses(store.clone(), ingresses, board.clone());
-        tasks.spawn_loop("keeper ingresses", ingresses);
-        let own_names = keep_names(store.clone(), board.clone());
-        tasks.spawn_loop("keeper names", own_names);
-        let census = ProxyInventory::new(handle.picture(), slots.clone(), reports.clone());
-        tasks.spawn_loop("census", census.clone().follow());
-        let about = Arc::new(ServerInfo::this_process(&config.name));
-        let insight = ProxyQueryHandler {
+        let ingresses = run_zone_ingress(store.clone(), ingresses, reconcile_status.clone());
+        tasks.spawn_loop("reconciler zone-ingress", ingresses);
+        let vips = run_vips(store.clone(), reconcile_status.clone());
+        tasks.spawn_loop("reconciler vips", vips);
+        let inventory = ProxyInventory::new(handle.status(), snapshots.clone(), reports.clone());
+        tasks.spawn_loop("proxy inventory", inventory.clone().run());
+        let server_info = Arc::new(ServerInfo::for_current_process(&config.name));
+        let queries = ProxyQueryHandler {
             zone: config.name.as_str().into(),
             engine: handle.clone(),
-            slots: slots.clone(),
-            backends: backends.clone(),
+            snapshots: snapshots.clone(),
+            endpoint_health: endpoint_health.clone(),
         };
-        let standing = KdsClientStatus {
-            inherited: replica::inherited(&store.view()),
+        let kds_status = KdsClientStatus {
+            standby_since: replica::inherited_since(&store.view()),
             ..KdsClientStatus::default()
         };
-        let upstream = KdsClient {
+        let kds_client = KdsClient {
             config: Arc::clone(config),
             store: store.clone(),
             engine: handle,
-            census,
-            insight,
-            vouchers: AttestationTokens::default(),
-            rivals: NameConflicts::default(),
-            process: Arc::new(ZoneInstanceId {
-                instance: about.instance_id.clone(),
-                folder: identity.fingerprint.clone(),
+            inventory,
+            queries,
+            attestation_tokens: AttestationTokens::default(),
+            name_conflicts: NameConflicts::default(),
+            instance: Arc::new(ZoneInstanceId {
+                instance: server_info.instance_id.clone(),
+                data_dir_id: identity.fingerprint.clone(),
                 address: config.address,
             }),
-            about,
-            standing: Arc::new(watch::Sender::new(standing)),
-            again: Arc::new(Notify::new()),
-            storing: TaskTracker::new(),
-            second_copies: ReplicationTracker::default(),
-            unstored: Arc::default(),
+            server_info,
+            status: Arc::new(watch::Sender::new(kds_status)),
+            reconnect: Arc::new(Notify::new()),
+            persist_tasks: TaskTracker::new(),
+            replication: ReplicationTracker::default(),
+            pending_fence: Arc::default(),
         };
-        let keys = TokenKeys::of(&store);
-        let machine = admin_socket::serve(
+        let keys = TokenKeys::new(&store);
+        let admin_socket = admin_socket::serve(
             config.data_dir.clone(),
             format!("zone {}", config.name),
             store,
             keys.clone(),
         );
-        tasks.spawn("socket of the machine", TaskRule::OPTIONAL, machine);
+        tasks.spawn("admin socket", TaskRule::OPTIONAL, admin_socket);
         let stop = tasks.shutdown().token();
         tasks.spawn_loop("engine", engine.run(stop.clone()));
-        let copy = readiness.register("copy of the global");
-        tasks.spawn_loop("readiness", follow_readiness(upstream.clone(), copy));
-        tasks.spawn_loop("global", upstream.clone().run(stop));
-        let names = resolver::follow(upstream.store.clone(), upstream.engine.clone());
-        tasks.spawn_loop("host names", names);
+        let sync_gate = readiness.register("initial sync");
+        tasks.spawn_loop("readiness", update_readiness(kds_client.clone(), sync_gate));
+        tasks.spawn_loop("global", kds_client.clone().run(stop));
+        let dns = resolver::run(kds_client.store.clone(), kds_client.engine.clone());
+        tasks.spawn_loop("DNS resolver", dns);
         Self {
-            upstream,
-            slots,
+            kds_client,
+            snapshots,
             reports,
-            backends,
-            absences,
-            offer,
-            board,
+            endpoint_health,
+            disconnects,
+            advertised_services,
+            reconcile_status,
             keys,
         }
     }
 
-    fn picture(
+    fn route_state(
         &self,
-        own: Option<ExpiringCredential>,
+        ca_expiry: Option<ExpiringCredential>,
         certificates: watch::Receiver<Arc<Vec<ExpiringCredential>>>,
         shutdown: &Shutdown,
     ) -> Arc<ZoneRouteState> {
-        let upstream = self.upstream.clone();
+        let kds_client = self.kds_client.clone();
         Arc::new(ZoneRouteState {
-            insight: upstream.insight,
-            store: upstream.store,
-            census: upstream.census,
-            standing: upstream.standing,
-            rivals: upstream.rivals,
-            again: upstream.again,
-            board: self.board.clone(),
-            own_ends: own.into_iter().collect(),
+            queries: kds_client.queries,
+            store: kds_client.store,
+            inventory: kds_client.inventory,
+            kds_status: kds_client.status,
+            name_conflicts: kds_client.name_conflicts,
+            reconnect: kds_client.reconnect,
+            reconcile_status: self.reconcile_status.clone(),
+            ca_expiry: ca_expiry.into_iter().collect(),
             certificates,
-            second_copies: upstream.second_copies,
+            replication: kds_client.replication,
             shutdown: shutdown.clone(),
         })
     }
 
     fn api(&self, shutdown: &Shutdown) -> Api {
-        let upstream = &self.upstream;
-        let mode = Mode::Zone(upstream.config.name.clone());
-        let about = ServerInfo::clone(&upstream.about);
-        Api::new(upstream.store.clone(), mode, self.keys.clone(), about)
-            .with_companions(Arc::new(LastKnownGood))
-            .with_stop(shutdown.token())
-            .with_second_copy(Arc::new(upstream.second_copies.clone()))
+        let kds_client = &self.kds_client;
+        let mode = Mode::Zone(kds_client.config.name.clone());
+        let server_info = ServerInfo::clone(&kds_client.server_info);
+        Api::new(
+            kds_client.store.clone(),
+            mode,
+            self.keys.clone(),
+            server_info,
+        )
+        .with_admission_hooks(Arc::new(LastKnownGood))
+        .with_stop(shutdown.token())
+        .with_replication_barrier(Arc::new(kds_client.replication.clone()))
     }
 
-    /// Bootstrap, ADS, load reports and probes.
+    /// Returns the router of the data plane port: bootstrap, ADS, LRS and HDS.
     fn dataplane(&self, identity: ZoneIdentity, shutdown: &Shutdown) -> Router {
-        let upstream = self.upstream.clone();
-        let blank = !replica::followed(&upstream.store.view());
-        let config = upstream.config;
-        let door = ProxyAdmission {
+        let kds_client = self.kds_client.clone();
+        let never_synced = !replica::has_synced(&kds_client.store.view());
+        let config = kds_client.config;
+        let admission = ProxyAdmission {
             api: self.api(shutdown),
-            store: upstream.store,
+            store: kds_client.store,
             keys: self.keys.clone(),
-            slots: self.slots.clone(),
-            engine: upstream.engine,
+            snapshots: self.snapshots.clone(),
+            engine: kds_client.engine,
             reports: self.reports.clone(),
-            grace: config.deregistration,
-            patience: UNTIL_FREE,
-            by_name: config.name_only_dataplane_tokens,
+            grace: config.deregistration_delay,
+            name_release_timeout: NAME_RELEASE_TIMEOUT,
+            allow_name_only_tokens: config.name_only_dataplane_tokens,
             shutdown: shutdown.clone(),
-            absences: self.absences.clone(),
-            offer: self.offer.clone(),
-            vouchers: self.upstream.vouchers.clone(),
-            rivals: self.upstream.rivals.clone(),
+            disconnects: self.disconnects.clone(),
+            advertised_services: self.advertised_services.clone(),
+            attestation_tokens: self.kds_client.attestation_tokens.clone(),
+            name_conflicts: self.kds_client.name_conflicts.clone(),
         };
-        door.miss_those_who_registered_before();
-        if blank {
-            // Those that the global gives back, or a standby had, are missed too.
-            let (door, upstream) = (door.clone(), self.upstream.clone());
+        admission.start_grace_periods();
+        if never_synced {
+            // Also start grace periods for registrations recovered from the global or the standby
+            // snapshot.
+            let (admission, kds_client) = (admission.clone(), self.kds_client.clone());
             tokio::spawn(async move {
-                upstream.has_begun().await;
-                door.miss_those_who_registered_before();
+                kds_client.wait_until_serving().await;
+                admission.start_grace_periods();
             });
         }
-        let ads = AdsServer::with_hold(
-            door.clone(),
+        let ads = AdsServer::with_warming_timeout(
+            admission.clone(),
             self.reports.clone(),
             &config.name,
             shutdown.token(),
-            config.warming,
+            config.warming_timeout,
         );
         let bootstrap = Bootstrap {
-            door: door.clone(),
+            admission: admission.clone(),
             ca_pem: identity.ca_pem,
-            names: identity.names,
+            sans: identity.sans,
             port: config.dataplane_port,
-            bodies: Bootstrap::bodies(),
+            body_reader: Bootstrap::body_reader(),
         };
-        let probes = HdsService { door: door.clone() };
-        let loads = LrsService {
-            door: door.clone(),
-            backends: self.backends.clone(),
+        let hds = HdsService {
+            admission: admission.clone(),
         };
-        // Bootstrap carries its token in the body: it has a door of its own.
-        let refusals = RejectionLog::new("dataplane");
+        let lrs = LrsService {
+            admission: admission.clone(),
+            endpoint_health: self.endpoint_health.clone(),
+        };
+        // Bootstrap authenticates by itself, because its token is in the body.
+        let rejections = RejectionLog::new("dataplane");
         let streams = Routes::new(ads.into_service());
-        let streams = streams.add_service(LoadReportingServiceServer::new(loads));
-        let streams = streams.add_service(HealthDiscoveryServiceServer::new(probes));
+        let streams = streams.add_service(LoadReportingServiceServer::new(lrs));
+        let streams = streams.add_service(HealthDiscoveryServiceServer::new(hds));
         let streams = streams.prepare().into_axum_router();
-        bootstrap::router(Arc::new(bootstrap), refusals.clone())
-            .fallback_service(prove_first(streams, door, refusals))
+        bootstrap::router(Arc::new(bootstrap), rejections.clone())
+            .fallback_service(require_authentication(streams, admission, rejections))
     }
 }
 
-/// Runs the keeper of those who are away.
-async fn keep(
+/// Runs the deregistration reconciler.
+async fn run_deregistration(
     store: Store,
-    keeper: DeregistrationReconciler,
-    board: ReconcileStatus,
-    absences: DisconnectTracker,
+    reconciler: DeregistrationReconciler,
+    reconcile_status: ReconcileStatus,
+    disconnects: DisconnectTracker,
 ) {
-    torii_reconcile::run(store, keeper, board, absences.news()).await;
+    torii_reconcile::run(store, reconciler, reconcile_status, disconnects.changed()).await;
 }
 
-/// Runs the keeper of what ingresses say.
-async fn keep_ingresses(store: Store, keeper: ZoneIngressReconciler, board: ReconcileStatus) {
-    let offer = keeper.offer.clone();
-    torii_reconcile::run(store, keeper, board, offer.news()).await;
+/// Runs the ZoneIngress reconciler.
+async fn run_zone_ingress(
+    store: Store,
+    reconciler: ZoneIngressReconciler,
+    reconcile_status: ReconcileStatus,
+) {
+    let advertised_services = reconciler.advertised_services.clone();
+    torii_reconcile::run(
+        store,
+        reconciler,
+        reconcile_status,
+        advertised_services.changed(),
+    )
+    .await;
 }
 
-/// Runs the keeper of the names that the global has no address for.
-async fn keep_names(store: Store, board: ReconcileStatus) {
-    torii_reconcile::run(store, ZoneVipReconciler::default(), board, &Notify::new()).await;
+/// Runs the zone's VIP reconciler.
+async fn run_vips(store: Store, reconcile_status: ReconcileStatus) {
+    torii_reconcile::run(
+        store,
+        ZoneVipReconciler::default(),
+        reconcile_status,
+        &Notify::new(),
+    )
+    .await;
 }
 
-/// Ready when there is a copy of a global to serve from, and it is turned into configuration. Whether the global is
-/// reachable has nothing to do with it.
-async fn follow_readiness(upstream: KdsClient, copy: Blocker) {
-    let mut generated = upstream.engine.generated();
-    let mut standing = upstream.standing.subscribe();
-    while !replica::followed(&upstream.store.view()) {
-        let mut reason = "the zone has never followed a global".to_owned();
+/// Marks the zone ready once it has synced from a global and the engine has processed that state.
+/// Readiness does not depend on the global being reachable.
+async fn update_readiness(kds_client: KdsClient, sync_gate: Blocker) {
+    let mut progress = kds_client.engine.progress();
+    let mut kds_status = kds_client.status.subscribe();
+    while !replica::has_synced(&kds_client.store.view()) {
+        let mut reason = "the zone has not yet synced from a global control plane".to_owned();
         {
-            let standing = standing.borrow_and_update();
-            for why in [&standing.guard, &standing.error] {
-                if !why.is_empty() {
-                    reason.push_str(&format!(": {why}"));
+            let kds_status = kds_status.borrow_and_update();
+            for cause in [&kds_status.fence_reason, &kds_status.error] {
+                if !cause.is_empty() {
+                    reason.push_str(&format!(": {cause}"));
                 }
             }
         }
-        copy.block(&reason);
-        let told = tokio::select! {
-            told = generated.changed() => told,
-            told = standing.changed() => told,
+        sync_gate.block(&reason);
+        let changed = tokio::select! {
+            changed = progress.changed() => changed,
+            changed = kds_status.changed() => changed,
         };
-        if told.is_err() {
+        if changed.is_err() {
             return;
         }
     }
-    let reached = upstream.store.view().revision();
-    if generated
-        .wait_for(|generated| generated.local >= reached)
+    let reached = kds_client.store.view().revision();
+    if progress
+        .wait_for(|progress| progress.local >= reached)
         .await
         .is_ok()
     {
-        copy.clear();
+        sync_gate.clear();
     }
 }
 
-/// Returns when the store has stopped for another reason than the end of the process.
-async fn failure(store: Store) -> Result<(), torii_store::Error> {
+/// Waits for the store to stop, and returns an error if it failed.
+async fn wait_for_store(store: Store) -> Result<(), torii_store::Error> {
     store.stopped().await.map_or(Ok(()), Err)
 }

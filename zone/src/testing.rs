@@ -1,4 +1,5 @@
-//! A zone without ports, for tests: its store, its engine and its door, in a folder of its own.
+//! Test fixture: a zone with a store, engine and proxy admission in a temporary directory, without
+//! listeners.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -36,98 +37,104 @@ use crate::reconcilers::deregistration::DeregistrationReconciler;
 use crate::reconcilers::zone_ingress::ZoneIngressReconciler;
 use crate::storage::replica;
 
-/// Keys are slow to make: one for all tests.
+/// Signing key shared by all tests, because generating one is slow.
 static KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
-/// Key that the zone does not know.
-static OTHER: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
+/// A signing key that the zone does not trust.
+static UNTRUSTED_KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// The zone `east`.
+/// A test zone named `east`.
 pub(crate) struct TestZone {
     pub(crate) store: Store,
-    pub(crate) door: ProxyAdmission,
-    pub(crate) backends: EndpointHealthTracker,
+    pub(crate) admission: ProxyAdmission,
+    pub(crate) endpoint_health: EndpointHealthTracker,
     stop: CancellationToken,
-    _folder: tempfile::TempDir,
+    _dir: tempfile::TempDir,
 }
 
 impl TestZone {
-    /// Zone that has never followed a global.
+    /// Creates a zone that has never synced.
     pub(crate) async fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let store = Store::open(StoreConfig::single("east", folder.path()), None)
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(StoreConfig::single("east", dir.path()), None)
             .await
             .unwrap();
-        let slots = SnapshotCache::default();
-        let backends = EndpointHealthTracker::default();
+        let snapshots = SnapshotCache::default();
+        let endpoint_health = EndpointHealthTracker::default();
         let (engine, handle) = Engine::new(
             "east",
             store.clone(),
-            slots.clone(),
+            snapshots.clone(),
             crate::pki::certificates::ProxyCertificates::new(clock::now),
-            backends.clone(),
+            endpoint_health.clone(),
         );
         let stop = CancellationToken::new();
-        let offer = AdvertisedServices::default();
-        let engine = engine.with_offer(offer.clone());
+        let advertised_services = AdvertisedServices::default();
+        let engine = engine.with_advertised_services(advertised_services.clone());
         tokio::spawn(engine.run(stop.clone()));
-        let keys = TokenKeys::of(&store);
+        let keys = TokenKeys::new(&store);
         let mode = torii_resource::Mode::Zone("east".to_owned());
-        let about = torii_api::ServerInfo::this_process("test");
-        let door = ProxyAdmission {
-            api: torii_api::Api::new(store.clone(), mode, keys.clone(), about),
+        let server_info = torii_api::ServerInfo::for_current_process("test");
+        let admission = ProxyAdmission {
+            api: torii_api::Api::new(store.clone(), mode, keys.clone(), server_info),
             store: store.clone(),
             keys,
-            slots,
+            snapshots,
             engine: handle,
             reports: ProxyStatusTable::new(),
             grace: Duration::ZERO,
-            patience: Duration::from_millis(50),
-            by_name: true,
+            name_release_timeout: Duration::from_millis(50),
+            allow_name_only_tokens: true,
             shutdown: Shutdown::new(),
-            absences: DisconnectTracker::default(),
-            offer: offer.clone(),
-            vouchers: AttestationTokens::default(),
-            rivals: NameConflicts::default(),
+            disconnects: DisconnectTracker::default(),
+            advertised_services: advertised_services.clone(),
+            attestation_tokens: AttestationTokens::default(),
+            name_conflicts: NameConflicts::default(),
         };
-        let departures = DeregistrationReconciler {
-            absences: door.absences.clone(),
-            slots: door.slots.clone(),
-            reports: door.reports.clone(),
-            engine: door.engine.clone(),
+        let deregistration = DeregistrationReconciler {
+            disconnects: admission.disconnects.clone(),
+            snapshots: admission.snapshots.clone(),
+            reports: admission.reports.clone(),
+            engine: admission.engine.clone(),
         };
         let ingresses = ZoneIngressReconciler {
-            offer: offer.clone(),
-            slots: door.slots.clone(),
+            advertised_services: advertised_services.clone(),
+            snapshots: admission.snapshots.clone(),
             zone: "east".to_owned(),
             tunnel_key: "sha256.x".into(),
         };
-        let kept = store.clone();
-        tokio::spawn(async move {
-            torii_reconcile::run(kept, ingresses, ReconcileStatus::default(), offer.news()).await;
-        });
-        let (kept, absences) = (store.clone(), door.absences.clone());
+        let task_store = store.clone();
         tokio::spawn(async move {
             torii_reconcile::run(
-                kept,
-                departures,
+                task_store,
+                ingresses,
                 ReconcileStatus::default(),
-                absences.news(),
+                advertised_services.changed(),
+            )
+            .await;
+        });
+        let (task_store, disconnects) = (store.clone(), admission.disconnects.clone());
+        tokio::spawn(async move {
+            torii_reconcile::run(
+                task_store,
+                deregistration,
+                ReconcileStatus::default(),
+                disconnects.changed(),
             )
             .await;
         });
         Self {
             store,
-            door,
-            backends,
+            admission,
+            endpoint_health,
             stop,
-            _folder: folder,
+            _dir: dir,
         }
     }
 
-    /// Zone that is at `cluster/1/5` of a global, which has the mesh `default`.
-    pub(crate) async fn following() -> Self {
+    /// Creates a zone that has synced to `cluster/1/5` and has the mesh `default`.
+    pub(crate) async fn synced() -> Self {
         let zone = Self::new().await;
         let mut mesh = Resource::new::<Mesh>("", "default", &<Mesh as Kind>::Spec::default());
         mesh.labels.insert(label::ORIGIN, "global");
@@ -141,59 +148,60 @@ impl TestZone {
         zone
     }
 
-    /// Commits changes, with the mark of the global that they bring the zone to.
-    pub(crate) async fn commit(&self, changes: Vec<Change>, mark: Option<&str>) {
-        let memory = mark.map(|mark| FenceState {
-            mark: Some(mark.parse::<Checkpoint>().unwrap()),
+    /// Commits changes, optionally with a KDS checkpoint.
+    pub(crate) async fn commit(&self, changes: Vec<Change>, checkpoint: Option<&str>) {
+        let fence_state = checkpoint.map(|checkpoint| FenceState {
+            checkpoint: Some(checkpoint.parse::<Checkpoint>().unwrap()),
             accepted_once: false,
         });
-        let marks = memory.map(|memory| {
-            let bytes = Bytes::from(memory.to_bytes());
-            (replica::MEMORY.to_owned(), Some(bytes))
+        let metadata = fence_state.map(|fence_state| {
+            let bytes = Bytes::from(fence_state.to_bytes());
+            (replica::FENCE_STATE_KEY.to_owned(), Some(bytes))
         });
         let proposal = Proposal {
             changes,
-            marks: marks.into_iter().collect::<BTreeMap<_, _>>(),
+            metadata: metadata.into_iter().collect::<BTreeMap<_, _>>(),
             ..Proposal::default()
         };
         self.store.propose(proposal).await.unwrap();
     }
 
-    /// Waits for something that other tasks do.
-    pub(crate) async fn until(&self, mut holds: impl FnMut() -> bool) {
+    /// Waits up to 30 s for a condition.
+    pub(crate) async fn wait_until(&self, mut condition: impl FnMut() -> bool) {
         let waiting = async {
-            while !holds() {
+            while !condition() {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
         tokio::time::timeout(Duration::from_secs(30), waiting)
             .await
-            .expect("it never holds");
+            .expect("timed out waiting for the condition");
     }
 
-    /// Waits until everything is done for the absence of a proxy.
-    pub(crate) async fn farewell(&self, name: &str) {
-        self.until(|| !self.door.absences.holds(&id(name))).await;
+    /// Waits until a proxy's disconnect has been fully processed.
+    pub(crate) async fn wait_for_deregistration(&self, name: &str) {
+        self.wait_until(|| !self.admission.disconnects.contains(&id(name)))
+            .await;
     }
 
-    /// Waits until the engine is where the store is.
-    pub(crate) async fn settled(&self) {
+    /// Waits until the engine has caught up with the store.
+    pub(crate) async fn wait_for_engine(&self) {
         let revision = self.store.view().revision();
-        let mut generated = self.door.engine.generated();
-        let reached = generated.wait_for(|generated| generated.local >= revision);
+        let mut progress = self.admission.engine.progress();
+        let reached = progress.wait_for(|progress| progress.local >= revision);
         tokio::time::timeout(Duration::from_secs(30), reached)
             .await
-            .expect("the engine follows")
+            .expect("timed out waiting for the engine")
             .unwrap();
     }
 
-    pub(crate) async fn end(self) {
+    pub(crate) async fn shutdown(self) {
         self.stop.cancel();
         self.store.shutdown().await;
     }
 }
 
-/// A Dataplane of the mesh `default`.
+/// Returns the id of a Dataplane in the mesh `default`.
 pub(crate) fn id(name: &str) -> ProxyId {
     ProxyId {
         mesh: "default".to_owned(),
@@ -201,7 +209,7 @@ pub(crate) fn id(name: &str) -> ProxyId {
     }
 }
 
-/// A resource as people write it.
+/// Parses a resource in Universal format.
 pub(crate) fn resource(text: &str) -> Resource {
     let parsed = universal::parse(text, "test").unwrap().remove(0).resource;
     Resource {
@@ -213,7 +221,7 @@ pub(crate) fn resource(text: &str) -> Resource {
     }
 }
 
-/// The text of a builtin gateway's Dataplane.
+/// Returns a builtin gateway Dataplane as JSON.
 pub(crate) fn gateway(name: &str, service: &str) -> String {
     serde_json::json!({
         "type": "Dataplane",
@@ -227,58 +235,58 @@ pub(crate) fn gateway(name: &str, service: &str) -> String {
     .to_string()
 }
 
-/// A token for one proxy, valid for an hour.
+/// Issues a one-hour token for one proxy.
 pub(crate) fn token(name: &str) -> String {
     let claims = DataplaneClaims {
         mesh: "default".to_owned(),
         name: name.to_owned(),
         ..DataplaneClaims::default()
     };
-    signed(&claims)
+    sign(&claims)
 }
 
-/// A token for every proxy of a service, valid for an hour.
-pub(crate) fn token_of_service(service: &str) -> String {
+/// Issues a one-hour token for all proxies of a service.
+pub(crate) fn service_token(service: &str) -> String {
     let values = std::iter::once(service.to_owned()).collect();
     let claims = DataplaneClaims {
         mesh: "default".to_owned(),
         tags: BTreeMap::from([("kuma.io/service".to_owned(), values)]),
         ..DataplaneClaims::default()
     };
-    signed(&claims)
+    sign(&claims)
 }
 
-/// The same for those in one zone alone.
-pub(crate) fn token_of_service_in(service: &str, zone: &str) -> String {
+/// Issues a one-hour token for the proxies of a service in one zone.
+pub(crate) fn zone_service_token(service: &str, zone: &str) -> String {
     let tags = [("kuma.io/service", service), ("kuma.io/zone", zone)];
     let tags = tags.map(|(tag, value)| (tag.to_owned(), [value.to_owned()].into()));
-    signed(&DataplaneClaims {
+    sign(&DataplaneClaims {
         mesh: "default".to_owned(),
         tags: tags.into(),
         ..DataplaneClaims::default()
     })
 }
 
-/// A token for ingresses of a zone, or for what else `scope` says, valid for an hour.
+/// Issues a one-hour zone token with the given scope.
 pub(crate) fn zone_token(zone: &str, scope: &str) -> String {
-    signed(&ZoneClaims {
+    sign(&ZoneClaims {
         zone: zone.to_owned(),
         scope: vec![scope.to_owned()],
     })
 }
 
-/// A token like [`token`]'s, signed with a key that the zone does not know.
-pub(crate) fn forged(name: &str) -> String {
+/// Issues a token like [`token`], signed with an untrusted key.
+pub(crate) fn forged_token(name: &str) -> String {
     let claims = DataplaneClaims {
         mesh: "default".to_owned(),
         name: name.to_owned(),
         ..DataplaneClaims::default()
     };
-    issue(&claims, &OTHER, 1, clock::now(), HOUR).unwrap()
+    issue(&claims, &UNTRUSTED_KEY, 1, clock::now(), HOUR).unwrap()
 }
 
-/// A token like [`token`]'s that was valid yesterday.
-pub(crate) fn expired(name: &str) -> String {
+/// Issues a token like [`token`] that expired yesterday.
+pub(crate) fn expired_token(name: &str) -> String {
     let claims = DataplaneClaims {
         mesh: "default".to_owned(),
         name: name.to_owned(),
@@ -288,8 +296,8 @@ pub(crate) fn expired(name: &str) -> String {
     issue(&claims, &KEY, 1, yesterday, HOUR).unwrap()
 }
 
-/// A proxy with a token of its own and the Dataplane of [`gateway`], proven as any other.
-pub(crate) fn proven(name: &str, token: &str) -> AuthenticatedProxy {
+/// Authorizes `token` against the Dataplane of [`gateway`], through the production code path.
+pub(crate) fn authenticated_proxy(name: &str, token: &str) -> AuthenticatedProxy {
     let family = TokenFamily::Dataplane {
         mesh: "default".to_owned(),
     };
@@ -300,9 +308,9 @@ pub(crate) fn proven(name: &str, token: &str) -> AuthenticatedProxy {
     let ring = KeyRing::from_resources([&key]);
     let token = ProxyToken::verify(token, "east", &ring, clock::now()).unwrap();
     let dataplane = parse_resource(&gateway(name, "edge"), &id(name)).unwrap();
-    AuthenticatedProxy::prove(&token, &id(name), &dataplane.spec, &dataplane.labels).unwrap()
+    AuthenticatedProxy::authorize(&token, &id(name), &dataplane.spec, &dataplane.labels).unwrap()
 }
 
-fn signed<C: Claims>(claims: &C) -> String {
+fn sign<C: Claims>(claims: &C) -> String {
     issue(claims, &KEY, 1, clock::now(), HOUR).unwrap()
 }

@@ -1,7 +1,8 @@
-//! Simulated Envoys: real delta ADS streams over TLS, many of them on one connection. Each subscribes as an Envoy does
-//! (clusters, their endpoints, listeners, their route configurations) and acknowledges everything at once.
+//! Simulates Envoys with real delta ADS streams over TLS, many per connection.
 //!
-//! Only what is needed is decoded: type, nonce, names and versions.
+//! Each stream subscribes like Envoy (clusters, their endpoints, listeners, their route
+//! configurations) and ACKs every response immediately. Only the type, nonce, names and versions
+//! are decoded.
 
 use std::error::Error;
 use std::net::Ipv4Addr;
@@ -23,12 +24,12 @@ use torii_render::TypeUrl;
 
 const PATH: &str =
     "/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources";
-/// Streams that are opened at a time: a zone proves every one of them.
-const OPENING: usize = 256;
+/// Maximum number of streams being opened concurrently. The zone authenticates each of them.
+const MAX_CONCURRENT_OPENS: usize = 256;
 
-/// Fields that are read of a response; the resources stay as they are.
+/// The decoded fields of a `DeltaDiscoveryResponse`. The resources remain encoded.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct Head {
+pub struct PartialResponse {
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub resources: Vec<Bytes>,
     #[prost(string, tag = "4")]
@@ -37,69 +38,70 @@ pub struct Head {
     nonce: String,
 }
 
-impl Head {
-    /// The type of the resources.
-    pub fn of(&self) -> Option<TypeUrl> {
+impl PartialResponse {
+    /// Returns the type of the resources.
+    pub fn resource_type(&self) -> Option<TypeUrl> {
         TypeUrl::parse(&self.type_url)
     }
 }
 
-/// Fields that are read of a resource.
+/// The decoded fields of an xDS resource.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct Label {
+pub struct PartialResource {
     #[prost(string, tag = "1")]
     pub version: String,
     #[prost(string, tag = "3")]
     pub name: String,
 }
 
-/// Address and credentials for the streams, how they share connections, and what they ask for.
+/// Address, credentials, connection sharing and subscriptions of the streams.
 #[derive(Clone, Debug)]
 pub struct Target {
     pub address: Ipv4Addr,
     pub ca: String,
     pub token: String,
     pub per_connection: usize,
-    /// Node metadata that the programs send.
+    /// Node metadata that each stream sends.
     pub metadata: Struct,
-    /// Name of the route configuration that every proxy asks for; none: listeners are the last that comes.
-    pub table: Option<String>,
+    /// Route configuration that every stream subscribes to. With `None`, the initial sync ends with
+    /// the listeners.
+    pub route_config: Option<String>,
 }
 
-/// Observer of all that the streams see.
-pub trait Audience: Send + Sync + 'static {
-    /// A stream has acknowledged this.
-    fn acknowledged(&self, response: &Head);
+/// Receives events from all streams.
+pub trait StreamObserver: Send + Sync + 'static {
+    /// Called when a stream has ACKed a response.
+    fn on_ack(&self, response: &PartialResponse);
 
-    /// A stream has everything for the first time.
-    fn opened(&self) {}
+    /// Called when a stream has completed its initial sync.
+    fn on_synced(&self) {}
 
-    fn ended(&self);
+    fn on_closed(&self);
 }
 
-/// Opens a stream for each name; they live as long as the set.
+/// Opens a stream for each proxy name. The streams stay open until the returned set is dropped.
 pub async fn open(
     target: &Target,
     names: Vec<String>,
-    seen: &Arc<impl Audience>,
+    observer: &Arc<impl StreamObserver>,
 ) -> Result<JoinSet<()>, Box<dyn Error>> {
     let mut streams = JoinSet::new();
-    let opening = Arc::new(tokio::sync::Semaphore::new(OPENING));
+    let opening = Arc::new(tokio::sync::Semaphore::new(MAX_CONCURRENT_OPENS));
     for names in names.chunks(target.per_connection) {
         let channel = connect(target).await?;
         for name in names {
-            let place = Arc::clone(&opening).acquire_owned().await?;
-            let (target, name, seen, channel) = (
+            let permit = Arc::clone(&opening).acquire_owned().await?;
+            let (target, name, observer, channel) = (
                 target.clone(),
                 name.clone(),
-                Arc::clone(seen),
+                Arc::clone(observer),
                 channel.clone(),
             );
             streams.spawn(async move {
-                let ended = stream(&target, &name, &*seen, channel, place).await;
-                seen.ended();
-                if let Err(error) = ended {
-                    eprintln!("stream of {name}: {error}");
+                let result = stream(&target, &name, &*observer, channel, permit).await;
+                observer.on_closed();
+                if let Err(error) = result {
+                    eprintln!("stream {name} failed: {error}");
                 }
             });
         }
@@ -119,7 +121,7 @@ async fn connect(target: &Target) -> Result<Channel, tonic::transport::Error> {
 async fn stream(
     target: &Target,
     name: &str,
-    seen: &impl Audience,
+    observer: &impl StreamObserver,
     channel: Channel,
     opening: tokio::sync::OwnedSemaphorePermit,
 ) -> Result<(), Box<dyn Error + Send + Sync>> {
@@ -134,57 +136,65 @@ async fn stream(
         ..Node::default()
     };
     requests
-        .send(ask(Some(node), TypeUrl::Cluster, Vec::new()))
+        .send(subscribe_request(Some(node), TypeUrl::Cluster, Vec::new()))
         .await?;
     requests
-        .send(ask(None, TypeUrl::Listener, Vec::new()))
+        .send(subscribe_request(None, TypeUrl::Listener, Vec::new()))
         .await?;
     let mut grpc = Grpc::new(channel);
     grpc.ready().await?;
-    let codec = ProstCodec::<DeltaDiscoveryRequest, Head>::new();
-    let answer = grpc
+    let codec = ProstCodec::<DeltaDiscoveryRequest, PartialResponse>::new();
+    let response = grpc
         .streaming(request, http::uri::PathAndQuery::from_static(PATH), codec)
         .await?;
-    let mut responses = answer.into_inner();
+    let mut responses = response.into_inner();
     let mut opening = Some(opening);
-    let last = match target.table {
+    let last = match target.route_config {
         Some(_) => TypeUrl::Route,
         None => TypeUrl::Listener,
     };
-    while let Some(head) = responses.message().await? {
-        let more = match (head.of(), &target.table) {
-            (Some(TypeUrl::Cluster), _) if !head.resources.is_empty() => {
-                let labels = head.resources.iter().map(|one| Label::decode(one.clone()));
-                let names: Result<Vec<_>, _> =
-                    labels.map(|label| label.map(|label| label.name)).collect();
-                Some(ask(None, TypeUrl::Endpoint, names?))
+    while let Some(delta) = responses.message().await? {
+        let subscription = match (delta.resource_type(), &target.route_config) {
+            (Some(TypeUrl::Cluster), _) if !delta.resources.is_empty() => {
+                let resources = delta
+                    .resources
+                    .iter()
+                    .map(|bytes| PartialResource::decode(bytes.clone()));
+                let names: Result<Vec<_>, _> = resources
+                    .map(|resource| resource.map(|resource| resource.name))
+                    .collect();
+                Some(subscribe_request(None, TypeUrl::Endpoint, names?))
             }
-            (Some(TypeUrl::Listener), Some(table)) if opening.is_some() => {
-                Some(ask(None, TypeUrl::Route, vec![table.clone()]))
-            }
+            (Some(TypeUrl::Listener), Some(route_config)) if opening.is_some() => Some(
+                subscribe_request(None, TypeUrl::Route, vec![route_config.clone()]),
+            ),
             _ => None,
         };
-        let acknowledgement = DeltaDiscoveryRequest {
-            type_url: head.type_url.clone(),
-            response_nonce: head.nonce.clone(),
+        let ack = DeltaDiscoveryRequest {
+            type_url: delta.type_url.clone(),
+            response_nonce: delta.nonce.clone(),
             ..DeltaDiscoveryRequest::default()
         };
-        requests.send(acknowledgement).await?;
-        if let Some(more) = more {
-            requests.send(more).await?;
+        requests.send(ack).await?;
+        if let Some(subscription) = subscription {
+            requests.send(subscription).await?;
         }
-        seen.acknowledged(&head);
-        if head.of() == Some(last) && opening.take().is_some() {
-            seen.opened();
+        observer.on_ack(&delta);
+        if delta.resource_type() == Some(last) && opening.take().is_some() {
+            observer.on_synced();
         }
     }
     Ok(())
 }
 
-fn ask(node: Option<Node>, of: TypeUrl, names: Vec<String>) -> DeltaDiscoveryRequest {
+fn subscribe_request(
+    node: Option<Node>,
+    type_url: TypeUrl,
+    names: Vec<String>,
+) -> DeltaDiscoveryRequest {
     DeltaDiscoveryRequest {
         node,
-        type_url: of.as_str().to_owned(),
+        type_url: type_url.as_str().to_owned(),
         resource_names_subscribe: names,
         ..DeltaDiscoveryRequest::default()
     }

@@ -1,22 +1,22 @@
-//! An Envoy for the floor's server.
+//! Runs an Envoy against the baseline xDS server.
 
 use std::error::Error;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-/// An Envoy that is told nothing but where its server is.
+/// An Envoy process whose bootstrap holds only the address of its xDS server. Killed on drop.
 #[derive(Debug)]
 pub struct Envoy {
     pub child: Child,
-    _folder: tempfile::TempDir,
+    _dir: tempfile::TempDir,
 }
 
 impl Envoy {
-    /// Starts it; `binary` is Envoy's.
+    /// Starts the Envoy at `binary` and points it at `server`.
     pub fn start(binary: &Path, server: SocketAddr) -> Result<Self, Box<dyn Error>> {
-        let folder = tempfile::tempdir()?;
-        let file = folder.path().join("bootstrap.json");
+        let dir = tempfile::tempdir()?;
+        let file = dir.path().join("bootstrap.json");
         std::fs::write(&file, bootstrap(server).to_string())?;
         let child = Command::new(binary)
             .arg("-c")
@@ -32,10 +32,7 @@ impl Envoy {
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()?;
-        Ok(Self {
-            child,
-            _folder: folder,
-        })
+        Ok(Self { child, _dir: dir })
     }
 }
 

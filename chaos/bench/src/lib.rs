@@ -10,7 +10,7 @@
 
 pub mod client;
 pub mod envoy;
-pub mod figures;
-pub mod floor;
+pub mod envoy_baseline;
 pub mod prepared;
 pub mod probe;
+pub mod results;

@@ -1,4 +1,4 @@
-//! Configuration that the gateway `floor` gets for these documents, from the very generators that zones run.
+//! Renders the configuration of the gateway named `floor` with the same renderers that zones use.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -9,14 +9,14 @@ use torii_resource::admission::admit;
 use torii_resource::format::universal;
 use torii_resource::{Mode, Resource, Revision, Stamp};
 
-/// All of its parts.
-pub fn parts(documents: &[String]) -> Result<XdsSnapshot, Box<dyn Error>> {
+/// Returns the gateway's xDS snapshot for the given resource documents.
+pub fn render(documents: &[String]) -> Result<XdsSnapshot, Box<dyn Error>> {
     let mode = Mode::Zone("floor".to_owned());
     let mut index = Index::new("floor");
     for (number, document) in documents.iter().enumerate() {
         for document in universal::parse(document, "bench")? {
             let parsed = document.resource;
-            // Written by nobody: a zone would refuse the kinds of the global, the index does not.
+            // Bypass the write path: a zone would reject global kinds, but the index accepts them.
             let admitted =
                 admit(&parsed, None, &mode).map_err(|violations| violations.to_string())?;
             let stamp = Stamp {
@@ -39,6 +39,6 @@ pub fn parts(documents: &[String]) -> Result<XdsSnapshot, Box<dyn Error>> {
     };
     let view = index
         .view(&id)
-        .ok_or("the floor's gateway is not in the index")?;
-    Ok(render_gateway(&view).parts)
+        .ok_or("baseline gateway not found in the index")?;
+    Ok(render_gateway(&view).resources)
 }

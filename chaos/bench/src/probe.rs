@@ -1,4 +1,5 @@
-//! Asks a gateway every millisecond on one kept-alive connection, and says when an answer changes.
+//! Polls a gateway every millisecond over one keep-alive connection and reports when the response
+//! changes.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -7,18 +8,18 @@ use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// Answer of a gateway, as far as it distinguishes one from another.
+/// The parts of a gateway response that the probe compares.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answer {
+pub struct ProbeResponse {
     /// HTTP status.
     pub status: u16,
     /// Value of the response header `x-torii-change`, or empty.
     pub header: String,
-    /// The body.
+    /// Response body.
     pub body: String,
 }
 
-impl Answer {
+impl ProbeResponse {
     pub fn ok(header: &str, body: &str) -> Self {
         Self {
             status: 200,
@@ -30,8 +31,8 @@ impl Answer {
 
 #[derive(Debug)]
 struct Expected {
-    old: Answer,
-    new: Answer,
+    old: ProbeResponse,
+    new: ProbeResponse,
     seen_new: bool,
 }
 
@@ -39,12 +40,12 @@ struct Expected {
 struct Shared {
     expected: Mutex<Option<Expected>>,
     stop: AtomicBool,
-    asked: AtomicU64,
-    wrong: AtomicU64,
-    last_wrong: Mutex<Option<Answer>>,
+    requests: AtomicU64,
+    unexpected: AtomicU64,
+    last_unexpected: Mutex<Option<ProbeResponse>>,
 }
 
-/// A probe thread for one gateway.
+/// A thread that polls one gateway.
 #[derive(Debug)]
 pub struct Probe {
     shared: Arc<Shared>,
@@ -53,20 +54,20 @@ pub struct Probe {
 }
 
 impl Probe {
-    /// Starts asking `address` for `/` of `host`.
+    /// Starts requesting `/` from `address` with the given `host` header.
     pub fn start(address: SocketAddr, host: &str) -> Self {
         let shared = Arc::new(Shared {
             expected: Mutex::new(None),
             stop: AtomicBool::new(false),
-            asked: AtomicU64::new(0),
-            wrong: AtomicU64::new(0),
-            last_wrong: Mutex::new(None),
+            requests: AtomicU64::new(0),
+            unexpected: AtomicU64::new(0),
+            last_unexpected: Mutex::new(None),
         });
-        let (tell, changed) = mpsc::channel();
+        let (changed_tx, changed) = mpsc::channel();
         let request = format!("GET / HTTP/1.1\r\nhost: {host}\r\n\r\n");
         let thread = std::thread::spawn({
             let shared = Arc::clone(&shared);
-            move || run(address, request.as_bytes(), &shared, &tell)
+            move || run(address, request.as_bytes(), &shared, &changed_tx)
         });
         Self {
             shared,
@@ -75,8 +76,8 @@ impl Probe {
         }
     }
 
-    /// From now on only `old` and `new` are right, and after the first `new` only that.
-    pub fn expect(&self, old: Answer, new: Answer) {
+    /// Expects only `old` or `new` from now on, and only `new` once it has been seen.
+    pub fn expect(&self, old: ProbeResponse, new: ProbeResponse) {
         while self.changed.try_recv().is_ok() {}
         *lock(&self.shared.expected) = Some(Expected {
             old,
@@ -85,22 +86,23 @@ impl Probe {
         });
     }
 
-    /// Waits for the first new answer, and returns when it came; `None` when none came in time.
+    /// Waits for the first new response and returns its arrival time, or `None` after `limit`.
     pub fn wait(&self, limit: Duration) -> Option<Instant> {
         self.changed.recv_timeout(limit).ok()
     }
 
-    /// Requests sent, and answers that were neither the old nor the new one, or old again after new.
+    /// Returns the numbers of requests sent and of unexpected responses. A response is unexpected
+    /// if it is neither the old nor the new one, or if it is the old one after the new one.
     pub fn counts(&self) -> (u64, u64) {
         (
-            self.shared.asked.load(Ordering::Relaxed),
-            self.shared.wrong.load(Ordering::Relaxed),
+            self.shared.requests.load(Ordering::Relaxed),
+            self.shared.unexpected.load(Ordering::Relaxed),
         )
     }
 
-    /// The last wrong answer, for the reader of a failed run.
-    pub fn last_wrong(&self) -> Option<Answer> {
-        lock(&self.shared.last_wrong).clone()
+    /// Returns the last unexpected response, for diagnosing a failed run.
+    pub fn last_unexpected(&self) -> Option<ProbeResponse> {
+        lock(&self.shared.last_unexpected).clone()
     }
 }
 
@@ -117,25 +119,30 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn run(address: SocketAddr, request: &[u8], shared: &Shared, tell: &mpsc::Sender<Instant>) {
+fn run(address: SocketAddr, request: &[u8], shared: &Shared, changed_tx: &mpsc::Sender<Instant>) {
     const PERIOD: Duration = Duration::from_millis(1);
     let mut connection: Option<TcpStream> = None;
     let mut next = Instant::now();
     while !shared.stop.load(Ordering::Relaxed) {
-        let answer = ask(address, &mut connection, request);
+        let response = send_request(address, &mut connection, request);
         let now = Instant::now();
-        shared.asked.fetch_add(1, Ordering::Relaxed);
-        judge(shared, answer, now, tell);
+        shared.requests.fetch_add(1, Ordering::Relaxed);
+        check_response(shared, response, now, changed_tx);
         next += PERIOD;
         match next.checked_duration_since(Instant::now()) {
-            Some(rest) => std::thread::sleep(rest),
+            Some(remaining) => std::thread::sleep(remaining),
             None => next = Instant::now(),
         }
     }
 }
 
-fn judge(shared: &Shared, answer: io::Result<Answer>, now: Instant, tell: &mpsc::Sender<Instant>) {
-    let answer = answer.unwrap_or_else(|error| Answer {
+fn check_response(
+    shared: &Shared,
+    response: io::Result<ProbeResponse>,
+    now: Instant,
+    changed_tx: &mpsc::Sender<Instant>,
+) {
+    let response = response.unwrap_or_else(|error| ProbeResponse {
         status: 0,
         header: String::new(),
         body: error.to_string(),
@@ -144,22 +151,22 @@ fn judge(shared: &Shared, answer: io::Result<Answer>, now: Instant, tell: &mpsc:
     let Some(expected) = expected.as_mut() else {
         return;
     };
-    if answer == expected.new {
+    if response == expected.new {
         if !expected.seen_new {
             expected.seen_new = true;
-            let _ = tell.send(now);
+            let _ = changed_tx.send(now);
         }
-    } else if answer != expected.old || expected.seen_new {
-        shared.wrong.fetch_add(1, Ordering::Relaxed);
-        *lock(&shared.last_wrong) = Some(answer);
+    } else if response != expected.old || expected.seen_new {
+        shared.unexpected.fetch_add(1, Ordering::Relaxed);
+        *lock(&shared.last_unexpected) = Some(response);
     }
 }
 
-fn ask(
+fn send_request(
     address: SocketAddr,
     connection: &mut Option<TcpStream>,
     request: &[u8],
-) -> io::Result<Answer> {
+) -> io::Result<ProbeResponse> {
     let stream = match connection {
         Some(stream) => stream,
         None => {
@@ -169,16 +176,16 @@ fn ask(
             connection.insert(stream)
         }
     };
-    let answer = exchange(stream, request);
-    if !matches!(&answer, Ok((_, true))) {
+    let response = exchange(stream, request);
+    if !matches!(&response, Ok((_, true))) {
         *connection = None;
     }
-    answer.map(|(answer, _)| answer)
+    response.map(|(response, _)| response)
 }
 
-/// Sends a request and reads its answer; says whether the connection stays open. Only what our gateways send is understood: a
-/// body with `content-length` or none.
-fn exchange(stream: &mut TcpStream, request: &[u8]) -> io::Result<(Answer, bool)> {
+/// Sends a request and returns the response and whether the connection stays open. Supports only
+/// what the measured gateways send: a body with `content-length`, or no body.
+fn exchange(stream: &mut TcpStream, request: &[u8]) -> io::Result<(ProbeResponse, bool)> {
     stream.write_all(request)?;
     let mut buffer = Vec::with_capacity(1024);
     let mut chunk = [0; 4096];
@@ -215,13 +222,13 @@ fn exchange(stream: &mut TcpStream, request: &[u8]) -> io::Result<(Answer, bool)
         .and_then(|text| text.parse().ok())
         .unwrap_or(0);
     let body = buffer.get(head_end..head_end + length).unwrap_or_default();
-    let answer = Answer {
+    let response = ProbeResponse {
         status,
         header: field("x-torii-change").unwrap_or_default(),
         body: String::from_utf8_lossy(body).trim().to_owned(),
     };
-    let stays = field("connection").is_none_or(|value| !value.eq_ignore_ascii_case("close"));
-    Ok((answer, stays))
+    let keep_alive = field("connection").is_none_or(|value| !value.eq_ignore_ascii_case("close"));
+    Ok((response, keep_alive))
 }
 
 fn find(haystack: &[u8], needle: &[u8]) -> Option<usize> {

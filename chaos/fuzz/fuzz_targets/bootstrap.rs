@@ -1,4 +1,4 @@
-//! The body of `POST /bootstrap`, read before its token is looked at.
+//! Fuzzes the body of `POST /bootstrap`, which is parsed before the token is verified.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,4 +1,4 @@
-//! PEM as a bootstrap request has it, and what its certificates say.
+//! Fuzzes parsing of the PEM certificates in a bootstrap request.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,4 +1,4 @@
-//! The Dataplane that a proxy sends as text.
+//! Fuzzes parsing of the Dataplane document that a proxy sends.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,12 +1,13 @@
-//! The first request of a KDS stream: who the peer says it is, and what it wants.
+//! Fuzzes the first request of a KDS stream, which carries the peer's claimed identity and its
+//! subscription.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
 
 use prost::Message as _;
 
-use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 use torii_kds::kuma::{KdsPeer, sender_event};
+use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 
 fuzz_target!(|data: &[u8]| {
     let Ok(request) = DeltaDiscoveryRequest::decode(data) else {

@@ -1,12 +1,12 @@
-//! A KDS response, with every resource in it.
+//! Fuzzes decoding of a KDS response and its resources.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
 
 use prost::Message as _;
 
+use torii_kds::kuma::decode_response;
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryResponse;
-use torii_kds::kuma::incoming;
 
 fuzz_target!(|data: &[u8]| {
     let Ok(response) = DeltaDiscoveryResponse::decode(data) else {

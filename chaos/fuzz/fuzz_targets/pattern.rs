@@ -1,4 +1,4 @@
-//! A regular expression of a route, held against what RE2 takes.
+//! Fuzzes the RE2 compatibility check for route regular expressions.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

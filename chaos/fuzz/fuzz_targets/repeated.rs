@@ -1,25 +1,30 @@
-//! Documents made of few pieces that are repeated often: what finds readers that cost more than their input is long, which
-//! short inputs never do. Counts bytes, not time.
+//! Fuzzes the parser with documents built from a few heavily repeated fragments, to find
+//! superlinear costs that short inputs do not reveal. Measures allocated bytes rather than time.
 #![no_main]
 
 use allocation_counter::measure;
 use libfuzzer_sys::fuzz_target;
 
-/// Longest text that is made of an input, in bytes.
-const LONGEST: usize = 1024 * 1024;
-/// Most bytes allocated for each byte of text, as in `common/resource/tests/resource/linear.rs`.
-const ALLOCATED: u64 = 4_000;
+/// Maximum size of a generated document, in bytes.
+const MAX_DOCUMENT_BYTES: usize = 1024 * 1024;
+/// Maximum bytes allocated per input byte. Matches the complexity tests of `torii-resource`.
+const MAX_ALLOCATION_FACTOR: u64 = 4_000;
 
 fuzz_target!(|pieces: Vec<(u8, &str)>| {
     let mut text = String::new();
     for (power, piece) in pieces {
         let times = 1_usize << (power % 20);
-        let room = LONGEST.saturating_sub(text.len());
-        text.push_str(&piece.repeat(times.min(room / piece.len().max(1))));
+        let remaining = MAX_DOCUMENT_BYTES.saturating_sub(text.len());
+        text.push_str(&piece.repeat(times.min(remaining / piece.len().max(1))));
     }
     let info = measure(|| {
-        let _ = torii_resource::format::universal::parse(&text, "input").map_err(|error| error.to_string());
+        let _ = torii_resource::format::universal::parse(&text, "input")
+            .map_err(|error| error.to_string());
     });
-    let most = ALLOCATED * (text.len() as u64 + 16 * 1024);
-    assert!(info.bytes_total <= most, "{} bytes cost {info:?}", text.len());
+    let limit = MAX_ALLOCATION_FACTOR * (text.len() as u64 + 16 * 1024);
+    assert!(
+        info.bytes_total <= limit,
+        "{} bytes cost {info:?}",
+        text.len()
+    );
 });

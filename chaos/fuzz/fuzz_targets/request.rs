@@ -1,4 +1,4 @@
-//! The body of a PUT of one resource, as REST takes it.
+//! Fuzzes the body of a REST PUT request for one resource.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,4 +1,5 @@
-//! Tokens of all kinds. Without keys: what comes before the signature is what a stranger reaches.
+//! Fuzzes all token kinds with an empty key ring. Unauthenticated clients can reach all code that
+//! runs before signature verification.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,4 +1,4 @@
-//! A document in the universal format, as REST and the CLI take it.
+//! Fuzzes the parser for Universal-format documents, which the REST API and the CLI use.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

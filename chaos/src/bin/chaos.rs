@@ -1,6 +1,10 @@
-//! Runs seeds of the simulation for some time, prints what was injected and checked, and fails with the seed of a
-//! violation: `chaos [--minutes N | --busy-minutes N] [--jobs N] [--seed S] [--count N] [--trace]`. Each job is a thread with
-//! runs of its own. Busy minutes are of processor time: however much else the machine does, it is as many runs.
+//! Runs the store simulation over a range of seeds and prints what was injected and checked. On a
+//! violation, prints the seed and exits with an error.
+//!
+//! Usage: `chaos [--minutes N | --busy-minutes N] [--jobs N] [--seed S] [--count N] [--trace]`.
+//!
+//! Each job is a thread that runs its own seeds. `--busy-minutes` counts CPU time, so the number of
+//! runs does not depend on the load of the host.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -17,28 +21,29 @@ fn main() -> ExitCode {
         let at = arguments.iter().position(|argument| argument == name)?;
         arguments.get(at + 1)?.parse().ok()
     };
-    let one = value("--seed");
-    let first = one.unwrap_or_else(random);
+    let single_seed = value("--seed");
+    let first_seed = single_seed.unwrap_or_else(time_based_seed);
     let (minutes, busy) = (value("--minutes"), value("--busy-minutes"));
     let time = minutes.or(busy);
-    let count = value("--count").unwrap_or(match (one, time) {
+    let count = value("--count").unwrap_or(match (single_seed, time) {
         (Some(_), None) => 1,
         _ => u64::MAX,
     });
     let campaign = Campaign {
-        next: AtomicU64::new(first),
-        last: first.saturating_add(count - 1),
-        began: Instant::now(),
-        lasts: (count == u64::MAX).then(|| Duration::from_secs(60 * busy.or(minutes).unwrap_or(1))),
-        counts_busy: busy.is_some(),
-        whole_trace: arguments.iter().any(|argument| argument == "--trace"),
+        next: AtomicU64::new(first_seed),
+        last: first_seed.saturating_add(count - 1),
+        started_at: Instant::now(),
+        time_limit: (count == u64::MAX)
+            .then(|| Duration::from_secs(60 * busy.or(minutes).unwrap_or(1))),
+        use_cpu_time: busy.is_some(),
+        full_trace: arguments.iter().any(|argument| argument == "--trace"),
         failed: AtomicBool::new(false),
         total: Mutex::default(),
     };
-    println!("first seed {first}");
+    println!("first seed: {first_seed}");
     thread::scope(|scope| {
         for _ in 0..value("--jobs").unwrap_or(1) {
-            scope.spawn(|| campaign.work());
+            scope.spawn(|| campaign.run_seeds());
         }
     });
     campaign.total().print();
@@ -49,78 +54,80 @@ fn main() -> ExitCode {
     }
 }
 
-/// A seed that nobody has chosen.
-fn random() -> u64 {
+/// Derives a seed from the current time.
+fn time_based_seed() -> u64 {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     now.map_or(0, |now| now.as_secs() * 1000)
 }
 
-/// CPU time of all threads of this process, as Linux counts it: in hundredths of a second.
-fn processor_time() -> Option<Duration> {
+/// Returns the CPU time of all threads of this process. Linux reports it in hundredths of a second.
+fn cpu_time() -> Option<Duration> {
     let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
-    // The program's name is in brackets, and may have spaces.
+    // The process name is in parentheses and may contain spaces.
     let (_, fields) = stat.rsplit_once(')')?;
     let mut times = fields.split_whitespace().skip(11).map(str::parse::<u64>);
     let (user, system) = (times.next()?.ok()?, times.next()?.ok()?);
     Some(Duration::from_millis((user + system) * 10))
 }
 
-/// State that all jobs share.
+/// State shared by all jobs.
 struct Campaign {
     next: AtomicU64,
     last: u64,
-    began: Instant,
-    lasts: Option<Duration>,
-    /// Whether only processor time counts.
-    counts_busy: bool,
-    whole_trace: bool,
+    started_at: Instant,
+    time_limit: Option<Duration>,
+    /// Whether the time limit is CPU time instead of wall-clock time.
+    use_cpu_time: bool,
+    full_trace: bool,
     failed: AtomicBool,
-    total: Mutex<Total>,
+    total: Mutex<Totals>,
 }
 
 impl Campaign {
-    /// Runs one seed after another, until time is over or one fails.
-    fn work(&self) {
+    /// Runs seeds in sequence until the time limit is reached or a run fails.
+    fn run_seeds(&self) {
         while !self.failed.load(Ordering::Relaxed)
-            && self.lasts.is_none_or(|lasts| self.spent() < lasts)
+            && self
+                .time_limit
+                .is_none_or(|time_limit| self.elapsed() < time_limit)
         {
             let seed = self.next.fetch_add(1, Ordering::Relaxed);
             if seed > self.last {
                 return;
             }
             let plan = RunPlan {
-                whole_trace: self.whole_trace,
+                full_trace: self.full_trace,
                 ..RunPlan::new(seed)
             };
             let outcome = run(&plan);
             let mut total = self.total();
             total.add(&outcome);
-            if self.whole_trace || outcome.violation.is_some() {
-                println!("{}", outcome.text);
+            if self.full_trace || outcome.violation.is_some() {
+                println!("{}", outcome.trace_text);
             }
             if let Some(violation) = &outcome.violation {
                 println!("seed {seed}: VIOLATION: {violation}");
-                println!("again with: make chaos SEED={seed}");
+                println!("reproduce with: make chaos SEED={seed}");
                 self.failed.store(true, Ordering::Relaxed);
             }
         }
     }
 
-    fn spent(&self) -> Duration {
-        let busy = self.counts_busy.then(processor_time).flatten();
-        busy.unwrap_or_else(|| self.began.elapsed())
+    fn elapsed(&self) -> Duration {
+        let busy = self.use_cpu_time.then(cpu_time).flatten();
+        busy.unwrap_or_else(|| self.started_at.elapsed())
     }
 
-    fn total(&self) -> std::sync::MutexGuard<'_, Total> {
+    fn total(&self) -> std::sync::MutexGuard<'_, Totals> {
         self.total.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Sums over all runs.
+/// Totals over all runs.
 #[derive(Default)]
-struct Total {
+struct Totals {
     runs: u64,
-    looks: u64,
+    steps: u64,
     acknowledged: usize,
     unknown: usize,
     operations: usize,
@@ -128,51 +135,56 @@ struct Total {
     revisions: usize,
     snapshots: u64,
     lost: u64,
-    doubled: u64,
+    duplicated: u64,
     faults: BTreeMap<String, u64>,
-    /// Runs in which so many voted at some time.
-    sizes: BTreeMap<usize, u64>,
-    /// Runs in which three, five and seven did.
-    all_sizes: u64,
+    /// For each voter count, the number of runs that had it at some point.
+    runs_by_voter_count: BTreeMap<usize, u64>,
+    /// Number of runs that went through three, five and seven voters.
+    runs_with_all_sizes: u64,
 }
 
-impl Total {
+impl Totals {
     fn add(&mut self, outcome: &RunOutcome) {
         self.runs += 1;
-        self.looks += outcome.looks;
+        self.steps += outcome.steps;
         self.acknowledged += outcome.acknowledged;
         self.unknown += outcome.unknown;
-        self.operations += outcome.linear.operations;
-        self.undecided += outcome.linear.undecided;
-        self.revisions += outcome.feed.0;
-        self.snapshots += outcome.feed.1;
-        self.lost += outcome.damage.0;
-        self.doubled += outcome.damage.1;
+        self.operations += outcome.linearizability.operations;
+        self.undecided += outcome.linearizability.undecided;
+        self.revisions += outcome.watch_counts.0;
+        self.snapshots += outcome.watch_counts.1;
+        self.lost += outcome.packet_faults.0;
+        self.duplicated += outcome.packet_faults.1;
         for (fault, count) in &outcome.faults {
             *self.faults.entry(format!("{fault:?}")).or_default() += count;
         }
-        for size in &outcome.sizes {
-            *self.sizes.entry(*size).or_default() += 1;
+        for size in &outcome.voter_counts {
+            *self.runs_by_voter_count.entry(*size).or_default() += 1;
         }
-        let all = [3, 5, 7].iter().all(|size| outcome.sizes.contains(size));
-        self.all_sizes += u64::from(all);
+        let all = [3, 5, 7]
+            .iter()
+            .all(|size| outcome.voter_counts.contains(size));
+        self.runs_with_all_sizes += u64::from(all);
     }
 
     fn print(&self) {
         println!("runs: {}, each with its own seed", self.runs);
-        println!("injected: {:?}", self.faults);
-        println!("datagrams lost: {}, doubled: {}", self.lost, self.doubled);
+        println!("faults injected: {:?}", self.faults);
         println!(
-            "runs by the voters that they had at some time: {:?}; {} had three, five and seven",
-            self.sizes, self.all_sizes
+            "datagrams lost: {}, duplicated: {}",
+            self.lost, self.duplicated
         );
-        println!("looks at all nodes: {}", self.looks);
         println!(
-            "writes acknowledged: {}, unknown: {}; operations found linearizable: {}, keys undecided: {}",
+            "runs by voter count reached: {:?}; {} reached three, five and seven",
+            self.runs_by_voter_count, self.runs_with_all_sizes
+        );
+        println!("simulation steps: {}", self.steps);
+        println!(
+            "writes acknowledged: {}, unknown: {}; operations verified as linearizable: {}, keys undecided: {}",
             self.acknowledged, self.unknown, self.operations, self.undecided
         );
         println!(
-            "revisions seen by watchers: {}, snapshots given to watchers: {}",
+            "revisions seen by watchers: {}, snapshots sent to watchers: {}",
             self.revisions, self.snapshots
         );
     }

@@ -1,5 +1,7 @@
-//! Immutability of the committed log: every node that knows an index to be committed has the same entry there, for ever; and
-//! leaders follow one another along the committed log.
+//! Checks that committed entries never change.
+//!
+//! All nodes that consider an index committed must have the same entry at that index, and leader
+//! IDs must not decrease along the committed log.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +9,7 @@ use torii_store::sim::simulated::EntrySummary;
 
 use crate::invariants::{Invariant, NodeView, running};
 
-/// The committed log.
+/// Checker that records every committed entry.
 #[derive(Debug, Default)]
 pub struct CommittedLog {
     entries: BTreeMap<u64, EntrySummary>,
@@ -24,35 +26,36 @@ impl Invariant for CommittedLog {
                 continue;
             };
             for entry in &node.entries {
-                if entry.at.index > committed.index {
+                if entry.position.index > committed.index {
                     break;
                 }
-                let known = self.entries.entry(entry.at.index);
-                let known = known.or_insert_with(|| entry.clone());
-                if known != entry {
+                let recorded = self.entries.entry(entry.position.index);
+                let recorded = recorded.or_insert_with(|| entry.clone());
+                if recorded != entry {
                     return Err(format!(
-                        "{known:?} was committed, but node {} has committed {entry:?}",
+                        "{recorded:?} was committed, but node {} committed {entry:?}",
                         node.node
                     ));
                 }
             }
-            if let Some(known) = self.entries.get(&committed.index)
-                && known.at != committed
+            if let Some(recorded) = self.entries.get(&committed.index)
+                && recorded.position != committed
             {
                 return Err(format!(
-                    "{:?} was committed, but node {} believes that {committed:?} is",
-                    known.at, node.node
+                    "{:?} was committed, but node {} reports {committed:?} as committed",
+                    recorded.position, node.node
                 ));
             }
         }
-        let mut before: Option<&EntrySummary> = None;
+        let mut previous: Option<&EntrySummary> = None;
         for entry in self.entries.values() {
-            if let Some(before) = before
-                && (before.at.term, before.at.leader) > (entry.at.term, entry.at.leader)
+            if let Some(previous) = previous
+                && (previous.position.term, previous.position.leader)
+                    > (entry.position.term, entry.position.leader)
             {
-                return Err(format!("{entry:?} was committed after {before:?}"));
+                return Err(format!("{entry:?} was committed after {previous:?}"));
             }
-            before = Some(entry);
+            previous = Some(entry);
         }
         Ok(())
     }

@@ -1,14 +1,16 @@
-//! Election safety (Raft §5.2): who leads was elected by a majority whose votes are on disk, and leads in one life only.
+//! Election Safety (Raft §5.2): a leader was elected by a majority whose votes are on disk, and it
+//! leads a term in only one incarnation.
 //!
-//! openraft lets a term have several leaders, one after another: a leader is named by term and node, and a node may
-//! move its vote to a candidate with a greater number. So no two nodes can have the same name of a leader; what can
-//! happen is that a node takes up its own again after a restart, and gives numbers of lost entries to others.
+//! openraft allows several successive leaders in one term. A leader ID is a term and a node, and a
+//! node may move its vote to a candidate with a higher ID. Two nodes therefore never share a leader
+//! ID. The remaining risk is that a node resumes its leader ID after a restart and reuses the
+//! indexes of lost entries.
 
 use std::collections::BTreeMap;
 
 use crate::invariants::{Invariant, NodeView, running};
 
-/// In which life a node led in which term.
+/// Checker that records the incarnation in which each node led each term.
 #[derive(Debug, Default)]
 pub struct ElectionSafety {
     leaders: BTreeMap<(u64, u64), u32>,
@@ -21,32 +23,32 @@ impl Invariant for ElectionSafety {
 
     fn check(&mut self, nodes: &[NodeView]) -> Result<(), String> {
         for (node, probe) in running(nodes) {
-            // A node that has just moved its vote acts as a leader no more.
-            if !probe.leads || probe.voted_for != node.node {
+            // A node that has just voted for another node no longer acts as leader.
+            if !probe.is_leader || probe.voted_for != node.node {
                 continue;
             }
-            let elected = (probe.term, node.node);
-            match self.leaders.get(&elected) {
-                Some(life) if *life == node.life => continue,
-                Some(life) => {
+            let leader_id = (probe.term, node.node);
+            match self.leaders.get(&leader_id) {
+                Some(incarnation) if *incarnation == node.incarnation => continue,
+                Some(incarnation) => {
                     return Err(format!(
-                        "node {} led in term {} in its life {life}, and does again in its life {}",
-                        node.node, probe.term, node.life
+                        "node {} led term {} in incarnation {incarnation} and leads it again in incarnation {}",
+                        node.node, probe.term, node.incarnation
                     ));
                 }
                 None => {}
             }
-            self.leaders.insert(elected, node.life);
+            self.leaders.insert(leader_id, node.incarnation);
             for voters in &probe.voters {
                 let votes = nodes.iter().filter(|other| {
-                    voters.contains(&other.node) && other.durable.vote >= Some(elected)
+                    voters.contains(&other.node) && other.durable.vote >= Some(leader_id)
                 });
-                // One that has lost its disk voted, or not: it cannot be asked.
-                let lost = |voter: &&u64| nodes.iter().all(|other| other.node != **voter);
-                let votes = votes.count() + voters.iter().filter(lost).count();
+                // The vote of a node that lost its disk is unknown, so count it as granted.
+                let lost_disk = |voter: &&u64| nodes.iter().all(|other| other.node != **voter);
+                let votes = votes.count() + voters.iter().filter(lost_disk).count();
                 if votes * 2 <= voters.len() {
                     return Err(format!(
-                        "node {} leads in term {} with {votes} of {} votes on disk",
+                        "node {} leads term {} with only {votes} of {} votes on disk",
                         node.node,
                         probe.term,
                         voters.len()

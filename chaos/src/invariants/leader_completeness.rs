@@ -1,4 +1,5 @@
-//! Leader completeness (Raft §5.4): a leader has every entry that was committed before it was elected.
+//! Leader Completeness (Raft §5.4): a leader has every entry that was committed before its
+//! election.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +7,7 @@ use torii_store::sim::simulated::LogPosition;
 
 use crate::invariants::{Invariant, NodeView, running};
 
-/// The committed log, and the leaders that were checked.
+/// Checker that records the committed log and the leaders already checked.
 #[derive(Debug, Default)]
 pub struct LeaderCompleteness {
     committed: BTreeMap<u64, LogPosition>,
@@ -20,27 +21,27 @@ impl Invariant for LeaderCompleteness {
 
     fn check(&mut self, nodes: &[NodeView]) -> Result<(), String> {
         for (node, probe) in running(nodes) {
-            if !probe.leads || probe.voted_for != node.node {
+            if !probe.is_leader || probe.voted_for != node.node {
                 continue;
             }
-            let elected = (probe.term, node.node);
-            if !self.checked.insert(elected) {
+            let leader_id = (probe.term, node.node);
+            if !self.checked.insert(leader_id) {
                 continue;
             }
             let first = node
                 .entries
                 .first()
-                .map_or(u64::MAX, |entry| entry.at.index);
+                .map_or(u64::MAX, |entry| entry.position.index);
             for (index, at) in self.committed.range(first..) {
-                // Entries of later leaders were committed after its election.
-                if (at.term, at.leader) >= elected {
+                // Entries of later leaders were committed after this election.
+                if (at.term, at.leader) >= leader_id {
                     break;
                 }
                 let offset = usize::try_from(index - first).unwrap_or(usize::MAX);
-                let own = node.entries.get(offset).map(|entry| entry.at);
-                if own != Some(*at) {
+                let actual = node.entries.get(offset).map(|entry| entry.position);
+                if actual != Some(*at) {
                     return Err(format!(
-                        "node {} leads in term {} with {own:?} instead of {at:?}, which was committed",
+                        "node {} leads term {} with {actual:?} instead of committed entry {at:?}",
                         node.node, probe.term
                     ));
                 }
@@ -49,10 +50,10 @@ impl Invariant for LeaderCompleteness {
             let missing = self
                 .committed
                 .range(end + 1..)
-                .find(|(_, at)| (at.term, at.leader) < elected);
+                .find(|(_, at)| (at.term, at.leader) < leader_id);
             if let Some((_, at)) = missing {
                 return Err(format!(
-                    "node {} leads in term {} with a log that ends at {end}, before {at:?}, which was committed",
+                    "node {} leads term {}, but its log ends at {end}, before committed entry {at:?}",
                     node.node, probe.term
                 ));
             }
@@ -60,8 +61,10 @@ impl Invariant for LeaderCompleteness {
         for (node, probe) in running(nodes) {
             let committed = probe.committed.map_or(0, |committed| committed.index);
             for entry in &node.entries {
-                if entry.at.index <= committed {
-                    self.committed.entry(entry.at.index).or_insert(entry.at);
+                if entry.position.index <= committed {
+                    self.committed
+                        .entry(entry.position.index)
+                        .or_insert(entry.position);
                 }
             }
         }

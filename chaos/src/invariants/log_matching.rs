@@ -1,5 +1,8 @@
-//! Log matching (Raft §5.3): two logs that have an entry of the same leader at the same index have the same entries up
-//! to there. By induction: such an entry has the same contents and the same entry before it, everywhere.
+//! Log Matching (Raft §5.3): if two logs have an entry from the same leader at the same index, they
+//! are identical up to that index.
+//!
+//! Checked by induction: such an entry must have the same contents and the same predecessor in
+//! every log.
 
 use std::collections::BTreeMap;
 
@@ -7,40 +10,48 @@ use torii_store::sim::simulated::{EntrySummary, LogPosition};
 
 use crate::invariants::{Invariant, NodeView};
 
-/// Every entry that was ever seen: its contents, and the place of the one before it once that is known.
+/// Checker that records the digest of every observed entry and, once known, the position of its
+/// predecessor.
 #[derive(Debug, Default)]
 pub struct LogMatching {
     seen: BTreeMap<LogPosition, (u32, Option<LogPosition>)>,
 }
 
 impl LogMatching {
-    fn log(&mut self, node: u64, entries: &[EntrySummary]) -> Result<(), String> {
-        let mut before: Option<&EntrySummary> = None;
+    fn check_log(&mut self, node: u64, entries: &[EntrySummary]) -> Result<(), String> {
+        let mut previous: Option<&EntrySummary> = None;
         for entry in entries {
-            let place = before.map(|before| before.at);
-            if let Some(before) = before
-                && (before.at.index + 1 != entry.at.index || before.at.term > entry.at.term)
+            let previous_position = previous.map(|previous| previous.position);
+            if let Some(previous) = previous
+                && (previous.position.index + 1 != entry.position.index
+                    || previous.position.term > entry.position.term)
             {
                 return Err(format!(
                     "node {node} has {:?} after {:?}",
-                    entry.at, before.at
+                    entry.position, previous.position
                 ));
             }
-            let known = self.seen.entry(entry.at).or_insert((entry.digest, place));
-            if known.0 != entry.digest {
-                return Err(format!("two entries at {:?}, one at node {node}", entry.at));
+            let recorded = self
+                .seen
+                .entry(entry.position)
+                .or_insert((entry.digest, previous_position));
+            if recorded.0 != entry.digest {
+                return Err(format!(
+                    "two different entries at {:?}, one of them on node {node}",
+                    entry.position
+                ));
             }
-            match (known.1, place) {
-                (Some(one), Some(other)) if one != other => {
+            match (recorded.1, previous_position) {
+                (Some(expected), Some(actual)) if expected != actual => {
                     return Err(format!(
-                        "{:?} follows {one:?} in one log, {other:?} in that of node {node}",
-                        entry.at
+                        "{:?} follows {expected:?} in another log, but {actual:?} on node {node}",
+                        entry.position
                     ));
                 }
-                (None, Some(_)) => known.1 = place,
+                (None, Some(_)) => recorded.1 = previous_position,
                 _ => {}
             }
-            before = Some(entry);
+            previous = Some(entry);
         }
         Ok(())
     }
@@ -53,8 +64,8 @@ impl Invariant for LogMatching {
 
     fn check(&mut self, nodes: &[NodeView]) -> Result<(), String> {
         for node in nodes {
-            self.log(node.node, &node.entries)?;
-            self.log(node.node, &node.durable.entries)?;
+            self.check_log(node.node, &node.entries)?;
+            self.check_log(node.node, &node.durable.entries)?;
         }
         Ok(())
     }

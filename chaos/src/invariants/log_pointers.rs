@@ -1,13 +1,14 @@
-//! Within a node: purged <= snapshot <= applied <= committed <= last.
+//! Checks that `purged <= snapshot <= applied <= committed <= last` on each node.
 //!
-//! While a snapshot from the leader is being installed, openraft has purged the log for it already: then it must be on
-//! the disk, whole.
+//! openraft purges the log before it finishes installing a snapshot from the leader. In that case
+//! the complete snapshot must already be on disk.
 //!
-//! What a snapshot contains counts as committed: after a restart or an installation nothing else says so at first.
+//! Entries covered by a snapshot count as committed, because the snapshot is the only evidence
+//! right after a restart or an installation.
 
 use crate::invariants::{Invariant, NodeView, running};
 
-/// Remembers nothing.
+/// Stateless checker of the order of log pointers.
 #[derive(Debug, Default)]
 pub struct LogPointerOrder;
 
@@ -25,17 +26,17 @@ impl Invariant for LogPointerOrder {
             let purged = index(probe.purged);
             if purged > snapshot.max(node.durable.snapshot) {
                 return Err(format!(
-                    "node {}: the log is purged up to {purged:?}, but the snapshot reaches {snapshot:?}, on disk {:?}",
+                    "node {}: log is purged up to {purged:?}, but the snapshot ends at {snapshot:?} ({:?} on disk)",
                     node.node, node.durable.snapshot
                 ));
             }
-            let steps = [
+            let pointers = [
                 ("snapshot", snapshot),
                 ("applied", index(probe.applied)),
                 ("committed", index(probe.committed).max(snapshot)),
                 ("last", index(probe.last).max(snapshot)),
             ];
-            for pair in steps.windows(2) {
+            for pair in pointers.windows(2) {
                 if let [(low, a), (high, b)] = pair
                     && a > b
                 {

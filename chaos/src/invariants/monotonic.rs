@@ -1,83 +1,85 @@
-//! Nothing goes back: within a node's life its vote, commit, applied, snapshot and purged positions; across its lives
-//! the vote that is on its disk.
+//! Checks that votes and log positions never decrease.
+//!
+//! Within one incarnation this covers the vote and the committed, applied, snapshot and purged
+//! positions. Across restarts it covers the vote on disk.
 
 use std::collections::BTreeMap;
 
 use crate::invariants::{Invariant, NodeView};
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Past {
-    copies: u32,
-    life: u32,
+struct LastSeen {
+    disk_restores: u32,
+    incarnation: u32,
     vote: (u64, u64),
     indexes: [Option<u64>; 4],
     durable_vote: (u64, u64),
 }
 
-const NAMES: [&str; 4] = ["committed", "applied", "snapshot", "purged"];
+const INDEX_NAMES: [&str; 4] = ["committed", "applied", "snapshot", "purged"];
 
-/// Vote and log positions of each node when it was last looked at.
+/// Checker that records the last observed vote and log positions of each node.
 #[derive(Debug, Default)]
 pub struct Monotonic {
-    nodes: BTreeMap<u64, Past>,
+    nodes: BTreeMap<u64, LastSeen>,
 }
 
 impl Invariant for Monotonic {
     fn name(&self) -> &'static str {
-        "nothing goes back"
+        "monotonicity"
     }
 
     fn check(&mut self, nodes: &[NodeView]) -> Result<(), String> {
         for view in nodes {
             let node = view.node;
-            let past = self.nodes.entry(node).or_default();
-            if past.copies != view.copies {
-                // An old copy was put back: its disk is another one.
-                *past = Past {
-                    copies: view.copies,
-                    ..Past::default()
+            let last = self.nodes.entry(node).or_default();
+            if last.disk_restores != view.disk_restores {
+                // The disk was restored from an old image, so earlier observations no longer apply.
+                *last = LastSeen {
+                    disk_restores: view.disk_restores,
+                    ..LastSeen::default()
                 };
             }
             let durable = view.durable.vote.unwrap_or_default();
-            if durable < past.durable_vote {
+            if durable < last.durable_vote {
                 return Err(format!(
-                    "the vote on the disk of node {node} went from {:?} to {durable:?}",
-                    past.durable_vote
+                    "durable vote of node {node} decreased from {:?} to {durable:?}",
+                    last.durable_vote
                 ));
             }
-            past.durable_vote = durable;
+            last.durable_vote = durable;
             let Some(probe) = &view.probe else { continue };
-            if past.life != view.life {
-                *past = Past {
-                    life: view.life,
-                    copies: view.copies,
+            if last.incarnation != view.incarnation {
+                *last = LastSeen {
+                    incarnation: view.incarnation,
+                    disk_restores: view.disk_restores,
                     durable_vote: durable,
-                    ..Past::default()
+                    ..LastSeen::default()
                 };
             }
             let vote = (probe.term, probe.voted_for);
-            if vote < past.vote {
+            if vote < last.vote {
                 return Err(format!(
-                    "the vote of node {node} went from {:?} to {vote:?}",
-                    past.vote
+                    "vote of node {node} decreased from {:?} to {vote:?}",
+                    last.vote
                 ));
             }
             if vote > durable {
                 return Err(format!(
-                    "node {node} goes by the vote {vote:?}, but has {durable:?} on disk"
+                    "node {node} uses vote {vote:?}, but has {durable:?} on disk"
                 ));
             }
-            past.vote = vote;
+            last.vote = vote;
             let indexes = [probe.committed, probe.applied, probe.snapshot, probe.purged]
                 .map(|position| position.map(|position| position.index));
-            for ((name, before), now) in NAMES.iter().zip(past.indexes).zip(indexes) {
+            for ((name, before), now) in INDEX_NAMES.iter().zip(last.indexes).zip(indexes) {
                 if now < before {
                     return Err(format!(
-                        "{name} of node {node} went from {before:?} to {now:?}"
+                        "{name} index of node {node} decreased from {before:?} to {now:?}"
                     ));
                 }
             }
-            past.indexes = indexes;
+            last.indexes = indexes;
         }
         Ok(())
     }

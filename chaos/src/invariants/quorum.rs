@@ -1,9 +1,11 @@
-//! Committed on a quorum: at the moment when an entry is first known to be committed, a majority of voters has it on
-//! its disk. Not in memory: this is what a power loss of all nodes would otherwise take.
+//! Checks that an entry is on the disks of a majority of voters when it is first reported as
+//! committed.
 //!
-//! Who votes is read from the logs: a membership counts from the moment when the leader has appended it, and earlier
-//! entries that were not committed by then are committed by the new voters. What a node tells of its voters is older
-//! than its log at times.
+//! Copies in memory do not count, because a cluster-wide power loss would lose them.
+//!
+//! The voters are read from the logs, because the membership that a node reports can lag behind its
+//! log. A membership takes effect when the leader appends it, and earlier entries that are still
+//! uncommitted are then committed by the new voters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,63 +13,72 @@ use torii_store::sim::simulated::LogPosition;
 
 use crate::invariants::{Invariant, NodeView, running};
 
-/// End of the committed log that was checked, and the voters there.
+/// Checker that tracks how much of the committed log was checked, and the voters at that point.
 #[derive(Debug, Default)]
 pub struct Quorum {
     checked: u64,
-    /// The newest membership below `checked`, and its index. None before the first.
-    in_force: Option<(u64, Vec<Vec<u64>>)>,
+    /// Index and voter sets of the latest membership below `checked`. `None` before the first
+    /// membership.
+    effective_membership: Option<(u64, Vec<Vec<u64>>)>,
 }
 
-fn has(node: &NodeView, at: LogPosition) -> bool {
+fn has_on_disk(node: &NodeView, at: LogPosition) -> bool {
     let snapshot = node.durable.purged.max(node.durable.snapshot);
     snapshot.is_some_and(|end| end >= at.index)
-        || node.durable.entries.iter().any(|entry| entry.at == at)
+        || node
+            .durable
+            .entries
+            .iter()
+            .any(|entry| entry.position == at)
 }
 
-/// Whether a majority of each of these sets holds an entry.
-fn suffices(holders: &BTreeSet<u64>, nodes: &[NodeView], sets: &[Vec<u64>]) -> bool {
-    // A node that lost its disk had it, or not: it cannot be asked.
-    let lost = |voter: &u64| nodes.iter().all(|node| node.node != *voter);
+/// Returns whether `holders` includes a majority of every voter set.
+fn is_quorum(holders: &BTreeSet<u64>, nodes: &[NodeView], sets: &[Vec<u64>]) -> bool {
+    // It is unknown whether a node that lost its disk had the entry, so assume that it did.
+    let lost_disk = |voter: &u64| nodes.iter().all(|node| node.node != *voter);
     sets.iter().all(|voters| {
         let holding = voters
             .iter()
-            .filter(|voter| holders.contains(voter) || lost(voter));
+            .filter(|voter| holders.contains(voter) || lost_disk(voter));
         holding.count() * 2 > voters.len()
     })
 }
 
-/// The memberships, by their index, in the logs that have an entry. Other logs may hold some that never counted.
+/// Returns the memberships, by index, from the logs that contain the entry `at`. Other logs may
+/// contain memberships that never took effect.
 fn memberships(nodes: &[NodeView], at: LogPosition) -> BTreeMap<u64, &Vec<Vec<u64>>> {
     let logs = nodes
         .iter()
         .flat_map(|node| [&node.entries, &node.durable.entries]);
-    let with_entry = logs.filter(|log| log.iter().any(|entry| entry.at == at));
+    let with_entry = logs.filter(|log| log.iter().any(|entry| entry.position == at));
     let memberships = with_entry
         .flatten()
-        .filter_map(|entry| Some((entry.at.index, entry.voters.as_ref()?)));
+        .filter_map(|entry| Some((entry.position.index, entry.voters.as_ref()?)));
     memberships.collect()
 }
 
 impl Quorum {
-    fn committed(&mut self, at: LogPosition, nodes: &[NodeView]) -> Result<(), String> {
-        let mut known = memberships(nodes, at);
-        let later = known.split_off(&(at.index + 1));
-        if let Some((index, voters)) = known.pop_last()
-            && self.in_force.as_ref().is_none_or(|(old, _)| index > *old)
+    fn check_committed(&mut self, at: LogPosition, nodes: &[NodeView]) -> Result<(), String> {
+        let mut earlier = memberships(nodes, at);
+        let later = earlier.split_off(&(at.index + 1));
+        if let Some((index, voters)) = earlier.pop_last()
+            && self
+                .effective_membership
+                .as_ref()
+                .is_none_or(|(old, _)| index > *old)
         {
-            self.in_force = Some((index, voters.clone()));
+            self.effective_membership = Some((index, voters.clone()));
         }
-        let holders = nodes.iter().filter(|node| has(node, at));
+        let holders = nodes.iter().filter(|node| has_on_disk(node, at));
         let holders: BTreeSet<u64> = holders.map(|node| node.node).collect();
-        let in_force = self.in_force.iter().map(|(_, voters)| voters);
-        let mut counted = in_force.chain(later.into_values());
-        if counted.any(|sets| suffices(&holders, nodes, sets)) {
+        let effective_membership = self.effective_membership.iter().map(|(_, voters)| voters);
+        let mut candidates = effective_membership.chain(later.into_values());
+        if candidates.any(|sets| is_quorum(&holders, nodes, sets)) {
             return Ok(());
         }
         Err(format!(
-            "only {holders:?} have {at:?} on disk, where {:?} vote",
-            self.in_force
+            "only {holders:?} have {at:?} on disk, but the membership is {:?}",
+            self.effective_membership
         ))
     }
 }
@@ -85,10 +96,11 @@ impl Invariant for Quorum {
             return Ok(());
         };
         for entry in &node.entries {
-            if (self.checked..=committed.index).contains(&entry.at.index) {
-                self.committed(entry.at, nodes).map_err(|reason| {
-                    format!("committed according to node {}: {reason}", node.node)
-                })?;
+            if (self.checked..=committed.index).contains(&entry.position.index) {
+                self.check_committed(entry.position, nodes)
+                    .map_err(|reason| {
+                        format!("committed according to node {}: {reason}", node.node)
+                    })?;
             }
         }
         self.checked = self.checked.max(committed.index + 1);

@@ -1,49 +1,52 @@
-//! A node that was given an old copy of its disks goes by no smaller vote than the others before it does everything:
-//! it may have cast that vote itself, or led with it, and remembers neither.
+//! Checks the vote of a node that restarted from a stale disk image.
+//!
+//! Before the node becomes active, its vote must be at least the highest vote that the other nodes
+//! had at the time of the restore. The node may have cast that vote or led with it, and its disk
+//! has no record of either.
 
 use std::collections::BTreeMap;
 
 use crate::invariants::{Invariant, NodeView};
 
-/// The greatest vote that the others had on disk when a copy was put back.
+/// The highest vote that the other nodes had on disk when the image was restored.
 #[derive(Clone, Copy, Debug, Default)]
-struct Floor {
-    copies: u32,
+struct MinVote {
+    disk_restores: u32,
     vote: (u64, u64),
 }
 
-/// Least votes that nodes with old copies may go by.
+/// Checker that tracks the minimum allowed vote of each restored node.
 #[derive(Debug, Default)]
 pub struct StaleDiskVotes {
-    floors: BTreeMap<u64, Floor>,
+    min_votes: BTreeMap<u64, MinVote>,
 }
 
 impl Invariant for StaleDiskVotes {
     fn name(&self) -> &'static str {
-        "votes after an old copy"
+        "no stale vote after disk restore"
     }
 
     fn check(&mut self, nodes: &[NodeView]) -> Result<(), String> {
         for view in nodes {
-            let floor = self.floors.entry(view.node).or_default();
-            if floor.copies != view.copies {
+            let min_vote = self.min_votes.entry(view.node).or_default();
+            if min_vote.disk_restores != view.disk_restores {
                 let others = nodes.iter().filter(|other| other.node != view.node);
-                *floor = Floor {
-                    copies: view.copies,
+                *min_vote = MinVote {
+                    disk_restores: view.disk_restores,
                     vote: others
                         .filter_map(|other| other.durable.vote)
                         .max()
                         .unwrap_or_default(),
                 };
             }
-            let Some(probe) = view.probe.as_ref().filter(|probe| probe.full) else {
+            let Some(probe) = view.probe.as_ref().filter(|probe| probe.active) else {
                 continue;
             };
             let vote = (probe.term, probe.voted_for);
-            if vote < floor.vote {
+            if vote < min_vote.vote {
                 return Err(format!(
-                    "node {} does everything with the vote {vote:?}, while others had {:?} when its old copy was put back",
-                    view.node, floor.vote
+                    "node {} is active with vote {vote:?}, but other nodes had {:?} when its disk was restored",
+                    view.node, min_vote.vote
                 ));
             }
         }

@@ -1,4 +1,5 @@
-//! State machine safety (Raft §5.4.3), in what it is for: at the same revision all nodes hold the same.
+//! State Machine Safety (Raft §5.4.3), checked by its effect: all nodes have the same state at the
+//! same revision.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +7,7 @@ use torii_store::Digest;
 
 use crate::invariants::{Invariant, NodeView, running};
 
-/// The state at each revision that was seen, and who was the first to have it.
+/// Checker that records the state digest of each revision and the first node that reported it.
 #[derive(Debug, Default)]
 pub struct StateMachineSafety {
     seen: BTreeMap<u64, (Digest, u64)>,
@@ -14,17 +15,17 @@ pub struct StateMachineSafety {
 
 impl Invariant for StateMachineSafety {
     fn name(&self) -> &'static str {
-        "at the same revision all nodes hold the same"
+        "state machine safety"
     }
 
     fn check(&mut self, nodes: &[NodeView]) -> Result<(), String> {
         for (node, probe) in running(nodes) {
             let (revision, digest) = probe.state;
-            let known = self.seen.entry(revision).or_insert((digest, node.node));
-            if known.0 != digest {
+            let recorded = self.seen.entry(revision).or_insert((digest, node.node));
+            if recorded.0 != digest {
                 return Err(format!(
                     "at revision {revision} node {} has {digest}, but node {} had {}",
-                    node.node, known.1, known.0
+                    node.node, recorded.1, recorded.0
                 ));
             }
         }

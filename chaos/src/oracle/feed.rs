@@ -1,4 +1,7 @@
-//! Change feeds as watchers saw them: every revision once, in order, the same everywhere, and a snapshot where a gap would be.
+//! Checks watch streams.
+//!
+//! A watcher must see each revision once and in order, with the same contents on every node. It may
+//! skip revisions only by receiving a snapshot.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -6,68 +9,68 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use torii_resource::Revision;
 use torii_store::{Batch, StoreEvent, View};
 
-/// Keys that a batch changes, with their values after it; `None`: deleted.
+/// Keys changed by a batch, with their new values. `None` means deleted.
 pub type BatchContents = Vec<(String, Option<String>)>;
 
-/// All batches that any watcher saw. A clone is another handle.
+/// All batches seen by any watcher. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub struct ObservedBatches(Arc<Mutex<Shared>>);
 
 #[derive(Debug, Default)]
 struct Shared {
     batches: BTreeMap<Revision, BatchContents>,
-    broken: Option<String>,
+    violation: Option<String>,
     snapshots: u64,
 }
 
-/// Copy of the store that one watcher keeps.
+/// One watcher's replica of the store.
 #[derive(Clone, Debug, Default)]
 pub struct WatcherReplica {
-    /// Revision that it has got to.
+    /// Latest revision that the watcher has applied.
     pub seen: Revision,
     state: BTreeMap<String, String>,
 }
 
 impl ObservedBatches {
-    /// Returns the changes of a revision, if a watcher saw it.
+    /// Returns the changes of a revision, if any watcher saw it.
     pub fn get(&self, revision: Revision) -> Option<BatchContents> {
         self.shared().batches.get(&revision).cloned()
     }
 
-    /// The first thing that was wrong.
-    pub fn broken(&self) -> Option<String> {
-        self.shared().broken.clone()
+    /// Returns the first violation found, if any.
+    pub fn violation(&self) -> Option<String> {
+        self.shared().violation.clone()
     }
 
-    /// Counts the revisions that were seen, and the snapshots that watchers got.
+    /// Returns the number of distinct revisions seen and the number of snapshots received.
     pub fn counts(&self) -> (usize, u64) {
         let shared = self.shared();
         (shared.batches.len(), shared.snapshots)
     }
 
-    /// Takes a watcher's next event.
-    pub fn take(&self, who: &str, follower: &mut WatcherReplica, event: &StoreEvent) {
+    /// Checks a watcher's next event and applies it to the watcher's replica.
+    pub fn observe(&self, node: &str, replica: &mut WatcherReplica, event: &StoreEvent) {
         let mut shared = self.shared();
         let result = match event {
-            StoreEvent::Batch(batch) => shared.batch(who, follower, batch),
+            StoreEvent::Batch(batch) => shared.apply_batch(node, replica, batch),
             StoreEvent::Snapshot(view) => {
                 shared.snapshots += 1;
-                snapshot(who, follower, view)
+                apply_snapshot(node, replica, view)
             }
         };
         if let Err(reason) = result {
-            shared.broken.get_or_insert(reason);
+            shared.violation.get_or_insert(reason);
         }
     }
 
-    /// Compares a watcher's copy with a view of the same revision.
-    pub fn compare(&self, who: &str, follower: &WatcherReplica, view: &View) {
+    /// Compares a watcher's replica with `view` if both are at the same revision.
+    pub fn compare(&self, node: &str, replica: &WatcherReplica, view: &View) {
         let expected = contents(view);
-        if follower.seen == view.revision() && follower.state != expected {
-            self.shared().broken.get_or_insert_with(|| {
+        if replica.seen == view.revision() && replica.state != expected {
+            self.shared().violation.get_or_insert_with(|| {
                 format!(
-                    "the watcher of {who} has {:?} at revision {}, the store {expected:?}",
-                    follower.state, follower.seen
+                    "watcher on {node} has {:?} at revision {}, but the store has {expected:?}",
+                    replica.state, replica.seen
                 )
             });
         }
@@ -79,16 +82,16 @@ impl ObservedBatches {
 }
 
 impl Shared {
-    fn batch(
+    fn apply_batch(
         &mut self,
-        who: &str,
-        follower: &mut WatcherReplica,
+        node: &str,
+        replica: &mut WatcherReplica,
         batch: &Batch,
     ) -> Result<(), String> {
-        if batch.revision != follower.seen.next() {
+        if batch.revision != replica.seen.next() {
             return Err(format!(
-                "the watcher of {who} got revision {} after {}",
-                batch.revision, follower.seen
+                "watcher on {node} received revision {} after {}",
+                batch.revision, replica.seen
             ));
         }
         let changes: BatchContents = batch
@@ -98,24 +101,24 @@ impl Shared {
                 let after = change.after.as_ref();
                 (
                     change.key.name.clone(),
-                    after.map(|after| text(&after.spec)),
+                    after.map(|after| lossy_string(&after.spec)),
                 )
             })
             .collect();
         for (key, value) in &changes {
             match value {
-                Some(value) => follower.state.insert(key.clone(), value.clone()),
-                None => follower.state.remove(key),
+                Some(value) => replica.state.insert(key.clone(), value.clone()),
+                None => replica.state.remove(key),
             };
         }
-        follower.seen = batch.revision;
-        let known = self
+        replica.seen = batch.revision;
+        let recorded = self
             .batches
             .entry(batch.revision)
             .or_insert_with(|| changes.clone());
-        if *known != changes {
+        if *recorded != changes {
             return Err(format!(
-                "revision {} is {known:?} on one node and {changes:?} on {who}",
+                "revision {} is {recorded:?} on one node and {changes:?} on {node}",
                 batch.revision
             ));
         }
@@ -123,26 +126,26 @@ impl Shared {
     }
 }
 
-fn snapshot(who: &str, follower: &mut WatcherReplica, view: &View) -> Result<(), String> {
-    if view.revision() <= follower.seen {
+fn apply_snapshot(node: &str, replica: &mut WatcherReplica, view: &View) -> Result<(), String> {
+    if view.revision() <= replica.seen {
         return Err(format!(
-            "the watcher of {who} got a snapshot of revision {} after {}",
+            "watcher on {node} received a snapshot of revision {} after {}",
             view.revision(),
-            follower.seen
+            replica.seen
         ));
     }
-    follower.seen = view.revision();
-    follower.state = contents(view);
+    replica.seen = view.revision();
+    replica.state = contents(view);
     Ok(())
 }
 
-/// All keys of a view with their values.
+/// Returns all keys of a view with their values.
 pub fn contents(view: &View) -> BTreeMap<String, String> {
     view.iter()
-        .map(|resource| (resource.key.name.clone(), text(&resource.spec)))
+        .map(|resource| (resource.key.name.clone(), lossy_string(&resource.spec)))
         .collect()
 }
 
-fn text(bytes: &[u8]) -> String {
+fn lossy_string(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }

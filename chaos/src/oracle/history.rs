@@ -1,86 +1,86 @@
-//! The record of what clients asked and were told, in the order in which it happened to them: of the simulation, or of
-//! real time.
+//! Records client requests and responses in the order in which the clients observed them, in
+//! simulated or real time.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use torii_resource::Revision;
 
-/// Operation that a client asks for on one key. Every value is written once, by one client.
+/// A client operation on one key. Each value is written only once, by one client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientOp {
-    /// Write, whatever is there.
+    /// Unconditional write.
     Put(String),
-    /// Write if the key holds that (`None`: if it is absent).
+    /// Compare-and-swap.
     Swap {
-        /// Value that the key must hold.
+        /// Value that the key must have. `None` means that the key must be absent.
         expected: Option<String>,
-        /// Value that it holds then.
+        /// New value.
         value: String,
     },
-    /// Remove, whatever is there.
+    /// Unconditional delete.
     Delete,
-    /// Read, linearizable.
+    /// Linearizable read.
     Read,
 }
 
-/// Answer to a client.
+/// Result of an operation, as seen by the client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientResult {
-    /// Success of a write.
+    /// The write succeeded.
     Done,
-    /// The key holds this. Of a removal: it held nothing.
+    /// The key has this value. For a delete, the key was already absent.
     Value(Option<String>),
-    /// The condition did not hold.
+    /// The precondition failed.
     Conflict,
-    /// Nothing was done.
-    Nothing,
-    /// Nobody knows.
+    /// The operation failed and had no effect.
+    NoEffect,
+    /// The outcome is unknown.
     Unknown,
 }
 
-/// Operation on one key, with its answer.
+/// An operation on one key and its result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// The key.
+    /// Name of the key.
     pub key: String,
-    /// The question.
+    /// Requested operation.
     pub action: ClientOp,
-    /// Moment of the question, in events.
+    /// Logical time of the request.
     pub start: u64,
-    /// Moment of the answer; `None`: the outcome is not known.
+    /// Logical time of the response. `None` if the outcome is unknown.
     pub end: Option<u64>,
-    /// The answer.
-    pub seen: ClientResult,
+    /// Result seen by the client.
+    pub result: ClientResult,
 }
 
-/// An acknowledged write, with the revision that the store gave it.
+/// An acknowledged write and the revision that the store assigned to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Acknowledged {
-    /// Moment of the question.
+    /// Logical time of the request.
     pub start: u64,
-    /// Moment of the answer.
+    /// Logical time of the response.
     pub end: u64,
     /// Revision of the write.
     pub revision: Revision,
-    /// Keys that it changed, with their values then; `None`: deleted.
+    /// Changed keys with their new values. `None` means deleted.
     pub changes: Vec<(String, Option<String>)>,
 }
 
 /// A linearizable read of the whole store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadAt {
-    /// Moment of the question.
+    /// Logical time of the request.
     pub start: u64,
-    /// Moment of the answer.
+    /// Logical time of the response.
     pub end: u64,
-    /// The revision that it showed.
+    /// Revision that the read returned.
     pub revision: Revision,
 }
 
-/// Record of everything that clients did.
+/// Record of all client operations.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    /// Operations, a key each.
+    /// Single-key operations.
     pub operations: Vec<Operation>,
     /// Acknowledged writes.
     pub acknowledged: Vec<Acknowledged>,
@@ -89,76 +89,80 @@ pub struct History {
     clock: u64,
 }
 
-/// Writes a [`History`]. A clone is another handle.
+/// Records a [`History`]. Clones share the same history.
 #[derive(Clone, Debug, Default)]
 pub struct Recorder(Arc<Mutex<History>>);
 
-/// Some questions that were asked together.
+/// Operations that were sent in one request.
 #[derive(Debug)]
 pub struct InFlightOps {
     start: u64,
-    numbers: Vec<usize>,
+    indexes: Vec<usize>,
 }
 
 impl Recorder {
-    /// Notes that these questions are asked now, as one.
-    pub fn ask(&self, questions: impl IntoIterator<Item = (String, ClientOp)>) -> InFlightOps {
+    /// Records the start of a request that contains these operations.
+    pub fn invoke(&self, ops: impl IntoIterator<Item = (String, ClientOp)>) -> InFlightOps {
         let mut history = self.history();
         let start = history.tick();
         let first = history.operations.len();
-        let operations = questions.into_iter().map(|(key, action)| Operation {
+        let operations = ops.into_iter().map(|(key, action)| Operation {
             key,
             action,
             start,
             end: None,
-            seen: ClientResult::Unknown,
+            result: ClientResult::Unknown,
         });
         history.operations.extend(operations);
-        let numbers = (first..history.operations.len()).collect();
-        InFlightOps { start, numbers }
+        let indexes = (first..history.operations.len()).collect();
+        InFlightOps { start, indexes }
     }
 
-    /// Notes the answers, one a question.
-    pub fn tell(&self, asked: &InFlightOps, seen: impl IntoIterator<Item = ClientResult>) {
+    /// Records the results of a request, one per operation.
+    pub fn complete(
+        &self,
+        in_flight: &InFlightOps,
+        result: impl IntoIterator<Item = ClientResult>,
+    ) {
         let mut history = self.history();
         let end = history.tick();
-        for (number, seen) in asked.numbers.iter().zip(seen) {
-            if let Some(operation) = history.operations.get_mut(*number) {
-                operation.end = (seen != ClientResult::Unknown).then_some(end);
-                operation.seen = seen;
+        for (index, result) in in_flight.indexes.iter().zip(result) {
+            if let Some(operation) = history.operations.get_mut(*index) {
+                operation.end = (result != ClientResult::Unknown).then_some(end);
+                operation.result = result;
             }
         }
     }
 
-    /// Notes that a write was acknowledged.
+    /// Records that a write was acknowledged.
     pub fn acknowledge(
         &self,
-        asked: &InFlightOps,
+        in_flight: &InFlightOps,
         revision: Revision,
         changes: Vec<(String, Option<String>)>,
     ) {
         let mut history = self.history();
         let end = history.clock;
         history.acknowledged.push(Acknowledged {
-            start: asked.start,
+            start: in_flight.start,
             end,
             revision,
             changes,
         });
     }
 
-    /// Notes which revision a read showed.
-    pub fn read(&self, asked: &InFlightOps, revision: Revision) {
+    /// Records the revision that a read returned.
+    pub fn record_read(&self, in_flight: &InFlightOps, revision: Revision) {
         let mut history = self.history();
         let end = history.clock;
         history.reads.push(ReadAt {
-            start: asked.start,
+            start: in_flight.start,
             end,
             revision,
         });
     }
 
-    /// Everything so far.
+    /// Locks and returns the history recorded so far.
     pub fn history(&self) -> MutexGuard<'_, History> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

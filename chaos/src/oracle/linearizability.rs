@@ -1,60 +1,62 @@
-//! Linearizability of the operations on each key, after Wing and Gong with Lowe's memory of visited configurations.
+//! Per-key linearizability checker, using the Wing and Gong algorithm with Lowe's cache of visited
+//! configurations.
 //!
-//! Keys are independent registers, so each is checked alone (Herlihy and Wing: linearizability is local).
+//! Keys are independent registers and linearizability is a local property (Herlihy and Wing), so
+//! each key is checked separately.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use crate::oracle::history::{ClientOp, ClientResult, Operation};
 
-/// Configurations that are tried for one key before the checker gives up.
-const PATIENCE: usize = 2_000_000;
+/// Maximum number of configurations to visit for one key before it is reported as undecided.
+const MAX_CONFIGURATIONS: usize = 2_000_000;
 
 /// Result of a check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CheckResult {
-    /// Keys that were found in order.
+    /// Number of keys whose operations are linearizable.
     pub keys: usize,
-    /// Operations on them.
+    /// Number of operations on those keys.
     pub operations: usize,
-    /// Keys whose check took too long: nothing is known of them.
+    /// Number of keys for which the search reached its limit without a result.
     pub undecided: usize,
 }
 
-/// Operation as the search sees it. Values are numbers; 0 is "absent".
+/// An operation in the form used by the search. Values are mapped to integers, and 0 means absent.
 #[derive(Clone, Copy, Debug)]
 struct Step {
     start: u64,
     end: u64,
-    act: Act,
-    /// Whether it may also never happen.
+    op: RegisterOp,
+    /// Whether the operation may never have taken effect.
     optional: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Act {
+enum RegisterOp {
     Write(usize),
     Swap(usize, usize),
-    /// The swap was refused: the register did not hold that.
-    Not(usize),
+    /// A failed compare-and-swap: the register did not have this value.
+    FailedSwap(usize),
     Read(usize),
 }
 
-/// Checks all keys.
+/// Checks that the operations on every key are linearizable.
 ///
 /// # Errors
-/// The first key whose operations have no order that explains them.
+/// Describes the first key whose operations have no valid order.
 pub fn check(operations: &[Operation]) -> Result<CheckResult, String> {
     let mut keys: BTreeMap<&str, Vec<&Operation>> = BTreeMap::new();
     for operation in operations {
         keys.entry(&operation.key).or_default().push(operation);
     }
-    let mut checked = CheckResult::default();
+    let mut result = CheckResult::default();
     for (key, operations) in keys {
         let steps = steps(&operations);
         match search(&steps) {
             Some(true) => {
-                checked.keys += 1;
-                checked.operations += steps.len();
+                result.keys += 1;
+                result.operations += steps.len();
             }
             Some(false) => {
                 return Err(format!(
@@ -66,61 +68,67 @@ pub fn check(operations: &[Operation]) -> Result<CheckResult, String> {
                         .collect::<String>()
                 ));
             }
-            None => checked.undecided += 1,
+            None => result.undecided += 1,
         }
     }
-    Ok(checked)
+    Ok(result)
 }
 
-/// Translates, and narrows what is not known: an unknown write that was seen happened before it was seen; one that
-/// nothing can have seen need not have happened.
+/// Converts operations to steps and narrows down unknown outcomes.
+///
+/// An unknown write whose value was observed must have happened before that observation. An unknown
+/// write that no operation could have observed is dropped.
 fn steps(operations: &[&Operation]) -> Vec<Step> {
-    let mut numbers: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut value_ids: BTreeMap<&str, usize> = BTreeMap::new();
     for operation in operations {
         if let ClientOp::Put(value) | ClientOp::Swap { value, .. } = &operation.action {
-            let next = numbers.len() + 1;
-            numbers.insert(value, next);
+            let next = value_ids.len() + 1;
+            value_ids.insert(value, next);
         }
     }
-    // A value that nobody wrote is a number that no step writes.
-    let number = |value: &Option<String>| {
+    // A value that was never written maps to an integer that no step writes.
+    let value_id = |value: &Option<String>| {
         value.as_ref().map_or(0, |value| {
-            numbers.get(value.as_str()).copied().unwrap_or(usize::MAX)
+            value_ids.get(value.as_str()).copied().unwrap_or(usize::MAX)
         })
     };
     let mut first_seen: BTreeMap<usize, u64> = BTreeMap::new();
-    let mut see = |value: usize, at: u64| {
+    let mut observe = |value: usize, at: u64| {
         let first = first_seen.entry(value).or_insert(at);
         *first = at.min(*first);
     };
     let mut last_conflict = 0;
     for operation in operations {
         let Some(end) = operation.end else { continue };
-        match (&operation.action, &operation.seen) {
-            (_, ClientResult::Value(value)) => see(number(value), end),
-            (ClientOp::Swap { expected, .. }, ClientResult::Done) => see(number(expected), end),
+        match (&operation.action, &operation.result) {
+            (_, ClientResult::Value(value)) => observe(value_id(value), end),
+            (ClientOp::Swap { expected, .. }, ClientResult::Done) => {
+                observe(value_id(expected), end)
+            }
             (_, ClientResult::Conflict) => last_conflict = last_conflict.max(end),
             _ => {}
         }
     }
     let step = |operation: &&&Operation| {
-        let act = match (&operation.action, &operation.seen) {
-            (_, ClientResult::Nothing) => return None,
-            (ClientOp::Put(value), _) => Act::Write(number(&Some(value.clone()))),
-            // It found nothing to remove.
-            (ClientOp::Delete, ClientResult::Value(value)) => Act::Read(number(value)),
-            (ClientOp::Delete, _) => Act::Write(0),
-            (ClientOp::Swap { expected, .. }, ClientResult::Conflict) => Act::Not(number(expected)),
-            (ClientOp::Swap { expected, value }, _) => {
-                Act::Swap(number(expected), number(&Some(value.clone())))
+        let op = match (&operation.action, &operation.result) {
+            (_, ClientResult::NoEffect) => return None,
+            (ClientOp::Put(value), _) => RegisterOp::Write(value_id(&Some(value.clone()))),
+            // The delete found the key absent.
+            (ClientOp::Delete, ClientResult::Value(value)) => RegisterOp::Read(value_id(value)),
+            (ClientOp::Delete, _) => RegisterOp::Write(0),
+            (ClientOp::Swap { expected, .. }, ClientResult::Conflict) => {
+                RegisterOp::FailedSwap(value_id(expected))
             }
-            (ClientOp::Read, ClientResult::Value(value)) => Act::Read(number(value)),
+            (ClientOp::Swap { expected, value }, _) => {
+                RegisterOp::Swap(value_id(expected), value_id(&Some(value.clone())))
+            }
+            (ClientOp::Read, ClientResult::Value(value)) => RegisterOp::Read(value_id(value)),
             (ClientOp::Read, _) => return None,
         };
         let mut end = operation.end.unwrap_or(u64::MAX);
         let mut optional = operation.end.is_none();
         if optional
-            && let Act::Write(value) | Act::Swap(_, value) = act
+            && let RegisterOp::Write(value) | RegisterOp::Swap(_, value) = op
             && value != 0
         {
             match first_seen.get(&value) {
@@ -135,7 +143,7 @@ fn steps(operations: &[&Operation]) -> Vec<Step> {
         Some(Step {
             start: operation.start,
             end,
-            act,
+            op,
             optional,
         })
     };
@@ -147,47 +155,48 @@ fn steps(operations: &[&Operation]) -> Vec<Step> {
     steps
 }
 
-/// State of a search: everything before `from` is placed; of the rest, those in `placed`; and the value.
+/// Search state `(from, placed, value)`: all steps before `from` and those in `placed` are
+/// linearized, and the register has `value`.
 type Configuration = (usize, BTreeSet<usize>, usize);
 
-/// Whether there is an order; `None` when the search took too long.
+/// Returns whether a valid order exists, or `None` if the search reached its limit.
 fn search(steps: &[Step]) -> Option<bool> {
     let mut visited: HashSet<Configuration> = HashSet::new();
     let mut stack: Vec<Configuration> = vec![(0, BTreeSet::new(), 0)];
     while let Some((from, placed, value)) = stack.pop() {
-        let rest = |number: &usize| !placed.contains(number);
-        // What must come before everything that starts after it ended.
+        let is_remaining = |index: &usize| !placed.contains(index);
+        // The earliest end of a required step. No step that starts later can come next.
         let bound = (from..steps.len())
-            .filter(rest)
-            .filter_map(|number| steps.get(number).filter(|step| !step.optional))
+            .filter(is_remaining)
+            .filter_map(|index| steps.get(index).filter(|step| !step.optional))
             .map(|step| step.end)
             .min();
         let Some(bound) = bound else {
             return Some(true);
         };
-        for number in (from..steps.len()).filter(rest) {
-            let Some(step) = steps.get(number) else { break };
+        for index in (from..steps.len()).filter(is_remaining) {
+            let Some(step) = steps.get(index) else { break };
             if step.start > bound {
                 break;
             }
-            let Some(next) = after(step.act, value) else {
+            let Some(next) = apply(step.op, value) else {
                 continue;
             };
-            let configuration = place(from, &placed, number, next);
+            let configuration = linearize(from, &placed, index, next);
             if visited.insert(configuration.clone()) {
                 stack.push(configuration);
             }
         }
-        if visited.len() > PATIENCE {
+        if visited.len() > MAX_CONFIGURATIONS {
             return None;
         }
     }
     Some(false)
 }
 
-fn place(from: usize, placed: &BTreeSet<usize>, number: usize, value: usize) -> Configuration {
+fn linearize(from: usize, placed: &BTreeSet<usize>, index: usize, value: usize) -> Configuration {
     let mut placed = placed.clone();
-    placed.insert(number);
+    placed.insert(index);
     let mut from = from;
     while placed.remove(&from) {
         from += 1;
@@ -195,12 +204,13 @@ fn place(from: usize, placed: &BTreeSet<usize>, number: usize, value: usize) -> 
     (from, placed, value)
 }
 
-/// Returns the register's value after a step, if the step is possible now.
-fn after(act: Act, value: usize) -> Option<usize> {
-    match act {
-        Act::Write(new) => Some(new),
-        Act::Swap(expected, new) => (expected == value).then_some(new),
-        Act::Not(expected) => (expected != value).then_some(value),
-        Act::Read(seen) => (seen == value).then_some(value),
+/// Returns the register's value after a step, or `None` if the step is not possible with the
+/// current value.
+fn apply(op: RegisterOp, value: usize) -> Option<usize> {
+    match op {
+        RegisterOp::Write(new) => Some(new),
+        RegisterOp::Swap(expected, new) => (expected == value).then_some(new),
+        RegisterOp::FailedSwap(expected) => (expected != value).then_some(value),
+        RegisterOp::Read(seen) => (seen == value).then_some(value),
     }
 }

@@ -1,5 +1,7 @@
-//! Revisions as a witness: the store numbers its writes, so that their order need not be searched for. Each number is
-//! compared with what clients saw, when.
+//! Checks the order of operations using their revisions.
+//!
+//! The store assigns a revision to each write, so no search is needed. Each revision is compared
+//! with what clients had already observed.
 
 use std::collections::BTreeMap;
 
@@ -8,19 +10,20 @@ use torii_resource::Revision;
 use crate::oracle::feed::ObservedBatches;
 use crate::oracle::history::History;
 
-/// Checks numbers against times, and acknowledged writes against what the change feeds brought.
+/// Checks revisions against the order of events, and acknowledged writes against the watch streams.
 ///
 /// # Errors
-/// What does not fit.
+/// Describes the first inconsistency.
 pub fn check(history: &History, batches: &ObservedBatches) -> Result<(), String> {
-    order(history)?;
-    contents(history, batches)
+    check_order(history)?;
+    check_contents(history, batches)
 }
 
-/// Checks that what ended before something else began has a smaller number, and that a read shows everything that ended before
-/// it began.
-fn order(history: &History) -> Result<(), String> {
-    // (end, revision) of everything that was seen, and for each moment the greatest revision until then.
+/// Checks that a write has a higher revision than every operation that ended before it started, and
+/// that a read includes all such operations.
+fn check_order(history: &History) -> Result<(), String> {
+    // Collect the end time and revision of each operation, then compute the highest revision seen
+    // up to each time.
     let mut seen: Vec<(u64, Revision)> = Vec::new();
     seen.extend(
         history
@@ -30,42 +33,42 @@ fn order(history: &History) -> Result<(), String> {
     );
     seen.extend(history.reads.iter().map(|read| (read.end, read.revision)));
     seen.sort_unstable();
-    let mut greatest: BTreeMap<u64, Revision> = BTreeMap::new();
-    let mut until = Revision::ZERO;
+    let mut max_by_time: BTreeMap<u64, Revision> = BTreeMap::new();
+    let mut max_so_far = Revision::ZERO;
     for (end, revision) in seen {
-        until = until.max(revision);
-        greatest.insert(end, until);
+        max_so_far = max_so_far.max(revision);
+        max_by_time.insert(end, max_so_far);
     }
-    let before = |start: u64| {
-        let newest = greatest.range(..start).next_back();
+    let max_before = |start: u64| {
+        let newest = max_by_time.range(..start).next_back();
         newest.map_or(Revision::ZERO, |(_, revision)| *revision)
     };
     for write in &history.acknowledged {
-        // A removal of what is absent makes no revision: it may have the number of the one before.
-        let least = before(write.start);
-        let removal = write.changes.iter().all(|(_, value)| value.is_none());
-        if write.revision < least || (write.revision == least && !removal) {
+        // Deleting an absent key creates no revision, so it may return the previous one.
+        let min_revision = max_before(write.start);
+        let is_delete = write.changes.iter().all(|(_, value)| value.is_none());
+        if write.revision < min_revision || (write.revision == min_revision && !is_delete) {
             return Err(format!(
-                "{write:?} began after revision {least} had been seen"
+                "{write:?} started after revision {min_revision} was observed"
             ));
         }
     }
     for read in &history.reads {
-        let least = before(read.start);
-        if read.revision < least {
+        let min_revision = max_before(read.start);
+        if read.revision < min_revision {
             return Err(format!(
-                "{read:?} began after revision {least} had been seen"
+                "{read:?} started after revision {min_revision} was observed"
             ));
         }
     }
     Ok(())
 }
 
-/// Every acknowledged write is in the batch of its revision.
-fn contents(history: &History, batches: &ObservedBatches) -> Result<(), String> {
+/// Checks that every acknowledged write is in the batch of its revision.
+fn check_contents(history: &History, batches: &ObservedBatches) -> Result<(), String> {
     for write in &history.acknowledged {
         let Some(batch) = batches.get(write.revision) else {
-            // All watchers took a snapshot over it; the state at the end shows it.
+            // All watchers skipped this revision with a snapshot. The final state covers it.
             continue;
         };
         for (key, value) in &write.changes {

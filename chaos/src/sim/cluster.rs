@@ -1,4 +1,4 @@
-//! A cluster in simulation: for each node a machine, and a turmoil host with the node's process.
+//! A simulated cluster. Each node has a simulated machine and a turmoil host that runs its process.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,52 +12,53 @@ use crate::oracle::feed::ObservedBatches;
 use crate::oracle::history::Recorder;
 use crate::sim::network::{PORT, PacketFaults};
 use crate::sim::process::{
-    DriverCommand, FinalState, NodeTask, SharedRunState, SimNodeHandle, process,
+    DriverCommand, FinalState, NodeTask, SharedRunState, SimNodeHandle, run_process,
 };
 use crate::sim::trace::Trace;
 
-/// Start of simulated wall clocks, in seconds of Unix time.
-const BEGIN: i64 = 1_700_000_000;
+/// Initial value of the simulated wall clocks, in Unix seconds.
+const EPOCH_SECS: i64 = 1_700_000_000;
 
-/// A node.
+/// A simulated node.
 #[derive(Debug)]
 pub struct SimNode {
-    /// Identity of the node, with its name in the cluster and in turmoil's name service.
+    /// Identity of the node. Its name is also its turmoil hostname.
     pub member: Member,
     /// Disks and clock of the node.
     pub machine: SimMachine,
-    /// Process that runs on it.
-    pub seat: SimNodeHandle,
-    /// Whether its process runs.
+    /// Handle to the node's process.
+    pub handle: SimNodeHandle,
+    /// Whether the process is running.
     pub up: bool,
-    /// Offset of its wall clock.
-    pub clock_off: SignedDuration,
-    /// Disk faults may have ended its present process.
-    pub disk_hurt: bool,
-    /// Whether what is on its disk has been damaged.
-    pub rotten: bool,
-    /// An old copy of its disks was put back, and it has not found out yet what that means.
-    pub doubtful: bool,
-    /// Number of times that an old copy was put back.
-    copies: u32,
-    /// Number of times that it has lost its disk.
+    /// Offset of the node's wall clock from simulated time.
+    pub clock_offset: SignedDuration,
+    /// Whether an injected disk fault may stop the current process.
+    pub disk_fault_injected: bool,
+    /// Whether data on the node's disk was corrupted.
+    pub disk_corrupted: bool,
+    /// Whether the disks were restored from an old image and the rollback check has not finished
+    /// yet.
+    pub rollback_check_pending: bool,
+    /// Number of times the disks were restored from an old image.
+    disk_restores: u32,
+    /// Number of times the node has lost its disk.
     generation: u32,
 }
 
-/// The cluster.
+/// A simulated cluster and the records of its run.
 pub struct SimCluster {
     sim: turmoil::Sim<'static>,
-    /// Nodes of the cluster, spare ones too.
+    /// All nodes, including spares.
     pub nodes: Vec<SimNode>,
-    /// Loss and doubling of datagrams.
-    pub weather: PacketFaults,
-    /// Record of what clients did.
+    /// Datagram loss and duplication.
+    pub packet_faults: PacketFaults,
+    /// History of client operations.
     pub recorder: Recorder,
-    /// Batches that watchers saw.
+    /// Batches seen by watchers.
     pub batches: ObservedBatches,
     /// Trace of the run.
     pub trace: Trace,
-    /// Ids of the nodes that should vote.
+    /// IDs of the desired voters.
     pub voters: BTreeSet<u64>,
 }
 
@@ -70,24 +71,25 @@ impl std::fmt::Debug for SimCluster {
 }
 
 impl SimCluster {
-    /// Starts `count` nodes that form a cluster, and some more that wait to be added, with so many clients on each.
+    /// Starts a cluster of `count` nodes, and `spare` nodes that wait to be added. Each node runs
+    /// `clients` clients.
     pub fn start(seed: u64, count: usize, spare: usize, clients: u32, trace: Trace) -> Self {
         Self::start_with(seed, count, spare, clients, trace, None)
     }
 
-    /// The same, with something else that runs on each node.
+    /// Like `start`, but also runs `extra_task` on each node.
     pub fn start_with(
         seed: u64,
         count: usize,
         spare: usize,
         clients: u32,
         trace: Trace,
-        beside: Option<NodeTask>,
+        extra_task: Option<NodeTask>,
     ) -> Self {
         torii_store::sim::simulated::seed(seed);
         let mut sim = turmoil::Builder::new()
             .rng_seed(seed)
-            .epoch(std::time::UNIX_EPOCH + Duration::from_secs(BEGIN.unsigned_abs()))
+            .epoch(std::time::UNIX_EPOCH + Duration::from_secs(EPOCH_SECS.unsigned_abs()))
             .simulation_duration(Duration::from_secs(3600))
             .tick_duration(Duration::from_millis(1))
             .min_message_latency(Duration::from_millis(0))
@@ -96,101 +98,102 @@ impl SimCluster {
             .enable_random_order()
             .build();
         let names = (1..=count + spare).map(|number| format!("n{number}"));
-        let everybody: Vec<Member> = names
+        let all_members: Vec<Member> = names
             .map(|name| Member::new(&name, &format!("{name}:{PORT}")))
             .collect();
-        let members: Vec<Member> = everybody.iter().take(count).cloned().collect();
+        let members: Vec<Member> = all_members.iter().take(count).cloned().collect();
         let voters: BTreeSet<u64> = members.iter().map(|member| member.id).collect();
-        let common = SharedRunState {
+        let shared = SharedRunState {
             seed,
             members,
             clients,
-            beside,
-            weather: PacketFaults::new(seed ^ 0x57ea),
+            extra_task,
+            packet_faults: PacketFaults::new(seed ^ 0x57ea),
             recorder: Recorder::default(),
             batches: ObservedBatches::default(),
             trace: trace.clone(),
         };
         let nodes: Vec<SimNode> = (1_u64..)
-            .zip(everybody)
+            .zip(all_members)
             .map(|(number, member)| SimNode {
                 machine: SimMachine::new(seed.wrapping_mul(31).wrapping_add(number)),
-                seat: SimNodeHandle::new(member.name.clone()),
+                handle: SimNodeHandle::new(member.name.clone()),
                 member,
                 up: true,
-                clock_off: SignedDuration::ZERO,
-                disk_hurt: false,
-                rotten: false,
-                doubtful: false,
-                copies: 0,
+                clock_offset: SignedDuration::ZERO,
+                disk_fault_injected: false,
+                disk_corrupted: false,
+                rollback_check_pending: false,
+                disk_restores: 0,
                 generation: 0,
             })
             .collect();
         for node in &nodes {
             {
-                let mut chair = node.seat.chair();
-                chair.member = Some(node.member.clone());
-                chair.join = !voters.contains(&node.member.id);
+                let mut state = node.handle.state();
+                state.member = Some(node.member.clone());
+                state.join = !voters.contains(&node.member.id);
             }
-            let (common, machine) = (common.clone(), node.machine.clone());
-            let seat = node.seat.clone();
+            let (shared, machine) = (shared.clone(), node.machine.clone());
+            let handle = node.handle.clone();
             sim.host(node.member.name.clone(), move || {
-                process(common.clone(), machine.clone(), seat.clone())
+                run_process(shared.clone(), machine.clone(), handle.clone())
             });
         }
         Self {
             sim,
             nodes,
-            weather: common.weather,
-            recorder: common.recorder,
-            batches: common.batches,
+            packet_faults: shared.packet_faults,
+            recorder: shared.recorder,
+            batches: shared.batches,
             trace,
             voters,
         }
     }
 
-    /// A millisecond of simulated time.
+    /// Advances the simulation by one millisecond.
     ///
     /// # Errors
-    /// When a process panicked.
+    /// Fails if a process panicked.
     pub fn step(&mut self) -> Result<(), String> {
         let now = self.sim.elapsed();
         for node in &self.nodes {
-            let offset = SignedDuration::try_from(now).unwrap_or_default() + node.clock_off;
-            let begin = Timestamp::from_second(BEGIN).unwrap_or_default();
+            let offset = SignedDuration::try_from(now).unwrap_or_default() + node.clock_offset;
+            let epoch = Timestamp::from_second(EPOCH_SECS).unwrap_or_default();
             node.machine
-                .set_clock(begin.checked_add(offset).unwrap_or(begin));
+                .set_clock(epoch.checked_add(offset).unwrap_or(epoch));
         }
         self.sim.step().map_err(|error| error.to_string())?;
         Ok(())
     }
 
-    /// Simulated time since the start.
+    /// Returns the simulated time since the start.
     pub fn elapsed(&self) -> Duration {
         self.sim.elapsed()
     }
 
-    /// turmoil, for what it does to the network.
+    /// Returns the turmoil simulation, for injecting network faults.
     pub fn sim(&mut self) -> &mut turmoil::Sim<'static> {
         &mut self.sim
     }
 
     /// Adds a line to the trace.
-    pub fn note(&self, what: std::fmt::Arguments<'_>) {
-        self.trace.line(format_args!("{:?} {what}", self.elapsed()));
+    pub fn log(&self, message: std::fmt::Arguments<'_>) {
+        self.trace
+            .line(format_args!("{:?} {message}", self.elapsed()));
     }
 
-    /// Ends a node's process and loses what its disks had not synced.
+    /// Kills a node's process and discards its unsynced disk writes.
     pub fn crash(&mut self, number: usize) {
         let Some(node) = self.nodes.get_mut(number).filter(|node| node.up) else {
             return;
         };
         node.up = false;
-        node.disk_hurt = false;
+        node.disk_fault_injected = false;
         {
-            let mut chair = node.seat.chair();
-            chair.store = None;
-            chair.orders = None;
+            let mut state = node.handle.state();
+            state.store = None;
+            state.commands = None;
         }
         let name = node.member.name.clone();
         self.sim.crash(name.as_str());
@@ -198,135 +201,139 @@ impl SimCluster {
             .nodes
             .get(number)
             .map_or(0, |node| node.machine.crash());
-        self.note(format_args!("{name} crashes, {lost} changes lost"));
+        self.log(format_args!("{name} crashed, {lost} unsynced changes lost"));
     }
 
-    /// Starts a node's process again.
+    /// Restarts a node's process if it is down.
     pub fn restart(&mut self, number: usize) {
         let Some(node) = self.nodes.get_mut(number).filter(|node| !node.up) else {
             return;
         };
         node.up = true;
-        node.disk_hurt |= node.machine.full();
+        node.disk_fault_injected |= node.machine.is_full();
         {
-            let mut chair = node.seat.chair();
-            chair.ended = None;
-            chair.damaged = false;
+            let mut state = node.handle.state();
+            state.exit_reason = None;
+            state.unusable_disk = false;
         }
         let name = node.member.name.clone();
-        self.note(format_args!("{name} starts"));
+        self.log(format_args!("{name} starting"));
         self.sim.bounce(name.as_str());
     }
 
-    /// Returns the ids of the voters. Only a leader knows; while voters change, or without one, nobody can say what a majority
-    /// is.
-    pub fn voting(&self) -> Option<Vec<u64>> {
+    /// Returns the voter IDs according to the leader, or `None` if there is no leader or a
+    /// membership change is in progress.
+    pub fn current_voters(&self) -> Option<Vec<u64>> {
         let probes = self.nodes.iter().filter_map(SimNode::probe);
         let leader = probes
-            .filter(|probe| probe.leads)
+            .filter(|probe| probe.is_leader)
             .max_by_key(|probe| probe.term)?;
         <[Vec<u64>; 1]>::try_from(leader.voters)
             .ok()
             .map(|[voters]| voters)
     }
 
-    /// The voters, when all of them have their disks, and nothing is wrong with one: then a single node may lose its own.
-    pub fn whole(&self) -> Option<Vec<u64>> {
-        let healthy = |node: &SimNode| !node.rotten && !node.doubtful;
+    /// Returns the voter IDs if every voter still has its disk and no disk is corrupt or stale.
+    /// Only then may one node lose its disk.
+    pub fn healthy_voters(&self) -> Option<Vec<u64>> {
+        let healthy = |node: &SimNode| !node.disk_corrupted && !node.rollback_check_pending;
         let present: BTreeSet<u64> = self.nodes.iter().map(|node| node.member.id).collect();
-        let whole = |voters: &Vec<u64>| voters.iter().all(|id| present.contains(id));
-        self.voting()
-            .filter(whole)
+        let all_present = |voters: &Vec<u64>| voters.iter().all(|id| present.contains(id));
+        self.current_voters()
+            .filter(all_present)
             .filter(|_| self.nodes.iter().all(healthy))
     }
 
-    /// Puts an old copy of a node's disks back, and starts the node with it.
-    pub fn put_back(&mut self, number: usize, image: &MachineImage) {
+    /// Restores a node's disks from an old image and restarts the node.
+    pub fn restore_disks(&mut self, number: usize, image: &MachineImage) {
         self.crash(number);
         let Some(node) = self.nodes.get_mut(number) else {
             return;
         };
-        node.machine.put_back(image);
-        node.doubtful = true;
-        node.copies += 1;
+        node.machine.restore(image);
+        node.rollback_check_pending = true;
+        node.disk_restores += 1;
         let name = node.member.name.clone();
-        self.note(format_args!("{name} has an old copy of its disks"));
+        self.log(format_args!("{name} restored from an old disk image"));
         self.restart(number);
     }
 
-    /// Whether a node has yet to find out what its old copy means.
-    pub fn doubtful(&mut self) -> bool {
+    /// Returns whether any restored node has yet to finish its rollback check.
+    pub fn rollback_check_pending(&mut self) -> bool {
         for node in &mut self.nodes {
-            node.doubtful &= !node.probe().is_some_and(|probe| probe.full);
+            node.rollback_check_pending &= !node.probe().is_some_and(|probe| probe.active);
         }
-        self.nodes.iter().any(|node| node.doubtful)
+        self.nodes.iter().any(|node| node.rollback_check_pending)
     }
 
-    /// Damages what is on a node's disk, and lets it start with that. Only when all voters have their disks: a majority
-    /// must. Whether there was something to damage.
-    pub fn rot(&mut self, number: usize) -> bool {
-        if self.whole().is_none() {
+    /// Crashes a node and corrupts data on its disk. Returns whether anything was corrupted.
+    ///
+    /// Does nothing unless all voters have intact disks, because a majority must keep its data.
+    pub fn corrupt_disk(&mut self, number: usize) -> bool {
+        if self.healthy_voters().is_none() {
             return false;
         }
         self.crash(number);
         let Some(node) = self.nodes.get_mut(number) else {
             return false;
         };
-        node.rotten = node.machine.rot();
-        node.rotten
+        node.disk_corrupted = node.machine.corrupt_record();
+        node.disk_corrupted
     }
 
-    /// A node whose disk is damaged starts again with nothing, as another node that waits to be added.
+    /// Wipes a node's disk and gives it a new ID, so that it restarts as a new node that waits to
+    /// be added.
     pub fn replace(&mut self, number: usize) {
         let Some(node) = self.nodes.get_mut(number) else {
             return;
         };
         node.machine.wipe();
-        node.rotten = false;
-        node.doubtful = false;
+        node.disk_corrupted = false;
+        node.rollback_check_pending = false;
         node.generation += 1;
         let old = node.member.id;
         node.member.id = torii_store::node_id(&format!("{}#{}", node.member.name, node.generation));
         {
-            let mut chair = node.seat.chair();
-            chair.member = Some(node.member.clone());
-            chair.join = true;
+            let mut state = node.handle.state();
+            state.member = Some(node.member.clone());
+            state.join = true;
         }
         if self.voters.remove(&old) {
             self.voters.insert(node.member.id);
         }
         let name = node.member.name.clone();
-        self.note(format_args!("{name} has lost its disk"));
+        self.log(format_args!("{name} lost its disk"));
     }
 
-    /// Whether a node refuses to serve with what is on its disk.
-    pub fn damaged(&self, number: usize) -> bool {
+    /// Returns whether a node stopped because its data is corrupt or was rolled back.
+    pub fn has_unusable_disk(&self, number: usize) -> bool {
         self.nodes
             .get(number)
-            .is_some_and(|node| node.seat.chair().damaged)
+            .is_some_and(|node| node.handle.state().unusable_disk)
     }
 
-    /// Has a node's Raft do something now.
-    pub fn pull(&self, number: usize, lever: RaftTrigger) {
+    /// Triggers a Raft action on a node.
+    pub fn trigger(&self, number: usize, trigger: RaftTrigger) {
         if let Some(node) = self.nodes.get(number) {
-            node.seat.order(DriverCommand::Pull(lever));
+            node.handle.send_command(DriverCommand::Trigger(trigger));
         }
     }
 
-    /// Has whoever leads give leadership to a node.
-    pub fn hand_over(&self, number: usize) {
-        let Some(heir) = self.nodes.get(number) else {
+    /// Makes the current leader transfer leadership to a node.
+    pub fn transfer_leader(&self, number: usize) {
+        let Some(target) = self.nodes.get(number) else {
             return;
         };
         for node in &self.nodes {
-            if node.probe().is_some_and(|probe| probe.leads) {
-                node.seat.order(DriverCommand::HandOver(heir.member.id));
+            if node.probe().is_some_and(|probe| probe.is_leader) {
+                node.handle
+                    .send_command(DriverCommand::TransferLeader(target.member.id));
             }
         }
     }
 
-    /// Has the leader bring about the voters that should be, if they are not.
-    pub fn arrange(&self) {
+    /// Makes the leader change the membership if it differs from the desired voters.
+    pub fn reconcile_voters(&self) {
         let members: Vec<Member> = self
             .nodes
             .iter()
@@ -334,91 +341,98 @@ impl SimCluster {
             .map(|node| node.member.clone())
             .collect();
         for node in &self.nodes {
-            let Some(probe) = node.probe().filter(|probe| probe.leads) else {
+            let Some(probe) = node.probe().filter(|probe| probe.is_leader) else {
                 continue;
             };
-            let wanted = Vec::from_iter(self.voters.iter().copied());
-            if probe.voters != [wanted] {
-                node.seat.order(DriverCommand::Change(members.clone()));
+            let desired = Vec::from_iter(self.voters.iter().copied());
+            if probe.voters != [desired] {
+                node.handle
+                    .send_command(DriverCommand::ChangeVoters(members.clone()));
             }
         }
     }
 
-    /// The nodes as the invariants see them; not those whose disks are lost, or may be.
-    pub fn look(&self) -> Vec<NodeView> {
-        let whole = || {
+    /// Returns the state of the nodes for the invariant checkers. Omits nodes whose disks are
+    /// corrupt or may be stale.
+    pub fn observe(&self) -> Vec<NodeView> {
+        let healthy_nodes = || {
             let nodes = self.nodes.iter();
-            nodes.filter(|node| !node.rotten && !node.doubtful)
+            nodes.filter(|node| !node.disk_corrupted && !node.rollback_check_pending)
         };
         let index = |at: Option<LogPosition>| at.map(|at| at.index);
-        let mut views: Vec<NodeView> = whole().map(SimNode::look).collect();
+        let mut views: Vec<NodeView> = healthy_nodes().map(SimNode::observe).collect();
         let probes = views.iter().filter_map(|view| view.probe.as_ref());
         let committed = probes.map(|probe| index(probe.committed)).max().flatten();
-        for (view, node) in views.iter_mut().zip(whole()) {
-            let beyond = view
+        for (view, node) in views.iter_mut().zip(healthy_nodes()) {
+            let purged_past_snapshot = view
                 .probe
                 .as_ref()
                 .is_some_and(|probe| index(probe.purged) > index(probe.snapshot));
-            let last = view.durable.entries.last().map(|entry| entry.at.index);
-            if beyond || last.max(view.durable.purged) < committed {
+            let last = view
+                .durable
+                .entries
+                .last()
+                .map(|entry| entry.position.index);
+            if purged_past_snapshot || last.max(view.durable.purged) < committed {
                 view.durable.snapshot = node.machine.durable_snapshot();
             }
         }
         views
     }
 
-    /// The processes that ended by themselves, and why.
-    pub fn ended(&self) -> Vec<(usize, String)> {
-        let ended = self.nodes.iter().enumerate().filter(|(_, node)| node.up);
-        ended
-            .filter_map(|(number, node)| Some((number, node.seat.chair().ended.clone()?)))
+    /// Returns the index and exit reason of each process that stopped on its own.
+    pub fn exited(&self) -> Vec<(usize, String)> {
+        let exited = self.nodes.iter().enumerate().filter(|(_, node)| node.up);
+        exited
+            .filter_map(|(number, node)| Some((number, node.handle.state().exit_reason.clone()?)))
             .collect()
     }
 
-    /// The first thing that a client or watcher objected to.
-    pub fn objection(&self) -> Option<String> {
-        let seats = self.nodes.iter().map(|node| &node.seat);
-        let objection = seats
-            .filter_map(|seat| seat.chair().objection.clone())
+    /// Returns the first violation reported by a client, a watcher or the store's consistency
+    /// check.
+    pub fn violation(&self) -> Option<String> {
+        let handles = self.nodes.iter().map(|node| &node.handle);
+        let violation = handles
+            .filter_map(|handle| handle.state().violation.clone())
             .next();
-        objection
-            .or_else(|| self.batches.broken())
-            .or_else(|| self.nodes.iter().find_map(SimNode::alarm))
+        violation
+            .or_else(|| self.batches.violation())
+            .or_else(|| self.nodes.iter().find_map(SimNode::inconsistency_alarm))
     }
 
-    /// Tells clients that it is enough.
-    pub fn end_clients(&self) {
+    /// Signals all clients to stop.
+    pub fn stop_clients(&self) {
         for node in &self.nodes {
-            node.seat.chair().enough = true;
+            node.handle.state().clients_stopped = true;
         }
     }
 
-    /// Has every node take a fresh write, read, and say what it holds.
+    /// Signals every node to make a final write and read, and to report its state.
     pub fn finish(&self) {
         for node in &self.nodes {
-            node.seat.chair().finishing = true;
+            node.handle.state().finishing = true;
         }
     }
 
-    /// Returns the final state of each node, once all have told theirs.
-    pub fn finished(&self) -> Option<Vec<FinalState>> {
-        let finished = self
+    /// Returns the final state of each node, or `None` until all nodes have reported.
+    pub fn final_states(&self) -> Option<Vec<FinalState>> {
+        let final_states = self
             .nodes
             .iter()
-            .map(|node| node.seat.chair().finished.clone());
-        finished.collect()
+            .map(|node| node.handle.state().final_state.clone());
+        final_states.collect()
     }
 }
 
 impl SimNode {
-    fn look(&self) -> NodeView {
-        let chair = self.seat.chair();
-        let store = chair.store.as_ref();
+    fn observe(&self) -> NodeView {
+        let state = self.handle.state();
+        let store = state.store.as_ref();
         let probe = store.map(Store::probe);
         NodeView {
             node: self.member.id,
-            life: chair.life,
-            copies: self.copies,
+            incarnation: state.incarnation,
+            disk_restores: self.disk_restores,
             probe,
             entries: store.map(|store| store.entries(0)).unwrap_or_default(),
             durable: DurableState {
@@ -430,24 +444,29 @@ impl SimNode {
         }
     }
 
-    /// Returns the store's own alarm that replicas differ.
-    fn alarm(&self) -> Option<String> {
-        let chair = self.seat.chair();
-        let differing = chair.store.as_ref()?.differing().borrow().clone();
-        let first = differing.first()?;
+    /// Returns the store's alarm about inconsistent replicas, if it is raised.
+    fn inconsistency_alarm(&self) -> Option<String> {
+        let state = self.handle.state();
+        let inconsistent = state
+            .store
+            .as_ref()?
+            .watch_inconsistent_nodes()
+            .borrow()
+            .clone();
+        let first = inconsistent.first()?;
         Some(format!(
-            "{} says that {} differs",
-            self.seat.name, first.name
+            "{} reports that {} is inconsistent",
+            self.handle.name, first.name
         ))
     }
 
-    /// The state that the node has applied, when it runs.
+    /// Returns the node's applied state, or `None` if it is down.
     pub fn view(&self) -> Option<View> {
-        self.seat.chair().store.as_ref().map(Store::view)
+        self.handle.state().store.as_ref().map(Store::view)
     }
 
-    /// State of the node's Raft and store, when it runs.
+    /// Returns the node's Raft and store state, or `None` if it is down.
     pub fn probe(&self) -> Option<NodeProbe> {
-        self.seat.chair().store.as_ref().map(Store::probe)
+        self.handle.state().store.as_ref().map(Store::probe)
     }
 }

@@ -1,4 +1,4 @@
-//! Faults of a run, drawn from its seed: in the network, in the machines, and in Raft's own timing.
+//! Schedules network, host and Raft timing faults from the seed of a run.
 
 mod fault;
 
@@ -12,103 +12,105 @@ use rand::{Rng, SeedableRng};
 use torii_store::sim::simulated::{MachineImage, RaftTrigger, SimMachine};
 
 use crate::sim::cluster::SimCluster;
-use crate::sim::run::MOST;
+use crate::sim::run::MAX_NODES;
 
 pub use crate::sim::nemesis::fault::{FAULTS, Fault};
 
-/// Copies of disks that are kept.
-const COPIES: usize = 6;
+/// Maximum number of disk images to keep.
+const MAX_SAVED_IMAGES: usize = 6;
 
-/// Something that ends a fault later.
+/// A scheduled action that ends a fault.
 #[derive(Clone, Debug)]
-enum Relief {
+enum Recovery {
     Repair(usize, usize),
     Release(usize, usize),
     Delay,
-    Weather,
+    Packets,
     Restart(usize),
     FastDisk(usize),
-    Space(usize),
+    FreeSpace(usize),
 }
 
-/// A copy of a node's disks.
+/// A saved image of a node's disks.
 #[derive(Debug)]
-struct Copy {
+struct SavedImage {
     number: usize,
-    /// Id that the node had.
+    /// ID of the node when the image was taken.
     id: u64,
-    /// Ids of the voters at that time.
+    /// IDs of the voters when the image was taken.
     voters: Vec<u64>,
     image: MachineImage,
 }
 
-/// Draws faults and their ends.
+/// Injects random faults and schedules their recovery.
 #[derive(Debug)]
 pub struct Nemesis {
-    random: SmallRng,
+    rng: SmallRng,
     allowed: Vec<Fault>,
     next: Duration,
-    /// Time at which the voters are looked after next.
-    arrange: Duration,
-    reliefs: BTreeMap<(Duration, u64), Relief>,
-    drawn: u64,
-    /// The newest last.
-    copies: VecDeque<Copy>,
+    /// Next time to reconcile the voters.
+    next_reconcile: Duration,
+    recoveries: BTreeMap<(Duration, u64), Recovery>,
+    sequence: u64,
+    /// Oldest first.
+    images: VecDeque<SavedImage>,
     /// Number of injections of each fault.
     pub injected: BTreeMap<Fault, u64>,
 }
 
 impl Nemesis {
-    /// A nemesis that knows some faults. Each run uses a random part of them: a storm of all hides what two would show.
+    /// Creates a nemesis that uses a random subset of `faults`. Enabling all faults together would
+    /// hide bugs that a combination of two exposes.
     pub fn new(seed: u64, faults: &[Fault]) -> Self {
-        let mut random = SmallRng::seed_from_u64(seed ^ 0x6e65_6d65);
+        let mut rng = SmallRng::seed_from_u64(seed ^ 0x6e65_6d65);
         let mut allowed = faults.to_vec();
-        allowed.shuffle(&mut random);
-        let most = allowed.len();
-        if most > 3 {
-            allowed.truncate(random.random_range(3..=most));
+        allowed.shuffle(&mut rng);
+        let max = allowed.len();
+        if max > 3 {
+            allowed.truncate(rng.random_range(3..=max));
         }
         Self {
-            random,
+            rng,
             allowed,
             next: Duration::from_millis(700),
-            arrange: Duration::ZERO,
-            reliefs: BTreeMap::new(),
-            drawn: 0,
-            copies: VecDeque::new(),
+            next_reconcile: Duration::ZERO,
+            recoveries: BTreeMap::new(),
+            sequence: 0,
+            images: VecDeque::new(),
             injected: BTreeMap::new(),
         }
     }
 
-    /// Does what is due.
-    pub fn act(&mut self, cluster: &mut SimCluster) {
+    /// Runs the recoveries and injects the fault that are due at the current simulated time.
+    pub fn tick(&mut self, cluster: &mut SimCluster) {
         let now = cluster.elapsed();
-        while let Some(entry) = self.reliefs.first_entry() {
+        while let Some(entry) = self.recoveries.first_entry() {
             if entry.key().0 > now {
                 break;
             }
-            let relief = entry.remove();
-            relieve(cluster, &relief);
+            let recovery = entry.remove();
+            recover(cluster, &recovery);
         }
-        for number in self.bury(cluster) {
-            self.later(cluster, 50..800, Relief::Restart(number));
+        for number in self.reap_exited(cluster) {
+            self.schedule(cluster, 50..800, Recovery::Restart(number));
         }
-        if cluster.doubtful() {
+        if cluster.rollback_check_pending() {
             return;
         }
-        self.arrange(cluster);
+        self.reconcile_voters(cluster);
         if now < self.next {
             return;
         }
-        if self.may(Fault::OldCopy) {
-            self.copy(cluster);
+        if self.is_enabled(Fault::StaleDisk) {
+            self.save_image(cluster);
         }
-        self.next = now + Duration::from_millis(self.random.random_range(20..700));
-        // A cluster that may grow to seven has no time to wait for its turn.
-        let grows = cluster.nodes.len() == MOST && self.random.random_bool(0.3);
+        self.next = now + Duration::from_millis(self.rng.random_range(20..700));
+        // Favor membership changes if the cluster can grow to seven, or the run would end before it
+        // gets there.
+        let grows = cluster.nodes.len() == MAX_NODES && self.rng.random_bool(0.3);
         let fault = match grows {
             true => Some(Fault::Churn),
-            false => self.allowed.choose(&mut self.random).copied(),
+            false => self.allowed.choose(&mut self.rng).copied(),
         };
         if let Some(fault) = fault
             && self.inject(cluster, fault)
@@ -117,336 +119,341 @@ impl Nemesis {
         }
     }
 
-    /// Whether a fault may happen in this run.
-    pub fn may(&self, fault: Fault) -> bool {
+    /// Returns whether `fault` is enabled in this run.
+    pub fn is_enabled(&self, fault: Fault) -> bool {
         self.allowed.contains(&fault)
     }
 
-    /// Takes processes away that have ended by themselves, and says which. They end for their disks only.
-    fn bury(&mut self, cluster: &mut SimCluster) -> Vec<usize> {
-        let ended = cluster.ended();
-        for (number, reason) in &ended {
-            cluster.note(format_args!("process {number} has ended: {reason}"));
-            let damaged = cluster.damaged(*number);
+    /// Cleans up processes that stopped on their own and returns their indexes. A stop that no disk
+    /// fault explains is a violation.
+    fn reap_exited(&mut self, cluster: &mut SimCluster) -> Vec<usize> {
+        let exited = cluster.exited();
+        for (number, reason) in &exited {
+            cluster.log(format_args!("process {number} exited: {reason}"));
+            let unusable_disk = cluster.has_unusable_disk(*number);
             let Some(node) = cluster.nodes.get(*number) else {
                 continue;
             };
-            let expected = if damaged {
-                node.rotten || node.doubtful
+            let expected = if unusable_disk {
+                node.disk_corrupted || node.rollback_check_pending
             } else {
-                node.disk_hurt || node.machine.full()
+                node.disk_fault_injected || node.machine.is_full()
             };
             if !expected {
-                node.seat
-                    .object(format!("{} ended by itself: {reason}", node.seat.name));
+                node.handle.report_violation(format!(
+                    "{} exited unexpectedly: {reason}",
+                    node.handle.name
+                ));
             }
             cluster.crash(*number);
-            if damaged {
+            if unusable_disk {
                 cluster.replace(*number);
             }
         }
-        ended.into_iter().map(|(number, _)| number).collect()
+        exited.into_iter().map(|(number, _)| number).collect()
     }
 
-    fn arrange(&mut self, cluster: &SimCluster) {
-        if cluster.elapsed() >= self.arrange {
-            self.arrange = cluster.elapsed() + Duration::from_millis(400);
-            cluster.arrange();
+    fn reconcile_voters(&mut self, cluster: &SimCluster) {
+        if cluster.elapsed() >= self.next_reconcile {
+            self.next_reconcile = cluster.elapsed() + Duration::from_millis(400);
+            cluster.reconcile_voters();
         }
     }
 
-    /// Copies the disks of some node.
-    fn copy(&mut self, cluster: &SimCluster) {
-        let number = self.node(cluster);
-        if let (Some(node), Some(voters)) = (cluster.nodes.get(number), cluster.whole()) {
-            self.copies.push_back(Copy {
+    /// Saves a disk image of a random node.
+    fn save_image(&mut self, cluster: &SimCluster) {
+        let number = self.random_node(cluster);
+        if let (Some(node), Some(voters)) = (cluster.nodes.get(number), cluster.healthy_voters()) {
+            self.images.push_back(SavedImage {
                 number,
                 id: node.member.id,
                 voters,
-                // The oldest copy of all has nothing on it.
-                image: if self.random.random_bool(0.1) {
+                // An empty disk is the oldest possible image.
+                image: if self.rng.random_bool(0.1) {
                     SimMachine::new(0).image()
                 } else {
                     node.machine.image()
                 },
             });
         }
-        if self.copies.len() > COPIES {
-            self.copies.pop_front();
+        if self.images.len() > MAX_SAVED_IMAGES {
+            self.images.pop_front();
         }
     }
 
-    /// Puts a copy back that was made when the same nodes voted. Nothing else is wrong then: the node can ask all others.
-    fn put_back(&mut self, cluster: &mut SimCluster) -> bool {
-        let Some(voters) = cluster.whole() else {
+    /// Restores an image that was taken with the current voters. Ends all other faults first, so
+    /// that the node can query every peer.
+    fn restore_image(&mut self, cluster: &mut SimCluster) -> bool {
+        let Some(voters) = cluster.healthy_voters() else {
             return false;
         };
-        let same = |copy: &Copy| {
-            let node = cluster.nodes.get(copy.number);
-            copy.voters == voters && node.is_some_and(|node| node.member.id == copy.id)
+        let is_compatible = |saved: &SavedImage| {
+            let node = cluster.nodes.get(saved.number);
+            saved.voters == voters && node.is_some_and(|node| node.member.id == saved.id)
         };
-        let fitting: Vec<usize> = (0..self.copies.len())
-            .filter(|at| self.copies.get(*at).is_some_and(same))
+        let candidates: Vec<usize> = (0..self.images.len())
+            .filter(|at| self.images.get(*at).is_some_and(is_compatible))
             .collect();
-        let chosen = fitting.choose(&mut self.random);
-        let Some(copy) = chosen.and_then(|at| self.copies.remove(*at)) else {
+        let chosen = candidates.choose(&mut self.rng);
+        let Some(saved) = chosen.and_then(|at| self.images.remove(*at)) else {
             return false;
         };
-        self.relieve_all(cluster);
-        self.bury(cluster);
-        cluster.put_back(copy.number, &copy.image);
+        self.recover_all(cluster);
+        self.reap_exited(cluster);
+        cluster.restore_disks(saved.number, &saved.image);
         for number in 0..cluster.nodes.len() {
             cluster.restart(number);
         }
         true
     }
 
-    /// Ends all faults.
-    pub fn calm(&mut self, cluster: &mut SimCluster) {
-        self.relieve_all(cluster);
+    /// Ends all faults, restarts stopped processes and makes every node a desired voter.
+    pub fn heal(&mut self, cluster: &mut SimCluster) {
+        self.recover_all(cluster);
         cluster.voters = cluster.nodes.iter().map(|node| node.member.id).collect();
-        self.keep_up(cluster);
+        self.restart_all(cluster);
     }
 
-    /// Ends all faults but those of processes that have ended.
-    fn relieve_all(&mut self, cluster: &mut SimCluster) {
-        let reliefs = std::mem::take(&mut self.reliefs);
-        for relief in reliefs.values() {
-            relieve(cluster, relief);
+    /// Ends all faults, but does not restart processes that stopped on their own.
+    fn recover_all(&mut self, cluster: &mut SimCluster) {
+        let recoveries = std::mem::take(&mut self.recoveries);
+        for recovery in recoveries.values() {
+            recover(cluster, recovery);
         }
         for number in 0..cluster.nodes.len() {
-            relieve(cluster, &Relief::FastDisk(number));
-            relieve(cluster, &Relief::Space(number));
+            recover(cluster, &Recovery::FastDisk(number));
+            recover(cluster, &Recovery::FreeSpace(number));
             for other in 0..number {
-                relieve(cluster, &Relief::Release(number, other));
-                relieve(cluster, &Relief::Repair(number, other));
+                recover(cluster, &Recovery::Release(number, other));
+                recover(cluster, &Recovery::Repair(number, other));
             }
         }
-        relieve(cluster, &Relief::Weather);
-        relieve(cluster, &Relief::Delay);
+        recover(cluster, &Recovery::Packets);
+        recover(cluster, &Recovery::Delay);
     }
 
-    /// Starts every process that is down, and those that have ended by themselves.
-    pub fn keep_up(&mut self, cluster: &mut SimCluster) {
-        self.bury(cluster);
+    /// Restarts every process that is down or has stopped on its own.
+    pub fn restart_all(&mut self, cluster: &mut SimCluster) {
+        self.reap_exited(cluster);
         for number in 0..cluster.nodes.len() {
             cluster.restart(number);
         }
-        self.arrange(cluster);
+        self.reconcile_voters(cluster);
     }
 
-    fn later(&mut self, cluster: &SimCluster, millis: std::ops::Range<u64>, relief: Relief) {
-        let at = cluster.elapsed() + Duration::from_millis(self.random.random_range(millis));
-        self.drawn += 1;
-        self.reliefs.insert((at, self.drawn), relief);
+    fn schedule(&mut self, cluster: &SimCluster, millis: std::ops::Range<u64>, recovery: Recovery) {
+        let at = cluster.elapsed() + Duration::from_millis(self.rng.random_range(millis));
+        self.sequence += 1;
+        self.recoveries.insert((at, self.sequence), recovery);
     }
 
-    fn node(&mut self, cluster: &SimCluster) -> usize {
-        self.random.random_range(0..cluster.nodes.len())
+    fn random_node(&mut self, cluster: &SimCluster) -> usize {
+        self.rng.random_range(0..cluster.nodes.len())
     }
 
-    fn pair(&mut self, cluster: &SimCluster) -> (usize, usize) {
-        let one = self.node(cluster);
-        let other = (one + self.random.random_range(1..cluster.nodes.len())) % cluster.nodes.len();
-        (one, other)
+    fn random_pair(&mut self, cluster: &SimCluster) -> (usize, usize) {
+        let first = self.random_node(cluster);
+        let second = (first + self.rng.random_range(1..cluster.nodes.len())) % cluster.nodes.len();
+        (first, second)
     }
 
-    /// Draws the number of voters to come: any, or of seven nodes three, five, seven, and three again.
-    fn voters(&mut self, cluster: &SimCluster) -> usize {
-        let most = cluster.nodes.len();
+    /// Picks the next number of voters. Clusters of seven nodes cycle through three, five and
+    /// seven. Others use a random number.
+    fn next_voter_count(&mut self, cluster: &SimCluster) -> usize {
+        let max = cluster.nodes.len();
         match cluster.voters.len() {
-            _ if most < MOST => self.random.random_range(most.min(3)..=most),
-            present if present + 2 <= most => present + 2,
+            _ if max < MAX_NODES => self.rng.random_range(max.min(3)..=max),
+            current if current + 2 <= max => current + 2,
             _ => 3,
         }
     }
 
     fn inject(&mut self, cluster: &mut SimCluster, fault: Fault) -> bool {
-        cluster.note(format_args!("fault: {fault:?}"));
+        cluster.log(format_args!("fault: {fault:?}"));
         match fault {
             Fault::Partition => {
                 let mut order: Vec<usize> = (0..cluster.nodes.len()).collect();
-                order.shuffle(&mut self.random);
-                let (cut, rest) = order.split_at(self.random.random_range(1..order.len()));
-                for (&one, &other) in cut
+                order.shuffle(&mut self.rng);
+                let (cut, rest) = order.split_at(self.rng.random_range(1..order.len()));
+                for (&first, &other) in cut
                     .iter()
-                    .flat_map(|one| rest.iter().map(move |other| (one, other)))
+                    .flat_map(|first| rest.iter().map(move |other| (first, other)))
                 {
-                    self.cut(cluster, one, other);
+                    self.partition(cluster, first, other);
                 }
             }
             Fault::Link => {
-                let (one, other) = self.pair(cluster);
-                self.cut(cluster, one, other);
+                let (first, other) = self.random_pair(cluster);
+                self.partition(cluster, first, other);
             }
             Fault::OneWay => {
-                let (from, to) = self.pair(cluster);
-                self.cut_one_way(cluster, from, to);
+                let (from, to) = self.random_pair(cluster);
+                self.partition_one_way(cluster, from, to);
             }
-            Fault::Deaf => {
-                let node = self.node(cluster);
+            Fault::DropInbound => {
+                let node = self.random_node(cluster);
                 for other in (0..cluster.nodes.len()).filter(|other| *other != node) {
-                    self.cut_one_way(cluster, other, node);
+                    self.partition_one_way(cluster, other, node);
                 }
             }
-            Fault::Mute => {
-                let node = self.node(cluster);
+            Fault::DropOutbound => {
+                let node = self.random_node(cluster);
                 for other in (0..cluster.nodes.len()).filter(|other| *other != node) {
-                    self.cut_one_way(cluster, node, other);
+                    self.partition_one_way(cluster, node, other);
                 }
             }
             Fault::Hold => {
-                let (one, other) = self.pair(cluster);
-                let (a, b) = (name(cluster, one), name(cluster, other));
-                cluster.note(format_args!("{a} - {b} hold"));
+                let (first, other) = self.random_pair(cluster);
+                let (a, b) = (node_name(cluster, first), node_name(cluster, other));
+                cluster.log(format_args!("holding messages between {a} and {b}"));
                 cluster.sim().hold(a.as_str(), b.as_str());
-                self.later(cluster, 50..1200, Relief::Release(one, other));
+                self.schedule(cluster, 50..1200, Recovery::Release(first, other));
             }
             Fault::Delay => {
-                let longest = self.random.random_range(10..150);
+                let max_latency = self.rng.random_range(10..150);
                 cluster
                     .sim()
-                    .set_max_message_latency(Duration::from_millis(longest));
-                self.later(cluster, 200..2000, Relief::Delay);
+                    .set_max_message_latency(Duration::from_millis(max_latency));
+                self.schedule(cluster, 200..2000, Recovery::Delay);
             }
             Fault::Loss => {
                 cluster
-                    .weather
-                    .set(self.random.random_range(0.02..0.4), 0.0);
-                self.later(cluster, 200..2500, Relief::Weather);
+                    .packet_faults
+                    .set(self.rng.random_range(0.02..0.4), 0.0);
+                self.schedule(cluster, 200..2500, Recovery::Packets);
             }
-            Fault::Double => {
+            Fault::Duplicate => {
                 cluster
-                    .weather
-                    .set(0.01, self.random.random_range(0.05..0.6));
-                self.later(cluster, 200..2500, Relief::Weather);
+                    .packet_faults
+                    .set(0.01, self.rng.random_range(0.05..0.6));
+                self.schedule(cluster, 200..2500, Recovery::Packets);
             }
             Fault::Crash => {
-                let number = self.node(cluster);
+                let number = self.random_node(cluster);
                 cluster.crash(number);
-                self.later(cluster, 1..1500, Relief::Restart(number));
+                self.schedule(cluster, 1..1500, Recovery::Restart(number));
             }
             Fault::PowerLoss => {
                 for number in 0..cluster.nodes.len() {
                     cluster.crash(number);
-                    self.later(cluster, 1..1000, Relief::Restart(number));
+                    self.schedule(cluster, 1..1000, Recovery::Restart(number));
                 }
             }
             Fault::SlowDisk => {
-                let number = self.node(cluster);
-                let slowness = Duration::from_millis(self.random.random_range(5..300));
-                let (name, node) = (name(cluster, number), cluster.nodes.get(number));
-                node.inspect(|node| node.machine.set_slowness(slowness));
-                cluster.note(format_args!("the disk of {name} takes up to {slowness:?}"));
-                self.later(cluster, 200..3000, Relief::FastDisk(number));
+                let number = self.random_node(cluster);
+                let latency = Duration::from_millis(self.rng.random_range(5..300));
+                let (name, node) = (node_name(cluster, number), cluster.nodes.get(number));
+                node.inspect(|node| node.machine.set_sync_latency(latency));
+                cluster.log(format_args!("disk latency of {name} is up to {latency:?}"));
+                self.schedule(cluster, 200..3000, Recovery::FastDisk(number));
             }
             Fault::FailedSync => {
-                let number = self.node(cluster);
+                let number = self.random_node(cluster);
                 if let Some(node) = cluster.nodes.get_mut(number) {
                     node.machine.fail_next_sync();
-                    node.disk_hurt = true;
+                    node.disk_fault_injected = true;
                 }
             }
             Fault::FullDisk => {
-                let number = self.node(cluster);
-                // With a reserve left, no process may end.
-                let entirely = self.random.random_bool(0.3);
+                let number = self.random_node(cluster);
+                // As long as reserved space is left, no process may stop.
+                let completely_full = self.rng.random_bool(0.3);
                 if let Some(node) = cluster.nodes.get_mut(number) {
-                    node.machine.set_scarce(true);
-                    node.machine.set_full(entirely);
-                    node.disk_hurt |= entirely;
+                    node.machine.set_low_space(true);
+                    node.machine.set_full(completely_full);
+                    node.disk_fault_injected |= completely_full;
                 }
-                self.later(cluster, 100..1500, Relief::Space(number));
+                self.schedule(cluster, 100..1500, Recovery::FreeSpace(number));
             }
             Fault::ClockJump => {
-                let number = self.node(cluster);
-                let jump = SignedDuration::from_secs(self.random.random_range(-100_000..100_000));
+                let number = self.random_node(cluster);
+                let jump = SignedDuration::from_secs(self.rng.random_range(-100_000..100_000));
                 if let Some(node) = cluster.nodes.get_mut(number) {
-                    node.clock_off += jump;
+                    node.clock_offset += jump;
                 }
             }
             Fault::Election => {
-                let number = self.node(cluster);
-                cluster.pull(number, RaftTrigger::Elect);
+                let number = self.random_node(cluster);
+                cluster.trigger(number, RaftTrigger::Elect);
             }
-            Fault::HandOver => {
-                let number = self.node(cluster);
-                cluster.hand_over(number);
+            Fault::TransferLeader => {
+                let number = self.random_node(cluster);
+                cluster.transfer_leader(number);
             }
             Fault::Snapshot => {
-                let number = self.node(cluster);
-                cluster.pull(number, RaftTrigger::Snapshot);
+                let number = self.random_node(cluster);
+                cluster.trigger(number, RaftTrigger::Snapshot);
             }
             Fault::Churn => {
                 let ids: Vec<u64> = cluster.nodes.iter().map(|node| node.member.id).collect();
-                let voters = self.voters(cluster);
+                let voters = self.next_voter_count(cluster);
                 cluster.voters = ids
-                    .choose_multiple(&mut self.random, voters)
+                    .choose_multiple(&mut self.rng, voters)
                     .copied()
                     .collect();
-                cluster.note(format_args!("should vote: {:?}", cluster.voters));
+                cluster.log(format_args!("desired voters: {:?}", cluster.voters));
             }
-            Fault::Rot => {
-                let number = self.node(cluster);
-                self.later(cluster, 1..1000, Relief::Restart(number));
-                return cluster.rot(number);
+            Fault::BitRot => {
+                let number = self.random_node(cluster);
+                self.schedule(cluster, 1..1000, Recovery::Restart(number));
+                return cluster.corrupt_disk(number);
             }
-            Fault::OldCopy => return self.put_back(cluster),
+            Fault::StaleDisk => return self.restore_image(cluster),
             Fault::Purge => {
-                let number = self.node(cluster);
+                let number = self.random_node(cluster);
                 let probe = cluster.nodes.get(number).and_then(|node| node.probe());
                 if let Some(snapshot) = probe.and_then(|probe| probe.snapshot) {
-                    cluster.pull(number, RaftTrigger::Purge(snapshot.index));
+                    cluster.trigger(number, RaftTrigger::Purge(snapshot.index));
                 }
             }
         }
         true
     }
 
-    fn cut_one_way(&mut self, cluster: &mut SimCluster, from: usize, to: usize) {
-        let (a, b) = (name(cluster, from), name(cluster, to));
-        cluster.note(format_args!("{a} does not reach {b}"));
+    fn partition_one_way(&mut self, cluster: &mut SimCluster, from: usize, to: usize) {
+        let (a, b) = (node_name(cluster, from), node_name(cluster, to));
+        cluster.log(format_args!("one-way partition from {a} to {b}"));
         cluster.sim().partition_oneway(a.as_str(), b.as_str());
-        self.later(cluster, 100..2500, Relief::Repair(from, to));
+        self.schedule(cluster, 100..2500, Recovery::Repair(from, to));
     }
 
-    fn cut(&mut self, cluster: &mut SimCluster, one: usize, other: usize) {
-        let (a, b) = (name(cluster, one), name(cluster, other));
-        cluster.note(format_args!("{a} | {b}"));
+    fn partition(&mut self, cluster: &mut SimCluster, first: usize, other: usize) {
+        let (a, b) = (node_name(cluster, first), node_name(cluster, other));
+        cluster.log(format_args!("partition between {a} and {b}"));
         cluster.sim().partition(a.as_str(), b.as_str());
-        self.later(cluster, 100..2500, Relief::Repair(one, other));
+        self.schedule(cluster, 100..2500, Recovery::Repair(first, other));
     }
 }
 
-fn name(cluster: &SimCluster, number: usize) -> String {
+fn node_name(cluster: &SimCluster, number: usize) -> String {
     let node = cluster.nodes.get(number);
     node.map(|node| node.member.name.clone())
         .unwrap_or_default()
 }
 
-fn relieve(cluster: &mut SimCluster, relief: &Relief) {
-    match *relief {
-        Relief::Repair(one, other) => {
-            let (a, b) = (name(cluster, one), name(cluster, other));
+fn recover(cluster: &mut SimCluster, recovery: &Recovery) {
+    match *recovery {
+        Recovery::Repair(first, other) => {
+            let (a, b) = (node_name(cluster, first), node_name(cluster, other));
             cluster.sim().repair(a.as_str(), b.as_str());
         }
-        Relief::Release(one, other) => {
-            let (a, b) = (name(cluster, one), name(cluster, other));
+        Recovery::Release(first, other) => {
+            let (a, b) = (node_name(cluster, first), node_name(cluster, other));
             cluster.sim().release(a.as_str(), b.as_str());
         }
-        Relief::Delay => cluster
+        Recovery::Delay => cluster
             .sim()
             .set_max_message_latency(Duration::from_millis(6)),
-        Relief::Weather => cluster.weather.set(0.0, 0.0),
-        Relief::Restart(number) => cluster.restart(number),
-        Relief::FastDisk(number) => {
+        Recovery::Packets => cluster.packet_faults.set(0.0, 0.0),
+        Recovery::Restart(number) => cluster.restart(number),
+        Recovery::FastDisk(number) => {
             let node = cluster.nodes.get(number);
-            node.inspect(|node| node.machine.set_slowness(Duration::from_millis(2)));
+            node.inspect(|node| node.machine.set_sync_latency(Duration::from_millis(2)));
         }
-        Relief::Space(number) => {
+        Recovery::FreeSpace(number) => {
             let node = cluster.nodes.get(number);
             node.inspect(|node| {
-                node.machine.set_scarce(false);
+                node.machine.set_low_space(false);
                 node.machine.set_full(false);
             });
         }

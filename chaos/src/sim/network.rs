@@ -1,5 +1,7 @@
-//! The way between nodes: each question and each answer is one datagram of turmoil's network, which delays, reorders,
-//! holds and cuts; the [`PacketFaults`] loses and doubles some.
+//! Simulated peer transport.
+//!
+//! Each request and each response is one turmoil datagram. turmoil delays, reorders, holds and
+//! partitions datagrams, and [`PacketFaults`] drops and duplicates them.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -13,192 +15,200 @@ use turmoil::net::UdpSocket;
 
 /// Port that every node listens on.
 pub const PORT: u16 = 5686;
-/// Largest datagram.
-const LARGEST: usize = 1 << 20;
+/// Maximum datagram size in bytes.
+const MAX_DATAGRAM_BYTES: usize = 1 << 20;
 
-/// Loss and doubling of datagrams, beyond turmoil's own faults. A clone is another handle.
+/// Datagram loss and duplication, in addition to turmoil's own faults. Clones share the same state.
 #[derive(Clone, Debug)]
-pub struct PacketFaults(Arc<Mutex<Sky>>);
+pub struct PacketFaults(Arc<Mutex<PacketFaultState>>);
 
 #[derive(Debug)]
-struct Sky {
-    random: SmallRng,
+struct PacketFaultState {
+    rng: SmallRng,
     loss: f64,
-    double: f64,
+    duplication: f64,
     lost: u64,
-    doubled: u64,
+    duplicated: u64,
 }
 
 impl PacketFaults {
-    /// Fair weather.
+    /// Creates an instance with no loss and no duplication.
     pub fn new(seed: u64) -> Self {
-        Self(Arc::new(Mutex::new(Sky {
-            random: SmallRng::seed_from_u64(seed),
+        Self(Arc::new(Mutex::new(PacketFaultState {
+            rng: SmallRng::seed_from_u64(seed),
             loss: 0.0,
-            double: 0.0,
+            duplication: 0.0,
             lost: 0,
-            doubled: 0,
+            duplicated: 0,
         })))
     }
 
-    /// Shares of datagrams that get lost, and that arrive twice.
-    pub fn set(&self, loss: f64, double: f64) {
-        let mut sky = self.sky();
-        sky.loss = loss;
-        sky.double = double;
+    /// Sets the probabilities, from 0 to 1, that a datagram is dropped or duplicated.
+    pub fn set(&self, loss: f64, duplication: f64) {
+        let mut state = self.state();
+        state.loss = loss;
+        state.duplication = duplication;
     }
 
-    /// Datagrams that were lost and doubled.
-    pub fn damage(&self) -> (u64, u64) {
-        let sky = self.sky();
-        (sky.lost, sky.doubled)
+    /// Returns the number of dropped and duplicated datagrams.
+    pub fn counts(&self) -> (u64, u64) {
+        let state = self.state();
+        (state.lost, state.duplicated)
     }
 
-    /// Draws how often a datagram is sent: not at all, once or twice.
-    fn copies(&self, may_double: bool) -> usize {
-        let mut guard = self.sky();
-        let sky = &mut *guard;
-        if sky.loss > 0.0 && sky.random.random_bool(sky.loss) {
-            sky.lost += 1;
+    /// Picks how many times to send a datagram: 0, 1 or 2.
+    fn send_count(&self, may_duplicate: bool) -> usize {
+        let mut guard = self.state();
+        let state = &mut *guard;
+        if state.loss > 0.0 && state.rng.random_bool(state.loss) {
+            state.lost += 1;
             0
-        } else if may_double && sky.double > 0.0 && sky.random.random_bool(sky.double) {
-            sky.doubled += 1;
+        } else if may_duplicate
+            && state.duplication > 0.0
+            && state.rng.random_bool(state.duplication)
+        {
+            state.duplicated += 1;
             2
         } else {
             1
         }
     }
 
-    fn sky(&self) -> MutexGuard<'_, Sky> {
+    fn state(&self) -> MutexGuard<'_, PacketFaultState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Sender of the answer to a question.
-type Waiting = oneshot::Sender<Result<Vec<u8>, RpcError>>;
+/// Channel that delivers the response to the caller.
+type ResponseSender = oneshot::Sender<Result<Vec<u8>, RpcError>>;
 
-/// A question on its way out.
-struct Question {
+/// An RPC that is queued for sending.
+struct OutgoingRpc {
     to: String,
     target: u64,
     call: PeerRpc,
-    answer: Waiting,
+    response: ResponseSender,
 }
 
-/// Letter box of one node, for its calls to others.
+/// Queue of one node's outgoing RPCs.
 #[derive(Debug)]
 pub struct Mailbox {
-    questions: mpsc::UnboundedSender<Question>,
+    requests: mpsc::UnboundedSender<OutgoingRpc>,
 }
 
-/// Carrier of the letters; to be run beside the store.
+/// Sends and receives a node's datagrams. Must run alongside the store.
 pub struct MessageDispatcher {
-    questions: mpsc::UnboundedReceiver<Question>,
+    requests: mpsc::UnboundedReceiver<OutgoingRpc>,
     socket: UdpSocket,
-    weather: PacketFaults,
-    /// Number of the next question.
-    next: u64,
+    packet_faults: PacketFaults,
+    /// ID of the next request.
+    next_id: u64,
 }
 
 impl std::fmt::Debug for MessageDispatcher {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Carrier").finish_non_exhaustive()
+        f.debug_struct("MessageDispatcher").finish_non_exhaustive()
     }
 }
 
 impl Mailbox {
-    /// A letter box on the present host, and its carrier. No two lives of a node may have the same number: an answer
-    /// to the former must not be taken for one to the latter.
+    /// Creates a mailbox and its dispatcher on the current turmoil host.
+    ///
+    /// `incarnation` must be unique for each start of a node, so that a response to an earlier
+    /// process cannot match a request of this one.
     ///
     /// # Errors
-    /// When the port is taken.
+    /// Fails if the port is in use.
     pub async fn open(
-        weather: PacketFaults,
-        life: u32,
+        packet_faults: PacketFaults,
+        incarnation: u32,
     ) -> std::io::Result<(Self, MessageDispatcher)> {
-        let (sender, questions) = mpsc::unbounded_channel();
+        let (sender, requests) = mpsc::unbounded_channel();
         let socket = UdpSocket::bind(("0.0.0.0", PORT)).await?;
-        let post = Self { questions: sender };
-        let carrier = MessageDispatcher {
-            questions,
+        let mailbox = Self { requests: sender };
+        let dispatcher = MessageDispatcher {
+            requests,
             socket,
-            weather,
-            next: u64::from(life) << 32,
+            packet_faults,
+            next_id: u64::from(incarnation) << 32,
         };
-        Ok((post, carrier))
+        Ok((mailbox, dispatcher))
     }
 }
 
 impl Messages for Mailbox {
     fn call(&self, peer: &Member, call: PeerRpc) -> CallFuture {
-        let (sender, answer) = oneshot::channel();
+        let (sender, response) = oneshot::channel();
         let name = peer.name.clone();
-        let question = Question {
+        let request = OutgoingRpc {
             to: name.clone(),
             target: peer.id,
             call,
-            answer: sender,
+            response: sender,
         };
-        let sent = self.questions.send(question).is_ok();
+        let sent = self.requests.send(request).is_ok();
         Box::pin(async move {
-            let lost = |reason: &str| RpcError::Lost {
+            let no_response = |reason: &str| RpcError::NoResponse {
                 peer: name,
                 reason: reason.into(),
             };
             if !sent {
-                return Err(lost("this node ends"));
+                return Err(no_response("node is shutting down"));
             }
-            answer.await.unwrap_or_else(|_| Err(lost("no answer")))
+            response
+                .await
+                .unwrap_or_else(|_| Err(no_response("no response")))
         })
     }
 }
 
 impl MessageDispatcher {
-    /// Carries letters until the node ends. Questions of others go to the store.
+    /// Sends and receives datagrams until the node stops. Passes incoming requests to `store`.
     pub async fn run(mut self, store: Store) {
-        let mut waiting: BTreeMap<u64, (String, Waiting)> = BTreeMap::new();
-        let (answers, mut answered) = mpsc::unbounded_channel::<(SocketAddr, Vec<u8>)>();
-        let mut buffer = vec![0; LARGEST];
+        let mut pending: BTreeMap<u64, (String, ResponseSender)> = BTreeMap::new();
+        let (responses, mut response_receiver) = mpsc::unbounded_channel::<(SocketAddr, Vec<u8>)>();
+        let mut buffer = vec![0; MAX_DATAGRAM_BYTES];
         loop {
             tokio::select! {
                 biased;
-                question = self.questions.recv() => {
-                    let Some(Question { to, target, call, answer }) = question else { return };
-                    waiting.retain(|_, (_, answer)| !answer.is_closed());
-                    // Twice the same write would be two writes: nothing between real nodes doubles one.
-                    let copies = self.weather.copies(!matches!(call, PeerRpc::Forward(_)));
-                    let mut contents = target.to_be_bytes().to_vec();
-                    contents.extend_from_slice(&call.to_bytes());
-                    let letter = letter(b'?', self.next, &contents);
-                    self.send(&letter, (to.as_str(), PORT), copies).await;
-                    waiting.insert(self.next, (to, answer));
-                    self.next += 1;
+                request = self.requests.recv() => {
+                    let Some(OutgoingRpc { to, target, call, response }) = request else { return };
+                    pending.retain(|_, (_, response)| !response.is_closed());
+                    // Never duplicate a forwarded write. It would be applied twice, and the real
+                    // transport does not duplicate requests.
+                    let send_count = self.packet_faults.send_count(!matches!(call, PeerRpc::Forward(_)));
+                    let mut payload = target.to_be_bytes().to_vec();
+                    payload.extend_from_slice(&call.to_bytes());
+                    let datagram = encode_datagram(b'?', self.next_id, &payload);
+                    self.send(&datagram, (to.as_str(), PORT), send_count).await;
+                    pending.insert(self.next_id, (to, response));
+                    self.next_id += 1;
                 }
-                answer = answered.recv() => {
-                    let Some((to, letter)) = answer else { return };
-                    let copies = self.weather.copies(true);
-                    self.send(&letter, to, copies).await;
+                response = response_receiver.recv() => {
+                    let Some((to, datagram)) = response else { return };
+                    let send_count = self.packet_faults.send_count(true);
+                    self.send(&datagram, to, send_count).await;
                 }
                 received = self.socket.recv_from(&mut buffer) => {
                     let Ok((length, from)) = received else { continue };
-                    let Some((kind, number, contents)) = open(buffer.get(..length)) else { continue };
+                    let Some((kind, id, payload)) = decode_datagram(buffer.get(..length)) else { continue };
                     if kind == b'?' {
-                        let Some((target, call)) = question(contents) else { continue };
-                        let (store, answers) = (store.clone(), answers.clone());
+                        let Some((target, call)) = decode_request(payload) else { continue };
+                        let (store, responses) = (store.clone(), responses.clone());
                         tokio::task::spawn_local(async move {
-                            let letter = match store.answer(target, call).await {
-                                Ok(answer) => letter(b'+', number, &answer),
-                                Err(error) => letter(b'-', number, error.to_string().as_bytes()),
+                            let datagram = match store.handle_rpc(target, call).await {
+                                Ok(response) => encode_datagram(b'+', id, &response),
+                                Err(error) => encode_datagram(b'-', id, error.to_string().as_bytes()),
                             };
-                            // Nobody sends it when the node ends.
-                            let _ = answers.send((from, letter));
+                            // If the node is stopping, the response is dropped.
+                            let _ = responses.send((from, datagram));
                         });
-                    } else if let Some((peer, answer)) = waiting.remove(&number) {
-                        let _ = answer.send(if kind == b'+' {
-                            Ok(contents.to_vec())
+                    } else if let Some((peer, response)) = pending.remove(&id) {
+                        let _ = response.send(if kind == b'+' {
+                            Ok(payload.to_vec())
                         } else {
-                            let reason = String::from_utf8_lossy(contents).into_owned();
-                            Err(RpcError::Refused { peer, reason })
+                            let reason = String::from_utf8_lossy(payload).into_owned();
+                            Err(RpcError::Rejected { peer, reason })
                         });
                     }
                 }
@@ -206,28 +216,33 @@ impl MessageDispatcher {
         }
     }
 
-    async fn send(&self, letter: &[u8], to: impl turmoil::ToSocketAddrs + Clone, copies: usize) {
-        for _ in 0..copies {
-            // A datagram that cannot be sent is lost.
-            let _ = self.socket.send_to(letter, to.clone()).await;
+    async fn send(
+        &self,
+        datagram: &[u8],
+        to: impl turmoil::ToSocketAddrs + Clone,
+        send_count: usize,
+    ) {
+        for _ in 0..send_count {
+            // A send error counts as a lost datagram.
+            let _ = self.socket.send_to(datagram, to.clone()).await;
         }
     }
 }
 
-fn letter(kind: u8, number: u64, contents: &[u8]) -> Vec<u8> {
-    let mut letter = vec![kind];
-    letter.extend_from_slice(&number.to_be_bytes());
-    letter.extend_from_slice(contents);
-    letter
+fn encode_datagram(kind: u8, id: u64, payload: &[u8]) -> Vec<u8> {
+    let mut datagram = vec![kind];
+    datagram.extend_from_slice(&id.to_be_bytes());
+    datagram.extend_from_slice(payload);
+    datagram
 }
 
-fn question(contents: &[u8]) -> Option<(u64, PeerRpc)> {
-    let (target, call) = contents.split_first_chunk::<8>()?;
+fn decode_request(payload: &[u8]) -> Option<(u64, PeerRpc)> {
+    let (target, call) = payload.split_first_chunk::<8>()?;
     Some((u64::from_be_bytes(*target), PeerRpc::from_bytes(call)?))
 }
 
-fn open(letter: Option<&[u8]>) -> Option<(u8, u64, &[u8])> {
-    let (kind, rest) = letter?.split_first()?;
-    let (number, contents) = rest.split_first_chunk::<8>()?;
-    Some((*kind, u64::from_be_bytes(*number), contents))
+fn decode_datagram(datagram: Option<&[u8]>) -> Option<(u8, u64, &[u8])> {
+    let (kind, rest) = datagram?.split_first()?;
+    let (id, payload) = rest.split_first_chunk::<8>()?;
+    Some((*kind, u64::from_be_bytes(*id), payload))
 }

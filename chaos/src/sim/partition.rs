@@ -1,120 +1,141 @@
-//! Waits of clients while some links are cut and a majority of nodes still reach one another.
+//! Measures write availability during partial partitions that leave a majority connected.
 
 use std::time::Duration;
 
 use crate::sim::cluster::{SimCluster, SimNode};
 use crate::sim::trace::Trace;
 
-/// Time for which the links are cut, and for which they are whole again; simulated.
-const CUT: Duration = Duration::from_secs(6);
-/// In which a new cluster has elected a leader and takes writes.
-const START: Duration = Duration::from_secs(10);
+/// Simulated duration of the partition, and of the observation period after it heals.
+const PARTITION_DURATION: Duration = Duration::from_secs(6);
+/// Time allowed for a new cluster to elect a leader and accept writes.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Links that are cut among three nodes. In each case two nodes at least reach each other both ways.
+/// A partial partition of three nodes. At least two nodes can always reach each other in both
+/// directions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PartitionKind {
-    /// The leader hears nobody, but all hear it.
-    DeafLeader,
-    /// The leader hears all, but nobody hears it.
-    MuteLeader,
-    /// A follower hears nobody, but all hear it.
-    DeafFollower,
-    /// A follower hears all, but nobody hears it.
-    MuteFollower,
-    /// The leader and a follower do not reach each other; the other follower reaches both.
+    /// The leader can send but not receive.
+    LeaderCannotReceive,
+    /// The leader can receive but not send.
+    LeaderCannotSend,
+    /// One follower can send but not receive.
+    FollowerCannotReceive,
+    /// One follower can receive but not send.
+    FollowerCannotSend,
+    /// The leader and one follower cannot reach each other. The other follower reaches both.
     LeaderLink,
-    /// The leader does not hear a follower, which hears it; the other follower reaches both.
-    Unheard,
-    /// The followers do not reach each other; the leader reaches both.
+    /// Messages from one follower to the leader are dropped. All other links work.
+    FollowerToLeader,
+    /// The followers cannot reach each other. The leader reaches both.
     FollowerLink,
 }
 
-/// All of them.
-pub const CUTS: [PartitionKind; 7] = [
-    PartitionKind::DeafLeader,
-    PartitionKind::MuteLeader,
-    PartitionKind::DeafFollower,
-    PartitionKind::MuteFollower,
+/// All partition kinds.
+pub const PARTITION_KINDS: [PartitionKind; 7] = [
+    PartitionKind::LeaderCannotReceive,
+    PartitionKind::LeaderCannotSend,
+    PartitionKind::FollowerCannotReceive,
+    PartitionKind::FollowerCannotSend,
     PartitionKind::LeaderLink,
-    PartitionKind::Unheard,
+    PartitionKind::FollowerToLeader,
     PartitionKind::FollowerLink,
 ];
 
 impl PartitionKind {
-    /// From whom to whom nothing arrives, and whose clients should be served.
-    fn of(self, leader: usize, one: usize, other: usize) -> (Vec<(usize, usize)>, Vec<usize>) {
+    /// Returns the `(from, to)` links to drop and the nodes whose clients should still be served.
+    fn links(
+        self,
+        leader: usize,
+        first: usize,
+        second: usize,
+    ) -> (Vec<(usize, usize)>, Vec<usize>) {
         match self {
-            Self::DeafLeader => (vec![(one, leader), (other, leader)], vec![one, other]),
-            Self::MuteLeader => (vec![(leader, one), (leader, other)], vec![one, other]),
-            Self::DeafFollower => (vec![(leader, one), (other, one)], vec![leader, other]),
-            Self::MuteFollower => (vec![(one, leader), (one, other)], vec![leader, other]),
-            Self::LeaderLink => (vec![(leader, one), (one, leader)], vec![leader, one, other]),
-            Self::Unheard => (vec![(one, leader)], vec![leader, one, other]),
-            Self::FollowerLink => (vec![(one, other), (other, one)], vec![leader, one, other]),
+            Self::LeaderCannotReceive => {
+                (vec![(first, leader), (second, leader)], vec![first, second])
+            }
+            Self::LeaderCannotSend => {
+                (vec![(leader, first), (leader, second)], vec![first, second])
+            }
+            Self::FollowerCannotReceive => {
+                (vec![(leader, first), (second, first)], vec![leader, second])
+            }
+            Self::FollowerCannotSend => {
+                (vec![(first, leader), (first, second)], vec![leader, second])
+            }
+            Self::LeaderLink => (
+                vec![(leader, first), (first, leader)],
+                vec![leader, first, second],
+            ),
+            Self::FollowerToLeader => (vec![(first, leader)], vec![leader, first, second]),
+            Self::FollowerLink => (
+                vec![(first, second), (second, first)],
+                vec![leader, first, second],
+            ),
         }
     }
 }
 
-/// The longest time in which clients of a node that should be served had no write acknowledged, from the cut until a
-/// while after it was mended.
+/// Returns the longest time without an acknowledged write on any node that should stay available.
+/// Measures from the start of the partition until some time after it heals.
 ///
 /// # Errors
-/// When the cluster does not start, or a process ends.
-pub fn longest(seed: u64, cut: PartitionKind) -> Result<Duration, String> {
+/// Fails if the cluster does not start or a process exits.
+pub fn max_write_gap(seed: u64, kind: PartitionKind) -> Result<Duration, String> {
     let mut cluster = SimCluster::start(seed, 3, 0, 2, Trace::new(false));
-    let leader = leader(&mut cluster)?;
-    let (cuts, served) = cut.of(leader, (leader + 1) % 3, (leader + 2) % 3);
+    let leader = wait_for_leader(&mut cluster)?;
+    let (links, available) = kind.links(leader, (leader + 1) % 3, (leader + 2) % 3);
     let name = |number: usize| format!("n{}", number + 1);
-    for (from, to) in &cuts {
+    for (from, to) in &links {
         cluster.sim().partition_oneway(name(*from), name(*to));
     }
-    let mut waits = Waits::new(&cluster, served);
-    let mended = cluster.elapsed() + CUT;
-    waits.follow(&mut cluster, mended)?;
-    for (from, to) in &cuts {
+    let mut gaps = WriteGaps::new(&cluster, available);
+    let heal_at = cluster.elapsed() + PARTITION_DURATION;
+    gaps.run_until(&mut cluster, heal_at)?;
+    for (from, to) in &links {
         cluster.sim().repair_oneway(name(*from), name(*to));
     }
-    waits.follow(&mut cluster, mended + CUT)?;
-    Ok(waits.longest)
+    gaps.run_until(&mut cluster, heal_at + PARTITION_DURATION)?;
+    Ok(gaps.max)
 }
 
-/// The longest time in which clients of a node had no write acknowledged, from the restart of a follower while the other
-/// one has been down for a while.
+/// Returns the longest time without an acknowledged write after one follower restarts while the
+/// other has been down for some time.
 ///
 /// # Errors
-/// When the cluster does not start, or a process ends.
-pub fn after_restart(seed: u64) -> Result<Duration, String> {
+/// Fails if the cluster does not start or a process exits.
+pub fn max_write_gap_after_restart(seed: u64) -> Result<Duration, String> {
     let mut cluster = SimCluster::start(seed, 3, 0, 2, Trace::new(false));
-    let leader = leader(&mut cluster)?;
-    let (one, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    cluster.crash(other);
-    let down = cluster.elapsed() + CUT;
-    Waits::new(&cluster, Vec::new()).follow(&mut cluster, down)?;
-    cluster.crash(one);
-    cluster.restart(one);
-    let mut waits = Waits::new(&cluster, vec![leader, one]);
-    waits.follow(&mut cluster, down + CUT)?;
-    Ok(waits.longest)
+    let leader = wait_for_leader(&mut cluster)?;
+    let (first, second) = ((leader + 1) % 3, (leader + 2) % 3);
+    cluster.crash(second);
+    let down = cluster.elapsed() + PARTITION_DURATION;
+    WriteGaps::new(&cluster, Vec::new()).run_until(&mut cluster, down)?;
+    cluster.crash(first);
+    cluster.restart(first);
+    let mut gaps = WriteGaps::new(&cluster, vec![leader, first]);
+    gaps.run_until(&mut cluster, down + PARTITION_DURATION)?;
+    Ok(gaps.max)
 }
 
-/// Counts how often leadership moves while a follower is down for a moment, again and again, and nothing else is wrong.
+/// Counts leader changes while one follower repeatedly goes down for a short time, with no other
+/// faults.
 ///
 /// # Errors
-/// When the cluster does not start, or a process ends.
-pub fn moves(seed: u64) -> Result<u64, String> {
+/// Fails if the cluster does not start or a process exits.
+pub fn count_leader_changes(seed: u64) -> Result<u64, String> {
     let mut cluster = SimCluster::start(seed, 3, 0, 2, Trace::new(false));
-    let leader = leader(&mut cluster)?;
+    let leader = wait_for_leader(&mut cluster)?;
     let follower = (leader + 1) % 3;
     let before = term(&cluster);
-    for time in 0..10 {
+    for round in 0..10 {
         let until =
             |cluster: &SimCluster, millis| cluster.elapsed() + Duration::from_millis(millis);
         cluster.crash(follower);
-        let back = until(&cluster, 800 + 50 * time);
-        Waits::new(&cluster, Vec::new()).follow(&mut cluster, back)?;
+        let restart_at = until(&cluster, 800 + 50 * round);
+        WriteGaps::new(&cluster, Vec::new()).run_until(&mut cluster, restart_at)?;
         cluster.restart(follower);
         let settled = until(&cluster, 1500);
-        Waits::new(&cluster, Vec::new()).follow(&mut cluster, settled)?;
+        WriteGaps::new(&cluster, Vec::new()).run_until(&mut cluster, settled)?;
     }
     Ok(term(&cluster) - before)
 }
@@ -124,48 +145,58 @@ fn term(cluster: &SimCluster) -> u64 {
     probes.map(|probe| probe.term).max().unwrap_or(0)
 }
 
-/// Returns the number of the leader, once clients of all nodes are served.
-fn leader(cluster: &mut SimCluster) -> Result<usize, String> {
-    while cluster.elapsed() < START {
+/// Waits until every node has acknowledged a write, and returns the index of the leader.
+fn wait_for_leader(cluster: &mut SimCluster) -> Result<usize, String> {
+    while cluster.elapsed() < STARTUP_TIMEOUT {
         cluster.step()?;
-        let served = cluster.nodes.iter().all(|node| node.seat.served() > 0);
-        let leads = |node: &SimNode| node.probe().is_some_and(|probe| probe.leads);
-        if let Some(leader) = cluster.nodes.iter().position(leads).filter(|_| served) {
+        let all_serving = cluster
+            .nodes
+            .iter()
+            .all(|node| node.handle.acknowledged_writes() > 0);
+        let is_leader = |node: &SimNode| node.probe().is_some_and(|probe| probe.is_leader);
+        if let Some(leader) = cluster
+            .nodes
+            .iter()
+            .position(is_leader)
+            .filter(|_| all_serving)
+        {
             return Ok(leader);
         }
     }
-    Err(format!("not all nodes take writes within {START:?}"))
+    Err(format!(
+        "not all nodes accepted writes within {STARTUP_TIMEOUT:?}"
+    ))
 }
 
-/// Waits of clients of some nodes for the next acknowledged write.
-struct Waits {
-    /// Node, writes so far, since when.
+/// Tracks the longest gap between acknowledged writes on a set of nodes.
+struct WriteGaps {
+    /// Node index, acknowledged writes so far, and time of the last one.
     nodes: Vec<(usize, u64, Duration)>,
-    longest: Duration,
+    max: Duration,
 }
 
-impl Waits {
+impl WriteGaps {
     fn new(cluster: &SimCluster, nodes: Vec<usize>) -> Self {
         let now = cluster.elapsed();
         Self {
             nodes: nodes.into_iter().map(|number| (number, 0, now)).collect(),
-            longest: Duration::ZERO,
+            max: Duration::ZERO,
         }
     }
 
-    fn follow(&mut self, cluster: &mut SimCluster, end: Duration) -> Result<(), String> {
+    fn run_until(&mut self, cluster: &mut SimCluster, end: Duration) -> Result<(), String> {
         while cluster.elapsed() < end {
             cluster.step()?;
             let now = cluster.elapsed();
-            for (number, known, since) in &mut self.nodes {
+            for (number, last_writes, since) in &mut self.nodes {
                 let node = cluster.nodes.get(*number);
-                let served = node.map_or(0, |node| node.seat.served());
-                self.longest = self.longest.max(now - *since);
-                if served != *known {
-                    (*known, *since) = (served, now);
+                let writes = node.map_or(0, |node| node.handle.acknowledged_writes());
+                self.max = self.max.max(now - *since);
+                if writes != *last_writes {
+                    (*last_writes, *since) = (writes, now);
                 }
             }
-            if let Some((_, reason)) = cluster.ended().first() {
+            if let Some((_, reason)) = cluster.exited().first() {
                 return Err(reason.clone());
             }
         }

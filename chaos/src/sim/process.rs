@@ -1,4 +1,5 @@
-//! Process in the turmoil host of a node: the real store, its clients, its watcher; and how the driver speaks to it.
+//! The process that runs in a node's turmoil host: the real store, its clients and its watcher.
+//! Also defines how the simulation driver controls it.
 
 use std::collections::BTreeSet;
 use std::pin::Pin;
@@ -17,114 +18,115 @@ use crate::sim::network::{Mailbox, PacketFaults};
 use crate::sim::trace::Trace;
 use crate::sim::workload::{self, SimClient};
 
-/// Command of the driver to a process.
+/// Command from the simulation driver to a process.
 #[derive(Clone, Debug)]
 pub(super) enum DriverCommand {
-    Pull(RaftTrigger),
-    /// Make these nodes the voters, if it leads.
-    Change(Vec<Member>),
-    /// Have this node lead instead, if it leads.
-    HandOver(u64),
+    Trigger(RaftTrigger),
+    /// Changes the voters to these nodes, if this node is the leader.
+    ChangeVoters(Vec<Member>),
+    /// Transfers leadership to the given node, if this node is the leader.
+    TransferLeader(u64),
 }
 
-/// State of the process in the turmoil host of a node, as far as others see it.
+/// State of a node's process that the driver can access.
 #[derive(Debug, Default)]
 pub(super) struct ProcessState {
     pub(super) store: Option<Store>,
-    pub(super) life: u32,
-    pub(super) orders: Option<mpsc::UnboundedSender<DriverCommand>>,
-    /// Identity of the node: one that has lost its disk comes back as another.
+    pub(super) incarnation: u32,
+    pub(super) commands: Option<mpsc::UnboundedSender<DriverCommand>>,
+    /// Identity of the node. It changes when the node loses its disk.
     pub(super) member: Option<Member>,
-    /// Whether it waits to be added.
+    /// Whether the node waits to be added to the cluster.
     pub(super) join: bool,
-    /// Why the node's process ended by itself.
-    pub(super) ended: Option<String>,
-    /// Whether it refuses to serve with what is on its disk.
-    pub(super) damaged: bool,
-    /// Writes that its clients had acknowledged, in all its lives.
-    pub(super) served: u64,
-    pub(super) objection: Option<String>,
-    pub(super) enough: bool,
+    /// Reason why the process stopped on its own.
+    pub(super) exit_reason: Option<String>,
+    /// Whether the process stopped because its data is corrupt or was rolled back.
+    pub(super) unusable_disk: bool,
+    /// Number of writes acknowledged to the node's clients, across all incarnations.
+    pub(super) acknowledged_writes: u64,
+    pub(super) violation: Option<String>,
+    pub(super) clients_stopped: bool,
     pub(super) finishing: bool,
-    pub(super) finished: Option<FinalState>,
+    pub(super) final_state: Option<FinalState>,
 }
 
 /// Final state of a node: its revision and all its keys.
 pub type FinalState = (u64, std::collections::BTreeMap<String, String>);
 
-/// A node's place in the run. A clone is another handle.
+/// Handle to a node's process. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct SimNodeHandle {
     /// Name of the node.
     pub name: String,
-    chair: Arc<Mutex<ProcessState>>,
-    follower: Arc<Mutex<WatcherReplica>>,
+    state: Arc<Mutex<ProcessState>>,
+    replica: Arc<Mutex<WatcherReplica>>,
 }
 
 impl SimNodeHandle {
     pub(super) fn new(name: String) -> Self {
         Self {
             name,
-            chair: Arc::default(),
-            follower: Arc::default(),
+            state: Arc::default(),
+            replica: Arc::default(),
         }
     }
 
-    /// Whether clients should stop asking.
-    pub fn enough(&self) -> bool {
-        self.chair().enough
+    /// Returns whether clients should stop sending requests.
+    pub fn clients_stopped(&self) -> bool {
+        self.state().clients_stopped
     }
 
-    /// Notes that a write of a client was acknowledged.
-    pub fn serve(&self) {
-        self.chair().served += 1;
+    /// Records that a client's write was acknowledged.
+    pub fn record_acknowledged_write(&self) {
+        self.state().acknowledged_writes += 1;
     }
 
-    /// Number of writes that were acknowledged to clients of this node.
-    pub fn served(&self) -> u64 {
-        self.chair().served
+    /// Returns the number of writes acknowledged to this node's clients.
+    pub fn acknowledged_writes(&self) -> u64 {
+        self.state().acknowledged_writes
     }
 
-    /// Reports something that must not be.
-    pub fn object(&self, what: String) {
-        self.chair().objection.get_or_insert(what);
+    /// Reports a violation. Only the first one is kept.
+    pub fn report_violation(&self, message: String) {
+        self.state().violation.get_or_insert(message);
     }
 
-    /// The node's watcher; it outlives the node's process, as a remote one would.
-    pub fn follower(&self) -> MutexGuard<'_, WatcherReplica> {
-        self.follower.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Returns the replica of the node's watcher. It outlives the process, like the replica of a
+    /// remote watcher.
+    pub fn replica(&self) -> MutexGuard<'_, WatcherReplica> {
+        self.replica.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn order(&self, order: DriverCommand) {
-        if let Some(orders) = &self.chair().orders {
-            // A process that has just ended takes no orders.
-            let _ = orders.send(order);
+    pub(super) fn send_command(&self, command: DriverCommand) {
+        if let Some(commands) = &self.state().commands {
+            // The process may have just stopped.
+            let _ = commands.send(command);
         }
     }
 
-    pub(super) fn chair(&self) -> MutexGuard<'_, ProcessState> {
-        self.chair.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn state(&self) -> MutexGuard<'_, ProcessState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Task that runs on a node beside its store, until the node's process ends.
+/// An extra task that runs alongside a node's store until the process stops.
 pub type NodeTask = fn(Store) -> Pin<Box<dyn Future<Output = ()>>>;
 
-/// Settings and records that all nodes of a run share.
+/// Settings and records shared by all nodes of a run.
 #[derive(Clone, Debug)]
 pub(super) struct SharedRunState {
     pub(super) seed: u64,
     pub(super) members: Vec<Member>,
     pub(super) clients: u32,
-    pub(super) beside: Option<NodeTask>,
-    pub(super) weather: PacketFaults,
+    pub(super) extra_task: Option<NodeTask>,
+    pub(super) packet_faults: PacketFaults,
     pub(super) recorder: Recorder,
     pub(super) batches: ObservedBatches,
     pub(super) trace: Trace,
 }
 
-/// A node's configuration: small snapshots, often; small chunks; a short ring. One node in two has an entry for each
-/// command, and so several under way.
+/// Returns a configuration with frequent small snapshots, small chunks and a short watch history.
+/// Half of the nodes use one log entry per command, so that several entries are in flight.
 fn config(seed: u64, member: &Member, members: Vec<Member>) -> StoreConfig {
     let mut config = StoreConfig::replicated(
         member,
@@ -134,14 +136,14 @@ fn config(seed: u64, member: &Member, members: Vec<Member>) -> StoreConfig {
     );
     config.ring = 8;
     if (seed ^ member.id).count_ones().is_multiple_of(2) {
-        config.entry_commands = 1;
+        config.max_commands_per_entry = 1;
     }
     config.snapshot_every = 25;
     config.snapshot_keep = 5;
-    config.snapshot_chunk = 300;
-    config.patience = Duration::from_secs(2);
-    config.compare_every = Duration::from_millis(700);
-    config.timing = RaftTimeouts {
+    config.snapshot_chunk_bytes = 300;
+    config.request_timeout = Duration::from_secs(2);
+    config.consistency_check_interval = Duration::from_millis(700);
+    config.timeouts = RaftTimeouts {
         heartbeat: Duration::from_millis(50),
         election_min: Duration::from_millis(120),
         election_max: Duration::from_millis(240),
@@ -149,82 +151,83 @@ fn config(seed: u64, member: &Member, members: Vec<Member>) -> StoreConfig {
     config
 }
 
-/// The process of a node, from its start to its end.
-pub(super) async fn process(
-    common: SharedRunState,
+/// Runs one incarnation of a node's process.
+pub(super) async fn run_process(
+    shared: SharedRunState,
     machine: SimMachine,
-    seat: SimNodeHandle,
+    handle: SimNodeHandle,
 ) -> turmoil::Result {
-    let (life, member, join) = {
-        let mut chair = seat.chair();
-        chair.life += 1;
-        let member = chair.member.clone().ok_or("a node without a name")?;
-        (chair.life, member, chair.join)
+    let (incarnation, member, join) = {
+        let mut state = handle.state();
+        state.incarnation += 1;
+        let member = state.member.clone().ok_or("node has no identity")?;
+        (state.incarnation, member, state.join)
     };
-    let (post, carrier) = Mailbox::open(common.weather.clone(), life).await?;
-    let mut config = config(common.seed, &member, common.members.clone());
+    let (mailbox, dispatcher) = Mailbox::open(shared.packet_faults.clone(), incarnation).await?;
+    let mut config = config(shared.seed, &member, shared.members.clone());
     config.join = join;
-    let store = match Store::open_simulated(config, PeerTransport::messages(post), &machine).await {
-        Ok(store) => store,
-        Err(error) => {
-            let mut chair = seat.chair();
-            chair.damaged = matches!(error, OpenError::Damaged { .. });
-            chair.ended = Some(error.to_string());
-            return Ok(());
-        }
-    };
-    let (orders, mut ordered) = mpsc::unbounded_channel();
+    let store =
+        match Store::open_simulated(config, PeerTransport::messages(mailbox), &machine).await {
+            Ok(store) => store,
+            Err(error) => {
+                let mut state = handle.state();
+                state.unusable_disk = matches!(error, OpenError::Corrupt { .. });
+                state.exit_reason = Some(error.to_string());
+                return Ok(());
+            }
+        };
+    let (commands, mut command_receiver) = mpsc::unbounded_channel();
     {
-        let mut chair = seat.chair();
-        chair.store = Some(store.clone());
-        chair.orders = Some(orders);
+        let mut state = handle.state();
+        state.store = Some(store.clone());
+        state.commands = Some(commands);
     }
-    tokio::task::spawn_local(carrier.run(store.clone()));
+    tokio::task::spawn_local(dispatcher.run(store.clone()));
     tokio::task::spawn_local(workload::watch(
         store.clone(),
-        seat.clone(),
-        common.batches.clone(),
+        handle.clone(),
+        shared.batches.clone(),
     ));
-    if let Some(beside) = common.beside {
-        tokio::task::spawn_local(beside(store.clone()));
+    if let Some(extra_task) = shared.extra_task {
+        tokio::task::spawn_local(extra_task(store.clone()));
     }
-    for number in 0..common.clients {
-        let name = format!("{}-{life}-{number}", member.name);
-        let seed = common.seed ^ (member.id.rotate_left(17) + u64::from(life * 32 + number));
+    for number in 0..shared.clients {
+        let name = format!("{}-{incarnation}-{number}", member.name);
+        let seed = shared.seed ^ (member.id.rotate_left(17) + u64::from(incarnation * 32 + number));
         let client = SimClient::new(
             name,
             seed,
-            common.recorder.clone(),
-            seat.clone(),
-            common.trace.clone(),
+            shared.recorder.clone(),
+            handle.clone(),
+            shared.trace.clone(),
         );
         tokio::task::spawn_local(client.run(store.clone()));
     }
-    tokio::task::spawn_local(finisher(
+    tokio::task::spawn_local(report_final_state(
         store.clone(),
-        seat.clone(),
-        common.recorder.clone(),
+        handle.clone(),
+        shared.recorder.clone(),
     ));
     loop {
         tokio::select! {
             biased;
             end = store.stopped() => {
-                let mut chair = seat.chair();
-                chair.damaged = matches!(end, Some(Error::Outdated(_)));
-                let reason = end.map_or_else(|| "it was shut down".into(), |error| error.to_string());
-                chair.ended = Some(reason);
+                let mut state = handle.state();
+                state.unusable_disk = matches!(end, Some(Error::Outdated(_)));
+                let reason = end.map_or_else(|| "shut down".into(), |error| error.to_string());
+                state.exit_reason = Some(reason);
                 return Ok(());
             }
-            order = ordered.recv() => match order {
-                Some(DriverCommand::Pull(lever)) => store.pull(lever).await,
-                Some(DriverCommand::Change(members)) => {
-                    tokio::task::spawn_local(change(store.clone(), members, common.trace.clone()));
+            command = command_receiver.recv() => match command {
+                Some(DriverCommand::Trigger(trigger)) => store.trigger(trigger).await,
+                Some(DriverCommand::ChangeVoters(members)) => {
+                    tokio::task::spawn_local(change_voters(store.clone(), members, shared.trace.clone()));
                 }
-                Some(DriverCommand::HandOver(heir)) => {
-                    let (store, trace) = (store.clone(), common.trace.clone());
+                Some(DriverCommand::TransferLeader(target)) => {
+                    let (store, trace) = (store.clone(), shared.trace.clone());
                     tokio::task::spawn_local(async move {
-                        let handed = store.hand_over(heir).await;
-                        trace.line(format_args!("leadership goes to {heir}: {handed:?}"));
+                        let result = store.transfer_leader(target).await;
+                        trace.line(format_args!("transfer leadership to {target}: {result:?}"));
                     });
                 }
                 None => return Ok(()),
@@ -233,32 +236,32 @@ pub(super) async fn process(
     }
 }
 
-/// Makes these nodes the voters; adds those that are not members first.
-async fn change(store: Store, wanted: Vec<Member>, trace: Trace) {
+/// Makes the given nodes the voters. Nodes that are not members are added as learners first.
+async fn change_voters(store: Store, desired: Vec<Member>, trace: Trace) {
     let members = store.members().borrow().clone();
-    for member in &wanted {
+    for member in &desired {
         if members.nodes.iter().all(|node| node.id != member.id) {
             let added = store.add_learner(member).await;
-            trace.line(format_args!("add {}: {added:?}", member.name));
+            trace.line(format_args!("add learner {}: {added:?}", member.name));
             if added.is_err() {
                 return;
             }
         }
     }
-    let voters: BTreeSet<u64> = wanted.iter().map(|member| member.id).collect();
+    let voters: BTreeSet<u64> = desired.iter().map(|member| member.id).collect();
     let changed = store.change_voters(voters).await;
-    trace.line(format_args!("change of voters: {changed:?}"));
+    trace.line(format_args!("change voters: {changed:?}"));
 }
 
-/// At the end of the run: writes and reads until both succeed.
-async fn finisher(store: Store, seat: SimNodeHandle, recorder: Recorder) {
+/// At the end of the run, retries a write and a read until both succeed.
+async fn report_final_state(store: Store, handle: SimNodeHandle, recorder: Recorder) {
     loop {
         tokio::time::sleep(Duration::from_millis(20)).await;
-        if !seat.chair().finishing {
+        if !handle.state().finishing {
             continue;
         }
-        if let Ok((revision, contents)) = workload::finish(&store, &seat.name, &recorder).await {
-            seat.chair().finished = Some((revision.0, contents));
+        if let Ok((revision, contents)) = workload::finish(&store, &handle.name, &recorder).await {
+            handle.state().final_state = Some((revision.0, contents));
             return;
         }
     }

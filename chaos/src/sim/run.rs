@@ -1,4 +1,4 @@
-//! Run of a seed: a phase under faults, a phase without, and the verdict.
+//! Runs one seed: a phase with faults, a phase without, and the final checks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -10,231 +10,234 @@ use crate::sim::cluster::SimCluster;
 use crate::sim::nemesis::{FAULTS, Fault, Nemesis};
 use crate::sim::trace::Trace;
 
-/// Simulated milliseconds between two looks at all nodes.
-const LOOK: u64 = 2;
-/// Simulated time in which a cluster without faults must have taken a fresh write at every node.
-const CONVERGENCE: Duration = Duration::from_secs(40);
+/// Simulated milliseconds between invariant checks.
+const CHECK_INTERVAL_MS: u64 = 2;
+/// Simulated time within which every node must accept a new write after the faults end.
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(40);
 
-/// Nodes of a cluster that grows as far as any.
-pub(super) const MOST: usize = 7;
+/// Maximum number of nodes in a simulated cluster.
+pub(super) const MAX_NODES: usize = 7;
 
 /// Parameters of a run.
 #[derive(Clone, Debug)]
 pub struct RunPlan {
-    /// Everything follows from it.
+    /// Seed of all random choices in the run.
     pub seed: u64,
-    /// Simulated time under faults.
-    pub storm: Duration,
-    /// Nodes; by default three, sometimes five.
+    /// Simulated duration of the fault phase.
+    pub fault_duration: Duration,
+    /// Initial number of nodes: three or five by default.
     pub nodes: usize,
-    /// Nodes that wait to be added, when voters may change.
+    /// Number of nodes that wait to be added, if membership changes are enabled.
     pub spare: usize,
-    /// Clients on each node.
+    /// Number of clients per node.
     pub clients: u32,
-    /// Faults that may happen.
+    /// Faults that may be injected.
     pub faults: Vec<Fault>,
     /// Whether the trace keeps every line.
-    pub whole_trace: bool,
+    pub full_trace: bool,
 }
 
 impl RunPlan {
-    /// The usual run of a seed.
+    /// Returns the default plan for a seed.
     pub fn new(seed: u64) -> Self {
-        // Each node costs time: of seven, none has many clients.
+        // Each node slows the run down, so seven-node clusters get fewer clients.
         let (nodes, spare, clients) = match seed % 3 {
             0 => (5, 1, 2),
-            1 => (3, MOST - 3, 1),
+            1 => (3, MAX_NODES - 3, 1),
             _ => (3, 1, 2),
         };
         Self {
             seed,
-            storm: Duration::from_secs(8),
+            fault_duration: Duration::from_secs(8),
             nodes,
             spare,
             clients,
             faults: FAULTS.to_vec(),
-            whole_trace: false,
+            full_trace: false,
         }
     }
 }
 
-/// Verdict on a run, with figures of what was injected and checked.
+/// Result of a run, with counts of what was injected and checked.
 #[derive(Clone, Debug)]
 pub struct RunOutcome {
-    /// The seed.
+    /// Seed of the run.
     pub seed: u64,
-    /// Invariant that was broken, if any.
+    /// The violated invariant, if any.
     pub violation: Option<BrokenInvariant>,
-    /// Injected faults.
+    /// Number of injections of each fault.
     pub faults: BTreeMap<Fault, u64>,
-    /// Datagrams lost and doubled.
-    pub damage: (u64, u64),
-    /// Numbers of voters that there were at some time under faults.
-    pub sizes: BTreeSet<usize>,
-    /// Looks at all nodes.
-    pub looks: u64,
-    /// Acknowledged writes.
+    /// Number of dropped and duplicated datagrams.
+    pub packet_faults: (u64, u64),
+    /// Voter counts observed during the fault phase.
+    pub voter_counts: BTreeSet<usize>,
+    /// Number of simulation steps.
+    pub steps: u64,
+    /// Number of acknowledged writes.
     pub acknowledged: usize,
-    /// Writes with an unknown outcome.
+    /// Number of operations with an unknown outcome.
     pub unknown: usize,
     /// Result of the linearizability checker.
-    pub linear: linearizability::CheckResult,
-    /// Revisions that watchers saw, and snapshots that they got.
-    pub feed: (usize, u64),
-    /// Hash of the trace, and its length.
+    pub linearizability: linearizability::CheckResult,
+    /// Number of revisions seen by watchers, and number of snapshots that they received.
+    pub watch_counts: (usize, u64),
+    /// Hash and line count of the trace.
     pub trace: (u64, u64),
-    /// The trace's last lines, or all.
-    pub text: String,
+    /// The last lines of the trace, or all lines if the plan keeps the full trace.
+    pub trace_text: String,
 }
 
-/// Runs a plan.
+/// Runs a plan and returns its outcome.
 pub fn run(plan: &RunPlan) -> RunOutcome {
-    let trace = Trace::new(plan.whole_trace);
+    let trace = Trace::new(plan.full_trace);
     let mut outcome = RunOutcome {
         seed: plan.seed,
         violation: None,
         faults: BTreeMap::new(),
-        damage: (0, 0),
-        sizes: BTreeSet::new(),
-        looks: 0,
+        packet_faults: (0, 0),
+        voter_counts: BTreeSet::new(),
+        steps: 0,
         acknowledged: 0,
         unknown: 0,
-        linear: linearizability::CheckResult::default(),
-        feed: (0, 0),
+        linearizability: linearizability::CheckResult::default(),
+        watch_counts: (0, 0),
         trace: (0, 0),
-        text: String::new(),
+        trace_text: String::new(),
     };
-    // A panic in a process of the simulation is a finding as well.
-    let ran = catch_unwind(AssertUnwindSafe(|| {
-        let mut running = Running::new(plan, trace.clone());
-        let verdict = running.all(plan);
-        running.report(&mut outcome);
-        verdict
+    // A panic in a simulated process is also a violation.
+    let result = catch_unwind(AssertUnwindSafe(|| {
+        let mut simulation = Simulation::new(plan, trace.clone());
+        let checks = simulation.run_phases(plan);
+        simulation.report(&mut outcome);
+        checks
     }));
-    outcome.violation = match ran {
-        Ok(verdict) => verdict.err(),
+    outcome.violation = match result {
+        Ok(checks) => checks.err(),
         Err(panic) => {
             let text = panic.downcast_ref::<String>().cloned();
             let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
             Some(BrokenInvariant {
-                rule: "nothing panics",
+                rule: "no panics",
                 detail: text.unwrap_or_default(),
             })
         }
     };
-    outcome.trace = trace.sum();
-    outcome.text = trace.text();
+    outcome.trace = trace.digest();
+    outcome.trace_text = trace.text();
     outcome
 }
 
-struct Running {
+struct Simulation {
     cluster: SimCluster,
     nemesis: Nemesis,
     rules: Vec<Box<dyn invariants::Invariant>>,
-    sizes: BTreeSet<usize>,
-    looks: u64,
-    linear: linearizability::CheckResult,
+    voter_counts: BTreeSet<usize>,
+    steps: u64,
+    linearizability: linearizability::CheckResult,
 }
 
-fn broken(rule: &'static str) -> impl FnOnce(String) -> BrokenInvariant {
+fn violation(rule: &'static str) -> impl FnOnce(String) -> BrokenInvariant {
     move |detail| BrokenInvariant { rule, detail }
 }
 
-impl Running {
+impl Simulation {
     fn new(plan: &RunPlan, trace: Trace) -> Self {
         let nemesis = Nemesis::new(plan.seed, &plan.faults);
-        let churns = nemesis.may(Fault::Churn);
+        let churns = nemesis.is_enabled(Fault::Churn);
         let spare = if churns { plan.spare } else { 0 };
         Self {
             cluster: SimCluster::start(plan.seed, plan.nodes, spare, plan.clients, trace),
             nemesis,
             rules: invariants::all(),
-            sizes: BTreeSet::new(),
-            looks: 0,
-            linear: linearizability::CheckResult::default(),
+            voter_counts: BTreeSet::new(),
+            steps: 0,
+            linearizability: linearizability::CheckResult::default(),
         }
     }
 
-    fn all(&mut self, plan: &RunPlan) -> Result<(), BrokenInvariant> {
-        while self.cluster.elapsed() < plan.storm {
-            self.nemesis.act(&mut self.cluster);
+    fn run_phases(&mut self, plan: &RunPlan) -> Result<(), BrokenInvariant> {
+        while self.cluster.elapsed() < plan.fault_duration {
+            self.nemesis.tick(&mut self.cluster);
             self.step()?;
-            if self.looks.is_multiple_of(LOOK * 10) {
-                let voters = self.cluster.voting();
-                self.sizes.extend(voters.map(|voters| voters.len()));
+            if self.steps.is_multiple_of(CHECK_INTERVAL_MS * 10) {
+                let voters = self.cluster.current_voters();
+                self.voter_counts.extend(voters.map(|voters| voters.len()));
             }
         }
         if self.nemesis.injected.is_empty() {
-            return Err(broken("a run injects faults")("none was injected".into()));
+            return Err(violation("faults are injected")(
+                "no fault was injected".into(),
+            ));
         }
-        self.cluster.note(format_args!("calm"));
-        self.nemesis.calm(&mut self.cluster);
-        self.cluster.end_clients();
+        self.cluster.log(format_args!("all faults healed"));
+        self.nemesis.heal(&mut self.cluster);
+        self.cluster.stop_clients();
         self.converge()?;
-        self.judge()
+        self.check_history()
     }
 
     fn step(&mut self) -> Result<(), BrokenInvariant> {
-        self.cluster.step().map_err(broken("nothing fails"))?;
-        self.looks += 1;
-        if self.looks.is_multiple_of(LOOK) {
-            let nodes = self.cluster.look();
-            if self.looks.is_multiple_of(LOOK * 10) {
+        self.cluster.step().map_err(violation("no process fails"))?;
+        self.steps += 1;
+        if self.steps.is_multiple_of(CHECK_INTERVAL_MS) {
+            let nodes = self.cluster.observe();
+            if self.steps.is_multiple_of(CHECK_INTERVAL_MS * 10) {
                 for node in &nodes {
-                    self.cluster.note(format_args!("{:?}", node.probe));
+                    self.cluster.log(format_args!("{:?}", node.probe));
                 }
             }
             invariants::check(&mut self.rules, &nodes)?;
-            if let Some(objection) = self.cluster.objection() {
-                return Err(broken("clients and watchers see what was committed")(
-                    objection,
+            if let Some(detail) = self.cluster.violation() {
+                return Err(violation("clients and watchers see committed state")(
+                    detail,
                 ));
             }
         }
         Ok(())
     }
 
-    /// Without faults every node serves, and all hold the same.
+    /// Checks that, once the faults end, every node serves requests and all nodes reach the same
+    /// state.
     fn converge(&mut self) -> Result<(), BrokenInvariant> {
-        let end = self.cluster.elapsed() + CONVERGENCE;
+        let end = self.cluster.elapsed() + CONVERGENCE_TIMEOUT;
         self.cluster.finish();
-        while self.cluster.finished().is_none() {
+        while self.cluster.final_states().is_none() {
             if self.cluster.elapsed() > end {
-                let nodes = self.cluster.look();
+                let nodes = self.cluster.observe();
                 let probes: Vec<_> = nodes.iter().map(|node| &node.probe).collect();
-                return Err(broken("without faults the cluster converges and serves")(
-                    format!("it did not within {CONVERGENCE:?}: {probes:#?}"),
-                ));
+                return Err(violation("cluster converges after faults end")(format!(
+                    "timed out after {CONVERGENCE_TIMEOUT:?}: {probes:#?}"
+                )));
             }
             self.step()?;
-            self.nemesis.keep_up(&mut self.cluster);
+            self.nemesis.restart_all(&mut self.cluster);
         }
-        let finished = self.cluster.finished().unwrap_or_default();
-        let newest = finished.iter().max_by_key(|(revision, _)| *revision);
+        let final_states = self.cluster.final_states().unwrap_or_default();
+        let newest = final_states.iter().max_by_key(|(revision, _)| *revision);
         let Some((revision, contents)) = newest.cloned() else {
             return Ok(());
         };
-        // All follow to the newest revision.
+        // Wait for all watchers to reach the newest revision.
         while !self
             .cluster
             .nodes
             .iter()
-            .all(|node| node.seat.follower().seen.0 >= revision)
+            .all(|node| node.handle.replica().seen.0 >= revision)
         {
             if self.cluster.elapsed() > end {
-                return Err(broken("every watcher catches up")(format!(
-                    "not within {CONVERGENCE:?}"
+                return Err(violation("every watcher catches up")(format!(
+                    "timed out after {CONVERGENCE_TIMEOUT:?}"
                 )));
             }
             self.step()?;
-            self.nemesis.keep_up(&mut self.cluster);
+            self.nemesis.restart_all(&mut self.cluster);
         }
-        self.acknowledged_is_there(&contents)
+        self.check_final_writes(&contents)
     }
 
-    /// Checks that the fresh write of each node, acknowledged after the faults, is in the newest state. Earlier writes are for
-    /// [`linear`] to judge.
-    fn acknowledged_is_there(
+    /// Checks that each node's final write, acknowledged after the faults, is in the newest state.
+    /// The linearizability checker covers earlier writes.
+    fn check_final_writes(
         &self,
         contents: &BTreeMap<String, String>,
     ) -> Result<(), BrokenInvariant> {
@@ -242,31 +245,31 @@ impl Running {
         for node in &self.cluster.nodes {
             let name = format!("last-{}", node.member.name);
             if contents.get(&name) != Some(&node.member.name) {
-                return Err(broken(rule)(format!("{name} is missing")));
+                return Err(violation(rule)(format!("{name} is missing")));
             }
         }
         Ok(())
     }
 
-    fn judge(&mut self) -> Result<(), BrokenInvariant> {
+    fn check_history(&mut self) -> Result<(), BrokenInvariant> {
         let history = self.cluster.recorder.history().clone();
         revisions::check(&history, &self.cluster.batches)
-            .map_err(broken("revisions follow the order of events"))?;
-        self.linear = linearizability::check(&history.operations)
-            .map_err(broken("operations are linearizable"))?;
+            .map_err(violation("revisions follow the order of events"))?;
+        self.linearizability = linearizability::check(&history.operations)
+            .map_err(violation("operations are linearizable"))?;
         Ok(())
     }
 
     fn report(&self, outcome: &mut RunOutcome) {
         let history = self.cluster.recorder.history();
         outcome.faults = self.nemesis.injected.clone();
-        outcome.damage = self.cluster.weather.damage();
-        outcome.sizes.clone_from(&self.sizes);
-        outcome.looks = self.looks;
+        outcome.packet_faults = self.cluster.packet_faults.counts();
+        outcome.voter_counts.clone_from(&self.voter_counts);
+        outcome.steps = self.steps;
         outcome.acknowledged = history.acknowledged.len();
         let unknown = |operation: &&crate::oracle::history::Operation| operation.end.is_none();
         outcome.unknown = history.operations.iter().filter(unknown).count();
-        outcome.linear = self.linear;
-        outcome.feed = self.cluster.batches.counts();
+        outcome.linearizability = self.linearizability;
+        outcome.watch_counts = self.cluster.batches.counts();
     }
 }

@@ -1,32 +1,33 @@
-//! Trace of a run, line by line: to compare two runs, and to read after a violation.
+//! Line-based trace of a run, used to compare runs and to debug violations.
 
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Lines that are kept for the reader.
-const KEPT: usize = 400;
+/// Number of trailing lines kept if the full trace is disabled.
+const MAX_RETAINED_LINES: usize = 400;
 
 #[derive(Debug)]
 struct Lines {
     hash: u64,
     count: u64,
     last: VecDeque<String>,
-    everything: bool,
+    keep_all: bool,
 }
 
-/// A log of a run. A clone is another handle.
+/// Log of a run. Clones share the same log.
 #[derive(Clone, Debug)]
 pub struct Trace(Arc<Mutex<Lines>>);
 
 impl Trace {
-    /// An empty trace; one that keeps everything, or only the last lines.
-    pub fn new(everything: bool) -> Self {
+    /// Creates an empty trace that keeps all lines if `keep_all` is set, and only the last lines
+    /// otherwise.
+    pub fn new(keep_all: bool) -> Self {
         Self(Arc::new(Mutex::new(Lines {
             hash: 0xcbf2_9ce4_8422_2325,
             count: 0,
             last: VecDeque::new(),
-            everything,
+            keep_all,
         })))
     }
 
@@ -38,19 +39,19 @@ impl Trace {
             lines.hash = (lines.hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
         }
         lines.count += 1;
-        if !lines.everything && lines.last.len() == KEPT {
+        if !lines.keep_all && lines.last.len() == MAX_RETAINED_LINES {
             lines.last.pop_front();
         }
         lines.last.push_back(line);
     }
 
-    /// FNV-1a of all lines, and how many there are.
-    pub fn sum(&self) -> (u64, u64) {
+    /// Returns the FNV-1a hash of all lines and the number of lines.
+    pub fn digest(&self) -> (u64, u64) {
         let lines = self.lines();
         (lines.hash, lines.count)
     }
 
-    /// The lines that were kept.
+    /// Returns the retained lines.
     pub fn text(&self) -> String {
         let lines = self.lines();
         lines

@@ -1,4 +1,4 @@
-//! Clients and watchers on a node: they ask the store's public door, and write down what they are told.
+//! Clients and watchers of a node. They use the store's public API and record the results.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,16 +14,16 @@ use crate::oracle::history::{ClientOp, ClientResult, Recorder};
 use crate::sim::process::SimNodeHandle;
 use crate::sim::trace::Trace;
 
-/// Keys that clients fight over.
-const KEYS: u32 = 5;
+/// Number of keys that clients contend on.
+const KEY_COUNT: u32 = 5;
 const KIND: &str = "MeshGateway";
 
-/// The key with this name.
+/// Returns the resource key for `name`.
 pub fn key(name: &str) -> ResourceKey {
     ResourceKey::new(KIND, "default", name)
 }
 
-/// A change that writes a value.
+/// Returns a change that writes `value` to `name`.
 pub fn put(name: &str, value: &str, expect: KeyPrecondition) -> Change {
     Change {
         key: key(name),
@@ -36,74 +36,74 @@ pub fn put(name: &str, value: &str, expect: KeyPrecondition) -> Change {
     }
 }
 
-/// Client of a node.
+/// A client that sends random operations to one node.
 #[derive(Debug)]
 pub struct SimClient {
     /// Name of the client, unique in the run.
     pub name: String,
-    /// Record of what it asks and sees.
+    /// Records the client's requests and results.
     pub recorder: Recorder,
-    /// Place of its node in the run, where it reports a violation that it sees itself.
-    pub seat: SimNodeHandle,
+    /// Handle of the client's node, used to report violations.
+    pub handle: SimNodeHandle,
     /// The run's trace.
     pub trace: Trace,
-    random: SmallRng,
+    rng: SmallRng,
     written: u64,
-    /// Value that it believes each key to hold, with the revision that wrote it.
-    known: BTreeMap<String, (Option<String>, Revision)>,
-    /// The newest revision that this node has shown it.
+    /// Last known value of each key, with the revision that wrote it.
+    cache: BTreeMap<String, (Option<String>, Revision)>,
+    /// Newest revision that the client has seen from this node.
     newest: Revision,
 }
 
 impl SimClient {
-    /// A client whose choices follow from a seed.
+    /// Creates a client whose operations are determined by `seed`.
     pub fn new(
         name: String,
         seed: u64,
         recorder: Recorder,
-        seat: SimNodeHandle,
+        handle: SimNodeHandle,
         trace: Trace,
     ) -> Self {
         Self {
             name,
             recorder,
-            seat,
+            handle,
             trace,
-            random: SmallRng::seed_from_u64(seed),
+            rng: SmallRng::seed_from_u64(seed),
             written: 0,
-            known: BTreeMap::new(),
+            cache: BTreeMap::new(),
             newest: Revision::ZERO,
         }
     }
 
-    /// Asks until the node ends or the run says that it is enough.
+    /// Sends requests until the node stops or the run stops its clients.
     pub async fn run(mut self, store: Store) {
-        while !self.seat.enough() {
-            let pause = self.random.random_range(1..40);
-            tokio::time::sleep(Duration::from_millis(pause)).await;
-            match self.random.random_range(0..10) {
+        while !self.handle.clients_stopped() {
+            let delay_ms = self.rng.random_range(1..40);
+            tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+            match self.rng.random_range(0..10) {
                 0..3 => self.read(&store).await,
                 3..6 => self.put(&store).await,
                 6..8 => self.swap(&store).await,
                 8 => self.batch(&store).await,
                 _ => self.delete(&store).await,
             }
-            self.look(&store);
+            self.check_monotonic_read(&store);
         }
     }
 
-    fn key(&mut self) -> String {
-        format!("k{}", self.random.random_range(0..KEYS))
+    fn random_key(&mut self) -> String {
+        format!("k{}", self.rng.random_range(0..KEY_COUNT))
     }
 
-    fn value(&mut self) -> String {
+    fn next_value(&mut self) -> String {
         self.written += 1;
         format!("{}.{}", self.name, self.written)
     }
 
     async fn read(&mut self, store: &Store) {
-        let key = self.key();
-        let asked = self.recorder.ask([(key.clone(), ClientOp::Read)]);
+        let key = self.random_key();
+        let in_flight = self.recorder.invoke([(key.clone(), ClientOp::Read)]);
         match store.linearizable().await {
             Ok(view) => {
                 let resource = view.get(&self::key(&key));
@@ -111,32 +111,32 @@ impl SimClient {
                     resource.map(|resource| String::from_utf8_lossy(&resource.spec).into_owned());
                 let modified =
                     resource.map_or(Revision::ZERO, |resource| resource.modified.revision);
-                self.note(format_args!(
-                    "reads {key} = {value:?} at {}",
+                self.log(format_args!(
+                    "read {key} = {value:?} at revision {}",
                     view.revision()
                 ));
                 self.recorder
-                    .tell(&asked, [ClientResult::Value(value.clone())]);
-                self.recorder.read(&asked, view.revision());
-                self.known.insert(key, (value, modified));
+                    .complete(&in_flight, [ClientResult::Value(value.clone())]);
+                self.recorder.record_read(&in_flight, view.revision());
+                self.cache.insert(key, (value, modified));
                 self.newest = self.newest.max(view.revision());
             }
             Err(error) => {
-                self.note(format_args!("cannot read {key}: {error}"));
-                self.recorder.tell(&asked, [ClientResult::Nothing]);
+                self.log(format_args!("failed to read {key}: {error}"));
+                self.recorder.complete(&in_flight, [ClientResult::NoEffect]);
             }
         }
     }
 
     async fn put(&mut self, store: &Store) {
-        let (key, value) = (self.key(), self.value());
+        let (key, value) = (self.random_key(), self.next_value());
         let change = put(&key, &value, KeyPrecondition::Any);
         self.write(store, vec![change], vec![(key, ClientOp::Put(value))])
             .await;
     }
 
     async fn delete(&mut self, store: &Store) {
-        let key = self.key();
+        let key = self.random_key();
         let change = Change {
             key: self::key(&key),
             expect: KeyPrecondition::Any,
@@ -147,8 +147,8 @@ impl SimClient {
     }
 
     async fn swap(&mut self, store: &Store) {
-        let (key, value) = (self.key(), self.value());
-        let (expected, modified) = self.known.get(&key).cloned().unwrap_or_default();
+        let (key, value) = (self.random_key(), self.next_value());
+        let (expected, modified) = self.cache.get(&key).cloned().unwrap_or_default();
         let expect = match expected {
             Some(_) => KeyPrecondition::Modified(modified),
             None => KeyPrecondition::Absent,
@@ -164,9 +164,9 @@ impl SimClient {
 
     async fn batch(&mut self, store: &Store) {
         let (mut changes, mut actions) = (Vec::new(), Vec::new());
-        for number in 0..KEYS {
-            if self.random.random_bool(0.5) {
-                let (key, value) = (format!("k{number}"), self.value());
+        for number in 0..KEY_COUNT {
+            if self.rng.random_bool(0.5) {
+                let (key, value) = (format!("k{number}"), self.next_value());
                 changes.push(put(&key, &value, KeyPrecondition::Any));
                 actions.push((key, ClientOp::Put(value)));
             }
@@ -182,22 +182,23 @@ impl SimClient {
         changes: Vec<Change>,
         actions: Vec<(String, ClientOp)>,
     ) {
-        let asked = self.recorder.ask(actions.clone());
+        let in_flight = self.recorder.invoke(actions.clone());
         let proposal = Proposal {
             changes,
             ..Proposal::default()
         };
         let result = self.propose(store, proposal).await;
-        let seen = match &result {
+        let outcome = match &result {
             Ok(_) => ClientResult::Done,
             Err(Error::Conflict { .. }) => ClientResult::Conflict,
             Err(
-                Error::Refused(_) | Error::Retry { .. } | Error::Stopped(_) | Error::Outdated(_),
-            ) => ClientResult::Nothing,
+                Error::Rejected(_) | Error::Retry { .. } | Error::Stopped(_) | Error::Outdated(_),
+            ) => ClientResult::NoEffect,
             Err(Error::Unknown(_)) => ClientResult::Unknown,
         };
-        self.note(format_args!("{actions:?}: {result:?}"));
-        self.recorder.tell(&asked, vec![seen; actions.len()]);
+        self.log(format_args!("{actions:?}: {result:?}"));
+        self.recorder
+            .complete(&in_flight, vec![outcome; actions.len()]);
         match result {
             Ok(committed) => {
                 let changes: Vec<_> = actions
@@ -208,82 +209,87 @@ impl SimClient {
                     })
                     .collect();
                 for (key, value) in &changes {
-                    let known = (value.clone(), committed.revision);
-                    self.known.insert(key.clone(), known);
+                    let entry = (value.clone(), committed.revision);
+                    self.cache.insert(key.clone(), entry);
                 }
                 self.recorder
-                    .acknowledge(&asked, committed.revision, changes);
+                    .acknowledge(&in_flight, committed.revision, changes);
                 self.newest = self.newest.max(committed.revision);
-                self.seat.serve();
+                self.handle.record_acknowledged_write();
             }
             Err(_) => {
                 for (key, _) in actions {
-                    self.known.remove(&key);
+                    self.cache.remove(&key);
                 }
             }
         }
     }
 
-    /// Half of the writes have an idempotency key: they are sent again while their outcome is unknown.
+    /// Proposes a write. Half of the writes use an idempotency key and are retried while their
+    /// outcome is unknown.
     async fn propose(&mut self, store: &Store, proposal: Proposal) -> Result<Committed, Error> {
-        if self.random.random_bool(0.5) {
+        if self.rng.random_bool(0.5) {
             return store.propose(proposal).await;
         }
         self.written += 1;
         let key = format!("{}.{}", self.name, self.written);
-        // The writer uses each key once: it says all about the request.
-        let once = IdempotencyKey::new(&key, &[])?;
-        let mut tries = 0;
+        // Each key is used for only one request, so it needs no request digest.
+        let idempotency_key = IdempotencyKey::new(&key, &[])?;
+        let mut attempts = 0;
         loop {
-            tries += 1;
-            let result = store.propose_once(&once, proposal.clone()).await;
+            attempts += 1;
+            let result = store
+                .propose_idempotent(&idempotency_key, proposal.clone())
+                .await;
             match result {
-                Err(Error::Unknown(reason)) if tries < 4 => {
-                    self.note(format_args!("sends {key} again: {reason}"));
+                Err(Error::Unknown(reason)) if attempts < 4 => {
+                    self.log(format_args!("retrying {key}: {reason}"));
                 }
-                // An earlier try may have been done: this one's refusal says nothing about it.
-                Err(error) if tries > 1 => return Err(Error::Unknown(error.to_string())),
+                // An earlier attempt may have succeeded, so this error does not determine the
+                // outcome.
+                Err(error) if attempts > 1 => return Err(Error::Unknown(error.to_string())),
                 result => return result,
             }
         }
     }
 
-    /// A stale read: what this node has shown or acknowledged, it goes on showing.
-    fn look(&mut self, store: &Store) {
+    /// Checks that a local read never returns an older revision than this node has already returned
+    /// or acknowledged.
+    fn check_monotonic_read(&mut self, store: &Store) {
         let revision = store.view().revision();
         if revision < self.newest {
-            self.seat.object(format!(
-                "{} was shown revision {}, and now {revision}",
+            self.handle.report_violation(format!(
+                "{} saw revision {} and then {revision}",
                 self.name, self.newest
             ));
         }
         self.newest = revision;
     }
 
-    fn note(&self, what: std::fmt::Arguments<'_>) {
-        self.trace.line(format_args!("{} {what}", self.name));
+    fn log(&self, message: std::fmt::Arguments<'_>) {
+        self.trace.line(format_args!("{} {message}", self.name));
     }
 }
 
-/// Follows the change feed of a node, across its lives.
-pub async fn watch(store: Store, seat: SimNodeHandle, batches: ObservedBatches) {
-    let mut watch = store.watch(seat.follower().seen);
+/// Watches a node's store, resuming from the revision reached before the last restart.
+pub async fn watch(store: Store, handle: SimNodeHandle, batches: ObservedBatches) {
+    let mut watch = store.watch(handle.replica().seen);
     while let Some(event) = watch.next().await {
         let view = store.view();
-        let mut follower = seat.follower();
-        // The past, as long as it is kept, is what the watcher had then.
-        if let Ok(past) = store.view_at(follower.seen) {
-            batches.compare(&seat.name, &follower, &past);
+        let mut replica = handle.replica();
+        // A retained historical view must match the watcher's replica at that revision.
+        if let Ok(past) = store.view_at(replica.seen) {
+            batches.compare(&handle.name, &replica, &past);
         }
-        batches.take(&seat.name, &mut follower, &event);
-        batches.compare(&seat.name, &follower, &view);
+        batches.observe(&handle.name, &mut replica, &event);
+        batches.compare(&handle.name, &replica, &view);
     }
 }
 
-/// Writes something fresh and reads everything, at the end of a run.
+/// Makes a final write and reads all keys at the end of a run.
 ///
 /// # Errors
-/// Why the node does not serve.
+/// Returns the store's error if the write or the read fails.
 pub async fn finish(
     store: &Store,
     name: &str,
@@ -295,15 +301,15 @@ pub async fn finish(
         ..Proposal::default()
     };
     store.propose(proposal).await?;
-    let keys: Vec<String> = (0..KEYS).map(|number| format!("k{number}")).collect();
-    let asked = recorder.ask(keys.iter().map(|key| (key.clone(), ClientOp::Read)));
+    let keys: Vec<String> = (0..KEY_COUNT).map(|number| format!("k{number}")).collect();
+    let in_flight = recorder.invoke(keys.iter().map(|key| (key.clone(), ClientOp::Read)));
     let view = store.linearizable().await?;
     let contents = contents(&view);
-    recorder.tell(
-        &asked,
+    recorder.complete(
+        &in_flight,
         keys.iter()
             .map(|key| ClientResult::Value(contents.get(key).cloned())),
     );
-    recorder.read(&asked, view.revision());
+    recorder.record_read(&in_flight, view.revision());
     Ok((view.revision(), contents))
 }

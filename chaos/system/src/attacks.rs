@@ -1,14 +1,15 @@
-//! Attacks of callers without a proof, from outside: one file an attack, one line in [`ATTACKS`].
+//! Attacks by unauthenticated clients. Each attack has its own module and an entry in [`ATTACKS`].
 //!
-//! All of it is bounded in count and size. None may cost more than what it says here, or keep anything for long.
+//! Every attack is bounded in count and size. None may use more memory than its entry allows, or
+//! hold server resources for long.
 
-mod crowding;
+mod connection_exhaustion;
 pub mod flood;
-mod forged_lines;
-mod gateways_name;
 mod half_open;
 pub mod idle;
-mod large_heads;
+mod impersonation;
+mod large_headers;
+mod log_injection;
 mod long_keys;
 mod many_streams;
 mod slow_bodies;
@@ -20,132 +21,134 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio_rustls::client::TlsStream;
 
+use crate::raw_client::Http2Client;
 use crate::targets::Targets;
-use crate::visitor::Visit;
 
-/// No line of a log may begin with it.
-pub const MARK: &str = "9999-12-31T23:59:59Z  INFO forged";
+/// Forged log line. No log line may start with it.
+pub const FORGED_LOG_LINE: &str = "9999-12-31T23:59:59Z  INFO forged";
 
-/// A way to molest a site.
+/// An attack on a deployment.
 pub struct Attack {
     pub name: &'static str,
-    /// Numbers of connections or calls, in the short form and in the long one.
+    /// Number of connections or calls in the short run and in the long run.
     pub counts: [usize; 2],
-    /// MiB by which no process may grow meanwhile.
-    pub memory: f64,
-    /// Does it, and gives what is still held.
-    pub run: for<'a> fn(&'a Targets, usize) -> Running<'a>,
+    /// Maximum memory growth of any process during the attack, in MiB.
+    pub max_growth_mib: f64,
+    /// Runs the attack and returns the connections that it still holds.
+    pub run: for<'a> fn(&'a Targets, usize) -> AttackFuture<'a>,
 }
 
-type Running<'a> = Pin<Box<dyn Future<Output = Held> + Send + 'a>>;
+type AttackFuture<'a> = Pin<Box<dyn Future<Output = HeldConnections> + Send + 'a>>;
 
-/// All of them. What holds connections comes first: they are to be closed by the end.
+/// All attacks. Those that hold connections come first, so that the server has closed them by the
+/// end of the run.
 pub const ATTACKS: &[Attack] = &[
     Attack {
-        name: "places that are taken again and again",
+        name: "connection exhaustion with reconnects",
         counts: [300, 600],
-        memory: 48.0,
-        run: |targets, count| Box::pin(crowding::run(targets, count)),
+        max_growth_mib: 48.0,
+        run: |targets, count| Box::pin(connection_exhaustion::run(targets, count)),
     },
     Attack {
-        name: "idle HTTP/2 connections that answer pings",
+        name: "idle HTTP/2 connections that ACK pings",
         counts: [500, 1000],
-        memory: 48.0,
+        max_growth_mib: 48.0,
         run: |targets, count| Box::pin(idle::run(targets, [&targets.kds], count)),
     },
     Attack {
         name: "half-open TCP and TLS",
         counts: [400, 4000],
-        memory: 32.0,
+        max_growth_mib: 32.0,
         run: |targets, count| Box::pin(half_open::run(targets, count)),
     },
     Attack {
-        name: "heads without an end",
+        name: "unterminated request headers",
         counts: [50, 200],
-        memory: 32.0,
-        run: |targets, count| Box::pin(large_heads::run(targets, count)),
+        max_growth_mib: 32.0,
+        run: |targets, count| Box::pin(large_headers::run(targets, count)),
     },
     Attack {
-        name: "half-sent messages of 1 MiB",
+        name: "incomplete 1 MiB messages",
         counts: [50, 250],
-        memory: 48.0,
+        max_growth_mib: 48.0,
         run: |targets, count| Box::pin(slow_bodies::run(targets, count)),
     },
     Attack {
-        name: "streams that say nothing",
+        name: "idle streams",
         counts: [1000, 10_000],
-        memory: 48.0,
+        max_growth_mib: 48.0,
         run: |targets, count| Box::pin(many_streams::run(targets, count)),
     },
     Attack {
-        name: "streams in the gateway's name",
+        name: "streams impersonating the gateway",
         counts: [20, 200],
-        memory: 32.0,
-        run: |targets, count| Box::pin(gateways_name::run(targets, count)),
+        max_growth_mib: 32.0,
+        run: |targets, count| Box::pin(impersonation::run(targets, count)),
     },
     Attack {
-        name: "documents that are slow to read",
+        name: "documents that are slow to parse",
         counts: [40, 200],
-        memory: 32.0,
+        max_growth_mib: 32.0,
         run: |targets, count| Box::pin(long_keys::run(targets, count)),
     },
     Attack {
         name: "calls with forged tokens",
         counts: [500, 5000],
-        memory: 32.0,
+        max_growth_mib: 32.0,
         run: |targets, count| Box::pin(flood::run(targets, count)),
     },
     Attack {
-        name: "names that fill or forge the log",
+        name: "log flooding and log injection",
         counts: [500, 5000],
-        memory: 32.0,
-        run: |targets, count| Box::pin(forged_lines::run(targets, count)),
+        max_growth_mib: 32.0,
+        run: |targets, count| Box::pin(log_injection::run(targets, count)),
     },
 ];
 
-/// Connections and requests that an attacker holds on to. He closes nothing by himself.
+/// Connections and requests that an attacker holds open. The attacker never closes them.
 #[derive(Default)]
-pub struct Held {
+pub struct HeldConnections {
     connections: Vec<Connection>,
-    /// Requests that wait for their answers.
+    /// Requests that are waiting for a response.
     pub requests: Vec<Box<dyn Any + Send>>,
-    /// Tasks that come again for as long as this is there.
-    pub coming: JoinSet<()>,
+    /// Tasks that keep reconnecting until this is dropped.
+    pub reconnecting: JoinSet<()>,
 }
 
 pub enum Connection {
-    Silent(TcpStream),
-    Whispered(Box<TlsStream<TcpStream>>),
-    Greeted(Visit),
+    Tcp(TcpStream),
+    Tls(Box<TlsStream<TcpStream>>),
+    Http2(Http2Client),
 }
 
-impl Held {
+impl HeldConnections {
     pub fn add(&mut self, connection: Connection) {
         self.connections.push(connection);
     }
 
-    /// Counts the connections that the other end has not closed yet.
-    pub fn open(&mut self) -> usize {
-        self.connections.retain(|connection| !connection.closed());
+    /// Returns the number of connections that the server has not closed yet.
+    pub fn count_open(&mut self) -> usize {
+        self.connections
+            .retain(|connection| !connection.is_closed());
         self.connections.len()
     }
 }
 
 impl Connection {
-    fn closed(&self) -> bool {
+    fn is_closed(&self) -> bool {
         match self {
-            Self::Silent(stream) => ended(stream),
-            Self::Whispered(stream) => ended(stream.get_ref().0),
-            Self::Greeted(visit) => visit.closed(),
+            Self::Tcp(stream) => is_at_eof(stream),
+            Self::Tls(stream) => is_at_eof(stream.get_ref().0),
+            Self::Http2(client) => client.is_closed(),
         }
     }
 }
 
-/// Whether nothing more will come. What has come is of no interest.
-fn ended(stream: &TcpStream) -> bool {
-    let mut rest = [0; 4096];
+/// Returns whether the server has closed the stream. Discards any received data.
+fn is_at_eof(stream: &TcpStream) -> bool {
+    let mut buffer = [0; 4096];
     loop {
-        match stream.try_read(&mut rest) {
+        match stream.try_read(&mut buffer) {
             Ok(0) => return true,
             Ok(_) => {}
             Err(error) => return error.kind() != std::io::ErrorKind::WouldBlock,
@@ -153,15 +156,15 @@ fn ended(stream: &TcpStream) -> bool {
     }
 }
 
-/// Makes connections side by side; those that are refused are not there.
-async fn connections<F>(all: impl Iterator<Item = F>) -> Held
+/// Opens connections concurrently and keeps those that succeed.
+async fn connect_all<F>(all: impl Iterator<Item = F>) -> HeldConnections
 where
     F: Future<Output = Result<Connection, String>> + Send + 'static,
 {
-    let mut held = Held::default();
+    let mut held = HeldConnections::default();
     let mut tasks: JoinSet<_> = all.collect();
-    while let Some(made) = tasks.join_next().await {
-        if let Ok(connection) = made.unwrap() {
+    while let Some(result) = tasks.join_next().await {
+        if let Ok(connection) = result.unwrap() {
             held.add(connection);
         }
     }

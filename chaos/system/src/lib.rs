@@ -12,7 +12,7 @@
 )]
 
 pub mod attacks;
+pub mod raw_client;
 pub mod support;
 pub mod targets;
 pub mod usage;
-pub mod visitor;

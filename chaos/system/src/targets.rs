@@ -1,32 +1,32 @@
-//! The ports of a site as strangers see them: they come from addresses of their own.
+//! The ports of a deployment that attacks target, and the source addresses of the attackers.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
 use torii_local::{Layout, Playground};
 
-use crate::visitor::Port;
+use crate::raw_client::Port;
 
-/// Strangers are many.
-const STRANGERS: usize = 16;
+/// Number of distinct attacker source addresses.
+const ATTACKER_ADDRESSES: usize = 16;
 
-/// Every port with TLS, of the global's first node and of the first zone.
+/// All TLS ports of the first global node and of the first zone.
 pub struct Targets {
     net: u8,
-    /// KDS of the global, for zones.
+    /// KDS port of the global control plane.
     pub kds: Port,
-    /// REST of the global.
+    /// REST port of the global control plane.
     pub global: Port,
-    /// Port of the global's nodes for each other.
+    /// Peer port of the global node.
     pub peers: Port,
-    /// REST of the zone.
+    /// REST port of the zone.
     pub zone: Port,
-    /// Port of the zone for its proxies.
+    /// xDS port of the zone.
     pub proxies: Port,
 }
 
 impl Targets {
-    pub fn of(site: &Playground) -> Self {
-        let layout: &Layout = site.layout();
+    pub fn new(playground: &Playground) -> Self {
+        let layout: &Layout = playground.layout();
         let node = |port| {
             let address = SocketAddr::from((layout.node_address(0), port));
             Port::secure(address, &layout.global_ca(), None)
@@ -45,7 +45,7 @@ impl Targets {
         }
     }
 
-    /// All of them.
+    /// Returns all ports.
     pub fn all(&self) -> [&Port; 5] {
         [
             &self.kds,
@@ -56,9 +56,9 @@ impl Targets {
         ]
     }
 
-    /// Address of a stranger, one of a few.
-    pub fn stranger(&self, number: usize) -> Ipv4Addr {
-        let last = u8::try_from(100 + number % STRANGERS).unwrap();
+    /// Returns one of the attacker source addresses.
+    pub fn attacker_address(&self, number: usize) -> Ipv4Addr {
+        let last = u8::try_from(100 + number % ATTACKER_ADDRESSES).unwrap();
         Ipv4Addr::new(127, 0, self.net, last)
     }
 }

@@ -1,22 +1,22 @@
-//! Memory and CPU time of a process, from the system's own accounts.
+//! Reads the memory and CPU usage of a process from `/proc`.
 
 use std::fs;
 
-/// Memory in MiB and time in seconds.
+/// Memory usage in MiB and CPU time in seconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Usage {
-    /// In memory now.
+    /// Current resident memory.
     pub resident: f64,
-    /// The most since the start, or since [`forget_peak`].
+    /// Peak resident memory since the process started, or since [`reset_peak`].
     pub peak: f64,
-    /// User and system time. The clock tick of these accounts is 10 ms.
+    /// User and system time, with a resolution of one clock tick (10 ms).
     pub cpu: f64,
 }
 
 impl Usage {
-    /// Of a process of this machine.
-    pub fn of(id: u32) -> Self {
-        let status = fs::read_to_string(format!("/proc/{id}/status")).unwrap();
+    /// Reads the usage of a local process.
+    pub fn for_pid(pid: u32) -> Self {
+        let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
         let mib = |field: &str| {
             let line = status.lines().find_map(|line| line.strip_prefix(field));
             let kib: f64 = line
@@ -27,8 +27,8 @@ impl Usage {
                 .unwrap();
             kib / 1024.0
         };
-        let stat = fs::read_to_string(format!("/proc/{id}/stat")).unwrap();
-        // The name in brackets may have blanks: fields count from behind it.
+        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
+        // The parenthesized command name may contain spaces, so count fields from its end.
         let fields = stat.rsplit_once(") ").unwrap().1.split(' ');
         let ticks: f64 = fields
             .skip(11)
@@ -43,7 +43,7 @@ impl Usage {
     }
 }
 
-/// From now on the peak is counted anew.
-pub fn forget_peak(id: u32) {
-    fs::write(format!("/proc/{id}/clear_refs"), "5").unwrap();
+/// Resets the peak resident memory of a process to its current value.
+pub fn reset_peak(pid: u32) {
+    fs::write(format!("/proc/{pid}/clear_refs"), "5").unwrap();
 }

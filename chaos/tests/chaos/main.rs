@@ -1,11 +1,11 @@
-//! The simulation holds, and each of its judges can condemn.
+//! Runs the simulation and verifies that each checker can detect a violation.
 
-#![allow(clippy::panic, clippy::unwrap_used, reason = "helpers of tests")]
+#![allow(clippy::panic, clippy::unwrap_used, reason = "test helpers")]
 
 mod invariants;
-mod keepers;
 #[cfg(feature = "mutants")]
 mod mutants;
 mod oracle;
 mod proxy;
+mod reconcile;
 mod scenarios;

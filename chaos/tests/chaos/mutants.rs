@@ -1,55 +1,59 @@
-//! The harness is tested itself: each known bug is put back and must be found.
+//! Tests the simulation itself: each known bug is reintroduced and must be detected.
 
 use torii_chaos::sim::nemesis::Fault;
 use torii_chaos::sim::{RunPlan, run};
-use torii_store::sim::mutants::{Mutant, put};
+use torii_store::sim::mutants::{Mutant, inject};
 
-/// Seeds that a bug may take to be found.
-const SEEDS: u64 = 200;
+/// Maximum number of seeds to try per bug.
+const MAX_SEEDS: u64 = 200;
 
-fn is_found(mutant: Mutant) {
-    is_found_with(mutant, RunPlan::new);
+fn assert_detected(mutant: Mutant) {
+    assert_detected_with(mutant, RunPlan::new);
 }
 
-fn is_found_with(mutant: Mutant, plan: impl Fn(u64) -> RunPlan) {
-    for seed in 1..=SEEDS {
-        put(Some(mutant));
+fn assert_detected_with(mutant: Mutant, plan: impl Fn(u64) -> RunPlan) {
+    for seed in 1..=MAX_SEEDS {
+        inject(Some(mutant));
         let outcome = run(&plan(seed));
-        put(None);
+        inject(None);
         if let Some(violation) = outcome.violation {
             let line = violation.to_string();
             let line = line.lines().next().unwrap_or_default();
-            println!("{mutant:?}: found with seed {seed}, the number of seeds it took: {line}");
+            println!("{mutant:?}: detected at seed {seed} (counting from 1): {line}");
             let without = run(&plan(seed)).violation;
-            assert!(without.is_none(), "the same without the bug: {without:?}");
+            assert!(
+                without.is_none(),
+                "the seed also fails without the mutant: {without:?}"
+            );
             return;
         }
     }
-    panic!("{mutant:?} was not found with {SEEDS} seeds");
+    panic!("{mutant:?} was not detected within {MAX_SEEDS} seeds");
 }
 
 #[test]
-fn acknowledging_before_the_sync_is_found() {
-    is_found(Mutant::AcknowledgeBeforeSync);
+fn detects_ack_before_fsync() {
+    assert_detected(Mutant::AcknowledgeBeforeSync);
 }
 
 #[test]
-fn a_leader_that_does_not_wait_for_its_own_disk_is_found() {
-    is_found(Mutant::LeaderDoesNotWaitForItself);
+fn detects_leader_not_waiting_for_own_fsync() {
+    assert_detected(Mutant::LeaderDoesNotWaitForItself);
 }
 
 #[test]
-fn a_stale_acknowledgement_is_found() {
-    // Of three nodes, two have what one acknowledged: it is committed, and no log is cut there. It takes five; many
-    // entries that only a minority has; and then the same leader again before the others have written as many.
+fn detects_stale_ack() {
+    // With three nodes, an entry that one follower ACKed is committed and never truncated. This bug
+    // needs five nodes, many entries that only a minority has, and the same leader again before the
+    // others have written as many.
     let faults = [
         Fault::Partition,
         Fault::Link,
         Fault::Delay,
         Fault::Election,
-        Fault::HandOver,
+        Fault::TransferLeader,
     ];
-    is_found_with(Mutant::StaleAcknowledgement, |seed| RunPlan {
+    assert_detected_with(Mutant::StaleAcknowledgement, |seed| RunPlan {
         nodes: 5,
         clients: 8,
         faults: faults.to_vec(),
@@ -58,35 +62,40 @@ fn a_stale_acknowledgement_is_found() {
 }
 
 #[test]
-fn a_vote_that_is_not_persisted_is_found() {
-    is_found(Mutant::VoteNotPersisted);
+fn detects_unpersisted_vote() {
+    assert_detected(Mutant::VoteNotPersisted);
 }
 
 #[test]
-fn a_leader_that_goes_on_after_a_restart_is_found() {
-    is_found(Mutant::LeaderSurvivesRestart);
+fn detects_leadership_kept_across_restart() {
+    assert_detected(Mutant::LeaderSurvivesRestart);
 }
 
 #[test]
-fn a_watcher_that_skips_a_revision_is_found() {
-    is_found(Mutant::WatcherSkips);
+fn detects_watcher_skipping_revision() {
+    assert_detected(Mutant::WatcherSkips);
 }
 
 #[test]
-fn a_node_that_serves_from_an_old_copy_is_found() {
-    let faults = [Fault::OldCopy, Fault::Partition, Fault::Link, Fault::Crash];
-    is_found_with(Mutant::OldDataServe, |seed| RunPlan {
+fn detects_serving_from_stale_disk() {
+    let faults = [
+        Fault::StaleDisk,
+        Fault::Partition,
+        Fault::Link,
+        Fault::Crash,
+    ];
+    assert_detected_with(Mutant::OldDataServe, |seed| RunPlan {
         faults: faults.to_vec(),
         ..RunPlan::new(seed)
     });
 }
 
 #[test]
-fn a_replica_that_applies_something_else_is_found() {
-    is_found(Mutant::AppliesDifferently);
+fn detects_diverging_replica() {
+    assert_detected(Mutant::AppliesDifferently);
 }
 
 #[test]
-fn a_read_without_leadership_is_found() {
-    is_found(Mutant::ReadWithoutLeadership);
+fn detects_read_without_leadership() {
+    assert_detected(Mutant::ReadWithoutLeadership);
 }

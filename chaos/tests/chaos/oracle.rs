@@ -1,4 +1,4 @@
-//! The oracle finds what no store may show, and nothing else.
+//! Tests that the history checkers reject invalid histories and accept valid ones.
 
 use torii_chaos::oracle::feed::ObservedBatches;
 use torii_chaos::oracle::history::{
@@ -7,23 +7,23 @@ use torii_chaos::oracle::history::{
 use torii_chaos::oracle::{linearizability, revisions};
 use torii_resource::Revision;
 
-fn operation(action: ClientOp, start: u64, end: u64, seen: ClientResult) -> Operation {
+fn operation(action: ClientOp, start: u64, end: u64, result: ClientResult) -> Operation {
     Operation {
         key: "k".into(),
         action,
         start,
-        end: (seen != ClientResult::Unknown).then_some(end),
-        seen,
+        end: (result != ClientResult::Unknown).then_some(end),
+        result,
     }
 }
 
-fn put(value: &str, start: u64, end: u64, seen: ClientResult) -> Operation {
-    operation(ClientOp::Put(value.into()), start, end, seen)
+fn put(value: &str, start: u64, end: u64, result: ClientResult) -> Operation {
+    operation(ClientOp::Put(value.into()), start, end, result)
 }
 
 fn read(value: Option<&str>, start: u64, end: u64) -> Operation {
-    let seen = ClientResult::Value(value.map(str::to_owned));
-    operation(ClientOp::Read, start, end, seen)
+    let result = ClientResult::Value(value.map(str::to_owned));
+    operation(ClientOp::Read, start, end, result)
 }
 
 fn swap(
@@ -31,13 +31,13 @@ fn swap(
     value: &str,
     start: u64,
     end: u64,
-    seen: ClientResult,
+    result: ClientResult,
 ) -> Operation {
     let action = ClientOp::Swap {
         expected: expected.map(str::to_owned),
         value: value.into(),
     };
-    operation(action, start, end, seen)
+    operation(action, start, end, result)
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn overlapping_operations_may_take_either_order() {
 }
 
 #[test]
-fn a_read_that_goes_back_is_found() {
+fn stale_read_is_detected() {
     let operations = [
         put("a", 1, 2, ClientResult::Done),
         put("b", 3, 4, ClientResult::Done),
@@ -62,15 +62,15 @@ fn a_read_that_goes_back_is_found() {
 }
 
 #[test]
-fn a_lost_acknowledged_write_is_found() {
+fn lost_acknowledged_write_is_detected() {
     let operations = [put("a", 1, 2, ClientResult::Done), read(None, 3, 4)];
     assert!(linearizability::check(&operations).is_err());
-    let nobodys = [read(Some("z"), 3, 4)];
-    assert!(linearizability::check(&nobodys).is_err());
+    let never_written = [read(Some("z"), 3, 4)];
+    assert!(linearizability::check(&never_written).is_err());
 }
 
 #[test]
-fn an_unknown_write_may_happen_late_or_never_but_not_come_undone() {
+fn unknown_write_may_apply_late_or_never_but_not_revert() {
     let unknown = put("a", 1, 2, ClientResult::Unknown);
     let late = [unknown.clone(), read(None, 3, 4), read(Some("a"), 5, 6)];
     assert!(linearizability::check(&late).is_ok());
@@ -81,19 +81,19 @@ fn an_unknown_write_may_happen_late_or_never_but_not_come_undone() {
 }
 
 #[test]
-fn a_swap_is_done_only_on_what_it_expects_and_refused_only_on_something_else() {
+fn swap_result_must_match_current_value() {
     let twice = [
         put("a", 1, 2, ClientResult::Done),
         swap(Some("a"), "b", 3, 6, ClientResult::Done),
         swap(Some("a"), "c", 4, 7, ClientResult::Done),
     ];
     assert!(linearizability::check(&twice).is_err());
-    let refused = [
+    let conflict = [
         put("a", 1, 2, ClientResult::Done),
         swap(Some("a"), "b", 3, 4, ClientResult::Conflict),
     ];
-    assert!(linearizability::check(&refused).is_err());
-    // An unknown write explains the refusal.
+    assert!(linearizability::check(&conflict).is_err());
+    // A write with an unknown outcome explains the conflict.
     let explained = [
         put("a", 1, 2, ClientResult::Done),
         put("x", 3, 4, ClientResult::Unknown),
@@ -103,7 +103,7 @@ fn a_swap_is_done_only_on_what_it_expects_and_refused_only_on_something_else() {
 }
 
 #[test]
-fn a_removal_that_found_nothing_is_a_read() {
+fn delete_of_absent_key_acts_as_read() {
     let removal = |start, end| operation(ClientOp::Delete, start, end, ClientResult::Value(None));
     let operations = [removal(1, 2), put("a", 3, 4, ClientResult::Done)];
     assert!(linearizability::check(&operations).is_ok());
@@ -112,13 +112,16 @@ fn a_removal_that_found_nothing_is_a_read() {
 }
 
 #[test]
-fn what_was_certainly_not_done_is_not_there() {
-    let operations = [put("a", 1, 2, ClientResult::Nothing), read(Some("a"), 3, 4)];
+fn read_of_failed_write_is_detected() {
+    let operations = [
+        put("a", 1, 2, ClientResult::NoEffect),
+        read(Some("a"), 3, 4),
+    ];
     assert!(linearizability::check(&operations).is_err());
 }
 
 #[test]
-fn a_revision_that_runs_against_time_is_found() {
+fn revision_order_contradicting_time_is_detected() {
     let write = |start, end, revision| Acknowledged {
         start,
         end,

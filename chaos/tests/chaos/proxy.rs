@@ -1,4 +1,4 @@
-//! Each fault is what it says, to both ends.
+//! Tests the effect of each connection fault.
 
 use std::io;
 use std::net::SocketAddr;
@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use torii_chaos::{ConnectionFault, FaultProxy};
 
-async fn echo() -> SocketAddr {
+async fn start_echo_server() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
@@ -23,42 +23,42 @@ async fn echo() -> SocketAddr {
 }
 
 #[tokio::test]
-async fn bytes_pass_until_the_cut() {
-    let proxy = FaultProxy::start("127.0.0.1:0".parse().unwrap(), echo().await)
+async fn cut_closes_forwarding_connection() {
+    let proxy = FaultProxy::start("127.0.0.1:0".parse().unwrap(), start_echo_server().await)
         .await
         .unwrap();
     let mut client = TcpStream::connect(proxy.address()).await.unwrap();
     client.write_all(b"hello").await.unwrap();
-    let mut answer = [0; 5];
-    client.read_exact(&mut answer).await.unwrap();
-    assert_eq!(&answer, b"hello");
+    let mut response = [0; 5];
+    client.read_exact(&mut response).await.unwrap();
+    assert_eq!(&response, b"hello");
     proxy.set(ConnectionFault::Cut);
-    assert_eq!(client.read(&mut answer).await.unwrap_or(0), 0);
+    assert_eq!(client.read(&mut response).await.unwrap_or(0), 0);
 }
 
 #[tokio::test]
-async fn a_connection_ends_after_its_bytes() {
-    let proxy = FaultProxy::start("127.0.0.1:0".parse().unwrap(), echo().await)
+async fn cut_after_closes_connection_at_byte_limit() {
+    let proxy = FaultProxy::start("127.0.0.1:0".parse().unwrap(), start_echo_server().await)
         .await
         .unwrap();
     proxy.set(ConnectionFault::CutAfter(3));
     let mut client = TcpStream::connect(proxy.address()).await.unwrap();
     client.write_all(b"hello").await.unwrap();
-    let mut answer = Vec::new();
-    let _ = client.read_to_end(&mut answer).await;
-    assert_eq!(answer, b"hel");
+    let mut response = Vec::new();
+    let _ = client.read_to_end(&mut response).await;
+    assert_eq!(response, b"hel");
     assert_eq!(proxy.accepted(), 1);
 }
 
 #[tokio::test]
-async fn a_reset_is_an_error_to_the_client_and_a_held_answer_comes_when_it_is_over() {
-    let proxy = FaultProxy::start("127.0.0.1:0".parse().unwrap(), echo().await)
+async fn stalls_and_delays_keep_data_and_reset_is_an_error() {
+    let proxy = FaultProxy::start("127.0.0.1:0".parse().unwrap(), start_echo_server().await)
         .await
         .unwrap();
     let mut client = TcpStream::connect(proxy.address()).await.unwrap();
-    let mut answer = [0; 5];
+    let mut response = [0; 5];
     for fault in [
-        ConnectionFault::StallAnswers,
+        ConnectionFault::StallResponses,
         ConnectionFault::Stall,
         ConnectionFault::Slow(1 << 20),
         ConnectionFault::Delay(Duration::from_millis(1)),
@@ -67,14 +67,14 @@ async fn a_reset_is_an_error_to_the_client_and_a_held_answer_comes_when_it_is_ov
         client.write_all(b"hello").await.unwrap();
         if matches!(
             fault,
-            ConnectionFault::StallAnswers | ConnectionFault::Stall
+            ConnectionFault::StallResponses | ConnectionFault::Stall
         ) {
             proxy.set(ConnectionFault::None);
         }
-        client.read_exact(&mut answer).await.unwrap();
-        assert_eq!(&answer, b"hello", "{fault:?}");
+        client.read_exact(&mut response).await.unwrap();
+        assert_eq!(&response, b"hello", "{fault:?}");
     }
     proxy.set(ConnectionFault::Reset);
-    let error = client.read(&mut answer).await.unwrap_err();
+    let error = client.read(&mut response).await.unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::ConnectionReset);
 }

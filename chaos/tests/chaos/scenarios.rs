@@ -1,22 +1,24 @@
-//! Short runs for every test run, and sequences that once armed a bug, by name.
+//! Short simulation runs for the regular test suite, and regression scenarios.
 
 use std::time::Duration;
 
 use torii_chaos::sim::nemesis::Fault;
-use torii_chaos::sim::partition::{CUTS, after_restart, longest, moves};
+use torii_chaos::sim::partition::{
+    PARTITION_KINDS, count_leader_changes, max_write_gap, max_write_gap_after_restart,
+};
 use torii_chaos::sim::{RunPlan, run};
 
-fn holds(plan: &RunPlan) {
+fn assert_no_violation(plan: &RunPlan) {
     let outcome = run(plan);
     if let Some(violation) = outcome.violation {
-        panic!("seed {}: {violation}\n{}", plan.seed, outcome.text);
+        panic!("seed {}: {violation}\n{}", plan.seed, outcome.trace_text);
     }
-    assert!(outcome.acknowledged > 0 && outcome.linear.operations > 0);
+    assert!(outcome.acknowledged > 0 && outcome.linearizability.operations > 0);
 }
 
-fn holds_under(faults: &[Fault], seeds: std::ops::RangeInclusive<u64>) {
+fn assert_no_violation_under(faults: &[Fault], seeds: std::ops::RangeInclusive<u64>) {
     for seed in seeds {
-        holds(&RunPlan {
+        assert_no_violation(&RunPlan {
             faults: faults.to_vec(),
             ..RunPlan::new(seed)
         });
@@ -24,90 +26,96 @@ fn holds_under(faults: &[Fault], seeds: std::ops::RangeInclusive<u64>) {
 }
 
 #[test]
-fn a_few_seeds_hold() {
+fn first_seeds_have_no_violation() {
     for seed in 1..=3 {
-        holds(&RunPlan::new(seed));
+        assert_no_violation(&RunPlan::new(seed));
     }
 }
 
-/// A leader sends entries while its own disk still writes them: what it acknowledged must be there when all machines
-/// lose power at once.
+/// A leader replicates entries while its own disk is still writing them. Acknowledged writes must
+/// survive a cluster-wide power loss.
 #[test]
-fn what_a_leader_with_a_slow_disk_acknowledged_survives_a_power_loss_of_all() {
-    holds_under(&[Fault::PowerLoss, Fault::SlowDisk, Fault::Election], 1..=2);
+fn acknowledged_writes_survive_power_loss_with_slow_disks() {
+    assert_no_violation_under(&[Fault::PowerLoss, Fault::SlowDisk, Fault::Election], 1..=2);
 }
 
 #[test]
-fn a_node_that_lost_its_disk_comes_back_while_others_come_and_go() {
-    holds_under(&[Fault::Rot, Fault::Churn, Fault::Crash], 1..=2);
+fn node_with_corrupt_disk_rejoins_during_membership_changes() {
+    assert_no_violation_under(&[Fault::BitRot, Fault::Churn, Fault::Crash], 1..=2);
 }
 
-/// Within the same life or from an earlier one, with what the others remember or after they have been restarted too.
+/// The image may come from the current or an earlier incarnation, and the peers may have restarted
+/// since.
 #[test]
-fn an_old_copy_of_a_disk_loses_nothing() {
-    let faults = [Fault::OldCopy, Fault::Crash, Fault::PowerLoss, Fault::Link];
-    holds_under(&faults, 1..=3);
+fn stale_disk_restore_loses_no_writes() {
+    let faults = [
+        Fault::StaleDisk,
+        Fault::Crash,
+        Fault::PowerLoss,
+        Fault::Link,
+    ];
+    assert_no_violation_under(&faults, 1..=3);
 }
 
-/// Raft takes no greater vote over in the first moments of a node whose data name a leader.
+/// If a node's data names a leader, openraft does not adopt a higher vote right after startup.
 #[test]
-fn a_leader_with_an_old_copy_of_its_disk_does_not_lead_in_the_same_term_again() {
-    holds(&RunPlan::new(1_797_867_532_130));
+fn restored_leader_does_not_lead_same_term_again() {
+    assert_no_violation(&RunPlan::new(1_797_867_532_130));
 }
 
 #[test]
-fn snapshots_and_purges_at_bad_moments_lose_nothing() {
+fn snapshots_and_purges_under_faults_lose_no_writes() {
     let faults = [Fault::Snapshot, Fault::Purge, Fault::Link, Fault::PowerLoss];
-    holds_under(&faults, 1..=2);
+    assert_no_violation_under(&faults, 1..=2);
 }
 
-/// In simulated time; without a fault no client of a node waits for more than some tenths of a second.
+/// The limit is in simulated time. Without faults, the longest gap is a few hundred milliseconds.
 #[test]
-fn clients_of_a_majority_wait_two_seconds_at_most_when_links_are_cut() {
+fn majority_write_gap_is_at_most_two_seconds_in_partial_partitions() {
     let mut late = Vec::new();
-    for cut in CUTS {
+    for kind in PARTITION_KINDS {
         for seed in 1..=2 {
-            let longest = longest(seed, cut).unwrap();
-            println!("{cut:?}, seed {seed}: {longest:?}");
-            if longest > Duration::from_secs(2) {
-                late.push((cut, seed, longest));
+            let max_gap = max_write_gap(seed, kind).unwrap();
+            println!("{kind:?}, seed {seed}: {max_gap:?}");
+            if max_gap > Duration::from_secs(2) {
+                late.push((kind, seed, max_gap));
             }
         }
     }
     assert_eq!(late, []);
 }
 
-/// The restarted node need not wait for the one that is down: the leader has done so.
+/// The restarted node need not wait for the node that is down, because the leader already has.
 #[test]
-fn a_node_that_restarts_while_another_is_down_serves_within_a_second() {
+fn restarted_node_serves_within_one_second_while_another_is_down() {
     for seed in 1..=2 {
-        let longest = after_restart(seed).unwrap();
-        println!("seed {seed}: {longest:?}");
+        let max_gap = max_write_gap_after_restart(seed).unwrap();
+        println!("seed {seed}: {max_gap:?}");
         assert!(
-            longest <= Duration::from_secs(1),
-            "seed {seed}: {longest:?}"
+            max_gap <= Duration::from_secs(1),
+            "seed {seed}: {max_gap:?}"
         );
     }
 }
 
-/// The leader may reach it again a moment after another node does.
+/// The leader may reach the restarted follower slightly later than another node does.
 #[test]
-fn a_follower_that_restarts_moves_no_leadership() {
-    assert_eq!(moves(2), Ok(0));
+fn follower_restart_does_not_change_leader() {
+    assert_eq!(count_leader_changes(2), Ok(0));
 }
 
 #[test]
-fn a_seed_replays_byte_for_byte() {
+fn same_seed_produces_identical_trace() {
     let plan = RunPlan {
-        whole_trace: true,
+        full_trace: true,
         ..RunPlan::new(7)
     };
-    let (one, other) = (run(&plan), run(&plan));
-    let difference = one
-        .text
+    let (first, second) = (run(&plan), run(&plan));
+    let difference = first
+        .trace_text
         .lines()
-        .zip(other.text.lines())
+        .zip(second.trace_text.lines())
         .find(|(a, b)| a != b);
     assert_eq!(difference, None);
-    assert_eq!(one.trace, other.trace);
+    assert_eq!(first.trace, second.trace);
 }

@@ -1,4 +1,5 @@
-//! `torii global admin-token` and `torii zone admin-token`: the way in for whoever owns the machine.
+//! `torii global admin-token` and `torii zone admin-token`: recover admin access from the control
+//! plane's host.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,68 +14,69 @@ use crate::output::{Terminal, error, print};
 use torii_client::context::{ConnectionFlags, ContextFile, RedactedString};
 use torii_runtime::duration::DurationArg;
 
-const OF_GLOBAL: &str = "\
-Works on the machine of a running node, for root and for the user that the node runs as, also when every token and every
-signing key is gone. The audit notes it.
+const GLOBAL_EXAMPLES: &str = "\
+Run this on the host of a running node, as root or as the node's user. It works even if every token and signing key is
+lost. The request is recorded in the audit log.
 
 Examples:
   torii global admin-token > admin.token      then: torii status --token-file admin.token
-  torii global admin-token --save             into the current context, in the place of its old token
-  torii global admin-token --dir cluster/a    of a node that `torii global init` has prepared";
+  torii global admin-token --save             replace the token in the current context
+  torii global admin-token --dir cluster/a    for a node created by `torii global init`";
 
-const OF_ZONE: &str = "\
-Works on the machine of a running zone, for root and for the user that the zone runs as. The audit notes it.
+const ZONE_EXAMPLES: &str = "\
+Run this on the host of a running zone, as root or as the zone's user. The request is recorded in the audit log.
 
 Example:
   torii zone admin-token --name east --save --context east";
 
-/// Make a new token of the admin on the node's own machine
+/// Issue a new admin token from the node's host
 #[derive(Args, Debug)]
-#[command(after_help = OF_GLOBAL)]
+#[command(after_help = GLOBAL_EXAMPLES)]
 pub(super) struct GlobalAdminToken {
-    /// Folder of the node, as `torii global run` has it
-    #[arg(long, env = "TORII_GLOBAL_DIR", value_name = "FOLDER")]
+    /// Node directory, as passed to `torii global run`
+    #[arg(long, env = "TORII_GLOBAL_DIR", value_name = "DIR")]
     dir: Option<PathBuf>,
 
-    /// Data folder of the node, as `torii global run` has it
-    #[arg(long, env = "TORII_GLOBAL_DATA_DIR", value_name = "FOLDER")]
+    /// Data directory, as passed to `torii global run`
+    #[arg(long, env = "TORII_GLOBAL_DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
 
     #[command(flatten)]
-    asked: Asked,
+    options: TokenOptions,
 }
 
-/// Make a new token of the admin on the zone's own machine
+/// Issue a new admin token from the zone's host
 #[derive(Args, Debug)]
-#[command(after_help = OF_ZONE)]
+#[command(after_help = ZONE_EXAMPLES)]
 pub(super) struct ZoneAdminToken {
-    /// Name of the zone
+    /// Zone name
     #[arg(long, env = "TORII_ZONE_NAME", value_name = "ZONE")]
     name: Option<String>,
 
-    /// Data folder of the zone, as `torii zone run` has it
-    #[arg(long, env = "TORII_ZONE_DATA_DIR", value_name = "FOLDER")]
+    /// Data directory, as passed to `torii zone run`
+    #[arg(long, env = "TORII_ZONE_DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
 
     #[command(flatten)]
-    asked: Asked,
+    options: TokenOptions,
 }
 
 #[derive(Args, Debug)]
-struct Asked {
-    /// How long it is good, e.g. 720h or 30d
-    #[arg(long, value_name = "TIME", default_value = "720h")]
+struct TokenOptions {
+    /// Token lifetime, e.g. 720h or 30d
+    #[arg(long, value_name = "DURATION", default_value = "720h")]
     valid_for: DurationArg,
 
-    /// Put it into a context instead of printing it
+    /// Save the token in a context instead of printing it
     #[arg(long)]
     save: bool,
 
-    /// Context file for --save. Default: $XDG_CONFIG_HOME/torii/context.yaml, else ~/.config/torii/context.yaml
+    /// Context file for --save [default: $XDG_CONFIG_HOME/torii/context.yaml, or
+    /// ~/.config/torii/context.yaml]
     #[arg(long, value_name = "FILE", env = "TORII_CONFIG")]
     config_file: Option<PathBuf>,
 
-    /// Context for --save; the current one without it
+    /// Context for --save [default: the current context]
     #[arg(long, value_name = "NAME", env = "TORII_CONTEXT")]
     context: Option<String>,
 }
@@ -88,7 +90,7 @@ impl GlobalAdminToken {
         };
         let config = flags.resolve();
         let config = config.map_err(|error| Failure::Usage(error.to_string()))?;
-        self.asked.at(&config.data_dir, terminal).await
+        self.options.issue(&config.data_dir, terminal).await
     }
 }
 
@@ -101,51 +103,53 @@ impl ZoneAdminToken {
         };
         let config = flags.resolve();
         let config = config.map_err(|error| Failure::Usage(error.to_string()))?;
-        self.asked.at(&config.data_dir, terminal).await
+        self.options.issue(&config.data_dir, terminal).await
     }
 }
 
-impl Asked {
-    async fn at(self, folder: &Path, terminal: Terminal) -> Result<Exit, Failure> {
-        let answer = admin_socket::ask(folder, &self.valid_for.to_go()).await;
-        let answer = answer.map_err(|error| unasked(folder, &error))?;
-        if !answer.error.is_empty() {
-            return Err(Failure::Other(answer.error));
+impl TokenOptions {
+    async fn issue(self, data_dir: &Path, terminal: Terminal) -> Result<Exit, Failure> {
+        let response = admin_socket::request_token(data_dir, &self.valid_for.to_go()).await;
+        let response = response.map_err(|error| socket_error(data_dir, &error))?;
+        if !response.error.is_empty() {
+            return Err(Failure::Other(response.error));
         }
-        if !answer.warning.is_empty() {
-            error::warn(&answer.warning, terminal);
+        if !response.warning.is_empty() {
+            error::warn(&response.warning, terminal);
         }
         if !self.save {
-            print(&answer.token)?;
+            print(&response.token)?;
             return Ok(Exit::Success);
         }
         let flags = ConnectionFlags {
             config_file: self.config_file,
             ..ConnectionFlags::default()
         };
-        let token = RedactedString::new(&answer.token);
-        let name = ContextFile::renew(&flags.path(), self.context.as_deref(), &token)?;
+        let token = RedactedString::new(&response.token);
+        let name = ContextFile::set_token(&flags.path(), self.context.as_deref(), &token)?;
         error::note(
-            &format!("context {name} has a new token, for the admin"),
+            &format!("saved a new admin token in context {name}"),
             terminal,
         );
         Ok(Exit::Success)
     }
 }
 
-fn unasked(folder: &Path, error: &io::Error) -> Failure {
-    let folder = folder.display();
+fn socket_error(data_dir: &Path, error: &io::Error) -> Failure {
+    let data_dir = data_dir.display();
     Failure::Other(match error.kind() {
         io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => format!(
-            "nothing runs on this machine with its data in {folder}: start it first, or name its folder (--data-dir); that of the \
-             package's services is below /var/lib/torii/.local/share/torii"
+            "no control plane is running on this host with data directory {data_dir}; start it or set --data-dir (the packaged \
+             services keep their data under /var/lib/torii/.local/share/torii)"
         ),
         io::ErrorKind::PermissionDenied => {
-            format!("only root and the user that runs it may ask for a token at {folder}")
+            format!(
+                "permission denied: only root and the control plane's user can request a token at {data_dir}"
+            )
         }
-        // Others are hung up on.
+        // The server closes connections from other users.
         _ => format!(
-            "no answer at {folder}, which is for root and for the user that runs it: {error}"
+            "no response from the admin socket in {data_dir}, which accepts only root and the control plane's user: {error}"
         ),
     })
 }

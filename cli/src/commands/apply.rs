@@ -17,14 +17,14 @@ use super::{connect, diff, wait};
 
 const EXAMPLES: &str = "\
 Examples:
-  torii apply -f gateway.yaml                 create or update what the file has
-  torii apply -f gateway.yaml --wait          and return when every gateway in every connected zone serves it
-  torii apply -f gateway.yaml --dry-run       say what it would do; `torii diff` shows the lines
+  torii apply -f gateway.yaml                 create or update the resources in a file
+  torii apply -f gateway.yaml --wait          also wait until every gateway in every connected zone serves them
+  torii apply -f gateway.yaml --dry-run       preview the result; `torii diff` shows the changed lines
   torii apply -f gateways/ -f routes.yaml --wait=2m
   kustomize build . | torii apply -f -
 
-All documents are written as one change, or none, and stay stored whatever --wait sees. Zones that were not connected
-before are listed as unknown and not waited for, and so are Kuma zones, which do not tell.";
+All documents are applied atomically and stay stored even if --wait fails. --wait skips zones that were already
+disconnected and Kuma zones, which do not report propagation. They are listed as unknown.";
 
 /// Create or update resources from files
 #[derive(Args, Debug)]
@@ -33,15 +33,15 @@ pub(crate) struct Apply {
     #[command(flatten)]
     files: ManifestArgs,
 
-    /// Check everything and say what would be done, but do nothing
+    /// Validate the resources and show the result without applying them
     #[arg(long, conflicts_with = "wait")]
     dry_run: bool,
 
-    /// Return when every gateway serves the change, or after this time
-    #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, default_missing_value = "30s")]
+    /// Wait until every gateway serves the change, for at most this long (30s if no value is given)
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "30s")]
     pub(crate) wait: Option<DurationArg>,
 
-    /// How to print the answer
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     output: OutputFormat,
 
@@ -50,7 +50,7 @@ pub(crate) struct Apply {
 }
 
 #[derive(Serialize)]
-struct AppliedAnswer<'a> {
+struct ApplyOutput<'a> {
     #[serde(flatten)]
     applied: &'a BatchResponse,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -62,34 +62,38 @@ impl Apply {
         let sources = Manifests::read(&self.files.paths(), ParseMode::Write)?;
         let client = connect(&self.connection, terminal)?;
         let before = match self.wait {
-            Some(_) => Baseline::ask(&client).await?,
+            Some(_) => Baseline::fetch(&client).await?,
             None => Baseline::default(),
         };
         let body = sources.body.clone();
-        let place = |number, field: &str| sources.place(number, field);
+        let locate = |number, field: &str| sources.locate(number, field);
         let applied = if self.dry_run {
-            without_secrets(client.foresee(body, place).await?)
+            without_secrets(client.apply_dry_run(body, locate).await?)
         } else {
-            client.apply(body, place).await?
+            client.apply(body, locate).await?
         };
         for warning in &applied.warnings {
             error::warn(warning, terminal);
         }
         let table = self.output == OutputFormat::Table;
         if table {
-            print(&text(&applied, self.dry_run))?;
+            print(&render(&applied, self.dry_run))?;
         }
         let waited = match self.wait {
-            Some(span) => Some(wait::wait(&client, applied.revision, before, span, terminal).await),
+            Some(timeout) => {
+                Some(wait::wait(&client, applied.revision, before, timeout, terminal).await)
+            }
             None => None,
         };
-        let receipt = waited.as_ref().and_then(|waited| waited.receipt.as_ref());
+        let receipt = waited
+            .as_ref()
+            .and_then(|waited| waited.propagation.as_ref());
         if !table {
-            let answer = AppliedAnswer {
+            let document = ApplyOutput {
                 applied: &applied,
                 receipt,
             };
-            print_document(&answer, self.output)?;
+            print_document(&document, self.output)?;
         }
         waited.map_or(Ok(Exit::Success), |waited| {
             waited.finish(WaitGoal::Serve, table)
@@ -97,16 +101,17 @@ impl Apply {
     }
 }
 
-/// Each resource as it is and would be, as `torii diff` shows it: a dry run is for pipelines, whose logs have more readers than Secrets.
-fn without_secrets(mut foreseen: BatchResponse) -> BatchResponse {
-    for outcome in &mut foreseen.outcomes {
-        outcome.before = outcome.before.take().map(diff::shown);
-        outcome.after = outcome.after.take().map(diff::shown);
+/// Redacts secrets as `torii diff` does. Dry runs are common in CI, where more people can read the
+/// logs than the Secrets.
+fn without_secrets(mut preview: BatchResponse) -> BatchResponse {
+    for outcome in &mut preview.outcomes {
+        outcome.before = outcome.before.take().map(diff::redacted);
+        outcome.after = outcome.after.take().map(diff::redacted);
     }
-    foreseen
+    preview
 }
 
-pub(super) fn text(applied: &BatchResponse, dry_run: bool) -> String {
+pub(super) fn render(applied: &BatchResponse, dry_run: bool) -> String {
     let mut text = String::new();
     for outcome in &applied.outcomes {
         text.push_str(&format!("{outcome}\n"));
@@ -127,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_dry_run_tells_no_secret_to_programs_either() {
+    fn dry_run_redacts_secrets_in_json_output() {
         let secret = |data: &str| Some(json!({"type": "Secret", "name": "a", "data": data}));
         let outcome = DocumentOutcome {
             outcome: "updated".to_owned(),
@@ -135,12 +140,15 @@ mod tests {
             after: secret("dHdv"),
             ..DocumentOutcome::default()
         };
-        let foreseen = without_secrets(BatchResponse {
+        let preview = without_secrets(BatchResponse {
             outcomes: vec![outcome],
             ..BatchResponse::default()
         });
-        let told = json!(foreseen).to_string();
-        assert!(!told.contains("b25l") && !told.contains("dHdv"), "{told}");
-        assert!(told.contains("updated"), "{told}");
+        let output = json!(preview).to_string();
+        assert!(
+            !output.contains("b25l") && !output.contains("dHdv"),
+            "{output}"
+        );
+        assert!(output.contains("updated"), "{output}");
     }
 }

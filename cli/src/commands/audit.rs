@@ -17,58 +17,57 @@ use super::resource_arg::{MeshArg, split};
 use super::{connect, kind_arg};
 
 const EXAMPLES: &str = "\
-Every change is recorded in the log entry that makes it: revision, time, who asked for it, and what was changed. Each
-record contains a fingerprint of all before it, so that nothing can be altered later without being seen. This command
-always checks them; it ends with code 1 when the chain is broken. Note the last fingerprint somewhere else, and
---contains shows later that history has not been rewritten.
+Every change is recorded with its revision, time, actor and affected resources. Each record includes a hash of all
+earlier records, so tampering is detectable. This command always verifies the hash chain and exits with code 1 if it is
+broken. Store the latest hash elsewhere, and pass it to --verify-hash later to check that history was not rewritten.
 
 Examples:
-  torii audit                                 the newest changes
-  torii audit meshgateway edge-gateway        of one resource; `torii get … --revision N` shows it as it was
-  torii audit --by 'user ann' --since 2h
-  torii audit -o json > audit.json            everything that is kept
-  torii audit --contains 5f0c…                whether the present chain goes on from that fingerprint";
+  torii audit                                 show the latest changes
+  torii audit meshgateway edge-gateway        for one resource; `torii get … --revision N` shows an earlier version
+  torii audit --actor 'user ann' --since 2h
+  torii audit -o json > audit.json            export all retained records
+  torii audit --verify-hash 5f0c…             check that the chain contains this hash";
 
-/// Show who changed what, and verify that nothing was altered
+/// Show who changed what, and verify the audit log's integrity
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Audit {
-    /// Only changes of this kind, or of KIND/NAME
+    /// Show only changes to this kind, or to KIND/NAME
     #[arg(value_name = "KIND")]
     kind: Option<String>,
 
-    /// Only changes of this resource
+    /// Show only changes to this resource
     #[arg(value_name = "NAME", requires = "kind")]
     name: Option<String>,
 
     #[command(flatten)]
-    within: MeshArg,
+    mesh_arg: MeshArg,
 
-    /// Only what this identity asked for, e.g. 'user ann' or 'zone east'
-    #[arg(long, alias = "by", value_name = "WHO")]
-    by: Option<String>,
+    /// Show only changes by this actor, e.g. 'user ann' or 'zone east'
+    #[arg(long, alias = "by", value_name = "ACTOR")]
+    actor: Option<String>,
 
-    /// Only changes after this revision
+    /// Show only changes after this revision
     #[arg(long, value_name = "REVISION", default_value_t = 0)]
     after: u64,
 
-    /// Only changes of this last time, e.g. 2h or 7d
-    #[arg(long, value_name = "TIME")]
+    /// Show only changes within this duration, e.g. 2h or 7d
+    #[arg(long, value_name = "DURATION")]
     since: Option<DurationArg>,
 
-    /// At most this many, the newest; all with -o json and yaml unless given
+    /// Maximum number of records, keeping the newest [default: 50; all with -o json or yaml]
     #[arg(long, alias = "last", value_name = "NUMBER")]
-    last: Option<usize>,
+    limit: Option<usize>,
 
-    /// Fingerprint that must be in the chain
-    #[arg(long, alias = "contains", value_name = "FINGERPRINT")]
-    contains: Option<Digest>,
+    /// Hash that the audit chain must contain
+    #[arg(long, alias = "contains", value_name = "HASH")]
+    verify_hash: Option<Digest>,
 
-    /// Take what one node has, though it may be behind; works without a majority of the nodes
+    /// Read from a single node, which may be behind; works without a quorum
     #[arg(long)]
     stale: bool,
 
-    /// How to print it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     output: OutputFormat,
 
@@ -76,52 +75,54 @@ pub(crate) struct Audit {
     connection: ConnectionFlags,
 }
 
-/// Records that are shown unless told otherwise.
-const USUAL: usize = 50;
-/// Width that every terminal has, in characters.
+/// Default number of records in table output.
+const DEFAULT_LIMIT: usize = 50;
+/// Output width in characters, chosen to fit any terminal.
 const WIDTH: usize = 80;
-/// Of what belongs to the line above.
+/// Indentation of the lines under a record's header.
 const INDENT: &str = "    ";
 
 impl Audit {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let wanted = self.wanted()?;
+        let filter = self.filter()?;
         let client = connect(&self.connection, terminal)?.stale(self.stale);
-        let trail = Trail::read(&client, Revision(self.after)).await?;
-        let verified = audit::verify(trail.before, &trail.records);
-        let last = match (self.last, self.output) {
+        let log = AuditLog::read(&client, Revision(self.after)).await?;
+        let verified = audit::verify(log.before, &log.records);
+        let last = match (self.limit, self.output) {
             (Some(last), _) => last,
-            (None, OutputFormat::Table) => USUAL,
+            (None, OutputFormat::Table) => DEFAULT_LIMIT,
             (None, _) => usize::MAX,
         };
-        let shown: Vec<&AuditRecord> = trail
+        let shown: Vec<&AuditRecord> = log
             .records
             .iter()
-            .filter(|record| wanted.takes(record))
+            .filter(|record| filter.matches(record))
             .collect();
         let shown = &shown[shown.len().saturating_sub(last)..];
         match self.output {
-            OutputFormat::Table if shown.is_empty() => error::tell("no such change is kept"),
-            OutputFormat::Table => print(&text(shown))?,
+            OutputFormat::Table if shown.is_empty() => {
+                error::print_stderr("no matching audit records found")
+            }
+            OutputFormat::Table => print(&render(shown))?,
             format => print_document(&shown, format)?,
         }
-        verified.map_err(|broken| {
+        verified.map_err(|error| {
             Failure::Other(format!(
-                "the audit trail was altered: {broken}; compare the nodes and the newest backup"
+                "the audit log was tampered with: {error}; compare the nodes with each other and with the latest backup"
             ))
         })?;
-        if let Some(fingerprint) = self.contains
-            && !trail.contains(fingerprint)
+        if let Some(hash) = self.verify_hash
+            && !log.contains(hash)
         {
             return Err(Failure::Other(format!(
-                "the fingerprint {fingerprint} is not in the chain: history was rewritten, or the record is not kept any more"
+                "hash {hash} not found in the audit chain: history was rewritten, or the record is no longer retained"
             )));
         }
-        error::note(&trail.summary(), terminal);
+        error::note(&log.summary(), terminal);
         Ok(Exit::Success)
     }
 
-    fn wanted(&self) -> Result<Wanted, Failure> {
+    fn filter(&self) -> Result<AuditFilter, Failure> {
         let (kind, name) = match &self.kind {
             Some(kind) => {
                 let (kind, name) = split(kind, self.name.as_deref())?;
@@ -129,12 +130,12 @@ impl Audit {
             }
             None => (None, None),
         };
-        Ok(Wanted {
+        Ok(AuditFilter {
             kind: kind.map(|kind| kind.name),
             key: kind
                 .zip(name)
-                .map(|(kind, name)| self.within.key(kind, name)),
-            by: self.by.clone(),
+                .map(|(kind, name)| self.mesh_arg.key(kind, name)),
+            actor: self.actor.clone(),
             from: self.since.map(|span| {
                 let from = Timestamp::now().checked_sub(span.0);
                 from.unwrap_or(Timestamp::MIN)
@@ -143,80 +144,76 @@ impl Audit {
     }
 }
 
-/// Choice of the records that are shown.
-struct Wanted {
+/// Selects the records to show.
+struct AuditFilter {
     kind: Option<&'static str>,
     key: Option<ResourceKey>,
-    by: Option<String>,
+    actor: Option<String>,
     from: Option<Timestamp>,
 }
 
-impl Wanted {
-    fn takes(&self, record: &AuditRecord) -> bool {
-        let by = self.by.as_ref().is_none_or(|by| *by == record.by);
+impl AuditFilter {
+    fn matches(&self, record: &AuditRecord) -> bool {
+        let actor = self.actor.as_ref().is_none_or(|actor| *actor == record.by);
         let kind = self.kind.is_none_or(|kind| {
-            record.concerns(|changed| match &self.key {
+            record.affects(|changed| match &self.key {
                 Some(key) => changed == key,
                 None => changed.kind.as_str() == kind,
             })
         });
-        by && kind && self.from.is_none_or(|from| record.time >= from)
+        actor && kind && self.from.is_none_or(|from| record.time >= from)
     }
 }
 
-/// Audit records after a revision, with the fingerprint of the chain before them.
-struct Trail {
+/// Audit records after a revision, with the chain hash that precedes them.
+struct AuditLog {
     before: Digest,
     records: Vec<AuditRecord>,
 }
 
-impl Trail {
+impl AuditLog {
     async fn read(client: &RestClient, after: Revision) -> Result<Self, Failure> {
         let mut page = client.audit::<AuditPage>(after).await?;
-        let mut trail = Self {
+        let mut log = Self {
             before: page.before,
             records: std::mem::take(&mut page.records),
         };
         while page.more {
-            let last = trail.records.last().map_or(after, |record| record.revision);
+            let last = log.records.last().map_or(after, |record| record.revision);
             page = client.audit::<AuditPage>(last).await?;
-            trail.records.append(&mut page.records);
+            log.records.append(&mut page.records);
         }
-        Ok(trail)
+        Ok(log)
     }
 
-    fn contains(&self, fingerprint: Digest) -> bool {
-        self.before == fingerprint
-            || self
-                .records
-                .iter()
-                .any(|record| record.chain == fingerprint)
+    fn contains(&self, hash: Digest) -> bool {
+        self.before == hash || self.records.iter().any(|record| record.chain == hash)
     }
 
     fn summary(&self) -> String {
         match (self.records.first(), self.records.last()) {
             (Some(first), Some(last)) => format!(
-                "{} records, revisions {} to {}, nothing was altered; fingerprint {}",
+                "verified {} records, revisions {} to {}; hash {}",
                 self.records.len(),
                 first.revision,
                 last.revision,
                 last.chain
             ),
-            _ => format!("no records; fingerprint {}", self.before),
+            _ => format!("no records; hash {}", self.before),
         }
     }
 }
 
-/// A line for each record, and under it what changed: within the width of a terminal as long as words are.
-fn text(records: &[&AuditRecord]) -> String {
+/// Renders a header line per record followed by its changes, wrapped to the terminal width.
+fn render(records: &[&AuditRecord]) -> String {
     let mut text = String::new();
     for record in records {
-        let by = match record.by.as_str() {
+        let actor = match record.by.as_str() {
             "" => "the control plane",
             by => by,
         };
         let time = record.time.strftime("%Y-%m-%d %H:%M:%SZ");
-        let head = format!("{:<8}  {time}  {by}", record.revision.to_string());
+        let head = format!("{:<8}  {time}  {actor}", record.revision.to_string());
         wrap(&head, "", &mut text);
         let note = Some(record.note.clone()).filter(|note| !note.is_empty());
         let changes = record.changes.iter().map(|change| {
@@ -235,12 +232,12 @@ fn text(records: &[&AuditRecord]) -> String {
     text
 }
 
-/// Writes a text on lines that fit, broken between words. Those after the first are indented deeper than any other: no name can
-/// look like a change of its own.
+/// Word-wraps `line` into `text`. Continuation lines get the deepest indentation, so a crafted name
+/// cannot pass as a separate change.
 fn wrap(line: &str, indent: &str, text: &mut String) {
     let mut used = indent.len();
     text.push_str(indent);
-    for (number, word) in sanitize::word(line).split(' ').enumerate() {
+    for (number, word) in sanitize::single_line(line).split(' ').enumerate() {
         let length = word.chars().count();
         if number > 0 && used + 1 + length > WIDTH {
             used = 2 * INDENT.len();
@@ -264,22 +261,22 @@ mod tests {
     use super::*;
 
     #[derive(Debug, Parser)]
-    struct Line {
+    struct TestCli {
         #[command(flatten)]
         audit: Audit,
     }
 
     #[test]
-    fn a_time_before_all_clocks_leaves_nothing_out() {
+    fn since_before_minimum_timestamp_matches_everything() {
         for since in ["5000000d", "200000000000d"] {
-            let line = Line::try_parse_from(["audit", "--since", since]).unwrap();
-            let from = line.audit.wanted().unwrap().from;
+            let cli = TestCli::try_parse_from(["audit", "--since", since]).unwrap();
+            let from = cli.audit.filter().unwrap().from;
             assert_eq!(from, Some(Timestamp::MIN), "{since}");
         }
     }
 
     #[test]
-    fn a_record_fits_a_terminal_whoever_made_it() {
+    fn long_record_wraps_to_terminal_width() {
         let token = "7c9e6679-7425-40de-944b-e07fc1f90ae7 of user jo (mesh-system:admin) until 2027-03-01T12:00:00Z";
         let change = |kind: &str, mesh: &str, name: &str| AuditEntry {
             key: ResourceKey::new(kind, mesh, name),
@@ -299,7 +296,7 @@ mod tests {
             chain: Digest::default(),
         };
         assert_eq!(
-            text(&[&record]),
+            render(&[&record]),
             "1207      2027-02-28 12:00:00Z  user mesh-system:admin\n    \
              MeshGatewayRoute default/edge-gateway-route created\n    \
              Token 7c9e6679-7425-40de-944b-e07fc1f90ae7 of user jo (mesh-system:admin)\n        \

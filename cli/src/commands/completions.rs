@@ -13,23 +13,23 @@ use super::kind_arg;
 
 const EXAMPLES: &str = "\
 Examples:
-  source <(torii completions bash)            in ~/.bashrc: kinds and contexts are completed too
+  source <(torii completions bash)            add to ~/.bashrc; also completes kinds and contexts
   torii completions zsh > \"${fpath[1]}/_torii\"";
 
-/// Print completions for a shell
+/// Print a shell completion script
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES, visible_alias = "completion")]
 pub(crate) struct Completions {
-    /// Shell
+    /// Shell to generate completions for
     #[arg(value_name = "SHELL", value_enum)]
     shell: Shell,
 }
 
 impl Completions {
     pub(crate) fn run(self) -> Result<Exit, Failure> {
-        // Without a context file there are no contexts to complete.
-        let file = ContextFile::load(&ConnectionFlags::of_environment().path()).unwrap_or_default();
-        // Kept until the process ends, which is soon: clap takes no other texts.
+        // A missing context file means that there are no contexts to complete.
+        let file = ContextFile::load(&ConnectionFlags::from_env().path()).unwrap_or_default();
+        // clap requires `'static` strings. Leaking them is harmless because the process exits soon.
         let contexts = file.contexts.into_keys().map(|name| &*name.leak());
         let contexts: Vec<&'static str> = contexts.collect();
         print(&script(self.shell, &contexts))?;
@@ -38,8 +38,8 @@ impl Completions {
 }
 
 fn script(shell: Shell, contexts: &[&'static str]) -> String {
-    let whole = Torii::command();
-    let visible = whole
+    let root = Torii::command();
+    let visible = root
         .get_subcommands()
         .filter(|command| !command.is_hide_set());
     let mut command = Command::new("torii")
@@ -50,7 +50,8 @@ fn script(shell: Shell, contexts: &[&'static str]) -> String {
     String::from_utf8_lossy(&script).into_owned()
 }
 
-/// The command with the values that its arguments can have: the parser itself takes more ways to write them.
+/// Adds possible values for completion. The real parser does not list them because it also accepts
+/// other spellings.
 fn with_values(command: Command, contexts: &[&'static str]) -> Command {
     let mut kinds = kind_arg::readable();
     if command.get_name() == "get" {
@@ -82,8 +83,11 @@ mod tests {
             word = words.next().unwrap();
         }
         let mut arguments = command.get_arguments();
-        let argument =
-            arguments.find(|one| one.get_value_names().is_some_and(|names| names[0] == word));
+        let argument = arguments.find(|candidate| {
+            candidate
+                .get_value_names()
+                .is_some_and(|names| names[0] == word)
+        });
         let values = argument.unwrap().get_possible_values();
         values
             .iter()
@@ -92,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_is_completed_by_what_can_stand_there() {
+    fn arguments_complete_to_their_possible_values() {
         assert!(values("get KIND").contains(&"hostnames".to_owned()));
         for line in ["get KIND", "describe KIND", "audit KIND"] {
             assert!(values(line).contains(&"meshgateways".to_owned()), "{line}");
@@ -106,15 +110,15 @@ mod tests {
     }
 
     #[test]
-    fn kinds_and_contexts_are_completed_and_hidden_commands_are_not() {
+    fn script_includes_kinds_and_contexts_but_not_hidden_commands() {
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
             let script = script(shell, &["east-context"]);
             for expected in ["meshgateways", "east-context", "apply"] {
-                // The script for fish completes options alone.
+                // The fish script completes only options.
                 let skipped = shell == Shell::Fish && expected == "meshgateways";
                 assert!(script.contains(expected) != skipped, "{shell}: {expected}");
             }
-            assert!(!script.contains("exec-bound"), "{shell}");
+            assert!(!script.contains("exec-child"), "{shell}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `torii context`: the context file.
+//! `torii context`: manages the context file.
 
 use std::path::PathBuf;
 
@@ -15,16 +15,17 @@ mod switch;
 
 use torii_client::context::{ConnectionFlags, ContextFile};
 
-/// Show and choose the control plane that commands talk to
+/// Manage contexts, which select the control plane that commands use
 #[derive(Args, Debug)]
 #[command(subcommand_required = true, arg_required_else_help = true)]
+#[command(after_help = "Examples:\n  torii context list\n  torii context use east")]
 pub(crate) struct ContextCommand {
     #[command(subcommand)]
-    what: What,
+    command: ContextSubcommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum What {
+enum ContextSubcommand {
     List(list::List),
     Use(switch::Use),
     Show(show::Show),
@@ -33,10 +34,10 @@ enum What {
     Delete(remove::Delete),
 }
 
-/// The context file to work on.
+/// Selects the context file.
 #[derive(Args, Debug)]
 struct FileFlag {
-    /// Context file. Default: $XDG_CONFIG_HOME/torii/context.yaml, else ~/.config/torii/context.yaml
+    /// Context file [default: $XDG_CONFIG_HOME/torii/context.yaml, or ~/.config/torii/context.yaml]
     #[arg(long, value_name = "FILE", env = "TORII_CONFIG")]
     config_file: Option<PathBuf>,
 }
@@ -59,13 +60,13 @@ impl FileFlag {
 
 impl ContextCommand {
     pub(crate) fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        match self.what {
-            What::List(list) => print(&list.run()?)?,
-            What::Use(choice) => error::note(&choice.run()?, terminal),
-            What::Show(show) => print(&show.run()?)?,
-            What::Add(add) => error::note(&add.run()?, terminal),
-            What::Rename(rename) => error::note(&rename.run()?, terminal),
-            What::Delete(delete) => error::note(&delete.run()?, terminal),
+        match self.command {
+            ContextSubcommand::List(list) => print(&list.run()?)?,
+            ContextSubcommand::Use(choice) => error::note(&choice.run()?, terminal),
+            ContextSubcommand::Show(show) => print(&show.run()?)?,
+            ContextSubcommand::Add(add) => error::note(&add.run()?, terminal),
+            ContextSubcommand::Rename(rename) => error::note(&rename.run()?, terminal),
+            ContextSubcommand::Delete(delete) => error::note(&delete.run()?, terminal),
         }
         Ok(Exit::Success)
     }

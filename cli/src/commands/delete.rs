@@ -20,7 +20,7 @@ use super::{connect, kind_arg, wait};
 const EXAMPLES: &str = "\
 Examples:
   torii delete meshgatewayroute edge-gateway-route
-  torii delete -f gateway.yaml                everything that the file has, last document first
+  torii delete -f gateway.yaml                delete every resource in the file, in reverse order
   torii delete meshgateway edge-gateway --wait";
 
 /// Delete resources
@@ -28,33 +28,33 @@ Examples:
 #[command(after_help = format!("{EXAMPLES}\n\n{EXIT_CODES}"))]
 pub(crate) struct Delete {
     #[command(flatten)]
-    named: Option<ResourceArg>,
+    resource: Option<ResourceArg>,
 
-    /// Delete what is in this file (folder, or - for standard input)
+    /// Delete the resources in this file or directory (- for standard input)
     #[arg(short = 'f', long = "file", value_name = "FILE", conflicts_with_all = ["kind", "name"])]
     files: Vec<PathBuf>,
 
     #[command(flatten)]
-    within: MeshArg,
+    mesh_arg: MeshArg,
 
-    /// What does not exist is no error
+    /// Succeed even if a resource does not exist
     #[arg(long)]
     ignore_not_found: bool,
 
-    /// Return when no gateway serves it any more, or after this time
-    #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, default_missing_value = "30s")]
+    /// Wait until no gateway serves the resources, for at most this long (30s if no value is given)
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "30s")]
     wait: Option<DurationArg>,
 
     #[command(flatten)]
     connection: ConnectionFlags,
 }
 
-/// Since when a resource is gone.
-enum Gone {
-    /// Since this revision, if the control plane says which.
-    Now(Option<u64>),
-    /// The resource with this title was not there.
-    Before(String),
+/// Result of deleting one resource.
+enum DeleteOutcome {
+    /// Deleted at this revision, if the control plane reported it.
+    Deleted(Option<u64>),
+    /// The resource with this title did not exist.
+    NotFound(String),
 }
 
 impl Delete {
@@ -62,37 +62,36 @@ impl Delete {
         let keys = self.keys()?;
         let client = connect(&self.connection, terminal)?;
         let before = match self.wait {
-            Some(_) => Baseline::ask(&client).await?,
+            Some(_) => Baseline::fetch(&client).await?,
             None => Baseline::default(),
         };
         let mut revision = None;
         let mut missing = Vec::new();
         for key in &keys {
             match self.delete(&client, key).await? {
-                Gone::Now(at) => revision = revision.max(at),
-                Gone::Before(title) => missing.push(title),
+                DeleteOutcome::Deleted(deleted_at) => revision = revision.max(deleted_at),
+                DeleteOutcome::NotFound(title) => missing.push(title),
             }
         }
         if !missing.is_empty() && !self.ignore_not_found {
-            return Err(Failure::Other(format!(
-                "there is no {}",
-                missing.join(", no ")
-            )));
+            return Err(Failure::Other(format!("{} not found", missing.join(", "))));
         }
         match (self.wait, revision) {
-            (Some(span), Some(revision)) => wait::wait(&client, revision, before, span, terminal)
-                .await
-                .finish(WaitGoal::Remove, true),
+            (Some(timeout), Some(revision)) => {
+                wait::wait(&client, revision, before, timeout, terminal)
+                    .await
+                    .finish(WaitGoal::Remove, true)
+            }
             _ => Ok(Exit::Success),
         }
     }
 
     fn keys(&self) -> Result<Vec<ResourceKey>, Failure> {
-        if let Some(named) = &self.named {
-            let (_, key) = named.find(&self.within)?;
+        if let Some(resource) = &self.resource {
+            let (_, key) = resource.find(&self.mesh_arg)?;
             return Ok(vec![key]);
         }
-        // What refers to something comes after it in a file, so it goes first.
+        // Files list a resource after those it references, so delete in reverse order.
         Ok(Manifests::read(&self.files, ParseMode::Write)?
             .keys()
             .rev()
@@ -100,19 +99,23 @@ impl Delete {
             .collect())
     }
 
-    async fn delete(&self, client: &RestClient, key: &ResourceKey) -> Result<Gone, Failure> {
+    async fn delete(
+        &self,
+        client: &RestClient,
+        key: &ResourceKey,
+    ) -> Result<DeleteOutcome, Failure> {
         let kind = kind_arg::find(key.kind.as_str())?;
         let title = kind_arg::title(kind, &key.mesh, &key.name);
         match client.delete(kind, &key.mesh, &key.name).await {
             Ok(revision) => {
                 print(&format!("{title} deleted"))?;
-                Ok(Gone::Now(revision))
+                Ok(DeleteOutcome::Deleted(revision))
             }
-            Err(ClientError::Refused(problem)) if problem.status == 404 => {
+            Err(ClientError::Rejected(problem)) if problem.status == 404 => {
                 if self.ignore_not_found {
                     print(&format!("{title} not found"))?;
                 }
-                Ok(Gone::Before(title))
+                Ok(DeleteOutcome::NotFound(title))
             }
             Err(error) => Err(error.into()),
         }

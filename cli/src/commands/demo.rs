@@ -8,7 +8,7 @@ use clap::Args;
 use torii_runtime::StopSignals;
 
 use crate::error::{Exit, Failure};
-use crate::output::error::tell;
+use crate::output::error::print_stderr;
 use crate::output::progress::Progress;
 use crate::output::{Terminal, print, status};
 use torii_local::{Playground, PlaygroundError, PlaygroundOptions, StartupObserver};
@@ -18,149 +18,156 @@ mod cross_zone;
 mod hints;
 
 const EXAMPLES: &str = "\
-Starts a global of three nodes, zones east and west, and in each zone an application and a gateway (an Envoy), all as
-processes of their own on loopback addresses of their own. Ctrl-C stops all of them and removes their files.
+Starts a three-node global control plane and the zones east and west, each with an application and an Envoy gateway.
+Every component is a separate process on a loopback address. Ctrl-C stops them all and removes their files.
 
 Examples:
   torii demo
-  torii demo --check            break things and see that the gateways go on; exit 0 when they do
-  torii demo --dir my-site      keep files and logs in a folder";
+  torii demo --check            inject failures; exit with 0 if the gateways keep serving
+  torii demo --dir my-demo      keep files and logs in a directory";
 
-/// Run a whole site on this machine: a replicated global, two zones, two gateways
+/// Run a local demo: a replicated global control plane, two zones and two gateways
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Demo {
-    /// Do not stay: break things one after the other, see that the gateways go on, and end
+    /// Inject a series of failures, verify that the gateways keep serving, and exit
     #[arg(long)]
     check: bool,
 
-    /// Envoy to run [default: envoy on PATH, else .envoy/bin/envoy here or above]
+    /// Envoy binary [default: envoy on PATH, or .envoy/bin/envoy in this or a parent directory]
     #[arg(long, value_name = "PATH", env = "TORII_ENVOY")]
     envoy: Option<PathBuf>,
 
-    /// Folder for files and logs, which stay [default: a temporary one, which goes]
-    #[arg(long, value_name = "FOLDER")]
+    /// Directory in which to keep files and logs [default: a temporary directory, removed on exit]
+    #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
 
-    /// Third byte of the addresses, 127.0.NET.x: lets several demos run side by side
+    /// Third octet of the addresses (127.0.NET.x), for running several demos concurrently
     #[arg(long, value_name = "NET", default_value_t = 0)]
     net: u8,
 }
 
-/// Progress that is told by the site and by the check.
+/// Progress display shared by the deployment and the check.
 #[derive(Clone)]
-struct Story(Arc<Mutex<Progress>>);
+struct SharedProgress(Arc<Mutex<Progress>>);
 
-impl Story {
-    fn with<T>(&self, tell: impl FnOnce(&mut Progress) -> T) -> T {
-        tell(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+impl SharedProgress {
+    fn with<T>(&self, update: impl FnOnce(&mut Progress) -> T) -> T {
+        update(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    fn step(&self, what: &str) {
-        self.with(|progress| progress.step(what));
+    fn step(&self, description: &str) {
+        self.with(|progress| progress.step(description));
     }
 }
 
 impl Demo {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let signals = StopSignals::listen();
-        let mut signals = signals
-            .map_err(|error| Failure::Other(format!("cannot listen to signals: {error}")))?;
-        let story = Story(Arc::new(Mutex::new(Progress::new(terminal))));
-        // Dropping the future in its middle drops the site, and with it every process.
+        let mut signals = signals.map_err(|error| {
+            Failure::Other(format!("failed to install signal handlers: {error}"))
+        })?;
+        let progress = SharedProgress(Arc::new(Mutex::new(Progress::new(terminal))));
+        // Cancelling this future drops the deployment, which kills all of its processes.
         let outcome = tokio::select! {
-            outcome = self.play(&story, terminal) => outcome,
+            outcome = self.start(&progress, terminal) => outcome,
             name = signals.next() => {
-                story.with(Progress::failed);
-                tell(&format!("{name}: stopped"));
-                return Ok(Exit::Of(130));
+                progress.with(Progress::failed);
+                print_stderr(&format!("{name}: stopped"));
+                return Ok(Exit::Code(130));
             }
         };
-        let Some(mut site) = outcome? else {
+        let Some(mut deployment) = outcome? else {
             return Ok(Exit::Success);
         };
-        let ended = tokio::select! {
-            error = watch(&site) => Some(error),
+        let failure = tokio::select! {
+            error = wait_for_failure(&deployment) => Some(error),
             name = signals.next() => {
-                tell(&format!("{name}: stopping everything"));
+                print_stderr(&format!("{name}: stopping all processes"));
                 None
             }
         };
-        if ended.is_some() {
-            leave_files(&mut site);
+        if failure.is_some() {
+            keep_files(&mut deployment);
         }
         tokio::select! {
-            () = site.stop() => {}
-            // Whoever does not want to wait has everything killed.
+            () = deployment.stop() => {}
+            // A second signal kills the processes without waiting.
             _ = signals.next() => {}
         }
-        ended.map_or(Ok(Exit::Success), |error| Err(error.into()))
+        failure.map_or(Ok(Exit::Success), |error| Err(error.into()))
     }
 
-    /// Starts the site; checks and stops it when that is asked for.
-    async fn play(&self, story: &Story, terminal: Terminal) -> Result<Option<Playground>, Failure> {
-        let told = story.clone();
+    /// Starts the deployment. With `--check`, also runs the check and stops the deployment.
+    async fn start(
+        &self,
+        progress: &SharedProgress,
+        terminal: Terminal,
+    ) -> Result<Option<Playground>, Failure> {
+        let observer = progress.clone();
         let options = PlaygroundOptions {
             envoy: self.envoy.clone(),
             dir: self.dir.clone(),
             net: Some(self.net),
-            watcher: StartupObserver::new(move |what| told.step(what)),
+            observer: StartupObserver::new(move |description| observer.step(description)),
             ..PlaygroundOptions::new(&binary()?)
         };
         let started = Playground::start(options).await;
-        let mut site = started.inspect_err(|_| story.with(Progress::failed))?;
-        let served = self.show(&site, story, terminal).await;
+        let mut deployment = started.inspect_err(|_| progress.with(Progress::failed))?;
+        let served = self.print_status(&deployment, progress, terminal).await;
         let checked = match served {
-            Ok(()) if self.check => check::check(&site, story).await.map_err(Failure::from),
+            Ok(()) if self.check => check::check(&deployment, progress)
+                .await
+                .map_err(Failure::from),
             other => other,
         };
         if let Err(failure) = checked {
-            story.with(Progress::failed);
-            leave_files(&mut site);
+            progress.with(Progress::failed);
+            keep_files(&mut deployment);
             return Err(failure);
         }
         if !self.check {
-            print(&hints::text(&site))?;
-            return Ok(Some(site));
+            print(&hints::text(&deployment))?;
+            return Ok(Some(deployment));
         }
-        site.stop().await;
-        story.with(Progress::done);
-        print("everything held")?;
+        deployment.stop().await;
+        progress.with(Progress::done);
+        print("all checks passed")?;
         Ok(None)
     }
 
-    async fn show(
+    async fn print_status(
         &self,
-        site: &Playground,
-        story: &Story,
+        deployment: &Playground,
+        progress: &SharedProgress,
         terminal: Terminal,
     ) -> Result<(), Failure> {
-        story.step("asking the global for its status");
-        let document = check::settled(site).await?;
-        story.with(Progress::done);
+        progress.step("fetching the status from the global control plane");
+        let document = check::wait_until_synced(deployment).await?;
+        progress.with(Progress::done);
         print(&format!(
             "\n{}",
-            status::render(&document, terminal.paint_out)
+            status::render(&document, terminal.color_stdout)
         ))
     }
 }
 
-/// Returns the path of this binary, from which children can be started.
+/// Returns the path of this binary, for starting child processes.
 fn binary() -> Result<PathBuf, Failure> {
     env::current_exe()
-        .map_err(|error| Failure::Other(format!("cannot find this program's file: {error}")))
+        .map_err(|error| Failure::Other(format!("failed to locate the torii binary: {error}")))
 }
 
-/// Keeps the site's files, and says where they are: what went wrong can be read there.
-fn leave_files(site: &mut Playground) {
-    let place = site.keep_files().display().to_string();
-    tell(&format!("files and logs are left in {place}"));
+/// Keeps the deployment's files for troubleshooting and prints their location.
+fn keep_files(deployment: &mut Playground) {
+    let dir = deployment.keep_files().display().to_string();
+    print_stderr(&format!("files and logs were kept in {dir}"));
 }
 
-/// Ends when a process ends that should not.
-async fn watch(site: &Playground) -> PlaygroundError {
+/// Returns when a process exits unexpectedly.
+async fn wait_for_failure(deployment: &Playground) -> PlaygroundError {
     loop {
-        if let Err(error) = site.check().await {
+        if let Err(error) = deployment.check().await {
             return error;
         }
         tokio::time::sleep(std::time::Duration::from_secs(1)).await;

@@ -1,28 +1,29 @@
-//! `torii demo-app`: a web server that says where it is.
+//! `torii demo-app`: a web server with a fixed response.
 
 use std::net::SocketAddr;
 
 use bytes::Bytes;
 use clap::Args;
 use tokio::net::TcpListener;
-use torii_local::demo_app::{AppAnswer, serve};
+use torii_local::demo_app::{Responder, serve};
 
 use crate::error::{Exit, Failure};
-use crate::output::error::tell;
+use crate::output::error::print_stderr;
 
-/// Run a tiny web server that answers every request with the same words (for the demo and for tests)
+/// Run a minimal web server with a fixed response (for the demo and tests)
 #[derive(Args, Debug)]
 #[command(hide = true)]
+#[command(after_help = "Example:\n  torii demo-app --address 127.0.0.21:5000 --message hello")]
 pub(crate) struct DemoApp {
     /// Address and port to listen on
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:5000")]
     address: SocketAddr,
 
-    /// What to answer
-    #[arg(long, alias = "say", value_name = "WORDS", default_value = "hello")]
-    say: String,
+    /// Response body
+    #[arg(long, alias = "say", value_name = "TEXT", default_value = "hello")]
+    message: String,
 
-    /// Say after it what was asked: method, target, version and headers
+    /// Append the request's method, target, version and headers to the response
     #[arg(long)]
     echo: bool,
 }
@@ -31,15 +32,15 @@ impl DemoApp {
     pub(crate) async fn run(self) -> Result<Exit, Failure> {
         let listener = TcpListener::bind(self.address).await.map_err(|error| {
             Failure::Other(format!(
-                "cannot listen on {}: {error}; choose another address with --address",
+                "failed to listen on {}: {error}; choose another address with --address",
                 self.address
             ))
         })?;
-        tell(&format!("listening on {}", self.address));
-        let answer = AppAnswer {
-            words: Bytes::from(format!("{}\n", self.say)),
+        print_stderr(&format!("listening on {}", self.address));
+        let responder = Responder {
+            message: Bytes::from(format!("{}\n", self.message)),
             echo: self.echo,
         };
-        match serve(listener, answer).await {}
+        match serve(listener, responder).await {}
     }
 }

@@ -14,24 +14,24 @@ use torii_client::context::ConnectionFlags;
 use torii_client::{BatchResponse, DocumentOutcome};
 
 use super::connect;
-use super::edit::written;
+use super::edit::strip_generated_fields;
 use super::manifests::{ManifestArgs, Manifests};
 
 const EXAMPLES: &str = "\
 Examples:
   torii diff -f gateway.yaml
-  torii diff --revision 1207                  what that revision changed; `torii audit` lists them
-  torii diff --revision 1207..1300            what came after it, up to 1300
-  torii get meshgateway edge --revision 1207 -o yaml | torii diff -f -       how to come back to that
+  torii diff --revision 1207                  show the changes in a revision; `torii audit` lists revisions
+  torii diff --revision 1207..1300            show the changes after 1207, up to and including 1300
+  torii get meshgateway edge --revision 1207 -o yaml | torii diff -f -       preview a rollback
 
-The control plane checks the documents and fills in defaults as for `torii apply`, and writes nothing.
+The control plane validates the documents and applies defaults as for `torii apply`, but stores nothing.
 
-Exit codes: 0 done, whether there are differences or not; 1 a document would be refused.";
+Exit codes: 0 success, with or without differences; 1 a document would be rejected.";
 
-/// Lines that stay around a change.
-const CONTEXT: usize = 3;
+/// Number of context lines around a change.
+const CONTEXT_LINES: usize = 3;
 
-/// Show what files would change, or what a revision has changed, line by line
+/// Show the changes that files would make, or that a revision made
 #[derive(Args, Debug)]
 #[command(
     name = "diff",
@@ -42,7 +42,7 @@ pub(crate) struct ShowDiff {
     #[command(flatten)]
     files: ManifestArgs,
 
-    /// Show what this revision has changed, or all after one up to another, e.g. 12..20
+    /// Show the changes in this revision, or in a range that excludes its start, e.g. 12..20
     #[arg(long, value_name = "REVISION", conflicts_with_all = ["files", "more"])]
     revision: Option<String>,
 
@@ -55,24 +55,24 @@ impl ShowDiff {
         if let Some(revision) = &self.revision {
             let client = connect(&self.connection, terminal)?;
             let changes = client.changes(revision).await?;
-            let nothing = "no resource was changed that you can see";
-            return show(&changes, nothing, terminal);
+            let empty_message = "no changes to resources that you can read";
+            return print_diff(&changes, empty_message, terminal);
         }
         let sources = Manifests::read(&self.files.paths(), ParseMode::Write)?;
         let client = connect(&self.connection, terminal)?;
-        let foreseen = client
-            .foresee(sources.body.clone(), |number, field| {
-                sources.place(number, field)
+        let preview = client
+            .apply_dry_run(sources.body.clone(), |number, field| {
+                sources.locate(number, field)
             })
             .await?;
-        show(&foreseen, "everything is as in the files already", terminal)
+        print_diff(&preview, "no changes", terminal)
     }
 }
 
-/// Prints the changed lines of all resources, or says that there are none.
-pub(super) fn show(
+/// Prints the diff of every resource, or `empty_message` if nothing differs.
+pub(super) fn print_diff(
     changes: &BatchResponse,
-    nothing: &str,
+    empty_message: &str,
     terminal: Terminal,
 ) -> Result<Exit, Failure> {
     for warning in &changes.warnings {
@@ -80,44 +80,45 @@ pub(super) fn show(
     }
     let mut differs = false;
     for outcome in &changes.outcomes {
-        let text = difference(outcome, terminal.paint_out)?;
+        let text = render_diff(outcome, terminal.color_stdout)?;
         if !text.is_empty() {
             differs = true;
             print(&text)?;
         }
     }
     if !differs {
-        error::note(nothing, terminal);
+        error::note(empty_message, terminal);
     }
     Ok(Exit::Success)
 }
 
-/// The changed lines of one resource; empty when nothing changes.
-fn difference(outcome: &DocumentOutcome, paint: bool) -> Result<String, Failure> {
-    let states = [&outcome.before, &outcome.after].map(|state| state.clone().map(written));
+/// Returns the diff of one resource, or an empty string if it is unchanged.
+fn render_diff(outcome: &DocumentOutcome, color: bool) -> Result<String, Failure> {
+    let states =
+        [&outcome.before, &outcome.after].map(|state| state.clone().map(strip_generated_fields));
     if states[0] == states[1] {
         return Ok(String::new());
     }
-    let shown = states.clone().map(|state| state.map(shown));
+    let masked = states.clone().map(|state| state.map(redacted));
     let mut text = format!("{outcome}\n");
-    if shown != states {
-        text.push_str("  (private keys and the data of secrets are not shown)\n");
+    if masked != states {
+        text.push_str("  (private keys and secret data are redacted)\n");
     }
     let document = |state: &Option<Value>| state.as_ref().map_or(Ok(String::new()), to_yaml);
-    let (before, after) = (document(&shown[0])?, document(&shown[1])?);
+    let (before, after) = (document(&masked[0])?, document(&masked[1])?);
     let lines = TextDiff::from_lines(&before, &after);
-    for (number, group) in lines.grouped_ops(CONTEXT).iter().enumerate() {
+    for (number, group) in lines.grouped_ops(CONTEXT_LINES).iter().enumerate() {
         if number > 0 {
             text.push_str("  …\n");
         }
         for change in group.iter().flat_map(|change| lines.iter_changes(change)) {
-            let (sign, tone) = match change.tag() {
+            let (sign, style) = match change.tag() {
                 ChangeTag::Delete => ('-', Some(TextStyle::Bad)),
                 ChangeTag::Insert => ('+', Some(TextStyle::Good)),
                 ChangeTag::Equal => (' ', None),
             };
             let line = format!("{sign} {}", change.value().trim_end());
-            let line = tone.map_or_else(|| line.clone(), |tone| tone.on(&line, paint));
+            let line = style.map_or_else(|| line.clone(), |style| style.apply(&line, color));
             text.push_str(&line);
             text.push('\n');
         }
@@ -125,9 +126,9 @@ fn difference(outcome: &DocumentOutcome, paint: bool) -> Result<String, Failure>
     Ok(text)
 }
 
-/// A resource as people look at it: nobody needs a private key on a screen, or in the log of a pipeline.
-pub(super) fn shown(mut resource: Value) -> Value {
-    redact::hide(&mut resource);
+/// Redacts private keys and secret data so that they do not appear on screens or in CI logs.
+pub(super) fn redacted(mut resource: Value) -> Value {
+    redact::mask_document(&mut resource);
     let secrets = [Secret::DESCRIPTOR.name, GlobalSecret::DESCRIPTOR.name];
     if secrets.iter().any(|kind| resource["type"] == *kind)
         && let Some(data) = resource.get_mut("data")
@@ -155,23 +156,23 @@ mod tests {
     }
 
     #[test]
-    fn only_changed_lines_and_what_is_around_them_are_shown() {
+    fn diff_shows_changed_lines_with_context_and_redacts_secrets() {
         let gateway = |port: u16, time: &str| json!({"type": "MeshGateway", "creationTime": time, "port": port});
         let changed = outcome(Some(gateway(80, "a")), gateway(81, "b"));
         assert_eq!(
-            difference(&changed, false).unwrap(),
+            render_diff(&changed, false).unwrap(),
             "MeshGateway default/edge updated\n  type: MeshGateway\n- port: 80\n+ port: 81\n"
         );
         let same = outcome(Some(gateway(80, "a")), gateway(80, "b"));
-        assert_eq!(difference(&same, false).unwrap(), "");
+        assert_eq!(render_diff(&same, false).unwrap(), "");
         let secret = |data: &str| json!({"type": "Secret", "data": data});
         assert_eq!(
-            difference(&outcome(Some(secret("b25l")), secret("dHdv")), false).unwrap(),
-            "MeshGateway default/edge updated\n  (private keys and the data of secrets are not shown)\n"
+            render_diff(&outcome(Some(secret("b25l")), secret("dHdv")), false).unwrap(),
+            "MeshGateway default/edge updated\n  (private keys and secret data are redacted)\n"
         );
         let new = outcome(None, json!({"type": "MeshGateway"}));
         assert!(
-            difference(&new, false)
+            render_diff(&new, false)
                 .unwrap()
                 .contains("+ type: MeshGateway")
         );

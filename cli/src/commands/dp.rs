@@ -10,20 +10,23 @@ mod run;
 /// Run a data plane proxy
 #[derive(Args, Debug)]
 #[command(subcommand_required = true, arg_required_else_help = true)]
+#[command(
+    after_help = "Example:\n  torii dp run --cp-address https://10.0.0.5:5678 --ca-cert-file ca.crt \\\n    --dataplane-file gateway.yaml --dataplane-token-file gateway.token"
+)]
 pub(crate) struct Dp {
     #[command(subcommand)]
-    what: What,
+    command: DpSubcommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum What {
+enum DpSubcommand {
     Run(Box<run::Run>),
 }
 
 impl Dp {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        match self.what {
-            What::Run(run) => run.run(terminal).await,
+        match self.command {
+            DpSubcommand::Run(run) => run.run(terminal).await,
         }
     }
 }

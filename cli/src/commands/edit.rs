@@ -14,7 +14,7 @@ use crate::output::{Terminal, error, print, to_yaml};
 use torii_client::ClientError;
 use torii_client::context::ConnectionFlags;
 
-use super::kind_arg::missing;
+use super::kind_arg::read_failure;
 use super::resource_arg::{MeshArg, ResourceArg};
 use super::{connect, kind_arg};
 
@@ -23,18 +23,18 @@ Examples:
   torii edit meshgateway edge-gateway
   VISUAL='code --wait' torii edit meshgatewayroute edge-gateway-route
 
-What somebody else has changed meanwhile is not overwritten: then nothing is stored. When the control plane refuses the
-text, it is kept in a file that the error names.";
+If the resource changes while you edit it, nothing is stored. If the control plane rejects your changes, they are saved
+to a file whose path is printed.";
 
-/// Change a resource in your editor
+/// Edit a resource in your editor
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Edit {
     #[command(flatten)]
-    named: ResourceArg,
+    resource: ResourceArg,
 
     #[command(flatten)]
-    within: MeshArg,
+    mesh_arg: MeshArg,
 
     #[command(flatten)]
     connection: ConnectionFlags,
@@ -42,54 +42,57 @@ pub(crate) struct Edit {
 
 impl Edit {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let (kind, key) = self.named.find(&self.within)?;
+        let (kind, key) = self.resource.find(&self.mesh_arg)?;
         let title = kind_arg::title(kind, &key.mesh, &key.name);
         let client = connect(&self.connection, terminal)?;
-        let found = client.get_tagged(kind, &key.mesh, &key.name).await;
-        let (resource, tag) = found.map_err(|error| missing(error, kind, &key))?;
-        let before = to_yaml(&written(resource))?;
+        let found = client.get_with_etag(kind, &key.mesh, &key.name).await;
+        let (resource, tag) = found.map_err(|error| read_failure(error, kind, &key))?;
+        let before = to_yaml(&strip_generated_fields(resource))?;
         let file = tempfile::Builder::new()
             .prefix("torii-")
             .suffix(".yaml")
             .tempfile()
             .map_err(Failure::Output)?;
         fs::write(file.path(), &before).map_err(Failure::Output)?;
-        // An editor has a use of its own for them.
-        let editors = stops()?;
-        edit(file.path())?;
-        // The runtime hands out signals when it next looks for events, which it does before any timer fires: those of the editor's
-        // time must not reach whoever listens later.
+        // Ignore these signals while the editor runs, because editors use them.
+        let signal_guard = listen_for_interrupts()?;
+        run_editor(file.path())?;
+        // Tokio dispatches pending signals on its next poll, before any timer fires. Sleep so that
+        // signals meant for the editor do not reach a later listener.
         tokio::time::sleep(Duration::from_millis(1)).await;
-        drop(editors);
+        drop(signal_guard);
         let after = fs::read_to_string(file.path()).map_err(|source| Failure::Read {
             path: file.path().to_owned(),
             source,
         })?;
         if after == before {
-            error::note(&format!("{title} stays as it is"), terminal);
+            error::note(&format!("{title} unchanged"), terminal);
             return Ok(Exit::Success);
         }
-        // Without a snippet: it may be a Secret's.
+        // Omit the source snippet from errors because it may contain secret data.
         let options = serde_saphyr::options! { with_snippet: false };
         let stored = match serde_saphyr::from_str_with_options::<Value>(&after, options) {
             Ok(resource) => {
                 let replaced = client.replace(kind, &key.mesh, &key.name, &resource, tag);
-                until_stopped(replaced).await
+                until_interrupted(replaced).await
             }
-            Err(error) => Err(Failure::Other(format!("the text is no YAML: {error}"))),
+            Err(error) => Err(Failure::Other(format!("invalid YAML: {error}"))),
         };
-        if let Err(refused) = stored {
+        if let Err(failure) = stored {
             let (_, path) = file.keep().map_err(|error| Failure::Output(error.error))?;
-            error::warn(&format!("your text is in {}", path.display()), terminal);
-            return Err(refused);
+            error::warn(
+                &format!("your changes were saved to {}", path.display()),
+                terminal,
+            );
+            return Err(failure);
         }
         print(&format!("{title} updated"))?;
         Ok(Exit::Success)
     }
 }
 
-/// A resource as people write it: without what only a control plane adds.
-pub(super) fn written(mut resource: Value) -> Value {
+/// Removes the fields that the control plane generates.
+pub(super) fn strip_generated_fields(mut resource: Value) -> Value {
     if let Value::Object(fields) = &mut resource {
         for field in ["creationTime", "modificationTime", "kri"] {
             fields.remove(field);
@@ -98,10 +101,12 @@ pub(super) fn written(mut resource: Value) -> Value {
     resource
 }
 
-/// Ctrl-C and Ctrl-\, which a terminal sends to all programs that run in it. While somebody listens, they do not end this one.
-fn stops() -> Result<[Signal; 2], Failure> {
+/// Listens for SIGINT and SIGQUIT, which the terminal sends to the whole foreground process group.
+/// While the listeners exist, these signals do not terminate this process.
+fn listen_for_interrupts() -> Result<[Signal; 2], Failure> {
     let listen = |kind| {
-        signal(kind).map_err(|error| Failure::Other(format!("cannot listen to signals: {error}")))
+        signal(kind)
+            .map_err(|error| Failure::Other(format!("failed to install signal handlers: {error}")))
     };
     Ok([
         listen(SignalKind::interrupt())?,
@@ -109,39 +114,39 @@ fn stops() -> Result<[Signal; 2], Failure> {
     ])
 }
 
-/// Waits for an answer as long as the user does.
-async fn until_stopped(
+/// Waits for the request to complete, or for the user to interrupt it.
+async fn until_interrupted(
     replaced: impl Future<Output = Result<(), ClientError>>,
 ) -> Result<(), Failure> {
-    let [mut interrupt, mut quit] = stops()?;
+    let [mut interrupt, mut quit] = listen_for_interrupts()?;
     tokio::select! {
         replaced = replaced => return replaced.map_err(Failure::from),
         _ = interrupt.recv() => {}
         _ = quit.recv() => {}
     }
     Err(Failure::Other(
-        "stopped before there was an answer: look whether it is stored".to_owned(),
+        "interrupted before a response; check whether the change was stored".to_owned(),
     ))
 }
 
-/// Runs the user's editor and waits for its end.
-fn edit(path: &std::path::Path) -> Result<(), Failure> {
-    let named = ["VISUAL", "EDITOR"]
+/// Runs the user's editor and waits for it to exit.
+fn run_editor(path: &std::path::Path) -> Result<(), Failure> {
+    let configured = ["VISUAL", "EDITOR"]
         .iter()
         .filter_map(|name| env::var(name).ok())
         .find(|editor| !editor.trim().is_empty());
-    let editor = named.unwrap_or_else(|| "vi".to_owned());
-    // With its arguments, as the shell would split simple ones.
+    let editor = configured.unwrap_or_else(|| "vi".to_owned());
+    // Split on whitespace to support simple arguments.
     let mut words = editor.split_whitespace();
     let program = words.next().unwrap_or("vi");
-    let ended = Command::new(program).args(words).arg(path).status();
-    match ended {
+    let result = Command::new(program).args(words).arg(path).status();
+    match result {
         Ok(status) if status.success() => Ok(()),
         Ok(status) => Err(Failure::Other(format!(
-            "the editor {editor:?} ended with {status}: nothing was changed"
+            "editor {editor:?} failed ({status}); nothing was changed"
         ))),
         Err(error) => Err(Failure::Other(format!(
-            "the editor {editor:?} cannot be started: {error}; set VISUAL or EDITOR"
+            "failed to start editor {editor:?}: {error}; set VISUAL or EDITOR"
         ))),
     }
 }

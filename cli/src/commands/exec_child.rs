@@ -1,31 +1,31 @@
-//! `torii exec-bound`: see `process`.
+//! `torii exec-child`: see the `process` module.
 
 use std::ffi::OsString;
 
 use clap::Args;
 
 use crate::error::Failure;
-use torii_runtime::process::parent_death::become_bound;
+use torii_runtime::process::parent_death::exec_with_parent_death_signal;
 
-/// Become another program that ends with the process that started it
+/// Execute a program that is terminated when its parent exits
 #[derive(Args, Debug)]
 #[command(hide = true)]
 pub(crate) struct ExecChild {
-    /// Process id of the parent
+    /// Process ID of the parent
     parent: u32,
 
-    /// Program to become
+    /// Program to execute
     program: OsString,
 
-    /// Its arguments
+    /// Arguments of the program
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     arguments: Vec<OsString>,
 }
 
 impl ExecChild {
-    /// Returns only when it failed.
+    /// Returns only if `exec` fails.
     pub(crate) fn run(self) -> Failure {
-        let error = become_bound(self.parent, &self.program, &self.arguments);
-        Failure::Other(format!("cannot run {}: {error}", self.program.display()))
+        let error = exec_with_parent_death_signal(self.parent, &self.program, &self.arguments);
+        Failure::Other(format!("failed to run {}: {error}", self.program.display()))
     }
 }

@@ -26,38 +26,37 @@ Examples:
   torii explain http://backend.mesh --from web-1
   torii explain https://127.0.0.1:8443/ --sni foo.example.com -H 'host: bar.example.com' -o json
 
-The zone of the gateway says what that does with the request, as its configuration stands now; nothing is sent through any
-Envoy. The global passes the question on: to --zone NAME, else to the first zone that has such a gateway. While the global is
-away, ask the zone itself, with --context ZONE. With -f no control plane is asked: the documents are all that there is, as in
-`torii translate`.
-Whether the endpoints answer is what the gateway's Envoy has told of the requests that it sent to them. What a ProxyTemplate
-changes is not known, but named.
-A URL without a port means the gateway's port 80 or 443, else its only one for http or https.
-With --from it is the request of an application beside a proxy, which may ask for names of the mesh.
+The gateway's zone evaluates the request against the current configuration; no traffic is sent. The global control plane
+forwards the query to --zone NAME, or to the first zone with a matching gateway. If the global control plane is down,
+query the zone directly with --context ZONE. With -f, only the given files are used, as in `torii translate`.
 
-Exit codes: 0 a route takes the request (with --from: a service can answer it), 3 none does, 1 there is no answer.";
+Endpoint health comes from the load reports of the gateway's Envoy. ProxyTemplates are listed but not evaluated.
+A URL without a port selects the gateway's port 80 or 443, or else its only HTTP or HTTPS port.
+With --from, the request comes from the application behind a sidecar and can use mesh hostnames.
 
-/// Say which route a request gets, why not another one, and what becomes of it
+Exit codes: 0 a route matches (with --from: a service can respond), 3 no route matches, 1 error.";
+
+/// Explain which route matches a request, why others do not, and what happens to it
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Explain {
-    /// URL of the request, as a client would write it
+    /// Request URL, as a client would send it
     #[arg(value_name = "URL", value_parser = GatewayRequest::get)]
     request: GatewayRequest,
 
-    /// Method
+    /// Request method
     #[arg(short = 'X', long, value_name = "METHOD", default_value = "GET")]
     method: String,
 
-    /// Header of the request; may be given several times
-    #[arg(short = 'H', long = "header", value_name = "NAME: VALUE", value_parser = header)]
+    /// Request header (repeatable)
+    #[arg(short = 'H', long = "header", value_name = "NAME: VALUE", value_parser = parse_header)]
     headers: Vec<(String, String)>,
 
-    /// Server name of the TLS handshake. Default: the host of the URL
+    /// TLS server name [default: the URL's host]
     #[arg(long, value_name = "NAME")]
     sni: Option<String>,
 
-    /// MeshGateway that is meant
+    /// MeshGateway that receives the request
     #[arg(long, value_name = "NAME")]
     gateway: Option<String>,
 
@@ -65,23 +64,24 @@ pub(crate) struct Explain {
     #[arg(short, long, value_name = "NAME")]
     mesh: Option<String>,
 
-    /// Dataplane of the gateway that is meant
+    /// Dataplane of the gateway that receives the request
     #[arg(long, value_name = "MESH/NAME", value_parser = proxy_arg::parse, conflicts_with = "mesh")]
     proxy: Option<ProxyId>,
 
-    /// Proxy beside the application that makes the request, instead of a gateway. Without a mesh: default
-    #[arg(long, value_name = "[MESH/]NAME", value_parser = beside, conflicts_with_all = ["mesh", "gateway", "proxy", "sni"])]
+    /// Explain an outbound request through this sidecar instead of a gateway; MESH defaults to
+    /// default
+    #[arg(long, value_name = "[MESH/]NAME", value_parser = parse_sidecar, conflicts_with_all = ["mesh", "gateway", "proxy", "sni"])]
     from: Option<ProxyId>,
 
-    /// Files to answer from: file, folder of files, or - for standard input
+    /// Use resources from this file or directory (- for standard input) instead of a control plane
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     files: Vec<PathBuf>,
 
-    /// Zone whose gateway is meant; with -f: the zone that the Dataplanes are in
+    /// Zone of the gateway; with -f, the zone that the Dataplanes belong to
     #[arg(long, value_name = "NAME")]
     zone: Option<String>,
 
-    /// How to print it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     output: TextFormat,
 
@@ -89,47 +89,45 @@ pub(crate) struct Explain {
     connection: ConnectionFlags,
 }
 
-/// How to write an explanation down.
+/// Output format of an explanation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 enum TextFormat {
-    /// For people
+    /// Human-readable text
     #[default]
     Text,
-    /// For programs
+    /// JSON
     Json,
-    /// For people and programs
+    /// YAML
     Yaml,
 }
 
 impl Explain {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         if let Some(from) = &self.from {
-            return self.run_client(from, terminal).await;
+            return self.run_outbound(from, terminal).await;
         }
-        let question = self.question();
+        let query = self.query();
         let explanation = match self.sources(terminal)? {
             None => {
                 let client = connect(&self.connection, terminal)?;
-                client.explain(&question, self.zone.as_deref()).await?
+                client.explain(&query, self.zone.as_deref()).await?
             }
-            Some(sources) => {
-                offline::explain(sources.documents(), &question, self.zone.as_deref())?
-            }
+            Some(sources) => offline::explain(sources.documents(), &query, self.zone.as_deref())?,
         };
-        let text = || explanation::render(&explanation, terminal.paint_out);
+        let text = || explanation::render(&explanation, terminal.color_stdout);
         self.show(&explanation, text)?;
-        Ok(exit(&explanation))
+        Ok(exit_code(&explanation))
     }
 
-    /// For an application beside a proxy.
-    async fn run_client(&self, from: &ProxyId, terminal: Terminal) -> Result<Exit, Failure> {
+    /// Explains an outbound request through a sidecar.
+    async fn run_outbound(&self, from: &ProxyId, terminal: Terminal) -> Result<Exit, Failure> {
         if self.zone.is_some() && self.files.is_empty() {
             return Err(Failure::Usage(
-                "--zone with --from needs -f: without files the zone of the proxy answers"
+                "--zone with --from requires -f; without files, the sidecar's own zone is used"
                     .to_owned(),
             ));
         }
-        let question = OutboundQuery {
+        let query = OutboundQuery {
             mesh: from.mesh.clone(),
             proxy: from.name.clone(),
             host: self.request.host().to_owned(),
@@ -138,42 +136,47 @@ impl Explain {
         let explanation = match self.sources(terminal)? {
             None => {
                 let client = connect(&self.connection, terminal)?;
-                client.explain_client(&question).await?
+                client.explain_outbound(&query).await?
             }
             Some(sources) => {
-                offline::explain_client(sources.documents(), &question, self.zone.as_deref())?
+                offline::explain_outbound(sources.documents(), &query, self.zone.as_deref())?
             }
         };
-        let text = || explanation::render_client(&explanation, terminal.paint_out);
+        let text = || explanation::render_client(&explanation, terminal.color_stdout);
         self.show(&explanation, text)?;
-        Ok(match explanation.outcome.answers() {
+        Ok(match explanation.outcome.is_served() {
             true => Exit::Success,
             false => Exit::NotServed,
         })
     }
 
-    /// The files to answer from; none: a zone is asked.
+    /// Reads the files given with `-f`. Returns `None` if there are none and a zone must be
+    /// queried.
     fn sources(&self, terminal: Terminal) -> Result<Option<Manifests>, Failure> {
         if self.files.is_empty() {
             return Ok(None);
         }
-        if self.connection.are_said() {
+        if self.connection.is_explicit() {
             return Err(Failure::Usage(
-                "with -f no control plane is asked: leave --context and --address out".to_owned(),
+                "-f does not use a control plane; remove --context and --address".to_owned(),
             ));
         }
-        let sources = Manifests::read(&self.files, ParseMode::Look)?;
+        let sources = Manifests::read(&self.files, ParseMode::ReadOnly)?;
         for warning in sources.warnings() {
             error::warn(&warning, terminal);
         }
         Ok(Some(sources))
     }
 
-    fn show(&self, answer: &impl Serialize, text: impl FnOnce() -> String) -> Result<(), Failure> {
+    fn show(
+        &self,
+        document: &impl Serialize,
+        text: impl FnOnce() -> String,
+    ) -> Result<(), Failure> {
         match self.output {
             TextFormat::Text => print(&text()),
-            TextFormat::Json => print_document(answer, OutputFormat::Json),
-            TextFormat::Yaml => print_document(answer, OutputFormat::Yaml),
+            TextFormat::Json => print_document(document, OutputFormat::Json),
+            TextFormat::Yaml => print_document(document, OutputFormat::Yaml),
         }
     }
 
@@ -181,7 +184,7 @@ impl Explain {
         let mut request = self.request.clone();
         request.method.clone_from(&self.method);
         for (name, value) in &self.headers {
-            // As curl does it: the header instead of the URL's host.
+            // As in curl, a `Host` header overrides the URL's host.
             if name.eq_ignore_ascii_case("host") {
                 request.authority.clone_from(value);
             } else {
@@ -194,10 +197,10 @@ impl Explain {
         request
     }
 
-    fn question(&self) -> ExplainRequest {
+    fn query(&self) -> ExplainRequest {
         let proxy = self.proxy.as_ref();
         ExplainRequest {
-            which: GatewaySelector {
+            selector: GatewaySelector {
                 mesh: proxy
                     .map(|proxy| proxy.mesh.clone())
                     .or_else(|| self.mesh.clone()),
@@ -209,29 +212,29 @@ impl Explain {
     }
 }
 
-/// `[MESH/]NAME` of a Dataplane.
-fn beside(text: &str) -> Result<ProxyId, String> {
+/// Parses a Dataplane's `[MESH/]NAME`.
+fn parse_sidecar(text: &str) -> Result<ProxyId, String> {
     match text.contains('/') {
         true => proxy_arg::parse(text),
         false => proxy_arg::parse(&format!("default/{text}")),
     }
 }
 
-/// Whether a route has said what becomes of the request.
-fn exit(explanation: &Explanation) -> Exit {
+/// Returns success if a route handled the request.
+fn exit_code(explanation: &Explanation) -> Exit {
     match &explanation.outcome {
         RequestOutcome::Forwarded(_) | RequestOutcome::Connected { .. } => Exit::Success,
-        RequestOutcome::Answered(answered) if answered.by == ResponseSource::Route => Exit::Success,
+        RequestOutcome::Answered(response) if response.by == ResponseSource::Route => Exit::Success,
         _ => Exit::NotServed,
     }
 }
 
-/// `NAME: VALUE`.
-fn header(text: &str) -> Result<(String, String), String> {
+/// Parses `NAME: VALUE`.
+fn parse_header(text: &str) -> Result<(String, String), String> {
     match text.split_once(':') {
         Some((name, value)) if !name.trim().is_empty() => {
             Ok((name.trim().to_owned(), value.trim().to_owned()))
         }
-        _ => Err("it must be name and value of a header, e.g. 'x-user: jo'".to_owned()),
+        _ => Err("expected NAME: VALUE, e.g. 'x-user: jo'".to_owned()),
     }
 }

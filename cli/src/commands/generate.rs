@@ -1,4 +1,4 @@
-//! `torii generate`: tokens.
+//! `torii generate`: issues tokens.
 
 use std::collections::BTreeMap;
 
@@ -14,13 +14,16 @@ mod zone_token;
 /// Issue tokens
 #[derive(Args, Debug)]
 #[command(subcommand_required = true, arg_required_else_help = true)]
+#[command(
+    after_help = "Examples:\n  torii generate zone-token --zone east > east.token\n  torii generate dataplane-token --dataplane-file gateway.yaml > gateway.token"
+)]
 pub(crate) struct Generate {
     #[command(subcommand)]
-    what: What,
+    command: GenerateSubcommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum What {
+enum GenerateSubcommand {
     #[command(name = "zone-token")]
     Zone(zone_token::ZoneToken),
     #[command(name = "dataplane-token")]
@@ -31,28 +34,28 @@ enum What {
 
 impl Generate {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        match self.what {
-            What::Zone(token) => token.run(terminal).await,
-            What::Dataplane(token) => token.run(terminal).await,
-            What::User(token) => token.run(terminal).await,
+        match self.command {
+            GenerateSubcommand::Zone(token) => token.run(terminal).await,
+            GenerateSubcommand::Dataplane(token) => token.run(terminal).await,
+            GenerateSubcommand::User(token) => token.run(terminal).await,
         }
     }
 }
 
-/// `key=value` of `--tag`.
+/// Parses the `key=value` argument of `--tag`.
 fn tag(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() && !value.is_empty() => {
             Ok((key.to_owned(), value.to_owned()))
         }
         _ => Err(format!(
-            "{text:?} is not of the form key=value, e.g. kuma.io/service=web"
+            "invalid tag {text:?}: expected key=value, e.g. kuma.io/service=web"
         )),
     }
 }
 
-/// Values by key, in the order given.
-fn grouped(tags: &[(String, String)]) -> BTreeMap<&str, Vec<&str>> {
+/// Groups values by key, preserving their order.
+fn group_by_key(tags: &[(String, String)]) -> BTreeMap<&str, Vec<&str>> {
     let mut groups: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for (key, value) in tags {
         groups.entry(key).or_default().push(value);
@@ -65,11 +68,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_tag_given_twice_has_two_values() {
+    fn repeated_tag_key_has_multiple_values() {
         let tags: Vec<_> = ["kuma.io/service=web", "kuma.io/service=api", "a=b=c"]
             .map(|text| tag(text).unwrap())
             .into();
-        let groups = grouped(&tags);
+        let groups = group_by_key(&tags);
         assert_eq!(groups["kuma.io/service"], ["web", "api"]);
         assert_eq!(groups["a"], ["b=c"]);
         assert!(tag("=x").is_err() && tag("x=").is_err() && tag("x").is_err());

@@ -16,23 +16,24 @@ mod members;
 mod run;
 mod snapshot;
 
-/// Run and look after the nodes of the global control plane
+/// Run and manage the global control plane
 #[derive(Args, Debug)]
 #[command(subcommand_required = true, arg_required_else_help = true)]
+#[command(after_help = "Examples:\n  torii global run\n  torii global members")]
 pub(crate) struct Global {
     #[command(subcommand)]
-    what: What,
+    command: GlobalSubcommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum What {
+enum GlobalSubcommand {
     Init(init::Init),
     Members(Box<members::Members>),
     Run(Box<run::Run>),
     Snapshot(snapshot::Snapshot),
     Keys(keys::Keys),
     #[command(alias = "authority")]
-    Authority(ca::CaCommand),
+    Ca(ca::CaCommand),
     Compact(compact::Compact),
     AcceptKumaZone(accept_kuma_zone::AcceptKumaZone),
     AdminToken(GlobalAdminToken),
@@ -40,16 +41,16 @@ enum What {
 
 impl Global {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        match self.what {
-            What::Init(init) => init.run(terminal).await,
-            What::Members(members) => members.run(terminal).await,
-            What::Run(run) => run.run().await,
-            What::Snapshot(snapshot) => snapshot.run(terminal).await,
-            What::Keys(keys) => keys.run(terminal).await,
-            What::Authority(authority) => authority.run(terminal).await,
-            What::Compact(compact) => compact.run(terminal).await,
-            What::AcceptKumaZone(accept) => accept.run(terminal).await,
-            What::AdminToken(token) => token.run(terminal).await,
+        match self.command {
+            GlobalSubcommand::Init(init) => init.run(terminal).await,
+            GlobalSubcommand::Members(members) => members.run(terminal).await,
+            GlobalSubcommand::Run(run) => run.run().await,
+            GlobalSubcommand::Snapshot(snapshot) => snapshot.run(terminal).await,
+            GlobalSubcommand::Keys(keys) => keys.run(terminal).await,
+            GlobalSubcommand::Ca(command) => command.run(terminal).await,
+            GlobalSubcommand::Compact(compact) => compact.run(terminal).await,
+            GlobalSubcommand::AcceptKumaZone(accept) => accept.run(terminal).await,
+            GlobalSubcommand::AdminToken(token) => token.run(terminal).await,
         }
     }
 }

@@ -1,44 +1,46 @@
-//! Context that a control plane's first start leaves for its operator.
+//! Writes the admin context on a control plane's first start.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use torii_client::context::{ConnectionFlags, Context, ContextFile, RedactedString};
 
-/// Writes the context of a new control plane into `context.yaml` of its data folder, and adds it to `file`, else to the
-/// file that the CLI reads by default. A file that cannot be written is told in the log: the control plane runs without it.
-pub(super) fn leave(data_dir: &Path, file: Option<PathBuf>, name: &str, context: &Context) {
-    let own = data_dir.join("context.yaml");
-    let alone = ContextFile {
+/// Saves a new control plane's admin context to `context.yaml` in its data directory, and adds it
+/// to `file` or the default context file.
+///
+/// Write failures are only logged because the control plane can run without these files.
+pub(super) fn save(data_dir: &Path, file: Option<PathBuf>, name: &str, context: &Context) {
+    let admin_file = data_dir.join("context.yaml");
+    let standalone = ContextFile {
         current: Some(name.to_owned()),
         contexts: [(name.to_owned(), context.clone())].into(),
     };
-    match alone.save(&own) {
-        Ok(()) => tracing::info!(file = %own.display(), "the way in for the operator is written"),
-        Err(error) => tracing::warn!(%error, "the operator has no context file"),
+    match standalone.save(&admin_file) {
+        Ok(()) => tracing::info!(file = %admin_file.display(), "wrote admin context file"),
+        Err(error) => tracing::warn!(%error, "failed to write admin context file"),
     }
     let flags = ConnectionFlags {
         config_file: file,
         ..ConnectionFlags::default()
     };
     let default = flags.path();
-    match ContextFile::remember(&default, name, context) {
+    match ContextFile::add(&default, name, context) {
         Ok(true) => {
-            tracing::info!(file = %default.display(), context = name, "the CLI knows this control plane now")
+            tracing::info!(file = %default.display(), context = name, "added context to the CLI config")
         }
         Ok(false) => tracing::warn!(
             file = %default.display(),
             context = name,
-            "the CLI's context file has another control plane of this name: use --config-file {}",
-            own.display()
+            "the CLI config already has a different control plane with this name; use --config-file {}",
+            admin_file.display()
         ),
         Err(error) => {
-            tracing::warn!(%error, "the CLI does not know this control plane: use --config-file {}", own.display())
+            tracing::warn!(%error, "failed to add context to the CLI config; use --config-file {}", admin_file.display())
         }
     }
 }
 
-/// A context for nodes at these addresses.
+/// Builds a context for nodes at the given addresses.
 pub(super) fn context(addresses: &[IpAddr], port: u16, ca_pem: &str, token: &str) -> Context {
     let mut urls = addresses.iter().map(|address| match address {
         IpAddr::V4(address) => format!("https://{address}:{port}"),

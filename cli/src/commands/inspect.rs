@@ -1,4 +1,4 @@
-//! `torii inspect`: what a control plane has made of the resources.
+//! `torii inspect`: shows generated configuration.
 
 use clap::{Args, Subcommand};
 
@@ -7,23 +7,24 @@ use crate::output::Terminal;
 
 mod proxy;
 
-/// Look at what a control plane has made of the resources
+/// Show configuration that a control plane generated from the resources
 #[derive(Args, Debug)]
 #[command(subcommand_required = true, arg_required_else_help = true)]
+#[command(after_help = "Example:\n  torii inspect proxy default/edge-gateway-1")]
 pub(crate) struct Inspect {
     #[command(subcommand)]
-    what: What,
+    command: InspectSubcommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum What {
+enum InspectSubcommand {
     Proxy(proxy::Proxy),
 }
 
 impl Inspect {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        match self.what {
-            What::Proxy(proxy) => proxy.run(terminal).await,
+        match self.command {
+            InspectSubcommand::Proxy(proxy) => proxy.run(terminal).await,
         }
     }
 }

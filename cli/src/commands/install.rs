@@ -1,4 +1,4 @@
-//! `torii install`: what a machine needs beside the program.
+//! `torii install`: host setup for a data plane proxy.
 
 use clap::{Args, Subcommand};
 
@@ -7,23 +7,24 @@ use crate::output::Terminal;
 
 mod transparent_proxy;
 
-/// Prepare this machine for a data plane proxy
+/// Prepare this host for a data plane proxy
 #[derive(Args, Debug)]
 #[command(subcommand_required = true, arg_required_else_help = true)]
+#[command(after_help = "Example:\n  torii install transparent-proxy --dry-run")]
 pub(crate) struct Install {
     #[command(subcommand)]
-    what: What,
+    command: InstallSubcommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum What {
+enum InstallSubcommand {
     TransparentProxy(Box<transparent_proxy::TransparentProxy>),
 }
 
 impl Install {
     pub(crate) fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        match self.what {
-            What::TransparentProxy(proxy) => proxy.run(terminal),
+        match self.command {
+            InstallSubcommand::TransparentProxy(proxy) => proxy.run(terminal),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A kind as a person names it.
+//! Resolves resource kinds given on the command line.
 
 use torii_resource::kind::Descriptor;
 use torii_resource::{Access, ResourceKey, Scope, registry};
@@ -6,7 +6,7 @@ use torii_resource::{Access, ResourceKey, Scope, registry};
 use crate::error::Failure;
 use torii_client::ClientError;
 
-/// The kind of that name: `MeshGateway`, `meshgateways` or a short name.
+/// Finds a kind by name (`MeshGateway`), plural (`meshgateways`) or short name.
 pub(super) fn find(name: &str) -> Result<&'static Descriptor, Failure> {
     let unhyphenated = || {
         let mut kinds = registry::KINDS.iter();
@@ -22,17 +22,17 @@ pub(super) fn find(name: &str) -> Result<&'static Descriptor, Failure> {
         .map(|kind| &kind.descriptor)
         .filter(|kind| kind.access != Access::Internal)
         .ok_or_else(|| {
-            let meant = registry::similar_to(name)
+            let suggestion = registry::similar_to(name)
                 .map(|kind| format!("did you mean {}? ", kind.descriptor.plural));
             Failure::Usage(format!(
-                "there is no kind {name:?}; {}the kinds are: {}",
-                meant.unwrap_or_default(),
+                "unknown kind {name:?}; {}valid kinds: {}",
+                suggestion.unwrap_or_default(),
                 readable().join(", ")
             ))
         })
 }
 
-/// Kinds that can be asked for, as they are written in commands.
+/// Returns the plural names of all kinds that users can read.
 pub(super) fn readable() -> Vec<&'static str> {
     registry::KINDS
         .iter()
@@ -42,7 +42,8 @@ pub(super) fn readable() -> Vec<&'static str> {
         .collect()
 }
 
-/// `default/edge-gateway`, or the name alone for a kind of global scope.
+/// Formats a resource as `MeshGateway default/edge-gateway`, omitting the mesh for global-scoped
+/// kinds.
 pub(super) fn title(kind: &Descriptor, mesh: &str, name: &str) -> String {
     match kind.scope {
         Scope::Mesh => format!("{} {mesh}/{name}", kind.name),
@@ -50,11 +51,11 @@ pub(super) fn title(kind: &Descriptor, mesh: &str, name: &str) -> String {
     }
 }
 
-/// Turns the error of a read into a failure; a resource that is not there is told by its kind, name and mesh.
-pub(super) fn missing(error: ClientError, kind: &Descriptor, key: &ResourceKey) -> Failure {
+/// Converts a read error to a failure. A 404 is reported with the resource's kind, mesh and name.
+pub(super) fn read_failure(error: ClientError, kind: &Descriptor, key: &ResourceKey) -> Failure {
     match error {
-        ClientError::Refused(problem) if problem.status == 404 => Failure::Other(format!(
-            "there is no {}; `torii get {}` lists what there is",
+        ClientError::Rejected(problem) if problem.status == 404 => Failure::Other(format!(
+            "{} not found; run `torii get {}` to list them",
             title(kind, &key.mesh, &key.name),
             kind.plural
         )),
@@ -67,21 +68,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_kind_is_found_by_type_path_and_in_any_case() {
+    fn find_accepts_name_and_plural_in_any_case() {
         for name in ["MeshGateway", "meshgateway", "meshgateways", "MESHGATEWAYS"] {
             assert_eq!(find(name).unwrap().name, "MeshGateway");
         }
     }
 
     #[test]
-    fn a_plural_needs_no_hyphen() {
+    fn find_accepts_plural_without_hyphens() {
         for kind in ["TrafficPermission", "VirtualOutbound"] {
             assert_eq!(find(&format!("{kind}s").to_lowercase()).unwrap().name, kind);
         }
     }
 
     #[test]
-    fn an_unknown_kind_is_a_usage_error_that_lists_the_kinds() {
+    fn unknown_kind_is_usage_error_listing_kinds() {
         let failure = find("gateway-of-dreams").unwrap_err();
         assert_eq!(failure.exit().code(), 2);
         assert!(failure.to_string().contains("meshgateways"), "{failure}");
@@ -91,11 +92,11 @@ mod tests {
     }
 
     #[test]
-    fn a_slip_of_the_hand_is_told_what_was_meant() {
-        for (slip, meant) in [("meshgatway", "meshgateways"), ("dataplnes", "dataplanes")] {
-            let failure = find(slip).unwrap_err().to_string();
+    fn typo_gets_suggestion() {
+        for (typo, suggestion) in [("meshgatway", "meshgateways"), ("dataplnes", "dataplanes")] {
+            let failure = find(typo).unwrap_err().to_string();
             assert!(
-                failure.contains(&format!("did you mean {meant}?")),
+                failure.contains(&format!("did you mean {suggestion}?")),
                 "{failure}"
             );
         }

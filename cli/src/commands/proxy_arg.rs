@@ -1,8 +1,8 @@
-//! A proxy as a person names it.
+//! Parses proxy names given on the command line.
 
 use torii_mesh::ProxyId;
 
-/// `MESH/NAME` of a Dataplane.
+/// Parses a Dataplane's `MESH/NAME`.
 pub(super) fn parse(text: &str) -> Result<ProxyId, String> {
     match text.split_once('/') {
         Some((mesh, name)) if !mesh.is_empty() && !name.is_empty() && !name.contains('/') => {
@@ -11,7 +11,7 @@ pub(super) fn parse(text: &str) -> Result<ProxyId, String> {
                 name: name.to_owned(),
             })
         }
-        _ => Err("it must be mesh and name of a Dataplane, e.g. default/edge-gateway-1".to_owned()),
+        _ => Err("expected the MESH/NAME of a Dataplane, e.g. default/edge-gateway-1".to_owned()),
     }
 }
 
@@ -20,14 +20,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_proxy_is_named_by_mesh_and_name() {
+    fn parse_requires_mesh_and_name() {
         let proxy = parse("default/edge.1").unwrap();
         assert_eq!(
             (proxy.mesh.as_str(), proxy.name.as_str()),
             ("default", "edge.1")
         );
-        for wrong in ["", "edge", "/edge", "default/", "a/b/c"] {
-            assert!(parse(wrong).is_err(), "{wrong}");
+        for invalid in ["", "edge", "/edge", "default/", "a/b/c"] {
+            assert!(parse(invalid).is_err(), "{invalid}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The arguments that say which resource is meant: `KIND NAME` or `KIND/NAME`, and its mesh.
+//! Arguments that identify a resource: `KIND NAME` or `KIND/NAME`, and the mesh.
 
 use clap::Args;
 use torii_resource::kind::Descriptor;
@@ -8,59 +8,59 @@ use crate::error::Failure;
 
 use super::kind_arg;
 
-/// One resource.
+/// Identifies one resource.
 #[derive(Args, Debug)]
 pub(super) struct ResourceArg {
-    /// Kind, e.g. meshgateway; or KIND/NAME, as `torii get -o name` prints it
+    /// Resource kind, e.g. meshgateway, or KIND/NAME as printed by `torii get -o name`
     #[arg(value_name = "KIND")]
     kind: String,
 
-    /// Name
+    /// Resource name
     #[arg(value_name = "NAME")]
     name: Option<String>,
 }
 
-/// The mesh that a command is about.
+/// Selects the mesh that a command applies to.
 #[derive(Args, Debug)]
 pub(super) struct MeshArg {
-    /// Mesh to look in [default: default]
+    /// Mesh of the resource [default: default]
     #[arg(short, long, value_name = "MESH", env = "TORII_MESH")]
     mesh: Option<String>,
 }
 
 impl ResourceArg {
-    /// The resource's kind and key.
+    /// Returns the resource's kind and key.
     ///
     /// # Errors
-    /// When there is no such kind, or no name.
+    /// Fails if the kind is unknown or the name is missing.
     pub(super) fn find(
         &self,
-        within: &MeshArg,
+        mesh_arg: &MeshArg,
     ) -> Result<(&'static Descriptor, ResourceKey), Failure> {
-        let (what, name) = split(&self.kind, self.name.as_deref())?;
-        let kind = kind_arg::find(what)?;
+        let (kind_name, name) = split(&self.kind, self.name.as_deref())?;
+        let kind = kind_arg::find(kind_name)?;
         let name = name.ok_or_else(|| {
             Failure::Usage(format!(
-                "which {}? Give its name too; `torii get {}` lists them",
+                "a {} name is required; run `torii get {}` to list them",
                 kind.name, kind.plural
             ))
         })?;
-        Ok((kind, within.key(kind, name)))
+        Ok((kind, mesh_arg.key(kind, name)))
     }
 }
 
 impl MeshArg {
-    /// The mesh that is meant.
+    /// Returns the selected mesh, or `default`.
     pub(super) fn mesh(&self) -> &str {
-        self.said().unwrap_or("default")
+        self.explicit().unwrap_or("default")
     }
 
-    /// The mesh, if somebody has named one.
-    pub(super) fn said(&self) -> Option<&str> {
+    /// Returns the mesh if it was set explicitly.
+    pub(super) fn explicit(&self) -> Option<&str> {
         self.mesh.as_deref()
     }
 
-    /// The key of the resource of this kind and name; what is of global scope is in no mesh.
+    /// Returns the key for a kind and name. Global-scoped kinds have no mesh.
     pub(super) fn key(&self, kind: &Descriptor, name: &str) -> ResourceKey {
         let mesh = match kind.scope {
             Scope::Mesh => self.mesh(),
@@ -70,10 +70,10 @@ impl MeshArg {
     }
 }
 
-/// Kind and name, which may be written as one.
+/// Splits `KIND/NAME`, or returns a separate kind and name unchanged.
 ///
 /// # Errors
-/// When there are two names.
+/// Fails if a name is given twice.
 pub(super) fn split<'a>(
     kind: &'a str,
     name: Option<&'a str>,
@@ -81,7 +81,7 @@ pub(super) fn split<'a>(
     match (kind.split_once('/'), name) {
         (Some((kind, name)), None) => Ok((kind, Some(name))),
         (Some(_), Some(_)) => Err(Failure::Usage(format!(
-            "{kind} names a resource already: leave the second name out"
+            "{kind} already includes a name; remove the second name"
         ))),
         (None, name) => Ok((kind, name)),
     }
@@ -92,18 +92,18 @@ mod tests {
     use super::*;
 
     fn find(kind: &str, name: Option<&str>) -> Result<String, u8> {
-        let named = ResourceArg {
+        let resource = ResourceArg {
             kind: kind.to_owned(),
             name: name.map(str::to_owned),
         };
         let mesh = Some("shop".to_owned());
-        let found = named.find(&MeshArg { mesh });
+        let found = resource.find(&MeshArg { mesh });
         let found = found.map(|(_, key)| key.to_string());
         found.map_err(|failure| failure.exit().code())
     }
 
     #[test]
-    fn a_resource_is_named_in_two_words_or_in_one() {
+    fn resource_accepts_separate_or_combined_name() {
         let gateway = Ok("MeshGateway shop/edge".to_owned());
         assert_eq!(find("meshgateways", Some("edge")), gateway);
         assert_eq!(find("meshgateway/edge", None), gateway);

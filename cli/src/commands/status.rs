@@ -9,7 +9,9 @@ use torii_api_types::status::{Severity, Status};
 use crate::error::{Exit, Failure};
 use crate::output::issue::{self, StatusIssue};
 use crate::output::terminal::TextStyle;
-use crate::output::{OutputFormat, Terminal, expiry, print, print_on, status, written};
+use crate::output::{
+    OutputFormat, Terminal, expiry, print, print_streaming, serialize_document, status,
+};
 use torii_client::RestClient;
 use torii_client::context::ConnectionFlags;
 
@@ -17,34 +19,34 @@ use super::connect;
 
 const EXAMPLES: &str = "\
 Examples:
-  torii status                 nodes and leader, zones, gateways with the revision that each has acknowledged
+  torii status                 show nodes, zones and gateways, with the revision that each has acknowledged
   torii status -o json
-  torii status --context east  as the zone east sees it
-  torii status --watch         again and again, as it changes
-  torii status --check         for scripts: exit code 3 when anything is not served as it should be, else 0
+  torii status --context east  show the view of zone east
+  torii status --watch         print the status again whenever it changes
+  torii status --check         for scripts: exit with 3 if anything is not served correctly
 
-Beneath the tables stands what is wrong: which gateway is missing, and why; what an Envoy rejected, in its own words; what
-a gateway cannot serve; why a zone holds back. Whatever is not heard of is shown as unknown. A gateway that is lost stays
-in the list until it is back, or until you say that it is gone for good:
+Problems are listed below the tables: disconnected gateways, configuration that Envoy rejected, resources that a gateway
+cannot serve, and zones that have paused syncing. State that has not been reported is shown as unknown. A disconnected
+gateway stays listed until it reconnects or you delete it:
 
   torii delete dataplane NAME --context ZONE";
 
-/// Interval at which `--watch` asks for the status.
-const PAUSE: Duration = Duration::from_secs(1);
+/// Polling interval of `--watch`.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Show who serves what, and what is wrong
+/// Show the status of nodes, zones and proxies, and any problems
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ShowStatus {
-    /// How to print it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     output: OutputFormat,
 
-    /// End with exit code 3 when anything is not served as it should be
+    /// Exit with code 3 if anything is not served correctly
     #[arg(long, conflicts_with = "watch")]
     check: bool,
 
-    /// Show it again whenever it changes
+    /// Print the status again whenever it changes
     #[arg(short, long)]
     watch: bool,
 
@@ -57,51 +59,60 @@ impl ShowStatus {
         let client = connect(&self.connection, terminal)?;
         let document = client.status().await?;
         if self.watch {
-            return self.follow(&client, document, terminal).await;
+            return self.run_watch(&client, document, terminal).await;
         }
-        print(&self.text(&document, terminal)?)?;
-        let fails = |one: &StatusIssue| one.severity >= Severity::Degraded;
-        if self.check && issue::of_status(&document).iter().any(fails) {
+        print(&self.render(&document, terminal)?)?;
+        let fails = |item: &StatusIssue| item.severity >= Severity::Degraded;
+        if self.check && issue::from_status(&document).iter().any(fails) {
             return Err(Failure::NotServed);
         }
         Ok(Exit::Success)
     }
 
-    /// Shows it and each change, until the process ends, nobody reads it, or the control plane does not answer.
-    async fn follow(
+    /// Prints the status and each change until the process exits, standard output closes, or a
+    /// request fails.
+    async fn run_watch(
         &self,
         client: &RestClient,
-        mut shown: Status,
+        mut previous: Status,
         terminal: Terminal,
     ) -> Result<Exit, Failure> {
-        print_on(&self.text(&shown, terminal)?)?;
+        print_streaming(&self.render(&previous, terminal)?)?;
         loop {
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             let document = client.status().await?;
-            if document != shown {
-                let next = self.between(terminal) + &self.text(&document, terminal)?;
-                print_on(&next)?;
-                shown = document;
+            if document != previous {
+                let next = self.separator(terminal) + &self.render(&document, terminal)?;
+                print_streaming(&next)?;
+                previous = document;
             }
         }
     }
 
-    fn text(&self, document: &Status, terminal: Terminal) -> Result<String, Failure> {
+    fn render(&self, document: &Status, terminal: Terminal) -> Result<String, Failure> {
         if self.output != OutputFormat::Table {
-            return written(document, self.output);
+            return serialize_document(document, self.output);
         }
-        let tables = status::render(document, terminal.paint_out);
-        let ends = expiry::render(&document.ends, Timestamp::now(), terminal.paint_out);
-        let gap = if ends.is_empty() { "" } else { "\n" };
-        Ok(format!("{tables}{gap}{ends}"))
+        let tables = status::render(document, terminal.color_stdout);
+        let expirations = expiry::render(
+            &document.expirations,
+            Timestamp::now(),
+            terminal.color_stdout,
+        );
+        let gap = if expirations.is_empty() { "" } else { "\n" };
+        Ok(format!("{tables}{gap}{expirations}"))
     }
 
-    /// Text between two states: programs read one document after the other.
-    fn between(&self, terminal: Terminal) -> String {
+    /// Returns the separator between two statuses. JSON and YAML output stays a valid document
+    /// stream.
+    fn separator(&self, terminal: Terminal) -> String {
         match self.output {
             OutputFormat::Table => {
                 let time = Timestamp::now().strftime("%H:%M:%SZ").to_string();
-                format!("\n{}\n", TextStyle::Faint.on(&time, terminal.paint_out))
+                format!(
+                    "\n{}\n",
+                    TextStyle::Faint.apply(&time, terminal.color_stdout)
+                )
             }
             OutputFormat::Yaml => "---\n".to_owned(),
             OutputFormat::Json => String::new(),
@@ -117,39 +128,39 @@ mod tests {
     use super::*;
 
     #[derive(Debug, Parser)]
-    struct Line {
+    struct TestCli {
         #[command(flatten)]
         status: ShowStatus,
     }
 
     #[test]
-    fn programs_read_each_state_that_they_are_told() {
+    fn watch_output_is_valid_document_stream() {
         let terminal = Terminal::detect();
-        let told = |format: &str| {
-            let line = Line::try_parse_from(["status", "--watch", "-o", format]);
-            let status = line.unwrap().status;
+        let output = |format: &str| {
+            let cli = TestCli::try_parse_from(["status", "--watch", "-o", format]);
+            let status = cli.unwrap().status;
             let state = |name: &str| {
                 let document = Status {
                     name: name.to_owned(),
                     ..Status::default()
                 };
-                status.text(&document, terminal).unwrap()
+                status.render(&document, terminal).unwrap()
             };
-            // Each is printed with a line's end.
+            // Each status is printed with a trailing newline.
             let first = state("one");
             format!(
                 "{}\n{}{}",
                 first.trim_end(),
-                status.between(terminal),
+                status.separator(terminal),
                 state("two")
             )
         };
         let name = |document: Value| document["name"].clone();
-        let json = told("json");
+        let json = output("json");
         let documents = serde_json::Deserializer::from_str(&json).into_iter::<Value>();
-        let names: Vec<Value> = documents.map(|one| name(one.unwrap())).collect();
+        let names: Vec<Value> = documents.map(|item| name(item.unwrap())).collect();
         assert_eq!(names, [json!("one"), json!("two")]);
-        let documents: Vec<Value> = serde_saphyr::from_multiple(&told("yaml")).unwrap();
+        let documents: Vec<Value> = serde_saphyr::from_multiple(&output("yaml")).unwrap();
         let names: Vec<Value> = documents.into_iter().map(name).collect();
         assert_eq!(names, [json!("one"), json!("two")]);
     }

@@ -1,4 +1,4 @@
-//! `torii tokens`: those that were made, and their end.
+//! `torii tokens`: lists and revokes tokens and rotates signing keys.
 
 use clap::{Args, Subcommand, ValueEnum};
 use jiff::Timestamp;
@@ -7,7 +7,7 @@ use torii_api::tokens::token_records::TokenRecord;
 use torii_auth::token;
 
 use crate::error::{Exit, Failure};
-use crate::output::age::left;
+use crate::output::age::remaining;
 use crate::output::table::TextTable;
 use crate::output::terminal::TextStyle;
 use crate::output::{OutputFormat, Terminal, error, print, print_document};
@@ -17,33 +17,37 @@ use super::connect;
 use super::resource_arg::MeshArg;
 
 const EXAMPLES: &str = "\
-A control plane keeps a record of each token that it has made, not the token. `torii audit` says who asked for it.
+The control plane records the metadata of each token it issues, but not the token itself. `torii audit` shows who
+requested it.
 
 Examples:
   torii tokens list
-  torii tokens revoke 3f0c6a52-…              refused from then on; open connections end
-  torii tokens revoke --name jo               all tokens of a user, zone or Dataplane
-  torii tokens rotate user                    a new signing key; says how to get rid of the old one";
+  torii tokens revoke 3f0c6a52-…              reject the token and close its open connections
+  torii tokens revoke --name jo               revoke all tokens of a user, zone or Dataplane
+  torii tokens rotate user                    add a signing key and print how to delete the old one";
 
-/// List and revoke tokens, and change the keys that sign them
+/// List and revoke tokens, and rotate signing keys
 #[derive(Args, Debug)]
 #[command(subcommand_required = true, arg_required_else_help = true, after_help = EXAMPLES)]
 pub(crate) struct Tokens {
     #[command(subcommand)]
-    what: What,
+    command: TokensSubcommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum What {
+enum TokensSubcommand {
     List(List),
     Revoke(Revoke),
     Rotate(Rotate),
 }
 
-/// Show the tokens that were made here and have not ended
+/// List unexpired tokens issued by this control plane
 #[derive(Args, Debug)]
+#[command(
+    after_help = "Examples:\n  torii tokens list\n  torii tokens list --context east -o json"
+)]
 struct List {
-    /// How to print it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     output: OutputFormat,
 
@@ -51,26 +55,29 @@ struct List {
     connection: ConnectionFlags,
 }
 
-/// End tokens before their time
+/// Revoke tokens before they expire
 #[derive(Args, Debug)]
+#[command(
+    after_help = "Examples:\n  torii tokens revoke 3f0c6a52-…\n  torii tokens revoke --name jo"
+)]
 struct Revoke {
-    /// Ids, as `torii tokens list` shows them
+    /// Token IDs, as shown by `torii tokens list`
     #[arg(value_name = "ID", required_unless_present = "name")]
     ids: Vec<String>,
 
-    /// All tokens of this user, zone or Dataplane
+    /// Revoke all tokens of this user, zone or Dataplane
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
 
-    /// Whose tokens; needed for ids that this control plane does not know
+    /// Token kind; required for IDs that this control plane has no record of
     #[arg(long, value_name = "KIND", value_enum)]
-    kind: Option<Holder>,
+    kind: Option<TokenKindArg>,
 
     /// Mesh of the Dataplanes
     #[arg(short, long, value_name = "MESH")]
     mesh: Option<String>,
 
-    /// How to print what was revoked
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     output: OutputFormat,
 
@@ -78,31 +85,34 @@ struct Revoke {
     connection: ConnectionFlags,
 }
 
-/// Add a signing key with which all new tokens are signed
+/// Add a signing key and use it for all new tokens
 #[derive(Args, Debug)]
+#[command(
+    after_help = "Examples:\n  torii tokens rotate user\n  torii tokens rotate dataplane --mesh default"
+)]
 struct Rotate {
-    /// Whose tokens
+    /// Token kind
     #[arg(value_name = "KIND", value_enum)]
-    kind: Holder,
+    kind: TokenKindArg,
 
     #[command(flatten)]
-    within: MeshArg,
+    mesh_arg: MeshArg,
 
     #[command(flatten)]
     connection: ConnectionFlags,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Holder {
-    /// Of REST
+enum TokenKindArg {
+    /// User tokens, for the REST API
     User,
-    /// Of the global
+    /// Zone tokens, for connecting to the global control plane
     Zone,
-    /// Of a zone
+    /// Dataplane tokens, for connecting to a zone
     Dataplane,
 }
 
-impl Holder {
+impl TokenKindArg {
     fn as_str(self) -> &'static str {
         match self {
             Self::User => "user",
@@ -114,10 +124,10 @@ impl Holder {
 
 impl Tokens {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        match self.what {
-            What::List(list) => list.run(terminal).await,
-            What::Revoke(revoke) => revoke.run(terminal).await,
-            What::Rotate(rotate) => rotate.run(terminal).await,
+        match self.command {
+            TokensSubcommand::List(list) => list.run(terminal).await,
+            TokensSubcommand::Revoke(revoke) => revoke.run(terminal).await,
+            TokensSubcommand::Rotate(rotate) => rotate.run(terminal).await,
         }
     }
 }
@@ -127,11 +137,13 @@ impl List {
         let tokens = connect(&self.connection, terminal)?.tokens().await?;
         match self.output {
             OutputFormat::Table if tokens.tokens.is_empty() => {
-                error::tell("no token was made here")
+                error::print_stderr("no tokens found")
             }
-            OutputFormat::Table => {
-                print(&table(&tokens.tokens, Timestamp::now(), terminal.paint_out))?
-            }
+            OutputFormat::Table => print(&table(
+                &tokens.tokens,
+                Timestamp::now(),
+                terminal.color_stdout,
+            ))?,
             format => print_document(&tokens, format)?,
         }
         Ok(Exit::Success)
@@ -140,16 +152,22 @@ impl List {
 
 impl Revoke {
     async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let asked = Asked {
+        let request = Asked {
             ids: self.ids,
             name: self.name.unwrap_or_default(),
-            kind: self.kind.map(Holder::as_str).unwrap_or_default().to_owned(),
+            kind: self
+                .kind
+                .map(TokenKindArg::as_str)
+                .unwrap_or_default()
+                .to_owned(),
             mesh: match self.kind {
-                Some(Holder::Dataplane) => self.mesh.unwrap_or_else(|| "default".to_owned()),
+                Some(TokenKindArg::Dataplane) => self.mesh.unwrap_or_else(|| "default".to_owned()),
                 _ => self.mesh.unwrap_or_default(),
             },
         };
-        let revoked = connect(&self.connection, terminal)?.revoke(&asked).await?;
+        let revoked = connect(&self.connection, terminal)?
+            .revoke(&request)
+            .await?;
         match self.output {
             OutputFormat::Table => {
                 for token in &revoked.tokens {
@@ -169,8 +187,8 @@ impl Rotate {
     async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let client = connect(&self.connection, terminal)?;
         let mesh = match self.kind {
-            Holder::Dataplane => self.within.mesh().to_owned(),
-            Holder::User | Holder::Zone => String::new(),
+            TokenKindArg::Dataplane => self.mesh_arg.mesh().to_owned(),
+            TokenKindArg::User | TokenKindArg::Zone => String::new(),
         };
         let rotated = client
             .rotate(&NewKey {
@@ -179,12 +197,15 @@ impl Rotate {
             })
             .await?;
         print(&format!("new tokens are signed with {}", rotated.key))?;
-        if self.kind == Holder::User && !self.connection.has_token() {
-            let token = client.own_token_again(&self.as_long_as_now()?).await?;
+        if self.kind == TokenKindArg::User && !self.connection.has_token() {
+            let token = client
+                .reissue_own_token(&self.remaining_lifetime()?)
+                .await?;
             let ConnectionFlags { context, .. } = &self.connection;
             let path = self.connection.path();
-            let name = ContextFile::renew(&path, context.as_deref(), &RedactedString::new(&token))?;
-            error::note(&format!("context {name} has a new token"), terminal);
+            let name =
+                ContextFile::set_token(&path, context.as_deref(), &RedactedString::new(&token))?;
+            error::note(&format!("saved a new token in context {name}"), terminal);
         }
         if !rotated.older.is_empty() {
             let mesh = if mesh.is_empty() {
@@ -192,11 +213,13 @@ impl Rotate {
             } else {
                 format!(" --mesh {mesh}")
             };
-            error::tell("Older keys still verify. When everybody has a new token:");
+            error::print_stderr(
+                "Tokens signed with older keys are still valid. Once all of them are replaced, run:",
+            );
             for key in &rotated.older {
                 let (kind, name) = key.split_once(' ').unwrap_or(("", key));
                 let name = name.rsplit('/').next().unwrap_or(name);
-                error::tell(&format!("  torii delete {kind} {name}{mesh}"));
+                error::print_stderr(&format!("  torii delete {kind} {name}{mesh}"));
             }
         }
         Ok(Exit::Success)
@@ -204,19 +227,28 @@ impl Rotate {
 }
 
 impl Rotate {
-    /// Remaining lifetime of the token that is used now, e.g. `3600s`; at least an hour.
-    fn as_long_as_now(&self) -> Result<String, Failure> {
+    /// Returns the remaining lifetime of the current token, such as `3600s`, but at least one hour.
+    fn remaining_lifetime(&self) -> Result<String, Failure> {
         let token = ControlPlaneTarget::resolve(&self.connection)?.token;
-        let ends = token.and_then(|token| token::expiry(token.expose()));
-        let left = ends.map_or(0, |ends| ends.as_second() - Timestamp::now().as_second());
-        Ok(format!("{}s", left.max(3600)))
+        let expires = token.and_then(|token| token::expiry(token.expose()));
+        let remaining = expires.map_or(0, |expires| {
+            expires.as_second() - Timestamp::now().as_second()
+        });
+        Ok(format!("{}s", remaining.max(3600)))
     }
 }
 
-fn table(tokens: &[TokenRecord], now: Timestamp, paint: bool) -> String {
-    let mut grid = TextTable::new(
-        &["ID", "KIND", "NAME", "RIGHTS", "ENDS IN", "MADE BY"],
-        paint,
+fn table(tokens: &[TokenRecord], now: Timestamp, color: bool) -> String {
+    let mut output = TextTable::new(
+        &[
+            "ID",
+            "KIND",
+            "NAME",
+            "PERMISSIONS",
+            "EXPIRES IN",
+            "ISSUED BY",
+        ],
+        color,
     );
     for token in tokens {
         let name = match (token.mesh.as_str(), token.name.as_str()) {
@@ -224,20 +256,20 @@ fn table(tokens: &[TokenRecord], now: Timestamp, paint: bool) -> String {
             (mesh, "") => format!("{mesh}/*"),
             (mesh, name) => format!("{mesh}/{name}"),
         };
-        let left = left(token.expires, now);
-        let ends = if token.revoked {
+        let remaining = remaining(token.expires, now);
+        let expires = if token.revoked {
             ("revoked", Some(TextStyle::Bad))
         } else {
-            (left.as_str(), None)
+            (remaining.as_str(), None)
         };
-        grid.row([
+        output.row([
             (token.id.as_str(), None),
             (&token.kind, None),
             (&name, None),
             (&token.rights.join(","), None),
-            ends,
+            expires,
             (&token.by, None),
         ]);
     }
-    grid.render()
+    output.render()
 }

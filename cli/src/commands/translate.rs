@@ -22,50 +22,54 @@ Examples:
   torii translate -f deploy/ --proxy default/edge-gateway-1 --zone east -o json | jq .routes
   kustomize build . | torii translate -f - --proxy default/edge-gateway-1
 
-No control plane is asked: the documents are all that there is, beside what a control plane creates by itself. They
-count as written in their order; a later one of the same kind, mesh and name is an update. Without --zone there are no
-zones. What a proxy cannot serve is left out and told on standard error, as `torii status` would; so are reports of a
-control plane, such as a ServiceInsight. Of a proxy beside a service the inbound side is shown.
+Uses only the given documents and the default resources that a control plane would create. Documents are applied in
+order, so a later one with the same kind, mesh and name is an update. Without --zone, there are no zones.
 
-Exit codes: 0 done, 1 the documents are refused, and nothing is printed.";
+Configuration that the proxy cannot serve is omitted and reported on standard error, as in `torii status`. The same
+applies to resources that only a control plane writes, such as ServiceInsight. For a sidecar, the inbound side is shown.
 
-/// Print what a proxy's Envoy would get for files of resources, without a control plane
+Exit codes: 0 success; 1 the documents were rejected and nothing is printed.";
+
+/// Render a proxy's Envoy configuration from resource files, without a control plane
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Translate {
-    /// File, folder of files, or - for standard input; YAML or JSON, any number of documents
+    /// YAML or JSON file with any number of documents, a directory of such files, or - for standard
+    /// input
     #[arg(short = 'f', long = "file", value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
 
-    /// Dataplane of the proxy, one of the documents; also ZoneIngress/NAME and ZoneEgress/NAME
+    /// Dataplane to render, from the documents; also accepts ZoneIngress/NAME and ZoneEgress/NAME
     #[arg(long, value_name = "MESH/NAME", value_parser = proxy_arg::parse)]
     proxy: ProxyId,
 
-    /// Zone that the Dataplanes are in
-    #[arg(long, value_name = "NAME", value_parser = zone)]
+    /// Zone that the Dataplanes belong to
+    #[arg(long, value_name = "NAME", value_parser = parse_zone)]
     zone: Option<String>,
 
-    /// How to print it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     output: DataFormat,
 
-    /// Print private keys as they are
+    /// Print private keys instead of masking them
     #[arg(long)]
     show_secrets: bool,
 }
 
 impl Translate {
     pub(crate) fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let sources = Manifests::read(&self.files, ParseMode::Look).map_err(refused)?;
+        let sources = Manifests::read(&self.files, ParseMode::ReadOnly).map_err(as_input_error)?;
         let translated =
             offline::translate(sources.documents(), &self.proxy, self.zone.as_deref())?;
-        let keys = if self.show_secrets {
+        let redaction = if self.show_secrets {
             RedactionMode::Shown
         } else {
             RedactionMode::Masked
         };
-        let document = ConfigDocument::of(&translated.parts, keys)
-            .map_err(|error| Failure::Other(format!("cannot write the answer down: {error}")))?;
+        let document =
+            ConfigDocument::from_snapshot(&translated.snapshot, redaction).map_err(|error| {
+                Failure::Other(format!("failed to serialize the configuration: {error}"))
+            })?;
         for warning in sources.warnings() {
             error::warn(&warning, terminal);
         }
@@ -77,16 +81,17 @@ impl Translate {
     }
 }
 
-/// Files without a document are input, not usage, here: scripts tell 1 from 2.
-fn refused(failure: Failure) -> Failure {
+/// Reports files without documents as an input error (exit code 1) instead of a usage error (2),
+/// because scripts distinguish the two.
+fn as_input_error(failure: Failure) -> Failure {
     match failure {
         Failure::Usage(text) => Failure::Other(text),
         other => other,
     }
 }
 
-/// A name that a zone may have.
-fn zone(text: &str) -> Result<String, String> {
+/// Validates a zone name.
+fn parse_zone(text: &str) -> Result<String, String> {
     let key = ResourceKey::of::<Zone>("", text);
     let violations = name::check(&Zone::DESCRIPTOR, &key, &Mode::Global, true);
     match violations.iter().next() {

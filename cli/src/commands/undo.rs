@@ -12,28 +12,28 @@ use super::{apply, connect, diff, wait};
 
 const EXAMPLES: &str = "\
 Examples:
-  torii audit --since 2d                      which revision was it?
-  torii undo 1207 --dry-run                   the lines that would change
-  torii undo 1207 --wait                      put back everything that this revision changed
-  torii undo 1207..1300                       everything that came after it, up to 1300
+  torii audit --since 2d                      find the revision
+  torii undo 1207 --dry-run                   preview the changes
+  torii undo 1207 --wait                      revert everything that this revision changed
+  torii undo 1207..1300                       revert the revisions after 1207, up to and including 1300
 
-All of it is put back as one new change, or nothing: what somebody has changed again since is not overwritten. An undo can be
-undone too.";
+The changes are reverted atomically in a new revision, which can itself be undone. If any affected resource has changed
+again since, nothing is reverted.";
 
-/// Undo what a revision has changed
+/// Revert the changes made in a revision
 #[derive(Args, Debug)]
 #[command(after_help = format!("{EXAMPLES}\n\n{EXIT_CODES}"))]
 pub(crate) struct Undo {
-    /// Revision, or all after one up to another, e.g. 12..20
+    /// Revision, or a range that excludes its start, e.g. 12..20
     #[arg(value_name = "REVISION")]
     revision: String,
 
-    /// Show what would change, but do nothing
+    /// Show the changes without applying them
     #[arg(long, conflicts_with = "wait")]
     dry_run: bool,
 
-    /// Return when every gateway serves the change, or after this time
-    #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, default_missing_value = "30s")]
+    /// Wait until every gateway serves the change, for at most this long (30s if no value is given)
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "30s")]
     wait: Option<DurationArg>,
 
     #[command(flatten)]
@@ -44,20 +44,20 @@ impl Undo {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let client = connect(&self.connection, terminal)?;
         let before = match self.wait {
-            Some(_) => Baseline::ask(&client).await?,
+            Some(_) => Baseline::fetch(&client).await?,
             None => Baseline::default(),
         };
         let applied = client.undo(&self.revision, self.dry_run).await?;
         if self.dry_run {
-            return diff::show(&applied, "it is undone already", terminal);
+            return diff::print_diff(&applied, "nothing to undo", terminal);
         }
         if applied.outcomes.is_empty() {
-            error::note("it is undone already", terminal);
+            error::note("nothing to undo", terminal);
             return Ok(Exit::Success);
         }
-        print(&apply::text(&applied, false))?;
+        print(&apply::render(&applied, false))?;
         match self.wait {
-            Some(span) => wait::wait(&client, applied.revision, before, span, terminal)
+            Some(timeout) => wait::wait(&client, applied.revision, before, timeout, terminal)
                 .await
                 .finish(WaitGoal::Serve, true),
             None => Ok(Exit::Success),

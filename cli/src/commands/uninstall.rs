@@ -5,28 +5,30 @@ use clap::{Args, Subcommand};
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error};
 
-/// Take back what `torii install` has done
+/// Remove what `torii install` set up
 #[derive(Args, Debug)]
 #[command(subcommand_required = true, arg_required_else_help = true)]
+#[command(after_help = "Example:\n  torii uninstall transparent-proxy")]
 pub(crate) struct Uninstall {
     #[command(subcommand)]
-    what: What,
+    command: UninstallSubcommand,
 }
 
 #[derive(Clone, Copy, Debug, Subcommand)]
-enum What {
-    /// Let traffic go its own way again (Linux, as root)
+enum UninstallSubcommand {
+    /// Remove the traffic redirection rules (Linux, requires root)
+    #[command(after_help = "Example:\n  torii uninstall transparent-proxy")]
     TransparentProxy,
 }
 
 impl Uninstall {
     pub(crate) fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let What::TransparentProxy = self.what;
-        let done = match torii_transparent_proxy::uninstall()? {
-            true => "this machine's traffic goes its own way",
-            false => "there was no transparent proxy on this machine",
+        let UninstallSubcommand::TransparentProxy = self.command;
+        let message = match torii_transparent_proxy::uninstall()? {
+            true => "transparent proxy removed",
+            false => "no transparent proxy was installed",
         };
-        error::note(done, terminal);
+        error::note(message, terminal);
         Ok(Exit::Success)
     }
 }

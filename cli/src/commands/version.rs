@@ -6,10 +6,11 @@ use serde_json::json;
 use crate::error::{Exit, Failure};
 use crate::output::{OutputFormat, print, print_document};
 
-/// Show the version of this program
+/// Print the version
 #[derive(Args, Debug)]
+#[command(after_help = "Example:\n  torii version -o json")]
 pub(crate) struct Version {
-    /// How to print it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     output: OutputFormat,
 }

@@ -1,4 +1,4 @@
-//! `--wait`: from a revision to the word of every Envoy (docs/decisions/018-what-wait-says.md).
+//! `--wait`: waits until every Envoy has acknowledged a revision (decision 008).
 
 use std::collections::BTreeSet;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -8,7 +8,7 @@ use torii_api_types::status::{
 };
 
 use crate::error::{Exit, Failure};
-use crate::output::error::tell;
+use crate::output::error::print_stderr;
 use crate::output::progress::Progress;
 use crate::output::status::proxy_state;
 use crate::output::terminal::TextStyle;
@@ -16,40 +16,43 @@ use crate::output::{Terminal, issue, print};
 use torii_client::RestClient;
 use torii_runtime::duration::DurationArg;
 
-/// Meaning of the exit codes of `--wait`; a part of the help of its commands.
+/// Help text for the exit codes, shared by all commands with `--wait`.
 pub(super) const EXIT_CODES: &str = "\
 Exit codes with --wait:
-  0  every gateway of every connected zone has the change, and at least one serves it
-  1  nothing is written: the change is refused, or nobody answers
-  2  nothing is written: the context is a zone, and only the global can wait
-  3  the change is stored, and not served everywhere: an Envoy rejects something, a listener is left out, a gateway or a
-     zone is missing or does not answer, the time is over, or no gateway is there at all; who and why is printed";
+  0  every gateway in every connected zone has acknowledged the change, and at least one serves it
+  1  nothing was stored: the change was rejected or the control plane is unreachable
+  2  nothing was stored: the context is a zone, and --wait requires the global control plane
+  3  the change was stored but is not served everywhere: Envoy rejected it, a listener was omitted, a gateway or zone is
+     disconnected or unresponsive, the wait timed out, or there are no gateways; the output gives the details";
 
-/// Purpose of a change.
+/// What the change is meant to achieve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WaitGoal {
-    /// Something is to be served.
+    /// At least one gateway must serve the change.
     Serve,
-    /// Something is to be served no more: that nothing is left is no failure.
+    /// The change removes configuration, so it is not a failure if nothing is served afterwards.
     Remove,
 }
 
-/// State before a change: what is lost afterwards, and what is new, is known from it.
+/// The status before a change, used to detect zones that disconnect and problems that are new.
 #[derive(Debug, Default)]
 pub(super) struct Baseline {
     zones: Vec<ReportedZone>,
-    /// Problems that the control plane itself knew of, such as certificates that have ended.
+    /// Problems that the control plane reported about itself, such as expired certificates.
     problems: Vec<ReportedProblem>,
 }
 
 impl Baseline {
-    /// Asks for it. A control plane that does not tell is no reason not to write; a zone is one, for it has no receipts.
-    pub(super) async fn ask(client: &RestClient) -> Result<Self, Failure> {
+    /// Fetches the baseline. A failed status request does not block the write.
+    ///
+    /// # Errors
+    /// Fails if the control plane is a zone, because zones do not track propagation.
+    pub(super) async fn fetch(client: &RestClient) -> Result<Self, Failure> {
         let status: Option<Status> = client.status().await.ok();
         let status = status.unwrap_or_default();
         if status.role == "zone" {
             return Err(Failure::Usage(format!(
-                "--wait needs the global, and this is zone {}: nothing was written; leave --wait out, `torii status` shows what is served",
+                "--wait requires the global control plane, but this is zone {}; nothing was stored. Remove --wait and use `torii status` to see what is served",
                 status.name
             )));
         }
@@ -59,11 +62,12 @@ impl Baseline {
         })
     }
 
-    /// Returns those of the present problems that were not there before.
-    fn news(&self, now: Vec<ReportedProblem>) -> Vec<ReportedProblem> {
-        let known: BTreeSet<_> = self.problems.iter().map(key).collect();
-        let news = now.into_iter();
-        news.filter(|problem| !known.contains(&key(problem)))
+    /// Returns the problems in `current` that are not in the baseline.
+    fn new_problems(&self, current: Vec<ReportedProblem>) -> Vec<ReportedProblem> {
+        let existing: BTreeSet<_> = self.problems.iter().map(problem_key).collect();
+        let new_problems = current.into_iter();
+        new_problems
+            .filter(|problem| !existing.contains(&problem_key(problem)))
             .collect()
     }
 
@@ -74,197 +78,209 @@ impl Baseline {
 
     fn problems(&self, zone: &str) -> BTreeSet<(&str, &str, &str)> {
         let zones = self.zones.iter().filter(|before| before.name == zone);
-        zones.flat_map(|zone| &zone.problems).map(key).collect()
+        zones
+            .flat_map(|zone| &zone.problems)
+            .map(problem_key)
+            .collect()
     }
 }
 
-/// Identity of a problem, whoever it concerns: resource, field and reason.
-fn key(problem: &ReportedProblem) -> (&str, &str, &str) {
+/// Identifies a problem by resource, field and reason, regardless of the affected proxies.
+fn problem_key(problem: &ReportedProblem) -> (&str, &str, &str) {
     (&problem.resource, &problem.field, &problem.reason)
 }
 
-/// Result of waiting.
+/// The result of waiting for a revision.
 #[derive(Debug)]
 pub(super) struct WaitResult {
     revision: u64,
-    span: DurationArg,
-    paint: bool,
+    timeout: DurationArg,
+    color: bool,
     before: Baseline,
-    /// New ones among the problems that the control plane knows of itself.
-    news: Vec<ReportedProblem>,
-    pub(super) receipt: Option<PropagationStatus>,
+    /// Control plane problems that appeared after the change.
+    new_problems: Vec<ReportedProblem>,
+    pub(super) propagation: Option<PropagationStatus>,
 }
 
-/// Follows a revision until every Envoy has spoken, or the time is over.
+/// Waits until every Envoy has acknowledged or rejected `revision`, or until `timeout` elapses.
 pub(super) async fn wait(
     client: &RestClient,
     revision: u64,
     before: Baseline,
-    span: DurationArg,
+    timeout: DurationArg,
     terminal: Terminal,
 ) -> WaitResult {
     let mut progress = terminal.progress.then(|| Progress::new(terminal));
-    let seen = |receipt: &PropagationStatus| {
+    let on_status = |propagation: &PropagationStatus| {
         if let Some(progress) = &mut progress {
-            progress.text(&waiting_for(receipt));
+            progress.set_message(&progress_text(propagation));
         }
-        receipt.is_settled(now())
+        propagation.is_settled(now_unix_ms())
     };
-    let receipt = client.follow(revision, span.0, seen).await;
+    let propagation = client
+        .watch_propagation(revision, timeout.0, on_status)
+        .await;
     if let Some(progress) = &mut progress {
         progress.done();
     }
-    // The change is stored, whatever becomes of the question.
-    let receipt = receipt.unwrap_or_else(|error| {
-        tell(&format!(
+    // The change is already stored, so a failed watch only makes the outcome unknown.
+    let propagation = propagation.unwrap_or_else(|error| {
+        print_stderr(&format!(
             "{} {error}",
-            TextStyle::Doubt.on("unknown:", terminal.paint_err)
+            TextStyle::Warning.apply("unknown:", terminal.color_stderr)
         ));
         None
     });
-    let now: Option<Status> = client.status().await.ok();
+    let status: Option<Status> = client.status().await.ok();
     WaitResult {
         revision,
-        span,
-        paint: terminal.paint_err,
-        news: before.news(now.unwrap_or_default().problems),
+        timeout,
+        color: terminal.color_stderr,
+        new_problems: before.new_problems(status.unwrap_or_default().problems),
         before,
-        receipt,
+        propagation,
     }
 }
 
-fn now() -> u64 {
+fn now_unix_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     let since = since.map(|since| since.as_millis()).unwrap_or_default();
     since.try_into().unwrap_or_default()
 }
 
 impl WaitResult {
-    /// Prints what came out, and turns it into the command's end. `print_success`: on standard output, for people.
-    pub(super) fn finish(self, purpose: WaitGoal, print_success: bool) -> Result<Exit, Failure> {
-        let Some(receipt) = &self.receipt else {
-            tell(&format!(
-                "{} revision {} is stored, and nothing was heard of it since",
-                TextStyle::Bad.on("not served:", self.paint),
+    /// Prints the result and converts it to an exit status. `print_success` enables the success
+    /// message on standard output.
+    pub(super) fn finish(self, goal: WaitGoal, print_success: bool) -> Result<Exit, Failure> {
+        let Some(propagation) = &self.propagation else {
+            print_stderr(&format!(
+                "{} revision {} was stored, but its propagation status is unknown",
+                TextStyle::Bad.apply("not served:", self.color),
                 self.revision
             ));
             return Err(Failure::NotServed);
         };
-        let outcome = Outcome::of(receipt, &self.before, purpose, self.span, self.paint);
-        let news = self.news.iter();
-        let news: Vec<_> = news
-            .map(|problem| issue::of_problem("", problem).line(self.paint))
+        let outcome =
+            WaitOutcome::evaluate(propagation, &self.before, goal, self.timeout, self.color);
+        let new_problems = self.new_problems.iter();
+        let new_problems: Vec<_> = new_problems
+            .map(|problem| issue::from_problem("", problem).line(self.color))
             .collect();
-        for line in news.iter().chain(&outcome.doubts).chain(&outcome.failures) {
-            tell(line);
+        for line in new_problems
+            .iter()
+            .chain(&outcome.warnings)
+            .chain(&outcome.failures)
+        {
+            print_stderr(line);
         }
         if !outcome.failures.is_empty() {
             return Err(Failure::NotServed);
         }
         if print_success {
-            print(&outcome.success(receipt.revision))?;
+            print(&outcome.success_message(propagation.revision))?;
         }
         Ok(Exit::Success)
     }
 }
 
-/// Meaning of a receipt. PURE.
+/// The evaluation of a propagation status.
 #[derive(Debug, Default)]
-struct Outcome {
-    /// `ZONE MESH/NAME` of those who serve the revision.
+struct WaitOutcome {
+    /// `ZONE MESH/NAME` of each proxy that serves the revision.
     served: Vec<String>,
-    /// Lines that are good to know, and no reason to fail.
-    doubts: Vec<String>,
-    /// Why the change is not served: none, and it is.
+    /// Warnings that do not fail the command.
+    warnings: Vec<String>,
+    /// Reasons why the change is not served; empty on success.
     failures: Vec<String>,
 }
 
-impl Outcome {
-    fn of(
-        receipt: &PropagationStatus,
+impl WaitOutcome {
+    fn evaluate(
+        propagation: &PropagationStatus,
         before: &Baseline,
-        purpose: WaitGoal,
-        span: DurationArg,
-        paint: bool,
+        goal: WaitGoal,
+        timeout: DurationArg,
+        color: bool,
     ) -> Self {
         let mut outcome = Self::default();
-        let late = TextStyle::Bad.on("not served:", paint);
-        let unknown = TextStyle::Doubt.on("unknown:", paint);
-        for zone in &receipt.zones {
+        let not_served = TextStyle::Bad.apply("not served:", color);
+        let unknown = TextStyle::Warning.apply("unknown:", color);
+        for zone in &propagation.zones {
             let name = &zone.name;
             if zone.connected != Some(true) {
                 if before.was_connected(name) {
-                    let line = format!("{late} zone {name} has lost its connection meanwhile");
+                    let line = format!("{not_served} zone {name} disconnected during the wait");
                     outcome.failures.push(line);
                 } else {
-                    let line = format!("{unknown} zone {name} is not connected: not waited for");
-                    outcome.doubts.push(line);
+                    let line = format!("{unknown} zone {name} is not connected; skipped");
+                    outcome.warnings.push(line);
                 }
                 continue;
             }
-            if !zone.tells() {
+            if !zone.reports_proxies() {
                 let line = format!(
-                    "{unknown} zone {name} is a Kuma zone, which does not tell what its gateways have: not waited for"
+                    "{unknown} zone {name} is a Kuma zone and does not report gateway status; skipped"
                 );
-                outcome.doubts.push(line);
+                outcome.warnings.push(line);
                 continue;
             }
-            if !zone.has(receipt.epoch, receipt.revision) {
-                let reasons = [&zone.guard, &zone.error];
+            if !zone.has_revision(propagation.epoch, propagation.revision) {
+                let reasons = [&zone.fence_reason, &zone.error];
                 let reasons = reasons.iter().filter(|reason| !reason.is_empty());
                 let reasons: String = reasons.map(|reason| format!(": {reason}")).collect();
                 outcome.failures.push(format!(
-                    "{late} zone {name} has revision {} after {span}{reasons}",
+                    "{not_served} zone {name} is at revision {} after {timeout}{reasons}",
                     zone.revision
                 ));
             }
             for proxy in &zone.proxies {
-                outcome.judge(zone, proxy, span, paint);
+                outcome.evaluate_proxy(zone, proxy, timeout, color);
             }
-            let known = before.problems(name);
+            let existing = before.problems(name);
             for problem in &zone.problems {
-                let line = || issue::of_problem(name, problem).line(paint);
-                // What is not served at all fails each time, or the second run of a pipeline would be green.
-                // After a removal a listener may well be left out: of whom its last route was taken, say.
-                if problem.severity == Severity::Outage && purpose == WaitGoal::Serve {
+                let line = || issue::from_problem(name, problem).line(color);
+                // An outage fails every time, even if it is not new. Otherwise rerunning a pipeline
+                // would succeed. A removal is exempt because deleting a listener's last route
+                // legitimately omits the listener.
+                if problem.severity == Severity::Outage && goal == WaitGoal::Serve {
                     outcome.failures.push(line());
-                } else if !known.contains(&key(problem)) {
-                    outcome.doubts.push(line());
+                } else if !existing.contains(&problem_key(problem)) {
+                    outcome.warnings.push(line());
                 }
             }
         }
-        if outcome.served.is_empty() && outcome.failures.is_empty() && purpose == WaitGoal::Serve {
+        if outcome.served.is_empty() && outcome.failures.is_empty() && goal == WaitGoal::Serve {
             outcome.failures.push(format!(
-                "{late} no gateway serves revision {}",
-                receipt.revision
+                "{not_served} no gateway serves revision {}",
+                propagation.revision
             ));
         }
         outcome
     }
 
-    fn judge(
+    fn evaluate_proxy(
         &mut self,
         zone: &ReportedZone,
         proxy: &ReportedProxy,
-        span: DurationArg,
-        paint: bool,
+        timeout: DurationArg,
+        color: bool,
     ) {
-        let complaints = issue::of_proxy(&zone.name, proxy);
-        let complaints = complaints.iter().map(|one| one.line(paint));
+        let issues = issue::for_proxy(&zone.name, proxy);
+        let issues = issues.iter().map(|issue| issue.line(color));
         if proxy.state == ProxyState::Acknowledged {
-            self.doubts.extend(complaints);
-            if proxy.serves() {
+            self.warnings.extend(issues);
+            if proxy.is_serving() {
                 self.served.push(format!("{} {}", zone.name, proxy.id));
             }
             return;
         }
-        let told = complaints.len() > 0;
-        self.failures.extend(complaints);
-        let final_state = matches!(proxy.state, ProxyState::Rejected | ProxyState::Missing);
-        if !told || !final_state {
+        let has_issues = issues.len() > 0;
+        self.failures.extend(issues);
+        let final_state = matches!(proxy.state, ProxyState::Rejected | ProxyState::Disconnected);
+        if !has_issues || !final_state {
             self.failures.push(format!(
-                "{} zone {}, {} is {} after {span} (sent {}, acknowledged {})",
-                TextStyle::Bad.on("not served:", paint),
+                "{} zone {}, {} is {} after {timeout} (sent {}, acknowledged {})",
+                TextStyle::Bad.apply("not served:", color),
                 zone.name,
                 proxy.id,
                 proxy_state(proxy.state).0,
@@ -274,7 +290,7 @@ impl Outcome {
         }
     }
 
-    fn success(&self, revision: u64) -> String {
+    fn success_message(&self, revision: u64) -> String {
         if self.served.is_empty() {
             return format!("no gateway serves anything at revision {revision}\n");
         }
@@ -283,15 +299,18 @@ impl Outcome {
     }
 }
 
-fn waiting_for(receipt: &PropagationStatus) -> String {
-    let zones = receipt.zones.iter().filter(|zone| zone.tells());
+fn progress_text(propagation: &PropagationStatus) -> String {
+    let zones = propagation
+        .zones
+        .iter()
+        .filter(|zone| zone.reports_proxies());
     let proxies = || zones.clone().flat_map(|zone| &zone.proxies);
     let ready = proxies()
         .filter(|proxy| proxy.state == ProxyState::Acknowledged)
         .count();
     format!(
-        "revision {}: {ready} of {} gateways have it",
-        receipt.revision,
+        "revision {}: acknowledged by {ready} of {} gateways",
+        propagation.revision,
         proxies().count()
     )
 }

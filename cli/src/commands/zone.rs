@@ -9,16 +9,19 @@ use crate::output::Terminal;
 mod accept_global;
 mod run;
 
-/// Run a zone's control plane, and what is particular to zones
+/// Run and manage a zone control plane
 #[derive(Args, Debug)]
 #[command(subcommand_required = true, arg_required_else_help = true)]
+#[command(
+    after_help = "Example:\n  torii zone run --name east --address 127.0.0.21 --token-file east.token"
+)]
 pub(crate) struct ZoneCommand {
     #[command(subcommand)]
-    what: What,
+    command: ZoneSubcommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum What {
+enum ZoneSubcommand {
     Run(Box<run::Run>),
     AcceptGlobal(accept_global::AcceptGlobal),
     AdminToken(ZoneAdminToken),
@@ -26,10 +29,10 @@ enum What {
 
 impl ZoneCommand {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        match self.what {
-            What::Run(run) => run.run().await,
-            What::AcceptGlobal(command) => command.run(terminal).await,
-            What::AdminToken(command) => command.run(terminal).await,
+        match self.command {
+            ZoneSubcommand::Run(run) => run.run().await,
+            ZoneSubcommand::AcceptGlobal(command) => command.run(terminal).await,
+            ZoneSubcommand::AdminToken(command) => command.run(terminal).await,
         }
     }
 }

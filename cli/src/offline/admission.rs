@@ -1,7 +1,7 @@
-//! From documents to resources as the planes would hold them.
+//! Converts documents to resources as a control plane would store them.
 //!
-//! Whether a resource is good is `torii_resource`'s business; here is only in which order and for which plane it is
-//! asked.
+//! `torii_resource` does the validation. This module only chooses the order and whether global or
+//! zone rules apply.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,15 +17,16 @@ use torii_resource::{
 use super::defaults;
 use super::error::{FieldViolation, OfflineError};
 
-/// The mesh that every global makes at its first start.
+/// The mesh that the global control plane creates on its first start.
 const DEFAULT_MESH: &str = "default";
 
-/// The resources after all documents were written in their order, and what the planes add by themselves.
+/// Returns the resources that result from applying `documents` in order, including the defaults
+/// that a control plane creates.
 pub(super) fn resources(
     documents: &[Document],
     zone: Option<&str>,
 ) -> Result<Vec<Arc<Resource>>, OfflineError> {
-    // Documents may refer to a Mesh that comes after them, as in one `torii apply`.
+    // A document may reference a Mesh that comes after it, as in a single `torii apply`.
     let meshes: BTreeSet<&str> = documents
         .iter()
         .map(|document| &document.resource.key)
@@ -33,36 +34,35 @@ pub(super) fn resources(
         .map(|key| key.name.as_str())
         .chain([DEFAULT_MESH])
         .collect();
-    let mut written: BTreeMap<ResourceKey, Resource> = BTreeMap::new();
-    let mut refused = Vec::new();
+    let mut stored: BTreeMap<ResourceKey, Resource> = BTreeMap::new();
+    let mut errors = Vec::new();
     for (number, document) in (1..).zip(documents) {
         let key = &document.resource.key;
-        match judge(&document.resource, written.get(key), &meshes, zone) {
+        match validate(&document.resource, stored.get(key), &meshes, zone) {
             Ok(mut resource) => {
                 resource.modified = stamp(number);
-                resource.created = written
-                    .get(key)
-                    .map_or(resource.modified, |old| old.created);
-                written.insert(key.clone(), resource);
+                resource.created = stored.get(key).map_or(resource.modified, |old| old.created);
+                stored.insert(key.clone(), resource);
             }
             Err(violations) => {
-                refused.extend(violations.into_iter().map(|violation| FieldViolation {
-                    place: document.place_of(&violation.field).to_string(),
+                errors.extend(violations.into_iter().map(|violation| FieldViolation {
+                    location: document.location_of(&violation.field).to_string(),
                     field: violation.field,
                     reason: violation.reason,
                 }))
             }
         }
     }
-    if !refused.is_empty() {
-        return Err(OfflineError::Refused(refused));
+    if !errors.is_empty() {
+        return Err(OfflineError::Rejected(errors));
     }
-    let mut all = defaults::created_by_planes(&written, &meshes);
-    all.extend(written.into_values().map(Arc::new));
+    let mut all = defaults::default_resources(&stored, &meshes);
+    all.extend(stored.into_values().map(Arc::new));
     Ok(all)
 }
 
-/// The place in the order of creation; what the planes create themselves has none and is older.
+/// Returns a stamp that records creation order. Default resources have the zero stamp and so are
+/// older.
 fn stamp(number: u64) -> Stamp {
     Stamp {
         revision: Revision(number),
@@ -70,7 +70,7 @@ fn stamp(number: u64) -> Stamp {
     }
 }
 
-fn judge(
+fn validate(
     parsed: &ParsedResource,
     existing: Option<&Resource>,
     meshes: &BTreeSet<&str>,
@@ -80,15 +80,15 @@ fn judge(
     if parsed.kind.descriptor.access == Access::Internal {
         violations.add(
             "type",
-            "is no kind that anybody writes: leave the document out",
+            "is an internal kind and cannot be written; remove the document",
         );
         return Err(violations);
     }
-    if parsed.kind.is_carried_policy() {
+    if parsed.kind.is_opaque_policy() {
         violations.add(
             "type",
             format!(
-                "{} has no effect on Torii's proxies, and without it the answer may be another than Kuma's: leave it out",
+                "{} has no effect on Torii's proxies, so the result could differ from Kuma's; remove the document",
                 parsed.key.kind
             ),
         );
@@ -101,7 +101,7 @@ fn judge(
             format!("mesh {mesh:?} does not exist: add a document of type Mesh with this name"),
         );
     }
-    let (parsed, mode) = for_its_plane(parsed, zone);
+    let (parsed, mode) = select_mode(parsed, zone);
     match admit(&parsed, existing, &mode) {
         Ok(admitted) if violations.is_empty() => Ok(Resource {
             key: parsed.key,
@@ -111,21 +111,23 @@ fn judge(
             modified: Stamp::default(),
         }),
         Ok(_) => Err(violations),
-        Err(more) => {
-            violations.extend(more);
+        Err(admission_errors) => {
+            violations.extend(admission_errors);
             Err(violations)
         }
     }
 }
 
-/// Chooses the plane by whose rules a document is judged: the global's for what is written there, a zone's for the rest, which
-/// is kinds of zones, and what says that it is a zone's own, as `torii get --context ZONE` prints it. Where there are no zones
-/// it may name any, and none is added.
-fn for_its_plane(parsed: &ParsedResource, zone: Option<&str>) -> (ParsedResource, Mode) {
+/// Chooses whether global or zone rules apply to a document.
+///
+/// Zone rules apply to zone-scoped kinds and to resources labeled as originating in a zone, as
+/// `torii get --context ZONE` prints them. Without `zone`, the document may name any zone, and the
+/// origin and zone labels are removed.
+fn select_mode(parsed: &ParsedResource, zone: Option<&str>) -> (ParsedResource, Mode) {
     let mut parsed = parsed.clone();
     let sync = parsed.kind.descriptor.sync;
-    let own = parsed.labels.get(label::ORIGIN) == Some(ORIGIN_ZONE);
-    if sync.writable_in(&Mode::Global) && !(own && sync.provided_by_zone) {
+    let from_zone = parsed.labels.get(label::ORIGIN) == Some(ORIGIN_ZONE);
+    if sync.writable_in(&Mode::Global) && !(from_zone && sync.provided_by_zone) {
         return (parsed, Mode::Global);
     }
     match zone {

@@ -1,4 +1,4 @@
-//! Resources that the planes create by themselves, beside what is written: the one place that adds them.
+//! The default resources that a control plane creates.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,19 +7,19 @@ use torii_resource::defaults::default_policies;
 use torii_resource::kinds::Mesh;
 use torii_resource::{Kind, Resource, ResourceKey, Stamp};
 
-/// The Mesh `default`, and the default policies of every Mesh; nothing that is written. All are older than every
-/// document.
+/// Returns the `default` Mesh and each Mesh's default policies, except those that a document
+/// defines. All are older than every document.
 ///
-/// Of a Mesh that is written more than once the last document says which policies it wants.
-pub(super) fn created_by_planes(
-    written: &BTreeMap<ResourceKey, Resource>,
+/// If a Mesh is defined more than once, its last document selects the default policies.
+pub(super) fn default_resources(
+    stored: &BTreeMap<ResourceKey, Resource>,
     meshes: &BTreeSet<&str>,
 ) -> Vec<Arc<Resource>> {
     let mut created = Vec::new();
     for mesh in meshes {
         let key = ResourceKey::of::<Mesh>("", mesh);
-        // What is written has passed the rules, so it can be read.
-        let spec = written
+        // Stored resources are validated, so decoding succeeds.
+        let spec = stored
             .get(&key)
             .and_then(|mesh| mesh.decode::<Mesh>().ok())
             .unwrap_or_default();
@@ -39,7 +39,7 @@ pub(super) fn created_by_planes(
     }
     created
         .into_iter()
-        .filter(|one| !written.contains_key(&one.key))
+        .filter(|resource| !stored.contains_key(&resource.key))
         .map(Arc::new)
         .collect()
 }

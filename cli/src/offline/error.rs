@@ -1,44 +1,45 @@
-//! Why there is nothing to show.
+//! Errors of offline rendering.
 
 use std::fmt;
 
 use torii_mesh::ProxyId;
 use torii_render::{GatewaySelectorError, OutboundQueryError};
 
-/// Why there is nothing to show.
+/// Why the documents could not be rendered or explained.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OfflineError {
-    /// Documents that a server would refuse too.
+    /// A control plane would reject the documents.
     #[error("{}", list(.0))]
-    Refused(Vec<FieldViolation>),
+    Rejected(Vec<FieldViolation>),
     /// The proxy is not among the documents.
     #[error(
-        "there is no Dataplane {0} in the documents: add it with -f, or name another one with --proxy MESH/NAME"
+        "Dataplane {0} not found in the documents; add it with -f, or select another with --proxy MESH/NAME"
     )]
-    NoDataplane(ProxyId),
-    /// No gateway, or several could be meant.
+    DataplaneNotFound(ProxyId),
+    /// No gateway matches, or more than one does.
     #[error(transparent)]
-    Which(#[from] GatewaySelectorError),
-    /// No application is beside such a proxy.
+    Gateway(#[from] GatewaySelectorError),
+    /// The sidecar does not exist.
     #[error(transparent)]
-    Client(#[from] OutboundQueryError),
+    Outbound(#[from] OutboundQueryError),
 }
 
-/// A wrong field.
+/// An invalid field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FieldViolation {
     /// File, document and resource.
-    pub place: String,
-    /// Path of the field; empty: the whole document.
+    pub location: String,
+    /// Field path; empty for the whole document.
     pub field: String,
-    /// Why, and what to do.
+    /// Why the field is invalid and how to fix it.
     pub reason: String,
 }
 
 impl fmt::Display for FieldViolation {
-    /// `a.yaml, document 2, line 9: MeshGateway default/edge: conf.listeners[0].port: …`
+    /// Formats as `a.yaml, document 2, line 9: MeshGateway default/edge: conf.listeners[0].port:
+    /// …`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: ", self.place)?;
+        write!(f, "{}: ", self.location)?;
         if !self.field.is_empty() {
             write!(f, "{}: ", self.field)?;
         }
@@ -46,14 +47,13 @@ impl fmt::Display for FieldViolation {
     }
 }
 
-/// A single field on the line of the error, several beneath it.
-fn list(refused: &[FieldViolation]) -> String {
-    match refused {
-        [one] => one.to_string(),
-        several => several
-            .iter()
-            .fold("the documents are refused:".to_owned(), |text, one| {
-                format!("{text}\n  {one}")
-            }),
+/// Formats a single violation inline and multiple violations one per line.
+fn list(violations: &[FieldViolation]) -> String {
+    match violations {
+        [violation] => violation.to_string(),
+        all => all.iter().fold(
+            "the documents were rejected:".to_owned(),
+            |text, violation| format!("{text}\n  {violation}"),
+        ),
     }
 }

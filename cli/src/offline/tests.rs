@@ -1,4 +1,4 @@
-//! From documents to parts.
+//! Tests offline rendering from documents to xDS resources.
 
 use torii_mesh::ProxyId;
 use torii_render::{ConfigDocument, RedactionMode};
@@ -7,7 +7,7 @@ use torii_resource::format::universal;
 
 use super::*;
 
-const SITE: &str = "
+const DOCUMENTS: &str = "
 type: Mesh
 name: default
 ---
@@ -77,16 +77,16 @@ fn translated(text: &str, zone: Option<&str>) -> Result<Translated, OfflineError
 
 fn document(text: &str, zone: Option<&str>) -> ConfigDocument {
     let translated = translated(text, zone).unwrap();
-    ConfigDocument::of(&translated.parts, RedactionMode::Masked).unwrap()
+    ConfigDocument::from_snapshot(&translated.snapshot, RedactionMode::Masked).unwrap()
 }
 
-fn refusal(text: &str) -> String {
+fn error_message(text: &str) -> String {
     translated(text, None).unwrap_err().to_string()
 }
 
 #[test]
-fn a_gateway_gets_its_listener_routes_clusters_and_endpoints() {
-    let document = document(SITE, None);
+fn gateway_gets_listeners_routes_clusters_and_endpoints() {
+    let document = document(DOCUMENTS, None);
     assert!(
         document.listeners.contains_key("edge:HTTP:8080"),
         "{document:?}"
@@ -103,8 +103,8 @@ fn a_gateway_gets_its_listener_routes_clusters_and_endpoints() {
 }
 
 #[test]
-fn only_with_a_zone_are_there_zone_tags_and_localities() {
-    let endpoints = |zone| format!("{:?}", document(SITE, zone).endpoints);
+fn zone_tags_and_localities_require_zone() {
+    let endpoints = |zone| format!("{:?}", document(DOCUMENTS, zone).endpoints);
     let without = endpoints(None);
     assert!(
         !without.contains("zone") && !without.contains("locality"),
@@ -118,30 +118,38 @@ fn only_with_a_zone_are_there_zone_tags_and_localities() {
 }
 
 #[test]
-fn a_dataplane_may_name_any_zone_as_its_origin_where_there_are_none() {
+fn dataplane_origin_is_ignored_without_zone() {
     let labels = "name: app-1\nlabels: {kuma.io/origin: zone, kuma.io/zone: west}\n";
-    let site = SITE.replace("name: app-1\n", labels);
-    assert_eq!(document(&site, None), document(SITE, None));
-    let error = translated(&site, Some("east")).unwrap_err().to_string();
+    let documents = DOCUMENTS.replace("name: app-1\n", labels);
+    assert_eq!(document(&documents, None), document(DOCUMENTS, None));
+    let error = translated(&documents, Some("east"))
+        .unwrap_err()
+        .to_string();
     assert!(
         error.contains("Dataplane default/app-1") && error.contains("kuma.io/zone"),
         "{error}"
     );
 }
 
-/// The labels are those that the zone prints: the same gateway, with its origin.
+/// Uses the origin labels that a zone prints for its own gateway.
 #[test]
-fn a_gateway_of_a_zones_own_is_translated_as_the_zone_serves_it() {
+fn zone_owned_gateway_renders_in_its_zone() {
     let labels =
         "name: edge\nlabels: {kuma.io/env: universal, kuma.io/origin: zone, kuma.io/zone: east}\n";
-    let site = SITE.replace("name: edge\n", labels);
-    assert_eq!(document(&site, None), document(SITE, None));
-    assert_eq!(document(&site, Some("east")), document(SITE, Some("east")));
-    assert!(translated(&site, Some("west")).is_err(), "it is east's");
+    let documents = DOCUMENTS.replace("name: edge\n", labels);
+    assert_eq!(document(&documents, None), document(DOCUMENTS, None));
+    assert_eq!(
+        document(&documents, Some("east")),
+        document(DOCUMENTS, Some("east"))
+    );
+    assert!(
+        translated(&documents, Some("west")).is_err(),
+        "the gateway belongs to east"
+    );
 }
 
 #[test]
-fn a_later_document_of_the_same_key_replaces_the_earlier() {
+fn later_document_replaces_earlier() {
     let moved = "
 ---
 type: Dataplane
@@ -153,7 +161,10 @@ networking:
       tags:
         kuma.io/service: app
 ";
-    let endpoints = format!("{:?}", document(&format!("{SITE}{moved}"), None).endpoints);
+    let endpoints = format!(
+        "{:?}",
+        document(&format!("{DOCUMENTS}{moved}"), None).endpoints
+    );
     assert!(
         endpoints.contains("10.0.0.9") && !endpoints.contains("10.0.0.2"),
         "{endpoints}"
@@ -161,22 +172,22 @@ networking:
 }
 
 #[test]
-fn of_equal_gateways_the_newest_is_used_and_an_update_makes_none_newer() {
-    let (first, second) = SITE.split_once("---\ntype: MeshGatewayRoute").unwrap();
+fn newest_gateway_wins_and_update_keeps_creation_order() {
+    let (first, second) = DOCUMENTS.split_once("---\ntype: MeshGatewayRoute").unwrap();
     let (_, gateway) = first.split_once("---\ntype: MeshGateway\n").unwrap();
     let gateway = format!("---\ntype: MeshGateway\n{gateway}");
     let other = gateway.replace("name: edge\n", "name: another\n");
-    let site = format!("{first}{other}{gateway}---\ntype: MeshGatewayRoute{second}");
-    let listeners = document(&site, None).listeners;
+    let documents = format!("{first}{other}{gateway}---\ntype: MeshGatewayRoute{second}");
+    let listeners = document(&documents, None).listeners;
     assert!(listeners.contains_key("another:HTTP:8080"), "{listeners:?}");
 }
 
 #[test]
-fn the_mesh_default_needs_no_document_and_another_mesh_does() {
-    let alone = SITE.replace("type: Mesh\nname: default\n---", "");
-    assert_eq!(document(&alone, None), document(SITE, None));
-    let elsewhere = SITE.replace("mesh: default\nname: app-1", "mesh: prod\nname: app-1");
-    let error = refusal(&elsewhere);
+fn only_default_mesh_is_implicit() {
+    let without_mesh = DOCUMENTS.replace("type: Mesh\nname: default\n---", "");
+    assert_eq!(document(&without_mesh, None), document(DOCUMENTS, None));
+    let other_mesh = DOCUMENTS.replace("mesh: default\nname: app-1", "mesh: prod\nname: app-1");
+    let error = error_message(&other_mesh);
     assert!(
         error.contains("Dataplane prod/app-1: mesh: mesh \"prod\" does not exist"),
         "{error}"
@@ -184,11 +195,11 @@ fn the_mesh_default_needs_no_document_and_another_mesh_does() {
 }
 
 #[test]
-fn every_wrong_field_of_every_document_is_named_with_its_place() {
-    let site = SITE
+fn errors_name_every_invalid_field_with_location() {
+    let documents = DOCUMENTS
         .replace("address: 10.0.0.2", "address: ''")
         .replace("value: /\n", "value: nowhere\n");
-    let error = refusal(&site);
+    let error = error_message(&documents);
     assert!(error.contains("site.yaml, document 3"), "{error}");
     assert!(
         error.contains("Dataplane default/app-1: networking.address: "),
@@ -201,10 +212,10 @@ fn every_wrong_field_of_every_document_is_named_with_its_place() {
 }
 
 #[test]
-fn what_is_left_out_and_what_may_surprise_is_told() {
-    let site = SITE.replace("kuma.io/service: app\n", "kuma.io/service: nobody\n");
-    let (first, route) = site.split_once("---\ntype: MeshGatewayRoute").unwrap();
-    let first = first.replace("kuma.io/service: nobody", "kuma.io/service: app");
+fn unknown_backend_produces_warning() {
+    let documents = DOCUMENTS.replace("kuma.io/service: app\n", "kuma.io/service: unknown\n");
+    let (first, route) = documents.split_once("---\ntype: MeshGatewayRoute").unwrap();
+    let first = first.replace("kuma.io/service: unknown", "kuma.io/service: app");
     let translated =
         translated(&format!("{first}---\ntype: MeshGatewayRoute{route}"), None).unwrap();
     let warnings: Vec<_> = translated
@@ -220,17 +231,17 @@ fn what_is_left_out_and_what_may_surprise_is_told() {
 }
 
 #[test]
-fn only_a_dataplane_of_the_documents_is_translated() {
-    let documents = universal::parse(SITE, "site.yaml").unwrap();
-    let nobody = ProxyId {
-        name: "nobody".to_owned(),
+fn unknown_dataplane_is_error() {
+    let documents = universal::parse(DOCUMENTS, "site.yaml").unwrap();
+    let unknown = ProxyId {
+        name: "unknown".to_owned(),
         ..edge()
     };
-    let error = translate(&documents, &nobody, None).unwrap_err();
-    assert_eq!(error, OfflineError::NoDataplane(nobody));
+    let error = translate(&documents, &unknown, None).unwrap_err();
+    assert_eq!(error, OfflineError::DataplaneNotFound(unknown));
 }
 
-/// Translates the proxy beside the service.
+/// Renders the sidecar's configuration.
 fn sidecar(text: &str) -> ConfigDocument {
     let documents = universal::parse(text, "site.yaml").unwrap();
     let app = ProxyId {
@@ -238,25 +249,25 @@ fn sidecar(text: &str) -> ConfigDocument {
         ..edge()
     };
     let translated = translate(&documents, &app, None).unwrap();
-    ConfigDocument::of(&translated.parts, RedactionMode::Masked).unwrap()
+    ConfigDocument::from_snapshot(&translated.snapshot, RedactionMode::Masked).unwrap()
 }
 
 #[test]
-fn a_proxy_beside_a_service_gets_its_inbound_side() {
-    let document = sidecar(SITE);
+fn sidecar_gets_inbound_configuration() {
+    let document = sidecar(DOCUMENTS);
     assert_eq!(document.listeners.len(), 1, "{document:?}");
     assert_eq!(document.clusters.len(), 1, "{document:?}");
     assert!(document.secrets.is_empty(), "{document:?}");
 }
 
 #[test]
-fn a_proxy_beside_a_service_gets_the_secrets_that_its_listeners_ask_for() {
+fn sidecar_gets_secrets_for_its_listeners() {
     let mtls = "type: Mesh
 name: default
 mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}
 ";
-    let site = SITE.replace("type: Mesh\nname: default\n", mtls);
-    let secrets = sidecar(&site).secrets;
+    let documents = DOCUMENTS.replace("type: Mesh\nname: default\n", mtls);
+    let secrets = sidecar(&documents).secrets;
     assert_eq!(
         secrets.keys().collect::<Vec<_>>(),
         ["identity_cert:secret:default", "mesh_ca:secret:default"]
@@ -267,26 +278,26 @@ mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}
     );
 }
 
-/// The resources beside the documents, and whether each is older than every document.
-fn created_by_planes(text: &str) -> Vec<(String, bool)> {
+/// Returns each default resource and whether it is older than every document.
+fn default_resources(text: &str) -> Vec<(String, bool)> {
     let documents = universal::parse(text, "site.yaml").unwrap();
     let resources = admission::resources(&documents, None).unwrap();
-    let given = |key: &ResourceKey| documents.iter().any(|one| one.resource.key == *key);
+    let is_given = |key: &ResourceKey| documents.iter().any(|item| item.resource.key == *key);
     let oldest = |created| {
-        let mut written = resources.iter().filter(|one| given(&one.key));
-        written.all(|one| created < one.created)
+        let mut written = resources.iter().filter(|item| is_given(&item.key));
+        written.all(|item| created < item.created)
     };
     resources
         .iter()
-        .filter(|one| !given(&one.key))
-        .map(|one| (one.key.to_string(), oldest(one.created)))
+        .filter(|item| !is_given(&item.key))
+        .map(|item| (item.key.to_string(), oldest(item.created)))
         .collect()
 }
 
 #[test]
-fn the_default_policies_of_a_mesh_are_there_and_older_than_every_document() {
+fn default_policies_exist_and_predate_documents() {
     assert_eq!(
-        created_by_planes(SITE),
+        default_resources(DOCUMENTS),
         [
             ("CircuitBreaker default/circuit-breaker-all-default", true),
             ("Retry default/retry-all-default", true),
@@ -299,15 +310,15 @@ fn the_default_policies_of_a_mesh_are_there_and_older_than_every_document() {
 }
 
 #[test]
-fn a_mesh_has_only_the_default_policies_that_it_wants_and_those_written_are_kept() {
+fn skipped_or_overridden_default_policies_are_not_created() {
     let with = |skip: &str| {
-        SITE.replace(
+        DOCUMENTS.replace(
             "type: Mesh\nname: default\n",
             &format!("type: Mesh\nname: default\nskipCreatingInitialPolicies: [{skip}]\n"),
         )
     };
-    assert_eq!(created_by_planes(&with("'*'")), []);
-    let own = "
+    assert_eq!(default_resources(&with("'*'")), []);
+    let custom_retry = "
 ---
 type: Retry
 name: retry-all-default
@@ -315,8 +326,8 @@ sources: [{match: {kuma.io/service: '*'}}]
 destinations: [{match: {kuma.io/service: '*'}}]
 conf: {http: {numRetries: 1}}
 ";
-    let site = with("Timeout, TrafficRoute, TrafficPermission") + own;
-    let created = created_by_planes(&site);
+    let documents = with("Timeout, TrafficRoute, TrafficPermission") + custom_retry;
+    let created = default_resources(&documents);
     let names: Vec<_> = created.iter().map(|(name, _)| name.as_str()).collect();
     assert_eq!(
         names,

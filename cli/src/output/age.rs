@@ -1,24 +1,25 @@
-//! Ages, and times that are left, as people read them.
+//! Formats ages and remaining times for tables.
 
 use jiff::Timestamp;
 
-/// `12s`, `5m`, `3h`, `9d`; `-` for a time that lies ahead or cannot be read.
+/// Formats the age of `time` as `12s`, `5m`, `3h` or `9d`, or as `-` if it is invalid or in the
+/// future.
 pub(crate) fn since(time: &str, now: Timestamp) -> String {
     let Ok(time) = time.parse::<Timestamp>() else {
         return "-".to_owned();
     };
-    short(now.as_second() - time.as_second())
+    format_seconds(now.as_second() - time.as_second())
 }
 
-/// The same until a time; `ended` when it is over.
-pub(crate) fn left(end: Timestamp, now: Timestamp) -> String {
+/// Formats the time until `end` in the same way, or as `expired`.
+pub(crate) fn remaining(end: Timestamp, now: Timestamp) -> String {
     match end.as_second() - now.as_second() {
-        ..=0 => "ended".to_owned(),
-        seconds => short(seconds),
+        ..=0 => "expired".to_owned(),
+        seconds => format_seconds(seconds),
     }
 }
 
-fn short(seconds: i64) -> String {
+fn format_seconds(seconds: i64) -> String {
     match seconds {
         ..0 => "-".to_owned(),
         0..120 => format!("{seconds}s"),
@@ -33,15 +34,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_has_ended_is_told() {
+    fn remaining_shows_expired() {
         let now: Timestamp = "2026-03-01T12:00:00Z".parse().unwrap();
-        let left = |end: &str| left(end.parse().unwrap(), now);
-        assert_eq!(left("2026-03-31T12:00:00Z"), "30d");
-        assert_eq!(left("2026-03-01T12:00:00Z"), "ended");
+        let remaining = |end: &str| remaining(end.parse().unwrap(), now);
+        assert_eq!(remaining("2026-03-31T12:00:00Z"), "30d");
+        assert_eq!(remaining("2026-03-01T12:00:00Z"), "expired");
     }
 
     #[test]
-    fn ages_are_short() {
+    fn ages_use_one_unit() {
         let now: Timestamp = "2026-03-01T12:00:00Z".parse().unwrap();
         let cases = [
             ("2026-03-01T11:59:01Z", "59s"),

@@ -1,4 +1,4 @@
-//! Standard output: the command's answer, in the format asked for.
+//! Writes a command's result to standard output in the requested format.
 
 use std::borrow::Cow;
 use std::io::{self, Write as _};
@@ -10,29 +10,29 @@ use crate::error::Failure;
 
 use super::sanitize;
 
-/// Formats of an answer.
+/// Output format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum OutputFormat {
-    /// For people
+    /// Human-readable table
     #[default]
     Table,
-    /// For programs
+    /// JSON
     Json,
-    /// For people and programs
+    /// YAML
     Yaml,
 }
 
-/// Writes text and a line's end. What others have written into it cannot do anything to a terminal. A reader who has gone (`… | head -1`)
-/// has seen enough, which is no reason to leave the work half done.
+/// Prints `text` with a trailing newline, escaping terminal control characters. A closed pipe
+/// (`… | head -1`) is ignored so that the command still finishes its work.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
-    match print_on(text) {
+    match print_streaming(text) {
         Err(Failure::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         printed => printed,
     }
 }
 
-/// The same for a command that prints until it is stopped: without a reader it has nothing left to do.
-pub(crate) fn print_on(text: &str) -> Result<(), Failure> {
+/// Like [`print()`], but fails on a closed pipe, so that commands that run until interrupted stop.
+pub(crate) fn print_streaming(text: &str) -> Result<(), Failure> {
     let text = sanitize::lines(text);
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes())
@@ -47,33 +47,37 @@ pub(crate) fn print_on(text: &str) -> Result<(), Failure> {
         .map_err(Failure::Output)
 }
 
-/// Writes a document as JSON or YAML. A table is its own command's business.
+/// Prints a document as JSON or YAML. Commands render their own tables.
 pub(crate) fn print_document<T: Serialize>(
     document: &T,
     format: OutputFormat,
 ) -> Result<(), Failure> {
-    print(&written(document, format)?)
+    print(&serialize_document(document, format)?)
 }
 
-/// A document as it can be printed: what a terminal must not get can be written in another way there.
-pub(crate) fn written<T: Serialize>(document: &T, format: OutputFormat) -> Result<String, Failure> {
+/// Serializes a document so that escaping control characters does not change its value.
+pub(crate) fn serialize_document<T: Serialize>(
+    document: &T,
+    format: OutputFormat,
+) -> Result<String, Failure> {
     if format == OutputFormat::Yaml {
         let text = to_yaml(document)?;
         if matches!(sanitize::lines(&text), Cow::Borrowed(_)) {
             return Ok(text);
         }
-        // Letters are escaped in quotation marks only, which YAML has around few texts. JSON has them around all, and is YAML too.
+        // Escapes are valid only in quoted strings, and YAML rarely quotes. Fall back to JSON,
+        // which always quotes and is valid YAML.
     }
-    serde_json::to_string_pretty(document).map_err(|error| unwritable(&error))
+    serde_json::to_string_pretty(document).map_err(|error| serialize_error(&error))
 }
 
 /// A document as YAML text.
 pub(crate) fn to_yaml<T: Serialize>(document: &T) -> Result<String, Failure> {
-    serde_saphyr::to_string(document).map_err(|error| unwritable(&error))
+    serde_saphyr::to_string(document).map_err(|error| serialize_error(&error))
 }
 
-fn unwritable(error: &dyn std::fmt::Display) -> Failure {
-    Failure::Other(format!("cannot write the answer down: {error}"))
+fn serialize_error(error: &dyn std::fmt::Display) -> Failure {
+    Failure::Other(format!("failed to serialize the output: {error}"))
 }
 
 #[cfg(test)]
@@ -83,8 +87,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_printed_is_read_as_what_it_was_whatever_letters_are_in_it() {
-        // Letters that are joined, a mark of direction, and what would move a terminal's cursor.
+    fn sanitized_documents_round_trip() {
+        // Zero-width joiners, a direction override and a terminal escape sequence.
         for text in [
             "plain",
             "👩\u{200d}🚀: a",
@@ -94,10 +98,10 @@ mod tests {
         ] {
             for document in [json!({ "a": { "b": [text] } }), json!({ text: 1 })] {
                 for format in [OutputFormat::Json, OutputFormat::Yaml] {
-                    let written = written(&document, format).unwrap();
-                    let printed = sanitize::lines(&written);
-                    let read: Value = serde_saphyr::from_str(&printed).unwrap();
-                    assert_eq!(read, document, "{printed}");
+                    let serialized = serialize_document(&document, format).unwrap();
+                    let printed = sanitize::lines(&serialized);
+                    let parsed: Value = serde_saphyr::from_str(&printed).unwrap();
+                    assert_eq!(parsed, document, "{printed}");
                 }
             }
         }

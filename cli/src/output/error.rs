@@ -1,4 +1,4 @@
-//! Errors on standard error.
+//! Writes errors, warnings and notes to standard error.
 
 use std::io::{self, Write as _};
 
@@ -8,34 +8,34 @@ use torii_client::ClientError;
 use super::terminal::TextStyle;
 use super::{Terminal, sanitize};
 
-/// Writes a line to standard error. Nobody there to read it is no reason to fail.
-pub(crate) fn tell(text: &str) {
+/// Writes a line to standard error, ignoring write failures.
+pub(crate) fn print_stderr(text: &str) {
     let _ = writeln!(io::stderr().lock(), "{}", sanitize::lines(text));
 }
 
-/// Prints why the command failed, with every wrong field on a line of its own.
+/// Prints a command's failure, with one line per invalid field.
 pub(crate) fn report(failure: &Failure, terminal: Terminal) {
     if !failure.is_silent() {
-        tell(render(failure, terminal.paint_err).trim_end());
+        print_stderr(render(failure, terminal.color_stderr).trim_end());
     }
 }
 
-/// Prints what is good to know.
+/// Prints an informational message.
 pub(crate) fn note(text: &str, terminal: Terminal) {
-    tell(&TextStyle::Good.on(text, terminal.paint_err));
+    print_stderr(&TextStyle::Good.apply(text, terminal.color_stderr));
 }
 
 /// Prints a warning.
 pub(crate) fn warn(text: &str, terminal: Terminal) {
-    tell(&format!(
+    print_stderr(&format!(
         "{} {text}",
-        TextStyle::Doubt.on("warning:", terminal.paint_err)
+        TextStyle::Warning.apply("warning:", terminal.color_stderr)
     ));
 }
 
-fn render(failure: &Failure, paint: bool) -> String {
-    let mut text = format!("{} {failure}\n", TextStyle::Bad.on("error:", paint));
-    if let Failure::Client(ClientError::Refused(problem)) = failure {
+fn render(failure: &Failure, color: bool) -> String {
+    let mut text = format!("{} {failure}\n", TextStyle::Bad.apply("error:", color));
+    if let Failure::Client(ClientError::Rejected(problem)) = failure {
         for line in problem.lines() {
             text.push_str(&format!("  {line}\n"));
         }
@@ -49,8 +49,8 @@ mod tests {
     use torii_client::{InvalidParameter, ProblemDetails};
 
     #[test]
-    fn every_wrong_field_has_its_own_line() {
-        let failure = Failure::from(ClientError::Refused(Box::new(ProblemDetails {
+    fn each_invalid_field_is_on_its_own_line() {
+        let failure = Failure::from(ClientError::Rejected(Box::new(ProblemDetails {
             status: 400,
             title: "Could not process a resource".to_owned(),
             detail: "Resource is not valid".to_owned(),
@@ -58,12 +58,13 @@ mod tests {
                 InvalidParameter {
                     field: "conf.listeners[0].port".to_owned(),
                     reason: "must be between 1 and 65535".to_owned(),
-                    place: "routes.yaml, document 2: MeshGateway default/edge-gateway".to_owned(),
+                    location: "routes.yaml, document 2: MeshGateway default/edge-gateway"
+                        .to_owned(),
                 },
                 InvalidParameter {
                     field: String::new(),
                     reason: "cannot be empty".to_owned(),
-                    place: String::new(),
+                    location: String::new(),
                 },
             ],
         })));

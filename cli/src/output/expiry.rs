@@ -1,23 +1,27 @@
-//! Tokens and certificates that end, and in how many days.
+//! Table of the tokens and certificates that expire next.
 
 use jiff::Timestamp;
 use torii_api_types::status::NextExpiry;
 
-use super::age::left;
+use super::age::remaining;
 use super::table::TextTable;
 use super::terminal::TextStyle;
 
-/// Of each sort the first to end; nothing when nothing is known to.
-pub(crate) fn render(ends: &[NextExpiry], now: Timestamp, paint: bool) -> String {
-    let mut grid = TextTable::new(&["ENDS FIRST", "OF", "IN"], paint);
-    for end in ends {
-        let left = left(end.at, now);
-        let tone = (end.at <= now).then_some(TextStyle::Bad);
-        grid.row([(end.what.as_str(), None), (&end.of, None), (&left, tone)]);
+/// Renders the next credential of each kind to expire, or an empty string if there are none.
+pub(crate) fn render(expirations: &[NextExpiry], now: Timestamp, color: bool) -> String {
+    let mut table = TextTable::new(&["CREDENTIAL", "OWNER", "EXPIRES IN"], color);
+    for expiry in expirations {
+        let expires_in = remaining(expiry.expires_at, now);
+        let style = (expiry.expires_at <= now).then_some(TextStyle::Bad);
+        table.row([
+            (expiry.kind.as_str(), None),
+            (&expiry.owner, None),
+            (&expires_in, style),
+        ]);
     }
-    if grid.is_empty() {
+    if table.is_empty() {
         String::new()
     } else {
-        grid.render()
+        table.render()
     }
 }

@@ -1,4 +1,5 @@
-//! Explanation of a request, as text: its way through the gateway first, then why everything else lost.
+//! Renders a gateway explanation as text: the request's path first, then why the alternatives did
+//! not match.
 
 mod outbound;
 
@@ -14,16 +15,16 @@ use super::terminal::TextStyle;
 pub(crate) use outbound::render as render_client;
 
 /// Width of the first column.
-const LABEL: usize = 15;
+const LABEL_WIDTH: usize = 15;
 
-/// Endpoints of a backend that are told of.
-const ENDPOINTS: usize = 10;
+/// Maximum number of endpoints listed per backend.
+const MAX_ENDPOINTS: usize = 10;
 
-/// The whole explanation.
-pub(crate) fn render(explanation: &Explanation, paint: bool) -> String {
-    let mut text = Text {
+/// Renders the explanation.
+pub(crate) fn render(explanation: &Explanation, color: bool) -> String {
+    let mut text = ExplanationWriter {
         out: String::new(),
-        paint,
+        color,
     };
     let request = &explanation.request;
     let url = format!("{}://{}{}", request.scheme, request.host, request.path);
@@ -32,41 +33,42 @@ pub(crate) fn render(explanation: &Explanation, paint: bool) -> String {
     text.line(
         "gateway",
         gateway,
-        Some(&format!("as {} serves it", explanation.proxy)),
+        Some(&format!("as served by {}", explanation.proxy)),
     );
     text.step("listener", &explanation.listener);
     text.step("filter chain", &explanation.filter_chain);
     text.step("virtual host", &explanation.virtual_host);
     if let Some(route) = &explanation.route.chosen {
-        text.line("route", &place(route), Some(&route.reason));
+        text.line("route", &route_location(route), Some(&route.reason));
         text.line("", &format!("if {}", route.condition), None);
     }
     text.outcome(&explanation.outcome);
-    text.losers(explanation);
+    text.alternatives(explanation);
     text.list("notes", explanation.notes.iter().cloned());
     text.out
 }
 
-fn place(route: &RouteChoice) -> String {
+fn route_location(route: &RouteChoice) -> String {
     format!(
         "{}, rules[{}].matches[{}]",
         route.route, route.rule, route.r#match
     )
 }
 
-struct Text {
+struct ExplanationWriter {
     out: String,
-    paint: bool,
+    color: bool,
 }
 
-impl Text {
-    /// A label, what there is to say, and a remark.
-    fn line(&mut self, label: &str, what: &str, remark: Option<&str>) {
-        let remark = remark.map(|remark| TextStyle::Faint.on(&format!("  ({remark})"), self.paint));
+impl ExplanationWriter {
+    /// Writes a label, a value and an optional remark.
+    fn line(&mut self, label: &str, value: &str, remark: Option<&str>) {
+        let remark =
+            remark.map(|remark| TextStyle::Faint.apply(&format!("  ({remark})"), self.color));
         // Writing to a string cannot fail.
         let _ = writeln!(
             self.out,
-            "{label:LABEL$}{what}{}",
+            "{label:LABEL_WIDTH$}{value}{}",
             remark.unwrap_or_default()
         );
     }
@@ -77,10 +79,10 @@ impl Text {
         }
     }
 
-    fn list(&mut self, head: &str, items: impl Iterator<Item = String>) {
+    fn list(&mut self, heading: &str, items: impl Iterator<Item = String>) {
         let mut items = items.peekable();
         if items.peek().is_some() {
-            let _ = writeln!(self.out, "\n{head}:");
+            let _ = writeln!(self.out, "\n{heading}:");
         }
         for item in items {
             let _ = writeln!(self.out, "  {item}");
@@ -90,122 +92,120 @@ impl Text {
     fn outcome(&mut self, outcome: &RequestOutcome) {
         match outcome {
             RequestOutcome::Closed { reason } => {
-                let word = TextStyle::Bad.on("no connection", self.paint);
-                self.line("outcome", &word, Some(reason));
+                let summary = TextStyle::Bad.apply("no connection", self.color);
+                self.line("outcome", &summary, Some(reason));
             }
-            RequestOutcome::Answered(answered) => self.answered(answered),
+            RequestOutcome::Answered(reply) => self.local_reply(reply),
             RequestOutcome::Forwarded(forwarded) => self.forwarded(forwarded),
             RequestOutcome::Connected { backends } => {
-                let word = TextStyle::Good.on("connected", self.paint);
-                self.line("outcome", &word, Some("to a backend, whatever is said"));
+                let summary = TextStyle::Good.apply("connected", self.color);
+                self.line("outcome", &summary, Some("TCP proxy to a backend"));
                 self.backends(backends);
             }
         }
     }
 
-    fn answered(&mut self, answered: &LocalReply) {
-        let (by, tone) = match answered.by {
-            ResponseSource::Route => ("by the route", TextStyle::Good),
-            ResponseSource::Gateway => ("the gateway's page", TextStyle::Bad),
-            ResponseSource::Envoy => ("by Envoy, empty", TextStyle::Bad),
+    fn local_reply(&mut self, local_reply: &LocalReply) {
+        let (source, style) = match local_reply.by {
+            ResponseSource::Route => ("direct response from the route", TextStyle::Good),
+            ResponseSource::Gateway => ("the gateway's default response", TextStyle::Bad),
+            ResponseSource::Envoy => ("empty local reply from Envoy", TextStyle::Bad),
         };
-        let status = tone.on(&answered.status.to_string(), self.paint);
-        let remark = format!("{by}: {}", answered.reason);
-        self.line("answer", &status, Some(&remark));
-        if let Some(location) = &answered.location {
+        let status = style.apply(&local_reply.status.to_string(), self.color);
+        let remark = format!("{source}: {}", local_reply.reason);
+        self.line("response", &status, Some(&remark));
+        if let Some(location) = &local_reply.location {
             self.line("location", location, None);
         }
         self.list(
-            "edits of the answer",
-            answered.response_edits.iter().map(edit),
+            "response header changes",
+            local_reply.response_edits.iter().map(edit),
         );
     }
 
     fn forwarded(&mut self, forwarded: &Forwarded) {
-        let word = TextStyle::Good.on("forwarded", self.paint);
-        self.line("outcome", &word, None);
-        self.line("to host", &forwarded.host, None);
-        self.line("to path", &forwarded.path, None);
+        let summary = TextStyle::Good.apply("forwarded", self.color);
+        self.line("outcome", &summary, None);
+        self.line("upstream host", &forwarded.host, None);
+        self.line("upstream path", &forwarded.path, None);
         self.backends(&forwarded.backends);
         self.list("limits", limits(&forwarded.limits).into_iter());
-        self.list("a copy goes to", forwarded.mirror.iter().map(mirror));
+        self.list("mirrored to", forwarded.mirror.iter().map(mirror));
         self.list(
-            "edits of the request",
+            "request header changes",
             forwarded.request_edits.iter().map(edit),
         );
         self.list(
-            "edits of the answer",
+            "response header changes",
             forwarded.response_edits.iter().map(edit),
         );
     }
 
-    /// Backends, each with what is known of its endpoints; those that take no connections first.
+    /// Lists the backends with the endpoints that have health information, unreachable ones first.
     fn backends(&mut self, backends: &[BackendTrace]) {
         self.endpoints(backends, |endpoint| !endpoint.health.is_empty());
     }
 
-    /// Backends, each with those of its endpoints that are worth telling.
-    fn endpoints(&mut self, backends: &[BackendTrace], worth: fn(&EndpointTrace) -> bool) {
-        let paint = self.paint;
-        let lines = backends.iter().flat_map(|one| {
-            let told = one.addresses.iter().filter(|at| worth(at));
-            let mut told: Vec<_> = told.collect();
-            told.sort_by_key(|endpoint| endpoint.answers != Some(false));
-            let more = told.len().saturating_sub(ENDPOINTS);
+    /// Lists the backends with the endpoints that `include` accepts.
+    fn endpoints(&mut self, backends: &[BackendTrace], include: fn(&EndpointTrace) -> bool) {
+        let color = self.color;
+        let lines = backends.iter().flat_map(|trace| {
+            let listed = trace.addresses.iter().filter(|address| include(address));
+            let mut listed: Vec<_> = listed.collect();
+            listed.sort_by_key(|endpoint| endpoint.answers != Some(false));
+            let more = listed.len().saturating_sub(MAX_ENDPOINTS);
             let more = (more > 0).then(|| format!("{:9}and {more} more", ""));
-            let told = told.into_iter().take(ENDPOINTS);
-            std::iter::once(backend(one))
-                .chain(told.map(move |at| endpoint(at, paint)))
+            let listed = listed.into_iter().take(MAX_ENDPOINTS);
+            std::iter::once(backend(trace))
+                .chain(listed.map(move |address| endpoint(address, color)))
                 .chain(more)
         });
         self.list("backends", lines);
     }
 
-    fn losers(&mut self, explanation: &Explanation) {
-        let named = |what: &'static str, step: &'_ TraceStep| {
+    fn alternatives(&mut self, explanation: &Explanation) {
+        let describe = |kind: &'static str, step: &'_ TraceStep| {
             let others = step.others.iter();
-            let told = others.map(|Choice { name, reason }| format!("{what} {name}: {reason}"));
-            told.collect::<Vec<_>>()
+            let listed = others.map(|Choice { name, reason }| format!("{kind} {name}: {reason}"));
+            listed.collect::<Vec<_>>()
         };
-        let mut losers = named("listener", &explanation.listener);
-        losers.extend(named("filter chain", &explanation.filter_chain));
-        losers.extend(named("virtual host", &explanation.virtual_host));
-        losers.extend(
-            explanation
-                .route
-                .others
-                .iter()
-                .map(|route| format!("{} ({}): {}", place(route), route.condition, route.reason)),
-        );
-        self.list("not chosen", losers.into_iter());
+        let mut lines = describe("listener", &explanation.listener);
+        lines.extend(describe("filter chain", &explanation.filter_chain));
+        lines.extend(describe("virtual host", &explanation.virtual_host));
+        lines.extend(explanation.route.others.iter().map(|route| {
+            format!(
+                "{} ({}): {}",
+                route_location(route),
+                route.condition,
+                route.reason
+            )
+        }));
+        self.list("not selected", lines.into_iter());
     }
 }
 
 fn limits(limits: &RequestLimits) -> Vec<String> {
-    let time = |time: &Option<String>| time.as_deref().unwrap_or("no limit").to_owned();
+    let or_none = |timeout: &Option<String>| timeout.as_deref().unwrap_or("none").to_owned();
     let mut lines = vec![
+        format!("request timeout {}", or_none(&limits.request_timeout)),
         format!(
-            "{} from the end of the request to the end of the answer",
-            time(&limits.request_timeout)
+            "stream idle timeout {}",
+            or_none(&limits.stream_idle_timeout)
         ),
-        format!("{} without any byte", time(&limits.stream_idle_timeout)),
-        format!(
-            "{} to connect to an endpoint",
-            time(&limits.connect_timeout)
-        ),
+        format!("connect timeout {}", or_none(&limits.connect_timeout)),
     ];
     lines.push(match limits.retries {
         0 => "no retries".to_owned(),
-        retries => format!("{retries} retries, on {}", limits.retry_on.join(", ")),
+        retries => format!("{retries} retries on {}", limits.retry_on.join(", ")),
     });
-    let each = limits.per_try_timeout.iter();
-    lines.extend(each.map(|each| format!("{each} for each try")));
-    lines.extend(limits.rate.iter().map(|rate| format!("rate: {rate}")));
+    let per_try = limits.per_try_timeout.iter();
+    lines.extend(per_try.map(|per_try| format!("per-try timeout {per_try}")));
+    lines.extend(limits.rate.iter().map(|rate| format!("rate limit: {rate}")));
     lines.extend(
         limits
             .faults
             .iter()
-            .map(|faults| format!("faults: {faults}")),
+            .map(|faults| format!("fault injection: {faults}")),
     );
     lines
 }
@@ -222,26 +222,26 @@ fn backend(backend: &BackendTrace) -> String {
     }
     let endpoints = match backend.endpoints {
         1 => "1 endpoint registered".to_owned(),
-        several => format!("{several} endpoints registered"),
+        count => format!("{count} endpoints registered"),
     };
     text += &format!("  (weight {}, {endpoints})", backend.weight);
     if let Some(problem) = &backend.problem {
-        let answer = problem
+        let response = problem
             .status
             .map_or_else(|| "closed".to_owned(), |status| status.to_string());
-        text += &format!(": {answer}, {}", problem.reason);
+        text += &format!(": {response}, {}", problem.reason);
     }
     text
 }
 
-fn endpoint(endpoint: &EndpointTrace, paint: bool) -> String {
+fn endpoint(endpoint: &EndpointTrace, color: bool) -> String {
     let health = match endpoint.answers {
-        Some(false) => TextStyle::Bad.on(&endpoint.health, paint),
+        Some(false) => TextStyle::Bad.apply(&endpoint.health, color),
         _ => endpoint.health.clone(),
     };
     let zone = match &*endpoint.zone {
         "" => String::new(),
-        zone => format!(" to zone {zone}"),
+        zone => format!(" in zone {zone}"),
     };
     format!("{:9}{}{zone}  {health}", "", endpoint.address)
         .trim_end()
@@ -252,7 +252,7 @@ fn mirror(mirror: &MirrorTrace) -> String {
     format!("{} {}", percent(mirror.percentage), mirror.service)
 }
 
-/// A share in a column of its own, with no more digits than it needs.
+/// Formats a right-aligned percentage without trailing zeros.
 fn percent(percentage: f64) -> String {
     let digits = format!("{percentage:.2}");
     let digits = digits.trim_end_matches('0').trim_end_matches('.');
@@ -265,7 +265,7 @@ fn edit(edit: &EditTrace) -> String {
         EditKind::Remove => format!("remove {}", edit.name),
         EditKind::Set => format!("set {}: {value}", edit.name),
         EditKind::Add => format!("add {}: {value}", edit.name),
-        EditKind::Default => format!("add {}: {value}, where there is none", edit.name),
-        EditKind::Skip => format!("leave {} alone: the value is empty", edit.name),
+        EditKind::Default => format!("add {}: {value} if absent", edit.name),
+        EditKind::Skip => format!("skip {}: the value is empty", edit.name),
     }
 }

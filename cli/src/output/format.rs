@@ -1,16 +1,16 @@
-//! Formats of an answer that has no table.
+//! Output formats for results that have no table form.
 
 use clap::ValueEnum;
 
 use super::OutputFormat;
 
-/// How to write a document down.
+/// Output format of a document.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum DataFormat {
-    /// For people and programs
+    /// YAML
     #[default]
     Yaml,
-    /// For programs
+    /// JSON
     Json,
 }
 

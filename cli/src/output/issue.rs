@@ -1,4 +1,4 @@
-//! Complaints about a site: a line for each thing that is wrong, and how much it matters.
+//! Turns a status document into one line per problem, each with a severity.
 
 use jiff::Timestamp;
 
@@ -11,11 +11,11 @@ use torii_resource::{Kind as _, ResourceKey};
 
 use super::terminal::TextStyle;
 
-/// Something that is wrong.
+/// A problem to report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StatusIssue {
     pub(crate) severity: Severity,
-    /// Category in one word, e.g. `rejected`.
+    /// Short category, e.g. `rejected`.
     label: &'static str,
     text: String,
 }
@@ -29,112 +29,119 @@ impl StatusIssue {
         }
     }
 
-    /// The line, without its end.
-    pub(crate) fn line(&self, paint: bool) -> String {
-        let tone = match self.severity {
+    /// Formats the problem as one line, without a newline.
+    pub(crate) fn line(&self, color: bool) -> String {
+        let style = match self.severity {
             Severity::Outage => TextStyle::Bad,
-            Severity::Degraded | Severity::Notice => TextStyle::Doubt,
+            Severity::Degraded | Severity::Notice => TextStyle::Warning,
         };
-        let label = tone.on(&format!("{}:", self.label), paint);
+        let label = style.apply(&format!("{}:", self.label), color);
         format!("{label} {}", self.text)
     }
 }
 
-/// Lists everything that is wrong, in order of the document.
-pub(crate) fn of_status(status: &Status) -> Vec<StatusIssue> {
-    let mut all = Vec::new();
+/// Lists all problems in a status, in document order.
+pub(crate) fn from_status(status: &Status) -> Vec<StatusIssue> {
+    let mut issues = Vec::new();
     for warning in &status.warnings {
-        all.push(StatusIssue::new(
+        issues.push(StatusIssue::new(
             Severity::Notice,
             "warning",
             warning.clone(),
         ));
     }
-    let away = |node: &&ReportedNode| node.reachable == Some(false);
-    for node in status.nodes.iter().filter(away) {
-        let text = format!("node {} does not answer {}", node.name, status.name);
-        all.push(StatusIssue::new(Severity::Degraded, "unreachable", text));
+    let is_unreachable = |node: &&ReportedNode| node.reachable == Some(false);
+    for node in status.nodes.iter().filter(is_unreachable) {
+        let text = format!("node {} is unreachable from {}", node.name, status.name);
+        issues.push(StatusIssue::new(Severity::Degraded, "unreachable", text));
     }
-    let own = status.problems.iter();
-    all.extend(own.map(|problem| of_problem("", problem)));
+    let problems = status.problems.iter();
+    issues.extend(problems.map(|problem| from_problem("", problem)));
     for zone in &status.zones {
-        all.extend(of_zone(zone, status.role == "zone"));
+        issues.extend(for_zone(zone, status.role == "zone"));
     }
-    all
+    issues
 }
 
-/// Lists what is wrong with one resource: with a proxy also why it does not serve, with a zone everything there.
-pub(crate) fn of_resource(status: &Status, key: &ResourceKey) -> Vec<StatusIssue> {
+/// Lists the problems of one resource. For a proxy this includes why it is not serving, and for a
+/// zone all problems in it.
+pub(crate) fn for_resource(status: &Status, key: &ResourceKey) -> Vec<StatusIssue> {
     let title = key.to_string();
-    let of = |zone: &str, problems: &[ReportedProblem]| -> Vec<StatusIssue> {
-        let ours = problems.iter().filter(|problem| problem.resource == title);
-        let unnamed = ours.map(|problem| ReportedProblem {
+    let matching = |zone: &str, problems: &[ReportedProblem]| -> Vec<StatusIssue> {
+        let selected = problems.iter().filter(|problem| problem.resource == title);
+        let unnamed = selected.map(|problem| ReportedProblem {
             resource: String::new(),
             ..problem.clone()
         });
-        unnamed.map(|problem| of_problem(zone, &problem)).collect()
+        unnamed
+            .map(|problem| from_problem(zone, &problem))
+            .collect()
     };
-    let mut all = of("", &status.problems);
-    let proxy = ProxyId::of(key).map(|proxy| proxy.to_string());
+    let mut issues = matching("", &status.problems);
+    let proxy = ProxyId::from_key(key).map(|proxy| proxy.to_string());
     for zone in &status.zones {
         if title == format!("{} {}", Zone::DESCRIPTOR.name, zone.name) {
-            all.extend(of_zone(zone, status.role == "zone"));
+            issues.extend(for_zone(zone, status.role == "zone"));
         } else {
             let proxies = zone.proxies.iter();
-            let ours = proxies.filter(|one| Some(&one.id) == proxy.as_ref());
-            all.extend(ours.flat_map(|one| of_proxy(&zone.name, one)));
-            all.extend(of(&zone.name, &zone.problems));
+            let selected = proxies.filter(|item| Some(&item.id) == proxy.as_ref());
+            issues.extend(selected.flat_map(|item| for_proxy(&zone.name, item)));
+            issues.extend(matching(&zone.name, &zone.problems));
         }
     }
-    all
+    issues
 }
 
-/// Lists what is wrong with a zone and its proxies; `itself`: as the zone tells it, which knows its proxies also without a
-/// global.
-fn of_zone(zone: &ReportedZone, itself: bool) -> Vec<StatusIssue> {
-    let mut all = Vec::new();
+/// Lists the problems of a zone and its proxies. `is_local` means that the zone itself reported the
+/// status, so it is valid without a connection to the global control plane.
+fn for_zone(zone: &ReportedZone, is_local: bool) -> Vec<StatusIssue> {
+    let mut issues = Vec::new();
     let name = &zone.name;
-    let mut say = |severity, label, text| all.push(StatusIssue::new(severity, label, text));
-    if !zone.guard.is_empty() {
-        let text = format!("zone {name}: {}", zone.guard);
-        say(Severity::Degraded, "held", text);
+    let mut report = |severity, label, text| issues.push(StatusIssue::new(severity, label, text));
+    if !zone.fence_reason.is_empty() {
+        let text = format!("zone {name}: {}", zone.fence_reason);
+        report(Severity::Degraded, "fenced", text);
     }
     if !zone.error.is_empty() {
-        let text = format!("zone {name} does not follow its global: {}", zone.error);
-        say(Severity::Degraded, "behind", text);
+        let text = format!(
+            "zone {name} is not syncing from the global control plane: {}",
+            zone.error
+        );
+        report(Severity::Degraded, "behind", text);
     }
-    if zone.connected != Some(true) && !itself {
-        let text = match (zone.connected, zone.ended.as_str()) {
-            (None, _) => format!("zone {name} has not been heard of"),
+    if zone.connected != Some(true) && !is_local {
+        let text = match (zone.connected, zone.disconnect_reason.as_str()) {
+            (None, _) => format!("zone {name} has not reported its status"),
             (Some(_), "") => {
-                format!("zone {name} is not connected: nobody knows what its gateways serve")
+                format!("zone {name} is not connected; the state of its gateways is unknown")
             }
-            (Some(_), ended) => format!("zone {name} is not connected since {ended}"),
+            (Some(_), reason) => format!("zone {name} has not been connected since {reason}"),
         };
-        say(Severity::Degraded, "unknown", text);
+        report(Severity::Degraded, "unknown", text);
     }
     for proxy in &zone.proxies {
-        all.extend(of_proxy(name, proxy));
+        issues.extend(for_proxy(name, proxy));
     }
     let problems = zone.problems.iter();
-    all.extend(problems.map(|problem| of_problem(name, problem)));
-    all
+    issues.extend(problems.map(|problem| from_problem(name, problem)));
+    issues
 }
 
-/// Something that is not served as its writer may expect; no zone: it is the control plane's own.
-pub(crate) fn of_problem(zone: &str, problem: &ReportedProblem) -> StatusIssue {
-    let mut place = String::new();
+/// Converts a reported problem. An empty `zone` means that the control plane itself has the
+/// problem.
+pub(crate) fn from_problem(zone: &str, problem: &ReportedProblem) -> StatusIssue {
+    let mut location = String::new();
     if !zone.is_empty() {
-        place.push_str(&format!("zone {zone}"));
+        location.push_str(&format!("zone {zone}"));
     }
     if !problem.proxy.is_empty() {
-        place.push_str(&format!(", {}", problem.proxy));
+        location.push_str(&format!(", {}", problem.proxy));
     }
-    if problem.others > 0 {
-        place.push_str(&format!(" and {} more", problem.others));
+    if problem.other_proxies > 0 {
+        location.push_str(&format!(" and {} more", problem.other_proxies));
     }
     let parts = [
-        place.as_str(),
+        location.as_str(),
         &problem.resource,
         &problem.field,
         &problem.reason,
@@ -147,11 +154,12 @@ pub(crate) fn of_problem(zone: &str, problem: &ReportedProblem) -> StatusIssue {
     StatusIssue::new(problem.severity, label, parts.join(": "))
 }
 
-/// Why a proxy does not serve everything: what its Envoy rejected, in its own words; why it is missing; what it waits for.
-pub(crate) fn of_proxy(zone: &str, proxy: &ReportedProxy) -> Vec<StatusIssue> {
-    let mut all = Vec::new();
-    let place = format!("zone {zone}, {}", proxy.id);
-    let mut say = |severity, label, text| all.push(StatusIssue::new(severity, label, text));
+/// Lists why a proxy is not serving everything: Envoy's NACKs, a disconnect, or a pending
+/// acknowledgment.
+pub(crate) fn for_proxy(zone: &str, proxy: &ReportedProxy) -> Vec<StatusIssue> {
+    let mut issues = Vec::new();
+    let location = format!("zone {zone}, {}", proxy.id);
+    let mut report = |severity, label, text| issues.push(StatusIssue::new(severity, label, text));
     for rejection in &proxy.rejections {
         let kind = rejection
             .type_url
@@ -159,32 +167,39 @@ pub(crate) fn of_proxy(zone: &str, proxy: &ReportedProxy) -> Vec<StatusIssue> {
             .next()
             .unwrap_or(&rejection.type_url);
         let text = format!(
-            "{place}: its Envoy rejected {kind} {} of revision {}: {}",
+            "{location}: Envoy rejected {kind} {} at revision {}: {}",
             rejection.resources.join(", "),
             rejection.revision,
             rejection.message.trim()
         );
-        say(Severity::Outage, "rejected", text);
+        report(Severity::Outage, "rejected", text);
     }
-    if !proxy.waiting.is_empty() {
-        let text = format!("{place}: {}", proxy.waiting);
-        say(Severity::Notice, "waiting", text);
+    if !proxy.pending_reason.is_empty() {
+        let text = format!("{location}: {}", proxy.pending_reason);
+        report(Severity::Notice, "waiting", text);
     }
     let reason = &proxy.reason;
     match proxy.state {
-        ProxyState::Missing => {
-            let text = format!("{place}{}: {reason}", since(proxy.away_since_unix_ms));
-            say(Severity::Outage, "missing", text);
+        ProxyState::Disconnected => {
+            let text = format!(
+                "{location}{}: {reason}",
+                since(proxy.disconnected_since_unix_ms)
+            );
+            report(Severity::Outage, "disconnected", text);
         }
         ProxyState::Pending if !reason.is_empty() => {
-            say(Severity::Outage, "silent", format!("{place}: {reason}"));
+            report(
+                Severity::Outage,
+                "unresponsive",
+                format!("{location}: {reason}"),
+            );
         }
         ProxyState::Acknowledged if !reason.is_empty() => {
-            say(Severity::Notice, "idle", format!("{place}: {reason}"));
+            report(Severity::Notice, "idle", format!("{location}: {reason}"));
         }
         _ => {}
     }
-    all
+    issues
 }
 
 fn since(unix_ms: u64) -> String {
@@ -202,7 +217,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn problems_of_a_resource_are_told_whoever_knows_them() {
+    fn resource_issues_combine_global_and_zone_reports() {
         let problem = |resource: &str, reason: &str| ReportedProblem {
             resource: resource.to_owned(),
             reason: reason.to_owned(),
@@ -210,14 +225,17 @@ mod tests {
         };
         let edge = "MeshGateway default/edge";
         let status = Status {
-            problems: vec![problem(edge, "withheld"), problem("Zone east", "away")],
+            problems: vec![
+                problem(edge, "filtered"),
+                problem("Zone east", "disconnected"),
+            ],
             zones: vec![ReportedZone {
                 name: "east".to_owned(),
                 connected: Some(true),
-                guard: "another global".to_owned(),
+                fence_reason: "another global".to_owned(),
                 proxies: vec![ReportedProxy {
                     id: "default/edge-1".to_owned(),
-                    state: ProxyState::Missing,
+                    state: ProxyState::Disconnected,
                     reason: "killed".to_owned(),
                     ..ReportedProxy::default()
                 }],
@@ -227,23 +245,23 @@ mod tests {
             ..Status::default()
         };
         let lines = |key: ResourceKey| {
-            let all = of_resource(&status, &key);
-            Vec::from_iter(all.iter().map(|one| one.line(false)))
+            let issues = for_resource(&status, &key);
+            Vec::from_iter(issues.iter().map(|item| item.line(false)))
         };
         assert_eq!(
             lines(ResourceKey::of::<MeshGateway>("default", "edge")),
-            ["problem: withheld", "problem: zone east: no certificate"]
+            ["problem: filtered", "problem: zone east: no certificate"]
         );
-        let missing = "missing: zone east, default/edge-1: killed";
+        let disconnected = "disconnected: zone east, default/edge-1: killed";
         assert_eq!(
             lines(ResourceKey::of::<Dataplane>("default", "edge-1")),
-            [missing]
+            [disconnected]
         );
         let zone = lines(ResourceKey::of::<Zone>("", "east"));
         assert!(
-            zone.contains(&"held: zone east: another global".to_owned()),
+            zone.contains(&"fenced: zone east: another global".to_owned()),
             "{zone:?}"
         );
-        assert!(zone.contains(&missing.to_owned()), "{zone:?}");
+        assert!(zone.contains(&disconnected.to_owned()), "{zone:?}");
     }
 }

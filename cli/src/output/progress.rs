@@ -1,17 +1,17 @@
-//! Progress on standard error: a moving line on a terminal, a line a step otherwise.
+//! Progress on standard error: a spinner on a terminal, otherwise one line per step.
 
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-use super::error::tell;
+use super::error::print_stderr;
 use super::terminal::TextStyle;
 use super::{Terminal, sanitize};
 
-/// A line of progress that changes its text.
+/// Reports the progress of a sequence of steps.
 #[derive(Debug)]
 pub(crate) struct Progress {
-    /// The moving line, between the first step and [`done`](Self::done).
+    /// The spinner, from the first step until [`done`](Self::done).
     bar: Option<ProgressBar>,
     terminal: Terminal,
     started: Instant,
@@ -20,7 +20,7 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// Progress for whoever reads standard error.
+    /// Creates a progress reporter.
     pub(crate) fn new(terminal: Terminal) -> Self {
         let now = Instant::now();
         Self {
@@ -32,35 +32,35 @@ impl Progress {
         }
     }
 
-    /// Says what happens now; what happened before is ticked off.
-    pub(crate) fn step(&mut self, what: &str) {
-        self.tick();
-        what.clone_into(&mut self.step);
+    /// Marks the previous step as done and starts a new one.
+    pub(crate) fn step(&mut self, description: &str) {
+        self.finish_step();
+        description.clone_into(&mut self.step);
         self.step_started = Instant::now();
-        self.text(what);
+        self.set_message(description);
     }
 
-    /// Changes the moving line; nothing where nothing moves.
-    pub(crate) fn text(&mut self, text: &str) {
+    /// Sets the spinner's message. Does nothing if standard error is not a terminal.
+    pub(crate) fn set_message(&mut self, message: &str) {
         if self.terminal.progress {
             let bar = self.bar.get_or_insert_with(spinner);
-            bar.set_message(sanitize::word(text).into_owned());
+            bar.set_message(sanitize::single_line(message).into_owned());
         }
     }
 
-    /// The step has gone well, and nothing moves any more.
+    /// Marks the current step as done and removes the spinner.
     pub(crate) fn done(&mut self) {
-        self.tick();
+        self.finish_step();
         self.clear();
     }
 
-    /// The step has gone wrong; the error itself is printed by whoever ends the program.
+    /// Marks the current step as failed. The caller prints the error.
     pub(crate) fn failed(&mut self) {
         if !self.step.is_empty() {
             let step = std::mem::take(&mut self.step);
             self.line(&format!(
                 "{} {step}",
-                TextStyle::Bad.on("failed", self.terminal.paint_err)
+                TextStyle::Bad.apply("failed", self.terminal.color_stderr)
             ));
         }
         self.clear();
@@ -72,28 +72,28 @@ impl Progress {
         }
     }
 
-    /// A line of its own, above whatever moves.
+    /// Prints a line above the spinner.
     pub(crate) fn line(&self, text: &str) {
         match &self.bar {
             Some(bar) => bar.println(sanitize::lines(text)),
-            None => tell(text),
+            None => print_stderr(text),
         }
     }
 
-    fn tick(&mut self) {
+    fn finish_step(&mut self) {
         if self.step.is_empty() {
             return;
         }
         let step = std::mem::take(&mut self.step);
-        let took = format!(
-            "{:.1}s, {:.1}s in all",
+        let timing = format!(
+            "{:.1}s, {:.1}s total",
             self.step_started.elapsed().as_secs_f64(),
             self.started.elapsed().as_secs_f64()
         );
-        let took = TextStyle::Faint.on(&format!("({took})"), self.terminal.paint_err);
+        let timing = TextStyle::Faint.apply(&format!("({timing})"), self.terminal.color_stderr);
         self.line(&format!(
-            "{} {step} {took}",
-            TextStyle::Good.on("ok", self.terminal.paint_err)
+            "{} {step} {timing}",
+            TextStyle::Good.apply("ok", self.terminal.color_stderr)
         ));
     }
 }

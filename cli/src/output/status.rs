@@ -1,4 +1,4 @@
-//! The status of a control plane as tables: what is not known is never shown as fine.
+//! Renders a control plane's status as tables. Unknown state is never shown as healthy.
 
 use torii_api_types::status::{ProxyState, ReportedNode, ReportedZone, Status};
 
@@ -6,21 +6,21 @@ use super::issue;
 use super::table::TextTable;
 use super::terminal::TextStyle;
 
-const UNKNOWN: (&str, Option<TextStyle>) = ("unknown", Some(TextStyle::Doubt));
+const UNKNOWN: (&str, Option<TextStyle>) = ("unknown", Some(TextStyle::Warning));
 
-/// Nodes, zones and gateways, and beneath them everything that is wrong.
-pub(crate) fn render(status: &Status, paint: bool) -> String {
+/// Renders the nodes, zones and gateways, followed by any problems.
+pub(crate) fn render(status: &Status, color: bool) -> String {
     let mut sections = vec![headline(status)];
-    sections.push(nodes(&status.nodes, paint));
-    sections.push(zones(&status.zones, paint));
-    sections.push(proxies(&status.zones, paint));
-    sections.push(complaints(status, paint));
+    sections.push(nodes(&status.nodes, color));
+    sections.push(zones(&status.zones, color));
+    sections.push(proxies(&status.zones, color));
+    sections.push(issues(status, color));
     sections.retain(|section| !section.is_empty());
     sections.join("\n")
 }
 
 fn headline(status: &Status) -> String {
-    // The cluster's id is in the document: it would only break the line.
+    // The cluster ID would make the line too long. It is available in JSON and YAML output.
     format!(
         "{} {}: revision {}, epoch {}, version {}\n",
         status.role,
@@ -35,10 +35,10 @@ fn or_unknown(text: &str) -> &str {
     if text.is_empty() { "unknown" } else { text }
 }
 
-fn nodes(nodes: &[ReportedNode], paint: bool) -> String {
-    let mut grid = TextTable::new(&["NODE", "ADDRESS", "ROLE", "REACHABLE"], paint);
+fn nodes(nodes: &[ReportedNode], color: bool) -> String {
+    let mut table = TextTable::new(&["NODE", "ADDRESS", "ROLE", "REACHABLE"], color);
     let mut nodes: Vec<&ReportedNode> = nodes.iter().collect();
-    nodes.sort_by(|one, other| one.name.cmp(&other.name));
+    nodes.sort_by(|a, b| a.name.cmp(&b.name));
     for node in nodes {
         let role = match (node.leader, node.voter) {
             (true, _) => "leader",
@@ -50,22 +50,22 @@ fn nodes(nodes: &[ReportedNode], paint: bool) -> String {
             Some(false) => ("no", Some(TextStyle::Bad)),
             None => UNKNOWN,
         };
-        grid.row([
+        table.row([
             (node.name.as_str(), None),
             (&node.address, None),
             (role, None),
             reachable,
         ]);
     }
-    text(&grid)
+    render_unless_empty(&table)
 }
 
-fn zones(zones: &[ReportedZone], paint: bool) -> String {
-    let mut grid = TextTable::new(
+fn zones(zones: &[ReportedZone], color: bool) -> String {
+    let mut table = TextTable::new(
         &[
             "ZONE", "STATE", "REVISION", "NODE", "KIND", "VERSION", "TOKEN",
         ],
-        paint,
+        color,
     );
     for zone in zones {
         let revision = if zone.revision == 0 {
@@ -76,9 +76,9 @@ fn zones(zones: &[ReportedZone], paint: bool) -> String {
         let token = match (zone.connected, zone.authenticated) {
             (None, _) => UNKNOWN,
             (Some(_), true) => ("yes", None),
-            (Some(_), false) => ("none", Some(TextStyle::Doubt)),
+            (Some(_), false) => ("none", Some(TextStyle::Warning)),
         };
-        grid.row([
+        table.row([
             (zone.name.as_str(), None),
             zone_state(zone),
             (&revision, None),
@@ -88,27 +88,27 @@ fn zones(zones: &[ReportedZone], paint: bool) -> String {
             token,
         ]);
     }
-    text(&grid)
+    render_unless_empty(&table)
 }
 
 fn zone_state(zone: &ReportedZone) -> (&'static str, Option<TextStyle>) {
     match zone.connected {
         None => UNKNOWN,
         Some(false) => ("disconnected", Some(TextStyle::Bad)),
-        Some(true) if !zone.guard.is_empty() => ("held", Some(TextStyle::Doubt)),
+        Some(true) if !zone.fence_reason.is_empty() => ("fenced", Some(TextStyle::Warning)),
         Some(true) => ("connected", Some(TextStyle::Good)),
     }
 }
 
-fn proxies(zones: &[ReportedZone], paint: bool) -> String {
-    let mut grid = TextTable::new(
+fn proxies(zones: &[ReportedZone], color: bool) -> String {
+    let mut table = TextTable::new(
         &["ZONE", "GATEWAY", "STATE", "SENT", "ACKNOWLEDGED", "ENVOY"],
-        paint,
+        color,
     );
     for zone in zones {
         for proxy in &zone.proxies {
             let (sent, acknowledged) = (number(proxy.sent), number(proxy.acknowledged));
-            grid.row([
+            table.row([
                 (zone.name.as_str(), None),
                 (&proxy.id, None),
                 proxy_state(proxy.state),
@@ -118,7 +118,7 @@ fn proxies(zones: &[ReportedZone], paint: bool) -> String {
             ]);
         }
     }
-    text(&grid)
+    render_unless_empty(&table)
 }
 
 fn number(revision: u64) -> String {
@@ -133,23 +133,23 @@ pub(crate) fn proxy_state(state: ProxyState) -> (&'static str, Option<TextStyle>
     match state {
         ProxyState::Unknown => UNKNOWN,
         ProxyState::Acknowledged => ("acknowledged", Some(TextStyle::Good)),
-        ProxyState::Pending => ("pending", Some(TextStyle::Doubt)),
+        ProxyState::Pending => ("pending", Some(TextStyle::Warning)),
         ProxyState::Rejected => ("rejected", Some(TextStyle::Bad)),
-        ProxyState::Missing => ("missing", Some(TextStyle::Bad)),
+        ProxyState::Disconnected => ("disconnected", Some(TextStyle::Bad)),
     }
 }
 
-fn text(grid: &TextTable) -> String {
-    if grid.is_empty() {
+fn render_unless_empty(table: &TextTable) -> String {
+    if table.is_empty() {
         String::new()
     } else {
-        grid.render()
+        table.render()
     }
 }
 
-fn complaints(status: &Status, paint: bool) -> String {
-    let complaints = issue::of_status(status);
-    let lines = complaints.iter().map(|one| one.line(paint) + "\n");
+fn issues(status: &Status, color: bool) -> String {
+    let issues = issue::from_status(status);
+    let lines = issues.iter().map(|issue| issue.line(color) + "\n");
     lines.collect()
 }
 

@@ -1,27 +1,27 @@
-//! Plain tables: columns under upper-case heads, no lines, so that they can be read and cut.
+//! Borderless tables with uppercase headers, easy to read and to process with `cut` or `awk`.
 
 use comfy_table::{Cell, Color, ContentArrangement, Row, Table, presets};
 
 use super::sanitize;
 use super::terminal::TextStyle;
 
-/// Rows under heads; the last column is not padded.
+/// A text table. The last column is not padded.
 #[derive(Debug)]
 pub(crate) struct TextTable {
     table: Table,
-    paint: bool,
+    color: bool,
     rows: usize,
 }
 
 impl TextTable {
-    /// A table with these heads.
-    pub(crate) fn new(heads: &[&str], paint: bool) -> Self {
+    /// Creates a table with the given headers.
+    pub(crate) fn new(headers: &[&str], color: bool) -> Self {
         let mut table = Table::new();
         table
             .load_style(presets::NOTHING)
             .set_content_arrangement(ContentArrangement::Disabled)
-            .set_header(Row::from(heads.iter().map(Cell::new).collect::<Vec<_>>()));
-        if paint {
+            .set_header(Row::from(headers.iter().map(Cell::new).collect::<Vec<_>>()));
+        if color {
             table.enforce_styling();
         } else {
             table.force_no_tty();
@@ -31,27 +31,27 @@ impl TextTable {
         }
         Self {
             table,
-            paint,
+            color,
             rows: 0,
         }
     }
 
-    /// Adds a row: texts with the tone of those that have one.
+    /// Adds a row of cells, each with an optional style.
     pub(crate) fn row<'a>(
         &mut self,
         cells: impl IntoIterator<Item = (&'a str, Option<TextStyle>)>,
     ) {
-        let paint = self.paint;
-        let cells = cells.into_iter().map(|(text, tone)| {
-            // An empty cell would shift everything for a reader that splits at spaces.
+        let color = self.color;
+        let cells = cells.into_iter().map(|(text, style)| {
+            // An empty cell would shift the columns for tools that split on whitespace.
             let cell = Cell::new(if text.is_empty() {
                 "-".into()
             } else {
-                sanitize::word(text)
+                sanitize::single_line(text)
             });
-            match tone.filter(|_| paint) {
+            match style.filter(|_| color) {
                 Some(TextStyle::Good) => cell.fg(Color::DarkGreen),
-                Some(TextStyle::Doubt) => cell.fg(Color::DarkYellow),
+                Some(TextStyle::Warning) => cell.fg(Color::DarkYellow),
                 Some(TextStyle::Bad) => cell.fg(Color::DarkRed),
                 Some(TextStyle::Faint) => cell.fg(Color::DarkGrey),
                 None => cell,
@@ -61,17 +61,17 @@ impl TextTable {
         self.rows += 1;
     }
 
-    /// Adds a row of plain texts.
-    pub(crate) fn plain<'a>(&mut self, cells: impl IntoIterator<Item = &'a str>) {
+    /// Adds a row of unstyled cells.
+    pub(crate) fn plain_row<'a>(&mut self, cells: impl IntoIterator<Item = &'a str>) {
         self.row(cells.into_iter().map(|text| (text, None)));
     }
 
-    /// Whether there is anything under the heads.
+    /// Returns whether the table has no rows.
     pub(crate) fn is_empty(&self) -> bool {
         self.rows == 0
     }
 
-    /// The text, every line with its end.
+    /// Renders the table, with a newline after every line.
     pub(crate) fn render(&self) -> String {
         let mut text = String::new();
         for line in self.table.lines() {
@@ -87,22 +87,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_line_up_without_padding_at_the_end() {
-        let mut grid = TextTable::new(&["MESH", "NAME", "AGE"], false);
-        grid.plain(["default", "edge-gateway", "5m"]);
-        grid.plain(["m", "", "12s"]);
+    fn columns_align_without_trailing_padding() {
+        let mut table = TextTable::new(&["MESH", "NAME", "AGE"], false);
+        table.plain_row(["default", "edge-gateway", "5m"]);
+        table.plain_row(["m", "", "12s"]);
         assert_eq!(
-            grid.render(),
+            table.render(),
             "MESH     NAME          AGE\ndefault  edge-gateway  5m\nm        -             12s\n"
         );
     }
 
     #[test]
-    fn tones_are_painted_only_when_asked() {
-        for paint in [false, true] {
-            let mut grid = TextTable::new(&["STATE"], paint);
-            grid.row([("rejected", Some(TextStyle::Bad))]);
-            assert_eq!(grid.render().contains('\u{1b}'), paint);
+    fn styles_apply_only_with_color() {
+        for color in [false, true] {
+            let mut table = TextTable::new(&["STATE"], color);
+            table.row([("rejected", Some(TextStyle::Bad))]);
+            assert_eq!(table.render().contains('\u{1b}'), color);
         }
     }
 }

@@ -1,21 +1,21 @@
-//! Properties of the two output streams, found out once.
+//! Detects the capabilities of standard output and standard error.
 
 use std::env;
 use std::io::{self, IsTerminal as _};
 
-/// Whether a person is looking, and whether colours please them.
+/// Whether to use color and animation on each output stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Terminal {
-    /// Colours on standard output.
-    pub(crate) paint_out: bool,
-    /// Colours on standard error.
-    pub(crate) paint_err: bool,
-    /// Moving progress on standard error.
+    /// Use color on standard output.
+    pub(crate) color_stdout: bool,
+    /// Use color on standard error.
+    pub(crate) color_stderr: bool,
+    /// Show a spinner on standard error.
     pub(crate) progress: bool,
 }
 
 impl Terminal {
-    /// Of this process.
+    /// Detects the settings for this process.
     pub(crate) fn detect() -> Self {
         Self::decide(
             io::stdout().is_terminal(),
@@ -26,37 +26,37 @@ impl Terminal {
     }
 
     fn decide(stdout: bool, stderr: bool, no_color: bool, dumb: bool) -> Self {
-        let paint = !no_color && !dumb;
+        let color = !no_color && !dumb;
         Self {
-            paint_out: stdout && paint,
-            paint_err: stderr && paint,
+            color_stdout: stdout && color,
+            color_stderr: stderr && color,
             progress: stderr && !dumb,
         }
     }
 }
 
-/// Colours that mean something.
+/// Semantic text colors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TextStyle {
-    /// Good: as it should be.
+    /// Healthy or successful.
     Good,
-    /// Not known, or not yet.
-    Doubt,
-    /// Wrong.
+    /// Unknown or pending.
+    Warning,
+    /// Unhealthy or failed.
     Bad,
-    /// Less important than its surroundings.
+    /// Secondary information.
     Faint,
 }
 
 impl TextStyle {
-    /// The text in this tone, or as it is when `paint` is off.
-    pub(crate) fn on(self, text: &str, paint: bool) -> String {
-        if !paint {
+    /// Returns `text` in this style, or unchanged if `color` is off.
+    pub(crate) fn apply(self, text: &str, color: bool) -> String {
+        if !color {
             return text.to_owned();
         }
         let code = match self {
             Self::Good => "32",
-            Self::Doubt => "33",
+            Self::Warning => "33",
             Self::Bad => "31",
             Self::Faint => "2",
         };
@@ -69,22 +69,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn colours_need_a_terminal_and_no_no_color() {
-        assert!(Terminal::decide(true, true, false, false).paint_out);
-        assert!(!Terminal::decide(false, true, false, false).paint_out);
-        assert!(!Terminal::decide(true, true, true, false).paint_out);
-        assert!(!Terminal::decide(true, true, false, true).paint_err);
+    fn color_requires_terminal_and_unset_no_color() {
+        assert!(Terminal::decide(true, true, false, false).color_stdout);
+        assert!(!Terminal::decide(false, true, false, false).color_stdout);
+        assert!(!Terminal::decide(true, true, true, false).color_stdout);
+        assert!(!Terminal::decide(true, true, false, true).color_stderr);
     }
 
     #[test]
-    fn progress_moves_on_terminals_only_with_or_without_colour() {
+    fn spinner_requires_terminal_but_not_color() {
         assert!(Terminal::decide(false, true, true, false).progress);
         assert!(!Terminal::decide(true, false, false, false).progress);
     }
 
     #[test]
-    fn unpainted_text_has_no_escapes() {
-        assert_eq!(TextStyle::Bad.on("no", false), "no");
-        assert_eq!(TextStyle::Bad.on("no", true), "\u{1b}[31mno\u{1b}[0m");
+    fn style_without_color_adds_no_escapes() {
+        assert_eq!(TextStyle::Bad.apply("no", false), "no");
+        assert_eq!(TextStyle::Bad.apply("no", true), "\u{1b}[31mno\u{1b}[0m");
     }
 }

@@ -1,4 +1,4 @@
-//! Every port refuses a caller without a token, or with one of somebody else.
+//! Every port rejects requests that have no token or a token issued to another client.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -26,7 +26,11 @@ pub(crate) async fn channel(address: SocketAddr, ca: &std::path::Path) -> Channe
         .unwrap()
 }
 
-pub(crate) fn headers<T>(message: T, zone: Option<&str>, token: Option<&str>) -> Request<T> {
+pub(crate) fn request_with_headers<T>(
+    message: T,
+    zone: Option<&str>,
+    token: Option<&str>,
+) -> Request<T> {
     let mut request = Request::new(message);
     let metadata = request.metadata_mut();
     if let Some(zone) = zone {
@@ -39,7 +43,7 @@ pub(crate) fn headers<T>(message: T, zone: Option<&str>, token: Option<&str>) ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn kds_refuses_a_missing_token_and_one_of_another_zone() {
+async fn kds_rejects_missing_token_and_token_of_other_zone() {
     let site = Playground::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
@@ -49,9 +53,9 @@ async fn kds_refuses_a_missing_token_and_one_of_another_zone() {
         .torii(&["generate", "zone-token", "--zone", "west"], "")
         .await
         .unwrap();
-    let ask = |zone, token| {
+    let connect = |zone, token| {
         let mut client = KDSSyncServiceClient::new(channel.clone());
-        let request = headers(
+        let request = request_with_headers(
             tokio_stream::pending::<DeltaDiscoveryRequest>(),
             zone,
             token,
@@ -59,24 +63,24 @@ async fn kds_refuses_a_missing_token_and_one_of_another_zone() {
         async move { client.global_to_zone_sync(request).await.map(drop) }
     };
     let code = |result: Result<(), Status>| result.err().map(|status| status.code());
-    assert_eq!(code(ask(Some("west"), Some(&west)).await), None);
+    assert_eq!(code(connect(Some("west"), Some(&west)).await), None);
     assert_eq!(
-        code(ask(Some("east"), None).await),
+        code(connect(Some("east"), None).await),
         Some(Code::Unauthenticated)
     );
     assert_eq!(
-        code(ask(Some("east"), Some(&west)).await),
+        code(connect(Some("east"), Some(&west)).await),
         Some(Code::PermissionDenied)
     );
     assert_eq!(
-        code(ask(None, Some(&west)).await),
+        code(connect(None, Some(&west)).await),
         Some(Code::InvalidArgument)
     );
     site.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn ads_refuses_a_missing_token_and_one_of_another_proxy() {
+async fn ads_rejects_missing_token_and_token_of_other_proxy() {
     let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
@@ -90,9 +94,9 @@ async fn ads_refuses_a_missing_token_and_one_of_another_proxy() {
                 .unwrap()
         }
     };
-    // The demo's application is a Dataplane of the zone.
-    let (own, other) = (token("app-east").await, token("somebody-else").await);
-    let ask = |token: Option<String>| {
+    // The demo application is a Dataplane in this zone.
+    let (own_token, other_token) = (token("app-east").await, token("other-proxy").await);
+    let connect = |token: Option<String>| {
         let mut client = AggregatedDiscoveryServiceClient::new(channel.clone());
         let first = DeltaDiscoveryRequest {
             node: Some(Node {
@@ -104,40 +108,42 @@ async fn ads_refuses_a_missing_token_and_one_of_another_proxy() {
         };
         let stream =
             tokio_stream::StreamExt::chain(tokio_stream::once(first), tokio_stream::pending());
-        let request = headers(stream, None, token.as_deref());
+        let request = request_with_headers(stream, None, token.as_deref());
         async move {
-            let mut answers = client
+            let mut responses = client
                 .delta_aggregated_resources(request)
                 .await?
                 .into_inner();
-            // A proxy that is let in and has nothing to be told is not answered at once.
-            match tokio::time::timeout(std::time::Duration::from_secs(3), answers.message()).await {
+            // An accepted stream gets no response while there is nothing to send, so a timeout
+            // means success.
+            match tokio::time::timeout(std::time::Duration::from_secs(3), responses.message()).await
+            {
                 Ok(Err(status)) => Err(status),
                 _ => Ok(()),
             }
         }
     };
     let code = |result: Result<(), Status>| result.err().map(|status| status.code());
-    assert_eq!(code(ask(Some(own)).await), None);
-    assert_eq!(code(ask(None).await), Some(Code::Unauthenticated));
+    assert_eq!(code(connect(Some(own_token)).await), None);
+    assert_eq!(code(connect(None).await), Some(Code::Unauthenticated));
     assert_eq!(
-        code(ask(Some(other)).await),
+        code(connect(Some(other_token)).await),
         Some(Code::Unauthenticated).or(Some(Code::PermissionDenied))
     );
     site.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rest_refuses_a_caller_without_a_token_at_global_and_zone() {
+async fn rest_rejects_invalid_token_on_global_and_zone() {
     let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let site = Arc::new(site);
-    let places = [
+    let endpoints = [
         (site.layout().node_address(0), site.layout().global_ca()),
         (site.layout().zone_address(0), site.layout().zone_ca("east")),
     ];
-    for (address, ca) in places {
+    for (address, ca) in endpoints {
         let url = format!("https://{address}:5682");
         let ca = ca.display().to_string();
         for arguments in [
@@ -145,8 +151,8 @@ async fn rest_refuses_a_caller_without_a_token_at_global_and_zone() {
             vec!["status"],
             vec!["generate", "user-token", "--name", "x", "--valid-for", "1h"],
         ] {
-            let mut all = arguments.clone();
-            all.extend([
+            let mut full_arguments = arguments.clone();
+            full_arguments.extend([
                 "--config-file",
                 "/nonexistent",
                 "--address",
@@ -156,37 +162,51 @@ async fn rest_refuses_a_caller_without_a_token_at_global_and_zone() {
                 "--token",
                 "nonsense",
             ]);
-            let error = site.torii(&all, "").await.unwrap_err().to_string();
+            let error = site
+                .torii(&full_arguments, "")
+                .await
+                .unwrap_err()
+                .to_string();
             assert!(
                 error.contains("401") || error.to_lowercase().contains("token"),
                 "{arguments:?}: {error}"
             );
         }
     }
-    wait_until("the site still works", DEADLINE, || async {
-        site.status()
-            .await
-            .map(drop)
-            .map_err(|error| error.to_string())
-    })
+    wait_until(
+        "the global control plane still responds",
+        DEADLINE,
+        || async {
+            site.status()
+                .await
+                .map(drop)
+                .map_err(|error| error.to_string())
+        },
+    )
     .await
     .unwrap();
     Arc::into_inner(site).unwrap().stop().await;
 }
 
 #[test]
-fn a_context_that_the_command_names_wins_over_an_address_of_the_environment() {
+fn context_flag_overrides_address_environment_variable() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let context = "contexts:\n  here:\n    address: http://127.0.0.1:2\n";
     std::fs::write(file.path(), context).unwrap();
-    let asked = |arguments: &[&str]| {
+    let stderr_of = |arguments: &[&str]| {
         let mut torii = std::process::Command::new(binary());
         torii.args(["get", "meshes"]).args(arguments);
         torii.env("TORII_CONFIG", file.path());
         torii.env("TORII_ADDRESS", "http://127.0.0.1:3");
         String::from_utf8(torii.output().unwrap().stderr).unwrap()
     };
-    let (named, not_named) = (asked(&["--context", "here"]), asked(&[]));
-    assert!(named.contains("http://127.0.0.1:2"), "{named}");
-    assert!(not_named.contains("http://127.0.0.1:3"), "{not_named}");
+    let (with_context, without_context) = (stderr_of(&["--context", "here"]), stderr_of(&[]));
+    assert!(
+        with_context.contains("http://127.0.0.1:2"),
+        "{with_context}"
+    );
+    assert!(
+        without_context.contains("http://127.0.0.1:3"),
+        "{without_context}"
+    );
 }

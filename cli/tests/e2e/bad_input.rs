@@ -1,8 +1,8 @@
-//! Bad input through the CLI: refused with resource, field and reason, and nothing of it is stored.
+//! The CLI rejects invalid input with the resource, field and reason, and stores none of it.
 
 use torii_local::Playground;
 
-use crate::served::ends_with;
+use crate::wait_status::expect_exit_code;
 use crate::without_envoy;
 
 fn gateway_with(listener: &str) -> String {
@@ -12,7 +12,7 @@ fn gateway_with(listener: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_kind_of_bad_input_is_refused_whole_and_says_where() {
+async fn invalid_input_is_rejected_atomically_with_field_path() {
     let site = Playground::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
@@ -34,45 +34,49 @@ async fn every_kind_of_bad_input_is_refused_whole_and_says_where() {
         ),
         ("wrong port", gateway_with("{port: 70000, protocol: HTTP}"), vec!["conf.listeners[0].port"]),
         (
-            "too long name",
+            "name too long",
             format!("type: MeshGateway\nmesh: default\nname: {long}\nselectors:\n- match:\n    kuma.io/service: x\nconf:\n  listeners:\n  - {{port: 1, protocol: HTTP}}\n"),
             vec!["name"],
         ),
         (
-            "one bad document among good ones",
+            "one invalid document among valid ones",
             format!("{}---\n{}", gateway_with("{port: 1, protocol: HTTP}"), gateway_with("{port: 0, protocol: HTTP}").replace("name: bad", "name: worse")),
             vec!["worse", "conf.listeners[0].port"],
         ),
     ];
-    for (what, document, words) in rows {
+    for (case, document, fragments) in rows {
         let error = site.apply(&document).await.unwrap_err().to_string();
-        for word in words {
-            assert!(error.contains(word), "{what}: {word:?} is not in\n{error}");
+        for fragment in fragments {
+            assert!(
+                error.contains(fragment),
+                "{case}: {fragment:?} not found in\n{error}"
+            );
         }
     }
     assert_eq!(
         site.status().await.unwrap().revision,
         before,
-        "nothing of it is stored"
+        "nothing must be stored"
     );
     site.stop().await;
 }
 
-/// The one line of the table of exit codes (docs/decisions/018) that no receipt shows: there is nothing to wait for.
+/// Covers the only exit code in decision 008 that does not depend on propagation status: nothing
+/// was stored.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_written_ends_with_1_also_with_wait() {
+async fn failed_write_exits_with_1_despite_wait() {
     let site = Playground::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
     let before = site.status().await.unwrap().revision;
     let apply = ["apply", "-f", "-", "--wait=30s"];
-    let refused = gateway_with("{port: 0, protocol: HTTP}");
-    let said = ends_with(1, site.torii(&apply, &refused).await);
-    assert!(said.contains("conf.listeners[0].port"), "{said}");
+    let invalid = gateway_with("{port: 0, protocol: HTTP}");
+    let output = expect_exit_code(1, site.torii(&apply, &invalid).await);
+    assert!(output.contains("conf.listeners[0].port"), "{output}");
     assert_eq!(site.status().await.unwrap().revision, before);
 
     site.global(0).unwrap().stop().await;
-    let good = gateway_with("{port: 1, protocol: HTTP}");
-    ends_with(1, site.torii(&apply, &good).await);
+    let valid = gateway_with("{port: 1, protocol: HTTP}");
+    expect_exit_code(1, site.torii(&apply, &valid).await);
     site.stop().await;
 }

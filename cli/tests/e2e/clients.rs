@@ -1,33 +1,34 @@
-//! Real clients at a real gateway: browsers, mail programs, libraries and balancers do through it what they do anywhere.
+//! Client compatibility: browsers, mail clients, libraries and load balancers work through a real
+//! gateway.
 //!
-//! [`facts::FACTS`] is the table: a client, what it does, what it must get. One site serves all of them. A client that this
-//! machine does not have is skipped with a word; `make test-clients` installs all that it can, and has the facts that take
-//! long too.
+//! [`cases::CASES`] lists each client, its action and the expected output. All cases share one
+//! deployment. A client that is not installed is skipped with a notice. `make test-clients`
+//! installs the clients that it can and also runs the slow cases.
 
 mod browser;
+mod cases;
 mod client;
-mod facts;
-mod line;
+mod delay_proxy;
+mod fixture;
 mod services;
-mod stage;
 
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use cases::{CASES, Case, SLOW_CASES};
 use client::Client;
-use facts::{FACTS, Fact, LONG_FACTS};
-use stage::Stage;
+use fixture::ClientFixture;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_client_gets_through_a_gateway_what_it_gets_without() {
-    everybody_gets_what_he_should(&[], is_long()).await;
+async fn clients_work_through_gateway() {
+    run_cases(&[], is_long()).await;
 }
 
-/// The short form of the others is `host_tables`.
+/// Runs only in `make test-clients`. The `scoped_routes` module has the quick equivalent.
 #[tokio::test(flavor = "multi_thread")]
-async fn every_client_gets_the_same_with_a_table_for_each_host() {
+async fn clients_work_through_gateway_with_scoped_routes() {
     if is_long() {
-        everybody_gets_what_he_should(&["--host-tables"], false).await;
+        run_cases(&["--scoped-routes"], false).await;
     }
 }
 
@@ -35,34 +36,37 @@ fn is_long() -> bool {
     std::env::var("TORII_CLIENTS").is_ok_and(|form| form == "long")
 }
 
-async fn everybody_gets_what_he_should(zone_arguments: &[&str], long: bool) {
-    let Some(stage) = Stage::start(zone_arguments).await else {
+async fn run_cases(zone_arguments: &[&str], long: bool) {
+    let Some(fixture) = ClientFixture::start(zone_arguments).await else {
         return;
     };
-    let facts = FACTS.iter().chain(LONG_FACTS.iter().filter(|_| long));
-    let mut of_client: BTreeMap<Client, Vec<&Fact>> = BTreeMap::new();
-    for fact in facts {
-        of_client.entry(fact.client).or_default().push(fact);
+    let cases = CASES.iter().chain(SLOW_CASES.iter().filter(|_| long));
+    let mut by_client: BTreeMap<Client, Vec<&Case>> = BTreeMap::new();
+    for case in cases {
+        by_client.entry(case.client).or_default().push(case);
     }
-    let mut wrong = Vec::new();
-    for (client, facts) in of_client {
-        if let Err(why) = client.find().await {
-            torii_testing::skip(client.name(), why);
+    let mut failures = Vec::new();
+    for (client, cases) in by_client {
+        if let Err(reason) = client.check_installed().await {
+            torii_testing::skip(client.name(), reason);
             continue;
         }
         let started = Instant::now();
-        let said = client.say(&stage, &facts).await;
-        for (fact, got) in facts.iter().zip(said) {
-            let right = got.contains(fact.gets);
-            let verdict = if right { "ok   " } else { "WRONG" };
-            println!("{verdict} {:<12} {}", client.name(), fact.does);
-            if !right {
-                let (name, does, gets) = (client.name(), fact.does, fact.gets);
-                wrong.push(format!("{name} {does}\n  got:    {got}\n  wanted: {gets}"));
+        let outputs = client.run(&fixture, &cases).await;
+        for (case, output) in cases.iter().zip(outputs) {
+            let passed = output.contains(case.expected);
+            let result = if passed { "ok   " } else { "FAIL " };
+            println!("{result} {:<12} {}", client.name(), case.description);
+            if !passed {
+                let (name, description, expected) =
+                    (client.name(), case.description, case.expected);
+                failures.push(format!(
+                    "{name} {description}\n  actual:   {output}\n  expected: {expected}"
+                ));
             }
         }
         println!("      {:<12} {:.1?}", client.name(), started.elapsed());
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    stage.stop().await;
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    fixture.stop().await;
 }

@@ -1,4 +1,4 @@
-//! `torii dp run` beside its Envoy: its end, its token, its sockets.
+//! `torii dp run` with a real Envoy: graceful shutdown and token renewal.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -14,42 +14,47 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpListener;
 use torii_local::{HttpProbe, Playground, route_with_header, wait_until};
 
-use crate::{DEADLINE, answers_with, with_envoy};
+use crate::{DEADLINE, wait_for_change_header, with_envoy};
 
 const HOST: Option<&str> = Some("foo.example.com");
 const ZONE: &str = "east";
-/// Time that the application takes for `/slow`: less than a client waits.
-const SLOW: Duration = Duration::from_secs(3);
+/// Response delay of `/slow`. Shorter than the client timeout.
+const SLOW_DELAY: Duration = Duration::from_secs(3);
 
-/// An application that takes its time for `/slow`.
-async fn application(address: SocketAddr) {
+/// Starts an application that responds to `/slow` after a delay.
+async fn start_application(address: SocketAddr) {
     let listener = TcpListener::bind(address).await.unwrap();
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            let answer = service_fn(|request: Request<Incoming>| async move {
+            let service = service_fn(|request: Request<Incoming>| async move {
                 if request.uri().path() == "/slow" {
-                    tokio::time::sleep(SLOW).await;
+                    tokio::time::sleep(SLOW_DELAY).await;
                 }
                 Ok::<_, Infallible>(Response::new(Full::new(Bytes::from_static(b"east"))))
             });
-            tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), answer));
+            tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
         }
     });
 }
 
-/// Number of times that a visitor comes back after it has been told to go elsewhere.
-const LATE: usize = 20;
+/// Number of `Connection: close` responses after which a client stops sending requests.
+const LATE_REQUESTS: usize = 20;
 
-/// Asks again and again over kept-alive connections, also when answers already close them: others hear of a gateway's end
-/// a moment later. Then it stays away, as whatever shares out requests does.
-async fn visitor(url: String) {
+/// Sends requests over keep-alive connections, like a load balancer that notices a gateway's
+/// shutdown late. Stops after [`LATE_REQUESTS`] responses that close the connection.
+async fn run_client(url: String) {
     let probe = HttpProbe::new();
     let mut late = 0;
-    while late < LATE {
-        let answer = probe.get(&url, HOST).await;
-        let answer = answer.unwrap_or_else(|error| panic!("cut, {late} times late: {error}"));
-        assert_eq!(answer.status, 200, "{late} times late: {}", answer.body);
-        if answer
+    while late < LATE_REQUESTS {
+        let response = probe.get(&url, HOST).await;
+        let response = response
+            .unwrap_or_else(|error| panic!("request failed after {late} late requests: {error}"));
+        assert_eq!(
+            response.status, 200,
+            "after {late} late requests: {}",
+            response.body
+        );
+        if response
             .headers
             .get(CONNECTION)
             .is_some_and(|value| value == "close")
@@ -61,13 +66,13 @@ async fn visitor(url: String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_gateway_that_is_asked_to_stop_cuts_no_request() {
+async fn gateway_shutdown_interrupts_no_requests() {
     let Some(options) = with_envoy() else { return };
     let mut options = options.nodes(1).zones(&[ZONE]);
     options.apps = false;
     let site = Playground::start(options).await.unwrap();
     let address = site.layout().zone_address(0);
-    application(SocketAddr::from((address, 5000))).await;
+    start_application(SocketAddr::from((address, 5000))).await;
     let app = format!(
         "type: Dataplane\nmesh: default\nname: app\nnetworking: {{address: {address}, inbound: [{{port: 5000, tags: \
          {{kuma.io/service: demo-app_kuma-demo_svc_5000, kuma.io/protocol: http}}}}]}}"
@@ -76,38 +81,42 @@ async fn a_gateway_that_is_asked_to_stop_cuts_no_request() {
         .await
         .unwrap();
     let gateway = site.gateway(ZONE).unwrap();
-    // Half of it is more than a visitor needs to stay away: listeners close then, and reset whoever waits to be taken.
+    // Listeners close after half the drain time and reset connections that are not yet accepted.
+    // Clients must have stopped by then.
     gateway.set_flag("--drain-time", "60s");
     gateway.restart().await.unwrap();
-    wait_until("the gateway serves", DEADLINE, || async {
-        let answer = site.ask(ZONE, "/").await?;
-        (answer.status == 200).then_some(()).ok_or(answer.body)
+    wait_until("the gateway serves requests", DEADLINE, || async {
+        let response = site.request(ZONE, "/").await?;
+        (response.status == 200).then_some(()).ok_or(response.body)
     })
     .await
     .unwrap();
 
     let url = site.layout().gateway_url(0);
-    let visitors: Vec<_> = (0..4).map(|_| tokio::spawn(visitor(url.clone()))).collect();
+    let clients: Vec<_> = (0..4)
+        .map(|_| tokio::spawn(run_client(url.clone())))
+        .collect();
     let slow: Vec<_> = (0..3)
         .map(|_| {
             let url = format!("{url}/slow");
             tokio::spawn(async move { HttpProbe::new().get(&url, HOST).await })
         })
         .collect();
-    wait_until("the slow requests are open", DEADLINE, || async {
-        let all = site.envoy(ZONE, "/stats?filter=upstream_rq_active").await;
-        let all = all.map_err(|error| error.to_string())?;
-        let open = all.lines().any(|line| {
+    wait_until("the slow requests are in flight", DEADLINE, || async {
+        let stats = site.envoy(ZONE, "/stats?filter=upstream_rq_active").await;
+        let stats = stats.map_err(|error| error.to_string())?;
+        let in_flight = stats.lines().any(|line| {
             let count = line
                 .rsplit_once(": ")
                 .and_then(|(_, count)| count.parse().ok());
             count.is_some_and(|count: u32| count >= 3)
         });
-        open.then_some(()).ok_or(all)
+        in_flight.then_some(()).ok_or(stats)
     })
     .await
     .unwrap();
-    // As `dumb-init` does it: one signal for the group. A second one that a busy machine delays would be a second wish.
+    // Send one signal to the process group, as `dumb-init` does. On a busy host, a separate signal
+    // could arrive late and count as a second shutdown request.
     let group = format!("-{}", gateway.id().await.unwrap());
     let mut stop = std::process::Command::new("kill");
     assert!(
@@ -116,29 +125,31 @@ async fn a_gateway_that_is_asked_to_stop_cuts_no_request() {
             .unwrap()
             .success()
     );
-    wait_until("the gateway ends", DEADLINE, || async {
-        let has_ended = !gateway.is_running().await;
-        has_ended.then_some(()).ok_or_else(|| "it runs".to_owned())
+    wait_until("the gateway exits", DEADLINE, || async {
+        let has_exited = !gateway.is_running().await;
+        has_exited
+            .then_some(())
+            .ok_or_else(|| "still running".to_owned())
     })
     .await
     .unwrap();
 
-    for answer in slow {
-        assert_eq!(answer.await.unwrap().unwrap().status, 200);
+    for response in slow {
+        assert_eq!(response.await.unwrap().unwrap().status, 200);
     }
-    for visitor in visitors {
-        visitor.await.unwrap();
+    for client in clients {
+        client.await.unwrap();
     }
     let log = std::fs::read_to_string(gateway.log()).unwrap();
     assert!(
-        log.contains("takes leave") && !log.contains("is cut"),
+        log.contains("draining Envoy") && !log.contains("interrupting in-flight requests"),
         "{log}"
     );
     site.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_renewed_token_is_taken_from_its_file_and_envoy_never_has_one() {
+async fn renewed_token_is_reloaded_from_file_and_never_given_to_envoy() {
     let Some(options) = with_envoy() else { return };
     let site = Playground::start(options.nodes(1).zones(&[ZONE]))
         .await
@@ -149,9 +160,9 @@ async fn a_renewed_token_is_taken_from_its_file_and_envoy_never_has_one() {
     let document = site.layout().file(&document).display().to_string();
     let file = site.layout().file(&file);
     let token = async |valid_for: &str| {
-        let mut words = vec!["generate", "dataplane-token", "--dataplane-file", &document];
-        words.extend(["--valid-for", valid_for]);
-        site.torii_in(ZONE, &words, "").await.unwrap()
+        let mut arguments = vec!["generate", "dataplane-token", "--dataplane-file", &document];
+        arguments.extend(["--valid-for", valid_for]);
+        site.torii_in(ZONE, &arguments, "").await.unwrap()
     };
     let short = token("15s").await;
     std::fs::write(&file, &short).unwrap();
@@ -159,21 +170,26 @@ async fn a_renewed_token_is_taken_from_its_file_and_envoy_never_has_one() {
     site.apply_and_wait(&route_with_header("x-change", "one"))
         .await
         .unwrap();
-    answers_with(&site, "the first change", "one").await;
+    wait_for_change_header(&site, "the first change is served", "one").await;
     let dump = site.envoy(ZONE, "/config_dump").await.unwrap();
     assert!(dump.contains("ads_cluster") && !dump.contains(short.trim()));
 
-    let process = gateway.id().await;
+    let pid = gateway.id().await;
     std::fs::write(&file, token("720h").await).unwrap();
     tokio::time::sleep(Duration::from_secs(16)).await;
-    // An upgrade: every proxy has to prove itself anew.
+    // Restart the zone, as in an upgrade, so that every proxy must authenticate again.
     let zone = &site.zone(ZONE).unwrap().control_plane;
     zone.restart().await.unwrap();
     site.zone_ready(ZONE).await.unwrap();
     site.apply(&route_with_header("x-change", "two"))
         .await
         .unwrap();
-    answers_with(&site, "the change after the old token's end", "two").await;
-    assert_eq!(gateway.id().await, process, "it was not started anew");
+    wait_for_change_header(
+        &site,
+        "a change is served after the old token expires",
+        "two",
+    )
+    .await;
+    assert_eq!(gateway.id().await, pid, "the gateway must not restart");
     site.stop().await;
 }

@@ -1,22 +1,22 @@
-//! A gateway from its first request to its end.
+//! Gateway lifecycle: serving, updating and deleting routes, and reporting errors.
 
 use torii_api_types::status::ProxyState;
 use torii_local::{Playground, gateway, route_with_header, wait_until};
 
-use crate::{DEADLINE, answers_with, with_envoy};
+use crate::{DEADLINE, wait_for_change_header, with_envoy};
 
-/// Listens where the zone's own REST API listens: Envoy cannot bind it.
-const TAKEN: &str = "
+/// A listener on the zone's REST API port, which Envoy cannot bind.
+const CONFLICTING_LISTENER: &str = "
     - port: 5682
       protocol: HTTP
       tags:
         port: taken
 ";
 
-const NOBODY: &str = "
+const UNKNOWN_SERVICE_ROUTE: &str = "
 type: MeshGatewayRoute
 mesh: default
-name: to-nobody
+name: to-unknown
 selectors:
   - match:
       kuma.io/service: edge-gateway
@@ -26,42 +26,42 @@ conf:
       - matches:
           - path:
               match: EXACT
-              value: /nobody
+              value: /unknown
         backends:
           - destination:
-              kuma.io/service: nobody-has-this
+              kuma.io/service: no-such-service
 ";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_route_is_served_changed_and_deleted() {
+async fn route_is_served_updated_and_deleted() {
     let Some(options) = with_envoy() else { return };
     let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let answer = site.ask("east", "/").await.unwrap();
+    let response = site.request("east", "/").await.unwrap();
     assert_eq!(
-        (answer.status.as_u16(), answer.body.as_str()),
+        (response.status.as_u16(), response.body.as_str()),
         (200, "east")
     );
 
     site.apply_and_wait(&route_with_header("x-change", "one"))
         .await
         .unwrap();
-    let answer = site.ask("east", "/").await.unwrap();
+    let response = site.request("east", "/").await.unwrap();
     assert_eq!(
-        answer.header("x-change"),
+        response.header("x-change"),
         "one",
-        "--wait says that it is served"
+        "the change must be served when --wait returns"
     );
 
     site.torii(&["delete", "meshgatewayroute", "edge-gateway-route"], "")
         .await
         .unwrap();
-    wait_until("the route is gone", DEADLINE, || async {
-        let answer = site.ask("east", "/").await?;
-        (answer.status.as_u16() == 404)
+    wait_until("the route returns 404", DEADLINE, || async {
+        let response = site.request("east", "/").await?;
+        (response.status.as_u16() == 404)
             .then_some(())
-            .ok_or_else(|| format!("{}", answer.status))
+            .ok_or_else(|| format!("{}", response.status))
     })
     .await
     .unwrap();
@@ -69,10 +69,10 @@ async fn a_route_is_served_changed_and_deleted() {
     site.torii(&["delete", "meshgateway", "edge-gateway"], "")
         .await
         .unwrap();
-    wait_until("nobody listens any more", DEADLINE, || async {
-        match site.ask("east", "/").await {
+    wait_until("the listener is closed", DEADLINE, || async {
+        match site.request("east", "/").await {
             Err(_) => Ok(()),
-            Ok(answer) => Err(format!("{}", answer.status)),
+            Ok(response) => Err(format!("{}", response.status)),
         }
     })
     .await
@@ -81,23 +81,27 @@ async fn a_route_is_served_changed_and_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_service_that_nobody_has_answers_503_and_status_says_why() {
+async fn unknown_service_returns_503_and_is_reported_in_status() {
     let Some(options) = with_envoy() else { return };
     let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    site.apply_and_wait(NOBODY).await.unwrap();
+    site.apply_and_wait(UNKNOWN_SERVICE_ROUTE).await.unwrap();
     assert_eq!(
-        site.ask("east", "/nobody").await.unwrap().status.as_u16(),
+        site.request("east", "/unknown")
+            .await
+            .unwrap()
+            .status
+            .as_u16(),
         503
     );
     assert_eq!(
-        site.ask("east", "/").await.unwrap().status.as_u16(),
+        site.request("east", "/").await.unwrap().status.as_u16(),
         200,
-        "other routes are served"
+        "other routes must still be served"
     );
     wait_until(
-        "status names the route and the service",
+        "status reports the route and the service",
         DEADLINE,
         || async {
             let status = site.status().await.map_err(|error| error.to_string())?;
@@ -109,8 +113,8 @@ async fn a_service_that_nobody_has_answers_503_and_status_says_why() {
             problems
                 .iter()
                 .any(|problem| {
-                    problem.resource.contains("to-nobody")
-                        && problem.reason.contains("nobody-has-this")
+                    problem.resource.contains("to-unknown")
+                        && problem.reason.contains("no-such-service")
                 })
                 .then_some(())
                 .ok_or_else(|| format!("{problems:?}"))
@@ -122,31 +126,31 @@ async fn a_service_that_nobody_has_answers_503_and_status_says_why() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_an_envoy_rejects_is_told_in_its_words_and_the_rest_moves_on() {
+async fn envoy_nack_is_reported_and_other_updates_still_apply() {
     let Some(options) = with_envoy() else { return };
     let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let bad = format!("{}{}", gateway().trim_end(), TAKEN);
-    let refused = site
-        .torii(&["apply", "-f", "-", "--wait=30s"], &bad)
+    let conflicting = format!("{}{}", gateway().trim_end(), CONFLICTING_LISTENER);
+    let error = site
+        .torii(&["apply", "-f", "-", "--wait=30s"], &conflicting)
         .await
         .unwrap_err()
         .to_string();
     assert!(
-        refused.contains("Address already in use") || refused.contains("cannot bind"),
-        "{refused}"
+        error.contains("Address already in use") || error.contains("cannot bind"),
+        "{error}"
     );
 
     assert_eq!(
-        site.ask("east", "/").await.unwrap().status.as_u16(),
+        site.request("east", "/").await.unwrap().status.as_u16(),
         200,
-        "the good listener goes on"
+        "the valid listener must keep serving"
     );
     site.apply(&route_with_header("x-change", "after"))
         .await
         .unwrap();
-    answers_with(&site, "a route change still arrives", "after").await;
+    wait_for_change_header(&site, "a route change is still served", "after").await;
     let status = site.status().await.unwrap();
     let proxies: Vec<_> = status.zones.iter().flat_map(|zone| &zone.proxies).collect();
     assert!(

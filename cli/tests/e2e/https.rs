@@ -1,5 +1,5 @@
-//! An HTTPS client as Go's: HTTP/1.1, TLS without ALPN, one connection a request. No cleverness, so that a test sees
-//! what was answered.
+//! A minimal HTTPS client that behaves like Go's: HTTP/1.1, no ALPN and one connection per request.
+//! Tests see responses unmodified.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -19,17 +19,17 @@ use torii_local::Playground;
 
 use crate::DEADLINE;
 
-/// A server to ask.
+/// A client for one HTTPS server.
 #[derive(Debug)]
-pub(crate) struct Https {
+pub(crate) struct HttpsClient {
     address: SocketAddr,
     config: Arc<ClientConfig>,
     bearer: Option<String>,
 }
 
-/// The global's REST API, asked by an operator.
-pub(crate) async fn operator(site: &Playground) -> Https {
-    let asked = [
+/// Returns a client for the global REST API with an admin token.
+pub(crate) async fn admin_client(site: &Playground) -> HttpsClient {
+    let arguments = [
         "generate",
         "user-token",
         "--name",
@@ -37,21 +37,21 @@ pub(crate) async fn operator(site: &Playground) -> Https {
         "--group",
         "mesh-system:admin",
     ];
-    let token = site.torii(&asked, "").await.unwrap();
+    let token = site.torii(&arguments, "").await.unwrap();
     let address = (site.layout().node_address(0), 5682);
-    Https::new(address, &site.layout().global_ca()).bearer(&token)
+    HttpsClient::new(address, &site.layout().global_ca()).bearer(&token)
 }
 
-/// Answer of the server.
+/// A buffered HTTP response.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct HttpsResponse {
     pub(crate) status: u16,
     pub(crate) headers: HeaderMap,
     pub(crate) body: String,
 }
 
-impl Https {
-    /// A server that is trusted through a CA certificate.
+impl HttpsClient {
+    /// Creates a client that trusts the CA certificate in the file `ca`.
     pub(crate) fn new(address: impl Into<SocketAddr>, ca: &Path) -> Self {
         torii_auth::tls::install_provider();
         let mut roots = RootCertStore::empty();
@@ -68,32 +68,32 @@ impl Https {
         }
     }
 
-    /// With a token in every request.
+    /// Sends `token` as a bearer token with every request.
     pub(crate) fn bearer(mut self, token: &str) -> Self {
         self.bearer = Some(format!("Bearer {}", token.trim()));
         self
     }
 
-    /// Sends a request and reads the whole answer.
+    /// Sends a request and reads the entire response.
     pub(crate) async fn send(
         &self,
         method: &str,
         path: &str,
         headers: &[(&str, &str)],
         body: Option<&str>,
-    ) -> Answer {
+    ) -> HttpsResponse {
         tokio::time::timeout(DEADLINE, self.exchange(method, path, headers, body))
             .await
-            .unwrap_or_else(|_| panic!("{method} {path}: no answer"))
+            .unwrap_or_else(|_| panic!("{method} {path}: request timed out"))
     }
 
-    /// A document by GET.
+    /// Sends a GET request and returns the JSON body. Panics unless the status is 200.
     pub(crate) async fn get(&self, path: &str) -> Value {
-        let answer = self
+        let response = self
             .send("GET", path, &[("accept", "application/json")], None)
             .await;
-        assert_eq!(answer.status, 200, "{path}: {}", answer.body);
-        answer.json()
+        assert_eq!(response.status, 200, "{path}: {}", response.body);
+        response.json()
     }
 
     async fn exchange(
@@ -102,7 +102,7 @@ impl Https {
         path: &str,
         headers: &[(&str, &str)],
         body: Option<&str>,
-    ) -> Answer {
+    ) -> HttpsResponse {
         let tcp = TcpStream::connect(self.address).await.unwrap();
         let name = ServerName::from(self.address.ip());
         let tls = TlsConnector::from(Arc::clone(&self.config))
@@ -130,7 +130,7 @@ impl Https {
             .unwrap();
         let (head, body) = response.into_parts();
         let body = body.collect().await.unwrap().to_bytes();
-        Answer {
+        HttpsResponse {
             status: head.status.as_u16(),
             headers: head.headers,
             body: String::from_utf8(body.to_vec()).unwrap(),
@@ -138,13 +138,13 @@ impl Https {
     }
 }
 
-impl Answer {
-    /// The body as JSON.
+impl HttpsResponse {
+    /// Parses the body as JSON.
     pub(crate) fn json(&self) -> Value {
         serde_json::from_str(&self.body).unwrap_or_else(|error| panic!("{error}: {}", self.body))
     }
 
-    /// A header's value, empty when it is not there.
+    /// Returns a header's value, or an empty string if it is absent.
     pub(crate) fn header(&self, name: &str) -> &str {
         let value = self.headers.get(name);
         value

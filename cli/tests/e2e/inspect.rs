@@ -1,4 +1,4 @@
-//! `torii inspect proxy`: the configuration of a running gateway.
+//! `torii inspect proxy` shows the configuration of a running gateway.
 
 use serde_json::Value;
 use torii_local::{Playground, gateway, route_with_header};
@@ -9,7 +9,7 @@ const PROXY: &str = "default/gateway-east";
 const INSPECT: [&str; 6] = ["inspect", "proxy", PROXY, "--config", "-o", "json"];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_running_gateway_has_what_is_translated_from_its_resources() {
+async fn inspected_config_matches_offline_translation() {
     let Some(options) = with_envoy() else { return };
     let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
@@ -21,7 +21,7 @@ async fn a_running_gateway_has_what_is_translated_from_its_resources() {
     let inspected = site.torii_in("east", &INSPECT, "").await.unwrap();
     assert!(inspected.contains("X-Change"), "{inspected}");
     let mut inspected: Value = serde_json::from_str(&inspected).unwrap();
-    without_counters(&mut inspected);
+    remove_rate_limit_filters(&mut inspected);
 
     let mut documents = String::new();
     for kind in ["meshes", "dataplanes", "meshgateways", "meshgatewayroutes"] {
@@ -43,15 +43,16 @@ async fn a_running_gateway_has_what_is_translated_from_its_resources() {
     let translated: Value = serde_json::from_str(&translated).unwrap();
     assert_eq!(inspected, translated);
 
-    let absent = ["inspect", "proxy", "default/nobody", "--config"];
+    let absent = ["inspect", "proxy", "default/unknown", "--config"];
     let error = site.torii_in("east", &absent, "").await.unwrap_err();
-    assert!(error.to_string().contains("default/nobody"), "{error}");
+    assert!(error.to_string().contains("default/unknown"), "{error}");
     site.stop().await;
 }
 
-/// The caller at the global need not know which zone a proxy is in, nor which node that zone is connected to.
+/// The client does not need to know the proxy's zone, or which global node that zone is connected
+/// to.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_global_passes_questions_on_to_the_zone_that_knows() {
+async fn global_forwards_queries_to_proxy_zone() {
     let Some(options) = with_envoy() else { return };
     let site = Playground::start(options.nodes(3).zones(&["east", "west"]))
         .await
@@ -83,56 +84,51 @@ async fn the_global_passes_questions_on_to_the_zone_that_knows() {
         }
     }
 
-    let asked = async |arguments: &[&str]| site.torii(arguments, "").await;
-    let any = asked(&["explain", "http://foo.example.com/"])
-        .await
-        .unwrap();
+    let run = async |arguments: &[&str]| site.torii(arguments, "").await;
+    let any = run(&["explain", "http://foo.example.com/"]).await.unwrap();
     assert!(any.contains("default/gateway-east"), "{any}");
     let url = "http://foo.example.com/";
-    for (arguments, told) in [
+    for (arguments, expected) in [
         (
-            &["explain", url, "--gateway", "nobody"][..],
-            "none of the zones east, west",
+            &["explain", url, "--gateway", "unknown"][..],
+            "gateway not found in zones east, west",
         ),
+        (&["explain", url, "--zone", "north"], "zone north not found"),
         (
-            &["explain", url, "--zone", "north"],
-            "there is no zone north",
-        ),
-        (
-            &["inspect", "proxy", "default/nobody"],
-            "there is no Dataplane default/nobody",
+            &["inspect", "proxy", "default/unknown"],
+            "Dataplane default/unknown not found",
         ),
         (
             &["inspect", "proxy", "default/app-east"],
-            "no Envoy of Dataplane default/app-east",
+            "Dataplane default/app-east is not connected to zone east",
         ),
     ] {
-        let error = asked(arguments).await.unwrap_err().to_string();
-        assert!(error.contains(told), "{arguments:?}: {error}");
+        let error = run(arguments).await.unwrap_err().to_string();
+        assert!(error.contains(expected), "{arguments:?}: {error}");
     }
     site.stop().await;
 }
 
-/// Takes away the filters that count for RateLimits, of which there are none: `translate` has the form without them.
-fn without_counters(config: &mut Value) {
-    let counters = config.as_object_mut().unwrap().remove("extensionConfigs");
-    let counters = counters.expect("filters with configurations of their own");
+/// Removes the unused rate limit filters and their ECDS resources, which `torii translate` omits.
+fn remove_rate_limit_filters(config: &mut Value) {
+    let extensions = config.as_object_mut().unwrap().remove("extensionConfigs");
+    let extensions = extensions.expect("the config should have ECDS resources");
     let manager = "/filterChains/0/filters/0/typedConfig/httpFilters";
     for listener in config["listeners"].as_object_mut().unwrap().values_mut() {
         let filters = listener.pointer_mut(manager).unwrap();
         let filters = filters.as_array_mut().unwrap();
         let before = filters.len();
-        filters.retain(|filter| counters.get(filter["name"].as_str().unwrap()).is_none());
-        let counting = counters.as_object().unwrap().len();
-        assert_eq!(before - filters.len(), counting);
+        filters.retain(|filter| extensions.get(filter["name"].as_str().unwrap()).is_none());
+        let extension_count = extensions.as_object().unwrap().len();
+        assert_eq!(before - filters.len(), extension_count);
     }
 }
 
-/// A Secret with a key and its certificate.
+/// A Secret with a private key and its certificate.
 const SECRET: &str = include_str!("../translate/cases/common/secrets.yaml");
 
 #[tokio::test(flavor = "multi_thread")]
-async fn private_keys_of_a_running_gateway_are_never_shown() {
+async fn inspect_masks_private_keys() {
     let Some(options) = with_envoy() else { return };
     let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await

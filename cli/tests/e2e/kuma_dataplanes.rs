@@ -1,4 +1,5 @@
-//! The zone-to-global side of a real Kuma 2.13.9 zone, as recorded, against a running Torii global.
+//! Replays the recorded zone-to-global stream of a Kuma 2.13.9 zone against a running Torii global
+//! control plane.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,34 +13,36 @@ use torii_local::{Playground, wait_until};
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 use torii_proto::kuma::mesh::v1alpha1::sync::client::KDSSyncServiceClient;
 
-use crate::https::{Https, operator};
-use crate::recorded::{lines, message, messages, text};
+use crate::https::{HttpsClient, admin_client};
+use crate::recorded::{load_recording, message, messages, text};
 use crate::{DEADLINE, without_envoy};
 
 const ZONE: &str = "east";
 const METHOD: &str = "ZoneToGlobalSync";
 
-/// Answers of the recorded zone to subscriptions, by type.
-type Answers = BTreeMap<String, DeltaDiscoveryResponse>;
+/// The recorded zone's responses to subscriptions, by resource type.
+type RecordedResponses = BTreeMap<String, DeltaDiscoveryResponse>;
 
-/// The first answer of each type.
-fn answers(recording: &[Value]) -> Answers {
-    let mut answers = Answers::new();
+/// Returns the first recorded response for each type.
+fn first_responses(recording: &[Value]) -> RecordedResponses {
+    let mut responses = RecordedResponses::new();
     for event in messages(recording, METHOD, "client->server") {
         let response: DeltaDiscoveryResponse = message(event);
-        answers.entry(response.type_url.clone()).or_insert(response);
+        responses
+            .entry(response.type_url.clone())
+            .or_insert(response);
     }
-    answers
+    responses
 }
 
-/// The zone's end of a stream.
-struct Zone {
+/// The zone side of a KDS stream.
+struct FakeZone {
     responses: mpsc::Sender<DeltaDiscoveryResponse>,
     requests: Streaming<DeltaDiscoveryRequest>,
     nonce: usize,
 }
 
-impl Zone {
+impl FakeZone {
     async fn open(channel: &Channel) -> Self {
         let mut client = KDSSyncServiceClient::new(channel.clone())
             .send_compressed(CompressionEncoding::Gzip)
@@ -67,7 +70,7 @@ impl Zone {
     async fn request(&mut self) -> DeltaDiscoveryRequest {
         tokio::time::timeout(DEADLINE, self.requests.message())
             .await
-            .expect("a request")
+            .expect("timed out waiting for a request")
             .unwrap()
             .unwrap()
     }
@@ -79,32 +82,34 @@ impl Zone {
         self.nonce.to_string()
     }
 
-    /// Answers every subscription, until the Dataplanes are acknowledged. Gives the types that were subscribed.
-    async fn serve(&mut self, answers: &Answers) -> BTreeSet<String> {
+    /// Responds to every subscription until all responses, including Dataplanes, are acknowledged.
+    /// Returns the subscribed types.
+    async fn serve(&mut self, recorded: &RecordedResponses) -> BTreeSet<String> {
         let mut subscribed = BTreeSet::new();
-        let mut waiting: BTreeMap<String, String> = BTreeMap::new();
+        let mut pending_nonces: BTreeMap<String, String> = BTreeMap::new();
         loop {
             let request = self.request().await;
             assert_eq!(request.node.as_ref().unwrap().id, ZONE);
             if request.response_nonce.is_empty() {
-                // It was recorded before Torii asked for the kinds that it only carries: the zone has none of them.
-                let answer = answers.get(&request.type_url).cloned();
-                let answer = answer.unwrap_or_else(|| DeltaDiscoveryResponse {
+                // The recording predates Torii's subscriptions to opaque kinds. The zone has none
+                // of those, so respond with an empty set.
+                let response = recorded.get(&request.type_url).cloned();
+                let response = response.unwrap_or_else(|| DeltaDiscoveryResponse {
                     type_url: request.type_url.clone(),
                     ..DeltaDiscoveryResponse::default()
                 });
                 assert!(
                     subscribed.insert(request.type_url.clone()),
-                    "{} is subscribed twice",
+                    "duplicate subscription to {}",
                     request.type_url
                 );
                 assert_eq!(request.resource_names_subscribe, ["*"]);
-                let nonce = self.respond(answer).await;
-                waiting.insert(request.type_url, nonce);
+                let nonce = self.respond(response).await;
+                pending_nonces.insert(request.type_url, nonce);
             } else {
-                acknowledges(&request, &waiting[&request.type_url]);
-                waiting.remove(&request.type_url);
-                if waiting.is_empty() && subscribed.contains("Dataplane") {
+                assert_ack(&request, &pending_nonces[&request.type_url]);
+                pending_nonces.remove(&request.type_url);
+                if pending_nonces.is_empty() && subscribed.contains("Dataplane") {
                     return subscribed;
                 }
             }
@@ -112,7 +117,7 @@ impl Zone {
     }
 }
 
-fn acknowledges(request: &DeltaDiscoveryRequest, nonce: &str) {
+fn assert_ack(request: &DeltaDiscoveryRequest, nonce: &str) {
     assert!(request.error_detail.is_none(), "{:?}", request.error_detail);
     assert_eq!(request.response_nonce, nonce, "{}", request.type_url);
 }
@@ -132,10 +137,10 @@ async fn connect(site: &Playground) -> Channel {
         .unwrap()
 }
 
-/// Waits until the global has exactly these Dataplanes; gives them.
-async fn has(global: &Https, names: &[&str]) -> Vec<Value> {
-    let what = format!("the global has the Dataplanes {names:?}");
-    wait_until(&what, DEADLINE, || async {
+/// Waits until the global control plane has exactly these Dataplanes, and returns them.
+async fn wait_for_dataplanes(global: &HttpsClient, names: &[&str]) -> Vec<Value> {
+    let description = format!("the global control plane has Dataplanes {names:?}");
+    wait_until(&description, DEADLINE, || async {
         let list = global.get("/meshes/default/dataplanes").await;
         let items = list["items"].as_array().unwrap().clone();
         let found: Vec<_> = items.iter().map(|item| text(item, "name")).collect();
@@ -150,7 +155,7 @@ async fn has(global: &Https, names: &[&str]) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn dataplanes_of_a_recorded_kuma_zone_appear_at_the_global_and_go_with_its_restart() {
+async fn kuma_zone_dataplanes_sync_to_global_and_are_removed_on_restart() {
     const NAMES: [&str; 3] = [
         "blue-east-f42w88449x44z8v9",
         "green-east-c677c8wvv2xfvzb4",
@@ -158,32 +163,33 @@ async fn dataplanes_of_a_recorded_kuma_zone_appear_at_the_global_and_go_with_its
     ];
     const CHANGED: &str = "kds-dp-vb8f9wc482f72468";
     let (Some(recording), Some(restart)) = (
-        lines("kds/reconnect-and-changes.jsonl"),
-        lines("kds/zone-restart.jsonl"),
+        load_recording("kds/reconnect-and-changes.jsonl"),
+        load_recording("kds/zone-restart.jsonl"),
     ) else {
         return;
     };
     let mut options = without_envoy().nodes(1).zones(&[]);
     options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), ZONE.to_owned()];
     let site = Playground::start(options).await.unwrap();
-    let global = operator(&site).await;
+    let global = admin_client(&site).await;
     let channel = connect(&site).await;
 
-    let first = answers(&recording);
-    let mut zone = Zone::open(&channel).await;
+    let first = first_responses(&recording);
+    let mut zone = FakeZone::open(&channel).await;
     let subscribed = zone.serve(&first).await;
-    // Kinds of Kuma 2.14: a zone of 2.13, as this one was, answers that it has none (kds §1.6).
+    // These kinds were added in Kuma 2.14. A 2.13 zone like this one responds with an empty set
+    // (kds §1.6).
     let newer = ["MeshOpenTelemetryBackend", "MeshZoneAddress"];
     let unknown = subscribed.iter().filter(|kind| !first.contains_key(*kind));
     assert_eq!(unknown.collect::<Vec<_>>(), newer);
-    let items = has(&global, &NAMES).await;
+    let items = wait_for_dataplanes(&global, &NAMES).await;
     for item in &items {
         assert_eq!(item["labels"]["kuma.io/zone"], ZONE);
         assert_eq!(item["labels"]["kuma.io/origin"], "zone");
-        let shown = text(&item["labels"], "kuma.io/display-name");
-        assert!(text(item, "name").starts_with(&format!("{shown}-")));
+        let display_name = text(&item["labels"], "kuma.io/display-name");
+        assert!(text(item, "name").starts_with(&format!("{display_name}-")));
     }
-    let refused = global
+    let response = global
         .send(
             "PUT",
             &format!("/meshes/default/dataplanes/{}", NAMES[0]),
@@ -191,9 +197,9 @@ async fn dataplanes_of_a_recorded_kuma_zone_appear_at_the_global_and_go_with_its
             Some(&items[0].to_string()),
         )
         .await;
-    assert_eq!(refused.status, 405, "{}", refused.body);
+    assert_eq!(response.status, 405, "{}", response.body);
 
-    // The recorded changes: a Dataplane comes and goes.
+    // Replay the recorded changes, which create and then delete a Dataplane.
     let later: Vec<DeltaDiscoveryResponse> = messages(&recording, METHOD, "client->server")
         .filter(|event| event["t"].as_f64() > Some(120.0))
         .map(message)
@@ -201,28 +207,32 @@ async fn dataplanes_of_a_recorded_kuma_zone_appear_at_the_global_and_go_with_its
         .collect();
     let [create, remove] = later.try_into().unwrap();
     let nonce = zone.respond(create).await;
-    acknowledges(&zone.request().await, &nonce);
-    has(&global, &[NAMES[0], NAMES[1], NAMES[2], CHANGED]).await;
+    assert_ack(&zone.request().await, &nonce);
+    wait_for_dataplanes(&global, &[NAMES[0], NAMES[1], NAMES[2], CHANGED]).await;
     let nonce = zone.respond(remove).await;
-    acknowledges(&zone.request().await, &nonce);
-    has(&global, &NAMES).await;
+    assert_ack(&zone.request().await, &nonce);
+    wait_for_dataplanes(&global, &NAMES).await;
 
-    // The zone is gone: what it had stays, and a restart with nothing takes it away.
+    // Dataplanes remain while the zone is disconnected, and are removed when it reconnects without
+    // any.
     drop(zone);
-    has(&global, &NAMES).await;
-    let empty = answers(&restart);
-    assert!(empty["Dataplane"].resources.is_empty(), "as recorded");
-    let mut zone = Zone::open(&channel).await;
+    wait_for_dataplanes(&global, &NAMES).await;
+    let empty = first_responses(&restart);
+    assert!(
+        empty["Dataplane"].resources.is_empty(),
+        "the recorded restart has no Dataplanes"
+    );
+    let mut zone = FakeZone::open(&channel).await;
     zone.serve(&empty).await;
-    has(&global, &[]).await;
-    // Then its gateway registers again.
-    let back: DeltaDiscoveryResponse = messages(&restart, METHOD, "client->server")
+    wait_for_dataplanes(&global, &[]).await;
+    // The zone's gateway then registers again.
+    let reregistered: DeltaDiscoveryResponse = messages(&restart, METHOD, "client->server")
         .map(message::<DeltaDiscoveryResponse>)
         .filter(|response| response.type_url == "Dataplane" && !response.resources.is_empty())
         .last()
         .unwrap();
-    let nonce = zone.respond(back).await;
-    acknowledges(&zone.request().await, &nonce);
-    has(&global, &[NAMES[2]]).await;
+    let nonce = zone.respond(reregistered).await;
+    assert_ack(&zone.request().await, &nonce);
+    wait_for_dataplanes(&global, &[NAMES[2]]).await;
     site.stop().await;
 }

@@ -1,4 +1,4 @@
-//! A real kuma-dp 2.13.9 and its Envoy 1.40, as recorded, against a running zone.
+//! Replays recordings of kuma-dp 2.13.9 and Envoy 1.40 against a running zone.
 
 mod bootstrap;
 mod gateway;
@@ -14,7 +14,7 @@ use serde_json::Value;
 use tokio::process::{Child, Command};
 use torii_local::{Playground, gateway as mesh_gateway, route};
 
-use crate::https::Https;
+use crate::https::HttpsClient;
 use crate::recorded::text;
 use crate::without_envoy;
 
@@ -22,8 +22,8 @@ const RECORDING: &str = "dp/gateway-start-and-changes.jsonl";
 const ZONE: &str = "east";
 const PROXY: &str = "gw-east";
 
-/// A site with a gateway and its route, whose data plane proxy is up to the test.
-async fn site() -> Playground {
+/// Starts a deployment with a MeshGateway and a route, but no proxy.
+async fn start_site() -> Playground {
     let site = Playground::start(without_envoy().nodes(1).zones(&[ZONE]))
         .await
         .unwrap();
@@ -33,9 +33,9 @@ async fn site() -> Playground {
     site
 }
 
-/// A token for the recorded proxy.
-async fn token(site: &Playground) -> String {
-    let made = site
+/// Issues a token for the recorded proxy.
+async fn issue_token(site: &Playground) -> String {
+    let token = site
         .torii_in(
             ZONE,
             &[
@@ -50,28 +50,28 @@ async fn token(site: &Playground) -> String {
         )
         .await
         .unwrap();
-    made.trim().to_owned()
+    token.trim().to_owned()
 }
 
-/// The zone's port for proxies.
-fn zone(site: &Playground) -> Https {
-    Https::new(
+/// Returns a client for the zone's data plane port.
+fn xds_port_client(site: &Playground) -> HttpsClient {
+    HttpsClient::new(
         (site.layout().zone_address(0), 5678),
         &site.layout().zone_ca(ZONE),
     )
 }
 
-/// The recorded exchange of `POST /bootstrap`.
-fn exchange(recording: &[Value]) -> &Value {
+/// Returns the recorded `POST /bootstrap` exchange.
+fn recorded_exchange(recording: &[Value]) -> &Value {
     recording
         .iter()
         .find(|event| event["event"] == "http")
         .unwrap()
 }
 
-/// The recorded Dataplane with this site's address and admin port.
-fn dataplane(recording: &[Value], site: &Playground) -> String {
-    let body = &exchange(recording)["request_body_json"];
+/// Returns the recorded Dataplane with this deployment's address and admin port.
+fn recorded_dataplane(recording: &[Value], site: &Playground) -> String {
+    let body = &recorded_exchange(recording)["request_body_json"];
     let mut dataplane: Value = serde_json::from_str(text(body, "dataplaneResource")).unwrap();
     let networking = &mut dataplane["networking"];
     networking["address"] = site.layout().zone_address(0).to_string().into();
@@ -79,11 +79,11 @@ fn dataplane(recording: &[Value], site: &Playground) -> String {
     dataplane.to_string()
 }
 
-/// The recorded request with this site's token, address and certificate.
-fn request(recording: &[Value], site: &Playground, token: &str) -> Value {
-    let mut body = exchange(recording)["request_body_json"].clone();
+/// Returns the recorded bootstrap request with this deployment's token, address and CA certificate.
+fn bootstrap_request(recording: &[Value], site: &Playground, token: &str) -> Value {
+    let mut body = recorded_exchange(recording)["request_body_json"].clone();
     body["dataplaneToken"] = token.into();
-    body["dataplaneResource"] = dataplane(recording, site).into();
+    body["dataplaneResource"] = recorded_dataplane(recording, site).into();
     body["caCert"] = std::fs::read_to_string(site.layout().zone_ca(ZONE))
         .unwrap()
         .into();
@@ -91,32 +91,37 @@ fn request(recording: &[Value], site: &Playground, token: &str) -> Value {
     body
 }
 
-/// Asks for a bootstrap as kuma-dp does, and gives the answer and the document in it.
-async fn fetch(recording: &[Value], site: &Playground, token: &str) -> (Value, Value) {
-    fetch_with(recording, site, &request(recording, site, token)).await
+/// Requests a bootstrap as kuma-dp does. Returns the response and the Envoy bootstrap that it
+/// contains.
+async fn fetch_bootstrap(recording: &[Value], site: &Playground, token: &str) -> (Value, Value) {
+    fetch_bootstrap_with(recording, site, &bootstrap_request(recording, site, token)).await
 }
 
-/// The same with another request.
-async fn fetch_with(recording: &[Value], site: &Playground, request: &Value) -> (Value, Value) {
-    let recorded = exchange(recording);
+/// Like [`fetch_bootstrap`], but with a custom request.
+async fn fetch_bootstrap_with(
+    recording: &[Value],
+    site: &Playground,
+    request: &Value,
+) -> (Value, Value) {
+    let recorded = recorded_exchange(recording);
     let headers: Vec<(&str, &str)> = ["Accept", "Accept-Encoding", "Content-Type", "User-Agent"]
         .map(|name| (name, recorded["request_headers"][name][0].as_str().unwrap()))
         .into();
     let body = serde_json::to_string_pretty(request).unwrap();
-    let answer = zone(site)
+    let response = xds_port_client(site)
         .send("POST", "/bootstrap", &headers, Some(&body))
         .await;
-    assert_eq!(answer.status, 200, "{}", answer.body);
-    assert_eq!(answer.header("content-type"), "application/json");
-    assert_eq!(answer.header("content-encoding"), "");
-    let answer = answer.json();
-    let document = STANDARD.decode(text(&answer, "bootstrap")).unwrap();
+    assert_eq!(response.status, 200, "{}", response.body);
+    assert_eq!(response.header("content-type"), "application/json");
+    assert_eq!(response.header("content-encoding"), "");
+    let response = response.json();
+    let document = STANDARD.decode(text(&response, "bootstrap")).unwrap();
     let document = serde_saphyr::from_str(std::str::from_utf8(&document).unwrap()).unwrap();
-    (answer, document)
+    (response, document)
 }
 
-/// Starts an Envoy as kuma-dp does. It ends when this is dropped.
-fn start(envoy: &Path, site: &Playground, name: &str, document: &Value) -> Child {
+/// Starts Envoy as kuma-dp does. The process is killed when the child is dropped.
+fn start_envoy(envoy: &Path, site: &Playground, name: &str, document: &Value) -> Child {
     let file = site.layout().file(&format!("{name}.yaml"));
     std::fs::write(&file, document.to_string()).unwrap();
     let log = std::fs::File::create(site.layout().log(name)).unwrap();

@@ -1,6 +1,6 @@
-//! Our zone with a Kuma 2.13.9 global, which says what was recorded.
+//! Runs a Torii zone against a fake global control plane that replays a recording of Kuma 2.13.9.
 
-mod scripted;
+mod fake_global;
 mod zone;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,82 +12,84 @@ use torii_local::{Playground, wait_until};
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryResponse, Resource};
 use torii_proto::kuma::mesh::v1alpha1::{Dataplane, KumaResource};
 
-use scripted::{Global, State};
-use zone::Zone;
+use fake_global::{FakeKumaGlobal, State};
+use zone::ZoneProcess;
 
-use crate::recorded::{lines, message, messages, text};
+use crate::recorded::{load_recording, message, messages, text};
 use crate::{DEADLINE, without_envoy};
 
 const RECORDING: &str = "kds/reconnect-and-changes.jsonl";
 const ZONE: &str = "east";
-/// Kuma's names of the recorded gateways, in order.
+/// KDS names of the recorded gateways, sorted.
 const GATEWAYS: [&str; 2] = [
     "edge-gateway-west-5fzvf29wvzv44zz4",
     "edge-gateway-x7d7z4729b7688d4",
 ];
 const ROUTE: &str = "edge-gateway-route-cw479fw85vvw25cx";
 
-/// A site without zones: its addresses and folder are for the global and the zone of the test.
-async fn start(recording: &[Value]) -> (Playground, Global, Zone) {
+/// Starts the fake global control plane and a zone. The deployment only provides their addresses
+/// and directory.
+async fn start(recording: &[Value]) -> (Playground, FakeKumaGlobal, ZoneProcess) {
     let site = Playground::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
     let mut address = site.layout().node_address(0).octets();
     address[3] = 31;
-    let global = Global::start(address.into(), &site.layout().dir, recording).await;
-    let zone = Zone::start(&site, &global).await;
+    let global = FakeKumaGlobal::start(address.into(), &site.layout().dir, recording).await;
+    let zone = ZoneProcess::start(&site, &global).await;
     (site, global, zone)
 }
 
-/// Checks that all that the last stream's global has sent is acknowledged, except for these types.
+/// Checks that the zone has acknowledged every response on the latest stream, except those of the
+/// types in `except`.
 fn all_acknowledged(state: &State, except: &[&str]) -> Result<(), String> {
-    let down = state.down()?;
-    let missing: Vec<_> = down
+    let stream = state.latest_stream()?;
+    let missing: Vec<_> = stream
         .sent
         .iter()
         .filter(|response| !except.contains(&response.type_url.as_str()))
-        .filter(|response| !down.acknowledged(response))
+        .filter(|response| !stream.acknowledged(response))
         .map(|response| response.type_url.as_str())
         .collect();
-    let subscribed = down
+    let subscribed = stream
         .requests
         .iter()
         .filter(|request| request.response_nonce.is_empty())
         .count();
-    // One of them is Torii's own type, which Kuma does not answer.
-    (missing.is_empty() && !down.sent.is_empty() && down.sent.len() + 1 >= subscribed)
+    // One subscription is for a Torii-specific type, which Kuma ignores.
+    (missing.is_empty() && !stream.sent.is_empty() && stream.sent.len() + 1 >= subscribed)
         .then_some(())
-        .ok_or_else(|| format!("{subscribed} subscribed, not acknowledged: {missing:?}"))
+        .ok_or_else(|| format!("{subscribed} subscriptions; unacknowledged responses: {missing:?}"))
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_zone_follows_a_kuma_global_and_its_changes() {
-    let Some(recording) = lines(RECORDING) else {
+async fn zone_syncs_resources_and_changes_from_kuma_global() {
+    let Some(recording) = load_recording(RECORDING) else {
         return;
     };
     let (site, global, zone) = start(&recording).await;
-    zone.has("meshgateways", &GATEWAYS).await;
-    zone.has("meshgatewayroutes", &[ROUTE]).await;
+    zone.wait_for_resources("meshgateways", &GATEWAYS).await;
+    zone.wait_for_resources("meshgatewayroutes", &[ROUTE]).await;
     let gateways = zone.list("meshgateways").await.unwrap();
     for (gateway, name) in gateways.iter().zip(["edge-gateway-west", "edge-gateway"]) {
         assert_eq!(gateway["labels"]["kuma.io/origin"], "global");
         assert_eq!(gateway["labels"]["kuma.io/display-name"], name);
     }
     global
-        .until("everything is acknowledged", |state| {
+        .wait_for("all responses are acknowledged", |state| {
             all_acknowledged(state, &[])
         })
         .await;
     {
         let state = global.state();
-        spoken_as_a_zone(&state, &recording);
+        assert_kuma_compatible(&state, &recording);
     }
 
-    // The recorded changes of a route: created, changed, removed.
-    let of_route = |event: &&Value| event["t"].as_f64() > Some(120.0);
+    // Replay the recorded changes, which create, update and delete a route.
+    let is_after_initial_sync = |event: &&Value| event["t"].as_f64() > Some(120.0);
     let changes: Vec<DeltaDiscoveryResponse> =
         messages(&recording, "GlobalToZoneSync", "server->client")
-            .filter(of_route)
+            .filter(is_after_initial_sync)
             .map(message)
             .filter(|change: &DeltaDiscoveryResponse| change.type_url == "MeshGatewayRoute")
             .collect();
@@ -97,21 +99,22 @@ async fn a_zone_follows_a_kuma_global_and_its_changes() {
         .trim_end_matches(".default")
         .to_owned();
     global.push(create);
-    zone.has("meshgatewayroutes", &[ROUTE, &demo]).await;
+    zone.wait_for_resources("meshgatewayroutes", &[ROUTE, &demo])
+        .await;
     let before = zone.list("meshgatewayroutes").await.unwrap();
     global.push(change);
-    wait_until("the change arrives", DEADLINE, || async {
-        let now = zone.list("meshgatewayroutes").await?;
-        (now != before)
+    wait_until("the zone receives the update", DEADLINE, || async {
+        let current = zone.list("meshgatewayroutes").await?;
+        (current != before)
             .then_some(())
-            .ok_or_else(|| format!("{now:?}"))
+            .ok_or_else(|| format!("{current:?}"))
     })
     .await
     .unwrap();
     global.push(remove);
-    zone.has("meshgatewayroutes", &[ROUTE]).await;
+    zone.wait_for_resources("meshgatewayroutes", &[ROUTE]).await;
     global
-        .until("the changes are acknowledged", |state| {
+        .wait_for("the changes are acknowledged", |state| {
             all_acknowledged(state, &[])
         })
         .await;
@@ -119,11 +122,12 @@ async fn a_zone_follows_a_kuma_global_and_its_changes() {
     site.stop().await;
 }
 
-/// Headers, nodes, subscriptions and acknowledgements of the zone's first stream are what a Kuma global reads.
-fn spoken_as_a_zone(state: &State, recording: &[Value]) {
-    let down = state.down().unwrap();
+/// Asserts that the headers, node, subscriptions and ACKs on the zone's first stream are what Kuma
+/// expects.
+fn assert_kuma_compatible(state: &State, recording: &[Value]) {
+    let stream = state.latest_stream().unwrap();
     let header = |name: &str| -> Vec<&str> {
-        let values = down.headers.get_all(name).iter();
+        let values = stream.headers.get_all(name).iter();
         values.map(|value| value.to_str().unwrap()).collect()
     };
     assert_eq!(header("client-id"), [ZONE]);
@@ -133,79 +137,86 @@ fn spoken_as_a_zone(state: &State, recording: &[Value]) {
     assert!(features.contains(&"hash-suffix"), "{features:?}");
     assert!(
         !features.contains(&"zone-ping-health"),
-        "this zone calls no HealthCheck: a global that believed so would drop it"
+        "the zone never calls HealthCheck, so advertising this feature would get it disconnected"
     );
-    let asked: Vec<_> = down
+    let subscriptions: Vec<_> = stream
         .requests
         .iter()
         .filter(|request| request.response_nonce.is_empty())
         .collect();
-    let types: BTreeSet<&str> = asked
+    let types: BTreeSet<&str> = subscriptions
         .iter()
         .map(|request| request.type_url.as_str())
         .collect();
-    assert_eq!(types.len(), asked.len(), "each type once");
-    let kumas: BTreeSet<&str> = messages(recording, "GlobalToZoneSync", "client->server")
+    assert_eq!(
+        types.len(),
+        subscriptions.len(),
+        "each type must be subscribed once"
+    );
+    let kuma_types: BTreeSet<&str> = messages(recording, "GlobalToZoneSync", "client->server")
         .map(|event| text(&event["decoded"], "typeUrl"))
         .collect();
-    let news: Vec<_> = types.difference(&kumas).collect();
+    let extra_types: Vec<_> = types.difference(&kuma_types).collect();
     assert_eq!(
-        news,
+        extra_types,
         [&"torii.Progress"],
-        "a Kuma zone asks for everything else too"
+        "all other types must also be requested by a Kuma zone"
     );
-    for request in &asked {
+    for request in &subscriptions {
         assert_eq!(request.resource_names_subscribe, ["*"]);
         assert!(request.initial_resource_versions.is_empty());
     }
-    assert!(asked[0].node.as_ref().unwrap().metadata.is_some());
-    for request in &down.requests {
+    assert!(subscriptions[0].node.as_ref().unwrap().metadata.is_some());
+    for request in &stream.requests {
         assert_eq!(request.node.as_ref().unwrap().id, ZONE);
         assert!(request.error_detail.is_none(), "{:?}", request.error_detail);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_kuma_global_that_lost_its_gateways_is_held_until_an_operator_accepts_it() {
-    let Some(recording) = lines(RECORDING) else {
+async fn deleting_all_gateways_from_kuma_global_requires_approval() {
+    let Some(recording) = load_recording(RECORDING) else {
         return;
     };
     let (site, global, zone) = start(&recording).await;
-    zone.has("meshgateways", &GATEWAYS).await;
-    global.lose("MeshGateway");
+    zone.wait_for_resources("meshgateways", &GATEWAYS).await;
+    global.clear_resources("MeshGateway");
     global.end(Some(Status::unavailable("the global restarts")));
-    wait_until("status shows what is held", DEADLINE, || async {
-        let guard = zone.status().await?.zones[0].guard.clone();
-        let told = guard.contains("MeshGateway") && guard.contains("accept-global");
-        told.then_some(()).ok_or(guard)
+    wait_until("status reports the pending approval", DEADLINE, || async {
+        let reason = zone.status().await?.zones[0].fence_reason.clone();
+        let is_reported = reason.contains("MeshGateway") && reason.contains("accept-global");
+        is_reported.then_some(()).ok_or(reason)
     })
     .await
     .unwrap();
     {
         let state = global.state();
-        assert_eq!(state.downs.len(), 2);
-        let down = state.down().unwrap();
-        assert!(down.first("MeshGateway").unwrap().resources.is_empty());
-        let answered = down
+        assert_eq!(state.global_to_zone.len(), 2);
+        let stream = state.latest_stream().unwrap();
+        assert!(stream.first("MeshGateway").unwrap().resources.is_empty());
+        let ack = stream
             .requests
             .iter()
             .find(|request| !request.response_nonce.is_empty());
-        assert!(answered.is_none(), "the whole set is held: {answered:?}");
+        assert!(
+            ack.is_none(),
+            "no part of a pending sync may be acknowledged: {ack:?}"
+        );
     }
-    zone.has("meshgateways", &GATEWAYS).await;
-    zone.has("meshgatewayroutes", &[ROUTE]).await;
+    zone.wait_for_resources("meshgateways", &GATEWAYS).await;
+    zone.wait_for_resources("meshgatewayroutes", &[ROUTE]).await;
 
     zone.torii(&["zone", "accept-global"], "").await;
-    zone.has("meshgateways", &[]).await;
-    zone.has("meshgatewayroutes", &[ROUTE]).await;
+    zone.wait_for_resources("meshgateways", &[]).await;
+    zone.wait_for_resources("meshgatewayroutes", &[ROUTE]).await;
     global
-        .until("the empty set is acknowledged", |state| {
+        .wait_for("the empty response is acknowledged", |state| {
             all_acknowledged(state, &[])
         })
         .await;
-    wait_until("status is clean again", DEADLINE, || async {
-        let guard = zone.status().await?.zones[0].guard.clone();
-        guard.is_empty().then_some(()).ok_or(guard)
+    wait_until("the fence reason is cleared", DEADLINE, || async {
+        let reason = zone.status().await?.zones[0].fence_reason.clone();
+        reason.is_empty().then_some(()).ok_or(reason)
     })
     .await
     .unwrap();
@@ -214,49 +225,50 @@ async fn a_kuma_global_that_lost_its_gateways_is_held_until_an_operator_accepts_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_zone_comes_back_however_a_kuma_global_ends_its_stream() {
-    let Some(recording) = lines(RECORDING) else {
+async fn zone_reconnects_after_any_kuma_stream_close_status() {
+    let Some(recording) = load_recording(RECORDING) else {
         return;
     };
     let (site, global, zone) = start(&recording).await;
-    // Kuma ends streams with OK too, e.g. when it shuts down; an old one does not know the service.
-    let ends = [
+    // Kuma also closes streams with OK, for example on shutdown. Old versions do not implement the
+    // service.
+    let close_statuses = [
         None,
         Some(Status::unavailable("draining")),
         Some(Status::unimplemented("unknown service")),
         Some(Status::internal("nack")),
     ];
-    for (number, end) in ends.into_iter().enumerate() {
-        let streams = number + 1;
+    for (index, status) in close_statuses.into_iter().enumerate() {
+        let streams = index + 1;
         global
-            .until("the zone follows", |state| {
-                (state.downs.len() == streams)
+            .wait_for("the zone is synced", |state| {
+                (state.global_to_zone.len() == streams)
                     .then_some(())
-                    .ok_or_else(|| format!("{} streams", state.downs.len()))?;
+                    .ok_or_else(|| format!("{} streams", state.global_to_zone.len()))?;
                 all_acknowledged(state, &[])
             })
             .await;
-        global.end(end);
+        global.end(status);
     }
     global
-        .until("the zone follows again", |state| {
+        .wait_for("the zone is synced again", |state| {
             all_acknowledged(state, &[])
         })
         .await;
-    wait_until("status says so", DEADLINE, || async {
+    wait_until("status reports the zone as connected", DEADLINE, || async {
         let zone = zone.status().await?.zones[0].clone();
-        (zone.connected == Some(true) && zone.guard.is_empty())
+        (zone.connected == Some(true) && zone.fence_reason.is_empty())
             .then_some(())
             .ok_or_else(|| format!("{zone:?}"))
     })
     .await
     .unwrap();
-    zone.has("meshgateways", &GATEWAYS).await;
+    zone.wait_for_resources("meshgateways", &GATEWAYS).await;
     drop(zone);
     site.stop().await;
 }
 
-/// The recorded Dataplanes, by display name, as the real zone sent them.
+/// Returns the Dataplanes that the recorded Kuma zone sent, by display name.
 fn dataplanes(recording: &[Value]) -> BTreeMap<String, (Resource, KumaResource)> {
     messages(recording, "ZoneToGlobalSync", "client->server")
         .map(message::<DeltaDiscoveryResponse>)
@@ -272,7 +284,7 @@ fn dataplanes(recording: &[Value]) -> BTreeMap<String, (Resource, KumaResource)>
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_kuma_global_gets_the_zones_dataplanes_under_kumas_names_and_labels() {
+async fn zone_sends_dataplanes_with_kuma_names_and_labels() {
     const BLUE: &str = "
 type: Dataplane
 mesh: default
@@ -285,14 +297,14 @@ networking:
         kuma.io/service: blue
         kuma.io/protocol: http
 ";
-    let Some(recording) = lines(RECORDING) else {
+    let Some(recording) = load_recording(RECORDING) else {
         return;
     };
     let (site, global, zone) = start(&recording).await;
-    zone.has("meshgateways", &GATEWAYS).await;
+    zone.wait_for_resources("meshgateways", &GATEWAYS).await;
     zone.torii(&["apply", "-f", "-"], BLUE).await;
-    let offered = |state: &State| {
-        let responses = state.ups.iter().flat_map(|up| &up.responses);
+    let sent_dataplanes = |state: &State| {
+        let responses = state.zone_to_global.iter().flat_map(|up| &up.responses);
         let dataplanes: Vec<_> = responses
             .filter(|response| response.type_url == "Dataplane")
             .cloned()
@@ -300,8 +312,8 @@ networking:
         Ok::<_, String>(dataplanes)
     };
     let (name, response) = global
-        .until("the Dataplane is offered", |state| {
-            let responses = offered(state)?;
+        .wait_for("the zone sends the Dataplane", |state| {
+            let responses = sent_dataplanes(state)?;
             let found = responses.iter().find_map(|response| {
                 let resource = response.resources.first()?;
                 Some((resource.name.clone(), response.clone()))
@@ -309,21 +321,21 @@ networking:
             found.ok_or_else(|| format!("{responses:?}"))
         })
         .await;
-    let (recorded, kumas) = &dataplanes(&recording)["blue-east"];
+    let (recorded, kuma) = &dataplanes(&recording)["blue-east"];
     assert_eq!(name, recorded.name);
     assert_eq!(response.control_plane.unwrap().identifier, ZONE);
     assert!(
         response.system_version_info.is_empty(),
-        "marks are for Torii peers"
+        "checkpoints must be sent only to Torii peers"
     );
     let any = response.resources[0].resource.as_ref().unwrap();
     assert_eq!(any.type_url, recorded.resource.as_ref().unwrap().type_url);
-    let ours = KumaResource::decode(any.value.as_slice()).unwrap();
-    let (ours_meta, kumas_meta) = (ours.meta.clone().unwrap(), kumas.meta.clone().unwrap());
-    assert_eq!(ours_meta.name, kumas_meta.name);
-    assert_eq!(ours_meta.mesh, kumas_meta.mesh);
-    assert_eq!(ours_meta.labels, kumas_meta.labels);
-    assert!(ours_meta.version.is_empty());
+    let torii = KumaResource::decode(any.value.as_slice()).unwrap();
+    let (torii_meta, kuma_meta) = (torii.meta.clone().unwrap(), kuma.meta.clone().unwrap());
+    assert_eq!(torii_meta.name, kuma_meta.name);
+    assert_eq!(torii_meta.mesh, kuma_meta.mesh);
+    assert_eq!(torii_meta.labels, kuma_meta.labels);
+    assert!(torii_meta.version.is_empty());
     let spec = |body: &KumaResource| {
         let any = body.spec.clone().unwrap();
         (
@@ -331,12 +343,12 @@ networking:
             Dataplane::decode(any.value.as_slice()).unwrap(),
         )
     };
-    assert_eq!(spec(&ours), spec(kumas));
+    assert_eq!(spec(&torii), spec(kuma));
 
     zone.torii(&["delete", "dataplane", "blue-east"], "").await;
     global
-        .until("its removal is told", |state| {
-            let responses = offered(state)?;
+        .wait_for("the zone sends the deletion", |state| {
+            let responses = sent_dataplanes(state)?;
             let removed = responses
                 .iter()
                 .any(|response| response.removed_resources == [name.clone()]);
@@ -350,14 +362,14 @@ networking:
         let subscribed: BTreeSet<&str> = messages(&recording, "ZoneToGlobalSync", "server->client")
             .map(|event| text(&event["decoded"], "typeUrl"))
             .collect();
-        let answered: BTreeSet<&str> = state.ups[0]
+        let ack: BTreeSet<&str> = state.zone_to_global[0]
             .responses
             .iter()
             .map(|response| response.type_url.as_str())
             .collect();
         assert_eq!(
-            answered, subscribed,
-            "each subscription is answered, kinds that we do not have too"
+            ack, subscribed,
+            "every subscription must get a response, including unsupported kinds"
         );
     }
     drop(zone);

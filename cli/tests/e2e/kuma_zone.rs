@@ -1,4 +1,5 @@
-//! The recorded first contact of a real Kuma 2.13.9 zone, replayed against a running Torii global.
+//! Replays the recorded first connection of a Kuma 2.13.9 zone against a running Torii global
+//! control plane.
 
 mod ingress;
 
@@ -25,15 +26,17 @@ use torii_resource::registry;
 use crate::{DEADLINE, without_envoy};
 
 const ZONE: &str = "east";
-const WRAPPER: &str = "type.googleapis.com/kuma.mesh.v1alpha1.KumaResource";
+const WRAPPER_TYPE_URL: &str = "type.googleapis.com/kuma.mesh.v1alpha1.KumaResource";
 
-/// The recorded subscriptions, if this machine has the recordings.
+/// Returns the recorded subscriptions, or `None` if the recordings are not available.
 fn subscriptions() -> Option<Vec<DeltaDiscoveryRequest>> {
     let shared = torii_testing::shared()?;
-    Some(read(&shared.join("recordings/kds/first-join.jsonl")))
+    Some(read_subscriptions(
+        &shared.join("recordings/kds/first-join.jsonl"),
+    ))
 }
 
-fn read(file: &Path) -> Vec<DeltaDiscoveryRequest> {
+fn read_subscriptions(file: &Path) -> Vec<DeltaDiscoveryRequest> {
     let text = std::fs::read_to_string(file).unwrap();
     let mut seen = BTreeSet::new();
     text.lines()
@@ -57,14 +60,14 @@ fn read(file: &Path) -> Vec<DeltaDiscoveryRequest> {
                 .unwrap();
             DeltaDiscoveryRequest::decode(raw.as_slice()).unwrap()
         })
-        // The recorder cut the connection more than once: the first subscription of each type is enough.
+        // The recording spans several reconnects. Keep only the first subscription of each type.
         .filter(|request| {
             request.response_nonce.is_empty() && seen.insert(request.type_url.clone())
         })
         .collect()
 }
 
-/// A connection of the zone to the global.
+/// Opens a KDS connection to the global control plane.
 async fn client(site: &Playground) -> KDSSyncServiceClient<Channel> {
     let node = site.layout().node_address(0);
     let tls = ClientTlsConfig::new()
@@ -75,15 +78,15 @@ async fn client(site: &Playground) -> KDSSyncServiceClient<Channel> {
     let endpoint =
         Endpoint::from_shared(format!("https://{}", SocketAddr::from((node, 5685)))).unwrap();
     let channel = endpoint.tls_config(tls).unwrap().connect().await.unwrap();
-    // As a zone does: gzip both ways.
+    // Kuma zones use gzip in both directions.
     KDSSyncServiceClient::new(channel)
         .send_compressed(CompressionEncoding::Gzip)
         .accept_compressed(CompressionEncoding::Gzip)
 }
 
-/// A call with the headers of the recorded zone.
-fn request<T>(sent: mpsc::Receiver<T>) -> Request<ReceiverStream<T>> {
-    let mut request = Request::new(ReceiverStream::new(sent));
+/// Builds a streaming request with the recorded zone's headers.
+fn request<T>(outgoing: mpsc::Receiver<T>) -> Request<ReceiverStream<T>> {
+    let mut request = Request::new(ReceiverStream::new(outgoing));
     let metadata = request.metadata_mut();
     metadata.insert("client-id", ZONE.parse().unwrap());
     metadata.insert("kds-version", "v3".parse().unwrap());
@@ -93,90 +96,90 @@ fn request<T>(sent: mpsc::Receiver<T>) -> Request<ReceiverStream<T>> {
     request
 }
 
-/// Meta of a resource that the global has sent, and the type and the bytes of its spec.
-fn opened(resource: &Resource) -> (kuma_resource::Meta, String, Vec<u8>) {
+/// Decodes a KDS resource into its metadata, spec type URL and spec bytes.
+fn decode_resource(resource: &Resource) -> (kuma_resource::Meta, String, Vec<u8>) {
     let any = resource.resource.as_ref().unwrap();
-    assert_eq!(any.type_url, WRAPPER);
+    assert_eq!(any.type_url, WRAPPER_TYPE_URL);
     let body = KumaResource::decode(any.value.as_slice()).unwrap();
     let spec = body.spec.unwrap();
     (body.meta.unwrap(), spec.type_url, spec.value)
 }
 
-/// A stream of the recorded zone, with everything subscribed.
-struct Zone {
+/// The zone side of a global-to-zone stream.
+struct FakeKumaZone {
     requests: mpsc::Sender<DeltaDiscoveryRequest>,
-    answers: Streaming<DeltaDiscoveryResponse>,
+    responses: Streaming<DeltaDiscoveryResponse>,
 }
 
-impl Zone {
+impl FakeKumaZone {
     async fn join(site: &Playground, subscriptions: &[DeltaDiscoveryRequest]) -> Self {
-        // As a zone does: everything is subscribed before anything is read.
-        let (requests, sent) = mpsc::channel(128);
+        // Like a Kuma zone, send all subscriptions before reading any response.
+        let (requests, outgoing) = mpsc::channel(128);
         for subscription in subscriptions {
             requests.send(subscription.clone()).await.unwrap();
         }
-        let answer = client(site)
+        let response = client(site)
             .await
-            .global_to_zone_sync(request(sent))
+            .global_to_zone_sync(request(outgoing))
             .await
             .unwrap();
         Self {
             requests,
-            answers: answer.into_inner(),
+            responses: response.into_inner(),
         }
     }
 
-    /// The next response, which the zone acknowledges.
-    async fn next(&mut self, wanted: &str) -> DeltaDiscoveryResponse {
-        let answer = tokio::time::timeout(DEADLINE, self.answers.message())
+    /// Returns the next response after validating and acknowledging it.
+    async fn next(&mut self, description: &str) -> DeltaDiscoveryResponse {
+        let response = tokio::time::timeout(DEADLINE, self.responses.message())
             .await
-            .unwrap_or_else(|_| panic!("never answered: {wanted}"))
+            .unwrap_or_else(|_| panic!("timed out waiting for {description}"))
             .unwrap()
             .unwrap();
-        acceptable(&answer);
-        let acknowledgement = DeltaDiscoveryRequest {
+        assert_valid_for_kuma(&response);
+        let ack = DeltaDiscoveryRequest {
             node: Some(Node {
                 id: ZONE.to_owned(),
                 ..Node::default()
             }),
-            type_url: answer.type_url.clone(),
-            response_nonce: answer.nonce.clone(),
+            type_url: response.type_url.clone(),
+            response_nonce: response.nonce.clone(),
             ..DeltaDiscoveryRequest::default()
         };
-        self.requests.send(acknowledgement).await.unwrap();
-        answer
+        self.requests.send(ack).await.unwrap();
+        response
     }
 
-    /// The next response of a type; those of others are passed over.
+    /// Returns the next response of type `kind`, skipping all others.
     async fn next_of(&mut self, kind: &str) -> DeltaDiscoveryResponse {
         loop {
-            let answer = self.next(kind).await;
-            if answer.type_url == kind {
-                return answer;
+            let response = self.next(kind).await;
+            if response.type_url == kind {
+                return response;
             }
         }
     }
 
-    /// The first answers, by type, until each of these types has one; no other type may be answered.
-    async fn first(&mut self, types: &BTreeSet<String>) -> Vec<DeltaDiscoveryResponse> {
-        let mut unanswered = types.clone();
+    /// Returns the initial response for each of `types`. Panics on a response of any other type.
+    async fn initial_responses(&mut self, types: &BTreeSet<String>) -> Vec<DeltaDiscoveryResponse> {
+        let mut pending = types.clone();
         let mut nonces = BTreeSet::new();
-        let mut answers = Vec::new();
-        while !unanswered.is_empty() {
-            let answer = self.next(&format!("{unanswered:?}")).await;
-            assert!(nonces.insert(answer.nonce.clone()), "a nonce twice");
+        let mut responses = Vec::new();
+        while !pending.is_empty() {
+            let response = self.next(&format!("{pending:?}")).await;
+            assert!(nonces.insert(response.nonce.clone()), "duplicate nonce");
             assert!(
-                unanswered.remove(&answer.type_url),
-                "{} is answered twice, or is not to be answered",
-                answer.type_url
+                pending.remove(&response.type_url),
+                "duplicate or unexpected response for {}",
+                response.type_url
             );
-            answers.push(answer);
+            responses.push(response);
         }
-        answers
+        responses
     }
 }
 
-const TIMEOUT: &str = "type: MeshTimeout
+const MESH_TIMEOUT: &str = "type: MeshTimeout
 mesh: default
 name: slow
 spec:
@@ -184,11 +187,11 @@ spec:
   to: [{targetRef: {kind: Mesh}, default: {idleTimeout: 1h, tomorrow: [1.50]}}]
 ";
 
-/// A zone that comes from a Kuma global has policies that nobody brought here, and an empty set would delete them: who was
-/// denied would get in (M1). So kinds that Torii carries are answered when it has had any, and unknown ones never.
+/// A zone that migrates from a Kuma global control plane may have policies that were not imported.
+/// An empty response would delete them and could allow denied traffic. Torii therefore responds for
+/// an opaque kind only after it has stored a resource of that kind, and never for unknown kinds.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_recorded_kuma_zone_gets_answers_that_it_would_accept_and_keeps_what_nobody_brought_here()
-{
+async fn kuma_zone_gets_valid_responses_and_keeps_unimported_policies() {
     let Some(subscriptions) = subscriptions() else {
         return;
     };
@@ -200,19 +203,25 @@ async fn a_recorded_kuma_zone_gets_answers_that_it_would_accept_and_keeps_what_n
         .await
         .unwrap();
 
-    let rendered =
-        |name: &String| registry::by_name(name).is_some_and(|kind| !kind.descriptor.is_carried());
-    let all = subscriptions.iter().map(|request| request.type_url.clone());
-    let mut answered: BTreeSet<String> = all.filter(rendered).collect();
-    assert!(answered.contains("TrafficPermission") && !answered.contains("MeshTrafficPermission"));
-    let mut zone = Zone::join(&site, &subscriptions).await;
-    zone.first(&answered).await;
+    let is_rendered =
+        |name: &String| registry::by_name(name).is_some_and(|kind| !kind.descriptor.is_opaque());
+    let types = subscriptions.iter().map(|request| request.type_url.clone());
+    let mut expected_types: BTreeSet<String> = types.filter(is_rendered).collect();
+    assert!(
+        expected_types.contains("TrafficPermission")
+            && !expected_types.contains("MeshTrafficPermission")
+    );
+    let mut zone = FakeKumaZone::join(&site, &subscriptions).await;
+    zone.initial_responses(&expected_types).await;
 
-    let said = site.torii(&["apply", "-f", "-"], TIMEOUT).await.unwrap();
-    assert!(said.contains("MeshTimeout"), "{said}");
-    let answer = zone.next("MeshTimeout").await;
-    assert_eq!(answer.type_url, "MeshTimeout");
-    let (_, _, spec) = opened(&answer.resources[0]);
+    let output = site
+        .torii(&["apply", "-f", "-"], MESH_TIMEOUT)
+        .await
+        .unwrap();
+    assert!(output.contains("MeshTimeout"), "{output}");
+    let response = zone.next("MeshTimeout").await;
+    assert_eq!(response.type_url, "MeshTimeout");
+    let (_, _, spec) = decode_resource(&response.resources[0]);
     assert_eq!(
         String::from_utf8(spec).unwrap(),
         r#"{"targetRef":{"kind":"Mesh"},"to":[{"targetRef":{"kind":"Mesh"},"default":{"idleTimeout":"1h","tomorrow":[1.5]}}]}"#
@@ -220,75 +229,81 @@ async fn a_recorded_kuma_zone_gets_answers_that_it_would_accept_and_keeps_what_n
     site.torii(&["delete", "meshtimeout", "slow"], "")
         .await
         .unwrap();
-    let gone = zone.next("the removal").await;
-    assert_eq!(gone.removed_resources.len(), 1, "{gone:?}");
-    services_come_and_go(&site, &mut zone).await;
+    let removal = zone.next("the removal").await;
+    assert_eq!(removal.removed_resources.len(), 1, "{removal:?}");
+    check_service_insight(&site, &mut zone).await;
     drop(zone);
 
-    // Whoever was away meanwhile hears of the removal too: from now on "none" is what the global means.
-    answered.insert("MeshTimeout".to_owned());
-    let mut zone = Zone::join(&site, &subscriptions).await;
-    let answers = zone.first(&answered).await;
-    let timeouts = answers
+    // A zone that was disconnected must also see the deletion, so the kind now gets an empty
+    // response.
+    expected_types.insert("MeshTimeout".to_owned());
+    let mut zone = FakeKumaZone::join(&site, &subscriptions).await;
+    let responses = zone.initial_responses(&expected_types).await;
+    let timeouts = responses
         .iter()
-        .find(|answer| answer.type_url == "MeshTimeout");
+        .find(|response| response.type_url == "MeshTimeout");
     assert!(timeouts.unwrap().resources.is_empty());
     site.stop().await;
 }
 
-/// A Kuma zone speaks TLS to no service of a PERMISSIVE mesh that its ServiceInsight lacks, and the global makes that (kds §6.3).
-async fn services_come_and_go(site: &Playground, zone: &mut Zone) {
+/// In a PERMISSIVE mesh, a Kuma zone uses TLS only for services listed in the ServiceInsight, which
+/// the global control plane generates (kds §6.3).
+async fn check_service_insight(site: &Playground, zone: &mut FakeKumaZone) {
     const EXTERNAL: &str = "{type: ExternalService, mesh: default, name: bank, tags: {kuma.io/service: payments}, networking: \
         {address: '192.0.2.1:443'}}";
     site.apply(EXTERNAL).await.unwrap();
-    let answer = zone.next_of("ServiceInsight").await;
-    let [insight] = answer.resources.as_slice() else {
-        panic!("{answer:?}");
+    let response = zone.next_of("ServiceInsight").await;
+    let [insight] = response.resources.as_slice() else {
+        panic!("{response:?}");
     };
-    let (meta, type_url, spec) = opened(insight);
+    let (meta, type_url, spec) = decode_resource(insight);
     assert!(meta.name.starts_with("all-services-default"), "{meta:?}");
     assert_eq!(meta.mesh, "default");
     assert!(type_url.ends_with(".ServiceInsight"), "{type_url}");
     assert!(String::from_utf8_lossy(&spec).contains("payments"));
 
-    let words = ["delete", "externalservice", "bank"];
-    site.torii(&words, "").await.unwrap();
-    let gone = zone.next_of("ServiceInsight").await;
-    assert_eq!(gone.removed_resources, [insight.name.as_str()]);
+    let delete = ["delete", "externalservice", "bank"];
+    site.torii(&delete, "").await.unwrap();
+    let removal = zone.next_of("ServiceInsight").await;
+    assert_eq!(removal.removed_resources, [insight.name.as_str()]);
 }
 
-/// Checks a response for all that a Kuma zone demands, or it drops the connection for ever (kds §1.5, §4.6, §11.1).
-fn acceptable(answer: &DeltaDiscoveryResponse) {
-    assert_eq!(answer.control_plane.as_ref().unwrap().identifier, "global");
+/// Asserts that a response meets Kuma's requirements. Otherwise a Kuma zone would keep dropping the
+/// connection (kds §1.5, §4.6, §11.1).
+fn assert_valid_for_kuma(response: &DeltaDiscoveryResponse) {
+    assert_eq!(
+        response.control_plane.as_ref().unwrap().identifier,
+        "global"
+    );
     assert!(
-        answer.system_version_info.is_empty(),
-        "marks are for Torii peers"
+        response.system_version_info.is_empty(),
+        "checkpoints must be sent only to Torii peers"
     );
     let mut names = Vec::new();
-    for resource in &answer.resources {
-        let (meta, type_url, _) = opened(resource);
+    for resource in &response.resources {
+        let (meta, type_url, _) = decode_resource(resource);
         assert_eq!(
             meta.labels.get("kuma.io/origin").map(String::as_str),
             Some("global")
         );
         assert!(meta.version.is_empty());
-        let json = answer.type_url == "MeshTimeout";
+        let json = response.type_url == "MeshTimeout";
         assert_eq!(type_url.is_empty(), json);
         assert!(json || type_url.starts_with("type.googleapis.com/kuma."));
         names.push(meta.name);
     }
-    match answer.type_url.as_str() {
+    match response.type_url.as_str() {
         "Mesh" => assert_eq!(names, ["default"]),
         "MeshGateway" => assert_eq!(
             names,
             ["edge-gateway-x7d7z4729b7688d4"],
-            "hashed as Kuma does"
+            "the name must be hashed as in Kuma"
         ),
         "Config" => assert_eq!(names, ["kuma-cluster-id"]),
         "GlobalSecret" => assert_eq!(
             names,
             ["zone-token-signing-public-key-1"],
-            "no private key leaves"
+            "the private key must not be sent"
         ),
         "Secret" => assert_eq!(names, ["dataplane-token-signing-key-default-1"]),
         _ => {}

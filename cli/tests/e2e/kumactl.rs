@@ -1,6 +1,7 @@
-//! Exchanges that a real kumactl 2.13.9 had with its Kuma global, over the wire with a running Torii global.
+//! Replays recorded HTTP exchanges of kumactl 2.13.9 against a running Torii global control plane.
 //!
-//! `torii-api` replays nearly all of them in process and compares whole documents; here it is status and shape.
+//! `torii-api` replays nearly all of them in process and compares entire documents. These tests
+//! check status codes and document shape over the network.
 
 use std::collections::BTreeSet;
 
@@ -10,21 +11,22 @@ use serde_json::Value;
 use torii_local::Playground;
 use torii_resource::{Access, registry};
 
-use crate::https::{Answer, Https, operator};
-use crate::recorded::{lines, text};
+use crate::https::{HttpsClient, HttpsResponse, admin_client};
+use crate::recorded::{load_recording, text};
 use crate::without_envoy;
 
-/// A global with one connected zone, and the client of its operator.
-async fn global() -> (Playground, Https) {
+/// Starts a global control plane with one connected zone, and returns an admin client for it.
+async fn start_global() -> (Playground, HttpsClient) {
     let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let client = operator(&site).await;
+    let client = admin_client(&site).await;
     (site, client)
 }
 
-/// Whether the exchange was with the global and about something that we have.
-fn served(exchange: &Value) -> bool {
+/// Returns whether the exchange was with the global control plane and concerns a kind that Torii
+/// supports.
+fn is_supported(exchange: &Value) -> bool {
     let path = text(exchange, "path");
     let path = path.split('?').next().unwrap_or(path);
     let segments: Vec<_> = path.trim_matches('/').split('/').collect();
@@ -33,13 +35,13 @@ fn served(exchange: &Value) -> bool {
         ["meshes", _, kind, ..] | [kind, ..] => kind,
         [] => return false,
     };
-    let known =
+    let is_known_kind =
         || registry::by_plural(kind).is_some_and(|kind| kind.descriptor.access != Access::Internal);
-    exchange["to"] == "global" && (kind.is_empty() || known())
+    exchange["to"] == "global" && (kind.is_empty() || is_known_kind())
 }
 
-/// Sends a recorded request with its headers, and checks the status.
-async fn replay(client: &Https, exchange: &Value, place: &str) -> Answer {
+/// Sends a recorded request with its headers, and checks the response status and headers.
+async fn replay(client: &HttpsClient, exchange: &Value, label: &str) -> HttpsResponse {
     let headers: Vec<(&str, &str)> = exchange["request_headers"]
         .as_object()
         .unwrap()
@@ -52,19 +54,19 @@ async fn replay(client: &Https, exchange: &Value, place: &str) -> Answer {
         .collect();
     let body = exchange["request_body"].as_str();
     let (method, path) = (text(exchange, "method"), text(exchange, "path"));
-    let answer = client.send(method, path, &headers, body).await;
-    let what = format!("{place}: {method} {path}");
+    let response = client.send(method, path, &headers, body).await;
+    let context = format!("{label}: {method} {path}");
     assert_eq!(
-        u64::from(answer.status),
+        u64::from(response.status),
         exchange["status"].as_u64().unwrap(),
-        "{what}: {}",
-        answer.body
+        "{context}: {}",
+        response.body
     );
     let expected = text(&exchange["response_headers"], "Content-Type");
-    assert_eq!(answer.header("content-type"), expected, "{what}");
-    // It offers gzip, and would undo it; the recorded server never took it.
-    assert_eq!(answer.header("content-encoding"), "", "{what}");
-    answer
+    assert_eq!(response.header("content-type"), expected, "{context}");
+    // kumactl accepts gzip, but the recorded server never used it.
+    assert_eq!(response.header("content-encoding"), "", "{context}");
+    response
 }
 
 fn keys(document: &Value) -> BTreeSet<&str> {
@@ -72,60 +74,67 @@ fn keys(document: &Value) -> BTreeSet<&str> {
     fields.map(|(key, _)| key.as_str()).collect()
 }
 
-/// Every key of the recorded document is in ours, and in an item of a list what its namesake has.
-fn same_keys(recorded: &Value, ours: &Value, what: &str) {
-    let (expected, found) = (keys(recorded), keys(ours));
+/// Asserts that `actual` has the same keys as `recorded`. List items are matched by name and mesh
+/// and compared recursively.
+fn assert_same_keys(recorded: &Value, actual: &Value, context: &str) {
+    let (expected, found) = (keys(recorded), keys(actual));
     let missing: Vec<_> = expected.difference(&found).collect();
-    assert!(missing.is_empty(), "{what}: lacks {missing:?} in {ours}");
-    // What kumactl did not ask of its Kuma either would be news to it; only the index says more. It prints warnings.
-    let more = found.difference(&expected);
-    let more: Vec<_> = more.filter(|key| **key != "warnings").collect();
     assert!(
-        more.is_empty() || recorded.get("product").is_some(),
-        "{what}: has {more:?} more"
+        missing.is_empty(),
+        "{context}: keys {missing:?} are missing from {actual}"
+    );
+    // Extra keys are allowed only in the index, and for `warnings`, which kumactl prints.
+    let extra = found.difference(&expected);
+    let extra: Vec<_> = extra.filter(|key| **key != "warnings").collect();
+    assert!(
+        extra.is_empty() || recorded.get("product").is_some(),
+        "{context}: unexpected keys {extra:?}"
     );
     for item in recorded["items"].as_array().into_iter().flatten() {
-        let namesake = ours["items"]
+        let counterpart = actual["items"]
             .as_array()
             .unwrap()
             .iter()
-            .find(|own| own["name"] == item["name"] && own["mesh"] == item["mesh"]);
-        if let Some(own) = namesake {
-            same_keys(item, own, &format!("{what}: {}", item["name"]));
+            .find(|actual_item| {
+                actual_item["name"] == item["name"] && actual_item["mesh"] == item["mesh"]
+            });
+        if let Some(actual_item) = counterpart {
+            assert_same_keys(item, actual_item, &format!("{context}: {}", item["name"]));
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_recorded_kumactl_gets_the_statuses_and_fields_that_its_kuma_gave() {
+async fn kumactl_gets_same_statuses_and_fields_as_from_kuma() {
     let mut commands = Vec::new();
     for file in ["config", "apply", "get", "delete", "generate"] {
-        let Some(recorded) = lines(&format!("kumactl/{file}.jsonl")) else {
+        let Some(recorded) = load_recording(&format!("kumactl/{file}.jsonl")) else {
             return;
         };
         commands.extend(recorded.into_iter().map(|command| (file, command)));
     }
-    let (site, client) = global().await;
-    // What the recorded global had before: its own gateways and routes.
+    let (site, client) = start_global().await;
+    // Create the gateways and routes that existed before the recording started.
     for (_, command) in &commands {
         for exchange in command["http"].as_array().unwrap() {
             seed(&client, exchange).await;
         }
     }
     let mut replayed = 0;
-    for (number, (file, command)) in commands.iter().enumerate() {
-        // From here on the recorded caller has tokens that its own machine does not need: ours does.
+    for (index, (file, command)) in commands.iter().enumerate() {
+        // The remaining commands test tokens against a Kuma that does not require them from
+        // localhost. Torii always does.
         if command["argv"].to_string().contains("\"tok\"") {
             break;
         }
         for exchange in command["http"].as_array().unwrap() {
-            if !served(exchange) {
+            if !is_supported(exchange) {
                 continue;
             }
-            let place = format!("{file} {number}");
-            let answer = replay(&client, exchange, &place).await;
+            let label = format!("{file} {index}");
+            let response = replay(&client, exchange, &label).await;
             if let Ok(recorded) = serde_json::from_str::<Value>(text(exchange, "response_body")) {
-                same_keys(&recorded, &answer.json(), &place);
+                assert_same_keys(&recorded, &response.json(), &label);
             }
             replayed += 1;
         }
@@ -134,8 +143,8 @@ async fn a_recorded_kumactl_gets_the_statuses_and_fields_that_its_kuma_gave() {
     site.stop().await;
 }
 
-/// Writes the items of a recorded list that no recorded command wrote.
-async fn seed(client: &Https, exchange: &Value) {
+/// Creates the items of a recorded list response that no recorded command creates.
+async fn seed(client: &HttpsClient, exchange: &Value) {
     let kinds = ["meshgateways", "meshgatewayroutes"];
     let Some(kind) = kinds
         .into_iter()
@@ -151,31 +160,32 @@ async fn seed(client: &Https, exchange: &Value) {
         }
         let path = format!("/meshes/default/{kind}/{name}");
         let json = [("content-type", "application/json")];
-        let answer = client
+        let response = client
             .send("PUT", &path, &json, Some(&item.to_string()))
             .await;
         assert!(
-            [200, 201].contains(&answer.status),
+            [200, 201].contains(&response.status),
             "{path}: {}",
-            answer.body
+            response.body
         );
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_handshake_of_kumactl_finds_a_kuma() {
-    let Some(commands) = lines("kumactl/config.jsonl") else {
+async fn kumactl_handshake_identifies_product_as_kuma() {
+    let Some(commands) = load_recording("kumactl/config.jsonl") else {
         return;
     };
-    let (site, client) = global().await;
+    let (site, client) = start_global().await;
     let exchange = commands
         .iter()
         .flat_map(|command| command["http"].as_array().unwrap())
         .find(|exchange| exchange["to"] == "global")
         .unwrap();
-    let answer = replay(&client, exchange, "handshake").await;
-    let index = answer.json();
-    // What 2.13 reads, what 2.4 reads, and what it prints (control-plane-api §16.2).
+    let response = replay(&client, exchange, "handshake").await;
+    let index = response.json();
+    // kumactl 2.13 reads `product` and 2.4 reads `tagline`. It prints the other fields
+    // (control-plane-api §16.2).
     assert_eq!(
         (&index["product"], &index["tagline"]),
         (&"Kuma".into(), &"Kuma".into())
@@ -184,20 +194,20 @@ async fn the_handshake_of_kumactl_finds_a_kuma() {
         assert!(!text(&index, field).is_empty(), "{field}: {index}");
     }
     assert!(index["gui"].is_string());
-    // `control-planes add --auth-type tokens` asks without its token.
+    // `control-planes add --auth-type tokens` sends this request without a token.
     let address = (site.layout().node_address(0), 5682);
-    let nobody = Https::new(address, &site.layout().global_ca());
-    let greeting = nobody.send("GET", "/", &[], None).await;
-    assert_eq!(greeting.status, 200);
-    assert_eq!(text(&greeting.json(), "product"), "Kuma");
-    let refused = nobody.send("GET", "/meshes", &[], None).await;
-    assert_eq!(refused.status, 401);
-    assert!(text(&refused.json(), "detail").contains("torii generate user-token"));
+    let anonymous = HttpsClient::new(address, &site.layout().global_ca());
+    let anonymous_index = anonymous.send("GET", "/", &[], None).await;
+    assert_eq!(anonymous_index.status, 200);
+    assert_eq!(text(&anonymous_index.json(), "product"), "Kuma");
+    let rejected = anonymous.send("GET", "/meshes", &[], None).await;
+    assert_eq!(rejected.status, 401);
+    assert!(text(&rejected.json(), "detail").contains("torii generate user-token"));
     site.stop().await;
 }
 
-/// Header and claims of a token.
-fn claims(token: &str) -> (Value, Value) {
+/// Decodes the header and claims of a JWT.
+fn decode_token(token: &str) -> (Value, Value) {
     let part = |index: usize| {
         let part = token.trim().split('.').nth(index).unwrap();
         serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).unwrap()).unwrap()
@@ -206,42 +216,42 @@ fn claims(token: &str) -> (Value, Value) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tokens_for_kumactl_have_the_claims_of_kumas() {
-    let Some(commands) = lines("kumactl/generate.jsonl") else {
+async fn tokens_for_kumactl_have_same_claims_as_kuma_tokens() {
+    let Some(commands) = load_recording("kumactl/generate.jsonl") else {
         return;
     };
-    let (site, client) = global().await;
-    let mut made = 0;
+    let (site, client) = start_global().await;
+    let mut issued = 0;
     for command in &commands {
         for exchange in command["http"].as_array().unwrap() {
             let path = text(exchange, "path");
             if !path.starts_with("/tokens/") || exchange["to"] != "global" {
                 continue;
             }
-            let answer = replay(&client, exchange, path).await;
-            if answer.status != 200 {
-                same_keys(
+            let response = replay(&client, exchange, path).await;
+            if response.status != 200 {
+                assert_same_keys(
                     &serde_json::from_str(text(exchange, "response_body")).unwrap(),
-                    &answer.json(),
+                    &response.json(),
                     path,
                 );
                 continue;
             }
-            let (kuma, ours) = (
-                claims(text(exchange, "response_body")),
-                claims(&answer.body),
+            let (kuma, actual) = (
+                decode_token(text(exchange, "response_body")),
+                decode_token(&response.body),
             );
-            assert_eq!(keys(&kuma.0), keys(&ours.0), "{path}");
+            assert_eq!(keys(&kuma.0), keys(&actual.0), "{path}");
             for (name, value) in kuma.1.as_object().unwrap() {
-                // Times and the token's own id are of the run.
+                // Timestamps and the token ID differ on every run.
                 if !["exp", "nbf", "iat", "jti"].contains(&name.as_str()) {
-                    assert_eq!(Some(value), ours.1.get(name), "{path}: {name}");
+                    assert_eq!(Some(value), actual.1.get(name), "{path}: {name}");
                 }
             }
-            assert_eq!(keys(&kuma.1), keys(&ours.1), "{path}");
-            made += 1;
+            assert_eq!(keys(&kuma.1), keys(&actual.1), "{path}");
+            issued += 1;
         }
     }
-    assert!(made > 5, "only {made} tokens");
+    assert!(issued > 5, "only {issued} tokens were issued");
     site.stop().await;
 }

@@ -1,4 +1,4 @@
-//! The leader is killed while clients write: nothing that was acknowledged is missing afterwards.
+//! Kills the leader while clients write, and checks that no acknowledged write is lost.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,28 +29,28 @@ fn value_of(item: &Value) -> Option<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_acknowledged_is_missing_after_leaders_were_killed() {
+async fn acknowledged_writes_survive_leader_kills() {
     let site = Arc::new(Playground::start(without_envoy().zones(&[])).await.unwrap());
     let stop = Arc::new(AtomicBool::new(false));
     let writers: Vec<_> = (0..WRITERS)
         .map(|writer| {
             let (site, stop) = (Arc::clone(&site), Arc::clone(&stop));
-            tokio::spawn(async move { write(&site, writer, &stop).await })
+            tokio::spawn(async move { run_writer(&site, writer, &stop).await })
         })
         .collect();
     for _ in 0..KILLS {
         let leader = site.leader().await.unwrap();
-        // Let some writes through this leader first.
+        // Let this leader commit some writes first.
         let before = site.status().await.unwrap().revision;
-        wait_until("writes go on", DEADLINE, || async {
-            let now = site
+        wait_until("writes make progress", DEADLINE, || async {
+            let revision = site
                 .status()
                 .await
                 .map_err(|error| error.to_string())?
                 .revision;
-            (now > before + 20)
+            (revision > before + 20)
                 .then_some(())
-                .ok_or_else(|| format!("revision {now}"))
+                .ok_or_else(|| format!("revision {revision}"))
         })
         .await
         .unwrap();
@@ -85,21 +85,22 @@ async fn nothing_acknowledged_is_missing_after_leaders_were_killed() {
         let found = stored.get(&name).copied().unwrap_or_default();
         assert!(
             found >= value,
-            "{name}: {value} was acknowledged, {found} is stored"
+            "{name}: acknowledged value {value}, but found {found}"
         );
     }
     Arc::into_inner(site).unwrap().stop().await;
 }
 
-/// Writes names of its own, growing values, one after the other; returns the newest acknowledged value of each name.
-async fn write(site: &Playground, writer: usize, stop: &AtomicBool) -> BTreeMap<String, u64> {
+/// Writes increasing values to this writer's resources until stopped. Returns the last acknowledged
+/// value for each name.
+async fn run_writer(site: &Playground, writer: usize, stop: &AtomicBool) -> BTreeMap<String, u64> {
     let client = site.client().unwrap();
     let mut acknowledged = BTreeMap::new();
     let mut value = 0;
     while !stop.load(Ordering::Relaxed) {
         value += 1;
         let name = format!("w{writer}-{}", value % 50);
-        // An error is no acknowledgement, and an unknown outcome is not one either.
+        // Neither an error nor an unknown outcome counts as an acknowledgment.
         if client
             .apply(document(&name, value), |_, _| name.clone())
             .await

@@ -1,6 +1,7 @@
-//! Changes while a gateway is under load: routes, backends, certificates and policies, one a second.
+//! Changes a route, backend, certificate or policy every second while a gateway is under load.
 //!
-//! Every request is answered, and every answer is the old or the new one. `TORII_LOAD_SECONDS` says for how long (8).
+//! Every request must succeed and match either the old or the new configuration.
+//! `TORII_LOAD_SECONDS` sets the duration (default 8).
 
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -22,13 +23,13 @@ use torii_local::{HttpProbe, Playground, wait_until};
 use crate::{DEADLINE, binary, with_envoy};
 
 const HOST: &str = "foo.example.com";
-/// Connections with requests at 250 a second each.
+/// Number of keep-alive connections. Each sends 250 requests per second.
 const CONNECTIONS: usize = 4;
-const PERIOD: Duration = Duration::from_millis(4);
-/// Of new connections with TLS.
-const HANDSHAKES: Duration = Duration::from_millis(50);
-/// Answers after which every worker of Envoy has what the first one has.
-const SETTLED: usize = 100;
+const REQUEST_INTERVAL: Duration = Duration::from_millis(4);
+/// Interval between new TLS connections.
+const HANDSHAKE_INTERVAL: Duration = Duration::from_millis(50);
+/// Number of responses after which all Envoy workers are assumed to have the new configuration.
+const SETTLE_RESPONSES: usize = 100;
 
 const GATEWAY: &str = "
 type: MeshGateway
@@ -55,16 +56,16 @@ conf:
           - secret: shop
 ";
 
-/// Configuration that the gateway is to serve.
+/// The configuration that the gateway should serve.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct State {
     header: usize,
     backend: &'static str,
     certificate: usize,
-    seconds: u32,
+    timeout_seconds: u32,
 }
 
-/// Part of the state that changes.
+/// The part of the configuration to change.
 #[derive(Clone, Copy, Debug)]
 enum Change {
     Header,
@@ -86,7 +87,7 @@ impl State {
                 }
             }
             Change::Certificate => next.certificate = 1 - self.certificate,
-            Change::Policy => next.seconds = if self.seconds == 5 { 6 } else { 5 },
+            Change::Policy => next.timeout_seconds = if self.timeout_seconds == 5 { 6 } else { 5 },
         }
         next
     }
@@ -114,9 +115,10 @@ impl State {
         format!("{{type: Secret, mesh: default, name: shop, data: {data}}}\n")
     }
 
-    /// Timeout whose connect timeout is the clusters', so that these are changed and warm again.
+    /// Returns a Timeout policy. Changing its connect timeout modifies the clusters, which forces
+    /// them to warm again.
     fn timeout(&self) -> String {
-        let seconds = self.seconds;
+        let seconds = self.timeout_seconds;
         format!(
             "{{type: Timeout, mesh: default, name: load, sources: [{{match: {{kuma.io/service: '*'}}}}], destinations: \
              [{{match: {{kuma.io/service: '*'}}}}], conf: {{connectTimeout: {seconds}s, http: {{requestTimeout: \
@@ -125,20 +127,20 @@ impl State {
     }
 }
 
-/// States that clients may see, and what they saw.
+/// The states that clients may observe, and the clients' results.
 struct Shared {
     allowed: Mutex<[State; 2]>,
-    wrong: Mutex<Vec<String>>,
-    answers: AtomicUsize,
+    failures: Mutex<Vec<String>>,
+    responses: AtomicUsize,
     handshakes: AtomicUsize,
     stop: AtomicBool,
 }
 
 impl Shared {
-    fn judge(&self, seen: Result<(), String>, counter: &AtomicUsize) {
+    fn record(&self, result: Result<(), String>, counter: &AtomicUsize) {
         counter.fetch_add(1, Ordering::Relaxed);
-        if let Err(wrong) = seen {
-            self.wrong.lock().unwrap().push(wrong);
+        if let Err(failure) = result {
+            self.failures.lock().unwrap().push(failure);
         }
     }
 
@@ -146,92 +148,102 @@ impl Shared {
         *self.allowed.lock().unwrap() = states.map(State::clone);
     }
 
-    fn is_allowed(&self, fits: impl Fn(&State) -> bool) -> bool {
-        self.allowed.lock().unwrap().iter().any(fits)
+    fn is_allowed(&self, matches: impl Fn(&State) -> bool) -> bool {
+        self.allowed.lock().unwrap().iter().any(matches)
     }
 }
 
-/// Requests on one kept-alive connection.
-async fn requests(shared: Arc<Shared>, url: String) {
+/// Sends requests over one keep-alive connection.
+async fn run_http_client(shared: Arc<Shared>, url: String) {
     let probe = HttpProbe::new();
-    let mut pace = tokio::time::interval(PERIOD);
-    pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticker = tokio::time::interval(REQUEST_INTERVAL);
+    ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while !shared.stop.load(Ordering::Relaxed) {
-        pace.tick().await;
-        let seen = match probe.get(&url, Some(HOST)).await {
+        ticker.tick().await;
+        let result = match probe.get(&url, Some(HOST)).await {
             Err(error) => Err(error),
-            Ok(answer) => {
-                let header = answer.header("x-change");
-                let fits = shared.is_allowed(|state| {
-                    answer.status.as_u16() == 200
-                        && answer.body == state.backend
+            Ok(response) => {
+                let header = response.header("x-change");
+                let is_expected = shared.is_allowed(|state| {
+                    response.status.as_u16() == 200
+                        && response.body == state.backend
                         && header == state.header.to_string()
                 });
-                fits.then_some(()).ok_or_else(|| format!("{answer:?}"))
+                is_expected
+                    .then_some(())
+                    .ok_or_else(|| format!("{response:?}"))
             }
         };
-        shared.judge(seen, &shared.answers);
+        shared.record(result, &shared.responses);
     }
 }
 
-/// New connections with TLS, a request on each.
-async fn handshakes(
+/// Repeatedly opens a TLS connection and sends one request on it.
+async fn run_tls_client(
     shared: Arc<Shared>,
     address: (std::net::Ipv4Addr, u16),
-    known: [CertificateDer<'static>; 2],
+    certificates: [CertificateDer<'static>; 2],
 ) {
     let mut roots = RootCertStore::empty();
-    for certificate in &known {
+    for certificate in &certificates {
         roots.add(certificate.clone()).unwrap();
     }
     let config = ClientConfig::builder()
         .with_root_certificates(roots)
         .with_no_client_auth();
     let connector = TlsConnector::from(Arc::new(config));
-    let mut pace = tokio::time::interval(HANDSHAKES);
-    pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticker = tokio::time::interval(HANDSHAKE_INTERVAL);
+    ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while !shared.stop.load(Ordering::Relaxed) {
-        pace.tick().await;
-        let seen = match once(&connector, address).await {
+        ticker.tick().await;
+        let result = match request_over_tls(&connector, address).await {
             Err(error) => Err(format!("TLS: {error}")),
-            Ok((status, shown)) => {
-                let fits =
-                    shared.is_allowed(|state| status == 200 && known[state.certificate] == shown);
-                fits.then_some(())
-                    .ok_or_else(|| format!("TLS: {status} with another certificate"))
+            Ok((status, presented)) => {
+                let is_expected = shared.is_allowed(|state| {
+                    status == 200 && certificates[state.certificate] == presented
+                });
+                is_expected
+                    .then_some(())
+                    .ok_or_else(|| format!("TLS: unexpected status {status} or certificate"))
             }
         };
-        shared.judge(seen, &shared.handshakes);
+        shared.record(result, &shared.handshakes);
     }
 }
 
-async fn once(
+async fn request_over_tls(
     connector: &TlsConnector,
     address: (std::net::Ipv4Addr, u16),
 ) -> Result<(u16, CertificateDer<'static>), Box<dyn std::error::Error + Send + Sync>> {
     let tcp = TcpStream::connect(address).await?;
     let tls = connector.connect(ServerName::try_from(HOST)?, tcp).await?;
-    let shown = tls.get_ref().1.peer_certificates().and_then(<[_]>::first);
-    let shown = shown.ok_or("no certificate")?.clone().into_owned();
+    let presented = tls.get_ref().1.peer_certificates().and_then(<[_]>::first);
+    let presented = presented
+        .ok_or("the server presented no certificate")?
+        .clone()
+        .into_owned();
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(tls)).await?;
     tokio::spawn(connection);
     let request = http::Request::get("/")
         .header("host", HOST)
         .body(Empty::<Bytes>::new())?;
-    Ok((sender.send_request(request).await?.status().as_u16(), shown))
+    Ok((
+        sender.send_request(request).await?.status().as_u16(),
+        presented,
+    ))
 }
 
-/// An application that says a word.
+/// A demo application that responds with its name.
 struct App(Child);
 
 impl App {
-    async fn start(site: &Playground, word: &str, port: u16) -> Self {
+    async fn start(site: &Playground, name: &str, port: u16) -> Self {
         let address = site.layout().zone_address(0);
         let child = Command::new(binary())
             .args([
                 "demo-app",
-                "--say",
-                word,
+                "--message",
+                name,
                 "--address",
                 &format!("{address}:{port}"),
             ])
@@ -241,14 +253,14 @@ impl App {
             .unwrap();
         let app = Self(child);
         let url = format!("http://{address}:{port}/");
-        wait_until("the application answers", DEADLINE, || {
+        wait_until("the application responds", DEADLINE, || {
             site.probe().get(&url, None)
         })
         .await
         .unwrap();
         let dataplane = format!(
-            "{{type: Dataplane, mesh: default, name: {word}, networking: {{address: {address}, inbound: [{{port: {port}, \
-             tags: {{kuma.io/service: {word}, kuma.io/protocol: http}}}}]}}}}"
+            "{{type: Dataplane, mesh: default, name: {name}, networking: {{address: {address}, inbound: [{{port: {port}, \
+             tags: {{kuma.io/service: {name}, kuma.io/protocol: http}}}}]}}}}"
         );
         site.torii_in("east", &["apply", "-f", "-"], &dataplane)
             .await
@@ -264,21 +276,22 @@ impl Drop for App {
     }
 }
 
-/// A certificate with its key, in PEM and as it is shown.
+/// Generates a self-signed certificate. Returns the certificate and key as PEM, and the certificate
+/// as DER.
 fn certificate() -> (String, CertificateDer<'static>) {
     let key = KeyPair::generate().unwrap();
-    let made = CertificateParams::new([HOST.to_owned()])
+    let certificate = CertificateParams::new([HOST.to_owned()])
         .unwrap()
         .self_signed(&key)
         .unwrap();
     (
-        format!("{}{}", made.pem(), key.serialize_pem()),
-        made.der().clone(),
+        format!("{}{}", certificate.pem(), key.serialize_pem()),
+        certificate.der().clone(),
     )
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn changes_under_load_fail_no_request_and_give_old_or_new_answers_only() {
+async fn config_changes_under_load_fail_no_requests() {
     let Some(options) = with_envoy() else { return };
     let seconds = std::env::var("TORII_LOAD_SECONDS").ok();
     let seconds: usize = seconds.and_then(|text| text.parse().ok()).unwrap_or(8);
@@ -289,50 +302,57 @@ async fn changes_under_load_fail_no_request_and_give_old_or_new_answers_only() {
         App::start(&site, "blue", 5101).await,
         App::start(&site, "green", 5102).await,
     ];
-    let (pems, known): (Vec<_>, Vec<_>) = (0..2).map(|_| certificate()).unzip();
-    let (pems, known) = (
+    let (pems, certificates): (Vec<_>, Vec<_>) = (0..2).map(|_| certificate()).unzip();
+    let (pems, certificates) = (
         <[String; 2]>::try_from(pems).unwrap(),
-        <[CertificateDer<'static>; 2]>::try_from(known).unwrap(),
+        <[CertificateDer<'static>; 2]>::try_from(certificates).unwrap(),
     );
     let mut state = State {
         header: 0,
         backend: "blue",
         certificate: 0,
-        seconds: 5,
+        timeout_seconds: 5,
     };
     site.torii(&["delete", "meshgatewayroute", "edge-gateway-route"], "")
         .await
         .unwrap();
-    let first = [
+    let initial = [
         state.secret(&pems),
         GATEWAY.to_owned(),
         state.route(),
         state.timeout(),
     ]
     .join("---\n");
-    site.apply_and_wait(&first).await.unwrap();
-    wait_until("the first state is served", DEADLINE, || async {
-        let answer = site.ask("east", "/").await?;
-        (answer.body == "blue").then_some(()).ok_or(answer.body)
+    site.apply_and_wait(&initial).await.unwrap();
+    wait_until("the initial configuration is served", DEADLINE, || async {
+        let response = site.request("east", "/").await?;
+        (response.body == "blue").then_some(()).ok_or(response.body)
     })
     .await
     .unwrap();
 
     let shared = Arc::new(Shared {
         allowed: Mutex::new([state.clone(), state.clone()]),
-        wrong: Mutex::default(),
-        answers: AtomicUsize::new(0),
+        failures: Mutex::default(),
+        responses: AtomicUsize::new(0),
         handshakes: AtomicUsize::new(0),
         stop: AtomicBool::new(false),
     });
     let address = site.layout().zone_address(0);
     let mut clients = tokio::task::JoinSet::new();
     for _ in 0..CONNECTIONS {
-        clients.spawn(requests(shared.clone(), format!("http://{address}:8080/")));
+        clients.spawn(run_http_client(
+            shared.clone(),
+            format!("http://{address}:8080/"),
+        ));
     }
-    clients.spawn(handshakes(shared.clone(), (address, 8443), known));
+    clients.spawn(run_tls_client(
+        shared.clone(),
+        (address, 8443),
+        certificates,
+    ));
 
-    let mut pace = tokio::time::interval(Duration::from_secs(1));
+    let mut ticker = tokio::time::interval(Duration::from_secs(1));
     let cycle = [
         Change::Header,
         Change::Backend,
@@ -340,18 +360,18 @@ async fn changes_under_load_fail_no_request_and_give_old_or_new_answers_only() {
         Change::Policy,
     ];
     for change in cycle.into_iter().cycle().take(seconds) {
-        pace.tick().await;
+        ticker.tick().await;
         let next = state.after(change);
         shared.allow([&state, &next]);
         site.apply_and_wait(&next.document(change, &pems))
             .await
             .unwrap();
-        let reached = shared.answers.load(Ordering::Relaxed) + SETTLED;
-        wait_until("requests go on", DEADLINE, || async {
-            let answers = shared.answers.load(Ordering::Relaxed);
-            (answers >= reached)
+        let target = shared.responses.load(Ordering::Relaxed) + SETTLE_RESPONSES;
+        wait_until("requests make progress", DEADLINE, || async {
+            let responses = shared.responses.load(Ordering::Relaxed);
+            (responses >= target)
                 .then_some(())
-                .ok_or_else(|| answers.to_string())
+                .ok_or_else(|| responses.to_string())
         })
         .await
         .unwrap();
@@ -359,20 +379,20 @@ async fn changes_under_load_fail_no_request_and_give_old_or_new_answers_only() {
         state = next;
     }
     shared.stop.store(true, Ordering::Relaxed);
-    while let Some(ended) = clients.join_next().await {
-        ended.unwrap();
+    while let Some(result) = clients.join_next().await {
+        result.unwrap();
     }
-    let (answers, handshakes) = (
-        shared.answers.load(Ordering::Relaxed),
+    let (responses, handshakes) = (
+        shared.responses.load(Ordering::Relaxed),
         shared.handshakes.load(Ordering::Relaxed),
     );
-    println!("{seconds} changes, {answers} requests, {handshakes} handshakes");
-    let wrong = std::mem::take(&mut *shared.wrong.lock().unwrap());
+    println!("{seconds} changes, {responses} requests, {handshakes} handshakes");
+    let failures = std::mem::take(&mut *shared.failures.lock().unwrap());
     assert!(
-        wrong.is_empty(),
-        "{} of {answers} and {handshakes}: {:?}",
-        wrong.len(),
-        &wrong[..wrong.len().min(3)]
+        failures.is_empty(),
+        "{} failures in {responses} requests and {handshakes} handshakes: {:?}",
+        failures.len(),
+        &failures[..failures.len().min(3)]
     );
     site.stop().await;
 }

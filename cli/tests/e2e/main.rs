@@ -1,30 +1,31 @@
-//! End to end, with real processes: the binary under test, real Envoys, real connections.
+//! End-to-end tests with real processes: the `torii` binary, Envoy and real connections.
 //!
-//! Each test starts a site of its own on loopback addresses that nobody else uses. Without an Envoy the tests that need
-//! one skip with a word; `TORII_REQUIRE=envoy` turns that into a failure.
+//! Each test starts its own deployment on a dedicated range of loopback addresses. Tests that need
+//! Envoy print a notice and skip if it is not installed. Set `TORII_REQUIRE=envoy` to make them
+//! fail instead.
 
 #![expect(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
-    reason = "tests, their functions included"
+    reason = "tests and their helpers may panic"
 )]
 
 mod access;
-mod audience;
-mod authority;
-mod backends;
 mod bad_input;
+mod ca_rotation;
 mod clients;
-mod cuts;
+mod cross_zone_failover;
 mod dp_run;
-mod every_name;
+mod endpoint_health;
 mod examples;
+mod fencing;
 mod gateway;
-mod guard;
-mod host_tables;
+mod hostname_matrix;
+mod hostnames;
 mod https;
 mod inspect;
+mod kds_disconnect;
 mod kuma_dataplanes;
 mod kuma_dp;
 mod kuma_global;
@@ -32,39 +33,39 @@ mod kuma_zone;
 mod kumactl;
 mod leader;
 mod load;
+mod maintenance;
 mod members;
 mod metrics;
-mod names;
+mod name_conflicts;
 mod package;
 mod peers;
 mod policies;
 mod readme;
+mod reconnect;
 mod recorded;
-mod returns;
-mod rivals;
 mod scale;
-mod served;
-mod sites;
-mod strict;
+mod scoped_routes;
+mod strict_mtls;
 mod tags_header;
 mod terminal;
 mod tokens;
 mod transparent_proxy;
-mod upkeep;
-mod vip_range;
-mod ways;
+mod vip_cidr;
+mod wait_status;
+mod zone_ownership;
+mod zone_scope;
 
 use torii_local::{Playground, wait_until};
 
 use torii_system_tests::support::{DEADLINE, binary, with_envoy, without_envoy};
 
 /// Waits until the gateway of zone `east` sets the response header `x-change` to `value`.
-async fn answers_with(site: &Playground, what: &str, value: &str) {
-    wait_until(what, DEADLINE, || async {
-        let answer = site.ask("east", "/").await?;
-        (answer.header("x-change") == value)
+async fn wait_for_change_header(site: &Playground, description: &str, value: &str) {
+    wait_until(description, DEADLINE, || async {
+        let response = site.request("east", "/").await?;
+        (response.header("x-change") == value)
             .then_some(())
-            .ok_or_else(|| answer.header("x-change").to_owned())
+            .ok_or_else(|| response.header("x-change").to_owned())
     })
     .await
     .unwrap();

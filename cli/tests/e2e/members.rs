@@ -1,4 +1,5 @@
-//! The nodes of the global come and go: joining, leaving, leadership, lost and damaged data, restarts one by one.
+//! Cluster membership: joining, removal, leadership transfer, lost or corrupt data, and rolling
+//! restarts.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,18 +11,18 @@ use torii_local::{Playground, wait_until};
 use crate::leader::document;
 use crate::{DEADLINE, without_envoy};
 
-/// Words of a node that ends because it was removed.
-const NO_MEMBER: &str = "is not a member of this cluster";
+/// Logged by a node that exits because it was removed.
+const REMOVED_MESSAGE: &str = "is not a member of this cluster";
 
-/// Waits until the global has these voters and no other nodes, and all have everything.
-pub(crate) async fn members(site: &Playground, names: &[&str]) -> Vec<MemberInfo> {
-    let what = format!("the members are {names:?}");
-    wait_until(&what, DEADLINE, || async {
+/// Waits until the cluster consists of exactly these voters, all reachable and caught up.
+pub(crate) async fn wait_for_members(site: &Playground, names: &[&str]) -> Vec<MemberInfo> {
+    let description = format!("the members are {names:?}");
+    wait_until(&description, DEADLINE, || async {
         let client = site.client().map_err(|error| error.to_string())?;
         let list = client.members().await.map_err(|error| error.to_string())?;
         let found: Vec<&str> = list.members.iter().map(|node| node.name.as_str()).collect();
-        let whole = |node: &MemberInfo| node.voter && node.reachable && node.behind == Some(0);
-        if found == names && list.members.iter().all(whole) {
+        let is_healthy = |node: &MemberInfo| node.voter && node.reachable && node.behind == Some(0);
+        if found == names && list.members.iter().all(is_healthy) {
             Ok(list.members)
         } else {
             Err(format!("{:?}", list.members))
@@ -31,90 +32,95 @@ pub(crate) async fn members(site: &Playground, names: &[&str]) -> Vec<MemberInfo
     .unwrap()
 }
 
-async fn refused(site: &Playground, arguments: &[&str]) -> String {
+async fn members_error(site: &Playground, arguments: &[&str]) -> String {
     let arguments = [&["global", "members"], arguments].concat();
-    let refused = site.torii(&arguments, "").await;
-    refused.expect_err("it must be refused").to_string()
+    let result = site.torii(&arguments, "").await;
+    result.expect_err("the command should fail").to_string()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_global_of_one_grows_to_three_replaces_a_lost_disk_and_lets_its_leader_go() {
+async fn cluster_grows_to_three_replaces_lost_node_and_removes_leader() {
     let options = without_envoy().nodes(1).zones(&[]);
     let mut site = Playground::start(options).await.unwrap();
     site.apply(&document("before", 1)).await.unwrap();
-    // Neither may undo that the other is taken in.
+    // Two concurrent joins must not undo each other's membership change.
     site.join_two().await.unwrap();
     let all = ["global-1", "global-2", "global-3"];
-    members(&site, &all).await;
+    wait_for_members(&site, &all).await;
     for (index, value) in [(1, 1), (2, 2)] {
-        // It has to ask the leader, which has to know it.
+        // The new node forwards the write to the leader, which must recognize it as a member.
         let node = format!("https://{}:5682", site.layout().node_address(index));
         let apply = ["apply", "--address", &node, "-f", "-"];
         site.torii(&apply, &document("through", value))
             .await
             .unwrap();
     }
-    let told = site.status().await.unwrap().nodes;
-    assert_eq!(told.iter().filter(|node| node.voter).count(), 3);
+    let nodes = site.status().await.unwrap().nodes;
+    assert_eq!(nodes.iter().filter(|node| node.voter).count(), 3);
 
-    let transfer = ["global", "members", "transfer", "global-3"];
+    let transfer = ["global", "members", "transfer-leader", "global-3"];
     site.torii(&transfer, "").await.unwrap();
     assert_eq!(site.leader().await.unwrap(), 2);
-    let living = refused(&site, &["add", "global-2=127.0.0.99"]).await;
-    assert!(living.contains("answers"), "{living}");
+    let duplicate = members_error(&site, &["add", "global-2=127.0.0.99"]).await;
+    assert!(duplicate.contains("is already running at"), "{duplicate}");
 
     let lost = site.global(1).unwrap();
     lost.kill9().await;
-    let quorum = refused(&site, &["remove", "global-1"]).await;
+    let quorum = members_error(&site, &["remove", "global-1"]).await;
     assert!(
         quorum.contains("quorum") && quorum.contains("global-2"),
         "{quorum}"
     );
     let rotate = site.torii(&["global", "keys", "--rotate"], "").await;
-    let missing = rotate.unwrap_err().to_string();
-    assert!(missing.contains("global-2 does not answer"), "{missing}");
-    wait_until("status tells of the missing voter", DEADLINE, || async {
+    let error = rotate.unwrap_err().to_string();
+    assert!(error.contains("global-2 is not responding"), "{error}");
+    wait_until("status reports the unreachable voter", DEADLINE, || async {
         let status = site.status().await.map_err(|error| error.to_string())?;
-        let told = status.problems.iter();
-        let told = told.filter(|told| {
-            told.resource == "node global-2" && told.reason.contains("gets no entries")
+        let problems = status.problems.iter();
+        let problem = problems.filter(|problem| {
+            problem.resource == "node global-2"
+                && problem.reason.contains("is not receiving log entries")
         });
-        (told.count() == 1)
+        (problem.count() == 1)
             .then_some(())
             .ok_or_else(|| format!("{:?}", status.problems))
     })
     .await
     .unwrap();
     std::fs::remove_dir_all(site.layout().data_dir("global-2")).unwrap();
-    site.invite(1).await.unwrap();
-    members(&site, &all).await;
+    site.start_joining(1).await.unwrap();
+    wait_for_members(&site, &all).await;
 
     let remove = ["global", "members", "remove", "global-3"];
     site.torii(&remove, "").await.unwrap();
-    members(&site, &all[..2]).await;
-    // The node itself says when it has come.
-    wait_until("the audit has it all", DEADLINE, || async {
-        let audit = site.torii(&["audit"], "").await.unwrap();
-        let noted = [
-            "Invitation global-2 created",
-            "GlobalNode global-2 created",
-            "GlobalNode global-3 deleted",
-        ];
-        let all = noted.iter().all(|noted| audit.contains(noted));
-        all.then_some(()).ok_or(audit)
+    wait_for_members(&site, &all[..2]).await;
+    // The node writes its own audit record after it has joined.
+    wait_until(
+        "the audit log has all membership changes",
+        DEADLINE,
+        || async {
+            let audit = site.torii(&["audit"], "").await.unwrap();
+            let expected = [
+                "Invitation global-2 created",
+                "GlobalNode global-2 created",
+                "GlobalNode global-3 deleted",
+            ];
+            let has_all = expected.iter().all(|expected| audit.contains(expected));
+            has_all.then_some(()).ok_or(audit)
+        },
+    )
+    .await
+    .unwrap();
+    let removed = site.global(2).unwrap();
+    wait_until("the removed node exits", DEADLINE, || async {
+        let exit_error = removed.check().await.err().map(|error| error.to_string());
+        exit_error.ok_or_else(|| "still running".to_owned())
     })
     .await
     .unwrap();
-    let gone = site.global(2).unwrap();
-    wait_until("the removed node ends by itself", DEADLINE, || async {
-        let ended = gone.check().await.err().map(|error| error.to_string());
-        ended.ok_or_else(|| "it runs".to_owned())
-    })
-    .await
-    .unwrap();
-    assert!(log(gone.log()).contains(NO_MEMBER));
+    assert!(read_log(removed.log()).contains(REMOVED_MESSAGE));
     site.apply(&document("after", 1)).await.unwrap();
-    // It starts from its own folder now, and has all that was ever written.
+    // The node now starts from its own directory and has all earlier writes.
     site.global(1).unwrap().restart().await.unwrap();
     site.global_ready(1).await.unwrap();
     for name in ["before", "after"] {
@@ -125,17 +131,17 @@ async fn a_global_of_one_grows_to_three_replaces_a_lost_disk_and_lets_its_leader
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_with_damaged_or_outdated_data_comes_back_by_itself_unless_it_was_removed() {
+async fn node_recovers_from_corrupt_or_stale_data_unless_removed() {
     let site = Playground::start(without_envoy().zones(&[])).await.unwrap();
     let all = ["global-1", "global-2", "global-3"];
-    members(&site, &all).await;
-    let damaged = (site.leader().await.unwrap() + 1) % 3;
-    let node = site.global(damaged).unwrap();
+    wait_for_members(&site, &all).await;
+    let corrupt = (site.leader().await.unwrap() + 1) % 3;
+    let node = site.global(corrupt).unwrap();
     node.stop().await;
-    let folder = site.layout().data_dir(node.name());
-    let backup = folder.with_extension("backup");
-    copy(&folder, &backup);
-    let store = folder.join("store");
+    let dir = site.layout().data_dir(node.name());
+    let backup = dir.with_extension("backup");
+    copy_dir(&dir, &backup);
+    let store = dir.join("store");
     for file in ["log/db", "log/journal"] {
         let file = store.join(file);
         let bytes = std::fs::read(&file).unwrap();
@@ -144,71 +150,80 @@ async fn a_node_with_damaged_or_outdated_data_comes_back_by_itself_unless_it_was
     }
     site.apply(&document("meanwhile", 1)).await.unwrap();
     node.start().await.unwrap();
-    site.global_ready(damaged).await.unwrap();
-    members(&site, &all).await;
+    site.global_ready(corrupt).await.unwrap();
+    wait_for_members(&site, &all).await;
     assert!(store.with_extension("damaged-1").join("log/db").exists());
-    // It keeps its new self.
+    // The node keeps its new ID across a restart.
     node.restart().await.unwrap();
-    site.global_ready(damaged).await.unwrap();
-    members(&site, &all).await;
+    site.global_ready(corrupt).await.unwrap();
+    wait_for_members(&site, &all).await;
     assert!(!store.with_extension("damaged-2").exists());
 
-    // A copy of its data, put back after the cluster has gone on: that start is refused, the next one begins anew.
+    // Restore a stale copy of the store. The first start fails the rollback check, and the next one
+    // rejoins with an empty store.
     node.stop().await;
-    let older = store.with_extension("copy");
-    copy(&store, &older);
+    let stale = store.with_extension("copy");
+    copy_dir(&store, &stale);
     node.start().await.unwrap();
-    site.global_ready(damaged).await.unwrap();
+    site.global_ready(corrupt).await.unwrap();
     site.apply(&document("later", 1)).await.unwrap();
-    members(&site, &all).await;
+    wait_for_members(&site, &all).await;
     node.stop().await;
     std::fs::remove_dir_all(&store).unwrap();
-    std::fs::rename(&older, &store).unwrap();
+    std::fs::rename(&stale, &store).unwrap();
     node.start().await.unwrap();
-    wait_until("the old copy is refused", DEADLINE, || async {
-        let ended = node.check().await.err().map(|error| error.to_string());
-        ended.ok_or_else(|| "it runs".to_owned())
-    })
+    wait_until(
+        "the node exits because its data is stale",
+        DEADLINE,
+        || async {
+            let exit_error = node.check().await.err().map(|error| error.to_string());
+            exit_error.ok_or_else(|| "still running".to_owned())
+        },
+    )
     .await
     .unwrap();
     assert!(store.with_extension("damaged-2").exists());
     node.start().await.unwrap();
-    site.global_ready(damaged).await.unwrap();
-    members(&site, &all).await;
-    let more = store.with_extension("damaged-3");
-    assert!(!more.exists(), "there was nothing to set aside");
+    site.global_ready(corrupt).await.unwrap();
+    wait_for_members(&site, &all).await;
+    let next_quarantine = store.with_extension("damaged-3");
+    assert!(
+        !next_quarantine.exists(),
+        "nothing else should be quarantined"
+    );
 
-    // The whole folder, as it was before any of this: nothing in it tells that the node has lost its number since.
+    // Restore the entire original directory, which has no record that the node's ID has changed
+    // since.
     node.stop().await;
-    std::fs::remove_dir_all(&folder).unwrap();
-    std::fs::rename(&backup, &folder).unwrap();
+    std::fs::remove_dir_all(&dir).unwrap();
+    std::fs::rename(&backup, &dir).unwrap();
     node.start().await.unwrap();
-    site.global_ready(damaged).await.unwrap();
-    members(&site, &all).await;
+    site.global_ready(corrupt).await.unwrap();
+    wait_for_members(&site, &all).await;
 
-    // Its own data say that it is a member, and who leads.
-    let refusals = || log(node.log()).matches(NO_MEMBER).count();
+    // The removed node's local data still lists it as a member and names the leader.
+    let rejections = || read_log(node.log()).matches(REMOVED_MESSAGE).count();
     site.torii(&["global", "members", "remove", node.name()], "")
         .await
         .unwrap();
-    for times in 1..=2 {
-        wait_until("the removed node ends", DEADLINE, || async {
+    for attempt in 1..=2 {
+        wait_until("the removed node exits", DEADLINE, || async {
             match node.check().await {
-                Err(_) if refusals() >= times => Ok(()),
+                Err(_) if rejections() >= attempt => Ok(()),
                 state => Err(format!("{state:?}")),
             }
         })
         .await
         .unwrap();
-        if times == 1 {
+        if attempt == 1 {
             node.start().await.unwrap();
         }
     }
     site.stop().await;
 }
 
-/// Copies a folder.
-pub(crate) fn copy(from: &Path, to: &Path) {
+/// Copies a directory recursively.
+pub(crate) fn copy_dir(from: &Path, to: &Path) {
     let copied = std::process::Command::new("cp")
         .arg("-r")
         .args([from, to])
@@ -217,7 +232,7 @@ pub(crate) fn copy(from: &Path, to: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn restarting_the_nodes_one_by_one_fails_no_write() {
+async fn rolling_restart_fails_no_writes() {
     let site = Arc::new(Playground::start(without_envoy().zones(&[])).await.unwrap());
     let (stop, written) = (
         Arc::new(AtomicBool::new(false)),
@@ -244,12 +259,14 @@ async fn restarting_the_nodes_one_by_one_fails_no_write() {
         let before = written.load(Ordering::Relaxed);
         site.global(node).unwrap().restart().await.unwrap();
         site.global_ready(node).await.unwrap();
-        // It did not wait for others that had nothing more to ask.
-        let said = log(site.global(node).unwrap().log());
-        assert!(!said.contains("cutting off connections"), "{said}");
-        wait_until("writes go on", DEADLINE, || async {
-            let now = written.load(Ordering::Relaxed);
-            (now > before).then_some(()).ok_or_else(|| now.to_string())
+        // Shutdown must not wait for idle peer connections.
+        let node_log = read_log(site.global(node).unwrap().log());
+        assert!(!node_log.contains("drain timed out"), "{node_log}");
+        wait_until("writes make progress", DEADLINE, || async {
+            let current = written.load(Ordering::Relaxed);
+            (current > before)
+                .then_some(())
+                .ok_or_else(|| current.to_string())
         })
         .await
         .unwrap();
@@ -261,6 +278,6 @@ async fn restarting_the_nodes_one_by_one_fails_no_write() {
     Arc::into_inner(site).unwrap().stop().await;
 }
 
-pub(crate) fn log(path: &Path) -> String {
+pub(crate) fn read_log(path: &Path) -> String {
     std::fs::read_to_string(path).unwrap_or_default()
 }

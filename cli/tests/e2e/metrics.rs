@@ -1,5 +1,5 @@
-//! `docs/metrics.md` is made from what the code tells its recorder, and nothing is recorded that is not described.
-//! No process is started here.
+//! Generates `docs/reference/metrics.md` from the metric descriptions in the code, and checks that
+//! every recorded metric has one. These tests start no processes.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,85 +7,87 @@ use std::path::{Path, PathBuf};
 
 use torii_telemetry::catalog::{self, MetricCatalog};
 
-const HEAD: &str = "\
+const PAGE_HEADER: &str = "\
 # Metrics
 
-Every process serves them at `/metrics` on port 5680, in Prometheus's text format. Torii's own have the label `role`
-(`global` or `zone`) and the name of their `node` or `zone`. Histograms have buckets from 0.1 ms to 10 s. A metric appears
-with its first value.
+Every process serves metrics at `/metrics` on port 5680 in the Prometheus text format. Torii's metrics have a `role` label
+(`global` or `zone`) and a `node` or `zone` label with the name of the process. Histogram buckets range from 0.1 ms to 10 s.
+A metric appears once it has a value.
 
-This page is made from the code by `make metrics`; a test compares them.
+This page is generated from the code by `make docs`. A test fails if it is out of date.
 ";
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// Renders a part of the page: metrics that `known` does not have.
-fn table(title: &str, metrics: &MetricCatalog, known: &[&MetricCatalog]) -> String {
-    let mut text = format!("\n## {title}\n\n| metric | type | meaning |\n| --- | --- | --- |\n");
+/// Renders a section with the metrics that are not in `excluded`.
+fn table(title: &str, metrics: &MetricCatalog, excluded: &[&MetricCatalog]) -> String {
+    let mut text =
+        format!("\n## {title}\n\n| Metric | Type | Description |\n| --- | --- | --- |\n");
     for (name, (kind, help)) in metrics {
-        if !known.iter().any(|known| known.contains_key(name)) {
+        if !excluded.iter().any(|excluded| excluded.contains_key(name)) {
             text.push_str(&format!("| `{name}` | {kind} | {help} |\n"));
         }
     }
     text
 }
 
-/// Of every process, of both planes, of each.
-fn catalogues() -> [MetricCatalog; 4] {
+/// Returns the metrics of all processes, of both control planes, of the global control plane and of
+/// the zone control plane.
+fn catalogs() -> [MetricCatalog; 4] {
     let common = catalog::common();
-    let global = catalog::described(torii_global::describe_metrics);
-    let zone = catalog::described(torii_zone::describe_metrics);
+    let global = catalog::collect(torii_global::describe_metrics);
+    let zone = catalog::collect(torii_zone::describe_metrics);
     let mut both = global.clone();
     both.retain(|name, _| zone.contains_key(name));
     [common, both, global, zone]
 }
 
 #[test]
-fn the_page_of_metrics_says_what_the_code_says() {
-    let [common, both, global, zone] = catalogues();
+fn metrics_reference_is_up_to_date() {
+    let [common, both, global, zone] = catalogs();
     let page = [
-        HEAD.to_owned(),
-        table("Every process", &common, &[]),
-        table("Global and zone", &both, &[]),
-        table("Global", &global, &[&both]),
-        table("Zone", &zone, &[&both]),
+        PAGE_HEADER.to_owned(),
+        table("All processes", &common, &[]),
+        table("Global and zone control planes", &both, &[]),
+        table("Global control plane", &global, &[&both]),
+        table("Zone control plane", &zone, &[&both]),
     ]
     .concat();
-    let path = root().join("docs/metrics.md");
+    let path = root().join("docs/reference/metrics.md");
     if std::env::var_os("TORII_WRITE_PAGES").is_some() {
         fs::write(&path, &page).unwrap();
     }
     let written = fs::read_to_string(&path).unwrap_or_default();
     assert!(
         written == page,
-        "docs/metrics.md is not what the code says: `make metrics` writes it"
+        "docs/reference/metrics.md is out of date; run `make docs`"
     );
 }
 
 #[test]
-fn every_metric_that_is_recorded_is_described() {
-    let described: BTreeSet<String> = catalogues()
+fn all_recorded_metrics_have_descriptions() {
+    let described: BTreeSet<String> = catalogs()
         .into_iter()
         .flat_map(MetricCatalog::into_keys)
         .collect();
     let mut sources = Vec::new();
-    for folder in ["common", "global", "zone"] {
-        read(&root().join(folder), &mut sources);
+    for dir in ["common", "global", "zone"] {
+        read_sources(&root().join(dir), &mut sources);
     }
     let mut recorded = BTreeSet::new();
     for (path, text) in &sources {
-        for record in [
+        for recording_macro in [
             "metrics::counter!(",
             "metrics::gauge!(",
             "metrics::histogram!(",
         ] {
-            for rest in text.split(record).skip(1) {
-                let named = rest.split([',', ')']).next().unwrap_or_default().trim();
-                let name = match named.strip_prefix('"') {
+            for rest in text.split(recording_macro).skip(1) {
+                let argument = rest.split([',', ')']).next().unwrap_or_default().trim();
+                let name = match argument.strip_prefix('"') {
                     Some(literal) => literal.trim_end_matches('"').to_owned(),
-                    None => constant(named, path, &sources),
+                    None => resolve_constant(argument, path, &sources),
                 };
                 if !name.starts_with("torii_test_") {
                     assert!(
@@ -98,13 +100,16 @@ fn every_metric_that_is_recorded_is_described() {
             }
         }
     }
-    assert!(recorded.len() > 20, "the reader found only {recorded:?}");
+    assert!(
+        recorded.len() > 20,
+        "the source scan found only {recorded:?}"
+    );
 }
 
-/// Queries that the chart has for Grafana and for Prometheus.
+/// Checks the queries in the Helm chart's Grafana dashboard and Prometheus alerts.
 #[test]
-fn dashboard_and_alerts_ask_for_metrics_that_there_are() {
-    let described: BTreeSet<String> = catalogues()
+fn dashboard_and_alerts_use_existing_metrics() {
+    let described: BTreeSet<String> = catalogs()
         .into_iter()
         .flat_map(MetricCatalog::into_keys)
         .collect();
@@ -117,48 +122,49 @@ fn dashboard_and_alerts_ask_for_metrics_that_there_are() {
         .iter()
         .flat_map(|panel| panel["targets"].as_array().unwrap());
     let rules = alerts["groups"][0]["rules"].as_array().unwrap();
-    for asking in panels.chain(rules) {
-        let query = asking["expr"].as_str().unwrap();
-        let words = query.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-        // A histogram adds to its own name.
-        let named: Vec<_> = words
+    for target in panels.chain(rules) {
+        let query = target["expr"].as_str().unwrap();
+        let identifiers = query.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+        // Histogram series have a `_bucket` suffix.
+        let names: Vec<_> = identifiers
             .filter(|word| word.starts_with("torii_") || word.starts_with("process_"))
             .map(|word| word.trim_end_matches("_bucket"))
             .collect();
-        assert!(!named.is_empty(), "{query} asks for nothing of ours");
-        for name in named {
-            assert!(described.contains(name), "{query}: there is no {name}");
+        assert!(!names.is_empty(), "{query} uses no Torii or process metric");
+        for name in names {
+            assert!(described.contains(name), "{query}: unknown metric {name}");
         }
     }
 }
 
-/// The text of a constant that is in the same file, or in that of the module before its name.
-fn constant(named: &str, path: &Path, sources: &[(PathBuf, String)]) -> String {
-    let mut parts = named.rsplit("::");
+/// Returns the value of a string constant defined in the file `path`, or in the module that
+/// qualifies its name.
+fn resolve_constant(expression: &str, path: &Path, sources: &[(PathBuf, String)]) -> String {
+    let mut parts = expression.rsplit("::");
     let name = parts.next().unwrap_or_default();
     let module = parts.next();
     let found = sources.iter().find_map(|(file, text)| {
-        let here = match module {
+        let in_scope = match module {
             None => file == path,
             Some(module) => file.file_stem().is_some_and(|stem| stem == module),
         };
         let (_, rest) = text.split_once(&format!("const {name}: &str = \""))?;
-        here.then(|| rest.split('"').next().unwrap_or_default().to_owned())
+        in_scope.then(|| rest.split('"').next().unwrap_or_default().to_owned())
     });
     found.unwrap_or_else(|| {
         panic!(
-            "{}: {named} is no constant that this test finds",
+            "{}: failed to resolve constant {expression}",
             path.display()
         )
     })
 }
 
-fn read(folder: &Path, sources: &mut Vec<(PathBuf, String)>) {
-    for entry in fs::read_dir(folder).unwrap() {
+fn read_sources(dir: &Path, sources: &mut Vec<(PathBuf, String)>) {
+    for entry in fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
-            read(&path, sources);
-        } else if path.extension().is_some_and(|ending| ending == "rs") {
+            read_sources(&path, sources);
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
             let text = fs::read_to_string(&path).unwrap();
             sources.push((path, text));
         }

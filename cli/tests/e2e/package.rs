@@ -1,15 +1,16 @@
-//! The Debian package, made of the binary under test: installed where nothing of it stays, and started as its unit does.
+//! Builds the Debian package from the binary under test, installs it in a temporary environment and
+//! starts it as its systemd unit would.
 
 use std::process::Command;
 
 use crate::binary;
 
-/// Exit code of `deploy/package/try.sh` where the machine does not allow it.
-const SKIPPED: i32 = 77;
+/// Exit code of `deploy/package/try.sh` if the host cannot run the test.
+const EXIT_SKIPPED: i32 = 77;
 
 #[test]
-fn what_the_package_installs_starts_and_stops() {
-    let folder = tempfile::tempdir().unwrap();
+fn debian_package_installs_starts_and_stops() {
+    let dir = tempfile::tempdir().unwrap();
     let scripts = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/package");
     let run = |command: &mut Command| {
         let output = command.output().unwrap();
@@ -20,26 +21,24 @@ fn what_the_package_installs_starts_and_stops() {
             String::from_utf8_lossy(&output.stderr).into_owned(),
         )
     };
-    let has = |tool| Command::new(tool).arg("--version").output().is_ok();
-    if !(cfg!(target_arch = "x86_64") && has("dpkg-deb") && has("setpriv")) {
-        torii_testing::skip(
-            "package",
-            "packages are made and tried on Debian, on x86-64",
-        );
+    let is_installed = |tool| Command::new(tool).arg("--version").output().is_ok();
+    if !(cfg!(target_arch = "x86_64") && is_installed("dpkg-deb") && is_installed("setpriv")) {
+        torii_testing::skip("package", "the package test requires Debian on x86-64");
         return;
     }
-    let mut make = Command::new(format!("{scripts}/make.sh"));
-    make.env("COMPRESS", "none")
+    let mut build = Command::new(format!("{scripts}/make.sh"));
+    build
+        .env("COMPRESS", "none")
         .arg(binary())
         .arg("amd64")
-        .arg(folder.path())
+        .arg(dir.path())
         .arg("deb");
-    let (code, package, errors) = run(&mut make);
+    let (code, package, errors) = run(&mut build);
     assert_eq!(code, Some(0), "{package}{errors}");
-    let (code, said, errors) = run(Command::new(format!("{scripts}/try.sh")).arg(package.trim()));
-    if code == Some(SKIPPED) {
-        torii_testing::skip("package", said.trim());
+    let (code, output, errors) = run(Command::new(format!("{scripts}/try.sh")).arg(package.trim()));
+    if code == Some(EXIT_SKIPPED) {
+        torii_testing::skip("package", output.trim());
         return;
     }
-    assert_eq!(code, Some(0), "{said}{errors}");
+    assert_eq!(code, Some(0), "{output}{errors}");
 }

@@ -1,4 +1,4 @@
-//! The port between nodes: who may call it, and the certificates that nodes prove themselves by.
+//! The peer port: authorization of callers, and the node certificates that authenticate them.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
@@ -15,22 +15,22 @@ use torii_client::RestClient;
 use torii_client::context::{ControlPlaneTarget, RedactedString};
 use torii_global::members::join::JoiningNode;
 use torii_local::{Playground, wait_until};
-use torii_proto::torii::members::v1::Question;
+use torii_proto::torii::members::v1::MemberRequest;
 use torii_proto::torii::members::v1::member_peer_client::MemberPeerClient;
 use torii_proto::torii::peer::v1::RaftRequest;
 use torii_proto::torii::peer::v1::raft_peer_client::RaftPeerClient;
-use torii_proto::torii::status::v1::ShareRequest;
+use torii_proto::torii::status::v1::WatchStatusRequest;
 use torii_proto::torii::status::v1::status_peer_client::StatusPeerClient;
 
 use crate::leader::document;
-use crate::members::{log, members};
+use crate::members::{read_log, wait_for_members};
 use crate::{DEADLINE, without_envoy};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-/// A connection to the peer port of a node, with the certificate in a folder.
-async fn connected(site: &Playground, node: usize, folder: &Path) -> Channel {
-    let read = |name: &str| std::fs::read(folder.join(name)).unwrap();
+/// Connects to a node's peer port with the client certificate in `dir`.
+async fn connect(site: &Playground, node: usize, dir: &Path) -> Channel {
+    let read = |name: &str| std::fs::read(dir.join(name)).unwrap();
     let tls = ClientTlsConfig::new()
         .ca_certificate(Certificate::from_pem(read("ca.crt")))
         .identity(Identity::from_pem(read("node.crt"), read("node.key")))
@@ -40,153 +40,181 @@ async fn connected(site: &Playground, node: usize, folder: &Path) -> Channel {
     endpoint.tls_config(tls).unwrap().connect().await.unwrap()
 }
 
-fn question(json: &str) -> Question {
-    Question {
-        question: json.as_bytes().to_vec(),
+fn member_request(json: &str) -> MemberRequest {
+    MemberRequest {
+        payload: json.as_bytes().to_vec(),
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_certificate_of_a_removed_node_is_good_for_nothing() {
+async fn removed_node_certificate_is_rejected() {
     let site = Playground::start(without_envoy().zones(&[])).await.unwrap();
     let all = ["global-1", "global-2", "global-3"];
-    members(&site, &all).await;
-    let folder = site.layout().cluster_dir().join("global-3");
-    let channel = connected(&site, 0, &folder).await;
-    let share = || {
+    wait_for_members(&site, &all).await;
+    let dir = site.layout().cluster_dir().join("global-3");
+    let channel = connect(&site, 0, &dir).await;
+    let watch_status = || {
         let mut client = StatusPeerClient::new(channel.clone());
-        let request = ShareRequest {
+        let request = WatchStatusRequest {
             node: "global-3".to_owned(),
         };
-        async move { client.share(request).await }
+        async move { client.watch_status(request).await }
     };
-    let mut told = share().await.unwrap().into_inner();
-    assert!(told.message().await.unwrap().is_some());
+    let mut updates = watch_status().await.unwrap().into_inner();
+    assert!(updates.message().await.unwrap().is_some());
 
     let remove = ["global", "members", "remove", "global-3"];
     site.torii(&remove, "").await.unwrap();
-    let end = tokio::time::timeout(DEADLINE, told.message()).await;
-    assert!(!matches!(end.unwrap(), Ok(Some(_))), "the open stream ends");
-    let refused = |code: Code| assert_eq!(code, Code::PermissionDenied);
-    refused(share().await.unwrap_err().code());
+    let next = tokio::time::timeout(DEADLINE, updates.message()).await;
+    assert!(
+        !matches!(next.unwrap(), Ok(Some(_))),
+        "the open stream must be closed"
+    );
+    let assert_denied = |code: Code| assert_eq!(code, Code::PermissionDenied);
+    assert_denied(watch_status().await.unwrap_err().code());
     let mut raft = RaftPeerClient::new(channel.clone());
-    refused(raft.ask(RaftRequest::default()).await.unwrap_err().code());
+    assert_denied(raft.call(RaftRequest::default()).await.unwrap_err().code());
     let mut peer = MemberPeerClient::new(channel);
-    for order in [
+    for command in [
         r#"{"Remove":{"name":"global-2"}}"#,
         r#"{"Lead":{"name":"global-2"}}"#,
         r#"{"Renew":{"request":"","names":[]}}"#,
         r#"{"TakeIn":{"member":{"id":7,"name":"global-2","address":"127.0.0.9:5686"},"token":null}}"#,
     ] {
-        let answer = peer.ask(question(order)).await.unwrap().into_inner().answer;
-        let answer = String::from_utf8(answer).unwrap();
-        assert!(answer.contains("Err"), "{order}: {answer}");
+        let response = peer
+            .call(member_request(command))
+            .await
+            .unwrap()
+            .into_inner()
+            .payload;
+        let response = String::from_utf8(response).unwrap();
+        assert!(response.contains("Err"), "{command}: {response}");
     }
-    members(&site, &all[..2]).await;
+    wait_for_members(&site, &all[..2]).await;
     let audit = site.torii(&["audit"], "").await.unwrap();
     assert!(audit.contains("GlobalNode global-3 deleted"), "{audit}");
     site.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_invitation_is_good_for_one_certificate() {
+async fn join_token_issues_only_one_certificate() {
     let site = Playground::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
     let add = ["global", "members", "add", "d=127.0.0.99"];
     let token = site.torii(&add, "").await.unwrap();
     let node = site.layout().node_address(0);
-    let machine = || {
-        let newcomer = JoiningNode::new(&token).unwrap();
+    let new_host = || {
+        let joining_node = JoiningNode::new(&token).unwrap();
         let client = RestClient::new(&ControlPlaneTarget {
             addresses: vec![format!("https://{node}:5682/").parse().unwrap()],
-            ca: newcomer.ca().to_owned(),
+            ca: joining_node.ca().to_owned(),
             token: Some(RedactedString::new(&token)),
             warnings: Vec::new(),
             origin: None,
         });
-        (client.unwrap(), newcomer.application())
+        (client.unwrap(), joining_node.join_request())
     };
-    let (client, application) = machine();
-    client.join(&application).await.unwrap();
+    let (client, join_request) = new_host();
+    client.join(&join_request).await.unwrap();
     client
-        .join(&application)
+        .join(&join_request)
         .await
-        .expect("the answer was lost");
-    let (other, another) = machine();
-    let refused = other.join(&another).await.unwrap_err().to_string();
-    assert!(refused.contains("another machine"), "{refused}");
+        .expect("the same host should be able to retry after a lost response");
+    let (other_client, other_request) = new_host();
+    let error = other_client
+        .join(&other_request)
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(error.contains("already used by another host"), "{error}");
     let audit = site.torii(&["audit"], "").await.unwrap();
     assert!(audit.contains("NodeCertificate d created"), "{audit}");
     site.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_moves_goes_on_there_and_a_second_of_its_name_is_refused() {
+async fn member_can_change_address_and_duplicate_is_rejected() {
     let site = Playground::start(without_envoy().zones(&[])).await.unwrap();
     let all = ["global-1", "global-2", "global-3"];
-    members(&site, &all).await;
+    wait_for_members(&site, &all).await;
     let moving = (site.leader().await.unwrap() + 1) % 3;
     let node = site.global(moving).unwrap();
     let [a, b, c, last] = site.layout().node_address(moving).octets();
-    let place = |more: u8| Ipv4Addr::new(a, b, c, last + more).to_string();
-    let elsewhere = place(100);
+    let offset_address = |offset: u8| Ipv4Addr::new(a, b, c, last + offset).to_string();
+    let new_address = offset_address(100);
     node.stop().await;
     let copy = site.layout().file("copy");
-    crate::members::copy(&site.layout().cluster_dir().join(node.name()), &copy);
-    node.set_flag("--address", &elsewhere);
+    crate::members::copy_dir(&site.layout().cluster_dir().join(node.name()), &copy);
+    node.set_flag("--address", &new_address);
     node.start().await.unwrap();
-    wait_until("it has moved", DEADLINE, || async {
-        let listed = members(&site, &all).await;
-        let place = format!("{elsewhere}:5686");
-        let there = listed.iter().any(|node| node.address == place);
-        there.then_some(()).ok_or_else(|| format!("{listed:?}"))
+    wait_until("the member has its new address", DEADLINE, || async {
+        let listed = wait_for_members(&site, &all).await;
+        let peer_address = format!("{new_address}:5686");
+        let has_moved = listed.iter().any(|node| node.address == peer_address);
+        has_moved.then_some(()).ok_or_else(|| format!("{listed:?}"))
     })
     .await
     .unwrap();
     site.apply(&document("after", 1)).await.unwrap();
-    members(&site, &all).await;
+    wait_for_members(&site, &all).await;
     let ca = std::fs::read(site.layout().global_ca()).unwrap();
-    let address: IpAddr = elsewhere.parse().unwrap();
-    wait_until("it has a certificate for its place", DEADLINE, || async {
-        let shown = shown_at(address, &ca).await?;
-        let there = shown.ip_addresses == [address];
-        there.then_some(()).ok_or_else(|| format!("{shown:?}"))
-    })
+    let address: IpAddr = new_address.parse().unwrap();
+    wait_until(
+        "the node certificate has the new address",
+        DEADLINE,
+        || async {
+            let presented = served_certificate(address, &ca).await?;
+            let has_new_san = presented.ip_addresses == [address];
+            has_new_san
+                .then_some(())
+                .ok_or_else(|| format!("{presented:?}"))
+        },
+    )
     .await
     .unwrap();
 
-    // The same folder on another machine.
-    let third = place(110);
+    // Start a copy of the same node directory on another address.
+    let duplicate_address = offset_address(110);
     let (copy, data) = (copy.to_str().unwrap(), site.layout().file("copied-data"));
-    let run = ["global", "run", "--dir", copy, "--address", &third];
+    let run = [
+        "global",
+        "run",
+        "--dir",
+        copy,
+        "--address",
+        &duplicate_address,
+    ];
     let run = [&run[..], &["--data-dir", data.to_str().unwrap()]].concat();
-    let second = site.torii(&run, "").await.unwrap_err().to_string();
+    let error = site.torii(&run, "").await.unwrap_err().to_string();
     assert!(
-        second.contains(&elsewhere) && second.contains(&third),
-        "{second}"
+        error.contains(&new_address) && error.contains(&duplicate_address),
+        "{error}"
     );
-    members(&site, &all).await;
+    wait_for_members(&site, &all).await;
     site.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_was_away_follows_a_leader_that_it_has_never_heard_of() {
+async fn restarted_node_follows_leader_that_joined_while_it_was_down() {
     let mut site = Playground::start(without_envoy().zones(&[])).await.unwrap();
-    members(&site, &["global-1", "global-2", "global-3"]).await;
+    wait_for_members(&site, &["global-1", "global-2", "global-3"]).await;
     site.global(2).unwrap().stop().await;
-    let newcomer = site.join().await.unwrap();
-    let lead = ["global", "members", "transfer", "global-4"];
-    site.torii(&lead, "").await.unwrap();
-    assert_eq!(site.leader().await.unwrap(), newcomer);
+    let new_node = site.join().await.unwrap();
+    let transfer = ["global", "members", "transfer-leader", "global-4"];
+    site.torii(&transfer, "").await.unwrap();
+    assert_eq!(site.leader().await.unwrap(), new_node);
     site.apply(&document("meanwhile", 1)).await.unwrap();
     site.global(2).unwrap().start().await.unwrap();
-    members(&site, &["global-1", "global-2", "global-3", "global-4"]).await;
+    wait_for_members(&site, &["global-1", "global-2", "global-3", "global-4"]).await;
     site.stop().await;
 }
 
-/// The certificate that a node's REST API shows.
-pub(super) async fn shown_at(address: IpAddr, ca: &[u8]) -> Result<CertificateInfo, String> {
+/// Returns the certificate that a node's REST API presents.
+pub(super) async fn served_certificate(
+    address: IpAddr,
+    ca: &[u8],
+) -> Result<CertificateInfo, String> {
     let ca = certificates_from_pem(ca).unwrap();
     let tls = TlsConnector::from(std::sync::Arc::new(client_config(&ca, None, &[]).unwrap()));
     let stream = TcpStream::connect((address, 5682)).await;
@@ -194,23 +222,23 @@ pub(super) async fn shown_at(address: IpAddr, ca: &[u8]) -> Result<CertificateIn
     let stream = tls.connect(address.into(), stream).await;
     let stream = stream.map_err(|error| error.to_string())?;
     let chain = stream.get_ref().1.peer_certificates().unwrap();
-    Ok(CertificateInfo::read(&chain[0]).unwrap())
+    Ok(CertificateInfo::parse(&chain[0]).unwrap())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn certificates_that_have_ended_or_live_for_years_are_replaced_by_themselves() {
+async fn expired_and_long_lived_node_certificates_are_replaced() {
     let site = Playground::start(without_envoy().zones(&[])).await.unwrap();
     let all = ["global-1", "global-2", "global-3"];
-    members(&site, &all).await;
+    wait_for_members(&site, &all).await;
     let cluster = site.layout().cluster_dir();
     let read = |path: &str| std::fs::read_to_string(cluster.join(path)).unwrap();
     let ca = Ca::from_pem(&read("ca/ca.crt"), &read("ca/ca.key")).unwrap();
     let now = torii_runtime::clock::now();
-    let of = |name: &str| {
+    let certificate_of = |name: &str| {
         let pem = read(&format!("{name}/node.crt"));
-        CertificateInfo::read(&certificates_from_pem(pem.as_bytes()).unwrap()[0]).unwrap()
+        CertificateInfo::parse(&certificates_from_pem(pem.as_bytes()).unwrap()[0]).unwrap()
     };
-    for (begin, life) in [(now, 3650 * DAY), (now - 60 * DAY, 30 * DAY)] {
+    for (not_before, lifetime) in [(now, 3650 * DAY), (now - 60 * DAY, 30 * DAY)] {
         for node in site.globals() {
             node.stop().await;
         }
@@ -219,31 +247,42 @@ async fn certificates_that_have_ended_or_live_for_years_are_replaced_by_themselv
             let request = CertificateRequest::for_key(&read(&format!("{name}/node.key"))).unwrap();
             let address = site.layout().node_address(index).to_string();
             let names = [name, &address];
-            let made = ca.certify(&request.request_pem, name, names, life, begin);
-            std::fs::write(cluster.join(name).join("node.crt"), made.unwrap()).unwrap();
-            before.push(of(name));
+            let signed = ca.sign_request(&request.request_pem, name, names, lifetime, not_before);
+            std::fs::write(cluster.join(name).join("node.crt"), signed.unwrap()).unwrap();
+            before.push(certificate_of(name));
         }
         for node in site.globals() {
             node.start().await.unwrap();
         }
-        members(&site, &all).await;
+        wait_for_members(&site, &all).await;
         for (index, name) in all.into_iter().enumerate() {
-            wait_until("it has a new key for some weeks", DEADLINE, || async {
-                let info = of(name);
-                let left = info.not_after - now.as_second();
-                let weeks = (20 * 24 * 3600..40 * 24 * 3600).contains(&left);
-                let renewed = info.key_fingerprint() != before[index].key_fingerprint();
-                let address = site.layout().node_address(index).into();
-                let shown = shown_at(address, ca.certificate_pem().as_bytes()).await?;
-                let done = weeks && (renewed || life < 40 * DAY) && shown == info;
-                done.then_some(()).ok_or_else(|| format!("{info:?}"))
-            })
+            wait_until(
+                "the node has a new certificate with a normal lifetime",
+                DEADLINE,
+                || async {
+                    let info = certificate_of(name);
+                    let remaining = info.not_after - now.as_second();
+                    let has_normal_lifetime = (20 * 24 * 3600..40 * 24 * 3600).contains(&remaining);
+                    let renewed = info.key_fingerprint() != before[index].key_fingerprint();
+                    let address = site.layout().node_address(index).into();
+                    let presented =
+                        served_certificate(address, ca.certificate_pem().as_bytes()).await?;
+                    let done = has_normal_lifetime
+                        && (renewed || lifetime < 40 * DAY)
+                        && presented == info;
+                    done.then_some(()).ok_or_else(|| format!("{info:?}"))
+                },
+            )
             .await
             .unwrap();
         }
         site.apply(&document("after", 1)).await.unwrap();
-        members(&site, &all).await;
+        wait_for_members(&site, &all).await;
     }
-    assert!(!log(site.global(0).unwrap().log()).contains("no member"));
+    let log = read_log(site.global(0).unwrap().log());
+    assert!(
+        !log.contains("non-member") && !log.contains("caller is not a member"),
+        "{log}"
+    );
     site.stop().await;
 }

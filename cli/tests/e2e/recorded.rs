@@ -1,12 +1,12 @@
-//! Recordings of real Kuma programs, where this machine has them. Reads only, knows nothing of Torii.
+//! Reads recordings of real Kuma processes, if they are available on this host.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use prost::Message;
 use serde_json::Value;
 
-/// The lines of a recording; none where this machine has no recordings.
-pub(crate) fn lines(file: &str) -> Option<Vec<Value>> {
+/// Parses a JSON Lines recording. Returns `None` if the recordings are not available.
+pub(crate) fn load_recording(file: &str) -> Option<Vec<Value>> {
     let path = torii_testing::shared()?.join("recordings").join(file);
     let text = std::fs::read_to_string(&path).unwrap();
     let lines = text.lines();
@@ -17,25 +17,26 @@ pub(crate) fn lines(file: &str) -> Option<Vec<Value>> {
     )
 }
 
-/// Text of a field, empty when it is not there.
+/// Returns a string field, or an empty string if it is absent.
 pub(crate) fn text<'a>(event: &'a Value, field: &str) -> &'a str {
     event[field].as_str().unwrap_or_default()
 }
 
-/// The messages of a method that went one way (`client->server`, `server->client`), in order.
+/// Returns the messages of `method` in one direction (`client->server` or `server->client`), in
+/// order.
 pub(crate) fn messages<'a>(
     events: &'a [Value],
     method: &'a str,
-    way: &'a str,
+    direction: &'a str,
 ) -> impl Iterator<Item = &'a Value> {
     events.iter().filter(move |event| {
         event["event"] == "message"
-            && event["dir"] == way
+            && event["dir"] == direction
             && text(event, "method").ends_with(method)
     })
 }
 
-/// The message that was recorded.
+/// Decodes the protobuf message of a recorded event.
 pub(crate) fn message<M: Message + Default>(event: &Value) -> M {
     let raw = STANDARD.decode(text(event, "raw")).unwrap();
     M::decode(raw.as_slice()).unwrap()

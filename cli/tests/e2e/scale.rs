@@ -1,4 +1,4 @@
-//! Big gateways: many listeners, many routes, also for an Envoy that starts with all of them.
+//! A gateway with many listeners and routes, including a cold start of Envoy with all of them.
 
 use std::time::Duration;
 
@@ -9,24 +9,24 @@ use crate::with_envoy;
 const LISTENERS: u16 = 500;
 const FIRST_PORT: u16 = 20_000;
 const ROUTES: usize = 5000;
-/// Documents of one write.
-const BATCH: usize = 500;
-/// A debug build generates, and Envoy binds, for a while.
-const LONG: Duration = Duration::from_secs(180);
+/// Number of documents per apply request.
+const BATCH_SIZE: usize = 500;
+/// Allows for slow rendering in debug builds, and for Envoy to bind all listeners.
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 fn gateway() -> String {
     let ports = FIRST_PORT..FIRST_PORT + LISTENERS - 1;
-    let more =
+    let extra_listeners =
         ports.map(|port| format!(", {{port: {port}, protocol: HTTP, tags: {{port: many}}}}"));
     format!(
         "{{type: MeshGateway, mesh: default, name: edge-gateway, selectors: [{{match: {{kuma.io/service: \
          edge-gateway}}}}], conf: {{listeners: [{{port: 8080, protocol: HTTP, hostname: foo.example.com, tags: {{port: \
          http-8080}}}}{}]}}}}",
-        more.collect::<String>()
+        extra_listeners.collect::<String>()
     )
 }
 
-/// A route that answers by itself: a redirect that says its number.
+/// Returns a route that needs no backend: it redirects to a hostname that contains its number.
 fn route(number: usize) -> String {
     format!(
         "{{type: MeshGatewayRoute, mesh: default, name: many-{number}, selectors: [{{match: {{kuma.io/service: \
@@ -36,13 +36,13 @@ fn route(number: usize) -> String {
     )
 }
 
-/// Waits until the first and the last route, and the first and the last of the other listeners, answer.
-async fn answers(site: &Playground) {
+/// Waits until the first and last route and the first and last extra listener respond.
+async fn wait_until_served(site: &Playground) {
     let address = site.layout().zone_address(0);
     for number in [0, ROUTES - 1] {
-        wait_until("the route answers", LONG, || async {
-            let answer = site.ask("east", &format!("/many/{number}")).await?;
-            let location = answer.header("location").to_owned();
+        wait_until("the route responds", TIMEOUT, || async {
+            let response = site.request("east", &format!("/many/{number}")).await?;
+            let location = response.header("location").to_owned();
             location
                 .contains(&format!("number-{number}."))
                 .then_some(())
@@ -53,7 +53,7 @@ async fn answers(site: &Playground) {
     }
     for port in [FIRST_PORT, FIRST_PORT + LISTENERS - 2] {
         let url = format!("http://{address}:{port}/");
-        wait_until("the listener answers", LONG, || {
+        wait_until("the listener responds", TIMEOUT, || {
             site.probe().get(&url, None)
         })
         .await
@@ -62,7 +62,7 @@ async fn answers(site: &Playground) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn five_hundred_listeners_and_five_thousand_routes_work_from_a_cold_start_too() {
+async fn gateway_serves_500_listeners_and_5000_routes_after_cold_start() {
     let Some(options) = with_envoy() else { return };
     let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
@@ -73,16 +73,16 @@ async fn five_hundred_listeners_and_five_thousand_routes_work_from_a_cold_start_
         .await
         .unwrap();
     let routes: Vec<String> = (0..ROUTES).map(route).collect();
-    for batch in routes.chunks(BATCH) {
+    for batch in routes.chunks(BATCH_SIZE) {
         client
             .apply(batch.join("---\n"), |number, _| number.to_string())
             .await
             .unwrap();
     }
-    answers(&site).await;
+    wait_until_served(&site).await;
 
     let gateway = site.gateway("east").unwrap();
     gateway.restart().await.unwrap();
-    answers(&site).await;
+    wait_until_served(&site).await;
     site.stop().await;
 }

@@ -1,4 +1,4 @@
-//! Requests that came through a gateway, as a service sees them.
+//! The `x-kuma-tags` header that a service receives through a gateway.
 
 use std::net::SocketAddr;
 
@@ -10,8 +10,8 @@ use crate::{DEADLINE, with_envoy};
 
 const PORT: u16 = 5200;
 
-/// Answers every request with its own head.
-async fn mirror(listener: TcpListener) {
+/// Responds to each request with the request's head as the body.
+async fn echo_request_head(listener: TcpListener) {
     while let Ok((mut stream, _)) = listener.accept().await {
         tokio::spawn(async move {
             let mut head = Vec::new();
@@ -19,17 +19,17 @@ async fn mirror(listener: TcpListener) {
             while !head.ends_with(b"\r\n\r\n") && stream.read_exact(&mut byte).await.is_ok() {
                 head.push(byte[0]);
             }
-            let answer = format!(
+            let response = format!(
                 "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
                 head.len()
             );
-            let _ = stream.write_all(answer.as_bytes()).await;
+            let _ = stream.write_all(response.as_bytes()).await;
             let _ = stream.write_all(&head).await;
         });
     }
 }
 
-async fn ask(gateway: SocketAddr) -> Result<String, String> {
+async fn send_forged_request(gateway: SocketAddr) -> Result<String, String> {
     let mut stream = TcpStream::connect(gateway)
         .await
         .map_err(|error| error.to_string())?;
@@ -38,21 +38,21 @@ async fn ask(gateway: SocketAddr) -> Result<String, String> {
         .write_all(request.as_bytes())
         .await
         .map_err(|error| error.to_string())?;
-    let mut answer = String::new();
+    let mut response = String::new();
     stream
-        .read_to_string(&mut answer)
+        .read_to_string(&mut response)
         .await
         .map_err(|error| error.to_string())?;
-    if answer.starts_with("HTTP/1.1 200") && answer.contains("/mirror") {
-        Ok(answer)
+    if response.starts_with("HTTP/1.1 200") && response.contains("/mirror") {
+        Ok(response)
     } else {
-        Err(answer)
+        Err(response)
     }
 }
 
-/// gateway-xds §3.1: Kuma's own arrangement of these headers never reaches the service.
+/// With Kuma's configuration, this header never reaches the service (gateway-xds §3.1).
 #[tokio::test(flavor = "multi_thread")]
-async fn a_service_gets_the_gateways_tags_and_never_those_of_a_client() {
+async fn service_receives_gateway_tags_instead_of_client_supplied_tags() {
     let Some(options) = with_envoy() else { return };
     let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
@@ -61,7 +61,7 @@ async fn a_service_gets_the_gateways_tags_and_never_those_of_a_client() {
     let listener = TcpListener::bind(SocketAddr::from((address, PORT)))
         .await
         .unwrap();
-    tokio::spawn(mirror(listener));
+    tokio::spawn(echo_request_head(listener));
     let dataplane = format!(
         "type: Dataplane\nmesh: default\nname: mirror\nnetworking:\n  address: {address}\n  inbound:\n  - port: {PORT}\n    tags:\n      \
          kuma.io/service: mirror\n      kuma.io/protocol: http\n"
@@ -74,17 +74,19 @@ async fn a_service_gets_the_gateways_tags_and_never_those_of_a_client() {
                  kuma.io/service: mirror\n";
     site.apply_and_wait(route).await.unwrap();
     let gateway = SocketAddr::from((address, 8080));
-    let seen = wait_until("the mirror answers", DEADLINE, || ask(gateway))
-        .await
-        .unwrap();
-    let tags: Vec<_> = seen
+    let echoed = wait_until("the echo service responds", DEADLINE, || {
+        send_forged_request(gateway)
+    })
+    .await
+    .unwrap();
+    let tags: Vec<_> = echoed
         .lines()
         .filter(|line| line.to_lowercase().starts_with("x-kuma-tags:"))
         .collect();
     assert_eq!(
         tags,
         ["x-kuma-tags: &kuma.io/service=edge-gateway&&kuma.io/zone=east&"],
-        "{seen}"
+        "{echoed}"
     );
     site.stop().await;
 }

@@ -1,4 +1,4 @@
-//! Commands in the hands of whoever runs them: he reads no further, presses Ctrl-C, asks what he would talk to.
+//! CLI behavior in a terminal: closed pipes, signals and context selection.
 
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
@@ -12,26 +12,28 @@ use torii_store::state::audit::{AuditEntry, AuditRecord};
 use torii_store::{Digest, Outcome};
 
 use crate::{DEADLINE, binary};
-use torii_testing::stub_server::{Fake, StubReply};
+use torii_testing::stub_server::{StubReply, StubServer};
 
-/// `torii` as somebody runs it whose home is this folder.
-fn torii(home: &Path, words: &[&str]) -> Command {
+/// Returns a `torii` command that uses `home` as its configuration directory and inherits no
+/// `TORII_*` variables.
+fn torii(home: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new(binary());
     for (name, _) in std::env::vars_os() {
         if name.to_string_lossy().starts_with("TORII_") {
             command.env_remove(name);
         }
     }
-    command.env("XDG_CONFIG_HOME", home).args(words);
+    command.env("XDG_CONFIG_HOME", home).args(arguments);
     command
 }
 
-/// Runs a command at a control plane that is not real. Nobody reads what it prints.
-fn unread(home: &Path, plane: &Fake, words: &[&str]) -> Output {
+/// Runs a command against a stub control plane, with its standard output connected to a closed
+/// pipe.
+fn run_with_closed_stdout(home: &Path, server: &StubServer, arguments: &[&str]) -> Output {
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
-    let mut command = torii(home, words);
-    command.args(["--address", &plane.url(), "--token", "a.b.c"]);
+    let mut command = torii(home, arguments);
+    command.args(["--address", &server.url(), "--token", "a.b.c"]);
     command
         .stdout(writer)
         .stderr(Stdio::piped())
@@ -42,26 +44,29 @@ fn unread(home: &Path, plane: &Fake, words: &[&str]) -> Output {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn neither_a_reader_who_goes_away_nor_what_is_gone_already_stops_a_deletion() {
+async fn delete_continues_after_broken_pipe_or_not_found() {
     let home = tempfile::tempdir().unwrap();
     let file = home.path().join("two.yaml");
     std::fs::write(&file, "type: Zone\nname: a\n---\ntype: Zone\nname: b\n").unwrap();
-    let words = ["delete", "-f", file.to_str().unwrap()];
+    let arguments = ["delete", "-f", file.to_str().unwrap()];
     for (first, code) in [(200, 0), (404, 1)] {
-        let replies = [first, 200].map(|status| StubReply::say(status, "{}"));
-        let plane = Fake::http(&replies).await;
-        let output = unread(home.path(), &plane, &words);
+        let replies = [first, 200].map(|status| StubReply::respond(status, "{}"));
+        let server = StubServer::http(&replies).await;
+        let output = run_with_closed_stdout(home.path(), &server, &arguments);
         assert_eq!(output.status.code(), Some(code), "{output:?}");
-        let asked = plane.seen();
-        let asked: Vec<_> = asked.iter().map(|one| (&*one.method, &*one.path)).collect();
-        assert_eq!(asked, [("DELETE", "/zones/b"), ("DELETE", "/zones/a")]);
+        let requests = server.requests();
+        let requests: Vec<_> = requests
+            .iter()
+            .map(|request| (&*request.method, &*request.path))
+            .collect();
+        assert_eq!(requests, [("DELETE", "/zones/b"), ("DELETE", "/zones/a")]);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_altered_trail_is_told_whoever_reads_it() {
+async fn audit_reports_tampering_despite_broken_pipe() {
     let home = tempfile::tempdir().unwrap();
-    let altered = AuditRecord {
+    let tampered = AuditRecord {
         revision: Revision(7),
         time: "2027-02-28T12:00:00Z".parse().unwrap(),
         by: "user eve".to_owned(),
@@ -76,40 +81,40 @@ async fn an_altered_trail_is_told_whoever_reads_it() {
     };
     let page = AuditPage {
         before: Digest::default(),
-        records: vec![altered],
+        records: vec![tampered],
         more: false,
     };
     let page = json!(page).to_string();
-    let plane = Fake::http(&[StubReply::say(200, &page)]).await;
-    let output = unread(home.path(), &plane, &["audit"]);
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(1), "{said}");
-    assert!(said.contains("was altered"), "{said}");
+    let server = StubServer::http(&[StubReply::respond(200, &page)]).await;
+    let output = run_with_closed_stdout(home.path(), &server, &["audit"]);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{stderr}");
+    assert!(stderr.contains("was tampered with"), "{stderr}");
 }
 
-/// A terminal sends the signal to both, and editors have a use of their own for it.
+/// A terminal sends these signals to both processes, and editors handle them themselves.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_pressed_in_an_editor_does_not_end_the_command_that_waits_for_it() {
+async fn edit_ignores_sigint_and_sigquit_while_editor_runs() {
     let home = tempfile::tempdir().unwrap();
     let resource = json!({ "type": "Zone", "name": "a", "enabled": true }).to_string();
-    let plane = Fake::http(&[StubReply::say(200, &resource)]).await;
+    let server = StubServer::http(&[StubReply::respond(200, &resource)]).await;
     let editor = home.path().join("editor.sh");
     let script = "kill -INT $PPID\nkill -QUIT $PPID\nsed -i s/true/false/ \"$1\"\n";
     std::fs::write(&editor, script).unwrap();
     let mut command = torii(home.path(), &["edit", "zone", "a", "--token", "a.b.c"]);
-    command.args(["--address", &plane.url()]);
+    command.args(["--address", &server.url()]);
     command.env("VISUAL", format!("sh {}", editor.display()));
     let output = command.output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{output:?}");
-    let written = plane.seen().pop().unwrap();
+    let written = server.requests().pop().unwrap();
     assert_eq!(written.method, "PUT");
     assert!(written.body.contains("false"), "{}", written.body);
 }
 
 #[tokio::test]
-async fn a_proxy_that_waits_for_its_file_can_be_stopped() {
+async fn dp_run_stops_on_sigterm_while_reading_stdin() {
     let home = tempfile::tempdir().unwrap();
-    let words = [
+    let arguments = [
         "dp",
         "run",
         "--dataplane-file",
@@ -117,46 +122,46 @@ async fn a_proxy_that_waits_for_its_file_can_be_stopped() {
         "--ca-cert-file",
         "ca.crt",
     ];
-    let mut proxy = torii(home.path(), &words);
+    let mut proxy = torii(home.path(), &arguments);
     let mut proxy = proxy.stdin(Stdio::piped()).spawn().unwrap();
-    // From then on the signal does not end the process by itself.
-    wait_until("it listens to signals", DEADLINE, || async {
+    // Wait for the handler, because until then the signal would simply kill the process.
+    wait_until("the SIGTERM handler is installed", DEADLINE, || async {
         let status = std::fs::read_to_string(format!("/proc/{}/status", proxy.id()));
         let status = status.map_err(|error| error.to_string())?;
         let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
         let caught = u64::from_str_radix(caught.unwrap_or_default().trim(), 16).unwrap_or(0);
-        let terminate = 1 << (15 - 1);
-        (caught & terminate != 0).then_some(()).ok_or(status)
+        let sigterm_mask = 1 << (15 - 1);
+        (caught & sigterm_mask != 0).then_some(()).ok_or(status)
     })
     .await
     .unwrap();
     let mut stop = Command::new("kill");
     assert!(stop.arg(proxy.id().to_string()).status().unwrap().success());
-    let ended = wait_until("it ends", DEADLINE, || {
-        let ended = proxy.try_wait().map_err(|error| error.to_string());
-        async move { ended?.ok_or_else(|| "it runs".to_owned()) }
+    let exit_status = wait_until("the process exits", DEADLINE, || {
+        let exit_status = proxy.try_wait().map_err(|error| error.to_string());
+        async move { exit_status?.ok_or_else(|| "still running".to_owned()) }
     });
-    let ended = ended.await;
+    let exit_status = exit_status.await;
     let _ = proxy.kill();
-    let ended = ended.unwrap();
-    assert_eq!((ended.code(), ended.signal()), (Some(0), None));
+    let exit_status = exit_status.unwrap();
+    assert_eq!((exit_status.code(), exit_status.signal()), (Some(0), None));
 }
 
 #[test]
-fn the_context_that_is_shown_is_the_one_that_commands_use() {
+fn context_show_prints_effective_context() {
     let home = tempfile::tempdir().unwrap();
-    let folder = home.path().join("torii");
-    std::fs::create_dir(&folder).unwrap();
+    let dir = home.path().join("torii");
+    std::fs::create_dir(&dir).unwrap();
     let contexts = "current: one\ncontexts:\n  one: {address: 'https://a:1', ca: PEM}\n  two: {address: 'https://b:1', ca: PEM}\n";
-    let file = folder.join("context.yaml");
+    let file = dir.join("context.yaml");
     std::fs::write(&file, contexts).unwrap();
-    let said = |variable: (&str, &str), words: &[&str]| {
-        let mut command = torii(home.path(), words);
+    let run = |variable: (&str, &str), arguments: &[&str]| {
+        let mut command = torii(home.path(), arguments);
         let output = command.env(variable.0, variable.1).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stdout).unwrap() + &String::from_utf8(output.stderr).unwrap()
     };
-    for (variable, words, shown) in [
+    for (variable, arguments, expected) in [
         (("NONE", ""), &["context", "show"][..], "https://a:1"),
         (("TORII_CONTEXT", ""), &["context", "show"], "https://a:1"),
         (
@@ -185,7 +190,10 @@ fn the_context_that_is_shown_is_the_one_that_commands_use() {
             "TORII_CONTEXT",
         ),
     ] {
-        let said = said(variable, words);
-        assert!(said.contains(shown), "{variable:?} {words:?}: {said}");
+        let output = run(variable, arguments);
+        assert!(
+            output.contains(expected),
+            "{variable:?} {arguments:?}: {output}"
+        );
     }
 }

@@ -1,17 +1,17 @@
-//! Tokens and certificates from their making to their end, by the commands of an operator.
+//! Token and certificate lifecycle through the CLI: issuing, rotation, revocation and expiry.
 
 use torii_api_types::status::Status;
 use torii_auth::tls::Ca;
 use torii_auth::{Validity, token};
 use torii_local::{Playground, wait_until};
 
-use crate::served::ends_with;
+use crate::wait_status::expect_exit_code;
 use crate::{DEADLINE, without_envoy};
 
-async fn told(site: &Playground, what: &str, fits: impl Fn(&Status) -> bool) {
-    wait_until(what, DEADLINE, || async {
+async fn wait_for_status(site: &Playground, description: &str, matches: impl Fn(&Status) -> bool) {
+    wait_until(description, DEADLINE, || async {
         let status = site.status().await.map_err(|error| error.to_string())?;
-        fits(&status)
+        matches(&status)
             .then_some(())
             .ok_or_else(|| format!("{status:?}"))
     })
@@ -20,37 +20,44 @@ async fn told(site: &Playground, what: &str, fits: impl Fn(&Status) -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn keys_are_rotated_and_lost_and_the_operator_is_never_shut_out() {
+async fn key_rotation_and_deletion_never_lock_out_admin() {
     let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let first = ["delete", "GlobalSecret", "user-token-signing-key-1"];
-    let refused = site.torii(&first, "").await.unwrap_err().to_string();
-    assert!(refused.contains("no key would be left"), "{refused}");
+    let delete_first_key = ["delete", "GlobalSecret", "user-token-signing-key-1"];
+    let error = site
+        .torii(&delete_first_key, "")
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(
+        error.contains("no user token signing key would remain"),
+        "{error}"
+    );
 
-    let told_of = site.torii(&["tokens", "rotate", "user"], "").await.unwrap();
-    assert!(told_of.contains("user-token-signing-key-2"), "{told_of}");
-    // The context has a token of the new key now.
-    site.torii(&first, "").await.unwrap();
+    let output = site.torii(&["tokens", "rotate", "user"], "").await.unwrap();
+    assert!(output.contains("user-token-signing-key-2"), "{output}");
+    // The rotation saved a token signed with the new key in the context.
+    site.torii(&delete_first_key, "").await.unwrap();
     site.status().await.unwrap();
 
-    // Whoever owns the machine needs no token.
-    let folder = site.layout().data_dir(&site.layout().node_name(0));
-    let folder = folder.display().to_string();
-    let made = [
+    // The admin socket issues a token to a local user without requiring one.
+    let dir = site.layout().data_dir(&site.layout().node_name(0));
+    let dir = dir.display().to_string();
+    let admin_token = [
         "global",
         "admin-token",
         "--data-dir",
-        &folder,
+        &dir,
         "--valid-for",
         "1h",
     ];
-    let token = site.torii(&made, "").await.unwrap();
+    let token = site.torii(&admin_token, "").await.unwrap();
     site.torii(&["status", "--token", token.trim()], "")
         .await
         .unwrap();
     let audit = site.torii(&["audit"], "").await.unwrap();
-    assert!(audit.contains("on the machine of node"), "{audit}");
+    assert!(audit.contains("on the host of node"), "{audit}");
     let id = token::id(token.trim()).unwrap();
     let listed = site.torii(&["tokens", "list"], "").await.unwrap();
     assert!(
@@ -58,10 +65,10 @@ async fn keys_are_rotated_and_lost_and_the_operator_is_never_shut_out() {
         "{listed}"
     );
     site.torii(&["tokens", "revoke", &id], "").await.unwrap();
-    let used = site.torii(&["status", "--token", token.trim()], "").await;
-    assert!(used.unwrap_err().to_string().contains("revoked"));
+    let result = site.torii(&["status", "--token", token.trim()], "").await;
+    assert!(result.unwrap_err().to_string().contains("revoked"));
 
-    // A zone that has no private key of the mesh makes tokens for its own proxies.
+    // A zone issues tokens for its own proxies without having the mesh's private signing key.
     let secrets = site
         .torii_in("east", &["get", "secrets", "-o", "yaml"], "")
         .await
@@ -74,26 +81,37 @@ async fn keys_are_rotated_and_lost_and_the_operator_is_never_shut_out() {
         !secrets.contains("\nname: dataplane-token-signing-key-default-1"),
         "{secrets}"
     );
-    let make = ["generate", "dataplane-token", "--name", "gw"];
-    site.torii_in("east", &make, "").await.unwrap();
+    let generate = ["generate", "dataplane-token", "--name", "gw"];
+    site.torii_in("east", &generate, "").await.unwrap();
     site.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_has_ended_and_what_ends_is_told_with_its_reason() {
+async fn status_reports_expiring_revoked_and_expired_credentials() {
     let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    told(&site, "the zone's token is among what ends", |status| {
-        status.ends.iter().any(|end| end.of == "Zone east")
-    })
+    wait_for_status(
+        &site,
+        "status lists the zone token's expiration",
+        |status| {
+            status
+                .expirations
+                .iter()
+                .any(|expiration| expiration.owner == "Zone east")
+        },
+    )
     .await;
     let revoke = ["tokens", "revoke", "--name", "east"];
     site.torii(&revoke, "").await.unwrap();
-    told(&site, "why the zone is gone", |status| {
-        let mut zones = status.zones.iter();
-        zones.any(|zone| zone.ended.contains("revoked"))
-    })
+    wait_for_status(
+        &site,
+        "status reports that the zone token was revoked",
+        |status| {
+            let mut zones = status.zones.iter();
+            zones.any(|zone| zone.disconnect_reason.contains("revoked"))
+        },
+    )
     .await;
 
     let now = jiff::Timestamp::now();
@@ -102,9 +120,9 @@ async fn what_has_ended_and_what_ends_is_told_with_its_reason() {
     let issued = ca.issue("a", ["a.test"], 20 * day, now - 40 * day);
     let issued = issued.unwrap();
     assert!(
-        Validity::of_pem(issued.certificate_pem.as_bytes())
+        Validity::from_pem(issued.certificate_pem.as_bytes())
             .unwrap()
-            .is_over(now)
+            .is_expired(now)
     );
     let pem = format!("{}{}", issued.certificate_pem, issued.key_pem);
     let data = base64::Engine::encode(&base64::engine::general_purpose::STANDARD, pem);
@@ -114,20 +132,20 @@ async fn what_has_ended_and_what_ends_is_told_with_its_reason() {
          hostname: a.test\n    tls: {{mode: TERMINATE, certificates: [{{secret: site}}]}}\n"
     );
     let waited = site.torii(&["apply", "-f", "-", "--wait=3s"], &yaml).await;
-    let said = ends_with(3, waited);
+    let stderr = expect_exit_code(3, waited);
     assert!(
-        said.contains("the certificate has ended 20 days ago"),
-        "{said}"
+        stderr.contains("the certificate expired 20 days ago"),
+        "{stderr}"
     );
-    told(&site, "the certificate that has ended", |status| {
+    wait_for_status(&site, "status reports the expired certificate", |status| {
         let mut problems = status.problems.iter();
         problems.any(|problem| {
             problem.resource == "Secret default/site"
-                && problem.reason.contains("has ended 20 days ago")
+                && problem.reason.contains("expired 20 days ago")
         })
     })
     .await;
     let secrets = site.torii(&["get", "secrets"], "").await.unwrap();
-    assert!(secrets.contains("ended"), "{secrets}");
+    assert!(secrets.contains("expired"), "{secrets}");
     site.stop().await;
 }

@@ -1,4 +1,5 @@
-//! `torii install transparent-proxy` and `torii dp run` on a machine of its own: a network namespace, which only root can have.
+//! `torii install transparent-proxy` and `torii dp run` in a dedicated network namespace, which
+//! requires root.
 
 use std::net::{Ipv4Addr, UdpSocket};
 use std::os::unix::process::CommandExt as _;
@@ -11,15 +12,15 @@ use serde_json::{Value, json};
 use torii_local::{Playground, wait_until};
 
 use crate::{DEADLINE, binary};
-use torii_testing::stub_server::{Fake, StubReply};
+use torii_testing::stub_server::{StubReply, StubServer};
 
-/// `daemon`, which has no other work here.
-pub(crate) const PROXY: u32 = 1;
-/// `nobody`.
-const APPLICATION: u32 = 65_534;
-/// Address at which a machine with systemd-resolved asks for names.
-const LOCAL_SERVER: &str = "127.0.0.53";
-const MACHINE: &str = "\
+/// UID of `daemon`, which runs nothing else in these tests.
+pub(crate) const PROXY_UID: u32 = 1;
+/// UID of the unprivileged user that runs applications.
+const APPLICATION_UID: u32 = 65_534;
+/// Address of the systemd-resolved stub resolver.
+const RESOLVER_ADDRESS: &str = "127.0.0.53";
+const NETWORK_SETUP: &str = "\
 set -eu
 ip link set lo up
 ip link add eth0 type veth peer name eth1
@@ -30,8 +31,9 @@ ip route add default via 10.77.0.2
 nft list ruleset
 ";
 
-/// A shell's words on such a machine, with `torii` as `$TORII`.
-pub(crate) fn machine(script: &str) -> Command {
+/// Returns a command that runs a shell script in new network, mount and PID namespaces. `$TORII` is
+/// the binary under test.
+pub(crate) fn in_namespace(script: &str) -> Command {
     let mut command = Command::new("unshare");
     command.args([
         "--net",
@@ -41,53 +43,56 @@ pub(crate) fn machine(script: &str) -> Command {
         "--kill-child",
         "--mount-proc",
     ]);
-    command.args(["sh", "-c", &format!("{MACHINE}{script}")]);
+    command.args(["sh", "-c", &format!("{NETWORK_SETUP}{script}")]);
     command.env("TORII", binary());
-    // Who runs the tests from afar is no part of them.
+    // An SSH session of the user who runs the tests must not affect the installer's checks.
     command.env_remove("SSH_CONNECTION");
     command
 }
 
-/// Returns the output of a command; fails when it fails.
-pub(crate) fn said(mut command: Command) -> Result<String, String> {
+/// Runs a command and returns its standard output and standard error, as `Err` if it fails.
+pub(crate) fn run_command(mut command: Command) -> Result<String, String> {
     let output = command.output().map_err(|error| error.to_string())?;
-    let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-    let said = said.into_owned();
+    let text = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+    let text = text.into_owned();
     if output.status.success() {
-        Ok(said)
+        Ok(text)
     } else {
-        Err(said)
+        Err(text)
     }
 }
 
-/// Whether there can be such machines here.
-pub(crate) fn has_machines() -> bool {
-    let tried = said(machine(""));
-    if let Err(reason) = &tried {
+/// Returns whether namespaces with nftables can be created. If not, reports the test as skipped.
+pub(crate) fn supports_namespaces() -> bool {
+    let result = run_command(in_namespace(""));
+    if let Err(reason) = &result {
         torii_testing::skip(
             "nftables",
-            format!("there can be no rules here: {}", reason.trim()),
+            format!(
+                "failed to set up a network namespace with nftables: {}",
+                reason.trim()
+            ),
         );
     }
-    tried.is_ok()
+    result.is_ok()
 }
 
 #[test]
-fn rules_come_and_go_by_command_and_are_never_half_there() {
-    if !has_machines() {
+fn install_and_uninstall_are_atomic_and_idempotent() {
+    if !supports_namespaces() {
         return;
     }
-    let said = said(machine(
+    let output = run_command(in_namespace(
         r#"
 install="$TORII install transparent-proxy"
-nothing() { [ -z "$(nft list tables)" ] && ! ip -6 address show dev lo | grep -q '::6/'; }
+assert_not_installed() { [ -z "$(nft list tables)" ] && ! ip -6 address show dev lo | grep -q '::6/'; }
 $install --user daemon --dry-run | grep '^table inet torii {'
-$install --user daemon --dry-run --vip-range fd00:240::/64 | grep -c 'daddr \(240.0.0.0/4\|fd00:240::/64\) reject' | grep 2
-nothing
-for wrong in '--user nobody-has-this-name' '--user root' '--user daemon --exclude-outbound-ips 240.0.0.0/8' \
+$install --user daemon --dry-run --vip-cidr fd00:240::/64 | grep -c 'daddr \(240.0.0.0/4\|fd00:240::/64\) reject' | grep 2
+assert_not_installed
+for invalid in '--user no-such-user' '--user root' '--user daemon --exclude-outbound-ips 240.0.0.0/8' \
     '--user daemon --redirect-dns-port 15001'; do
-    if $install $wrong; then exit 1; fi
-    nothing
+    if $install $invalid; then exit 1; fi
+    assert_not_installed
 done
 if setpriv --reuid 1 --clear-groups $install --user daemon; then exit 1; fi
 if PATH=/nowhere $install --user daemon; then exit 1; fi
@@ -97,57 +102,58 @@ $install --user daemon --exclude-inbound-ports 9100,9200-9300
 [ "$rules" = "$(nft list ruleset)" ]
 echo "$rules" | grep 9200-9300
 $TORII uninstall transparent-proxy
-nothing
+assert_not_installed
 $TORII uninstall transparent-proxy
-# Others may flush every rule, and their own stay when ours go.
+# Uninstalling works after a ruleset flush and leaves other tables alone.
 $install --user daemon
 nft flush ruleset
 nft add table inet others
 $TORII uninstall transparent-proxy
 [ "$(nft list tables)" = 'table inet others' ]
 nft delete table inet others
-nothing
+assert_not_installed
 ip route delete default
 $install --user daemon
 "#,
     ))
-    .unwrap_or_else(|said| panic!("{said}"));
-    for word in [
+    .unwrap_or_else(|output| panic!("{output}"));
+    for expected in [
         "table inet torii {",
-        "no user \"nobody-has-this-name\"",
+        "user \"no-such-user\" not found",
         "must not run as root",
         "--exclude-outbound-ips",
-        "must differ",
-        "only root",
-        "install the package nftables",
-        "there was no transparent proxy",
+        "must be different",
+        "permission denied while changing nftables rules",
+        "install the nftables package",
+        "no transparent proxy was installed",
         "no default route",
     ] {
-        assert!(said.contains(word), "{word}: {said}");
+        assert!(output.contains(expected), "{expected}: {output}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_unchanged_application_reaches_a_name_of_the_mesh_and_the_world() {
+async fn unmodified_application_resolves_mesh_and_external_hostnames() {
     const NAME: &str =
-        "transparent_proxy::an_unchanged_application_reaches_a_name_of_the_mesh_and_the_world";
+        "transparent_proxy::unmodified_application_resolves_mesh_and_external_hostnames";
     const INSIDE: &str = "TORII_TEST_INSIDE";
     if std::env::var_os(INSIDE).is_some() {
-        reach_names().await;
+        run_in_namespace().await;
         return;
     }
-    let Some(envoy) = torii_testing::envoy().filter(|_| has_machines()) else {
+    let Some(envoy) = torii_testing::envoy().filter(|_| supports_namespaces()) else {
         return;
     };
-    pass_on_a_machine(NAME, INSIDE, &envoy);
+    rerun_in_namespace(NAME, INSIDE, &envoy);
 }
 
-/// Runs a test of this program on a machine of its own, where it finds the variable `inside`.
-pub(crate) fn pass_on_a_machine(test: &str, inside: &str, envoy: &Path) {
-    let folder = tempfile::tempdir().unwrap();
-    let resolv_conf = folder.path().join("resolv.conf");
-    std::fs::write(&resolv_conf, format!("nameserver {LOCAL_SERVER}\n")).unwrap();
-    let mut command = machine(
+/// Reruns the test named `test` in new namespaces with the environment variable `marker` set, and
+/// asserts that it passes.
+pub(crate) fn rerun_in_namespace(test: &str, marker: &str, envoy: &Path) {
+    let dir = tempfile::tempdir().unwrap();
+    let resolv_conf = dir.path().join("resolv.conf");
+    std::fs::write(&resolv_conf, format!("nameserver {RESOLVER_ADDRESS}\n")).unwrap();
+    let mut command = in_namespace(
         "mount --bind \"$RESOLV_CONF\" /etc/resolv.conf\nexec \"$TEST\" \"$@\" --exact --nocapture",
     );
     command.args(["sh", test]);
@@ -155,17 +161,17 @@ pub(crate) fn pass_on_a_machine(test: &str, inside: &str, envoy: &Path) {
     command
         .env("RESOLV_CONF", resolv_conf)
         .env("TORII_ENVOY", envoy)
-        .env(inside, "1");
-    let said = said(command).unwrap_or_else(|said| panic!("{said}"));
-    assert!(said.contains("1 passed"), "{said}");
+        .env(marker, "1");
+    let output = run_command(command).unwrap_or_else(|output| panic!("{output}"));
+    assert!(output.contains("1 passed"), "{output}");
 }
 
-/// `torii dp run` as the user whom the machine's rules leave alone. The Envoy under test may be in a folder of root's: whoever runs the
-/// proxy here can read everything.
-pub(crate) fn proxy() -> Command {
+/// Returns a `torii dp run` command for the user that is excluded from redirection. It keeps
+/// `CAP_DAC_OVERRIDE`, because the Envoy binary may be in a directory that only root can read.
+pub(crate) fn proxy_command() -> Command {
     let mut proxy = Command::new("setpriv");
-    proxy.arg(format!("--reuid={PROXY}"));
-    proxy.arg(format!("--regid={PROXY}"));
+    proxy.arg(format!("--reuid={PROXY_UID}"));
+    proxy.arg(format!("--regid={PROXY_UID}"));
     proxy.args(["--clear-groups", "--inh-caps=+dac_override"]);
     proxy.arg("--ambient-caps=+dac_override");
     proxy
@@ -174,128 +180,145 @@ pub(crate) fn proxy() -> Command {
     proxy
 }
 
-/// Starts a proxy of a site's first zone, as that user. `HERE` in its document is the zone's address, and its files are in `folder`.
-pub(crate) async fn start_proxy(site: &Playground, folder: &Path, document: &str) -> Running {
-    std::os::unix::fs::chown(folder, Some(PROXY), Some(PROXY)).unwrap();
-    let [file, token_file] = ["proxy.yaml", "token"].map(|name| folder.join(name));
+/// Starts a sidecar in the first zone as the proxy user, with its files in `dir`. `LOCAL_IP` in
+/// `document` is replaced with the zone's address.
+pub(crate) async fn start_proxy(site: &Playground, dir: &Path, document: &str) -> ChildGuard {
+    std::os::unix::fs::chown(dir, Some(PROXY_UID), Some(PROXY_UID)).unwrap();
+    let [file, token_file] = ["proxy.yaml", "token"].map(|name| dir.join(name));
     let layout = site.layout();
     let zone = layout.zone_address(0);
-    std::fs::write(&file, document.replace("HERE", &zone.to_string())).unwrap();
+    std::fs::write(&file, document.replace("LOCAL_IP", &zone.to_string())).unwrap();
     let file_name = file.to_str().unwrap();
-    let words = ["generate", "dataplane-token", "--dataplane-file", file_name];
-    std::fs::write(&token_file, site.torii(&words, "").await.unwrap()).unwrap();
-    let mut proxy = proxy();
+    let arguments = ["generate", "dataplane-token", "--dataplane-file", file_name];
+    std::fs::write(&token_file, site.torii(&arguments, "").await.unwrap()).unwrap();
+    let mut proxy = proxy_command();
     proxy.args(["--cp-address", &format!("https://{zone}:5678")]);
     let ca = layout.zone_ca(&layout.zones[0]);
     proxy.arg("--ca-cert-file").arg(ca);
     proxy.arg("--dataplane-token-file").arg(&token_file);
     proxy.arg("--dataplane-file").arg(&file);
-    proxy.arg("--work-dir").arg(folder);
-    Running::start(proxy)
+    proxy.arg("--work-dir").arg(dir);
+    ChildGuard::start(proxy)
 }
 
-/// The test itself, on its machine.
-async fn reach_names() {
+/// The test body. Runs inside the network namespace.
+async fn run_in_namespace() {
     torii_auth::tls::install_provider();
-    answer_every_question();
+    start_fake_resolver();
     let mut application = Command::new(binary());
-    application.args(["demo-app", "--address", "127.0.0.1:9000", "--say", "hello"]);
-    let _application = Running::start(application);
+    application.args([
+        "demo-app",
+        "--address",
+        "127.0.0.1:9000",
+        "--message",
+        "hello",
+    ]);
+    let _application = ChildGuard::start(application);
 
-    let folder = tempfile::tempdir().unwrap();
-    let own = |path: &Path| std::os::unix::fs::chown(path, Some(PROXY), Some(PROXY)).unwrap();
-    own(folder.path());
-    let page = folder
+    let dir = tempfile::tempdir().unwrap();
+    let chown =
+        |path: &Path| std::os::unix::fs::chown(path, Some(PROXY_UID), Some(PROXY_UID)).unwrap();
+    chown(dir.path());
+    let dns_socket = dir
         .path()
         .join("sockets-app-default/kuma-mesh-metric-config.sock");
-    let bootstrap = json!({ "bootstrap": STANDARD.encode(bootstrap(&page).to_string()) });
-    let zone = Fake::https(&[StubReply::say(200, &bootstrap.to_string())]).await;
-    let ca = folder.path().join("ca.crt");
+    let bootstrap = json!({ "bootstrap": STANDARD.encode(bootstrap(&dns_socket).to_string()) });
+    let zone = StubServer::https(&[StubReply::respond(200, &bootstrap.to_string())]).await;
+    let ca = dir.path().join("ca.crt");
     std::fs::write(&ca, &zone.ca).unwrap();
 
     let install = |flags: &[&str]| {
         let mut install = Command::new(binary());
         install.args(["install", "transparent-proxy", "--user", "daemon"]);
         install.args(flags);
-        said(install).unwrap()
+        run_command(install).unwrap()
     };
     install(&[]);
-    // There is a network before there is a proxy.
-    assert_eq!(address("example.com"), "192.0.2.1");
-    let mut proxy = proxy();
+    // DNS works before the proxy has started.
+    assert_eq!(resolve_v4("example.com"), "192.0.2.1");
+    let mut proxy = proxy_command();
     proxy.args(["--cp-address", &zone.url()]);
     proxy.arg("--ca-cert-file").arg(&ca);
-    proxy.arg("--work-dir").arg(folder.path());
+    proxy.arg("--work-dir").arg(dir.path());
     proxy.args(["--dataplane", DATAPLANE]);
-    let log = folder.path().join("log");
+    let log = dir.path().join("log");
     proxy.stderr(std::fs::File::create(&log).unwrap());
-    let mut proxy = Running::start(proxy);
-    wait_until("the application reaches the name", DEADLINE, || async {
-        let answer = reach("http://backend.mesh/");
-        answer.contains("hello").then_some(()).ok_or(answer)
-    })
+    let mut proxy = ChildGuard::start(proxy);
+    wait_until(
+        "the application reaches the mesh hostname",
+        DEADLINE,
+        || async {
+            let response = curl("http://backend.mesh/");
+            response.contains("hello").then_some(()).ok_or(response)
+        },
+    )
     .await
     .unwrap();
-    assert_eq!(address("backend.mesh"), "240.0.0.2");
-    assert_eq!(address("example.com"), "192.0.2.1");
-    let request: Value = serde_json::from_str(&zone.seen()[0].body).unwrap();
+    assert_eq!(resolve_v4("backend.mesh"), "240.0.0.2");
+    assert_eq!(resolve_v4("example.com"), "192.0.2.1");
+    let request: Value = serde_json::from_str(&zone.requests()[0].body).unwrap();
     assert!(
         request["features"]
             .to_string()
             .contains("feature-embedded-dns")
     );
 
-    // Whoever loads a firewall anew takes the rules away, and is told.
-    let logged = async |words: &str| {
-        wait_until(words, DEADLINE, || async {
+    // Reloading a firewall can flush the rules. The proxy must log a warning.
+    let wait_for_log = async |expected: &str| {
+        wait_until(expected, DEADLINE, || async {
             let log = std::fs::read_to_string(&log).map_err(|error| error.to_string())?;
-            log.contains(words).then_some(()).ok_or(log)
+            log.contains(expected).then_some(()).ok_or(log)
         })
         .await
         .unwrap();
     };
     let mut flush = Command::new("nft");
     flush.args(["flush", "ruleset"]);
-    said(flush).unwrap();
-    logged("no rules of this machine lead applications").await;
-    logged("has to run as the user that they name").await;
+    run_command(flush).unwrap();
+    wait_for_log("no transparent proxy rules are installed for this user").await;
+    wait_for_log("start the proxy as that user").await;
     install(&[]);
-    logged("rules of this machine lead applications to this proxy").await;
+    wait_for_log("transparent proxy rules redirect traffic to this proxy").await;
 
-    // Rules that lead to other ports do not take this proxy for theirs. A warning comes after the beat that it is about.
-    let alive = || {
+    // The proxy sends no heartbeat for rules that redirect to other ports. Each warning is logged
+    // after the corresponding heartbeat.
+    let heartbeats = || {
         let mut list = Command::new("nft");
         list.args(["list", "set", "inet", "torii", "alive"]);
-        said(list).unwrap()
+        run_command(list).unwrap()
     };
-    let [connections, questions] = ["0x00000000", "0x00000001"];
+    let [outbound_heartbeat, dns_heartbeat] = ["0x00000000", "0x00000001"];
     install(&["--redirect-outbound-port=15002"]);
-    logged("connections to port 15002, and this proxy takes them on 15001").await;
-    assert!(!alive().contains(connections), "{}", alive());
-    assert_eq!(address("backend.mesh"), "240.0.0.2");
+    wait_for_log("connections to port 15002, but this proxy listens on 15001").await;
+    assert!(
+        !heartbeats().contains(outbound_heartbeat),
+        "{}",
+        heartbeats()
+    );
+    assert_eq!(resolve_v4("backend.mesh"), "240.0.0.2");
     install(&["--redirect-inbound-port=15007"]);
-    logged("from outside to port 15007, and this proxy takes it on 15006").await;
+    wait_for_log("inbound traffic to port 15007, but this proxy listens on 15006").await;
     install(&["--redirect-dns-port=15054"]);
-    logged("names to port 15054, and this proxy answers on 15053").await;
-    assert!(!alive().contains(questions), "{}", alive());
-    assert_eq!(address("example.com"), "192.0.2.1");
-    assert!(reach("http://240.0.0.2/").contains("hello"));
+    wait_for_log("DNS queries to port 15054, but this proxy listens on 15053").await;
+    assert!(!heartbeats().contains(dns_heartbeat), "{}", heartbeats());
+    assert_eq!(resolve_v4("example.com"), "192.0.2.1");
+    assert!(curl("http://240.0.0.2/").contains("hello"));
     install(&[]);
-    wait_until("the name is reached again", DEADLINE, || async {
-        let answer = reach("http://backend.mesh/");
-        answer.contains("hello").then_some(()).ok_or(answer)
+    wait_until("the mesh hostname is reachable again", DEADLINE, || async {
+        let response = curl("http://backend.mesh/");
+        response.contains("hello").then_some(()).ok_or(response)
     })
     .await
     .unwrap();
 
-    // However it ends, others go on resolving names.
+    // DNS fails open even if the proxy is killed.
     proxy.0.kill().unwrap();
     proxy.0.wait().unwrap();
     wait_until(
-        "names of the world are answered without the proxy",
+        "external hostnames resolve without the proxy",
         DEADLINE,
         || async {
-            let address = address("example.com");
+            let address = resolve_v4("example.com");
             (address == "192.0.2.1").then_some(()).ok_or(address)
         },
     )
@@ -308,8 +331,8 @@ const DATAPLANE: &str = "\
   transparentProxying: {redirectPortInbound: 15006, redirectPortOutbound: 15001},
   inbound: [{port: 9000, tags: {kuma.io/service: app}}]}}";
 
-/// Bootstrap that a zone would send this proxy, as far as it matters here.
-fn bootstrap(page: &Path) -> Value {
+/// Returns a minimal version of the bootstrap that a zone would send.
+fn bootstrap(dns_socket: &Path) -> Value {
     let kind = |name: &str| format!("type.googleapis.com/envoy.extensions.filters.{name}");
     let names = json!({ "records": [{ "name": "backend.mesh", "ips": ["240.0.0.2"] }], "ttl": 30 });
     let manager = json!({
@@ -334,7 +357,7 @@ fn bootstrap(page: &Path) -> Value {
         "node": { "id": "default.app", "cluster": "app" },
         "staticResources": {
             "listeners": [
-                listener("names", json!({ "pipe": { "path": page } }), manager),
+                listener("names", json!({ "pipe": { "path": dns_socket } }), manager),
                 listener("outbound", socket(15001), to_application),
             ],
             "clusters": [cluster("ads_cluster"), cluster("application")],
@@ -342,24 +365,25 @@ fn bootstrap(page: &Path) -> Value {
     })
 }
 
-pub(crate) struct Running(Child);
+pub(crate) struct ChildGuard(Child);
 
-impl Running {
+impl ChildGuard {
     pub(crate) fn start(mut command: Command) -> Self {
         Self(command.stdin(Stdio::null()).spawn().unwrap())
     }
 }
 
-impl Drop for Running {
+impl Drop for ChildGuard {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-/// The machine's own server for names: each has the address 192.0.2.1, but there is none with `nobody` in it.
-pub(crate) fn answer_every_question() {
-    let socket = UdpSocket::bind((LOCAL_SERVER, 53)).unwrap();
+/// Starts a fake upstream resolver. It returns NXDOMAIN for names that contain `unknown`, and
+/// 192.0.2.1 for all others.
+pub(crate) fn start_fake_resolver() {
+    let socket = UdpSocket::bind((RESOLVER_ADDRESS, 53)).unwrap();
     std::thread::spawn(move || {
         let mut packet = [0; 1500];
         while let Ok((length, from)) = socket.recv_from(&mut packet) {
@@ -368,53 +392,55 @@ pub(crate) fn answer_every_question() {
                 .position(|byte| *byte == 0)
                 .unwrap();
             let end = 12 + name + 5;
-            let mut answer = packet[..end].to_vec();
-            answer[2..12].copy_from_slice(&[0x81, 0x80, 0, 1, 0, 0, 0, 0, 0, 0]);
-            let is_unknown = answer.windows(6).any(|word| word == b"nobody");
+            let mut response = packet[..end].to_vec();
+            response[2..12].copy_from_slice(&[0x81, 0x80, 0, 1, 0, 0, 0, 0, 0, 0]);
+            let is_unknown = response.windows(7).any(|window| window == b"unknown");
             if is_unknown {
-                answer[3] |= 3;
+                response[3] |= 3;
             }
-            // AAAA gets none.
+            // Only A queries get an answer record.
             if packet[end - 3] == 1 && !is_unknown {
-                answer[7] = 1;
-                answer.extend([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4]);
-                answer.extend(Ipv4Addr::new(192, 0, 2, 1).octets());
+                response[7] = 1;
+                response.extend([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4]);
+                response.extend(Ipv4Addr::new(192, 0, 2, 1).octets());
             }
-            let _ = socket.send_to(&answer, from);
+            let _ = socket.send_to(&response, from);
         }
     });
 }
 
-/// Resolves a name as an application's C library does.
-pub(crate) fn address(name: &str) -> String {
-    address_in("ahostsv4", name)
+/// Resolves `name` to an IPv4 address through libc, as an application would.
+pub(crate) fn resolve_v4(name: &str) -> String {
+    getent("ahostsv4", name)
 }
 
-/// The same for IPv6: without an address of its own a name has its IPv4 address there, behind `::ffff:`.
-pub(crate) fn address_v6(name: &str) -> String {
-    address_in("ahostsv6", name)
+/// Resolves `name` to an IPv6 address. A name without one resolves to its IPv4-mapped address
+/// (`::ffff:` prefix).
+pub(crate) fn resolve_v6(name: &str) -> String {
+    getent("ahostsv6", name)
 }
 
-fn address_in(family: &str, name: &str) -> String {
+fn getent(family: &str, name: &str) -> String {
     let mut command = Command::new("getent");
-    command.args([family, name]).uid(APPLICATION);
-    let said = said(command).unwrap_or_else(|said| said);
-    said.split_whitespace()
+    command.args([family, name]).uid(APPLICATION_UID);
+    let output = run_command(command).unwrap_or_else(|output| output);
+    output
+        .split_whitespace()
         .next()
-        .unwrap_or("nothing")
+        .unwrap_or("unresolved")
         .to_owned()
 }
 
-pub(crate) fn reach(url: &str) -> String {
-    reach_by(&[url])
+pub(crate) fn curl(url: &str) -> String {
+    curl_with(&[url])
 }
 
-/// Runs `curl` as an application, and returns its output.
-pub(crate) fn reach_by(arguments: &[&str]) -> String {
+/// Runs `curl` as the application user and returns its output, including errors.
+pub(crate) fn curl_with(arguments: &[&str]) -> String {
     let mut command = Command::new("curl");
     command
         .args(["--silent", "--show-error", "--max-time", "5"])
         .args(arguments)
-        .uid(APPLICATION);
-    said(command).unwrap_or_else(|said| said)
+        .uid(APPLICATION_UID);
+    run_command(command).unwrap_or_else(|output| output)
 }

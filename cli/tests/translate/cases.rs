@@ -1,35 +1,40 @@
-//! Cases: `cases/<what it shows>.yaml` and its snapshot beside it, read by a person.
+//! Snapshot tests. Each case is a file `cases/<name>.yaml` with a manually reviewed snapshot next
+//! to it.
 //!
-//! The first lines of a case are comments: `# shows:` the parts of the answer that the snapshot has, `# with:` files of
-//! `cases/common` that come before it, `# proxy:` whose Envoy is meant when it is not `default/edge-1`. Each answer as a
-//! whole is taken by the real Envoy.
+//! A case starts with these comment lines:
+//!
+//! - `# shows:` the sections of the output to include in the snapshot.
+//! - `# with:` files in `cases/common` to load before the case.
+//! - `# proxy:` the proxy to translate for, if it is not `default/edge-1`.
+//!
+//! The complete output of each case is also validated by a real Envoy.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use crate::{done, envoy, json, stderr, translate};
+use crate::{envoy, json, stderr, translate, translate_ok};
 
-const FOLDER: &str = "tests/translate/cases";
+const CASES_DIR: &str = "tests/translate/cases";
 
-/// A case.
+/// A test case.
 pub(crate) struct Case {
     pub(crate) name: String,
     text: String,
 }
 
 impl Case {
-    /// The case of this name.
+    /// Reads the case with this name.
     pub(crate) fn read(name: &str) -> Self {
         Self {
             name: name.to_owned(),
-            text: std::fs::read_to_string(format!("{FOLDER}/{name}.yaml")).unwrap(),
+            text: std::fs::read_to_string(format!("{CASES_DIR}/{name}.yaml")).unwrap(),
         }
     }
 
-    /// Reads this setting from the comments at the beginning of the case.
-    fn said(&self, what: &str) -> Option<&str> {
-        let prefix = format!("# {what}:");
+    /// Returns a setting from the comment lines at the start of the case.
+    fn setting(&self, key: &str) -> Option<&str> {
+        let prefix = format!("# {key}:");
         let lines = self.text.lines().take_while(|line| line.starts_with('#'));
         lines
             .filter_map(|line| line.strip_prefix(&*prefix))
@@ -37,51 +42,55 @@ impl Case {
             .next()
     }
 
-    fn with(&self) -> Vec<&str> {
-        self.said("with").unwrap().split_whitespace().collect()
+    fn common_files(&self) -> Vec<&str> {
+        self.setting("with").unwrap().split_whitespace().collect()
     }
 
-    /// Arguments of the command.
+    /// Returns the command's arguments.
     pub(crate) fn arguments(&self) -> Vec<String> {
-        self.arguments_with(&self.with())
+        self.arguments_with(&self.common_files())
     }
 
     fn arguments_with(&self, with: &[&str]) -> Vec<String> {
         let common = with
             .iter()
-            .map(|file| format!("{FOLDER}/common/{file}.yaml"));
-        let files = common.chain([format!("{FOLDER}/{}.yaml", self.name)]);
+            .map(|file| format!("{CASES_DIR}/common/{file}.yaml"));
+        let files = common.chain([format!("{CASES_DIR}/{}.yaml", self.name)]);
         let files = files.flat_map(|file| ["-f".to_owned(), file]);
-        let proxy = self.said("proxy").unwrap_or("default/edge-1");
+        let proxy = self.setting("proxy").unwrap_or("default/edge-1");
         files
             .chain(["--proxy".to_owned(), proxy.to_owned()])
             .collect()
     }
 
-    /// The answer.
-    pub(crate) fn answer(&self) -> Value {
-        json(&borrowed(&self.arguments()), "")
+    /// Runs the case and returns its output.
+    pub(crate) fn output(&self) -> Value {
+        json(&as_strs(&self.arguments()), "")
     }
 
-    /// Returns the parts of the answer that the snapshot has, and the warnings.
-    fn shown(&self) -> Value {
+    /// Returns the sections of the output that the snapshot includes, which may include the
+    /// warnings.
+    fn snapshot_value(&self) -> Value {
         let arguments = self.arguments();
-        let output = translate(&[&borrowed(&arguments)[..], &["-o", "json"]].concat(), "");
+        let output = translate(&[&as_strs(&arguments)[..], &["-o", "json"]].concat(), "");
         let warnings = stderr(&output);
         assert_eq!(output.status.code(), Some(0), "{}: {warnings}", self.name);
-        let answer: Value = serde_json::from_slice(&output.stdout).unwrap();
-        let shows = self.said("shows").unwrap().split_whitespace();
-        let shown = shows.map(|word| match word {
-            "warnings" => (word.to_owned(), json!(warnings.lines().collect::<Vec<_>>())),
-            word => (word.to_owned(), answer[word].clone()),
+        let config: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let shows = self.setting("shows").unwrap().split_whitespace();
+        let shown = shows.map(|section| match section {
+            "warnings" => (
+                section.to_owned(),
+                json!(warnings.lines().collect::<Vec<_>>()),
+            ),
+            section => (section.to_owned(), config[section].clone()),
         });
         Value::Object(shown.collect::<Map<_, _>>())
     }
 }
 
-/// All cases, by name.
+/// Returns all cases, sorted by name.
 fn cases() -> Vec<Case> {
-    let mut names: Vec<String> = std::fs::read_dir(FOLDER)
+    let mut names: Vec<String> = std::fs::read_dir(CASES_DIR)
         .unwrap()
         .filter_map(|entry| {
             let name = entry.unwrap().file_name().into_string().unwrap();
@@ -92,12 +101,12 @@ fn cases() -> Vec<Case> {
     names.iter().map(|name| Case::read(name)).collect()
 }
 
-fn borrowed(arguments: &[String]) -> Vec<&str> {
+fn as_strs(arguments: &[String]) -> Vec<&str> {
     arguments.iter().map(String::as_str).collect()
 }
 
 #[test]
-fn every_case_is_what_is_translated() {
+fn cases_match_snapshots() {
     let mut settings = insta::Settings::new();
     settings.set_snapshot_path("cases");
     settings.set_prepend_module_to_snapshot(false);
@@ -105,39 +114,44 @@ fn every_case_is_what_is_translated() {
     settings.set_sort_maps(true);
     for case in cases() {
         settings.set_description(case.text.clone());
-        settings.bind(|| insta::assert_yaml_snapshot!(&*case.name, case.shown()));
+        settings.bind(|| insta::assert_yaml_snapshot!(&*case.name, case.snapshot_value()));
     }
 }
 
 #[test]
-fn every_case_is_accepted_by_envoy() {
+fn cases_are_accepted_by_envoy() {
     let Some(envoy) = envoy::found() else { return };
     for case in cases() {
         let arguments = case.arguments();
-        let arguments = [&borrowed(&arguments)[..], &["--show-secrets", "-o", "json"]].concat();
-        let answer = serde_json::from_str(&done(&arguments, "")).unwrap();
-        assert_eq!(envoy::refusal(&envoy, answer), None, "{}", case.name);
+        let arguments = [&as_strs(&arguments)[..], &["--show-secrets", "-o", "json"]].concat();
+        let config = serde_json::from_str(&translate_ok(&arguments, "")).unwrap();
+        assert_eq!(
+            envoy::validation_error(&envoy, config),
+            None,
+            "{}",
+            case.name
+        );
     }
 }
 
-/// The part behind a listener does not depend on how clients come to it.
+/// The configuration behind a listener does not depend on whether the listener uses TLS.
 #[test]
-fn an_https_listener_has_the_routes_clusters_and_endpoints_of_an_http_listener() {
-    let hosts = |answer: &Value| {
-        let tables = answer["routes"].as_object().unwrap().values();
+fn https_listener_has_same_routes_clusters_and_endpoints_as_http() {
+    let hosts = |config: &Value| {
+        let tables = config["routes"].as_object().unwrap().values();
         tables
             .flat_map(|table| table["virtualHosts"].as_array().unwrap())
             .map(|host| (host["name"].to_string(), host.clone()))
             .collect::<BTreeMap<String, Value>>()
     };
-    let mut seen = 0;
+    let mut checked = 0;
     for case in cases()
         .into_iter()
-        .filter(|case| case.with().contains(&"http"))
+        .filter(|case| case.common_files().contains(&"http"))
     {
         let with = ["services", "https", "secrets"];
-        let https = json(&borrowed(&case.arguments_with(&with)), "");
-        let http = case.answer();
+        let https = json(&as_strs(&case.arguments_with(&with)), "");
+        let http = case.output();
         let mut expected = hosts(&http);
         for host in expected.values_mut() {
             host["requireTls"] = json!("ALL");
@@ -149,16 +163,16 @@ fn an_https_listener_has_the_routes_clusters_and_endpoints_of_an_http_listener()
                 },
             }]);
         }
-        // Whoever asks for another host has to connect again.
-        let mut of_https = hosts(&https);
-        let others = of_https.remove(r#""*""#).unwrap();
+        // A request for another host must use a new connection.
+        let mut https_hosts = hosts(&https);
+        let catch_all = https_hosts.remove(r#""*""#).unwrap();
         assert_eq!(
-            others["routes"][0]["directResponse"],
+            catch_all["routes"][0]["directResponse"],
             json!({"status": 421})
         );
-        assert_eq!(of_https, expected, "{}", case.name);
-        for same in ["clusters", "endpoints", "runtimes"] {
-            assert_eq!(https[same], http[same], "{}: {same}", case.name);
+        assert_eq!(https_hosts, expected, "{}", case.name);
+        for section in ["clusters", "endpoints", "runtimes"] {
+            assert_eq!(https[section], http[section], "{}: {section}", case.name);
         }
         let listener = &https["listeners"]["edge:HTTPS:8080"]["filterChains"][0];
         assert_eq!(
@@ -166,7 +180,7 @@ fn an_https_listener_has_the_routes_clusters_and_endpoints_of_an_http_listener()
             json!({"transportProtocol": "tls", "serverNames": ["shop.example.com"]})
         );
         assert!(https["secrets"]["cert.rsa:secret:shop"].is_object());
-        seen += 1;
+        checked += 1;
     }
-    assert!(seen >= 10, "{seen} cases");
+    assert!(checked >= 10, "{checked} cases");
 }

@@ -1,148 +1,149 @@
-//! Differences between our answer and Kuma 2.4.10's, on purpose: what it has there, what we have, and why.
+//! Intentional differences between Torii's output and that of Kuma 2.4.10, with both values and the
+//! reason.
 
 use serde_json::Value;
 
 use crate::cases::Case;
 
-/// Difference, seen in the answer of a case.
+/// A difference in the output of one case.
 struct Difference {
     case: &'static str,
-    /// JSON pointer into the answer; `+` is the first of a map or list.
-    at: &'static str,
-    /// Value that we have there, as JSON; empty: nothing.
-    ours: &'static str,
-    /// Value that Kuma 2.4.10 has there.
+    /// JSON pointer into the output. `+` selects the first entry of a map or list.
+    path: &'static str,
+    /// Torii's value as JSON, or empty if absent.
+    torii: &'static str,
+    /// The value in Kuma 2.4.10.
     kuma: &'static str,
-    /// Why, and where that is said.
-    because: &'static str,
+    /// The reason, and where it is documented.
+    reason: &'static str,
 }
 
 const DIFFERENCES: &[Difference] = &[
     Difference {
-        case: "a_listener_without_routes_answers_with_a_page",
-        at: "/routes/+/name",
-        ours: r#""edge:HTTP:8080:*""#,
+        case: "listener_without_routes_serves_default_page",
+        path: "/routes/+/name",
+        torii: r#""edge:HTTP:8080:*""#,
         kuma: "the listener's name",
-        because: "a table for each server name, as since 2.6 (gateway-xds §1.6)",
+        reason: "one route configuration per server name, as in Kuma 2.6 and later (gateway-xds §1.6)",
     },
     Difference {
-        case: "a_listener_without_routes_answers_with_a_page",
-        at: "/listeners/+/filterChains/0/filters/0/typedConfig/internalAddressConfig/cidrRanges/0/addressPrefix",
-        ours: r#""10.0.0.0""#,
+        case: "listener_without_routes_serves_default_page",
+        path: "/listeners/+/filterChains/0/filters/0/typedConfig/internalAddressConfig/cidrRanges/0/addressPrefix",
+        torii: r#""10.0.0.0""#,
         kuma: "nothing",
-        because: "private clients are internal, as in 2.13 (choices §1)",
+        reason: "clients with private addresses are internal, as in Kuma 2.13 (choices §1)",
     },
     Difference {
-        case: "a_listener_without_routes_answers_with_a_page",
-        at: "/listeners/+/filterChains/0/filters/0/typedConfig/upgradeConfigs/0/upgradeType",
-        ours: r#""websocket""#,
+        case: "listener_without_routes_serves_default_page",
+        path: "/listeners/+/filterChains/0/filters/0/typedConfig/upgradeConfigs/0/upgradeType",
+        torii: r#""websocket""#,
         kuma: "nothing",
-        because: "WebSockets are served (choices §1)",
+        reason: "WebSockets are supported (choices §1)",
     },
     Difference {
-        case: "a_listener_without_routes_answers_with_a_page",
-        at: "/listeners/+/filterChains/0/filters/0/typedConfig/httpFilters/2/typedConfig/startChildSpan",
-        ours: "",
+        case: "listener_without_routes_serves_default_page",
+        path: "/listeners/+/filterChains/0/filters/0/typedConfig/httpFilters/2/typedConfig/startChildSpan",
+        torii: "",
         kuma: "true",
-        because: "deprecated (gateway-xds §11.1)",
+        reason: "deprecated (gateway-xds §11.1)",
     },
     Difference {
-        case: "traces_go_to_the_collector_of_the_mesh",
-        at: "/listeners/+/filterChains/0/filters/0/typedConfig/tracing/spawnUpstreamSpan",
-        ours: "true",
+        case: "traces_use_mesh_collector",
+        path: "/listeners/+/filterChains/0/filters/0/typedConfig/tracing/spawnUpstreamSpan",
+        torii: "true",
         kuma: "nothing",
-        because: "in the place of startChildSpan (gateway-xds §2.2)",
+        reason: "replaces startChildSpan (gateway-xds §2.2)",
     },
     Difference {
-        case: "paths_come_before_patterns_and_queries_count",
-        at: "/routes/+/requestHeadersToRemove",
-        ours: "",
+        case: "matches_sort_paths_before_regexes_and_use_queries",
+        path: "/routes/+/requestHeadersToRemove",
+        torii: "",
         kuma: r#"["x-kuma-tags"]"#,
-        because: "it would take away what is added (gateway-xds §3.1)",
+        reason: "it would remove the header that is added (gateway-xds §3.1)",
     },
     Difference {
-        case: "paths_come_before_patterns_and_queries_count",
-        at: "/routes/+/requestHeadersToAdd/0/header/key",
-        ours: r#""x-kuma-tags""#,
-        kuma: "nothing: it is with every cluster of every route",
-        because: "once is enough (decision 027)",
+        case: "matches_sort_paths_before_regexes_and_use_queries",
+        path: "/routes/+/requestHeadersToAdd/0/header/key",
+        torii: r#""x-kuma-tags""#,
+        kuma: "nothing: the header is set on every cluster of every route",
+        reason: "setting it once is enough (decision 011)",
     },
     Difference {
-        case: "paths_come_before_patterns_and_queries_count",
-        at: "/routes/+/virtualHosts/0/routes/2/match",
-        ours: r#"{"pathSeparatedPrefix":"/match/baz"}"#,
-        kuma: "only what is below it: an exact match of that path is there",
-        because: "that one is for GET alone (gateway-xds §3.3)",
+        case: "matches_sort_paths_before_regexes_and_use_queries",
+        path: "/routes/+/virtualHosts/0/routes/2/match",
+        torii: r#"{"pathSeparatedPrefix":"/match/baz"}"#,
+        kuma: "only paths below the prefix, because an exact match for the path exists",
+        reason: "the exact match applies only to GET (gateway-xds §3.3)",
     },
     Difference {
-        case: "prefixes_are_replaced_by_segments_and_dropped",
-        at: "/routes/+/virtualHosts/0/routes/4/match",
-        ours: r#"{"path":"/"}"#,
+        case: "prefix_rewrites_replace_or_strip_segments",
+        path: "/routes/+/virtualHosts/0/routes/4/match",
+        torii: r#"{"path":"/"}"#,
         kuma: "nothing: / becomes /root/b/",
-        because: "as since 2.7 (gateway-xds §3.3)",
+        reason: "as in Kuma 2.7 and later (gateway-xds §3.3)",
     },
     Difference {
-        case: "https_hostnames_have_chains_and_tables_of_their_own",
-        at: "/listeners/+/filterChains/0/filterChainMatch/serverNames",
-        ours: r#"["bar.example.com"]"#,
+        case: "https_hostnames_get_separate_chains_and_routes",
+        path: "/listeners/+/filterChains/0/filterChainMatch/serverNames",
+        torii: r#"["bar.example.com"]"#,
         kuma: r#"["foo.example.com"]"#,
-        because: "exact names ascend, as since 2.6 (gateway-xds §1.6)",
+        reason: "exact hostnames are sorted in ascending order, as in Kuma 2.6 and later (gateway-xds §1.6)",
     },
     Difference {
-        case: "https_hostnames_have_chains_and_tables_of_their_own",
-        at: "/routes/+/virtualHosts/3/responseHeadersToAdd/0/append",
-        ours: "",
+        case: "https_hostnames_get_separate_chains_and_routes",
+        path: "/routes/+/virtualHosts/3/responseHeadersToAdd/0/append",
+        torii: "",
         kuma: "false",
-        because: "deprecated: an action says it (gateway-xds §3.2)",
+        reason: "deprecated in favor of appendAction (gateway-xds §3.2)",
     },
     Difference {
-        case: "https_hostnames_have_chains_and_tables_of_their_own",
-        at: "/routes/+/virtualHosts/3/responseHeadersToAdd/0/header/value",
-        ours: r#""max-age=31536000""#,
+        case: "https_hostnames_get_separate_chains_and_routes",
+        path: "/routes/+/virtualHosts/3/responseHeadersToAdd/0/header/value",
+        torii: r#""max-age=31536000""#,
         kuma: "also includeSubDomains",
-        because: "nobody asked for other names (decision 027)",
+        reason: "the user did not configure HSTS for subdomains (decision 011)",
     },
     Difference {
-        case: "a_limit_of_connections_is_in_the_runtime_layer",
-        at: "/listeners",
-        ours: "{}",
+        case: "connection_limit_uses_runtime_layer",
+        path: "/listeners",
+        torii: "{}",
         kuma: "a listener with one empty chain",
-        because: "nothing listens for nothing (gateway-xds §5.2)",
+        reason: "a listener without routes is omitted (gateway-xds §5.2)",
     },
     Difference {
-        case: "a_tcp_listener_shares_among_all_of_its_routes",
-        at: "/listeners/+/filterChains/0/filters/0/typedConfig/weightedClusters/clusters/2",
-        ours: "",
+        case: "tcp_listener_balances_across_all_routes",
+        path: "/listeners/+/filterChains/0/filters/0/typedConfig/weightedClusters/clusters/2",
+        torii: "",
         kuma: "pay, with a weight of 0",
-        because: "Envoy refuses a weight of 0 (gateway-xds §5.2)",
+        reason: "Envoy rejects a weight of 0 (gateway-xds §5.2)",
     },
     Difference {
-        case: "limits_of_rates_are_of_routes_and_never_of_mirrors",
-        at: "/routes/+/virtualHosts/0/routes/0/typedPerFilterConfig/envoy.filters.http.local_ratelimit/responseHeadersToAdd/0/append",
-        ours: "",
+        case: "rate_limits_apply_to_routes_not_mirrors",
+        path: "/routes/+/virtualHosts/0/routes/0/typedPerFilterConfig/envoy.filters.http.local_ratelimit/responseHeadersToAdd/0/append",
+        torii: "",
         kuma: "false",
-        because: "deprecated (gateway-xds §6.5)",
+        reason: "deprecated (gateway-xds §6.5)",
     },
     Difference {
-        case: "an_external_service_needs_no_permission_in_a_mesh_without_any",
-        at: "/clusters/+/type",
-        ours: r#""STRICT_DNS""#,
+        case: "external_service_is_allowed_when_mesh_has_no_permissions",
+        path: "/clusters/+/type",
+        torii: r#""STRICT_DNS""#,
         kuma: "EDS, with no endpoints",
-        because: "as since 2.6 (gateway-xds §4.3)",
+        reason: "as in Kuma 2.6 and later (gateway-xds §4.3)",
     },
     Difference {
-        case: "a_cross_mesh_listener_is_for_proxies_of_all_meshes",
-        at: "/listeners/+/filterChains/1",
-        ours: "",
-        kuma: "an equal chain for each hostname of a route, which Envoy refuses",
-        because: "as since 2.5 (gateway-xds §2.6)",
+        case: "cross_mesh_listener_accepts_all_meshes",
+        path: "/listeners/+/filterChains/1",
+        torii: "",
+        kuma: "an identical filter chain for each route hostname, which Envoy rejects",
+        reason: "as in Kuma 2.5 and later (gateway-xds §2.6)",
     },
 ];
 
 /// Returns the value at a pointer.
-fn at<'a>(answer: &'a Value, pointer: &str) -> Option<&'a Value> {
+fn lookup<'a>(config: &'a Value, pointer: &str) -> Option<&'a Value> {
     let mut steps = pointer.split('/').skip(1);
-    steps.try_fold(answer, |value, step| match value {
+    steps.try_fold(config, |value, step| match value {
         Value::Object(fields) if step == "+" => fields.values().next(),
         Value::Array(items) if step == "+" => items.first(),
         value => value.pointer(&format!("/{step}")),
@@ -150,21 +151,21 @@ fn at<'a>(answer: &'a Value, pointer: &str) -> Option<&'a Value> {
 }
 
 #[test]
-fn every_difference_from_kuma_has_a_reason_and_is_there() {
+fn output_has_each_documented_difference_from_kuma() {
     for difference in DIFFERENCES {
         let Difference {
             case,
-            at: pointer,
-            ours,
+            path: pointer,
+            torii,
             kuma,
-            because,
+            reason,
         } = difference;
-        let answer = Case::read(case).answer();
-        let found = at(&answer, pointer).map(ToString::to_string);
+        let config = Case::read(case).output();
+        let found = lookup(&config, pointer).map(ToString::to_string);
         assert_eq!(
             found.unwrap_or_default(),
-            *ours,
-            "{case}: {pointer}: Kuma has {kuma}; {because}"
+            *torii,
+            "{case}: {pointer}: Kuma has {kuma}; {reason}"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! The real Envoy, asked whether it takes an answer.
+//! Validates translated configuration with a real Envoy.
 
 use torii_testing::static_envoy;
 
@@ -9,14 +9,14 @@ use serde_json::{Map, Value};
 use static_envoy::Static;
 pub(crate) use torii_testing::envoy as found;
 
-/// Certificate in the place of secrets that nobody has offline, so that Envoy can read one.
+/// Stands in for secrets that are not available offline, so that Envoy can load a certificate.
 const CERTIFICATE: &str = include_str!("../../../zone/render/tests/tls/rsa-2048.crt");
 const KEY: &str = include_str!("../../../zone/render/tests/tls/rsa-2048.key");
 
-/// Returns Envoy's words when it refuses an answer or finds something deprecated in it.
-pub(crate) fn refusal(envoy: &Path, mut answer: Value) -> Option<String> {
-    readable(&mut answer);
-    let mut of_type = |name: &str| match answer[name].take() {
+/// Returns Envoy's error message if it rejects the configuration or finds a deprecated field.
+pub(crate) fn validation_error(envoy: &Path, mut config: Value) -> Option<String> {
+    fill_placeholders(&mut config);
+    let mut of_type = |name: &str| match config[name].take() {
         Value::Object(resources) => resources,
         _ => Map::new(),
     };
@@ -31,11 +31,11 @@ pub(crate) fn refusal(envoy: &Path, mut answer: Value) -> Option<String> {
     static_envoy::refusal(envoy, all.bootstrap())
 }
 
-/// Something that can be read in the place of placeholders such as `<certificate of the proxy>`.
-fn readable(json: &mut Value) {
+/// Replaces placeholders such as `<certificate of the proxy>` with a valid certificate or key.
+fn fill_placeholders(json: &mut Value) {
     match json {
         Value::String(text) => {
-            // Of bytes the same in base64.
+            // Bytes fields hold the same placeholder in base64.
             if text.starts_with("<certificate") || text.starts_with("PGNlcnRpZmljYXRl") {
                 CERTIFICATE.clone_into(text);
             } else if text.starts_with("<private key") || text.starts_with("PHByaXZhdGUga2V5") {
@@ -51,9 +51,9 @@ fn readable(json: &mut Value) {
                     source.insert("inlineString".to_owned(), bytes);
                 }
             }
-            fields.values_mut().for_each(readable);
+            fields.values_mut().for_each(fill_placeholders);
         }
-        Value::Array(items) => items.iter_mut().for_each(readable),
+        Value::Array(items) => items.iter_mut().for_each(fill_placeholders),
         _ => {}
     }
 }

@@ -1,4 +1,5 @@
-//! The shared golden inputs through the command line. Whether the configuration is right is not this test's business.
+//! Runs the shared golden inputs through the CLI. Other tests check the contents of the
+//! configuration.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -7,10 +8,11 @@ use serde_json::Value;
 
 use crate::{json, stderr, translate};
 
-/// The case whose input has a key twice in one map: the last value counts, as for Kuma's parser, and that is told.
-const REPEATED: &str = "26-gateway-route";
+/// The case whose input has a duplicate map key. The last value is used, as in Kuma's parser, and a
+/// warning is printed.
+const DUPLICATE_KEY_CASE: &str = "26-gateway-route";
 
-/// The folders of all cases.
+/// Returns the directories of all cases.
 fn cases(golden: &Path) -> Vec<PathBuf> {
     let mut cases = Vec::new();
     for context in std::fs::read_dir(golden.join("gateway")).unwrap() {
@@ -26,7 +28,7 @@ fn names(resources: &Value) -> BTreeSet<String> {
     resources.as_object().unwrap().keys().cloned().collect()
 }
 
-/// Clusters by the service in their name: the hash behind it is not compared.
+/// Returns the service part of each cluster name. The hash suffix is not compared.
 fn services(clusters: &Value) -> Vec<String> {
     let mut services: Vec<String> = names(clusters)
         .iter()
@@ -37,17 +39,22 @@ fn services(clusters: &Value) -> Vec<String> {
 }
 
 #[test]
-fn the_golden_inputs_give_the_expected_listeners_and_clusters() {
+fn golden_inputs_produce_expected_listeners_and_clusters() {
     let Some(shared) = torii_testing::shared() else {
         return;
     };
-    let mut seen = 0;
+    let mut checked = 0;
     for case in cases(&shared.join("golden")) {
         let name = case.file_name().unwrap();
         let path = case.join("inputs.yaml").display().to_string();
         let output = translate(&["-f", &path, "--proxy", "default/default"], "");
-        let told = stderr(&output).contains("is there more than once: the last one counts");
-        assert_eq!(told, name == REPEATED, "{path}: {}", stderr(&output));
+        let warned = stderr(&output).contains(": the last value is used");
+        assert_eq!(
+            warned,
+            name == DUPLICATE_KEY_CASE,
+            "{path}: {}",
+            stderr(&output)
+        );
         let text = std::fs::read_to_string(case.join("expected.yaml")).unwrap();
         let expected: Value = serde_saphyr::from_str(&text).unwrap();
         let document = json(&["-f", &path, "--proxy", "default/default"], "");
@@ -61,7 +68,7 @@ fn the_golden_inputs_give_the_expected_listeners_and_clusters() {
             services(&expected["Clusters"]["Resources"]),
             "{path}"
         );
-        seen += 1;
+        checked += 1;
     }
-    assert!(seen >= 20, "{seen} cases");
+    assert!(checked >= 20, "{checked} cases");
 }

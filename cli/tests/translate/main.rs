@@ -1,24 +1,24 @@
-//! `torii translate` as a user runs it: the binary under test, files, standard input and output.
+//! Tests of `torii translate` that run the binary with files, standard input and standard output.
 
-#![expect(clippy::unwrap_used, reason = "tests, their functions included")]
+#![expect(clippy::unwrap_used, reason = "tests and test helpers")]
 
 mod cases;
 mod differences;
 mod envoy;
 mod golden;
+mod invalid_input;
 mod output;
-mod refused;
 
 use std::io::Write as _;
 use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
 
-/// A gateway and what is behind it; one backend is served by nobody.
+/// A gateway with its routes and backends. One backend has no endpoints.
 const SITE: &str = include_str!("site.yaml");
 const PROXY: &str = "default/edge-1";
 
-/// Runs the command; `input` is its standard input.
+/// Runs the command with `input` on standard input.
 fn translate(arguments: &[&str], input: &str) -> Output {
     let mut child = Command::new(env!("CARGO_BIN_EXE_torii"))
         .arg("translate")
@@ -28,7 +28,7 @@ fn translate(arguments: &[&str], input: &str) -> Output {
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    // It may end without reading.
+    // The command may exit without reading its input.
     let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
     child.wait_with_output().unwrap()
 }
@@ -41,8 +41,8 @@ fn stderr(output: &Output) -> String {
     String::from_utf8(output.stderr.clone()).unwrap()
 }
 
-/// The answer of a run that must succeed.
-fn done(arguments: &[&str], input: &str) -> String {
+/// Runs the command, asserts that it succeeds, and returns its standard output.
+fn translate_ok(arguments: &[&str], input: &str) -> String {
     let output = translate(arguments, input);
     assert_eq!(
         output.status.code(),
@@ -53,7 +53,7 @@ fn done(arguments: &[&str], input: &str) -> String {
     stdout(&output)
 }
 
-/// Runs the command as [`done`] does, and reads its output as JSON.
+/// Like [`translate_ok`], but parses the output as JSON.
 fn json(arguments: &[&str], input: &str) -> Value {
-    serde_json::from_str(&done(&[arguments, &["-o", "json"]].concat(), input)).unwrap()
+    serde_json::from_str(&translate_ok(&[arguments, &["-o", "json"]].concat(), input)).unwrap()
 }

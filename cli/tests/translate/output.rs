@@ -1,11 +1,11 @@
-//! Outputs of the command: what is printed, and where.
+//! Tests what the command prints to standard output and standard error.
 
 use serde_json::{Value, json};
 
 use crate::cases::Case;
-use crate::{PROXY, SITE, done, json, stderr, stdout, translate};
+use crate::{PROXY, SITE, json, stderr, stdout, translate, translate_ok};
 
-/// The keys of the document, in their order.
+/// The top-level keys of the output, in order.
 const KEYS: [&str; 6] = [
     "listeners",
     "routes",
@@ -16,18 +16,18 @@ const KEYS: [&str; 6] = [
 ];
 
 #[test]
-fn one_document_with_six_maps_from_name_to_resource() {
+fn output_has_six_maps_keyed_by_resource_name() {
     let document = json(&["-f", "-", "--proxy", PROXY], SITE);
     let maps = document.as_object().unwrap();
     assert_eq!(maps.len(), KEYS.len());
     for key in KEYS {
         for (name, resource) in maps[key].as_object().unwrap() {
-            let own = if key == "endpoints" {
+            let name_field = if key == "endpoints" {
                 "clusterName"
             } else {
                 "name"
             };
-            assert_eq!(resource[own], json!(name), "{key}");
+            assert_eq!(resource[name_field], json!(name), "{key}");
         }
     }
     let listener = &document["listeners"]["edge:HTTP:8080"];
@@ -45,12 +45,12 @@ fn one_document_with_six_maps_from_name_to_resource() {
 }
 
 #[test]
-fn yaml_is_the_default_and_means_the_same_as_json() {
+fn default_yaml_output_is_equivalent_to_json() {
     let arguments = ["-f", "-", "--proxy", PROXY];
-    let text = done(&arguments, SITE);
+    let text = translate_ok(&arguments, SITE);
     assert_eq!(
         text,
-        done(&[&arguments[..], &["-o", "yaml"]].concat(), SITE)
+        translate_ok(&[&arguments[..], &["-o", "yaml"]].concat(), SITE)
     );
     let value: Value = serde_saphyr::from_str(&text).unwrap();
     assert_eq!(value, json(&arguments, SITE));
@@ -64,51 +64,51 @@ fn yaml_is_the_default_and_means_the_same_as_json() {
 }
 
 #[test]
-fn texts_that_look_like_something_else_are_quoted_for_old_yaml_readers_too() {
-    let text = done(&["-f", "-", "--proxy", PROXY], SITE);
-    for wrong in [": no\n", ": 1.0\n", ": 12:30:45\n", ": null\n"] {
-        assert!(!text.contains(wrong), "{wrong}{text}");
+fn ambiguous_strings_are_quoted_for_yaml_1_1_parsers() {
+    let text = translate_ok(&["-f", "-", "--proxy", PROXY], SITE);
+    for unquoted in [": no\n", ": 1.0\n", ": 12:30:45\n", ": null\n"] {
+        assert!(!text.contains(unquoted), "{unquoted}{text}");
     }
 }
 
 #[test]
-fn the_same_input_gives_the_same_bytes() {
+fn output_is_deterministic() {
     let arguments = ["-f", "-", "--proxy", PROXY, "--zone", "east"];
-    let first = done(&arguments, SITE);
+    let first = translate_ok(&arguments, SITE);
     for _ in 0..3 {
-        assert_eq!(done(&arguments, SITE), first);
+        assert_eq!(translate_ok(&arguments, SITE), first);
     }
 }
 
 #[test]
-fn files_and_standard_input_say_the_same() {
-    let folder = tempfile::tempdir().unwrap();
+fn files_dirs_and_stdin_produce_same_output() {
+    let dir = tempfile::tempdir().unwrap();
     let (gateway, rest) = SITE.split_once("---\n").unwrap();
-    let paths = ["1.yaml", "2.yaml"].map(|name| folder.path().join(name).display().to_string());
+    let paths = ["1.yaml", "2.yaml"].map(|name| dir.path().join(name).display().to_string());
     std::fs::write(&paths[0], gateway).unwrap();
     std::fs::write(&paths[1], rest).unwrap();
-    let input = done(&["-f", "-", "--proxy", PROXY], SITE);
+    let input = translate_ok(&["-f", "-", "--proxy", PROXY], SITE);
     let files = ["-f", &paths[0], "-f", &paths[1], "--proxy", PROXY];
-    assert_eq!(done(&files, ""), input);
-    let folder = folder.path().display().to_string();
-    assert_eq!(done(&["-f", &folder, "--proxy", PROXY], ""), input);
+    assert_eq!(translate_ok(&files, ""), input);
+    let dir = dir.path().display().to_string();
+    assert_eq!(translate_ok(&["-f", &dir, "--proxy", PROXY], ""), input);
 }
 
 #[test]
-fn warnings_go_to_standard_error_with_resource_and_field() {
+fn warnings_go_to_stderr_with_resource_and_field() {
     let output = translate(&["-f", "-", "--proxy", PROXY], SITE);
     assert_eq!(output.status.code(), Some(0));
-    let told = stderr(&output);
+    let warnings = stderr(&output);
     let expected = "MeshGatewayRoute default/all: conf.http.rules[0].backends[1]";
     assert!(
-        told.contains("warning: ") && told.contains(expected),
-        "{told}"
+        warnings.contains("warning: ") && warnings.contains(expected),
+        "{warnings}"
     );
     assert!(!stdout(&output).contains("warning"));
 }
 
 #[test]
-fn the_zone_is_in_tags_and_localities_only_when_it_is_named() {
+fn zone_appears_in_tags_and_localities_only_when_set() {
     let arguments = ["-f", "-", "--proxy", PROXY];
     let without = json(&arguments, SITE)["endpoints"].to_string();
     assert!(!without.contains("zone"), "{without}");
@@ -117,33 +117,34 @@ fn the_zone_is_in_tags_and_localities_only_when_it_is_named() {
 }
 
 #[test]
-fn private_keys_are_replaced_unless_they_are_asked_for() {
-    let arguments = Case::read("https_hostnames_have_chains_and_tables_of_their_own").arguments();
+fn private_keys_are_masked_without_show_secrets() {
+    let arguments = Case::read("https_hostnames_get_separate_chains_and_routes").arguments();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let output = translate(&arguments, "");
     let masked = stdout(&output);
     assert!(masked.contains("BEGIN CERTIFICATE") && masked.contains("<masked>"));
     assert!(!masked.contains("PRIVATE KEY"), "{masked}");
     assert!(!stderr(&output).contains("PRIVATE KEY"));
-    let shown = done(&[&arguments[..], &["--show-secrets"]].concat(), "");
+    let shown = translate_ok(&[&arguments[..], &["--show-secrets"]].concat(), "");
     assert!(shown.contains("PRIVATE KEY") && !shown.contains("<masked>"));
 }
 
 #[test]
-fn fields_are_in_lower_camel_case_and_none_is_empty() {
+fn fields_are_lower_camel_case_and_never_empty() {
     fn check(path: &str, value: &Value) {
         match value {
             Value::Object(fields) => {
-                for (name, one) in fields {
-                    // Names of resources, filters and metadata are data; those have another sign in them.
+                for (name, child) in fields {
+                    // Keys that name resources, filters or metadata are data, not fields. They
+                    // contain other punctuation.
                     let is_field = name.chars().all(|c| c.is_alphanumeric() || c == '_');
                     assert!(!is_field || !name.contains('_'), "{path}/{name}");
-                    check(&format!("{path}/{name}"), one);
+                    check(&format!("{path}/{name}"), child);
                 }
             }
             Value::Array(items) => {
                 assert!(!items.is_empty(), "{path}");
-                items.iter().for_each(|one| check(path, one));
+                items.iter().for_each(|child| check(path, child));
             }
             Value::String(text) => assert!(!text.is_empty(), "{path}"),
             value => assert_ne!(*value, Value::Null, "{path}"),
@@ -153,17 +154,23 @@ fn fields_are_in_lower_camel_case_and_none_is_empty() {
 }
 
 #[test]
-fn kubernetes_objects_say_the_same_as_universal_documents() {
+fn kubernetes_and_universal_formats_produce_same_output() {
     let objects = include_str!("site-kubernetes.yaml");
     let proxy = ["-f", "-", "--proxy", PROXY];
-    assert_eq!(done(&proxy, objects), done(&proxy, SITE));
+    assert_eq!(translate_ok(&proxy, objects), translate_ok(&proxy, SITE));
 }
 
 #[test]
-fn reports_of_a_control_plane_are_passed_over_with_a_warning() {
+fn insight_resources_are_skipped_with_warning() {
     let arguments = ["-f", "-", "--proxy", PROXY];
-    let site = format!("{SITE}---\ntype: ServiceInsight\nname: all\nservices: {{app: {{}}}}\n");
-    assert_eq!(done(&arguments, &site), done(&arguments, SITE));
-    let told = stderr(&translate(&arguments, &site));
-    assert!(told.contains("ServiceInsight all: passed over"), "{told}");
+    let input = format!("{SITE}---\ntype: ServiceInsight\nname: all\nservices: {{app: {{}}}}\n");
+    assert_eq!(
+        translate_ok(&arguments, &input),
+        translate_ok(&arguments, SITE)
+    );
+    let warnings = stderr(&translate(&arguments, &input));
+    assert!(
+        warnings.contains("ServiceInsight all: skipped"),
+        "{warnings}"
+    );
 }

@@ -31,7 +31,7 @@ spec:
         tags:
           kuma.io/service: app
           kuma.io/protocol: http
-          # Texts that YAML could take for something else.
+          # Strings that YAML could parse as another type.
           version: "1.0"
           canary: "no"
           hour: "12:30:45"

@@ -21,7 +21,7 @@ networking:
       tags:
         kuma.io/service: app
         kuma.io/protocol: http
-        # Texts that YAML could take for something else.
+        # Strings that YAML could parse as another type.
         version: "1.0"
         canary: "no"
         hour: "12:30:45"

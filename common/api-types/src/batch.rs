@@ -4,42 +4,42 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use torii_resource::{Outcome, ResourceKey, Revision};
 
-/// Outcome of a batch of documents, or of its dry run; as it goes over REST.
+/// Response body of a batch apply or its dry run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppliedBatch {
-    /// Revision that has all of them.
+    /// Revision that contains all documents.
     pub revision: Revision,
-    /// Outcome of each document, in their order.
+    /// Outcome of each document, in request order.
     pub documents: Vec<AppliedDocument>,
-    /// Warnings for the writer although it was accepted.
+    /// Warnings that did not prevent the write.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
 
-/// Outcome of one document.
+/// Outcome of applying one document.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppliedDocument {
-    /// Number of the document in its batch, counted from 0.
+    /// Zero-based index of the document in the batch.
     pub document: usize,
-    /// Kind of the resource.
+    /// Resource kind.
     pub r#type: String,
-    /// Mesh of the resource; empty for a kind of global scope.
+    /// Mesh of the resource. Empty for global-scoped kinds.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub mesh: String,
-    /// Name of the resource.
+    /// Resource name.
     pub name: String,
-    /// Change that was made, or would be.
+    /// The change that was made, or that a dry run would make.
     pub outcome: Outcome,
-    /// Of a dry run, and of past changes: the resource before; none when there was none.
+    /// The resource before the change, if it existed. Set only for dry runs and history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<Value>,
-    /// The same after.
+    /// The resource after the change, if it exists. Set only for dry runs and history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Value>,
 }
 
 impl AppliedDocument {
-    /// Outcome of a resource, without its contents.
+    /// Creates an outcome without the resource's contents.
     pub fn new(document: usize, key: &ResourceKey, outcome: Outcome) -> Self {
         Self {
             document,
@@ -52,8 +52,8 @@ impl AppliedDocument {
         }
     }
 
-    /// With the resource before and after.
-    pub fn showing(self, before: Option<Value>, after: Option<Value>) -> Self {
+    /// Adds the resource's contents before and after the change.
+    pub fn with_contents(self, before: Option<Value>, after: Option<Value>) -> Self {
         Self {
             before,
             after,

@@ -3,52 +3,62 @@
 use serde::{Deserialize, Serialize};
 use torii_auth::TrustBundle;
 
-/// Answer of `GET /torii/authorities`.
+/// Response body of `GET /torii/ca`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CaStatus {
-    /// Step that the succession has reached; none: there was no other authority yet.
-    pub step: Option<CaRotationPhase>,
-    /// Authorities to trust now.
+    /// Current rotation phase, or `None` if the CA has never been rotated.
+    #[serde(rename = "step")]
+    pub phase: Option<CaRotationPhase>,
+    /// The CAs that clients should trust.
     #[serde(flatten)]
-    pub authorities: TrustBundle,
-    /// Nodes that are not ready for the next step. It waits for them.
+    pub trust_bundle: TrustBundle,
+    /// Nodes that are not ready for the next phase. The rotation waits for them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<String>,
-    /// Zones and users that would be cut off by the next step, and what to do about it. For admins.
+    /// Zones and users that would lose access in the next phase, each with a suggested fix. Only
+    /// returned to admins.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub others: Vec<String>,
+    #[serde(rename = "others")]
+    pub pending_clients: Vec<String>,
 }
 
-/// Body of `POST /torii/authorities`.
+/// Request body of `POST /torii/ca`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct CaRotationRequest {
-    /// Make a new authority, if no other change is under way.
+    /// Generates a new CA and starts a rotation, unless one is in progress.
     pub begin: bool,
-    /// Go on although some would be cut off.
-    pub cut_off: bool,
-    /// Zones and users that trust a file, in which somebody has put the new authority: they cannot say so themselves.
+    /// Advances even if some zones or users would lose access.
+    #[serde(rename = "cutOff")]
+    pub force: bool,
+    /// Zones and users whose CA file the operator has updated by hand. These clients cannot
+    /// acknowledge the bundle themselves.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub informed: Vec<String>,
+    #[serde(rename = "informed")]
+    pub assume_trusted: Vec<String>,
 }
 
-/// Body of `POST /torii/authorities/learnt`.
+/// Request body of `POST /torii/ca/ack`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TrustBundleAck {
-    /// Of the authorities that the caller trusts from now on.
+    /// Digest of the trust bundle that the caller now uses.
     pub digest: String,
 }
 
-/// Step of a succession.
+/// Phase of a CA rotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum CaRotationPhase {
-    /// Everybody learns to trust the new authority too; nodes still show certificates of the old one.
-    Learn,
-    /// Nodes change to certificates of the new one.
-    Issue,
-    /// Only the new one counts.
-    Done,
+    /// All nodes, zones and users add the new CA to their trust bundle. Nodes still present
+    /// certificates from the old CA.
+    #[serde(rename = "learn")]
+    Trust,
+    /// Nodes switch to certificates from the new CA.
+    #[serde(rename = "issue")]
+    Reissue,
+    /// Only the new CA is trusted.
+    #[serde(rename = "done")]
+    Complete,
 }

@@ -4,53 +4,54 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-/// The names of all meshes.
+/// The hostnames of all meshes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostnameList {
-    /// In order of name.
+    /// Assigned hostnames, sorted by name.
     pub names: Vec<HostnameEntry>,
-    /// Names that somebody wants and does not have.
+    /// Hostnames that were requested but not assigned.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lost: Vec<UnassignedHostname>,
 }
 
-/// A name with all that it leads to.
+/// A hostname with its VIPs and targets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostnameEntry {
-    /// The name.
+    /// The hostname.
     pub name: String,
-    /// Other names for the same.
+    /// Other hostnames for the same targets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub aliases: Vec<String>,
-    /// The address that it has now, then those that still lead there; behind each the IPv6 address for the same, where names have such.
-    /// Empty: it has none yet.
+    /// The current VIP, followed by previous VIPs that still route. If IPv6 VIPs are enabled, each
+    /// address is followed by its IPv6 counterpart. Empty until a VIP is allocated.
     pub addresses: Vec<IpAddr>,
-    /// Destinations, in order of port.
+    /// Targets, sorted by port.
     pub ports: Vec<HostnamePort>,
 }
 
-/// Destination of a port of a name.
+/// The target of one port of a hostname.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct HostnamePort {
-    /// The port.
+    /// Port number.
     pub port: u16,
-    /// Provider of the name on this port, e.g. `service backend` or `MeshGateway other/gateway`.
+    /// Provider of the hostname on this port, such as `service backend` or
+    /// `MeshGateway other/gateway`.
     pub provider: String,
-    /// The meshes whose applications get there.
+    /// Meshes whose applications reach this target.
     pub meshes: Vec<String>,
 }
 
-/// A name that somebody wants and does not have.
+/// A hostname that a provider requested but did not get.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnassignedHostname {
-    /// The name as it was written.
+    /// The hostname as specified.
     pub name: String,
-    /// The port; 0: none was found.
+    /// Port number, or 0 if none could be determined.
     pub port: u16,
-    /// Provider that wants the name.
+    /// Provider that requested the hostname.
     pub provider: String,
-    /// The meshes in which he does not have it.
+    /// Meshes in which the hostname is not assigned to the provider.
     pub meshes: Vec<String>,
-    /// Why, and what to do.
+    /// The cause and how to fix it.
     pub reason: String,
 }

@@ -5,17 +5,17 @@ use torii_resource::Revision;
 
 use crate::tokens::TokenRecord;
 
-/// The keys that the store encrypts with, by their numbers; the first is in use.
+/// Ids of the store's encryption keys. The first is the active key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreKeyList {
-    /// Sixteen hexadecimal digits each.
+    /// Key ids, each 16 hexadecimal digits.
     pub keys: Vec<String>,
-    /// Warnings although there is a new key.
+    /// Warnings from a successful rotation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
 
-/// Word of the operator's program that all parts are there.
+/// Request that commits a restore after all parts have been uploaded.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RestoreCommitRequest {
     /// Number of parts.
@@ -24,12 +24,13 @@ pub struct RestoreCommitRequest {
     pub revision: Revision,
     /// Epoch of the backup.
     pub epoch: u64,
-    /// The token that the program has made for the time after ([`next_token`]): it can be revoked by its owner's name too.
+    /// Record of the token that the client issued for use after the restore ([`next_token`]), so
+    /// that it can also be revoked by user name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<TokenRecord>,
 }
 
-/// State that is in effect then.
+/// The state after a restore.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RestoreResponse {
     /// The new revision.

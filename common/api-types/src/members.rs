@@ -5,108 +5,109 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-/// Answer to a removal.
+/// Response body of `DELETE /torii/members/{name}`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RemoveMemberResponse {
-    /// Warnings: what is left to do, or wrong although it is done.
+    /// Remaining risks and follow-up actions for the operator.
     pub warnings: Vec<String>,
 }
 
-/// Answer of `GET /torii/members`.
+/// Response body of `GET /torii/members`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberList {
-    /// Every node, by name.
+    /// All members, sorted by name.
     pub members: Vec<MemberInfo>,
 }
 
-/// A node, as the answering one sees it.
+/// A member, as seen by the responding node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberInfo {
-    /// Name.
+    /// Node name.
     pub name: String,
     /// Peer address.
     pub address: String,
-    /// Whether it counts for a majority; a learner does not.
+    /// Whether the node counts toward the quorum. `false` for a learner.
     pub voter: bool,
-    /// Whether it leads.
+    /// Whether the node is the leader.
     pub leader: bool,
-    /// Whether it answers.
+    /// Whether the node responded.
     pub reachable: bool,
-    /// Log entries that it has yet to apply; `None` while it does not answer.
+    /// Number of log entries that the node has yet to apply, or `None` if it is unreachable.
     pub behind: Option<u64>,
 }
 
-/// Body of `POST /torii/members`: which machine may become a node.
+/// Request body of `POST /torii/members`, which issues a join token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct JoinTokenRequest {
-    /// Name of the node.
+    /// Name of the new node.
     pub name: String,
-    /// IP address that all its ports will listen on.
+    /// IP address that the new node will use for all ports.
     pub address: IpAddr,
-    /// Validity of the token, as in `1h`.
+    /// Lifetime of the token, such as `1h`.
     pub valid_for: String,
 }
 
-/// Answer to [`JoinTokenRequest`].
+/// Response to a [`JoinTokenRequest`].
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct JoinTokenResponse {
-    /// Token by which the machine proves itself.
+    /// The token that the new node authenticates with.
     pub token: String,
-    /// Address of the node that answers.
+    /// Address of the responding node.
     pub at: IpAddr,
 }
 
 impl fmt::Debug for JoinTokenResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Invitation")
+        f.debug_struct("JoinTokenResponse")
             .field("at", &self.at)
             .finish_non_exhaustive()
     }
 }
 
-/// Body of `POST /torii/members/join`.
+/// Request body of `POST /torii/members/join`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct JoinRequest {
-    /// PEM of a certificate request; the private key stays on the machine.
+    /// Certificate signing request (PEM). The private key stays on the joining node.
     pub certificate_request: String,
 }
 
-/// Answer to [`JoinRequest`]: what the folder of the new node needs.
+/// Response to a [`JoinRequest`], with the contents of the new node's directory.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct JoinResponse {
-    /// Id of the cluster.
+    /// Cluster ID.
     pub cluster_id: String,
-    /// PEM of the node's certificate.
+    /// The node's certificate (PEM).
     pub certificate: String,
-    /// PEM of the CAs that the cluster proves itself by now: the invitation has those of its day.
-    pub authorities: String,
-    /// The members so far.
+    /// Current trust bundle of the cluster (PEM). The bundle in the join token may be outdated.
+    #[serde(rename = "authorities")]
+    pub trust_bundle: String,
+    /// All members, including the new node.
     pub members: Vec<ClusterMember>,
-    /// Keys with which the store encrypts its data.
+    /// Keys for encryption at rest.
     pub store_keys: String,
 }
 
 impl fmt::Debug for JoinResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("NodeAdmission")
+        f.debug_struct("JoinResponse")
             .field("cluster_id", &self.cluster_id)
             .field("members", &self.members)
             .finish_non_exhaustive()
     }
 }
 
-/// A node of the cluster, as the operator named it.
+/// A node's name and address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterMember {
-    /// Name, unique in the cluster.
+    /// Node name, unique in the cluster.
     pub name: String,
-    /// IP address that all its ports listen on.
+    /// IP address that the node uses for all ports.
     pub address: IpAddr,
 }

@@ -1,10 +1,11 @@
 //! Kuma error texts that clients match on.
 
-/// The refusal of what a zone owns, at a global: the words of Kuma 2.13.9, as recorded.
-pub const AT_GLOBAL: &str = "On global control plane you can not modify dataplane resources with 'kumactl apply' or via the HTTP API. You can still use 'kumactl' or the HTTP API to modify them on the zone control plane.\n";
+/// Error for modifying a zone-owned kind on the global control plane. The exact text of Kuma
+/// 2.13.9.
+pub const READ_ONLY_ON_GLOBAL: &str = "On global control plane you can not modify dataplane resources with 'kumactl apply' or via the HTTP API. You can still use 'kumactl' or the HTTP API to modify them on the zone control plane.\n";
 
-/// The refusal of what the global owns, in a zone: as [`AT_GLOBAL`].
-pub const IN_ZONE: &str = "On zone control plane you can only modify zone resources with 'kumactl apply' or via the HTTP API. You can still use 'kumactl' or the HTTP API to modify the rest of the resource on the global control plane.\n";
+/// Error for modifying a global-owned kind on a zone control plane. The exact text of Kuma 2.13.9.
+pub const READ_ONLY_ON_ZONE: &str = "On zone control plane you can only modify zone resources with 'kumactl apply' or via the HTTP API. You can still use 'kumactl' or the HTTP API to modify the rest of the resource on the global control plane.\n";
 
-/// The answer for a path that is not served. `kuma-dp` compares these words.
-pub const NO_PAGE: &str = "404: Page Not Found";
+/// Response body for an unknown path. `kuma-dp` matches this text.
+pub const PAGE_NOT_FOUND: &str = "404: Page Not Found";

@@ -1,6 +1,5 @@
-//! The documents of `GET /torii/status` and `GET /torii/receipts/{revision}`: what the planes tell and the CLI reads.
-//!
-//! Data only; the planes fill them in.
+//! Response types of `GET /torii/status` and `GET /torii/propagation/{revision}`. The control
+//! planes fill them in and the CLI reads them.
 
 mod sync_state;
 
@@ -10,59 +9,59 @@ use serde::{Deserialize, Serialize};
 use torii_auth::Validity;
 use torii_proto::torii::status::v1 as wire;
 
-pub use sync_state::{at_revision, is_settled};
+pub use sync_state::{at_revision, is_in_sync};
 
-/// Answer of `GET /torii/status`, at the global and in a zone.
+/// Response to `GET /torii/status` on a global or zone control plane.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
     /// `global` or `zone`.
     pub role: String,
-    /// Name of the node or zone that answers.
+    /// Name of the responding node or zone.
     pub name: String,
-    /// Torii's version.
+    /// Torii version.
     pub version: String,
-    /// Id of the cluster; empty while unknown.
+    /// Cluster id. Empty if not yet known.
     pub cluster_id: String,
-    /// Grows with every restore from a backup.
+    /// Store epoch, which increases with every restore from a backup.
     pub epoch: u64,
-    /// Newest revision of the answering process's own store.
+    /// Latest revision in the responding process's store.
     pub revision: u64,
-    /// Nodes of the global; in a zone its own store's.
+    /// Raft members of the responding control plane's store.
     pub nodes: Vec<ReportedNode>,
-    /// Every zone that is known: connected ones, and those that a Zone resource names.
+    /// All known zones: those that are connected and those that have a Zone resource.
     pub zones: Vec<ReportedZone>,
-    /// Standing warnings of the process, e.g. a zone admitted without a token.
+    /// Persistent warnings, such as a zone that was admitted without a token.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
-    /// Problems of the control plane itself and of what only it knows of; those that zones tell are in `zones`.
+    /// Problems detected by this control plane. Problems reported by zones are in `zones`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<ReportedProblem>,
-    /// Of each sort of token and certificate the first to end.
+    /// The next token or certificate of each kind to expire.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub ends: Vec<NextExpiry>,
+    pub expirations: Vec<NextExpiry>,
 }
 
-/// The first of its sort to end.
+/// The next credential of one kind to expire.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NextExpiry {
-    /// Sort of token or certificate, e.g. `zone token`.
-    pub what: String,
-    /// Resource that has it, e.g. `Zone east`.
-    pub of: String,
-    /// Expiry.
-    pub at: Timestamp,
+    /// Kind of token or certificate, such as `zone token`.
+    pub kind: String,
+    /// Resource that holds it, such as `Zone east`.
+    pub owner: String,
+    /// Expiration time.
+    pub expires_at: Timestamp,
 }
 
-/// A Secret, and where it is: an item of `GET /torii/secrets`.
+/// The zones that receive a Secret. An item of `GET /torii/secrets`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecretPlacement {
     /// Mesh of the Secret.
     pub mesh: String,
     /// Name of the Secret.
     pub name: String,
-    /// The zones that get it.
+    /// Zones that the Secret is synced to.
     pub zones: Vec<String>,
 }
 
@@ -74,181 +73,191 @@ pub struct ReportedNode {
     pub name: String,
     /// Peer address.
     pub address: String,
-    /// Whether it votes.
+    /// Whether the node is a voter.
     pub voter: bool,
-    /// Whether the answering node believes it to be the leader.
+    /// Whether the responding node considers it the leader.
     pub leader: bool,
-    /// Whether the answering node hears from it; `None` = unknown.
+    /// Whether the responding node can reach it. `None` if unknown.
     pub reachable: Option<bool>,
 }
 
-/// A zone as its global sees it.
+/// Status of a zone as seen by the global control plane.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReportedZone {
     /// Zone name.
     pub name: String,
-    /// Connected now; `None` = unknown (not heard of since the answering node started).
+    /// Whether the zone is connected. `None` if there has been no report since the responding node
+    /// started.
     pub connected: Option<bool>,
-    /// Whether it proved its name with a token.
+    /// Whether the zone authenticated with a token.
     pub authenticated: bool,
-    /// `torii` or `kuma`; empty while unknown.
+    /// `torii` or `kuma`. Empty if unknown.
     pub kind: String,
     /// Version of the zone's control plane.
     pub version: String,
-    /// Global node that it is connected to.
+    /// Global node that the zone is connected to.
     pub node: String,
-    /// Cluster that it follows.
+    /// Id of the cluster that the zone syncs from.
     pub cluster_id: String,
     /// Epoch of `revision`.
     pub epoch: u64,
-    /// Everything up to here is durably stored in the zone.
+    /// The zone has durably stored all changes up to this revision.
     pub revision: u64,
-    /// Why the zone refuses or holds what the global sends; empty when it does not.
-    pub guard: String,
-    /// Why the zone does not follow its global, in its own words, e.g. a full disk; empty while it does.
+    /// Why the zone rejects updates from the global control plane or holds them for approval. Empty
+    /// if it does not.
+    pub fence_reason: String,
+    /// Sync error reported by the zone, such as a full disk. Empty while the sync works.
     #[serde(default)]
     pub error: String,
     /// Proxies of the zone.
     pub proxies: Vec<ReportedProxy>,
-    /// Problems of its gateways: what they cannot serve, or serve otherwise than its writer may expect.
+    /// Configuration that the zone's gateways cannot serve, or serve differently than its author
+    /// may expect.
     pub problems: Vec<ReportedProblem>,
-    /// From when until when its token is good; `None` without one.
+    /// Validity period of the zone's token. `None` without a token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<Validity>,
-    /// Digest of the authorities that it trusts as its global; empty while that has had only one.
+    /// Digest of the CA bundle with which the zone verifies the global control plane. Empty until
+    /// the first CA rotation.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub authorities: String,
-    /// While it is not connected: when and why its last connection ended, or it was not let in; empty while unknown.
+    pub trust_bundle_digest: String,
+    /// When and why a disconnected zone's last connection ended or was rejected. Empty if unknown.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub ended: String,
-    /// Start of its last connection, in milliseconds since 1970; 0 while unknown.
+    pub disconnect_reason: String,
+    /// Start of the last connection, in milliseconds since the Unix epoch. 0 if unknown.
     #[serde(default, skip_serializing_if = "is_default")]
     pub connected_at_unix_ms: u64,
-    /// End of that connection, in milliseconds since 1970; 0 while it lasts, or unknown.
+    /// End of the last connection, in milliseconds since the Unix epoch. 0 if still connected or
+    /// unknown.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub ended_at_unix_ms: u64,
+    pub disconnected_at_unix_ms: u64,
 }
 
-/// State of a proxy with regard to a revision, or to everything that its zone has ([`ProxyState::of`] is the rule).
+/// Sync state of a proxy, relative to one revision or to everything that its zone has stored.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 #[serde(rename_all = "lowercase")]
 pub enum ProxyState {
-    /// Proxy whose zone is not heard of: never shown as fine.
+    /// The proxy's zone is not reporting. Never counted as healthy.
     #[default]
     Unknown,
-    /// Connected proxy whose Envoy has acknowledged everything. Only of these is "served" said.
+    /// Connected, and Envoy has acknowledged everything. Only this state counts as "served".
     Acknowledged,
-    /// Something is on its way, or waits.
+    /// An update is in flight or waiting to be sent.
     Pending,
-    /// Proxy whose Envoy rejected something; the last good version stays.
+    /// Envoy rejected an update and keeps the last known good configuration.
     Rejected,
-    /// Proxy that should serve and is not connected.
-    Missing,
+    /// Expected to serve traffic, but not connected.
+    Disconnected,
 }
 
-/// A proxy as its zone reports it.
+/// Status of a proxy as reported by its zone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReportedProxy {
     /// `mesh/name` of its Dataplane.
     pub id: String,
-    /// Present state.
+    /// Current sync state.
     pub state: ProxyState,
-    /// Newest revision whose effect was sent.
+    /// Latest revision whose configuration was sent.
     pub sent: u64,
-    /// Everything up to here is acknowledged.
+    /// Envoy has acknowledged all changes up to this revision.
     pub acknowledged: u64,
-    /// Envoy's words for what it rejected.
+    /// Updates that Envoy rejected.
     pub rejections: Vec<ReportedRejection>,
-    /// Why a part waits; empty otherwise.
-    pub waiting: String,
-    /// Envoy's version, empty while unknown.
+    /// Why an xDS resource is pending. Empty if none is.
+    pub pending_reason: String,
+    /// Envoy version. Empty if unknown.
     pub envoy_version: String,
-    /// Why it is missing, or that its Envoy does not answer; empty when there is nothing to say.
+    /// Why the proxy is disconnected, or a note that Envoy is unresponsive. Otherwise empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
-    /// Since when it is missing, in milliseconds since 1970; 0 = it is not, or its zone cannot tell.
+    /// When the proxy disconnected, in milliseconds since the Unix epoch. 0 if it is connected or
+    /// the time is unknown.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub away_since_unix_ms: u64,
-    /// Since when it is connected, in milliseconds since 1970; 0 = it is not, or its zone cannot tell.
+    pub disconnected_since_unix_ms: u64,
+    /// When the proxy connected, in milliseconds since the Unix epoch. 0 if it is disconnected or
+    /// the time is unknown.
     #[serde(default, skip_serializing_if = "is_default")]
     pub connected_since_unix_ms: u64,
 }
 
-/// Something that an Envoy rejected.
+/// An xDS update that Envoy rejected (a NACK).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReportedRejection {
-    /// Envoy's type URL.
+    /// xDS type URL.
     pub type_url: String,
     /// Names of the rejected resources.
     pub resources: Vec<String>,
-    /// Envoy's own words.
+    /// Envoy's error detail.
     pub message: String,
     /// Revision that was being sent.
     pub revision: u64,
 }
 
-/// Severity of a problem for those who send requests.
+/// Impact of a problem on client traffic.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
-    /// Nothing is missing, but something has no effect, or will be missing soon.
+    /// Traffic is unaffected, but some configuration has no effect or something will fail soon.
     #[default]
     Notice,
-    /// Some requests are not answered as they should be, or something small is left out.
+    /// Some requests are handled incorrectly, or a small part of the configuration is omitted.
     Degraded,
     /// A whole listener, gateway or service is not served.
     Outage,
 }
 
-/// Something that is not served as its writer may expect, or will not be soon.
+/// Configuration that is not served as its author may expect, or soon will not be.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReportedProblem {
-    /// Severity for those who send requests.
+    /// Impact on client traffic.
     #[serde(default)]
     pub severity: Severity,
-    /// `MeshGatewayRoute default/edge-gateway-route`
+    /// The affected resource, such as `MeshGatewayRoute default/edge-gateway-route`.
     pub resource: String,
     /// Field path.
     pub field: String,
-    /// Reason.
+    /// The cause.
     pub reason: String,
-    /// `mesh/name` of the proxy concerned, of several the first; empty when it concerns no proxy alone.
+    /// `mesh/name` of the first affected proxy. Empty if the problem is not specific to a proxy.
     pub proxy: String,
-    /// Number of other proxies that it concerns as well.
+    /// Number of additional affected proxies.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub others: u32,
+    pub other_proxies: u32,
 }
 
-/// Answer of `GET /torii/receipts/{revision}`: one JSON line for each change, the last one with `done`.
+/// One line of the response to `GET /torii/propagation/{revision}`. A line is sent on each change,
+/// and the last one has `done` set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PropagationStatus {
-    /// The revision asked for.
+    /// The requested revision.
     pub revision: u64,
-    /// Epoch of the revision; 0 from a global of an earlier version.
+    /// Epoch of the revision. 0 if the global control plane is too old to report it.
     #[serde(default)]
     pub epoch: u64,
-    /// Whether there are proxies, and every proxy of every connected zone has the revision.
+    /// Whether there is at least one proxy, and every proxy in every connected zone has the
+    /// revision.
     pub done: bool,
-    /// Some proxy's Envoy rejected something of it.
+    /// Whether any Envoy rejected part of the revision.
     pub rejected: bool,
-    /// Zone by zone; a zone that is not connected is listed with its proxies unknown, and not waited for.
+    /// Status of each zone. A disconnected zone is listed with its proxies in the unknown state and
+    /// is not waited for.
     pub zones: Vec<ReportedZone>,
 }
 
 impl From<wire::ProxyReport> for ReportedProxy {
-    /// State of a proxy as its zone tells it; whether the zone itself is heard of is the caller's to know.
+    /// Converts a zone's report. The caller must account for the zone itself being disconnected.
     fn from(report: wire::ProxyReport) -> Self {
         Self {
-            state: ProxyState::of(&report),
+            state: ProxyState::from_report(&report),
             id: report.id,
             sent: report.sent,
             acknowledged: report.acknowledged,
@@ -257,10 +266,10 @@ impl From<wire::ProxyReport> for ReportedProxy {
                 .into_iter()
                 .map(ReportedRejection::from)
                 .collect(),
-            waiting: report.waiting,
+            pending_reason: report.pending_reason,
             envoy_version: report.envoy_version,
             reason: report.reason,
-            away_since_unix_ms: report.away_since_unix_ms,
+            disconnected_since_unix_ms: report.disconnected_since_unix_ms,
             connected_since_unix_ms: report.connected_since_unix_ms,
         }
     }
@@ -301,7 +310,7 @@ impl From<wire::Problem> for ReportedProblem {
             field: problem.field,
             reason: problem.reason,
             proxy: problem.proxy,
-            others: problem.others,
+            other_proxies: problem.other_proxies,
         }
     }
 }

@@ -4,59 +4,59 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use torii_auth::{KeyRing, TokenFamily, TokenKind, token};
 
-/// A token that was made here.
+/// Record of an issued token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TokenRecord {
-    /// Id of the token (`jti`), by which it is revoked.
+    /// Token id (`jti`), used for revocation.
     pub id: String,
-    /// Kind of the token: `user`, `zone`, `dataplane`.
+    /// Token kind: `user`, `zone` or `dataplane`.
     pub kind: String,
-    /// Name of the user, zone or Dataplane; empty: of any Dataplane.
+    /// Name of the user, zone or Dataplane. Empty if the token is valid for any Dataplane.
     pub name: String,
     /// Mesh of the Dataplane.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub mesh: String,
-    /// Groups of the user, scopes of the zone, tags of the Dataplane.
+    /// The user's groups, the zone's scopes or the Dataplane's tags.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rights: Vec<String>,
-    /// Expiry.
+    /// Expiration time.
     pub expires: Timestamp,
-    /// Serial of the key that has signed it; `None`: not known.
+    /// Serial number of the signing key, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<u64>,
-    /// Caller that asked for it; empty: the control plane itself.
+    /// The caller that requested the token. Empty if the control plane issued it itself.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub by: String,
-    /// Whether it is on the revocation list. In answers only.
+    /// Whether the token is on the revocation list. Set only in responses.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub revoked: bool,
 }
 
 impl TokenRecord {
-    /// The record of a token of the operator that a control plane makes itself, when it starts or for whoever has its
-    /// machine; `by` says for whom. `None`: it is not a token.
-    pub fn of_admin(made: &str, by: &str) -> Option<Self> {
+    /// Returns the record of an admin token that the control plane issued at bootstrap or through
+    /// the admin socket, on behalf of `actor`. Returns `None` if `jwt` is malformed.
+    pub fn for_admin_token(jwt: &str, actor: &str) -> Option<Self> {
         Some(Self {
-            id: token::id(made)?,
+            id: token::id(jwt)?,
             kind: TokenKind::User.to_string(),
             name: torii_auth::rbac::ADMIN.to_owned(),
             mesh: String::new(),
             rights: vec![torii_auth::rbac::ADMIN.to_owned()],
-            expires: token::expiry(made)?,
-            key: token::serial(made),
-            by: by.to_owned(),
+            expires: token::expiry(jwt)?,
+            key: token::serial(jwt),
+            by: actor.to_owned(),
             revoked: false,
         })
     }
 
-    /// Whether the key that has signed it was deleted: nobody can use it then.
-    pub fn has_lost_its_key(&self, keys: &KeyRing) -> bool {
-        let is_gone = |serial| keys.public_key(&self.family(), serial).is_none();
-        self.key.is_some_and(is_gone)
+    /// Returns whether the token's signing key was deleted, which invalidates the token.
+    pub fn is_key_deleted(&self, keys: &KeyRing) -> bool {
+        let is_deleted = |serial| keys.public_key(&self.family(), serial).is_none();
+        self.key.is_some_and(is_deleted)
     }
 
-    /// Family of keys that have signed it.
+    /// Returns the key family that signed the token.
     pub fn family(&self) -> TokenFamily {
         match self.kind.as_str() {
             "zone" => TokenFamily::Zone,
@@ -68,24 +68,25 @@ impl TokenRecord {
     }
 }
 
-/// Answer of `GET /torii/tokens`, and of a revocation: those that are concerned.
+/// Response to `GET /torii/tokens`, and to a revocation, where it lists the revoked tokens.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TokenList {
-    /// Tokens; those that end first come first.
+    /// Tokens, sorted by expiry.
     pub tokens: Vec<TokenRecord>,
 }
 
-/// Body of `POST /torii/tokens/revoke`: by id, by name, or both.
+/// Body of `POST /torii/tokens/revoke`. Selects tokens by id, by name, or both.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RevokeRequest {
-    /// Ids of tokens.
+    /// Ids of the tokens to revoke.
     pub ids: Vec<String>,
-    /// All tokens of this user, zone or Dataplane.
+    /// Revokes all tokens of this user, zone or Dataplane.
     pub name: String,
-    /// Kind of the tokens' holders; needed for ids that are not known here, e.g. of tokens that were signed elsewhere.
+    /// Token kind. Required for ids that have no record here, such as those of tokens signed
+    /// elsewhere.
     pub kind: String,
-    /// Mesh of Dataplanes.
+    /// Mesh of dataplane tokens.
     pub mesh: String,
 }
 
@@ -93,27 +94,27 @@ pub struct RevokeRequest {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RotateRequest {
-    /// Kind of tokens to be signed with a new key: `user`, `zone` or `dataplane`.
+    /// Token kind whose signing key to rotate: `user`, `zone` or `dataplane`.
     pub kind: String,
-    /// Mesh of Dataplanes.
+    /// Mesh of dataplane tokens.
     pub mesh: String,
 }
 
-/// Answer to [`RotateRequest`].
+/// Response to a `RotateRequest`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RotateResponse {
-    /// The resource of the new key.
+    /// The secret that holds the new key.
     pub key: String,
-    /// The others: tokens that they have signed are good until they are deleted.
+    /// The previous keys. Tokens signed with one of them stay valid until that key is deleted.
     pub older: Vec<String>,
 }
 
-/// `GET /who-am-i`.
+/// Response to `GET /who-am-i`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WhoAmI {
-    /// Name of the user, or of whatever else asks.
+    /// Name of the user or other principal.
     pub name: String,
-    /// Groups of a user.
+    /// Groups that the user belongs to.
     #[serde(default)]
     pub groups: Vec<String>,
 }

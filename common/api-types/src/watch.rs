@@ -4,27 +4,29 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use torii_resource::Revision;
 
-/// A line of the feed. Without changes it is a mark: everything up to its revision was sent.
+/// One line of the watch stream. An event without changes reports progress: everything up to its
+/// revision has been sent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WatchEvent {
-    /// The revision that made the changes.
+    /// Revision of the changes.
     pub revision: Revision,
-    /// Epoch of the store.
+    /// Store epoch.
     pub epoch: u64,
-    /// The changes before this one are not all known any more: read everything again, then watch from here.
+    /// Set if earlier changes are no longer retained. The client must list everything again and
+    /// then watch from this revision.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub resync: bool,
-    /// Time of the commit.
+    /// Commit time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<jiff::Timestamp>,
-    /// Resources that have changed.
+    /// Changed resources.
     pub changes: Vec<WatchChange>,
 }
 
 impl WatchEvent {
     /// Returns an event without changes, which only reports the current revision.
-    pub fn mark(epoch: u64, revision: Revision) -> Self {
+    pub fn progress(epoch: u64, revision: Revision) -> Self {
         Self {
             revision,
             epoch,
@@ -35,17 +37,17 @@ impl WatchEvent {
     }
 }
 
-/// A resource in a [`WatchEvent`].
+/// A changed resource in a `WatchEvent`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WatchChange {
-    /// Kind.
+    /// Resource kind.
     pub r#type: String,
-    /// Mesh; empty for a kind of global scope.
+    /// Mesh of the resource. Empty for global-scoped kinds.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub mesh: String,
-    /// Name.
+    /// Resource name.
     pub name: String,
-    /// The resource now; absent when it is gone.
+    /// The resource after the change. Absent if it was deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource: Option<Value>,
 }

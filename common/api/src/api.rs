@@ -1,4 +1,4 @@
-//! Interface between the API and the plane that serves it.
+//! Shared API state and the extension traits that each control plane implements.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,59 +17,65 @@ use crate::resources::watch::WatchEventCache;
 use crate::server::problem::Problem;
 use crate::tokens::keys::TokenKeys;
 
-/// Facts about the process that answers, for the index.
+/// Server process details returned by `GET /`.
 #[derive(Clone, Debug)]
 pub struct ServerInfo {
-    /// Version as clients of Kuma compare it. With `preview` in it no `kumactl` warns (control-plane-api §16.2).
+    /// Version that Kuma clients compare with their own. `kumactl` skips its mismatch warning if it
+    /// contains `preview` (control-plane-api §16.2).
     pub version: String,
-    /// Host name.
+    /// Hostname of the server.
     pub hostname: String,
-    /// Changes at each start.
+    /// Process identifier that changes on every restart.
     pub instance_id: String,
 }
 
 impl ServerInfo {
-    /// The version of Kuma whose API this is.
-    pub const KUMA: &str = "2.13.9";
+    /// The Kuma version whose API is implemented.
+    pub const KUMA_VERSION: &str = "2.13.9";
 
-    /// Of a process that starts now on the host of this name.
-    pub fn this_process(hostname: &str) -> Self {
+    /// Describes the current process and generates a new instance id.
+    pub fn for_current_process(hostname: &str) -> Self {
         let id = uuid::Uuid::new_v4().simple().to_string();
         let suffix = id.get(..4).unwrap_or_default();
         Self {
-            version: format!("{}-preview.torii-{}", Self::KUMA, env!("CARGO_PKG_VERSION")),
+            version: format!(
+                "{}-preview.torii-{}",
+                Self::KUMA_VERSION,
+                env!("CARGO_PKG_VERSION")
+            ),
             hostname: hostname.to_owned(),
             instance_id: format!("{hostname}-{suffix}"),
         }
     }
 }
 
-/// A resource that is about to be written.
+/// A pending write of one resource.
 #[derive(Debug)]
 pub struct PlannedWrite<'a> {
-    /// Resource as it will be stored.
+    /// The resource as it will be stored.
     pub resource: &'a Resource,
-    /// Stored resource that it replaces; `None`: it is created.
+    /// The resource being replaced, or `None` on create.
     pub stored: Option<&'a Resource>,
-    /// The state as it will be with the whole request, this resource included.
+    /// The state after the whole request, including this resource.
     pub after: &'a ProjectedState<'a>,
 }
 
-/// Additions of one plane to writes: decisions that need more than one resource, or that the other plane does not make.
+/// Admission logic that spans several resources or applies to only one control plane mode.
 ///
-/// Called while a write is planned, possibly several times for one write; must not wait and must not remember.
+/// Hooks run while a write is planned, possibly several times for one write. They must not block or
+/// keep state.
 pub trait AdmissionHooks: Send + Sync {
-    /// Changes that are committed together with a resource that is written, e.g. the signing key and the default
-    /// policies of a new Mesh. Keys that exist already must be left out.
+    /// Returns the changes to commit atomically with a written resource, such as the signing key
+    /// and default policies of a new Mesh. Keys that already exist must be omitted.
     ///
     /// # Errors
-    /// A [`Problem`] refuses the write.
-    fn companions(&self, write: &PlannedWrite<'_>) -> Result<Vec<Change>, Problem>;
+    /// Returns a [`Problem`] to reject the write.
+    fn dependent_changes(&self, write: &PlannedWrite<'_>) -> Result<Vec<Change>, Problem>;
 
-    /// A last word before a resource is removed, e.g. "the zone is still connected".
+    /// Checks whether a resource may be deleted. For example, a connected zone may not.
     ///
     /// # Errors
-    /// A [`Problem`] refuses the removal.
+    /// Returns a [`Problem`] to reject the delete.
     fn before_delete(
         &self,
         _key: &ResourceKey,
@@ -78,98 +84,108 @@ pub trait AdmissionHooks: Send + Sync {
         Ok(())
     }
 
-    /// Marks of the store that are written together with all changes of a request to this state.
-    fn marks(&self, _view: &View, _changes: &[Change]) -> BTreeMap<String, Option<Bytes>> {
+    /// Returns the store metadata to write atomically with a request's changes.
+    fn metadata_updates(
+        &self,
+        _view: &View,
+        _changes: &[Change],
+    ) -> BTreeMap<String, Option<Bytes>> {
         BTreeMap::new()
     }
 }
 
-/// Adds nothing and refuses nothing.
+/// Admission hooks that accept every write and add nothing.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoopAdmissionHooks;
 
 impl AdmissionHooks for NoopAdmissionHooks {
-    fn companions(&self, _write: &PlannedWrite<'_>) -> Result<Vec<Change>, Problem> {
+    fn dependent_changes(&self, _write: &PlannedWrite<'_>) -> Result<Vec<Change>, Problem> {
         Ok(Vec::new())
     }
 }
 
-/// Other machines for what is written to a store that is on one.
+/// Waits for writes to a single-node store to reach a replica on another host.
 pub trait ReplicationBarrier: Send + Sync {
-    /// Waits, for a short time at most, until another machine has these resources as they were at their revisions as well. Returns what the
-    /// writer is to be told when none has them.
-    fn made(&self, written: Vec<(ResourceKey, Revision)>) -> BoxFuture<'_, Option<String>>;
+    /// Waits briefly until a replica has these resources at the given revisions. Returns a warning
+    /// for the client if no replica does.
+    fn wait_for_replica(
+        &self,
+        written: Vec<(ResourceKey, Revision)>,
+    ) -> BoxFuture<'_, Option<String>>;
 }
 
-/// The API's parts; cheap to clone. Handlers of a plane's own routes get it as their state.
+/// State shared by all handlers, including those of mode-specific routes. Cheap to clone.
 #[derive(Clone)]
 pub struct Api {
-    /// Store from which everything is read and to which everything is written.
+    /// The store that serves all reads and writes.
     pub store: Store,
-    /// Global or zone.
+    /// Whether this is a global or a zone control plane.
     pub mode: Arc<Mode>,
-    /// Keys that tokens are verified and signed with.
+    /// Keys for signing and verifying tokens.
     pub keys: TokenKeys,
-    /// Additions of the plane to writes.
-    pub companions: Arc<dyn AdmissionHooks>,
-    /// Other machines that have what is written here; `None`: the store itself is on several.
-    pub second_copy: Option<Arc<dyn ReplicationBarrier>>,
-    /// Contents of the index (`GET /`).
-    pub about: Arc<ServerInfo>,
-    /// `https` or `http`: how links in answers start.
+    /// Mode-specific admission hooks.
+    pub admission_hooks: Arc<dyn AdmissionHooks>,
+    /// Waits for a second replica of each write. `None` if the store itself is replicated.
+    pub replication_barrier: Option<Arc<dyn ReplicationBarrier>>,
+    /// Details returned by `GET /`.
+    pub server_info: Arc<ServerInfo>,
+    /// URL scheme of links in responses: `https` or `http`.
     pub scheme: &'static str,
-    /// Time after which a request is given up.
+    /// Request timeout.
     pub timeout: Duration,
-    /// Ends answers that have no end of their own, such as the change feed.
+    /// Terminates long-lived responses, such as the watch stream, on shutdown.
     pub stop: CancellationToken,
-    /// The change feed's newest lines, for all who read it.
-    pub(crate) lines: Arc<WatchEventCache>,
+    /// Recently encoded watch events, shared by all watchers.
+    pub(crate) watch_cache: Arc<WatchEventCache>,
 }
 
 impl Api {
-    /// Largest body that is taken, in bytes.
+    /// Maximum request body size in bytes.
     pub const BODY_LIMIT: usize = 10 * 1024 * 1024;
 
-    /// An API over HTTPS without companions, that gives a request up after 30 s.
-    pub fn new(store: Store, mode: Mode, keys: TokenKeys, about: ServerInfo) -> Self {
+    /// Creates the state of an HTTPS API with no admission hooks and a 30 s request timeout.
+    pub fn new(store: Store, mode: Mode, keys: TokenKeys, server_info: ServerInfo) -> Self {
         Self {
             store,
             mode: Arc::new(mode),
             keys,
-            companions: Arc::new(NoopAdmissionHooks),
-            second_copy: None,
-            about: Arc::new(about),
+            admission_hooks: Arc::new(NoopAdmissionHooks),
+            replication_barrier: None,
+            server_info: Arc::new(server_info),
             scheme: "https",
             timeout: Duration::from_secs(30),
             stop: CancellationToken::new(),
-            lines: Arc::default(),
+            watch_cache: Arc::default(),
         }
     }
 
-    /// With the token that is cancelled when the process is asked to stop.
+    /// Sets the token that is canceled on shutdown.
     #[must_use]
     pub fn with_stop(mut self, stop: CancellationToken) -> Self {
         self.stop = stop;
         self
     }
 
-    /// With what the plane adds.
+    /// Sets the admission hooks.
     #[must_use]
-    pub fn with_companions(mut self, companions: Arc<dyn AdmissionHooks>) -> Self {
-        self.companions = companions;
+    pub fn with_admission_hooks(mut self, admission_hooks: Arc<dyn AdmissionHooks>) -> Self {
+        self.admission_hooks = admission_hooks;
         self
     }
 
-    /// Adds the other machines that have what is written here.
+    /// Makes writes wait for a second replica.
     #[must_use]
-    pub fn with_second_copy(mut self, second_copy: Arc<dyn ReplicationBarrier>) -> Self {
-        self.second_copy = Some(second_copy);
+    pub fn with_replication_barrier(
+        mut self,
+        replication_barrier: Arc<dyn ReplicationBarrier>,
+    ) -> Self {
+        self.replication_barrier = Some(replication_barrier);
         self
     }
 
-    /// For a listener without TLS.
+    /// Uses `http` in links, for a listener without TLS.
     #[must_use]
-    pub fn over_plain_http(mut self) -> Self {
+    pub fn without_tls(mut self) -> Self {
         self.scheme = "http";
         self
     }
@@ -177,10 +193,10 @@ impl Api {
 
 impl fmt::Debug for Api {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // No keys.
+        // Omits the token keys.
         f.debug_struct("Api")
             .field("mode", &self.mode)
-            .field("about", &self.about)
+            .field("server_info", &self.server_info)
             .field("scheme", &self.scheme)
             .finish_non_exhaustive()
     }

@@ -1,6 +1,8 @@
-//! Answers for `kumactl inspect`: resources with what is known of their connections (control-plane-api §6).
+//! `kumactl inspect` endpoints: resources together with their connection state
+//! (control-plane-api §6).
 //!
-//! Says what `torii status` says, in Kuma's form. What nobody knows is left out, and nobody is online of whom nothing is heard.
+//! Reports the same data as `torii status` in Kuma's format. Unknown values are omitted, and a
+//! proxy or zone without a status report is offline.
 
 mod attachments;
 mod document;
@@ -36,7 +38,7 @@ use torii_store::View;
 use crate::authn::request::AuthenticatedRequest;
 use crate::resources::pagination::ListQuery;
 use crate::resources::plan::require_mesh;
-use crate::resources::read::{present, stamped};
+use crate::resources::read::{current_view, with_revision};
 use crate::server::problem::{Problem, title};
 use crate::server::routes::Routes;
 use crate::{authn::authz, resources::read, server::json};
@@ -44,142 +46,153 @@ use crate::{authn::authz, resources::read, server::json};
 use policies::Policies;
 use torii_api_types::status;
 
-/// A plane as it knows its zones now.
+/// Provides a control plane's current view of its zones.
 pub trait InsightSnapshot: Send + Sync {
-    /// Every zone, with its proxies.
+    /// Returns all zones with their proxies.
     fn zones(&self) -> Vec<status::ReportedZone>;
 }
 
-/// The plane that is asked for its zones.
+/// Request extension through which handlers get zone status.
 #[derive(Clone)]
 pub struct InsightSource(pub Arc<dyn InsightSnapshot>);
 
 impl fmt::Debug for InsightSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Observer")
+        f.write_str("InsightSource")
     }
 }
 
-/// The routes; their handlers need an [`InsightSource`].
+/// Returns the inspect routes. Their handlers require an [`InsightSource`] extension.
 pub fn routes() -> Routes {
     const READ: [(Method, Action); 1] = [(Method::GET, Action::ReadStatus)];
     Routes::new()
-        .at("/dataplanes/_overview", READ, get(dataplanes))
-        .at("/dataplanes+insights", READ, get(dataplanes))
-        .at("/meshes/{mesh}/dataplanes/_overview", READ, get(dataplanes))
-        .at("/meshes/{mesh}/dataplanes+insights", READ, get(dataplanes))
-        .at(
+        .route("/dataplanes/_overview", READ, get(dataplanes))
+        .route("/dataplanes+insights", READ, get(dataplanes))
+        .route("/meshes/{mesh}/dataplanes/_overview", READ, get(dataplanes))
+        .route("/meshes/{mesh}/dataplanes+insights", READ, get(dataplanes))
+        .route(
             "/meshes/{mesh}/dataplanes/{name}/_overview",
             READ,
             get(dataplane),
         )
-        .at(
+        .route(
             "/meshes/{mesh}/dataplanes+insights/{name}",
             READ,
             get(dataplane),
         )
-        .at("/zones/_overview", READ, get(zones))
-        .at("/zones+insights", READ, get(zones))
-        .at("/zones/{name}/_overview", READ, get(one_zone))
-        .at("/zones+insights/{name}", READ, get(one_zone))
-        .at("/zoneingresses/_overview", READ, get(ingresses))
-        .at("/zoneingresses+insights", READ, get(ingresses))
-        .at("/zoneegresses/_overview", READ, get(egresses))
-        .at("/zoneegressoverviews", READ, get(egresses))
-        .at("/mesh-insights", READ, get(meshes))
-        .at("/mesh-insights/{name}", READ, get(one_mesh))
-        .at("/service-insights", READ, get(services))
-        .at("/meshes/{mesh}/service-insights", READ, get(services))
-        .at(
+        .route("/zones/_overview", READ, get(zones))
+        .route("/zones+insights", READ, get(zones))
+        .route("/zones/{name}/_overview", READ, get(get_zone))
+        .route("/zones+insights/{name}", READ, get(get_zone))
+        .route("/zoneingresses/_overview", READ, get(ingresses))
+        .route("/zoneingresses+insights", READ, get(ingresses))
+        .route("/zoneegresses/_overview", READ, get(egresses))
+        .route("/zoneegressoverviews", READ, get(egresses))
+        .route("/mesh-insights", READ, get(meshes))
+        .route("/mesh-insights/{name}", READ, get(get_mesh))
+        .route("/service-insights", READ, get(services))
+        .route("/meshes/{mesh}/service-insights", READ, get(services))
+        .route(
             "/meshes/{mesh}/service-insights/{name}",
             READ,
-            get(one_service),
+            get(get_service),
         )
-        .at(
+        .route(
             "/meshes/{mesh}/meshgateways/{name}/dataplanes",
             READ,
-            get(of_gateway),
+            get(gateway_dataplanes),
         )
-        .at(
+        .route(
             "/meshes/{mesh}/{kind}/{name}/dataplanes",
             READ,
-            get(of_policy),
+            get(policy_dataplanes),
         )
-        .at(
+        .route(
             "/meshes/{mesh}/dataplanes/{name}/policies",
             READ,
-            get(of_proxy),
+            get(dataplane_policies),
         )
-        .at("/meshes/{mesh}/dataplanes/{name}/rules", READ, get(rules))
-        .at(
+        .route("/meshes/{mesh}/dataplanes/{name}/rules", READ, get(rules))
+        .route(
             "/meshes/{mesh}/dataplanes/{name}/stats",
-            CONFIG,
-            get(inside),
+            READ_CONFIG,
+            get(dataplane_admin),
         )
-        .at(
+        .route(
             "/meshes/{mesh}/dataplanes/{name}/clusters",
-            CONFIG,
-            get(inside),
+            READ_CONFIG,
+            get(dataplane_admin),
         )
-        .at(
+        .route(
             "/zoneingresses/{name}/stats",
-            CONFIG,
-            get(inside_of_zone::<ZoneIngress>),
+            READ_CONFIG,
+            get(zone_proxy_admin::<ZoneIngress>),
         )
-        .at(
+        .route(
             "/zoneingresses/{name}/clusters",
-            CONFIG,
-            get(inside_of_zone::<ZoneIngress>),
+            READ_CONFIG,
+            get(zone_proxy_admin::<ZoneIngress>),
         )
-        .at(
+        .route(
             "/zoneegresses/{name}/stats",
-            CONFIG,
-            get(inside_of_zone::<ZoneEgress>),
+            READ_CONFIG,
+            get(zone_proxy_admin::<ZoneEgress>),
         )
-        .at(
+        .route(
             "/zoneegresses/{name}/clusters",
-            CONFIG,
-            get(inside_of_zone::<ZoneEgress>),
+            READ_CONFIG,
+            get(zone_proxy_admin::<ZoneEgress>),
         )
 }
 
-const CONFIG: [(Method, Action); 1] = [(Method::GET, Action::ReadProxyConfig)];
+const READ_CONFIG: [(Method, Action); 1] = [(Method::GET, Action::ReadProxyConfig)];
 
-async fn inside(names: PathNames, call: AuthenticatedRequest) -> Result<Response, Problem> {
-    reach_inside(&call, named(&names, "name"), named(&names, "mesh"))
-}
-
-async fn inside_of_zone<K: torii_resource::Kind>(
-    Path(name): Path<String>,
-    call: AuthenticatedRequest,
+async fn dataplane_admin(
+    params: PathParams,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    reach_inside(&call, &name, K::DESCRIPTOR.name)
+    reject_admin_request(
+        &request,
+        path_param(&params, "name"),
+        path_param(&params, "mesh"),
+    )
 }
 
-/// Envoy's admin interface is a socket on the proxy's machine, which obeys nobody else.
-fn reach_inside(call: &AuthenticatedRequest, name: &str, place: &str) -> Result<Response, Problem> {
-    call.require(Action::ReadProxyConfig)?;
-    let folder = format!("sockets-{name}-{place}");
+async fn zone_proxy_admin<K: torii_resource::Kind>(
+    Path(name): Path<String>,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    reject_admin_request(&request, &name, K::DESCRIPTOR.name)
+}
+
+/// Rejects requests for Envoy's admin API, which is reachable only through a Unix socket on the
+/// proxy's host.
+fn reject_admin_request(
+    request: &AuthenticatedRequest,
+    name: &str,
+    scope: &str,
+) -> Result<Response, Problem> {
+    request.require(Action::ReadProxyConfig)?;
+    let dir = format!("sockets-{name}-{scope}");
     Err(Problem::not_allowed(format!(
-        "no control plane reaches into Envoys: on the proxy's machine ask `curl --unix-socket DIR/{folder}/admin.sock \
-         http://envoy/stats` or /clusters, where DIR is the --work-dir of `torii dp run`; `torii status` names dead backends"
+        "the control plane cannot access Envoy's admin API. On the proxy's host, run `curl --unix-socket DIR/{dir}/admin.sock http://envoy/stats` (or /clusters), where DIR is the --work-dir of `torii dp run`. `torii status` lists unhealthy endpoints"
     )))
 }
 
-/// The state and the zones that a document is made from.
-struct Scene {
+/// The store view and zone status from which a response is built.
+struct InspectContext {
     view: View,
     zones: Vec<status::ReportedZone>,
-    /// Name of the zone that answers; empty at the global.
-    here: String,
+    /// Name of the local zone. Empty on the global control plane.
+    local_zone: String,
 }
 
-impl Scene {
-    async fn of(call: &AuthenticatedRequest, observer: &InsightSource) -> Result<Self, Problem> {
+impl InspectContext {
+    async fn load(request: &AuthenticatedRequest, source: &InsightSource) -> Result<Self, Problem> {
         Ok(Self {
-            view: present(call).await?,
-            zones: observer.0.zones(),
-            here: match &*call.api.mode {
+            view: current_view(request).await?,
+            zones: source.0.zones(),
+            local_zone: match &*request.api.mode {
                 Mode::Global => String::new(),
                 Mode::Zone(name) => name.clone(),
             },
@@ -194,56 +207,56 @@ struct OverviewList {
     next: Option<String>,
 }
 
-/// A whole list, or the page of it that the query asks for.
+/// Builds the response for a list or one page of it.
 fn list(
-    call: &AuthenticatedRequest,
+    request: &AuthenticatedRequest,
     view: &View,
     total: usize,
     items: Vec<Value>,
     next: Option<usize>,
 ) -> Response {
-    let next = next.map(|offset| read::next(call, offset));
+    let next = next.map(|offset| read::next_url(request, offset));
     let list = OverviewList { total, items, next };
-    stamped(json::response(StatusCode::OK, &list), view.revision())
+    with_revision(json::response(StatusCode::OK, &list), view.revision())
 }
 
-fn whole(call: &AuthenticatedRequest, view: &View, items: Vec<Value>) -> Response {
-    list(call, view, items.len(), items, None)
+fn unpaged_list(request: &AuthenticatedRequest, view: &View, items: Vec<Value>) -> Response {
+    list(request, view, items.len(), items, None)
 }
 
-type PathNames = Path<BTreeMap<String, String>>;
+type PathParams = Path<BTreeMap<String, String>>;
 
-fn named<'a>(names: &'a PathNames, name: &str) -> &'a str {
-    names.get(name).map_or("", String::as_str)
+fn path_param<'a>(params: &'a PathParams, name: &str) -> &'a str {
+    params.get(name).map_or("", String::as_str)
 }
 
-fn found(scene: &Scene, key: &ResourceKey) -> Result<Arc<Resource>, Problem> {
-    require_mesh(&scene.view, &key.mesh)?;
-    let found = scene.view.get(key).cloned();
-    found.ok_or_else(|| Problem::not_found(title::RETRIEVE))
+fn get_resource(context: &InspectContext, key: &ResourceKey) -> Result<Arc<Resource>, Problem> {
+    require_mesh(&context.view, &key.mesh)?;
+    let resource = context.view.get(key).cloned();
+    resource.ok_or_else(|| Problem::not_found(title::RETRIEVE))
 }
 
 async fn dataplanes(
-    Extension(observer): Extension<InsightSource>,
-    names: PathNames,
-    call: AuthenticatedRequest,
+    Extension(source): Extension<InsightSource>,
+    params: PathParams,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    let scene = Scene::of(&call, &observer).await?;
+    let context = InspectContext::load(&request, &source).await?;
     let kind = &Dataplane::DESCRIPTOR;
-    let mesh = named(&names, "mesh");
-    let selection = ListQuery::parse(&call.query, kind, call.uri.path())?;
+    let mesh = path_param(&params, "mesh");
+    let query = ListQuery::parse(&request.query, kind, request.uri.path())?;
     let page = if mesh.is_empty() {
-        selection.page(scene.view.list(kind.name).map(Arc::as_ref))
+        query.page(context.view.list(kind.name).map(Arc::as_ref))
     } else {
-        require_mesh(&scene.view, mesh)?;
-        selection.page(scene.view.list_in(kind.name, mesh).map(Arc::as_ref))
+        require_mesh(&context.view, mesh)?;
+        query.page(context.view.list_in(kind.name, mesh).map(Arc::as_ref))
     };
-    let proxies = proxy::Proxies::of(&scene.zones);
+    let proxies = proxy::Proxies::new(&context.zones);
     let items = page.items.into_iter();
-    let items = items.map(|resource| proxies.overview(resource, &scene.here));
+    let items = items.map(|resource| proxies.overview(resource, &context.local_zone));
     Ok(list(
-        &call,
-        &scene.view,
+        &request,
+        &context.view,
         page.total,
         items.collect(),
         page.next,
@@ -251,184 +264,204 @@ async fn dataplanes(
 }
 
 async fn dataplane(
-    Extension(observer): Extension<InsightSource>,
-    names: PathNames,
-    call: AuthenticatedRequest,
+    Extension(source): Extension<InsightSource>,
+    params: PathParams,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    let scene = Scene::of(&call, &observer).await?;
-    let key = ResourceKey::of::<Dataplane>(named(&names, "mesh"), named(&names, "name"));
-    let resource = found(&scene, &key)?;
-    let proxies = proxy::Proxies::of(&scene.zones);
-    let document = proxies.overview(&resource, &scene.here);
+    let context = InspectContext::load(&request, &source).await?;
+    let key =
+        ResourceKey::of::<Dataplane>(path_param(&params, "mesh"), path_param(&params, "name"));
+    let resource = get_resource(&context, &key)?;
+    let proxies = proxy::Proxies::new(&context.zones);
+    let document = proxies.overview(&resource, &context.local_zone);
     Ok(json::response(StatusCode::OK, &document))
 }
 
 async fn zones(
-    Extension(observer): Extension<InsightSource>,
-    call: AuthenticatedRequest,
+    Extension(source): Extension<InsightSource>,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    let scene = Scene::of(&call, &observer).await?;
-    let items = scene.zones.iter();
-    let items = items.map(|zone| zone::overview(&scene.view, zone));
-    Ok(whole(&call, &scene.view, items.collect()))
+    let context = InspectContext::load(&request, &source).await?;
+    let items = context.zones.iter();
+    let items = items.map(|zone| zone::overview(&context.view, zone));
+    Ok(unpaged_list(&request, &context.view, items.collect()))
 }
 
-async fn one_zone(
-    Extension(observer): Extension<InsightSource>,
+async fn get_zone(
+    Extension(source): Extension<InsightSource>,
     Path(name): Path<String>,
-    call: AuthenticatedRequest,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    let scene = Scene::of(&call, &observer).await?;
-    let zone = scene.zones.iter().find(|zone| zone.name == name);
+    let context = InspectContext::load(&request, &source).await?;
+    let zone = context.zones.iter().find(|zone| zone.name == name);
     let zone = zone.ok_or_else(|| Problem::not_found(title::RETRIEVE))?;
-    let document = zone::overview(&scene.view, zone);
+    let document = zone::overview(&context.view, zone);
     Ok(json::response(StatusCode::OK, &document))
 }
 
 async fn ingresses(
-    observer: Extension<InsightSource>,
-    call: AuthenticatedRequest,
+    source: Extension<InsightSource>,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    without_mesh::<ZoneIngress>(&call, &observer, "zoneIngress").await
+    zone_proxies::<ZoneIngress>(&request, &source, "zoneIngress").await
 }
 
 async fn egresses(
-    observer: Extension<InsightSource>,
-    call: AuthenticatedRequest,
+    source: Extension<InsightSource>,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    without_mesh::<ZoneEgress>(&call, &observer, "zoneEgress").await
+    zone_proxies::<ZoneEgress>(&request, &source, "zoneEgress").await
 }
 
-/// Proxies that belong to no mesh. Zones of Kuma do not tell how theirs are.
-async fn without_mesh<K: torii_resource::Kind>(
-    call: &AuthenticatedRequest,
-    observer: &InsightSource,
+/// Lists zone ingresses or egresses. Kuma zones do not report the status of theirs.
+async fn zone_proxies<K: torii_resource::Kind>(
+    request: &AuthenticatedRequest,
+    source: &InsightSource,
     field: &str,
 ) -> Result<Response, Problem> {
-    let scene = Scene::of(call, observer).await?;
-    let proxies = proxy::Proxies::of(&scene.zones);
-    let resources = scene.view.list(K::DESCRIPTOR.name);
-    let items = resources.map(|resource| proxies.overview_as(field, resource, &scene.here));
-    Ok(whole(call, &scene.view, items.collect()))
+    let context = InspectContext::load(request, source).await?;
+    let proxies = proxy::Proxies::new(&context.zones);
+    let resources = context.view.list(K::DESCRIPTOR.name);
+    let items = resources.map(|resource| proxies.overview_as(field, resource, &context.local_zone));
+    Ok(unpaged_list(request, &context.view, items.collect()))
 }
 
 async fn meshes(
-    Extension(observer): Extension<InsightSource>,
-    call: AuthenticatedRequest,
+    Extension(source): Extension<InsightSource>,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    let scene = Scene::of(&call, &observer).await?;
-    let proxies = proxy::Proxies::of(&scene.zones);
-    let meshes = scene.view.list(Mesh::DESCRIPTOR.name);
-    let items = meshes.map(|mesh| mesh::insight(&scene, &proxies, mesh));
-    Ok(whole(&call, &scene.view, items.collect()))
+    let context = InspectContext::load(&request, &source).await?;
+    let proxies = proxy::Proxies::new(&context.zones);
+    let meshes = context.view.list(Mesh::DESCRIPTOR.name);
+    let items = meshes.map(|mesh| mesh::insight(&context, &proxies, mesh));
+    Ok(unpaged_list(&request, &context.view, items.collect()))
 }
 
-async fn one_mesh(
-    Extension(observer): Extension<InsightSource>,
+async fn get_mesh(
+    Extension(source): Extension<InsightSource>,
     Path(name): Path<String>,
-    call: AuthenticatedRequest,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    let scene = Scene::of(&call, &observer).await?;
-    let mesh = found(&scene, &ResourceKey::of::<Mesh>("", &name))?;
-    let proxies = proxy::Proxies::of(&scene.zones);
-    let document = mesh::insight(&scene, &proxies, &mesh);
+    let context = InspectContext::load(&request, &source).await?;
+    let mesh = get_resource(&context, &ResourceKey::of::<Mesh>("", &name))?;
+    let proxies = proxy::Proxies::new(&context.zones);
+    let document = mesh::insight(&context, &proxies, &mesh);
     Ok(json::response(StatusCode::OK, &document))
 }
 
 async fn services(
-    Extension(observer): Extension<InsightSource>,
-    names: PathNames,
-    call: AuthenticatedRequest,
+    Extension(source): Extension<InsightSource>,
+    params: PathParams,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    let scene = Scene::of(&call, &observer).await?;
-    let proxies = proxy::Proxies::of(&scene.zones);
-    let mesh = named(&names, "mesh");
+    let context = InspectContext::load(&request, &source).await?;
+    let proxies = proxy::Proxies::new(&context.zones);
+    let mesh = path_param(&params, "mesh");
     let items = if mesh.is_empty() {
-        let meshes = scene.view.list(Mesh::DESCRIPTOR.name);
-        let all = meshes.flat_map(|mesh| service::insights(&scene, &proxies, mesh));
+        let meshes = context.view.list(Mesh::DESCRIPTOR.name);
+        let all = meshes.flat_map(|mesh| service::insights(&context, &proxies, mesh));
         all.collect()
     } else {
-        let mesh = found(&scene, &ResourceKey::of::<Mesh>("", mesh))?;
-        service::insights(&scene, &proxies, &mesh)
+        let mesh = get_resource(&context, &ResourceKey::of::<Mesh>("", mesh))?;
+        service::insights(&context, &proxies, &mesh)
     };
-    Ok(whole(&call, &scene.view, items))
+    Ok(unpaged_list(&request, &context.view, items))
 }
 
-async fn one_service(
-    Extension(observer): Extension<InsightSource>,
-    names: PathNames,
-    call: AuthenticatedRequest,
+async fn get_service(
+    Extension(source): Extension<InsightSource>,
+    params: PathParams,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    let scene = Scene::of(&call, &observer).await?;
-    let mesh = found(&scene, &ResourceKey::of::<Mesh>("", named(&names, "mesh")))?;
-    let proxies = proxy::Proxies::of(&scene.zones);
-    let mut insights = service::insights(&scene, &proxies, &mesh).into_iter();
-    let insight = insights.find(|insight| insight["name"] == named(&names, "name"));
+    let context = InspectContext::load(&request, &source).await?;
+    let mesh = get_resource(
+        &context,
+        &ResourceKey::of::<Mesh>("", path_param(&params, "mesh")),
+    )?;
+    let proxies = proxy::Proxies::new(&context.zones);
+    let mut insights = service::insights(&context, &proxies, &mesh).into_iter();
+    let insight = insights.find(|insight| insight["name"] == path_param(&params, "name"));
     let insight = insight.ok_or_else(|| Problem::not_found(title::RETRIEVE))?;
     Ok(json::response(StatusCode::OK, &insight))
 }
 
-/// The proxies that a policy governs.
-async fn of_policy(names: PathNames, call: AuthenticatedRequest) -> Result<Response, Problem> {
-    let kind = registry::by_plural(named(&names, "kind"));
+/// Lists the proxies that a policy applies to.
+async fn policy_dataplanes(
+    params: PathParams,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    let kind = registry::by_plural(path_param(&params, "kind"));
     let kind = kind.filter(|kind| kind.descriptor.scope == Scope::Mesh);
     let kind = kind.ok_or_else(|| Problem::not_found(title::RETRIEVE))?;
-    authz::read(&call.identity, &kind.descriptor)?;
-    let view = present(&call).await?;
-    let (mesh, name) = (named(&names, "mesh"), named(&names, "name"));
+    authz::check_read(&request.identity, &kind.descriptor)?;
+    let view = current_view(&request).await?;
+    let (mesh, name) = (path_param(&params, "mesh"), path_param(&params, "name"));
     require_mesh(&view, mesh)?;
     let key = ResourceKey::new(kind.descriptor.name, mesh, name);
     if view.get(&key).is_none() {
         return Err(Problem::not_found(title::RETRIEVE));
     }
-    let found = move || {
-        let policies = Policies::of(&view, &key.mesh);
+    let scan = move || {
+        let policies = Policies::for_mesh(&view, &key.mesh);
         match key.kind.as_str() == MeshGatewayRoute::DESCRIPTOR.name {
-            true => policies.serving(&key.name),
-            false => policies.governed_by(&key),
+            true => policies.route_proxies(&key.name),
+            false => policies.matched_proxies(&key),
         }
     };
-    Ok(json::response(StatusCode::OK, &aside(found).await?))
+    Ok(json::response(
+        StatusCode::OK,
+        &on_blocking_pool(scan).await?,
+    ))
 }
 
-/// The policies that govern a proxy.
-async fn of_proxy(names: PathNames, call: AuthenticatedRequest) -> Result<Response, Problem> {
-    let view = present(&call).await?;
-    let dataplane = governed(&view, &names)?;
-    let found = move || Policies::of(&view, &dataplane.key.mesh).of_proxy(&dataplane);
-    Ok(json::response(StatusCode::OK, &aside(found).await?))
+/// Lists the policies that apply to a proxy.
+async fn dataplane_policies(
+    params: PathParams,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    let view = current_view(&request).await?;
+    let dataplane = get_dataplane(&view, &params)?;
+    let scan = move || Policies::for_mesh(&view, &dataplane.key.mesh).for_proxy(&dataplane);
+    Ok(json::response(
+        StatusCode::OK,
+        &on_blocking_pool(scan).await?,
+    ))
 }
 
-/// The rules that Kuma's newer policies make for a proxy: none, for they have no effect here. `kumactl` 2.4 asks for them
-/// together with the policies.
-async fn rules(names: PathNames, call: AuthenticatedRequest) -> Result<Response, Problem> {
-    governed(&present(&call).await?, &names)?;
+/// Returns an empty rule list, because Kuma's `targetRef` policies have no effect in Torii.
+/// `kumactl` 2.4 requests it together with the policies.
+async fn rules(params: PathParams, request: AuthenticatedRequest) -> Result<Response, Problem> {
+    get_dataplane(&current_view(&request).await?, &params)?;
     let none: [Value; 0] = [];
     let document = serde_json::json!({"total": 0, "items": none});
     Ok(json::response(StatusCode::OK, &document))
 }
 
-fn governed(view: &View, names: &PathNames) -> Result<Arc<Resource>, Problem> {
-    let key = ResourceKey::of::<Dataplane>(named(names, "mesh"), named(names, "name"));
+fn get_dataplane(view: &View, params: &PathParams) -> Result<Arc<Resource>, Problem> {
+    let key = ResourceKey::of::<Dataplane>(path_param(params, "mesh"), path_param(params, "name"));
     require_mesh(view, &key.mesh)?;
     let dataplane = view.get(&key).cloned();
     dataplane.ok_or_else(|| Problem::not_found("Could not get MatchedPolicies"))
 }
 
-/// Looks through a whole mesh, apart from the threads that answer others.
-async fn aside(look: impl FnOnce() -> Value + Send + 'static) -> Result<Value, Problem> {
-    Ok(blocking_pool::run(blocking_pool::SMALL + 1, look).await?)
+/// Runs a scan of a whole mesh on the blocking pool.
+async fn on_blocking_pool(scan: impl FnOnce() -> Value + Send + 'static) -> Result<Value, Problem> {
+    Ok(blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, scan).await?)
 }
 
-/// The Dataplanes that a MeshGateway is served by.
-async fn of_gateway(names: PathNames, call: AuthenticatedRequest) -> Result<Response, Problem> {
-    let view = present(&call).await?;
-    let key = ResourceKey::of::<MeshGateway>(named(&names, "mesh"), named(&names, "name"));
+/// Lists the Dataplanes that serve a MeshGateway.
+async fn gateway_dataplanes(
+    params: PathParams,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    let view = current_view(&request).await?;
+    let key =
+        ResourceKey::of::<MeshGateway>(path_param(&params, "mesh"), path_param(&params, "name"));
     require_mesh(&view, &key.mesh)?;
     if view.get(&key).is_none() {
         return Err(Problem::not_found("Could not find MeshGateway"));
     }
-    let items: Vec<Value> = proxy::of_gateway(&view, &key)
+    let items: Vec<Value> = proxy::using_gateway(&view, &key)
         .map(|proxy| serde_json::json!({"dataplane": {"mesh": proxy.mesh, "name": proxy.name}}))
         .collect();
     let document = serde_json::json!({"total": items.len(), "items": items});

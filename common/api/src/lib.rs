@@ -1,8 +1,10 @@
-//! The REST API that both planes serve: every kind of the registry, tokens, batches and the change feed.
+//! REST API shared by the global and zone control planes: resources, tokens, batch apply and the
+//! watch stream.
 //!
-//! [`write`](write::write) is the one door through which users and controllers change the store: authorize, decode,
-//! default, validate, propose. This crate does not know which plane it serves beyond a
-//! [`Mode`](torii_resource::Mode); what only one plane can know comes in through [`AdmissionHooks`] and extra routes.
+//! [`write`](write::write) is the only path by which users and controllers change the store. It
+//! authorizes, decodes, applies defaults, validates and proposes. The crate knows only the
+//! [`Mode`](torii_resource::Mode) of the control plane that serves it. Mode-specific behavior is
+//! added through [`AdmissionHooks`] and extra routes.
 
 pub mod admin;
 mod api;
@@ -16,15 +18,15 @@ pub use admin::index::WhoAmI;
 pub use api::{
     AdmissionHooks, Api, NoopAdmissionHooks, PlannedWrite, ReplicationBarrier, ServerInfo,
 };
-pub use authn::reauth::{ReauthError, ended};
+pub use authn::reauth::{ReauthError, wait_until_invalid};
 pub use authn::request::AuthenticatedRequest;
 pub use resources::batch::{AppliedBatch, AppliedDocument};
-pub use resources::cascade::orphans;
-pub use resources::ownership::{AT_GLOBAL, IN_ZONE};
+pub use resources::cascade::orphan_deletes;
+pub use resources::ownership::{READ_ONLY_ON_GLOBAL, READ_ONLY_ON_ZONE};
 pub use resources::precondition::Precondition;
 pub use resources::projected_state::ProjectedState;
 pub use resources::watch::{WatchChange, WatchEvent};
-pub use server::http_errors::NO_PAGE;
+pub use server::http_errors::PAGE_NOT_FOUND;
 pub use server::json::response as json_response;
 pub use server::problem::{Parameter, Problem, title};
 pub use server::router::{router, router_with, routes};

@@ -1,6 +1,6 @@
-//! `POST /tokens/…`: tokens for data planes, zones and users (control-plane-api §10.1).
+//! `POST /tokens/…`: issues dataplane, zone and user tokens (control-plane-api §10.1).
 //!
-//! Checks the request; signing and keys are `torii_auth`'s. Never logs a token.
+//! This module validates requests. Signing and keys are in `torii_auth`. Tokens are never logged.
 
 pub(crate) mod keys;
 pub(crate) mod sign;
@@ -24,7 +24,8 @@ use crate::server::http_errors::{self, RequestRejection};
 use crate::server::problem::{Problem, title};
 
 const EMPTY: &str = "cannot be empty";
-const UNPRINTABLE: &str = "must have letters, digits, signs and blanks only, at most 253 of them";
+const UNPRINTABLE: &str =
+    "must contain only letters, digits, punctuation and spaces, and be at most 253 characters long";
 
 /// Body of `POST /tokens/dataplane`.
 #[derive(Debug, Default, Deserialize)]
@@ -56,18 +57,18 @@ pub(crate) struct UserRequest {
     valid_for: String,
 }
 
-pub(crate) async fn dataplane(call: AuthenticatedRequest) -> Response {
-    answer(&call, async {
-        authz::check(&call.identity, Action::GenerateDataplaneToken)?;
-        let Some(request) = parsed::<DataplaneRequest>(&call) else {
+pub(crate) async fn dataplane(request: AuthenticatedRequest) -> Response {
+    respond(&request, async {
+        authz::check(&request.identity, Action::GenerateDataplaneToken)?;
+        let Some(body) = parse_body::<DataplaneRequest>(&request) else {
             return Ok(None);
         };
         let mut violations = Violations::new();
-        if request.mesh.is_empty() {
+        if body.mesh.is_empty() {
             violations.add("mesh", EMPTY);
         }
         if !matches!(
-            request.r#type.as_str(),
+            body.r#type.as_str(),
             "" | "dataplane" | "ingress" | "egress"
         ) {
             violations.add(
@@ -75,69 +76,70 @@ pub(crate) async fn dataplane(call: AuthenticatedRequest) -> Response {
                 "must be one of [\"dataplane\", \"ingress\", \"egress\"]",
             );
         }
-        let tags = request.tags.iter().flatten();
+        let tags = body.tags.iter().flatten();
         let tags = tags.flat_map(|(tag, values)| values.iter().chain([tag]));
-        let names = [&request.name, &request.mesh, &request.workload];
-        printable("name", names.into_iter().chain(tags), &mut violations);
-        let valid = validity(&request.valid_for, Some(TEN_YEARS), &mut violations);
-        refuse(violations)?;
-        sign::dataplane(&call, request, valid).await.map(Some)
+        let names = [&body.name, &body.mesh, &body.workload];
+        check_printable("name", names.into_iter().chain(tags), &mut violations);
+        let lifetime = parse_lifetime(&body.valid_for, Some(TEN_YEARS), &mut violations);
+        reject_violations(violations)?;
+        sign::dataplane(&request, body, lifetime).await.map(Some)
     })
     .await
 }
 
-pub(crate) async fn zone(call: AuthenticatedRequest) -> Response {
-    answer(&call, async {
-        authz::check(&call.identity, Action::GenerateZoneToken)?;
-        let Some(request) = parsed::<ZoneRequest>(&call) else {
+pub(crate) async fn zone(request: AuthenticatedRequest) -> Response {
+    respond(&request, async {
+        authz::check(&request.identity, Action::GenerateZoneToken)?;
+        let Some(body) = parse_body::<ZoneRequest>(&request) else {
             return Ok(None);
         };
         let mut violations = Violations::new();
-        if request.zone.is_empty() {
+        if body.zone.is_empty() {
             violations.add("zone", EMPTY);
         }
-        if request.scope.as_ref().is_none_or(Vec::is_empty) {
+        if body.scope.as_ref().is_none_or(Vec::is_empty) {
             violations.add("scope", EMPTY);
         }
-        let scopes = request.scope.iter().flatten();
-        printable("zone", scopes.chain([&request.zone]), &mut violations);
-        let valid = validity(&request.valid_for, Some(TEN_YEARS), &mut violations);
-        refuse(violations)?;
-        sign::zone(&call, request, valid).await.map(Some)
+        let scopes = body.scope.iter().flatten();
+        check_printable("zone", scopes.chain([&body.zone]), &mut violations);
+        let lifetime = parse_lifetime(&body.valid_for, Some(TEN_YEARS), &mut violations);
+        reject_violations(violations)?;
+        sign::zone(&request, body, lifetime).await.map(Some)
     })
     .await
 }
 
-pub(crate) async fn user(call: AuthenticatedRequest) -> Response {
-    answer(&call, async {
-        authz::check(&call.identity, Action::GenerateUserToken)?;
-        let Some(request) = parsed::<UserRequest>(&call) else {
+pub(crate) async fn user(request: AuthenticatedRequest) -> Response {
+    respond(&request, async {
+        authz::check(&request.identity, Action::GenerateUserToken)?;
+        let Some(body) = parse_body::<UserRequest>(&request) else {
             return Ok(None);
         };
         let mut violations = Violations::new();
-        if request.name.is_empty() {
+        if body.name.is_empty() {
             violations.add("name", EMPTY);
         }
-        printable("name", [&request.name], &mut violations);
-        printable("groups", request.groups.iter().flatten(), &mut violations);
-        let valid = validity(&request.valid_for, None, &mut violations);
-        refuse(violations)?;
-        sign::user(&call, request, valid).await.map(Some)
+        check_printable("name", [&body.name], &mut violations);
+        check_printable("groups", body.groups.iter().flatten(), &mut violations);
+        let lifetime = parse_lifetime(&body.valid_for, None, &mut violations);
+        reject_violations(violations)?;
+        sign::user(&request, body, lifetime).await.map(Some)
     })
     .await
 }
 
-/// `None` from `issue` is a body that is not JSON: 400 without a body, as recorded.
-async fn answer(
-    call: &AuthenticatedRequest,
+/// Builds the response. `None` from `issue` means that the body is not JSON, which gets an empty
+/// 400 as in Kuma.
+async fn respond(
+    request: &AuthenticatedRequest,
     issue: impl Future<Output = Result<Option<String>, Problem>>,
 ) -> Response {
-    if call.method != Method::POST {
-        return http_errors::no_method("POST");
+    if request.method != Method::POST {
+        return http_errors::method_not_allowed("POST");
     }
-    let issued = match http_errors::require_json(&call.headers) {
+    let issued = match http_errors::require_json(&request.headers) {
         Ok(()) => issue.await.map_err(RequestRejection::from),
-        Err(refused) => Err(refused),
+        Err(rejection) => Err(rejection),
     };
     match issued {
         Ok(Some(token)) => {
@@ -147,15 +149,15 @@ async fn answer(
             response
         }
         Ok(None) => StatusCode::BAD_REQUEST.into_response(),
-        Err(refused) => refused.into_response(),
+        Err(rejection) => rejection.into_response(),
     }
 }
 
-fn parsed<T: DeserializeOwned>(call: &AuthenticatedRequest) -> Option<T> {
-    serde_json::from_slice(&call.body).ok()
+fn parse_body<T: DeserializeOwned>(request: &AuthenticatedRequest) -> Option<T> {
+    serde_json::from_slice(&request.body).ok()
 }
 
-fn refuse(violations: Violations) -> Result<(), Problem> {
+fn reject_violations(violations: Violations) -> Result<(), Problem> {
     if violations.is_empty() {
         Ok(())
     } else {
@@ -163,30 +165,32 @@ fn refuse(violations: Violations) -> Result<(), Problem> {
     }
 }
 
-/// Names are shown on terminals and in the audit: one with control characters could hide what stands beside it.
-fn printable<'a>(
+/// Names appear in terminals and in the audit log, where control characters could hide adjacent
+/// text.
+fn check_printable<'a>(
     field: &str,
     texts: impl IntoIterator<Item = &'a String>,
     violations: &mut Violations,
 ) {
-    let plain = |text: &String| text.chars().count() <= 253 && text.chars().all(is_printable);
-    if !texts.into_iter().all(plain) {
+    let is_valid = |text: &String| text.chars().count() <= 253 && text.chars().all(is_printable);
+    if !texts.into_iter().all(is_valid) {
         violations.add(field, UNPRINTABLE);
     }
 }
 
-fn is_printable(letter: char) -> bool {
-    letter.is_alphanumeric() || letter.is_ascii_graphic() || letter == ' '
+fn is_printable(c: char) -> bool {
+    c.is_alphanumeric() || c.is_ascii_graphic() || c == ' '
 }
 
-/// The validity asked for; `absent` stands for none, and without it none is a violation, as zero is.
-fn validity(text: &str, absent: Option<Duration>, violations: &mut Violations) -> Duration {
-    match (text, absent) {
-        ("", Some(absent)) => return absent,
+/// Parses `validFor`. An empty value yields `default`, or a violation if there is no default. Zero
+/// is always a violation.
+fn parse_lifetime(text: &str, default: Option<Duration>, violations: &mut Violations) -> Duration {
+    match (text, default) {
+        ("", Some(default)) => return default,
         ("", None) => violations.add("validFor", EMPTY),
         _ => match duration::parse(text) {
             Ok(duration) if duration > TEN_YEARS => {
-                violations.add("validFor", "must be at most 87600h, ten years");
+                violations.add("validFor", "must be at most 87600h (10 years)");
             }
             Ok(duration) if !duration.is_zero() => return duration,
             Ok(_) => violations.add("validFor", EMPTY),

@@ -1,36 +1,37 @@
-//! Go's duration text, as `validFor` has it (control-plane-api §10.1): `1h30m`, `720h`; there are no days.
+//! Parses and formats Go durations such as `1h30m` or `720h`, as used by `validFor`
+//! (control-plane-api §10.1). There is no unit for days.
 
 use std::time::Duration;
 
 use torii_resource::duration::nanoseconds;
 
-/// Why a text is no duration.
+/// An error parsing a duration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{text}` is not a duration: {reason}; write e.g. `1h30m` or `720h` (units: ns, us, ms, s, m, h)"
+    "invalid duration `{text}`: {reason}; use a value such as `1h30m` or `720h` (units: ns, us, ms, s, m, h)"
 )]
 pub struct DurationError {
     text: String,
     reason: &'static str,
 }
 
-/// Reads a duration. Negative ones are refused: nothing here can last less than no time.
+/// Parses a non-negative Go duration.
 ///
 /// # Errors
-/// When the text is not one of Go's durations, is negative, or longer than about 292 years.
+/// Fails if `text` is not a Go duration, is negative, or exceeds about 292 years.
 pub fn parse(text: &str) -> Result<Duration, DurationError> {
-    let nanos =
-        nanoseconds(text).and_then(|nanos| u64::try_from(nanos).map_err(|_| "it is negative"));
+    let nanos = nanoseconds(text)
+        .and_then(|nanos| u64::try_from(nanos).map_err(|_| "must not be negative"));
     nanos
         .map(Duration::from_nanos)
         .map_err(|reason| DurationError {
-            // Bounded: it may be anything that a request had.
+            // Truncate, because the input comes from a request and can be arbitrarily long.
             text: text.chars().take(40).collect(),
             reason,
         })
 }
 
-/// Go's own text of a duration of whole seconds: `24h0m0s`, `1m30s`, `5s`. Fractions of a second are left out.
+/// Formats a duration as Go does, truncated to whole seconds: `24h0m0s`, `1m30s`, `5s`.
 pub fn format(duration: Duration) -> String {
     let seconds = duration.as_secs();
     let (hours, minutes, rest) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
@@ -50,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn go_durations_are_read() {
+    fn parses_go_durations() {
         for (text, millis) in [
             ("0", 0),
             ("720h", 720 * 3_600_000),
@@ -69,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_refused_with_an_example() {
+    fn invalid_duration_error_includes_example() {
         for text in [
             "",
             "1",
@@ -89,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_seconds_are_written_as_go_writes_them() {
+    fn formats_whole_seconds_like_go() {
         for text in ["24h0m0s", "1m30s", "5s", "0s", "1h0m1s"] {
             assert_eq!(format(parse(text).unwrap()), text);
         }
@@ -102,7 +103,7 @@ mod tests {
         }
 
         #[test]
-        fn parsing_what_looks_like_a_duration_never_panics(text in "[0-9.]{0,25}(ns|us|ms|s|m|h)?[0-9.]{0,25}(s|h)") {
+        fn parsing_duration_like_input_never_panics(text in "[0-9.]{0,25}(ns|us|ms|s|m|h)?[0-9.]{0,25}(s|h)") {
             let _ = parse(&text);
         }
     }

@@ -1,4 +1,4 @@
-//! The keys and revocation lists of a control plane, read from its secrets.
+//! Token signing keys and revocation lists, loaded from the control plane's secrets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,20 +8,21 @@ use torii_resource::{Resource, ResourceKey};
 
 use crate::keys::{KeyError, KeySecretRole, PublicKey, SigningKey, TokenFamily};
 
-/// Missing signing key; the words are Kuma's, which its clients print (recorded 2.13.9).
+/// A signing key is missing. The message is Kuma's and is printed by its clients (recorded from
+/// Kuma 2.13.9).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "there is no signing key with KID {kid}. {holder} is not found. If signing key was rotated, regenerate the token"
+    "there is no signing key with KID {kid}. {secret} is not found. If signing key was rotated, regenerate the token"
 )]
 pub struct NoSigningKey {
     kid: u64,
-    holder: String,
+    secret: String,
 }
 
 impl NoSigningKey {
     pub(crate) fn new(family: &TokenFamily, kid: u64) -> Self {
         let key = family.signing_key(kid);
-        let holder = match family {
+        let secret = match family {
             TokenFamily::User | TokenFamily::Zone => {
                 format!("GlobalSecret of name \"{}\"", key.name)
             }
@@ -29,45 +30,48 @@ impl NoSigningKey {
                 format!("Secret of name \"{}\" in mesh \"{mesh}\"", key.name)
             }
         };
-        Self { kid, holder }
+        Self { kid, secret }
     }
 }
 
-/// A secret that should be a key and is not. The others work all the same.
+/// A secret that is named like a key but does not contain one. Other keys are unaffected.
 #[derive(Debug, thiserror::Error)]
-#[error("{resource}: {reason}; replace it with `torii generate signing-key`'s output or delete it")]
+#[error(
+    "{resource}: {reason}; replace it with the output of `torii generate signing-key`, or delete it"
+)]
 pub struct BadKey {
-    /// The secret.
+    /// The invalid secret.
     pub resource: ResourceKey,
-    /// Fault of its data.
+    /// Why its data is invalid.
     pub reason: String,
 }
 
 #[derive(Debug, Default)]
 struct FamilyKeys {
-    /// By serial. The flag: the secret's name is the canonical one for the serial.
+    /// Keyed by serial. The flag is true if the secret has the canonical name for that serial.
     verify: BTreeMap<u64, (PublicKey, bool)>,
     sign: BTreeMap<u64, (Arc<SigningKey>, bool)>,
     revoked: BTreeSet<String>,
     problems: Vec<BadKey>,
 }
 
-/// Every key and revocation list, by family. Immutable; a clone shares the keys.
+/// All keys and revocation lists, grouped by token family. Clones share the keys.
 #[derive(Clone, Debug, Default)]
 pub struct KeyRing {
     families: BTreeMap<TokenFamily, Arc<FamilyKeys>>,
 }
 
 impl KeyRing {
-    /// Reads all keys among these resources; others are passed over. Bad ones go to [`problems`](Self::problems).
+    /// Loads all keys in `resources` and ignores other resources. Invalid keys are reported by
+    /// [`problems`](Self::problems).
     pub fn from_resources<'a>(resources: impl IntoIterator<Item = &'a Resource>) -> Self {
         let mut families: BTreeMap<TokenFamily, FamilyKeys> = BTreeMap::new();
         for resource in resources {
-            let Some((family, role)) = TokenFamily::of_resource(&resource.key) else {
+            let Some((family, role)) = TokenFamily::from_resource_key(&resource.key) else {
                 continue;
             };
             let keys = families.entry(family.clone()).or_default();
-            if let Err(reason) = keys.take(&family, &role, resource) {
+            if let Err(reason) = keys.load(&family, &role, resource) {
                 keys.problems.push(BadKey {
                     resource: resource.key.clone(),
                     reason,
@@ -82,29 +86,30 @@ impl KeyRing {
         }
     }
 
-    /// Replaces all that is known of one family by what these resources say of it. The other families' keys, which are
-    /// slow to read, stay.
+    /// Reloads one family from `resources`. Other families are left untouched because parsing keys
+    /// is slow.
     pub fn replace<'a>(
         &mut self,
         family: &TokenFamily,
         resources: impl IntoIterator<Item = &'a Resource>,
     ) {
-        let mut read = Self::from_resources(resources);
-        match read.families.remove(family) {
+        let mut loaded = Self::from_resources(resources);
+        match loaded.families.remove(family) {
             Some(keys) => self.families.insert(family.clone(), keys),
             None => self.families.remove(family),
         };
     }
 
-    /// Secrets that should be keys and are not.
+    /// Returns the secrets that could not be parsed as keys.
     pub fn problems(&self) -> impl Iterator<Item = &BadKey> {
         self.families.values().flat_map(|keys| &keys.problems)
     }
 
-    /// The key to sign with: the highest serial.
+    /// Returns the signing key with the highest serial, and that serial.
     ///
     /// # Errors
-    /// When there is none, as for zone tokens in a zone that follows a global.
+    /// Fails if the family has no private key. For example, a zone connected to a global control
+    /// plane has none for zone tokens.
     pub fn signing_key(
         &self,
         family: &TokenFamily,
@@ -116,14 +121,14 @@ impl KeyRing {
             .ok_or_else(|| NoSigningKey::new(family, 1))
     }
 
-    /// The key that verifies tokens with this serial.
+    /// Returns the public key with the given serial.
     pub fn public_key(&self, family: &TokenFamily, serial: u64) -> Option<&PublicKey> {
         let (key, _) = self.families.get(family)?.verify.get(&serial)?;
         Some(key)
     }
 
-    /// The meshes that have a key of this serial for their data planes.
-    pub(crate) fn meshes_with(&self, serial: u64) -> impl Iterator<Item = &str> {
+    /// Returns the meshes that have a dataplane token key with the given serial.
+    pub(crate) fn meshes_with_serial(&self, serial: u64) -> impl Iterator<Item = &str> {
         self.families
             .iter()
             .filter_map(move |(family, keys)| match family {
@@ -134,7 +139,7 @@ impl KeyRing {
             })
     }
 
-    /// Whether a token id is on the family's revocation list.
+    /// Returns whether a token ID is on the family's revocation list.
     pub fn is_revoked(&self, family: &TokenFamily, token_id: &str) -> bool {
         self.families
             .get(family)
@@ -143,7 +148,7 @@ impl KeyRing {
 }
 
 impl FamilyKeys {
-    fn take(
+    fn load(
         &mut self,
         family: &TokenFamily,
         role: &KeySecretRole,
@@ -151,13 +156,13 @@ impl FamilyKeys {
     ) -> Result<(), String> {
         let secret = resource
             .decode::<Secret>()
-            .map_err(|_| "its spec is not a secret".to_owned())?;
+            .map_err(|_| "spec is not a valid Secret".to_owned())?;
         let data = secret.data.unwrap_or_default();
-        let text = |error: KeyError| error.to_string();
+        let to_message = |error: KeyError| error.to_string();
         match role {
             KeySecretRole::Revocations => {
                 let list =
-                    std::str::from_utf8(&data).map_err(|_| "its data is not text".to_owned())?;
+                    std::str::from_utf8(&data).map_err(|_| "data is not valid UTF-8".to_owned())?;
                 self.revoked.extend(
                     list.split(',')
                         .map(str::trim)
@@ -169,13 +174,13 @@ impl FamilyKeys {
                 let canonical = family
                     .public_key(*serial)
                     .is_some_and(|key| key == resource.key);
-                let key = PublicKey::from_bytes(&data).map_err(text)?;
+                let key = PublicKey::from_bytes(&data).map_err(to_message)?;
                 insert(&mut self.verify, *serial, key, canonical);
             }
             KeySecretRole::Signing(serial) => {
                 let canonical = family.signing_key(*serial) == resource.key;
-                let key = SigningKey::from_bytes(&data).map_err(text)?;
-                let public = key.public().map_err(text)?;
+                let key = SigningKey::from_bytes(&data).map_err(to_message)?;
+                let public = key.public().map_err(to_message)?;
                 insert(&mut self.verify, *serial, public, canonical);
                 insert(&mut self.sign, *serial, Arc::new(key), canonical);
             }
@@ -184,7 +189,8 @@ impl FamilyKeys {
     }
 }
 
-/// Two names may have one serial (`…-2` and `…-0002`): the canonical one wins, whatever the order.
+/// Inserts a key. If two names map to the same serial (`…-2` and `…-0002`), the canonical name wins
+/// regardless of order.
 fn insert<K>(keys: &mut BTreeMap<u64, (K, bool)>, serial: u64, key: K, canonical: bool) {
     if canonical || !keys.contains_key(&serial) {
         keys.insert(serial, (key, canonical));

@@ -1,4 +1,5 @@
-//! RSA signing keys of tokens, and the names of the secrets that hold them (control-plane-api §8.7, §10.3).
+//! RSA keys for signing tokens, and the names of the secrets that store them
+//! (control-plane-api §8.7, §10.3).
 
 use std::fmt;
 use std::sync::{Arc, LazyLock};
@@ -16,52 +17,53 @@ use rustls::pki_types::{SignatureVerificationAlgorithm, alg_id};
 use torii_resource::kinds::{GlobalSecret, Secret};
 use torii_resource::{Kind as _, Mode, ResourceKey};
 
-const BITS: usize = 2048;
-/// A modulus below this many bytes can be factored.
-const MIN_BYTES: usize = BITS / 8;
+const KEY_BITS: usize = 2048;
+/// Minimum modulus size in bytes. Shorter moduli are at risk of being factored.
+const MIN_MODULUS_BYTES: usize = KEY_BITS / 8;
 
-/// Why bytes are no key, or a key could not be made.
+/// An error parsing or generating a key.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
-    /// Neither PEM nor DER of an RSA key of the wanted kind.
-    #[error("not an RSA {0} key (PEM `RSA {1} KEY` or `{1} KEY`, or PKCS#1 DER)")]
+    /// The input is not a PEM or DER RSA key of the expected type.
+    #[error("invalid RSA {0} key: expected PEM `RSA {1} KEY` or `{1} KEY`, or PKCS#1 DER")]
     Malformed(&'static str, &'static str),
-    /// Too short to be safe.
-    #[error("an RSA key of {0} bits is too short: at least 2048 are needed")]
+    /// The key is too short to be secure. Contains its size in bits.
+    #[error("RSA key is too short: got {0} bits, need at least 2048")]
     TooShort(usize),
-    /// The system gave no randomness, or encoding failed.
-    #[error("cannot make an RSA key: {0}")]
+    /// The system random number generator failed, or the key could not be encoded.
+    #[error("failed to generate RSA key: {0}")]
     Generate(String),
 }
 
-/// Family of tokens that a key signs; each has its own secrets.
+/// A class of tokens with its own signing keys and revocation list.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TokenFamily {
-    /// Tokens of users, in GlobalSecrets that never leave the control plane.
+    /// User tokens. The keys are GlobalSecrets that never leave the control plane.
     User,
-    /// Tokens of zones: private keys at the global, public ones in zones.
+    /// Zone tokens. The global control plane has the private keys and zones have the public keys.
     Zone,
-    /// Tokens of data plane proxies of one mesh, in Secrets of that mesh: private keys at the global, public ones in zones,
-    /// which may have keys of their own beside them.
+    /// Dataplane tokens of one mesh. The keys are Secrets in that mesh. The global control plane
+    /// has the private keys and zones have the public keys. A zone can also have its own keys.
     Dataplane {
-        /// The mesh.
+        /// Name of the mesh.
         mesh: String,
     },
 }
 
-/// Role of a secret for the tokens.
+/// What a token-related secret contains.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeySecretRole {
     /// A private key with this serial.
     Signing(u64),
     /// A public key with this serial.
     Public(u64),
-    /// A comma-separated list of token ids.
+    /// A comma-separated list of revoked token IDs.
     Revocations,
 }
 
-/// Serials from here on are for keys that a zone makes itself: tokens of data planes that are good in that zone only.
-pub const OF_ZONES: u64 = 1_000_000;
+/// First serial reserved for keys that a zone generates. Dataplane tokens signed with such a key
+/// are valid only in that zone.
+pub const FIRST_ZONE_SERIAL: u64 = 1_000_000;
 
 impl TokenFamily {
     fn signing_prefix(&self) -> String {
@@ -80,8 +82,9 @@ impl TokenFamily {
         }
     }
 
-    /// Zones have lists of their own beside the global's.
-    fn own_revocations_name(&self) -> Option<String> {
+    /// Returns the name of the zone-local revocation list, which applies in addition to the global
+    /// list.
+    fn zone_revocations_name(&self) -> Option<String> {
         (*self != Self::User).then(|| format!("zones-{}", self.revocations_name()))
     }
 
@@ -92,13 +95,14 @@ impl TokenFamily {
         }
     }
 
-    /// The resource of the private key with this serial.
+    /// Returns the resource key of the secret that stores the private key with this serial.
     pub fn signing_key(&self, serial: u64) -> ResourceKey {
         self.key(&format!("{}-{serial}", self.signing_prefix()))
     }
 
-    /// The resource of the public key with this serial, for the families that have such: a global sends it to zones
-    /// in the place of the private one.
+    /// Returns the resource key of the secret that stores the public key with this serial, or
+    /// `None` for user tokens. The global control plane sends this secret to zones instead of the
+    /// private key.
     pub fn public_key(&self, serial: u64) -> Option<ResourceKey> {
         let prefix = self.public_prefix()?;
         Some(self.key(&format!("{prefix}-{serial}")))
@@ -112,23 +116,25 @@ impl TokenFamily {
         }
     }
 
-    /// The resource of the revocation list.
+    /// Returns the resource key of the revocation list.
     pub fn revocations(&self) -> ResourceKey {
         self.key(&self.revocations_name())
     }
 
-    /// The revocation list that a control plane writes itself. In a zone it is not that of the global: a resource of the zone with
-    /// its name would keep that one out, and whoever is revoked there would stay in here.
+    /// Returns the resource key of the revocation list that a control plane in `mode` writes to.
+    ///
+    /// Zones use a separate name. A zone resource with the global list's name would block that list
+    /// from syncing, so globally revoked tokens would stay valid in the zone.
     pub fn revocations_in(&self, mode: &Mode) -> ResourceKey {
-        match (mode, self.own_revocations_name()) {
+        match (mode, self.zone_revocations_name()) {
             (Mode::Zone(_), Some(name)) => self.key(&name),
             _ => self.revocations(),
         }
     }
 
-    /// Family and role of the key or revocation list that this resource holds, judged by its key alone. `None`: it has nothing
-    /// to do with tokens.
-    pub fn of_resource(key: &ResourceKey) -> Option<(Self, KeySecretRole)> {
+    /// Classifies a resource by its kind and name. Returns `None` if it is neither a token key nor
+    /// a revocation list.
+    pub fn from_resource_key(key: &ResourceKey) -> Option<(Self, KeySecretRole)> {
         let candidates = match key.kind.as_str() {
             name if name == GlobalSecret::DESCRIPTOR.name => vec![Self::User, Self::Zone],
             name if name == Secret::DESCRIPTOR.name => vec![Self::Dataplane {
@@ -143,19 +149,20 @@ impl TokenFamily {
     }
 
     fn role_of(&self, name: &str) -> Option<KeySecretRole> {
-        if name == self.revocations_name() || self.own_revocations_name().as_deref() == Some(name) {
+        if name == self.revocations_name() || self.zone_revocations_name().as_deref() == Some(name)
+        {
             return Some(KeySecretRole::Revocations);
         }
-        if let Some(serial) = serial_after(name, &self.signing_prefix()) {
+        if let Some(serial) = parse_serial(name, &self.signing_prefix()) {
             return Some(KeySecretRole::Signing(serial));
         }
-        serial_after(name, &self.public_prefix()?).map(KeySecretRole::Public)
+        parse_serial(name, &self.public_prefix()?).map(KeySecretRole::Public)
     }
 }
 
-/// The serial in a secret's name, by integer value: `…-0002` is 2; no suffix or no number is 0 (control-plane-api
-/// §10.3). `None`: the name has another prefix.
-fn serial_after(name: &str, prefix: &str) -> Option<u64> {
+/// Parses the serial in a secret name as an integer, so `…-0002` is 2. A missing or non-numeric
+/// suffix is 0 (control-plane-api §10.3). Returns `None` if the name does not match `prefix`.
+fn parse_serial(name: &str, prefix: &str) -> Option<u64> {
     let rest = name.strip_prefix(prefix)?;
     if rest.is_empty() {
         return Some(0);
@@ -163,7 +170,7 @@ fn serial_after(name: &str, prefix: &str) -> Option<u64> {
     Some(rest.strip_prefix('-')?.parse().unwrap_or(0))
 }
 
-/// A private key that signs tokens. Shows nothing of itself.
+/// A private key that signs tokens. Its `Debug` output is redacted.
 #[derive(Clone)]
 pub struct SigningKey {
     private: rsa::PrivateKey,
@@ -171,20 +178,21 @@ pub struct SigningKey {
 }
 
 impl SigningKey {
-    /// A new RSA key of 2048 bits. Takes up to a second of CPU time: not on an async worker.
+    /// Generates a 2048-bit RSA key. This takes up to a second of CPU time, so do not call it on an
+    /// async worker.
     ///
     /// # Errors
-    /// When the system has no randomness.
+    /// Fails if the system random number generator fails.
     pub fn generate() -> Result<Self, KeyError> {
-        let private = rsa::PrivateKey::new(&mut SysRng, BITS)
+        let private = rsa::PrivateKey::new(&mut SysRng, KEY_BITS)
             .map_err(|error| KeyError::Generate(error.to_string()))?;
         Self::new(private)
     }
 
-    /// Reads PEM (PKCS#1 or PKCS#8) or DER (likewise).
+    /// Parses a PKCS#1 or PKCS#8 key in PEM or DER encoding.
     ///
     /// # Errors
-    /// When the bytes are none of these, or the key is too short.
+    /// Fails if the key is malformed or too short.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, KeyError> {
         let private = std::str::from_utf8(bytes)
             .ok()
@@ -197,7 +205,7 @@ impl SigningKey {
             .or_else(|| rsa::PrivateKey::from_pkcs1_der(bytes).ok())
             .or_else(|| rsa::PrivateKey::from_pkcs8_der(bytes).ok())
             .ok_or(KeyError::Malformed("private", "PRIVATE"))?;
-        if private.size() < MIN_BYTES {
+        if private.size() < MIN_MODULUS_BYTES {
             return Err(KeyError::TooShort(private.size() * 8));
         }
         Self::new(private)
@@ -211,28 +219,28 @@ impl SigningKey {
         Ok(Self { private, encoding })
     }
 
-    /// PEM `RSA PRIVATE KEY`, as the secret holds it.
+    /// Encodes the key as PEM `RSA PRIVATE KEY`, the format stored in secrets.
     ///
     /// # Errors
-    /// When the key cannot be encoded.
+    /// Fails if the key cannot be encoded.
     pub fn to_pem(&self) -> Result<String, KeyError> {
         let pem = self.private.to_pkcs1_pem(LineEnding::LF);
         pem.map(|pem| pem.to_string())
             .map_err(|error| KeyError::Generate(error.to_string()))
     }
 
-    /// The key that verifies.
+    /// Returns the corresponding public key.
     ///
     /// # Errors
-    /// When the key cannot be encoded.
+    /// Fails if the key cannot be encoded.
     pub fn public(&self) -> Result<PublicKey, KeyError> {
         PublicKey::new(self.private.to_public_key())
     }
 
-    /// PEM `RSA PUBLIC KEY` of the key that verifies.
+    /// Encodes the public key as PEM `RSA PUBLIC KEY`.
     ///
     /// # Errors
-    /// When the key cannot be encoded.
+    /// Fails if the key cannot be encoded.
     pub fn public_pem(&self) -> Result<String, KeyError> {
         self.public()?.to_pem()
     }
@@ -248,32 +256,34 @@ impl fmt::Debug for SigningKey {
     }
 }
 
-/// RS256 as TLS verifies it: five times as quick as the `rsa` crate, and every stranger with a token costs one.
+/// The RS256 verifier of rustls, which is five times faster than the `rsa` crate. Any
+/// unauthenticated client can trigger a verification.
 static RS256: LazyLock<Option<&dyn SignatureVerificationAlgorithm>> = LazyLock::new(|| {
     let provider = rustls::crypto::ring::default_provider();
-    let all = provider.signature_verification_algorithms.all.iter();
-    all.copied()
+    let algorithms = provider.signature_verification_algorithms.all.iter();
+    algorithms
+        .copied()
         .find(|algorithm| algorithm.signature_alg_id() == alg_id::RSA_PKCS1_SHA256)
 });
 
-/// A key that verifies tokens.
+/// A public key that verifies tokens.
 #[derive(Clone)]
 pub struct PublicKey {
     public: rsa::PublicKey,
-    /// PKCS#1.
+    /// PKCS#1 encoding of the key.
     der: Arc<[u8]>,
 }
 
 impl PublicKey {
-    /// Whether both verify the same signatures.
-    pub(crate) fn is(&self, other: &Self) -> bool {
+    /// Returns whether both are the same RSA key.
+    pub(crate) fn is_same_key(&self, other: &Self) -> bool {
         self.public == other.public
     }
 
-    /// Reads PEM (`RSA PUBLIC KEY` or `PUBLIC KEY`) or DER (likewise).
+    /// Parses an `RSA PUBLIC KEY` or `PUBLIC KEY` in PEM or DER encoding.
     ///
     /// # Errors
-    /// When the bytes are none of these, or the key is too short.
+    /// Fails if the key is malformed or too short.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, KeyError> {
         let public = std::str::from_utf8(bytes)
             .ok()
@@ -286,7 +296,7 @@ impl PublicKey {
             .or_else(|| rsa::PublicKey::from_pkcs1_der(bytes).ok())
             .or_else(|| rsa::PublicKey::from_public_key_der(bytes).ok())
             .ok_or(KeyError::Malformed("public", "PUBLIC"))?;
-        if public.size() < MIN_BYTES {
+        if public.size() < MIN_MODULUS_BYTES {
             return Err(KeyError::TooShort(public.size() * 8));
         }
         Self::new(public)
@@ -300,17 +310,17 @@ impl PublicKey {
         Ok(Self { public, der })
     }
 
-    /// PEM `RSA PUBLIC KEY`.
+    /// Encodes the key as PEM `RSA PUBLIC KEY`.
     ///
     /// # Errors
-    /// When the key cannot be encoded.
+    /// Fails if the key cannot be encoded.
     pub fn to_pem(&self) -> Result<String, KeyError> {
         self.public
             .to_pkcs1_pem(LineEnding::LF)
             .map_err(|error| KeyError::Generate(error.to_string()))
     }
 
-    /// Whether this is the signature of `message` (RS256).
+    /// Returns whether `signature` is a valid RS256 signature of `message`.
     pub(crate) fn verifies(&self, message: &[u8], signature: &[u8]) -> bool {
         RS256.is_some_and(|rs256| {
             let verified = rs256.verify_signature(&self.der, message, signature);

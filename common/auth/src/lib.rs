@@ -1,8 +1,8 @@
-//! Identities and rights: signing keys, tokens, revocation, TLS, the authorities of meshes, and the one table of
-//! rights.
+//! Authentication and authorization: signing keys, tokens, revocation, TLS, mesh CAs and RBAC.
 //!
-//! Serves nothing and stores nothing; the time is an argument. No key and no token is ever in a log line, an error or a
-//! `Debug` output. Loopback is not an identity.
+//! This crate runs no servers and has no access to the store. Callers pass in the current time.
+//! Keys and tokens never appear in logs, errors or `Debug` output. Loopback connections get no
+//! special privileges.
 
 pub mod duration;
 pub mod keyring;

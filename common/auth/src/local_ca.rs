@@ -1,4 +1,4 @@
-//! The CA that a process keeps in a folder of its own: made at first start, kept for good.
+//! A self-signed CA that is generated on first start and persisted in a local directory.
 
 use std::fs;
 use std::io;
@@ -8,105 +8,105 @@ use jiff::Timestamp;
 
 use crate::tls::{Ca, IssuedCertificate, TlsError, write_private, write_public};
 
-/// File of the CA's certificate: what clients and proxies are given.
+/// File name of the CA certificate, which is distributed to clients and proxies.
 pub const CA_CERTIFICATE: &str = "ca.crt";
 const CA_KEY: &str = "ca.key";
 
-/// A CA folder that cannot be used.
+/// An error loading or saving a local CA.
 #[derive(Debug, thiserror::Error)]
 pub enum LocalCaError {
-    /// A file cannot be read or written.
-    #[error("cannot {what} {path}: {source}")]
+    /// A file could not be read or written.
+    #[error("failed to {operation} {path}: {source}")]
     File {
-        /// `read` or `write`.
-        what: &'static str,
-        /// The file.
+        /// The failed operation: `read` or `write`.
+        operation: &'static str,
+        /// Path of the file.
         path: PathBuf,
-        /// Why.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// Certificate or key without the other.
+    /// Only one of the certificate and the key exists. Contains the path of the missing file.
     #[error(
-        "{0} is missing beside its counterpart: restore it, or remove both to make a new CA (then every client needs the new {CA_CERTIFICATE})"
+        "incomplete CA: {0} is missing. Restore it, or delete both ca.crt and ca.key to generate a new CA (all clients will need the new {CA_CERTIFICATE})"
     )]
-    Half(PathBuf),
-    /// The files are not a CA, or no CA can be made.
+    Incomplete(PathBuf),
+    /// The files do not contain a valid CA, or generating one failed.
     #[error(transparent)]
     Tls(#[from] TlsError),
 }
 
-/// Whether a folder has a CA with its key.
-pub fn exists(folder: &Path) -> bool {
-    folder.join(CA_CERTIFICATE).exists() && folder.join(CA_KEY).exists()
+/// Returns whether `dir` contains both a CA certificate and its key.
+pub fn exists(dir: &Path) -> bool {
+    dir.join(CA_CERTIFICATE).exists() && dir.join(CA_KEY).exists()
 }
 
-/// Path of the file with the key of a folder's CA.
-pub fn key_file(folder: &Path) -> PathBuf {
-    folder.join(CA_KEY)
+/// Returns the path of the CA's private key in `dir`.
+pub fn key_file(dir: &Path) -> PathBuf {
+    dir.join(CA_KEY)
 }
 
-/// The CA of a folder; made, with the folder, when neither of its files is there.
+/// Loads the CA from `dir`. If neither of its files exists, creates the directory and generates a
+/// CA.
 ///
 /// # Errors
-/// When files cannot be read or written, or are not a CA. A broken CA is never replaced silently.
-pub fn load_or_create(
-    folder: &Path,
-    common_name: &str,
-    now: Timestamp,
-) -> Result<Ca, LocalCaError> {
-    let certificate = folder.join(CA_CERTIFICATE);
-    let key = folder.join(CA_KEY);
+/// Fails if the files cannot be read or written, or do not contain a valid CA. A corrupt CA is
+/// never replaced.
+pub fn load_or_create(dir: &Path, common_name: &str, now: Timestamp) -> Result<Ca, LocalCaError> {
+    let certificate = dir.join(CA_CERTIFICATE);
+    let key = dir.join(CA_KEY);
     match (certificate.exists(), key.exists()) {
         (true, true) => Ok(Ca::from_pem(&read(&certificate)?, &read(&key)?)?),
         (false, false) => {
-            fs::create_dir_all(folder).map_err(|source| LocalCaError::File {
-                what: "write",
-                path: folder.to_owned(),
+            fs::create_dir_all(dir).map_err(|source| LocalCaError::File {
+                operation: "write",
+                path: dir.to_owned(),
                 source,
             })?;
             let ca = Ca::generate(common_name, now)?;
-            save(&ca, folder)?;
+            save(&ca, dir)?;
             Ok(ca)
         }
-        (true, false) => Err(LocalCaError::Half(key)),
-        (false, true) => Err(LocalCaError::Half(certificate)),
+        (true, false) => Err(LocalCaError::Incomplete(key)),
+        (false, true) => Err(LocalCaError::Incomplete(certificate)),
     }
 }
 
-/// Writes a CA into a folder: first the key, so that a certificate without its key is never left behind.
+/// Writes a CA to `dir`. The key is written first so that a crash never leaves a certificate
+/// without its key.
 ///
 /// # Errors
-/// When a file cannot be written.
-pub fn save(ca: &Ca, folder: &Path) -> Result<(), LocalCaError> {
-    let key = folder.join(CA_KEY);
-    let certificate = folder.join(CA_CERTIFICATE);
-    let failed = |path: &Path| {
+/// Fails if a file cannot be written.
+pub fn save(ca: &Ca, dir: &Path) -> Result<(), LocalCaError> {
+    let key = dir.join(CA_KEY);
+    let certificate = dir.join(CA_CERTIFICATE);
+    let write_error = |path: &Path| {
         let path = path.to_owned();
         move |source| LocalCaError::File {
-            what: "write",
+            operation: "write",
             path,
             source,
         }
     };
-    write_private(&key, ca.key_pem().as_bytes()).map_err(failed(&key))?;
-    write_public(&certificate, ca.certificate_pem().as_bytes()).map_err(failed(&certificate))
+    write_private(&key, ca.key_pem().as_bytes()).map_err(write_error(&key))?;
+    write_public(&certificate, ca.certificate_pem().as_bytes()).map_err(write_error(&certificate))
 }
 
-/// A certificate with its key that a process keeps in one file; made when there is none.
+/// Loads a certificate and its key from a single PEM file. If the file does not exist, calls
+/// `issue` and saves the result.
 ///
 /// # Errors
-/// When the file cannot be read or written, or `make` fails.
-pub fn kept(
+/// Fails if the file cannot be read or written, or if `issue` fails.
+pub fn load_or_issue(
     path: &Path,
-    make: impl FnOnce() -> Result<IssuedCertificate, TlsError>,
+    issue: impl FnOnce() -> Result<IssuedCertificate, TlsError>,
 ) -> Result<IssuedCertificate, LocalCaError> {
     if path.exists() {
         return Ok(IssuedCertificate::from_pem(&read(path)?)?);
     }
-    let issued = make()?;
-    let text = format!("{}{}", issued.certificate_pem, issued.key_pem);
-    write_private(path, text.as_bytes()).map_err(|source| LocalCaError::File {
-        what: "write",
+    let issued = issue()?;
+    let pem = format!("{}{}", issued.certificate_pem, issued.key_pem);
+    write_private(path, pem.as_bytes()).map_err(|source| LocalCaError::File {
+        operation: "write",
         path: path.to_owned(),
         source,
     })?;
@@ -115,7 +115,7 @@ pub fn kept(
 
 fn read(path: &Path) -> Result<String, LocalCaError> {
     fs::read_to_string(path).map_err(|source| LocalCaError::File {
-        what: "read",
+        operation: "read",
         path: path.to_owned(),
         source,
     })
@@ -126,42 +126,48 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_ca_is_made_once_and_kept() {
-        let folder = tempfile::tempdir().unwrap();
+    fn ca_is_generated_once_and_reloaded() {
+        let dir = tempfile::tempdir().unwrap();
         let now = Timestamp::from_second(1_800_000_000).unwrap();
-        let first = load_or_create(folder.path(), "ca", now).unwrap();
-        let second = load_or_create(folder.path(), "ca", now).unwrap();
+        let first = load_or_create(dir.path(), "ca", now).unwrap();
+        let second = load_or_create(dir.path(), "ca", now).unwrap();
         assert_eq!(first.certificate_pem(), second.certificate_pem());
     }
 
     #[test]
-    fn a_certificate_is_made_once_and_its_key_stays() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("own.pem");
+    fn certificate_is_issued_once_and_keeps_its_key() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("own.pem");
         let now = Timestamp::from_second(1_800_000_000).unwrap();
         let ca = Ca::generate("ca", now).unwrap();
-        let make = || ca.issue("own", [], std::time::Duration::from_secs(60), now);
-        let made = kept(&path, make).unwrap();
-        let read = kept(&path, || unreachable!()).unwrap();
+        let issue = || ca.issue("own", [], std::time::Duration::from_secs(60), now);
+        let issued = load_or_issue(&path, issue).unwrap();
+        let loaded = load_or_issue(&path, || unreachable!()).unwrap();
         assert_eq!(
-            (&read.certificate_pem, &read.key_pem),
-            (&made.certificate_pem, &made.key_pem)
+            (&loaded.certificate_pem, &loaded.key_pem),
+            (&issued.certificate_pem, &issued.key_pem)
         );
-        assert_eq!(read.key_pin().unwrap(), made.key_pin().unwrap());
-        assert_ne!(made.key_pin().unwrap(), make().unwrap().key_pin().unwrap());
+        assert_eq!(loaded.key_pin().unwrap(), issued.key_pin().unwrap());
+        assert_ne!(
+            issued.key_pin().unwrap(),
+            issue().unwrap().key_pin().unwrap()
+        );
         fs::write(&path, "-").unwrap();
-        assert!(kept(&path, make).is_err(), "nothing is replaced silently");
+        assert!(
+            load_or_issue(&path, issue).is_err(),
+            "a corrupt file must not be replaced"
+        );
     }
 
     #[test]
-    fn a_ca_without_its_key_is_not_replaced() {
-        let folder = tempfile::tempdir().unwrap();
+    fn ca_with_missing_key_is_not_replaced() {
+        let dir = tempfile::tempdir().unwrap();
         let now = Timestamp::from_second(1_800_000_000).unwrap();
-        load_or_create(folder.path(), "ca", now).unwrap();
-        fs::remove_file(folder.path().join(CA_KEY)).unwrap();
+        load_or_create(dir.path(), "ca", now).unwrap();
+        fs::remove_file(dir.path().join(CA_KEY)).unwrap();
         assert!(matches!(
-            load_or_create(folder.path(), "ca", now),
-            Err(LocalCaError::Half(_))
+            load_or_create(dir.path(), "ca", now),
+            Err(LocalCaError::Incomplete(_))
         ));
     }
 }

@@ -1,7 +1,8 @@
-//! The certificate authority of a Mesh: made by the global, loaded by zones, which issue certificates to proxies with it
-//! (mesh-traffic §1.2-§1.4).
+//! Mesh CAs. The global control plane generates them, and zones use them to issue workload
+//! certificates (mesh-traffic §1.2-§1.4).
 //!
-//! What a Mesh says about it is in `torii_resource::mesh_ca`; this reads no Mesh and stores nothing.
+//! The CA settings of a Mesh are parsed in `torii_resource::mesh_ca`. This module reads no
+//! resources and stores nothing.
 
 mod builtin;
 mod issue;
@@ -14,41 +15,41 @@ use rustls::pki_types::CertificateDer;
 use x509_parser::extensions::ParsedExtension;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-pub use builtin::{CaKeyPair, make};
+pub use builtin::{CaKeyPair, generate};
 pub use issue::{ProxyCertificateRequest, WorkloadCertificate};
 
 use crate::tls::{certificates_from_pem, key_from_pem};
 use key::CaKey;
 
-/// Why a certificate and a key are no authority of a mesh, or one could not be made or used.
+/// An error loading, generating or using a mesh CA.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MeshCaError {
-    /// No certificate in the PEM text.
-    #[error("there is no certificate in the PEM text")]
+    /// The PEM data contains no certificate.
+    #[error("no certificate found in PEM data")]
     NoCertificate,
-    /// No private key in the PEM text, or none of a kind that can sign here.
+    /// The PEM data contains no private key, or the key type is unsupported.
     #[error("{0}")]
     Key(String),
-    /// A certificate of the chain, counted from 0, may not be there.
-    #[error("certificate {index} of the chain: {reason}")]
+    /// A certificate in the chain is not a valid CA certificate.
+    #[error("invalid certificate at index {index} of the chain: {reason}")]
     Chain {
-        /// Index of the certificate.
+        /// Zero-based index of the certificate.
         index: usize,
-        /// Why.
+        /// Why the certificate is invalid.
         reason: String,
     },
-    /// Certificate and key are of different pairs.
-    #[error("the private key does not belong to the first certificate")]
+    /// The private key does not match the certificate.
+    #[error("private key does not match the first certificate")]
     Mismatch,
-    /// A certificate could not be made.
-    #[error("cannot make a certificate: {0}")]
-    Make(String),
+    /// A certificate could not be generated.
+    #[error("failed to generate certificate: {0}")]
+    Generate(String),
 }
 
-/// The authority of a mesh with its private key. Shows nothing of the key.
+/// A mesh CA with its private key. Its `Debug` output is redacted.
 pub struct MeshCa {
     key: CaKey,
-    /// DER of the signing certificate's subject.
+    /// DER-encoded subject of the signing certificate.
     subject: Vec<u8>,
     /// Subject key identifier of the signing certificate, if it has one.
     key_id: Option<Vec<u8>>,
@@ -56,14 +57,14 @@ pub struct MeshCa {
 }
 
 impl MeshCa {
-    /// Reads an authority from the PEM of its certificates and of its key. The first certificate signs; proxies trust
-    /// all of them (mesh-traffic §1.3).
+    /// Loads a CA from a PEM certificate chain and private key. The first certificate signs, and
+    /// proxies trust all of them (mesh-traffic §1.3).
     ///
     /// # Errors
-    /// The first of what [`problems`] finds.
+    /// Returns the first error that [`problems`] would report.
     pub fn from_pem(chain_pem: &[u8], key_pem: &[u8]) -> Result<Self, MeshCaError> {
-        let (chain, key) = read(chain_pem, key_pem)?;
-        if let Some(problem) = judge(&chain, &key).into_iter().next() {
+        let (chain, key) = parse_pem(chain_pem, key_pem)?;
+        if let Some(problem) = validate_chain(&chain, &key).into_iter().next() {
             return Err(problem);
         }
         let signing = chain.first().ok_or(MeshCaError::NoCertificate)?;
@@ -83,7 +84,7 @@ impl MeshCa {
         })
     }
 
-    /// Certificates that proxies trust: the PEM as it was given.
+    /// Returns the certificates that proxies trust, exactly as they were provided.
     pub fn chain_pem(&self) -> &[u8] {
         &self.chain_pem
     }
@@ -95,35 +96,36 @@ impl fmt::Debug for MeshCa {
     }
 }
 
-/// Problems of a certificate chain and its key, all of them, in order of the chain (resources §3.4, second stage).
+/// Validates a certificate chain and its key, and returns all errors in chain order
+/// (resources §3.4, second stage).
 pub fn problems(chain_pem: &[u8], key_pem: &[u8]) -> Vec<MeshCaError> {
-    match read(chain_pem, key_pem) {
-        Ok((chain, key)) => judge(&chain, &key),
+    match parse_pem(chain_pem, key_pem) {
+        Ok((chain, key)) => validate_chain(&chain, &key),
         Err(error) => vec![error],
     }
 }
 
-fn read(
+fn parse_pem(
     chain_pem: &[u8],
     key_pem: &[u8],
 ) -> Result<(Vec<CertificateDer<'static>>, CaKey), MeshCaError> {
     let chain = certificates_from_pem(chain_pem).map_err(|_| MeshCaError::NoCertificate)?;
     let key = key_from_pem(key_pem)
-        .map_err(|_| MeshCaError::Key("there is no private key in the PEM text".to_owned()))?;
+        .map_err(|_| MeshCaError::Key("no private key found in PEM data".to_owned()))?;
     Ok((chain, CaKey::new(&key)?))
 }
 
-fn judge(chain: &[CertificateDer<'_>], key: &CaKey) -> Vec<MeshCaError> {
+fn validate_chain(chain: &[CertificateDer<'_>], key: &CaKey) -> Vec<MeshCaError> {
     let mut problems = Vec::new();
     for (index, certificate) in chain.iter().enumerate() {
         match parse(index, certificate) {
-            Ok(certificate) => problems.extend(usages(index, &certificate)),
+            Ok(certificate) => problems.extend(validate_usages(index, &certificate)),
             Err(error) => {
                 problems.push(error);
                 return problems;
             }
         }
-        if index == 0 && !key.is_of(certificate) {
+        if index == 0 && !key.matches_certificate(certificate) {
             return vec![MeshCaError::Mismatch];
         }
     }
@@ -138,15 +140,15 @@ fn parse<'a>(
         .map(|(_, certificate)| certificate)
         .map_err(|error| MeshCaError::Chain {
             index,
-            reason: format!("it does not parse: {error}"),
+            reason: format!("failed to parse certificate: {error}"),
         })
 }
 
-/// Faults in the usages of a certificate that is to sign others (mesh-traffic §1.3).
-fn usages(index: usize, certificate: &X509Certificate<'_>) -> Vec<MeshCaError> {
+/// Checks the basic constraints and key usages of a CA certificate (mesh-traffic §1.3).
+fn validate_usages(index: usize, certificate: &X509Certificate<'_>) -> Vec<MeshCaError> {
     let usage = certificate.key_usage().ok().flatten();
-    let has = |wanted: fn(&x509_parser::extensions::KeyUsage) -> bool| {
-        usage.as_ref().is_some_and(|usage| wanted(usage.value))
+    let has_usage = |flag: fn(&x509_parser::extensions::KeyUsage) -> bool| {
+        usage.as_ref().is_some_and(|usage| flag(usage.value))
     };
     let rules = [
         (
@@ -154,17 +156,17 @@ fn usages(index: usize, certificate: &X509Certificate<'_>) -> Vec<MeshCaError> {
             "basic constraint 'CA' must be set to 'true' (see X509-SVID: 4.1. Basic Constraints)",
         ),
         (
-            !has(x509_parser::extensions::KeyUsage::key_cert_sign),
+            !has_usage(x509_parser::extensions::KeyUsage::key_cert_sign),
             "key usage extension 'keyCertSign' must be set (see X509-SVID: 4.3. Key Usage)",
         ),
         (
-            has(x509_parser::extensions::KeyUsage::key_agreement),
+            has_usage(x509_parser::extensions::KeyUsage::key_agreement),
             "key usage extension 'keyAgreement' must NOT be set (see X509-SVID: Appendix A. X.509 Field Reference)",
         ),
     ];
     rules
         .into_iter()
-        .filter(|(broken, _)| *broken)
+        .filter(|(violated, _)| *violated)
         .map(|(_, reason)| MeshCaError::Chain {
             index,
             reason: reason.to_owned(),

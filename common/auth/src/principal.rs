@@ -1,7 +1,10 @@
-//! Proofs: a caller who has shown who he is. Functions that act on behalf of a caller ask for one, and only the
-//! verifications of this file make one, so that nothing can be done for a caller who has not.
+//! Authenticated callers.
 //!
-//! A proof also holds what it takes to look again later: keys go, tokens end and are revoked.
+//! Functions that act on behalf of a caller take a [`Principal`], and only this module can
+//! construct one, so authentication cannot be skipped by accident.
+//!
+//! A principal retains enough of its token to be revalidated later, because keys can be deleted and
+//! tokens can expire or be revoked.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,25 +16,27 @@ use torii_resource::CompactMap;
 use torii_resource::tags::ZONE;
 
 use crate::keyring::{KeyRing, NoSigningKey};
-use crate::keys::{OF_ZONES, PublicKey, TokenFamily};
+use crate::keys::{FIRST_ZONE_SERIAL, PublicKey, TokenFamily};
 use crate::rbac::Identity;
 use crate::token::{
     self, DataplaneClaims, NodeClaims, TokenError, TokenKind, UserClaims, ZoneClaims, ZoneScope,
 };
 use crate::validity::Validity;
 
-/// Meshes whose keys are tried for a token that does not say its mesh: the cost of a stranger's call has an end.
-const MESHES: usize = 16;
+/// Maximum number of meshes whose keys are tried for a token without a mesh claim. Bounds the cost
+/// of an unauthenticated request.
+const MAX_CANDIDATE_MESHES: usize = 16;
 
-/// A caller who has proved who he is. Cheap to clone.
+/// An authenticated caller. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Principal {
     identity: Identity,
-    /// `None`: it was an operator's word that let the caller in, and it stands as long as the process.
+    /// `None` if an operator allowed the caller to connect without a token. That approval lasts as
+    /// long as the process.
     credential: Option<Arc<Credential>>,
 }
 
-/// Facts that are remembered of a token that was good.
+/// The parts of a verified token that are needed to revalidate it.
 #[derive(Clone)]
 pub(crate) struct Credential {
     pub(crate) kind: TokenKind,
@@ -45,19 +50,23 @@ pub(crate) struct Credential {
 
 impl fmt::Debug for Credential {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} token {}, until {}", self.kind, self.id, self.expires)
+        write!(
+            f,
+            "{} token {}, expires {}",
+            self.kind, self.id, self.expires
+        )
     }
 }
 
 impl Credential {
-    fn holds(&self, ring: &KeyRing, now: Timestamp) -> Result<(), TokenError> {
+    fn revalidate(&self, ring: &KeyRing, now: Timestamp) -> Result<(), TokenError> {
         let kind = self.kind;
         if now >= self.expires {
             let at = self.expires;
             return Err(TokenError::Expired { kind, at });
         }
         let key = ring.public_key(&self.family, self.serial);
-        if !key.is_some_and(|key| key.is(&self.key)) {
+        if !key.is_some_and(|key| key.is_same_key(&self.key)) {
             let key = NoSigningKey::new(&self.family, self.serial);
             return Err(TokenError::UnknownKey { kind, key });
         }
@@ -70,34 +79,40 @@ impl Credential {
 }
 
 impl Principal {
-    /// A user, or a machine that was invited to become a node, by the token that it sends.
+    /// Authenticates a user token or the join token of a new node.
     ///
     /// # Errors
-    /// What is wrong with the token.
+    /// Fails if the token is invalid.
     pub fn user(token: &str, ring: &KeyRing, now: Timestamp) -> Result<Self, TokenError> {
-        let user = token::verified::<UserClaims>(token, ring, &TokenFamily::User, now);
+        let user =
+            token::verify_with_credential::<UserClaims>(token, ring, &TokenFamily::User, now);
         match user {
             Ok((claims, credential)) if !claims.name.is_empty() => {
-                Ok(Self::by(claims.identity(), credential))
+                Ok(Self::with_credential(claims.identity(), credential))
             }
-            // A node's token is signed with the users' keys too; what is wrong with it has words of its own.
+            // Join tokens are also signed with the user token keys. Verify again so that errors
+            // name the right token kind.
             _ if token::read_node(token).is_ok() => {
-                let (claims, credential) =
-                    token::verified::<NodeClaims>(token, ring, &TokenFamily::User, now)?;
-                Ok(Self::by(claims.identity(), credential))
+                let (claims, credential) = token::verify_with_credential::<NodeClaims>(
+                    token,
+                    ring,
+                    &TokenFamily::User,
+                    now,
+                )?;
+                Ok(Self::with_credential(claims.identity(), credential))
             }
             Ok(_) => Err(TokenError::Malformed {
                 kind: TokenKind::User,
-                reason: "it has no name",
+                reason: "missing user name",
             }),
             Err(error) => Err(error),
         }
     }
 
-    /// The control plane of `zone`, by its token.
+    /// Authenticates the control plane of `zone` with a zone token.
     ///
     /// # Errors
-    /// What is wrong with the token, or whose it is.
+    /// Fails if the token is invalid, or was issued for another zone or scope.
     pub fn zone(
         token: &str,
         zone: &str,
@@ -105,16 +120,17 @@ impl Principal {
         now: Timestamp,
     ) -> Result<Self, TokenError> {
         let (claims, credential) =
-            token::verified::<ZoneClaims>(token, ring, &TokenFamily::Zone, now)?;
+            token::verify_with_credential::<ZoneClaims>(token, ring, &TokenFamily::Zone, now)?;
         claims.check(zone, ZoneScope::ControlPlane)?;
         let identity = Identity::Zone {
             name: zone.to_owned(),
         };
-        Ok(Self::by(identity, credential))
+        Ok(Self::with_credential(identity, credential))
     }
 
-    /// The control plane of a zone that sends no token, if an operator lets it in. `None`: nobody did.
-    pub fn named_zone(zone: &str, admitted: impl FnOnce(&str) -> bool) -> Option<Self> {
+    /// Admits a zone control plane without a token. Returns `None` unless `admitted` reports that
+    /// an operator allowed this zone.
+    pub fn tokenless_zone(zone: &str, admitted: impl FnOnce(&str) -> bool) -> Option<Self> {
         admitted(zone).then(|| Self {
             identity: Identity::Zone {
                 name: zone.to_owned(),
@@ -123,29 +139,29 @@ impl Principal {
         })
     }
 
-    fn by(identity: Identity, credential: Credential) -> Self {
+    fn with_credential(identity: Identity, credential: Credential) -> Self {
         Self {
             identity,
             credential: Some(Arc::new(credential)),
         }
     }
 
-    /// Identity of the caller.
+    /// Returns the caller's identity.
     pub fn identity(&self) -> &Identity {
         &self.identity
     }
 
-    /// Whether a token has shown it, not an operator's word.
-    pub fn by_token(&self) -> bool {
+    /// Returns whether the caller authenticated with a token rather than by operator approval.
+    pub fn has_token(&self) -> bool {
         self.credential.is_some()
     }
 
-    /// The id of its token, by which that can be revoked; `None`: there is none.
+    /// Returns the token ID used for revocation, or `None` if the caller has no token.
     pub fn token_id(&self) -> Option<&str> {
         Some(&self.credential.as_ref()?.id)
     }
 
-    /// From when until when its token is good; `None`: there is none.
+    /// Returns the token's validity period, or `None` if the caller has no token.
     pub fn validity(&self) -> Option<Validity> {
         self.credential.as_ref().map(|credential| Validity {
             from: credential.issued,
@@ -153,55 +169,58 @@ impl Principal {
         })
     }
 
-    /// Expiry; `None`: the proof does not end by itself.
+    /// Returns when the token expires, or `None` if the caller has no token.
     pub fn expires(&self) -> Option<Timestamp> {
         self.credential
             .as_ref()
             .map(|credential| credential.expires)
     }
 
-    /// Looks again: whether the caller would still be let in with the keys and revocations that there are now.
+    /// Checks that the caller's token is still valid with the current keys and revocation lists.
     ///
     /// # Errors
-    /// Why he would not.
-    pub fn holds(&self, ring: &KeyRing, now: Timestamp) -> Result<(), TokenError> {
+    /// Fails if the token has expired or was revoked, or if its signing key was removed or
+    /// replaced.
+    pub fn revalidate(&self, ring: &KeyRing, now: Timestamp) -> Result<(), TokenError> {
         self.credential
             .as_ref()
-            .map_or(Ok(()), |credential| credential.holds(ring, now))
+            .map_or(Ok(()), |credential| credential.revalidate(ring, now))
     }
 }
 
-/// A genuine token of a data plane. Whose it is shows only when it is held against a Dataplane: [`proof`](Self::proof).
+/// A verified dataplane token. Call [`authenticate`](Self::authenticate) to check its claims
+/// against a Dataplane.
 #[derive(Clone)]
 pub struct DataplaneToken {
     mesh: String,
-    text: Arc<str>,
+    raw: Arc<str>,
     claims: Arc<DataplaneClaims>,
     credential: Arc<Credential>,
 }
 
 impl fmt::Debug for DataplaneToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?} of mesh {}", self.credential, self.mesh)
+        write!(f, "{:?} for mesh {}", self.credential, self.mesh)
     }
 }
 
 impl DataplaneToken {
-    /// The mesh whose key has signed it.
+    /// Returns the mesh whose key signed the token.
     pub fn mesh(&self) -> &str {
         &self.mesh
     }
 
-    /// The token itself, if the global has made it: `None` for one that a zone has made with a key of its own.
-    pub fn of_global(&self) -> Option<&Arc<str>> {
-        (self.credential.serial < OF_ZONES).then_some(&self.text)
+    /// Returns the raw token if the global control plane issued it, or `None` if a zone signed it
+    /// with its own key.
+    pub fn global_token(&self) -> Option<&Arc<str>> {
+        (self.credential.serial < FIRST_ZONE_SERIAL).then_some(&self.raw)
     }
 
-    /// Whether a proxy in this zone may use the token at all, whatever its Dataplane says.
+    /// Checks that the token can be used in `zone`, independently of any Dataplane.
     ///
     /// # Errors
-    /// When it is for other zones.
-    pub fn may_be_in(&self, zone: &str) -> Result<(), TokenError> {
+    /// Fails if the token is restricted to other zones.
+    pub fn check_zone(&self, zone: &str) -> Result<(), TokenError> {
         match self.claims.tags.get(ZONE) {
             Some(zones) if !zones.contains(zone) => Err(TokenError::WrongTags {
                 tag: ZONE.to_owned(),
@@ -212,35 +231,36 @@ impl DataplaneToken {
         }
     }
 
-    /// Verifies a token before anything is known of the proxy: the mesh whose key has to have signed it is the one that
-    /// the token says. For one that says none (control-plane-api §10.5) the keys of the first 16 meshes are tried.
+    /// Verifies a token before the proxy is known, using the keys of the mesh in the token. If the
+    /// token has no mesh claim (control-plane-api §10.5), the keys of the first 16 meshes are
+    /// tried.
     ///
     /// # Errors
-    /// What is wrong with the token.
+    /// Fails if the token is invalid.
     pub fn verify(token: &str, ring: &KeyRing, now: Timestamp) -> Result<Self, TokenError> {
         let Some((mesh, serial)) = token::mesh_and_serial(token) else {
-            return Self::of_mesh(token, "", ring, now);
+            return Self::verify_for_mesh(token, "", ring, now);
         };
         if !mesh.is_empty() {
-            return Self::of_mesh(token, &mesh, ring, now);
+            return Self::verify_for_mesh(token, &mesh, ring, now);
         }
-        let mut refused = None;
-        for mesh in ring.meshes_with(serial).take(MESHES) {
-            match Self::of_mesh(token, mesh, ring, now) {
-                Err(error @ TokenError::BadSignature { .. }) => refused = Some(error),
+        let mut last_error = None;
+        for mesh in ring.meshes_with_serial(serial).take(MAX_CANDIDATE_MESHES) {
+            match Self::verify_for_mesh(token, mesh, ring, now) {
+                Err(error @ TokenError::BadSignature { .. }) => last_error = Some(error),
                 verified => return verified,
             }
         }
-        Err(refused.unwrap_or(TokenError::BadSignature {
+        Err(last_error.unwrap_or(TokenError::BadSignature {
             kind: TokenKind::Dataplane,
         }))
     }
 
-    /// Verifies a token with the keys of this mesh.
+    /// Verifies a token with the keys of `mesh`.
     ///
     /// # Errors
-    /// What is wrong with the token.
-    pub fn of_mesh(
+    /// Fails if the token is invalid.
+    pub fn verify_for_mesh(
         token: &str,
         mesh: &str,
         ring: &KeyRing,
@@ -249,21 +269,21 @@ impl DataplaneToken {
         let family = TokenFamily::Dataplane {
             mesh: mesh.to_owned(),
         };
-        let (claims, credential) = token::verified(token, ring, &family, now)?;
+        let (claims, credential) = token::verify_with_credential(token, ring, &family, now)?;
         Ok(Self {
             mesh: mesh.to_owned(),
-            text: Arc::from(token),
+            raw: Arc::from(token),
             claims: Arc::new(claims),
             credential: Arc::new(credential),
         })
     }
 
-    /// Whether a proxy of this mesh and name may use the token at all, whatever its Dataplane says: to be asked before
-    /// one is looked up, so that the answer does not tell whether there is one.
+    /// Checks the token's mesh and name claims. Call this before looking up the Dataplane, so that
+    /// the response does not reveal whether it exists.
     ///
     /// # Errors
-    /// Whose the token is.
-    pub fn may_be(&self, mesh: &str, name: &str) -> Result<(), TokenError> {
+    /// Fails if the token was issued for another mesh or proxy.
+    pub fn check_proxy(&self, mesh: &str, name: &str) -> Result<(), TokenError> {
         if self.mesh != mesh {
             return Err(TokenError::WrongMesh {
                 token: self.mesh.clone(),
@@ -279,26 +299,27 @@ impl DataplaneToken {
         Ok(())
     }
 
-    /// Whether a proxy with this token may bring the Dataplane itself, see [`DataplaneClaims::check_brought`].
+    /// Checks that a proxy with this token can self-register `dataplane`. See
+    /// [`DataplaneClaims::check_self_registration`].
     ///
     /// # Errors
-    /// When the token does not say which service the proxy may be.
-    pub fn may_bring(&self, dataplane: &Dataplane) -> Result<(), TokenError> {
-        self.claims.check_brought(dataplane)
+    /// Fails if the token does not restrict the proxy's services.
+    pub fn check_self_registration(&self, dataplane: &Dataplane) -> Result<(), TokenError> {
+        self.claims.check_self_registration(dataplane)
     }
 
-    /// The proxy of this Dataplane, if the token fits it.
+    /// Checks the token's claims against a Dataplane and returns the proxy's principal.
     ///
     /// # Errors
-    /// The first claim that does not fit.
-    pub fn proof(
+    /// Returns an error for the first claim that does not match.
+    pub fn authenticate(
         &self,
         mesh: &str,
         name: &str,
         labels: &CompactMap,
         dataplane: &Dataplane,
     ) -> Result<Principal, TokenError> {
-        self.may_be(mesh, name)?;
+        self.check_proxy(mesh, name)?;
         self.claims.check(mesh, name, labels, dataplane)?;
         let identity = Identity::Dataplane {
             mesh: mesh.to_owned(),
@@ -311,7 +332,7 @@ impl DataplaneToken {
     }
 }
 
-/// A genuine token of a zone's ingress or egress.
+/// A verified token of a zone ingress or zone egress.
 #[derive(Clone, Debug)]
 pub struct ZoneProxyToken {
     zone: Arc<str>,
@@ -320,10 +341,10 @@ pub struct ZoneProxyToken {
 }
 
 impl ZoneProxyToken {
-    /// Verifies a token in the control plane of `zone`.
+    /// Verifies a token presented to the control plane of `zone`.
     ///
     /// # Errors
-    /// What is wrong with the token, or that it is for no proxy of the zone.
+    /// Fails if the token is invalid or is not for an ingress or egress of this zone.
     pub fn verify(
         token: &str,
         zone: &str,
@@ -331,8 +352,8 @@ impl ZoneProxyToken {
         now: Timestamp,
     ) -> Result<Self, TokenError> {
         let (claims, credential) =
-            token::verified::<ZoneClaims>(token, ring, &TokenFamily::Zone, now)?;
-        // That of a control plane is good for no proxy.
+            token::verify_with_credential::<ZoneClaims>(token, ring, &TokenFamily::Zone, now)?;
+        // Proxies cannot use a control plane token.
         claims.check_any_proxy(zone)?;
         Ok(Self {
             zone: Arc::from(zone),
@@ -341,11 +362,11 @@ impl ZoneProxyToken {
         })
     }
 
-    /// The proxy of this sort and name, if the token is one for such proxies of the zone.
+    /// Returns the principal of the zone proxy with this scope and name.
     ///
     /// # Errors
-    /// What else it is for.
-    pub fn proof(&self, scope: ZoneScope, name: &str) -> Result<Principal, TokenError> {
+    /// Fails if the token does not have `scope` or was issued for another zone.
+    pub fn authenticate(&self, scope: ZoneScope, name: &str) -> Result<Principal, TokenError> {
         self.claims.check(&self.zone, scope)?;
         let identity = Identity::ZoneProxy {
             scope,
@@ -358,27 +379,28 @@ impl ZoneProxyToken {
     }
 }
 
-/// A genuine token of any proxy that a zone configures.
+/// A verified token of any proxy that a zone configures.
 #[derive(Clone, Debug)]
 pub enum ProxyToken {
-    /// A token of a mesh.
+    /// A dataplane token.
     Dataplane(DataplaneToken),
-    /// A token of the zone itself.
+    /// A zone token for an ingress or egress.
     Zone(ZoneProxyToken),
 }
 
 impl ProxyToken {
-    /// Verifies a token in the control plane of `zone`, as what it says it is.
+    /// Verifies a token presented to the control plane of `zone`. The token's claims determine its
+    /// kind.
     ///
     /// # Errors
-    /// What is wrong with the token.
+    /// Fails if the token is invalid.
     pub fn verify(
         token: &str,
         zone: &str,
         ring: &KeyRing,
         now: Timestamp,
     ) -> Result<Self, TokenError> {
-        if token::sort(token) == Some(TokenKind::Zone) {
+        if token::unverified_kind(token) == Some(TokenKind::Zone) {
             ZoneProxyToken::verify(token, zone, ring, now).map(Self::Zone)
         } else {
             DataplaneToken::verify(token, ring, now).map(Self::Dataplane)

@@ -1,5 +1,7 @@
-//! The one table of rights: every route and RPC is an [`Action`], every caller an [`Identity`]. What the table does not
-//! name is denied. Nobody without a credential may do anything, wherever he comes from: loopback is not an identity.
+//! Role-based access control. Every route and RPC maps to an [`Action`], and every caller to an
+//! [`Identity`].
+//!
+//! Access is denied by default. Anonymous callers have no permissions, even on loopback.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -8,55 +10,56 @@ use torii_resource::Access;
 
 use crate::token::ZoneScope;
 
-/// Name and group of the operator (control-plane-api §8.1).
+/// Name and group of the admin user (control-plane-api §8.1).
 pub const ADMIN: &str = "mesh-system:admin";
-/// The group that every user with a valid token is in.
+/// The group that contains every user with a valid token.
 pub const AUTHENTICATED: &str = "mesh-system:authenticated";
 
-/// Identity of a caller, as far as it has been proved.
+/// The identity of a caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Identity {
     /// A user with a valid token.
     User {
-        /// Name.
+        /// User name.
         name: String,
-        /// Groups, [`AUTHENTICATED`] among them.
+        /// Groups, including [`AUTHENTICATED`].
         groups: Vec<String>,
     },
-    /// A zone's control plane with a valid token of its own, or one that the operator lets in without.
+    /// A zone control plane that has a valid zone token, or that an operator allowed to connect
+    /// without one.
     Zone {
-        /// Name.
+        /// Zone name.
         name: String,
     },
-    /// A data plane proxy with a valid token that fits its resource.
+    /// A data plane proxy with a valid token that matches its Dataplane.
     Dataplane {
-        /// Mesh.
+        /// Mesh name.
         mesh: String,
-        /// Name.
+        /// Dataplane name.
         name: String,
     },
-    /// A proxy that belongs to a zone and to no mesh, with a valid token of that zone.
+    /// A zone ingress or egress with a valid token for its zone.
     ZoneProxy {
-        /// Sort of the proxy: never [`ZoneScope::ControlPlane`].
+        /// Proxy type. Never [`ZoneScope::ControlPlane`].
         scope: ZoneScope,
-        /// Name.
+        /// Proxy name.
         name: String,
     },
-    /// Another node of the cluster, by a certificate of the cluster's CA.
+    /// Another cluster node, with a certificate issued by the cluster CA.
     Node,
-    /// A machine that an operator has invited to become a node, with a valid token of its own.
-    Newcomer {
-        /// Name that the node will have.
+    /// A host with a valid join token that is not a cluster node yet.
+    JoiningNode {
+        /// Name of the new node.
         name: String,
-        /// Address that the node will have.
+        /// Address of the new node.
         address: IpAddr,
     },
-    /// Nobody.
+    /// An unauthenticated caller.
     Anonymous,
 }
 
 impl Identity {
-    /// A user whose token was verified: gets the group [`AUTHENTICATED`].
+    /// Creates the identity of an authenticated user and adds the [`AUTHENTICATED`] group.
     pub fn user(name: String, mut groups: Vec<String>) -> Self {
         if !groups.iter().any(|group| group == AUTHENTICATED) {
             groups.push(AUTHENTICATED.to_owned());
@@ -64,7 +67,7 @@ impl Identity {
         Self::User { name, groups }
     }
 
-    /// Whether everything that users can do is allowed.
+    /// Returns whether this is a user in the admin group.
     pub fn is_admin(&self) -> bool {
         matches!(self, Self::User { groups, .. } if groups.iter().any(|group| group == ADMIN))
     }
@@ -77,27 +80,28 @@ impl fmt::Display for Identity {
             Self::Zone { name } => write!(f, "zone {name}"),
             Self::Dataplane { mesh, name } => write!(f, "dataplane {mesh}/{name}"),
             Self::ZoneProxy { scope, name } => write!(f, "{} {name}", scope.as_str()),
-            Self::Node => f.write_str("a node of the cluster"),
-            Self::Newcomer { name, .. } => write!(f, "the invited node {name}"),
-            Self::Anonymous => f.write_str("a caller without a valid token"),
+            Self::Node => f.write_str("cluster node"),
+            Self::JoiningNode { name, .. } => write!(f, "joining node {name}"),
+            Self::Anonymous => f.write_str("anonymous caller"),
         }
     }
 }
 
-/// Action that a caller wants: a class of REST routes, or an RPC.
+/// An operation that requires authorization: a class of REST routes, or an RPC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// `GET /`, `/policies`, `/_resources` and the like: what this server is.
+    /// Discovery endpoints such as `GET /`, `/policies` and `/_resources`.
     ReadIndex,
-    /// GET of a resource or a list of a kind with this access.
+    /// GET of a resource or list whose kind has this access level.
     ReadResource(Access),
-    /// PUT or DELETE of a resource of a kind with this access.
+    /// PUT or DELETE of a resource whose kind has this access level.
     WriteResource(Access),
     /// GET of status, overviews and insights.
     ReadStatus,
-    /// GET of what an Envoy was sent: `…/xds`, `…/_config`; and what it does with a request.
+    /// Reading a proxy's Envoy configuration (`…/xds`, `…/_config`), and explaining how it routes a
+    /// request.
     ReadProxyConfig,
-    /// `GET /config`: the control plane's own settings.
+    /// `GET /config`: the control plane's configuration.
     ReadControlPlaneConfig,
     /// `POST /tokens/user`.
     GenerateUserToken,
@@ -105,97 +109,99 @@ pub enum Action {
     GenerateZoneToken,
     /// `POST /tokens/dataplane`.
     GenerateDataplaneToken,
-    /// A zone forgets which global and revision it has seen: `torii zone accept-global`.
+    /// `torii zone accept-global`: resets the cluster ID and revision that a zone has recorded for
+    /// its global control plane.
     AcceptGlobal,
-    /// A zone that was Torii's may be Kuma's: `torii global accept-kuma-zone`.
+    /// `torii global accept-kuma-zone`: lets a Kuma zone connect under a name that a Torii zone
+    /// used before.
     AcceptZone,
-    /// Nodes are added to or taken from the cluster, and leadership is moved.
+    /// Adding and removing cluster nodes, and transferring leadership.
     ManageMembers,
-    /// `POST /torii/members/join`: an invited machine gets what a node's folder needs.
+    /// `POST /torii/members/join`: a joining node fetches the contents of its data directory.
     Join,
-    /// Reading who changed what.
+    /// Reading the audit log.
     ReadAudit,
-    /// Backups, which hold every secret; their restore; keys of the store; its history.
+    /// Backup and restore, store encryption keys, and store history. Backups contain every secret.
     ManageStore,
-    /// Every RPC of port 5685: KDS, and a zone's status report.
+    /// All RPCs on port 5685: KDS and zone status reports.
     Kds,
-    /// `POST /bootstrap` on 5678.
+    /// `POST /bootstrap` on port 5678.
     Bootstrap,
-    /// The ADS streams on 5678.
+    /// ADS streams on port 5678.
     Ads,
-    /// A proxy writes the Dataplane or ZoneIngress that it brings along: its own.
+    /// A proxy registers its own Dataplane or ZoneIngress.
     Register,
-    /// Every RPC of port 5686: Raft, forwarded writes, shared status.
+    /// All RPCs on port 5686: Raft, forwarded writes and status sharing.
     Peer,
 }
 
-/// Callers that may, besides the admins, who may everything that is for users.
+/// The callers that are allowed to perform an action. `AllUsers` includes admins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Who {
+enum Role {
     Admins,
     AllUsers,
     Zones,
     Proxies,
     Nodes,
-    Newcomers,
-    Nobody,
+    JoiningNodes,
+    DenyAll,
 }
 
-/// The table. A new action does not compile until it has a line.
-const fn who(action: Action) -> Who {
+/// The permission table. The match is exhaustive, so every new action needs an entry.
+const fn required_role(action: Action) -> Role {
     match action {
-        Action::ReadIndex => Who::AllUsers,
-        Action::ReadResource(Access::Open) => Who::AllUsers,
-        Action::ReadResource(Access::Admin) => Who::Admins,
-        Action::ReadResource(Access::Internal) => Who::Nobody,
-        Action::WriteResource(Access::Open | Access::Admin) => Who::Admins,
-        Action::WriteResource(Access::Internal) => Who::Nobody,
-        Action::ReadStatus => Who::AllUsers,
-        Action::ReadProxyConfig => Who::AllUsers,
-        Action::ReadControlPlaneConfig => Who::AllUsers,
-        Action::GenerateUserToken => Who::Admins,
-        Action::GenerateZoneToken => Who::Admins,
-        Action::GenerateDataplaneToken => Who::Admins,
-        Action::AcceptGlobal => Who::Admins,
-        Action::AcceptZone => Who::Admins,
-        Action::ManageMembers => Who::Admins,
-        Action::Join => Who::Newcomers,
-        Action::ReadAudit => Who::Admins,
-        Action::ManageStore => Who::Admins,
-        Action::Kds => Who::Zones,
-        Action::Bootstrap => Who::Proxies,
-        Action::Ads => Who::Proxies,
-        Action::Register => Who::Proxies,
-        Action::Peer => Who::Nodes,
+        Action::ReadIndex => Role::AllUsers,
+        Action::ReadResource(Access::Open) => Role::AllUsers,
+        Action::ReadResource(Access::Admin) => Role::Admins,
+        Action::ReadResource(Access::Internal) => Role::DenyAll,
+        Action::WriteResource(Access::Open | Access::Admin) => Role::Admins,
+        Action::WriteResource(Access::Internal) => Role::DenyAll,
+        Action::ReadStatus => Role::AllUsers,
+        Action::ReadProxyConfig => Role::AllUsers,
+        Action::ReadControlPlaneConfig => Role::AllUsers,
+        Action::GenerateUserToken => Role::Admins,
+        Action::GenerateZoneToken => Role::Admins,
+        Action::GenerateDataplaneToken => Role::Admins,
+        Action::AcceptGlobal => Role::Admins,
+        Action::AcceptZone => Role::Admins,
+        Action::ManageMembers => Role::Admins,
+        Action::Join => Role::JoiningNodes,
+        Action::ReadAudit => Role::Admins,
+        Action::ManageStore => Role::Admins,
+        Action::Kds => Role::Zones,
+        Action::Bootstrap => Role::Proxies,
+        Action::Ads => Role::Proxies,
+        Action::Register => Role::Proxies,
+        Action::Peer => Role::Nodes,
     }
 }
 
-/// The caller may not.
+/// The caller is not allowed to perform an action.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{identity} may not {action}: {advice}")]
+#[error("{identity} is not allowed to {action}: {hint}")]
 pub struct PermissionDenied {
-    /// Caller.
+    /// The caller's identity.
     pub identity: String,
-    /// Action that he may not do.
+    /// The denied action.
     pub action: &'static str,
-    advice: &'static str,
-    /// Nobody: an HTTP 401 rather than a 403.
+    hint: &'static str,
+    /// Whether the caller is unauthenticated, which maps to HTTP 401 instead of 403.
     pub anonymous: bool,
 }
 
-/// Whether `identity` may do `action`.
+/// Checks that `identity` is allowed to perform `action`.
 ///
 /// # Errors
-/// [`PermissionDenied`], with who may instead.
+/// Returns [`PermissionDenied`], which names the required credential.
 pub fn check(identity: &Identity, action: Action) -> Result<(), PermissionDenied> {
-    let who = who(action);
-    let allowed = match (who, identity) {
-        (Who::AllUsers, Identity::User { .. }) => true,
-        (Who::Admins, Identity::User { .. }) => identity.is_admin(),
-        (Who::Zones, Identity::Zone { .. }) => true,
-        (Who::Proxies, Identity::Dataplane { .. } | Identity::ZoneProxy { .. }) => true,
-        (Who::Nodes, Identity::Node) => true,
-        (Who::Newcomers, Identity::Newcomer { .. }) => true,
+    let role = required_role(action);
+    let allowed = match (role, identity) {
+        (Role::AllUsers, Identity::User { .. }) => true,
+        (Role::Admins, Identity::User { .. }) => identity.is_admin(),
+        (Role::Zones, Identity::Zone { .. }) => true,
+        (Role::Proxies, Identity::Dataplane { .. } | Identity::ZoneProxy { .. }) => true,
+        (Role::Nodes, Identity::Node) => true,
+        (Role::JoiningNodes, Identity::JoiningNode { .. }) => true,
         _ => false,
     };
     if allowed {
@@ -204,7 +210,7 @@ pub fn check(identity: &Identity, action: Action) -> Result<(), PermissionDenied
     Err(PermissionDenied {
         identity: identity.to_string(),
         action: action.describe(),
-        advice: who.advice(),
+        hint: role.hint(),
         anonymous: *identity == Identity::Anonymous,
     })
 }
@@ -215,43 +221,43 @@ impl Action {
             Self::ReadIndex => "read the index",
             Self::ReadResource(_) => "read resources of this kind",
             Self::WriteResource(_) => "write resources of this kind",
-            Self::ReadStatus => "read the status",
-            Self::ReadProxyConfig => "read the configuration of proxies",
-            Self::ReadControlPlaneConfig => "read the control plane's configuration",
-            Self::GenerateUserToken => "make user tokens",
-            Self::GenerateZoneToken => "make zone tokens",
-            Self::GenerateDataplaneToken => "make dataplane tokens",
-            Self::AcceptGlobal => "accept another global",
-            Self::AcceptZone => "say whose a zone is",
-            Self::ManageMembers => "change the members of the cluster",
-            Self::Join => "become a node of the cluster",
-            Self::ReadAudit => "read who changed what",
-            Self::ManageStore => "save, restore or maintain the store",
-            Self::Kds => "synchronise resources",
-            Self::Bootstrap => "ask for a bootstrap configuration",
-            Self::Ads => "ask for the configuration of a proxy",
+            Self::ReadStatus => "read status",
+            Self::ReadProxyConfig => "read proxy configuration",
+            Self::ReadControlPlaneConfig => "read the control plane configuration",
+            Self::GenerateUserToken => "generate user tokens",
+            Self::GenerateZoneToken => "generate zone tokens",
+            Self::GenerateDataplaneToken => "generate dataplane tokens",
+            Self::AcceptGlobal => "accept a different global control plane",
+            Self::AcceptZone => "accept a Kuma zone",
+            Self::ManageMembers => "change cluster membership",
+            Self::Join => "join the cluster",
+            Self::ReadAudit => "read the audit log",
+            Self::ManageStore => "back up, restore or maintain the store",
+            Self::Kds => "sync resources",
+            Self::Bootstrap => "request a bootstrap configuration",
+            Self::Ads => "request xDS configuration",
             Self::Register => "register a Dataplane",
-            Self::Peer => "act as a node of the cluster",
+            Self::Peer => "act as a cluster node",
         }
     }
 }
 
-impl Who {
-    const fn advice(self) -> &'static str {
+impl Role {
+    const fn hint(self) -> &'static str {
         match self {
             Self::AllUsers => {
                 "send a user token as `Authorization: Bearer …` (`torii generate user-token`)"
             }
-            Self::Admins => "this needs a user token with the group `mesh-system:admin`",
+            Self::Admins => "requires a user token with the group `mesh-system:admin`",
             Self::Zones => {
-                "this needs the zone's own token with the scope `cp` (`torii generate zone-token`)"
+                "requires a token for this zone with the scope `cp` (`torii generate zone-token`)"
             }
             Self::Proxies => {
-                "this needs a dataplane token that fits the proxy (`torii generate dataplane-token`)"
+                "requires a dataplane token that matches the proxy (`torii generate dataplane-token`)"
             }
-            Self::Nodes => "this needs a certificate of the cluster's CA",
-            Self::Newcomers => "this needs a node's own token (`torii global members add`)",
-            Self::Nobody => "such resources are not served",
+            Self::Nodes => "requires a certificate issued by the cluster CA",
+            Self::JoiningNodes => "requires a join token (`torii global members add`)",
+            Self::DenyAll => "internal resources are not exposed by the API",
         }
     }
 }
@@ -296,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_may_do_nothing() {
+    fn anonymous_caller_has_no_permissions() {
         assert_eq!(allowed(&Identity::Anonymous), []);
         assert!(
             check(&Identity::Anonymous, Action::ReadIndex)
@@ -306,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn a_user_reads_open_kinds_and_status() {
+    fn user_can_read_open_kinds_and_status() {
         let user = Identity::user("jo".to_owned(), vec!["team-a".to_owned()]);
         assert_eq!(
             allowed(&user),
@@ -322,12 +328,12 @@ mod tests {
         assert!(!denied.anonymous);
         assert_eq!(
             denied.to_string(),
-            "user jo may not write resources of this kind: this needs a user token with the group `mesh-system:admin`"
+            "user jo is not allowed to write resources of this kind: requires a user token with the group `mesh-system:admin`"
         );
     }
 
     #[test]
-    fn an_admin_does_all_that_is_for_users_and_is_no_zone_proxy_or_node() {
+    fn admin_has_all_user_permissions_and_no_others() {
         let admin = Identity::user("root".to_owned(), vec![ADMIN.to_owned()]);
         let denied: Vec<_> = ACTIONS
             .iter()
@@ -349,12 +355,12 @@ mod tests {
     }
 
     #[test]
-    fn the_name_of_the_admin_without_the_group_is_nothing() {
+    fn admin_name_without_admin_group_is_not_admin() {
         assert!(!Identity::user(ADMIN.to_owned(), Vec::new()).is_admin());
     }
 
     #[test]
-    fn zones_proxies_and_nodes_have_their_port_only() {
+    fn zones_proxies_and_nodes_are_limited_to_their_actions() {
         let zone = Identity::Zone {
             name: "east".to_owned(),
         };
@@ -373,10 +379,10 @@ mod tests {
         };
         assert_eq!(allowed(&ingress), allowed(&dataplane));
         assert_eq!(allowed(&Identity::Node), [Action::Peer]);
-        let newcomer = Identity::Newcomer {
+        let joining_node = Identity::JoiningNode {
             name: "c".to_owned(),
             address: IpAddr::from([10, 0, 0, 3]),
         };
-        assert_eq!(allowed(&newcomer), [Action::Join]);
+        assert_eq!(allowed(&joining_node), [Action::Join]);
     }
 }

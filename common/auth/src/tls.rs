@@ -1,4 +1,5 @@
-//! TLS: the cluster's CA, certificates, and rustls configurations. TLS 1.2 and 1.3, always with *ring*.
+//! The cluster CA, certificates and rustls configurations. Uses TLS 1.2 and 1.3 with the *ring*
+//! provider.
 
 mod ca;
 mod cert_resolver;
@@ -14,11 +15,12 @@ pub use self::cert_resolver::ReloadableCert;
 pub use self::certificate::{CertificateInfo, fingerprint};
 pub use self::config::{
     ALPN_ANY, ALPN_H2, ClientAuth, TlsIdentity, certificates_from_pem, client_config,
-    client_config_showing, install_provider, key_from_pem, server_config, server_config_showing,
+    install_provider, key_from_pem, reloadable_client_config, reloadable_server_config,
+    server_config,
 };
 pub use self::files::{write_private, write_public};
-pub use self::handshake_error::meaning;
-pub use self::pinned::client_config_with_known;
+pub use self::handshake_error::explain_handshake_error;
+pub use self::pinned::pinned_client_config;
 pub use self::trust_store::ReloadableTrustStore;
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
-//! Tokens: RS256 JWTs of users, zones, data planes and nodes to be (control-plane-api §10.2, kds §3.2), made and verified.
+//! Issues and verifies user, zone, dataplane and join tokens, which are RS256 JWTs
+//! (control-plane-api §10.2, kds §3.2).
 //!
-//! Only RS256 with a `kid` of the key ring is accepted, whatever the header says. Every token must have an expiry and
-//! an id, so that it can be revoked.
+//! Only RS256 with a `kid` from the key ring is accepted. Every token must have an expiry and an
+//! ID, so that it can be revoked.
 
 mod claims;
 mod error;
@@ -24,25 +25,25 @@ pub use self::claims::{Claims, DataplaneClaims, NodeClaims, UserClaims, ZoneClai
 pub use self::error::{TokenError, TokenKind};
 pub use self::file::{TokenFileError, from_file, from_text};
 
-/// Time by which tokens are dated back, for clocks that differ (kds §3.2).
-const SLACK: Duration = Duration::from_secs(5);
-/// Longer ones are not looked at.
-const MAX_BYTES: usize = 16 * 1024;
-/// Validity of the operator's token that first start makes (control-plane-api §8.5), and the default for those of zones and
-/// data planes (control-plane-api §10.1).
+/// Tokens are backdated by this much to tolerate clock skew (kds §3.2).
+const CLOCK_SKEW_ALLOWANCE: Duration = Duration::from_secs(5);
+/// Longer tokens are rejected without being parsed.
+const MAX_TOKEN_BYTES: usize = 16 * 1024;
+/// Lifetime of the initial admin token (control-plane-api §8.5), and the default lifetime of zone
+/// and dataplane tokens in Kuma's API (control-plane-api §10.1).
 pub const TEN_YEARS: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
-/// A token could not be made.
+/// An error issuing a token.
 #[derive(Debug, thiserror::Error)]
 pub enum IssueError {
-    /// Nothing to sign with.
+    /// No signing key is available.
     #[error(transparent)]
     NoSigningKey(#[from] NoSigningKey),
-    /// The validity ends after all time.
-    #[error("a validity of {0:?} ends later than any clock can say; ask for less")]
+    /// The expiry is out of range.
+    #[error("token lifetime {0:?} is out of range; use a shorter lifetime")]
     TooLong(Duration),
-    /// The key does not sign.
-    #[error("the signing key of {0} tokens does not work; replace it")]
+    /// Signing failed.
+    #[error("failed to sign {0} token; replace the signing key")]
     Key(TokenKind),
 }
 
@@ -56,10 +57,10 @@ struct Envelope<'a, C> {
     jti: String,
 }
 
-/// A new token with these claims, signed by `key`, valid from 5 s before `now` until `valid_for` after it.
+/// Issues a token signed by `key` that is valid from 5 s before `now` until `now + valid_for`.
 ///
 /// # Errors
-/// When the end of the validity is out of range or the key does not sign.
+/// Fails if the expiry is out of range or signing fails.
 pub fn issue<C: Claims>(
     claims: &C,
     key: &SigningKey,
@@ -67,7 +68,7 @@ pub fn issue<C: Claims>(
     now: Timestamp,
     valid_for: Duration,
 ) -> Result<String, IssueError> {
-    let start = now - SLACK;
+    let start = now - CLOCK_SKEW_ALLOWANCE;
     let end = now
         .checked_add(valid_for)
         .map_err(|_| IssueError::TooLong(valid_for))?;
@@ -84,10 +85,10 @@ pub fn issue<C: Claims>(
 }
 
 impl KeyRing {
-    /// A new token, signed with the newest key of its family.
+    /// Issues a token signed with the newest key of its family.
     ///
     /// # Errors
-    /// When there is no key to sign with, or as [`issue`].
+    /// Fails if there is no signing key, and in the same cases as [`issue`].
     pub fn issue<C: Claims>(
         &self,
         claims: &C,
@@ -99,27 +100,27 @@ impl KeyRing {
     }
 }
 
-/// Verifies a user's token.
+/// Verifies a user token.
 ///
 /// # Errors
-/// What is wrong with it and what to do, without any of it.
+/// Fails if the token is invalid. The error never contains the token.
 pub fn verify_user(token: &str, ring: &KeyRing, now: Timestamp) -> Result<UserClaims, TokenError> {
     verify(token, ring, &TokenFamily::User, now)
 }
 
-/// Verifies a zone's token. Whose it must be and for what is the caller's to check: [`ZoneClaims::check`].
+/// Verifies a zone token. The caller must check the zone and scope with [`ZoneClaims::check`].
 ///
 /// # Errors
-/// What is wrong with it and what to do, without any of it.
+/// Fails if the token is invalid. The error never contains the token.
 pub fn verify_zone(token: &str, ring: &KeyRing, now: Timestamp) -> Result<ZoneClaims, TokenError> {
     verify(token, ring, &TokenFamily::Zone, now)
 }
 
-/// Verifies a data plane's token with the keys of `mesh`, the mesh of the proxy's resource. Which proxy it must be is
-/// the caller's to check: [`DataplaneClaims::check`].
+/// Verifies a dataplane token with the keys of `mesh`, the mesh of the proxy's Dataplane. The
+/// caller must check the claims with [`DataplaneClaims::check`].
 ///
 /// # Errors
-/// What is wrong with it and what to do, without any of it.
+/// Fails if the token is invalid. The error never contains the token.
 pub fn verify_dataplane(
     token: &str,
     mesh: &str,
@@ -132,69 +133,69 @@ pub fn verify_dataplane(
     verify(token, ring, &family, now)
 }
 
-/// Verifies the token of a machine that wants to become a node.
+/// Verifies the join token of a new node.
 ///
 /// # Errors
-/// What is wrong with it and what to do, without any of it.
+/// Fails if the token is invalid. The error never contains the token.
 pub fn verify_node(token: &str, ring: &KeyRing, now: Timestamp) -> Result<NodeClaims, TokenError> {
     verify(token, ring, &TokenFamily::User, now)
 }
 
-/// The id of a token, by which it can be revoked. Not verified.
+/// Returns the token ID (`jti`) used for revocation. Does not verify the token.
 pub fn id(token: &str) -> Option<String> {
-    let claims = claims(token)?;
+    let claims = decode_claims(token)?;
     claims.get("jti")?.as_str().map(str::to_owned)
 }
 
-/// Kind of a token, as it says itself. Not verified.
-pub(crate) fn sort(token: &str) -> Option<TokenKind> {
-    TokenKind::of(&claims(token)?)
+/// Infers the token kind from its claims. Does not verify the token.
+pub(crate) fn unverified_kind(token: &str) -> Option<TokenKind> {
+    TokenKind::from_claims(&decode_claims(token)?)
 }
 
-/// Expiry of a token, as it says. Not verified.
+/// Returns the token's expiry (`exp`). Does not verify the token.
 pub fn expiry(token: &str) -> Option<Timestamp> {
-    claims(token)?.get("exp")?.as_f64().map(when)
+    decode_claims(token)?.get("exp")?.as_f64().map(to_timestamp)
 }
 
-/// Time at which a token was made, as it says. Not verified.
-pub fn issued(token: &str) -> Option<Timestamp> {
-    claims(token)?.get("iat")?.as_f64().map(when)
+/// Returns when the token was issued (`iat`). Does not verify the token.
+pub fn issued_at(token: &str) -> Option<Timestamp> {
+    decode_claims(token)?.get("iat")?.as_f64().map(to_timestamp)
 }
 
-/// Serial of the key that has signed a token, as it says. Not verified.
+/// Returns the serial of the signing key (`kid`). Does not verify the token.
 pub fn serial(token: &str) -> Option<u64> {
-    if token.len() > MAX_BYTES {
+    if token.len() > MAX_TOKEN_BYTES {
         return None;
     }
     jsonwebtoken::decode_header(token).ok()?.kid?.parse().ok()
 }
 
-/// The claims of a token as it says them.
-fn claims(token: &str) -> Option<Map<String, Value>> {
-    if token.len() > MAX_BYTES {
+/// Decodes the claims without verifying the token.
+fn decode_claims(token: &str) -> Option<Map<String, Value>> {
+    if token.len() > MAX_TOKEN_BYTES {
         return None;
     }
     let claims = token.trim().split('.').nth(1)?;
     let claims = URL_SAFE_NO_PAD.decode(claims).ok()?;
-    serde_json::from_slice(&claims).ok().map(lower_case)
+    serde_json::from_slice(&claims).ok().map(lowercase_names)
 }
 
-/// Reads the claims of a token, for one who knows already that its signature is good.
-pub fn read<C: Claims>(token: &str) -> Option<C> {
-    C::from_claims(Value::Object(claims(token)?)).ok()
+/// Decodes the claims of a token whose signature the caller has already verified.
+pub fn read_claims<C: Claims>(token: &str) -> Option<C> {
+    C::from_claims(Value::Object(decode_claims(token)?)).ok()
 }
 
-/// Reads the claims of a node's token, for the machine that was given it: it has no key to verify it with, and trusts who gave
-/// it. Never for a server.
+/// Decodes a join token without verifying it. This is for the joining node, which has no key yet
+/// and trusts the operator who provided the token. Never use it to authenticate a caller.
 ///
 /// # Errors
-/// [`TokenError::Malformed`] when it is no such token.
+/// Returns [`TokenError::Malformed`] if this is not a join token.
 pub fn read_node(token: &str) -> Result<NodeClaims, TokenError> {
     let malformed = || TokenError::Malformed {
         kind: TokenKind::Node,
-        reason: "it is not one that `torii global members add` has made",
+        reason: "not issued by `torii global members add`",
     };
-    let claims = claims(token).ok_or_else(malformed)?;
+    let claims = decode_claims(token).ok_or_else(malformed)?;
     NodeClaims::from_claims(Value::Object(claims)).map_err(|_| malformed())
 }
 
@@ -204,11 +205,12 @@ fn verify<C: Claims>(
     family: &TokenFamily,
     now: Timestamp,
 ) -> Result<C, TokenError> {
-    verified(token, ring, family, now).map(|(claims, _)| claims)
+    verify_with_credential(token, ring, family, now).map(|(claims, _)| claims)
 }
 
-/// The claims of a good token, and what it takes to look again whether it still is.
-pub(crate) fn verified<C: Claims>(
+/// Verifies a token and returns its claims, along with the credential needed to revalidate it
+/// later.
+pub(crate) fn verify_with_credential<C: Claims>(
     token: &str,
     ring: &KeyRing,
     family: &TokenFamily,
@@ -219,45 +221,46 @@ pub(crate) fn verified<C: Claims>(
     if token.is_empty() {
         return Err(TokenError::Missing { kind });
     }
-    if token.len() > MAX_BYTES {
-        return Err(malformed("it is longer than 16 KiB"));
+    if token.len() > MAX_TOKEN_BYTES {
+        return Err(malformed("longer than 16 KiB"));
     }
     let header = jsonwebtoken::decode_header(token)
-        .map_err(|_| malformed("it is not a signed JWT with a readable header"))?;
+        .map_err(|_| malformed("not a signed JWT with a valid header"))?;
     if header.alg != Algorithm::RS256 {
-        return Err(malformed("it is not signed with RS256"));
+        return Err(malformed("not signed with RS256"));
     }
     let kid = header
         .kid
-        .ok_or_else(|| malformed("its header has no `kid`"))?;
+        .ok_or_else(|| malformed("missing `kid` header"))?;
     let serial: u64 = kid
         .parse()
-        .map_err(|_| malformed("its `kid` is not a number"))?;
-    // What it says of itself is for the words only.
-    let or_other_sort = |error| match claims(token).and_then(|claims| TokenKind::of(&claims)) {
-        Some(found) if found != kind => TokenError::OtherSort { kind, found },
-        _ => error,
-    };
+        .map_err(|_| malformed("`kid` header is not a number"))?;
+    // The unverified claims are used only to improve the error message.
+    let or_wrong_kind =
+        |error| match decode_claims(token).and_then(|claims| TokenKind::from_claims(&claims)) {
+            Some(found) if found != kind => TokenError::WrongKind { kind, found },
+            _ => error,
+        };
     let key = ring.public_key(family, serial).ok_or_else(|| {
-        or_other_sort(TokenError::UnknownKey {
+        or_wrong_kind(TokenError::UnknownKey {
             kind,
             key: NoSigningKey::new(family, serial),
         })
     })?;
-    let genuine = token.rsplit_once('.').is_some_and(|(message, signature)| {
+    let signature_valid = token.rsplit_once('.').is_some_and(|(message, signature)| {
         let signature = URL_SAFE_NO_PAD.decode(signature);
         signature.is_ok_and(|signature| key.verifies(message.as_bytes(), &signature))
     });
-    if !genuine {
-        return Err(or_other_sort(TokenError::BadSignature { kind }));
+    if !signature_valid {
+        return Err(or_wrong_kind(TokenError::BadSignature { kind }));
     }
-    let claims = claims(token).ok_or_else(|| malformed("its claims are not a JSON object"))?;
+    let claims = decode_claims(token).ok_or_else(|| malformed("claims are not a JSON object"))?;
     let expires = check_time(kind, &claims, now)?;
     let id = claims
         .get("jti")
         .and_then(Value::as_str)
         .filter(|id| !id.is_empty())
-        .ok_or_else(|| malformed("it has no id (`jti`), so that it could not be revoked"))?;
+        .ok_or_else(|| malformed("missing ID (`jti`), which is required for revocation"))?;
     if ring.is_revoked(family, id) {
         return Err(TokenError::Revoked {
             kind,
@@ -273,67 +276,67 @@ pub(crate) fn verified<C: Claims>(
         issued: claims
             .get("iat")
             .and_then(Value::as_f64)
-            .map_or(expires, when),
+            .map_or(expires, to_timestamp),
         expires,
     };
     let claims = C::from_claims(Value::Object(claims))
-        .map_err(|_| malformed("its claims are not those of such a token"))?;
+        .map_err(|_| malformed("claims do not match this kind of token"))?;
     Ok((claims, credential))
 }
 
-/// The mesh that a data plane's token says it is for, and the serial of its key. Not verified.
+/// Returns the mesh claim and key serial of a dataplane token. Does not verify the token.
 pub(crate) fn mesh_and_serial(token: &str) -> Option<(String, u64)> {
     let serial = serial(token)?;
-    let claims = claims(token)?;
+    let claims = decode_claims(token)?;
     let mesh = claims.get("mesh").and_then(Value::as_str);
     Some((mesh.unwrap_or_default().to_owned(), serial))
 }
 
-/// Go reads names of claims in any case (control-plane-api §10.2).
-fn lower_case(claims: Map<String, Value>) -> Map<String, Value> {
+/// Lowercases claim names, because Go matches them case-insensitively (control-plane-api §10.2).
+fn lowercase_names(claims: Map<String, Value>) -> Map<String, Value> {
     let claims = claims.into_iter();
     claims
         .map(|(name, value)| (name.to_lowercase(), value))
         .collect()
 }
 
-/// Checks that a token is valid at this time, and returns its expiry.
+/// Checks that a token is valid at `now` and returns its expiry.
 fn check_time(
     kind: TokenKind,
     claims: &Map<String, Value>,
     now: Timestamp,
 ) -> Result<Timestamp, TokenError> {
-    // Seconds since 1970, possibly with a fraction; f64 is exact far beyond every date.
+    // Claims are Unix seconds and can be fractional. `f64` is exact for any realistic date.
     let now = now.as_second() as f64;
     let number = |name: &str| claims.get(name).and_then(Value::as_f64);
     let expiry = number("exp").ok_or(TokenError::Malformed {
         kind,
-        reason: "it has no expiry (`exp`)",
+        reason: "missing expiry (`exp`)",
     })?;
     if now >= expiry {
         return Err(TokenError::Expired {
             kind,
-            at: when(expiry),
+            at: to_timestamp(expiry),
         });
     }
     match claims.get("nbf") {
-        None | Some(Value::Null) => Ok(when(expiry)),
+        None | Some(Value::Null) => Ok(to_timestamp(expiry)),
         Some(start) => match start.as_f64() {
-            Some(start) if now >= start => Ok(when(expiry)),
+            Some(start) if now >= start => Ok(to_timestamp(expiry)),
             Some(start) => Err(TokenError::NotYetValid {
                 kind,
-                from: when(start),
+                from: to_timestamp(start),
             }),
             None => Err(TokenError::Malformed {
                 kind,
-                reason: "its `nbf` is not a number",
+                reason: "`nbf` is not a number",
             }),
         },
     }
 }
 
-/// A date for an error; the ends of time for what no clock can say.
-fn when(seconds: f64) -> Timestamp {
+/// Converts Unix seconds to a timestamp, clamping values that are out of range.
+fn to_timestamp(seconds: f64) -> Timestamp {
     // The cast saturates.
     Timestamp::from_second(seconds as i64).unwrap_or(if seconds < 0.0 {
         Timestamp::MIN
@@ -342,13 +345,14 @@ fn when(seconds: f64) -> Timestamp {
     })
 }
 
-/// The token of an `Authorization` header as REST takes it: `Bearer `, case-sensitive, one blank (control-plane-api
-/// §8.3). `None`: the header has another scheme.
+/// Extracts the token from a REST `Authorization` header. The prefix must be exactly `Bearer `
+/// (control-plane-api §8.3). Returns `None` for other schemes.
 pub fn bearer(header: &str) -> Option<&str> {
     header.strip_prefix("Bearer ").map(str::trim)
 }
 
-/// The token of gRPC metadata: with or without `Bearer ` or `bearer ` (kds §3.4, control-plane-api §12.2).
+/// Extracts the token from gRPC metadata, where a `Bearer ` or `bearer ` prefix is optional
+/// (kds §3.4, control-plane-api §12.2).
 pub fn bearer_or_raw(value: &str) -> &str {
     let value = value.trim();
     value

@@ -1,6 +1,7 @@
-//! Authorities (CAs) that a cluster proves itself by, once the first one is succeeded by another. PURE.
+//! The set of cluster CAs during and after a CA rotation.
 //!
-//! Whoever was given the certificate of one of them trusts the others in its place: zones, and contexts of users.
+//! A zone or CLI context that was configured with any of the cluster's CAs uses the bundle to
+//! switch to the current ones.
 
 use std::collections::BTreeSet;
 
@@ -9,50 +10,65 @@ use sha2::{Digest as _, Sha256};
 
 use crate::tls::{TlsError, certificates_from_pem, fingerprint};
 
-/// Last line of a certificate in PEM.
-const END: &str = "-----END CERTIFICATE-----";
+/// Last line of a PEM certificate.
+const PEM_END: &str = "-----END CERTIFICATE-----";
 
-/// The authorities of a cluster that has had more than one.
+/// The CAs of a cluster whose CA has been rotated at least once.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TrustBundle {
-    /// PEM of those that nodes may show a certificate of; the first issues.
+    /// PEM certificates of the trusted CAs. The first one issues new certificates.
     pub trusted: Vec<String>,
-    /// Fingerprints of those that are over.
-    pub ended: Vec<String>,
+    /// Fingerprints of retired CAs.
+    #[serde(rename = "ended")]
+    pub retired: Vec<String>,
 }
 
 impl TrustBundle {
-    /// PEM of all that are to be trusted.
+    /// Returns the concatenated PEM certificates of all trusted CAs.
     pub fn bundle(&self) -> String {
         self.trusted.concat()
     }
 
-    /// Certificates (PEM) to trust for somebody who was `given` these by hand: the same without those that are over, and with
-    /// the present ones. Certificates of which none is this cluster's are left as they are: they are another's.
+    /// Returns the PEM certificates that a client should trust instead of the manually `configured`
+    /// ones.
+    ///
+    /// Retired CAs are removed and the current CAs are added. If none of the configured
+    /// certificates belongs to this cluster, they are returned unchanged.
     ///
     /// # Errors
-    /// When a certificate does not parse.
-    pub fn instead_of(&self, given: &str) -> Result<String, TlsError> {
-        let given = blocks(given)?;
-        let trusted = blocks(&self.bundle())?;
-        let present: BTreeSet<&str> = trusted.iter().map(|(print, _)| print.as_str()).collect();
-        let is_over = |print: &String| self.ended.contains(print);
-        let ours = |print: &String| present.contains(print.as_str()) || is_over(print);
-        if !given.iter().any(|(print, _)| ours(print)) {
-            return Ok(given.into_iter().map(|(_, pem)| pem).collect());
+    /// Fails if a certificate cannot be parsed.
+    pub fn resolve(&self, configured: &str) -> Result<String, TlsError> {
+        let configured = split_certificates(configured)?;
+        let trusted = split_certificates(&self.bundle())?;
+        let current: BTreeSet<&str> = trusted
+            .iter()
+            .map(|(ca_fingerprint, _)| ca_fingerprint.as_str())
+            .collect();
+        let is_retired = |ca_fingerprint: &String| self.retired.contains(ca_fingerprint);
+        let is_cluster_ca = |ca_fingerprint: &String| {
+            current.contains(ca_fingerprint.as_str()) || is_retired(ca_fingerprint)
+        };
+        if !configured
+            .iter()
+            .any(|(ca_fingerprint, _)| is_cluster_ca(ca_fingerprint))
+        {
+            return Ok(configured.into_iter().map(|(_, pem)| pem).collect());
         }
-        let others = given.iter().filter(|(print, _)| !ours(print));
+        let others = configured
+            .iter()
+            .filter(|(ca_fingerprint, _)| !is_cluster_ca(ca_fingerprint));
         let all = trusted.iter().chain(others);
         Ok(all.map(|(_, pem)| pem.as_str()).collect())
     }
 
-    /// A short text that is another one when there are others to trust.
+    /// Returns a short hash that changes when the set of trusted or retired CAs changes. It does
+    /// not depend on their order.
     pub fn digest(&self) -> String {
-        let all: BTreeSet<&String> = self.trusted.iter().chain(&self.ended).collect();
+        let all: BTreeSet<&String> = self.trusted.iter().chain(&self.retired).collect();
         let mut hash = Sha256::new();
-        for one in all {
-            hash.update(one);
+        for entry in all {
+            hash.update(entry);
             hash.update([0]);
         }
         let hash: Vec<String> = hash.finalize()[..8]
@@ -63,17 +79,17 @@ impl TrustBundle {
     }
 }
 
-/// The certificates of a PEM text, each with its fingerprint.
-fn blocks(pem: &str) -> Result<Vec<(String, String)>, TlsError> {
+/// Splits PEM data into `(fingerprint, certificate)` pairs.
+fn split_certificates(pem: &str) -> Result<Vec<(String, String)>, TlsError> {
     let blocks = pem
-        .split_inclusive(END)
-        .filter(|block| block.ends_with(END));
-    let read = |block: &str| {
+        .split_inclusive(PEM_END)
+        .filter(|block| block.ends_with(PEM_END));
+    let parse = |block: &str| {
         let certificate = certificates_from_pem(block.as_bytes())?;
-        let print = certificate.first().map(fingerprint).unwrap_or_default();
-        Ok((print, format!("{}\n", block.trim())))
+        let ca_fingerprint = certificate.first().map(fingerprint).unwrap_or_default();
+        Ok((ca_fingerprint, format!("{}\n", block.trim())))
     };
-    blocks.map(read).collect()
+    blocks.map(parse).collect()
 }
 
 #[cfg(test)]
@@ -85,37 +101,41 @@ mod tests {
 
     fn ca(name: &str) -> (String, String) {
         let ca = Ca::generate(name, Timestamp::from_second(1_800_000_000).unwrap()).unwrap();
-        let print = fingerprint(ca.certificate());
-        (ca.certificate_pem().to_owned(), print)
+        let ca_fingerprint = fingerprint(ca.certificate());
+        (ca.certificate_pem().to_owned(), ca_fingerprint)
     }
 
-    fn names(pem: &str) -> usize {
-        pem.matches(END).count()
+    fn count_certificates(pem: &str) -> usize {
+        pem.matches(PEM_END).count()
     }
 
     #[test]
-    fn who_was_given_the_old_one_trusts_both_and_then_the_new_one_alone() {
-        let [(old, old_print), (new, _), (other, _)] = ["old", "new", "other"].map(ca);
+    fn client_with_old_ca_trusts_both_then_only_new_ca() {
+        let [(old, old_fingerprint), (new, _), (other, _)] = ["old", "new", "other"].map(ca);
         let both = TrustBundle {
             trusted: vec![old.clone(), new.clone()],
-            ended: Vec::new(),
+            retired: Vec::new(),
         };
-        assert_eq!(names(&both.instead_of(&old).unwrap()), 2);
+        assert_eq!(count_certificates(&both.resolve(&old).unwrap()), 2);
         let issuing = TrustBundle {
             trusted: vec![new.clone(), old.clone()],
-            ended: Vec::new(),
+            retired: Vec::new(),
         };
-        assert_eq!(both.digest(), issuing.digest(), "nothing new to learn");
-        let over = TrustBundle {
+        assert_eq!(
+            both.digest(),
+            issuing.digest(),
+            "digest must not depend on order"
+        );
+        let after_rotation = TrustBundle {
             trusted: vec![new.clone()],
-            ended: vec![old_print],
+            retired: vec![old_fingerprint],
         };
-        assert_ne!(both.digest(), over.digest());
-        assert_eq!(over.instead_of(&old).unwrap().trim(), new.trim());
-        assert_eq!(over.instead_of(&new).unwrap().trim(), new.trim());
-        // Of a context or zone that was sent to another cluster since.
-        assert_eq!(over.instead_of(&other).unwrap().trim(), other.trim());
-        let more = over.instead_of(&format!("{other}{old}")).unwrap();
-        assert!(names(&more) == 2 && more.contains(other.trim()));
+        assert_ne!(both.digest(), after_rotation.digest());
+        assert_eq!(after_rotation.resolve(&old).unwrap().trim(), new.trim());
+        assert_eq!(after_rotation.resolve(&new).unwrap().trim(), new.trim());
+        // A context or zone that now points to a different cluster.
+        assert_eq!(after_rotation.resolve(&other).unwrap().trim(), other.trim());
+        let merged = after_rotation.resolve(&format!("{other}{old}")).unwrap();
+        assert!(count_certificates(&merged) == 2 && merged.contains(other.trim()));
     }
 }

@@ -1,4 +1,4 @@
-//! The calls of the REST API that the CLI makes.
+//! REST calls for resources, tokens, status and inspection.
 
 use std::fmt;
 use std::time::Duration;
@@ -16,47 +16,47 @@ use torii_render::{
 };
 use torii_resource::Outcome;
 use torii_resource::Scope;
-use torii_resource::http_path::segment;
+use torii_resource::http_path::encode_segment;
 use torii_resource::kind::Descriptor;
 
 use super::rest::RestResponse;
 use super::{ClientError, HttpRequest, RestClient};
 
-/// Page size of a list, in resources.
-const PAGE: usize = 1_000;
+/// Number of resources requested per page.
+const PAGE_SIZE: usize = 1_000;
 
-/// Outcome of a batch of resources, as commands print it.
+/// Result of applying a batch of resources.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct BatchResponse {
-    /// Revision at which the batch is in effect.
+    /// Revision at which the batch takes effect.
     pub revision: u64,
-    /// Outcomes of the documents, in their order.
+    /// Outcome of each document, in input order.
     pub outcomes: Vec<DocumentOutcome>,
-    /// Warnings for the writer, of a batch that was accepted all the same.
+    /// Warnings that did not prevent the batch from being accepted.
     pub warnings: Vec<String>,
 }
 
-/// Outcome of one document.
+/// Outcome of one document in a batch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct DocumentOutcome {
-    /// Kind.
+    /// Resource kind.
     pub kind: String,
-    /// Mesh; empty for a kind of global scope.
+    /// Mesh name; empty for global-scoped kinds.
     pub mesh: String,
-    /// Name.
+    /// Resource name.
     pub name: String,
     /// `created`, `updated`, `unchanged` or `deleted`.
     pub outcome: String,
-    /// Of a dry run only: the resource as it is; absent when there is none.
+    /// Dry run only: the current resource, or `None` if it does not exist.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub before: Option<Value>,
-    /// Of a dry run only: the resource as it would be.
+    /// Dry run only: the resource as it would be stored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after: Option<Value>,
 }
 
 impl fmt::Display for DocumentOutcome {
-    /// `MeshGateway default/edge-gateway created`
+    /// Formats as `MeshGateway default/edge-gateway created`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.mesh.is_empty() {
             write!(f, "{} {} {}", self.kind, self.name, self.outcome)
@@ -71,106 +71,116 @@ impl fmt::Display for DocumentOutcome {
 }
 
 impl RestClient {
-    /// Writes all documents of a YAML or JSON text, or none. `place` says in errors where a field of a document stands;
-    /// documents have numbers from 0.
+    /// Applies all documents in a YAML or JSON string atomically.
+    ///
+    /// `locate` maps a zero-based document index and a field path to a source location for error
+    /// messages.
     ///
     /// # Errors
-    /// When a document is refused or the control plane cannot be reached.
+    /// Fails if a document is rejected or the control plane is unreachable.
     pub async fn apply(
         &self,
         text: String,
-        place: impl Fn(usize, &str) -> String,
+        locate: impl Fn(usize, &str) -> String,
     ) -> Result<BatchResponse, ClientError> {
-        self.put("/torii/resources", text, place).await
+        self.put("/torii/resources", text, locate).await
     }
 
-    /// Says what [`apply`](Self::apply) would do, with each resource before and after; does nothing.
+    /// Returns what [`apply`](Self::apply) would do, including each resource before and after,
+    /// without writing anything.
     ///
     /// # Errors
-    /// When a document would be refused or the control plane cannot be reached.
-    pub async fn foresee(
+    /// Fails if a document would be rejected or the control plane is unreachable.
+    pub async fn apply_dry_run(
         &self,
         text: String,
-        place: impl Fn(usize, &str) -> String,
+        locate: impl Fn(usize, &str) -> String,
     ) -> Result<BatchResponse, ClientError> {
-        self.put("/torii/resources?dryRun=true", text, place).await
+        self.put("/torii/resources?dryRun=true", text, locate).await
     }
 
     async fn put(
         &self,
         path: &str,
         text: String,
-        place: impl Fn(usize, &str) -> String,
+        locate: impl Fn(usize, &str) -> String,
     ) -> Result<BatchResponse, ClientError> {
-        let call = HttpRequest {
+        let request = HttpRequest {
             body: Bytes::from(text),
             content_type: "application/yaml",
             ..HttpRequest::new(Method::PUT, path)
         };
-        applied(&self.call_with(&call, place).await?)
+        decode_batch(&self.call_with(&request, locate).await?)
     }
 
-    /// Returns the changes of these revisions, e.g. `12`, or `12..20` for what came after 12, up to 20; each resource before
-    /// and after.
+    /// Returns the changes in `revisions`, with each resource before and after. `revisions` is a
+    /// single revision (`12`) or a range that excludes its start (`12..20`).
     ///
     /// # Errors
-    /// When they are not kept, or cannot be asked for.
+    /// Fails if the revisions are no longer retained or the request fails.
     pub async fn changes(&self, revisions: &str) -> Result<BatchResponse, ClientError> {
-        let path = format!("/torii/changes/{}", segment(revisions));
-        applied(&self.call(&HttpRequest::new(Method::GET, path)).await?)
+        let path = format!("/torii/changes/{}", encode_segment(revisions));
+        decode_batch(&self.request(&HttpRequest::new(Method::GET, path)).await?)
     }
 
-    /// Puts back what these revisions changed, as one new revision; `dry`: says what that would do, and does nothing.
+    /// Reverts the changes in `revisions` in one new revision. With `dry_run`, only reports what
+    /// would change.
     ///
     /// # Errors
-    /// When they are not kept, what they changed was changed again since, or it cannot be asked for.
-    pub async fn undo(&self, revisions: &str, dry: bool) -> Result<BatchResponse, ClientError> {
-        let query = if dry { "?dryRun=true" } else { "" };
-        let path = format!("/torii/undo/{}{query}", segment(revisions));
-        let call = HttpRequest {
-            // What is undone already is not undone again.
+    /// Fails if the revisions are no longer retained, a resource has changed again since, or the
+    /// request fails.
+    pub async fn undo(&self, revisions: &str, dry_run: bool) -> Result<BatchResponse, ClientError> {
+        let query = if dry_run { "?dryRun=true" } else { "" };
+        let path = format!("/torii/undo/{}{query}", encode_segment(revisions));
+        let request = HttpRequest {
+            // Changes that are already reverted are not reverted again.
             idempotent: true,
             ..HttpRequest::new(Method::POST, path)
         };
-        applied(&self.call(&call).await?)
+        decode_batch(&self.request(&request).await?)
     }
 
-    /// A resource as JSON.
+    /// Returns a resource as JSON.
     ///
     /// # Errors
-    /// When there is none of that name, or it cannot be asked for.
+    /// Fails if the resource does not exist or the request fails.
     pub async fn get(
         &self,
         kind: &Descriptor,
         mesh: &str,
         name: &str,
     ) -> Result<Value, ClientError> {
-        let (resource, _) = self.get_tagged(kind, mesh, name).await?;
+        let (resource, _) = self.get_with_etag(kind, mesh, name).await?;
         Ok(resource)
     }
 
-    /// A resource as JSON, with the entity tag by which [`replace`](Self::replace) knows whether it has changed.
+    /// Returns a resource as JSON together with its `ETag`, which [`replace`](Self::replace) uses
+    /// to detect concurrent changes.
     ///
     /// # Errors
-    /// When there is none of that name, or it cannot be asked for.
-    pub async fn get_tagged(
+    /// Fails if the resource does not exist or the request fails.
+    pub async fn get_with_etag(
         &self,
         kind: &Descriptor,
         mesh: &str,
         name: &str,
     ) -> Result<(Value, Option<String>), ClientError> {
-        let path = format!("{}/{}", collection(kind, Some(mesh)), segment(name));
-        let answer = self
-            .call(&HttpRequest::new(Method::GET, self.reading(path)))
+        let path = format!(
+            "{}/{}",
+            collection_path(kind, Some(mesh)),
+            encode_segment(name)
+        );
+        let response = self
+            .request(&HttpRequest::new(Method::GET, self.with_read_options(path)))
             .await?;
-        let tag = answer.headers.get(ETAG).and_then(|tag| tag.to_str().ok());
-        Ok((decode(&answer)?, tag.map(str::to_owned)))
+        let tag = response.headers.get(ETAG).and_then(|tag| tag.to_str().ok());
+        Ok((decode(&response)?, tag.map(str::to_owned)))
     }
 
-    /// Replaces a resource that nobody has changed since it had this tag.
+    /// Replaces a resource if its `ETag` still matches `tag`.
     ///
     /// # Errors
-    /// When somebody has (412), or the new one is refused.
+    /// Fails if the resource has changed (412) or the new version is rejected.
     pub async fn replace(
         &self,
         kind: &Descriptor,
@@ -179,168 +189,189 @@ impl RestClient {
         resource: &Value,
         tag: Option<String>,
     ) -> Result<(), ClientError> {
-        let path = format!("{}/{}", collection(kind, Some(mesh)), segment(name));
-        let call = HttpRequest {
+        let path = format!(
+            "{}/{}",
+            collection_path(kind, Some(mesh)),
+            encode_segment(name)
+        );
+        let request = HttpRequest {
             body: Bytes::from(resource.to_string()),
             if_match: tag,
             ..HttpRequest::new(Method::PUT, path)
         };
-        self.call(&call).await.map(drop)
+        self.request(&request).await.map(drop)
     }
 
-    /// All resources of a kind, in one mesh or in all, page by page.
+    /// Lists all resources of a kind in one mesh or in all meshes, following pagination.
     ///
     /// # Errors
-    /// When they cannot be asked for.
+    /// Fails if a request fails.
     pub async fn list(
         &self,
         kind: &Descriptor,
         mesh: Option<&str>,
     ) -> Result<Vec<Value>, ClientError> {
-        let path = self.reading(format!("{}?size={PAGE}", collection(kind, mesh)));
+        let path =
+            self.with_read_options(format!("{}?size={PAGE_SIZE}", collection_path(kind, mesh)));
         let mut items = Vec::new();
         let mut offset: Option<String> = None;
         loop {
             let query = offset.as_deref().map(|offset| format!("&offset={offset}"));
-            let call =
+            let request =
                 HttpRequest::new(Method::GET, format!("{path}{}", query.unwrap_or_default()));
-            let page: ListPage = decode(&self.call(&call).await?)?;
+            let page: ListPage = decode(&self.request(&request).await?)?;
             items.extend(page.items);
-            offset = page.next.as_deref().and_then(offset_of);
+            offset = page.next.as_deref().and_then(next_offset);
             if offset.is_none() {
                 return Ok(items);
             }
         }
     }
 
-    /// Deletes a resource. Returns the revision at which it is gone, when the control plane says it.
+    /// Deletes a resource and returns the revision of the deletion, if the control plane reports
+    /// it.
     ///
     /// # Errors
-    /// When there is none of that name, or it may not be deleted.
+    /// Fails if the resource does not exist or cannot be deleted.
     pub async fn delete(
         &self,
         kind: &Descriptor,
         mesh: &str,
         name: &str,
     ) -> Result<Option<u64>, ClientError> {
-        let path = format!("{}/{}", collection(kind, Some(mesh)), segment(name));
-        let answer = self.call(&HttpRequest::new(Method::DELETE, path)).await?;
-        let header = answer.headers.get("x-torii-revision");
+        let path = format!(
+            "{}/{}",
+            collection_path(kind, Some(mesh)),
+            encode_segment(name)
+        );
+        let response = self
+            .request(&HttpRequest::new(Method::DELETE, path))
+            .await?;
+        let header = response.headers.get("x-torii-revision");
         Ok(header.and_then(|value| value.to_str().ok()?.parse().ok()))
     }
 
-    /// Issues a token; `kind` is `zone`, `dataplane` or `user` (control-plane-api §10.1).
+    /// Issues a token. `kind` is `zone`, `dataplane` or `user` (control-plane-api §10.1).
     ///
     /// # Errors
-    /// When it is refused.
-    pub async fn token(&self, kind: &str, claims: &Value) -> Result<String, ClientError> {
-        let call = HttpRequest {
+    /// Fails if the request is rejected.
+    pub async fn issue_token(&self, kind: &str, claims: &Value) -> Result<String, ClientError> {
+        let request = HttpRequest {
             body: Bytes::from(claims.to_string()),
-            // A token that nobody received does no harm.
+            // Safe to retry because a token that was never delivered is harmless.
             idempotent: true,
             ..HttpRequest::new(Method::POST, format!("/tokens/{kind}"))
         };
-        let answer = self.call(&call).await?;
-        let token = String::from_utf8_lossy(&answer.body).trim().to_owned();
+        let response = self.request(&request).await?;
+        let token = String::from_utf8_lossy(&response.body).trim().to_owned();
         if token.split('.').count() == 3 {
             Ok(token)
         } else {
-            Err(strange(&answer, "no token in it"))
+            Err(invalid_response(
+                &response,
+                "the response contains no token",
+            ))
         }
     }
 
-    /// Returns the status of the control plane and of everything that it knows of.
+    /// Returns the status of the control plane and of its zones and proxies.
     ///
     /// # Errors
-    /// When it cannot be asked.
+    /// Fails if the request fails.
     pub async fn status(&self) -> Result<Status, ClientError> {
-        let call = HttpRequest {
+        let request = HttpRequest {
             timeout: Duration::from_secs(10),
             ..HttpRequest::new(Method::GET, "/torii/status")
         };
-        decode(&self.call(&call).await?)
+        decode(&self.request(&request).await?)
     }
 
-    /// Secrets that zones have, as the global sends them.
+    /// Returns the zones to which the global control plane sends each Secret.
     ///
     /// # Errors
-    /// When it is refused, e.g. because this is no global.
-    pub async fn holdings(&self) -> Result<Vec<SecretPlacement>, ClientError> {
+    /// Fails if the request is rejected, for example by a zone control plane.
+    pub async fn secret_placements(&self) -> Result<Vec<SecretPlacement>, ClientError> {
         decode(
             &self
-                .call(&HttpRequest::new(Method::GET, "/torii/secrets"))
+                .request(&HttpRequest::new(Method::GET, "/torii/secrets"))
                 .await?,
         )
     }
 
-    /// Returns the configuration that a proxy's Envoy is to have.
+    /// Returns the Envoy configuration generated for a proxy.
     ///
     /// # Errors
-    /// When it is not connected, or its zone cannot be asked.
+    /// Fails if the proxy is not connected or its zone is unreachable.
     pub async fn proxy_config(
         &self,
         mesh: &str,
         name: &str,
     ) -> Result<ConfigDocument, ClientError> {
-        let path = format!("/torii/proxies/{}/{}/config", segment(mesh), segment(name));
-        decode(&self.call(&HttpRequest::new(Method::GET, path)).await?)
+        let path = format!(
+            "/torii/proxies/{}/{}/config",
+            encode_segment(mesh),
+            encode_segment(name)
+        );
+        decode(&self.request(&HttpRequest::new(Method::GET, path)).await?)
     }
 
-    /// Explains what a gateway does with a request. `zone` says whose, where the global is asked and several have it.
+    /// Explains how a gateway handles a request. On the global control plane, `zone` selects among
+    /// zones that run the gateway.
     ///
     /// # Errors
-    /// When it is not clear which gateway is meant, or its zone cannot be asked.
+    /// Fails if the gateway is ambiguous or its zone is unreachable.
     pub async fn explain(
         &self,
-        question: &ExplainRequest,
+        query: &ExplainRequest,
         zone: Option<&str>,
     ) -> Result<Explanation, ClientError> {
         let path = match zone {
-            Some(zone) => format!("/torii/explain?zone={}", segment(zone)),
+            Some(zone) => format!("/torii/explain?zone={}", encode_segment(zone)),
             None => "/torii/explain".to_owned(),
         };
-        self.ask(&path, question).await
+        self.post_query(&path, query).await
     }
 
-    /// Explains what becomes of a request that an application beside a proxy of a zone makes.
+    /// Explains how a sidecar handles an outbound request from its application.
     ///
     /// # Errors
-    /// When there is no such proxy, or the zone cannot be asked.
-    pub async fn explain_client(
+    /// Fails if the proxy does not exist or its zone is unreachable.
+    pub async fn explain_outbound(
         &self,
-        question: &OutboundQuery,
+        query: &OutboundQuery,
     ) -> Result<OutboundExplanation, ClientError> {
-        self.ask("/torii/explain/client", question).await
+        self.post_query("/torii/explain/client", query).await
     }
 
-    /// The answer to a question that changes nothing.
-    async fn ask<T: DeserializeOwned>(
+    /// Sends a read-only query as a POST request.
+    async fn post_query<T: DeserializeOwned>(
         &self,
         path: &str,
-        question: &impl Serialize,
+        query: &impl Serialize,
     ) -> Result<T, ClientError> {
-        let body = serde_json::to_vec(question).map_err(|error| ClientError::Strange {
+        let body = serde_json::to_vec(query).map_err(|error| ClientError::InvalidResponse {
             address: String::new(),
             reason: error.to_string(),
         })?;
-        let call = HttpRequest {
+        let request = HttpRequest {
             body: Bytes::from(body),
             idempotent: true,
             ..HttpRequest::new(Method::POST, path)
         };
-        decode(&self.call(&call).await?)
+        decode(&self.request(&request).await?)
     }
 
-    /// Tells a zone to forget which global it has followed, and to follow the one that it is connected to.
+    /// Makes a zone forget its previous global control plane and sync from the one it is now
+    /// connected to.
     ///
     /// # Errors
-    /// When it is refused, e.g. because this is no zone.
+    /// Fails if the request is rejected, for example by a global control plane.
     pub async fn accept_global(&self) -> Result<(), ClientError> {
-        let call = HttpRequest {
+        let request = HttpRequest {
             idempotent: true,
             ..HttpRequest::new(Method::POST, "/torii/accept-global")
         };
-        self.call(&call).await.map(drop)
+        self.request(&request).await.map(drop)
     }
 }
 
@@ -352,8 +383,8 @@ struct ListPage {
     next: Option<String>,
 }
 
-/// The offset in a page's `next`, which is a URL; encoded as it stands there.
-fn offset_of(next: &str) -> Option<String> {
+/// Extracts the `offset` parameter, still percent-encoded, from a page's `next` URL.
+fn next_offset(next: &str) -> Option<String> {
     let (_, query) = next.split_once('?')?;
     query
         .split('&')
@@ -362,26 +393,30 @@ fn offset_of(next: &str) -> Option<String> {
         .map(str::to_owned)
 }
 
-fn collection(kind: &Descriptor, mesh: Option<&str>) -> String {
+fn collection_path(kind: &Descriptor, mesh: Option<&str>) -> String {
     match mesh {
         Some(mesh) if kind.scope == Scope::Mesh => {
-            format!("/meshes/{}/{}", segment(mesh), kind.plural)
+            format!("/meshes/{}/{}", encode_segment(mesh), kind.plural)
         }
         _ => format!("/{}", kind.plural),
     }
 }
 
-/// Reads the outcome of a batch from an answer.
-fn applied(answer: &RestResponse) -> Result<BatchResponse, ClientError> {
-    let applied: AppliedBatch = decode(answer)?;
+/// Decodes the response to a batch request.
+fn decode_batch(response: &RestResponse) -> Result<BatchResponse, ClientError> {
+    let applied: AppliedBatch = decode(response)?;
     Ok(BatchResponse {
         revision: applied.revision.0,
-        outcomes: applied.documents.into_iter().map(outcome).collect(),
+        outcomes: applied
+            .documents
+            .into_iter()
+            .map(to_document_outcome)
+            .collect(),
         warnings: applied.warnings,
     })
 }
 
-fn outcome(document: AppliedDocument) -> DocumentOutcome {
+fn to_document_outcome(document: AppliedDocument) -> DocumentOutcome {
     let outcome = match document.outcome {
         Outcome::Created => "created",
         Outcome::Updated => "updated",
@@ -398,13 +433,14 @@ fn outcome(document: AppliedDocument) -> DocumentOutcome {
     }
 }
 
-pub(super) fn decode<T: DeserializeOwned>(answer: &RestResponse) -> Result<T, ClientError> {
-    serde_json::from_slice(&answer.body).map_err(|error| strange(answer, &error.to_string()))
+pub(super) fn decode<T: DeserializeOwned>(response: &RestResponse) -> Result<T, ClientError> {
+    serde_json::from_slice(&response.body)
+        .map_err(|error| invalid_response(response, &error.to_string()))
 }
 
-fn strange(answer: &RestResponse, reason: &str) -> ClientError {
-    ClientError::Strange {
-        address: answer.address.clone(),
+fn invalid_response(response: &RestResponse, reason: &str) -> ClientError {
+    ClientError::InvalidResponse {
+        address: response.address.clone(),
         reason: reason.to_owned(),
     }
 }
@@ -414,10 +450,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_have_the_mesh_only_for_kinds_in_a_mesh() {
+    fn collection_path_includes_mesh_only_for_mesh_scoped_kinds() {
         let path = |name: &str, mesh| {
             let kind = torii_resource::registry::by_name(name).unwrap();
-            collection(&kind.descriptor, mesh)
+            collection_path(&kind.descriptor, mesh)
         };
         assert_eq!(
             path("MeshGateway", Some("default")),
@@ -428,17 +464,17 @@ mod tests {
     }
 
     #[test]
-    fn a_name_cannot_leave_its_segment() {
-        assert_eq!(segment("edge-1.ns"), "edge-1.ns");
-        assert_eq!(segment("a/../b?c"), "a%2F..%2Fb%3Fc");
+    fn segment_escapes_path_characters() {
+        assert_eq!(encode_segment("edge-1.ns"), "edge-1.ns");
+        assert_eq!(encode_segment("a/../b?c"), "a%2F..%2Fb%3Fc");
     }
 
     #[test]
-    fn the_next_page_is_where_its_url_says() {
+    fn next_offset_is_read_from_url() {
         assert_eq!(
-            offset_of("https://x:5682/zones?size=2&offset=abc"),
+            next_offset("https://x:5682/zones?size=2&offset=abc"),
             Some("abc".to_owned())
         );
-        assert_eq!(offset_of("https://x:5682/zones?size=2"), None);
+        assert_eq!(next_offset("https://x:5682/zones?size=2"), None);
     }
 }

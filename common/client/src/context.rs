@@ -1,6 +1,6 @@
-//! Address of the control plane: the context file, and the flags that override it.
+//! The context file and the flags that override it, which together select a control plane.
 //!
-//! Never shows a token, not even in an error.
+//! Tokens never appear in output or errors.
 
 mod env;
 mod file;

@@ -1,52 +1,50 @@
-//! Why a call to the control plane failed.
+//! Errors of the REST client.
 
 use super::ProblemDetails;
 
-/// Why a call to the control plane failed.
+/// A failed request to the control plane.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// Refusal by the control plane: an answer of status 400 or more.
+    /// The control plane responded with status 400 or above.
     #[error("{0}")]
-    Refused(Box<ProblemDetails>),
-    /// No node could be reached; nothing was done.
-    #[error("cannot reach the control plane: {}; is it running, and is the context right (torii context show)?", .0.join("; "))]
+    Rejected(Box<ProblemDetails>),
+    /// No node was reachable, so nothing changed.
+    #[error("failed to reach the control plane: {}; check that it is running and that the context is correct (torii context show)", .0.join("; "))]
     Unreachable(Vec<String>),
-    /// The connection broke in the middle of something that must not be done twice.
+    /// The connection was lost during a non-idempotent request.
     #[error(
-        "{address} broke off before it answered ({reason}): unknown whether it was done; look before trying again"
+        "connection to {address} was lost before a response ({reason}); the change may have been applied, so check before retrying"
     )]
-    Unsure {
-        /// Node that was asked.
+    OutcomeUnknown {
+        /// Node that received the request.
         address: String,
-        /// Error of the connection, e.g. a timeout.
+        /// Connection error, such as a timeout.
         reason: String,
     },
-    /// An answer that no Torii and no Kuma gives.
+    /// The response is not one that Torii or Kuma would send.
     #[error(
-        "{address} gave an answer that cannot be understood: {reason}; is this a control plane's REST API? Its port is 5682"
+        "invalid response from {address}: {reason}; check that this is a control plane's REST API (port 5682)"
     )]
-    Strange {
-        /// Node that was asked.
+    InvalidResponse {
+        /// Node that sent the response.
         address: String,
-        /// Fault of the answer.
+        /// Why the response is invalid.
         reason: String,
     },
-    /// The trust anchors of the connection.
-    #[error(
-        "the CA certificate cannot be used: {0}; it must be PEM, as the control plane writes it"
-    )]
+    /// The CA certificate is invalid.
+    #[error("invalid CA certificate: {0}; expected PEM, as written by the control plane")]
     Ca(String),
-    /// Something in the request cannot be sent.
-    #[error("the request cannot be sent: {0}")]
+    /// The request could not be built.
+    #[error("failed to send the request: {0}")]
     Request(String),
 }
 
 impl ClientError {
-    /// Whether the change may have been made all the same.
-    pub fn may_be_done(&self) -> bool {
+    /// Returns whether the change may have been applied despite the error.
+    pub fn may_have_applied(&self) -> bool {
         match self {
-            Self::Refused(problem) => problem.status == 504,
-            Self::Unsure { .. } => true,
+            Self::Rejected(problem) => problem.status == 504,
+            Self::OutcomeUnknown { .. } => true,
             _ => false,
         }
     }

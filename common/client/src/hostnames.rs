@@ -1,4 +1,4 @@
-//! The call about names.
+//! REST call for mesh hostnames.
 
 use http::Method;
 use torii_api_types::hostnames::HostnameList;
@@ -7,12 +7,12 @@ use super::api::decode;
 use super::{ClientError, HttpRequest, RestClient};
 
 impl RestClient {
-    /// The names that applications may ask for.
+    /// Lists the hostnames that applications can resolve.
     ///
     /// # Errors
-    /// When they cannot be asked for.
-    pub async fn names(&self) -> Result<HostnameList, ClientError> {
-        let path = self.reading("/torii/names".to_owned());
-        decode(&self.call(&HttpRequest::new(Method::GET, path)).await?)
+    /// Fails if the request fails.
+    pub async fn hostnames(&self) -> Result<HostnameList, ClientError> {
+        let path = self.with_read_options("/torii/hostnames".to_owned());
+        decode(&self.request(&HttpRequest::new(Method::GET, path)).await?)
     }
 }

@@ -1,6 +1,6 @@
-//! The client of the REST API: which node to ask, when to ask another one, and what the answers mean.
+//! REST API client: node selection, retries, failover and response decoding.
 //!
-//! Never sends a request twice that may have been done and is not idempotent.
+//! A non-idempotent request is never resent if it may already have been applied.
 
 mod api;
 pub mod context;
@@ -27,5 +27,7 @@ pub use error::ClientError;
 pub use problem::{InvalidParameter, ProblemDetails};
 pub use rest::RestClient;
 
-pub use problem::with_flag;
-pub use transport::{HttpRequest, HttpTransport, TransportError, innermost, tcp, tls};
+pub use problem::with_token_flag_hint;
+pub use transport::{
+    HttpRequest, HttpTransport, TransportError, root_cause, tcp_connector, tls_config,
+};

@@ -1,4 +1,4 @@
-//! The calls for the store itself: audit, backups, keys, history.
+//! REST calls for store maintenance: audit log, backups, encryption keys and compaction.
 
 use std::io::Write;
 
@@ -15,95 +15,107 @@ use super::api::decode;
 use super::{ClientError, HttpRequest, RestClient};
 
 impl RestClient {
-    /// Records of the audit after a revision: the next consecutive ones.
+    /// Returns the next page of audit records after a revision.
     ///
     /// # Errors
-    /// When they cannot be asked for.
+    /// Fails if the request fails.
     // Generic because audit records are store types, and this crate does not depend on the store.
     pub async fn audit<Page: DeserializeOwned>(
         &self,
         after: Revision,
     ) -> Result<Page, ClientError> {
-        let path = self.reading(format!("/torii/audit?after={after}"));
-        decode(&self.call(&HttpRequest::new(Method::GET, path)).await?)
+        let path = self.with_read_options(format!("/torii/audit?after={after}"));
+        decode(&self.request(&HttpRequest::new(Method::GET, path)).await?)
     }
 
-    /// Writes a backup to `output`.
+    /// Streams a backup to `output`.
     ///
     /// # Errors
-    /// When it cannot be asked for, ends early, or the output does not take it.
-    pub async fn save(&self, output: &mut impl Write) -> Result<(), ClientError> {
-        let call = HttpRequest::new(Method::GET, self.reading("/torii/snapshot".to_owned()));
-        let (address, response) = self.open(&call).await?;
-        let strange = |reason: String| ClientError::Strange {
+    /// Fails if the request fails, the stream ends early, or writing to `output` fails.
+    pub async fn save_backup(&self, output: &mut impl Write) -> Result<(), ClientError> {
+        let request = HttpRequest::new(
+            Method::GET,
+            self.with_read_options("/torii/snapshot".to_owned()),
+        );
+        let (address, response) = self.open(&request).await?;
+        let invalid_response = |reason: String| ClientError::InvalidResponse {
             address: address.clone(),
             reason,
         };
         let mut body = response.into_body();
         while let Some(frame) = body.frame().await {
-            let frame = frame.map_err(|error| strange(error.to_string()))?;
+            let frame = frame.map_err(|error| invalid_response(error.to_string()))?;
             if let Some(data) = frame.data_ref() {
-                output
-                    .write_all(data)
-                    .map_err(|error| strange(format!("the backup cannot be written: {error}")))?;
+                output.write_all(data).map_err(|error| {
+                    invalid_response(format!("failed to write the backup: {error}"))
+                })?;
             }
         }
         Ok(())
     }
 
-    /// Lays a part of a backup aside; `part` is a backup itself.
+    /// Uploads one part of a backup for a later restore. `part` is itself a valid backup.
     ///
     /// # Errors
-    /// When it is refused.
-    pub async fn stage(&self, restore: u64, number: u32, part: Vec<u8>) -> Result<(), ClientError> {
-        let call = HttpRequest {
+    /// Fails if the request is rejected.
+    pub async fn upload_backup_part(
+        &self,
+        restore: u64,
+        number: u32,
+        part: Vec<u8>,
+    ) -> Result<(), ClientError> {
+        let request = HttpRequest {
             body: Bytes::from(part),
             content_type: "application/octet-stream",
             ..HttpRequest::new(Method::PUT, format!("/torii/snapshot/{restore}/{number}"))
         };
-        self.call(&call).await.map(drop)
+        self.request(&request).await.map(drop)
     }
 
-    /// Replaces everything by a backup whose parts are there.
+    /// Replaces the store's contents with the uploaded backup.
     ///
     /// # Errors
-    /// When it is refused, or it is unknown whether it was done.
-    pub async fn install(
+    /// Fails if the request is rejected or its outcome is unknown.
+    pub async fn commit_restore(
         &self,
         restore: u64,
         backup: &RestoreCommitRequest,
     ) -> Result<RestoreResponse, ClientError> {
-        let call = HttpRequest {
+        let request = HttpRequest {
             body: json(backup)?,
             ..HttpRequest::new(Method::POST, format!("/torii/snapshot/{restore}"))
         };
-        decode(&self.call(&call).await?)
+        decode(&self.request(&request).await?)
     }
 
-    /// The keys that the store encrypts with; with `rotate` after making a new one.
+    /// Lists the store's encryption keys. With `rotate`, creates a new key first.
     ///
     /// # Errors
-    /// When it is refused, e.g. because a node cannot be reached.
-    pub async fn keys(&self, rotate: bool) -> Result<StoreKeyList, ClientError> {
+    /// Fails if the request is rejected, for example because a node is unreachable.
+    pub async fn store_keys(&self, rotate: bool) -> Result<StoreKeyList, ClientError> {
         let method = if rotate { Method::POST } else { Method::GET };
-        decode(&self.call(&HttpRequest::new(method, "/torii/keys")).await?)
+        decode(
+            &self
+                .request(&HttpRequest::new(method, "/torii/keys"))
+                .await?,
+        )
     }
 
-    /// Forgets how everything was before a revision.
+    /// Discards the history before a revision.
     ///
     /// # Errors
-    /// When it is refused.
+    /// Fails if the request is rejected.
     pub async fn compact(&self, before: Revision) -> Result<(), ClientError> {
-        let call = HttpRequest {
+        let request = HttpRequest {
             idempotent: true,
             ..HttpRequest::new(Method::POST, format!("/torii/compact?before={before}"))
         };
-        self.call(&call).await.map(drop)
+        self.request(&request).await.map(drop)
     }
 }
 
 fn json(value: &impl Serialize) -> Result<Bytes, ClientError> {
-    let text = serde_json::to_vec(value).map_err(|error| ClientError::Strange {
+    let text = serde_json::to_vec(value).map_err(|error| ClientError::InvalidResponse {
         address: String::new(),
         reason: error.to_string(),
     })?;

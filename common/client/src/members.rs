@@ -1,4 +1,4 @@
-//! The calls about the nodes of the global.
+//! REST calls for global control plane membership.
 
 use bytes::Bytes;
 use http::Method;
@@ -8,78 +8,77 @@ use torii_api_types::members::{
     RemoveMemberResponse,
 };
 
-use torii_resource::http_path::segment;
+use torii_resource::http_path::encode_segment;
 
 use super::api::decode;
 use super::{ClientError, HttpRequest, RestClient};
 
 impl RestClient {
-    /// The nodes, with what each says of itself.
+    /// Lists the members with the status that each reports.
     ///
     /// # Errors
-    /// When no node can be asked.
+    /// Fails if no node is reachable.
     pub async fn members(&self) -> Result<MemberList, ClientError> {
         decode(
             &self
-                .call(&HttpRequest::new(Method::GET, "/torii/members"))
+                .request(&HttpRequest::new(Method::GET, "/torii/members"))
                 .await?,
         )
     }
 
-    /// A token for a machine that is to become a node.
+    /// Issues a join token for a new member.
     ///
     /// # Errors
-    /// When it is refused, e.g. because a living node has the name.
-    pub async fn invite_member(
+    /// Fails if the request is rejected, for example because a running member has the same name.
+    pub async fn issue_join_token(
         &self,
-        invite: &JoinTokenRequest,
+        request: &JoinTokenRequest,
     ) -> Result<JoinTokenResponse, ClientError> {
-        decode(&self.call(&post("/torii/members", invite)?).await?)
+        decode(&self.request(&post("/torii/members", request)?).await?)
     }
 
-    /// With such a token: what the new node's folder needs.
+    /// Redeems a join token and returns the contents of the new member's directory.
     ///
     /// # Errors
-    /// When the token is not good, or no node can be asked.
-    pub async fn join(&self, application: &JoinRequest) -> Result<JoinResponse, ClientError> {
-        decode(
-            &self
-                .call(&post("/torii/members/join", application)?)
-                .await?,
-        )
+    /// Fails if the token is invalid or no node is reachable.
+    pub async fn join(&self, request: &JoinRequest) -> Result<JoinResponse, ClientError> {
+        decode(&self.request(&post("/torii/members/join", request)?).await?)
     }
 
-    /// Removes a node from the cluster. Returns what is wrong although it is done.
+    /// Removes a member from the cluster. The response may contain warnings.
     ///
     /// # Errors
-    /// When there is none of that name, or the cluster would lose its quorum.
+    /// Fails if the member does not exist or the cluster would lose quorum.
     pub async fn remove_member(&self, name: &str) -> Result<RemoveMemberResponse, ClientError> {
-        let path = format!("/torii/members/{}", segment(name));
-        let answer = self.call(&HttpRequest::new(Method::DELETE, path)).await?;
-        // A deletion that was sent again finds nothing: see `call_with`.
-        Ok(decode(&answer).unwrap_or_default())
+        let path = format!("/torii/members/{}", encode_segment(name));
+        let response = self
+            .request(&HttpRequest::new(Method::DELETE, path))
+            .await?;
+        // A retried deletion may get a 404 response; see `call_with`.
+        Ok(decode(&response).unwrap_or_default())
     }
 
-    /// Lets a node lead.
+    /// Transfers leadership to a member.
     ///
     /// # Errors
-    /// When there is none of that name, or it cannot lead now.
+    /// Fails if the member does not exist or cannot become leader now.
     pub async fn transfer_leadership(&self, name: &str) -> Result<(), ClientError> {
-        let path = format!("/torii/members/{}/lead", segment(name));
-        self.call(&post(&path, &())?).await.map(drop)
+        let path = format!("/torii/members/{}/transfer-leader", encode_segment(name));
+        self.request(&post(&path, &())?).await.map(drop)
     }
 
-    /// Says that a zone that was Torii's may be Kuma's from now on.
+    /// Allows a Kuma zone to take over the name of a former Torii zone.
     ///
     /// # Errors
-    /// When there is no such zone.
+    /// Fails if the zone does not exist.
     pub async fn accept_kuma_zone(&self, zone: &str) -> Result<(), ClientError> {
-        let path = format!("/torii/zones/{}/kuma", segment(zone));
-        self.call(&post(&path, &())?).await.map(drop)
+        let path = format!("/torii/zones/{}/kuma", encode_segment(zone));
+        self.request(&post(&path, &())?).await.map(drop)
     }
 }
 
-/// Everything here can be asked twice: the second time finds it done.
+/// Builds an idempotent JSON POST request. Use it only where repeating the request has no further
+/// effect.
 pub(super) fn post(path: &str, body: &impl Serialize) -> Result<HttpRequest, ClientError> {
     let body = serde_json::to_vec(body).map_err(|error| ClientError::Request(error.to_string()))?;
     Ok(HttpRequest {

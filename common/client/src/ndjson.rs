@@ -1,20 +1,20 @@
-//! Answers that come line by line.
+//! Splits newline-delimited JSON responses into lines.
 
-/// Bytes into lines.
+/// Buffers bytes until a line is complete.
 #[derive(Default)]
 pub(super) struct NdjsonReader {
-    rest: Vec<u8>,
+    partial: Vec<u8>,
 }
 
 impl NdjsonReader {
-    /// The lines that are complete now; empty ones are left out.
+    /// Appends `bytes` and returns the completed lines, skipping blank ones.
     pub(super) fn push(&mut self, bytes: &[u8]) -> Vec<Vec<u8>> {
         let mut lines = Vec::new();
         for byte in bytes {
             if *byte == b'\n' {
-                lines.push(std::mem::take(&mut self.rest));
+                lines.push(std::mem::take(&mut self.partial));
             } else {
-                self.rest.push(*byte);
+                self.partial.push(*byte);
             }
         }
         lines.retain(|line| !line.iter().all(u8::is_ascii_whitespace));
@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_put_together_across_frames() {
+    fn lines_are_reassembled_across_frames() {
         let mut lines = NdjsonReader::default();
         assert!(lines.push(b"{\"a\"").is_empty());
         assert_eq!(

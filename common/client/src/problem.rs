@@ -1,35 +1,35 @@
-//! The error document, as it is read (control-plane-api §7, §16.5).
+//! Parses error responses (control-plane-api §7, §16.5).
 
 use std::fmt;
 
 use serde::Deserialize;
-use torii_api_types::messages::{AT_GLOBAL, IN_ZONE, NO_PAGE};
+use torii_api_types::messages::{PAGE_NOT_FOUND, READ_ONLY_ON_GLOBAL, READ_ONLY_ON_ZONE};
 
-/// Title of the answer to a question about a mesh that does not exist (control-plane-api §7).
-const NO_MESH: &str = "Failed to retrieve Mesh";
+/// Error title for a mesh that does not exist (control-plane-api §7).
+const MESH_NOT_FOUND_TITLE: &str = "Failed to retrieve Mesh";
 
-/// Refusal of a control plane.
+/// An error response from a control plane.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProblemDetails {
-    /// HTTP status.
+    /// HTTP status code.
     pub status: u16,
-    /// Title: what could not be done, or the HTTP status when the answer is no such document.
+    /// The operation that failed, or the HTTP status if the body is not an error document.
     pub title: String,
-    /// Why.
+    /// Cause of the error.
     pub detail: String,
-    /// The fields that are wrong.
+    /// Invalid fields.
     pub parameters: Vec<InvalidParameter>,
 }
 
-/// A wrong field.
+/// An invalid field.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct InvalidParameter {
-    /// Path of the field; empty: the whole document.
+    /// Field path; empty for the whole document.
     pub field: String,
-    /// Why, and what to do.
+    /// Why the field is invalid and how to fix it.
     pub reason: String,
-    /// File, document and resource, as far as known.
-    pub place: String,
+    /// File, document and resource, where known.
+    pub location: String,
 }
 
 #[derive(Deserialize)]
@@ -56,14 +56,14 @@ struct ParameterDocument {
 }
 
 impl ProblemDetails {
-    /// From an answer of status 400 or more. `place` says where a field of a document of a batch stands;
-    /// documents have numbers from 0.
-    pub(super) fn parse(status: u16, body: &[u8], place: impl Fn(usize, &str) -> String) -> Self {
+    /// Parses a response with status 400 or above. `locate` maps a zero-based document index and a
+    /// field path to a source location.
+    pub(super) fn parse(status: u16, body: &[u8], locate: impl Fn(usize, &str) -> String) -> Self {
         match serde_json::from_slice::<ProblemDocument>(body) {
             Ok(document) => Self {
                 status,
                 title: document.title,
-                detail: for_torii(if document.detail.is_empty() {
+                detail: adapt_message(if document.detail.is_empty() {
                     document.details
                 } else {
                     document.detail
@@ -71,15 +71,15 @@ impl ProblemDetails {
                 parameters: document
                     .invalid_parameters
                     .into_iter()
-                    .map(|entry| entry.located(&place))
+                    .map(|entry| entry.into_parameter(&locate))
                     .collect(),
             },
-            Err(_) => Self::plain(status, body),
+            Err(_) => Self::from_plain_text(status, body),
         }
     }
 
-    /// From the router's own plain text.
-    fn plain(status: u16, body: &[u8]) -> Self {
+    /// Wraps a plain-text error from the HTTP router.
+    fn from_plain_text(status: u16, body: &[u8]) -> Self {
         let reason = http::StatusCode::from_u16(status)
             .ok()
             .and_then(|status| status.canonical_reason())
@@ -97,34 +97,35 @@ impl ProblemDetails {
         }
     }
 
-    /// Whether the other plane has what was asked for, a zone or the global.
-    pub fn is_elsewhere(&self) -> bool {
-        self.detail == NO_PAGE
+    /// Returns whether the endpoint is missing here, typically because only the other kind of
+    /// control plane (global or zone) has it.
+    pub fn is_unsupported_endpoint(&self) -> bool {
+        self.detail == PAGE_NOT_FOUND
     }
 
-    /// Lines for people, one for each wrong field.
+    /// Returns one human-readable line per invalid field.
     pub fn lines(&self) -> Vec<String> {
         self.parameters.iter().map(ToString::to_string).collect()
     }
 }
 
 impl ParameterDocument {
-    fn located(self, place: impl Fn(usize, &str) -> String) -> InvalidParameter {
+    fn into_parameter(self, locate: impl Fn(usize, &str) -> String) -> InvalidParameter {
         let mut parts: Vec<String> = Vec::new();
-        let place = self.document.map(|document| place(document, &self.field));
-        parts.extend(place.filter(|text| !text.is_empty()));
+        let location = self.document.map(|document| locate(document, &self.field));
+        parts.extend(location.filter(|text| !text.is_empty()));
         parts.extend(self.resource);
         InvalidParameter {
             field: self.field,
-            reason: for_torii(self.reason),
-            place: parts.join(": "),
+            reason: adapt_message(self.reason),
+            location: parts.join(": "),
         }
     }
 }
 
 impl fmt::Display for InvalidParameter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let parts = [&self.place, &self.field, &self.reason];
+        let parts = [&self.location, &self.field, &self.reason];
         let parts: Vec<&str> = parts
             .into_iter()
             .filter(|part| !part.is_empty())
@@ -136,13 +137,13 @@ impl fmt::Display for InvalidParameter {
 
 impl fmt::Display for ProblemDetails {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.is_elsewhere() {
+        if self.is_unsupported_endpoint() {
             return f.write_str(
-                "this control plane does not have that: some of it only a global has, some only a zone; choose with --context",
+                "this control plane does not support the request: some requests need the global control plane and others a zone; select one with --context",
             );
         }
-        if self.status == 404 && self.title == NO_MESH {
-            return f.write_str("there is no such mesh; `torii get meshes` lists what there is");
+        if self.status == 404 && self.title == MESH_NOT_FOUND_TITLE {
+            return f.write_str("mesh not found; run `torii get meshes` to list meshes");
         }
         f.write_str(&self.title)?;
         if !self.detail.is_empty() {
@@ -152,27 +153,29 @@ impl fmt::Display for ProblemDetails {
     }
 }
 
-/// Words that a control plane has for `kumactl`, which tests know by heart, as they help here. The rest stays.
-fn for_torii(words: String) -> String {
-    let advice = if words.contains(AT_GLOBAL.trim_end()) {
-        "this belongs to a zone: change it there, with --context ZONE"
-    } else if words.contains(IN_ZONE.trim_end()) {
-        "this belongs to the global: change it there, with --context of the global"
-    } else if words.contains("a majority of nodes may be missing") {
+/// Rewrites messages that the control plane words for `kumactl` so that they refer to `torii`
+/// flags. The server cannot change them because compatibility tests match them exactly.
+fn adapt_message(message: String) -> String {
+    let advice = if message.contains(READ_ONLY_ON_GLOBAL.trim_end()) {
+        "this resource is zone-scoped; apply it with --context ZONE"
+    } else if message.contains(READ_ONLY_ON_ZONE.trim_end()) {
+        "this resource is managed by the global control plane; apply it with the global's --context"
+    } else if message.contains("a majority of nodes may be missing") {
         return format!(
-            "{words}; if they are lost for good, `torii global snapshot save FILE --stale` saves what is here, for a new cluster"
+            "{message}; if the nodes are permanently lost, run `torii global snapshot save FILE --stale` to back up this node's data for a new cluster"
         );
     } else {
-        return with_flag(&words, "--token-file");
+        return with_token_flag_hint(&message, "--token-file");
     };
     advice.to_owned()
 }
 
-/// Advice about a token that is missing, as it helps here: programs send one with each call, people name its file.
-pub fn with_flag(words: &str, flag: &str) -> String {
-    words.replace(
+/// Rewrites the server's hint about a missing token, which names a header, to name the CLI `flag`
+/// instead.
+pub fn with_token_flag_hint(message: &str, flag: &str) -> String {
+    message.replace(
         "send it as `authorization`",
-        &format!("name its file with {flag}"),
+        &format!("pass the token file with {flag}"),
     )
 }
 
@@ -183,9 +186,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_has_no_token_is_told_by_which_flag_to_give_one() {
+    fn missing_token_error_names_flag() {
         let kind = TokenKind::User;
-        let told = for_torii(TokenError::Missing { kind }.told());
-        assert!(told.ends_with("name its file with --token-file"), "{told}");
+        let message = adapt_message(TokenError::Missing { kind }.client_message());
+        assert!(
+            message.ends_with("pass the token file with --token-file"),
+            "{message}"
+        );
     }
 }

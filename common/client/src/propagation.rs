@@ -1,4 +1,4 @@
-//! Following a revision to the gateways: a stream of JSON lines that may break and be taken up again.
+//! Watches a revision propagate to the proxies, resuming the JSON lines stream if it breaks.
 
 use std::time::{Duration, Instant};
 
@@ -9,38 +9,41 @@ use torii_api_types::status::PropagationStatus;
 use super::ndjson::NdjsonReader;
 use super::{ClientError, HttpRequest, RestClient};
 
-/// Longest delay of the server beyond the timeout that it was given.
-const GRACE: Duration = Duration::from_secs(5);
-/// Pause before a stream that ended early, or did not begin, is taken up again.
-const PAUSE: Duration = Duration::from_millis(100);
+/// How long the server may take beyond the requested timeout.
+const TIMEOUT_GRACE: Duration = Duration::from_secs(5);
+/// Delay before reopening a stream that ended early or failed to open.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 impl RestClient {
-    /// Follows a revision until `seen`, which is told of each receipt, says that it is enough, the server is done, or the time is over.
-    /// Returns the last receipt, `None` when not even one came: a control plane that is away may be back in time.
+    /// Watches the propagation of `revision` until `on_status` returns `true`, the server reports
+    /// completion, or `timeout` elapses.
+    ///
+    /// Returns the last status, or `None` if none was received. An unreachable control plane is
+    /// retried until the timeout.
     ///
     /// # Errors
-    /// When the control plane refuses.
-    pub async fn follow(
+    /// Fails if the control plane rejects the request.
+    pub async fn watch_propagation(
         &self,
         revision: u64,
-        time: Duration,
-        mut seen: impl FnMut(&PropagationStatus) -> bool,
+        timeout: Duration,
+        mut on_status: impl FnMut(&PropagationStatus) -> bool,
     ) -> Result<Option<PropagationStatus>, ClientError> {
-        let deadline = Instant::now() + time;
+        let deadline = Instant::now() + timeout;
         let mut last = None;
         loop {
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() {
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            if remaining.is_zero() {
                 return Ok(last);
             }
-            let milliseconds = left.as_millis().max(1);
-            let call = HttpRequest::new(
+            let milliseconds = remaining.as_millis().max(1);
+            let request = HttpRequest::new(
                 Method::GET,
-                format!("/torii/receipts/{revision}?timeout={milliseconds}ms"),
+                format!("/torii/propagation/{revision}?timeout={milliseconds}ms"),
             );
-            let (address, response) = match self.open(&call).await {
+            let (address, response) = match self.open(&request).await {
                 Err(ClientError::Unreachable(_)) => {
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                     continue;
                 }
                 opened => opened?,
@@ -48,7 +51,7 @@ impl RestClient {
             let mut body = response.into_body();
             let mut lines = NdjsonReader::default();
             loop {
-                let limit = deadline.saturating_duration_since(Instant::now()) + GRACE;
+                let limit = deadline.saturating_duration_since(Instant::now()) + TIMEOUT_GRACE;
                 let frame = match tokio::time::timeout(limit, body.frame()).await {
                     Err(_) => return Ok(last),
                     Ok(None | Some(Err(_))) => break,
@@ -58,22 +61,22 @@ impl RestClient {
                     continue;
                 };
                 for line in lines.push(data) {
-                    let receipt = read(&line, &address)?;
-                    let stop = seen(&receipt) || receipt.done;
-                    last = Some(receipt);
+                    let status = parse_status(&line, &address)?;
+                    let stop = on_status(&status) || status.done;
+                    last = Some(status);
                     if stop {
                         return Ok(last);
                     }
                 }
             }
-            // The node ended the stream before the time was over: it stops, or has died. Another one goes on.
-            tokio::time::sleep(PAUSE).await;
+            // The stream ended early because the node stopped or crashed. Resume on another node.
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 }
 
-fn read(line: &[u8], address: &str) -> Result<PropagationStatus, ClientError> {
-    serde_json::from_slice(line).map_err(|error| ClientError::Strange {
+fn parse_status(line: &[u8], address: &str) -> Result<PropagationStatus, ClientError> {
+    serde_json::from_slice(line).map_err(|error| ClientError::InvalidResponse {
         address: address.to_owned(),
         reason: error.to_string(),
     })

@@ -1,4 +1,4 @@
-//! A call to a control plane of one or several nodes.
+//! Sends requests to a control plane, with retries and failover between its nodes.
 
 use std::io::Write as _;
 use std::pin::pin;
@@ -17,30 +17,30 @@ use super::retry::Attempt;
 use super::trust_bundle::TrustBundleUpdater;
 use super::{ClientError, HttpRequest, HttpTransport, ProblemDetails, TransportError};
 
-/// The largest answer that is read, in bytes.
-const MAX_ANSWER: usize = 256 << 20;
-/// Delay after which standard error says that a call still waits for its answer.
-const SILENCE: Duration = Duration::from_secs(3);
-/// Pause before all nodes are asked again.
-pub(super) const PAUSE: Duration = Duration::from_millis(100);
+/// Maximum response size, in bytes.
+const MAX_RESPONSE_BYTES: usize = 256 << 20;
+/// Delay before reporting on standard error that a request is still pending.
+const SLOW_REQUEST_THRESHOLD: Duration = Duration::from_secs(3);
+/// Delay between rounds of attempts on all nodes.
+pub(super) const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// A client of one control plane.
+/// A client for the REST API of one control plane.
 #[derive(Clone, Debug)]
 pub struct RestClient {
-    wire: HttpTransport,
+    transport: HttpTransport,
     addresses: Vec<Uri>,
     token: Option<RedactedString>,
-    patience: Duration,
-    /// Read resources as they were at this revision.
+    retry_timeout: Duration,
+    /// Revision at which to read resources.
     revision: Option<u64>,
-    /// Take what one node has.
+    /// Read from one node's local state, which may be behind.
     stale: bool,
-    /// Say on standard error what is waited for, when that takes long.
-    telling: bool,
-    authorities: Option<TrustBundleUpdater>,
+    /// Report slow requests on standard error.
+    report_slow: bool,
+    trust_bundle_updater: Option<TrustBundleUpdater>,
 }
 
-/// An answer below 400, or one that the caller asked to see.
+/// A response with status below 400, or an error status that counts as success.
 #[derive(Debug)]
 pub(super) struct RestResponse {
     pub(super) address: String,
@@ -48,46 +48,46 @@ pub(super) struct RestResponse {
     pub(super) body: Bytes,
 }
 
-struct OpenedAnswer {
+struct StreamingResponse {
     address: String,
     response: Response<Incoming>,
-    /// An earlier attempt may have done it already.
-    repeated: bool,
+    /// Whether an earlier attempt may already have been applied.
+    may_have_applied: bool,
 }
 
 impl RestClient {
-    /// A client of this control plane. Nothing is sent yet.
+    /// Creates a client without connecting.
     ///
     /// # Errors
-    /// When the CA cannot be used.
+    /// Fails if the CA certificate is invalid.
     pub fn new(target: &ControlPlaneTarget) -> Result<Self, ClientError> {
         Ok(Self {
-            wire: HttpTransport::new(&target.ca)?,
+            transport: HttpTransport::new(&target.ca)?,
             addresses: target.addresses.clone(),
             token: target.token.clone(),
-            patience: Duration::from_secs(15),
+            retry_timeout: Duration::from_secs(15),
             revision: None,
             stale: false,
-            telling: false,
-            authorities: target.origin.clone().map(TrustBundleUpdater::new),
+            report_slow: false,
+            trust_bundle_updater: target.origin.clone().map(TrustBundleUpdater::new),
         })
     }
 
-    /// Sets the time for which a control plane without a leader is asked again and again; 15 s by default.
+    /// Sets how long to retry while the control plane has no leader. The default is 15 s.
     #[must_use]
-    pub fn with_patience(mut self, patience: Duration) -> Self {
-        self.patience = patience;
+    pub fn with_retry_timeout(mut self, retry_timeout: Duration) -> Self {
+        self.retry_timeout = retry_timeout;
         self
     }
 
-    /// Says on standard error what it waits for, when an answer takes longer than people are patient.
+    /// Reports slow requests on standard error.
     #[must_use]
-    pub fn telling(mut self) -> Self {
-        self.telling = true;
+    pub fn with_progress(mut self) -> Self {
+        self.report_slow = true;
         self
     }
 
-    /// The same control plane, asked with another token.
+    /// Returns a copy of this client that authenticates with `token`.
     #[must_use]
     pub fn with_token(&self, token: &RedactedString) -> Self {
         Self {
@@ -96,27 +96,27 @@ impl RestClient {
         }
     }
 
-    /// The token that it is asked with.
+    /// Returns the token that this client authenticates with.
     pub fn credential(&self) -> Option<&RedactedString> {
         self.token.as_ref()
     }
 
-    /// Reads resources as they were at a revision, if one is given.
+    /// Reads resources as of `revision`, if given.
     #[must_use]
-    pub fn at(mut self, revision: Option<u64>) -> Self {
+    pub fn at_revision(mut self, revision: Option<u64>) -> Self {
         self.revision = revision;
         self
     }
 
-    /// Reads what the node that is asked has, although it may be behind: needs no quorum.
+    /// Reads from the contacted node's local state, which may be behind but needs no quorum.
     #[must_use]
     pub fn stale(mut self, stale: bool) -> Self {
         self.stale = stale;
         self
     }
 
-    /// A path with the state to read in its query.
-    pub(super) fn reading(&self, mut path: String) -> String {
+    /// Appends the revision and consistency parameters to `path`.
+    pub(super) fn with_read_options(&self, mut path: String) -> String {
         let revision = self.revision.map(|revision| format!("revision={revision}"));
         let stale = self.stale.then(|| "consistency=stale".to_owned());
         for parameter in revision.into_iter().chain(stale) {
@@ -126,41 +126,44 @@ impl RestClient {
         path
     }
 
-    /// Calls, reads the whole answer, and turns a refusal into an error. `place` says where a field of
-    /// a document of the body stands.
+    /// Sends a request and reads the whole response, converting error statuses to errors. `locate`
+    /// maps a field of a document in the body to its source location.
     pub(super) async fn call_with(
         &self,
-        call: &HttpRequest,
-        place: impl Fn(usize, &str) -> String,
+        request: &HttpRequest,
+        locate: impl Fn(usize, &str) -> String,
     ) -> Result<RestResponse, ClientError> {
-        let OpenedAnswer {
+        let StreamingResponse {
             address,
             response,
-            repeated,
-        } = self.reach(call).await?;
+            may_have_applied,
+        } = self.send_with_progress(request).await?;
         let (head, body) = response.into_parts();
-        let body = Limited::new(body, MAX_ANSWER)
+        let body = Limited::new(body, MAX_RESPONSE_BYTES)
             .collect()
             .await
             .map_err(|error| {
                 let reason = error.to_string();
                 let address = address.clone();
-                if call.idempotent {
-                    ClientError::Strange { address, reason }
+                if request.idempotent {
+                    ClientError::InvalidResponse { address, reason }
                 } else {
-                    ClientError::Unsure { address, reason }
+                    ClientError::OutcomeUnknown { address, reason }
                 }
             })?
             .to_bytes();
         if head.status.as_u16() >= 400 {
-            // A deletion that was repeated finds nothing: the first attempt has done it.
-            let problem = ProblemDetails::parse(head.status.as_u16(), &body, place);
-            if !(repeated && problem.status == 404 && call.method == http::Method::DELETE) {
-                return Err(ClientError::Refused(Box::new(problem)));
+            // A 404 on a retried DELETE means that the first attempt succeeded.
+            let problem = ProblemDetails::parse(head.status.as_u16(), &body, locate);
+            if !(may_have_applied
+                && problem.status == 404
+                && request.method == http::Method::DELETE)
+            {
+                return Err(ClientError::Rejected(Box::new(problem)));
             }
         }
-        if let Some(learner) = &self.authorities {
-            learner.look_at(self, &head.headers).await;
+        if let Some(updater) = &self.trust_bundle_updater {
+            updater.on_response(self, &head.headers).await;
         }
         Ok(RestResponse {
             address,
@@ -169,96 +172,104 @@ impl RestClient {
         })
     }
 
-    /// The call of [`call_with`](Self::call_with) for one document.
-    pub(super) async fn call(&self, call: &HttpRequest) -> Result<RestResponse, ClientError> {
-        self.call_with(call, |_, _| String::new()).await
+    /// Like [`call_with`](Self::call_with), without source locations.
+    pub(super) async fn request(&self, request: &HttpRequest) -> Result<RestResponse, ClientError> {
+        self.call_with(request, |_, _| String::new()).await
     }
 
-    /// Calls, and hands the body out as it comes.
+    /// Sends a request and returns the node's address and the streaming response.
     pub(super) async fn open(
         &self,
-        call: &HttpRequest,
+        request: &HttpRequest,
     ) -> Result<(String, Response<Incoming>), ClientError> {
-        let reached = self.reach(call).await?;
-        let status = reached.response.status().as_u16();
+        let streaming = self.send_with_progress(request).await?;
+        let status = streaming.response.status().as_u16();
         if status < 400 {
-            return Ok((reached.address, reached.response));
+            return Ok((streaming.address, streaming.response));
         }
-        let body = Limited::new(reached.response.into_body(), MAX_ANSWER)
+        let body = Limited::new(streaming.response.into_body(), MAX_RESPONSE_BYTES)
             .collect()
             .await;
         let body = body.map(|body| body.to_bytes()).unwrap_or_default();
-        Err(ClientError::Refused(Box::new(ProblemDetails::parse(
+        Err(ClientError::Rejected(Box::new(ProblemDetails::parse(
             status,
             &body,
             |_, _| String::new(),
         ))))
     }
 
-    async fn reach(&self, call: &HttpRequest) -> Result<OpenedAnswer, ClientError> {
-        if !self.telling {
-            return self.first(call, |_| {}).await;
+    async fn send_with_progress(
+        &self,
+        request: &HttpRequest,
+    ) -> Result<StreamingResponse, ClientError> {
+        if !self.report_slow {
+            return self.send_with_retries(request, |_| {}).await;
         }
-        let waits = Mutex::new(None);
-        let mut answer = pin!(self.first(call, |why| *lock(&waits) = Some(why)));
+        let last_failure = Mutex::new(None);
+        let mut response =
+            pin!(self.send_with_retries(request, |reason| *lock(&last_failure) = Some(reason)));
         tokio::select! {
-            answer = &mut answer => return answer,
-            () = tokio::time::sleep(SILENCE) => {}
+            response = &mut response => return response,
+            () = tokio::time::sleep(SLOW_REQUEST_THRESHOLD) => {}
         }
-        let why = lock(&waits).take();
-        let why = why.map_or_else(String::new, |why| format!(" ({why})"));
+        let reason = lock(&last_failure).take();
+        let reason = reason.map_or_else(String::new, |reason| format!(" ({reason})"));
         let nodes: Vec<String> = self.addresses.iter().map(display).collect();
-        let notice = format!("waiting for {}{why} …", nodes.join(", "));
+        let notice = format!("waiting for {}{reason} …", nodes.join(", "));
         let _ = writeln!(std::io::stderr().lock(), "{}", sanitize::lines(&notice));
-        answer.await
+        response.await
     }
 
-    /// The first answer that is not a call to try again. `failed` is told why an attempt brought none.
-    async fn first(
+    /// Tries each node until it gets a response that is not retryable. `on_failure` receives the
+    /// reason for each failed attempt.
+    async fn send_with_retries(
         &self,
-        call: &HttpRequest,
-        failed: impl Fn(String),
-    ) -> Result<OpenedAnswer, ClientError> {
-        let deadline = Instant::now() + self.patience;
-        let mut repeated = false;
+        request: &HttpRequest,
+        on_failure: impl Fn(String),
+    ) -> Result<StreamingResponse, ClientError> {
+        let deadline = Instant::now() + self.retry_timeout;
+        let mut may_have_applied = false;
         loop {
-            let mut tried = Vec::new();
-            let mut hope = false;
-            let mut unsettled = None;
+            let mut errors = Vec::new();
+            let mut retry = false;
+            let mut last_response = None;
             for base in &self.addresses {
                 let address = display(base);
-                let outcome = self.wire.send(base, call, self.token.as_ref()).await;
+                let outcome = self
+                    .transport
+                    .send(base, request, self.token.as_ref())
+                    .await;
                 let attempt = match &outcome {
-                    Ok(response) => Attempt::of_status(response.status().as_u16()),
-                    Err(broken) => Attempt::of_broken(broken),
+                    Ok(response) => Attempt::from_status(response.status().as_u16()),
+                    Err(error) => Attempt::from_error(error),
                 };
-                if !attempt.may_repeat(call.idempotent) {
-                    return finish(address, outcome, repeated);
+                if !attempt.can_retry(request.idempotent) {
+                    return finish(address, outcome, may_have_applied);
                 }
-                repeated |= attempt.may_be_done();
-                hope |= attempt.gives_hope();
+                may_have_applied |= attempt.may_have_applied();
+                retry |= attempt.is_transient();
                 match outcome {
                     Ok(response) => {
-                        failed(format!("{address} says {}", response.status()));
-                        unsettled = Some((address, response));
+                        on_failure(format!("{address} returned {}", response.status()));
+                        last_response = Some((address, response));
                     }
-                    Err(broken) => {
-                        failed(format!("{address}: {}", broken.reason()));
-                        tried.push(format!("{address}: {}", broken.reason()));
+                    Err(error) => {
+                        on_failure(format!("{address}: {}", error.reason()));
+                        errors.push(format!("{address}: {}", error.reason()));
                     }
                 }
             }
-            if hope && Instant::now() < deadline {
-                tokio::time::sleep(PAUSE).await;
+            if retry && Instant::now() < deadline {
+                tokio::time::sleep(RETRY_DELAY).await;
                 continue;
             }
-            return match unsettled {
-                Some((address, response)) => Ok(OpenedAnswer {
+            return match last_response {
+                Some((address, response)) => Ok(StreamingResponse {
                     address,
                     response,
-                    repeated,
+                    may_have_applied,
                 }),
-                None => Err(ClientError::Unreachable(tried)),
+                None => Err(ClientError::Unreachable(errors)),
             };
         }
     }
@@ -267,23 +278,23 @@ impl RestClient {
 fn finish(
     address: String,
     outcome: Result<Response<Incoming>, TransportError>,
-    repeated: bool,
-) -> Result<OpenedAnswer, ClientError> {
+    may_have_applied: bool,
+) -> Result<StreamingResponse, ClientError> {
     match outcome {
-        Ok(response) => Ok(OpenedAnswer {
+        Ok(response) => Ok(StreamingResponse {
             address,
             response,
-            repeated,
+            may_have_applied,
         }),
-        Err(broken) => Err(ClientError::Unsure {
+        Err(error) => Err(ClientError::OutcomeUnknown {
             address,
-            reason: broken.reason().to_owned(),
+            reason: error.reason().to_owned(),
         }),
     }
 }
 
-fn lock(waits: &Mutex<Option<String>>) -> MutexGuard<'_, Option<String>> {
-    waits.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(last_failure: &Mutex<Option<String>>) -> MutexGuard<'_, Option<String>> {
+    last_failure.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn display(base: &Uri) -> String {

@@ -1,55 +1,56 @@
-//! Repetition of calls: whether one may be made again, by what happened.
+//! Decides whether a request can be retried.
 
 use super::TransportError;
 
-/// Result of one attempt, as far as another one is concerned.
+/// Outcome of one attempt, classified for retrying.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Attempt {
-    /// Nobody there: nothing was done.
+    /// The connection failed, so the request was not applied.
     NotSent,
-    /// The request may have been done.
-    Cut,
-    /// 503: nothing was done, the node says to try again.
+    /// The connection was lost, so the request may have been applied.
+    Interrupted,
+    /// 503: the request was not applied and can be retried.
     Unavailable,
-    /// 504: the node does not know whether it was done.
+    /// 504: the node does not know whether the request was applied.
     Unknown,
-    /// An answer to be reported.
-    Answered,
+    /// A final response.
+    Completed,
 }
 
 impl Attempt {
-    pub(super) fn of_status(status: u16) -> Self {
+    pub(super) fn from_status(status: u16) -> Self {
         match status {
             503 => Self::Unavailable,
             504 => Self::Unknown,
-            _ => Self::Answered,
+            _ => Self::Completed,
         }
     }
 
-    pub(super) fn of_broken(broken: &TransportError) -> Self {
-        match broken {
+    pub(super) fn from_error(error: &TransportError) -> Self {
+        match error {
             TransportError::NotSent(_) => Self::NotSent,
-            TransportError::Cut(_) => Self::Cut,
+            TransportError::Interrupted(_) => Self::Interrupted,
         }
     }
 
-    /// Whether another node may be asked the same.
-    pub(super) fn may_repeat(self, idempotent: bool) -> bool {
+    /// Returns whether the request may be sent to another node.
+    pub(super) fn can_retry(self, idempotent: bool) -> bool {
         match self {
             Self::NotSent | Self::Unavailable => true,
-            Self::Cut | Self::Unknown => idempotent,
-            Self::Answered => false,
+            Self::Interrupted | Self::Unknown => idempotent,
+            Self::Completed => false,
         }
     }
 
-    /// Whether asking all nodes again after a pause has a chance: somebody is there, but no leader yet.
-    pub(super) fn gives_hope(self) -> bool {
-        matches!(self, Self::Unavailable | Self::Unknown | Self::Cut)
+    /// Returns whether another round over all nodes may succeed, because a node is up but has no
+    /// leader yet.
+    pub(super) fn is_transient(self) -> bool {
+        matches!(self, Self::Unavailable | Self::Unknown | Self::Interrupted)
     }
 
-    /// Whether the call may have been done although there was no good answer.
-    pub(super) fn may_be_done(self) -> bool {
-        matches!(self, Self::Cut | Self::Unknown)
+    /// Returns whether the request may have been applied despite the failure.
+    pub(super) fn may_have_applied(self) -> bool {
+        matches!(self, Self::Interrupted | Self::Unknown)
     }
 }
 
@@ -58,32 +59,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_may_have_been_done_is_repeated_only_when_idempotent() {
-        for attempt in [Attempt::Cut, Attempt::Unknown] {
-            assert!(attempt.may_repeat(true));
-            assert!(!attempt.may_repeat(false));
-            assert!(attempt.may_be_done());
+    fn possibly_applied_request_is_retried_only_if_idempotent() {
+        for attempt in [Attempt::Interrupted, Attempt::Unknown] {
+            assert!(attempt.can_retry(true));
+            assert!(!attempt.can_retry(false));
+            assert!(attempt.may_have_applied());
         }
     }
 
     #[test]
-    fn what_was_certainly_not_done_is_always_repeated() {
+    fn unapplied_request_is_always_retried() {
         for attempt in [Attempt::NotSent, Attempt::Unavailable] {
-            assert!(attempt.may_repeat(false));
-            assert!(!attempt.may_be_done());
+            assert!(attempt.can_retry(false));
+            assert!(!attempt.may_have_applied());
         }
     }
 
     #[test]
-    fn a_dead_control_plane_is_not_waited_for_but_an_election_is() {
-        assert!(!Attempt::NotSent.gives_hope());
-        assert!(Attempt::Unavailable.gives_hope());
+    fn election_is_transient_but_connection_failure_is_not() {
+        assert!(!Attempt::NotSent.is_transient());
+        assert!(Attempt::Unavailable.is_transient());
     }
 
     #[test]
-    fn answers_are_final() {
+    fn other_statuses_are_not_retried() {
         for status in [200, 400, 401, 404, 409, 500] {
-            assert!(!Attempt::of_status(status).may_repeat(true), "{status}");
+            assert!(!Attempt::from_status(status).can_retry(true), "{status}");
         }
     }
 }

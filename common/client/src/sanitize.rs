@@ -1,10 +1,10 @@
-//! Text that others have written, made harmless for a terminal: names, reasons and answers could move the cursor, hide the line
-//! above, or read backwards.
+//! Escapes untrusted text for terminals. Names, reasons and responses could otherwise move the
+//! cursor, hide earlier lines or reverse the text direction.
 
 use std::borrow::Cow;
 
-/// Colours that this program writes itself (`Tone`, and the library of tables).
-const OURS: [&str; 10] = [
+/// Color sequences that the CLI itself emits (`TextStyle` and the table library).
+const ALLOWED_SEQUENCES: [&str; 10] = [
     "\u{1b}[0m",
     "\u{1b}[2m",
     "\u{1b}[31m",
@@ -17,42 +17,45 @@ const OURS: [&str; 10] = [
     "\u{1b}[38;5;8m",
 ];
 
-/// A text of any number of lines: everything that is no letter, sign, tab or line's end is written as `\u001b`, which is how
-/// JSON has it too. Our own colours stay.
+/// Escapes control characters other than tab and newline as `\u001b`, as in JSON. The CLI's own
+/// color sequences are kept.
 pub fn lines(text: &str) -> Cow<'_, str> {
-    escaped(text, |letter| matches!(letter, '\n' | '\t'))
+    escaped(text, |ch| matches!(ch, '\n' | '\t'))
 }
 
-/// The same for what has to stay on one line, such as a cell of a table.
-pub fn word(text: &str) -> Cow<'_, str> {
+/// Like [`lines`], but also escapes tabs and newlines. Use it for single-line text such as table
+/// cells.
+pub fn single_line(text: &str) -> Cow<'_, str> {
     escaped(text, |_| false)
 }
 
 fn escaped(text: &str, keep: impl Fn(char) -> bool) -> Cow<'_, str> {
-    let harmful = |letter: char| is_harmful(letter) && !keep(letter);
-    if !text.contains(harmful) {
+    let needs_escape = |ch: char| is_unsafe(ch) && !keep(ch);
+    if !text.contains(needs_escape) {
         return Cow::Borrowed(text);
     }
-    let mut plain = String::with_capacity(text.len() + 8);
+    let mut output = String::with_capacity(text.len() + 8);
     let mut rest = text;
-    while let Some(letter) = rest.chars().next() {
-        let ours = OURS.iter().find(|colour| rest.starts_with(**colour));
-        let length = ours.map_or_else(|| letter.len_utf8(), |colour| colour.len());
-        let (taken, after) = rest.split_at(length);
-        if ours.is_none() && harmful(letter) {
-            plain.push_str(&format!("\\u{:04x}", u32::from(letter)));
+    while let Some(ch) = rest.chars().next() {
+        let allowed = ALLOWED_SEQUENCES
+            .iter()
+            .find(|sequence| rest.starts_with(**sequence));
+        let length = allowed.map_or_else(|| ch.len_utf8(), |sequence| sequence.len());
+        let (token, after) = rest.split_at(length);
+        if allowed.is_none() && needs_escape(ch) {
+            output.push_str(&format!("\\u{:04x}", u32::from(ch)));
         } else {
-            plain.push_str(taken);
+            output.push_str(token);
         }
         rest = after;
     }
-    Cow::Owned(plain)
+    Cow::Owned(output)
 }
 
-/// Control characters, and those that change the direction of writing or cannot be seen.
-fn is_harmful(letter: char) -> bool {
-    letter.is_control()
-        || matches!(letter, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
+/// Returns whether `ch` is a control, bidirectional or invisible character.
+fn is_unsafe(ch: char) -> bool {
+    ch.is_control()
+        || matches!(ch, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
 }
 
 #[cfg(test)]
@@ -60,17 +63,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_cannot_hide_the_line_above() {
+    fn cursor_movement_is_escaped() {
         let name = "eve\u{1b}[1A\u{1b}[2K\r\u{9b}2J\u{202e}";
         assert_eq!(
             lines(name),
             "eve\\u001b[1A\\u001b[2K\\u000d\\u009b2J\\u202e"
         );
-        assert_eq!(word("a\nuser ann"), "a\\u000auser ann");
+        assert_eq!(single_line("a\nuser ann"), "a\\u000auser ann");
     }
 
     #[test]
-    fn text_and_our_own_colours_stay() {
+    fn plain_text_and_own_colors_are_kept() {
         for text in [
             "zone ost: größer\n\tünïcode 漢字\n",
             "\u{1b}[31mrejected\u{1b}[0m\n",

@@ -1,4 +1,4 @@
-//! Several nodes, some of them dead or slow of wit.
+//! Tests the client against stub nodes, some of which are down or unavailable.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use torii_resource::{Revision, registry};
 use tower::ServiceExt as _;
 
 use crate::context::{ControlPlaneTarget, RedactedString};
-use torii_testing::stub_server::{Fake, StubReply, nobody};
+use torii_testing::stub_server::{StubReply, StubServer, unreachable_url};
 
 use super::*;
 
@@ -27,12 +27,12 @@ fn client(addresses: &[String]) -> RestClient {
     };
     RestClient::new(&target)
         .unwrap()
-        .with_patience(Duration::from_secs(20))
+        .with_retry_timeout(Duration::from_secs(20))
 }
 
 fn applied(revision: u64) -> StubReply {
     let document = json!({"document": 0, "type": "Mesh", "name": "a", "outcome": "Created"});
-    StubReply::Say(
+    StubReply::Respond(
         200,
         json!({"revision": revision, "documents": [document]}).to_string(),
     )
@@ -43,42 +43,42 @@ fn mesh() -> &'static torii_resource::Descriptor {
 }
 
 #[tokio::test]
-async fn a_dead_node_is_passed_over_and_the_token_goes_to_the_living_one() {
-    let node = Fake::http(&[applied(7)]).await;
-    let client = client(&[nobody().await, node.url()]);
-    let answer = client
+async fn fails_over_to_live_node_with_token() {
+    let node = StubServer::http(&[applied(7)]).await;
+    let client = client(&[unreachable_url().await, node.url()]);
+    let response = client
         .apply("type: Mesh\nname: a\n".to_owned(), |_, _| String::new())
         .await
         .unwrap();
-    assert_eq!(answer.revision, 7);
-    assert_eq!(answer.outcomes[0].to_string(), "Mesh a created");
-    let seen = node.seen();
+    assert_eq!(response.revision, 7);
+    assert_eq!(response.outcomes[0].to_string(), "Mesh a created");
+    let requests = node.requests();
     assert_eq!(
-        (seen[0].method.as_str(), seen[0].path.as_str()),
+        (requests[0].method.as_str(), requests[0].path.as_str()),
         ("PUT", "/torii/resources")
     );
-    assert_eq!(seen[0].headers["authorization"], "Bearer the-token");
-    assert_eq!(seen[0].headers["content-type"], "application/yaml");
-    assert_eq!(seen[0].body, "type: Mesh\nname: a\n");
+    assert_eq!(requests[0].headers["authorization"], "Bearer the-token");
+    assert_eq!(requests[0].headers["content-type"], "application/yaml");
+    assert_eq!(requests[0].body, "type: Mesh\nname: a\n");
 }
 
 #[tokio::test]
-async fn an_election_is_waited_for() {
-    let busy = StubReply::say(
+async fn retries_during_election() {
+    let busy = StubReply::respond(
         503,
         r#"{"title":"Service unavailable","detail":"no leader"}"#,
     );
-    let node = Fake::http(&[busy.clone(), busy, applied(8)]).await;
-    let answer = client(&[node.url()])
+    let node = StubServer::http(&[busy.clone(), busy, applied(8)]).await;
+    let response = client(&[node.url()])
         .apply("x".to_owned(), |_, _| String::new())
         .await
         .unwrap();
-    assert_eq!((answer.revision, node.seen().len()), (8, 3));
+    assert_eq!((response.revision, node.requests().len()), (8, 3));
 }
 
 #[tokio::test]
-async fn when_nobody_is_there_every_address_is_named_at_once() {
-    let addresses = [nobody().await, nobody().await];
+async fn unreachable_error_lists_every_address() {
+    let addresses = [unreachable_url().await, unreachable_url().await];
     let error = client(&addresses).status().await.unwrap_err().to_string();
     for address in addresses {
         assert!(error.contains(&address), "{error}");
@@ -87,32 +87,38 @@ async fn when_nobody_is_there_every_address_is_named_at_once() {
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn a_node_that_loses_its_power_is_missed_though_it_had_nothing_to_say() {
+async fn connections_enable_tcp_keepalive() {
     let node = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = format!("http://{}", node.local_addr().unwrap());
-    let stream = tcp().oneshot(address.parse().unwrap()).await.unwrap();
+    let stream = tcp_connector()
+        .oneshot(address.parse().unwrap())
+        .await
+        .unwrap();
     let port = stream.inner().local_addr().unwrap().port();
     let connections = std::fs::read_to_string("/proc/self/net/tcp").unwrap();
     let connections = connections
         .lines()
         .map(|line| Vec::from_iter(line.split_whitespace()));
-    let mut ours = connections.filter(|fields| fields[1].ends_with(&format!(":{port:04X}")));
-    // The kernel's timer 2 asks whether the other end lives.
-    let timer = ours.next().unwrap()[5];
+    let mut matching = connections.filter(|fields| fields[1].ends_with(&format!(":{port:04X}")));
+    // Timer 2 is the kernel's keepalive timer.
+    let timer = matching.next().unwrap()[5];
     assert!(timer.starts_with("02:"), "{timer}");
 }
 
 #[tokio::test]
-async fn what_may_have_been_done_is_not_done_again_unless_it_is_idempotent() {
+async fn interrupted_request_is_retried_only_if_idempotent() {
     let (first, second) = (
-        Fake::http(&[StubReply::Cut]).await,
-        Fake::http(&[applied(9)]).await,
+        StubServer::http(&[StubReply::Disconnect]).await,
+        StubServer::http(&[applied(9)]).await,
     );
     let client = client(&[first.url(), second.url()]);
     let call = HttpRequest::new(Method::POST, "/once");
-    let error = client.call(&call).await.unwrap_err();
-    assert!(matches!(error, ClientError::Unsure { .. }), "{error}");
-    assert_eq!(second.seen().len(), 0);
+    let error = client.request(&call).await.unwrap_err();
+    assert!(
+        matches!(error, ClientError::OutcomeUnknown { .. }),
+        "{error}"
+    );
+    assert_eq!(second.requests().len(), 0);
     assert_eq!(
         client
             .apply("x".to_owned(), |_, _| String::new())
@@ -124,14 +130,14 @@ async fn what_may_have_been_done_is_not_done_again_unless_it_is_idempotent() {
 }
 
 #[tokio::test]
-async fn a_deletion_that_was_repeated_and_finds_nothing_has_been_done() {
-    let gone = StubReply::say(
+async fn retried_delete_treats_not_found_as_success() {
+    let not_found = StubReply::respond(
         404,
         r#"{"title":"Could not delete a resource","detail":"Not found"}"#,
     );
     let (first, second) = (
-        Fake::http(&[StubReply::Cut]).await,
-        Fake::http(&[gone]).await,
+        StubServer::http(&[StubReply::Disconnect]).await,
+        StubServer::http(&[not_found]).await,
     );
     client(&[first.url(), second.url()])
         .delete(mesh(), "", "a")
@@ -141,26 +147,26 @@ async fn a_deletion_that_was_repeated_and_finds_nothing_has_been_done() {
         .delete(mesh(), "", "a")
         .await
         .unwrap_err();
-    assert!(matches!(error, ClientError::Refused(problem) if problem.status == 404));
+    assert!(matches!(error, ClientError::Rejected(problem) if problem.status == 404));
 }
 
 #[tokio::test]
-async fn a_refusal_names_file_resource_field_and_reason() {
+async fn rejection_names_file_resource_field_and_reason() {
     let body = json!({
         "type": "/std-errors", "status": 400, "title": "Could not process the resources",
-        "detail": "1 of 2 documents are refused; nothing was stored",
+        "detail": "1 of 2 documents were rejected; nothing was stored",
         "invalid_parameters": [
             {"field": "conf.listeners[0].port", "reason": "must be between 1 and 65535", "document": 1,
              "resource": "MeshGateway default/edge"},
         ],
     });
-    let node = Fake::http(&[StubReply::Say(400, body.to_string())]).await;
-    let place = |number: usize, _: &str| format!("file-{number}.yaml");
+    let node = StubServer::http(&[StubReply::Respond(400, body.to_string())]).await;
+    let locate = |number: usize, _: &str| format!("file-{number}.yaml");
     let error = client(&[node.url()])
-        .apply("x".to_owned(), place)
+        .apply("x".to_owned(), locate)
         .await
         .unwrap_err();
-    let ClientError::Refused(problem) = error else {
+    let ClientError::Rejected(problem) = error else {
         panic!("{error}");
     };
     assert_eq!(
@@ -171,13 +177,13 @@ async fn a_refusal_names_file_resource_field_and_reason() {
     );
     assert_eq!(
         problem.to_string(),
-        "Could not process the resources: 1 of 2 documents are refused; nothing was stored"
+        "Could not process the resources: 1 of 2 documents were rejected; nothing was stored"
     );
 }
 
 #[tokio::test]
-async fn plain_text_refusals_keep_their_words() {
-    let node = Fake::http(&[StubReply::say(405, "405: Method Not Allowed")]).await;
+async fn plain_text_error_body_is_preserved() {
+    let node = StubServer::http(&[StubReply::respond(405, "405: Method Not Allowed")]).await;
     let error = client(&[node.url()])
         .status()
         .await
@@ -187,31 +193,39 @@ async fn plain_text_refusals_keep_their_words() {
 }
 
 #[tokio::test]
-async fn lists_are_read_page_by_page() {
+async fn list_follows_pagination() {
     let first = json!({"total": 2, "items": [{"name": "a"}], "next": "https://elsewhere/meshes?offset=1&size=1"});
     let second = json!({"total": 2, "items": [{"name": "b"}], "next": null});
-    let node = Fake::http(&[
-        StubReply::Say(200, first.to_string()),
-        StubReply::Say(200, second.to_string()),
+    let node = StubServer::http(&[
+        StubReply::Respond(200, first.to_string()),
+        StubReply::Respond(200, second.to_string()),
     ])
     .await;
     let items = client(&[node.url()]).list(mesh(), None).await.unwrap();
     assert_eq!(items, [json!({"name": "a"}), json!({"name": "b"})]);
-    let paths: Vec<_> = node.seen().into_iter().map(|seen| seen.path).collect();
+    let paths: Vec<_> = node
+        .requests()
+        .into_iter()
+        .map(|request| request.path)
+        .collect();
     assert_eq!(paths, ["/meshes?size=1000", "/meshes?size=1000&offset=1"]);
 }
 
 #[tokio::test]
-async fn every_read_says_which_state_it_wants() {
-    let whole = json!({"total": 0, "items": [], "next": null});
-    let node = Fake::http(&[StubReply::Say(200, whole.to_string())]).await;
-    let client = client(&[node.url()]).at(Some(7)).stale(true);
+async fn reads_include_revision_and_consistency() {
+    let complete = json!({"total": 0, "items": [], "next": null});
+    let node = StubServer::http(&[StubReply::Respond(200, complete.to_string())]).await;
+    let client = client(&[node.url()]).at_revision(Some(7)).stale(true);
     client.get(mesh(), "", "a").await.unwrap();
     client.list(mesh(), None).await.unwrap();
-    client.save(&mut Vec::new()).await.unwrap();
+    client.save_backup(&mut Vec::new()).await.unwrap();
     let _ = client.audit::<serde_json::Value>(Revision(3)).await;
-    let _ = client.names().await;
-    let paths: Vec<_> = node.seen().into_iter().map(|seen| seen.path).collect();
+    let _ = client.hostnames().await;
+    let paths: Vec<_> = node
+        .requests()
+        .into_iter()
+        .map(|request| request.path)
+        .collect();
     assert_eq!(
         paths,
         [
@@ -219,73 +233,75 @@ async fn every_read_says_which_state_it_wants() {
             "/meshes?size=1000&revision=7&consistency=stale",
             "/torii/snapshot?revision=7&consistency=stale",
             "/torii/audit?after=3&revision=7&consistency=stale",
-            "/torii/names?revision=7&consistency=stale",
+            "/torii/hostnames?revision=7&consistency=stale",
         ]
     );
 }
 
 #[tokio::test]
-async fn a_stream_of_receipts_that_ends_early_is_taken_up_until_it_is_done() {
+async fn propagation_watch_resumes_until_done() {
     let line = |done: bool| {
         json!({"revision": 5, "done": done, "rejected": false, "zones": []}).to_string()
     };
-    let broken = StubReply::Say(200, format!("{}\n", line(false)));
-    let whole = StubReply::Say(200, format!("{}\n{}\n", line(false), line(true)));
-    let node = Fake::http(&[broken, whole]).await;
-    let mut seen = 0;
+    let truncated = StubReply::Respond(200, format!("{}\n", line(false)));
+    let complete = StubReply::Respond(200, format!("{}\n{}\n", line(false), line(true)));
+    let node = StubServer::http(&[truncated, complete]).await;
+    let mut count = 0;
     let last = client(&[node.url()])
-        .follow(5, Duration::from_secs(60), |_| {
-            seen += 1;
+        .watch_propagation(5, Duration::from_secs(60), |_| {
+            count += 1;
             false
         })
         .await
         .unwrap();
-    assert_eq!((seen, last.map(|receipt| receipt.done)), (3, Some(true)));
+    assert_eq!((count, last.map(|status| status.done)), (3, Some(true)));
     assert!(
-        node.seen()[0]
+        node.requests()[0]
             .path
-            .starts_with("/torii/receipts/5?timeout="),
+            .starts_with("/torii/propagation/5?timeout="),
         "{:?}",
-        node.seen()
+        node.requests()
     );
 }
 
 #[tokio::test]
-async fn whoever_follows_a_revision_waits_for_a_control_plane_that_starts_anew() {
-    let gone = client(&[nobody().await]);
-    let followed = gone.follow(5, Duration::from_millis(300), |_| false).await;
+async fn propagation_watch_retries_unreachable_control_plane() {
+    let offline = client(&[unreachable_url().await]);
+    let result = offline
+        .watch_propagation(5, Duration::from_millis(300), |_| false)
+        .await;
     assert!(
-        followed.unwrap().is_none(),
-        "it was away for all of the time"
+        result.unwrap().is_none(),
+        "the control plane was unreachable throughout"
     );
 }
 
 #[tokio::test]
-async fn a_token_must_look_like_one() {
-    let node = Fake::http(&[
-        StubReply::say(200, "aa.bb.cc\n"),
-        StubReply::say(200, "<html>"),
+async fn issue_token_rejects_malformed_response() {
+    let node = StubServer::http(&[
+        StubReply::respond(200, "aa.bb.cc\n"),
+        StubReply::respond(200, "<html>"),
     ])
     .await;
     let client = client(&[node.url()]);
     assert_eq!(
         client
-            .token("zone", &json!({"zone": "east"}))
+            .issue_token("zone", &json!({"zone": "east"}))
             .await
             .unwrap(),
         "aa.bb.cc"
     );
     assert!(matches!(
-        client.token("zone", &json!({})).await,
-        Err(ClientError::Strange { .. })
+        client.issue_token("zone", &json!({})).await,
+        Err(ClientError::InvalidResponse { .. })
     ));
 }
 
 #[tokio::test]
-async fn only_the_given_ca_is_trusted() {
-    let node = Fake::https(&[applied(1)]).await;
-    let stranger = Fake::https(&[applied(1)]).await;
-    let ask = async |ca: &str| {
+async fn only_configured_ca_is_trusted() {
+    let node = StubServer::https(&[applied(1)]).await;
+    let other = StubServer::https(&[applied(1)]).await;
+    let apply_with_ca = async |ca: &str| {
         let target = ControlPlaneTarget {
             addresses: vec![node.url().parse().unwrap()],
             ca: ca.to_owned(),
@@ -298,14 +314,14 @@ async fn only_the_given_ca_is_trusted() {
             .apply("x".to_owned(), |_, _| String::new())
             .await
     };
-    assert_eq!(ask(&node.ca).await.unwrap().revision, 1);
-    let error = ask(&stranger.ca).await.unwrap_err();
+    assert_eq!(apply_with_ca(&node.ca).await.unwrap().revision, 1);
+    let error = apply_with_ca(&other.ca).await.unwrap_err();
     assert!(matches!(error, ClientError::Unreachable(_)), "{error}");
     assert!(error.to_string().contains("certificate"), "{error}");
 }
 
 #[tokio::test]
-async fn changes_are_followed_from_where_an_answer_ended_until_too_many_were_missed() {
+async fn watch_resumes_from_last_revision_until_resync() {
     let line = |revision: u64, resync: bool, names: &[&str]| {
         let changes = names.iter().map(|name| WatchChange {
             r#type: "Mesh".to_owned(),
@@ -323,8 +339,12 @@ async fn changes_are_followed_from_where_an_answer_ended_until_too_many_were_mis
         format!("{}\n", json!(line))
     };
     let first = line(8, false, &["a", "b"]) + &line(9, false, &[]);
-    let missed = line(12, true, &[]);
-    let node = Fake::http(&[StubReply::Say(200, first), StubReply::Say(200, missed)]).await;
+    let resync_line = line(12, true, &[]);
+    let node = StubServer::http(&[
+        StubReply::Respond(200, first),
+        StubReply::Respond(200, resync_line),
+    ])
+    .await;
     let mut seen = Vec::new();
     let client = client(&[node.url()]);
     let kinds = [mesh()];
@@ -334,9 +354,9 @@ async fn changes_are_followed_from_where_an_answer_ended_until_too_many_were_mis
     });
     watched.await.unwrap();
     assert_eq!(seen, [(8, "a".to_owned()), (8, "b".to_owned())]);
-    let asked: Vec<_> = node.seen().into_iter().map(|call| call.path).collect();
+    let paths: Vec<_> = node.requests().into_iter().map(|call| call.path).collect();
     assert_eq!(
-        asked,
+        paths,
         [
             "/torii/watch?after=7&kind=Mesh",
             "/torii/watch?after=9&kind=Mesh"

@@ -1,4 +1,4 @@
-//! The calls about tokens.
+//! REST calls for token management.
 
 use bytes::Bytes;
 use http::Method;
@@ -10,54 +10,56 @@ use super::api::decode;
 use super::{ClientError, HttpRequest, RestClient};
 
 impl RestClient {
-    /// The tokens that the control plane has made, without the tokens themselves.
+    /// Lists the metadata of issued tokens. The tokens themselves are not returned.
     ///
     /// # Errors
-    /// When they cannot be asked for.
+    /// Fails if the request fails.
     pub async fn tokens(&self) -> Result<TokenList, ClientError> {
         decode(
             &self
-                .call(&HttpRequest::new(Method::GET, "/torii/tokens"))
+                .request(&HttpRequest::new(Method::GET, "/torii/tokens"))
                 .await?,
         )
     }
 
-    /// Ends tokens before their time. Returns which.
+    /// Revokes tokens and returns the ones that were revoked.
     ///
     /// # Errors
-    /// When one is not known, or it is the caller's own.
-    pub async fn revoke(&self, asked: &RevokeRequest) -> Result<TokenList, ClientError> {
-        let call = HttpRequest {
-            body: Bytes::from(json!(asked).to_string()),
+    /// Fails if a token is unknown or is the caller's own.
+    pub async fn revoke(&self, params: &RevokeRequest) -> Result<TokenList, ClientError> {
+        let request = HttpRequest {
+            body: Bytes::from(json!(params).to_string()),
             idempotent: true,
             ..HttpRequest::new(Method::POST, "/torii/tokens/revoke")
         };
-        decode(&self.call(&call).await?)
+        decode(&self.request(&request).await?)
     }
 
     /// Adds a signing key.
     ///
     /// # Errors
-    /// When it is refused.
-    pub async fn rotate(&self, asked: &RotateRequest) -> Result<RotateResponse, ClientError> {
-        let call = HttpRequest {
-            body: Bytes::from(json!(asked).to_string()),
+    /// Fails if the request is rejected.
+    pub async fn rotate(&self, params: &RotateRequest) -> Result<RotateResponse, ClientError> {
+        let request = HttpRequest {
+            body: Bytes::from(json!(params).to_string()),
             ..HttpRequest::new(Method::POST, "/torii/tokens/keys")
         };
-        decode(&self.call(&call).await?)
+        decode(&self.request(&request).await?)
     }
 
-    /// A new token for whoever asks, with the rights that he has, good for so long (as in Go, e.g. `24h`).
+    /// Issues a new token with the caller's name and groups. `valid_for` is a Go duration such as
+    /// `24h`.
     ///
     /// # Errors
-    /// When he may make none.
-    pub async fn own_token_again(&self, valid_for: &str) -> Result<String, ClientError> {
-        let who: WhoAmI = decode(
+    /// Fails if the caller is not allowed to issue tokens.
+    pub async fn reissue_own_token(&self, valid_for: &str) -> Result<String, ClientError> {
+        let identity: WhoAmI = decode(
             &self
-                .call(&HttpRequest::new(Method::GET, "/who-am-i"))
+                .request(&HttpRequest::new(Method::GET, "/who-am-i"))
                 .await?,
         )?;
-        let claims = json!({"name": who.name, "groups": who.groups, "validFor": valid_for});
-        self.token("user", &claims).await
+        let claims =
+            json!({"name": identity.name, "groups": identity.groups, "validFor": valid_for});
+        self.issue_token("user", &claims).await
     }
 }

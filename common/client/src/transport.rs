@@ -1,4 +1,4 @@
-//! A request to one node.
+//! HTTP transport for requests to a single node.
 
 use std::error::Error;
 use std::io;
@@ -17,47 +17,47 @@ use hyper_util::rt::TokioExecutor;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::{ClientConfig, RootCertStore};
-use torii_auth::tls::meaning;
+use torii_auth::tls::explain_handshake_error;
 
 use crate::context::RedactedString;
 
 use super::ClientError;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Silence on a connection after which the other end's machine is asked whether it is there.
-const SILENCE: Duration = Duration::from_secs(10);
-/// Interval of these questions.
-const PROBE_INTERVAL: Duration = Duration::from_secs(5);
-/// Questions without an answer that end the connection.
-const PROBES: u32 = 3;
+/// Idle time before TCP keepalive probes start.
+const KEEPALIVE_IDLE: Duration = Duration::from_secs(10);
+/// Interval between keepalive probes.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
+/// Number of unacknowledged probes after which the connection is closed.
+const KEEPALIVE_RETRIES: u32 = 3;
 
-/// A call to make.
+/// A request to the REST API.
 #[derive(Clone, Debug)]
 pub struct HttpRequest {
-    /// Method.
+    /// HTTP method.
     pub method: Method,
-    /// Path and query, beginning with a slash.
+    /// Path and query, starting with a slash.
     pub path: String,
-    /// Body; empty for none.
+    /// Request body; may be empty.
     pub body: Bytes,
     /// Media type of the body.
     pub content_type: &'static str,
-    /// Whether doing it twice is the same as doing it once.
+    /// Whether the request can safely be sent more than once.
     pub idempotent: bool,
-    /// Timeout for the head of the answer.
+    /// Timeout for receiving the response headers.
     pub timeout: Duration,
-    /// Key under which a change is done once, however often it is sent.
-    pub once: Option<String>,
-    /// Entity tag that the resource must still have.
+    /// Key that lets the server apply a change only once across retries.
+    pub idempotency_key: Option<String>,
+    /// `ETag` that the resource must still have.
     pub if_match: Option<String>,
 }
 
 impl HttpRequest {
-    /// A call without a body, for which half a minute must do.
+    /// Creates a request with no body and a 30 s timeout.
     pub fn new(method: Method, path: impl Into<String>) -> Self {
-        let changes = matches!(method, Method::PUT | Method::DELETE);
+        let is_write = matches!(method, Method::PUT | Method::DELETE);
         Self {
-            once: changes.then(|| uuid::Uuid::new_v4().to_string()),
+            idempotency_key: is_write.then(|| uuid::Uuid::new_v4().to_string()),
             idempotent: method != Method::POST,
             method,
             path: path.into(),
@@ -69,87 +69,89 @@ impl HttpRequest {
     }
 }
 
-/// Why there is no answer.
+/// A failure to get a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TransportError {
-    /// Request that did not reach a control plane, so nothing was done.
+    /// The request did not reach a control plane, so it was not applied.
     NotSent(String),
-    /// The request may have arrived.
-    Cut(String),
+    /// The request may have reached the control plane.
+    Interrupted(String),
 }
 
 impl TransportError {
-    /// Text of the error.
+    /// Returns the error message.
     pub fn reason(&self) -> &str {
         match self {
-            Self::NotSent(reason) | Self::Cut(reason) => reason,
+            Self::NotSent(reason) | Self::Interrupted(reason) => reason,
         }
     }
 }
 
-/// HTTP/1.1 over TLS that trusts one CA. Kept-alive connections are reused.
+/// An HTTP/1.1 client that trusts only the given CAs and reuses connections.
 #[derive(Clone, Debug)]
 pub struct HttpTransport {
     client: legacy::Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
 }
 
 impl HttpTransport {
-    /// Trusts the certificates in `ca` (PEM); with none, only plain HTTP works.
+    /// Creates a transport that trusts the PEM certificates in `ca`. If `ca` is empty, only plain
+    /// HTTP works.
     pub fn new(ca: &str) -> Result<Self, ClientError> {
         let connector = HttpsConnectorBuilder::new()
-            .with_tls_config(tls(ca)?)
+            .with_tls_config(tls_config(ca)?)
             .https_or_http()
             .enable_http1()
-            .wrap_connector(tcp());
+            .wrap_connector(tcp_connector());
         Ok(Self {
             client: legacy::Client::builder(TokioExecutor::new()).build(connector),
         })
     }
 
-    /// Asks the node at `base`; returns when the head of the answer is there.
+    /// Sends a request to the node at `base` and returns once the response headers arrive.
     pub async fn send(
         &self,
         base: &Uri,
         call: &HttpRequest,
         token: Option<&RedactedString>,
     ) -> Result<Response<Incoming>, TransportError> {
-        let request = request(base, call, token)?;
-        let answer = tokio::time::timeout(call.timeout, self.client.request(request)).await;
-        match answer {
+        let request = build_request(base, call, token)?;
+        let result = tokio::time::timeout(call.timeout, self.client.request(request)).await;
+        match result {
             Ok(Ok(response)) => Ok(response),
-            Ok(Err(error)) if error.is_connect() || meaning(&error).is_some() => {
-                Err(TransportError::NotSent(innermost(&error)))
+            Ok(Err(error)) if error.is_connect() || explain_handshake_error(&error).is_some() => {
+                Err(TransportError::NotSent(root_cause(&error)))
             }
-            Ok(Err(error)) if is_no_http(&error) => Err(TransportError::NotSent(
-                "it does not speak HTTP here: is it https://, and REST's port, 5682?".to_owned(),
+            Ok(Err(error)) if is_not_http(&error) => Err(TransportError::NotSent(
+                "the response is not HTTP; check that the URL uses https:// and the REST port (5682)".to_owned(),
             )),
-            Ok(Err(error)) => Err(TransportError::Cut(innermost(&error))),
-            Err(_) => Err(TransportError::Cut(format!(
-                "no answer within {} s",
+            Ok(Err(error)) => Err(TransportError::Interrupted(root_cause(&error))),
+            Err(_) => Err(TransportError::Interrupted(format!(
+                "no response within {} s",
                 call.timeout.as_secs()
             ))),
         }
     }
 }
 
-/// Connections for TLS to go over: nobody is waited for who does not answer at once.
-pub fn tcp() -> HttpConnector {
+/// Returns a TCP connector with a short connect timeout and keepalive.
+pub fn tcp_connector() -> HttpConnector {
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
     tcp.set_nodelay(true);
     tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
-    // A node that loses its power says nothing of it, and an answer may take as long as it likes once it has begun.
-    tcp.set_keepalive(Some(SILENCE));
-    tcp.set_keepalive_interval(Some(PROBE_INTERVAL));
-    tcp.set_keepalive_retries(Some(PROBES));
+    // Response bodies have no timeout, so only keepalive detects a node that loses power
+    // mid-response.
+    tcp.set_keepalive(Some(KEEPALIVE_IDLE));
+    tcp.set_keepalive_interval(Some(KEEPALIVE_INTERVAL));
+    tcp.set_keepalive_retries(Some(KEEPALIVE_RETRIES));
     tcp
 }
 
-/// TLS that trusts the certificates in `ca` (PEM) alone.
+/// Returns a TLS configuration that trusts only the PEM certificates in `ca`.
 ///
 /// # Errors
-/// When they cannot be read.
-pub fn tls(ca: &str) -> Result<ClientConfig, ClientError> {
+/// Fails if the certificates cannot be parsed.
+pub fn tls_config(ca: &str) -> Result<ClientConfig, ClientError> {
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(ca.as_bytes()) {
         let certificate = certificate.map_err(|error| ClientError::Ca(error.to_string()))?;
@@ -158,7 +160,7 @@ pub fn tls(ca: &str) -> Result<ClientConfig, ClientError> {
             .map_err(|error| ClientError::Ca(error.to_string()))?;
     }
     if roots.is_empty() && !ca.trim().is_empty() {
-        return Err(ClientError::Ca("it has no certificate in it".to_owned()));
+        return Err(ClientError::Ca("no certificate found".to_owned()));
     }
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ClientConfig::builder_with_provider(provider)
@@ -169,18 +171,18 @@ pub fn tls(ca: &str) -> Result<ClientConfig, ClientError> {
     Ok(config)
 }
 
-fn request(
+fn build_request(
     base: &Uri,
     call: &HttpRequest,
     token: Option<&RedactedString>,
 ) -> Result<Request<Full<Bytes>>, TransportError> {
-    let unsendable = |error: &dyn std::fmt::Display| TransportError::NotSent(error.to_string());
+    let not_sent = |error: &dyn std::fmt::Display| TransportError::NotSent(error.to_string());
     let uri = Uri::builder()
         .scheme(base.scheme_str().unwrap_or("https"))
         .authority(base.authority().map_or("", |authority| authority.as_str()))
         .path_and_query(call.path.as_str())
         .build()
-        .map_err(|error| unsendable(&error))?;
+        .map_err(|error| not_sent(&error))?;
     let mut request = Request::builder()
         .method(call.method.clone())
         .uri(uri)
@@ -189,7 +191,7 @@ fn request(
     if !call.body.is_empty() {
         request = request.header(CONTENT_TYPE, call.content_type);
     }
-    if let Some(key) = &call.once {
+    if let Some(key) = &call.idempotency_key {
         request = request.header("idempotency-key", key);
     }
     if let Some(tag) = &call.if_match {
@@ -198,18 +200,18 @@ fn request(
     if let Some(token) = token {
         let mut value =
             HeaderValue::try_from(format!("Bearer {}", token.expose())).map_err(|_| {
-                TransportError::NotSent("the token has characters that no token has".to_owned())
+                TransportError::NotSent("the token contains invalid characters".to_owned())
             })?;
         value.set_sensitive(true);
         request = request.header(AUTHORIZATION, value);
     }
     request
         .body(Full::new(call.body.clone()))
-        .map_err(|error| unsendable(&error))
+        .map_err(|error| not_sent(&error))
 }
 
-/// Whether what came back is no answer at all, e.g. a TLS alert.
-fn is_no_http(error: &(dyn Error + 'static)) -> bool {
+/// Returns whether the peer sent something other than HTTP, such as a TLS alert.
+fn is_not_http(error: &(dyn Error + 'static)) -> bool {
     let mut causes = std::iter::successors(Some(error), |error| (*error).source());
     causes.any(|cause| {
         cause
@@ -218,18 +220,19 @@ fn is_no_http(error: &(dyn Error + 'static)) -> bool {
     })
 }
 
-/// The cause that says something: what it means, or the last of the chain.
-pub fn innermost(error: &(dyn Error + 'static)) -> String {
-    if let Some(meaning) = meaning(error) {
-        return meaning.to_owned();
+/// Returns the most useful description of `error`: an explanation of a known error, or else its
+/// root cause.
+pub fn root_cause(error: &(dyn Error + 'static)) -> String {
+    if let Some(explanation) = explain_handshake_error(error) {
+        return explanation.to_owned();
     }
     let mut cause = error;
     while let Some(next) = cause.source() {
         cause = next;
     }
     match cause.downcast_ref::<io::Error>().map(io::Error::kind) {
-        // The system's own words are of a deadline that nobody knows.
-        Some(io::ErrorKind::TimedOut) => "it does not answer".to_owned(),
+        // The default message ("deadline has elapsed") does not say what timed out.
+        Some(io::ErrorKind::TimedOut) => "connection timed out".to_owned(),
         _ => cause.to_string(),
     }
 }
@@ -239,11 +242,11 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn silence_is_told_in_words_that_help() {
+    async fn timeout_has_clear_message() {
         let elapsed = tokio::time::timeout(Duration::ZERO, std::future::pending::<()>()).await;
         let connecting = io::Error::new(io::ErrorKind::TimedOut, elapsed.unwrap_err());
-        assert_eq!(innermost(&connecting), "it does not answer");
+        assert_eq!(root_cause(&connecting), "connection timed out");
         let refused = io::Error::from(io::ErrorKind::ConnectionRefused);
-        assert_eq!(innermost(&refused), refused.to_string());
+        assert_eq!(root_cause(&refused), refused.to_string());
     }
 }

@@ -1,4 +1,4 @@
-//! Authorities that the CLI trusts as the global's: learnt from its answers, kept in the context file.
+//! Keeps the trust bundle in the context file up to date during a CA rotation.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,83 +12,94 @@ use super::api::decode;
 use super::members::post;
 use super::{ClientError, HttpRequest, RestClient};
 
-/// Header with the digest of the global's authorities, in answers once there is more than the first one.
-const HEADER: &str = "torii-authorities";
+/// Response header with the digest of the global control plane's trust bundle. Absent until the
+/// first CA rotation.
+const DIGEST_HEADER: &str = "torii-trust-bundle";
 
-/// Keeps a context up to what its control plane says.
+/// Updates a context's trust bundle when the control plane reports a new one.
 #[derive(Clone, Debug)]
 pub(super) struct TrustBundleUpdater {
     origin: ContextOrigin,
-    /// Digest of what is known, or being learnt.
-    known: Arc<Mutex<String>>,
+    /// Digest of the bundle that is stored or being fetched.
+    current_digest: Arc<Mutex<String>>,
 }
 
 impl TrustBundleUpdater {
     pub(super) fn new(origin: ContextOrigin) -> Self {
-        let known = Arc::new(Mutex::new(origin.known.clone()));
-        Self { origin, known }
+        let current_digest = Arc::new(Mutex::new(origin.bundle_digest.clone()));
+        Self {
+            origin,
+            current_digest,
+        }
     }
 
-    /// Learns when an answer says that there is something new. What does not work now is tried with the next command.
-    pub(super) async fn look_at(&self, client: &RestClient, headers: &HeaderMap) {
-        let said = headers.get(HEADER).and_then(|digest| digest.to_str().ok());
-        if let Some(digest) = said
-            && self.is_news(digest)
-            && let Err(error) = self.learn(client).await
+    /// Fetches the trust bundle if the response headers report a new digest. After a failure, the
+    /// next command tries again.
+    pub(super) async fn on_response(&self, client: &RestClient, headers: &HeaderMap) {
+        let reported = headers
+            .get(DIGEST_HEADER)
+            .and_then(|digest| digest.to_str().ok());
+        if let Some(digest) = reported
+            && self.record_digest(digest)
+            && let Err(error) = self.update(client).await
         {
-            tracing::debug!(%error, "the context does not know the control plane's new authority yet");
+            tracing::debug!(%error, "failed to update the trust bundle of the context");
         }
     }
 
-    fn is_news(&self, digest: &str) -> bool {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        let news = *known != digest;
-        if news {
-            digest.clone_into(&mut known);
+    fn record_digest(&self, digest: &str) -> bool {
+        let mut current_digest = self
+            .current_digest
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let changed = *current_digest != digest;
+        if changed {
+            digest.clone_into(&mut current_digest);
         }
-        news
+        changed
     }
 
-    /// Boxed: learning calls, and each call looks whether there is something to learn.
-    fn learn<'a>(
+    /// Fetches, stores and acknowledges the bundle. Boxed because it is recursive: every request
+    /// checks for a new bundle.
+    fn update<'a>(
         &'a self,
         client: &'a RestClient,
     ) -> Pin<Box<dyn Future<Output = Result<(), ClientError>> + Send + 'a>> {
         Box::pin(async move {
-            let authorities = client.authorities().await?.authorities;
+            let bundle = client.ca_status().await?.trust_bundle;
             let ContextOrigin { file, context, .. } = &self.origin;
-            ContextFile::learn(file, context, &authorities)
+            ContextFile::set_trust_bundle(file, context, &bundle)
                 .map_err(|error| ClientError::Request(error.to_string()))?;
-            let learnt = TrustBundleAck {
-                digest: authorities.digest(),
+            let ack = TrustBundleAck {
+                digest: bundle.digest(),
             };
-            let call = post("/torii/authorities/learnt", &learnt)?;
-            client.call(&call).await.map(drop)
+            let request = post("/torii/ca/ack", &ack)?;
+            client.request(&request).await.map(drop)
         })
     }
 }
 
 impl RestClient {
-    /// Authorities of the global, and whether they are being changed.
+    /// Returns the global control plane's CAs and the state of any rotation.
     ///
     /// # Errors
-    /// When no node can be asked.
-    pub async fn authorities(&self) -> Result<CaStatus, ClientError> {
+    /// Fails if no node is reachable.
+    pub async fn ca_status(&self) -> Result<CaStatus, ClientError> {
         decode(
             &self
-                .call(&HttpRequest::new(Method::GET, "/torii/authorities"))
+                .request(&HttpRequest::new(Method::GET, "/torii/ca"))
                 .await?,
         )
     }
 
-    /// Makes the next step towards another authority, if everybody is ready for it.
+    /// Advances the CA rotation to its next phase if all participants are ready.
     ///
     /// # Errors
-    /// When it is refused.
-    pub async fn advance_authorities(
+    /// Fails if the request is rejected.
+    pub async fn advance_ca_rotation(
         &self,
-        advance: CaRotationRequest,
+        rotation: CaRotationRequest,
     ) -> Result<CaStatus, ClientError> {
-        decode(&self.call(&post("/torii/authorities", &advance)?).await?)
+        decode(&self.request(&post("/torii/ca", &rotation)?).await?)
     }
 }

@@ -1,4 +1,4 @@
-//! Changes as they come (`GET /torii/watch`).
+//! Watches resource changes (`GET /torii/watch`).
 
 use http::Method;
 use http_body_util::BodyExt as _;
@@ -9,16 +9,19 @@ use super::ndjson::NdjsonReader;
 use super::{ClientError, HttpRequest, RestClient};
 
 impl RestClient {
-    /// Follows the changes of these kinds after a revision, until `seen` fails or too much has happened to tell all of
-    /// it: then returns, and everything has to be read again.
+    /// Calls `on_change` for each change to `kinds` after revision `after`.
+    ///
+    /// Returns `Ok` when the watch has fallen too far behind. The caller must then list everything
+    /// again.
     ///
     /// # Errors
-    /// When the control plane refuses or cannot be reached any more, and what `seen` says.
+    /// Fails if the control plane rejects the watch or becomes unreachable, or if `on_change`
+    /// fails.
     pub async fn watch<E: From<ClientError>>(
         &self,
         kinds: &[&Descriptor],
         after: u64,
-        mut seen: impl FnMut(u64, WatchChange) -> Result<(), E>,
+        mut on_change: impl FnMut(u64, WatchChange) -> Result<(), E>,
     ) -> Result<(), E> {
         let kinds: String = kinds
             .iter()
@@ -26,18 +29,19 @@ impl RestClient {
             .collect();
         let mut after = after;
         loop {
-            let call = HttpRequest::new(Method::GET, format!("/torii/watch?after={after}{kinds}"));
-            let (address, response) = self.open(&call).await?;
+            let request =
+                HttpRequest::new(Method::GET, format!("/torii/watch?after={after}{kinds}"));
+            let (address, response) = self.open(&request).await?;
             let mut body = response.into_body();
             let mut lines = NdjsonReader::default();
-            // A node that stops ends the stream: the next one goes on from there.
+            // The stream ends when a node stops. The next request resumes from `after`.
             while let Some(Ok(frame)) = body.frame().await {
                 let Some(data) = frame.data_ref() else {
                     continue;
                 };
                 for line in lines.push(data) {
                     let line: WatchEvent = serde_json::from_slice(&line).map_err(|error| {
-                        E::from(ClientError::Strange {
+                        E::from(ClientError::InvalidResponse {
                             address: address.clone(),
                             reason: error.to_string(),
                         })
@@ -47,28 +51,28 @@ impl RestClient {
                     }
                     after = line.revision.0;
                     for change in line.changes {
-                        seen(after, change)?;
+                        on_change(after, change)?;
                     }
                 }
             }
-            tokio::time::sleep(super::rest::PAUSE).await;
+            tokio::time::sleep(super::rest::RETRY_DELAY).await;
         }
     }
 
-    /// The newest revision that the control plane has.
+    /// Returns the control plane's latest revision.
     ///
     /// # Errors
-    /// When it cannot be asked.
+    /// Fails if the request fails.
     pub async fn revision(&self) -> Result<u64, ClientError> {
-        let answer = self
-            .call(&HttpRequest::new(Method::GET, "/meshes?size=1"))
+        let response = self
+            .request(&HttpRequest::new(Method::GET, "/meshes?size=1"))
             .await?;
-        let header = answer.headers.get("x-torii-revision");
+        let header = response.headers.get("x-torii-revision");
         header
             .and_then(|value| value.to_str().ok()?.parse().ok())
-            .ok_or_else(|| ClientError::Strange {
-                address: answer.address.clone(),
-                reason: "it does not say its revision".to_owned(),
+            .ok_or_else(|| ClientError::InvalidResponse {
+                address: response.address.clone(),
+                reason: "the response has no revision header".to_owned(),
             })
     }
 }

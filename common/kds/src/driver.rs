@@ -1,8 +1,9 @@
-//! Drives a machine over a stream: the only file of this crate that waits.
+//! Runs a KDS state machine over a gRPC stream. This is the only async module in the crate.
 //!
-//! Decides nothing: events go into the machine, actions come out. The writer is whoever drains the bounded channel
-//! (tonic's stream), so reading never waits for writing (kds §10.1 "stuck sync"). Streams are closed by the shell,
-//! with [`CloseReason::status`]; never with OK (kds §6.2).
+//! The driver feeds events to the state machine and performs the resulting actions. Outgoing
+//! messages go to a bounded channel that tonic drains, so reading never blocks on writing
+//! (kds §10.1 "stuck sync"). The caller closes streams with [`CloseReason::status`], never with OK
+//! (kds §6.2).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::error::Error as _;
@@ -25,68 +26,71 @@ use crate::sender::{self, Sender, SenderError};
 #[cfg(test)]
 mod tests;
 
-/// Messages that may wait for the writer; more than the machines ever have outstanding (one a type).
-pub const QUEUE: usize = 1024;
-/// Time limit for the peer to acknowledge a response (kds §10.2 P4).
-pub const ACK_LIMIT: Duration = Duration::from_secs(60);
-/// Longest time that other types wait for Mesh (kds §10.2 P6).
-pub const MESH_WAIT: Duration = Duration::from_secs(10);
+/// Capacity of the outgoing queue. It exceeds what the state machines have in flight, which is one
+/// message per type.
+pub const QUEUE_CAPACITY: usize = 1024;
+/// How long the peer has to acknowledge a response (kds §10.2 P4).
+pub const ACK_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long other types wait for Mesh to be synced first (kds §10.2 P6).
+pub const MESH_SYNC_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why a stream ended.
 #[derive(Debug, thiserror::Error)]
 pub enum CloseReason {
     /// The peer closed the stream.
-    #[error("the peer closed the stream")]
+    #[error("stream closed by peer")]
     Closed,
     /// The peer or the connection failed.
-    #[error("{}", failure(.0))]
+    #[error("{}", describe_failure(.0))]
     Failed(Status),
-    /// The sending machine cannot go on.
+    /// The sender state machine failed.
     #[error(transparent)]
     Sender(#[from] SenderError),
-    /// The receiving machine cannot go on.
+    /// The receiver state machine failed.
     #[error(transparent)]
     Receiver(#[from] ReceiverError),
-    /// The peer does not acknowledge.
-    #[error("the peer has not acknowledged response {nonce} of {type_name} within {} s", ACK_LIMIT.as_secs())]
-    Overdue {
-        /// The type.
+    /// The peer did not acknowledge a response in time.
+    #[error("timed out after {}s waiting for the peer to acknowledge {type_name} response {nonce}", ACK_TIMEOUT.as_secs())]
+    AckTimeout {
+        /// The resource type.
         type_name: String,
         /// Nonce of the response.
         nonce: String,
     },
-    /// The peer does not read.
-    #[error("the peer does not read: {QUEUE} messages wait for it")]
-    Full,
-    /// Stop of this side.
-    #[error("this control plane ends the stream")]
+    /// The outgoing queue is full.
+    #[error("peer is not reading from the stream: {QUEUE_CAPACITY} messages are queued")]
+    QueueFull,
+    /// This side closed the stream.
+    #[error("stream closed by this control plane")]
     Stopped,
 }
 
 impl CloseReason {
-    /// The status to end a served stream with.
+    /// Returns the gRPC status to close a server stream with.
     pub fn status(&self) -> Status {
         Status::unavailable(self.to_string())
     }
 }
 
-/// Explains a failure to people. A status that no peer has sent has an error in it, and words of that library's inside.
-fn failure(status: &Status) -> String {
+/// Formats a stream failure for operators. A status with a source error was created locally by the
+/// transport, and its message contains library internals.
+fn describe_failure(status: &Status) -> String {
     if status.source().is_some() {
-        return "the connection was lost".to_owned();
+        return "connection lost".to_owned();
     }
-    let words = match status.message() {
+    let message = match status.message() {
         "" => status.code().description(),
-        words => words,
+        message => message,
     };
-    format!("the stream failed: {words}")
+    format!("stream failed: {message}")
 }
 
-/// The first request of a stream, looked at: who the peer is, and the stream with that request still in it.
+/// Waits for the first request of a stream. Returns the peer that it describes, and the stream with
+/// that request put back.
 ///
 /// # Errors
-/// When the peer closes the stream before, or the stream fails.
-pub async fn introduce<S>(
+/// Fails if the stream closes or fails before the first request.
+pub async fn peek_peer<S>(
     mut requests: S,
 ) -> Result<
     (
@@ -103,28 +107,33 @@ where
         .await
         .ok_or(CloseReason::Closed)?
         .map_err(CloseReason::Failed)?;
-    let peer = first.node.as_ref().map(KdsPeer::of).unwrap_or_default();
+    let peer = first
+        .node
+        .as_ref()
+        .map(KdsPeer::from_node)
+        .unwrap_or_default();
     Ok((peer, stream::iter([Ok(first)]).chain(requests)))
 }
 
-/// The responses of a sending machine as messages, each made when it is written.
+/// Converts queued sender responses to messages. Each message is encoded only when it is written.
 pub fn responses(
     queue: mpsc::Receiver<sender::SenderResponse>,
     identifier: String,
 ) -> impl Stream<Item = DeltaDiscoveryResponse> {
-    ReceiverStream::new(queue).map(move |response| kuma::response(&response, &identifier))
+    ReceiverStream::new(queue).map(move |response| kuma::encode_response(&response, &identifier))
 }
 
-/// The requests of a receiving machine as messages.
+/// Converts queued receiver requests to messages.
 pub fn requests(
     queue: mpsc::Receiver<receiver::ReceiverRequest>,
     node: NodeInfo,
 ) -> impl Stream<Item = DeltaDiscoveryRequest> {
-    ReceiverStream::new(queue).map(move |request| kuma::request(request, &node))
+    ReceiverStream::new(queue).map(move |request| kuma::encode_request(request, &node))
 }
 
-/// A served stream: ends with the status that the shell sends, with `UNAVAILABLE` when it forgets.
-pub fn served<T>(
+/// Builds a server stream that ends with the status sent on `end`, or with `UNAVAILABLE` if the
+/// channel is dropped.
+pub fn with_close_status<T>(
     items: impl Stream<Item = T>,
     end: oneshot::Receiver<Status>,
 ) -> impl Stream<Item = Result<T, Status>> {
@@ -132,21 +141,22 @@ pub fn served<T>(
     items.map(Ok).chain(stream::once(end))
 }
 
-/// Runs a sending machine until the stream ends.
+/// Runs a sender until the stream ends.
 ///
-/// `feed` brings [`sender::SenderEvent::Loaded`], [`sender::SenderEvent::Changed`] and [`sender::SenderEvent::Retry`]; closing it stops
-/// the pump. `notice` gets every action that is not a message.
-pub async fn send<S>(
+/// `updates` delivers [`sender::SenderEvent::Loaded`], [`sender::SenderEvent::Changed`] and
+/// [`sender::SenderEvent::Retry`]. Closing it stops the driver. `notify` receives every action
+/// other than sending a message.
+pub async fn run_sender<S>(
     mut sender: Sender,
     mut requests: S,
     queue: mpsc::Sender<sender::SenderResponse>,
-    mut feed: mpsc::Receiver<sender::SenderEvent>,
-    mut notice: impl FnMut(sender::SenderAction),
+    mut updates: mpsc::Receiver<sender::SenderEvent>,
+    mut notify: impl FnMut(sender::SenderAction),
 ) -> CloseReason
 where
     S: Stream<Item = Result<DeltaDiscoveryRequest, Status>> + Unpin,
 {
-    let mut watch = Watch::default();
+    let mut timers = Timers::default();
     loop {
         let event = tokio::select! {
             request = requests.next() => match request {
@@ -154,13 +164,13 @@ where
                 Some(Err(status)) => return CloseReason::Failed(status),
                 None => return CloseReason::Closed,
             },
-            event = feed.recv() => match event {
+            event = updates.recv() => match event {
                 Some(event) => event,
                 None => return CloseReason::Stopped,
             },
-            () = sleep_until(watch.deadline()) => match watch.overdue() {
+            () = sleep_until(timers.deadline()) => match timers.check_ack_timeout() {
                 Some(end) => return end,
-                None => sender::SenderEvent::Release,
+                None => sender::SenderEvent::MeshWaitTimeout,
             },
         };
         let actions = match sender.handle(event) {
@@ -171,67 +181,69 @@ where
             match action {
                 sender::SenderAction::Send(response) => {
                     if let Err(error) = queue.try_send(response) {
-                        return unsent(&error);
+                        return queue_error(&error);
                     }
                 }
-                other => notice(other),
+                other => notify(other),
             }
         }
-        watch.look(&sender);
+        timers.update(&sender);
     }
 }
 
-/// Runs a receiving machine until the stream ends.
+/// Runs a receiver until the stream ends.
 ///
-/// `control` brings [`receiver::ReceiverEvent::Accepted`] and [`receiver::ReceiverEvent::Retry`]; closing it stops the pump. `store`
-/// makes a transaction durable; an error ends the stream. `notice` hears what is held back.
-pub async fn receive<S, F>(
+/// `control` delivers [`receiver::ReceiverEvent::Accepted`] and [`receiver::ReceiverEvent::Retry`].
+/// Closing it stops the driver. `store` makes a transaction durable, and an error from it ends the
+/// stream. `notify` is called when the initial sync needs operator approval.
+pub async fn run_receiver<S, F>(
     mut receiver: Receiver,
     mut responses: S,
     queue: mpsc::Sender<receiver::ReceiverRequest>,
     mut control: mpsc::Receiver<receiver::ReceiverEvent>,
     mut store: impl FnMut(Transaction) -> F,
-    mut notice: impl FnMut(PendingApproval),
+    mut notify: impl FnMut(PendingApproval),
 ) -> CloseReason
 where
     S: Stream<Item = Result<DeltaDiscoveryResponse, Status>> + Unpin,
     F: Future<Output = Result<(), String>>,
 {
-    let mut storing: Option<Pin<Box<F>>> = None;
+    let mut pending_commit: Option<Pin<Box<F>>> = None;
     let mut events = VecDeque::from([receiver::ReceiverEvent::Start]);
-    let mut quiet = true;
+    let mut idle = true;
     loop {
         while let Some(event) = events.pop_front() {
             for action in receiver.handle(event) {
                 match action {
                     receiver::ReceiverAction::Send(request) => {
                         if let Err(error) = queue.try_send(request) {
-                            return unsent(&error);
+                            return queue_error(&error);
                         }
                     }
                     receiver::ReceiverAction::Commit(transaction) => {
-                        storing = Some(Box::pin(store(transaction)))
+                        pending_commit = Some(Box::pin(store(transaction)))
                     }
-                    receiver::ReceiverAction::Held(hold) => notice(hold),
-                    receiver::ReceiverAction::End(ending) => return ending.into(),
+                    receiver::ReceiverAction::NeedsApproval(approval) => notify(approval),
+                    receiver::ReceiverAction::Close(error) => return error.into(),
                 }
             }
         }
-        // "Nothing more is buffered" closes the transaction of a foreign peer.
-        let arrived = responses.next().now_or_never();
-        if arrived.is_none() && !quiet {
-            quiet = true;
+        // A foreign peer sends no checkpoints, so its transaction ends when no more responses are
+        // buffered.
+        let next = responses.next().now_or_never();
+        if next.is_none() && !idle {
+            idle = true;
             events.push_back(receiver::ReceiverEvent::Idle);
             continue;
         }
-        let arrived = match arrived {
-            Some(arrived) => arrived,
+        let next = match next {
+            Some(next) => next,
             None => tokio::select! {
-                arrived = responses.next() => arrived,
-                stored = stored(&mut storing) => {
-                    storing = None;
-                    quiet = false;
-                    events.push_back(stored.map_or_else(receiver::ReceiverEvent::Failed, |()| receiver::ReceiverEvent::Committed));
+                next = responses.next() => next,
+                result = wait_for_commit(&mut pending_commit) => {
+                    pending_commit = None;
+                    idle = false;
+                    events.push_back(result.map_or_else(receiver::ReceiverEvent::Failed, |()| receiver::ReceiverEvent::Committed));
                     continue;
                 },
                 event = control.recv() => match event {
@@ -243,10 +255,12 @@ where
                 },
             },
         };
-        match arrived {
+        match next {
             Some(Ok(response)) => {
-                quiet = false;
-                events.push_back(receiver::ReceiverEvent::Response(kuma::incoming(response)));
+                idle = false;
+                events.push_back(receiver::ReceiverEvent::Response(kuma::decode_response(
+                    response,
+                )));
             }
             Some(Err(status)) => return CloseReason::Failed(status),
             None => return CloseReason::Closed,
@@ -254,64 +268,69 @@ where
     }
 }
 
-/// The end of the transaction that is being stored; never, when there is none.
-async fn stored<F>(storing: &mut Option<Pin<Box<F>>>) -> Result<(), String>
+/// Waits for the in-flight commit. Never completes if there is none.
+async fn wait_for_commit<F>(pending_commit: &mut Option<Pin<Box<F>>>) -> Result<(), String>
 where
     F: Future<Output = Result<(), String>>,
 {
-    match storing {
-        Some(storing) => storing.await,
+    match pending_commit {
+        Some(pending_commit) => pending_commit.await,
         None => std::future::pending().await,
     }
 }
 
-fn unsent<T>(error: &mpsc::error::TrySendError<T>) -> CloseReason {
+fn queue_error<T>(error: &mpsc::error::TrySendError<T>) -> CloseReason {
     match error {
-        mpsc::error::TrySendError::Full(_) => CloseReason::Full,
+        mpsc::error::TrySendError::Full(_) => CloseReason::QueueFull,
         mpsc::error::TrySendError::Closed(_) => CloseReason::Closed,
     }
 }
 
-/// Since when the sending machine waits, for whom.
+/// Tracks how long the sender has been waiting for each ACK and for the Mesh sync.
 #[derive(Debug, Default)]
-struct Watch {
+struct Timers {
     unacknowledged: BTreeMap<String, (String, Instant)>,
-    holding: Option<Instant>,
+    waiting_for_mesh_since: Option<Instant>,
 }
 
-impl Watch {
-    fn look(&mut self, sender: &Sender) {
+impl Timers {
+    fn update(&mut self, sender: &Sender) {
         let now = Instant::now();
         let mut before = std::mem::take(&mut self.unacknowledged);
         for (type_name, nonce) in sender.unacknowledged() {
             let since = match before.remove(type_name) {
-                Some((known, since)) if known == nonce => since,
+                Some((previous_nonce, since)) if previous_nonce == nonce => since,
                 _ => now,
             };
             self.unacknowledged
                 .insert(type_name.to_owned(), (nonce.to_owned(), since));
         }
-        self.holding = sender.holding().then(|| self.holding.unwrap_or(now));
+        self.waiting_for_mesh_since = sender
+            .is_waiting_for_mesh()
+            .then(|| self.waiting_for_mesh_since.unwrap_or(now));
     }
 
     fn deadline(&self) -> Instant {
         let acks = self
             .unacknowledged
             .values()
-            .map(|(_, since)| *since + ACK_LIMIT);
-        let mesh = self.holding.iter().map(|since| *since + MESH_WAIT);
-        // Far enough to be never; nothing happens when it passes.
+            .map(|(_, since)| *since + ACK_TIMEOUT);
+        let mesh = self
+            .waiting_for_mesh_since
+            .iter()
+            .map(|since| *since + MESH_SYNC_TIMEOUT);
+        // No timer is pending. Nothing happens if this deadline passes.
         acks.chain(mesh)
             .min()
-            .unwrap_or_else(|| Instant::now() + ACK_LIMIT * 60)
+            .unwrap_or_else(|| Instant::now() + ACK_TIMEOUT * 60)
     }
 
-    fn overdue(&self) -> Option<CloseReason> {
+    fn check_ack_timeout(&self) -> Option<CloseReason> {
         let now = Instant::now();
         self.unacknowledged
             .iter()
-            .find(|(_, (_, since))| *since + ACK_LIMIT <= now)
-            .map(|(type_name, (nonce, _))| CloseReason::Overdue {
+            .find(|(_, (_, since))| *since + ACK_TIMEOUT <= now)
+            .map(|(type_name, (nonce, _))| CloseReason::AckTimeout {
                 type_name: type_name.clone(),
                 nonce: nonce.clone(),
             })

@@ -1,8 +1,14 @@
-//! Whether a zone follows what a global says: a global that lost its data must not take the zone's with it. PURE.
+//! Fences off a different or rolled-back global control plane, so that data loss there does not
+//! wipe the zone.
 //!
-//! A Torii global names its cluster and revision; a zone remembers the newest that it stored and refuses others and
-//! older ones. A foreign global names nothing: a first set that would remove too much, comes from another store, or opens a
-//! mesh is held as a whole until an operator accepts it (choices §3; kds §6.3, §10.2 P1, P2).
+//! A Torii global control plane sends a checkpoint with its cluster ID and revision. The zone
+//! persists the newest checkpoint that it has stored, and rejects other clusters and older
+//! checkpoints.
+//!
+//! Other global control planes, such as Kuma's, send no checkpoint, so the zone inspects the
+//! initial sync instead. If it would remove too many resources, comes from a different store, or
+//! weakens a mesh's security, the whole sync waits for operator approval (choices §3;
+//! kds §6.3, §10.2 P1, P2).
 
 use serde::{Deserialize, Serialize};
 
@@ -14,53 +20,60 @@ use crate::version::Checkpoint;
 mod initial_sync;
 
 pub use initial_sync::{ApprovalReason, LocalBaseline};
-pub(crate) use initial_sync::{InitialSync, awaited};
+pub(crate) use initial_sync::{InitialSync, required_types};
 
-/// From how many held resources on "more than half" counts: below, only a removal of all is held.
-const HALF_COUNTS_FROM: usize = 3;
+/// Removing more than half of a type's resources needs approval only if the zone has at least this
+/// many. Removing all of them always does.
+const MIN_COUNT_FOR_MAJORITY_CHECK: usize = 3;
 
-/// Memory that a zone keeps of its global; stored in the same transaction as what the global sent.
+/// What a zone persists about its global control plane. Stored in the same transaction as the
+/// synced resources.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FenceState {
-    /// The newest mark of which everything is stored; none before the first Torii global.
-    pub mark: Option<Checkpoint>,
-    /// An operator lets the next global through, whatever it says (`torii zone accept-global`).
+    /// The newest fully stored checkpoint, or `None` if the zone has not synced from a Torii global
+    /// control plane.
+    #[serde(rename = "mark")]
+    pub checkpoint: Option<Checkpoint>,
+    /// Whether an operator approved the next global control plane unconditionally
+    /// (`torii zone accept-global`).
     #[serde(default)]
     pub accepted_once: bool,
 }
 
 impl FenceState {
-    /// The mark to tell a global, so that it does not answer from an older state; none when any state is accepted.
-    pub fn announced(&self) -> Option<&Checkpoint> {
-        self.mark.as_ref().filter(|_| !self.accepted_once)
+    /// Returns the checkpoint to send to the global control plane, so that it does not respond from
+    /// an older state. Returns `None` if any state is acceptable.
+    pub fn announced_checkpoint(&self) -> Option<&Checkpoint> {
+        self.checkpoint.as_ref().filter(|_| !self.accepted_once)
     }
 
-    /// The memory as it is stored.
+    /// Encodes the state for storage.
     pub fn to_bytes(&self) -> Vec<u8> {
-        let mark = self
-            .mark
+        let checkpoint = self
+            .checkpoint
             .as_ref()
             .map(Checkpoint::to_string)
             .unwrap_or_default();
-        format!("v1\n{mark}\n{}", self.accepted_once).into_bytes()
+        format!("v1\n{checkpoint}\n{}", self.accepted_once).into_bytes()
     }
 
-    /// Reads [`FenceState::to_bytes`].
+    /// Decodes the output of [`FenceState::to_bytes`].
     ///
     /// # Errors
-    /// When the bytes are something else. Do not fall back to an empty memory: it would follow any global.
+    /// Fails if the bytes are malformed. Do not fall back to the default state, which accepts any
+    /// global control plane.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, InvalidFenceState> {
         let parse = || {
             let mut lines = std::str::from_utf8(bytes).ok()?.split('\n');
-            let (version, mark, accepted) = (lines.next()?, lines.next()?, lines.next()?);
+            let (version, checkpoint, accepted) = (lines.next()?, lines.next()?, lines.next()?);
             if version != "v1" || lines.next().is_some() {
                 return None;
             }
             Some(Self {
-                mark: if mark.is_empty() {
+                checkpoint: if checkpoint.is_empty() {
                     None
                 } else {
-                    Some(mark.parse().ok()?)
+                    Some(checkpoint.parse().ok()?)
                 },
                 accepted_once: accepted.parse().ok()?,
             })
@@ -69,184 +82,196 @@ impl FenceState {
     }
 }
 
-/// Stored bytes that are not a guard's memory.
+/// The stored fence state cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the stored memory of the global is damaged; `torii zone accept-global` resets it")]
+#[error("stored fence state is corrupt; run `torii zone accept-global` to reset it")]
 pub struct InvalidFenceState;
 
-/// Why a zone does not follow a global; for status, metrics and the end of the stream.
+/// Why a zone rejects a global control plane. Reported in status, metrics and the stream's close
+/// status.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FenceError {
-    /// Another cluster than the one that the zone follows.
-    #[error("the global is of cluster {offered}, this zone follows cluster {remembered}; {ADVICE}")]
-    OtherCluster {
-        /// Cluster id that the global says.
-        offered: String,
-        /// Cluster id that the zone remembers.
-        remembered: String,
-    },
-    /// The global is older than what the zone already has: it lost data, or it is a replica that lags.
+    /// The global control plane belongs to a different cluster.
     #[error(
-        "the global is at {offered}, this zone already has {remembered}: it lost data or lags behind; {ADVICE}"
+        "global control plane has cluster ID {offered}, but this zone syncs from cluster {stored}; {HINT}"
+    )]
+    OtherCluster {
+        /// The cluster ID sent by the global control plane.
+        offered: String,
+        /// The cluster ID stored in the zone.
+        stored: String,
+    },
+    /// The global control plane is behind the zone, because it lost data or is a lagging replica.
+    #[error(
+        "global control plane is at {offered}, but this zone already has {stored}: it lost data or is lagging; {HINT}"
     )]
     Older {
-        /// Mark that the global says.
+        /// The checkpoint sent by the global control plane.
         offered: Checkpoint,
-        /// Mark that the zone remembers.
-        remembered: Checkpoint,
+        /// The checkpoint stored in the zone.
+        stored: Checkpoint,
     },
-    /// The global says no mark, but the zone follows a Torii global.
-    #[error("the global names no cluster and revision, this zone follows {remembered}; {ADVICE}")]
-    NoMark {
-        /// Mark that the zone remembers.
-        remembered: Checkpoint,
+    /// The global control plane sent no checkpoint, but the zone previously synced from Torii.
+    #[error(
+        "global control plane sent no cluster ID or revision, but this zone is synced to {stored}; {HINT}"
+    )]
+    NoCheckpoint {
+        /// The checkpoint stored in the zone.
+        stored: Checkpoint,
     },
 }
 
-const ADVICE: &str =
-    "the zone keeps serving what it has and asks again; `torii zone accept-global` makes it follow";
+const HINT: &str = "the zone keeps serving its current configuration and retries. Run `torii zone accept-global` to accept this global control plane";
 
 impl FenceError {
-    /// A short name for metrics.
+    /// Returns a short name for metrics.
     pub fn name(&self) -> &'static str {
         match self {
             Self::OtherCluster { .. } => "other_cluster",
             Self::Older { .. } => "older",
-            Self::NoMark { .. } => "no_mark",
+            Self::NoCheckpoint { .. } => "no_mark",
         }
     }
 }
 
-/// A first set that is not applied until an operator accepts it: the whole of it, whatever one of its types is held for.
+/// An initial sync that is not applied until an operator approves it. A problem in one type blocks
+/// all types.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the global's first set is held back, not acknowledged: {}; `torii zone accept-global` lets it through",
+    "initial sync from the global control plane is pending approval and was not acknowledged: {}; run `torii zone accept-global` to approve it",
     reasons.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
 )]
 pub struct PendingApproval {
-    /// Why; at least one.
+    /// Why approval is needed. Never empty.
     pub reasons: Vec<ApprovalReason>,
 }
 
-/// The guard of one stream.
+/// The fence of one KDS stream.
 #[derive(Clone, Debug)]
 pub struct GlobalFence {
-    memory: FenceState,
+    state: FenceState,
     enforced: bool,
-    /// An operator accepted what this stream says.
+    /// Whether an operator approved this stream.
     accepted: bool,
-    copies: LocalBaseline,
+    baseline: LocalBaseline,
 }
 
 impl GlobalFence {
-    /// A zone's guard with what it remembers.
-    pub fn new(memory: FenceState) -> Self {
+    /// Creates a zone's fence from its stored state.
+    pub fn new(state: FenceState) -> Self {
         Self {
-            accepted: memory.accepted_once,
-            memory,
+            accepted: state.accepted_once,
+            state,
             enforced: true,
-            copies: LocalBaseline::default(),
+            baseline: LocalBaseline::default(),
         }
     }
 
-    /// With what the zone has of its global, to compare a first set with.
+    /// Sets the zone's existing global resources, which the initial sync is compared with.
     #[must_use]
-    pub fn with_copies(mut self, copies: LocalBaseline) -> Self {
-        self.copies = copies;
+    pub fn with_baseline(mut self, baseline: LocalBaseline) -> Self {
+        self.baseline = baseline;
         self
     }
 
-    /// No guard: a global follows what an authenticated zone says about itself.
-    pub fn off() -> Self {
+    /// Creates a fence that accepts everything. The global control plane uses it, because it trusts
+    /// an authenticated zone's own resources.
+    pub fn disabled() -> Self {
         Self {
-            memory: FenceState::default(),
+            state: FenceState::default(),
             enforced: false,
             accepted: false,
-            copies: LocalBaseline::default(),
+            baseline: LocalBaseline::default(),
         }
     }
 
-    /// Memory as it is now.
-    pub fn memory(&self) -> &FenceState {
-        &self.memory
+    /// Returns the current state.
+    pub fn state(&self) -> &FenceState {
+        &self.state
     }
 
-    /// Judges the mark of a response (`None`: a foreign global).
+    /// Checks the checkpoint of a response. `offered` is `None` if the global control plane is not
+    /// Torii.
     ///
     /// # Errors
-    /// When the zone must not follow.
-    pub fn judge(&self, offered: Option<&Checkpoint>) -> Result<(), FenceError> {
-        let Some(remembered) = self
-            .memory
-            .mark
+    /// Fails if the zone must not sync from this global control plane.
+    pub fn check(&self, offered: Option<&Checkpoint>) -> Result<(), FenceError> {
+        let Some(stored) = self
+            .state
+            .checkpoint
             .as_ref()
             .filter(|_| self.enforced && !self.accepted)
         else {
             return Ok(());
         };
         let Some(offered) = offered else {
-            return Err(FenceError::NoMark {
-                remembered: remembered.clone(),
+            return Err(FenceError::NoCheckpoint {
+                stored: stored.clone(),
             });
         };
-        if offered.cluster_id != remembered.cluster_id {
+        if offered.cluster_id != stored.cluster_id {
             return Err(FenceError::OtherCluster {
                 offered: offered.cluster_id.clone(),
-                remembered: remembered.cluster_id.clone(),
+                stored: stored.cluster_id.clone(),
             });
         }
-        if offered.covers(remembered) {
+        if offered.covers(stored) {
             return Ok(());
         }
         Err(FenceError::Older {
             offered: offered.clone(),
-            remembered: remembered.clone(),
+            stored: stored.clone(),
         })
     }
 
-    /// Whether first sets are judged by what they would do. With a remembered mark there is nothing to judge:
-    /// [`GlobalFence::judge`] knows the global as the one that may remove.
-    pub(crate) fn judges_sets(&self) -> bool {
-        self.enforced && !self.accepted && self.memory.mark.is_none()
+    /// Returns whether the initial sync needs safety checks. With a stored checkpoint it does not,
+    /// because [`GlobalFence::check`] already identifies the global control plane that is allowed
+    /// to remove resources.
+    pub(crate) fn checks_initial_sync(&self) -> bool {
+        self.enforced && !self.accepted && self.state.checkpoint.is_none()
     }
 
-    /// Adds the first answer of a type to the first set: `removed` of the `held` keys of that type would go.
-    pub(crate) fn look_at<'a>(
+    /// Records the first response for a type, which would remove `removed` of the zone's `existing`
+    /// resources of that type.
+    pub(crate) fn record_initial_response<'a>(
         &self,
-        set: &mut InitialSync,
+        sync: &mut InitialSync,
         type_name: &KindName,
-        held: usize,
+        existing: usize,
         removed: usize,
-        brought: impl IntoIterator<Item = (&'a WireKey, &'a Resource)>,
+        received: impl IntoIterator<Item = (&'a WireKey, &'a Resource)>,
     ) {
-        if !self.judges_sets() {
+        if !self.checks_initial_sync() {
             return;
         }
-        if removed > 0 && (removed == held || (held >= HALF_COUNTS_FROM && removed * 2 > held)) {
-            set.removes(ApprovalReason::Removal {
+        if removed > 0
+            && (removed == existing
+                || (existing >= MIN_COUNT_FOR_MAJORITY_CHECK && removed * 2 > existing))
+        {
+            sync.record_removal(ApprovalReason::Removal {
                 type_name: type_name.clone(),
-                held,
+                existing,
                 removed,
             });
         }
-        for (key, resource) in brought {
-            set.brings(key, resource, &self.copies);
+        for (key, resource) in received {
+            sync.record_resource(key, resource, &self.baseline);
         }
     }
 
-    /// Judges the first set, now that all that it is compared with has been answered.
+    /// Checks the initial sync once all relevant types have been received.
     ///
     /// # Errors
-    /// When the set is to be held, as a whole.
-    pub(crate) fn judge_first(
+    /// Fails if the sync needs operator approval.
+    pub(crate) fn check_initial_sync(
         &self,
-        set: InitialSync,
+        sync: InitialSync,
         foreign: bool,
     ) -> Result<(), PendingApproval> {
-        if !self.judges_sets() {
+        if !self.checks_initial_sync() {
             return Ok(());
         }
-        let reasons = set.reasons(&self.copies, foreign);
+        let reasons = sync.into_reasons(&self.baseline, foreign);
         if reasons.is_empty() {
             Ok(())
         } else {
@@ -254,28 +279,28 @@ impl GlobalFence {
         }
     }
 
-    /// An operator accepts what this stream says.
+    /// Records that an operator approved this stream.
     pub fn accept(&mut self) {
         self.accepted = true;
     }
 
-    /// Returns the memory to store with a transaction that brings the zone to `mark`.
-    pub fn remember(&self, mark: Option<&Checkpoint>) -> FenceState {
+    /// Returns the state to store in the transaction that advances the zone to `checkpoint`.
+    pub fn next_state(&self, checkpoint: Option<&Checkpoint>) -> FenceState {
         FenceState {
-            mark: mark
+            checkpoint: checkpoint
                 .cloned()
-                .or_else(|| self.memory.mark.clone().filter(|_| !self.accepted)),
+                .or_else(|| self.state.checkpoint.clone().filter(|_| !self.accepted)),
             accepted_once: false,
         }
     }
 
-    /// The memory is stored.
-    pub fn committed(&mut self, memory: FenceState) {
-        if memory.mark.is_some() {
-            // From here on the new global is the one that the zone follows.
+    /// Records that `state` was committed.
+    pub fn on_committed(&mut self, state: FenceState) {
+        if state.checkpoint.is_some() {
+            // The approval is used up. From now on, the fence protects the new checkpoint.
             self.accepted = false;
         }
-        self.memory = memory;
+        self.state = state;
     }
 }
 
@@ -283,13 +308,13 @@ impl GlobalFence {
 mod tests {
     use super::*;
 
-    fn mark(text: &str) -> Checkpoint {
+    fn checkpoint(text: &str) -> Checkpoint {
         text.parse().unwrap()
     }
 
-    fn follows(text: &str) -> GlobalFence {
+    fn fence_at(text: &str) -> GlobalFence {
         GlobalFence::new(FenceState {
-            mark: Some(mark(text)),
+            checkpoint: Some(checkpoint(text)),
             accepted_once: false,
         })
     }
@@ -299,16 +324,16 @@ mod tests {
     }
 
     #[test]
-    fn the_first_torii_global_is_followed() {
+    fn first_torii_global_is_accepted() {
         assert_eq!(
-            GlobalFence::new(FenceState::default()).judge(Some(&mark("a/1/1"))),
+            GlobalFence::new(FenceState::default()).check(Some(&checkpoint("a/1/1"))),
             Ok(())
         );
     }
 
     #[test]
-    fn another_cluster_an_older_state_and_a_nameless_global_are_refused() {
-        let guard = follows("a/2/10");
+    fn other_cluster_older_or_missing_checkpoint_is_rejected() {
+        let fence = fence_at("a/2/10");
         for (offered, name) in [
             (Some("b/9/99"), Some("other_cluster")),
             (Some("a/2/9"), Some("older")),
@@ -317,33 +342,37 @@ mod tests {
             (Some("a/2/10"), None),
             (Some("a/3/1"), None),
         ] {
-            let offered = offered.map(mark);
+            let offered = offered.map(checkpoint);
             assert_eq!(
-                guard
-                    .judge(offered.as_ref())
+                fence
+                    .check(offered.as_ref())
                     .err()
-                    .map(|refusal| refusal.name()),
+                    .map(|error| error.name()),
                 name,
                 "{offered:?}"
             );
         }
     }
 
-    fn removal(guard: &GlobalFence, held: usize, removed: usize) -> Result<(), PendingApproval> {
-        let mut set = InitialSync::default();
-        guard.look_at(&mut set, &kind(), held, removed, []);
-        guard.judge_first(set, true)
+    fn check_removal(
+        fence: &GlobalFence,
+        existing: usize,
+        removed: usize,
+    ) -> Result<(), PendingApproval> {
+        let mut sync = InitialSync::default();
+        fence.record_initial_response(&mut sync, &kind(), existing, removed, []);
+        fence.check_initial_sync(sync, true)
     }
 
     #[test]
-    fn a_removal_by_the_followed_cluster_is_not_held() {
-        assert_eq!(removal(&follows("a/1/1"), 10, 10), Ok(()));
+    fn removal_by_known_cluster_needs_no_approval() {
+        assert_eq!(check_removal(&fence_at("a/1/1"), 10, 10), Ok(()));
     }
 
     #[test]
-    fn a_foreign_set_that_removes_all_or_most_is_held() {
-        let guard = GlobalFence::new(FenceState::default());
-        for (held, removed, ok) in [
+    fn foreign_sync_removing_most_resources_needs_approval() {
+        let fence = GlobalFence::new(FenceState::default());
+        for (existing, removed, ok) in [
             (0, 0, true),
             (1, 1, false),
             (2, 1, true),
@@ -354,48 +383,48 @@ mod tests {
             (10, 6, false),
         ] {
             assert_eq!(
-                removal(&guard, held, removed).is_ok(),
+                check_removal(&fence, existing, removed).is_ok(),
                 ok,
-                "{removed} of {held}"
+                "{removed} of {existing}"
             );
         }
-        assert_eq!(removal(&GlobalFence::off(), 5, 5), Ok(()));
+        assert_eq!(check_removal(&GlobalFence::disabled(), 5, 5), Ok(()));
     }
 
     #[test]
-    fn an_operator_lets_one_global_through_and_then_the_guard_is_back() {
-        let mut guard = GlobalFence::new(FenceState {
-            mark: Some(mark("a/1/100")),
+    fn operator_approval_applies_once() {
+        let mut fence = GlobalFence::new(FenceState {
+            checkpoint: Some(checkpoint("a/1/100")),
             accepted_once: true,
         });
-        assert_eq!(guard.judge(Some(&mark("b/1/3"))), Ok(()));
-        let memory = guard.remember(Some(&mark("b/1/3")));
-        guard.committed(memory.clone());
-        assert_eq!(memory.mark, Some(mark("b/1/3")));
-        assert!(!memory.accepted_once);
-        assert!(guard.judge(Some(&mark("a/1/101"))).is_err());
+        assert_eq!(fence.check(Some(&checkpoint("b/1/3"))), Ok(()));
+        let state = fence.next_state(Some(&checkpoint("b/1/3")));
+        fence.on_committed(state.clone());
+        assert_eq!(state.checkpoint, Some(checkpoint("b/1/3")));
+        assert!(!state.accepted_once);
+        assert!(fence.check(Some(&checkpoint("a/1/101"))).is_err());
     }
 
     #[test]
-    fn an_accepted_foreign_global_replaces_the_remembered_one() {
-        let guard = GlobalFence::new(FenceState {
-            mark: Some(mark("a/1/100")),
+    fn approved_foreign_global_clears_stored_checkpoint() {
+        let fence = GlobalFence::new(FenceState {
+            checkpoint: Some(checkpoint("a/1/100")),
             accepted_once: true,
         });
-        assert_eq!(guard.judge(None), Ok(()));
-        assert_eq!(guard.remember(None), FenceState::default());
+        assert_eq!(fence.check(None), Ok(()));
+        assert_eq!(fence.next_state(None), FenceState::default());
     }
 
     #[test]
-    fn a_memory_survives_its_bytes_and_damage_is_an_error() {
-        for memory in [
+    fn fence_state_round_trips_and_rejects_corrupt_bytes() {
+        for state in [
             FenceState::default(),
             FenceState {
-                mark: Some(mark("a/1/2")),
+                checkpoint: Some(checkpoint("a/1/2")),
                 accepted_once: true,
             },
         ] {
-            assert_eq!(FenceState::from_bytes(&memory.to_bytes()), Ok(memory));
+            assert_eq!(FenceState::from_bytes(&state.to_bytes()), Ok(state));
         }
         for bytes in [
             &b""[..],

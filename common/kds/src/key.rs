@@ -1,19 +1,19 @@
-//! Keys of resources as they travel.
+//! Resource keys as they appear on the wire.
 
 use std::fmt;
 use std::sync::Arc;
 
-/// Identity of an entry within its type, as the wire has it. Ordered by mesh, then name.
+/// Identifies a resource within its type on the wire. Ordered by mesh, then name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WireKey {
-    /// Mesh; empty for global scope.
+    /// Mesh name, or empty for global-scoped resources.
     pub mesh: Arc<str>,
-    /// Name on the wire (with its hash, if the peer gets hashed names).
+    /// Resource name, including the hash suffix if the peer receives hashed names.
     pub name: Arc<str>,
 }
 
 impl WireKey {
-    /// A key from its parts.
+    /// Creates a key from a mesh and a name.
     pub fn new(mesh: &str, name: &str) -> Self {
         Self {
             mesh: Arc::from(mesh),
@@ -21,7 +21,8 @@ impl WireKey {
         }
     }
 
-    /// Reads `<name>.<mesh>`: split at the last dot; without any dot it is a name without mesh (kds §1.6).
+    /// Parses `<name>.<mesh>` by splitting at the last dot. Input without a dot is a name without a
+    /// mesh (kds §1.6).
     pub fn parse(text: &str) -> Self {
         match text.rsplit_once('.') {
             Some((name, mesh)) => Self::new(mesh, name),
@@ -31,7 +32,7 @@ impl WireKey {
 }
 
 impl fmt::Display for WireKey {
-    /// `<name>.<mesh>`, with a trailing dot for global scope.
+    /// Formats the key as `<name>.<mesh>`. Global-scoped keys end with a dot.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}", self.name, self.mesh)
     }
@@ -43,7 +44,7 @@ mod tests {
 
     /// kds §11.3 G4.
     #[test]
-    fn removed_names_split_at_the_last_dot() {
+    fn wire_key_splits_at_last_dot() {
         for (text, mesh, name) in [
             ("a.b.mesh", "mesh", "a.b"),
             ("name.", "", "name"),

@@ -1,4 +1,5 @@
-//! Kuma's dialect: headers, node, features, and its messages to and from the machines' words (kds §1.3-§1.6, §2).
+//! Kuma's KDS wire format: headers, node metadata, features, and conversions between its messages
+//! and the state machines' types (kds §1.3-§1.6, §2).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,49 +30,52 @@ mod tests;
 pub use instance_id::{InvalidInstanceId, ZoneInstanceId};
 pub use node::{KdsPeer, NodeInfo};
 
-/// Largest message, both ways (kds §1.1).
-pub const MESSAGE_LIMIT: usize = 10 << 20;
-/// Default KDS port of a global.
+/// Maximum message size in bytes, in both directions (kds §1.1).
+pub const MAX_MESSAGE_BYTES: usize = 10 << 20;
+/// Default KDS port of a global control plane.
 pub const PORT: u16 = 5685;
 
-/// Names of the gRPC metadata that a zone sends with every RPC (kds §1.3).
+/// The gRPC metadata keys that a zone sends with every RPC (kds §1.3).
 pub mod header {
     /// Name of the zone.
     pub const CLIENT_ID: &str = "client-id";
-    /// Generation of the xDS messages: `v3`.
+    /// The xDS API version: `v3`.
     pub const KDS_VERSION: &str = "kds-version";
-    /// Repeated: features of the zone.
+    /// The zone's features. Can be repeated.
     pub const FEATURES: &str = "features";
-    /// Version of the zone's control plane.
+    /// Version of the zone control plane.
     pub const VERSION: &str = "version";
-    /// Zone token, raw or after `Bearer `.
+    /// The zone token, with an optional `Bearer ` prefix.
     pub const AUTHORIZATION: &str = "authorization";
-    /// Torii's own: the process that calls, so that two of one zone's name can be told apart.
+    /// Torii extension: identifies the calling process, to distinguish two zones with the same
+    /// name.
     pub const PROCESS: &str = "torii-process";
-    /// Torii's own, in an answer: another process has the zone's name, and this one is to wait until that is gone.
-    pub const TAKEN: &str = "torii-taken";
+    /// Torii extension, in a response: another process is connected under this zone name, and the
+    /// caller must wait until it disconnects.
+    pub const NAME_IN_USE: &str = "torii-taken";
 }
 
-/// Feature names, in headers and node metadata (kds §2).
+/// Feature names used in headers and node metadata (kds §2).
 pub mod feature {
     /// Header: the zone calls `HealthCheck`.
     pub const ZONE_PING_HEALTH: &str = "zone-ping-health";
-    /// Header and node: names carry a hash.
+    /// Header and node: resource names have a hash suffix.
     pub const HASH_SUFFIX: &str = "hash-suffix";
-    /// Node: the zone takes policies of other zones. Kuma's does from 2.9.
+    /// Node: the zone accepts policies from other zones. Kuma zones do since 2.9.
     pub const PRODUCER_POLICY_FLOW: &str = "producer-policy-flow";
-    /// Node: the zone knows zone tokens.
+    /// Node: the zone supports zone tokens.
     pub const ZONE_TOKEN: &str = "zone-token";
-    /// Node: the peer is Torii and wants plain names.
+    /// Node: the peer is Torii and expects names without a hash suffix.
     pub const TORII_PLAIN_NAMES: &str = "torii-plain-names";
-    /// Node: the peer takes a set in several responses ([`crate::MORE`]).
+    /// Node: the peer accepts a snapshot split across several responses
+    /// ([`crate::CHUNK_NONCE_SUFFIX`]).
     pub const TORII_PARTS: &str = "torii-parts";
-    /// Node: the zone verifies tokens of data planes with public keys.
+    /// Node: the zone verifies dataplane tokens with public keys.
     pub const TORII_PUBLIC_KEYS: &str = "torii-public-keys";
 }
 
-/// Features that a Torii node says in its node metadata, both ways. Only what it does: no forwarding of producer
-/// policies, no HostnameGenerator.
+/// Features that Torii advertises in its node metadata, in both directions. Producer policy
+/// forwarding and HostnameGenerator are omitted because Torii does not implement them.
 pub const NODE_FEATURES: &[&str] = &[
     feature::ZONE_TOKEN,
     feature::HASH_SUFFIX,
@@ -80,13 +84,13 @@ pub const NODE_FEATURES: &[&str] = &[
     feature::TORII_PUBLIC_KEYS,
 ];
 
-/// Types that a Torii zone subscribes, in order. Of the kinds that have no effect on its proxies it asks for the policies
-/// only: to tell that they have none.
+/// Returns the types that a Torii zone subscribes to, in order. Of the opaque kinds it subscribes
+/// only to policies, so that it can report that they have no effect.
 pub fn zone_types() -> Vec<KindName> {
     let mut names: Vec<&str> = registry::KINDS
         .iter()
         .filter(|kind| kind.descriptor.sync.consumed_by_zone)
-        .filter(|kind| !kind.descriptor.is_carried() || kind.is_carried_policy())
+        .filter(|kind| !kind.descriptor.is_opaque() || kind.is_opaque_policy())
         .map(|kind| kind.descriptor.name)
         .collect();
     let rank = |name: &str| {
@@ -99,20 +103,21 @@ pub fn zone_types() -> Vec<KindName> {
     names.into_iter().map(KindName::new).collect()
 }
 
-/// Beginning of the types with which a Torii global gives a zone back what it has lost.
-const OWN: &str = "torii.own.";
+/// Prefix of the types that a Torii global control plane uses to restore a zone's lost resources.
+const RESTORE_TYPE_PREFIX: &str = "torii.own.";
 
-/// The type of a zone's own resources of a kind, on their way back. Nobody subscribes it: the zone says that it is blank.
-pub fn own_type(kind: &KindName) -> KindName {
-    KindName::new(&format!("{OWN}{kind}"))
+/// Returns the type that restores a zone's own resources of `kind`. A zone does not subscribe to
+/// it, but reports in its node metadata that it is empty.
+pub fn restore_type(kind: &KindName) -> KindName {
+    KindName::new(&format!("{RESTORE_TYPE_PREFIX}{kind}"))
 }
 
-/// The kind of a type that [`own_type`] made.
-pub fn own_kind(type_name: &KindName) -> Option<&str> {
-    type_name.as_str().strip_prefix(OWN)
+/// Returns the kind of a type created by [`restore_type`].
+pub fn restored_kind(type_name: &KindName) -> Option<&str> {
+    type_name.as_str().strip_prefix(RESTORE_TYPE_PREFIX)
 }
 
-/// Types that a Torii global subscribes at a zone.
+/// Returns the types that a Torii global control plane subscribes to on a zone.
 pub fn global_types() -> Vec<KindName> {
     registry::KINDS
         .iter()
@@ -121,24 +126,24 @@ pub fn global_types() -> Vec<KindName> {
         .collect()
 }
 
-/// A header value with characters that HTTP does not carry.
+/// A header value contains characters that HTTP does not allow. Contains the header name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the value of header {0} has characters that a header cannot carry")]
-pub struct BadHeader(pub &'static str);
+#[error("header {0} contains invalid characters")]
+pub struct InvalidKdsHeader(pub &'static str);
 
-/// Adds the headers of a zone to a call. A token is sent as `Bearer <token>`.
+/// Adds a zone's headers to a request. The token is sent as `Bearer <token>`.
 ///
 /// # Errors
-/// When a value is not visible ASCII.
-pub fn zone_headers(
+/// Fails if a value is not visible ASCII.
+pub fn add_zone_headers(
     metadata: &mut MetadataMap,
     zone: &str,
     version: &str,
     health_checks: bool,
     token: Option<&str>,
-) -> Result<(), BadHeader> {
+) -> Result<(), InvalidKdsHeader> {
     let mut add = |key: &'static str, value: &str, secret: bool| {
-        let mut value = AsciiMetadataValue::try_from(value).map_err(|_| BadHeader(key))?;
+        let mut value = AsciiMetadataValue::try_from(value).map_err(|_| InvalidKdsHeader(key))?;
         value.set_sensitive(secret);
         metadata.append(key, value);
         Ok(())
@@ -156,27 +161,29 @@ pub fn zone_headers(
     Ok(())
 }
 
-/// Headers of a zone. The token is not among them: see the authentication of the global.
+/// The headers of a zone's request, except the token, which the global control plane's
+/// authentication reads.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ZoneHeaders {
-    /// Name of the zone; unproven until the token is checked.
+    /// Name of the zone. Untrusted until the token is verified.
     pub zone: String,
-    /// Version of its control plane; empty when it does not say.
+    /// Version of the zone control plane, or empty if it was not sent.
     pub version: String,
-    /// The zone calls `HealthCheck`.
+    /// Whether the zone calls `HealthCheck`.
     pub health_checks: bool,
-    /// Names come with a hash, so they are unique between zones.
+    /// Whether names have a hash suffix, which makes them unique across zones.
     pub hash_suffix: bool,
-    /// Process that calls; a Kuma zone does not say.
+    /// The calling process. Kuma zones do not send it.
     pub process: Option<ZoneInstanceId>,
 }
 
 impl ZoneHeaders {
-    /// Reads the headers; `None` without `client-id`, which answers `INVALID_ARGUMENT`.
-    pub fn read(metadata: &MetadataMap) -> Option<Self> {
+    /// Parses the headers. Returns `None` if `client-id` is missing, which the caller reports as
+    /// `INVALID_ARGUMENT`.
+    pub fn from_metadata(metadata: &MetadataMap) -> Option<Self> {
         let text = |key: &str| metadata.get(key).and_then(|value| value.to_str().ok());
         let zone = text(header::CLIENT_ID).filter(|zone| !zone.is_empty())?;
-        let has = |name: &str| {
+        let has_feature = |name: &str| {
             metadata
                 .get_all(header::FEATURES)
                 .iter()
@@ -187,14 +194,14 @@ impl ZoneHeaders {
         Some(Self {
             zone: zone.to_owned(),
             version: text(header::VERSION).unwrap_or_default().to_owned(),
-            health_checks: has(feature::ZONE_PING_HEALTH),
-            hash_suffix: has(feature::HASH_SUFFIX),
+            health_checks: has_feature(feature::ZONE_PING_HEALTH),
+            hash_suffix: has_feature(feature::HASH_SUFFIX),
             process: text(header::PROCESS).and_then(|process| process.parse().ok()),
         })
     }
 }
 
-/// A request as the sending machine's event.
+/// Converts a request to a sender event.
 pub fn sender_event(request: DeltaDiscoveryRequest) -> sender::SenderEvent {
     let type_name = KindName::new(&request.type_url);
     let nonce = request.response_nonce;
@@ -208,11 +215,11 @@ pub fn sender_event(request: DeltaDiscoveryRequest) -> sender::SenderEvent {
             message: error.message,
         };
     }
-    let left: BTreeSet<&String> = request.resource_names_unsubscribe.iter().collect();
+    let unsubscribed: BTreeSet<&String> = request.resource_names_unsubscribe.iter().collect();
     let keys: Vec<WireKey> = request
         .resource_names_subscribe
         .iter()
-        .filter(|name| *name != "*" && left.contains(name))
+        .filter(|name| *name != "*" && unsubscribed.contains(name))
         .map(|name| WireKey::parse(name))
         .collect();
     if keys.is_empty() {
@@ -226,11 +233,15 @@ pub fn sender_event(request: DeltaDiscoveryRequest) -> sender::SenderEvent {
     }
 }
 
-/// A response in Kuma's message. `identifier` is `global` from the global, and the zone's name from a zone.
-pub fn response(response: &sender::SenderResponse, identifier: &str) -> DeltaDiscoveryResponse {
+/// Converts a sender response to Kuma's message. `identifier` is `global` on the global control
+/// plane and the zone name on a zone.
+pub fn encode_response(
+    response: &sender::SenderResponse,
+    identifier: &str,
+) -> DeltaDiscoveryResponse {
     DeltaDiscoveryResponse {
         system_version_info: response
-            .mark
+            .checkpoint
             .as_ref()
             .map(ToString::to_string)
             .unwrap_or_default(),
@@ -257,8 +268,12 @@ fn wire_resource(entry: &Arc<SyncEntry>) -> WireResource {
     }
 }
 
-/// A request of the receiving machine in Kuma's message: the full node on subscriptions, its id on all others.
-pub fn request(request: receiver::ReceiverRequest, node: &NodeInfo) -> DeltaDiscoveryRequest {
+/// Converts a receiver request to Kuma's message. Subscriptions carry the full node, and other
+/// requests only its ID.
+pub fn encode_request(
+    request: receiver::ReceiverRequest,
+    node: &NodeInfo,
+) -> DeltaDiscoveryRequest {
     let node = if request.nonce.is_empty() {
         node.to_node()
     } else {
@@ -273,7 +288,7 @@ pub fn request(request: receiver::ReceiverRequest, node: &NodeInfo) -> DeltaDisc
         resource_names_subscribe: request.subscribe,
         resource_names_unsubscribe: request.unsubscribe,
         response_nonce: request.nonce,
-        // Code 0: for Kuma the presence of the detail is the signal (kds §1.6).
+        // The code stays 0, because Kuma only checks whether the detail is present (kds §1.6).
         error_detail: request.error.map(|message| RpcStatus {
             message,
             ..RpcStatus::default()
@@ -282,19 +297,20 @@ pub fn request(request: receiver::ReceiverRequest, node: &NodeInfo) -> DeltaDisc
     }
 }
 
-/// A response as the receiving machine takes it. A text that is no mark is Kuma's own version, and none of ours.
-pub fn incoming(response: DeltaDiscoveryResponse) -> receiver::Incoming {
+/// Converts Kuma's message to a receiver response. A `system_version_info` that is not a checkpoint
+/// comes from Kuma and is ignored.
+pub fn decode_response(response: DeltaDiscoveryResponse) -> receiver::ReceivedResponse {
     let type_name = KindName::new(&response.type_url);
     let items = response
         .resources
         .into_iter()
-        .map(|resource| item(&type_name, resource))
+        .map(|resource| decode_item(&type_name, resource))
         .collect();
-    receiver::Incoming {
+    receiver::ReceivedResponse {
         items,
         type_name,
         nonce: response.nonce,
-        mark: response.system_version_info.parse().ok(),
+        checkpoint: response.system_version_info.parse().ok(),
         removed: response
             .removed_resources
             .iter()
@@ -303,42 +319,48 @@ pub fn incoming(response: DeltaDiscoveryResponse) -> receiver::Incoming {
     }
 }
 
-/// Three outcomes: read; not readable but named; not even named.
-fn item(type_name: &KindName, wire: WireResource) -> receiver::Item {
-    let outer = Some(wire.name.as_str())
+/// Decodes a resource. If that fails, the result still includes the key when it can be recovered.
+fn decode_item(type_name: &KindName, wire: WireResource) -> receiver::ReceivedItem {
+    let outer_key = Some(wire.name.as_str())
         .filter(|name| !name.is_empty())
         .map(WireKey::parse);
-    let bad = |key: Option<WireKey>, reason: String| receiver::Item::Bad { key, reason };
+    let invalid =
+        |key: Option<WireKey>, reason: String| receiver::ReceivedItem::Invalid { key, reason };
     let Some(any) = wire.resource else {
-        return bad(outer, "it has no body".to_owned());
+        return invalid(outer_key, "missing resource body".to_owned());
     };
     if any.type_url != WRAPPER_TYPE_URL {
-        return bad(
-            outer,
+        return invalid(
+            outer_key,
             format!(
-                "its body is {:?} instead of {WRAPPER_TYPE_URL:?}",
+                "resource body has type {:?}, expected {WRAPPER_TYPE_URL:?}",
                 any.type_url
             ),
         );
     }
     let body = match KumaResource::decode(any.value.as_slice()) {
         Ok(body) => body,
-        Err(error) => return bad(outer, format!("its body cannot be read: {error}")),
+        Err(error) => {
+            return invalid(
+                outer_key,
+                format!("failed to decode resource body: {error}"),
+            );
+        }
     };
-    let inner = body
+    let inner_key = body
         .meta
         .as_ref()
         .filter(|meta| !meta.name.is_empty())
         .map(|meta| WireKey::new(&meta.mesh, &meta.name));
-    let Some(key) = inner else {
-        return bad(outer, "its body has no name".to_owned());
+    let Some(key) = inner_key else {
+        return invalid(outer_key, "resource body has no name".to_owned());
     };
     if body.spec.is_none() {
-        return bad(Some(key), "its body has no spec".to_owned());
+        return invalid(Some(key), "resource body has no spec".to_owned());
     }
-    let kind = own_kind(type_name).unwrap_or(type_name.as_str());
+    let kind = restored_kind(type_name).unwrap_or(type_name.as_str());
     match from_kuma_resource(kind, body) {
-        Ok(received) => receiver::Item::Good(
+        Ok(received) => receiver::ReceivedItem::Valid(
             key,
             Box::new(Resource {
                 key: received.key,
@@ -348,6 +370,6 @@ fn item(type_name: &KindName, wire: WireResource) -> receiver::Item {
                 modified: Stamp::default(),
             }),
         ),
-        Err(error) => bad(Some(key), error.to_string()),
+        Err(error) => invalid(Some(key), error.to_string()),
     }
 }

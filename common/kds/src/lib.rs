@@ -1,9 +1,16 @@
-//! The delta protocol, both ends: pure sender and receiver machines, Kuma's dialect, and one async pump.
+//! Both ends of KDS, the Kuma Discovery Service: a delta xDS protocol that syncs resources between
+//! global and zone control planes.
 //!
-//! [`sender`] and [`receiver`] are machines: an event goes in, actions come out; they know no socket, clock or store.
-//! [`fencing`] decides whether a zone follows what a global says, [`scope`] which resource concerns whom and how it looks
-//! on the wire, [`services`] what zones of Kuma have to know of these, [`kuma`] turns both into Kuma's messages, [`driver`] drives a machine over a tonic stream. Servers,
-//! clients and stores are not here.
+//! - [`sender`] and [`receiver`] are state machines that turn events into actions. They are pure:
+//!   no I/O, clock or randomness.
+//! - [`fencing`] decides whether a zone accepts updates from a global control plane.
+//! - [`scope`] decides which resources each peer receives, and converts them to and from their wire
+//!   form.
+//! - [`services`] provides the service information that Kuma zones need.
+//! - [`kuma`] converts between the state machines' types and Kuma's messages.
+//! - [`driver`] runs a state machine over a tonic stream.
+//!
+//! Servers, clients and stores live in other crates.
 
 pub mod driver;
 pub mod fencing;
@@ -18,4 +25,4 @@ pub mod version;
 
 pub use key::WireKey;
 pub use scope::SyncEntry;
-pub use version::{Checkpoint, MORE, Nonces, PROGRESS, ResourceVersion};
+pub use version::{CHUNK_NONCE_SUFFIX, Checkpoint, Nonces, PROGRESS, ResourceVersion};

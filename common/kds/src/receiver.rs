@@ -1,9 +1,14 @@
-//! The receiving end of one stream: a zone that follows a global, or a global that takes in a zone. PURE.
+//! The receiving end of a KDS stream, used in both the global-to-zone and zone-to-global
+//! directions.
 //!
-//! Responses go in as [`ReceiverEvent`]s; out come subscriptions, transactions to store, and acknowledgements once they are
-//! stored (kds §1.6, §6.4). From a Torii peer a transaction is everything up to a `torii.Progress`; from a foreign one
-//! it is what has arrived when nothing more is buffered. The first response of a type on a stream is the complete set;
-//! a resource that cannot be read is refused alone. It may not store anything, nor judge what a resource says.
+//! The receiver takes responses as [`ReceiverEvent`]s and emits subscriptions, transactions to
+//! store, and ACKs once those are stored (kds §1.6, §6.4). With a Torii peer, a transaction ends at
+//! a `torii.Progress` response. With a foreign (non-Torii) peer, it ends when no more responses are
+//! buffered.
+//!
+//! The first response of each type on a stream is a full snapshot. A resource that cannot be
+//! decoded is rejected without affecting the others. The receiver does no I/O and does not validate
+//! resource contents.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,148 +25,153 @@ mod tests;
 
 pub use state_machine::Receiver;
 
-/// Configuration of a receiver: what the shell knows when it opens a stream.
+/// The configuration of a receiver, fixed when the stream opens.
 #[derive(Clone, Debug)]
 pub struct ReceiverConfig {
-    /// Types in the order of subscription. With [`crate::PROGRESS`] (last), a peer that sends marks is followed by them.
+    /// The types to subscribe to, in order. If the last is [`crate::PROGRESS`], the peer's
+    /// checkpoints delimit transactions.
     pub types: Vec<KindName>,
-    /// By type, the keys that are stored and came from this peer.
-    pub held: BTreeMap<KindName, BTreeSet<WireKey>>,
-    /// Whether to follow this peer.
-    pub guard: GlobalFence,
+    /// Keys of the stored resources that came from this peer, by type.
+    pub stored_keys: BTreeMap<KindName, BTreeSet<WireKey>>,
+    /// Decides whether to accept updates from this peer.
+    pub fence: GlobalFence,
 }
 
-/// A resource of a response: read, or not.
+/// The result of decoding one resource in a response.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Item {
-    /// Read.
-    Good(WireKey, Box<Resource>),
-    /// Not readable. Without a key, nobody can say which resource it is.
-    Bad {
-        /// The key, if that much could be read.
+pub enum ReceivedItem {
+    /// A decoded resource.
+    Valid(WireKey, Box<Resource>),
+    /// A resource that could not be decoded.
+    Invalid {
+        /// The resource's key, or `None` if that could not be decoded either.
         key: Option<WireKey>,
-        /// Why.
+        /// Why decoding failed.
         reason: String,
     },
 }
 
-/// A response, taken out of Kuma's message.
+/// A decoded response.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Incoming {
-    /// The type.
+pub struct ReceivedResponse {
+    /// The resource type.
     pub type_name: KindName,
-    /// To be acknowledged with.
+    /// The nonce to acknowledge.
     pub nonce: String,
-    /// The mark, if the peer sends marks.
-    pub mark: Option<Checkpoint>,
-    /// Resources.
-    pub items: Vec<Item>,
-    /// Removed keys.
+    /// The checkpoint, if the peer sends checkpoints.
+    pub checkpoint: Option<Checkpoint>,
+    /// Added or updated resources.
+    pub items: Vec<ReceivedItem>,
+    /// Keys of removed resources.
     pub removed: Vec<WireKey>,
 }
 
-/// Event for the machine.
+/// An input to the receiver.
 #[derive(Clone, Debug)]
 pub enum ReceiverEvent {
-    /// The stream is open.
+    /// The stream was opened.
     Start,
-    /// A response came.
-    Response(Incoming),
-    /// Nothing more is buffered.
+    /// A response arrived.
+    Response(ReceivedResponse),
+    /// No more responses are buffered.
     Idle,
-    /// The transaction of the latest [`ReceiverAction::Commit`] is durably stored.
+    /// The transaction of the latest [`ReceiverAction::Commit`] is durable.
     Committed,
-    /// Failure to store that transaction, and why.
+    /// That transaction could not be stored. Contains the cause.
     Failed(String),
-    /// An operator accepts what was held.
+    /// An operator approved the pending initial sync.
     Accepted,
-    /// Ask again for what was refused (kds §10.2 P8).
+    /// Requests the rejected resources again (kds §10.2 P8).
     Retry,
-    /// Ask again for these too: they were read, but there was no place for them, and now there is.
-    Again(BTreeSet<(KindName, WireKey)>),
+    /// Like `Retry`, but also requests these resources, which were decoded earlier but could not be
+    /// stored until now.
+    RetryKeys(BTreeSet<(KindName, WireKey)>),
 }
 
-/// A request, before it is put into Kuma's message.
+/// A request before conversion to Kuma's message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReceiverRequest {
-    /// The type.
+    /// The resource type.
     pub type_name: KindName,
-    /// Nonce of the response that this answers; empty for a subscription.
+    /// Nonce of the response being acknowledged, or empty for a subscription.
     pub nonce: String,
-    /// Names to subscribe; `*` for all.
+    /// Names to subscribe to, or `*` for all.
     pub subscribe: Vec<String>,
-    /// Names to unsubscribe.
+    /// Names to unsubscribe from.
     pub unsubscribe: Vec<String>,
-    /// Present: the response is refused, with these words.
+    /// If set, the request is a NACK with this message.
     pub error: Option<String>,
 }
 
-/// Changes of one type that are stored together.
+/// The changes to one type within a transaction.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TypeChange {
-    /// Came as a complete set; `removals` already says what is not in it.
+    /// Whether this came from a full snapshot. `removals` already lists the resources that it
+    /// omitted.
     pub full: bool,
     /// New or changed resources.
     pub upserts: BTreeMap<WireKey, Resource>,
-    /// Removed resources, each held before.
+    /// Keys to remove. Each was previously received from this peer.
     pub removals: BTreeSet<WireKey>,
 }
 
 impl TypeChange {
-    /// Whether there is nothing to write.
+    /// Returns whether there is nothing to write.
     pub fn is_empty(&self) -> bool {
         self.upserts.is_empty() && self.removals.is_empty()
     }
 }
 
-/// Changes that are stored in one step. Resources that are stored alike already need no write.
+/// Changes to store atomically. Upserts that match the stored resource need no write.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Transaction {
     /// Changes by type.
     pub types: BTreeMap<KindName, TypeChange>,
-    /// The mark that is reached; none from a foreign peer, or while something is held.
-    pub mark: Option<Checkpoint>,
-    /// The guard's memory, to be stored in the same step.
-    pub memory: FenceState,
-    /// Resources that could not be read, for status.
-    pub refused: Vec<InvalidResource>,
+    /// The checkpoint that this transaction reaches. `None` for a foreign peer or while approval is
+    /// pending.
+    pub checkpoint: Option<Checkpoint>,
+    /// The fence state, which must be stored atomically with the changes.
+    pub fence_state: FenceState,
+    /// Resources that could not be decoded, for status reporting.
+    pub rejected: Vec<InvalidResource>,
 }
 
-/// A resource that could not be read.
+/// A resource that could not be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
-#[error("{type_name} {}: {reason}", key.as_ref().map_or_else(|| "without a readable name".to_owned(), ToString::to_string))]
+#[error("{type_name} {}: {reason}", key.as_ref().map_or_else(|| "(unknown name)".to_owned(), ToString::to_string))]
 pub struct InvalidResource {
-    /// The type.
+    /// The resource type.
     pub type_name: KindName,
-    /// The key, if that much could be read.
+    /// The resource's key, if it could be decoded.
     pub key: Option<WireKey>,
-    /// Why.
+    /// Why decoding failed.
     pub reason: String,
 }
 
-/// Action for the shell.
+/// An action for the caller to perform.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ReceiverAction {
-    /// Send this to the peer.
+    /// Send this request to the peer.
     Send(ReceiverRequest),
-    /// Store this, then say [`ReceiverEvent::Committed`] or [`ReceiverEvent::Failed`].
+    /// Store this transaction, then report [`ReceiverEvent::Committed`] or
+    /// [`ReceiverEvent::Failed`].
     Commit(Transaction),
-    /// Show that a set is held back until an operator accepts it.
-    Held(PendingApproval),
-    /// End the stream.
-    End(ReceiverError),
+    /// Report that the initial sync needs operator approval.
+    NeedsApproval(PendingApproval),
+    /// Close the stream.
+    Close(ReceiverError),
 }
 
-/// Why a stream ends.
+/// An error that closes the stream.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReceiverError {
-    /// The guard does not follow this peer.
+    /// The fence rejected the peer.
     #[error(transparent)]
-    Refused(#[from] FenceError),
-    /// Failure to store what came.
-    #[error("what the peer sent could not be stored: {0}")]
+    Fenced(#[from] FenceError),
+    /// A transaction could not be stored.
+    #[error("failed to store resources from the peer: {0}")]
     Store(String),
-    /// The peer broke the protocol.
-    #[error("the peer sends {0}")]
+    /// The peer violated the protocol.
+    #[error("protocol error: the peer sent {0}")]
     Protocol(&'static str),
 }

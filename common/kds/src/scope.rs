@@ -1,8 +1,10 @@
-//! Scope of a peer: which resource concerns it, how it looks on the wire, and how it is taken in. PURE.
+//! Decides which resources are synced to a peer, and converts them to and from their wire form.
 //!
-//! Kuma's rules of 2.10 and later (kds §4.3-§4.9), with an allow-list where Kuma has a deny-list (kds §10.2 P10).
-//! What goes to a zone hardly depends on the zone, so an entry is made once per [`Variant`] and shared. What a zone has
-//! for others carries the zone, and whoever sends leaves its own out.
+//! Follows the rules of Kuma 2.10 and later (kds §4.3-§4.9), but uses an allowlist where Kuma uses
+//! a denylist (kds §10.2 P10).
+//!
+//! Most entries are the same for every zone, so they are built once per [`Variant`] and shared. An
+//! entry forwarded from a zone records that zone, so that the caller can avoid sending it back.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +15,7 @@ use serde::de::IgnoredAny;
 
 use torii_proto::kuma::system::v1alpha1::Secret;
 use torii_resource::format::any::{set_created, to_kuma_resource};
-use torii_resource::kinds::{AUTHORITIES, VIRTUAL_ADDRESS};
+use torii_resource::kinds::{TRUST_BUNDLE_CONFIG, VIP_CONFIG_PREFIX};
 use torii_resource::meta::label;
 use torii_resource::{Descriptor, KindName, Resource, ResourceKey, Scope as KindScope, registry};
 
@@ -31,30 +33,33 @@ pub use import::{ImportError, SyncOrigin};
 
 const GLOBAL: &str = "global";
 const ZONE: &str = "zone";
-const CLUSTER_ID: &str = "kuma-cluster-id";
+const CLUSTER_ID_CONFIG: &str = "kuma-cluster-id";
 const ZONE_SIGNING_KEY: &str = "zone-token-signing-key";
 const ZONE_PUBLIC_KEY: &str = "zone-token-signing-public-key";
 const ZONE_REVOCATIONS: &str = "zone-token-revocations";
 const MESH_SIGNING_KEY: &str = "dataplane-token-signing-key";
 const MESH_PUBLIC_KEY: &str = "dataplane-token-signing-public-key";
 
-/// Form in which a peer gets resources: how names look, and whether the order of creation travels.
+/// The protocol variant of a peer. Determines how names are encoded and whether creation order is
+/// synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Variant {
-    /// Torii: plain names, creation revision and time in `meta.version`; a zone gets public signing keys only.
+    /// Torii: plain names, with the creation revision and time in `meta.version`. Zones receive
+    /// only public signing keys.
     Torii,
-    /// Torii up to 0.1.0 of November 2026: the same, but a zone verifies tokens with private keys.
+    /// Torii up to 0.1.0 (November 2026): like `Torii`, but zones verify dataplane tokens with the
+    /// private keys.
     ToriiWithKeys,
-    /// Kuma from 2.9: names with a hash.
+    /// Kuma 2.9 and later: names have a hash suffix.
     Hashed,
-    /// Kuma 2.6 to 2.8: the same, and every policy says whom it is for.
+    /// Kuma 2.6 to 2.8: like `Hashed`, but every policy must have a `targetRef`.
     HashedTargeted,
-    /// Kuma up to 2.5: plain names.
+    /// Kuma 2.5 and earlier: plain names.
     Plain,
 }
 
 impl Variant {
-    /// Whether the peer is Torii, of whatever age.
+    /// Returns whether the peer is any version of Torii.
     pub fn is_torii(self) -> bool {
         matches!(self, Self::Torii | Self::ToriiWithKeys)
     }
@@ -64,31 +69,33 @@ impl Variant {
     }
 }
 
-/// Makes the public PEM from a stored private signing key; none when it cannot be read.
-pub type PublicKeyOf = fn(&[u8]) -> Option<Vec<u8>>;
+/// Derives the public key PEM from a stored private signing key. Returns `None` if the key cannot
+/// be parsed.
+pub type DerivePublicKey = fn(&[u8]) -> Option<Vec<u8>>;
 
-/// Direction in which resources go.
+/// The sync direction, with the settings needed to encode resources for the peer.
 #[derive(Clone, Debug)]
 pub enum SyncScope {
-    /// From the global to a zone.
+    /// Global-to-zone.
     ToZone {
-        /// Form of the names.
+        /// The zone's protocol variant.
         variant: Variant,
-        /// Turns signing keys into what zones may have.
-        public_key: PublicKeyOf,
+        /// Converts private signing keys to the public keys that zones receive.
+        public_key: DerivePublicKey,
     },
-    /// From a zone to its global.
+    /// Zone-to-global.
     ToGlobal {
         /// The zone's name.
         zone: Arc<str>,
-        /// Form of the names. A Kuma global gets [`Variant::Hashed`] whatever it says (kds §4.4).
+        /// The global control plane's protocol variant. Kuma always gets [`Variant::Hashed`],
+        /// regardless of its features (kds §4.4).
         variant: Variant,
     },
 }
 
 impl SyncScope {
-    /// Whether a resource travels this way at all.
-    pub fn concerns(&self, resource: &Resource) -> bool {
+    /// Returns whether a resource is synced in this direction.
+    pub fn includes(&self, resource: &Resource) -> bool {
         let Some(kind) = registry::by_name(resource.key.kind.as_str()) else {
             return false;
         };
@@ -104,7 +111,7 @@ impl SyncScope {
                     && origin.is_none_or(|origin| origin == GLOBAL)
                     && allowed_in_zones(resource, *variant)
                     || is_forwarded(resource);
-                is_for_zones && is_readable(resource, *variant)
+                is_for_zones && is_supported_by_variant(resource, *variant)
             }
             Self::ToGlobal { .. } => {
                 sync.consumed_by_global
@@ -114,15 +121,15 @@ impl SyncScope {
         }
     }
 
-    /// The key that a resource has on the wire, if it concerns the peer.
+    /// Returns the resource's wire key, or `None` if it is out of scope.
     pub fn key(&self, resource: &Resource) -> Option<WireKey> {
-        self.concerns(resource)
+        self.includes(resource)
             .then(|| WireKey::new(&resource.key.mesh, &self.wire_name(resource)))
     }
 
-    /// The resource as the peer gets it, if it concerns the peer.
+    /// Encodes the resource for the peer, or returns `None` if it is out of scope.
     pub fn entry(&self, resource: &Resource) -> Option<SyncEntry> {
-        if !self.concerns(resource) {
+        if !self.includes(resource) {
             return None;
         }
         let key = WireKey::new(&resource.key.mesh, &self.wire_name(resource));
@@ -130,41 +137,42 @@ impl SyncScope {
         let entry = SyncEntry::new(key, body);
         Some(match resource.label(label::ZONE) {
             Some(zone) if matches!(self, Self::ToZone { .. }) && is_forwarded(resource) => {
-                entry.of_zone(zone)
+                entry.with_zone(zone)
             }
             _ => entry,
         })
     }
 
-    /// The same of a resource that a store has.
+    /// Like `entry`, for a resource that is shared with the store.
     fn stored_entry(&self, resource: &Arc<Resource>) -> Option<SyncEntry> {
         let entry = self.entry(resource)?;
         Some(match self {
-            // A zone has one global, which is sent it once; its bytes would take more than all else that is kept of it.
-            Self::ToGlobal { .. } => entry.of_store(Arc::clone(resource), self.clone()),
+            // A zone sends each resource once to a single global control plane. Caching the encoded
+            // body would more than double the memory used per resource.
+            Self::ToGlobal { .. } => entry.with_lazy_body(Arc::clone(resource), self.clone()),
             Self::ToZone { .. } => entry,
         })
     }
 
-    /// Encodes a resource as the peer gets it under this name.
+    /// Encodes a resource under the given wire name.
     pub(crate) fn body(&self, resource: &Resource, wire_name: &str) -> Option<Vec<u8>> {
         let labels = self.labels(resource, wire_name);
         let public;
-        let shown = match self {
+        let outgoing = match self {
             Self::ToZone { public_key, .. } if self.public_name(&resource.key).is_some() => {
-                public = public_part(resource, *public_key)?;
+                public = with_public_key(resource, *public_key)?;
                 &public
             }
             _ => resource,
         };
-        let mut body = to_kuma_resource(shown, wire_name, labels).ok()?;
+        let mut body = to_kuma_resource(outgoing, wire_name, labels).ok()?;
         if self.variant().is_torii() {
             set_created(&mut body, &resource.created);
         }
         Some(body.encode_to_vec())
     }
 
-    /// Works out what a change means to the peer: `before` and `after` as the store has them.
+    /// Converts a store change from `before` to `after` into changes for the peer.
     pub fn change(&self, before: Option<&Resource>, after: Option<&Arc<Resource>>) -> Changes {
         let upsert = after.and_then(|resource| self.stored_entry(resource));
         let removal = before
@@ -176,7 +184,7 @@ impl SyncScope {
         }
     }
 
-    /// Works out what several changes mean to the peer, by kind; each `before` and `after` as the store has them.
+    /// Converts `(before, after)` store changes into changes for the peer, grouped by kind.
     pub fn changes<'a>(
         &self,
         changes: impl IntoIterator<Item = (Option<&'a Resource>, Option<&'a Arc<Resource>>)>,
@@ -187,28 +195,29 @@ impl SyncScope {
             let changed = after.map(Arc::as_ref).or(before);
             if let Some(resource) = changed.filter(|_| !upserts.is_empty() || !removals.is_empty())
             {
-                let of_kind = types.entry(resource.key.kind.clone()).or_default();
-                of_kind.upserts.extend(upserts);
-                of_kind.removals.extend(removals);
+                let kind_changes = types.entry(resource.key.kind.clone()).or_default();
+                kind_changes.upserts.extend(upserts);
+                kind_changes.removals.extend(removals);
             }
         }
         types
     }
 
-    /// Full sets of all kinds that travel this way, from a whole store.
-    pub fn sets<'a>(
+    /// Encodes all in-scope resources of a store, grouped by kind.
+    pub fn snapshot<'a>(
         &self,
         resources: impl IntoIterator<Item = &'a Arc<Resource>>,
     ) -> BTreeMap<KindName, Vec<Arc<SyncEntry>>> {
-        let mut sets: BTreeMap<KindName, Vec<Arc<SyncEntry>>> = BTreeMap::new();
+        let mut snapshot: BTreeMap<KindName, Vec<Arc<SyncEntry>>> = BTreeMap::new();
         for resource in resources {
             if let Some(entry) = self.stored_entry(resource) {
-                sets.entry(resource.key.kind.clone())
+                snapshot
+                    .entry(resource.key.kind.clone())
                     .or_default()
                     .push(Arc::new(entry));
             }
         }
-        sets
+        snapshot
     }
 
     fn variant(&self) -> Variant {
@@ -223,9 +232,10 @@ impl SyncScope {
         if let Some(name) = self.public_name(&resource.key) {
             return name;
         }
-        // Zones choose the names of what they have alike, and each has to have room for those of all others.
+        // Forwarded resources always get hashed names, because different zones often use the same
+        // name.
         let forwarded = matches!(self, Self::ToZone { .. }) && is_forwarded(resource);
-        if !forwarded && (!self.variant().hashes_names() || !hashes(resource)) {
+        if !forwarded && (!self.variant().hashes_names() || !has_hashed_name(resource)) {
             return resource.key.name.clone();
         }
         let namespace = resource.label(label::NAMESPACE);
@@ -237,8 +247,9 @@ impl SyncScope {
         hashed(&resource.key.mesh, resource.display_name(), &extra)
     }
 
-    /// The name under which a signing key goes to a zone as a public one. Kuma's zones verify the tokens of data planes with
-    /// the private key itself: they read no other (`pkg/core/tokens/meshed_signing_key_accessor.go`, 2.13).
+    /// Returns the name under which a signing key is sent as a public key, or `None` if it is not
+    /// converted. Kuma zones can verify dataplane tokens only with the private key
+    /// (`pkg/core/tokens/meshed_signing_key_accessor.go`, 2.13).
     fn public_name(&self, key: &ResourceKey) -> Option<String> {
         match self {
             Self::ToZone { variant, .. } => zone_key_name(key)
@@ -249,7 +260,7 @@ impl SyncScope {
 
     fn labels(&self, resource: &Resource, wire_name: &str) -> BTreeMap<String, String> {
         let mut labels = BTreeMap::from(&resource.labels);
-        // For the global alone, and no label that Kubernetes would take.
+        // Only the global control plane uses this label, and its value is not valid in Kubernetes.
         labels.remove(label::ZONES);
         let mut set = |key: &str, value: &str| {
             labels.insert(key.to_owned(), value.to_owned());
@@ -257,7 +268,7 @@ impl SyncScope {
         match self {
             Self::ToZone { .. } => {
                 set(label::ORIGIN, GLOBAL);
-                // Every renaming leaves the writer's name behind (kds §4.7).
+                // A renamed resource keeps its original name as the display name (kds §4.7).
                 if wire_name != resource.key.name {
                     set(label::DISPLAY_NAME, resource.display_name());
                 }
@@ -282,19 +293,19 @@ fn descriptor(key: &ResourceKey) -> Option<&'static Descriptor> {
     registry::by_name(key.kind.as_str()).map(|kind| &kind.descriptor)
 }
 
-/// Whether it is one of a zone that others get too.
+/// Returns whether the resource originates in a zone and is forwarded to other zones.
 fn is_forwarded(resource: &Resource) -> bool {
     resource.label(label::ORIGIN) == Some(ZONE)
         && descriptor(&resource.key).is_some_and(|descriptor| descriptor.sync.is_forwarded())
 }
 
-fn hashes(resource: &Resource) -> bool {
+fn has_hashed_name(resource: &Resource) -> bool {
     descriptor(&resource.key).is_some_and(|descriptor| descriptor.hashed)
 }
 
-/// Whether zones of this age know what a newer policy says. Kuma up to 2.8 takes none that leaves out whom it is for, and
-/// no hostnames for services of several zones (kds §2.2).
-fn is_readable(resource: &Resource, variant: Variant) -> bool {
+/// Returns whether a zone of this variant can parse the resource. Kuma 2.8 and earlier reject
+/// policies without a `targetRef` and hostname generators for multi-zone services (kds §2.2).
+fn is_supported_by_variant(resource: &Resource, variant: Variant) -> bool {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
     struct Spec {
@@ -311,32 +322,33 @@ fn is_readable(resource: &Resource, variant: Variant) -> bool {
         return true;
     }
     let kind = registry::by_name(resource.key.kind.as_str());
-    let Some(kind) = kind.filter(|kind| kind.descriptor.is_carried()) else {
+    let Some(kind) = kind.filter(|kind| kind.descriptor.is_opaque()) else {
         return true;
     };
     let Ok(spec) = serde_json::from_slice::<Spec>(&resource.spec) else {
         return true;
     };
-    if kind.is_carried_policy() {
+    if kind.is_opaque_policy() {
         return spec.target_ref.is_some();
     }
     let selector = spec.selector;
     selector.is_none_or(|selector| selector.mesh_multi_zone_service.is_none())
 }
 
-/// The allow-list of system kinds (kds §4.9, §10.2 P10): a cluster's identity, whom to trust as the cluster, whose each
-/// virtual address is, public keys of zone tokens, and which of those are revoked: ingresses and egresses have some, and zones check them.
+/// Applies the allowlist for system kinds (kds §4.9, §10.2 P10). Zones receive the cluster ID, the
+/// trust bundle, VIP allocations, and the public keys and revocation list of zone tokens, which
+/// they need to authenticate ingresses and egresses.
 fn allowed_in_zones(resource: &Resource, variant: Variant) -> bool {
     match resource.key.kind.as_str() {
         "Config" => match resource.key.name.as_str() {
-            AUTHORITIES => variant.is_torii(),
-            name if name.starts_with(VIRTUAL_ADDRESS) => variant.is_torii(),
-            name => name == CLUSTER_ID,
+            TRUST_BUNDLE_CONFIG => variant.is_torii(),
+            name if name.starts_with(VIP_CONFIG_PREFIX) => variant.is_torii(),
+            name => name == CLUSTER_ID_CONFIG,
         },
         "GlobalSecret" => {
             zone_key_name(&resource.key).is_some() || resource.key.name == ZONE_REVOCATIONS
         }
-        // A key that would sign in another mesh: no zone verifies anything with it here.
+        // Do not sync a signing key that is named after another mesh. No zone uses it.
         "Secret" if resource.key.name.starts_with(MESH_SIGNING_KEY) => {
             mesh_key_name(&resource.key).is_some()
         }
@@ -344,38 +356,41 @@ fn allowed_in_zones(resource: &Resource, variant: Variant) -> bool {
     }
 }
 
-/// `zone-token-signing-key-N` as zones know it. The bare name is serial 0 (kds §3.2).
+/// Returns the name under which zones receive `zone-token-signing-key-N`. A name without a suffix
+/// is serial 0 (kds §3.2).
 fn zone_key_name(key: &ResourceKey) -> Option<String> {
     if key.kind.as_str() != "GlobalSecret" {
         return None;
     }
-    let serial = serial_after(&key.name, ZONE_SIGNING_KEY)?;
+    let serial = serial_suffix(&key.name, ZONE_SIGNING_KEY)?;
     Some(format!("{ZONE_PUBLIC_KEY}{serial}"))
 }
 
-/// `dataplane-token-signing-key-MESH-N` as zones of Torii know it. One with anything else than a number at its end signs too,
-/// as serial 0.
+/// Returns the name under which Torii zones receive `dataplane-token-signing-key-MESH-N`. A key
+/// with a non-numeric suffix also signs, as serial 0.
 fn mesh_key_name(key: &ResourceKey) -> Option<String> {
     if key.kind.as_str() != "Secret" {
         return None;
     }
     let rest = key.name.strip_prefix(MESH_SIGNING_KEY)?;
     let serial = rest.strip_prefix('-')?.strip_prefix(key.mesh.as_str())?;
-    let ends = serial.is_empty() || serial.starts_with('-');
-    ends.then(|| format!("{MESH_PUBLIC_KEY}-{}{serial}", key.mesh))
+    let is_valid_suffix = serial.is_empty() || serial.starts_with('-');
+    is_valid_suffix.then(|| format!("{MESH_PUBLIC_KEY}-{}{serial}", key.mesh))
 }
 
-/// Returns the serial behind a name: nothing, or `-` and a number. `None`: something else is there.
-fn serial_after<'a>(name: &'a str, before: &str) -> Option<&'a str> {
-    let serial = name.strip_prefix(before)?;
+/// Returns the serial suffix after `prefix`, which is empty or `-` and a number. Returns `None` for
+/// any other suffix.
+fn serial_suffix<'a>(name: &'a str, prefix: &str) -> Option<&'a str> {
+    let serial = name.strip_prefix(prefix)?;
     let number = serial.strip_prefix('-').unwrap_or("0");
     let is_serial = serial.is_empty()
         || (!number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit()));
     is_serial.then_some(serial)
 }
 
-/// The secret with the public key instead of the private one; nothing rather than the private one.
-fn public_part(resource: &Resource, public_key: PublicKeyOf) -> Option<Resource> {
+/// Replaces the private key in a secret with its public key. Returns `None` on failure, so that the
+/// private key is never sent.
+fn with_public_key(resource: &Resource, public_key: DerivePublicKey) -> Option<Resource> {
     let secret = Secret::decode(resource.spec.clone()).ok()?;
     let public = Secret {
         data: Some(public_key(&secret.data.unwrap_or_default())?),
@@ -386,24 +401,25 @@ fn public_part(resource: &Resource, public_key: PublicKeyOf) -> Option<Resource>
     })
 }
 
-/// Whether a kind's resources live in a mesh.
-pub(crate) fn in_mesh(key: &ResourceKey) -> bool {
+/// Returns whether the resource's kind is mesh-scoped.
+pub(crate) fn is_mesh_scoped(key: &ResourceKey) -> bool {
     descriptor(key).is_some_and(|descriptor| descriptor.scope == KindScope::Mesh)
 }
 
-/// The keys that are stored and came from a peer, by kind: what a first full set is compared with.
-pub fn held<'a>(
+/// Returns the keys of the stored resources that came from a peer, by kind. The initial snapshot is
+/// compared with them.
+pub fn stored_keys<'a>(
     origin: &SyncOrigin,
     resources: impl IntoIterator<Item = &'a Resource>,
 ) -> BTreeMap<KindName, BTreeSet<WireKey>> {
-    let mut held: BTreeMap<KindName, BTreeSet<WireKey>> = BTreeMap::new();
+    let mut keys: BTreeMap<KindName, BTreeSet<WireKey>> = BTreeMap::new();
     for resource in resources
         .into_iter()
         .filter(|resource| origin.owns(resource))
     {
-        held.entry(resource.key.kind.clone())
+        keys.entry(resource.key.kind.clone())
             .or_default()
             .insert(origin.wire_key(&resource.key));
     }
-    held
+    keys
 }

@@ -1,17 +1,23 @@
-//! The sending end of one stream: the global towards a zone, or a zone towards the global. PURE.
+//! The sending end of a KDS stream, used in both the global-to-zone and zone-to-global directions.
 //!
-//! Requests and changes go in as [`SenderEvent`]s, responses come out as [`SenderAction`]s. The rules (kds §1.6, §4.10, §10.2):
+//! The sender takes requests and store changes as [`SenderEvent`]s and emits [`SenderAction`]s. It
+//! follows these rules (kds §1.6, §4.10, §10.2):
 //!
-//! * nothing is answered before the first [`SenderEvent::Loaded`], and never from a state older than one already used;
-//! * every subscription is answered, also with an empty set, unless this side cannot know that there is nothing
-//!   ([`Loaded::complete`]); a type's responses carry the full set until the peer has acknowledged one on this stream;
-//! * a full set that is too large for a message goes in several, as far as the peer can take that ([`InitialSyncMode`]);
-//! * at most one unacknowledged response a type; what changes meanwhile is gathered and sent as one delta;
-//! * a removal is sent only for a key that this stream sent before, or that the peer asked about;
-//! * Mesh first, its removals last;
-//! * to a Torii peer, [`crate::PROGRESS`] says up to which mark everything was sent before it.
+//! - It sends nothing before the first [`SenderEvent::Loaded`], and never uses a state older than
+//!   one it already used.
+//! - It responds to every subscription, even with an empty snapshot, unless its state of that type
+//!   may be incomplete ([`FullSnapshot::complete`]).
+//! - It sends full snapshots of a type until the peer has acknowledged one on this stream.
+//! - It splits a snapshot that exceeds the message limit, if the peer supports that
+//!   ([`InitialSyncMode`]).
+//! - At most one response per type is unacknowledged. Changes made in the meantime are coalesced
+//!   into one delta.
+//! - It sends a removal only for a key that was sent on this stream or that the peer requested.
+//! - It sends Mesh upserts first and Mesh removals last.
+//! - For a Torii peer, [`crate::PROGRESS`] carries the checkpoint up to which all changes have been
+//!   sent.
 //!
-//! It may not know what a resource is, nor read a clock: the pump measures how long an answer takes.
+//! The sender treats resources as opaque and has no clock. The driver enforces timeouts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,17 +35,17 @@ mod type_state;
 
 pub use state_machine::Sender;
 
-/// Sizes, in bytes.
+/// Message size limits, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MessageLimits {
-    /// Size at which a delta is split.
+    /// Deltas larger than this are split.
     pub chunk: usize,
-    /// The peer's message limit. No response is larger than 90 % of it.
+    /// The peer's message size limit. Responses use at most 90% of it.
     pub message: usize,
 }
 
 impl Default for MessageLimits {
-    /// 1 MiB a delta, 10 MiB a message (kds §1.1).
+    /// Returns 1 MiB per delta and 10 MiB per message (kds §1.1).
     fn default() -> Self {
         Self {
             chunk: 1 << 20,
@@ -49,197 +55,210 @@ impl Default for MessageLimits {
 }
 
 impl MessageLimits {
-    /// The largest response that is sent.
-    pub fn ceiling(self) -> usize {
+    /// Returns the maximum size of a response, in bytes.
+    pub fn max_response_bytes(self) -> usize {
         self.message / 10 * 9
     }
 }
 
-/// Form of a full set that is too large for one message.
+/// How to send a snapshot that is too large for one message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum InitialSyncMode {
-    /// Not sent: the peer takes its first response as the whole set, and would remove the rest (kds §1.6).
+    /// Do not send it. The peer treats the first response as the full snapshot and would remove the
+    /// rest (kds §1.6).
     #[default]
-    Whole,
-    /// Several responses that the peer takes as one set ([`crate::MORE`]): for a Torii peer.
-    Parts,
-    /// First response and deltas: for a foreign peer that has nothing yet, and so nothing to remove.
+    SingleMessage,
+    /// Split it into chunks that the peer reassembles ([`crate::CHUNK_NONCE_SUFFIX`]). Requires a
+    /// Torii peer.
+    Chunked,
+    /// Send a partial snapshot followed by deltas. Safe for a foreign peer that has no resources
+    /// yet, and so none to remove.
     Deltas,
 }
 
-/// Configuration of a sender: what the shell knows about a stream when it opens.
+/// The configuration of a sender, fixed when the stream opens.
 #[derive(Clone, Debug, Default)]
 pub struct SenderConfig {
-    /// The peer is Torii: responses carry marks, and `torii.Progress` is served.
+    /// Whether the peer is Torii. If so, responses carry checkpoints and `torii.Progress` is
+    /// served.
     pub torii: bool,
-    /// Hold other types until the first Mesh answer is acknowledged (global to foreign zone). Without effect towards
-    /// a Torii peer, which applies everything up to a mark at once.
+    /// Whether other types wait until the first Mesh response is acknowledged. Used for foreign
+    /// zones. Ignored for a Torii peer, which applies everything up to a checkpoint atomically.
     pub mesh_first: bool,
-    /// Mark that the peer is known to have: an older state is never answered from (kds §10.2 P1).
-    pub at_least: Option<Checkpoint>,
-    /// Sizes.
+    /// The checkpoint that the peer already has. The sender never responds from an older state
+    /// (kds §10.2 P1).
+    pub min_checkpoint: Option<Checkpoint>,
+    /// Message size limits.
     pub limits: MessageLimits,
-    /// Form of a set that is too large for one message.
-    pub first: InitialSyncMode,
+    /// How to send a snapshot that is too large for one message.
+    pub initial_sync: InitialSyncMode,
 }
 
-/// The sets of all types at a mark. A type that is absent is empty.
+/// The entries of all types at a checkpoint. A missing type has no entries.
 #[derive(Clone, Debug)]
 pub struct FullSnapshot {
-    /// Mark at which the state was taken.
-    pub mark: Checkpoint,
+    /// The checkpoint at which the snapshot was taken.
+    pub checkpoint: Checkpoint,
     /// Entries by type.
     pub types: BTreeMap<KindName, Vec<Arc<SyncEntry>>>,
-    /// Types of which this side knows all there is; none says: of all. An empty set of another type is no answer: the
-    /// peer would remove what it has from elsewhere.
+    /// The types whose entries are known to be complete, or `None` for all types. An empty snapshot
+    /// of any other type is not sent, because the peer would remove resources that it received from
+    /// elsewhere.
     pub complete: Option<Arc<BTreeSet<KindName>>>,
 }
 
-/// Changes of one committed batch for this peer, filter changes included.
+/// The changes for this peer from one committed batch, including resources that entered or left its
+/// scope.
 #[derive(Clone, Debug)]
 pub struct PeerChanges {
-    /// The batch's mark.
-    pub mark: Checkpoint,
-    /// Changes by type; may be empty.
+    /// The batch's checkpoint.
+    pub checkpoint: Checkpoint,
+    /// Changes by type. Can be empty.
     pub types: BTreeMap<KindName, Changes>,
 }
 
-/// Event for the machine.
+/// An input to the sender.
 #[derive(Clone, Debug)]
 pub enum SenderEvent {
-    /// The whole state. The first one starts the stream; a later one (the feed was overrun) replaces everything.
+    /// The full state. The first one starts the sync. A later one, sent after the watch stream
+    /// lagged, replaces the state.
     Loaded(FullSnapshot),
-    /// A batch of the change feed.
+    /// A batch from the store's watch stream.
     Changed(PeerChanges),
-    /// The peer wants a type (a request without nonce).
+    /// The peer subscribed to a type, with a request that has no nonce.
     Subscribe {
-        /// The type.
+        /// The resource type.
         type_name: KindName,
     },
-    /// The peer has stored a response.
+    /// The peer stored a response.
     Ack {
-        /// The type.
+        /// The resource type.
         type_name: KindName,
         /// Nonce of the response.
         nonce: String,
     },
-    /// The peer could not take (all of) a response.
+    /// The peer rejected all or part of a response.
     Nack {
-        /// The type.
+        /// The resource type.
         type_name: KindName,
         /// Nonce of the response.
         nonce: String,
-        /// The peer's words.
+        /// The peer's error detail.
         message: String,
     },
-    /// The peer asks for these keys again: the same key subscribed and unsubscribed (kds §1.6). Acknowledges too.
+    /// The peer requested keys again by subscribing and unsubscribing them in one request
+    /// (kds §1.6). Also acts as an ACK.
     Resend {
-        /// The type.
+        /// The resource type.
         type_name: KindName,
         /// Nonce of the latest response.
         nonce: String,
-        /// The keys.
+        /// The keys to send again.
         keys: Vec<WireKey>,
     },
-    /// Send again what the peer refused of this type: its wait is over (kds §10.2 P8).
+    /// The backoff has elapsed, so resend the rejected resources of this type (kds §10.2 P8).
     Retry {
-        /// The type.
+        /// The resource type.
         type_name: KindName,
     },
-    /// The wait for Mesh took too long: go on without ([`Sender::holding`], kds §10.2 P6).
-    Release,
+    /// The wait for Mesh timed out, so send the other types anyway
+    /// ([`Sender::is_waiting_for_mesh`], kds §10.2 P6).
+    MeshWaitTimeout,
 }
 
-/// A response, before it is put into Kuma's message.
+/// A response before conversion to Kuma's message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SenderResponse {
-    /// The type.
+    /// The resource type.
     pub type_name: KindName,
-    /// Unique on the stream.
+    /// A nonce that is unique on the stream.
     pub nonce: String,
-    /// New and changed entries; all of them when `full`.
+    /// New and changed entries, or all entries if `full` is set.
     pub entries: Vec<Arc<SyncEntry>>,
     /// Removed keys.
     pub removed: Vec<WireKey>,
-    /// For Torii peers: the state that the response was made from; for `torii.Progress`: what was sent before it.
-    pub mark: Option<Checkpoint>,
-    /// Whether `entries` is the complete set, or a part of it.
+    /// Set for Torii peers: the checkpoint of the state that the response was built from. For
+    /// `torii.Progress`, the checkpoint up to which all changes have been sent.
+    pub checkpoint: Option<Checkpoint>,
+    /// Whether `entries` is a full snapshot or a chunk of one, rather than a delta.
     pub full: bool,
 }
 
-/// Action for the shell.
+/// An action for the caller to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SenderAction {
-    /// Send this to the peer.
+    /// Send this response to the peer.
     Send(SenderResponse),
-    /// The peer has stored a response. For `torii.Progress`: it durably has everything up to the mark.
+    /// The peer stored a response. For `torii.Progress`, it has durably stored everything up to the
+    /// checkpoint.
     Acknowledged {
-        /// The type.
+        /// The resource type.
         type_name: KindName,
-        /// The mark of the response.
-        mark: Checkpoint,
-        /// Whether the peer has taken all that it was sent of the type: nothing that it refused waits to be sent again.
-        is_whole: bool,
+        /// The response's checkpoint.
+        checkpoint: Checkpoint,
+        /// Whether the peer has accepted everything sent for this type, so that no rejected
+        /// resources await a retry.
+        all_accepted: bool,
     },
-    /// Record that the peer refused a response.
-    Rejected(Rejected),
-    /// Report that a response would not fit: the type is not sent until it shrinks; others go on.
-    TooLarge(TooLarge),
+    /// Record that the peer rejected a response.
+    Rejected(RejectedResponse),
+    /// Report that a response exceeds the size limit. The type is not sent until it shrinks. Other
+    /// types are unaffected.
+    TooLarge(ResponseTooLarge),
 }
 
-/// A refused response, for status and metrics.
+/// A NACKed response, for status and metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rejected {
-    /// The type.
+pub struct RejectedResponse {
+    /// The resource type.
     pub type_name: KindName,
-    /// The peer's words.
+    /// The peer's error detail.
     pub message: String,
-    /// Keys that were in the response. One of them is at fault.
+    /// The keys in the response. At least one of them caused the NACK.
     pub keys: Vec<WireKey>,
 }
 
-/// A response that exceeds 90 % of the peer's message limit.
+/// A response that exceeds 90% of the peer's message limit.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "not sent: {type_name}: {resources} resources need {bytes} bytes in one message, more than 90 % of the peer's limit of \
-     {limit}; remove or shrink some, or raise the peer's limit (KUMA_MULTIZONE_ZONE_KDS_MAX_MSG_SIZE of a Kuma zone)"
+    "failed to send {type_name}: {resources} resources need {bytes} bytes in one message, more than 90% of the peer's limit of {limit}; remove or shrink some resources, or raise the peer's limit (KUMA_MULTIZONE_ZONE_KDS_MAX_MSG_SIZE on a Kuma zone)"
 )]
-pub struct TooLarge {
-    /// The type.
+pub struct ResponseTooLarge {
+    /// The resource type.
     pub type_name: KindName,
     /// Number of resources in the response.
     pub resources: usize,
-    /// Size that they need in one message.
+    /// Required message size in bytes.
     pub bytes: usize,
-    /// The message limit.
+    /// The peer's message limit in bytes.
     pub limit: usize,
 }
 
-/// Why a stream cannot go on. End it with `UNAVAILABLE` and this text.
+/// A fatal sender error. Close the stream with `UNAVAILABLE` and this message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SenderError {
-    /// The state is older than what the peer has or this stream already used.
+    /// The state is older than what the peer has or what this stream already used.
     #[error(
-        "this node's state is at {have}, the peer already has {needed}; reconnect later or to another node"
+        "this node is at {current}, but the peer already has {required}; retry later or connect to another node"
     )]
     Stale {
-        /// Mark of the state.
-        have: Checkpoint,
-        /// Mark that the state has to have reached.
-        needed: Checkpoint,
+        /// The checkpoint of the state.
+        current: Checkpoint,
+        /// The minimum acceptable checkpoint.
+        required: Checkpoint,
     },
-    /// The state is one of another cluster than before.
-    #[error("the state changed from cluster {from} to cluster {to}")]
+    /// The state's cluster ID changed.
+    #[error("cluster ID changed from {from} to {to}")]
     OtherCluster {
-        /// Cluster id before.
+        /// The previous cluster ID.
         from: String,
-        /// Cluster id now.
+        /// The new cluster ID.
         to: String,
     },
-    /// A change came before the state.
-    #[error("a change at {0} came before the complete state")]
+    /// A change arrived before the initial snapshot.
+    #[error("received a change at {0} before the initial snapshot")]
     NotLoaded(Checkpoint),
-    /// The peer subscribes to more types than anyone has.
-    #[error("the peer subscribes to more than {0} types")]
+    /// The peer subscribed to too many types. Contains the limit.
+    #[error("peer subscribed to more than {0} types")]
     TooManyTypes(usize),
 }

@@ -1,5 +1,7 @@
-//! The services of each mesh, as zones of Kuma want them. In a mesh whose mode is PERMISSIVE they speak TLS to none that is
-//! missing there, and then not across zones either (kds §6.3). PURE.
+//! Generates the ServiceInsight resources that Kuma zones expect.
+//!
+//! In a PERMISSIVE mesh, a Kuma zone uses TLS only for services listed there, so an unlisted
+//! service is also unreachable across zones (kds §6.3).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,25 +18,25 @@ use torii_resource::{Kind as _, Resource};
 use crate::key::WireKey;
 use crate::scope::{Changes, SyncEntry, Variant};
 
-/// Kuma's kind. Here nobody stores one.
+/// The name of Kuma's kind. Torii generates these resources but never stores them.
 pub const SERVICE_INSIGHT: &str = "ServiceInsight";
 const TYPE_URL: &str = "type.googleapis.com/kuma.mesh.v1alpha1.ServiceInsight";
 
-/// Services by mesh.
+/// Tracks the services of each mesh.
 #[derive(Clone, Debug)]
-pub struct Services {
+pub struct ServiceInsights {
     variant: Variant,
-    meshes: BTreeMap<String, BTreeMap<String, Count>>,
+    meshes: BTreeMap<String, BTreeMap<String, ServiceRefCount>>,
 }
 
-/// Resources that name a service.
+/// The number of resources that refer to a service.
 #[derive(Clone, Copy, Debug, Default)]
-struct Count {
+struct ServiceRefCount {
     proxies: usize,
     external: usize,
 }
 
-/// Kuma's message, as far as it is said.
+/// The subset of Kuma's `ServiceInsight` message that Torii sends.
 #[derive(Clone, PartialEq, Message)]
 struct Insight {
     #[prost(btree_map = "string, message", tag = "2")]
@@ -43,7 +45,7 @@ struct Insight {
 
 #[derive(Clone, PartialEq, Message)]
 struct Service {
-    /// Counts of the service's proxies: with none counted, none lacks a certificate.
+    /// Proxy counts of the service. Left at zero, so that Kuma sees no proxy without a certificate.
     #[prost(message, optional, tag = "2")]
     dataplanes: Option<Dataplanes>,
     #[prost(int32, tag = "4")]
@@ -53,46 +55,51 @@ struct Service {
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 struct Dataplanes {}
 
-/// `service_type` of a service outside of the mesh.
+/// The `service_type` of an external service.
 const EXTERNAL: i32 = 1;
 
-impl Services {
-    /// Collects what these resources name, for zones of this variant.
-    pub fn of<'a>(variant: Variant, resources: impl Iterator<Item = &'a Arc<Resource>>) -> Self {
+impl ServiceInsights {
+    /// Collects the services in `resources` for zones of the given variant.
+    pub fn from_resources<'a>(
+        variant: Variant,
+        resources: impl Iterator<Item = &'a Arc<Resource>>,
+    ) -> Self {
         let mut services = Self {
             variant,
             meshes: BTreeMap::new(),
         };
         for resource in resources {
-            services.count(resource, |count| *count += 1);
+            services.update_counts(resource, |count| *count += 1);
         }
         services
     }
 
-    /// Encodes an entry for each mesh that has services.
+    /// Encodes one entry for each mesh that has services.
     pub fn entries(&self) -> Vec<Arc<SyncEntry>> {
         let meshes = self.meshes.keys();
         meshes.filter_map(|mesh| self.entry(mesh)).collect()
     }
 
-    /// Follows changes of resources, given as before and after. Returns what they change for a zone.
-    pub fn follow<'a>(
+    /// Applies `(before, after)` resource changes and returns the resulting changes for a zone.
+    pub fn apply_changes<'a>(
         &mut self,
         changes: impl Iterator<Item = (Option<&'a Resource>, Option<&'a Resource>)>,
     ) -> Changes {
-        let mut touched = BTreeSet::new();
+        let mut affected_meshes = BTreeSet::new();
         for (before, after) in changes {
-            let gone = before
-                .filter(|resource| self.count(resource, |count| *count = count.saturating_sub(1)));
-            let new = after.filter(|resource| self.count(resource, |count| *count += 1));
-            touched.extend(
-                gone.into_iter()
+            let removed = before.filter(|resource| {
+                self.update_counts(resource, |count| *count = count.saturating_sub(1))
+            });
+            let new = after.filter(|resource| self.update_counts(resource, |count| *count += 1));
+            affected_meshes.extend(
+                removed
+                    .into_iter()
                     .chain(new)
                     .map(|resource| &resource.key.mesh),
             );
         }
         let mut changes = Changes::default();
-        for mesh in touched {
+        for mesh in affected_meshes {
             match self.entry(mesh) {
                 Some(entry) => changes.upserts.push(entry),
                 None => changes.removals.push(self.key(mesh)),
@@ -101,9 +108,10 @@ impl Services {
         changes
     }
 
-    /// Counts a resource in or out, and says whether the services of its mesh look different now.
-    fn count(&mut self, resource: &Resource, change: impl Fn(&mut usize)) -> bool {
-        let (names, external) = names(resource);
+    /// Adjusts the reference counts for a resource. Returns whether the services of its mesh
+    /// changed.
+    fn update_counts(&mut self, resource: &Resource, change: impl Fn(&mut usize)) -> bool {
+        let (names, external) = service_names(resource);
         if names.is_empty() {
             return false;
         }
@@ -170,8 +178,8 @@ impl Services {
     }
 }
 
-impl Count {
-    /// `None`: nobody names the service.
+impl ServiceRefCount {
+    /// Returns `None` if no resource refers to the service.
     fn service_type(self) -> Option<i32> {
         match self {
             Self { external: 1.., .. } => Some(EXTERNAL),
@@ -185,8 +193,8 @@ fn display_name(mesh: &str) -> String {
     format!("all-services-{mesh}")
 }
 
-/// Names of services in a resource, each once, and whether these are outside of the mesh.
-fn names(resource: &Resource) -> (BTreeSet<String>, bool) {
+/// Returns the service names in a resource, and whether they are external services.
+fn service_names(resource: &Resource) -> (BTreeSet<String>, bool) {
     let kind = resource.key.kind.as_str();
     if kind == Dataplane::DESCRIPTOR.name {
         let spec = resource.decode::<Dataplane>().unwrap_or_default();
@@ -240,7 +248,7 @@ mod tests {
         resource("Dataplane", name, spec.encode_to_vec())
     }
 
-    fn shown(entry: &SyncEntry) -> Vec<(String, i32)> {
+    fn decode_services(entry: &SyncEntry) -> Vec<(String, i32)> {
         let body = KumaResource::decode(entry.body()).unwrap();
         let spec = body.spec.unwrap();
         assert_eq!(spec.type_url, TYPE_URL);
@@ -255,43 +263,49 @@ mod tests {
     }
 
     #[test]
-    fn zones_of_kuma_know_every_service_of_a_mesh() {
-        let outside = proto::ExternalService {
+    fn insight_lists_every_service_of_mesh() {
+        let external = proto::ExternalService {
             tags: tags("ext"),
             ..proto::ExternalService::default()
         };
-        let all = [
+        let resources = [
             proxy("a", &["blue", "blue", "green"]),
-            resource("ExternalService", "e", outside.encode_to_vec()),
+            resource("ExternalService", "e", external.encode_to_vec()),
             resource("Mesh", "default", Vec::new()),
         ];
-        let services = Services::of(Variant::Hashed, all.iter());
+        let services = ServiceInsights::from_resources(Variant::Hashed, resources.iter());
         let [entry] = services.entries().try_into().unwrap();
-        // The name that Kuma gives it.
+        // Must match the name that Kuma generates.
         assert_eq!(&*entry.key.name, "all-services-default-wv4b46z9d8z49284");
         let expected = [("blue", 0), ("ext", EXTERNAL), ("green", 0)];
         assert_eq!(
-            shown(&entry),
-            expected.map(|(name, sort)| (name.to_owned(), sort))
+            decode_services(&entry),
+            expected.map(|(name, service_type)| (name.to_owned(), service_type))
         );
-        let old = Services::of(Variant::Plain, all.iter()).entries();
-        assert_eq!(&*old[0].key.name, "all-services-default");
+        let plain = ServiceInsights::from_resources(Variant::Plain, resources.iter()).entries();
+        assert_eq!(&*plain[0].key.name, "all-services-default");
     }
 
     #[test]
-    fn only_a_service_that_comes_or_goes_is_news() {
-        let (one, two) = (proxy("a", &["blue"]), proxy("b", &["blue"]));
-        let mut services = Services::of(Variant::Hashed, [&one].into_iter());
-        let mut follow = |before: Option<&Arc<Resource>>, after: Option<&Arc<Resource>>| {
-            let change = (before.map(|it| &**it), after.map(|it| &**it));
-            services.follow([change].into_iter())
+    fn insight_changes_only_when_service_is_added_or_removed() {
+        let (first, second) = (proxy("a", &["blue"]), proxy("b", &["blue"]));
+        let mut services = ServiceInsights::from_resources(Variant::Hashed, [&first].into_iter());
+        let mut apply_changes = |before: Option<&Arc<Resource>>, after: Option<&Arc<Resource>>| {
+            let change = (
+                before.map(|resource| &**resource),
+                after.map(|resource| &**resource),
+            );
+            services.apply_changes([change].into_iter())
         };
-        assert_eq!(follow(None, Some(&two)), Changes::default());
-        assert_eq!(follow(Some(&one), None), Changes::default());
+        assert_eq!(apply_changes(None, Some(&second)), Changes::default());
+        assert_eq!(apply_changes(Some(&first), None), Changes::default());
         let green = proxy("b", &["green"]);
-        let changes = follow(Some(&two), Some(&green));
-        assert_eq!(shown(&changes.upserts[0]), [("green".to_owned(), 0)]);
-        let gone = follow(Some(&green), None);
-        assert_eq!(gone.removals, [changes.upserts[0].key.clone()]);
+        let changes = apply_changes(Some(&second), Some(&green));
+        assert_eq!(
+            decode_services(&changes.upserts[0]),
+            [("green".to_owned(), 0)]
+        );
+        let removed = apply_changes(Some(&green), None);
+        assert_eq!(removed.removals, [changes.upserts[0].key.clone()]);
     }
 }

@@ -1,4 +1,4 @@
-//! Content versions, nonces, and the mark that says how far a global has got. Knows no kinds.
+//! Resource versions, nonces and checkpoints.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -9,22 +9,25 @@ use sha2::{Digest as _, Sha256};
 
 use torii_resource::Revision;
 
-/// Type name of the empty response that closes a revision: "everything up to this mark was sent before".
+/// Type name of the empty response that carries a checkpoint. All changes up to that checkpoint
+/// were sent before it.
 ///
-/// A Torii zone subscribes it last; a foreign peer answers it empty or not at all.
+/// A Torii zone subscribes to it last. A foreign peer sends an empty response or none.
 pub const PROGRESS: &str = "torii.Progress";
 
-/// End of the nonce of a response whose set goes on in the next response of its type: all of them are one set, which is
-/// acknowledged with the last nonce. Only between Torii peers: to Kuma the first response is the whole set (kds §1.6).
-pub const MORE: &str = "+";
+/// Nonce suffix of a chunk that is continued by the next response of the same type. The chunks form
+/// one snapshot, which is acknowledged with the last nonce. Used only between Torii peers, because
+/// Kuma treats the first response as the full snapshot (kds §1.6).
+pub const CHUNK_NONCE_SUFFIX: &str = "+";
 
-/// Content version of an entry: SHA-256 of the encoded body, shown as lowercase hex, as Kuma does (kds §7).
+/// The version of an entry: the SHA-256 hash of its encoded body, displayed in lowercase hex as in
+/// Kuma (kds §7).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ResourceVersion([u8; 32]);
 
 impl ResourceVersion {
-    /// The version of these bytes.
-    pub fn of(body: &[u8]) -> Self {
+    /// Computes the version of an encoded body.
+    pub fn from_body(body: &[u8]) -> Self {
         Self(Sha256::digest(body).into())
     }
 }
@@ -41,34 +44,37 @@ impl fmt::Debug for ResourceVersion {
     }
 }
 
-/// Nonces of one stream: a decimal counter from "1", shared by all types (kds §1.6).
+/// Generates the nonces of one stream: a decimal counter that starts at 1 and is shared by all
+/// types (kds §1.6).
 #[derive(Clone, Debug, Default)]
 pub struct Nonces(u64);
 
 impl Nonces {
-    /// The next nonce.
+    /// Returns the next nonce.
     pub fn next_nonce(&mut self) -> String {
         self.0 += 1;
         self.0.to_string()
     }
 }
 
-/// Mark of how far a Torii global has got: `<cluster id>/<epoch>/<revision>` in `system_version_info`.
+/// A position in a Torii store's history, sent as `<cluster id>/<epoch>/<revision>` in
+/// `system_version_info`.
 ///
-/// The epoch grows with every restore from a backup. Marks of different clusters have no order.
+/// The epoch increases with every restore from a backup. Checkpoints of different clusters are not
+/// comparable.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Checkpoint {
-    /// Value of Config `kuma-cluster-id`.
+    /// Value of the `kuma-cluster-id` Config.
     pub cluster_id: String,
-    /// Epoch of the store, from 1.
+    /// Epoch of the store, starting at 1.
     pub epoch: u64,
     /// Revision of the store.
     pub revision: Revision,
 }
 
 impl Checkpoint {
-    /// Whether everything of `other` is within this mark: same cluster, and (epoch, revision) not lower.
+    /// Returns whether this checkpoint belongs to the same cluster as `other` and is not older.
     pub fn covers(&self, other: &Self) -> bool {
         matches!(
             self.partial_cmp(other),
@@ -91,14 +97,14 @@ impl fmt::Display for Checkpoint {
 }
 
 impl From<Checkpoint> for String {
-    fn from(mark: Checkpoint) -> Self {
-        mark.to_string()
+    fn from(checkpoint: Checkpoint) -> Self {
+        checkpoint.to_string()
     }
 }
 
-/// A text that is not `<cluster id>/<epoch>/<revision>`.
+/// The input is not in the form `<cluster id>/<epoch>/<revision>`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not a mark: <cluster id>/<epoch>/<revision> is expected")]
+#[error("invalid checkpoint {0:?}: expected <cluster id>/<epoch>/<revision>")]
 pub struct InvalidCheckpoint(pub String);
 
 impl FromStr for Checkpoint {
@@ -132,37 +138,37 @@ impl TryFrom<String> for Checkpoint {
 mod tests {
     use super::*;
 
-    fn mark(text: &str) -> Checkpoint {
+    fn checkpoint(text: &str) -> Checkpoint {
         text.parse().unwrap()
     }
 
     #[test]
-    fn a_mark_survives_its_text() {
+    fn checkpoint_round_trips_through_string() {
         for text in ["71b5494c-bef9/1/0", "a/b/2/17"] {
-            assert_eq!(mark(text).to_string(), text);
+            assert_eq!(checkpoint(text).to_string(), text);
         }
     }
 
     #[test]
-    fn other_texts_are_no_marks() {
+    fn malformed_checkpoint_is_rejected() {
         for text in ["", "7", "a/1", "/1/2", "a/1/x", "a/-1/2", "17-uuid"] {
             assert!(text.parse::<Checkpoint>().is_err(), "{text}");
         }
     }
 
     #[test]
-    fn epoch_goes_before_revision_and_clusters_have_no_order() {
-        assert!(mark("a/2/1") > mark("a/1/900"));
-        assert!(mark("a/1/3").covers(&mark("a/1/3")));
-        assert!(!mark("a/1/2").covers(&mark("a/1/3")));
-        assert_eq!(mark("a/1/2").partial_cmp(&mark("b/1/2")), None);
-        assert!(!mark("a/9/9").covers(&mark("b/1/1")));
+    fn checkpoints_order_by_epoch_then_revision_within_cluster() {
+        assert!(checkpoint("a/2/1") > checkpoint("a/1/900"));
+        assert!(checkpoint("a/1/3").covers(&checkpoint("a/1/3")));
+        assert!(!checkpoint("a/1/2").covers(&checkpoint("a/1/3")));
+        assert_eq!(checkpoint("a/1/2").partial_cmp(&checkpoint("b/1/2")), None);
+        assert!(!checkpoint("a/9/9").covers(&checkpoint("b/1/1")));
     }
 
     #[test]
-    fn a_version_is_the_lowercase_sha256() {
+    fn version_is_lowercase_sha256() {
         assert_eq!(
-            ResourceVersion::of(b"").to_string(),
+            ResourceVersion::from_body(b"").to_string(),
             "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
         );
     }

@@ -1,4 +1,4 @@
-//! The only loop of all keepers.
+//! The control loop that runs a reconciler.
 
 use std::time::Duration;
 
@@ -14,150 +14,166 @@ use crate::rate_limit::WriteRateLimiter;
 use crate::reconciler::{BlockedReason, ReconcilePlan, Reconciler};
 use crate::status::ReconcileStatus;
 
-/// The first rest after a failure, and the longest.
-const REST: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(60));
+/// Initial and maximum retry delay after a failure.
+const RETRY_DELAY: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(60));
 
-/// Follows the state and makes a keeper's wish so, until the store stops. May be dropped at any await: what was done half
-/// is finished by whoever runs the keeper next.
+/// Watches the store and commits the reconciler's plans until the store stops.
 ///
-/// `nudge` makes it look again when the wish depends on more than the state.
-pub async fn run<K: Reconciler>(store: Store, keeper: K, board: ReconcileStatus, nudge: &Notify) {
+/// Notify `trigger` to reconcile when the plan depends on input other than the store.
+///
+/// # Cancel safety
+/// The future may be dropped at any await point. The next run of the reconciler completes any
+/// partial work.
+pub async fn run<K: Reconciler>(
+    store: Store,
+    reconciler: K,
+    status: ReconcileStatus,
+    trigger: &Notify,
+) {
     let mut members = store.members();
-    let mut loops = Loop {
+    let mut controller = Controller {
         store,
-        keeper,
-        board,
-        pace: WriteRateLimiter::new(Instant::now()),
-        backoff: Backoff::new(REST.0, REST.1),
+        reconciler,
+        status,
+        rate_limiter: WriteRateLimiter::new(Instant::now()),
+        backoff: Backoff::new(RETRY_DELAY.0, RETRY_DELAY.1),
     };
     loop {
-        let leads = members.borrow_and_update().is_leader();
-        let (seen, again) = match loops.step(leads).await {
+        let is_leader = members.borrow_and_update().is_leader();
+        let (seen, requeue_at) = match controller.step(is_leader).await {
             Next::Now => continue,
-            Next::Rest(rest) => {
-                tokio::time::sleep(rest).await;
+            Next::Delay(delay) => {
+                tokio::time::sleep(delay).await;
                 continue;
             }
-            Next::Wait { seen, again } => (seen, again),
+            Next::Wait { seen, requeue_at } => (seen, requeue_at),
             Next::Stop => return,
         };
-        let runs = tokio::select! {
-            runs = concerned(&loops.keeper, loops.store.watch(seen)) => runs,
+        let running = tokio::select! {
+            running = wait_for_trigger(&controller.reconciler, controller.store.watch(seen)) => running,
             changed = members.changed() => changed.is_ok(),
-            () = nudge.notified() => true,
-            () = until(again) => true,
+            () = trigger.notified() => true,
+            () = wait_until(requeue_at) => true,
         };
-        if !runs {
+        if !running {
             return;
         }
     }
 }
 
-struct Loop<K> {
+struct Controller<K> {
     store: Store,
-    keeper: K,
-    board: ReconcileStatus,
-    pace: WriteRateLimiter,
+    reconciler: K,
+    status: ReconcileStatus,
+    rate_limiter: WriteRateLimiter,
     backoff: Backoff,
 }
 
-/// The next step.
+/// What the loop does next.
 enum Next {
-    /// Another one: the state has changed.
+    /// Reconcile again immediately, because the state has changed.
     Now,
-    /// Another one after a rest, whatever happens meanwhile: it is done together then.
-    Rest(Duration),
-    /// Another one when something after this revision concerns the keeper, or at this time.
+    /// Reconcile after a delay. Changes in the meantime are handled together.
+    Delay(Duration),
+    /// Reconcile on a relevant change after revision `seen`, or at `requeue_at`.
     Wait {
         seen: Revision,
-        again: Option<Timestamp>,
+        requeue_at: Option<Timestamp>,
     },
-    /// None: the store has stopped.
+    /// Exit, because the store has stopped.
     Stop,
 }
 
-impl<K: Reconciler> Loop<K> {
-    /// Works out the wish and, where this node leads, makes it so.
-    async fn step(&mut self, leads: bool) -> Next {
+impl<K: Reconciler> Controller<K> {
+    /// Computes the plan and commits it if this node is the leader.
+    async fn step(&mut self, is_leader: bool) -> Next {
         let view = self.store.view();
-        let wish = self.keeper.wish(&view, clock::now());
-        if !leads {
-            self.keeper.postponed();
+        let plan = self.reconciler.reconcile(&view, clock::now());
+        if !is_leader {
+            self.reconciler.on_postponed();
         }
-        if wish.is_empty() || !leads {
-            return self.wait(&view, wish);
+        if plan.is_empty() || !is_leader {
+            return self.wait(&view, plan);
         }
-        // What a new leader has applied may lack entries of its predecessor: it acts on the newest state alone.
+        // A new leader may not have applied all of its predecessor's entries, so plan again from a
+        // linearizable read.
         let view = match self.store.linearizable().await {
             Ok(view) => view,
-            Err(error) => return self.failed(wish, &error),
+            Err(error) => return self.on_error(plan, &error),
         };
-        let wish = self.keeper.wish(&view, clock::now());
-        if wish.is_empty() {
-            return self.wait(&view, wish);
+        let plan = self.reconciler.reconcile(&view, clock::now());
+        if plan.is_empty() {
+            return self.wait(&view, plan);
         }
         let proposal = Proposal {
-            by: format!("keeper {}", K::NAME),
-            ..wish.proposal.clone()
+            by: format!("reconciler {}", K::NAME),
+            ..plan.proposal.clone()
         };
         match self.store.propose(proposal).await {
-            Ok(committed) => self.written(committed.revision, wish),
-            // Somebody was faster: the next look takes that in.
+            Ok(committed) => self.on_committed(committed.revision, plan),
+            // A concurrent write won. The next iteration sees it.
             Err(Error::Conflict { .. }) => Next::Now,
-            Err(error) => self.failed(wish, &error),
+            Err(error) => self.on_error(plan, &error),
         }
     }
 
-    fn wait(&mut self, view: &View, wish: ReconcilePlan) -> Next {
+    fn wait(&mut self, view: &View, plan: ReconcilePlan) -> Next {
         self.backoff.reset();
-        self.board.post(K::NAME, wish.obstacles);
+        self.status.set_blocked(K::NAME, plan.blocked);
         Next::Wait {
             seen: view.revision(),
-            again: wish.again,
+            requeue_at: plan.requeue_at,
         }
     }
 
-    fn written(&mut self, revision: Revision, wish: ReconcilePlan) -> Next {
-        let changes = wish.proposal.changes.len();
-        tracing::info!(keeper = K::NAME, %revision, changes, "written");
-        metrics::written(K::NAME);
-        let Some(rest) = self.pace.write(&wish.proposal.changes, Instant::now()) else {
+    fn on_committed(&mut self, revision: Revision, plan: ReconcilePlan) -> Next {
+        let changes = plan.proposal.changes.len();
+        tracing::info!(reconciler = K::NAME, %revision, changes, "committed reconcile plan");
+        metrics::record_write(K::NAME);
+        let Some(delay) = self
+            .rate_limiter
+            .record_write(&plan.proposal.changes, Instant::now())
+        else {
             return Next::Now;
         };
-        if rest.too_often {
-            self.hindered(
-                wish,
-                "writes so often that it is held back: does somebody change back what it writes? `torii audit` shows who",
+        if delay.too_often {
+            self.report_blocked(
+                plan,
+                "throttled for writing too often; another writer may be reverting its changes. Run `torii audit` to find it",
             );
         }
-        Next::Rest(rest.time)
+        Next::Delay(delay.duration)
     }
 
-    fn failed(&mut self, wish: ReconcilePlan, error: &Error) -> Next {
-        self.keeper.postponed();
+    fn on_error(&mut self, plan: ReconcilePlan, error: &Error) -> Next {
+        self.reconciler.on_postponed();
         if matches!(error, Error::Stopped(_) | Error::Outdated(_)) {
             return Next::Stop;
         }
-        tracing::warn!(keeper = K::NAME, %error, "not written; it is tried again");
-        self.hindered(wish, &error.to_string());
-        Next::Rest(self.backoff.next_delay())
+        tracing::warn!(reconciler = K::NAME, %error, "failed to commit reconcile plan; retrying");
+        self.report_blocked(plan, &error.to_string());
+        Next::Delay(self.backoff.next_delay())
     }
 
-    fn hindered(&self, wish: ReconcilePlan, reason: &str) {
-        let mut obstacles = wish.obstacles;
-        obstacles.push(BlockedReason::whole(reason));
-        self.board.post(K::NAME, obstacles);
+    fn report_blocked(&self, plan: ReconcilePlan, reason: &str) {
+        let mut blocked = plan.blocked;
+        blocked.push(BlockedReason::without_resource(reason));
+        self.status.set_blocked(K::NAME, blocked);
     }
 }
 
-/// Waits for a change that concerns the keeper. `false`: the store has stopped.
-async fn concerned<K: Reconciler>(keeper: &K, mut feed: Watch) -> bool {
+/// Waits for a change that triggers the reconciler. Returns `false` if the store has stopped.
+async fn wait_for_trigger<K: Reconciler>(reconciler: &K, mut watch: Watch) -> bool {
     loop {
-        match feed.next().await {
+        match watch.next().await {
             None => return false,
             Some(StoreEvent::Snapshot(_)) => return true,
             Some(StoreEvent::Batch(batch)) => {
-                if batch.changes.iter().any(|changed| keeper.concerns(changed)) {
+                if batch
+                    .changes
+                    .iter()
+                    .any(|change| reconciler.is_triggered_by(change))
+                {
                     return true;
                 }
             }
@@ -165,11 +181,11 @@ async fn concerned<K: Reconciler>(keeper: &K, mut feed: Watch) -> bool {
     }
 }
 
-async fn until(time: Option<Timestamp>) {
+async fn wait_until(time: Option<Timestamp>) {
     let Some(time) = time else {
         return std::future::pending().await;
     };
-    let left = time.duration_since(clock::now());
-    // It has come already when that is negative.
-    tokio::time::sleep(Duration::try_from(left).unwrap_or_default()).await;
+    let remaining = time.duration_since(clock::now());
+    // A negative duration means that the time has already passed.
+    tokio::time::sleep(Duration::try_from(remaining).unwrap_or_default()).await;
 }

@@ -1,9 +1,12 @@
-//! Keepers: what of the state keeps itself true.
+//! Reconcilers for resources that the control plane manages itself.
 //!
-//! People's writes have a door of their own; this is the room for what nobody writes: the first keys of a cluster, the
-//! removal of what lost its owner, the Dataplane of a proxy that went away. All have one form: a wish, worked out from the
-//! state by a pure function ([`Reconciler`]), and one loop that makes it so ([`run()`]). Every node works it out and can say what
-//! is not yet so ([`ReconcileStatus`]); only the one that leads acts.
+//! Examples: creating a new cluster's keys, garbage-collecting orphaned resources, and
+//! deregistering disconnected proxies.
+//!
+//! A [`Reconciler`] is a pure function from the store's state to a [`ReconcilePlan`]. [`run()`]
+//! calls it after each relevant change and commits the plan, like a Kubernetes controller. Every
+//! node computes the plan and reports blocked work in [`ReconcileStatus`], but only the leader
+//! writes.
 
 mod controller;
 pub mod metrics;

@@ -1,41 +1,41 @@
-//! Names and units of the keepers' metrics, and the only place that records them.
+//! Defines and records the reconciler metrics.
 
 use torii_telemetry::metrics::{Description, Type};
 
-const WRITES: &str = "torii_keeper_writes_total";
-const OBSTACLES: &str = "torii_keeper_obstacles";
+const WRITES: &str = "torii_reconciler_writes_total";
+const BLOCKED: &str = "torii_reconciler_blocked";
 
-/// Every metric of this crate.
+/// All metrics of this crate.
 const DESCRIPTIONS: &[Description] = &[
     Description::new(
         WRITES,
         Type::Counter,
-        "Revisions that a keeper of the control plane has written.",
+        "Number of revisions committed by a reconciler.",
     ),
     Description::new(
-        OBSTACLES,
+        BLOCKED,
         Type::Gauge,
-        "What a keeper of the control plane wants and cannot have yet.",
+        "Number of items that a reconciler is blocked on.",
     ),
 ];
 
-/// Tells the recorder what the metrics of keepers mean.
+/// Registers the descriptions of the reconciler metrics.
 pub fn describe() {
     torii_telemetry::metrics::describe(DESCRIPTIONS);
 }
 
-pub(crate) fn written(keeper: &'static str) {
-    metrics::counter!(WRITES, "keeper" => keeper).increment(1);
+pub(crate) fn record_write(reconciler: &'static str) {
+    metrics::counter!(WRITES, "reconciler" => reconciler).increment(1);
 }
 
-pub(crate) fn obstacles(keeper: &'static str, count: usize) {
-    metrics::gauge!(OBSTACLES, "keeper" => keeper).set(count as f64);
+pub(crate) fn set_blocked(reconciler: &'static str, count: usize) {
+    metrics::gauge!(BLOCKED, "reconciler" => reconciler).set(count as f64);
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
-    fn names_follow_the_rules() {
+    fn metric_names_follow_conventions() {
         assert_eq!(
             torii_telemetry::metrics::name_problems(super::DESCRIPTIONS),
             Vec::<String>::new()

@@ -1,5 +1,5 @@
-//! PURE: how often and how much a keeper may write. Two that undo each other's work must not fill the log, nor must one whose
-//! resources are large.
+//! Limits how often and how much a reconciler writes, so that neither two reconcilers that revert
+//! each other nor one with large resources can flood the Raft log.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -8,69 +8,84 @@ use tokio::time::Instant;
 use torii_resource::ResourceKey;
 use torii_store::{Change, Op};
 
-/// Time by which a keeper may be ahead of its pace.
-const CREDIT: Duration = Duration::from_secs(16);
-/// Pace of writes that say again what the keeper has said last: somebody has undone it.
-const AGAIN: Duration = Duration::from_millis(500);
-/// Pace of all others. They follow what happens, and a new service waits for them.
-const EACH: Duration = Duration::from_millis(10);
-/// Pace of what is written, in bytes a second. An ingress with 10,000 services has a MiB, changes with each of their instances,
-/// and goes through the global's log to every zone.
-const BYTES: u32 = 1 << 20;
+/// Burst allowance. A reconciler is throttled once the accumulated cost of its writes exceeds this.
+const MAX_BURST: Duration = Duration::from_secs(16);
+/// Cost of a write that repeats the previous write to the same key (2 per second, sustained). A
+/// repeat means that another writer is reverting this reconciler.
+const REPEATED_WRITE_COST: Duration = Duration::from_millis(500);
+/// Cost of any other write (100 per second, sustained). Kept low because new services wait for
+/// these writes.
+const WRITE_COST: Duration = Duration::from_millis(10);
+/// Sustained write throughput. A ZoneIngress with 10,000 services is about 1 MiB, changes with
+/// every service instance, and is replicated through the global Raft log to every zone.
+const BYTES_PER_SECOND: u32 = 1 << 20;
 
-/// A rest before a keeper's next write.
+/// Delay before a reconciler's next write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ThrottleDelay {
-    pub(crate) time: Duration,
-    /// Whether it writes too often, which somebody should look into. Writing much is what a large zone does.
+    pub(crate) duration: Duration,
+    /// Whether the write frequency is over the limit, which needs an operator's attention. High
+    /// throughput alone is normal in a large zone.
     pub(crate) too_often: bool,
 }
 
-/// Recent writes of a keeper.
+/// Tracks the recent writes of one reconciler.
 #[derive(Clone, Debug)]
 pub(crate) struct WriteRateLimiter {
-    /// Time at which all writes are forgotten.
-    clear: Instant,
-    /// The same for their bytes.
-    clear_of_bytes: Instant,
-    /// The last write of each key, and until when that counts.
-    lately: HashMap<ResourceKey, (Op, Instant)>,
+    /// When the accumulated cost of writes drains to zero.
+    writes_drain_at: Instant,
+    /// When the accumulated cost of written bytes drains to zero.
+    bytes_drain_at: Instant,
+    /// The last write to each key, and until when it counts for detecting repeats.
+    recent: HashMap<ResourceKey, (Op, Instant)>,
 }
 
 impl WriteRateLimiter {
     pub(crate) fn new(now: Instant) -> Self {
         Self {
-            clear: now,
-            clear_of_bytes: now,
-            lately: HashMap::new(),
+            writes_drain_at: now,
+            bytes_drain_at: now,
+            recent: HashMap::new(),
         }
     }
 
-    /// Counts a write. How long to rest before the next one; `None`: not at all.
-    pub(crate) fn write(&mut self, changes: &[Change], now: Instant) -> Option<ThrottleDelay> {
-        self.lately.retain(|_, (_, until)| *until > now);
-        let mut again = false;
+    /// Records a write and returns the delay before the next one, if any.
+    pub(crate) fn record_write(
+        &mut self,
+        changes: &[Change],
+        now: Instant,
+    ) -> Option<ThrottleDelay> {
+        self.recent.retain(|_, (_, until)| *until > now);
+        let mut is_repeat = false;
         for Change { key, op, .. } in changes {
-            let written = (op.clone(), now + CREDIT);
-            let before = self.lately.insert(key.clone(), written);
-            again |= before.is_some_and(|(before, _)| before == *op);
+            let written = (op.clone(), now + MAX_BURST);
+            let before = self.recent.insert(key.clone(), written);
+            is_repeat |= before.is_some_and(|(before, _)| before == *op);
         }
-        self.clear = self.clear.max(now) + if again { AGAIN } else { EACH };
-        self.clear_of_bytes = self.clear_of_bytes.max(now) + time_for(changes);
-        let beyond = |clear: Instant| (clear - now).saturating_sub(CREDIT);
-        let time = beyond(self.clear.max(self.clear_of_bytes));
-        let too_often = !beyond(self.clear).is_zero();
-        (!time.is_zero()).then_some(ThrottleDelay { time, too_often })
+        self.writes_drain_at = self.writes_drain_at.max(now)
+            + if is_repeat {
+                REPEATED_WRITE_COST
+            } else {
+                WRITE_COST
+            };
+        self.bytes_drain_at = self.bytes_drain_at.max(now) + byte_cost(changes);
+        let excess = |drain_at: Instant| (drain_at - now).saturating_sub(MAX_BURST);
+        let duration = excess(self.writes_drain_at.max(self.bytes_drain_at));
+        let too_often = !excess(self.writes_drain_at).is_zero();
+        (!duration.is_zero()).then_some(ThrottleDelay {
+            duration,
+            too_often,
+        })
     }
 }
 
-/// Time that the bytes of a write take at their pace.
-fn time_for(changes: &[Change]) -> Duration {
+/// Returns the cost of a write's size at the sustained throughput.
+fn byte_cost(changes: &[Change]) -> Duration {
     let bytes = changes.iter().map(|change| match &change.op {
         Op::Put { spec, .. } => spec.len(),
         Op::Delete => 0,
     });
-    Duration::from_secs(bytes.sum::<usize>() as u64) / BYTES
+    Duration::from_secs(bytes.sum::<usize>() as u64) / BYTES_PER_SECOND
 }
 
 #[cfg(test)]
@@ -97,46 +112,64 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_is_free_and_what_is_undone_again_and_again_has_its_pace() {
+    fn repeated_writes_are_throttled_after_burst() {
         let start = Instant::now();
-        let mut pace = WriteRateLimiter::new(start);
-        assert_eq!(pace.write(&put("a", 0), start), None);
+        let mut limiter = WriteRateLimiter::new(start);
+        assert_eq!(limiter.record_write(&put("a", 0), start), None);
         for _ in 0..31 {
-            assert_eq!(pace.write(&put("a", 0), start), None);
+            assert_eq!(limiter.record_write(&put("a", 0), start), None);
         }
-        let rest = pace.write(&put("a", 0), start);
-        let is_held_back = |rest: ThrottleDelay| rest.too_often && rest.time <= AGAIN;
-        assert!(rest.is_some_and(is_held_back), "{rest:?}");
-        assert_eq!(pace.write(&put("a", 0), start + AGAIN), rest);
-        assert_eq!(pace.write(&put("a", 0), start + AGAIN * 40), None);
+        let delay = limiter.record_write(&put("a", 0), start);
+        let is_throttled =
+            |delay: ThrottleDelay| delay.too_often && delay.duration <= REPEATED_WRITE_COST;
+        assert!(delay.is_some_and(is_throttled), "{delay:?}");
+        assert_eq!(
+            limiter.record_write(&put("a", 0), start + REPEATED_WRITE_COST),
+            delay
+        );
+        assert_eq!(
+            limiter.record_write(&put("a", 0), start + REPEATED_WRITE_COST * 40),
+            None
+        );
     }
 
-    /// A service that comes after the other waits for the address of its name, and for the ingress that leads to it.
+    /// Each new service waits for its VIP and for the ZoneIngress update, so these writes must not
+    /// be delayed.
     #[test]
-    fn whoever_follows_what_happens_does_not_wait() {
+    fn distinct_writes_are_not_throttled() {
         let start = Instant::now();
-        let mut pace = WriteRateLimiter::new(start);
+        let mut limiter = WriteRateLimiter::new(start);
         for number in 0..500 {
-            assert_eq!(pace.write(&put(&format!("name-{number}"), 0), start), None);
-            assert_eq!(pace.write(&put("ingress", number), start), None);
+            assert_eq!(
+                limiter.record_write(&put(&format!("name-{number}"), 0), start),
+                None
+            );
+            assert_eq!(limiter.record_write(&put("ingress", number), start), None);
         }
     }
 
-    /// A rolling restart in a zone of 10,000 services: there is news for its ingress all the time.
+    /// Models a rolling restart in a zone with 10,000 services, where the ZoneIngress changes
+    /// constantly.
     #[test]
-    fn large_writes_have_the_pace_of_their_bytes() {
+    fn large_writes_are_throttled_by_size() {
         let start = Instant::now();
-        let mut pace = WriteRateLimiter::new(start);
+        let mut limiter = WriteRateLimiter::new(start);
         let (mut now, mut written) = (start, 0);
         while now < start + Duration::from_secs(60) {
-            let rest = pace.write(&put_bytes("ingress", written, 1 << 20), now);
-            assert_eq!(rest.is_some(), written >= 16, "write {written}");
-            assert!(rest.is_none_or(|rest| !rest.too_often), "nobody undoes it");
-            now += rest.map_or(EACH, |rest| rest.time);
+            let delay = limiter.record_write(&put_bytes("ingress", written, 1 << 20), now);
+            assert_eq!(delay.is_some(), written >= 16, "write {written}");
+            assert!(
+                delay.is_none_or(|delay| !delay.too_often),
+                "no write is a repeat"
+            );
+            now += delay.map_or(WRITE_COST, |delay| delay.duration);
             written += 1;
         }
         assert_eq!(written, 16 + 60);
-        let calm = now + CREDIT;
-        assert_eq!(pace.write(&put_bytes("ingress", 0, 1 << 20), calm), None);
+        let drained = now + MAX_BURST;
+        assert_eq!(
+            limiter.record_write(&put_bytes("ingress", 0, 1 << 20), drained),
+            None
+        );
     }
 }

@@ -1,55 +1,58 @@
-//! Keepers: each has a name, something that concerns it, and a wish.
+//! The `Reconciler` trait and the plan that it returns.
 
 use jiff::Timestamp;
 use torii_resource::ResourceKey;
 use torii_store::{Proposal, ResourceChange, View};
 
-/// Keeps one thing true. Implementations are PURE: state and time in, wish out.
+/// Computes the changes that bring part of the store to its desired state. Implementations must be
+/// pure: no I/O, clock or randomness.
 pub trait Reconciler: Send {
-    /// Name of the keeper, in the audit (`keeper NAME`), in metrics and in status: lower case, with hyphens.
+    /// Name used in the audit log (`reconciler NAME`), metrics and status. Lowercase with hyphens.
     const NAME: &'static str;
 
-    /// Whether a change of the state can make a difference to the wish.
-    fn concerns(&self, changed: &ResourceChange) -> bool;
+    /// Returns whether a change can affect the plan.
+    fn is_triggered_by(&self, change: &ResourceChange) -> bool;
 
-    /// Works out what is to be done now, when to look again, and what is in the way. A wish that has been made so must be empty
-    /// at the next look.
-    fn wish(&self, view: &View, now: Timestamp) -> ReconcilePlan;
+    /// Computes what to write now, when to run again, and what is blocked. Must return an empty
+    /// plan once the previous plan is committed.
+    fn reconcile(&self, view: &View, now: Timestamp) -> ReconcilePlan;
 
-    /// Told when a wish is not made so for now: whoever waits for that need wait no longer.
-    fn postponed(&self) {}
+    /// Called when the plan will not be committed for now, because this node is not the leader or
+    /// the write failed. Lets the reconciler release tasks that wait for the commit.
+    fn on_postponed(&self) {}
 }
 
-/// Wish of a keeper.
+/// The result of one reconciliation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReconcilePlan {
-    /// To be committed as one revision; without changes and marks: nothing. Who asks for it is filled in by the loop.
+    /// Changes to commit in one revision. An empty proposal is not committed. The controller sets
+    /// the actor.
     pub proposal: Proposal,
-    /// Time at which the wish can be another one although nothing has changed.
-    pub again: Option<Timestamp>,
-    /// Obstacles: what is not yet so, and why.
-    pub obstacles: Vec<BlockedReason>,
+    /// When to reconcile again even if the store has not changed.
+    pub requeue_at: Option<Timestamp>,
+    /// Work that cannot be done yet.
+    pub blocked: Vec<BlockedReason>,
 }
 
 impl ReconcilePlan {
-    /// Whether there is nothing to write.
+    /// Returns whether there is nothing to write.
     pub fn is_empty(&self) -> bool {
-        self.proposal.changes.is_empty() && self.proposal.marks.is_empty()
+        self.proposal.changes.is_empty() && self.proposal.metadata.is_empty()
     }
 }
 
-/// Something that is not yet as it should be.
+/// Why part of the desired state cannot be reached yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlockedReason {
-    /// The resource that waits; `None` when it is the keeper as a whole.
+    /// The affected resource, or `None` if the whole reconciler is blocked.
     pub resource: Option<ResourceKey>,
-    /// Why, and what helps.
+    /// The cause and how to fix it.
     pub reason: String,
 }
 
 impl BlockedReason {
-    /// An obstacle of a keeper as a whole.
-    pub(crate) fn whole(reason: impl Into<String>) -> Self {
+    /// Creates a reason that applies to the whole reconciler.
+    pub(crate) fn without_resource(reason: impl Into<String>) -> Self {
         Self {
             resource: None,
             reason: reason.into(),

@@ -1,4 +1,4 @@
-//! The one list of what is not yet so, of all keepers of a process: what status shows.
+//! Collects the blocked work of all reconcilers in a process, for the status API.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -6,36 +6,36 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use crate::metrics;
 use crate::reconciler::BlockedReason;
 
-/// List of what all keepers of a process wait for. Cheap to clone: all clones are one list.
+/// The blocked work of all reconcilers in a process. Clones are cheap and share state.
 #[derive(Clone, Debug, Default)]
 pub struct ReconcileStatus(Arc<Mutex<BTreeMap<&'static str, Vec<BlockedReason>>>>);
 
-/// An obstacle, and whose it is.
+/// Blocked work and the reconciler that reported it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlockedItem {
-    /// Name of the keeper.
-    pub keeper: &'static str,
-    /// Obstacle in its way.
-    pub obstacle: BlockedReason,
+    /// Name of the reconciler.
+    pub reconciler: &'static str,
+    /// What is blocked, and why.
+    pub blocked: BlockedReason,
 }
 
 impl ReconcileStatus {
-    /// Lists everything that is not yet so, in order of the keepers' names.
-    pub fn pending(&self) -> Vec<BlockedItem> {
-        let board = self.lock();
-        let pending = board.iter().flat_map(|(&keeper, obstacles)| {
-            obstacles
-                .iter()
-                .cloned()
-                .map(move |obstacle| BlockedItem { keeper, obstacle })
+    /// Returns all blocked work, sorted by reconciler name.
+    pub fn blocked(&self) -> Vec<BlockedItem> {
+        let by_reconciler = self.lock();
+        let items = by_reconciler.iter().flat_map(|(&reconciler, reasons)| {
+            reasons.iter().cloned().map(move |blocked| BlockedItem {
+                reconciler,
+                blocked,
+            })
         });
-        pending.collect()
+        items.collect()
     }
 
-    /// Replaces what a keeper waits for.
-    pub(crate) fn post(&self, keeper: &'static str, obstacles: Vec<BlockedReason>) {
-        metrics::obstacles(keeper, obstacles.len());
-        self.lock().insert(keeper, obstacles);
+    /// Replaces the blocked work of one reconciler.
+    pub(crate) fn set_blocked(&self, reconciler: &'static str, reasons: Vec<BlockedReason>) {
+        metrics::set_blocked(reconciler, reasons.len());
+        self.lock().insert(reconciler, reasons);
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<&'static str, Vec<BlockedReason>>> {

@@ -1,6 +1,7 @@
-//! The one way from a parsed resource to what may be proposed: names, labels, rules, defaults.
+//! Admission of parsed resources: validates the name, labels and spec, and applies defaults.
 //!
-//! For REST writes and the CLI. What comes by KDS does not pass here: a peer's rules are its own.
+//! Every REST and CLI write goes through here. Resources received over KDS do not, because a peer
+//! applies its own rules.
 
 use std::fmt;
 
@@ -13,21 +14,21 @@ use crate::meta::Resource;
 use crate::violation::Violations;
 use crate::{labels, name, redact};
 
-/// Largest encoded spec, in bytes: with its metadata it fits into one command of a store, and into one message to a zone
-/// (10 MiB, kds §1.1).
-pub const MAX_SPEC: usize = 7 << 20;
+/// Maximum size of an encoded spec, in bytes. Together with its metadata, a spec must fit in one
+/// store command and in one KDS message (10 MiB, kds §1.1).
+pub const MAX_SPEC_BYTES: usize = 7 << 20;
 
-/// A spec that may be stored.
+/// A resource's labels and spec after admission, ready to be stored.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Admitted {
-    /// Given and computed labels.
+    /// User-supplied and computed labels.
     pub labels: CompactMap,
-    /// The spec with its defaults, in its one encoding.
+    /// The canonically encoded spec, with defaults applied.
     pub spec: Bytes,
 }
 
 impl fmt::Debug for Admitted {
-    /// Without the spec: it may be a secret.
+    /// Omits the spec, which may be a secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Admitted")
             .field("labels", &self.labels)
@@ -36,12 +37,13 @@ impl fmt::Debug for Admitted {
     }
 }
 
-/// Checks a resource that somebody writes and completes it. `existing` is what is stored under its key.
+/// Validates a resource and applies its defaults and computed labels. `existing` is the resource
+/// currently stored under the same key.
 ///
-/// Rights, read-only kinds and copies, and rules that need other resources are not looked at.
+/// Does not check permissions, read-only kinds and copies, or rules that depend on other resources.
 ///
 /// # Errors
-/// Everything that is wrong, in the order name, labels, spec.
+/// Returns all violations, ordered by name, labels and spec.
 pub fn admit(
     parsed: &ParsedResource,
     existing: Option<&Resource>,
@@ -62,24 +64,24 @@ pub fn admit(
         mode,
     ));
 
-    violations.extend(masked(parsed));
+    violations.extend(check_not_masked(parsed));
 
-    let judged = match kind.judge(&parsed.spec, &context) {
-        Ok(judged) => judged,
+    let validated = match kind.validate(&parsed.spec, &context) {
+        Ok(validated) => validated,
         Err(error) => {
-            violations.add("", format!("not a {}: {error}", kind.descriptor.message));
+            violations.add("", format!("invalid {}: {error}", kind.descriptor.message));
             return Err(violations);
         }
     };
-    violations.extend(judged.violations);
-    violations.extend(judged.strict);
-    let spec = judged.spec;
-    let labels = labels::compute(kind, &parsed.key, &parsed.labels, judged.labels, mode);
-    if spec.len() > MAX_SPEC {
+    violations.extend(validated.violations);
+    violations.extend(validated.strict);
+    let spec = validated.spec;
+    let labels = labels::compute(kind, &parsed.key, &parsed.labels, validated.labels, mode);
+    if spec.len() > MAX_SPEC_BYTES {
         let size = spec.len();
         violations.add(
             "",
-            format!("it has {size} bytes, and a resource of more than {MAX_SPEC} cannot be sent to zones: make it smaller"),
+            format!("the spec is {size} bytes, and specs larger than {MAX_SPEC_BYTES} bytes cannot be sent to zones. Reduce its size"),
         );
     }
     if let Some(existing) = existing {
@@ -95,13 +97,13 @@ pub fn admit(
     }
 }
 
-/// A document that its writer has read without the right to see keys would destroy them.
-fn masked(parsed: &ParsedResource) -> Violations {
+/// Rejects masked private keys. Writing back a redacted document would overwrite the real keys.
+fn check_not_masked(parsed: &ParsedResource) -> Violations {
     let mut violations = Violations::new();
-    for place in redact::in_spec(parsed.kind, &parsed.spec).masks {
+    for field in redact::scan_spec(parsed.kind, &parsed.spec).masks {
         violations.add(
-            place,
-            "is masked: the document was read by a user who may not see private keys; read it as an admin, or name a Secret",
+            field,
+            "is masked because the document was read without permission to view private keys. Read it as an admin, or reference a Secret",
         );
     }
     violations
@@ -114,15 +116,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_no_message_can_carry_is_refused_with_its_size() {
+    fn oversized_spec_is_rejected() {
         let text = |size: usize| {
             let data = "QUFB".repeat(size / 3);
             format!("type: Secret\nname: s\nmesh: default\ndata: {data}")
         };
-        for (size, good) in [(MAX_SPEC - 100, true), (MAX_SPEC + 100, false)] {
+        for (size, accepted) in [(MAX_SPEC_BYTES - 100, true), (MAX_SPEC_BYTES + 100, false)] {
             let documents = universal::parse(&text(size), "test").unwrap();
             let admitted = admit(&documents[0].resource, None, &Mode::Global);
-            assert_eq!(admitted.is_ok(), good, "{size}");
+            assert_eq!(admitted.is_ok(), accepted, "{size}");
             if let Err(violations) = admitted {
                 assert!(violations.to_string().contains("cannot be sent to zones"));
             }

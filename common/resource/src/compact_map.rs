@@ -1,4 +1,5 @@
-//! Texts by key in as little memory as they can have: planes keep tens of thousands of small maps, of labels and of tags.
+//! A memory-efficient string map. Control planes hold tens of thousands of small label and tag
+//! maps.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -9,70 +10,71 @@ use std::sync::Arc;
 use serde::ser::SerializeMap as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A few texts by key, in order. Everything is in one piece of memory that clones share, where the smallest `BTreeMap` takes half a
-/// kilobyte beside its texts. To look for a key is to go through them, and to change one is to write all anew.
+/// A small sorted string map in a single allocation that clones share. The smallest `BTreeMap`
+/// needs about 500 bytes in addition to its strings. Lookups are linear, and every change rebuilds
+/// the map.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct CompactMap(
-    /// Keys and values in turn, each behind its length in bytes: `1:a2:bc`.
+    /// Alternating keys and values, each prefixed with its length in bytes: `1:a2:bc`.
     Arc<str>,
 );
 
 impl CompactMap {
-    /// Puts in what is in order, each key once.
-    fn written<'a>(texts: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
-        let mut all = String::new();
-        for text in texts.into_iter().flat_map(|(key, value)| [key, value]) {
-            // Nothing fails that writes into memory.
-            let _ = write!(all, "{}:{text}", text.len());
+    /// Builds a map from entries that are sorted and have unique keys.
+    fn from_sorted<'a>(entries: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
+        let mut encoded = String::new();
+        for text in entries.into_iter().flat_map(|(key, value)| [key, value]) {
+            // Writing to a `String` cannot fail.
+            let _ = write!(encoded, "{}:{text}", text.len());
         }
-        Self(all.into())
+        Self(encoded.into())
     }
 
-    /// The value of a key.
+    /// Returns the value of a key.
     pub fn get(&self, key: &str) -> Option<&str> {
-        let mut texts = self.iter();
-        texts.find_map(|(one, value)| (one == key).then_some(value))
+        let mut entries = self.iter();
+        entries.find_map(|(candidate, value)| (candidate == key).then_some(value))
     }
 
-    /// Whether a key has a value.
+    /// Returns whether the map contains `key`.
     pub fn contains_key(&self, key: &str) -> bool {
         self.get(key).is_some()
     }
 
-    /// Keys and values, in order.
+    /// Iterates over the entries in key order.
     pub fn iter(&self) -> CompactMapIter<'_> {
         CompactMapIter(&self.0)
     }
 
-    /// Number of texts.
+    /// Returns the number of entries.
     pub fn len(&self) -> usize {
         self.iter().count()
     }
 
-    /// Whether there are none.
+    /// Returns whether the map is empty.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Gives a key this value, whatever it had.
+    /// Sets the value of a key, replacing any previous value.
     pub fn insert(&mut self, key: impl AsRef<str>, value: impl AsRef<str>) {
         self.extend([(key, value)]);
     }
 
-    /// Takes a key out.
+    /// Removes a key, if present.
     pub fn remove(&mut self, key: &str) {
         if self.contains_key(key) {
-            *self = Self::written(self.iter().filter(|(one, _)| *one != key));
+            *self = Self::from_sorted(self.iter().filter(|(candidate, _)| *candidate != key));
         }
     }
 }
 
-/// Iterator over the keys and texts of a [`CompactMap`], in order.
+/// Iterator over the entries of a [`CompactMap`], in key order.
 #[derive(Clone, Debug)]
 pub struct CompactMapIter<'a>(&'a str);
 
 impl<'a> CompactMapIter<'a> {
-    fn text(&mut self) -> Option<&'a str> {
+    fn next_string(&mut self) -> Option<&'a str> {
         let (length, rest) = self.0.split_once(':')?;
         let (text, rest) = rest.split_at_checked(length.parse().ok()?)?;
         self.0 = rest;
@@ -84,7 +86,7 @@ impl<'a> Iterator for CompactMapIter<'a> {
     type Item = (&'a str, &'a str);
 
     fn next(&mut self) -> Option<Self::Item> {
-        Some((self.text()?, self.text()?))
+        Some((self.next_string()?, self.next_string()?))
     }
 }
 
@@ -97,48 +99,48 @@ impl<'a> IntoIterator for &'a CompactMap {
     }
 }
 
-/// Of several values for a key the last one counts.
+/// If a key occurs several times, the last value wins.
 impl<K: AsRef<str>, V: AsRef<str>> Extend<(K, V)> for CompactMap {
-    fn extend<T: IntoIterator<Item = (K, V)>>(&mut self, texts: T) {
-        let more: Vec<(K, V)> = texts.into_iter().collect();
+    fn extend<T: IntoIterator<Item = (K, V)>>(&mut self, entries: T) {
+        let more: Vec<(K, V)> = entries.into_iter().collect();
         let more = more
             .iter()
             .map(|(key, value)| (key.as_ref(), value.as_ref()));
         let all: BTreeMap<&str, &str> = self.iter().chain(more).collect();
-        *self = Self::written(all);
+        *self = Self::from_sorted(all);
     }
 }
 
 impl<K: AsRef<str>, V: AsRef<str>> FromIterator<(K, V)> for CompactMap {
-    fn from_iter<T: IntoIterator<Item = (K, V)>>(texts: T) -> Self {
+    fn from_iter<T: IntoIterator<Item = (K, V)>>(entries: T) -> Self {
         let mut map = Self::default();
-        map.extend(texts);
+        map.extend(entries);
         map
     }
 }
 
 impl<const N: usize> From<[(String, String); N]> for CompactMap {
-    fn from(texts: [(String, String); N]) -> Self {
-        texts.into_iter().collect()
+    fn from(entries: [(String, String); N]) -> Self {
+        entries.into_iter().collect()
     }
 }
 
 impl From<&BTreeMap<String, String>> for CompactMap {
-    fn from(texts: &BTreeMap<String, String>) -> Self {
-        Self::written(texts.iter().map(|(key, value)| (&**key, &**value)))
+    fn from(entries: &BTreeMap<String, String>) -> Self {
+        Self::from_sorted(entries.iter().map(|(key, value)| (&**key, &**value)))
     }
 }
 
 impl From<&CompactMap> for BTreeMap<String, String> {
-    fn from(texts: &CompactMap) -> Self {
-        let texts = texts.iter();
-        texts
+    fn from(entries: &CompactMap) -> Self {
+        let entries = entries.iter();
+        entries
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
             .collect()
     }
 }
 
-/// Order of `BTreeMap`s with the same texts.
+/// Same order as `BTreeMap`s with the same entries.
 impl Ord for CompactMap {
     fn cmp(&self, other: &Self) -> Ordering {
         self.iter().cmp(other)
@@ -157,7 +159,7 @@ impl fmt::Debug for CompactMap {
     }
 }
 
-/// Form of a `BTreeMap` with the same texts.
+/// Serializes like a `BTreeMap` with the same entries.
 impl Serialize for CompactMap {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(Some(self.len()))?;
@@ -170,7 +172,7 @@ impl Serialize for CompactMap {
 
 impl<'de> Deserialize<'de> for CompactMap {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        BTreeMap::deserialize(deserializer).map(|texts| Self::from(&texts))
+        BTreeMap::deserialize(deserializer).map(|entries| Self::from(&entries))
     }
 }
 
@@ -182,29 +184,29 @@ mod tests {
 
     type Model = BTreeMap<String, String>;
 
-    fn texts() -> impl Strategy<Value = Model> {
+    fn any_map() -> impl Strategy<Value = Model> {
         let text = || "[a-c:0-9ä\0]{0,3}";
         prop::collection::btree_map(text(), text(), 0..5)
     }
 
     proptest! {
-        /// Whatever is in it, colons and digits too, it is the map of the same texts.
+        /// Holds for any content, including colons and digits.
         #[test]
-        fn it_is_the_map_that_it_was_made_from(one in texts(), other in texts(), key in "[a-c]{0,2}") {
-            let (packed, packed_other) = (CompactMap::from(&one), CompactMap::from(&other));
-            prop_assert_eq!(&Model::from(&packed), &one);
-            prop_assert_eq!(packed.len(), one.len());
-            prop_assert_eq!(packed.is_empty(), one.is_empty());
-            prop_assert_eq!(packed.cmp(&packed_other), one.cmp(&other));
-            prop_assert_eq!(packed == packed_other, one == other);
-            prop_assert_eq!(packed.get(&key), one.get(&key).map(String::as_str));
-            prop_assert_eq!(format!("{packed:?}"), format!("{one:?}"));
+        fn compact_map_behaves_like_btree_map(original in any_map(), other in any_map(), key in "[a-c]{0,2}") {
+            let (packed, packed_other) = (CompactMap::from(&original), CompactMap::from(&other));
+            prop_assert_eq!(&Model::from(&packed), &original);
+            prop_assert_eq!(packed.len(), original.len());
+            prop_assert_eq!(packed.is_empty(), original.is_empty());
+            prop_assert_eq!(packed.cmp(&packed_other), original.cmp(&other));
+            prop_assert_eq!(packed == packed_other, original == other);
+            prop_assert_eq!(packed.get(&key), original.get(&key).map(String::as_str));
+            prop_assert_eq!(format!("{packed:?}"), format!("{original:?}"));
 
             let json = serde_json::to_string(&packed).unwrap();
-            prop_assert_eq!(&json, &serde_json::to_string(&one).unwrap());
+            prop_assert_eq!(&json, &serde_json::to_string(&original).unwrap());
             prop_assert_eq!(&serde_json::from_str::<CompactMap>(&json).unwrap(), &packed);
 
-            let (mut changed, mut model) = (packed, one);
+            let (mut changed, mut model) = (packed, original);
             changed.extend(&other);
             model.extend(other);
             changed.remove(&key);

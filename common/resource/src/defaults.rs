@@ -1,7 +1,8 @@
-//! The policies that every new Mesh gets (resources §4.2), and what holds where no policy says anything. Who writes them, and
-//! when, is the global's business.
+//! Default policies of a new Mesh (resources §4.2), and the settings used when no policy applies.
+//! The global control plane decides when to create the policies.
 //!
-//! Names and kinds are Kuma's, the values are our own where Kuma's hurt clients: `docs/defaults.md` has the reasons.
+//! Names and kinds match Kuma. Values differ where Kuma's are harmful to clients; see
+//! `docs/reference/defaults.md`.
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -18,9 +19,9 @@ use crate::kinds::{CircuitBreaker, Retry, Timeout, TrafficPermission, TrafficRou
 use crate::meta::ResourceKey;
 use crate::tags::{ANY, SERVICE, Tags};
 
-/// Timeouts where no policy sets any. A lost packet of the handshake is sent again after a second, so two are enough for a
-/// connection, and a machine that is gone costs no more.
-pub const TIMES: kuma::timeout::Conf = kuma::timeout::Conf {
+/// Timeouts used when no policy sets any. A lost handshake packet is retransmitted after one
+/// second, so two seconds are enough to connect and limit the delay caused by an unreachable host.
+pub const TIMEOUTS: kuma::timeout::Conf = kuma::timeout::Conf {
     connect_timeout: seconds(2),
     tcp: Some(TimeoutTcp {
         idle_timeout: seconds(3_600),
@@ -34,31 +35,34 @@ pub const TIMES: kuma::timeout::Conf = kuma::timeout::Conf {
     grpc: None,
 };
 
-/// Circuit breaker thresholds of a service where no policy sets any: as much as a gateway takes, so that a thousand open
-/// WebSockets do not shut others out. Retries need room where an endpoint is dead: every second request may be one.
-pub const LIMITS: Thresholds = Thresholds {
+/// Circuit breaker thresholds used when no policy sets any. They match a gateway's connection
+/// limit, so that a thousand open WebSockets do not block other clients. The retry limit is high
+/// because every second request may be a retry while an endpoint is down.
+pub const THRESHOLDS: Thresholds = Thresholds {
     max_connections: Some(50_000),
     max_pending_requests: Some(50_000),
     max_retries: Some(1_024),
     max_requests: Some(50_000),
 };
 
-/// In `skipCreatingInitialPolicies`: none at all.
+/// Value of `skipCreatingInitialPolicies` that skips all policies.
 const SKIP_ALL: &str = "*";
-/// Beginnings of the names of default policies.
+/// Name prefixes of the default policies.
 const CIRCUIT_BREAKER: &str = "circuit-breaker-all";
 const RETRY: &str = "retry-all";
 const TIMEOUT: &str = "timeout-all";
-/// Beginning of the name of the default TrafficRoute.
+/// Name prefix of the default TrafficRoute.
 const ROUTE: &str = "route-all";
 
-/// The policies of a new mesh, without those whose type name is in `skip` (`skipCreatingInitialPolicies`; `*` = none at
-/// all), as keys and encoded specs in order of kind. An object that already exists is left alone by who writes them.
+/// Returns the keys and encoded specs of a new mesh's default policies, sorted by kind.
+///
+/// Omits the kinds listed in `skip` (`skipCreatingInitialPolicies`; `*` omits all). The caller must
+/// not overwrite existing resources.
 pub fn default_policies(mesh: &str, skip: &[String]) -> Vec<(ResourceKey, Bytes)> {
     let all = [
-        policy::<CircuitBreaker>(CIRCUIT_BREAKER, mesh, &circuit_breaker(LIMITS)),
+        policy::<CircuitBreaker>(CIRCUIT_BREAKER, mesh, &circuit_breaker(THRESHOLDS)),
         policy::<Retry>(RETRY, mesh, &retry(None)),
-        policy::<Timeout>(TIMEOUT, mesh, &timeout(TIMES)),
+        policy::<Timeout>(TIMEOUT, mesh, &timeout(TIMEOUTS)),
         policy::<TrafficPermission>("allow-all", mesh, &traffic_permission()),
         policy::<TrafficRoute>(ROUTE, mesh, &traffic_route()),
     ];
@@ -71,48 +75,50 @@ pub fn default_policies(mesh: &str, skip: &[String]) -> Vec<(ResourceKey, Bytes)
         .collect()
 }
 
-/// The spec that acts for a stored one. A default policy that still is word for word what Kuma 2.4 made, and Torii before it had
-/// defaults of its own, is nobody's wish: today's acts in its place. Whoever wants the former values writes them into a policy
-/// of another name, or changes any field of this one.
-pub(crate) fn renewed<K: Kind>(key: &ResourceKey, spec: K::Spec) -> K::Spec {
-    let renewal = match K::DESCRIPTOR.name {
-        "CircuitBreaker" if is_named(CIRCUIT_BREAKER, key) => {
-            [FORMER_LIMITS, LIMITS].map(|limits| circuit_breaker(limits).encode_to_vec())
+/// Returns the effective spec of a stored policy.
+///
+/// A default policy that still has exactly the values created by Kuma 2.4 (and by early Torii
+/// versions) was not chosen by a user, so the current defaults replace it. To keep the legacy
+/// values, use a policy with another name or change any field.
+pub(crate) fn upgrade_legacy_default<K: Kind>(key: &ResourceKey, spec: K::Spec) -> K::Spec {
+    let encodings = match K::DESCRIPTOR.name {
+        "CircuitBreaker" if has_default_name(CIRCUIT_BREAKER, key) => {
+            [LEGACY_THRESHOLDS, THRESHOLDS].map(|limits| circuit_breaker(limits).encode_to_vec())
         }
-        "Retry" if is_named(RETRY, key) => {
+        "Retry" if has_default_name(RETRY, key) => {
             [seconds(16), None].map(|per_try| retry(per_try).encode_to_vec())
         }
-        "Timeout" if is_named(TIMEOUT, key) => {
-            [FORMER_TIMES, TIMES].map(|times| timeout(times).encode_to_vec())
+        "Timeout" if has_default_name(TIMEOUT, key) => {
+            [LEGACY_TIMEOUTS, TIMEOUTS].map(|timeouts| timeout(timeouts).encode_to_vec())
         }
         _ => return spec,
     };
-    let [former, today] = renewal;
-    if spec.encode_to_vec() == former {
-        K::Spec::decode(&*today).unwrap_or(spec)
+    let [legacy, current] = encodings;
+    if spec.encode_to_vec() == legacy {
+        K::Spec::decode(&*current).unwrap_or(spec)
     } else {
         spec
     }
 }
 
-const FORMER_TIMES: kuma::timeout::Conf = kuma::timeout::Conf {
+const LEGACY_TIMEOUTS: kuma::timeout::Conf = kuma::timeout::Conf {
     connect_timeout: seconds(5),
-    ..TIMES
+    ..TIMEOUTS
 };
-const FORMER_LIMITS: Thresholds = Thresholds {
+const LEGACY_THRESHOLDS: Thresholds = Thresholds {
     max_connections: Some(1_024),
     max_pending_requests: Some(1_024),
     max_retries: Some(3),
     max_requests: Some(1_024),
 };
 
-/// Whether this TrafficRoute is the default one of its mesh, as it was made.
+/// Returns whether this is the mesh's unmodified default TrafficRoute.
 pub fn is_default_route(key: &ResourceKey, spec: &kuma::TrafficRoute) -> bool {
-    is_named(ROUTE, key) && *spec == traffic_route()
+    has_default_name(ROUTE, key) && *spec == traffic_route()
 }
 
-/// Whether the name is that of the mesh's default policy.
-fn is_named(prefix: &str, key: &ResourceKey) -> bool {
+/// Returns whether the name is `<prefix>-<mesh>`.
+fn has_default_name(prefix: &str, key: &ResourceKey) -> bool {
     let rest = key.name.strip_prefix(prefix);
     rest.and_then(|rest| rest.strip_prefix('-')) == Some(&key.mesh)
 }
@@ -128,7 +134,7 @@ fn any_service() -> Tags {
     Tags::from([(SERVICE.to_owned(), ANY.to_owned())])
 }
 
-fn everything() -> Vec<Selector> {
+fn select_all() -> Vec<Selector> {
     vec![Selector {
         r#match: any_service(),
     }]
@@ -147,15 +153,15 @@ const fn milliseconds(milliseconds: i32) -> Option<Duration> {
 
 fn traffic_permission() -> kuma::TrafficPermission {
     kuma::TrafficPermission {
-        sources: everything(),
-        destinations: everything(),
+        sources: select_all(),
+        destinations: select_all(),
     }
 }
 
 fn traffic_route() -> kuma::TrafficRoute {
     kuma::TrafficRoute {
-        sources: everything(),
-        destinations: everything(),
+        sources: select_all(),
+        destinations: select_all(),
         conf: Some(kuma::traffic_route::Conf {
             destination: any_service(),
             load_balancer: Some(LoadBalancer {
@@ -166,18 +172,18 @@ fn traffic_route() -> kuma::TrafficRoute {
     }
 }
 
-fn timeout(times: kuma::timeout::Conf) -> kuma::Timeout {
+fn timeout(timeouts: kuma::timeout::Conf) -> kuma::Timeout {
     kuma::Timeout {
-        sources: everything(),
-        destinations: everything(),
-        conf: Some(times),
+        sources: select_all(),
+        destinations: select_all(),
+        conf: Some(timeouts),
     }
 }
 
 fn circuit_breaker(limits: Thresholds) -> kuma::CircuitBreaker {
     kuma::CircuitBreaker {
-        sources: everything(),
-        destinations: everything(),
+        sources: select_all(),
+        destinations: select_all(),
         conf: Some(kuma::circuit_breaker::Conf {
             thresholds: Some(limits),
             ..kuma::circuit_breaker::Conf::default()
@@ -185,15 +191,16 @@ fn circuit_breaker(limits: Thresholds) -> kuma::CircuitBreaker {
     }
 }
 
-/// Without a time for each try: one that is shorter than the request's does slow work several times.
+/// The default sets no per-try timeout, because one that is shorter than the request timeout makes
+/// slow requests run several times.
 fn retry(per_try_timeout: Option<Duration>) -> kuma::Retry {
     let back_off = BackOff {
         base_interval: milliseconds(25),
         max_interval: milliseconds(250),
     };
     kuma::Retry {
-        sources: everything(),
-        destinations: everything(),
+        sources: select_all(),
+        destinations: select_all(),
         conf: Some(kuma::retry::Conf {
             http: Some(RetryHttp {
                 num_retries: Some(5),
@@ -235,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mesh_gets_five_policies_unless_they_are_skipped_by_type() {
+    fn new_mesh_gets_five_policies_unless_skipped_by_type() {
         assert_eq!(
             names(&[]),
             [
@@ -258,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn their_contents_are_what_the_documentation_says_and_valid() {
+    fn default_policies_are_valid_and_match_documentation() {
         let all = json!([{"match": {"kuma.io/service": "*"}}]);
         let section = json!({"numRetries": 5,
             "backOff": {"baseInterval": "0.025s", "maxInterval": "0.250s"}});
@@ -284,15 +291,16 @@ mod tests {
                 name: &key.name,
                 create: true,
             };
-            let judged = kind.judge(&spec, &context).unwrap();
-            assert!(judged.violations.is_empty(), "{key}");
-            assert!(judged.strict.is_empty(), "{key}");
+            let validated = kind.validate(&spec, &context).unwrap();
+            assert!(validated.violations.is_empty(), "{key}");
+            assert!(validated.strict.is_empty(), "{key}");
             assert_eq!(kind.normalize(&spec).unwrap(), spec, "{key}");
         }
     }
 
-    /// Default policies as a store has them that Kuma 2.4 or an earlier Torii has written.
-    fn former(changed: &str) -> [(Resource, Bytes); 3] {
+    /// Returns the default policies as stored by Kuma 2.4 or an early Torii version, each with the
+    /// current default spec.
+    fn legacy_policies(suffix: &str) -> [(Resource, Bytes); 3] {
         let back_off = "backOff: {baseInterval: 25ms, maxInterval: 250ms}";
         let confs = [
             (
@@ -312,13 +320,13 @@ mod tests {
                  streamIdleTimeout: 30m}}".to_owned(),
             ),
         ];
-        let mut today = default_policies("m", &[]).into_iter();
+        let mut current = default_policies("m", &[]).into_iter();
         confs.map(|(kind, conf)| {
-            let (key, spec) = today.next().unwrap();
+            let (key, spec) = current.next().unwrap();
             assert_eq!(key.kind.as_str(), kind);
             let all = "[{match: {kuma.io/service: '*'}}]";
             let yaml = format!(
-                "type: {kind}\nmesh: m\nname: {}{changed}\nsources: {all}\ndestinations: {all}\nconf: {conf}\n",
+                "type: {kind}\nmesh: m\nname: {}{suffix}\nsources: {all}\ndestinations: {all}\nconf: {conf}\n",
                 key.name
             );
             let parsed = universal::parse(&yaml, "former.yaml").unwrap().remove(0);
@@ -334,22 +342,22 @@ mod tests {
     }
 
     #[test]
-    fn a_default_of_former_days_that_nobody_changed_acts_as_todays() {
-        fn acts<K: Kind>((resource, today): &(Resource, Bytes)) -> bool {
-            Policy::<K>::decode(resource).unwrap().spec == K::Spec::decode(today.clone()).unwrap()
+    fn unmodified_legacy_default_is_upgraded() {
+        fn is_upgraded<K: Kind>((resource, current): &(Resource, Bytes)) -> bool {
+            Policy::<K>::decode(resource).unwrap().spec == K::Spec::decode(current.clone()).unwrap()
         }
-        let [circuit_breaker, retry, timeout] = former("");
-        assert!(acts::<CircuitBreaker>(&circuit_breaker));
-        assert!(acts::<Retry>(&retry));
-        assert!(acts::<Timeout>(&timeout));
-        let [circuit_breaker, retry, timeout] = former("-of-ours");
-        assert!(!acts::<CircuitBreaker>(&circuit_breaker));
-        assert!(!acts::<Retry>(&retry));
-        assert!(!acts::<Timeout>(&timeout));
-        let [.., (mut changed, today)] = former("");
-        let mut spec = changed.decode::<Timeout>().unwrap();
+        let [circuit_breaker, retry, timeout] = legacy_policies("");
+        assert!(is_upgraded::<CircuitBreaker>(&circuit_breaker));
+        assert!(is_upgraded::<Retry>(&retry));
+        assert!(is_upgraded::<Timeout>(&timeout));
+        let [circuit_breaker, retry, timeout] = legacy_policies("-of-ours");
+        assert!(!is_upgraded::<CircuitBreaker>(&circuit_breaker));
+        assert!(!is_upgraded::<Retry>(&retry));
+        assert!(!is_upgraded::<Timeout>(&timeout));
+        let [.., (mut modified, current)] = legacy_policies("");
+        let mut spec = modified.decode::<Timeout>().unwrap();
         spec.conf.as_mut().unwrap().connect_timeout = seconds(6);
-        changed.spec = spec.encode_to_vec().into();
-        assert!(!acts::<Timeout>(&(changed, today)));
+        modified.spec = spec.encode_to_vec().into();
+        assert!(!is_upgraded::<Timeout>(&(modified, current)));
     }
 }

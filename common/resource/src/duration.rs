@@ -1,4 +1,4 @@
-//! Go's duration text, as people write it: `300ms`, `1h30m`, `-1.5s`, `0`. There are no days.
+//! Parses Go duration strings such as `300ms`, `1h30m`, `-1.5s` and `0`. Days are not supported.
 
 const UNITS: [(&str, u64); 8] = [
     ("ns", 1),
@@ -12,10 +12,11 @@ const UNITS: [(&str, u64); 8] = [
 ];
 const TOO_LONG: &str = "it is longer than 292 years";
 
-/// Nanoseconds, as Go's `time.ParseDuration` reads them: signed decimal numbers, each with a unit.
+/// Parses a duration into nanoseconds like Go's `time.ParseDuration`: an optional sign, then
+/// decimal numbers that each have a unit.
 ///
 /// # Errors
-/// What is wrong with the text.
+/// Returns the reason if the string is malformed or out of range.
 pub fn nanoseconds(text: &str) -> Result<i64, &'static str> {
     let (negative, mut rest) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),
@@ -34,8 +35,8 @@ pub fn nanoseconds(text: &str) -> Result<i64, &'static str> {
         let (number, tail) = rest.split_at(end);
         let end = tail.find(is_number).unwrap_or(tail.len());
         let (unit, tail) = tail.split_at(end);
-        let known = UNITS.iter().find(|(name, _)| *name == unit);
-        let (_, scale) = known.ok_or("a unit is unknown")?;
+        let found = UNITS.iter().find(|(name, _)| *name == unit);
+        let (_, scale) = found.ok_or("a unit is unknown")?;
         let added = total.checked_add(scaled(number, *scale)?);
         total = added.ok_or(TOO_LONG)?;
         rest = tail;
@@ -43,20 +44,20 @@ pub fn nanoseconds(text: &str) -> Result<i64, &'static str> {
     Ok(if negative { -total } else { total })
 }
 
-/// A decimal number of units in nanoseconds; what is below one nanosecond is cut off, as in Go.
+/// Converts a decimal number of units to nanoseconds. Like Go, truncates fractions of a nanosecond.
 fn scaled(number: &str, unit: u64) -> Result<i64, &'static str> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     if whole.is_empty() && fraction.is_empty() || fraction.contains('.') {
         return Err("a number is malformed");
     }
-    let read = |digits: &str| match digits {
+    let parse_digits = |digits: &str| match digits {
         "" => Ok(0),
         digits => digits.parse::<u64>().map_err(|_| TOO_LONG),
     };
-    // Units have at most 13 digits: further digits of the fraction are below a nanosecond.
+    // A unit has at most 13 digits, so further fractional digits are below one nanosecond.
     let fraction = &fraction[..fraction.len().min(18)];
-    let parts = (0..fraction.len()).fold(1, |parts, _| parts * 10);
-    let total = u128::from(read(whole)?) * u128::from(unit)
-        + u128::from(read(fraction)?) * u128::from(unit) / parts;
+    let divisor = (0..fraction.len()).fold(1, |divisor, _| divisor * 10);
+    let total = u128::from(parse_digits(whole)?) * u128::from(unit)
+        + u128::from(parse_digits(fraction)?) * u128::from(unit) / divisor;
     i64::try_from(total).map_err(|_| TOO_LONG)
 }

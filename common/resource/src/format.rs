@@ -1,7 +1,8 @@
-//! The formats of a resource, all from one definition: Universal documents (YAML, JSON), Kubernetes objects, the body
-//! of KDS, and the protobuf JSON that the first two are made of.
+//! Serialization formats of a resource, all derived from one definition: Universal documents (YAML,
+//! JSON), Kubernetes objects, KDS messages, and the protobuf JSON mapping that the first two build
+//! on.
 //!
-//! May read and write text and bytes; may not validate a spec, fill in defaults or judge a name.
+//! This module only converts. It does not validate specs or names, and it does not apply defaults.
 
 pub mod any;
 mod document;

@@ -1,5 +1,5 @@
-//! The matches of HTTP routes beside each other: their order in a virtual host, where the first that fits is taken
-//! (gateway-xds §3.4 with its DO lines), and which of them no request ever comes to.
+//! Orders HTTP route matches within a virtual host, where the first match wins (gateway-xds §3.4
+//! and its DO lines), and detects matches that no request can reach.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -15,10 +15,11 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::r#match::
 
 use crate::http_path;
 
-/// So many matches of one rank, and so many conditions of one match, are compared: more are nobody's routes.
-const COMPARED: usize = 16;
+/// Maximum number of equal-rank matches, and of conditions per match, that are compared. Real
+/// routes do not have more.
+const MAX_COMPARED: usize = 16;
 
-/// Rank of a match, which decides about its place. The order of the fields is the order of the rules.
+/// Sort key of a match. The fields are declared in order of precedence.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MatchRank {
     kind: Kind,
@@ -26,7 +27,7 @@ pub struct MatchRank {
     any_method: bool,
     headers: Reverse<usize>,
     queries: Reverse<usize>,
-    /// Of a prefix without the slash at its end.
+    /// For a prefix, excludes the trailing slash.
     path: Arc<str>,
 }
 
@@ -38,9 +39,9 @@ enum Kind {
 }
 
 impl MatchRank {
-    /// The rank of a match. One that says nothing about paths is one of the prefix `/`.
-    pub fn of(one: &Match) -> Self {
-        let (kind, path) = match &one.path {
+    /// Returns the rank of a match. A match without a path ranks as the prefix `/`.
+    pub fn new(route_match: &Match) -> Self {
+        let (kind, path) = match &route_match.path {
             None => (Kind::Prefix, ""),
             Some(path) => match path.r#match() {
                 PathType::Exact => (Kind::Exact, &*path.value),
@@ -51,15 +52,15 @@ impl MatchRank {
         Self {
             kind,
             longest: Reverse(path.len()),
-            any_method: one.method == HttpMethod::None as i32,
-            headers: Reverse(one.headers.len()),
-            queries: Reverse(one.query_parameters.len()),
+            any_method: route_match.method == HttpMethod::None as i32,
+            headers: Reverse(route_match.headers.len()),
+            queries: Reverse(route_match.query_parameters.len()),
             path: Arc::from(path),
         }
     }
 
-    /// Why a match of this rank stands after one of the other, in words; none when they are equal.
-    pub fn why_after(&self, earlier: &Self) -> Option<&'static str> {
+    /// Explains why this rank sorts after `earlier`. Returns `None` if they are equal.
+    pub fn explain_order(&self, earlier: &Self) -> Option<&'static str> {
         Some(if self.kind != earlier.kind {
             "exact paths come before prefixes, and prefixes before regular expressions"
         } else if self.longest != earlier.longest {
@@ -71,61 +72,63 @@ impl MatchRank {
         } else if self.queries != earlier.queries {
             "the match with more query parameters comes first"
         } else if self.path != earlier.path {
-            "of paths of equal length the first by alphabet comes first"
+            "paths of equal length are sorted alphabetically"
         } else {
             return None;
         })
     }
 }
 
-/// Why no request fulfils a match, whatever else there is.
-pub fn impossible(one: &Match) -> Option<String> {
-    let path = one.path.as_ref();
+/// Returns the reason if no request can satisfy the match, regardless of other matches.
+pub fn unsatisfiable_reason(route_match: &Match) -> Option<String> {
+    let path = route_match.path.as_ref();
     if let Some(path) = path.filter(|path| path.r#match() != PathType::Regex) {
-        let wanted = match path.value.trim_end_matches('/') {
+        let expected = match path.value.trim_end_matches('/') {
             root if path.r#match() == PathType::Prefix && !root.is_empty() => root,
             _ if path.r#match() == PathType::Prefix => "/",
             _ => &path.value,
         };
-        if wanted.contains('?') {
-            let reason = "a path ends before '?': use queryParameters for what follows";
+        if expected.contains('?') {
+            let reason = "a path cannot contain '?': use queryParameters to match the query string";
             return Some(reason.to_owned());
         }
-        match http_path::canonical(wanted) {
-            Ok(made) if made.path == wanted => {}
-            Ok(made) => {
+        match http_path::normalize(expected) {
+            Ok(normalized) if normalized.path == expected => {}
+            Ok(normalized) => {
                 return Some(format!(
-                    "a request for {wanted} is one for {}: write that",
-                    made.path
+                    "requests for {expected} are normalized to {}: use that path",
+                    normalized.path
                 ));
             }
             Err(reason) => return Some(reason.to_owned()),
         }
     }
     if let Some(path) = path.filter(|path| path.r#match() == PathType::Regex) {
-        let beginning = beginning(&path.value);
-        if !beginning.is_empty() && !beginning.starts_with('/') {
-            let reason = "a path begins with '/', and the expression has to fit all of it";
+        let prefix = literal_prefix(&path.value);
+        if !prefix.is_empty() && !prefix.starts_with('/') {
+            let reason =
+                "a path starts with '/', and the regular expression must match the whole path";
             return Some(reason.to_owned());
         }
-        if beginning.contains('?') {
-            let reason = "a path ends before '?': use queryParameters for what follows";
+        if prefix.contains('?') {
+            let reason = "a path cannot contain '?': use queryParameters to match the query string";
             return Some(reason.to_owned());
         }
     }
-    contradiction(one)
+    contradiction(route_match)
 }
 
-/// Contradiction between two conditions of a match on the same header or query parameter, if there is any.
-fn contradiction(one: &Match) -> Option<String> {
-    let headers = || one.headers.iter().take(COMPARED);
-    for (header, other) in headers().flat_map(|one| headers().map(move |other| (one, other))) {
+/// Describes a contradiction between two conditions on the same header or query parameter, if there
+/// is one.
+fn contradiction(route_match: &Match) -> Option<String> {
+    let headers = || route_match.headers.iter().take(MAX_COMPARED);
+    for (header, other) in headers().flat_map(|first| headers().map(move |other| (first, other))) {
         let name = &header.name;
         if !name.eq_ignore_ascii_case(&other.name) {
             continue;
         }
         match (header.r#match(), other.r#match()) {
-            (HeaderType::Absent, wanted) if wanted != HeaderType::Absent => {
+            (HeaderType::Absent, expected) if expected != HeaderType::Absent => {
                 return Some(format!("header {name} cannot be absent and present"));
             }
             (HeaderType::Exact, HeaderType::Exact) if header.value != other.value => {
@@ -135,108 +138,127 @@ fn contradiction(one: &Match) -> Option<String> {
         }
     }
     let exact = || {
-        let queries = one.query_parameters.iter().take(COMPARED);
+        let queries = route_match.query_parameters.iter().take(MAX_COMPARED);
         queries.filter(|query| query.r#match() == QueryType::Exact)
     };
-    let twice = exact()
-        .find(|one| exact().any(|other| one.name == other.name && one.value != other.value))?;
-    let name = &twice.name;
+    let conflict = exact().find(|first| {
+        exact().any(|other| first.name == other.name && first.value != other.value)
+    })?;
+    let name = &conflict.name;
     Some(format!(
-        "of a query parameter the first value counts, and {name} cannot have two"
+        "query parameter {name} cannot have two values, because only its first value is matched"
     ))
 }
 
-/// Of matches in their order, those to which no request comes, because an earlier one takes all of theirs; each with that
-/// earlier one. `get` gives a match by its place among the ranks.
-pub fn overshadowed<'m>(
+/// Finds matches that are unreachable because an earlier match accepts all of their requests.
+/// Returns `(shadowed, earlier)` index pairs. `ranks` must be sorted, and `get` returns the match
+/// at an index.
+pub fn find_shadowed<'m>(
     ranks: &[&MatchRank],
     get: impl Fn(usize) -> Option<&'m Match>,
 ) -> Vec<(usize, usize)> {
     let mut found = Vec::new();
-    let mut run = 0;
+    let mut run_start = 0;
     for later in 1..ranks.len() {
-        // What is more general comes later: only an equal can be in the way, or a path in the way of an expression.
-        if ranks[later] != ranks[run] {
-            run = later;
+        // More general matches sort later, so a match can only be shadowed by one of equal rank, or
+        // a regex by a prefix.
+        if ranks[later] != ranks[run_start] {
+            run_start = later;
             continue;
         }
-        let Some(one) = get(later) else { continue };
-        let earlier = (run..later)
-            .take(COMPARED)
-            .find(|earlier| get(*earlier).is_some_and(|earlier| takes_all(earlier, one)));
+        let Some(candidate) = get(later) else {
+            continue;
+        };
+        let earlier = (run_start..later)
+            .take(MAX_COMPARED)
+            .find(|earlier| get(*earlier).is_some_and(|earlier| subsumes(earlier, candidate)));
         found.extend(earlier.map(|earlier| (later, earlier)));
     }
-    let expressions = ranks.partition_point(|rank| rank.kind != Kind::Regex);
-    if expressions < ranks.len() {
-        let below = Below::of(&ranks[..expressions]);
-        let hidden = (expressions..ranks.len())
-            .filter_map(|later| Some((later, below.around(&beginning(&ranks[later].path))?)));
-        found.extend(hidden);
+    let first_regex = ranks.partition_point(|rank| rank.kind != Kind::Regex);
+    if first_regex < ranks.len() {
+        let prefixes = PrefixIndex::new(&ranks[..first_regex]);
+        let shadowed = (first_regex..ranks.len()).filter_map(|later| {
+            Some((
+                later,
+                prefixes.covering(&literal_prefix(&ranks[later].path))?,
+            ))
+        });
+        found.extend(shadowed);
         found.sort_unstable();
         found.dedup_by_key(|(later, _)| *later);
     }
     found
 }
 
-/// Whether every request that fulfils the conditions of `later` fulfils those of `earlier`, which is of the same rank.
-fn takes_all(earlier: &Match, later: &Match) -> bool {
-    let few = earlier.headers.len().max(earlier.query_parameters.len()) <= COMPARED;
-    let header = |wanted: &Header| later.headers.iter().any(|given| is_implied(wanted, given));
-    let query = |wanted: &Query| later.query_parameters.contains(wanted);
-    few && earlier.method == later.method
+/// Returns whether every request that satisfies `later` also satisfies `earlier`. Both must have
+/// the same rank.
+fn subsumes(earlier: &Match, later: &Match) -> bool {
+    let within_limit = earlier.headers.len().max(earlier.query_parameters.len()) <= MAX_COMPARED;
+    let header = |expected: &Header| {
+        later
+            .headers
+            .iter()
+            .any(|actual| is_implied(expected, actual))
+    };
+    let query = |expected: &Query| later.query_parameters.contains(expected);
+    within_limit
+        && earlier.method == later.method
         && earlier.headers.iter().all(header)
         && earlier.query_parameters.iter().all(query)
 }
 
-fn is_implied(wanted: &Header, given: &Header) -> bool {
-    let present = wanted.r#match() == HeaderType::Present && given.r#match() != HeaderType::Absent;
-    wanted.name.eq_ignore_ascii_case(&given.name)
-        && (present || wanted.r#match == given.r#match && wanted.value == given.value)
+fn is_implied(expected: &Header, actual: &Header) -> bool {
+    let present =
+        expected.r#match() == HeaderType::Present && actual.r#match() != HeaderType::Absent;
+    expected.name.eq_ignore_ascii_case(&actual.name)
+        && (present || expected.r#match == actual.r#match && expected.value == actual.value)
 }
 
-/// The prefixes without other conditions, none of them below another, each with a slash at its end and its place.
-struct Below(BTreeMap<String, usize>);
+/// The outermost prefixes that have no other conditions, each with a trailing slash, mapped to
+/// their indexes.
+struct PrefixIndex(BTreeMap<String, usize>);
 
-impl Below {
-    fn of(ranks: &[&MatchRank]) -> Self {
-        let plain = ranks.iter().enumerate().filter(|(_, rank)| {
+impl PrefixIndex {
+    fn new(ranks: &[&MatchRank]) -> Self {
+        let unconditional = ranks.iter().enumerate().filter(|(_, rank)| {
             rank.kind == Kind::Prefix
                 && rank.any_method
                 && rank.headers.0 == 0
                 && rank.queries.0 == 0
         });
-        let mut all: Vec<(String, usize)> = plain
-            .map(|(place, rank)| (format!("{}/", rank.path), place))
+        let mut all: Vec<(String, usize)> = unconditional
+            .map(|(index, rank)| (format!("{}/", rank.path), index))
             .collect();
         all.sort_unstable();
-        let mut widest: Vec<(String, usize)> = Vec::new();
-        for (path, place) in all {
-            if widest
+        let mut outermost: Vec<(String, usize)> = Vec::new();
+        for (path, index) in all {
+            if outermost
                 .last()
                 .is_none_or(|(last, _)| !path.starts_with(last))
             {
-                widest.push((path, place));
+                outermost.push((path, index));
             }
         }
-        Self(widest.into_iter().collect())
+        Self(outermost.into_iter().collect())
     }
 
-    /// The prefix that has everything which begins so. Every path begins with a slash.
-    fn around(&self, beginning: &str) -> Option<usize> {
-        let beginning = if beginning.is_empty() { "/" } else { beginning };
-        let (path, place) = self
+    /// Returns the index of the prefix that covers all paths starting with `prefix`. Every path
+    /// starts with a slash.
+    fn covering(&self, prefix: &str) -> Option<usize> {
+        let prefix = if prefix.is_empty() { "/" } else { prefix };
+        let (path, index) = self
             .0
-            .range::<str, _>((Bound::Unbounded, Bound::Included(beginning)))
+            .range::<str, _>((Bound::Unbounded, Bound::Included(prefix)))
             .next_back()?;
-        beginning.starts_with(path.as_str()).then_some(*place)
+        prefix.starts_with(path.as_str()).then_some(*index)
     }
 }
 
-/// Prefix that all paths have which fulfil a regular expression, as far as it is easily seen.
-fn beginning(expression: &str) -> String {
-    let mut beginning = String::new();
+/// Returns a conservative literal prefix of all paths that match a regular expression.
+fn literal_prefix(expression: &str) -> String {
+    let mut prefix = String::new();
     if has_alternatives(expression) {
-        return beginning;
+        return prefix;
     }
     let mut rest = expression
         .strip_prefix('^')
@@ -255,12 +277,12 @@ fn beginning(expression: &str) -> String {
         if matches!(rest.peek(), Some('*' | '?' | '{')) {
             break;
         }
-        beginning.push(literal);
+        prefix.push(literal);
     }
-    beginning
+    prefix
 }
 
-/// Whether there is a `|` outside of all brackets, or something that makes this hard to say.
+/// Returns whether the expression has a top-level `|`, or syntax that makes this hard to determine.
 fn has_alternatives(expression: &str) -> bool {
     let mut depth = 0_usize;
     let mut characters = expression.chars();

@@ -1,36 +1,38 @@
-//! Paths, as Envoy changes them before it looks for a route: `path_with_escaped_slashes_action`, `normalize_path` and
-//! `merge_slashes`, in this order (gateway-xds §2.2).
+//! Normalizes request paths as Envoy does before route matching:
+//! `path_with_escaped_slashes_action`, `normalize_path` and `merge_slashes`, in that order
+//! (gateway-xds §2.2).
 //!
-//! The query stays as it is.
+//! The query string is not changed.
 
-/// A path in the form that routes are compared with.
+/// A normalized path, as routes see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Canonical {
-    /// With its query.
+pub struct NormalizedPath {
+    /// The path, including the query string.
     pub path: String,
-    /// Whether there were escaped slashes: the client is redirected to this path.
+    /// Whether the path had escaped slashes, in which case Envoy redirects the client to the
+    /// normalized path.
     pub redirect: bool,
 }
 
-/// A text as one segment of a path (RFC 3986 §2.3).
-pub fn segment(text: &str) -> String {
+/// Percent-encodes a string as one path segment (RFC 3986 §2.3).
+pub fn encode_segment(text: &str) -> String {
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {
         match byte {
-            byte if unreserved(byte) => encoded.push(char::from(byte)),
+            byte if is_unreserved(byte) => encoded.push(char::from(byte)),
             _ => encoded.push_str(&format!("%{byte:02X}")),
         }
     }
     encoded
 }
 
-/// The canonical form, or why Envoy answers 400.
+/// Normalizes a request target.
 ///
 /// # Errors
-/// When the path is none that Envoy takes.
-pub fn canonical(target: &str) -> Result<Canonical, &'static str> {
+/// Returns the reason if Envoy would reject the path with 400.
+pub fn normalize(target: &str) -> Result<NormalizedPath, &'static str> {
     if target.bytes().any(|b| b <= b' ' || b >= 0x7f || b == b'#') {
-        return Err("the path has a character that must be written as %XX");
+        return Err("the path contains a character that must be percent-encoded (%XX)");
     }
     if !target.starts_with('/') {
         return Err("the path does not begin with a slash");
@@ -40,8 +42,8 @@ pub fn canonical(target: &str) -> Result<Canonical, &'static str> {
     let unescaped = unescape_slashes(path);
     let redirect = unescaped.len() != path.len();
     let decoded = decode(&unescaped)?;
-    let path = merge_slashes(&without_dots(&decoded)) + query;
-    Ok(Canonical { path, redirect })
+    let path = merge_slashes(&remove_dot_segments(&decoded)) + query;
+    Ok(NormalizedPath { path, redirect })
 }
 
 fn unescape_slashes(path: &str) -> String {
@@ -51,27 +53,28 @@ fn unescape_slashes(path: &str) -> String {
         .replace("%5c", "\\")
 }
 
-/// Escapes of characters that need none are undone, all others stay as they are; a backslash is a slash.
+/// Decodes escapes of unreserved characters, keeps all other escapes, and converts backslashes to
+/// slashes.
 fn decode(path: &str) -> Result<String, &'static str> {
     let mut out = String::with_capacity(path.len());
     let mut rest = path;
-    let mut lone = None;
+    let mut stray_percent = None;
     while let Some(c) = rest.chars().next() {
-        let mut taken = c.len_utf8();
+        let mut consumed = c.len_utf8();
         match c {
             '\\' => out.push('/'),
-            '%' => match escaped(rest) {
-                Some(0) => return Err("the path has a zero byte"),
-                Some(byte) if unreserved(byte) => {
+            '%' => match parse_escape(rest) {
+                Some(0) => return Err("the path contains a NUL byte"),
+                Some(byte) if is_unreserved(byte) => {
                     out.push(char::from(byte));
-                    taken = 3;
-                    if let Some(at) = lone {
-                        keep_lone(&mut out, at, &rest[taken..]);
+                    consumed = 3;
+                    if let Some(at) = stray_percent {
+                        escape_stray_percent(&mut out, at, &rest[consumed..]);
                     }
                 }
                 Some(_) => out.push('%'),
                 None => {
-                    lone = Some(out.len());
+                    stray_percent = Some(out.len());
                     out.push('%');
                 }
             },
@@ -80,77 +83,81 @@ fn decode(path: &str) -> Result<String, &'static str> {
             }
             other => out.push(other),
         }
-        rest = &rest[taken..];
+        rest = &rest[consumed..];
     }
     Ok(out)
 }
 
-/// A percent sign that is no escape must not become one by what was just undone behind it: then it is escaped itself.
-/// `at` is its place, and `next` the text that is still to come.
-fn keep_lone(out: &mut String, at: usize, next: &str) {
-    let behind = &out[at..];
-    let would_be: String = match behind.len() {
-        2 => behind.chars().chain(next.chars().take(1)).collect(),
-        3 => behind.to_owned(),
+/// Escapes a stray `%` if the character that was just decoded after it would turn it into an escape
+/// sequence. `at` is the index of the `%`, and `next` is the remaining input.
+fn escape_stray_percent(out: &mut String, at: usize, next: &str) {
+    let tail = &out[at..];
+    let candidate: String = match tail.len() {
+        2 => tail.chars().chain(next.chars().take(1)).collect(),
+        3 => tail.to_owned(),
         _ => return,
     };
-    if escaped(&would_be).is_some() {
+    if parse_escape(&candidate).is_some() {
         out.insert_str(at + 1, "25");
     }
 }
 
-/// The byte of the escape that a text begins with.
-fn escaped(text: &str) -> Option<u8> {
+/// Decodes the escape sequence at the start of `text`.
+fn parse_escape(text: &str) -> Option<u8> {
     let digits = text.get(1..3)?;
     let hex = digits.bytes().all(|b| b.is_ascii_hexdigit());
     hex.then(|| u8::from_str_radix(digits, 16).ok()).flatten()
 }
 
-fn unreserved(byte: u8) -> bool {
+fn is_unreserved(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"-._~".contains(&byte)
 }
 
-/// RFC 3986 §5.2.4; empty segments count as segments.
-fn without_dots(path: &str) -> String {
+/// Removes dot segments (RFC 3986 §5.2.4). Empty segments count as segments.
+fn remove_dot_segments(path: &str) -> String {
     let segments: Vec<&str> = path.split('/').skip(1).collect();
-    let mut kept = Vec::with_capacity(segments.len());
+    let mut output = Vec::with_capacity(segments.len());
     for (i, segment) in segments.iter().enumerate() {
         let last = i + 1 == segments.len();
         match *segment {
             "." => {}
             ".." => {
-                kept.pop();
+                output.pop();
             }
             other => {
-                kept.push(other);
+                output.push(other);
                 continue;
             }
         }
         if last {
-            kept.push("");
+            output.push("");
         }
     }
-    format!("/{}", kept.join("/"))
+    format!("/{}", output.join("/"))
 }
 
-/// Envoy drops empty segments and puts a slash before and after: a path of slashes only keeps two.
+/// Envoy drops empty segments and restores the leading and trailing slash, so a path of only
+/// slashes becomes `//`.
 fn merge_slashes(path: &str) -> String {
     if !path.contains("//") {
         return path.to_owned();
     }
-    let segments: Vec<&str> = path.split('/').filter(|one| !one.is_empty()).collect();
+    let segments: Vec<&str> = path
+        .split('/')
+        .filter(|segment| !segment.is_empty())
+        .collect();
     let end = if path.ends_with('/') { "/" } else { "" };
     format!("/{}{end}", segments.join("/"))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Canonical, canonical};
+    use super::{NormalizedPath, normalize};
 
-    /// Each was answered so by a real Envoy.
+    /// Each expected value was observed with a real Envoy.
     #[test]
-    fn paths_become_what_envoy_makes_of_them() {
-        for (given, wanted) in [
+    fn normalization_matches_envoy() {
+        for (input, expected) in [
             ("/", "/"),
             ("//a/./b/../c", "/a/c"),
             ("/a/..", "/"),
@@ -173,32 +180,32 @@ mod tests {
             ("/{x}|^", "/%7Bx%7D%7C%5E"),
             ("/a?x=//b/..&y=%2F", "/a?x=//b/..&y=%2F"),
         ] {
-            let canonical = canonical(given).unwrap();
-            assert_eq!(canonical.path, wanted, "{given}");
-            assert!(!canonical.redirect, "{given}");
+            let normalized = normalize(input).unwrap();
+            assert_eq!(normalized.path, expected, "{input}");
+            assert!(!normalized.redirect, "{input}");
         }
     }
 
     #[test]
-    fn escaped_slashes_are_a_redirect_to_the_canonical_path() {
-        for (given, wanted) in [
+    fn escaped_slashes_redirect_to_normalized_path() {
+        for (input, expected) in [
             ("/a%2fb?x=%2F", "/a/b?x=%2F"),
             ("/a%5Cb", "/a/b"),
             ("/a%2F..%2Fb", "/b"),
             ("/a/%2e%2e%2fb", "/b"),
         ] {
-            let wanted = Canonical {
-                path: wanted.to_owned(),
+            let expected = NormalizedPath {
+                path: expected.to_owned(),
                 redirect: true,
             };
-            assert_eq!(canonical(given), Ok(wanted), "{given}");
+            assert_eq!(normalize(input), Ok(expected), "{input}");
         }
     }
 
     #[test]
-    fn paths_that_envoy_does_not_take_are_refused() {
+    fn paths_invalid_for_envoy_are_rejected() {
         for bad in ["", "*", "a", "/a#f", "/a%00", "/é", "/a b", "/?q#"] {
-            assert!(canonical(bad).is_err(), "{bad}");
+            assert!(normalize(bad).is_err(), "{bad}");
         }
     }
 }

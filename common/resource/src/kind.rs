@@ -1,4 +1,4 @@
-//! Kinds: a descriptor each, and the functions that its file provides.
+//! The [`Kind`] trait, kind descriptors, and their type-erased form, [`KindEntry`].
 
 use std::fmt;
 
@@ -8,60 +8,61 @@ use crate::kinds::opaque;
 use crate::policy::{PolicyEntry, PolicyKind};
 use crate::violation::Violations;
 
-/// Whether resources of a kind live in a mesh.
+/// Whether resources of a kind belong to a mesh.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// In a mesh; the key has its name.
+    /// Mesh-scoped. The key includes the mesh name.
     Mesh,
-    /// Outside of meshes; the key's mesh is empty.
+    /// Not mesh-scoped. The key's mesh is empty.
     Global,
 }
 
-/// Access to a kind through REST (control-plane-api §8.6).
+/// Who can access a kind through the REST API (control-plane-api §8.6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// Every authenticated user reads, writers write.
+    /// Any authenticated user can read. Writing requires write permission.
     Open,
-    /// Admins only, listing included.
+    /// Admins only, including for listing.
     Admin,
-    /// Not served by REST at all.
+    /// Not exposed through the REST API.
     Internal,
 }
 
-/// Control plane that a rule is asked for.
+/// The type of control plane on which a rule is evaluated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// The replicated global.
+    /// The global control plane.
     Global,
-    /// A zone of this name that follows a global.
+    /// The zone control plane with this name.
     Zone(String),
 }
 
 /// KDS flags of a kind (resources §1.7).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SyncFlags {
-    /// A zone subscribes to it.
+    /// Zones subscribe to the kind.
     pub consumed_by_zone: bool,
-    /// A global subscribes to it.
+    /// The global control plane subscribes to the kind.
     pub consumed_by_global: bool,
-    /// A zone may own some.
+    /// Zones can own resources of the kind.
     pub provided_by_zone: bool,
-    /// A global may own some.
+    /// The global control plane can own resources of the kind.
     pub provided_by_global: bool,
 }
 
 impl SyncFlags {
-    /// Written at the global, copied to zones.
+    /// Written on the global control plane and synced to zones.
     pub const GLOBAL_TO_ZONE: Self = Self::flags(true, false, false, true);
-    /// Written in zones, copied to the global.
+    /// Written in zones and synced to the global control plane.
     pub const ZONE_TO_GLOBAL: Self = Self::flags(false, true, true, false);
-    /// Both of the above.
+    /// Written on either side and synced in both directions.
     pub const BOTH: Self = Self::flags(true, true, true, true);
-    /// Written in zones, copied to the global, and from there to the other zones (kds §4.2, column X).
+    /// Written in zones, synced to the global control plane, and forwarded to the other zones
+    /// (kds §4.2, column X).
     pub const ACROSS_ZONES: Self = Self::flags(true, true, true, false);
-    /// Written in both places; only the global's copies travel, down.
-    pub const DOWN_AND_LOCAL: Self = Self::flags(true, false, true, true);
-    /// Written in both places, never synced.
+    /// Written on either side, but synced only from global to zone.
+    pub const GLOBAL_TO_ZONE_AND_LOCAL: Self = Self::flags(true, false, true, true);
+    /// Written on either side and never synced.
     pub const LOCAL: Self = Self::flags(false, false, true, true);
 
     const fn flags(
@@ -78,17 +79,18 @@ impl SyncFlags {
         }
     }
 
-    /// Whether only zones have some of their own: what proxies and services bring along, mostly.
-    pub const fn is_of_zones(self) -> bool {
+    /// Returns whether only zones own resources of the kind. These mostly describe proxies and
+    /// services.
+    pub const fn is_zone_owned(self) -> bool {
         self.provided_by_zone && !self.provided_by_global
     }
 
-    /// Whether a global passes what one zone has on to the others.
+    /// Returns whether the global control plane forwards one zone's resources to the other zones.
     pub const fn is_forwarded(self) -> bool {
         self.consumed_by_zone && self.provided_by_zone && !self.provided_by_global
     }
 
-    /// Whether users may write the kind in this mode.
+    /// Returns whether users can write the kind on this type of control plane.
     pub fn writable_in(self, mode: &Mode) -> bool {
         match mode {
             Mode::Global => self.provided_by_global,
@@ -97,16 +99,16 @@ impl SyncFlags {
     }
 }
 
-/// Everything about a kind that is data.
+/// Static properties of a kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Descriptor {
-    /// Type name as in YAML and as KDS type URL, e.g. `MeshGateway`.
+    /// Type name used in YAML and as the KDS type URL, e.g. `MeshGateway`.
     pub name: &'static str,
     /// REST path, e.g. `meshgateways`.
     pub plural: &'static str,
-    /// Other REST paths of the same kind.
+    /// Alternative REST paths.
     pub aliases: &'static [&'static str],
-    /// Names that the CLI takes beside `name` and `plural`, e.g. `dp`.
+    /// Names that the CLI accepts in addition to `name` and `plural`, e.g. `dp`.
     pub short_names: &'static [&'static str],
     /// Mesh or global.
     pub scope: Scope,
@@ -114,22 +116,25 @@ pub struct Descriptor {
     pub sync: SyncFlags,
     /// REST access.
     pub access: Access,
-    /// Full name of the spec's protobuf message; empty: the spec is JSON, kept as it came.
+    /// Full name of the spec's protobuf message. Empty for opaque kinds, whose spec is stored as
+    /// JSON.
     pub message: &'static str,
-    /// Whether a Kuma global hashes its names on the way to a zone (kds §4.2).
+    /// Whether a Kuma global control plane adds a hash suffix to names when syncing to a zone
+    /// (kds §4.2).
     pub hashed: bool,
     /// Whether the Kubernetes object is namespaced.
     pub namespaced: bool,
 }
 
 impl Descriptor {
-    /// Whether Torii only stores the kind and passes it on: it has no effect on Torii's proxies, and its spec is JSON.
-    pub const fn is_carried(&self) -> bool {
+    /// Returns whether Torii only stores and syncs the kind. An opaque kind has a JSON spec and no
+    /// effect on Torii's proxies.
+    pub const fn is_opaque(&self) -> bool {
         self.message.is_empty()
     }
 
-    /// A kind that people write at the global, in a mesh, and that every zone follows: all of Kuma's
-    /// source/destination policies (resources §1.7, kds §4.2).
+    /// Describes a mesh-scoped kind that is written on the global control plane and synced to every
+    /// zone, like all of Kuma's source/destination policies (resources §1.7, kds §4.2).
     pub(crate) const fn policy(
         name: &'static str,
         plural: &'static str,
@@ -151,7 +156,7 @@ impl Descriptor {
     }
 }
 
-/// Facts beside the spec that defaulting and validation may know.
+/// Inputs to defaulting and validation, other than the spec.
 #[derive(Clone, Debug)]
 pub struct AdmissionContext<'a> {
     /// Global or zone.
@@ -164,62 +169,63 @@ pub struct AdmissionContext<'a> {
     pub create: bool,
 }
 
-/// A kind: one implementation per file in `kinds/`.
+/// A resource kind. Each file in `kinds/` implements one.
 pub trait Kind: Send + Sync + 'static {
-    /// The spec's message.
+    /// The protobuf message of the spec.
     type Spec: Message + Default + Clone + PartialEq;
 
-    /// Descriptor: everything that is data.
+    /// Static properties of the kind.
     const DESCRIPTOR: Descriptor;
 
-    /// Fills in what the control plane writes into a stored object (resources §3.14).
+    /// Applies the defaults that the control plane stores with the resource (resources §3.14).
     fn set_defaults(_spec: &mut Self::Spec, _context: &AdmissionContext<'_>) {}
 
-    /// Checks the spec by Kuma's own rules: nothing that Kuma stores is refused here, so that resources which arrive by KDS can
-    /// be held against the same rules.
+    /// Validates the spec with Kuma's rules. Must accept everything that Kuma stores, so that the
+    /// same rules can be applied to resources received over KDS.
     fn validate(spec: &Self::Spec, context: &AdmissionContext<'_>) -> Violations;
 
-    /// Checks for what Kuma would store although Envoy refuses it or it breaks later: REST and CLI refuse it at the door, KDS
-    /// does not (choices §1).
+    /// Rejects specs that Kuma accepts but that Envoy rejects or that fail later. Applies to REST
+    /// and CLI writes, but not to KDS (choices §1).
     fn validate_strict(_spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
         Violations::new()
     }
 
-    /// Warns of what is accepted and may surprise whoever wrote it: he is told at the door.
+    /// Returns warnings about accepted specs that may not behave as intended. They are shown when
+    /// the resource is written.
     fn warnings(_spec: &Self::Spec) -> Violations {
         Violations::new()
     }
 
-    /// Labels that follow from the spec (kds §4.8), e.g. the proxy type.
+    /// Returns the labels derived from the spec (kds §4.8), e.g. the proxy type.
     fn computed_labels(_spec: &Self::Spec) -> ComputedLabels {
         Vec::new()
     }
 }
 
-/// Labels that follow from a spec: keys and values.
+/// Label keys and values derived from a spec.
 pub type ComputedLabels = Vec<(&'static str, String)>;
 
-/// Judgement of a spec that somebody writes.
+/// The result of validating and defaulting a spec.
 #[derive(Clone)]
 pub struct ValidatedSpec {
     /// Violations of Kuma's rules (see [`Kind::validate`]).
     pub violations: Violations,
-    /// Violations that only REST and CLI refuse (see [`Kind::validate_strict`]).
+    /// Violations that only apply to REST and CLI writes (see [`Kind::validate_strict`]).
     pub strict: Violations,
-    /// Labels that follow from it.
+    /// Labels derived from the spec.
     pub labels: ComputedLabels,
-    /// Spec with its defaults, in its one encoding.
+    /// The canonically encoded spec, with defaults applied.
     pub spec: Vec<u8>,
 }
 
 impl ValidatedSpec {
-    /// Judges a spec with one read for everything that is asked of it.
-    fn of<K: Kind>(
+    /// Decodes the spec once, then validates and defaults it.
+    fn new<K: Kind>(
         spec: &[u8],
         context: &AdmissionContext<'_>,
     ) -> Result<Self, prost::DecodeError> {
         let mut spec = K::Spec::decode(spec)?;
-        // Kuma's order: what was written is validated, then completed (resources §3.14).
+        // Like Kuma, validate the submitted spec before applying defaults (resources §3.14).
         let (violations, strict) = (
             K::validate(&spec, context),
             K::validate_strict(&spec, context),
@@ -235,9 +241,9 @@ impl ValidatedSpec {
 }
 
 impl fmt::Debug for ValidatedSpec {
-    /// Without the spec: it may be a secret.
+    /// Omits the spec, which may be a secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("JudgedSpec")
+        f.debug_struct("ValidatedSpec")
             .field("violations", &self.violations)
             .field("strict", &self.strict)
             .field("labels", &self.labels)
@@ -246,78 +252,79 @@ impl fmt::Debug for ValidatedSpec {
     }
 }
 
-type Judge = fn(&[u8], &AdmissionContext<'_>) -> Result<ValidatedSpec, prost::DecodeError>;
+type ValidateFn = fn(&[u8], &AdmissionContext<'_>) -> Result<ValidatedSpec, prost::DecodeError>;
 
-/// A kind without its type, for code that serves all kinds alike.
+/// A type-erased kind, for code that handles all kinds uniformly.
 #[derive(Clone, Copy, Debug)]
 pub struct KindEntry {
-    /// Descriptor: everything that is data.
+    /// Static properties of the kind.
     pub descriptor: Descriptor,
-    /// Facts that only kinds of policies have; `None`: it is no policy.
+    /// Policy-specific properties, or `None` if the kind is not a policy.
     pub policy: Option<PolicyEntry>,
-    rules: Rules,
+    validator: Validator,
 }
 
-/// Functions that judge and complete the specs of a kind.
+/// How the specs of a kind are validated and defaulted.
 #[derive(Clone, Copy, Debug)]
-enum Rules {
-    /// By the kind's own functions.
+enum Validator {
+    /// With the kind's [`Kind`] implementation.
     Message {
-        judge: Judge,
+        validate: ValidateFn,
         warnings: fn(&[u8]) -> Result<Violations, prost::DecodeError>,
         normalize: fn(&[u8]) -> Result<Vec<u8>, prost::DecodeError>,
     },
-    /// By their shape; nothing is changed.
-    Carried(&'static [opaque::Field]),
+    /// By structure only. The spec is not modified.
+    Opaque(&'static [opaque::Field]),
 }
 
 impl KindEntry {
-    /// The entry of kind `K`.
-    pub const fn of<K: Kind>() -> Self {
+    /// Returns the entry for kind `K`.
+    pub const fn new<K: Kind>() -> Self {
         Self {
             descriptor: K::DESCRIPTOR,
             policy: None,
-            rules: Rules::Message {
-                judge: ValidatedSpec::of::<K>,
+            validator: Validator::Message {
+                validate: ValidatedSpec::new::<K>,
                 warnings: |spec| Ok(K::warnings(&K::Spec::decode(spec)?)),
                 normalize: |spec| Ok(K::Spec::decode(spec)?.encode_to_vec()),
             },
         }
     }
 
-    /// The entry of kind `K`, whose objects govern proxies.
+    /// Returns the entry for policy kind `K`.
     pub const fn policy<K: PolicyKind>() -> Self {
-        let mut entry = Self::of::<K>();
-        entry.policy = Some(PolicyEntry::of::<K>());
+        let mut entry = Self::new::<K>();
+        entry.policy = Some(PolicyEntry::new::<K>());
         entry
     }
 
-    /// The entry of a kind that is only stored and passed on, with the fields that its specs may have.
-    pub(crate) const fn carried(descriptor: Descriptor, fields: &'static [opaque::Field]) -> Self {
+    /// Returns the entry for an opaque kind whose spec may have the given fields.
+    pub(crate) const fn opaque(descriptor: Descriptor, fields: &'static [opaque::Field]) -> Self {
         Self {
             descriptor,
             policy: None,
-            rules: Rules::Carried(fields),
+            validator: Validator::Opaque(fields),
         }
     }
 
-    /// Whether this is a carried kind that configures proxies, so that somebody may expect an effect here.
-    pub fn is_carried_policy(&self) -> bool {
-        matches!(self.rules, Rules::Carried(fields) if opaque::selects_proxies(fields))
+    /// Returns whether this is an opaque kind that configures proxies in Kuma, so users may expect
+    /// it to have an effect.
+    pub fn is_opaque_policy(&self) -> bool {
+        matches!(self.validator, Validator::Opaque(fields) if opaque::selects_proxies(fields))
     }
 
-    /// Validates an encoded spec and completes it.
+    /// Validates an encoded spec and applies its defaults.
     ///
     /// # Errors
-    /// When the bytes are not the kind's message.
-    pub fn judge(
+    /// Fails if the bytes do not decode as the kind's message.
+    pub fn validate(
         &self,
         spec: &[u8],
         context: &AdmissionContext<'_>,
     ) -> Result<ValidatedSpec, prost::DecodeError> {
-        match self.rules {
-            Rules::Message { judge, .. } => judge(spec, context),
-            Rules::Carried(fields) => Ok(ValidatedSpec {
+        match self.validator {
+            Validator::Message { validate, .. } => validate(spec, context),
+            Validator::Opaque(fields) => Ok(ValidatedSpec {
                 violations: opaque::check(fields, spec),
                 strict: Violations::new(),
                 labels: Vec::new(),
@@ -326,25 +333,26 @@ impl KindEntry {
         }
     }
 
-    /// Warns of what is accepted in an encoded spec and may surprise (see [`Kind::warnings`]).
+    /// Returns the warnings for an encoded spec (see [`Kind::warnings`]).
     ///
     /// # Errors
-    /// When the bytes are not the kind's message.
+    /// Fails if the bytes do not decode as the kind's message.
     pub fn warnings(&self, spec: &[u8]) -> Result<Violations, prost::DecodeError> {
-        match self.rules {
-            Rules::Message { warnings, .. } => warnings(spec),
-            Rules::Carried(_) => Ok(Violations::new()),
+        match self.validator {
+            Validator::Message { warnings, .. } => warnings(spec),
+            Validator::Opaque(_) => Ok(Violations::new()),
         }
     }
 
-    /// The one encoding of a spec: maps ordered, defaults and unknown fields left out. A carried one stays as it is.
+    /// Returns the canonical encoding of a spec: maps are sorted, and default values and unknown
+    /// fields are omitted. Opaque specs are unchanged.
     ///
     /// # Errors
-    /// When the bytes are not the kind's message.
+    /// Fails if the bytes do not decode as the kind's message.
     pub fn normalize(&self, spec: &[u8]) -> Result<Vec<u8>, prost::DecodeError> {
-        match self.rules {
-            Rules::Message { normalize, .. } => normalize(spec),
-            Rules::Carried(_) => Ok(spec.to_vec()),
+        match self.validator {
+            Validator::Message { normalize, .. } => normalize(spec),
+            Validator::Opaque(_) => Ok(spec.to_vec()),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A kind a file.
+//! The resource kinds, one module each.
 
 mod circuit_breaker;
 mod config;
@@ -28,7 +28,7 @@ mod zone_egress;
 mod zone_ingress;
 
 pub use circuit_breaker::CircuitBreaker;
-pub use config::{AUTHORITIES, Config, VIRTUAL_ADDRESS};
+pub use config::{Config, TRUST_BUNDLE_CONFIG, VIP_CONFIG_PREFIX};
 pub use dataplane::Dataplane;
 pub use external_service::ExternalService;
 pub use fault_injection::FaultInjection;

@@ -1,7 +1,7 @@
-//! Labels of written resources as in Kuma 2.13 (kds §4.8, control-plane-api §5.7): which may be given, which the
-//! control plane computes, which never change.
+//! Label rules for written resources, as in Kuma 2.13 (kds §4.8, control-plane-api §5.7): which
+//! labels users may set, which the control plane computes, and which are immutable.
 //!
-//! Labels of resources that came by KDS are taken as they come.
+//! Labels of resources received over KDS are accepted as they are.
 
 use std::collections::BTreeMap;
 
@@ -15,85 +15,89 @@ use crate::{kind::Kind as _, name, tunnel, zone_scope};
 /// All labels of a resource.
 pub type Labels = CompactMap;
 
-/// Values of [`label::ORIGIN`].
+/// Value of [`label::ORIGIN`] for resources written on the global control plane.
 pub const ORIGIN_GLOBAL: &str = "global";
-/// See [`ORIGIN_GLOBAL`].
+/// Value of [`label::ORIGIN`] for resources written in a zone.
 pub const ORIGIN_ZONE: &str = "zone";
 /// Value of [`label::ENV`] outside of Kubernetes.
 pub const ENV_UNIVERSAL: &str = "universal";
 const WORKLOAD: &str = "kuma.io/workload";
 
-/// Longest prefix, name and value of a label, in bytes.
-const MAX_PREFIX: usize = 253;
-const MAX_LABEL: usize = 63;
+/// Maximum lengths of a label's prefix, and of its name and value, in bytes.
+const MAX_PREFIX_BYTES: usize = 253;
+const MAX_LABEL_BYTES: usize = 63;
 
-/// Labels that stay what they were at creation.
+/// Labels that cannot change after creation.
 const IMMUTABLE: [&str; 3] = [label::ORIGIN, label::ZONE, label::DISPLAY_NAME];
 
-/// Labels of Torii's own that people write.
-const WRITTEN: [&str; 3] = [label::ZONES, label::TUNNEL_TO, label::TUNNELS_AT];
-/// Labels of Torii's own that its programs write: zones, `torii-kube` and `torii get`.
-const MADE: [&str; 5] = [
+/// Torii labels that users set.
+const USER_LABELS: [&str; 3] = [label::ZONES, label::TUNNEL_TARGET_ZONE, label::TUNNEL_PORT];
+/// Torii labels that are set by zones, `torii-kube` and `torii get`.
+const SYSTEM_LABELS: [&str; 5] = [
     label::REGISTERED,
     label::TUNNEL_KEY,
     "torii.io/cluster",
-    "torii.io/pod-of",
+    "torii.io/zone-namespace",
     "torii.io/in-zones",
 ];
 
-/// Adds a warning for each label that looks like one of Torii's and is none: misspelt, it would do nothing without a word.
-pub(crate) fn warn_of_unknown(given: &Labels, warnings: &mut Violations) {
-    for (label, _) in given {
+/// Warns about each unknown `torii.io/` label, because a misspelled label would silently have no
+/// effect.
+pub(crate) fn warn_unknown(user_labels: &Labels, warnings: &mut Violations) {
+    for (label, _) in user_labels {
         let is_legacy = tunnel::LEGACY_LABELS.iter().any(|(name, _)| *name == label);
         if label.starts_with("torii.io/")
             && !is_legacy
-            && !WRITTEN.contains(&label)
-            && !MADE.contains(&label)
+            && !USER_LABELS.contains(&label)
+            && !SYSTEM_LABELS.contains(&label)
         {
-            let known = WRITTEN.join(", ");
-            let reason = format!("Torii has no such label, so it has no effect: there are {known}");
+            let known = USER_LABELS.join(", ");
+            let reason = format!("unknown Torii label has no effect; known labels: {known}");
             warnings.add(field(label), reason);
         }
     }
 }
 
-/// Checks the labels that a writer gave.
+/// Validates user-supplied labels.
 pub fn check(
     descriptor: &Descriptor,
     key: &ResourceKey,
-    given: &Labels,
+    user_labels: &Labels,
     mode: &Mode,
 ) -> Violations {
     let mut violations = Violations::new();
-    for (label, value) in given {
+    for (label, value) in user_labels {
         check_syntax(label, value, &mut violations);
     }
-    if let Some(value) = given.get(label::ZONES)
+    if let Some(value) = user_labels.get(label::ZONES)
         && let Err(reason) = zone_scope::check(descriptor, mode, value)
     {
         violations.add(field(label::ZONES), reason);
     }
-    for (label, reason) in tunnel::check(descriptor, given, mode) {
+    for (label, reason) in tunnel::check(descriptor, user_labels, mode) {
         violations.add(field(label), reason);
     }
-    let mut must = |label: &str, wanted: &str, reason: &str| {
-        if given.get(label).is_some_and(|value| value != wanted) {
+    let mut require = |label: &str, expected: &str, reason: &str| {
+        if user_labels
+            .get(label)
+            .is_some_and(|value| value != expected)
+        {
             violations.add(field(label), reason);
         }
     };
     match mode {
-        Mode::Global => must(
+        Mode::Global => require(
             label::ORIGIN,
             ORIGIN_GLOBAL,
             "the origin label must be set to 'global'",
         ),
         Mode::Zone(zone) => {
-            must(
+            require(
                 label::ORIGIN,
                 ORIGIN_ZONE,
                 "the origin label must be set to 'zone'",
             );
-            must(
+            require(
                 label::ZONE,
                 zone,
                 &format!("must be the name of this zone, '{zone}'"),
@@ -101,16 +105,17 @@ pub fn check(
         }
     }
     if descriptor.scope == Scope::Mesh {
-        must(
+        require(
             label::MESH,
             &key.mesh,
             &format!("must be the mesh of the resource, '{}'", key.mesh),
         );
     }
-    // As recorded of 2.13.9: who writes such a kind in a zone has to say that he means this zone alone.
+    // As recorded from Kuma 2.13.9, a zone write of an opaque kind must explicitly set the origin
+    // label.
     if matches!(mode, Mode::Zone(_))
-        && descriptor.is_carried()
-        && !given.contains_key(label::ORIGIN)
+        && descriptor.is_opaque()
+        && !user_labels.contains_key(label::ORIGIN)
     {
         violations.add(
             field(label::ORIGIN),
@@ -118,26 +123,27 @@ pub fn check(
         );
     }
     if descriptor.name == Dataplane::DESCRIPTOR.name
-        && let Some(workload) = given.get(WORKLOAD)
+        && let Some(workload) = user_labels.get(WORKLOAD)
         && !is_dns_label(workload)
     {
         violations.add(
             field(WORKLOAD),
-            "must be a DNS label: lower case letters, digits and '-', beginning with a letter, at most 63 characters",
+            "must be a DNS label: at most 63 lowercase letters, digits and '-', starting with a letter",
         );
     }
     violations
 }
 
-/// The given labels and those that the control plane computes; `of_spec` are those that follow from the spec.
+/// Returns the user-supplied labels together with the computed ones. `spec_labels` are the labels
+/// derived from the spec.
 pub fn compute(
     kind: &KindEntry,
     key: &ResourceKey,
-    given: &Labels,
-    of_spec: ComputedLabels,
+    user_labels: &Labels,
+    spec_labels: ComputedLabels,
     mode: &Mode,
 ) -> Labels {
-    let mut labels = BTreeMap::from(given);
+    let mut labels = BTreeMap::from(user_labels);
     let mut set = |label: &str, value: &str| {
         labels.insert(label.to_owned(), value.to_owned());
     };
@@ -152,13 +158,14 @@ pub fn compute(
         set(label::ZONE, zone);
         set(label::ENV, ENV_UNIVERSAL);
     }
-    for (label, value) in of_spec {
+    for (label, value) in spec_labels {
         set(label, &value);
     }
     Labels::from(&labels)
 }
 
-/// Checks that the new labels, computed ones included, leave those of the stored ones alone that never change.
+/// Checks that an update does not change or remove immutable labels. `after` must include the
+/// computed labels.
 pub fn check_immutable(before: &Labels, after: &Labels) -> Violations {
     let mut violations = Violations::new();
     for label in IMMUTABLE {
@@ -173,40 +180,39 @@ pub fn check_immutable(before: &Labels, after: &Labels) -> Violations {
     violations
 }
 
-/// Zone objects describe zones; they are not of one.
+/// Zone resources describe a zone but do not originate from one.
 fn is_zone_object(descriptor: &Descriptor) -> bool {
     descriptor.name == crate::kinds::Zone::DESCRIPTOR.name
 }
 
-/// Kubernetes' rules for label keys and values, so that a resource can live there too.
+/// Applies the Kubernetes syntax for label keys and values, so that the resource can also be stored
+/// there.
 fn check_syntax(label: &str, value: &str, violations: &mut Violations) {
     let (prefix, name) = label
         .split_once('/')
         .map_or((None, label), |(prefix, name)| (Some(prefix), name));
-    if prefix.is_some_and(|prefix| prefix.len() > MAX_PREFIX || !name::is_subdomain(prefix)) {
+    if prefix.is_some_and(|prefix| prefix.len() > MAX_PREFIX_BYTES || !name::is_subdomain(prefix)) {
         violations.add(
             field(label),
-            "the part of a label key before '/' must be a lower case DNS name",
+            "the label key prefix before '/' must be a lowercase DNS name",
         );
     }
     if name.is_empty() || !is_qualified(name) {
         violations.add(
             field(label),
-            "a label key has letters, digits, '-', '_' and '.', begins and ends with a letter or digit, and has at \
-             most 63 characters",
+            "a label key must be at most 63 letters, digits, '-', '_' and '.', and must start and end with a letter or digit",
         );
     }
-    let good = match label {
+    let valid = match label {
         label::DISPLAY_NAME => value.len() <= name::MAX_NAME,
-        // Has rules of its own, and never comes to a zone's Kubernetes.
+        // Validated separately, and never stored in a zone's Kubernetes cluster.
         label::ZONES => true,
         _ => value.is_empty() || is_qualified(value),
     };
-    if !good {
+    if !valid {
         violations.add(
             field(label),
-            "a label value has letters, digits, '-', '_' and '.', begins and ends with a letter or digit, and has at \
-             most 63 characters",
+            "a label value must be at most 63 letters, digits, '-', '_' and '.', and must start and end with a letter or digit",
         );
     }
 }
@@ -214,7 +220,7 @@ fn check_syntax(label: &str, value: &str, violations: &mut Violations) {
 fn is_qualified(text: &str) -> bool {
     let bytes = text.as_bytes();
     let edge = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_alphanumeric);
-    text.len() <= MAX_LABEL
+    text.len() <= MAX_LABEL_BYTES
         && edge(bytes.first())
         && edge(bytes.last())
         && bytes
@@ -222,9 +228,9 @@ fn is_qualified(text: &str) -> bool {
             .all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_' | b'.'))
 }
 
-/// RFC 1035.
+/// Returns whether `text` is an RFC 1035 label.
 fn is_dns_label(text: &str) -> bool {
-    text.len() <= MAX_LABEL
+    text.len() <= MAX_LABEL_BYTES
         && !text.contains('.')
         && name::is_subdomain(text)
         && text.as_bytes().first().is_some_and(u8::is_ascii_lowercase)

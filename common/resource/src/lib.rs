@@ -1,7 +1,9 @@
-//! The resource model that both control planes share: kinds, formats, validation and defaults.
+//! The resource model shared by the global and zone control planes: kinds, formats, validation and
+//! defaults.
 //!
-//! PURE: no I/O, no clock, no randomness, no unordered maps. A kind is one file in `kinds/` and one line in
-//! [`registry`]; store, sync, API and CLI take everything else from its [`Descriptor`].
+//! Pure: no I/O, clock, randomness or unordered maps. To add a kind, add a file in `kinds/` and a
+//! line in [`registry`]. The store, KDS, the API and the CLI get everything else from the kind's
+//! [`Descriptor`].
 
 pub mod admission;
 mod compact_map;

@@ -1,7 +1,7 @@
-//! Certificate authority of a Mesh, in its own words (mesh-traffic §1.1-§1.3): where its certificate and key are, how a
-//! builtin one is made, how long the certificates of proxies last.
+//! The CA settings of a Mesh (mesh-traffic §1.1-§1.3): where the certificate and key are stored,
+//! how a builtin CA is generated, and the lifetime of proxy certificates.
 //!
-//! Knows names and settings; reads no certificate, makes no key.
+//! This module only reads names and settings. It does not parse certificates or generate keys.
 
 use std::fmt;
 use std::time::Duration;
@@ -17,30 +17,30 @@ use crate::meta::ResourceKey;
 use crate::validation::{CANNOT_BE_EMPTY, is_lower_dns_name, is_simple_duration, simple_duration};
 use crate::violation::Violations;
 
-/// Types of backend that this control plane can be.
+/// Supported CA backend types.
 const BUILTIN: &str = "builtin";
 const PROVIDED: &str = "provided";
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 const DEFAULT_VALIDITY: Duration = YEAR.saturating_mul(10);
 const DEFAULT_LIFETIME: Duration = Duration::from_secs(24 * 3600);
-/// X.509 ends with the year 9999; nobody needs more than a century.
-const LONGEST: Duration = YEAR.saturating_mul(100);
+/// Maximum validity. X.509 dates end in the year 9999, and a century is more than enough.
+const MAX_VALIDITY: Duration = YEAR.saturating_mul(100);
 const DEFAULT_BITS: u32 = 2048;
-/// Keys that the library signs with.
-const BITS: [u32; 3] = [2048, 3072, 4096];
+/// RSA key sizes that the signing library supports.
+const SUPPORTED_BITS: [u32; 3] = [2048, 3072, 4096];
 
-/// Place of a certificate or key of an authority.
+/// Where a CA's certificate or key is stored.
 #[derive(Clone, PartialEq, Eq)]
 pub enum CaDataSource {
     /// In this Secret.
     Secret(ResourceKey),
-    /// In the Mesh itself.
+    /// Inline in the Mesh.
     Inline(Vec<u8>),
 }
 
 impl fmt::Debug for CaDataSource {
-    /// Without what is inline: it may be a key.
+    /// Omits inline data, which may be a private key.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Secret(key) => write!(f, "Secret({key})"),
@@ -50,87 +50,89 @@ impl fmt::Debug for CaDataSource {
 }
 
 impl fmt::Display for CaDataSource {
-    /// `Secret default/ca-cert`, or that it is inline.
+    /// Writes the Secret's key, such as `Secret default/ca-cert`, or says that the data is inline.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Secret(key) => key.fmt(f),
-            Self::Inline(_) => f.write_str("the inline text"),
+            Self::Inline(_) => f.write_str("the inline data"),
         }
     }
 }
 
-/// Settings with which a builtin authority is made.
+/// Settings for generating a builtin CA.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BuiltinCaConfig {
-    /// Bits of its RSA key.
+    /// RSA key size, in bits.
     pub bits: u32,
-    /// Validity of its certificate.
+    /// Validity of the CA certificate.
     pub validity: Duration,
 }
 
 /// A certificate authority of a Mesh.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CaBackend {
-    /// Set when the control plane makes certificate and key itself.
+    /// Set if the control plane generates the certificate and key.
     pub builtin: Option<BuiltinCaConfig>,
-    /// PEM of the certificate, for a provided one possibly of a chain: the first signs, all are trusted.
+    /// The PEM certificate. A provided CA may have a chain, in which the first certificate signs
+    /// and all are trusted.
     pub certificate: CaDataSource,
-    /// PEM of the private key.
+    /// The PEM private key.
     pub key: CaDataSource,
 }
 
-/// The backend that signs for the mesh's proxies; `None`: the mesh has no mTLS.
-pub fn enabled(spec: &Spec) -> Option<&CertificateAuthorityBackend> {
+/// Returns the backend that signs proxy certificates, or `None` if mTLS is disabled.
+pub fn enabled_backend(spec: &Spec) -> Option<&CertificateAuthorityBackend> {
     let mtls = spec.mtls.as_ref()?;
     mtls.backends
         .iter()
         .find(|backend| !backend.name.is_empty() && backend.name == mtls.enabled_backend)
 }
 
-/// Validity of a proxy's certificate: `dpCert.rotation.expiration`, or a day when that says nothing usable.
+/// Returns the lifetime of proxy certificates: `dpCert.rotation.expiration`, or 24 hours if it is
+/// unset or invalid.
 pub fn certificate_lifetime(backend: &CertificateAuthorityBackend) -> Duration {
     rotation(backend)
-        .and_then(usable)
+        .and_then(parse_validity)
         .unwrap_or(DEFAULT_LIFETIME)
 }
 
-/// The authority that the `index`-th backend of a Mesh describes.
+/// Parses the CA backend at position `index` of a Mesh.
 ///
 /// # Errors
-/// What is wrong with it, at Kuma's paths (resources §3.4, second stage).
-pub fn authority(
+/// Returns the violations, with Kuma's field paths (resources §3.4, second stage).
+pub fn parse_backend(
     mesh: &str,
     index: usize,
     backend: &CertificateAuthorityBackend,
 ) -> Result<CaBackend, Violations> {
     let path = format!("mtls.backends[{index}]");
     let mut violations = Violations::new();
-    let found = match backend.r#type.as_str() {
+    let parsed = match backend.r#type.as_str() {
         BUILTIN => builtin(mesh, &path, backend, &mut violations),
         PROVIDED => provided(mesh, &path, backend, &mut violations),
         _ => {
-            // What Kuma's Mesh manager says of the plugin (recorded).
+            // The message recorded from Kuma's Mesh manager.
             let reason = "could not find installed plugin for this type";
             violations.add(format!("{path}.type"), reason);
             None
         }
     };
-    found.filter(|_| violations.is_empty()).ok_or(violations)
+    parsed.filter(|_| violations.is_empty()).ok_or(violations)
 }
 
-/// Checks the authorities of a Mesh as far as it can be done without certificates.
+/// Validates the CA backends of a Mesh, except for checks that need certificates.
 pub(crate) fn check(mesh: &str, spec: &Spec) -> Violations {
     let mut violations = Violations::new();
     let Some(mtls) = spec.mtls.as_ref().filter(|mtls| !mtls.skip_validation) else {
         return violations;
     };
     for (index, backend) in mtls.backends.iter().enumerate() {
-        if let Err(found) = authority(mesh, index, backend) {
-            violations.extend(found);
+        if let Err(errors) = parse_backend(mesh, index, backend) {
+            violations.extend(errors);
         }
-        // Texts that are no durations are another rule's.
+        // Another rule reports malformed durations.
         let lifetime = rotation(backend).filter(|text| is_simple_duration(text));
-        if lifetime.is_some_and(|text| usable(text).is_none()) {
+        if lifetime.is_some_and(|text| parse_validity(text).is_none()) {
             violations.add(
                 "mtls.dpcert.rotation.expiration",
                 "must be longer than 0 and at most 100y",
@@ -140,12 +142,13 @@ pub(crate) fn check(mesh: &str, spec: &Spec) -> Violations {
     violations
 }
 
-/// The Secrets that the `backend` of `mesh` needs, by name; nothing for a backend that cannot be read.
+/// Returns the keys of the Secrets that `backend` references. Returns none if the backend is
+/// invalid.
 pub fn secrets(mesh: &str, backend: &CertificateAuthorityBackend) -> Vec<ResourceKey> {
-    let Ok(authority) = authority(mesh, 0, backend) else {
+    let Ok(ca) = parse_backend(mesh, 0, backend) else {
         return Vec::new();
     };
-    [authority.certificate, authority.key]
+    [ca.certificate, ca.key]
         .into_iter()
         .filter_map(|source| match source {
             CaDataSource::Secret(key) => Some(key),
@@ -154,9 +157,9 @@ pub fn secrets(mesh: &str, backend: &CertificateAuthorityBackend) -> Vec<Resourc
         .collect()
 }
 
-/// A duration that a certificate can last.
-fn usable(text: &str) -> Option<Duration> {
-    simple_duration(text).filter(|duration| !duration.is_zero() && *duration <= LONGEST)
+/// Parses a certificate validity, which must be positive and at most [`MAX_VALIDITY`].
+fn parse_validity(text: &str) -> Option<Duration> {
+    simple_duration(text).filter(|duration| !duration.is_zero() && *duration <= MAX_VALIDITY)
 }
 
 fn rotation(backend: &CertificateAuthorityBackend) -> Option<&str> {
@@ -171,13 +174,12 @@ fn builtin(
     violations: &mut Violations,
 ) -> Option<CaBackend> {
     let path = format!("{path}.conf");
-    let name = |what: &str| format!("{mesh}.ca-builtin-{what}-{}", backend.name);
+    let name = |suffix: &str| format!("{mesh}.ca-builtin-{suffix}-{}", backend.name);
     if !is_lower_dns_name(&name("cert")) {
         violations.add(
             format!("{path}.mtls.backends.name"),
             format!(
-                "{:?}, the name of the secret with the certificate, must be a lower case DNS name of at most 255 \
-                 characters",
+                "the certificate's Secret name {:?} must be a lowercase DNS name of at most 255 characters",
                 name("cert")
             ),
         );
@@ -196,7 +198,7 @@ fn builtin(
         }
     };
     let bits = if bits == 0 { DEFAULT_BITS } else { bits };
-    if !BITS.contains(&bits) {
+    if !SUPPORTED_BITS.contains(&bits) {
         violations.add(
             format!("{path}.caCert.RSAbits"),
             "must be 2048, 3072 or 4096",
@@ -204,17 +206,16 @@ fn builtin(
     }
     let validity = match expiration {
         "" => Some(DEFAULT_VALIDITY),
-        text => {
-            simple_duration(text).filter(|validity| !validity.is_zero() && *validity <= LONGEST)
-        }
+        text => simple_duration(text)
+            .filter(|validity| !validity.is_zero() && *validity <= MAX_VALIDITY),
     };
     if validity.is_none() {
         violations.add(
             format!("{path}.caCert.expiration"),
-            "has to be a number and one of y, w, d, h, m, s, ms, longer than 0 and at most 100y",
+            "must be a number followed by y, w, d, h, m, s or ms, longer than 0 and at most 100y",
         );
     }
-    let source = |what| CaDataSource::Secret(ResourceKey::of::<Secret>(mesh, &name(what)));
+    let source = |suffix| CaDataSource::Secret(ResourceKey::of::<Secret>(mesh, &name(suffix)));
     Some(CaBackend {
         builtin: Some(BuiltinCaConfig {
             bits,
@@ -255,7 +256,7 @@ fn provided(
     })
 }
 
-/// A data source as an open object; or which field of it is wrong, and why.
+/// Parses a data source from a `Struct`. On failure, returns the invalid field and the reason.
 fn source(mesh: &str, object: &Struct) -> Result<CaDataSource, (&'static str, String)> {
     let text = |field| proto_struct::text(Some(object), field).map_err(|reason| ("", reason));
     let has = |field: &str| object.fields.contains_key(field);
@@ -279,8 +280,10 @@ fn source(mesh: &str, object: &Struct) -> Result<CaDataSource, (&'static str, St
         };
     }
     if has("file") {
-        // Kuma reads it where the control plane runs; ours runs in several places.
-        let reason = "files are not read: put the certificate or key into a Secret, or inline";
+        // Kuma reads the file on the control plane host, but Torii's control planes run on several
+        // hosts.
+        let reason =
+            "file sources are not supported: put the certificate or key in a Secret, or inline it";
         return Err((".file", reason.to_owned()));
     }
     let reason = "data source has to be chosen. Available sources: secret, file, inline";

@@ -1,4 +1,4 @@
-//! The envelope: what every resource has, whatever its kind.
+//! The resource envelope: the key, labels and stamps that all kinds share.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 use crate::compact_map::CompactMap;
 use crate::kind::Kind;
 
-/// Number of a committed batch of changes: grows by one with every applied batch, starts at 1. 0 = nothing yet.
+/// Sequence number of a committed batch of changes. Starts at 1 and increases by one per applied
+/// batch; 0 means no changes yet.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -19,10 +20,10 @@ use crate::kind::Kind;
 pub struct Revision(pub u64);
 
 impl Revision {
-    /// Before the first change.
+    /// The revision before the first change.
     pub const ZERO: Self = Self(0);
 
-    /// The revision after this one.
+    /// Returns the next revision.
     pub fn next(self) -> Self {
         Self(self.0 + 1)
     }
@@ -34,18 +35,19 @@ impl fmt::Display for Revision {
     }
 }
 
-/// Name of a kind, e.g. `MeshGateway`. Not necessarily one that this build knows: look it up in the registry.
+/// Name of a kind, e.g. `MeshGateway`. This build may not support the kind; look it up in the
+/// registry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct KindName(Arc<str>);
 
 impl KindName {
-    /// Wraps a name without a look-up.
+    /// Wraps a name without checking the registry.
     pub fn new(name: &str) -> Self {
         Self(Arc::from(name))
     }
 
-    /// The name as text.
+    /// Returns the name as a string.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -57,7 +59,7 @@ impl fmt::Display for KindName {
     }
 }
 
-/// Identity of a resource. `mesh` is empty for kinds of global scope. Ordered by kind, mesh, name.
+/// Identifies a resource. `mesh` is empty for global-scoped kinds. Ordered by kind, mesh and name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ResourceKey {
     /// Kind name.
@@ -69,7 +71,7 @@ pub struct ResourceKey {
 }
 
 impl ResourceKey {
-    /// A key from its three parts.
+    /// Creates a key.
     pub fn new(kind: &str, mesh: &str, name: &str) -> Self {
         Self {
             kind: KindName::new(kind),
@@ -78,7 +80,7 @@ impl ResourceKey {
         }
     }
 
-    /// A key of kind `K`.
+    /// Creates a key for kind `K`.
     pub fn of<K: Kind>(mesh: &str, name: &str) -> Self {
         Self::new(K::DESCRIPTOR.name, mesh, name)
     }
@@ -95,7 +97,7 @@ impl fmt::Display for ResourceKey {
     }
 }
 
-/// Time of an event: in the order of changes, and by the clock of the node that proposed it.
+/// When a change happened: its revision, and the wall-clock time on the proposing node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Stamp {
     /// Revision of the change.
@@ -113,23 +115,23 @@ impl Default for Stamp {
     }
 }
 
-/// A stored resource: key, labels, protobuf-encoded spec, and when it was made and last changed.
+/// A stored resource: key, labels, encoded spec, and creation and modification stamps.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Resource {
-    /// Identity.
+    /// Kind, mesh and name.
     pub key: ResourceKey,
-    /// All labels, Kuma's own (`kuma.io/…`) included.
+    /// All labels, including Kuma's (`kuma.io/…`).
     pub labels: CompactMap,
-    /// The spec message of the kind, deterministically encoded.
+    /// The kind's spec message, deterministically encoded.
     pub spec: Bytes,
-    /// Creation. For a synced resource: the creation at its origin.
+    /// When the resource was created. For a synced resource, this is the creation at its origin.
     pub created: Stamp,
-    /// Last change.
+    /// When the resource was last modified.
     pub modified: Stamp,
 }
 
 impl fmt::Debug for Resource {
-    /// Without the spec: it may be a secret.
+    /// Omits the spec, which may be a secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Resource")
             .field("key", &self.key)
@@ -142,7 +144,7 @@ impl fmt::Debug for Resource {
 }
 
 impl Resource {
-    /// A resource of kind `K` that is not stored yet (both stamps zero).
+    /// Creates a resource of kind `K` that is not stored yet. Both stamps are zero.
     pub fn new<K: Kind>(mesh: &str, name: &str, spec: &K::Spec) -> Self {
         Self {
             key: ResourceKey::of::<K>(mesh, name),
@@ -153,51 +155,53 @@ impl Resource {
         }
     }
 
-    /// The spec as kind `K`'s message.
+    /// Decodes the spec as the message of kind `K`.
     ///
     /// # Errors
-    /// When the bytes are not that message: the resource came from a peer that encodes it otherwise.
+    /// Fails if the bytes are not that message, e.g. because a peer uses a different encoding.
     pub fn decode<K: Kind>(&self) -> Result<K::Spec, prost::DecodeError> {
         K::Spec::decode(self.spec.clone())
     }
 
-    /// A label's value.
+    /// Returns the value of a label.
     pub fn label(&self, key: &str) -> Option<&str> {
         self.labels.get(key)
     }
 
-    /// The name that its writer gave: the display-name label, else the key's name.
+    /// Returns the user-facing name: the display name label if set, otherwise the key's name.
     pub fn display_name(&self) -> &str {
         self.label(label::DISPLAY_NAME).unwrap_or(&self.key.name)
     }
 }
 
-/// Label and tag keys with a meaning (resources §1.10, §5.6).
+/// Well-known label and tag keys (resources §1.10, §5.6).
 pub mod label {
-    /// `global` or `zone`: who owns the resource, as the receiver sees it.
+    /// `global` or `zone`: the owner of the resource, from the receiver's point of view.
     pub const ORIGIN: &str = "kuma.io/origin";
-    /// Zone of origin; also the tag of a Dataplane's inbounds.
+    /// The originating zone. Also a tag on a Dataplane's inbounds.
     pub const ZONE: &str = "kuma.io/zone";
     /// Mesh of the resource.
     pub const MESH: &str = "kuma.io/mesh";
-    /// Name that the writer gave, without hash or namespace.
+    /// The original name, without hash or namespace suffix.
     pub const DISPLAY_NAME: &str = "kuma.io/display-name";
     /// `kubernetes` or `universal`.
     pub const ENV: &str = "kuma.io/env";
     /// `sidecar`, `gateway`, `zoneingress`, `zoneegress`.
     pub const PROXY_TYPE: &str = "kuma.io/proxy-type";
-    /// `enabled` or `disabled`: whether KDS carries the resource.
+    /// `enabled` or `disabled`: whether the resource is synced over KDS.
     pub const KDS_SYNC: &str = "kuma.io/kds-sync";
-    /// On a Mesh or a Secret: names of the zones that it is for, with commas; all zones without it.
+    /// On a Mesh or a Secret: comma-separated zones that receive it. If absent, all zones do.
     pub const ZONES: &str = "torii.io/zones";
-    /// On a Dataplane that its proxy brought when it came, and that goes with it.
+    /// Marks a self-registered Dataplane, which is deleted when its proxy is deregistered.
     pub const REGISTERED: &str = "torii.io/registered";
-    /// On a ZoneIngress: the port at which it takes the tunnels of ingresses that nobody can connect to ([`crate::tunnel`]).
-    pub const TUNNELS_AT: &str = "torii.io/tunnels-at";
-    /// On a ZoneIngress that nobody can connect to: the zone whose ingress takes its tunnels.
-    pub const TUNNEL_TO: &str = "torii.io/tunnel-to";
-    /// On both, written by their zones: the key by which one end of a tunnel knows the other.
+    /// On a ZoneIngress: the port on which it accepts reverse tunnels from ingresses without
+    /// inbound connectivity ([`crate::tunnel`]).
+    pub const TUNNEL_PORT: &str = "torii.io/tunnel-port";
+    /// On a ZoneIngress without inbound connectivity: the zone whose ingress accepts its tunnels.
+    pub const TUNNEL_TARGET_ZONE: &str = "torii.io/tunnel-target-zone";
+    /// Set by the zones on both ends of a tunnel: the key hash with which the ends authenticate
+    /// each other.
     pub const TUNNEL_KEY: &str = "torii.io/tunnel-key";
-    /// Namespace at a Kubernetes origin.
+    /// The namespace of a resource that originates on Kubernetes.
     pub const NAMESPACE: &str = "k8s.kuma.io/namespace";
 }

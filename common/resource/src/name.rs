@@ -1,31 +1,32 @@
-//! Names: what a writer may give, and Kuma's hashed names on the wire.
+//! Resource name validation, and Kuma's hashed names for KDS.
 //!
-//! Names that came by KDS are never held against these rules (choices §1).
+//! Names received over KDS are never validated (choices §1).
 
 use crate::kind::{Descriptor, Kind as _, Mode, Scope};
 use crate::kinds::Mesh;
 use crate::meta::ResourceKey;
 use crate::violation::Violations;
 
-/// Longest name, in bytes (resources §1.8).
+/// Maximum length of a name, in bytes (resources §1.8).
 pub const MAX_NAME: usize = 253;
-/// Longest name of a Mesh, in bytes; looked at on create.
+/// Maximum length of a Mesh name, in bytes. Only checked on creation.
 pub const MAX_MESH_NAME: usize = 63;
 
-/// Bytes of a hash with its dash.
-const HASH_SUFFIX: usize = 17;
+/// Length of the hash suffix including its dash, in bytes.
+const HASH_SUFFIX_BYTES: usize = 17;
 /// Kuma's vowel-free alphabet (kds §4.7).
 const ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
 
 const INVALID: &str = "invalid characters. A lowercase RFC 1123 subdomain must consist of lower case alphanumeric \
                        characters, '-' or '.', and must start and end with an alphanumeric character";
 const INVALID_MESH: &str =
-    "invalid characters: a mesh name has lower case letters, digits, '-', '_' and '.' only";
-/// Kuma takes such a mesh, and no proxy can ever be in it (kumahq/kuma#12954).
+    "invalid characters: a mesh name may contain only lowercase letters, digits, '-', '_' and '.'";
+/// Kuma accepts a mesh name with a dot, but no proxy can ever join that mesh (kumahq/kuma#12954).
 const DOT_IN_MESH: &str =
-    "cannot have a dot: a proxy says that it is <mesh>.<name>, and the mesh ends at the first dot";
+    "cannot contain a dot, because a proxy's ID is <mesh>.<name> and is split at the first dot";
 
-/// Checks the name and mesh of a written resource by 2.10's rules (resources §1.8, control-plane-api §5.7).
+/// Validates the name and mesh of a written resource with the rules of Kuma 2.10 (resources §1.8,
+/// control-plane-api §5.7).
 pub fn check(descriptor: &Descriptor, key: &ResourceKey, mode: &Mode, create: bool) -> Violations {
     let mut violations = Violations::new();
     let name = key.name.as_str();
@@ -49,7 +50,7 @@ pub fn check(descriptor: &Descriptor, key: &ResourceKey, mode: &Mode, create: bo
     {
         violations.add(
             "name",
-            format!("must be shorter: with the zone's name, as {zone}.{name}, it must stay below {MAX_NAME} characters"),
+            format!("is too long: {zone}.{name} must be shorter than {MAX_NAME} characters"),
         );
     }
     if descriptor.scope == Scope::Mesh {
@@ -68,7 +69,7 @@ fn is_mesh_byte(byte: u8) -> bool {
     byte.is_ascii_lowercase() || byte.is_ascii_digit() || matches!(byte, b'-' | b'_' | b'.')
 }
 
-/// A lower-case RFC 1123 subdomain of any length.
+/// Returns whether `name` is a lowercase RFC 1123 subdomain. Does not check the length.
 pub(crate) fn is_subdomain(name: &str) -> bool {
     name.split('.').all(|label| {
         let bytes = label.as_bytes();
@@ -82,8 +83,9 @@ pub(crate) fn is_subdomain(name: &str) -> bool {
     })
 }
 
-/// Kuma's hashed name (kds §4.7): the first 236 bytes of the name, a dash, and 16 characters of a hash over mesh, name
-/// and the extra values (zone, then namespace, as far as the labels exist).
+/// Returns Kuma's hashed name (kds §4.7): the first 236 bytes of the name, a dash, and a
+/// 16-character hash of the mesh, the name and `extra` (the zone and then the namespace, if those
+/// labels exist).
 pub fn hashed(mesh: &str, name: &str, extra: &[&str]) -> String {
     let mut hash = Fnv1a::default();
     hash.write(mesh);
@@ -96,19 +98,20 @@ pub fn hashed(mesh: &str, name: &str, extra: &[&str]) -> String {
         .filter_map(|digit| ALPHABET.get(usize::from(digit) % ALPHABET.len()))
         .map(|byte| char::from(*byte))
         .collect();
-    format!("{}-{digest}", shortened(name))
+    format!("{}-{digest}", truncate(name))
 }
 
-/// Kuma cuts after 236 bytes; never inside a character here, as a name in UTF-8 could not travel otherwise.
-fn shortened(name: &str) -> &str {
-    let mut end = name.len().min(MAX_NAME - HASH_SUFFIX);
+/// Truncates to 236 bytes like Kuma, but at a character boundary, because names on the wire must be
+/// valid UTF-8.
+fn truncate(name: &str) -> &str {
+    let mut end = name.len().min(MAX_NAME - HASH_SUFFIX_BYTES);
     while !name.is_char_boundary(end) {
         end -= 1;
     }
     name.get(..end).unwrap_or(name)
 }
 
-/// FNV-1a, 64 bits.
+/// 64-bit FNV-1a.
 struct Fnv1a(u64);
 
 impl Default for Fnv1a {
@@ -134,7 +137,7 @@ mod tests {
     use super::{check, hashed};
 
     #[test]
-    fn hashes_are_those_of_kuma() {
+    fn hashed_names_match_kuma() {
         let vectors: [(&str, &str, &[&str], &str); 12] = [
             // resources §5.6
             ("", "foo", &[], "foo-zxw6c95d42zfz9cc"),
@@ -198,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_name_is_cut_so_that_the_hashed_one_fits() {
+    fn long_name_is_truncated_to_fit_hash() {
         let name = hashed("default", &"a".repeat(300), &[]);
         assert_eq!(name.len(), 253);
         assert_eq!(name.as_bytes().get(236), Some(&b'-'));
@@ -211,7 +214,7 @@ mod tests {
         );
     }
 
-    fn reasons(name: &str, mesh: &str, mode: &Mode) -> Vec<String> {
+    fn invalid_fields(name: &str, mesh: &str, mode: &Mode) -> Vec<String> {
         check(
             &MeshGateway::DESCRIPTOR,
             &ResourceKey::of::<MeshGateway>(mesh, name),
@@ -224,9 +227,12 @@ mod tests {
     }
 
     #[test]
-    fn names_follow_the_rule_of_2_10() {
+    fn names_follow_kuma_2_10_rules() {
         for good in ["a", "edge-gateway", "a.b", "0", "x-1.y-2", &"a".repeat(253)] {
-            assert!(reasons(good, "default", &Mode::Global).is_empty(), "{good}");
+            assert!(
+                invalid_fields(good, "default", &Mode::Global).is_empty(),
+                "{good}"
+            );
         }
         for bad in [
             "",
@@ -241,26 +247,30 @@ mod tests {
             "a b",
             &"a".repeat(254),
         ] {
-            assert_eq!(reasons(bad, "default", &Mode::Global), ["name"], "{bad}");
+            assert_eq!(
+                invalid_fields(bad, "default", &Mode::Global),
+                ["name"],
+                "{bad}"
+            );
         }
-        assert!(reasons("a", "my_mesh.1", &Mode::Global).is_empty());
-        assert_eq!(reasons("a", "My", &Mode::Global), ["mesh"]);
-        assert_eq!(reasons("a", "", &Mode::Global), ["mesh"]);
+        assert!(invalid_fields("a", "my_mesh.1", &Mode::Global).is_empty());
+        assert_eq!(invalid_fields("a", "My", &Mode::Global), ["mesh"]);
+        assert_eq!(invalid_fields("a", "", &Mode::Global), ["mesh"]);
     }
 
     #[test]
-    fn a_zone_keeps_room_for_its_own_name() {
+    fn name_limit_accounts_for_zone_prefix() {
         let zone = Mode::Zone("east".to_owned());
-        assert!(reasons(&"a".repeat(247), "default", &zone).is_empty());
-        assert_eq!(reasons(&"a".repeat(248), "default", &zone), ["name"]);
+        assert!(invalid_fields(&"a".repeat(247), "default", &zone).is_empty());
+        assert_eq!(invalid_fields(&"a".repeat(248), "default", &zone), ["name"]);
     }
 
     #[test]
-    fn a_new_mesh_has_at_most_63_characters_and_no_dot() {
+    fn new_mesh_name_has_at_most_63_characters_and_no_dot() {
         for name in [&*"m".repeat(64), "aa.a"] {
             let key = ResourceKey::of::<Mesh>("", name);
             assert!(!check(&Mesh::DESCRIPTOR, &key, &Mode::Global, true).is_empty());
-            // One that is there can still be changed.
+            // An existing mesh can still be updated.
             assert!(check(&Mesh::DESCRIPTOR, &key, &Mode::Global, false).is_empty());
         }
     }

@@ -2,15 +2,15 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Effect of one change of a proposal.
+/// Result of one change in a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// The key is new.
+    /// The key was created.
     Created,
-    /// The key existed and differs now.
+    /// The key existed and was modified.
     Updated,
-    /// The key already was as asked, or was already absent.
+    /// The key already had the requested content, or was already absent.
     Unchanged,
-    /// The key is gone.
+    /// The key was deleted.
     Deleted,
 }

@@ -1,11 +1,12 @@
-//! Choice of the source/destination policy that governs something (policies §1.4, §3; gateway-xds §6.1, §6.2).
+//! Selects the source/destination policy that applies to a proxy, backend or route
+//! (policies §1.4, §3; gateway-xds §6.1, §6.2).
 //!
-//! PURE, and the same in every zone: ties are broken by creation at the origin, then by name. Knows no kind: a kind
-//! says with [`ConnectionPolicy`] or [`ProxyPolicy`] where its selectors are and what it governs. What a policy does is
-//! in the generators.
+//! Every zone makes the same choice, because ties are broken by creation order at the origin and
+//! then by name. Selection is generic: each kind declares its selectors and attachment points
+//! through [`ConnectionPolicy`] or [`ProxyPolicy`]. The renderers implement the effect of a policy.
 //!
-//! A gateway finds the [`Candidate`]s for the tags of a listener once, and takes [`for_destination`] for every backend,
-//! and [`for_route`] for what there is only one of in a route.
+//! A gateway computes the [`Candidate`]s for a listener's tags once. It then calls
+//! [`for_destination`] for each backend, and [`for_route`] for settings that exist once per route.
 
 mod any;
 mod kind;
@@ -22,34 +23,35 @@ use crate::meta::{Resource, ResourceKey, Revision, Stamp};
 use crate::tags::{ANY, SERVICE, TagRank, TagSet, Tags, match_rank};
 
 pub use any::{AnyPolicy, PolicyEntry};
-pub use kind::{AttachmentPoint, ConnectionPolicy, PolicyKind, ProxyPolicy, governs};
+pub use kind::{AttachmentPoint, ConnectionPolicy, PolicyKind, ProxyPolicy, applies_to};
 pub(crate) use kind::{connection_policy, proxy_policy};
 
 /// A stored policy with its spec decoded.
 pub struct Policy<K: Kind> {
-    /// Identity.
+    /// Kind, mesh and name.
     pub key: ResourceKey,
-    /// Creation at the origin: what breaks ties.
+    /// When the policy was created at its origin. Used to break ties.
     pub created: Stamp,
-    /// The spec.
+    /// The decoded spec.
     pub spec: K::Spec,
 }
 
 impl<K: Kind> Policy<K> {
-    /// Decodes a resource of kind `K`. A default policy of former days acts as today's (`defaults::renewed`).
+    /// Decodes a resource of kind `K`. An unmodified legacy default policy gets the current
+    /// defaults (`defaults::upgrade_legacy_default`).
     ///
     /// # Errors
-    /// When the bytes are not that kind's message.
+    /// Fails if the bytes do not decode as the kind's message.
     pub fn decode(resource: &Resource) -> Result<Self, prost::DecodeError> {
         Ok(Self {
             key: resource.key.clone(),
             created: resource.created,
-            spec: defaults::renewed::<K>(&resource.key, resource.decode::<K>()?),
+            spec: defaults::upgrade_legacy_default::<K>(&resource.key, resource.decode::<K>()?),
         })
     }
 
-    /// The greatest of these is the newest, then the first by name.
-    fn newest(&self) -> (Revision, jiff::Timestamp, Reverse<&str>) {
+    /// Returns a key whose maximum is the newest policy, then the first by name.
+    fn newest_key(&self) -> (Revision, jiff::Timestamp, Reverse<&str>) {
         (
             self.created.revision,
             self.created.time,
@@ -57,14 +59,14 @@ impl<K: Kind> Policy<K> {
         )
     }
 
-    /// The least of these is the oldest, then the first by name.
-    fn oldest(&self) -> (Revision, jiff::Timestamp, &str) {
+    /// Returns a key whose minimum is the oldest policy, then the first by name.
+    fn oldest_key(&self) -> (Revision, jiff::Timestamp, &str) {
         (self.created.revision, self.created.time, &self.key.name)
     }
 }
 
 impl<K: Kind> fmt::Debug for Policy<K> {
-    /// Without the spec, which may be long.
+    /// Omits the spec, which may be long.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Policy")
             .field("key", &self.key)
@@ -73,7 +75,7 @@ impl<K: Kind> fmt::Debug for Policy<K> {
     }
 }
 
-/// A policy whose sources match the merged tags of a gateway's listener (policies §3.2).
+/// A policy whose sources match the merged tags of a gateway listener (policies §3.2).
 pub struct Candidate<'a, K: Kind> {
     /// The policy.
     pub policy: &'a Policy<K>,
@@ -98,10 +100,12 @@ impl<K: Kind> fmt::Debug for Candidate<'_, K> {
     }
 }
 
-/// The policy of one backend, mirrors included: of the candidates whose destinations match the tags that the route
-/// writes, the most specific, then the newest, then the first by name (policies §3.3).
+/// Selects the policy for one backend or mirror. Among the candidates whose destinations match the
+/// backend's tags in the route, the most specific wins, then the newest, then the first by name
+/// (policies §3.3).
 ///
-/// For FaultInjection the caller adds the backend's `kuma.io/protocol` to the tags (policies §4.3).
+/// For FaultInjection, the caller adds the backend's `kuma.io/protocol` to the tags
+/// (policies §4.3).
 pub fn for_destination<'a, K: ConnectionPolicy>(
     candidates: &[Candidate<'a, K>],
     destination: &Tags,
@@ -112,7 +116,8 @@ pub fn for_destination<'a, K: ConnectionPolicy>(
     }))
 }
 
-/// All policies of one backend, the one that governs it ([`for_destination`]) first: what one leaves out, the next says.
+/// Returns all policies that match one backend in order of precedence, starting with
+/// [`for_destination`]'s. A setting that one policy omits comes from the next.
 pub fn layers_for_destination<'a, K: ConnectionPolicy>(
     candidates: &[Candidate<'a, K>],
     destination: &Tags,
@@ -123,35 +128,41 @@ pub fn layers_for_destination<'a, K: ConnectionPolicy>(
     }))
 }
 
-/// The one policy of a route with these backends in order, mirrors not among them, each with what
-/// [`for_destination`] gave for it (policies §3.5): one that names every service is preferred, then the **oldest**
-/// wins, then the first by name.
+/// Selects the single policy for a route (policies §3.5). `backends` are in route order, exclude
+/// mirrors, and are paired with their results from [`for_destination`]. A policy for all services
+/// wins, then the **oldest**, then the first by name.
 ///
-/// A policy whose destinations do not name the backend's service is not found, and one that governs several backends
-/// is looked at for the first of them only: both as in Kuma.
+/// As in Kuma, a policy is ignored if its destinations do not name the backend's service, and a
+/// policy that applies to several backends is only evaluated for the first one.
 pub fn for_route<'a, 'b, K: ConnectionPolicy>(
     backends: impl IntoIterator<Item = (&'b Tags, Option<&'a Policy<K>>)>,
 ) -> Option<&'a Policy<K>> {
     let mut seen = BTreeSet::new();
-    let (mut for_all, mut for_one) = (Vec::new(), Vec::new());
+    let (mut wildcard, mut specific) = (Vec::new(), Vec::new());
     for (destination, policy) in backends {
         let Some(policy) = policy.filter(|policy| seen.insert(policy.key.name.as_str())) else {
             continue;
         };
         for selector in K::destinations(&policy.spec) {
             match selector.r#match.get(SERVICE) {
-                Some(service) if service == ANY => for_all.push(policy),
-                Some(service) if destination.get(SERVICE) == Some(service) => for_one.push(policy),
+                Some(service) if service == ANY => wildcard.push(policy),
+                Some(service) if destination.get(SERVICE) == Some(service) => specific.push(policy),
                 Some(_) | None => {}
             }
         }
     }
-    let candidates = if for_all.is_empty() { for_one } else { for_all };
-    candidates.into_iter().min_by_key(|policy| policy.oldest())
+    let candidates = if wildcard.is_empty() {
+        specific
+    } else {
+        wildcard
+    };
+    candidates
+        .into_iter()
+        .min_by_key(|policy| policy.oldest_key())
 }
 
-/// The policy of a whole proxy with these tag sets (of its inbounds, or its gateway tags): the most specific, then the
-/// newest, then the first by name (policies §1.4, M1).
+/// Selects the policy for a whole proxy, given the tag sets of its inbounds or gateway. The most
+/// specific wins, then the newest, then the first by name (policies §1.4, M1).
 pub fn for_proxy<'a, K: ProxyPolicy>(
     policies: impl IntoIterator<Item = &'a Policy<K>>,
     proxy: &[&Tags],
@@ -162,8 +173,9 @@ pub fn for_proxy<'a, K: ProxyPolicy>(
     }))
 }
 
-/// The policy of a proxy's connections to a service (policies §1.4, M2): its best source and the service alone are
-/// ranked. A gateway's TrafficLog is that for [`PASS_THROUGH`].
+/// Selects the policy for a proxy's connections to a service (policies §1.4, M2). Ranking uses the
+/// best matching source and only the destination's service tag. A gateway uses the TrafficLog for
+/// [`PASS_THROUGH`].
 pub fn for_outbound<'a, K: ConnectionPolicy>(
     policies: impl IntoIterator<Item = &'a Policy<K>>,
     proxy: &[&Tags],
@@ -174,8 +186,8 @@ pub fn for_outbound<'a, K: ConnectionPolicy>(
         .next()
 }
 
-/// All policies of a proxy's connections to a service, the one that governs them ([`for_outbound`]) first: what one leaves
-/// out, the next says.
+/// Returns all policies for a proxy's connections to a service in order of precedence, starting
+/// with [`for_outbound`]'s. A setting that one policy omits comes from the next.
 pub fn layers_for_outbound<'a, K: ConnectionPolicy>(
     policies: impl IntoIterator<Item = &'a Policy<K>>,
     proxy: &[&Tags],
@@ -189,11 +201,12 @@ pub fn layers_for_outbound<'a, K: ConnectionPolicy>(
     }))
 }
 
-/// The service of connections to nothing that the mesh knows.
+/// Service name for connections to destinations outside the mesh.
 pub const PASS_THROUGH: &str = "pass_through";
 
-/// The policy in front of something with these tags, whoever connects (policies §1.4, M3): a TrafficPermission hides all
-/// less specific ones. See [`has_source`] for whom it lets through.
+/// Selects the policy for a destination with these tags, regardless of the client (policies §1.4,
+/// M3). A TrafficPermission shadows all less specific ones. Use [`has_source`] to check which
+/// clients it allows.
 pub fn for_inbound<'a, K: ConnectionPolicy>(
     policies: impl IntoIterator<Item = &'a Policy<K>>,
     destination: &impl TagSet,
@@ -204,10 +217,11 @@ pub fn for_inbound<'a, K: ConnectionPolicy>(
     }))
 }
 
-/// The policies in front of an inbound with these tags that all act on it (policies §1.4, M4): those whose **first** source
-/// is the most specific first, then the newest, then by name.
+/// Returns all policies that apply to an inbound with these tags (policies §1.4, M4). They are
+/// sorted by the specificity of their **first** source, then newest first, then by name.
 ///
-/// Each is there once: Kuma lists a policy as often as its destinations match, which injects a fault as often.
+/// Each policy appears once. Kuma lists a policy once per matching destination, which injects a
+/// fault several times.
 pub fn all_for_inbound<'a, K: ConnectionPolicy>(
     policies: impl IntoIterator<Item = &'a Policy<K>>,
     inbound: &Tags,
@@ -217,7 +231,7 @@ pub fn all_for_inbound<'a, K: ConnectionPolicy>(
         .filter(|policy| first_match(K::destinations(&policy.spec), inbound).is_some());
     let mut matching: Vec<_> = matching.collect();
     matching.sort_by_cached_key(|policy| {
-        let first = K::sources(&policy.spec).first().map(written_rank);
+        let first = K::sources(&policy.spec).first().map(selector_rank);
         (
             Reverse((first, policy.created.revision, policy.created.time)),
             policy.key.name.clone(),
@@ -226,8 +240,8 @@ pub fn all_for_inbound<'a, K: ConnectionPolicy>(
     matching
 }
 
-/// Rank of a selector by what is written in it, whatever it matches.
-fn written_rank(selector: &Selector) -> TagRank {
+/// Returns the rank that a selector has when it matches.
+fn selector_rank(selector: &Selector) -> TagRank {
     let exact = selector.r#match.values().filter(|value| *value != ANY);
     TagRank {
         tags: selector.r#match.len(),
@@ -235,7 +249,7 @@ fn written_rank(selector: &Selector) -> TagRank {
     }
 }
 
-/// Whether any source of a policy matches any tag set of a proxy.
+/// Returns whether any source of a policy matches any tag set of a proxy.
 pub fn has_source<K: ConnectionPolicy>(policy: &Policy<K>, proxy: &[&Tags]) -> bool {
     best_match(K::sources(&policy.spec), proxy).is_some()
 }
@@ -244,27 +258,28 @@ fn most_specific<'a, K: Kind>(
     ranked: impl Iterator<Item = (TagRank, &'a Policy<K>)>,
 ) -> Option<&'a Policy<K>> {
     ranked
-        .max_by_key(|(rank, policy)| (*rank, policy.newest()))
+        .max_by_key(|(rank, policy)| (*rank, policy.newest_key()))
         .map(|(_, policy)| policy)
 }
 
-/// The most specific first; of two alike the newest.
+/// Sorts policies by specificity, then newest first.
 fn layers<'a, K: Kind>(
     ranked: impl Iterator<Item = (TagRank, &'a Policy<K>)>,
 ) -> Vec<&'a Policy<K>> {
     let mut ranked: Vec<_> = ranked.collect();
-    ranked.sort_by(|(a, one), (b, other)| (*b, other.newest()).cmp(&(*a, one.newest())));
+    ranked.sort_by(|(a, left), (b, right)| (*b, right.newest_key()).cmp(&(*a, left.newest_key())));
     ranked.into_iter().map(|(_, policy)| policy).collect()
 }
 
-/// Rank of the first selector that matches.
+/// Returns the rank of the first matching selector.
 pub(crate) fn first_match(selectors: &[Selector], tags: &Tags) -> Option<TagRank> {
     selectors
         .iter()
         .find_map(|selector| match_rank(&selector.r#match, tags))
 }
 
-/// Rank of the best selector of whole proxies; none at all select everything, as least specific.
+/// Returns the rank of the best matching proxy selector. An empty list matches every proxy with the
+/// lowest rank.
 pub(crate) fn best_selector(selectors: &[Selector], proxy: &[&Tags]) -> Option<TagRank> {
     if selectors.is_empty() {
         return Some(TagRank::default());

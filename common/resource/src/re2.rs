@@ -1,10 +1,10 @@
-//! Whether a regular expression is one that RE2, Envoy's engine, compiles: one that it does not costs the whole route
-//! table (gateway-xds §11.2).
+//! Checks that a regular expression compiles in RE2, Envoy's regex engine. One invalid expression
+//! makes Envoy reject the whole route configuration (gateway-xds §11.2).
 //!
-//! Envoy compiles for single bytes (Latin-1), so that a character above U+00FF cannot be written as an escape.
+//! Envoy compiles in Latin-1 mode, so characters above U+00FF cannot be written as escapes.
 //!
-//! RE2's syntax is rewritten into the nearest one that `regex-syntax` parses, and the tree is searched for what RE2 has
-//! not. Nothing is matched here.
+//! The pattern is rewritten into the closest syntax that `regex-syntax` parses, and the AST is
+//! checked for features that RE2 lacks. This module does not match anything.
 
 mod latin1;
 mod normalize;
@@ -17,62 +17,65 @@ use regex_syntax::ast::{
     Literal, LiteralKind, Repetition, RepetitionKind, RepetitionRange,
 };
 
-use crate::violation::cut;
+use crate::violation::truncate;
 
-/// Longest pattern, in bytes: what it is parsed into takes hundreds of times as much.
-const MAX_PATTERN: usize = 8 * 1024;
-/// Length up to which an error shows a pattern, in bytes.
-const MAX_SHOWN: usize = 256;
-/// RE2's limit of a repetition count, nested ones multiplied.
+/// Maximum pattern length, in bytes. The AST is hundreds of times larger than the pattern.
+const MAX_PATTERN_BYTES: usize = 8 * 1024;
+/// Maximum length of a pattern quoted in an error, in bytes.
+const MAX_ECHOED_BYTES: usize = 256;
+/// RE2's limit on the product of nested repetition counts.
 const MAX_REPEAT: u32 = 1_000;
-/// Instructions that RE2's 8 MiB hold, with room to spare.
-const MAX_PROGRAM: u64 = 200_000;
-/// Rough size of a class, in instructions: Envoy compiles for single bytes, so that no class is large.
+/// Number of instructions that fit in RE2's 8 MiB budget, with a safety margin.
+const MAX_INSTRUCTIONS: u64 = 200_000;
+/// Approximate size of a character class, in instructions. Classes are small because Envoy compiles
+/// in Latin-1 mode.
 const CLASS_SIZE: u64 = 10;
 
-/// General categories of Unicode that RE2 knows beside scripts.
+/// Unicode general categories that RE2 supports in addition to scripts.
 const CATEGORIES: [&str; 37] = [
     "Any", "C", "Cc", "Cf", "Co", "Cs", "L", "Ll", "Lm", "Lo", "Lt", "Lu", "M", "Mc", "Me", "Mn",
     "N", "Nd", "Nl", "No", "P", "Pc", "Pd", "Pe", "Pf", "Pi", "Po", "Ps", "S", "Sc", "Sk", "Sm",
     "So", "Z", "Zl", "Zp", "Zs",
 ];
 
-/// Why RE2 would refuse the pattern.
+/// Checks that RE2 would accept the pattern.
 ///
 /// # Errors
-/// The reason, for the user.
+/// Returns a user-facing reason.
 pub fn check(pattern: &str) -> Result<(), String> {
-    if pattern.len() > MAX_PATTERN {
-        return Err(format!("it is longer than {MAX_PATTERN} bytes"));
+    if pattern.len() > MAX_PATTERN_BYTES {
+        return Err(format!("pattern is longer than {MAX_PATTERN_BYTES} bytes"));
     }
-    let normal = normalize::rewrite(pattern)?;
-    let ast = Parser::new().parse(&normal).map_err(|error| {
-        let shown = cut(pattern.to_owned(), MAX_SHOWN);
-        format!("{} in {shown:?}", error.kind())
+    let normalized = normalize::rewrite(pattern)?;
+    let ast = Parser::new().parse(&normalized).map_err(|error| {
+        let truncated = truncate(pattern.to_owned(), MAX_ECHOED_BYTES);
+        format!("{} in {truncated:?}", error.kind())
     })?;
     let size = walk(&ast, MAX_REPEAT)?;
-    if size > MAX_PROGRAM {
-        return Err("it is too large: use smaller repetition counts".to_owned());
+    if size > MAX_INSTRUCTIONS {
+        return Err("pattern is too large: use smaller repetition counts".to_owned());
     }
     Ok(())
 }
 
-/// The pattern in the syntax of the crate `regex`, for a whole text, as Envoy matches. Both are read byte by byte: the
-/// text that it is to be matched with is [`latin1()`]'s.
+/// Translates a pattern to the syntax of the `regex` crate, anchored to match the whole input as in
+/// Envoy. Matching is bytewise, so convert the input with [`latin1()`].
 ///
 /// # Errors
-/// The reason, for the user. A pattern that passes [`check`] has none, save for one that is too large there only.
-pub fn whole_text(pattern: &str) -> Result<String, String> {
-    let normal = normalize::rewrite(&latin1(pattern))?;
-    Ok(format!(r"\A(?:{})\z", latin1::ascii_classes(&normal)))
+/// Returns a user-facing reason. Does not fail for a pattern that passes [`check`], although the
+/// `regex` crate may still find the result too large.
+pub fn to_anchored_regex(pattern: &str) -> Result<String, String> {
+    let normalized = normalize::rewrite(&latin1(pattern))?;
+    Ok(format!(r"\A(?:{})\z", latin1::ascii_classes(&normalized)))
 }
 
-/// A text whose bytes are characters, as Envoy's engine reads it.
+/// Maps each byte of `text` to one character, as Envoy's regex engine sees it.
 pub fn latin1(text: &str) -> String {
     text.bytes().map(char::from).collect()
 }
 
-/// Instructions of the program, roughly. `budget` is what is left of [`MAX_REPEAT`] here.
+/// Validates the AST and estimates its program size in instructions. `budget` is what remains of
+/// [`MAX_REPEAT`] at this depth.
 fn walk(ast: &Ast, budget: u32) -> Result<u64, String> {
     match ast {
         Ast::Empty(_) => Ok(0),
@@ -82,7 +85,7 @@ fn walk(ast: &Ast, budget: u32) -> Result<u64, String> {
         Ast::Assertion(_) => Ok(1),
         Ast::ClassUnicode(class) => check_unicode(class).map(|()| CLASS_SIZE),
         Ast::ClassPerl(_) => Ok(CLASS_SIZE),
-        // Members were checked when the class was rewritten, except the Unicode ones.
+        // Members other than Unicode classes were validated during rewriting.
         Ast::ClassBracketed(class) => check_members(&class.kind),
         Ast::Repetition(repetition) => check_repetition(repetition, budget),
         Ast::Group(group) => {
@@ -112,7 +115,7 @@ fn walk(ast: &Ast, budget: u32) -> Result<u64, String> {
 fn check_repetition(repetition: &Repetition, budget: u32) -> Result<u64, String> {
     if matches!(*repetition.ast, Ast::Repetition(_)) {
         return Err(
-            "a repetition of a repetition, such as a** or a++: put the inner one into a group"
+            "repeated repetition operator, such as a** or a++: put the inner repetition in a group"
                 .to_owned(),
         );
     }
@@ -130,7 +133,7 @@ fn check_repetition(repetition: &Repetition, budget: u32) -> Result<u64, String>
     };
     if budget == 0 {
         return Err(format!(
-            "repetition counts may be {MAX_REPEAT} at most, nested ones multiplied"
+            "the product of nested repetition counts must be at most {MAX_REPEAT}"
         ));
     }
     let size = walk(&repetition.ast, budget)?;
@@ -148,7 +151,9 @@ fn check_flags(flags: &Flags) -> Result<(), String> {
             )
             | FlagsItemKind::Negation => continue,
         };
-        return Err(format!("it has no flag {name}; there are i, m, s and U"));
+        return Err(format!(
+            "unsupported flag {name}; supported flags are i, m, s and U"
+        ));
     }
     Ok(())
 }
@@ -157,7 +162,7 @@ fn check_literal(literal: &Literal) -> Result<(), String> {
     match literal.kind {
         LiteralKind::HexFixed(HexLiteralKind::UnicodeShort | HexLiteralKind::UnicodeLong)
         | LiteralKind::HexBrace(HexLiteralKind::UnicodeShort | HexLiteralKind::UnicodeLong) => {
-            Err("it has no \\u and \\U: write \\x{...}".to_owned())
+            Err("\\u and \\U are not supported: use \\x{...}".to_owned())
         }
         _ => Ok(()),
     }
@@ -167,7 +172,7 @@ fn check_members(set: &regex_syntax::ast::ClassSet) -> Result<u64, String> {
     use regex_syntax::ast::{ClassSet, ClassSetItem};
 
     let ClassSet::Item(item) = set else {
-        return Err("a class has no operations".to_owned());
+        return Err("set operations in character classes are not supported".to_owned());
     };
     let items = match item {
         ClassSetItem::Union(union) => union.items.as_slice(),
@@ -181,14 +186,14 @@ fn check_members(set: &regex_syntax::ast::ClassSet) -> Result<u64, String> {
     Ok(CLASS_SIZE)
 }
 
-/// Categories and scripts by their own names; neither aliases nor other properties.
+/// Accepts canonical category and script names, but no aliases or other properties.
 fn check_unicode(class: &ClassUnicode) -> Result<(), String> {
     let name = match &class.kind {
         ClassUnicodeKind::OneLetter(letter) => letter.to_string(),
         ClassUnicodeKind::Named(name) => name.clone(),
         ClassUnicodeKind::NamedValue { name, .. } => {
             return Err(format!(
-                "\\p{{{name}=...}}: only \\p{{Category}} and \\p{{Script}}"
+                "\\p{{{name}=...}} is not supported: use \\p{{Category}} or \\p{{Script}}"
             ));
         }
     };
@@ -196,18 +201,18 @@ fn check_unicode(class: &ClassUnicode) -> Result<(), String> {
         Ok(())
     } else {
         Err(format!(
-            "\\p{{{name}}} is neither a category, as Lu, nor a script, as Greek"
+            "\\p{{{name}}} is neither a category (such as Lu) nor a script (such as Greek)"
         ))
     }
 }
 
 fn is_script(name: &str) -> bool {
-    // Four letters are an alias (`Latn`), except for the scripts whose name is that short.
-    const SHORT: [&str; 8] = [
+    // Four-letter names are aliases (`Latn`), except for these scripts.
+    const FOUR_LETTER_SCRIPTS: [&str; 8] = [
         "Ahom", "Cham", "Kawi", "Lisu", "Modi", "Newa", "Thai", "Toto",
     ];
     name.starts_with(|c: char| c.is_ascii_uppercase())
-        && (name.len() != 4 || SHORT.contains(&name))
+        && (name.len() != 4 || FOUR_LETTER_SCRIPTS.contains(&name))
         && regex_syntax::Parser::new()
             .parse(&format!("\\p{{sc={name}}}"))
             .is_ok()

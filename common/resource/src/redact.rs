@@ -1,10 +1,12 @@
-//! Private keys in documents that people read: found, and hidden from whoever may not see them.
+//! Finds and masks private keys in documents shown to users who may not see them.
 //!
-//! The one place that knows where a key can be. Works on the JSON that every way out writes (REST, history, the change feed,
-//! `inspect`, `translate`), so that no kind and no format has to be listed:
-//! * what a data source holds inline is hidden, unless it is certificates alone;
-//! * so is every text in which a private key is seen, in PEM or in base64 of it;
-//! * of Envoy's messages, also those that a ProxyTemplate has as text, what Envoy itself marks as sensitive.
+//! This is the only module that knows where keys can appear. It works on the JSON that all outputs
+//! use (REST, history, the watch stream, `inspect`, `translate`), so it needs no list of kinds or
+//! formats. It masks:
+//! * inline data source content, unless it contains only certificates;
+//! * any string that contains a private key, as PEM or base64-encoded PEM;
+//! * fields that Envoy marks as sensitive, including in messages embedded as text in a
+//!   ProxyTemplate.
 
 mod key;
 mod sensitive;
@@ -19,55 +21,56 @@ use torii_proto::descriptor;
 use crate::format::{envoy, spec, yaml};
 use crate::kind::{Access, KindEntry};
 
-use key::{is_conspicuous, is_private_key, is_public};
+use key::{is_private_key, is_public, may_contain_key_or_mask};
 
-/// Text in the place of something private.
+/// Placeholder for a redacted value.
 pub const MASK: &str = "<masked>";
-/// The same where bytes are wanted: JSON has them in base64.
+/// [`MASK`] for bytes fields, which are base64 in JSON.
 pub const MASK_BASE64: &str = "PG1hc2tlZD4=";
 
-/// Whether private keys are written out.
+/// Whether output includes private keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RedactionMode {
-    /// Keys as they are.
+    /// Keys are shown.
     Shown,
-    /// [`MASK`] stands in their place.
+    /// Keys are replaced with [`MASK`].
     Masked,
 }
 
-/// Field paths of what was found.
+/// Field paths found during redaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RedactedFields {
-    /// Something private, hidden now.
+    /// Fields that were masked by this pass.
     pub private: Vec<String>,
-    /// A [`MASK`] that was there already.
+    /// Fields that already contained a [`MASK`].
     pub masks: Vec<String>,
 }
 
-/// Finds what is private in an encoded spec of a kind that people other than admins read, and which masks it has.
-pub fn in_spec(kind: &KindEntry, encoded: &[u8]) -> RedactedFields {
-    if kind.descriptor.access != Access::Open || !is_conspicuous(encoded) {
+/// Finds private data and existing masks in an encoded spec. Only scans kinds that non-admins can
+/// read.
+pub fn scan_spec(kind: &KindEntry, encoded: &[u8]) -> RedactedFields {
+    if kind.descriptor.access != Access::Open || !may_contain_key_or_mask(encoded) {
         return RedactedFields::default();
     }
-    // What is wrong with a spec that cannot be read is another rule's.
+    // Validation reports specs that do not decode.
     spec::fields(kind, encoded)
-        .map(|spec| hide(&mut Value::Object(spec)))
+        .map(|spec| mask_document(&mut Value::Object(spec)))
         .unwrap_or_default()
 }
 
-/// Hides what is private in a resource's document or spec, Universal or Kubernetes.
-pub fn hide(document: &mut Value) -> RedactedFields {
-    let mut search = Search::default();
-    search.document(document, "", false);
-    search.found
+/// Masks private data in a resource's document or spec, in Universal or Kubernetes format.
+pub fn mask_document(document: &mut Value) -> RedactedFields {
+    let mut redactor = Redactor::default();
+    redactor.document(document, "", false);
+    redactor.found
 }
 
-/// Hides what is private in the JSON of a message of Envoy's. `type_url` may also be the full name alone; one that is unknown
-/// to this build has only its private keys hidden.
-pub fn hide_in_envoy(type_url: &str, message: &mut Value) -> RedactedFields {
-    let mut search = Search::default();
-    search.message(message, find(type_url).as_ref(), false);
-    search.found
+/// Masks private data in the JSON of an Envoy message. `type_url` may also be a bare full name. If
+/// this build does not know the type, only recognizable private keys are masked.
+pub fn mask_envoy_message(type_url: &str, message: &mut Value) -> RedactedFields {
+    let mut redactor = Redactor::default();
+    redactor.message(message, find(type_url).as_ref(), false);
+    redactor.found
 }
 
 fn find(type_url: &str) -> Option<MessageDescriptor> {
@@ -75,8 +78,9 @@ fn find(type_url: &str) -> Option<MessageDescriptor> {
     descriptor::envoy().get_message_by_name(name)
 }
 
-/// Members of a modification of Envoy's resources, whose `value` is the text of such a message.
-const MODIFIED: [(&str, &str); 5] = [
+/// ProxyTemplate modification members, with the Envoy message that each one's `value` contains as
+/// text.
+const MODIFICATION_TYPES: [(&str, &str); 5] = [
     ("cluster", "envoy.config.cluster.v3.Cluster"),
     ("listener", "envoy.config.listener.v3.Listener"),
     ("networkFilter", "envoy.config.listener.v3.Filter"),
@@ -88,58 +92,64 @@ const MODIFIED: [(&str, &str); 5] = [
 ];
 
 #[derive(Default)]
-struct Search {
-    /// Path of the field where the search is.
+struct Redactor {
+    /// Path of the current field.
     path: String,
     found: RedactedFields,
 }
 
-impl Search {
-    /// Below a name or an index.
-    fn below(&mut self, step: &str, look: impl FnOnce(&mut Self)) {
+impl Redactor {
+    /// Runs `visit` with a field name or index appended to the path.
+    fn descend(&mut self, step: &str, visit: impl FnOnce(&mut Self)) {
         let length = self.path.len();
         if !(self.path.is_empty() || step.starts_with('[')) {
             self.path.push('.');
         }
         self.path.push_str(step);
-        look(self);
+        visit(self);
         self.path.truncate(length);
     }
 
-    fn each(&mut self, items: &mut [Value], mut look: impl FnMut(&mut Self, &mut Value)) {
+    fn for_each_item(&mut self, items: &mut [Value], mut visit: impl FnMut(&mut Self, &mut Value)) {
         for (index, item) in items.iter_mut().enumerate() {
-            self.below(&format!("[{index}]"), |search| look(search, item));
+            self.descend(&format!("[{index}]"), |redactor| visit(redactor, item));
         }
     }
 
-    /// A part of a resource. `name` is the field that has it, `inline` whether it is what a data source holds.
-    fn document(&mut self, part: &mut Value, name: &str, inline: bool) {
-        match part {
+    /// Redacts part of a resource. `name` is the enclosing field, and `inline` is whether this is
+    /// inline data source content.
+    fn document(&mut self, node: &mut Value, name: &str, inline: bool) {
+        match node {
             Value::Object(fields) => {
                 for (field, value) in fields.iter_mut() {
-                    self.below(field, |search| match (field.as_str(), &mut *value) {
+                    self.descend(field, |redactor| match (field.as_str(), &mut *value) {
                         ("inline" | "inlineString" | "inlineBytes", _) => {
-                            search.document(value, field, true);
+                            redactor.document(value, field, true);
                         }
                         // Kuma's newer data sources: `insecureInline: {value: …}`.
                         ("value", Value::String(_)) if name == "insecureInline" => {
-                            search.document(value, field, true);
+                            redactor.document(value, field, true);
                         }
                         ("resource", Value::String(text)) if text.contains("@type") => {
-                            search.embedded(text, None);
+                            redactor.embedded(text, None);
                         }
                         ("value", Value::String(text)) => {
-                            match MODIFIED.iter().find(|(member, _)| *member == name) {
-                                Some((_, message)) => search.embedded(text, Some(message)),
-                                None => search.text(text, false, MASK),
+                            match MODIFICATION_TYPES
+                                .iter()
+                                .find(|(member, _)| *member == name)
+                            {
+                                Some((_, message)) => redactor.embedded(text, Some(message)),
+                                None => redactor.text(text, false, MASK),
                             }
                         }
-                        _ => search.document(value, field, false),
+                        _ => redactor.document(value, field, false),
                     });
                 }
             }
             Value::Array(items) => {
-                self.each(items, |search, item| search.document(item, name, inline));
+                self.for_each_item(items, |redactor, item| {
+                    redactor.document(item, name, inline)
+                });
             }
             Value::String(text) => {
                 let base64 = matches!(name, "inline" | "inlineBytes");
@@ -151,9 +161,10 @@ impl Search {
         }
     }
 
-    /// A message of Envoy's as text in a resource. It stays as it was written unless something in it is hidden.
+    /// Redacts an Envoy message that is embedded as text. The text keeps its formatting unless
+    /// something in it is masked.
     fn embedded(&mut self, text: &mut String, message: Option<&str>) {
-        let hidden = self.found.private.len();
+        let count_before = self.found.private.len();
         let path = self.path.clone();
         let masked = envoy::json(text).ok().and_then(|mut json| {
             let message = message.and_then(find);
@@ -161,33 +172,36 @@ impl Search {
             yaml::to_text(&json).ok()
         });
         match masked {
-            Some(masked) if self.found.private.len() > hidden => *text = masked,
-            // A comment may have a key too.
+            Some(masked) if self.found.private.len() > count_before => *text = masked,
+            // A YAML comment can also contain a key.
             Some(_) => self.text(text, false, MASK),
-            // Nobody can tell what is in it.
+            // The text does not parse, so it could contain anything.
             None => self.text(text, true, MASK),
         }
-        // A place within the text means nothing to its writer's eyes.
-        let within = self.found.private.drain(hidden..).count();
-        if within > 0 {
+        // Paths inside the embedded text are not meaningful to the user, so report the enclosing
+        // field.
+        let masked_count = self.found.private.drain(count_before..).count();
+        if masked_count > 0 {
             self.found.private.push(path);
         }
     }
 
-    /// A message of Envoy's, or a part of one. `secret`: below a field that Envoy marks as sensitive.
-    fn message(&mut self, part: &mut Value, of: Option<&MessageDescriptor>, secret: bool) {
-        match part {
+    /// Redacts all or part of an Envoy message. `secret` is true below a field that Envoy marks as
+    /// sensitive.
+    fn message(&mut self, node: &mut Value, parent: Option<&MessageDescriptor>, secret: bool) {
+        match node {
             Value::Object(fields) => {
-                // An Any is what its type says.
+                // An `Any` is described by its `@type`.
                 let inner = fields.get("@type").and_then(Value::as_str).and_then(find);
-                let of = inner.as_ref().or(of);
+                let parent = inner.as_ref().or(parent);
                 for (name, value) in fields.iter_mut() {
-                    let field = of.and_then(|of| {
-                        of.fields()
+                    let field = parent.and_then(|parent| {
+                        parent
+                            .fields()
                             .find(|field| field.json_name() == name || field.name() == name)
                     });
-                    // Where a secret is, is none.
-                    let place = matches!(
+                    // The location of a secret is not itself secret.
+                    let is_location = matches!(
                         name.as_str(),
                         "@type"
                             | "filename"
@@ -196,13 +210,18 @@ impl Search {
                             | "environmentVariable"
                             | "environment_variable"
                     );
-                    let secret = !place && (secret || field.as_ref().is_some_and(sensitive::is));
+                    let secret = !is_location
+                        && (secret || field.as_ref().is_some_and(sensitive::is_sensitive));
                     let kind = field.map(|field| field.kind());
-                    self.below(name, |search| search.field(value, kind.as_ref(), secret));
+                    self.descend(name, |redactor| {
+                        redactor.field(value, kind.as_ref(), secret)
+                    });
                 }
             }
             Value::Array(items) => {
-                self.each(items, |search, item| search.message(item, of, secret));
+                self.for_each_item(items, |redactor, item| {
+                    redactor.message(item, parent, secret)
+                });
             }
             Value::String(text) => self.text(text, secret, MASK),
             _ => {}
@@ -214,16 +233,16 @@ impl Search {
             (Some(Kind::Message(entry)), Value::Object(entries)) if entry.is_map_entry() => {
                 let kind = entry.map_entry_value_field().kind();
                 for (key, value) in entries.iter_mut() {
-                    self.below(key, |search| search.field(value, Some(&kind), secret));
+                    self.descend(key, |redactor| redactor.field(value, Some(&kind), secret));
                 }
             }
-            (Some(Kind::Message(of)), value) => self.message(value, Some(of), secret),
+            (Some(Kind::Message(parent)), value) => self.message(value, Some(parent), secret),
             (Some(Kind::Bytes), Value::String(text)) => self.text(text, secret, MASK_BASE64),
             (_, value) => self.message(value, None, secret),
         }
     }
 
-    /// A text at the present place: hidden when it is `secret` or has a private key in it.
+    /// Masks a string at the current path if it is `secret` or contains a private key.
     fn text(&mut self, text: &mut String, secret: bool, mask: &str) {
         if text == MASK || text == MASK_BASE64 {
             self.found.masks.push(self.path.clone());

@@ -1,17 +1,17 @@
-//! The one list of kinds.
+//! The registry of all resource kinds.
 
 use crate::format::proto_json::nearest;
 use crate::kind::{Access, KindEntry, SyncFlags};
 use crate::kinds::{self, opaque};
 
-/// Every kind that this build knows, in order of name.
+/// Every kind that this build supports, sorted by name.
 pub const KINDS: &[KindEntry] = &[
     KindEntry::policy::<kinds::CircuitBreaker>(),
-    KindEntry::of::<kinds::Config>(),
-    KindEntry::of::<kinds::Dataplane>(),
-    KindEntry::of::<kinds::ExternalService>(),
+    KindEntry::new::<kinds::Config>(),
+    KindEntry::new::<kinds::Dataplane>(),
+    KindEntry::new::<kinds::ExternalService>(),
     KindEntry::policy::<kinds::FaultInjection>(),
-    KindEntry::of::<kinds::GlobalSecret>(),
+    KindEntry::new::<kinds::GlobalSecret>(),
     KindEntry::policy::<kinds::HealthCheck>(),
     opaque::global(
         "HostnameGenerator",
@@ -19,20 +19,20 @@ pub const KINDS: &[KindEntry] = &[
         &["hg"],
         opaque::HOSTNAME_GENERATOR,
     ),
-    KindEntry::of::<kinds::Mesh>(),
+    KindEntry::new::<kinds::Mesh>(),
     opaque::policy(
         "MeshAccessLog",
         "meshaccesslogs",
         &["mal"],
-        opaque::BOTH_WAYS,
+        opaque::BIDIRECTIONAL,
     ),
     opaque::policy(
         "MeshCircuitBreaker",
         "meshcircuitbreakers",
         &["mcb"],
-        opaque::BOTH_WAYS,
+        opaque::BIDIRECTIONAL,
     ),
-    opaque::in_mesh(
+    opaque::mesh_scoped(
         "MeshExternalService",
         "meshexternalservices",
         &["extsvc"],
@@ -43,23 +43,23 @@ pub const KINDS: &[KindEntry] = &[
         "MeshFaultInjection",
         "meshfaultinjections",
         &["mfi"],
-        opaque::BOTH_WAYS,
+        opaque::BIDIRECTIONAL,
     ),
-    KindEntry::of::<kinds::MeshGateway>(),
-    KindEntry::of::<kinds::MeshGatewayRoute>(),
+    KindEntry::new::<kinds::MeshGateway>(),
+    KindEntry::new::<kinds::MeshGatewayRoute>(),
     opaque::policy(
         "MeshHTTPRoute",
         "meshhttproutes",
         &["mhttpr"],
-        opaque::OUTGOING,
+        opaque::OUTBOUND,
     ),
     opaque::policy(
         "MeshHealthCheck",
         "meshhealthchecks",
         &["mhc"],
-        opaque::OUTGOING,
+        opaque::OUTBOUND,
     ),
-    opaque::in_mesh(
+    opaque::mesh_scoped(
         "MeshIdentity",
         "meshidentities",
         &["mid"],
@@ -70,17 +70,17 @@ pub const KINDS: &[KindEntry] = &[
         "MeshLoadBalancingStrategy",
         "meshloadbalancingstrategies",
         &["mlbs"],
-        opaque::OUTGOING,
+        opaque::OUTBOUND,
     ),
     opaque::policy("MeshMetric", "meshmetrics", &["mm"], opaque::PROXY),
-    opaque::in_mesh(
+    opaque::mesh_scoped(
         "MeshMultiZoneService",
         "meshmultizoneservices",
         &["mzsvc"],
         SyncFlags::GLOBAL_TO_ZONE,
         opaque::MULTI_ZONE_SERVICE,
     ),
-    opaque::in_mesh(
+    opaque::mesh_scoped(
         "MeshOpenTelemetryBackend",
         "meshopentelemetrybackends",
         &["motb"],
@@ -103,10 +103,10 @@ pub const KINDS: &[KindEntry] = &[
         "MeshRateLimit",
         "meshratelimits",
         &["mrl"],
-        opaque::BOTH_WAYS,
+        opaque::BIDIRECTIONAL,
     ),
-    opaque::policy("MeshRetry", "meshretries", &["mr"], opaque::OUTGOING),
-    opaque::in_mesh(
+    opaque::policy("MeshRetry", "meshretries", &["mr"], opaque::OUTBOUND),
+    opaque::mesh_scoped(
         "MeshService",
         "meshservices",
         &["msvc"],
@@ -117,25 +117,30 @@ pub const KINDS: &[KindEntry] = &[
         "MeshTCPRoute",
         "meshtcproutes",
         &["mtcpr"],
-        opaque::OUTGOING,
+        opaque::OUTBOUND,
     ),
-    opaque::policy("MeshTLS", "meshtlses", &["mtls"], opaque::INCOMING),
-    opaque::policy("MeshTimeout", "meshtimeouts", &["mt"], opaque::BOTH_WAYS),
+    opaque::policy("MeshTLS", "meshtlses", &["mtls"], opaque::INBOUND),
+    opaque::policy(
+        "MeshTimeout",
+        "meshtimeouts",
+        &["mt"],
+        opaque::BIDIRECTIONAL,
+    ),
     opaque::policy("MeshTrace", "meshtraces", &["mtr"], opaque::PROXY),
     opaque::policy(
         "MeshTrafficPermission",
         "meshtrafficpermissions",
         &["mtp"],
-        opaque::INCOMING,
+        opaque::INBOUND,
     ),
-    opaque::in_mesh(
+    opaque::mesh_scoped(
         "MeshTrust",
         "meshtrusts",
         &["mtrust"],
         SyncFlags::BOTH,
         opaque::TRUST,
     ),
-    opaque::in_mesh(
+    opaque::mesh_scoped(
         "MeshZoneAddress",
         "meshzoneaddresses",
         &["mza"],
@@ -145,38 +150,38 @@ pub const KINDS: &[KindEntry] = &[
     KindEntry::policy::<kinds::ProxyTemplate>(),
     KindEntry::policy::<kinds::RateLimit>(),
     KindEntry::policy::<kinds::Retry>(),
-    KindEntry::of::<kinds::Secret>(),
+    KindEntry::new::<kinds::Secret>(),
     KindEntry::policy::<kinds::Timeout>(),
     KindEntry::policy::<kinds::TrafficLog>(),
     KindEntry::policy::<kinds::TrafficPermission>(),
     KindEntry::policy::<kinds::TrafficRoute>(),
     KindEntry::policy::<kinds::TrafficTrace>(),
     KindEntry::policy::<kinds::VirtualOutbound>(),
-    opaque::in_mesh(
+    opaque::mesh_scoped(
         "Workload",
         "workloads",
         &["wl"],
         SyncFlags::ZONE_TO_GLOBAL,
         opaque::WORKLOAD,
     ),
-    KindEntry::of::<kinds::Zone>(),
-    KindEntry::of::<kinds::ZoneEgress>(),
-    KindEntry::of::<kinds::ZoneIngress>(),
+    KindEntry::new::<kinds::Zone>(),
+    KindEntry::new::<kinds::ZoneEgress>(),
+    KindEntry::new::<kinds::ZoneIngress>(),
 ];
 
-/// The kind of this type name (case-sensitive, as in YAML and on the wire).
+/// Looks up a kind by its type name. Case-sensitive, as in YAML and on the wire.
 pub fn by_name(name: &str) -> Option<&'static KindEntry> {
     KINDS.iter().find(|kind| kind.descriptor.name == name)
 }
 
-/// The kind that REST serves at this path, aliases included.
+/// Looks up a kind by its REST path or an alias.
 pub fn by_plural(path: &str) -> Option<&'static KindEntry> {
     KINDS
         .iter()
         .find(|kind| kind.descriptor.plural == path || kind.descriptor.aliases.contains(&path))
 }
 
-/// The kind that a person means: type name in any case, path, or short name.
+/// Looks up a kind from user input: a type name in any case, a REST path or a short name.
 pub fn by_any_name(name: &str) -> Option<&'static KindEntry> {
     KINDS.iter().find(|kind| {
         let descriptor = &kind.descriptor;
@@ -187,15 +192,16 @@ pub fn by_any_name(name: &str) -> Option<&'static KindEntry> {
     })
 }
 
-/// The kind whose name or path is a slip of the hand away from this one.
+/// Suggests the kind whose name or path is closest to a mistyped `name`.
 pub fn similar_to(name: &str) -> Option<&'static KindEntry> {
     let name = name.to_ascii_lowercase();
-    let served = || {
+    let public_kinds = || {
         KINDS
             .iter()
             .filter(|kind| kind.descriptor.access != Access::Internal)
     };
-    let plurals = || served().map(|kind| kind.descriptor.plural);
-    let near = nearest(&name, plurals()).or_else(|| nearest(&format!("{name}s"), plurals()))?;
-    by_plural(near)
+    let plurals = || public_kinds().map(|kind| kind.descriptor.plural);
+    let suggestion =
+        nearest(&name, plurals()).or_else(|| nearest(&format!("{name}s"), plurals()))?;
+    by_plural(suggestion)
 }

@@ -1,4 +1,4 @@
-//! Proxies that need a Secret, told by what names it. PURE.
+//! Determines which proxies need a Secret, based on the resources that reference it.
 
 use std::collections::BTreeMap;
 
@@ -14,133 +14,137 @@ use crate::meta::ResourceKey;
 use crate::tags::{self, Tags, match_rank};
 use crate::{mesh_ca, registry};
 
-/// Beginning of the names of a mesh's keys for tokens of its proxies, and of the list of those that were revoked.
-const TOKENS: &str = "dataplane-token-";
+/// Name prefix of a mesh's dataplane token signing keys and revocation list.
+const TOKEN_SECRET_PREFIX: &str = "dataplane-token-";
 
-/// Proxies of a mesh that need a Secret.
+/// The proxies of a mesh that need a Secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SecretConsumers {
-    /// Each proxy of the mesh: without it none would start.
-    Everyone,
-    /// Proxies of any kind, as far as can be told.
-    Anyone,
-    /// Builtin gateways with the tags of one of these selectors.
+    /// Every proxy of the mesh. None can start without the Secret.
+    AllProxies,
+    /// Potentially any proxy; the set cannot be narrowed down.
+    AnyProxy,
+    /// Builtin gateways that match one of these selectors.
     Gateways(Vec<Tags>),
 }
 
 impl SecretConsumers {
-    /// Whether a builtin gateway with these tags is among them.
+    /// Returns whether a builtin gateway with these tags is a consumer.
     pub fn has_gateway(&self, tags: &Tags) -> bool {
         match self {
-            Self::Everyone | Self::Anyone => true,
+            Self::AllProxies | Self::AnyProxy => true,
             Self::Gateways(selectors) => selectors
                 .iter()
                 .any(|selector| match_rank(selector, tags).is_some()),
         }
     }
 
-    /// Whether a proxy of this zone could be among them: each has the tag `kuma.io/zone` of its own zone, whatever it says.
+    /// Returns whether a proxy in `zone` could be a consumer. A proxy's `kuma.io/zone` tag is
+    /// always set to its zone, whatever the proxy declares.
     pub fn may_be_in(&self, zone: &str) -> bool {
         match self {
-            Self::Everyone | Self::Anyone => true,
+            Self::AllProxies | Self::AnyProxy => true,
             Self::Gateways(selectors) => selectors.iter().any(|selector| {
-                let named = selector.get(tags::ZONE);
-                named.is_none_or(|named| named == tags::ANY || named == zone)
+                let selected = selector.get(tags::ZONE);
+                selected.is_none_or(|selected| selected == tags::ANY || selected == zone)
             }),
         }
     }
 }
 
-/// Whether resources of this kind may name Secrets.
-pub fn may_name(kind: &str) -> bool {
+/// Returns whether resources of this kind can reference Secrets.
+pub fn may_reference_secrets(kind: &str) -> bool {
     [
         Mesh::DESCRIPTOR.name,
         ExternalService::DESCRIPTOR.name,
         MeshGateway::DESCRIPTOR.name,
     ]
     .contains(&kind)
-        || registry::by_name(kind).is_some_and(|kind| kind.descriptor.is_carried())
+        || registry::by_name(kind).is_some_and(|kind| kind.descriptor.is_opaque())
 }
 
-/// Whether the mesh itself lives by a Secret of this name, whatever names it.
-pub fn is_of_tokens(name: &str) -> bool {
-    name.starts_with(TOKENS)
+/// Returns whether this is a dataplane token Secret, which the mesh needs even though nothing
+/// references it.
+pub fn is_token_secret(name: &str) -> bool {
+    name.starts_with(TOKEN_SECRET_PREFIX)
 }
 
-/// The Secrets of its mesh that a resource names, and who needs them for its sake. Of a kind that is only carried, every text
-/// may be such a name.
-pub fn named_by(key: &ResourceKey, spec: &[u8]) -> BTreeMap<String, SecretConsumers> {
-    let all = |names: Vec<String>, users: SecretConsumers| {
-        let named = names.into_iter().map(|name| (name, users.clone()));
-        named.collect()
+/// Returns the Secrets in its mesh that a resource references, each with the proxies that need it
+/// for this resource. In an opaque kind, any string may be a Secret name.
+pub fn referenced_by(key: &ResourceKey, spec: &[u8]) -> BTreeMap<String, SecretConsumers> {
+    let with_consumers = |names: Vec<String>, consumers: SecretConsumers| {
+        let entries = names.into_iter().map(|name| (name, consumers.clone()));
+        entries.collect()
     };
     match key.kind.as_str() {
         kind if kind == Mesh::DESCRIPTOR.name => {
-            all(of_authorities(&key.name, spec), SecretConsumers::Everyone)
+            with_consumers(ca_secrets(&key.name, spec), SecretConsumers::AllProxies)
         }
         kind if kind == ExternalService::DESCRIPTOR.name => {
-            all(of_external_service(spec), SecretConsumers::Anyone)
+            with_consumers(external_service_secrets(spec), SecretConsumers::AnyProxy)
         }
         kind if kind == MeshGateway::DESCRIPTOR.name => {
-            let (names, selectors) = of_gateway(spec);
-            all(names, SecretConsumers::Gateways(selectors))
+            let (names, selectors) = gateway_secrets(spec);
+            with_consumers(names, SecretConsumers::Gateways(selectors))
         }
-        kind if registry::by_name(kind).is_some_and(|kind| kind.descriptor.is_carried()) => {
-            let mut texts = Vec::new();
-            // One that cannot be read names nothing.
-            collect(
+        kind if registry::by_name(kind).is_some_and(|kind| kind.descriptor.is_opaque()) => {
+            let mut strings = Vec::new();
+            // A spec that does not parse references nothing.
+            collect_strings(
                 &serde_json::from_slice(spec).unwrap_or_default(),
-                &mut texts,
+                &mut strings,
             );
-            all(texts, SecretConsumers::Anyone)
+            with_consumers(strings, SecretConsumers::AnyProxy)
         }
         _ => BTreeMap::new(),
     }
 }
 
-fn of_authorities(mesh: &str, spec: &[u8]) -> Vec<String> {
+fn ca_secrets(mesh: &str, spec: &[u8]) -> Vec<String> {
     let spec: kuma::Mesh = decode(spec);
     let backends = spec.mtls.iter().flat_map(|mtls| &mtls.backends);
     let secrets = backends.flat_map(|backend| mesh_ca::secrets(mesh, backend));
     secrets.map(|key| key.name).collect()
 }
 
-fn of_external_service(spec: &[u8]) -> Vec<String> {
+fn external_service_secrets(spec: &[u8]) -> Vec<String> {
     let spec: kuma::ExternalService = decode(spec);
     let tls = spec.networking.and_then(|networking| networking.tls);
     let sources = tls.map(|tls| [tls.ca_cert, tls.client_cert, tls.client_key]);
     let sources = sources.into_iter().flatten().flatten();
-    sources.filter_map(secret).collect()
+    sources.filter_map(secret_name).collect()
 }
 
-fn of_gateway(spec: &[u8]) -> (Vec<String>, Vec<Tags>) {
+fn gateway_secrets(spec: &[u8]) -> (Vec<String>, Vec<Tags>) {
     let spec: kuma::MeshGateway = decode(spec);
     let listeners = spec.conf.into_iter().flat_map(|conf| conf.listeners);
     let certificates = listeners
         .filter_map(|listener| listener.tls)
         .flat_map(|tls| tls.certificates);
-    let names = certificates.filter_map(secret).collect();
+    let names = certificates.filter_map(secret_name).collect();
     let selectors = spec.selectors.into_iter().map(|selector| selector.r#match);
     (names, selectors.collect())
 }
 
-/// Decodes a spec; one that cannot be read names nothing.
+/// Decodes a spec. One that does not decode references nothing.
 fn decode<T: prost::Message + Default>(spec: &[u8]) -> T {
     T::decode(spec).unwrap_or_default()
 }
 
-fn secret(source: DataSource) -> Option<String> {
+fn secret_name(source: DataSource) -> Option<String> {
     match source.r#type? {
         Type::Secret(name) => Some(name),
         _ => None,
     }
 }
 
-fn collect(value: &Value, texts: &mut Vec<String>) {
+fn collect_strings(value: &Value, strings: &mut Vec<String>) {
     match value {
-        Value::String(text) => texts.push(text.clone()),
-        Value::Array(items) => items.iter().for_each(|item| collect(item, texts)),
-        Value::Object(fields) => fields.values().for_each(|field| collect(field, texts)),
+        Value::String(text) => strings.push(text.clone()),
+        Value::Array(items) => items.iter().for_each(|item| collect_strings(item, strings)),
+        Value::Object(fields) => fields
+            .values()
+            .for_each(|field| collect_strings(field, strings)),
         _ => {}
     }
 }
@@ -158,14 +162,14 @@ mod tests {
     use crate::kind::Scope;
     use crate::registry::KINDS;
 
-    fn named(yaml: &str) -> BTreeMap<String, SecretConsumers> {
+    fn references(yaml: &str) -> BTreeMap<String, SecretConsumers> {
         let resource = universal::parse(yaml, "test").unwrap().remove(0).resource;
-        named_by(&resource.key, &resource.spec)
+        referenced_by(&resource.key, &resource.spec)
     }
 
     #[test]
-    fn each_way_to_name_a_secret_says_who_needs_it() {
-        let gateway = named(
+    fn each_reference_type_reports_its_consumers() {
+        let gateway = references(
             "{type: MeshGateway, mesh: m, name: g, selectors: [{match: {kuma.io/service: edge}}], conf: {listeners: [{port: 443, \
              protocol: HTTPS, tls: {mode: TERMINATE, certificates: [{secret: site}, {inlineString: x}]}}]}}",
         );
@@ -178,36 +182,37 @@ mod tests {
         assert!(gateway["site"].has_gateway(&tags("edge")));
         assert!(!gateway["site"].has_gateway(&tags("other")));
         assert!(gateway["site"].may_be_in("east"));
-        let of = |zone: &str| {
+        let in_zone = |zone: &str| {
             let selector = [(tags::ZONE.to_owned(), zone.to_owned())].into();
             SecretConsumers::Gateways(vec![selector])
         };
-        assert!(of("east").may_be_in("east") && of("*").may_be_in("east"));
-        assert!(!of("west").may_be_in("east"));
+        assert!(in_zone("east").may_be_in("east") && in_zone("*").may_be_in("east"));
+        assert!(!in_zone("west").may_be_in("east"));
 
-        let external = named(
+        let external = references(
             "{type: ExternalService, mesh: m, name: e, tags: {kuma.io/service: e}, networking: {address: 'a.com:443', tls: \
              {enabled: true, clientKey: {secret: key}}}}",
         );
         assert_eq!(
             external,
-            [("key".to_owned(), SecretConsumers::Anyone)].into()
+            [("key".to_owned(), SecretConsumers::AnyProxy)].into()
         );
 
-        let mesh = named(
+        let mesh = references(
             "{type: Mesh, name: m, mtls: {enabledBackend: a, backends: [{name: a, type: builtin}]}}",
         );
-        assert_eq!(mesh["m.ca-builtin-key-a"], SecretConsumers::Everyone);
+        assert_eq!(mesh["m.ca-builtin-key-a"], SecretConsumers::AllProxies);
 
-        let carried = named(
+        let opaque = references(
             "{type: MeshExternalService, mesh: m, name: e, spec: {tls: {verification: {clientKey: {secret: key}}}}}",
         );
-        assert_eq!(carried["key"], SecretConsumers::Anyone);
+        assert_eq!(opaque["key"], SecretConsumers::AnyProxy);
     }
 
-    /// A new kind with a data source would else lose its Secrets in zones.
+    /// Otherwise, zones would not receive the Secrets that a new kind with a data source
+    /// references.
     #[test]
-    fn no_other_kind_has_a_place_for_a_secret() {
+    fn no_other_kind_has_data_source_field() {
         fn has_source(message: &MessageDescriptor, seen: &mut BTreeSet<String>) -> bool {
             message.full_name() == "kuma.system.v1alpha1.DataSource"
                 || seen.insert(message.full_name().to_owned())

@@ -1,6 +1,4 @@
-//! Tag sets and selectors: how they match, and how matches rank (gateway-xds §1.3).
-//!
-//! Knows no kinds.
+//! Matching and ranking of selectors against tag sets (gateway-xds §1.3).
 
 use std::collections::BTreeMap;
 use std::ops::Add;
@@ -23,19 +21,19 @@ pub const EXTERNAL_SERVICE: &str = "kuma.io/external-service-name";
 /// The value that matches every value.
 pub const ANY: &str = "*";
 
-/// Specificity of a match: more tags first, then more exact values.
+/// Specificity of a match. Ordered by number of tags, then by number of exact values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TagRank {
     /// Number of tags in the selector.
     pub tags: usize,
-    /// Number of those with a value other than `*`.
+    /// Number of tags with a value other than `*`.
     pub exact: usize,
 }
 
 impl Add for TagRank {
     type Output = Self;
 
-    /// The rank of a source and a destination together.
+    /// Combines the ranks of a source and a destination.
     fn add(self, other: Self) -> Self {
         Self {
             tags: self.tags + other.tags,
@@ -46,7 +44,7 @@ impl Add for TagRank {
 
 /// Tags whose values can be looked up by key.
 pub trait TagSet {
-    /// The value of a tag.
+    /// Returns the value of a tag.
     fn tag(&self, key: &str) -> Option<&str>;
 }
 
@@ -62,14 +60,15 @@ impl TagSet for CompactMap {
     }
 }
 
-/// Whether `selector` matches `tags`, and how specifically. An empty selector matches everything with rank zero.
+/// Returns the rank with which `selector` matches `tags`, or `None` if it does not. An empty
+/// selector matches everything with rank zero.
 pub fn match_rank(selector: &Tags, tags: &impl TagSet) -> Option<TagRank> {
     let mut rank = TagRank::default();
-    for (key, wanted) in selector {
+    for (key, expected) in selector {
         let value = tags.tag(key)?;
         rank.tags += 1;
-        if wanted != ANY {
-            if wanted != value {
+        if expected != ANY {
+            if expected != value {
                 return None;
             }
             rank.exact += 1;

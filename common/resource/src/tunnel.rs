@@ -1,7 +1,8 @@
-//! Reverse tunnels: what the labels of a ZoneIngress say of them (names §9). PURE.
+//! Parses and validates the reverse tunnel labels of a ZoneIngress (names §9).
 //!
-//! An ingress that others can reach takes tunnels at a port, and each hidden ingress behind it is reached through one of the
-//! ports after that. A hidden ingress listens nowhere: it names the zone whose ingress it opens its tunnels to.
+//! A reachable ingress (the acceptor) accepts tunnels on one port, and exposes each initiator on
+//! one of the following ports. An initiator does not listen at all. It names the zone whose ingress
+//! it opens tunnels to.
 
 use std::ops::RangeInclusive;
 
@@ -11,67 +12,69 @@ use crate::labels::Labels;
 use crate::meta::label;
 use crate::name;
 
-/// Number of hidden ingresses that can be behind one that takes tunnels, at most.
-const BEHIND: u32 = 99;
-/// Before the hash in [`label::TUNNEL_KEY`]: a label may begin with a letter or digit only.
-const HASH: &str = "sha256.";
+/// Maximum number of initiators per acceptor.
+const MAX_INITIATORS: u32 = 99;
+/// Prefix of the hash in [`label::TUNNEL_KEY`]. A label value must start with a letter or digit.
+const HASH_PREFIX: &str = "sha256.";
 
-/// End of tunnels that an ingress is.
+/// The role of an ingress in reverse tunnels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TunnelRole {
-    /// Ingress that takes the tunnels of others.
-    Hub {
-        /// Port that the tunnels come to.
+    /// Accepts tunnels from other ingresses.
+    Acceptor {
+        /// Port on which tunnels are accepted.
         port: u32,
     },
-    /// Nobody can connect to it.
-    Hidden {
-        /// The zone whose ingress takes its tunnels.
-        through: String,
+    /// Has no inbound connectivity and opens tunnels to an acceptor.
+    Initiator {
+        /// The zone whose ingress accepts the tunnels.
+        target_zone: String,
     },
 }
 
 impl TunnelRole {
-    /// Reads the labels of an ingress. None without any, and where they say nothing that has a meaning.
-    pub fn of(labels: &Labels) -> Option<Self> {
-        if let Some(zone) = label_value(labels, label::TUNNEL_TO) {
-            return Some(Self::Hidden {
-                through: zone.to_owned(),
+    /// Reads the role from an ingress's labels. Returns `None` if the labels are absent or invalid.
+    pub fn from_labels(labels: &Labels) -> Option<Self> {
+        if let Some(zone) = label_value(labels, label::TUNNEL_TARGET_ZONE) {
+            return Some(Self::Initiator {
+                target_zone: zone.to_owned(),
             });
         }
-        let port = label_value(labels, label::TUNNELS_AT)?.parse().ok();
+        let port = label_value(labels, label::TUNNEL_PORT)?.parse().ok();
         port.filter(|port| is_port(*port))
-            .map(|port| Self::Hub { port })
+            .map(|port| Self::Acceptor { port })
     }
 }
 
-/// The ports that lead to hidden ingresses, behind an ingress that takes tunnels at `port`.
-pub fn ports_behind(port: u32) -> RangeInclusive<u32> {
-    port + 1..=port + BEHIND
+/// Returns the ports on which an acceptor with tunnel port `port` exposes its initiators.
+pub fn initiator_ports(port: u32) -> RangeInclusive<u32> {
+    port + 1..=port + MAX_INITIATORS
 }
 
-/// Value of [`label::TUNNEL_KEY`] for the key with this SHA-256, given in the URL's form of base64, without padding.
+/// Returns the value of [`label::TUNNEL_KEY`] for a key's SHA-256, given in unpadded URL-safe
+/// base64.
 pub fn key_label(hash: &str) -> String {
-    format!("{HASH}{hash}")
+    format!("{HASH_PREFIX}{hash}")
 }
 
-/// The SHA-256 in base64, as Envoy compares it, that a [`label::TUNNEL_KEY`] has; none when it is not one.
+/// Extracts the SHA-256 from a [`label::TUNNEL_KEY`] value, in the standard base64 that Envoy
+/// compares. Returns `None` if the value is malformed.
 pub fn key_hash(label: &str) -> Option<String> {
     const LENGTH: usize = 43;
-    let hash = label.strip_prefix(HASH)?;
-    let known = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
-    let whole = hash.len() == LENGTH && hash.bytes().all(known);
-    whole.then(|| hash.replace('-', "+").replace('_', "/") + "=")
+    let hash = label.strip_prefix(HASH_PREFIX)?;
+    let is_base64url = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
+    let valid = hash.len() == LENGTH && hash.bytes().all(is_base64url);
+    valid.then(|| hash.replace('-', "+").replace('_', "/") + "=")
 }
 
 fn is_port(port: u32) -> bool {
-    (1..=u32::from(u16::MAX) - BEHIND).contains(&port)
+    (1..=u32::from(u16::MAX) - MAX_INITIATORS).contains(&port)
 }
 
 /// Earlier names of the tunnel labels, each with its current name. Stored resources may have them.
 pub(crate) const LEGACY_LABELS: [(&str, &str); 2] = [
-    ("torii.io/tunnels-at", label::TUNNELS_AT),
-    ("torii.io/tunnel-to", label::TUNNEL_TO),
+    ("torii.io/tunnels-at", label::TUNNEL_PORT),
+    ("torii.io/tunnel-to", label::TUNNEL_TARGET_ZONE),
 ];
 
 /// Returns the value of a tunnel label, under its current or its earlier name.
@@ -80,49 +83,49 @@ fn label_value<'a>(labels: &'a Labels, name: &str) -> Option<&'a str> {
     labels.get(name).or_else(|| labels.get(legacy?.0))
 }
 
-/// Checks the labels that a writer gave: those that are wrong, and why.
+/// Validates user-supplied tunnel labels. Returns each invalid label with the reason.
 pub(crate) fn check(
     descriptor: &Descriptor,
-    given: &Labels,
+    user_labels: &Labels,
     mode: &Mode,
 ) -> Vec<(&'static str, String)> {
-    let labels = [label::TUNNELS_AT, label::TUNNEL_TO];
-    let mut wrong = Vec::new();
-    let mut add = |label, reason: &str| wrong.push((label, reason.to_owned()));
+    let labels = [label::TUNNEL_PORT, label::TUNNEL_TARGET_ZONE];
+    let mut errors = Vec::new();
+    let mut add = |label, reason: &str| errors.push((label, reason.to_owned()));
     if descriptor.name != ZoneIngress::DESCRIPTOR.name {
         let present = labels
             .into_iter()
-            .filter(|one| label_value(given, one).is_some());
-        present.for_each(|label| add(label, "has an effect on a ZoneIngress only"));
-        return wrong;
+            .filter(|key| label_value(user_labels, key).is_some());
+        present.for_each(|label| add(label, "only has an effect on a ZoneIngress"));
+        return errors;
     }
-    let [at, to] = labels.map(|label| label_value(given, label));
-    if at.is_some_and(|port| !port.parse().is_ok_and(is_port)) {
+    let [tunnel_port, target] = labels.map(|label| label_value(user_labels, label));
+    if tunnel_port.is_some_and(|port| !port.parse().is_ok_and(is_port)) {
         add(
-            label::TUNNELS_AT,
-            "must be a port from 1 to 65436: the 99 ports after it lead to the ingresses that open tunnels",
+            label::TUNNEL_PORT,
+            "must be a port from 1 to 65436, because the next 99 ports are reserved for tunnel initiators",
         );
     }
-    let Some(to) = to else { return wrong };
-    if !name::is_subdomain(to) {
+    let Some(target) = target else { return errors };
+    if !name::is_subdomain(target) {
         add(
-            label::TUNNEL_TO,
-            "must be the name of the zone whose ingress takes the tunnels",
+            label::TUNNEL_TARGET_ZONE,
+            "must be the name of the zone whose ingress accepts the tunnels",
         );
     }
-    if at.is_some() {
+    if tunnel_port.is_some() {
         add(
-            label::TUNNEL_TO,
-            "an ingress that nobody can connect to cannot take tunnels: leave out torii.io/tunnels-at",
+            label::TUNNEL_TARGET_ZONE,
+            "an ingress that initiates tunnels cannot also accept them: remove torii.io/tunnel-port",
         );
     }
-    if matches!(mode, Mode::Zone(own) if own == to) {
+    if matches!(mode, Mode::Zone(zone) if zone == target) {
         add(
-            label::TUNNEL_TO,
-            "must be another zone than the one of the ingress",
+            label::TUNNEL_TARGET_ZONE,
+            "must differ from the zone of this ingress",
         );
     }
-    wrong
+    errors
 }
 
 #[cfg(test)]
@@ -130,50 +133,56 @@ mod tests {
     use super::*;
     use crate::kinds::ZoneEgress;
 
-    fn labels(given: &[(&str, &str)]) -> Labels {
+    fn labels(pairs: &[(&str, &str)]) -> Labels {
         let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
-        given.iter().map(owned).collect()
+        pairs.iter().map(owned).collect()
     }
 
     #[test]
-    fn labels_say_which_end_of_a_tunnel_an_ingress_is() {
-        let role = |given| TunnelRole::of(&labels(given));
+    fn labels_determine_tunnel_role() {
+        let role = |pairs| TunnelRole::from_labels(&labels(pairs));
         assert_eq!(role(&[]), None);
-        let hub = Some(TunnelRole::Hub { port: 9000 });
-        assert_eq!(role(&[(label::TUNNELS_AT, "9000")]), hub);
-        assert_eq!(role(&[(label::TUNNELS_AT, "65437")]), None);
-        let through = "west".to_owned();
-        let hidden = Some(TunnelRole::Hidden { through });
-        assert_eq!(role(&[(label::TUNNEL_TO, "west")]), hidden);
-        assert_eq!(ports_behind(9000), 9001..=9099);
+        let acceptor = Some(TunnelRole::Acceptor { port: 9000 });
+        assert_eq!(role(&[(label::TUNNEL_PORT, "9000")]), acceptor);
+        assert_eq!(role(&[(label::TUNNEL_PORT, "65437")]), None);
+        let target_zone = "west".to_owned();
+        let initiator = Some(TunnelRole::Initiator { target_zone });
+        assert_eq!(role(&[(label::TUNNEL_TARGET_ZONE, "west")]), initiator);
+        assert_eq!(initiator_ports(9000), 9001..=9099);
     }
 
     #[test]
-    fn labels_without_the_effect_that_their_writer_expects_are_refused() {
+    fn invalid_or_ineffective_labels_are_rejected() {
         let zone = Mode::Zone("east".to_owned());
-        let wrong = |descriptor, given: &[(&str, &str)]| {
-            let wrong = check(descriptor, &labels(given), &zone);
-            wrong
+        let invalid_labels = |descriptor, pairs: &[(&str, &str)]| {
+            let errors = check(descriptor, &labels(pairs), &zone);
+            errors
                 .into_iter()
                 .map(|(label, _)| label)
                 .collect::<Vec<_>>()
         };
-        let ingress = |given: &[(&str, &str)]| wrong(&ZoneIngress::DESCRIPTOR, given);
-        let (at, to) = (label::TUNNELS_AT, label::TUNNEL_TO);
+        let ingress = |pairs: &[(&str, &str)]| invalid_labels(&ZoneIngress::DESCRIPTOR, pairs);
+        let (tunnel_port, target) = (label::TUNNEL_PORT, label::TUNNEL_TARGET_ZONE);
         assert_eq!(ingress(&[]), [""; 0]);
-        assert_eq!(ingress(&[(at, "9000")]), [""; 0]);
-        assert_eq!(ingress(&[(to, "west")]), [""; 0]);
+        assert_eq!(ingress(&[(tunnel_port, "9000")]), [""; 0]);
+        assert_eq!(ingress(&[(target, "west")]), [""; 0]);
         for port in ["", "0", "65437", "x"] {
-            assert_eq!(ingress(&[(at, port)]), [at], "{port:?}");
+            assert_eq!(ingress(&[(tunnel_port, port)]), [tunnel_port], "{port:?}");
         }
-        assert_eq!(ingress(&[(to, "west"), (at, "9000")]), [to]);
-        assert_eq!(ingress(&[(to, "east")]), [to]);
-        assert_eq!(ingress(&[(to, "")]), [to]);
-        assert_eq!(wrong(&ZoneEgress::DESCRIPTOR, &[(at, "9000")]), [at]);
+        assert_eq!(
+            ingress(&[(target, "west"), (tunnel_port, "9000")]),
+            [target]
+        );
+        assert_eq!(ingress(&[(target, "east")]), [target]);
+        assert_eq!(ingress(&[(target, "")]), [target]);
+        assert_eq!(
+            invalid_labels(&ZoneEgress::DESCRIPTOR, &[(tunnel_port, "9000")]),
+            [tunnel_port]
+        );
     }
 
     #[test]
-    fn a_key_is_read_as_it_was_written_and_nothing_else_is() {
+    fn key_label_round_trips_and_malformed_values_are_rejected() {
         let hash = "-C_WFuzY5bzXV_8BZhmXLDVh4ybkCx6HWmp_jLY3fWs";
         let read = key_hash(&key_label(hash)).unwrap();
         assert_eq!(read, "+C/WFuzY5bzXV/8BZhmXLDVh4ybkCx6HWmp/jLY3fWs=");

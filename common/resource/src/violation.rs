@@ -1,98 +1,100 @@
-//! Faults of a resource, field by field.
+//! Field-level validation errors.
 
 use std::fmt;
 
 use serde::Serialize;
 
-/// Most violations that are listed; of the others only the number is told.
+/// Maximum number of violations that are listed. Further violations are only counted.
 pub const MAX_LISTED: usize = 100;
-/// Longest path of a field, in bytes. What is longer is cut.
-const MAX_FIELD: usize = 512;
-/// Longest reason, in bytes: the list of all kinds fits.
-const MAX_REASON: usize = 1024;
+/// Maximum length of a field path, in bytes. Longer paths are truncated.
+const MAX_FIELD_BYTES: usize = 512;
+/// Maximum length of a reason, in bytes. Large enough for the list of all kinds.
+const MAX_REASON_BYTES: usize = 1024;
 
-/// A wrong field: where, why, and how to put it right.
+/// An invalid field, with the reason and how to fix it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Violation {
-    /// Path as in `conf.listeners[0].tags["port"]` (resources §3.1). Empty: the whole document.
+    /// Field path such as `conf.listeners[0].tags["port"]` (resources §3.1). Empty for the whole
+    /// document.
     pub field: String,
-    /// Reason, in the reference's words where clients test them; advice included.
+    /// The reason, including any advice. Identical to Kuma's where clients match on it.
     pub reason: String,
 }
 
-/// All violations of one resource, in a fixed order. Bounded, so that a bad document cannot make an answer that is much
-/// longer than itself: see [`MAX_LISTED`].
+/// All violations of one resource, in a deterministic order. The list is bounded by [`MAX_LISTED`],
+/// so that an invalid document cannot cause a response much larger than itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(transparent)]
 pub struct Violations {
-    /// The last one says how many more there are, when there are more.
+    /// If violations were omitted, the last entry gives their number.
     list: Vec<Violation>,
     #[serde(skip)]
-    more: usize,
+    omitted: usize,
 }
 
 impl Violations {
-    /// None found so far.
+    /// Creates an empty list.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds one.
+    /// Adds a violation.
     pub fn add(&mut self, field: impl Into<String>, reason: impl Into<String>) {
         if self.is_full() {
-            return self.count(1);
+            return self.count_omitted(1);
         }
         self.list.push(Violation {
-            field: cut(field.into(), MAX_FIELD),
-            reason: cut(reason.into(), MAX_REASON),
+            field: truncate(field.into(), MAX_FIELD_BYTES),
+            reason: truncate(reason.into(), MAX_REASON_BYTES),
         });
     }
 
-    /// Adds all of another list.
+    /// Appends all violations from `other`.
     pub fn extend(&mut self, mut other: Self) {
-        if other.more > 0 {
+        if other.omitted > 0 {
             other.list.pop();
         }
         for violation in other.list {
             self.add(violation.field, violation.reason);
         }
-        self.count(other.more);
+        self.count_omitted(other.omitted);
     }
 
-    /// True when nothing is wrong.
+    /// Returns whether there are no violations.
     pub fn is_empty(&self) -> bool {
         self.list.is_empty()
     }
 
-    /// Whether more ones are only counted: then their words need not be made.
+    /// Returns whether further violations are only counted, so that callers can skip formatting
+    /// them.
     pub fn is_full(&self) -> bool {
         self.list.len() >= MAX_LISTED
     }
 
-    /// In order of discovery.
+    /// Iterates in the order in which the violations were added.
     pub fn iter(&self) -> std::slice::Iter<'_, Violation> {
         self.list.iter()
     }
 
-    fn count(&mut self, more: usize) {
-        if more == 0 {
+    fn count_omitted(&mut self, omitted: usize) {
+        if omitted == 0 {
             return;
         }
-        if self.more > 0 {
+        if self.omitted > 0 {
             self.list.pop();
         }
-        self.more = self.more.saturating_add(more);
+        self.omitted = self.omitted.saturating_add(omitted);
         self.list.push(Violation {
             field: String::new(),
-            reason: format!("and {} more: correct these first", self.more),
+            reason: format!("and {} more: fix these first", self.omitted),
         });
     }
 }
 
-/// The first `most` bytes of a text, with a mark where it was cut.
-pub(crate) fn cut(mut text: String, most: usize) -> String {
-    if text.len() > most {
-        text.truncate(text.floor_char_boundary(most));
+/// Truncates `text` to at most `max_bytes` bytes, and appends an ellipsis if it was longer.
+pub(crate) fn truncate(mut text: String, max_bytes: usize) -> String {
+    if text.len() > max_bytes {
+        text.truncate(text.floor_char_boundary(max_bytes));
         text.shrink_to_fit();
         text.push('…');
     }
@@ -120,7 +122,7 @@ impl fmt::Display for Violations {
 }
 
 impl fmt::Display for Violation {
-    /// `field: reason`, or the reason alone of what is wrong as a whole.
+    /// Writes `field: reason`, or only the reason if it concerns the whole document.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.field.is_empty() {
             f.write_str(&self.reason)
@@ -143,21 +145,21 @@ mod tests {
     }
 
     #[test]
-    fn of_more_than_a_hundred_the_number_is_told() {
+    fn violations_beyond_limit_are_counted() {
         assert_eq!(many(MAX_LISTED).iter().count(), MAX_LISTED);
         let mut violations = many(MAX_LISTED + 7);
         violations.extend(many(MAX_LISTED + 2));
         assert_eq!(violations.iter().count(), MAX_LISTED + 1);
         let last = violations.into_iter().next_back().unwrap();
-        assert_eq!(last.to_string(), "and 109 more: correct these first");
+        assert_eq!(last.to_string(), "and 109 more: fix these first");
     }
 
     #[test]
-    fn long_texts_are_cut_between_characters() {
+    fn long_strings_are_truncated_at_char_boundary() {
         let mut violations = Violations::new();
         violations.add("ä".repeat(10_000), "ö".repeat(10_000));
-        let cut = violations.into_iter().next().unwrap();
-        assert_eq!(cut.field.len(), MAX_FIELD + "…".len());
-        assert_eq!(cut.reason.len(), MAX_REASON + "…".len());
+        let violation = violations.into_iter().next().unwrap();
+        assert_eq!(violation.field.len(), MAX_FIELD_BYTES + "…".len());
+        assert_eq!(violation.reason.len(), MAX_REASON_BYTES + "…".len());
     }
 }

@@ -1,6 +1,7 @@
-//! Zones that a Mesh, or a Secret alone, is for: all, or those that its label names. PURE.
+//! Zone scope of a Mesh or an individual Secret: all zones, or the zones listed in its
+//! `torii.io/zones` label.
 //!
-//! Whoever is not named gets nothing of it: for that zone it does not exist.
+//! Zones outside the scope never receive the resource.
 
 use std::collections::BTreeSet;
 
@@ -10,26 +11,26 @@ use crate::labels::Labels;
 use crate::meta::label;
 use crate::name;
 
-/// The zones that something is for.
+/// The zones that receive a resource.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum ZoneSelection {
-    /// Every zone that there is and will be.
+    /// All current and future zones.
     #[default]
     All,
-    /// Zones of these names.
+    /// Only the listed zones.
     Named(BTreeSet<String>),
 }
 
 impl ZoneSelection {
-    /// Reads the labels of a Mesh or a Secret.
-    pub fn of(labels: &Labels) -> Self {
-        labels
-            .get(label::ZONES)
-            .map_or(Self::All, |value| Self::Named(names(value).collect()))
+    /// Reads the selection from the labels of a Mesh or a Secret.
+    pub fn from_labels(labels: &Labels) -> Self {
+        labels.get(label::ZONES).map_or(Self::All, |value| {
+            Self::Named(parse_zone_names(value).collect())
+        })
     }
 
-    /// Whether the zone is among them.
-    pub fn has(&self, zone: &str) -> bool {
+    /// Returns whether `zone` is selected.
+    pub fn contains(&self, zone: &str) -> bool {
         match self {
             Self::All => true,
             Self::Named(zones) => zones.contains(zone),
@@ -37,25 +38,27 @@ impl ZoneSelection {
     }
 }
 
-fn names(value: &str) -> impl Iterator<Item = String> {
+fn parse_zone_names(value: &str) -> impl Iterator<Item = String> {
     value.split(',').map(|name| name.trim().to_owned())
 }
 
-/// Why the label cannot have this value, or cannot be there.
+/// Validates the label's value, and that the label is allowed on this kind and control plane.
 pub(crate) fn check(descriptor: &Descriptor, mode: &Mode, value: &str) -> Result<(), &'static str> {
     let scoped = [Mesh::DESCRIPTOR.name, Secret::DESCRIPTOR.name];
     if !scoped.contains(&descriptor.name) {
         return Err(
-            "says for which zones a Mesh or a Secret is, and has no effect on other kinds: label the Mesh",
+            "limits a Mesh or a Secret to certain zones and has no effect on other kinds. Label the Mesh instead",
         );
     }
     if *mode != Mode::Global {
-        return Err("has an effect at the global only: what is written in a zone stays there");
+        return Err(
+            "only has an effect on the global control plane, because resources written in a zone stay in that zone",
+        );
     }
-    if names(value).all(|name| name::is_subdomain(&name)) {
+    if parse_zone_names(value).all(|name| name::is_subdomain(&name)) {
         Ok(())
     } else {
-        Err("must be names of zones with commas between them, e.g. 'east,west'")
+        Err("must be a comma-separated list of zone names, e.g. 'east,west'")
     }
 }
 
@@ -64,18 +67,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn without_the_label_it_is_for_all_and_with_it_for_those_named() {
-        assert!(ZoneSelection::of(&Labels::default()).has("anywhere"));
+    fn selection_defaults_to_all_zones_and_honors_label() {
+        assert!(ZoneSelection::from_labels(&Labels::default()).contains("anywhere"));
         let labels = [(label::ZONES.to_owned(), "east, us.west-1".to_owned())];
-        let audience = ZoneSelection::of(&labels.into());
-        assert!(audience.has("east") && audience.has("us.west-1"));
-        assert!(!audience.has("west") && !audience.has(""));
+        let selection = ZoneSelection::from_labels(&labels.into());
+        assert!(selection.contains("east") && selection.contains("us.west-1"));
+        assert!(!selection.contains("west") && !selection.contains(""));
     }
 
     #[test]
-    fn a_label_that_would_not_do_what_its_writer_expects_is_refused() {
+    fn invalid_or_ineffective_label_is_rejected() {
         let check = |descriptor, value| check(descriptor, &Mode::Global, value).is_ok();
-        for (value, good) in [
+        for (value, valid) in [
             ("east", true),
             ("east,west", true),
             ("", false),
@@ -83,7 +86,7 @@ mod tests {
             ("east;west", false),
             ("*", false),
         ] {
-            assert_eq!(check(&Mesh::DESCRIPTOR, value), good, "{value:?}");
+            assert_eq!(check(&Mesh::DESCRIPTOR, value), valid, "{value:?}");
         }
         assert!(check(&Secret::DESCRIPTOR, "east"));
         assert!(!check(&crate::kinds::MeshGateway::DESCRIPTOR, "east"));

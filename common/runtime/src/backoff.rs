@@ -1,10 +1,10 @@
-//! Exponential backoff with full jitter: a crowd that failed together does not come back together.
+//! Exponential backoff with full jitter, so that clients that failed together do not retry
+//! together.
 
 use std::time::Duration;
 
-/// Delays between attempts: random in `[0, min(max, base · 2ⁿ)]` for the n-th failure since the last [`reset`].
-///
-/// [`reset`]: Backoff::reset
+/// Computes retry delays. The delay after the n-th failure since the last [`reset`](Backoff::reset)
+/// is random in `[0, min(max, base · 2ⁿ)]`.
 #[derive(Clone, Debug)]
 pub struct Backoff {
     base: Duration,
@@ -13,7 +13,8 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// A backoff whose first delay is at most `base` and whose later ones are at most `max`.
+    /// Creates a backoff whose first delay is at most `base` and whose later delays are at most
+    /// `max`.
     pub fn new(base: Duration, max: Duration) -> Self {
         Self {
             base,
@@ -22,29 +23,30 @@ impl Backoff {
         }
     }
 
-    /// Forgets the failures: the next delay is at most `base` again. Call it when an attempt has worked.
+    /// Resets the failure count, so that the next delay is at most `base`. Call this after a
+    /// success.
     pub fn reset(&mut self) {
         self.failures = 0;
     }
 
-    /// Number of delays that were taken since the last reset.
+    /// Returns the number of failures since the last reset.
     pub fn failures(&self) -> u32 {
         self.failures
     }
 
-    /// The delay before the next attempt; counts one more failure.
+    /// Records a failure and returns the delay before the next attempt.
     pub fn next_delay(&mut self) -> Duration {
         let delay = self.ceiling().mul_f64(rand::random::<f64>());
         self.failures = self.failures.saturating_add(1);
         delay
     }
 
-    /// Sleeps for [`next_delay`](Self::next_delay). Cancel-safe: a cancelled wait still counts as a failure.
+    /// Sleeps for [`next_delay`](Self::next_delay). A canceled wait still counts as a failure.
     pub async fn wait(&mut self) {
         tokio::time::sleep(self.next_delay()).await;
     }
 
-    /// The longest that the next delay can be.
+    /// Returns the upper bound of the next delay.
     pub fn ceiling(&self) -> Duration {
         let factor = 1_u32.checked_shl(self.failures).unwrap_or(u32::MAX);
         self.base.saturating_mul(factor).min(self.max)
@@ -56,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_ceiling_doubles_up_to_the_maximum_and_a_reset_starts_again() {
+    fn ceiling_doubles_up_to_max_until_reset() {
         let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
         let mut ceilings = Vec::new();
         for _ in 0..6 {

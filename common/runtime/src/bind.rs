@@ -1,17 +1,17 @@
-//! Listening sockets, with errors that say which flag to change.
+//! Binds listening sockets, with errors that name the flag to change.
 
 use std::io;
 use std::net::SocketAddr;
 
 use tokio::net::TcpListener;
 
-/// A port that could not be listened on.
+/// Failure to bind a listening socket.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot listen on {address} (port {port}) for {what}: {reason}; {advice}", port = .address.port())]
+#[error("failed to listen on {address} (port {port}) for {what}: {reason}; {advice}", port = .address.port())]
 pub struct BindError {
-    /// The address that was asked for.
+    /// The requested address.
     pub address: SocketAddr,
-    /// Purpose of the port, e.g. `the REST API`.
+    /// Purpose of the port, such as `the REST API`.
     pub what: &'static str,
     reason: String,
     advice: String,
@@ -19,12 +19,13 @@ pub struct BindError {
     source: io::Error,
 }
 
-/// Listens on `address`. For the error: `what` the port is for, and the `flag` that names another one.
+/// Listens on `address`. Errors name the port's purpose (`what`) and the `flag` that changes it.
 ///
-/// Never with `SO_REUSEPORT`: two processes on one port would take turns, and nobody would be told.
+/// `SO_REUSEPORT` is never set, because two processes would then silently share the port's
+/// connections.
 ///
 /// # Errors
-/// When the port is taken, the address is not one of this machine, or the system refuses it.
+/// Fails if the port is in use, the address is not local, or the OS rejects the bind.
 pub async fn bind(
     address: SocketAddr,
     what: &'static str,
@@ -33,15 +34,15 @@ pub async fn bind(
     TcpListener::bind(address).await.map_err(|source| {
         let (reason, advice) = match source.kind() {
             io::ErrorKind::AddrInUse => (
-                "another process has it".to_owned(),
-                format!("stop that process or choose another with {flag}"),
+                "address already in use".to_owned(),
+                format!("stop the process that uses it, or choose another port with {flag}"),
             ),
             io::ErrorKind::AddrNotAvailable => (
-                "this machine does not have that address".to_owned(),
-                "give one that it has with --address".to_owned(),
+                "the address is not assigned to this host".to_owned(),
+                "specify a local address with --address".to_owned(),
             ),
             io::ErrorKind::PermissionDenied => (
-                "not permitted (ports below 1024 need a privilege)".to_owned(),
+                "permission denied (ports below 1024 require privileges)".to_owned(),
                 format!("choose another port with {flag}"),
             ),
             _ => (source.to_string(), format!("change it with {flag}")),
@@ -61,7 +62,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_taken_port_is_an_error_that_names_port_address_and_flag() {
+    async fn port_in_use_error_names_port_address_and_flag() {
         let first = bind("127.0.0.1:0".parse().unwrap(), "tests", "--address")
             .await
             .unwrap();
@@ -77,12 +78,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_foreign_address_is_an_error_that_says_so() {
+    async fn non_local_address_error_suggests_address_flag() {
         let error = bind("192.0.2.1:0".parse().unwrap(), "tests", "--api-port")
             .await
             .unwrap_err()
             .to_string();
-        assert!(error.contains("does not have that address"), "{error}");
-        assert!(error.ends_with("--address"), "no port helps: {error}");
+        assert!(error.contains("not assigned to this host"), "{error}");
+        assert!(
+            error.ends_with("--address"),
+            "changing the port would not help: {error}"
+        );
     }
 }

@@ -1,51 +1,59 @@
-//! Work whose length a caller chooses, such as reading a document: away from the workers, which also answer `/healthy`,
-//! and never more of it at a time than leaves them a processor.
+//! Bounded pool for CPU-heavy work whose size a client controls, such as parsing a document.
+//!
+//! The work runs outside the async workers, which also serve `/healthy`, and uses at most half of
+//! the CPUs (at least one).
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 
 use tokio::sync::Semaphore;
 
-/// Input up to this length, in bytes, is worked on where it arrives: a change of threads would cost more.
-pub const SMALL: usize = 4 * 1024;
-/// Most bytes of input that wait for their turn or are worked on, in the whole process.
-const MAX_BYTES: usize = 64 * 1024 * 1024;
+/// Inputs of at most this many bytes run inline, because switching threads would cost more.
+pub const MAX_INLINE_BYTES: usize = 4 * 1024;
+/// Maximum total size in bytes of the queued and running inputs in this process.
+const MAX_QUEUED_BYTES: usize = 64 * 1024 * 1024;
 
-/// Refusal of work: there is more to read than this process can read soon.
+/// The blocking pool's queue is full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this node has too much to read at the moment: try again in some seconds")]
+#[error("this node is overloaded; try again in a few seconds")]
 pub struct Overloaded;
 
-/// The process has one set of processors, so it has one of these.
-static PROCESS: LazyLock<Bench> = LazyLock::new(|| {
+/// One pool per process, because all work shares the same CPUs.
+static POOL: LazyLock<Pool> = LazyLock::new(|| {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    Bench::new((processors / 2).max(1), MAX_BYTES)
+    Pool::new((processors / 2).max(1), MAX_QUEUED_BYTES)
 });
 
-/// Does `work` on an input of `size` bytes, which must cost in proportion to them. Once begun it goes on when the caller
-/// gives up, and keeps its place until it ends.
+/// Runs CPU-heavy `work` on the blocking pool and returns its result.
+///
+/// `size` is the input length in bytes and counts against the queue limit; `work` must run in
+/// O(`size`). Inputs of at most [`MAX_INLINE_BYTES`] bytes run inline.
+///
+/// # Cancel safety
+/// Dropping the future does not stop work that has started. The work holds its permit until it
+/// finishes.
 ///
 /// # Errors
-/// [`Overloaded`], at once, when too much is waiting already.
+/// Returns [`Overloaded`] without waiting if the queue is full.
 pub async fn run<T, F>(size: usize, work: F) -> Result<T, Overloaded>
 where
     T: Send + 'static,
     F: FnOnce() -> T + Send + 'static,
 {
-    PROCESS.run(size, work).await
+    POOL.run(size, work).await
 }
 
-/// Places to work at, and what may wait for one.
-struct Bench {
-    places: Arc<Semaphore>,
+/// A concurrency limit with a queue that is bounded in bytes.
+struct Pool {
+    permits: Arc<Semaphore>,
     bytes: Arc<AtomicUsize>,
     max_bytes: usize,
 }
 
-impl Bench {
-    fn new(places: usize, max_bytes: usize) -> Self {
+impl Pool {
+    fn new(permits: usize, max_bytes: usize) -> Self {
         Self {
-            places: Arc::new(Semaphore::new(places)),
+            permits: Arc::new(Semaphore::new(permits)),
             bytes: Arc::default(),
             max_bytes,
         }
@@ -56,41 +64,41 @@ impl Bench {
         T: Send + 'static,
         F: FnOnce() -> T + Send + 'static,
     {
-        if size <= SMALL {
+        if size <= MAX_INLINE_BYTES {
             return Ok(work());
         }
-        let load = self.take(size).ok_or(Overloaded)?;
-        let place = Arc::clone(&self.places).acquire_owned().await;
-        let done = tokio::task::spawn_blocking(move || {
-            let _held = (load, place);
+        let reservation = self.reserve(size).ok_or(Overloaded)?;
+        let permit = Arc::clone(&self.permits).acquire_owned().await;
+        let task = tokio::task::spawn_blocking(move || {
+            let _held = (reservation, permit);
             work()
         });
-        match done.await {
+        match task.await {
             Ok(value) => Ok(value),
             Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-            // The process is stopping.
+            // The runtime is shutting down.
             Err(_) => Err(Overloaded),
         }
     }
 
-    fn take(&self, size: usize) -> Option<Load> {
-        let load = Load {
+    fn reserve(&self, size: usize) -> Option<Reservation> {
+        let reservation = Reservation {
             bytes: Arc::clone(&self.bytes),
             size,
         };
         let before = self.bytes.fetch_add(size, Ordering::Relaxed);
-        // Dropped, the load gives back what it took.
-        (before.saturating_add(size) <= self.max_bytes).then_some(load)
+        // On overflow, dropping the reservation releases the bytes again.
+        (before.saturating_add(size) <= self.max_bytes).then_some(reservation)
     }
 }
 
-/// Bytes that wait or are worked on, until it is dropped.
-struct Load {
+/// Bytes counted against the queue limit until this is dropped.
+struct Reservation {
     bytes: Arc<AtomicUsize>,
     size: usize,
 }
 
-impl Drop for Load {
+impl Drop for Reservation {
     fn drop(&mut self) {
         self.bytes.fetch_sub(self.size, Ordering::Relaxed);
     }
@@ -104,41 +112,45 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn large_input_is_worked_on_away_from_the_workers_and_small_input_is_not() {
-        let here = thread::current().id();
-        let bench = Bench::new(1, 1024 * 1024);
-        assert_eq!(bench.run(SMALL, || thread::current().id()).await, Ok(here));
+    async fn only_large_input_runs_on_blocking_thread() {
+        let current = thread::current().id();
+        let pool = Pool::new(1, 1024 * 1024);
+        assert_eq!(
+            pool.run(MAX_INLINE_BYTES, || thread::current().id()).await,
+            Ok(current)
+        );
         assert_ne!(
-            bench.run(SMALL + 1, || thread::current().id()).await,
-            Ok(here)
+            pool.run(MAX_INLINE_BYTES + 1, || thread::current().id())
+                .await,
+            Ok(current)
         );
     }
 
     #[tokio::test]
-    async fn what_waits_is_bounded_and_an_abandoned_work_keeps_its_place_until_it_ends() {
-        let size = SMALL + 1;
-        let bench = Arc::new(Bench::new(1, 2 * size));
-        let (go, wait) = mpsc::channel::<()>();
-        let (begun, mut has_begun) = tokio::sync::mpsc::unbounded_channel();
+    async fn queue_is_bounded_and_abandoned_work_holds_its_permit() {
+        let size = MAX_INLINE_BYTES + 1;
+        let pool = Arc::new(Pool::new(1, 2 * size));
+        let (release, wait) = mpsc::channel::<()>();
+        let (started, mut has_started) = tokio::sync::mpsc::unbounded_channel();
         let first = tokio::spawn({
-            let bench = Arc::clone(&bench);
+            let pool = Arc::clone(&pool);
             async move {
                 let work = move || {
-                    begun.send(()).unwrap();
+                    started.send(()).unwrap();
                     wait.recv().unwrap();
                 };
-                bench.run(size, work).await
+                pool.run(size, work).await
             }
         });
-        has_begun.recv().await.unwrap();
+        has_started.recv().await.unwrap();
         first.abort();
         assert!(first.await.unwrap_err().is_cancelled());
 
-        let mut second = Box::pin(bench.run(size, || 2));
+        let mut second = Box::pin(pool.run(size, || 2));
         assert!(futures::poll!(&mut second).is_pending());
-        assert_eq!(bench.run(size, || 3).await, Err(Overloaded));
-        go.send(()).unwrap();
+        assert_eq!(pool.run(size, || 3).await, Err(Overloaded));
+        release.send(()).unwrap();
         assert_eq!(second.await, Ok(2));
-        assert_eq!(bench.bytes.load(Ordering::Relaxed), 0);
+        assert_eq!(pool.bytes.load(Ordering::Relaxed), 0);
     }
 }

@@ -1,8 +1,8 @@
-//! The one place that reads the wall clock. Decisions take the time as an argument.
+//! Wall clock access. Decision logic takes the time as an argument instead of calling this.
 
 use jiff::Timestamp;
 
-/// The time of this machine, UTC.
+/// Returns the current system time.
 pub fn now() -> Timestamp {
     Timestamp::now()
 }

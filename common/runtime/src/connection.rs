@@ -1,4 +1,4 @@
-//! A connection: find out which HTTP it speaks, serve it, end it gracefully.
+//! Serves one connection: detects the HTTP version and shuts down gracefully.
 
 use std::io;
 use std::pin::{Pin, pin};
@@ -20,12 +20,12 @@ use crate::preauth_limit::{EvictionReason, PreauthPermit};
 use crate::server::{PeerInfo, ServeOptions};
 
 const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// Bytes of the head of an HTTP/1.1 request; HTTP/2 takes 16 KiB.
-const HEAD: usize = 64 << 10;
-/// For what was begun on a connection that nobody has proved himself on in time.
-const LAST_CALL: Duration = Duration::from_secs(5);
+/// Maximum size of an HTTP/1.1 request head in bytes. The HTTP/2 limit is 16 KiB.
+const MAX_HEAD_BYTES: usize = 64 << 10;
+/// Time for in-flight requests to finish on a connection that did not authenticate in time.
+const PREAUTH_DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Serves the connection until it ends, or until `stop` and then what was begun.
+/// Serves a connection until it closes. After `stop`, only in-flight requests are completed.
 pub(crate) async fn serve<S>(
     mut stream: S,
     peer: PeerInfo,
@@ -36,27 +36,27 @@ pub(crate) async fn serve<S>(
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let remote = peer.remote;
-    let place = Arc::clone(&peer.place);
-    let first = tokio::time::timeout(options.header_read_timeout, First::read(&mut stream));
-    let first = tokio::select! {
+    let permit = Arc::clone(&peer.permit);
+    let prefix = tokio::time::timeout(options.header_read_timeout, Prefix::read(&mut stream));
+    let prefix = tokio::select! {
         biased;
         () = stop.cancelled() => return,
-        // Whoever came in his place counts on his being gone.
-        _ = place.over(options.proof_timeout) => return,
-        first = first => first,
+        // Close immediately, because the client that evicted this one needs the capacity.
+        _ = permit.evicted(options.authn_timeout) => return,
+        prefix = prefix => prefix,
     };
-    let Ok(Ok(first)) = first else {
-        tracing::debug!(server = options.name, %remote, "closed without a request");
+    let Ok(Ok(prefix)) = prefix else {
+        tracing::debug!(server = options.name, %remote, "connection closed before first request");
         return;
     };
-    let version_2 = first.is_preface();
-    let io = TokioIo::new(Prefixed { first, stream });
+    let is_http2 = prefix.is_preface();
+    let io = TokioIo::new(Prefixed { prefix, stream });
     let service = service_fn(move |request: Request<Incoming>| {
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(peer.clone());
         tower::ServiceExt::oneshot(router.clone(), request)
     });
-    let outcome = if version_2 {
+    let outcome = if is_http2 {
         let mut builder = http2::Builder::new(TokioExecutor::new());
         builder
             .timer(TokioTimer::new())
@@ -67,71 +67,72 @@ pub(crate) async fn serve<S>(
             .initial_connection_window_size(options.windows.1);
         let connection = pin!(builder.serve_connection(io, service));
         let finish = http2::Connection::graceful_shutdown;
-        run(connection, finish, &place, stop, options).await
+        run(connection, finish, &permit, stop, options).await
     } else {
         let mut builder = http1::Builder::new();
         builder
             .timer(TokioTimer::new())
-            .max_buf_size(HEAD)
+            .max_buf_size(MAX_HEAD_BYTES)
             .header_read_timeout(options.header_read_timeout);
         let connection = pin!(builder.serve_connection(io, service));
         let finish = http1::Connection::graceful_shutdown;
-        run(connection, finish, &place, stop, options).await
+        run(connection, finish, &permit, stop, options).await
     };
     if let Err(error) = outcome {
-        tracing::debug!(server = options.name, %remote, %error, "connection ended");
+        tracing::debug!(server = options.name, %remote, %error, "connection closed with error");
     }
 }
 
-/// Runs a connection until it ends. `finish` lets it take no further requests.
+/// Drives a connection until it closes. `finish` starts its graceful shutdown.
 async fn run<C: Future<Output = hyper::Result<()>>>(
     mut connection: Pin<&mut C>,
     finish: impl Fn(Pin<&mut C>),
-    place: &PreauthPermit,
+    permit: &PreauthPermit,
     stop: &CancellationToken,
     options: &ServeOptions,
 ) -> hyper::Result<()> {
-    let over = tokio::select! {
+    let reason = tokio::select! {
         outcome = connection.as_mut() => return outcome,
         () = stop.cancelled() => {
             finish(connection.as_mut());
             return connection.await;
         }
-        over = place.over(options.proof_timeout) => over,
+        reason = permit.evicted(options.authn_timeout) => reason,
     };
-    if over == EvictionReason::Replaced {
+    if reason == EvictionReason::Evicted {
         return Ok(());
     }
     finish(connection.as_mut());
     tokio::select! {
         outcome = connection => outcome,
-        // Late, or replaced meanwhile.
-        _ = place.over(LAST_CALL) => Ok(()),
+        // The drain timed out, or the permit was evicted in the meantime.
+        _ = permit.evicted(PREAUTH_DRAIN_TIMEOUT) => Ok(()),
     }
 }
 
-/// The first bytes of a connection: read to tell the HTTP version, then read again by the server.
-struct First {
+/// The first bytes of a connection. They are read to detect the HTTP version and then replayed to
+/// the server.
+struct Prefix {
     bytes: [u8; PREFACE.len()],
     read: usize,
-    given: usize,
+    replayed: usize,
 }
 
-impl First {
-    /// Reads until the bytes are HTTP/2's preface or cannot become it.
+impl Prefix {
+    /// Reads until the bytes either match the HTTP/2 preface or differ from it.
     async fn read<S: AsyncRead + Unpin>(stream: &mut S) -> io::Result<Self> {
-        let mut first = Self {
+        let mut prefix = Self {
             bytes: [0; PREFACE.len()],
             read: 0,
-            given: 0,
+            replayed: 0,
         };
-        while first.read < PREFACE.len() && first.bytes[..first.read] == PREFACE[..first.read] {
-            match stream.read(&mut first.bytes[first.read..]).await? {
+        while prefix.read < PREFACE.len() && prefix.bytes[..prefix.read] == PREFACE[..prefix.read] {
+            match stream.read(&mut prefix.bytes[prefix.read..]).await? {
                 0 => return Err(io::ErrorKind::UnexpectedEof.into()),
-                more => first.read += more,
+                count => prefix.read += count,
             }
         }
-        Ok(first)
+        Ok(prefix)
     }
 
     fn is_preface(&self) -> bool {
@@ -139,9 +140,9 @@ impl First {
     }
 }
 
-/// A stream whose first bytes were read already.
+/// A stream that first replays the bytes that were already read.
 struct Prefixed<S> {
-    first: First,
+    prefix: Prefix,
     stream: S,
 }
 
@@ -151,11 +152,11 @@ impl<S: AsyncRead + Unpin> AsyncRead for Prefixed<S> {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let first = &mut self.first;
-        if first.given < first.read {
-            let count = buffer.remaining().min(first.read - first.given);
-            buffer.put_slice(&first.bytes[first.given..first.given + count]);
-            first.given += count;
+        let prefix = &mut self.prefix;
+        if prefix.replayed < prefix.read {
+            let count = buffer.remaining().min(prefix.read - prefix.replayed);
+            buffer.put_slice(&prefix.bytes[prefix.replayed..prefix.replayed + count]);
+            prefix.replayed += count;
             return Poll::Ready(Ok(()));
         }
         Pin::new(&mut self.stream).poll_read(cx, buffer)

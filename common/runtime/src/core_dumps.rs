@@ -1,16 +1,17 @@
-//! Core dumps: a crash leaves no memory on the disk, for keys and tokens are in it.
+//! Disables core dumps, because process memory contains keys and tokens.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Has this process, and the Envoy that it starts, write no core dump; containers often begin without a limit. For a look into a
-/// crash somebody allows it to the running process: `prlimit --core=unlimited --pid PID`.
-pub fn forbid() {
-    let wanted = Rlimit {
+/// Disables core dumps for this process and its children, including Envoy. Containers often start
+/// with them unlimited. To debug a crash, enable them on the running process with
+/// `prlimit --core=unlimited --pid PID`.
+pub fn disable() {
+    let limit = Rlimit {
         current: Some(0),
         ..getrlimit(Resource::Core)
     };
-    if let Err(error) = setrlimit(Resource::Core, wanted) {
-        tracing::warn!(%error, "a crash may write private keys to the disk: start this process with `ulimit -c 0`");
+    if let Err(error) = setrlimit(Resource::Core, limit) {
+        tracing::warn!(%error, "failed to disable core dumps, so a crash may write private keys to disk; start this process with `ulimit -c 0`");
     }
 }
 
@@ -19,9 +20,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn there_is_none_and_somebody_may_allow_it() {
+    fn disable_lowers_only_soft_limit() {
         let before = getrlimit(Resource::Core);
-        forbid();
+        disable();
         let after = getrlimit(Resource::Core);
         assert_eq!((after.current, after.maximum), (Some(0), before.maximum));
     }

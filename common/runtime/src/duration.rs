@@ -1,21 +1,21 @@
-//! Lengths of time as people write them: `30s`, `1h30m`, `30d`.
+//! Parses and formats durations such as `30s`, `1h30m` and `30d`.
 
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// A length of time given on the command line.
+/// A duration given on the command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DurationArg(pub Duration);
 
-/// A text that is not a length of time.
+/// An invalid duration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} is not a length of time: write a number and a unit (ms, s, m, h or d), e.g. 30s, 1h30m or 720h"
+    "invalid duration {0:?}: expected a number and a unit (ms, s, m, h or d), e.g. 30s, 1h30m or 720h"
 )]
 pub struct DurationArgError(String);
 
-/// Longest first, so that `ms` is not read as `m`.
+/// `ms` comes before `m` so that it matches first.
 const UNITS: [(&str, u64); 5] = [
     ("ms", 1),
     ("s", 1_000),
@@ -25,7 +25,8 @@ const UNITS: [(&str, u64); 5] = [
 ];
 
 impl DurationArg {
-    /// Duration as Go writes it, which has no days: what the REST API takes (control-plane-api §10.1).
+    /// Formats the duration in Go syntax, which the REST API requires and which has no unit for
+    /// days (control-plane-api §10.1).
     pub fn to_go(self) -> String {
         let milliseconds = self.0.as_millis();
         if milliseconds.is_multiple_of(1_000) {
@@ -92,7 +93,7 @@ fn parse(text: &str) -> Option<DurationArg> {
 }
 
 impl fmt::Display for DurationArg {
-    /// The largest unit that leaves no rest: `30s`, `720h`.
+    /// Uses the largest unit that divides the duration evenly: `30s`, `720h`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let milliseconds = self.0.as_millis();
         let (unit, length) = [("h", 3_600_000), ("m", 60_000), ("s", 1_000)]
@@ -108,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn units_add_up_and_days_become_seconds_for_go() {
+    fn parses_units_and_formats_for_go() {
         let cases = [
             ("30s", 30_000, "30s"),
             ("1h30m", 5_400_000, "5400s"),
@@ -116,14 +117,14 @@ mod tests {
             ("1500ms", 1_500, "1500ms"),
         ];
         for (text, milliseconds, go) in cases {
-            let span: DurationArg = text.parse().unwrap();
-            assert_eq!(span.0, Duration::from_millis(milliseconds), "{text}");
-            assert_eq!(span.to_go(), go, "{text}");
+            let duration: DurationArg = text.parse().unwrap();
+            assert_eq!(duration.0, Duration::from_millis(milliseconds), "{text}");
+            assert_eq!(duration.to_go(), go, "{text}");
         }
     }
 
     #[test]
-    fn a_text_without_unit_or_number_is_refused_with_an_example() {
+    fn invalid_duration_error_has_example() {
         for text in ["", "30", "s", "5x", "-1s", "1h 2", "99999999999999999999s"] {
             let error = text.parse::<DurationArg>().unwrap_err().to_string();
             assert!(error.contains("e.g. 30s"), "{text}: {error}");
@@ -131,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_span_is_shown_in_its_largest_whole_unit() {
+    fn display_uses_largest_whole_unit() {
         for text in ["30s", "720h", "90m", "250ms"] {
             assert_eq!(text.parse::<DurationArg>().unwrap().to_string(), text);
         }

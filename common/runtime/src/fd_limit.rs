@@ -1,35 +1,35 @@
-//! Descriptors: how many this process may have open, and who gets them.
+//! Raises the file descriptor limit and divides it among the servers.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Below it a busy control plane may run out.
-const ENOUGH: u64 = 65_536;
-/// Kept for the store, diagnostics, peers and what the process opens itself.
-const SPARE: usize = 256;
+/// A busy control plane may run out of descriptors below this limit.
+const RECOMMENDED_LIMIT: u64 = 65_536;
+/// Descriptors reserved for the store, diagnostics, peers and outgoing connections.
+const RESERVED: usize = 256;
 
-/// Raises the soft limit of open files to the hard one, as Go's programs do; shells and systemd start with 1,024. Warns
-/// when even that is little.
+/// Raises the soft open file limit to the hard limit, as Go programs do, because shells and systemd
+/// default to 1,024. Warns if the limit is still low.
 pub fn raise_limit() {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let wanted = Rlimit {
+    let raised = Rlimit {
         current: maximum,
         maximum,
     };
     if current != maximum
-        && let Err(error) = setrlimit(Resource::Nofile, wanted)
+        && let Err(error) = setrlimit(Resource::Nofile, raised)
     {
-        tracing::warn!(%error, "the limit of open files cannot be raised");
+        tracing::warn!(%error, "failed to raise the open file limit");
     }
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    if limit < ENOUGH {
+    if limit < RECOMMENDED_LIMIT {
         tracing::warn!(
             limit,
-            "few open files are allowed: raise the hard limit to {ENOUGH} or more (LimitNOFILE= of the systemd unit)"
+            "open file limit is low; raise the hard limit to at least {RECOMMENDED_LIMIT} (LimitNOFILE= in the systemd unit)"
         );
     }
 }
 
-/// Files that this process may have open now.
+/// Returns the current open file limit.
 fn limit() -> usize {
     let limit = getrlimit(Resource::Nofile).current;
     limit.map_or(usize::MAX, |limit| {
@@ -37,13 +37,14 @@ fn limit() -> usize {
     })
 }
 
-/// Connections that one of the ports for clients may have; two such ports leave the spare ones alone.
-pub(crate) fn connections() -> usize {
-    (limit().saturating_sub(SPARE) / 2).clamp(16, 10_000)
+/// Returns the connection limit of one client-facing port. Two such ports together leave the
+/// reserved descriptors free.
+pub(crate) fn max_connections() -> usize {
+    (limit().saturating_sub(RESERVED) / 2).clamp(16, 10_000)
 }
 
-/// Connections of callers who have proved nothing that such a port may have: each holds 46 KB, and nobody else needs their
-/// places to get in.
-pub(crate) fn strangers() -> usize {
+/// Returns the limit of unauthenticated connections on one such port. It can be low: each uses 46
+/// KB, and a full limiter does not block other clients.
+pub(crate) fn max_unauthenticated() -> usize {
     (limit() / 8).clamp(8, 512)
 }

@@ -1,7 +1,7 @@
-//! Foundations of every process, before it does anything of its own: supervised tasks, shutdown, readiness, the clock,
-//! backoff, servers that end in time, and a place for long work.
+//! Process infrastructure: supervised tasks, graceful shutdown, readiness, the clock, backoff, HTTP
+//! servers and a pool for CPU-heavy work.
 //!
-//! Knows nothing of gateways, zones or resources, and depends on no other crate of the workspace.
+//! This crate has no domain logic and depends on no other workspace crate.
 
 pub mod backoff;
 pub mod bind;
@@ -31,7 +31,7 @@ pub use plaintext::PlaintextListeners;
 pub use preauth_body::{BodyReadError, PreauthBodyReader};
 pub use preauth_limit::{EvictionReason, PreauthLimiter, PreauthPermit};
 pub use readiness::{Blocker, Readiness};
-pub use rejection_log::{RejectionLog, foreign};
+pub use rejection_log::{RejectionLog, untrusted};
 pub use retry_queue::RetrySchedule;
 pub use server::{PeerInfo, ServeOptions, serve_plain, serve_tls};
 pub use shutdown::{Shutdown, ShutdownReason};

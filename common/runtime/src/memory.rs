@@ -1,9 +1,9 @@
-//! Memory: how the system hands it out.
+//! Kernel memory settings of the process.
 
-/// Takes memory in small pages only, for the rest of this process's life, and for its children. Of a huge page, one byte in use
-/// is two megabytes: a quiet process has far more than it needs.
-pub fn in_small_pages() {
+/// Disables transparent huge pages for this process and its children. One used byte pins a whole 2
+/// MB page, which inflates the memory usage of an idle process.
+pub fn disable_huge_pages() {
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
-        tracing::debug!(%error, "memory comes in huge pages");
+        tracing::debug!(%error, "failed to disable transparent huge pages");
     }
 }

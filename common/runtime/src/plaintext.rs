@@ -1,4 +1,5 @@
-//! The ports without TLS that every plane has: diagnostics, and the REST API on loopback where it is asked for.
+//! Listeners without TLS on every control plane: diagnostics and, optionally, the REST API on
+//! loopback.
 
 use std::net::SocketAddr;
 
@@ -9,7 +10,7 @@ use crate::bind::{BindError, bind};
 use crate::server::{ServeOptions, serve_plain};
 use crate::task::{TaskRule, Tasks};
 
-/// Their listeners.
+/// The plaintext listeners of a control plane.
 #[derive(Debug)]
 pub struct PlaintextListeners {
     diagnostics: TcpListener,
@@ -17,10 +18,10 @@ pub struct PlaintextListeners {
 }
 
 impl PlaintextListeners {
-    /// Listens for diagnostics, and for REST if there is an address for it.
+    /// Binds the diagnostics port, and the REST port if `http` is set.
     ///
     /// # Errors
-    /// When one is taken.
+    /// Fails if either address cannot be bound.
     pub async fn bind(
         diagnostics: SocketAddr,
         http: Option<SocketAddr>,
@@ -34,15 +35,15 @@ impl PlaintextListeners {
         })
     }
 
-    /// Starts a task for each.
+    /// Spawns a server task for each listener.
     pub fn serve(self, tasks: &Tasks, diagnostics: Router, http: Router) {
-        let options = ServeOptions::for_anybody("diagnostics");
-        let mut all = vec![(self.diagnostics, diagnostics, options)];
-        all.extend(
+        let options = ServeOptions::for_unauthenticated("diagnostics");
+        let mut servers = vec![(self.diagnostics, diagnostics, options)];
+        servers.extend(
             self.http
                 .map(|listener| (listener, http, ServeOptions::new("http"))),
         );
-        for (listener, router, options) in all {
+        for (listener, router, options) in servers {
             let name = format!("port {}", options.name);
             let serving = serve_plain(listener, router, tasks.shutdown().token(), options);
             tasks.spawn(name, TaskRule::ESSENTIAL, serving);

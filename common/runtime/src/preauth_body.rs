@@ -1,5 +1,7 @@
-//! Bodies of callers who have proved nothing when theirs is read: their proof is in it, or there is none to give. Few at a time,
-//! short, and not for long, so that half-sent ones fill no memory.
+//! Reads request bodies of unauthenticated clients, for endpoints that take credentials in the body
+//! or need none.
+//!
+//! Concurrency, size and time are limited, so that partially sent bodies cannot exhaust memory.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
@@ -12,24 +14,24 @@ use http::request::Parts;
 use crate::preauth_limit::{EvictionReason, PreauthLimiter, PreauthPermit};
 use crate::server::PeerInfo;
 
-/// Time limit for a body to arrive.
-const IN_TIME: Duration = Duration::from_secs(10);
+/// Timeout for reading a whole body.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Reads the bodies of such callers. Cheap to clone; clones count together.
+/// Reads unauthenticated request bodies within limits. Clones are cheap and share the limit.
 #[derive(Clone, Debug)]
 pub struct PreauthBodyReader {
-    crowd: PreauthLimiter,
-    longest: usize,
+    limiter: PreauthLimiter,
+    max_bytes: usize,
 }
 
 /// Why a body was not read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BodyReadError {
-    /// No place: the bodies of others are being read.
-    #[error("others are being read: try again")]
+    /// Too many bodies are being read.
+    #[error("too many concurrent requests; try again")]
     Busy,
-    /// Body that is too long, too slow, or has no end.
-    #[error("the body is too long, or did not come in time")]
+    /// The body is too large, timed out or was truncated.
+    #[error("request body is too large or timed out")]
     Malformed,
 }
 
@@ -43,18 +45,19 @@ impl IntoResponse for BodyReadError {
 }
 
 impl PreauthBodyReader {
-    /// At most `limit` at a time, of `longest` bytes each.
-    pub fn new(limit: usize, longest: usize) -> Self {
+    /// Creates a reader for at most `limit` concurrent bodies of at most `max_bytes` bytes each.
+    pub fn new(limit: usize, max_bytes: usize) -> Self {
         Self {
-            crowd: PreauthLimiter::new(limit),
-            longest,
+            limiter: PreauthLimiter::new(limit),
+            max_bytes,
         }
     }
 
-    /// Reads the body of a request. The place is to be kept as long as the caller is a stranger and the body is needed.
+    /// Reads a request body. Hold the returned permit for as long as the client is unauthenticated
+    /// and the body is in memory.
     ///
     /// # Errors
-    /// Why not.
+    /// Fails if the concurrency, size or time limit is exceeded.
     pub async fn read(
         &self,
         head: &Parts,
@@ -62,15 +65,18 @@ impl PreauthBodyReader {
     ) -> Result<(Bytes, PreauthPermit), BodyReadError> {
         let peer = head.extensions.get::<PeerInfo>();
         let address = peer.map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |peer| peer.remote.ip());
-        let place = self.crowd.enter(address).ok_or(BodyReadError::Busy)?;
+        let permit = self
+            .limiter
+            .try_acquire(address)
+            .ok_or(BodyReadError::Busy)?;
         let read = tokio::select! {
-            read = to_bytes(body, self.longest) => read.map_err(|_| BodyReadError::Malformed),
-            over = place.over(IN_TIME) => Err(match over {
-                EvictionReason::Late => BodyReadError::Malformed,
-                EvictionReason::Replaced => BodyReadError::Busy,
+            read = to_bytes(body, self.max_bytes) => read.map_err(|_| BodyReadError::Malformed),
+            reason = permit.evicted(READ_TIMEOUT) => Err(match reason {
+                EvictionReason::TimedOut => BodyReadError::Malformed,
+                EvictionReason::Evicted => BodyReadError::Busy,
             }),
         };
-        read.map(|body| (body, place))
+        read.map(|body| (body, permit))
     }
 }
 
@@ -86,21 +92,21 @@ mod tests {
         http::Request::new(()).into_parts().0
     }
 
-    /// A body that never ends.
+    /// Returns a body that never completes.
     fn half_sent() -> Body {
-        let begun = stream::iter([Ok::<_, std::io::Error>("half")]);
-        Body::from_stream(begun.chain(stream::pending()))
+        let first_chunk = stream::iter([Ok::<_, std::io::Error>("half")]);
+        Body::from_stream(first_chunk.chain(stream::pending()))
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_is_long_slow_or_one_too_many_is_not_read() {
+    async fn rejects_oversized_slow_and_excess_bodies() {
         let bodies = PreauthBodyReader::new(2, 8);
-        let unread = bodies.read(&head(), "123456789".into()).await;
-        assert_eq!(unread.err(), Some(BodyReadError::Malformed));
-        let (read, place) = bodies.read(&head(), "12345678".into()).await.unwrap();
+        let too_large = bodies.read(&head(), "123456789".into()).await;
+        assert_eq!(too_large.err(), Some(BodyReadError::Malformed));
+        let (read, permit) = bodies.read(&head(), "12345678".into()).await.unwrap();
         assert_eq!(read, "12345678");
 
-        let begin = Instant::now();
+        let start = Instant::now();
         let slow = {
             let bodies = bodies.clone();
             tokio::spawn(async move { bodies.read(&head(), half_sent()).await.err() })
@@ -109,8 +115,8 @@ mod tests {
         let third = bodies.read(&head(), "1".into()).await;
         assert_eq!(third.err(), Some(BodyReadError::Busy));
         assert_eq!(slow.await.unwrap(), Some(BodyReadError::Malformed));
-        assert_eq!(begin.elapsed(), IN_TIME);
-        drop(place);
+        assert_eq!(start.elapsed(), READ_TIMEOUT);
+        drop(permit);
         assert!(bodies.read(&head(), "1".into()).await.is_ok());
     }
 }

@@ -1,8 +1,11 @@
-//! Room of a server for callers who have not proved who they are, connections or bodies: little, and for a short time.
+//! Limits the number of unauthenticated connections and request bodies on a server.
 //!
-//! Whoever proves himself leaves the crowd and is bounded by nothing here. Strangers who fill a crowd keep nobody else out:
-//! whoever comes from an address with fewer members takes at once the place of the oldest member of the address with most.
-//! Only among equals does a newcomer depend on somebody who has had his time.
+//! A client holds a [`PreauthPermit`] until it authenticates or times out. Authenticated clients
+//! are not limited here.
+//!
+//! When the limiter is full, a new client evicts the oldest permit of the source IP that holds the
+//! most, so a flood from one source cannot lock out the others. If every source holds a single
+//! permit, the new client waits until the oldest permit has been held for `EVICTION_GRACE_PERIOD`.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -15,13 +18,15 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-/// Time for which a member keeps its place among equals: enough for a handshake and a request. Shorter, and when all proxies
-/// come at once after a restart they would push each other out before this process has got round to them.
-const UNDISTURBED: Duration = Duration::from_secs(1);
-/// Of so many members one may have been replaced and not be gone yet; then the next newcomer waits for one of these to go.
-const LEAVING: usize = 8;
+/// How long a permit is safe from eviction by an equally loaded source: enough for a handshake and
+/// one request. If it were shorter, proxies that all reconnect after a restart would evict each
+/// other before being served.
+const EVICTION_GRACE_PERIOD: Duration = Duration::from_secs(1);
+/// At most `limit` divided by this many permits may be evicted but not yet released. Beyond that,
+/// new clients wait.
+const EVICTING_DIVISOR: usize = 8;
 
-/// All unproven callers of one sort. Cheap to clone.
+/// Limits one class of unauthenticated clients. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct PreauthLimiter(Arc<Shared>);
 
@@ -29,162 +34,166 @@ pub struct PreauthLimiter(Arc<Shared>);
 struct Shared {
     limit: usize,
     state: Mutex<State>,
-    left: Notify,
+    released: Notify,
 }
 
 #[derive(Debug, Default)]
 struct State {
     next: u64,
     total: usize,
-    /// Replaced members that are not gone yet. They hold files and memory until this process gets round to them, which a
-    /// busy machine puts off.
-    leaving: usize,
-    /// In the order in which they came.
-    by_address: BTreeMap<IpAddr, BTreeMap<u64, Member>>,
+    /// Permits that were evicted but not yet released. They hold file descriptors and memory until
+    /// their tasks run, which takes longer on a busy host.
+    evicting: usize,
+    /// Permits by source IP, oldest first.
+    by_address: BTreeMap<IpAddr, BTreeMap<u64, PermitEntry>>,
 }
 
 #[derive(Debug)]
-struct Member {
+struct PermitEntry {
     since: Instant,
-    replaced: CancellationToken,
+    evicted: CancellationToken,
 }
 
-/// Place of one caller. Given up when dropped, or when he is proven.
+/// One client's slot in the limiter. Released on drop or when the client authenticates.
 #[derive(Debug)]
 pub struct PreauthPermit {
-    crowd: PreauthLimiter,
+    limiter: PreauthLimiter,
     address: IpAddr,
-    number: u64,
-    replaced: CancellationToken,
-    proven: CancellationToken,
-    left: AtomicBool,
+    id: u64,
+    evicted: CancellationToken,
+    authenticated: CancellationToken,
+    released: AtomicBool,
 }
 
-/// Why a caller has to go.
+/// Why a client must be disconnected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EvictionReason {
-    /// He has not proved himself in time.
-    Late,
-    /// Another one has his place already: he has to go at once.
-    Replaced,
+    /// The client did not authenticate in time.
+    TimedOut,
+    /// Another client took its permit, so it must be disconnected immediately.
+    Evicted,
 }
 
 impl PreauthLimiter {
-    /// At most `limit` members.
+    /// Creates a limiter for `limit` permits (at least 2).
     pub fn new(limit: usize) -> Self {
         Self(Arc::new(Shared {
             limit: limit.max(2),
             state: Mutex::default(),
-            left: Notify::new(),
+            released: Notify::new(),
         }))
     }
 
-    /// Returns when somebody may come who is not there yet. Cancel-safe.
-    pub(crate) async fn room(&self) {
+    /// Waits until a client from a new source IP could get a permit. Cancel safe.
+    pub(crate) async fn wait_for_capacity(&self) {
         loop {
-            let mut left = std::pin::pin!(self.0.left.notified());
-            left.as_mut().enable();
+            let mut released = std::pin::pin!(self.0.released.notified());
+            released.as_mut().enable();
             let Some(due) = self.full_until() else { return };
             tokio::select! {
-                () = left => {}
+                () = released => {}
                 () = sleep_until(due) => {}
             }
         }
     }
 
-    /// Returns when to look again at the latest; `None`: there is room for somebody who is not there yet.
+    /// Returns the latest time to check again, or `None` if a client from a new source IP could get
+    /// a permit now.
     fn full_until(&self) -> Option<Instant> {
         let state = self.lock();
-        if state.leaving >= self.0.limit.div_ceil(LEAVING) {
-            return Some(Instant::now() + UNDISTURBED);
+        if state.evicting >= self.0.limit.div_ceil(EVICTING_DIVISOR) {
+            return Some(Instant::now() + EVICTION_GRACE_PERIOD);
         }
         if state.total < self.0.limit {
             return None;
         }
-        let (_, members) = state.busiest()?;
-        let (_, oldest) = members.first_key_value()?;
-        let due = oldest.since + UNDISTURBED;
-        (members.len() < 2 && Instant::now() < due).then_some(due)
+        let (_, permits) = state.busiest()?;
+        let (_, oldest) = permits.first_key_value()?;
+        let due = oldest.since + EVICTION_GRACE_PERIOD;
+        (permits.len() < 2 && Instant::now() < due).then_some(due)
     }
 
-    /// A place for a newcomer. `None`: there is none for one more from his address.
-    pub fn enter(&self, address: IpAddr) -> Option<PreauthPermit> {
-        let address = network(address);
+    /// Acquires a permit, evicting another client if necessary. Returns `None` if none is available
+    /// for this source IP.
+    pub fn try_acquire(&self, address: IpAddr) -> Option<PreauthPermit> {
+        let address = source_key(address);
         let mut state = self.lock();
         if state.total >= self.0.limit {
-            let gives_way = state.gives_way_to(address)?;
-            state.replace(gives_way);
+            let victim = state.eviction_victim(address)?;
+            state.evict_oldest(victim);
         }
-        let number = state.next;
-        let replaced = CancellationToken::new();
-        let member = Member {
+        let id = state.next;
+        let evicted = CancellationToken::new();
+        let entry = PermitEntry {
             since: Instant::now(),
-            replaced: replaced.clone(),
+            evicted: evicted.clone(),
         };
         state.next += 1;
         state.total += 1;
-        let members = state.by_address.entry(address).or_default();
-        members.insert(number, member);
+        let permits = state.by_address.entry(address).or_default();
+        permits.insert(id, entry);
         Some(PreauthPermit {
-            crowd: self.clone(),
+            limiter: self.clone(),
             address,
-            number,
-            replaced,
-            proven: CancellationToken::new(),
-            left: AtomicBool::new(false),
+            id,
+            evicted,
+            authenticated: CancellationToken::new(),
+            released: AtomicBool::new(false),
         })
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing panics while it is held.
+        // No code panics while holding the lock.
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl State {
-    /// The address with most members; of several the one whose oldest member came first.
-    fn busiest(&self) -> Option<(IpAddr, &BTreeMap<u64, Member>)> {
-        let oldest = |members: &BTreeMap<u64, Member>| members.keys().next().copied();
+    /// Returns the source IP with the most permits. Ties go to the one with the oldest permit.
+    fn busiest(&self) -> Option<(IpAddr, &BTreeMap<u64, PermitEntry>)> {
+        let oldest = |permits: &BTreeMap<u64, PermitEntry>| permits.keys().next().copied();
         let addresses = self.by_address.iter();
-        let busiest = addresses.max_by_key(|(_, all)| (all.len(), Reverse(oldest(all))));
-        busiest.map(|(address, members)| (*address, members))
+        let busiest =
+            addresses.max_by_key(|(_, permits)| (permits.len(), Reverse(oldest(permits))));
+        busiest.map(|(address, permits)| (*address, permits))
     }
 
-    /// The address whose oldest member a newcomer from `address` replaces.
-    fn gives_way_to(&self, address: IpAddr) -> Option<IpAddr> {
-        let (busiest, members) = self.busiest()?;
-        let own = self.by_address.get(&address);
-        if members.len() > own.map_or(0, BTreeMap::len) + 1 {
+    /// Returns the source IP whose oldest permit a new client from `address` may evict.
+    fn eviction_victim(&self, address: IpAddr) -> Option<IpAddr> {
+        let (busiest, permits) = self.busiest()?;
+        let same_source = self.by_address.get(&address);
+        if permits.len() > same_source.map_or(0, BTreeMap::len) + 1 {
             return Some(busiest);
         }
-        // Among equals everybody competes with his own.
-        let (equal, members) = own.map_or((busiest, members), |own| (address, own));
-        let (_, oldest) = members.first_key_value()?;
-        (oldest.since.elapsed() >= UNDISTURBED).then_some(equal)
+        // If no source is clearly busier, a client competes with its own source first.
+        let (source, permits) =
+            same_source.map_or((busiest, permits), |same_source| (address, same_source));
+        let (_, oldest) = permits.first_key_value()?;
+        (oldest.since.elapsed() >= EVICTION_GRACE_PERIOD).then_some(source)
     }
 
-    /// Ends the oldest member of an address.
-    fn replace(&mut self, address: IpAddr) {
+    /// Evicts the oldest permit of a source IP.
+    fn evict_oldest(&mut self, address: IpAddr) {
         let oldest = self
             .by_address
             .get(&address)
-            .and_then(|members| members.first_key_value())
-            .map(|(number, oldest)| (*number, oldest.replaced.clone()));
-        if let Some((number, replaced)) = oldest {
-            replaced.cancel();
-            self.remove(address, number);
-            self.leaving += 1;
+            .and_then(|permits| permits.first_key_value())
+            .map(|(id, oldest)| (*id, oldest.evicted.clone()));
+        if let Some((id, evicted)) = oldest {
+            evicted.cancel();
+            self.remove(address, id);
+            self.evicting += 1;
         }
     }
 
-    /// Takes a member out. `false`: it was replaced before.
-    fn remove(&mut self, address: IpAddr, number: u64) -> bool {
-        let Some(members) = self.by_address.get_mut(&address) else {
+    /// Removes a permit. Returns `false` if it was already evicted.
+    fn remove(&mut self, address: IpAddr, id: u64) -> bool {
+        let Some(permits) = self.by_address.get_mut(&address) else {
             return false;
         };
-        let removed = members.remove(&number).is_some();
+        let removed = permits.remove(&id).is_some();
         self.total -= usize::from(removed);
-        if members.is_empty() {
+        if permits.is_empty() {
             self.by_address.remove(&address);
         }
         removed
@@ -192,47 +201,49 @@ impl State {
 }
 
 impl PreauthPermit {
-    /// The caller is known: the connection may stay.
-    pub(crate) fn prove(&self) {
-        self.proven.cancel();
-        self.leave();
+    /// Releases the permit and exempts the client from eviction and the timeout.
+    pub(crate) fn mark_authenticated(&self) {
+        self.authenticated.cancel();
+        self.release();
     }
 
-    /// Returns when the caller has to go: he has not proved himself for `limit`, or another one has his place.
-    pub async fn over(&self, limit: Duration) -> EvictionReason {
+    /// Waits until the client is evicted, or has been unauthenticated for `timeout`. Never
+    /// completes once it has authenticated.
+    pub async fn evicted(&self, timeout: Duration) -> EvictionReason {
         tokio::select! {
             biased;
-            () = self.proven.cancelled() => std::future::pending().await,
-            () = self.replaced.cancelled() => EvictionReason::Replaced,
-            () = sleep(limit) => EvictionReason::Late,
+            () = self.authenticated.cancelled() => std::future::pending().await,
+            () = self.evicted.cancelled() => EvictionReason::Evicted,
+            () = sleep(timeout) => EvictionReason::TimedOut,
         }
     }
 
-    /// Gives the place up.
-    pub(crate) fn leave(&self) {
-        if self.left.swap(true, Ordering::Relaxed) {
+    /// Releases the permit.
+    pub(crate) fn release(&self) {
+        if self.released.swap(true, Ordering::Relaxed) {
             return;
         }
-        let mut state = self.crowd.lock();
-        if !state.remove(self.address, self.number) {
-            state.leaving -= 1;
+        let mut state = self.limiter.lock();
+        if !state.remove(self.address, self.id) {
+            state.evicting -= 1;
         }
         drop(state);
-        self.crowd.0.left.notify_one();
+        self.limiter.0.released.notify_one();
     }
 }
 
 impl Drop for PreauthPermit {
     fn drop(&mut self) {
-        self.leave();
+        self.release();
     }
 }
 
-/// Returns what counts as one address: of IPv6 a whole network, since whoever has one address has the 2^64 of it.
-fn network(address: IpAddr) -> IpAddr {
+/// Returns the source that an address counts as. IPv6 addresses are grouped by /64, because one
+/// client usually controls a whole /64.
+fn source_key(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & (u128::MAX << 64)).into(),
-        four => four,
+        ipv4 => ipv4,
     }
 }
 
@@ -240,104 +251,124 @@ fn network(address: IpAddr) -> IpAddr {
 mod tests {
     use super::*;
 
-    fn from(last: u8) -> IpAddr {
+    fn ip(last: u8) -> IpAddr {
         IpAddr::from([127, 0, 0, last])
     }
 
     #[tokio::test(start_paused = true)]
-    async fn strangers_who_fill_it_make_room_for_anybody_else_at_once() {
-        let crowd = PreauthLimiter::new(4);
-        let many = [(); 4].map(|()| crowd.enter(from(1)).unwrap());
-        assert!(crowd.enter(from(1)).is_none(), "all are his, and new");
-        crowd.room().await;
-        let other = crowd.enter(from(2)).unwrap();
-        let second = crowd.enter(from(2)).unwrap();
-        assert!(crowd.enter(from(2)).is_none(), "he has as many now");
-        let third = crowd.enter(from(3)).unwrap();
-        let replaced = many.each_ref().map(|place| place.replaced.is_cancelled());
-        assert_eq!(replaced, [true, true, true, false]);
-        for place in [&other, &second, &third] {
-            assert!(!place.replaced.is_cancelled());
-        }
-        assert_eq!(crowd.lock().total, 4);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn among_equals_a_newcomer_takes_the_place_of_one_who_has_had_his_time() {
-        let crowd = PreauthLimiter::new(3);
-        let (first, second) = (crowd.enter(from(1)).unwrap(), crowd.enter(from(2)).unwrap());
-        sleep(UNDISTURBED / 2).await;
-        let third = crowd.enter(from(3)).unwrap();
-        assert!(crowd.enter(from(4)).is_none(), "each has one, and is new");
-        let begin = Instant::now();
-        crowd.room().await;
-        assert_eq!(begin.elapsed(), UNDISTURBED / 2);
-        let own = crowd.enter(from(2)).unwrap();
+    async fn new_source_evicts_from_flooding_source_immediately() {
+        let limiter = PreauthLimiter::new(4);
+        let flood = [(); 4].map(|()| limiter.try_acquire(ip(1)).unwrap());
         assert!(
-            second.replaced.is_cancelled(),
-            "with his own he competes first"
+            limiter.try_acquire(ip(1)).is_none(),
+            "the source holds all permits, and they are new"
         );
-        let _fourth = crowd.enter(from(4)).unwrap();
-        assert!(first.replaced.is_cancelled());
-        assert!(!own.replaced.is_cancelled() && !third.replaced.is_cancelled());
+        limiter.wait_for_capacity().await;
+        let other = limiter.try_acquire(ip(2)).unwrap();
+        let second = limiter.try_acquire(ip(2)).unwrap();
+        assert!(
+            limiter.try_acquire(ip(2)).is_none(),
+            "the source now holds as many permits as the busiest"
+        );
+        let third = limiter.try_acquire(ip(3)).unwrap();
+        let evicted = flood.each_ref().map(|permit| permit.evicted.is_cancelled());
+        assert_eq!(evicted, [true, true, true, false]);
+        for permit in [&other, &second, &third] {
+            assert!(!permit.evicted.is_cancelled());
+        }
+        assert_eq!(limiter.lock().total, 4);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn whoever_proves_himself_makes_room_and_is_never_replaced() {
-        let crowd = PreauthLimiter::new(2);
-        let begin = Instant::now();
-        let known = crowd.enter(from(1)).unwrap();
-        let _idle = crowd.enter(from(2)).unwrap();
-        let room = tokio::spawn({
-            let crowd = crowd.clone();
-            async move { crowd.room().await }
+    async fn equal_sources_evict_only_after_grace_period() {
+        let limiter = PreauthLimiter::new(3);
+        let (first, second) = (
+            limiter.try_acquire(ip(1)).unwrap(),
+            limiter.try_acquire(ip(2)).unwrap(),
+        );
+        sleep(EVICTION_GRACE_PERIOD / 2).await;
+        let third = limiter.try_acquire(ip(3)).unwrap();
+        assert!(
+            limiter.try_acquire(ip(4)).is_none(),
+            "each source holds one new permit"
+        );
+        let start = Instant::now();
+        limiter.wait_for_capacity().await;
+        assert_eq!(start.elapsed(), EVICTION_GRACE_PERIOD / 2);
+        let same_source = limiter.try_acquire(ip(2)).unwrap();
+        assert!(
+            second.evicted.is_cancelled(),
+            "a source evicts its own permit first"
+        );
+        let _fourth = limiter.try_acquire(ip(4)).unwrap();
+        assert!(first.evicted.is_cancelled());
+        assert!(!same_source.evicted.is_cancelled() && !third.evicted.is_cancelled());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn authenticated_client_frees_capacity_and_is_never_evicted() {
+        let limiter = PreauthLimiter::new(2);
+        let start = Instant::now();
+        let trusted = limiter.try_acquire(ip(1)).unwrap();
+        let _idle = limiter.try_acquire(ip(2)).unwrap();
+        let waiter = tokio::spawn({
+            let limiter = limiter.clone();
+            async move { limiter.wait_for_capacity().await }
         });
         tokio::task::yield_now().await;
-        assert!(!room.is_finished());
-        known.prove();
-        room.await.unwrap();
-        assert_eq!(begin.elapsed(), Duration::ZERO);
-        let many = [(); 8].map(|()| crowd.enter(from(3)));
-        assert!(many[0].is_some());
-        assert!(!known.replaced.is_cancelled());
+        assert!(!waiter.is_finished());
+        trusted.mark_authenticated();
+        waiter.await.unwrap();
+        assert_eq!(start.elapsed(), Duration::ZERO);
+        let flood = [(); 8].map(|()| limiter.try_acquire(ip(3)));
+        assert!(flood[0].is_some());
+        assert!(!trusted.evicted.is_cancelled());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn newcomers_wait_for_those_who_were_replaced_and_are_not_gone() {
-        let crowd = PreauthLimiter::new(2 * LEAVING);
-        let mut many: Vec<_> = (0..2 * LEAVING).map(|_| crowd.enter(from(1))).collect();
-        let _others = [crowd.enter(from(2)).unwrap(), crowd.enter(from(2)).unwrap()];
-        let room = tokio::spawn({
-            let crowd = crowd.clone();
-            async move { crowd.room().await }
+    async fn new_clients_wait_until_evicted_permits_are_released() {
+        let limiter = PreauthLimiter::new(2 * EVICTING_DIVISOR);
+        let mut flood: Vec<_> = (0..2 * EVICTING_DIVISOR)
+            .map(|_| limiter.try_acquire(ip(1)))
+            .collect();
+        let _others = [
+            limiter.try_acquire(ip(2)).unwrap(),
+            limiter.try_acquire(ip(2)).unwrap(),
+        ];
+        let waiter = tokio::spawn({
+            let limiter = limiter.clone();
+            async move { limiter.wait_for_capacity().await }
         });
-        sleep(UNDISTURBED * 3).await;
-        assert!(!room.is_finished());
-        drop(many.remove(0));
-        room.await.unwrap();
-        // Proven after he was replaced: he is gone from here all the same.
-        many[0].as_ref().unwrap().prove();
-        drop(many);
-        let state = crowd.lock();
-        assert_eq!((state.total, state.leaving), (2, 0));
+        sleep(EVICTION_GRACE_PERIOD * 3).await;
+        assert!(!waiter.is_finished());
+        drop(flood.remove(0));
+        waiter.await.unwrap();
+        // Authenticating after eviction still releases the permit.
+        flood[0].as_ref().unwrap().mark_authenticated();
+        drop(flood);
+        let state = limiter.lock();
+        assert_eq!((state.total, state.evicting), (2, 0));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn only_who_is_not_proven_runs_out_of_time() {
-        let crowd = PreauthLimiter::new(8);
-        let (known, stranger) = (crowd.enter(from(1)).unwrap(), crowd.enter(from(1)).unwrap());
-        known.prove();
+    async fn only_unauthenticated_clients_time_out() {
+        let limiter = PreauthLimiter::new(8);
+        let (trusted, anonymous) = (
+            limiter.try_acquire(ip(1)).unwrap(),
+            limiter.try_acquire(ip(1)).unwrap(),
+        );
+        trusted.mark_authenticated();
         let second = Duration::from_secs(1);
-        assert_eq!(stranger.over(second).await, EvictionReason::Late);
-        let over = tokio::time::timeout(100 * second, known.over(second));
-        assert!(over.await.is_err());
-        drop((known, stranger));
-        assert_eq!(crowd.lock().total, 0);
+        assert_eq!(anonymous.evicted(second).await, EvictionReason::TimedOut);
+        let eviction = tokio::time::timeout(100 * second, trusted.evicted(second));
+        assert!(eviction.await.is_err());
+        drop((trusted, anonymous));
+        assert_eq!(limiter.lock().total, 0);
     }
 
     #[test]
-    fn an_ipv6_network_is_one_address() {
-        let address = |text: &str| network(text.parse().unwrap());
+    fn ipv6_addresses_are_grouped_by_prefix() {
+        let address = |text: &str| source_key(text.parse().unwrap());
         assert_eq!(address("2001:db8::1"), address("2001:db8::ffff:1"));
         assert_ne!(address("2001:db8::1"), address("2001:db8:0:1::1"));
         assert_eq!(address("::ffff:10.0.0.1"), address("10.0.0.1"));

@@ -1,8 +1,8 @@
-//! Child processes that end with their parent, whatever ends the parent.
+//! Child processes that exit with their parent, however the parent exits.
 //!
-//! On Linux a child is started through `torii exec-bound`, which asks the kernel to kill it when the parent dies and
-//! then becomes the program itself (same process id). Elsewhere a parent that is killed with SIGKILL leaves its
-//! children running.
+//! On Linux, a child starts through `torii exec-child`, which sets the parent-death signal and then
+//! executes the program under the same process ID. On other platforms, children survive a parent
+//! that is killed with SIGKILL.
 
 mod child;
 pub mod parent_death;

@@ -1,4 +1,4 @@
-//! Readiness: ready is when nothing named stands in the way.
+//! Readiness gates. A process is ready when no registered blocker is active.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,7 +10,7 @@ type Key = (String, u64);
 
 struct Inner {
     blockers: Mutex<Blockers>,
-    /// Whether anything blocks; changes only when that does.
+    /// Whether any blocker is active. Notifies only when the value changes.
     blocked: watch::Sender<bool>,
 }
 
@@ -20,11 +20,12 @@ struct Blockers {
     next_id: u64,
 }
 
-/// Obstacles between a process and its work, by name. Cheap to clone: all clones share one state.
+/// The named readiness blockers of a process. Clones are cheap and share state.
 #[derive(Clone)]
 pub struct Readiness(Arc<Inner>);
 
-/// An obstacle that may be in the way. Only [`clear`](Self::clear) clears it: whoever watched over it may have failed.
+/// A readiness gate. Only [`clear`](Self::clear) deactivates it. Dropping does not, because its
+/// owner may have failed.
 pub struct Blocker {
     key: Key,
     inner: Arc<Inner>,
@@ -37,7 +38,7 @@ impl Default for Readiness {
 }
 
 impl Readiness {
-    /// Ready: nothing is registered yet.
+    /// Creates an instance without blockers, which is ready.
     pub fn new() -> Self {
         Self(Arc::new(Inner {
             blockers: Mutex::new(Blockers::default()),
@@ -45,7 +46,7 @@ impl Readiness {
         }))
     }
 
-    /// Registers a blocker, armed with the reason `starting`.
+    /// Registers an active blocker with the reason `starting`.
     pub fn register(&self, name: &str) -> Blocker {
         let id = {
             let mut blockers = self.0.lock();
@@ -60,7 +61,7 @@ impl Readiness {
         blocker
     }
 
-    /// Name and reason of everything that blocks, in order of name. Empty when ready.
+    /// Returns the name and reason of each active blocker, sorted by name. Empty when ready.
     pub fn status(&self) -> Vec<(String, String)> {
         self.0
             .lock()
@@ -70,14 +71,14 @@ impl Readiness {
             .collect()
     }
 
-    /// Whether nothing blocks.
+    /// Returns whether no blocker is active.
     pub fn is_ready(&self) -> bool {
         !*self.0.blocked.borrow()
     }
 
-    /// Returns when nothing blocks. Cancel-safe.
+    /// Waits until no blocker is active. Cancel safe.
     pub async fn wait(&self) {
-        // An error would mean that the sender is gone, and `self` holds it.
+        // Cannot fail, because `self` holds the sender.
         let _ = self
             .0
             .blocked
@@ -88,13 +89,13 @@ impl Readiness {
 }
 
 impl Blocker {
-    /// Nothing in the way any more.
+    /// Deactivates the blocker.
     pub fn clear(&self) {
         self.inner
             .change(|active| active.remove(&self.key).is_some());
     }
 
-    /// In the way (again), because of `reason`.
+    /// Activates the blocker with `reason`.
     pub fn block(&self, reason: &str) {
         self.inner.change(|active| {
             active.insert(self.key.clone(), reason.to_owned());
@@ -105,7 +106,7 @@ impl Blocker {
 
 impl Inner {
     fn lock(&self) -> MutexGuard<'_, Blockers> {
-        // The map is whole after every statement, so a panic elsewhere does not matter.
+        // The map is consistent after every statement, so poisoning can be ignored.
         self.blockers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -113,7 +114,7 @@ impl Inner {
         let mut blockers = self.lock();
         if change(&mut blockers.active) {
             let blocked = !blockers.active.is_empty();
-            // Under the lock, so that two changes cannot be announced in the wrong order.
+            // Send under the lock, so that concurrent changes are published in order.
             self.blocked
                 .send_if_modified(|current| std::mem::replace(current, blocked) != blocked);
         }
@@ -145,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_registered_blocker_blocks_until_it_is_cleared_and_can_be_armed_again() {
+    fn blocker_blocks_until_cleared_and_can_be_reactivated() {
         let readiness = Readiness::new();
         assert!(readiness.is_ready());
         let store = readiness.register("store");
@@ -160,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn only_clearing_clears_a_blocker_and_leaves_its_namesake() {
+    fn clear_affects_only_its_own_blocker_and_drop_does_not_clear() {
         let readiness = Readiness::new();
         let first = readiness.register("port");
         let second = readiness.register("port");
@@ -169,11 +170,15 @@ mod tests {
         assert_eq!(names(&readiness), ["ca", "port"]);
         second.clear();
         drop(other);
-        assert_eq!(names(&readiness), ["ca"], "who drops it says nothing");
+        assert_eq!(
+            names(&readiness),
+            ["ca"],
+            "dropping a blocker must not clear it"
+        );
     }
 
     #[tokio::test]
-    async fn waiting_ends_when_the_last_blocker_goes() {
+    async fn wait_returns_when_last_blocker_is_cleared() {
         let readiness = Readiness::new();
         let blocker = readiness.register("store");
         let waiting = tokio::spawn({

@@ -1,5 +1,7 @@
-//! Traces of refused callers in the log: one line in ten seconds for each reason, and of their own words only a
-//! little, escaped. A caller without a right must not be able to fill a disk or to forge a line.
+//! Rate-limited logging of rejected requests.
+//!
+//! Each reason is logged at most once per 10 seconds, and client-supplied text is truncated and
+//! escaped, so that an unauthorized client cannot fill the disk or forge log lines.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
@@ -7,35 +9,36 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// Characters of somebody else's text in a log line.
-const FOREIGN: usize = 64;
-/// Characters of whole sentences, which may quote several such texts.
-const REASON: usize = 256;
-/// After a line: how long others with the same reason are only counted.
-const QUIET: Duration = Duration::from_secs(10);
+/// Maximum number of characters logged of an untrusted value.
+const MAX_VALUE_CHARS: usize = 64;
+/// Maximum number of characters logged of a message, which may quote several untrusted values.
+const MAX_MESSAGE_CHARS: usize = 256;
+/// After a log line, further rejections with the same reason are only counted for this long.
+const SUPPRESSION_WINDOW: Duration = Duration::from_secs(10);
 
-/// Text that somebody else wrote, as a log line may have it: at most 64 characters, escaped, so that it stays on its line
-/// and moves no cursor.
-pub fn foreign(text: &str) -> Untrusted<'_> {
-    Untrusted(text, FOREIGN)
+/// Formats untrusted text for a log line: truncated to 64 characters, with newlines and control
+/// characters escaped.
+pub fn untrusted(text: &str) -> Untrusted<'_> {
+    Untrusted(text, MAX_VALUE_CHARS)
 }
 
-/// The same for sentences of a caller who has proved who he is, e.g. Envoy's reason for a refusal: 256 characters.
-pub fn words(text: &str) -> Untrusted<'_> {
-    Untrusted(text, REASON)
+/// Like [`untrusted`], but allows 256 characters. For messages from authenticated clients, such as
+/// Envoy's NACK details.
+pub fn untrusted_message(text: &str) -> Untrusted<'_> {
+    Untrusted(text, MAX_MESSAGE_CHARS)
 }
 
-/// See [`foreign`].
+/// Untrusted text that is displayed truncated and escaped. See [`untrusted`].
 #[derive(Clone, Copy, Debug)]
 pub struct Untrusted<'a>(&'a str, usize);
 
 impl fmt::Display for Untrusted<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self(text, most) = *self;
+        let Self(text, max_chars) = *self;
         let mut rest = text.chars();
-        for character in rest.by_ref().take(most) {
+        for character in rest.by_ref().take(max_chars) {
             match character {
-                // Harmless, and part of most sentences.
+                // Quotes are harmless and common in messages.
                 '"' | '\'' => f.write_char(character)?,
                 other => write!(f, "{}", other.escape_debug())?,
             }
@@ -47,49 +50,52 @@ impl fmt::Display for Untrusted<'_> {
     }
 }
 
-/// The refused callers of a server. Cheap to clone; clones count together.
+/// Logs and counts the rejected requests of one server. Clones are cheap and share state.
 #[derive(Clone, Debug)]
 pub struct RejectionLog {
     server: &'static str,
-    /// Number of further refusals since the last line, by reason.
-    quiet: Arc<Mutex<BTreeMap<&'static str, u64>>>,
+    /// Number of suppressed rejections since the last log line, by reason.
+    suppressed: Arc<Mutex<BTreeMap<&'static str, u64>>>,
 }
 
 impl RejectionLog {
-    /// Of the server with this name in logs and metrics.
+    /// Creates a log for the server with this name in logs and metrics.
     pub fn new(server: &'static str) -> Self {
         Self {
             server,
-            quiet: Arc::default(),
+            suppressed: Arc::default(),
         }
     }
 
-    /// Notes a refused call. `word` says why in a few fixed words, by which calls are counted; `reason` is for the operator.
-    pub fn note(&self, word: &'static str, remote: Option<SocketAddr>, reason: &str) {
+    /// Records a rejected request. `label` is a short constant reason for metrics and rate
+    /// limiting. `reason` is the detail for the log.
+    pub fn record(&self, label: &'static str, remote: Option<SocketAddr>, reason: &str) {
         let server = self.server;
-        metrics::counter!("torii_server_refused_total", "server" => server, "reason" => word)
+        metrics::counter!("torii_server_authn_failures_total", "server" => server, "reason" => label)
             .increment(1);
-        if let Some(more) = self.lock().get_mut(word) {
-            *more += 1;
+        if let Some(count) = self.lock().get_mut(label) {
+            *count += 1;
             return;
         }
-        self.lock().insert(word, 0);
+        self.lock().insert(label, 0);
         let remote = remote.map(tracing::field::display);
-        let reason = words(reason);
-        tracing::warn!(server, remote, %reason, "a caller is refused");
-        let refusals = self.clone();
+        let reason = untrusted_message(reason);
+        tracing::warn!(server, remote, %reason, "rejected request");
+        let log = self.clone();
         tokio::spawn(async move {
-            tokio::time::sleep(QUIET).await;
-            let more = refusals.lock().remove(word).unwrap_or_default();
-            if more > 0 {
-                tracing::warn!(server, reason = word, more, "callers were refused");
+            tokio::time::sleep(SUPPRESSION_WINDOW).await;
+            let count = log.lock().remove(label).unwrap_or_default();
+            if count > 0 {
+                tracing::warn!(server, reason = label, count, "rejected further requests");
             }
         });
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<&'static str, u64>> {
-        // Whole after every statement, so a panic elsewhere does not matter.
-        self.quiet.lock().unwrap_or_else(PoisonError::into_inner)
+        // The map is consistent after every statement, so poisoning can be ignored.
+        self.suppressed
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -98,21 +104,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn foreign_text_stays_on_its_line_and_is_short() {
-        let shown = foreign("a\nWARN \u{1b}[2K\u{202e}").to_string();
-        assert_eq!(shown, "a\\nWARN \\u{1b}[2K\\u{202e}");
+    fn untrusted_text_is_escaped_and_truncated() {
+        let escaped = untrusted("a\nWARN \u{1b}[2K\u{202e}").to_string();
+        assert_eq!(escaped, "a\\nWARN \\u{1b}[2K\\u{202e}");
         let long = "x".repeat(7000);
-        assert_eq!(foreign(&long).to_string().chars().count(), FOREIGN + 1);
+        assert_eq!(
+            untrusted(&long).to_string().chars().count(),
+            MAX_VALUE_CHARS + 1
+        );
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_flood_is_counted_and_not_remembered() {
-        let refusals = RejectionLog::new("test");
+    async fn repeated_rejections_are_counted_until_window_ends() {
+        let log = RejectionLog::new("test");
         for _ in 0..1000 {
-            refusals.note("no token", None, "x");
+            log.record("no token", None, "x");
         }
-        assert_eq!(refusals.lock().get("no token"), Some(&999));
-        tokio::time::sleep(QUIET * 2).await;
-        assert!(refusals.lock().is_empty());
+        assert_eq!(log.lock().get("no token"), Some(&999));
+        tokio::time::sleep(SUPPRESSION_WINDOW * 2).await;
+        assert!(log.lock().is_empty());
     }
 }

@@ -1,4 +1,5 @@
-//! Repetition of what the other side refused, and will not ask for by itself (kds §10.2 P8).
+//! Schedules resending of resources that the peer rejected (NACKed), because the peer does not
+//! request them again (kds §10.2 P8).
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,80 +10,82 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::Backoff;
 
-/// First and longest pause, before jitter.
-const PAUSE: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(300));
+/// Initial and maximum retry delay, before jitter.
+const RETRY_DELAY: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(300));
 
-/// Refused offers of one stream, by what they are of.
+/// The pending retries of one stream, by key.
 #[derive(Debug)]
 pub struct RetrySchedule<K> {
-    offers: Mutex<BTreeMap<K, Wait>>,
+    retries: Mutex<BTreeMap<K, Retry>>,
     changed: Notify,
 }
 
 impl<K> Default for RetrySchedule<K> {
     fn default() -> Self {
         Self {
-            offers: Mutex::default(),
+            retries: Mutex::default(),
             changed: Notify::new(),
         }
     }
 }
 
 #[derive(Debug)]
-struct Wait {
+struct Retry {
     backoff: Backoff,
-    /// None while the retry is under way.
+    /// `None` while the retry is in flight.
     due: Option<Instant>,
 }
 
 impl<K: Ord + Clone> RetrySchedule<K> {
-    /// Something of this was refused.
-    pub fn add(&self, of: &K) {
-        let mut offers = self.lock();
-        let wait = offers.entry(of.clone()).or_insert_with(|| Wait {
-            backoff: Backoff::new(PAUSE.0, PAUSE.1),
+    /// Schedules a retry for `key` after a rejection.
+    pub fn add(&self, key: &K) {
+        let mut retries = self.lock();
+        let retry = retries.entry(key.clone()).or_insert_with(|| Retry {
+            backoff: Backoff::new(RETRY_DELAY.0, RETRY_DELAY.1),
             due: None,
         });
-        wait.due = Some(Instant::now() + wait.backoff.next_delay());
-        drop(offers);
+        retry.due = Some(Instant::now() + retry.backoff.next_delay());
+        drop(retries);
         self.changed.notify_one();
     }
 
-    /// Forgets a refusal: the peer has taken it since.
-    pub fn forget(&self, of: &K) {
-        self.lock().remove(of);
+    /// Cancels the retry for `key` and resets its backoff, after the peer has accepted it.
+    pub fn remove(&self, key: &K) {
+        self.lock().remove(key);
     }
 
-    /// The next whose pause is over. Cancel-safe.
-    pub async fn due(&self) -> K {
+    /// Waits for the next retry that is due and returns its key. Cancel safe.
+    pub async fn next_due(&self) -> K {
         loop {
             let next = {
-                let offers = self.lock();
-                offers.values().filter_map(|wait| wait.due).min()
+                let retries = self.lock();
+                retries.values().filter_map(|retry| retry.due).min()
             };
             match next {
-                // A notification that nobody waited for is kept: one added meanwhile is not missed.
+                // `Notify` stores a permit, so a concurrent `add` is not missed.
                 None => self.changed.notified().await,
                 Some(at) => tokio::select! {
                     () = self.changed.notified() => {}
-                    () = sleep_until(at) => if let Some(of) = self.take(at) {
-                        return of;
+                    () = sleep_until(at) => if let Some(key) = self.take_due(at) {
+                        return key;
                     },
                 },
             }
         }
     }
 
-    fn take(&self, at: Instant) -> Option<K> {
-        let mut offers = self.lock();
-        let (of, wait) = offers.iter_mut().find(|(_, wait)| wait.due == Some(at))?;
-        wait.due = None;
-        Some(of.clone())
+    fn take_due(&self, at: Instant) -> Option<K> {
+        let mut retries = self.lock();
+        let (key, retry) = retries
+            .iter_mut()
+            .find(|(_, retry)| retry.due == Some(at))?;
+        retry.due = None;
+        Some(key.clone())
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<K, Wait>> {
-        // Whole after every statement, so a panic elsewhere does not matter.
-        self.offers.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<K, Retry>> {
+        // The map is consistent after every statement, so poisoning can be ignored.
+        self.retries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -91,16 +94,16 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn what_is_refused_is_due_once_for_each_refusal_and_not_when_it_was_taken() {
+    async fn retry_is_due_once_per_rejection_unless_removed() {
         let retries = RetrySchedule::default();
         let (mesh, route) = ("Mesh", "MeshGatewayRoute");
         retries.add(&mesh);
         retries.add(&route);
-        retries.forget(&mesh);
-        assert_eq!(retries.due().await, route);
-        let idle = tokio::time::timeout(PAUSE.1 * 2, retries.due()).await;
-        assert!(idle.is_err(), "nothing is due until it is refused again");
+        retries.remove(&mesh);
+        assert_eq!(retries.next_due().await, route);
+        let idle = tokio::time::timeout(RETRY_DELAY.1 * 2, retries.next_due()).await;
+        assert!(idle.is_err(), "nothing is due until the next rejection");
         retries.add(&route);
-        assert_eq!(retries.due().await, route);
+        assert_eq!(retries.next_due().await, route);
     }
 }

@@ -1,7 +1,8 @@
-//! Servers: accept, hand the connection over, end in time. HTTP/1.1 and HTTP/2 on the same port, with TLS or without.
+//! HTTP servers with connection limits and graceful shutdown. HTTP/1.1 and HTTP/2 share a port,
+//! with or without TLS.
 //!
-//! Routes, gRPC services and rights are the caller's: a server takes an [`axum::Router`] and tells it, in the request's
-//! extensions, who is at the other end ([`PeerInfo`]).
+//! The caller provides routes, gRPC services and authorization as an [`axum::Router`]. The server
+//! adds [`PeerInfo`] to the extensions of every request.
 
 use std::future::Future;
 use std::io;
@@ -19,55 +20,63 @@ use tokio_util::sync::CancellationToken;
 use crate::preauth_limit::{PreauthLimiter, PreauthPermit};
 use crate::{connection, fd_limit};
 
-/// The other end of a connection. In the extensions of every request.
+/// The client of a connection. Available in the extensions of every request.
 #[derive(Clone, Debug)]
 pub struct PeerInfo {
-    /// Address and port of the other end. Not an identity.
+    /// The client's socket address. Must not be used as an identity.
     pub remote: SocketAddr,
-    /// The client's certificate chain, leaf first, verified by the handshake. `None`: it showed none, or plain TCP.
+    /// The client's verified certificate chain, leaf first. `None` without TLS or if the client
+    /// presented none.
     pub client_certs: Option<Arc<Vec<CertificateDer<'static>>>>,
-    pub(crate) place: Arc<PreauthPermit>,
+    pub(crate) permit: Arc<PreauthPermit>,
 }
 
 impl PeerInfo {
-    /// To be called when a request has proved who the caller is: until then the connection has little time and space.
-    pub fn proved(&self) {
-        self.place.prove();
+    /// Marks the connection as authenticated, which exempts it from the pre-authentication limit
+    /// and timeout.
+    pub fn mark_authenticated(&self) {
+        self.permit.mark_authenticated();
     }
 }
 
-/// Bounds of a server. [`ServeOptions::new`] has values for a control plane's ports.
+/// Limits and timeouts of a server. [`ServeOptions::new`] returns the defaults for control plane
+/// ports.
 #[derive(Clone, Debug)]
 pub struct ServeOptions {
-    /// Value of the `server` label in metrics and logs, e.g. `ads`.
+    /// Value of the `server` label in metrics and logs, such as `ads`.
     pub name: &'static str,
-    /// Longest time for a TLS handshake.
+    /// TLS handshake timeout.
     pub handshake_timeout: Duration,
-    /// Longest time for the first bytes of a connection and for the head of an HTTP/1.1 request. Also closes a
-    /// kept-alive HTTP/1.1 connection that is idle for so long.
+    /// Timeout for the first bytes of a connection and for each HTTP/1.1 request head. Also the
+    /// idle timeout of HTTP/1.1 keep-alive connections.
     pub header_read_timeout: Duration,
-    /// Time between pings to an HTTP/2 client, so that a dead one is noticed.
+    /// Interval of HTTP/2 pings, which detect dead clients.
     pub keepalive_interval: Duration,
-    /// Time limit for an HTTP/2 client to answer a ping.
+    /// Timeout for the response to an HTTP/2 ping.
     pub keepalive_timeout: Duration,
-    /// Concurrent HTTP/2 streams of a connection.
+    /// Maximum number of concurrent HTTP/2 streams per connection.
     pub max_streams: u32,
-    /// Bytes that an HTTP/2 client may send before they are read: on a stream, and on all of a connection.
+    /// Initial HTTP/2 flow control windows in bytes: per stream and per connection.
     pub windows: (u32, u32),
-    /// Connections at a time; more wait in the kernel's queue.
+    /// Maximum number of concurrent connections. Further clients wait in the listen backlog.
     pub max_connections: usize,
-    /// Connections at a time on which nobody has proved who he is ([`PeerInfo::proved`]).
-    pub max_strangers: usize,
-    /// Lifetime of a connection on which nobody has proved who he is.
-    pub proof_timeout: Duration,
-    /// Time for requests to go on after the server was asked to stop; then they are cut off.
+    /// Maximum number of concurrent unauthenticated connections (see
+    /// [`PeerInfo::mark_authenticated`]).
+    pub max_unauthenticated: usize,
+    /// Maximum lifetime of an unauthenticated connection.
+    pub authn_timeout: Duration,
+    /// How long in-flight requests may run after shutdown begins before they are aborted.
     pub drain: Duration,
 }
 
 impl ServeOptions {
-    /// 10 s for a handshake, 5 s for a head, pings every 15 s answered within 15 s, 5 s to drain; 100 streams with 256 KiB
-    /// each and 1 MiB together; 10 000 connections, 512 of them of strangers for 30 s, or less when the process may open
-    /// few files.
+    /// Returns the defaults:
+    ///
+    /// - Timeouts: 10 s for the handshake, 5 s for a request head, 5 s to drain.
+    /// - HTTP/2: a ping every 15 s with a 15 s timeout, 100 streams, and windows of 256 KiB per
+    ///   stream and 1 MiB per connection.
+    /// - Connections: 10,000, of which 512 may be unauthenticated, for up to 30 s. Both limits
+    ///   shrink if the open file limit is low.
     pub fn new(name: &'static str) -> Self {
         Self {
             name,
@@ -77,15 +86,15 @@ impl ServeOptions {
             keepalive_timeout: Duration::from_secs(15),
             max_streams: 100,
             windows: (256 << 10, 1 << 20),
-            max_connections: fd_limit::connections(),
-            max_strangers: fd_limit::strangers(),
-            proof_timeout: Duration::from_secs(30),
+            max_connections: fd_limit::max_connections(),
+            max_unauthenticated: fd_limit::max_unauthenticated(),
+            authn_timeout: Duration::from_secs(30),
             drain: Duration::from_secs(5),
         }
     }
 
-    /// For callers whom the TLS handshake has proven, such as the other nodes of a cluster: 1000 streams, and windows that
-    /// are never the limit within a data centre.
+    /// Returns options for clients that authenticate with mTLS, such as other cluster nodes: 1,000
+    /// streams, and windows that do not limit throughput within a data center.
     pub fn for_peers(name: &'static str) -> Self {
         Self {
             max_streams: 1000,
@@ -94,24 +103,26 @@ impl ServeOptions {
         }
     }
 
-    /// For a port on which nobody has to prove anything: 64 connections, each for 30 s.
-    pub fn for_anybody(name: &'static str) -> Self {
+    /// Returns options for a port without authentication: 64 connections of at most 30 s each.
+    pub fn for_unauthenticated(name: &'static str) -> Self {
         Self {
-            // Whoever takes another's place must be let in first.
+            // Higher than `max_unauthenticated`, because a connection must be accepted before it
+            // can evict another.
             max_connections: 128,
-            max_strangers: 64,
+            max_unauthenticated: 64,
             ..Self::new(name)
         }
     }
 }
 
-/// Serves `router` over TLS until `stop` is cancelled and every connection has ended or `options.drain` has passed.
+/// Serves `router` over TLS until `stop` is canceled and all connections have closed or
+/// `options.drain` has elapsed.
 ///
-/// Both HTTP versions work with and without ALPN (an Envoy that is given no ALPN speaks HTTP/2 without announcing it).
-/// Dropping the future closes everything at once.
+/// Both HTTP versions work with and without ALPN, because an Envoy without ALPN settings uses
+/// HTTP/2 with prior knowledge. Dropping the future closes all connections immediately.
 ///
 /// # Errors
-/// When the listener has no address (it was closed under the server).
+/// Fails if the listener's local address cannot be read.
 pub async fn serve_tls(
     listener: TcpListener,
     tls: Arc<rustls::ServerConfig>,
@@ -121,7 +132,7 @@ pub async fn serve_tls(
 ) -> io::Result<()> {
     let acceptor = TlsAcceptor::from(tls);
     let options = Arc::new(options);
-    accept_loop(listener, &stop, &options, |stream, remote, place| {
+    accept_loop(listener, &stop, &options, |stream, remote, permit| {
         let (acceptor, router, stop, options) = (
             acceptor.clone(),
             router.clone(),
@@ -129,30 +140,32 @@ pub async fn serve_tls(
             Arc::clone(&options),
         );
         Box::pin(async move {
-            // In a place of its own: a connection that lasts would keep the room for it.
+            // Boxed separately, so that a long-lived connection does not retain the handshake's
+            // memory.
             let handshake = Box::pin(handshake(&acceptor, stream, remote, &options));
             let stream = tokio::select! {
                 biased;
-                // Nothing was asked yet: nothing has to be drained.
+                // No request has been sent yet, so there is nothing to drain.
                 () = stop.cancelled() => return,
-                _ = place.over(options.handshake_timeout) => return,
+                _ = permit.evicted(options.handshake_timeout) => return,
                 stream = handshake => stream,
             };
-            // It is moved on some times, and each time the future would have room for it.
+            // Boxed because the stream is moved several times, and the future would reserve space
+            // for each move.
             let Some(stream) = stream.map(Box::new) else {
                 return;
             };
             let certs = stream.get_ref().1.peer_certificates();
-            // The handshake has verified them.
+            // A certificate that the handshake verified authenticates the client.
             if certs.is_some() {
-                place.prove();
+                permit.mark_authenticated();
             }
             let peer = PeerInfo {
                 remote,
                 client_certs: certs.map(|certs| {
                     Arc::new(certs.iter().map(|cert| cert.clone().into_owned()).collect())
                 }),
-                place,
+                permit,
             };
             connection::serve(stream, peer, router, &stop, &options).await;
         })
@@ -160,10 +173,10 @@ pub async fn serve_tls(
     .await
 }
 
-/// Serves `router` without TLS: for diagnostics and loopback only. Ends as [`serve_tls`] does.
+/// Serves `router` without TLS. Only for diagnostics and loopback. Shuts down like [`serve_tls`].
 ///
 /// # Errors
-/// When the listener has no address (it was closed under the server).
+/// Fails if the listener's local address cannot be read.
 pub async fn serve_plain(
     listener: TcpListener,
     router: Router,
@@ -171,13 +184,13 @@ pub async fn serve_plain(
     options: ServeOptions,
 ) -> io::Result<()> {
     let options = Arc::new(options);
-    accept_loop(listener, &stop, &options, |stream, remote, place| {
+    accept_loop(listener, &stop, &options, |stream, remote, permit| {
         let (router, stop, options) = (router.clone(), stop.clone(), Arc::clone(&options));
         Box::pin(async move {
             let peer = PeerInfo {
                 remote,
                 client_certs: None,
-                place,
+                permit,
             };
             connection::serve(stream, peer, router, &stop, &options).await;
         })
@@ -195,7 +208,7 @@ async fn handshake(
     let error = match accepted {
         Ok(Ok(stream)) => return Some(stream),
         Ok(Err(error)) => error.to_string(),
-        Err(_) => "took too long".to_owned(),
+        Err(_) => "timed out".to_owned(),
     };
     metrics::counter!("torii_server_handshake_failures_total", "server" => options.name)
         .increment(1);
@@ -217,7 +230,7 @@ where
     tracing::info!(server = options.name, %address, "listening");
     let gauge = metrics::gauge!("torii_server_connections", "server" => options.name);
     let mut connections = JoinSet::new();
-    let crowd = PreauthLimiter::new(options.max_strangers);
+    let limiter = PreauthLimiter::new(options.max_unauthenticated);
     loop {
         let accepted = tokio::select! {
             biased;
@@ -226,30 +239,32 @@ where
                 gauge.set(connections.len() as f64);
                 continue;
             }
-            accepted = accept(&listener, &crowd), if connections.len() < options.max_connections => accepted,
+            accepted = accept(&listener, &limiter), if connections.len() < options.max_connections => accepted,
         };
         match accepted {
             Ok((stream, remote)) => {
-                let Some(place) = crowd.enter(remote.ip()) else {
-                    metrics::counter!("torii_server_turned_away_total", "server" => options.name)
+                let Some(permit) = limiter.try_acquire(remote.ip()) else {
+                    metrics::counter!("torii_server_preauth_rejected_connections_total", "server" => options.name)
                         .increment(1);
                     continue;
                 };
-                // Answers of a few bytes must not wait for more of them. Fails only when the client is gone already.
+                // Disable Nagle's algorithm so that small responses are not delayed. Fails only if
+                // the client has disconnected.
                 let _ = stream.set_nodelay(true);
-                let place = Arc::new(place);
-                let connection = handle(stream, remote, Arc::clone(&place));
+                let permit = Arc::new(permit);
+                let connection = handle(stream, remote, Arc::clone(&permit));
                 connections.spawn(async move {
                     connection.await;
-                    // What a request has begun may hold it for longer.
-                    place.leave();
+                    // Release explicitly, because work started by a request may still hold a
+                    // reference.
+                    permit.release();
                 });
                 gauge.set(connections.len() as f64);
                 if connections.len() == options.max_connections {
                     tracing::warn!(
                         server = options.name,
                         limit = options.max_connections,
-                        "connection limit reached: further clients wait"
+                        "connection limit reached; new clients must wait"
                     );
                 }
             }
@@ -264,7 +279,7 @@ where
         tracing::info!(
             server = options.name,
             left = connections.len(),
-            "cutting off connections after the drain"
+            "drain timed out; closing remaining connections"
         );
         connections.shutdown().await;
     }
@@ -274,13 +289,14 @@ where
 
 async fn accept(
     listener: &TcpListener,
-    crowd: &PreauthLimiter,
+    limiter: &PreauthLimiter,
 ) -> io::Result<(TcpStream, SocketAddr)> {
-    crowd.room().await;
+    limiter.wait_for_capacity().await;
     listener.accept().await
 }
 
-/// A client that went away is nothing; out of file descriptors, wait for some to be closed instead of spinning.
+/// Ignores errors caused by a disconnected client. Backs off on others, such as file descriptor
+/// exhaustion, to avoid a busy loop.
 async fn accept_failed(error: &io::Error, stop: &CancellationToken, options: &ServeOptions) {
     if matches!(
         error.kind(),
@@ -290,7 +306,7 @@ async fn accept_failed(error: &io::Error, stop: &CancellationToken, options: &Se
     ) {
         return;
     }
-    tracing::warn!(server = options.name, %error, "cannot accept a connection");
+    tracing::warn!(server = options.name, %error, "failed to accept a connection");
     tokio::select! {
         () = stop.cancelled() => {}
         () = tokio::time::sleep(Duration::from_millis(100)) => {}

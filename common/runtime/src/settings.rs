@@ -1,35 +1,35 @@
-//! Settings files and defaults that every process has: read once, at start.
+//! Loads configuration files and provides the defaults that all processes share.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
 
-/// A settings file that cannot be used.
+/// Failure to load a configuration file.
 #[derive(Debug, thiserror::Error)]
 pub enum SettingsError {
     /// The file cannot be read.
-    #[error("cannot read the settings file {path}: {source}")]
+    #[error("failed to read configuration file {path}: {source}")]
     Read {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         source: std::io::Error,
     },
-    /// The file is not what it should be.
-    #[error("the settings file {path} is not valid: {reason}")]
+    /// The file is not valid.
+    #[error("invalid configuration file {path}: {reason}")]
     Parse {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// The parser's words, with line and column.
+        /// The parser's message, with line and column.
         reason: String,
     },
 }
 
-/// Reads a YAML file of settings; without a path, the defaults.
+/// Reads a YAML configuration file, or returns the defaults if `path` is `None`.
 ///
 /// # Errors
-/// When the file cannot be read, is not YAML, or has a key that `T` does not know.
+/// Fails if the file cannot be read, is not YAML, or has a key that is unknown to `T`.
 pub fn read<T: DeserializeOwned + Default>(path: Option<&Path>) -> Result<T, SettingsError> {
     let Some(path) = path else {
         return Ok(T::default());
@@ -38,7 +38,7 @@ pub fn read<T: DeserializeOwned + Default>(path: Option<&Path>) -> Result<T, Set
         path: path.to_owned(),
         source,
     })?;
-    // Without a snippet: somebody may have written a token there.
+    // Omit the source snippet from errors, because it may contain a token.
     let options = serde_saphyr::options! { with_snippet: false };
     serde_saphyr::from_str_with_options(&text, options).map_err(|error| SettingsError::Parse {
         path: path.to_owned(),
@@ -46,7 +46,8 @@ pub fn read<T: DeserializeOwned + Default>(path: Option<&Path>) -> Result<T, Set
     })
 }
 
-/// `$XDG_DATA_HOME/torii/NAME`, else `~/.local/share/torii/NAME`; `None` without a home directory.
+/// Returns `$XDG_DATA_HOME/torii/NAME`, or else `~/.local/share/torii/NAME`. Returns `None` if
+/// there is no home directory.
 pub fn default_data_dir(name: &str) -> Option<PathBuf> {
     let base = match std::env::var_os("XDG_DATA_HOME") {
         Some(base) if !base.is_empty() => PathBuf::from(base),
@@ -55,12 +56,13 @@ pub fn default_data_dir(name: &str) -> Option<PathBuf> {
     Some(base.join("torii").join(name))
 }
 
-/// Returns the list that the flags say; the file's when there are none.
-pub fn list(flags: Vec<String>, file: Vec<String>) -> Vec<String> {
+/// Returns the values from the flags, or those from the file if there are none.
+pub fn flags_or_file(flags: Vec<String>, file: Vec<String>) -> Vec<String> {
     if flags.is_empty() { file } else { flags }
 }
 
-/// Whether `host`, a name or an address, is this machine: only there may something secret go without TLS.
+/// Returns whether `host`, a hostname or IP address, is loopback. Secrets may be sent without TLS
+/// only to such hosts.
 pub fn is_loopback(host: &str) -> bool {
     host == "localhost"
         || host
@@ -69,10 +71,11 @@ pub fn is_loopback(host: &str) -> bool {
             .is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
-/// Returns the default address for a port without TLS: the process's own address when that is a loopback one, else 127.0.0.1.
-pub fn loopback(own: IpAddr) -> IpAddr {
-    if own.is_loopback() {
-        own
+/// Returns the default address for a plaintext port: `address` if it is loopback, otherwise
+/// 127.0.0.1.
+pub fn loopback(address: IpAddr) -> IpAddr {
+    if address.is_loopback() {
+        address
     } else {
         IpAddr::V4(Ipv4Addr::LOCALHOST)
     }

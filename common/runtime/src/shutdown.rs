@@ -1,4 +1,4 @@
-//! The end of a process, in phases: stop accepting, drain, force.
+//! Graceful shutdown in phases: stop accepting, drain, force.
 
 use std::fmt;
 use std::io;
@@ -8,12 +8,12 @@ use tokio_util::sync::CancellationToken;
 
 use crate::StopSignals;
 
-/// Why the process ends.
+/// Why the process is shutting down.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ShutdownReason {
-    /// Somebody asked for it: a signal's name, or a caller's words.
-    Asked(String),
-    /// A task without which the process is of no use failed.
+    /// Shutdown was requested by the named signal or caller.
+    Requested(String),
+    /// An essential task failed.
     Failed {
         /// The task's name.
         task: String,
@@ -23,7 +23,7 @@ pub enum ShutdownReason {
 }
 
 impl ShutdownReason {
-    /// Whether the process should exit with a failure.
+    /// Returns whether the process should exit with a failure status.
     pub fn is_failure(&self) -> bool {
         matches!(self, Self::Failed { .. })
     }
@@ -32,14 +32,15 @@ impl ShutdownReason {
 impl fmt::Display for ShutdownReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Asked(by) => write!(f, "asked by {by}"),
+            Self::Requested(source) => write!(f, "requested by {source}"),
             Self::Failed { task, error } => write!(f, "{error} (task {task})"),
         }
     }
 }
 
-/// The shared switch. First [`stop`](Self::stop): servers stop accepting and drain, tasks finish. Then, when the
-/// deadline has passed or the operator asks a second time, [`force`](Self::force): what is left is dropped.
+/// Shared shutdown signal. After [`stop`](Self::stop), servers stop accepting and drain, and tasks
+/// finish. After [`force`](Self::force), on a deadline or a second signal, remaining work is
+/// dropped.
 #[derive(Clone, Debug, Default)]
 pub struct Shutdown {
     stopping: CancellationToken,
@@ -48,12 +49,12 @@ pub struct Shutdown {
 }
 
 impl Shutdown {
-    /// A process that runs.
+    /// Creates the signal in the running state.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Starts the end. The first reason is kept; later calls change nothing.
+    /// Begins a graceful shutdown. Only the first reason is kept.
     pub fn stop(&self, reason: ShutdownReason) {
         if self.reason.set(reason).is_ok()
             && let Some(reason) = self.reason.get()
@@ -63,43 +64,44 @@ impl Shutdown {
         self.stopping.cancel();
     }
 
-    /// Ends everything at once, with what is left undone.
+    /// Shuts down immediately, abandoning unfinished work.
     pub fn force(&self) {
         self.stopping.cancel();
         self.forced.cancel();
     }
 
-    /// Cancelled when the process should stop accepting and drain.
+    /// Returns a token that is canceled when the process should stop accepting and drain.
     pub fn token(&self) -> CancellationToken {
         self.stopping.clone()
     }
 
-    /// Cancelled when nothing may be waited for any more.
+    /// Returns a token that is canceled when shutdown is forced.
     pub fn forced(&self) -> CancellationToken {
         self.forced.clone()
     }
 
-    /// Whether the end has begun.
+    /// Returns whether shutdown has begun.
     pub fn is_stopping(&self) -> bool {
         self.stopping.is_cancelled()
     }
 
-    /// Why, once the end has begun.
+    /// Returns the reason, once shutdown has begun.
     pub fn reason(&self) -> Option<ShutdownReason> {
         self.reason.get().cloned()
     }
 
-    /// Returns when the end begins. Cancel-safe.
+    /// Waits until shutdown begins and returns the reason. Cancel safe.
     pub async fn stopping(&self) -> ShutdownReason {
         self.stopping.cancelled().await;
         self.reason()
-            .unwrap_or_else(|| ShutdownReason::Asked("force".to_owned()))
+            .unwrap_or_else(|| ShutdownReason::Requested("force".to_owned()))
     }
 
-    /// Stops on the first SIGINT or SIGTERM, forces on the second. The listener ends with the process's work.
+    /// Spawns a task that begins shutdown on the first SIGINT or SIGTERM and forces it on the
+    /// second.
     ///
     /// # Errors
-    /// When the system does not let the process listen to signals.
+    /// Fails if the signal handlers cannot be installed.
     pub fn listen_for_signals(&self) -> io::Result<()> {
         let mut signals = StopSignals::listen()?;
         let shutdown = self.clone();
@@ -110,10 +112,10 @@ impl Shutdown {
                     () = shutdown.forced.cancelled() => return,
                 };
                 if shutdown.is_stopping() {
-                    tracing::warn!(signal = name, "second signal: not waiting any longer");
+                    tracing::warn!(signal = name, "received second signal; forcing shutdown");
                     shutdown.force();
                 } else {
-                    shutdown.stop(ShutdownReason::Asked(name.to_owned()));
+                    shutdown.stop(ShutdownReason::Requested(name.to_owned()));
                 }
             }
         });
@@ -126,17 +128,17 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_first_reason_is_kept_and_forcing_also_stops() {
+    async fn first_reason_is_kept_and_force_implies_stop() {
         let shutdown = Shutdown::new();
         assert!(!shutdown.is_stopping());
-        shutdown.stop(ShutdownReason::Asked("a test".to_owned()));
+        shutdown.stop(ShutdownReason::Requested("a test".to_owned()));
         shutdown.stop(ShutdownReason::Failed {
             task: "late".to_owned(),
             error: "too late".to_owned(),
         });
         assert_eq!(
             shutdown.stopping().await,
-            ShutdownReason::Asked("a test".to_owned())
+            ShutdownReason::Requested("a test".to_owned())
         );
         assert!(!shutdown.forced().is_cancelled());
         let other = Shutdown::new();

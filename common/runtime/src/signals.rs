@@ -1,44 +1,48 @@
-//! Signals by which somebody wants the process to end.
+//! Receives termination signals.
 
 use std::io;
 use std::time::{Duration, Instant};
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Time in which signals are one wish: `timeout` sends one to the process and one to its group.
-const ONE_WISH: Duration = Duration::from_millis(500);
+/// Signals within this window count as one, because `timeout` signals both the process and its
+/// group.
+const DEBOUNCE_WINDOW: Duration = Duration::from_millis(500);
 
-/// Wishes that the process ends: SIGTERM or SIGINT.
+/// Debounced stream of SIGTERM and SIGINT.
 #[derive(Debug)]
 pub struct StopSignals {
     terminate: Signal,
     interrupt: Signal,
-    /// Time of the last wish.
-    heard: Option<Instant>,
+    /// When the last signal was returned.
+    last_signal: Option<Instant>,
 }
 
 impl StopSignals {
-    /// Listens from now on: without it the signals would end the process at once.
+    /// Installs the signal handlers, which replace the default of terminating immediately.
     ///
     /// # Errors
-    /// When the system does not let the process listen.
+    /// Fails if the handlers cannot be installed.
     pub fn listen() -> io::Result<Self> {
         Ok(Self {
             terminate: signal(SignalKind::terminate())?,
             interrupt: signal(SignalKind::interrupt())?,
-            heard: None,
+            last_signal: None,
         })
     }
 
-    /// The next wish, by the signal's name. Cancel-safe.
+    /// Waits for the next signal and returns its name. Cancel safe.
     pub async fn next(&mut self) -> &'static str {
         loop {
             let name = tokio::select! {
                 _ = self.terminate.recv() => "SIGTERM",
                 _ = self.interrupt.recv() => "SIGINT",
             };
-            if self.heard.is_none_or(|before| before.elapsed() >= ONE_WISH) {
-                self.heard = Some(Instant::now());
+            if self
+                .last_signal
+                .is_none_or(|before| before.elapsed() >= DEBOUNCE_WINDOW)
+            {
+                self.last_signal = Some(Instant::now());
                 return name;
             }
         }
@@ -52,7 +56,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn signals_of_one_moment_are_one_wish() {
+    async fn signals_within_window_count_once() {
         let mut signals = StopSignals::listen().unwrap();
         let started = Instant::now();
         let stop = || Command::new("kill").arg(id().to_string()).status().unwrap();
@@ -65,6 +69,6 @@ mod tests {
                 break;
             }
         }
-        assert!(started.elapsed() >= ONE_WISH);
+        assert!(started.elapsed() >= DEBOUNCE_WINDOW);
     }
 }

@@ -1,4 +1,4 @@
-//! Supervised tasks: each has a name, an owner, and a rule for its end.
+//! Supervised tasks. Each has a name and a rule for shutdown and for failure.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -15,42 +15,42 @@ use tokio_util::task::TaskTracker;
 
 use crate::shutdown::{Shutdown, ShutdownReason};
 
-/// Fate of a task when the process stops.
+/// What happens to a task on shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnCancel {
-    /// End of its own accord: the task watches the shutdown itself; [`Tasks::join`] waits for it.
+    /// The task observes the shutdown and exits on its own. [`Tasks::join`] waits for it.
     Wait,
-    /// Drop of the task at its next await.
+    /// The task is dropped at its next await point.
     Abort,
 }
 
-/// Fate of the process when a task fails or panics.
+/// What happens to the process when a task fails or panics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnError {
-    /// The error is logged; the others go on.
+    /// The error is logged and the other tasks continue.
     Log,
-    /// The process stops: without this task it is of no use.
+    /// The process shuts down.
     StopProcess,
 }
 
-/// Both rules of a task.
+/// The shutdown and failure behavior of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TaskRule {
-    /// At the end of the process.
+    /// Behavior on shutdown.
     pub on_cancel: OnCancel,
-    /// At the failure of the task.
+    /// Behavior on failure.
     pub on_error: OnError,
 }
 
 impl TaskRule {
-    /// A part that the process cannot do without and that ends its own work in order: a server, the store.
+    /// A required task that shuts down gracefully on its own, such as a server or the store.
     pub const ESSENTIAL: Self = Self::new(OnCancel::Wait, OnError::StopProcess);
-    /// A loop that can be dropped at any await, but must not fail.
+    /// A loop that may be dropped at any await point but must not fail.
     pub const LOOP: Self = Self::new(OnCancel::Abort, OnError::StopProcess);
-    /// Something that may fail and be dropped.
+    /// A task that may fail or be dropped.
     pub const OPTIONAL: Self = Self::new(OnCancel::Abort, OnError::Log);
 
-    /// A rule from its two parts.
+    /// Creates a rule.
     pub const fn new(on_cancel: OnCancel, on_error: OnError) -> Self {
         Self {
             on_cancel,
@@ -59,7 +59,7 @@ impl TaskRule {
     }
 }
 
-/// The owner of a process's tasks. Cheap to clone: all clones own the same tasks.
+/// Supervises the tasks of a process. Clones are cheap and share the same tasks.
 #[derive(Clone)]
 pub struct Tasks {
     shutdown: Shutdown,
@@ -73,17 +73,17 @@ struct Running {
     tasks: BTreeMap<u64, (Cow<'static, str>, Option<AbortHandle>)>,
 }
 
-/// Takes the task out of the list, also when it is aborted.
+/// Removes a task from the running set when it finishes or is aborted.
 struct Entry {
     id: u64,
     running: Arc<Mutex<Running>>,
 }
 
 impl Tasks {
-    /// No tasks yet. A failing [`OnError::StopProcess`] task stops `shutdown`.
+    /// Creates an empty set. A failing [`OnError::StopProcess`] task stops `shutdown`.
     pub fn new(shutdown: Shutdown) -> Self {
         let tracker = TaskTracker::new();
-        // Closed only means that `wait` may return; spawning goes on.
+        // Closing only allows `wait` to return. Tasks can still be spawned.
         tracker.close();
         Self {
             shutdown,
@@ -92,12 +92,12 @@ impl Tasks {
         }
     }
 
-    /// The shutdown that these tasks obey.
+    /// Returns the shutdown signal of these tasks.
     pub fn shutdown(&self) -> &Shutdown {
         &self.shutdown
     }
 
-    /// Starts a task. Its panic counts as an error.
+    /// Spawns a task. A panic counts as an error.
     pub fn spawn<F, E>(&self, name: impl Into<Cow<'static, str>>, rule: TaskRule, future: F)
     where
         F: Future<Output = Result<(), E>> + Send + 'static,
@@ -116,7 +116,7 @@ impl Tasks {
             running: Arc::clone(&self.running),
         };
         let shutdown = self.shutdown.clone();
-        // Boxed: the futures of whole servers are large.
+        // Boxed because server futures are large.
         let future = Box::pin(AssertUnwindSafe(future).catch_unwind());
         let handle = self.tracker.spawn(async move {
             let _entry = entry;
@@ -145,19 +145,19 @@ impl Tasks {
         }
     }
 
-    /// Starts a loop that cannot fail and that the end of the process may drop at any await.
+    /// Spawns an infallible loop that shutdown may drop at any await point.
     pub fn spawn_loop<F>(&self, name: impl Into<Cow<'static, str>>, future: F)
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        let endless = async move {
+        let infallible = async move {
             future.await;
             Ok::<_, Infallible>(())
         };
-        self.spawn(name, TaskRule::LOOP, endless);
+        self.spawn(name, TaskRule::LOOP, infallible);
     }
 
-    /// Names of the tasks that have not ended, in order of their start.
+    /// Returns the names of the running tasks in spawn order.
     pub fn running(&self) -> Vec<String> {
         let running = lock(&self.running);
         running
@@ -167,8 +167,8 @@ impl Tasks {
             .collect()
     }
 
-    /// Waits until every task has ended, for `deadline` at most or until the shutdown is forced; drops the rest and
-    /// returns their names.
+    /// Waits until all tasks finish, `deadline` elapses or shutdown is forced. Aborts the remaining
+    /// tasks and returns their names.
     pub async fn join(&self, deadline: Duration) -> Vec<String> {
         let forced = self.shutdown.forced();
         tokio::select! {
@@ -176,7 +176,7 @@ impl Tasks {
             () = tokio::time::sleep(deadline) => {}
             () = forced.cancelled() => {}
         }
-        let left = self.running();
+        let remaining = self.running();
         let handles: Vec<AbortHandle> = lock(&self.running)
             .tasks
             .values()
@@ -185,10 +185,10 @@ impl Tasks {
         for handle in handles {
             handle.abort();
         }
-        if !left.is_empty() {
-            tracing::warn!(tasks = ?left, "tasks did not end in time and were dropped");
+        if !remaining.is_empty() {
+            tracing::warn!(tasks = ?remaining, "aborted tasks that did not stop in time");
         }
-        left
+        remaining
     }
 }
 
@@ -213,7 +213,7 @@ fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {
         .downcast_ref::<&'static str>()
         .copied()
         .or_else(|| panic.downcast_ref::<String>().map(String::as_str))
-        .unwrap_or("without words")
+        .unwrap_or("unknown panic payload")
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
-//! Backups: a file with all resources of one revision. No I/O but reading and writing what is given.
+//! Backup file format: all resources at one revision.
 //!
-//! Magic, header, one LZ4 frame of resources (encrypted when there are keys), and a fingerprint of all of it. It holds
-//! secrets: without keys, whoever has the file has them.
+//! A backup consists of a magic number, a header, one LZ4 frame of resources (encrypted if keys are
+//! given) and a hash of all of these. It contains secrets, so anyone who can read an unencrypted
+//! backup can read them. This module only uses the reader or writer that it is given.
 
 use std::io::{self, Read, Write};
 
@@ -17,17 +18,17 @@ use crate::state::View;
 use crate::state::digest::Digest;
 
 const MAGIC: &[u8; 8] = b"TORIIBK1";
-/// Name of what the encrypted part belongs to.
-const STREAM: &[u8] = b"backup";
+/// Stream name that the encrypted section is bound to.
+const STREAM_NAME: &[u8] = b"backup";
 
-/// Header of a backup. Not encrypted: it can be read without a key.
+/// Backup header. Stored in plaintext, so it can be read without a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
-    /// The revision that it shows.
+    /// Revision of the backed-up state.
     pub revision: Revision,
-    /// Epoch of the cluster then.
+    /// Cluster epoch at the time of the backup.
     pub epoch: u64,
-    /// Time at which the backup was made (UTC).
+    /// Creation time (UTC).
     pub time: Timestamp,
     /// Number of resources.
     pub resources: u64,
@@ -38,16 +39,16 @@ pub struct Header {
 /// A backup in memory.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Backup {
-    /// Description of the contents: revision, epoch, time, number of resources.
+    /// Revision, epoch, creation time and resource count.
     pub header: Header,
     /// All resources, ordered by key.
     pub resources: Vec<Resource>,
 }
 
-/// Writes a view as a backup.
+/// Writes `view` as an unencrypted backup.
 ///
 /// # Errors
-/// When the output does not take it.
+/// Returns an error if writing to `output` fails.
 pub fn write_view(output: impl Write, view: &View, time: Timestamp) -> io::Result<()> {
     let header = Header {
         revision: view.revision(),
@@ -61,10 +62,10 @@ pub fn write_view(output: impl Write, view: &View, time: Timestamp) -> io::Resul
 }
 
 impl Backup {
-    /// Writes it again, encrypted if there are keys.
+    /// Writes this backup, encrypted if `keys` is set.
     ///
     /// # Errors
-    /// When the output does not take it.
+    /// Returns an error if writing to `output` fails.
     pub fn write(&self, output: impl Write, keys: Option<&StoreKeys>) -> io::Result<()> {
         let header = Header {
             encrypted: keys.is_some(),
@@ -73,36 +74,39 @@ impl Backup {
         write(output, &header, self.resources.iter(), keys)
     }
 
-    /// Reads a backup and checks every byte of it.
+    /// Reads a backup and verifies its checksum.
     ///
     /// # Errors
-    /// `InvalidData` when it is damaged, cut or something else; `Other` when it needs a key that is not there.
+    /// Returns `InvalidData` if the input is corrupt, truncated or not a backup, and `Other` if the
+    /// required key is missing.
     pub fn read(input: impl Read, keys: Option<&StoreKeys>) -> io::Result<Self> {
-        Self::read_whole(input, keys).map_err(|error| match error.kind() {
+        Self::read_and_verify(input, keys).map_err(|error| match error.kind() {
             io::ErrorKind::UnexpectedEof => invalid(
-                "the backup is cut short: it was not written or copied to its end; copy it again, or use another one",
+                "the backup is truncated because it was not fully written or copied. Copy it again or use another backup",
             ),
             _ => error,
         })
     }
 
-    fn read_whole(input: impl Read, keys: Option<&StoreKeys>) -> io::Result<Self> {
+    fn read_and_verify(input: impl Read, keys: Option<&StoreKeys>) -> io::Result<Self> {
         let mut input = Hashing::new(input);
         let mut magic = [0; 8];
         input.read_exact(&mut magic)?;
         if &magic != MAGIC {
-            return Err(invalid("the file is not a backup that this version reads"));
+            return Err(invalid(
+                "the file is not a backup, or its format is not supported by this version",
+            ));
         }
         let header: Header = read_part(&mut input)?;
         let resources = match (header.encrypted, keys) {
             (false, _) => read_resources(&mut input, header.resources)?,
             (true, Some(keys)) => read_resources(
-                DecryptingReader::new(&mut input, keys, STREAM),
+                DecryptingReader::new(&mut input, keys, STREAM_NAME),
                 header.resources,
             )?,
             (true, None) => {
                 return Err(io::Error::other(
-                    "the backup is encrypted: the key file that it was made with is needed",
+                    "the backup is encrypted: provide the key file that it was created with",
                 ));
             }
         };
@@ -110,16 +114,17 @@ impl Backup {
         let mut expected = [0; 32];
         input.inner.read_exact(&mut expected)?;
         if digest.as_bytes() != &expected || input.inner.read(&mut [0])? != 0 {
-            return Err(invalid("the backup is damaged"));
+            return Err(invalid("the backup is corrupt"));
         }
         Ok(Self { header, resources })
     }
 }
 
-/// Writes resources as a backup of which `header` says what it is, their number included; encrypted if there are keys.
+/// Writes `resources` as a backup, encrypted if `keys` is set. `header` must contain the correct
+/// resource count.
 ///
 /// # Errors
-/// When the output does not take it.
+/// Returns an error if writing to `output` fails.
 pub fn write<'a>(
     output: impl Write,
     header: &Header,
@@ -132,8 +137,11 @@ pub fn write<'a>(
     match keys {
         None => write_resources(&mut output, resources).map(drop)?,
         Some(keys) => {
-            write_resources(EncryptingWriter::new(&mut output, keys, STREAM), resources)?
-                .finish()?;
+            write_resources(
+                EncryptingWriter::new(&mut output, keys, STREAM_NAME),
+                resources,
+            )?
+            .finish()?;
         }
     }
     let digest = output.digest();
@@ -152,7 +160,8 @@ fn write_resources<'a, W: Write>(
     frame.finish().map_err(io::Error::other)
 }
 
-/// Reads to the end of the frame: what comes after it is not its decoder's.
+/// Reads `count` resources and consumes the end of the LZ4 frame, so that the caller can read what
+/// follows it.
 fn read_resources(input: impl Read, count: u64) -> io::Result<Vec<Resource>> {
     let mut frame = FrameDecoder::new(input);
     let mut resources = Vec::new();
@@ -161,11 +170,13 @@ fn read_resources(input: impl Read, count: u64) -> io::Result<Vec<Resource>> {
     }
     match frame.read(&mut [0])? {
         0 => Ok(resources),
-        _ => Err(invalid("the backup holds more than it says")),
+        _ => Err(invalid(
+            "the backup contains more resources than its header declares",
+        )),
     }
 }
 
-/// Fingerprints what passes.
+/// Hashes all bytes read or written through it.
 struct Hashing<T> {
     inner: T,
     hasher: blake3::Hasher,
@@ -245,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_is_read_as_it_was_written() {
+    fn backup_round_trips() {
         for count in [0, 1, 3000] {
             let (_, backup) = backup(count);
             assert_eq!(backup.header.resources, count as u64);
@@ -254,33 +265,38 @@ mod tests {
     }
 
     #[test]
-    fn no_byte_can_be_altered_or_missing() {
+    fn read_detects_any_altered_or_missing_byte() {
         let (bytes, _) = backup(3);
-        for at in 0..bytes.len() {
+        for offset in 0..bytes.len() {
             let mut bad = bytes.clone();
-            bad[at] ^= 1;
-            assert!(Backup::read(&*bad, None).is_err(), "byte {at}");
-            let cut = Backup::read(&bytes[..at], None).unwrap_err().to_string();
-            assert!(cut.contains("cut short"), "{at} bytes: {cut}");
+            bad[offset] ^= 1;
+            assert!(Backup::read(&*bad, None).is_err(), "byte {offset}");
+            let error = Backup::read(&bytes[..offset], None)
+                .unwrap_err()
+                .to_string();
+            assert!(error.contains("truncated"), "{offset} bytes: {error}");
         }
         assert!(Backup::read(&*[&bytes[..], b"x"].concat(), None).is_err());
     }
 
     #[test]
-    fn an_encrypted_backup_needs_its_key() {
+    fn encrypted_backup_requires_its_key() {
         let (_, backup) = backup(100);
         let keys = StoreKeys::generate();
         let mut bytes = Vec::new();
         backup.write(&mut bytes, Some(&keys)).unwrap();
         assert!(!bytes.windows(7).any(|part| part == b"private"));
-        let again = Backup::read(&*bytes, Some(&keys)).unwrap();
-        assert_eq!(again.resources, backup.resources);
+        let decrypted = Backup::read(&*bytes, Some(&keys)).unwrap();
+        assert_eq!(decrypted.resources, backup.resources);
         let missing = Backup::read(&*bytes, None).unwrap_err().to_string();
         assert!(missing.contains("key file"), "{missing}");
         assert!(Backup::read(&*bytes, Some(&StoreKeys::generate())).is_err());
-        for at in 0..bytes.len() {
-            let cut = Backup::read(&bytes[..at], Some(&keys)).unwrap_err();
-            assert!(cut.to_string().contains("cut short"), "{at} bytes: {cut}");
+        for offset in 0..bytes.len() {
+            let error = Backup::read(&bytes[..offset], Some(&keys)).unwrap_err();
+            assert!(
+                error.to_string().contains("truncated"),
+                "{offset} bytes: {error}"
+            );
         }
     }
 }

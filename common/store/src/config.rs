@@ -1,4 +1,4 @@
-//! Configuration of a store.
+//! Store configuration.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -6,51 +6,58 @@ use std::time::Duration;
 use crate::cluster::members::{Member, node_id};
 use crate::disk::encryption::StoreKeys;
 
-/// Identity, place and bounds of one node's store.
+/// Identity, data directory and limits of one store node.
 #[derive(Clone, Debug)]
 pub struct StoreConfig {
-    /// Number of this node; [`node_id`] of its name unless there is a reason.
+    /// Raft node ID. Normally [`node_id`] of the node's name.
     pub node: u64,
     /// Name of this node.
     pub name: String,
     /// Peer address of this node, `host:port`; empty for a single node.
     pub address: String,
-    /// All members, this node included; empty = a single node. Used once, at the first start; later starts take the
-    /// replicated membership and use this list for addresses only.
+    /// All members, including this node. Empty for a single node. Defines the membership only on
+    /// the first start; later starts use the replicated membership and take only addresses from
+    /// this list.
     pub peers: Vec<Member>,
-    /// Whether a node that has nothing waits until a leader adds it, instead of forming a cluster with its peers.
+    /// Whether a node without data waits for a leader to add it, instead of bootstrapping a cluster
+    /// with its peers.
     pub join: bool,
-    /// Folder that belongs to this store alone.
+    /// Data directory, used exclusively by this store.
     pub data_dir: PathBuf,
-    /// Keys that the data are encrypted with; the same for all nodes of a cluster. `None`, for a single node only: those
-    /// in the file `store.keys` of the folder, which is made at the first start.
+    /// Keys for encryption at rest, identical on all nodes of a cluster. Only a single node may
+    /// pass `None`. It then uses `store.keys` in the data directory, which is generated on the
+    /// first start.
     pub keys: Option<StoreKeys>,
-    /// Batches that are kept, for watchers that are behind and to read the past. At least 1.
+    /// Number of batches retained for lagging watchers and historical reads. At least 1.
     pub ring: usize,
-    /// Bytes of resources that are kept with them, about.
+    /// Approximate limit on the resource bytes in retained batches.
     pub ring_bytes: usize,
-    /// Greatest age of a kept batch, counted from the newest one. `None`: no limit.
+    /// Maximum age of a retained batch, relative to the newest batch. `None` means no limit.
     pub ring_age: Option<Duration>,
-    /// Log entries between two snapshots.
+    /// Number of log entries between snapshots.
     pub snapshot_every: u64,
-    /// Log entries that stay on disk below a snapshot, for followers that are a little behind.
+    /// Number of log entries retained before a snapshot, so that slightly lagging followers can
+    /// catch up from the log.
     pub snapshot_keep: u64,
-    /// Bytes of a snapshot that travel in one message.
-    pub snapshot_chunk: u64,
-    /// Commands in one log entry, at most; at least 1. Those that wait while an entry is under way share the next one.
-    pub entry_commands: usize,
-    /// Free bytes on the disk below which a leader refuses writes, so that it can still purge and restart.
-    pub reserve: u64,
-    /// Time between two comparisons of the nodes' states, which the leader makes when there are new revisions.
-    pub compare_every: Duration,
-    /// Bounds of Raft's timers.
-    pub timing: RaftTimeouts,
-    /// Time limit for a write or a linearizable read, the wait for a leader included.
-    pub patience: Duration,
+    /// Size of one snapshot chunk on the wire, in bytes.
+    pub snapshot_chunk_bytes: u64,
+    /// Maximum number of commands in one log entry; at least 1. Commands that arrive while an entry
+    /// is in flight share the next entry.
+    pub max_commands_per_entry: usize,
+    /// Free disk space in bytes below which the leader rejects writes, so that it can still purge
+    /// its log and restart.
+    pub reserve_bytes: u64,
+    /// Interval between consistency checks. The leader skips the check if there are no new
+    /// revisions.
+    pub consistency_check_interval: Duration,
+    /// Raft heartbeat interval and election timeouts.
+    pub timeouts: RaftTimeouts,
+    /// Timeout for a write or a linearizable read, including the wait for a leader.
+    pub request_timeout: Duration,
 }
 
 impl StoreConfig {
-    /// A single node: durable, watchable, not replicated.
+    /// Configures a single node, which is durable and watchable but not replicated.
     pub fn single(name: &str, data_dir: impl Into<PathBuf>) -> Self {
         Self {
             node: node_id(name),
@@ -65,16 +72,16 @@ impl StoreConfig {
             ring_age: None,
             snapshot_every: 5_000,
             snapshot_keep: 1_000,
-            snapshot_chunk: 1 << 20,
-            entry_commands: 512,
-            reserve: 64 << 20,
-            compare_every: Duration::from_secs(60),
-            timing: RaftTimeouts::default(),
-            patience: Duration::from_secs(10),
+            snapshot_chunk_bytes: 1 << 20,
+            max_commands_per_entry: 512,
+            reserve_bytes: 64 << 20,
+            consistency_check_interval: Duration::from_secs(60),
+            timeouts: RaftTimeouts::default(),
+            request_timeout: Duration::from_secs(10),
         }
     }
 
-    /// Configures one node of several. `members` holds all of them, this one included.
+    /// Configures one node of a cluster. `members` lists all nodes, including this one.
     pub fn replicated(
         this: &Member,
         members: Vec<Member>,
@@ -90,7 +97,7 @@ impl StoreConfig {
         }
     }
 
-    /// The members at first start: the peers, or this node alone.
+    /// Returns the initial members: the peers, or just this node.
     pub(crate) fn members(&self) -> Vec<Member> {
         if self.peers.is_empty() {
             vec![Member {
@@ -108,16 +115,18 @@ impl StoreConfig {
     }
 }
 
-/// Raft's timers. A follower that hears nothing stands for election after the longest election time-out (the leader's
-/// lease) plus a random one: 0.5 to 0.6 s with the defaults. A leader that no majority answers leads no more after three
-/// of the longest, at most.
+/// Raft timers.
+///
+/// A follower that receives no heartbeat campaigns after the maximum election timeout (the leader
+/// lease) plus a random election timeout, which is 0.5 to 0.6 s with the defaults. A leader that
+/// cannot reach a quorum steps down within three times the maximum election timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RaftTimeouts {
-    /// Between two signs of life of a leader; also the time-out of one append.
+    /// Interval between leader heartbeats. Also the timeout of one `AppendEntries` RPC.
     pub heartbeat: Duration,
-    /// Shortest election time-out; more than `heartbeat`.
+    /// Minimum election timeout. Must be greater than `heartbeat`.
     pub election_min: Duration,
-    /// Longest election time-out; more than `election_min`.
+    /// Maximum election timeout. Must be greater than `election_min`.
     pub election_max: Duration,
 }
 

@@ -1,6 +1,7 @@
-//! Disk of the log: a small trait, so that a simulated disk can stand in for the real one.
+//! Storage abstraction for the Raft log, so that a simulated disk can replace the real one.
 //!
-//! Knows numbered records and three small values; not what is inside them. Never decides when to sync: the writer does.
+//! A disk stores indexed records and a few small values, all opaque. The log writer decides when to
+//! sync.
 
 pub(crate) mod codec;
 pub(crate) mod encryption;
@@ -23,30 +24,32 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::state::command::MAX_COMMAND;
+use crate::state::command::MAX_COMMAND_BYTES;
 
-/// Bytes that one [`Disk::write`] can take: the largest command, and what else comes with it.
-pub(crate) const LARGEST: usize = MAX_COMMAND + (1 << 20);
+/// Maximum size of one [`Disk::write`] in bytes: the largest command plus overhead.
+pub(crate) const MAX_WRITE_BYTES: usize = MAX_COMMAND_BYTES + (1 << 20);
 
-/// Change on a disk; those of one [`Disk::write`] are applied together or, after a crash, not at all.
+/// One modification of a disk. All modifications in one [`Disk::write`] are atomic, even across a
+/// crash.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum DiskWrite {
-    /// Adds a record of the log. Its index must be free: truncate first.
+    /// Appends a log record. The index must be unused, so truncate first.
     Append { index: u64, record: Bytes },
     /// Removes all records from this index on.
     Truncate { from: u64 },
-    /// Removes all records up to this index, inclusive, for good: none of them is written again.
+    /// Permanently removes all records up to and including this index. These indexes are never
+    /// written again.
     Purge { to: u64 },
     /// Replaces a small value.
     Set { slot: Slot, value: Vec<u8> },
 }
 
 impl DiskWrite {
-    /// Bytes that it has on a disk, at most.
-    pub(crate) fn bytes(&self) -> usize {
+    /// Returns an upper bound on the on-disk size in bytes.
+    pub(crate) fn max_size(&self) -> usize {
         // Kind, index and length.
-        const AROUND: usize = 24;
-        AROUND
+        const OVERHEAD_BYTES: usize = 24;
+        OVERHEAD_BYTES
             + match self {
                 Self::Append { record, .. } => record.len(),
                 Self::Set { value, .. } => value.len(),
@@ -55,25 +58,25 @@ impl DiskWrite {
     }
 }
 
-/// The small values beside the log.
+/// Small values stored alongside the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Slot {
     /// Term and candidate voted for.
     Vote,
-    /// Log id that was known to be committed; a hint.
+    /// Last log id known to be committed. Only a hint.
     Committed,
-    /// Last log id that was removed from the front.
+    /// Last purged log id.
     Purged,
-    /// Format, and the node that the data belongs to.
+    /// Format version and the node that owns the data.
     Owner,
-    /// Up to which index, exclusive, the log was durable when this was written: a log that ends before it has lost
-    /// what was acknowledged.
+    /// Exclusive index up to which the log was durable when this value was written. A log that ends
+    /// earlier has lost acknowledged entries.
     Synced,
-    /// The last frame of the journal that the database has.
+    /// Last WAL frame that was applied to the database.
     Frame,
 }
 
-/// Result of the scan at opening. Every record was read and its checksum verified.
+/// Result of the scan on open, which reads every record and verifies its checksum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LogScan {
     pub(crate) vote: Option<Vec<u8>>,
@@ -81,14 +84,14 @@ pub(crate) struct LogScan {
     pub(crate) purged: Option<Vec<u8>>,
     pub(crate) owner: Option<Vec<u8>>,
     pub(crate) synced: Option<Vec<u8>>,
-    /// Indexes of the log, without holes.
+    /// Contiguous range of log indexes.
     pub(crate) indexes: Option<RangeInclusive<u64>>,
 }
 
 impl LogScan {
-    /// Replaces a small value that a start looks at.
+    /// Sets the value of a slot, if it is needed at startup.
     fn set(&mut self, slot: Slot, value: Vec<u8>) {
-        let place = match slot {
+        let field = match slot {
             Slot::Vote => &mut self.vote,
             Slot::Committed => &mut self.committed,
             Slot::Purged => &mut self.purged,
@@ -96,36 +99,40 @@ impl LogScan {
             Slot::Synced => &mut self.synced,
             Slot::Frame => return,
         };
-        *place = Some(value);
+        *field = Some(value);
     }
 }
 
-/// A durable store of records.
+/// Durable storage for log records.
 pub(crate) trait Disk: std::fmt::Debug + Send + Sync + 'static {
-    /// Applies changes, in order, of [`LARGEST`] bytes together at most. Visible to [`Disk::read`] at once; durable only
-    /// after [`Disk::sync`]. May wait for room.
+    /// Applies `changes` in order. Their total size must not exceed [`MAX_WRITE_BYTES`]. They are
+    /// visible to [`Disk::read`] immediately, but durable only after [`Disk::sync`]. May block
+    /// until there is space.
     ///
     /// # Errors
-    /// The disk must not be used any more.
+    /// After an error, the disk must not be used again.
     fn write(&self, changes: &[DiskWrite]) -> io::Result<()>;
 
-    /// Makes everything written so far survive a power loss.
+    /// Makes all previous writes survive a power loss.
     ///
     /// # Errors
-    /// Nothing is known of what was written since the last sync: the disk must not be used any more.
+    /// After an error, the state of writes since the last sync is unknown and the disk must not be
+    /// used again.
     fn sync(&self) -> io::Result<()>;
 
-    /// Reads a record of the log; `None`: there is none.
+    /// Reads a log record. Returns `None` if it does not exist.
     ///
     /// # Errors
-    /// `InvalidData` when it is damaged.
+    /// Returns `InvalidData` if the record is corrupt.
     fn read(&self, index: u64) -> io::Result<Option<Bytes>>;
 
-    /// From now on a write fails that would have to wait until somebody makes room on a full disk: the store shuts down.
-    fn hurry(&self) {}
+    /// Makes writes fail instead of waiting for space on a full disk. Called when the store shuts
+    /// down.
+    fn begin_shutdown(&self) {}
 
-    /// Returns the time that a simulated disk makes the next sync wait. A real one takes its time in [`Disk::sync`].
-    fn delay(&self) -> Duration {
+    /// Returns the simulated latency of the next sync. Zero for a real disk, which blocks in
+    /// [`Disk::sync`] instead.
+    fn sync_delay(&self) -> Duration {
         Duration::ZERO
     }
 }

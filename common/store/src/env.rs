@@ -1,7 +1,8 @@
-//! Ground that a store stands on: the log's disk, the snapshots' folder, the wall clock, and where work that blocks runs.
+//! The store's environment: the log disk, the snapshot directory, the wall clock and the executor
+//! for blocking work.
 //!
-//! The system's, or a simulated machine (feature `simulation`). Nothing else in this crate reads a wall clock or opens
-//! a file.
+//! The environment is either the operating system or a simulated host (feature `simulation`). No
+//! other module in this crate reads the wall clock or opens a file.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,41 +16,40 @@ use crate::disk::{Disk, LogScan};
 use crate::error::OpenError;
 use crate::metrics;
 
-/// A machine as a store sees it.
+/// The host on which a store runs.
 pub(crate) trait StoreEnv: std::fmt::Debug + Send + Sync + 'static {
-    /// Opens the log, or makes a new one. Blocks.
+    /// Opens or creates the log. Blocks.
     ///
     /// # Errors
-    /// When it cannot be used, or what is there is damaged.
+    /// Returns an error if the log is unusable or corrupt.
     fn open_log(&self) -> Result<(Arc<dyn Disk>, LogScan), OpenError>;
 
-    /// The folder of the snapshots; it need not exist yet.
+    /// Returns the snapshot directory, which may not exist yet.
     fn snapshots(&self) -> Arc<dyn StoreDir>;
 
-    /// Wall clock (UTC). It may jump.
+    /// Returns the wall-clock time (UTC), which is not monotonic.
     fn now(&self) -> Timestamp;
 
-    /// Bytes that the log can still take, as far as is known.
+    /// Returns the free space for the log in bytes, if known.
     fn free_bytes(&self) -> Option<u64>;
 
-    /// Whether everything runs on one thread, with the time of a simulation: then nothing may block, and no thread may
-    /// be started.
-    fn simulated(&self) -> bool {
+    /// Returns whether everything runs on one thread in simulated time. If so, the store must not
+    /// block or spawn threads.
+    fn is_simulated(&self) -> bool {
         false
     }
 }
 
-/// The machine that the process runs on, and a folder there.
+/// The real host, with a data directory.
 #[derive(Debug)]
 pub(crate) struct OsEnv {
-    /// The store's own folder.
     pub(crate) data_dir: PathBuf,
 }
 
 impl StoreEnv for OsEnv {
     fn open_log(&self) -> Result<(Arc<dyn Disk>, LogScan), OpenError> {
-        let (disk, found) = WalDisk::open(&self.data_dir.join("log"))?;
-        Ok((Arc::new(disk), found))
+        let (disk, scan) = WalDisk::open(&self.data_dir.join("log"))?;
+        Ok((Arc::new(disk), scan))
     }
 
     fn snapshots(&self) -> Arc<dyn StoreDir> {
@@ -65,50 +65,52 @@ impl StoreEnv for OsEnv {
     }
 }
 
-/// The room on a node's disk that is kept for what is under way: purges, votes, snapshots, the node's own start. Without
-/// it the node takes no writes and no entries, but goes on, until there is room again.
+/// Disk space reserved for purges, votes, snapshots and restarts.
+///
+/// While free space is below the reserve, the node keeps running but accepts no writes or log
+/// entries.
 #[derive(Clone, Debug)]
 pub(crate) struct DiskReserve {
-    ground: Arc<dyn StoreEnv>,
+    env: Arc<dyn StoreEnv>,
     bytes: u64,
-    /// Name of the node, for the reason.
+    /// Node name, for error messages.
     node: String,
-    /// Whether there was no room the last time, for the log.
+    /// Whether the last check found the disk full, so that only transitions are logged.
     full: Arc<AtomicBool>,
 }
 
 impl DiskReserve {
-    pub(crate) fn new(ground: Arc<dyn StoreEnv>, bytes: u64, node: String) -> Self {
+    pub(crate) fn new(env: Arc<dyn StoreEnv>, bytes: u64, node: String) -> Self {
         Self {
-            ground,
+            env,
             bytes,
             node,
             full: Arc::default(),
         }
     }
 
-    /// Whether something may be written.
+    /// Checks that there is enough free space to write.
     ///
     /// # Errors
-    /// The reason, for people.
+    /// Returns a user-facing message if the disk is full.
     pub(crate) fn check(&self) -> Result<(), String> {
-        let free = self.ground.free_bytes().unwrap_or(u64::MAX);
+        let free = self.env.free_bytes().unwrap_or(u64::MAX);
         let full = free < self.bytes;
         if self.full.swap(full, Ordering::Relaxed) != full {
-            metrics::disk_full(full);
+            metrics::set_disk_full(full);
             if full {
                 tracing::error!(
                     free,
                     reserve = self.bytes,
-                    "the disk is full: this node takes no writes until there is room"
+                    "the disk is full; rejecting writes until space is freed"
                 );
             } else {
-                tracing::info!(free, "there is room on the disk again");
+                tracing::info!(free, "disk space recovered; accepting writes");
             }
         }
         if full {
             return Err(format!(
-                "the disk is full at {}: {} MiB are free, {} MiB are kept in reserve; free some space there",
+                "the disk is full on node {}: {} MiB free, {} MiB reserved; free some space on that node",
                 self.node,
                 free >> 20,
                 self.bytes >> 20
@@ -117,17 +119,17 @@ impl DiskReserve {
         Ok(())
     }
 
-    /// Wall clock of the node.
+    /// Returns the node's wall-clock time.
     pub(crate) fn now(&self) -> Timestamp {
-        self.ground.now()
+        self.env.now()
     }
 }
 
-/// Runs work that blocks: on a thread for that, or at once in a simulation.
+/// Runs blocking `work` on the blocking pool, or inline in a simulation.
 ///
 /// # Errors
-/// When the work panicked or the runtime ends.
-pub(crate) async fn blocking<T: Send + 'static>(
+/// Returns an error if `work` panics or the runtime shuts down.
+pub(crate) async fn run_blocking<T: Send + 'static>(
     simulated: bool,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, tokio::task::JoinError> {

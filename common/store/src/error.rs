@@ -1,4 +1,4 @@
-//! Why the store did not do what it was asked.
+//! Store error types.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -8,84 +8,86 @@ use torii_resource::{ResourceKey, Revision};
 
 use crate::disk::codec::CodecError;
 
-/// The three classes that a caller must tell apart: refused for good, worth a retry, outcome unknown.
+/// Failure of a store request. Callers must distinguish three classes: permanently rejected,
+/// retryable, and outcome unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum Error {
-    /// A condition of the proposal did not hold; nothing was changed.
+    /// A precondition of the proposal failed. Nothing was changed.
     #[error(
-        "{key} is at revision {found}, which is not what the write expected; read it again and retry"
+        "write conflict: {key} is at revision {found}, not the expected revision; read it again and retry"
     )]
     Conflict {
-        /// The key whose condition failed.
+        /// Key whose precondition failed.
         key: ResourceKey,
-        /// Revision of its last change; 0 when it does not exist.
+        /// Revision of the key's last change, or 0 if it does not exist.
         found: Revision,
     },
-    /// The proposal can never be taken (too large, a key twice).
-    #[error("the store refuses the write: {0}")]
-    Refused(String),
-    /// Nothing was changed; another try, here or at the leader, may succeed.
-    #[error("the store cannot serve now: {reason}; try again")]
+    /// The proposal is invalid and can never succeed, for example because it is too large or
+    /// repeats a key.
+    #[error("the store rejected the write: {0}")]
+    Rejected(String),
+    /// Nothing was changed. A retry, on this node or on the leader, may succeed.
+    #[error("the store is unavailable: {reason}; try again")]
     Retry {
-        /// Why.
+        /// Cause of the failure.
         reason: String,
     },
-    /// The proposal may or may not be committed: ask before writing again.
+    /// The proposal may or may not have been committed. Check before writing again.
     #[error("the outcome of the write is unknown: {0}")]
     Unknown(String),
-    /// The node's disk or state machine failed; it serves no more.
+    /// The node's disk or state machine failed, and the node no longer serves requests.
     #[error("the store has stopped: {0}")]
     Stopped(String),
-    /// The node's data are older than what it has told others, as when an old copy was put back: to serve from them
-    /// could lose what was acknowledged.
+    /// The node's data is older than what it acknowledged to its peers, for example because an old
+    /// disk image was restored. Serving from it could lose acknowledged writes.
     #[error(
-        "the data of this node are older than what it has told others: {0}; set the folder aside and let the node join anew"
+        "this node's data is older than what it acknowledged to its peers: {0}; quarantine the data directory and rejoin the node"
     )]
     Outdated(String),
 }
 
-/// Why a store did not open.
+/// Failure to open a store.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The configuration contradicts itself or the data folder.
-    #[error("the store cannot start: {0}")]
+    /// The configuration is invalid or does not match the data directory.
+    #[error("failed to start the store: {0}")]
     Config(String),
-    /// The folder cannot be read or written, or another process holds it.
-    #[error("the store cannot use {}: {reason}", path.display())]
+    /// The directory cannot be read or written, or is locked by another process.
+    #[error("failed to open {}: {reason}", path.display())]
     Io {
-        /// File or folder.
+        /// Affected file or directory.
         path: PathBuf,
-        /// Error message of the system.
+        /// Operating system error message.
         reason: String,
     },
-    /// Damage: what is on disk is not what was written. The node must not serve from it.
-    #[error("the store's data in {} is damaged: {reason}; set the folder aside and let the node join anew", path.display())]
-    Damaged {
-        /// File or folder.
+    /// The data on disk is corrupt. The node must not serve from it.
+    #[error("store data in {} is corrupt: {reason}; quarantine the data directory and rejoin the node", path.display())]
+    Corrupt {
+        /// Affected file or directory.
         path: PathBuf,
-        /// Damaged record or file, and what is wrong with it.
+        /// Which record or file is corrupt, and how.
         reason: String,
     },
-    /// Raft did not start.
-    #[error("the store cannot start: {0}")]
+    /// Raft failed to start.
+    #[error("failed to start the store: {0}")]
     Raft(String),
 }
 
 impl OpenError {
-    /// Sorts a failure to read or write: data of another version, damage, or a folder that cannot be used.
-    pub(crate) fn of(path: &Path, error: &io::Error) -> Self {
+    /// Classifies an I/O error as a format version mismatch, corruption, or an unusable directory.
+    pub(crate) fn from_io(path: &Path, error: &io::Error) -> Self {
         let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
         if let Some(CodecError::Version(_)) = inner {
-            // Good data: whoever takes them for damaged would throw them away.
+            // The data is intact. Reporting it as corrupt would cause it to be discarded.
             return Self::Config(format!(
-                "the data in {} were written by another version of Torii: {error}; start the version that wrote them",
+                "the data in {} was written by another version of Torii: {error}; run the version that wrote it",
                 path.display()
             ));
         }
         let (path, reason) = (path.to_owned(), error.to_string());
         match error.kind() {
             io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
-                Self::Damaged { path, reason }
+                Self::Corrupt { path, reason }
             }
             _ => Self::Io { path, reason },
         }

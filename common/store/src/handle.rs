@@ -1,4 +1,4 @@
-//! The only public door: propose, read, watch.
+//! The store's public API: propose, read and watch.
 
 use std::fmt;
 use std::pin::Pin;
@@ -30,10 +30,10 @@ use crate::metrics;
 use crate::open::{self, OpenedStore};
 use crate::raft::log::LogReader;
 use crate::raft::snapshot::SnapshotReceiver;
-use crate::raft::types::{Raft, Sealed};
+use crate::raft::types::{EncryptedCommand, Raft};
 use crate::state::View;
 use crate::state::command::{
-    AdminOperation, Committed, LogCommand, MAX_COMMAND, Outcome, Proposal, Task,
+    AdminOperation, Committed, LogCommand, MAX_COMMAND_BYTES, Outcome, Proposal, Task,
 };
 use crate::state::idempotency::IdempotencyKey;
 use crate::watch::{ResourceChange, RevisionUnavailable, Watch, WatchHub};
@@ -55,7 +55,8 @@ pub use key_rotation::KeyRotationError;
 pub use peer_service::PeerService;
 pub use restore::Restore;
 
-/// Store of one node. A clone is another handle on it. Call [`Store::shutdown`] before the last one goes.
+/// Handle to one node's store. Clones share the same store. Call [`Store::shutdown`] before
+/// dropping the last handle.
 #[derive(Clone)]
 pub struct Store {
     inner: Arc<Inner>,
@@ -63,27 +64,27 @@ pub struct Store {
 
 pub(crate) struct Inner {
     node: u64,
-    patience: Duration,
+    request_timeout: Duration,
     raft: Raft,
-    feed: WatchHub,
+    watch_hub: WatchHub,
     peers: Arc<Peers>,
     applied: watch::Receiver<u64>,
     members: watch::Receiver<Membership>,
-    end: watch::Receiver<StopReason>,
-    asked_to_stop: watch::Sender<StopReason>,
+    stop_reason: watch::Receiver<StopReason>,
+    stop_tx: watch::Sender<StopReason>,
     disk_task: Mutex<Option<DiskTask>>,
     reserve: DiskReserve,
-    gatherer: ProposalBatcher,
+    batcher: ProposalBatcher,
     keys: StoreKeys,
-    timing: RaftTimeouts,
+    timeouts: RaftTimeouts,
     transfer: TransferInProgress,
-    standing: StartupPhaseHandle,
-    promises: Arc<PeerAcks>,
-    differing: watch::Sender<Vec<Node>>,
-    arriving: Arc<SnapshotReceiver>,
-    /// Held while the members or the keys change.
-    changing: tokio::sync::Mutex<()>,
-    begun: key_rotation::PendingKeyRotation,
+    phase: StartupPhaseHandle,
+    peer_acks: Arc<PeerAcks>,
+    inconsistent: watch::Sender<Vec<Node>>,
+    snapshot_receiver: Arc<SnapshotReceiver>,
+    /// Held during membership changes and key rotation.
+    reconfig_lock: tokio::sync::Mutex<()>,
+    pending_rotation: key_rotation::PendingKeyRotation,
     reader: LogReader,
 }
 
@@ -96,66 +97,68 @@ impl fmt::Debug for Store {
 }
 
 impl Store {
-    /// Opens the store in `config.data_dir`, or makes a new one there.
+    /// Opens or creates the store in `config.data_dir`.
     ///
-    /// A single node serves when this returns: it has applied its whole log. One of several needs its peers first:
-    /// mount [`Store::peer_service`], then [`Store::linearizable`] waits until there is a leader.
+    /// A single node has applied its whole log and is ready when this returns. A cluster node needs
+    /// its peers first: mount [`Store::peer_service`], then call [`Store::linearizable`] to wait
+    /// for a leader.
     ///
     /// # Errors
-    /// See [`OpenError`]: what is on disk is not changed then.
+    /// See [`OpenError`]. On error, the data on disk is unchanged.
     pub async fn open(
         config: StoreConfig,
         transport: Option<PeerTransport>,
     ) -> Result<Self, OpenError> {
-        let config = quarantine::reborn(config);
+        let config = quarantine::apply_generation(config);
         let data_dir = config.data_dir.clone();
-        Self::open_on(config, transport, Arc::new(OsEnv { data_dir })).await
+        Self::open_with_env(config, transport, Arc::new(OsEnv { data_dir })).await
     }
 
-    /// Behind a `dyn Future`, because the body of an `async fn` is compiled again in every crate that awaits it, and
-    /// this one brings all of Raft.
-    pub(crate) fn open_on(
+    /// Returns a boxed future because the body of an `async fn` is compiled again in every crate
+    /// that awaits it, and this one includes all of Raft.
+    pub(crate) fn open_with_env(
         config: StoreConfig,
         transport: Option<PeerTransport>,
-        ground: Arc<dyn StoreEnv>,
+        env: Arc<dyn StoreEnv>,
     ) -> Pin<Box<dyn Future<Output = Result<Self, OpenError>> + Send>> {
-        Box::pin(Self::start(config, transport, ground))
+        Box::pin(Self::start(config, transport, env))
     }
 
     async fn start(
         config: StoreConfig,
         transport: Option<PeerTransport>,
-        ground: Arc<dyn StoreEnv>,
+        env: Arc<dyn StoreEnv>,
     ) -> Result<Self, OpenError> {
-        let opened = open::open(&config, transport, &ground).await?;
-        let lost = watch::Sender::new(None);
-        let (members, end) = status::follow(&opened, lost.subscribe(), config.node);
+        let opened = open::open(&config, transport, &env).await?;
+        let lost_leader = watch::Sender::new(None);
+        let (members, stop_reason) =
+            status::spawn_watcher(&opened, lost_leader.subscribe(), config.node);
         let OpenedStore {
             raft,
-            end: asked_to_stop,
-            lifelong,
-            feed,
+            stop_tx,
+            supervisor: lifelong,
+            watch_hub,
             applied,
             peers,
             disk_task,
             keys,
-            promises,
+            peer_acks,
             snapshots,
-            alone,
-            timing,
+            is_only_voter: alone,
+            timeouts,
             reader,
         } = opened;
-        let standing = StartupPhaseHandle::new(alone);
-        let recall = RollbackCheck {
+        let phase = StartupPhaseHandle::new(alone);
+        let rollback_check = RollbackCheck {
             this: config.node,
             raft: raft.clone(),
             log: reader.clone(),
             peers: Arc::clone(&peers),
-            promises: Arc::clone(&promises),
-            standing: standing.clone(),
-            end: asked_to_stop.clone(),
-            lost: lost.clone(),
-            timing,
+            peer_acks: Arc::clone(&peer_acks),
+            phase: phase.clone(),
+            stop_tx: stop_tx.clone(),
+            lost_leader: lost_leader.clone(),
+            timeouts,
             contacts: config.peers.clone(),
         };
         let elections = Elections {
@@ -163,218 +166,226 @@ impl Store {
             raft: raft.clone(),
             log: reader.clone(),
             peers: Arc::clone(&peers),
-            lost,
-            timing,
+            lost_leader,
+            timeouts,
         };
         lifelong.spawn("store-elections", async move {
             if !alone {
-                recall.run().await;
+                rollback_check.run().await;
             }
             elections.run().await;
         });
-        let differing = watch::Sender::new(Vec::new());
-        let comparison = ConsistencyCheck {
-            feed: feed.clone(),
+        let inconsistent = watch::Sender::new(Vec::new());
+        let consistency_check = ConsistencyCheck {
+            watch_hub: watch_hub.clone(),
             peers: Arc::clone(&peers),
             members: members.clone(),
-            end: end.clone(),
-            every: config.compare_every,
-            differing: differing.clone(),
+            stop_reason: stop_reason.clone(),
+            interval: config.consistency_check_interval,
+            inconsistent: inconsistent.clone(),
         };
-        lifelong.spawn("store-comparison", comparison.run());
-        let reserve = DiskReserve::new(ground, config.reserve, config.name.clone());
-        let gatherer = ProposalBatcher::start(raft.clone(), reserve.clone(), &config, &lifelong);
+        lifelong.spawn("store-comparison", consistency_check.run());
+        let reserve = DiskReserve::new(env, config.reserve_bytes, config.name.clone());
+        let batcher = ProposalBatcher::start(raft.clone(), reserve.clone(), &config, &lifelong);
         let inner = Inner {
             node: config.node,
-            patience: config.patience,
+            request_timeout: config.request_timeout,
             raft,
-            feed,
+            watch_hub,
             peers,
             applied,
             members,
-            end,
-            asked_to_stop,
+            stop_reason,
+            stop_tx,
             disk_task: Mutex::new(Some(disk_task)),
             reserve,
-            gatherer,
+            batcher,
             keys,
-            timing,
+            timeouts,
             transfer: TransferInProgress::default(),
-            standing,
-            promises,
-            differing,
-            arriving: Arc::new(SnapshotReceiver::new(snapshots)),
-            changing: tokio::sync::Mutex::new(()),
-            begun: key_rotation::PendingKeyRotation::default(),
+            phase,
+            peer_acks,
+            inconsistent,
+            snapshot_receiver: Arc::new(SnapshotReceiver::new(snapshots)),
+            reconfig_lock: tokio::sync::Mutex::new(()),
+            pending_rotation: key_rotation::PendingKeyRotation::default(),
             reader,
         };
         let inner = Arc::new(inner);
-        let reaching = leader_placement::keep_reaching(Arc::downgrade(&inner));
-        lifelong.spawn("store-reach", reaching);
+        let placement = leader_placement::run(Arc::downgrade(&inner));
+        lifelong.spawn("store-reach", placement);
         Ok(Self { inner })
     }
 
-    /// Commits a proposal, from any node: the leader proposes it. Returns when it is durable on a majority and applied
-    /// on this node.
+    /// Commits a proposal. May be called on any node; a follower forwards it to the leader. Returns
+    /// once the write is durable on a quorum and applied on this node.
     ///
     /// # Errors
-    /// [`Error::Conflict`] and [`Error::Refused`]: nothing was changed, for good. [`Error::Retry`]: nothing was
-    /// changed, no leader was found in time. [`Error::Unknown`]: it may or may not be, or still become, committed.
-    /// [`Error::Stopped`]: this node serves no more.
+    /// - [`Error::Conflict`], [`Error::Rejected`]: nothing was changed, and retrying the same
+    ///   proposal will not help.
+    /// - [`Error::Retry`]: nothing was changed because no leader was available in time.
+    /// - [`Error::Unknown`]: the write may have been committed, or may still be.
+    /// - [`Error::Stopped`]: this node no longer serves requests.
     pub async fn propose(&self, proposal: Proposal) -> Result<Committed, Error> {
         self.commit(Task::Propose(proposal), None).await
     }
 
-    /// Commits a proposal as [`Store::propose`] does, but a write that was committed before with this key is not done again:
-    /// its first answer comes back. So a write whose outcome is unknown can be sent again, to any node. The newest 4096 keys
-    /// are remembered, across restarts; a write that was refused or that met a conflict is not.
+    /// Like [`Store::propose`], but idempotent. If a write with this key was already committed,
+    /// returns its original result.
+    ///
+    /// A write with an unknown outcome can therefore be retried on any node. The latest 4096 keys
+    /// are retained across restarts. Rejected and conflicting writes do not consume their key.
     ///
     /// # Errors
-    /// As [`Store::propose`]; and [`Error::Refused`] when the key was used for another request.
-    pub async fn propose_once(
+    /// See [`Store::propose`]. Also returns [`Error::Rejected`] if the key was used for a different
+    /// request.
+    pub async fn propose_idempotent(
         &self,
-        once: &IdempotencyKey,
+        key: &IdempotencyKey,
         proposal: Proposal,
     ) -> Result<Committed, Error> {
-        self.commit(Task::Propose(proposal), Some(once.clone()))
+        self.commit(Task::Propose(proposal), Some(key.clone()))
             .await
     }
 
-    async fn commit(&self, task: Task, once: Option<IdempotencyKey>) -> Result<Committed, Error> {
+    async fn commit(&self, task: Task, key: Option<IdempotencyKey>) -> Result<Committed, Error> {
         let start = std::time::Instant::now();
         let command = LogCommand {
             time: self.inner.reserve.now(),
             node: self.inner.node,
             task,
-            once,
+            idempotency_key: key,
         };
-        let sealed = Sealed::new(&command, &self.inner.keys)
-            .map_err(|error| Error::Refused(error.to_string()))?;
-        if sealed.bytes().len() > MAX_COMMAND {
-            return Err(Error::Refused(format!(
-                "it has {} bytes, the limit is {MAX_COMMAND}: split it",
-                sealed.bytes().len()
+        let encrypted = EncryptedCommand::new(&command, &self.inner.keys)
+            .map_err(|error| Error::Rejected(error.to_string()))?;
+        if encrypted.bytes().len() > MAX_COMMAND_BYTES {
+            return Err(Error::Rejected(format!(
+                "its size of {} bytes exceeds the limit of {MAX_COMMAND_BYTES}: split it into smaller writes",
+                encrypted.bytes().len()
             )));
         }
-        let deadline = Instant::now() + self.inner.patience;
-        let (index, answer) = self.inner.propose(&sealed, deadline).await?;
-        let applied = self.inner.applied_up_to(index + 1, deadline).await;
-        if answer.is_ok() && !applied {
+        let deadline = Instant::now() + self.inner.request_timeout;
+        let (index, result) = self.inner.propose(&encrypted, deadline).await?;
+        let applied = self.inner.wait_until_applied(index + 1, deadline).await;
+        if result.is_ok() && !applied {
             return Err(Error::Unknown(
-                "it is committed, but this node has not applied it yet".into(),
+                "it is committed but not yet applied on this node".into(),
             ));
         }
-        metrics::committed(start.elapsed());
-        answer
+        metrics::record_commit(start.elapsed());
+        result
     }
 
-    /// Returns this node's state, at or after everything that was committed when this was called (read-index).
+    /// Returns a view that includes every write committed before this call (Raft ReadIndex).
     ///
     /// # Errors
-    /// [`Error::Retry`] when no leader confirms in time, [`Error::Stopped`] when this node serves no more.
+    /// Returns [`Error::Retry`] if no leader confirms the read in time, and [`Error::Stopped`] if
+    /// this node has stopped.
     pub async fn linearizable(&self) -> Result<View, Error> {
-        let deadline = Instant::now() + self.inner.patience;
+        let deadline = Instant::now() + self.inner.request_timeout;
         let next = self.inner.read_index(deadline).await?;
-        if self.inner.applied_up_to(next, deadline).await {
+        if self.inner.wait_until_applied(next, deadline).await {
             Ok(self.view())
         } else {
             Err(self
                 .inner
-                .stopped_or_retry("this node lags behind the leader"))
+                .stopped_or_retry("this node is lagging behind the leader"))
         }
     }
 
-    /// Returns this node's state, possibly stale.
+    /// Returns this node's current state, which may be stale.
     pub fn view(&self) -> View {
-        self.inner.feed.view()
+        self.inner.watch_hub.view()
     }
 
-    /// Batches after a revision, as this node applies them. A revision that this node does not have yet is waited for.
+    /// Watches the batches after revision `after` as this node applies them. If the node has not
+    /// reached that revision yet, the watch waits for it.
     pub fn watch(&self, after: Revision) -> Watch {
-        self.inner.feed.watch(after)
+        self.inner.watch_hub.watch(after)
     }
 
-    /// The resources at a revision, without marks: those have no history. A node keeps a window of revisions
-    /// ([`StoreConfig`]), across restarts.
+    /// Returns the resources at `revision`, without metadata, which has no history. Each node
+    /// retains a window of revisions across restarts (see [`StoreConfig`]).
     ///
     /// # Errors
-    /// When this node does not keep that revision any more, or does not have it yet.
+    /// Returns an error if this node has compacted the revision or has not reached it yet.
     pub fn view_at(&self, revision: Revision) -> Result<View, RevisionUnavailable> {
-        self.inner.feed.view_at(revision)
+        self.inner.watch_hub.view_at(revision)
     }
 
-    /// Returns the resources at a revision as [`Store::view_at`] does, for the kinds that operators write and no others:
-    /// registrations of proxies do not push them out ([`is_of_zones`](torii_resource::kind::SyncFlags::is_of_zones)).
+    /// Like [`Store::view_at`], but accurate only for operator-written kinds, whose history is not
+    /// evicted by proxy registrations (see
+    /// [`is_zone_owned`](torii_resource::kind::SyncFlags::is_zone_owned)).
     ///
     /// # Errors
-    /// As [`Store::view_at`].
-    pub fn written_at(&self, revision: Revision) -> Result<View, RevisionUnavailable> {
-        self.inner.feed.written_at(revision)
+    /// See [`Store::view_at`].
+    pub fn user_view_at(&self, revision: Revision) -> Result<View, RevisionUnavailable> {
+        self.inner.watch_hub.user_view_at(revision)
     }
 
-    /// Collects the changes after a revision, up to another: each resource once, as it was before the first change and after
-    /// the last.
+    /// Returns the net change to each resource in the revision range (`after`, `to`].
     ///
     /// # Errors
-    /// As [`Store::view_at`]; what operators wrote is kept for longer, as for [`Store::written_at`].
+    /// See [`Store::view_at`]. Operator writes are retained longer, as for [`Store::user_view_at`].
     pub fn changes(
         &self,
         after: Revision,
         to: Revision,
     ) -> Result<Vec<ResourceChange>, RevisionUnavailable> {
-        self.inner.feed.changes(after, to)
+        self.inner.watch_hub.changes(after, to)
     }
 
-    /// The oldest and the newest revision that [`Store::view_at`] can show.
-    pub fn kept(&self) -> (Revision, Revision) {
-        self.inner.feed.kept()
+    /// Returns the oldest and the newest revision that [`Store::view_at`] can read.
+    pub fn retained_range(&self) -> (Revision, Revision) {
+        self.inner.watch_hub.retained_range()
     }
 
-    /// Forgets, on every node, how the store was before a revision. A watcher that is further behind gets a snapshot. `by`
-    /// is for the audit.
+    /// Discards history before revision `before` on all nodes. Watchers that are further behind
+    /// receive a snapshot. `by` is the actor for the audit log.
     ///
     /// # Errors
-    /// As [`Store::propose`].
+    /// See [`Store::propose`].
     pub async fn compact(&self, before: Revision, by: &str) -> Result<(), Error> {
-        let what = format!("before revision {before}");
-        let deed = AdminOperation::new(by, "History", &what, Outcome::Deleted);
-        self.commit(Task::Forget(before, deed), None)
+        let target = format!("before revision {before}");
+        let operation = AdminOperation::new(by, "History", &target, Outcome::Deleted);
+        self.commit(Task::AuditedCompact(before, operation), None)
             .await
             .map(drop)
     }
 
-    /// Notes in the audit what somebody did to the store that is no change of a resource.
+    /// Records an admin operation in the audit log.
     ///
     /// # Errors
-    /// As [`Store::propose`].
-    pub async fn note(&self, deed: AdminOperation) -> Result<(), Error> {
-        self.commit(Task::Note(deed), None).await.map(drop)
+    /// See [`Store::propose`].
+    pub async fn record_audit(&self, operation: AdminOperation) -> Result<(), Error> {
+        self.commit(Task::Audit(operation), None).await.map(drop)
     }
 
-    /// Waits until this node votes for whoever may lead, and may lead itself: one that has just started first takes over
-    /// what the others have. Until then a cluster cannot lose another node and go on.
-    pub async fn takes_part(&self) {
-        self.inner.standing.full().await;
+    /// Waits until this node can vote and campaign without restriction. A node that has just
+    /// started must first catch up with its peers. Until then, the cluster may not tolerate the
+    /// loss of another node.
+    pub async fn wait_until_active(&self) {
+        self.inner.phase.wait_until_active().await;
     }
 
-    /// Nodes, voters, leader and term, as this node knows them.
+    /// Watches this node's view of the members, voters, leader and term.
     pub fn members(&self) -> watch::Receiver<Membership> {
         self.inner.members.clone()
     }
 
-    /// Whether this node leads, as far as it knows. It may have been replaced a moment ago: what must not happen twice
-    /// needs a condition in its proposal.
+    /// Returns whether this node considers itself the leader. It may have just been deposed, so an
+    /// action that must not happen twice needs a precondition in its proposal.
     pub fn is_leader(&self) -> bool {
         self.inner.members.borrow().is_leader()
     }
 
-    /// Opens new connections to the peers from now on, because this node proves itself by another certificate. What is
-    /// under way goes on.
+    /// Uses new peer connections from now on. Call this after the node's certificate changes.
+    /// In-flight requests are not interrupted.
     pub fn reconnect(&self) {
         self.inner.peers.reconnect();
     }
 
-    /// Returns the gRPC service for peers; to be mounted on the peer port.
+    /// Returns the gRPC service to mount on the peer port.
     pub fn peer_service(&self) -> RaftPeerServer<PeerService> {
         self.service().server()
     }
@@ -383,35 +394,38 @@ impl Store {
         PeerService::new(&self.inner)
     }
 
-    /// Resolves when the store has stopped: `None` after [`Store::shutdown`], else the reason, after which the process
-    /// should end. After [`Error::Outdated`], which comes soon after the start or never, the node can join anew: call
-    /// [`Store::shutdown`], then [`quarantine::set_aside`].
+    /// Waits until the store stops. Returns `None` after [`Store::shutdown`]. Otherwise returns the
+    /// error, and the process should exit.
+    ///
+    /// [`Error::Outdated`] occurs only shortly after startup. The node can then rejoin the cluster:
+    /// call [`Store::shutdown`], then [`quarantine::quarantine_data`].
     pub async fn stopped(&self) -> Option<Error> {
-        let mut end = self.inner.end.clone();
-        // The sender's task sets a final value before it ends; without one it was killed with its runtime.
-        match end
-            .wait_for(|end| *end != StopReason::Running)
+        let mut stop_reason = self.inner.stop_reason.clone();
+        // The sender's task sets a final value before it exits, unless its runtime was shut down.
+        match stop_reason
+            .wait_for(|stop_reason| *stop_reason != StopReason::Running)
             .await
-            .map(|end| end.clone())
+            .map(|stop_reason| stop_reason.clone())
         {
             Ok(StopReason::Failed(reason)) => Some(Error::Stopped(reason)),
             Ok(StopReason::Outdated(reason)) => Some(Error::Outdated(reason)),
-            Ok(StopReason::Running | StopReason::Asked) | Err(_) => None,
+            Ok(StopReason::Running | StopReason::Shutdown) | Err(_) => None,
         }
     }
 
-    /// Stops: no write is acknowledged after this, watches end, the data folder is free.
+    /// Stops the store. Afterward no write is acknowledged, all watches end, and the data directory
+    /// is unlocked.
     pub async fn shutdown(&self) {
-        self.inner.asked_to_stop.send_if_modified(|end| {
-            let running = *end == StopReason::Running;
+        self.inner.stop_tx.send_if_modified(|stop_reason| {
+            let running = *stop_reason == StopReason::Running;
             if running {
-                *end = StopReason::Asked;
+                *stop_reason = StopReason::Shutdown;
             }
             running
         });
         let task = &self.inner.disk_task;
         if let Some(task) = &*task.lock().unwrap_or_else(PoisonError::into_inner) {
-            task.hurry();
+            task.begin_shutdown();
         }
         if let Err(error) = self.inner.raft.shutdown().await {
             tracing::warn!(%error, "Raft did not stop cleanly");
@@ -424,8 +438,8 @@ impl Store {
             .unwrap_or_else(PoisonError::into_inner)
             .take();
         if let Some(task) = task {
-            // It ends when the log's last handle is gone, after a last sync.
-            task.ended().await;
+            // The task exits after a final sync, once the last log handle is dropped.
+            task.join().await;
         }
     }
 }

@@ -1,19 +1,22 @@
-//! Revisioned, watchable resource store: an in-memory index over a Raft log on disk, alone or replicated.
+//! Revisioned, watchable resource store: an in-memory index backed by an on-disk Raft log, on one
+//! node or replicated.
 //!
-//! Knows keys, labels, revisions and bytes; not the body of any kind, not REST, not KDS.
+//! The store handles keys, labels, revisions and opaque bytes. It does not interpret specs and has
+//! no knowledge of REST or KDS.
 //!
-//! One node; with [`StoreConfig::replicated`] and a [`PeerTransport`] it is one of several:
+//! The example runs a single node. To run a cluster, use [`StoreConfig::replicated`] and a
+//! [`PeerTransport`].
 //!
 //! ```
 //! use std::collections::BTreeMap;
 //!
 //! use torii_resource::ResourceKey;
-//! use torii_store::{Change, Expect, FeedEvent, Op, Proposal, Store, StoreConfig};
+//! use torii_store::{Change, KeyPrecondition, Op, Proposal, Store, StoreConfig, StoreEvent};
 //!
 //! # #[tokio::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! # let folder = tempfile::tempdir()?;
-//! let store = Store::open(StoreConfig::single("a", folder.path()), None).await?;
+//! # let dir = tempfile::tempdir()?;
+//! let store = Store::open(StoreConfig::single("a", dir.path()), None).await?;
 //! let mut changes = store.watch(store.view().revision());
 //!
 //! let key = ResourceKey::new("MeshGateway", "default", "edge");
@@ -23,16 +26,15 @@
 //!     created: None,
 //! };
 //! let proposal = Proposal {
-//!     changes: vec![Change { key: key.clone(), expect: Expect::Absent, op }],
-//!     by: "somebody".to_owned(),
+//!     changes: vec![Change { key: key.clone(), expect: KeyPrecondition::Absent, op }],
+//!     by: "alice".to_owned(),
 //!     ..Proposal::default()
 //! };
-//! // The answer means: on the disks of a majority, and applied here.
-//! let committed = store.propose(proposal).await?;
+//! let committed = store.propose(proposal).await?; // Durable on a quorum and applied locally.
 //! assert!(store.view().get(&key).is_some());
 //!
-//! let Some(FeedEvent::Batch(batch)) = changes.next().await else {
-//!     panic!("a watch misses nothing");
+//! let Some(StoreEvent::Batch(batch)) = changes.next().await else {
+//!     panic!("a watch delivers every revision");
 //! };
 //! assert_eq!(batch.revision, committed.revision);
 //! # store.shutdown().await;
@@ -57,7 +59,7 @@ pub mod watch;
 
 pub use cluster::members::{Member, Membership, Node, node_id};
 pub use cluster::peer::rpc::{PeerRpc, RpcError};
-pub use cluster::peer::transport::{CallFuture, Messages, PeerTransport, tuned};
+pub use cluster::peer::transport::{CallFuture, Messages, PeerTransport, tune_endpoint};
 pub use config::{RaftTimeouts, StoreConfig};
 pub use disk::encryption::{StoreKeyError, StoreKeys};
 pub use error::{Error, OpenError};

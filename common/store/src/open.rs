@@ -1,4 +1,5 @@
-//! Puts a store together: disk, log, state machine, Raft; and brings a new cluster into being, once.
+//! Assembles a store from its disk, log, state machine and Raft instance, and bootstraps a new
+//! cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -20,7 +21,7 @@ use crate::disk::codec::{self, CodecError};
 use crate::disk::encryption::StoreKeys;
 use crate::disk::writer::{DiskTask, DiskWriter};
 use crate::disk::{Disk, DiskWrite, LogScan, Slot};
-use crate::env::{StoreEnv, blocking};
+use crate::env::{StoreEnv, run_blocking};
 use crate::error::OpenError;
 use crate::raft::compaction;
 use crate::raft::flush_progress::FlushProgress;
@@ -33,135 +34,144 @@ use crate::sim::failpoint;
 use crate::supervisor::StoreSupervisor;
 use crate::watch::{RetentionLimits, WatchHub};
 
-/// A node without peers has nobody to hear from: its timers only have to exist.
-const ALONE: RaftTimeouts = RaftTimeouts {
+/// Timers for a node without peers. It exchanges no heartbeats, so the values only need to be
+/// valid.
+const SINGLE_NODE_TIMEOUTS: RaftTimeouts = RaftTimeouts {
     heartbeat: Duration::from_secs(2),
     election_min: Duration::from_secs(4),
     election_max: Duration::from_secs(6),
 };
 
-/// Owner of the data in a folder.
+/// The node that owns a data directory.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Owner {
     node: u64,
     name: String,
 }
 
-/// Parts of a store that was opened, all running.
+/// The running components of an opened store.
 pub(crate) struct OpenedStore {
     pub(crate) raft: Raft,
-    /// To say why the store ends.
-    pub(crate) end: watch::Sender<StopReason>,
-    pub(crate) lifelong: StoreSupervisor,
-    pub(crate) feed: WatchHub,
+    /// Publishes the reason why the store stops.
+    pub(crate) stop_tx: watch::Sender<StopReason>,
+    pub(crate) supervisor: StoreSupervisor,
+    pub(crate) watch_hub: WatchHub,
     pub(crate) applied: watch::Receiver<u64>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) disk_task: DiskTask,
     pub(crate) keys: StoreKeys,
-    pub(crate) promises: Arc<PeerAcks>,
+    pub(crate) peer_acks: Arc<PeerAcks>,
     pub(crate) snapshots: Arc<SnapshotStore>,
-    /// Whether nobody else votes.
-    pub(crate) alone: bool,
-    pub(crate) timing: RaftTimeouts,
+    /// Whether this node is the only voter.
+    pub(crate) is_only_voter: bool,
+    pub(crate) timeouts: RaftTimeouts,
     pub(crate) reader: log::LogReader,
 }
 
 pub(crate) async fn open(
     config: &StoreConfig,
     transport: Option<PeerTransport>,
-    ground: &Arc<dyn StoreEnv>,
+    env: &Arc<dyn StoreEnv>,
 ) -> Result<OpenedStore, OpenError> {
-    check(config, transport.is_some())?;
-    let simulated = ground.simulated();
-    let keys = keys(config)?;
+    validate_config(config, transport.is_some())?;
+    let simulated = env.is_simulated();
+    let keys = load_keys(config)?;
     let log_path = config.data_dir.join("log");
-    let opening = Arc::clone(ground);
+    let log_env = Arc::clone(env);
     // Opening reads the whole log.
-    let (disk, found) = joined(blocking(simulated, move || opening.open_log()).await)??;
-    claim(&*disk, &found, config, &log_path)?;
+    let (disk, scan) = map_join_error(run_blocking(simulated, move || log_env.open_log()).await)??;
+    claim_data_dir(&*disk, &scan, config, &log_path)?;
 
-    let purged = log::purged(&found).map_err(|error| OpenError::of(&log_path, &error))?;
+    let purged = log::last_purged(&scan).map_err(|error| OpenError::from_io(&log_path, &error))?;
     let snapshot_path = config.data_dir.join("snapshots");
-    let (folder, snapshot_keys) = (ground.snapshots(), keys.clone());
-    let opened = blocking(simulated, move || {
-        SnapshotStore::open(folder, purged, snapshot_keys)
+    let (dir, snapshot_keys) = (env.snapshots(), keys.clone());
+    let opened = run_blocking(simulated, move || {
+        SnapshotStore::open(dir, purged, snapshot_keys)
     })
     .await;
-    let (folder, loaded) =
-        joined(opened)?.map_err(|error| OpenError::of(&snapshot_path, &error))?;
+    let (snapshot_store, loaded) =
+        map_join_error(opened)?.map_err(|error| OpenError::from_io(&snapshot_path, &error))?;
     if purged > loaded.as_ref().and_then(|(meta, _)| meta.last_log_id) {
-        return Err(OpenError::Damaged {
+        return Err(OpenError::Corrupt {
             path: snapshot_path,
-            reason: "the log goes on after a snapshot that is not there".into(),
+            reason: "the log was purged up to a snapshot that is missing".into(),
         });
     }
-    let folder = Arc::new(folder);
+    let snapshot_store = Arc::new(snapshot_store);
 
     let (writer, disk_task) = if simulated {
         DiskWriter::start_simulated(Arc::clone(&disk))
     } else {
-        DiskWriter::start(Arc::clone(&disk)).map_err(|error| OpenError::of(&log_path, &error))?
+        DiskWriter::start(Arc::clone(&disk))
+            .map_err(|error| OpenError::from_io(&log_path, &error))?
     };
     let node = config.node;
-    let log = LogStore::new(node, disk, &found, writer, Arc::clone(&folder), simulated)
-        .map_err(|error| OpenError::of(&log_path, &error))?;
-    let feed = WatchHub::new(RetentionLimits {
+    let log = LogStore::new(
+        node,
+        disk,
+        &scan,
+        writer,
+        Arc::clone(&snapshot_store),
+        simulated,
+    )
+    .map_err(|error| OpenError::from_io(&log_path, &error))?;
+    let watch_hub = WatchHub::new(RetentionLimits {
         batches: config.ring,
         bytes: config.ring_bytes,
         age: config.ring_age,
     });
-    let snapshots = Arc::clone(&folder);
+    let snapshots = Arc::clone(&snapshot_store);
     let machine = StateMachine::new(
-        folder,
+        snapshot_store,
         loaded,
-        feed.clone(),
-        log.durable(),
+        watch_hub.clone(),
+        log.flush_progress(),
         keys.clone(),
         simulated,
     );
     let reader = log.log_reader();
-    let (applied, due) = (machine.applied(), machine.due());
-    let peers = Peers::new(transport, config.peers.clone(), &config.timing);
+    let (applied, due) = (machine.subscribe_applied(), machine.subscribe_compaction());
+    let peers = Peers::new(transport, config.peers.clone(), &config.timeouts);
     let peers = Arc::new(peers);
-    let durable = log.durable();
-    let promises = Arc::new(PeerAcks::default());
+    let flush_progress = log.flush_progress();
+    let peer_acks = Arc::new(PeerAcks::default());
     let network = Network {
         this: config.node,
         peers: Arc::clone(&peers),
-        promises: Arc::clone(&promises),
-        durable: durable.clone(),
-        longest_stall: config.timing.heartbeat,
+        peer_acks: Arc::clone(&peer_acks),
+        flush_progress: flush_progress.clone(),
+        max_stall: config.timeouts.heartbeat,
         #[cfg(feature = "mutants")]
         acknowledged: Arc::default(),
     };
-    let timing = timing(config);
-    let raft_config = Arc::new(raft_config(config, timing)?);
+    let timeouts = raft_timeouts(config);
+    let raft_config = Arc::new(raft_config(config, timeouts)?);
     let raft = Box::pin(Raft::new(config.node, raft_config, network, log, machine))
         .await
         .map_err(|error| OpenError::Raft(error.to_string()))?;
-    let end = watch::Sender::new(StopReason::Running);
-    let lifelong = StoreSupervisor::new(raft.clone(), end.clone());
-    let alone = initialize(&raft, config, &durable).await?;
-    lifelong.spawn("store-length", compaction::keep_short(raft.clone(), due));
+    let stop_tx = watch::Sender::new(StopReason::Running);
+    let supervisor = StoreSupervisor::new(raft.clone(), stop_tx.clone());
+    let is_only_voter = initialize(&raft, config, &flush_progress).await?;
+    supervisor.spawn("store-length", compaction::run(raft.clone(), due));
     Ok(OpenedStore {
         raft,
-        end,
-        lifelong,
-        feed,
+        stop_tx,
+        supervisor,
+        watch_hub,
         applied,
         peers,
         disk_task,
         keys,
-        promises,
+        peer_acks,
         snapshots,
-        alone,
-        timing,
+        is_only_voter,
+        timeouts,
         reader,
     })
 }
 
-/// The keys that the configuration brings, or those beside the data.
-fn keys(config: &StoreConfig) -> Result<StoreKeys, OpenError> {
+/// Returns the configured keys, or those in the data directory.
+fn load_keys(config: &StoreConfig) -> Result<StoreKeys, OpenError> {
     if let Some(keys) = &config.keys {
         return Ok(keys.clone());
     }
@@ -172,33 +182,36 @@ fn keys(config: &StoreConfig) -> Result<StoreKeys, OpenError> {
     })
 }
 
-fn check(config: &StoreConfig, has_transport: bool) -> Result<(), OpenError> {
-    let refuse = |reason: String| Err(OpenError::Config(reason));
+fn validate_config(config: &StoreConfig, has_transport: bool) -> Result<(), OpenError> {
+    let invalid = |reason: String| Err(OpenError::Config(reason));
     let mut ids = BTreeMap::new();
     for peer in &config.peers {
         if let Some(other) = ids.insert(peer.id, &peer.name) {
-            return refuse(format!(
-                "members {other} and {} have the same number: rename one",
+            return invalid(format!(
+                "members {other} and {} have the same node ID: rename one of them",
                 peer.name
             ));
         }
     }
     if !config.join && !config.peers.is_empty() && !ids.contains_key(&config.node) {
-        return refuse(format!("{} is not in its own member list", config.name));
+        return invalid(format!("{} is not in its own member list", config.name));
     }
     if !config.is_single() && config.keys.is_none() {
-        return refuse("all nodes of a cluster need the same keys, and none were given".into());
+        return invalid(
+            "no encryption keys were given: all nodes of a cluster need the same keys".into(),
+        );
     }
     if !config.is_single() && !has_transport {
-        return refuse("there are peers, but no transport to reach them".into());
+        return invalid("peers are configured but there is no peer transport".into());
     }
     Ok(())
 }
 
-/// Makes sure that the folder belongs to this node: two nodes with one's data would both vote with it.
-fn claim(
+/// Checks that the data directory belongs to this node, or claims it if it is new. Two nodes with
+/// the same data would both vote with it.
+fn claim_data_dir(
     disk: &dyn Disk,
-    found: &LogScan,
+    scan: &LogScan,
     config: &StoreConfig,
     path: &Path,
 ) -> Result<(), OpenError> {
@@ -206,18 +219,18 @@ fn claim(
         node: config.node,
         name: config.name.clone(),
     };
-    let Some(owner) = &found.owner else {
-        let value =
-            codec::encode(&this).map_err(|error| OpenError::of(path, &io::Error::other(error)))?;
+    let Some(owner) = &scan.owner else {
+        let value = codec::encode(&this)
+            .map_err(|error| OpenError::from_io(path, &io::Error::other(error)))?;
         let slot = Slot::Owner;
         return disk
             .write(&[DiskWrite::Set { slot, value }])
             .and_then(|()| disk.sync())
-            .map_err(|error| OpenError::of(path, &error));
+            .map_err(|error| OpenError::from_io(path, &error));
     };
     let owner: Owner = codec::decode(owner).map_err(|error| match error {
-        CodecError::Version(_) => OpenError::of(path, &error.into()),
-        error => OpenError::Damaged {
+        CodecError::Version(_) => OpenError::from_io(path, &error.into()),
+        error => OpenError::Corrupt {
             path: path.to_owned(),
             reason: format!("owner: {error}"),
         },
@@ -226,7 +239,7 @@ fn claim(
         return Ok(());
     }
     Err(OpenError::Config(format!(
-        "the folder {} belongs to node {} ({}), not to {} ({}): give each node its own folder",
+        "directory {} belongs to node {} ({}), not to {} ({}): give each node its own data directory",
         path.display(),
         owner.name,
         owner.node,
@@ -235,18 +248,21 @@ fn claim(
     )))
 }
 
-/// Raft's timers for a node.
-fn timing(config: &StoreConfig) -> RaftTimeouts {
-    // One with an address may get peers.
+/// Returns the Raft timers for a node.
+fn raft_timeouts(config: &StoreConfig) -> RaftTimeouts {
+    // A node with an address may gain peers later.
     if config.is_single() && config.address.is_empty() {
-        ALONE
+        SINGLE_NODE_TIMEOUTS
     } else {
-        config.timing
+        config.timeouts
     }
 }
 
-fn raft_config(config: &StoreConfig, timing: RaftTimeouts) -> Result<openraft::Config, OpenError> {
-    // A test does not write thousands of entries to see a snapshot.
+fn raft_config(
+    config: &StoreConfig,
+    timeouts: RaftTimeouts,
+) -> Result<openraft::Config, OpenError> {
+    // Lets tests trigger a snapshot without writing thousands of entries.
     let every = failpoint::argument("snapshot-every").and_then(|every| every.parse().ok());
     let (every, keep) = every.map_or(
         (config.snapshot_every, config.snapshot_keep),
@@ -255,14 +271,14 @@ fn raft_config(config: &StoreConfig, timing: RaftTimeouts) -> Result<openraft::C
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let raft = openraft::Config {
         cluster_name: "torii".into(),
-        heartbeat_interval: millis(timing.heartbeat),
-        election_timeout_min: millis(timing.election_min),
-        election_timeout_max: millis(timing.election_max),
-        install_snapshot_timeout: millis(config.patience),
-        snapshot_max_chunk_size: config.snapshot_chunk.max(1),
+        heartbeat_interval: millis(timeouts.heartbeat),
+        election_timeout_min: millis(timeouts.election_min),
+        election_timeout_max: millis(timeouts.election_max),
+        install_snapshot_timeout: millis(config.request_timeout),
+        snapshot_max_chunk_size: config.snapshot_chunk_bytes.max(1),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(every.max(1)),
         max_in_snapshot_log_to_keep: keep,
-        // A follower that is further behind gets the snapshot.
+        // A follower that lags further receives a snapshot.
         replication_lag_threshold: every.saturating_mul(2).max(2),
         // See `election`.
         enable_elect: false,
@@ -272,12 +288,14 @@ fn raft_config(config: &StoreConfig, timing: RaftTimeouts) -> Result<openraft::C
         .map_err(|error| OpenError::Config(error.to_string()))
 }
 
-/// Forms the cluster at the first start. Every node does it with the same members, which makes the same first entry;
-/// a node that has a log or a vote never does it again. Whether this node is the only voter.
+/// Bootstraps the cluster on the first start. Returns whether this node is the only voter.
+///
+/// Every node initializes with the same members, so all write the same first entry. A node that
+/// already has a log or a vote never initializes again.
 async fn initialize(
     raft: &Raft,
     config: &StoreConfig,
-    durable: &FlushProgress,
+    flush_progress: &FlushProgress,
 ) -> Result<bool, OpenError> {
     let failed = |error: &dyn std::fmt::Display| OpenError::Raft(error.to_string());
     let initialized = raft
@@ -294,7 +312,7 @@ async fn initialize(
             .map(|member| (member.id, member.into()))
             .collect();
         match Box::pin(raft.initialize(members)).await {
-            // A peer was faster and has already given this node a vote or a log.
+            // `NotAllowed` means that a peer has already sent this node a vote or log entries.
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
             Err(error) => return Err(failed(&error)),
         }
@@ -307,20 +325,24 @@ async fn initialize(
         })
         .await
         .map_err(|error| failed(&error))?;
-    durable.vote_by(&sets);
-    let alone = sets == [BTreeSet::from([this])];
+    flush_progress.set_voters(&sets);
+    let is_only_voter = sets == [BTreeSet::from([this])];
     #[cfg(feature = "mutants")]
-    if crate::sim::mutants::is(crate::sim::mutants::Mutant::OldDataServe) {
+    if crate::sim::mutants::is_active(crate::sim::mutants::Mutant::OldDataServe) {
         return Ok(true);
     }
-    if alone {
-        lead_alone(raft, initialized, config).await?;
+    if is_only_voter {
+        become_sole_leader(raft, initialized, config).await?;
     }
-    Ok(alone)
+    Ok(is_only_voter)
 }
 
-/// A node that is the only voter elects itself, and has applied its whole log before it serves.
-async fn lead_alone(raft: &Raft, elect: bool, config: &StoreConfig) -> Result<(), OpenError> {
+/// Elects the only voter and waits until it has applied its whole log.
+async fn become_sole_leader(
+    raft: &Raft,
+    elect: bool,
+    config: &StoreConfig,
+) -> Result<(), OpenError> {
     if elect {
         raft.trigger()
             .elect()
@@ -328,7 +350,7 @@ async fn lead_alone(raft: &Raft, elect: bool, config: &StoreConfig) -> Result<()
             .map_err(|error| OpenError::Raft(error.to_string()))?;
     }
     let this = config.node;
-    raft.wait(Some(config.patience))
+    raft.wait(Some(config.request_timeout))
         .metrics(
             |metrics| {
                 let applied = metrics.last_applied.map(|id| id.index);
@@ -336,14 +358,14 @@ async fn lead_alone(raft: &Raft, elect: bool, config: &StoreConfig) -> Result<()
                     && applied.is_some()
                     && applied == metrics.last_log_index
             },
-            "the only node leads",
+            "single node becomes leader",
         )
         .await
         .map_err(|error| OpenError::Raft(error.to_string()))?;
     Ok(())
 }
 
-fn joined<T>(result: Result<T, tokio::task::JoinError>) -> Result<T, OpenError> {
+fn map_join_error<T>(result: Result<T, tokio::task::JoinError>) -> Result<T, OpenError> {
     result.map_err(|error| OpenError::Raft(error.to_string()))
 }
 
@@ -354,18 +376,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn data_of_another_version_are_not_damaged() {
-        let folder = tempfile::tempdir().unwrap();
-        let (disk, _) = WalDisk::open(folder.path()).unwrap();
-        let config = StoreConfig::single("a", folder.path());
-        let claimed = |owner: Vec<u8>| {
-            let found = LogScan {
+    fn owner_with_other_format_version_is_not_corrupt() {
+        let dir = tempfile::tempdir().unwrap();
+        let (disk, _) = WalDisk::open(dir.path()).unwrap();
+        let config = StoreConfig::single("a", dir.path());
+        let claim_error = |owner: Vec<u8>| {
+            let scan = LogScan {
                 owner: Some(owner),
                 ..LogScan::default()
             };
-            claim(&disk, &found, &config, folder.path()).unwrap_err()
+            claim_data_dir(&disk, &scan, &config, dir.path()).unwrap_err()
         };
-        assert!(matches!(claimed(vec![2, 1]), OpenError::Config(_)));
-        assert!(matches!(claimed(Vec::new()), OpenError::Damaged { .. }));
+        assert!(matches!(claim_error(vec![2, 1]), OpenError::Config(_)));
+        assert!(matches!(claim_error(Vec::new()), OpenError::Corrupt { .. }));
     }
 }

@@ -1,4 +1,4 @@
-//! Adapters between openraft and our log, state machine and network. They translate; they do not decide.
+//! Adapters between openraft and the store's log, state machine and network.
 
 pub(crate) mod compaction;
 pub(crate) mod flush_progress;

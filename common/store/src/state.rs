@@ -1,6 +1,7 @@
-//! The state that all nodes share: every resource in order of its key, marks, revision and epoch.
+//! The replicated state: resources in key order, metadata, revision and epoch.
 //!
-//! Immutable once published: a [`View`] is a cheap handle on one moment. Nothing here decides or performs I/O.
+//! Published state is immutable. A [`View`] is a cheap handle on the state at one revision. This
+//! module performs no I/O.
 
 pub(crate) mod apply;
 pub mod audit;
@@ -23,39 +24,39 @@ use crate::state::digest::Digest;
 use crate::state::idempotency::{IdempotencyKey, IdempotencyKeys};
 use crate::state::resources::ResourceSet;
 
-/// Epoch of a cluster that was never restored from a backup.
+/// Epoch of a cluster that has never been restored from a backup.
 pub(crate) const FIRST_EPOCH: u64 = 1;
 
-/// State of the store at one moment. A clone shares structure.
+/// State of the store at one revision. Cloning is cheap because clones share structure.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct State {
     pub(crate) revision: Revision,
     pub(crate) epoch: u64,
     pub(crate) resources: ResourceSet,
-    pub(crate) marks: OrdMap<String, Bytes>,
-    pub(crate) answered: IdempotencyKeys,
-    pub(crate) trail: AuditLog,
+    pub(crate) metadata: OrdMap<String, Bytes>,
+    pub(crate) idempotency_cache: IdempotencyKeys,
+    pub(crate) audit_log: AuditLog,
     pub(crate) staged: Option<Staged>,
 }
 
-/// A backup that is being restored: what has arrived of it so far.
+/// The parts of a backup staged so far by a restore in progress.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Staged {
-    /// Number of the restore.
+    /// ID of the restore.
     pub(crate) restore: u64,
-    /// Parts that have arrived.
+    /// Number of staged parts.
     pub(crate) parts: u32,
     pub(crate) resources: OrdMap<ResourceKey, Arc<Resource>>,
 }
 
 impl State {
-    /// Fingerprint of revision, epoch, all resources and the audit trail.
+    /// Hashes the revision, epoch, resources and audit log.
     pub(crate) fn digest(&self) -> Digest {
-        Digest::of(&[
+        Digest::from_parts(&[
             &self.revision.0.to_le_bytes(),
             &self.epoch.to_le_bytes(),
             &self.resources.sum().to_bytes(),
-            self.trail.head().as_bytes(),
+            self.audit_log.head().as_bytes(),
         ])
     }
 }
@@ -66,19 +67,19 @@ impl Default for State {
             revision: Revision::ZERO,
             epoch: FIRST_EPOCH,
             resources: ResourceSet::default(),
-            marks: OrdMap::new(),
-            answered: IdempotencyKeys::default(),
-            trail: AuditLog::default(),
+            metadata: OrdMap::new(),
+            idempotency_cache: IdempotencyKeys::default(),
+            audit_log: AuditLog::default(),
             staged: None,
         }
     }
 }
 
-/// State of a node at one revision. Immutable; a clone costs one reference count.
+/// Immutable state of a node at one revision. Cloning only increments a reference count.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct View(Arc<State>);
 
-/// A moment without a store, at revision 0, for decisions that are tried out on it.
+/// Builds a standalone view at revision 0, for evaluating resources without a store.
 impl FromIterator<Resource> for View {
     fn from_iter<T: IntoIterator<Item = Resource>>(resources: T) -> Self {
         let mut state = State::default();
@@ -98,63 +99,67 @@ impl View {
         &self.0
     }
 
-    /// The revision of the newest batch that this view contains; 0 before the first.
+    /// Returns the revision of the newest batch in this view, or 0 if there is none.
     pub fn revision(&self) -> Revision {
         self.0.revision
     }
 
-    /// Starts at 1 and grows with every restore from a backup.
+    /// Returns the epoch, which starts at 1 and increases with every restore from a backup.
     pub fn epoch(&self) -> u64 {
         self.0.epoch
     }
 
-    /// Fingerprint of revision, epoch, all resources and the audit trail: nodes that have applied the same have the same.
+    /// Returns a hash of the revision, epoch, resources and audit log. It is equal on all nodes
+    /// that have applied the same log.
     pub fn digest(&self) -> Digest {
         self.0.digest()
     }
 
-    /// Audit trail: who changed what.
+    /// Returns the audit log.
     pub fn audit(&self) -> &AuditLog {
-        &self.0.trail
+        &self.0.audit_log
     }
 
-    /// Finds the answer to a write that was committed before with this key.
+    /// Returns the result of an earlier write with this idempotency key, if any.
     ///
     /// # Errors
-    /// [`Error::Refused`] when the key was used for another request.
-    pub fn answered(&self, once: &IdempotencyKey) -> Result<Option<Committed>, Error> {
-        self.0.answered.find(once)
+    /// Returns [`Error::Rejected`] if the key was used for a different request.
+    pub fn cached_result(&self, key: &IdempotencyKey) -> Result<Option<Committed>, Error> {
+        self.0.idempotency_cache.find(key)
     }
 
-    /// Number of resources.
+    /// Returns the number of resources.
     pub fn len(&self) -> usize {
         self.0.resources.len()
     }
 
-    /// Whether there is no resource.
+    /// Returns whether there are no resources.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The resource with this key.
+    /// Returns the resource with this key.
     pub fn get(&self, key: &ResourceKey) -> Option<&Arc<Resource>> {
         self.0.resources.get(key)
     }
 
-    /// The keys of what has changed since an older moment of the same store; `None`: it may be anything, because a backup took the
-    /// place of everything, or because that is longer ago than the audit goes back. Work follows the number of changes.
+    /// Returns the keys that changed since an older view of the same store, in time proportional to
+    /// the number of changes.
+    ///
+    /// Returns `None` if anything may have changed, because a backup was restored or the audit log
+    /// does not reach back far enough.
     pub fn changed_since(&self, before: &Self) -> Option<BTreeSet<&ResourceKey>> {
         let (from, to) = (before.revision(), self.revision());
-        // Without a store there is no audit.
+        // A standalone view has no audit log.
         if from == Revision::ZERO || self.epoch() != before.epoch() {
             return None;
         }
-        let between = usize::try_from(to.0.checked_sub(from.0)?).ok()?;
-        let records = self.0.trail.records();
-        if records.len() < between {
+        let count = usize::try_from(to.0.checked_sub(from.0)?).ok()?;
+        let records = self.0.audit_log.records();
+        if records.len() < count {
             return None;
         }
-        let records = records.rev().take(between);
+        let records = records.rev().take(count);
         Some(
             records
                 .flat_map(|record| record.changes.iter().map(|change| &change.key))
@@ -162,7 +167,7 @@ impl View {
         )
     }
 
-    /// All resources of a kind, ordered by mesh and name.
+    /// Returns all resources of a kind, ordered by mesh and name.
     pub fn list<'a>(&'a self, kind: &str) -> impl Iterator<Item = &'a Arc<Resource>> + use<'a> {
         let kind = KindName::new(kind);
         let first = ResourceKey {
@@ -176,7 +181,7 @@ impl View {
             .take_while(move |resource| resource.key.kind == kind)
     }
 
-    /// All resources of a kind in a mesh, ordered by name.
+    /// Returns all resources of a kind in a mesh, ordered by name.
     pub fn list_in<'a>(
         &'a self,
         kind: &str,
@@ -190,24 +195,24 @@ impl View {
             .take_while(move |resource| resource.key.kind == kind && resource.key.mesh == mesh)
     }
 
-    /// All resources, ordered by key.
+    /// Returns all resources, ordered by key.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<Resource>> {
         self.0.resources.iter()
     }
 
-    /// A named value that changes together with resources.
-    pub fn mark(&self, name: &str) -> Option<&Bytes> {
-        self.0.marks.get(name)
+    /// Returns a metadata value. Metadata is updated atomically with resources.
+    pub fn metadata_value(&self, name: &str) -> Option<&Bytes> {
+        self.0.metadata.get(name)
     }
 
-    /// All marks, ordered by name.
-    pub fn marks(&self) -> impl Iterator<Item = (&str, &Bytes)> {
-        self.marks_from("")
+    /// Returns all metadata entries, ordered by name.
+    pub fn metadata(&self) -> impl Iterator<Item = (&str, &Bytes)> {
+        self.metadata_from("")
     }
 
-    /// Marks from this name on, ordered by name.
-    pub fn marks_from(&self, first: &str) -> impl Iterator<Item = (&str, &Bytes)> {
-        let marks = self.0.marks.range(first.to_owned()..);
-        marks.map(|(name, value)| (name.as_str(), value))
+    /// Returns the metadata entries whose name is `first` or later, in order.
+    pub fn metadata_from(&self, first: &str) -> impl Iterator<Item = (&str, &Bytes)> {
+        let metadata = self.0.metadata.range(first.to_owned()..);
+        metadata.map(|(name, value)| (name.as_str(), value))
     }
 }

@@ -1,6 +1,9 @@
-//! The tasks that a store lives by. None may end before the store: without elections a node never leads again, and a
-//! leader that gathers no commands leads a cluster that takes no writes. If one ends or panics, the store ends and says
-//! why ([`Store::stopped`](crate::Store::stopped)), and whoever runs the process ends it.
+//! Supervises the store's critical background tasks.
+//!
+//! None of them may exit before the store does. For example, without the election task a node never
+//! becomes the leader again, and without the batching task a leader accepts no writes. If a task
+//! exits or panics, the store stops and reports the reason through
+//! [`Store::stopped`](crate::Store::stopped), so that the caller can exit the process.
 
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
@@ -12,50 +15,51 @@ use crate::cluster::status::StopReason;
 use crate::raft::types::Raft;
 use crate::sim::failpoint;
 
-/// Starts these tasks, and watches over them.
+/// Spawns critical tasks and stops the store if one of them exits.
 #[derive(Clone)]
 pub(crate) struct StoreSupervisor {
     raft: Raft,
-    end: watch::Sender<StopReason>,
+    stop_tx: watch::Sender<StopReason>,
 }
 
 impl StoreSupervisor {
-    /// Of a store with this Raft, whose end is told by `end`.
-    pub(crate) fn new(raft: Raft, end: watch::Sender<StopReason>) -> Self {
-        Self { raft, end }
+    /// Creates a supervisor that stops `raft` and publishes the reason on `stop_tx`.
+    pub(crate) fn new(raft: Raft, stop_tx: watch::Sender<StopReason>) -> Self {
+        Self { raft, stop_tx }
     }
 
-    /// Starts a task. A test can make it panic by the name, e.g. `FAILPOINTS=store-elections=panic`.
+    /// Spawns a critical task. A test can make it panic by name, as in
+    /// `FAILPOINTS=store-elections=panic`.
     pub(crate) fn spawn(
         &self,
         name: &'static str,
         task: impl Future<Output = ()> + Send + 'static,
     ) {
-        let Self { raft, end } = self.clone();
+        let Self { raft, stop_tx } = self.clone();
         let task = async move {
             failpoint::argument(name);
             task.await;
         };
-        // Boxed, so that it is not moved about.
+        // Boxed to avoid moving a large future.
         let task = Box::pin(AssertUnwindSafe(task).catch_unwind());
         tokio::spawn(async move {
             let reason = match task.await {
-                Err(panic) => format!("its task {name} panicked: {}", words(&*panic)),
-                // These end with Raft, which says why it did.
+                Err(panic) => format!("task {name} panicked: {}", panic_message(&*panic)),
+                // These tasks exit normally when Raft stops, and Raft reports its own reason.
                 Ok(()) if raft.is_initialized().await.is_err() => return,
-                Ok(()) => format!("its task {name} has ended"),
+                Ok(()) => format!("task {name} exited unexpectedly"),
             };
-            stop(&raft, &end, StopReason::Failed(reason)).await;
+            stop(&raft, &stop_tx, StopReason::Failed(reason)).await;
         });
     }
 }
 
-/// Ends a store that runs, and says why. The first reason is kept.
-pub(crate) async fn stop(raft: &Raft, end: &watch::Sender<StopReason>, why: StopReason) {
-    end.send_if_modified(|end| {
-        let running = *end == StopReason::Running;
+/// Stops the store with `reason`. If it has already stopped, the first reason is kept.
+pub(crate) async fn stop(raft: &Raft, stop_tx: &watch::Sender<StopReason>, reason: StopReason) {
+    stop_tx.send_if_modified(|current| {
+        let running = *current == StopReason::Running;
         if running {
-            *end = why;
+            *current = reason;
         }
         running
     });
@@ -64,8 +68,8 @@ pub(crate) async fn stop(raft: &Raft, end: &watch::Sender<StopReason>, why: Stop
     }
 }
 
-fn words(panic: &(dyn Any + Send)) -> &str {
+fn panic_message(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<&'static str>().copied();
     let text = text.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
-    text.unwrap_or("without words")
+    text.unwrap_or("(no message)")
 }

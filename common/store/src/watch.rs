@@ -1,6 +1,7 @@
-//! The change feed: a bounded ring of recent batches, and watchers that read it at their own pace.
+//! Watch API: a bounded ring buffer of recent batches that each watcher reads at its own rate.
 //!
-//! Never an unbounded queue, never a silent gap: a watcher that fell behind the ring gets a snapshot and goes on.
+//! There are no unbounded queues and no silent gaps. A watcher that falls behind the ring receives
+//! a snapshot and continues from there.
 
 mod ring;
 mod user_history;
@@ -21,60 +22,60 @@ use crate::watch::ring::Ring;
 
 pub(crate) use crate::watch::ring::{RetainedBatches, RetentionLimits};
 
-/// Committed revision with its changes.
+/// A committed revision and its changes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Batch {
-    /// Number of the revision; one more than that of the batch before.
+    /// Revision of this batch, one greater than that of the previous batch.
     pub revision: Revision,
-    /// Epoch of the cluster.
+    /// Cluster epoch.
     pub epoch: u64,
-    /// Clock of the node that proposed it (UTC).
+    /// Wall-clock time (UTC) on the proposing node.
     pub time: Timestamp,
-    /// Changes in the order of the proposal. Empty when the revision is only in the audit.
+    /// Changes in proposal order. Empty if the revision only adds an audit record.
     pub changes: Vec<ResourceChange>,
-    /// Marks that changed with it; `None` = removed.
-    pub marks: BTreeMap<String, Option<Bytes>>,
-    /// [`View::digest`] after it.
+    /// Metadata changed by this batch. `None` means deleted.
+    pub metadata: BTreeMap<String, Option<Bytes>>,
+    /// [`View::digest`] after this batch.
     pub digest: Digest,
 }
 
-/// Change of one resource.
+/// Change to one resource.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ResourceChange {
-    /// Identity.
+    /// Key of the resource.
     pub key: ResourceKey,
-    /// The resource before; `None` = it is new.
+    /// The resource before the change, or `None` if it was created.
     pub before: Option<Arc<Resource>>,
-    /// The resource now; `None` = it is gone.
+    /// The resource after the change, or `None` if it was deleted.
     pub after: Option<Arc<Resource>>,
 }
 
-/// Event of the change feed, for a watcher.
+/// Event delivered to a watcher.
 #[derive(Clone, Debug)]
 pub enum StoreEvent {
     /// The next revision.
     Batch(Arc<Batch>),
-    /// The watcher fell behind the ring: replace everything by this.
+    /// The watcher fell behind the ring and must replace its state with this view.
     Snapshot(View),
 }
 
-/// A revision that cannot be read.
+/// The requested revision was compacted or does not exist yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("revision {asked} is not kept: this node has {oldest} to {newest}")]
+#[error("revision {requested} is not available: this node has revisions {oldest} to {newest}")]
 pub struct RevisionUnavailable {
-    /// The revision that was asked for.
-    pub asked: Revision,
-    /// The oldest one that this node can show.
+    /// Requested revision.
+    pub requested: Revision,
+    /// Oldest revision available on this node.
     pub oldest: Revision,
-    /// The newest one that it has.
+    /// Newest revision available on this node.
     pub newest: Revision,
 }
 
-/// Publishes views and batches; cloned by whoever hands out watches.
+/// Publishes views and batches, and creates watches. Clones share state.
 #[derive(Clone, Debug)]
 pub(crate) struct WatchHub {
     shared: Arc<RwLock<Shared>>,
-    /// The newest revision, or `None` when the store has stopped. Watchers wait on it.
+    /// Newest revision, or `None` once the store has stopped. Watchers wait on this channel.
     head: watch::Sender<Option<Revision>>,
 }
 
@@ -85,11 +86,11 @@ struct Shared {
 }
 
 impl WatchHub {
-    /// A feed that holds nothing yet.
-    pub(crate) fn new(bounds: RetentionLimits) -> Self {
+    /// Creates an empty hub.
+    pub(crate) fn new(limits: RetentionLimits) -> Self {
         let shared = Shared {
             view: View::default(),
-            ring: Ring::new(bounds),
+            ring: Ring::new(limits),
         };
         Self {
             shared: Arc::new(RwLock::new(shared)),
@@ -101,7 +102,7 @@ impl WatchHub {
         self.read().view.clone()
     }
 
-    /// Makes a view and the batches that lead to it visible, together.
+    /// Atomically publishes a view and the batches that lead to it.
     pub(crate) fn publish(&self, view: View, batches: Vec<Arc<Batch>>) {
         let revision = view.revision();
         {
@@ -111,10 +112,10 @@ impl WatchHub {
                 shared.ring.push(batch);
             }
         }
-        self.announce(revision);
+        self.notify_watchers(revision);
     }
 
-    /// Replaces everything. Watchers that the batches do not reach start over.
+    /// Replaces the view and its history. Watchers older than `history` receive a snapshot.
     pub(crate) fn replace(&self, view: View, history: RetainedBatches) {
         let revision = view.revision();
         {
@@ -122,61 +123,62 @@ impl WatchHub {
             shared.view = view;
             shared.ring.replace(history);
         }
-        self.announce(revision);
+        self.notify_watchers(revision);
     }
 
-    /// The batches that are kept.
+    /// Returns the retained batches.
     pub(crate) fn history(&self) -> RetainedBatches {
-        self.read().ring.all()
+        self.read().ring.export()
     }
 
-    /// The state at a revision.
+    /// Returns the state at `revision`.
     ///
     /// # Errors
-    /// When it is not kept any more, or not there yet.
+    /// Returns an error if the revision was compacted or does not exist yet.
     pub(crate) fn view_at(&self, revision: Revision) -> Result<View, RevisionUnavailable> {
         let shared = self.read();
-        let at = shared.ring.view_at(&shared.view, revision);
-        at.ok_or_else(|| RevisionUnavailable {
-            asked: revision,
+        let view = shared.ring.view_at(&shared.view, revision);
+        view.ok_or_else(|| RevisionUnavailable {
+            requested: revision,
             oldest: shared.ring.oldest(&shared.view),
             newest: shared.view.revision(),
         })
     }
 
-    /// The state at a revision for the kinds that operators write: it is kept for longer.
+    /// Returns the state at `revision` for operator-written kinds, whose history is retained
+    /// longer.
     ///
     /// # Errors
-    /// As [`view_at`](Self::view_at).
-    pub(crate) fn written_at(&self, revision: Revision) -> Result<View, RevisionUnavailable> {
+    /// See [`view_at`](Self::view_at).
+    pub(crate) fn user_view_at(&self, revision: Revision) -> Result<View, RevisionUnavailable> {
         let shared = self.read();
-        let at = shared.ring.written_at(&shared.view, revision);
-        at.ok_or_else(|| RevisionUnavailable {
-            asked: revision,
-            oldest: shared.ring.oldest_written(&shared.view),
+        let view = shared.ring.user_view_at(&shared.view, revision);
+        view.ok_or_else(|| RevisionUnavailable {
+            requested: revision,
+            oldest: shared.ring.oldest_user_revision(&shared.view),
             newest: shared.view.revision(),
         })
     }
 
-    /// Collects the changes after a revision, up to another: each resource once, as it was before the first change and after
-    /// the last. Further back these are only batches in which operators wrote something.
+    /// Returns the net change to each resource in the revision range (`after`, `to`]. Before the
+    /// ring's window, only batches with operator writes are included.
     ///
     /// # Errors
-    /// As [`written_at`](Self::written_at).
+    /// See [`user_view_at`](Self::user_view_at).
     pub(crate) fn changes(
         &self,
         after: Revision,
         to: Revision,
     ) -> Result<Vec<ResourceChange>, RevisionUnavailable> {
         let shared = self.read();
-        let oldest = shared.ring.oldest_written(&shared.view);
+        let oldest = shared.ring.oldest_user_revision(&shared.view);
         let newest = shared.view.revision();
-        if let Some(asked) = [to, after]
+        if let Some(requested) = [to, after]
             .into_iter()
-            .find(|asked| !(oldest..=newest).contains(asked))
+            .find(|requested| !(oldest..=newest).contains(requested))
         {
             return Err(RevisionUnavailable {
-                asked,
+                requested,
                 oldest,
                 newest,
             });
@@ -184,16 +186,17 @@ impl WatchHub {
         let mut changes: BTreeMap<ResourceKey, ResourceChange> = BTreeMap::new();
         for batch in shared.ring.between(after, to) {
             for change in &batch.changes {
-                let known = changes.entry(change.key.clone());
-                known
-                    .and_modify(|known| known.after.clone_from(&change.after))
+                let merged = changes.entry(change.key.clone());
+                merged
+                    .and_modify(|merged| merged.after.clone_from(&change.after))
                     .or_insert_with(|| change.clone());
             }
         }
         Ok(changes.into_values().collect())
     }
 
-    /// The fingerprint of the state at the newest revision up to this one, if that is kept.
+    /// Returns the newest revision up to `revision` and the state hash at that revision, if it is
+    /// retained.
     pub(crate) fn digest_up_to(&self, revision: Revision) -> Option<(Revision, Digest)> {
         let shared = self.read();
         let revision = revision.min(shared.view.revision());
@@ -205,34 +208,34 @@ impl WatchHub {
         Some((revision, batch.digest))
     }
 
-    /// The oldest and the newest revision that can be read.
-    pub(crate) fn kept(&self) -> (Revision, Revision) {
+    /// Returns the oldest and the newest readable revision.
+    pub(crate) fn retained_range(&self) -> (Revision, Revision) {
         let shared = self.read();
         (shared.ring.oldest(&shared.view), shared.view.revision())
     }
 
-    /// Forgets how the state was before a revision: that one is the oldest then.
+    /// Discards history, so that `before` becomes the oldest readable revision.
     pub(crate) fn compact(&self, before: Revision) {
         self.write().ring.compact(before);
     }
 
-    /// Ends every watch.
+    /// Ends all watches.
     pub(crate) fn close(&self) {
         self.head.send_if_modified(|head| head.take().is_some());
     }
 
     pub(crate) fn watch(&self, after: Revision) -> Watch {
-        metrics::watchers_changed(1.0);
+        metrics::add_watchers(1.0);
         Watch {
-            feed: self.clone(),
+            hub: self.clone(),
             head: self.head.subscribe(),
             after,
         }
     }
 
-    fn announce(&self, revision: Revision) {
+    fn notify_watchers(&self, revision: Revision) {
         self.head.send_if_modified(|head| match head {
-            // A closed feed stays closed, and marks alone wake nobody.
+            // A closed hub stays closed, and metadata-only changes do not wake watchers.
             None => false,
             Some(old) if *old == revision => false,
             Some(old) => {
@@ -242,12 +245,13 @@ impl WatchHub {
         });
     }
 
-    /// Returns the next event for a watcher that has seen everything up to `after`; `None`: there is nothing new.
+    /// Returns the next event for a watcher that has seen all revisions up to `after`, or `None` if
+    /// it is up to date.
     fn next_after(&self, after: Revision) -> Option<StoreEvent> {
         let shared = self.read();
         let newest = shared.view.revision();
         #[cfg(feature = "mutants")]
-        let after = if crate::sim::mutants::is(crate::sim::mutants::Mutant::WatcherSkips)
+        let after = if crate::sim::mutants::is_active(crate::sim::mutants::Mutant::WatcherSkips)
             && after.0 % 50 == 49
             && newest.0 > after.0 + 1
         {
@@ -264,7 +268,7 @@ impl WatchHub {
         }
     }
 
-    // A panic while the lock is held cannot leave half a change: every writer replaces whole values.
+    // Ignoring lock poisoning is safe because every writer replaces whole values.
     fn read(&self) -> RwLockReadGuard<'_, Shared> {
         self.shared.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -274,18 +278,21 @@ impl WatchHub {
     }
 }
 
-/// A reader of the change feed. Costs a few words, however slow it is: it reads the shared ring.
+/// A stream of store changes. Reads from the shared ring, so even a slow watcher uses constant
+/// memory.
 #[derive(Debug)]
 pub struct Watch {
-    feed: WatchHub,
+    hub: WatchHub,
     head: watch::Receiver<Option<Revision>>,
     after: Revision,
 }
 
 impl Watch {
-    /// The next event in order, once, without a gap; waits for one. `None` when the store has stopped.
+    /// Waits for the next event. Events arrive in order, exactly once and without gaps. Returns
+    /// `None` once the store has stopped.
     ///
-    /// Cancel-safe: an event counts as seen when it was returned.
+    /// # Cancel safety
+    /// Cancel safe: the watch advances only when an event is returned.
     pub async fn next(&mut self) -> Option<StoreEvent> {
         loop {
             if self.head.borrow_and_update().is_none() {
@@ -294,14 +301,14 @@ impl Watch {
             if let Some(event) = self.try_next() {
                 return Some(event);
             }
-            // The sender lives in `self.feed`: this cannot fail while `self` exists.
+            // Cannot fail, because `self.hub` holds the sender.
             self.head.changed().await.ok()?;
         }
     }
 
-    /// The next event if there is one now.
+    /// Returns the next event if one is ready.
     pub fn try_next(&mut self) -> Option<StoreEvent> {
-        let event = self.feed.next_after(self.after)?;
+        let event = self.hub.next_after(self.after)?;
         self.after = match &event {
             StoreEvent::Batch(batch) => batch.revision,
             StoreEvent::Snapshot(view) => view.revision(),
@@ -309,15 +316,15 @@ impl Watch {
         Some(event)
     }
 
-    /// The newest revision that this watch has returned (or that it began after).
-    pub fn seen(&self) -> Revision {
+    /// Returns the last revision that this watch delivered, or the revision that it started after.
+    pub fn last_revision(&self) -> Revision {
         self.after
     }
 }
 
 impl Drop for Watch {
     fn drop(&mut self) {
-        metrics::watchers_changed(-1.0);
+        metrics::add_watchers(-1.0);
     }
 }
 

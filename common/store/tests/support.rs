@@ -1,10 +1,10 @@
-//! Several nodes in one process, each with a runtime of its own, over real loopback connections without TLS.
+//! Runs several nodes in one process, each on its own runtime, connected over loopback without TLS.
 #![allow(
     missing_docs,
     missing_debug_implementations,
     clippy::unwrap_used,
     clippy::panic,
-    reason = "tests; each file uses its part"
+    reason = "test helpers; each user needs only some of them"
 )]
 
 use std::net::{SocketAddr, TcpListener};
@@ -21,18 +21,18 @@ use torii_store::{
     Store, StoreConfig, StoreKeys,
 };
 
-/// Time limit for a condition before a test fails.
-pub const DEADLINE: Duration = Duration::from_secs(60);
+/// Time limit for a condition to become true.
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub fn key(name: &str) -> ResourceKey {
     ResourceKey::new("MeshGateway", "default", name)
 }
 
 pub fn put(name: &str, spec: impl Into<Bytes>) -> Proposal {
-    expecting(name, spec, KeyPrecondition::Any)
+    put_if(name, spec, KeyPrecondition::Any)
 }
 
-pub fn expecting(name: &str, spec: impl Into<Bytes>, expect: KeyPrecondition) -> Proposal {
+pub fn put_if(name: &str, spec: impl Into<Bytes>, expect: KeyPrecondition) -> Proposal {
     let change = Change {
         key: key(name),
         expect,
@@ -48,21 +48,26 @@ pub fn expecting(name: &str, spec: impl Into<Bytes>, expect: KeyPrecondition) ->
     }
 }
 
-/// Waits until a condition holds; fails the test when it does not in time.
+/// Waits until `condition` returns a value. Panics after `WAIT_TIMEOUT`.
 pub async fn eventually<T>(what: &str, mut condition: impl AsyncFnMut() -> Option<T>) -> T {
     let start = Instant::now();
     loop {
         if let Some(value) = condition().await {
             return value;
         }
-        assert!(start.elapsed() < DEADLINE, "in vain: {what}");
+        assert!(
+            start.elapsed() < WAIT_TIMEOUT,
+            "timed out waiting for: {what}"
+        );
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
 
-/// Writes until it is acknowledged: on a busy machine a leader may lose its office between two heartbeats, and the
-/// outcome is unknown then. The proposal must be one that may be repeated.
-pub async fn written(store: &Store, proposal: Proposal) -> Committed {
+/// Retries a write until it is acknowledged. The proposal must be safe to repeat.
+///
+/// On a busy host a leader can lose leadership between two heartbeats, which leaves the outcome
+/// unknown.
+pub async fn write_with_retry(store: &Store, proposal: Proposal) -> Committed {
     eventually("a write", async || {
         match store.propose(proposal.clone()).await {
             Ok(committed) => Some(committed),
@@ -73,41 +78,41 @@ pub async fn written(store: &Store, proposal: Proposal) -> Committed {
     .await
 }
 
-/// Node that runs: its store, and the runtime that everything of it runs on.
-pub struct Running {
+/// A running node: its store and the runtime of all its tasks.
+pub struct RunningNode {
     pub store: Store,
     runtime: Runtime,
 }
 
 pub struct Cluster {
     pub members: Vec<Member>,
-    pub nodes: Vec<Option<Running>>,
-    folder: tempfile::TempDir,
+    pub nodes: Vec<Option<RunningNode>>,
+    dir: tempfile::TempDir,
     adjust: fn(&mut StoreConfig),
 }
 
 impl Cluster {
-    /// Starts `count` nodes; `adjust` changes each one's configuration.
+    /// Starts `count` nodes. `adjust` modifies the configuration of each.
     pub async fn start(count: usize, adjust: fn(&mut StoreConfig)) -> Self {
         let members = free_members(1, count);
         let mut cluster = Self {
             members,
             nodes: (0..count).map(|_| None).collect(),
-            folder: tempfile::tempdir().unwrap(),
+            dir: tempfile::tempdir().unwrap(),
             adjust,
         };
         for node in 0..count {
-            cluster.run(node).await;
+            cluster.start_node(node).await;
         }
         cluster
     }
 
-    /// Starts one node more, which is in nobody's list of members yet.
-    pub async fn extend(&mut self) -> Member {
+    /// Starts one more node, which is not a member of the cluster yet.
+    pub async fn start_extra_node(&mut self) -> Member {
         let next = self.members.len();
         self.members.extend(free_members(next + 1, 1));
         self.nodes.push(None);
-        self.run(next).await;
+        self.start_node(next).await;
         self.members[next].clone()
     }
 
@@ -116,7 +121,7 @@ impl Cluster {
         let mut config = StoreConfig::replicated(
             this,
             self.members.clone(),
-            self.folder.path().join(&this.name),
+            self.dir.path().join(&this.name),
             StoreKeys::from_secret([7; 32]),
         );
         (self.adjust)(&mut config);
@@ -127,8 +132,8 @@ impl Cluster {
         self.config(node).data_dir
     }
 
-    /// Starts a node, with whatever is in its folder.
-    pub async fn run(&mut self, node: usize) {
+    /// Starts a node from its data directory.
+    pub async fn start_node(&mut self, node: usize) {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(2)
             .enable_all()
@@ -150,7 +155,7 @@ impl Cluster {
             })
             .await
             .unwrap();
-        self.nodes[node] = Some(Running { store, runtime });
+        self.nodes[node] = Some(RunningNode { store, runtime });
     }
 
     pub fn store(&self, node: usize) -> Store {
@@ -165,20 +170,20 @@ impl Cluster {
             .collect()
     }
 
-    /// Ends a node at once, without telling its store.
+    /// Stops a node abruptly, without shutting down its store.
     pub fn crash(&mut self, node: usize) {
         let running = self.nodes[node].take().unwrap();
         running.runtime.shutdown_background();
     }
 
-    /// Stops a node in order.
+    /// Shuts a node down gracefully.
     pub async fn stop(&mut self, node: usize) {
         let running = self.nodes[node].take().unwrap();
         running.store.shutdown().await;
         running.runtime.shutdown_background();
     }
 
-    /// The running node that leads, once all running nodes agree on one.
+    /// Waits until all running nodes agree on a running leader, and returns it.
     pub async fn leader(&self) -> usize {
         eventually("a leader", async || {
             let running: Vec<usize> = (0..self.nodes.len())
@@ -197,7 +202,7 @@ impl Cluster {
         .await
     }
 
-    /// Any running node that does not lead.
+    /// Returns a running node that is not the leader.
     pub async fn follower(&self) -> usize {
         let leader = self.leader().await;
         (0..self.nodes.len())
@@ -214,13 +219,13 @@ impl Drop for Cluster {
     }
 }
 
-/// Opens a store whose folder may be held for a moment by one that is just ending.
+/// Opens a store, retrying while a stopping store still holds the directory lock.
 pub async fn open_when_free(config: StoreConfig) -> Store {
     let start = Instant::now();
     loop {
         match Store::open(config.clone(), Some(PeerTransport::plaintext())).await {
             Ok(store) => return store,
-            Err(OpenError::Io { .. }) if start.elapsed() < DEADLINE => {
+            Err(OpenError::Io { .. }) if start.elapsed() < WAIT_TIMEOUT => {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
             Err(error) => panic!("{error}"),
@@ -228,32 +233,32 @@ pub async fn open_when_free(config: StoreConfig) -> Store {
     }
 }
 
-pub async fn single(
-    folder: &Path,
+pub async fn open_single(
+    dir: &Path,
     adjust: impl FnOnce(&mut StoreConfig),
 ) -> Result<Store, OpenError> {
-    let mut config = StoreConfig::single("alone", folder);
+    let mut config = StoreConfig::single("alone", dir);
     adjust(&mut config);
     Store::open(config, None).await
 }
 
-/// Copies a folder with all that is in it.
-pub fn copy_folder(from: &Path, to: &Path) {
+/// Copies a directory recursively.
+pub fn copy_dir(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
         let target = to.join(entry.file_name());
         if entry.file_type().unwrap().is_dir() {
-            copy_folder(&entry.path(), &target);
+            copy_dir(&entry.path(), &target);
         } else {
             std::fs::copy(entry.path(), target).unwrap();
         }
     }
 }
 
-/// Members at ports that are free.
+/// Creates members with free loopback ports.
 fn free_members(first: usize, count: usize) -> Vec<Member> {
-    // All are held until all are known, so that no two nodes get the same port.
+    // Keep all listeners open until the end, so that no two nodes get the same port.
     let listeners: Vec<TcpListener> = (0..count)
         .map(|_| TcpListener::bind("127.0.0.1:0").unwrap())
         .collect();

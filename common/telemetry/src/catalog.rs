@@ -1,4 +1,4 @@
-//! Catalogue of the metrics: what code tells the recorder about them, for a page that people read.
+//! Collects metric descriptions for generating the metrics reference.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -6,49 +6,49 @@ use std::sync::{Mutex, PoisonError};
 use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
 
 use crate::metrics::{SERVERS, Type, describe};
-use crate::process::FIGURES;
+use crate::process::PROCESS_METRICS;
 
-/// Type and meaning of metrics, by name.
+/// Type and help text of each metric, by name.
 pub type MetricCatalog = BTreeMap<String, (Type, String)>;
 
-/// Returns the metrics that every process has: those of its servers, and its own figures.
+/// Returns the metrics that every process exports: server and process metrics.
 pub fn common() -> MetricCatalog {
-    described(|| {
+    collect(|| {
         describe(SERVERS);
-        describe(&FIGURES);
+        describe(&PROCESS_METRICS);
     })
 }
 
-/// The metrics that `tell` describes to the recorder. Nothing is recorded.
-pub fn described(tell: impl FnOnce()) -> MetricCatalog {
-    let listener = Listener::default();
-    metrics::with_local_recorder(&listener, tell);
-    let heard = listener.0.lock().unwrap_or_else(PoisonError::into_inner);
-    heard.clone()
+/// Returns the metrics that `register` describes, without recording anything.
+pub fn collect(register: impl FnOnce()) -> MetricCatalog {
+    let recorder = CatalogRecorder::default();
+    metrics::with_local_recorder(&recorder, register);
+    let catalog = recorder.0.lock().unwrap_or_else(PoisonError::into_inner);
+    catalog.clone()
 }
 
-/// A recorder that keeps descriptions only.
+/// A recorder that keeps only descriptions.
 #[derive(Default)]
-struct Listener(Mutex<MetricCatalog>);
+struct CatalogRecorder(Mutex<MetricCatalog>);
 
-impl Listener {
-    fn hear(&self, name: &KeyName, kind: Type, help: &SharedString) {
-        let mut heard = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        heard.insert(name.as_str().to_owned(), (kind, help.to_string()));
+impl CatalogRecorder {
+    fn insert(&self, name: &KeyName, kind: Type, help: &SharedString) {
+        let mut catalog = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        catalog.insert(name.as_str().to_owned(), (kind, help.to_string()));
     }
 }
 
-impl Recorder for Listener {
+impl Recorder for CatalogRecorder {
     fn describe_counter(&self, name: KeyName, _: Option<Unit>, help: SharedString) {
-        self.hear(&name, Type::Counter, &help);
+        self.insert(&name, Type::Counter, &help);
     }
 
     fn describe_gauge(&self, name: KeyName, _: Option<Unit>, help: SharedString) {
-        self.hear(&name, Type::Gauge, &help);
+        self.insert(&name, Type::Gauge, &help);
     }
 
     fn describe_histogram(&self, name: KeyName, _: Option<Unit>, help: SharedString) {
-        self.hear(&name, Type::Histogram, &help);
+        self.insert(&name, Type::Histogram, &help);
     }
 
     fn register_counter(&self, _: &Key, _: &Metadata<'_>) -> Counter {
@@ -69,11 +69,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_described_is_in_the_catalogue_with_its_type() {
+    fn catalog_lists_described_metrics_with_types() {
         let common = common();
         let (kind, help) = &common["torii_server_connections"];
         assert_eq!((*kind, help.as_str()), (Type::Gauge, SERVERS[0].help));
         assert_eq!(common["process_cpu_seconds_total"].0, Type::Counter);
-        assert_eq!(common.len(), SERVERS.len() + FIGURES.len());
+        assert_eq!(common.len(), SERVERS.len() + PROCESS_METRICS.len());
     }
 }

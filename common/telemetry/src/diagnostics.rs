@@ -1,5 +1,7 @@
-//! The diagnostics port: `/healthy`, `/ready`, `/metrics`. Plain HTTP, read-only, no secrets, no authentication: to be
-//! bound to loopback unless the operator says otherwise (`ARCHITECTURE.md` has the ports).
+//! The diagnostics server: `/healthy`, `/ready` and `/metrics`.
+//!
+//! It is read-only, exposes no secrets, and has neither TLS nor authentication. Bind it to loopback
+//! unless the operator chooses otherwise (`ARCHITECTURE.md` lists the ports).
 
 use axum::extract::State;
 use axum::http::{StatusCode, header};
@@ -12,8 +14,8 @@ use torii_runtime::Readiness;
 
 use crate::metrics::Metrics;
 
-/// The routes. `/healthy`: the process answers. `/ready`: 200, or 503 with what stands in the way. `/metrics`:
-/// Prometheus's text format.
+/// Returns the diagnostics routes. `/healthy` always returns 200. `/ready` returns 200, or 503 with
+/// the active blockers. `/metrics` returns the Prometheus text format.
 pub fn router(readiness: Readiness, metrics: Metrics) -> Router {
     Router::new()
         .route("/healthy", get(|| async { "OK\n" }))
@@ -62,7 +64,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn ready_names_what_blocks_and_answers_200_when_nothing_does() {
+    async fn ready_returns_503_with_blockers_and_200_without() {
         let readiness = Readiness::new();
         let router = router(readiness.clone(), Metrics::install(&[]).unwrap());
         let blocker = readiness.register("store");

@@ -1,7 +1,7 @@
-//! Telemetry of a process: logs, metrics, and the diagnostics port.
+//! Logging, metrics and the diagnostics server.
 //!
-//! Holds no rules of the product and never a secret: a token, key or secret may not be a field of a log line or a
-//! label of a metric.
+//! This crate has no domain logic. Tokens, keys and secrets must never appear in a log field or
+//! metric label.
 
 pub mod catalog;
 pub mod diagnostics;

@@ -1,4 +1,4 @@
-//! Log set-up: text on a terminal, JSON otherwise, on standard error.
+//! Logging setup. Logs go to standard error, as text on a terminal and as JSON otherwise.
 
 use std::io::{IsTerminal as _, stderr};
 
@@ -10,46 +10,50 @@ use tracing_subscriber::{EnvFilter, Layer, fmt};
 
 use crate::log_throttle::LogThrottle;
 
-/// The environment variable with the filter, e.g. `info,torii_store=debug`.
-pub const VARIABLE: &str = "TORII_LOG";
-/// The filter when nobody says otherwise.
+/// Environment variable with the log filter, such as `info,torii_store=debug`.
+pub const FILTER_ENV_VAR: &str = "TORII_LOG";
+/// The default log filter.
 pub const DEFAULT_FILTER: &str = "warn,torii=info,openraft=error,rustls=error";
 
-/// Look of a log line.
+/// Output format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// JSON, one object a line.
+    /// One JSON object per line.
     Json,
 }
 
-/// Why logging could not be set up.
+/// Failure to initialize logging.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// The filter does not parse.
-    #[error("log filter `{filter}`: {reason}; write e.g. `info` or `info,torii_store=debug`")]
+    /// The filter is invalid.
+    #[error(
+        "invalid log filter `{filter}`: {reason}; use a filter such as `info` or `info,torii_store=debug`"
+    )]
     Filter {
-        /// Filter as it was given.
+        /// The filter as given.
         filter: String,
         /// Error message of the parser.
         reason: String,
     },
-    /// Second set-up in one process.
-    #[error("logging is set up already")]
-    Twice,
+    /// Logging was already initialized in this process.
+    #[error("logging is already initialized")]
+    AlreadyInitialized,
 }
 
-/// Sets up logging for the process. `filter`: a flag's value; without one [`VARIABLE`], then [`DEFAULT_FILTER`].
-/// `format`: without one, text on a terminal and JSON otherwise.
+/// Initializes logging for the process.
+///
+/// `filter` defaults to the value of [`FILTER_ENV_VAR`], then to [`DEFAULT_FILTER`]. `format`
+/// defaults to text on a terminal and JSON otherwise.
 ///
 /// # Errors
-/// When the filter does not parse, or on the second call in a process.
+/// Fails if the filter is invalid or logging is already initialized.
 pub fn init(filter: Option<&str>, format: Option<LogFormat>) -> Result<(), LogError> {
-    let variable = std::env::var(VARIABLE)
+    let from_env = std::env::var(FILTER_ENV_VAR)
         .ok()
         .filter(|value| !value.is_empty());
-    let filter = filter.or(variable.as_deref()).unwrap_or(DEFAULT_FILTER);
+    let filter = filter.or(from_env.as_deref()).unwrap_or(DEFAULT_FILTER);
     let filter = EnvFilter::try_new(filter).map_err(|error| LogError::Filter {
         filter: filter.to_owned(),
         reason: error.to_string(),
@@ -67,7 +71,7 @@ pub fn init(filter: Option<&str>, format: Option<LogFormat>) -> Result<(), LogEr
             .with_target(false)
             .finish()
             .with(LogThrottle::default())
-            .with(Calm)
+            .with(OpenraftFilter)
             .try_init(),
         LogFormat::Json => builder
             .json()
@@ -75,57 +79,59 @@ pub fn init(filter: Option<&str>, format: Option<LogFormat>) -> Result<(), LogEr
             .with_current_span(false)
             .finish()
             .with(LogThrottle::default())
-            .with(Calm)
+            .with(OpenraftFilter)
             .try_init(),
     }
-    .map_err(|_| LogError::Twice)
+    .map_err(|_| LogError::AlreadyInitialized)
 }
 
-/// Ends of messages that openraft calls errors and that are none: that a node which is not up, or not yet, does not vote, and
-/// that somebody who asked for its state did not wait for the answer, or asks while it stops. A global without a leader says so
-/// itself: it is not ready.
-const HARMLESS: [&str; 3] = [
+/// Suffixes of messages that openraft logs as errors although they are expected: a node that is
+/// down does not vote, or a state query was abandoned or arrived during shutdown. A global control
+/// plane without a leader reports that through readiness instead.
+const HARMLESS_SUFFIXES: [&str; 3] = [
     "while requesting vote",
     "to-Raft tx send error",
     "with_raft_state: rx recv error",
 ];
 
-/// Whether an event is one of these. They have nothing else to tell them by than their text: a test of the store's provokes
-/// each, and fails when openraft words one otherwise.
+/// Returns whether an event is a harmless openraft error. Only the message text identifies these
+/// events, so a store test triggers each of them and fails if openraft rewords one.
 pub fn is_harmless(event: &Event<'_>) -> bool {
-    let mut harmless = Harmless::default();
+    let mut harmless = HarmlessVisitor::default();
     if event.metadata().target().starts_with("openraft::") {
         event.record(&mut harmless);
     }
-    harmless.known || harmless.asked && harmless.stopped
+    harmless.known_suffix || harmless.request_failed && harmless.stopped
 }
 
-/// Leaves them out, and nothing else of openraft's.
-struct Calm;
+/// Layer that drops harmless openraft errors.
+struct OpenraftFilter;
 
-impl<S: Subscriber> Layer<S> for Calm {
+impl<S: Subscriber> Layer<S> for OpenraftFilter {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
         !is_harmless(event)
     }
 }
 
 #[derive(Default)]
-struct Harmless {
-    /// Whether the message ends as one of [`HARMLESS`].
-    known: bool,
-    /// Nobody answers a question any more,
-    asked: bool,
-    /// because openraft was told to stop. Else it says here that it has failed.
+struct HarmlessVisitor {
+    /// The message ends with one of [`HARMLESS_SUFFIXES`].
+    known_suffix: bool,
+    /// The message reports a failed request to the Raft core.
+    request_failed: bool,
+    /// The Raft core was stopped on purpose. Otherwise the event reports a real failure.
     stopped: bool,
 }
 
-impl Visit for Harmless {
+impl Visit for HarmlessVisitor {
     fn record_debug(&mut self, field: &Field, value: &dyn std::fmt::Debug) {
         match field.name() {
             "message" => {
                 let message = format!("{value:?}");
-                self.known = HARMLESS.iter().any(|end| message.ends_with(end));
-                self.asked = message.starts_with("failure ");
+                self.known_suffix = HARMLESS_SUFFIXES
+                    .iter()
+                    .any(|suffix| message.ends_with(suffix));
+                self.request_failed = message.starts_with("failure ");
             }
             "core_result" => self.stopped = format!("{value:?}") == "Err(Stopped)",
             _ => {}
@@ -141,9 +147,9 @@ mod tests {
     use super::*;
 
     #[derive(Clone, Default)]
-    struct Page(Arc<Mutex<Vec<u8>>>);
+    struct LogBuffer(Arc<Mutex<Vec<u8>>>);
 
-    impl io::Write for Page {
+    impl io::Write for LogBuffer {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
             self.0.lock().unwrap().write(bytes)
         }
@@ -154,11 +160,11 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_does_not_vote_is_no_error_but_others_of_openraft_are_told() {
-        let page = Page::default();
-        let writer = page.clone();
+    fn filter_drops_only_harmless_openraft_errors() {
+        let buffer = LogBuffer::default();
+        let writer = buffer.clone();
         let log = fmt().with_writer(move || writer.clone()).finish();
-        tracing::subscriber::with_default(log.with(Calm), || {
+        tracing::subscriber::with_default(log.with(OpenraftFilter), || {
             let error = "connection refused";
             tracing::error!(target: "openraft::core::raft_core", error, "while requesting vote");
             tracing::error!(target: "openraft::core::raft_core", error, "quit");
@@ -168,7 +174,7 @@ mod tests {
                 tracing::error!(target: "openraft::raft::raft_inner", core_result = %core_result, "failure {raft}; message: 0");
             }
         });
-        let text = String::from_utf8(page.0.lock().unwrap().clone()).unwrap();
+        let text = String::from_utf8(buffer.0.lock().unwrap().clone()).unwrap();
         assert!(text.contains("quit") && !text.contains("vote"), "{text}");
         assert!(
             text.contains("Panicked") && !text.contains("Stopped"),
@@ -178,26 +184,26 @@ mod tests {
     }
 
     #[test]
-    fn of_what_comes_again_and_again_a_few_lines_are_written_and_all_that_was_asked_for() {
-        let page = Page::default();
-        let writer = page.clone();
+    fn throttle_limits_repeated_warnings_but_not_debug_lines() {
+        let buffer = LogBuffer::default();
+        let writer = buffer.clone();
         let log = fmt().with_max_level(tracing::Level::DEBUG);
         let log = log.with_writer(move || writer.clone()).finish();
         tracing::subscriber::with_default(log.with(LogThrottle::default()), || {
             for number in 0..1000 {
-                tracing::warn!(number, "a stranger");
+                tracing::warn!(number, "a warning");
                 tracing::debug!(number, "a detail");
             }
             tracing::warn!("something else");
         });
-        let text = String::from_utf8(page.0.lock().unwrap().clone()).unwrap();
-        let lines = |what| text.matches(what).count();
-        assert!(lines("a stranger") < 100, "{}", lines("a stranger"));
+        let text = String::from_utf8(buffer.0.lock().unwrap().clone()).unwrap();
+        let lines = |message| text.matches(message).count();
+        assert!(lines("a warning") < 100, "{}", lines("a warning"));
         assert_eq!((lines("a detail"), lines("something else")), (1000, 1));
     }
 
     #[test]
-    fn a_bad_filter_is_an_error_that_shows_it_and_a_good_one() {
+    fn invalid_filter_error_shows_filter_and_example() {
         let error = init(Some("torii=loud"), None).unwrap_err().to_string();
         assert!(
             error.contains("torii=loud") && error.contains("torii_store=debug"),

@@ -1,7 +1,7 @@
-//! Lines that come again and again: a few of each are written, the others are counted.
+//! Rate-limits log lines per call site and periodically reports how many were suppressed.
 //!
-//! Much of what makes a process write a line is not its own doing: callers, other nodes, a slow machine. None of it may fill a disk.
-//! Lines that an operator has asked for (`debug`, `trace`) are all written.
+//! Many log lines are caused by clients, other nodes or a slow host, and none of these may fill the
+//! disk. `debug` and `trace` lines are never suppressed, because the operator enabled them.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -13,131 +13,131 @@ use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::Layer;
 use tracing_subscriber::layer::Context;
 
-/// Lines of one place in the code that may follow each other at once.
+/// Number of lines that one call site may log in a burst.
 const BURST: u32 = 32;
-/// Time after which one more line may come.
-const EACH: Duration = Duration::from_secs(1);
-/// Time between two reports of what was left out.
-const TOLD: Duration = Duration::from_secs(10);
-/// Characters of a line by which it is known.
-const LIKE: usize = 80;
+/// Sustained rate: one line per call site in this interval.
+const LINE_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval between reports of suppressed lines.
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+/// Length of the sample message in a report.
+const MAX_SAMPLE_CHARS: usize = 80;
 
-/// Leaves out what there is too much of.
+/// Tracing layer that suppresses excessive log lines.
 #[derive(Debug, Default)]
-pub(crate) struct LogThrottle(Mutex<Lines>);
+pub(crate) struct LogThrottle(Mutex<ThrottleState>);
 
-/// PURE: what was written lately, by place in the code.
+/// Rate limit state of all call sites.
 #[derive(Debug, Default)]
-struct Lines {
-    places: HashMap<Identifier, Place>,
-    told: Option<Instant>,
+struct ThrottleState {
+    callsites: HashMap<Identifier, CallsiteState>,
+    last_report: Option<Instant>,
 }
 
 #[derive(Debug)]
-struct Place {
-    /// Time at which everything that was written is forgotten.
-    clear: Instant,
-    left_out: u64,
-    /// Text of one that was left out.
-    like: String,
+struct CallsiteState {
+    /// When the accumulated cost of logged lines drains to zero.
+    drain_at: Instant,
+    suppressed: u64,
+    /// Message of one suppressed line.
+    sample: String,
 }
 
-/// Lines that were left out since it was told last.
+/// The lines of one call site that were suppressed since the last report.
 #[derive(Debug, PartialEq, Eq)]
-struct LeftOut {
+struct SuppressionReport {
     lines: u64,
-    like: String,
+    sample: String,
 }
 
-/// Fate of a line.
+/// Whether a line is logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
-    Written,
-    /// The first one since it was told: [`Lines::like`] wants its text.
-    FirstLeftOut,
-    LeftOut,
+enum Decision {
+    Log,
+    /// The first suppressed line since the last report. The caller records its message as the
+    /// sample.
+    SuppressFirst,
+    Suppress,
 }
 
-impl Lines {
-    fn take(&mut self, of: Identifier, now: Instant) -> Fate {
-        let place = self.places.entry(of).or_insert_with(|| Place {
-            clear: now,
-            left_out: 0,
-            like: String::new(),
-        });
-        let clear = place.clear.max(now) + EACH;
-        if clear.duration_since(now) <= EACH * BURST {
-            place.clear = clear;
-            return Fate::Written;
+impl ThrottleState {
+    fn admit(&mut self, callsite: Identifier, now: Instant) -> Decision {
+        let state = self
+            .callsites
+            .entry(callsite)
+            .or_insert_with(|| CallsiteState {
+                drain_at: now,
+                suppressed: 0,
+                sample: String::new(),
+            });
+        let drain_at = state.drain_at.max(now) + LINE_INTERVAL;
+        if drain_at.duration_since(now) <= LINE_INTERVAL * BURST {
+            state.drain_at = drain_at;
+            return Decision::Log;
         }
-        place.left_out += 1;
-        match place.left_out {
-            1 => Fate::FirstLeftOut,
-            _ => Fate::LeftOut,
-        }
-    }
-
-    fn like(&mut self, of: &Identifier, text: String) {
-        if let Some(place) = self.places.get_mut(of) {
-            place.like = text;
+        state.suppressed += 1;
+        match state.suppressed {
+            1 => Decision::SuppressFirst,
+            _ => Decision::Suppress,
         }
     }
 
-    /// Takes what is to be reported now; nothing before its time.
-    fn due(&mut self, now: Instant) -> Vec<LeftOut> {
-        let told = *self.told.get_or_insert(now);
-        if now.duration_since(told) < TOLD {
+    fn set_sample(&mut self, callsite: &Identifier, text: String) {
+        if let Some(state) = self.callsites.get_mut(callsite) {
+            state.sample = text;
+        }
+    }
+
+    /// Takes the suppression counts if a report is due. Otherwise returns nothing.
+    fn take_reports(&mut self, now: Instant) -> Vec<SuppressionReport> {
+        let last_report = *self.last_report.get_or_insert(now);
+        if now.duration_since(last_report) < REPORT_INTERVAL {
             return Vec::new();
         }
-        self.told = Some(now);
-        let places = self.places.values_mut();
-        let left_out = places.filter(|place| place.left_out > 0);
-        let left_out = left_out.map(|place| LeftOut {
-            lines: std::mem::take(&mut place.left_out),
-            like: std::mem::take(&mut place.like),
+        self.last_report = Some(now);
+        let callsites = self.callsites.values_mut();
+        let suppressed = callsites.filter(|state| state.suppressed > 0);
+        let suppressed = suppressed.map(|state| SuppressionReport {
+            lines: std::mem::take(&mut state.suppressed),
+            sample: std::mem::take(&mut state.sample),
         });
-        left_out.collect()
+        suppressed.collect()
     }
 }
 
 impl<S: Subscriber> Layer<S> for LogThrottle {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
-        let about = event.metadata();
-        if *about.level() > Level::INFO {
+        let metadata = event.metadata();
+        if *metadata.level() > Level::INFO {
             return true;
         }
         let now = Instant::now();
-        let fate = self.lock().take(about.callsite(), now);
-        if fate == Fate::FirstLeftOut {
-            // Not under the lock: what writes a text may have something to log.
-            let text = Message::of(event);
-            self.lock().like(&about.callsite(), text);
+        let decision = self.lock().admit(metadata.callsite(), now);
+        if decision == Decision::SuppressFirst {
+            // Format outside the lock, because formatting may itself log.
+            let text = Message::extract(event);
+            self.lock().set_sample(&metadata.callsite(), text);
         }
-        let due = self.lock().due(now);
-        // Lines themselves, which come by here.
-        for LeftOut { lines, like } in due {
-            tracing::warn!(
-                lines,
-                like,
-                "lines were left out: there were too many of the kind"
-            );
+        let reports = self.lock().take_reports(now);
+        // These events pass through this layer too.
+        for SuppressionReport { lines, sample } in reports {
+            tracing::warn!(lines, sample, "suppressed repeated log lines");
         }
-        fate == Fate::Written
+        decision == Decision::Log
     }
 }
 
 impl LogThrottle {
-    fn lock(&self) -> MutexGuard<'_, Lines> {
-        // Whole after every statement.
+    fn lock(&self) -> MutexGuard<'_, ThrottleState> {
+        // The state is consistent after every statement, so poisoning can be ignored.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The text of a line, without its fields.
+/// Extracts an event's message without its fields.
 struct Message(String);
 
 impl Message {
-    fn of(event: &Event<'_>) -> String {
+    fn extract(event: &Event<'_>) -> String {
         let mut message = Self(String::new());
         event.record(&mut message);
         message.0
@@ -147,7 +147,10 @@ impl Message {
 impl Visit for Message {
     fn record_debug(&mut self, field: &Field, value: &dyn std::fmt::Debug) {
         if field.name() == "message" {
-            self.0 = format!("{value:?}").chars().take(LIKE).collect();
+            self.0 = format!("{value:?}")
+                .chars()
+                .take(MAX_SAMPLE_CHARS)
+                .collect();
         }
     }
 }
@@ -160,38 +163,48 @@ mod tests {
 
     use super::*;
 
-    struct Here;
+    struct TestCallsite;
 
-    impl Callsite for Here {
+    impl Callsite for TestCallsite {
         fn set_interest(&self, _: Interest) {}
 
         fn metadata(&self) -> &Metadata<'_> {
-            unreachable!("nobody asks")
+            unreachable!("metadata is not used")
         }
     }
 
     #[test]
-    fn a_flood_of_lines_of_one_kind_is_counted_and_told() {
-        let (of, start) = (Identifier(&Here), Instant::now());
-        let mut lines = Lines::default();
-        assert_eq!(lines.due(start), []);
-        let written = |lines: &mut Lines, now| {
-            let fates = (0..1000).map(|_| lines.take(of.clone(), now));
-            fates.filter(|fate| *fate == Fate::Written).count()
+    fn excess_lines_are_suppressed_and_reported() {
+        let (callsite, start) = (Identifier(&TestCallsite), Instant::now());
+        let mut lines = ThrottleState::default();
+        assert_eq!(lines.take_reports(start), []);
+        let written = |lines: &mut ThrottleState, now| {
+            let decisions = (0..1000).map(|_| lines.admit(callsite.clone(), now));
+            decisions
+                .filter(|decision| *decision == Decision::Log)
+                .count()
         };
         assert_eq!(written(&mut lines, start), 32);
-        lines.like(&of, "a caller".to_owned());
-        assert_eq!(lines.due(start + EACH), [], "it is told in its time");
+        lines.set_sample(&callsite, "a caller".to_owned());
+        assert_eq!(
+            lines.take_reports(start + LINE_INTERVAL),
+            [],
+            "no report before the interval"
+        );
 
-        let later = start + TOLD;
-        assert_eq!(written(&mut lines, later), 10, "one a second");
-        let told = LeftOut {
+        let later = start + REPORT_INTERVAL;
+        assert_eq!(written(&mut lines, later), 10, "one line per second");
+        let report = SuppressionReport {
             lines: 968 + 990,
-            like: "a caller".to_owned(),
+            sample: "a caller".to_owned(),
         };
-        assert_eq!(lines.due(later), [told]);
-        assert_eq!(lines.due(later + TOLD), []);
-        let after = later + EACH * BURST;
-        assert_eq!(written(&mut lines, after), 32, "all is forgotten");
+        assert_eq!(lines.take_reports(later), [report]);
+        assert_eq!(lines.take_reports(later + REPORT_INTERVAL), []);
+        let after = later + LINE_INTERVAL * BURST;
+        assert_eq!(
+            written(&mut lines, after),
+            32,
+            "the burst allowance is restored"
+        );
     }
 }

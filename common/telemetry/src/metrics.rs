@@ -1,6 +1,6 @@
-//! Metrics: the recorder, its buckets, and the rules for names.
+//! The Prometheus recorder, histogram buckets and metric naming rules.
 //!
-//! Crates record with the `metrics` macros and describe what they record with a `&[Description]`.
+//! Crates record with the `metrics` macros and describe their metrics with a `&[Description]`.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -25,33 +25,34 @@ pub const SERVERS: &[Description] = &[
         "Open connections, by server.",
     ),
     Description::new(
-        "torii_server_refused_total",
+        "torii_server_authn_failures_total",
         Type::Counter,
-        "Calls of callers who have not proved who they are, by server and reason.",
+        "Requests that failed authentication, by server and reason.",
     ),
     Description::new(
-        "torii_server_turned_away_total",
+        "torii_server_preauth_rejected_connections_total",
         Type::Counter,
-        "Connections closed at once because their address has too many without a proven caller, by server.",
+        "Connections closed immediately because their source IP has too many unauthenticated connections, by server.",
     ),
     Description::new(
         "torii_server_handshake_failures_total",
         Type::Counter,
-        "TLS handshakes that failed or took too long, by server.",
+        "TLS handshakes that failed or timed out, by server.",
     ),
 ];
 
-/// Samples of histograms wait in memory until they are put into buckets: at a scrape, or after this long without one.
-const UPKEEP: Duration = Duration::from_secs(60);
+/// Histogram samples are buffered until they are aggregated into buckets, on each scrape and at
+/// this interval.
+const DRAIN_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Kind of a metric.
+/// Type of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Type {
-    /// Only grows; its name ends in `_total`.
+    /// Monotonically increasing. Its name ends in `_total`.
     Counter,
-    /// A value of now.
+    /// A current value.
     Gauge,
-    /// A distribution; its name ends in its unit, `_seconds` or `_bytes`.
+    /// A distribution. Its name ends in its unit, `_seconds` or `_bytes`.
     Histogram,
 }
 
@@ -65,19 +66,19 @@ impl fmt::Display for Type {
     }
 }
 
-/// A metric's name, type and meaning.
+/// Name, type and help text of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Description {
-    /// Snake case, unit last, e.g. `torii_store_commit_seconds`.
+    /// Snake case with the unit last, such as `torii_store_commit_duration_seconds`.
     pub name: &'static str,
-    /// Kind of the metric.
+    /// Type of the metric.
     pub kind: Type,
-    /// A sentence for `# HELP`.
+    /// Text for `# HELP`.
     pub help: &'static str,
 }
 
 impl Description {
-    /// A description from its parts.
+    /// Creates a description.
     pub const fn new(name: &'static str, kind: Type, help: &'static str) -> Self {
         Self { name, kind, help }
     }
@@ -85,10 +86,10 @@ impl Description {
 
 /// The recorder could not be installed.
 #[derive(Debug, thiserror::Error)]
-#[error("metrics: {0}")]
+#[error("failed to install the metrics recorder: {0}")]
 pub struct MetricsError(String);
 
-/// The process's metrics. Cheap to clone.
+/// Handle to the process's metrics. Cheap to clone.
 #[derive(Clone)]
 pub struct Metrics(PrometheusHandle);
 
@@ -99,10 +100,11 @@ impl fmt::Debug for Metrics {
 }
 
 impl Metrics {
-    /// Installs the recorder of the process. `labels` are put on every metric, e.g. `[("zone", "east")]`.
+    /// Installs the global recorder. `labels` are added to every metric, such as
+    /// `[("zone", "east")]`.
     ///
     /// # Errors
-    /// On the second call in a process.
+    /// Fails if a recorder is already installed.
     pub fn install(labels: &[(&str, &str)]) -> Result<Self, MetricsError> {
         let recorder = builder(labels)?.build_recorder();
         let metrics = Self(recorder.handle());
@@ -111,7 +113,7 @@ impl Metrics {
         Ok(metrics)
     }
 
-    /// All metrics in Prometheus's text format, with the process's own figures read now.
+    /// Renders all metrics, including current process metrics, in the Prometheus text format.
     pub fn render(&self) -> String {
         self.0.run_upkeep();
         let mut text = self.0.render();
@@ -119,12 +121,13 @@ impl Metrics {
         text
     }
 
-    /// Keeps memory bounded when nobody scrapes. To be spawned as a task; ends with `stop`.
-    pub async fn upkeep(self, stop: CancellationToken) {
+    /// Periodically aggregates histogram samples, so that memory stays bounded without scrapes.
+    /// Runs until `stop` is canceled.
+    pub async fn drain_histograms(self, stop: CancellationToken) {
         loop {
             tokio::select! {
                 () = stop.cancelled() => return,
-                () = tokio::time::sleep(UPKEEP) => self.0.run_upkeep(),
+                () = tokio::time::sleep(DRAIN_INTERVAL) => self.0.run_upkeep(),
             }
         }
     }
@@ -150,7 +153,8 @@ pub fn describe(descriptions: &[Description]) {
     }
 }
 
-/// Finds what is wrong with the names, one sentence each; for tests. Names are unique, snake case, and end in their unit.
+/// Returns a message for each violation of the naming rules, for use in tests. Names must be
+/// unique, be snake case and end in their unit.
 pub fn name_problems(descriptions: &[Description]) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let mut problems = Vec::new();
@@ -158,20 +162,20 @@ pub fn name_problems(descriptions: &[Description]) -> Vec<String> {
         if !seen.insert(name) {
             problems.push(format!("{name}: described twice"));
         }
-        let words = name.split('_').all(|word| {
+        let is_snake_case = name.split('_').all(|word| {
             !word.is_empty()
                 && word
                     .chars()
                     .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit())
         });
-        if !words || name.starts_with(|c: char| c.is_ascii_digit()) {
+        if !is_snake_case || name.starts_with(|c: char| c.is_ascii_digit()) {
             problems.push(format!("{name}: not snake case"));
         }
         if help.is_empty() {
             problems.push(format!("{name}: no help text"));
         }
         let unit = name.rsplit('_').next().unwrap_or_default();
-        let fits = match kind {
+        let valid_suffix = match kind {
             Type::Counter => unit == "total",
             Type::Histogram => matches!(unit, "seconds" | "bytes"),
             Type::Gauge => !matches!(
@@ -179,8 +183,8 @@ pub fn name_problems(descriptions: &[Description]) -> Vec<String> {
                 "total" | "ms" | "millis" | "milliseconds" | "us" | "mb" | "mib" | "kb" | "percent"
             ),
         };
-        if !fits {
-            problems.push(format!("{name}: a {kind:?} may not end in `{unit}`"));
+        if !valid_suffix {
+            problems.push(format!("{name}: a {kind:?} name must not end in `{unit}`"));
         }
     }
     problems
@@ -191,12 +195,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_names_of_this_crate_keep_the_rules() {
+    fn server_metric_names_follow_conventions() {
         assert_eq!(name_problems(SERVERS), Vec::<String>::new());
     }
 
     #[test]
-    fn bad_names_are_found() {
+    fn invalid_names_are_reported() {
         let bad = [
             Description::new("torii_commit_ms", Type::Histogram, "x"),
             Description::new("torii_Writes_total", Type::Counter, "x"),
@@ -210,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_recorded_histogram_is_rendered_with_buckets_help_and_labels() {
+    fn histogram_is_rendered_with_buckets_help_and_labels() {
         let recorder = builder(&[("zone", "east")]).unwrap().build_recorder();
         let metrics = Metrics(recorder.handle());
         metrics::with_local_recorder(&recorder, || {

@@ -1,30 +1,34 @@
-//! The process's own figures, read from `/proc` when somebody asks.
+//! Process metrics, read from `/proc` on each scrape.
 
 use std::fmt::Write as _;
 use std::fs;
 
 use crate::metrics::{Description, Type};
 
-/// Linux reports CPU time to programs in units of 1/100 s, whatever the kernel's own tick is.
+/// Linux reports CPU time in units of 1/100 s (`USER_HZ`), regardless of the kernel's tick rate.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// Figures that [`render`] tells, in its order.
-pub(crate) const FIGURES: [Description; 4] = [
+/// The metrics that [`render`] writes, in order.
+pub(crate) const PROCESS_METRICS: [Description; 4] = [
     Description::new(
         "process_cpu_seconds_total",
         Type::Counter,
-        "CPU time of the process.",
+        "Total user and system CPU time in seconds.",
     ),
     Description::new(
         "process_resident_memory_bytes",
         Type::Gauge,
-        "Memory in use.",
+        "Resident memory size in bytes.",
     ),
-    Description::new("process_threads", Type::Gauge, "Threads of the process."),
-    Description::new("process_open_fds", Type::Gauge, "Open file descriptors."),
+    Description::new("process_threads", Type::Gauge, "Number of OS threads."),
+    Description::new(
+        "process_open_fds",
+        Type::Gauge,
+        "Number of open file descriptors.",
+    ),
 ];
 
-/// Appends the figures in Prometheus's text format; those that cannot be read are left out.
+/// Appends the process metrics in the Prometheus text format. Omits those that cannot be read.
 pub(crate) fn render(text: &mut String) {
     let stat = fs::read_to_string("/proc/self/stat").ok();
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
@@ -35,7 +39,7 @@ pub(crate) fn render(text: &mut String) {
         field(&status, "Threads:"),
         descriptors.map(|entries| entries.count() as f64),
     ];
-    for (Description { name, kind, help }, value) in FIGURES.iter().zip(values) {
+    for (Description { name, kind, help }, value) in PROCESS_METRICS.iter().zip(values) {
         if let Some(value) = value {
             // Writing to a string cannot fail.
             let _ = writeln!(
@@ -46,7 +50,8 @@ pub(crate) fn render(text: &mut String) {
     }
 }
 
-/// User and system time: fields 14 and 15 of `proc(5)`'s stat, counted after the command name, which may hold anything.
+/// Returns user plus system time from fields 14 and 15 of `/proc/self/stat` (see `proc(5)`). Fields
+/// are counted from the end of the command name, which may contain any character.
 fn cpu_seconds(stat: &str) -> Option<f64> {
     let mut fields = stat.rsplit_once(')')?.1.split_ascii_whitespace().skip(11);
     let user: f64 = fields.next()?.parse().ok()?;
@@ -64,14 +69,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cpu_time_is_read_past_a_command_name_with_brackets_and_blanks() {
+    fn cpu_time_is_parsed_despite_parentheses_and_spaces_in_command() {
         let stat = "7 (a) b c) S 1 7 7 0 -1 4194560 100 0 0 0 250 50 0 0 20 0 4 0 100 1000 200";
         assert_eq!(cpu_seconds(stat), Some(3.0));
         assert_eq!(cpu_seconds("7 (x)"), None);
     }
 
     #[test]
-    fn the_figures_of_this_process_are_there() {
+    fn render_includes_all_process_metrics() {
         let mut text = String::new();
         render(&mut text);
         for name in [

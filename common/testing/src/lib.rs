@@ -1,7 +1,8 @@
-//! Things that some tests need and the repository has not: an Envoy, and recordings of real Kuma programs. For tests only.
+//! Locates test dependencies that are not in the repository: an Envoy binary and recordings of real
+//! Kuma binaries.
 //!
-//! Without it such a test says on standard error that it is skipped, also when its output is captured, and passes. Where
-//! `TORII_REQUIRE` names what is missing (`envoy,shared`), it fails.
+//! If one is missing, the test prints a skip notice to standard error, bypassing output capture,
+//! and passes. It fails instead if `TORII_REQUIRE` lists the dependency (`envoy,shared`).
 
 #![allow(missing_docs, clippy::unwrap_used, reason = "test helpers")]
 
@@ -14,39 +15,39 @@ use std::fmt::Display;
 use std::io::{Write as _, stderr};
 use std::path::{Path, PathBuf};
 
-/// The folder with recordings of real Kuma programs, golden cases and schemas: the one that `TORII_SHARED` names, else
-/// `shared` beside the repository. Without it the test is skipped.
+/// Returns the directory with Kuma recordings, golden cases and schemas: `TORII_SHARED`, or else a
+/// `shared` directory next to the repository. Skips the test and returns `None` if there is none.
 pub fn shared() -> Option<PathBuf> {
-    let beside = || {
-        let above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
-        above
-            .map(|folder| folder.join("shared"))
-            .find(|folder| folder.join("recordings").is_dir())
+    let next_to_repository = || {
+        let ancestors = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
+        ancestors
+            .map(|dir| dir.join("shared"))
+            .find(|dir| dir.join("recordings").is_dir())
     };
     let found = env::var_os("TORII_SHARED")
         .map(PathBuf::from)
-        .or_else(beside);
+        .or_else(next_to_repository);
     if found.is_none() {
         skip(
             "shared",
-            "there are no recordings of Kuma beside the repository; TORII_SHARED can name their folder",
+            "no Kuma recordings found next to the repository; set TORII_SHARED to their directory",
         );
     }
     found
 }
 
-/// The Envoy that `TORII_ENVOY` names, else the one on `PATH`, else the one that `make envoy` has installed. Without one
-/// the test is skipped.
+/// Returns the Envoy binary from `TORII_ENVOY`, `PATH` or `make envoy`, in that order. Skips the
+/// test and returns `None` if there is none.
 pub fn envoy() -> Option<PathBuf> {
     let on_path = || {
         let path = env::var_os("PATH")?;
         env::split_paths(&path)
-            .map(|folder| folder.join("envoy"))
+            .map(|dir| dir.join("envoy"))
             .find(|file| file.is_file())
     };
     let installed = || {
-        let own = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../.envoy/bin/envoy");
-        own.is_file().then_some(own)
+        let local = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../.envoy/bin/envoy");
+        local.is_file().then_some(local)
     };
     let found = env::var_os("TORII_ENVOY")
         .map(PathBuf::from)
@@ -55,26 +56,26 @@ pub fn envoy() -> Option<PathBuf> {
     if found.is_none() {
         skip(
             "envoy",
-            "there is no Envoy; `make envoy` installs one, TORII_ENVOY can name another",
+            "Envoy not found; install it with `make envoy` or set TORII_ENVOY",
         );
     }
     found
 }
 
-/// Says that the running test is skipped for want of `need`.
+/// Reports that the current test is skipped because `dependency` is missing.
 ///
 /// # Panics
-/// When `TORII_REQUIRE` names it.
-#[expect(clippy::panic, reason = "it ends a test")]
-pub fn skip(need: &str, why: impl Display) {
+/// Panics if `TORII_REQUIRE` lists the dependency.
+#[expect(clippy::panic, reason = "fails the calling test")]
+pub fn skip(dependency: &str, reason: impl Display) {
     let required = env::var("TORII_REQUIRE").unwrap_or_default();
-    if required.split(',').any(|one| one.trim() == need) {
-        panic!("TORII_REQUIRE wants {need}, but {why}");
+    if required.split(',').any(|name| name.trim() == dependency) {
+        panic!("{dependency} is required by TORII_REQUIRE: {reason}");
     }
-    // Not by a macro: those are captured, and nobody would see it.
+    // Write directly, because the test harness captures `eprintln!`.
     let thread = std::thread::current();
     let test = thread.name().unwrap_or("a test");
-    let _ = writeln!(stderr(), "skipped {test}: {why}");
+    let _ = writeln!(stderr(), "skipped {test}: {reason}");
 }
 
 /// Returns the path of the `torii` binary that was built with the same profile as the running test

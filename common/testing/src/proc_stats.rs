@@ -1,13 +1,17 @@
-//! CPU time and resident memory of a process, from the system's own accounts.
+//! Reads the CPU time and resident memory of a process from `/proc`.
 
 use std::error::Error;
 use std::fs;
 
-/// User and system time of a process. The clock tick of Linux's accounts is 10 ms.
-pub fn cpu_seconds(id: u32) -> Result<f64, Box<dyn Error>> {
+/// Returns the user and system CPU time of a process, in seconds. The resolution is one Linux clock
+/// tick (10 ms).
+///
+/// # Errors
+/// Fails if `/proc/PID/stat` cannot be read or parsed.
+pub fn cpu_seconds(pid: u32) -> Result<f64, Box<dyn Error>> {
     const TICKS_PER_SECOND: f64 = 100.0;
-    let stat = fs::read_to_string(format!("/proc/{id}/stat"))?;
-    // The name in brackets may have blanks: fields count from behind it.
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
+    // The parenthesized command name may contain spaces, so count fields from its end.
     let (_, fields) = stat
         .rsplit_once(") ")
         .ok_or("unexpected format of /proc/PID/stat")?;
@@ -21,9 +25,12 @@ pub fn cpu_seconds(id: u32) -> Result<f64, Box<dyn Error>> {
     Ok((ticks(11) + ticks(12)) / TICKS_PER_SECOND)
 }
 
-/// Resident memory of a process.
-pub fn resident_mib(id: u32) -> Result<f64, Box<dyn Error>> {
-    let status = fs::read_to_string(format!("/proc/{id}/status"))?;
+/// Returns the resident memory of a process, in MiB.
+///
+/// # Errors
+/// Fails if `/proc/PID/status` cannot be read or has no `VmRSS` line.
+pub fn resident_mib(pid: u32) -> Result<f64, Box<dyn Error>> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
     let kib = status
         .lines()
         .find_map(|line| line.strip_prefix("VmRSS:"))

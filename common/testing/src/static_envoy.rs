@@ -1,11 +1,12 @@
-//! Configuration of a gateway as a static bootstrap for the real Envoy, for tests of several crates, which include this file.
+//! Converts a proxy's xDS resources into a static bootstrap for a real Envoy. Tests in several
+//! crates include this file.
 
 use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Map, Value, json};
 
-/// Resources in protobuf's JSON, by name.
+/// xDS resources as protobuf JSON, by name.
 #[derive(Debug, Default)]
 pub struct Static {
     pub listeners: Map<String, Value>,
@@ -17,13 +18,13 @@ pub struct Static {
 }
 
 impl Static {
-    /// Everything in one file: what Envoy would ask for is where it is needed.
+    /// Builds one bootstrap with all dynamically referenced resources inlined.
     pub fn bootstrap(mut self) -> Value {
         let chains = self.listeners.values_mut();
-        // One for datagrams has none.
+        // A UDP listener has no filter chains.
         let chains = chains.filter_map(|listener| listener.get_mut("filterChains")?.as_array_mut());
         for chain in chains.flatten() {
-            // One that only closes connections has none.
+            // A chain that only closes connections has no filters.
             let filters = chain.get_mut("filters").and_then(Value::as_array_mut);
             for filter in filters.into_iter().flatten() {
                 let config = filter["typedConfig"].as_object_mut().unwrap();
@@ -43,7 +44,7 @@ impl Static {
         let runtime = self.runtimes.get("gateway.listeners");
         let layer = runtime.and_then(|runtime| runtime.get("layer")).cloned();
         let values =
-            |map: Map<String, Value>| map.into_iter().map(|(_, one)| one).collect::<Vec<_>>();
+            |map: Map<String, Value>| map.into_iter().map(|(_, value)| value).collect::<Vec<_>>();
         let mut bootstrap = json!({
             "node": { "id": "test", "cluster": "test" },
             "staticResources": {
@@ -52,40 +53,41 @@ impl Static {
                 "secrets": values(self.secrets),
             },
             "layeredRuntime": { "layers": [
-                // As in the bootstrap (gateway-xds §0.5): without it Envoy refuses patterns of more than 100 instructions.
+                // As in the real bootstrap (gateway-xds §0.5). Without it, Envoy rejects patterns
+                // of more than 100 instructions.
                 { "name": "kuma", "staticLayer": { "re2.max_program_size.error_level": 4_294_967_295_u32 } },
                 { "name": "gateway.listeners", "staticLayer": layer.unwrap_or_else(|| json!({})) },
             ] },
         });
-        named_only(&mut bootstrap);
+        strip_sds_configs(&mut bootstrap);
         bootstrap
     }
 }
 
-/// Words of Envoy when it refuses a bootstrap, or finds something deprecated in it. Secrets that are only named are those of
-/// the bootstrap.
+/// Validates `bootstrap` with Envoy. Returns its error output if it rejects the bootstrap or
+/// reports a deprecated field. Secret references resolve to the bootstrap's static secrets.
 pub fn refusal(envoy: &Path, mut bootstrap: Value) -> Option<String> {
-    named_only(&mut bootstrap);
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("bootstrap.json");
+    strip_sds_configs(&mut bootstrap);
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("bootstrap.json");
     std::fs::write(&file, bootstrap.to_string()).unwrap();
     let output = Command::new(envoy)
         .args(["--mode", "validate", "--log-level", "warning", "-c"])
         .arg(&file)
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    (!output.status.success() || said.contains("deprecated")).then_some(said)
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    (!output.status.success() || stderr.contains("deprecated")).then_some(stderr)
 }
 
-/// A secret that is only named is a static one.
-fn named_only(json: &mut Value) {
+/// Removes every `sdsConfig`, so that secret references resolve to static secrets.
+fn strip_sds_configs(json: &mut Value) {
     match json {
         Value::Object(fields) => {
             fields.remove("sdsConfig");
-            fields.values_mut().for_each(named_only);
+            fields.values_mut().for_each(strip_sds_configs);
         }
-        Value::Array(items) => items.iter_mut().for_each(named_only),
+        Value::Array(items) => items.iter_mut().for_each(strip_sds_configs),
         _ => {}
     }
 }

@@ -1,4 +1,4 @@
-//! A server that says what a test tells it to. Tests only.
+//! A stub HTTP server with scripted replies, for tests.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -16,22 +16,22 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-/// Reply of the server to a request.
+/// A scripted reply.
 #[derive(Clone, Debug)]
 pub enum StubReply {
-    /// Status and body.
-    Say(u16, String),
-    /// Closes the connection without an answer.
-    Cut,
+    /// Responds with this status and body.
+    Respond(u16, String),
+    /// Closes the connection without responding.
+    Disconnect,
 }
 
 impl StubReply {
-    pub fn say(status: u16, body: &str) -> Self {
-        Self::Say(status, body.to_owned())
+    pub fn respond(status: u16, body: &str) -> Self {
+        Self::Respond(status, body.to_owned())
     }
 }
 
-/// A request as the server saw it.
+/// A request that the server received.
 #[derive(Clone, Debug)]
 pub struct StubRequest {
     pub method: String,
@@ -40,11 +40,11 @@ pub struct StubRequest {
     pub body: String,
 }
 
-/// A server with replies in store; the last one is given again and again.
+/// A server that sends its replies in order and then repeats the last one.
 #[derive(Clone, Debug)]
-pub struct Fake {
+pub struct StubServer {
     pub address: SocketAddr,
-    /// PEM of the certificate; empty without TLS.
+    /// The server's PEM certificate; empty without TLS.
     pub ca: String,
     state: Arc<Mutex<State>>,
 }
@@ -52,76 +52,76 @@ pub struct Fake {
 #[derive(Debug, Default)]
 struct State {
     replies: VecDeque<StubReply>,
-    seen: Vec<StubRequest>,
+    requests: Vec<StubRequest>,
 }
 
-impl Fake {
-    /// Plain HTTP.
+impl StubServer {
+    /// Starts a plain HTTP server.
     pub async fn http(replies: &[StubReply]) -> Self {
         Self::start(replies, None, String::new()).await
     }
 
-    /// TLS with a certificate for 127.0.0.1.
+    /// Starts a TLS server with a certificate for 127.0.0.1.
     pub async fn https(replies: &[StubReply]) -> Self {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let made = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
-        let key =
-            rustls::pki_types::PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap();
+        let generated = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
+        let key = rustls::pki_types::PrivateKeyDer::try_from(generated.signing_key.serialize_der())
+            .unwrap();
         let config = rustls::ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()
-            .with_single_cert(vec![made.cert.der().clone()], key)
+            .with_single_cert(vec![generated.cert.der().clone()], key)
             .unwrap();
         Self::start(
             replies,
             Some(TlsAcceptor::from(Arc::new(config))),
-            made.cert.pem(),
+            generated.cert.pem(),
         )
         .await
     }
 
     async fn start(replies: &[StubReply], tls: Option<TlsAcceptor>, ca: String) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let fake = Self {
+        let stub = Self {
             address: listener.local_addr().unwrap(),
             ca,
             state: Arc::new(Mutex::new(State {
                 replies: replies.to_vec().into(),
-                seen: Vec::new(),
+                requests: Vec::new(),
             })),
         };
-        let server = fake.clone();
+        let server = stub.clone();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 let (server, tls) = (server.clone(), tls.clone());
                 tokio::spawn(async move {
                     match tls {
-                        None => server.converse(stream).await,
+                        None => server.serve_connection(stream).await,
                         Some(tls) => {
                             if let Ok(stream) = tls.accept(stream).await {
-                                server.converse(stream).await;
+                                server.serve_connection(stream).await;
                             }
                         }
                     }
                 });
             }
         });
-        fake
+        stub
     }
 
-    async fn converse(&self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) {
+    async fn serve_connection(&self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) {
         let server = self.clone();
         let service = service_fn(move |request| {
             let server = server.clone();
-            async move { server.answer(request).await }
+            async move { server.handle(request).await }
         });
         let _ = auto::Builder::new(TokioExecutor::new())
             .serve_connection(TokioIo::new(stream), service)
             .await;
     }
 
-    async fn answer(
+    async fn handle(
         &self,
         request: Request<Incoming>,
     ) -> Result<Response<Full<Bytes>>, std::io::Error> {
@@ -132,7 +132,7 @@ impl Fake {
             .map_err(std::io::Error::other)?
             .to_bytes();
         let mut state = self.state.lock().unwrap();
-        state.seen.push(StubRequest {
+        state.requests.push(StubRequest {
             method: head.method.to_string(),
             path: head.uri.to_string(),
             headers: head.headers,
@@ -144,9 +144,9 @@ impl Fake {
             state.replies[0].clone()
         };
         match reply {
-            // An error of the service closes the connection.
-            StubReply::Cut => Err(std::io::Error::other("cut")),
-            StubReply::Say(status, body) => {
+            // A service error closes the connection.
+            StubReply::Disconnect => Err(std::io::Error::other("cut")),
+            StubReply::Respond(status, body) => {
                 let mut response = Response::new(Full::new(Bytes::from(body)));
                 *response.status_mut() = StatusCode::from_u16(status).unwrap();
                 Ok::<_, Infallible>(response).map_err(|error| match error {})
@@ -154,20 +154,20 @@ impl Fake {
         }
     }
 
-    /// Returns all requests so far.
-    pub fn seen(&self) -> Vec<StubRequest> {
-        self.state.lock().unwrap().seen.clone()
+    /// Returns the requests received so far.
+    pub fn requests(&self) -> Vec<StubRequest> {
+        self.state.lock().unwrap().requests.clone()
     }
 
-    /// `https://127.0.0.1:PORT` or `http://…`.
+    /// Returns `https://127.0.0.1:PORT` or `http://…`.
     pub fn url(&self) -> String {
         let scheme = if self.ca.is_empty() { "http" } else { "https" };
         format!("{scheme}://{}", self.address)
     }
 }
 
-/// An address where nobody listens.
-pub async fn nobody() -> String {
+/// Returns a URL on which nothing listens.
+pub async fn unreachable_url() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     format!("http://{}", listener.local_addr().unwrap())
 }

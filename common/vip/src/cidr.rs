@@ -1,4 +1,5 @@
-//! Networks of the names' addresses: those that all zones have in common, or those that one zone's operator wants.
+//! VIP CIDRs: either the default that all zones share, or those that an operator configures for one
+//! zone.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -11,43 +12,40 @@ use torii_proto::kuma::system::v1alpha1::Config as Spec;
 use torii_resource::kinds::Config;
 use torii_resource::{Kind as _, Resource, ResourceKey};
 
-use crate::candidates::{ALONE, SHARED, VipAllocator};
+use crate::candidates::{GLOBAL_CIDR, VipAllocator, ZONE_FALLBACK_CIDR};
 
-/// Name of the resource that says where they are.
-const NAME: &str = "torii-address-ranges";
-/// Time that addresses go on leading to names which have got others: an hour after DNS has forgotten them, which takes half a
-/// minute.
-const REMEMBERED: SignedDuration = SignedDuration::from_secs(3_600 + 30);
+/// Name of the Config resource that stores the active CIDRs.
+const RESOURCE_NAME: &str = "torii-address-ranges";
+/// How long VIPs in a previous CIDR stay routable: one hour plus the DNS TTL of 30 seconds.
+const PREVIOUS_CIDR_GRACE_PERIOD: SignedDuration = SignedDuration::from_secs(3_600 + 30);
 
-/// The networks that an operator has chosen for the addresses of names.
+/// The VIP CIDRs that an operator configured.
 ///
 /// ```
-/// use torii_names::VipRanges;
-/// assert!(VipRanges::read(["10.240.0.0/16", "fd00:240::/64"]).is_ok());
-/// assert!(VipRanges::read(["127.0.0.0/8"]).is_err());
+/// use torii_vip::VipCidrs;
+/// assert!(VipCidrs::parse(["10.240.0.0/16", "fd00:240::/64"]).is_ok());
+/// assert!(VipCidrs::parse(["127.0.0.0/8"]).is_err());
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VipCidrs {
     v4: Ipv4Net,
-    /// None: names have no addresses for applications that speak only IPv6.
+    /// If `None`, hostnames have no VIPs for IPv6-only applications.
     v6: Option<Ipv6Net>,
 }
 
-/// Why no names can have addresses in a network.
+/// A CIDR that cannot be used for VIPs.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "{text:?} cannot be for names: {reason}; take a private network of which no part is in use, e.g. 10.240.0.0/16"
-)]
+#[error("invalid VIP CIDR {text:?}: {reason}. Use an unused private network such as 10.240.0.0/16")]
 pub struct VipCidrError {
     text: String,
     reason: String,
 }
 
 impl Default for VipCidrs {
-    /// Network that all zones have in common.
+    /// Returns the CIDR that all zones share.
     fn default() -> Self {
         Self {
-            v4: SHARED,
+            v4: GLOBAL_CIDR,
             v6: None,
         }
     }
@@ -61,112 +59,117 @@ impl fmt::Display for VipCidrs {
 }
 
 impl VipCidrs {
-    /// Reads one network, or one of IPv4 and one of IPv6.
+    /// Parses at most one IPv4 CIDR and one IPv6 CIDR.
     ///
     /// # Errors
-    /// Which of them cannot be for names.
-    pub fn read<T: AsRef<str>>(texts: impl IntoIterator<Item = T>) -> Result<Self, VipCidrError> {
+    /// Fails if a CIDR is malformed, too small, too large or reserved, or if an IP family is given
+    /// twice.
+    pub fn parse<T: AsRef<str>>(texts: impl IntoIterator<Item = T>) -> Result<Self, VipCidrError> {
         let (mut v4, mut v6) = (None, None);
         for text in texts {
             let text = text.as_ref().trim();
-            let wrong = |reason: String| VipCidrError {
+            let invalid = |reason: String| VipCidrError {
                 text: text.to_owned(),
                 reason,
             };
             let network: IpNet = text
                 .parse()
-                .map_err(|_| wrong("it is no network".to_owned()))?;
+                .map_err(|_| invalid("not in CIDR notation".to_owned()))?;
             if network.trunc() != network {
-                let reason = format!("the network of this address is {}", network.trunc());
-                return Err(wrong(reason));
+                let reason = format!(
+                    "host bits are set; the network address is {}",
+                    network.trunc()
+                );
+                return Err(invalid(reason));
             }
-            if network != IpNet::V4(SHARED)
-                && let Some(reason) = obstacle(network)
+            if network != IpNet::V4(GLOBAL_CIDR)
+                && let Some(reason) = unusable_reason(network)
             {
-                return Err(wrong(reason.to_owned()));
+                return Err(invalid(reason.to_owned()));
             }
-            let again = match network {
+            let is_duplicate = match network {
                 IpNet::V4(network) => v4.replace(network).is_some(),
                 IpNet::V6(network) => v6.replace(network).is_some(),
             };
-            if again {
-                return Err(wrong("there is one before it already".to_owned()));
+            if is_duplicate {
+                return Err(invalid("only one CIDR per IP family is allowed".to_owned()));
             }
         }
         Ok(Self {
-            v4: v4.unwrap_or(SHARED),
+            v4: v4.unwrap_or(GLOBAL_CIDR),
             v6,
         })
     }
 
-    /// The networks.
+    /// Returns the IPv4 CIDR, followed by the IPv6 CIDR if there is one.
     pub fn networks(self) -> impl Iterator<Item = IpNet> {
         let v6 = self.v6.map(IpNet::V6);
         std::iter::once(IpNet::V4(self.v4)).chain(v6)
     }
 
-    /// Network of the zone's own, from which it gives addresses away itself; none: its names use the one of all zones.
-    pub fn own(self) -> Option<Ipv4Net> {
-        (self.v4 != SHARED).then_some(self.v4)
+    /// Returns the CIDR from which the zone allocates its own VIPs, or `None` if it uses the global
+    /// CIDR.
+    pub fn zone_cidr(self) -> Option<Ipv4Net> {
+        (self.v4 != GLOBAL_CIDR).then_some(self.v4)
     }
 
-    /// Number of names that they are good for: with more than half of it in use, a network is full before long, because
-    /// addresses stay with names that nobody uses any more.
-    pub fn room(self) -> usize {
+    /// Returns how many hostnames the CIDR can hold: half of its addresses. A fuller CIDR soon runs
+    /// out, because unused hostnames keep their VIPs reserved.
+    pub fn capacity(self) -> usize {
         let networks = 1_usize << (24 - self.v4.prefix_len());
         networks * 254 / 2
     }
 }
 
-/// Why names cannot have their addresses in a network, wherever that is.
-fn obstacle(network: IpNet) -> Option<&'static str> {
-    let (least, most) = match network {
+/// Returns why `network` cannot be used for VIPs on any host, or `None` if it can.
+fn unusable_reason(network: IpNet) -> Option<&'static str> {
+    let (max_prefix, min_prefix) = match network {
         IpNet::V4(_) => (24, 8),
-        // Each ends with the whole IPv4 address of its name.
+        // An IPv6 VIP ends with the hostname's full IPv4 VIP.
         IpNet::V6(_) => (96, 8),
     };
     let length = network.prefix_len();
-    if length > least {
-        return Some("it is too small: /24 is the least, and /96 for IPv6");
+    if length > max_prefix {
+        return Some("too small; the minimum size is /24 for IPv4 and /96 for IPv6");
     }
-    if length < most {
-        return Some("it is too large: /8 is the most");
+    if length < min_prefix {
+        return Some("too large; the maximum size is /8");
     }
-    let taken = [
-        ("0.0.0.0/8", "addresses there lead nowhere"),
-        ("127.0.0.0/8", "it is the machine itself"),
-        ("169.254.0.0/16", "it is for neighbours on one cable"),
-        ("224.0.0.0/4", "it is for groups (multicast)"),
-        ("240.0.0.0/8", "the global gives addresses away there"),
-        ("244.0.0.0/8", "zones without a global have theirs there"),
+    let reserved = [
+        ("0.0.0.0/8", "its addresses are not routable"),
+        ("127.0.0.0/8", "overlaps the loopback range"),
+        ("169.254.0.0/16", "overlaps the link-local range"),
+        ("224.0.0.0/4", "overlaps the multicast range"),
         (
-            "::/8",
-            "it is for the machine itself, and for IPv4 in another form",
+            "240.0.0.0/8",
+            "overlaps the global control plane's VIP range",
         ),
-        ("fe80::/10", "it is for neighbours on one cable"),
-        ("ff00::/8", "it is for groups (multicast)"),
+        ("244.0.0.0/8", "overlaps the fallback VIP range of zones"),
+        ("::/8", "overlaps the loopback and IPv4-mapped range"),
+        ("fe80::/10", "overlaps the link-local range"),
+        ("ff00::/8", "overlaps the multicast range"),
     ];
-    taken.into_iter().find_map(|(other, reason)| {
+    reserved.into_iter().find_map(|(other, reason)| {
         let other: IpNet = other.parse().ok()?;
         (other.contains(&network) || network.contains(&other)).then_some(reason)
     })
 }
 
-/// The networks whose addresses lead to names in a zone.
+/// The CIDRs in which a zone routes VIPs: the current ones, followed by previous ones that have not
+/// expired.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ActiveVipCidrs(Vec<ServedRange>);
+pub struct ActiveVipCidrs(Vec<ActiveCidr>);
 
-/// A network whose addresses lead to names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct ServedRange {
+struct ActiveCidr {
     network: IpNet,
-    /// Names have other addresses now, and these lead to them until then.
+    /// Set for a previous CIDR: the time until which its VIPs stay routable.
     until: Option<Timestamp>,
 }
 
-/// The same as it is stored.
+/// Stored form of [`ActiveCidr`].
 #[derive(Deserialize, Serialize)]
-struct StoredRange {
+struct StoredCidr {
     network: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     until: Option<Timestamp>,
@@ -174,69 +177,79 @@ struct StoredRange {
 
 impl Default for ActiveVipCidrs {
     fn default() -> Self {
-        Self::now(VipCidrs::default())
+        Self::new(VipCidrs::default())
     }
 }
 
 impl ActiveVipCidrs {
-    fn now(chosen: VipCidrs) -> Self {
-        // What a zone gives away while it is alone is beside what all have.
-        let alone = chosen.own().is_none().then_some(IpNet::V4(ALONE));
-        let lasting = |network| ServedRange {
+    fn new(configured: VipCidrs) -> Self {
+        // A zone that uses the global CIDR also needs the fallback CIDR for when it is
+        // disconnected.
+        let fallback = configured
+            .zone_cidr()
+            .is_none()
+            .then_some(IpNet::V4(ZONE_FALLBACK_CIDR));
+        let permanent = |network| ActiveCidr {
             network,
             until: None,
         };
-        Self(chosen.networks().chain(alone).map(lasting).collect())
+        Self(
+            configured
+                .networks()
+                .chain(fallback)
+                .map(permanent)
+                .collect(),
+        )
     }
 
-    /// The key of the resource that says so.
+    /// Returns the key of the resource that stores the active CIDRs.
     pub fn key() -> ResourceKey {
-        ResourceKey::of::<Config>("", NAME)
+        ResourceKey::of::<Config>("", RESOURCE_NAME)
     }
 
-    /// Whether a resource says so.
-    pub(crate) fn concerns(key: &ResourceKey) -> bool {
-        key.name == NAME && key.kind.as_str() == Config::DESCRIPTOR.name
+    /// Returns whether `key` equals [`Self::key`].
+    pub(crate) fn is_key(key: &ResourceKey) -> bool {
+        key.name == RESOURCE_NAME && key.kind.as_str() == Config::DESCRIPTOR.name
     }
 
-    /// Reads the networks from their resource. Without one, or from one that cannot be read: those that all zones have in
-    /// common.
-    pub fn of(resource: Option<&Resource>) -> Self {
-        let read = || {
+    /// Decodes the CIDRs from their resource. Returns the default if the resource is missing or
+    /// invalid.
+    pub fn from_resource(resource: Option<&Resource>) -> Self {
+        let decode = || {
             let spec = resource?.decode::<Config>().ok()?;
-            let stored: Vec<StoredRange> = serde_json::from_str(&spec.config).ok()?;
-            let ranges = stored.into_iter().map(|one| {
-                Some(ServedRange {
-                    network: one.network.parse().ok()?,
-                    until: one.until,
+            let stored: Vec<StoredCidr> = serde_json::from_str(&spec.config).ok()?;
+            let ranges = stored.into_iter().map(|cidr| {
+                Some(ActiveCidr {
+                    network: cidr.network.parse().ok()?,
+                    until: cidr.until,
                 })
             });
             let ranges: Vec<_> = ranges.collect::<Option<_>>()?;
             (!ranges.is_empty()).then_some(Self(ranges))
         };
-        read().unwrap_or_default()
+        decode().unwrap_or_default()
     }
 
-    /// The resource that says so.
-    pub fn resource(&self) -> Resource {
-        let stored = self.0.iter().map(|one| StoredRange {
-            network: one.network.to_string(),
-            until: one.until,
+    /// Returns the Config resource that stores these CIDRs.
+    pub fn to_resource(&self) -> Resource {
+        let stored = self.0.iter().map(|cidr| StoredCidr {
+            network: cidr.network.to_string(),
+            until: cidr.until,
         });
         let stored: Vec<_> = stored.collect();
         let spec = Spec {
-            // Texts and times: that cannot fail.
+            // Serializing strings and timestamps cannot fail.
             config: serde_json::to_string(&stored).unwrap_or_default(),
         };
-        Resource::new::<Config>("", NAME, &spec)
+        Resource::new::<Config>("", RESOURCE_NAME, &spec)
     }
 
-    /// Networks whose addresses lead to names: first the one in which names have theirs now.
+    /// Returns all active CIDRs, starting with the current one.
     pub fn networks(&self) -> impl Iterator<Item = IpNet> {
-        self.0.iter().map(|one| one.network)
+        self.0.iter().map(|cidr| cidr.network)
     }
 
-    /// The same for IPv4.
+    /// Like [`Self::networks`], but only IPv4.
     pub(crate) fn networks_v4(&self) -> impl Iterator<Item = Ipv4Net> {
         self.networks().filter_map(|network| match network {
             IpNet::V4(network) => Some(network),
@@ -251,38 +264,40 @@ impl ActiveVipCidrs {
         })
     }
 
-    /// Whether an address can only be that of a name.
-    pub fn contain(&self, address: IpAddr) -> bool {
+    /// Returns whether `address` is in an active CIDR and can therefore only be a VIP.
+    pub fn contains(&self, address: IpAddr) -> bool {
         self.networks().any(|network| network.contains(&address))
     }
 
-    /// The IPv6 addresses of whoever has this one, that of now first: it is at their end, so each is one name's as this is.
-    pub fn v6_of(&self, address: Ipv4Addr) -> impl Iterator<Item = Ipv6Addr> {
+    /// Returns the IPv6 VIPs derived from an IPv4 VIP, starting with the current one. Each ends
+    /// with the IPv4 VIP, so it is equally unique.
+    pub fn to_v6(&self, address: Ipv4Addr) -> impl Iterator<Item = Ipv6Addr> {
         let last = u128::from(u32::from(address));
         self.networks_v6()
             .map(move |network| Ipv6Addr::from(u128::from(network.network()) | last))
     }
 
-    /// The one of these that applications are told; none: the operator wants none any more. Those that they remember lead there for a
-    /// while.
-    pub fn told_v6_of(&self, address: Ipv4Addr) -> Option<Ipv6Addr> {
-        let wanted = self.chosen().v6.is_some();
-        wanted.then(|| self.v6_of(address).next()).flatten()
+    /// Returns the IPv6 VIP that DNS returns, or `None` if no IPv6 CIDR is configured. Previous
+    /// IPv6 VIPs stay routable until their CIDR expires.
+    pub fn advertised_v6(&self, address: Ipv4Addr) -> Option<Ipv6Addr> {
+        let enabled = self.configured().v6.is_some();
+        enabled.then(|| self.to_v6(address).next()).flatten()
     }
 
-    /// The IPv4 address of whoever has this IPv6 address.
-    pub fn v4_of(&self, address: Ipv6Addr) -> Option<Ipv4Addr> {
+    /// Returns the IPv4 VIP that an IPv6 VIP was derived from.
+    pub fn to_v4(&self, address: Ipv6Addr) -> Option<Ipv4Addr> {
         let [.., a, b, c, d] = address.octets();
         let v4 = Ipv4Addr::new(a, b, c, d);
-        self.v6_of(v4).any(|one| one == address).then_some(v4)
+        self.to_v6(v4).any(|cidr| cidr == address).then_some(v4)
     }
 
-    /// Networks that the operator has chosen.
-    pub fn chosen(&self) -> VipCidrs {
-        let lasting = |one: &&ServedRange| one.until.is_none();
+    /// Returns the CIDRs that the operator configured.
+    pub fn configured(&self) -> VipCidrs {
+        let is_current = |cidr: &&ActiveCidr| cidr.until.is_none();
         let mut ranges = VipCidrs::default();
-        // Behind what all zones have is what one has while it is alone.
-        for range in self.0.iter().filter(lasting).rev() {
+        // Iterate in reverse, because the fallback CIDR follows the global CIDR and must not
+        // override it.
+        for range in self.0.iter().filter(is_current).rev() {
             match range.network {
                 IpNet::V4(network) => ranges.v4 = network,
                 IpNet::V6(network) => ranges.v6 = Some(network),
@@ -291,39 +306,42 @@ impl ActiveVipCidrs {
         ranges
     }
 
-    /// Giver of the addresses that the global does not give.
-    pub fn allotter(&self) -> VipAllocator {
-        self.chosen()
-            .own()
-            .map_or(VipAllocator::ALONE, VipAllocator::Zone)
+    /// Returns the allocator for VIPs that the global control plane does not provide.
+    pub fn allocator(&self) -> VipAllocator {
+        self.configured()
+            .zone_cidr()
+            .map_or(VipAllocator::ZONE_FALLBACK, VipAllocator::Zone)
     }
 
-    /// The same after the operator has chosen this: where addresses were, they lead to names for a while, unless there were none.
+    /// Returns the active CIDRs after the operator switches to `configured`. If `were_used` is
+    /// true, the previous CIDRs stay active for a grace period.
     #[must_use]
-    pub fn succeeded_by(&self, chosen: VipCidrs, were_used: bool, now: Timestamp) -> Self {
-        let mut next = Self::now(chosen);
-        let end = now.checked_add(REMEMBERED).unwrap_or(Timestamp::MAX);
-        for former in self.0.iter().filter(|_| were_used) {
-            if next.networks().all(|network| network != former.network) {
-                next.0.push(ServedRange {
-                    network: former.network,
-                    until: former.until.or(Some(end)),
+    pub fn switch_to(&self, configured: VipCidrs, were_used: bool, now: Timestamp) -> Self {
+        let mut next = Self::new(configured);
+        let end = now
+            .checked_add(PREVIOUS_CIDR_GRACE_PERIOD)
+            .unwrap_or(Timestamp::MAX);
+        for previous in self.0.iter().filter(|_| were_used) {
+            if next.networks().all(|network| network != previous.network) {
+                next.0.push(ActiveCidr {
+                    network: previous.network,
+                    until: previous.until.or(Some(end)),
                 });
             }
         }
-        next.lasting(now)
+        next.without_expired(now)
     }
 
-    /// The same without networks whose time is over.
+    /// Returns a copy without the CIDRs that have expired at `now`.
     #[must_use]
-    pub fn lasting(&self, now: Timestamp) -> Self {
-        let lasts = |one: &&ServedRange| one.until.is_none_or(|end| end > now);
-        Self(self.0.iter().filter(lasts).copied().collect())
+    pub fn without_expired(&self, now: Timestamp) -> Self {
+        let is_active = |cidr: &&ActiveCidr| cidr.until.is_none_or(|end| end > now);
+        Self(self.0.iter().filter(is_active).copied().collect())
     }
 
-    /// Time at which the next network is of no use any more.
-    pub fn again(&self) -> Option<Timestamp> {
-        self.0.iter().filter_map(|one| one.until).min()
+    /// Returns when the next previous CIDR expires.
+    pub fn next_expiry(&self) -> Option<Timestamp> {
+        self.0.iter().filter_map(|cidr| cidr.until).min()
     }
 }
 

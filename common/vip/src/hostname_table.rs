@@ -1,4 +1,4 @@
-//! Directory of names: what each one leads to, and who keeps one that several give.
+//! Maps hostnames to targets and resolves conflicts between resources that claim the same hostname.
 
 use std::cmp::Reverse;
 use std::collections::btree_map::Entry;
@@ -12,41 +12,42 @@ use torii_resource::tags::{TagRank, Tags};
 
 use crate::validation;
 
-/// Giver of a name. Of several for one port the least keeps it: what the own mesh says comes before gateways of others, so no
-/// mesh can take the names of another's services.
+/// The source of a hostname. When several providers claim the same hostname and port, the earliest
+/// variant wins. A mesh's own resources come before cross-mesh gateways, so that a mesh cannot take
+/// over the hostnames of another mesh's services.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum HostnameProvider {
-    /// A VirtualOutbound of this name.
+    /// The VirtualOutbound with this name.
     VirtualOutbound(Arc<str>),
-    /// A service of the mesh.
+    /// A service in the mesh.
     Service(Arc<str>),
-    /// An ExternalService of this name.
+    /// The ExternalService with this name.
     ExternalService(Arc<str>),
-    /// A gateway that is open to all meshes.
+    /// A cross-mesh gateway.
     Gateway {
         /// Mesh of the MeshGateway.
         mesh: Arc<str>,
         /// Name of the MeshGateway.
         name: Arc<str>,
     },
-    /// A service that nobody has any more.
-    Departed(Arc<str>),
+    /// A service that no longer exists.
+    RemovedService(Arc<str>),
 }
 
 impl HostnameProvider {
-    fn class(&self) -> u8 {
+    fn precedence(&self) -> u8 {
         match self {
             Self::VirtualOutbound(_) => 0,
             Self::Service(_) => 1,
             Self::ExternalService(_) => 2,
             Self::Gateway { .. } => 3,
-            Self::Departed(_) => 4,
+            Self::RemovedService(_) => 4,
         }
     }
 
-    /// Whether it is something that the mesh of those who ask has now.
-    fn is_of_the_mesh(&self) -> bool {
-        !matches!(self, Self::Gateway { .. } | Self::Departed(_))
+    /// Returns whether the provider currently exists in the client's own mesh.
+    fn is_mesh_local(&self) -> bool {
+        !matches!(self, Self::Gateway { .. } | Self::RemovedService(_))
     }
 }
 
@@ -57,18 +58,18 @@ impl fmt::Display for HostnameProvider {
             Self::Service(name) => write!(f, "service {name}"),
             Self::ExternalService(name) => write!(f, "ExternalService {name}"),
             Self::Gateway { mesh, name } => write!(f, "MeshGateway {mesh}/{name}"),
-            Self::Departed(name) => write!(f, "service {name}, which nobody has any more"),
+            Self::RemovedService(name) => write!(f, "service {name} (removed)"),
         }
     }
 }
 
-/// The order among VirtualOutbounds: the most specific, then the newest (mesh-traffic §6.4).
+/// Precedence among VirtualOutbounds: most specific first, then newest (mesh-traffic §6.4).
 pub(crate) type ClaimOrder = (Reverse<TagRank>, Reverse<Stamp>);
 
-/// A wish for a name.
+/// A provider's claim to a hostname and port.
 #[derive(Clone, Debug)]
 pub(crate) struct HostnameClaim {
-    /// Name as it was written.
+    /// The hostname before normalization.
     pub(crate) name: String,
     pub(crate) port: u16,
     pub(crate) tags: Tags,
@@ -77,65 +78,67 @@ pub(crate) struct HostnameClaim {
 }
 
 impl HostnameClaim {
-    /// The name as DNS has it; none when it cannot, or the mesh must not have it.
+    /// Returns the normalized hostname, or `None` if it is not a valid DNS name or is reserved for
+    /// localhost.
     pub(crate) fn canonical(&self) -> Option<Arc<str>> {
-        let name = validation::name(&self.name).filter(|name| !validation::is_local(name));
+        let name = validation::normalize(&self.name).filter(|name| !validation::is_localhost(name));
         name.map(Arc::from)
     }
 
-    /// Whether DNS spells it otherwise. Such a one comes later: a new `Backend` must not get the requests for `backend`.
-    fn is_respelt(&self) -> bool {
+    /// Returns whether normalization changes the case of the name. Such claims have lower
+    /// precedence, so that a new service `Backend` does not receive the requests for `backend`.
+    fn has_uppercase(&self) -> bool {
         self.name.bytes().any(|byte| byte.is_ascii_uppercase())
     }
 }
 
-/// Destination of a port of a name.
+/// The destination of one port of a hostname.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostnameTarget {
-    /// Tags of the destination, `kuma.io/mesh` among them when it is a gateway that is open to all meshes.
+    /// Destination tags. Includes `kuma.io/mesh` for a cross-mesh gateway.
     pub tags: Arc<Tags>,
-    /// Provider that gives the name this target.
+    /// The provider that defines this target.
     pub provider: HostnameProvider,
 }
 
-/// A name and all that it leads to.
+/// The aliases and targets of a hostname.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResolvedHostname {
-    /// Other names for the same: a service `a_b` is `a.b` too.
+    /// Alternative hostnames. For example, service `a_b` is also reachable as `a.b`.
     pub aliases: Vec<Arc<str>>,
-    /// By port.
+    /// Targets by port.
     pub ports: BTreeMap<u16, HostnameTarget>,
 }
 
-/// A name that somebody wants and does not have.
+/// A hostname that a provider claimed but was not assigned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostnameConflict {
-    /// The name as it was written.
+    /// The hostname before normalization.
     pub name: String,
-    /// The port; 0: none was found.
+    /// The port, or 0 if it could not be determined.
     pub port: u16,
-    /// Provider that wants the name.
+    /// The provider that claimed the hostname.
     pub provider: HostnameProvider,
-    /// Why he does not have it.
+    /// Why the claim was rejected.
     pub reason: ConflictReason,
 }
 
-/// Why somebody does not have a name.
+/// Why a provider was not assigned a hostname.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConflictReason {
-    /// Somebody before him has the name with this port.
+    /// A provider with higher precedence has this hostname and port.
     Taken(HostnameProvider),
-    /// He has given the name with this port to something else already.
-    Shared,
-    /// DNS cannot carry it.
-    NoName,
-    /// The name is that of the own machine.
-    Local,
-    /// A VirtualOutbound gives nothing that it selects a name.
+    /// The same provider already assigned this hostname and port to another destination.
+    Ambiguous,
+    /// The hostname is not a valid DNS name.
+    InvalidDnsName,
+    /// The hostname is reserved for localhost.
+    Localhost,
+    /// A VirtualOutbound generates no hostname for any service that it selects.
     Template {
-        /// A service that it selects.
+        /// One of the selected services.
         service: Arc<str>,
-        /// Why that one has none.
+        /// Why no hostname was generated for that service.
         reason: kinds::HostnameError,
     },
 }
@@ -143,62 +146,62 @@ pub enum ConflictReason {
 impl fmt::Display for ConflictReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Taken(by) => write!(f, "{by} has it: choose another name or port for one of them"),
-            Self::Shared => f.write_str(
-                "it gives this name and port to several destinations, and only the first one has them: let the name say in what they differ",
+            Self::Taken(by) => write!(f, "already used by {by}; change the hostname or port of one of them"),
+            Self::Ambiguous => f.write_str(
+                "this hostname and port are generated for several destinations, and only the first is used; include the tags that distinguish them in the hostname",
             ),
-            Self::NoName => f.write_str(
-                "DNS cannot carry it: use letters, digits and hyphens, at most 63 between two dots and 253 in all, and no number at the end",
+            Self::InvalidDnsName => f.write_str(
+                "invalid DNS name: use only letters, digits and hyphens, at most 63 characters per label and 253 in total, and a non-numeric last label",
             ),
-            Self::Local => f.write_str("localhost is always the application's own machine: choose another name"),
+            Self::Localhost => f.write_str("localhost always resolves to the application's own host; choose another hostname"),
             Self::Template { service, reason } => {
-                write!(f, "it gives no name to anything, as to {service}: {reason}")
+                write!(f, "generates no hostname for any selected service, for example {service}: {reason}")
             }
         }
     }
 }
 
-/// The names that applications of one mesh may ask for.
+/// The hostnames that applications in one mesh can resolve.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HostnameTable {
     names: BTreeMap<Arc<str>, ResolvedHostname>,
-    losses: Vec<HostnameConflict>,
+    conflicts: Vec<HostnameConflict>,
 }
 
 impl HostnameTable {
-    pub(crate) fn of(claims: impl IntoIterator<Item = HostnameClaim>) -> Self {
+    pub(crate) fn from_claims(claims: impl IntoIterator<Item = HostnameClaim>) -> Self {
         let mut claims: Vec<_> = claims.into_iter().collect();
-        claims.sort_by(|one, other| {
-            let key = |claim: &HostnameClaim| (claim.provider.class(), claim.order);
-            key(one)
-                .cmp(&key(other))
-                .then_with(|| one.is_respelt().cmp(&other.is_respelt()))
-                .then_with(|| one.provider.cmp(&other.provider))
-                .then_with(|| one.name.cmp(&other.name))
+        claims.sort_by(|left, right| {
+            let key = |claim: &HostnameClaim| (claim.provider.precedence(), claim.order);
+            key(left)
+                .cmp(&key(right))
+                .then_with(|| left.has_uppercase().cmp(&right.has_uppercase()))
+                .then_with(|| left.provider.cmp(&right.provider))
+                .then_with(|| left.name.cmp(&right.name))
         });
-        let mut directory = Self::default();
+        let mut table = Self::default();
         let mut dotted = Vec::new();
         for claim in claims {
             let Some(name) = claim.canonical() else {
-                let reason = match validation::is_local(&claim.name) {
-                    true => ConflictReason::Local,
-                    false => ConflictReason::NoName,
+                let reason = match validation::is_localhost(&claim.name) {
+                    true => ConflictReason::Localhost,
+                    false => ConflictReason::InvalidDnsName,
                 };
-                directory.lose(claim, reason);
+                table.record_conflict(claim, reason);
                 continue;
             };
-            let ports = &mut directory.names.entry(name.clone()).or_default().ports;
-            let lead = match ports.entry(claim.port) {
+            let ports = &mut table.names.entry(name.clone()).or_default().ports;
+            let existing = match ports.entry(claim.port) {
                 Entry::Vacant(free) => {
                     let provider = claim.provider;
-                    let of_service = match &provider {
+                    let is_service_hostname = match &provider {
                         HostnameProvider::Service(service)
-                        | HostnameProvider::Departed(service) => {
-                            claim.name == validation::of_service(service)
+                        | HostnameProvider::RemovedService(service) => {
+                            claim.name == validation::service_hostname(service)
                         }
                         _ => false,
                     };
-                    if of_service && name.contains('_') {
+                    if is_service_hostname && name.contains('_') {
                         dotted.push(name);
                     }
                     free.insert(HostnameTarget {
@@ -209,26 +212,26 @@ impl HostnameTable {
                 }
                 Entry::Occupied(taken) => taken.into_mut(),
             };
-            if *lead.tags != claim.tags {
-                let reason = match lead.provider == claim.provider {
-                    true => ConflictReason::Shared,
-                    false => ConflictReason::Taken(lead.provider.clone()),
+            if *existing.tags != claim.tags {
+                let reason = match existing.provider == claim.provider {
+                    true => ConflictReason::Ambiguous,
+                    false => ConflictReason::Taken(existing.provider.clone()),
                 };
-                directory.lose(claim, reason);
+                table.record_conflict(claim, reason);
             }
         }
-        directory.add_aliases(dotted);
-        directory
+        table.add_aliases(dotted);
+        table
     }
 
-    /// The same, with more that somebody does not have.
-    pub(crate) fn with_losses(mut self, losses: Vec<HostnameConflict>) -> Self {
-        self.losses.extend(losses);
+    /// Returns the table with additional conflicts.
+    pub(crate) fn with_conflicts(mut self, conflicts: Vec<HostnameConflict>) -> Self {
+        self.conflicts.extend(conflicts);
         self
     }
 
-    fn lose(&mut self, claim: HostnameClaim, reason: ConflictReason) {
-        self.losses.push(HostnameConflict {
+    fn record_conflict(&mut self, claim: HostnameClaim, reason: ConflictReason) {
+        self.conflicts.push(HostnameConflict {
             name: claim.name,
             port: claim.port,
             provider: claim.provider,
@@ -236,59 +239,69 @@ impl HostnameTable {
         });
     }
 
-    /// Names of services on Kubernetes have underscores, which many programs do not take for part of a host.
+    /// Adds dotted aliases. Kubernetes service names contain underscores, which many programs do
+    /// not accept in a hostname.
     fn add_aliases(&mut self, names: Vec<Arc<str>>) {
         let mut taken = BTreeSet::new();
         for name in names {
             let alias: Arc<str> = Arc::from(name.replace('_', "."));
-            if taken.contains(&alias) || !self.make_room(&name, &alias) {
+            if taken.contains(&alias) || !self.claim_alias(&name, &alias) {
                 continue;
             }
-            if let Some(known) = self.names.get_mut(&name) {
-                known.aliases.push(alias.clone());
+            if let Some(hostname) = self.names.get_mut(&name) {
+                hostname.aliases.push(alias.clone());
                 taken.insert(alias);
             }
         }
     }
 
-    /// Whether the service that has `name` gets its alias. Gateways, which may be another mesh's, give way to a service that is there, as they do
-    /// for its name. What the own mesh has given the alias keeps it. The loser is noted.
-    fn make_room(&mut self, name: &str, alias: &str) -> bool {
+    /// Returns whether the service with hostname `name` gets `alias`, and records a conflict for
+    /// the loser. An existing service displaces gateways, which may belong to another mesh, as it
+    /// does for its own hostname. It does not displace a provider in the same mesh.
+    fn claim_alias(&mut self, name: &str, alias: &str) -> bool {
         let Some(holder) = self.names.get(alias) else {
             return true;
         };
-        let mut own = self.names.get(name).into_iter().flat_map(|own| &own.ports);
-        let own = own.find(|(_, own)| matches!(own.provider, HostnameProvider::Service(_)));
-        let Some((&port, own)) = own else {
+        let mut target = self
+            .names
+            .get(name)
+            .into_iter()
+            .flat_map(|target| &target.ports);
+        let target =
+            target.find(|(_, target)| matches!(target.provider, HostnameProvider::Service(_)));
+        let Some((&port, target)) = target else {
             return false;
         };
-        let loss = |port, provider: &HostnameProvider, to: &HostnameProvider| HostnameConflict {
-            name: alias.to_owned(),
-            port,
-            provider: provider.clone(),
-            reason: ConflictReason::Taken(to.clone()),
-        };
-        let mut held = holder.ports.values();
-        if let Some(held) = held.find(|held| held.provider.is_of_the_mesh()) {
-            if held.tags != own.tags {
-                self.losses.push(loss(port, &own.provider, &held.provider));
+        let conflict =
+            |port, provider: &HostnameProvider, winner: &HostnameProvider| HostnameConflict {
+                name: alias.to_owned(),
+                port,
+                provider: provider.clone(),
+                reason: ConflictReason::Taken(winner.clone()),
+            };
+        let mut existing = holder.ports.values();
+        if let Some(existing) = existing.find(|existing| existing.provider.is_mesh_local()) {
+            if existing.tags != target.tags {
+                self.conflicts
+                    .push(conflict(port, &target.provider, &existing.provider));
             }
             return false;
         }
-        let ousted = holder.ports.iter();
-        let ousted = ousted.map(|(port, held)| loss(*port, &held.provider, &own.provider));
-        self.losses.extend(ousted);
+        let displaced = holder.ports.iter();
+        let displaced =
+            displaced.map(|(port, existing)| conflict(*port, &existing.provider, &target.provider));
+        self.conflicts.extend(displaced);
         self.names.remove(alias);
         true
     }
 
-    /// The names, in order.
+    /// Returns the hostnames in sorted order.
     pub fn names(&self) -> &BTreeMap<Arc<str>, ResolvedHostname> {
         &self.names
     }
 
-    /// Names that somebody wants and does not have.
-    pub fn losses(&self) -> &[HostnameConflict] {
-        &self.losses
+    /// Returns the claims that were rejected.
+    pub fn conflicts(&self) -> &[HostnameConflict] {
+        &self.conflicts
     }
 }

@@ -1,7 +1,7 @@
-//! Addresses that names have, and have had: nobody gets another's address while somebody may remember it.
+//! VIP leases. A VIP is not reassigned to another hostname while clients may still have it cached.
 //!
-//! Each address is a resource of its own, so whoever gives it away does so on condition that nobody has it: two leaders cannot
-//! give one address to two names, whatever either has seen.
+//! Each lease is a separate resource, created on the condition that it does not exist yet. Two
+//! leaders therefore cannot lease the same VIP to different hostnames, even if one has stale state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -11,89 +11,93 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use torii_proto::kuma::system::v1alpha1::Config as Spec;
-use torii_resource::kinds::{Config, VIRTUAL_ADDRESS};
+use torii_resource::kinds::{Config, VIP_CONFIG_PREFIX};
 use torii_resource::{Kind as _, Resource, ResourceKey};
 
 use crate::candidates::VipAllocator;
 use crate::cidr::ActiveVipCidrs;
 use crate::origin::HostnameOrigin;
 
-/// Time that the address of a name which nobody uses any more is kept from others. DNS forgets it in half a minute, programs
-/// with connection pools when they end.
-pub const RETENTION: SignedDuration = SignedDuration::from_hours(30 * 24);
+/// How long the VIP of an unused hostname stays reserved. DNS caches drop it after 30 seconds, but
+/// programs with connection pools may keep it until they exit.
+pub const RETENTION_PERIOD: SignedDuration = SignedDuration::from_hours(30 * 24);
 
-/// Time that a name is still told of after its last use: who asks for a service that is being replaced is to wait or fail for
-/// want of an instance, not to learn that there is no such name, which is remembered.
-pub const LINGERING: SignedDuration = SignedDuration::from_hours(1);
+/// How long a hostname keeps resolving after its last use. While a service is being replaced,
+/// clients should wait or fail because it has no endpoints, rather than get an NXDOMAIN response
+/// that they would cache.
+pub const LINGER_PERIOD: SignedDuration = SignedDuration::from_hours(1);
 
-/// Owner of an address.
+/// The assignment of a VIP to a hostname. Stored as JSON in a Config resource.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct VipLease {
-    /// The name.
+    /// The hostname.
     pub name: Arc<str>,
-    /// Since when nothing gives the name any more; none: something does.
+    /// When the last resource that defined the hostname was removed. `None` while the hostname is
+    /// in use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unused_since: Option<Timestamp>,
-    /// Whether the name is still told of. An earlier global never says so: then it is not.
+    /// Whether the unused hostname still resolves. Older global control planes omit this field,
+    /// which means `false`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lingers: bool,
-    /// Origin of the name, which decides who still tells of it.
+    /// What defined the hostname. Determines where it keeps resolving once it is unused.
     #[serde(default, skip_serializing_if = "HostnameOrigin::is_service")]
     pub origin: HostnameOrigin,
 }
 
 impl VipLease {
-    /// Time from which others may have the address; none while the name is used.
-    fn ends(&self) -> Option<Timestamp> {
-        // Past the end of time is never.
-        self.unused_since?.checked_add(RETENTION).ok()
+    /// Returns when the VIP can be reassigned, or `None` while the hostname is in use.
+    fn expires_at(&self) -> Option<Timestamp> {
+        // On overflow, the lease never expires.
+        self.unused_since?.checked_add(RETENTION_PERIOD).ok()
     }
 
-    /// Time from which nobody is told of the name any more; none while it is used.
-    fn fades(&self) -> Option<Timestamp> {
-        self.unused_since?.checked_add(LINGERING).ok()
+    /// Returns when the hostname stops resolving, or `None` while it is in use.
+    fn lingers_until(&self) -> Option<Timestamp> {
+        self.unused_since?.checked_add(LINGER_PERIOD).ok()
     }
 
-    /// The resource that says so.
-    pub fn resource(&self, address: Ipv4Addr) -> Resource {
+    /// Returns the Config resource that stores this lease of `address`.
+    pub fn to_resource(&self, address: Ipv4Addr) -> Resource {
         let spec = Spec {
-            // Texts and a time: that cannot fail.
+            // Serializing strings and a timestamp cannot fail.
             config: serde_json::to_string(self).unwrap_or_default(),
         };
         Resource::new::<Config>("", &VipLeases::key(address).name, &spec)
     }
 }
 
-/// The address that a key is about.
-pub(crate) fn address(key: &ResourceKey) -> Option<Ipv4Addr> {
-    let name = key.name.strip_prefix(VIRTUAL_ADDRESS)?;
+/// Returns the VIP if `key` is the key of a lease.
+pub(crate) fn address_from_key(key: &ResourceKey) -> Option<Ipv4Addr> {
+    let name = key.name.strip_prefix(VIP_CONFIG_PREFIX)?;
     let is_config = key.kind.as_str() == Config::DESCRIPTOR.name;
     is_config.then(|| name.parse().ok()).flatten()
 }
 
-/// All leases of a plane: the global's, and in a zone also its own.
+/// All leases known to a control plane: the global control plane's and, in a zone, also the zone's
+/// own.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VipLeases {
-    /// Networks whose addresses lead to names.
-    ranges: ActiveVipCidrs,
+    /// CIDRs in which VIPs are routed.
+    cidrs: ActiveVipCidrs,
     by_address: BTreeMap<Ipv4Addr, VipLease>,
-    /// In order of address: nearly all names have one.
+    /// VIPs by hostname, sorted. Almost every hostname has exactly one.
     by_name: BTreeMap<Arc<str>, Vec<Ipv4Addr>>,
 }
 
-/// Changes after which every name that is used has an address.
+/// Lease changes that give every hostname in use a VIP.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VipAllocationPlan {
-    /// Leases that are new or others than before; `None`: the address is free again.
+    /// New or updated leases. `None` releases the VIP.
     pub changes: BTreeMap<Ipv4Addr, Option<VipLease>>,
-    /// Time at which the next name is forgotten, or the next address becomes free.
-    pub again: Option<Timestamp>,
+    /// When the next hostname stops resolving or the next lease expires.
+    pub requeue_at: Option<Timestamp>,
 }
 
 impl VipLeases {
-    /// Leases among these resources.
-    pub fn of<'a>(resources: impl IntoIterator<Item = &'a Resource>) -> Self {
+    /// Collects the leases and CIDRs from `resources`.
+    pub fn from_resources<'a>(resources: impl IntoIterator<Item = &'a Resource>) -> Self {
         let mut leases = Self::default();
         for resource in resources {
             leases.apply(&resource.key, Some(resource));
@@ -101,215 +105,232 @@ impl VipLeases {
         leases
     }
 
-    /// The key of the resource that says whose an address is.
+    /// Returns the key of the resource that stores the lease of `address`.
     pub fn key(address: Ipv4Addr) -> ResourceKey {
-        ResourceKey::of::<Config>("", &format!("{VIRTUAL_ADDRESS}{address}"))
+        ResourceKey::of::<Config>("", &format!("{VIP_CONFIG_PREFIX}{address}"))
     }
 
-    /// Whether a resource is a lease, or says where addresses are.
-    pub fn concerns(key: &ResourceKey) -> bool {
-        address(key).is_some() || ActiveVipCidrs::concerns(key)
+    /// Returns whether `key` is the key of a lease or of the active CIDRs.
+    pub fn is_vip_key(key: &ResourceKey) -> bool {
+        address_from_key(key).is_some() || ActiveVipCidrs::is_key(key)
     }
 
-    /// Whether a zone says itself what a resource with this key does: where addresses are, or whose one is that no global gives.
-    pub fn is_of_zone(key: &ResourceKey) -> bool {
-        ActiveVipCidrs::concerns(key)
-            || address(key).is_some_and(|one| VipAllocator::ALONE.keeps(one))
+    /// Returns whether the zone owns the resource with this key: the active CIDRs, or a lease
+    /// outside the global CIDR.
+    pub fn is_zone_owned(key: &ResourceKey) -> bool {
+        ActiveVipCidrs::is_key(key)
+            || address_from_key(key).is_some_and(|vip| VipAllocator::ZONE_FALLBACK.manages(vip))
     }
 
-    /// Whether a zone that has lost its store would not make this again as it was: where addresses are, whose one has been, and who has
-    /// another than the first with which his name is tried.
-    pub fn is_memory(of: VipAllocator, resource: &Resource) -> bool {
-        if !Self::is_of_zone(&resource.key) {
+    /// Returns whether a zone that lost its store could not recreate `resource` identically. This
+    /// applies to the active CIDRs, unused leases, and leases of a VIP other than the hostname's
+    /// first candidate.
+    pub fn needs_backup(allocator: VipAllocator, resource: &Resource) -> bool {
+        if !Self::is_zone_owned(&resource.key) {
             return false;
         }
-        let Some(address) = address(&resource.key) else {
+        let Some(address) = address_from_key(&resource.key) else {
             return true;
         };
-        let lease = Self::read(resource);
+        let lease = Self::decode(resource);
         lease.is_some_and(|lease| {
-            lease.unused_since.is_some() || of.candidates(&lease.name).next() != Some(address)
+            lease.unused_since.is_some()
+                || allocator.candidates(&lease.name).next() != Some(address)
         })
     }
 
-    fn read(resource: &Resource) -> Option<VipLease> {
+    fn decode(resource: &Resource) -> Option<VipLease> {
         let spec = resource.decode::<Config>().ok()?;
         serde_json::from_str(&spec.config).ok()
     }
 
-    /// Takes a change of a resource; whether anything is another than before. One that cannot be read still keeps its address
-    /// from others at the store, where its key is taken.
+    /// Applies a resource change and returns whether anything changed. A lease that fails to decode
+    /// still reserves its VIP, because its key exists in the store.
     pub fn apply(&mut self, key: &ResourceKey, resource: Option<&Resource>) -> bool {
-        if ActiveVipCidrs::concerns(key) {
-            let before = std::mem::replace(&mut self.ranges, ActiveVipCidrs::of(resource));
-            return before != self.ranges;
+        if ActiveVipCidrs::is_key(key) {
+            let before =
+                std::mem::replace(&mut self.cidrs, ActiveVipCidrs::from_resource(resource));
+            return before != self.cidrs;
         }
-        let Some(address) = address(key) else {
+        let Some(address) = address_from_key(key) else {
             return false;
         };
-        self.put(address, resource.and_then(Self::read))
+        self.put(address, resource.and_then(Self::decode))
     }
 
-    /// Puts a lease in the place of the former one; whether it is another.
+    /// Sets or removes the lease of `address` and returns whether it changed.
     pub fn put(&mut self, address: Ipv4Addr, lease: Option<VipLease>) -> bool {
         let before = self.by_address.remove(&address);
         let changed = before != lease;
         if let Some(before) = before
             && let Some(addresses) = self.by_name.get_mut(&before.name)
         {
-            addresses.retain(|one| *one != address);
+            addresses.retain(|vip| *vip != address);
             if addresses.is_empty() {
                 self.by_name.remove(&before.name);
             }
         }
         if let Some(lease) = lease {
             let addresses = self.by_name.entry(lease.name.clone()).or_default();
-            if let Err(at) = addresses.binary_search(&address) {
-                addresses.insert(at, address);
+            if let Err(index) = addresses.binary_search(&address) {
+                addresses.insert(index, address);
             }
             self.by_address.insert(address, lease);
         }
         changed
     }
 
-    /// Networks whose addresses lead to names.
-    pub fn ranges(&self) -> &ActiveVipCidrs {
-        &self.ranges
+    /// Returns the CIDRs in which VIPs are routed.
+    pub fn cidrs(&self) -> &ActiveVipCidrs {
+        &self.cidrs
     }
 
-    /// All addresses that lead to a name, the one that DNS answers first: the global's, else the zone's own; where the operator has
-    /// said which network it is to be, the one there. Whoever remembers another still gets there.
+    /// Returns all VIPs that route to `name`, starting with the one that DNS returns. That is the
+    /// VIP in the operator's configured CIDR if there is one, otherwise the global VIP, otherwise
+    /// the zone's fallback VIP. The others keep working for clients that have cached them.
     pub fn addresses(&self, name: &str) -> impl Iterator<Item = Ipv4Addr> {
-        let networks = self.ranges.networks_v4().enumerate();
+        let networks = self.cidrs.networks_v4().enumerate();
         networks.flat_map(move |(position, network)| {
-            // A network may have grown or shrunk: then one is in the other.
-            let is_told = move |one: &Ipv4Addr| {
-                let mut before = self.ranges.networks_v4().take(position);
-                before.any(|other| other.contains(one))
+            // CIDRs overlap after one was resized. Return each VIP only once.
+            let is_duplicate = move |vip: &Ipv4Addr| {
+                let mut before = self.cidrs.networks_v4().take(position);
+                before.any(|other| other.contains(vip))
             };
-            let inside = self.all(name).filter(move |one| network.contains(one));
-            inside.filter(move |one| !is_told(one) && !self.is_only_kept(*one))
+            let inside = self
+                .leased_addresses(name)
+                .filter(move |vip| network.contains(vip));
+            inside.filter(move |vip| !is_duplicate(vip) && !self.is_reserved_only(*vip))
         })
     }
 
-    /// Whether the global only keeps an address from others. It leads nowhere until the global has heard that its name is back: a zone that is
-    /// cut off would use it on the very day on which it is given to another.
-    fn is_only_kept(&self, address: Ipv4Addr) -> bool {
-        let is_over = |lease: &VipLease| lease.unused_since.is_some() && !lease.lingers;
-        VipAllocator::Global.gives(address) && self.get(address).is_some_and(is_over)
+    /// Returns whether `address` is a global VIP that is only reserved. It is not routed until the
+    /// global control plane learns that the hostname is in use again. Otherwise a disconnected zone
+    /// could still use it on the day it is reassigned.
+    fn is_reserved_only(&self, address: Ipv4Addr) -> bool {
+        let is_retired = |lease: &VipLease| lease.unused_since.is_some() && !lease.lingers;
+        VipAllocator::Global.can_allocate(address) && self.get(address).is_some_and(is_retired)
     }
 
-    /// Whether a name has an address of the global's that leads to it, so that a zone need not give it one.
+    /// Returns whether `name` has a routable global VIP, so that the zone does not need to allocate
+    /// one.
     pub fn is_served_by_global(&self, name: &str) -> bool {
-        let mut all = self.all(name);
-        all.any(|address| VipAllocator::Global.gives(address) && !self.is_only_kept(address))
+        let mut addresses = self.leased_addresses(name);
+        addresses.any(|address| {
+            VipAllocator::Global.can_allocate(address) && !self.is_reserved_only(address)
+        })
     }
 
-    /// The same with the IPv6 addresses, each behind that which it comes from.
-    pub fn addresses_of_both_families(&self, name: &str) -> impl Iterator<Item = IpAddr> {
+    /// Like [`Self::addresses`], but each IPv4 VIP is followed by the IPv6 VIPs derived from it.
+    pub fn dual_stack_addresses(&self, name: &str) -> impl Iterator<Item = IpAddr> {
         self.addresses(name).flat_map(|v4| {
-            let v6 = self.ranges.v6_of(v4).map(IpAddr::V6);
+            let v6 = self.cidrs.to_v6(v4).map(IpAddr::V6);
             std::iter::once(IpAddr::V4(v4)).chain(v6)
         })
     }
 
-    /// Every address that is kept for a name, whether it leads there or not.
-    fn all(&self, name: &str) -> impl Iterator<Item = Ipv4Addr> {
+    /// Returns every VIP leased to `name`, including those that are only reserved.
+    fn leased_addresses(&self, name: &str) -> impl Iterator<Item = Ipv4Addr> {
         self.by_name.get(name).into_iter().flatten().copied()
     }
 
-    /// Whether a name has an address of this one.
-    pub fn has(&self, of: VipAllocator, name: &str) -> bool {
-        self.all(name).any(|address| of.gives(address))
+    /// Returns whether `name` has a VIP from `allocator`.
+    pub fn has_vip(&self, allocator: VipAllocator, name: &str) -> bool {
+        self.leased_addresses(name)
+            .any(|address| allocator.can_allocate(address))
     }
 
-    /// Whether a name has an address, and nobody has said yet that it is not used any more.
+    /// Returns whether `name` has a lease that is not marked as unused.
     pub fn is_used(&self, name: &str) -> bool {
-        let mut leases = self.all(name).filter_map(|one| self.by_address.get(&one));
+        let mut leases = self
+            .leased_addresses(name)
+            .filter_map(|vip| self.by_address.get(&vip));
         leases.any(|lease| lease.unused_since.is_none())
     }
 
-    /// Names that have an address.
+    /// Returns the hostnames that have a lease.
     pub fn names(&self) -> impl Iterator<Item = &Arc<str>> {
         self.by_name.keys()
     }
 
-    /// Names that have an address, and of which nobody has said yet that they are not used any more.
+    /// Returns the hostnames that have a lease that is not marked as unused.
     pub fn used(&self) -> impl Iterator<Item = &Arc<str>> {
         self.names().filter(|name| self.is_used(name))
     }
 
-    /// Names that nothing gives any more, and that are still told of.
+    /// Returns the unused hostnames that still resolve.
     pub fn lingering(&self) -> impl Iterator<Item = &Arc<str>> {
         self.names().filter(|name| self.lingers(name))
     }
 
-    /// Whether nothing gives a name any more, and it is still told of.
+    /// Returns whether `name` is unused but still resolves.
     pub fn lingers(&self, name: &str) -> bool {
         let addresses = self.by_name.get(name).into_iter().flatten();
-        let mut leases = addresses.filter_map(|one| self.by_address.get(one));
+        let mut leases = addresses.filter_map(|vip| self.by_address.get(vip));
         let unused = leases.clone().all(|lease| lease.unused_since.is_some());
         unused && leases.any(|lease| lease.lingers)
     }
 
-    /// Origin of a name, as those of its addresses have it that are used or still told of.
+    /// Returns the combined origin of the leases of `name` that are in use or lingering.
     pub(crate) fn origin(&self, name: &str) -> HostnameOrigin {
-        let leases = self.all(name).filter_map(|one| self.get(one));
-        let told = leases.filter(|lease| lease.unused_since.is_none() || lease.lingers);
-        HostnameOrigin::of(told.flat_map(|lease| lease.origin.givers()))
+        let leases = self.leased_addresses(name).filter_map(|vip| self.get(vip));
+        let resolvable = leases.filter(|lease| lease.unused_since.is_none() || lease.lingers);
+        HostnameOrigin::from_creators(resolvable.flat_map(|lease| lease.origin.creators()))
     }
 
-    /// Name that has the address which a key is about.
+    /// Returns the hostname of the lease with this key.
     pub fn name(&self, key: &ResourceKey) -> Option<&Arc<str>> {
-        Some(&self.get(address(key)?)?.name)
+        Some(&self.get(address_from_key(key)?)?.name)
     }
 
-    /// Every lease, in order of address.
+    /// Returns all leases, sorted by VIP.
     pub fn iter(&self) -> impl Iterator<Item = (Ipv4Addr, &VipLease)> {
         self.by_address
             .iter()
             .map(|(address, lease)| (*address, lease))
     }
 
-    /// Lease of an address.
+    /// Returns the lease of `address`.
     pub(crate) fn get(&self, address: Ipv4Addr) -> Option<&VipLease> {
         self.by_address.get(&address)
     }
 
-    /// Changes of an allotter's leases when these are all the names that need an address of it. Each counts as a service's.
-    pub fn settle(
+    /// Plans the lease changes of `allocator`, given all hostnames that need a VIP from it. Records
+    /// each hostname as originating from a service.
+    pub fn plan(
         &self,
-        of: VipAllocator,
+        allocator: VipAllocator,
         used: &BTreeSet<Arc<str>>,
         now: Timestamp,
     ) -> VipAllocationPlan {
-        let mut settlement = VipAllocationPlan::default();
+        let mut plan = VipAllocationPlan::default();
         let origin = HostnameOrigin::default();
         for name in self.by_name.keys() {
             let used = used.contains(name).then_some(&origin);
-            let again = self.settle_name(of, name, used, now, &mut settlement);
-            settlement.again = settlement.again.into_iter().chain(again).min();
+            let requeue_at = self.plan_hostname(allocator, name, used, now, &mut plan);
+            plan.requeue_at = plan.requeue_at.into_iter().chain(requeue_at).min();
         }
-        for name in used.iter().filter(|name| !self.has(of, name)) {
-            self.allot(of, name, origin.clone(), &mut settlement);
+        for name in used.iter().filter(|name| !self.has_vip(allocator, name)) {
+            self.allocate(allocator, name, origin.clone(), &mut plan);
         }
-        settlement
+        plan
     }
 
-    /// Adds what is to be changed of the addresses that a name has of an allotter; when that can be something else although nothing
-    /// happens. A name that is `used` comes with its origin.
-    pub(crate) fn settle_name(
+    /// Adds changes to the existing leases that `allocator` manages for `name`, and returns when
+    /// they next change with time alone. `used` is the origin of the hostname if it is in use.
+    pub(crate) fn plan_hostname(
         &self,
-        of: VipAllocator,
+        allocator: VipAllocator,
         name: &str,
         used: Option<&HostnameOrigin>,
         now: Timestamp,
-        settlement: &mut VipAllocationPlan,
+        plan: &mut VipAllocationPlan,
     ) -> Option<Timestamp> {
-        let mut again: Option<Timestamp> = None;
-        let own = self.all(name).filter(|address| of.keeps(*address));
-        for (address, lease) in own.filter_map(|address| Some((address, self.get(address)?))) {
-            let (since, origin) = match used.filter(|_| of.gives(address)) {
+        let mut requeue_at: Option<Timestamp> = None;
+        let managed = self
+            .leased_addresses(name)
+            .filter(|address| allocator.manages(*address));
+        for (address, lease) in managed.filter_map(|address| Some((address, self.get(address)?))) {
+            let (since, origin) = match used.filter(|_| allocator.can_allocate(address)) {
                 Some(origin) => (None, origin),
                 None => (Some(lease.unused_since.unwrap_or(now)), &lease.origin),
             };
@@ -319,38 +340,44 @@ impl VipLeases {
                 lingers: false,
                 origin: origin.clone(),
             };
-            let fades = next.fades();
-            next.lingers = fades.is_some_and(|end| end > now);
-            let fades = fades.filter(|_| next.lingers);
-            if let Some(end) = next.ends() {
+            let lingers_until = next.lingers_until();
+            next.lingers = lingers_until.is_some_and(|end| end > now);
+            let lingers_until = lingers_until.filter(|_| next.lingers);
+            if let Some(end) = next.expires_at() {
                 if end <= now {
-                    settlement.changes.insert(address, None);
+                    plan.changes.insert(address, None);
                     continue;
                 }
-                again = again.into_iter().chain([end]).chain(fades).min();
+                requeue_at = requeue_at
+                    .into_iter()
+                    .chain([end])
+                    .chain(lingers_until)
+                    .min();
             }
             if next != *lease {
-                settlement.changes.insert(address, Some(next));
+                plan.changes.insert(address, Some(next));
             }
         }
-        again
+        requeue_at
     }
 
-    /// Adds an address for a name that has none of an allotter; false when it finds none that is free.
-    pub(crate) fn allot(
+    /// Adds a new lease from `allocator` for `name` to `plan`. Returns `false` if no candidate is
+    /// free.
+    pub(crate) fn allocate(
         &self,
-        of: VipAllocator,
+        allocator: VipAllocator,
         name: &Arc<str>,
         origin: HostnameOrigin,
-        settlement: &mut VipAllocationPlan,
+        plan: &mut VipAllocationPlan,
     ) -> bool {
-        let changes = &mut settlement.changes;
+        let changes = &mut plan.changes;
         let free = |address: &Ipv4Addr| match changes.get(address) {
             Some(changed) => changed.is_none(),
             None => !self.by_address.contains_key(address),
         };
-        // Of all zones' there are 16 million, and names take memory long before they take half of them.
-        let address = of.candidates(name).find(free);
+        // The global CIDR has 16 million addresses, so memory runs out long before half of them are
+        // leased.
+        let address = allocator.candidates(name).find(free);
         let lease = VipLease {
             name: name.clone(),
             unused_since: None,

@@ -1,8 +1,13 @@
-//! Names that applications ask for, and the virtual addresses behind them (names §4.3).
+//! Mesh hostnames and their virtual IPs (VIPs) (names §4.3).
 //!
-//! PURE: no I/O, no clock, no store. [`HostnameSources`] collects what gives names, a [`HostnameTable`] says what each leads to in one
-//! mesh, and [`VipLeases`] which address each name has and has had, in the networks of [`ActiveVipCidrs`]; a [`VipTracker`] follows them change by change. Not here: who
-//! answers questions, and what proxies get.
+//! - [`HostnameSources`] collects the resources that define hostnames.
+//! - [`HostnameTable`] maps each hostname in a mesh to its targets.
+//! - [`VipLeases`] records each hostname's current and former VIPs, within the CIDRs of
+//!   [`ActiveVipCidrs`].
+//! - [`VipTracker`] computes lease updates incrementally as resources change.
+//!
+//! Pure: no I/O, clock or randomness. The DNS server and the proxy configuration are in other
+//! crates.
 
 mod candidates;
 mod cidr;
@@ -19,7 +24,7 @@ pub use hostname_table::{
     ConflictReason, HostnameConflict, HostnameProvider, HostnameTable, HostnameTarget,
     ResolvedHostname,
 };
-pub use lease::{LINGERING, RETENTION, VipAllocationPlan, VipLease, VipLeases};
+pub use lease::{LINGER_PERIOD, RETENTION_PERIOD, VipAllocationPlan, VipLease, VipLeases};
 pub use origin::HostnameOrigin;
 pub use sources::HostnameSources;
 pub use tracker::{VipDemand, VipTracker};

@@ -1,4 +1,5 @@
-//! Origin of a name, which its address remembers: `up.api.mesh` does not say whether there was a service `up.api`.
+//! Records in a lease what defined its hostname. The hostname alone is ambiguous: `up.api.mesh`
+//! does not show whether a service `up.api` existed.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,41 +11,42 @@ use torii_resource::tags::SERVICE;
 use crate::hostname_table::{HostnameClaim, HostnameProvider};
 use crate::validation;
 
-/// Giver of a name, as far as that matters when the name has gone.
+/// What defines a hostname, in as much detail as is needed once the hostname is unused.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum HostnameCreator {
-    /// The service whose own name it is. The least of all.
+    /// The service that the hostname is named after. Sorts first.
     Service,
-    /// A VirtualOutbound of this name, in whichever mesh.
+    /// A VirtualOutbound with this name, in any mesh.
     VirtualOutbound(Arc<str>),
-    /// A gateway, or the host of an ExternalService: such a name goes with the resource.
+    /// A gateway or the host of an ExternalService. Such a hostname disappears with its resource.
     Other,
 }
 
 impl HostnameCreator {
-    pub(crate) fn of(claim: &HostnameClaim) -> Self {
-        let is_own =
-            || validation::service(&claim.name) == claim.tags.get(SERVICE).map(String::as_str);
+    pub(crate) fn from_claim(claim: &HostnameClaim) -> Self {
+        let is_service_hostname =
+            || validation::service_name(&claim.name) == claim.tags.get(SERVICE).map(String::as_str);
         match &claim.provider {
             HostnameProvider::Service(_) => Self::Service,
-            HostnameProvider::ExternalService(_) if is_own() => Self::Service,
+            HostnameProvider::ExternalService(_) if is_service_hostname() => Self::Service,
             HostnameProvider::VirtualOutbound(name) => Self::VirtualOutbound(name.clone()),
             _ => Self::Other,
         }
     }
 }
 
-/// Origin of a name when it was last used: the VirtualOutbounds that gave it, where no service had it. The default is a service, and
-/// is what an earlier global says of all names.
+/// What defined a hostname when it was last in use: a service, or otherwise a list of
+/// VirtualOutbounds. The default is a service, which also applies to all leases written by older
+/// global control planes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct HostnameOrigin(Option<Box<[Arc<str>]>>);
 
 impl HostnameOrigin {
-    pub(crate) fn of(givers: impl IntoIterator<Item = HostnameCreator>) -> Self {
+    pub(crate) fn from_creators(creators: impl IntoIterator<Item = HostnameCreator>) -> Self {
         let mut policies = BTreeSet::new();
-        for giver in givers {
-            match giver {
+        for creator in creators {
+            match creator {
                 HostnameCreator::Service => return Self(None),
                 HostnameCreator::VirtualOutbound(name) => policies.extend([name]),
                 HostnameCreator::Other => {}
@@ -53,8 +55,8 @@ impl HostnameOrigin {
         Self(Some(policies.into_iter().collect()))
     }
 
-    /// The givers, but for those whose names go with them.
-    pub(crate) fn givers(&self) -> impl Iterator<Item = HostnameCreator> {
+    /// Returns the creators, except those whose hostnames disappear with their resource.
+    pub(crate) fn creators(&self) -> impl Iterator<Item = HostnameCreator> {
         let policies = self.0.iter().flatten().cloned();
         let service = self.is_service().then_some(HostnameCreator::Service);
         policies
@@ -66,8 +68,8 @@ impl HostnameOrigin {
         self.0.is_none()
     }
 
-    /// Whether the VirtualOutbound of this name may have given it.
-    pub(crate) fn may_be_of(&self, policy: &Arc<str>) -> bool {
+    /// Returns whether the VirtualOutbound named `policy` may have defined the hostname.
+    pub(crate) fn may_come_from(&self, policy: &Arc<str>) -> bool {
         self.0.as_ref().is_none_or(|all| all.contains(policy))
     }
 }

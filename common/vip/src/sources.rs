@@ -1,4 +1,5 @@
-//! Sources of names: services, ExternalServices, VirtualOutbounds, and gateways that are open to all meshes.
+//! Collects the sources of hostnames: services, ExternalServices, VirtualOutbounds and cross-mesh
+//! gateways.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,42 +23,44 @@ use crate::lease::VipLeases;
 use crate::origin::{HostnameCreator, HostnameOrigin};
 use crate::validation::{self, SUFFIX};
 
-/// Port of a service's name, whatever port its instances have.
-const HTTP: u16 = 80;
+/// Port of every service hostname, regardless of the ports of the service's instances.
+const HTTP_PORT: u16 = 80;
 
-/// Everything of a state that gives names. What comes twice counts once.
+/// Everything that defines hostnames. Duplicates are stored once.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct HostnameSources {
-    meshes: BTreeMap<Arc<str>, Mesh>,
-    /// Names that every mesh has.
-    open: BTreeSet<Open>,
-    /// Services that nobody has any more, and whose names are still told.
-    departed: BTreeSet<Arc<str>>,
-    /// Names that nothing gives any more, and that are still told. VirtualOutbounds that gave them say what was behind them.
+    meshes: BTreeMap<Arc<str>, MeshSources>,
+    /// Cross-mesh gateway listeners, whose hostnames exist in every mesh.
+    cross_mesh: BTreeSet<CrossMeshListener>,
+    /// Removed services whose hostnames still resolve.
+    removed_services: BTreeSet<Arc<str>>,
+    /// Unused hostnames that still resolve. Their targets are recovered from the VirtualOutbounds
+    /// that defined them.
     lingering: BTreeMap<Arc<str>, HostnameOrigin>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
-struct Mesh {
+struct MeshSources {
     services: BTreeSet<Arc<str>>,
-    /// Tag sets of instances, for VirtualOutbounds.
+    /// Tag sets of the service instances, which VirtualOutbounds select from.
     instances: BTreeSet<Tags>,
-    externals: BTreeSet<External>,
+    externals: BTreeSet<ExternalSource>,
     virtual_outbounds: BTreeMap<Arc<str>, (Stamp, <VirtualOutbound as Kind>::Spec)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct External {
+struct ExternalSource {
     name: Arc<str>,
     service: Arc<str>,
     port: u16,
-    /// Name under which applications know it already; none when that is to stay what it is.
+    /// The hostname that applications already use for the service. `None` if it must not be
+    /// overridden.
     host: Option<Arc<str>>,
 }
 
-/// A listener of a gateway that is open to all meshes.
+/// A listener of a cross-mesh gateway.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Open {
+struct CrossMeshListener {
     mesh: Arc<str>,
     gateway: Arc<str>,
     index: usize,
@@ -67,7 +70,7 @@ struct Open {
 }
 
 impl HostnameSources {
-    /// The kinds that give names.
+    /// The resource kinds that define hostnames.
     pub const KINDS: [&str; 5] = [
         Dataplane::DESCRIPTOR.name,
         ExternalService::DESCRIPTOR.name,
@@ -76,8 +79,8 @@ impl HostnameSources {
         ZoneIngress::DESCRIPTOR.name,
     ];
 
-    /// Sources among these resources. One that cannot be read gives nothing.
-    pub fn of<'a>(resources: impl IntoIterator<Item = &'a Resource>) -> Self {
+    /// Collects the sources from `resources`, skipping those that fail to decode.
+    pub fn from_resources<'a>(resources: impl IntoIterator<Item = &'a Resource>) -> Self {
         let mut sources = Self::default();
         for resource in resources {
             sources.add(resource);
@@ -93,13 +96,13 @@ impl HostnameSources {
             let networking = spec.networking.unwrap_or_default();
             let inbounds = networking.inbound.iter();
             for inbound in inbounds.filter(|inbound| inbound.state() != State::Ignored) {
-                self.instance(mesh, &inbound.tags, inbound.port);
+                self.add_instance(mesh, &inbound.tags, inbound.port);
             }
         } else if kind == ZoneIngress::DESCRIPTOR.name {
             let spec = resource.decode::<ZoneIngress>().unwrap_or_default();
-            let inside = spec.available_services.iter();
-            for available in inside.filter(|available| !available.external_service) {
-                self.elsewhere(&available.mesh, &available.tags);
+            let available_services = spec.available_services.iter();
+            for available in available_services.filter(|available| !available.external_service) {
+                self.add_remote_service(&available.mesh, &available.tags);
             }
         } else if kind == ExternalService::DESCRIPTOR.name {
             let spec = resource.decode::<ExternalService>().unwrap_or_default();
@@ -107,34 +110,34 @@ impl HostnameSources {
             let networking = spec.networking.unwrap_or_default();
             if let Some((host, port)) = host_and_port(&networking.address) {
                 let host = (!networking.disable_host_dns_entry).then_some(host);
-                self.external(mesh, name, service, port, host);
+                self.add_external_service(mesh, name, service, port, host);
             }
         } else if kind == MeshGateway::DESCRIPTOR.name {
             let spec = resource.decode::<MeshGateway>().unwrap_or_default();
             let conf = spec.conf.unwrap_or_default();
             let selector = spec.selectors.first().map(|selector| &selector.r#match);
-            self.gateway(mesh, name, (&spec.tags, selector), &conf.listeners);
+            self.add_gateway(mesh, name, (&spec.tags, selector), &conf.listeners);
         } else if kind == VirtualOutbound::DESCRIPTOR.name
             && let Ok(policy) = Policy::decode(resource)
         {
-            self.virtual_outbound(&policy);
+            self.add_virtual_outbound(&policy);
         }
     }
 
-    fn mesh(&mut self, name: &str) -> &mut Mesh {
+    fn mesh_mut(&mut self, name: &str) -> &mut MeshSources {
         if !self.meshes.contains_key(name) {
-            self.meshes.insert(Arc::from(name), Mesh::default());
+            self.meshes.insert(Arc::from(name), MeshSources::default());
         }
         self.meshes.entry(Arc::from(name)).or_default()
     }
 
-    /// An inbound of a Dataplane.
-    pub fn instance(&mut self, mesh: &str, tags: &Tags, port: u32) {
-        if port == Dataplane::NO_PORT {
+    /// Adds a Dataplane inbound.
+    pub fn add_instance(&mut self, mesh: &str, tags: &Tags, port: u32) {
+        if port == Dataplane::SERVICELESS_PORT {
             return;
         }
         if let Some(service) = tags.get(SERVICE).filter(|name| !name.is_empty()) {
-            let mesh = self.mesh(mesh);
+            let mesh = self.mesh_mut(mesh);
             if !mesh.services.contains(service.as_str()) {
                 mesh.services.insert(Arc::from(service.as_str()));
             }
@@ -144,75 +147,77 @@ impl HostnameSources {
         }
     }
 
-    /// A name that nothing gives any more. As that of a service it goes on to lead to nobody, in all meshes; one that a VirtualOutbound
-    /// has given, in the mesh of that and as long as that is there.
-    pub fn departed(&mut self, name: &Arc<str>, leases: &VipLeases) {
+    /// Adds an unused hostname that still resolves, to a target without endpoints. A service
+    /// hostname lingers in all meshes. A hostname from a VirtualOutbound lingers only in that
+    /// policy's mesh, and only while the policy exists.
+    pub fn add_lingering(&mut self, name: &Arc<str>, leases: &VipLeases) {
         let origin = leases.origin(name);
         if origin.is_service() {
-            self.departed
-                .extend(validation::service(name).map(Arc::from));
+            self.removed_services
+                .extend(validation::service_name(name).map(Arc::from));
         }
         self.lingering.insert(name.clone(), origin);
     }
 
-    /// A service that nobody has any more, as long as its name has an address that counts as used: whoever gives addresses away hears
-    /// of it later, and nobody is to be told meanwhile that there is no such name.
-    pub fn just_departed(&mut self, service: &Arc<str>, leases: &VipLeases) {
-        let name = validation::name(&validation::of_service(service));
+    /// Adds a service that was just removed, if its lease is still marked as in use. The allocator
+    /// learns of the removal later, and the hostname must keep resolving in the meantime.
+    pub fn add_removed_service(&mut self, service: &Arc<str>, leases: &VipLeases) {
+        let name = validation::normalize(&validation::service_hostname(service));
         if name.is_some_and(|name| leases.is_used(&name)) {
-            self.departed.insert(service.clone());
+            self.removed_services.insert(service.clone());
         }
-        let tags = of_service(service);
+        let tags = service_tags(service);
         let policies = self
             .meshes
             .values()
             .flat_map(|mesh| mesh.virtual_outbounds.values());
         let names = policies.filter_map(|(_, spec)| {
-            let (_, given) = VirtualOutbound::name(spec, &tags)?;
-            validation::name(&given.ok()?.host)
+            let (_, generated) = VirtualOutbound::generate_hostname(spec, &tags)?;
+            validation::normalize(&generated.ok()?.host)
         });
         let used = names.filter(|name| leases.is_used(name));
         let used = used.map(|name| (Arc::from(name.as_str()), leases.origin(&name)));
         self.lingering.extend(used);
     }
 
-    /// The same for names that say more than the service: the last instance with these tags has gone, whether the service has others or not.
-    /// Comes after all services that have [`just_departed`](Self::just_departed).
-    pub fn just_ungiven(&mut self, leases: &VipLeases) {
-        if !self.meshes.values().any(Mesh::names_tags) {
+    /// Like [`Self::add_removed_service`], for hostnames generated from additional tags. Adds those
+    /// whose last matching instance was just removed, even if the service has other instances. Must
+    /// be called after all removed services have been added.
+    pub fn add_removed_tag_hostnames(&mut self, leases: &VipLeases) {
+        if !self.meshes.values().any(MeshSources::uses_extra_tags) {
             return;
         }
-        let given = self.names();
-        // Of a service that is not known here nobody was told.
-        let is_known = |mesh: &Mesh, claim: &HostnameClaim| {
+        let current = self.names();
+        // Hostnames of services that are unknown here never resolved.
+        let is_known = |mesh: &MeshSources, claim: &HostnameClaim| {
             let service = claim.tags.get(SERVICE).map(String::as_str);
             service.is_some_and(|service| {
-                mesh.services.contains(service) || self.departed.contains(service)
+                mesh.services.contains(service) || self.removed_services.contains(service)
             })
         };
-        let gone = leases.used().filter(|name| !given.contains(*name));
-        let gone = gone.map(|name| (name.clone(), leases.origin(name)));
-        let gone = gone.filter(|(name, origin)| {
+        let removed = leases.used().filter(|name| !current.contains(*name));
+        let removed = removed.map(|name| (name.clone(), leases.origin(name)));
+        let removed = removed.filter(|(name, origin)| {
             let mut meshes = self.meshes.values();
             meshes.any(|mesh| {
-                mesh.behind(name, origin)
+                mesh.lingering_claims(name, origin)
                     .any(|claim| is_known(mesh, &claim))
             })
         });
-        let gone: Vec<_> = gone.collect();
-        self.lingering.extend(gone);
+        let removed: Vec<_> = removed.collect();
+        self.lingering.extend(removed);
     }
 
-    /// Adds a service of another zone, to which the ingress there leads. Gateways that are open to all meshes have names of
-    /// their own.
-    pub fn elsewhere(&mut self, mesh: &str, tags: &Tags) {
+    /// Adds a service that another zone's ingress exposes. Skips cross-mesh gateways, which have
+    /// their own hostnames.
+    pub fn add_remote_service(&mut self, mesh: &str, tags: &Tags) {
         if !tags.contains_key(MESH) {
-            self.instance(mesh, tags, 0);
+            self.add_instance(mesh, tags, 0);
         }
     }
 
-    /// An ExternalService; `host` when its own name is to lead to it too.
-    pub fn external(
+    /// Adds an ExternalService. Pass `host` if the external hostname should also resolve to it.
+    pub fn add_external_service(
         &mut self,
         mesh: &str,
         name: &str,
@@ -226,19 +231,19 @@ impl HostnameSources {
         if service.is_empty() {
             return;
         }
-        self.mesh(mesh).externals.insert(External {
+        self.mesh_mut(mesh).externals.insert(ExternalSource {
             name: Arc::from(name),
             service: Arc::from(service),
             port,
-            // An address needs no name, and the own machine keeps the one that it has.
+            // An IP address needs no hostname, and localhost is never overridden.
             host: host
-                .filter(|host| host.parse::<IpAddr>().is_err() && !validation::is_local(host))
+                .filter(|host| host.parse::<IpAddr>().is_err() && !validation::is_localhost(host))
                 .map(Arc::from),
         });
     }
 
-    /// A MeshGateway with the tags of all its listeners and its only selector.
-    pub fn gateway<'a>(
+    /// Adds a MeshGateway, given the tags common to all its listeners and its only selector.
+    pub fn add_gateway<'a>(
         &mut self,
         mesh: &str,
         name: &str,
@@ -255,12 +260,14 @@ impl HostnameSources {
             else {
                 continue;
             };
-            // The same as gateways and ingresses have (mesh-traffic §5.1).
-            let own = Tags::from([(MESH.to_owned(), mesh.to_owned())]);
-            let merged = [tags, &listener.tags, &own, selector].into_iter().flatten();
+            // Merge the tags in the same way as gateways and ingresses do (mesh-traffic §5.1).
+            let mesh_tag = Tags::from([(MESH.to_owned(), mesh.to_owned())]);
+            let merged = [tags, &listener.tags, &mesh_tag, selector]
+                .into_iter()
+                .flatten();
             let host =
                 Some(&listener.hostname).filter(|host| !host.is_empty() && !host.contains('*'));
-            self.open.insert(Open {
+            self.cross_mesh.insert(CrossMeshListener {
                 mesh: Arc::from(mesh),
                 gateway: Arc::from(name),
                 index,
@@ -273,66 +280,71 @@ impl HostnameSources {
         }
     }
 
-    /// A VirtualOutbound.
-    pub fn virtual_outbound(&mut self, policy: &Policy<VirtualOutbound>) {
+    /// Adds a VirtualOutbound.
+    pub fn add_virtual_outbound(&mut self, policy: &Policy<VirtualOutbound>) {
         let value = (policy.created, policy.spec.clone());
         let name = Arc::from(policy.key.name.as_str());
-        self.mesh(&policy.key.mesh)
+        self.mesh_mut(&policy.key.mesh)
             .virtual_outbounds
             .insert(name, value);
     }
 
-    /// The names that applications of a mesh may ask for.
-    pub fn directory(&self, mesh: &str) -> HostnameTable {
-        let own = self.meshes.get(mesh);
-        let own = own.into_iter().flat_map(Mesh::claims);
-        let departed = self.departed.iter();
-        let departed =
-            departed.map(|service| claim(service, HostnameProvider::Departed(service.clone())));
-        let open = self.open.iter().map(Open::claim);
-        let lingering = self.meshes.get(mesh).into_iter();
-        let lingering = lingering.flat_map(|own| {
-            let names = self.lingering.iter();
-            names.flat_map(|(name, origin)| own.behind(name, origin))
+    /// Builds the hostname table of `mesh`.
+    pub fn hostname_table(&self, mesh: &str) -> HostnameTable {
+        let local = self.meshes.get(mesh);
+        let local = local.into_iter().flat_map(MeshSources::claims);
+        let removed = self.removed_services.iter();
+        let removed = removed.map(|service| {
+            service_claim(service, HostnameProvider::RemovedService(service.clone()))
         });
-        let losses = self.meshes.get(mesh).map(Mesh::without_names);
-        let claims = own.chain(open).chain(departed).chain(lingering);
-        HostnameTable::of(claims).with_losses(losses.unwrap_or_default())
+        let cross_mesh = self.cross_mesh.iter().map(CrossMeshListener::claim);
+        let lingering = self.meshes.get(mesh).into_iter();
+        let lingering = lingering.flat_map(|local| {
+            let names = self.lingering.iter();
+            names.flat_map(|(name, origin)| local.lingering_claims(name, origin))
+        });
+        let conflicts = self.meshes.get(mesh).map(MeshSources::template_conflicts);
+        let claims = local.chain(cross_mesh).chain(removed).chain(lingering);
+        HostnameTable::from_claims(claims).with_conflicts(conflicts.unwrap_or_default())
     }
 
-    /// Every name that needs an address, of all meshes.
+    /// Returns the hostnames in all meshes that need a VIP.
     pub fn names(&self) -> BTreeSet<Arc<str>> {
-        self.given().map(|(name, _)| name).collect()
+        self.hostnames_with_creators()
+            .map(|(name, _)| name)
+            .collect()
     }
 
-    /// The same with their givers, each as often as it is given.
-    pub(crate) fn given(&self) -> impl Iterator<Item = (Arc<str>, HostnameCreator)> {
-        let claims = self.meshes.values().flat_map(Mesh::claims);
-        let claims = claims.chain(self.open.iter().map(Open::claim));
-        claims.filter_map(|claim| Some((claim.canonical()?, HostnameCreator::of(&claim))))
+    /// Like [`Self::names`], but with the creator of each hostname and one entry per claim.
+    pub(crate) fn hostnames_with_creators(
+        &self,
+    ) -> impl Iterator<Item = (Arc<str>, HostnameCreator)> {
+        let claims = self.meshes.values().flat_map(MeshSources::claims);
+        let claims = claims.chain(self.cross_mesh.iter().map(CrossMeshListener::claim));
+        claims.filter_map(|claim| Some((claim.canonical()?, HostnameCreator::from_claim(&claim))))
     }
 
-    /// The meshes that have anything of their own.
+    /// Returns the meshes that have at least one source.
     pub fn meshes(&self) -> impl Iterator<Item = &Arc<str>> {
         self.meshes.keys()
     }
 }
 
-impl Mesh {
+impl MeshSources {
     fn claims(&self) -> Vec<HostnameClaim> {
         let services = self.services.iter();
-        let services =
-            services.map(|service| claim(service, HostnameProvider::Service(service.clone())));
-        let externals = self.externals.iter().flat_map(External::claims);
+        let services = services
+            .map(|service| service_claim(service, HostnameProvider::Service(service.clone())));
+        let externals = self.externals.iter().flat_map(ExternalSource::claims);
         let mut claims: Vec<_> = services.chain(externals).collect();
-        let external = self.external();
+        let external_tags = self.external_tags();
         for (name, (created, spec)) in &self.virtual_outbounds {
-            for (_, rank, given) in self.selected(&external, spec) {
-                let Ok(named) = given else { continue };
+            for (_, rank, generated) in self.selected(&external_tags, spec) {
+                let Ok(hostname) = generated else { continue };
                 claims.push(HostnameClaim {
-                    name: named.host,
-                    port: named.port,
-                    tags: named.tags,
+                    name: hostname.host,
+                    port: hostname.port,
+                    tags: hostname.tags,
                     provider: HostnameProvider::VirtualOutbound(name.clone()),
                     order: (Reverse(rank), Reverse(*created)),
                 });
@@ -341,40 +353,47 @@ impl Mesh {
         claims
     }
 
-    /// Whether any VirtualOutbound makes names of other tags than the service.
-    fn names_tags(&self) -> bool {
+    /// Returns whether any VirtualOutbound generates hostnames from a tag other than the service
+    /// tag.
+    fn uses_extra_tags(&self) -> bool {
         let specs = self.virtual_outbounds.values().map(|(_, spec)| spec);
         let confs = specs.filter_map(|spec| spec.conf.as_ref());
         let mut parameters = confs.flat_map(|conf| &conf.parameters);
         parameters.any(|parameter| parameter.tag_key != SERVICE)
     }
 
-    /// Claims for what a name led to that VirtualOutbounds have given, now that its last instance has gone.
-    fn behind(&self, name: &str, origin: &HostnameOrigin) -> impl Iterator<Item = HostnameClaim> {
+    /// Returns the claims for a lingering hostname, recovered from the VirtualOutbounds that may
+    /// have generated it.
+    fn lingering_claims(
+        &self,
+        name: &str,
+        origin: &HostnameOrigin,
+    ) -> impl Iterator<Item = HostnameClaim> {
         let policies = self.virtual_outbounds.iter();
-        let policies = policies.filter(|(policy, _)| origin.may_be_of(policy));
+        let policies = policies.filter(|(policy, _)| origin.may_come_from(policy));
         policies.filter_map(|(_, (created, spec))| {
-            let given = VirtualOutbound::behind(spec, name)?;
-            let service = given.tags.get(SERVICE)?;
+            let generated = VirtualOutbound::parse_hostname(spec, name)?;
+            let service = generated.tags.get(SERVICE)?;
             Some(HostnameClaim {
-                provider: HostnameProvider::Departed(Arc::from(service.as_str())),
-                name: given.host,
-                port: given.port,
-                tags: given.tags,
+                provider: HostnameProvider::RemovedService(Arc::from(service.as_str())),
+                name: generated.host,
+                port: generated.port,
+                tags: generated.tags,
                 order: (Reverse(TagRank::default()), Reverse(*created)),
             })
         })
     }
 
-    /// The VirtualOutbounds that give no name to anything that they select. One that only some have no use for is as it should be.
-    fn without_names(&self) -> Vec<HostnameConflict> {
-        let external = self.external();
+    /// Reports the VirtualOutbounds that generate no hostname for anything they select. It is
+    /// normal for a template to fail for only some services.
+    fn template_conflicts(&self) -> Vec<HostnameConflict> {
+        let external_tags = self.external_tags();
         let all = self.virtual_outbounds.iter();
-        let losses = all.filter_map(|(name, (_, spec))| {
-            let mut selected = self.selected(&external, spec);
+        let conflicts = all.filter_map(|(name, (_, spec))| {
+            let mut selected = self.selected(&external_tags, spec);
             let (tags, _, first) = selected.next()?;
             let reason = first.err()?;
-            if selected.any(|(.., given)| given.is_ok()) {
+            if selected.any(|(.., generated)| generated.is_ok()) {
                 return None;
             }
             let conf = spec.conf.as_ref();
@@ -388,49 +407,53 @@ impl Mesh {
                 },
             })
         });
-        losses.collect()
+        conflicts.collect()
     }
 
-    /// Tags of what is outside of the mesh, for VirtualOutbounds.
-    fn external(&self) -> BTreeSet<Tags> {
-        let external = self.externals.iter();
-        external.map(|one| of_service(&one.service)).collect()
+    /// Returns the tags of the ExternalServices, which VirtualOutbounds select from.
+    fn external_tags(&self) -> BTreeSet<Tags> {
+        let external_tags = self.externals.iter();
+        external_tags
+            .map(|source| service_tags(&source.service))
+            .collect()
     }
 
-    /// Selection of a VirtualOutbound: tags, how specifically they are selected, and the name that they are given.
+    /// Returns each tag set that a VirtualOutbound selects, with the rank of the match and the
+    /// generated hostname.
     fn selected<'a>(
         &'a self,
-        external: &'a BTreeSet<Tags>,
+        external_tags: &'a BTreeSet<Tags>,
         spec: &'a <VirtualOutbound as Kind>::Spec,
     ) -> impl Iterator<Item = (&'a Tags, TagRank, Result<GeneratedHostname, HostnameError>)> {
-        let all = self.instances.union(external);
+        let all = self.instances.union(external_tags);
         all.filter_map(|tags| {
-            let (rank, given) = VirtualOutbound::name(spec, tags)?;
-            Some((tags, rank, given))
+            let (rank, generated) = VirtualOutbound::generate_hostname(spec, tags)?;
+            Some((tags, rank, generated))
         })
     }
 }
 
-impl External {
+impl ExternalSource {
     fn claims(&self) -> Vec<HostnameClaim> {
         let claim = |name: &str, port| HostnameClaim {
             name: name.to_owned(),
             port,
-            tags: of_service(&self.service),
+            tags: service_tags(&self.service),
             provider: HostnameProvider::ExternalService(self.name.clone()),
             order: ClaimOrder::default(),
         };
-        let own = format!("{}.{SUFFIX}", self.service);
-        let names = [Some(own.as_str()), self.host.as_deref()];
+        let service_hostname = format!("{}.{SUFFIX}", self.service);
+        let names = [Some(service_hostname.as_str()), self.host.as_deref()];
         let names = names.into_iter().flatten();
-        // Its own port first: where another one has 80, that one keeps it.
+        // Claim the service's own port first, so that an ExternalService whose own port is 80 keeps
+        // it.
         names
-            .flat_map(|name| [claim(name, self.port), claim(name, HTTP)])
+            .flat_map(|name| [claim(name, self.port), claim(name, HTTP_PORT)])
             .collect()
     }
 }
 
-impl Open {
+impl CrossMeshListener {
     fn claim(&self) -> HostnameClaim {
         HostnameClaim {
             name: self.name.clone(),
@@ -445,18 +468,18 @@ impl Open {
     }
 }
 
-/// The wish of a service for its name.
-fn claim(service: &str, provider: HostnameProvider) -> HostnameClaim {
+/// Returns the claim of a service to its default hostname.
+fn service_claim(service: &str, provider: HostnameProvider) -> HostnameClaim {
     HostnameClaim {
-        name: validation::of_service(service),
-        port: HTTP,
-        tags: of_service(service),
+        name: validation::service_hostname(service),
+        port: HTTP_PORT,
+        tags: service_tags(service),
         provider,
         order: ClaimOrder::default(),
     }
 }
 
-fn of_service(service: &str) -> Tags {
+fn service_tags(service: &str) -> Tags {
     Tags::from([(SERVICE.to_owned(), service.to_owned())])
 }
 

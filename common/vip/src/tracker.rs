@@ -1,5 +1,5 @@
-//! Names that need addresses, kept up to date change by change: what that costs follows what has changed, and not how many names
-//! there are.
+//! Tracks incrementally which hostnames need a VIP. The cost of an update is proportional to the
+//! change, not to the number of hostnames.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,168 +15,180 @@ use crate::lease::{self, VipAllocationPlan, VipLeases};
 use crate::origin::{HostnameCreator, HostnameOrigin};
 use crate::sources::HostnameSources;
 
-/// Whether a name needs an address of an allotter.
+/// Whether a hostname needs a VIP from a given allocator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VipDemand {
-    /// Somebody else gives it one.
-    No,
-    /// Need for an address of this allotter.
-    Yes,
-    /// From then on, if nobody else has given it one.
-    From(Timestamp),
+    /// Another allocator provides the VIP.
+    NotNeeded,
+    /// The hostname needs a VIP from this allocator now.
+    Needed,
+    /// The hostname needs a VIP from this time on, unless another allocator has provided one by
+    /// then.
+    NeededAt(Timestamp),
 }
 
-/// The names that a state gives, the addresses that they have, and what of that has still to be looked at.
+/// Tracks the hostnames that resources define, their VIP leases, and which hostnames need to be
+/// reconciled.
 #[derive(Debug, Default)]
 pub struct VipTracker {
     leases: VipLeases,
-    /// Number of resources that give each name, by giver.
-    given: BTreeMap<(Arc<str>, HostnameCreator), usize>,
-    /// By mesh.
+    /// Number of resources that define each hostname, per creator.
+    ref_counts: BTreeMap<(Arc<str>, HostnameCreator), usize>,
+    /// VirtualOutbounds by mesh.
     virtual_outbounds: BTreeMap<String, Vec<Policy<VirtualOutbound>>>,
-    /// Names of which something has changed, or that are not yet as they should be.
-    open: BTreeSet<Arc<str>>,
-    agenda: Agenda,
-    /// Names that found no free address. To look for one takes hundreds of hashes, so that waits until one is free.
-    homeless: BTreeSet<Arc<str>>,
+    /// Hostnames that changed or whose planned changes are not committed yet.
+    dirty: BTreeSet<Arc<str>>,
+    schedule: RequeueSchedule,
+    /// Hostnames that found no free VIP. A search computes hundreds of hashes, so they are retried
+    /// only when a VIP is released.
+    unallocated: BTreeSet<Arc<str>>,
 }
 
 impl VipTracker {
-    /// A state that has nothing but these VirtualOutbounds. They give names to all that others have, so another one needs another
-    /// book.
+    /// Creates a tracker that contains only these VirtualOutbounds. They apply to all other
+    /// resources, so the tracker must be rebuilt when one of them changes.
     pub fn new<'a>(virtual_outbounds: impl IntoIterator<Item = &'a Resource>) -> Self {
-        let mut book = Self::default();
-        // One that cannot be read gives nothing.
+        let mut tracker = Self::default();
+        // A VirtualOutbound that fails to decode defines no hostnames.
         let policies = virtual_outbounds.into_iter().map(Policy::decode);
         for policy in policies.flatten() {
-            let of_mesh = book.virtual_outbounds.entry(policy.key.mesh.clone());
-            of_mesh.or_default().push(policy);
+            let mesh_policies = tracker.virtual_outbounds.entry(policy.key.mesh.clone());
+            mesh_policies.or_default().push(policy);
         }
-        book
+        tracker
     }
 
-    /// Takes in how a resource was and how it is.
-    pub fn change(&mut self, before: Option<&Resource>, after: Option<&Resource>) {
+    /// Applies a resource change, given the previous and the new version.
+    pub fn apply_change(&mut self, before: Option<&Resource>, after: Option<&Resource>) {
         let Some(key) = before.or(after).map(|resource| &resource.key) else {
             return;
         };
-        if let Some(address) = lease::address(key) {
+        if let Some(address) = lease::address_from_key(key) {
             let name = |leases: &VipLeases| Some(leases.get(address)?.name.clone());
-            self.open.extend(name(&self.leases));
+            self.dirty.extend(name(&self.leases));
             self.leases.apply(key, after);
-            self.open.extend(name(&self.leases));
+            self.dirty.extend(name(&self.leases));
             if after.is_none() {
-                self.open.append(&mut self.homeless);
+                self.dirty.append(&mut self.unallocated);
             }
             return;
         }
-        let given = |one: Option<&Resource>| one.map(|one| self.given_by(one)).unwrap_or_default();
-        let (before, after) = (given(before), given(after));
-        for given @ (name, _) in after.difference(&before) {
-            let givers = self.given.entry(given.clone()).or_default();
-            *givers += 1;
-            if *givers == 1 {
-                self.open.insert(name.clone());
+        let hostnames = |resource: Option<&Resource>| {
+            resource
+                .map(|resource| self.hostnames_of(resource))
+                .unwrap_or_default()
+        };
+        let (before, after) = (hostnames(before), hostnames(after));
+        for entry @ (name, _) in after.difference(&before) {
+            let count = self.ref_counts.entry(entry.clone()).or_default();
+            *count += 1;
+            if *count == 1 {
+                self.dirty.insert(name.clone());
             }
         }
-        for given @ (name, _) in before.difference(&after) {
-            if let Some(givers) = self.given.get_mut(given) {
-                *givers -= 1;
-                if *givers == 0 {
-                    self.given.remove(given);
-                    self.open.insert(name.clone());
+        for entry @ (name, _) in before.difference(&after) {
+            if let Some(count) = self.ref_counts.get_mut(entry) {
+                *count -= 1;
+                if *count == 0 {
+                    self.ref_counts.remove(entry);
+                    self.dirty.insert(name.clone());
                 }
             }
         }
     }
 
-    /// The names of a resource.
-    fn given_by(&self, resource: &Resource) -> BTreeSet<(Arc<str>, HostnameCreator)> {
-        let mut sources = HostnameSources::of([resource]);
+    /// Returns the hostnames that `resource` defines.
+    fn hostnames_of(&self, resource: &Resource) -> BTreeSet<(Arc<str>, HostnameCreator)> {
+        let mut sources = HostnameSources::from_resources([resource]);
         let meshes: Vec<_> = sources.meshes().cloned().collect();
         for mesh in meshes {
             let policies = self.virtual_outbounds.get(&*mesh);
             for policy in policies.into_iter().flatten() {
-                sources.virtual_outbound(policy);
+                sources.add_virtual_outbound(policy);
             }
         }
-        sources.given().collect()
+        sources.hostnames_with_creators().collect()
     }
 
-    /// Origin of a name; none when nothing gives it.
+    /// Returns the origin of a hostname, or `None` if no resource defines it.
     fn origin(&self, name: &Arc<str>) -> Option<HostnameOrigin> {
-        let given = self.given.range((name.clone(), HostnameCreator::Service)..);
-        let given = given.take_while(|((other, _), _)| other == name);
-        let mut givers = given.map(|((_, giver), _)| giver.clone()).peekable();
-        givers.peek()?;
-        Some(HostnameOrigin::of(givers))
+        let entries = self
+            .ref_counts
+            .range((name.clone(), HostnameCreator::Service)..);
+        let entries = entries.take_while(|((other, _), _)| other == name);
+        let mut creators = entries.map(|((_, creator), _)| creator.clone()).peekable();
+        creators.peek()?;
+        Some(HostnameOrigin::from_creators(creators))
     }
 
-    /// Number of names that found no free address when they were last looked at: the network is full.
-    pub fn homeless(&self) -> usize {
-        self.homeless.len()
+    /// Returns the number of hostnames whose last allocation attempt failed because the CIDR is
+    /// full.
+    pub fn unallocated_count(&self) -> usize {
+        self.unallocated.len()
     }
 
-    /// Changes that give each name that needs one an address of an allotter, as far as anything may be. A change is wanted
-    /// again until it has come back from the state.
-    pub fn settle(
+    /// Returns the lease changes that give a VIP from `allocator` to each changed hostname that
+    /// needs one. A change is planned again on every call until it is reported through
+    /// [`Self::apply_change`].
+    pub fn plan(
         &mut self,
-        of: VipAllocator,
+        allocator: VipAllocator,
         now: Timestamp,
-        mut need: impl FnMut(&Arc<str>, &VipLeases) -> VipDemand,
+        mut demand: impl FnMut(&Arc<str>, &VipLeases) -> VipDemand,
     ) -> VipAllocationPlan {
-        self.open.extend(self.agenda.due(now));
-        let mut settlement = VipAllocationPlan::default();
-        let (mut unsettled, mut without) = (BTreeSet::new(), Vec::new());
-        for name in std::mem::take(&mut self.open) {
-            self.homeless.remove(&name);
+        self.dirty.extend(self.schedule.due(now));
+        let mut plan = VipAllocationPlan::default();
+        let (mut uncommitted, mut missing_vip) = (BTreeSet::new(), Vec::new());
+        for name in std::mem::take(&mut self.dirty) {
+            self.unallocated.remove(&name);
             let origin = self.origin(&name);
-            let need = match origin {
-                Some(_) => need(&name, &self.leases),
-                None => VipDemand::No,
+            let demand = match origin {
+                Some(_) => demand(&name, &self.leases),
+                None => VipDemand::NotNeeded,
             };
-            let used = origin.filter(|_| need == VipDemand::Yes);
-            let known = settlement.changes.len();
-            let again = self
-                .leases
-                .settle_name(of, &name, used.as_ref(), now, &mut settlement);
-            let from = match need {
-                VipDemand::From(time) => Some(time),
-                VipDemand::No | VipDemand::Yes => None,
+            let used = origin.filter(|_| demand == VipDemand::Needed);
+            let changes_before = plan.changes.len();
+            let requeue_at =
+                self.leases
+                    .plan_hostname(allocator, &name, used.as_ref(), now, &mut plan);
+            let needed_at = match demand {
+                VipDemand::NeededAt(time) => Some(time),
+                VipDemand::NotNeeded | VipDemand::Needed => None,
             };
-            self.agenda.put(&name, again.into_iter().chain(from).min());
-            if let Some(origin) = used.filter(|_| !self.leases.has(of, &name)) {
-                without.push((name.clone(), origin));
+            self.schedule
+                .set(&name, requeue_at.into_iter().chain(needed_at).min());
+            if let Some(origin) = used.filter(|_| !self.leases.has_vip(allocator, &name)) {
+                missing_vip.push((name.clone(), origin));
             }
-            if settlement.changes.len() != known {
-                unsettled.insert(name);
+            if plan.changes.len() != changes_before {
+                uncommitted.insert(name);
             }
         }
-        // Whose address has become free just now may be another one's at once.
-        for (name, origin) in without {
-            let has_one = self.leases.allot(of, &name, origin, &mut settlement);
-            let names = if has_one {
-                &mut unsettled
+        // A VIP that this plan releases can be reallocated in the same plan.
+        for (name, origin) in missing_vip {
+            let allocated = self.leases.allocate(allocator, &name, origin, &mut plan);
+            let names = if allocated {
+                &mut uncommitted
             } else {
-                &mut self.homeless
+                &mut self.unallocated
             };
             names.insert(name);
         }
-        self.open = unsettled;
-        settlement.again = self.agenda.next();
-        settlement
+        self.dirty = uncommitted;
+        plan.requeue_at = self.schedule.next();
+        plan
     }
 }
 
-/// Times at which names are looked at again of which nothing changes.
+/// Times at which unchanged hostnames must be reconciled again.
 #[derive(Debug, Default)]
-struct Agenda {
+struct RequeueSchedule {
     times: BTreeMap<Arc<str>, Timestamp>,
     order: BTreeSet<(Timestamp, Arc<str>)>,
 }
 
-impl Agenda {
-    fn put(&mut self, name: &Arc<str>, time: Option<Timestamp>) {
+impl RequeueSchedule {
+    fn set(&mut self, name: &Arc<str>, time: Option<Timestamp>) {
         let before = match time {
             Some(time) => self.times.insert(name.clone(), time),
             None => self.times.remove(name),
@@ -187,7 +199,7 @@ impl Agenda {
         self.order.extend(time.map(|time| (time, name.clone())));
     }
 
-    /// Names whose time has come.
+    /// Returns the hostnames that are due at `now`.
     fn due(&self, now: Timestamp) -> impl Iterator<Item = Arc<str>> {
         let due = self.order.iter().take_while(move |(time, _)| *time <= now);
         due.map(|(_, name)| name.clone())

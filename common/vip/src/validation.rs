@@ -1,70 +1,70 @@
-//! Names as far as DNS can carry them.
+//! Validation and normalization of DNS names.
 
-/// Top-level domain of all services: it follows their names.
+/// Top-level domain of service hostnames.
 pub const SUFFIX: &str = "mesh";
 
-/// The name of a service, as it is written.
-pub fn of_service(service: &str) -> String {
+/// Returns the hostname of a service, without normalizing it.
+pub fn service_hostname(service: &str) -> String {
     format!("{service}.{SUFFIX}")
 }
 
-/// The service whose name this is, if it is the name of one.
-pub fn service(host: &str) -> Option<&str> {
+/// Returns the service name if `host` has the form of a service hostname.
+pub fn service_name(host: &str) -> Option<&str> {
     host.strip_suffix(SUFFIX)?.strip_suffix('.')
 }
 
-/// The name that services have in common of which one may have the other's name: those whose names differ in the case of letters, or in
-/// underscores instead of dots. None when DNS cannot carry it.
-pub fn stem(host: &str) -> Option<String> {
-    name(host).map(|name| name.replace('_', "."))
+/// Returns a key shared by all hostnames that can collide with `host`: those that differ only in
+/// case or in underscores versus dots. Returns `None` if `host` is not a valid DNS name.
+pub fn collision_key(host: &str) -> Option<String> {
+    normalize(host).map(|name| name.replace('_', "."))
 }
 
-/// Whether a host is always the machine of whoever asks (RFC 6761).
-pub(crate) fn is_local(host: &str) -> bool {
+/// Returns whether `host` always resolves to the client's own host (RFC 6761).
+pub(crate) fn is_localhost(host: &str) -> bool {
     let last = host.trim_end_matches('.').rsplit('.').next();
     last.is_some_and(|last| last.eq_ignore_ascii_case("localhost"))
 }
 
-/// Longest name, and longest part of one.
-const LONGEST: (usize, usize) = (253, 63);
+/// Maximum length in bytes of a name and of one label.
+const MAX_LENGTHS: (usize, usize) = (253, 63);
 
-/// A host name as the table has it: lower case, without a final dot. None when DNS cannot carry it, or when programs take it for an
-/// address: to many of them `10.1` and `a.0x7f` are some.
-pub fn name(text: &str) -> Option<String> {
+/// Converts a hostname to lowercase and removes a trailing dot. Returns `None` if it is not a valid
+/// DNS name or could be parsed as an IP address, as many programs do with `10.1` and `a.0x7f`.
+pub fn normalize(text: &str) -> Option<String> {
     let name = text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase();
     let part = |part: &str| {
-        let plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
-        (1..=LONGEST.1).contains(&part.len())
-            && part.bytes().all(plain)
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
+        (1..=MAX_LENGTHS.1).contains(&part.len())
+            && part.bytes().all(is_allowed)
             && !part.starts_with('-')
             && !part.ends_with('-')
     };
     let last = name.rsplit('.').next().unwrap_or_default();
     let (digits, radix) = last.strip_prefix("0x").map_or((last, 10), |hex| (hex, 16));
     let is_number = digits.chars().all(|digit| digit.is_digit(radix));
-    (name.len() <= LONGEST.0 && name.split('.').all(part) && !is_number).then_some(name)
+    (name.len() <= MAX_LENGTHS.0 && name.split('.').all(part) && !is_number).then_some(name)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::name;
+    use super::normalize;
 
     #[test]
-    fn names_are_lower_case_and_what_is_none_is_refused() {
-        assert_eq!(name("Default.Mesh.").as_deref(), Some("default.mesh"));
+    fn normalize_lowercases_and_rejects_invalid_names() {
+        assert_eq!(normalize("Default.Mesh.").as_deref(), Some("default.mesh"));
         assert_eq!(
-            name("echo_default_svc_80.mesh").as_deref(),
+            normalize("echo_default_svc_80.mesh").as_deref(),
             Some("echo_default_svc_80.mesh")
         );
-        for good in ["8080.mesh", "a.0xyz", "a.1b"] {
-            assert_eq!(name(good).as_deref(), Some(good));
+        for valid in ["8080.mesh", "a.0xyz", "a.1b"] {
+            assert_eq!(normalize(valid).as_deref(), Some(valid));
         }
         let long = format!("{}.mesh", "a".repeat(64));
-        for bad in [
+        for invalid in [
             "", ".", "a..b", "*.mesh", "-a.mesh", "a b", "10.0.0.1", "10.1", "123", "a.0x7F", "0x",
             "::1", &long,
         ] {
-            assert_eq!(name(bad), None, "{bad}");
+            assert_eq!(normalize(invalid), None, "{invalid}");
         }
     }
 }

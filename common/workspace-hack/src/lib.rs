@@ -1,1 +1,2 @@
-//! No code: see the manifest.
+//! Intentionally empty. This crate exists only to unify dependency features across the workspace;
+//! see its `Cargo.toml`.

@@ -1,4 +1,4 @@
-# Applied to a zone: an application without a proxy of its own.
+# An application without a sidecar. Apply this file to a zone.
 type: Dataplane
 mesh: default
 name: demo-app-1

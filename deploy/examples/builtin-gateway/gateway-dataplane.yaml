@@ -1,4 +1,5 @@
-# For `torii dp run --dataplane-file`: the gateway instance of one zone.
+# The gateway proxy of one zone.
+# Pass this file to `torii dp run --dataplane-file`.
 type: Dataplane
 mesh: default
 name: gateway-instance-1

@@ -1,4 +1,4 @@
-# A builtin gateway: written once at the global, served by the gateway Envoys of every zone.
+# A builtin gateway. Apply it once to the global control plane, and the gateway proxies in every zone serve it.
 type: MeshGateway
 mesh: default
 name: edge-gateway

@@ -1,4 +1,4 @@
-# A listener that has at most two connections at a time.
+# A listener that allows at most two concurrent connections.
 type: MeshGateway
 mesh: default
 name: edge-gateway

@@ -1,4 +1,4 @@
-# Two meshes, each with an authority of its own.
+# Two meshes, each with its own CA.
 type: Mesh
 name: shops
 mtls:

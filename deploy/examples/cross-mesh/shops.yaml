@@ -1,4 +1,4 @@
-# The door of the mesh `shops`, and what is behind it.
+# The cross-mesh gateway of the mesh `shops`, with its route and backend.
 type: MeshGateway
 mesh: shops
 name: shops-gateway

@@ -1,4 +1,5 @@
-# For `torii dp run --dataplane-file`: the proxy beside the gateway.
+# The sidecar of the delegated gateway.
+# Pass this file to `torii dp run --dataplane-file`.
 type: Dataplane
 mesh: default
 name: kong-1

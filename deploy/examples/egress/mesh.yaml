@@ -1,5 +1,4 @@
-# A mesh whose proxies connect to nothing outside of their zone themselves: one proxy does it for all of them, so one address is
-# to be opened in a firewall.
+# A mesh that sends all traffic leaving a zone through the zone egress, so a firewall needs to allow only one address.
 type: Mesh
 name: guarded
 skipCreatingInitialPolicies: [TrafficPermission]

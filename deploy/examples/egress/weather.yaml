@@ -1,4 +1,4 @@
-# What is outside, and who may use it: the egress sees to that.
+# An external service and the permission to use it. The zone egress enforces the permission.
 type: ExternalService
 mesh: guarded
 name: weather

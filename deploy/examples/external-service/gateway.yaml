@@ -1,4 +1,4 @@
-# Services outside of the mesh, without TLS and with.
+# Routes to services outside the mesh, with and without TLS.
 type: MeshGateway
 mesh: default
 name: edge-gateway
@@ -59,7 +59,7 @@ networking:
   address: 127.0.0.21:5110
   tls:
     enabled: true
-    # The name that the gateway asks for, and that the certificate must have.
+    # The gateway sends this name as SNI and requires it in the server's certificate.
     serverName: partner.example.com
     caCert:
       secret: partner-ca

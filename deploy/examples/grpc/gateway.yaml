@@ -1,4 +1,4 @@
-# gRPC: the gateway speaks HTTP/2 to a service when the service says so, or the route.
+# Routes gRPC. The gateway uses HTTP/2 upstream if the service or the route declares the protocol.
 type: MeshGateway
 mesh: default
 name: edge-gateway
@@ -23,7 +23,7 @@ conf:
   http:
     rules:
       - matches:
-          # The Dataplane's inbound has kuma.io/protocol: grpc. The route needs to know nothing.
+          # The Dataplane's inbound has `kuma.io/protocol: grpc`, so the route does not need to set it.
           - path:
               match: PREFIX
               value: /by.Inbound
@@ -31,7 +31,7 @@ conf:
           - destination:
               kuma.io/service: greeter
       - matches:
-          # The destination's tag says it, and chooses those endpoints that have it.
+          # The destination tag sets the protocol and selects the endpoints that have this tag.
           - path:
               match: PREFIX
               value: /by.Destination

@@ -1,4 +1,4 @@
-# Headers set, added and removed, on the way to the service and on the way back.
+# Sets, adds and removes request and response headers.
 type: MeshGateway
 mesh: default
 name: edge-gateway

@@ -1,4 +1,4 @@
-# The service sees another host than the client.
+# Rewrites the Host header before forwarding a request.
 type: MeshGateway
 mesh: default
 name: edge-gateway
@@ -35,7 +35,7 @@ conf:
           - destination:
               kuma.io/service: echo
       - matches:
-          # The host of the external service, which may serve many.
+          # Use the external service's hostname, because that server may host several sites.
           - path:
               match: PREFIX
               value: /outside

@@ -1,4 +1,4 @@
-# Several listeners on one port, told apart by host name, each with routes of its own.
+# Several listeners share one port. Each listener has its own hostname and routes.
 type: MeshGateway
 mesh: default
 name: edge-gateway
@@ -73,7 +73,7 @@ conf:
           - destination:
               kuma.io/service: echo
 ---
-# A listener for any host, and a route for one: no other host is served by this route.
+# This route attaches to the listener without a hostname, but matches only the hostname listed in the route.
 type: MeshGatewayRoute
 mesh: default
 name: hostnames-any

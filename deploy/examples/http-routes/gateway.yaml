@@ -1,4 +1,4 @@
-# Every way to match a request. Each rule says its name in a header of the answer.
+# Shows every type of request match. Each rule returns its name in a response header.
 type: MeshGateway
 mesh: default
 name: edge-gateway
@@ -35,7 +35,7 @@ conf:
           - destination:
               kuma.io/service: echo
       - matches:
-          # Whole segments: /prefix and /prefix/more, but not /prefixed.
+          # Matches whole path segments: /prefix and /prefix/more, but not /prefixed.
           - path:
               match: PREFIX
               value: /prefix
@@ -48,7 +48,7 @@ conf:
           - destination:
               kuma.io/service: echo
       - matches:
-          # The whole path, without the query.
+          # Matches the entire path, excluding the query string.
           - path:
               match: REGEX
               value: /id/[0-9]+
@@ -74,7 +74,7 @@ conf:
           - destination:
               kuma.io/service: echo
       - matches:
-          # All of these.
+          # All of these headers must match.
           - path:
               match: PREFIX
               value: /headers
@@ -98,7 +98,7 @@ conf:
           - destination:
               kuma.io/service: echo
       - matches:
-          # Either of these.
+          # Either of these matches is sufficient.
           - path:
               match: PREFIX
               value: /query

@@ -1,4 +1,4 @@
-# HTTPS that ends at the gateway; the server name chooses the listener and its certificates.
+# Terminates HTTPS at the gateway. SNI selects the listener and its certificates.
 type: MeshGateway
 mesh: default
 name: edge-gateway
@@ -13,7 +13,7 @@ conf:
       tls:
         mode: TERMINATE
         certificates:
-          # One of each kind: a client gets the one that it can use.
+          # One RSA and one ECDSA certificate. Envoy presents one that the client supports.
           - secret: shop-rsa
           - secret: shop-ecdsa
       tags:

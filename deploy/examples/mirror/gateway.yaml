@@ -1,4 +1,4 @@
-# A copy of every request to a second service, whose answers nobody waits for.
+# Mirrors every request to a second service without waiting for its response.
 type: MeshGateway
 mesh: default
 name: edge-gateway

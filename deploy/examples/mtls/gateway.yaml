@@ -1,4 +1,4 @@
-# The way into it: plain HTTP from outside, mutual TLS to the service's own proxy.
+# A gateway that accepts plain HTTP and connects to the service's sidecar over mTLS.
 type: MeshGateway
 mesh: secure
 name: secure-gateway

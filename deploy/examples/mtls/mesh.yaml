@@ -1,5 +1,5 @@
-# A mesh whose traffic is encrypted, by certificates of an authority that the global makes and keeps. Nothing is allowed
-# in it that a TrafficPermission does not allow.
+# A mesh with mTLS. The global control plane generates and stores the CA.
+# Traffic is denied unless a TrafficPermission allows it.
 type: Mesh
 name: secure
 skipCreatingInitialPolicies: [TrafficPermission]

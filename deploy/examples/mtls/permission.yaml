@@ -1,4 +1,4 @@
-# Who may connect to whom; the proxy of the destination sees to it.
+# Allows the gateway to connect to `vault`. The destination's sidecar enforces the permission.
 type: TrafficPermission
 mesh: secure
 name: gateway-to-vault

@@ -1,4 +1,4 @@
-# Limits on what goes to a backend, and which of its endpoints are left out after errors.
+# Limits connections and requests to a backend, and ejects failing endpoints.
 type: CircuitBreaker
 mesh: default
 name: edge-to-backend

@@ -1,4 +1,4 @@
-# Something outside of the mesh that routes name like a service of it.
+# Defines a service outside the mesh. Routes refer to it in the same way as to a mesh service.
 type: ExternalService
 mesh: default
 name: httpbin

@@ -1,4 +1,4 @@
-# Delays, errors and slow answers on purpose. Destinations must name the protocol of the service.
+# Injects delays, errors and bandwidth limits. Destinations must specify the service's protocol.
 type: FaultInjection
 mesh: default
 name: slow-backend

@@ -1,4 +1,4 @@
-# The gateway probes the endpoints of a backend itself.
+# Makes the gateway actively check the health of backend endpoints.
 type: HealthCheck
 mesh: default
 name: edge-to-backend

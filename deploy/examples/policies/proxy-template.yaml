@@ -1,4 +1,4 @@
-# Changes of what a proxy's Envoy gets, in Envoy's own terms. It replaces the imports of the default template.
+# Modifies a proxy's Envoy configuration directly. Its imports replace those of the default template.
 type: ProxyTemplate
 mesh: default
 name: edge

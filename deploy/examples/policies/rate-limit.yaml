@@ -1,4 +1,4 @@
-# How many requests each proxy of the gateway lets through to a backend, and what the others are answered.
+# Limits the request rate from each gateway proxy to a backend, and sets the response for rejected requests.
 type: RateLimit
 mesh: default
 name: edge-to-backend

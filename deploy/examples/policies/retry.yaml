@@ -1,4 +1,4 @@
-# When a request or a connection attempt that failed is made again.
+# Retries failed requests and connection attempts.
 type: Retry
 mesh: default
 name: edge-to-backend

@@ -1,4 +1,4 @@
-# On a gateway: how long connecting, requests and idle connections to a backend may take.
+# Sets the connect, request and idle timeouts from a gateway to a backend.
 type: Timeout
 mesh: default
 name: edge-to-backend

@@ -1,4 +1,5 @@
-# One line for every request. On a gateway only a log for all destinations counts. The backend is one of the Mesh's.
+# Writes an access log entry for each request. `backend` names a logging backend of the Mesh.
+# On a gateway, only a TrafficLog that matches all destinations takes effect.
 type: TrafficLog
 mesh: default
 name: edge

@@ -1,4 +1,4 @@
-# Who may connect to whom. A gateway needs one for every ExternalService that it reaches directly.
+# Allows sources to connect to destinations. A gateway needs permission for each ExternalService that it connects to directly.
 type: TrafficPermission
 mesh: default
 name: edge-to-everything

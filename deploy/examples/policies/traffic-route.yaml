@@ -1,4 +1,4 @@
-# Where the outbounds of sidecars lead. It has no effect on builtin gateways: they route by MeshGatewayRoute.
+# Routes the outbound traffic of sidecars. Has no effect on builtin gateways, which use MeshGatewayRoute.
 type: TrafficRoute
 mesh: default
 name: split-backend

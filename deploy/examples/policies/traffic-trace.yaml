@@ -1,4 +1,4 @@
-# Spans of every request. The backend is one of the Mesh's; without it the Mesh's default.
+# Traces requests. `backend` names a tracing backend of the Mesh. If omitted, the default backend is used.
 type: TrafficTrace
 mesh: default
 name: edge

@@ -1,4 +1,4 @@
-# Names that sidecars resolve to services. It has no effect on builtin gateways: they have no outbounds.
+# Defines hostnames that sidecars resolve to services. Has no effect on builtin gateways, which have no outbounds.
 type: VirtualOutbound
 mesh: default
 name: by-version

@@ -8,11 +8,11 @@ destinations:
 - match:
     kuma.io/service: demo-app_kuma-demo_svc_5000
 conf:
-  # One connection to the application, and one request that waits for it: the next is answered 503 at once.
+  # Allow one connection and one pending request. Further requests fail immediately with 503.
   thresholds:
     maxConnections: 1
     maxPendingRequests: 1
-  # An instance that answers 5xx three times in a row gets nothing for 30 s, but never more than half of them at a time.
+  # Eject an endpoint for 30 seconds after three consecutive 5xx responses. Eject at most half of the endpoints.
   detectors:
     totalErrors:
       consecutive: 3

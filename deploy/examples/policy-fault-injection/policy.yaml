@@ -7,7 +7,7 @@ sources:
 destinations:
 - match:
     kuma.io/service: demo-app_kuma-demo_svc_5000
-    # A destination must name the protocol of the service.
+    # The destination must specify the service's protocol.
     kuma.io/protocol: http
 conf:
   delay:

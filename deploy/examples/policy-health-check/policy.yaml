@@ -10,7 +10,7 @@ destinations:
 conf:
   interval: 1s
   timeout: 500ms
-  # As often when there are no requests.
+  # Use the same interval while the service receives no traffic.
   noTrafficInterval: 1s
   unhealthyThreshold: 1
   healthyThreshold: 1

@@ -5,7 +5,7 @@ selectors:
 - match:
     kuma.io/service: edge-gateway
 conf:
-  # A template replaces the default one: without this import the gateway would have no listeners at all.
+  # A ProxyTemplate replaces the default template. Without this import, the gateway has no listeners.
   imports:
   - gateway-proxy
   modifications:

@@ -9,7 +9,7 @@ destinations:
     kuma.io/service: demo-app_kuma-demo_svc_5000
 conf:
   http:
-    # For each gateway instance and each route.
+    # The limit applies per gateway instance and per route.
     requests: 3
     interval: 10s
     onRateLimit:

@@ -16,10 +16,10 @@ conf:
     retriableMethods: [GET]
     retriableStatusCodes: [503]
     retryOn: [retriable_status_codes]
-  # Counts where the service's protocol is grpc.
+  # Applies to services whose protocol is `grpc`.
   grpc:
     numRetries: 3
     retryOn: [unavailable]
-  # Counts on TCP and TLS listeners.
+  # Applies to TCP and TLS listeners.
   tcp:
     maxConnectAttempts: 5

@@ -10,7 +10,7 @@ destinations:
 conf:
   connectTimeout: 500ms
   http:
-    # From the end of the request to the end of the answer.
+    # Measured from the end of the request to the end of the response.
     requestTimeout: 1s
-    # Of a connection to the application that nobody uses.
+    # Closes idle upstream connections.
     idleTimeout: 2s

@@ -5,7 +5,7 @@ logging:
   - name: file
     type: file
     conf:
-      # On the machine of the gateway.
+      # A path on the gateway's host.
       path: /tmp/torii-access.log
   - name: collector
     type: tcp

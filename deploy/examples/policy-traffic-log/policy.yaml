@@ -5,7 +5,7 @@ sources:
 - match:
     kuma.io/service: edge-gateway
 destinations:
-# On a gateway only a log for all destinations counts.
+# On a gateway, only a TrafficLog that matches all destinations takes effect.
 - match:
     kuma.io/service: '*'
 conf:

@@ -5,7 +5,7 @@ tracing:
   backends:
   - name: zipkin
     type: zipkin
-    # Percent of requests.
+    # Percentage of requests to trace.
     sampling: 100
     conf:
       url: http://127.0.0.1:9411/api/v2/spans

@@ -1,4 +1,4 @@
-# Plain HTTP is sent to HTTPS, and a path that has moved to where it is now.
+# Redirects HTTP to HTTPS, and an old path to its new location.
 type: MeshGateway
 mesh: default
 name: edge-gateway

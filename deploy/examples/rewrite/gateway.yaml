@@ -1,4 +1,4 @@
-# The service sees another path than the client.
+# Rewrites the path before forwarding a request.
 type: MeshGateway
 mesh: default
 name: edge-gateway

@@ -1,4 +1,5 @@
-# For `torii dp run --dataplane-file`: the proxy listens on 5161, its application on 5162.
+# A sidecar that listens on port 5161 and forwards to the application on port 5162.
+# Pass this file to `torii dp run --dataplane-file`.
 type: Dataplane
 mesh: default
 name: stock-1

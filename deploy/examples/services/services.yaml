@@ -1,4 +1,4 @@
-# Applied to a zone: the services of the examples, without proxies of their own.
+# The backend services used by the examples. They have no sidecars. Apply this file to a zone.
 type: Dataplane
 mesh: default
 name: echo-1

@@ -1,4 +1,4 @@
-# Bytes to two versions of a service, by weight: each connection goes to one of them.
+# Splits TCP connections between two versions of a service by weight.
 type: MeshGateway
 mesh: default
 name: edge-gateway

@@ -1,4 +1,4 @@
-# TLS that goes through to the service: the gateway reads the server name only, and has no certificate.
+# Passes TLS through to the service. The gateway reads only the SNI and needs no certificate.
 type: MeshGateway
 mesh: default
 name: edge-gateway

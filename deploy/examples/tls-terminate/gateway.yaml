@@ -1,4 +1,4 @@
-# TLS that ends at the gateway, with any protocol inside it; the server name chooses where it goes.
+# Terminates TLS at the gateway and forwards the decrypted stream, which can use any protocol. SNI selects the route.
 type: MeshGateway
 mesh: default
 name: edge-gateway

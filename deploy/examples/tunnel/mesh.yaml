@@ -1,4 +1,4 @@
-# From one zone to another only mutual TLS goes. Nobody on the way can read it: the ingresses pass it on.
+# Cross-zone traffic requires mTLS. The zone ingresses forward it without decrypting it.
 type: Mesh
 name: books
 mtls:

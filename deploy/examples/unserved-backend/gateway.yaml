@@ -1,4 +1,4 @@
-# Backends that nobody serves cost their own share, and nothing else.
+# A backend without endpoints fails only its own share of the requests.
 type: MeshGateway
 mesh: default
 name: edge-gateway
@@ -30,7 +30,7 @@ conf:
           - destination:
               kuma.io/service: echo
       - matches:
-          # Half of it fails with 503.
+          # Half of these requests fail with 503.
           - path:
               match: PREFIX
               value: /half
@@ -47,7 +47,7 @@ conf:
           - destination:
               kuma.io/service: nobody-has-this
       - matches:
-          # What a conversion from the Gateway API writes for a reference that it cannot resolve.
+          # Gateway API conversion uses this service name for a reference that it cannot resolve.
           - path:
               match: PREFIX
               value: /unresolved

@@ -1,4 +1,4 @@
-# Every HTTP listener lets connections become WebSockets.
+# Every HTTP listener allows WebSocket upgrades.
 type: MeshGateway
 mesh: default
 name: edge-gateway
@@ -37,7 +37,7 @@ conf:
           - destination:
               kuma.io/service: news
 ---
-# How long requests take does not matter to a WebSocket.
+# The request timeout does not apply to WebSocket connections.
 type: Timeout
 mesh: default
 name: chat
@@ -51,7 +51,7 @@ conf:
   http:
     requestTimeout: 1s
 ---
-# One on which nobody says anything for 5 s is closed.
+# Closes WebSocket connections that are idle for 5 seconds.
 type: Timeout
 mesh: default
 name: news

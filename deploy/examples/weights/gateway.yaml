@@ -1,4 +1,4 @@
-# Nine of ten requests to one version, the rest to another.
+# Sends 90% of requests to one version of a service and 10% to another.
 type: MeshGateway
 mesh: default
 name: edge-gateway
@@ -36,7 +36,7 @@ conf:
               kuma.io/service: backend
               version: v2
       - matches:
-          # Nothing to a backend of weight 0.
+          # A backend with weight 0 receives no requests.
           - path:
               match: PREFIX
               value: /old
@@ -50,7 +50,7 @@ conf:
               kuma.io/service: backend
               version: v2
       - matches:
-          # Without weights all have the same.
+          # Without weights, backends receive equal shares.
           - path:
               match: PREFIX
               value: /even

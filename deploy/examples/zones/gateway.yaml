@@ -1,4 +1,4 @@
-# The way in from outside, in every zone that has a gateway with this service.
+# The gateway for external clients. It is served in every zone that has a matching gateway proxy.
 type: MeshGateway
 mesh: stock
 name: stock-gateway

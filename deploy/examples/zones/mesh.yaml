@@ -1,5 +1,5 @@
-# A mesh whose services are in several zones. From one zone to another only mutual TLS goes: by its server name an ingress
-# knows which service is meant, and it never sees what is said.
+# A mesh with services in several zones. Cross-zone traffic requires mTLS, because a zone ingress routes by SNI and does
+# not decrypt the traffic.
 type: Mesh
 name: stock
 mtls:
@@ -8,5 +8,5 @@ mtls:
     - name: ca-1
       type: builtin
 routing:
-  # Instances of the own zone first; others only when it has none left.
+  # Prefer endpoints in the local zone. Use other zones only if no local endpoint is available.
   localityAwareLoadBalancing: true

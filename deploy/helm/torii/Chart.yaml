@@ -1,6 +1,6 @@
 apiVersion: v2
 name: torii
-description: Torii, a control plane for gateways and services in many zones
+description: A multi-zone control plane for Envoy gateways and services
 type: application
 version: 0.1.0
 appVersion: 0.1.0

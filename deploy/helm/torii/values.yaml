@@ -1,133 +1,185 @@
-# What runs in this cluster:
-#   standalone  a global and one zone of it, in one pod: everything that one cluster needs
-#   global      the global alone; zones, in clusters or elsewhere, connect to it
-#   zone        a zone of a global that runs elsewhere
+# Control plane components to run in this cluster. `standalone` runs a global and a zone control plane in one pod, which
+# is all that a single cluster needs. `global` runs only the global control plane. `zone` runs a zone control plane that
+# connects to an existing global control plane.
 mode: standalone
 
-# Names of all objects begin with this.
+# Prefix for the names of the objects that the chart creates. Defaults to the chart name.
 nameOverride: ""
 
+# Control plane image, which contains `torii` and `torii-kube`. Build it with `deploy/container/build.sh`.
 image:
-  # With `torii` and `torii-kube`: deploy/container/build.sh makes it.
+  # Repository of the control plane image.
   repository: torii
-  # That of the chart's version when empty.
+  # Tag of the control plane image. Defaults to the chart's `appVersion`.
   tag: ""
+  # Image pull policy for the control plane, zone ingress and zone egress containers.
   pullPolicy: IfNotPresent
+# Image pull Secrets for the control plane, zone ingress and zone egress pods.
 imagePullSecrets: []
 
 dataPlane:
+  # Data plane image, which adds Envoy to the control plane image. Used by gateways, sidecars, zone ingress and zone
+  # egress.
   image:
-    # The same with Envoy, for gateways and for proxies beside applications.
+    # Repository of the data plane image.
     repository: torii-dp
+    # Tag of the data plane image. Defaults to the chart's `appVersion`.
     tag: ""
 
 controlPlane:
-  # Name of the zone, in modes zone and standalone.
+  # Name of the zone. Used in `zone` and `standalone` modes.
   zone: default
-  # Network from which names have their virtual addresses in this cluster, e.g. 10.240.0.0/16, of which no part is in use. Empty:
-  # 240.0.0.0/8, the same in every zone. Some clouds have pods there, and some HTTP libraries refuse it. One of IPv6, e.g.
-  # fd00:240::/64, alone or behind a comma, gives names IPv6 addresses too.
-  vipRange: ""
-  # Mode zone: where the global is, e.g. grpcs://global.example.com:5685; several with commas.
+  # CIDR for the virtual IPs (VIPs) of mesh hostnames in this zone, for example `10.240.0.0/16`. It must not overlap any
+  # address in use. If empty, the zone uses `240.0.0.0/8` and VIPs are the same in every zone. Set it if your cloud
+  # assigns pod IPs from that range or your HTTP libraries reject it. To give hostnames IPv6 addresses as well, specify
+  # an IPv6 CIDR such as `fd00:240::/64`, alone or after a comma. Not allowed in `global` mode.
+  vipCidr: ""
+  # KDS address of the global control plane, for example `grpcs://global.example.com:5685`. Separate multiple addresses
+  # with commas. Required in `zone` mode.
   kdsGlobalAddress: ""
-  # Mode zone: a Secret with the zone's token, which `torii generate zone-token --zone NAME` prints, under the key `token`.
   zoneToken:
+    # Name of a Secret with the zone token in the key `token`. Issue the token with `torii generate zone-token --zone
+    # NAME`. Required in `zone` mode.
     secretName: ""
   tls:
-    # Mode zone: a Secret with the CA certificate of the global under the key `ca.crt`.
     kdsZoneClient:
+      # Name of a Secret with the global control plane's CA certificate in the key `ca.crt`. Required in `zone` mode.
       secretName: ""
 
-  # Mode standalone: one. Mode global: 1, 3 or 5 nodes. Three go on when one is lost. Mode zone: one leads, and another takes over when it is
-  # gone, also while the global is away.
+  # Number of control plane pods. Must be 1 in `standalone` mode, and 1, 3 or 5 in `global` mode, where three nodes
+  # tolerate the loss of one. In `zone` mode, one pod is active and the others are standbys. Zone failover also works
+  # while the global control plane is unreachable.
   replicas: 1
-  # For fewer nodes than there are: say true once `torii global members remove` has taken out those that go.
+  # Allows reducing `controlPlane.replicas` in `global` mode. Set it to `true` only after removing the extra nodes with
+  # `torii global members remove`. Otherwise the cluster can lose quorum.
   nodesRemoved: false
-  # Where its ports are opened: 0.0.0.0, or :: where the cluster's own Service has an IPv6 address. To be said where the chart is rendered
-  # without the cluster.
+  # Address that the control plane listens on. If empty, the chart uses `::` if the `kubernetes` Service has an IPv6
+  # cluster IP and `0.0.0.0` otherwise. Set it for an IPv6 cluster when you render the chart without cluster access, for
+  # example with `helm template`.
   listenAddress: ""
-  # More names and addresses that zones and people reach it by, for its certificate.
+  # Additional DNS names and IP addresses (subject alternative names) for the control plane's TLS certificate. List
+  # every external name or address that zones and clients connect to.
   san: []
-  # Mode global: the way in for zones.
+  # Service that exposes KDS to zone control planes. Used in `global` mode.
   globalZoneSyncService:
+    # Creates the KDS Service in `global` mode.
     enabled: true
+    # Type of the KDS Service.
     type: LoadBalancer
+    # Port of the KDS Service.
     port: 5685
+    # Node port of the KDS Service. If unset, Kubernetes allocates one when the Service type needs it.
     nodePort: null
+    # IP address to request for the load balancer of the KDS Service.
     loadBalancerIP: ""
+    # Annotations for the KDS Service.
     annotations: {}
 
-  # Where the resources, keys and certificates are. Uninstalling leaves the volumes.
   storage:
+    # Size of each control plane pod's persistent volume. Uninstalling the chart does not delete the volumes.
     size: 2Gi
+    # StorageClass of the persistent volumes. Defaults to the cluster's default StorageClass.
     storageClassName: null
 
-  # What a pod that is to have a proxy does while nobody answers for the control plane: Fail waits, Ignore starts it without.
+  # Failure policy of the sidecar injection webhook. While the webhook is unavailable, `Fail` blocks the creation of
+  # pods that need a sidecar, and `Ignore` starts them without one.
   injectorFailurePolicy: Fail
 
-  # Without a limit for the CPU: whoever holds the control plane back makes all proxies wait.
+  # Resource requests and limits of the `global` and `zone` containers. There is no CPU limit by default, because
+  # throttling the control plane delays updates to every proxy.
   resources:
     requests:
       cpu: 100m
       memory: 256Mi
-  # More variables: TORII_GLOBAL_… and TORII_ZONE_… are the flags of `torii global run` and `torii zone run`.
+  # Additional environment variables for the control plane containers. `TORII_GLOBAL_*` and `TORII_ZONE_*` variables set
+  # the flags of `torii global run` and `torii zone run`.
   envVars: {}
+  # Additional annotations for the control plane pods.
   podAnnotations: {}
+  # Node selector for the control plane pods.
   nodeSelector: {}
+  # Tolerations for the control plane pods.
   tolerations: []
+  # Affinity for the control plane pods. If empty, multiple replicas prefer to run on different Kubernetes nodes.
   affinity: {}
+  # Topology spread constraints for the control plane pods.
   topologySpreadConstraints: []
+  # PriorityClass of the control plane pods.
   priorityClassName: ""
 
-# Mode zone: the way by which other zones reach the services of this one.
+# Zone ingress, which accepts traffic from other zones for the services in this zone.
 ingress:
+  # Deploys a zone ingress, so that other zones can reach the services in this zone. Requires `zone` mode.
   enabled: false
+  # Number of zone ingress pods.
   replicas: 2
-  # Where other zones connect to: the address of the Service's balancer, or whatever leads to it.
+  # Address that other zones connect to: the load balancer address of the zone ingress Service, or another address that
+  # routes to it. Required if `ingress.enabled` is `true`.
   advertisedAddress: ""
+  # Port that other zones connect to at `ingress.advertisedAddress`.
   advertisedPort: 10001
-  # A Secret with a token of `torii generate zone-token --zone NAME --scope ingress`, under the key `token`.
+  # Name of a Secret with the zone ingress token in the key `token`. Issue the token with `torii generate zone-token
+  # --zone NAME --scope ingress`. Required if `ingress.enabled` is `true`.
   tokenSecretName: ""
+  # Time that a zone ingress pod drains connections during shutdown, for example `30s` or `1m30s`. The pod's termination
+  # grace period is 20 seconds longer.
   drainTime: 30s
+  # Service that exposes the zone ingress to other zones.
   service:
+    # Type of the zone ingress Service.
     type: LoadBalancer
+    # Port of the zone ingress Service.
     port: 10001
+    # Node port of the zone ingress Service. If unset, Kubernetes allocates one when the Service type needs it.
     nodePort: null
+    # IP address to request for the load balancer of the zone ingress Service.
     loadBalancerIP: ""
+    # Annotations for the zone ingress Service.
     annotations: {}
+  # Resource requests and limits of the zone ingress container.
   resources:
     requests:
       cpu: 50m
       memory: 64Mi
 
-# Modes zone and standalone: the way out for meshes with routing.zoneEgress.
+# Zone egress, which carries traffic that leaves this zone.
 egress:
+  # Deploys a zone egress for meshes that set `routing.zoneEgress`. Requires `zone` or `standalone` mode.
   enabled: false
+  # Number of zone egress pods.
   replicas: 2
-  # A Secret with a token of `torii generate zone-token --zone NAME --scope egress`, under the key `token`.
+  # Name of a Secret with the zone egress token in the key `token`. Issue the token with `torii generate zone-token
+  # --zone NAME --scope egress`. Required if `egress.enabled` is `true`.
   tokenSecretName: ""
+  # Time that a zone egress pod drains connections during shutdown, for example `30s` or `1m30s`. The pod's termination
+  # grace period is 20 seconds longer.
   drainTime: 30s
+  # Resource requests and limits of the zone egress container.
   resources:
     requests:
       cpu: 50m
       memory: 64Mi
 
-# The kinds of Torii and Kuma. They stay when the chart goes, and with them everything that was written.
 crds:
+  # Installs the Torii and Kuma CRDs. Uninstalling the chart keeps the CRDs and all custom resources.
   install: true
 
 metrics:
   serviceMonitor:
-    # For the Prometheus operator, which has to be there.
+    # Creates a ServiceMonitor that scrapes the control plane. Requires the Prometheus Operator.
     enabled: false
+    # Additional labels for the ServiceMonitor.
     labels: {}
+    # Scrape interval, as a Prometheus duration.
     interval: 30s
   alerts:
-    # Rules for the Prometheus operator, which has to be there.
+    # Creates a PrometheusRule with Torii's alerts. Requires the Prometheus Operator.
     enabled: false
+    # Additional labels for the PrometheusRule.
     labels: {}
   dashboard:
-    # A ConfigMap from which Grafana takes it, by a label that its side container looks for.
+    # Creates a ConfigMap with the Grafana dashboard.
     enabled: false
+    # Labels for the dashboard ConfigMap. Grafana's dashboard sidecar discovers the ConfigMap by these labels.
     labels:
       grafana_dashboard: "1"

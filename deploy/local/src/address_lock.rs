@@ -1,15 +1,15 @@
-//! Loopback addresses that a site may use: a listening socket on one of them says that they are taken.
+//! Reserves a range of loopback addresses for a deployment by holding a listening socket in it.
 
 use std::net::{Ipv4Addr, TcpListener};
 
 use super::PlaygroundError;
 
-/// Not one of Torii's ports.
-const PORT: u16 = 5699;
-/// Nets below are for people.
-const FIRST: u8 = 16;
+/// Lock port, distinct from all of Torii's ports.
+const LOCK_PORT: u16 = 5699;
+/// Lower ranges are reserved for manual use.
+const FIRST_AUTO_NET: u8 = 16;
 
-/// The addresses 127.0.NET.x, for as long as this lives.
+/// Reserves the addresses 127.0.NET.x until dropped.
 #[derive(Debug)]
 pub(super) struct AddressLock {
     pub(super) net: u8,
@@ -17,18 +17,20 @@ pub(super) struct AddressLock {
 }
 
 impl AddressLock {
-    /// The net asked for, or one that is free.
-    pub(super) fn take(net: Option<u8>) -> Result<Self, PlaygroundError> {
+    /// Reserves the given range, or the first free one.
+    pub(super) fn acquire(net: Option<u8>) -> Result<Self, PlaygroundError> {
         match net {
-            Some(net) => Self::try_take(net).ok_or(PlaygroundError::Taken { net }),
-            None => (FIRST..=u8::MAX)
-                .find_map(Self::try_take)
-                .ok_or(PlaygroundError::Full { first: FIRST }),
+            Some(net) => Self::try_acquire(net).ok_or(PlaygroundError::AddressesInUse { net }),
+            None => (FIRST_AUTO_NET..=u8::MAX)
+                .find_map(Self::try_acquire)
+                .ok_or(PlaygroundError::NoFreeAddresses {
+                    first: FIRST_AUTO_NET,
+                }),
         }
     }
 
-    fn try_take(net: u8) -> Option<Self> {
-        let socket = TcpListener::bind((Ipv4Addr::new(127, 0, net, 1), PORT)).ok()?;
+    fn try_acquire(net: u8) -> Option<Self> {
+        let socket = TcpListener::bind((Ipv4Addr::new(127, 0, net, 1), LOCK_PORT)).ok()?;
         Some(Self {
             net,
             _socket: socket,
@@ -41,13 +43,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_sites_never_have_the_same_addresses() {
-        let first = AddressLock::take(None).unwrap();
-        let second = AddressLock::take(None).unwrap();
+    fn address_ranges_are_exclusive() {
+        let first = AddressLock::acquire(None).unwrap();
+        let second = AddressLock::acquire(None).unwrap();
         assert_ne!(first.net, second.net);
         assert!(matches!(
-            AddressLock::take(Some(first.net)),
-            Err(PlaygroundError::Taken { .. })
+            AddressLock::acquire(Some(first.net)),
+            Err(PlaygroundError::AddressesInUse { .. })
         ));
     }
 }

@@ -13,23 +13,24 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
 use tokio::net::{TcpListener, TcpStream};
 
-/// Answer to every request.
+/// Builds the response to every request.
 #[derive(Clone, Debug)]
-pub struct AppAnswer {
+pub struct Responder {
     /// Response body.
-    pub words: Bytes,
+    pub message: Bytes,
     /// Whether to append the request line and headers to the body.
     pub echo: bool,
 }
 
 /// Serves HTTP/1.1 and HTTP/2 on `listener` until the future is dropped.
-pub async fn serve(listener: TcpListener, answer: AppAnswer) -> Infallible {
+pub async fn serve(listener: TcpListener, responder: Responder) -> Infallible {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => {
-                tokio::spawn(converse(stream, answer.clone()));
+                tokio::spawn(serve_connection(stream, responder.clone()));
             }
-            // The client is gone again, or there are no more file descriptors: others may fare better.
+            // The client disconnected or file descriptors ran out. Later connections may still
+            // succeed.
             Err(error) => {
                 eprintln!("failed to accept a connection: {error}");
                 tokio::time::sleep(Duration::from_millis(50)).await;
@@ -38,24 +39,26 @@ pub async fn serve(listener: TcpListener, answer: AppAnswer) -> Infallible {
     }
 }
 
-async fn converse(stream: TcpStream, answer: AppAnswer) {
-    // An answer goes out at once, for those who measure.
+async fn serve_connection(stream: TcpStream, responder: Responder) {
+    // Disable Nagle's algorithm so that it does not skew latency measurements.
     let _ = stream.set_nodelay(true);
     let service = service_fn(move |request| {
-        let response = answer.to(&request);
+        let response = responder.respond(&request);
         async move { Ok::<_, Infallible>(response) }
     });
-    // A client that goes away is no event.
+    // Client disconnects are expected.
     let _ = auto::Builder::new(TokioExecutor::new())
         .serve_connection(TokioIo::new(stream), service)
         .await;
 }
 
-impl AppAnswer {
-    fn to<B>(&self, request: &Request<B>) -> Response<Full<Bytes>> {
+impl Responder {
+    fn respond<B>(&self, request: &Request<B>) -> Response<Full<Bytes>> {
         let body = match self.echo {
-            false => self.words.clone(),
-            true => [&self.words[..], head(request).as_bytes()].concat().into(),
+            false => self.message.clone(),
+            true => [&self.message[..], format_head(request).as_bytes()]
+                .concat()
+                .into(),
         };
         let mut response = Response::new(Full::new(body));
         let plain = HeaderValue::from_static("text/plain; charset=utf-8");
@@ -64,8 +67,9 @@ impl AppAnswer {
     }
 }
 
-/// Method, target, version and headers, as HTTP/1.1 has them: HTTP/2 has the host in the target.
-fn head<B>(request: &Request<B>) -> String {
+/// Formats the request line and headers as in HTTP/1.1. The HTTP/2 authority becomes a `host`
+/// header.
+fn format_head<B>(request: &Request<B>) -> String {
     let target = request
         .uri()
         .path_and_query()
@@ -92,41 +96,41 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn one_connection_carries_several_requests() {
+    async fn connection_is_reused_for_multiple_requests() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let answer = AppAnswer {
-            words: Bytes::from_static(b"east\n"),
+        let responder = Responder {
+            message: Bytes::from_static(b"east\n"),
             echo: false,
         };
-        let server = tokio::spawn(serve(listener, answer));
+        let server = tokio::spawn(serve(listener, responder));
         let mut stream = TcpStream::connect(address).await.unwrap();
         for _ in 0..2 {
             stream
                 .write_all(b"GET /x HTTP/1.1\r\nHost: a\r\n\r\n")
                 .await
                 .unwrap();
-            let mut answer = String::new();
-            while !answer.ends_with("\r\n\r\neast\n") {
+            let mut response = String::new();
+            while !response.ends_with("\r\n\r\neast\n") {
                 let mut buffer = [0; 1024];
                 let read = stream.read(&mut buffer).await.unwrap();
-                assert!(read > 0, "{answer}");
-                answer.push_str(std::str::from_utf8(&buffer[..read]).unwrap());
+                assert!(read > 0, "{response}");
+                response.push_str(std::str::from_utf8(&buffer[..read]).unwrap());
             }
-            assert!(answer.starts_with("HTTP/1.1 200 OK\r\n"), "{answer}");
+            assert!(response.starts_with("HTTP/1.1 200 OK\r\n"), "{response}");
         }
         server.abort();
     }
 
     #[test]
-    fn an_echo_says_what_was_asked_whatever_the_version_of_http() {
+    fn echo_formats_http2_request_with_host_header() {
         let request = Request::post("http://a.example.com/x?y=1")
             .version(http::Version::HTTP_2)
             .header("te", "trailers")
             .body(())
             .unwrap();
         assert_eq!(
-            head(&request),
+            format_head(&request),
             "POST /x?y=1 HTTP/2.0\nhost: a.example.com\nte: trailers\n"
         );
     }

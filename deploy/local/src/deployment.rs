@@ -1,4 +1,4 @@
-//! A site that stands.
+//! A running local deployment.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -8,33 +8,34 @@ use tempfile::TempDir;
 use tokio::io::AsyncWriteExt as _;
 use torii_api_types::status::Status;
 
-use torii_agent::{Admin, SocketDir};
+use torii_agent::{EnvoyAdmin, SocketDir};
 use torii_client::RestClient;
 use torii_client::context::{ConnectionFlags, ControlPlaneTarget};
 
 use super::address_lock::AddressLock;
 use super::resources::HOST;
-use super::server::clean;
+use super::server::clear_torii_env;
 use super::{
     HttpProbe, Layout, PlaygroundError, PlaygroundOptions, ProbeResponse, Server, start, wait_until,
 };
 
 /// Timeout of a `torii` command.
-const COMMAND: Duration = Duration::from_secs(120);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A whole site. Dropping it kills every process and removes its files, unless it was given a folder.
+/// A running deployment. Dropping it kills every process and removes its files, unless a directory
+/// was specified.
 #[derive(Debug)]
 pub struct Playground {
-    // In the order of their end: gateways first, so that nobody sees a zone leave.
+    // Fields are in drop order: gateways go first, so that they do not see their zone exit.
     pub(super) zones: Vec<PlaygroundZone>,
     pub(super) globals: Vec<Server>,
     pub(super) layout: Layout,
     pub(super) probe: HttpProbe,
     pub(super) binary: PathBuf,
-    /// None without gateways.
+    /// `None` if no Envoy binary is configured.
     pub(super) envoy: Option<PathBuf>,
-    pub(super) folder: Option<TempDir>,
-    pub(super) _guard: AddressLock,
+    pub(super) temp_dir: Option<TempDir>,
+    pub(super) _address_lock: AddressLock,
 }
 
 /// The processes of one zone.
@@ -46,73 +47,75 @@ pub struct PlaygroundZone {
     pub app: Option<Server>,
     /// The zone's control plane.
     pub control_plane: Server,
-    /// Number of the zone, from 0.
+    /// Zero-based index of the zone.
     pub index: usize,
 }
 
 impl Playground {
-    /// Starts everything, in order, each as soon as what it needs is ready.
+    /// Starts all processes, each as soon as its dependencies are ready.
     ///
     /// # Errors
-    /// When a process does not start or ends again: with the end of its log. What has started is stopped.
+    /// Fails if a process does not start or exits. The error includes the end of its log, and the
+    /// other processes are stopped.
     pub async fn start(options: PlaygroundOptions) -> Result<Self, PlaygroundError> {
         start::start(options).await
     }
 
-    /// Addresses and files.
+    /// Returns the addresses and file paths.
     pub fn layout(&self) -> &Layout {
         &self.layout
     }
 
-    /// The client for requests through the gateways.
+    /// Returns the HTTP client for requests through the gateways.
     pub fn probe(&self) -> &HttpProbe {
         &self.probe
     }
 
-    /// A node of the global, counted from 0.
+    /// Returns the global node at the zero-based `index`.
     ///
     /// # Errors
-    /// When there are not so many.
+    /// Fails if there is no such node.
     pub fn global(&self, index: usize) -> Result<&Server, PlaygroundError> {
-        let missing = || PlaygroundError::Broken(format!("the site has no global node {index}"));
+        let missing =
+            || PlaygroundError::Unexpected(format!("the deployment has no global node {index}"));
         self.globals.get(index).ok_or_else(missing)
     }
 
-    /// All nodes of the global.
+    /// Returns all global nodes.
     pub fn globals(&self) -> &[Server] {
         &self.globals
     }
 
-    /// The processes of a zone.
+    /// Returns the processes of a zone.
     ///
     /// # Errors
-    /// When there is no zone of that name.
+    /// Fails if there is no such zone.
     pub fn zone(&self, name: &str) -> Result<&PlaygroundZone, PlaygroundError> {
-        let missing = || PlaygroundError::Broken(format!("the site has no zone {name}"));
+        let missing = || PlaygroundError::Unexpected(format!("the deployment has no zone {name}"));
         self.zones
             .iter()
             .find(|zone| zone.control_plane.name() == name)
             .ok_or_else(missing)
     }
 
-    /// All zones.
+    /// Returns all zones.
     pub fn zones(&self) -> &[PlaygroundZone] {
         &self.zones
     }
 
-    /// The gateway of a zone.
+    /// Returns the gateway of a zone.
     ///
     /// # Errors
-    /// When there is no zone of that name, or it has no gateway.
+    /// Fails if there is no such zone or it has no gateway.
     pub fn gateway(&self, zone: &str) -> Result<&Server, PlaygroundError> {
-        let missing = || PlaygroundError::Broken(format!("zone {zone} has no gateway"));
+        let missing = || PlaygroundError::Unexpected(format!("zone {zone} has no gateway"));
         self.zone(zone)?.gateway.as_ref().ok_or_else(missing)
     }
 
-    /// Runs `torii` with arguments and standard input, as the operator of the global. Gives its standard output.
+    /// Runs `torii` with the global admin context and returns its standard output.
     ///
     /// # Errors
-    /// When it does not end with 0.
+    /// Fails if the exit code is not 0.
     pub async fn torii(&self, arguments: &[&str], input: &str) -> Result<String, PlaygroundError> {
         torii(
             &self.binary,
@@ -123,10 +126,10 @@ impl Playground {
         .await
     }
 
-    /// Runs [`torii`](Self::torii) as the operator of a zone.
+    /// Like [`torii`](Self::torii), with a zone's admin context.
     ///
     /// # Errors
-    /// When it does not end with 0.
+    /// Fails if the exit code is not 0.
     pub async fn torii_in(
         &self,
         zone: &str,
@@ -142,50 +145,50 @@ impl Playground {
         .await
     }
 
-    /// `torii apply -f -` at the global.
+    /// Runs `torii apply -f -` against the global control plane.
     ///
     /// # Errors
-    /// When it is refused.
+    /// Fails if the resources are rejected.
     pub async fn apply(&self, yaml: &str) -> Result<String, PlaygroundError> {
         self.torii(&["apply", "-f", "-"], yaml).await
     }
 
-    /// `torii apply -f - --wait=60s` at the global.
+    /// Runs `torii apply -f - --wait=60s` against the global control plane.
     ///
     /// # Errors
-    /// When it is refused, rejected by an Envoy, or not served in time.
+    /// Fails if the control plane or Envoy rejects the resources, or they are not served in time.
     pub async fn apply_and_wait(&self, yaml: &str) -> Result<String, PlaygroundError> {
         self.torii(&["apply", "-f", "-", "--wait=60s"], yaml).await
     }
 
-    /// A client of the global's REST API.
+    /// Returns a client for the global control plane's REST API.
     ///
     /// # Errors
-    /// When its context file cannot be used.
+    /// Fails if the context file is invalid.
     pub fn client(&self) -> Result<RestClient, PlaygroundError> {
         client(&self.layout.global_context())
     }
 
-    /// A client of a zone's REST API.
+    /// Returns a client for a zone's REST API.
     ///
     /// # Errors
-    /// When its context file cannot be used.
+    /// Fails if the context file is invalid.
     pub fn zone_client(&self, zone: &str) -> Result<RestClient, PlaygroundError> {
         client(&self.layout.zone_context(zone))
     }
 
-    /// Returns the status of the global, with that of the zones.
+    /// Returns the status of the global control plane and its zones.
     ///
     /// # Errors
-    /// When no node answers.
+    /// Fails if no node responds.
     pub async fn status(&self) -> Result<Status, PlaygroundError> {
         Ok(self.client()?.status().await?)
     }
 
-    /// The leader of the global, as a number from 0, once there is one that answers.
+    /// Waits for a running leader and returns its index.
     ///
     /// # Errors
-    /// When there is none within a minute.
+    /// Fails if there is none within a minute.
     pub async fn leader(&self) -> Result<usize, PlaygroundError> {
         wait_until(
             "the global has a leader",
@@ -195,80 +198,82 @@ impl Playground {
                 let leader = status.nodes.iter().find(|node| node.leader);
                 let name = leader
                     .map(|node| node.name.as_str())
-                    .ok_or("no node says that it leads")?;
+                    .ok_or("no node reports being the leader")?;
                 let index = self.globals.iter().position(|server| server.name() == name);
-                let index =
-                    index.ok_or_else(|| format!("{name} leads, which is no node of this site"))?;
+                let index = index
+                    .ok_or_else(|| format!("leader {name} is not a node of this deployment"))?;
                 match self.globals.get(index) {
                     Some(server) if server.is_running().await => Ok(index),
-                    _ => Err(format!("{name} is said to lead, but does not run")),
+                    _ => Err(format!("reported leader {name} is not running")),
                 }
             },
         )
         .await
     }
 
-    /// Sends a request through a zone's gateway, as a visitor of the demo's host name.
+    /// Sends a request for the demo's hostname through a zone's gateway.
     ///
     /// # Errors
-    /// What went wrong, in words.
-    pub async fn ask(&self, zone: &str, path: &str) -> Result<ProbeResponse, String> {
+    /// Returns a description of the failure if no response arrives.
+    pub async fn request(&self, zone: &str, path: &str) -> Result<ProbeResponse, String> {
         let index = self.zone(zone).map_err(|error| error.to_string())?.index;
         let url = format!("{}{path}", self.layout.gateway_url(index));
         self.probe.get(&url, Some(HOST)).await
     }
 
-    /// Reads a page of the admin interface of a zone's Envoy, e.g. `/clusters`.
+    /// Fetches an admin endpoint, such as `/clusters`, from the Envoy of a zone's gateway.
     ///
     /// # Errors
-    /// When there is no such Envoy, or it says nothing.
+    /// Fails if the zone has no gateway or the admin request fails.
     pub async fn envoy(&self, zone: &str, path: &str) -> Result<String, PlaygroundError> {
         let name = self.gateway(zone)?.name();
         let sockets = SocketDir::path(&self.layout.data_dir(name), &format!("{name}-default"));
-        let said = Admin::at(&sockets.join("admin.sock")).get(path).await;
-        said.map_err(|error| PlaygroundError::Broken(format!("the Envoy of {name}: {error}")))
+        let response = EnvoyAdmin::new(&sockets.join("admin.sock")).get(path).await;
+        response.map_err(|error| {
+            PlaygroundError::Unexpected(format!("Envoy admin request to {name} failed: {error}"))
+        })
     }
 
-    /// Waits until a node of the global says that it is ready.
+    /// Waits until a global node is ready.
     ///
     /// # Errors
-    /// When it ends, or is not ready within a minute.
+    /// Fails if the node exits or is not ready within a minute.
     pub async fn global_ready(&self, index: usize) -> Result<(), PlaygroundError> {
         let url = format!("http://{}:5680/ready", self.layout.node_address(index));
         self.ready(self.global(index)?, &url).await
     }
 
-    /// Waits until a zone's control plane says that it is ready.
+    /// Waits until a zone control plane is ready.
     ///
     /// # Errors
-    /// When it ends, or is not ready within a minute.
+    /// Fails if the zone exits or is not ready within a minute.
     pub async fn zone_ready(&self, name: &str) -> Result<(), PlaygroundError> {
         let zone = self.zone(name)?;
         let url = format!("http://{}:5680/ready", self.layout.zone_address(zone.index));
         self.ready(&zone.control_plane, &url).await
     }
 
-    /// Waits until a process answers 200 at a URL.
+    /// Waits until `url` returns a success status.
     pub(super) async fn ready(&self, server: &Server, url: &str) -> Result<(), PlaygroundError> {
-        let what = format!("{} is ready", server.name());
-        wait_until(&what, Duration::from_secs(60), || async {
-            // A process that has ended will not become ready: that error ends the waiting.
-            if let Err(ended) = server.check().await {
-                return Ok(Err(ended));
+        let condition = format!("{} is ready", server.name());
+        wait_until(&condition, Duration::from_secs(60), || async {
+            // Stop waiting if the process has exited.
+            if let Err(exited) = server.check().await {
+                return Ok(Err(exited));
             }
             match self.probe.get(url, None).await {
-                Ok(answer) if answer.status.is_success() => Ok(Ok(())),
-                Ok(answer) => Err(format!("{url}: {} {}", answer.status, answer.body)),
+                Ok(response) if response.status.is_success() => Ok(Ok(())),
+                Ok(response) => Err(format!("{url}: {} {}", response.status, response.body)),
                 Err(error) => Err(error),
             }
         })
         .await?
     }
 
-    /// All processes that should run do.
+    /// Checks that no process has exited unexpectedly.
     ///
     /// # Errors
-    /// For the first one that has ended by itself.
+    /// Returns the error of the first process that has.
     pub async fn check(&self) -> Result<(), PlaygroundError> {
         for server in self.servers() {
             server.check().await?;
@@ -276,36 +281,36 @@ impl Playground {
         Ok(())
     }
 
-    /// Adds a node to the global, as an operator does. Gives its number, from 0, when it is ready.
+    /// Adds a global node as an operator would, waits until it is ready and returns its index.
     ///
     /// # Errors
-    /// When the global does not want it, or it ends.
+    /// Fails if the cluster rejects the node or the node exits.
     pub async fn join(&mut self) -> Result<usize, PlaygroundError> {
         let index = self.globals.len();
-        self.globals.push(start::newcomer(self, index));
-        self.invite(index).await?;
+        self.globals.push(start::joining_node(self, index));
+        self.start_joining(index).await?;
         Ok(index)
     }
 
-    /// Lets two nodes [`join`](Self::join) at the same moment.
+    /// [Joins](Self::join) two nodes concurrently.
     ///
     /// # Errors
-    /// As `join`.
+    /// See [`join`](Self::join).
     pub async fn join_two(&mut self) -> Result<(), PlaygroundError> {
         let first = self.globals.len();
         for index in [first, first + 1] {
-            self.globals.push(start::newcomer(self, index));
+            self.globals.push(start::joining_node(self, index));
         }
-        tokio::try_join!(self.invite(first), self.invite(first + 1))?;
+        tokio::try_join!(self.start_joining(first), self.start_joining(first + 1))?;
         Ok(())
     }
 
-    /// Invites a node that was [added](Self::join), and starts it: the first time, or after its disk was lost. Returns when
-    /// it is ready.
+    /// Issues a join token for a node [added](Self::join) earlier, starts the node and waits until
+    /// it is ready. Use it for a first start or after the node lost its disk.
     ///
     /// # Errors
-    /// As `join`.
-    pub async fn invite(&self, index: usize) -> Result<(), PlaygroundError> {
+    /// See [`join`](Self::join).
+    pub async fn start_joining(&self, index: usize) -> Result<(), PlaygroundError> {
         let server = self.global(index)?;
         let node = format!("{}={}", server.name(), self.layout.node_address(index));
         let token = self.torii(&["global", "members", "add", &node], "").await?;
@@ -317,7 +322,7 @@ impl Playground {
         self.global_ready(index).await
     }
 
-    /// Every process.
+    /// Returns all processes.
     pub fn servers(&self) -> impl Iterator<Item = &Server> {
         let zones = self.zones.iter();
         let zones = zones.flat_map(|zone| {
@@ -329,7 +334,8 @@ impl Playground {
         zones.chain(&self.globals)
     }
 
-    /// Stops everything in good order: gateways, applications, zones, the global. Files in a temporary folder go too.
+    /// Gracefully stops the gateways, applications, zones and global nodes, in that order, and
+    /// removes a temporary directory.
     pub async fn stop(self) {
         for zone in &self.zones {
             for server in zone.gateway.iter().chain(&zone.app) {
@@ -337,21 +343,21 @@ impl Playground {
             }
         }
         let zones = self.zones.iter().map(|zone| zone.control_plane.stop());
-        all(zones).await;
-        all(self.globals.iter().map(Server::stop)).await;
+        join_all(zones).await;
+        join_all(self.globals.iter().map(Server::stop)).await;
     }
 
-    /// Leaves the files where they are: they explain what went wrong.
+    /// Keeps the deployment's files for troubleshooting and returns their directory.
     pub fn keep_files(&mut self) -> &Path {
-        if let Some(folder) = self.folder.take() {
-            let _ = folder.keep();
+        if let Some(temp_dir) = self.temp_dir.take() {
+            let _ = temp_dir.keep();
         }
         &self.layout.dir
     }
 }
 
-/// Awaits all at once.
-async fn all(futures: impl Iterator<Item = impl Future<Output = ()>>) {
+/// Awaits all futures concurrently.
+async fn join_all(futures: impl Iterator<Item = impl Future<Output = ()>>) {
     let mut futures: Vec<_> = futures.map(Box::pin).collect();
     std::future::poll_fn(|context| {
         futures.retain_mut(|future| future.as_mut().poll(context).is_pending());
@@ -372,20 +378,20 @@ fn client(context: &Path) -> Result<RestClient, PlaygroundError> {
     Ok(RestClient::new(&target)?)
 }
 
-/// Runs a `torii` command to its end.
+/// Runs a `torii` command to completion.
 pub(super) async fn torii(
     binary: &Path,
     context: &Path,
     arguments: &[&str],
     input: &str,
 ) -> Result<String, PlaygroundError> {
-    let failed = |status: String, stderr: String| PlaygroundError::Command {
+    let command_error = |status: String, stderr: String| PlaygroundError::Command {
         command: arguments.join(" "),
         status,
         stderr,
     };
     let mut command = Command::new(binary);
-    clean(&mut command);
+    clear_torii_env(&mut command);
     command.args(arguments).env("TORII_CONFIG", context);
     command
         .stdin(Stdio::piped())
@@ -395,23 +401,24 @@ pub(super) async fn torii(
     let mut child = command
         .kill_on_drop(true)
         .spawn()
-        .map_err(|error| failed(error.to_string(), String::new()))?;
+        .map_err(|error| command_error(error.to_string(), String::new()))?;
     if let Some(mut stdin) = child.stdin.take() {
-        // A command that does not read its input has closed it: its own error says more.
+        // A command that does not read its input closes it. Its own error is more useful than this
+        // one.
         let _ = stdin.write_all(input.as_bytes()).await;
     }
-    let output = tokio::time::timeout(COMMAND, child.wait_with_output())
+    let output = tokio::time::timeout(COMMAND_TIMEOUT, child.wait_with_output())
         .await
         .map_err(|_| {
-            failed(
-                format!("no end within {} s", COMMAND.as_secs()),
+            command_error(
+                format!("timed out after {} s", COMMAND_TIMEOUT.as_secs()),
                 String::new(),
             )
         })?
-        .map_err(|error| failed(error.to_string(), String::new()))?;
+        .map_err(|error| command_error(error.to_string(), String::new()))?;
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }
     let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-    Err(failed(output.status.to_string(), stderr))
+    Err(command_error(output.status.to_string(), stderr))
 }

@@ -1,4 +1,4 @@
-//! Errors of a site.
+//! Errors of a local deployment.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,89 +7,89 @@ use torii_agent::DataplaneError;
 use torii_client::ClientError;
 use torii_client::context::ContextError;
 
-/// Why a site does not stand or does not do what it should.
+/// Why a local deployment failed to start or misbehaved.
 #[derive(Debug, thiserror::Error)]
 pub enum PlaygroundError {
-    /// Files of the site.
-    #[error("cannot write {}: {reason}", .path.display())]
+    /// A file or directory could not be written.
+    #[error("failed to write {}: {reason}", .path.display())]
     File {
-        /// The file or folder.
+        /// Path of the file or directory.
         path: PathBuf,
-        /// Error of the system.
+        /// The underlying error.
         reason: String,
     },
-    /// Another site has these addresses.
+    /// Another deployment uses the requested addresses.
     #[error(
-        "the addresses 127.0.{net}.x are taken by another site (a second `torii demo`?); stop it first"
+        "the addresses 127.0.{net}.x are in use by another deployment (a second `torii demo`?); stop it first"
     )]
-    Taken {
-        /// Third byte of the addresses.
+    AddressesInUse {
+        /// Third octet of the addresses.
         net: u8,
     },
-    /// No free addresses.
-    #[error("no addresses are free for a site: all of 127.0.{first}.x to 127.0.255.x are taken")]
-    Full {
-        /// First net that was tried.
+    /// All address ranges are in use.
+    #[error("no free addresses for a deployment: 127.0.{first}.x to 127.0.255.x are all in use")]
+    NoFreeAddresses {
+        /// First third octet that was tried.
         first: u8,
     },
     /// A process could not be started.
-    #[error("cannot start {process}: {reason}")]
+    #[error("failed to start {process}: {reason}")]
     Start {
         /// Name of the process.
         process: String,
-        /// Error of the system.
+        /// The underlying error.
         reason: String,
     },
-    /// A process ended although nobody asked it to.
-    #[error("{process} has ended ({status}); the end of its log, {}:\n{tail}", .log.display())]
-    Ended {
+    /// A process exited unexpectedly.
+    #[error("{process} exited ({status}); last lines of {}:\n{tail}", .log.display())]
+    Exited {
         /// Name of the process.
         process: String,
         /// Exit status.
         status: String,
-        /// Path of its log.
+        /// Path of the process's log.
         log: PathBuf,
-        /// The last lines of it.
+        /// Last lines of the log.
         tail: String,
     },
     /// A `torii` command failed.
     #[error("`torii {command}` failed with {status}: {stderr}")]
     Command {
-        /// The arguments.
+        /// The command's arguments.
         command: String,
-        /// Exit status, or why there is none.
+        /// Exit status, or the reason why there is none.
         status: String,
         /// Standard error of the command.
         stderr: String,
     },
-    /// A condition did not come true.
-    #[error("{what}: not within {} s; last: {last}", .waited.as_secs())]
-    Late {
-        /// Condition that was waited for.
-        what: String,
-        /// Time that it had.
+    /// Waiting for a condition timed out.
+    #[error("timed out after {} s waiting until {condition}; last state: {last}", .waited.as_secs())]
+    Timeout {
+        /// The awaited condition.
+        condition: String,
+        /// The timeout.
         waited: Duration,
-        /// Last state that was seen.
+        /// Last observed state.
         last: String,
     },
-    /// The site did not come up; its files are left.
-    #[error("{source}\nfiles and logs are left in {}", .dir.display())]
-    NotUp {
-        /// Folder of the site.
+    /// The deployment failed to start. Its files were kept.
+    #[error("{source}\nfiles and logs were kept in {}", .dir.display())]
+    StartupFailed {
+        /// Directory of the deployment.
         dir: PathBuf,
-        /// Why.
+        /// The cause.
         source: Box<Self>,
     },
-    /// Something that must hold does not.
+    /// An expectation about the deployment does not hold.
     #[error("{0}")]
-    Broken(String),
-    /// No Envoy.
+    Unexpected(String),
+    /// Envoy could not be found.
     #[error(transparent)]
     Envoy(#[from] DataplaneError),
-    /// The control plane.
+    /// A request to a control plane failed.
     #[error(transparent)]
     Client(#[from] ClientError),
-    /// The context file of a control plane.
+    /// A control plane's context file is invalid.
     #[error(transparent)]
     Context(#[from] ContextError),
 }

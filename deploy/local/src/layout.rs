@@ -1,4 +1,4 @@
-//! Layout of a site: addresses, ports, files.
+//! Addresses, ports and file paths of a local deployment.
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -8,103 +8,104 @@ const APP_PORT: u16 = 5000;
 /// Port that the gateways listen on.
 const GATEWAY_PORT: u16 = 8080;
 
-/// Addresses and files of a site.
+/// The addresses and file paths of a deployment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Layout {
-    /// Third byte of every address.
+    /// Third octet of every address.
     pub net: u8,
-    /// Folder of the site.
+    /// Root directory of the deployment.
     pub dir: PathBuf,
-    /// Number of nodes of the global.
+    /// Number of global nodes.
     pub nodes: usize,
     /// Names of the zones.
     pub zones: Vec<String>,
 }
 
 impl Layout {
-    /// Name of a node of the global, counted from 0.
+    /// Returns the name of the global node at the zero-based `index`.
     pub fn node_name(&self, index: usize) -> String {
         format!("global-{}", index + 1)
     }
 
-    /// Address of a node of the global, counted from 0: .11, .12, .13.
+    /// Returns the address of the global node at `index`: .11, .12, .13.
     pub fn node_address(&self, index: usize) -> Ipv4Addr {
         self.address(11, index)
     }
 
-    /// Address of a zone, of its gateway and of its application, counted from 0: .21, .22.
+    /// Returns the address shared by the zone at `index`, its gateway and its application: .21,
+    /// .22.
     pub fn zone_address(&self, index: usize) -> Ipv4Addr {
         self.address(21, index)
     }
 
-    /// An admin port for an Envoy that `torii dp run` does not start: those are all on 127.0.0.1, so sites must not share
-    /// them.
+    /// Returns an admin port for an Envoy that is not started by `torii dp run`. These ports are
+    /// all on 127.0.0.1, so they must differ between deployments.
     pub fn admin_port(&self, zone: usize) -> u16 {
         let zone = u16::try_from(zone).unwrap_or(0);
         match self.net {
             0 => 9901 + zone,
-            // Below the range that the system gives to outgoing connections.
+            // Below the ephemeral port range.
             net => 10_000 + u16::from(net) * 16 + zone,
         }
     }
 
-    /// URL of the gateway of a zone, counted from 0.
+    /// Returns the URL of the gateway in the zone with the given index.
     pub fn gateway_url(&self, zone: usize) -> String {
         format!("http://{}:{GATEWAY_PORT}", self.zone_address(zone))
     }
 
-    /// Address and port of the application of a zone, counted from 0.
+    /// Returns the address and port of the application in the zone with the given index.
     pub fn app(&self, zone: usize) -> (Ipv4Addr, u16) {
         (self.zone_address(zone), APP_PORT)
     }
 
-    /// Folder with the folders of the nodes.
+    /// Returns the directory that contains the node directories.
     pub fn cluster_dir(&self) -> PathBuf {
         self.dir.join("global")
     }
 
-    /// Certificate of the global's CA.
+    /// Returns the path of the global control plane's CA certificate.
     pub fn global_ca(&self) -> PathBuf {
         self.cluster_dir().join("ca.crt")
     }
 
-    /// Context file of the global.
+    /// Returns the path of the global control plane's context file.
     pub fn global_context(&self) -> PathBuf {
         self.dir.join("context.yaml")
     }
 
-    /// Data folder of a process.
+    /// Returns the data directory of a process.
     pub fn data_dir(&self, process: &str) -> PathBuf {
         self.dir.join("data").join(process)
     }
 
-    /// Context file of a zone, which the zone writes itself.
+    /// Returns the path of the context file that a zone writes.
     pub fn zone_context(&self, zone: &str) -> PathBuf {
         self.data_dir(zone).join("context.yaml")
     }
 
-    /// Certificate of a zone's CA, which the zone writes itself.
+    /// Returns the path of the CA certificate that a zone writes.
     pub fn zone_ca(&self, zone: &str) -> PathBuf {
         self.data_dir(zone).join("ca.crt")
     }
 
-    /// A token or resource file of the site.
+    /// Returns the path of a token or resource file.
     pub fn file(&self, name: &str) -> PathBuf {
         self.dir.join(name)
     }
 
-    /// Log of a process.
+    /// Returns the path of a process's log.
     pub fn log(&self, process: &str) -> PathBuf {
         self.logs().join(format!("{process}.log"))
     }
 
-    /// Folder of the logs.
+    /// Returns the log directory.
     pub fn logs(&self) -> PathBuf {
         self.dir.join("logs")
     }
 
-    /// Every folder that must exist before the first process starts.
-    pub(super) fn folders(&self) -> [PathBuf; 3] {
+    /// Returns the directories that must exist before the first process starts.
+    pub(super) fn dirs(&self) -> [PathBuf; 3] {
         [self.dir.clone(), self.logs(), self.dir.join("data")]
     }
 
@@ -114,8 +115,8 @@ impl Layout {
     }
 }
 
-/// A path as an argument.
-pub(super) fn text(path: &Path) -> String {
+/// Converts a path to a command-line argument.
+pub(super) fn path_arg(path: &Path) -> String {
     path.display().to_string()
 }
 
@@ -133,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn the_demo_has_the_addresses_and_ports_of_the_documents() {
+    fn demo_addresses_match_documentation() {
         let demo = layout(0);
         assert_eq!(demo.node_address(2).to_string(), "127.0.0.13");
         assert_eq!(demo.zone_address(1).to_string(), "127.0.0.22");
@@ -142,13 +143,13 @@ mod tests {
     }
 
     #[test]
-    fn no_two_sites_share_an_admin_port() {
+    fn admin_ports_are_unique_across_deployments() {
         let mut ports: Vec<u16> = (0..=u8::MAX)
             .flat_map(|net| [0, 1].map(|zone| layout(net).admin_port(zone)))
             .collect();
-        let all = ports.len();
+        let total = ports.len();
         ports.sort_unstable();
         ports.dedup();
-        assert_eq!(ports.len(), all);
+        assert_eq!(ports.len(), total);
     }
 }

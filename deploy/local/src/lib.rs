@@ -1,7 +1,8 @@
-//! A whole site on one machine, as real processes of the `torii` binary: a global, zones, gateways, applications.
+//! Runs a complete local deployment as real `torii` processes: a global control plane, zones,
+//! gateways and applications.
 //!
-//! For the demo, end-to-end tests and benchmarks. Every process has a loopback address of its own; nothing outlives the
-//! [`Playground`].
+//! Used by the demo, end-to-end tests and benchmarks. Each node and zone has its own loopback
+//! address, and no process outlives the [`Playground`].
 
 mod address_lock;
 pub mod demo_app;

@@ -1,26 +1,26 @@
-//! Options of a site.
+//! Options of a local deployment.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Told what happens while a site starts.
+/// A callback that receives the startup steps.
 #[derive(Clone)]
 pub struct StartupObserver(Arc<dyn Fn(&str) + Send + Sync>);
 
 impl StartupObserver {
-    /// Calls `told` with each step.
-    pub fn new(told: impl Fn(&str) + Send + Sync + 'static) -> Self {
-        Self(Arc::new(told))
+    /// Creates an observer that calls `on_step` for each step.
+    pub fn new(on_step: impl Fn(&str) + Send + Sync + 'static) -> Self {
+        Self(Arc::new(on_step))
     }
 
-    pub(super) fn step(&self, what: &str) {
-        (self.0)(what);
+    pub(super) fn step(&self, description: &str) {
+        (self.0)(description);
     }
 }
 
 impl Default for StartupObserver {
-    /// Listens to nobody.
+    /// Ignores all steps.
     fn default() -> Self {
         Self::new(|_| {})
     }
@@ -28,22 +28,22 @@ impl Default for StartupObserver {
 
 impl fmt::Debug for StartupObserver {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Watcher")
+        f.write_str("StartupObserver")
     }
 }
 
-/// Options of a site.
+/// Options of a local deployment.
 #[derive(Clone, Debug)]
 pub struct PlaygroundOptions {
     /// The `torii` binary that all processes run.
     pub binary: PathBuf,
-    /// The Envoy of the gateways; looked for as `torii dp run` does when absent.
+    /// Envoy binary for the gateways. If `None`, it is located as in `torii dp run`.
     pub envoy: Option<PathBuf>,
-    /// Third byte of the addresses; one that is free when absent.
+    /// Third octet of the addresses. If `None`, a free one is chosen.
     pub net: Option<u8>,
-    /// Folder of the site, which stays; a temporary one when absent.
+    /// Directory to keep the files in. If `None`, a temporary directory is used.
     pub dir: Option<PathBuf>,
-    /// Number of nodes of the global.
+    /// Number of global nodes.
     pub nodes: usize,
     /// Names of the zones.
     pub zones: Vec<String>,
@@ -51,16 +51,17 @@ pub struct PlaygroundOptions {
     pub apps: bool,
     /// Whether each zone has a gateway (`torii dp run`).
     pub gateways: bool,
-    /// More arguments of `torii global run`.
+    /// Extra arguments for `torii global run`.
     pub global_arguments: Vec<String>,
-    /// More arguments of `torii zone run`.
+    /// Extra arguments for `torii zone run`.
     pub zone_arguments: Vec<String>,
-    /// Told what happens.
-    pub watcher: StartupObserver,
+    /// Receives the startup steps.
+    pub observer: StartupObserver,
 }
 
 impl PlaygroundOptions {
-    /// The site of the demo: three global nodes, zones east and west, each with application and gateway.
+    /// Returns the demo's options: three global nodes and the zones east and west, each with an
+    /// application and a gateway.
     pub fn new(binary: &Path) -> Self {
         Self {
             binary: binary.to_owned(),
@@ -73,42 +74,42 @@ impl PlaygroundOptions {
             gateways: true,
             global_arguments: Vec::new(),
             zone_arguments: Vec::new(),
-            watcher: StartupObserver::default(),
+            observer: StartupObserver::default(),
         }
     }
 
-    /// With this many nodes of the global.
+    /// Sets the number of global nodes.
     #[must_use]
     pub fn nodes(mut self, nodes: usize) -> Self {
         self.nodes = nodes;
         self
     }
 
-    /// With these zones.
+    /// Sets the zone names.
     #[must_use]
     pub fn zones(mut self, zones: &[&str]) -> Self {
         self.zones = zones.iter().map(|zone| (*zone).to_owned()).collect();
         self
     }
 
-    /// With this Envoy.
+    /// Sets the Envoy binary.
     #[must_use]
     pub fn envoy(mut self, envoy: &Path) -> Self {
         self.envoy = Some(envoy.to_owned());
         self
     }
 
-    /// Without gateways: no Envoy is needed.
+    /// Disables the gateways, so that Envoy is not required.
     #[must_use]
     pub fn without_gateways(mut self) -> Self {
         self.gateways = false;
         self
     }
 
-    /// Told what happens.
+    /// Sets the startup observer.
     #[must_use]
-    pub fn watcher(mut self, watcher: StartupObserver) -> Self {
-        self.watcher = watcher;
+    pub fn observer(mut self, observer: StartupObserver) -> Self {
+        self.observer = observer;
         self
     }
 }

@@ -1,4 +1,4 @@
-//! Plain HTTP requests: to gateways, applications and `/ready`.
+//! A plain HTTP client for gateways, applications and `/ready`.
 
 use std::time::Duration;
 
@@ -12,25 +12,25 @@ use hyper_util::rt::TokioExecutor;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A client with kept-alive connections.
+/// An HTTP client that reuses connections.
 #[derive(Clone, Debug)]
 pub struct HttpProbe {
     client: Client<HttpConnector, Empty<Bytes>>,
 }
 
-/// An answer.
+/// An HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProbeResponse {
-    /// Status.
+    /// Status code.
     pub status: StatusCode,
-    /// Headers.
+    /// Response headers.
     pub headers: HeaderMap,
-    /// Body as text, without the space around it.
+    /// Body as text, with surrounding whitespace trimmed.
     pub body: String,
 }
 
 impl ProbeResponse {
-    /// A header's value, empty when it is not there.
+    /// Returns a header's value, or an empty string if it is absent.
     pub fn header(&self, name: &str) -> &str {
         let value = self.headers.get(name);
         value
@@ -46,7 +46,7 @@ impl Default for HttpProbe {
 }
 
 impl HttpProbe {
-    /// A client without connections.
+    /// Creates a client.
     pub fn new() -> Self {
         let mut tcp = HttpConnector::new();
         tcp.set_nodelay(true);
@@ -56,10 +56,11 @@ impl HttpProbe {
         }
     }
 
-    /// GET of a URL, with another `Host` when one is given. An answer of any status is an answer.
+    /// Sends a GET request, optionally overriding the `Host` header. Any status code counts as
+    /// success.
     ///
     /// # Errors
-    /// What went wrong, in words.
+    /// Returns a description of the failure if no response arrives.
     pub async fn get(&self, url: &str, host: Option<&str>) -> Result<ProbeResponse, String> {
         let mut request = Request::get(url);
         if let Some(host) = host {
@@ -71,13 +72,13 @@ impl HttpProbe {
         self.send(request).await
     }
 
-    /// Any request without a body.
+    /// Sends a request without a body.
     ///
     /// # Errors
-    /// What went wrong, in words.
+    /// Returns a description of the failure if no response arrives.
     pub async fn send(&self, request: Request<Empty<Bytes>>) -> Result<ProbeResponse, String> {
         let url = request.uri().to_string();
-        let answer = async {
+        let exchange = async {
             let response = self.client.request(request).await.map_err(|error| {
                 let cause = std::error::Error::source(&error).map(ToString::to_string);
                 format!("{url}: {}", cause.unwrap_or_else(|| error.to_string()))
@@ -94,8 +95,8 @@ impl HttpProbe {
                 body: String::from_utf8_lossy(&body).trim().to_owned(),
             })
         };
-        tokio::time::timeout(TIMEOUT, answer)
+        tokio::time::timeout(TIMEOUT, exchange)
             .await
-            .unwrap_or_else(|_| Err(format!("{url}: no answer within {} s", TIMEOUT.as_secs())))
+            .unwrap_or_else(|_| Err(format!("{url}: no response within {} s", TIMEOUT.as_secs())))
     }
 }

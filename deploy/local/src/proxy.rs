@@ -1,37 +1,39 @@
-//! More proxies on a site that stands.
+//! Adds proxies to a running deployment.
 
 use std::path::Path;
 
 use torii_runtime::process::Launcher;
 
-use super::layout::text;
-use super::start::{add, words, write};
+use super::layout::path_arg;
+use super::start::{add, to_args, write};
 use super::{Layout, Playground, PlaygroundError, Server};
 
-/// `torii dp run` for the Dataplane, ZoneIngress or ZoneEgress in the file of this name, which has its token beside it.
+/// Returns the `torii dp run` arguments for the resource in `<name>.yaml` and the token in
+/// `<name>.token`.
 pub(super) fn arguments(layout: &Layout, zone: usize, name: &str, envoy: &Path) -> Vec<String> {
-    let mut arguments = words(["dp", "run", "--dns-enabled=false", "--concurrency", "1"]);
+    let mut arguments = to_args(["dp", "run", "--dns-enabled=false", "--concurrency", "1"]);
     let ca = layout.zones.get(zone).map(|name| layout.zone_ca(name));
     let address = format!("https://{}:5678", layout.zone_address(zone));
     add(&mut arguments, "--cp-address", address);
-    let ca = ca.as_deref().map(text).unwrap_or_default();
+    let ca = ca.as_deref().map(path_arg).unwrap_or_default();
     add(&mut arguments, "--ca-cert-file", ca);
     let file = layout.file(&format!("{name}.yaml"));
-    add(&mut arguments, "--dataplane-file", text(&file));
+    add(&mut arguments, "--dataplane-file", path_arg(&file));
     let token = layout.file(&format!("{name}.token"));
-    add(&mut arguments, "--dataplane-token-file", text(&token));
-    add(&mut arguments, "--envoy", text(envoy));
-    // A gateway that is killed leaves its bootstrap file: where the site's other files are.
-    let folder = layout.data_dir(name);
-    add(&mut arguments, "--work-dir", text(&folder));
+    add(&mut arguments, "--dataplane-token-file", path_arg(&token));
+    add(&mut arguments, "--envoy", path_arg(envoy));
+    // A killed gateway leaves its bootstrap behind, so keep it with the deployment's other files.
+    let work_dir = layout.data_dir(name);
+    add(&mut arguments, "--work-dir", path_arg(&work_dir));
     arguments
 }
 
 impl Playground {
-    /// Starts one more proxy in a zone, from its document. It runs for as long as it is kept.
+    /// Starts an additional proxy in a zone from its resource document. The proxy runs until the
+    /// returned server is dropped.
     ///
     /// # Errors
-    /// When the site has no such zone or no Envoy, or the document is none of a proxy.
+    /// Fails if the zone does not exist, there is no Envoy binary, or the document is not a proxy.
     pub async fn proxy(
         &self,
         zone: &str,
@@ -39,11 +41,13 @@ impl Playground {
         document: &str,
     ) -> Result<Server, PlaygroundError> {
         let index = self.zone(zone)?.index;
-        let missing = || PlaygroundError::Broken("the site has no Envoy".to_owned());
+        let missing =
+            || PlaygroundError::Unexpected("the deployment has no Envoy binary".to_owned());
         let envoy = self.envoy.as_deref().ok_or_else(missing)?;
-        // The global's word: a zone alone cannot bring another mesh to itself.
-        let of_zone = document.contains("type: ZoneIngress");
-        let asked: &[&str] = match of_zone {
+        // The global control plane must issue the token, because a zone cannot place another mesh
+        // in itself.
+        let is_ingress = document.contains("type: ZoneIngress");
+        let token_args: &[&str] = match is_ingress {
             true => &[
                 "generate",
                 "zone-token",
@@ -55,7 +59,7 @@ impl Playground {
             false => &["generate", "dataplane-token", "--dataplane-file", "-"],
         };
         let token = self
-            .torii(asked, if of_zone { "" } else { document })
+            .torii(token_args, if is_ingress { "" } else { document })
             .await?;
         write(&self.layout.file(&format!("{name}.token")), &token)?;
         write(&self.layout.file(&format!("{name}.yaml")), document)?;

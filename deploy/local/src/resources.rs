@@ -1,13 +1,13 @@
-//! The resources of the demo: the examples that every version must accept as they stand.
+//! The demo's resources. Every release must accept these examples unchanged.
 
 use std::net::Ipv4Addr;
 
-/// Host name that the gateway serves.
+/// Hostname that the gateway serves.
 pub(crate) const HOST: &str = "foo.example.com";
 /// Service of the demo application.
 pub(crate) const SERVICE: &str = "demo-app_kuma-demo_svc_5000";
 
-/// The MeshGateway, which selects the gateway of every zone.
+/// Returns the MeshGateway, which selects the gateway of every zone.
 pub fn gateway() -> String {
     format!(
         "\
@@ -28,14 +28,14 @@ conf:
     )
 }
 
-/// The MeshGatewayRoute: everything to the demo application.
+/// Returns the MeshGatewayRoute, which sends all requests to the demo application.
 pub fn route() -> String {
-    route_to("")
+    route_with_filters("")
 }
 
-/// The same, with a header that every answer gets.
+/// Returns the same route with a filter that sets a response header.
 pub fn route_with_header(name: &str, value: &str) -> String {
-    route_to(&format!(
+    route_with_filters(&format!(
         "
         filters:
           - responseHeader:
@@ -45,7 +45,7 @@ pub fn route_with_header(name: &str, value: &str) -> String {
     ))
 }
 
-fn route_to(filters: &str) -> String {
+fn route_with_filters(filters: &str) -> String {
     format!(
         "\
 type: MeshGatewayRoute
@@ -69,7 +69,7 @@ conf:
     )
 }
 
-/// The Dataplane of a zone's gateway.
+/// Returns the Dataplane of a zone's gateway.
 pub(super) fn gateway_dataplane(name: &str, address: Ipv4Addr) -> String {
     format!(
         "\
@@ -86,7 +86,7 @@ networking:
     )
 }
 
-/// The Dataplane of a zone's demo application, which runs without a proxy of its own.
+/// Returns the Dataplane of a zone's demo application, which has no sidecar.
 pub(super) fn app_dataplane(name: &str, address: Ipv4Addr, port: u16) -> String {
     format!(
         "\
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_resource_of_the_demo_can_be_read() {
+    fn demo_resources_parse() {
         let address = Ipv4Addr::new(127, 0, 0, 21);
         let texts = [
             gateway(),

@@ -1,4 +1,4 @@
-//! A process of a site.
+//! A process of a local deployment.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,24 +13,24 @@ use torii_runtime::process::{Child, Launcher};
 
 use super::PlaygroundError;
 
-/// Longest time that a process may take to stop by itself: a gateway answers what it was asked.
-const STOP: Duration = Duration::from_secs(40);
-/// Lines of a log that an error shows, the last ones.
-const TAIL: usize = 15;
+/// Time allowed for a graceful stop, which includes draining a gateway.
+const STOP_TIMEOUT: Duration = Duration::from_secs(40);
+/// Number of trailing log lines included in errors.
+const LOG_TAIL_LINES: usize = 15;
 
 #[derive(Clone, Debug, Default)]
 struct Arguments {
-    words: Vec<String>,
+    args: Vec<String>,
     environment: BTreeMap<String, String>,
 }
 
-/// A process of a site, which can be stopped and started again.
+/// A process that can be stopped and restarted.
 #[derive(Debug)]
 pub struct Server {
     name: String,
     launcher: Launcher,
     program: PathBuf,
-    /// With the environment that the next start gets beside what every start gets.
+    /// Arguments and additional environment variables for the next start.
     arguments: std::sync::Mutex<Arguments>,
     log: PathBuf,
     context: PathBuf,
@@ -38,7 +38,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// A process that does not run yet, of a site with this context file.
+    /// Creates a stopped process that uses the given context file.
     pub(super) fn new(
         name: &str,
         launcher: Launcher,
@@ -52,7 +52,7 @@ impl Server {
             launcher,
             program: program.to_owned(),
             arguments: std::sync::Mutex::new(Arguments {
-                words: arguments,
+                args: arguments,
                 environment: BTreeMap::new(),
             }),
             log,
@@ -61,32 +61,33 @@ impl Server {
         }
     }
 
-    /// Name of the process: `global-1`, `east`, `gateway-east`, `app-east`.
+    /// Returns the process name, such as `global-1`, `east`, `gateway-east` or `app-east`.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Log of the process, standard output and standard error together; it goes on after a restart.
+    /// Returns the path of the log, which collects standard output and standard error across
+    /// restarts.
     pub fn log(&self) -> &Path {
         &self.log
     }
 
-    /// Process id while it runs. A gateway's is that of `torii dp run`.
+    /// Returns the process ID while running. For a gateway, this is the ID of `torii dp run`.
     pub async fn id(&self) -> Option<u32> {
         self.child.lock().await.as_ref().and_then(Child::id)
     }
 
-    /// Gives a flag another value from the next start on, or adds it.
+    /// Sets or adds a flag, effective from the next start.
     pub fn set_flag(&self, flag: &str, value: &str) {
-        let words = &mut self.arguments().words;
-        let place = words.iter().position(|word| word == flag);
-        match place.and_then(|place| words.get_mut(place + 1)) {
-            Some(present) => value.clone_into(present),
-            None => words.extend([flag.to_owned(), value.to_owned()]),
+        let args = &mut self.arguments().args;
+        let index = args.iter().position(|word| word == flag);
+        match index.and_then(|index| args.get_mut(index + 1)) {
+            Some(current) => value.clone_into(current),
+            None => args.extend([flag.to_owned(), value.to_owned()]),
         }
     }
 
-    /// Gives it an environment variable from the next start on, or takes it away.
+    /// Sets or removes an environment variable, effective from the next start.
     pub fn set_variable(&self, name: &str, value: Option<&str>) {
         let environment = &mut self.arguments().environment;
         match value {
@@ -96,21 +97,24 @@ impl Server {
     }
 
     fn arguments(&self) -> std::sync::MutexGuard<'_, Arguments> {
-        // Only whole values are put in.
+        // Poisoning is harmless because values are only ever replaced as a whole.
         let arguments = self.arguments.lock();
         arguments.unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Starts it; nothing when it runs.
+    /// Starts the process unless it is already running.
     ///
     /// # Errors
-    /// When the program or its log cannot be opened.
+    /// Fails if the binary cannot be run or the log cannot be opened.
     pub async fn start(&self) -> Result<(), PlaygroundError> {
         let mut child = self.child.lock().await;
-        if child.as_mut().is_some_and(|child| child.ended().is_none()) {
+        if child
+            .as_mut()
+            .is_some_and(|child| child.exit_status().is_none())
+        {
             return Ok(());
         }
-        let failed = |reason: String| PlaygroundError::Start {
+        let start_error = |reason: String| PlaygroundError::Start {
             process: self.name.clone(),
             reason,
         };
@@ -118,36 +122,42 @@ impl Server {
             .create(true)
             .append(true)
             .open(&self.log);
-        let log = log.map_err(|error| failed(format!("{}: {error}", self.log.display())))?;
-        let copy = log.try_clone().map_err(|error| failed(error.to_string()))?;
+        let log = log.map_err(|error| start_error(format!("{}: {error}", self.log.display())))?;
+        let copy = log
+            .try_clone()
+            .map_err(|error| start_error(error.to_string()))?;
         let mut command = self.launcher.command(&self.program);
-        let Arguments { words, environment } = self.arguments().clone();
+        let Arguments {
+            args: words,
+            environment,
+        } = self.arguments().clone();
         command
             .args(words)
             .stdin(Stdio::null())
             .stdout(copy)
             .stderr(log);
-        clean(&mut command);
-        // A control plane adds itself to the context file: to the site's, not to the user's own.
+        clear_torii_env(&mut command);
+        // Control planes add themselves to the context file, so use the deployment's instead of the
+        // user's.
         command.env("TORII_CONFIG", &self.context);
         command.envs(environment);
         *child = Some(
             Child::spawn(command)
                 .await
-                .map_err(|error| failed(error.to_string()))?,
+                .map_err(|error| start_error(error.to_string()))?,
         );
         Ok(())
     }
 
-    /// Asks it to stop (SIGTERM), and kills it if it does not within 40 s. Returns when it is gone.
+    /// Sends SIGTERM and waits for the process to exit, killing it after 40 s.
     pub async fn stop(&self) {
         if let Some(mut child) = self.child.lock().await.take() {
-            // Only how it ended could not be told.
-            let _ = child.stop(STOP).await;
+            // An error only means that the exit status is unavailable.
+            let _ = child.stop(STOP_TIMEOUT).await;
         }
     }
 
-    /// Kills it with everything that it started (SIGKILL). Returns when it is gone.
+    /// Sends SIGKILL to the process and its children and waits for it to exit.
     pub async fn kill9(&self) {
         if let Some(mut child) = self.child.lock().await.take() {
             child.kill();
@@ -155,37 +165,44 @@ impl Server {
         }
     }
 
-    /// Stands it still with everything that it started (SIGSTOP), or lets it go on (SIGCONT).
+    /// Pauses (SIGSTOP) or resumes (SIGCONT) the process and its children.
     pub async fn freeze(&self, frozen: bool) {
         if let Some(child) = self.child.lock().await.as_ref() {
             child.freeze(frozen);
         }
     }
 
-    /// [Stops](Self::stop) and [starts](Self::start) it.
+    /// [Stops](Self::stop) and then [starts](Self::start) the process.
     ///
     /// # Errors
-    /// As `start`.
+    /// See [`start`](Self::start).
     pub async fn restart(&self) -> Result<(), PlaygroundError> {
         self.stop().await;
         self.start().await
     }
 
-    /// Whether it is there.
+    /// Returns whether the process is running.
     pub async fn is_running(&self) -> bool {
         let mut child = self.child.lock().await;
-        child.as_mut().is_some_and(|child| child.ended().is_none())
+        child
+            .as_mut()
+            .is_some_and(|child| child.exit_status().is_none())
     }
 
-    /// Nothing while it runs or after it was stopped.
+    /// Succeeds if the process is running or was stopped deliberately.
     ///
     /// # Errors
-    /// When it ended by itself: with the end of its log.
+    /// Fails if the process exited by itself. The error includes the end of its log.
     pub async fn check(&self) -> Result<(), PlaygroundError> {
-        let status = self.child.lock().await.as_mut().and_then(Child::ended);
+        let status = self
+            .child
+            .lock()
+            .await
+            .as_mut()
+            .and_then(Child::exit_status);
         match status {
             None => Ok(()),
-            Some(status) => Err(PlaygroundError::Ended {
+            Some(status) => Err(PlaygroundError::Exited {
                 process: self.name.clone(),
                 status: status.to_string(),
                 log: self.log.clone(),
@@ -195,8 +212,9 @@ impl Server {
     }
 }
 
-/// A site is the same whatever the environment of who starts it says; logs stay adjustable.
-pub(super) fn clean(command: &mut Command) {
+/// Removes the inherited `TORII_*` variables, except `TORII_LOG`, so that the caller's environment
+/// cannot affect the deployment.
+pub(super) fn clear_torii_env(command: &mut Command) {
     for (key, _) in std::env::vars_os() {
         let name = key.to_string_lossy();
         if name.starts_with("TORII_") && name != "TORII_LOG" {
@@ -208,7 +226,7 @@ pub(super) fn clean(command: &mut Command) {
 fn tail(log: &Path) -> String {
     let text = fs::read_to_string(log).unwrap_or_default();
     let lines: Vec<&str> = text.lines().collect();
-    lines[lines.len().saturating_sub(TAIL)..].join("\n")
+    lines[lines.len().saturating_sub(LOG_TAIL_LINES)..].join("\n")
 }
 
 #[cfg(test)]
@@ -216,22 +234,22 @@ mod tests {
     use super::*;
     use crate::wait_until;
 
-    fn server(folder: &Path, script: &str) -> Server {
+    fn server(dir: &Path, script: &str) -> Server {
         let arguments = vec!["-c".to_owned(), script.to_owned()];
         Server::new(
             "test",
-            Launcher::Free,
+            Launcher::Direct,
             Path::new("sh"),
             arguments,
-            folder.join("test.log"),
-            folder.join("context.yaml"),
+            dir.join("test.log"),
+            dir.join("context.yaml"),
         )
     }
 
-    async fn logged(server: &Server, words: &str) {
-        wait_until(words, Duration::from_secs(60), || async {
+    async fn wait_for_log(server: &Server, expected: &str) {
+        wait_until(expected, Duration::from_secs(60), || async {
             let text = fs::read_to_string(server.log()).unwrap_or_default();
-            if text.contains(words) {
+            if text.contains(expected) {
                 Ok(())
             } else {
                 Err(text)
@@ -242,29 +260,29 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_can_be_stopped_and_started_again_with_one_log() {
-        let folder = tempfile::tempdir().unwrap();
-        let server = server(folder.path(), "echo started $$; exec sleep 600");
+    async fn restart_appends_to_same_log() {
+        let dir = tempfile::tempdir().unwrap();
+        let server = server(dir.path(), "echo started $$; exec sleep 600");
         server.start().await.unwrap();
         let first = server.id().await.unwrap();
-        logged(&server, &format!("started {first}")).await;
+        wait_for_log(&server, &format!("started {first}")).await;
         server.restart().await.unwrap();
         let second = server.id().await.unwrap();
-        logged(&server, &format!("started {second}")).await;
-        logged(&server, &format!("started {first}")).await;
+        wait_for_log(&server, &format!("started {second}")).await;
+        wait_for_log(&server, &format!("started {first}")).await;
         server.kill9().await;
         assert!(!server.is_running().await);
         server.check().await.unwrap();
     }
 
     #[tokio::test]
-    async fn a_server_that_ends_by_itself_is_an_error_with_its_last_words() {
-        let folder = tempfile::tempdir().unwrap();
-        let server = server(folder.path(), "echo port taken >&2; exit 4");
+    async fn unexpected_exit_error_includes_log_tail() {
+        let dir = tempfile::tempdir().unwrap();
+        let server = server(dir.path(), "echo port taken >&2; exit 4");
         server.start().await.unwrap();
-        let error = wait_until("its end", Duration::from_secs(60), || async {
+        let error = wait_until("the process exits", Duration::from_secs(60), || async {
             match server.check().await {
-                Ok(()) => Err("it runs".to_owned()),
+                Ok(()) => Err("still running".to_owned()),
                 Err(error) => Ok(error.to_string()),
             }
         })
@@ -277,9 +295,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn dropping_a_server_ends_its_process() {
-        let folder = tempfile::tempdir().unwrap();
-        let server = server(folder.path(), "exec sleep 600");
+    async fn drop_kills_process() {
+        let dir = tempfile::tempdir().unwrap();
+        let server = server(dir.path(), "exec sleep 600");
         server.start().await.unwrap();
         let id = server.id().await.unwrap();
         drop(server);

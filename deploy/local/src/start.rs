@@ -1,4 +1,4 @@
-//! Starting a site, process by process, each when what it needs is ready.
+//! Starts the processes of a local deployment in dependency order.
 
 use std::fs;
 use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
@@ -12,7 +12,7 @@ use torii_runtime::process::Launcher;
 
 use super::address_lock::AddressLock;
 use super::deployment::torii;
-use super::layout::text;
+use super::layout::path_arg;
 use super::{
     HttpProbe, Layout, Playground, PlaygroundError, PlaygroundOptions, PlaygroundZone, Server,
     StartupObserver, gateway, proxy, resources, route, wait_until,
@@ -23,164 +23,177 @@ pub(super) async fn start(options: PlaygroundOptions) -> Result<Playground, Play
         true => Some(find_envoy(options.envoy.as_deref())?),
         false => None,
     };
-    let guard = AddressLock::take(options.net)?;
-    let (dir, folder) = folder(options.dir.as_deref())?;
+    let address_lock = AddressLock::acquire(options.net)?;
+    let (dir, temp_dir) = prepare_dir(options.dir.as_deref())?;
     let layout = Layout {
-        net: guard.net,
+        net: address_lock.net,
         dir,
         nodes: options.nodes,
         zones: options.zones.clone(),
     };
-    for path in layout.folders() {
-        fs::create_dir_all(&path).map_err(|error| unwritable(&path, &error))?;
+    for path in layout.dirs() {
+        fs::create_dir_all(&path).map_err(|error| write_error(&path, &error))?;
     }
-    let plan = Plan {
+    let builder = ProcessBuilder {
         launcher: Launcher::through(&options.binary),
         options: &options,
         layout: &layout,
         envoy,
     };
-    let mut site = Playground {
+    let mut deployment = Playground {
         zones: (0..options.zones.len())
-            .map(|index| plan.zone(index))
+            .map(|index| builder.zone(index))
             .collect(),
-        globals: (0..options.nodes).map(|index| plan.global(index)).collect(),
+        globals: (0..options.nodes)
+            .map(|index| builder.global(index))
+            .collect(),
         layout: layout.clone(),
         probe: HttpProbe::new(),
         binary: options.binary.clone(),
-        // Of a site without gateways, too: it may get other proxies.
-        envoy: plan.envoy.clone().or_else(|| options.envoy.clone()),
-        folder,
-        _guard: guard,
+        // Keep the binary even without gateways, because proxies can be added later.
+        envoy: builder.envoy.clone().or_else(|| options.envoy.clone()),
+        temp_dir,
+        _address_lock: address_lock,
     };
-    // From here on an error drops the site, which stops what has started.
-    match bring_up(&site, &options.watcher).await {
-        Ok(()) => Ok(site),
-        Err(source) => Err(PlaygroundError::NotUp {
-            dir: site.keep_files().to_owned(),
+    // From here on, an error drops the deployment, which stops the processes already started.
+    match bring_up(&deployment, &options.observer).await {
+        Ok(()) => Ok(deployment),
+        Err(source) => Err(PlaygroundError::StartupFailed {
+            dir: deployment.keep_files().to_owned(),
             source: Box::new(source),
         }),
     }
 }
 
-async fn bring_up(site: &Playground, watcher: &StartupObserver) -> Result<(), PlaygroundError> {
-    watcher.step(&format!(
-        "making the keys of a global with {} nodes",
-        site.globals.len()
+async fn bring_up(
+    deployment: &Playground,
+    observer: &StartupObserver,
+) -> Result<(), PlaygroundError> {
+    observer.step(&format!(
+        "generating keys for {} global nodes",
+        deployment.globals.len()
     ));
-    init(site).await?;
-    watcher.step("starting the global");
-    for server in &site.globals {
+    init(deployment).await?;
+    observer.step("starting the global control plane");
+    for server in &deployment.globals {
         server.start().await?;
     }
-    for index in 0..site.globals.len() {
-        site.global_ready(index).await?;
+    for index in 0..deployment.globals.len() {
+        deployment.global_ready(index).await?;
     }
-    for zone in &site.zones {
+    for zone in &deployment.zones {
         let name = zone.control_plane.name();
-        watcher.step(&format!("starting zone {name}"));
-        let token = site
+        observer.step(&format!("starting zone {name}"));
+        let token = deployment
             .torii(&["generate", "zone-token", "--zone", name], "")
             .await?;
-        write(&site.layout.file(&format!("{name}.token")), &token)?;
+        write(&deployment.layout.file(&format!("{name}.token")), &token)?;
         zone.control_plane.start().await?;
     }
-    for zone in &site.zones {
-        site.zone_ready(zone.control_plane.name()).await?;
+    for zone in &deployment.zones {
+        deployment.zone_ready(zone.control_plane.name()).await?;
     }
-    for zone in &site.zones {
-        start_app(site, zone, watcher).await?;
-        start_gateway(site, zone, watcher).await?;
+    for zone in &deployment.zones {
+        start_app(deployment, zone, observer).await?;
+        start_gateway(deployment, zone, observer).await?;
     }
-    if site.zones.iter().any(|zone| zone.gateway.is_some()) {
-        serve(site, watcher).await?;
+    if deployment.zones.iter().any(|zone| zone.gateway.is_some()) {
+        apply_routes(deployment, observer).await?;
     }
     Ok(())
 }
 
-async fn init(site: &Playground) -> Result<(), PlaygroundError> {
-    let out = text(&site.layout.cluster_dir());
+async fn init(deployment: &Playground) -> Result<(), PlaygroundError> {
+    let out = path_arg(&deployment.layout.cluster_dir());
     let mut arguments = vec![
         "global".to_owned(),
         "init".to_owned(),
         "--out".to_owned(),
         out,
     ];
-    for index in 0..site.globals.len() {
+    for index in 0..deployment.globals.len() {
         let (name, address) = (
-            site.layout.node_name(index),
-            site.layout.node_address(index),
+            deployment.layout.node_name(index),
+            deployment.layout.node_address(index),
         );
         arguments.extend(["--node".to_owned(), format!("{name}={address}")]);
     }
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    site.torii(&arguments, "").await.map(drop)
+    deployment.torii(&arguments, "").await.map(drop)
 }
 
 async fn start_app(
-    site: &Playground,
+    deployment: &Playground,
     zone: &PlaygroundZone,
-    watcher: &StartupObserver,
+    observer: &StartupObserver,
 ) -> Result<(), PlaygroundError> {
     let Some(app) = &zone.app else { return Ok(()) };
-    watcher.step(&format!("starting {}", app.name()));
+    observer.step(&format!("starting {}", app.name()));
     app.start().await?;
-    let (address, port) = site.layout.app(zone.index);
-    site.ready(app, &format!("http://{address}:{port}/"))
+    let (address, port) = deployment.layout.app(zone.index);
+    deployment
+        .ready(app, &format!("http://{address}:{port}/"))
         .await?;
     let document = resources::app_dataplane(app.name(), address, port);
     let zone = zone.control_plane.name();
-    site.torii_in(zone, &["apply", "-f", "-"], &document)
+    deployment
+        .torii_in(zone, &["apply", "-f", "-"], &document)
         .await
         .map(drop)
 }
 
 async fn start_gateway(
-    site: &Playground,
+    deployment: &Playground,
     zone: &PlaygroundZone,
-    watcher: &StartupObserver,
+    observer: &StartupObserver,
 ) -> Result<(), PlaygroundError> {
     let Some(server) = &zone.gateway else {
         return Ok(());
     };
     let name = server.name();
-    watcher.step(&format!("starting {name}"));
-    let address = site.layout.zone_address(zone.index);
+    observer.step(&format!("starting {name}"));
+    let address = deployment.layout.zone_address(zone.index);
     let document = resources::gateway_dataplane(name, address);
-    write(&site.layout.file(&format!("{name}.yaml")), &document)?;
-    let asked = ["generate", "dataplane-token", "--dataplane-file", "-"];
+    write(&deployment.layout.file(&format!("{name}.yaml")), &document)?;
+    let token_args = ["generate", "dataplane-token", "--dataplane-file", "-"];
     let token = torii(
-        &site.binary,
-        &site.layout.zone_context(zone.control_plane.name()),
-        &asked,
+        &deployment.binary,
+        &deployment.layout.zone_context(zone.control_plane.name()),
+        &token_args,
         &document,
     )
     .await?;
-    write(&site.layout.file(&format!("{name}.token")), &token)?;
+    write(&deployment.layout.file(&format!("{name}.token")), &token)?;
     server.start().await
 }
 
-/// The gateway and its route, at the global; then an answer through every gateway.
-async fn serve(site: &Playground, watcher: &StartupObserver) -> Result<(), PlaygroundError> {
-    watcher.step("applying MeshGateway and MeshGatewayRoute at the global");
-    let file = site.layout.file("gateway.yaml");
+/// Applies the gateway and its route, then waits for a response through every gateway.
+async fn apply_routes(
+    deployment: &Playground,
+    observer: &StartupObserver,
+) -> Result<(), PlaygroundError> {
+    observer.step("applying MeshGateway and MeshGatewayRoute");
+    let file = deployment.layout.file("gateway.yaml");
     write(&file, &format!("{}---\n{}", gateway(), route()))?;
-    site.torii(&["apply", "-f", &text(&file), "--wait=60s"], "")
+    deployment
+        .torii(&["apply", "-f", &path_arg(&file), "--wait=60s"], "")
         .await?;
-    for zone in site
+    for zone in deployment
         .zones
         .iter()
         .filter(|zone| zone.gateway.is_some() && zone.app.is_some())
     {
         let name = zone.control_plane.name();
-        watcher.step(&format!("asking through the gateway of zone {name}"));
-        let what = format!("the gateway of zone {name} answers with its zone's name");
-        wait_until(&what, Duration::from_secs(60), || async {
-            let answer = site.ask(name, "/").await?;
-            if answer.status.is_success() && answer.body == name {
+        observer.step(&format!(
+            "sending a request through the gateway in zone {name}"
+        ));
+        let condition = format!("the gateway in zone {name} responds with the zone's name");
+        wait_until(&condition, Duration::from_secs(60), || async {
+            let response = deployment.request(name, "/").await?;
+            if response.status.is_success() && response.body == name {
                 Ok(())
             } else {
-                Err(format!("{} {:?}", answer.status, answer.body))
+                Err(format!("{} {:?}", response.status, response.body))
             }
         })
         .await?;
@@ -188,22 +201,22 @@ async fn serve(site: &Playground, watcher: &StartupObserver) -> Result<(), Playg
     Ok(())
 }
 
-/// Command lines of the processes of a site.
-struct Plan<'a> {
+/// Builds the command lines of the deployment's processes.
+struct ProcessBuilder<'a> {
     launcher: Launcher,
     options: &'a PlaygroundOptions,
     layout: &'a Layout,
     envoy: Option<PathBuf>,
 }
 
-impl Plan<'_> {
+impl ProcessBuilder<'_> {
     fn global(&self, index: usize) -> Server {
         let name = self.layout.node_name(index);
-        let mut arguments = words(["global", "run"]);
+        let mut arguments = to_args(["global", "run"]);
         add(
             &mut arguments,
             "--dir",
-            text(&self.layout.cluster_dir().join(&name)),
+            path_arg(&self.layout.cluster_dir().join(&name)),
         );
         add(
             &mut arguments,
@@ -213,7 +226,7 @@ impl Plan<'_> {
         add(
             &mut arguments,
             "--data-dir",
-            text(&self.layout.data_dir(&name)),
+            path_arg(&self.layout.data_dir(&name)),
         );
         arguments.extend(self.options.global_arguments.iter().cloned());
         self.server(&name, arguments)
@@ -223,7 +236,7 @@ impl Plan<'_> {
         let name = self.options.zones.get(index).cloned().unwrap_or_default();
         let globals = (0..self.options.nodes)
             .map(|node| format!("grpcs://{}:5685", self.layout.node_address(node)));
-        let mut arguments = words(["zone", "run"]);
+        let mut arguments = to_args(["zone", "run"]);
         add(&mut arguments, "--name", name.clone());
         add(
             &mut arguments,
@@ -238,17 +251,17 @@ impl Plan<'_> {
         add(
             &mut arguments,
             "--global-ca-file",
-            text(&self.layout.global_ca()),
+            path_arg(&self.layout.global_ca()),
         );
         add(
             &mut arguments,
             "--token-file",
-            text(&self.layout.file(&format!("{name}.token"))),
+            path_arg(&self.layout.file(&format!("{name}.token"))),
         );
         add(
             &mut arguments,
             "--data-dir",
-            text(&self.layout.data_dir(&name)),
+            path_arg(&self.layout.data_dir(&name)),
         );
         arguments.extend(self.options.zone_arguments.iter().cloned());
         PlaygroundZone {
@@ -261,7 +274,7 @@ impl Plan<'_> {
 
     fn app(&self, index: usize, zone: &str) -> Server {
         let (address, port) = self.layout.app(index);
-        let mut arguments = words(["demo-app", "--say", zone]);
+        let mut arguments = to_args(["demo-app", "--message", zone]);
         add(&mut arguments, "--address", format!("{address}:{port}"));
         self.server(&format!("app-{zone}"), arguments)
     }
@@ -286,61 +299,64 @@ impl Plan<'_> {
     }
 }
 
-/// A node that is to join the global of a site; it does not run yet.
-pub(super) fn newcomer(site: &Playground, index: usize) -> Server {
-    let name = site.layout.node_name(index);
-    let mut arguments = words(["global", "run"]);
-    let first = site.layout.node_address(0).to_string();
+/// Creates a stopped node that joins the deployment's cluster when started.
+pub(super) fn joining_node(deployment: &Playground, index: usize) -> Server {
+    let name = deployment.layout.node_name(index);
+    let mut arguments = to_args(["global", "run"]);
+    let first = deployment.layout.node_address(0).to_string();
     add(&mut arguments, "--join", first);
-    let token = site.layout.file(&format!("{name}.token"));
-    add(&mut arguments, "--token-file", text(&token));
+    let token = deployment.layout.file(&format!("{name}.token"));
+    add(&mut arguments, "--token-file", path_arg(&token));
     add(
         &mut arguments,
         "--data-dir",
-        text(&site.layout.data_dir(&name)),
+        path_arg(&deployment.layout.data_dir(&name)),
     );
-    // Its invitation does not know this name: the node gets another certificate while it gets its place.
+    // The join token does not include this SAN, so the node must get a new certificate while it
+    // joins.
     add(&mut arguments, "--san", format!("{name}.example.com"));
     Server::new(
         &name,
-        Launcher::through(&site.binary),
-        &site.binary,
+        Launcher::through(&deployment.binary),
+        &deployment.binary,
         arguments,
-        site.layout.log(&name),
-        site.layout.global_context(),
+        deployment.layout.log(&name),
+        deployment.layout.global_context(),
     )
 }
 
-pub(super) fn words<const N: usize>(words: [&str; N]) -> Vec<String> {
-    words.map(str::to_owned).into()
+pub(super) fn to_args<const N: usize>(args: [&str; N]) -> Vec<String> {
+    args.map(str::to_owned).into()
 }
 
 pub(super) fn add(arguments: &mut Vec<String>, flag: &str, value: String) {
     arguments.extend([flag.to_owned(), value]);
 }
 
-/// The folder asked for, absolute and new; or a temporary one.
-fn folder(given: Option<&Path>) -> Result<(PathBuf, Option<TempDir>), PlaygroundError> {
-    let Some(given) = given else {
+/// Returns the requested directory as an absolute path, or creates a temporary one. Fails if it
+/// holds an earlier deployment.
+fn prepare_dir(requested: Option<&Path>) -> Result<(PathBuf, Option<TempDir>), PlaygroundError> {
+    let Some(requested) = requested else {
         let parent = std::env::temp_dir();
-        let folder = tempfile::Builder::new()
+        let temp_dir = tempfile::Builder::new()
             .permissions(fs::Permissions::from_mode(0o700))
             .prefix("torii-site-")
             .tempdir();
-        let folder = folder.map_err(|error| unwritable(&parent, &error))?;
-        return Ok((folder.path().to_owned(), Some(folder)));
+        let temp_dir = temp_dir.map_err(|error| write_error(&parent, &error))?;
+        return Ok((temp_dir.path().to_owned(), Some(temp_dir)));
     };
-    let dir = std::path::absolute(given).map_err(|error| unwritable(given, &error))?;
+    let dir = std::path::absolute(requested).map_err(|error| write_error(requested, &error))?;
     if dir.join("global").exists() {
         return Err(PlaygroundError::File {
             path: dir,
-            reason: "a site was here before; remove the folder or choose another".to_owned(),
+            reason: "the directory contains an earlier deployment; remove it or choose another"
+                .to_owned(),
         });
     }
     Ok((dir, None))
 }
 
-/// Writes a file that only its owner can read: tokens are among them.
+/// Writes an owner-only file, because some of these files are tokens.
 pub(super) fn write(path: &Path, text: &str) -> Result<(), PlaygroundError> {
     use std::io::Write as _;
 
@@ -349,10 +365,10 @@ pub(super) fn write(path: &Path, text: &str) -> Result<(), PlaygroundError> {
     let written = options
         .open(path)
         .and_then(|mut file| file.write_all(text.as_bytes()));
-    written.map_err(|error| unwritable(path, &error))
+    written.map_err(|error| write_error(path, &error))
 }
 
-fn unwritable(path: &Path, error: &std::io::Error) -> PlaygroundError {
+fn write_error(path: &Path, error: &std::io::Error) -> PlaygroundError {
     PlaygroundError::File {
         path: path.to_owned(),
         reason: error.to_string(),

@@ -1,38 +1,39 @@
-//! Waiting for conditions: never for time.
+//! Waits for a condition instead of a fixed time.
 
 use std::future::Future;
 use std::time::{Duration, Instant};
 
 use super::PlaygroundError;
 
-const PAUSE: Duration = Duration::from_millis(25);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// Asks until the answer is `Ok`. The last `Err` says what was seen instead, for the error after the deadline.
+/// Calls `check` until it returns `Ok`. Each `Err` describes the observed state, and the last one
+/// is included in the timeout error.
 ///
 /// # Errors
-/// When the deadline passes.
+/// Fails if `timeout` elapses.
 pub async fn wait_until<T, F: Future<Output = Result<T, String>>>(
-    what: &str,
-    deadline: Duration,
-    mut ask: impl FnMut() -> F,
+    condition: &str,
+    timeout: Duration,
+    mut check: impl FnMut() -> F,
 ) -> Result<T, PlaygroundError> {
     let started = Instant::now();
     loop {
-        let left = deadline.saturating_sub(started.elapsed());
-        // A question that hangs is an answer too.
-        let last = match tokio::time::timeout(left.max(PAUSE), ask()).await {
+        let remaining = timeout.saturating_sub(started.elapsed());
+        // A check that hangs counts as failed.
+        let last = match tokio::time::timeout(remaining.max(POLL_INTERVAL), check()).await {
             Ok(Ok(value)) => return Ok(value),
             Ok(Err(last)) => last,
-            Err(_) => "no answer".to_owned(),
+            Err(_) => "the check timed out".to_owned(),
         };
-        if started.elapsed() >= deadline {
-            return Err(PlaygroundError::Late {
-                what: what.to_owned(),
-                waited: deadline,
+        if started.elapsed() >= timeout {
+            return Err(PlaygroundError::Timeout {
+                condition: condition.to_owned(),
+                waited: timeout,
                 last,
             });
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -43,11 +44,11 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_condition_that_comes_true_gives_its_value() {
-        let asked = Cell::new(0);
+    async fn returns_value_once_condition_holds() {
+        let calls = Cell::new(0);
         let value = wait_until("three", Duration::from_secs(60), || {
-            asked.set(asked.get() + 1);
-            let count = asked.get();
+            calls.set(calls.get() + 1);
+            let count = calls.get();
             async move {
                 if count < 3 {
                     Err(format!("{count}"))
@@ -62,15 +63,22 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_error_says_what_was_seen_last_even_when_the_question_hangs() {
-        let error = wait_until::<(), _>("peace", Duration::from_millis(60), || async {
-            Err("war".to_owned())
+    async fn timeout_error_includes_last_state() {
+        let error = wait_until::<(), _>("ready", Duration::from_millis(60), || async {
+            Err("starting".to_owned())
         })
         .await;
         let error = error.unwrap_err().to_string();
-        assert!(error.contains("peace") && error.contains("war"), "{error}");
+        assert!(
+            error.contains("ready") && error.contains("starting"),
+            "{error}"
+        );
         let hung =
-            wait_until::<(), _>("word", Duration::from_millis(60), std::future::pending).await;
-        assert!(hung.unwrap_err().to_string().contains("no answer"));
+            wait_until::<(), _>("ready", Duration::from_millis(60), std::future::pending).await;
+        assert!(
+            hung.unwrap_err()
+                .to_string()
+                .contains("the check timed out")
+        );
     }
 }

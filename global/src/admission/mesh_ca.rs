@@ -1,7 +1,7 @@
-//! Certificate authorities of meshes at the global (mesh-traffic §1.1-§1.3): builtin ones are made with the Mesh, provided
-//! ones are checked, and the Secrets of both are kept as long as a Mesh needs them.
+//! Manages mesh CAs (mesh-traffic §1.1-§1.3): generates builtin CAs with the Mesh, validates
+//! provided CAs, and protects the Secrets of both from deletion while a Mesh uses them.
 //!
-//! Zones never make an authority: they get its Secrets by KDS.
+//! Zones never generate a mesh CA. They receive its Secrets over KDS.
 
 use prost::Message as _;
 
@@ -11,20 +11,20 @@ use torii_auth::mesh_ca::{self, MeshCaError};
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_proto::kuma::system::v1alpha1::Secret;
 use torii_resource::kinds::Mesh;
-use torii_resource::mesh_ca::{BuiltinCaConfig, CaBackend, CaDataSource, authority, secrets};
+use torii_resource::mesh_ca::{BuiltinCaConfig, CaBackend, CaDataSource, parse_backend, secrets};
 use torii_resource::{ResourceKey, Violations};
 use torii_runtime::clock;
 use torii_store::Change;
 
-/// The Secrets of builtin authorities that a written Mesh needs and that do not exist.
+/// Returns changes that create the missing Secrets of the Mesh's builtin CAs.
 ///
 /// # Errors
-/// When the Mesh may not have these authorities, or one cannot be made.
-pub(super) fn companions(
+/// Fails if the CA configuration is invalid or a CA cannot be generated.
+pub(super) fn dependent_changes(
     write: &PlannedWrite<'_>,
     spec: &kuma::Mesh,
 ) -> Result<Vec<Change>, Problem> {
-    keeps_backend(write, spec)?;
+    check_backend_unchanged(write, spec)?;
     let mesh = &write.resource.key.name;
     let Some(mtls) = &spec.mtls else {
         return Ok(Vec::new());
@@ -32,14 +32,17 @@ pub(super) fn companions(
     let mut changes = Vec::new();
     let mut violations = Violations::new();
     for (index, backend) in mtls.backends.iter().enumerate() {
-        // What cannot be read was refused before, unless the Mesh says `skipValidation`.
-        let Ok(found) = authority(mesh, index, backend) else {
+        // Validation has already rejected backends that do not parse, unless the Mesh sets
+        // `skipValidation`.
+        let Ok(ca) = parse_backend(mesh, index, backend) else {
             continue;
         };
-        match found.builtin {
-            Some(builtin) => changes.extend(missing(mesh, index, write.after, &found, builtin)?),
+        match ca.builtin {
+            Some(builtin) => {
+                changes.extend(create_builtin_ca(mesh, index, write.after, &ca, builtin)?)
+            }
             None if mtls.skip_validation => {}
-            None => check_provided(index, write.after, &found, &mut violations),
+            None => check_provided(index, write.after, &ca, &mut violations),
         }
     }
     if violations.is_empty() {
@@ -49,8 +52,9 @@ pub(super) fn companions(
     }
 }
 
-/// Proxies with certificates of two authorities could not talk (resources §3.4).
-fn keeps_backend(write: &PlannedWrite<'_>, spec: &kuma::Mesh) -> Result<(), Problem> {
+/// Rejects switching the CA while mTLS is enabled, because proxies with certificates from different
+/// CAs cannot connect (resources §3.4).
+fn check_backend_unchanged(write: &PlannedWrite<'_>, spec: &kuma::Mesh) -> Result<(), Problem> {
     let enabled = |spec: &kuma::Mesh| {
         spec.mtls
             .as_ref()
@@ -68,30 +72,30 @@ fn keeps_backend(write: &PlannedWrite<'_>, spec: &kuma::Mesh) -> Result<(), Prob
     }
 }
 
-/// Certificate and key of a builtin authority, if they are missing. One without the other is the operator's business:
-/// nothing that signs is ever replaced.
-fn missing(
+/// Returns changes that create the certificate and key of a builtin CA if both are missing. If only
+/// one exists, the operator must resolve it, because signing material is never overwritten.
+fn create_builtin_ca(
     mesh: &str,
     index: usize,
     after: &ProjectedState<'_>,
-    authority: &CaBackend,
+    ca: &CaBackend,
     builtin: BuiltinCaConfig,
 ) -> Result<Vec<Change>, Problem> {
-    let (CaDataSource::Secret(certificate), CaDataSource::Secret(key)) =
-        (&authority.certificate, &authority.key)
+    let (CaDataSource::Secret(certificate), CaDataSource::Secret(key)) = (&ca.certificate, &ca.key)
     else {
         return Ok(Vec::new());
     };
     let exists = |key: &ResourceKey| after.get(key).is_some();
-    let (there, lacking) = match (exists(certificate), exists(key)) {
+    let (existing, absent) = match (exists(certificate), exists(key)) {
         (true, true) => return Ok(Vec::new()),
         (true, false) => (certificate, key),
         (false, true) => (key, certificate),
         (false, false) => {
-            let make = || mesh_ca::make(mesh, builtin.bits, builtin.validity, clock::now());
-            // A key takes a tenth of a second or more: let other tasks of this worker move on.
-            let pair = tokio::task::block_in_place(make).map_err(|error| {
-                Problem::unavailable(format!("no certificate authority for the mesh: {error}"))
+            let generate = || mesh_ca::generate(mesh, builtin.bits, builtin.validity, clock::now());
+            // Key generation takes 100 ms or more, so move the worker's other tasks to another
+            // thread.
+            let pair = tokio::task::block_in_place(generate).map_err(|error| {
+                Problem::unavailable(format!("failed to generate the mesh CA: {error}"))
             })?;
             return Ok(vec![
                 create_secret(certificate.clone(), &pair.certificate_pem),
@@ -102,20 +106,23 @@ fn missing(
     Err(Problem::invalid_field(
         title::PROCESS,
         format!("mtls.backends[{index}].conf"),
-        format!("there is {there} without {lacking}: create the other as well, or remove it"),
+        format!(
+            "{existing} exists but {absent} does not. Create the missing Secret or delete the existing one"
+        ),
     ))
 }
 
-/// A provided authority at Kuma's paths; for a pair that cannot be loaded, both (resources §3.4).
+/// Validates a provided CA and reports violations at Kuma's field paths. A load failure is reported
+/// for both the certificate and the key (resources §3.4).
 fn check_provided(
     index: usize,
     after: &ProjectedState<'_>,
-    authority: &CaBackend,
+    ca: &CaBackend,
     violations: &mut Violations,
 ) {
     let path = format!("mtls.backends[{index}].conf");
-    let loaded = load(after, &authority.certificate)
-        .and_then(|certificate| Ok((certificate, load(after, &authority.key)?)));
+    let loaded = load(after, &ca.certificate)
+        .and_then(|certificate| Ok((certificate, load(after, &ca.key)?)));
     let (certificate, key) = match loaded {
         Ok(loaded) => loaded,
         Err(reason) => {
@@ -145,29 +152,32 @@ fn load(after: &ProjectedState<'_>, source: &CaDataSource) -> Result<Vec<u8>, St
     };
     let spec = after.get(key).ok_or_else(|| {
         format!(
-            "could not load data: there is no {key}: create it before the Mesh says so, or in the same request"
+            "could not load data: {key} not found. Create it before the Mesh, or in the same request"
         )
     })?;
     let secret = Secret::decode(spec)
-        .map_err(|error| format!("could not load data: {key} cannot be read: {error}"))?;
+        .map_err(|error| format!("could not load data: failed to decode {key}: {error}"))?;
     Ok(secret.data.unwrap_or_default())
 }
 
-/// Refuses the removal of a Secret that an authority of its Mesh is in (mesh-traffic §1.2). All backends count, enabled
-/// or not.
+/// Rejects the deletion of a Secret that holds part of a mesh CA (mesh-traffic §1.2). Disabled
+/// backends count too.
 ///
 /// # Errors
-/// When it is.
-pub(super) fn not_in_use(key: &ResourceKey, after: &ProjectedState<'_>) -> Result<(), Problem> {
+/// Fails if a backend of the Mesh references the Secret.
+pub(super) fn check_not_in_use(
+    key: &ResourceKey,
+    after: &ProjectedState<'_>,
+) -> Result<(), Problem> {
     let mesh = &key.mesh;
     let spec = after
         .get(&ResourceKey::of::<Mesh>("", mesh))
         .and_then(|spec| kuma::Mesh::decode(spec).ok());
     let backends = spec.iter().flat_map(|spec| &spec.mtls);
-    let user = backends
+    let referrer = backends
         .flat_map(|mtls| &mtls.backends)
         .find(|backend| secrets(mesh, backend).contains(key));
-    let Some(backend) = user.map(|backend| &backend.name) else {
+    let Some(backend) = referrer.map(|backend| &backend.name) else {
         return Ok(());
     };
     Err(Problem::invalid_field(

@@ -1,6 +1,8 @@
-//! Companions of a new Mesh, in the same revision (resources §4.2): the key that its data plane tokens are signed
-//! with, and its default policies. Only what is missing; an update adds none of them anew (resources §4.1), and
-//! takes away those that the mesh does not want any more.
+//! Creates the dataplane token signing key and the default policies of a new Mesh, in the same
+//! revision (resources §4.2).
+//!
+//! Existing resources are left alone. Updating a Mesh creates none of them (resources §4.1), but
+//! deletes the default policies that it now skips.
 
 use torii_api::resources::system_change::{create, create_secret, remove};
 use torii_api::{PlannedWrite, Problem};
@@ -12,40 +14,47 @@ use torii_resource::{Resource, ResourceKey, Revision, Stamp};
 use torii_runtime::clock;
 use torii_store::Change;
 
-use crate::init::FIRST;
+use crate::init::INITIAL_KEY_SERIAL;
 
-/// Revision of default policies. All that users write, with a new mesh or ever, is newer: of equal policies theirs counts.
-const OLDEST: Revision = Revision(1);
+/// Creation revision of default policies. Every user policy is newer, even one written with the
+/// Mesh, so it wins ties against a default.
+const DEFAULT_POLICY_REVISION: Revision = Revision(1);
 
-/// Returns the changes that go with the write of a Mesh.
+/// Returns the changes to commit together with a Mesh.
 ///
 /// # Errors
-/// When no key can be made.
-pub(super) fn companions(
+/// Fails if the signing key cannot be generated.
+pub(super) fn dependent_changes(
     write: &PlannedWrite<'_>,
     spec: &kuma::Mesh,
 ) -> Result<Vec<Change>, Problem> {
     if let Some(stored) = write.stored {
-        return Ok(unwanted(write, stored, spec));
+        return Ok(delete_skipped_policies(write, stored, spec));
     }
     let name = &write.resource.key.name;
     let exists = |key: &ResourceKey| write.after.get(key).is_some();
-    // Making an RSA key takes a tenth of a second: let other tasks of this worker move on.
-    tokio::task::block_in_place(|| created(name, spec, exists))
-        .map_err(|error| Problem::unavailable(format!("no signing key for the mesh: {error}")))
+    // RSA key generation takes about 100 ms, so move the worker's other tasks to another thread.
+    tokio::task::block_in_place(|| create_defaults(name, spec, exists)).map_err(|error| {
+        Problem::unavailable(format!("failed to generate the mesh signing key: {error}"))
+    })
 }
 
-/// Default policies that the mesh says it does not want, since this write: a mesh that is imported over one that was made
-/// at the first start must not be more open than it was. Only what is as it was made.
-fn unwanted(write: &PlannedWrite<'_>, stored: &Resource, spec: &kuma::Mesh) -> Vec<Change> {
+/// Returns deletions of the unmodified default policies that this write starts to skip. A mesh
+/// imported over the one created at bootstrap must not be more permissive than it was at its
+/// source.
+fn delete_skipped_policies(
+    write: &PlannedWrite<'_>,
+    stored: &Resource,
+    spec: &kuma::Mesh,
+) -> Vec<Change> {
     let name = &write.resource.key.name;
     let skipped = |skip: &[String]| {
-        let wanted = default_policies(name, skip);
+        let enabled = default_policies(name, skip);
         let mut all = default_policies(name, &[]);
-        all.retain(|policy| !wanted.contains(policy));
+        all.retain(|policy| !enabled.contains(policy));
         all
     };
-    // One that cannot be read skipped nothing.
+    // Treat a Mesh that cannot be decoded as skipping nothing.
     let before = stored.decode::<Mesh>().unwrap_or_default();
     let before = skipped(&before.skip_creating_initial_policies);
     skipped(&spec.skip_creating_initial_policies)
@@ -53,16 +62,17 @@ fn unwanted(write: &PlannedWrite<'_>, stored: &Resource, spec: &kuma::Mesh) -> V
         .filter(|policy| !before.contains(policy))
         .filter_map(|(key, spec)| {
             let policy = write.after.stored(&key)?;
-            (policy.spec == spec && policy.created.revision == OLDEST).then(|| remove(policy))
+            (policy.spec == spec && policy.created.revision == DEFAULT_POLICY_REVISION)
+                .then(|| remove(policy))
         })
         .collect()
 }
 
-/// Makes the resources that are created with a Mesh, as far as they do not exist.
+/// Returns changes that create the missing default resources of a Mesh.
 ///
 /// # Errors
-/// When the system has no randomness for a key.
-pub(crate) fn created(
+/// Fails if the system provides no randomness for the signing key.
+pub(crate) fn create_defaults(
     mesh: &str,
     spec: &kuma::Mesh,
     exists: impl Fn(&ResourceKey) -> bool,
@@ -71,7 +81,7 @@ pub(crate) fn created(
     let family = TokenFamily::Dataplane {
         mesh: mesh.to_owned(),
     };
-    let key = family.signing_key(FIRST);
+    let key = family.signing_key(INITIAL_KEY_SERIAL);
     if !exists(&key) {
         changes.push(create_secret(key, &SigningKey::generate()?.to_pem()?));
     }
@@ -83,11 +93,11 @@ pub(crate) fn created(
             .map(|(key, spec)| {
                 create(Resource {
                     key,
-                    // Kuma's have none either (recorded).
+                    // Default policies recorded from Kuma have no labels either.
                     labels: [].into(),
                     spec,
                     created: Stamp {
-                        revision: OLDEST,
+                        revision: DEFAULT_POLICY_REVISION,
                         time: clock::now(),
                     },
                     modified: Stamp::default(),

@@ -1,7 +1,8 @@
-//! ExternalServices and RateLimits that may not stand beside each other (policies §4.2, §4.6): a limit for some instances
-//! of an external service, which has none.
+//! Rejects a RateLimit that selects an external service by additional tags, because an external
+//! service has no instances to select (policies §4.2, §4.6).
 //!
-//! Looked at when either is written, as in Kuma; what comes by KDS is not.
+//! As in Kuma, the check runs when either resource is written through the API. Resources synced
+//! over KDS are not checked.
 
 use prost::Message as _;
 
@@ -11,11 +12,11 @@ use torii_resource::kinds::{ExternalService, RateLimit};
 use torii_resource::tags::SERVICE;
 use torii_resource::{Kind as _, ResourceKey};
 
-/// Judges an ExternalService that is written.
+/// Validates an ExternalService against the RateLimits of its mesh.
 ///
 /// # Errors
-/// When a RateLimit of the mesh excludes the service.
-pub(super) fn of_external_service(write: &PlannedWrite<'_>) -> Result<(), Problem> {
+/// Fails if a RateLimit conflicts with the service.
+pub(super) fn validate_external_service(write: &PlannedWrite<'_>) -> Result<(), Problem> {
     let Ok(spec) = write.resource.decode::<ExternalService>() else {
         return Ok(());
     };
@@ -25,12 +26,12 @@ pub(super) fn of_external_service(write: &PlannedWrite<'_>) -> Result<(), Proble
     let limits = write
         .after
         .list_in(RateLimit::DESCRIPTOR.name, &write.resource.key.mesh);
-    let excludes = limits.into_iter().find(|(_, spec)| {
+    let conflict = limits.into_iter().find(|(_, spec)| {
         kuma::RateLimit::decode(*spec)
-            .is_ok_and(|spec| RateLimit::excludes_external(&spec, service))
+            .is_ok_and(|spec| RateLimit::conflicts_with_external_service(&spec, service))
     });
-    excludes.map_or(Ok(()), |(limit, _)| {
-        Err(refusal(
+    conflict.map_or(Ok(()), |(limit, _)| {
+        Err(rejection(
             "externalservice",
             &write.resource.key,
             limit,
@@ -39,11 +40,11 @@ pub(super) fn of_external_service(write: &PlannedWrite<'_>) -> Result<(), Proble
     })
 }
 
-/// Judges a RateLimit that is written.
+/// Validates a RateLimit against the ExternalServices of its mesh.
 ///
 /// # Errors
-/// When it excludes the service of an ExternalService of the mesh.
-pub(super) fn of_rate_limit(write: &PlannedWrite<'_>) -> Result<(), Problem> {
+/// Fails if the RateLimit conflicts with one of them.
+pub(super) fn validate_rate_limit(write: &PlannedWrite<'_>) -> Result<(), Problem> {
     let Ok(spec) = write.resource.decode::<RateLimit>() else {
         return Ok(());
     };
@@ -54,8 +55,10 @@ pub(super) fn of_rate_limit(write: &PlannedWrite<'_>) -> Result<(), Problem> {
         let service = kuma::ExternalService::decode(encoded)
             .ok()
             .and_then(|external| external.tags.get(SERVICE).cloned());
-        if let Some(service) = service.filter(|name| RateLimit::excludes_external(&spec, name)) {
-            return Err(refusal(
+        if let Some(service) =
+            service.filter(|name| RateLimit::conflicts_with_external_service(&spec, name))
+        {
+            return Err(rejection(
                 "ratelimit",
                 external,
                 &write.resource.key,
@@ -66,13 +69,12 @@ pub(super) fn of_rate_limit(write: &PlannedWrite<'_>) -> Result<(), Problem> {
     Ok(())
 }
 
-fn refusal(field: &str, external: &ResourceKey, limit: &ResourceKey, service: &str) -> Problem {
+fn rejection(field: &str, external: &ResourceKey, limit: &ResourceKey, service: &str) -> Problem {
     Problem::invalid_field(
         title::PROCESS,
         field,
         format!(
-            "a destination of {limit} is service {service:?} with further tags, which cannot be told of {external}: \
-             name the service alone"
+            "a destination of {limit} selects service {service:?} with additional tags, which is not supported for {external}. Match on kuma.io/service only"
         ),
     )
 }

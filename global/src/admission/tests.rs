@@ -1,4 +1,4 @@
-//! Additions of the global to a request with one resource, and its refusals.
+//! Tests the dependent changes and rejections of the admission hooks for single-resource requests.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use super::GlobalAdmissionHooks;
 use crate::status::aggregate::Connection;
 use crate::status::gossip::SharedStatus;
 
-/// A resource as the door hands it on.
+/// Parses and admits a resource as the write path does.
 fn resource(yaml: &str) -> Resource {
     let documents = universal::parse(yaml, "test.yaml").unwrap();
     let parsed = documents.into_iter().next().unwrap().resource;
@@ -35,11 +35,11 @@ fn resource(yaml: &str) -> Resource {
 }
 
 fn global() -> (GlobalAdmissionHooks, SharedStatus) {
-    global_of(&["n1"])
+    global_with_nodes(&["n1"])
 }
 
-/// The first of these nodes.
-fn global_of(nodes: &[&str]) -> (GlobalAdmissionHooks, SharedStatus) {
+/// Returns the hooks of the first of `nodes`.
+fn global_with_nodes(nodes: &[&str]) -> (GlobalAdmissionHooks, SharedStatus) {
     let shared = SharedStatus::new(nodes[0], CancellationToken::new());
     let node = |name: &&str| Node {
         id: node_id(name),
@@ -55,7 +55,7 @@ fn global_of(nodes: &[&str]) -> (GlobalAdmissionHooks, SharedStatus) {
     (GlobalAdmissionHooks::new(shared.clone(), members), shared)
 }
 
-/// Returns what goes with the write of `resource` where the `others` are.
+/// Returns the dependent changes of writing `resource` when `others` exist.
 fn write(
     resource: &Resource,
     stored: Option<&Resource>,
@@ -65,14 +65,14 @@ fn write(
     let state = others
         .iter()
         .chain([resource])
-        .map(|one| (&one.key, Some(&*one.spec)));
+        .map(|item| (&item.key, Some(&*item.spec)));
     let after = ProjectedState::new(&view, state);
     let write = PlannedWrite {
         resource,
         stored,
         after: &after,
     };
-    global().0.companions(&write)
+    global().0.dependent_changes(&write)
 }
 
 fn names(changes: &[Change]) -> BTreeSet<String> {
@@ -85,7 +85,7 @@ fn names(changes: &[Change]) -> BTreeSet<String> {
 const MESH: &str = "type: Mesh\nname: m\n";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_mesh_gets_a_signing_key_and_its_default_policies() {
+async fn new_mesh_gets_signing_key_and_default_policies() {
     let mesh = resource(MESH);
     let all = write(&mesh, None, &[]).unwrap();
     assert_eq!(
@@ -102,8 +102,9 @@ async fn a_new_mesh_gets_a_signing_key_and_its_default_policies() {
         .into()
     );
     assert!(write(&mesh, Some(&mesh), &[]).unwrap().is_empty(), "update");
-    // Else a policy that comes in one file with its mesh would be as old, and the first by name would count.
-    let timeout = all.iter().find(|one| one.key.kind.as_str() == "Timeout");
+    // Otherwise a policy applied together with its mesh would have the same age, and the name would
+    // break the tie.
+    let timeout = all.iter().find(|item| item.key.kind.as_str() == "Timeout");
     let Op::Put { created, .. } = &timeout.unwrap().op else {
         panic!("{all:?}")
     };
@@ -111,7 +112,7 @@ async fn a_new_mesh_gets_a_signing_key_and_its_default_policies() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_exists_or_is_not_wanted_is_left_out_but_never_the_key() {
+async fn existing_and_skipped_policies_are_omitted_but_signing_key_is_created() {
     let mesh = resource(&format!("{MESH}skipCreatingInitialPolicies: [Timeout]"));
     let permission = resource(
         "type: TrafficPermission\nname: allow-all-m\nmesh: m\nsources: [{match: {kuma.io/service: a}}]\ndestinations: [{match: {kuma.io/service: b}}]",
@@ -127,11 +128,12 @@ async fn what_exists_or_is_not_wanted_is_left_out_but_never_the_key() {
     );
 }
 
-/// The first start makes a mesh that lets everybody in; one that is imported over it must not stay so (M1).
+/// Bootstrap creates a mesh that allows all traffic. A mesh imported over it must not inherit that
+/// (M1).
 #[tokio::test(flavor = "multi_thread")]
-async fn a_mesh_that_wants_no_default_policies_loses_those_that_are_as_they_were_made() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = Store::open(torii_store::StoreConfig::single("n", folder.path()), None)
+async fn skipping_default_policies_deletes_unmodified_ones() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(torii_store::StoreConfig::single("n", dir.path()), None)
         .await
         .unwrap();
     let commit = async |changes: Vec<Change>| {
@@ -156,7 +158,7 @@ async fn a_mesh_that_wants_no_default_policies_loses_those_that_are_as_they_were
             stored: Some(before),
             after: &after,
         };
-        let changes = global().0.companions(&write).unwrap();
+        let changes = global().0.dependent_changes(&write).unwrap();
         assert!(changes.iter().all(|change| change.op == Op::Delete));
         names(&changes)
     };
@@ -165,10 +167,10 @@ async fn a_mesh_that_wants_no_default_policies_loses_those_that_are_as_they_were
         removed(&store.view(), &mesh, "Timeout"),
         ["Timeout m/timeout-all-m".to_owned()].into()
     );
-    let wanted_none = resource(&format!("{MESH}skipCreatingInitialPolicies: ['*']"));
+    let skips_all = resource(&format!("{MESH}skipCreatingInitialPolicies: ['*']"));
     assert!(
-        removed(&store.view(), &wanted_none, "'*'").is_empty(),
-        "no news"
+        removed(&store.view(), &skips_all, "'*'").is_empty(),
+        "the skip list did not change"
     );
 
     let stored = store.view().get(&key).cloned().unwrap();
@@ -179,18 +181,18 @@ async fn a_mesh_that_wants_no_default_policies_loses_those_that_are_as_they_were
     let others = removed(&store.view(), &mesh, "'*'");
     assert!(
         others.len() == 4 && !others.contains(&key.to_string()),
-        "a user changed it"
+        "a modified policy must be kept"
     );
     store.shutdown().await;
 }
 
 #[test]
-fn a_zone_is_not_removed_while_it_is_connected() {
+fn connected_zone_cannot_be_deleted() {
     let (global, shared) = global();
     let view = View::default();
     let key = ResourceKey::new("Zone", "", "east");
     let remove = || global.before_delete(&key, &ProjectedState::new(&view, []));
-    assert!(remove().is_ok(), "never heard of");
+    assert!(remove().is_ok(), "the zone has never connected");
     let connection = Connection {
         number: 1,
         kind: "torii",
@@ -205,21 +207,21 @@ fn a_zone_is_not_removed_while_it_is_connected() {
 }
 
 #[test]
-fn a_zone_is_not_removed_while_it_may_be_connected_to_a_node_that_is_not_heard_of() {
-    let (global, shared) = global_of(&["n1", "n2"]);
+fn zone_cannot_be_deleted_until_all_nodes_report_status() {
+    let (global, shared) = global_with_nodes(&["n1", "n2"]);
     let view = View::default();
     let key = ResourceKey::new("Zone", "", "east");
     let remove = || global.before_delete(&key, &ProjectedState::new(&view, []));
     let problem = remove().unwrap_err();
-    assert_eq!(problem.status, 503, "another node is asked");
+    assert_eq!(problem.status, 503, "the client must retry on another node");
     assert!(problem.detail.contains("n2"), "{}", problem.detail);
 
-    shared.told(NodeStatus {
+    shared.apply_peer_status(NodeStatus {
         node: "n2".to_owned(),
         full: true,
         zones: Vec::new(),
     });
-    assert!(remove().is_ok(), "nobody has heard of it");
+    assert!(remove().is_ok(), "no node reports the zone");
 }
 
 const BUILTIN: &str = "mtls: {enabledBackend: ca-1, backends: [{name: ca-1, type: builtin}]}\nskipCreatingInitialPolicies: ['*']";
@@ -240,12 +242,12 @@ fn secret_resource(name: &str, data: &[u8]) -> Resource {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_mesh_with_a_builtin_authority_gets_it_when_it_is_missing() {
+async fn missing_builtin_ca_is_generated() {
     let plain = resource(MESH);
     let mesh = resource(&format!("{MESH}{BUILTIN}"));
-    let made = write(&mesh, Some(&plain), &[]).unwrap();
-    let [(certificate_name, certificate), (key_name, key)] = [&made[0], &made[1]].map(secret);
-    assert_eq!(made.len(), 2, "an update makes no policies");
+    let changes = write(&mesh, Some(&plain), &[]).unwrap();
+    let [(certificate_name, certificate), (key_name, key)] = [&changes[0], &changes[1]].map(secret);
+    assert_eq!(changes.len(), 2, "an update must not create policies");
     assert_eq!(certificate_name, "m.ca-builtin-cert-ca-1");
     assert_eq!(key_name, "m.ca-builtin-key-ca-1");
     assert!(torii_auth::mesh_ca::problems(&certificate, &key).is_empty());
@@ -256,11 +258,15 @@ async fn a_mesh_with_a_builtin_authority_gets_it_when_it_is_missing() {
     assert!(write(&mesh, Some(&plain), &both).unwrap().is_empty());
     let half = write(&mesh, Some(&plain), &both[..1]).unwrap_err();
     assert_eq!(half.parameters[0].field, "mtls.backends[0].conf");
-    assert_eq!(write(&mesh, None, &both).unwrap().len(), 1, "a signing key");
+    assert_eq!(
+        write(&mesh, None, &both).unwrap().len(),
+        1,
+        "only the signing key is created"
+    );
 }
 
 #[test]
-fn the_authority_of_a_mesh_changes_only_while_mtls_is_off() {
+fn mesh_ca_can_change_only_while_mtls_is_disabled() {
     let with = |backend: &str| {
         resource(&format!(
             "{MESH}mtls: {{enabledBackend: {backend}, backends: [{{name: {backend}, type: provided, conf: {{cert: \
@@ -270,9 +276,9 @@ fn the_authority_of_a_mesh_changes_only_while_mtls_is_off() {
     let problem = write(&with("b"), Some(&with("a")), &[]).unwrap_err();
     assert_eq!(problem.parameters.len(), 1);
     assert_eq!(problem.parameters[0].field, "mtls.enabledBackend");
-    // The other refusals are about the certificate that is not there.
+    // With mTLS off before, only the missing certificate and key are reported.
     let problem = write(&with("b"), Some(&resource(MESH)), &[]).unwrap_err();
-    let fields: Vec<_> = problem.parameters.iter().map(|one| &one.field).collect();
+    let fields: Vec<_> = problem.parameters.iter().map(|item| &item.field).collect();
     assert_eq!(
         fields,
         ["mtls.backends[0].conf.cert", "mtls.backends[0].conf.key"]
@@ -281,11 +287,11 @@ fn the_authority_of_a_mesh_changes_only_while_mtls_is_off() {
 }
 
 #[test]
-fn a_provided_authority_must_be_one() {
+fn invalid_provided_ca_is_rejected() {
     let mesh = resource(&format!(
         "{MESH}mtls: {{backends: [{{name: a, type: provided, conf: {{cert: {{secret: c}}, key: {{secret: k}}}}}}]}}"
     ));
-    let pair = torii_auth::mesh_ca::make("m", 2048, Duration::from_secs(3600), clock::now());
+    let pair = torii_auth::mesh_ca::generate("m", 2048, Duration::from_secs(3600), clock::now());
     let pair = pair.unwrap();
     let secrets = |certificate: &str, key: &str| {
         [
@@ -310,7 +316,7 @@ fn a_provided_authority_must_be_one() {
 }
 
 #[test]
-fn the_secrets_of_an_authority_stay_while_their_mesh_needs_them() {
+fn ca_secrets_cannot_be_deleted_while_mesh_uses_them() {
     let (global, _) = global();
     let view = View::default();
     let mesh = resource(&format!("{MESH}{BUILTIN}"));
@@ -331,7 +337,7 @@ fn the_secrets_of_an_authority_stay_while_their_mesh_needs_them() {
 }
 
 #[test]
-fn a_limit_for_instances_of_an_external_service_is_refused_whichever_comes_last() {
+fn rate_limit_conflict_with_external_service_is_rejected_in_either_order() {
     let external = resource(
         "type: ExternalService\nname: e\nmesh: m\nnetworking: {address: 'a.com:80'}\ntags: {kuma.io/service: ext}",
     );
@@ -341,7 +347,7 @@ fn a_limit_for_instances_of_an_external_service_is_refused_whichever_comes_last(
              {{{tags}}}}}]\nconf: {{http: {{requests: 1, interval: 1s}}}}"
         ))
     };
-    for (tags, excluded) in [
+    for (tags, conflicts) in [
         ("kuma.io/service: ext, version: '1'", true),
         ("kuma.io/service: '*', version: '1'", true),
         ("kuma.io/service: other, version: '1'", false),
@@ -353,14 +359,14 @@ fn a_limit_for_instances_of_an_external_service_is_refused_whichever_comes_last(
             (&limit, &external, "ratelimit"),
         ] {
             let written = write(last, None, std::slice::from_ref(first));
-            let field = excluded.then(|| field.to_owned());
-            let refused = written
+            let field = conflicts.then(|| field.to_owned());
+            let rejected_field = written
                 .err()
                 .map(|problem| problem.parameters[0].field.clone());
-            assert_eq!(refused, field, "{tags}");
+            assert_eq!(rejected_field, field, "{tags}");
         }
     }
-    let mut elsewhere = limit("kuma.io/service: ext, version: '1'");
-    elsewhere.key.mesh = "other".to_owned();
-    assert!(write(&external, None, &[elsewhere]).is_ok());
+    let mut in_other_mesh = limit("kuma.io/service: ext, version: '1'");
+    in_other_mesh.key.mesh = "other".to_owned();
+    assert!(write(&external, None, &[in_other_mesh]).is_ok());
 }

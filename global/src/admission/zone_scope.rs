@@ -1,4 +1,5 @@
-//! A mesh, or a Secret, is not taken from zones where proxies need it, nor from those of which nobody can tell.
+//! Rejects changes to the `torii.io/zones` label that remove a Mesh or Secret from a zone that
+//! needs it or is disconnected.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,134 +11,146 @@ use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_resource::kinds::{Dataplane, Mesh, Zone, ZoneIngress};
 use torii_resource::meta::label;
 use torii_resource::registry::KINDS;
-use torii_resource::secret_refs::{SecretConsumers, is_of_tokens, named_by};
+use torii_resource::secret_refs::{SecretConsumers, is_token_secret, referenced_by};
 use torii_resource::{Kind as _, Resource, ResourceKey, Scope, Violations, ZoneSelection};
 use torii_store::Change;
 
 use crate::status::gossip::SharedStatus;
 
-/// Judges for which zones a Mesh is.
+/// Validates a change to the zones of a Mesh.
 ///
 /// # Errors
-/// When a zone that had it may need it.
-pub(super) fn of_mesh(write: &PlannedWrite<'_>, shared: &SharedStatus) -> Result<(), Problem> {
+/// Fails if a zone that would lose the Mesh may still need it.
+pub(super) fn validate_mesh(
+    write: &PlannedWrite<'_>,
+    shared: &SharedStatus,
+) -> Result<(), Problem> {
     let mesh = &write.resource.key.name;
-    judge(write, shared, mesh, &[SecretConsumers::Everyone])
+    validate_scope_change(write, shared, mesh, &[SecretConsumers::AllProxies])
 }
 
-/// Takes back what zones offer of a mesh that is not for them: they may have told of it before there was the mesh, or its label.
-pub(super) fn taken_back(write: &PlannedWrite<'_>) -> Vec<Change> {
+/// Returns changes that withdraw the mesh's services advertised by zones outside its scope. A zone
+/// may have advertised them before the Mesh or its label existed.
+pub(super) fn withdraw_out_of_scope(write: &PlannedWrite<'_>) -> Vec<Change> {
     let mesh = &write.resource.key.name;
-    let audience = ZoneSelection::of(&write.resource.labels);
+    let scope = ZoneSelection::from_labels(&write.resource.labels);
     let outside = |key: &ResourceKey| {
         let stored = write.after.stored(key)?;
         let zone = stored.label(label::ZONE)?;
-        (!audience.has(zone)).then_some(stored)
+        (!scope.contains(zone)).then_some(stored)
     };
-    // Of several that are written at once each takes back all: there is one change of an ingress.
-    let is_open = |other: &str, zone: &str| {
+    // A request can change an ingress only once, so each Mesh in a batch computes the same change,
+    // covering all meshes.
+    let is_in_scope = |other: &str, zone: &str| {
         if other == mesh {
-            return audience.has(zone);
+            return scope.contains(zone);
         }
         let labels = write.after.labels(&ResourceKey::of::<Mesh>("", other));
-        labels.is_none_or(|labels| ZoneSelection::of(labels).has(zone))
+        labels.is_none_or(|labels| ZoneSelection::from_labels(labels).contains(zone))
     };
     let ingresses = write.after.list_in(ZoneIngress::DESCRIPTOR.name, "");
     let ingresses = ingresses.into_keys().filter_map(outside);
-    let emptied = ingresses.filter_map(|stored| {
+    let pruned = ingresses.filter_map(|stored| {
         let zone = stored.label(label::ZONE)?;
         let mut spec = stored.decode::<ZoneIngress>().ok()?;
-        let offers = &mut spec.available_services;
-        let before = offers.len();
-        offers.retain(|it| is_open(&it.mesh, zone));
-        if offers.len() == before {
+        let services = &mut spec.available_services;
+        let before = services.len();
+        services.retain(|it| is_in_scope(&it.mesh, zone));
+        if services.len() == before {
             return None;
         }
         let spec = spec.encode_to_vec().into();
-        let news = Resource {
+        let updated = Resource {
             spec,
             ..stored.clone()
         };
-        copy(news, Some(stored))
+        copy(updated, Some(stored))
     });
     let kinds = KINDS.iter().map(|kind| &kind.descriptor);
     let forwarded = kinds.filter(|kind| kind.scope == Scope::Mesh && kind.sync.is_forwarded());
-    let offers = forwarded.flat_map(|kind| write.after.list_in(kind.name, mesh).into_keys());
-    emptied
-        .chain(offers.filter_map(outside).map(remove))
+    let services = forwarded.flat_map(|kind| write.after.list_in(kind.name, mesh).into_keys());
+    pruned
+        .chain(services.filter_map(outside).map(remove))
         .collect()
 }
 
-/// The same of a Secret.
+/// Validates a change to the zones of a Secret.
 ///
 /// # Errors
-/// When a zone that had it may need it, or when no proxy of its mesh can be without it.
-pub(super) fn of_secret(write: &PlannedWrite<'_>, shared: &SharedStatus) -> Result<(), Problem> {
+/// Fails if a zone that would lose the Secret may still need it, or if every proxy in the mesh
+/// needs it.
+pub(super) fn validate_secret(
+    write: &PlannedWrite<'_>,
+    shared: &SharedStatus,
+) -> Result<(), Problem> {
     if write.resource.label(label::ZONES).is_none() {
         return Ok(());
     }
     let ResourceKey { mesh, name, .. } = &write.resource.key;
-    let users = users(write.after, mesh, name);
-    if is_of_tokens(name) || users.contains(&SecretConsumers::Everyone) {
-        return Err(refusal([format!(
-            "every proxy of mesh {mesh} needs this Secret: label the Mesh instead"
+    let consumers = consumers(write.after, mesh, name);
+    if is_token_secret(name) || consumers.contains(&SecretConsumers::AllProxies) {
+        return Err(rejection([format!(
+            "every proxy in mesh {mesh} needs this Secret. Label the Mesh instead"
         )]));
     }
-    judge(write, shared, mesh, &users)
+    validate_scope_change(write, shared, mesh, &consumers)
 }
 
-fn judge(
+fn validate_scope_change(
     write: &PlannedWrite<'_>,
     shared: &SharedStatus,
     mesh: &str,
-    users: &[SecretConsumers],
+    consumers: &[SecretConsumers],
 ) -> Result<(), Problem> {
     let Some(stored) = write.stored else {
         return Ok(());
     };
-    let before = ZoneSelection::of(&stored.labels);
-    let now = ZoneSelection::of(&write.resource.labels);
-    if before == now || users.is_empty() {
+    let before = ZoneSelection::from_labels(&stored.labels);
+    let requested = ZoneSelection::from_labels(&write.resource.labels);
+    if before == requested || consumers.is_empty() {
         return Ok(());
     }
-    let needing = needing(write.after, mesh, users);
-    let known = write.after.list_in(Zone::DESCRIPTOR.name, "");
-    let known = known.into_keys().map(|key| key.name.as_str());
-    let zones: BTreeSet<&str> = known.chain(needing.keys().copied()).collect();
+    let dependent_dataplanes = dependent_dataplanes(write.after, mesh, consumers);
+    let registered = write.after.list_in(Zone::DESCRIPTOR.name, "");
+    let registered = registered.into_keys().map(|key| key.name.as_str());
+    let zones: BTreeSet<&str> = registered
+        .chain(dependent_dataplanes.keys().copied())
+        .collect();
     let losing = zones
         .into_iter()
-        .filter(|zone| before.has(zone) && !now.has(zone));
+        .filter(|zone| before.contains(zone) && !requested.contains(zone));
     let reasons: Vec<String> = losing
-        .filter_map(|zone| match needing.get(zone).map(Vec::as_slice) {
-            Some([first, others @ ..]) => Some(in_use(zone, first, others.len())),
-            _ => (!is_connected(shared, zone)).then(|| unknown(zone)),
-        })
+        .filter_map(
+            |zone| match dependent_dataplanes.get(zone).map(Vec::as_slice) {
+                Some([first, others @ ..]) => Some(in_use_message(zone, first, others.len())),
+                _ => (!is_connected(shared, zone)).then(|| disconnected_message(zone)),
+            },
+        )
         .collect();
     if reasons.is_empty() {
         Ok(())
     } else {
-        Err(refusal(reasons))
+        Err(rejection(reasons))
     }
 }
 
-fn in_use(zone: &str, first: &str, others: usize) -> String {
+fn in_use_message(zone: &str, first: &str, others: usize) -> String {
     let others = match others {
         0 => String::new(),
         others => format!(" and {others} more"),
     };
     format!(
-        "zone {zone} would lose it, and Dataplane {first}{others} there would fail: name the zone, or stop them first"
+        "zone {zone} would lose this resource, which is needed there by Dataplane {first}{others}. Add the zone to the label, or stop the proxies first"
     )
 }
 
-fn unknown(zone: &str) -> String {
+fn disconnected_message(zone: &str) -> String {
     format!(
-        "zone {zone} would lose it and is not connected, so that nobody can tell who needs it there: name the zone, wait until it \
-         is back, or delete Zone {zone} if it is gone for good"
+        "zone {zone} would lose this resource and is not connected, so its proxies cannot be checked. Add the zone to the label, wait for it to reconnect, or delete Zone {zone} if it is decommissioned"
     )
 }
 
-fn refusal(reasons: impl IntoIterator<Item = String>) -> Problem {
+fn rejection(reasons: impl IntoIterator<Item = String>) -> Problem {
     let mut violations = Violations::new();
     for reason in reasons {
         violations.add(format!("labels[{:?}]", label::ZONES), reason);
@@ -146,52 +159,61 @@ fn refusal(reasons: impl IntoIterator<Item = String>) -> Problem {
 }
 
 fn is_connected(shared: &SharedStatus, zone: &str) -> bool {
-    let told = shared.zones(std::iter::once(zone));
-    let mut told = told.iter();
-    told.any(|told| told.name == zone && told.connected == Some(true))
+    let reported = shared.zones(std::iter::once(zone));
+    let mut reported = reported.iter();
+    reported.any(|reported| reported.name == zone && reported.connected == Some(true))
 }
 
-/// Proxies that need a Secret for the sake of what there will be.
-fn users(after: &ProjectedState<'_>, mesh: &str, name: &str) -> Vec<SecretConsumers> {
-    let own = ResourceKey::of::<Mesh>("", mesh);
-    let own = after.get(&own).map(|spec| named_by(&own, spec));
+/// Returns the groups of proxies that need the Secret in the projected state.
+fn consumers(after: &ProjectedState<'_>, mesh: &str, name: &str) -> Vec<SecretConsumers> {
+    let from_mesh = ResourceKey::of::<Mesh>("", mesh);
+    let from_mesh = after
+        .get(&from_mesh)
+        .map(|spec| referenced_by(&from_mesh, spec));
     let kinds = KINDS.iter().map(|kind| &kind.descriptor);
     let others = kinds
         .filter(|kind| kind.scope == Scope::Mesh)
         .flat_map(|kind| after.list_in(kind.name, mesh))
-        .map(|(key, spec)| named_by(key, spec));
-    let named = own.into_iter().chain(others);
+        .map(|(key, spec)| referenced_by(key, spec));
+    let named = from_mesh.into_iter().chain(others);
     named.filter_map(|mut named| named.remove(name)).collect()
 }
 
-/// The Dataplanes of the mesh that are among the users, by zone.
-fn needing<'a>(
+/// Returns the names of the mesh's Dataplanes that match `consumers`, by zone.
+fn dependent_dataplanes<'a>(
     after: &ProjectedState<'a>,
     mesh: &str,
-    users: &[SecretConsumers],
+    consumers: &[SecretConsumers],
 ) -> BTreeMap<&'a str, Vec<&'a str>> {
-    let mut needing: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    let mut dependent_dataplanes: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (key, spec) in after.list_in(Dataplane::DESCRIPTOR.name, mesh) {
         let zone = after
             .stored(key)
             .and_then(|stored| stored.label(label::ZONE));
-        if let Some(zone) = zone.filter(|_| users.iter().any(|users| has(users, spec))) {
-            needing.entry(zone).or_default().push(key.name.as_str());
+        if let Some(zone) = zone.filter(|_| {
+            consumers
+                .iter()
+                .any(|consumers| is_consumer(consumers, spec))
+        }) {
+            dependent_dataplanes
+                .entry(zone)
+                .or_default()
+                .push(key.name.as_str());
         }
     }
-    needing
+    dependent_dataplanes
 }
 
-fn has(users: &SecretConsumers, dataplane: &[u8]) -> bool {
-    let SecretConsumers::Gateways(_) = users else {
+fn is_consumer(consumers: &SecretConsumers, dataplane: &[u8]) -> bool {
+    let SecretConsumers::Gateways(_) = consumers else {
         return true;
     };
-    // One that cannot be read serves nothing.
+    // A Dataplane that cannot be decoded serves no traffic.
     let dataplane = kuma::Dataplane::decode(dataplane).unwrap_or_default();
     let gateway = dataplane
         .networking
         .and_then(|networking| networking.gateway);
-    gateway.is_some_and(|gateway| users.has_gateway(&gateway.tags))
+    gateway.is_some_and(|gateway| consumers.has_gateway(&gateway.tags))
 }
 
 #[cfg(test)]

@@ -8,35 +8,35 @@ use torii_resource::{ResourceKey, Revision};
 use torii_store::{Store, StoreConfig};
 
 use super::{cluster_id, run};
-use crate::init::single;
+use crate::init::init_single_node;
 use crate::node_dir::NodeDir;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_first_start_happens_once_as_one_revision_with_keys_that_work() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = Store::open(StoreConfig::single("n1", folder.path().join("store")), None)
+async fn bootstrap_commits_one_revision_with_working_keys_and_runs_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(StoreConfig::single("n1", dir.path().join("store")), None)
         .await
         .unwrap();
     let address = IpAddr::from([127, 0, 0, 1]);
     let now = torii_runtime::clock::now();
-    let path = folder.path().join("node");
-    let (node, operator) = single(&path, address, &[], now, false).unwrap();
+    let path = dir.path().join("node");
+    let (node, admin) = init_single_node(&path, address, &[], now, false).unwrap();
     assert_eq!(cluster_id(&store.view()), None);
-    let (cluster, seed) = (node.cluster.cluster_id, node.seed.unwrap());
+    let (cluster, secrets) = (node.cluster.cluster_id, node.bootstrap_secrets.unwrap());
     for _ in 0..2 {
-        assert!(NodeDir::read(&path).unwrap().seed.is_some());
-        let done = run(
+        assert!(NodeDir::read(&path).unwrap().bootstrap_secrets.is_some());
+        let bootstrap = run(
             store.clone(),
             cluster.clone(),
-            seed.clone(),
+            secrets.clone(),
             path.clone(),
             ReconcileStatus::default(),
         );
-        done.await.unwrap();
-        let left = NodeDir::read(&path).unwrap().seed;
-        assert!(left.is_none(), "its private keys are in clear text");
-        // As in a folder that was copied from where it was made.
-        seed.write(&path).unwrap();
+        bootstrap.await.unwrap();
+        let remaining = NodeDir::read(&path).unwrap().bootstrap_secrets;
+        assert!(remaining.is_none(), "the plaintext secrets must be deleted");
+        // Restore the file, as if the node directory had been copied again from the `init` output.
+        secrets.write(&path).unwrap();
     }
 
     let view = store.view();
@@ -57,7 +57,7 @@ async fn the_first_start_happens_once_as_one_revision_with_keys_that_work() {
     for family in [TokenFamily::Zone, TokenFamily::User, mesh] {
         assert!(keys.signing_key(&family).is_ok(), "{family:?}");
     }
-    let token = operator.unwrap().token;
+    let token = admin.unwrap().token;
     assert!(torii_auth::token::verify_user(&token, &keys, now).is_ok());
     store.shutdown().await;
 }

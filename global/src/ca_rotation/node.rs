@@ -1,4 +1,5 @@
-//! Part of a node when there is another authority: it trusts it, keeps that in its folder, and notes that it has done so.
+//! Applies each CA rotation phase on this node: persists the trust bundle, reloads the trust store,
+//! and records an acknowledgment.
 
 use std::fs;
 use std::io;
@@ -16,114 +17,116 @@ use crate::ca_state::{self, AppliedTrustBundle, CaRotation, CaRotationPhase, Cur
 use crate::members::Members;
 use crate::node_dir::{NodeDirError, write_file};
 
-/// Why a node does not follow yet.
+/// An error applying a rotation phase.
 #[derive(Debug, thiserror::Error)]
-enum NotTaken {
+enum ApplyError {
     #[error(transparent)]
     Tls(#[from] TlsError),
     #[error(transparent)]
-    Folder(#[from] NodeDirError),
-    #[error("cannot delete {0}: {1}")]
+    NodeDir(#[from] NodeDirError),
+    #[error("failed to delete {0}: {1}")]
     Key(PathBuf, io::Error),
     #[error(transparent)]
     Store(#[from] Error),
 }
 
-/// Follows the state until the store stops.
-pub(crate) async fn follow(this: Members, folder: PathBuf) {
-    let store = this.store().clone();
-    let present = this.present().clone();
+/// Watches the rotation state and applies each change until the store stops.
+pub(crate) async fn watch_ca_rotation(members: Members, dir: PathBuf) {
+    let store = members.store().clone();
+    let trust = members.trust().clone();
     let view = store.view();
-    let mut feed = store.watch(view.revision());
+    let mut events = store.watch(view.revision());
     drop(view);
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(30));
     loop {
-        if let Err(error) = take(&this, &folder).await {
-            tracing::warn!(%error, "this node does not follow the authorities of its cluster yet");
+        if let Err(error) = apply_phase(&members, &dir).await {
+            tracing::warn!(%error, "failed to apply CA rotation phase; retrying");
             backoff.wait().await;
             continue;
         }
         backoff.reset();
         loop {
             tokio::select! {
-                event = feed.next() => match event {
+                event = events.next() => match event {
                     None => return,
                     Some(StoreEvent::Batch(batch)) if batch.changes.iter().all(|change| change.key != key()) => {}
                     Some(_) => break,
                 },
-                () = present.renewed.notified() => break,
+                () = trust.renewed.notified() => break,
             }
         }
     }
 }
 
-/// Brings the node up to the state.
-async fn take(this: &Members, folder: &Path) -> Result<(), NotTaken> {
-    let present = this.present();
-    let Some(succession) = ca_state::of(&this.store().view()) else {
+/// Applies the current rotation state to this node.
+async fn apply_phase(members: &Members, dir: &Path) -> Result<(), ApplyError> {
+    let current_trust = members.trust();
+    let Some(rotation) = ca_state::load(&members.store().view()) else {
         return Ok(());
     };
-    let known = present.taken.borrow().clone();
-    let taken = match known {
-        Some(taken) if taken.succession == succession => taken,
+    let previous = current_trust.applied.borrow().clone();
+    let applied = match previous {
+        Some(applied) if applied.rotation == rotation => applied,
         _ => {
-            tokio::task::block_in_place(|| keep(&succession, folder))?;
-            trust(present, succession)?
+            tokio::task::block_in_place(|| persist_bundle(&rotation, dir))?;
+            reload_trust_store(current_trust, rotation)?
         }
     };
-    note(this, &taken).await
+    acknowledge(members, &applied).await
 }
 
-/// First the disk: what the node says that it has taken over, it has after a restart too.
-fn keep(succession: &CaRotation, folder: &Path) -> Result<(), NotTaken> {
-    if succession.step != CaRotationPhase::Learn {
-        // A cluster that began with one node had its authority there. From here on the state alone has the key.
-        let old = local_ca::key_file(folder);
-        match fs::remove_file(&old) {
+/// Writes the trust bundle to disk. This happens before the acknowledgment, so that an acknowledged
+/// bundle survives a restart.
+fn persist_bundle(rotation: &CaRotation, dir: &Path) -> Result<(), ApplyError> {
+    if rotation.phase != CaRotationPhase::Trust {
+        // A cluster that started with a single node kept its CA key in this directory. From this
+        // phase on, only the store holds the key.
+        let old_key_file = local_ca::key_file(dir);
+        match fs::remove_file(&old_key_file) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(NotTaken::Key(old, error));
+                return Err(ApplyError::Key(old_key_file, error));
             }
             _ => {}
         }
     }
-    let bundle = succession.authorities.bundle();
-    let file = folder.join(local_ca::CA_CERTIFICATE);
+    let bundle = rotation.trust_bundle.bundle();
+    let file = dir.join(local_ca::CA_CERTIFICATE);
     if fs::read(&file).ok().as_deref() != Some(bundle.as_bytes()) {
         write_file(&file, bundle.as_bytes(), false)?;
     }
     Ok(())
 }
 
-fn trust(
-    present: &CurrentTrust,
-    succession: CaRotation,
-) -> Result<Arc<AppliedTrustBundle>, NotTaken> {
-    let bundle = succession.authorities.bundle();
-    present
-        .trusted
+fn reload_trust_store(
+    trust: &CurrentTrust,
+    rotation: CaRotation,
+) -> Result<Arc<AppliedTrustBundle>, ApplyError> {
+    let bundle = rotation.trust_bundle.bundle();
+    trust
+        .trust_store
         .replace(&certificates_from_pem(bundle.as_bytes())?)?;
-    if let Some(issuing) = succession.authorities.trusted.first() {
-        ca_state::measure(issuing);
+    if let Some(issuing) = rotation.trust_bundle.trusted.first() {
+        ca_state::record_ca_expiry(issuing);
     }
-    let taken = Arc::new(succession.taken());
-    tracing::info!(step = ?taken.succession.step, issuer = taken.issuer, "authorities of the cluster");
-    present.taken.send_replace(Some(Arc::clone(&taken)));
-    Ok(taken)
+    let applied = Arc::new(rotation.into_applied());
+    tracing::info!(phase = ?applied.rotation.phase, issuer = applied.issuer, "applied cluster trust bundle");
+    trust.applied.send_replace(Some(Arc::clone(&applied)));
+    Ok(applied)
 }
 
-/// Notes what the node has taken over, and whose certificate it shows.
-async fn note(this: &Members, taken: &AppliedTrustBundle) -> Result<(), NotTaken> {
-    if taken.succession.step == CaRotationPhase::Done {
+/// Records the digest of the applied bundle and the issuer of this node's certificate.
+async fn acknowledge(members: &Members, applied: &AppliedTrustBundle) -> Result<(), ApplyError> {
+    if applied.rotation.phase == CaRotationPhase::Complete {
         return Ok(());
     }
-    let (mark, value) = plan::node_mark(this.name(), taken, &this.issuer());
-    if this.store().view().mark(&mark) == Some(&value) {
+    let (metadata_key, value) = plan::node_ack(members.name(), applied, &members.issuer());
+    if members.store().view().metadata_value(&metadata_key) == Some(&value) {
         return Ok(());
     }
     let proposal = Proposal {
-        marks: [(mark, Some(value))].into(),
+        metadata: [(metadata_key, Some(value))].into(),
         ..Proposal::default()
     };
-    this.store().propose(proposal).await?;
+    members.store().propose(proposal).await?;
     Ok(())
 }

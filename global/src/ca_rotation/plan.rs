@@ -1,4 +1,5 @@
-//! The next step of a succession, who is not ready for it, and what it changes. PURE.
+//! Computes CA rotation phase transitions and finds the nodes, zones and users that block them.
+//! Pure: no I/O, clock or randomness.
 
 use std::collections::BTreeMap;
 
@@ -11,24 +12,28 @@ use torii_api_types::status::ReportedZone;
 use torii_auth::tls::{Ca, TlsError, certificates_from_pem, fingerprint};
 use torii_auth::{TokenKind, TrustBundle};
 use torii_proto::kuma::system::v1alpha1 as system;
-use torii_resource::kinds::{AUTHORITIES, Config, GlobalSecret};
+use torii_resource::kinds::{Config, GlobalSecret, TRUST_BUNDLE_CONFIG};
 use torii_resource::{Resource, ResourceKey};
 use torii_store::{Change, Proposal, View};
 
 use crate::ca_state::{self, AppliedTrustBundle, CaRotation, CaRotationPhase, key};
 use crate::cluster::CA_KEY;
 
-/// Name of the GlobalSecret with the key of the authority that comes next.
+/// Name of the GlobalSecret that holds the key of the next CA.
 const NEXT_KEY: &str = "cluster-ca-key-next";
-/// Before the name of a node: what it has taken over, and whose certificate it shows.
-const NODE: &str = "authorities/node/";
-/// Before the id of a user's token: what the user's context trusts.
-const USER: &str = "authorities/user/";
-/// Before the name of a zone or a user: what an operator has put into the file that it trusts.
-const INFORMED: &str = "authorities/informed/";
+/// Metadata key prefix, followed by a node name. The value is the applied bundle digest and the
+/// issuer of the node's certificate.
+const NODE_PREFIX: &str = "authorities/node/";
+/// Metadata key prefix, followed by a user token ID. The value is the digest of the bundle that the
+/// user's context trusts.
+const USER_PREFIX: &str = "authorities/user/";
+/// Metadata key prefix, followed by a zone or user name. The value is the digest of the bundle that
+/// an operator installed by hand.
+const ASSUMED_PREFIX: &str = "authorities/informed/";
 
-/// Resources that belong to the nodes of this cluster, whatever a backup says.
-pub(crate) fn own_keys() -> Vec<ResourceKey> {
+/// Returns the keys of the CA resources. They belong to this cluster's nodes, so a restore must not
+/// replace them.
+pub(crate) fn ca_resource_keys() -> Vec<ResourceKey> {
     vec![secret_key(CA_KEY), secret_key(NEXT_KEY), key()]
 }
 
@@ -36,22 +41,24 @@ fn secret_key(name: &str) -> ResourceKey {
     ResourceKey::of::<GlobalSecret>("", name)
 }
 
-/// Builds the mark of a node: what it has taken over, and whose certificate it shows.
-pub(super) fn node_mark(node: &str, taken: &AppliedTrustBundle, shown: &str) -> (String, Bytes) {
-    let value = format!("{} {shown}", taken.digest);
-    (format!("{NODE}{node}"), value.into())
+/// Returns the metadata entry that records a node's applied bundle and the issuer of its
+/// certificate.
+pub(super) fn node_ack(node: &str, applied: &AppliedTrustBundle, issuer: &str) -> (String, Bytes) {
+    let value = format!("{} {issuer}", applied.digest);
+    (format!("{NODE_PREFIX}{node}"), value.into())
 }
 
-/// Builds the mark of a user's token: what the user's context trusts from now on.
-pub(super) fn user_mark(token: &str, digest: &str) -> (String, Bytes) {
-    (format!("{USER}{token}"), digest.to_owned().into())
+/// Returns the metadata entry that records the bundle trusted by the context that holds a user
+/// token.
+pub(super) fn user_ack(token: &str, digest: &str) -> (String, Bytes) {
+    (format!("{USER_PREFIX}{token}"), digest.to_owned().into())
 }
 
-/// Builds the marks of zones and users for whom an operator says that the authorities were put into the files that they trust.
+/// Returns the metadata entries for zones and users whose CA file the operator has updated by hand.
 ///
 /// # Errors
-/// The first name that nobody has.
-pub(super) fn informed(
+/// Returns the first name that matches neither a zone nor a token.
+pub(super) fn assume_trusted(
     digest: &str,
     names: &[String],
     zones: &[ReportedZone],
@@ -64,100 +71,101 @@ pub(super) fn informed(
     if let Some(unknown) = names.iter().find(|name| !is_known(name)) {
         return Err(unknown.clone());
     }
-    let marks = names.iter().map(|name| {
+    let metadata = names.iter().map(|name| {
         let value = Bytes::from(digest.to_owned());
-        (format!("{INFORMED}{name}"), Some(value))
+        (format!("{ASSUMED_PREFIX}{name}"), Some(value))
     });
-    Ok(marks.collect())
+    Ok(metadata.collect())
 }
 
-/// The members that are not ready for what comes after the present step.
-pub(super) fn nodes<'a>(
+/// Returns the members that are not ready for the next phase.
+pub(super) fn pending_nodes<'a>(
     view: &View,
-    taken: &AppliedTrustBundle,
+    applied: &AppliedTrustBundle,
     members: impl Iterator<Item = &'a str>,
 ) -> Vec<String> {
     let is_ready = |node: &str| {
-        let mark = view.mark(&format!("{NODE}{node}"));
-        let mark = mark.and_then(|mark| std::str::from_utf8(mark).ok());
-        let noted = mark.and_then(|mark| mark.split_once(' '));
-        noted.is_some_and(|(digest, shown)| {
-            digest == taken.digest
-                && (taken.succession.step != CaRotationPhase::Issue || shown == taken.issuer)
+        let entry = view.metadata_value(&format!("{NODE_PREFIX}{node}"));
+        let entry = entry.and_then(|entry| std::str::from_utf8(entry).ok());
+        let recorded = entry.and_then(|entry| entry.split_once(' '));
+        recorded.is_some_and(|(digest, issuer)| {
+            digest == applied.digest
+                && (applied.rotation.phase != CaRotationPhase::Reissue || issuer == applied.issuer)
         })
     };
-    let late = members.filter(|node| !is_ready(node));
-    late.map(str::to_owned).collect()
+    let pending = members.filter(|node| !is_ready(node));
+    pending.map(str::to_owned).collect()
 }
 
-/// Zones and users that do not trust the new authority yet and would be cut off when nodes prove themselves by it, with what to do.
-pub(super) fn others(
+/// Describes each zone and user that does not trust the new CA yet and would lose access once nodes
+/// present its certificates.
+pub(super) fn pending_clients(
     view: &View,
     digest: &str,
     zones: &[ReportedZone],
     tokens: &[TokenRecord],
 ) -> Vec<String> {
-    let by_hand = |name: &str| {
+    let manual_fix = |name: &str| {
         format!(
-            "write what `torii global authority --certificates` prints into the file that it trusts, and say so with --informed {name}"
+            "write the output of `torii global ca --bundle` to its CA file, then confirm with --assume-trusted {name}"
         )
     };
-    let is_informed = |name: &str| {
-        let mark = view.mark(&format!("{INFORMED}{name}"));
-        mark.is_some_and(|mark| **mark == *digest.as_bytes())
+    let is_assumed_trusted = |name: &str| {
+        let entry = view.metadata_value(&format!("{ASSUMED_PREFIX}{name}"));
+        entry.is_some_and(|entry| **entry == *digest.as_bytes())
     };
     let zones = zones
         .iter()
-        .filter(|zone| zone.authorities != digest && !is_informed(&zone.name));
+        .filter(|zone| zone.trust_bundle_digest != digest && !is_assumed_trusted(&zone.name));
     let zones = zones.map(|zone| match (zone.kind.as_str(), zone.connected) {
         ("kuma", _) => format!(
-            "zone {} is Kuma's and cannot learn it by itself: {}",
+            "zone {} runs Kuma and cannot update its trust bundle automatically: {}",
             zone.name,
-            by_hand(&zone.name)
+            manual_fix(&zone.name)
         ),
         (_, Some(true)) => format!(
-            "zone {} has not learnt it; if it is of an earlier build, update it, or {}",
+            "zone {} has not acknowledged the new CA. Upgrade it if it runs an older version, or {}",
             zone.name,
-            by_hand(&zone.name)
+            manual_fix(&zone.name)
         ),
         _ => format!(
-            "zone {} is not connected: it learns it when it is back; if it is gone for good, delete Zone {}",
+            "zone {} is not connected and will receive the new CA when it reconnects. If it is decommissioned, delete Zone {}",
             zone.name, zone.name
         ),
     });
     let user = TokenKind::User.to_string();
     let tokens = tokens.iter().filter(|token| {
-        let mark = view.mark(&format!("{USER}{}", token.id));
+        let entry = view.metadata_value(&format!("{USER_PREFIX}{}", token.id));
         token.kind == user
             && !token.revoked
-            && mark.is_none_or(|mark| **mark != *digest.as_bytes())
-            && !is_informed(&token.name)
+            && entry.is_none_or(|entry| **entry != *digest.as_bytes())
+            && !is_assumed_trusted(&token.name)
     });
     let tokens = tokens.map(|token| {
         format!(
-            "user {} has not used `torii` since, with token {} (until {:.0}); for other clients {}",
+            "user {} has not run `torii` with token {} (expires {:.0}) since the rotation started. If the token is used by another client, {}",
             token.name,
             token.id,
             token.expires,
-            by_hand(&token.name)
+            manual_fix(&token.name)
         )
     });
     zones.chain(tokens).collect()
 }
 
-/// Beside the `present` authority (PEM) there is a new one, which everybody learns.
-pub(super) fn begin(view: &View, present: &str, new: &Ca) -> Proposal {
-    let ended = ca_state::of(view).map(|over| over.authorities.ended);
-    let succession = CaRotation {
-        step: CaRotationPhase::Learn,
-        authorities: TrustBundle {
-            trusted: vec![present.to_owned(), new.certificate_pem().to_owned()],
-            ended: ended.unwrap_or_default(),
+/// Starts the `Trust` phase, which adds the new CA to the bundle after the current CA (PEM).
+pub(super) fn start_trust_phase(view: &View, current: &str, new: &Ca) -> Proposal {
+    let retired = ca_state::load(view).map(|previous| previous.trust_bundle.retired);
+    let rotation = CaRotation {
+        phase: CaRotationPhase::Trust,
+        trust_bundle: TrustBundle {
+            trusted: vec![current.to_owned(), new.certificate_pem().to_owned()],
+            retired: retired.unwrap_or_default(),
         },
     };
     let key = put_secret(view, NEXT_KEY, new.key_pem().into_bytes());
     Proposal {
-        changes: [put(view, &succession), key]
+        changes: [put_rotation(view, &rotation), key]
             .into_iter()
             .flatten()
             .collect(),
@@ -165,54 +173,62 @@ pub(super) fn begin(view: &View, present: &str, new: &Ca) -> Proposal {
     }
 }
 
-/// The new authority issues from now on; the old one's key is not needed any more. `None`: its key is not there.
-pub(super) fn issue(view: &View, mut succession: CaRotation) -> Option<Proposal> {
-    succession.step = CaRotationPhase::Issue;
-    succession.authorities.trusted.reverse();
+/// Starts the `Reissue` phase, in which the new CA's key replaces the old one. Returns `None` if
+/// the new key is missing.
+pub(super) fn start_reissue_phase(view: &View, mut rotation: CaRotation) -> Option<Proposal> {
+    rotation.phase = CaRotationPhase::Reissue;
+    rotation.trust_bundle.trusted.reverse();
     let next = view.get(&secret_key(NEXT_KEY))?;
     let data = next.decode::<GlobalSecret>().ok()?.data?;
     let key = put_secret(view, CA_KEY, data);
-    let changes = [put(view, &succession), key, Some(remove(next))];
+    let changes = [put_rotation(view, &rotation), key, Some(remove(next))];
     Some(Proposal {
         changes: changes.into_iter().flatten().collect(),
         ..Proposal::default()
     })
 }
 
-/// Only the new authority counts; what was noted on the way is forgotten.
+/// Completes the rotation: retires the old CA and deletes the acknowledgments.
 ///
 /// # Errors
-/// When a certificate cannot be read.
-pub(super) fn end(view: &View, mut succession: CaRotation) -> Result<Proposal, TlsError> {
-    succession.step = CaRotationPhase::Done;
-    let present = succession.authorities.trusted.len().min(1);
-    let old = succession.authorities.trusted.split_off(present);
+/// Fails if a certificate cannot be parsed.
+pub(super) fn complete_rotation(
+    view: &View,
+    mut rotation: CaRotation,
+) -> Result<Proposal, TlsError> {
+    rotation.phase = CaRotationPhase::Complete;
+    let current = rotation.trust_bundle.trusted.len().min(1);
+    let old = rotation.trust_bundle.trusted.split_off(current);
     for pem in old {
         let certificates = certificates_from_pem(pem.as_bytes())?;
-        let prints = certificates.iter().map(fingerprint);
-        succession.authorities.ended.extend(prints);
+        let fingerprints = certificates.iter().map(fingerprint);
+        rotation.trust_bundle.retired.extend(fingerprints);
     }
-    let marks = view.marks().map(|(name, _)| name);
-    let noted = marks.filter(|name| [NODE, USER, INFORMED].iter().any(|of| name.starts_with(of)));
-    let marks: BTreeMap<_, _> = noted.map(|name| (name.to_owned(), None)).collect();
+    let metadata = view.metadata().map(|(name, _)| name);
+    let recorded = metadata.filter(|name| {
+        [NODE_PREFIX, USER_PREFIX, ASSUMED_PREFIX]
+            .iter()
+            .any(|prefix| name.starts_with(prefix))
+    });
+    let metadata: BTreeMap<_, _> = recorded.map(|name| (name.to_owned(), None)).collect();
     Ok(Proposal {
-        changes: put(view, &succession).into_iter().collect(),
-        marks,
+        changes: put_rotation(view, &rotation).into_iter().collect(),
+        metadata,
         ..Proposal::default()
     })
 }
 
-/// Name of the next authority: another one than that of those before, so that one can tell whose a certificate is.
-pub(super) fn name(now: Timestamp) -> String {
+/// Returns a unique name for the next CA, so that the issuer of a certificate identifies its CA.
+pub(super) fn next_ca_name(now: Timestamp) -> String {
     format!("{} {}", crate::init::CA_NAME, now.as_millisecond())
 }
 
-fn put(view: &View, succession: &CaRotation) -> Option<Change> {
+fn put_rotation(view: &View, rotation: &CaRotation) -> Option<Change> {
     let spec = system::Config {
-        // Texts alone: cannot fail.
-        config: serde_json::to_string(succession).unwrap_or_default(),
+        // Serialization cannot fail because the value contains only strings.
+        config: serde_json::to_string(rotation).unwrap_or_default(),
     };
-    let resource = Resource::new::<Config>("", AUTHORITIES, &spec);
+    let resource = Resource::new::<Config>("", TRUST_BUNDLE_CONFIG, &spec);
     copy(resource, view.get(&key()).map(|stored| &**stored))
 }
 

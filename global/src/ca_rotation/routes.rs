@@ -1,4 +1,5 @@
-//! `/torii/authorities`: what to trust, and the operator's word for another authority. Any node answers.
+//! REST endpoints under `/torii/ca`, which return the trust bundle and drive a CA rotation. Every
+//! node serves them.
 
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
@@ -19,135 +20,139 @@ use crate::ca_state;
 use crate::members::Members;
 use crate::status::gossip::SharedStatus;
 
-/// The routes; their handlers need the members and the soft state.
+/// Returns the routes. The handlers need the `Members` and `SharedStatus` extensions.
 pub(crate) fn routes() -> Routes {
     Routes::new()
-        .at(
-            "/torii/authorities",
+        .route(
+            "/torii/ca",
             [
                 (Method::GET, Action::ReadStatus),
                 (Method::POST, Action::ManageMembers),
             ],
-            get(show).post(advance),
+            get(get_status).post(advance),
         )
-        .at(
-            "/torii/authorities/learnt",
+        .route(
+            "/torii/ca/ack",
             [(Method::POST, Action::ReadStatus)],
-            post(learnt),
+            post(ack_trust_bundle),
         )
 }
 
-async fn show(
+async fn get_status(
     Extension(members): Extension<Members>,
     Extension(shared): Extension<SharedStatus>,
-    call: AuthenticatedRequest,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    call.require(Action::ReadStatus)?;
+    request.require(Action::ReadStatus)?;
     let view = members.store().view();
-    Ok(Json(document(&members, &shared, &call, &view)).into_response())
+    Ok(Json(ca_status(&members, &shared, &request, &view)).into_response())
 }
 
-/// Does the next step, if everybody is ready for it. Asking again does no harm.
+/// Advances the rotation by one phase if all nodes and clients are ready. Safe to retry.
 async fn advance(
     Extension(members): Extension<Members>,
     Extension(shared): Extension<SharedStatus>,
-    call: AuthenticatedRequest,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    call.require(Action::ManageMembers)?;
+    request.require(Action::ManageMembers)?;
     let CaRotationRequest {
         begin,
-        cut_off,
-        informed,
-    } = body(&call)?;
+        force,
+        assume_trusted,
+    } = parse_body(&request)?;
     let store = members.store();
     let mut view = store.linearizable().await?;
-    if let Some(proposal) = told(&shared, &call, &view, &informed)? {
+    if let Some(proposal) = assume_trusted_proposal(&shared, &request, &view, &assume_trusted)? {
         store.propose(proposal).await?;
         view = store.view();
     }
-    let now = document(&members, &shared, &call, &view);
-    let is_ready = now.nodes.is_empty() && (cut_off || now.others.is_empty());
-    if let Some(proposal) = next(&members, &view, begin, is_ready)? {
-        let by = call.identity.to_string();
+    let status = ca_status(&members, &shared, &request, &view);
+    let is_ready = status.nodes.is_empty() && (force || status.pending_clients.is_empty());
+    if let Some(proposal) = next_phase_proposal(&members, &view, begin, is_ready)? {
+        let by = request.identity.to_string();
         store.propose(Proposal { by, ..proposal }).await?;
     }
-    Ok(Json(document(&members, &shared, &call, &store.view())).into_response())
+    Ok(Json(ca_status(&members, &shared, &request, &store.view())).into_response())
 }
 
-/// Builds the marks of an operator's word about those who trust a file; of interest only while everybody learns what to trust.
-fn told(
+/// Returns a proposal that records the zones and users whose CA file the operator has updated.
+/// Applies only to the `Trust` phase.
+fn assume_trusted_proposal(
     shared: &SharedStatus,
-    call: &AuthenticatedRequest,
+    request: &AuthenticatedRequest,
     view: &View,
-    informed: &[String],
+    assume_trusted: &[String],
 ) -> Result<Option<Proposal>, Problem> {
-    let succession =
-        ca_state::of(view).filter(|succession| succession.step == CaRotationPhase::Learn);
-    let Some(succession) = succession.filter(|_| !informed.is_empty()) else {
+    let rotation = ca_state::load(view).filter(|rotation| rotation.phase == CaRotationPhase::Trust);
+    let Some(rotation) = rotation.filter(|_| !assume_trusted.is_empty()) else {
         return Ok(None);
     };
-    let zones = shared.of_resources(view);
-    let tokens = tokens(view, &call.api.keys.load(), clock::now());
-    let digest = succession.authorities.digest();
-    let marks = plan::informed(&digest, informed, &zones, &tokens).map_err(|name| {
+    let zones = shared.all_zones(view);
+    let tokens = tokens(view, &request.api.keys.load(), clock::now());
+    let digest = rotation.trust_bundle.digest();
+    let metadata = plan::assume_trusted(&digest, assume_trusted, &zones, &tokens).map_err(|name| {
         Problem::bad_request(format!(
-            "there is no zone or user {name:?}: `torii global authority` names those who are waited for"
+            "zone or user {name:?} not found. Run `torii global ca` to list the clients that the rotation is waiting for"
         ))
     })?;
-    let news = marks
+    let changed = metadata
         .iter()
-        .any(|(name, value)| view.mark(name) != value.as_ref());
-    Ok(news.then(|| Proposal {
-        marks,
-        by: call.identity.to_string(),
+        .any(|(name, value)| view.metadata_value(name) != value.as_ref());
+    Ok(changed.then(|| Proposal {
+        metadata,
+        by: request.identity.to_string(),
         ..Proposal::default()
     }))
 }
 
-fn next(
+fn next_phase_proposal(
     members: &Members,
     view: &View,
     begin: bool,
     is_ready: bool,
 ) -> Result<Option<Proposal>, Problem> {
-    let unreadable = |error: TlsError| Problem::conflict(error.to_string());
-    let succession = ca_state::of(view);
-    match succession.as_ref().map(|succession| succession.step) {
-        None | Some(CaRotationPhase::Done) if begin => {
+    let conflict = |error: TlsError| Problem::conflict(error.to_string());
+    let rotation = ca_state::load(view);
+    match rotation.as_ref().map(|rotation| rotation.phase) {
+        None | Some(CaRotationPhase::Complete) if begin => {
             let now = clock::now();
-            let new = Ca::generate(&plan::name(now), now).map_err(unreadable)?;
-            // Its key may be lost: that is a reason for another one.
-            Ok(Some(plan::begin(view, &members.issuing(view), &new)))
+            let new = Ca::generate(&plan::next_ca_name(now), now).map_err(conflict)?;
+            // Use only the current CA's certificate. Losing its key is one reason to rotate.
+            Ok(Some(plan::start_trust_phase(
+                view,
+                &members.issuing_ca_pem(view),
+                &new,
+            )))
         }
-        Some(CaRotationPhase::Learn) if is_ready => {
-            let issuing = succession.and_then(|succession| plan::issue(view, succession));
-            let lost = "the key of the new authority is not in the store: it was deleted";
-            issuing.map(Some).ok_or_else(|| Problem::conflict(lost))
+        Some(CaRotationPhase::Trust) if is_ready => {
+            let proposal = rotation.and_then(|rotation| plan::start_reissue_phase(view, rotation));
+            let message = "the key of the new CA was deleted from the store";
+            proposal.map(Some).ok_or_else(|| Problem::conflict(message))
         }
-        Some(CaRotationPhase::Issue) if is_ready => succession
-            .map(|succession| plan::end(view, succession))
+        Some(CaRotationPhase::Reissue) if is_ready => rotation
+            .map(|rotation| plan::complete_rotation(view, rotation))
             .transpose()
-            .map_err(unreadable),
+            .map_err(conflict),
         _ => Ok(None),
     }
 }
 
-/// A user's context trusts other authorities now. Of interest only while everybody learns them.
-async fn learnt(
+/// Records that a user's context trusts the new bundle. Applies only to the `Trust` phase.
+async fn ack_trust_bundle(
     Extension(members): Extension<Members>,
-    call: AuthenticatedRequest,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    call.require(Action::ReadStatus)?;
-    let TrustBundleAck { digest } = body(&call)?;
+    request.require(Action::ReadStatus)?;
+    let TrustBundleAck { digest } = parse_body(&request)?;
     let view = members.store().view();
-    let succession =
-        ca_state::of(&view).filter(|succession| succession.step == CaRotationPhase::Learn);
-    let is_present = succession.is_some_and(|succession| succession.authorities.digest() == digest);
-    if let Some(token) = call.proof.token_id().filter(|_| is_present) {
-        let (mark, value) = plan::user_mark(token, &digest);
-        if view.mark(&mark) != Some(&value) {
+    let rotation =
+        ca_state::load(&view).filter(|rotation| rotation.phase == CaRotationPhase::Trust);
+    let is_current = rotation.is_some_and(|rotation| rotation.trust_bundle.digest() == digest);
+    if let Some(token) = request.principal.token_id().filter(|_| is_current) {
+        let (metadata_key, value) = plan::user_ack(token, &digest);
+        if view.metadata_value(&metadata_key) != Some(&value) {
             let proposal = Proposal {
-                marks: [(mark, Some(value))].into(),
+                metadata: [(metadata_key, Some(value))].into(),
                 ..Proposal::default()
             };
             members.store().propose(proposal).await?;
@@ -156,47 +161,48 @@ async fn learnt(
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-fn document(
+fn ca_status(
     members: &Members,
     shared: &SharedStatus,
-    call: &AuthenticatedRequest,
+    request: &AuthenticatedRequest,
     view: &View,
 ) -> CaStatus {
-    let Some(succession) = ca_state::of(view) else {
+    let Some(rotation) = ca_state::load(view) else {
         return CaStatus {
-            step: None,
-            authorities: TrustBundle {
-                trusted: vec![members.certificates()],
-                ended: Vec::new(),
+            phase: None,
+            trust_bundle: TrustBundle {
+                trusted: vec![members.trust_bundle_pem()],
+                retired: Vec::new(),
             },
             nodes: Vec::new(),
-            others: Vec::new(),
+            pending_clients: Vec::new(),
         };
     };
-    let (step, authorities) = (succession.step, succession.authorities.clone());
-    let taken = succession.taken();
-    let nodes = match step {
-        CaRotationPhase::Done => Vec::new(),
-        _ => plan::nodes(view, &taken, members.names().iter().map(String::as_str)),
+    let (phase, trust_bundle) = (rotation.phase, rotation.trust_bundle.clone());
+    let applied = rotation.into_applied();
+    let nodes = match phase {
+        CaRotationPhase::Complete => Vec::new(),
+        _ => plan::pending_nodes(view, &applied, members.names().iter().map(String::as_str)),
     };
-    let others = if step == CaRotationPhase::Learn && call.identity.is_admin() {
-        let zones = shared.of_resources(view);
-        let keys = call.api.keys.load();
+    let pending_clients = if phase == CaRotationPhase::Trust && request.identity.is_admin() {
+        let zones = shared.all_zones(view);
+        let keys = request.api.keys.load();
         let mut tokens = tokens(view, &keys, clock::now());
-        // Nobody comes with these any more, to learn anything.
-        tokens.retain(|token| !token.has_lost_its_key(&keys));
-        plan::others(view, &taken.digest, &zones, &tokens)
+        // A token whose signing key is gone cannot authenticate, so its holder will never
+        // acknowledge the bundle.
+        tokens.retain(|token| !token.is_key_deleted(&keys));
+        plan::pending_clients(view, &applied.digest, &zones, &tokens)
     } else {
         Vec::new()
     };
     CaStatus {
-        step: Some(step),
-        authorities,
+        phase: Some(phase),
+        trust_bundle,
         nodes,
-        others,
+        pending_clients,
     }
 }
 
-fn body<T: DeserializeOwned>(call: &AuthenticatedRequest) -> Result<T, Problem> {
-    serde_json::from_slice(&call.body).map_err(|error| Problem::bad_request(error.to_string()))
+fn parse_body<T: DeserializeOwned>(request: &AuthenticatedRequest) -> Result<T, Problem> {
+    serde_json::from_slice(&request.body).map_err(|error| Problem::bad_request(error.to_string()))
 }

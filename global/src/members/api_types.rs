@@ -1,13 +1,13 @@
-//! The documents of `/torii/members`: what nodes tell the CLI, and take from it.
+//! Request and response types of `/torii/members`, shared with the CLI.
 
 pub use torii_api_types::members::{
     JoinRequest, JoinResponse, JoinTokenRequest, JoinTokenResponse, MemberInfo, MemberList,
     RemoveMemberResponse,
 };
 
-/// Kind, in the audit, of a node.
-pub(super) const NODE: &str = "GlobalNode";
-/// Kind, in the audit, of the node that leads.
-pub(super) const LEADER: &str = "GlobalLeader";
-/// Kind, in the audit, of the certificate that an invited machine gets.
-pub(super) const CERTIFICATE: &str = "NodeCertificate";
+/// Audit log kind for a node.
+pub(super) const NODE_KIND: &str = "GlobalNode";
+/// Audit log kind for a leadership transfer.
+pub(super) const LEADER_KIND: &str = "GlobalLeader";
+/// Audit log kind for the certificate issued to a joining node.
+pub(super) const CERTIFICATE_KIND: &str = "NodeCertificate";

@@ -1,5 +1,5 @@
-//! Credentials of nodes, and the invitations that were used: marks of the replicated state, which a restored backup
-//! leaves as they are. PURE.
+//! Node keys and redeemed join tokens, stored as metadata in the replicated state. Restoring a
+//! backup does not change them.
 
 use std::collections::BTreeMap;
 
@@ -8,72 +8,81 @@ use jiff::Timestamp;
 
 use torii_store::View;
 
-/// Before the name of a node: fingerprints of its keys, the newest first.
-const KEYS: &str = "node-keys/";
-/// Before the id of an invitation's token: the key that got a certificate for it, and when the token ends.
-const INVITATION: &str = "invitation/";
-/// In the place of the key once the node is a member.
-const SERVED: &str = "served";
+/// Metadata key prefix, followed by a node name. The value lists the node's key fingerprints,
+/// newest first.
+const KEYS_PREFIX: &str = "node-keys/";
+/// Metadata key prefix, followed by a join token ID. The value is the key that redeemed the token,
+/// and the token's expiry in Unix seconds.
+const JOIN_TOKEN_PREFIX: &str = "invitation/";
+/// Replaces the key in a join token's entry once the node is a member.
+const CONSUMED: &str = "served";
 
-/// Marks to write.
+/// Metadata updates. `None` deletes the entry.
 pub(super) type MetadataWrites = BTreeMap<String, Option<Bytes>>;
 
-/// Fingerprints of the keys that a node may prove itself by; none: nobody has noted one.
+/// Returns the fingerprints of the keys that a node may authenticate with. Empty if none has been
+/// recorded.
 pub(crate) fn keys<'a>(view: &'a View, node: &str) -> impl Iterator<Item = &'a str> + use<'a> {
-    words(view.mark(&format!("{KEYS}{node}")))
+    split_fields(view.metadata_value(&format!("{KEYS_PREFIX}{node}")))
 }
 
-/// A node has these keys from now on.
+/// Returns the update that sets a node's keys.
 pub(super) fn with_keys(node: &str, keys: &[&str]) -> MetadataWrites {
     let value = (!keys.is_empty()).then(|| Bytes::from(keys.join(" ")));
-    MetadataWrites::from([(format!("{KEYS}{node}"), value)])
+    MetadataWrites::from([(format!("{KEYS_PREFIX}{node}"), value)])
 }
 
-/// State of an invitation.
+/// State of a join token with respect to one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum JoinTokenState {
-    /// No certificate was issued for it.
-    Open,
-    /// Invitation for which this key has got a certificate.
-    Used,
-    /// Another key has got one, or the node has become a member: it is good for nothing more.
-    Spent,
+    /// No certificate has been issued for the token.
+    Unused,
+    /// This key has received a certificate for the token.
+    Redeemed,
+    /// Another key redeemed the token, or the node has become a member. The token cannot be used
+    /// again.
+    Consumed,
 }
 
-/// Returns the state of an invitation for the machine with this key.
-pub(super) fn invitation(view: &View, token: &str, key: &str) -> JoinTokenState {
-    match words(view.mark(&format!("{INVITATION}{token}"))).next() {
-        None => JoinTokenState::Open,
-        Some(used) if used == key => JoinTokenState::Used,
-        Some(_) => JoinTokenState::Spent,
+/// Returns the state of a join token for the node that holds `key`.
+pub(super) fn join_token_state(view: &View, token: &str, key: &str) -> JoinTokenState {
+    match split_fields(view.metadata_value(&format!("{JOIN_TOKEN_PREFIX}{token}"))).next() {
+        None => JoinTokenState::Unused,
+        Some(redeemed_by) if redeemed_by == key => JoinTokenState::Redeemed,
+        Some(_) => JoinTokenState::Consumed,
     }
 }
 
-/// An invitation has brought this key a certificate. Those whose tokens have ended are forgotten.
-pub(super) fn used(
+/// Returns updates that record that `key` redeemed the token, and that delete the entries of
+/// expired tokens.
+pub(super) fn redeem(
     view: &View,
     token: &str,
     key: &str,
-    ends: i64,
+    expires: i64,
     now: Timestamp,
 ) -> MetadataWrites {
-    let old = view.marks().filter(|(name, value)| {
-        let end = words(Some(value)).nth(1).and_then(|end| end.parse().ok());
-        name.starts_with(INVITATION) && end.is_none_or(|end: i64| end < now.as_second())
+    let expired = view.metadata().filter(|(name, value)| {
+        let expiry = split_fields(Some(value))
+            .nth(1)
+            .and_then(|expiry| expiry.parse().ok());
+        name.starts_with(JOIN_TOKEN_PREFIX)
+            && expiry.is_none_or(|expiry: i64| expiry < now.as_second())
     });
-    let mut marks: MetadataWrites = old.map(|(name, _)| (name.to_owned(), None)).collect();
-    let value = Bytes::from(format!("{key} {ends}"));
-    marks.insert(format!("{INVITATION}{token}"), Some(value));
-    marks
+    let mut updates: MetadataWrites = expired.map(|(name, _)| (name.to_owned(), None)).collect();
+    let value = Bytes::from(format!("{key} {expires}"));
+    updates.insert(format!("{JOIN_TOKEN_PREFIX}{token}"), Some(value));
+    updates
 }
 
-/// An invitation has served: its node is a member. One that is removed later does not come back with it.
-pub(super) fn served(token: &str, ends: i64) -> MetadataWrites {
-    let value = Bytes::from(format!("{SERVED} {ends}"));
-    MetadataWrites::from([(format!("{INVITATION}{token}"), Some(value))])
+/// Returns the update that consumes a token once its node is a member, so that a removed node
+/// cannot rejoin with it.
+pub(super) fn consume(token: &str, expires: i64) -> MetadataWrites {
+    let value = Bytes::from(format!("{CONSUMED} {expires}"));
+    MetadataWrites::from([(format!("{JOIN_TOKEN_PREFIX}{token}"), Some(value))])
 }
 
-fn words(mark: Option<&Bytes>) -> impl Iterator<Item = &str> + use<'_> {
-    let text = mark.and_then(|mark| std::str::from_utf8(mark).ok());
+fn split_fields(value: Option<&Bytes>) -> impl Iterator<Item = &str> + use<'_> {
+    let text = value.and_then(|value| std::str::from_utf8(value).ok());
     text.unwrap_or_default().split_whitespace()
 }

@@ -1,4 +1,5 @@
-//! The way of an invited machine into the cluster, up to its folder. The call over the network is the caller's.
+//! The joining node's side of the join flow, up to writing its node directory. The caller sends the
+//! HTTP request.
 
 use std::fmt;
 use std::fs;
@@ -15,37 +16,37 @@ use torii_store::{StoreKeys, node_id};
 use super::api_types::{JoinRequest, JoinResponse};
 use crate::node_dir::{ClusterFile, KeyPem, NodeDir, NodeDirError};
 
-/// Why a machine cannot join.
+/// An error joining a cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum JoinError {
-    /// Not a token of a node.
+    /// The token is not a join token.
     #[error(transparent)]
     Token(#[from] TokenError),
-    /// No key could be made.
+    /// Key generation failed.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The folder cannot be written.
+    /// The node directory cannot be written.
     #[error(transparent)]
-    Folder(#[from] NodeDirError),
-    /// The data folder cannot be made.
-    #[error("cannot make the folder {0}: {1}")]
-    Data(PathBuf, io::Error),
-    /// The cluster's answer.
-    #[error("the store keys that the cluster sent cannot be used: {0}")]
+    NodeDir(#[from] NodeDirError),
+    /// The store directory cannot be created.
+    #[error("failed to create directory {0}: {1}")]
+    StoreDir(PathBuf, io::Error),
+    /// The response contains invalid store keys.
+    #[error("invalid store keys in the join response: {0}")]
     Keys(String),
 }
 
-/// A machine with an invitation, and a key that never leaves it.
+/// A node that holds a join token and a private key that never leaves the host.
 pub struct JoiningNode {
     claims: NodeClaims,
     request: CertificateRequest,
 }
 
 impl JoiningNode {
-    /// With the token that `torii global members add` made.
+    /// Generates a key for the join token that `torii global members add` issued.
     ///
     /// # Errors
-    /// When it is no such token, or there is no randomness for a key.
+    /// Fails if `token` is not a join token or key generation fails.
     pub fn new(token: &str) -> Result<Self, JoinError> {
         Ok(Self {
             claims: token::read_node(token)?,
@@ -53,69 +54,73 @@ impl JoiningNode {
         })
     }
 
-    /// The address that the node is invited for.
+    /// Returns the node address that the token was issued for.
     pub fn address(&self) -> IpAddr {
         self.claims.address
     }
 
-    /// PEM of the CA that the cluster proved itself with when it invited.
+    /// Returns the cluster's trust bundle (PEM) as of the time the token was issued.
     pub fn ca(&self) -> &str {
         &self.claims.ca
     }
 
-    /// Returns the body to send, with the token, to `POST /torii/members/join`.
-    pub fn application(&self) -> JoinRequest {
+    /// Returns the request body to send, with the token, to `POST /torii/members/join`.
+    pub fn join_request(&self) -> JoinRequest {
         JoinRequest {
             certificate_request: self.request.request_pem.clone(),
         }
     }
 
-    /// Writes the node's folder, from which it starts then, and an empty folder for its store: a member that finds none
-    /// has lost its data.
+    /// Writes the node directory and creates an empty store directory. A member that starts without
+    /// a store directory is treated as having lost its data.
     ///
     /// # Errors
-    /// When the answer makes no sense or a file cannot be written.
-    pub fn settle(
+    /// Fails if the response is invalid or a file cannot be written.
+    pub fn write_node_dir(
         self,
-        admission: JoinResponse,
-        folder: &Path,
-        store: &Path,
+        response: JoinResponse,
+        dir: &Path,
+        store_dir: &Path,
     ) -> Result<(), JoinError> {
-        let keys = StoreKeys::parse(&admission.store_keys);
+        let keys = StoreKeys::parse(&response.store_keys);
         let store_keys = keys.map_err(|error| JoinError::Keys(error.to_string()))?;
         let name = self.claims.node;
-        // Never the number of another who had this name: that one may have voted, and this one would not know it.
+        // Never reuse the number of an earlier node with this name, because this node does not know
+        // which votes that one cast.
         let number = node_id(&format!("{name} {}", uuid::Uuid::new_v4()));
-        let new = NodeDir {
+        let node_dir = NodeDir {
             cluster: ClusterFile {
-                cluster_id: admission.cluster_id,
+                cluster_id: response.cluster_id,
                 name,
                 number: Some(number),
-                members: admission.members,
+                members: response.members,
             },
-            seed: None,
-            ca_pem: admission.authorities,
-            certificate_pem: admission.certificate,
+            bootstrap_secrets: None,
+            ca_pem: response.trust_bundle,
+            certificate_pem: response.certificate,
             key_pem: KeyPem(self.request.key_pem),
             store_keys,
         };
-        fs::create_dir_all(store).map_err(|error| JoinError::Data(store.to_owned(), error))?;
-        Ok(new.write(folder)?)
+        fs::create_dir_all(store_dir)
+            .map_err(|error| JoinError::StoreDir(store_dir.to_owned(), error))?;
+        Ok(node_dir.write(dir)?)
     }
 }
 
-/// Returns the address at which a node that has this folder is invited to be from now on: that of a token that is for its name
-/// and good still. A machine that has joined is often started with the same flags again, long after.
-pub fn moved(token: &str, folder: &Path, now: Timestamp) -> Option<IpAddr> {
+/// Returns the address in `token` if the token has not expired and names the node in `dir`.
+///
+/// Expired tokens are ignored because a node is often restarted with its original join flags long
+/// after it joined.
+pub fn relocation_address(token: &str, dir: &Path, now: Timestamp) -> Option<IpAddr> {
     let claims = token::read_node(token).ok()?;
-    let known = NodeDir::read(folder).ok()?;
-    let good = token::expiry(token)? > now;
-    (good && known.cluster.name == claims.node).then_some(claims.address)
+    let existing = NodeDir::read(dir).ok()?;
+    let is_valid = token::expiry(token)? > now;
+    (is_valid && existing.cluster.name == claims.node).then_some(claims.address)
 }
 
 impl fmt::Debug for JoiningNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Newcomer")
+        f.debug_struct("JoiningNode")
             .field("name", &self.claims.node)
             .field("address", &self.claims.address)
             .finish_non_exhaustive()

@@ -1,4 +1,4 @@
-//! Invitations: the token of a machine that may become a node, and what it gets for it.
+//! Issues and redeems join tokens, and lists members.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -18,30 +18,35 @@ use torii_store::{AdminOperation, Error, IdempotencyKey, Member as Peer, Outcome
 use super::api_types::{
     self, JoinRequest, JoinResponse, JoinTokenRequest, JoinTokenResponse, MemberInfo, MemberList,
 };
-use super::credentials::{self, JoinTokenState as Used};
-use super::{Members, key_of, member, plan};
+use super::credentials::{self, JoinTokenState};
+use super::{Members, key_fingerprint, member, plan};
 use crate::ca_state;
 use crate::cluster::CA_KEY;
-use crate::init::{CERTIFICATE_VALIDITY, certified_names};
+use crate::init::{CERTIFICATE_VALIDITY, node_sans};
 use crate::node_dir::ClusterMember;
-use crate::peers::{listed, peer_address};
+use crate::peers::{member_list, peer_address};
 
 impl Members {
-    /// Every member, with what it says of itself now.
+    /// Lists all members with their current replication progress.
     pub(super) async fn list(&self) -> MemberList {
-        let now = self.now();
-        let own = self.store.applied(0, Duration::ZERO).await;
-        let this = now.this;
-        let asked = now.nodes.iter().map(|node| async move {
-            if node.id == this {
-                Some(own)
+        let membership = self.membership();
+        let local_applied = self.store.wait_for_applied(0, Duration::ZERO).await;
+        let local_id = membership.this;
+        let queries = membership.nodes.iter().map(|node| async move {
+            if node.id == local_id {
+                Some(local_applied)
             } else {
-                self.applied_by(&member(node)).await
+                self.query_applied(&member(node)).await
             }
         });
-        let applied = join_all(asked).await;
-        let newest = applied.iter().flatten().copied().max().unwrap_or(own);
-        let members = now
+        let applied = join_all(queries).await;
+        let newest = applied
+            .iter()
+            .flatten()
+            .copied()
+            .max()
+            .unwrap_or(local_applied);
+        let members = membership
             .nodes
             .iter()
             .zip(applied)
@@ -49,116 +54,126 @@ impl Members {
                 name: node.name.clone(),
                 address: node.address.clone(),
                 voter: node.voter,
-                leader: now.leader == Some(node.id),
+                leader: membership.leader == Some(node.id),
                 reachable: applied.is_some(),
                 behind: applied.map(|applied| newest.saturating_sub(applied)),
             });
         let mut members: Vec<MemberInfo> = members.collect();
-        members.sort_by(|one, other| one.name.cmp(&other.name));
+        members.sort_by(|a, b| a.name.cmp(&b.name));
         MemberList { members }
     }
 
-    /// A token for a machine that is to become a node, new or in the place of a dead one.
-    pub(super) async fn invite(
+    /// Issues a join token for a new node, or for the replacement of a failed one.
+    pub(super) async fn issue_join_token(
         &self,
-        invite: &JoinTokenRequest,
+        request: &JoinTokenRequest,
     ) -> Result<JoinTokenResponse, Problem> {
-        let this = self.address();
-        if this.is_loopback() && !invite.address.is_loopback() {
+        let local_address = self.address();
+        if local_address.is_loopback() && !request.address.is_loopback() {
             return Err(Problem::conflict(format!(
-                "this node listens on {this}, where no other machine can reach it: restart it with --address and an \
-                 address of this machine, then add nodes"
+                "this node listens on {local_address}, which other hosts cannot reach. Restart it with --address set to an address of this host, then add nodes"
             )));
         }
-        let valid_for = duration::parse(&invite.valid_for).map_err(|error| {
+        let valid_for = duration::parse(&request.valid_for).map_err(|error| {
             Problem::invalid_field("Invalid request", "validFor", error.to_string())
         })?;
         if valid_for.is_zero() {
-            let reason = "must be longer than nothing, e.g. 1h";
+            let reason = "must be greater than zero, e.g. 1h";
             return Err(Problem::invalid_field(
                 "Invalid request",
                 "validFor",
                 reason,
             ));
         }
-        self.check(&invite.name, invite.address).await?;
+        self.check_can_join(&request.name, request.address).await?;
         let claims = NodeClaims {
-            node: invite.name.clone(),
-            address: invite.address,
-            ca: self.certificates(),
+            node: request.name.clone(),
+            address: request.address,
+            ca: self.trust_bundle_pem(),
         };
         let token = self.keys.load().issue(&claims, clock::now(), valid_for);
         let token = token.map_err(|error| Problem::conflict(error.to_string()))?;
-        Ok(JoinTokenResponse { token, at: this })
+        Ok(JoinTokenResponse {
+            token,
+            at: local_address,
+        })
     }
 
-    /// Certifies the key of an invited machine, and returns what its folder needs.
-    pub(super) async fn admit(
+    /// Signs the key of a joining node and returns the contents of its node directory.
+    pub(super) async fn accept_join(
         &self,
         name: &str,
         address: IpAddr,
-        application: &JoinRequest,
+        request: &JoinRequest,
         token: &str,
     ) -> Result<JoinResponse, Problem> {
-        // A token that was used is no use while its node lives.
-        self.check(name, address).await?;
-        let names = certified_names(name, address);
-        let certificate = self.certify(&application.certificate_request, name, &names)?;
-        let key = key_of(&certificate).map_err(|error| Problem::bad_request(error.to_string()))?;
-        self.spend(token, name, &key).await?;
-        let mut members = listed(&self.now());
+        // This also rejects a used token while its node is running.
+        self.check_can_join(name, address).await?;
+        let names = node_sans(name, address);
+        let certificate = self.certify(&request.certificate_request, name, &names)?;
+        let key = key_fingerprint(&certificate)
+            .map_err(|error| Problem::bad_request(error.to_string()))?;
+        self.redeem_join_token(token, name, &key).await?;
+        let mut members = member_list(&self.membership());
         members.retain(|member| member.name != name);
         members.push(ClusterMember {
             name: name.to_owned(),
             address,
         });
-        tracing::info!(node = name, %address, "an invited machine got its certificate");
+        tracing::info!(node = name, %address, "issued certificate to joining node");
         Ok(JoinResponse {
-            cluster_id: self.folder.cluster.cluster_id.clone(),
+            cluster_id: self.node_dir.cluster.cluster_id.clone(),
             certificate,
-            authorities: self.certificates(),
+            trust_bundle: self.trust_bundle_pem(),
             members,
-            store_keys: self.folder.store_keys.to_text(),
+            store_keys: self.node_dir.store_keys.to_text(),
         })
     }
 
-    /// An invitation is good for one certificate. The same machine may ask again: the answer may have been lost.
-    async fn spend(&self, token: &str, node: &str, key: &str) -> Result<(), Problem> {
-        let spent = || {
+    /// Redeems a join token, which is valid for one key. The same key may retry, because the
+    /// response may have been lost.
+    async fn redeem_join_token(&self, token: &str, node: &str, key: &str) -> Result<(), Problem> {
+        let already_used = || {
             Problem::conflict(format!(
-                "the token has brought another machine a certificate already: if that was not you, remove {node}; make a new \
-                 token with `torii global members add`"
+                "the join token was already used by another host. If you did not expect this, remove member {node}. Issue a new token with `torii global members add`"
             ))
         };
-        let (Some(id), Some(ends)) = (
+        let (Some(id), Some(expires)) = (
             token::id(token),
-            token::expiry(token).map(|end| end.as_second()),
+            token::expiry(token).map(|expiry| expiry.as_second()),
         ) else {
-            return Err(Problem::bad_request("the token has no id"));
+            return Err(Problem::bad_request(
+                "invalid join token: missing ID or expiry",
+            ));
         };
         let view = self.store.linearizable().await?;
-        match credentials::invitation(&view, &id, key) {
-            Used::Used => return Ok(()),
-            Used::Spent => return Err(spent()),
-            Used::Open => {}
+        match credentials::join_token_state(&view, &id, key) {
+            JoinTokenState::Redeemed => return Ok(()),
+            JoinTokenState::Consumed => return Err(already_used()),
+            JoinTokenState::Unused => {}
         }
-        let by = format!("the invited node {node}");
+        let by = format!("joining node {node}");
         let proposal = Proposal {
-            marks: credentials::used(&view, &id, key, ends, clock::now()),
+            metadata: credentials::redeem(&view, &id, key, expires, clock::now()),
             by: by.clone(),
             ..Proposal::default()
         };
-        // Of two machines that come at the same time, one is refused.
-        let once = IdempotencyKey::new(&format!("invitation {id}"), &[key.as_bytes()])?;
-        match self.store.propose_once(&once, proposal).await {
-            Err(Error::Refused(_)) => return Err(spent()),
+        // The idempotency key rejects one of two nodes that redeem the token concurrently.
+        let idempotency_key = IdempotencyKey::new(&format!("invitation {id}"), &[key.as_bytes()])?;
+        match self
+            .store
+            .propose_idempotent(&idempotency_key, proposal)
+            .await
+        {
+            Err(Error::Rejected(_)) => return Err(already_used()),
             written => written?,
         };
-        let deed = AdminOperation::new(by, api_types::CERTIFICATE, node, Outcome::Created);
-        Ok(self.store.note(deed).await?)
+        let operation =
+            AdminOperation::new(by, api_types::CERTIFICATE_KIND, node, Outcome::Created);
+        Ok(self.store.record_audit(operation).await?)
     }
 
-    /// A certificate (PEM) of the cluster's CA for the key of a request.
+    /// Signs a certificate request with the cluster CA and returns the certificate (PEM).
     pub(super) fn certify(
         &self,
         request: &str,
@@ -166,42 +181,50 @@ impl Members {
         names: &[String],
     ) -> Result<String, Problem> {
         let names = names.iter().map(String::as_str);
-        let certificate =
-            self.authority()?
-                .certify(request, node, names, CERTIFICATE_VALIDITY, clock::now());
+        let certificate = self.issuing_ca()?.sign_request(
+            request,
+            node,
+            names,
+            CERTIFICATE_VALIDITY,
+            clock::now(),
+        );
         certificate.map_err(|error| Problem::bad_request(error.to_string()))
     }
 
-    async fn check(&self, name: &str, address: IpAddr) -> Result<(), Problem> {
+    async fn check_can_join(&self, name: &str, address: IpAddr) -> Result<(), Problem> {
         self.store.linearizable().await?;
-        let now = self.now();
-        let alive: BTreeSet<u64> = self.alive(&now).await;
-        let invited = Peer::new(name, &peer_address(address));
-        Ok(plan::may_invite(&now.nodes, &alive, &invited)?)
+        let membership = self.membership();
+        let alive: BTreeSet<u64> = self.reachable_members(&membership).await;
+        let candidate = Peer::new(name, &peer_address(address));
+        Ok(plan::check_can_join(&membership.nodes, &alive, &candidate)?)
     }
 
-    /// PEM of the authority that issues, as of this state.
-    pub(crate) fn issuing(&self, view: &View) -> String {
-        let succession = ca_state::of(view);
-        let first = succession.and_then(|it| it.authorities.trusted.into_iter().next());
-        first.unwrap_or_else(|| self.folder.ca_pem.clone())
+    /// Returns the certificate (PEM) of the issuing CA in `view`.
+    pub(crate) fn issuing_ca_pem(&self, view: &View) -> String {
+        let rotation = ca_state::load(view);
+        let first = rotation.and_then(|it| it.trust_bundle.trusted.into_iter().next());
+        first.unwrap_or_else(|| self.node_dir.ca_pem.clone())
     }
 
-    /// The authority that issues, with its key.
-    fn authority(&self) -> Result<Ca, Problem> {
+    /// Loads the issuing CA and its key.
+    fn issuing_ca(&self) -> Result<Ca, Problem> {
         let key = ResourceKey::of::<GlobalSecret>("", CA_KEY);
-        // Both of one state: they change together.
+        // Read the certificate and the key from the same view, because they change together.
         let view = self.store.view();
-        let certificate = self.issuing(&view);
+        let certificate = self.issuing_ca_pem(&view);
         let secret = view.get(&key).cloned();
         let secret = secret.and_then(|secret| secret.decode::<GlobalSecret>().ok());
         let key = secret.and_then(|Secret { data }| String::from_utf8(data?).ok());
-        // Before the first start the seed alone has it.
-        let seed = self.folder.seed.as_ref().map(|seed| seed.ca_key.clone());
-        let key = key.or(seed).unwrap_or_default();
+        // Before bootstrap, only the bootstrap secrets hold the key.
+        let bootstrap_key = self
+            .node_dir
+            .bootstrap_secrets
+            .as_ref()
+            .map(|bootstrap_key| bootstrap_key.ca_key.clone());
+        let key = key.or(bootstrap_key).unwrap_or_default();
         Ca::from_pem(&certificate, &key).map_err(|error| {
             Problem::conflict(format!(
-                "the {} {CA_KEY} is not the key of the cluster's CA ({error}): `torii global authority --rotate` makes another CA",
+                "{} {CA_KEY} does not hold the key of the cluster CA: {error}. Run `torii global ca --rotate` to generate a new CA",
                 GlobalSecret::DESCRIPTOR.name
             ))
         })

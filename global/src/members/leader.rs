@@ -1,5 +1,7 @@
-//! Work of the leader alone. Every change starts from the membership as it is, so that a change that was cut off half
-//! way is finished by whoever asks again.
+//! Membership changes, executed by the leader.
+//!
+//! Each step is planned from the current membership, so retrying a request completes an interrupted
+//! change.
 
 use std::collections::BTreeSet;
 use std::iter;
@@ -12,60 +14,64 @@ use torii_auth::token;
 use torii_runtime::clock;
 use torii_store::{AdminOperation, Member, Membership, Node, Outcome, Proposal};
 
-use super::api_types::{LEADER, NODE};
+use super::api_types::{LEADER_KIND, NODE_KIND};
 use super::credentials::{self, JoinTokenState};
-use super::plan::{self, Step};
+use super::plan::{self, AddStep};
 use super::rpc::{
-    MemberRequest, MemberResponse, MembershipError, PATIENCE, SIGN_OF_LIFE, no_member,
+    CHANGE_TIMEOUT, MemberRequest, MemberResponse, MembershipError, PROBE_TIMEOUT, not_a_member,
 };
 use super::{Members, member};
 use crate::members::peer_authz::PeerCaller;
 use crate::peers::peer_address;
 
-/// More than a node has steps to take.
-const STEPS: usize = 8;
-/// Time that the news of a change may take to come round on the node that made it.
-const NEWS: Duration = Duration::from_secs(1);
+/// Upper bound on the number of steps needed to add a node.
+const MAX_STEPS: usize = 8;
+/// How long the leader waits for its own change to appear in the membership watch.
+const MEMBERSHIP_UPDATE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Members {
-    /// Does what `caller` asks for, if this node leads.
-    pub(super) async fn lead(
+    /// Handles a request from `caller`. Fails if this node is not the leader.
+    pub(super) async fn handle_as_leader(
         &self,
-        question: &MemberRequest,
+        rpc: &MemberRequest,
         caller: &PeerCaller,
     ) -> Result<MemberResponse, MembershipError> {
-        let now = self.now();
-        if !now.is_leader() {
-            return Err(MembershipError::Elsewhere(now.leader_node().map(member)));
+        let membership = self.membership();
+        if !membership.is_leader() {
+            return Err(MembershipError::NotLeader(
+                membership.leader_node().map(member),
+            ));
         }
-        // One that has been replaced unawares learns it here, before it says no to anybody.
+        // Confirm leadership first, so that a deposed leader does not reject a request based on
+        // stale state.
         self.store.linearizable().await?;
-        match question {
-            MemberRequest::TakeIn { member, token } => {
-                self.take_in(member, token.as_deref(), caller).await?;
+        match rpc {
+            MemberRequest::Add { member, token } => {
+                self.add_member(member, token.as_deref(), caller).await?;
             }
             MemberRequest::Remove { name, by } => {
                 self.remove(name).await?;
-                self.note(by.as_deref(), caller, NODE, name, Outcome::Deleted)
+                self.audit(by.as_deref(), caller, NODE_KIND, name, Outcome::Deleted)
                     .await;
             }
-            MemberRequest::Lead { name, by } => {
-                let now = self.now();
-                self.hand_over(&now, plan::leader_to_be(&now, name)?)
+            MemberRequest::TransferLeader { name, by } => {
+                let membership = self.membership();
+                self.transfer_leadership(&membership, plan::transfer_target(&membership, name)?)
                     .await?;
-                self.note(by.as_deref(), caller, LEADER, name, Outcome::Updated)
+                self.audit(by.as_deref(), caller, LEADER_KIND, name, Outcome::Updated)
                     .await;
             }
             MemberRequest::Renew { request, names } => {
-                return self.certify_next(caller, request, names).await;
+                return self.sign_renewal(caller, request, names).await;
             }
             MemberRequest::Applied { .. } => {}
         }
         Ok(MemberResponse::Done)
     }
 
-    /// Notes a change of members in the audit. It is done: a failure changes nothing.
-    async fn note(
+    /// Records a membership change in the audit log. A failure is only logged, because the change
+    /// is already committed.
+    async fn audit(
         &self,
         by: Option<&str>,
         caller: &PeerCaller,
@@ -74,121 +80,135 @@ impl Members {
         outcome: Outcome,
     ) {
         let by = by.map_or_else(|| format!("node {}", caller.name), str::to_owned);
-        let deed = AdminOperation::new(by, kind, node, outcome);
-        if let Err(error) = self.store.note(deed).await {
-            tracing::warn!(node, ?outcome, %error, "the members have changed, but that is not in the audit");
+        let operation = AdminOperation::new(by, kind, node, outcome);
+        if let Err(error) = self.store.record_audit(operation).await {
+            tracing::warn!(node, ?outcome, %error, "failed to write audit record for membership change");
         }
     }
 
-    async fn take_in(
+    async fn add_member(
         &self,
         member: &Member,
         token: Option<&str>,
         caller: &PeerCaller,
     ) -> Result<(), MembershipError> {
-        let before = self.now().nodes;
-        let known = caller.name == member.name && self.gate.admits(caller);
-        let invitation = self.invitation(member, token, caller);
-        if known || invitation.is_some() {
-            self.only_one(&before, member).await?;
+        let before = self.membership().nodes;
+        let is_known = caller.name == member.name && self.authorizer.is_authorized(caller);
+        let join_token = self.verify_join_token(member, token, caller);
+        if is_known || join_token.is_some() {
+            self.check_unique_name(&before, member).await?;
         }
-        if !(known && plan::belongs(&before, member) || invitation.is_some()) {
-            return Err(no_member(&member.name));
+        if !(is_known && plan::can_rejoin(&before, member) || join_token.is_some()) {
+            return Err(not_a_member(&member.name));
         }
-        // What its former self proved itself by.
+        // Keys of the node's previous incarnation.
         let view = self.store.view();
         let former = credentials::keys(&view, &caller.name).filter(|key| *key != caller.key);
         let former: Vec<&str> = former.collect();
-        if invitation.is_some() {
-            // Until it has its place, its former self may come back.
-            let _alone = self.changing.lock().await;
-            self.store.propose(self.knowing(caller, &[])).await?;
+        if join_token.is_some() {
+            // Keep the previous keys, because the previous incarnation may return before this one
+            // is a member.
+            let _guard = self.change_lock.lock().await;
+            self.store.propose(self.record_key(caller, &[])).await?;
         }
-        for _ in 0..STEPS {
-            let may_vote = matches!(plan::take_in(&self.now().nodes, member), Step::Vote(_));
+        for _ in 0..MAX_STEPS {
+            let may_vote = matches!(
+                plan::next_add_step(&self.membership().nodes, member),
+                AddStep::ChangeVoters(_)
+            );
             if may_vote {
-                // Others need not wait for that.
-                self.wait_for(member).await?;
+                // Wait before taking the lock, so that other changes can proceed.
+                self.wait_until_caught_up(member).await?;
             }
-            let _alone = self.changing.lock().await;
-            let step = plan::take_in(&self.now().nodes, member);
-            if matches!(step, Step::Vote(_)) && !may_vote {
+            let _guard = self.change_lock.lock().await;
+            let step = plan::next_add_step(&self.membership().nodes, member);
+            if matches!(step, AddStep::ChangeVoters(_)) && !may_vote {
                 continue;
             }
-            tracing::info!(node = %member.name, ?step, "a node gets its place");
+            tracing::info!(node = %member.name, ?step, "Raft membership change");
             match &step {
-                Step::Done => {
+                AddStep::Done => {
                     return self
-                        .seated((&before, &former), member, invitation, caller)
+                        .finish_adding((&before, &former), member, join_token, caller)
                         .await;
                 }
-                Step::Learn => self.store.add_learner(member).await?,
-                Step::Relocate => self.store.relocate(member).await?,
-                Step::Vote(voters) => self.store.change_voters(voters.clone()).await?,
-                Step::Forget(nodes) => self.store.remove_learners(nodes.clone()).await?,
+                AddStep::AddLearner => self.store.add_learner(member).await?,
+                AddStep::UpdateAddress => self.store.update_address(member).await?,
+                AddStep::ChangeVoters(voters) => self.store.change_voters(voters.clone()).await?,
+                AddStep::RemoveLearners(nodes) => self.store.remove_learners(nodes.clone()).await?,
             }
-            self.hear(|now| plan::take_in(&now.nodes, member) != step)
-                .await;
+            self.wait_for_membership(|membership| {
+                plan::next_add_step(&membership.nodes, member) != step
+            })
+            .await;
         }
-        Err(MembershipError::Later(
-            "the members keep changing".to_owned(),
+        Err(MembershipError::Unavailable(
+            "the membership changed concurrently too many times".to_owned(),
         ))
     }
 
-    /// Waits until this node has heard of a change that it has made: the next one starts from there.
-    async fn hear(&self, changed: impl FnMut(&Membership) -> bool) {
+    /// Waits until this node's own change appears in the membership, because the next step is
+    /// planned from it.
+    async fn wait_for_membership(&self, changed: impl FnMut(&Membership) -> bool) {
         let mut members = self.store.members();
-        let _ = timeout(NEWS, members.wait_for(changed)).await;
+        let _ = timeout(MEMBERSHIP_UPDATE_TIMEOUT, members.wait_for(changed)).await;
     }
 
-    /// A node has its place: from now on it proves itself by this key, or by one that it has got since, and its invitation is good
-    /// for nothing more. `before`: the members, and the keys of its former self.
-    async fn seated(
+    /// Finishes adding a node: records its key, drops the keys of its previous incarnation, and
+    /// consumes its join token. Keys from renewals in the meantime are kept.
+    ///
+    /// `before` is the membership before the change, and `former` lists the keys to drop.
+    async fn finish_adding(
         &self,
         (before, former): (&[Node], &[&str]),
         member: &Member,
-        invitation: Option<&str>,
+        join_token: Option<&str>,
         caller: &PeerCaller,
     ) -> Result<(), MembershipError> {
-        let known = credentials::keys(&self.store.view(), &member.name)
+        let has_keys = credentials::keys(&self.store.view(), &member.name)
             .next()
             .is_some();
-        if invitation.is_some() || !known {
-            let mut proposal = self.knowing(caller, former);
-            if let Some((id, ends)) = invitation
+        if join_token.is_some() || !has_keys {
+            let mut proposal = self.record_key(caller, former);
+            if let Some((id, expires)) = join_token
                 .and_then(|token| Some((token::id(token)?, token::expiry(token)?.as_second())))
             {
-                proposal.marks.extend(credentials::served(&id, ends));
+                proposal.metadata.extend(credentials::consume(&id, expires));
             }
             self.store.propose(proposal).await?;
         }
-        if let Some(outcome) = plan::news(before, member, invitation.is_some()) {
-            let by = invitation.map(|_| format!("the invited node {}", member.name));
-            self.note(by.as_deref(), caller, NODE, &member.name, outcome)
+        if let Some(outcome) = plan::audit_outcome(before, member, join_token.is_some()) {
+            let by = join_token.map(|_| format!("joining node {}", member.name));
+            self.audit(by.as_deref(), caller, NODE_KIND, &member.name, outcome)
                 .await;
         }
         Ok(())
     }
 
-    /// The caller's key is one that its node proves itself by, beside those that are known and not `forgotten`.
-    fn knowing(&self, caller: &PeerCaller, forgotten: &[&str]) -> Proposal {
+    /// Returns a proposal that adds the caller's key to its node's keys and removes the keys in
+    /// `dropped`.
+    fn record_key(&self, caller: &PeerCaller, dropped: &[&str]) -> Proposal {
         let view = self.store.view();
-        let known = credentials::keys(&view, &caller.name);
-        let known = known.filter(|key| *key != caller.key && !forgotten.contains(key));
-        let keys: Vec<&str> = iter::once(&*caller.key).chain(known).collect();
+        let recorded = credentials::keys(&view, &caller.name);
+        let recorded = recorded.filter(|key| *key != caller.key && !dropped.contains(key));
+        let keys: Vec<&str> = iter::once(&*caller.key).chain(recorded).collect();
         Proposal {
-            marks: credentials::with_keys(&caller.name, &keys),
+            metadata: credentials::with_keys(&caller.name, &keys),
             ..Proposal::default()
         }
     }
 
-    /// Two nodes of one name would take turns: the one that is there stays.
-    async fn only_one(&self, nodes: &[Node], member: &Member) -> Result<(), MembershipError> {
-        for node in plan::elsewhere(nodes, member) {
-            if self.answers(&super::member(node)).await {
-                return Err(MembershipError::Twice(format!(
-                    "two nodes are named {}: the one at {} runs and stays, this one at {} is refused; stop that one first to \
-                     move it here, or give this one a name and a folder of its own with `torii global members add`",
+    /// Rejects a node whose name belongs to a running member at another address. Otherwise the two
+    /// would keep replacing each other.
+    async fn check_unique_name(
+        &self,
+        nodes: &[Node],
+        member: &Member,
+    ) -> Result<(), MembershipError> {
+        for node in plan::same_name_at_other_address(nodes, member) {
+            if self.is_reachable(&super::member(node)).await {
+                return Err(MembershipError::DuplicateName(format!(
+                    "duplicate node name {}: a member with this name is running at {}, so the node at {} is rejected. To move the member, stop it first. To add a node, give it its own name and directory with `torii global members add`",
                     member.name, node.address, member.address
                 )));
             }
@@ -196,8 +216,9 @@ impl Members {
         Ok(())
     }
 
-    /// The token, if it invites this node, and the key is the one that got a certificate for it.
-    fn invitation<'a>(
+    /// Returns the token if it is a valid join token for this node and no other key has redeemed
+    /// it.
+    fn verify_join_token<'a>(
         &self,
         member: &Member,
         token: Option<&'a str>,
@@ -207,28 +228,31 @@ impl Members {
         let claims = match token::verify_node(token, &self.keys.load(), clock::now()) {
             Ok(claims) => claims,
             Err(error) => {
-                tracing::warn!(node = %member.name, %error, "a node came with a token that is not good");
+                tracing::warn!(node = %member.name, %error, "rejected invalid join token");
                 return None;
             }
         };
-        let invited = caller.name == member.name
+        let is_for_node = caller.name == member.name
             && claims.node == member.name
             && peer_address(claims.address) == member.address;
-        let state = credentials::invitation(&self.store.view(), &token::id(token)?, &caller.key);
-        // Open: a node of an earlier build has issued the certificate.
-        (invited && state != JoinTokenState::Spent).then_some(token)
+        let state =
+            credentials::join_token_state(&self.store.view(), &token::id(token)?, &caller.key);
+        // An unused token is accepted because older versions issue the certificate without
+        // recording it.
+        (is_for_node && state != JoinTokenState::Consumed).then_some(token)
     }
 
-    /// Waits until a node has applied what this one has now: being sent everything is not yet having it.
-    async fn wait_for(&self, member: &Member) -> Result<(), MembershipError> {
-        let entries = self.store.applied(0, Duration::ZERO).await;
-        let question = MemberRequest::Applied {
+    /// Waits until `member` has applied every entry that this node has applied so far. Having been
+    /// sent the entries is not sufficient.
+    async fn wait_until_caught_up(&self, member: &Member) -> Result<(), MembershipError> {
+        let entries = self.store.wait_for_applied(0, Duration::ZERO).await;
+        let rpc = MemberRequest::Applied {
             entries,
-            patience: PATIENCE / 2,
+            max_wait: CHANGE_TIMEOUT / 2,
         };
-        match self.ask(member, &question, PATIENCE).await? {
+        match self.send(member, &rpc, CHANGE_TIMEOUT).await? {
             MemberResponse::Applied(applied) if applied >= entries => Ok(()),
-            _ => Err(MembershipError::Later(format!(
+            _ => Err(MembershipError::Unavailable(format!(
                 "{} has not caught up yet",
                 member.name
             ))),
@@ -236,75 +260,85 @@ impl Members {
     }
 
     async fn remove(&self, name: &str) -> Result<(), MembershipError> {
-        let _alone = self.changing.lock().await;
-        let now = self.now();
-        let alive = self.alive(&now).await;
-        let removal = plan::remove(&now, &alive, name)?;
+        let _guard = self.change_lock.lock().await;
+        let membership = self.membership();
+        let reachable = self.reachable_members(&membership).await;
+        let removal = plan::remove(&membership, &reachable, name)?;
         if let Some(voters) = removal.voters {
-            if !voters.contains(&now.this) {
-                let mut nodes = now.nodes.iter();
-                let heir = nodes.find(|node| voters.contains(&node.id) && alive.contains(&node.id));
-                let heir =
-                    heir.ok_or_else(|| MembershipError::Later("nobody can lead".to_owned()))?;
-                self.hand_over(&now, heir).await?;
-                return Err(MembershipError::Elsewhere(Some(member(heir))));
+            if !voters.contains(&membership.this) {
+                let mut nodes = membership.nodes.iter();
+                let target =
+                    nodes.find(|node| voters.contains(&node.id) && reachable.contains(&node.id));
+                let target = target.ok_or_else(|| {
+                    MembershipError::Unavailable(
+                        "no reachable voter can take over leadership".to_owned(),
+                    )
+                })?;
+                self.transfer_leadership(&membership, target).await?;
+                return Err(MembershipError::NotLeader(Some(member(target))));
             }
             let changed = self.store.change_voters(voters).await;
-            // When nobody can tell whether it is done, the list can.
-            if changed.is_err() && self.now().nodes.iter().any(|node| node.name == name) {
+            // If the outcome is unknown, the membership shows whether the change took effect.
+            if changed.is_err() && self.membership().nodes.iter().any(|node| node.name == name) {
                 changed?;
             }
         }
         if !removal.learners.is_empty() {
             self.store.remove_learners(removal.learners).await?;
         }
-        self.hear(|now| now.nodes.iter().all(|node| node.name != name))
-            .await;
-        let forgotten = Proposal {
-            marks: credentials::with_keys(name, &[]),
+        self.wait_for_membership(|membership| {
+            membership.nodes.iter().all(|node| node.name != name)
+        })
+        .await;
+        let delete_keys = Proposal {
+            metadata: credentials::with_keys(name, &[]),
             ..Proposal::default()
         };
-        if let Err(error) = self.store.propose(forgotten).await {
-            tracing::debug!(%error, "its keys stay noted; without a place among the members they are of no use");
+        if let Err(error) = self.store.propose(delete_keys).await {
+            tracing::debug!(%error, "failed to delete keys of removed member; they no longer grant access");
         }
-        tracing::info!(node = name, "the node is no member any more");
+        tracing::info!(node = name, "removed member");
         Ok(())
     }
 
-    async fn hand_over(&self, now: &Membership, heir: &Node) -> Result<(), MembershipError> {
-        if heir.id == now.this {
+    async fn transfer_leadership(
+        &self,
+        membership: &Membership,
+        target: &Node,
+    ) -> Result<(), MembershipError> {
+        if target.id == membership.this {
             return Ok(());
         }
-        let heir = member(heir);
-        if !self.answers(&heir).await {
+        let target = member(target);
+        if !self.is_reachable(&target).await {
             return Err(MembershipError::Conflict(format!(
-                "{} does not answer: it cannot lead",
-                heir.name
+                "cannot transfer leadership to {}: the node is unreachable",
+                target.name
             )));
         }
-        Ok(self.store.hand_over(heir.id).await?)
+        Ok(self.store.transfer_leader(target.id).await?)
     }
 
-    /// The members that answer, this one included.
-    pub(super) async fn alive(&self, now: &Membership) -> BTreeSet<u64> {
-        let asked = now.nodes.iter().map(|node| async move {
-            let answers = node.id == now.this || self.answers(&member(node)).await;
-            answers.then_some(node.id)
+    /// Returns the IDs of the reachable members, including this node.
+    pub(super) async fn reachable_members(&self, membership: &Membership) -> BTreeSet<u64> {
+        let probes = membership.nodes.iter().map(|node| async move {
+            let responds = node.id == membership.this || self.is_reachable(&member(node)).await;
+            responds.then_some(node.id)
         });
-        join_all(asked).await.into_iter().flatten().collect()
+        join_all(probes).await.into_iter().flatten().collect()
     }
 
-    async fn answers(&self, node: &Member) -> bool {
-        self.applied_by(node).await.is_some()
+    async fn is_reachable(&self, node: &Member) -> bool {
+        self.query_applied(node).await.is_some()
     }
 
-    /// Asks a node how many entries it has applied; `None`: it does not answer.
-    pub(super) async fn applied_by(&self, node: &Member) -> Option<u64> {
-        let question = MemberRequest::Applied {
+    /// Returns the number of log entries that `node` has applied, or `None` if it does not respond.
+    pub(super) async fn query_applied(&self, node: &Member) -> Option<u64> {
+        let rpc = MemberRequest::Applied {
             entries: 0,
-            patience: Duration::ZERO,
+            max_wait: Duration::ZERO,
         };
-        match self.ask(node, &question, SIGN_OF_LIFE).await {
+        match self.send(node, &rpc, PROBE_TIMEOUT).await {
             Ok(MemberResponse::Applied(applied)) => Some(applied),
             Ok(MemberResponse::Done | MemberResponse::Certificate(_)) | Err(_) => None,
         }

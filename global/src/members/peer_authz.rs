@@ -1,5 +1,6 @@
-//! Gate of the peer port, for present members and nobody else. A certificate of the cluster's CA only says who somebody
-//! was when it was issued; a removed node still has one.
+//! Restricts the peer port to current members.
+//!
+//! A certificate from the cluster CA is not sufficient, because a removed node still holds one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -20,15 +21,16 @@ use torii_store::Store;
 use crate::members::credentials;
 use crate::node_dir::NodeDir;
 
-/// The one call that a machine may make before it is a member: it asks for its place.
-const ASK: &str = "/torii.members.v1.MemberPeer/Ask";
-/// Time for which a leader is believed that a known member has named, and that this node's own data do not know yet.
-const INTRODUCTION: Duration = Duration::from_secs(60);
+/// The only RPC that a non-member may call, in order to request membership.
+const MEMBERSHIP_RPC_PATH: &str = "/torii.members.v1.MemberPeer/Call";
+/// How long to accept a leader that a known member has referred to but that the local data does not
+/// include yet.
+const REFERRAL_TTL: Duration = Duration::from_secs(60);
 
-/// Caller of the peer port, as the certificate says that the connection was made with.
+/// Identity of a peer, taken from its client certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PeerCaller {
-    /// Name of the node.
+    /// Node name.
     pub(crate) name: String,
     /// Fingerprint of the public key.
     pub(crate) key: String,
@@ -43,9 +45,11 @@ impl From<&CertificateInfo> for PeerCaller {
     }
 }
 
-/// Whether a caller is a present member: its name is that of one, and its key one of those that this member proves itself
-/// by. PURE. Without `keys` none has been noted yet: the name counts, until the member has asked for its place once.
-pub(crate) fn is_present<'a>(
+/// Returns whether the caller's name is in `members` and its key is in `keys`.
+///
+/// If `keys` is empty, the name alone is sufficient. A member's key is recorded the first time it
+/// requests membership.
+pub(crate) fn is_member<'a>(
     caller: &PeerCaller,
     mut members: impl Iterator<Item = &'a str>,
     keys: &[&str],
@@ -53,107 +57,114 @@ pub(crate) fn is_present<'a>(
     members.any(|name| name == caller.name) && (keys.is_empty() || keys.contains(&&*caller.key))
 }
 
-/// Members that the peer port compares its callers with. Cheap to clone.
+/// Checks callers of the peer port against the current membership. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct PeerAuthorizer {
     store: Store,
-    /// The members as the folder lists them, for a node that has no data yet.
-    listed: Arc<BTreeSet<String>>,
-    introduced: Arc<Mutex<BTreeMap<String, Instant>>>,
+    /// Member names from the node directory, used while the store has no membership.
+    initial_members: Arc<BTreeSet<String>>,
+    referrals: Arc<Mutex<BTreeMap<String, Instant>>>,
 }
 
 impl PeerAuthorizer {
-    /// Of the node that starts from `folder`.
-    pub(crate) fn new(store: Store, folder: &NodeDir) -> Self {
-        let members = folder.cluster.members.iter();
+    /// Creates the authorizer for the node that `node_dir` describes.
+    pub(crate) fn new(store: Store, node_dir: &NodeDir) -> Self {
+        let members = node_dir.cluster.members.iter();
         Self {
             store,
-            listed: Arc::new(members.map(|member| member.name.clone()).collect()),
-            introduced: Arc::default(),
+            initial_members: Arc::new(members.map(|member| member.name.clone()).collect()),
+            referrals: Arc::default(),
         }
     }
 
-    /// Whether the caller is a member now.
-    pub(crate) fn admits(&self, caller: &PeerCaller) -> bool {
+    /// Returns whether the caller is a current member or a referred leader.
+    pub(crate) fn is_authorized(&self, caller: &PeerCaller) -> bool {
         let view = self.store.view();
         let keys: Vec<&str> = credentials::keys(&view, &caller.name).collect();
         let members = self.store.members();
         let members = members.borrow();
-        // Who follows a leader that it knows needs no introductions.
-        let leads = |name: &str| {
+        // Ignore referrals while this node knows of a different leader.
+        let may_be_leader = |name: &str| {
             members
                 .leader_node()
                 .is_none_or(|leader| leader.name == name)
         };
-        let present = if members.nodes.is_empty() {
-            is_present(caller, self.listed.iter().map(String::as_str), &keys)
+        let is_current = if members.nodes.is_empty() {
+            is_member(
+                caller,
+                self.initial_members.iter().map(String::as_str),
+                &keys,
+            )
         } else {
-            is_present(caller, members.nodes.iter().map(|node| &*node.name), &keys)
+            is_member(caller, members.nodes.iter().map(|node| &*node.name), &keys)
         };
-        present || leads(&caller.name) && self.is_introduced(&caller.name)
+        is_current || may_be_leader(&caller.name) && self.has_referral(&caller.name)
     }
 
-    /// A member says that the node of this name leads. A node that was away may not know that one, and has to follow it to
-    /// learn who the members are.
-    pub(crate) fn introduce(&self, leader: &str) {
-        let mut introduced = self
-            .introduced
+    /// Temporarily accepts the node that a member has reported as the leader. A node that was
+    /// offline may not know that leader, and must accept its log entries to learn the membership.
+    pub(crate) fn add_referral(&self, leader: &str) {
+        let mut referrals = self
+            .referrals
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        introduced.retain(|_, since| since.elapsed() < INTRODUCTION);
-        introduced.insert(leader.to_owned(), Instant::now());
+        referrals.retain(|_, since| since.elapsed() < REFERRAL_TTL);
+        referrals.insert(leader.to_owned(), Instant::now());
     }
 
-    fn is_introduced(&self, name: &str) -> bool {
-        let introduced = self
-            .introduced
+    fn has_referral(&self, name: &str) -> bool {
+        let referrals = self
+            .referrals
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        let since = introduced.get(name);
-        since.is_some_and(|since| since.elapsed() < INTRODUCTION)
+        let since = referrals.get(name);
+        since.is_some_and(|since| since.elapsed() < REFERRAL_TTL)
     }
 
-    /// Returns when the caller is no member any more.
-    async fn removed(self, caller: PeerCaller) {
+    /// Completes when the caller is no longer a member.
+    async fn wait_until_removed(self, caller: PeerCaller) {
         let mut members = self.store.members();
-        while self.admits(&caller) {
+        while self.is_authorized(&caller) {
             if members.changed().await.is_err() {
-                // The store has ended; who serves it ends its answers.
+                // The store has stopped, and the server ends the open responses.
                 std::future::pending::<()>().await;
             }
         }
     }
 }
 
-/// Lets present members through, and whoever asks for a place. An answer ends when its caller is removed.
-pub(crate) async fn guard(
-    State(gate): State<PeerAuthorizer>,
+/// Middleware that allows current members, and membership requests from any node. Ends a response
+/// stream when its caller is removed.
+pub(crate) async fn authorize(
+    State(authorizer): State<PeerAuthorizer>,
     mut request: Request,
     next: Next,
 ) -> Response {
-    let Some(caller) = caller(&request) else {
-        return Status::unauthenticated("a certificate of the cluster is needed").into_http();
+    let Some(caller) = caller_from_request(&request) else {
+        return Status::unauthenticated("a client certificate from the cluster CA is required")
+            .into_http();
     };
-    if !gate.admits(&caller) && request.uri().path() != ASK {
-        tracing::debug!(node = ?caller.name, "a node that is no member was refused");
-        return Status::permission_denied("the caller is no member of this cluster").into_http();
+    if !authorizer.is_authorized(&caller) && request.uri().path() != MEMBERSHIP_RPC_PATH {
+        tracing::debug!(node = ?caller.name, "rejected peer request from non-member");
+        return Status::permission_denied("the caller is not a member of this cluster").into_http();
     }
-    let asks = request.uri().path() == ASK;
+    let is_membership_rpc = request.uri().path() == MEMBERSHIP_RPC_PATH;
     request.extensions_mut().insert(caller.clone());
-    let answer = next.run(request).await;
-    if asks {
-        return answer;
+    let response = next.run(request).await;
+    if is_membership_rpc {
+        return response;
     }
-    answer.map(|body| {
-        let frames = BodyStream::new(body).take_until(Box::pin(gate.removed(caller)));
+    response.map(|body| {
+        let frames =
+            BodyStream::new(body).take_until(Box::pin(authorizer.wait_until_removed(caller)));
         Body::new(StreamBody::new(frames))
     })
 }
 
-fn caller(request: &Request) -> Option<PeerCaller> {
+fn caller_from_request(request: &Request) -> Option<PeerCaller> {
     let peer = request.extensions().get::<PeerInfo>()?;
     let certificate = peer.client_certs.as_ref()?.first()?;
-    let info = CertificateInfo::read(certificate).ok()?;
+    let info = CertificateInfo::parse(certificate).ok()?;
     Some(PeerCaller::from(&info))
 }
 
@@ -162,13 +173,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn name_and_key_must_be_those_of_a_present_member() {
+    fn caller_needs_name_and_key_of_current_member() {
         let caller = |name: &str, key: &str| PeerCaller {
             name: name.to_owned(),
             key: key.to_owned(),
         };
         let members = || ["a", "b"].into_iter();
-        for (caller, keys, present) in [
+        for (caller, keys, is_current) in [
             (caller("a", "k1"), vec!["k1"], true),
             (caller("a", "k1"), vec!["k2", "k1"], true),
             (caller("a", "k0"), vec!["k2", "k1"], false),
@@ -178,8 +189,8 @@ mod tests {
             (caller("", ""), vec![], false),
         ] {
             assert_eq!(
-                is_present(&caller, members(), &keys),
-                present,
+                is_member(&caller, members(), &keys),
+                is_current,
                 "{caller:?} with {keys:?}"
             );
         }

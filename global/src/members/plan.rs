@@ -1,4 +1,4 @@
-//! Plan of the next change of the membership. PURE.
+//! Plans membership changes one step at a time. Pure: no I/O, clock or randomness.
 
 use std::collections::BTreeSet;
 
@@ -6,90 +6,96 @@ use torii_store::{Member, Membership, Node, Outcome};
 
 use super::rpc::MembershipError;
 
-/// The next change on the way of a node into the cluster.
+/// The next step in adding a node to the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Step {
-    /// Nothing: the node has its place, and nobody else has its name.
+pub(super) enum AddStep {
+    /// The node is a voter, and no other member has its name.
     Done,
-    /// Add the node as a learner, which gets everything and does not vote.
-    Learn,
-    /// Tell the others its address.
-    Relocate,
-    /// Make these the voters, once the node has caught up.
-    Vote(BTreeSet<u64>),
-    /// Remove former selves that do not vote.
-    Forget(BTreeSet<u64>),
+    /// Add the node as a learner, which receives the log but does not vote.
+    AddLearner,
+    /// Update the node's address.
+    UpdateAddress,
+    /// Change the voters to this set once the node has caught up.
+    ChangeVoters(BTreeSet<u64>),
+    /// Remove these learners, which are previous incarnations of the node.
+    RemoveLearners(BTreeSet<u64>),
 }
 
-/// Returns the next step of a node on its way in, in the place of whoever had its name: such a one is dead, or was itself
-/// before it lost its data.
-pub(super) fn take_in(nodes: &[Node], member: &Member) -> Step {
+/// Returns the next step in adding `member`. It replaces any member with the same name, which is
+/// either a failed node or this node before it lost its data.
+pub(super) fn next_add_step(nodes: &[Node], member: &Member) -> AddStep {
     let former = |node: &&Node| node.name == member.name && node.id != member.id;
-    let Some(known) = nodes.iter().find(|node| node.id == member.id) else {
-        return Step::Learn;
+    let Some(existing) = nodes.iter().find(|node| node.id == member.id) else {
+        return AddStep::AddLearner;
     };
-    if known.address != member.address {
-        return Step::Relocate;
+    if existing.address != member.address {
+        return AddStep::UpdateAddress;
     }
-    if !known.voter {
+    if !existing.voter {
         let others = nodes.iter().filter(|node| node.voter && !former(node));
         let voters = others.map(|node| node.id).chain([member.id]);
-        return Step::Vote(voters.collect());
+        return AddStep::ChangeVoters(voters.collect());
     }
     let former: BTreeSet<u64> = nodes.iter().filter(former).map(|node| node.id).collect();
     if former.is_empty() {
-        Step::Done
+        AddStep::Done
     } else {
-        Step::Forget(former)
+        AddStep::RemoveLearners(former)
     }
 }
 
-/// Whether a node may come in without an invitation: it is a member, or takes the place of one at the same address.
-pub(super) fn belongs(nodes: &[Node], member: &Member) -> bool {
+/// Returns whether a node may be added without a join token, because it is a member or replaces one
+/// with the same name and address.
+pub(super) fn can_rejoin(nodes: &[Node], member: &Member) -> bool {
     nodes.iter().any(|node| {
         node.name == member.name && (node.id == member.id || node.address == member.address)
     })
 }
 
-/// Members of this name at another address: former places of this node, or another one.
-pub(super) fn elsewhere<'a>(nodes: &'a [Node], member: &Member) -> impl Iterator<Item = &'a Node> {
+/// Returns the members with the same name at a different address. Each is either an old address of
+/// this node or a different node.
+pub(super) fn same_name_at_other_address<'a>(
+    nodes: &'a [Node],
+    member: &Member,
+) -> impl Iterator<Item = &'a Node> {
     let (name, address) = (member.name.clone(), member.address.clone());
     nodes
         .iter()
         .filter(move |node| node.name == name && node.address != address)
 }
 
-/// Returns what there is to note of a node that has its place now, where `before` had this or another one. `None`: nothing is
-/// new.
-pub(super) fn news(before: &[Node], member: &Member, invited: bool) -> Option<Outcome> {
-    let known = before.iter().find(|node| node.name == member.name);
-    match known.filter(|node| node.voter && !invited) {
+/// Returns the audit outcome of adding `member` to the membership `before`, or `None` if nothing
+/// changed.
+pub(super) fn audit_outcome(before: &[Node], member: &Member, has_token: bool) -> Option<Outcome> {
+    let existing = before.iter().find(|node| node.name == member.name);
+    match existing.filter(|node| node.voter && !has_token) {
         None => Some(Outcome::Created),
         Some(node) if node.id == member.id && node.address == member.address => None,
         Some(_) => Some(Outcome::Updated),
     }
 }
 
-/// Whether a machine may be invited. `alive`: the members that answer.
+/// Checks that a join token may be issued for `candidate`. `reachable` holds the IDs of the members
+/// that respond.
 ///
 /// # Errors
-/// [`MembershipError::Conflict`], with what to do.
-pub(super) fn may_invite(
+/// Returns [`MembershipError::Conflict`] if a running member has the same name or another member
+/// has the same address.
+pub(super) fn check_can_join(
     nodes: &[Node],
-    alive: &BTreeSet<u64>,
-    invited: &Member,
+    reachable: &BTreeSet<u64>,
+    candidate: &Member,
 ) -> Result<(), MembershipError> {
     for node in nodes {
-        if node.name == invited.name && alive.contains(&node.id) {
+        if node.name == candidate.name && reachable.contains(&node.id) {
             return Err(MembershipError::Conflict(format!(
-                "{} is a member and answers at {}: a new node needs a name of its own; to replace this one, stop it first; to move it, \
-                 stop it and start it with its new --address",
+                "member {} is already running at {}. To add a node, choose a different name. To replace this member, stop it first. To move it, stop it and start it with the new --address",
                 node.name, node.address
             )));
         }
-        if node.name != invited.name && node.address == invited.address {
+        if node.name != candidate.name && node.address == candidate.address {
             return Err(MembershipError::Conflict(format!(
-                "{} is the address of the member {}: every node needs its own",
+                "address {} is already used by member {}. Each node needs its own address",
                 node.address, node.name
             )));
         }
@@ -97,57 +103,60 @@ pub(super) fn may_invite(
     Ok(())
 }
 
-/// Changes that remove a member.
+/// The changes that remove a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Removal {
-    /// Members that vote then; `None`: as now.
+    /// The new set of voters, or `None` if it does not change.
     pub(super) voters: Option<BTreeSet<u64>>,
-    /// Learners that go.
+    /// Learners to remove.
     pub(super) learners: BTreeSet<u64>,
 }
 
-/// Plans the removal of a member. `alive`: the members that answer.
+/// Plans the removal of a member. `reachable` holds the IDs of the members that respond.
 ///
 /// # Errors
-/// [`MembershipError::Missing`], and [`MembershipError::Conflict`] when the others could decide nothing without it.
+/// Returns [`MembershipError::NotFound`] for an unknown name, and [`MembershipError::Conflict`] if
+/// the remaining voters would have no quorum.
 pub(super) fn remove(
-    now: &Membership,
-    alive: &BTreeSet<u64>,
+    membership: &Membership,
+    reachable: &BTreeSet<u64>,
     name: &str,
 ) -> Result<Removal, MembershipError> {
-    let (gone, left): (Vec<&Node>, Vec<&Node>) =
-        now.nodes.iter().partition(|node| node.name == name);
-    if gone.is_empty() {
-        return Err(unknown(now, name));
+    let (removed, remaining): (Vec<&Node>, Vec<&Node>) =
+        membership.nodes.iter().partition(|node| node.name == name);
+    if removed.is_empty() {
+        return Err(member_not_found(membership, name));
     }
-    let learners = gone.iter().filter(|node| !node.voter).map(|node| node.id);
+    let learners = removed
+        .iter()
+        .filter(|node| !node.voter)
+        .map(|node| node.id);
     let learners = learners.collect();
-    if gone.iter().all(|node| !node.voter) {
+    if removed.iter().all(|node| !node.voter) {
         return Ok(Removal {
             voters: None,
             learners,
         });
     }
-    let voters: Vec<&Node> = left.into_iter().filter(|node| node.voter).collect();
+    let voters: Vec<&Node> = remaining.into_iter().filter(|node| node.voter).collect();
     if voters.is_empty() {
         return Err(MembershipError::Conflict(format!(
-            "{name} is the only node that votes: without it there is no cluster; stop it instead"
+            "cannot remove {name}: it is the only voter in the cluster. Stop it instead"
         )));
     }
-    let (needed, silent): (usize, Vec<&str>) = (
+    let (needed, unreachable): (usize, Vec<&str>) = (
         voters.len() / 2 + 1,
         voters
             .iter()
-            .filter(|node| !alive.contains(&node.id))
+            .filter(|node| !reachable.contains(&node.id))
             .map(|node| node.name.as_str())
             .collect(),
     );
-    if voters.len() - silent.len() < needed {
+    if voters.len() - unreachable.len() < needed {
         return Err(MembershipError::Conflict(format!(
-            "without {name} the cluster would lose its quorum: of the {} nodes left, {needed} must answer, and {} does \
-             not; remove or replace that one first",
+            "removing {name} would lose quorum: of the {} remaining voters, {needed} must be reachable. Remove or replace the unreachable nodes first: {}",
             voters.len(),
-            silent.join(", ")
+            unreachable.join(", ")
         )));
     }
     Ok(Removal {
@@ -156,29 +165,38 @@ pub(super) fn remove(
     })
 }
 
-/// The voter of this name.
+/// Returns the voter named `name`, as the target of a leadership transfer.
 ///
 /// # Errors
-/// [`MembershipError::Missing`] and [`MembershipError::Conflict`].
-pub(super) fn leader_to_be<'a>(
-    now: &'a Membership,
+/// Returns [`MembershipError::NotFound`] for an unknown name, and [`MembershipError::Conflict`] for
+/// a learner.
+pub(super) fn transfer_target<'a>(
+    membership: &'a Membership,
     name: &str,
 ) -> Result<&'a Node, MembershipError> {
-    let mut named = now.nodes.iter().filter(|node| node.name == name).peekable();
+    let mut named = membership
+        .nodes
+        .iter()
+        .filter(|node| node.name == name)
+        .peekable();
     if named.peek().is_none() {
-        return Err(unknown(now, name));
+        return Err(member_not_found(membership, name));
     }
     named.find(|node| node.voter).ok_or_else(|| {
         MembershipError::Conflict(format!(
-            "{name} is a learner: it can lead once it has caught up and votes"
+            "{name} is a learner and cannot become the leader until it has caught up and is a voter"
         ))
     })
 }
 
-fn unknown(now: &Membership, name: &str) -> MembershipError {
-    let names: Vec<&str> = now.nodes.iter().map(|node| node.name.as_str()).collect();
-    MembershipError::Missing(format!(
-        "no member is named {name}; there are {}",
+fn member_not_found(membership: &Membership, name: &str) -> MembershipError {
+    let names: Vec<&str> = membership
+        .nodes
+        .iter()
+        .map(|node| node.name.as_str())
+        .collect();
+    MembershipError::NotFound(format!(
+        "member {name} not found. Current members: {}",
         names.join(", ")
     ))
 }
@@ -196,7 +214,7 @@ mod tests {
         }
     }
 
-    fn three() -> Membership {
+    fn three_voters() -> Membership {
         Membership {
             nodes: vec![node(1, "a", true), node(2, "b", true), node(3, "c", true)],
             leader: Some(1),
@@ -213,51 +231,51 @@ mod tests {
         }
     }
 
-    /// Returns the membership after a step.
-    fn after(nodes: &[Node], step: &Step, member: &Member) -> Vec<Node> {
+    /// Returns the membership after applying `step`.
+    fn apply_step(nodes: &[Node], step: &AddStep, member: &Member) -> Vec<Node> {
         let mut nodes = nodes.to_vec();
         match step {
-            Step::Done => {}
-            Step::Learn => nodes.push(node(member.id, &member.name, false)),
-            Step::Relocate => {
+            AddStep::Done => {}
+            AddStep::AddLearner => nodes.push(node(member.id, &member.name, false)),
+            AddStep::UpdateAddress => {
                 for node in nodes.iter_mut().filter(|node| node.id == member.id) {
                     node.address.clone_from(&member.address);
                 }
             }
-            Step::Vote(voters) => {
-                // A voter that is not named leaves; a learner stays.
+            AddStep::ChangeVoters(voters) => {
+                // Voters outside the new set are removed. Learners stay.
                 nodes.retain(|node| voters.contains(&node.id) || !node.voter);
                 for node in &mut nodes {
                     node.voter = voters.contains(&node.id);
                 }
             }
-            Step::Forget(gone) => nodes.retain(|node| !gone.contains(&node.id)),
+            AddStep::RemoveLearners(removed) => nodes.retain(|node| !removed.contains(&node.id)),
         }
         nodes
     }
 
     #[test]
-    fn a_node_gets_in_step_by_step_and_takes_the_place_of_its_former_self() {
-        let mut stale = three().nodes;
+    fn node_is_added_in_steps_and_replaces_previous_incarnation() {
+        let mut stale = three_voters().nodes;
         stale.push(node(8, "c", false));
         for (start, member, steps, ids) in [
-            (three().nodes, member(4, "d"), 2, vec![1, 2, 3, 4]),
-            (three().nodes, member(9, "c"), 2, vec![1, 2, 9]),
+            (three_voters().nodes, member(4, "d"), 2, vec![1, 2, 3, 4]),
+            (three_voters().nodes, member(9, "c"), 2, vec![1, 2, 9]),
             (stale, member(9, "c"), 3, vec![1, 2, 9]),
-            (three().nodes, member(2, "b"), 0, vec![1, 2, 3]),
+            (three_voters().nodes, member(2, "b"), 0, vec![1, 2, 3]),
         ] {
             let mut nodes = start;
-            let mut taken = 0;
+            let mut steps_taken = 0;
             loop {
-                let step = take_in(&nodes, &member);
-                if step == Step::Done {
+                let step = next_add_step(&nodes, &member);
+                if step == AddStep::Done {
                     break;
                 }
-                nodes = after(&nodes, &step, &member);
-                taken += 1;
-                assert!(taken < 9, "{nodes:?}");
+                nodes = apply_step(&nodes, &step, &member);
+                steps_taken += 1;
+                assert!(steps_taken < 9, "{nodes:?}");
             }
-            assert_eq!(taken, steps, "{member:?}");
+            assert_eq!(steps_taken, steps, "{member:?}");
             let found: Vec<u64> = nodes.iter().map(|node| node.id).collect();
             assert_eq!(found, ids);
             assert!(nodes.iter().all(|node| node.voter));
@@ -266,87 +284,110 @@ mod tests {
             address: "elsewhere:1".to_owned(),
             ..member(2, "b")
         };
-        assert_eq!(take_in(&three().nodes, &moved), Step::Relocate);
+        assert_eq!(
+            next_add_step(&three_voters().nodes, &moved),
+            AddStep::UpdateAddress
+        );
     }
 
     #[test]
-    fn a_change_of_members_is_noted_and_a_restart_is_not() {
-        let mut nodes = three().nodes;
+    fn membership_change_is_audited_but_restart_is_not() {
+        let mut nodes = three_voters().nodes;
         let moved = Member {
             address: "elsewhere:1".to_owned(),
             ..member(3, "c")
         };
-        for (member, invited, noted) in [
+        for (member, has_token, expected) in [
             (member(3, "c"), false, None),
             (member(9, "c"), false, Some(Outcome::Updated)),
             (moved.clone(), false, Some(Outcome::Updated)),
             (member(9, "c"), true, Some(Outcome::Created)),
             (member(4, "d"), true, Some(Outcome::Created)),
         ] {
-            assert_eq!(news(&nodes, &member, invited), noted, "{member:?}");
+            assert_eq!(
+                audit_outcome(&nodes, &member, has_token),
+                expected,
+                "{member:?}"
+            );
         }
-        assert_eq!(elsewhere(&nodes, &moved).count(), 1);
-        assert_eq!(elsewhere(&nodes, &member(9, "c")).count(), 0);
+        assert_eq!(same_name_at_other_address(&nodes, &moved).count(), 1);
+        assert_eq!(
+            same_name_at_other_address(&nodes, &member(9, "c")).count(),
+            0
+        );
         nodes[2].voter = false;
-        let cut_off = news(&nodes, &member(3, "c"), false);
-        assert_eq!(cut_off, Some(Outcome::Created), "it had no vote yet");
+        let interrupted = audit_outcome(&nodes, &member(3, "c"), false);
+        assert_eq!(
+            interrupted,
+            Some(Outcome::Created),
+            "the node was still a learner"
+        );
     }
 
     #[test]
-    fn who_is_no_member_needs_an_invitation() {
-        let nodes = three().nodes;
-        assert!(belongs(&nodes, &member(3, "c")));
-        assert!(belongs(&nodes, &member(9, "c")), "after a loss of its data");
-        assert!(!belongs(&nodes, &member(4, "d")));
-        let elsewhere = Member {
+    fn non_member_needs_join_token() {
+        let nodes = three_voters().nodes;
+        assert!(can_rejoin(&nodes, &member(3, "c")));
+        assert!(
+            can_rejoin(&nodes, &member(9, "c")),
+            "a member that lost its data"
+        );
+        assert!(!can_rejoin(&nodes, &member(4, "d")));
+        let moved = Member {
             address: "elsewhere:1".to_owned(),
             ..member(9, "c")
         };
-        assert!(!belongs(&nodes, &elsewhere));
+        assert!(!can_rejoin(&nodes, &moved));
     }
 
     #[test]
-    fn a_living_member_is_not_replaced_and_no_address_is_given_twice() {
-        let nodes = three().nodes;
+    fn join_token_is_denied_for_running_member_or_used_address() {
+        let nodes = three_voters().nodes;
         let (all, two) = ([1, 2, 3].into(), [1, 2].into());
-        assert!(may_invite(&nodes, &all, &member(4, "d")).is_ok());
-        assert!(may_invite(&nodes, &all, &member(4, "c")).is_err());
-        assert!(may_invite(&nodes, &two, &member(4, "c")).is_ok());
-        let taken = Member {
+        assert!(check_can_join(&nodes, &all, &member(4, "d")).is_ok());
+        assert!(check_can_join(&nodes, &all, &member(4, "c")).is_err());
+        assert!(check_can_join(&nodes, &two, &member(4, "c")).is_ok());
+        let same_address = Member {
             address: "a:1".to_owned(),
             ..member(4, "d")
         };
-        let error = may_invite(&nodes, &all, &taken).unwrap_err();
+        let error = check_can_join(&nodes, &all, &same_address).unwrap_err();
         assert!(error.to_string().contains("member a"), "{error}");
     }
 
     #[test]
-    fn what_would_lose_the_quorum_is_refused_and_says_why() {
-        let now = three();
+    fn removal_that_would_lose_quorum_is_rejected() {
+        let membership = three_voters();
         let all = BTreeSet::from([1, 2, 3]);
         let without_c = BTreeSet::from([1, 2]);
-        assert_eq!(remove(&now, &all, "b").unwrap().voters, Some([1, 3].into()));
         assert_eq!(
-            remove(&now, &without_c, "c").unwrap().voters,
+            remove(&membership, &all, "b").unwrap().voters,
+            Some([1, 3].into())
+        );
+        assert_eq!(
+            remove(&membership, &without_c, "c").unwrap().voters,
             Some([1, 2].into())
         );
-        let error = remove(&now, &without_c, "b").unwrap_err();
+        let error = remove(&membership, &without_c, "b").unwrap_err();
         assert!(matches!(error, MembershipError::Conflict(_)), "{error}");
-        assert!(error.to_string().contains("c does not"), "{error}");
+        assert!(
+            error.to_string().contains("unreachable nodes first: c"),
+            "{error}"
+        );
         assert!(matches!(
-            remove(&now, &all, "x"),
-            Err(MembershipError::Missing(_))
+            remove(&membership, &all, "x"),
+            Err(MembershipError::NotFound(_))
         ));
-        let alone = Membership {
+        let single_voter = Membership {
             nodes: vec![node(1, "a", true), node(2, "b", false)],
-            ..now
+            ..membership
         };
         assert!(matches!(
-            remove(&alone, &all, "a"),
+            remove(&single_voter, &all, "a"),
             Err(MembershipError::Conflict(_))
         ));
-        let learner = remove(&alone, &without_c, "b").unwrap();
+        let learner = remove(&single_voter, &without_c, "b").unwrap();
         assert_eq!((learner.voters, learner.learners), (None, [2].into()));
-        assert!(leader_to_be(&alone, "b").is_err());
+        assert!(transfer_target(&single_voter, "b").is_err());
     }
 }

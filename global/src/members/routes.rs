@@ -1,4 +1,4 @@
-//! `/torii/members`: rights and documents; any node answers.
+//! REST endpoints under `/torii/members`. Every node serves them.
 
 use axum::extract::Path;
 use axum::http::header::AUTHORIZATION;
@@ -18,108 +18,112 @@ use super::api_types::{JoinTokenRequest, RemoveMemberResponse};
 use super::rpc::MemberRequest;
 use crate::node_dir::is_node_name;
 
-/// The routes.
+/// Returns the membership routes.
 pub(crate) fn routes() -> Routes {
     Routes::new()
-        .at(
+        .route(
             "/torii/members",
             [
                 (Method::GET, Action::ReadStatus),
                 (Method::POST, Action::ManageMembers),
             ],
-            get(list).post(invite),
+            get(list).post(issue_join_token),
         )
-        .at(
+        .route(
             "/torii/members/join",
             [(Method::POST, Action::Join)],
             post(join),
         )
-        .at(
+        .route(
             "/torii/members/{name}",
             [(Method::DELETE, Action::ManageMembers)],
             delete(remove),
         )
-        .at(
-            "/torii/members/{name}/lead",
+        .route(
+            "/torii/members/{name}/transfer-leader",
             [(Method::POST, Action::ManageMembers)],
-            post(lead),
+            post(transfer_leader),
         )
 }
 
 async fn list(
     Extension(members): Extension<Members>,
-    call: AuthenticatedRequest,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    call.require(Action::ReadStatus)?;
+    request.require(Action::ReadStatus)?;
     Ok(Json(members.list().await).into_response())
 }
 
-async fn invite(
+async fn issue_join_token(
     Extension(members): Extension<Members>,
-    call: AuthenticatedRequest,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    call.require(Action::ManageMembers)?;
-    let invite: JoinTokenRequest = body(&call)?;
-    if !is_node_name(&invite.name) {
-        let reason = "a node's name has lower-case letters, digits and '-' only";
+    request.require(Action::ManageMembers)?;
+    let params: JoinTokenRequest = parse_body(&request)?;
+    if !is_node_name(&params.name) {
+        let reason = "must contain only lowercase letters, digits and '-'";
         return Err(Problem::invalid_field("Invalid request", "name", reason));
     }
-    let invitation = members.invite(&invite).await?;
-    // Nobody has the token yet: without a note there is no invitation.
-    let by = call.identity.to_string();
-    let deed = AdminOperation::new(by, "Invitation", &invite.name, Outcome::Created);
-    call.api.store.note(deed).await?;
-    Ok(Json(invitation).into_response())
+    let response = members.issue_join_token(&params).await?;
+    // Write the audit record before returning the token, so that no token exists without a record.
+    let by = request.identity.to_string();
+    let operation = AdminOperation::new(by, "Invitation", &params.name, Outcome::Created);
+    request.api.store.record_audit(operation).await?;
+    Ok(Json(response).into_response())
 }
 
 async fn join(
     Extension(members): Extension<Members>,
-    call: AuthenticatedRequest,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    call.require(Action::Join)?;
-    let Identity::Newcomer { name, address } = &call.identity else {
-        return Err(Problem::denied("only an invited machine can join"));
+    request.require(Action::Join)?;
+    let Identity::JoiningNode { name, address } = &request.identity else {
+        return Err(Problem::denied("joining the cluster requires a join token"));
     };
-    let token = call.headers.get(AUTHORIZATION);
+    let token = request.headers.get(AUTHORIZATION);
     let token = token.and_then(|value| value.to_str().ok()).and_then(bearer);
-    let token = token.ok_or_else(|| Problem::denied("only an invited machine can join"))?;
-    let admission = members.admit(name, *address, &body(&call)?, token).await?;
-    Ok(Json(admission).into_response())
+    let token =
+        token.ok_or_else(|| Problem::denied("joining the cluster requires a join token"))?;
+    let response = members
+        .accept_join(name, *address, &parse_body(&request)?, token)
+        .await?;
+    Ok(Json(response).into_response())
 }
 
 async fn remove(
     Extension(members): Extension<Members>,
     Path(name): Path<String>,
-    call: AuthenticatedRequest,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    call.require(Action::ManageMembers)?;
-    let question = MemberRequest::Remove {
+    request.require(Action::ManageMembers)?;
+    let rpc = MemberRequest::Remove {
         name: name.clone(),
-        by: Some(call.identity.to_string()),
+        by: Some(request.identity.to_string()),
     };
-    members.at_leader(question).await?;
-    let keys = format!(
-        "{name} had the keys that the store's data and backups are encrypted with: `torii global keys --rotate` makes a new one"
+    members.send_to_leader(rpc).await?;
+    let keys_warning = format!(
+        "{name} had the encryption keys for the store and its backups. Run `torii global keys --rotate` to generate a new key"
     );
-    let authority = format!(
-        "{name} had the key of the cluster's CA too, and can pose as a node towards zones and users whose connections it gets: \
-         `torii global authority --rotate` makes another one"
+    let ca_warning = format!(
+        "{name} also had the cluster CA key and can impersonate a node to zones and users whose connections it intercepts. Run `torii global ca --rotate` to generate a new CA"
     );
-    let warnings = vec![keys, authority];
+    let warnings = vec![keys_warning, ca_warning];
     Ok(Json(RemoveMemberResponse { warnings }).into_response())
 }
 
-async fn lead(
+async fn transfer_leader(
     Extension(members): Extension<Members>,
     Path(name): Path<String>,
-    call: AuthenticatedRequest,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    call.require(Action::ManageMembers)?;
-    let by = Some(call.identity.to_string());
-    members.at_leader(MemberRequest::Lead { name, by }).await?;
+    request.require(Action::ManageMembers)?;
+    let by = Some(request.identity.to_string());
+    members
+        .send_to_leader(MemberRequest::TransferLeader { name, by })
+        .await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-fn body<T: DeserializeOwned>(call: &AuthenticatedRequest) -> Result<T, Problem> {
-    serde_json::from_slice(&call.body).map_err(|error| Problem::bad_request(error.to_string()))
+fn parse_body<T: DeserializeOwned>(request: &AuthenticatedRequest) -> Result<T, Problem> {
+    serde_json::from_slice(&request.body).map_err(|error| Problem::bad_request(error.to_string()))
 }

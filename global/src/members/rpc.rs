@@ -1,4 +1,5 @@
-//! Questions of nodes about members. Mutual TLS stands before them: whoever asks has a certificate of the cluster.
+//! Membership RPCs between nodes. The peer port requires mTLS, so every caller holds a certificate
+//! from the cluster CA.
 
 use std::time::Duration;
 
@@ -15,43 +16,52 @@ use torii_store::{Error, Member, Membership};
 use super::{Members, member};
 use crate::members::peer_authz::PeerCaller;
 
-/// Time for which a change of members is tried; a REST call has 30 s.
-pub(super) const PATIENCE: Duration = Duration::from_secs(25);
-/// Time that a node may take to say that it is there.
-pub(super) const SIGN_OF_LIFE: Duration = Duration::from_secs(1);
-/// Before the leader is asked again, unless another one is known earlier.
-const PAUSE: Duration = Duration::from_millis(100);
+/// How long a membership change is retried. Shorter than the 30 s timeout of a REST request.
+pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(25);
+/// How long a node may take to respond to a liveness probe.
+pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Delay before retrying a request to the leader. A membership update ends the delay early.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Question of a node to another. No `Debug`: it may have a token in it.
+/// A membership request between nodes. Does not implement `Debug` because it may contain a token.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) enum MemberRequest {
-    /// To any node: how many entries have you applied? Answered when there are so many, or after a while.
-    Applied { entries: u64, patience: Duration },
-    /// To the leader: give this node its place.
-    TakeIn {
+    /// Asks any node how many log entries it has applied. The node responds once it has applied
+    /// `entries`, or after `max_wait`.
+    Applied {
+        entries: u64,
+        #[serde(rename = "patience")]
+        max_wait: Duration,
+    },
+    /// Asks the leader to add the calling node or update its address.
+    #[serde(rename = "TakeIn")]
+    Add {
         member: Member,
         token: Option<String>,
     },
-    /// To the leader: remove the member of this name. `by`: who asks for it, if it is not the node that calls.
+    /// Asks the leader to remove a member. `by` is the audit actor, if that is not the calling
+    /// node.
     Remove {
         name: String,
         #[serde(default)]
         by: Option<String>,
     },
-    /// To the leader: let the member of this name lead.
-    Lead {
+    /// Asks the leader to transfer leadership to a member.
+    #[serde(rename = "Lead")]
+    TransferLeader {
         name: String,
         #[serde(default)]
         by: Option<String>,
     },
-    /// To the leader: certify the key of this request (PEM) for the node that calls, and these names.
+    /// Asks the leader to sign a certificate request (PEM) for the calling node, with `names` as
+    /// SANs.
     Renew { request: String, names: Vec<String> },
 }
 
 impl MemberRequest {
-    /// Whether nothing is left to do when the leader knows no such member: it was there `before`, and has been removed since, by
-    /// a try whose outcome nobody could tell.
-    fn is_done_without(&self, before: &Membership) -> bool {
+    /// Returns whether a "not a member" error means that the request succeeded. This is the case
+    /// when the member existed `before` and an earlier attempt with an unknown outcome removed it.
+    fn succeeded_if_not_found(&self, before: &Membership) -> bool {
         match self {
             Self::Remove { name, .. } => before.nodes.iter().any(|node| node.name == *name),
             _ => false,
@@ -59,157 +69,172 @@ impl MemberRequest {
     }
 }
 
-/// The good answers.
+/// A successful response to a membership request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum MemberResponse {
     Done,
     Applied(u64),
-    /// PEM.
+    /// A certificate (PEM).
     Certificate(String),
 }
 
-/// Why a node does not do what it is asked.
+/// An error handling a membership request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub(crate) enum MembershipError {
-    /// Node that is no member, or not any more.
+    /// The node is not a member.
     #[error("{0}")]
-    Missing(String),
-    /// Change that would do harm, as things are.
+    #[serde(rename = "Missing")]
+    NotFound(String),
+    /// The change is unsafe in the current state of the cluster.
     #[error("{0}")]
     Conflict(String),
-    /// Another node leads, or none that is known.
-    #[error("the node that was asked does not lead")]
-    Elsewhere(Option<Member>),
-    /// Another node of this name is there.
+    /// This node is not the leader. Contains the leader, if known.
+    #[error("the contacted node is not the leader")]
+    #[serde(rename = "Elsewhere")]
+    NotLeader(Option<Member>),
+    /// Another running node has the same name.
     #[error("{0}")]
-    Twice(String),
-    /// Another try may succeed. Something may have been done: each change is planned from what is there.
+    #[serde(rename = "Twice")]
+    DuplicateName(String),
+    /// A transient failure. The change may be partly applied, but retrying is safe because each
+    /// step is planned from the current membership.
     #[error("{0}")]
-    Later(String),
+    #[serde(rename = "Later")]
+    Unavailable(String),
 }
 
 impl From<Error> for MembershipError {
     fn from(error: Error) -> Self {
-        let words = error.to_string();
+        let message = error.to_string();
         match error {
-            Error::Conflict { .. } | Error::Refused(_) => Self::Conflict(words),
+            Error::Conflict { .. } | Error::Rejected(_) => Self::Conflict(message),
             Error::Retry { .. } | Error::Unknown(_) | Error::Stopped(_) | Error::Outdated(_) => {
-                Self::Later(words)
+                Self::Unavailable(message)
             }
         }
     }
 }
 
 impl From<MembershipError> for Problem {
-    fn from(refusal: MembershipError) -> Self {
-        let words = refusal.to_string();
-        match refusal {
-            MembershipError::Missing(_) => Self {
-                detail: words,
-                ..Self::not_found("No such member")
+    fn from(error: MembershipError) -> Self {
+        let message = error.to_string();
+        match error {
+            MembershipError::NotFound(_) => Self {
+                detail: message,
+                ..Self::not_found("Member not found")
             },
-            MembershipError::Conflict(_) | MembershipError::Twice(_) => Self::conflict(words),
-            MembershipError::Elsewhere(_) | MembershipError::Later(_) => Self::unavailable(words),
+            MembershipError::Conflict(_) | MembershipError::DuplicateName(_) => {
+                Self::conflict(message)
+            }
+            MembershipError::NotLeader(_) | MembershipError::Unavailable(_) => {
+                Self::unavailable(message)
+            }
         }
     }
 }
 
-/// Returns the refusal for a caller that is no member.
-pub(super) fn no_member(name: &str) -> MembershipError {
-    MembershipError::Missing(format!(
-        "{name} is not a member of this cluster, or not any more"
-    ))
+/// Returns the error for a caller that is not a member.
+pub(super) fn not_a_member(name: &str) -> MembershipError {
+    MembershipError::NotFound(format!("{name} is not a member of this cluster"))
 }
 
 impl Members {
-    /// Asks a node.
-    pub(super) async fn ask(
+    /// Sends a request to `node` and waits up to `max_wait` for the response.
+    pub(super) async fn send(
         &self,
         node: &Member,
-        question: &MemberRequest,
-        patience: Duration,
+        rpc: &MemberRequest,
+        max_wait: Duration,
     ) -> Result<MemberResponse, MembershipError> {
         let unreachable = |reason: &str| {
-            MembershipError::Later(format!("{} is not reachable: {reason}", node.name))
+            MembershipError::Unavailable(format!("{} is unreachable: {reason}", node.name))
         };
         let channel = self.dialer.channel(node);
         let channel = channel.map_err(|error| unreachable(&error.to_string()))?;
-        let question = serde_json::to_vec(question)
-            .map_err(|error| unreachable(&format!("the question is not JSON: {error}")))?;
+        let payload = serde_json::to_vec(rpc)
+            .map_err(|error| unreachable(&format!("failed to encode request: {error}")))?;
         let mut client = MemberPeerClient::new(channel);
-        let asked = timeout(patience, client.ask(pb::Question { question }));
-        let answer = match asked.await {
-            Ok(Ok(answer)) => answer.into_inner().answer,
+        let call = timeout(max_wait, client.call(pb::MemberRequest { payload }));
+        let payload = match call.await {
+            Ok(Ok(answer)) => answer.into_inner().payload,
             Ok(Err(status)) => return Err(unreachable(status.message())),
-            Err(_) => return Err(unreachable("no answer in time")),
+            Err(_) => return Err(unreachable("request timed out")),
         };
-        serde_json::from_slice(&answer)
-            .map_err(|error| unreachable(&format!("its answer makes no sense: {error}")))?
+        serde_json::from_slice(&payload)
+            .map_err(|error| unreachable(&format!("failed to decode response: {error}")))?
     }
 
-    /// Has the leader do it, whoever that is, and whoever that will be meanwhile.
-    pub(super) async fn at_leader(
+    /// Sends a request to the leader, retrying across leader changes until `CHANGE_TIMEOUT`
+    /// elapses.
+    pub(super) async fn send_to_leader(
         &self,
-        question: MemberRequest,
+        rpc: MemberRequest,
     ) -> Result<MemberResponse, MembershipError> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + CHANGE_TIMEOUT;
         let mut members = self.store.members();
-        let before = self.now();
+        let before = self.membership();
         loop {
-            let now = members.borrow_and_update().clone();
-            let done = match now.leader_node() {
-                Some(leader) if leader.id == now.this => self.lead(&question, &self.caller()).await,
-                Some(leader) => {
-                    let left = deadline.saturating_duration_since(Instant::now());
-                    self.ask(&member(leader), &question, left).await
+            let membership = members.borrow_and_update().clone();
+            let result = match membership.leader_node() {
+                Some(leader) if leader.id == membership.this => {
+                    self.handle_as_leader(&rpc, &self.caller()).await
                 }
-                None => Err(MembershipError::Later(
-                    "there is no leader: is a majority of the nodes up?".to_owned(),
+                Some(leader) => {
+                    let remaining = deadline.saturating_duration_since(Instant::now());
+                    self.send(&member(leader), &rpc, remaining).await
+                }
+                None => Err(MembershipError::Unavailable(
+                    "no leader is elected. Check that a majority of the nodes is running"
+                        .to_owned(),
                 )),
             };
-            match done {
-                Err(MembershipError::Later(reason)) if Instant::now() < deadline => {
-                    tracing::debug!(%reason, "the leader is asked again");
+            match result {
+                Err(MembershipError::Unavailable(reason)) if Instant::now() < deadline => {
+                    tracing::debug!(%reason, "retrying request to leader");
                 }
-                Err(MembershipError::Elsewhere(_)) if Instant::now() < deadline => {}
-                Err(MembershipError::Missing(_)) if question.is_done_without(&before) => {
+                Err(MembershipError::NotLeader(_)) if Instant::now() < deadline => {}
+                Err(MembershipError::NotFound(_)) if rpc.succeeded_if_not_found(&before) => {
                     return Ok(MemberResponse::Done);
                 }
-                done => return done,
+                result => return result,
             }
-            let _ = timeout(PAUSE, members.changed()).await;
+            let _ = timeout(RETRY_DELAY, members.changed()).await;
         }
     }
 
-    async fn answer(
+    async fn handle(
         &self,
-        question: &MemberRequest,
+        rpc: &MemberRequest,
         caller: &PeerCaller,
     ) -> Result<MemberResponse, MembershipError> {
-        match question {
-            MemberRequest::TakeIn { .. } => self.lead(question, caller).await,
-            _ if !self.gate.admits(caller) => Err(no_member(&caller.name)),
-            MemberRequest::Applied { entries, patience } => {
-                let patience = (*patience).min(PATIENCE);
-                let applied = self.store.applied(*entries, patience).await;
+        match rpc {
+            MemberRequest::Add { .. } => self.handle_as_leader(rpc, caller).await,
+            _ if !self.authorizer.is_authorized(caller) => Err(not_a_member(&caller.name)),
+            MemberRequest::Applied { entries, max_wait } => {
+                let max_wait = (*max_wait).min(CHANGE_TIMEOUT);
+                let applied = self.store.wait_for_applied(*entries, max_wait).await;
                 Ok(MemberResponse::Applied(applied))
             }
-            question => self.lead(question, caller).await,
+            rpc => self.handle_as_leader(rpc, caller).await,
         }
     }
 }
 
 #[tonic::async_trait]
 impl MemberPeer for Members {
-    async fn ask(&self, request: Request<pb::Question>) -> Result<Response<pb::Answer>, Status> {
+    async fn call(
+        &self,
+        request: Request<pb::MemberRequest>,
+    ) -> Result<Response<pb::MemberResponse>, Status> {
         let caller = request.extensions().get::<PeerCaller>().cloned();
-        let caller = caller.ok_or_else(|| Status::unauthenticated("nobody knows who calls"))?;
-        let question = serde_json::from_slice(&request.into_inner().question)
+        let caller =
+            caller.ok_or_else(|| Status::unauthenticated("the caller is not authenticated"))?;
+        let rpc = serde_json::from_slice(&request.into_inner().payload)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
-        let answer = Box::pin(self.answer(&question, &caller)).await;
-        let answer =
-            serde_json::to_vec(&answer).map_err(|error| Status::internal(error.to_string()))?;
-        Ok(Response::new(pb::Answer { answer }))
+        let response = Box::pin(self.handle(&rpc, &caller)).await;
+        let response =
+            serde_json::to_vec(&response).map_err(|error| Status::internal(error.to_string()))?;
+        Ok(Response::new(pb::MemberResponse { payload: response }))
     }
 }
 
@@ -219,9 +244,9 @@ mod tests {
 
     use super::*;
 
-    /// A mistyped name would be "removed", or "lead", whenever the leader had to be asked twice.
+    /// Otherwise, a request with a mistyped name would report success whenever it was retried.
     #[test]
-    fn only_a_member_can_have_been_removed_by_an_earlier_try() {
+    fn missing_member_counts_as_success_only_for_removal_of_existing_member() {
         let node = Node {
             id: 1,
             name: "a".to_owned(),
@@ -234,9 +259,9 @@ mod tests {
         };
         let name = |name: &str| name.to_owned();
         let remove = |name| MemberRequest::Remove { name, by: None };
-        let lead = |name| MemberRequest::Lead { name, by: None };
-        assert!(remove(name("a")).is_done_without(&before));
-        assert!(!remove(name("b")).is_done_without(&before));
-        assert!(!lead(name("a")).is_done_without(&before));
+        let transfer = |name| MemberRequest::TransferLeader { name, by: None };
+        assert!(remove(name("a")).succeeded_if_not_found(&before));
+        assert!(!remove(name("b")).succeeded_if_not_found(&before));
+        assert!(!transfer(name("a")).succeeded_if_not_found(&before));
     }
 }

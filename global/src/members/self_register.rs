@@ -1,7 +1,9 @@
-//! A node sees to its place in the cluster: one that has just joined, that came back with nothing, or that has another
-//! address asks the leader for it. So does every node once after its start: its data say who it was, and it may have been
-//! removed since, or its data may be an old copy. What it knows of the members goes to its folder, so that it can also ask
-//! when its data are lost.
+//! Keeps this node registered in the Raft membership.
+//!
+//! A node that has just joined, lost its data or changed its address asks the leader to add it.
+//! Every node also asks once at startup, because it may have been removed while it was down, or its
+//! data may be stale. The member list is saved in the node directory, so that the node can find its
+//! peers even after losing its data.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -12,142 +14,162 @@ use tokio::time::timeout;
 use torii_runtime::{Backoff, Blocker};
 use torii_store::{Member, Membership};
 
-use super::rpc::{MemberRequest, MembershipError, PATIENCE};
+use super::rpc::{CHANGE_TIMEOUT, MemberRequest, MembershipError};
 use super::{Members, member};
-use crate::peers::{self, listed, peer_address};
+use crate::peers::{self, member_list, peer_address};
 
-/// Time that a node that knows no leader waits for an election before it asks whether it is still a member.
-const ELECTION: Duration = Duration::from_secs(3);
+/// How long a node without a leader waits for an election before it asks whether it is still a
+/// member.
+const ELECTION_WAIT: Duration = Duration::from_secs(3);
 
-/// The cluster does not have this node, or not here.
+/// The leader rejected this node's membership.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NotAMember {
-    /// Node that was removed, or never was a member.
+    /// The node was removed or was never a member.
     #[error(
-        "this node was removed from its cluster: {0}; to make it a member again, run `torii global members add` and start it with \
-         --join and the token that it prints, without its old folder"
+        "this node was removed from its cluster: {0}. To add it again, delete its node directory, run `torii global members add`, and start the node with --join and the printed token"
     )]
     Removed(String),
-    /// Another one has its name.
+    /// Another running node has the same name.
     #[error("{0}")]
-    Twice(String),
+    DuplicateName(String),
 }
 
-/// Keeps the node in the cluster until the store stops. `folder`: of the node. `token`: of a machine that has just joined.
-/// `unplaced` blocks until a leader has confirmed the node's place.
+/// Keeps this node registered until the store stops.
+///
+/// `dir` is the node directory, and `token` is the join token of a node that has just joined.
+/// `readiness` blocks until a leader confirms the node's membership.
 ///
 /// # Errors
-/// When the leader says that this node is no member, because it was removed, or that another one of its name runs.
-pub(crate) async fn belong(
-    this: Members,
-    folder: PathBuf,
+/// Fails if the leader responds that this node was removed, or that another node with its name is
+/// running.
+pub(crate) async fn maintain_membership(
+    handle: Members,
+    dir: PathBuf,
     mut token: Option<String>,
-    unplaced: Arc<Blocker>,
+    readiness: Arc<Blocker>,
 ) -> Result<(), NotAMember> {
-    let mut members = this.store.members();
+    let mut members = handle.store.members();
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
-    let mut known = this.folder.cluster.clone();
+    let mut cluster_file = handle.node_dir.cluster.clone();
     let mut confirmed = false;
     loop {
-        let now = members.borrow_and_update().clone();
-        let own = this.own(&now);
-        let place = now.nodes.iter().find(|node| node.id == own.id);
-        let settled = place.is_some_and(|node| node.voter && node.address == own.address);
-        if settled && confirmed && now.leader.is_some() {
-            unplaced.clear();
+        let membership = members.borrow_and_update().clone();
+        let local = handle.desired_member(&membership);
+        let entry = membership.nodes.iter().find(|node| node.id == local.id);
+        let registered = entry.is_some_and(|node| node.voter && node.address == local.address);
+        if registered && confirmed && membership.leader.is_some() {
+            readiness.clear();
             backoff.reset();
-            if known.learn(listed(&now), own_number(&this))
-                && let Err(error) = tokio::task::block_in_place(|| known.write(&folder))
+            if cluster_file.update_members(member_list(&membership), node_number(&handle))
+                && let Err(error) = tokio::task::block_in_place(|| cluster_file.write(&dir))
             {
-                tracing::warn!(%error, "the folder keeps an old list of members");
+                tracing::warn!(%error, "failed to update the member list in the node directory");
             }
             if members.changed().await.is_err() {
                 return Ok(());
             }
             continue;
         }
-        if settled && now.leader.is_none() {
-            // Who was removed unawares campaigns in vain, again and again: only a leader is news.
-            let elected = members.wait_for(|now| now.leader.is_some());
-            match timeout(ELECTION, elected).await {
+        if registered && membership.leader.is_none() {
+            // A node that was removed without noticing keeps starting elections, so ignore all
+            // changes except a new leader.
+            let elected = members.wait_for(|membership| membership.leader.is_some());
+            match timeout(ELECTION_WAIT, elected).await {
                 Ok(Ok(_)) => continue,
                 Ok(Err(_)) => return Ok(()),
                 Err(_) => {}
             }
         }
-        match this.ask_for_place(&now, own, token.clone()).await {
-            // An invitation is handed back when it has served.
+        match handle
+            .request_membership(&membership, local, token.clone())
+            .await
+        {
+            // The join token is single-use, so do not send it again.
             Ok(()) => {
                 (token, confirmed) = (None, true);
-                if settled {
+                if registered {
                     continue;
                 }
             }
-            Err(MembershipError::Missing(reason)) => return Err(NotAMember::Removed(reason)),
-            Err(MembershipError::Twice(reason)) => return Err(NotAMember::Twice(reason)),
-            Err(refusal) => {
-                unplaced.block("no leader has confirmed this node's place in the cluster");
-                tracing::info!(reason = %refusal, "this node has no place in the cluster yet");
+            Err(MembershipError::NotFound(reason)) => return Err(NotAMember::Removed(reason)),
+            Err(MembershipError::DuplicateName(reason)) => {
+                return Err(NotAMember::DuplicateName(reason));
+            }
+            Err(error) => {
+                readiness.block("waiting for the leader to confirm this node's membership");
+                tracing::info!(reason = %error, "membership not confirmed yet; retrying");
             }
         }
-        // Its own store hears of it a moment later, or of nothing.
+        // The local store sees the change shortly afterward, or not at all.
         if let Ok(Err(_)) = timeout(backoff.next_delay(), members.changed()).await {
             return Ok(());
         }
     }
 }
 
-fn own_number(this: &Members) -> u64 {
-    peers::number(&this.folder)
+fn node_number(handle: &Members) -> u64 {
+    peers::raft_id(&handle.node_dir)
 }
 
 impl Members {
-    /// Returns this node as it should be a member.
-    fn own(&self, now: &Membership) -> Member {
-        let address = self.folder.this().map(|this| peer_address(this.address));
+    /// Returns the desired membership entry of this node.
+    fn desired_member(&self, membership: &Membership) -> Member {
+        let address = self
+            .node_dir
+            .local_member()
+            .map(|local| peer_address(local.address));
         Member {
-            id: now.this,
-            name: self.folder.cluster.name.clone(),
+            id: membership.this,
+            name: self.node_dir.cluster.name.clone(),
             address: address.unwrap_or_default(),
         }
     }
 
-    async fn ask_for_place(
+    async fn request_membership(
         &self,
-        now: &Membership,
-        own: Member,
+        membership: &Membership,
+        local: Member,
         token: Option<String>,
     ) -> Result<(), MembershipError> {
-        let name = own.name.clone();
-        let question = MemberRequest::TakeIn { member: own, token };
-        if now.is_leader() {
-            return self.lead(&question, &self.caller()).await.map(drop);
+        let name = local.name.clone();
+        let request = MemberRequest::Add {
+            member: local,
+            token,
+        };
+        if membership.is_leader() {
+            return self
+                .handle_as_leader(&request, &self.caller())
+                .await
+                .map(drop);
         }
-        // Those that the store knows of, the leader first; without data, those that the folder remembers.
-        let mut others: Vec<Member> = now.leader_node().map(member).into_iter().collect();
-        others.extend(now.nodes.iter().map(member));
-        others.extend(peers::members(&self.folder));
+        // Try the leader first, then the other members in the store. A node without data relies on
+        // the list in its node directory.
+        let mut others: Vec<Member> = membership.leader_node().map(member).into_iter().collect();
+        others.extend(membership.nodes.iter().map(member));
+        others.extend(peers::members(&self.node_dir));
         others.retain(|other| other.name != name);
-        let mut last = MembershipError::Later("no other node is known".to_owned());
+        let mut last_error = MembershipError::Unavailable("no other nodes are known".to_owned());
         for other in others {
-            let mut answer = self.ask(&other, &question, PATIENCE).await;
-            if answer.is_ok() {
-                self.gate.introduce(&other.name);
+            let mut response = self.send(&other, &request, CHANGE_TIMEOUT).await;
+            if response.is_ok() {
+                self.authorizer.add_referral(&other.name);
             }
-            if let Err(MembershipError::Elsewhere(Some(leader))) = &answer
+            if let Err(MembershipError::NotLeader(Some(leader))) = &response
                 && leader.name != name
             {
-                // Its own data may be too old to know that one, which calls back while it gives the node its place.
-                self.gate.introduce(&leader.name);
-                answer = self.ask(&leader.clone(), &question, PATIENCE).await;
+                // The local data may be too old to include this leader, which connects back while
+                // it adds the node.
+                self.authorizer.add_referral(&leader.name);
+                response = self.send(&leader.clone(), &request, CHANGE_TIMEOUT).await;
             }
-            match answer {
-                Err(refusal @ (MembershipError::Later(_) | MembershipError::Elsewhere(_))) => {
-                    last = refusal
+            match response {
+                Err(error @ (MembershipError::Unavailable(_) | MembershipError::NotLeader(_))) => {
+                    last_error = error
                 }
-                answer => return answer.map(drop),
+                response => return response.map(drop),
             }
         }
-        Err(last)
+        Err(last_error)
     }
 }

@@ -27,28 +27,32 @@ fn cluster(addresses: &[&str]) -> Vec<NodeDir> {
         })
         .collect();
     init(out.path(), &members, torii_runtime::clock::now()).unwrap();
-    let folders = members
+    let node_dirs = members
         .iter()
         .map(|member| NodeDir::read(&out.path().join(&member.name)));
-    folders.map(Result::unwrap).collect()
+    node_dirs.map(Result::unwrap).collect()
 }
 
 #[test]
-fn peers_are_at_the_peer_port_of_each_members_address() {
-    let folders = cluster(&["127.0.0.1", "::1"]);
-    let addresses: Vec<_> = members(&folders[0])
+fn peer_addresses_use_peer_port() {
+    let node_dirs = cluster(&["127.0.0.1", "::1"]);
+    let addresses: Vec<_> = members(&node_dirs[0])
         .into_iter()
         .map(|member| member.address)
         .collect();
     assert_eq!(addresses, ["127.0.0.1:5686", "[::1]:5686"]);
 }
 
-fn dialer(folder: &NodeDir) -> Dialer {
-    Dialer::new(&folder.trusted().unwrap(), &folder.shown().unwrap()).unwrap()
+fn dialer(node_dir: &NodeDir) -> Dialer {
+    Dialer::new(
+        &node_dir.trust_store().unwrap(),
+        &node_dir.certificate().unwrap(),
+    )
+    .unwrap()
 }
 
-/// A node that tells of its zones, and where.
-async fn serve(folder: &NodeDir, shared: &SharedStatus, stop: &CancellationToken) -> Peer {
+/// Serves a node's status service and returns its peer address.
+async fn serve(node_dir: &NodeDir, shared: &SharedStatus, stop: &CancellationToken) -> Peer {
     let listener = bind("127.0.0.1:0".parse().unwrap(), "tests", "--none")
         .await
         .unwrap();
@@ -56,7 +60,11 @@ async fn serve(folder: &NodeDir, shared: &SharedStatus, stop: &CancellationToken
     let router = Routes::new(StatusPeerServer::new(shared.clone()))
         .prepare()
         .into_axum_router();
-    let tls = server_tls(&folder.trusted().unwrap(), &folder.shown().unwrap()).unwrap();
+    let tls = server_tls(
+        &node_dir.trust_store().unwrap(),
+        &node_dir.certificate().unwrap(),
+    )
+    .unwrap();
     let serving = serve_tls(
         listener,
         tls,
@@ -65,68 +73,74 @@ async fn serve(folder: &NodeDir, shared: &SharedStatus, stop: &CancellationToken
         ServeOptions::new("test"),
     );
     tokio::spawn(serving);
-    Peer::new(&folder.cluster.name, &address.to_string())
+    Peer::new(&node_dir.cluster.name, &address.to_string())
 }
 
-async fn until(shared: &SharedStatus, mut holds: impl FnMut(&SharedStatus) -> bool) {
+async fn wait_until(shared: &SharedStatus, mut condition: impl FnMut(&SharedStatus) -> bool) {
     let mut changes = shared.changes();
     let waiting = async {
-        while !holds(shared) {
+        while !condition(shared) {
             changes.changed().await.unwrap();
         }
     };
     tokio::time::timeout(Duration::from_secs(30), waiting)
         .await
-        .expect("in time");
+        .expect("timed out waiting for the condition");
 }
 
 #[tokio::test]
-async fn a_node_hears_of_the_zones_of_another_over_mutual_tls_until_that_one_stops() {
+async fn node_receives_peer_zone_status_over_mtls_until_peer_stops() {
     torii_auth::tls::install_provider();
-    let folders = cluster(&["127.0.0.1", "127.0.0.2"]);
+    let node_dirs = cluster(&["127.0.0.1", "127.0.0.2"]);
     let stop = CancellationToken::new();
-    let teller = SharedStatus::new("n1", stop.clone());
-    let hearer = SharedStatus::new("n2", CancellationToken::new());
-    let peer = serve(&folders[0], &teller, &stop).await;
-    let following = tokio::spawn(hearer.clone().follow(peer, dialer(&folders[1])));
+    let publisher = SharedStatus::new("n1", stop.clone());
+    let subscriber = SharedStatus::new("n2", CancellationToken::new());
+    let peer = serve(&node_dirs[0], &publisher, &stop).await;
+    let subscription = tokio::spawn(subscriber.clone().watch_peer(peer, dialer(&node_dirs[1])));
 
     let connection = Connection {
         number: 1,
         kind: "torii",
         ..Connection::default()
     };
-    teller.connected("east", connection);
+    publisher.connected("east", connection);
     let revision = |shared: &SharedStatus| shared.zones(["east"].into_iter())[0].revision;
-    for wanted in [3, 4] {
+    for expected in [3, 4] {
         let report = ZoneReport {
-            revision: wanted,
+            revision: expected,
             ..ZoneReport::default()
         };
-        teller.report("east", report);
-        until(&hearer, |hearer| revision(hearer) == wanted).await;
+        publisher.report("east", report);
+        wait_until(&subscriber, |subscriber| revision(subscriber) == expected).await;
     }
-    assert_eq!(hearer.hears("n1"), Some(true));
+    assert_eq!(subscriber.is_peer_connected("n1"), Some(true));
     stop.cancel();
-    until(&hearer, |hearer| hearer.hears("n1") == Some(false)).await;
+    wait_until(&subscriber, |subscriber| {
+        subscriber.is_peer_connected("n1") == Some(false)
+    })
+    .await;
     assert_eq!(
-        hearer.zones(["east"].into_iter())[0].connected,
+        subscriber.zones(["east"].into_iter())[0].connected,
         None,
-        "unknown, not fine"
+        "the state must become unknown"
     );
-    following.abort();
+    subscription.abort();
 }
 
 #[tokio::test]
-async fn a_node_of_another_cluster_is_told_nothing() {
+async fn node_of_another_cluster_receives_no_status() {
     torii_auth::tls::install_provider();
     let ours = cluster(&["127.0.0.1"]);
     let theirs = cluster(&["127.0.0.1"]);
     let stop = CancellationToken::new();
-    let teller = SharedStatus::new("n1", stop.clone());
-    let peer = serve(&ours[0], &teller, &stop).await;
-    let hearer = SharedStatus::new("n2", CancellationToken::new());
-    let following = tokio::spawn(hearer.clone().follow(peer, dialer(&theirs[0])));
-    until(&hearer, |hearer| hearer.hears("n1") == Some(false)).await;
-    following.abort();
+    let publisher = SharedStatus::new("n1", stop.clone());
+    let peer = serve(&ours[0], &publisher, &stop).await;
+    let subscriber = SharedStatus::new("n2", CancellationToken::new());
+    let subscription = tokio::spawn(subscriber.clone().watch_peer(peer, dialer(&theirs[0])));
+    wait_until(&subscriber, |subscriber| {
+        subscriber.is_peer_connected("n1") == Some(false)
+    })
+    .await;
+    subscription.abort();
     stop.cancel();
 }

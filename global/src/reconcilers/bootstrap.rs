@@ -1,6 +1,7 @@
-//! Founding of a cluster: what its first leader puts into the empty store.
+//! Creates the initial resources of a new cluster.
 //!
-//! Decided here, proposed once; every change expects its key to be absent, so that two leaders cannot both do it.
+//! The first leader commits them in one proposal. Every change requires its key to be absent, so
+//! two leaders cannot both succeed.
 
 use jiff::Timestamp;
 
@@ -14,44 +15,44 @@ use torii_resource::{Resource, ResourceKey};
 use torii_store::{Change, Proposal, ResourceChange, View};
 
 use crate::cluster::{CA_KEY, CLUSTER_ID, cluster_id};
-use crate::init::FIRST;
+use crate::init::INITIAL_KEY_SERIAL;
 use crate::node_dir::BootstrapSecrets;
 use crate::{admission, zones};
 
-/// Name of the GlobalSecret with the admin's token (control-plane-api §8.5).
+/// Name of the GlobalSecret that holds the admin token (control-plane-api §8.5).
 const ADMIN_TOKEN: &str = "admin-user-token";
 const DEFAULT_MESH: &str = "default";
 
-/// Wants a cluster with an id, keys, a way in and the default mesh.
+/// Ensures that the cluster has an ID, signing keys, an admin token and the default mesh.
 #[derive(Debug)]
 pub(crate) struct BootstrapReconciler {
-    first: Vec<Change>,
+    changes: Vec<Change>,
 }
 
 impl BootstrapReconciler {
-    /// With new keys, to be used once.
+    /// Creates a single-use reconciler with newly generated keys.
     ///
     /// # Errors
-    /// When keys cannot be made.
-    pub(crate) fn new(cluster: &str, seed: &BootstrapSecrets) -> Result<Self, KeyError> {
-        let first = first_changes(cluster, seed)?;
-        Ok(Self { first })
+    /// Fails if key generation fails.
+    pub(crate) fn new(cluster: &str, secrets: &BootstrapSecrets) -> Result<Self, KeyError> {
+        let changes = initial_changes(cluster, secrets)?;
+        Ok(Self { changes })
     }
 }
 
 impl Reconciler for BootstrapReconciler {
-    const NAME: &'static str = "founding";
+    const NAME: &'static str = "bootstrap";
 
-    fn concerns(&self, changed: &ResourceChange) -> bool {
+    fn is_triggered_by(&self, changed: &ResourceChange) -> bool {
         changed.key == ResourceKey::of::<Config>("", CLUSTER_ID)
     }
 
-    fn wish(&self, view: &View, _now: Timestamp) -> ReconcilePlan {
+    fn reconcile(&self, view: &View, _now: Timestamp) -> ReconcilePlan {
         if cluster_id(view).is_some() {
             return ReconcilePlan::default();
         }
         let proposal = Proposal {
-            changes: self.first.clone(),
+            changes: self.changes.clone(),
             ..Proposal::default()
         };
         ReconcilePlan {
@@ -61,7 +62,7 @@ impl Reconciler for BootstrapReconciler {
     }
 }
 
-fn first_changes(cluster: &str, seed: &BootstrapSecrets) -> Result<Vec<Change>, KeyError> {
+fn initial_changes(cluster: &str, secrets: &BootstrapSecrets) -> Result<Vec<Change>, KeyError> {
     let zone_key = SigningKey::generate()?.to_pem()?;
     let config = system::Config {
         config: cluster.to_owned(),
@@ -70,19 +71,22 @@ fn first_changes(cluster: &str, seed: &BootstrapSecrets) -> Result<Vec<Change>, 
     let default = mesh::Mesh::default();
     let mut changes = vec![
         create(Resource::new::<Config>("", CLUSTER_ID, &config)),
-        create_secret(TokenFamily::Zone.signing_key(FIRST), &zone_key),
-        create_secret(TokenFamily::User.signing_key(FIRST), &seed.user_signing_key),
-        create_secret(admin_token, &seed.admin_token),
-        create_secret(ResourceKey::of::<GlobalSecret>("", CA_KEY), &seed.ca_key),
+        create_secret(TokenFamily::Zone.signing_key(INITIAL_KEY_SERIAL), &zone_key),
+        create_secret(
+            TokenFamily::User.signing_key(INITIAL_KEY_SERIAL),
+            &secrets.user_signing_key,
+        ),
+        create_secret(admin_token, &secrets.admin_token),
+        create_secret(ResourceKey::of::<GlobalSecret>("", CA_KEY), &secrets.ca_key),
         create(Resource::new::<Mesh>("", DEFAULT_MESH, &default)),
-        zones::founded(),
+        zones::create_marker(),
     ];
     changes.extend(
-        TokenRecord::of_admin(&seed.admin_token, "")
-            .map(|token| torii_api::tokens::token_records::recorded(&token)),
+        TokenRecord::for_admin_token(&secrets.admin_token, "")
+            .map(|token| torii_api::tokens::token_records::to_change(&token)),
     );
-    // The store is empty: nothing exists.
-    changes.extend(admission::mesh_defaults::created(
+    // The store is empty, so no resource exists yet.
+    changes.extend(admission::mesh_defaults::create_defaults(
         DEFAULT_MESH,
         &default,
         |_| false,

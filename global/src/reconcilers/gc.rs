@@ -1,37 +1,41 @@
-//! The removal of what lost its mesh.
+//! Garbage-collects resources whose mesh was deleted.
 //!
-//! A mesh goes together with everything in it ([`torii_api::write::delete`]). What came into it between the look and the
-//! commit is left, when the node that removed it died before it looked again.
+//! Deleting a mesh deletes its resources too ([`torii_api::write::delete`]). A resource created
+//! between planning and committing that deletion is left behind if the node crashes before it
+//! checks again.
 
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
-use torii_api::orphans;
+use torii_api::orphan_deletes;
 use torii_reconcile::{ReconcilePlan, Reconciler};
 use torii_resource::Kind as _;
 use torii_resource::kinds::Mesh;
 use torii_store::{Proposal, ResourceChange, View};
 
-/// Wants nothing in a mesh that is not there, Dataplanes apart: their zones take them back.
+/// Deletes the resources of meshes that no longer exist, except Dataplanes, which their zones
+/// delete.
 #[derive(Debug)]
 pub(crate) struct OrphanCollector;
 
 impl Reconciler for OrphanCollector {
-    const NAME: &'static str = "orphans";
+    const NAME: &'static str = "garbage-collector";
 
-    fn concerns(&self, changed: &ResourceChange) -> bool {
+    fn is_triggered_by(&self, changed: &ResourceChange) -> bool {
         changed.key.kind.as_str() == Mesh::DESCRIPTOR.name && changed.after.is_none()
     }
 
-    /// Looks at everything: a mesh is seldom removed.
-    fn wish(&self, view: &View, _now: Timestamp) -> ReconcilePlan {
+    /// Scans all resources, which is acceptable because meshes are rarely deleted.
+    fn reconcile(&self, view: &View, _now: Timestamp) -> ReconcilePlan {
         let meshes: BTreeSet<&str> = view
             .iter()
             .map(|resource| resource.key.mesh.as_str())
             .filter(|mesh| !mesh.is_empty())
             .collect();
-        let changes = meshes.into_iter().flat_map(|mesh| orphans(view, mesh));
+        let changes = meshes
+            .into_iter()
+            .flat_map(|mesh| orphan_deletes(view, mesh));
         let proposal = Proposal {
             changes: changes.collect(),
             ..Proposal::default()
@@ -56,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_a_mesh_that_is_gone_goes_and_nothing_else() {
+    fn only_resources_of_deleted_meshes_are_collected() {
         let view = View::from_iter([
             empty::<Mesh>("", "here"),
             empty::<Timeout>("here", "t"),
@@ -64,15 +68,15 @@ mod tests {
             empty::<MeshGateway>("gone", "g"),
             empty::<Dataplane>("gone", "d"),
         ]);
-        let wish = OrphanCollector.wish(&view, Timestamp::UNIX_EPOCH);
-        let gone = wish.proposal.changes.iter();
-        let gone: Vec<_> = gone.filter(|change| change.op == Op::Delete).collect();
-        let names = gone.iter().map(|change| change.key.to_string());
+        let plan = OrphanCollector.reconcile(&view, Timestamp::UNIX_EPOCH);
+        let deleted = plan.proposal.changes.iter();
+        let deleted: Vec<_> = deleted.filter(|change| change.op == Op::Delete).collect();
+        let names = deleted.iter().map(|change| change.key.to_string());
         assert_eq!(
             names.collect::<Vec<_>>(),
             ["Mesh gone", "MeshGateway gone/g", "Timeout gone/t"]
         );
-        // On condition that nobody makes the mesh anew meanwhile.
-        assert_eq!(gone[0].expect, KeyPrecondition::Absent);
+        // The deletion is conditional on the mesh not being recreated in the meantime.
+        assert_eq!(deleted[0].expect, KeyPrecondition::Absent);
     }
 }

@@ -1,7 +1,8 @@
-//! The names of Kuma's newer services, in Kuma's zones (names §4.2).
+//! Creates the default HostnameGenerators that Kuma zones need (names §4.2).
 //!
-//! A zone of Kuma's gives a MeshService of another zone a name only by a HostnameGenerator of its global. Kuma's global makes five;
-//! without them such a service has an address there, and nobody can ask for it.
+//! A Kuma zone assigns a hostname to another zone's MeshService only through a HostnameGenerator
+//! from its global control plane. Kuma's global control plane creates five. Without them, such a
+//! service has a VIP in the zone but no hostname.
 
 use bytes::Bytes;
 use jiff::Timestamp;
@@ -13,17 +14,18 @@ use torii_resource::{Resource, ResourceKey, Stamp, registry};
 use torii_store::{Proposal, ResourceChange, View};
 
 const GENERATOR: &str = "HostnameGenerator";
-/// The kinds that get names by them.
-const NAMED: [&str; 3] = ["MeshService", "MeshExternalService", "MeshMultiZoneService"];
-/// Mark of a global that has made them. Who deletes one means it.
-const MADE: &str = "hostname-generators";
+/// Kinds that get their hostnames from HostnameGenerators.
+const SERVICE_KINDS: [&str; 3] = ["MeshService", "MeshExternalService", "MeshMultiZoneService"];
+/// Metadata key that records that the defaults were created, so that a deleted generator is not
+/// recreated.
+const CREATED_KEY: &str = "hostname-generators";
 
-/// A HostnameGenerator.
+/// A default HostnameGenerator.
 struct Generator {
     name: &'static str,
-    /// The kind that it is for, as selectors call it.
+    /// The selector key of the kind that it applies to.
     kind: &'static str,
-    /// Labels that services of that kind have beside their origin.
+    /// Labels to match in addition to `kuma.io/origin`.
     labels: &'static [(&'static str, &'static str)],
     template: &'static str,
 }
@@ -68,31 +70,32 @@ const GENERATORS: [Generator; 5] = [
     },
 ];
 
-/// Wants them once there is anything to name. A site without Kuma's newer services has none.
+/// Creates the default generators once a resource needs them. Deployments that use none of these
+/// kinds get no generators.
 #[derive(Debug)]
-pub(crate) struct HostnameGenerators;
+pub(crate) struct HostnameGeneratorReconciler;
 
-impl Reconciler for HostnameGenerators {
-    const NAME: &'static str = "hostnames";
+impl Reconciler for HostnameGeneratorReconciler {
+    const NAME: &'static str = "hostname-generators";
 
-    fn concerns(&self, changed: &ResourceChange) -> bool {
-        changed.before.is_none() && NAMED.contains(&changed.key.kind.as_str())
+    fn is_triggered_by(&self, changed: &ResourceChange) -> bool {
+        changed.before.is_none() && SERVICE_KINDS.contains(&changed.key.kind.as_str())
     }
 
-    fn wish(&self, view: &View, _now: Timestamp) -> ReconcilePlan {
-        let mut named = NAMED.into_iter().flat_map(|kind| view.list(kind));
-        if view.mark(MADE).is_some() || named.next().is_none() {
+    fn reconcile(&self, view: &View, _now: Timestamp) -> ReconcilePlan {
+        let mut services = SERVICE_KINDS.into_iter().flat_map(|kind| view.list(kind));
+        if view.metadata_value(CREATED_KEY).is_some() || services.next().is_none() {
             return ReconcilePlan::default();
         }
         let missing = GENERATORS.iter().map(Generator::resource);
-        let missing = missing.filter(|one| view.get(&one.key).is_none());
+        let missing = missing.filter(|generator| view.get(&generator.key).is_none());
         let in_use = registry::by_name(GENERATOR)
             .and_then(|kind| system_change::in_use(view, &kind.descriptor));
-        let made = (MADE.to_owned(), Some(Bytes::from_static(b"1")));
+        let created = (CREATED_KEY.to_owned(), Some(Bytes::from_static(b"1")));
         ReconcilePlan {
             proposal: Proposal {
                 changes: missing.map(system_change::create).collect(),
-                marks: in_use.into_iter().chain([made]).collect(),
+                metadata: in_use.into_iter().chain([created]).collect(),
                 ..Proposal::default()
             },
             ..ReconcilePlan::default()
@@ -102,11 +105,11 @@ impl Reconciler for HostnameGenerators {
 
 impl Generator {
     fn resource(&self) -> Resource {
-        let mut wanted = json!({ "kuma.io/origin": "global" });
+        let mut match_labels = json!({ "kuma.io/origin": "global" });
         for (key, value) in self.labels {
-            wanted[*key] = json!(value);
+            match_labels[*key] = json!(value);
         }
-        let selector = json!({ self.kind: { "matchLabels": wanted } });
+        let selector = json!({ self.kind: { "matchLabels": match_labels } });
         let spec = json!({ "selector": selector, "template": self.template });
         Resource {
             key: ResourceKey::new(GENERATOR, "", self.name),
@@ -134,28 +137,33 @@ mod tests {
     }
 
     #[test]
-    fn a_site_with_newer_services_gets_what_names_them_and_others_get_nothing() {
-        let wish = |view: &View| HostnameGenerators.wish(view, Timestamp::UNIX_EPOCH);
-        assert!(wish(&View::from_iter([])).is_empty());
-        let made = wish(&View::from_iter([service()])).proposal;
-        assert_eq!(made.changes.len(), 5);
+    fn generators_are_created_only_when_service_kinds_exist() {
+        let reconcile =
+            |view: &View| HostnameGeneratorReconciler.reconcile(view, Timestamp::UNIX_EPOCH);
+        assert!(reconcile(&View::from_iter([])).is_empty());
+        let created = reconcile(&View::from_iter([service()])).proposal;
+        assert_eq!(created.changes.len(), 5);
         assert!(
-            made.changes
+            created
+                .changes
                 .iter()
                 .all(|change| change.expect == KeyPrecondition::Absent)
         );
-        assert!(made.marks.contains_key(MADE));
-        // What the operator has under that name stays.
-        let own = GENERATORS[1].resource();
-        let view = View::from_iter([service(), own]);
-        assert_eq!(wish(&view).proposal.changes.len(), 4);
+        assert!(created.metadata.contains_key(CREATED_KEY));
+        // An existing generator with the same name is not overwritten.
+        let existing = GENERATORS[1].resource();
+        let view = View::from_iter([service(), existing]);
+        assert_eq!(reconcile(&view).proposal.changes.len(), 4);
     }
 
     #[test]
-    fn they_are_as_writers_would_have_to_write_them() {
-        for one in GENERATORS.iter().map(Generator::resource) {
-            let spec = std::str::from_utf8(&one.spec).unwrap();
-            let text = format!("type: {GENERATOR}\nname: {}\nspec: {spec}", one.key.name);
+    fn default_generators_pass_admission() {
+        for generator in GENERATORS.iter().map(Generator::resource) {
+            let spec = std::str::from_utf8(&generator.spec).unwrap();
+            let text = format!(
+                "type: {GENERATOR}\nname: {}\nspec: {spec}",
+                generator.key.name
+            );
             let parsed = universal::parse(&text, "test").unwrap().remove(0).resource;
             torii_resource::admit(&parsed, None, &Mode::Global).unwrap();
         }

@@ -1,4 +1,5 @@
-//! Former homes of meshes: zones that have had no proxy of them for a day lose the keys that sign for those.
+//! Expires unused mesh placements. A zone that has run no proxy of a mesh for a day loses that
+//! mesh's signing keys.
 
 use jiff::Timestamp;
 
@@ -7,26 +8,26 @@ use torii_store::{Proposal, ResourceChange, View};
 
 use crate::zones;
 
-/// Wants no mesh to be at home where no proxy of it has been for long.
+/// Removes placements of meshes in zones that no longer run their proxies.
 #[derive(Debug)]
 pub(crate) struct MeshPlacementReconciler;
 
 impl Reconciler for MeshPlacementReconciler {
-    const NAME: &'static str = "homes";
+    const NAME: &'static str = "mesh-placement";
 
-    fn concerns(&self, changed: &ResourceChange) -> bool {
-        zones::may_end_with(changed)
+    fn is_triggered_by(&self, changed: &ResourceChange) -> bool {
+        zones::may_end_placement(changed)
     }
 
-    fn wish(&self, view: &View, now: Timestamp) -> ReconcilePlan {
-        let (changes, again) = zones::upkeep(view, now);
+    fn reconcile(&self, view: &View, now: Timestamp) -> ReconcilePlan {
+        let (changes, requeue_at) = zones::reconcile_placements(view, now);
         let proposal = Proposal {
             changes,
             ..Proposal::default()
         };
         ReconcilePlan {
             proposal,
-            again,
+            requeue_at,
             ..ReconcilePlan::default()
         }
     }

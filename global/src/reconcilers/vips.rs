@@ -1,4 +1,4 @@
-//! The virtual addresses of all names, for all zones (names §4.3).
+//! Allocates the VIPs of mesh hostnames for all zones (names §4.3).
 
 use std::sync::{Mutex, PoisonError};
 
@@ -10,34 +10,34 @@ use torii_resource::ResourceKey;
 use torii_store::{Proposal, ResourceChange, View};
 use torii_vip::{VipAllocator, VipDemand, VipLeases};
 
-/// Wants an address for each name, and none for two.
+/// Ensures that every hostname has its own VIP.
 #[derive(Debug, Default)]
 pub(crate) struct GlobalVipReconciler(Mutex<HostnameTracker>);
 
 impl Reconciler for GlobalVipReconciler {
-    const NAME: &'static str = "names";
+    const NAME: &'static str = "vips";
 
-    fn concerns(&self, changed: &ResourceChange) -> bool {
-        vip_changes::concerned(changed)
+    fn is_triggered_by(&self, changed: &ResourceChange) -> bool {
+        vip_changes::affects_vips(changed)
     }
 
-    fn wish(&self, view: &View, now: Timestamp) -> ReconcilePlan {
-        let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let needed = |_: &_, _: &_| VipDemand::Yes;
-        let (changes, again) = names.settle(view, VipAllocator::Global, now, needed);
+    fn reconcile(&self, view: &View, now: Timestamp) -> ReconcilePlan {
+        let mut tracker = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let demand = |_: &_, _: &_| VipDemand::Needed;
+        let (changes, requeue_at) = tracker.allocate(view, VipAllocator::Global, now, demand);
         ReconcilePlan {
             proposal: Proposal {
                 changes,
                 ..Proposal::default()
             },
-            again,
+            requeue_at,
             ..ReconcilePlan::default()
         }
     }
 }
 
-/// Every address that is given away: a backup of before must not make it forgotten.
-pub(crate) fn remembered(view: &View) -> impl Iterator<Item = ResourceKey> {
+/// Returns the keys of all VIP leases. Restoring an older backup must not drop them.
+pub(crate) fn lease_keys(view: &View) -> impl Iterator<Item = ResourceKey> {
     let leases = vip_changes::leases(view);
     let addresses: Vec<_> = leases.iter().map(|(address, _)| address).collect();
     addresses.into_iter().map(VipLeases::key)
@@ -70,13 +70,13 @@ mod tests {
         Resource::new::<Dataplane>("default", name, &spec)
     }
 
-    /// The state after a wish was made so.
-    fn granted(view: &View, wish: &ReconcilePlan) -> View {
+    /// Returns the state after committing `plan`.
+    fn apply_plan(view: &View, plan: &ReconcilePlan) -> View {
         let mut all: std::collections::BTreeMap<_, _> = view
             .iter()
-            .map(|one| (one.key.clone(), Resource::clone(one)))
+            .map(|resource| (resource.key.clone(), Resource::clone(resource)))
             .collect();
-        for change in &wish.proposal.changes {
+        for change in &plan.proposal.changes {
             let Op::Put { labels, spec, .. } = &change.op else {
                 all.remove(&change.key);
                 continue;
@@ -97,17 +97,17 @@ mod tests {
     }
 
     #[test]
-    fn each_name_gets_an_address_once_and_a_backup_does_not_take_it() {
+    fn each_hostname_gets_one_vip_that_survives_restore() {
         let now = Timestamp::UNIX_EPOCH;
         let view = View::from_iter([instance("a-1", "a"), instance("b-1", "b")]);
-        let keeper = GlobalVipReconciler::default();
-        let wish = keeper.wish(&view, now);
-        assert_eq!(wish.proposal.changes.len(), 2);
-        let view = granted(&view, &wish);
+        let reconciler = GlobalVipReconciler::default();
+        let plan = reconciler.reconcile(&view, now);
+        assert_eq!(plan.proposal.changes.len(), 2);
+        let view = apply_plan(&view, &plan);
         assert!(
-            keeper.wish(&view, now).is_empty(),
-            "what was made so is not wanted"
+            reconciler.reconcile(&view, now).is_empty(),
+            "a committed plan must not be repeated"
         );
-        assert_eq!(remembered(&view).count(), 2);
+        assert_eq!(lease_keys(&view).count(), 2);
     }
 }

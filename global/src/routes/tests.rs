@@ -11,7 +11,7 @@ use torii_reconcile::ReconcileStatus;
 use torii_runtime::clock;
 use torii_store::{Error, Store, StoreConfig, UnreachableVoter};
 
-use super::{GlobalRouteState, of_nodes, receipts};
+use super::{GlobalRouteState, propagation_updates, to_node_problems};
 use crate::status::aggregate::Connection;
 use crate::status::gossip::SharedStatus;
 
@@ -31,8 +31,8 @@ fn report(revision: u64, pending: bool) -> ZoneReport {
     }
 }
 
-/// A global with one zone, whose status is `shared`.
-async fn global(shared: &SharedStatus, folder: &Path) -> GlobalRouteState {
+/// Returns the route state of a global control plane with one connected zone.
+async fn global(shared: &SharedStatus, dir: &Path) -> GlobalRouteState {
     let connection = Connection {
         number: 1,
         kind: "torii",
@@ -41,45 +41,45 @@ async fn global(shared: &SharedStatus, folder: &Path) -> GlobalRouteState {
     shared.connected("east", connection);
     GlobalRouteState {
         node: "n1".to_owned(),
-        store: Store::open(StoreConfig::single("n1", folder), None)
+        store: Store::open(StoreConfig::single("n1", dir), None)
             .await
             .unwrap(),
         shared: shared.clone(),
         warnings: Vec::new(),
-        authority: String::new(),
+        initial_ca_pem: String::new(),
         certificates: tokio::sync::watch::Sender::default().subscribe(),
-        board: ReconcileStatus::default(),
+        reconcile_status: ReconcileStatus::default(),
     }
 }
 
-/// Nothing changes when a proxy has been away for so long that nobody waits for it any more.
+/// No status update marks the end of the wait for a disconnected proxy.
 #[tokio::test]
-async fn a_receipt_ends_when_those_who_have_not_spoken_have_been_away_for_long() {
-    let folder = tempfile::tempdir().unwrap();
+async fn propagation_stream_ends_when_wait_for_disconnected_proxy_expires() {
+    let dir = tempfile::tempdir().unwrap();
     let shared = SharedStatus::new("n1", CancellationToken::new());
-    let picture = global(&shared, folder.path()).await;
-    let store = picture.store.clone();
-    let mut away = report(7, true);
+    let state = global(&shared, dir.path()).await;
+    let store = state.store.clone();
+    let mut disconnected = report(7, true);
     let since = clock::now().as_millisecond() - 58_000;
-    away.proxies[0].connected = false;
-    away.proxies[0].away_since_unix_ms = since.try_into().unwrap();
-    shared.report("east", away);
-    let lines = receipts(Arc::new(picture), 7).collect::<Vec<_>>();
+    disconnected.proxies[0].connected = false;
+    disconnected.proxies[0].disconnected_since_unix_ms = since.try_into().unwrap();
+    shared.report("east", disconnected);
+    let lines = propagation_updates(Arc::new(state), 7).collect::<Vec<_>>();
     let lines = tokio::time::timeout(Duration::from_secs(30), lines).await;
-    assert!(!lines.expect("it ends").is_empty());
+    assert!(!lines.expect("the stream should end").is_empty());
     store.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_receipt_is_told_with_each_change_and_ends_when_every_proxy_has_the_revision() {
-    let folder = tempfile::tempdir().unwrap();
+async fn propagation_stream_reports_each_change_and_ends_when_all_proxies_ack() {
+    let dir = tempfile::tempdir().unwrap();
     let shared = SharedStatus::new("n1", CancellationToken::new());
-    let picture = global(&shared, folder.path()).await;
-    let store = picture.store.clone();
-    let mut lines = Box::pin(receipts(Arc::new(picture), 7));
+    let state = global(&shared, dir.path()).await;
+    let store = state.store.clone();
+    let mut lines = Box::pin(propagation_updates(Arc::new(state), 7));
     let mut next = async || {
         let line = tokio::time::timeout(Duration::from_secs(30), lines.next());
-        let line = line.await.expect("in time");
+        let line = line.await.expect("timed out waiting for an update");
         line.map(|line| serde_json::from_slice::<serde_json::Value>(&line.unwrap()).unwrap())
     };
     assert_eq!(next().await.unwrap()["done"], false);
@@ -92,27 +92,31 @@ async fn a_receipt_is_told_with_each_change_and_ends_when_every_proxy_has_the_re
     store.shutdown().await;
 }
 
-/// `torii status --check` ends with 3 for whatever is more than a notice.
+/// `torii status --check` exits with code 3 for any severity above notice.
 #[test]
-fn a_global_that_cannot_be_written_to_or_is_about_to_is_not_well() {
-    let unreached = UnreachableVoter {
+fn missing_leader_and_unhealthy_nodes_are_degraded() {
+    let unreachable = UnreachableVoter {
         name: "c".to_owned(),
         address: "10.0.0.3:5686".to_owned(),
     };
     let no_leader = Error::Retry {
-        reason: "there is no leader".to_owned(),
+        reason: "no leader is elected".to_owned(),
     };
     let rows = [
         (Ok(Vec::new()), vec![], ""),
-        (Ok(vec!["b".to_owned()]), vec![], "does not hold the same"),
-        (Ok(Vec::new()), vec![unreached], "gets no entries"),
-        (Err(no_leader), vec![], "no leader answers"),
+        (Ok(vec!["b".to_owned()]), vec![], "state differs"),
+        (
+            Ok(Vec::new()),
+            vec![unreachable],
+            "not receiving log entries",
+        ),
+        (Err(no_leader), vec![], "no leader is reachable"),
     ];
-    for (differs, unreached, words) in rows {
-        let problems = of_nodes(differs, &unreached);
-        assert_eq!(problems.is_empty(), words.is_empty(), "{problems:?}");
+    for (inconsistent, unreachable, expected) in rows {
+        let problems = to_node_problems(inconsistent, &unreachable);
+        assert_eq!(problems.is_empty(), expected.is_empty(), "{problems:?}");
         for problem in problems {
-            assert!(problem.reason.contains(words), "{problem:?}");
+            assert!(problem.reason.contains(expected), "{problem:?}");
             assert!(problem.severity >= Severity::Degraded, "{problem:?}");
         }
     }

@@ -1,6 +1,6 @@
-//! The merged picture of all zones, as this node knows it. PURE: reports go in, documents come out.
+//! Merges the status of all zones as seen by this node. Pure: no I/O, clock or randomness.
 //!
-//! May not guess: a zone that nobody has heard of is unknown, never fine.
+//! A zone without a report is shown as unknown, never as healthy.
 
 use std::collections::BTreeMap;
 
@@ -12,13 +12,15 @@ use torii_proto::torii::status::v1::{
     NodeStatus, Problem, ProxyReport, Severity, ZoneReport, ZoneState,
 };
 
-/// Whether it is the same zone that comes back: its process, or its folder at the same address. Kuma zones cannot be told
-/// apart; theirs is the newer stream.
-pub(crate) fn is_same(one: Option<&ZoneInstanceId>, other: Option<&ZoneInstanceId>) -> bool {
-    match (one, other) {
-        (Some(one), Some(other)) => {
-            one.instance == other.instance
-                || (&one.folder, one.address) == (&other.folder, other.address)
+/// Returns whether two instance IDs belong to the same zone deployment: the same process, or the
+/// same data directory at the same address.
+///
+/// Kuma zones have no instance ID and always count as the same, so their newest stream wins.
+pub(crate) fn is_same_instance(a: Option<&ZoneInstanceId>, other: Option<&ZoneInstanceId>) -> bool {
+    match (a, other) {
+        (Some(a), Some(other)) => {
+            a.instance == other.instance
+                || (&a.data_dir_id, a.address) == (&other.data_dir_id, other.address)
         }
         (None, None) => true,
         _ => false,
@@ -28,245 +30,270 @@ pub(crate) fn is_same(one: Option<&ZoneInstanceId>, other: Option<&ZoneInstanceI
 /// A zone's connection to this node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Connection {
-    /// Tells it from the zone's other connections to this node.
+    /// Sequence number that distinguishes the zone's connections to this node.
     pub(crate) number: u64,
     /// `torii` or `kuma`.
     pub(crate) kind: &'static str,
-    /// The zone's version, as it says.
+    /// The version that the zone reports.
     pub(crate) version: String,
-    /// Whether the zone proved its name.
+    /// Whether the zone authenticated with a token.
     pub(crate) authenticated: bool,
-    /// Since when, in milliseconds since 1970.
+    /// Connection time, in Unix milliseconds.
     pub(crate) at_unix_ms: u64,
-    /// Process of the zone, if it is Torii's.
+    /// Instance ID of the zone process. `None` for a Kuma zone.
     pub(crate) process: Option<ZoneInstanceId>,
-    /// Validity of the zone's token.
+    /// Validity period of the zone's token.
     pub(crate) token: Option<Validity>,
 }
 
-/// The end of a zone's connection, or a refusal.
+/// The reason and time of a disconnect or a rejected connection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Disconnect<'a> {
     pub(crate) reason: &'a str,
-    /// In milliseconds since 1970.
+    /// Unix time in milliseconds.
     pub(crate) at_unix_ms: u64,
 }
 
-/// A zone that connects, or has connected, to this node.
+/// A zone that is or was connected to this node.
 #[derive(Clone, Debug, Default)]
-struct OwnZone {
+struct LocalZone {
     connection: u64,
     state: ZoneState,
-    /// By type: the words with which the zone refused what was sent last.
-    refused: BTreeMap<String, String>,
-    /// Counts the refusals of other zones with the name.
-    rivals: u64,
-    /// Value of the counter at the latest change.
+    /// The zone's latest NACK message, by resource type.
+    nacks: BTreeMap<String, String>,
+    /// Number of rejected connections from other zones with the same name.
+    conflict_count: u64,
+    /// Value of the change counter at the last change.
     changed: u64,
 }
 
-/// Soft state of all zones: of those connected here, and of those that other nodes tell about.
+/// The status of all zones, both connected to this node and reported by other nodes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StatusAggregate {
-    own: BTreeMap<String, OwnZone>,
-    /// Grows with every change of `own`.
+    local: BTreeMap<String, LocalZone>,
+    /// Incremented on every change to `local`.
     counter: u64,
-    others: BTreeMap<String, BTreeMap<String, ZoneState>>,
-    /// Whether each other node that was ever heard of is heard of now.
-    heard: BTreeMap<String, bool>,
+    remote: BTreeMap<String, BTreeMap<String, ZoneState>>,
+    /// Whether the status stream from each peer is currently up.
+    peer_connected: BTreeMap<String, bool>,
 }
 
 impl StatusAggregate {
-    /// A zone's stream opened here. Returns whether it is the newest: an older one may come here late.
+    /// Records a new stream from a zone. Returns `false` and changes nothing if a newer stream was
+    /// recorded first.
     pub(crate) fn connected(&mut self, zone: &str, connection: Connection) -> bool {
-        let known = self.own.get(zone).map(|own| own.connection);
-        if known.is_some_and(|newest| newest > connection.number) {
+        let current = self.local.get(zone).map(|local| local.connection);
+        if current.is_some_and(|newest| newest > connection.number) {
             return false;
         }
-        let own = self.change(zone);
+        let local = self.zone_mut(zone);
         if connection.kind == "kuma" {
-            // It tells nothing, and what it told as Torii's is not so any more.
-            own.state.report = None;
+            // A Kuma zone sends no reports, and any report from its time as a Torii zone is
+            // obsolete.
+            local.state.report = None;
         }
-        own.connection = connection.number;
-        connection.kind.clone_into(&mut own.state.kind);
-        own.state.connected = true;
-        own.state.authenticated = connection.authenticated;
-        own.state.connected_at_unix_ms = connection.at_unix_ms;
-        own.state.process = connection
+        local.connection = connection.number;
+        connection.kind.clone_into(&mut local.state.kind);
+        local.state.connected = true;
+        local.state.authenticated = connection.authenticated;
+        local.state.connected_at_unix_ms = connection.at_unix_ms;
+        local.state.process = connection
             .process
             .map(|process| process.to_string())
             .unwrap_or_default();
         let token = connection.token.as_ref();
-        own.state.token_from_unix_s = token.map_or(0, |token| token.from.as_second());
-        own.state.token_until_unix_s = token.map_or(0, |token| token.until.as_second());
-        own.state.ended.clear();
-        // A Torii zone says it in its reports too; a Kuma zone has none.
-        own.state.report.get_or_insert_default().version = connection.version;
-        // Every stream starts with everything: what was refused before is refused again, or is taken.
-        own.refused.clear();
+        local.state.token_from_unix_s = token.map_or(0, |token| token.from.as_second());
+        local.state.token_until_unix_s = token.map_or(0, |token| token.until.as_second());
+        local.state.disconnect_reason.clear();
+        // A Torii zone also includes its version in reports, but a Kuma zone sends none.
+        local.state.report.get_or_insert_default().version = connection.version;
+        // A new stream resends all resources, so the zone will ACK or NACK them again.
+        local.nacks.clear();
         true
     }
 
-    /// Another zone with the name, at this address, was refused. Returns the number of the refusal, and whether it is news.
-    pub(crate) fn rival(&mut self, zone: &str, address: &str) -> (u64, bool) {
-        let known = self
-            .own
+    /// Records the rejection of a second zone with the same name at `address`. Returns the
+    /// rejection's sequence number and whether the conflict is new.
+    pub(crate) fn record_name_conflict(&mut self, zone: &str, address: &str) -> (u64, bool) {
+        let current = self
+            .local
             .get(zone)
-            .is_some_and(|own| own.state.rival == address);
-        let own = if known {
-            self.own.entry(zone.to_owned()).or_default()
+            .is_some_and(|local| local.state.conflicting_zone == address);
+        let local = if current {
+            self.local.entry(zone.to_owned()).or_default()
         } else {
-            self.change(zone)
+            self.zone_mut(zone)
         };
-        own.rivals += 1;
-        address.clone_into(&mut own.state.rival);
-        (own.rivals, !known)
+        local.conflict_count += 1;
+        address.clone_into(&mut local.state.conflicting_zone);
+        (local.conflict_count, !current)
     }
 
-    /// Nobody with the name was refused since the refusal of this number. Returns whether that changes anything.
-    pub(crate) fn no_rival(&mut self, zone: &str, number: u64) -> bool {
-        let last = self.own.get(zone).is_some_and(|own| own.rivals == number);
-        if last {
-            self.change(zone).state.rival.clear();
+    /// Clears the name conflict if rejection `number` is still the latest. Returns whether it did.
+    pub(crate) fn clear_name_conflict(&mut self, zone: &str, number: u64) -> bool {
+        let is_latest = self
+            .local
+            .get(zone)
+            .is_some_and(|local| local.conflict_count == number);
+        if is_latest {
+            self.zone_mut(zone).state.conflicting_zone.clear();
         }
-        last
+        is_latest
     }
 
-    /// Another process with the zone's name that is connected to another node, and was so before this one came here. Of two
-    /// that came at the same moment one is the first for both nodes.
-    pub(crate) fn elsewhere(
+    /// Returns a different instance with the zone's name that connected to another node before
+    /// `process` connected here. Ties are broken by instance ID, so that both nodes agree.
+    pub(crate) fn conflicting_instance(
         &self,
         zone: &str,
         process: Option<&ZoneInstanceId>,
     ) -> Option<ZoneInstanceId> {
-        let place = |state: &ZoneState| (state.connected_at_unix_ms, state.process.clone());
-        let here = self.own.get(zone).map(|own| &own.state);
-        let here = here.filter(|state| {
-            state.connected && is_same(state.process.parse().ok().as_ref(), process)
+        let order = |state: &ZoneState| (state.connected_at_unix_ms, state.process.clone());
+        let local_state = self.local.get(zone).map(|local| &local.state);
+        let local_state = local_state.filter(|state| {
+            state.connected && is_same_instance(state.process.parse().ok().as_ref(), process)
         });
-        let told = self.others.values().filter_map(|zones| zones.get(zone));
-        told.filter(|state| state.connected)
-            .filter(|state| here.is_none_or(|here| place(state) < place(here)))
+        let remote_states = self.remote.values().filter_map(|zones| zones.get(zone));
+        remote_states
+            .filter(|state| state.connected)
+            .filter(|state| local_state.is_none_or(|local_state| order(state) < order(local_state)))
             .filter_map(|state| state.process.parse().ok())
-            .find(|present| !is_same(Some(present), process))
+            .find(|instance| !is_same_instance(Some(instance), process))
     }
 
-    /// A zone does not take some resources of a type.
-    pub(crate) fn refused(&mut self, zone: &str, type_name: &str, message: &str) {
-        let refused = &mut self.change(zone).refused;
-        refused.insert(type_name.to_owned(), message.to_owned());
+    /// Records that a zone rejected resources of a type.
+    pub(crate) fn record_nack(&mut self, zone: &str, type_name: &str, message: &str) {
+        let nacks = &mut self.zone_mut(zone).nacks;
+        nacks.insert(type_name.to_owned(), message.to_owned());
     }
 
-    /// A zone has taken what was sent of a type. Returns whether that changes anything.
-    pub(crate) fn taken(&mut self, zone: &str, type_name: &str) -> bool {
-        let refused = |own: &OwnZone| own.refused.contains_key(type_name);
-        self.own.get(zone).is_some_and(refused)
-            && self.change(zone).refused.remove(type_name).is_some()
+    /// Records that a zone accepted the last response for a type. Returns whether this cleared a
+    /// NACK.
+    pub(crate) fn record_ack(&mut self, zone: &str, type_name: &str) -> bool {
+        let has_nack = |local: &LocalZone| local.nacks.contains_key(type_name);
+        self.local.get(zone).is_some_and(has_nack)
+            && self.zone_mut(zone).nacks.remove(type_name).is_some()
     }
 
-    /// A connection of a zone ended, and why; what the zone told last stays, marked as not connected, unless it has come back
-    /// on a newer one. Returns whether that changes anything.
-    pub(crate) fn disconnected(&mut self, zone: &str, number: u64, end: Disconnect<'_>) -> bool {
-        let current = |own: &OwnZone| own.connection == number && own.state.connected;
-        let ended = self.own.get(zone).is_some_and(current);
-        if ended {
-            self.change(zone).state.connected = false;
-            self.turned_away(zone, end);
+    /// Marks a zone as disconnected and keeps its last report, unless it has reconnected on a newer
+    /// stream. Returns whether the state changed.
+    pub(crate) fn disconnected(
+        &mut self,
+        zone: &str,
+        number: u64,
+        disconnect: Disconnect<'_>,
+    ) -> bool {
+        let current = |local: &LocalZone| local.connection == number && local.state.connected;
+        let was_current = self.local.get(zone).is_some_and(current);
+        if was_current {
+            self.zone_mut(zone).state.connected = false;
+            self.record_rejection(zone, disconnect);
         }
-        ended
+        was_current
     }
 
-    /// A zone that is known by a token of its own was not let in. Returns whether that changes anything.
-    pub(crate) fn turned_away(&mut self, zone: &str, end: Disconnect<'_>) -> bool {
-        let known = self.own.get(zone).map(|own| &own.state);
-        if known.is_some_and(|state| state.connected || state.ended == end.reason) {
+    /// Records why a disconnected zone was rejected. Returns whether the state changed.
+    pub(crate) fn record_rejection(&mut self, zone: &str, disconnect: Disconnect<'_>) -> bool {
+        let current = self.local.get(zone).map(|local| &local.state);
+        if current
+            .is_some_and(|state| state.connected || state.disconnect_reason == disconnect.reason)
+        {
             return false;
         }
-        let state = &mut self.change(zone).state;
-        end.reason.clone_into(&mut state.ended);
-        state.ended_at_unix_ms = end.at_unix_ms;
+        let state = &mut self.zone_mut(zone).state;
+        disconnect.reason.clone_into(&mut state.disconnect_reason);
+        state.disconnected_at_unix_ms = disconnect.at_unix_ms;
         true
     }
 
-    /// A zone reports; a partial report changes only what it names.
+    /// Applies a report from a zone. A partial report updates only the proxies that it lists.
     pub(crate) fn report(&mut self, zone: &str, report: ZoneReport) {
-        let state = &mut self.change(zone).state;
+        let state = &mut self.zone_mut(zone).state;
         state.report = Some(merge(state.report.take(), report));
     }
 
-    /// Another node tells of its zones.
-    pub(crate) fn peer(&mut self, told: NodeStatus) {
-        self.heard.insert(told.node.clone(), true);
-        let zones = self.others.entry(told.node).or_default();
-        if told.full {
+    /// Applies a status update from another node.
+    pub(crate) fn apply_peer_status(&mut self, status: NodeStatus) {
+        self.peer_connected.insert(status.node.clone(), true);
+        let zones = self.remote.entry(status.node).or_default();
+        if status.full {
             zones.clear();
         }
-        for zone in told.zones {
+        for zone in status.zones {
             zones.insert(zone.zone.clone(), zone);
         }
     }
 
-    /// Another node is not heard of any more: its zones are unknown until somebody tells of them.
+    /// Records that the status stream from `node` is down. Its zones are unknown until a node
+    /// reports them again.
     pub(crate) fn peer_lost(&mut self, node: &str) {
-        self.others.remove(node);
-        self.heard.insert(node.to_owned(), false);
+        self.remote.remove(node);
+        self.peer_connected.insert(node.to_owned(), false);
     }
 
-    /// Another node is no member any more, and nothing that it told counts.
-    pub(crate) fn forget(&mut self, node: &str) {
-        self.others.remove(node);
-        self.heard.remove(node);
+    /// Drops everything reported by a node that is no longer a member.
+    pub(crate) fn remove_peer(&mut self, node: &str) {
+        self.remote.remove(node);
+        self.peer_connected.remove(node);
     }
 
-    /// Whether this node hears of another; `None` = it never did, nor failed to.
-    pub(crate) fn hears(&self, node: &str) -> Option<bool> {
-        self.heard.get(node).copied()
+    /// Returns whether the status stream from `node` is up, or `None` before the first attempt.
+    pub(crate) fn is_peer_connected(&self, node: &str) -> Option<bool> {
+        self.peer_connected.get(node).copied()
     }
 
-    /// Returns what this node tells another: those of its own zones that have changed since the counter had this value (0:
-    /// all), and its value now.
-    pub(crate) fn own_since(&self, counter: u64) -> (u64, Vec<ZoneState>) {
-        let changed = self.own.values().filter(|own| own.changed > counter);
-        (self.counter, changed.map(OwnZone::told).collect())
+    /// Returns the current change counter and the local zones that changed after `counter`. A
+    /// `counter` of 0 selects all of them.
+    pub(crate) fn local_changes_since(&self, counter: u64) -> (u64, Vec<ZoneState>) {
+        let changed = self.local.values().filter(|local| local.changed > counter);
+        (
+            self.counter,
+            changed.map(LocalZone::to_zone_state).collect(),
+        )
     }
 
-    /// Zones by name, each from the node with its newest connection: those that are connected, and those of these names
-    /// (of Zone resources), told of or not.
+    /// Returns the connected zones and the zones in `names`, sorted by name. Each status comes from
+    /// the node with the zone's newest connection.
     pub(crate) fn zones<'a>(
         &self,
-        this: &str,
+        local_node: &str,
         names: impl Iterator<Item = &'a str>,
     ) -> Vec<document::ReportedZone> {
         let mut zones: BTreeMap<&str, Option<(&str, ZoneState)>> =
             names.map(|name| (name, None)).collect();
-        // Another node may have turned it away since.
-        let mut ended: BTreeMap<String, (u64, String)> = BTreeMap::new();
-        let own = self.own.iter();
-        let own = own.map(|(zone, own)| (this, zone, own.told()));
-        let others = self.others.iter().flat_map(|(node, told)| {
-            let told = told.iter();
-            told.map(|(zone, state)| (node.as_str(), zone, state.clone()))
+        // Track the latest disconnect across all nodes, because another node may have rejected the
+        // zone more recently.
+        let mut last_disconnect: BTreeMap<String, (u64, String)> = BTreeMap::new();
+        let local = self.local.iter();
+        let local = local.map(|(zone, local)| (local_node, zone, local.to_zone_state()));
+        let remote = self.remote.iter().flat_map(|(node, reported)| {
+            let reported = reported.iter();
+            reported.map(|(zone, state)| (node.as_str(), zone, state.clone()))
         });
-        for (node, zone, state) in own.chain(others) {
-            let end = (state.ended_at_unix_ms, state.ended.clone());
-            let latest = ended.entry(zone.clone()).or_default();
-            *latest = end.max(std::mem::take(latest));
-            let known = zones.get(zone.as_str());
-            let newer = match known {
-                Some(Some((_, known))) => age(known) < age(&state),
+        for (node, zone, state) in local.chain(remote) {
+            let disconnect = (
+                state.disconnected_at_unix_ms,
+                state.disconnect_reason.clone(),
+            );
+            let latest = last_disconnect.entry(zone.clone()).or_default();
+            *latest = disconnect.max(std::mem::take(latest));
+            let existing = zones.get(zone.as_str());
+            let newer = match existing {
+                Some(Some((_, existing))) => precedence(existing) < precedence(&state),
                 Some(None) => true,
-                // Its Zone resource was deleted.
+                // The Zone resource was deleted, so show the zone only while it is connected.
                 None => state.connected,
             };
             if newer {
                 zones.insert(zone, Some((node, state)));
             }
         }
-        let document = |(name, told): (&str, Option<(&str, ZoneState)>)| match told {
+        let document = |(name, reported): (&str, Option<(&str, ZoneState)>)| match reported {
             Some((node, mut state)) => {
-                if let Some((at, reason)) = ended.remove(name).filter(|_| !state.connected) {
-                    (state.ended_at_unix_ms, state.ended) = (at, reason);
+                if let Some((at, reason)) =
+                    last_disconnect.remove(name).filter(|_| !state.connected)
+                {
+                    (state.disconnected_at_unix_ms, state.disconnect_reason) = (at, reason);
                 }
                 zone_document(node, state)
             }
@@ -275,69 +302,68 @@ impl StatusAggregate {
         zones.into_iter().map(document).collect()
     }
 
-    fn change(&mut self, zone: &str) -> &mut OwnZone {
+    fn zone_mut(&mut self, zone: &str) -> &mut LocalZone {
         self.counter += 1;
-        let own = self.own.entry(zone.to_owned()).or_default();
-        own.changed = self.counter;
-        zone.clone_into(&mut own.state.zone);
-        own
+        let local = self.local.entry(zone.to_owned()).or_default();
+        local.changed = self.counter;
+        zone.clone_into(&mut local.state.zone);
+        local
     }
 }
 
-impl OwnZone {
-    /// The zone's state, with what it refuses among its problems.
-    fn told(&self) -> ZoneState {
+impl LocalZone {
+    /// Returns the zone's state, with name conflicts and NACKs added as problems.
+    fn to_zone_state(&self) -> ZoneState {
         let mut state = self.state.clone();
-        if !state.rival.is_empty() {
-            let here: Result<ZoneInstanceId, _> = state.process.parse();
-            let here = here.map_or_else(
-                |_| "elsewhere".to_owned(),
+        if !state.conflicting_zone.is_empty() {
+            let location: Result<ZoneInstanceId, _> = state.process.parse();
+            let location = location.map_or_else(
+                |_| "at an unknown address".to_owned(),
                 |it| format!("at {}", it.address),
             );
             let problem = Problem {
                 kind: "Zone".to_owned(),
                 name: state.zone.clone(),
                 reason: format!(
-                    "there are two zones of this name: one {here}, which is followed, and one at {}, which is refused; give \
-                     each a name and a token of its own",
-                    state.rival
+                    "duplicate zone name: the zone {location} is connected, and the zone at {} is rejected. Give each zone its own name and token",
+                    state.conflicting_zone
                 ),
-                // Whoever asks at the place of the second one gets what it had before, or nothing.
+                // The rejected zone serves stale configuration, or none.
                 severity: Severity::Degraded.into(),
                 ..Problem::default()
             };
             state.report.get_or_insert_default().problems.push(problem);
         }
-        if !self.refused.is_empty() {
-            let refused = self.refused.iter().map(|(type_name, message)| Problem {
+        if !self.nacks.is_empty() {
+            let nacks = self.nacks.iter().map(|(type_name, message)| Problem {
                 kind: type_name.clone(),
-                reason: format!("refused by the zone: {message}"),
+                reason: format!("rejected by the zone: {message}"),
                 severity: Severity::Degraded.into(),
                 ..Problem::default()
             });
             let report = state.report.get_or_insert_default();
-            report.problems.extend(refused);
+            report.problems.extend(nacks);
         }
         state
     }
 }
 
-/// Connected beats not connected, then the newer connection.
-fn age(state: &ZoneState) -> (bool, u64) {
+/// Returns the sort key for competing states: connected first, then the most recent connection.
+fn precedence(state: &ZoneState) -> (bool, u64) {
     (state.connected, state.connected_at_unix_ms)
 }
 
-fn merge(known: Option<ZoneReport>, mut new: ZoneReport) -> ZoneReport {
-    new.proxies.sort_by(|one, other| one.id.cmp(&other.id));
-    let Some(known) = known.filter(|_| !new.full) else {
+fn merge(existing: Option<ZoneReport>, mut new: ZoneReport) -> ZoneReport {
+    new.proxies.sort_by(|a, other| a.id.cmp(&other.id));
+    let Some(existing) = existing.filter(|_| !new.full) else {
         return new;
     };
-    // In place and in order of their ids: most reports name a few of many.
-    let mut proxies = known.proxies;
+    // Update the sorted list in place, because most reports list only a few of many proxies.
+    let mut proxies = existing.proxies;
     let find = |proxies: &[ProxyReport], id: &str| {
         proxies.binary_search_by(|proxy| proxy.id.as_str().cmp(id))
     };
-    for id in &new.gone {
+    for id in &new.removed {
         if let Ok(at) = find(&proxies, id) {
             proxies.remove(at);
         }
@@ -349,7 +375,7 @@ fn merge(known: Option<ZoneReport>, mut new: ZoneReport) -> ZoneReport {
         }
     }
     new.proxies = proxies;
-    new.gone = Vec::new();
+    new.removed = Vec::new();
     new.full = true;
     new
 }
@@ -373,7 +399,7 @@ fn zone_document(node: &str, state: ZoneState) -> document::ReportedZone {
         cluster_id: report.cluster_id,
         epoch: report.epoch,
         revision: report.revision,
-        guard: report.guard,
+        fence_reason: report.fence_reason,
         error: report.error,
         proxies: report
             .proxies
@@ -381,33 +407,33 @@ fn zone_document(node: &str, state: ZoneState) -> document::ReportedZone {
             .map(|proxy| document::at_revision(proxy, report.revision))
             .map(|proxy| proxy_document(state.connected, proxy))
             .collect(),
-        authorities: report.authorities,
+        trust_bundle_digest: report.trust_bundle_digest,
         problems: report
             .problems
             .into_iter()
             .map(document::ReportedProblem::from)
             .collect(),
         token: (state.token_until_unix_s != 0).then(|| Validity {
-            from: time(state.token_from_unix_s),
-            until: time(state.token_until_unix_s),
+            from: timestamp(state.token_from_unix_s),
+            until: timestamp(state.token_until_unix_s),
         }),
         connected_at_unix_ms: state.connected_at_unix_ms,
-        ended_at_unix_ms: if state.connected {
+        disconnected_at_unix_ms: if state.connected {
             0
         } else {
-            state.ended_at_unix_ms
+            state.disconnected_at_unix_ms
         },
-        ended: if state.connected || state.ended.is_empty() {
+        disconnect_reason: if state.connected || state.disconnect_reason.is_empty() {
             String::new()
         } else {
-            let at = i64::try_from(state.ended_at_unix_ms / 1000).unwrap_or_default();
-            format!("{}: {}", time(at), state.ended)
+            let at = i64::try_from(state.disconnected_at_unix_ms / 1000).unwrap_or_default();
+            format!("{}: {}", timestamp(at), state.disconnect_reason)
         },
     }
 }
 
-/// Reads a time that another node says; one that no clock can say is long ago.
-fn time(seconds: i64) -> Timestamp {
+/// Converts Unix seconds reported by another node. An out-of-range value becomes the Unix epoch.
+fn timestamp(seconds: i64) -> Timestamp {
     Timestamp::from_second(seconds).unwrap_or_default()
 }
 

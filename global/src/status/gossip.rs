@@ -1,4 +1,4 @@
-//! The soft state of a node, shared with the other nodes: each tells what its own zones reported.
+//! Shares zone status between nodes. Each node publishes what its connected zones have reported.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,7 +15,7 @@ use torii_api_types::status as document;
 use torii_kds::kuma::ZoneInstanceId;
 use torii_proto::torii::status::v1::status_peer_client::StatusPeerClient;
 use torii_proto::torii::status::v1::status_peer_server::StatusPeer;
-use torii_proto::torii::status::v1::{NodeStatus, ShareRequest, ZoneReport};
+use torii_proto::torii::status::v1::{NodeStatus, WatchStatusRequest, ZoneReport};
 use torii_resource::Kind as _;
 use torii_resource::kinds::Zone;
 use torii_runtime::{Backoff, clock};
@@ -24,111 +24,115 @@ use torii_store::{Member, Membership, View};
 use super::aggregate::{Connection, Disconnect, StatusAggregate};
 use crate::dial::Dialer;
 
-/// Largest message between nodes, in bytes: all zones of a node with all their proxies.
-const MESSAGE_LIMIT: usize = 64 << 20;
+/// Maximum size of a status message between nodes, in bytes. One message can hold all zones of a
+/// node with all their proxies.
+const MAX_MESSAGE_BYTES: usize = 64 << 20;
 
-/// Time for which a refused zone is named: it tries every ten seconds.
-const RIVAL_KEPT: Duration = Duration::from_secs(30);
+/// How long a name conflict stays in the status after the last rejection. The rejected zone retries
+/// every ten seconds.
+const NAME_CONFLICT_TTL: Duration = Duration::from_secs(30);
 
-/// The node's soft state with a change signal. Cheap to clone: all clones share one state.
+/// The node's zone status, with change notifications. Clones share the same state.
 #[derive(Clone, Debug)]
 pub(crate) struct SharedStatus {
     node: Arc<str>,
-    soft: Arc<Mutex<StatusAggregate>>,
-    /// Changes with anything that is told of any zone.
+    aggregate: Arc<Mutex<StatusAggregate>>,
+    /// Signaled when the status of any zone changes.
     changes: watch::Sender<()>,
-    /// Changes with this node's own zones.
-    own_changes: watch::Sender<()>,
+    /// Signaled when the status of a zone connected to this node changes.
+    local_changes: watch::Sender<()>,
     stop: CancellationToken,
 }
 
 impl SharedStatus {
-    /// Nothing known yet, on the node of this name. Others are told nothing any more after `stop`.
+    /// Creates an empty status for `node`. Streams to other nodes end when `stop` is canceled.
     pub(crate) fn new(node: &str, stop: CancellationToken) -> Self {
         Self {
             node: Arc::from(node),
-            soft: Arc::default(),
+            aggregate: Arc::default(),
             changes: watch::Sender::new(()),
-            own_changes: watch::Sender::new(()),
+            local_changes: watch::Sender::new(()),
             stop,
         }
     }
 
-    /// A zone's stream opened here.
+    /// Records that a zone opened a stream to this node.
     pub(crate) fn connected(&self, zone: &str, connection: Connection) {
-        self.own(|soft| {
-            // With the lock held: the end of the connection before must not take it back.
+        self.update_local(|aggregate| {
+            // Update the metric under the lock, so that the disconnect of the previous stream
+            // cannot clear it afterward.
             let token = connection.token;
-            let is_newest = soft.connected(zone, connection);
+            let is_newest = aggregate.connected(zone, connection);
             if let Some(token) = token.filter(|_| is_newest) {
-                expiry::measure_zone(zone, &token);
+                expiry::record_zone_token(zone, &token);
             }
             is_newest
         });
     }
 
-    /// A connection of a zone to this node ended, and why.
+    /// Records that a zone's connection to this node ended.
     pub(crate) fn disconnected(&self, zone: &str, number: u64, reason: &str) {
-        self.own(|soft| {
-            let is_gone = soft.disconnected(zone, number, ended(reason));
-            if is_gone {
-                expiry::forget_zone(zone);
+        self.update_local(|aggregate| {
+            let was_current = aggregate.disconnected(zone, number, disconnect_now(reason));
+            if was_current {
+                expiry::clear_zone_token(zone);
             }
-            is_gone
+            was_current
         });
     }
 
-    /// A zone that is known by a token of its own was not let in, and why.
-    pub(crate) fn turned_away(&self, zone: &str, reason: &str) {
-        self.own(|soft| soft.turned_away(zone, ended(reason)));
+    /// Records that a zone was rejected. Only for zones that are identified by a validly signed
+    /// token.
+    pub(crate) fn record_rejection(&self, zone: &str, reason: &str) {
+        self.update_local(|aggregate| aggregate.record_rejection(zone, disconnect_now(reason)));
     }
 
-    /// Another zone with the name, at this address, was refused: status names it until it has not tried for a while.
-    /// Returns whether that is news.
-    pub(crate) fn rival(&self, zone: &str, address: &str) -> bool {
-        let (number, news) = self.lock().rival(zone, address);
-        if news {
-            self.own(|_| true);
+    /// Records that a second zone with the same name was rejected, and returns whether the conflict
+    /// is new. The conflict expires after `NAME_CONFLICT_TTL` without another attempt.
+    pub(crate) fn record_name_conflict(&self, zone: &str, address: &str) -> bool {
+        let (number, is_new) = self.lock().record_name_conflict(zone, address);
+        if is_new {
+            self.update_local(|_| true);
         }
         let (shared, zone) = (self.clone(), zone.to_owned());
         tokio::spawn(async move {
-            tokio::time::sleep(RIVAL_KEPT).await;
-            shared.own(|soft| soft.no_rival(&zone, number));
+            tokio::time::sleep(NAME_CONFLICT_TTL).await;
+            shared.update_local(|aggregate| aggregate.clear_name_conflict(&zone, number));
         });
-        news
+        is_new
     }
 
-    /// A process with the zone's name that is connected to another node, and is not this one.
-    pub(crate) fn elsewhere(
+    /// Returns a different instance with the zone's name that connected to another node first.
+    pub(crate) fn conflicting_instance(
         &self,
         zone: &str,
         process: Option<&ZoneInstanceId>,
     ) -> Option<ZoneInstanceId> {
-        self.lock().elsewhere(zone, process)
+        self.lock().conflicting_instance(zone, process)
     }
 
-    /// A zone does not take some resources of a type.
-    pub(crate) fn refused(&self, zone: &str, type_name: &str, message: &str) {
-        self.own(|soft| {
-            soft.refused(zone, type_name, message);
+    /// Records that a zone rejected resources of a type.
+    pub(crate) fn record_nack(&self, zone: &str, type_name: &str, message: &str) {
+        self.update_local(|aggregate| {
+            aggregate.record_nack(zone, type_name, message);
             true
         });
     }
 
-    /// A zone has taken what was sent of a type.
-    pub(crate) fn taken(&self, zone: &str, type_name: &str) {
-        self.own(|soft| soft.taken(zone, type_name));
+    /// Records that a zone accepted the last response for a type.
+    pub(crate) fn record_ack(&self, zone: &str, type_name: &str) {
+        self.update_local(|aggregate| aggregate.record_ack(zone, type_name));
     }
 
-    /// A zone reports.
+    /// Applies a status report from a zone.
     pub(crate) fn report(&self, zone: &str, report: ZoneReport) {
-        self.own(|soft| {
-            soft.report(zone, report);
+        self.update_local(|aggregate| {
+            aggregate.report(zone, report);
             true
         });
     }
 
-    /// Every zone that is known, and those named that are not.
+    /// Returns the status of the connected zones and the zones in `names`.
     pub(crate) fn zones<'a>(
         &self,
         names: impl Iterator<Item = &'a str>,
@@ -136,59 +140,63 @@ impl SharedStatus {
         self.lock().zones(&self.node, names)
     }
 
-    /// Every zone that is connected, or has a Zone in this state.
-    pub(crate) fn of_resources(&self, view: &View) -> Vec<document::ReportedZone> {
+    /// Returns the status of every zone that is connected or has a Zone resource in `view`.
+    pub(crate) fn all_zones(&self, view: &View) -> Vec<document::ReportedZone> {
         let names = view.list(Zone::DESCRIPTOR.name);
         self.zones(names.map(|zone| zone.key.name.as_str()))
     }
 
-    /// Whether this node hears of another one.
-    pub(crate) fn hears(&self, node: &str) -> Option<bool> {
-        self.lock().hears(node)
+    /// Returns whether this node currently receives status from `node`, or `None` before the first
+    /// attempt.
+    pub(crate) fn is_peer_connected(&self, node: &str) -> Option<bool> {
+        self.lock().is_peer_connected(node)
     }
 
-    /// Refuses what must not happen to a connected zone, for one that nobody has told of: it may be connected to a node that this
-    /// one does not hear of.
-    pub(crate) fn all_heard(&self, zone: &str, members: &Membership) -> Result<(), Problem> {
+    /// Checks that all other members report their status. Call this before treating a zone with
+    /// unknown status as disconnected, because it may be connected to an unreachable node.
+    pub(crate) fn check_all_peers_connected(
+        &self,
+        zone: &str,
+        members: &Membership,
+    ) -> Result<(), Problem> {
         let names = members.nodes.iter().map(|node| &node.name);
-        let mut others = names.filter(|name| !self.is_of(name));
-        match others.find(|name| self.hears(name) != Some(true)) {
+        let mut others = names.filter(|name| !self.is_local_node(name));
+        match others.find(|name| self.is_peer_connected(name) != Some(true)) {
             None => Ok(()),
             Some(node) => Err(Problem::unavailable(format!(
-                "zone {zone} may be connected to node {node}, of which this one does not hear: try again when it is back, or remove \
-                 it if it is gone for good (`torii global members remove {node}`)"
+                "zone {zone} may be connected to node {node}, which is unreachable. Retry when the node is back, or remove it with `torii global members remove {node}` if it is permanently gone"
             ))),
         }
     }
 
-    /// Whether it is the state of the node of this name.
-    pub(crate) fn is_of(&self, node: &str) -> bool {
+    /// Returns whether `node` is the name of this node.
+    pub(crate) fn is_local_node(&self, node: &str) -> bool {
         *self.node == *node
     }
 
-    /// Another node is no member any more.
-    pub(crate) fn forget(&self, node: &str) {
-        self.change(|soft| soft.forget(node));
+    /// Drops the status of a node that is no longer a member.
+    pub(crate) fn remove_peer(&self, node: &str) {
+        self.update(|aggregate| aggregate.remove_peer(node));
     }
 
-    /// Changes whenever anything is told by any zone, to this node or another.
+    /// Returns a receiver that is notified when the status of any zone changes, on any node.
     pub(crate) fn changes(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }
 
-    /// Follows another node's zones until the process ends.
-    pub(crate) async fn follow(self, member: Member, dialer: Dialer) {
+    /// Subscribes to the zone status of `member`, reconnecting with backoff. Never returns.
+    pub(crate) async fn watch_peer(self, member: Member, dialer: Dialer) {
         let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
         loop {
-            if let Err(error) = self.follow_once(&member, &dialer, &mut backoff).await {
-                tracing::debug!(node = %member.name, %error, "no status from the node");
+            if let Err(error) = self.stream_from_peer(&member, &dialer, &mut backoff).await {
+                tracing::debug!(node = %member.name, %error, "peer status stream failed");
             }
-            self.change(|soft| soft.peer_lost(&member.name));
+            self.update(|aggregate| aggregate.peer_lost(&member.name));
             backoff.wait().await;
         }
     }
 
-    async fn follow_once(
+    async fn stream_from_peer(
         &self,
         member: &Member,
         dialer: &Dialer,
@@ -197,58 +205,62 @@ impl SharedStatus {
         let channel = dialer
             .channel(member)
             .map_err(|error| Status::unavailable(error.to_string()))?;
-        let request = ShareRequest {
+        let request = WatchStatusRequest {
             node: self.node.to_string(),
         };
-        let mut client = StatusPeerClient::new(channel).max_decoding_message_size(MESSAGE_LIMIT);
-        let mut told = client.share(request).await?.into_inner();
-        while let Some(mut status) = told.message().await? {
+        let mut client =
+            StatusPeerClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
+        let mut updates = client.watch_status(request).await?.into_inner();
+        while let Some(mut status) = updates.message().await? {
             backoff.reset();
-            // Who tells is known from the connection, not from the message.
+            // Identify the sender by the authenticated connection, not by the message.
             status.node.clone_from(&member.name);
-            self.told(status);
+            self.apply_peer_status(status);
         }
         Ok(())
     }
 
-    /// Another node tells of its zones.
-    pub(crate) fn told(&self, status: NodeStatus) {
-        self.change(|soft| soft.peer(status));
+    /// Applies a status update from another node.
+    pub(crate) fn apply_peer_status(&self, status: NodeStatus) {
+        self.update(|aggregate| aggregate.apply_peer_status(status));
     }
 
-    /// Changes what is known of this node's own zones; `change` says whether it did.
-    fn own(&self, change: impl FnOnce(&mut StatusAggregate) -> bool) {
-        // The lock is given back before anybody is woken who needs it.
+    /// Updates the status of this node's zones. `change` returns whether it modified anything.
+    fn update_local(&self, change: impl FnOnce(&mut StatusAggregate) -> bool) {
+        // Release the lock before waking tasks that need it.
         let changed = change(&mut self.lock());
         if changed {
             self.changes.send_replace(());
-            self.own_changes.send_replace(());
+            self.local_changes.send_replace(());
         }
     }
 
-    fn change(&self, change: impl FnOnce(&mut StatusAggregate)) {
-        change(&mut self.lock());
+    fn update(&self, update: impl FnOnce(&mut StatusAggregate)) {
+        update(&mut self.lock());
         self.changes.send_replace(());
     }
 
     fn lock(&self) -> MutexGuard<'_, StatusAggregate> {
-        // Whole after every statement, so a panic elsewhere does not matter.
-        self.soft.lock().unwrap_or_else(PoisonError::into_inner)
+        // The state is consistent after every statement, so lock poisoning can be ignored.
+        self.aggregate
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns what another node that was told up to this value of the counter is to be told next; 0: it knows nothing.
-    fn told_since(&self, counter: u64) -> (u64, NodeStatus) {
-        let (now, zones) = self.lock().own_since(counter);
+    /// Returns the current change counter and the update for a peer that is at `counter`. A
+    /// `counter` of 0 yields the full status.
+    fn changes_since(&self, counter: u64) -> (u64, NodeStatus) {
+        let (latest, zones) = self.lock().local_changes_since(counter);
         let status = NodeStatus {
             node: self.node.to_string(),
             full: counter == 0,
             zones,
         };
-        (now, status)
+        (latest, status)
     }
 }
 
-fn ended(reason: &str) -> Disconnect<'_> {
+fn disconnect_now(reason: &str) -> Disconnect<'_> {
     Disconnect {
         reason,
         at_unix_ms: u64::try_from(clock::now().as_millisecond()).unwrap_or_default(),
@@ -257,22 +269,23 @@ fn ended(reason: &str) -> Disconnect<'_> {
 
 #[tonic::async_trait]
 impl StatusPeer for SharedStatus {
-    type ShareStream = Pin<Box<dyn Stream<Item = Result<NodeStatus, Status>> + Send>>;
+    type WatchStatusStream = Pin<Box<dyn Stream<Item = Result<NodeStatus, Status>> + Send>>;
 
-    /// All of the node's own zones first, then those that change: a slow reader skips what is outdated.
-    async fn share(
+    /// Streams the status of all local zones, followed by changes. A slow reader skips intermediate
+    /// states.
+    async fn watch_status(
         &self,
-        _request: Request<ShareRequest>,
-    ) -> Result<Response<Self::ShareStream>, Status> {
+        _request: Request<WatchStatusRequest>,
+    ) -> Result<Response<Self::WatchStatusStream>, Status> {
         let shared = self.clone();
-        let changes = WatchStream::new(self.own_changes.subscribe());
-        let told = changes.scan(0, move |counter, ()| {
-            let (now, status) = shared.told_since(*counter);
-            *counter = now;
+        let changes = WatchStream::new(self.local_changes.subscribe());
+        let updates = changes.scan(0, move |counter, ()| {
+            let (latest, status) = shared.changes_since(*counter);
+            *counter = latest;
             std::future::ready(Some(Ok(status)))
         });
-        let told = told.take_until(self.stop.clone().cancelled_owned());
-        Ok(Response::new(Box::pin(told)))
+        let updates = updates.take_until(self.stop.clone().cancelled_owned());
+        Ok(Response::new(Box::pin(updates)))
     }
 }
 
@@ -285,10 +298,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_of_a_zones_token_is_measured_where_the_zone_is_connected() {
+    fn zone_token_expiry_is_exported_only_while_zone_is_connected() {
         let metrics = Metrics::install(&[]).unwrap();
         let shared = SharedStatus::new("n1", CancellationToken::new());
-        let until = |second| {
+        let connect_with_expiry = |second| {
             let connection = Connection {
                 number: second,
                 token: Some(Validity {
@@ -299,17 +312,17 @@ mod tests {
             };
             shared.connected("wanderer", connection);
         };
-        let measured = || {
+        let exported = || {
             let text = metrics.render();
             let mut lines = text.lines();
             let line = lines.find(|line| line.starts_with(METRIC) && line.contains("wanderer"));
             line.and_then(|line| line.rsplit(' ').next()?.parse::<f64>().ok())
         };
-        until(1000);
-        until(2000);
-        shared.disconnected("wanderer", 1000, "a newer stream took over");
-        assert_eq!(measured(), Some(2000.0));
-        shared.disconnected("wanderer", 2000, "it went to another node");
-        assert!(measured().is_some_and(f64::is_nan), "{:?}", measured());
+        connect_with_expiry(1000);
+        connect_with_expiry(2000);
+        shared.disconnected("wanderer", 1000, "superseded by a newer stream");
+        assert_eq!(exported(), Some(2000.0));
+        shared.disconnected("wanderer", 2000, "moved to another node");
+        assert!(exported().is_some_and(f64::is_nan), "{:?}", exported());
     }
 }

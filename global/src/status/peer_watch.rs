@@ -1,4 +1,4 @@
-//! Every other node of the cluster is listened to, for as long as it is a member.
+//! Subscribes to the zone status of every other member.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,37 +10,41 @@ use torii_store::{Member, Store};
 use super::gossip::SharedStatus;
 use crate::dial::Dialer;
 
-/// Follows the membership, and what each other node tells of its zones. Ends when the store stops.
+/// Keeps one status subscription per other member until the store stops.
 ///
-/// All nodes are followed in the caller's task: should one of them bring it down, somebody notices.
-pub(crate) async fn follow(store: Store, shared: SharedStatus, dialer: Dialer) {
+/// All subscriptions run in the caller's task, so a panic in one of them does not go unnoticed.
+pub(crate) async fn watch_peers(store: Store, shared: SharedStatus, dialer: Dialer) {
     let mut members = store.members();
-    let mut followed: BTreeMap<(String, String), BoxFuture<'static, ()>> = BTreeMap::new();
+    let mut subscriptions: BTreeMap<(String, String), BoxFuture<'static, ()>> = BTreeMap::new();
     loop {
-        let now = members.borrow_and_update().clone();
-        let others = now.nodes.iter().filter(|node| node.id != now.this);
-        let wanted: BTreeSet<(String, String)> = others
-            .filter(|node| !shared.is_of(&node.name))
+        let membership = members.borrow_and_update().clone();
+        let others = membership
+            .nodes
+            .iter()
+            .filter(|node| node.id != membership.this);
+        let desired: BTreeSet<(String, String)> = others
+            .filter(|node| !shared.is_local_node(&node.name))
             .map(|node| (node.name.clone(), node.address.clone()))
             .collect();
-        let (kept, gone): (BTreeMap<_, _>, BTreeMap<_, _>) = followed
+        let (retained, removed): (BTreeMap<_, _>, BTreeMap<_, _>) = subscriptions
             .into_iter()
-            .partition(|(node, _)| wanted.contains(node));
-        followed = kept;
-        for ((name, _), following) in gone {
-            // It must not tell anything after the node is forgotten.
-            drop(following);
-            shared.forget(&name);
+            .partition(|(node, _)| desired.contains(node));
+        subscriptions = retained;
+        for ((name, _), subscription) in removed {
+            // Drop the subscription first, so that it cannot deliver an update after the node is
+            // removed.
+            drop(subscription);
+            shared.remove_peer(&name);
         }
-        for (name, address) in wanted {
+        for (name, address) in desired {
             let member = Member::new(&name, &address);
-            let following = || shared.clone().follow(member, dialer.clone());
-            followed
+            let subscribe = || shared.clone().watch_peer(member, dialer.clone());
+            subscriptions
                 .entry((name, address))
-                .or_insert_with(|| following().boxed());
+                .or_insert_with(|| subscribe().boxed());
         }
-        // It has no end, also when there is nobody.
-        let all = future::join_all(followed.values_mut()).then(|_| future::pending::<()>());
+        // Stay pending even if there are no subscriptions.
+        let all = future::join_all(subscriptions.values_mut()).then(|_| future::pending::<()>());
         tokio::select! {
             () = all => {}
             changed = members.changed() => if changed.is_err() {

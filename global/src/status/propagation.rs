@@ -1,17 +1,22 @@
-//! The answer for a revision: which zones and proxies have it. PURE.
+//! Computes which zones and proxies have received a revision.
 
 use torii_api_types::status::{PropagationStatus, ProxyState, ReportedZone};
 
-/// The receipt of `revision` from the present picture of all zones (choices §3). Zones that are not
-/// connected are listed and not waited for; a Kuma zone cannot tell how far it is.
-pub(crate) fn receipt(revision: u64, epoch: u64, zones: Vec<ReportedZone>) -> PropagationStatus {
+/// Returns the propagation status of `revision` from the current status of all zones (choices §3).
+///
+/// Disconnected zones, and Kuma zones, which do not report progress, are listed but not waited for.
+pub(crate) fn propagation_status(
+    revision: u64,
+    epoch: u64,
+    zones: Vec<ReportedZone>,
+) -> PropagationStatus {
     let zones: Vec<ReportedZone> = zones
         .into_iter()
-        .map(|zone| judge(zone, epoch, revision))
+        .map(|zone| evaluate_zone(zone, epoch, revision))
         .collect();
-    let telling = || zones.iter().filter(|zone| zone.tells());
-    let proxies = || telling().flat_map(|zone| &zone.proxies);
-    let done = telling().all(|zone| zone.has(epoch, revision))
+    let reporting = || zones.iter().filter(|zone| zone.reports_proxies());
+    let proxies = || reporting().flat_map(|zone| &zone.proxies);
+    let done = reporting().all(|zone| zone.has_revision(epoch, revision))
         && proxies().next().is_some()
         && proxies().all(|proxy| proxy.state == ProxyState::Acknowledged);
     let rejected = proxies().any(|proxy| proxy.state == ProxyState::Rejected);
@@ -24,15 +29,15 @@ pub(crate) fn receipt(revision: u64, epoch: u64, zones: Vec<ReportedZone>) -> Pr
     }
 }
 
-/// Sets each proxy's state with regard to the revision asked for, not to the newest one.
-fn judge(mut zone: ReportedZone, epoch: u64, revision: u64) -> ReportedZone {
-    let zone_has_it = zone.has(epoch, revision);
+/// Sets the state of each proxy relative to the requested revision instead of the latest one.
+fn evaluate_zone(mut zone: ReportedZone, epoch: u64, revision: u64) -> ReportedZone {
+    let zone_has_revision = zone.has_revision(epoch, revision);
     for proxy in &mut zone.proxies {
         proxy.state = match proxy.state {
-            nothing @ (ProxyState::Unknown | ProxyState::Missing) => nothing,
-            _ if zone_has_it && proxy.acknowledged >= revision => ProxyState::Acknowledged,
-            // Nothing is on its way any more, and still not all of it is acknowledged: Envoy's answer stands.
-            ProxyState::Rejected if zone_has_it => ProxyState::Rejected,
+            unchanged @ (ProxyState::Unknown | ProxyState::Disconnected) => unchanged,
+            _ if zone_has_revision && proxy.acknowledged >= revision => ProxyState::Acknowledged,
+            // The zone has the revision and Envoy has not acknowledged it, so the NACK applies.
+            ProxyState::Rejected if zone_has_revision => ProxyState::Rejected,
             _ => ProxyState::Pending,
         };
     }
@@ -43,7 +48,7 @@ fn judge(mut zone: ReportedZone, epoch: u64, revision: u64) -> ReportedZone {
 mod tests {
     use torii_api_types::status::{ProxyState, ReportedProxy, ReportedRejection, ReportedZone};
 
-    use super::receipt;
+    use super::propagation_status;
 
     fn zone(revision: u64, connected: Option<bool>, proxies: Vec<ReportedProxy>) -> ReportedZone {
         ReportedZone {
@@ -66,48 +71,48 @@ mod tests {
     }
 
     #[test]
-    fn done_when_every_proxy_of_every_connected_zone_has_it() {
+    fn done_when_all_proxies_of_connected_zones_ack() {
         let zones = vec![
             zone(7, Some(true), vec![proxy(ProxyState::Acknowledged, 7)]),
             zone(3, Some(false), vec![proxy(ProxyState::Unknown, 3)]),
         ];
-        assert!(receipt(7, 1, zones).done);
+        assert!(propagation_status(7, 1, zones).done);
     }
 
     #[test]
-    fn not_done_while_a_proxy_that_should_serve_is_missing_or_nobody_is_there() {
-        let there = || proxy(ProxyState::Acknowledged, 7);
-        let missing = || proxy(ProxyState::Missing, 7);
-        let done = |proxies| receipt(7, 1, vec![zone(7, Some(true), proxies)]).done;
-        assert!(done(vec![there()]));
-        assert!(!done(vec![there(), missing()]));
-        assert!(!done(vec![missing()]));
+    fn not_done_when_proxy_is_disconnected_or_no_proxy_exists() {
+        let acked = || proxy(ProxyState::Acknowledged, 7);
+        let disconnected = || proxy(ProxyState::Disconnected, 7);
+        let done = |proxies| propagation_status(7, 1, vec![zone(7, Some(true), proxies)]).done;
+        assert!(done(vec![acked()]));
+        assert!(!done(vec![acked(), disconnected()]));
+        assert!(!done(vec![disconnected()]));
         assert!(!done(Vec::new()));
-        assert!(!receipt(7, 1, Vec::new()).done);
+        assert!(!propagation_status(7, 1, Vec::new()).done);
     }
 
     #[test]
-    fn a_kuma_zone_cannot_tell_and_is_not_waited_for() {
+    fn kuma_zone_is_not_waited_for() {
         let mut kuma = zone(0, Some(true), Vec::new());
         kuma.kind = "kuma".to_owned();
         let torii = zone(7, Some(true), vec![proxy(ProxyState::Acknowledged, 7)]);
-        assert!(receipt(7, 1, vec![kuma.clone(), torii]).done);
-        assert!(!receipt(7, 1, vec![kuma]).done);
+        assert!(propagation_status(7, 1, vec![kuma.clone(), torii]).done);
+        assert!(!propagation_status(7, 1, vec![kuma]).done);
     }
 
     #[test]
-    fn a_proxy_that_waits_for_a_later_revision_still_has_the_earlier_one() {
-        let receipt = receipt(
+    fn proxy_pending_on_later_revision_has_earlier_one() {
+        let status = propagation_status(
             6,
             1,
             vec![zone(7, Some(true), vec![proxy(ProxyState::Pending, 6)])],
         );
-        assert!(receipt.done);
+        assert!(status.done);
     }
 
     #[test]
-    fn not_done_while_a_connected_zone_lacks_it() {
-        let receipt = receipt(
+    fn not_done_while_connected_zone_lacks_revision() {
+        let status = propagation_status(
             8,
             1,
             vec![zone(
@@ -116,23 +121,23 @@ mod tests {
                 vec![proxy(ProxyState::Acknowledged, 7)],
             )],
         );
-        assert!(!receipt.done && !receipt.rejected);
+        assert!(!status.done && !status.rejected);
     }
 
     #[test]
-    fn an_older_epoch_does_not_have_it_whatever_its_number() {
-        let receipt = receipt(2, 2, vec![zone(7, Some(true), vec![])]);
-        assert!(!receipt.done);
+    fn higher_revision_of_older_epoch_does_not_count() {
+        let status = propagation_status(2, 2, vec![zone(7, Some(true), vec![])]);
+        assert!(!status.done);
     }
 
     #[test]
-    fn a_rejection_of_this_revision_is_told() {
+    fn nack_of_revision_is_reported() {
         let mut rejected = proxy(ProxyState::Rejected, 6);
         rejected.rejections.push(ReportedRejection {
             revision: 7,
             ..ReportedRejection::default()
         });
-        let receipt = receipt(7, 1, vec![zone(7, Some(true), vec![rejected])]);
-        assert!(receipt.rejected && !receipt.done);
+        let status = propagation_status(7, 1, vec![zone(7, Some(true), vec![rejected])]);
+        assert!(status.rejected && !status.done);
     }
 }

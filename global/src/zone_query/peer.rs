@@ -1,18 +1,18 @@
-//! Other nodes of the global ask for the zones that are connected to this one.
+//! Handles queries that other nodes forward to the zones connected to this node.
 
 use tonic::{Request, Response, Status};
 
-use torii_proto::torii::status::v1::question_peer_server::QuestionPeer;
-use torii_proto::torii::status::v1::{Answer, ZoneQuestion};
+use torii_proto::torii::status::v1::query_peer_server::QueryPeer;
+use torii_proto::torii::status::v1::{QueryResult, ZoneQuery};
 
 use super::streams::ZoneQueryStreams;
 
 #[tonic::async_trait]
-impl QuestionPeer for ZoneQueryStreams {
-    async fn ask(&self, request: Request<ZoneQuestion>) -> Result<Response<Answer>, Status> {
-        let ZoneQuestion { zone, question } = request.into_inner();
-        let question = question.unwrap_or_default();
-        let answer = Self::ask(self, &zone, question).await;
-        answer.map(Response::new).map_err(Status::unavailable)
+impl QueryPeer for ZoneQueryStreams {
+    async fn forward(&self, request: Request<ZoneQuery>) -> Result<Response<QueryResult>, Status> {
+        let ZoneQuery { zone, query } = request.into_inner();
+        let query = query.unwrap_or_default();
+        let result = Self::query_zone(self, &zone, query).await;
+        result.map(Response::new).map_err(Status::unavailable)
     }
 }

@@ -1,4 +1,4 @@
-//! Choice of the zone that is asked.
+//! Selects the zone that receives a proxy query.
 
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -8,84 +8,86 @@ use serde_json::Value;
 use torii_api::Problem;
 use torii_api::inspect::proxy_query::ProxyQuerySource;
 use torii_api_types::status::ReportedZone;
-use torii_proto::torii::status::v1::question::About;
-use torii_proto::torii::status::v1::{Answer, Question};
+use torii_proto::torii::status::v1::query::Subject;
+use torii_proto::torii::status::v1::{Query, QueryResult};
 use torii_resource::kinds::{Dataplane, ZoneEgress, ZoneIngress};
 use torii_resource::meta::label;
 use torii_resource::{Kind as _, Resource, ResourceKey};
 use torii_store::View;
 
-use super::{ZoneQueryRouter, relayed};
+use super::{ZoneQueryRouter, to_http_response};
 
-/// The part of a question about a request that says whose answer is wanted. The zone reads the whole.
+/// The fields of an explain request that identify its target. The zone parses the full request.
 #[derive(Debug, Default, Deserialize)]
-struct Meant {
+struct GatewayQuery {
     #[serde(default)]
-    which: MeantGateway,
+    which: GatewayTarget,
 }
 
 #[derive(Debug, Default, Deserialize)]
-struct MeantGateway {
+struct GatewayTarget {
     mesh: Option<String>,
     proxy: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
-struct MeantClient {
+struct ClientTarget {
     mesh: String,
     proxy: String,
 }
 
 impl ProxyQuerySource for ZoneQueryRouter {
-    async fn inform(&self, about: About, zone: Option<&str>) -> Result<Response, Problem> {
-        let (mesh, proxy) = match &about {
-            About::GatewayRequest(question) => match read::<Meant>(question)?.which {
-                MeantGateway {
+    async fn query(&self, subject: Subject, zone: Option<&str>) -> Result<Response, Problem> {
+        let (mesh, proxy) = match &subject {
+            Subject::GatewayRequest(body) => match parse_body::<GatewayQuery>(body)?.which {
+                GatewayTarget {
                     mesh: Some(mesh),
                     proxy: Some(proxy),
                 } => (mesh, proxy),
                 _ => {
                     let zones = match zone {
                         Some(zone) => vec![self.zone(zone)?],
-                        None => self.serving(),
+                        None => self.zones_with_proxies(),
                     };
-                    return self.ask_first(&zones, &about).await;
+                    return self.query_first_match(&zones, &subject).await;
                 }
             },
-            About::ClientRequest(question) => {
-                let MeantClient { mesh, proxy } = read(question)?;
+            Subject::ClientRequest(body) => {
+                let ClientTarget { mesh, proxy } = parse_body(body)?;
                 (mesh, proxy)
             }
-            About::Config(of) => (of.mesh.clone(), of.name.clone()),
+            Subject::Config(target) => (target.mesh.clone(), target.name.clone()),
         };
-        self.ask_home((&mesh, &proxy), zone, about).await
+        self.query_owning_zone((&mesh, &proxy), zone, subject).await
     }
 }
 
-fn read<T: for<'a> Deserialize<'a>>(question: &[u8]) -> Result<T, Problem> {
-    serde_json::from_slice(question).map_err(|error| {
-        Problem::bad_request(format!("the body is no question about a request: {error}"))
-    })
+fn parse_body<T: for<'a> Deserialize<'a>>(body: &[u8]) -> Result<T, Problem> {
+    serde_json::from_slice(body)
+        .map_err(|error| Problem::bad_request(format!("invalid explain request: {error}")))
 }
 
-/// The proxy that is meant, by the name that it has here, or in the zone that is named.
-fn meant<'a>(
+/// Finds a proxy by its name on the global control plane or, if `zone` is set, by its name in that
+/// zone.
+fn find_proxy<'a>(
     view: &'a View,
     (mesh, name): (&str, &str),
     zone: Option<&str>,
 ) -> Option<&'a Resource> {
-    let key = key(mesh, name);
+    let key = proxy_key(mesh, name);
     let Some(zone) = zone else {
         return view.get(&key).map(|found| &**found);
     };
     let all = view.list_in(key.kind.as_str(), &key.mesh);
-    let mut own = all.filter(|one| one.label(label::ZONE) == Some(zone));
-    own.find(|one| one.display_name() == name || one.key.name == name)
+    let mut in_zone = all.filter(|proxy| proxy.label(label::ZONE) == Some(zone));
+    in_zone
+        .find(|proxy| proxy.display_name() == name || proxy.key.name == name)
         .map(|found| &**found)
 }
 
-/// The resource of a proxy. What belongs to no mesh is asked for by its kind in the place of one.
-fn key(mesh: &str, name: &str) -> ResourceKey {
+/// Returns the resource key of a proxy. For a ZoneIngress or ZoneEgress, which have no mesh, `mesh`
+/// holds the kind.
+fn proxy_key(mesh: &str, name: &str) -> ResourceKey {
     if [ZoneIngress::DESCRIPTOR.name, ZoneEgress::DESCRIPTOR.name].contains(&mesh) {
         ResourceKey::new(mesh, "", name)
     } else {
@@ -93,7 +95,7 @@ fn key(mesh: &str, name: &str) -> ResourceKey {
     }
 }
 
-/// Name of a Dataplane in its zone. In Kubernetes Kuma's names end with the namespace (kds §8).
+/// Returns the name of a Dataplane in its zone. Kuma on Kubernetes appends the namespace (kds §8).
 fn name_in_zone(dataplane: &Resource, kind: &str) -> String {
     let name = dataplane.display_name();
     match dataplane.label(label::NAMESPACE) {
@@ -102,112 +104,119 @@ fn name_in_zone(dataplane: &Resource, kind: &str) -> String {
     }
 }
 
-/// The question with the name that the Dataplane has in its zone: of two zones that have the same name, one has another here.
-fn renamed(about: About, name: &str) -> About {
-    let with_name = |question: Vec<u8>, place: &str| {
-        let mut document: Value = serde_json::from_slice(&question).unwrap_or_default();
-        match document.pointer_mut(place) {
+/// Rewrites a query to use the Dataplane's zone-local name. If two zones use the same name, one of
+/// the Dataplanes has a different name on the global control plane.
+fn with_zone_local_name(subject: Subject, name: &str) -> Subject {
+    let with_name = |body: Vec<u8>, pointer: &str| {
+        let mut document: Value = serde_json::from_slice(&body).unwrap_or_default();
+        match document.pointer_mut(pointer) {
             Some(proxy) => {
                 *proxy = name.into();
                 document.to_string().into_bytes()
             }
-            None => question,
+            None => body,
         }
     };
-    match about {
-        About::GatewayRequest(question) => {
-            About::GatewayRequest(with_name(question, "/which/proxy"))
-        }
-        About::ClientRequest(question) => About::ClientRequest(with_name(question, "/proxy")),
-        About::Config(mut of) => {
-            name.clone_into(&mut of.name);
-            About::Config(of)
+    match subject {
+        Subject::GatewayRequest(body) => Subject::GatewayRequest(with_name(body, "/which/proxy")),
+        Subject::ClientRequest(body) => Subject::ClientRequest(with_name(body, "/proxy")),
+        Subject::Config(mut target) => {
+            name.clone_into(&mut target.name);
+            Subject::Config(target)
         }
     }
 }
 
 impl ZoneQueryRouter {
-    /// The zone of this name.
+    /// Looks up a zone by name.
     fn zone(&self, name: &str) -> Result<ReportedZone, Problem> {
         let found = self.zones().into_iter().find(|zone| zone.name == name);
         found.ok_or_else(|| {
-            let detail = format!("there is no zone {name}; `torii get zones` lists what there is");
-            Problem::new(StatusCode::NOT_FOUND, TITLE, detail)
+            let detail = format!("zone {name} not found; run `torii get zones` to list zones");
+            Problem::new(StatusCode::NOT_FOUND, ERROR_TITLE, detail)
         })
     }
 
-    /// The zones that may have gateways: connected, and Torii's.
-    fn serving(&self) -> Vec<ReportedZone> {
+    /// Returns the connected Torii zones that have proxies, and so may have gateways.
+    fn zones_with_proxies(&self) -> Vec<ReportedZone> {
         let zones = self.zones().into_iter();
         let zones = zones.filter(|zone| zone.connected == Some(true) && zone.kind == "torii");
         zones.filter(|zone| !zone.proxies.is_empty()).collect()
     }
 
-    /// The answer of the zone that a Dataplane is in.
-    async fn ask_home(
+    /// Queries the zone that the proxy belongs to.
+    async fn query_owning_zone(
         &self,
         (mesh, name): (&str, &str),
         zone: Option<&str>,
-        about: About,
+        subject: Subject,
     ) -> Result<Response, Problem> {
         let view = self.store.view();
-        let Some(dataplane) = meant(&view, (mesh, name), zone) else {
-            let place = zone.map_or_else(String::new, |zone| format!(" in zone {zone}"));
-            let key = key(mesh, name);
+        let Some(dataplane) = find_proxy(&view, (mesh, name), zone) else {
+            let location = zone.map_or_else(String::new, |zone| format!(" in zone {zone}"));
+            let key = proxy_key(mesh, name);
             let plural = key.kind.as_str().to_lowercase();
             let detail =
-                format!("there is no {key}{place}; `torii get {plural}` lists what there is");
-            return Err(Problem::new(StatusCode::NOT_FOUND, TITLE, detail));
+                format!("{key} not found{location}; run `torii get {plural}` to list them");
+            return Err(Problem::new(StatusCode::NOT_FOUND, ERROR_TITLE, detail));
         };
         let zone = self.zone(dataplane.label(label::ZONE).unwrap_or_default())?;
-        let question = question(renamed(about, &name_in_zone(dataplane, &zone.kind)));
-        relayed(self.ask(&zone, question).await?)
+        let query = new_query(with_zone_local_name(
+            subject,
+            &name_in_zone(dataplane, &zone.kind),
+        ));
+        to_http_response(self.query_zone(&zone, query).await?)
     }
 
-    /// The answer of the first zone that has what is meant: most gateways are the same in all.
-    async fn ask_first(&self, zones: &[ReportedZone], about: &About) -> Result<Response, Problem> {
-        let mut none: Option<Result<Answer, Problem>> = None;
+    /// Queries the zones in order and returns the first result other than 404. Most gateways are
+    /// identical in all zones.
+    async fn query_first_match(
+        &self,
+        zones: &[ReportedZone],
+        subject: &Subject,
+    ) -> Result<Response, Problem> {
+        let mut fallback: Option<Result<QueryResult, Problem>> = None;
         for zone in zones {
-            match self.ask(zone, question(about.clone())).await {
-                Ok(answer) if answer.status != u32::from(StatusCode::NOT_FOUND.as_u16()) => {
-                    return relayed(answer);
+            match self.query_zone(zone, new_query(subject.clone())).await {
+                Ok(result) if result.status != u32::from(StatusCode::NOT_FOUND.as_u16()) => {
+                    return to_http_response(result);
                 }
                 other => {
-                    // Who does not answer may be the one that has it.
-                    if other.is_err() || none.is_none() {
-                        none = Some(other);
+                    // Prefer an error to a 404, because the zone that failed may have the gateway.
+                    if other.is_err() || fallback.is_none() {
+                        fallback = Some(other);
                     }
                 }
             }
         }
         let names: Vec<&str> = zones.iter().map(|zone| &*zone.name).collect();
-        match none {
+        match fallback {
             None => Err(Problem::new(
                 StatusCode::NOT_FOUND,
-                TITLE,
-                "only zones know that, and none with a proxy is connected to the global",
+                ERROR_TITLE,
+                "this query requires a connected zone with at least one proxy, and none is available",
             )),
             Some(Ok(_)) if zones.len() > 1 => Err(Problem::new(
                 StatusCode::NOT_FOUND,
-                TITLE,
+                ERROR_TITLE,
                 format!(
-                    "none of the zones {} has such a gateway: a Dataplane with networking.gateway of type BUILTIN has to select it",
+                    "gateway not found in zones {}: it must be selected by a Dataplane with networking.gateway of type BUILTIN",
                     names.join(", ")
                 ),
             )),
-            Some(answer) => relayed(answer?),
+            Some(result) => to_http_response(result?),
         }
     }
 }
 
-fn question(about: About) -> Question {
-    Question {
-        about: Some(about),
-        ..Question::default()
+fn new_query(subject: Subject) -> Query {
+    Query {
+        subject: Some(subject),
+        ..Query::default()
     }
 }
 
-const TITLE: &str = "Could not ask a zone";
+const ERROR_TITLE: &str = "Could not query a zone";
 
 #[cfg(test)]
 mod tests {
@@ -217,9 +226,9 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn of_two_zones_that_have_a_name_each_is_asked_for_its_own_by_that_name() {
-        let folder = tempfile::tempdir().unwrap();
-        let store = Store::open(StoreConfig::single("a", folder.path()), None).await;
+    async fn proxy_with_same_name_in_two_zones_is_queried_by_zone_local_name() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(StoreConfig::single("a", dir.path()), None).await;
         let store = store.unwrap();
         let dataplane = |zone: &str, stored: &str| {
             let spec = <Dataplane as torii_resource::Kind>::Spec::default();
@@ -234,17 +243,20 @@ mod tests {
         };
         store.propose(proposal).await.unwrap();
         let view = store.view();
-        for (name, zone, home) in [
+        for (name, zone, expected_zone) in [
             ("web-0", None, Some("east")),
             ("web-0-f4z", None, Some("west")),
             ("web-0", Some("west"), Some("west")),
             ("web-0", Some("north"), None),
         ] {
-            let found = meant(&view, ("default", name), zone);
-            assert_eq!(found.and_then(|one| one.label(label::ZONE)), home);
-            assert!(found.is_none_or(|one| one.display_name() == "web-0"));
+            let found = find_proxy(&view, ("default", name), zone);
+            assert_eq!(
+                found.and_then(|proxy| proxy.label(label::ZONE)),
+                expected_zone
+            );
+            assert!(found.is_none_or(|proxy| proxy.display_name() == "web-0"));
         }
-        assert!(meant(&view, ("ZoneIngress", "in-1"), None).is_none());
+        assert!(find_proxy(&view, ("ZoneIngress", "in-1"), None).is_none());
         let ingress = Resource::new::<ZoneIngress>(
             "",
             "in-1",
@@ -256,15 +268,18 @@ mod tests {
         };
         store.propose(proposal).await.unwrap();
         let found = store.view();
-        let found = meant(&found, ("ZoneIngress", "in-1"), None);
+        let found = find_proxy(&found, ("ZoneIngress", "in-1"), None);
         assert_eq!(found.unwrap().key.to_string(), "ZoneIngress in-1");
-        let mut pod = Resource::clone(meant(&view, ("default", "web-0"), None).unwrap());
+        let mut pod = Resource::clone(find_proxy(&view, ("default", "web-0"), None).unwrap());
         pod.labels.insert(label::NAMESPACE, "shop");
         assert_eq!(name_in_zone(&pod, "kuma"), "web-0.shop");
         assert_eq!(name_in_zone(&pod, "torii"), "web-0");
-        let asked =
-            |proxy| About::GatewayRequest(format!(r#"{{"which":{{"proxy":"{proxy}"}}}}"#).into());
-        assert_eq!(renamed(asked("web-0-f4z"), "web-0"), asked("web-0"));
+        let request_for =
+            |proxy| Subject::GatewayRequest(format!(r#"{{"which":{{"proxy":"{proxy}"}}}}"#).into());
+        assert_eq!(
+            with_zone_local_name(request_for("web-0-f4z"), "web-0"),
+            request_for("web-0")
+        );
         store.shutdown().await;
     }
 }

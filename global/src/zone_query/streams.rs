@@ -1,94 +1,98 @@
-//! The streams on which zones that are connected to this node take questions.
+//! Query streams of the zones connected to this node.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::{mpsc, oneshot};
 
-use torii_proto::torii::status::v1::{Answer, Question};
+use torii_proto::torii::status::v1::{Query, QueryResult};
 
-/// Questions that wait for a zone; more are refused.
-const QUEUE: usize = 16;
+/// Maximum number of queued queries per zone. Further queries are rejected.
+const MAX_QUEUED_QUERIES: usize = 16;
 
-/// A question, and where its answer goes. Who does not wait any more has dropped the other end.
+/// A query and its reply channel. A caller that stops waiting drops the receiver.
 #[derive(Debug)]
 pub(crate) struct PendingQuery {
-    pub(crate) question: Question,
-    pub(crate) reply: oneshot::Sender<Answer>,
+    pub(crate) query: Query,
+    pub(crate) reply: oneshot::Sender<QueryResult>,
 }
 
 type Queues = BTreeMap<String, (u64, mpsc::Sender<PendingQuery>)>;
 
-/// Lines for questions, one for each zone. Cheap to clone: all clones share them.
+/// The query queue of each connected zone. Clones share the same queues.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ZoneQueryStreams(Arc<Mutex<Queues>>);
 
-/// Questions to one zone while its stream lasts. Nobody asks it any more when this is dropped.
+/// Receives the queries for one zone stream. Dropping it unregisters the queue.
 #[derive(Debug)]
 pub(crate) struct ZoneQueryStream {
-    lines: ZoneQueryStreams,
+    streams: ZoneQueryStreams,
     zone: String,
     number: u64,
-    asked: mpsc::Receiver<PendingQuery>,
+    receiver: mpsc::Receiver<PendingQuery>,
 }
 
 impl ZoneQueryStreams {
-    /// The line of a zone whose stream has this number, unless there is that of a newer one.
+    /// Registers the query queue for the zone's stream `number`, unless a newer stream is
+    /// registered.
     pub(crate) fn open(&self, zone: &str, number: u64) -> ZoneQueryStream {
-        let (queue, asked) = mpsc::channel(QUEUE);
+        let (queue, receiver) = mpsc::channel(MAX_QUEUED_QUERIES);
         let mut queues = self.lock();
-        // An older stream may come here late.
+        // An older stream may register after a newer one.
         if queues
             .get(zone)
-            .is_none_or(|(present, _)| *present < number)
+            .is_none_or(|(current, _)| *current < number)
         {
             queues.insert(zone.to_owned(), (number, queue));
         }
         drop(queues);
         ZoneQueryStream {
-            lines: self.clone(),
+            streams: self.clone(),
             zone: zone.to_owned(),
             number,
-            asked,
+            receiver,
         }
     }
 
-    /// The answer of a zone that is connected to this node.
+    /// Sends a query to a zone connected to this node and waits for the result.
     ///
     /// # Errors
-    /// When it takes no questions, or is gone before it has answered.
-    pub(crate) async fn ask(&self, zone: &str, question: Question) -> Result<Answer, String> {
+    /// Fails if the zone has no query stream, its queue is full, or it disconnects before
+    /// responding.
+    pub(crate) async fn query_zone(&self, zone: &str, query: Query) -> Result<QueryResult, String> {
         let queue = self.lock().get(zone).map(|(_, queue)| queue.clone());
-        let queue = queue.ok_or("it takes no questions yet, or is older than this global")?;
-        let (reply, answer) = oneshot::channel();
-        let asked = PendingQuery { question, reply };
-        queue.try_send(asked).map_err(|error| match error {
-            mpsc::error::TrySendError::Full(_) => "too many questions wait for it",
-            mpsc::error::TrySendError::Closed(_) => GONE,
+        let queue = queue.ok_or(
+            "no query stream is open; the zone is still connecting or runs an older version",
+        )?;
+        let (reply, result) = oneshot::channel();
+        let pending = PendingQuery { query, reply };
+        queue.try_send(pending).map_err(|error| match error {
+            mpsc::error::TrySendError::Full(_) => "too many pending queries",
+            mpsc::error::TrySendError::Closed(_) => DISCONNECTED,
         })?;
-        answer.await.map_err(|_| GONE.to_owned())
+        result.await.map_err(|_| DISCONNECTED.to_owned())
     }
 
     fn lock(&self) -> MutexGuard<'_, Queues> {
-        // Whole after every statement, so a panic elsewhere does not matter.
+        // The map is consistent after every statement, so lock poisoning can be ignored.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-const GONE: &str = "its connection ended before it answered";
+const DISCONNECTED: &str = "connection closed before the zone responded";
 
 impl ZoneQueryStream {
-    /// The next question; never nothing while the line is the zone's newest.
+    /// Returns the next query. Returns `None` only after a newer stream has replaced this one.
     pub(crate) async fn next(&mut self) -> Option<PendingQuery> {
-        self.asked.recv().await
+        self.receiver.recv().await
     }
 }
 
 impl Drop for ZoneQueryStream {
     fn drop(&mut self) {
-        let mut queues = self.lines.lock();
-        let present = queues.get(&self.zone).map(|(number, _)| *number);
-        if present == Some(self.number) {
+        let mut queues = self.streams.lock();
+        let current = queues.get(&self.zone).map(|(number, _)| *number);
+        if current == Some(self.number) {
             queues.remove(&self.zone);
         }
     }
@@ -99,40 +103,43 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_newest_line_of_a_zone_is_asked_and_an_older_one_takes_nothing_with_it() {
-        let lines = ZoneQueryStreams::default();
-        let nobody = lines.ask("east", Question::default()).await;
-        assert!(nobody.unwrap_err().contains("takes no questions"));
+    async fn newest_stream_receives_queries_after_older_stream_closes() {
+        let streams = ZoneQueryStreams::default();
+        let unregistered = streams.query_zone("east", Query::default()).await;
+        assert!(unregistered.unwrap_err().contains("no query stream"));
 
-        let older = lines.open("east", 1);
-        let mut newer = lines.open("east", 2);
+        let older = streams.open("east", 1);
+        let mut newer = streams.open("east", 2);
         drop(older);
-        let answering = async {
-            let asked = newer.next().await.unwrap();
-            let answer = Answer {
+        let respond = async {
+            let pending = newer.next().await.unwrap();
+            let result = QueryResult {
                 status: 200,
-                ..Answer::default()
+                ..QueryResult::default()
             };
-            asked.reply.send(answer).unwrap();
+            pending.reply.send(result).unwrap();
             newer
         };
-        let (answer, newer) = tokio::join!(lines.ask("east", Question::default()), answering);
-        assert_eq!(answer.unwrap().status, 200);
+        let (result, newer) = tokio::join!(streams.query_zone("east", Query::default()), respond);
+        assert_eq!(result.unwrap().status, 200);
 
-        let gone = async {
+        let disconnect = async {
             tokio::task::yield_now().await;
             drop(newer);
         };
-        let (answer, ()) = tokio::join!(lines.ask("east", Question::default()), gone);
-        assert_eq!(answer.unwrap_err(), GONE);
-        assert!(lines.lock().is_empty());
+        let (result, ()) = tokio::join!(streams.query_zone("east", Query::default()), disconnect);
+        assert_eq!(result.unwrap_err(), DISCONNECTED);
+        assert!(streams.lock().is_empty());
     }
 
     #[tokio::test]
-    async fn an_older_line_that_comes_late_is_not_asked() {
-        let lines = ZoneQueryStreams::default();
-        let _newer = lines.open("east", 2);
-        drop(lines.open("east", 1));
-        assert_eq!(lines.lock().get("east").map(|(number, _)| *number), Some(2));
+    async fn late_older_stream_does_not_replace_newer_stream() {
+        let streams = ZoneQueryStreams::default();
+        let _newer = streams.open("east", 2);
+        drop(streams.open("east", 1));
+        assert_eq!(
+            streams.lock().get("east").map(|(number, _)| *number),
+            Some(2)
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Tokens of proxies that a zone shows its global: somebody who may make tokens wants proxies of their mesh in the zone.
+//! Verifies the dataplane tokens that a zone presents as attestations. Such a token shows that an
+//! authorized user wants proxies of its mesh in the zone.
 
 use tonic::Status;
 
@@ -10,23 +11,25 @@ use super::authn::AuthenticatedZone;
 use super::mesh_placement;
 use super::state::KdsServerState;
 
-/// Makes the mesh of a token at home in the zone that shows it.
+/// Verifies a dataplane token and places its mesh in the zone that presented it.
 ///
 /// # Errors
-/// When the token is not good, not for proxies of this zone, or its mesh is not; or nobody can tell.
-pub(super) async fn take(
+/// Fails if the token is invalid or restricted to another zone, the zone is outside the mesh's
+/// scope, or the store is unavailable.
+pub(super) async fn verify_and_place(
     zones: &KdsServerState,
-    accepted: &AuthenticatedZone,
+    client: &AuthenticatedZone,
     token: &str,
 ) -> Result<(), Status> {
-    let zone = &accepted.zone;
-    let genuine = DataplaneToken::verify(token, &zones.keys.load(), clock::now())
-        .and_then(|genuine| genuine.may_be_in(zone).map(|()| genuine))
-        .map_err(|error| Status::invalid_argument(error.told()))?;
-    let mesh = genuine.mesh();
+    let zone = &client.zone;
+    let verified = DataplaneToken::verify(token, &zones.keys.load(), clock::now())
+        .and_then(|verified| verified.check_zone(zone).map(|()| verified))
+        .map_err(|error| Status::invalid_argument(error.client_message()))?;
+    let mesh = verified.mesh();
     let by = format!("zone {zone}");
-    let stored = zones.store.update(&by, |view| {
-        match mesh_placement::vouched(view, mesh, zone) {
+    let stored = zones
+        .store
+        .update(&by, |view| match mesh_placement::attest(view, mesh, zone) {
             Ok(change) => {
                 let proposal = Proposal {
                     changes: change.into_iter().collect(),
@@ -35,10 +38,9 @@ pub(super) async fn take(
                 (vec![proposal], Ok(()))
             }
             Err(reason) => (Vec::new(), Err(reason)),
-        }
-    });
-    let (_, told) = stored
+        });
+    let (_, result) = stored
         .await
         .map_err(|error| Status::unavailable(error.to_string()))?;
-    told.map_err(Status::failed_precondition)
+    result.map_err(Status::failed_precondition)
 }

@@ -1,5 +1,5 @@
-//! Callers of the KDS port (kds §3.4): a zone with its own token, or one that an operator named. Judged by the headers,
-//! before any message is read.
+//! Authenticates KDS clients (kds §3.4) by zone token or by the allowlist. Uses only the request
+//! headers, before any message is read.
 
 use std::net::IpAddr;
 
@@ -13,166 +13,168 @@ use torii_auth::rbac::{Action, check};
 use torii_auth::token::{TokenError, TokenKind, ZoneClaims};
 use torii_auth::{KeyRing, Principal, bearer_or_raw, token};
 use torii_kds::kuma::{ZoneHeaders, header};
-use torii_runtime::{PeerInfo, clock, foreign};
+use torii_runtime::{PeerInfo, clock, untrusted};
 
 use super::state::KdsServerState;
 use crate::status::gossip::SharedStatus;
 use crate::zone_allowlist::ZoneAllowlist;
 
-/// A zone that was let in.
+/// A zone that passed authentication.
 #[derive(Clone, Debug)]
 pub(crate) struct AuthenticatedZone {
-    /// Name of the zone; an operator's word stands for it when `proof` has no token.
+    /// Zone name. It is verified by the token or, without one, by the allowlist.
     pub(crate) zone: String,
-    /// Headers in which the zone says more of itself.
+    /// The zone's self-reported metadata.
     pub(crate) headers: ZoneHeaders,
-    /// Proof that it is this zone.
-    pub(crate) proof: Principal,
+    /// The authenticated principal.
+    pub(crate) principal: Principal,
 }
 
 impl AuthenticatedZone {
-    /// Whether the zone has proven its name with a token.
+    /// Returns whether the zone authenticated with a token.
     pub(crate) fn authenticated(&self) -> bool {
-        self.proof.by_token()
+        self.principal.has_token()
     }
 
-    /// Why the zone has to go although it has a place: another one of its name came to another node before.
-    pub(super) fn rival(&self, shared: &SharedStatus) -> Option<String> {
+    /// Returns a reason to disconnect this zone if another zone with its name connected to another
+    /// node first.
+    pub(super) fn name_conflict(&self, shared: &SharedStatus) -> Option<String> {
         let process = self.headers.process.as_ref();
-        let first = shared.elsewhere(&self.zone, process)?;
+        let first = shared.conflicting_instance(&self.zone, process)?;
         Some(format!(
-            "another zone named {} is connected, at {}",
+            "another zone named {} is already connected from {}",
             self.zone, first.address
         ))
     }
 }
 
-/// Why a zone is not let in.
+/// An error authenticating a zone.
 #[derive(Debug)]
 pub(crate) enum ZoneAuthError {
-    /// Call without the name of a zone.
-    Nameless,
-    /// Token that is missing, or not good.
+    /// The request has no `client-id` header.
+    MissingName,
+    /// The token is missing or invalid.
     Token { zone: String, error: TokenError },
 }
 
 impl Authenticator for KdsServerState {
-    type Proof = AuthenticatedZone;
+    type Principal = AuthenticatedZone;
 
-    fn prove(&self, head: &Parts) -> Result<AuthenticatedZone, Box<AuthnRejection>> {
+    fn authenticate(&self, head: &Parts) -> Result<AuthenticatedZone, Box<AuthnRejection>> {
         let metadata = MetadataMap::from_headers(head.headers.clone());
         let keys = self.keys.load();
         let from = head.extensions.get::<PeerInfo>();
         let from = from.map(|peer| peer.remote.ip());
         let now = clock::now();
-        let accepted = accept(&metadata, from, &self.unauthenticated, &keys, now);
-        accepted.map_err(|refused| {
-            if let Some(zone) = formerly(&metadata, &refused) {
-                self.shared.turned_away(&zone, &refused.to_string());
+        let zone_auth = authenticate_zone(&metadata, from, &self.allowlist, &keys, now);
+        zone_auth.map_err(|rejection| {
+            if let Some(zone) = zone_of_lapsed_token(&metadata, &rejection) {
+                self.shared.record_rejection(&zone, &rejection.to_string());
             }
             Box::new(AuthnRejection {
-                word: refused.word(),
-                reason: refused.to_string(),
-                answer: refused.status().into_http(),
+                label: rejection.metric_label(),
+                reason: rejection.to_string(),
+                response: rejection.status().into_http(),
             })
         })
     }
 }
 
-/// Checks the headers of a call, and where it is `from` when they have no token.
+/// Authenticates a request by its headers or, if it has no token, by its source address `from`.
 ///
 /// # Errors
-/// Why the zone is not let in.
-pub(crate) fn accept(
+/// Fails if the zone name is missing, or if the token is missing or invalid.
+pub(crate) fn authenticate_zone(
     metadata: &MetadataMap,
     from: Option<IpAddr>,
-    unauthenticated: &ZoneAllowlist,
+    allowlist: &ZoneAllowlist,
     keys: &KeyRing,
     now: Timestamp,
 ) -> Result<AuthenticatedZone, ZoneAuthError> {
-    let headers = ZoneHeaders::read(metadata).ok_or(ZoneAuthError::Nameless)?;
+    let headers = ZoneHeaders::from_metadata(metadata).ok_or(ZoneAuthError::MissingName)?;
     let zone = headers.zone.clone();
-    let proof = prove(metadata, &zone, from, unauthenticated, keys, now);
-    match proof {
-        Ok(proof) => Ok(AuthenticatedZone {
+    let principal = verify_credentials(metadata, &zone, from, allowlist, keys, now);
+    match principal {
+        Ok(principal) => Ok(AuthenticatedZone {
             zone,
             headers,
-            proof,
+            principal,
         }),
         Err(error) => Err(ZoneAuthError::Token { zone, error }),
     }
 }
 
-fn prove(
+fn verify_credentials(
     metadata: &MetadataMap,
     zone: &str,
     from: Option<IpAddr>,
-    unauthenticated: &ZoneAllowlist,
+    allowlist: &ZoneAllowlist,
     keys: &KeyRing,
     now: Timestamp,
 ) -> Result<Principal, TokenError> {
     let kind = TokenKind::Zone;
     let mut values = metadata.get_all(header::AUTHORIZATION).iter();
     let Some(value) = values.next() else {
-        let admitted = |zone: &str| from.is_some_and(|from| unauthenticated.admits(zone, from));
-        return Principal::named_zone(zone, admitted).ok_or(TokenError::Missing { kind });
+        let is_allowed = |zone: &str| from.is_some_and(|from| allowlist.allows(zone, from));
+        return Principal::tokenless_zone(zone, is_allowed).ok_or(TokenError::Missing { kind });
     };
     let malformed = |reason| TokenError::Malformed { kind, reason };
     if values.next().is_some() {
-        return Err(malformed("there is more than one `authorization` header"));
+        return Err(malformed("multiple `authorization` headers"));
     }
     let token = value
         .to_str()
         .map(bearer_or_raw)
-        .map_err(|_| malformed("the `authorization` header is not text"))?;
+        .map_err(|_| malformed("the `authorization` header is not valid ASCII"))?;
     Principal::zone(token, zone, keys, now)
 }
 
 impl ZoneAuthError {
-    fn word(&self) -> &'static str {
+    fn metric_label(&self) -> &'static str {
         match self {
-            Self::Nameless => "no zone named",
-            Self::Token { error, .. } => error.word(),
+            Self::MissingName => "no zone name",
+            Self::Token { error, .. } => error.reason(),
         }
     }
 
-    /// Returns the status with which the caller is refused.
+    /// Returns the gRPC status to send to the client.
     pub(crate) fn status(&self) -> Status {
         match self {
-            Self::Nameless => {
-                Status::invalid_argument("the header client-id with the zone's name is missing")
+            Self::MissingName => {
+                Status::invalid_argument("missing client-id header with the zone name")
             }
             Self::Token { error, .. } if error.is_forbidden() => {
-                Status::permission_denied(error.told())
+                Status::permission_denied(error.client_message())
             }
-            Self::Token { error, .. } => Status::unauthenticated(error.told()),
+            Self::Token { error, .. } => Status::unauthenticated(error.client_message()),
         }
     }
 }
 
-/// The zone whose own token was good once and is not any more: the only callers that are not let in and yet known.
-fn formerly(metadata: &MetadataMap, refused: &ZoneAuthError) -> Option<String> {
-    // Told only of a token with a good signature.
+/// Returns the zone named in an expired or revoked token. These are the only rejected clients whose
+/// identity is known.
+fn zone_of_lapsed_token(metadata: &MetadataMap, rejection: &ZoneAuthError) -> Option<String> {
+    // These errors occur only after the signature has been verified.
     let ZoneAuthError::Token {
         error: TokenError::Expired { .. } | TokenError::Revoked { .. },
         ..
-    } = refused
+    } = rejection
     else {
         return None;
     };
     let value = metadata.get(header::AUTHORIZATION)?.to_str().ok()?;
-    token::read::<ZoneClaims>(bearer_or_raw(value)).map(|claims| claims.zone)
+    token::read_claims::<ZoneClaims>(bearer_or_raw(value)).map(|claims| claims.zone)
 }
 
 impl std::fmt::Display for ZoneAuthError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Nameless => f.write_str("the header client-id is missing"),
+            Self::MissingName => f.write_str("missing client-id header"),
             Self::Token { zone, error } => {
-                write!(f, "zone {}: {error}", foreign(zone))?;
+                write!(f, "zone {}: {error}", untrusted(zone))?;
                 if matches!(error, TokenError::Missing { .. }) {
                     f.write_str(
-                        ", or, for a Kuma zone, start the global with --kds-unauthenticated-zone ZONE@RANGE",
+                        ". For a Kuma zone, start the global control plane with --kds-unauthenticated-zone ZONE@CIDR",
                     )?;
                 }
                 Ok(())
@@ -181,17 +183,17 @@ impl std::fmt::Display for ZoneAuthError {
     }
 }
 
-/// Refuses a zone because another process has its name.
-pub(super) fn taken(reason: String) -> Status {
+/// Returns the status for a zone whose name is in use by another process.
+pub(super) fn name_conflict_status(reason: String) -> Status {
     let mut status = Status::unavailable(reason);
-    let yes = AsciiMetadataValue::from_static("true");
-    status.metadata_mut().insert(header::TAKEN, yes);
+    let flag = AsciiMetadataValue::from_static("true");
+    status.metadata_mut().insert(header::NAME_IN_USE, flag);
     status
 }
 
-/// Whether a zone may synchronise at all, by the one table of rights.
-pub(super) fn may_synchronise(accepted: &AuthenticatedZone) -> Result<(), Status> {
-    check(accepted.proof.identity(), Action::Kds)
+/// Checks that the zone's principal is permitted to use KDS.
+pub(super) fn authorize_kds(client: &AuthenticatedZone) -> Result<(), Status> {
+    check(client.principal.identity(), Action::Kds)
         .map_err(|denied| Status::permission_denied(denied.to_string()))
 }
 

@@ -1,5 +1,7 @@
-//! Pace of the marks that bring a zone nothing. Most changes are for others: a thousand proxies that register in one zone would be a
-//! thousand round trips with every other.
+//! Coalesces checkpoints that carry no changes for a zone.
+//!
+//! Most changes concern other zones. Without this, a thousand proxies registering in one zone would
+//! cost a thousand round trips with every other zone.
 
 use std::time::Duration;
 
@@ -7,45 +9,53 @@ use tokio::time::{Instant, sleep_until};
 
 use torii_kds::sender::PeerChanges;
 
-/// Shortest time between two of them. The first one after a rest goes at once.
-const PACE: Duration = Duration::from_millis(50);
+/// Minimum interval between empty checkpoints. The first one after an idle period is sent
+/// immediately.
+const MIN_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Changes of one stream that have nothing but a mark.
+/// Throttles the empty checkpoints of one stream.
 #[derive(Debug, Default)]
 pub(super) struct CheckpointThrottle {
-    /// Time of the last mark of any kind.
-    last: Option<Instant>,
-    /// Newest mark that waits: it says what those before it would have said.
-    waiting: Option<PeerChanges>,
+    /// When the last checkpoint was sent, with or without changes.
+    last_sent: Option<Instant>,
+    /// The latest delayed checkpoint, which supersedes all earlier ones.
+    delayed: Option<PeerChanges>,
 }
 
 impl CheckpointThrottle {
-    /// Returns changes that are to be sent now. Whatever has more than a mark goes at once, and takes the place of one that waits.
-    pub(super) fn pass(&mut self, changed: PeerChanges) -> Option<PeerChanges> {
+    /// Returns `changed` if it should be sent now, or delays it. A checkpoint with changes is never
+    /// delayed and replaces any delayed one.
+    pub(super) fn submit(&mut self, changed: PeerChanges) -> Option<PeerChanges> {
         let mut types = changed.types.values();
-        let is_idle = types.all(|one| one.upserts.is_empty() && one.removals.is_empty());
-        if is_idle && self.last.is_some_and(|last| last.elapsed() < PACE) {
-            self.waiting = Some(changed);
+        let is_empty =
+            types.all(|changes| changes.upserts.is_empty() && changes.removals.is_empty());
+        if is_empty
+            && self
+                .last_sent
+                .is_some_and(|last_sent| last_sent.elapsed() < MIN_INTERVAL)
+        {
+            self.delayed = Some(changed);
             return None;
         }
-        self.sent();
+        self.record_sent();
         Some(changed)
     }
 
-    /// Notes that everything up to now is sent.
-    pub(super) fn sent(&mut self) {
-        self.last = Some(Instant::now());
-        self.waiting = None;
+    /// Records that everything up to now has been sent.
+    pub(super) fn record_sent(&mut self) {
+        self.last_sent = Some(Instant::now());
+        self.delayed = None;
     }
 
-    /// Returns the mark that has waited long enough; never while none waits. Cancel-safe.
-    pub(super) async fn due(&mut self) -> PeerChanges {
-        if let (Some(last), true) = (self.last, self.waiting.is_some()) {
-            sleep_until(last + PACE).await;
+    /// Waits until the delayed checkpoint is due and returns it. Stays pending if there is none.
+    /// Cancel-safe.
+    pub(super) async fn next_due(&mut self) -> PeerChanges {
+        if let (Some(last_sent), true) = (self.last_sent, self.delayed.is_some()) {
+            sleep_until(last_sent + MIN_INTERVAL).await;
         }
-        match self.waiting.take() {
+        match self.delayed.take() {
             Some(changed) => {
-                self.sent();
+                self.record_sent();
                 changed
             }
             None => std::future::pending().await,
@@ -72,27 +82,30 @@ mod tests {
             ..Changes::default()
         };
         PeerChanges {
-            mark: format!("a/1/{revision}").parse().unwrap(),
+            checkpoint: format!("a/1/{revision}").parse().unwrap(),
             types: BTreeMap::from([(KindName::new("MeshGateway"), changes)]),
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn marks_alone_are_gathered_and_changes_never_wait() {
-        let mut pace = CheckpointThrottle::default();
-        let revision = |changed: PeerChanges| changed.mark.revision.0;
-        assert_eq!(pace.pass(changed(1, &[])).map(revision), Some(1));
+    async fn empty_checkpoints_are_coalesced_and_changes_are_never_delayed() {
+        let mut throttle = CheckpointThrottle::default();
+        let revision = |changed: PeerChanges| changed.checkpoint.revision.0;
+        assert_eq!(throttle.submit(changed(1, &[])).map(revision), Some(1));
         for number in 2..9 {
-            assert!(pace.pass(changed(number, &[])).is_none(), "{number}");
+            assert!(throttle.submit(changed(number, &[])).is_none(), "{number}");
         }
-        let began = Instant::now();
-        assert_eq!(revision(pace.due().await), 8);
-        assert_eq!(began.elapsed(), PACE);
+        let started = Instant::now();
+        assert_eq!(revision(throttle.next_due().await), 8);
+        assert_eq!(started.elapsed(), MIN_INTERVAL);
 
-        assert!(pace.pass(changed(9, &[])).is_none());
-        assert_eq!(pace.pass(changed(10, &["gone"])).map(revision), Some(10));
-        let late = tokio::time::timeout(PACE * 9, pace.due()).await;
-        assert!(late.is_err(), "an older mark comes after a newer one");
-        assert_eq!(pace.pass(changed(11, &[])).map(revision), Some(11));
+        assert!(throttle.submit(changed(9, &[])).is_none());
+        assert_eq!(
+            throttle.submit(changed(10, &["gone"])).map(revision),
+            Some(10)
+        );
+        let late = tokio::time::timeout(MIN_INTERVAL * 9, throttle.next_due()).await;
+        assert!(late.is_err(), "a superseded checkpoint must not be sent");
+        assert_eq!(throttle.submit(changed(11, &[])).map(revision), Some(11));
     }
 }

@@ -1,4 +1,5 @@
-//! Resources for zones, encoded once per way of naming and shared by all zones (kds §10.2 P12).
+//! Encodes resources once per protocol variant and shares the result among all zones (kds §10.2
+//! P12).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,73 +14,79 @@ use torii_resource::registry::KINDS;
 use torii_resource::{KindName, Revision};
 use torii_store::{Batch, View};
 
-/// Batches whose encoded form is kept, of all variants: zones that follow closely find theirs here.
-const KEPT: usize = 32;
+/// Number of encoded batches to cache, across all variants. Zones that are nearly up to date hit
+/// the cache.
+const MAX_CACHED_BATCHES: usize = 32;
 
 type Sets = BTreeMap<KindName, Vec<Arc<SyncEntry>>>;
 type Types = BTreeMap<KindName, Changes>;
 
-/// A state or a batch, in one variant.
-type EncodedForm = (Variant, u64, Revision);
+/// Identifies a snapshot or batch by variant, epoch and revision.
+type CacheKey = (Variant, u64, Revision);
 
-/// The shared encoder. Cheap to clone: all clones share one state.
+/// A caching encoder. Clones share the same cache.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Encoder(Arc<EncodedForms>);
+pub(crate) struct Encoder(Arc<EncodeCache>);
 
-/// Encoded forms. Whoever needs one first makes it under the lock; who needs the same meanwhile waits instead of making it too.
+/// The caches. Encoding happens under the lock, so concurrent callers wait for the result instead
+/// of repeating the work.
 #[derive(Debug, Default)]
-struct EncodedForms {
-    /// The newest state of each variant.
-    states: Mutex<BTreeMap<Variant, (EncodedForm, Sets)>>,
-    batches: Mutex<VecDeque<(EncodedForm, Types)>>,
+struct EncodeCache {
+    /// The latest snapshot of each variant.
+    snapshots: Mutex<BTreeMap<Variant, (CacheKey, Sets)>>,
+    batches: Mutex<VecDeque<(CacheKey, Types)>>,
 }
 
 impl Encoder {
-    /// The complete sets of a state for this variant.
-    pub(crate) fn loaded(&self, variant: Variant, cluster_id: &str, view: &View) -> FullSnapshot {
-        let form = (variant, view.epoch(), view.revision());
-        let mut states = lock(&self.0.states);
-        let types = match states.get(&variant) {
-            Some((known, sets)) if *known == form => sets.clone(),
+    /// Returns the full snapshot of `view` for `variant`.
+    pub(crate) fn snapshot(&self, variant: Variant, cluster_id: &str, view: &View) -> FullSnapshot {
+        let cache_key = (variant, view.epoch(), view.revision());
+        let mut snapshots = lock(&self.0.snapshots);
+        let types = match snapshots.get(&variant) {
+            Some((cached, sets)) if *cached == cache_key => sets.clone(),
             _ => {
-                let sets = scope(variant).sets(view.iter());
-                states.insert(variant, (form, sets.clone()));
+                let sets = scope(variant).snapshot(view.iter());
+                snapshots.insert(variant, (cache_key, sets.clone()));
                 sets
             }
         };
-        let mark = mark(cluster_id, view.epoch(), view.revision());
+        let checkpoint = checkpoint(cluster_id, view.epoch(), view.revision());
         FullSnapshot {
-            mark,
+            checkpoint,
             types,
-            // A Torii zone guards itself, and what it has of these kinds has no effect.
-            complete: (!variant.is_torii()).then(|| Arc::new(complete(view))),
+            // Not needed for a Torii zone, which does its own fencing and where the opaque kinds
+            // have no effect.
+            complete: (!variant.is_torii()).then(|| Arc::new(authoritative_kinds(view))),
         }
     }
 
-    /// Returns what a batch changes for this variant.
-    pub(crate) fn changed(&self, variant: Variant, cluster_id: &str, batch: &Batch) -> PeerChanges {
-        let form = (variant, batch.epoch, batch.revision);
+    /// Returns the changes in `batch` for `variant`.
+    pub(crate) fn changes(&self, variant: Variant, cluster_id: &str, batch: &Batch) -> PeerChanges {
+        let cache_key = (variant, batch.epoch, batch.revision);
         let mut batches = lock(&self.0.batches);
-        let known = batches.iter().find(|(known, _)| *known == form);
-        let types = match known {
+        let cached = batches.iter().find(|(cached, _)| *cached == cache_key);
+        let types = match cached {
             Some((_, types)) => types.clone(),
             None => {
                 let types = encode(&scope(variant), batch);
-                if batches.len() == KEPT {
+                if batches.len() == MAX_CACHED_BATCHES {
                     batches.pop_front();
                 }
-                batches.push_back((form, types.clone()));
+                batches.push_back((cache_key, types.clone()));
                 types
             }
         };
-        let mark = mark(cluster_id, batch.epoch, batch.revision);
-        PeerChanges { mark, types }
+        let checkpoint = checkpoint(cluster_id, batch.epoch, batch.revision);
+        PeerChanges { checkpoint, types }
     }
 }
 
-/// The kinds of which a zone may take an empty set at its word: those that this build knows, and of the carried ones
-/// those that were ever brought here. A zone that comes from a Kuma global keeps the others, its permissions among them.
-fn complete(view: &View) -> BTreeSet<KindName> {
+/// Returns the kinds for which an empty set is authoritative: the supported kinds, and the opaque
+/// kinds that were ever written here.
+///
+/// A zone that migrates from a Kuma global control plane keeps its resources of the other kinds,
+/// including its permissions.
+fn authoritative_kinds(view: &View) -> BTreeSet<KindName> {
     let kinds = KINDS.iter().map(|kind| &kind.descriptor);
     kinds
         .filter(|kind| kind.sync.consumed_by_zone && system_change::is_complete(view, kind))
@@ -87,12 +94,12 @@ fn complete(view: &View) -> BTreeSet<KindName> {
         .collect()
 }
 
-fn lock<T>(known: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Whole after every statement, so a panic elsewhere does not matter.
-    known.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock<T>(cached: &Mutex<T>) -> MutexGuard<'_, T> {
+    // The cache is consistent after every statement, so lock poisoning can be ignored.
+    cached.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn mark(cluster_id: &str, epoch: u64, revision: Revision) -> Checkpoint {
+fn checkpoint(cluster_id: &str, epoch: u64, revision: Revision) -> Checkpoint {
     Checkpoint {
         cluster_id: cluster_id.to_owned(),
         epoch,
@@ -100,7 +107,7 @@ fn mark(cluster_id: &str, epoch: u64, revision: Revision) -> Checkpoint {
     }
 }
 
-/// Returns the scope of zones: how what they get looks to them.
+/// Returns the sync scope that converts resources to the form that zones receive.
 pub(super) fn scope(variant: Variant) -> SyncScope {
     SyncScope::ToZone {
         variant,
@@ -108,7 +115,8 @@ pub(super) fn scope(variant: Variant) -> SyncScope {
     }
 }
 
-/// The public part of a signing key as its secret holds it; none rather than something else.
+/// Derives the public key (PEM) from a private signing key. Returns `None` for an invalid key, so
+/// that its bytes are never sent.
 fn public_key(private: &[u8]) -> Option<Vec<u8>> {
     let key = SigningKey::from_bytes(private).ok()?;
     key.public_pem().ok().map(String::into_bytes)

@@ -1,4 +1,5 @@
-//! The global-to-zone stream of one zone: the store's feed into the sending machine, which decides.
+//! Serves the global-to-zone KDS stream of one zone by feeding store events to the sender state
+//! machine.
 
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Status, Streaming};
@@ -9,16 +10,16 @@ use torii_kds::sender::{self, InitialSyncMode, Sender, SenderAction, SenderEvent
 use torii_kds::{Checkpoint, PROGRESS};
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 use torii_resource::KindName;
-use torii_runtime::rejection_log::words;
+use torii_runtime::rejection_log::untrusted_message;
 use torii_runtime::{RetrySchedule, clock};
 use torii_store::{StoreEvent, View, sim::failpoint};
 
-use super::authn::{AuthenticatedZone, taken};
+use super::authn::{AuthenticatedZone, name_conflict_status};
 use super::checkpoint_throttle::CheckpointThrottle;
 use super::latency::SyncLatency;
 use super::recovery;
 use super::registry::StreamRegistration;
-use super::session::{ensure_zone, is_new, until_ended};
+use super::session::{ensure_zone, is_new, run_until_closed};
 use super::state::KdsServerState;
 use super::zone_type;
 use super::zone_view::ZoneView;
@@ -26,102 +27,111 @@ use crate::cluster::cluster_id;
 use crate::metrics;
 use crate::status::aggregate::Connection;
 
-/// Events that wait for a sending machine; its source stops reading the feed meanwhile, and the ring bounds that.
-const FEED_QUEUE: usize = 16;
+/// Capacity of the sender's event queue. While it is full, the store watch is not read, and its
+/// ring buffer bounds the backlog.
+const EVENT_QUEUE_CAPACITY: usize = 16;
 
-/// Serves a stream until it ends, and tells the client why.
+/// Serves a stream until it ends, then sends the final status to the client.
 pub(super) async fn serve(
     zones: KdsServerState,
-    accepted: AuthenticatedZone,
-    seat: StreamRegistration,
+    client: AuthenticatedZone,
+    registration: StreamRegistration,
     requests: Streaming<DeltaDiscoveryRequest>,
     queue: mpsc::Sender<sender::SenderResponse>,
-    end: oneshot::Sender<Status>,
+    status_tx: oneshot::Sender<Status>,
 ) {
-    let streaming = send(&zones, &accepted, &seat, requests, queue);
-    let status = Box::pin(until_ended(&zones, &accepted, &seat, streaming)).await;
+    let streaming = send(&zones, &client, &registration, requests, queue);
+    let status = Box::pin(run_until_closed(&zones, &client, &registration, streaming)).await;
     zones
         .shared
-        .disconnected(&accepted.zone, seat.number(), status.message());
-    tracing::info!(zone = %accepted.zone, reason = status.message(), "global-to-zone stream ended");
-    // The client may be gone already.
-    let _ = end.send(status);
+        .disconnected(&client.zone, registration.number(), status.message());
+    tracing::info!(zone = %client.zone, reason = status.message(), "global-to-zone stream closed");
+    // The client may have disconnected already.
+    let _ = status_tx.send(status);
 }
 
 async fn send(
     zones: &KdsServerState,
-    accepted: &AuthenticatedZone,
-    seat: &StreamRegistration,
+    client: &AuthenticatedZone,
+    registration: &StreamRegistration,
     requests: Streaming<DeltaDiscoveryRequest>,
     queue: mpsc::Sender<sender::SenderResponse>,
 ) -> Status {
-    let (peer, requests) = match driver::introduce(requests).await {
-        Ok(introduced) => introduced,
-        Err(end) => return end.status(),
+    let (peer, requests) = match driver::peek_peer(requests).await {
+        Ok(handshake) => handshake,
+        Err(reason) => return reason.status(),
     };
-    if let Err(error) = ensure_zone(zones, &accepted.zone).await {
+    if let Err(error) = ensure_zone(zones, &client.zone).await {
         return Status::unavailable(error.to_string());
     }
-    if let Err(refused) = zone_type::admit(zones, accepted, peer.variant()).await {
-        return refused;
+    if let Err(status) = zone_type::admit(zones, client, peer.variant()).await {
+        return status;
     }
-    let connection = connection(accepted, seat, &peer);
-    tracing::info!(zone = %accepted.zone, kind = connection.kind, version = %peer.version, "zone follows");
-    zones.shared.connected(&accepted.zone, connection);
+    let connection = connection(client, registration, &peer);
+    tracing::info!(zone = %client.zone, kind = connection.kind, version = %peer.version, "zone connected");
+    zones.shared.connected(&client.zone, connection);
 
-    let (feed, events) = mpsc::channel(FEED_QUEUE);
+    let (events_tx, events) = mpsc::channel(EVENT_QUEUE_CAPACITY);
     let sender = Sender::new(sender::SenderConfig {
         torii: peer.torii,
         mesh_first: true,
-        // A Torii zone guards itself, and shows why; for others the linearizable read is the guard.
-        at_least: None,
+        // A Torii zone does its own fencing and reports the reason. For Kuma zones, the
+        // linearizable read prevents sending stale state.
+        min_checkpoint: None,
         limits: sender::MessageLimits {
             message: peer.message_limit(),
             ..sender::MessageLimits::default()
         },
-        first: if peer.torii {
-            InitialSyncMode::Parts
-        } else if is_new(zones, &accepted.zone) {
+        initial_sync: if peer.torii {
+            InitialSyncMode::Chunked
+        } else if is_new(zones, &client.zone) {
             InitialSyncMode::Deltas
         } else {
-            InitialSyncMode::Whole
+            InitialSyncMode::SingleMessage
         },
     });
-    let notes = Notes {
+    let observer = ActionObserver {
         zones,
-        accepted,
-        zone: &accepted.zone,
-        timing: SyncLatency::default(),
+        client,
+        zone: &client.zone,
+        latency: SyncLatency::default(),
         retries: RetrySchedule::default(),
     };
-    let pump = driver::send(sender, requests, queue, events, |action| notes.take(action));
+    let stream_driver = driver::run_sender(sender, requests, queue, events, |action| {
+        observer.on_action(action)
+    });
     tokio::select! {
-        end = pump => end.status(),
-        status = follow(&notes, &peer, feed) => status,
+        reason = stream_driver => reason.status(),
+        status = forward_store_events(&observer, &peer, events_tx) => status,
     }
 }
 
 fn connection(
-    accepted: &AuthenticatedZone,
-    seat: &StreamRegistration,
+    client: &AuthenticatedZone,
+    registration: &StreamRegistration,
     peer: &KdsPeer,
 ) -> Connection {
     Connection {
-        number: seat.number(),
+        number: registration.number(),
         kind: if peer.torii { "torii" } else { "kuma" },
         version: peer.version.clone(),
-        authenticated: accepted.authenticated(),
+        authenticated: client.authenticated(),
         at_unix_ms: u64::try_from(clock::now().as_millisecond()).unwrap_or_default(),
-        process: accepted.headers.process.clone(),
-        token: accepted.proof.validity(),
+        process: client.headers.process.clone(),
+        token: client.principal.validity(),
     }
 }
 
-/// Reads the state newest on a majority, then every batch after it (kds §10.2 P1). Returns only when that fails.
-async fn follow(notes: &Notes<'_>, peer: &KdsPeer, feed: mpsc::Sender<SenderEvent>) -> Status {
-    let Notes { zones, .. } = notes;
+/// Sends a linearizable snapshot to the sender, followed by every later batch (kds §10.2 P1).
+/// Returns only on failure.
+async fn forward_store_events(
+    observer: &ActionObserver<'_>,
+    peer: &KdsPeer,
+    events_tx: mpsc::Sender<SenderEvent>,
+) -> Status {
+    let ActionObserver { zones, .. } = observer;
     let variant = peer.variant();
-    let newest = if failpoint::has(failpoint::LAGGING_REPLICA) {
+    let newest = if failpoint::is_enabled(failpoint::LAGGING_REPLICA) {
         Ok(zones.store.view())
     } else {
         zones.store.linearizable().await
@@ -131,20 +141,20 @@ async fn follow(notes: &Notes<'_>, peer: &KdsPeer, feed: mpsc::Sender<SenderEven
         Err(error) => return Status::unavailable(error.to_string()),
     };
     let Some(cluster_id) = cluster_id(&view) else {
-        return Status::unavailable("the global has not finished its first start; reconnect later");
+        return Status::unavailable("cluster bootstrap has not completed; reconnect later");
     };
     let mut watch = zones.store.watch(view.revision());
     let load = |view: &View| {
-        let portion = ZoneView::of(notes.zone, variant, view);
-        let mut loaded = zones.encoder.loaded(variant, &cluster_id, view);
-        portion.fit_sets(&mut loaded);
-        (portion, SenderEvent::Loaded(loaded))
+        let zone_view = ZoneView::for_zone(observer.zone, variant, view);
+        let mut snapshot = zones.encoder.snapshot(variant, &cluster_id, view);
+        zone_view.adapt_snapshot(&mut snapshot);
+        (zone_view, SenderEvent::Loaded(snapshot))
     };
-    let (mut portion, mut next) = load(&view);
-    if let (true, SenderEvent::Loaded(loaded)) = (peer.torii && peer.blank, &mut next) {
-        let own = recovery::sets(&view, notes.zone);
-        for type_name in own.keys().cloned() {
-            if feed
+    let (mut zone_view, mut next) = load(&view);
+    if let (true, SenderEvent::Loaded(snapshot)) = (peer.torii && peer.needs_restore, &mut next) {
+        let recovered = recovery::recovery_sets(&view, observer.zone);
+        for type_name in recovered.keys().cloned() {
+            if events_tx
                 .send(SenderEvent::Subscribe { type_name })
                 .await
                 .is_err()
@@ -152,105 +162,107 @@ async fn follow(notes: &Notes<'_>, peer: &KdsPeer, feed: mpsc::Sender<SenderEven
                 return CloseReason::Stopped.status();
             }
         }
-        loaded.types.extend(own);
+        snapshot.types.extend(recovered);
     }
     drop(view);
     let mut next = Some(next);
-    let mut pace = CheckpointThrottle::default();
+    let mut throttle = CheckpointThrottle::default();
     loop {
         if let Some(next) = next.take()
-            && feed.send(next).await.is_err()
+            && events_tx.send(next).await.is_err()
         {
             return CloseReason::Stopped.status();
         }
         let event = tokio::select! {
             event = watch.next() => event,
-            type_name = notes.retries.due() => {
+            type_name = observer.retries.next_due() => {
                 next = Some(SenderEvent::Retry { type_name });
                 continue;
             }
-            changed = pace.due() => {
+            changed = throttle.next_due() => {
                 next = Some(SenderEvent::Changed(changed));
                 continue;
             }
         };
-        if let Some(reason) = notes.accepted.rival(&zones.shared) {
-            return taken(reason);
+        if let Some(reason) = observer.client.name_conflict(&zones.shared) {
+            return name_conflict_status(reason);
         }
         next = match event {
-            Some(StoreEvent::Batch(batch)) if portion.follow(&batch, &zones.store.view()) => {
-                notes.timing.read(batch.revision);
+            Some(StoreEvent::Batch(batch))
+                if zone_view.apply_batch(&batch, &zones.store.view()) =>
+            {
+                observer.latency.record_arrival(batch.revision);
                 let view = zones.store.view();
                 watch = zones.store.watch(view.revision());
-                let loaded;
-                (portion, loaded) = load(&view);
-                pace.sent();
-                Some(loaded)
+                let snapshot;
+                (zone_view, snapshot) = load(&view);
+                throttle.record_sent();
+                Some(snapshot)
             }
             Some(StoreEvent::Batch(batch)) => {
-                notes.timing.read(batch.revision);
-                let mut changed = zones.encoder.changed(variant, &cluster_id, &batch);
-                portion.fit_changes(&batch, &mut changed);
-                pace.pass(changed).map(SenderEvent::Changed)
+                observer.latency.record_arrival(batch.revision);
+                let mut changed = zones.encoder.changes(variant, &cluster_id, &batch);
+                zone_view.adapt_changes(&batch, &mut changed);
+                throttle.submit(changed).map(SenderEvent::Changed)
             }
             Some(StoreEvent::Snapshot(view)) => {
-                let loaded;
-                (portion, loaded) = load(&view);
-                pace.sent();
-                Some(loaded)
+                let snapshot;
+                (zone_view, snapshot) = load(&view);
+                throttle.record_sent();
+                Some(snapshot)
             }
-            None => return Status::unavailable("the store of this global node has stopped"),
+            None => return Status::unavailable("the store of this global node stopped"),
         };
     }
 }
 
-/// Words of the sending machine about the zone.
-struct Notes<'a> {
+/// Records the sender's actions in the zone's status, metrics and retry schedule.
+struct ActionObserver<'a> {
     zones: &'a KdsServerState,
-    accepted: &'a AuthenticatedZone,
+    client: &'a AuthenticatedZone,
     zone: &'a str,
-    timing: SyncLatency,
+    latency: SyncLatency,
     retries: RetrySchedule<KindName>,
 }
 
-impl Notes<'_> {
-    fn take(&self, action: SenderAction) {
+impl ActionObserver<'_> {
+    fn on_action(&self, action: SenderAction) {
         let Self { zones, zone, .. } = *self;
         match action {
             SenderAction::Send(_) => {}
             SenderAction::Acknowledged {
                 type_name,
-                mark,
-                is_whole,
+                checkpoint,
+                all_accepted: is_whole,
             } => {
                 if is_whole {
-                    self.retries.forget(&type_name);
-                    zones.shared.taken(zone, type_name.as_str());
+                    self.retries.remove(&type_name);
+                    zones.shared.record_ack(zone, type_name.as_str());
                 }
                 if type_name.as_str() == PROGRESS {
-                    self.stored(&mark);
+                    self.record_stored(&checkpoint);
                 }
             }
             SenderAction::Rejected(rejected) => {
                 let type_name = rejected.type_name.as_str();
-                metrics::rejected(type_name);
-                tracing::warn!(zone, type_name, reason = %words(&rejected.message), "the zone refuses resources");
-                zones.shared.refused(zone, type_name, &rejected.message);
+                metrics::record_nack(type_name);
+                tracing::warn!(zone, type_name, reason = %untrusted_message(&rejected.message), "zone rejected resources");
+                zones.shared.record_nack(zone, type_name, &rejected.message);
                 self.retries.add(&rejected.type_name);
             }
             SenderAction::TooLarge(too_large) => {
-                tracing::error!(zone, error = %too_large, "a kind is not sent to the zone");
+                tracing::error!(zone, error = %too_large, "resources are too large to send to the zone");
                 let type_name = too_large.type_name.as_str();
                 zones
                     .shared
-                    .refused(zone, type_name, &too_large.to_string());
+                    .record_nack(zone, type_name, &too_large.to_string());
             }
         }
     }
 
-    fn stored(&self, mark: &Checkpoint) {
-        for took in self.timing.stored(mark.revision) {
-            metrics::stored_in_zone(took);
+    fn record_stored(&self, checkpoint: &Checkpoint) {
+        for elapsed in self.latency.record_stored(checkpoint.revision) {
+            metrics::record_sync_duration(elapsed);
         }
     }
 }

@@ -1,7 +1,9 @@
-//! Intake of what a zone sends up, as proposals for the store. PURE: a state and a transaction in, changes out.
+//! Converts the resources that a zone sends into store proposals. Pure: no I/O, clock or
+//! randomness.
 //!
-//! A zone changes and removes only what it owns. Where its plain name is taken by somebody else, or is one that users of the
-//! global may want, its resource is stored under Kuma's hashed name (docs/decisions/002-names-of-zone-resources.md).
+//! A zone can change and delete only the resources that it owns. A resource is stored under Kuma's
+//! hashed name if its plain name has another owner, or if users of the global control plane could
+//! want that name (decision 005).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,38 +22,38 @@ use torii_store::{Change, Proposal, View};
 
 use super::mesh_placement;
 
-/// Result of a transaction.
+/// The result of planning a transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct IngestPlan {
-    /// Proposals, in order; none for what is stored alike.
+    /// Proposals to commit in order. Unchanged resources are omitted.
     pub(super) proposals: Vec<Proposal>,
-    /// Reasons for what is not taken in.
-    pub(super) refused: Vec<String>,
+    /// One reason for each rejected resource.
+    pub(super) rejected: Vec<String>,
 }
 
-/// A transaction of `zone` on this state.
+/// Plans a transaction from `zone` against `view`.
 ///
-/// `remember`: a mark to set with it.
+/// `extra_metadata` is a metadata update to commit with it.
 pub(super) fn plan(
     view: &View,
     zone: &str,
     origin: &SyncOrigin,
     transaction: &Transaction,
-    remember: Option<(String, Option<Bytes>)>,
+    extra_metadata: Option<(String, Option<Bytes>)>,
 ) -> IngestPlan {
     let mut changes: BTreeMap<ResourceKey, Change> = BTreeMap::new();
-    let mut refused: Vec<String> = transaction
-        .refused
+    let mut rejected: Vec<String> = transaction
+        .rejected
         .iter()
         .map(ToString::to_string)
         .collect();
     for (kind, change) in &transaction.types {
         for key in &change.removals {
-            if let Some(stored) = owned(view, zone, origin, kind, key) {
+            if let Some(stored) = find_owned(view, zone, origin, kind, key) {
                 changes.insert(stored.key.clone(), system_change::remove(stored));
             }
         }
-        // After the removals: the same stored key may be meant by both, and then it stays.
+        // Apply upserts after removals. If both map to the same stored key, the resource must stay.
         for resource in change.upserts.values() {
             match upsert(view, zone, origin, resource) {
                 Ok((key, Some(change))) => {
@@ -60,69 +62,81 @@ pub(super) fn plan(
                 Ok((key, None)) => {
                     changes.remove(&key);
                 }
-                Err(reason) => refused.push(reason),
+                Err(reason) => rejected.push(reason),
             }
         }
     }
-    // Before anything is asked of the keys of a mesh, the state says that the zone needs them.
+    // Record placements with the Dataplanes, so that the state shows that the zone needs a mesh's
+    // keys before it asks for them.
     let dataplane = KindName::new(Dataplane::DESCRIPTOR.name);
     let proxies = transaction.types.get(&dataplane);
     let proxies = proxies
         .into_iter()
         .flat_map(|proxies| proxies.upserts.values());
     let meshes: BTreeSet<String> = proxies.map(|proxy| proxy.key.mesh.clone()).collect();
-    for change in mesh_placement::settled(view, meshes, zone) {
+    for change in mesh_placement::place_for_dataplanes(view, meshes, zone) {
         changes.insert(change.key.clone(), change);
     }
-    // What zones have for each other: the first of a kind makes the global's set one to go by.
+    // The first resource of a kind that is forwarded between zones makes the global set of that
+    // kind authoritative.
     let forwarded = transaction.types.iter().filter_map(|(kind, change)| {
         let kind = &registry::by_name(kind.as_str())?.descriptor;
-        let brings = kind.sync.is_forwarded() && !change.upserts.is_empty();
-        brings.then(|| system_change::in_use(view, kind)).flatten()
+        let has_upserts = kind.sync.is_forwarded() && !change.upserts.is_empty();
+        has_upserts
+            .then(|| system_change::in_use(view, kind))
+            .flatten()
     });
-    let marks = forwarded.chain(remember).collect();
+    let metadata = forwarded.chain(extra_metadata).collect();
     IngestPlan {
-        proposals: system_change::proposals(changes.into_values().collect(), marks),
-        refused,
+        proposals: system_change::proposals(changes.into_values().collect(), metadata),
+        rejected,
     }
 }
 
-/// Returns the key under which a resource is stored, and the change that makes it so, if one is needed.
+/// Returns the key under which a resource is stored, and the change that stores it unless it is
+/// unchanged.
 fn upsert(
     view: &View,
     zone: &str,
     origin: &SyncOrigin,
     resource: &Resource,
 ) -> Result<(ResourceKey, Option<Change>), String> {
-    let mut adopted = origin
-        .adopt(resource.clone())
+    let mut imported = origin
+        .import(resource.clone())
         .map_err(|error| error.to_string())?;
-    if !keeps_to_its_meshes(view, zone, &mut adopted) {
-        return Err(format!("{}: its mesh is not for zone {zone}", adopted.key));
+    if !enforce_mesh_scope(view, zone, &mut imported) {
+        return Err(format!(
+            "{}: zone {zone} is outside the scope of its mesh",
+            imported.key
+        ));
     }
-    let foreign = |key: &ResourceKey| view.get(key).is_some_and(|stored| !origin.owns(stored));
-    let stored = view.get(&adopted.key).is_some();
-    if foreign(&adopted.key) || !stored && takes_a_users_name(&adopted, zone, origin) {
-        let fallback = fallback(&adopted.key, zone);
-        if foreign(&fallback) {
+    let has_other_owner =
+        |key: &ResourceKey| view.get(key).is_some_and(|stored| !origin.owns(stored));
+    let stored = view.get(&imported.key).is_some();
+    if has_other_owner(&imported.key) || !stored && may_collide_with_global(&imported, zone, origin)
+    {
+        let fallback = fallback_key(&imported.key, zone);
+        if has_other_owner(&fallback) {
             return Err(format!(
-                "{}: its name is taken, and so is {}",
-                adopted.key, fallback.name
+                "{}: the name is taken, and so is the fallback name {}",
+                imported.key, fallback.name
             ));
         }
-        adopted.key = fallback;
+        imported.key = fallback;
     }
-    let key = adopted.key.clone();
+    let key = imported.key.clone();
     let stored = view.get(&key).map(|stored| &**stored);
-    Ok((key, system_change::copy(adopted, stored)))
+    Ok((key, system_change::copy(imported, stored)))
 }
 
-/// Whether a zone may have this for others. Of a ZoneIngress only the services of meshes that are for the zone stay: the zones of
-/// the other meshes would send it their requests.
-fn keeps_to_its_meshes(view: &View, zone: &str, resource: &mut Resource) -> bool {
-    let is_open = |mesh: &str| {
+/// Returns whether the zone may publish `resource` to other zones.
+///
+/// Removes the services of out-of-scope meshes from a ZoneIngress, because other zones would
+/// otherwise send it traffic for those meshes.
+fn enforce_mesh_scope(view: &View, zone: &str, resource: &mut Resource) -> bool {
+    let is_in_scope = |mesh: &str| {
         let mesh = view.get(&ResourceKey::of::<Mesh>("", mesh));
-        mesh.is_none_or(|mesh| ZoneSelection::of(&mesh.labels).has(zone))
+        mesh.is_none_or(|mesh| ZoneSelection::from_labels(&mesh.labels).contains(zone))
     };
     let kind = registry::by_name(resource.key.kind.as_str());
     if !kind.is_some_and(|kind| kind.descriptor.sync.is_forwarded()) {
@@ -130,16 +144,20 @@ fn keeps_to_its_meshes(view: &View, zone: &str, resource: &mut Resource) -> bool
     }
     if resource.key.kind.as_str() == ZoneIngress::DESCRIPTOR.name
         && let Ok(mut spec) = resource.decode::<ZoneIngress>()
-        && !spec.available_services.iter().all(|it| is_open(&it.mesh))
+        && !spec
+            .available_services
+            .iter()
+            .all(|it| is_in_scope(&it.mesh))
     {
-        spec.available_services.retain(|it| is_open(&it.mesh));
+        spec.available_services.retain(|it| is_in_scope(&it.mesh));
         resource.spec = spec.encode_to_vec().into();
     }
-    is_open(&resource.key.mesh)
+    is_in_scope(&resource.key.mesh)
 }
 
-/// Whether users of the global may want this name: of a kind that they write too, and not one that only this zone makes.
-fn takes_a_users_name(resource: &Resource, zone: &str, origin: &SyncOrigin) -> bool {
+/// Returns whether users of the global control plane could want this name: they can write the same
+/// kind, and the name is not the zone's hashed name.
+fn may_collide_with_global(resource: &Resource, zone: &str, origin: &SyncOrigin) -> bool {
     let SyncOrigin::Zone { prefix: false, .. } = origin else {
         return false;
     };
@@ -151,8 +169,8 @@ fn takes_a_users_name(resource: &Resource, zone: &str, origin: &SyncOrigin) -> b
     shared && key.name != hashed(&key.mesh, resource.display_name(), &extra)
 }
 
-/// The stored resource that the zone means by a key of its own.
-fn owned<'a>(
+/// Returns the stored resource that a zone-local key refers to, if the zone owns it.
+fn find_owned<'a>(
     view: &'a View,
     zone: &str,
     origin: &SyncOrigin,
@@ -160,7 +178,7 @@ fn owned<'a>(
     key: &WireKey,
 ) -> Option<&'a Resource> {
     let plain = origin.stored_key(kind, key);
-    let fallback = fallback(&plain, zone);
+    let fallback = fallback_key(&plain, zone);
     [plain, fallback]
         .iter()
         .filter_map(|key| view.get(key))
@@ -168,7 +186,7 @@ fn owned<'a>(
         .map(|stored| &**stored)
 }
 
-fn fallback(key: &ResourceKey, zone: &str) -> ResourceKey {
+fn fallback_key(key: &ResourceKey, zone: &str) -> ResourceKey {
     ResourceKey {
         name: hashed(&key.mesh, &key.name, &[zone]),
         ..key.clone()

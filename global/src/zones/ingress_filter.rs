@@ -1,7 +1,8 @@
-//! Neighbours of a zone: the ways into other zones, never its own back, and nothing of zones that are disabled (kds §4.3).
-//! PURE.
+//! Filters the resources that are forwarded between zones, such as ZoneIngresses. A zone receives
+//! neither its own nor those of disabled zones (kds §4.3).
 //!
-//! Entries are encoded once for all zones, so this leaves out; what travels at all is in `torii_kds::scope`.
+//! Entries are encoded once for all zones, so this filter only removes entries. `torii_kds::scope`
+//! defines which kinds are synced.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,26 +13,26 @@ use torii_resource::kinds::Zone;
 use torii_resource::{Kind as _, KindName, Resource, registry};
 use torii_store::{Batch, View};
 
-/// The other zones, as one zone sees them.
+/// Selects the resources of other zones that one zone receives.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RemoteZoneFilter {
-    own: String,
+    local: String,
     disabled: BTreeSet<String>,
 }
 
 impl RemoteZoneFilter {
-    /// Neighbours of this zone in this state.
-    pub(super) fn of(own: &str, view: &View) -> Self {
+    /// Creates the filter for zone `local` from `view`.
+    pub(super) fn for_zone(local: &str, view: &View) -> Self {
         let zones = view.list(Zone::DESCRIPTOR.name);
         let disabled = zones.filter(|zone| is_disabled(zone));
         Self {
-            own: own.to_owned(),
+            local: local.to_owned(),
             disabled: disabled.map(|zone| zone.key.name.clone()).collect(),
         }
     }
 
-    /// Whether a batch enables or disables a zone: then everything is to be sent anew.
-    pub(super) fn are_others_after(&self, batch: &Batch) -> bool {
+    /// Returns whether a batch enables or disables a zone, which requires a new full snapshot.
+    pub(super) fn is_invalidated_by(&self, batch: &Batch) -> bool {
         let zones = batch.changes.iter();
         let mut zones = zones.filter(|change| change.key.kind.as_str() == Zone::DESCRIPTOR.name);
         zones.any(|change| {
@@ -40,32 +41,41 @@ impl RemoteZoneFilter {
         })
     }
 
-    /// Leaves out of complete sets what the zone does not get.
-    pub(super) fn limit_sets(&self, loaded: &mut FullSnapshot) {
-        for (_, entries) in loaded.types.iter_mut().filter(|(kind, _)| travels(kind)) {
-            entries.retain(|entry| self.lets_through(entry));
+    /// Removes the entries that the zone does not receive from a full snapshot.
+    pub(super) fn filter_snapshot(&self, snapshot: &mut FullSnapshot) {
+        for (_, entries) in snapshot
+            .types
+            .iter_mut()
+            .filter(|(kind, _)| is_forwarded(kind))
+        {
+            entries.retain(|entry| self.includes(entry));
         }
     }
 
-    /// Leaves out of a batch what the zone does not get.
-    pub(super) fn limit_changes(&self, changed: &mut PeerChanges) {
-        for (_, changes) in changed.types.iter_mut().filter(|(kind, _)| travels(kind)) {
-            changes.upserts.retain(|entry| self.lets_through(entry));
+    /// Removes the entries that the zone does not receive from a batch.
+    pub(super) fn filter_changes(&self, changed: &mut PeerChanges) {
+        for (_, changes) in changed
+            .types
+            .iter_mut()
+            .filter(|(kind, _)| is_forwarded(kind))
+        {
+            changes.upserts.retain(|entry| self.includes(entry));
         }
     }
 
-    fn lets_through(&self, entry: &Arc<SyncEntry>) -> bool {
+    fn includes(&self, entry: &Arc<SyncEntry>) -> bool {
         let zone = entry.zone.as_deref();
-        zone.is_none_or(|zone| zone != self.own && !self.disabled.contains(zone))
+        zone.is_none_or(|zone| zone != self.local && !self.disabled.contains(zone))
     }
 }
 
-/// Whether the kind goes from one zone to others.
-fn travels(kind: &KindName) -> bool {
+/// Returns whether resources of this kind are forwarded between zones.
+fn is_forwarded(kind: &KindName) -> bool {
     registry::by_name(kind.as_str()).is_some_and(|kind| kind.descriptor.sync.is_forwarded())
 }
 
-/// A Zone that nobody can read is enabled, as one that is not there.
+/// Returns whether a Zone is disabled. A Zone that cannot be decoded counts as enabled, like a
+/// missing one.
 fn is_disabled(zone: &Resource) -> bool {
     zone.decode::<Zone>()
         .is_ok_and(|zone| zone.enabled == Some(false))
@@ -87,19 +97,19 @@ mod tests {
     fn entry(name: &str, zone: Option<&str>) -> Arc<SyncEntry> {
         let entry = SyncEntry::new(WireKey::new("", name), name.as_bytes().to_vec());
         Arc::new(match zone {
-            Some(zone) => entry.of_zone(zone),
+            Some(zone) => entry.with_zone(zone),
             None => entry,
         })
     }
 
     #[tokio::test]
-    async fn a_zone_gets_what_enabled_others_have_and_not_its_own() {
-        let folder = tempfile::tempdir().unwrap();
-        let store = Store::open(StoreConfig::single("test", folder.path()), None)
+    async fn zone_receives_resources_of_other_enabled_zones_only() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(StoreConfig::single("test", dir.path()), None)
             .await
             .unwrap();
         let mut watch = store.watch(Revision::ZERO);
-        let before = RemoteZoneFilter::of("east", &store.view());
+        let before = RemoteZoneFilter::for_zone("east", &store.view());
         let zone = |name: &str, enabled| {
             let spec = system::Zone { enabled };
             create(Resource::new::<Zone>("", name, &spec))
@@ -110,11 +120,11 @@ mod tests {
         };
         store.propose(proposal).await.unwrap();
         let Some(StoreEvent::Batch(batch)) = watch.next().await else {
-            panic!("no batch")
+            panic!("expected a batch")
         };
-        assert!(before.are_others_after(&batch));
-        let neighbours = RemoteZoneFilter::of("east", &store.view());
-        assert!(!neighbours.are_others_after(&batch));
+        assert!(before.is_invalidated_by(&batch));
+        let filter = RemoteZoneFilter::for_zone("east", &store.view());
+        assert!(!filter.is_invalidated_by(&batch));
 
         let all = [
             entry("east", Some("east")),
@@ -124,31 +134,34 @@ mod tests {
             entry("global", None),
         ];
         let kind = KindName::new("ZoneIngress");
-        let mark = Checkpoint {
+        let checkpoint = Checkpoint {
             cluster_id: "c".to_owned(),
             epoch: 1,
             revision: Revision(1),
         };
         let names = |entries: &[Arc<SyncEntry>]| -> Vec<String> {
-            entries.iter().map(|one| one.key.name.to_string()).collect()
+            entries
+                .iter()
+                .map(|entry| entry.key.name.to_string())
+                .collect()
         };
         let expected = ["west", "unknown", "global"];
-        let mut loaded = FullSnapshot {
-            mark: mark.clone(),
+        let mut snapshot = FullSnapshot {
+            checkpoint: checkpoint.clone(),
             types: BTreeMap::from([(kind.clone(), all.to_vec())]),
             complete: None,
         };
-        neighbours.limit_sets(&mut loaded);
-        assert_eq!(names(&loaded.types[&kind]), expected);
+        filter.filter_snapshot(&mut snapshot);
+        assert_eq!(names(&snapshot.types[&kind]), expected);
         let changes = Changes {
             upserts: all.to_vec(),
             removals: Vec::new(),
         };
         let mut changed = PeerChanges {
-            mark,
+            checkpoint,
             types: BTreeMap::from([(kind.clone(), changes)]),
         };
-        neighbours.limit_changes(&mut changed);
+        filter.filter_changes(&mut changed);
         assert_eq!(names(&changed.types[&kind].upserts), expected);
         store.shutdown().await;
     }

@@ -1,4 +1,4 @@
-//! Time that a zone takes to store a revision. Measures only; nothing depends on it.
+//! Measures how long a zone takes to store a revision. Used only for metrics.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
@@ -6,30 +6,31 @@ use std::time::{Duration, Instant};
 
 use torii_resource::Revision;
 
-/// Revisions whose time is kept; a zone that is further behind is not measured.
-const KEPT: usize = 1024;
+/// Maximum number of tracked revisions. Older ones are dropped without being measured.
+const MAX_TRACKED_REVISIONS: usize = 1024;
 
-/// Moments at which revisions came off the feed of this node.
+/// The time at which each revision arrived on this node's watch stream.
 #[derive(Debug, Default)]
 pub(super) struct SyncLatency(Mutex<VecDeque<(Revision, Instant)>>);
 
 impl SyncLatency {
-    /// The feed brings a revision.
-    pub(super) fn read(&self, revision: Revision) {
-        let mut read = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if read.len() == KEPT {
-            read.pop_front();
+    /// Records the arrival of a revision.
+    pub(super) fn record_arrival(&self, revision: Revision) {
+        let mut arrivals = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if arrivals.len() == MAX_TRACKED_REVISIONS {
+            arrivals.pop_front();
         }
-        read.push_back((revision, Instant::now()));
+        arrivals.push_back((revision, Instant::now()));
     }
 
-    /// The zone has stored everything up to a revision: how long each one of them took.
-    pub(super) fn stored(&self, revision: Revision) -> Vec<Duration> {
-        let mut read = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut took = Vec::new();
-        while let Some((_, at)) = read.pop_front_if(|(known, _)| *known <= revision) {
-            took.push(at.elapsed());
+    /// Records that the zone has stored everything up to `revision`, and returns the latency of
+    /// each of those revisions.
+    pub(super) fn record_stored(&self, revision: Revision) -> Vec<Duration> {
+        let mut arrivals = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut latencies = Vec::new();
+        while let Some((_, at)) = arrivals.pop_front_if(|(tracked, _)| *tracked <= revision) {
+            latencies.push(at.elapsed());
         }
-        took
+        latencies
     }
 }

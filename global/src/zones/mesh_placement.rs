@@ -1,12 +1,14 @@
-//! In which zones a mesh is at home: where somebody who may say so wants proxies of it. Only these get the keys that sign for them.
-//! PURE.
+//! Tracks the zones in which each mesh is placed. Only those zones receive the keys that sign the
+//! mesh's workload certificates. Pure: no I/O, clock or randomness.
 //!
-//! A zone tells which proxies it has, and whoever has stolen its token can tell anything. So a mesh comes to a zone by the word of
-//! somebody else: a token that the global has made for one of its proxies ([`vouched`]), or an ExternalService that is written here
-//! and reached through the egress of that zone, which is a proxy of the mesh. Where there is one mesh alone, that is what every zone
-//! is for.
+//! A zone reports its own proxies, so an attacker with a stolen zone token could claim to have any.
+//! A placement therefore needs independent evidence: a dataplane token that the global control
+//! plane issued for a proxy in the zone ([`attest`]), or an ExternalService written on the global
+//! control plane that is reached through the zone's egress, which acts as a proxy of the mesh. If
+//! there is only one mesh, it can be placed in any zone.
 //!
-//! It is remembered: a proxy that is stopped for an upgrade must be able to come back while the global is away.
+//! Placements are persisted, so that a proxy stopped for an upgrade can return while the global
+//! control plane is unreachable.
 
 use std::collections::BTreeSet;
 
@@ -22,55 +24,60 @@ use torii_store::{Change, KeyPrecondition, Op, ResourceChange, View};
 
 use crate::cluster::cluster_id;
 
-/// Kind of the records, named by mesh and zone. The registry does not know it: they are in backups and in the audit like all
-/// others, and no way out shows them. The spec of one is empty as long as there are proxies, and then says when the last one went.
-const KIND: &str = "MeshInZone";
+/// Kind of the placement records, which are keyed by mesh and zone. It is not in the kind registry,
+/// so the records appear in backups and the audit log but not in any API.
+///
+/// The spec is empty while the zone has proxies of the mesh. Afterward, it holds the time at which
+/// the last one was removed.
+const PLACEMENT_KIND: &str = "MeshInZone";
 
-/// Kind of the one record that says that the others are complete. Before there is one, of a global of an earlier build, a mesh is at
-/// home wherever it has proxies.
-const COMPLETE: &str = "MeshesInZones";
+/// Kind of the marker that indicates that the placement records are complete. State from an older
+/// version has no marker, and a mesh then counts as placed wherever it has proxies.
+const MARKER_KIND: &str = "MeshesInZones";
 
-/// Time for which a mesh stays at home in a zone without proxies of it.
-const KEPT: SignedDuration = SignedDuration::from_hours(24);
+/// How long a placement is kept after the mesh's last proxy leaves the zone.
+const PLACEMENT_TTL: SignedDuration = SignedDuration::from_hours(24);
 
-fn record(mesh: &str, zone: &str) -> ResourceKey {
-    ResourceKey::new(KIND, mesh, zone)
+fn placement_key(mesh: &str, zone: &str) -> ResourceKey {
+    ResourceKey::new(PLACEMENT_KIND, mesh, zone)
 }
 
-fn complete() -> ResourceKey {
-    ResourceKey::new(COMPLETE, "", "complete")
+fn marker_key() -> ResourceKey {
+    ResourceKey::new(MARKER_KIND, "", "complete")
 }
 
-/// Returns the record that a cluster begins with.
-pub(crate) fn founded() -> Change {
-    put(complete(), None, Bytes::new())
+/// Returns the change that creates the completeness marker.
+pub(crate) fn create_marker() -> Change {
+    put(marker_key(), None, Bytes::new())
 }
 
-/// Whether a mesh is at home in a zone.
-pub(super) fn is_home(view: &View, mesh: &str, zone: &str) -> bool {
-    let is_earlier = || view.get(&complete()).is_none();
-    view.get(&record(mesh, zone)).is_some()
-        || is_earlier() && is_inhabited(view, mesh, zone)
-        || leaves_through(view, mesh, zone)
+/// Returns whether `mesh` is placed in `zone`.
+pub(super) fn is_placed(view: &View, mesh: &str, zone: &str) -> bool {
+    let is_legacy = || view.get(&marker_key()).is_none();
+    view.get(&placement_key(mesh, zone)).is_some()
+        || is_legacy() && has_proxies(view, mesh, zone)
+        || egresses_through(view, mesh, zone)
 }
 
-/// Whether a mesh has ExternalServices that the egress of this zone alone leads to.
-fn leaves_through(view: &View, mesh: &str, zone: &str) -> bool {
+/// Returns whether the mesh has ExternalServices that are reachable only through the egress of
+/// `zone`.
+fn egresses_through(view: &View, mesh: &str, zone: &str) -> bool {
     let resource = view.get(&ResourceKey::of::<Mesh>("", mesh));
-    let has_egress = resource.is_some_and(|mesh| wants_egress(mesh));
+    let has_egress = resource.is_some_and(|mesh| uses_zone_egress(mesh));
     let mut externals = view.list_in(ExternalService::DESCRIPTOR.name, mesh);
     has_egress
-        && externals.any(|one| way_out(one).as_deref() == Some(zone))
-        && is_for(view, mesh, zone)
+        && externals.any(|resource| egress_zone(resource).as_deref() == Some(zone))
+        && is_in_scope(view, mesh, zone)
 }
 
-fn wants_egress(mesh: &Resource) -> bool {
+fn uses_zone_egress(mesh: &Resource) -> bool {
     let routing = mesh.decode::<Mesh>().ok().and_then(|mesh| mesh.routing);
     routing.is_some_and(|routing| routing.zone_egress)
 }
 
-/// The one zone that an ExternalService is reached from, by the word of somebody who writes here.
-fn way_out(external: &Resource) -> Option<String> {
+/// Returns the zone that an ExternalService is restricted to. Ignores ExternalServices that
+/// originate from a zone.
+fn egress_zone(external: &Resource) -> Option<String> {
     if external.label(label::ORIGIN) == Some("zone") {
         return None;
     }
@@ -78,84 +85,98 @@ fn way_out(external: &Resource) -> Option<String> {
     tags.get(tags::ZONE).cloned()
 }
 
-/// Returns the keys of all records: a backup of before must not take keys from proxies that run. Whether the records are
-/// complete is for the backup to say: one of an earlier build has none, and its proxies need their keys as well.
-pub(crate) fn at_home(view: &View) -> impl Iterator<Item = ResourceKey> {
-    view.list(KIND).map(|record| record.key.clone())
+/// Returns the keys of all placement records. A restore preserves them, so that running proxies
+/// keep their keys.
+///
+/// The completeness marker is not included. A backup from an older version has none, and its
+/// proxies need their keys too.
+pub(crate) fn placement_keys(view: &View) -> impl Iterator<Item = ResourceKey> {
+    view.list(PLACEMENT_KIND).map(|record| record.key.clone())
 }
 
-/// Whether a change makes a mesh at home in a zone, or ends that; says which mesh.
-pub(super) fn concerns<'a>(changed: &'a ResourceChange, zone: &str) -> Option<&'a str> {
+/// Returns the mesh whose placement in `zone` a change may affect.
+pub(super) fn affected_mesh<'a>(changed: &'a ResourceChange, zone: &str) -> Option<&'a str> {
     let key = &changed.key;
-    let of_zone = |resource: &Resource| resource.label(label::ZONE) == Some(zone);
-    let both = [changed.before.as_deref(), changed.after.as_deref()];
+    let in_zone = |resource: &Resource| resource.label(label::ZONE) == Some(zone);
+    let versions = [changed.before.as_deref(), changed.after.as_deref()];
     if key.kind.as_str() == Mesh::DESCRIPTOR.name {
-        let [before, after] = both.map(|one| one.is_some_and(wants_egress));
+        let [before, after] = versions.map(|resource| resource.is_some_and(uses_zone_egress));
         return (before != after).then_some(key.name.as_str());
     }
-    let concerns = match key.kind.as_str() {
+    let is_affected = match key.kind.as_str() {
         kind if kind == ExternalService::DESCRIPTOR.name => {
-            let [before, after] =
-                both.map(|one| one.and_then(way_out).is_some_and(|one| one == zone));
+            let [before, after] = versions.map(|resource| {
+                resource
+                    .and_then(egress_zone)
+                    .is_some_and(|resource| resource == zone)
+            });
             before != after
         }
-        KIND => key.name == zone && changed.before.is_some() != changed.after.is_some(),
+        PLACEMENT_KIND => key.name == zone && changed.before.is_some() != changed.after.is_some(),
         kind if kind == Dataplane::DESCRIPTOR.name => {
-            changed.before.is_none() && changed.after.as_deref().is_some_and(of_zone)
+            changed.before.is_none() && changed.after.as_deref().is_some_and(in_zone)
         }
         _ => false,
     };
-    concerns.then_some(key.mesh.as_str())
+    is_affected.then_some(key.mesh.as_str())
 }
 
-fn is_inhabited(view: &View, mesh: &str, zone: &str) -> bool {
+fn has_proxies(view: &View, mesh: &str, zone: &str) -> bool {
     let mut proxies = view.list_in(Dataplane::DESCRIPTOR.name, mesh);
     proxies.any(|proxy| proxy.label(label::ZONE) == Some(zone))
 }
 
-fn is_for(view: &View, mesh: &str, zone: &str) -> bool {
+fn is_in_scope(view: &View, mesh: &str, zone: &str) -> bool {
     let mesh = view.get(&ResourceKey::of::<Mesh>("", mesh));
-    mesh.is_some_and(|mesh| ZoneSelection::of(&mesh.labels).has(zone))
+    mesh.is_some_and(|mesh| ZoneSelection::from_labels(&mesh.labels).contains(zone))
 }
 
-/// The records that are to be written with Dataplanes that a zone sends: those of their meshes that are at home there, name the
-/// zone, or are the only one that there is. So a mesh stays when its label is taken off.
-pub(super) fn settled(view: &View, meshes: BTreeSet<String>, zone: &str) -> Vec<Change> {
+/// Returns the placement records to write together with a zone's Dataplanes of `meshes`.
+///
+/// A mesh gets a record if it is already placed in the zone, names the zone in its label, or is the
+/// only mesh. The record keeps the placement if the label is later removed.
+pub(super) fn place_for_dataplanes(
+    view: &View,
+    meshes: BTreeSet<String>,
+    zone: &str,
+) -> Vec<Change> {
     let is_only = view.list(Mesh::DESCRIPTOR.name).nth(1).is_none();
-    let is_named = |mesh: &str| {
+    let is_scoped = |mesh: &str| {
         let mesh = view.get(&ResourceKey::of::<Mesh>("", mesh));
-        mesh.is_some_and(|mesh| mesh.label(label::ZONES).is_some()) // `settle` asks whether it is for this one.
+        mesh.is_some_and(|mesh| mesh.label(label::ZONES).is_some()) // `place` checks that the label includes this zone.
     };
     let meshes = meshes.into_iter();
-    let open = meshes.filter(|mesh| is_only || is_named(mesh) || is_home(view, mesh, zone));
-    open.filter_map(|mesh| settle(view, &mesh, zone)).collect()
+    let eligible = meshes.filter(|mesh| is_only || is_scoped(mesh) || is_placed(view, mesh, zone));
+    eligible
+        .filter_map(|mesh| place(view, &mesh, zone))
+        .collect()
 }
 
-/// The record that is to be written when somebody who may say so wants proxies of a mesh in a zone.
+/// Returns the record to write, if any, after a valid attestation for `mesh` in `zone`.
 ///
 /// # Errors
-/// When the mesh is for other zones.
-pub(super) fn vouched(view: &View, mesh: &str, zone: &str) -> Result<Option<Change>, String> {
-    if is_for(view, mesh, zone) {
-        Ok(settle(view, mesh, zone))
+/// Fails if the zone is outside the mesh's scope.
+pub(super) fn attest(view: &View, mesh: &str, zone: &str) -> Result<Option<Change>, String> {
+    if is_in_scope(view, mesh, zone) {
+        Ok(place(view, mesh, zone))
     } else {
-        Err(format!("mesh {mesh} is not for zone {zone}"))
+        Err(format!("zone {zone} is outside the scope of mesh {mesh}"))
     }
 }
 
-fn settle(view: &View, mesh: &str, zone: &str) -> Option<Change> {
-    let key = record(mesh, zone);
-    let known = view.get(&key);
-    let is_new = known.is_none_or(|known| !known.spec.is_empty());
-    let settles = is_new && is_for(view, mesh, zone);
-    settles.then(|| put(key, known.map(|known| &**known), Bytes::new()))
+fn place(view: &View, mesh: &str, zone: &str) -> Option<Change> {
+    let key = placement_key(mesh, zone);
+    let existing = view.get(&key);
+    let is_new = existing.is_none_or(|existing| !existing.spec.is_empty());
+    let should_write = is_new && is_in_scope(view, mesh, zone);
+    should_write.then(|| put(key, existing.map(|existing| &**existing), Bytes::new()))
 }
 
-fn put(key: ResourceKey, known: Option<&Resource>, spec: Bytes) -> Change {
+fn put(key: ResourceKey, existing: Option<&Resource>, spec: Bytes) -> Change {
     Change {
         key,
-        expect: known.map_or(KeyPrecondition::Absent, |known| {
-            KeyPrecondition::Modified(known.modified.revision)
+        expect: existing.map_or(KeyPrecondition::Absent, |existing| {
+            KeyPrecondition::Modified(existing.modified.revision)
         }),
         op: Op::Put {
             labels: [].into(),
@@ -165,80 +186,90 @@ fn put(key: ResourceKey, known: Option<&Resource>, spec: Bytes) -> Change {
     }
 }
 
-/// Meshes with their zones, as the Dataplanes say.
-fn places(view: &View) -> BTreeSet<(&str, &str)> {
+/// Returns the `(mesh, zone)` pairs that have Dataplanes.
+fn dataplane_locations(view: &View) -> BTreeSet<(&str, &str)> {
     let proxies = view.list(Dataplane::DESCRIPTOR.name);
-    let places = proxies.filter_map(|proxy| Some((&*proxy.key.mesh, proxy.label(label::ZONE)?)));
-    places.collect()
+    let locations = proxies.filter_map(|proxy| Some((&*proxy.key.mesh, proxy.label(label::ZONE)?)));
+    locations.collect()
 }
 
-/// Meshes with proxies in zones where they are not at home, each with its zone.
-pub(super) fn strangers(view: &View) -> BTreeSet<(&str, &str)> {
-    let mut places = places(view);
-    places.retain(|(mesh, zone)| is_for(view, mesh, zone) && !is_home(view, mesh, zone));
-    places
+/// Returns the `(mesh, zone)` pairs that have Dataplanes and are in scope, but have no placement.
+pub(super) fn unplaced(view: &View) -> BTreeSet<(&str, &str)> {
+    let mut locations = dataplane_locations(view);
+    locations.retain(|(mesh, zone)| is_in_scope(view, mesh, zone) && !is_placed(view, mesh, zone));
+    locations
 }
 
-/// Returns what an operator should know of such a mesh when it has private keys.
-pub(super) fn unvouched(mesh: &str, zone: &str) -> ReportedProblem {
+/// Returns the notice for a mesh whose private keys are withheld from a zone that reports proxies
+/// of it.
+pub(super) fn unattested_problem(mesh: &str, zone: &str) -> ReportedProblem {
     ReportedProblem {
         severity: Severity::Notice,
         resource: ResourceKey::of::<Mesh>("", mesh).to_string(),
         reason: format!(
-            "zone {zone} says that it has proxies of it, and gets its private keys when one of them connects with a token that was made \
-             here: `torii generate dataplane-token`. If nobody wants proxies of it there, somebody may have the zone's token: `torii \
-             tokens revoke`"
+            "zone {zone} reports proxies of this mesh. It will receive the mesh's private keys once one of them connects with a token issued by the global control plane (`torii generate dataplane-token`). If you expect no proxies there, the zone token may be compromised: revoke it with `torii tokens revoke`"
         ),
         ..ReportedProblem::default()
     }
 }
 
-/// Whether a change can be the end of a mesh in a zone, or the beginning of the records.
-pub(crate) fn may_end_with(changed: &ResourceChange) -> bool {
+/// Returns whether a change may end a placement, which is the case when it deletes a Dataplane or a
+/// Mesh.
+pub(crate) fn may_end_placement(changed: &ResourceChange) -> bool {
     let kind = changed.key.kind.as_str();
     changed.after.is_none() && (kind == Dataplane::DESCRIPTOR.name || kind == Mesh::DESCRIPTOR.name)
 }
 
-/// Brings the records up to the state: notes where the last proxy of a mesh has gone, and forgets where that was long ago. Also
-/// says when there is more to forget.
-pub(crate) fn upkeep(view: &View, now: Timestamp) -> (Vec<Change>, Option<Timestamp>) {
-    let (mut changes, mut again) = (completed(view), None);
-    for known in view.list(KIND) {
-        let (mesh, zone) = (&known.key.mesh, &known.key.name);
-        let left = std::str::from_utf8(&known.spec).unwrap_or_default();
-        let left: Option<Timestamp> = left.parse().ok();
-        let both = [
+/// Returns the changes that bring the placement records up to date, and the time at which the next
+/// placement expires.
+///
+/// Records when a mesh's last proxy left a zone, and deletes the placements that have expired or
+/// whose Mesh or Zone is gone.
+pub(crate) fn reconcile_placements(
+    view: &View,
+    now: Timestamp,
+) -> (Vec<Change>, Option<Timestamp>) {
+    let (mut changes, mut next_expiry) = (migrate_legacy_state(view), None);
+    for existing in view.list(PLACEMENT_KIND) {
+        let (mesh, zone) = (&existing.key.mesh, &existing.key.name);
+        let idle_since = std::str::from_utf8(&existing.spec).unwrap_or_default();
+        let idle_since: Option<Timestamp> = idle_since.parse().ok();
+        let owners = [
             ResourceKey::of::<Mesh>("", mesh),
             ResourceKey::of::<Zone>("", zone),
         ];
-        let change = if both.iter().any(|key| view.get(key).is_none()) {
-            Some(remove(known))
-        } else if is_inhabited(view, mesh, zone) {
-            left.map(|_| put(known.key.clone(), Some(known), Bytes::new()))
-        } else if let Some(end) = left.map(|left| left.saturating_add(KEPT).unwrap_or(now)) {
-            if end > now {
-                again = again.into_iter().chain([end]).min();
+        let change = if owners.iter().any(|key| view.get(key).is_none()) {
+            Some(remove(existing))
+        } else if has_proxies(view, mesh, zone) {
+            idle_since.map(|_| put(existing.key.clone(), Some(existing), Bytes::new()))
+        } else if let Some(expires) =
+            idle_since.map(|idle_since| idle_since.saturating_add(PLACEMENT_TTL).unwrap_or(now))
+        {
+            if expires > now {
+                next_expiry = next_expiry.into_iter().chain([expires]).min();
             }
-            (end <= now).then(|| remove(known))
+            (expires <= now).then(|| remove(existing))
         } else {
-            let left = now.to_string();
-            Some(put(known.key.clone(), Some(known), left.into()))
+            let idle_since = now.to_string();
+            Some(put(existing.key.clone(), Some(existing), idle_since.into()))
         };
         changes.extend(change);
     }
-    (changes, again)
+    (changes, next_expiry)
 }
 
-/// The records of a global of an earlier build: what has been at home stays so.
-fn completed(view: &View) -> Vec<Change> {
-    // The first start brings the record.
-    if view.get(&complete()).is_some() || cluster_id(view).is_none() {
+/// Migrates state from an older version by recording the existing placements and adding the
+/// completeness marker.
+fn migrate_legacy_state(view: &View) -> Vec<Change> {
+    // Bootstrap creates the marker for a new cluster.
+    if view.get(&marker_key()).is_some() || cluster_id(view).is_none() {
         return Vec::new();
     }
-    let unknown = places(view).into_iter();
-    let unknown = unknown.filter(|(mesh, zone)| view.get(&record(mesh, zone)).is_none());
-    let records = unknown.filter_map(|(mesh, zone)| settle(view, mesh, zone));
-    records.chain([founded()]).collect()
+    let unrecorded = dataplane_locations(view).into_iter();
+    let unrecorded =
+        unrecorded.filter(|(mesh, zone)| view.get(&placement_key(mesh, zone)).is_none());
+    let records = unrecorded.filter_map(|(mesh, zone)| place(view, mesh, zone));
+    records.chain([create_marker()]).collect()
 }
 
 #[cfg(test)]

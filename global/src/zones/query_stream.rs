@@ -1,5 +1,5 @@
-//! The stream on which a zone answers what is asked about its proxies: Torii's with typed questions, Kuma's with dumps of its
-//! Envoys (kds §8).
+//! The stream over which a zone responds to queries about its proxies. Torii zones accept typed
+//! queries. Kuma zones return only Envoy config dumps (kds §8).
 
 use std::collections::BTreeMap;
 
@@ -10,78 +10,83 @@ use tonic::{Status, Streaming};
 use torii_api::Problem;
 use torii_proto::kuma::mesh::v1alpha1::xds_config_response::Result as Dump;
 use torii_proto::kuma::mesh::v1alpha1::{XdsConfigRequest, XdsConfigResponse};
-use torii_proto::torii::status::v1::question::About;
-use torii_proto::torii::status::v1::{Answer, ConfigForm, Question};
+use torii_proto::torii::status::v1::query::Subject;
+use torii_proto::torii::status::v1::{ConfigForm, Query, QueryResult};
 use torii_resource::Kind as _;
 use torii_resource::kinds::{Dataplane, ZoneEgress, ZoneIngress};
 
 use super::authn::AuthenticatedZone;
 use super::registry::StreamRegistration;
-use super::session::until_ended;
+use super::session::run_until_closed;
 use super::state::KdsServerState;
 use crate::zone_query::ZoneQueryStream;
 
-/// Questions that wait for the connection.
-pub(super) const QUEUE: usize = 1;
-/// Questions that a zone has at a time: some more than it answers at once. What it is not done with it goes on with, whoever
-/// still waits; with more of them it would never come to those that somebody waits for.
-pub(super) const UNANSWERED: usize = 8;
+/// Capacity of the outgoing query queue.
+pub(super) const QUEUE_CAPACITY: usize = 1;
+/// Maximum number of in-flight queries per zone, slightly more than a zone processes concurrently.
+/// A zone finishes queries even after their callers give up, so a higher limit would let abandoned
+/// queries starve the others.
+pub(super) const MAX_IN_FLIGHT: usize = 8;
 
-/// Messages in which a zone is asked.
+/// The message types of a zone's query stream.
 pub(super) trait QueryProtocol {
     type Request: Send + 'static;
     type Response: Send + 'static;
 
-    /// The question in these words, or the answer to one that they have none for.
-    fn request(question: Question) -> Result<Self::Request, Answer>;
+    /// Encodes a query, or returns an error result if the protocol cannot express it.
+    fn encode_query(query: Query) -> Result<Self::Request, QueryResult>;
 
-    /// The answer; number 0, which no question has: nobody has asked for it.
-    fn answer(response: Self::Response) -> Answer;
+    /// Decodes a response. The ID is 0, which no query uses, if the response matches no query.
+    fn decode_response(response: Self::Response) -> QueryResult;
 }
 
-/// Dialect of Torii's zones.
+/// The query protocol of Torii zones.
 pub(super) struct ToriiQueryProtocol;
 
 impl QueryProtocol for ToriiQueryProtocol {
-    type Request = Question;
-    type Response = Answer;
+    type Request = Query;
+    type Response = QueryResult;
 
-    fn request(question: Question) -> Result<Question, Answer> {
-        Ok(question)
+    fn encode_query(query: Query) -> Result<Query, QueryResult> {
+        Ok(query)
     }
 
-    fn answer(response: Answer) -> Answer {
+    fn decode_response(response: QueryResult) -> QueryResult {
         response
     }
 }
 
-/// Dialect of Kuma's zones, which give away Envoy's own dump and nothing else.
+/// The query protocol of Kuma zones, which supports only Envoy config dumps.
 pub(super) struct KumaQueryProtocol;
 
 impl QueryProtocol for KumaQueryProtocol {
     type Request = XdsConfigRequest;
     type Response = XdsConfigResponse;
 
-    fn request(question: Question) -> Result<XdsConfigRequest, Answer> {
-        let include_eds = match &question.about {
-            Some(About::Config(config)) => match config.form() {
+    fn encode_query(query: Query) -> Result<XdsConfigRequest, QueryResult> {
+        let include_eds = match &query.subject {
+            Some(Subject::Config(config)) => match config.form() {
                 ConfigForm::Dump => Some(false),
                 ConfigForm::DumpWithEndpoints => Some(true),
                 ConfigForm::ByName | ConfigForm::ByType => None,
             },
             _ => None,
         };
-        let (Some(include_eds), Some(About::Config(config))) = (include_eds, question.about) else {
-            let reason = "a zone of Kuma only tells what an Envoy has: `kumactl inspect dataplane NAME --type config-dump`";
-            return Err(refusal(question.number, &Problem::not_allowed(reason)));
+        let (Some(include_eds), Some(Subject::Config(config))) = (include_eds, query.subject)
+        else {
+            let reason = "a Kuma zone supports only Envoy config dumps: use `kumactl inspect dataplane NAME --type config-dump`";
+            return Err(error_result(query.id, &Problem::not_allowed(reason)));
         };
-        let of_zone = [ZoneIngress::DESCRIPTOR.name, ZoneEgress::DESCRIPTOR.name];
-        let (kind, mesh) = match of_zone.into_iter().find(|kind| *kind == config.mesh) {
+        let zone_proxy_kinds = [ZoneIngress::DESCRIPTOR.name, ZoneEgress::DESCRIPTOR.name];
+        let (kind, mesh) = match zone_proxy_kinds
+            .into_iter()
+            .find(|kind| *kind == config.mesh)
+        {
             Some(kind) => (kind, String::new()),
             None => (Dataplane::DESCRIPTOR.name, config.mesh),
         };
         Ok(XdsConfigRequest {
-            request_id: question.number.to_string(),
+            request_id: query.id.to_string(),
             resource_type: kind.to_owned(),
             resource_name: config.name,
             resource_mesh: mesh,
@@ -89,88 +94,87 @@ impl QueryProtocol for KumaQueryProtocol {
         })
     }
 
-    fn answer(response: XdsConfigResponse) -> Answer {
-        let number = response.request_id.parse().unwrap_or_default();
+    fn decode_response(response: XdsConfigResponse) -> QueryResult {
+        let id = response.request_id.parse().unwrap_or_default();
         let reason = match response.result {
             Some(Dump::Config(body)) => {
-                return Answer {
-                    number,
+                return QueryResult {
+                    id,
                     status: StatusCode::OK.as_u16().into(),
                     body,
                 };
             }
             Some(Dump::Error(reason)) => reason,
-            None => "it has no configuration".to_owned(),
+            None => "the response contains no configuration".to_owned(),
         };
-        let title = "The zone cannot tell what its Envoy has";
-        refusal(
-            number,
-            &Problem::new(StatusCode::BAD_GATEWAY, title, reason),
-        )
+        let title = "Could not retrieve Envoy configuration from the zone";
+        error_result(id, &Problem::new(StatusCode::BAD_GATEWAY, title, reason))
     }
 }
 
-fn refusal(number: u64, problem: &Problem) -> Answer {
-    Answer {
-        number,
+fn error_result(id: u64, problem: &Problem) -> QueryResult {
+    QueryResult {
+        id,
         status: problem.status.as_u16().into(),
-        // Texts and numbers alone can always be written.
+        // Serialization cannot fail because the value contains only strings and numbers.
         body: serde_json::to_vec(&problem.document()).unwrap_or_default(),
     }
 }
 
-/// Serves a stream until it ends, and tells the client why.
-pub(super) async fn serve<D: QueryProtocol>(
+/// Serves a stream until it ends, then sends the final status to the client.
+pub(super) async fn serve<P: QueryProtocol>(
     zones: KdsServerState,
-    accepted: AuthenticatedZone,
-    seat: StreamRegistration,
-    answers: Streaming<D::Response>,
-    questions: mpsc::Sender<D::Request>,
-    end: oneshot::Sender<Status>,
+    client: AuthenticatedZone,
+    registration: StreamRegistration,
+    responses: Streaming<P::Response>,
+    requests: mpsc::Sender<P::Request>,
+    status_tx: oneshot::Sender<Status>,
 ) {
-    let line = zones.lines.open(&accepted.zone, seat.number());
-    let streaming = exchange::<D>(line, answers, questions);
-    let status = until_ended(&zones, &accepted, &seat, streaming).await;
-    tracing::debug!(zone = %accepted.zone, reason = status.message(), "stream of questions ended");
-    // The client may be gone already.
-    let _ = end.send(status);
+    let stream = zones
+        .query_streams
+        .open(&client.zone, registration.number());
+    let streaming = exchange::<P>(stream, responses, requests);
+    let status = run_until_closed(&zones, &client, &registration, streaming).await;
+    tracing::debug!(zone = %client.zone, reason = status.message(), "query stream closed");
+    // The client may have disconnected already.
+    let _ = status_tx.send(status);
 }
 
-async fn exchange<D: QueryProtocol>(
-    mut line: ZoneQueryStream,
-    mut answers: Streaming<D::Response>,
-    questions: mpsc::Sender<D::Request>,
+async fn exchange<P: QueryProtocol>(
+    mut stream: ZoneQueryStream,
+    mut responses: Streaming<P::Response>,
+    requests: mpsc::Sender<P::Request>,
 ) -> Status {
-    let mut waiting: BTreeMap<u64, oneshot::Sender<Answer>> = BTreeMap::new();
-    let mut number = 0;
+    let mut in_flight: BTreeMap<u64, oneshot::Sender<QueryResult>> = BTreeMap::new();
+    let mut id = 0;
     loop {
         tokio::select! {
-            Some(asked) = line.next(), if waiting.len() < UNANSWERED => {
-                if asked.reply.is_closed() {
+            Some(pending) = stream.next(), if in_flight.len() < MAX_IN_FLIGHT => {
+                if pending.reply.is_closed() {
                     continue;
                 }
-                number += 1;
-                let request = match D::request(Question { number, ..asked.question }) {
+                id += 1;
+                let request = match P::encode_query(Query { id, ..pending.query }) {
                     Ok(request) => request,
-                    Err(answer) => {
-                        let _ = asked.reply.send(answer);
+                    Err(result) => {
+                        let _ = pending.reply.send(result);
                         continue;
                     }
                 };
-                waiting.insert(number, asked.reply);
-                if questions.send(request).await.is_err() {
-                    return Status::unavailable("the zone does not read the questions");
+                in_flight.insert(id, pending.reply);
+                if requests.send(request).await.is_err() {
+                    return Status::unavailable("the zone stopped reading queries");
                 }
             }
-            answer = answers.message() => match answer {
-                // Of one that is too late nobody wants to know.
+            result = responses.message() => match result {
+                // Late responses are dropped.
                 Ok(Some(response)) => {
-                    let answer = D::answer(response);
-                    if let Some(reply) = waiting.remove(&answer.number) {
-                        let _ = reply.send(answer);
+                    let result = P::decode_response(response);
+                    if let Some(reply) = in_flight.remove(&result.id) {
+                        let _ = reply.send(result);
                     }
                 }
-                Ok(None) => return Status::unavailable("the zone closed the stream of questions"),
+                Ok(None) => return Status::unavailable("the zone closed the query stream"),
                 Err(status) => return status,
             },
         }

@@ -1,5 +1,7 @@
-//! Connected zones: one place per zone and direction. A newer stream of the same zone takes the place of the older one; a
-//! second zone of the same name gets none while the first is there. A connection that is dead is noticed by its pings.
+//! Registers the streams of connected zones, one per zone and direction.
+//!
+//! A newer stream from the same zone replaces the older one. A second zone with the same name is
+//! rejected while the first is connected. Keepalive pings detect dead connections.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,103 +10,110 @@ use tokio::sync::watch;
 
 use torii_kds::kuma::ZoneInstanceId;
 
-use crate::status::aggregate::is_same;
+use crate::status::aggregate::is_same_instance;
 
 /// Direction of a zone's stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Direction {
     /// Global to zone.
-    Down,
+    GlobalToZone,
     /// Zone to global.
-    Up,
+    ZoneToGlobal,
     /// Status reports.
     Status,
-    /// Questions to the zone.
-    Questions,
+    /// Queries to the zone.
+    Queries,
 }
 
-/// Process that opens a stream; nothing of a Kuma zone, which does not say.
+/// The instance that opens a stream. `None` for a Kuma zone, which sends no instance ID.
 type Caller = Option<ZoneInstanceId>;
 
-/// Reason for which a stream has to end; empty as long as it has not.
-type Ending = watch::Sender<&'static str>;
+/// Carries the reason for closing a stream. The value is empty while the stream may continue.
+type CloseSignal = watch::Sender<&'static str>;
 
-type Seats = BTreeMap<(String, Direction), (u64, Ending, Caller)>;
+type Registrations = BTreeMap<(String, Direction), (u64, CloseSignal, Caller)>;
 
-const NEWER: &str = "a newer stream of the same zone took over";
+const SUPERSEDED: &str = "superseded by a newer stream from the same zone";
 
-/// All places. Cheap to clone: all clones share one state.
+/// The registry of zone streams. Clones share the same state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ZoneRegistry(Arc<Mutex<(u64, Seats)>>);
+pub(crate) struct ZoneRegistry(Arc<Mutex<(u64, Registrations)>>);
 
-/// A stream's place; given up when dropped.
+/// A registered stream. Dropping it removes the registration.
 #[derive(Debug)]
 pub(crate) struct StreamRegistration {
-    roster: ZoneRegistry,
+    registry: ZoneRegistry,
     key: (String, Direction),
     number: u64,
-    ending: watch::Receiver<&'static str>,
+    close_signal: watch::Receiver<&'static str>,
 }
 
 impl ZoneRegistry {
-    /// Takes the place; whoever had it is told to end.
+    /// Registers a stream and closes the one that it replaces.
     ///
     /// # Errors
-    /// When another process with the zone's name has a place: that one.
-    pub(crate) fn enter(
+    /// Returns the other instance if a different one has a stream under this zone name.
+    pub(crate) fn register(
         &self,
         zone: &str,
         direction: Direction,
         caller: Caller,
     ) -> Result<StreamRegistration, Caller> {
-        let ending = Ending::new("");
+        let close_signal = CloseSignal::new("");
         let key = (zone.to_owned(), direction);
         let mut state = self.lock();
-        let all = (zone.to_owned(), Direction::Down)..=(zone.to_owned(), Direction::Questions);
-        let mut present = state.1.range(all).map(|(_, (_, _, present))| present);
-        if let Some(other) = present.find(|present| !is_same(present.as_ref(), caller.as_ref())) {
+        let all =
+            (zone.to_owned(), Direction::GlobalToZone)..=(zone.to_owned(), Direction::Queries);
+        let mut registered = state.1.range(all).map(|(_, (_, _, registered))| registered);
+        if let Some(other) =
+            registered.find(|registered| !is_same_instance(registered.as_ref(), caller.as_ref()))
+        {
             return Err(other.clone());
         }
         state.0 += 1;
         let number = state.0;
-        let told = ending.subscribe();
-        let seat = (number, ending, caller);
-        if let Some((_, older, _)) = state.1.insert(key.clone(), seat) {
-            older.send_replace(NEWER);
+        let receiver = close_signal.subscribe();
+        let registration = (number, close_signal, caller);
+        if let Some((_, older, _)) = state.1.insert(key.clone(), registration) {
+            older.send_replace(SUPERSEDED);
         }
         Ok(StreamRegistration {
-            roster: self.clone(),
+            registry: self.clone(),
             key,
             number,
-            ending: told,
+            close_signal: receiver,
         })
     }
 
-    /// Has the streams that are meant, by zone and direction, end for this reason.
-    pub(crate) fn end(&self, reason: &'static str, is_meant: impl Fn(&str, Direction) -> bool) {
-        for ((zone, direction), (_, ending, _)) in &self.lock().1 {
-            if is_meant(zone, *direction) {
-                ending.send_replace(reason);
+    /// Closes the streams that `filter` selects by zone and direction.
+    pub(crate) fn close_streams(
+        &self,
+        reason: &'static str,
+        filter: impl Fn(&str, Direction) -> bool,
+    ) {
+        for ((zone, direction), (_, close_signal, _)) in &self.lock().1 {
+            if filter(zone, *direction) {
+                close_signal.send_replace(reason);
             }
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, (u64, Seats)> {
-        // Whole after every statement, so a panic elsewhere does not matter.
+    fn lock(&self) -> MutexGuard<'_, (u64, Registrations)> {
+        // The state is consistent after every statement, so lock poisoning can be ignored.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl StreamRegistration {
-    /// Returns when the stream has to end, and why.
-    pub(crate) async fn ended(&self) -> &'static str {
-        let mut ending = self.ending.clone();
-        let told = ending.wait_for(|reason| !reason.is_empty()).await;
-        // Whoever takes the other end away says why first.
-        told.map_or(NEWER, |reason| *reason)
+    /// Waits until the stream must close and returns the reason.
+    pub(crate) async fn closed(&self) -> &'static str {
+        let mut close_signal = self.close_signal.clone();
+        let result = close_signal.wait_for(|reason| !reason.is_empty()).await;
+        // The reason is always sent before the sender is dropped.
+        result.map_or(SUPERSEDED, |reason| *reason)
     }
 
-    /// Tells this stream from every other one of this node; a newer stream has a higher number.
+    /// Returns the stream's sequence number on this node. A newer stream has a higher number.
     pub(crate) fn number(&self) -> u64 {
         self.number
     }
@@ -112,7 +121,7 @@ impl StreamRegistration {
 
 impl Drop for StreamRegistration {
     fn drop(&mut self) {
-        let mut state = self.roster.lock();
+        let mut state = self.registry.lock();
         if state
             .1
             .get(&self.key)
@@ -127,48 +136,48 @@ impl Drop for StreamRegistration {
 mod tests {
     use super::*;
 
-    fn caller(instance: &str, folder: &str, address: &str) -> Caller {
+    fn caller(instance: &str, dir: &str, address: &str) -> Caller {
         Some(ZoneInstanceId {
             instance: instance.to_owned(),
-            folder: folder.to_owned(),
+            data_dir_id: dir.to_owned(),
             address: address.parse().unwrap(),
         })
     }
 
     #[test]
-    fn a_newer_stream_takes_the_place_and_leaves_others_alone() {
-        let roster = ZoneRegistry::default();
+    fn newer_stream_replaces_only_same_zone_and_direction() {
+        let registry = ZoneRegistry::default();
         let east = caller("i", "f", "10.0.0.1");
-        let enter = |zone, direction| roster.enter(zone, direction, east.clone()).unwrap();
-        let first = enter("east", Direction::Down);
-        let up = enter("east", Direction::Up);
-        let west = enter("west", Direction::Down);
-        let second = enter("east", Direction::Down);
-        let ended = |seat: &StreamRegistration| *seat.ending.borrow();
-        assert_eq!(ended(&first), NEWER);
-        for seat in [&up, &west, &second] {
-            assert_eq!(ended(seat), "");
+        let register = |zone, direction| registry.register(zone, direction, east.clone()).unwrap();
+        let first = register("east", Direction::GlobalToZone);
+        let up = register("east", Direction::ZoneToGlobal);
+        let west = register("west", Direction::GlobalToZone);
+        let second = register("east", Direction::GlobalToZone);
+        let close_reason = |registration: &StreamRegistration| *registration.close_signal.borrow();
+        assert_eq!(close_reason(&first), SUPERSEDED);
+        for registration in [&up, &west, &second] {
+            assert_eq!(close_reason(registration), "");
         }
         assert!(first.number() < second.number());
         drop(first);
-        let key = ("east".to_owned(), Direction::Down);
+        let key = ("east".to_owned(), Direction::GlobalToZone);
         assert!(
-            roster.lock().1.contains_key(&key),
-            "the older one does not take the newer one's place with it"
+            registry.lock().1.contains_key(&key),
+            "dropping the older stream must not unregister the newer one"
         );
         drop(second);
-        assert!(!roster.lock().1.contains_key(&key));
+        assert!(!registry.lock().1.contains_key(&key));
     }
 
     #[test]
-    fn a_second_zone_of_the_name_is_refused_while_the_first_has_any_stream() {
+    fn second_zone_with_same_name_is_rejected_while_first_has_any_stream() {
         for (first, second, same) in [
             (
                 caller("i", "f", "10.0.0.1"),
                 caller("i", "f", "10.0.0.2"),
                 true,
             ),
-            // A restart, and a copied unit file on the same machine.
+            // A restart, and then a copied unit file on the same host.
             (
                 caller("i", "f", "10.0.0.1"),
                 caller("j", "f", "10.0.0.1"),
@@ -179,7 +188,7 @@ mod tests {
                 caller("j", "g", "10.0.0.1"),
                 false,
             ),
-            // A machine that was cloned with its disk.
+            // A host that was cloned with its disk.
             (
                 caller("i", "f", "10.0.0.1"),
                 caller("j", "f", "10.0.0.2"),
@@ -188,14 +197,20 @@ mod tests {
             (None, None, true),
             (caller("i", "f", "10.0.0.1"), None, false),
         ] {
-            let roster = ZoneRegistry::default();
-            let seat = roster.enter("east", Direction::Up, first.clone()).unwrap();
-            let entered = roster.enter("east", Direction::Down, second.clone());
-            assert_eq!(entered.is_ok(), same, "{first:?} {second:?}");
-            if let Err(present) = entered {
-                assert_eq!(present, first);
-                drop(seat);
-                assert!(roster.enter("east", Direction::Down, second).is_ok());
+            let registry = ZoneRegistry::default();
+            let registration = registry
+                .register("east", Direction::ZoneToGlobal, first.clone())
+                .unwrap();
+            let result = registry.register("east", Direction::GlobalToZone, second.clone());
+            assert_eq!(result.is_ok(), same, "{first:?} {second:?}");
+            if let Err(registered) = result {
+                assert_eq!(registered, first);
+                drop(registration);
+                assert!(
+                    registry
+                        .register("east", Direction::GlobalToZone, second)
+                        .is_ok()
+                );
             }
         }
     }

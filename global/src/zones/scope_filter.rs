@@ -1,10 +1,12 @@
-//! Resources that a zone does not get because they are for others: meshes with all that is in them, and single Secrets. PURE.
+//! Determines the meshes (with all their resources) and Secrets that a zone does not receive. Pure:
+//! no I/O, clock or randomness.
 //!
-//! Labels say so, and for Secrets what needs them ([`RequiredSecrets`]). The second is for Torii's zones alone: those of Kuma load the
-//! authority of every Mesh that they know, and may use Secrets in ways that no global hears of.
+//! The `torii.io/zones` label excludes both. For Torii zones, Secrets are also filtered by need
+//! ([`RequiredSecrets`]). Kuma zones are not filtered that way, because they load the CA of every
+//! Mesh and may use Secrets in ways that the global control plane cannot see.
 //!
-//! A mesh that is not for a zone does not exist there at all: Kuma's zones load the authority of every Mesh that they know, for
-//! each proxy, and would fail at it again and again.
+//! An out-of-scope mesh is omitted entirely. Otherwise a Kuma zone would try to load its CA for
+//! every proxy and fail each time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,43 +22,46 @@ use super::encode::scope;
 use super::secret_filter::RequiredSecrets;
 use super::strip_keys;
 
-/// Resources for other zones, as one zone would see them.
+/// The resources that one zone does not receive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct ExcludedResources {
     meshes: BTreeSet<String>,
     secrets: BTreeSet<WireKey>,
-    /// Of a zone of Torii's.
-    needs: Option<RequiredSecrets>,
-    /// Meshes that it gets without the private key that is in them.
-    bare: BTreeMap<String, Arc<SyncEntry>>,
+    /// Only set for Torii zones.
+    required: Option<RequiredSecrets>,
+    /// Meshes that the zone receives without their inline private key.
+    stripped: BTreeMap<String, Arc<SyncEntry>>,
 }
 
 impl ExcludedResources {
-    /// Works out what this zone does not get of a state; `variant` says whose it is.
-    pub(super) fn of(zone: &str, variant: Variant, view: &View) -> Self {
+    /// Computes the exclusions of `zone`, which uses protocol `variant`.
+    pub(super) fn for_zone(zone: &str, variant: Variant, view: &View) -> Self {
         let scope = scope(variant);
-        let others = |resource: &&Resource| !ZoneSelection::of(&resource.labels).has(zone);
+        let is_out_of_scope =
+            |resource: &&Resource| !ZoneSelection::from_labels(&resource.labels).contains(zone);
         let meshes = view.list(Mesh::DESCRIPTOR.name).map(|mesh| &**mesh);
         let secrets = view.list(Secret::DESCRIPTOR.name).map(|secret| &**secret);
-        let labelled = secrets.filter(others);
-        let labelled = labelled.filter_map(|secret| scope.key(secret));
-        let needs = variant.is_torii().then(|| RequiredSecrets::of(zone, view));
+        let labeled = secrets.filter(is_out_of_scope);
+        let labeled = labeled.filter_map(|secret| scope.key(secret));
+        let required = variant
+            .is_torii()
+            .then(|| RequiredSecrets::for_zone(zone, view));
         Self {
             meshes: meshes
-                .filter(others)
+                .filter(is_out_of_scope)
                 .map(|mesh| mesh.key.name.clone())
                 .collect(),
-            secrets: labelled.collect(),
-            bare: needs.as_ref().map_or_else(BTreeMap::new, |needs| {
-                strip_keys::meshes(view, &scope, |mesh| needs.has_home(mesh))
+            secrets: labeled.collect(),
+            stripped: required.as_ref().map_or_else(BTreeMap::new, |required| {
+                strip_keys::stripped_meshes(view, &scope, |mesh| required.is_placed(mesh))
             }),
-            needs,
+            required,
         }
     }
 
-    /// Follows a batch. Whether something that was there before is for other zones now, or for this one: then everything is to be
-    /// sent anew. `view` has the batch.
-    pub(super) fn follow(&mut self, variant: Variant, batch: &Batch, view: &View) -> bool {
+    /// Applies a batch. Returns `true` if an existing resource became included or excluded, which
+    /// requires a new full snapshot. `view` must include the batch.
+    pub(super) fn apply_batch(&mut self, variant: Variant, batch: &Batch, view: &View) -> bool {
         let label = |resource: &Option<_>| -> Option<String> {
             let resource: &Arc<Resource> = resource.as_ref()?;
             resource.label(label::ZONES).map(str::to_owned)
@@ -65,62 +70,65 @@ impl ExcludedResources {
         if changes.any(|change| label(&change.before) != label(&change.after)) {
             return true;
         }
-        let Some(needs) = &mut self.needs else {
+        let Some(required) = &mut self.required else {
             return false;
         };
-        let next = needs.after(batch, view);
+        let next = required.after_batch(batch, view);
         let is_mesh = |kind: &KindName| kind.as_str() == Mesh::DESCRIPTOR.name;
         if next.is_none() && !batch.changes.iter().any(|change| is_mesh(&change.key.kind)) {
             return false;
         }
-        let next = next.unwrap_or_else(|| needs.clone());
-        let mut known = view.list(Secret::DESCRIPTOR.name);
-        let differs = known.any(|secret| {
+        let next = next.unwrap_or_else(|| required.clone());
+        let mut secrets = view.list(Secret::DESCRIPTOR.name);
+        let differs = secrets.any(|secret| {
             let key = WireKey::new(&secret.key.mesh, &secret.key.name);
-            secret.created.revision != batch.revision && needs.lack(&key) != next.lack(&key)
+            secret.created.revision != batch.revision
+                && required.excludes(&key) != next.excludes(&key)
         });
-        *needs = next;
-        let bare = strip_keys::meshes(view, &scope(variant), |mesh| needs.has_home(mesh));
-        let differs = differs || !bare.keys().eq(self.bare.keys());
-        self.bare = bare;
+        *required = next;
+        let stripped =
+            strip_keys::stripped_meshes(view, &scope(variant), |mesh| required.is_placed(mesh));
+        let differs = differs || !stripped.keys().eq(self.stripped.keys());
+        self.stripped = stripped;
         differs
     }
 
-    /// Leaves out of entries of a kind what the zone does not get.
-    pub(super) fn limit(&self, kind: &KindName, entries: &mut Vec<Arc<SyncEntry>>) {
-        if self.meshes.is_empty() && self.secrets.is_empty() && self.needs.is_none() {
+    /// Removes the excluded entries of `kind`, and replaces Meshes with their stripped form where
+    /// needed.
+    pub(super) fn filter_entries(&self, kind: &KindName, entries: &mut Vec<Arc<SyncEntry>>) {
+        if self.meshes.is_empty() && self.secrets.is_empty() && self.required.is_none() {
             return;
         }
-        entries.retain(|entry| !self.has(kind, &entry.key));
-        if kind.as_str() == Mesh::DESCRIPTOR.name && !self.bare.is_empty() {
+        entries.retain(|entry| !self.contains(kind, &entry.key));
+        if kind.as_str() == Mesh::DESCRIPTOR.name && !self.stripped.is_empty() {
             for entry in entries {
-                if let Some(bare) = self.bare.get(&*entry.key.name) {
-                    *entry = Arc::clone(bare);
+                if let Some(stripped) = self.stripped.get(&*entry.key.name) {
+                    *entry = Arc::clone(stripped);
                 }
             }
         }
     }
 
-    /// Whether the zone does not get an entry of a kind.
-    pub(super) fn has(&self, kind: &KindName, key: &WireKey) -> bool {
+    /// Returns whether the resource is excluded.
+    pub(super) fn contains(&self, kind: &KindName, key: &WireKey) -> bool {
         match kind.as_str() {
             name if name == Mesh::DESCRIPTOR.name => self.meshes.contains(&*key.name),
-            name if name == Secret::DESCRIPTOR.name && self.is_secret_for_others(key) => true,
+            name if name == Secret::DESCRIPTOR.name && self.is_secret_excluded(key) => true,
             _ => self.meshes.contains(&*key.mesh),
         }
     }
 
-    /// Whether there are private keys of a mesh that the zone does not get.
-    pub(super) fn lacks_keys(&self, view: &View, mesh: &str) -> bool {
+    /// Returns whether any private key of `mesh` is withheld from the zone.
+    pub(super) fn withholds_keys(&self, view: &View, mesh: &str) -> bool {
         let mut secrets = view.list_in(Secret::DESCRIPTOR.name, mesh);
-        self.bare.contains_key(mesh)
+        self.stripped.contains_key(mesh)
             || secrets.any(|secret| {
-                self.is_secret_for_others(&WireKey::new(&secret.key.mesh, &secret.key.name))
+                self.is_secret_excluded(&WireKey::new(&secret.key.mesh, &secret.key.name))
             })
     }
 
-    fn is_secret_for_others(&self, key: &WireKey) -> bool {
-        let needs = self.needs.as_ref();
-        self.secrets.contains(key) || needs.is_some_and(|needs| needs.lack(key))
+    fn is_secret_excluded(&self, key: &WireKey) -> bool {
+        let required = self.required.as_ref();
+        self.secrets.contains(key) || required.is_some_and(|required| required.excludes(key))
     }
 }

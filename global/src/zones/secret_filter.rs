@@ -1,14 +1,15 @@
-//! Secrets that a zone of Torii's needs. PURE.
+//! Determines which Secrets a Torii zone needs. Pure: no I/O, clock or randomness.
 //!
-//! | a Secret | goes to |
+//! | Secret | Sent to |
 //! | --- | --- |
-//! | for tokens of proxies (public keys, what is revoked); the certificate of a mesh's authority | every zone |
-//! | with a label that names zones | these |
-//! | the key of a mesh's authority; what only ExternalServices, policies or nobody names | where the mesh is at home ([`mesh_placement`]) |
-//! | the certificate of a gateway | where that may be served, as its selectors say, also before there is one |
+//! | Dataplane token public keys and revocations; mesh CA certificates | Every zone |
+//! | Any Secret with a `torii.io/zones` label | The listed zones |
+//! | Mesh CA keys; Secrets that are unreferenced or used only by ExternalServices and policies | Zones where the mesh is placed ([`mesh_placement`]) |
+//! | Gateway certificates | Zones that the gateway's selectors can match, even before they have a gateway proxy |
 //!
-//! Certificates are judged by what people have written here, never by what a zone has: its first gateway must be able to start
-//! while the global is away, and whoever has stolen a zone's token could write one there.
+//! Only MeshGateways written on the global control plane count. A zone's first gateway must be able
+//! to start while the global control plane is unreachable, and an attacker with a stolen zone token
+//! could create a MeshGateway in the zone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,114 +18,125 @@ use torii_resource::kinds::{Mesh, MeshGateway, Secret};
 use torii_resource::mesh_ca::{self, CaDataSource};
 use torii_resource::meta::label;
 use torii_resource::registry::KINDS;
-use torii_resource::secret_refs::{SecretConsumers, is_of_tokens, may_name, named_by};
+use torii_resource::secret_refs::{
+    SecretConsumers, is_token_secret, may_reference_secrets, referenced_by,
+};
 use torii_resource::{Kind as _, Resource, ResourceKey, ZoneSelection};
 use torii_store::{Batch, View};
 
 use super::mesh_placement;
 
-/// Needs of one zone. There may be none of a name yet.
+/// The Secrets that one zone needs. They do not have to exist yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RequiredSecrets {
     zone: String,
-    /// Meshes that are at home in the zone.
-    home: BTreeSet<String>,
-    /// Certificates of authorities, and of gateways that may be served in the zone.
-    here: BTreeSet<WireKey>,
-    /// Certificates of gateways of its meshes that are for other zones, and of nothing else.
-    elsewhere: BTreeSet<WireKey>,
-    /// Secrets whose labels say where they go.
-    labelled: BTreeSet<WireKey>,
-    /// Whether gateways alone would keep any away: then it counts what else names one.
-    depends: bool,
+    /// Meshes that are placed in the zone.
+    placed: BTreeSet<String>,
+    /// CA certificates, and certificates of gateways that may run in the zone.
+    needed: BTreeSet<WireKey>,
+    /// Certificates in placed meshes that are used only by gateways of other zones.
+    other_zones_only: BTreeSet<WireKey>,
+    /// Secrets with a `torii.io/zones` label.
+    labeled: BTreeSet<WireKey>,
+    /// Whether gateway references alone would exclude a Secret. If so, references from other kinds
+    /// affect the result.
+    depends_on_other_kinds: bool,
 }
 
 impl RequiredSecrets {
-    /// Needs of this zone in this state.
-    pub(super) fn of(zone: &str, view: &View) -> Self {
+    /// Computes the Secrets that `zone` needs in `view`.
+    pub(super) fn for_zone(zone: &str, view: &View) -> Self {
         let meshes = view.list(Mesh::DESCRIPTOR.name);
-        let home = meshes.filter(|mesh| {
-            let is_named = matches!(ZoneSelection::of(&mesh.labels), ZoneSelection::Named(zones) if zones.contains(zone));
-            is_named || mesh_placement::is_home(view, &mesh.key.name, zone)
+        let placed = meshes.filter(|mesh| {
+            let is_named = matches!(ZoneSelection::from_labels(&mesh.labels), ZoneSelection::Named(zones) if zones.contains(zone));
+            is_named || mesh_placement::is_placed(view, &mesh.key.name, zone)
         });
-        let home = home.map(|mesh| mesh.key.name.clone()).collect();
-        Self::with(zone, home, view)
+        let placed = placed.map(|mesh| mesh.key.name.clone()).collect();
+        Self::with_placements(zone, placed, view)
     }
 
-    fn with(zone: &str, home: BTreeSet<String>, view: &View) -> Self {
+    fn with_placements(zone: &str, placed: BTreeSet<String>, view: &View) -> Self {
         let meshes = view.list(Mesh::DESCRIPTOR.name);
-        let mut here: BTreeSet<WireKey> = meshes.flat_map(|mesh| certificates(mesh)).collect();
-        let mut elsewhere = BTreeSet::new();
+        let mut needed: BTreeSet<WireKey> = meshes.flat_map(|mesh| ca_certificates(mesh)).collect();
+        let mut other_zones_only = BTreeSet::new();
         for gateway in view.list(MeshGateway::DESCRIPTOR.name) {
             if gateway.label(label::ORIGIN) == Some("zone") {
                 continue;
             }
-            for (name, users) in named(gateway) {
+            for (name, consumers) in referenced_secrets(gateway) {
                 let secret = WireKey::new(&gateway.key.mesh, &name);
-                if users.may_be_in(zone) {
-                    here.insert(secret);
-                } else if home.contains(&gateway.key.mesh) {
-                    elsewhere.insert(secret);
+                if consumers.may_be_in(zone) {
+                    needed.insert(secret);
+                } else if placed.contains(&gateway.key.mesh) {
+                    other_zones_only.insert(secret);
                 }
             }
         }
-        // Of a mesh that is not at home here no key signs, whatever else it is for.
-        for key in view.list(Mesh::DESCRIPTOR.name).flat_map(|mesh| keys(mesh)) {
-            here.remove(&key);
+        // Never send the CA key of a mesh that is not placed here, even if a gateway also
+        // references that Secret.
+        for key in view
+            .list(Mesh::DESCRIPTOR.name)
+            .flat_map(|mesh| ca_keys(mesh))
+        {
+            needed.remove(&key);
         }
-        elsewhere.retain(|secret| !here.contains(secret));
-        let depends = !elsewhere.is_empty();
-        let meshes: BTreeSet<String> = elsewhere.iter().map(|it| it.mesh.to_string()).collect();
+        other_zones_only.retain(|secret| !needed.contains(secret));
+        let depends_on_other_kinds = !other_zones_only.is_empty();
+        let meshes: BTreeSet<String> = other_zones_only
+            .iter()
+            .map(|it| it.mesh.to_string())
+            .collect();
         for mesh in meshes {
-            for other in others(view, &mesh) {
-                for name in named(other).into_keys() {
-                    elsewhere.remove(&WireKey::new(&mesh, &name));
+            for other in non_gateway_referrers(view, &mesh) {
+                for name in referenced_secrets(other).into_keys() {
+                    other_zones_only.remove(&WireKey::new(&mesh, &name));
                 }
             }
         }
         let secrets = view.list(Secret::DESCRIPTOR.name);
-        let labelled = secrets.filter(|secret| secret.label(label::ZONES).is_some());
+        let labeled = secrets.filter(|secret| secret.label(label::ZONES).is_some());
         Self {
             zone: zone.to_owned(),
-            home,
-            here,
-            elsewhere,
-            labelled: labelled.map(|secret| wire_key(secret)).collect(),
-            depends,
+            placed,
+            needed,
+            other_zones_only,
+            labeled: labeled.map(|secret| wire_key(secret)).collect(),
+            depends_on_other_kinds,
         }
     }
 
-    /// Whether the zone can do without a Secret. What labels say is for others to judge.
-    pub(super) fn lack(&self, secret: &WireKey) -> bool {
-        if is_of_tokens(&secret.name) || self.labelled.contains(secret) {
+    /// Returns whether the zone does not need `secret`. Returns `false` for labeled Secrets, which
+    /// the scope filter handles.
+    pub(super) fn excludes(&self, secret: &WireKey) -> bool {
+        if is_token_secret(&secret.name) || self.labeled.contains(secret) {
             return false;
         }
-        if self.home.contains(&*secret.mesh) {
-            self.elsewhere.contains(secret)
+        if self.placed.contains(&*secret.mesh) {
+            self.other_zones_only.contains(secret)
         } else {
-            !self.here.contains(secret)
+            !self.needed.contains(secret)
         }
     }
 
-    /// Whether a mesh is at home in the zone.
-    pub(super) fn has_home(&self, mesh: &str) -> bool {
-        self.home.contains(mesh)
+    /// Returns whether `mesh` is placed in the zone.
+    pub(super) fn is_placed(&self, mesh: &str) -> bool {
+        self.placed.contains(mesh)
     }
 
-    /// Needs after a batch, if it can change them; `view` has that.
-    pub(super) fn after(&self, batch: &Batch, view: &View) -> Option<Self> {
+    /// Recomputes the set if `batch` can affect it. `view` must include the batch.
+    pub(super) fn after_batch(&self, batch: &Batch, view: &View) -> Option<Self> {
         let mut changes = batch.changes.iter();
-        let moves = changes.any(|change| {
-            mesh_placement::concerns(change, &self.zone).is_some_and(|mesh| {
-                // One more proxy makes no difference.
-                !self.home.contains(mesh) || !mesh_placement::is_home(view, mesh, &self.zone)
+        let placement_changed = changes.any(|change| {
+            mesh_placement::affected_mesh(change, &self.zone).is_some_and(|mesh| {
+                // Another proxy of a mesh that stays placed changes nothing.
+                !self.placed.contains(mesh) || !mesh_placement::is_placed(view, mesh, &self.zone)
             })
         });
-        if moves {
-            return Some(Self::of(&self.zone, view));
+        if placement_changed {
+            return Some(Self::for_zone(&self.zone, view));
         }
         self.may_change_with(batch)
-            .then(|| Self::with(&self.zone, self.home.clone(), view))
+            .then(|| Self::with_placements(&self.zone, self.placed.clone(), view))
     }
 
     fn may_change_with(&self, batch: &Batch) -> bool {
@@ -132,51 +144,59 @@ impl RequiredSecrets {
         let mut changes = batch.changes.iter();
         changes.any(|change| {
             let kind = change.key.kind.as_str();
-            let counts = always.contains(&kind) || self.depends && may_name(kind);
+            let is_relevant = always.contains(&kind)
+                || self.depends_on_other_kinds && may_reference_secrets(kind);
             let names = |resource: &Option<_>| -> BTreeMap<String, SecretConsumers> {
                 let resource: Option<&std::sync::Arc<Resource>> = resource.as_ref();
-                resource.map(|it| named(it)).unwrap_or_default()
+                resource
+                    .map(|it| referenced_secrets(it))
+                    .unwrap_or_default()
             };
-            counts && names(&change.before) != names(&change.after)
+            is_relevant && names(&change.before) != names(&change.after)
         })
     }
 }
 
-fn named(resource: &Resource) -> BTreeMap<String, SecretConsumers> {
-    named_by(&resource.key, &resource.spec)
+fn referenced_secrets(resource: &Resource) -> BTreeMap<String, SecretConsumers> {
+    referenced_by(&resource.key, &resource.spec)
 }
 
-/// Torii's zones have Secrets by their own names.
+/// Returns a Secret's key on the wire. Torii zones receive Secrets under their original names.
 fn wire_key(secret: &Resource) -> WireKey {
     WireKey::new(&secret.key.mesh, &secret.key.name)
 }
 
-/// Returns all resources but gateways that may name Secrets of a mesh.
-fn others<'a>(view: &'a View, mesh: &'a str) -> impl Iterator<Item = &'a Resource> {
-    let own = view.get(&ResourceKey::of::<Mesh>("", mesh));
+/// Returns the resources other than gateways that may reference Secrets of `mesh`.
+fn non_gateway_referrers<'a>(view: &'a View, mesh: &'a str) -> impl Iterator<Item = &'a Resource> {
+    let mesh_resource = view.get(&ResourceKey::of::<Mesh>("", mesh));
     let kinds = KINDS.iter().map(|kind| kind.descriptor.name);
-    let kinds = kinds.filter(|kind| *kind != MeshGateway::DESCRIPTOR.name && may_name(kind));
-    let inside = kinds.flat_map(move |kind| view.list_in(kind, mesh));
-    own.into_iter().chain(inside).map(|resource| &**resource)
+    let kinds =
+        kinds.filter(|kind| *kind != MeshGateway::DESCRIPTOR.name && may_reference_secrets(kind));
+    let mesh_scoped = kinds.flat_map(move |kind| view.list_in(kind, mesh));
+    mesh_resource
+        .into_iter()
+        .chain(mesh_scoped)
+        .map(|resource| &**resource)
 }
 
-/// The certificates by which a mesh's proxies are known in other meshes too.
-fn certificates(mesh: &Resource) -> Vec<WireKey> {
-    sources(mesh, |authority| authority.certificate)
+/// Returns the Secrets with the mesh's CA certificates, which other meshes also need to verify its
+/// proxies.
+fn ca_certificates(mesh: &Resource) -> Vec<WireKey> {
+    ca_secrets(mesh, |ca| ca.certificate)
 }
 
-/// The keys that sign for a mesh's proxies.
-fn keys(mesh: &Resource) -> Vec<WireKey> {
-    sources(mesh, |authority| authority.key)
+/// Returns the Secrets with the mesh's CA private keys.
+fn ca_keys(mesh: &Resource) -> Vec<WireKey> {
+    ca_secrets(mesh, |ca| ca.key)
 }
 
-fn sources(mesh: &Resource, which: fn(mesh_ca::CaBackend) -> CaDataSource) -> Vec<WireKey> {
-    // One that cannot be read has none.
+fn ca_secrets(mesh: &Resource, select: fn(mesh_ca::CaBackend) -> CaDataSource) -> Vec<WireKey> {
+    // Treat a Mesh that cannot be decoded as having no CA.
     let spec = mesh.decode::<Mesh>().unwrap_or_default();
     let backends = spec.mtls.into_iter().flat_map(|mtls| mtls.backends);
-    let authorities =
-        backends.filter_map(|backend| mesh_ca::authority(&mesh.key.name, 0, &backend).ok());
-    let secrets = authorities.filter_map(|authority| match which(authority) {
+    let cas =
+        backends.filter_map(|backend| mesh_ca::parse_backend(&mesh.key.name, 0, &backend).ok());
+    let secrets = cas.filter_map(|ca| match select(ca) {
         CaDataSource::Secret(key) => Some(WireKey::new(&key.mesh, &key.name)),
         CaDataSource::Inline(_) => None,
     });

@@ -1,4 +1,5 @@
-//! Holders of Secrets: the zones that get them as they are, and those that ask for others. PURE.
+//! Reports which zones receive each Secret, and which zones reference Secrets that they do not
+//! receive.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +8,7 @@ use torii_kds::WireKey;
 use torii_kds::scope::Variant;
 use torii_resource::kinds::{MeshGateway, Secret, Zone};
 use torii_resource::meta::label;
-use torii_resource::secret_refs::named_by;
+use torii_resource::secret_refs::referenced_by;
 use torii_resource::{Kind as _, ResourceKey};
 use torii_store::View;
 
@@ -16,8 +17,9 @@ use super::mesh_placement;
 use super::scope_filter::ExcludedResources;
 use super::zone_type::was_torii;
 
-/// Every Secret, with the zones that get it. Of a signing key Torii's zones get the public part alone, which does not count.
-pub(crate) fn holdings(view: &View) -> Vec<SecretPlacement> {
+/// Lists every Secret with the zones that receive it. A Torii zone that receives only the public
+/// part of a signing key is not listed.
+pub(crate) fn secret_placements(view: &View) -> Vec<SecretPlacement> {
     let zones = view.list(Zone::DESCRIPTOR.name).map(|zone| {
         let name = zone.key.name.as_str();
         let variant = match was_torii(view, name) {
@@ -27,30 +29,30 @@ pub(crate) fn holdings(view: &View) -> Vec<SecretPlacement> {
         (
             name,
             scope(variant),
-            ExcludedResources::of(name, variant, view),
+            ExcludedResources::for_zone(name, variant, view),
         )
     });
     let zones: Vec<_> = zones.collect();
     let secrets = view.list(Secret::DESCRIPTOR.name);
-    let holding = secrets.map(|secret| {
-        let having = zones.iter().filter(|(_, scope, withheld)| {
+    let placements = secrets.map(|secret| {
+        let receivers = zones.iter().filter(|(_, scope, excluded)| {
             let sent = scope.key(secret);
             let sent = sent.filter(|sent| *sent.name == *secret.key.name);
-            sent.is_some_and(|sent| !withheld.has(&secret.key.kind, &sent))
+            sent.is_some_and(|sent| !excluded.contains(&secret.key.kind, &sent))
         });
         SecretPlacement {
             mesh: secret.key.mesh.clone(),
             name: secret.key.name.clone(),
-            zones: having.map(|(name, ..)| (*name).to_owned()).collect(),
+            zones: receivers.map(|(name, ..)| (*name).to_owned()).collect(),
         }
     });
-    holding.collect()
+    placements.collect()
 }
 
-/// Returns the problems of zones that ask for what they do not get: certificates that gateways of their own name, and the keys
-/// of meshes that nobody has vouched for.
-pub(crate) fn unanswered(view: &View) -> Vec<ReportedProblem> {
-    let mut portions = Portions::default();
+/// Returns a problem for each Secret that a zone needs but does not receive: certificates
+/// referenced by zone-owned gateways, and the keys of meshes without an attestation.
+pub(crate) fn withheld_secret_problems(view: &View) -> Vec<ReportedProblem> {
+    let mut exclusions = ExclusionCache::default();
     let mut problems = Vec::new();
     let gateways = view.list(MeshGateway::DESCRIPTOR.name);
     for gateway in gateways.filter(|it| it.label(label::ORIGIN) == Some("zone")) {
@@ -58,11 +60,11 @@ pub(crate) fn unanswered(view: &View) -> Vec<ReportedProblem> {
             continue;
         };
         let mesh = &gateway.key.mesh;
-        for name in named_by(&gateway.key, &gateway.spec).into_keys() {
+        for name in referenced_by(&gateway.key, &gateway.spec).into_keys() {
             let secret = ResourceKey::of::<Secret>(mesh, &name);
-            let withheld = portions.of(view, zone);
+            let excluded = exclusions.for_zone(view, zone);
             if view.get(&secret).is_none()
-                || !withheld.has(&secret.kind, &WireKey::new(mesh, &name))
+                || !excluded.contains(&secret.kind, &WireKey::new(mesh, &name))
             {
                 continue;
             }
@@ -70,32 +72,32 @@ pub(crate) fn unanswered(view: &View) -> Vec<ReportedProblem> {
                 severity: Severity::Degraded,
                 resource: gateway.key.to_string(),
                 reason: format!(
-                    "is of zone {zone} and names {secret}, which zone {zone} does not get, because no resource of the global needs it \
-                     there: if that is right, give the Secret the label {} with all zones that it is for",
+                    "belongs to zone {zone} and references {secret}, which is not sent to zone {zone} because no global resource needs it there. To send it, set the Secret's {} label to all zones that should receive it",
                     label::ZONES
                 ),
                 ..ReportedProblem::default()
             });
         }
     }
-    let strangers = mesh_placement::strangers(view).into_iter();
-    let unvouched = strangers.filter(|(mesh, zone)| portions.of(view, zone).lacks_keys(view, mesh));
-    problems.extend(unvouched.map(|(mesh, zone)| mesh_placement::unvouched(mesh, zone)));
+    let unplaced = mesh_placement::unplaced(view).into_iter();
+    let unattested =
+        unplaced.filter(|(mesh, zone)| exclusions.for_zone(view, zone).withholds_keys(view, mesh));
+    problems.extend(unattested.map(|(mesh, zone)| mesh_placement::unattested_problem(mesh, zone)));
     problems
 }
 
-/// Parts that each zone does not get, worked out once.
+/// Caches the excluded resources of each zone.
 #[derive(Default)]
-struct Portions<'a>(BTreeMap<&'a str, ExcludedResources>);
+struct ExclusionCache<'a>(BTreeMap<&'a str, ExcludedResources>);
 
-impl<'a> Portions<'a> {
-    fn of(&mut self, view: &View, zone: &'a str) -> &ExcludedResources {
+impl<'a> ExclusionCache<'a> {
+    fn for_zone(&mut self, view: &View, zone: &'a str) -> &ExcludedResources {
         self.0.entry(zone).or_insert_with(|| {
             let variant = match was_torii(view, zone) {
                 true => Variant::Torii,
                 false => Variant::Plain,
             };
-            ExcludedResources::of(zone, variant, view)
+            ExcludedResources::for_zone(zone, variant, view)
         })
     }
 }

@@ -1,4 +1,5 @@
-//! The services of the KDS port: sync, Kuma's health check, and the status of Torii zones.
+//! The gRPC services of the KDS port: resource sync, Kuma's health check, and the status service
+//! for Torii zones.
 
 use std::pin::Pin;
 
@@ -10,9 +11,9 @@ use tonic::codec::CompressionEncoding;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
-use torii_api::authn::authn_layer::prove_first;
+use torii_api::authn::authn_layer::require_authentication;
 use torii_kds::driver;
-use torii_kds::kuma::{MESSAGE_LIMIT, ZoneInstanceId};
+use torii_kds::kuma::{MAX_MESSAGE_BYTES, ZoneInstanceId};
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 use torii_proto::kuma::mesh::v1alpha1::global_kds_service_server::{
     GlobalKdsService, GlobalKdsServiceServer,
@@ -23,189 +24,202 @@ use torii_proto::kuma::mesh::v1alpha1::{
     XdsConfigResponse, ZoneHealthCheckRequest, ZoneHealthCheckResponse,
 };
 use torii_proto::torii::status::v1::zone_status_server::{ZoneStatus, ZoneStatusServer};
-use torii_proto::torii::status::v1::{Answer, Question, ReportAck, Vouched, Voucher, ZoneReport};
+use torii_proto::torii::status::v1::{
+    AttestRequest, AttestResponse, Query, QueryResult, ReportAck, ZoneReport,
+};
 use torii_runtime::RejectionLog;
 
-use super::authn::{AuthenticatedZone, may_synchronise, taken};
+use super::authn::{AuthenticatedZone, authorize_kds, name_conflict_status};
 use super::query_stream::{KumaQueryProtocol, QueryProtocol, ToriiQueryProtocol};
 use super::registry::{Direction, StreamRegistration};
 use super::state::KdsServerState;
 use super::{attestation, global_to_zone, query_stream, status_stream, zone_to_global};
 
 impl KdsServerState {
-    /// The zone that calls, as the door in front of this port has let it in.
-    fn accepted<T>(request: &Request<T>) -> Result<AuthenticatedZone, Status> {
-        let accepted = request.extensions().get::<AuthenticatedZone>();
-        let accepted = accepted.ok_or_else(|| Status::unauthenticated("no proof"))?;
-        may_synchronise(accepted)?;
-        Ok(accepted.clone())
+    /// Returns the zone that the authentication middleware attached to the request, after checking
+    /// its permission.
+    fn authorize<T>(request: &Request<T>) -> Result<AuthenticatedZone, Status> {
+        let client = request.extensions().get::<AuthenticatedZone>();
+        let client =
+            client.ok_or_else(|| Status::unauthenticated("request is not authenticated"))?;
+        authorize_kds(client)?;
+        Ok(client.clone())
     }
 
-    /// A place for a stream, unless another zone of the same name is here, or at another node.
-    fn seat(
+    /// Registers a stream. Fails if a different zone with the same name is connected to this or
+    /// another node.
+    fn register_stream(
         &self,
-        accepted: &AuthenticatedZone,
+        client: &AuthenticatedZone,
         direction: Direction,
     ) -> Result<StreamRegistration, Status> {
-        let (zone, process) = (&accepted.zone, accepted.headers.process.as_ref());
-        let present = match self.shared.elsewhere(zone, process) {
-            Some(present) => Some(present),
-            None => match self.roster.enter(zone, direction, process.cloned()) {
-                Ok(seat) => return Ok(seat),
-                Err(present) => present,
+        let (zone, process) = (&client.zone, client.headers.process.as_ref());
+        let existing = match self.shared.conflicting_instance(zone, process) {
+            Some(existing) => Some(existing),
+            None => match self.registry.register(zone, direction, process.cloned()) {
+                Ok(registration) => return Ok(registration),
+                Err(existing) => existing,
             },
         };
         let address = |process: Option<&ZoneInstanceId>| {
             process.map_or_else(
-                || "an address of its own".to_owned(),
+                || "an unknown address".to_owned(),
                 |it| it.address.to_string(),
             )
         };
-        let (here, there) = (address(process), address(present.as_ref()));
-        if self.shared.rival(zone, &here) {
-            tracing::warn!(%zone, %here, %there, "a second zone of the same name is refused");
+        let (here, there) = (address(process), address(existing.as_ref()));
+        if self.shared.record_name_conflict(zone, &here) {
+            tracing::warn!(%zone, address = %here, connected_address = %there, "rejected zone with duplicate name");
         }
-        Err(taken(format!(
-            "another zone named {zone} is connected, at {there}: this one, at {here}, needs a name and a token of its own; if it \
-             replaces the other, stop that one first"
+        Err(name_conflict_status(format!(
+            "another zone named {zone} is already connected from {there}. Give the zone at {here} its own name and token, or stop the other zone first if this one replaces it"
         )))
     }
 }
 
-/// Router of the KDS port.
+/// Builds the router of the KDS port.
 pub(crate) fn router(zones: &KdsServerState) -> Router {
     let sync = KDSSyncServiceServer::new(zones.clone())
         .accept_compressed(CompressionEncoding::Gzip)
-        .max_decoding_message_size(MESSAGE_LIMIT)
-        // The sending machine keeps to what each zone takes.
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        // The sender state machine enforces each zone's message size limit.
         .max_encoding_message_size(usize::MAX);
     let global = GlobalKdsServiceServer::new(zones.clone())
         .accept_compressed(CompressionEncoding::Gzip)
-        .max_decoding_message_size(MESSAGE_LIMIT);
+        .max_decoding_message_size(MAX_MESSAGE_BYTES);
     let status = ZoneStatusServer::new(zones.clone())
         .accept_compressed(CompressionEncoding::Gzip)
-        .max_decoding_message_size(MESSAGE_LIMIT);
+        .max_decoding_message_size(MAX_MESSAGE_BYTES);
     let services = Routes::new(sync)
         .add_service(global)
         .add_service(status)
         .prepare()
         .into_axum_router();
-    prove_first(services, zones.clone(), RejectionLog::new("kds"))
+    require_authentication(services, zones.clone(), RejectionLog::new("kds"))
 }
 
-type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 impl KdsServerState {
-    /// Opens the stream on which a zone is asked.
-    fn ask<D: QueryProtocol + 'static>(
+    /// Opens a zone's query stream.
+    fn open_query_stream<P: QueryProtocol + 'static>(
         &self,
-        request: Request<Streaming<D::Response>>,
-    ) -> Result<Response<Answers<D::Request>>, Status> {
-        let accepted = Self::accepted(&request)?;
-        let seat = self.seat(&accepted, Direction::Questions)?;
-        let (queue, asked) = mpsc::channel(query_stream::QUEUE);
-        let (end, ended) = oneshot::channel();
-        let answers = request.into_inner();
-        tokio::spawn(query_stream::serve::<D>(
+        request: Request<Streaming<P::Response>>,
+    ) -> Result<Response<ResponseStream<P::Request>>, Status> {
+        let client = Self::authorize(&request)?;
+        let registration = self.register_stream(&client, Direction::Queries)?;
+        let (queue, queries_rx) = mpsc::channel(query_stream::QUEUE_CAPACITY);
+        let (status_tx, status_rx) = oneshot::channel();
+        let responses = request.into_inner();
+        tokio::spawn(query_stream::serve::<P>(
             self.clone(),
-            accepted,
-            seat,
-            answers,
+            client,
+            registration,
+            responses,
             queue,
-            end,
+            status_tx,
         ));
-        let questions = ReceiverStream::new(asked);
-        Ok(Response::new(Box::pin(driver::served(questions, ended))))
+        let queries = ReceiverStream::new(queries_rx);
+        Ok(Response::new(Box::pin(driver::with_close_status(
+            queries, status_rx,
+        ))))
     }
 }
 
 #[tonic::async_trait]
 impl KDSSyncService for KdsServerState {
-    type GlobalToZoneSyncStream = Answers<DeltaDiscoveryResponse>;
-    type ZoneToGlobalSyncStream = Answers<DeltaDiscoveryRequest>;
+    type GlobalToZoneSyncStream = ResponseStream<DeltaDiscoveryResponse>;
+    type ZoneToGlobalSyncStream = ResponseStream<DeltaDiscoveryRequest>;
 
     async fn global_to_zone_sync(
         &self,
         request: Request<Streaming<DeltaDiscoveryRequest>>,
     ) -> Result<Response<Self::GlobalToZoneSyncStream>, Status> {
-        let accepted = Self::accepted(&request)?;
-        let seat = self.seat(&accepted, Direction::Down)?;
-        let (queue, responses) = mpsc::channel(driver::QUEUE);
-        let (end, ended) = oneshot::channel();
+        let client = Self::authorize(&request)?;
+        let registration = self.register_stream(&client, Direction::GlobalToZone)?;
+        let (queue, responses) = mpsc::channel(driver::QUEUE_CAPACITY);
+        let (status_tx, status_rx) = oneshot::channel();
         let requests = request.into_inner();
         tokio::spawn(global_to_zone::serve(
             self.clone(),
-            accepted,
-            seat,
+            client,
+            registration,
             requests,
             queue,
-            end,
+            status_tx,
         ));
         let responses = driver::responses(responses, "global".to_owned());
-        Ok(Response::new(Box::pin(driver::served(responses, ended))))
+        Ok(Response::new(Box::pin(driver::with_close_status(
+            responses, status_rx,
+        ))))
     }
 
     async fn zone_to_global_sync(
         &self,
         request: Request<Streaming<DeltaDiscoveryResponse>>,
     ) -> Result<Response<Self::ZoneToGlobalSyncStream>, Status> {
-        let accepted = Self::accepted(&request)?;
-        let seat = self.seat(&accepted, Direction::Up)?;
-        let (queue, requests) = mpsc::channel(driver::QUEUE);
-        let (end, ended) = oneshot::channel();
-        let node = zone_to_global::node(self, &accepted.zone);
+        let client = Self::authorize(&request)?;
+        let registration = self.register_stream(&client, Direction::ZoneToGlobal)?;
+        let (queue, requests) = mpsc::channel(driver::QUEUE_CAPACITY);
+        let (status_tx, status_rx) = oneshot::channel();
+        let node = zone_to_global::node_info(self, &client.zone);
         let responses = request.into_inner();
         tokio::spawn(zone_to_global::serve(
             self.clone(),
-            accepted,
-            seat,
+            client,
+            registration,
             responses,
             queue,
-            end,
+            status_tx,
         ));
         let requests = driver::requests(requests, node);
-        Ok(Response::new(Box::pin(driver::served(requests, ended))))
+        Ok(Response::new(Box::pin(driver::with_close_status(
+            requests, status_rx,
+        ))))
     }
 }
 
-/// Statistics and clusters of Envoys on demand are not offered: a zone takes `UNIMPLEMENTED` as such (kds §6.2).
-const NOT_OFFERED: &str = "this global does not ask zones about their proxies";
+/// Envoy stats and clusters queries are not supported. Zones handle `UNIMPLEMENTED` accordingly
+/// (kds §6.2).
+const UNSUPPORTED: &str =
+    "this global control plane does not query zones for Envoy stats or clusters";
 
 #[tonic::async_trait]
 impl GlobalKdsService for KdsServerState {
-    type StreamXDSConfigsStream = Answers<XdsConfigRequest>;
-    type StreamStatsStream = Answers<StatsRequest>;
-    type StreamClustersStream = Answers<ClustersRequest>;
+    type StreamXDSConfigsStream = ResponseStream<XdsConfigRequest>;
+    type StreamStatsStream = ResponseStream<StatsRequest>;
+    type StreamClustersStream = ResponseStream<ClustersRequest>;
 
     async fn stream_xds_configs(
         &self,
         request: Request<Streaming<XdsConfigResponse>>,
     ) -> Result<Response<Self::StreamXDSConfigsStream>, Status> {
-        self.ask::<KumaQueryProtocol>(request)
+        self.open_query_stream::<KumaQueryProtocol>(request)
     }
 
     async fn stream_stats(
         &self,
         request: Request<Streaming<StatsResponse>>,
     ) -> Result<Response<Self::StreamStatsStream>, Status> {
-        Self::accepted(&request)?;
-        Err(Status::unimplemented(NOT_OFFERED))
+        Self::authorize(&request)?;
+        Err(Status::unimplemented(UNSUPPORTED))
     }
 
     async fn stream_clusters(
         &self,
         request: Request<Streaming<ClustersResponse>>,
     ) -> Result<Response<Self::StreamClustersStream>, Status> {
-        Self::accepted(&request)?;
-        Err(Status::unimplemented(NOT_OFFERED))
+        Self::authorize(&request)?;
+        Err(Status::unimplemented(UNSUPPORTED))
     }
 
-    /// Kuma's default answer: present and zero, "keep your interval" (recorded 2.13.9).
+    /// Returns Kuma's default response: an explicit zero interval, with which the zone keeps its
+    /// own interval (recorded from Kuma 2.13.9).
     async fn health_check(
         &self,
         request: Request<ZoneHealthCheckRequest>,
     ) -> Result<Response<ZoneHealthCheckResponse>, Status> {
-        Self::accepted(&request)?;
+        Self::authorize(&request)?;
         Ok(Response::new(ZoneHealthCheckResponse {
             interval: Some(prost_types::Duration::default()),
         }))
@@ -214,43 +228,46 @@ impl GlobalKdsService for KdsServerState {
 
 #[tonic::async_trait]
 impl ZoneStatus for KdsServerState {
-    type ReportStream = Answers<ReportAck>;
-    type AnswersStream = Answers<Question>;
+    type ReportStream = ResponseStream<ReportAck>;
+    type StreamQueriesStream = ResponseStream<Query>;
 
     async fn report(
         &self,
         request: Request<Streaming<ZoneReport>>,
     ) -> Result<Response<Self::ReportStream>, Status> {
-        let accepted = Self::accepted(&request)?;
-        let seat = self.seat(&accepted, Direction::Status)?;
-        let (acks, answers) = mpsc::channel(status_stream::QUEUE);
-        let (end, ended) = oneshot::channel();
+        let client = Self::authorize(&request)?;
+        let registration = self.register_stream(&client, Direction::Status)?;
+        let (acks, acks_rx) = mpsc::channel(status_stream::QUEUE_CAPACITY);
+        let (status_tx, status_rx) = oneshot::channel();
         let reports = request.into_inner();
         tokio::spawn(status_stream::serve(
             self.clone(),
-            accepted,
-            seat,
+            client,
+            registration,
             reports,
             acks,
-            end,
+            status_tx,
         ));
-        Ok(Response::new(Box::pin(driver::served(
-            ReceiverStream::new(answers),
-            ended,
+        Ok(Response::new(Box::pin(driver::with_close_status(
+            ReceiverStream::new(acks_rx),
+            status_rx,
         ))))
     }
 
-    async fn answers(
+    async fn stream_queries(
         &self,
-        request: Request<Streaming<Answer>>,
-    ) -> Result<Response<Self::AnswersStream>, Status> {
-        self.ask::<ToriiQueryProtocol>(request)
+        request: Request<Streaming<QueryResult>>,
+    ) -> Result<Response<Self::StreamQueriesStream>, Status> {
+        self.open_query_stream::<ToriiQueryProtocol>(request)
     }
 
-    async fn vouch(&self, request: Request<Voucher>) -> Result<Response<Vouched>, Status> {
-        let accepted = Self::accepted(&request)?;
-        attestation::take(self, &accepted, &request.into_inner().token).await?;
-        Ok(Response::new(Vouched {}))
+    async fn attest(
+        &self,
+        request: Request<AttestRequest>,
+    ) -> Result<Response<AttestResponse>, Status> {
+        let client = Self::authorize(&request)?;
+        attestation::verify_and_place(self, &client, &request.into_inner().token).await?;
+        Ok(Response::new(AttestResponse {}))
     }
 }
 

@@ -1,9 +1,10 @@
-//! Sessions of zones, whatever the stream: the Zone resource, and what ends them.
+//! Lifecycle shared by all zone streams: creating the Zone resource, and the conditions that close
+//! a stream.
 
 use jiff::SignedDuration;
 use tonic::Status;
 
-use torii_api::{ReauthError, ended, resources::system_change};
+use torii_api::{ReauthError, resources::system_change, wait_until_invalid};
 use torii_proto::kuma::system::v1alpha1 as system;
 use torii_resource::kinds::Zone;
 use torii_resource::{Resource, ResourceKey};
@@ -14,10 +15,11 @@ use super::authn::AuthenticatedZone;
 use super::registry::StreamRegistration;
 use super::state::KdsServerState;
 
-/// Time for which a zone is new: all streams of its first connection are open by then.
-const NEW: SignedDuration = SignedDuration::from_secs(60);
+/// How long a zone counts as new. All streams of its first connection open within this time.
+const NEW_ZONE_WINDOW: SignedDuration = SignedDuration::from_secs(60);
 
-/// The Zone resource exists before anything of the zone does (kds §10.2 P14).
+/// Creates the Zone resource if it is missing. It must exist before any of the zone's resources
+/// (kds §10.2 P14).
 pub(super) async fn ensure_zone(zones: &KdsServerState, name: &str) -> Result<(), StoreError> {
     if zones
         .store
@@ -38,35 +40,36 @@ pub(super) async fn ensure_zone(zones: &KdsServerState, name: &str) -> Result<()
         ..Proposal::default()
     };
     match zones.store.propose(proposal).await {
-        // A conflict: another stream of the zone was quicker.
+        // A conflict means that another stream of the zone created it first.
         Ok(_) | Err(StoreError::Conflict { .. }) => Ok(()),
         Err(error) => Err(error),
     }
 }
 
-/// Whether the zone has come here for the first time just now, so that it has nothing of this global.
+/// Returns whether the zone has just connected for the first time, and so has no resources from
+/// this global control plane.
 pub(super) fn is_new(zones: &KdsServerState, name: &str) -> bool {
     let key = ResourceKey::of::<Zone>("", name);
     let view = zones.store.view();
     view.get(&key)
-        .is_none_or(|zone| clock::now().duration_since(zone.created.time) < NEW)
+        .is_none_or(|zone| clock::now().duration_since(zone.created.time) < NEW_ZONE_WINDOW)
 }
 
-/// Runs a stream until it ends by itself, or something ends it: a newer one, a state that it has to begin anew with, a token that
-/// is not valid any more, the end of the process.
-pub(super) async fn until_ended(
+/// Runs a stream until it finishes, is superseded, must resync, loses its authentication, or the
+/// process shuts down.
+pub(super) async fn run_until_closed(
     zones: &KdsServerState,
-    accepted: &AuthenticatedZone,
-    seat: &StreamRegistration,
+    client: &AuthenticatedZone,
+    registration: &StreamRegistration,
     streaming: impl Future<Output = Status>,
 ) -> Status {
     tokio::select! {
         status = streaming => status,
-        reason = seat.ended() => Status::unavailable(reason),
-        ended = ended(accepted.proof.clone(), zones.keys.clone()) => match ended {
-            ReauthError::Token(error) => Status::unauthenticated(error.told()),
-            ReauthError::Stopped => Status::unavailable(ended.to_string()),
+        reason = registration.closed() => Status::unavailable(reason),
+        cause = wait_until_invalid(client.principal.clone(), zones.keys.clone()) => match cause {
+            ReauthError::Token(error) => Status::unauthenticated(error.client_message()),
+            ReauthError::Stopped => Status::unavailable(cause.to_string()),
         },
-        () = zones.stop.cancelled() => Status::unavailable("this global node shuts down; reconnect to another"),
+        () = zones.stop.cancelled() => Status::unavailable("this global node is shutting down; reconnect to another node"),
     }
 }

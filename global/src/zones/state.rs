@@ -1,4 +1,4 @@
-//! State that all streams of zones share.
+//! State shared by all zone streams.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,26 +14,26 @@ use crate::status::gossip::SharedStatus;
 use crate::zone_allowlist::ZoneAllowlist;
 use crate::zone_query::ZoneQueryStreams;
 
-/// State that every stream of every zone needs. Cheap to clone.
+/// The dependencies of the KDS services. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct KdsServerState {
     pub(crate) store: Store,
     pub(crate) keys: TokenKeys,
     pub(crate) shared: SharedStatus,
-    pub(crate) about: Arc<ServerInfo>,
-    /// Zones admitted without a token.
-    pub(crate) unauthenticated: Arc<ZoneAllowlist>,
+    pub(crate) server_info: Arc<ServerInfo>,
+    /// Zones that may connect without a token.
+    pub(crate) allowlist: Arc<ZoneAllowlist>,
     pub(crate) encoder: Encoder,
-    pub(crate) roster: ZoneRegistry,
-    /// Zones that take questions.
-    pub(crate) lines: ZoneQueryStreams,
+    pub(crate) registry: ZoneRegistry,
+    /// Query streams of the connected zones.
+    pub(crate) query_streams: ZoneQueryStreams,
     pub(crate) stop: CancellationToken,
 }
 
 impl fmt::Debug for KdsServerState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Zones")
-            .field("roster", &self.roster)
+        f.debug_struct("KdsServerState")
+            .field("registry", &self.registry)
             .finish_non_exhaustive()
     }
 }

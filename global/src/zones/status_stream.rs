@@ -1,4 +1,4 @@
-//! The status stream of one zone: what it reports, into this node's picture of all zones.
+//! Receives a zone's status reports and applies them to this node's status.
 
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Status, Streaming};
@@ -7,31 +7,31 @@ use torii_proto::torii::status::v1::{ReportAck, ZoneReport};
 
 use super::authn::AuthenticatedZone;
 use super::registry::StreamRegistration;
-use super::session::until_ended;
+use super::session::run_until_closed;
 use super::state::KdsServerState;
 
-/// Acknowledgements that wait for the connection.
-pub(super) const QUEUE: usize = 16;
+/// Capacity of the outgoing acknowledgment queue.
+pub(super) const QUEUE_CAPACITY: usize = 16;
 
-/// Serves a stream until it ends, and tells the client why.
+/// Serves a stream until it ends, then sends the final status to the client.
 pub(super) async fn serve(
     zones: KdsServerState,
-    accepted: AuthenticatedZone,
-    seat: StreamRegistration,
+    client: AuthenticatedZone,
+    registration: StreamRegistration,
     reports: Streaming<ZoneReport>,
     acks: mpsc::Sender<ReportAck>,
-    end: oneshot::Sender<Status>,
+    status_tx: oneshot::Sender<Status>,
 ) {
-    let streaming = receive(&zones, &accepted, reports, acks);
-    let status = until_ended(&zones, &accepted, &seat, streaming).await;
-    tracing::debug!(zone = %accepted.zone, reason = status.message(), "status stream ended");
-    // The client may be gone already.
-    let _ = end.send(status);
+    let streaming = receive(&zones, &client, reports, acks);
+    let status = run_until_closed(&zones, &client, &registration, streaming).await;
+    tracing::debug!(zone = %client.zone, reason = status.message(), "status stream closed");
+    // The client may have disconnected already.
+    let _ = status_tx.send(status);
 }
 
 async fn receive(
     zones: &KdsServerState,
-    accepted: &AuthenticatedZone,
+    client: &AuthenticatedZone,
     mut reports: Streaming<ZoneReport>,
     acks: mpsc::Sender<ReportAck>,
 ) -> Status {
@@ -42,9 +42,9 @@ async fn receive(
             Err(status) => return status,
         };
         let sequence = report.sequence;
-        zones.shared.report(&accepted.zone, report);
+        zones.shared.report(&client.zone, report);
         if acks.send(ReportAck { sequence }).await.is_err() {
-            return Status::unavailable("the zone does not read the acknowledgements");
+            return Status::unavailable("the zone stopped reading acknowledgments");
         }
     }
 }

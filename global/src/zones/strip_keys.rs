@@ -1,4 +1,4 @@
-//! Meshes whose authority has its private key in the Mesh itself, as zones get them that do not sign for it. PURE.
+//! Strips inline CA private keys from Meshes, for zones that do not issue certificates for them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,23 +12,26 @@ use torii_resource::kinds::Mesh;
 use torii_resource::{Kind as _, Resource};
 use torii_store::View;
 
-/// The Secret that the key would be in: there is none of this name, and a zone that needs one says so.
-const SECRET: &str = "ca-key-is-at-the-global";
+/// Name of the Secret that replaces the key. No such Secret exists, so a zone that needs the key
+/// reports this name.
+const PLACEHOLDER_SECRET: &str = "ca-key-is-at-the-global";
 
-/// Meshes among these that have a key, without it, by name.
-pub(super) fn meshes(
+/// Returns the stripped form, by name, of each Mesh that has an inline key and is not placed in the
+/// zone.
+pub(super) fn stripped_meshes(
     view: &View,
     scope: &SyncScope,
-    has_home: impl Fn(&str) -> bool,
+    is_placed: impl Fn(&str) -> bool,
 ) -> BTreeMap<String, Arc<SyncEntry>> {
     let meshes = view.list(Mesh::DESCRIPTOR.name);
-    let others = meshes.filter(|mesh| !has_home(&mesh.key.name));
-    let bare = others.filter_map(|mesh| scope.entry(&without_key(mesh)?));
-    bare.map(|entry| (entry.key.name.to_string(), Arc::new(entry)))
+    let unplaced = meshes.filter(|mesh| !is_placed(&mesh.key.name));
+    let stripped = unplaced.filter_map(|mesh| scope.entry(&without_key(mesh)?));
+    stripped
+        .map(|entry| (entry.key.name.to_string(), Arc::new(entry)))
         .collect()
 }
 
-/// The same Mesh without private keys; `None`: it has none.
+/// Returns a copy of the Mesh without private keys, or `None` if it has none.
 fn without_key(mesh: &Resource) -> Option<Resource> {
     let mut spec = mesh.decode::<Mesh>().ok()?;
     let mut found = false;
@@ -40,7 +43,7 @@ fn without_key(mesh: &Resource) -> Option<Resource> {
             continue;
         };
         if !key.fields.contains_key("secret") {
-            let name = Value::StringValue(SECRET.to_owned()).into();
+            let name = Value::StringValue(PLACEHOLDER_SECRET.to_owned()).into();
             key.fields = [("secret".to_owned(), name)].into();
             found = true;
         }
@@ -54,7 +57,7 @@ fn without_key(mesh: &Resource) -> Option<Resource> {
 #[cfg(test)]
 mod tests {
     use torii_resource::format::universal;
-    use torii_resource::mesh_ca::{CaDataSource, authority};
+    use torii_resource::mesh_ca::{CaDataSource, parse_backend};
 
     use super::*;
 
@@ -71,19 +74,19 @@ mod tests {
     }
 
     #[test]
-    fn the_certificate_stays_and_the_key_goes() {
+    fn inline_key_is_stripped_and_certificate_is_kept() {
         for inline in ["inlineString: PRIVATE", "inline: UFJJVkFURQ=="] {
-            let bare = without_key(&mesh(inline)).unwrap();
-            let spec = bare.decode::<Mesh>().unwrap();
+            let stripped = without_key(&mesh(inline)).unwrap();
+            let spec = stripped.decode::<Mesh>().unwrap();
             assert!(!format!("{spec:?}").contains("PRIVATE"));
             assert!(!format!("{spec:?}").contains("UFJJVkFURQ"));
             let backend = &spec.mtls.unwrap().backends[0];
-            let authority = authority("m", 0, backend).unwrap();
+            let ca = parse_backend("m", 0, backend).unwrap();
             assert_eq!(
-                authority.certificate,
+                ca.certificate,
                 CaDataSource::Inline(b"CERTIFICATE".to_vec())
             );
-            assert_eq!(authority.key.to_string(), format!("Secret m/{SECRET}"));
+            assert_eq!(ca.key.to_string(), format!("Secret m/{PLACEHOLDER_SECRET}"));
         }
         assert_eq!(without_key(&mesh("secret: ca")), None);
     }

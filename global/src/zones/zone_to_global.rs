@@ -1,4 +1,5 @@
-//! The zone-to-global stream of one zone: the receiving machine, which decides, into the store.
+//! Serves the zone-to-global KDS stream of one zone by committing the receiver state machine's
+//! transactions to the store.
 
 use std::sync::Arc;
 
@@ -14,55 +15,56 @@ use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryResponse;
 
 use super::authn::AuthenticatedZone;
 use super::registry::StreamRegistration;
-use super::session::{ensure_zone, until_ended};
+use super::session::{ensure_zone, run_until_closed};
 use super::state::KdsServerState;
 use super::{ingest, recovery, zone_type};
 
-/// Serves a stream until it ends, and tells the client why.
+/// Serves a stream until it ends, then sends the final status to the client.
 pub(super) async fn serve(
     zones: KdsServerState,
-    accepted: AuthenticatedZone,
-    seat: StreamRegistration,
+    client: AuthenticatedZone,
+    registration: StreamRegistration,
     responses: Streaming<DeltaDiscoveryResponse>,
     queue: mpsc::Sender<receiver::ReceiverRequest>,
-    end: oneshot::Sender<Status>,
+    status_tx: oneshot::Sender<Status>,
 ) {
-    let streaming = receive(&zones, &accepted, responses, queue);
-    let status = until_ended(&zones, &accepted, &seat, streaming).await;
-    tracing::info!(zone = %accepted.zone, reason = status.message(), "zone-to-global stream ended");
-    // The client may be gone already.
-    let _ = end.send(status);
+    let streaming = receive(&zones, &client, responses, queue);
+    let status = run_until_closed(&zones, &client, &registration, streaming).await;
+    tracing::info!(zone = %client.zone, reason = status.message(), "zone-to-global stream closed");
+    // The client may have disconnected already.
+    let _ = status_tx.send(status);
 }
 
-/// The global's own node on a zone-to-global stream: it bears the zone's name (kds §1.6).
-pub(super) fn node(zones: &KdsServerState, zone: &str) -> NodeInfo {
+/// Returns the node info that the global control plane sends on a zone-to-global stream. Its ID is
+/// the zone's name (kds §1.6).
+pub(super) fn node_info(zones: &KdsServerState, zone: &str) -> NodeInfo {
     NodeInfo {
         id: zone.to_owned(),
-        instance: zones.about.instance_id.clone(),
-        version: zones.about.version.clone(),
+        instance: zones.server_info.instance_id.clone(),
+        version: zones.server_info.version.clone(),
         config: String::new(),
-        mark: None,
-        blank: false,
+        checkpoint: None,
+        needs_restore: false,
     }
 }
 
 async fn receive(
     zones: &KdsServerState,
-    accepted: &AuthenticatedZone,
+    client: &AuthenticatedZone,
     responses: Streaming<DeltaDiscoveryResponse>,
     queue: mpsc::Sender<receiver::ReceiverRequest>,
 ) -> Status {
-    if let Err(error) = ensure_zone(zones, &accepted.zone).await {
+    if let Err(error) = ensure_zone(zones, &client.zone).await {
         return Status::unavailable(error.to_string());
     }
-    if accepted.headers.process.is_none()
-        && let Err(refused) = zone_type::admit_kuma(zones, accepted).await
+    if client.headers.process.is_none()
+        && let Err(status) = zone_type::admit_kuma(zones, client).await
     {
-        return refused;
+        return status;
     }
     let origin = SyncOrigin::Zone {
-        zone: Arc::from(accepted.zone.as_str()),
-        prefix: !accepted.headers.hash_suffix,
+        zone: Arc::from(client.zone.as_str()),
+        prefix: !client.headers.hash_suffix,
     };
     let view = match zones.store.linearizable().await {
         Ok(view) => view,
@@ -70,39 +72,39 @@ async fn receive(
     };
     let receiver = Receiver::new(receiver::ReceiverConfig {
         types: kuma::global_types(),
-        held: scope::held(&origin, view.iter().map(|resource| &**resource)),
-        guard: GlobalFence::off(),
+        stored_keys: scope::stored_keys(&origin, view.iter().map(|resource| &**resource)),
+        fence: GlobalFence::disabled(),
     });
     drop(view);
-    // Held open: nothing asks this machine for anything from outside.
+    // Keep the control channel open, although nothing is ever sent on it.
     let (_control, controls) = mpsc::channel(1);
-    let store = |transaction: Transaction| take_in(zones, accepted, &origin, transaction);
-    let end = driver::receive(receiver, responses, queue, controls, store, |hold| {
-        tracing::warn!(zone = %accepted.zone, %hold, "unexpected: nothing is held at the global");
+    let store = |transaction: Transaction| commit_transaction(zones, client, &origin, transaction);
+    let close_reason = driver::run_receiver(receiver, responses, queue, controls, store, |pending| {
+        tracing::warn!(zone = %client.zone, %pending, "unexpected pending approval; fencing is disabled on the global control plane");
     })
     .await;
-    end.status()
+    close_reason.status()
 }
 
-async fn take_in(
+async fn commit_transaction(
     zones: &KdsServerState,
-    accepted: &AuthenticatedZone,
+    client: &AuthenticatedZone,
     origin: &SyncOrigin,
     transaction: Transaction,
 ) -> Result<(), String> {
-    if let Some(reason) = accepted.rival(&zones.shared) {
+    if let Some(reason) = client.name_conflict(&zones.shared) {
         return Err(reason);
     }
-    let by = format!("zone {}", accepted.zone);
-    let process = accepted.headers.process.as_ref();
+    let by = format!("zone {}", client.zone);
+    let process = client.headers.process.as_ref();
     let stored = zones.store.update(&by, |view| {
-        let remember = recovery::remember(view, &accepted.zone, process);
-        let plan = ingest::plan(view, &accepted.zone, origin, &transaction, remember);
-        (plan.proposals, plan.refused)
+        let metadata = recovery::sender_metadata(view, &client.zone, process);
+        let plan = ingest::plan(view, &client.zone, origin, &transaction, metadata);
+        (plan.proposals, plan.rejected)
     });
-    let (_, refused) = stored.await.map_err(|error| error.to_string())?;
-    for reason in refused {
-        tracing::warn!(zone = %accepted.zone, %reason, "a resource of the zone is not taken in");
+    let (_, rejected) = stored.await.map_err(|error| error.to_string())?;
+    for reason in rejected {
+        tracing::warn!(zone = %client.zone, %reason, "rejected resource from zone");
     }
     Ok(())
 }

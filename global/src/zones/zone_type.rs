@@ -1,7 +1,8 @@
-//! Sorts of zones, Torii's and Kuma's, remembered in the replicated state.
+//! Records in the replicated state which zones run Torii.
 //!
-//! A zone of Kuma's gets private keys that one of Torii's does not need. Whoever has stolen a zone's token would get them by
-//! saying that the zone is Kuma's: so once a zone was Torii's, it takes an operator's word to be Kuma's.
+//! A Kuma zone receives private keys that a Torii zone does not need. An attacker with a stolen
+//! zone token could obtain them by claiming to be a Kuma zone. Once a zone has connected as a Torii
+//! zone, it therefore needs operator approval to connect as a Kuma zone.
 
 use bytes::Bytes;
 use tonic::Status;
@@ -16,94 +17,93 @@ use torii_store::{
 use super::authn::AuthenticatedZone;
 use super::state::KdsServerState;
 
-/// Kind of the records that say so. The registry does not know it: they are in backups and in the audit like all others, and no
-/// way out shows them.
-const KIND: &str = "ToriiZone";
+/// Kind of the records. It is not in the kind registry, so the records appear in backups and the
+/// audit log but not in any API.
+const RECORD_KIND: &str = "ToriiZone";
 
-fn record(zone: &str) -> ResourceKey {
-    ResourceKey::new(KIND, "", zone)
+fn record_key(zone: &str) -> ResourceKey {
+    ResourceKey::new(RECORD_KIND, "", zone)
 }
 
-/// Whether the zone was Torii's when it was here last.
+/// Returns whether the zone last connected as a Torii zone.
 pub(super) fn was_torii(view: &View, zone: &str) -> bool {
-    view.get(&record(zone)).is_some()
+    view.get(&record_key(zone)).is_some()
 }
 
-/// Returns the keys of all records: a backup of before must not make them forgotten.
-pub(crate) fn remembered(view: &View) -> impl Iterator<Item = ResourceKey> {
-    view.list(KIND).map(|record| record.key.clone())
+/// Returns the keys of all records. Restoring an older backup must not drop them.
+pub(crate) fn zone_type_keys(view: &View) -> impl Iterator<Item = ResourceKey> {
+    view.list(RECORD_KIND).map(|record| record.key.clone())
 }
 
-/// Returns the reason that a zone is told, and status shows.
-fn reason(zone: &str) -> String {
+/// Returns the rejection message, which is sent to the zone and shown in the status.
+fn rejection_reason(zone: &str) -> String {
     format!(
-        "zone {zone} was Torii's, and now says that it is Kuma's, or Torii's of an earlier build: as such it would get private \
-         keys. If that is right, an operator says so at the global: `torii global accept-kuma-zone {zone}`. If it is not, somebody \
-         has the zone's token: `torii tokens revoke`"
+        "zone {zone} previously connected as a Torii zone and now identifies as Kuma or as an older Torii version, which would give it private keys. If this is intended, run `torii global accept-kuma-zone {zone}` against the global control plane. Otherwise the zone token may be compromised: revoke it with `torii tokens revoke`"
     )
 }
 
-/// Lets a zone in that is to be sent resources as this sort of zone, before anything is.
+/// Checks that the zone may use `variant`, and records it if it is a Torii zone. Call this before
+/// sending any resources.
 ///
 /// # Errors
-/// When it was another sort, or nobody can tell.
+/// Fails if a Torii zone connects as a Kuma zone, or if the store is unavailable.
 pub(super) async fn admit(
     zones: &KdsServerState,
-    accepted: &AuthenticatedZone,
+    client: &AuthenticatedZone,
     variant: Variant,
 ) -> Result<(), Status> {
-    let zone = &accepted.zone;
+    let zone = &client.zone;
     if variant != Variant::Torii {
-        return admit_kuma(zones, accepted).await;
+        return admit_kuma(zones, client).await;
     }
     if was_torii(&zones.store.view(), zone) {
         return Ok(());
     }
-    let known = Op::Put {
+    let put = Op::Put {
         labels: [].into(),
         spec: Bytes::new(),
         created: None,
     };
-    set(&zones.store, zone, known, &format!("zone {zone}"))
+    write_record(&zones.store, zone, put, &format!("zone {zone}"))
         .await
         .map_err(|error| Status::unavailable(error.to_string()))
 }
 
-/// Lets a zone in that says of itself less than Torii's do.
+/// Checks that a zone may connect without identifying as a Torii zone.
 ///
 /// # Errors
-/// When it was Torii's, or nobody can tell.
+/// Fails if it previously connected as a Torii zone, or if the store is unavailable.
 pub(super) async fn admit_kuma(
     zones: &KdsServerState,
-    accepted: &AuthenticatedZone,
+    client: &AuthenticatedZone,
 ) -> Result<(), Status> {
-    let zone = &accepted.zone;
-    // This node may lag behind, and the caller may have chosen it for that.
+    let zone = &client.zone;
+    // Use a linearizable read, because an attacker may have picked a node that lags behind.
     let view = zones.store.linearizable().await;
     let view = view.map_err(|error| Status::unavailable(error.to_string()))?;
     if !was_torii(&view, zone) {
         return Ok(());
     }
-    let reason = reason(zone);
-    tracing::warn!(%zone, %reason, "a zone is refused");
-    zones.shared.turned_away(zone, &reason);
+    let reason = rejection_reason(zone);
+    tracing::warn!(%zone, %reason, "rejected zone");
+    zones.shared.record_rejection(zone, &reason);
     Err(Status::failed_precondition(reason))
 }
 
-/// An operator says that the zone may be Kuma's from now on.
+/// Records an operator's approval for the zone to connect as a Kuma zone.
 ///
 /// # Errors
-/// When that cannot be stored.
+/// Fails if the change cannot be committed.
 pub(crate) async fn accept_kuma(store: &Store, zone: &str, by: &str) -> Result<(), StoreError> {
-    // First what is seen later, then what it is about.
-    let deed = AdminOperation::new(by, "KumaZone", zone, Outcome::Created);
-    store.note(deed).await?;
-    set(store, zone, Op::Delete, by).await
+    // Write the audit record first, so that the approval cannot take effect without one.
+    let operation = AdminOperation::new(by, "KumaZone", zone, Outcome::Created);
+    store.record_audit(operation).await?;
+    write_record(store, zone, Op::Delete, by).await
 }
 
-async fn set(store: &Store, zone: &str, op: Op, by: &str) -> Result<(), StoreError> {
+async fn write_record(store: &Store, zone: &str, op: Op, by: &str) -> Result<(), StoreError> {
     let change = Change {
-        key: record(zone),
+        key: record_key(zone),
         expect: KeyPrecondition::Any,
         op,
     };

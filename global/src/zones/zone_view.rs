@@ -1,65 +1,72 @@
-//! Portion of one zone, taken from what is encoded once for all of them. PURE.
+//! Derives the resources of one zone from the entries that are encoded once for all zones.
 
 use torii_kds::scope::{Changes, Variant};
 use torii_kds::sender::{FullSnapshot, PeerChanges};
-use torii_kds::services::{SERVICE_INSIGHT, Services};
+use torii_kds::services::{SERVICE_INSIGHT, ServiceInsights};
 use torii_resource::KindName;
 use torii_store::{Batch, View};
 
 use super::ingress_filter::RemoteZoneFilter;
 use super::scope_filter::ExcludedResources;
 
-/// The portion of a zone, as of one state.
+/// The filters and generated resources of one zone, as of one revision.
 #[derive(Clone, Debug)]
 pub(super) struct ZoneView {
     variant: Variant,
-    neighbours: RemoteZoneFilter,
-    withheld: ExcludedResources,
-    /// For zones of Kuma only.
-    services: Option<Services>,
+    remote_zones: RemoteZoneFilter,
+    excluded: ExcludedResources,
+    /// Only set for Kuma zones.
+    services: Option<ServiceInsights>,
 }
 
 impl ZoneView {
-    /// Portion of this zone in this state.
-    pub(super) fn of(zone: &str, variant: Variant, view: &View) -> Self {
+    /// Builds the view of `zone` from `view`.
+    pub(super) fn for_zone(zone: &str, variant: Variant, view: &View) -> Self {
         Self {
             variant,
-            neighbours: RemoteZoneFilter::of(zone, view),
-            withheld: ExcludedResources::of(zone, variant, view),
-            services: (!variant.is_torii()).then(|| Services::of(variant, view.iter())),
+            remote_zones: RemoteZoneFilter::for_zone(zone, view),
+            excluded: ExcludedResources::for_zone(zone, variant, view),
+            services: (!variant.is_torii())
+                .then(|| ServiceInsights::from_resources(variant, view.iter())),
         }
     }
 
-    /// Follows a batch. Whether what was there before has another portion of it now: then everything is to be sent anew. `view` has
-    /// the batch.
-    pub(super) fn follow(&mut self, batch: &Batch, view: &View) -> bool {
-        self.neighbours.are_others_after(batch) || self.withheld.follow(self.variant, batch, view)
+    /// Applies a batch. Returns `true` if this changes which existing resources the zone receives,
+    /// which requires a new full snapshot. `view` must include the batch.
+    pub(super) fn apply_batch(&mut self, batch: &Batch, view: &View) -> bool {
+        self.remote_zones.is_invalidated_by(batch)
+            || self.excluded.apply_batch(self.variant, batch, view)
     }
 
-    /// Leaves out of complete sets what the zone does not get, and adds what is made for it.
-    pub(super) fn fit_sets(&self, loaded: &mut FullSnapshot) {
-        self.neighbours.limit_sets(loaded);
-        for (kind, entries) in &mut loaded.types {
-            self.withheld.limit(kind, entries);
+    /// Removes the entries that the zone does not receive from a full snapshot, and adds the
+    /// generated ones.
+    pub(super) fn adapt_snapshot(&self, snapshot: &mut FullSnapshot) {
+        self.remote_zones.filter_snapshot(snapshot);
+        for (kind, entries) in &mut snapshot.types {
+            self.excluded.filter_entries(kind, entries);
         }
         if let Some(services) = &self.services {
             let kind = KindName::new(SERVICE_INSIGHT);
-            loaded.types.insert(kind, services.entries());
+            snapshot.types.insert(kind, services.entries());
         }
     }
 
-    /// The same for a batch, which [`follow`](Self::follow) has seen.
-    pub(super) fn fit_changes(&mut self, batch: &Batch, changed: &mut PeerChanges) {
-        self.neighbours.limit_changes(changed);
+    /// Does the same for a batch that has already been passed to
+    /// [`apply_batch`](Self::apply_batch).
+    pub(super) fn adapt_changes(&mut self, batch: &Batch, changed: &mut PeerChanges) {
+        self.remote_zones.filter_changes(changed);
         for (kind, changes) in &mut changed.types {
-            self.withheld.limit(kind, &mut changes.upserts);
+            self.excluded.filter_entries(kind, &mut changes.upserts);
         }
         if let Some(services) = &mut self.services {
             let changes = batch.changes.iter();
-            let news = services
-                .follow(changes.map(|change| (change.before.as_deref(), change.after.as_deref())));
-            if news != Changes::default() {
-                changed.types.insert(KindName::new(SERVICE_INSIGHT), news);
+            let insight_changes = services.apply_changes(
+                changes.map(|change| (change.before.as_deref(), change.after.as_deref())),
+            );
+            if insight_changes != Changes::default() {
+                changed
+                    .types
+                    .insert(KindName::new(SERVICE_INSIGHT), insight_changes);
             }
         }
     }

@@ -1,4 +1,5 @@
-//! Encoding with maps in order of key. `prost-reflect` has hash maps: its own encoding differs from run to run.
+//! Deterministic encoding with sorted maps. `prost-reflect` uses hash maps, so its own encoding
+//! differs between runs.
 
 use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
@@ -6,16 +7,19 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, MapKey, Value};
 
 use super::{empty_any, walk};
 
-/// The message's bytes: fields in order of number, maps in order of key, unknown fields last as they came.
+/// Encodes fields in order of field number and map entries in order of key. Unknown fields follow
+/// in their original order.
 pub(super) fn encode(message: &DynamicMessage) -> Vec<u8> {
     let mut bytes = Vec::new();
-    if empty_any::is_stand_in(message) {
+    if empty_any::is_placeholder(message) {
         return bytes;
     }
-    let opened = walk::opened(message).map(|inner| encode(&inner));
+    let unpacked = walk::unpack_any(message).map(|inner| encode(&inner));
     for (field, value) in message.fields() {
-        match (&opened, value) {
-            (Some(payload), Value::Bytes(_)) => put(&mut bytes, field.number(), payload),
+        match (&unpacked, value) {
+            (Some(payload), Value::Bytes(_)) => {
+                put_length_delimited(&mut bytes, field.number(), payload)
+            }
             _ => encode_field(&mut bytes, &field, value),
         }
     }
@@ -28,13 +32,13 @@ pub(super) fn encode(message: &DynamicMessage) -> Vec<u8> {
 fn encode_field(bytes: &mut Vec<u8>, field: &FieldDescriptor, value: &Value) {
     match value {
         Value::Message(message) if !field.is_group() => {
-            put(bytes, field.number(), &encode(message))
+            put_length_delimited(bytes, field.number(), &encode(message))
         }
         Value::List(items)
             if matches!(items.first(), Some(Value::Message(_))) && !field.is_group() =>
         {
             for message in items.iter().filter_map(Value::as_message) {
-                put(bytes, field.number(), &encode(message));
+                put_length_delimited(bytes, field.number(), &encode(message));
             }
         }
         Value::Map(entries) => {
@@ -46,9 +50,9 @@ fn encode_field(bytes: &mut Vec<u8>, field: &FieldDescriptor, value: &Value) {
             entries.sort_unstable_by_key(|(key, _)| *key);
             for (key, value) in entries {
                 let mut entry = DynamicMessage::new(descriptor.clone());
-                entry.set_field(&descriptor.map_entry_key_field(), plain(key));
+                entry.set_field(&descriptor.map_entry_key_field(), key_to_value(key));
                 entry.set_field(&descriptor.map_entry_value_field(), value.clone());
-                put(bytes, field.number(), &encode(&entry));
+                put_length_delimited(bytes, field.number(), &encode(&entry));
             }
         }
         _ => {
@@ -59,14 +63,14 @@ fn encode_field(bytes: &mut Vec<u8>, field: &FieldDescriptor, value: &Value) {
     }
 }
 
-fn put(bytes: &mut Vec<u8>, number: u32, payload: &[u8]) {
+fn put_length_delimited(bytes: &mut Vec<u8>, number: u32, payload: &[u8]) {
     encode_key(number, WireType::LengthDelimited, bytes);
     // usize is at most 64 bits wide.
     encode_varint(payload.len() as u64, bytes);
     bytes.extend_from_slice(payload);
 }
 
-fn plain(key: &MapKey) -> Value {
+fn key_to_value(key: &MapKey) -> Value {
     match key {
         MapKey::Bool(value) => Value::Bool(*value),
         MapKey::I32(value) => Value::I32(*value),

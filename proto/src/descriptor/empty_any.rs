@@ -1,7 +1,8 @@
-//! An `Any` without a type: something is there, and says nothing. `FilterConfig.config` switches a filter on that way.
+//! JSON conversion for an `Any` without a type URL. Such an empty `Any` in `FilterConfig.config`
+//! enables a filter.
 //!
-//! In JSON it is `{}`, which `prost-reflect` neither writes nor reads. So a type of our own stands in its place wherever a
-//! message is about to become JSON, or has just been some.
+//! Its JSON form is `{}`, which `prost-reflect` can neither write nor read. A placeholder type is
+//! therefore substituted during conversion to and from JSON.
 
 use prost::Message as _;
 use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, ReflectMessage as _, Value as Held};
@@ -9,47 +10,49 @@ use serde_json::{Value, json};
 
 use super::walk::{self, ANY};
 
-/// Type URL of the stand-in. Nobody's message has this type: what is before the slash is ours.
-const STAND_IN: &str = "untyped/google.protobuf.Empty";
-/// The message whose `config` may be without a type.
-const SWITCH: &str = "envoy.config.route.v3.FilterConfig";
+/// Type URL of the placeholder. The custom prefix ensures that no real message has this URL.
+const PLACEHOLDER_TYPE_URL: &str = "untyped/google.protobuf.Empty";
+/// The only message whose `config` may be an empty `Any`.
+const FILTER_CONFIG: &str = "envoy.config.route.v3.FilterConfig";
 
-/// Whether a message is the stand-in.
-pub(super) fn is_stand_in(message: &DynamicMessage) -> bool {
-    message.descriptor().full_name() == ANY && type_url(message) == STAND_IN
+/// Returns whether `message` is the placeholder.
+pub(super) fn is_placeholder(message: &DynamicMessage) -> bool {
+    message.descriptor().full_name() == ANY && type_url(message) == PLACEHOLDER_TYPE_URL
 }
 
-/// Puts the stand-in wherever a message has an `Any` without a type. Tells whether it has one.
-pub(super) fn stand_in(message: &mut DynamicMessage) -> bool {
+/// Replaces every empty `Any` in `message` with the placeholder. Returns whether there was one.
+pub(super) fn insert_placeholders(message: &mut DynamicMessage) -> bool {
     if message.descriptor().full_name() != ANY {
         let fields = message.fields_mut();
-        return any_of_all(fields.map(|(_, value)| stand_in_value(value)));
+        return any_exhaustive(fields.map(|(_, value)| insert_placeholders_in_value(value)));
     }
     if type_url(message).is_empty() {
-        message.set_field_by_name("type_url", Held::String(STAND_IN.to_owned()));
+        message.set_field_by_name("type_url", Held::String(PLACEHOLDER_TYPE_URL.to_owned()));
         return true;
     }
-    let Some(mut inner) = walk::opened(message) else {
+    let Some(mut inner) = walk::unpack_any(message) else {
         return false;
     };
-    let found = stand_in(&mut inner);
+    let found = insert_placeholders(&mut inner);
     if found {
         message.set_field_by_name("value", Held::Bytes(inner.encode_to_vec().into()));
     }
     found
 }
 
-fn stand_in_value(value: &mut Held) -> bool {
+fn insert_placeholders_in_value(value: &mut Held) -> bool {
     match value {
-        Held::Message(message) => stand_in(message),
-        Held::List(items) => any_of_all(items.iter_mut().map(stand_in_value)),
-        Held::Map(entries) => any_of_all(entries.values_mut().map(stand_in_value)),
+        Held::Message(message) => insert_placeholders(message),
+        Held::List(items) => any_exhaustive(items.iter_mut().map(insert_placeholders_in_value)),
+        Held::Map(entries) => {
+            any_exhaustive(entries.values_mut().map(insert_placeholders_in_value))
+        }
         _ => false,
     }
 }
 
-/// Whether one is true; it looks at all of them.
-fn any_of_all(found: impl Iterator<Item = bool>) -> bool {
+/// Like [`Iterator::any`], but does not short-circuit.
+fn any_exhaustive(found: impl Iterator<Item = bool>) -> bool {
     found.filter(|found| *found).count() > 0
 }
 
@@ -59,54 +62,64 @@ fn type_url(any: &DynamicMessage) -> String {
     type_url.unwrap_or_default().to_owned()
 }
 
-/// Writes the stand-in in JSON as `{}`.
-pub(super) fn hide(json: &mut Value) {
+/// Replaces every placeholder in `json` with `{}`.
+pub(super) fn strip_json_placeholders(json: &mut Value) {
     match json {
-        Value::Object(fields) if fields.get("@type").is_some_and(|it| it == STAND_IN) => {
+        Value::Object(fields)
+            if fields
+                .get("@type")
+                .is_some_and(|url| url == PLACEHOLDER_TYPE_URL) =>
+        {
             fields.clear();
         }
-        Value::Object(fields) => fields.values_mut().for_each(hide),
-        Value::Array(items) => items.iter_mut().for_each(hide),
+        Value::Object(fields) => fields.values_mut().for_each(strip_json_placeholders),
+        Value::Array(items) => items.iter_mut().for_each(strip_json_placeholders),
         _ => {}
     }
 }
 
-/// Puts the stand-in wherever the JSON of such a message has `{}` in the one field where it means something. Elsewhere it is a
-/// mistake, and stays one.
-pub(super) fn show(of: &MessageDescriptor, json: &mut Value) {
+/// Replaces `{}` with the placeholder in `FilterConfig.config`. In any other field an empty `Any`
+/// remains an error.
+pub(super) fn insert_json_placeholders(descriptor: &MessageDescriptor, json: &mut Value) {
     let Value::Object(fields) = json else {
         return;
     };
-    if of.full_name() == ANY {
+    if descriptor.full_name() == ANY {
         let name = fields.get("@type").and_then(Value::as_str);
         let name = name.and_then(|url| Some(url.rsplit_once('/')?.1));
-        if let Some(inner) = name.and_then(|name| of.parent_pool().get_message_by_name(name)) {
-            show(&inner, json);
+        if let Some(inner) =
+            name.and_then(|name| descriptor.parent_pool().get_message_by_name(name))
+        {
+            insert_json_placeholders(&inner, json);
         }
         return;
     }
-    if of.full_name() == SWITCH
+    if descriptor.full_name() == FILTER_CONFIG
         && let Some(config) = fields.get_mut("config")
         && *config == json!({})
     {
-        *config = json!({"@type": STAND_IN, "value": {}});
+        *config = json!({"@type": PLACEHOLDER_TYPE_URL, "value": {}});
         return;
     }
     for (name, value) in fields {
-        let field = of
+        let field = descriptor
             .get_field_by_json_name(name)
-            .or_else(|| of.get_field_by_name(name));
+            .or_else(|| descriptor.get_field_by_name(name));
         let Some(Kind::Message(inner)) = field.as_ref().map(|field| field.kind()) else {
             continue;
         };
         match value {
-            Value::Array(items) => items.iter_mut().for_each(|item| show(&inner, item)),
+            Value::Array(items) => items
+                .iter_mut()
+                .for_each(|item| insert_json_placeholders(&inner, item)),
             Value::Object(entries) if inner.is_map_entry() => {
                 if let Kind::Message(inner) = inner.map_entry_value_field().kind() {
-                    entries.values_mut().for_each(|value| show(&inner, value));
+                    entries
+                        .values_mut()
+                        .for_each(|value| insert_json_placeholders(&inner, value));
                 }
             }
-            single => show(&inner, single),
+            single => insert_json_placeholders(&inner, single),
         }
     }
 }

@@ -1,64 +1,69 @@
-//! A text's changes of messages: what it names is written, what it does not name stays.
+//! Merge patches for protobuf messages. Only the fields that the patch mentions are changed.
 
 use prost_reflect::{DynamicMessage, MessageDescriptor, ReflectMessage as _, Value as Held};
 use serde_json::Value;
 
-use super::{DescriptorError, canonical, decode_as, message, read};
+use super::{DescriptorError, canonical, decode_as, deserialize_json, find_descriptor};
 
-/// Changes of messages of one type, as JSON describes them. Scalars are overwritten, also with what is their type's
-/// default; lists are appended to; entries of maps are replaced; messages are changed in turn. An `Any`, and a value with
-/// a type of its own such as `Duration` or `BoolValue`, is replaced as a whole. `null` takes a field away, and so does an
-/// empty list.
+/// A JSON merge patch for messages of one type.
+///
+/// - Scalars are overwritten, even with their default value.
+/// - Lists are appended to, and map entries are replaced.
+/// - Nested messages are patched recursively, except for `Any` and well-known value types such as
+///   `Duration` or `BoolValue`, which are replaced entirely.
+/// - `null` or an empty list clears a field.
 #[derive(Clone, Debug)]
 pub struct Patch {
     message: DynamicMessage,
-    /// The same as it was written: a message cannot tell a default from nothing.
-    named: Value,
+    /// The original JSON. The decoded message cannot distinguish a default value from an absent
+    /// field.
+    json: Value,
 }
 
 impl Patch {
-    /// The changes that JSON describes; `type_url` may also be the full name alone. Field names in lowerCamelCase or
-    /// snake case.
+    /// Parses a patch from JSON. `type_url` may also be the full message name. Field names may be
+    /// in lowerCamelCase or snake case.
     ///
     /// # Errors
-    /// When the type, or that of an `Any` inside, is unknown, or a field is unknown or of another type.
+    /// Fails if the type of the message or of a nested `Any` is unknown, or if a field is unknown
+    /// or has the wrong type.
     pub fn from_json(type_url: &str, json: Value) -> Result<Self, DescriptorError> {
         Ok(Self {
-            message: read(message(type_url)?, &json)?,
-            named: json,
+            message: deserialize_json(find_descriptor(type_url)?, &json)?,
+            json: json,
         })
     }
 
-    /// Full name of the messages that it changes.
+    /// Returns the full name of the message type that the patch applies to.
     pub fn type_name(&self) -> String {
         self.message.descriptor().full_name().to_owned()
     }
 
-    /// An encoded message with the changes, in the form of [`canonical()`](super::canonical()); none when it has them
-    /// already.
+    /// Applies the patch to an encoded message and returns the result in the encoding of
+    /// [`canonical()`](super::canonical()). Returns `None` if the patch changes nothing.
     ///
     /// # Errors
-    /// When the bytes are not a message of this type.
+    /// Fails if `base` is not a message of the patch's type.
     pub fn apply(&self, base: &[u8]) -> Result<Option<Vec<u8>>, DescriptorError> {
         let mut changed = decode_as(self.message.descriptor(), base)?;
-        Ok(write(&mut changed, &self.message, &self.named).then(|| canonical::encode(&changed)))
+        Ok(merge(&mut changed, &self.message, &self.json).then(|| canonical::encode(&changed)))
     }
 }
 
-/// Writes what is named into `base`. Tells whether that has changed it.
-fn write(base: &mut DynamicMessage, patch: &DynamicMessage, named: &Value) -> bool {
+/// Merges the fields that appear in `json` into `base`. Returns whether `base` changed.
+fn merge(base: &mut DynamicMessage, patch: &DynamicMessage, json: &Value) -> bool {
     let descriptor = patch.descriptor();
-    let fields = named.as_object().into_iter().flatten();
-    fields.fold(false, |changed, (name, named)| {
-        write_field(base, patch, &descriptor, (name, named)) || changed
+    let fields = json.as_object().into_iter().flatten();
+    fields.fold(false, |changed, (name, json)| {
+        merge_field(base, patch, &descriptor, (name, json)) || changed
     })
 }
 
-fn write_field(
+fn merge_field(
     base: &mut DynamicMessage,
     patch: &DynamicMessage,
     descriptor: &MessageDescriptor,
-    (name, named): (&str, &Value),
+    (name, json): (&str, &Value),
 ) -> bool {
     let field = descriptor
         .get_field_by_json_name(name)
@@ -86,35 +91,41 @@ fn write_field(
                 map.insert(key.clone(), value.clone()).as_ref() != Some(value) || changed
             })
         }
-        Held::Message(inner) if present && is_object(inner) => {
-            let held = base.get_field_mut(&field).as_message_mut();
-            held.is_some_and(|held| write_entries(held, inner))
+        Held::Message(inner) if present && is_struct(inner) => {
+            let existing = base.get_field_mut(&field).as_message_mut();
+            existing.is_some_and(|existing| merge_struct(existing, inner))
         }
-        Held::Message(inner) if present && !is_whole(inner) => {
-            let held = base.get_field_mut(&field).as_message_mut();
-            held.is_some_and(|held| write(held, inner, named))
+        Held::Message(inner) if present && !is_well_known(inner) => {
+            let existing = base.get_field_mut(&field).as_message_mut();
+            existing.is_some_and(|existing| merge(existing, inner, json))
         }
         single => {
             let same = present && *base.get_field(&field) == *single;
-            // Another member of the same oneof goes when this one is written.
+            // Setting the field clears any other member of the same oneof.
             base.set_field(&field, single.clone());
             !same
         }
     }
 }
 
-/// Protobuf's own types are values: half of a duration, or the type of one `Any` with the bytes of another, is nothing.
-fn is_whole(message: &DynamicMessage) -> bool {
+/// Returns whether `message` is a well-known type, which is replaced entirely. Merging half of a
+/// duration, or the type of one `Any` with the bytes of another, would be meaningless.
+fn is_well_known(message: &DynamicMessage) -> bool {
     message.descriptor().parent_file().package_name() == "google.protobuf"
 }
 
-/// A `Struct` is an object of entries; its JSON does not name the field that they are in.
-fn is_object(message: &DynamicMessage) -> bool {
+/// Returns whether `message` is a `Struct`, whose JSON form omits the field that holds its entries.
+fn is_struct(message: &DynamicMessage) -> bool {
     message.descriptor().full_name() == "google.protobuf.Struct"
 }
 
-fn write_entries(held: &mut DynamicMessage, object: &DynamicMessage) -> bool {
+fn merge_struct(existing: &mut DynamicMessage, object: &DynamicMessage) -> bool {
     const ENTRIES: &str = "fields";
     object.has_field_by_name(ENTRIES)
-        && write_field(held, object, &object.descriptor(), (ENTRIES, &Value::Null))
+        && merge_field(
+            existing,
+            object,
+            &object.descriptor(),
+            (ENTRIES, &Value::Null),
+        )
 }

@@ -1,4 +1,4 @@
-//! Through a message and everything inside of it, `Any`s opened.
+//! Recursive traversal of a message, including the contents of `Any` fields.
 
 use std::fmt;
 
@@ -6,8 +6,8 @@ use prost_reflect::{DynamicMessage, ReflectMessage as _, Value};
 
 pub(super) const ANY: &str = "google.protobuf.Any";
 
-/// The message that this one holds, if it is an `Any` of a known type.
-pub(super) fn opened(any: &DynamicMessage) -> Option<DynamicMessage> {
+/// Returns the packed message if `any` is an `Any` of a known type.
+pub(super) fn unpack_any(any: &DynamicMessage) -> Option<DynamicMessage> {
     let descriptor = any.descriptor();
     if descriptor.full_name() != ANY {
         return None;
@@ -19,7 +19,7 @@ pub(super) fn opened(any: &DynamicMessage) -> Option<DynamicMessage> {
     DynamicMessage::decode(inner, payload.as_bytes()?.clone()).ok()
 }
 
-/// The field in which a text is found.
+/// The field that contains a visited string.
 #[derive(Clone, Copy, Debug)]
 pub struct FieldLocation<'a> {
     message: &'a DynamicMessage,
@@ -27,13 +27,13 @@ pub struct FieldLocation<'a> {
 }
 
 impl FieldLocation<'_> {
-    /// Whether it is this field of this message, which is given with its full name.
+    /// Returns whether this is field `field` of the message with the full name `message`.
     pub fn is(&self, message: &str, field: &str) -> bool {
         self.field == field && self.message.descriptor().full_name() == message
     }
 
-    /// Whether the message has something in that field too.
-    pub fn beside(&self, field: &str) -> bool {
+    /// Returns whether `field` is also set in the same message.
+    pub fn has_sibling(&self, field: &str) -> bool {
         self.message
             .descriptor()
             .get_field_by_name(field)
@@ -47,26 +47,29 @@ impl fmt::Display for FieldLocation<'_> {
     }
 }
 
-/// Every text of a message.
-pub(super) fn texts(message: &DynamicMessage, visit: &mut dyn FnMut(FieldLocation<'_>, &str)) {
-    if let Some(inner) = opened(message) {
-        return texts(&inner, visit);
+/// Calls `visit` for every string in `message`.
+pub(super) fn visit_strings(
+    message: &DynamicMessage,
+    visit: &mut dyn FnMut(FieldLocation<'_>, &str),
+) {
+    if let Some(inner) = unpack_any(message) {
+        return visit_strings(&inner, visit);
     }
     for (field, value) in message.fields() {
-        let place = FieldLocation {
+        let location = FieldLocation {
             message,
             field: field.name(),
         };
-        each(value, &mut |value| match value {
-            Value::String(text) => visit(place, text),
-            Value::Message(inner) => texts(inner, visit),
+        for_each_value(value, &mut |value| match value {
+            Value::String(text) => visit(location, text),
+            Value::Message(inner) => visit_strings(inner, visit),
             _ => {}
         });
     }
 }
 
-/// The value, or each one of a list or map; those of a map in order of key.
-fn each(value: &Value, visit: &mut dyn FnMut(&Value)) {
+/// Visits a single value, or each element of a list or map. Map values are visited in key order.
+fn for_each_value(value: &Value, visit: &mut dyn FnMut(&Value)) {
     match value {
         Value::List(items) => items.iter().for_each(visit),
         Value::Map(entries) => {

@@ -1,24 +1,26 @@
-//! The named pipe from which a data plane reads its Envoy's access log, as the node's metadata tells
-//! (control-plane-api §11.2, §11.6, §11.7).
+//! Derives from node metadata the path of the named pipe from which a data plane agent reads
+//! Envoy's access log (control-plane-api §11.2, §11.6, §11.7).
 
 use torii_proto::envoy::google::protobuf::Struct;
 use torii_proto::envoy::google::protobuf::value::Kind;
 
-/// Said by a data plane that reads such a pipe.
+/// Feature advertised by an agent that reads access logs from a named pipe.
 const FEATURE: &str = "feature-tcp-accesslog-via-named-pipe";
-/// Longest path before its ending: that of a socket must stay below 108.
-const STEM_MAX: usize = 98;
+/// Maximum path length without the extension. Unix socket paths must be shorter than 108 bytes.
+const MAX_STEM_LEN: usize = 98;
 
-/// Path at which Kuma's data planes have the pipe, or before it a socket, in a folder; in `/tmp` when there is none.
-pub fn access_log_path(folder: &str, name: &str, mesh: &str) -> String {
-    let folder = if folder.is_empty() { "/tmp" } else { folder };
-    let stem = format!("{folder}/kuma-al-{name}-{mesh}");
-    let stem: String = stem.chars().take(STEM_MAX).collect();
+/// Returns the path that `kuma-dp` uses for the access log pipe (formerly a socket) in `dir`, or in
+/// `/tmp` if `dir` is empty.
+pub fn access_log_path(dir: &str, name: &str, mesh: &str) -> String {
+    let dir = if dir.is_empty() { "/tmp" } else { dir };
+    let stem = format!("{dir}/kuma-al-{name}-{mesh}");
+    let stem: String = stem.chars().take(MAX_STEM_LEN).collect();
     format!("{stem}.sock")
 }
 
-/// The pipe of the data plane with this node, if it reads one: 2.4 says its path, 2.13 the folder.
-pub(crate) fn of(node_id: &str, metadata: Option<&Struct>) -> Option<String> {
+/// Returns the agent's access log pipe, if it reads one. Kuma 2.4 reports the path, and Kuma 2.13
+/// reports the working directory.
+pub(crate) fn from_metadata(node_id: &str, metadata: Option<&Struct>) -> Option<String> {
     let metadata = metadata?;
     let text = |key: &str| match metadata.fields.get(key)?.kind.as_ref()? {
         Kind::StringValue(text) => Some(text.as_str()).filter(|text| !text.is_empty()),
@@ -37,27 +39,29 @@ pub(crate) fn of(node_id: &str, metadata: Option<&Struct>) -> Option<String> {
     }
     let (mesh, name) = node_id.split_once('.')?;
     match text("accessLogSocketPath") {
-        Some(path) => is_pipe_of(path, name, mesh).then(|| path.to_owned()),
+        Some(path) => is_valid_pipe_path(path, name, mesh).then(|| path.to_owned()),
         None => {
             let path = access_log_path(text("workdir").unwrap_or_default(), name, mesh);
-            is_pipe_of(&path, name, mesh).then_some(path)
+            is_valid_pipe_path(&path, name, mesh).then_some(path)
         }
     }
 }
 
-/// Whether a data plane can have made this path for its pipe. Envoy appends to whatever file it is told, so no other name
-/// than that of the proxy's own pipe is passed on.
-fn is_pipe_of(path: &str, name: &str, mesh: &str) -> bool {
-    let Some((folder, file)) = path.rsplit_once('/') else {
+/// Returns whether `path` is a valid pipe path for this proxy. Envoy appends to any file that it is
+/// configured with, so all other paths must be rejected.
+fn is_valid_pipe_path(path: &str, name: &str, mesh: &str) -> bool {
+    let Some((dir, file)) = path.rsplit_once('/') else {
         return false;
     };
     let Some(stem) = file.strip_suffix(".sock") else {
         return false;
     };
-    let plain = !path.chars().any(char::is_control) && !folder.split('/').any(|part| part == "..");
-    let whole = format!("kuma-al-{name}-{mesh}");
-    let cut = path.chars().count() >= STEM_MAX && stem.len() > "kuma-al-".len();
-    path.starts_with('/') && plain && (stem == whole || cut && whole.starts_with(stem))
+    let is_clean = !path.chars().any(char::is_control) && !dir.split('/').any(|part| part == "..");
+    let full_stem = format!("kuma-al-{name}-{mesh}");
+    let truncated = path.chars().count() >= MAX_STEM_LEN && stem.len() > "kuma-al-".len();
+    path.starts_with('/')
+        && is_clean
+        && (stem == full_stem || truncated && full_stem.starts_with(stem))
 }
 
 #[cfg(test)]
@@ -74,11 +78,11 @@ mod tests {
         value(Kind::StringValue(text.to_owned()))
     }
 
-    fn metadata(features: &[&str], more: &[(&str, &str)]) -> Struct {
+    fn metadata(features: &[&str], extra: &[(&str, &str)]) -> Struct {
         let features = ListValue {
             values: features.iter().map(|name| text(name)).collect(),
         };
-        let mut fields: std::collections::BTreeMap<_, _> = more
+        let mut fields: std::collections::BTreeMap<_, _> = extra
             .iter()
             .map(|(key, value)| ((*key).to_owned(), text(value)))
             .collect();
@@ -86,15 +90,15 @@ mod tests {
         Struct { fields }
     }
 
-    fn pipe(features: &[&str], more: &[(&str, &str)]) -> Option<String> {
-        of("default.gw.one", Some(&metadata(features, more)))
+    fn pipe(features: &[&str], extra: &[(&str, &str)]) -> Option<String> {
+        from_metadata("default.gw.one", Some(&metadata(features, extra)))
     }
 
     #[test]
-    fn the_path_is_the_one_said_or_that_of_the_working_folder() {
-        let said = "/a/kuma-al-gw.one-default.sock";
-        let both = [("accessLogSocketPath", said), ("workdir", "/w")];
-        assert_eq!(pipe(&[FEATURE], &both).as_deref(), Some(said));
+    fn path_is_reported_path_or_derived_from_workdir() {
+        let reported = "/a/kuma-al-gw.one-default.sock";
+        let both = [("accessLogSocketPath", reported), ("workdir", "/w")];
+        assert_eq!(pipe(&[FEATURE], &both).as_deref(), Some(reported));
         assert_eq!(
             pipe(&["feature-delta-grpc", FEATURE], &both[1..]).as_deref(),
             Some("/w/kuma-al-gw.one-default.sock")
@@ -106,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_that_no_data_plane_makes_is_not_passed_on() {
+    fn unexpected_paths_are_rejected() {
         for path in [
             "/tmp/harmless/out-of-place.log",
             "/etc/cron.d/x.sock",
@@ -123,20 +127,27 @@ mod tests {
             );
         }
         let long = access_log_path(&format!("/{}", "w".repeat(80)), "gw.one", "default");
-        let said = pipe(&[FEATURE], &[("accessLogSocketPath", &long)]);
-        assert_eq!(said, Some(long), "cut as data planes cut it");
+        let reported = pipe(&[FEATURE], &[("accessLogSocketPath", &long)]);
+        assert_eq!(
+            reported,
+            Some(long),
+            "a path truncated by the agent must be accepted"
+        );
     }
 
     #[test]
-    fn a_data_plane_that_does_not_say_that_it_reads_has_none() {
+    fn no_pipe_without_advertised_feature() {
         assert_eq!(pipe(&[], &[("accessLogSocketPath", "/a/b.sock")]), None);
-        assert_eq!(of("default.gw", Some(&Struct::default())), None);
-        assert_eq!(of("default.gw", None), None);
-        assert_eq!(of("no-mesh", Some(&metadata(&[FEATURE], &[]))), None);
+        assert_eq!(from_metadata("default.gw", Some(&Struct::default())), None);
+        assert_eq!(from_metadata("default.gw", None), None);
+        assert_eq!(
+            from_metadata("no-mesh", Some(&metadata(&[FEATURE], &[]))),
+            None
+        );
     }
 
     #[test]
-    fn long_paths_are_cut_before_their_ending() {
+    fn long_paths_are_truncated_before_extension() {
         let path = access_log_path("/w", &"n".repeat(200), "default");
         assert_eq!(path.len(), 98 + ".sock".len());
         assert!(path.ends_with("n.sock"));

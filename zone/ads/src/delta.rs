@@ -1,4 +1,4 @@
-//! Wire format of the delta protocol.
+//! Wire format of delta (incremental) xDS.
 
 use prost::Message as _;
 
@@ -11,29 +11,29 @@ use crate::message::{Acknowledgement, SessionRequest, SessionResponse};
 use crate::session::XdsVariant;
 use crate::stream::XdsProtocol;
 
-/// `DeltaAggregatedResources`. It has no state of its own.
+/// The `DeltaAggregatedResources` protocol. Stateless.
 #[derive(Debug, Default)]
 pub(crate) struct Delta;
 
 impl XdsProtocol for Delta {
-    type In = DeltaDiscoveryRequest;
-    const DIALECT: XdsVariant = XdsVariant::Delta;
+    type Request = DeltaDiscoveryRequest;
+    const VARIANT: XdsVariant = XdsVariant::Delta;
 
-    fn type_url(message: &Self::In) -> &str {
+    fn type_url(message: &Self::Request) -> &str {
         &message.type_url
     }
 
-    fn take_node(message: &mut Self::In) -> Option<Node> {
+    fn take_node(message: &mut Self::Request) -> Option<Node> {
         message.node.take()
     }
 
-    fn request(&mut self, of: TypeUrl, message: Self::In) -> SessionRequest {
+    fn request(&mut self, type_url: TypeUrl, message: Self::Request) -> SessionRequest {
         SessionRequest {
-            of,
+            type_url,
             subscribe: message.resource_names_subscribe,
             unsubscribe: message.resource_names_unsubscribe,
-            initial: message.initial_resource_versions.into_iter().collect(),
-            answer: answer(
+            initial_versions: message.initial_resource_versions.into_iter().collect(),
+            ack: parse_ack(
                 &message.response_nonce,
                 message.error_detail.map(|detail| detail.message),
             ),
@@ -43,7 +43,7 @@ impl XdsProtocol for Delta {
     fn response(&mut self, response: SessionResponse, identifier: &str) -> Framed {
         let head = DeltaDiscoveryResponse {
             removed_resources: response.removals.iter().map(ToString::to_string).collect(),
-            type_url: response.of.as_str().to_owned(),
+            type_url: response.type_url.as_str().to_owned(),
             nonce: response.nonce.to_string(),
             control_plane: Some(ControlPlane {
                 identifier: identifier.to_owned(),
@@ -51,22 +51,23 @@ impl XdsProtocol for Delta {
             ..DeltaDiscoveryResponse::default()
         }
         .encode_to_vec();
-        // Fields may follow each other in any order: the resources come last, each around the bytes that its part has.
+        // Protobuf fields may appear in any order. Write the resources last, wrapping the already
+        // encoded body of each.
         let sizes: Vec<Sizes> = response
             .upserts
             .iter()
-            .map(|part| Sizes::of(response.of, part))
+            .map(|resource| Sizes::new(response.type_url, resource))
             .collect();
         let resources = sizes.iter().map(|size| field_len(RESOURCES, size.resource));
         let mut writer = FrameWriter::new(head.len() + resources.sum::<usize>());
         writer.raw(&head);
-        for (part, size) in response.upserts.iter().zip(&sizes) {
+        for (resource, size) in response.upserts.iter().zip(&sizes) {
             writer.begin(RESOURCES, size.resource);
-            writer.text(VERSION, part.version.as_str());
-            writer.text(NAME, &part.name);
+            writer.string(VERSION, resource.version.as_str());
+            writer.string(NAME, &resource.name);
             writer.begin(RESOURCE, size.any);
-            writer.text(TYPE_URL, response.of.as_str());
-            writer.bytes(VALUE, &part.body);
+            writer.string(TYPE_URL, response.type_url.as_str());
+            writer.bytes(VALUE, &resource.body);
         }
         writer.finish()
     }
@@ -85,24 +86,26 @@ const TYPE_URL: u32 = 1;
 /// `Any.value`
 const VALUE: u32 = 2;
 
-/// Lengths of a resource and of the `Any` in it.
+/// Encoded lengths of a `Resource` and of the `Any` inside it.
 struct Sizes {
     resource: usize,
     any: usize,
 }
 
 impl Sizes {
-    fn of(of: TypeUrl, part: &XdsResource) -> Self {
-        let any = field_len(TYPE_URL, of.as_str().len()) + field_len(VALUE, part.body.len());
-        let resource = field_len(VERSION, part.version.as_str().len())
-            + field_len(NAME, part.name.len())
+    fn new(type_url: TypeUrl, xds_resource: &XdsResource) -> Self {
+        let any = field_len(TYPE_URL, type_url.as_str().len())
+            + field_len(VALUE, xds_resource.body.len());
+        let resource = field_len(VERSION, xds_resource.version.as_str().len())
+            + field_len(NAME, xds_resource.name.len())
             + field_len(RESOURCE, any);
         Self { resource, any }
     }
 }
 
-/// The answer in a request; none when it answers nothing. A nonce that is not ours is treated as stale.
-pub(crate) fn answer(nonce: &str, error: Option<String>) -> Option<Acknowledgement> {
+/// Extracts the ACK or NACK from a request. Returns `None` if the request has no nonce. A nonce
+/// that this server did not generate is treated as stale.
+pub(crate) fn parse_ack(nonce: &str, error: Option<String>) -> Option<Acknowledgement> {
     if nonce.is_empty() {
         return None;
     }
@@ -122,9 +125,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_response_decodes_to_its_parts_whatever_their_size() {
+    fn response_round_trips_resources_of_any_size() {
         let sizes = [0, 1, 127, 128, 4095, 4096, 20_000];
-        let parts: Vec<Arc<XdsResource>> = sizes
+        let upserts: Vec<Arc<XdsResource>> = sizes
             .iter()
             .map(|size| {
                 Arc::new(XdsResource::from_body(
@@ -134,15 +137,15 @@ mod tests {
             })
             .collect();
         let response = SessionResponse {
-            of: TypeUrl::Route,
+            type_url: TypeUrl::Route,
             nonce: 300,
-            upserts: parts.clone(),
+            upserts: upserts.clone(),
             removals: vec![Arc::from("gone"), Arc::from("away")],
-            set: None,
+            full_set: None,
         };
         let framed = Delta.response(response, "zone");
         let decoded = DeltaDiscoveryResponse::decode(framed.message()).unwrap();
-        let resources = parts.iter().map(|part| Resource {
+        let resources = upserts.iter().map(|part| Resource {
             name: part.name.clone(),
             version: part.version.to_string(),
             resource: Some(part.to_any(TypeUrl::Route)),

@@ -1,5 +1,5 @@
-//! Data plane programs: all that one does itself, as the metadata of its Envoy's node tells (control-plane-api §11.6, names
-//! §2.1).
+//! Reads the features of a data plane agent from Envoy's node metadata (control-plane-api §11.6,
+//! names §2.1).
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -10,77 +10,77 @@ use torii_render::{DataplaneFeatures, DnsMode};
 
 use crate::access_log_pipe;
 
-/// Said by a program that answers DNS questions from what it reads.
+/// Feature advertised by an agent with an embedded DNS proxy.
 const EMBEDDED_DNS: &str = "feature-embedded-dns";
-/// Said by a program whose outbounds have ports of their own, and no names.
+/// Feature advertised by an agent whose outbounds bind their own ports and do not use hostnames.
 const BOUND_OUTBOUNDS: &str = "feature-bind-outbounds";
-/// Said by a program whose machine has several addresses.
-const ADDRESSES: &str = "torii.addresses";
-/// More than a machine has: each is a socket of every listener.
-const ADDRESSES_MAX: usize = 8;
-/// Name of the socket in the program's folder; the folder's is cut so that a socket can have the whole.
-const SOCKET: &str = "/kuma-mesh-metric-config";
-const STEM_MAX: usize = 98;
+/// Metadata key with the additional listen addresses of a host.
+const ADDRESSES_KEY: &str = "torii.addresses";
+/// Maximum number of additional listen addresses. Each one adds a socket to every listener.
+const MAX_ADDRESSES: usize = 8;
+/// Name of the socket in the agent's working directory. The path is truncated to fit the Unix
+/// socket path limit.
+const SOCKET_NAME: &str = "/kuma-mesh-metric-config";
+const MAX_STEM_LEN: usize = 98;
 
-/// Reads what the program with this node does itself.
-pub(crate) fn of(node_id: &str, metadata: Option<&Struct>) -> DataplaneFeatures {
+/// Returns the agent features advertised in the node metadata.
+pub(crate) fn from_metadata(node_id: &str, metadata: Option<&Struct>) -> DataplaneFeatures {
     DataplaneFeatures {
-        log_pipe: access_log_pipe::of(node_id, metadata).map(Arc::from),
-        resolver: metadata.and_then(resolver),
-        also_at: metadata.map(addresses).unwrap_or_default(),
+        log_pipe: access_log_pipe::from_metadata(node_id, metadata).map(Arc::from),
+        dns: metadata.and_then(dns_mode),
+        extra_listen_addresses: metadata.map(extra_addresses).unwrap_or_default(),
     }
 }
 
-/// Reads the addresses, with commas between them; what is none is left out.
-fn addresses(metadata: &Struct) -> Arc<[IpAddr]> {
+/// Parses the comma-separated listen addresses and skips invalid ones.
+fn extra_addresses(metadata: &Struct) -> Arc<[IpAddr]> {
     let field = |metadata: &Struct, key: &str| metadata.fields.get(key)?.kind.clone();
-    let Some(Kind::StructValue(said)) = field(metadata, "dynamicMetadata") else {
+    let Some(Kind::StructValue(dynamic)) = field(metadata, "dynamicMetadata") else {
         return Arc::default();
     };
-    match field(&said, ADDRESSES) {
+    match field(&dynamic, ADDRESSES_KEY) {
         Some(Kind::StringValue(text)) => text
             .split(',')
-            .filter_map(|one| one.trim().parse().ok())
-            .take(ADDRESSES_MAX)
+            .filter_map(|address| address.trim().parse().ok())
+            .take(MAX_ADDRESSES)
             .collect(),
         _ => Arc::default(),
     }
 }
 
-fn resolver(metadata: &Struct) -> Option<DnsMode> {
+fn dns_mode(metadata: &Struct) -> Option<DnsMode> {
     let text = |key: &str| match metadata.fields.get(key)?.kind.as_ref()? {
         Kind::StringValue(text) => Some(text.as_str()),
         _ => None,
     };
     let port = text("dataplane.dns.port")?.parse::<u16>().ok()?;
-    if port == 0 || says(metadata, BOUND_OUTBOUNDS) {
+    if port == 0 || has_feature(metadata, BOUND_OUTBOUNDS) {
         return None;
     }
-    if !says(metadata, EMBEDDED_DNS) {
+    if !has_feature(metadata, EMBEDDED_DNS) {
         return Some(DnsMode::Port(u32::from(port)));
     }
-    let folder = text("workdir")?;
-    let plain =
-        !folder.chars().any(char::is_control) && !folder.split('/').any(|part| part == "..");
-    if !folder.starts_with('/') || !plain {
+    let dir = text("workdir")?;
+    let is_clean = !dir.chars().any(char::is_control) && !dir.split('/').any(|part| part == "..");
+    if !dir.starts_with('/') || !is_clean {
         return None;
     }
-    let stem: String = folder
+    let stem: String = dir
         .chars()
-        .chain(SOCKET.chars())
-        .take(STEM_MAX)
+        .chain(SOCKET_NAME.chars())
+        .take(MAX_STEM_LEN)
         .collect();
     Some(DnsMode::Socket(Arc::from(format!("{stem}.sock"))))
 }
 
-/// Whether the program says that it has a feature.
-fn says(metadata: &Struct, feature: &str) -> bool {
+/// Returns whether the agent advertises `feature`.
+fn has_feature(metadata: &Struct, feature: &str) -> bool {
     let features = metadata.fields.get("features");
     let Some(Kind::ListValue(features)) = features.and_then(|value| value.kind.as_ref()) else {
         return false;
     };
-    let mut texts = features.values.iter().map(|value| &value.kind);
-    texts.any(|kind| matches!(kind, Some(Kind::StringValue(text)) if text == feature))
+    let mut kinds = features.values.iter().map(|value| &value.kind);
+    kinds.any(|kind| matches!(kind, Some(Kind::StringValue(text)) if text == feature))
 }
 
 #[cfg(test)]
@@ -95,7 +95,7 @@ mod tests {
         }
     }
 
-    fn told(features: &[&str], port: &str, folder: &str) -> Option<DnsMode> {
+    fn parse_dns_mode(features: &[&str], port: &str, dir: &str) -> Option<DnsMode> {
         let features = ListValue {
             values: features.iter().map(|name| text(name)).collect(),
         };
@@ -105,51 +105,66 @@ mod tests {
         let fields = [
             ("features", features),
             ("dataplane.dns.port", text(port)),
-            ("workdir", text(folder)),
+            ("workdir", text(dir)),
         ];
         let fields = fields.map(|(key, value)| (key.to_owned(), value));
         let metadata = Struct {
             fields: fields.into_iter().collect(),
         };
-        of("default.web", Some(&metadata)).resolver
+        from_metadata("default.web", Some(&metadata)).dns
     }
 
     #[test]
-    fn each_program_learns_names_its_own_way() {
+    fn dns_mode_depends_on_embedded_dns_feature() {
         let socket = DnsMode::Socket(Arc::from("/w/kuma-mesh-metric-config.sock"));
-        assert_eq!(told(&[EMBEDDED_DNS], "15054", "/w"), Some(socket));
-        assert_eq!(told(&[], "15054", "/w"), Some(DnsMode::Port(15_054)));
+        assert_eq!(parse_dns_mode(&[EMBEDDED_DNS], "15054", "/w"), Some(socket));
+        assert_eq!(
+            parse_dns_mode(&[], "15054", "/w"),
+            Some(DnsMode::Port(15_054))
+        );
     }
 
     #[test]
-    fn who_answers_nobody_learns_none() {
-        assert_eq!(told(&[EMBEDDED_DNS], "0", "/w"), None);
-        assert_eq!(told(&[EMBEDDED_DNS, BOUND_OUTBOUNDS], "15054", "/w"), None);
-        assert_eq!(told(&[EMBEDDED_DNS], "15054", "w/../../etc"), None);
-        assert_eq!(of("default.web", None), DataplaneFeatures::default());
+    fn dns_mode_is_none_when_disabled_or_invalid() {
+        assert_eq!(parse_dns_mode(&[EMBEDDED_DNS], "0", "/w"), None);
+        assert_eq!(
+            parse_dns_mode(&[EMBEDDED_DNS, BOUND_OUTBOUNDS], "15054", "/w"),
+            None
+        );
+        assert_eq!(
+            parse_dns_mode(&[EMBEDDED_DNS], "15054", "w/../../etc"),
+            None
+        );
+        assert_eq!(
+            from_metadata("default.web", None),
+            DataplaneFeatures::default()
+        );
     }
 
     #[test]
-    fn more_addresses_are_read_as_far_as_they_are_some() {
-        let said = Struct {
-            fields: [(ADDRESSES.to_owned(), text("10.0.0.1, fd00::1,x"))].into(),
+    fn invalid_extra_addresses_are_skipped() {
+        let dynamic = Struct {
+            fields: [(ADDRESSES_KEY.to_owned(), text("10.0.0.1, fd00::1,x"))].into(),
         };
-        let said = Value {
-            kind: Some(Kind::StructValue(said)),
+        let dynamic = Value {
+            kind: Some(Kind::StructValue(dynamic)),
         };
         let metadata = Struct {
-            fields: [("dynamicMetadata".to_owned(), said)].into(),
+            fields: [("dynamicMetadata".to_owned(), dynamic)].into(),
         };
         let expected: [IpAddr; 2] = ["10.0.0.1".parse().unwrap(), "fd00::1".parse().unwrap()];
-        assert_eq!(*of("default.web", Some(&metadata)).also_at, expected);
+        assert_eq!(
+            *from_metadata("default.web", Some(&metadata)).extra_listen_addresses,
+            expected
+        );
     }
 
     #[test]
-    fn a_long_folder_leaves_room_for_a_socket() {
-        let folder = format!("/{}", "w".repeat(200));
-        let Some(DnsMode::Socket(path)) = told(&[EMBEDDED_DNS], "15054", &folder) else {
-            panic!("no socket")
+    fn socket_path_is_truncated_for_long_workdir() {
+        let dir = format!("/{}", "w".repeat(200));
+        let Some(DnsMode::Socket(path)) = parse_dns_mode(&[EMBEDDED_DNS], "15054", &dir) else {
+            panic!("expected a socket path")
         };
-        assert_eq!(path.len(), STEM_MAX + ".sock".len());
+        assert_eq!(path.len(), MAX_STEM_LEN + ".sock".len());
     }
 }

@@ -1,5 +1,7 @@
-//! A response as it goes to HTTP/2: gRPC's frame around a message, in pieces. A large resource is not copied for each
-//! stream that it goes to: its piece is the bytes that the generator wrote.
+//! Encodes responses as gRPC frames made of several chunks.
+//!
+//! A large resource becomes its own chunk that shares the renderer's buffer, so it is not copied
+//! for each stream.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -13,102 +15,103 @@ use tokio::sync::mpsc;
 use tonic::Status;
 use tonic::codegen::http::HeaderMap;
 
-/// From this size on, bytes are shared instead of copied: smaller ones cost less in one piece with their neighbours.
-const SHARED_FROM: usize = 4096;
-/// The flag for compression, and the length.
-const FRAME_HEAD: usize = 5;
+/// Minimum size in bytes at which a field is shared instead of copied. Smaller fields are cheaper
+/// to copy into the surrounding chunk.
+const MIN_SHARED_BYTES: usize = 4096;
+/// Size of the gRPC frame header: compression flag and message length.
+const FRAME_HEADER_BYTES: usize = 5;
 
-/// A framed message.
+/// A gRPC-framed message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Framed {
-    pieces: Vec<Bytes>,
+    chunks: Vec<Bytes>,
 }
 
 impl Framed {
-    /// A message that is encoded here and now.
-    pub(crate) fn of(message: &impl Message) -> Self {
+    /// Encodes and frames `message`.
+    pub(crate) fn encode(message: &impl Message) -> Self {
         let mut writer = FrameWriter::new(message.encoded_len());
         writer.raw(&message.encode_to_vec());
         writer.finish()
     }
 
-    /// The message as one, without its frame.
+    /// Returns the message as contiguous bytes, without the frame header.
     #[cfg(test)]
     pub(crate) fn message(&self) -> Bytes {
-        let all: Vec<u8> = self.pieces.iter().flatten().copied().collect();
-        Bytes::from(all).slice(FRAME_HEAD..)
+        let all: Vec<u8> = self.chunks.iter().flatten().copied().collect();
+        Bytes::from(all).slice(FRAME_HEADER_BYTES..)
     }
 }
 
-/// Writes a message whose length is known, field by field.
+/// Writes a message of known length, field by field.
 #[derive(Debug)]
 pub(crate) struct FrameWriter {
-    pieces: Vec<Bytes>,
-    open: BytesMut,
+    chunks: Vec<Bytes>,
+    buffer: BytesMut,
 }
 
 impl FrameWriter {
-    /// Of a message of this length.
+    /// Starts a frame for a message of `length` bytes.
     pub(crate) fn new(length: usize) -> Self {
-        let mut open = BytesMut::with_capacity(FRAME_HEAD + length.min(SHARED_FROM));
-        open.put_u8(0);
-        // gRPC has no longer messages; what Envoy takes ends far below.
-        open.put_u32(u32::try_from(length).unwrap_or(u32::MAX));
+        let mut buffer = BytesMut::with_capacity(FRAME_HEADER_BYTES + length.min(MIN_SHARED_BYTES));
+        buffer.put_u8(0);
+        // gRPC cannot frame longer messages, and Envoy's own limit is far lower.
+        buffer.put_u32(u32::try_from(length).unwrap_or(u32::MAX));
         Self {
-            pieces: Vec::new(),
-            open,
+            chunks: Vec::new(),
+            buffer,
         }
     }
 
-    /// Fields that are encoded already.
+    /// Appends fields that are already encoded.
     pub(crate) fn raw(&mut self, fields: &[u8]) {
-        self.open.put_slice(fields);
+        self.buffer.put_slice(fields);
     }
 
-    /// Begins field `tag` with a message of this length, which is to follow.
+    /// Writes the key and length of field `tag`. The caller must write `length` bytes next.
     pub(crate) fn begin(&mut self, tag: u32, length: usize) {
-        encode_key(tag, WireType::LengthDelimited, &mut self.open);
-        encode_varint(length as u64, &mut self.open);
+        encode_key(tag, WireType::LengthDelimited, &mut self.buffer);
+        encode_varint(length as u64, &mut self.buffer);
     }
 
-    /// Field `tag` with a text.
-    pub(crate) fn text(&mut self, tag: u32, text: &str) {
-        self.begin(tag, text.len());
-        self.open.put_slice(text.as_bytes());
+    /// Writes a string field.
+    pub(crate) fn string(&mut self, tag: u32, string: &str) {
+        self.begin(tag, string.len());
+        self.buffer.put_slice(string.as_bytes());
     }
 
-    /// Field `tag` with bytes, which are shared when they are many.
+    /// Writes a bytes field. Large values are shared instead of copied.
     pub(crate) fn bytes(&mut self, tag: u32, bytes: &Bytes) {
         self.begin(tag, bytes.len());
-        if bytes.len() < SHARED_FROM {
-            self.open.put_slice(bytes);
+        if bytes.len() < MIN_SHARED_BYTES {
+            self.buffer.put_slice(bytes);
             return;
         }
-        self.pieces.push(self.open.split().freeze());
-        self.pieces.push(bytes.clone());
+        self.chunks.push(self.buffer.split().freeze());
+        self.chunks.push(bytes.clone());
     }
 
-    /// The framed message.
+    /// Returns the framed message.
     pub(crate) fn finish(mut self) -> Framed {
-        if !self.open.is_empty() {
-            self.pieces.push(self.open.freeze());
+        if !self.buffer.is_empty() {
+            self.chunks.push(self.buffer.freeze());
         }
         Framed {
-            pieces: self.pieces,
+            chunks: self.chunks,
         }
     }
 }
 
-/// Length of field `tag` with so many bytes in it.
+/// Returns the encoded length of a length-delimited field with `length` bytes of payload.
 pub(crate) fn field_len(tag: u32, length: usize) -> usize {
     key_len(tag) + encoded_len_varint(length as u64) + length
 }
 
-/// The body of a stream's answer: its messages, then the status.
+/// HTTP response body of a stream: the messages, followed by the gRPC status trailers.
 #[derive(Debug)]
 pub(crate) struct ResponseBody {
     messages: mpsc::Receiver<Result<Framed, Status>>,
-    pieces: VecDeque<Bytes>,
+    chunks: VecDeque<Bytes>,
     ended: bool,
 }
 
@@ -116,7 +119,7 @@ impl ResponseBody {
     pub(crate) fn new(messages: mpsc::Receiver<Result<Framed, Status>>) -> Self {
         Self {
             messages,
-            pieces: VecDeque::new(),
+            chunks: VecDeque::new(),
             ended: false,
         }
     }
@@ -141,17 +144,17 @@ impl Body for ResponseBody {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         loop {
-            if let Some(piece) = self.pieces.pop_front() {
-                return Poll::Ready(Some(Ok(Frame::data(piece))));
+            if let Some(chunk) = self.chunks.pop_front() {
+                return Poll::Ready(Some(Ok(Frame::data(chunk))));
             }
             if self.ended {
                 return Poll::Ready(None);
             }
-            // Nothing is kept for a stream on which nothing goes.
-            self.pieces.shrink_to_fit();
+            // Idle streams should not hold a buffer.
+            self.chunks.shrink_to_fit();
             match self.messages.poll_recv(context) {
                 Poll::Pending => return Poll::Pending,
-                Poll::Ready(Some(Ok(message))) => self.pieces = message.pieces.into(),
+                Poll::Ready(Some(Ok(message))) => self.chunks = message.chunks.into(),
                 Poll::Ready(Some(Err(status))) => return self.end(&status),
                 Poll::Ready(None) => return self.end(&Status::ok("")),
             }
@@ -159,6 +162,6 @@ impl Body for ResponseBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.ended && self.pieces.is_empty()
+        self.ended && self.chunks.is_empty()
     }
 }

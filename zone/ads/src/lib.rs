@@ -1,36 +1,44 @@
-//! xDS for data plane proxies: the aggregated discovery service, delta first, state of the world for clients that ask it.
+//! The xDS server for data plane proxies: the Aggregated Discovery Service (ADS), with both the
+//! delta and the state-of-the-world variant.
 //!
-//! [`Session`] decides: what a proxy gets, in which order, what waits for what, what is rejected and left alone. It is
-//! pure: an [`SessionEvent`] goes in, [`SessionAction`]s come out. [`AdsServer`] is the thin tonic shell around it, [`ProxyStatusTable`] is
-//! where the rest of the zone reads how far each proxy is. Who may connect and what a proxy shall hold come in through
-//! [`Admission`]: this crate knows no tokens, no store and no generators.
+//! - [`Session`] is the state machine of one stream. It decides what to send, in which order, and
+//!   how to handle NACKs. It is pure: it takes a [`SessionEvent`] and returns [`SessionAction`]s.
+//! - [`AdsServer`] is the tonic I/O layer that runs the sessions.
+//! - [`ProxyStatusTable`] exposes the sync status of each proxy to the rest of the zone.
+//! - [`Admission`] authenticates proxies and provides their configuration. This crate does not deal
+//!   with tokens, the store or rendering.
 //!
-//! A proxy that has asked for its clusters gets one, and accepts it:
+//! # Example
+//!
+//! A proxy subscribes to clusters, receives one and ACKs it:
 //!
 //! ```
 //! use std::sync::Arc;
 //!
-//! use torii_ads::{Acknowledgement, Desired, Dialect, Session, SessionAction, SessionEvent, SessionRequest};
+//! use torii_ads::{
+//!     Acknowledgement, DesiredConfig, Session, SessionAction, SessionEvent, SessionRequest,
+//!     XdsVariant,
+//! };
 //! use torii_proto::envoy::config::cluster::v3::Cluster;
-//! use torii_render::{Part, Parts, TypeUrl};
+//! use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
 //! use torii_resource::Revision;
 //!
-//! let mut session = Session::new(Dialect::Delta);
+//! let mut session = Session::new(XdsVariant::Delta);
 //! session.handle(SessionEvent::Request(SessionRequest::new(TypeUrl::Cluster)));
 //!
-//! let mut parts = Parts::new();
-//! parts.insert(TypeUrl::Cluster, Part::new("backend", &Cluster::default()));
-//! let desired = Desired { revision: Revision(7), parts: Arc::new(parts) };
+//! let mut snapshot = XdsSnapshot::new();
+//! snapshot.insert(TypeUrl::Cluster, XdsResource::new("backend", &Cluster::default()));
+//! let desired = DesiredConfig { revision: Revision(7), snapshot: Arc::new(snapshot) };
 //! let actions = session.handle(SessionEvent::Desired(Arc::new(desired)));
 //! let Some(SessionAction::Send(response)) = actions.first() else {
-//!     panic!("nothing stands in the way of a new cluster");
+//!     panic!("a new cluster is sent immediately");
 //! };
 //! assert_eq!(response.upserts[0].name, "backend");
 //!
 //! let mut request = SessionRequest::new(TypeUrl::Cluster);
-//! request.answer = Some(Acknowledgement { nonce: response.nonce, error: None });
+//! request.ack = Some(Acknowledgement { nonce: response.nonce, error: None });
 //! session.handle(SessionEvent::Request(request));
-//! assert_eq!(session.standing().acknowledged, Revision(7));
+//! assert_eq!(session.progress().acknowledged, Revision(7));
 //! ```
 
 mod access_log_pipe;
@@ -48,12 +56,12 @@ mod status;
 mod stream;
 
 pub use access_log_pipe::access_log_path;
-pub use lrs_extension::{ExtraEndpointStats, supplement};
+pub use lrs_extension::{ExtraEndpointStats, encode_extra_stats};
 pub use message::{
     Acknowledgement, DesiredConfig, ProxyEvent, ProxyProgress, Rejection, SessionAction,
     SessionEvent, SessionRequest, SessionResponse, Timer,
 };
 pub use server::{Admission, AdsServer, FirstRequest, ProxyStream};
 pub use service::AdsService;
-pub use session::{DEFAULT_HOLD, Session, XdsVariant};
+pub use session::{DEFAULT_WARMING_TIMEOUT, Session, XdsVariant};
 pub use status::{DisconnectReason, ProxyReporter, ProxyStatus, ProxyStatusTable};

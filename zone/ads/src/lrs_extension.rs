@@ -1,11 +1,11 @@
-//! Supplement to Envoy's load reports: all that it knows of the endpoints that it sends to, and leaves out
-//! (docs/decisions/023). `torii dp run` adds it, and the zone reads it. PURE.
+//! Extends Envoy's load reports (LRS) with endpoint data that Envoy has but does not report
+//! (decision 008). `torii dp run` adds the data, and the zone reads it.
 
 use std::net::SocketAddr;
 
 use prost::Message as _;
 
-use torii_proto::envoy::config::core::v3::address::Address as Place;
+use torii_proto::envoy::config::core::v3::address::Address as AddressKind;
 use torii_proto::envoy::config::core::v3::socket_address::PortSpecifier;
 use torii_proto::envoy::config::core::v3::{Address, SocketAddress};
 use torii_proto::envoy::config::endpoint::v3::{
@@ -13,22 +13,22 @@ use torii_proto::envoy::config::endpoint::v3::{
 };
 use torii_proto::envoy::service::load_stats::v3::LoadStatsRequest;
 
-/// Names of the metrics, which are Envoy's own for the same in its admin interface.
-const FAILED: &str = "cx_connect_fail";
-const HELD_BACK: &str = "failed_active_health_check";
+/// The metric names match those in Envoy's admin API.
+const CONNECT_FAILURES_METRIC: &str = "cx_connect_fail";
+const FAILED_HEALTH_CHECK_METRIC: &str = "failed_active_health_check";
 
-/// Facts about an endpoint that its load report lacks.
+/// Endpoint statistics that Envoy's load reports lack.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ExtraEndpointStats {
-    /// Connections to it that failed since the last report.
-    pub failed: u64,
-    /// Whether Envoy sends nobody there, for its health checks fail.
-    pub held_back: bool,
+    /// Number of failed connection attempts since the last report.
+    pub connect_failures: u64,
+    /// Whether Envoy has stopped routing to the endpoint because its active health checks fail.
+    pub failed_health_check: bool,
 }
 
 impl ExtraEndpointStats {
-    /// Reads what was added to a report.
-    pub fn of(endpoint: &UpstreamEndpointStats) -> Self {
+    /// Reads the extra statistics from an endpoint's load report.
+    pub fn from_report(endpoint: &UpstreamEndpointStats) -> Self {
         let count = |name| {
             let metrics = endpoint.load_metric_stats.iter();
             let named = metrics.filter(|metric| metric.metric_name == name);
@@ -37,13 +37,16 @@ impl ExtraEndpointStats {
                 .fold(0, u64::saturating_add)
         };
         Self {
-            failed: count(FAILED),
-            held_back: count(HELD_BACK) > 0,
+            connect_failures: count(CONNECT_FAILURES_METRIC),
+            failed_health_check: count(FAILED_HEALTH_CHECK_METRIC) > 0,
         }
     }
 
-    fn metrics(self) -> Vec<EndpointLoadMetricStats> {
-        let counts = [(FAILED, self.failed), (HELD_BACK, self.held_back.into())];
+    fn to_metrics(self) -> Vec<EndpointLoadMetricStats> {
+        let counts = [
+            (CONNECT_FAILURES_METRIC, self.connect_failures),
+            (FAILED_HEALTH_CHECK_METRIC, self.failed_health_check.into()),
+        ];
         let counts = counts.into_iter().filter(|(_, count)| *count > 0);
         let metrics = counts.map(|(name, count)| EndpointLoadMetricStats {
             metric_name: name.to_owned(),
@@ -54,21 +57,21 @@ impl ExtraEndpointStats {
     }
 }
 
-/// The bytes to be appended to a load report, for endpoints of these clusters. Appending is adding: protobuf joins the lists of
-/// one message that comes in pieces.
-pub fn supplement<'a>(
-    all: impl IntoIterator<Item = (&'a str, SocketAddr, ExtraEndpointStats)>,
+/// Encodes `(cluster, address, stats)` entries as bytes to append to an encoded load report. This
+/// works because protobuf merges the repeated fields of concatenated messages.
+pub fn encode_extra_stats<'a>(
+    endpoints: impl IntoIterator<Item = (&'a str, SocketAddr, ExtraEndpointStats)>,
 ) -> Vec<u8> {
-    let clusters = all.into_iter().map(|(cluster, address, unreported)| {
+    let clusters = endpoints.into_iter().map(|(cluster, address, stats)| {
         let endpoint = UpstreamEndpointStats {
             address: Some(Address {
-                address: Some(Place::SocketAddress(SocketAddress {
+                address: Some(AddressKind::SocketAddress(SocketAddress {
                     address: address.ip().to_string(),
                     port_specifier: Some(PortSpecifier::PortValue(address.port().into())),
                     ..SocketAddress::default()
                 })),
             }),
-            load_metric_stats: unreported.metrics(),
+            load_metric_stats: stats.to_metrics(),
             ..UpstreamEndpointStats::default()
         };
         ClusterStats {
@@ -92,29 +95,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_appended_to_a_report_is_read_as_part_of_it() {
-        let known = ClusterStats {
+    fn appended_stats_decode_as_part_of_report() {
+        let existing = ClusterStats {
             cluster_name: "shop".to_owned(),
             ..ClusterStats::default()
         };
         let report = LoadStatsRequest {
-            cluster_stats: vec![known],
+            cluster_stats: vec![existing],
             ..LoadStatsRequest::default()
         };
-        let news = ExtraEndpointStats {
-            failed: 3,
-            held_back: true,
+        let extra = ExtraEndpointStats {
+            connect_failures: 3,
+            failed_health_check: true,
         };
         let address = "[::1]:80".parse().unwrap();
         let mut bytes = report.encode_to_vec();
-        bytes.extend(supplement([("db", address, news)]));
-        let read = LoadStatsRequest::decode(&*bytes).unwrap();
-        let [shop, db] = &read.cluster_stats[..] else {
-            panic!("{read:?}")
+        bytes.extend(encode_extra_stats([("db", address, extra)]));
+        let decoded = LoadStatsRequest::decode(&*bytes).unwrap();
+        let [shop, db] = &decoded.cluster_stats[..] else {
+            panic!("{decoded:?}")
         };
         assert_eq!((&*shop.cluster_name, &*db.cluster_name), ("shop", "db"));
         let endpoint = &db.upstream_locality_stats[0].upstream_endpoint_stats[0];
-        assert_eq!(ExtraEndpointStats::of(endpoint), news);
-        assert_eq!(supplement([]), [0; 0]);
+        assert_eq!(ExtraEndpointStats::from_report(endpoint), extra);
+        assert_eq!(encode_extra_stats([]), [0; 0]);
     }
 }

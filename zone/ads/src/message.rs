@@ -1,6 +1,6 @@
-//! Messages between a session and its shell: requests, responses and reports, free of wire formats.
+//! Inputs and outputs of the session state machine, independent of the wire format.
 //!
-//! Plain data, no decisions.
+//! These types are plain data.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,39 +8,41 @@ use std::time::Duration;
 use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
 use torii_resource::Revision;
 
-/// State that a proxy shall hold.
+/// Configuration that a proxy should have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DesiredConfig {
-    /// Revision of the global that it was generated from: what gets acknowledged.
+    /// Global revision that the configuration was rendered from. This is the revision that gets
+    /// acknowledged.
     pub revision: Revision,
-    /// Everything generated for the proxy.
-    pub parts: Arc<XdsSnapshot>,
+    /// All xDS resources rendered for the proxy.
+    pub snapshot: Arc<XdsSnapshot>,
 }
 
-/// A request of either protocol (delta, state of the world) in one form.
+/// A discovery request, normalized across delta and state-of-the-world xDS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionRequest {
-    /// The type that it is about.
-    pub of: TypeUrl,
-    /// Names newly asked for, or asked for again; `*` is everything.
+    /// Requested resource type.
+    pub type_url: TypeUrl,
+    /// Names to subscribe or resubscribe to. `*` is the wildcard.
     pub subscribe: Vec<String>,
-    /// Names no longer wanted.
+    /// Names to unsubscribe from.
     pub unsubscribe: Vec<String>,
-    /// Name and version of what the proxy holds already (first request of a type on a stream).
-    pub initial: Vec<(String, String)>,
-    /// The response that it answers, if any.
-    pub answer: Option<Acknowledgement>,
+    /// Names and versions of the resources that the proxy already has. Only set in the first
+    /// request for a type on a stream.
+    pub initial_versions: Vec<(String, String)>,
+    /// ACK or NACK of an earlier response, if any.
+    pub ack: Option<Acknowledgement>,
 }
 
 impl SessionRequest {
-    /// A request about a type that neither subscribes nor answers anything.
-    pub fn new(of: TypeUrl) -> Self {
+    /// Creates a request with no subscription changes and no ACK.
+    pub fn new(type_url: TypeUrl) -> Self {
         Self {
-            of,
+            type_url,
             subscribe: Vec::new(),
             unsubscribe: Vec::new(),
-            initial: Vec::new(),
-            answer: None,
+            initial_versions: Vec::new(),
+            ack: None,
         }
     }
 }
@@ -50,124 +52,132 @@ impl SessionRequest {
 pub struct Acknowledgement {
     /// Nonce of the response.
     pub nonce: u64,
-    /// Envoy's words when it rejects, none when it accepts.
+    /// Envoy's error detail for a NACK, or `None` for an ACK.
     pub error: Option<String>,
 }
 
-/// A response to be sent.
+/// A discovery response to send.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionResponse {
-    /// Type of everything in it.
-    pub of: TypeUrl,
-    /// A counter per stream over all types, from 1.
+    /// Type of all resources in the response.
+    pub type_url: TypeUrl,
+    /// Per-stream counter, shared by all types and starting at 1.
     pub nonce: u64,
     /// New or changed resources.
     pub upserts: Vec<Arc<XdsResource>>,
-    /// Names that do not exist (any more).
+    /// Names of resources that were removed or do not exist.
     pub removals: Vec<Arc<str>>,
-    /// State of the world only: everything of the type that the proxy holds once it has taken this response in.
-    pub set: Option<Vec<Arc<XdsResource>>>,
+    /// State of the world only: all resources of this type that the proxy has after accepting the
+    /// response.
+    pub full_set: Option<Vec<Arc<XdsResource>>>,
 }
 
-/// Events of a session.
+/// Input to a session.
 #[derive(Clone, Debug)]
 pub enum SessionEvent {
-    /// The proxy sent something.
+    /// The proxy sent a request.
     Request(SessionRequest),
-    /// A new desired state.
+    /// The desired configuration changed.
     Desired(Arc<DesiredConfig>),
-    /// The time of a timer set by [`SessionAction::SetTimer`] is up.
+    /// A timer set by [`SessionAction::SetTimer`] expired.
     Expired(Timer),
 }
 
-/// Timers by which a session wants to be woken.
+/// A timer requested by a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Timer {
-    /// Routes and listeners have waited for clusters long enough; the number of the wait.
-    Hold(u64),
-    /// The responses up to this nonce should have been answered by now.
-    Answer(u64),
-    /// Rejected versions may be offered to Envoy again.
+    /// Limits how long routes and listeners wait for clusters to warm. Contains the sequence number
+    /// of the wait.
+    Warming(u64),
+    /// Deadline for the ACK or NACK of all responses up to this nonce.
+    Ack(u64),
+    /// Delay before resending versions that Envoy rejected.
     Retry {
-        /// Tells it from the timers before it.
+        /// Sequence number that distinguishes this timer from earlier ones.
         number: u64,
-        /// Offers in vain before it.
-        tries: u32,
+        /// Number of failed retries so far.
+        attempts: u32,
     },
 }
 
-/// Time that Envoy may take for an answer before status says that it does not answer.
-const ANSWER: Duration = Duration::from_secs(5);
-/// First and longest pause before what Envoy rejected is offered again; each is twice as long as the one before.
-const RETRY: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(300));
+/// Time after which a proxy that has not ACKed or NACKed a response is reported as unresponsive.
+const ACK_TIMEOUT: Duration = Duration::from_secs(5);
+/// Initial and maximum delay before resending a rejected resource. The delay doubles after each
+/// retry.
+const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(300));
 
 impl Timer {
-    /// Duration of the timer; `hold` is the time that a route or listener waits for a cluster.
-    pub fn runs(self, hold: Duration) -> Duration {
+    /// Returns the duration of the timer. `warming_timeout` is how long a route or listener waits
+    /// for a cluster.
+    pub fn duration(self, warming_timeout: Duration) -> Duration {
         match self {
-            Self::Hold(_) => hold,
-            Self::Answer(_) => ANSWER,
-            Self::Retry { tries, .. } => {
-                let factor = 2_u32.saturating_pow(tries);
-                RETRY.0.saturating_mul(factor).min(RETRY.1)
+            Self::Warming(_) => warming_timeout,
+            Self::Ack(_) => ACK_TIMEOUT,
+            Self::Retry { attempts, .. } => {
+                let factor = 2_u32.saturating_pow(attempts);
+                RETRY_BACKOFF.0.saturating_mul(factor).min(RETRY_BACKOFF.1)
             }
         }
     }
 }
 
-/// Tasks for the shell, to be done in this order.
+/// Output of a session. The I/O layer must perform the actions in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SessionAction {
-    /// Send a response.
+    /// Sends a response.
     Send(SessionResponse),
-    /// Give [`SessionEvent::Expired`] with this timer when it has run ([`Timer::runs`]).
+    /// Delivers [`SessionEvent::Expired`] with this timer after [`Timer::duration`].
     SetTimer(Timer),
-    /// Tell status and metrics.
+    /// Updates status and metrics.
     Report(ProxyEvent),
 }
 
-/// Reports for status and metrics.
+/// An update for status and metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ProxyEvent {
-    /// The proxy answered a response.
-    Answered {
+    /// The proxy ACKed or NACKed a response.
+    Responded {
         /// Type of the response.
-        of: TypeUrl,
+        type_url: TypeUrl,
         /// Nonce of the response.
         nonce: u64,
-        /// Envoy's words when it rejected.
+        /// Envoy's error detail for a NACK.
         error: Option<String>,
     },
-    /// Progress of the proxy; told whenever it changes.
-    Standing(ProxyProgress),
+    /// The proxy's progress changed.
+    Progress(ProxyProgress),
 }
 
-/// Progress of a proxy.
+/// How far a proxy has synced.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProxyProgress {
-    /// Newest revision of which everything has been sent.
+    /// Newest revision that was sent completely.
     pub sent: Revision,
-    /// Newest revision of which Envoy has accepted everything; "a proxy has R" (choices §3).
+    /// Newest revision that Envoy has ACKed completely. This defines "a proxy has revision R"
+    /// (choices §3).
     pub acknowledged: Revision,
-    /// Whether something has still to be sent or answered.
+    /// Whether any resource is still unsent or unacknowledged.
     pub pending: bool,
-    /// Resources that Envoy rejects of the current desired state, by type and name.
+    /// Resources of the current desired configuration that Envoy rejected, ordered by type and
+    /// name.
     pub rejections: Vec<Rejection>,
-    /// A cluster that is not warm yet and that a route or listener waits, or waited in vain, for.
-    pub waiting: Option<String>,
-    /// Whether Envoy has not answered for some seconds: it hangs, or cannot be reached.
-    pub silent: bool,
+    /// A cluster that is still warming and that a route or listener is waiting for, or timed out
+    /// waiting for.
+    pub warming_cluster: Option<String>,
+    /// Whether an ACK is several seconds overdue, because Envoy hangs or is unreachable.
+    pub unresponsive: bool,
 }
 
-/// A resource that Envoy does not take. It keeps the last version that it took; everything else moves on.
+/// A resource that Envoy NACKed. Envoy keeps the last accepted version, and other resources
+/// continue to be updated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejection {
     /// Type of the resource.
-    pub of: TypeUrl,
+    pub type_url: TypeUrl,
     /// Name of the resource.
     pub resource: String,
-    /// Envoy's words.
+    /// Envoy's error detail.
     pub message: String,
-    /// Revision of the global with which it was sent.
+    /// Global revision with which the resource was sent.
     pub revision: Revision,
 }

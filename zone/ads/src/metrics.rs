@@ -1,4 +1,4 @@
-//! Names of this crate's metrics, and the only places that write them.
+//! Metric names of this crate and the functions that record them.
 
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -8,45 +8,43 @@ use torii_resource::Revision;
 
 use crate::message::ProxyProgress;
 
-/// Histogram, seconds: a new desired state reached a stream, until everything of it was handed to the proxy.
-pub const SEND_SECONDS: &str = "torii_ads_send_seconds";
-/// Histogram, seconds: everything of a state was handed to a proxy, until Envoy acknowledged it.
-pub const ACKNOWLEDGE_SECONDS: &str = "torii_ads_acknowledge_seconds";
-/// Counter by `type` (cds, eds, …): responses sent.
+/// Histogram, in seconds: time from a stream receiving a new desired configuration until all of it
+/// is sent.
+pub const PUSH_DURATION_SECONDS: &str = "torii_ads_push_duration_seconds";
+/// Histogram, in seconds: time from a configuration being fully sent until Envoy ACKs it.
+pub const ACK_DURATION_SECONDS: &str = "torii_ads_ack_duration_seconds";
+/// Counter of responses sent, by `type` (`cds`, `eds`, ...).
 pub const RESPONSES_TOTAL: &str = "torii_ads_responses_total";
-/// Counter by `type` (cds, eds, …): responses that Envoy rejected.
-pub const REJECTIONS_TOTAL: &str = "torii_ads_rejections_total";
-/// Counter: requests for a type that is not served.
+/// Counter of responses that Envoy NACKed, by `type` (`cds`, `eds`, ...).
+pub const NACKS_TOTAL: &str = "torii_ads_nacks_total";
+/// Counter of requests for an unsupported resource type.
 pub const UNKNOWN_TYPES_TOTAL: &str = "torii_ads_unknown_types_total";
-/// Gauge: open streams of admitted proxies.
+/// Gauge of open streams from admitted proxies.
 pub const STREAMS: &str = "torii_ads_streams";
 
-/// Tells the recorder what the metrics mean. Call it once, after the recorder is installed.
+/// Registers the metric descriptions. Call once, after installing the recorder.
 pub fn describe() {
     metrics::describe_histogram!(
-        SEND_SECONDS,
+        PUSH_DURATION_SECONDS,
         metrics::Unit::Seconds,
-        "From a new desired state to everything of it sent to the proxy."
+        "Time from a configuration change until all of it is sent to the proxy."
     );
     metrics::describe_histogram!(
-        ACKNOWLEDGE_SECONDS,
+        ACK_DURATION_SECONDS,
         metrics::Unit::Seconds,
-        "From everything sent to acknowledged by Envoy."
+        "Time from a configuration being fully sent until Envoy ACKs it."
     );
     metrics::describe_counter!(RESPONSES_TOTAL, "xDS responses sent, by type.");
-    metrics::describe_counter!(
-        REJECTIONS_TOTAL,
-        "xDS responses that Envoy rejected, by type."
-    );
+    metrics::describe_counter!(NACKS_TOTAL, "xDS responses that Envoy NACKed, by type.");
     metrics::describe_counter!(
         UNKNOWN_TYPES_TOTAL,
-        "xDS requests for a type that is not served."
+        "xDS requests for an unsupported resource type."
     );
     metrics::describe_gauge!(STREAMS, "Open xDS streams of admitted proxies.");
 }
 
-const fn label(of: TypeUrl) -> &'static str {
-    match of {
+const fn type_label(type_url: TypeUrl) -> &'static str {
+    match type_url {
         TypeUrl::Cluster => "cds",
         TypeUrl::Endpoint => "eds",
         TypeUrl::Listener => "lds",
@@ -58,19 +56,19 @@ const fn label(of: TypeUrl) -> &'static str {
     }
 }
 
-pub(crate) fn response(of: TypeUrl) {
-    metrics::counter!(RESPONSES_TOTAL, "type" => label(of)).increment(1);
+pub(crate) fn record_response(type_url: TypeUrl) {
+    metrics::counter!(RESPONSES_TOTAL, "type" => type_label(type_url)).increment(1);
 }
 
-pub(crate) fn rejection(of: TypeUrl) {
-    metrics::counter!(REJECTIONS_TOTAL, "type" => label(of)).increment(1);
+pub(crate) fn record_nack(type_url: TypeUrl) {
+    metrics::counter!(NACKS_TOTAL, "type" => type_label(type_url)).increment(1);
 }
 
-pub(crate) fn unknown_type() {
+pub(crate) fn record_unknown_type() {
     metrics::counter!(UNKNOWN_TYPES_TOTAL).increment(1);
 }
 
-/// Counts a stream for as long as it lives.
+/// Counts a stream as open until dropped.
 #[derive(Debug)]
 pub(crate) struct OpenStream(());
 
@@ -87,10 +85,10 @@ impl Drop for OpenStream {
     }
 }
 
-/// States that have not been acknowledged; more are not measured.
-const MEASURED_AT_ONCE: usize = 64;
+/// Maximum number of configurations timed per stage and stream. Further ones are not measured.
+const MAX_TIMED_REVISIONS: usize = 64;
 
-/// Times the stages of the states that one stream receives.
+/// Measures the push and ACK durations of the configurations that one stream receives.
 #[derive(Debug, Default)]
 pub(crate) struct StageTimes {
     unsent: VecDeque<(Revision, Instant)>,
@@ -98,22 +96,24 @@ pub(crate) struct StageTimes {
 }
 
 impl StageTimes {
-    /// The stream got a new desired state.
-    pub(crate) fn received(&mut self, revision: Revision) {
-        if self.unsent.len() < MEASURED_AT_ONCE {
+    /// Starts timing a new desired configuration.
+    pub(crate) fn on_desired(&mut self, revision: Revision) {
+        if self.unsent.len() < MAX_TIMED_REVISIONS {
             self.unsent.push_back((revision, Instant::now()));
         }
     }
 
-    /// The proxy has come so far. To be called after every event: a state in which nothing differs changes nothing here.
-    pub(crate) fn reached(&mut self, progress: &ProxyProgress) {
+    /// Records the stages that the proxy has completed. Call after every event, because an
+    /// unchanged configuration does not produce a progress report.
+    pub(crate) fn on_progress(&mut self, progress: &ProxyProgress) {
         let now = Instant::now();
         while let Some((revision, since)) = self
             .unsent
             .pop_front_if(|(revision, _)| *revision <= progress.sent)
         {
-            metrics::histogram!(SEND_SECONDS).record(now.duration_since(since).as_secs_f64());
-            if self.unacknowledged.len() < MEASURED_AT_ONCE {
+            metrics::histogram!(PUSH_DURATION_SECONDS)
+                .record(now.duration_since(since).as_secs_f64());
+            if self.unacknowledged.len() < MAX_TIMED_REVISIONS {
                 self.unacknowledged.push_back((revision, now));
             }
         }
@@ -121,7 +121,7 @@ impl StageTimes {
             .unacknowledged
             .pop_front_if(|(revision, _)| *revision <= progress.acknowledged)
         {
-            metrics::histogram!(ACKNOWLEDGE_SECONDS)
+            metrics::histogram!(ACK_DURATION_SECONDS)
                 .record(now.duration_since(since).as_secs_f64());
         }
     }
@@ -138,30 +138,34 @@ mod tests {
     use crate::message::{DesiredConfig, SessionEvent};
     use crate::session::{Session, XdsVariant};
 
-    /// The next change may be hours away.
+    /// The measurement must not wait for the next change, which may be hours later.
     #[test]
-    fn a_state_in_which_nothing_differs_is_measured_at_once() {
+    fn unchanged_config_is_measured_immediately() {
         let (mut session, mut times) = (Session::new(XdsVariant::Delta), StageTimes::default());
         for _ in 0..2 {
             let desired = DesiredConfig {
                 revision: Revision(7),
-                parts: Arc::new(XdsSnapshot::new()),
+                snapshot: Arc::new(XdsSnapshot::new()),
             };
-            times.received(desired.revision);
+            times.on_desired(desired.revision);
             session.handle(SessionEvent::Desired(Arc::new(desired)));
-            times.reached(session.standing());
+            times.on_progress(session.progress());
             assert!(times.unsent.is_empty(), "{times:?}");
             assert!(times.unacknowledged.is_empty(), "{times:?}");
         }
     }
 
     #[test]
-    fn names_are_unique_and_end_in_their_unit() {
-        let timed = [SEND_SECONDS, ACKNOWLEDGE_SECONDS];
-        let counted = [RESPONSES_TOTAL, REJECTIONS_TOTAL, UNKNOWN_TYPES_TOTAL];
-        assert!(timed.iter().all(|name| name.ends_with("_seconds")));
-        assert!(counted.iter().all(|name| name.ends_with("_total")));
-        let all: BTreeSet<_> = timed.into_iter().chain(counted).chain([STREAMS]).collect();
+    fn metric_names_are_unique_and_have_unit_suffix() {
+        let histograms = [PUSH_DURATION_SECONDS, ACK_DURATION_SECONDS];
+        let counters = [RESPONSES_TOTAL, NACKS_TOTAL, UNKNOWN_TYPES_TOTAL];
+        assert!(histograms.iter().all(|name| name.ends_with("_seconds")));
+        assert!(counters.iter().all(|name| name.ends_with("_total")));
+        let all: BTreeSet<_> = histograms
+            .into_iter()
+            .chain(counters)
+            .chain([STREAMS])
+            .collect();
         assert_eq!(all.len(), 6);
         assert!(all.iter().all(|name| name.starts_with("torii_ads_")));
     }

@@ -1,6 +1,6 @@
-//! The server: who is there, may it in, and a task per stream.
+//! The ADS server: authenticates and admits clients, and runs one task per stream.
 //!
-//! Tokens, registration and generation are the zone's, behind [`Admission`].
+//! The zone implements tokens, registration and rendering behind [`Admission`].
 
 use std::any::Any;
 use std::fmt;
@@ -20,41 +20,41 @@ use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::config::core::v3::node::UserAgentVersionType;
 use torii_proto::envoy::google::protobuf::Struct;
 use torii_render::DataplaneFeatures;
-use torii_runtime::rejection_log::{foreign, words};
+use torii_runtime::rejection_log::{untrusted, untrusted_message};
 
 use crate::dp_features;
 use crate::frames::Framed;
 use crate::message::DesiredConfig;
 use crate::metrics::OpenStream;
 use crate::service::AdsService;
-use crate::session::DEFAULT_HOLD;
+use crate::session::DEFAULT_WARMING_TIMEOUT;
 use crate::status::ProxyStatusTable;
-use crate::stream::{ResponseSender, StreamDriver, XdsProtocol, going};
+use crate::stream::{ResponseSender, StreamDriver, XdsProtocol, shutdown_status};
 
-/// Responses that may wait for the connection.
-const QUEUE: usize = 16;
-/// Time that a client may take to say who it is.
-const FIRST_REQUEST: Duration = Duration::from_secs(10);
+/// Maximum number of responses queued per stream.
+const RESPONSE_QUEUE_CAPACITY: usize = 16;
+/// Time that a client has to send its first request, which identifies it.
+const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// First request of a stream, as far as it tells about the client.
+/// Client identity from the first request of a stream.
 pub struct FirstRequest {
-    /// Node id, `<mesh>.<name>` for Kuma's data planes.
+    /// Node ID. Kuma data planes use `<mesh>.<name>`.
     pub node_id: String,
-    /// The node's metadata, with `dataplane.resource` and others (control-plane-api §11.6).
+    /// Node metadata, including `dataplane.resource` (control-plane-api §11.6).
     pub metadata: Option<Struct>,
-    /// Envoy's version as it says, e.g. `1.40.0`; empty when it does not.
+    /// Version reported by Envoy, for example `1.40.0`. Empty if not reported.
     pub envoy_version: String,
 }
 
 impl FirstRequest {
-    /// Data plane program of the client: all that it does itself.
-    pub fn program(&self) -> DataplaneFeatures {
-        dp_features::of(&self.node_id, self.metadata.as_ref())
+    /// Returns the features that the client's data plane agent advertises.
+    pub fn dataplane_features(&self) -> DataplaneFeatures {
+        dp_features::from_metadata(&self.node_id, self.metadata.as_ref())
     }
 }
 
 impl fmt::Debug for FirstRequest {
-    /// Without the metadata, which carries whole resources.
+    /// Omits the metadata, which contains entire resources.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("FirstRequest")
             .field("node_id", &self.node_id)
@@ -63,19 +63,19 @@ impl fmt::Debug for FirstRequest {
     }
 }
 
-/// An admitted proxy, with all that its stream needs.
+/// An admitted proxy and the inputs of its stream.
 pub struct ProxyStream {
-    /// Key of the proxy.
+    /// ID of the proxy.
     pub key: ProxyId,
-    /// Desired state of the proxy; none until it has been generated. When the sender is dropped the stream ends with
-    /// UNAVAILABLE.
+    /// Desired configuration of the proxy, or `None` until it is first rendered. Dropping the
+    /// sender closes the stream with `UNAVAILABLE`.
     pub desired: watch::Receiver<Option<Arc<DesiredConfig>>>,
-    /// Resolves when the proxy may not have the stream any more, to what it is told then.
-    pub ended: Pin<Box<dyn Future<Output = Status> + Send>>,
-    /// Cancelled when the client has ended its side in good order: no Envoy does so by itself, `torii dp run` does when
-    /// its proxy leaves for good.
-    pub left: CancellationToken,
-    /// Dropped when the stream has ended.
+    /// Resolves to the status to close the stream with when the proxy loses access.
+    pub revoked: Pin<Box<dyn Future<Output = Status> + Send>>,
+    /// Canceled when the client closes its side of the stream cleanly. Envoy never does this
+    /// itself. `torii dp run` does it when its proxy shuts down permanently.
+    pub client_closed: CancellationToken,
+    /// Dropped when the stream closes.
     pub guard: Box<dyn Any + Send>,
 }
 
@@ -87,52 +87,52 @@ impl fmt::Debug for ProxyStream {
     }
 }
 
-/// Decides who may connect, registers proxies, and says what they shall hold.
+/// Authenticates and registers proxies, and provides their desired configuration.
 pub trait Admission: Send + Sync + 'static {
-    /// Proof that a caller has given with the head of its call.
-    type Proof: Send + 'static;
+    /// Caller identity established from the request headers.
+    type Principal: Send + 'static;
 
-    /// Called once per stream, before anything that the client sends is read. An error ends the stream and is what the
-    /// client is told.
+    /// Authenticates the caller. Called once per stream, before any message is read.
     ///
     /// # Errors
-    /// When the caller has proved nothing.
-    fn prove(&self, head: &Parts) -> Result<Self::Proof, Status>;
+    /// Returns the status to close the stream with if authentication fails.
+    fn authenticate(&self, head: &Parts) -> Result<Self::Principal, Status>;
 
-    /// Called once per stream that has a proof. An error ends the stream and is what the client is told.
+    /// Admits the proxy of an authenticated stream. Called once per stream. An error closes the
+    /// stream with that status.
     fn admit(
         &self,
-        proof: Self::Proof,
+        principal: Self::Principal,
         first: &FirstRequest,
     ) -> impl Future<Output = Result<ProxyStream, Status>> + Send;
 }
 
 impl<A: Admission> Admission for Arc<A> {
-    type Proof = A::Proof;
+    type Principal = A::Principal;
 
-    fn prove(&self, head: &Parts) -> Result<A::Proof, Status> {
-        (**self).prove(head)
+    fn authenticate(&self, head: &Parts) -> Result<A::Principal, Status> {
+        (**self).authenticate(head)
     }
 
     fn admit(
         &self,
-        proof: A::Proof,
+        principal: A::Principal,
         first: &FirstRequest,
     ) -> impl Future<Output = Result<ProxyStream, Status>> + Send {
-        (**self).admit(proof, first)
+        (**self).admit(principal, first)
     }
 }
 
-/// The aggregated discovery service of a zone.
+/// The Aggregated Discovery Service (ADS) of a zone.
 pub struct AdsServer<A> {
     shared: Arc<Shared<A>>,
 }
 
 struct Shared<A> {
     admission: A,
-    reports: ProxyStatusTable,
+    status_table: ProxyStatusTable,
     identifier: Arc<str>,
-    hold: Duration,
+    warming_timeout: Duration,
     shutdown: CancellationToken,
     streams: TaskTracker,
 }
@@ -155,29 +155,37 @@ impl<A> fmt::Debug for AdsServer<A> {
 }
 
 impl<A: Admission> AdsServer<A> {
-    /// A server that is known as `identifier` to its clients and ends its streams when `shutdown` is cancelled.
+    /// Creates a server that sends `identifier` as its control plane identifier and closes its
+    /// streams when `shutdown` is canceled.
     pub fn new(
         admission: A,
-        reports: ProxyStatusTable,
+        status_table: ProxyStatusTable,
         identifier: &str,
         shutdown: CancellationToken,
     ) -> Self {
-        Self::with_hold(admission, reports, identifier, shutdown, DEFAULT_HOLD)
+        Self::with_warming_timeout(
+            admission,
+            status_table,
+            identifier,
+            shutdown,
+            DEFAULT_WARMING_TIMEOUT,
+        )
     }
 
-    /// The same with another limit for how long a route is held for a cluster that does not get warm.
-    pub fn with_hold(
+    /// Like [`new`](Self::new), with a custom limit on how long routes and listeners wait for a
+    /// cluster to warm.
+    pub fn with_warming_timeout(
         admission: A,
-        reports: ProxyStatusTable,
+        status_table: ProxyStatusTable,
         identifier: &str,
         shutdown: CancellationToken,
-        hold: Duration,
+        warming_timeout: Duration,
     ) -> Self {
         let shared = Shared {
             admission,
-            reports,
+            status_table,
             identifier: Arc::from(identifier),
-            hold,
+            warming_timeout,
             shutdown,
             streams: TaskTracker::new(),
         };
@@ -186,37 +194,37 @@ impl<A: Admission> AdsServer<A> {
         }
     }
 
-    /// The service, to be added to a tonic router.
+    /// Converts the server into a service for a tonic router.
     pub fn into_service(self) -> AdsService<A> {
         AdsService::new(self)
     }
 
-    /// Waits until every stream has ended. Cancel the token first.
+    /// Waits until all streams have closed. Cancel the shutdown token first.
     pub async fn drained(&self) {
         self.shared.streams.close();
         self.shared.streams.wait().await;
     }
 
-    /// Begins a task for a stream; gives what is to be sent.
+    /// Spawns the task of a stream and returns the receiver of its responses.
     pub(crate) fn open<W: XdsProtocol>(
         &self,
         head: &Parts,
-        inbound: Streaming<W::In>,
+        inbound: Streaming<W::Request>,
     ) -> mpsc::Receiver<Result<Framed, Status>> {
-        let (outbound, receiver) = mpsc::channel(QUEUE);
-        let proof = match self.shared.admission.prove(head) {
-            Ok(proof) => proof,
+        let (outbound, receiver) = mpsc::channel(RESPONSE_QUEUE_CAPACITY);
+        let principal = match self.shared.admission.authenticate(head) {
+            Ok(principal) => principal,
             Err(status) => {
-                // The queue is empty.
+                // Cannot fail, because the queue is empty.
                 let _ = outbound.try_send(Err(status));
                 return receiver;
             }
         };
         let shared = Arc::clone(&self.shared);
         self.shared.streams.spawn(async move {
-            if let Err(status) = shared.serve::<W>(proof, inbound, outbound.clone()).await {
-                tracing::info!(code = ?status.code(), reason = %words(status.message()), "xDS stream ends");
-                // The client may be gone, or not reading: nobody waits for that.
+            if let Err(status) = shared.serve::<W>(principal, inbound, outbound.clone()).await {
+                tracing::info!(code = ?status.code(), reason = %untrusted_message(status.message()), "xDS stream closed");
+                // Do not wait, because the client may be gone or not reading.
                 let _ = outbound.try_send(Err(status));
             }
         });
@@ -224,79 +232,82 @@ impl<A: Admission> AdsServer<A> {
     }
 }
 
-/// A stream whose proxy was let in.
-struct Begun<W: XdsProtocol> {
-    pump: Box<StreamDriver<W>>,
-    first: Box<W::In>,
-    ended: Pin<Box<dyn Future<Output = Status> + Send>>,
+/// A stream whose proxy was admitted.
+struct AdmittedStream<W: XdsProtocol> {
+    driver: Box<StreamDriver<W>>,
+    first: Box<W::Request>,
+    revoked: Pin<Box<dyn Future<Output = Status> + Send>>,
     guard: Box<dyn Any + Send>,
 }
 
 impl<A: Admission> Shared<A> {
     async fn serve<W: XdsProtocol>(
         &self,
-        proof: A::Proof,
-        inbound: Streaming<W::In>,
+        principal: A::Principal,
+        inbound: Streaming<W::Request>,
         outbound: ResponseSender,
     ) -> Result<(), Status> {
-        // In a place of its own: a stream that lasts for weeks would keep the room for it.
-        let Some(begun) = Box::pin(self.begin::<W>(proof, inbound, outbound)).await? else {
+        // Boxed so that a long-lived stream does not keep this future's memory.
+        let Some(stream) = Box::pin(self.admit_stream::<W>(principal, inbound, outbound)).await?
+        else {
             return Ok(());
         };
         let _open = OpenStream::new();
-        let served = begun.pump.run(begun.first, begun.ended).await;
-        drop(begun.guard);
-        served
+        let result = stream.driver.run(stream.first, stream.revoked).await;
+        drop(stream.guard);
+        result
     }
 
-    /// Learns who the client is, and whether he may have the stream; none when he has ended it already.
-    async fn begin<W: XdsProtocol>(
+    /// Reads the first request and admits the proxy. Returns `None` if the client has already
+    /// closed the stream.
+    async fn admit_stream<W: XdsProtocol>(
         &self,
-        proof: A::Proof,
-        mut inbound: Streaming<W::In>,
+        principal: A::Principal,
+        mut inbound: Streaming<W::Request>,
         outbound: ResponseSender,
-    ) -> Result<Option<Begun<W>>, Status> {
+    ) -> Result<Option<AdmittedStream<W>>, Status> {
         let first = tokio::select! {
-            () = self.shutdown.cancelled() => return Err(going()),
-            first = tokio::time::timeout(FIRST_REQUEST, inbound.message()) => first,
+            () = self.shutdown.cancelled() => return Err(shutdown_status()),
+            first = tokio::time::timeout(FIRST_REQUEST_TIMEOUT, inbound.message()) => first,
         };
-        let Some(mut message) =
-            first.map_err(|_| Status::deadline_exceeded("no first request within 10 s"))??
+        let Some(mut message) = first.map_err(|_| {
+            Status::deadline_exceeded("timed out after 10s waiting for the first request")
+        })??
         else {
             return Ok(None);
         };
         let node = W::take_node(&mut message).ok_or_else(|| {
-            Status::invalid_argument("the first request of a stream has to name its node")
+            Status::invalid_argument("the first request of a stream must include a node")
         })?;
         let first = first_request(node);
-        let admitting = Box::pin(self.admission.admit(proof, &first));
+        let admit_future = Box::pin(self.admission.admit(principal, &first));
         let admitted = tokio::select! {
-            () = self.shutdown.cancelled() => return Err(going()),
-            admitted = admitting => admitted?,
+            () = self.shutdown.cancelled() => return Err(shutdown_status()),
+            admitted = admit_future => admitted?,
         };
         let ProxyStream {
             key,
             desired,
-            ended,
-            left,
+            revoked,
+            client_closed,
             guard,
         } = admitted;
-        tracing::info!(proxy = %key, envoy = %foreign(&first.envoy_version), protocol = ?W::DIALECT, "xDS stream begins");
-        let pump = StreamDriver::<W> {
+        tracing::info!(proxy = %key, envoy = %untrusted(&first.envoy_version), protocol = ?W::VARIANT, "xDS stream opened");
+        let driver = StreamDriver::<W> {
             inbound,
-            left,
+            client_closed,
             outbound,
             desired,
-            reporter: self.reports.open(key, first.envoy_version),
+            reporter: self.status_table.open(key, first.envoy_version),
             identifier: Arc::clone(&self.identifier),
             node_id: first.node_id,
-            hold: self.hold,
+            warming_timeout: self.warming_timeout,
             shutdown: self.shutdown.clone(),
         };
-        Ok(Some(Begun {
-            pump: Box::new(pump),
+        Ok(Some(AdmittedStream {
+            driver: Box::new(driver),
             first: Box::new(message),
-            ended,
+            revoked,
             guard,
         }))
     }

@@ -1,10 +1,17 @@
-//! Pure state machine of one proxy's stream: an event in, actions out.
+//! State machine of one proxy's xDS stream. Pure: no I/O, clock or randomness.
 //!
-//! The session compares what Envoy holds with what it shall hold, and sends whatever may go now; every event is
-//! followed by the same comparison ([`plan`]), so that nothing depends on the order in which things happened. What may
-//! not go yet is decided in [`warming`], what new listeners need in [`new_listeners`], what may leave in [`removal`], what an ACK or NACK means in [`ack`], how far the proxy is in [`progress`], when
-//! something is tried again in [`wake`]. Rules: choices §4. It reads no clock: time comes as
-//! [`SessionEvent::Expired`].
+//! After every event, the session compares what Envoy has with the desired configuration and sends
+//! whatever is safe to send ([`plan`]). The result therefore does not depend on the order of
+//! events. The rules are in choices §4:
+//!
+//! - [`warming`] delays resources until their clusters are warm.
+//! - [`new_listeners`] orders updates around new listeners.
+//! - [`removal`] decides when resources can be removed.
+//! - [`ack`] handles ACKs and NACKs.
+//! - [`progress`] tracks which revision the proxy has.
+//! - [`timers`] handles ACK timeouts and retries.
+//!
+//! Time only enters through [`SessionEvent::Expired`].
 
 mod ack;
 mod new_listeners;
@@ -25,59 +32,60 @@ use crate::message::{
 };
 
 use new_listeners::DnsTableBarrier;
-use progress::Progress;
+use progress::ProgressTracker;
 use removal::PendingRemovals;
 use timers::SessionTimers;
 use type_state::TypeState;
 use warming::WarmingState;
 
-/// Time that a route or listener is held for a cluster that does not get warm.
-pub const DEFAULT_HOLD: Duration = Duration::from_secs(2);
+/// Default time that a route or listener waits for a cluster to warm.
+pub const DEFAULT_WARMING_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Variant of the xDS protocol that the client speaks.
+/// Variant of the xDS protocol that the client uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum XdsVariant {
     /// `DeltaAggregatedResources`.
     Delta,
-    /// `StreamAggregatedResources`: clusters and listeners come as full sets, and there is no removal of other types.
+    /// `StreamAggregatedResources` (state of the world). Clusters and listeners are sent as
+    /// complete sets, and other types cannot be removed.
     Sotw,
 }
 
-/// The machine of one stream. Make a new one for every stream.
+/// State machine of one xDS stream. Create a new session for every stream.
 #[derive(Debug)]
 pub struct Session {
-    dialect: XdsVariant,
+    variant: XdsVariant,
     desired: Option<Arc<DesiredConfig>>,
-    books: [TypeState; TypeUrl::ALL.len()],
-    warmth: WarmingState,
-    names: DnsTableBarrier,
-    leaving: PendingRemovals,
-    progress: Progress,
-    wake: SessionTimers,
+    types: [TypeState; TypeUrl::ALL.len()],
+    warming: WarmingState,
+    dns_barrier: DnsTableBarrier,
+    pending_removals: PendingRemovals,
+    tracker: ProgressTracker,
+    timers: SessionTimers,
     nonce: u64,
-    standing: ProxyProgress,
-    overfull: bool,
+    progress: ProxyProgress,
+    over_limit: bool,
 }
 
 impl Session {
-    /// A session of a stream on which nothing has been said yet.
-    pub fn new(dialect: XdsVariant) -> Self {
+    /// Creates a session for a new stream.
+    pub fn new(variant: XdsVariant) -> Self {
         Self {
-            dialect,
+            variant,
             desired: None,
-            books: Default::default(),
-            warmth: WarmingState::default(),
-            names: DnsTableBarrier::default(),
-            leaving: PendingRemovals::default(),
-            progress: Progress::default(),
-            wake: SessionTimers::default(),
+            types: Default::default(),
+            warming: WarmingState::default(),
+            dns_barrier: DnsTableBarrier::default(),
+            pending_removals: PendingRemovals::default(),
+            tracker: ProgressTracker::default(),
+            timers: SessionTimers::default(),
             nonce: 0,
-            standing: ProxyProgress::default(),
-            overfull: false,
+            progress: ProxyProgress::default(),
+            over_limit: false,
         }
     }
 
-    /// Takes one event in and says what to do.
+    /// Handles one event and returns the actions to perform.
     pub fn handle(&mut self, event: SessionEvent) -> Vec<SessionAction> {
         let mut out = Vec::new();
         match event {
@@ -87,111 +95,115 @@ impl Session {
                     return out;
                 }
             }
-            SessionEvent::Expired(Timer::Hold(id)) => {
-                self.warmth.expire(id);
-                self.names.expire(id);
+            SessionEvent::Expired(Timer::Warming(id)) => {
+                self.warming.expire(id);
+                self.dns_barrier.expire(id);
             }
-            SessionEvent::Expired(Timer::Answer(nonce)) => self.on_answer_due(nonce),
+            SessionEvent::Expired(Timer::Ack(nonce)) => self.on_ack_timeout(nonce),
             SessionEvent::Expired(Timer::Retry { number, .. }) => self.on_retry(number),
         }
         self.flush(&mut out);
         self.set_timers(&mut out);
-        self.report_standing(&mut out);
+        self.report_progress(&mut out);
         out
     }
 
-    /// Progress of the proxy.
-    pub fn standing(&self) -> &ProxyProgress {
-        &self.standing
+    /// Returns the proxy's sync progress.
+    pub fn progress(&self) -> &ProxyProgress {
+        &self.progress
     }
 
-    /// Whether the proxy asks for more than any Envoy does: its stream is to end.
-    pub fn is_overfull(&self) -> bool {
-        self.overfull
+    /// Returns whether the proxy subscribed to more names than a real Envoy would. The caller must
+    /// then close the stream.
+    pub fn exceeds_subscription_limit(&self) -> bool {
+        self.over_limit
     }
 
     fn on_request(&mut self, mut request: SessionRequest, out: &mut Vec<SessionAction>) {
-        if let Some(answer) = &request.answer {
-            self.on_answer(request.of, answer, out);
+        if let Some(ack) = &request.ack {
+            self.on_ack_or_nack(request.type_url, ack, out);
         }
-        let book = &mut self.books[request.of as usize];
-        // Only some types mean "everything" by naming nothing.
-        let silent = request.subscribe.is_empty()
+        let state = &mut self.types[request.type_url as usize];
+        // An empty request is a wildcard subscription only for some types.
+        let is_empty = request.subscribe.is_empty()
             && request.unsubscribe.is_empty()
-            && request.initial.is_empty();
-        if silent && (book.held.asked() || !is_whole(request.of)) {
+            && request.initial_versions.is_empty();
+        if is_empty && (state.subscription.has_requested() || !is_wildcard_type(request.type_url)) {
             return;
         }
-        if request.of == TypeUrl::Endpoint {
-            // Envoy states endpoints that a changed cluster of the same name may still wait for: it gets them again.
-            request.initial.clear();
+        if request.type_url == TypeUrl::Endpoint {
+            // A changed cluster of the same name may still be waiting for these endpoints, so send
+            // them again.
+            request.initial_versions.clear();
         }
-        book.asked_after = self.nonce;
-        book.subscribe(&request);
-        self.overfull |= book.is_overfull(&request);
-        let parts = self
+        state.subscribed_at_nonce = self.nonce;
+        state.subscribe(&request);
+        self.over_limit |= state.exceeds_limit(&request);
+        let snapshot = self
             .desired
             .as_ref()
-            .map(|desired| Arc::clone(&desired.parts));
-        if request.of == TypeUrl::Cluster {
-            // What Envoy says it holds of clusters it has warmed, or is warming on its own account.
-            for (name, version) in &request.initial {
+            .map(|desired| Arc::clone(&desired.snapshot));
+        if request.type_url == TypeUrl::Cluster {
+            // Envoy has already warmed the clusters that it reports, or is warming them
+            // independently of this stream.
+            for (name, version) in &request.initial_versions {
                 let (name, version) = (name.as_str(), version.as_str());
-                self.warmth.set(Arc::from(name), Arc::from(version));
+                self.warming.mark_warm(Arc::from(name), Arc::from(version));
             }
         }
-        if let Some(parts) = parts {
-            self.books[request.of as usize].resolve(request.of, &parts);
+        if let Some(snapshot) = snapshot {
+            self.types[request.type_url as usize]
+                .resolve_initial_versions(request.type_url, &snapshot);
         }
     }
 
-    /// Takes a newer desired state; an older one is ignored, so that an Envoy never goes back. Returns whether it was taken.
+    /// Stores a new desired configuration and returns `true`. Returns `false` for an older
+    /// revision, so that Envoy is never rolled back.
     fn on_desired(&mut self, desired: Arc<DesiredConfig>) -> bool {
-        let before = self.desired.take();
-        if let Some(before) = before {
-            if desired.revision < before.revision {
-                self.desired = Some(before);
+        let previous = self.desired.take();
+        if let Some(previous) = previous {
+            if desired.revision < previous.revision {
+                self.desired = Some(previous);
                 return false;
             }
             let mut changed = false;
-            for of in TypeUrl::ALL {
-                if !same(of, &before.parts, &desired.parts) {
-                    self.books[of as usize].on_desired(of, &desired.parts);
+            for type_url in TypeUrl::ALL {
+                if !same_resources(type_url, &previous.snapshot, &desired.snapshot) {
+                    self.types[type_url as usize].on_desired(type_url, &desired.snapshot);
                     changed = true;
                 }
             }
             if changed {
-                self.on_change();
+                self.on_config_change();
             }
         } else {
-            for of in TypeUrl::ALL {
-                self.books[of as usize].on_desired(of, &desired.parts);
+            for type_url in TypeUrl::ALL {
+                self.types[type_url as usize].on_desired(type_url, &desired.snapshot);
             }
         }
-        let clusters = &self.books[TypeUrl::Cluster as usize];
-        self.warmth.on_desired(clusters, &desired.parts);
+        let clusters = &self.types[TypeUrl::Cluster as usize];
+        self.warming.on_desired(clusters, &desired.snapshot);
         self.desired = Some(desired);
         true
     }
 }
 
-/// Whether Envoy asks for everything of the type, without names. The state-of-the-world protocol then sends everything each
-/// time, and takes what is missing as removed.
-pub(crate) fn is_whole(of: TypeUrl) -> bool {
+/// Returns whether Envoy uses a wildcard subscription for this type. State-of-the-world responses
+/// then contain all resources, and a missing resource counts as removed.
+pub(crate) fn is_wildcard_type(type_url: TypeUrl) -> bool {
     matches!(
-        of,
+        type_url,
         TypeUrl::Cluster | TypeUrl::Listener | TypeUrl::ScopedRoute
     )
 }
 
-/// Whether two states have the same parts of a type. Cheap when most parts are shared.
-fn same(of: TypeUrl, one: &XdsSnapshot, other: &XdsSnapshot) -> bool {
-    one.of_type(of).len() == other.of_type(of).len()
-        && one.of_type(of).zip(other.of_type(of)).all(|(one, other)| {
-            Arc::ptr_eq(one, other)
-                || (one.name == other.name
-                    && one.version == other.version
-                    && one.clusters == other.clusters)
+/// Returns whether two snapshots have the same resources of a type. Cheap if most resources are
+/// shared.
+fn same_resources(type_url: TypeUrl, a: &XdsSnapshot, b: &XdsSnapshot) -> bool {
+    a.of_type(type_url).len() == b.of_type(type_url).len()
+        && a.of_type(type_url).zip(b.of_type(type_url)).all(|(a, b)| {
+            Arc::ptr_eq(a, b)
+                || (a.name == b.name && a.version == b.version && a.clusters == b.clusters)
         })
 }
 

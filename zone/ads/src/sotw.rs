@@ -1,6 +1,7 @@
-//! Wire format of the state-of-the-world protocol, and the meaning of its requests: lists of names instead of changes to them.
+//! Wire format of state-of-the-world xDS. Converts its complete name lists into subscription
+//! changes.
 //!
-//! Order, warming and quarantine are the session's; here is only what this protocol says differently.
+//! Ordering, warming and quarantine are handled by the session for both variants.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,99 +10,103 @@ use torii_proto::envoy::config::core::v3::{ControlPlane, Node};
 use torii_proto::envoy::service::discovery::v3::{DiscoveryRequest, DiscoveryResponse};
 use torii_render::{TypeUrl, XdsResourceVersion};
 
-use crate::delta::answer;
+use crate::delta::parse_ack;
 use crate::frames::Framed;
 use crate::message::{SessionRequest, SessionResponse};
-use crate::session::{XdsVariant, is_whole};
+use crate::session::{XdsVariant, is_wildcard_type};
 use crate::stream::XdsProtocol;
 
-/// Requests and responses of one type, as far as they have to be remembered.
+/// Subscribed names, and the latest sent and acknowledged nonces, of one type.
 #[derive(Debug, Default)]
-struct Asked {
+struct TypeSubscription {
     names: BTreeSet<String>,
     sent: u64,
-    answered: u64,
+    acked: u64,
 }
 
-/// `StreamAggregatedResources`.
+/// The `StreamAggregatedResources` protocol.
 #[derive(Debug, Default)]
 pub(crate) struct Sotw {
-    types: BTreeMap<TypeUrl, Asked>,
+    types: BTreeMap<TypeUrl, TypeSubscription>,
 }
 
 impl XdsProtocol for Sotw {
-    type In = DiscoveryRequest;
-    const DIALECT: XdsVariant = XdsVariant::Sotw;
+    type Request = DiscoveryRequest;
+    const VARIANT: XdsVariant = XdsVariant::Sotw;
 
-    fn type_url(message: &Self::In) -> &str {
+    fn type_url(message: &Self::Request) -> &str {
         &message.type_url
     }
 
-    fn take_node(message: &mut Self::In) -> Option<Node> {
+    fn take_node(message: &mut Self::Request) -> Option<Node> {
         message.node.take()
     }
 
-    fn request(&mut self, of: TypeUrl, message: Self::In) -> SessionRequest {
-        let first = !self.types.contains_key(&of);
-        let asked = self.types.entry(of).or_default();
-        let answer = answer(
+    fn request(&mut self, type_url: TypeUrl, message: Self::Request) -> SessionRequest {
+        let first = !self.types.contains_key(&type_url);
+        let state = self.types.entry(type_url).or_default();
+        let ack = parse_ack(
             &message.response_nonce,
             message.error_detail.map(|detail| detail.message),
         );
         let names: BTreeSet<String> = message.resource_names.into_iter().collect();
-        let mut request = SessionRequest::new(of);
-        request.unsubscribe = asked.names.difference(&names).cloned().collect();
-        request.subscribe = names.difference(&asked.names).cloned().collect();
-        let news = !request.subscribe.is_empty() || !request.unsubscribe.is_empty();
-        // Asked again: without a nonce in the middle of a stream, or the same question once more after it was answered
-        // (Envoy does that for the endpoints of a cluster that was replaced; gateway-xds §0.3).
-        let again = match &answer {
+        let mut request = SessionRequest::new(type_url);
+        request.unsubscribe = state.names.difference(&names).cloned().collect();
+        request.subscribe = names.difference(&state.names).cloned().collect();
+        let changed = !request.subscribe.is_empty() || !request.unsubscribe.is_empty();
+        // A request is a resubscription if it has no nonce in the middle of a stream, or if it
+        // repeats an ACK. Envoy does this for the endpoints of a replaced cluster
+        // (gateway-xds §0.3).
+        let resubscribe = match &ack {
             None => !first,
-            Some(answer) => {
-                !news
-                    && answer.error.is_none()
-                    && answer.nonce == asked.sent
-                    && asked.answered == asked.sent
+            Some(ack) => {
+                !changed
+                    && ack.error.is_none()
+                    && ack.nonce == state.sent
+                    && state.acked == state.sent
             }
         };
-        if again {
+        if resubscribe {
             request.subscribe = names.iter().cloned().collect();
-            if names.is_empty() && is_whole(of) {
+            if names.is_empty() && is_wildcard_type(type_url) {
                 request.subscribe.push(WILDCARD.to_owned());
             }
         }
-        if let Some(answer) = &answer {
-            asked.answered = asked.answered.max(answer.nonce);
+        if let Some(ack) = &ack {
+            state.acked = state.acked.max(ack.nonce);
         }
-        asked.names = names;
-        request.answer = answer;
+        state.names = names;
+        request.ack = ack;
         request
     }
 
     fn response(&mut self, response: SessionResponse, identifier: &str) -> Framed {
-        Framed::of(&self.message(response, identifier))
+        Framed::encode(&self.build_response(response, identifier))
     }
 }
 
 impl Sotw {
-    fn message(&mut self, response: SessionResponse, identifier: &str) -> DiscoveryResponse {
-        self.types.entry(response.of).or_default().sent = response.nonce;
-        let set = response.set.unwrap_or_default();
+    fn build_response(&mut self, response: SessionResponse, identifier: &str) -> DiscoveryResponse {
+        self.types.entry(response.type_url).or_default().sent = response.nonce;
+        let set = response.full_set.unwrap_or_default();
         let mut content = Vec::new();
-        for part in &set {
-            content.extend_from_slice(part.name.as_bytes());
+        for resource in &set {
+            content.extend_from_slice(resource.name.as_bytes());
             content.push(0);
-            content.extend_from_slice(part.version.as_str().as_bytes());
+            content.extend_from_slice(resource.version.as_str().as_bytes());
         }
-        let shown = if is_whole(response.of) {
+        let included = if is_wildcard_type(response.type_url) {
             &set
         } else {
             &response.upserts
         };
         DiscoveryResponse {
-            version_info: XdsResourceVersion::of(&content).to_string(),
-            resources: shown.iter().map(|part| part.to_any(response.of)).collect(),
-            type_url: response.of.as_str().to_owned(),
+            version_info: XdsResourceVersion::from_body(&content).to_string(),
+            resources: included
+                .iter()
+                .map(|resource| resource.to_any(response.type_url))
+                .collect(),
+            type_url: response.type_url.as_str().to_owned(),
             nonce: response.nonce.to_string(),
             control_plane: Some(ControlPlane {
                 identifier: identifier.to_owned(),

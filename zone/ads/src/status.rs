@@ -1,6 +1,7 @@
-//! Progress of every proxy, for the zone's status: written by the streams, read by whoever reports.
+//! Sync status of every proxy. Streams write it, and the zone's status reporting reads it.
 //!
-//! In memory only; it outlives a stream, so that a proxy that went away is shown as such.
+//! The table is kept in memory only. An entry outlives its stream, so that a disconnected proxy can
+//! be reported.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,46 +14,47 @@ use torii_resource::Revision;
 
 use crate::message::{ProxyEvent, ProxyProgress, Rejection};
 
-/// Status of a proxy: its connection and its progress.
+/// Connection state and sync progress of a proxy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProxyStatus {
-    /// Whether it has a stream now. When not, the rest is what was last known.
+    /// Whether the proxy has an open stream. If not, the other fields hold their last known values.
     pub connected: bool,
-    /// Newest revision of which everything has been sent.
+    /// Newest revision that was sent completely.
     pub sent: Revision,
-    /// Newest revision of which Envoy has accepted everything.
+    /// Newest revision that Envoy has ACKed completely.
     pub acknowledged: Revision,
-    /// Whether something has still to be sent or answered.
+    /// Whether any resource is still unsent or unacknowledged.
     pub pending: bool,
-    /// Resources that Envoy rejects of the current state, with its words.
+    /// Resources of the current configuration that Envoy rejected, with its error details.
     pub rejections: Vec<Rejection>,
-    /// A cluster that is not warm and that holds, or held up to the limit, what uses it.
-    pub waiting: Option<String>,
-    /// Version of Envoy as it says, e.g. `1.40.0`; empty when it does not.
+    /// A cluster that is still warming and that delays, or delayed until the timeout, the resources
+    /// that use it.
+    pub warming_cluster: Option<String>,
+    /// Version reported by Envoy, for example `1.40.0`. Empty if not reported.
     pub envoy_version: String,
-    /// Whether Envoy has not answered for some seconds.
-    pub silent: bool,
-    /// Why it has no stream; none while it has one.
-    pub absence: Option<DisconnectReason>,
+    /// Whether an ACK is several seconds overdue.
+    pub unresponsive: bool,
+    /// Why the proxy has no stream. `None` while it is connected.
+    pub disconnect_reason: Option<DisconnectReason>,
 }
 
 /// Why a proxy has no stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DisconnectReason {
-    /// The proxy ended its stream itself, as an Envoy does that is told to stop.
+    /// The proxy closed its stream, as Envoy does on shutdown.
     Stopped,
-    /// The connection broke, or nobody answered on it.
+    /// The connection failed or timed out.
     Lost(String),
-    /// The proxy was not let in, or not any more.
-    Refused(String),
+    /// The proxy was not admitted, or its access was revoked.
+    Rejected(String),
 }
 
 impl fmt::Display for DisconnectReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Stopped => f.write_str("its Envoy was stopped"),
-            Self::Lost(reason) => write!(f, "its connection was lost: {reason}"),
-            Self::Refused(reason) => write!(f, "it is refused: {reason}"),
+            Self::Stopped => f.write_str("Envoy was stopped"),
+            Self::Lost(reason) => write!(f, "connection lost: {reason}"),
+            Self::Rejected(reason) => write!(f, "connection rejected: {reason}"),
         }
     }
 }
@@ -60,9 +62,10 @@ impl fmt::Display for DisconnectReason {
 #[derive(Debug)]
 struct Entry {
     key: Arc<ProxyId>,
-    /// Open streams of the proxy, by their numbers. The newest one counts. In boxes: a map of one has room for eleven.
+    /// Open streams of the proxy by stream number. The newest one determines the status. Boxed
+    /// because a `BTreeMap` node allocates space for eleven values.
     streams: BTreeMap<u64, Box<ProxyStatus>>,
-    /// Status that was last known, for when there is no stream.
+    /// Last known status, used when there is no stream.
     last: ProxyStatus,
     changed: u64,
 }
@@ -77,8 +80,8 @@ impl Entry {
 #[derive(Debug, Default)]
 struct State {
     entries: BTreeMap<Arc<ProxyId>, Entry>,
-    /// Proxies that have changed, by their last change.
-    order: BTreeMap<u64, Arc<ProxyId>>,
+    /// Proxies keyed by the sequence number of their latest change.
+    by_change: BTreeMap<u64, Arc<ProxyId>>,
     streams: u64,
     changes: u64,
 }
@@ -89,7 +92,7 @@ struct Shared {
     changes: watch::Sender<u64>,
 }
 
-/// The status of all proxies of this process. Cheap to clone; clones share it.
+/// Status of all proxies connected to this process. Clones are cheap and share the same table.
 #[derive(Clone, Debug)]
 pub struct ProxyStatusTable(Arc<Shared>);
 
@@ -100,7 +103,7 @@ impl Default for ProxyStatusTable {
 }
 
 impl ProxyStatusTable {
-    /// No proxies.
+    /// Creates an empty table.
     pub fn new() -> Self {
         Self(Arc::new(Shared {
             state: Mutex::default(),
@@ -108,15 +111,16 @@ impl ProxyStatusTable {
         }))
     }
 
-    /// A counter that grows with every change of any proxy's status.
+    /// Subscribes to a counter that increases whenever the status of any proxy changes.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.0.changes.subscribe()
     }
 
-    /// Every proxy whose status changed after the counter had this value, and the value now. 0 gives all.
+    /// Returns the current counter value and all proxies whose status changed after `counter`. Pass
+    /// 0 to get all proxies.
     pub fn since(&self, counter: u64) -> (u64, Vec<(ProxyId, ProxyStatus)>) {
         let state = self.lock();
-        let changed = state.order.range(counter.saturating_add(1)..);
+        let changed = state.by_change.range(counter.saturating_add(1)..);
         let list = changed.filter_map(|(_, key)| {
             let entry = state.entries.get(key)?;
             Some((ProxyId::clone(key), entry.status().clone()))
@@ -124,14 +128,14 @@ impl ProxyStatusTable {
         (state.changes, list.collect())
     }
 
-    /// Returns the same as [`since`](Self::since), without the status.
+    /// Like [`since`](Self::since), but returns only the proxy IDs.
     pub fn changed_since(&self, counter: u64) -> (u64, Vec<Arc<ProxyId>>) {
         let state = self.lock();
-        let changed = state.order.range(counter.saturating_add(1)..);
+        let changed = state.by_change.range(counter.saturating_add(1)..);
         (state.changes, changed.map(|(_, key)| key.clone()).collect())
     }
 
-    /// Status of one proxy; none when it never had a stream here.
+    /// Returns the status of a proxy, or `None` if it never connected to this process.
     pub fn get(&self, key: &ProxyId) -> Option<ProxyStatus> {
         self.lock()
             .entries
@@ -139,27 +143,30 @@ impl ProxyStatusTable {
             .map(|entry| entry.status().clone())
     }
 
-    /// A proxy that ought to be there is not let in. Only for proxies that exist: what strangers ask for is not kept.
-    pub fn refused(&self, key: &ProxyId, reason: &str) {
-        let absence = Some(DisconnectReason::Refused(reason.to_owned()));
+    /// Records that a proxy's connection was rejected. Call only for proxies that exist, so that
+    /// unauthenticated clients cannot grow the table.
+    pub fn record_rejection(&self, key: &ProxyId, reason: &str) {
+        let disconnect_reason = Some(DisconnectReason::Rejected(reason.to_owned()));
         self.update(key, |entry| {
-            let differs = entry.streams.is_empty() && entry.last.absence != absence;
+            let differs =
+                entry.streams.is_empty() && entry.last.disconnect_reason != disconnect_reason;
             if differs {
-                entry.last.absence = absence;
+                entry.last.disconnect_reason = disconnect_reason;
             }
             differs
         });
     }
 
-    /// Forgets a proxy that does not exist any more.
-    pub fn forget(&self, key: &ProxyId) {
+    /// Removes a deleted proxy from the table.
+    pub fn remove(&self, key: &ProxyId) {
         let mut state = self.lock();
         if let Some(entry) = state.entries.remove(key) {
-            state.order.remove(&entry.changed);
+            state.by_change.remove(&entry.changed);
         }
     }
 
-    /// A stream of this proxy begins, and ends when the reporter is dropped. Of several the newest one counts.
+    /// Registers a new stream of a proxy until the returned reporter is dropped. If a proxy has
+    /// several streams, the newest one determines its status.
     pub fn open(&self, key: ProxyId, envoy_version: String) -> ProxyReporter {
         let stream = {
             let mut state = self.lock();
@@ -167,7 +174,7 @@ impl ProxyStatusTable {
             state.streams
         };
         let reporter = ProxyReporter {
-            reports: self.clone(),
+            table: self.clone(),
             key,
             stream,
         };
@@ -205,9 +212,9 @@ impl ProxyStatusTable {
             if !change(entry) {
                 return;
             }
-            let known = std::mem::replace(&mut entry.changed, next);
-            state.order.remove(&known);
-            state.order.insert(next, entry.key.clone());
+            let previous = std::mem::replace(&mut entry.changed, next);
+            state.by_change.remove(&previous);
+            state.by_change.insert(next, entry.key.clone());
             state.changes = next;
             next
         };
@@ -219,46 +226,46 @@ impl ProxyStatusTable {
     }
 }
 
-/// Writes the status of one proxy for one stream; dropping it says that the stream has ended.
+/// Updates a proxy's status for one stream. Dropping it marks the stream as closed.
 #[derive(Debug)]
 pub struct ProxyReporter {
-    reports: ProxyStatusTable,
+    table: ProxyStatusTable,
     key: ProxyId,
     stream: u64,
 }
 
 impl ProxyReporter {
-    /// Takes a report of the session in.
+    /// Applies an event from the session.
     pub fn report(&self, event: ProxyEvent) {
         match event {
-            // Its effect is in the standing that follows.
-            ProxyEvent::Answered { .. } => {}
-            ProxyEvent::Standing(standing) => self.set(standing),
+            // The progress event that follows includes the effect.
+            ProxyEvent::Responded { .. } => {}
+            ProxyEvent::Progress(progress) => self.set_progress(progress),
         }
     }
 
-    /// Says why the stream ends. Without it the connection counts as lost.
-    pub fn ends(&self, absence: DisconnectReason) {
-        self.change(|status| status.absence = Some(absence));
+    /// Records why the stream is closing. If this is not called, the connection counts as lost.
+    pub fn set_disconnect_reason(&self, reason: DisconnectReason) {
+        self.modify(|status| status.disconnect_reason = Some(reason));
     }
 
-    fn set(&self, standing: ProxyProgress) {
-        self.change(|status| {
-            status.sent = standing.sent;
-            status.acknowledged = standing.acknowledged;
-            status.pending = standing.pending;
-            status.rejections = standing.rejections;
-            status.waiting = standing.waiting;
-            status.silent = standing.silent;
+    fn set_progress(&self, progress: ProxyProgress) {
+        self.modify(|status| {
+            status.sent = progress.sent;
+            status.acknowledged = progress.acknowledged;
+            status.pending = progress.pending;
+            status.rejections = progress.rejections;
+            status.warming_cluster = progress.warming_cluster;
+            status.unresponsive = progress.unresponsive;
         });
     }
 
-    fn change(&self, change: impl FnOnce(&mut ProxyStatus)) {
-        self.reports.update(&self.key, |entry| {
+    fn modify(&self, modify: impl FnOnce(&mut ProxyStatus)) {
+        self.table.update(&self.key, |entry| {
             let Some(status) = entry.streams.get_mut(&self.stream) else {
                 return false;
             };
-            change(status);
+            modify(status);
             let newest = entry.streams.keys().next_back();
             newest == Some(&self.stream)
         });
@@ -267,14 +274,14 @@ impl ProxyReporter {
 
 impl Drop for ProxyReporter {
     fn drop(&mut self) {
-        self.reports.update(&self.key, |entry| {
+        self.table.update(&self.key, |entry| {
             let newest = entry.streams.keys().next_back() == Some(&self.stream);
             let Some(mut status) = entry.streams.remove(&self.stream) else {
                 return false;
             };
             if entry.streams.is_empty() {
-                let unsaid = || DisconnectReason::Lost("its stream ended".to_owned());
-                status.absence.get_or_insert_with(unsaid);
+                let default_reason = || DisconnectReason::Lost("stream closed".to_owned());
+                status.disconnect_reason.get_or_insert_with(default_reason);
                 status.connected = false;
                 entry.last = *status;
             }

@@ -1,4 +1,4 @@
-//! Pump of one stream: drives a [`Session`] between tonic's halves. No rules of its own.
+//! Drives a [`Session`] over one gRPC stream. Contains no ordering logic.
 
 use std::collections::BTreeSet;
 use std::error::Error as _;
@@ -17,7 +17,7 @@ use tonic::{Code, Status, Streaming};
 
 use torii_proto::envoy::config::core::v3::Node;
 use torii_render::TypeUrl;
-use torii_runtime::rejection_log::{foreign, words};
+use torii_runtime::rejection_log::{untrusted, untrusted_message};
 
 use crate::frames::Framed;
 use crate::message::{
@@ -27,127 +27,131 @@ use crate::metrics::StageTimes;
 use crate::session::{Session, XdsVariant};
 use crate::status::{DisconnectReason, ProxyReporter};
 
-/// Wire format of one of the two protocols.
+/// Wire format of one xDS variant.
 pub(crate) trait XdsProtocol: Default + Send + 'static {
-    /// Message from the client.
-    type In: prost::Message + Default + 'static;
-    /// The protocol.
-    const DIALECT: XdsVariant;
+    /// Request message type.
+    type Request: prost::Message + Default + 'static;
+    /// The variant that this format implements.
+    const VARIANT: XdsVariant;
 
-    /// The type URL that a request names.
-    fn type_url(message: &Self::In) -> &str;
-    /// The node that a request comes from; only the first one of a stream has to say.
-    fn take_node(message: &mut Self::In) -> Option<Node>;
-    /// A request about `of` in neutral form.
-    fn request(&mut self, of: TypeUrl, message: Self::In) -> SessionRequest;
-    /// A response as it is written.
+    /// Returns the type URL of a request.
+    fn type_url(message: &Self::Request) -> &str;
+    /// Takes the node from a request. Only the first request of a stream must include it.
+    fn take_node(message: &mut Self::Request) -> Option<Node>;
+    /// Converts a request to the variant-independent form.
+    fn request(&mut self, type_url: TypeUrl, message: Self::Request) -> SessionRequest;
+    /// Encodes and frames a response.
     fn response(&mut self, response: SessionResponse, identifier: &str) -> Framed;
 }
 
-/// Time that it may take until the end of a connection is known on both of its sides.
-const FAREWELL: Duration = Duration::from_secs(1);
+/// Time to wait for the inbound half of a stream to close after the outbound half has closed.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Queue of messages to the client; an error is what it is told at the end.
+/// Queue of responses to the client. An error becomes the final status of the stream.
 pub(crate) type ResponseSender = mpsc::Sender<Result<Framed, Status>>;
 
-/// A stream of an admitted proxy.
+/// Runs the stream of an admitted proxy.
 pub(crate) struct StreamDriver<W: XdsProtocol> {
-    pub(crate) inbound: Streaming<W::In>,
-    /// Cancelled when the client ends its side in good order.
-    pub(crate) left: CancellationToken,
+    pub(crate) inbound: Streaming<W::Request>,
+    /// Canceled when the client closes its side cleanly.
+    pub(crate) client_closed: CancellationToken,
     pub(crate) outbound: ResponseSender,
     pub(crate) desired: watch::Receiver<Option<Arc<DesiredConfig>>>,
     pub(crate) reporter: ProxyReporter,
     pub(crate) identifier: Arc<str>,
     pub(crate) node_id: String,
-    pub(crate) hold: Duration,
+    pub(crate) warming_timeout: Duration,
     pub(crate) shutdown: CancellationToken,
 }
 
-/// The moving parts of a running stream.
-struct Running<W: XdsProtocol> {
+/// Mutable state of a running stream.
+struct StreamState<W: XdsProtocol> {
     wire: W,
     session: Session,
     timers: BTreeSet<(Instant, Timer)>,
     times: StageTimes,
 }
 
-/// End of a stream.
-enum End {
-    /// The client closes it: it is told to stop, or opens another.
-    Left,
-    /// The connection does not carry it any more.
+/// Why a stream ended.
+enum StreamEnd {
+    /// The client closed the stream, because it is shutting down or reconnecting.
+    ClientClosed,
+    /// The connection failed.
     Broken(Status),
-    /// The zone ends the stream, and tells the client why.
-    Told(Status),
+    /// The zone closed the stream with this status.
+    ServerClosed(Status),
 }
 
-impl End {
-    /// Why the proxy is not there afterwards.
-    fn absence(&self) -> DisconnectReason {
+impl StreamEnd {
+    /// Returns the disconnect reason to show in the proxy's status.
+    fn disconnect_reason(&self) -> DisconnectReason {
         match self {
-            Self::Left => DisconnectReason::Stopped,
-            Self::Broken(status) if reset(status) == Some(Reason::INTERNAL_ERROR) => {
-                DisconnectReason::Lost("its Envoy has ended, or does not answer".to_owned())
+            Self::ClientClosed => DisconnectReason::Stopped,
+            Self::Broken(status) if reset_reason(status) == Some(Reason::INTERNAL_ERROR) => {
+                DisconnectReason::Lost("Envoy exited or is not responding".to_owned())
             }
             Self::Broken(status) => DisconnectReason::Lost(status.message().to_owned()),
-            Self::Told(status) => match status.code() {
+            Self::ServerClosed(status) => match status.code() {
                 Code::Unauthenticated | Code::PermissionDenied => {
-                    DisconnectReason::Refused(status.message().to_owned())
+                    DisconnectReason::Rejected(status.message().to_owned())
                 }
-                _ => DisconnectReason::Lost(format!("the zone ended it: {}", status.message())),
+                _ => DisconnectReason::Lost(format!(
+                    "closed by the zone control plane: {}",
+                    status.message()
+                )),
             },
         }
     }
 }
 
 impl<W: XdsProtocol> StreamDriver<W> {
-    /// Runs until either side ends it, or it has `ended` because the proxy may not go on; an error is what the client is
-    /// told.
+    /// Runs until either side closes the stream or `revoked` resolves. An error is the status to
+    /// send to the client.
     pub(crate) async fn run(
         mut self: Box<Self>,
-        first: Box<W::In>,
-        ended: impl Future<Output = Status>,
+        first: Box<W::Request>,
+        revoked: impl Future<Output = Status>,
     ) -> Result<(), Status> {
-        let followed = tokio::select! {
+        let result = tokio::select! {
             biased;
-            status = ended => Err(status),
-            followed = self.follow(first) => followed,
+            status = revoked => Err(status),
+            result = self.event_loop(first) => result,
         };
-        let end = match followed {
+        let end = match result {
             Ok(end) => end,
-            // What was to be sent found nobody.
-            Err(status) if status.code() == Code::Cancelled => self.farewell().await,
-            Err(status) => End::Told(status),
+            // A send failed because the client is gone.
+            Err(status) if status.code() == Code::Cancelled => self.wait_for_close().await,
+            Err(status) => StreamEnd::ServerClosed(status),
         };
-        self.reporter.ends(end.absence());
+        self.reporter.set_disconnect_reason(end.disconnect_reason());
         match end {
-            End::Left => Ok(()),
-            End::Broken(status) | End::Told(status) => Err(status),
+            StreamEnd::ClientClosed => Ok(()),
+            StreamEnd::Broken(status) | StreamEnd::ServerClosed(status) => Err(status),
         }
     }
 
-    async fn follow(&mut self, mut first: Box<W::In>) -> Result<End, Status> {
-        let mut running = Running {
+    async fn event_loop(&mut self, mut first: Box<W::Request>) -> Result<StreamEnd, Status> {
+        let mut state = StreamState {
             wire: W::default(),
-            session: Session::new(W::DIALECT),
+            session: Session::new(W::VARIANT),
             timers: BTreeSet::new(),
             times: StageTimes::default(),
         };
         self.desired.mark_changed();
         let message = std::mem::take(&mut *first);
-        // What is moved out of a box leaves the box behind, until the stream ends.
+        // Moving out of a box does not free it, so drop it now instead of when the stream ends.
         drop(first);
-        if let Some(event) = self.read(&mut running, message)? {
-            self.act(&mut running, event).await?;
+        if let Some(event) = self.decode(&mut state, message)? {
+            self.handle_event(&mut state, event).await?;
         }
-        // Made once: every new one would stand in line with those of all other streams.
+        // Create these futures once, because each new one contends with all other streams to
+        // register its waker.
         let shutdown = self.shutdown.clone();
         let mut stopping = pin!(shutdown.cancelled());
         let outbound = self.outbound.clone();
-        let mut gone = pin!(outbound.closed());
+        let mut outbound_closed = pin!(outbound.closed());
         loop {
-            let timer = running.timers.first().map(|(at, _)| *at);
+            let timer = state.timers.first().map(|(at, _)| *at);
             let expired = async {
                 match timer {
                     Some(at) => sleep_until(at).await,
@@ -155,167 +159,173 @@ impl<W: XdsProtocol> StreamDriver<W> {
                 }
             };
             let event = tokio::select! {
-                () = &mut stopping => return Err(going()),
-                () = &mut gone => return Ok(self.farewell().await),
+                () = &mut stopping => return Err(shutdown_status()),
+                () = &mut outbound_closed => return Ok(self.wait_for_close().await),
                 changed = self.desired.changed() => {
-                    changed.map_err(|_| Status::unavailable("this proxy is no longer served here, connect again"))?;
+                    changed.map_err(|_| Status::unavailable("this zone instance no longer serves this proxy; reconnect"))?;
                     let desired = self.desired.borrow_and_update().clone();
                     if let Some(desired) = &desired {
-                        running.times.received(desired.revision);
+                        state.times.on_desired(desired.revision);
                     }
                     desired.map(SessionEvent::Desired)
                 }
                 message = self.inbound.next() => match message {
-                    Some(Ok(message)) => self.read(&mut running, message)?,
-                    last => return Ok(self.ended(last)),
+                    Some(Ok(message)) => self.decode(&mut state, message)?,
+                    last => return Ok(self.on_inbound_end(last)),
                 },
                 () = expired => {
-                    let due = running.timers.pop_first();
+                    let due = state.timers.pop_first();
                     due.map(|(_, timer)| SessionEvent::Expired(timer))
                 }
             };
             if let Some(event) = event {
-                self.act(&mut running, event).await?;
+                self.handle_event(&mut state, event).await?;
             }
         }
     }
 
-    /// Tells how the client's side ended, and cancels `left` when it did so in good order.
-    fn ended<T>(&self, last: Option<Result<T, Status>>) -> End {
+    /// Classifies how the client's side ended, and cancels `client_closed` if it closed cleanly.
+    fn on_inbound_end<T>(&self, last: Option<Result<T, Status>>) -> StreamEnd {
         if last.is_none() {
-            self.left.cancel();
+            self.client_closed.cancel();
         }
-        end(last)
+        classify_end(last)
     }
 
-    /// Waits for the end of the client's side, when this side has seen only that nobody listens any more.
-    async fn farewell(&mut self) -> End {
+    /// Waits for the inbound half to end after the outbound half has closed, to find out why.
+    async fn wait_for_close(&mut self) -> StreamEnd {
         loop {
-            match tokio::time::timeout(FAREWELL, self.inbound.next()).await {
+            match tokio::time::timeout(CLOSE_TIMEOUT, self.inbound.next()).await {
                 Ok(Some(Ok(_))) => {}
-                Ok(last) => return self.ended(last),
-                Err(_) => return End::Broken(Status::unavailable("nobody reads it any more")),
+                Ok(last) => return self.on_inbound_end(last),
+                Err(_) => return StreamEnd::Broken(Status::unavailable("client stopped reading")),
             }
         }
     }
 
-    /// Reads a message for the session; nothing when it is about a type that is not served.
-    fn read(
+    /// Converts a request to a session event. Returns `None` for an unsupported resource type.
+    fn decode(
         &self,
-        running: &mut Running<W>,
-        mut message: W::In,
+        state: &mut StreamState<W>,
+        mut message: W::Request,
     ) -> Result<Option<SessionEvent>, Status> {
         if let Some(node) = W::take_node(&mut message)
             && !node.id.is_empty()
             && node.id != self.node_id
         {
             return Err(Status::invalid_argument(format!(
-                "node id changed on the stream from {:?} to {:?}: open a new stream",
+                "node ID changed from {:?} to {:?} within a stream; open a new stream",
                 self.node_id, node.id
             )));
         }
-        let Some(of) = TypeUrl::parse(W::type_url(&message)) else {
-            crate::metrics::unknown_type();
-            tracing::warn!(node = %self.node_id, type_url = %foreign(W::type_url(&message)), "proxy asks for a type that is not served");
+        let Some(type_url) = TypeUrl::parse(W::type_url(&message)) else {
+            crate::metrics::record_unknown_type();
+            tracing::warn!(node = %self.node_id, type_url = %untrusted(W::type_url(&message)), "proxy requested an unsupported resource type");
             return Ok(None);
         };
-        let request = running.wire.request(of, message);
+        let request = state.wire.request(type_url, message);
         tracing::debug!(
-            node = %self.node_id, %of, answer = ?request.answer, subscribe = request.subscribe.len(), "request",
+            node = %self.node_id, %type_url, ack = ?request.ack, subscribe = request.subscribe.len(), "request",
         );
         Ok(Some(SessionEvent::Request(request)))
     }
 
-    async fn act(&self, running: &mut Running<W>, event: SessionEvent) -> Result<(), Status> {
-        for action in running.session.handle(event) {
+    async fn handle_event(
+        &self,
+        state: &mut StreamState<W>,
+        event: SessionEvent,
+    ) -> Result<(), Status> {
+        for action in state.session.handle(event) {
             match action {
                 SessionAction::Send(response) => {
-                    crate::metrics::response(response.of);
+                    crate::metrics::record_response(response.type_url);
                     tracing::debug!(
-                        node = %self.node_id, of = %response.of, nonce = response.nonce,
+                        node = %self.node_id, type_url = %response.type_url, nonce = response.nonce,
                         upserts = response.upserts.len(), removals = response.removals.len(), "response",
                     );
-                    let message = running.wire.response(response, &self.identifier);
+                    let message = state.wire.response(response, &self.identifier);
                     self.send(message).await?;
                 }
                 SessionAction::SetTimer(timer) => {
-                    let at = Instant::now() + timer.runs(self.hold);
-                    running.timers.insert((at, timer));
+                    let at = Instant::now() + timer.duration(self.warming_timeout);
+                    state.timers.insert((at, timer));
                 }
                 SessionAction::Report(event) => {
-                    if let ProxyEvent::Answered {
-                        of,
+                    if let ProxyEvent::Responded {
+                        type_url,
                         error: Some(error),
                         ..
                     } = &event
                     {
-                        crate::metrics::rejection(*of);
-                        tracing::warn!(node = %self.node_id, %of, error = %words(error), "proxy rejected a response");
+                        crate::metrics::record_nack(*type_url);
+                        tracing::warn!(node = %self.node_id, %type_url, error = %untrusted_message(error), "proxy rejected a response");
                     }
                     self.reporter.report(event);
                 }
             }
         }
-        running.times.reached(running.session.standing());
-        if running.session.is_overfull() {
+        state.times.on_progress(state.session.progress());
+        if state.session.exceeds_subscription_limit() {
             return Err(Status::resource_exhausted(
-                "the proxy asks for more names than any configuration has",
+                "subscription limit exceeded: the proxy requested too many resource names",
             ));
         }
         Ok(())
     }
 
     async fn send(&self, message: Framed) -> Result<(), Status> {
-        let gone = || Status::cancelled("the client is gone");
+        let disconnected = || Status::cancelled("client disconnected");
         let message = match self.outbound.try_send(Ok(message)) {
             Ok(()) => return Ok(()),
-            Err(TrySendError::Closed(_)) => return Err(gone()),
+            Err(TrySendError::Closed(_)) => return Err(disconnected()),
             Err(TrySendError::Full(message)) => message,
         };
         tokio::select! {
-            () = self.shutdown.cancelled() => Err(going()),
-            sent = self.outbound.send(message) => sent.map_err(|_| gone()),
+            () = self.shutdown.cancelled() => Err(shutdown_status()),
+            sent = self.outbound.send(message) => sent.map_err(|_| disconnected()),
         }
     }
 }
 
-/// Tells how the client's side ended.
-fn end<T>(last: Option<Result<T, Status>>) -> End {
+/// Classifies how the client's side ended.
+fn classify_end<T>(last: Option<Result<T, Status>>) -> StreamEnd {
     match last {
-        Some(Err(status)) if !is_farewell(&status) => End::Broken(status),
-        _ => End::Left,
+        Some(Err(status)) if !is_clean_close(&status) => StreamEnd::Broken(status),
+        _ => StreamEnd::ClientClosed,
     }
 }
 
-/// Whether the client has closed in good order: the stream, or the whole connection. An Envoy that is told to stop says
-/// goodbye in TLS before it closes (seen with 1.40: no reset of the stream); one that is killed, or cut off, does not. For one that is
-/// gone or hangs `torii dp run` resets the stream with an error.
-fn is_farewell(status: &Status) -> bool {
-    let Some(error) = of_connection(status) else {
+/// Returns whether the client closed the stream or the connection cleanly.
+///
+/// On shutdown, Envoy sends a TLS `close_notify` without resetting the stream (observed with 1.40).
+/// A killed or partitioned Envoy does not. If Envoy exits or hangs, `torii dp run` resets the
+/// stream with an error.
+fn is_clean_close(status: &Status) -> bool {
+    let Some(error) = h2_error(status) else {
         return status.code() == Code::Cancelled;
     };
-    // What h2 says of streams that were open when the connection came to its end. The same kind from the system is a write to
-    // somebody who is not there.
+    // h2 reports `BrokenPipe` for streams that were open when the connection closed cleanly. The
+    // same kind from the OS means that a write to a dead peer failed.
     let closed = |io: &io::Error| {
         io.kind() == io::ErrorKind::BrokenPipe && !io.to_string().contains("os error")
     };
-    let cancelled = || reset(status).is_some_and(|reason| reason != Reason::INTERNAL_ERROR);
+    let cancelled = || reset_reason(status).is_some_and(|reason| reason != Reason::INTERNAL_ERROR);
     error.get_io().map_or_else(cancelled, closed)
 }
 
-/// Reason for which a client has reset a stream; none when it has not.
-fn reset(status: &Status) -> Option<Reason> {
-    let error = of_connection(status)?;
+/// Returns the reason if the client reset the stream.
+fn reset_reason(status: &Status) -> Option<Reason> {
+    let error = h2_error(status)?;
     error.reason().filter(|_| error.is_reset())
 }
 
-/// Error of the HTTP/2 connection behind a status, if there is one.
-fn of_connection(status: &Status) -> Option<&h2::Error> {
-    let mut all = std::iter::successors(status.source(), |&error| error.source());
-    all.find_map(|error| error.downcast_ref())
+/// Returns the HTTP/2 error that caused a status, if any.
+fn h2_error(status: &Status) -> Option<&h2::Error> {
+    let mut sources = std::iter::successors(status.source(), |&error| error.source());
+    sources.find_map(|error| error.downcast_ref())
 }
 
-/// Status that a client is told when this process ends.
-pub(crate) fn going() -> Status {
-    Status::unavailable("the zone control plane is shutting down, connect again")
+/// Returns the status sent to clients when this process shuts down.
+pub(crate) fn shutdown_status() -> Status {
+    Status::unavailable("the zone control plane is shutting down; reconnect")
 }

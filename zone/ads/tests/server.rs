@@ -1,10 +1,6 @@
-//! The service at its door: who gets in, what ends a stream. A plain client, no Envoy.
+//! Tests of stream admission and termination, using a plain gRPC client instead of Envoy.
 
-#![expect(
-    clippy::expect_used,
-    clippy::panic,
-    reason = "a test fails by panicking"
-)]
+#![expect(clippy::expect_used, clippy::panic, reason = "tests fail by panicking")]
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -28,14 +24,14 @@ use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDis
 use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
 use torii_resource::Revision;
 
-const DEADLINE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-struct Door {
+struct FakeAdmission {
     desired: watch::Sender<Option<Arc<DesiredConfig>>>,
-    ended: mpsc::Sender<()>,
+    closed: mpsc::Sender<()>,
 }
 
-/// Tells when it is dropped.
+/// Sends a notification when dropped.
 struct Guard(mpsc::Sender<()>);
 
 impl Drop for Guard {
@@ -44,13 +40,13 @@ impl Drop for Guard {
     }
 }
 
-impl Admission for Door {
-    type Proof = ();
+impl Admission for FakeAdmission {
+    type Principal = ();
 
-    fn prove(&self, head: &Head) -> Result<(), Status> {
+    fn authenticate(&self, head: &Head) -> Result<(), Status> {
         let given: Vec<_> = head.headers.get_all("authorization").iter().collect();
         if given != ["good"] {
-            return Err(Status::unauthenticated("this token is not valid"));
+            return Err(Status::unauthenticated("invalid token"));
         }
         Ok(())
     }
@@ -59,9 +55,9 @@ impl Admission for Door {
         Ok(ProxyStream {
             key: key(),
             desired: self.desired.subscribe(),
-            ended: Box::pin(std::future::pending()),
-            left: CancellationToken::new(),
-            guard: Box::new(Guard(self.ended.clone())),
+            revoked: Box::pin(std::future::pending()),
+            client_closed: CancellationToken::new(),
+            guard: Box::new(Guard(self.closed.clone())),
         })
     }
 }
@@ -73,53 +69,58 @@ fn key() -> ProxyId {
     }
 }
 
-/// A server, and what it needs.
-struct World {
-    server: AdsServer<Arc<Door>>,
-    reports: ProxyStatusTable,
-    ended: mpsc::Receiver<()>,
+/// A running server and its handles.
+struct Fixture {
+    server: AdsServer<Arc<FakeAdmission>>,
+    status_table: ProxyStatusTable,
+    closed: mpsc::Receiver<()>,
     shutdown: CancellationToken,
     at: SocketAddr,
 }
 
-/// The client's end of a stream.
+/// Client side of a stream.
 struct Stream {
     requests: mpsc::Sender<DeltaDiscoveryRequest>,
     responses: Streaming<DeltaDiscoveryResponse>,
 }
 
-impl World {
+impl Fixture {
     async fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.61:0")
             .await
-            .expect("the address is local");
-        let at = listener.local_addr().expect("it is bound");
-        let (ended_sender, ended) = mpsc::channel(8);
-        let part = XdsResource::new(
+            .expect("failed to bind");
+        let at = listener.local_addr().expect("listener has an address");
+        let (closed_sender, closed) = mpsc::channel(8);
+        let resource = XdsResource::new(
             "blue",
             &Cluster {
                 name: "blue".to_owned(),
                 ..Cluster::default()
             },
         );
-        let mut parts = XdsSnapshot::new();
-        parts.insert(TypeUrl::Cluster, part);
+        let mut snapshot = XdsSnapshot::new();
+        snapshot.insert(TypeUrl::Cluster, resource);
         let desired = Some(Arc::new(DesiredConfig {
             revision: Revision(5),
-            parts: Arc::new(parts),
+            snapshot: Arc::new(snapshot),
         }));
-        let door = Arc::new(Door {
+        let admission = Arc::new(FakeAdmission {
             desired: watch::Sender::new(desired),
-            ended: ended_sender,
+            closed: closed_sender,
         });
-        let (reports, shutdown) = (ProxyStatusTable::new(), CancellationToken::new());
-        let server = AdsServer::new(door, reports.clone(), "zone-east", shutdown.clone());
+        let (status_table, shutdown) = (ProxyStatusTable::new(), CancellationToken::new());
+        let server = AdsServer::new(
+            admission,
+            status_table.clone(),
+            "zone-east",
+            shutdown.clone(),
+        );
         let router = Server::builder().add_service(server.clone().into_service());
         tokio::spawn(router.serve_with_incoming(TcpListenerStream::new(listener)));
         Self {
             server,
-            reports,
-            ended,
+            status_table,
+            closed,
             shutdown,
             at,
         }
@@ -127,22 +128,22 @@ impl World {
 
     async fn stream(&self, tokens: &[&str]) -> Stream {
         let channel = Channel::from_shared(format!("http://{}", self.at))
-            .expect("a URI")
+            .expect("valid URI")
             .connect()
             .await
-            .expect("it listens");
+            .expect("failed to connect");
         let (requests, receiver) = mpsc::channel(8);
         let mut request = Request::new(ReceiverStream::new(receiver));
         for token in tokens {
             request
                 .metadata_mut()
-                .append("authorization", token.parse().expect("text"));
+                .append("authorization", token.parse().expect("valid header value"));
         }
         let mut client = AggregatedDiscoveryServiceClient::new(channel);
         let responses = client
             .delta_aggregated_resources(request)
             .await
-            .expect("it opens")
+            .expect("failed to open stream")
             .into_inner();
         Stream {
             requests,
@@ -152,7 +153,7 @@ impl World {
 }
 
 impl Stream {
-    async fn ask(&self, node: &str) {
+    async fn request_clusters(&self, node: &str) {
         let node = Some(Node {
             id: node.to_owned(),
             ..Node::default()
@@ -169,17 +170,17 @@ impl Stream {
     }
 
     async fn next(&mut self) -> Result<Option<DeltaDiscoveryResponse>, Status> {
-        timeout(DEADLINE, self.responses.message())
+        timeout(TIMEOUT, self.responses.message())
             .await
-            .expect("something is said")
+            .expect("timed out waiting for a response")
     }
 
-    /// Waits for the status with which the stream ends.
-    async fn end(&mut self) -> Status {
+    /// Waits for the error status that closes the stream.
+    async fn final_status(&mut self) -> Status {
         loop {
             match self.next().await {
                 Ok(Some(_)) => {}
-                Ok(None) => panic!("it ended well"),
+                Ok(None) => panic!("stream closed without an error"),
                 Err(status) => return status,
             }
         }
@@ -187,19 +188,19 @@ impl Stream {
 }
 
 #[tokio::test]
-async fn an_admitted_proxy_is_served_and_reported() {
-    let mut world = World::start().await;
-    let mut stream = world.stream(&["good"]).await;
-    stream.ask("default.gw").await;
+async fn admitted_proxy_is_served_and_reported() {
+    let mut fixture = Fixture::start().await;
+    let mut stream = fixture.stream(&["good"]).await;
+    stream.request_clusters("default.gw").await;
     let response = stream
         .next()
         .await
-        .expect("it is served")
-        .expect("it is served");
+        .expect("stream failed")
+        .expect("stream closed");
     assert_eq!(
         response
             .control_plane
-            .expect("it says who it is")
+            .expect("response has a control plane identifier")
             .identifier,
         "zone-east"
     );
@@ -209,38 +210,50 @@ async fn an_admitted_proxy_is_served_and_reported() {
         response.resources[0]
             .resource
             .as_ref()
-            .expect("a body")
+            .expect("resource has a body")
             .type_url,
         TypeUrl::Cluster.as_str()
     );
-    assert!(world.reports.get(&key()).expect("it is known").connected);
+    assert!(
+        fixture
+            .status_table
+            .get(&key())
+            .expect("proxy has a status")
+            .connected
+    );
     drop(stream);
-    timeout(DEADLINE, world.ended.recv())
+    timeout(TIMEOUT, fixture.closed.recv())
         .await
-        .expect("the guard is dropped")
-        .expect("the door lives");
-    assert!(!world.reports.get(&key()).expect("it is known").connected);
+        .expect("timed out waiting for the guard to be dropped")
+        .expect("sender is alive");
+    assert!(
+        !fixture
+            .status_table
+            .get(&key())
+            .expect("proxy has a status")
+            .connected
+    );
 }
 
 #[tokio::test]
-async fn a_caller_without_a_good_token_is_refused() {
-    let world = World::start().await;
+async fn invalid_token_is_rejected() {
+    let fixture = Fixture::start().await;
     for tokens in [&[][..], &["bad"], &["good", "good"]] {
-        // It has said nothing yet.
-        let mut stream = world.stream(tokens).await;
+        // The client has not sent any request yet.
+        let mut stream = fixture.stream(tokens).await;
         assert_eq!(
-            stream.end().await.code(),
+            stream.final_status().await.code(),
             Code::Unauthenticated,
             "{tokens:?}"
         );
     }
-    assert_eq!(world.reports.get(&key()), None);
+    assert_eq!(fixture.status_table.get(&key()), None);
 }
 
 #[tokio::test]
-async fn a_stream_names_its_node_once() {
-    let world = World::start().await;
-    let mut nameless = world.stream(&["good"]).await;
+async fn missing_or_changed_node_id_closes_stream() {
+    let fixture = Fixture::start().await;
+    let mut nameless = fixture.stream(&["good"]).await;
     let request = DeltaDiscoveryRequest {
         type_url: TypeUrl::Cluster.as_str().to_owned(),
         ..DeltaDiscoveryRequest::default()
@@ -250,13 +263,13 @@ async fn a_stream_names_its_node_once() {
         .send(request)
         .await
         .expect("the stream is open");
-    assert_eq!(nameless.end().await.code(), Code::InvalidArgument);
+    assert_eq!(nameless.final_status().await.code(), Code::InvalidArgument);
 
-    let mut stream = world.stream(&["good"]).await;
-    stream.ask("default.gw").await;
-    stream.ask("default.gw").await;
-    stream.ask("default.other").await;
-    let status = stream.end().await;
+    let mut stream = fixture.stream(&["good"]).await;
+    stream.request_clusters("default.gw").await;
+    stream.request_clusters("default.gw").await;
+    stream.request_clusters("default.other").await;
+    let status = stream.final_status().await;
     assert_eq!(status.code(), Code::InvalidArgument);
     assert!(
         status.message().contains("default.other"),
@@ -266,22 +279,22 @@ async fn a_stream_names_its_node_once() {
 }
 
 #[tokio::test]
-async fn streams_end_when_the_server_stops() {
-    let world = World::start().await;
-    let mut stream = world.stream(&["good"]).await;
-    stream.ask("default.gw").await;
-    stream.next().await.expect("it is served");
-    world.shutdown.cancel();
-    assert_eq!(stream.end().await.code(), Code::Unavailable);
-    timeout(DEADLINE, world.server.drained())
+async fn shutdown_closes_streams() {
+    let fixture = Fixture::start().await;
+    let mut stream = fixture.stream(&["good"]).await;
+    stream.request_clusters("default.gw").await;
+    stream.next().await.expect("stream failed");
+    fixture.shutdown.cancel();
+    assert_eq!(stream.final_status().await.code(), Code::Unavailable);
+    timeout(TIMEOUT, fixture.server.drained())
         .await
-        .expect("nothing is left");
+        .expect("timed out waiting for streams to close");
 }
 
 #[tokio::test]
-async fn a_type_that_is_not_served_disturbs_nothing() {
-    let world = World::start().await;
-    let mut stream = world.stream(&["good"]).await;
+async fn unsupported_type_is_ignored() {
+    let fixture = Fixture::start().await;
+    let mut stream = fixture.stream(&["good"]).await;
     let node = Some(Node {
         id: "default.gw".to_owned(),
         ..Node::default()
@@ -296,13 +309,13 @@ async fn a_type_that_is_not_served_disturbs_nothing() {
         .send(request)
         .await
         .expect("the stream is open");
-    stream.ask("default.gw").await;
+    stream.request_clusters("default.gw").await;
     assert_eq!(
         stream
             .next()
             .await
-            .expect("it is served")
-            .expect("it is served")
+            .expect("stream failed")
+            .expect("stream closed")
             .nonce,
         "1"
     );

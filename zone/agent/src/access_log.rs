@@ -1,8 +1,8 @@
-//! Access logs for `tcp` backends: Envoy writes lines into a named pipe, we send them to the addresses at their
-//! beginnings, as `kuma-dp` does (policies §6.6).
+//! Forwards access logs to `tcp` backends, as `kuma-dp` does (policies §6.6).
 //!
-//! Envoy must never wait for a destination: the pipe is always read, and lines that cannot be sent are dropped and counted.
-//! What is in the lines is the zone's business.
+//! Envoy writes lines to a named pipe, each prefixed with its destination address. The zone defines
+//! the line format. Envoy must never block on a destination, so the pipe is always drained, and
+//! lines that cannot be sent are dropped and counted.
 
 mod forwarder;
 mod line;
@@ -20,30 +20,30 @@ use super::StartingProxy;
 use forwarder::LogForwarders;
 use line::LineSplitter;
 
-/// Longest path before its ending, as in `kuma-dp`.
-const STEM_MAX: usize = 98;
-/// Longest time for sending Envoy's last lines once it has ended.
-const LAST_LINES: Duration = Duration::from_secs(2);
-/// Bytes that a pipe of Linux holds.
-const READ: usize = 64 * 1024;
+/// Maximum length of the pipe's path without its extension, as in `kuma-dp`.
+const MAX_STEM_LEN: usize = 98;
+/// Time allowed for sending the remaining lines after Envoy exits.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
+/// Read buffer size in bytes, equal to the default capacity of a Linux pipe.
+const READ_BUFFER_BYTES: usize = 64 * 1024;
 
-/// A pipe that is read. Dropping it ends that, and removes the pipe.
+/// The access log pipe and its reader. Dropping it stops the reader and removes the pipe.
 #[derive(Debug)]
 pub(crate) struct AccessLogs {
     path: PathBuf,
-    /// An end to write of our own: without one the pipe would be at its end whenever Envoy opens it anew.
+    /// A write end that prevents EOF while Envoy reopens the pipe.
     keep_open: Option<pipe::Sender>,
     forwarding: JoinSet<()>,
 }
 
 impl AccessLogs {
-    /// Makes the pipe of a proxy in its own, new folder, and begins to read it.
+    /// Creates the pipe in the proxy's own new directory and starts reading it.
     ///
     /// # Errors
-    /// When this system or the folder can have no such pipe.
-    pub(crate) fn start(folder: &Path, proxy: &StartingProxy) -> io::Result<Self> {
-        let path = path(folder, proxy)?;
-        make(&path)?;
+    /// Fails if the platform or directory does not support named pipes.
+    pub(crate) fn start(dir: &Path, proxy: &StartingProxy) -> io::Result<Self> {
+        let path = path(dir, proxy)?;
+        create_fifo(&path)?;
         let receiver = pipe::OpenOptions::new().open_receiver(&path)?;
         let keep_open = pipe::OpenOptions::new().open_sender(&path)?;
         let mut forwarding = JoinSet::new();
@@ -55,40 +55,41 @@ impl AccessLogs {
         })
     }
 
-    /// Path of the pipe.
+    /// Returns the path of the pipe.
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Sends what is still in the pipe, as far as there is time. Only when Envoy has ended: until then there is no end.
+    /// Flushes the remaining lines, with a timeout. Call it after Envoy exits, because the pipe
+    /// does not reach EOF until then.
     pub(crate) async fn finish(mut self) {
         drop(self.keep_open.take());
-        let ended = tokio::time::timeout(LAST_LINES, self.forwarding.join_next()).await;
-        if ended.is_err() {
-            tracing::warn!("access log: the last lines could not be sent in time");
+        let result = tokio::time::timeout(FLUSH_TIMEOUT, self.forwarding.join_next()).await;
+        if result.is_err() {
+            tracing::warn!("timed out flushing access logs");
         }
     }
 }
 
 impl Drop for AccessLogs {
     fn drop(&mut self) {
-        // It may have gone with its folder.
+        // The directory may already have been removed.
         let _ = fs::remove_file(&self.path);
     }
 }
 
-/// `<folder>/kuma-al-<name>-<mesh>.sock` (control-plane-api §11.2).
-fn path(folder: &Path, proxy: &StartingProxy) -> io::Result<PathBuf> {
-    let folder = std::path::absolute(folder)?;
+/// Returns `<dir>/kuma-al-<name>-<mesh>.sock` (control-plane-api §11.2).
+fn path(dir: &Path, proxy: &StartingProxy) -> io::Result<PathBuf> {
+    let dir = std::path::absolute(dir)?;
     let invalid = |reason: &str| {
-        let reason = format!("{}: {reason}", folder.display());
+        let reason = format!("{}: {reason}", dir.display());
         io::Error::new(io::ErrorKind::InvalidInput, reason)
     };
-    let text = folder
+    let text = dir
         .to_str()
         .ok_or_else(|| invalid("the path is not UTF-8"))?;
     let stem = format!("{text}/kuma-al-{}-{}", proxy.name, proxy.mesh);
-    let stem: String = stem.chars().take(STEM_MAX).collect();
+    let stem: String = stem.chars().take(MAX_STEM_LEN).collect();
     if stem.chars().count() <= text.chars().count() + 1 {
         return Err(invalid("the path is too long"));
     }
@@ -96,33 +97,33 @@ fn path(folder: &Path, proxy: &StartingProxy) -> io::Result<PathBuf> {
 }
 
 #[cfg(target_os = "linux")]
-fn make(path: &Path) -> io::Result<()> {
+fn create_fifo(path: &Path) -> io::Result<()> {
     use rustix::fs::{CWD, Mode, mkfifoat};
 
     Ok(mkfifoat(CWD, path, Mode::RUSR | Mode::WUSR)?)
 }
 
 #[cfg(not(target_os = "linux"))]
-fn make(_path: &Path) -> io::Result<()> {
+fn create_fifo(_path: &Path) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
-/// Reads the pipe to its end.
+/// Forwards lines from the pipe until EOF.
 async fn forward(mut receiver: pipe::Receiver) {
     let mut lines = LineSplitter::default();
-    let mut couriers = LogForwarders::default();
-    let mut buffer = vec![0; READ];
+    let mut forwarders = LogForwarders::default();
+    let mut buffer = vec![0; READ_BUFFER_BYTES];
     loop {
         match receiver.read(&mut buffer).await {
             Ok(0) => break,
-            Ok(count) => lines.push(&buffer[..count], |line| couriers.take(line)),
+            Ok(count) => lines.push(&buffer[..count], |line| forwarders.enqueue(line)),
             Err(error) => {
-                tracing::warn!(%error, "access log: the pipe cannot be read any more");
+                tracing::warn!(%error, "failed to read the access log pipe");
                 break;
             }
         }
     }
-    couriers.finish().await;
+    forwarders.finish().await;
 }
 
 #[cfg(test)]

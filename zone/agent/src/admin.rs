@@ -1,4 +1,4 @@
-//! Envoy's admin interface on its socket file.
+//! Client for the Envoy admin API on a Unix socket.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,74 +7,78 @@ use bytes::Bytes;
 use http::{Method, Request};
 use http_body_util::Empty;
 
-use super::drain::Load;
-use super::unix_http::ask;
+use super::drain::DownstreamLoad;
+use super::unix_http::send_request;
 
-/// An Envoy's admin interface.
+/// A client for one Envoy's admin API.
 #[derive(Clone, Debug)]
-pub struct Admin {
+pub struct EnvoyAdmin {
     socket: PathBuf,
 }
 
-impl Admin {
-    /// The interface at this socket file.
-    pub fn at(socket: &Path) -> Self {
+impl EnvoyAdmin {
+    /// Creates a client for the given socket path.
+    pub fn new(socket: &Path) -> Self {
         Self {
             socket: socket.to_owned(),
         }
     }
 
-    /// Lets answers close their connections, and `/ready` say no.
+    /// Makes `/ready` fail and makes Envoy close connections after each response.
     ///
     /// # Errors
-    /// When Envoy does not do it.
+    /// Fails if the admin request fails.
     pub(crate) async fn fail_health_check(&self) -> io::Result<()> {
-        self.ask(Method::POST, "/healthcheck/fail").await.map(drop)
+        self.request(Method::POST, "/healthcheck/fail")
+            .await
+            .map(drop)
     }
 
-    /// Closes all listeners; open connections go on.
+    /// Closes all listeners. Existing connections stay open.
     ///
     /// # Errors
-    /// When Envoy does not do it.
+    /// Fails if the admin request fails.
     pub(crate) async fn close_listeners(&self) -> io::Result<()> {
-        self.ask(Method::POST, "/drain_listeners").await.map(drop)
+        self.request(Method::POST, "/drain_listeners")
+            .await
+            .map(drop)
     }
 
-    /// Work that Envoy has now.
+    /// Returns Envoy's current request and connection counts.
     ///
     /// # Errors
-    /// When Envoy does not tell.
-    pub(crate) async fn load(&self) -> io::Result<Load> {
+    /// Fails if the admin request fails.
+    pub(crate) async fn load(&self) -> io::Result<DownstreamLoad> {
         let path = "/stats?filter=downstream_(rq|cx)_(active|total)$";
-        Ok(Load::read(&self.get(path).await?))
+        Ok(DownstreamLoad::parse(&self.get(path).await?))
     }
 
-    /// Whether Envoy answers at all, whatever it says. Costs it next to nothing.
-    pub(crate) async fn answers(&self) -> bool {
+    /// Returns whether Envoy responds at all, with any status. The check is cheap.
+    pub(crate) async fn is_alive(&self) -> bool {
         let request = Request::get("/ready").body(Empty::<Bytes>::new());
         match request {
-            Ok(request) => ask(&self.socket, request).await.is_ok(),
+            Ok(request) => send_request(&self.socket, request).await.is_ok(),
             Err(_) => false,
         }
     }
 
-    /// Reads a page, e.g. `/clusters`.
+    /// Fetches an admin endpoint such as `/clusters`.
     ///
     /// # Errors
-    /// When it says nothing.
+    /// Fails if the admin request fails.
     pub async fn get(&self, path: &str) -> io::Result<String> {
-        self.ask(Method::GET, path).await
+        self.request(Method::GET, path).await
     }
 
-    async fn ask(&self, method: Method, path: &str) -> io::Result<String> {
+    async fn request(&self, method: Method, path: &str) -> io::Result<String> {
         let request = Request::builder()
             .method(method)
             .uri(path)
             .body(Empty::<Bytes>::new())
             .map_err(io::Error::other)?;
-        let answer = ask(&self.socket, request).await?;
-        let text = String::from_utf8_lossy(answer.body()).into_owned();
-        match answer.status() {
+        let response = send_request(&self.socket, request).await?;
+        let text = String::from_utf8_lossy(response.body()).into_owned();
+        match response.status() {
             status if status.is_success() => Ok(text),
             status => Err(io::Error::other(format!("{status}: {text}"))),
         }

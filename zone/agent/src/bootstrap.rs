@@ -1,4 +1,4 @@
-//! The documents of `POST /bootstrap`, and what its answers mean (control-plane-api §11.2-§11.4).
+//! Request and response types of `POST /bootstrap` (control-plane-api §11.2-§11.4).
 
 use std::collections::BTreeMap;
 
@@ -6,20 +6,20 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use torii_api_types::messages::NO_PAGE;
+use torii_api_types::messages::PAGE_NOT_FOUND;
 
-use torii_client::with_flag;
+use torii_client::with_token_flag_hint;
 
 use super::{EnvoyVersion, ProxyType};
 
-/// Features that we announce (control-plane-api §11.7): what our Envoy and this program can do.
+/// Features that Envoy and this agent always advertise (control-plane-api §11.7).
 const FEATURES: [&str; 2] = ["feature-delta-grpc", "torii-tunnels"];
-/// Announced where this program answers questions for names, of which the zone hands it a table (names §2).
-const NAMES: &str = "feature-embedded-dns";
-/// Announced with a pipe for access logs.
-const ACCESS_LOG_PIPE: &str = "feature-tcp-accesslog-via-named-pipe";
+/// Advertised when the DNS proxy is enabled, so that the zone sends a DNS table (names §2).
+const DNS_FEATURE: &str = "feature-embedded-dns";
+/// Advertised when the access log pipe exists.
+const ACCESS_LOG_PIPE_FEATURE: &str = "feature-tcp-accesslog-via-named-pipe";
 
-/// The proxy, as it describes itself.
+/// The bootstrap request, which describes the proxy.
 #[derive(Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ProxyRequest {
@@ -48,17 +48,17 @@ pub(crate) struct ProxyRequest {
     pub(crate) ipv6_enabled: bool,
 }
 
-/// Versions of the two programs.
+/// Versions of the agent and Envoy.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Versions {
-    kuma_dp: ProgramVersion,
+    kuma_dp: AgentVersion,
     envoy: EnvoyBuild,
 }
 
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct ProgramVersion {
+struct AgentVersion {
     version: String,
     git_tag: String,
     git_commit: String,
@@ -74,10 +74,10 @@ struct EnvoyBuild {
 }
 
 impl Versions {
-    /// Versions of this program and of that Envoy.
-    pub(crate) fn with(envoy: &EnvoyVersion) -> Self {
+    /// Returns the versions of this binary and the given Envoy.
+    pub(crate) fn new(envoy: &EnvoyVersion) -> Self {
         Self {
-            kuma_dp: ProgramVersion {
+            kuma_dp: AgentVersion {
                 version: env!("CARGO_PKG_VERSION").to_owned(),
                 git_tag: String::new(),
                 git_commit: "torii".to_owned(),
@@ -92,11 +92,11 @@ impl Versions {
     }
 }
 
-/// Limits of the proxy's machine.
+/// Resource limits of the proxy.
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ResourceLimits {
-    /// Memory that Envoy may use, in bytes; 0: unlimited.
+    /// Maximum Envoy heap size in bytes; 0 means unlimited.
     pub(crate) max_heap_size_bytes: u64,
 }
 
@@ -108,21 +108,21 @@ pub(crate) struct MetricsFiles {
 }
 
 impl ProxyRequest {
-    /// A request for a data plane proxy, with everything that is always the same.
+    /// Creates a request for a Dataplane with default settings.
     pub(crate) fn new(mesh: &str, name: &str, envoy: &EnvoyVersion) -> Self {
         Self {
             mesh: mesh.to_owned(),
             name: name.to_owned(),
-            proxy_type: ProxyType::Dataplane.word(),
+            proxy_type: ProxyType::Dataplane.as_str(),
             dataplane_token: String::new(),
             dataplane_token_path: String::new(),
             dataplane_resource: String::new(),
-            version: Versions::with(envoy),
+            version: Versions::new(envoy),
             ca_cert: String::new(),
             dynamic_metadata: BTreeMap::new(),
-            // No question comes to Envoy.
+            // Envoy does not serve DNS.
             dns_port: 0,
-            // No readiness reporter runs beside Envoy.
+            // No readiness reporter runs alongside Envoy.
             readiness_port: 0,
             operating_system: std::env::consts::OS,
             features: FEATURES.to_vec(),
@@ -135,54 +135,54 @@ impl ProxyRequest {
         }
     }
 
-    /// The same, by which a zone tells this process from another one of the proxy's name, and people find it.
-    pub(crate) fn of_this_process(mut self) -> Self {
+    /// Adds the process ID, hostname and start time, so that the zone can distinguish processes
+    /// with the same proxy name and operators can find them.
+    pub(crate) fn with_process_identity(mut self) -> Self {
         let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        let this = format!(
+        let identity = format!(
             "process {} on {}, started {:.3}",
             std::process::id(),
             host.trim(),
             Timestamp::now()
         );
         self.dynamic_metadata
-            .insert("torii.process".to_owned(), this);
+            .insert("torii.process".to_owned(), identity);
         self
     }
 
-    /// The same request of a proxy that answers questions for names. The port is Kuma's word for "names are wanted".
-    pub(crate) fn with_names(mut self) -> Self {
+    /// Requests a DNS table. In Kuma's protocol, a nonzero DNS port signals this.
+    pub(crate) fn with_dns(mut self) -> Self {
         self.dns_port = 15054;
-        self.features.push(NAMES);
+        self.features.push(DNS_FEATURE);
         self
     }
 
-    /// The same request of a proxy that reads the lines of Envoy's access log for `tcp` backends from this pipe: as both
-    /// 2.4 and 2.13 say it.
+    /// Advertises the pipe for `tcp` access logs, using the fields of both Kuma 2.4 and 2.13.
     pub(crate) fn with_access_log_pipe(mut self, path: String) -> Self {
         self.access_log_socket_path = path;
-        self.features.push(ACCESS_LOG_PIPE);
+        self.features.push(ACCESS_LOG_PIPE_FEATURE);
         self
     }
 }
 
-/// Meaning of an answer.
+/// What to do after a bootstrap response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum BootstrapOutcome {
-    /// Envoy's bootstrap, as YAML.
+    /// Start Envoy with this YAML bootstrap.
     Start(Vec<u8>),
-    /// Not yet, for this reason.
+    /// Retry after a temporary failure.
     Retry(String),
-    /// Never, for this reason.
+    /// Stop after a permanent failure.
     GiveUp(String),
 }
 
 #[derive(Deserialize)]
-struct Reply {
+struct BootstrapResponse {
     bootstrap: String,
 }
 
-/// Decides what an answer means (control-plane-api §11.4).
-pub(crate) fn judge(status: u16, body: &[u8]) -> BootstrapOutcome {
+/// Classifies a bootstrap response (control-plane-api §11.4).
+pub(crate) fn classify(status: u16, body: &[u8]) -> BootstrapOutcome {
     let text: String = String::from_utf8_lossy(body)
         .trim()
         .chars()
@@ -192,19 +192,19 @@ pub(crate) fn judge(status: u16, body: &[u8]) -> BootstrapOutcome {
         200 => match decode(body) {
             Ok(bootstrap) => BootstrapOutcome::Start(bootstrap),
             Err(reason) => BootstrapOutcome::GiveUp(format!(
-                "it gives no bootstrap ({reason}): --cp-address must be a zone's port for proxies, 5678"
+                "invalid bootstrap response ({reason}); --cp-address must be a zone's xDS port (5678)"
             )),
         },
         404 if text.is_empty() => BootstrapOutcome::Retry(
-            "404: it does not know this proxy or its mesh yet; it may still be waiting for its global".to_owned(),
+            "404: the zone does not know this proxy or its mesh yet; it may still be syncing from the global control plane".to_owned(),
         ),
-        _ if text == NO_PAGE || text.contains("/std-errors") => BootstrapOutcome::GiveUp(
-            "this is a REST API: --cp-address must be a zone's port for proxies, 5678".to_owned(),
+        _ if text == PAGE_NOT_FOUND || text.contains("/std-errors") => BootstrapOutcome::GiveUp(
+            "this is a REST API; --cp-address must be a zone's xDS port (5678)".to_owned(),
         ),
         400 | 401 | 403 | 404 | 422 => BootstrapOutcome::GiveUp(if text.is_empty() {
-            "it gives no reason".to_owned()
+            "no reason given".to_owned()
         } else {
-            with_flag(&text, "--dataplane-token-file")
+            with_token_flag_hint(&text, "--dataplane-token-file")
         }),
         _ if text.is_empty() => BootstrapOutcome::Retry(format!("HTTP status {status}")),
         _ => BootstrapOutcome::Retry(format!("HTTP status {status}: {text}")),
@@ -212,9 +212,10 @@ pub(crate) fn judge(status: u16, body: &[u8]) -> BootstrapOutcome {
 }
 
 fn decode(body: &[u8]) -> Result<Vec<u8>, String> {
-    let reply: Reply = serde_json::from_slice(body).map_err(|error| error.to_string())?;
+    let response: BootstrapResponse =
+        serde_json::from_slice(body).map_err(|error| error.to_string())?;
     let bootstrap = STANDARD
-        .decode(reply.bootstrap)
+        .decode(response.bootstrap)
         .map_err(|error| error.to_string())?;
     if bootstrap.is_empty() {
         return Err("the bootstrap is empty".to_owned());
@@ -227,9 +228,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_mean_what_kuma_dp_makes_of_them() {
+    fn responses_are_classified_like_kuma_dp() {
         assert_eq!(
-            judge(
+            classify(
                 200,
                 br#"{"bootstrap":"YTogMQo=","kumaSidecarConfiguration":{}}"#
             ),
@@ -237,7 +238,10 @@ mod tests {
         );
         for (status, body) in [(404, ""), (500, ""), (503, "no"), (429, "")] {
             assert!(
-                matches!(judge(status, body.as_bytes()), BootstrapOutcome::Retry(_)),
+                matches!(
+                    classify(status, body.as_bytes()),
+                    BootstrapOutcome::Retry(_)
+                ),
                 "{status}"
             );
         }
@@ -252,7 +256,10 @@ mod tests {
             (200, "{}"),
         ] {
             assert!(
-                matches!(judge(status, body.as_bytes()), BootstrapOutcome::GiveUp(_)),
+                matches!(
+                    classify(status, body.as_bytes()),
+                    BootstrapOutcome::GiveUp(_)
+                ),
                 "{status}"
             );
         }
@@ -266,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pipe_for_access_logs_is_announced_with_its_path() {
+    fn access_log_pipe_is_advertised_with_path() {
         let request = ProxyRequest::new("default", "gw-1", &envoy());
         let document = serde_json::to_value(&request).unwrap();
         assert!(document.get("accessLogSocketPath").is_none());
@@ -274,22 +281,25 @@ mod tests {
             serde_json::to_value(request.with_access_log_pipe("/w/al.sock".to_owned())).unwrap();
         assert_eq!(document["accessLogSocketPath"], "/w/al.sock");
         let features = document["features"].as_array().unwrap();
-        assert!(features.contains(&ACCESS_LOG_PIPE.into()), "{features:?}");
+        assert!(
+            features.contains(&ACCESS_LOG_PIPE_FEATURE.into()),
+            "{features:?}"
+        );
     }
 
     #[test]
-    fn names_are_wanted_where_questions_are_answered() {
+    fn with_dns_sets_port_and_feature() {
         let request = ProxyRequest::new("default", "app-1", &envoy());
         let document = |request: &ProxyRequest| serde_json::to_value(request).unwrap();
         assert_eq!(document(&request)["dnsPort"], 0);
-        let document = document(&request.with_names());
+        let document = document(&request.with_dns());
         assert_eq!(document["dnsPort"], 15054);
         let features = document["features"].as_array().unwrap();
-        assert!(features.contains(&NAMES.into()), "{features:?}");
+        assert!(features.contains(&DNS_FEATURE.into()), "{features:?}");
     }
 
     #[test]
-    fn the_request_has_the_fields_of_the_reference() {
+    fn request_matches_kuma_format() {
         let request = ProxyRequest {
             operating_system: "linux",
             ..ProxyRequest::new("default", "gw-1", &envoy())

@@ -1,4 +1,4 @@
-//! Asking the zone for a bootstrap until it gives one.
+//! Fetches the Envoy bootstrap from the zone, with retries.
 
 use std::time::{Duration, Instant};
 
@@ -9,51 +9,52 @@ use http_body_util::{BodyExt as _, Limited};
 use torii_client::{HttpRequest, HttpTransport};
 
 use super::DataplaneError;
-use super::bootstrap::{BootstrapOutcome, ProxyRequest, judge};
+use super::bootstrap::{BootstrapOutcome, ProxyRequest, classify};
 
-const FIRST_PAUSE: Duration = Duration::from_millis(200);
-const LONGEST_PAUSE: Duration = Duration::from_secs(3);
-const ATTEMPT: Duration = Duration::from_secs(10);
-const MAX_ANSWER: usize = 16 << 20;
+const INITIAL_BACKOFF: Duration = Duration::from_millis(200);
+const MAX_BACKOFF: Duration = Duration::from_secs(3);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_RESPONSE_BYTES: usize = 16 << 20;
 
-/// Place to ask for a bootstrap, and time for the answer.
+/// Where to fetch the bootstrap and how long to retry.
 #[derive(Debug)]
 pub(crate) struct BootstrapClient<'a> {
-    /// Connection to the zone.
-    pub(crate) wire: &'a HttpTransport,
-    /// The zone's port for proxies.
+    /// Transport to the zone.
+    pub(crate) transport: &'a HttpTransport,
+    /// URL of the zone's xDS port.
     pub(crate) zone: &'a Uri,
-    /// Give up after this.
-    pub(crate) patience: Duration,
+    /// Total time to keep retrying.
+    pub(crate) retry_timeout: Duration,
 }
 
-/// Asks until there is a bootstrap. `waiting` is told why, each time that the reason changes.
+/// Fetches the bootstrap, retrying with backoff. `on_retry` is called whenever the failure reason
+/// changes.
 ///
 /// # Errors
-/// When the zone refuses the proxy, or the time is over.
-pub(crate) async fn fetch(
-    fetch: &BootstrapClient<'_>,
+/// Fails if the zone rejects the proxy or the retry timeout elapses.
+pub(crate) async fn fetch_bootstrap(
+    client: &BootstrapClient<'_>,
     request: &ProxyRequest,
-    mut waiting: impl FnMut(&str),
+    mut on_retry: impl FnMut(&str),
 ) -> Result<Vec<u8>, DataplaneError> {
-    let address = fetch.zone.to_string().trim_end_matches('/').to_owned();
+    let address = client.zone.to_string().trim_end_matches('/').to_owned();
     let body = serde_json::to_vec(request).map_err(|error| DataplaneError::Flag {
         flag: "--dataplane-file",
         reason: error.to_string(),
     })?;
-    let call = HttpRequest {
+    let http_request = HttpRequest {
         body: Bytes::from(body),
-        timeout: ATTEMPT,
+        timeout: ATTEMPT_TIMEOUT,
         ..HttpRequest::new(Method::POST, "/bootstrap")
     };
     let started = Instant::now();
-    let mut pause = FIRST_PAUSE;
-    let mut last = String::new();
+    let mut backoff = INITIAL_BACKOFF;
+    let mut last_reason = String::new();
     loop {
-        let reason = match ask(fetch, &call).await {
+        let reason = match attempt(client, &http_request).await {
             (_, BootstrapOutcome::Start(bootstrap)) => return Ok(bootstrap),
             (status, BootstrapOutcome::GiveUp(reason)) => {
-                return Err(DataplaneError::Refused {
+                return Err(DataplaneError::Rejected {
                     address,
                     status,
                     reason,
@@ -61,35 +62,38 @@ pub(crate) async fn fetch(
             }
             (_, BootstrapOutcome::Retry(reason)) => reason,
         };
-        if reason != last {
-            waiting(&reason);
+        if reason != last_reason {
+            on_retry(&reason);
         }
-        last = reason;
-        if started.elapsed() + pause > fetch.patience {
-            return Err(DataplaneError::NoBootstrap {
+        last_reason = reason;
+        if started.elapsed() + backoff > client.retry_timeout {
+            return Err(DataplaneError::BootstrapTimeout {
                 address,
                 waited: started.elapsed(),
-                reason: last,
+                reason: last_reason,
             });
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 3 / 2).min(LONGEST_PAUSE);
+        tokio::time::sleep(backoff).await;
+        backoff = (backoff * 3 / 2).min(MAX_BACKOFF);
     }
 }
 
-async fn ask(fetch: &BootstrapClient<'_>, call: &HttpRequest) -> (u16, BootstrapOutcome) {
-    let response = match fetch.wire.send(fetch.zone, call, None).await {
+async fn attempt(
+    client: &BootstrapClient<'_>,
+    http_request: &HttpRequest,
+) -> (u16, BootstrapOutcome) {
+    let response = match client.transport.send(client.zone, http_request, None).await {
         Ok(response) => response,
-        Err(broken) => return (0, BootstrapOutcome::Retry(broken.reason().to_owned())),
+        Err(error) => return (0, BootstrapOutcome::Retry(error.reason().to_owned())),
     };
     let status = response.status().as_u16();
-    let body = Limited::new(response.into_body(), MAX_ANSWER).collect();
-    match tokio::time::timeout(ATTEMPT, body).await {
-        Ok(Ok(body)) => (status, judge(status, &body.to_bytes())),
+    let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect();
+    match tokio::time::timeout(ATTEMPT_TIMEOUT, body).await {
+        Ok(Ok(body)) => (status, classify(status, &body.to_bytes())),
         Ok(Err(error)) => (status, BootstrapOutcome::Retry(error.to_string())),
         Err(_) => (
             status,
-            BootstrapOutcome::Retry("the answer did not end".to_owned()),
+            BootstrapOutcome::Retry("timed out reading the response".to_owned()),
         ),
     }
 }

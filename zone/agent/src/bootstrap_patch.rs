@@ -1,60 +1,66 @@
-//! Parts of a zone's bootstrap that are this machine's own business. PURE.
+//! Adapts the zone's bootstrap to this agent.
 //!
-//! The zone writes the document for whoever asks, `kuma-dp` too, which needs a TCP port for Envoy's admin interface and
-//! puts the token into it. Here both stay between Envoy and this process: the admin interface is a socket that only our
-//! user can open, and the way to the zone leads through this process, which knows the token (see [`super::XdsProxy`]).
+//! The zone generates the same bootstrap for `kuma-dp`, which needs a TCP port for the Envoy admin
+//! API and the token in the document. This agent uses neither: the admin API listens on an
+//! owner-only Unix socket, and xDS goes through the agent, which adds the token (see
+//! [`super::XdsProxy`]).
 
 use std::path::Path;
 
 use serde_json::{Map, Value, json};
 
-/// Names of the cluster that leads to the zone (control-plane-api §11.5).
+/// Possible names of the zone's xDS cluster (control-plane-api §11.5).
 const ZONE_CLUSTERS: [&str; 2] = ["ads_cluster", "system_ads"];
-/// Only the owner may connect.
-const MODE: u32 = 0o600;
+/// Socket mode that allows only the owner to connect.
+const SOCKET_MODE: u32 = 0o600;
 
-/// The sockets between Envoy and this process.
+/// The Unix sockets between Envoy and the agent.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Sockets<'a> {
-    /// Socket file of Envoy's admin interface.
+pub(crate) struct SocketPaths<'a> {
+    /// Socket of the Envoy admin API.
     pub(crate) admin: &'a Path,
-    /// Socket file on which this process takes Envoy's streams to the zone.
+    /// Socket on which the agent accepts Envoy's xDS streams.
     pub(crate) zone: &'a Path,
 }
 
-/// The document as this machine's Envoy gets it, as JSON.
+/// Returns the patched bootstrap as JSON.
 ///
 /// # Errors
-/// What is missing in it.
-pub(crate) fn localize(bootstrap: &[u8], sockets: Sockets<'_>) -> Result<String, String> {
+/// Fails if the bootstrap cannot be parsed or has no xDS cluster.
+pub(crate) fn patch_bootstrap(
+    bootstrap: &[u8],
+    sockets: SocketPaths<'_>,
+) -> Result<String, String> {
     let text = std::str::from_utf8(bootstrap).map_err(|error| error.to_string())?;
-    // Without a snippet: a document of Kuma's has the token.
+    // Omit the source snippet from errors because a Kuma bootstrap contains the token.
     let options = serde_saphyr::options! { with_snippet: false };
     let mut document: Map<String, Value> =
         serde_saphyr::from_str_with_options(text, options).map_err(|error| error.to_string())?;
-    let pipe = |path: &Path| json!({ "path": path.display().to_string(), "mode": MODE });
+    let pipe = |path: &Path| json!({ "path": path.display().to_string(), "mode": SOCKET_MODE });
     document.insert(
         "admin".to_owned(),
         json!({ "address": { "pipe": pipe(sockets.admin) } }),
     );
-    if let Some(metadata) = at(&mut document, "/node/metadata").and_then(Value::as_object_mut) {
-        // Others take these for a port that they can ask.
+    if let Some(metadata) = get_path(&mut document, "/node/metadata").and_then(Value::as_object_mut)
+    {
+        // Other components would treat these as a reachable admin port.
         metadata.retain(|key, _| !key.starts_with("dataplane.admin."));
     }
     for part in document.values_mut() {
-        forget_credentials(part);
+        remove_credentials(part);
     }
-    let clusters = at(&mut document, "/staticResources/clusters").and_then(Value::as_array_mut);
+    let clusters =
+        get_path(&mut document, "/staticResources/clusters").and_then(Value::as_array_mut);
     let zone = clusters.into_iter().flatten().find(|cluster| {
         let name = cluster.get("name").and_then(Value::as_str);
         name.is_some_and(|name| ZONE_CLUSTERS.contains(&name))
     });
     let zone = zone
         .and_then(Value::as_object_mut)
-        .ok_or("it has no cluster that leads to the zone")?;
+        .ok_or("no xDS cluster found")?;
     let name = zone.get("name").cloned();
     zone.retain(|key, _| {
-        // Neither TLS nor options of TCP are for a socket file.
+        // TLS and TCP options do not apply to a Unix socket.
         !matches!(
             key.as_str(),
             "transportSocket" | "upstreamConnectionOptions" | "dnsLookupFamily"
@@ -69,20 +75,20 @@ pub(crate) fn localize(bootstrap: &[u8], sockets: Sockets<'_>) -> Result<String,
     Ok(Value::Object(document).to_string())
 }
 
-/// Takes out what calls to control planes bring along: the token.
-fn forget_credentials(value: &mut Value) {
+/// Removes the gRPC metadata that contains the token.
+fn remove_credentials(value: &mut Value) {
     match value {
         Value::Object(fields) => {
             fields.remove("initialMetadata");
-            fields.values_mut().for_each(forget_credentials);
+            fields.values_mut().for_each(remove_credentials);
         }
-        Value::Array(items) => items.iter_mut().for_each(forget_credentials),
+        Value::Array(items) => items.iter_mut().for_each(remove_credentials),
         _ => {}
     }
 }
 
-/// Returns the value at a path of two names.
-fn at<'a>(document: &'a mut Map<String, Value>, path: &str) -> Option<&'a mut Value> {
+/// Returns the value at a two-segment path.
+fn get_path<'a>(document: &'a mut Map<String, Value>, path: &str) -> Option<&'a mut Value> {
     let (first, rest) = path.strip_prefix('/')?.split_once('/')?;
     document.get_mut(first)?.get_mut(rest)
 }
@@ -91,7 +97,7 @@ fn at<'a>(document: &'a mut Map<String, Value>, path: &str) -> Option<&'a mut Va
 mod tests {
     use super::*;
 
-    const GIVEN: &str = "\
+    const BOOTSTRAP: &str = "\
 node: {id: default.gw, metadata: {dataplane.admin.port: '9901', dataplane.admin.address: 127.0.0.1, workdir: /w}}
 admin: {address: {socketAddress: {address: 127.0.0.1, portValue: 9901}}}
 dynamicResources:
@@ -110,20 +116,20 @@ staticResources:
     loadAssignment: {clusterName: ads_cluster, endpoints: [{lbEndpoints: [{endpoint: {address: {socketAddress: {address: zone, portValue: 5678}}}}]}]}
 ";
 
-    fn localized(text: &str) -> Result<Value, String> {
-        let sockets = Sockets {
+    fn patched(text: &str) -> Result<Value, String> {
+        let sockets = SocketPaths {
             admin: Path::new("/w/admin.sock"),
             zone: Path::new("/w/zone.sock"),
         };
-        localize(text.as_bytes(), sockets).map(|text| serde_json::from_str(&text).unwrap())
+        patch_bootstrap(text.as_bytes(), sockets).map(|text| serde_json::from_str(&text).unwrap())
     }
 
     #[test]
-    fn neither_token_nor_port_stay_in_it() {
-        let document = localized(GIVEN).unwrap();
+    fn patch_removes_token_and_tcp_ports() {
+        let document = patched(BOOTSTRAP).unwrap();
         let text = document.to_string();
-        for gone in ["aa.bb.cc", "9901", "5678", "socketAddress", "tls"] {
-            assert!(!text.contains(gone), "{gone}: {text}");
+        for removed in ["aa.bb.cc", "9901", "5678", "socketAddress", "tls"] {
+            assert!(!text.contains(removed), "{removed}: {text}");
         }
         assert_eq!(
             document["admin"]["address"]["pipe"]["path"],
@@ -141,9 +147,9 @@ staticResources:
     }
 
     #[test]
-    fn a_document_without_a_way_to_the_zone_is_refused() {
-        let error = localized("node: {}\n").unwrap_err();
-        assert!(error.contains("leads to the zone"), "{error}");
-        assert!(localized("[]").is_err());
+    fn bootstrap_without_xds_cluster_is_rejected() {
+        let error = patched("node: {}\n").unwrap_err();
+        assert!(error.contains("no xDS cluster"), "{error}");
+        assert!(patched("[]").is_err());
     }
 }

@@ -8,12 +8,12 @@ use http::Uri;
 use torii_dns::Suffix;
 use torii_runtime::duration::DurationArg;
 
-use crate::{ApplicationProbe, ProxyType, readiness_address, variable};
+use crate::{ApplicationProbe, ProxyType, parse_variable, readiness_address};
 
 /// Configuration of the data plane agent.
 #[derive(Args, Debug)]
 pub struct AgentFlags {
-    /// The zone's port for proxies
+    /// xDS address of the zone control plane
     #[arg(
         long,
         value_name = "URL",
@@ -22,19 +22,19 @@ pub struct AgentFlags {
     )]
     pub(crate) cp_address: Uri,
 
-    /// Certificate of the CA that signed the zone's certificate (PEM)
+    /// CA certificate that signed the zone's certificate (PEM)
     #[arg(long, value_name = "FILE", env = "TORII_DP_CA_CERT_FILE")]
     pub(crate) ca_cert_file: PathBuf,
 
-    /// File with the token of this proxy (torii generate dataplane-token, else zone-token)
+    /// File containing the proxy's token (from torii generate dataplane-token or zone-token)
     #[arg(long, value_name = "FILE", env = "TORII_DP_DATAPLANE_TOKEN_FILE")]
     pub(crate) dataplane_token_file: Option<PathBuf>,
 
-    /// What the proxy is [default: what the file says, else dataplane]
+    /// Proxy type [default: the type in the file, or dataplane]
     #[arg(long, value_name = "TYPE", env = "TORII_DP_PROXY_TYPE", value_enum)]
     pub(crate) proxy_type: Option<ProxyType>,
 
-    /// File with the Dataplane, ZoneIngress or ZoneEgress, YAML or JSON; - for standard input
+    /// YAML or JSON file with the Dataplane, ZoneIngress or ZoneEgress (- for standard input)
     #[arg(
         short,
         long,
@@ -44,15 +44,16 @@ pub struct AgentFlags {
     )]
     pub(crate) dataplane_file: Option<PathBuf>,
 
-    /// The Dataplane itself instead of a file
+    /// Inline Dataplane, instead of a file
     #[arg(long, value_name = "YAML", conflicts_with_all = ["dataplane_file", "name"])]
     pub(crate) dataplane: Option<String>,
 
     /// Value for {{ KEY }} in the Dataplane (repeatable)
-    #[arg(short = 'v', long = "dataplane-var", value_name = "KEY=VALUE", value_delimiter = ',', value_parser = variable)]
+    #[arg(short = 'v', long = "dataplane-var", value_name = "KEY=VALUE", value_delimiter = ',', value_parser = parse_variable)]
     pub(crate) variables: Vec<(String, String)>,
 
-    /// Name of a Dataplane (with --mesh), ZoneIngress or ZoneEgress that the zone has already, instead of a file
+    /// Name of a Dataplane (with --mesh), ZoneIngress or ZoneEgress that already exists in the
+    /// zone, instead of a file
     #[arg(
         long,
         value_name = "NAME",
@@ -61,36 +62,39 @@ pub struct AgentFlags {
     )]
     pub(crate) name: Option<String>,
 
-    /// Take the place of another proxy with the same name that runs: without it the first one stays
+    /// Replace a running proxy with the same name, which otherwise keeps the name
     #[arg(long, env = "TORII_DP_REPLACE")]
     pub(crate) replace: bool,
 
-    /// Mesh of that Dataplane
+    /// Mesh of the Dataplane given by --name
     #[arg(long, value_name = "MESH", env = "TORII_DP_MESH", requires = "name")]
     pub(crate) mesh: Option<String>,
 
-    /// With --name: port that applications are redirected to, redirectPortOutbound of that Dataplane
+    /// Port that outbound traffic is redirected to: the redirectPortOutbound of the Dataplane given
+    /// by --name
     #[arg(long, value_name = "PORT", requires = "name", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) redirect_outbound_port: Option<u16>,
 
-    /// Envoy to run [default: envoy on PATH, else beside this program, if nobody else can write there]
+    /// Envoy binary [default: envoy on PATH, or next to this binary if other users cannot write
+    /// there]
     #[arg(long, alias = "binary-path", value_name = "PATH", env = "TORII_ENVOY")]
     pub(crate) envoy: Option<PathBuf>,
 
-    /// Worker threads of Envoy [default: the CPUs that it may use]
+    /// Number of Envoy worker threads [default: the number of available CPUs]
     #[arg(long, value_name = "COUNT", env = "TORII_DP_CONCURRENCY", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) concurrency: Option<u32>,
 
-    /// Folder for Envoy's bootstrap, sockets and the pipe for access logs [default: a temporary one]
+    /// Directory for the Envoy bootstrap, sockets and access log pipe [default: a temporary
+    /// directory]
     #[arg(
         long,
         alias = "config-dir",
-        value_name = "FOLDER",
+        value_name = "DIR",
         env = "TORII_DP_WORK_DIR"
     )]
     pub(crate) work_dir: Option<PathBuf>,
 
-    /// Log level of Envoy
+    /// Envoy log level
     #[arg(
         long,
         value_name = "LEVEL",
@@ -99,7 +103,7 @@ pub struct AgentFlags {
     )]
     pub(crate) envoy_log_level: String,
 
-    /// Log levels of Envoy's components, e.g. upstream:debug,config:trace
+    /// Envoy component log levels, e.g. upstream:debug,config:trace
     #[arg(
         long,
         value_name = "LEVELS",
@@ -107,41 +111,44 @@ pub struct AgentFlags {
     )]
     pub(crate) envoy_component_log_level: Option<String>,
 
-    /// How long open requests may go on when this proxy ends, and connections of a removed listener
+    /// Time to drain in-flight requests during shutdown, and connections of a removed listener
     #[arg(
         long,
-        value_name = "TIME",
+        value_name = "DURATION",
         env = "TORII_DP_DRAIN_TIME",
         default_value = "30s"
     )]
     pub(crate) drain_time: DurationArg,
 
-    /// How long at least new connections are taken when this proxy ends: what a balancer that asks for /ready needs to notice
+    /// Minimum time to keep accepting connections during shutdown, so that load balancers can see
+    /// /ready fail
     #[arg(
         long,
         alias = "notice-time",
-        value_name = "TIME",
-        env = "TORII_DP_NOTICE_TIME",
+        value_name = "DURATION",
+        env = "TORII_DP_MIN_DRAIN_TIME",
         default_value = "0s"
     )]
-    pub(crate) notice_time: DurationArg,
+    pub(crate) min_drain_time: DurationArg,
 
-    /// How long Envoy may then take to stop before it is killed
+    /// Time to wait for Envoy to exit after draining, before killing it
     #[arg(
         long,
         alias = "stop-time",
-        value_name = "TIME",
-        env = "TORII_DP_STOP_TIME",
+        value_name = "DURATION",
+        env = "TORII_DP_STOP_TIMEOUT",
         default_value = "10s"
     )]
-    pub(crate) stop_time: DurationArg,
+    pub(crate) stop_timeout: DurationArg,
 
-    /// Say at this address whether the proxy serves: GET /ready, and /healthy for whether Envoy answers at all (plain HTTP)
+    /// Address for plain HTTP health checks: GET /ready for readiness and GET /healthy for Envoy
+    /// liveness
     #[arg(long, value_name = "IP:PORT", env = "TORII_DP_READINESS_ADDRESS", value_parser = readiness_address)]
     pub(crate) readiness_address: Option<SocketAddr>,
 
-    /// Tell there too what applications say past the mesh: GET /8080/health asks port 8080 for /health; with PORT alone GET /5432 says whether
-    /// that port takes connections (repeatable)
+    /// Expose an application health check on the readiness port, without mTLS (repeatable). With
+    /// 8080/health, GET /8080/health forwards to /health on port 8080. With only a port, GET /5432
+    /// checks that the port accepts connections
     #[arg(
         long = "application-probe",
         value_name = "PORT/PATH",
@@ -149,27 +156,28 @@ pub struct AgentFlags {
     )]
     pub(crate) application_probes: Vec<ApplicationProbe>,
 
-    /// More addresses of this machine at which a gateway listens, such as its IPv6 address; with commas. The Dataplane's own may be among them
+    /// Additional local addresses for a gateway to listen on, such as an IPv6 address
+    /// (comma-separated; may include the Dataplane's address)
     #[arg(
         long,
         alias = "also-at",
         value_name = "IP",
-        env = "TORII_DP_ALSO_AT",
+        env = "TORII_DP_EXTRA_LISTEN_ADDRESS",
         value_delimiter = ','
     )]
-    pub(crate) also_at: Vec<IpAddr>,
+    pub(crate) extra_listen_address: Vec<IpAddr>,
 
-    /// How long to ask a zone that does not answer, or does not know the proxy yet
+    /// Time to keep retrying while the zone is unreachable or does not know the proxy yet
     #[arg(
         long,
         alias = "retry-time",
-        value_name = "TIME",
-        env = "TORII_DP_RETRY_TIME",
+        value_name = "DURATION",
+        env = "TORII_DP_RETRY_TIMEOUT",
         default_value = "5m"
     )]
-    pub(crate) retry_time: DurationArg,
+    pub(crate) retry_timeout: DurationArg,
 
-    /// Answer the questions of applications for names [default: where the Dataplane has transparentProxying]
+    /// Enable the DNS proxy [default: true if the Dataplane has transparentProxying]
     #[arg(
         long,
         value_name = "BOOL",
@@ -180,7 +188,7 @@ pub struct AgentFlags {
     )]
     pub(crate) dns_enabled: Option<bool>,
 
-    /// Port for these questions, on 127.0.0.1 and ::1
+    /// Port of the DNS proxy, on 127.0.0.1 and ::1
     #[arg(
         long,
         alias = "dns-coredns-port",
@@ -190,7 +198,8 @@ pub struct AgentFlags {
     )]
     pub(crate) dns_port: u16,
 
-    /// Ask nobody else for names with this end that the mesh does not have, e.g. mesh [default: they may exist elsewhere]
-    #[arg(long, alias = "dns-own-suffix", value_name = "SUFFIX", env = "TORII_DP_DNS_OWN_SUFFIX", value_parser = Suffix::own)]
-    pub(crate) dns_own_suffix: Option<Suffix>,
+    /// Do not forward queries for this DNS suffix, e.g. mesh [default: forward all unknown
+    /// hostnames]
+    #[arg(long, alias = "dns-own-suffix", value_name = "SUFFIX", env = "TORII_DP_DNS_AUTHORITATIVE_SUFFIX", value_parser = Suffix::authoritative)]
+    pub(crate) dns_authoritative_suffix: Option<Suffix>,
 }

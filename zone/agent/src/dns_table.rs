@@ -1,8 +1,8 @@
-//! The names of the mesh, as the zone hands them to this machine's Envoy (names §2).
+//! Fetches the DNS table that the zone delivers through Envoy (names §2).
 //!
-//! They are a page of a listener on a socket file. Envoy tells nobody that a page has changed, so it is asked, with the
-//! tag of what is known: an answer without a body costs next to nothing. The two speak through this process, which so learns
-//! when to ask.
+//! Envoy serves the table as a direct response on a Unix socket listener. It sends no change
+//! notifications, so the agent polls with `If-None-Match`, which is cheap. Because xDS passes
+//! through the agent, it can also poll as soon as a change is likely.
 
 mod change_hint;
 
@@ -18,47 +18,47 @@ use http_body_util::Empty;
 use tokio::sync::watch;
 use torii_dns::DnsTable;
 
-use super::unix_http::ask;
+use super::unix_http::send_request;
 
 pub(crate) use change_hint::DnsTableHint;
 use change_hint::PendingDnsTables;
 
-/// While there are none: applications wait for them.
-const SOON: Duration = Duration::from_millis(100);
-/// Pause between two questions; that of Kuma's program.
-const EVERY: Duration = Duration::from_secs(1);
+/// Poll interval until the first table arrives, which applications are waiting for.
+const INITIAL_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Regular poll interval, the same as in `kuma-dp`.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Keeps `names` as Envoy has them, for as long as somebody wants to know. Without an Envoy, or when it has no such page
-/// any more, what is known stays.
-pub(super) async fn follow(
+/// Keeps `tables` in sync with Envoy until all receivers are dropped. The last table is kept if
+/// Envoy exits or stops serving one.
+pub(super) async fn watch_dns_table(
     socket: PathBuf,
-    names: watch::Sender<Option<Arc<DnsTable>>>,
-    news: Arc<DnsTableHint>,
+    tables: watch::Sender<Option<Arc<DnsTable>>>,
+    hint: Arc<DnsTableHint>,
 ) {
     let mut tag = None;
-    let mut expected = PendingDnsTables::new(&news);
-    while !names.is_closed() {
-        match look(&socket, tag.as_ref()).await {
-            Ok(Some((table, new))) => {
-                tracing::info!(names = table.len(), "names of the mesh are answered");
-                names.send_replace(Some(Arc::new(table)));
-                tag = new;
-                expected.seen();
+    let mut pending = PendingDnsTables::new(&hint);
+    while !tables.is_closed() {
+        match fetch_table(&socket, tag.as_ref()).await {
+            Ok(Some((table, new_tag))) => {
+                tracing::info!(records = table.len(), "DNS proxy ready");
+                tables.send_replace(Some(Arc::new(table)));
+                tag = new_tag;
+                pending.record_fetched();
             }
             Ok(None) => {}
-            Err(error) => tracing::debug!(%error, "Envoy tells no names"),
+            Err(error) => tracing::debug!(%error, "failed to fetch the DNS table from Envoy"),
         }
-        let pause = if names.borrow().is_none() {
-            SOON
+        let interval = if tables.borrow().is_none() {
+            INITIAL_POLL_INTERVAL
         } else {
-            EVERY
+            POLL_INTERVAL
         };
-        expected.wait(pause).await;
+        pending.wait(interval).await;
     }
 }
 
-/// `None`: they are those with this tag.
-async fn look(
+/// Fetches the table and its `ETag`. Returns `None` if it still matches `tag`.
+async fn fetch_table(
     socket: &Path,
     tag: Option<&HeaderValue>,
 ) -> io::Result<Option<(DnsTable, Option<HeaderValue>)>> {
@@ -67,11 +67,11 @@ async fn look(
     if let Some(tag) = tag {
         request.headers_mut().insert(IF_NONE_MATCH, tag.clone());
     }
-    let answer = ask(socket, request).await?;
-    match answer.status() {
+    let response = send_request(socket, request).await?;
+    match response.status() {
         StatusCode::OK => {
-            let names = DnsTable::parse(answer.body()).map_err(io::Error::other)?;
-            Ok(Some((names, answer.headers().get(ETAG).cloned())))
+            let table = DnsTable::parse(response.body()).map_err(io::Error::other)?;
+            Ok(Some((table, response.headers().get(ETAG).cloned())))
         }
         StatusCode::NOT_MODIFIED => Ok(None),
         status => Err(io::Error::other(status.to_string())),

@@ -1,112 +1,117 @@
-//! Draining: an Envoy ends without cutting a request. PURE.
+//! State machine for draining Envoy without interrupting requests. Pure: no I/O, clock or
+//! randomness.
 //!
-//! First nobody is to send more: the zone takes the proxy out of what others know, and answers close their connections.
-//! New ones are still taken meanwhile, since somebody may not know yet: for as long as a balancer needs to notice, if that was told. When
-//! nothing comes any more, or half of the time is over, the listeners close; what is open then has the rest of the time.
+//! First, the zone removes the proxy from other proxies' endpoints, and Envoy closes connections
+//! after each response. Envoy still accepts new connections for at least the minimum drain time,
+//! because clients and load balancers may not have noticed yet. The listeners close once traffic
+//! stops or half of the drain time has elapsed. Open requests get the remaining time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// So long nothing must have come or gone on: others hear of a proxy's end within it.
-const QUIET: Duration = Duration::from_secs(1);
+/// Idle time after which the proxy counts as drained. Other proxies learn of a shutdown within this
+/// time.
+const IDLE_PERIOD: Duration = Duration::from_secs(1);
 
-/// Work that an Envoy has for its clients.
+/// Envoy's downstream request and connection counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Load {
-    /// Requests that are not answered yet, and connections that carry no HTTP.
-    pub(crate) open: u64,
-    /// Requests and connections since Envoy's start.
-    pub(crate) ever: u64,
+pub(crate) struct DownstreamLoad {
+    /// Active HTTP requests plus active non-HTTP connections.
+    pub(crate) active: u64,
+    /// Total requests and connections since Envoy started.
+    pub(crate) total: u64,
 }
 
-impl Load {
-    /// From Envoy's statistics, `name: value` in lines.
-    pub(crate) fn read(statistics: &str) -> Self {
+impl DownstreamLoad {
+    /// Parses Envoy's `name: value` statistics.
+    pub(crate) fn parse(statistics: &str) -> Self {
         let mut sums: BTreeMap<(bool, &str), u64> = BTreeMap::new();
         for line in statistics.lines() {
             let Some((name, value)) = line.split_once(": ") else {
                 continue;
             };
-            let Some((place, what)) = name.rsplit_once('.') else {
+            let Some((scope, stat)) = name.rsplit_once('.') else {
                 continue;
             };
-            let of_listener = place.starts_with("listener.");
-            let own = matches!(place, "http.admin" | "listener.admin");
-            // A listener's numbers are told for each worker as well.
-            let again = place.contains(".worker_") || place.ends_with(".main_thread");
-            if own || again || !(of_listener || place.starts_with("http.")) {
+            let is_listener = scope.starts_with("listener.");
+            let is_admin = matches!(scope, "http.admin" | "listener.admin");
+            // Listener statistics are repeated per worker.
+            let is_per_thread = scope.contains(".worker_") || scope.ends_with(".main_thread");
+            if is_admin || is_per_thread || !(is_listener || scope.starts_with("http.")) {
                 continue;
             }
             let value: u64 = value.trim().parse().unwrap_or_default();
-            *sums.entry((of_listener, what)).or_default() += value;
+            *sums.entry((is_listener, stat)).or_default() += value;
         }
-        let sum = |of_listener, what| sums.get(&(of_listener, what)).copied().unwrap_or_default();
+        let sum = |is_listener, stat| sums.get(&(is_listener, stat)).copied().unwrap_or_default();
         let not_http =
             sum(true, "downstream_cx_active").saturating_sub(sum(false, "downstream_cx_active"));
         Self {
-            open: sum(false, "downstream_rq_active") + not_http,
-            ever: sum(false, "downstream_rq_total") + sum(true, "downstream_cx_total"),
+            active: sum(false, "downstream_rq_active") + not_http,
+            total: sum(false, "downstream_rq_total") + sum(true, "downstream_cx_total"),
         }
     }
 }
 
-/// The next step of a drain.
+/// The next action of a drain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DrainStep {
-    /// Look again soon.
+    /// Poll again.
     Wait,
-    /// Take no more connections, and look again.
+    /// Close the listeners, then poll again.
     CloseListeners,
-    /// End Envoy: this many requests are cut, since the time is over.
-    End {
-        /// Requests and connections that are open.
-        cut: u64,
+    /// Stop Envoy.
+    Stop {
+        /// Requests and connections that are interrupted because the drain timed out.
+        interrupted: u64,
     },
 }
 
-/// The end of one Envoy.
+/// The state of one Envoy's drain.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Drain {
-    /// Longest time for all of it.
-    limit: Duration,
-    /// Least time for which new connections are taken.
-    notice: Duration,
-    /// Last time at which something was open or had come, counted from the drain's beginning.
-    busy: Duration,
-    ever: Option<u64>,
+    /// Maximum duration of the drain.
+    timeout: Duration,
+    /// Minimum time to keep accepting connections.
+    min_drain_time: Duration,
+    /// Time of the last activity, measured from the start of the drain.
+    last_activity: Duration,
+    total: Option<u64>,
     closed: bool,
 }
 
 impl Drain {
-    pub(crate) fn new(limit: Duration, notice: Duration) -> Self {
+    pub(crate) fn new(timeout: Duration, min_drain_time: Duration) -> Self {
         Self {
-            limit,
-            notice,
-            busy: Duration::ZERO,
-            ever: None,
+            timeout,
+            min_drain_time,
+            last_activity: Duration::ZERO,
+            total: None,
             closed: false,
         }
     }
 
-    /// Decides the next step, `passed` after the drain has begun.
-    pub(crate) fn step(&mut self, passed: Duration, load: Load) -> DrainStep {
-        if load.open > 0 || self.ever != Some(load.ever) {
-            self.busy = passed;
+    /// Returns the next action, given the time since the drain started.
+    pub(crate) fn step(&mut self, elapsed: Duration, load: DownstreamLoad) -> DrainStep {
+        if load.active > 0 || self.total != Some(load.total) {
+            self.last_activity = elapsed;
         }
-        self.ever = Some(load.ever);
-        if passed >= self.limit {
-            return DrainStep::End { cut: load.open };
+        self.total = Some(load.total);
+        if elapsed >= self.timeout {
+            return DrainStep::Stop {
+                interrupted: load.active,
+            };
         }
-        if passed < self.notice {
+        if elapsed < self.min_drain_time {
             return DrainStep::Wait;
         }
-        let quiet = passed.saturating_sub(self.busy) >= QUIET;
-        if !self.closed && (quiet || passed >= self.limit / 2) {
+        let idle = elapsed.saturating_sub(self.last_activity) >= IDLE_PERIOD;
+        if !self.closed && (idle || elapsed >= self.timeout / 2) {
             self.closed = true;
             return DrainStep::CloseListeners;
         }
-        if quiet {
-            return DrainStep::End { cut: 0 };
+        if idle {
+            return DrainStep::Stop { interrupted: 0 };
         }
         DrainStep::Wait
     }
@@ -133,85 +138,99 @@ nonsense
 ";
 
     #[test]
-    fn connections_without_http_count_as_requests() {
-        assert_eq!(Load::read(STATISTICS), Load { open: 6, ever: 47 });
-        assert_eq!(Load::read(""), Load::default());
-    }
-
-    /// The steps of a drain of 10 s, looked at four times a second.
-    fn steps(load: impl Fn(Duration) -> Load) -> Vec<(u128, DrainStep)> {
-        steps_after(Duration::ZERO, load)
-    }
-
-    fn steps_after(notice: Duration, load: impl Fn(Duration) -> Load) -> Vec<(u128, DrainStep)> {
-        let mut drain = Drain::new(Duration::from_secs(10), notice);
-        let mut seen = Vec::new();
-        for quarter in 0..=40 {
-            let passed = Duration::from_millis(250) * quarter;
-            let step = drain.step(passed, load(passed));
-            if step != DrainStep::Wait {
-                seen.push((passed.as_millis(), step));
+    fn non_http_connections_count_as_active() {
+        assert_eq!(
+            DownstreamLoad::parse(STATISTICS),
+            DownstreamLoad {
+                active: 6,
+                total: 47
             }
-            if matches!(step, DrainStep::End { .. }) {
+        );
+        assert_eq!(DownstreamLoad::parse(""), DownstreamLoad::default());
+    }
+
+    /// Returns the actions of a 10 s drain that is polled every 250 ms.
+    fn steps(load: impl Fn(Duration) -> DownstreamLoad) -> Vec<(u128, DrainStep)> {
+        steps_with_min_drain(Duration::ZERO, load)
+    }
+
+    fn steps_with_min_drain(
+        min_drain_time: Duration,
+        load: impl Fn(Duration) -> DownstreamLoad,
+    ) -> Vec<(u128, DrainStep)> {
+        let mut drain = Drain::new(Duration::from_secs(10), min_drain_time);
+        let mut actions = Vec::new();
+        for quarter in 0..=40 {
+            let elapsed = Duration::from_millis(250) * quarter;
+            let step = drain.step(elapsed, load(elapsed));
+            if step != DrainStep::Wait {
+                actions.push((elapsed.as_millis(), step));
+            }
+            if matches!(step, DrainStep::Stop { .. }) {
                 break;
             }
         }
-        seen
+        actions
     }
 
     #[test]
-    fn an_idle_proxy_ends_soon() {
-        let idle = Load { open: 0, ever: 5 };
+    fn idle_proxy_stops_quickly() {
+        let idle = DownstreamLoad {
+            active: 0,
+            total: 5,
+        };
         assert_eq!(
             steps(|_| idle),
             [
                 (1000, DrainStep::CloseListeners),
-                (1250, DrainStep::End { cut: 0 })
+                (1250, DrainStep::Stop { interrupted: 0 })
             ]
         );
     }
 
     #[test]
-    fn a_balancer_has_the_time_that_it_needs_to_notice() {
-        let idle = |_| Load { open: 0, ever: 5 };
+    fn listeners_stay_open_for_min_drain_time() {
+        let idle = |_| DownstreamLoad {
+            active: 0,
+            total: 5,
+        };
         assert_eq!(
-            steps_after(Duration::from_secs(6), idle),
+            steps_with_min_drain(Duration::from_secs(6), idle),
             [
                 (6000, DrainStep::CloseListeners),
-                (6250, DrainStep::End { cut: 0 })
+                (6250, DrainStep::Stop { interrupted: 0 })
             ]
         );
-        let never = steps_after(Duration::from_secs(60), idle);
-        assert_eq!(never, [(10_000, DrainStep::End { cut: 0 })]);
+        let timed_out = steps_with_min_drain(Duration::from_secs(60), idle);
+        assert_eq!(timed_out, [(10_000, DrainStep::Stop { interrupted: 0 })]);
     }
 
     #[test]
-    fn a_slow_answer_is_waited_for() {
-        let slow = |passed: Duration| Load {
-            open: u64::from(passed < Duration::from_secs(7)),
-            ever: 5,
+    fn drain_waits_for_slow_request() {
+        let slow = |elapsed: Duration| DownstreamLoad {
+            active: u64::from(elapsed < Duration::from_secs(7)),
+            total: 5,
         };
         assert_eq!(
             steps(slow),
             [
                 (5000, DrainStep::CloseListeners),
-                (7750, DrainStep::End { cut: 0 })
+                (7750, DrainStep::Stop { interrupted: 0 })
             ]
         );
     }
 
     #[test]
-    fn whoever_does_not_stop_sending_finds_closed_listeners_at_half_time_and_the_end_at_the_limit()
-    {
-        let busy = |passed: Duration| Load {
-            open: 2,
-            ever: u64::try_from(passed.as_millis()).unwrap(),
+    fn busy_proxy_closes_listeners_at_half_time_and_stops_at_timeout() {
+        let busy = |elapsed: Duration| DownstreamLoad {
+            active: 2,
+            total: u64::try_from(elapsed.as_millis()).unwrap(),
         };
         assert_eq!(
             steps(busy),
             [
                 (5000, DrainStep::CloseListeners),
-                (10_000, DrainStep::End { cut: 2 })
+                (10_000, DrainStep::Stop { interrupted: 2 })
             ]
         );
     }

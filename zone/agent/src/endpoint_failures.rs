@@ -1,7 +1,9 @@
-//! Endpoints that Envoy does not reach, and does not report: connections of TCP that fail, and health checks (docs/decisions/023).
+//! Adds TCP connection failures and failed health checks to Envoy's load reports, which omit them
+//! (decision 008).
 //!
-//! Its admin interface knows. It is asked when a load report passes by, so as often as the zone wants to hear: first which
-//! clusters had failures at all, then everything about those.
+//! The data comes from the Envoy admin API, which is queried for each load report and so at the
+//! zone's reporting interval. A first query finds the clusters with failures, and a second fetches
+//! their endpoints.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -11,74 +13,78 @@ use std::time::Duration;
 use prost::Message as _;
 use serde::Deserialize;
 use tokio::time::Instant;
-use torii_ads::{ExtraEndpointStats, supplement};
+use torii_ads::{ExtraEndpointStats, encode_extra_stats};
 use torii_proto::envoy::service::load_stats::v3::LoadStatsRequest;
 use torii_render::service_of_cluster;
 
-use super::Admin;
+use super::EnvoyAdmin;
 
-/// Question for the clusters that had failures. Envoy walks through all of its statistics for it, 20 µs for each cluster.
-const COUNTERS: &str =
+/// Admin query for the clusters with failures. Envoy scans all statistics for it, which takes about
+/// 20 µs per cluster.
+const FAILURE_COUNTERS_PATH: &str =
     "/stats?type=Counters&usedonly&filter=(upstream_cx_connect_fail|health_check.failure)$";
-/// Envoy answers on the thread that takes its configuration: it has the rest of the time for that, 20 times as long.
-const REST: u32 = 20;
-const LONGEST_REST: Duration = Duration::from_secs(60);
-/// Clusters that are asked for by name; of more than these, all are asked for.
-const NAMED: usize = 50;
+/// Envoy serves admin requests on the thread that applies configuration, so wait this many times
+/// the duration of a poll before the next one.
+const POLL_DELAY_FACTOR: u32 = 20;
+const MAX_POLL_DELAY: Duration = Duration::from_secs(60);
+/// Maximum number of clusters to filter by name. Above this, all clusters are fetched.
+const MAX_FILTERED_CLUSTERS: usize = 50;
 
-/// Failures that an Envoy knows and does not report.
+/// Collects the endpoint failures that Envoy omits from its load reports.
 #[derive(Debug)]
 pub(crate) struct EndpointFailures {
-    admin: Admin,
-    known: FailureCounts,
-    again: Instant,
+    admin: EnvoyAdmin,
+    counts: FailureCounts,
+    next_poll: Instant,
 }
 
 impl EndpointFailures {
-    /// Failures of an Envoy that has not been started yet: whatever it counts is news.
-    pub(crate) fn of(admin: Admin) -> Self {
+    /// Creates a collector for an Envoy that has not started yet, so all of its counters start at
+    /// zero.
+    pub(crate) fn new(admin: EnvoyAdmin) -> Self {
         Self {
             admin,
-            known: FailureCounts::default(),
-            again: Instant::now(),
+            counts: FailureCounts::default(),
+            next_poll: Instant::now(),
         }
     }
 
-    /// Returns the bytes to append to the load report that passes by.
+    /// Returns the bytes to append to the given load report.
     pub(crate) async fn supplement(&mut self, report: &[u8]) -> Vec<u8> {
         let started = Instant::now();
-        if started >= self.again {
-            if let Err(error) = self.ask(report).await {
-                tracing::debug!(%error, "Envoy does not tell which endpoints it does not reach");
+        if started >= self.next_poll {
+            if let Err(error) = self.poll(report).await {
+                tracing::debug!(%error, "failed to read endpoint failures from Envoy");
             }
-            self.again = Instant::now() + (started.elapsed() * REST).min(LONGEST_REST);
+            self.next_poll =
+                Instant::now() + (started.elapsed() * POLL_DELAY_FACTOR).min(MAX_POLL_DELAY);
         }
-        self.known.supplement()
+        self.counts.supplement()
     }
 
-    async fn ask(&mut self, report: &[u8]) -> io::Result<()> {
-        let counters = counters(&self.admin.get(COUNTERS).await?);
-        if let Some(filter) = self.known.news(&counters) {
+    async fn poll(&mut self, report: &[u8]) -> io::Result<()> {
+        let counters = parse_counters(&self.admin.get(FAILURE_COUNTERS_PATH).await?);
+        if let Some(filter) = self.counts.changed_filter(&counters) {
             let page = format!("/clusters?format=json{filter}");
             let page = self.admin.get(&page).await?;
-            self.known
-                .read(&serde_json::from_str(&page)?, &reported(report));
+            self.counts
+                .record_clusters(&serde_json::from_str(&page)?, &reported_clusters(report));
         }
-        self.known.keep(counters);
+        self.counts.set_counters(counters);
         Ok(())
     }
 }
 
-/// Clusters that a load report names: all but those that are new since the report before it.
-fn reported(report: &[u8]) -> BTreeSet<String> {
+/// Returns the clusters in a load report. It omits clusters created since the previous report.
+fn reported_clusters(report: &[u8]) -> BTreeSet<String> {
     let report = LoadStatsRequest::decode(report).unwrap_or_default();
     let clusters = report.cluster_stats.into_iter();
     clusters.map(|cluster| cluster.cluster_name).collect()
 }
 
-/// Failures that each cluster has counted, by its name in statistics.
-fn counters(statistics: &str) -> BTreeMap<String, u64> {
-    let mut all = BTreeMap::new();
+/// Parses the failure count of each cluster, keyed by its name pattern.
+fn parse_counters(statistics: &str) -> BTreeMap<String, u64> {
+    let mut totals = BTreeMap::new();
     for line in statistics.lines() {
         let Some((name, count)) = line.split_once(": ") else {
             continue;
@@ -88,86 +94,98 @@ fn counters(statistics: &str) -> BTreeMap<String, u64> {
             connections.or_else(|| name.strip_suffix(".health_check.failure"))
         });
         if let (Some(cluster), Ok(count)) = (cluster, count.trim().parse::<u64>()) {
-            *all.entry(pattern(cluster)).or_default() += count;
+            *totals.entry(pattern(cluster)).or_default() += count;
         }
     }
-    all
+    totals
 }
 
-/// A regular expression for the clusters with this name: what is no letter or digit may be another character in statistics.
+/// Returns a regex for a cluster name. Envoy may replace special characters in stat names, so these
+/// match any character.
 fn pattern(name: &str) -> String {
-    let plain = |c: char| {
+    let escape = |c: char| {
         if c.is_ascii_alphanumeric() || c == '-' {
             c
         } else {
             '.'
         }
     };
-    name.chars().map(plain).collect()
+    name.chars().map(escape).collect()
 }
 
-/// Failures that Envoy has told, and those of them that the zone has not heard. PURE.
+/// The failure counts read from Envoy, and those not yet reported to the zone.
 #[derive(Debug, Default)]
 struct FailureCounts {
-    /// By the pattern of the cluster's name.
+    /// Failure count per cluster name pattern.
     counters: BTreeMap<String, u64>,
-    /// Connections to each endpoint of a cluster that have failed since Envoy's start.
+    /// Failed connections per cluster and endpoint since Envoy started.
     failed: BTreeMap<String, BTreeMap<SocketAddr, u64>>,
-    /// Failures for the next report.
+    /// Failures to include in the next report.
     unreported: BTreeMap<(String, SocketAddr), ExtraEndpointStats>,
 }
 
 impl FailureCounts {
-    /// Returns the filter that asks for the clusters of which there is news, empty for all clusters; `None`: there is no news.
-    fn news(&self, counters: &BTreeMap<String, u64>) -> Option<String> {
+    /// Returns the `/clusters` filter for the clusters that changed: an empty string for all
+    /// clusters, or `None` if nothing changed.
+    fn changed_filter(&self, counters: &BTreeMap<String, u64>) -> Option<String> {
         let changed = counters
             .iter()
             .filter(|(cluster, count)| self.counters.get(*cluster) != Some(count));
         let changed = changed.map(|(cluster, _)| cluster.clone());
-        // Nothing counts the end of a failure.
-        let held_back = self.unreported.iter().filter(|(_, told)| told.held_back);
-        let held_back = held_back.map(|((cluster, _), _)| pattern(service_of_cluster(cluster)));
-        let names: BTreeSet<String> = changed.chain(held_back).collect();
+        // No counter changes when a health check recovers, so always poll clusters with failing
+        // checks.
+        let unhealthy = self
+            .unreported
+            .iter()
+            .filter(|(_, stats)| stats.failed_health_check);
+        let unhealthy = unhealthy.map(|((cluster, _), _)| pattern(service_of_cluster(cluster)));
+        let names: BTreeSet<String> = changed.chain(unhealthy).collect();
         if names.is_empty() {
             return None;
         }
         let names: Vec<_> = names.into_iter().collect();
-        let few = names.len() <= NAMED;
+        let use_filter = names.len() <= MAX_FILTERED_CLUSTERS;
         let filter = || format!("&filter=^({})(-[0-9a-f]{{16}})?$", names.join("|"));
-        Some(few.then(filter).unwrap_or_default())
+        Some(use_filter.then(filter).unwrap_or_default())
     }
 
-    fn read(&mut self, page: &ClustersPage, reported: &BTreeSet<String>) {
-        self.unreported.retain(|_, told| {
-            told.held_back = false;
-            told.failed > 0
+    fn record_clusters(&mut self, page: &ClustersPage, reported: &BTreeSet<String>) {
+        self.unreported.retain(|_, stats| {
+            stats.failed_health_check = false;
+            stats.connect_failures > 0
         });
         for cluster in &page.cluster_statuses {
             let mut failed = BTreeMap::new();
-            let known = self.failed.remove(&cluster.name).unwrap_or_default();
+            let previous = self.failed.remove(&cluster.name).unwrap_or_default();
             for host in &cluster.host_statuses {
                 let Some(address) = host.address.socket() else {
                     continue;
                 };
                 let count = host.count("cx_connect_fail");
-                // An endpoint that was away and is back begins anew.
-                let before = known.get(&address).filter(|before| **before <= count);
-                let more = count - before.copied().unwrap_or_default();
-                // Envoy never reports what a cluster has counted before its first report. Told alone, the failures of that time
-                // would make an endpoint dead that has answered after them.
-                let one_sided = !reported.contains(&cluster.name) && host.count("rq_total") > 0;
-                let news = ExtraEndpointStats {
-                    failed: if one_sided { 0 } else { more },
-                    held_back: host.health_status.is_held_back(),
+                // The counter restarts when an endpoint is removed and added again.
+                let before = previous.get(&address).filter(|before| **before <= count);
+                let new_failures = count - before.copied().unwrap_or_default();
+                // Envoy never reports the requests made before a cluster's first load report.
+                // Reporting only the failures from that period would mark an endpoint unhealthy
+                // although it has responded since.
+                let successes_unreported =
+                    !reported.contains(&cluster.name) && host.count("rq_total") > 0;
+                let delta = ExtraEndpointStats {
+                    connect_failures: if successes_unreported {
+                        0
+                    } else {
+                        new_failures
+                    },
+                    failed_health_check: host.health_status.is_failing(),
                 };
                 if count > 0 {
                     failed.insert(address, count);
                 }
-                if news != ExtraEndpointStats::default() {
-                    let place = (cluster.name.clone(), address);
-                    let told = self.unreported.entry(place).or_default();
-                    told.failed += news.failed;
-                    told.held_back = news.held_back;
+                if delta != ExtraEndpointStats::default() {
+                    let key = (cluster.name.clone(), address);
+                    let stats = self.unreported.entry(key).or_default();
+                    stats.connect_failures += delta.connect_failures;
+                    stats.failed_health_check = delta.failed_health_check;
                 }
             }
             if !failed.is_empty() {
@@ -176,27 +194,30 @@ impl FailureCounts {
         }
     }
 
-    /// Everything about these numbers is known. A cluster without any is gone.
-    fn keep(&mut self, counters: BTreeMap<String, u64>) {
+    /// Stores the processed counters and forgets clusters that no longer have any.
+    fn set_counters(&mut self, counters: BTreeMap<String, u64>) {
         let has = |name: &str| counters.contains_key(&pattern(name));
-        let there = |cluster: &str| has(cluster) || has(service_of_cluster(cluster));
-        self.failed.retain(|cluster, _| there(cluster));
+        let exists = |cluster: &str| has(cluster) || has(service_of_cluster(cluster));
+        self.failed.retain(|cluster, _| exists(cluster));
         self.counters = counters;
     }
 
-    /// Encodes what the zone is to hear: failed connections once, and who is held back each time.
+    /// Encodes the supplement. Connection failures are reported once, and failing health checks
+    /// every time.
     fn supplement(&mut self) -> Vec<u8> {
-        let all = self.unreported.iter();
-        let bytes = supplement(all.map(|((cluster, address), told)| (&**cluster, *address, *told)));
-        self.unreported.retain(|_, told| {
-            told.failed = 0;
-            told.held_back
+        let entries = self.unreported.iter();
+        let bytes = encode_extra_stats(
+            entries.map(|((cluster, address), stats)| (&**cluster, *address, *stats)),
+        );
+        self.unreported.retain(|_, stats| {
+            stats.connect_failures = 0;
+            stats.failed_health_check
         });
         bytes
     }
 }
 
-/// `/clusters` as JSON: what is needed of it.
+/// The relevant part of the `/clusters` JSON response.
 #[derive(Debug, Deserialize)]
 struct ClustersPage {
     #[serde(default)]
@@ -221,7 +242,7 @@ struct HostStatus {
 
 #[derive(Debug, Deserialize)]
 struct HostAddress {
-    /// None: a socket file.
+    /// `None` for a Unix socket.
     socket_address: Option<HostSocket>,
 }
 
@@ -234,7 +255,7 @@ struct HostSocket {
 #[derive(Debug, Deserialize)]
 struct HostCounter {
     name: String,
-    /// Left out when it is 0.
+    /// Omitted when 0.
     #[serde(default)]
     value: String,
 }
@@ -243,26 +264,28 @@ struct HostCounter {
 #[serde(default)]
 struct HostHealth {
     failed_active_health_check: bool,
-    /// Set until the first check is done.
+    /// Set until the first health check completes.
     pending_active_hc: bool,
 }
 
 impl HostStatus {
     fn count(&self, name: &str) -> u64 {
-        let counter = self.stats.iter().find(|one| one.name == name);
-        counter.and_then(|one| one.value.parse().ok()).unwrap_or(0)
+        let counter = self.stats.iter().find(|stat| stat.name == name);
+        counter
+            .and_then(|stat| stat.value.parse().ok())
+            .unwrap_or(0)
     }
 }
 
 impl HostAddress {
     fn socket(&self) -> Option<SocketAddr> {
-        let at = self.socket_address.as_ref()?;
-        Some(SocketAddr::new(at.address, at.port_value))
+        let socket = self.socket_address.as_ref()?;
+        Some(SocketAddr::new(socket.address, socket.port_value))
     }
 }
 
 impl HostHealth {
-    fn is_held_back(&self) -> bool {
+    fn is_failing(&self) -> bool {
         self.failed_active_health_check && !self.pending_active_hc
     }
 }

@@ -1,4 +1,4 @@
-//! The Envoy to run: program, version, arguments.
+//! Locates the Envoy binary, reads its version and builds its arguments.
 
 use std::env;
 use std::ffi::OsString;
@@ -9,34 +9,34 @@ use std::time::Duration;
 
 use super::DataplaneError;
 
-/// Envoy's version as it reports itself.
+/// The version that Envoy reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EnvoyVersion {
-    /// E.g. `1.40.0`.
+    /// Version number, e.g. `1.40.0`.
     pub version: String,
-    /// All five parts: revision, version, status, build type, TLS library.
+    /// Full build string: revision, version, status, build type and TLS library.
     pub build: String,
 }
 
-/// Settings with which Envoy is run.
+/// Envoy command-line options.
 #[derive(Clone, Debug)]
 pub(crate) struct EnvoyOptions {
-    /// Worker threads; `None`: as many as the CPUs that the process may use.
+    /// Number of worker threads; `None` uses the CPUs available to the process.
     pub(crate) concurrency: Option<u32>,
     /// Log level.
     pub(crate) log_level: String,
-    /// Log levels of single components.
+    /// Per-component log levels.
     pub(crate) component_log_level: Option<String>,
-    /// Longest time that connections of a removed listener may go on.
+    /// Time to drain the connections of a removed listener.
     pub(crate) drain_time: Duration,
 }
 
 impl EnvoyOptions {
-    /// Envoy's arguments (control-plane-api §15.4 point 5).
+    /// Returns Envoy's arguments (control-plane-api §15.4 point 5).
     pub(crate) fn arguments(&self, bootstrap: &Path) -> Vec<OsString> {
         let mut arguments: Vec<OsString> = vec!["--config-path".into(), bootstrap.into()];
-        let mut add = |words: [&str; 2]| arguments.extend(words.map(OsString::from));
-        // Envoy takes no larger number.
+        let mut add = |args: [&str; 2]| arguments.extend(args.map(OsString::from));
+        // Envoy accepts at most `u32::MAX`.
         let drain = self.drain_time.as_secs().min(u32::MAX.into());
         add(["--drain-time-s", &drain.to_string()]);
         add(["--drain-strategy", "immediate"]);
@@ -54,78 +54,81 @@ impl EnvoyOptions {
     }
 }
 
-/// The Envoy to use: the one named, else the one on PATH, else one beside this program, else the one that `make envoy`
-/// installs into `.envoy/` of a folder above this program. Only a named one may lie where others can write: whoever can
-/// put a program there would run as us.
+/// Finds the Envoy binary: `explicit` if given, else on `PATH`, else next to this binary, else in
+/// the `.envoy/` directory that `make envoy` creates in an ancestor directory.
+///
+/// Only an explicit path may be writable by other users, because anyone who can replace the binary
+/// can run code as this user.
 ///
 /// # Errors
-/// When there is none.
-pub fn find_envoy(named: Option<&Path>) -> Result<PathBuf, DataplaneError> {
+/// Fails if no usable binary is found.
+pub fn find_envoy(explicit: Option<&Path>) -> Result<PathBuf, DataplaneError> {
     let program = env::current_exe().unwrap_or_default();
-    search(named, env::var_os("PATH"), &program, is_ours)
-        .map_err(|looked| DataplaneError::NoEnvoy(looked.join(", ")))
+    search(explicit, env::var_os("PATH"), &program, is_trusted)
+        .map_err(|searched| DataplaneError::EnvoyNotFound(searched.join(", ")))
 }
 
 fn search(
-    named: Option<&Path>,
+    explicit: Option<&Path>,
     path: Option<OsString>,
     program: &Path,
-    is_ours: impl Fn(&Path) -> bool,
+    is_trusted: impl Fn(&Path) -> bool,
 ) -> Result<PathBuf, Vec<String>> {
-    if let Some(named) = named.filter(|named| named.components().count() > 1) {
-        return if named.is_file() {
-            Ok(named.to_owned())
+    if let Some(explicit) = explicit.filter(|explicit| explicit.components().count() > 1) {
+        return if explicit.is_file() {
+            Ok(explicit.to_owned())
         } else {
-            Err(vec![named.display().to_string()])
+            Err(vec![explicit.display().to_string()])
         };
     }
-    let name = named.unwrap_or_else(|| Path::new("envoy"));
+    let name = explicit.unwrap_or_else(|| Path::new("envoy"));
     let path = path.unwrap_or_default();
-    let on_path = env::split_paths(&path).filter(|folder| folder.is_absolute());
-    let on_path = on_path.map(|folder| folder.join(name));
-    let folders = program.ancestors().skip(1);
-    let beside = folders.clone().take(1).map(|folder| folder.join(name));
-    let installed = folders.map(|folder| folder.join(".envoy/bin").join(name));
-    let mut others = Vec::new();
-    for file in on_path.chain(beside).chain(installed) {
+    let on_path = env::split_paths(&path).filter(|dir| dir.is_absolute());
+    let on_path = on_path.map(|dir| dir.join(name));
+    let dirs = program.ancestors().skip(1);
+    let sibling = dirs.clone().take(1).map(|dir| dir.join(name));
+    let installed = dirs.map(|dir| dir.join(".envoy/bin").join(name));
+    let mut rejected = Vec::new();
+    for file in on_path.chain(sibling).chain(installed) {
         if !file.is_file() {
             continue;
         }
-        if is_ours(&file) {
+        if is_trusted(&file) {
             return Ok(file);
         }
-        others.push(format!(
-            "{} (others can write there: name it with --envoy to run it all the same)",
+        rejected.push(format!(
+            "{} (writable by other users; pass it with --envoy to run it anyway)",
             file.display()
         ));
     }
-    let beside = program.parent().unwrap_or(program);
-    others.extend(["PATH".to_owned(), beside.display().to_string()]);
-    Err(others)
+    let sibling = program.parent().unwrap_or(program);
+    rejected.extend(["PATH".to_owned(), sibling.display().to_string()]);
+    Err(rejected)
 }
 
-/// Whether nobody but root and us can change what is at this path: the file itself, and each folder that leads to it.
-fn is_ours(path: &Path) -> bool {
-    let us = rustix::process::geteuid().as_raw();
+/// Returns whether only root and the current user can modify the file and each of its parent
+/// directories.
+fn is_trusted(path: &Path) -> bool {
+    let uid = rustix::process::geteuid().as_raw();
     let Ok(path) = path.canonicalize() else {
         return false;
     };
-    path.ancestors().all(|part| {
-        part.metadata().is_ok_and(|found| {
-            let by_others = found.mode() & 0o002 != 0;
-            // In a folder like /tmp others can add files, and not touch those of ours.
-            let sticky = found.is_dir() && found.mode() & 0o1000 != 0;
-            [0, us].contains(&found.uid()) && (!by_others || sticky)
+    path.ancestors().all(|component| {
+        component.metadata().is_ok_and(|metadata| {
+            let world_writable = metadata.mode() & 0o002 != 0;
+            // In a sticky directory such as `/tmp`, other users can add files but not replace ours.
+            let sticky = metadata.is_dir() && metadata.mode() & 0o1000 != 0;
+            [0, uid].contains(&metadata.uid()) && (!world_writable || sticky)
         })
     })
 }
 
-/// Asks an Envoy for its version.
+/// Runs `envoy --version` and parses the output.
 ///
 /// # Errors
-/// When it does not run or answers otherwise than Envoy does.
+/// Fails if the binary does not run or its output is not Envoy's.
 pub(crate) async fn version(envoy: &Path) -> Result<EnvoyVersion, DataplaneError> {
-    let bad = |reason: String| DataplaneError::BadEnvoy {
+    let invalid = |reason: String| DataplaneError::InvalidEnvoy {
         path: envoy.to_owned(),
         reason,
     };
@@ -136,19 +139,19 @@ pub(crate) async fn version(envoy: &Path) -> Result<EnvoyVersion, DataplaneError
         .kill_on_drop(true);
     let output = tokio::time::timeout(Duration::from_secs(30), command.output())
         .await
-        .map_err(|_| bad("no answer to --version within 30 s".to_owned()))?
-        .map_err(|error| bad(error.to_string()))?;
+        .map_err(|_| invalid("--version timed out after 30 s".to_owned()))?
+        .map_err(|error| invalid(error.to_string()))?;
     let text = String::from_utf8_lossy(&output.stdout);
     parse_version(&text).ok_or_else(|| {
-        let words: String = text.trim().chars().take(200).collect();
-        bad(format!(
-            "--version ended with {} and said {words:?}",
+        let excerpt: String = text.trim().chars().take(200).collect();
+        invalid(format!(
+            "--version finished with {} and printed {excerpt:?}",
             output.status
         ))
     })
 }
 
-/// `envoy  version: REVISION/1.40.0/Clean/RELEASE/BoringSSL`
+/// Parses `envoy  version: REVISION/1.40.0/Clean/RELEASE/BoringSSL`.
 fn parse_version(text: &str) -> Option<EnvoyVersion> {
     let build = text.split_once("version:")?.1.trim();
     let parts: Vec<&str> = build.split('/').collect();
@@ -164,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_version_has_five_parts() {
+    fn version_requires_five_parts() {
         let text = "\n/usr/bin/envoy  version: 9e55/1.40.0/Clean/RELEASE/BoringSSL\n\n";
         let version = parse_version(text).unwrap();
         assert_eq!(version.version, "1.40.0");
@@ -174,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn arguments_are_those_of_kuma_dp() {
+    fn arguments_match_kuma_dp() {
         let options = EnvoyOptions {
             concurrency: Some(2),
             log_level: "warn".to_owned(),
@@ -183,8 +186,8 @@ mod tests {
         };
         let text = |options: EnvoyOptions| {
             let arguments = options.arguments(Path::new("/w/bootstrap.yaml"));
-            let words = arguments.iter().map(|word| word.to_string_lossy());
-            Vec::from_iter(words).join(" ")
+            let args = arguments.iter().map(|word| word.to_string_lossy());
+            Vec::from_iter(args).join(" ")
         };
         let forever = EnvoyOptions {
             drain_time: Duration::MAX,
@@ -199,10 +202,10 @@ mod tests {
     }
 
     #[test]
-    fn a_named_envoy_wins_then_path_then_what_is_beside_or_above_this_program() {
-        let folder = tempfile::tempdir().unwrap();
-        let at = |path: &str| folder.path().join(path);
-        let (installed, on_path, beside) =
+    fn search_prefers_explicit_then_path_then_binary_location() {
+        let dir = tempfile::tempdir().unwrap();
+        let at = |path: &str| dir.path().join(path);
+        let (installed, on_path, sibling) =
             (at(".envoy/bin/envoy"), at("bin/envoy"), at("target/envoy"));
         for file in [&installed, &on_path] {
             std::fs::create_dir_all(file.parent().unwrap()).unwrap();
@@ -210,36 +213,39 @@ mod tests {
         }
         let program = at("target/torii");
         let path = Some(OsString::from(on_path.parent().unwrap()));
-        let find = |path| search(None, path, &program, is_ours);
+        let find = |path| search(None, path, &program, is_trusted);
         assert_eq!(
-            search(Some(&installed), path.clone(), &program, is_ours),
+            search(Some(&installed), path.clone(), &program, is_trusted),
             Ok(installed.clone())
         );
         assert_eq!(find(path), Ok(on_path));
         assert_eq!(find(None), Ok(installed));
-        std::fs::create_dir_all(beside.parent().unwrap()).unwrap();
-        std::fs::write(&beside, "").unwrap();
-        assert_eq!(find(None), Ok(beside));
+        std::fs::create_dir_all(sibling.parent().unwrap()).unwrap();
+        std::fs::write(&sibling, "").unwrap();
+        assert_eq!(find(None), Ok(sibling));
         let missing = at("none/envoy");
-        assert!(search(Some(&missing), None, &program, is_ours).is_err());
+        assert!(search(Some(&missing), None, &program, is_trusted).is_err());
     }
 
     #[test]
-    fn an_envoy_that_others_could_have_put_there_is_not_run_unless_it_is_named() {
+    fn world_writable_envoy_requires_explicit_path() {
         use std::os::unix::fs::PermissionsExt as _;
 
-        let folder = tempfile::tempdir().unwrap();
-        let bin = folder.path().join("bin");
+        let dir = tempfile::tempdir().unwrap();
+        let bin = dir.path().join("bin");
         std::fs::create_dir(&bin).unwrap();
         let envoy = bin.join("envoy");
         std::fs::write(&envoy, "").unwrap();
         std::fs::set_permissions(&bin, std::fs::Permissions::from_mode(0o777)).unwrap();
-        let (path, program) = (Some(OsString::from(&bin)), folder.path().join("torii"));
-        let refused = search(None, path.clone(), &program, is_ours).unwrap_err();
-        assert!(refused[0].contains("others can write there"), "{refused:?}");
-        assert_eq!(search(Some(&envoy), path, &program, is_ours), Ok(envoy));
-        // A folder of PATH that depends on where one stands is nobody's.
-        let here = Some(OsString::from(".:"));
-        assert!(search(None, here, &program, |_| true).is_err());
+        let (path, program) = (Some(OsString::from(&bin)), dir.path().join("torii"));
+        let searched = search(None, path.clone(), &program, is_trusted).unwrap_err();
+        assert!(
+            searched[0].contains("writable by other users"),
+            "{searched:?}"
+        );
+        assert_eq!(search(Some(&envoy), path, &program, is_trusted), Ok(envoy));
+        // Relative `PATH` entries are ignored.
+        let relative = Some(OsString::from(".:"));
+        assert!(search(None, relative, &program, |_| true).is_err());
     }
 }

@@ -1,90 +1,90 @@
-//! Errors on the way to a running Envoy.
+//! Errors of the data plane agent.
 
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Why a data plane proxy did not start or did not go on.
+/// Why a data plane proxy failed to start or stopped.
 #[derive(Debug, thiserror::Error)]
 pub enum DataplaneError {
-    /// A file of the command line.
-    #[error("{flag}: cannot read {}: {source}", .path.display())]
+    /// A file named on the command line could not be read.
+    #[error("{flag}: failed to read {}: {source}", .path.display())]
     Read {
-        /// The flag that named it.
+        /// The flag that named the file.
         flag: &'static str,
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// Error of the system.
+        /// Underlying I/O error.
         source: io::Error,
     },
-    /// A flag's value.
+    /// A flag has an invalid value.
     #[error("{flag}: {reason}")]
     Flag {
-        /// The flag.
+        /// Name of the flag.
         flag: &'static str,
-        /// Why, and what to do.
+        /// The cause and the fix.
         reason: String,
     },
-    /// The Dataplane document.
+    /// The proxy's resource is invalid.
     #[error("{file}: {reason}")]
     Resource {
-        /// File that it is from.
+        /// File that contains the resource.
         file: String,
-        /// Faults of the document, with fields.
+        /// Validation errors, with field paths.
         reason: String,
     },
-    /// The address or port of an ingress or egress.
-    #[error("the proxy cannot listen at {address}: {reason}")]
+    /// A zone ingress or egress cannot bind its address.
+    #[error("the proxy cannot listen on {address}: {reason}")]
     Listen {
-        /// Address and port of its resource.
+        /// Address and port from the resource.
         address: SocketAddr,
-        /// Why, and what to do.
+        /// The cause and the fix.
         reason: &'static str,
     },
-    /// No Envoy.
+    /// No Envoy binary was found.
     #[error(
-        "there is no Envoy: install envoy 1.40 and put it on PATH, or name it with --envoy or TORII_ENVOY (`make envoy` \
-         puts one into .envoy/); looked at {0}"
+        "Envoy not found: install Envoy 1.40 on PATH, or set --envoy or TORII_ENVOY (`make envoy` \
+         installs it into .envoy/); searched {0}"
     )]
-    NoEnvoy(String),
-    /// The program at that place is no Envoy, or does not run.
-    #[error("{} does not work as Envoy: {reason}", .path.display())]
-    BadEnvoy {
-        /// The program.
+    EnvoyNotFound(String),
+    /// The binary is not Envoy or does not run.
+    #[error("{} is not a working Envoy binary: {reason}", .path.display())]
+    InvalidEnvoy {
+        /// Path of the binary.
         path: PathBuf,
-        /// Error or unexpected answer of the program.
+        /// The error or unexpected output.
         reason: String,
     },
-    /// The zone refuses this proxy: trying again would not help.
-    #[error("the zone at {address} refuses the proxy ({status}): {reason}")]
-    Refused {
-        /// The zone.
+    /// The zone rejected the proxy permanently.
+    #[error("the zone at {address} rejected the proxy ({status}): {reason}")]
+    Rejected {
+        /// Address of the zone.
         address: String,
-        /// HTTP status.
+        /// HTTP status code.
         status: u16,
-        /// Reason, in the zone's words.
+        /// The zone's error message.
         reason: String,
     },
-    /// The zone did not answer in time.
-    #[error("the zone at {address} gave no bootstrap within {} s; last: {reason}", .waited.as_secs())]
-    NoBootstrap {
-        /// The zone.
+    /// Fetching the bootstrap timed out.
+    #[error("timed out after {}s fetching the Envoy bootstrap from {address}: {reason}", .waited.as_secs())]
+    BootstrapTimeout {
+        /// Address of the zone.
         address: String,
-        /// Time for which it was asked.
+        /// Time spent retrying.
         waited: Duration,
         /// Why the last attempt failed.
         reason: String,
     },
-    /// Working files.
-    #[error("cannot prepare the working folder {}: {source}", .path.display())]
-    Work {
-        /// The folder.
+    /// The working directory could not be prepared.
+    #[error("failed to prepare the working directory {}: {source}", .path.display())]
+    WorkDir {
+        /// Path of the directory.
         path: PathBuf,
-        /// Error of the system.
+        /// Underlying I/O error.
         source: io::Error,
     },
-    /// Processes and signals.
-    #[error("cannot run Envoy: {0}")]
+    /// Running Envoy or handling signals failed.
+    #[error("failed to run Envoy: {0}")]
     Run(io::Error),
 }

@@ -1,7 +1,7 @@
-//! `torii dp run`: from a Dataplane and a token to a running Envoy.
+//! The data plane agent (`torii dp run`): starts and supervises Envoy for a Dataplane.
 //!
-//! Decides nothing about what Envoy serves: it asks the zone for a bootstrap, passes on what Envoy and the zone say to each
-//! other, and sees to it that Envoy ends without cutting a request.
+//! The agent does not decide what Envoy serves. It fetches the bootstrap from the zone, proxies xDS
+//! between Envoy and the zone, and drains Envoy on shutdown.
 
 mod access_log;
 mod admin;
@@ -29,7 +29,7 @@ mod xds_proxy;
 #[cfg(test)]
 mod tests;
 
-pub use admin::Admin;
+pub use admin::EnvoyAdmin;
 pub use config::AgentFlags;
 pub use envoy::{EnvoyVersion, find_envoy};
 pub use error::DataplaneError;
@@ -37,18 +37,18 @@ pub use error::DataplaneError;
 pub(crate) use access_log::AccessLogs;
 pub(crate) use application_probe::ApplicationProbe;
 pub(crate) use bootstrap::ProxyRequest;
-pub(crate) use bootstrap_client::{BootstrapClient, fetch};
-pub(crate) use bootstrap_patch::{Sockets, localize};
+pub(crate) use bootstrap_client::{BootstrapClient, fetch_bootstrap};
+pub(crate) use bootstrap_patch::{SocketPaths, patch_bootstrap};
 pub(crate) use endpoint_failures::EndpointFailures;
 pub(crate) use envoy::{EnvoyOptions, version};
 pub(crate) use local_services::{LocalServices, LocalServicesConfig, SharedDnsTable};
-pub(crate) use port_check::wait_for_own_port;
+pub(crate) use port_check::wait_for_port;
 pub(crate) use readiness::{ReadinessPort, readiness_address};
-pub(crate) use resource::read_beside;
+pub(crate) use resource::read_async;
 pub use resource::{ProxyType, StartingProxy, read};
 pub(crate) use supervisor::{ShutdownPlan, supervise};
+pub use template::parse_variable;
 pub(crate) use template::render;
-pub use template::variable;
 pub use work_dir::SocketDir;
 pub(crate) use work_dir::WorkDir;
 pub(crate) use xds_proxy::XdsProxy;

@@ -1,5 +1,5 @@
-//! Services of this process for the applications beside a proxy: answers to their questions for names, and word to the
-//! machine's rules that the proxy lives.
+//! Sidecar services for local applications: the DNS proxy and the heartbeat to the transparent
+//! proxy rules.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -14,277 +14,299 @@ use tokio::task::{AbortHandle, JoinSet};
 use torii_dns::{DnsServer, DnsSources, DnsTable, Suffix};
 use torii_transparent_proxy::{Heartbeat, RulesPresence, name_servers};
 
-use super::dns_table::{DnsTableHint, follow};
+use super::dns_table::{DnsTableHint, watch_dns_table};
 
-/// Pause between two looks whether Envoy takes connections already.
-const SOON: Duration = Duration::from_millis(5);
+/// Interval between checks of whether Envoy is listening yet.
+const LISTENER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Services of a proxy for its neighbours.
+/// Configuration of the sidecar's local services.
 #[derive(Debug)]
 pub(crate) struct LocalServicesConfig {
-    /// Answers questions.
+    /// The DNS server, if enabled.
     pub(crate) server: Option<DnsServer>,
-    /// The end of the mesh's names.
+    /// DNS suffix of mesh hostnames.
     pub(crate) suffix: Suffix,
-    /// Socket file on which Envoy serves the table of the mesh's names.
-    pub(crate) names: PathBuf,
-    /// Signs that those are about to be others.
-    pub(crate) news: Arc<DnsTableHint>,
-    /// Envoy's port for what applications open; `None`: they name what they reach themselves.
+    /// Unix socket on which Envoy serves the DNS table.
+    pub(crate) table_socket: PathBuf,
+    /// Signals that the DNS table is about to change.
+    pub(crate) table_hint: Arc<DnsTableHint>,
+    /// Envoy's port for redirected outbound traffic, or `None` if applications use explicit
+    /// outbounds.
     pub(crate) outbound: Option<u16>,
-    /// Envoy's port for what comes from outside; `None`: nothing is led there.
+    /// Envoy's port for redirected inbound traffic, or `None` if it is not redirected.
     pub(crate) inbound: Option<u16>,
 }
 
-/// The names that are answered; `None`: the zone has not told any yet.
+/// The DNS table being served, or `None` until the zone has sent one.
 pub(crate) type SharedDnsTable = watch::Receiver<Option<Arc<DnsTable>>>;
 
-/// The offer, for as long as this is kept.
+/// The running services. Dropping this value stops them.
 #[derive(Debug)]
 pub(crate) struct LocalServices {
-    presence: Arc<Presence>,
-    names: Option<SharedDnsTable>,
-    /// Asks Envoy for them.
-    following: Option<AbortHandle>,
+    heartbeater: Arc<Heartbeater>,
+    dns_table: Option<SharedDnsTable>,
+    /// The task that polls Envoy for the DNS table.
+    table_poller: Option<AbortHandle>,
     _tasks: JoinSet<()>,
 }
 
 impl LocalServices {
-    /// Starts it.
-    pub(crate) fn start(offer: LocalServicesConfig) -> Self {
+    /// Starts the services.
+    pub(crate) fn start(config: LocalServicesConfig) -> Self {
         let mut tasks = JoinSet::new();
-        let beat = Heartbeat::new().inspect_err(|error| {
-            tracing::warn!(%error, "this machine's rules cannot be told that the proxy lives");
+        let heartbeat = Heartbeat::new().inspect_err(|error| {
+            tracing::warn!(%error, "failed to set up the transparent proxy heartbeat");
         });
-        let presence = Arc::new(Presence {
-            beat: Mutex::new(beat.ok()),
-            servers: watch::Sender::new(name_servers()),
-            dns: offer.server.as_ref().and_then(|server| server.port().ok()),
-            outbound: offer.outbound,
-            inbound: offer.inbound,
+        let heartbeater = Arc::new(Heartbeater {
+            heartbeat: Mutex::new(heartbeat.ok()),
+            resolvers: watch::Sender::new(name_servers()),
+            dns: config.server.as_ref().and_then(|server| server.port().ok()),
+            outbound: config.outbound,
+            inbound: config.inbound,
         });
-        let (mut answered, mut following) = (None, None);
-        if let Some(server) = offer.server {
-            let (known, of_envoy) = watch::channel(None);
-            let (answers, names) = watch::channel(None);
-            answered = Some(names.clone());
-            if offer.outbound.is_some() {
-                tasks.spawn(compare_with_rules(names.clone()));
+        let (mut served, mut table_poller) = (None, None);
+        if let Some(server) = config.server {
+            let (fetched, fetched_rx) = watch::channel(None);
+            let (served_tx, table) = watch::channel(None);
+            served = Some(table.clone());
+            if config.outbound.is_some() {
+                tasks.spawn(warn_about_uncovered_vips(table.clone()));
             }
-            following = Some(tasks.spawn(follow(offer.names, known, offer.news)));
-            tasks.spawn(presence.clone().answer(of_envoy, answers));
+            table_poller = Some(tasks.spawn(watch_dns_table(
+                config.table_socket,
+                fetched,
+                config.table_hint,
+            )));
+            tasks.spawn(heartbeater.clone().publish_table(fetched_rx, served_tx));
             tasks.spawn(server.serve(DnsSources {
-                names,
-                servers: presence.servers.subscribe(),
-                suffix: offer.suffix,
-                leads,
+                table,
+                servers: heartbeater.resolvers.subscribe(),
+                suffix: config.suffix,
+                is_reachable: is_vip_routable,
             }));
         }
-        tasks.spawn(presence.clone().keep());
+        tasks.spawn(heartbeater.clone().run());
         Self {
-            presence,
-            names: answered,
-            following,
+            heartbeater,
+            dns_table: served,
+            table_poller,
             _tasks: tasks,
         }
     }
 
-    /// The names that applications can ask for; `None`: they ask somebody else.
-    pub(crate) fn names(&self) -> Option<SharedDnsTable> {
-        self.names.clone()
+    /// Returns the DNS table, or `None` if the DNS proxy is disabled.
+    pub(crate) fn dns_table(&self) -> Option<SharedDnsTable> {
+        self.dns_table.clone()
     }
 
-    /// New connections and questions go their own way from now on, where rules allow it. Those that come all the same are
-    /// dealt with as before, with the names that are known: an Envoy that is asked for them every second is never idle, and would not end.
-    pub(crate) fn leave(&self) {
-        if let Some(following) = &self.following {
-            following.abort();
+    /// Stops the heartbeat, so new connections and DNS queries bypass the proxy where the rules
+    /// allow it.
+    ///
+    /// Queries that still arrive are answered from the last table. Polling stops because it would
+    /// keep Envoy from becoming idle and so delay the drain.
+    pub(crate) fn withdraw(&self) {
+        if let Some(table_poller) = &self.table_poller {
+            table_poller.abort();
         }
-        self.presence.leave();
+        self.heartbeater.withdraw();
     }
 }
 
 impl Drop for LocalServices {
     fn drop(&mut self) {
-        self.leave();
+        self.withdraw();
     }
 }
 
-/// Presence of the proxy, and its purpose.
+/// Sends heartbeats for the ports that this proxy serves.
 #[derive(Debug)]
-struct Presence {
-    /// `None` once it has left: nothing may be told after the goodbye.
-    beat: Mutex<Option<Heartbeat>>,
-    /// The machine's own servers as they are now.
-    servers: watch::Sender<Vec<SocketAddr>>,
-    /// Port for questions; `None`: it answers none.
+struct Heartbeater {
+    /// `None` after shutdown, so that no heartbeat follows the withdrawal.
+    heartbeat: Mutex<Option<Heartbeat>>,
+    /// The host's current upstream resolvers.
+    resolvers: watch::Sender<Vec<SocketAddr>>,
+    /// Port of the DNS proxy, or `None` if it is disabled.
     dns: Option<u16>,
     outbound: Option<u16>,
     inbound: Option<u16>,
 }
 
-/// The rules' answer to a beat.
+/// The state of the transparent proxy rules, as observed by a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct BeatReceipt {
-    heard: RulesPresence,
-    /// Port that they lead connections to, where that is not the proxy's.
+struct RulesStatus {
+    installed: RulesPresence,
+    /// The rules' outbound port, if it differs from the proxy's.
     other_outbound: Option<u16>,
-    /// The same for questions.
+    /// The rules' DNS port, if it differs from the proxy's.
     other_dns: Option<u16>,
-    /// The same for what comes from outside.
+    /// The rules' inbound port, if it differs from the proxy's.
     other_inbound: Option<u16>,
 }
 
-impl BeatReceipt {
-    /// Rules that fit the proxy.
-    const FITTING: Self = Self {
-        heard: RulesPresence::Yes,
+impl RulesStatus {
+    /// The rules are installed and match the proxy's ports.
+    const HEALTHY: Self = Self {
+        installed: RulesPresence::Installed,
         other_outbound: None,
         other_dns: None,
         other_inbound: None,
     };
 }
 
-impl Presence {
-    /// Tells the machine's rules, which forget, and looks which servers the machine has: another network brings others.
-    async fn keep(self: Arc<Self>) {
-        // As if there were rules: that there are none is told at once.
-        let mut last = BeatReceipt::FITTING;
+impl Heartbeater {
+    /// Sends heartbeats, which expire in the kernel, and reloads the upstream resolvers, which
+    /// change with the network.
+    async fn run(self: Arc<Self>) {
+        // Start from the healthy state so that missing rules are logged on the first heartbeat.
+        let mut last = RulesStatus::HEALTHY;
         loop {
-            let now = name_servers();
-            self.servers.send_if_modified(|servers| {
-                let changed = *servers != now;
-                *servers = now;
+            let current = name_servers();
+            self.resolvers.send_if_modified(|resolvers| {
+                let changed = *resolvers != current;
+                *resolvers = current;
                 changed
             });
-            if let Some(receipt) = self.tell()
-                && std::mem::replace(&mut last, receipt) != receipt
+            if let Some(status) = self.send_heartbeat()
+                && std::mem::replace(&mut last, status) != status
             {
-                self.say(receipt);
+                self.log_status(status);
             }
-            tokio::time::sleep(Heartbeat::EVERY).await;
+            tokio::time::sleep(Heartbeat::INTERVAL).await;
         }
     }
 
-    /// Has names answered as Envoy knows them, from the moment on at which applications get to what they stand for.
-    async fn answer(
+    /// Publishes Envoy's DNS table to the DNS server, starting only once applications can connect
+    /// to the VIPs in it.
+    async fn publish_table(
         self: Arc<Self>,
-        mut known: SharedDnsTable,
-        answered: watch::Sender<Option<Arc<DnsTable>>>,
+        mut fetched: SharedDnsTable,
+        served: watch::Sender<Option<Arc<DnsTable>>>,
     ) {
-        while known.changed().await.is_ok() {
-            let names = known.borrow_and_update().clone();
-            if answered.borrow().is_none() {
-                self.open().await;
+        while fetched.changed().await.is_ok() {
+            let table = fetched.borrow_and_update().clone();
+            if served.borrow().is_none() {
+                self.wait_for_listener().await;
             }
-            answered.send_replace(names);
+            served.send_replace(table);
         }
     }
 
-    /// Waits for Envoy to take connections, and tells the rules at once: until then they refuse what goes to a name. Its listeners come one after the
-    /// other within moments; one that does not come is no reason to answer nothing.
-    async fn open(&self) {
+    /// Waits for Envoy's outbound listener and then sends a heartbeat immediately, because the
+    /// rules reject connections to VIPs until then. The wait is bounded so that a missing listener
+    /// does not block DNS.
+    async fn wait_for_listener(&self) {
         let Some(port) = self.outbound else { return };
-        let opened = async {
-            while !is_listened_on(port) {
-                tokio::time::sleep(SOON).await;
+        let listening = async {
+            while !is_listening(port) {
+                tokio::time::sleep(LISTENER_POLL_INTERVAL).await;
             }
         };
-        let _ = tokio::time::timeout(Heartbeat::EVERY, opened).await;
-        self.tell();
+        let _ = tokio::time::timeout(Heartbeat::INTERVAL, listening).await;
+        self.send_heartbeat();
     }
 
-    /// Tells the rules that the proxy lives, as far as they lead to its ports: nobody would be at others. `None`: it has left.
-    fn tell(&self) -> Option<BeatReceipt> {
-        let beat = self.beat();
-        let beat = beat.as_ref()?;
+    /// Sends a heartbeat for each port on which the rules and the proxy agree, since nothing
+    /// listens on the others. Returns `None` after shutdown.
+    fn send_heartbeat(&self) -> Option<RulesStatus> {
+        let heartbeat = self.heartbeat();
+        let heartbeat = heartbeat.as_ref()?;
         let other_outbound = self
             .outbound
-            .and_then(|own| beat.other_port_of_connections(own));
-        let other_dns = self.dns.and_then(|own| beat.other_port_of_questions(own));
-        if other_outbound.is_none() && self.outbound.is_some_and(is_listened_on) {
-            beat.takes_connections();
+            .and_then(|proxy_port| heartbeat.mismatched_outbound_port(proxy_port));
+        let other_dns = self
+            .dns
+            .and_then(|proxy_port| heartbeat.mismatched_dns_port(proxy_port));
+        if other_outbound.is_none() && self.outbound.is_some_and(is_listening) {
+            heartbeat.signal_outbound_ready();
         }
-        // Without a server for questions nobody's are taken.
-        let answers = self.dns.is_some() && other_dns.is_none();
-        let servers = self.servers.borrow();
-        let heard = beat.answers_questions(if answers { &servers } else { &[] });
-        Some(BeatReceipt {
-            heard,
+        // Without a DNS server, no resolver's queries are redirected.
+        let serves_dns = self.dns.is_some() && other_dns.is_none();
+        let resolvers = self.resolvers.borrow();
+        let installed = heartbeat.signal_dns_ready(if serves_dns { &resolvers } else { &[] });
+        Some(RulesStatus {
+            installed,
             other_outbound,
             other_dns,
             other_inbound: self
                 .inbound
-                .and_then(|own| beat.other_port_of_arrivals(own)),
+                .and_then(|proxy_port| heartbeat.mismatched_inbound_port(proxy_port)),
         })
     }
 
-    /// Says whether rules lead applications here from now on: whoever loads a firewall anew may have taken them away.
-    fn say(&self, receipt: BeatReceipt) {
-        if let Some((own, other)) = self.outbound.zip(receipt.other_outbound) {
+    /// Logs the state of the rules. It can change at any time, for example when a firewall reload
+    /// removes them.
+    fn log_status(&self, status: RulesStatus) {
+        if let Some((proxy_port, rules_port)) = self.outbound.zip(status.other_outbound) {
             tracing::warn!(
-                "this machine's rules lead connections to port {other}, and this proxy takes them on {own}: they go past the mesh, or \
-                 nowhere with --fail-closed; give the Dataplane `redirectPortOutbound: {other}`, or run `torii install \
-                 transparent-proxy` once more, with --redirect-outbound-port {own}"
+                "transparent proxy rules redirect connections to port {rules_port}, but this proxy listens on {proxy_port}, so they bypass the \
+                 mesh (or fail with --fail-closed); set `redirectPortOutbound: {rules_port}` in the Dataplane, or rerun `torii install \
+                 transparent-proxy` with --redirect-outbound-port {proxy_port}"
             );
         }
-        if let Some((own, other)) = self.dns.zip(receipt.other_dns) {
+        if let Some((proxy_port, rules_port)) = self.dns.zip(status.other_dns) {
             tracing::warn!(
-                "this machine's rules lead questions for names to port {other}, and this proxy answers on {own}: names of the mesh are \
-                 not found, and none at all with --fail-closed; start it with --dns-port {other}, or run `torii install \
-                 transparent-proxy` once more, with --redirect-dns-port {own}"
+                "transparent proxy rules redirect DNS queries to port {rules_port}, but this proxy listens on {proxy_port}, so mesh hostnames do \
+                 not resolve (nor any others with --fail-closed); restart with --dns-port {rules_port}, or rerun `torii install \
+                 transparent-proxy` with --redirect-dns-port {proxy_port}"
             );
         }
-        if let Some((own, other)) = self.inbound.zip(receipt.other_inbound) {
+        if let Some((proxy_port, rules_port)) = self.inbound.zip(status.other_inbound) {
             tracing::warn!(
-                "this machine's rules lead what comes from outside to port {other}, and this proxy takes it on {own}: nobody reaches its \
-                 services; give the Dataplane `redirectPortInbound: {other}`, or run `torii install transparent-proxy` once more, with \
-                 --redirect-inbound-port {own}"
+                "transparent proxy rules redirect inbound traffic to port {rules_port}, but this proxy listens on {proxy_port}, so its services are \
+                 unreachable; set `redirectPortInbound: {rules_port}` in the Dataplane, or rerun `torii install transparent-proxy` with \
+                 --redirect-inbound-port {proxy_port}"
             );
         }
         if self.outbound.is_none() {
             return;
         }
-        if receipt == BeatReceipt::FITTING {
-            tracing::info!("rules of this machine lead applications to this proxy");
-        } else if receipt.heard == RulesPresence::No {
+        if status == RulesStatus::HEALTHY {
+            tracing::info!("transparent proxy rules redirect traffic to this proxy");
+        } else if status.installed == RulesPresence::Missing {
             tracing::warn!(
                 user = rustix::process::geteuid().as_raw(),
-                "no rules of this machine lead applications to a proxy of this user: `torii install transparent-proxy \
-                 --user USER` makes them, and the proxy has to run as the user that they name, who cannot be root \
+                "no transparent proxy rules are installed for this user; run `torii install transparent-proxy \
+                 --user USER` and start the proxy as that user, which cannot be root \
                  (`sudo -u USER torii dp run …`)"
             );
         }
     }
 
-    fn leave(&self) {
-        if let Some(beat) = self.beat().take() {
-            beat.leaves(&self.servers.borrow());
+    fn withdraw(&self) {
+        if let Some(heartbeat) = self.heartbeat().take() {
+            heartbeat.signal_shutdown(&self.resolvers.borrow());
         }
     }
 
-    fn beat(&self) -> std::sync::MutexGuard<'_, Option<Heartbeat>> {
-        // Only whole values are put in.
-        self.beat.lock().unwrap_or_else(PoisonError::into_inner)
+    fn heartbeat(&self) -> std::sync::MutexGuard<'_, Option<Heartbeat>> {
+        // Poisoning is harmless because the value is only ever replaced as a whole.
+        self.heartbeat
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Whether applications get to the IPv6 address of a name, as the machine is at this moment.
-fn leads(name: Ipv6Addr) -> bool {
-    Heartbeat::new().is_ok_and(|beat| beat.leads(name))
+/// Returns whether applications can currently reach an IPv6 VIP.
+fn is_vip_routable(vip: Ipv6Addr) -> bool {
+    Heartbeat::new().is_ok_and(|heartbeat| heartbeat.is_redirected(vip))
 }
 
-/// Says which addresses of names the machine's rules do not know, once for a network: applications reach them all the same, as long as the
-/// proxy lives.
-async fn compare_with_rules(mut names: SharedDnsTable) {
-    let Ok(beat) = Heartbeat::new() else { return };
+/// Warns, once per network, about VIPs that the transparent proxy rules do not cover. Such VIPs
+/// still work while the proxy is running.
+async fn warn_about_uncovered_vips(mut table: SharedDnsTable) {
+    let Ok(heartbeat) = Heartbeat::new() else {
+        return;
+    };
     let mut seen = BTreeSet::new();
-    while names.changed().await.is_ok() {
+    while table.changed().await.is_ok() {
         let examples: Vec<IpAddr> = {
-            let names = names.borrow_and_update();
-            names.iter().flat_map(|names| names.examples()).collect()
+            let table = table.borrow_and_update();
+            table
+                .iter()
+                .flat_map(|table| table.sample_addresses())
+                .collect()
         };
-        if beat.answers_questions(&[]) == RulesPresence::No {
+        if heartbeat.signal_dns_ready(&[]) == RulesPresence::Missing {
             continue;
         }
         for address in examples {
@@ -295,40 +317,42 @@ async fn compare_with_rules(mut names: SharedDnsTable) {
             if !seen.insert((address.is_ipv4(), first)) {
                 continue;
             }
-            if matches!(address, IpAddr::V6(address) if !beat.leads(address)) {
+            if matches!(address, IpAddr::V6(address) if !heartbeat.is_redirected(address)) {
                 tracing::warn!(
                     %address,
-                    "names have IPv6 addresses, and applications are not told of them: this machine has no route there, or was told \
+                    "IPv6 VIPs are omitted from DNS answers because this host has no route to them or was set up with \
                      `torii install transparent-proxy --ip-family-mode ipv4`"
                 );
-            } else if !beat.refuses(address) {
+            } else if !heartbeat.is_vip_covered(address) {
                 tracing::warn!(
                     %address,
-                    "names have addresses that this machine's rules do not know: while this proxy is gone, applications wait there in vain; \
-                     `torii install transparent-proxy` once more, with the --vip-range of the zone, has them fail at once"
+                    "VIPs are outside the CIDR of the transparent proxy rules, so connections to them hang while this proxy is down; \
+                     rerun `torii install transparent-proxy` with the zone's --vip-cidr to make them fail immediately"
                 );
             }
         }
     }
 }
 
-/// Whether somebody takes connections on a port. One that would be opened to find out would be led in a circle.
-fn is_listened_on(port: u16) -> bool {
-    let taken = || {
+/// Returns whether a socket is listening on `port`. It tries to bind, because a test connection
+/// would be redirected in a loop.
+fn is_listening(port: u16) -> bool {
+    let bind = || {
         let socket = TcpSocket::new_v4()?;
-        // Then nobody who begins to listen at this moment is in our way, nor we in his.
+        // With `SO_REUSEADDR`, this bind cannot conflict with a listener that is starting
+        // concurrently.
         socket.set_reuseaddr(true)?;
         socket.bind((Ipv4Addr::UNSPECIFIED, port).into())
     };
-    taken().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
+    bind().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// A socket that has a port and does not listen yet, as Envoy's at its start. A port that is given back may be another
-    /// test's at once.
+    /// Returns a bound socket that is not listening yet, like Envoy's at startup. It stays bound
+    /// because another test could take a released port.
     fn bound() -> (TcpSocket, u16) {
         let socket = TcpSocket::new_v4().unwrap();
         socket.set_reuseaddr(true).unwrap();
@@ -338,50 +362,50 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn names_are_answered_when_applications_get_to_them() {
+    async fn dns_table_is_published_once_envoy_listens() {
         let (envoy, port) = bound();
-        let presence = Arc::new(Presence {
-            beat: Mutex::new(None),
-            servers: watch::Sender::new(Vec::new()),
+        let heartbeater = Arc::new(Heartbeater {
+            heartbeat: Mutex::new(None),
+            resolvers: watch::Sender::new(Vec::new()),
             dns: Some(15053),
             outbound: Some(port),
             inbound: None,
         });
-        let (known, of_envoy) = watch::channel(None);
-        let (answers, mut names) = watch::channel(None);
-        let answering = tokio::spawn(presence.answer(of_envoy, answers));
-        known.send_replace(Some(Arc::default()));
+        let (fetched, fetched_rx) = watch::channel(None);
+        let (served_tx, mut table) = watch::channel(None);
+        let publisher = tokio::spawn(heartbeater.publish_table(fetched_rx, served_tx));
+        fetched.send_replace(Some(Arc::default()));
         tokio::task::yield_now().await;
-        assert!(names.borrow().is_none(), "nobody takes connections yet");
+        assert!(table.borrow().is_none(), "Envoy is not listening yet");
         let _envoy = envoy.listen(1).unwrap();
-        names.changed().await.unwrap();
-        drop(known);
-        answering.await.unwrap();
+        table.changed().await.unwrap();
+        drop(fetched);
+        publisher.await.unwrap();
     }
 
     #[tokio::test]
-    async fn nobody_asks_envoy_for_names_once_the_proxy_leaves() {
-        let beside = LocalServices::start(LocalServicesConfig {
+    async fn withdraw_stops_polling_dns_table() {
+        let services = LocalServices::start(LocalServicesConfig {
             server: Some(DnsServer::bind(0).await.unwrap()),
             suffix: Suffix::default(),
-            names: PathBuf::from("/nowhere/names.sock"),
-            news: Arc::default(),
+            table_socket: PathBuf::from("/nowhere/names.sock"),
+            table_hint: Arc::default(),
             outbound: None,
             inbound: None,
         });
-        let mut names = beside.names().unwrap();
-        assert!(names.has_changed().is_ok(), "somebody asks for them");
-        beside.leave();
-        let ended = tokio::time::timeout(Duration::from_secs(60), names.changed());
-        assert!(ended.await.unwrap().is_err());
+        let mut table = services.dns_table().unwrap();
+        assert!(table.has_changed().is_ok(), "the DNS table is being polled");
+        services.withdraw();
+        let closed = tokio::time::timeout(Duration::from_secs(60), table.changed());
+        assert!(closed.await.unwrap().is_err());
     }
 
     #[tokio::test]
-    async fn a_port_is_listened_on_when_somebody_takes_connections_there() {
+    async fn is_listening_detects_listener() {
         let (socket, port) = bound();
-        assert!(!is_listened_on(port));
-        // To find out is in nobody's way.
+        assert!(!is_listening(port));
+        // The check does not prevent listening afterwards.
         let _listener = socket.listen(1).unwrap();
-        assert!(is_listened_on(port));
+        assert!(is_listening(port));
     }
 }

@@ -1,5 +1,5 @@
-//! The port of an ingress or egress, tried before the zone hears of the proxy: it is an endpoint of others from then on, whether
-//! Envoy can listen or not.
+//! Checks that an ingress or egress can bind its port before it registers. Once registered, it
+//! receives traffic whether or not Envoy is listening.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,47 +10,50 @@ use tokio::time::{Instant, sleep};
 
 use super::DataplaneError;
 
-/// Time between two attempts.
-const AGAIN: Duration = Duration::from_millis(100);
+/// Interval between bind attempts.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Returns when Envoy will be able to listen there. A port that is in use may be that of a predecessor which ends: it has `patience` for
-/// that. Without any the port may stay in use, by a proxy that goes only when this one has taken its name.
+/// Waits until Envoy will be able to listen on `address`.
+///
+/// A port in use may belong to a previous instance that is shutting down, so this waits up to
+/// `timeout`. With `None`, a port in use is accepted, because a proxy being replaced exits only
+/// after this one has registered.
 ///
 /// # Errors
-/// When the machine has no such address, or the port stays in use.
-pub(crate) async fn wait_for_own_port(
+/// Fails if the address is not local or the port stays in use.
+pub(crate) async fn wait_for_port(
     address: SocketAddr,
-    patience: Option<Duration>,
+    timeout: Option<Duration>,
 ) -> Result<(), DataplaneError> {
-    let refused = |reason| DataplaneError::Listen { address, reason };
-    let (start, mut told) = (Instant::now(), false);
+    let listen_error = |reason| DataplaneError::Listen { address, reason };
+    let (start, mut warned) = (Instant::now(), false);
     loop {
         match bind(address).map_err(|error| error.kind()) {
             Err(io::ErrorKind::AddrNotAvailable) => {
-                return Err(refused(
-                    "this machine has no such address: let networking.address be one of its own; an ingress has the one by which others \
-                     reach it as advertisedAddress",
+                return Err(listen_error(
+                    "this host has no such address; networking.address must be a local IP (for an ingress, put the public IP in \
+                     advertisedAddress)",
                 ));
             }
             Err(io::ErrorKind::AddrInUse) => {}
-            // Envoy may have rights that this program has not.
+            // Envoy may have capabilities that this process lacks.
             Ok(()) | Err(_) => return Ok(()),
         }
-        let in_use = refused(
-            "the port is in use: end what listens there, or choose another networking.port",
+        let in_use = listen_error(
+            "the port is in use; stop the process that uses it, or choose another networking.port",
         );
-        if !std::mem::replace(&mut told, true) {
+        if !std::mem::replace(&mut warned, true) {
             tracing::warn!("{in_use}");
         }
-        match patience {
+        match timeout {
             None => return Ok(()),
-            Some(patience) if start.elapsed() >= patience => return Err(in_use),
-            Some(_) => sleep(AGAIN).await,
+            Some(timeout) if start.elapsed() >= timeout => return Err(in_use),
+            Some(_) => sleep(RETRY_INTERVAL).await,
         }
     }
 }
 
-/// Binds as Envoy does. It does not listen, so nobody connects.
+/// Binds like Envoy but does not listen, so no client can connect.
 fn bind(address: SocketAddr) -> io::Result<()> {
     let socket = match address {
         SocketAddr::V4(_) => TcpSocket::new_v4(),
@@ -65,13 +68,13 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_port_is_waited_for_until_its_predecessor_has_ended() {
+    async fn waits_until_previous_instance_releases_port() {
         let predecessor = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = predecessor.local_addr().unwrap();
-        let mut waiting = std::pin::pin!(wait_for_own_port(address, Some(Duration::MAX)));
+        let mut waiting = std::pin::pin!(wait_for_port(address, Some(Duration::MAX)));
         tokio::select! {
             biased;
-            early = &mut waiting => panic!("it does not wait: {early:?}"),
+            early = &mut waiting => panic!("returned without waiting: {early:?}"),
             () = std::future::ready(()) => drop(predecessor),
         }
         waiting.await.unwrap();

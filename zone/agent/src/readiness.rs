@@ -1,4 +1,5 @@
-//! A port that says whether the proxy serves, for balancers and clusters: Envoy's own word for it is in a socket file.
+//! HTTP health endpoints for load balancers and Kubernetes, which cannot reach Envoy's own `/ready`
+//! on its Unix socket.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -14,134 +15,139 @@ use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use torii_runtime::{ServeOptions, serve_plain};
 
-use super::{Admin, ApplicationProbe, DataplaneError, SharedDnsTable};
+use super::{ApplicationProbe, DataplaneError, EnvoyAdmin, SharedDnsTable};
 
 const FLAG: &str = "--readiness-address";
-/// Questions to Envoy at a time. Anybody may ask here, and Envoy answers on the thread that takes its configuration.
-const AT_A_TIME: usize = 4;
-/// Longest wait for names while Envoy serves already. Applications that start after it ask for them at once, and a zone of
-/// Kuma's may have none.
-const NAMES: Duration = Duration::from_secs(10);
+/// Maximum concurrent requests to Envoy. This port is unauthenticated, and Envoy serves admin
+/// requests on the thread that applies configuration.
+const MAX_CONCURRENT_CHECKS: usize = 4;
+/// Maximum time to wait for the DNS table once Envoy is ready. Applications resolve hostnames as
+/// soon as they start, but a Kuma zone may never send a table.
+const DNS_TABLE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Reads `IP:PORT`. An IPv6 address may do without brackets: whoever puts it together from a variable has none.
+/// Parses `IP:PORT`. Brackets around an IPv6 address are optional, because addresses built from a
+/// variable have none.
 ///
 /// # Errors
-/// A sentence that shows the form.
+/// Returns a message with the expected format.
 pub(crate) fn readiness_address(text: &str) -> Result<SocketAddr, String> {
-    let read = || {
+    let parse = || {
         let (ip, port) = text.rsplit_once(':')?;
         let ip = ip.trim_start_matches('[').trim_end_matches(']');
         Some(SocketAddr::new(ip.parse().ok()?, port.parse().ok()?))
     };
-    read().ok_or_else(|| "it must be IP:PORT, e.g. 10.0.0.7:9902".to_owned())
+    parse().ok_or_else(|| "expected IP:PORT, e.g. 10.0.0.7:9902".to_owned())
 }
 
-/// `/ready`: Envoy has everything that it was to begin with, names are answered, and it does not take leave. `/healthy`: it answers at all. Open
-/// until this is dropped.
+/// The readiness server, which runs until it is dropped.
+///
+/// `/ready` succeeds when Envoy has its initial configuration, the DNS table is loaded and the
+/// proxy is not draining. `/healthy` succeeds when Envoy responds at all.
 #[derive(Debug)]
 pub(crate) struct ReadinessPort {
-    /// Address that it listens on.
+    /// The bound address.
     pub(crate) address: SocketAddr,
-    _open: DropGuard,
+    _shutdown: DropGuard,
 }
 
 impl ReadinessPort {
-    /// Opens the port.
+    /// Starts the server.
     ///
     /// # Errors
-    /// When somebody else has it.
+    /// Fails if the address cannot be bound.
     pub(crate) async fn open(
         address: SocketAddr,
-        admin: Admin,
-        names: Option<SharedDnsTable>,
+        admin: EnvoyAdmin,
+        dns_table: Option<SharedDnsTable>,
         probes: Vec<ApplicationProbe>,
     ) -> Result<Self, DataplaneError> {
-        let wrong = |error: std::io::Error| DataplaneError::Flag {
+        let bind_error = |error: std::io::Error| DataplaneError::Flag {
             flag: FLAG,
-            reason: format!("cannot listen on {address}: {error}"),
+            reason: format!("failed to listen on {address}: {error}"),
         };
-        let listener = TcpListener::bind(address).await.map_err(wrong)?;
-        let address = listener.local_addr().map_err(wrong)?;
+        let listener = TcpListener::bind(address).await.map_err(bind_error)?;
+        let address = listener.local_addr().map_err(bind_error)?;
         let router = Router::new()
             .route("/ready", get(ready))
             .route("/healthy", get(healthy))
-            .with_state(Asked {
+            .with_state(ReadinessState {
                 admin,
-                names,
-                serves: Arc::default(),
-                places: Arc::new(Semaphore::new(AT_A_TIME)),
+                dns_table,
+                ready_since: Arc::default(),
+                permits: Arc::new(Semaphore::new(MAX_CONCURRENT_CHECKS)),
             })
-            .fallback(move |request: Request| application(address, probes, request));
+            .fallback(move |request: Request| probe_application(address, probes, request));
         let stop = CancellationToken::new();
-        let options = ServeOptions::for_anybody("readiness");
-        let served = serve_plain(listener, router, stop.clone(), options);
+        let options = ServeOptions::for_unauthenticated("readiness");
+        let server = serve_plain(listener, router, stop.clone(), options);
         tokio::spawn(async move {
-            if let Err(error) = served.await {
-                tracing::error!(%error, "nobody can ask any more whether the proxy serves");
+            if let Err(error) = server.await {
+                tracing::error!(%error, "readiness server failed");
             }
         });
         Ok(Self {
             address,
-            _open: stop.drop_guard(),
+            _shutdown: stop.drop_guard(),
         })
     }
 }
 
-/// Envoy, for those who ask about it.
+/// State shared by the handlers.
 #[derive(Clone)]
-struct Asked {
-    admin: Admin,
-    /// Names that applications may ask for, if they ask here.
-    names: Option<SharedDnsTable>,
-    /// Since when Envoy serves.
-    serves: Arc<OnceLock<Instant>>,
-    places: Arc<Semaphore>,
+struct ReadinessState {
+    admin: EnvoyAdmin,
+    /// The DNS table, if the DNS proxy is enabled.
+    dns_table: Option<SharedDnsTable>,
+    /// When Envoy first became ready.
+    ready_since: Arc<OnceLock<Instant>>,
+    permits: Arc<Semaphore>,
 }
 
-async fn ready(State(asked): State<Asked>) -> (StatusCode, &'static str) {
-    // It is never closed.
-    let _place = asked.places.acquire().await;
-    let serves = asked.admin.get("/ready").await.is_ok();
-    said(serves && asked.has_names())
+async fn ready(State(state): State<ReadinessState>) -> (StatusCode, &'static str) {
+    // The semaphore is never closed.
+    let _permit = state.permits.acquire().await;
+    let envoy_ready = state.admin.get("/ready").await.is_ok();
+    check_response(envoy_ready && state.is_dns_ready())
 }
 
-impl Asked {
-    /// Whether there are names, or nobody waits for them any more.
-    fn has_names(&self) -> bool {
-        let since = self.serves.get_or_init(Instant::now);
-        let names = self.names.as_ref();
-        names.is_none_or(|names| names.borrow().is_some()) || since.elapsed() > NAMES
+impl ReadinessState {
+    /// Returns whether the DNS table is loaded, not needed, or overdue.
+    fn is_dns_ready(&self) -> bool {
+        let since = self.ready_since.get_or_init(Instant::now);
+        let dns_table = self.dns_table.as_ref();
+        dns_table.is_none_or(|dns_table| dns_table.borrow().is_some())
+            || since.elapsed() > DNS_TABLE_TIMEOUT
     }
 }
 
-/// Asks an application of the machine, if that is allowed.
-async fn application(
-    machine: SocketAddr,
+/// Runs the application probe that matches the request, if any.
+async fn probe_application(
+    host: SocketAddr,
     probes: Vec<ApplicationProbe>,
     request: Request,
 ) -> StatusCode {
     let (head, _) = request.into_parts();
-    let asked = head
+    let path = head
         .uri
         .path_and_query()
         .filter(|_| head.method == Method::GET);
     let probe = probes
         .iter()
-        .find(|probe| asked.is_some_and(|asked| probe.is_asked(asked)));
+        .find(|probe| path.is_some_and(|path| probe.matches(path)));
     match probe {
-        Some(probe) => probe.ask(machine, head.headers).await,
+        Some(probe) => probe.run(host, head.headers).await,
         None => StatusCode::NOT_FOUND,
     }
 }
 
-async fn healthy(State(asked): State<Asked>) -> (StatusCode, &'static str) {
-    let _place = asked.places.acquire().await;
-    said(asked.admin.answers().await)
+async fn healthy(State(state): State<ReadinessState>) -> (StatusCode, &'static str) {
+    let _permit = state.permits.acquire().await;
+    check_response(state.admin.is_alive().await)
 }
 
-/// Envoy's other words stay with it.
-fn said(yes: bool) -> (StatusCode, &'static str) {
-    if yes {
+/// Returns a fixed response, so that Envoy's own response is not exposed.
+fn check_response(passed: bool) -> (StatusCode, &'static str) {
+    if passed {
         (StatusCode::OK, "yes\n")
     } else {
         (StatusCode::SERVICE_UNAVAILABLE, "no\n")
@@ -158,17 +164,17 @@ mod tests {
 
     use super::*;
 
-    /// An admin interface that says this to everybody.
+    /// Starts a fake admin API that always returns `status`.
     fn envoy(socket: &Path, status: &'static str) -> tokio::task::JoinHandle<()> {
         let listener = UnixListener::bind(socket).unwrap();
         tokio::spawn(async move {
             while let Ok((mut stream, _)) = listener.accept().await {
-                let mut asked = [0; 1024];
-                let _ = stream.read(&mut asked).await.unwrap();
-                let answer = format!("HTTP/1.1 {status}\r\ncontent-length: 0\r\n\r\n");
-                stream.write_all(answer.as_bytes()).await.unwrap();
-                // Who was answered closes the connection.
-                let _ = stream.read(&mut asked).await;
+                let mut buffer = [0; 1024];
+                let _ = stream.read(&mut buffer).await.unwrap();
+                let response = format!("HTTP/1.1 {status}\r\ncontent-length: 0\r\n\r\n");
+                stream.write_all(response.as_bytes()).await.unwrap();
+                // Wait for the client to close the connection.
+                let _ = stream.read(&mut buffer).await;
             }
         })
     }
@@ -177,13 +183,13 @@ mod tests {
         let mut stream = TcpStream::connect(address).await.unwrap();
         let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        answer[9..12].to_owned()
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        response[9..12].to_owned()
     }
 
     #[test]
-    fn addresses_of_both_sorts_are_read() {
+    fn parses_ipv4_and_ipv6_addresses() {
         for (text, address) in [
             ("10.0.0.7:9902", "10.0.0.7:9902"),
             ("fd00::7:9902", "[fd00::7]:9902"),
@@ -195,45 +201,57 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_port_says_what_envoy_says_until_it_is_dropped() {
-        let folder = tempfile::tempdir().unwrap();
-        let socket = folder.path().join("admin.sock");
+    async fn endpoints_reflect_envoy_state_until_dropped() {
+        let dir = tempfile::tempdir().unwrap();
+        let socket = dir.path().join("admin.sock");
         let any = "127.0.0.1:0".parse().unwrap();
         let application = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let its_port = application.local_addr().unwrap().port();
-        let said = Router::new().route("/health", get(|| async { StatusCode::IM_A_TEAPOT }));
-        tokio::spawn(async move { axum::serve(application, said).await });
-        let probes = vec![format!("{its_port}/health").parse().unwrap()];
-        let (known, names) = watch::channel(None);
-        let port = ReadinessPort::open(any, Admin::at(&socket), Some(names), probes)
+        let app_port = application.local_addr().unwrap().port();
+        let router = Router::new().route("/health", get(|| async { StatusCode::IM_A_TEAPOT }));
+        tokio::spawn(async move { axum::serve(application, router).await });
+        let probes = vec![format!("{app_port}/health").parse().unwrap()];
+        let (table_tx, dns_table) = watch::channel(None);
+        let port = ReadinessPort::open(any, EnvoyAdmin::new(&socket), Some(dns_table), probes)
             .await
             .unwrap();
-        let health = format!("/{its_port}/health");
-        assert_eq!(status(port.address, &health).await, "418", "its own word");
-        let other = format!("/{its_port}/secret");
+        let health = format!("/{app_port}/health");
+        assert_eq!(
+            status(port.address, &health).await,
+            "418",
+            "the application's status"
+        );
+        let other = format!("/{app_port}/secret");
         assert_eq!(status(port.address, &other).await, "404");
         assert_eq!(status(port.address, "/ready").await, "503", "no Envoy yet");
         let live = envoy(&socket, "200 OK");
-        assert_eq!(status(port.address, "/ready").await, "503", "no names yet");
-        known.send_replace(Some(Arc::default()));
+        assert_eq!(
+            status(port.address, "/ready").await,
+            "503",
+            "no DNS table yet"
+        );
+        table_tx.send_replace(Some(Arc::default()));
         assert_eq!(status(port.address, "/ready").await, "200");
         assert_eq!(status(port.address, "/healthy").await, "200");
         assert_eq!(
             status(port.address, "/stats").await,
             "404",
-            "nothing else is told"
+            "other admin endpoints are not exposed"
         );
         live.abort();
         std::fs::remove_file(&socket).unwrap();
-        let leaving = envoy(&socket, "503 Service Unavailable");
+        let draining = envoy(&socket, "503 Service Unavailable");
         assert_eq!(status(port.address, "/ready").await, "503");
-        assert_eq!(status(port.address, "/healthy").await, "200", "it lives");
-        leaving.abort();
+        assert_eq!(
+            status(port.address, "/healthy").await,
+            "200",
+            "a draining Envoy is alive"
+        );
+        draining.abort();
         std::fs::remove_file(&socket).unwrap();
         assert_eq!(status(port.address, "/healthy").await, "503");
         let address = port.address;
-        let taken = ReadinessPort::open(address, Admin::at(&socket), None, Vec::new()).await;
-        assert!(taken.unwrap_err().to_string().contains(FLAG));
+        let second = ReadinessPort::open(address, EnvoyAdmin::new(&socket), None, Vec::new()).await;
+        assert!(second.unwrap_err().to_string().contains(FLAG));
         drop(port);
         while TcpStream::connect(address).await.is_ok() {
             tokio::task::yield_now().await;

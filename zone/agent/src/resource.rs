@@ -1,4 +1,4 @@
-//! The document of the command line that says what the proxy is.
+//! Parses the Dataplane, ZoneIngress or ZoneEgress given on the command line.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -17,21 +17,21 @@ use torii_resource::{Kind as _, Stamp};
 
 use super::{DataplaneError, render};
 
-/// Purpose of a proxy.
+/// The type of a proxy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum ProxyType {
-    /// A gateway, or beside an application: a Dataplane
+    /// A gateway or sidecar (Dataplane)
     #[default]
     Dataplane,
-    /// The way into the zone for all others: a ZoneIngress
+    /// Accepts traffic from other zones (ZoneIngress)
     Ingress,
-    /// The way out of the zone, for meshes that want one: a ZoneEgress
+    /// Carries traffic leaving the zone, for meshes that enable it (ZoneEgress)
     Egress,
 }
 
 impl ProxyType {
-    /// Word for the proxy's type, as zones know it.
-    pub fn word(self) -> &'static str {
+    /// Returns the type's name in the bootstrap protocol.
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Dataplane => "dataplane",
             Self::Ingress => "ingress",
@@ -39,8 +39,8 @@ impl ProxyType {
         }
     }
 
-    /// The type of a proxy that is described by a resource of this kind.
-    fn of(kind: &str) -> Option<Self> {
+    /// Returns the proxy type for a resource kind.
+    fn from_kind(kind: &str) -> Option<Self> {
         match kind {
             kind if kind == Dataplane::DESCRIPTOR.name => Some(Self::Dataplane),
             kind if kind == ZoneIngress::DESCRIPTOR.name => Some(Self::Ingress),
@@ -50,31 +50,31 @@ impl ProxyType {
     }
 }
 
-/// A proxy that wants to run.
+/// The proxy to run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StartingProxy {
     /// Type of the proxy.
     pub proxy_type: ProxyType,
-    /// Mesh; empty for those that belong to none.
+    /// Mesh name; empty for a zone ingress or egress.
     pub mesh: String,
-    /// Name.
+    /// Resource name.
     pub name: String,
-    /// The resource as JSON; empty when it is stored in the zone already.
+    /// The resource as JSON; empty if it already exists in the zone.
     pub document: String,
-    /// Values of `kuma.io/service` in the document: of its gateway and its inbounds.
+    /// The `kuma.io/service` values of the gateway and inbounds.
     pub services: BTreeSet<String>,
-    /// Envoy's port for what applications open, where the machine's rules lead them to it.
+    /// Envoy's port for redirected outbound traffic, if transparent proxying is enabled.
     pub outbound: Option<u16>,
-    /// Envoy's port for what comes from outside, where the machine's rules lead that to it.
+    /// Envoy's port for redirected inbound traffic, if transparent proxying is enabled.
     pub inbound: Option<u16>,
-    /// Address at which an ingress or egress is to listen.
-    pub listens: Option<SocketAddr>,
+    /// Listen address of a zone ingress or egress.
+    pub listen_address: Option<SocketAddr>,
 }
 
-/// Reads a file that a flag names; `-` is standard input.
+/// Reads the file named by `flag`; `-` is standard input.
 ///
 /// # Errors
-/// When it cannot be read.
+/// Fails if the file cannot be read.
 pub fn read(flag: &'static str, path: &Path) -> Result<String, DataplaneError> {
     let text = if path.as_os_str() == "-" {
         let mut text = String::new();
@@ -89,11 +89,11 @@ pub fn read(flag: &'static str, path: &Path) -> Result<String, DataplaneError> {
     })
 }
 
-/// The same beside other work: standard input and pipes may have nothing to say for long.
+/// Reads a file on the blocking pool, because standard input and pipes can block for a long time.
 ///
 /// # Errors
-/// When it cannot be read.
-pub(crate) async fn read_beside(flag: &'static str, path: &Path) -> Result<String, DataplaneError> {
+/// Fails if the file cannot be read.
+pub(crate) async fn read_async(flag: &'static str, path: &Path) -> Result<String, DataplaneError> {
     let file = path.to_owned();
     let read = tokio::task::spawn_blocking(move || read(flag, &file));
     read.await
@@ -101,39 +101,40 @@ pub(crate) async fn read_beside(flag: &'static str, path: &Path) -> Result<Strin
 }
 
 impl StartingProxy {
-    /// Name that its files have in a folder where other proxies have theirs.
+    /// Returns a file stem that is unique among proxies sharing a directory.
     pub fn file_stem(&self) -> String {
-        let place = match self.proxy_type {
+        let scope = match self.proxy_type {
             ProxyType::Dataplane => self.mesh.as_str(),
-            // No mesh is called so.
+            // These cannot collide with a mesh name.
             ProxyType::Ingress => ZoneIngress::DESCRIPTOR.name,
             ProxyType::Egress => ZoneEgress::DESCRIPTOR.name,
         };
-        format!("{}-{place}", self.name)
+        format!("{}-{scope}", self.name)
     }
 
-    /// From a template with one Dataplane, ZoneIngress or ZoneEgress, Universal or Kubernetes.
+    /// Parses a template containing one Dataplane, ZoneIngress or ZoneEgress, in Universal or
+    /// Kubernetes format.
     ///
     /// # Errors
-    /// When it is none; names the file and the fields.
+    /// Fails if the document is invalid. The error names the file and the fields.
     pub fn parse(
         text: &str,
         file: &str,
         variables: &BTreeMap<String, String>,
     ) -> Result<Self, DataplaneError> {
-        let wrong = |reason: String| DataplaneError::Resource {
+        let invalid = |reason: String| DataplaneError::Resource {
             file: file.to_owned(),
             reason,
         };
-        let text = render(text, variables).map_err(wrong)?;
-        // The error names the file itself.
+        let text = render(text, variables).map_err(invalid)?;
+        // The parser's error already names the file.
         let documents = universal::parse(&text, file).map_err(|error| DataplaneError::Flag {
             flag: "--dataplane-file",
             reason: error.to_string(),
         })?;
         let [document] = documents.as_slice() else {
-            return Err(wrong(format!(
-                "it has {} documents, but must have one Dataplane, ZoneIngress or ZoneEgress",
+            return Err(invalid(format!(
+                "found {} documents; expected exactly one Dataplane, ZoneIngress or ZoneEgress",
                 documents.len()
             )));
         };
@@ -141,9 +142,9 @@ impl StartingProxy {
             tracing::warn!(file, field = warning.field, "{}", warning.reason);
         }
         let parsed = &document.resource;
-        let Some(proxy_type) = ProxyType::of(parsed.key.kind.as_str()) else {
-            return Err(wrong(format!(
-                "it has a {}, but must have a Dataplane, ZoneIngress or ZoneEgress",
+        let Some(proxy_type) = ProxyType::from_kind(parsed.key.kind.as_str()) else {
+            return Err(invalid(format!(
+                "found a {}; expected a Dataplane, ZoneIngress or ZoneEgress",
                 parsed.key.kind
             )));
         };
@@ -154,19 +155,18 @@ impl StartingProxy {
             created: Stamp::default(),
             modified: Stamp::default(),
         };
-        let json = universal::to_json(&resource).map_err(|error| wrong(error.to_string()))?;
+        let json = universal::to_json(&resource).map_err(|error| invalid(error.to_string()))?;
         if is_unreachable(&resource) {
             tracing::warn!(
                 file,
                 field = "networking.advertisedAddress",
-                "nobody comes to this ingress: other zones do not know where to connect; give the address by which they reach it, and \
-                 advertisedPort"
+                "ZoneIngress is unreachable from other zones: set advertisedAddress and advertisedPort"
             );
         }
         if proxy_type != ProxyType::Dataplane {
             return Ok(Self {
                 proxy_type,
-                listens: listens(&resource, proxy_type),
+                listen_address: listen_address(&resource, proxy_type),
                 name: resource.key.name,
                 document: json.to_string(),
                 ..Self::default()
@@ -174,7 +174,7 @@ impl StartingProxy {
         }
         let spec = resource
             .decode::<Dataplane>()
-            .map_err(|error| wrong(error.to_string()))?;
+            .map_err(|error| invalid(error.to_string()))?;
         let networking = spec.networking.unwrap_or_default();
         let ports = networking.transparent_proxying.unwrap_or_default();
         let port = |number| u16::try_from(number).ok().filter(|port| *port != 0);
@@ -190,13 +190,14 @@ impl StartingProxy {
             services,
             outbound: port(ports.redirect_port_outbound),
             inbound: port(ports.redirect_port_inbound).filter(|_| !networking.inbound.is_empty()),
-            listens: None,
+            listen_address: None,
         })
     }
 }
 
-/// Address of the listener of an ingress or egress. A hidden ingress has none; of what is no address the zone speaks.
-fn listens(proxy: &Resource, proxy_type: ProxyType) -> Option<SocketAddr> {
+/// Returns the listen address of an ingress or egress. A tunnel initiator has none, and the zone
+/// reports invalid addresses.
+fn listen_address(proxy: &Resource, proxy_type: ProxyType) -> Option<SocketAddr> {
     let (address, port) = match proxy_type {
         ProxyType::Ingress if !is_tunnel_initiator(proxy) => {
             let networking = proxy.decode::<ZoneIngress>().ok()?.networking?;
@@ -214,7 +215,7 @@ fn listens(proxy: &Resource, proxy_type: ProxyType) -> Option<SocketAddr> {
     ))
 }
 
-/// Whether this is an ingress that no other zone can find, neither by an address nor through another one.
+/// Returns whether this is an ingress with neither an advertised address nor a reverse tunnel.
 fn is_unreachable(proxy: &Resource) -> bool {
     if proxy.key.kind.as_str() != ZoneIngress::DESCRIPTOR.name || is_tunnel_initiator(proxy) {
         return false;
@@ -226,8 +227,8 @@ fn is_unreachable(proxy: &Resource) -> bool {
 
 fn is_tunnel_initiator(proxy: &Resource) -> bool {
     matches!(
-        TunnelRole::of(&proxy.labels),
-        Some(TunnelRole::Hidden { .. })
+        TunnelRole::from_labels(&proxy.labels),
+        Some(TunnelRole::Initiator { .. })
     )
 }
 
@@ -236,15 +237,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_ingress_that_others_cannot_find_is_told_apart() {
-        let told = "advertisedAddress: 192.0.2.1, advertisedPort: 10001";
-        for (labels, told, lost) in [
+    fn ingress_without_advertised_address_or_tunnel_is_unreachable() {
+        let advertised = "advertisedAddress: 192.0.2.1, advertisedPort: 10001";
+        for (labels, advertised, unreachable) in [
             ("", "", true),
-            ("", told, false),
-            ("torii.io/tunnel-to: west", "", false),
+            ("", advertised, false),
+            ("torii.io/tunnel-target-zone: west", "", false),
         ] {
             let text = format!(
-                "{{type: ZoneIngress, name: in, labels: {{{labels}}}, networking: {{address: 10.0.0.1, port: 10001, {told}}}}}"
+                "{{type: ZoneIngress, name: in, labels: {{{labels}}}, networking: {{address: 10.0.0.1, port: 10001, {advertised}}}}}"
             );
             let document = universal::parse(&text, "in.yaml").unwrap().remove(0);
             let proxy = Resource {
@@ -254,7 +255,7 @@ mod tests {
                 created: Stamp::default(),
                 modified: Stamp::default(),
             };
-            assert_eq!(is_unreachable(&proxy), lost, "{text}");
+            assert_eq!(is_unreachable(&proxy), unreachable, "{text}");
         }
     }
 
@@ -277,7 +278,7 @@ networking:
     }
 
     #[test]
-    fn a_rendered_dataplane_travels_as_json() {
+    fn rendered_dataplane_is_converted_to_json() {
         let proxy = StartingProxy::parse(GATEWAY, "gw.yaml", &variables()).unwrap();
         assert_eq!(
             (proxy.mesh.as_str(), proxy.name.as_str()),
@@ -299,7 +300,7 @@ networking:
     }
 
     #[test]
-    fn an_ingress_belongs_to_no_mesh() {
+    fn ingress_has_no_mesh() {
         let ingress = "{type: ZoneIngress, name: in, networking: {address: 10.0.0.1, port: 10001}}";
         let proxy = StartingProxy::parse(ingress, "in.yaml", &BTreeMap::new()).unwrap();
         assert_eq!(proxy.proxy_type, ProxyType::Ingress);
@@ -308,7 +309,7 @@ networking:
     }
 
     #[test]
-    fn anything_else_than_one_dataplane_is_refused_with_the_files_name() {
+    fn invalid_document_error_names_file() {
         let mesh = "type: Mesh\nname: default\n";
         let two = format!("{GATEWAY}---\n{GATEWAY}");
         let unknown = GATEWAY.replace("address:", "adress:");

@@ -13,10 +13,10 @@ use torii_dns::DnsServer;
 use torii_runtime::StopSignals;
 
 use crate::{
-    AccessLogs, Admin, AgentFlags, BootstrapClient, DataplaneError, EnvoyOptions, LocalServices,
-    LocalServicesConfig, ProxyRequest, ProxyType, ReadinessPort, ShutdownPlan, SocketDir, Sockets,
-    StartingProxy, WorkDir, XdsProxy, fetch, find_envoy, localize, read_beside, supervise, version,
-    wait_for_own_port,
+    AccessLogs, AgentFlags, BootstrapClient, DataplaneError, EnvoyAdmin, EnvoyOptions,
+    LocalServices, LocalServicesConfig, ProxyRequest, ProxyType, ReadinessPort, ShutdownPlan,
+    SocketDir, SocketPaths, StartingProxy, WorkDir, XdsProxy, fetch_bootstrap, find_envoy,
+    patch_bootstrap, read_async, supervise, version, wait_for_port,
 };
 use torii_runtime::process::Launcher;
 
@@ -26,34 +26,34 @@ impl AgentFlags {
     /// # Errors
     /// Fails if a flag is invalid, the zone provides no bootstrap, or Envoy cannot be started.
     pub async fn run(self) -> Result<u8, DataplaneError> {
-        // Envoy does not do it, and each of its connections is a file.
+        // Envoy needs a file descriptor per connection and does not raise the limit itself.
         torii_runtime::fd_limit::raise_limit();
-        torii_runtime::core_dumps::forbid();
+        torii_runtime::core_dumps::disable();
         let mut signals = StopSignals::listen().map_err(DataplaneError::Run)?;
         let prepared = tokio::select! {
             prepared = self.prepare() => prepared?,
             name = signals.next() => {
-                tracing::info!(signal = name, "stopped before Envoy was started");
+                tracing::info!(signal = name, "stopped before starting Envoy");
                 return Ok(0);
             }
         };
         let mut command = Launcher::this_binary().command(&prepared.envoy);
         command.args(self.options().arguments(&prepared.bootstrap));
-        let code = supervise(command, &prepared.departure, &mut signals).await?;
+        let code = supervise(command, &prepared.shutdown, &mut signals).await?;
         if let Some(logs) = prepared.access_logs {
             logs.finish().await;
         }
-        drop(prepared.folder);
+        drop(prepared.work_dir);
         Ok(code)
     }
 
-    /// Everything up to a bootstrap file.
-    async fn prepare(&self) -> Result<Prepared, DataplaneError> {
+    /// Fetches and writes the Envoy bootstrap and starts the local services.
+    async fn prepare(&self) -> Result<PreparedProxy, DataplaneError> {
         let proxy = self.proxy().await?;
         let token = match &self.dataplane_token_file {
             Some(path) => {
                 let flag = "--dataplane-token-file";
-                let token = token::from_text(&read_beside(flag, path).await?, path);
+                let token = token::from_text(&read_async(flag, path).await?, path);
                 let token = token.map_err(|error| DataplaneError::Flag {
                     flag,
                     reason: error.to_string(),
@@ -62,22 +62,22 @@ impl AgentFlags {
             }
             None => None,
         };
-        let ca = read_beside("--ca-cert-file", &self.ca_cert_file).await?;
+        let ca = read_async("--ca-cert-file", &self.ca_cert_file).await?;
         let zone = self.zone()?;
-        let wire = HttpTransport::new(&ca).map_err(|error| DataplaneError::Flag {
+        let transport = HttpTransport::new(&ca).map_err(|error| DataplaneError::Flag {
             flag: "--ca-cert-file",
             reason: error.to_string(),
         })?;
         let envoy = find_envoy(self.envoy.as_deref())?;
         let envoy_version = version(&envoy).await?;
-        if let Some(address) = proxy.listens {
-            let predecessor = self.notice_time.0 + self.drain_time.0 + self.stop_time.0;
-            wait_for_own_port(address, (!self.replace).then_some(predecessor)).await?;
+        if let Some(address) = proxy.listen_address {
+            let shutdown_time = self.min_drain_time.0 + self.drain_time.0 + self.stop_timeout.0;
+            wait_for_port(address, (!self.replace).then_some(shutdown_time)).await?;
         }
-        let folder = WorkDir::make(self.work_dir.as_deref(), &proxy)?;
-        let sockets = folder.sockets(&proxy)?;
-        let access_logs = access_logs(sockets.folder(), &proxy);
-        let server = self.name_server(&proxy).await?;
+        let work_dir = WorkDir::create(self.work_dir.as_deref(), &proxy)?;
+        let sockets = work_dir.create_socket_dir(&proxy)?;
+        let access_logs = access_logs(sockets.dir(), &proxy);
+        let dns_server = self.bind_dns_server(&proxy).await?;
         let mut request = ProxyRequest {
             dataplane_token: token
                 .as_ref()
@@ -88,109 +88,117 @@ impl AgentFlags {
                 .as_deref()
                 .map(absolute)
                 .unwrap_or_default(),
-            proxy_type: proxy.proxy_type.word(),
+            proxy_type: proxy.proxy_type.as_str(),
             dataplane_resource: proxy.document.clone(),
             ca_cert: ca,
-            // For files that Envoy makes there.
-            workdir: absolute(sockets.folder()),
+            // Envoy creates files in this directory.
+            workdir: absolute(sockets.dir()),
             system_ca_path: system_ca(),
             ..ProxyRequest::new(&proxy.mesh, &proxy.name, &envoy_version)
         }
-        .of_this_process();
+        .with_process_identity();
         if self.replace {
-            // Of two that were told to, the one that was started later has the name.
+            // If two proxies both use `--replace`, the one that started later wins.
             let now = Timestamp::now().as_millisecond().to_string();
             let metadata = &mut request.dynamic_metadata;
             metadata.insert("torii.replace".to_owned(), now);
         }
-        if !self.also_at.is_empty() {
-            let addresses: Vec<_> = self.also_at.iter().map(ToString::to_string).collect();
+        if !self.extra_listen_address.is_empty() {
+            let addresses: Vec<_> = self
+                .extra_listen_address
+                .iter()
+                .map(ToString::to_string)
+                .collect();
             let metadata = &mut request.dynamic_metadata;
             metadata.insert("torii.addresses".to_owned(), addresses.join(","));
         }
         if let Some(logs) = &access_logs {
             request = request.with_access_log_pipe(absolute(logs.path()));
         }
-        if server.is_some() {
-            request = request.with_names();
+        if dns_server.is_some() {
+            request = request.with_dns();
         }
         tracing::info!(
-            proxy_type = proxy.proxy_type.word(),
+            proxy_type = proxy.proxy_type.as_str(),
             mesh = proxy.mesh,
             name = proxy.name,
             zone = %zone,
             envoy = envoy_version.version,
-            "asking the zone for Envoy's bootstrap"
+            "fetching the Envoy bootstrap"
         );
-        let asked = BootstrapClient {
-            wire: &wire,
+        let client = BootstrapClient {
+            transport: &transport,
             zone: &zone,
-            patience: self.retry_time.0,
+            retry_timeout: self.retry_timeout.0,
         };
-        let bootstrap = fetch(&asked, &request, |reason| {
-            tracing::warn!(reason, "no bootstrap yet: trying again");
+        let bootstrap = fetch_bootstrap(&client, &request, |reason| {
+            tracing::warn!(reason, "failed to fetch the Envoy bootstrap; retrying");
         })
         .await?;
-        let (admin, to_zone) = (sockets.admin(), sockets.zone());
-        let local = Sockets {
+        let (admin, xds_socket) = (sockets.admin_socket(), sockets.xds_socket());
+        let local = SocketPaths {
             admin: &admin,
-            zone: &to_zone,
+            zone: &xds_socket,
         };
-        let bootstrap = localize(&bootstrap, local).map_err(|reason| DataplaneError::Refused {
-            address: zone.to_string(),
-            status: 200,
-            reason: format!("its bootstrap cannot be used: {reason}"),
-        })?;
+        let bootstrap =
+            patch_bootstrap(&bootstrap, local).map_err(|reason| DataplaneError::Rejected {
+                address: zone.to_string(),
+                status: 200,
+                reason: format!("invalid bootstrap: {reason}"),
+            })?;
         let token_file = self.dataplane_token_file.as_deref();
-        let envoy_admin = Admin::at(&admin);
+        let envoy_admin = EnvoyAdmin::new(&admin);
         let ca = &request.ca_cert;
-        let uplink = XdsProxy::open(&to_zone, &zone, ca, token_file, token, envoy_admin);
-        let uplink = uplink.map_err(|error| DataplaneError::Work {
-            path: to_zone,
+        let xds_proxy = XdsProxy::open(&xds_socket, &zone, ca, token_file, token, envoy_admin);
+        let xds_proxy = xds_proxy.map_err(|error| DataplaneError::WorkDir {
+            path: xds_socket,
             source: io::Error::other(error),
         })?;
-        let beside = (server.is_some() || proxy.outbound.is_some()).then(|| {
+        let local_services = (dns_server.is_some() || proxy.outbound.is_some()).then(|| {
             LocalServices::start(LocalServicesConfig {
-                server,
-                suffix: self.dns_own_suffix.clone().unwrap_or_default(),
-                names: sockets.names(),
-                news: uplink.news(),
+                server: dns_server,
+                suffix: self.dns_authoritative_suffix.clone().unwrap_or_default(),
+                table_socket: sockets.dns_socket(),
+                table_hint: xds_proxy.table_hint(),
                 outbound: proxy.outbound,
                 inbound: proxy.inbound,
             })
         });
-        tracing::info!(socket = %admin.display(), "Envoy's admin interface is a file");
+        tracing::info!(socket = %admin.display(), "Envoy admin API on Unix socket");
         let readiness = match self.readiness_address {
             Some(address) => {
                 let probes = self.application_probes.clone();
-                let names = beside.as_ref().and_then(LocalServices::names);
-                Some(ReadinessPort::open(address, Admin::at(&admin), names, probes).await?)
+                let hostnames = local_services.as_ref().and_then(LocalServices::dns_table);
+                Some(
+                    ReadinessPort::open(address, EnvoyAdmin::new(&admin), hostnames, probes)
+                        .await?,
+                )
             }
             None => None,
         };
         if let Some(port) = &readiness {
-            tracing::info!(address = %port.address, "whether the proxy serves is told there");
+            tracing::info!(address = %port.address, "readiness endpoint listening");
         }
-        Ok(Prepared {
+        Ok(PreparedProxy {
             bootstrap: sockets.write("bootstrap.yaml", bootstrap.as_bytes())?,
             envoy,
             access_logs,
-            departure: ShutdownPlan {
-                uplink,
-                beside,
-                admin: Admin::at(&admin),
+            shutdown: ShutdownPlan {
+                xds_proxy,
+                local_services,
+                admin: EnvoyAdmin::new(&admin),
                 drain_time: self.drain_time.0,
-                notice_time: self.notice_time.0,
-                stop_time: self.stop_time.0,
+                min_drain_time: self.min_drain_time.0,
+                stop_timeout: self.stop_timeout.0,
             },
             _readiness: readiness,
             _sockets: sockets,
-            folder,
+            work_dir,
         })
     }
 
-    /// The sockets for questions, where there shall be answers.
-    async fn name_server(
+    /// Binds the DNS proxy's sockets if it is enabled.
+    async fn bind_dns_server(
         &self,
         proxy: &StartingProxy,
     ) -> Result<Option<DnsServer>, DataplaneError> {
@@ -200,16 +208,16 @@ impl AgentFlags {
         if proxy.proxy_type != ProxyType::Dataplane {
             return Err(DataplaneError::Flag {
                 flag: "--dns-enabled",
-                reason: "it has no applications beside it that could ask for names: leave it out"
+                reason: "a ZoneIngress or ZoneEgress has no applications that send DNS queries; remove the flag"
                     .to_owned(),
             });
         }
-        let server = DnsServer::bind(self.dns_port).await;
-        server.map(Some).map_err(|error| DataplaneError::Flag {
+        let dns_server = DnsServer::bind(self.dns_port).await;
+        dns_server.map(Some).map_err(|error| DataplaneError::Flag {
             flag: "--dns-port",
             reason: format!(
-                "nobody can ask for names on port {} of 127.0.0.1 and ::1: {error}; of two proxies on a machine one answers, \
-                 the other has --dns-enabled=false",
+                "failed to bind the DNS proxy to port {} on 127.0.0.1 and ::1: {error}; if two proxies share a host, \
+                 run one with --dns-enabled=false",
                 self.dns_port
             ),
         })
@@ -219,28 +227,28 @@ impl AgentFlags {
         let variables: BTreeMap<String, String> = self.variables.iter().cloned().collect();
         let proxy = match (&self.dataplane_file, &self.dataplane, &self.name) {
             (Some(path), ..) => StartingProxy::parse(
-                &read_beside("--dataplane-file", path).await?,
+                &read_async("--dataplane-file", path).await?,
                 &path.display().to_string(),
                 &variables,
             )?,
             (None, Some(text), _) => StartingProxy::parse(text, "--dataplane", &variables)?,
-            (None, None, name) => self.stored(name.clone().unwrap_or_default())?,
+            (None, None, name) => self.existing_proxy(name.clone().unwrap_or_default())?,
         };
         match self.proxy_type {
-            Some(wanted) if wanted != proxy.proxy_type => Err(DataplaneError::Flag {
+            Some(requested) if requested != proxy.proxy_type => Err(DataplaneError::Flag {
                 flag: "--proxy-type",
                 reason: format!(
-                    "{} does not fit the file, which has a proxy of type {}: leave the flag out",
-                    wanted.word(),
-                    proxy.proxy_type.word()
+                    "{} does not match the file, which defines a proxy of type {}; remove the flag",
+                    requested.as_str(),
+                    proxy.proxy_type.as_str()
                 ),
             }),
             _ => Ok(proxy),
         }
     }
 
-    /// A proxy that the zone knows already.
-    fn stored(&self, name: String) -> Result<StartingProxy, DataplaneError> {
+    /// Describes a proxy whose resource already exists in the zone.
+    fn existing_proxy(&self, name: String) -> Result<StartingProxy, DataplaneError> {
         let proxy_type = self.proxy_type.unwrap_or_default();
         let (flag, reason) = match (proxy_type, &self.mesh) {
             (ProxyType::Dataplane, Some(_)) | (ProxyType::Ingress | ProxyType::Egress, None) => {
@@ -252,10 +260,11 @@ impl AgentFlags {
                     ..StartingProxy::default()
                 });
             }
-            (ProxyType::Dataplane, None) => ("--mesh", "it must say the mesh of the Dataplane"),
-            (ProxyType::Ingress | ProxyType::Egress, Some(_)) => {
-                ("--mesh", "the proxy belongs to no mesh: leave it out")
-            }
+            (ProxyType::Dataplane, None) => ("--mesh", "required with --name for a Dataplane"),
+            (ProxyType::Ingress | ProxyType::Egress, Some(_)) => (
+                "--mesh",
+                "a ZoneIngress or ZoneEgress has no mesh; remove the flag",
+            ),
         };
         Err(DataplaneError::Flag {
             flag,
@@ -270,7 +279,7 @@ impl AgentFlags {
         Err(DataplaneError::Flag {
             flag: "--cp-address",
             reason: format!(
-                "{} is not an HTTPS URL, e.g. https://127.0.0.1:5678",
+                "{} is not an HTTPS URL such as https://127.0.0.1:5678",
                 self.cp_address
             ),
         })
@@ -286,22 +295,22 @@ impl AgentFlags {
     }
 }
 
-struct Prepared {
+struct PreparedProxy {
     envoy: PathBuf,
     bootstrap: PathBuf,
     access_logs: Option<AccessLogs>,
-    departure: ShutdownPlan,
+    shutdown: ShutdownPlan,
     _readiness: Option<ReadinessPort>,
-    // Dropped when Envoy has ended: temporary folders go with them.
+    // Held until Envoy exits because dropping these removes the temporary directories.
     _sockets: SocketDir,
-    folder: WorkDir,
+    work_dir: WorkDir,
 }
 
-/// The pipe for access logs, if there can be one: Envoy runs as well without.
-fn access_logs(folder: &Path, proxy: &StartingProxy) -> Option<AccessLogs> {
-    let started = AccessLogs::start(folder, proxy);
+/// Starts the access log pipe. Failure is not fatal because Envoy can run without it.
+fn access_logs(dir: &Path, proxy: &StartingProxy) -> Option<AccessLogs> {
+    let started = AccessLogs::start(dir, proxy);
     let started = started.inspect_err(|error| {
-        tracing::warn!(%error, "no pipe for access logs: backends of type tcp will get none");
+        tracing::warn!(%error, "failed to create the access log pipe; TCP logging backends will receive no logs");
     });
     started.ok()
 }
@@ -311,15 +320,16 @@ fn absolute(path: &Path) -> String {
     path.display().to_string()
 }
 
-/// Returns the path of this system's bundle of public CA certificates, for backends outside the mesh; empty: none was found.
+/// Returns the path of the system CA bundle, used for backends outside the mesh, or an empty string
+/// if there is none.
 fn system_ca() -> String {
-    const PLACES: [&str; 4] = [
+    const PATHS: [&str; 4] = [
         "/etc/ssl/certs/ca-certificates.crt",
         "/etc/pki/tls/certs/ca-bundle.crt",
         "/etc/ssl/ca-bundle.pem",
         "/etc/ssl/cert.pem",
     ];
-    let found = PLACES.into_iter().find(|place| Path::new(place).exists());
+    let found = PATHS.into_iter().find(|path| Path::new(path).exists());
     found.unwrap_or_default().to_owned()
 }
 

@@ -1,4 +1,4 @@
-//! Envoy runs; signals go to it; its end is ours.
+//! Runs Envoy, drains it on a signal and exits with its exit code.
 
 use std::future::Future;
 use std::os::unix::process::ExitStatusExt as _;
@@ -9,82 +9,84 @@ use torii_runtime::StopSignals;
 
 use torii_runtime::process::Child;
 
-use super::admin::Admin;
+use super::admin::EnvoyAdmin;
 use super::drain::{Drain, DrainStep};
 use super::{DataplaneError, LocalServices, XdsProxy};
 
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Parts of a proxy that take part in its shutdown, with the time limits.
+/// The components and timeouts involved in a graceful shutdown.
 #[derive(Debug)]
 pub(crate) struct ShutdownPlan {
-    /// The proxy's way to its zone.
-    pub(crate) uplink: XdsProxy,
-    /// Services for the applications beside it, if it has any.
-    pub(crate) beside: Option<LocalServices>,
-    /// Envoy's admin interface.
-    pub(crate) admin: Admin,
-    /// Longest time that open requests may go on.
+    /// The xDS proxy to the zone.
+    pub(crate) xds_proxy: XdsProxy,
+    /// The sidecar's local services, if any.
+    pub(crate) local_services: Option<LocalServices>,
+    /// The Envoy admin API.
+    pub(crate) admin: EnvoyAdmin,
+    /// Maximum time to drain in-flight requests.
     pub(crate) drain_time: Duration,
-    /// Least time for which new connections are taken.
-    pub(crate) notice_time: Duration,
-    /// Longest time that Envoy may take to end when nothing is open any more.
-    pub(crate) stop_time: Duration,
+    /// Minimum time to keep accepting connections.
+    pub(crate) min_drain_time: Duration,
+    /// Maximum time for Envoy to exit after draining.
+    pub(crate) stop_timeout: Duration,
 }
 
-/// Runs Envoy to its end. On a signal it leaves its zone, answers what it was asked, and ends; on a second signal it ends
-/// at once. Returns the code to exit with: Envoy's own.
+/// Runs Envoy until it exits and returns its exit code.
+///
+/// On the first signal, the proxy deregisters from its zone and drains. A second signal kills
+/// Envoy.
 ///
 /// # Errors
-/// When Envoy cannot be started.
+/// Fails if Envoy cannot be started.
 pub(crate) async fn supervise(
     command: Command,
-    departure: &ShutdownPlan,
+    shutdown: &ShutdownPlan,
     signals: &mut StopSignals,
 ) -> Result<u8, DataplaneError> {
     let mut envoy = Child::spawn(command).await.map_err(DataplaneError::Run)?;
-    tracing::info!(pid = envoy.id(), "Envoy is started");
+    tracing::info!(pid = envoy.id(), "started Envoy");
     tokio::select! {
         status = envoy.wait() => {
             let status = status.map_err(DataplaneError::Run)?;
-            tracing::warn!(%status, "Envoy has ended by itself");
-            return Ok(code(status));
+            tracing::warn!(%status, "Envoy exited");
+            return Ok(exit_code(status));
         }
         name = signals.next() => {
-            tracing::info!(signal = name, "Envoy takes leave: open requests go on; a second signal ends it at once");
+            tracing::info!(signal = name, "draining Envoy; a second signal stops it immediately");
         }
     }
     tokio::select! {
-        status = envoy.wait() => return status.map(code).map_err(DataplaneError::Run),
-        () = departure.drain() => {}
+        status = envoy.wait() => return status.map(exit_code).map_err(DataplaneError::Run),
+        () = shutdown.drain() => {}
         name = signals.next() => {
             tracing::warn!(signal = name, "killing Envoy");
             envoy.kill();
-            return envoy.wait().await.map(code).map_err(DataplaneError::Run);
+            return envoy.wait().await.map(exit_code).map_err(DataplaneError::Run);
         }
     }
-    let status = stop(&mut envoy, departure.stop_time, signals.next()).await?;
-    Ok(code(status))
+    let status = stop(&mut envoy, shutdown.stop_timeout, signals.next()).await?;
+    Ok(exit_code(status))
 }
 
 impl ShutdownPlan {
-    /// Returns when nothing is open any more, or the time is over.
+    /// Returns when no requests are in flight or the drain times out.
     async fn drain(&self) {
-        self.uplink.leave();
-        if let Some(beside) = &self.beside {
-            beside.leave();
+        self.xds_proxy.shut_down();
+        if let Some(local_services) = &self.local_services {
+            local_services.withdraw();
         }
         if let Err(error) = self.admin.fail_health_check().await {
-            tracing::warn!(%error, "Envoy cannot be asked to drain: it ends at once");
+            tracing::warn!(%error, "failed to start draining Envoy; stopping it now");
             return;
         }
         let started = Instant::now();
-        let mut drain = Drain::new(self.drain_time, self.notice_time);
+        let mut drain = Drain::new(self.drain_time, self.min_drain_time);
         loop {
             let step = match self.admin.load().await {
                 Ok(load) => drain.step(started.elapsed(), load),
                 Err(error) => {
-                    tracing::warn!(%error, "Envoy does not tell what is open: it ends at once");
+                    tracing::warn!(%error, "failed to read Envoy's active requests; stopping it now");
                     return;
                 }
             };
@@ -92,38 +94,44 @@ impl ShutdownPlan {
                 DrainStep::Wait => {}
                 DrainStep::CloseListeners => {
                     if let Err(error) = self.admin.close_listeners().await {
-                        tracing::warn!(%error, "Envoy's listeners do not close");
+                        tracing::warn!(%error, "failed to close Envoy's listeners");
                     }
                 }
-                DrainStep::End { cut: 0 } => return,
-                DrainStep::End { cut } => {
-                    tracing::warn!(cut, "--drain-time is over: what is open is cut");
+                DrainStep::Stop { interrupted: 0 } => return,
+                DrainStep::Stop {
+                    interrupted: remaining,
+                } => {
+                    tracing::warn!(
+                        remaining,
+                        "--drain-time elapsed; interrupting in-flight requests"
+                    );
                     return;
                 }
             }
-            // Envoy tells nobody by itself when it is idle.
-            tokio::time::sleep(LOOK_EVERY).await;
+            // Envoy has no idle notification, so poll.
+            tokio::time::sleep(DRAIN_POLL_INTERVAL).await;
         }
     }
 }
 
 async fn stop(
     envoy: &mut Child,
-    deadline: Duration,
-    again: impl Future<Output = &'static str>,
+    timeout: Duration,
+    next_signal: impl Future<Output = &'static str>,
 ) -> Result<ExitStatus, DataplaneError> {
     envoy.terminate();
     tokio::select! {
         status = envoy.wait() => return status.map_err(DataplaneError::Run),
-        () = tokio::time::sleep(deadline) => tracing::warn!("Envoy does not stop: killing it"),
-        name = again => tracing::warn!(signal = name, "killing Envoy"),
+        () = tokio::time::sleep(timeout) => tracing::warn!("timed out waiting for Envoy to stop; killing it"),
+        name = next_signal => tracing::warn!(signal = name, "killing Envoy"),
     }
     envoy.kill();
     envoy.wait().await.map_err(DataplaneError::Run)
 }
 
-/// Exit code as a shell reports it: 128 and the number of the signal that ended it.
-fn code(status: ExitStatus) -> u8 {
+/// Returns the exit code as a shell reports it: 128 plus the signal number if a signal terminated
+/// the process.
+fn exit_code(status: ExitStatus) -> u8 {
     let code = status
         .code()
         .or_else(|| status.signal().map(|signal| 128 + signal));
@@ -141,38 +149,35 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_exit_code_is_the_childs() {
+    async fn returns_child_exit_code() {
         let mut signals = StopSignals::listen().unwrap();
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let zone = "https://127.0.0.1:1".parse().unwrap();
-        let (admin, socket) = (
-            folder.path().join("admin.sock"),
-            folder.path().join("zone.sock"),
-        );
-        let admin = Admin::at(&admin);
-        let departure = ShutdownPlan {
-            uplink: XdsProxy::open(&socket, &zone, "", None, None, admin.clone()).unwrap(),
-            beside: None,
+        let (admin, socket) = (dir.path().join("admin.sock"), dir.path().join("zone.sock"));
+        let admin = EnvoyAdmin::new(&admin);
+        let shutdown = ShutdownPlan {
+            xds_proxy: XdsProxy::open(&socket, &zone, "", None, None, admin.clone()).unwrap(),
+            local_services: None,
             admin,
             drain_time: Duration::from_secs(10),
-            notice_time: Duration::ZERO,
-            stop_time: Duration::from_secs(10),
+            min_drain_time: Duration::ZERO,
+            stop_timeout: Duration::from_secs(10),
         };
         for (script, code) in [("exit 5", 5), ("kill -9 $$", 137)] {
-            let ended = supervise(sh(script), &departure, &mut signals).await;
-            assert_eq!(ended.unwrap(), code, "{script}");
+            let result = supervise(sh(script), &shutdown, &mut signals).await;
+            assert_eq!(result.unwrap(), code, "{script}");
         }
     }
 
     #[tokio::test]
-    async fn a_second_signal_does_not_wait_for_the_deadline() {
+    async fn second_signal_skips_stop_timeout() {
         let mut child = Child::spawn(sh("trap '' TERM; exec sleep 600"))
             .await
             .unwrap();
-        let again = std::future::ready("SIGINT");
-        let status = stop(&mut child, Duration::from_secs(600), again)
+        let next_signal = std::future::ready("SIGINT");
+        let status = stop(&mut child, Duration::from_secs(600), next_signal)
             .await
             .unwrap();
-        assert!(matches!(code(status), 137 | 143), "{status}");
+        assert!(matches!(exit_code(status), 137 | 143), "{status}");
     }
 }

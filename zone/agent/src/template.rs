@@ -1,13 +1,14 @@
-//! The templates of Dataplane files: `{{ name }}`, as `kuma-dp` takes them (control-plane-api §15.2).
+//! Renders `{{ name }}` variables in Dataplane files, like `kuma-dp` (control-plane-api §15.2).
 //!
-//! Mustache variables only; no HTML escaping, and a variable without a value is an error.
+//! Only Mustache variables are supported. There is no HTML escaping, and an undefined variable is
+//! an error.
 
 use std::collections::BTreeMap;
 
-/// Replaces every `{{ key }}` (also `{{{ key }}}` and `{{& key }}`) by its value.
+/// Replaces every `{{ key }}`, `{{{ key }}}` and `{{& key }}` with its value.
 ///
 /// # Errors
-/// A sentence that names the variable and the line.
+/// Returns a message that names the variable and the line.
 pub(crate) fn render(text: &str, variables: &BTreeMap<String, String>) -> Result<String, String> {
     let mut rendered = String::with_capacity(text.len());
     let mut rest = text;
@@ -23,7 +24,7 @@ pub(crate) fn render(text: &str, variables: &BTreeMap<String, String>) -> Result
         let inside = tag.strip_prefix(open).unwrap_or_default();
         let (inside, after) = inside
             .split_once(close)
-            .ok_or_else(|| format!("line {line}: a `{open}` is not closed by `{close}`"))?;
+            .ok_or_else(|| format!("line {line}: `{open}` has no closing `{close}`"))?;
         rendered.push_str(&value(inside.trim(), line, variables)?);
         rest = after;
     }
@@ -33,31 +34,31 @@ pub(crate) fn render(text: &str, variables: &BTreeMap<String, String>) -> Result
 
 fn value(tag: &str, line: usize, variables: &BTreeMap<String, String>) -> Result<String, String> {
     let key = match tag.chars().next() {
-        // A comment.
+        // A Mustache comment.
         Some('!') => return Ok(String::new()),
         Some('&') => tag[1..].trim(),
         Some('#' | '^' | '/' | '>' | '=') => {
             return Err(format!(
-                "line {line}: `{{{{{tag}}}}}`: only variables are supported, no sections or partials"
+                "line {line}: `{{{{{tag}}}}}`: only variables are supported, not sections or partials"
             ));
         }
         _ => tag,
     };
     variables.get(key).cloned().ok_or_else(|| {
-        format!("line {line}: the variable {key:?} has no value: give --dataplane-var {key}=VALUE")
+        format!("line {line}: variable {key:?} is undefined; pass --dataplane-var {key}=VALUE")
     })
 }
 
-/// Takes `key=value` apart.
+/// Parses `key=value`.
 ///
 /// # Errors
-/// A sentence that shows the form.
-pub fn variable(text: &str) -> Result<(String, String), String> {
+/// Returns a message with the expected format.
+pub fn parse_variable(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.trim().is_empty() => {
             Ok((key.trim().to_owned(), value.to_owned()))
         }
-        _ => Err(format!("{text:?} is not of the form key=value")),
+        _ => Err(format!("invalid variable {text:?}: expected key=value")),
     }
 }
 
@@ -76,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_with_dots_and_every_bracket_are_replaced_unescaped() {
+    fn all_variable_forms_render_unescaped() {
         let text = "name: {{ name }}\naddress: {{net.address}}\na: {{{amp}}} {{& amp }} {{amp}}{{! none }}\n";
         let rendered = render(text, &variables()).unwrap();
         assert_eq!(
@@ -86,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_variable_without_value_is_named_with_its_line_and_the_flag() {
+    fn undefined_variable_error_names_line_and_flag() {
         let error = render("a: b\nname: {{ nme }}", &variables()).unwrap_err();
         assert!(
             error.contains("line 2") && error.contains("--dataplane-var nme=VALUE"),
@@ -95,13 +96,13 @@ mod tests {
     }
 
     #[test]
-    fn sections_and_open_brackets_are_refused() {
+    fn sections_and_unclosed_tags_are_rejected() {
         assert!(render("{{#a}}x{{/a}}", &variables()).is_err());
         assert!(render("{{ name", &variables()).is_err());
     }
 
     #[test]
-    fn braces_of_json_are_left_alone() {
+    fn json_braces_are_preserved() {
         let text = r#"{"type":"Dataplane","a":{"b":1}}"#;
         assert_eq!(render(text, &variables()).unwrap(), text);
     }

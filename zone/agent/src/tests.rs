@@ -1,4 +1,4 @@
-//! A zone that gives a bootstrap, late or never.
+//! Tests bootstrap retries against a stub zone.
 
 use std::time::Duration;
 
@@ -6,11 +6,11 @@ use http::Uri;
 use serde_json::Value;
 
 use torii_client::HttpTransport;
-use torii_testing::stub_server::{Fake, StubReply, nobody};
+use torii_testing::stub_server::{StubReply, StubServer, unreachable_url};
 
 use super::*;
 
-const GIVEN: &str = r#"{"bootstrap":"bm9kZToge30K","kumaSidecarConfiguration":{}}"#;
+const BOOTSTRAP_RESPONSE: &str = r#"{"bootstrap":"bm9kZToge30K","kumaSidecarConfiguration":{}}"#;
 
 fn request() -> ProxyRequest {
     let envoy = EnvoyVersion {
@@ -20,52 +20,59 @@ fn request() -> ProxyRequest {
     ProxyRequest::new("default", "gw-1", &envoy)
 }
 
-async fn ask(
+async fn fetch_from(
     url: &str,
     ca: &str,
-    patience: Duration,
+    retry_timeout: Duration,
 ) -> (Result<Vec<u8>, DataplaneError>, Vec<String>) {
     let zone: Uri = url.parse().unwrap();
-    let wire = HttpTransport::new(ca).unwrap();
+    let transport = HttpTransport::new(ca).unwrap();
     let mut reasons = Vec::new();
-    let asked = BootstrapClient {
-        wire: &wire,
+    let client = BootstrapClient {
+        transport: &transport,
         zone: &zone,
-        patience,
+        retry_timeout,
     };
-    let answer = fetch(&asked, &request(), |reason| reasons.push(reason.to_owned())).await;
-    (answer, reasons)
+    let result = fetch_bootstrap(&client, &request(), |reason| {
+        reasons.push(reason.to_owned())
+    })
+    .await;
+    (result, reasons)
 }
 
 #[tokio::test]
-async fn a_zone_that_is_not_ready_is_asked_again_and_each_reason_is_told_once() {
+async fn fetch_retries_and_reports_each_reason_once() {
     let replies = [
-        StubReply::say(404, ""),
-        StubReply::say(404, ""),
-        StubReply::say(503, "starting"),
-        StubReply::say(200, GIVEN),
+        StubReply::respond(404, ""),
+        StubReply::respond(404, ""),
+        StubReply::respond(503, "starting"),
+        StubReply::respond(200, BOOTSTRAP_RESPONSE),
     ];
-    let zone = Fake::https(&replies).await;
-    let (answer, reasons) = ask(&zone.url(), &zone.ca, Duration::from_secs(60)).await;
-    assert_eq!(answer.unwrap(), b"node: {}\n");
+    let zone = StubServer::https(&replies).await;
+    let (result, reasons) = fetch_from(&zone.url(), &zone.ca, Duration::from_secs(60)).await;
+    assert_eq!(result.unwrap(), b"node: {}\n");
     assert_eq!(reasons.len(), 2, "{reasons:?}");
     assert!(
         reasons[0].contains("does not know this proxy") && reasons[1].contains("starting"),
         "{reasons:?}"
     );
-    let seen = zone.seen();
-    assert_eq!((seen.len(), seen[0].path.as_str()), (4, "/bootstrap"));
-    assert_eq!(seen[0].headers["accept"], "application/json");
-    assert_eq!(seen[0].headers["host"], zone.address.to_string());
-    let body: Value = serde_json::from_str(&seen[0].body).unwrap();
+    let requests = zone.requests();
+    assert_eq!(
+        (requests.len(), requests[0].path.as_str()),
+        (4, "/bootstrap")
+    );
+    assert_eq!(requests[0].headers["accept"], "application/json");
+    assert_eq!(requests[0].headers["host"], zone.address.to_string());
+    let body: Value = serde_json::from_str(&requests[0].body).unwrap();
     assert_eq!(body["features"][0], "feature-delta-grpc");
 }
 
 #[tokio::test]
-async fn a_refusal_ends_the_asking_with_the_zones_words() {
-    let zone = Fake::https(&[StubReply::say(422, "mesh: mesh \"x\" does not exist")]).await;
-    let (answer, reasons) = ask(&zone.url(), &zone.ca, Duration::from_secs(60)).await;
-    let error = answer.unwrap_err().to_string();
+async fn rejection_stops_retries_with_zone_message() {
+    let zone =
+        StubServer::https(&[StubReply::respond(422, "mesh: mesh \"x\" does not exist")]).await;
+    let (result, reasons) = fetch_from(&zone.url(), &zone.ca, Duration::from_secs(60)).await;
+    let error = result.unwrap_err().to_string();
     assert!(
         error.contains("422") && error.contains("mesh \"x\" does not exist"),
         "{error}"
@@ -74,12 +81,12 @@ async fn a_refusal_ends_the_asking_with_the_zones_words() {
 }
 
 #[tokio::test]
-async fn the_asking_ends_when_the_time_is_over_and_says_why() {
-    let url = nobody().await.replace("http://", "https://");
-    let (answer, reasons) = ask(&url, "", Duration::from_millis(300)).await;
+async fn fetch_times_out_with_last_reason() {
+    let url = unreachable_url().await.replace("http://", "https://");
+    let (result, reasons) = fetch_from(&url, "", Duration::from_millis(300)).await;
     assert!(
-        matches!(answer, Err(DataplaneError::NoBootstrap { .. })),
-        "{answer:?}"
+        matches!(result, Err(DataplaneError::BootstrapTimeout { .. })),
+        "{result:?}"
     );
     assert_eq!(reasons.len(), 1, "{reasons:?}");
 }

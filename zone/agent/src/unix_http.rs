@@ -1,4 +1,4 @@
-//! A request to Envoy over a socket file.
+//! Sends HTTP requests to Envoy over a Unix socket.
 
 use std::io;
 use std::path::Path;
@@ -13,31 +13,34 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixStream;
 
-/// Timeout of an answer. Envoy gives it between its other work.
-const PATIENCE: Duration = Duration::from_secs(3);
+/// Response timeout. Envoy handles admin requests between its other work.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Asks on a connection of its own.
+/// Sends a request on a new connection.
 ///
 /// # Errors
-/// When there is no whole answer.
-pub(super) async fn ask(
+/// Fails if no complete response arrives in time.
+pub(super) async fn send_request(
     socket: &Path,
     request: Request<Empty<Bytes>>,
 ) -> io::Result<Response<Bytes>> {
-    let asked = tokio::time::timeout(PATIENCE, talk(socket, request)).await;
-    asked.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+    let result = tokio::time::timeout(REQUEST_TIMEOUT, connect_and_send(socket, request)).await;
+    result.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
-async fn talk(socket: &Path, mut request: Request<Empty<Bytes>>) -> io::Result<Response<Bytes>> {
+async fn connect_and_send(
+    socket: &Path,
+    mut request: Request<Empty<Bytes>>,
+) -> io::Result<Response<Bytes>> {
     let headers = request.headers_mut();
     headers.insert(HOST, HeaderValue::from_static("envoy"));
     exchange(UnixStream::connect(socket).await?, request).await
 }
 
-/// Asks once on a connection, and ends it.
+/// Sends one request on `stream` and closes it.
 ///
 /// # Errors
-/// When there is no whole answer.
+/// Fails if no complete response arrives.
 pub(super) async fn exchange<S>(
     stream: S,
     request: Request<Empty<Bytes>>,
@@ -48,19 +51,19 @@ where
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
         .await
         .map_err(io::Error::other)?;
-    let answer = async {
+    let response = async {
         let (head, body) = sender.send_request(request).await?.into_parts();
         let body = body.collect().await?.to_bytes();
         Ok::<_, hyper::Error>(Response::from_parts(head, body))
     };
-    let mut answer = std::pin::pin!(answer);
-    let answered = tokio::select! {
-        answered = &mut answer => answered,
-        ended = connection => match ended {
-            // Whoever closes has said everything.
-            Ok(()) => answer.await,
+    let mut response = std::pin::pin!(response);
+    let result = tokio::select! {
+        result = &mut response => result,
+        closed = connection => match closed {
+            // After a clean close, the whole response has been received.
+            Ok(()) => response.await,
             Err(error) => Err(error),
         }
     };
-    answered.map_err(|error| io::Error::other(format!("no answer: {error}")))
+    result.map_err(|error| io::Error::other(format!("no response: {error}")))
 }

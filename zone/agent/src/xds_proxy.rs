@@ -1,7 +1,8 @@
-//! Envoy's way to its zone: streams that come in on a socket file go on to the zone over TLS, with the proxy's token.
+//! The xDS proxy: forwards Envoy's gRPC streams from a Unix socket to the zone over TLS, adding the
+//! proxy's token.
 //!
-//! The token's file is read for each stream, so a renewed one is good from the next stream on: a zone ends the streams of
-//! a token that ends, Envoy opens new ones, and no request of a visitor notices. Envoy itself never has the token.
+//! The token file is reread for each stream. When a token expires, the zone closes its streams and
+//! Envoy reconnects with the renewed token, without affecting traffic. Envoy never sees the token.
 
 mod body;
 mod load_reports;
@@ -30,108 +31,111 @@ use tokio_util::sync::CancellationToken;
 use torii_auth::token;
 
 use torii_client::context::RedactedString;
-use torii_client::{ClientError, innermost, tcp, tls};
+use torii_client::{ClientError, root_cause, tcp_connector, tls_config};
 
 use super::dns_table::DnsTableHint;
-use super::{Admin, EndpointFailures};
+use super::{EndpointFailures, EnvoyAdmin};
 
 use body::{RequestStream, ResponseStream};
 use load_reports::EnrichedLoadReports;
 
-/// Interval of the HTTP/2 pings to either end. A zone asks its proxies as often, and a hung Envoy must not hide behind this
-/// process; more often than every 15 s a Kuma zone takes for an attack.
-const PING_EVERY: Duration = Duration::from_secs(15);
-/// Timeout of the answer to a ping.
+/// HTTP/2 ping interval in both directions. It matches the zone's own, so that the agent does not
+/// hide a hung Envoy. Kuma zones treat pings more frequent than every 15 s as abuse.
+const PING_INTERVAL: Duration = Duration::from_secs(15);
+/// Time to wait for a ping acknowledgment.
 const PING_TIMEOUT: Duration = Duration::from_secs(15);
-/// gRPC's code for what may work later.
+/// gRPC status code for a retryable failure.
 const UNAVAILABLE: &str = "14";
 
-/// The way to the zone, open for as long as this is kept.
+/// A running xDS proxy. Dropping it stops the proxy.
 #[derive(Debug)]
 pub(crate) struct XdsProxy {
-    leaving: CancellationToken,
-    news: Arc<DnsTableHint>,
-    _serving: JoinSet<()>,
+    shutdown: CancellationToken,
+    table_hint: Arc<DnsTableHint>,
+    _server: JoinSet<()>,
 }
 
-/// Body of a stream from Envoy.
-type Said = Either<RequestStream, EnrichedLoadReports>;
+/// Body of a stream from Envoy to the zone.
+type UpstreamBody = Either<RequestStream, EnrichedLoadReports>;
 
-/// Way of streams to the zone, and what goes with them.
+/// Forwards streams to the zone.
 #[derive(Debug)]
-struct ZoneRoute {
-    client: legacy::Client<HttpsConnector<HttpConnector>, Said>,
+struct StreamForwarder {
+    client: legacy::Client<HttpsConnector<HttpConnector>, UpstreamBody>,
     zone: Uri,
     token_file: Option<PathBuf>,
-    /// The last good one: a file may be empty or half full for the moment in which it is written anew.
+    /// The last valid token. The file may be empty or incomplete while it is being rewritten.
     token: Mutex<Option<RedactedString>>,
-    leaving: CancellationToken,
-    /// Endpoint failures that Envoy leaves out of its load reports.
+    shutdown: CancellationToken,
+    /// Endpoint failures that Envoy omits from its load reports.
     failures: Arc<tokio::sync::Mutex<EndpointFailures>>,
-    /// Reason that was logged last, so that each is told once; empty while the zone serves the proxy.
-    told: Arc<Mutex<String>>,
-    news: Arc<DnsTableHint>,
+    /// The last logged error, to avoid repeating it. Empty while the zone serves the proxy.
+    last_error: Arc<Mutex<String>>,
+    table_hint: Arc<DnsTableHint>,
 }
 
 impl XdsProxy {
-    /// Listens on a socket file, for streams to this zone, whose certificate the CA in `ca` (PEM) signed. `token` is what `token_file` had:
-    /// a pipe can be read once. `admin` is the interface of the Envoy that has them.
+    /// Listens on `socket` and forwards streams to `zone`, verifying it with the PEM certificates
+    /// in `ca`.
+    ///
+    /// `token` is the initial content of `token_file`, which may be a pipe that can be read only
+    /// once. `admin` is the admin API of the Envoy that opens the streams.
     ///
     /// # Errors
-    /// When the CA cannot be read or the socket not be made.
+    /// Fails if the CA is invalid or the socket cannot be bound.
     pub(crate) fn open(
         socket: &Path,
         zone: &Uri,
         ca: &str,
         token_file: Option<&Path>,
         token: Option<RedactedString>,
-        admin: Admin,
+        admin: EnvoyAdmin,
     ) -> Result<Self, XdsProxyError> {
         let connector = HttpsConnectorBuilder::new()
-            .with_tls_config(tls(ca)?)
+            .with_tls_config(tls_config(ca)?)
             .https_only()
             .enable_http2()
-            .wrap_connector(tcp());
+            .wrap_connector(tcp_connector());
         let client = legacy::Client::builder(TokioExecutor::new())
             .http2_only(true)
             .timer(TokioTimer::new())
-            .http2_keep_alive_interval(PING_EVERY)
+            .http2_keep_alive_interval(PING_INTERVAL)
             .http2_keep_alive_timeout(PING_TIMEOUT)
             .build(connector);
-        let (leaving, news) = (CancellationToken::new(), Arc::<DnsTableHint>::default());
-        let way = Arc::new(ZoneRoute {
+        let (shutdown, table_hint) = (CancellationToken::new(), Arc::<DnsTableHint>::default());
+        let forwarder = Arc::new(StreamForwarder {
             client,
             zone: zone.clone(),
             token_file: token_file.map(Path::to_owned),
             token: Mutex::new(token),
-            leaving: leaving.clone(),
-            failures: Arc::new(tokio::sync::Mutex::new(EndpointFailures::of(admin))),
-            told: Arc::default(),
-            news: news.clone(),
+            shutdown: shutdown.clone(),
+            failures: Arc::new(tokio::sync::Mutex::new(EndpointFailures::new(admin))),
+            last_error: Arc::default(),
+            table_hint: table_hint.clone(),
         });
         let listener = UnixListener::bind(socket)?;
-        let mut serving = JoinSet::new();
-        serving.spawn(accept(listener, way));
+        let mut server = JoinSet::new();
+        server.spawn(accept(listener, forwarder));
         Ok(Self {
-            leaving,
-            news,
-            _serving: serving,
+            shutdown,
+            table_hint,
+            _server: server,
         })
     }
 
-    /// Signs in the streams that the names of the mesh change.
-    pub(crate) fn news(&self) -> Arc<DnsTableHint> {
-        self.news.clone()
+    /// Returns the DNS table change hints observed in the streams.
+    pub(crate) fn table_hint(&self) -> Arc<DnsTableHint> {
+        self.table_hint.clone()
     }
 
-    /// Says goodbye: the streams end in good order, by which the zone knows that the proxy does not come back, and Envoy
-    /// gets no new ones. It keeps what it has.
-    pub(crate) fn leave(&self) {
-        self.leaving.cancel();
+    /// Closes the streams gracefully, which makes the zone deregister the proxy, and rejects new
+    /// ones. Envoy keeps its current configuration.
+    pub(crate) fn shut_down(&self) {
+        self.shutdown.cancel();
     }
 }
 
-/// Why there is no way to the zone.
+/// A failure to start the xDS proxy.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum XdsProxyError {
     #[error("{0}")]
@@ -140,17 +144,17 @@ pub(crate) enum XdsProxyError {
     Socket(#[from] io::Error),
 }
 
-async fn accept(listener: UnixListener, way: Arc<ZoneRoute>) {
+async fn accept(listener: UnixListener, forwarder: Arc<StreamForwarder>) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             Some(_) = connections.join_next() => {}
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) => {
-                    connections.spawn(serve(stream, way.clone()));
+                    connections.spawn(serve(stream, forwarder.clone()));
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "Envoy cannot be heard");
+                    tracing::warn!(%error, "failed to accept a connection from Envoy");
                     tokio::time::sleep(Duration::from_secs(1)).await;
                 }
             }
@@ -158,55 +162,57 @@ async fn accept(listener: UnixListener, way: Arc<ZoneRoute>) {
     }
 }
 
-async fn serve(stream: UnixStream, way: Arc<ZoneRoute>) {
+async fn serve(stream: UnixStream, forwarder: Arc<StreamForwarder>) {
     let forward = service_fn(|request| {
-        let way = way.clone();
-        async move { Ok::<_, Infallible>(way.forward(request).await) }
+        let forwarder = forwarder.clone();
+        async move { Ok::<_, Infallible>(forwarder.forward(request).await) }
     });
     let served = http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
-        .keep_alive_interval(PING_EVERY)
+        .keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT)
         .serve_connection(TokioIo::new(stream), forward)
         .await;
     if let Err(error) = served {
-        tracing::debug!(%error, "Envoy's connection has ended");
+        tracing::debug!(%error, "connection from Envoy closed");
     }
 }
 
-type UplinkAnswer = Response<Either<ResponseStream, Empty<Bytes>>>;
+type ProxyResponse = Response<Either<ResponseStream, Empty<Bytes>>>;
 
-impl ZoneRoute {
-    async fn forward(&self, request: Request<Incoming>) -> UplinkAnswer {
-        if self.leaving.is_cancelled() {
-            return unavailable("this proxy is leaving");
+impl StreamForwarder {
+    async fn forward(&self, request: Request<Incoming>) -> ProxyResponse {
+        if self.shutdown.is_cancelled() {
+            return unavailable("the proxy is shutting down");
         }
-        let request = match self.address(request) {
+        let request = match self.to_upstream(request) {
             Ok(request) => request,
-            Err(reason) => return self.failed(&reason),
+            Err(reason) => return self.fail(&reason),
         };
         match self.client.request(request).await {
             Ok(response) => {
-                if !note_refusal(&self.told, response.headers()) && !self.told().is_empty() {
-                    self.told().clear();
-                    tracing::info!("the zone serves this proxy");
+                if !log_grpc_error(&self.last_error, response.headers())
+                    && !self.last_error().is_empty()
+                {
+                    self.last_error().clear();
+                    tracing::info!("connected to the zone");
                 }
                 response.map(|body| {
                     Either::Left(ResponseStream::new(
                         body,
-                        self.told.clone(),
-                        self.news.clone(),
+                        self.last_error.clone(),
+                        self.table_hint.clone(),
                     ))
                 })
             }
-            Err(error) => self.failed(&innermost(&error)),
+            Err(error) => self.fail(&root_cause(&error)),
         }
     }
 
-    /// The same request, to the zone, with the token of now.
-    fn address(&self, request: Request<Incoming>) -> Result<Request<Said>, String> {
+    /// Readdresses the request to the zone and adds the current token.
+    fn to_upstream(&self, request: Request<Incoming>) -> Result<Request<UpstreamBody>, String> {
         let (mut head, body) = request.into_parts();
-        let body = RequestStream::new(body, self.leaving.clone(), self.news.clone());
+        let body = RequestStream::new(body, self.shutdown.clone(), self.table_hint.clone());
         let body = if head.uri.path() == load_reports::PATH {
             Either::Right(EnrichedLoadReports::new(body, self.failures.clone()))
         } else {
@@ -240,46 +246,46 @@ impl ZoneRoute {
         Ok(last.clone())
     }
 
-    fn failed(&self, reason: &str) -> UplinkAnswer {
-        tell(&self.told, reason);
+    fn fail(&self, reason: &str) -> ProxyResponse {
+        log_error(&self.last_error, reason);
         unavailable(reason)
     }
 
-    fn told(&self) -> std::sync::MutexGuard<'_, String> {
-        lock(&self.told)
+    fn last_error(&self) -> std::sync::MutexGuard<'_, String> {
+        lock(&self.last_error)
     }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    // Only whole values are put in.
+    // Poisoning is harmless because values are only ever replaced as a whole.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Logs why the zone does not serve the proxy, unless it was the last thing to be logged.
-fn tell(told: &Mutex<String>, reason: &str) {
-    let mut told = lock(told);
-    if *told != reason {
+/// Logs a stream failure unless it repeats the previous one.
+fn log_error(last_error: &Mutex<String>, reason: &str) {
+    let mut last_error = lock(last_error);
+    if *last_error != reason {
         tracing::warn!(
             reason,
-            "the zone does not serve this proxy: it keeps what it has, and asks again"
+            "xDS stream to the zone failed; keeping the current configuration and retrying"
         );
-        reason.clone_into(&mut told);
+        reason.clone_into(&mut last_error);
     }
 }
 
-/// Logs the refusal that a head or trailers have; whether there is one.
-fn note_refusal(told: &Mutex<String>, headers: &HeaderMap) -> bool {
+/// Logs the gRPC error in headers or trailers, and returns whether there was one.
+fn log_grpc_error(last_error: &Mutex<String>, headers: &HeaderMap) -> bool {
     let code = headers.get("grpc-status").map(HeaderValue::as_bytes);
     if code.is_none_or(|code| code == b"0") {
         return false;
     }
     let message = headers.get("grpc-message").map(HeaderValue::as_bytes);
-    let message = decode(message.unwrap_or(b"it gives no reason"));
-    tell(told, &message);
+    let message = decode(message.unwrap_or(b"no reason given"));
+    log_error(last_error, &message);
     true
 }
 
-/// gRPC writes messages with percent signs for all that no header can carry.
+/// Decodes a percent-encoded `grpc-message` and escapes it for logging.
 fn decode(message: &[u8]) -> String {
     let mut bytes = Vec::with_capacity(message.len());
     let mut rest = message;
@@ -293,17 +299,17 @@ fn decode(message: &[u8]) -> String {
     String::from_utf8_lossy(&bytes).escape_debug().to_string()
 }
 
-/// An answer of gRPC that lets Envoy try again later.
-fn unavailable(reason: &str) -> UplinkAnswer {
-    let mut answer = Response::new(Either::Right(Empty::new()));
-    let headers = answer.headers_mut();
+/// Returns a gRPC `UNAVAILABLE` response, which Envoy retries.
+fn unavailable(reason: &str) -> ProxyResponse {
+    let mut response = Response::new(Either::Right(Empty::new()));
+    let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     headers.insert("grpc-status", HeaderValue::from_static(UNAVAILABLE));
     let printable: String = reason.chars().filter(|c| matches!(c, ' '..='~')).collect();
     if let Ok(message) = HeaderValue::try_from(printable) {
         headers.insert("grpc-message", message);
     }
-    answer
+    response
 }
 
 #[cfg(test)]

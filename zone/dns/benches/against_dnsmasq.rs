@@ -1,7 +1,9 @@
-//! Answers for 10,000 names beside Debian's `dnsmasq`, on the same questions, each server a process of its own, in turns.
+//! Compares the DNS proxy with Debian's `dnsmasq` on 10,000 hostnames. Each server runs in its own
+//! process, and they get the same queries in alternating order.
 //!
-//! `make bench-names`. Prints a line for each round and adds ratios to `target/bench/names.json`: below 1 our 99th percentile
-//! is the shorter one, above 1 we answer more in a second. `TORII_BENCH_ROUNDS` changes how many rounds there are (7).
+//! Run it with `make bench-dns`. It prints one line per round and adds the Torii/dnsmasq ratios to
+//! `target/bench/names.json`. A p99 ratio below 1 or a throughput ratio above 1 means that Torii is
+//! faster. `TORII_BENCH_ROUNDS` sets the number of rounds (default 7).
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -16,71 +18,71 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use torii_dns::{DnsServer, DnsSources, DnsTable, Suffix};
 
-const NAMES: u32 = 10_000;
-/// Questions one after the other, for how long an answer takes.
-const SINGLE: u32 = 20_000;
-/// Questions that a client has on their way, for how many answers there are in a second.
-const WINDOW: u32 = 32;
+const HOSTNAME_COUNT: u32 = 10_000;
+/// Number of sequential queries in the latency measurement.
+const LATENCY_QUERIES: u32 = 20_000;
+/// Number of queries in flight per client in the throughput measurement.
+const QUERIES_IN_FLIGHT: u32 = 32;
 const CLIENTS: u32 = 2;
-const FLOOD: Duration = Duration::from_secs(1);
-/// The word by which this program is our server.
-const SERVE: &str = "--serve";
+const THROUGHPUT_DURATION: Duration = Duration::from_secs(1);
+/// Argument that makes this binary run the Torii DNS server.
+const SERVE_FLAG: &str = "--serve";
 
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().collect();
-    let has = |word: &str| arguments.iter().any(|argument| argument == word);
-    if has(SERVE) {
+    let has_flag = |flag: &str| arguments.iter().any(|argument| argument == flag);
+    if has_flag(SERVE_FLAG) {
         return serve();
     }
-    // `cargo test --benches` and `cargo bench -- --list` only look at what there is.
-    if has("--list") || has("--test") {
+    // `cargo test --benches` and `cargo bench -- --list` must not run the benchmark.
+    if has_flag("--list") || has_flag("--test") {
         return Ok(());
     }
     let hosts = std::env::temp_dir().join(format!("torii-bench-names-{}", std::process::id()));
     std::fs::write(&hosts, hosts_file()?)?;
-    let dnsmasq = Running::dnsmasq(&hosts);
-    let (dnsmasq, theirs) = match dnsmasq {
+    let dnsmasq = ServerProcess::dnsmasq(&hosts);
+    let (dnsmasq, dnsmasq_port) = match dnsmasq {
         Ok(running) => running,
         Err(error) => {
             println!(
-                "there is nothing to compare with: {error}; `apt-get install dnsmasq-base` installs it"
+                "skipping the comparison: failed to start dnsmasq: {error}; install it with `apt-get install dnsmasq-base`"
             );
             return Ok(());
         }
     };
-    let (torii, ours) = Running::torii()?;
-    for port in [ours, theirs] {
-        until_there(port)?;
+    let (torii, torii_port) = ServerProcess::torii()?;
+    for port in [torii_port, dnsmasq_port] {
+        wait_until_ready(port)?;
     }
     let rounds = std::env::var("TORII_BENCH_ROUNDS").ok();
     let rounds = rounds.and_then(|text| text.parse().ok()).unwrap_or(7);
     let (mut p99, mut per_second) = (Vec::new(), Vec::new());
     println!("round  p99 µs: torii dnsmasq  answers/s: torii dnsmasq");
     for round in 0..rounds {
-        // Whoever is first has a colder machine.
+        // Alternate the order, because the first server runs with colder caches.
         let order = if round % 2 == 0 {
-            [ours, theirs]
+            [torii_port, dnsmasq_port]
         } else {
-            [theirs, ours]
+            [dnsmasq_port, torii_port]
         };
         let mut times = BTreeMap::new();
         let mut rates = BTreeMap::new();
         for port in order {
-            times.insert(port, slowest(port)?);
+            times.insert(port, p99_latency(port)?);
         }
         for port in order {
-            rates.insert(port, rate(port)?);
+            rates.insert(port, throughput(port)?);
         }
         println!(
             "{round:>5} {:>14.1} {:>7.1} {:>17.0} {:>7.0}",
-            times[&ours], times[&theirs], rates[&ours], rates[&theirs]
+            times[&torii_port], times[&dnsmasq_port], rates[&torii_port], rates[&dnsmasq_port]
         );
-        p99.push(times[&ours] / times[&theirs]);
-        per_second.push(rates[&ours] / rates[&theirs]);
+        p99.push(times[&torii_port] / times[&dnsmasq_port]);
+        per_second.push(rates[&torii_port] / rates[&dnsmasq_port]);
     }
     drop((torii, dnsmasq));
     std::fs::remove_file(&hosts)?;
-    write(&[
+    write_results(&[
         ("dns_p99_ratio", median(p99)),
         ("dns_per_s_ratio", median(per_second)),
     ])
@@ -94,9 +96,9 @@ fn address(number: u32) -> Ipv4Addr {
     Ipv4Addr::from(u32::from(Ipv4Addr::new(240, 0, 0, 1)) + number)
 }
 
-/// Our server, as `torii dp run` has it; says its port.
+/// Runs the DNS server as `torii dp run` does and prints its port.
 fn serve() -> Result<(), Box<dyn Error>> {
-    let records = (0..NAMES).map(|number| {
+    let records = (0..HOSTNAME_COUNT).map(|number| {
         format!(
             "{{\"name\":\"{}\",\"ips\":[\"{}\"]}}",
             name(number),
@@ -104,22 +106,22 @@ fn serve() -> Result<(), Box<dyn Error>> {
         )
     });
     let records: Vec<String> = records.collect();
-    let names = DnsTable::parse(format!("{{\"records\":[{}]}}", records.join(",")).as_bytes())?;
+    let table = DnsTable::parse(format!("{{\"records\":[{}]}}", records.join(",")).as_bytes())?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()?;
     runtime.block_on(async {
         let server = DnsServer::bind(0).await?;
         println!("{}", server.port()?);
-        let (_names, names) = watch::channel(Some(Arc::new(names)));
+        let (_table_tx, table) = watch::channel(Some(Arc::new(table)));
         let (_servers, servers) = watch::channel(Vec::new());
         let suffix = Suffix::default();
         server
             .serve(DnsSources {
-                names,
+                table,
                 servers,
                 suffix,
-                leads: |_| true,
+                is_reachable: |_| true,
             })
             .await;
         Ok(())
@@ -128,33 +130,36 @@ fn serve() -> Result<(), Box<dyn Error>> {
 
 fn hosts_file() -> Result<String, Box<dyn Error>> {
     let mut text = String::new();
-    for number in 0..NAMES {
+    for number in 0..HOSTNAME_COUNT {
         writeln!(text, "{} {}", address(number), name(number))?;
     }
     Ok(text)
 }
 
-/// A server; it ends when this is dropped.
-struct Running(Child);
+/// A server process that is killed on drop.
+struct ServerProcess(Child);
 
-impl Drop for Running {
+impl Drop for ServerProcess {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-impl Running {
+impl ServerProcess {
     fn torii() -> Result<(Self, u16), Box<dyn Error>> {
         let program = std::env::current_exe()?;
         let mut child = Command::new(program)
-            .arg(SERVE)
+            .arg(SERVE_FLAG)
             .stdout(Stdio::piped())
             .spawn()?;
-        let said = child.stdout.take().ok_or("our server says nothing")?;
+        let stdout = child
+            .stdout
+            .take()
+            .ok_or("failed to capture the server's stdout")?;
         let running = Self(child);
         let mut port = String::new();
-        BufReader::new(said).read_line(&mut port)?;
+        BufReader::new(stdout).read_line(&mut port)?;
         Ok((running, port.trim().parse()?))
     }
 
@@ -181,16 +186,16 @@ impl Running {
     }
 }
 
-fn until_there(port: u16) -> Result<(), Box<dyn Error>> {
+fn wait_until_ready(port: u16) -> Result<(), Box<dyn Error>> {
     let client = Client::new(port)?;
     for _ in 0..200 {
-        client.ask(0)?;
-        if client.answer().is_ok() {
+        client.send_query(0)?;
+        if client.recv_response().is_ok() {
             return Ok(());
         }
         std::thread::sleep(Duration::from_millis(50));
     }
-    Err("a server does not answer".into())
+    Err("timed out waiting for the DNS server".into())
 }
 
 struct Client(UdpSocket);
@@ -203,10 +208,10 @@ impl Client {
         Ok(Self(socket))
     }
 
-    /// Asks for a name, another one each time.
-    fn ask(&self, turn: u32) -> std::io::Result<()> {
-        // A step that has no divisor in common with the number of names visits all of them.
-        let number = turn.wrapping_mul(7919) % NAMES;
+    /// Sends a query for a hostname that is derived from `sequence`.
+    fn send_query(&self, sequence: u32) -> std::io::Result<()> {
+        // A step that is coprime with the number of hostnames visits all of them.
+        let number = sequence.wrapping_mul(7919) % HOSTNAME_COUNT;
         let mut packet = vec![0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
         for label in name(number).split('.') {
             packet.extend(u8::try_from(label.len()));
@@ -214,52 +219,53 @@ impl Client {
         }
         packet.extend([0, 0, 1, 0, 1]);
         match self.0.send(&packet) {
-            // Not there yet.
+            // The server is not listening yet.
             Err(error) if error.kind() == std::io::ErrorKind::ConnectionRefused => Ok(()),
             sent => sent.map(drop),
         }
     }
 
-    fn answer(&self) -> std::io::Result<()> {
-        let mut answer = [0; 512];
-        let length = self.0.recv(&mut answer)?;
-        // One record, without an error.
-        let good = length > 12 && answer[3] & 0x0f == 0 && answer[6..8] == [0, 1];
-        good.then_some(())
-            .ok_or_else(|| std::io::Error::other("an answer without an address"))
+    fn recv_response(&self) -> std::io::Result<()> {
+        let mut response = [0; 512];
+        let length = self.0.recv(&mut response)?;
+        // Expect NOERROR and exactly one answer record.
+        let is_valid = length > 12 && response[3] & 0x0f == 0 && response[6..8] == [0, 1];
+        is_valid
+            .then_some(())
+            .ok_or_else(|| std::io::Error::other("DNS response has no address"))
     }
 }
 
-/// The 99th percentile of how long an answer takes, in microseconds.
-fn slowest(port: u16) -> Result<f64, Box<dyn Error>> {
+/// Returns the 99th percentile query latency in microseconds.
+fn p99_latency(port: u16) -> Result<f64, Box<dyn Error>> {
     let client = Client::new(port)?;
     let mut times = Vec::new();
-    for turn in 0..SINGLE {
+    for sequence in 0..LATENCY_QUERIES {
         let start = Instant::now();
-        client.ask(turn)?;
-        client.answer()?;
+        client.send_query(sequence)?;
+        client.recv_response()?;
         times.push(start.elapsed());
     }
     times.sort_unstable();
     Ok(times[times.len() * 99 / 100].as_secs_f64() * 1e6)
 }
 
-/// Answers in a second to clients that always have some questions on their way.
-fn rate(port: u16) -> Result<f64, Box<dyn Error>> {
+/// Returns the responses per second for clients that keep a window of queries in flight.
+fn throughput(port: u16) -> Result<f64, Box<dyn Error>> {
     let start = Instant::now();
     let clients = (0..CLIENTS).map(|first| {
         std::thread::spawn(move || {
             let client = Client::new(port)?;
-            let mut turn = first * 5000;
-            for _ in 0..WINDOW {
-                client.ask(turn)?;
-                turn += 1;
+            let mut sequence = first * 5000;
+            for _ in 0..QUERIES_IN_FLIGHT {
+                client.send_query(sequence)?;
+                sequence += 1;
             }
             let mut answers = 0_u32;
-            while start.elapsed() < FLOOD {
-                client.answer()?;
-                client.ask(turn)?;
-                turn += 1;
+            while start.elapsed() < THROUGHPUT_DURATION {
+                client.recv_response()?;
+                client.send_query(sequence)?;
+                sequence += 1;
                 answers += 1;
             }
             Ok::<_, std::io::Error>(answers)
@@ -268,7 +274,7 @@ fn rate(port: u16) -> Result<f64, Box<dyn Error>> {
     let clients: Vec<_> = clients.collect();
     let mut answers = 0;
     for client in clients {
-        answers += client.join().map_err(|_| "a client has failed")??;
+        answers += client.join().map_err(|_| "client thread panicked")??;
     }
     Ok(f64::from(answers) / start.elapsed().as_secs_f64())
 }
@@ -278,17 +284,17 @@ fn median(mut values: Vec<f64>) -> f64 {
     values.get(values.len() / 2).copied().unwrap_or(f64::NAN)
 }
 
-/// Adds figures to those that other parts of the benchmark have written.
-fn write(figures: &[(&str, f64)]) -> Result<(), Box<dyn Error>> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/bench");
-    let path = folder.join("names.json");
-    let known = std::fs::read(&path).unwrap_or_default();
-    let mut all: BTreeMap<String, f64> = serde_json::from_slice(&known).unwrap_or_default();
-    for (name, value) in figures {
+/// Merges `results` into the file that the other DNS benchmarks also write.
+fn write_results(results: &[(&str, f64)]) -> Result<(), Box<dyn Error>> {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/bench");
+    let path = dir.join("names.json");
+    let existing = std::fs::read(&path).unwrap_or_default();
+    let mut merged: BTreeMap<String, f64> = serde_json::from_slice(&existing).unwrap_or_default();
+    for (name, value) in results {
         println!("{name}: {value:.3}");
-        all.insert((*name).to_owned(), *value);
+        merged.insert((*name).to_owned(), *value);
     }
-    std::fs::create_dir_all(&folder)?;
-    std::fs::write(path, serde_json::to_vec_pretty(&all)?)?;
+    std::fs::create_dir_all(&dir)?;
+    std::fs::write(path, serde_json::to_vec_pretty(&merged)?)?;
     Ok(())
 }

@@ -1,129 +1,135 @@
-//! Decision about a packet. PURE, but for what it asks its caller.
+//! Decides how to handle a DNS packet. Does no I/O, apart from what the caller's reachability
+//! callback does.
 
 use std::net::{IpAddr, Ipv6Addr};
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 
-use crate::wire::{self, DnsAnswer, DnsQuestion, is_question};
+use crate::wire::{self, DnsAnswer, DnsQuestion, is_query};
 use crate::{DnsTable, Suffix};
 
-/// TTL of negative answers, in seconds: a service may come at any time.
-const NONE_IS_GOOD: u16 = 5;
+/// TTL of negative answers, in seconds. Kept short because a service can be created at any time.
+const NEGATIVE_TTL_SECS: u16 = 5;
 
-/// Transport of a question and its answer.
+/// Transport of a query and its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DnsTransport {
     Udp,
     Tcp,
 }
 
-/// Action for a packet.
+/// Action to take for a received packet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum QueryAction {
-    /// Send this back.
+    /// Send this response to the client.
     Answer(Vec<u8>),
-    /// Ask the machine's own servers.
+    /// Forward the query to the upstream resolvers.
     Forward,
-    /// Drop it: it is no question, and two servers that answer each other's answers would never end.
+    /// Drop the packet because it is not a query. Two servers that replied to each other's
+    /// responses would loop forever.
     Ignore,
 }
 
-/// Decides what to do with a packet; `names`: `None` until the zone has sent some; `leads`: whether applications get to an
-/// address.
-pub(crate) fn decide(
+/// Decides how to handle a packet.
+///
+/// `table` is `None` until the zone has sent the first table. `is_reachable` returns whether
+/// applications can reach an IPv6 VIP.
+pub(crate) fn handle_query(
     packet: &[u8],
-    names: Option<&DnsTable>,
+    table: Option<&DnsTable>,
     suffix: &Suffix,
-    leads: fn(Ipv6Addr) -> bool,
-    over: DnsTransport,
+    is_reachable: fn(Ipv6Addr) -> bool,
+    transport: DnsTransport,
 ) -> QueryAction {
-    if !is_question(packet) {
+    if !is_query(packet) {
         return QueryAction::Ignore;
     }
-    let Some(question) = DnsQuestion::read(packet) else {
+    let Some(question) = DnsQuestion::parse(packet) else {
         return QueryAction::Forward;
     };
-    let known = names.and_then(|names| Some((names.addresses(question.name())?, names.ttl())));
+    let entry = table.and_then(|table| Some((table.addresses(question.name())?, table.ttl())));
     let zone = suffix
         .name
         .as_ref()
         .filter(|zone| zone.zone_of(question.name()));
-    let room = room(&question, over);
-    let answer = match known {
-        Some((addresses, ttl)) => known_name(question, (addresses, ttl), leads, true),
-        // "Does not exist" would be remembered.
-        None if names.is_none() && zone.is_some() => {
+    let max_size = max_response_size(&question, transport);
+    let answer = match entry {
+        Some((addresses, ttl)) => address_answer(question, (addresses, ttl), is_reachable, true),
+        // Return SERVFAIL, because clients would cache NXDOMAIN.
+        None if table.is_none() && zone.is_some() => {
             DnsAnswer::new(question, ResponseCode::ServFail, false)
         }
-        None if suffix.own && zone.is_some() => {
+        None if suffix.authoritative && zone.is_some() => {
             let mut answer = DnsAnswer::new(question, ResponseCode::NXDomain, true);
-            answer.nothing(zone, NONE_IS_GOOD);
+            answer.add_negative_soa(zone, NEGATIVE_TTL_SECS);
             answer
         }
         None => return QueryAction::Forward,
     };
-    QueryAction::Answer(answer.finish(room))
+    QueryAction::Answer(answer.finish(max_size))
 }
 
-/// Replaces another server's `answer` where that says only that the name stands for one of the mesh (CNAME): Kubernetes has
-/// such names, of ExternalName Services. `None`: the answer is good as it is.
-pub(crate) fn led_into_mesh(
+/// Returns a replacement for an upstream `answer` that contains only a CNAME to a mesh hostname, as
+/// Kubernetes returns for ExternalName Services. Returns `None` if the answer should be relayed
+/// unchanged.
+pub(crate) fn resolve_mesh_cname(
     packet: &[u8],
     answer: &[u8],
-    names: &DnsTable,
-    leads: fn(Ipv6Addr) -> bool,
-    over: DnsTransport,
+    table: &DnsTable,
+    is_reachable: fn(Ipv6Addr) -> bool,
+    transport: DnsTransport,
 ) -> Option<Vec<u8>> {
-    let question = DnsQuestion::read(packet)?;
-    if !question.kind().is_ip_addr() {
+    let question = DnsQuestion::parse(packet)?;
+    if !question.record_type().is_ip_addr() {
         return None;
     }
-    let addresses = names.addresses(&wire::alias(answer)?)?;
-    let room = room(&question, over);
-    let answer = known_name(question, (addresses, names.ttl()), leads, false);
-    Some(answer.finish(room))
+    let addresses = table.addresses(&wire::cname_target(answer)?)?;
+    let max_size = max_response_size(&question, transport);
+    let answer = address_answer(question, (addresses, table.ttl()), is_reachable, false);
+    Some(answer.finish(max_size))
 }
 
-/// The addresses that are asked for and lead to it, of those that a name has; `own`: the name is one of the mesh.
-fn known_name(
+/// Builds an answer from those addresses of a hostname that match the query type and are reachable.
+/// `authoritative` is true if the queried name is itself a mesh hostname.
+fn address_answer(
     question: DnsQuestion,
     (addresses, ttl): (&[IpAddr], u32),
-    leads: fn(Ipv6Addr) -> bool,
-    own: bool,
+    is_reachable: fn(Ipv6Addr) -> bool,
+    authoritative: bool,
 ) -> DnsAnswer {
-    let kind = question.kind();
-    let mut answer = DnsAnswer::new(question, ResponseCode::NoError, own);
-    let mut wanted = addresses
+    let record_type = question.record_type();
+    let mut answer = DnsAnswer::new(question, ResponseCode::NoError, authoritative);
+    let mut matching = addresses
         .iter()
-        .filter(|address| is_wanted(address, kind))
+        .filter(|address| matches_type(address, record_type))
         .filter(|address| match address {
             IpAddr::V4(_) => true,
-            IpAddr::V6(address) => leads(*address),
+            IpAddr::V6(address) => is_reachable(*address),
         })
         .peekable();
-    if wanted.peek().is_none() {
-        answer.nothing(None, NONE_IS_GOOD);
+    if matching.peek().is_none() {
+        answer.add_negative_soa(None, NEGATIVE_TTL_SECS);
     }
-    wanted.for_each(|address| answer.address(*address, ttl));
+    matching.for_each(|address| answer.add_address(*address, ttl));
     answer
 }
 
-/// Returns the length that an answer may have, in bytes.
-fn room(question: &DnsQuestion, over: DnsTransport) -> usize {
-    match over {
-        DnsTransport::Udp => question.room(),
+/// Returns the maximum response size in bytes.
+fn max_response_size(question: &DnsQuestion, transport: DnsTransport) -> usize {
+    match transport {
+        DnsTransport::Udp => question.max_udp_size(),
         DnsTransport::Tcp => usize::from(u16::MAX),
     }
 }
 
-fn is_wanted(address: &IpAddr, kind: RecordType) -> bool {
-    let own = if address.is_ipv4() {
+fn matches_type(address: &IpAddr, record_type: RecordType) -> bool {
+    let address_type = if address.is_ipv4() {
         RecordType::A
     } else {
         RecordType::AAAA
     };
-    [own, RecordType::ANY].contains(&kind)
+    [address_type, RecordType::ANY].contains(&record_type)
 }
 
 #[cfg(test)]

@@ -1,8 +1,10 @@
-//! The DNS server beside a proxy: names of the mesh from a table, everything else from the machine's own servers.
+//! DNS proxy for sidecars. Answers queries for mesh hostnames from a table and forwards all others
+//! to the host's upstream resolvers.
 //!
-//! [`DnsTable`], the wire format and what is answered to a packet (`decide`) do no I/O. Where the table and the list of servers
-//! come from is the caller's business: both may change while the server runs. Nothing is cached, and no answer of others is
-//! changed, but one that leads into the mesh: only we know the address there.
+//! [`DnsTable`], the wire format and the query handler (`handle_query`) do no I/O. The caller
+//! supplies the table and the resolver list, and both can change while the server runs. Nothing is
+//! cached. Upstream responses are relayed unchanged, except for a CNAME that points to a mesh
+//! hostname, because only this server knows its address.
 
 mod handler;
 mod server;

@@ -1,4 +1,4 @@
-//! The names of the mesh, as a zone sends them (names §2.1). PURE.
+//! The table of mesh hostnames that the zone control plane sends (names §2.1).
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -8,23 +8,23 @@ use serde::Deserialize;
 
 use crate::wire;
 
-/// A table of names and their addresses.
+/// Maps hostnames to IP addresses.
 #[derive(Debug, Default)]
 pub struct DnsTable {
     records: HashMap<Name, Vec<IpAddr>>,
     ttl: u32,
 }
 
-/// A document that is no table of names.
+/// Error returned when a document is not a valid DNS table.
 #[derive(Debug, thiserror::Error)]
-#[error("the zone's names cannot be read: {0}")]
+#[error("invalid DNS table from the zone control plane: {0}")]
 pub struct DnsTableError(#[from] serde_json::Error);
 
 #[derive(Deserialize)]
 struct Document {
     #[serde(default)]
     records: Option<Vec<NameRecord>>,
-    #[serde(default = "usual_ttl")]
+    #[serde(default = "default_ttl")]
     ttl: u32,
 }
 
@@ -35,29 +35,30 @@ struct NameRecord {
     ips: Vec<String>,
 }
 
-fn usual_ttl() -> u32 {
+fn default_ttl() -> u32 {
     30
 }
 
 impl DnsTable {
-    /// Reads `{"records":[{"name":"backend.mesh","ips":["240.0.0.2"]}],"ttl":30}`. What DNS cannot carry is left out, and
-    /// the others are good all the same.
+    /// Parses `{"records":[{"name":"backend.mesh","ips":["240.0.0.2"]}],"ttl":30}`. Skips invalid
+    /// DNS names and addresses and keeps the remaining records.
     ///
     /// # Errors
-    /// When it is something else.
+    /// Returns an error if `json` does not have this shape.
     pub fn parse(json: &[u8]) -> Result<Self, DnsTableError> {
         let document: Document = serde_json::from_slice(json)?;
         let entries = document.records.unwrap_or_default();
         let mut records: HashMap<Name, Vec<IpAddr>> = HashMap::with_capacity(entries.len());
         for entry in entries {
-            let Some(name) = wire::name(&entry.name) else {
-                tracing::warn!(name = entry.name, "this is no name for DNS: it is left out");
+            let Some(name) = wire::parse_name(&entry.name) else {
+                tracing::warn!(name = entry.name, "skipping invalid DNS name");
                 continue;
             };
             let addresses = entry.ips.iter().filter_map(|address| address.parse().ok());
-            // Those are for programs that take no IPv4 address, and not all of them can use them.
-            let real = addresses.filter(|address| !is_mapped(address));
-            records.entry(name).or_default().extend(real);
+            // IPv4-mapped addresses are meant for IPv6-only programs, and not all of those can use
+            // them.
+            let unmapped = addresses.filter(|address| !is_mapped(address));
+            records.entry(name).or_default().extend(unmapped);
         }
         Ok(Self {
             records,
@@ -65,72 +66,77 @@ impl DnsTable {
         })
     }
 
-    /// Number of names.
+    /// Returns the number of hostnames.
     pub fn len(&self) -> usize {
         self.records.len()
     }
 
-    /// Whether there are none.
+    /// Returns `true` if the table has no hostnames.
     pub fn is_empty(&self) -> bool {
         self.records.is_empty()
     }
 
-    /// An address that a name has, of each family.
-    pub fn examples(&self) -> impl Iterator<Item = IpAddr> {
-        let of_family = |v4: bool| {
+    /// Returns one sample address from the table for each IP family.
+    pub fn sample_addresses(&self) -> impl Iterator<Item = IpAddr> {
+        let first_in_family = |v4: bool| {
             let mut all = self.records.values().flatten();
             all.find(|address| address.is_ipv4() == v4).copied()
         };
-        [of_family(true), of_family(false)].into_iter().flatten()
+        [first_in_family(true), first_in_family(false)]
+            .into_iter()
+            .flatten()
     }
 
-    /// The addresses of a name, however it is spelt; `None`: it is none of the mesh.
+    /// Returns the addresses of a hostname (case-insensitive), or `None` if it is not in the table.
     pub(crate) fn addresses(&self, name: &Name) -> Option<&[IpAddr]> {
         self.records.get(name).map(Vec::as_slice)
     }
 
-    /// TTL of an answer, in seconds.
+    /// Returns the TTL of answers in seconds.
     pub(crate) fn ttl(&self) -> u32 {
         self.ttl
     }
 }
 
-/// `::ffff:240.0.0.2`
+/// Returns `true` for an IPv4-mapped IPv6 address such as `::ffff:240.0.0.2`.
 fn is_mapped(address: &IpAddr) -> bool {
     matches!(address, IpAddr::V6(address) if address.to_ipv4_mapped().is_some())
 }
 
-/// The end that names of the mesh have, for those that the table does not know.
+/// The DNS suffix of mesh hostnames. Determines how names that are not in the table are handled.
 #[derive(Clone, Debug)]
 pub struct Suffix {
-    /// `None`: none that anybody knows of.
+    /// `None` if no suffix is known.
     pub(crate) name: Option<Name>,
-    /// Nobody else is asked.
-    pub(crate) own: bool,
+    /// If true, queries under this suffix are never forwarded.
+    pub(crate) authoritative: bool,
 }
 
 impl Suffix {
-    /// Suffix that is the mesh's alone: what is not in the table does not exist.
+    /// Creates a suffix for which this server is authoritative: names under it that are not in the
+    /// table get NXDOMAIN.
     ///
     /// # Errors
-    /// When it is no name.
-    pub fn own(name: &str) -> Result<Self, String> {
-        let read = wire::name(name.trim_start_matches('.'));
-        let read =
-            read.ok_or_else(|| format!("{name:?} is no name, as mesh or mesh.example.com"))?;
+    /// Returns an error if `name` is not a valid DNS name.
+    pub fn authoritative(name: &str) -> Result<Self, String> {
+        let parsed = wire::parse_name(name.trim_start_matches('.'));
+        let parsed = parsed.ok_or_else(|| {
+            format!("invalid DNS suffix {name:?}: expected a name such as mesh or mesh.example.com")
+        })?;
         Ok(Self {
-            name: Some(read),
-            own: true,
+            name: Some(parsed),
+            authoritative: true,
         })
     }
 }
 
 impl Default for Suffix {
-    /// Suffix that zones have unless they say otherwise. Others may know more such names.
+    /// Returns the default suffix of a zone, `mesh`. It is not authoritative, because upstream
+    /// resolvers may know other names under it.
     fn default() -> Self {
         Self {
-            name: wire::name("mesh"),
-            own: false,
+            name: wire::parse_name("mesh"),
+            authoritative: false,
         }
     }
 }
@@ -140,23 +146,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_read_as_zones_send_them() {
-        let names = DnsTable::parse(
+    fn parse_accepts_zone_format() {
+        let table = DnsTable::parse(
             br#"{"records":[{"name":"backend.mesh","ips":["240.0.0.2","::ffff:f000:2","fd00:240::2"]},
                 {"name":"Echo_default_svc_80.mesh.","ips":["240.0.0.3"]},
                 {"name":"a..b","ips":["240.0.0.4"]}],"ttl":7,"extraLabels":{"mesh":"default"}}"#,
         )
         .unwrap();
-        let name = |text| wire::name(text).unwrap();
+        let name = |text| wire::parse_name(text).unwrap();
         let two: [IpAddr; 2] = ["240.0.0.2".parse().unwrap(), "fd00:240::2".parse().unwrap()];
-        assert_eq!(names.addresses(&name("BackEnd.mesh")), Some(two.as_slice()));
-        assert!(names.addresses(&name("echo_default_svc_80.mesh")).is_some());
-        assert_eq!(names.addresses(&name("mesh")), None);
-        assert_eq!((names.len(), names.ttl()), (2, 7));
+        assert_eq!(table.addresses(&name("BackEnd.mesh")), Some(two.as_slice()));
+        assert!(table.addresses(&name("echo_default_svc_80.mesh")).is_some());
+        assert_eq!(table.addresses(&name("mesh")), None);
+        assert_eq!((table.len(), table.ttl()), (2, 7));
     }
 
     #[test]
-    fn a_mesh_without_names_has_none() {
+    fn parse_accepts_empty_table_and_rejects_other_documents() {
         for json in [r#"{"records":[]}"#, r#"{"records":null,"ttl":30}"#, "{}"] {
             assert!(
                 DnsTable::parse(json.as_bytes()).unwrap().is_empty(),
@@ -169,10 +175,10 @@ mod tests {
     }
 
     #[test]
-    fn a_suffix_is_a_name() {
-        assert!(Suffix::own(".mesh").is_ok());
-        for wrong in ["", ".", "a..b", &"x".repeat(64), &"x.".repeat(200)] {
-            assert!(Suffix::own(wrong).is_err(), "{wrong}");
+    fn suffix_must_be_valid_dns_name() {
+        assert!(Suffix::authoritative(".mesh").is_ok());
+        for invalid in ["", ".", "a..b", &"x".repeat(64), &"x.".repeat(200)] {
+            assert!(Suffix::authoritative(invalid).is_err(), "{invalid}");
         }
     }
 }

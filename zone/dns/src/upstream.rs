@@ -1,7 +1,8 @@
-//! Asking the machine's own servers.
+//! Forwards queries to the host's upstream resolvers.
 //!
-//! A question goes out as it came, but for its id, from a socket of its own: what a stranger would have to guess to answer
-//! in a server's place is the id and the port, and a question has as few sockets as servers that it was put to.
+//! A query is forwarded unchanged except for a random ID, from a new socket. An attacker who wants
+//! to spoof a response must therefore guess both the ID and the source port. A query uses only one
+//! socket per resolver attempt.
 
 use std::collections::HashMap;
 use std::io;
@@ -15,143 +16,153 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use crate::handler::DnsTransport;
 
-use crate::wire::{is_answer, is_refusal};
+use crate::wire::{is_response_to, is_retryable_error};
 
-/// Time limit for the answer of one server.
-const PATIENCE: Duration = Duration::from_secs(2);
-/// The same for one that was silent a moment ago, where others are left. It may have been slow once, and know names that those do
-/// not: its turn stays. One that is gone must not delay every question.
-const HASTE: Duration = Duration::from_millis(300);
-/// Time for which a server that did not answer is taken for silent.
-const SILENT: Duration = Duration::from_secs(30);
-/// Questions on their way at once; each is a socket.
-const MOST: usize = 512;
+/// Timeout for a response from one resolver.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for a resolver that recently timed out, if other resolvers remain to be tried. It keeps
+/// its position, because it may have been slow only once and may know names that the others do not.
+/// The short timeout keeps a dead resolver from delaying every query.
+const SHORT_QUERY_TIMEOUT: Duration = Duration::from_millis(300);
+/// How long a resolver counts as unresponsive after a timeout.
+const UNRESPONSIVE_PERIOD: Duration = Duration::from_secs(30);
+/// Maximum number of forwarded queries in flight. Each uses one socket.
+const MAX_IN_FLIGHT: usize = 512;
 
-/// The machine's own servers.
+/// The host's upstream resolvers.
 #[derive(Debug)]
 pub(crate) struct UpstreamResolvers {
     servers: watch::Receiver<Vec<SocketAddr>>,
-    /// Addresses of the server that asks: it is one of the machine's own where it has their port, and would ask itself for ever.
-    ours: Vec<SocketAddr>,
-    silent: Mutex<HashMap<SocketAddr, Instant>>,
-    places: Arc<Semaphore>,
+    /// This server's own addresses. They can appear in the resolver list if the ports match, and
+    /// forwarding to them would loop forever.
+    local_addresses: Vec<SocketAddr>,
+    unresponsive: Mutex<HashMap<SocketAddr, Instant>>,
+    permits: Arc<Semaphore>,
 }
 
-/// Leave to have a question on its way.
+/// Permit for one forwarded query in flight.
 pub(crate) type QueryPermit = OwnedSemaphorePermit;
 
 impl UpstreamResolvers {
-    pub(crate) fn new(servers: watch::Receiver<Vec<SocketAddr>>, ours: Vec<SocketAddr>) -> Self {
+    pub(crate) fn new(
+        servers: watch::Receiver<Vec<SocketAddr>>,
+        local_addresses: Vec<SocketAddr>,
+    ) -> Self {
         Self {
             servers,
-            ours,
-            silent: Mutex::default(),
-            places: Arc::new(Semaphore::new(MOST)),
+            local_addresses,
+            unresponsive: Mutex::default(),
+            permits: Arc::new(Semaphore::new(MAX_IN_FLIGHT)),
         }
     }
 
-    /// `None`: too many questions are on their way.
-    pub(crate) fn place(&self) -> Option<QueryPermit> {
-        self.places.clone().try_acquire_owned().ok()
+    /// Acquires a permit, or returns `None` if too many queries are in flight.
+    pub(crate) fn try_acquire(&self) -> Option<QueryPermit> {
+        self.permits.clone().try_acquire_owned().ok()
     }
 
-    /// The answer of the first server that has one; `None`: nobody answers.
-    pub(crate) async fn ask(
+    /// Tries the resolvers in order and returns the first usable response. Falls back to the last
+    /// error response, or `None` if no resolver responds.
+    pub(crate) async fn forward(
         &self,
-        question: &[u8],
-        over: DnsTransport,
-        _place: &QueryPermit,
+        query: &[u8],
+        transport: DnsTransport,
+        _permit: &QueryPermit,
     ) -> Option<Vec<u8>> {
         let mut servers = self.servers.borrow().clone();
-        servers.retain(|server| !self.ours.contains(server));
-        // The packet may have got lost.
-        let again = servers.first().filter(|_| servers.len() == 1);
-        let mut refusal = None;
-        for (n, &server) in servers.iter().chain(again).enumerate() {
-            let others_are_left = n + 1 < servers.len();
-            let patience = if others_are_left && self.is_silent(server) {
-                HASTE
+        servers.retain(|server| !self.local_addresses.contains(server));
+        // Retry a single resolver once, in case the packet was lost.
+        let retry = servers.first().filter(|_| servers.len() == 1);
+        let mut error_response = None;
+        for (n, &server) in servers.iter().chain(retry).enumerate() {
+            let has_fallback = n + 1 < servers.len();
+            let timeout = if has_fallback && self.is_unresponsive(server) {
+                SHORT_QUERY_TIMEOUT
             } else {
-                PATIENCE
+                QUERY_TIMEOUT
             };
-            let asked = async {
-                match over {
-                    DnsTransport::Udp => ask_udp(server, question).await,
-                    DnsTransport::Tcp => ask_tcp(server, question).await,
+            let exchange = async {
+                match transport {
+                    DnsTransport::Udp => query_udp(server, query).await,
+                    DnsTransport::Tcp => query_tcp(server, query).await,
                 }
             };
-            match tokio::time::timeout(patience, asked).await {
+            match tokio::time::timeout(timeout, exchange).await {
                 Ok(Ok(answer)) => {
-                    self.silent().remove(&server);
-                    if !is_refusal(&answer) {
+                    self.unresponsive().remove(&server);
+                    if !is_retryable_error(&answer) {
                         return Some(answer);
                     }
-                    refusal = Some(answer);
+                    error_response = Some(answer);
                     if servers.len() == 1 {
                         break;
                     }
                 }
-                Err(_) if patience == PATIENCE => {
-                    self.silent().insert(server, Instant::now());
+                Err(_) if timeout == QUERY_TIMEOUT => {
+                    self.unresponsive().insert(server, Instant::now());
                 }
-                // Whoever turns questions away at once delays nobody, and one that is asked in haste may just be far away.
+                // Neither case marks the resolver as unresponsive: an immediate error causes no
+                // delay, and a resolver that misses the short timeout may just be far away.
                 Ok(Err(_)) | Err(_) => {}
             }
         }
-        refusal
+        error_response
     }
 
-    fn is_silent(&self, server: SocketAddr) -> bool {
-        let since = self.silent().get(&server).copied();
-        since.is_some_and(|since| since.elapsed() < SILENT)
+    fn is_unresponsive(&self, server: SocketAddr) -> bool {
+        let since = self.unresponsive().get(&server).copied();
+        since.is_some_and(|since| since.elapsed() < UNRESPONSIVE_PERIOD)
     }
 
-    fn silent(&self) -> std::sync::MutexGuard<'_, HashMap<SocketAddr, Instant>> {
-        // Only whole values are put in.
-        self.silent.lock().unwrap_or_else(PoisonError::into_inner)
+    fn unresponsive(&self) -> std::sync::MutexGuard<'_, HashMap<SocketAddr, Instant>> {
+        // Poisoning is harmless, because each update is a single map operation.
+        self.unresponsive
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-async fn ask_udp(server: SocketAddr, question: &[u8]) -> io::Result<Vec<u8>> {
-    let any: IpAddr = match server {
+async fn query_udp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
+    let unspecified: IpAddr = match server {
         SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
-    // The kernel chooses the port by chance, and lets only the server in.
-    let socket = UdpSocket::bind((any, 0)).await?;
+    // The kernel picks a random source port, and a connected socket receives only from the
+    // resolver.
+    let socket = UdpSocket::bind((unspecified, 0)).await?;
     socket.connect(server).await?;
-    let sent = with_id(question, rand::random());
+    let sent = with_id(query, rand::random());
     socket.send(&sent).await?;
     let mut answer = vec![0; usize::from(u16::MAX)];
     loop {
         let length = socket.recv(&mut answer).await?;
-        if is_answer(&answer[..length], &sent) {
+        if is_response_to(&answer[..length], &sent) {
             answer.truncate(length);
             answer.shrink_to_fit();
-            return Ok(with_id(&answer, id(question)));
+            return Ok(with_id(&answer, id(query)));
         }
     }
 }
 
-async fn ask_tcp(server: SocketAddr, question: &[u8]) -> io::Result<Vec<u8>> {
+async fn query_tcp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
     let mut stream = TcpStream::connect(server).await?;
-    let sent = with_id(question, rand::random());
+    let sent = with_id(query, rand::random());
     write_message(&mut stream, &sent).await?;
     let answer = read_message(&mut stream).await?;
-    match is_answer(&answer, &sent) {
-        true => Ok(with_id(&answer, id(question))),
+    match is_response_to(&answer, &sent) {
+        true => Ok(with_id(&answer, id(query))),
         false => Err(io::ErrorKind::InvalidData.into()),
     }
 }
 
-/// Writes a message as TCP has it: its length first.
+/// Writes a length-prefixed DNS message to a TCP stream.
 pub(crate) async fn write_message(stream: &mut TcpStream, message: &[u8]) -> io::Result<()> {
     let length = u16::try_from(message.len()).map_err(io::Error::other)?;
-    let whole = [&length.to_be_bytes(), message].concat();
-    stream.write_all(&whole).await
+    let frame = [&length.to_be_bytes(), message].concat();
+    stream.write_all(&frame).await
 }
 
-/// Reads one.
+/// Reads a length-prefixed DNS message from a TCP stream.
 pub(crate) async fn read_message(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
     let length = stream.read_u16().await?;
     let mut message = vec![0; usize::from(length)];

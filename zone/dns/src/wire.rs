@@ -1,6 +1,7 @@
-//! Messages of DNS, as much as a server needs that knows addresses: `hickory` reads the questions and writes the answers. PURE.
+//! The subset of the DNS wire format that an address-only server needs. Uses `hickory` to decode
+//! queries and encode responses.
 //!
-//! What is for another server is passed on as it came, and never written anew.
+//! Forwarded messages are relayed as received and never re-encoded.
 
 use std::net::IpAddr;
 
@@ -9,111 +10,117 @@ use hickory_proto::rr::rdata::SOA;
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
 use hickory_proto::serialize::binary::{BinDecodable as _, BinDecoder};
 
-/// UDP payload size that we announce, in bytes: a datagram of this length is not cut on its way.
-const DATAGRAM: u16 = 1232;
-/// Most records that a question has beside itself: EDNS and a signature.
-const ADDITIONALS: u16 = 2;
+/// Advertised EDNS UDP payload size in bytes. Datagrams of this size are not fragmented.
+const EDNS_PAYLOAD_BYTES: u16 = 1232;
+/// Maximum number of additional records in a query: EDNS and a signature.
+const MAX_ADDITIONAL_RECORDS: u16 = 2;
 
-/// The name of a text, with or without the last dot; `None`: DNS cannot carry it. Its bytes are taken as they are: nothing is an
-/// escape, and nothing becomes Punycode.
-pub(crate) fn name(text: &str) -> Option<Name> {
+/// Parses a DNS name with or without the trailing dot, or returns `None` if it is invalid. Bytes
+/// are taken literally, without escapes or Punycode conversion.
+pub(crate) fn parse_name(text: &str) -> Option<Name> {
     let text = text.strip_suffix('.').unwrap_or(text);
     Name::from_labels(text.split('.').map(str::as_bytes)).ok()
 }
 
-/// Whether a packet is a question, of whatever sort.
-pub(crate) fn is_question(packet: &[u8]) -> bool {
+/// Returns `true` if the packet is a query with any opcode.
+pub(crate) fn is_query(packet: &[u8]) -> bool {
     Header::from_bytes(packet).is_ok_and(|header| header.message_type == MessageType::Query)
 }
 
-/// The one question of a packet.
+/// A standard query with exactly one question.
 #[derive(Debug)]
 pub(crate) struct DnsQuestion(Message);
 
 impl DnsQuestion {
-    /// Reads it; `None`: it is something else, or broken, and the machine's server may make more of it.
-    pub(crate) fn read(packet: &[u8]) -> Option<Self> {
+    /// Parses a query. Returns `None` if it is malformed or not a standard query, which an upstream
+    /// resolver may still be able to handle.
+    pub(crate) fn parse(packet: &[u8]) -> Option<Self> {
         let Header { metadata, counts } = Header::from_bytes(packet).ok()?;
-        let usual = (metadata.message_type, metadata.op_code)
+        let is_standard = (metadata.message_type, metadata.op_code)
             == (MessageType::Query, OpCode::Query)
             && (counts.queries, counts.answers, counts.authorities) == (1, 0, 0)
-            && counts.additionals <= ADDITIONALS;
-        let question = Self(usual.then(|| Message::from_vec(packet).ok())??);
+            && counts.additionals <= MAX_ADDITIONAL_RECORDS;
+        let question = Self(is_standard.then(|| Message::from_vec(packet).ok())??);
         let class = question.0.queries.first()?.query_class;
         matches!(class, DNSClass::IN | DNSClass::ANY).then_some(question)
     }
 
-    /// The name, as the client spells it.
+    /// Returns the query name in the client's original case.
     pub(crate) fn name(&self) -> &Name {
         &self.0.queries[0].name
     }
 
-    /// Type of the records that are asked for.
-    pub(crate) fn kind(&self) -> RecordType {
+    /// Returns the requested record type.
+    pub(crate) fn record_type(&self) -> RecordType {
         self.0.queries[0].query_type
     }
 
-    /// Returns the length that an answer over UDP may have, in bytes.
-    pub(crate) fn room(&self) -> usize {
+    /// Returns the maximum size of a UDP response in bytes.
+    pub(crate) fn max_udp_size(&self) -> usize {
         usize::from(self.0.max_payload())
     }
 }
 
-/// The name that the question's one stands for, in an answer that says nothing more of it.
-pub(crate) fn alias(answer: &[u8]) -> Option<Name> {
+/// Returns the last CNAME target of a response that contains no addresses.
+pub(crate) fn cname_target(answer: &[u8]) -> Option<Name> {
     let mut decoder = BinDecoder::new(answer);
     let counts = Header::read(&mut decoder).ok()?.counts;
     for _ in 0..counts.queries {
         Query::read(&mut decoder).ok()?;
     }
-    let mut alias = None;
+    let mut target = None;
     for _ in 0..counts.answers {
         match Record::read(&mut decoder).ok()?.data {
             RData::A(_) | RData::AAAA(_) => return None,
-            RData::CNAME(name) => alias = Some(name.0),
+            RData::CNAME(name) => target = Some(name.0),
             _ => {}
         }
     }
-    alias
+    target
 }
 
-/// Whether a packet has the question's id, and the question in it, if any is there.
-pub(crate) fn is_answer(answer: &[u8], question: &[u8]) -> bool {
+/// Returns `true` if the packet is a response with the query's ID and either the same question or
+/// none.
+pub(crate) fn is_response_to(answer: &[u8], question: &[u8]) -> bool {
     let read = |packet| {
         let mut decoder = BinDecoder::new(packet);
         let header = Header::read(&mut decoder).ok()?;
         Some((header, Query::read(&mut decoder).ok()))
     };
-    let Some(((answer, repeated), (question, asked))) = read(answer).zip(read(question)) else {
+    let Some(((answer, repeated), (question, original))) = read(answer).zip(read(question)) else {
         return false;
     };
     answer.message_type == MessageType::Response
         && answer.id == question.id
-        && (answer.counts.queries == 0 || repeated == asked)
+        && (answer.counts.queries == 0 || repeated == original)
 }
 
-/// Whether another server may know better than the one whose answer this is.
-pub(crate) fn is_refusal(answer: &[u8]) -> bool {
+/// Returns `true` if the response is an error for which the next resolver should be tried.
+pub(crate) fn is_retryable_error(answer: &[u8]) -> bool {
     use ResponseCode::{NotImp, Refused, ServFail};
     let header = Header::from_bytes(answer);
     header.is_ok_and(|header| matches!(header.response_code, ServFail | NotImp | Refused))
 }
 
-/// An answer that is being written.
+/// Builder for a DNS response.
 #[derive(Debug)]
 pub(crate) struct DnsAnswer(Message);
 
 impl DnsAnswer {
-    /// Answer that says only this of the question; `own`: it is ours to say.
-    pub(crate) fn new(DnsQuestion(question): DnsQuestion, code: ResponseCode, own: bool) -> Self {
+    /// Creates a response with the given code and no records.
+    pub(crate) fn new(
+        DnsQuestion(question): DnsQuestion,
+        code: ResponseCode,
+        authoritative: bool,
+    ) -> Self {
         let mut answer = Message::error_msg(question.id, question.op_code, code);
-        answer.metadata.authoritative = own;
+        answer.metadata.authoritative = authoritative;
         answer.metadata.recursion_available = true;
         answer.metadata.recursion_desired = question.recursion_desired;
         answer.metadata.checking_disabled = question.checking_disabled;
         answer.edns = question.edns.map(|_| {
             let mut edns = Edns::new();
-            edns.set_max_payload(DATAGRAM);
+            edns.set_max_payload(EDNS_PAYLOAD_BYTES);
             edns
         });
         answer.queries = question.queries;
@@ -124,33 +131,35 @@ impl DnsAnswer {
         self.0.queries[0].name.clone()
     }
 
-    /// Adds an address of the name.
-    pub(crate) fn address(&mut self, address: IpAddr, ttl: u32) {
+    /// Adds an A or AAAA record for the query name.
+    pub(crate) fn add_address(&mut self, address: IpAddr, ttl: u32) {
         let record = Record::from_rdata(self.name(), ttl, address.into());
         self.0.add_answer(record);
     }
 
-    /// Says how long it is good that there is nothing, in seconds (RFC 2308): in this zone, else of this very name.
-    pub(crate) fn nothing(&mut self, zone: Option<&Name>, seconds: u16) {
+    /// Adds an SOA record that lets clients cache a negative answer for `seconds` (RFC 2308). Its
+    /// owner is `zone`, or the query name if `zone` is `None`.
+    pub(crate) fn add_negative_soa(&mut self, zone: Option<&Name>, seconds: u16) {
         let zone = zone.map_or_else(|| self.name(), Name::clone);
         let (time, ttl) = (i32::from(seconds), u32::from(seconds));
-        // Its server and who is responsible for it: nobody writes to them.
-        let start = SOA::new(zone.clone(), zone.clone(), 1, time, time, time, ttl);
-        let record = Record::from_rdata(zone, ttl, RData::SOA(start));
+        // MNAME and RNAME are placeholders, because clients never use them.
+        let soa = SOA::new(zone.clone(), zone.clone(), 1, time, time, time, ttl);
+        let record = Record::from_rdata(zone, ttl, RData::SOA(soa));
         self.0.add_authority(record);
     }
 
-    /// The packet; without what it has to say if that is longer than `room`: the client asks again over TCP.
-    pub(crate) fn finish(self, room: usize) -> Vec<u8> {
-        let whole = self.0.to_vec().ok().filter(|bytes| bytes.len() <= room);
-        // A question that was read can be written.
-        whole.unwrap_or_else(|| self.0.truncate().to_vec().unwrap_or_default())
+    /// Encodes the response. If it exceeds `max_size` bytes, omits the records and sets the TC flag
+    /// so that the client retries over TCP.
+    pub(crate) fn finish(self, max_size: usize) -> Vec<u8> {
+        let encoded = self.0.to_vec().ok().filter(|bytes| bytes.len() <= max_size);
+        // Encoding cannot fail for a question that was decoded successfully.
+        encoded.unwrap_or_else(|| self.0.truncate().to_vec().unwrap_or_default())
     }
 }
 
-/// "It did not work", to any question.
-pub(crate) fn failure(packet: &[u8]) -> Vec<u8> {
-    if let Some(question) = DnsQuestion::read(packet) {
+/// Returns a SERVFAIL response to any query, even a malformed one.
+pub(crate) fn servfail(packet: &[u8]) -> Vec<u8> {
+    if let Some(question) = DnsQuestion::parse(packet) {
         return DnsAnswer::new(question, ResponseCode::ServFail, false).finish(usize::MAX);
     }
     let mut answer = Message::error_msg(0, OpCode::Query, ResponseCode::ServFail);
@@ -160,7 +169,7 @@ pub(crate) fn failure(packet: &[u8]) -> Vec<u8> {
         answer.metadata.recursion_desired = question.recursion_desired;
     }
     answer.metadata.recursion_available = true;
-    // A header alone can be written.
+    // Encoding a bare header cannot fail.
     answer.to_vec().unwrap_or_default()
 }
 
@@ -169,27 +178,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_is_to_the_question_that_was_asked() {
+    fn response_must_match_query_id_and_question() {
         let question =
             b"\x12\x34\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x01a\x04mesh\x00\x00\x01\x00\x01";
         let mut answer = question.to_vec();
-        assert!(!is_answer(&answer, question));
+        assert!(!is_response_to(&answer, question));
         answer[2] |= 0x80;
-        assert!(is_answer(&answer, question));
+        assert!(is_response_to(&answer, question));
         answer.extend(b"and more");
         answer[13] = b'A';
-        assert!(is_answer(&answer, question));
+        assert!(is_response_to(&answer, question));
         answer[13] = b'b';
-        assert!(!is_answer(&answer, question));
+        assert!(!is_response_to(&answer, question));
         answer[13] = b'a';
         answer[0] = 0;
-        assert!(!is_answer(&answer, question));
-        for odd in [
+        assert!(!is_response_to(&answer, question));
+        for malformed in [
             &b""[..],
             b"\x12\x34\x81",
             &[0x12, 0x34, 0x80, 0, 0, 1, 0, 0, 0, 0, 0, 0, 60],
         ] {
-            assert!(!is_answer(odd, question));
+            assert!(!is_response_to(malformed, question));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The API server: what is asked of it, and how it is followed. Decides nothing.
+//! Kubernetes API client: requests and watches.
 
 mod connect;
 mod ndjson;
@@ -21,78 +21,79 @@ use crate::http::{HttpClientError, HttpsClient};
 
 pub(crate) use connect::{ConnectError, connect};
 pub(crate) use ndjson::WatchDecoder;
-pub(crate) use watcher::{WatchTarget, WatcherEvent, follow, list};
+pub(crate) use watcher::{WatchTarget, WatcherEvent, list, watch_objects};
 
-/// The name under which our fields stand in the objects that we write.
-pub(crate) const MANAGER: &str = "torii-kube";
+/// Field manager name for all writes.
+pub(crate) const FIELD_MANAGER: &str = "torii-kube";
 
-/// Why the API server did not do what it was asked.
+/// Error from a Kubernetes API request.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ApiError {
-    /// Refusal by the API server, with its status.
+    /// The API server returned an error status.
     #[error("{}", .0.message)]
-    Refused(Box<Status>),
-    /// Missing answer: the server is not reached, or the credentials for it cannot be read.
+    Status(Box<Status>),
+    /// The API server is unreachable, or the client credentials cannot be read.
     #[error(transparent)]
-    Peer(#[from] HttpClientError),
-    /// Request that cannot be made, or answer that cannot be understood.
+    Transport(#[from] HttpClientError),
+    /// The request cannot be built or the response cannot be decoded.
     #[error("{0}")]
-    Strange(String),
+    Codec(String),
 }
 
 impl ApiError {
-    /// Whether the thing is not there.
-    pub(crate) fn is_absent(&self) -> bool {
-        matches!(self, Self::Refused(status) if status.code == 404)
+    /// Returns `true` for 404 Not Found.
+    pub(crate) fn is_not_found(&self) -> bool {
+        matches!(self, Self::Status(status) if status.code == 404)
     }
 
-    /// Whether somebody else was faster.
+    /// Returns `true` for 409 Conflict, which means that another writer was first.
     pub(crate) fn is_conflict(&self) -> bool {
-        matches!(self, Self::Refused(status) if status.code == 409)
+        matches!(self, Self::Status(status) if status.code == 409)
     }
 
-    /// Whether the object would not be a good one, or is longer than any may be.
+    /// Returns `true` if the object is invalid (422) or too large (413).
     pub(crate) fn is_invalid(&self) -> bool {
-        matches!(self, Self::Refused(status) if matches!(status.code, 413 | 422))
+        matches!(self, Self::Status(status) if matches!(status.code, 413 | 422))
     }
 
-    /// Whether there is nobody who could know: no API server, or one that does not reach what it has stored.
-    pub(crate) fn is_away(&self) -> bool {
+    /// Returns `true` if the API server is unreachable or returns 5xx, as it does when it cannot
+    /// reach etcd.
+    pub(crate) fn is_unavailable(&self) -> bool {
         match self {
-            Self::Peer(_) => true,
-            Self::Refused(status) => status.code >= 500,
-            Self::Strange(_) => false,
+            Self::Transport(_) => true,
+            Self::Status(status) => status.code >= 500,
+            Self::Codec(_) => false,
         }
     }
 
-    /// Whether what was asked for is the fault, so that asking again does not help.
-    pub(crate) fn is_final(&self) -> bool {
-        matches!(self, Self::Refused(status) if matches!(status.code, 400 | 403 | 404 | 405 | 413 | 422))
+    /// Returns `true` if the error is caused by the request itself, so retrying cannot help.
+    pub(crate) fn is_permanent(&self) -> bool {
+        matches!(self, Self::Status(status) if matches!(status.code, 400 | 403 | 404 | 405 | 413 | 422))
     }
 }
 
 impl From<RequestError> for ApiError {
     fn from(error: RequestError) -> Self {
-        Self::Strange(error.to_string())
+        Self::Codec(error.to_string())
     }
 }
 
-/// URL path of a kind's objects, in one namespace or in all.
+/// URL path of a kind's objects, in one namespace or in all namespaces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Collection(String);
 
 impl Collection {
-    /// Of a kind of Kubernetes itself; without a namespace in all of them.
-    pub(crate) fn of<K: Resource<DynamicType = ()>>(namespace: Option<&str>) -> Self {
+    /// Returns the collection of a built-in kind. `None` selects all namespaces.
+    pub(crate) fn builtin<K: Resource<DynamicType = ()>>(namespace: Option<&str>) -> Self {
         Self(K::url_path(&(), namespace))
     }
 
-    /// Of a kind of ours.
-    pub(crate) fn ours(plural: &str, namespace: Option<&str>) -> Self {
-        let place = namespace.map(|namespace| format!("namespaces/{namespace}/"));
+    /// Returns the collection of a `kuma.io` custom resource. `None` selects all namespaces.
+    pub(crate) fn custom(plural: &str, namespace: Option<&str>) -> Self {
+        let prefix = namespace.map(|namespace| format!("namespaces/{namespace}/"));
         Self(format!(
             "/apis/{GROUP}/{VERSION}/{}{plural}",
-            place.unwrap_or_default()
+            prefix.unwrap_or_default()
         ))
     }
 
@@ -101,99 +102,110 @@ impl Collection {
     }
 }
 
-/// The API server. Cheap to clone.
+/// Client for the Kubernetes API server. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct ClusterApi {
-    peer: HttpsClient,
+    http: HttpsClient,
 }
 
 impl ClusterApi {
-    pub(crate) fn of(peer: HttpsClient) -> Self {
-        Self { peer }
+    pub(crate) fn new(http: HttpsClient) -> Self {
+        Self { http }
     }
 
-    /// The minor version of the cluster's Kubernetes: 36 of 1.36.
+    /// Returns the cluster's Kubernetes minor version, e.g. 36 for 1.36.
     pub(crate) async fn minor_version(&self) -> Result<u32, ApiError> {
         let request = Request::get("/version").body(Vec::new());
-        let request = request.map_err(|error| ApiError::Strange(error.to_string()))?;
-        let version: Value = read(&self.ask(request).await?)?;
+        let request = request.map_err(|error| ApiError::Codec(error.to_string()))?;
+        let version: Value = decode(&self.send(request).await?)?;
         let minor = version["minor"].as_str().unwrap_or_default();
-        // Some clouds write `36+`.
+        // Some cloud providers report `36+`.
         minor
             .trim_end_matches(|c: char| !c.is_ascii_digit())
             .parse()
-            .map_err(|_| ApiError::Strange(format!("the API server says no version: {version}")))
+            .map_err(|_| {
+                ApiError::Codec(format!(
+                    "invalid version response from the API server: {version}"
+                ))
+            })
     }
 
-    /// An object; `None` when there is none of that name.
+    /// Gets an object, or `None` if it does not exist.
     pub(crate) async fn get<T: DeserializeOwned>(
         &self,
         collection: &Collection,
         name: &str,
     ) -> Result<Option<T>, ApiError> {
         let request = collection.request().get(name, &GetParams::default())?;
-        match self.ask(request).await {
-            Err(error) if error.is_absent() => Ok(None),
-            answer => read(&answer?).map(Some),
+        match self.send(request).await {
+            Err(error) if error.is_not_found() => Ok(None),
+            response => decode(&response?).map(Some),
         }
     }
 
-    /// Creates an object, or makes the fields of an existing one ours. `object` has its kind and version.
+    /// Server-side applies `object`, forcing ownership of conflicting fields. `object` must include
+    /// `kind` and `apiVersion`.
     pub(crate) async fn apply<T: DeserializeOwned>(
         &self,
         collection: &Collection,
         name: &str,
         object: &impl Serialize,
     ) -> Result<T, ApiError> {
-        let params = PatchParams::apply(MANAGER).force();
+        let params = PatchParams::apply(FIELD_MANAGER).force();
         let request = collection
             .request()
             .patch(name, &params, &Patch::Apply(object))?;
-        read(&self.ask(request).await?)
+        decode(&self.send(request).await?)
     }
 
-    /// Makes the lists in an object's spec what `object` says, whatever others have put into them. `apply` only puts its
-    /// items beside theirs, and what comes of that may be refused for ever.
-    pub(crate) async fn reclaim(
+    /// Replaces the lists in an object's spec with those in `object`, dropping items that other
+    /// field managers added.
+    ///
+    /// `apply` only merges list items, and the API server may reject the merged result on every
+    /// attempt.
+    pub(crate) async fn overwrite_spec(
         &self,
         collection: &Collection,
         name: &str,
         object: &impl Serialize,
     ) -> Result<(), ApiError> {
         let object =
-            serde_json::to_value(object).map_err(|error| ApiError::Strange(error.to_string()))?;
+            serde_json::to_value(object).map_err(|error| ApiError::Codec(error.to_string()))?;
         let spec = json!({ "spec": object["spec"] });
-        let mut meta = self.merge(collection, name, &spec).await?["metadata"].take();
-        // The fields are to be ours by `apply` alone: it takes away what it does not say any more.
+        let mut meta = self.merge_patch(collection, name, &spec).await?["metadata"].take();
+        // Remove the managed fields entry of the merge patch. A later `apply` can only prune fields
+        // that it alone owns.
         if let Some(entries) = meta["managedFields"].as_array_mut() {
-            entries.retain(|entry| entry["manager"] != MANAGER || entry["operation"] == "Apply");
+            entries
+                .retain(|entry| entry["manager"] != FIELD_MANAGER || entry["operation"] == "Apply");
         }
         let fields = json!({ "metadata": {
             "resourceVersion": meta["resourceVersion"],
             "managedFields": meta["managedFields"],
         } });
-        self.merge(collection, name, &fields).await.map(drop)
+        self.merge_patch(collection, name, &fields).await.map(drop)
     }
 
-    /// Whether there is nothing of this object's name, for who may create it and not read it.
-    pub(crate) async fn could_create(
+    /// Returns `true` if no object with this name exists. Uses a dry-run create, so it needs no
+    /// `get` permission.
+    pub(crate) async fn is_name_available(
         &self,
         collection: &Collection,
         object: &impl Serialize,
     ) -> Result<bool, ApiError> {
         let body =
-            serde_json::to_vec(object).map_err(|error| ApiError::Strange(error.to_string()))?;
+            serde_json::to_vec(object).map_err(|error| ApiError::Codec(error.to_string()))?;
         let params = PostParams {
             dry_run: true,
             ..PostParams::default()
         };
-        match self.ask(collection.request().create(&params, body)?).await {
+        match self.send(collection.request().create(&params, body)?).await {
             Err(error) if error.is_conflict() => Ok(false),
-            answer => answer.map(|_| true),
+            response => response.map(|_| true),
         }
     }
 
-    async fn merge(
+    async fn merge_patch(
         &self,
         collection: &Collection,
         name: &str,
@@ -201,11 +213,11 @@ impl ClusterApi {
     ) -> Result<Value, ApiError> {
         let request = collection
             .request()
-            .patch(name, &ours(), &Patch::Merge(patch))?;
-        read(&self.ask(request).await?)
+            .patch(name, &patch_params(), &Patch::Merge(patch))?;
+        decode(&self.send(request).await?)
     }
 
-    /// Puts annotations on an object beside those that it has.
+    /// Adds annotations to an object and keeps the existing ones.
     pub(crate) async fn annotate(
         &self,
         collection: &Collection,
@@ -213,11 +225,11 @@ impl ClusterApi {
         annotations: &BTreeMap<String, String>,
     ) -> Result<(), ApiError> {
         let patch = json!({ "metadata": { "annotations": annotations } });
-        self.merge(collection, name, &patch).await.map(drop)
+        self.merge_patch(collection, name, &patch).await.map(drop)
     }
 
-    /// Gives an object a label, or takes it away.
-    pub(crate) async fn label(
+    /// Sets a label on an object, or removes it if `value` is `None`.
+    pub(crate) async fn set_label(
         &self,
         collection: &Collection,
         name: &str,
@@ -225,24 +237,26 @@ impl ClusterApi {
         value: Option<&str>,
     ) -> Result<(), ApiError> {
         let patch = json!({ "metadata": { "labels": { label: value } } });
-        self.merge(collection, name, &patch).await.map(drop)
+        self.merge_patch(collection, name, &patch).await.map(drop)
     }
 
-    /// Says what is so about an object: replaces these fields of its status.
-    pub(crate) async fn report(
+    /// Merges the fields of `status` into an object's status subresource.
+    pub(crate) async fn patch_status(
         &self,
         collection: &Collection,
         name: &str,
         status: &Value,
     ) -> Result<(), ApiError> {
         let patch = Patch::Merge(json!({ "status": status }));
-        let request = collection
-            .request()
-            .patch_subresource("status", name, &ours(), &patch)?;
-        self.ask(request).await.map(drop)
+        let request =
+            collection
+                .request()
+                .patch_subresource("status", name, &patch_params(), &patch)?;
+        self.send(request).await.map(drop)
     }
 
-    /// Writes an object as it is read: refused when somebody has changed it since. Without a version it is created.
+    /// Replaces the object if `exists` is set, and creates it otherwise. Fails with a conflict if
+    /// its `resourceVersion` is stale.
     pub(crate) async fn put<T: DeserializeOwned>(
         &self,
         collection: &Collection,
@@ -251,9 +265,9 @@ impl ClusterApi {
         exists: bool,
     ) -> Result<T, ApiError> {
         let body =
-            serde_json::to_vec(object).map_err(|error| ApiError::Strange(error.to_string()))?;
+            serde_json::to_vec(object).map_err(|error| ApiError::Codec(error.to_string()))?;
         let params = PostParams {
-            field_manager: Some(MANAGER.to_owned()),
+            field_manager: Some(FIELD_MANAGER.to_owned()),
             ..PostParams::default()
         };
         let request = if exists {
@@ -261,44 +275,41 @@ impl ClusterApi {
         } else {
             collection.request().create(&params, body)?
         };
-        read(&self.ask(request).await?)
+        decode(&self.send(request).await?)
     }
 
     async fn list(&self, collection: &Collection, params: &ListParams) -> Result<Bytes, ApiError> {
-        self.ask(collection.request().list(params)?).await
+        self.send(collection.request().list(params)?).await
     }
 
-    async fn ask(&self, request: Request<Vec<u8>>) -> Result<Bytes, ApiError> {
-        good(self.peer.ask(request).await?)
+    async fn send(&self, request: Request<Vec<u8>>) -> Result<Bytes, ApiError> {
+        check_status(self.http.send(request).await?)
     }
 }
 
-/// A change in our name.
-fn ours() -> PatchParams {
+/// Returns patch parameters with this controller's field manager.
+fn patch_params() -> PatchParams {
     PatchParams {
-        field_manager: Some(MANAGER.to_owned()),
+        field_manager: Some(FIELD_MANAGER.to_owned()),
         ..PatchParams::default()
     }
 }
 
-fn good(answer: Response<Bytes>) -> Result<Bytes, ApiError> {
-    let code = answer.status();
+fn check_status(response: Response<Bytes>) -> Result<Bytes, ApiError> {
+    let code = response.status();
     if code.is_success() {
-        return Ok(answer.into_body());
+        return Ok(response.into_body());
     }
-    let status = serde_json::from_slice(answer.body()).unwrap_or_else(|_| {
-        // From something in between, or an old server.
-        Status::failure(&format!("the API server answered {code}"), "").with_code(code.as_u16())
+    let status = serde_json::from_slice(response.body()).unwrap_or_else(|_| {
+        // The body is not a `Status`, so it came from an intermediate proxy or an old server.
+        Status::failure(&format!("the API server returned {code}"), "").with_code(code.as_u16())
     });
-    Err(ApiError::Refused(Box::new(status)))
+    Err(ApiError::Status(Box::new(status)))
 }
 
-fn read<T: DeserializeOwned>(answer: &[u8]) -> Result<T, ApiError> {
-    serde_json::from_slice(answer).map_err(|error| {
-        ApiError::Strange(format!(
-            "the API server's answer cannot be understood: {error}"
-        ))
-    })
+fn decode<T: DeserializeOwned>(response: &[u8]) -> Result<T, ApiError> {
+    serde_json::from_slice(response)
+        .map_err(|error| ApiError::Codec(format!("failed to decode API server response: {error}")))
 }
 
 #[cfg(test)]
@@ -306,10 +317,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_api_server_without_its_store_is_away_and_one_that_says_no_is_not() {
-        for (code, away) in [(500, true), (503, true), (403, false), (409, false)] {
+    fn server_errors_are_unavailable_and_client_errors_are_not() {
+        for (code, unavailable) in [(500, true), (503, true), (403, false), (409, false)] {
             let status = Status::failure("no", "").with_code(code);
-            assert_eq!(ApiError::Refused(Box::new(status)).is_away(), away);
+            assert_eq!(
+                ApiError::Status(Box::new(status)).is_unavailable(),
+                unavailable
+            );
         }
     }
 }

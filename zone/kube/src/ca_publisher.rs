@@ -1,4 +1,5 @@
-//! The zone's CA certificate, where ingresses and egresses of the chart read it: they wait for it.
+//! Publishes the zone's CA certificate in a Secret. The chart's zone ingress and egress pods wait
+//! for that Secret.
 
 use std::time::Duration;
 
@@ -8,42 +9,43 @@ use k8s_openapi::api::core::v1::Secret;
 use serde_json::{Value, json};
 use torii_runtime::Backoff;
 
-use crate::api::{ClusterApi, Collection, WatchTarget, WatcherEvent, follow};
-use crate::proxy::CA;
+use crate::api::{ClusterApi, Collection, WatchTarget, WatcherEvent, watch_objects};
+use crate::proxy::CA_FILE;
 
 const SECRET: &str = "torii-zone-authority";
 
-/// Keeps the certificate (PEM) in a Secret, also when somebody deletes that. Does not end.
-pub(crate) async fn show(api: &ClusterApi, namespace: &str, ca: &str) {
-    let collection = &Collection::of::<Secret>(Some(namespace));
+/// Writes the PEM certificate to the Secret and restores it if it is changed or deleted. Never
+/// returns.
+pub(crate) async fn publish(api: &ClusterApi, namespace: &str, ca: &str) {
+    let collection = &Collection::builtin::<Secret>(Some(namespace));
     let secret = &json!({
         "apiVersion": "v1",
         "kind": "Secret",
         "metadata": { "name": SECRET, "namespace": namespace },
-        "data": { CA: BASE64.encode(ca) },
+        "data": { CA_FILE: BASE64.encode(ca) },
     });
-    let followed = WatchTarget {
+    let target = WatchTarget {
         fields: format!("metadata.name={SECRET}"),
         ..WatchTarget::all(collection.clone())
     };
-    let look = |seen: WatcherEvent<Value>| async move {
-        let known = match &seen {
-            WatcherEvent::All(found) => found.first(),
-            WatcherEvent::Now(found) => Some(found),
-            WatcherEvent::Gone(_) => None,
+    let on_event = |event: WatcherEvent<Value>| async move {
+        let current = match &event {
+            WatcherEvent::Listed(object) => object.first(),
+            WatcherEvent::Applied(object) => Some(object),
+            WatcherEvent::Deleted(_) => None,
         };
-        if known.is_none_or(|known| known["data"][CA] != secret["data"][CA]) {
+        if current.is_none_or(|current| current["data"][CA_FILE] != secret["data"][CA_FILE]) {
             write(api, collection, secret).await;
         }
         true
     };
-    follow(api.clone(), followed, look).await;
+    watch_objects(api.clone(), target, on_event).await;
 }
 
 async fn write(api: &ClusterApi, collection: &Collection, secret: &Value) {
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(60));
     while let Err(error) = api.apply::<Value>(collection, SECRET, secret).await {
-        tracing::warn!(%error, "the Secret {SECRET} is not written: new ingresses and egresses wait for it");
+        tracing::warn!(%error, "failed to write Secret {SECRET}; new zone ingress and egress pods cannot start without it");
         backoff.wait().await;
     }
 }
@@ -54,18 +56,19 @@ mod tests {
     use crate::fakes::FakeApiServer;
 
     #[tokio::test]
-    async fn whoever_waits_for_the_authority_gets_it_also_after_somebody_has_deleted_it() {
-        let (cluster, api) = FakeApiServer::open().await;
+    async fn ca_secret_is_recreated_after_deletion() {
+        let (cluster, api) = FakeApiServer::start().await;
         let secret = ("secrets", "system", SECRET);
-        let is_there = || cluster.until(secret, |secret| secret["data"][CA] == "cGVt");
-        let scene = async {
-            is_there().await;
+        let wait_for_secret =
+            || cluster.wait_for(secret, |secret| secret["data"][CA_FILE] == "cGVt");
+        let scenario = async {
+            wait_for_secret().await;
             cluster.delete(secret.0, secret.1, secret.2);
-            is_there().await;
+            wait_for_secret().await;
         };
         tokio::select! {
-            () = show(&api, "system", "pem") => panic!("it has ended"),
-            () = scene => {}
+            () = publish(&api, "system", "pem") => panic!("the publisher exited"),
+            () = scenario => {}
         }
     }
 }

@@ -1,16 +1,16 @@
-//! Conditions: our findings about an object, in the form that all of Kubernetes uses.
+//! Status conditions in the standard Kubernetes format.
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-/// Whether something is so.
+/// Status of a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ConditionStatus {
-    /// Condition that is met.
+    /// The condition holds.
     True,
-    /// Condition that is not met.
+    /// The condition does not hold.
     False,
-    /// Condition that may be met: nobody can tell.
+    /// The controller cannot determine whether the condition holds.
     Unknown,
 }
 
@@ -24,46 +24,49 @@ impl ConditionStatus {
     }
 }
 
-/// Condition of an object, without its time and generation.
+/// A status condition without its `lastTransitionTime` and `observedGeneration`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StatusCondition {
-    /// Type of the condition, e.g. `Ready`.
-    pub(crate) about: &'static str,
-    /// Whether it is so.
-    pub(crate) truth: ConditionStatus,
-    /// Why, in one word.
+    /// Condition type, e.g. `Ready`.
+    pub(crate) type_: &'static str,
+    /// Whether the condition holds.
+    pub(crate) status: ConditionStatus,
+    /// Machine-readable reason in CamelCase.
     pub(crate) reason: &'static str,
-    /// Why, and what to do.
+    /// Human-readable cause and fix.
     pub(crate) message: String,
 }
 
 impl StatusCondition {
     pub(crate) fn new(
-        about: &'static str,
-        truth: ConditionStatus,
+        type_: &'static str,
+        status: ConditionStatus,
         reason: &'static str,
         message: impl Into<String>,
     ) -> Self {
-        // As long as the API server takes one.
-        const LONGEST: usize = 8 << 10;
+        // Keep messages within the API server's length limit.
+        const MAX_MESSAGE_BYTES: usize = 8 << 10;
         let mut message: String = message.into();
-        if message.len() > LONGEST {
-            message.truncate(message.floor_char_boundary(LONGEST));
+        if message.len() > MAX_MESSAGE_BYTES {
+            message.truncate(message.floor_char_boundary(MAX_MESSAGE_BYTES));
             message.push('…');
         }
         Self {
-            about,
-            truth,
+            type_,
+            status,
             reason,
             message,
         }
     }
 }
 
-/// The conditions of a status with these findings in it: those of others stay, and the time is that of the last turn.
-pub(crate) fn settled(
+/// Returns the conditions of `status` with `updates` merged in by type.
+///
+/// Conditions of other types are preserved. `lastTransitionTime` changes only when a condition's
+/// status changes.
+pub(crate) fn merge_conditions(
     status: &Value,
-    findings: &[StatusCondition],
+    updates: &[StatusCondition],
     generation: i64,
     now: Timestamp,
 ) -> Value {
@@ -72,28 +75,28 @@ pub(crate) fn settled(
         .map(Vec::as_slice)
         .unwrap_or_default();
     let mut conditions = before.to_vec();
-    for finding in findings {
-        let place = conditions
+    for update in updates {
+        let index = conditions
             .iter()
-            .position(|known| known["type"] == finding.about);
-        let known = place
-            .map(|place| conditions[place].clone())
+            .position(|existing| existing["type"] == update.type_);
+        let existing = index
+            .map(|index| conditions[index].clone())
             .unwrap_or_default();
-        let since = if known["status"] == finding.truth.as_str() {
-            known["lastTransitionTime"].clone()
+        let transition_time = if existing["status"] == update.status.as_str() {
+            existing["lastTransitionTime"].clone()
         } else {
             Value::from(now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string())
         };
         let condition = json!({
-            "type": finding.about,
-            "status": finding.truth.as_str(),
-            "reason": finding.reason,
-            "message": finding.message,
-            "lastTransitionTime": since,
+            "type": update.type_,
+            "status": update.status.as_str(),
+            "reason": update.reason,
+            "message": update.message,
+            "lastTransitionTime": transition_time,
             "observedGeneration": generation,
         });
-        match place {
-            Some(place) => conditions[place] = condition,
+        match index {
+            Some(index) => conditions[index] = condition,
             None => conditions.push(condition),
         }
     }
@@ -105,27 +108,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_time_moves_with_the_truth_alone_and_others_are_left_alone() {
+    fn merge_preserves_other_conditions_and_updates_time_only_on_transition() {
         let at = |second| Timestamp::from_second(second).unwrap();
         let foreign = json!({ "type": "Programmed", "status": "True" });
         let status = json!({ "conditions": [foreign] });
-        let waits =
+        let waiting =
             StatusCondition::new("Ready", ConditionStatus::False, "Waiting", "for an address");
-        let first = settled(&status, std::slice::from_ref(&waits), 1, at(0));
+        let first = merge_conditions(&status, std::slice::from_ref(&waiting), 1, at(0));
         assert_eq!(first[0], foreign);
         assert_eq!(first[1]["lastTransitionTime"], "1970-01-01T00:00:00Z");
         let later = StatusCondition {
-            reason: "Refused",
-            ..waits
+            reason: "ApplyFailed",
+            ..waiting
         };
-        let second = settled(&json!({ "conditions": first }), &[later], 2, at(60));
+        let second = merge_conditions(&json!({ "conditions": first }), &[later], 2, at(60));
         assert_eq!(second[1]["lastTransitionTime"], "1970-01-01T00:00:00Z");
         assert_eq!(
             (&second[1]["reason"], &second[1]["observedGeneration"]),
-            (&"Refused".into(), &2.into())
+            (&"ApplyFailed".into(), &2.into())
         );
         let ready = StatusCondition::new("Ready", ConditionStatus::True, "Ready", "");
-        let third = settled(&json!({ "conditions": second }), &[ready], 2, at(90));
+        let third = merge_conditions(&json!({ "conditions": second }), &[ready], 2, at(90));
         assert_eq!(third[1]["lastTransitionTime"], "1970-01-01T00:01:30Z");
     }
 }

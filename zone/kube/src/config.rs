@@ -1,4 +1,4 @@
-//! Flags and environment of `torii-kube run`.
+//! Command-line flags and environment variables of `torii-kube`.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -6,42 +6,45 @@ use std::path::PathBuf;
 use clap::Args;
 use http::Uri;
 
-/// What the user says.
+/// Flags of `torii-kube run`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct KubeFlags {
-    /// Context file of the control plane that takes what kubectl writes, as it is in its data folder: of the zone, or of the
-    /// global; waited for until it exists
+    /// Context file of the control plane (zone or global) that Kubernetes objects are synced to,
+    /// found in its data directory. Startup waits
+    /// until the file exists
     #[arg(
         long,
         alias = "plane-context",
-        env = "TORII_KUBE_PLANE_CONTEXT",
+        env = "TORII_KUBE_CONTROL_PLANE_CONTEXT",
         value_name = "FILE"
     )]
-    pub(crate) plane_context: PathBuf,
-    /// The same of the zone whose gateways run in this cluster [default: the plane, if it is a zone]
+    pub(crate) control_plane_context: PathBuf,
+    /// Context file of the zone whose gateways run in this cluster [default: the control plane's
+    /// context file, if it is a zone]
     #[arg(long, env = "TORII_KUBE_ZONE_CONTEXT", value_name = "FILE")]
     pub(crate) zone_context: Option<PathBuf>,
 
-    /// Where gateways reach the zone's port for proxies, e.g. `https://torii-zone.torii-system:5678`
+    /// URL of the zone's xDS port as seen from proxies, e.g. `https://torii-zone.torii-system:5678`
     #[arg(
         long,
         alias = "proxy-address",
-        env = "TORII_KUBE_PROXY_ADDRESS",
+        env = "TORII_KUBE_XDS_ADDRESS",
         value_name = "URL",
         default_value = "https://torii-zone.torii-system:5678"
     )]
-    pub(crate) proxy_address: Uri,
-    /// Image of gateways: torii with an Envoy
+    pub(crate) xds_address: Uri,
+    /// Container image for proxies, with torii and Envoy
     #[arg(long, env = "TORII_KUBE_PROXY_IMAGE", value_name = "IMAGE", default_value = concat!("torii-dp:", env!("CARGO_PKG_VERSION")))]
     pub(crate) proxy_image: String,
-    /// Where the zone has the addresses of names, if it has a network of its own for them: what `torii zone run` is told
+    /// CIDR from which the zone allocates VIPs, if it has its own. Must match --vip-cidr of
+    /// `torii zone run`
     #[arg(
         long,
         alias = "vip-range",
-        env = "TORII_ZONE_VIP_RANGE",
-        value_name = "NETWORK"
+        env = "TORII_ZONE_VIP_CIDR",
+        value_name = "CIDR"
     )]
-    pub(crate) vip_range: Option<String>,
+    pub(crate) vip_cidr: Option<String>,
 
     /// Namespace of the control plane
     #[arg(
@@ -51,8 +54,9 @@ pub(crate) struct KubeFlags {
         default_value = "torii-system"
     )]
     pub(crate) namespace: String,
-    /// Nodes of the global, by the names of their Services: who is no member yet, or was lost with its data, gets an invitation, in the Secret
-    /// torii-invitations
+    /// Service names of the global control plane nodes. Nodes that are not members yet or have lost
+    /// their data get a join token in the Secret
+    /// torii-join-tokens
     #[arg(
         long,
         env = "TORII_KUBE_GLOBAL_NODES",
@@ -60,18 +64,19 @@ pub(crate) struct KubeFlags {
         value_delimiter = ','
     )]
     pub(crate) global_nodes: Vec<String>,
-    /// Name of this replica, unique among them
+    /// Unique name of this replica, used for leader election
     #[arg(long, env = "POD_NAME", value_name = "NAME")]
     pub(crate) identity: Option<String>,
-    /// The control plane may run in another pod (`torii-kube lead`): this one is ready while it waits for its turn
-    #[arg(long, alias = "stands-by", env = "TORII_KUBE_STANDS_BY")]
-    pub(crate) stands_by: bool,
+    /// Report ready while this pod is a standby and the control plane runs in another pod (see
+    /// `torii-kube failover`)
+    #[arg(long, alias = "stands-by", env = "TORII_KUBE_STANDBY")]
+    pub(crate) standby: bool,
 
-    /// Address of /healthy, /ready and /metrics (plain HTTP, read-only)
+    /// Listen address for /healthy, /ready and /metrics (plain HTTP, read-only)
     #[arg(long, env = "TORII_KUBE_DIAGNOSTICS_ADDRESS", value_name = "IP:PORT", default_value_t = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 5690))]
     pub(crate) diagnostics_address: SocketAddr,
 
-    /// Address of the port that the API server asks before it stores an object (TLS)
+    /// Listen address of the admission webhook server (TLS)
     #[arg(
         long,
         env = "TORII_KUBE_WEBHOOK_ADDRESS",
@@ -79,7 +84,7 @@ pub(crate) struct KubeFlags {
         default_value = "0.0.0.0:5443"
     )]
     pub(crate) webhook_address: SocketAddr,
-    /// Service in front of it
+    /// Name of the Service in front of the webhook server
     #[arg(
         long,
         env = "TORII_KUBE_WEBHOOK_SERVICE",
@@ -87,7 +92,7 @@ pub(crate) struct KubeFlags {
         default_value = "torii-kube"
     )]
     pub(crate) webhook_service: String,
-    /// The webhook configurations, validating and mutating, that are told whom to trust
+    /// Name of the validating and mutating webhook configurations whose caBundle is kept up to date
     #[arg(
         long,
         env = "TORII_KUBE_WEBHOOK_CONFIGURATION",
@@ -97,19 +102,24 @@ pub(crate) struct KubeFlags {
     pub(crate) webhook_configuration: String,
 }
 
-/// What `torii-kube lead` is told.
+/// Flags of `torii-kube failover`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct FailoverFlags {
     /// Name of this pod
     #[arg(long, env = "POD_NAME", value_name = "NAME")]
     pub(crate) identity: String,
-    /// The pod that begins when no pod has led yet
-    #[arg(long, alias = "first", env = "TORII_KUBE_FIRST", value_name = "NAME")]
-    pub(crate) first: String,
-    /// The label `app` of these pods
+    /// Name of the pod that becomes the leader if there has never been one
+    #[arg(
+        long,
+        alias = "first",
+        env = "TORII_KUBE_INITIAL_LEADER",
+        value_name = "NAME"
+    )]
+    pub(crate) initial_leader: String,
+    /// Value of the `app` label on the control plane pods
     #[arg(long, env = "TORII_KUBE_APP", value_name = "NAME")]
     pub(crate) app: String,
-    /// Their namespace
+    /// Namespace of the control plane pods
     #[arg(
         long,
         env = "POD_NAMESPACE",
@@ -117,17 +127,19 @@ pub(crate) struct FailoverFlags {
         default_value = "torii-system"
     )]
     pub(crate) namespace: String,
-    /// Data folder of the control plane
-    #[arg(long, env = "TORII_ZONE_DATA_DIR", value_name = "FOLDER")]
+    /// Data directory of the control plane
+    #[arg(long, env = "TORII_ZONE_DATA_DIR", value_name = "DIR")]
     pub(crate) data_dir: PathBuf,
-    /// Where the REST API is of the pod that leads, e.g. `https://torii-zone.torii-system:5692`: whoever stands by keeps a copy of what it
-    /// has, and can go on while the global is away
+    /// URL of the leader's REST API, e.g. `https://torii-zone.torii-system:5692`. A standby
+    /// replicates the leader's state from it, so it can take
+    /// over while the global control plane is unreachable
     #[arg(long, env = "TORII_KUBE_LEADER_ADDRESS", value_name = "URL")]
     pub(crate) leader_address: Option<Uri>,
-    /// Where the control plane has /healthy, /ready and /metrics; until it runs, they are answered here
+    /// Listen address of the control plane's /healthy, /ready and /metrics. This command serves
+    /// them until the control plane starts
     #[arg(long, value_name = "IP:PORT")]
     pub(crate) diagnostics_address: SocketAddr,
-    /// The control plane: a program and its arguments, after `--`
+    /// Control plane command and its arguments, after `--`
     #[arg(last = true, required = true, value_name = "COMMAND")]
     pub(crate) command: Vec<String>,
 }

@@ -1,4 +1,5 @@
-//! The planes in the pod of `torii-kube run`: how they are reached, and when that has to be done anew.
+//! Connections from `torii-kube run` to the control planes in its pod, and detection of when to
+//! reconnect.
 
 use std::path::Path;
 use std::time::Duration;
@@ -11,97 +12,120 @@ use crate::config::KubeFlags;
 use crate::control_plane::{ConnectedControlPlane, ControlPlaneError};
 use crate::resource_sync;
 
-/// Interval at which the plane is asked whether it is there, and time without an answer after which another replica is to work,
-/// whose own may be.
-const ASKED: Duration = Duration::from_secs(5);
-const LOST: Duration = Duration::from_secs(20);
+/// Health check interval, and the time without a response after which this replica yields to
+/// another whose control plane may be healthy.
+const HEALTH_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+const UNHEALTHY_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The plane that takes what kubectl writes, and the zone whose gateways run here when that is another one.
+/// The control plane that Kubernetes objects are synced to, and the zone for this cluster's
+/// gateways if it is a different one.
 pub(crate) struct ControlPlaneClients {
-    pub(crate) plane: ConnectedControlPlane,
+    pub(crate) primary: ConnectedControlPlane,
     pub(crate) zone: Option<ConnectedControlPlane>,
 }
 
 impl ControlPlaneClients {
-    /// Waits for them.
-    pub(crate) async fn reach(flags: &KubeFlags) -> Self {
+    /// Waits until all configured control planes respond.
+    pub(crate) async fn connect(flags: &KubeFlags) -> Self {
         Self {
-            plane: reach(&flags.plane_context).await,
+            primary: connect_with_retry(&flags.control_plane_context).await,
             zone: match &flags.zone_context {
-                Some(context) => Some(reach(context).await),
+                Some(context) => Some(connect_with_retry(context).await),
                 None => None,
             },
         }
     }
 
     pub(crate) fn zone(&self) -> Option<&ConnectedControlPlane> {
-        let is_zone = |plane: &&ConnectedControlPlane| plane.status.role == "zone";
+        let is_zone = |control_plane: &&ConnectedControlPlane| control_plane.status.role == "zone";
         self.zone
             .as_ref()
-            .or_else(|| Some(&self.plane).filter(is_zone))
+            .or_else(|| Some(&self.primary).filter(is_zone))
     }
 
-    /// The kinds that each of them takes. A global takes no Dataplanes, for one: a zone in the same pod does.
-    pub(crate) fn takers(&self) -> Vec<(&ConnectedControlPlane, Vec<&'static Descriptor>)> {
+    /// Returns each control plane with the kinds to sync to it. For example, a global control plane
+    /// rejects Dataplanes, so they go to the
+    /// colocated zone.
+    pub(crate) fn sync_targets(&self) -> Vec<(&ConnectedControlPlane, Vec<&'static Descriptor>)> {
         let zone = self.zone.as_ref().map(|zone| (zone, zone.status.mode()));
-        let mode = self.plane.status.mode();
-        let is_zones = |kind: &&Descriptor| {
-            let beside = zone.as_ref().map(|(_, mode)| mode);
-            resource_sync::taker(kind, &mode, beside) != &mode
+        let mode = self.primary.status.mode();
+        let goes_to_zone = |kind: &&Descriptor| {
+            let colocated = zone.as_ref().map(|(_, mode)| mode);
+            resource_sync::target_mode(kind, &mode, colocated) != &mode
         };
-        let (zones, own): (Vec<_>, Vec<_>) = resource_sync::kinds().partition(is_zones);
-        let beside = zone.as_ref().map(|(zone, _)| (*zone, zones));
-        [(&self.plane, own)].into_iter().chain(beside).collect()
+        let (zone_kinds, primary_kinds): (Vec<_>, Vec<_>) =
+            resource_sync::kinds().partition(goes_to_zone);
+        let colocated = zone.as_ref().map(|(zone, _)| (*zone, zone_kinds));
+        [(&self.primary, primary_kinds)]
+            .into_iter()
+            .chain(colocated)
+            .collect()
     }
 
-    /// Returns, with the reason, when they have to be reached anew: that brings another token, and the authorities of today.
-    pub(crate) async fn lost(&self) -> &'static str {
-        let mut answered = Instant::now();
-        // Digest of the authorities of which the global knows that we trust them.
-        let mut told = None;
-        while answered.elapsed() < LOST {
-            sleep(ASKED).await;
-            let beside = async { greet(self.zone.as_ref()?).await };
-            let (answer, beside) = tokio::join!(greet(&self.plane), beside);
-            let mut answers = answer.iter().chain(&beside);
-            if answers.any(|answer| answer.as_ref().is_err_and(ControlPlaneError::is_of_token)) {
-                return "the control plane does not know our token any more";
+    /// Monitors the connections and returns the reason when they must be reopened. Reconnecting
+    /// loads a new token and the current trust bundle.
+    pub(crate) async fn wait_for_disconnect(&self) -> &'static str {
+        let mut last_response = Instant::now();
+        // Digest of the last trust bundle acknowledged to the global control plane.
+        let mut acked = None;
+        while last_response.elapsed() < UNHEALTHY_TIMEOUT {
+            sleep(HEALTH_CHECK_INTERVAL).await;
+            let colocated = async { ping(self.zone.as_ref()?).await };
+            let (response, colocated) = tokio::join!(ping(&self.primary), colocated);
+            let mut responses = response.iter().chain(&colocated);
+            if responses.any(|response| {
+                response
+                    .as_ref()
+                    .is_err_and(ControlPlaneError::is_unauthenticated)
+            }) {
+                return "the control plane rejected the token";
             }
-            // After the answer: a node names authorities when its folder has them, so those that it has named are ours.
-            if self.plane.has_other_authorities() {
-                return "the global has other authorities";
+            // Check after the response. A node writes a bundle to disk before advertising it, so an
+            // unchanged file means that the advertised bundle is
+            // already trusted.
+            if self.primary.trust_bundle_changed() {
+                return "the trust bundle of the global control plane changed";
             }
-            let Some(Ok(named)) = answer else { continue };
-            if let Some(digest) = named.filter(|named| told.as_ref() != Some(named))
-                && let Ok(Ok(())) = timeout(ASKED, self.plane.tell_learnt(&digest)).await
+            let Some(Ok(advertised)) = response else {
+                continue;
+            };
+            if let Some(digest) = advertised.filter(|advertised| acked.as_ref() != Some(advertised))
+                && let Ok(Ok(())) = timeout(
+                    HEALTH_CHECK_INTERVAL,
+                    self.primary.ack_trust_bundle(&digest),
+                )
+                .await
             {
-                told = Some(digest);
+                acked = Some(digest);
             }
-            answered = Instant::now();
+            last_response = Instant::now();
         }
-        "the control plane does not answer"
+        "the control plane is not responding"
     }
 }
 
-/// Returns a plane's answer to a greeting; `None`: it takes too long.
-async fn greet(
-    reached: &ConnectedControlPlane,
+/// Pings a control plane. Returns `None` on timeout.
+async fn ping(
+    connected: &ConnectedControlPlane,
 ) -> Option<Result<Option<String>, ControlPlaneError>> {
-    timeout(ASKED, reached.plane.greet()).await.ok()
+    timeout(HEALTH_CHECK_INTERVAL, connected.client.ping())
+        .await
+        .ok()
 }
 
-/// Waits for a plane that is being started, too: its first start writes the file.
-async fn reach(context: &Path) -> ConnectedControlPlane {
+/// Connects to a control plane, retrying while it starts. It writes the context file on its first
+/// start.
+async fn connect_with_retry(context: &Path) -> ConnectedControlPlane {
     let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(2));
-    let mut told = String::new();
+    let mut last_reason = String::new();
     loop {
-        let reason = match ConnectedControlPlane::at(context).await {
-            Ok(reached) => return reached,
+        let reason = match ConnectedControlPlane::connect(context).await {
+            Ok(connected) => return connected,
             Err(reason) => reason,
         };
-        if reason != told {
+        if reason != last_reason {
             tracing::info!(reason, "waiting for the control plane");
-            told = reason;
+            last_reason = reason;
         }
         backoff.wait().await;
     }

@@ -1,4 +1,4 @@
-//! The control plane, by the door that everybody uses: REST, with a user token.
+//! Client for the control plane's public REST API, authenticated with a user token.
 
 mod admin_socket;
 mod context;
@@ -16,7 +16,7 @@ use http_body_util::BodyExt as _;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use torii_resource::http_path::segment;
+use torii_resource::http_path::encode_segment;
 use torii_resource::{Descriptor, Mode, ResourceKey, Scope};
 
 use crate::api::WatchDecoder;
@@ -26,54 +26,55 @@ pub(crate) use context::ConnectedControlPlane;
 pub(crate) use keys::{ProxyKey, ProxyKeys};
 pub(crate) use problem::ErrorResponse;
 
-/// Resources of a page.
-const PAGE: usize = 1_000;
+/// Number of resources per list page.
+const PAGE_SIZE: usize = 1_000;
 
-/// Why the plane did not do what it was asked.
+/// Error from a control plane request.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ControlPlaneError {
-    /// Refusal by the plane, with its problem document.
+    /// The control plane returned an error response.
     #[error("{0}")]
-    Refused(Box<ErrorResponse>),
-    /// Missing answer: the plane is not reached, or the token for it cannot be sent.
+    Status(Box<ErrorResponse>),
+    /// The control plane is unreachable, or the token cannot be sent.
     #[error(transparent)]
-    Peer(#[from] HttpClientError),
-    /// Request that cannot be made, or answer that cannot be understood.
-    #[error("the control plane's answer cannot be understood: {0}")]
-    Strange(String),
+    Transport(#[from] HttpClientError),
+    /// The request cannot be built or the response cannot be decoded.
+    #[error("invalid control plane response: {0}")]
+    Codec(String),
 }
 
 impl ControlPlaneError {
-    /// Returns what the door has against the thing itself; `None`: another try may go better.
-    pub(crate) fn refusal(&self) -> Option<&ErrorResponse> {
+    /// Returns the error response if the control plane rejected the request itself. `None` means
+    /// that a retry may succeed.
+    pub(crate) fn rejection(&self) -> Option<&ErrorResponse> {
         match self {
-            Self::Refused(problem) if matches!(problem.status, 400 | 404 | 405 | 409 | 413) => {
+            Self::Status(problem) if matches!(problem.status, 400 | 404 | 405 | 409 | 413) => {
                 Some(problem)
             }
             _ => None,
         }
     }
 
-    /// Whether the plane does not know who asks: the token is worthless.
-    pub(crate) fn is_of_token(&self) -> bool {
-        matches!(self, Self::Refused(problem) if problem.status == 401)
+    /// Returns `true` if the control plane rejected the token (401).
+    pub(crate) fn is_unauthenticated(&self) -> bool {
+        matches!(self, Self::Status(problem) if problem.status == 401)
     }
 }
 
-/// Status of a plane: its role, and its zones with their proxies.
+/// Status of a control plane: its role, and its zones with their proxies.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub(crate) struct ControlPlaneStatus {
     /// `global` or `zone`.
     pub(crate) role: String,
-    /// Name of the node or zone.
+    /// Name of the global node or of the zone.
     pub(crate) name: String,
-    /// The zones that it knows; in a zone itself.
+    /// Known zones. A zone control plane lists only itself.
     pub(crate) zones: Vec<ZoneStatus>,
 }
 
 impl ControlPlaneStatus {
-    /// Returns the mode, by whose rules the plane takes what is written.
+    /// Returns the control plane's mode, which determines the kinds that it accepts.
     pub(crate) fn mode(&self) -> Mode {
         if self.role == "zone" {
             Mode::Zone(self.name.clone())
@@ -83,7 +84,7 @@ impl ControlPlaneStatus {
     }
 }
 
-/// A zone as the plane tells of it.
+/// Status of a zone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub(crate) struct ZoneStatus {
@@ -91,69 +92,70 @@ pub(crate) struct ZoneStatus {
     pub(crate) name: String,
     /// Proxies of the zone.
     pub(crate) proxies: Vec<ProxyInfo>,
-    /// Problems: what is not served, or otherwise than its writer may expect.
+    /// Resources that are not served, or not served as their author may expect.
     pub(crate) problems: Vec<ProblemInfo>,
 }
 
-/// A proxy as its zone tells of it.
+/// Status of a proxy, as reported by its zone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub(crate) struct ProxyInfo {
-    /// `mesh/name`
+    /// Proxy ID in the form `mesh/name`.
     pub(crate) id: String,
-    /// `acknowledged`, `pending`, `rejected`, `missing` or `unknown`.
+    /// `acknowledged`, `pending`, `rejected`, `disconnected` or `unknown`.
     pub(crate) state: String,
-    /// Everything up to this revision is acknowledged.
+    /// Latest revision up to which the proxy has ACKed all configuration.
     pub(crate) acknowledged: u64,
-    /// Envoy's words for what it rejected.
+    /// Envoy's NACKs.
     pub(crate) rejections: Vec<EnvoyNack>,
-    /// Why it does not serve; empty when there is nothing to say.
+    /// Why the proxy is not serving, or empty.
     pub(crate) reason: String,
 }
 
-/// Envoy's words.
+/// A NACK from Envoy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub(crate) struct EnvoyNack {
-    /// Error message, as Envoy says it.
+    /// Envoy's error detail.
     pub(crate) message: String,
 }
 
-/// Something that is not served.
+/// A configuration problem with a resource.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub(crate) struct ProblemInfo {
     /// `notice`, `degraded` or `outage`.
     pub(crate) severity: String,
-    /// `MeshGateway default/edge`
+    /// The affected resource, e.g. `MeshGateway default/edge`.
     pub(crate) resource: String,
     /// Field path.
     pub(crate) field: String,
-    /// Why, and what to do.
+    /// Cause and fix.
     pub(crate) reason: String,
 }
 
 #[derive(Deserialize)]
-struct Listed {
+struct ListPage {
     #[serde(default)]
     items: Vec<Value>,
     #[serde(default)]
     next: Option<String>,
 }
 
-/// Changes that the plane has made at once.
+/// Changes that the control plane committed in one revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub(crate) struct ChangeBatch {
-    /// The revision that did it.
+    /// Revision of the changes.
     pub(crate) revision: u64,
-    /// Too much has happened to tell: anything may have changed up to this revision.
+    /// The individual changes are not available, so any resource may have changed up to this
+    /// revision.
     #[serde(default)]
     pub(crate) resync: bool,
-    /// Resources that have changed.
+    /// The changed resources.
     pub(crate) changes: Vec<ChangedResource>,
 }
 
-/// Kind, mesh and name of a resource that has changed.
+/// Kind, mesh and name of a changed resource.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(crate) struct ChangedResource {
     #[serde(rename = "type")]
@@ -163,23 +165,23 @@ pub(crate) struct ChangedResource {
     pub(crate) name: String,
 }
 
-/// A node of the global.
+/// A member of the global control plane's Raft cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub(crate) struct GlobalMember {
     pub(crate) name: String,
-    /// Whether it counts for majorities.
+    /// Whether the member is a voter rather than a learner.
     pub(crate) voter: bool,
-    /// Whether it answers the others.
+    /// Whether the other members can reach it.
     pub(crate) reachable: bool,
 }
 
 /// Result of a write.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub(crate) struct AppliedObjects {
-    /// The revision that has all of it.
+    /// Revision that contains all written objects.
     pub(crate) revision: u64,
-    /// Outcomes of the objects, in their order.
+    /// Outcome for each object, in request order.
     pub(crate) documents: Vec<AppliedObject>,
 }
 
@@ -190,18 +192,18 @@ pub(crate) struct AppliedObject {
     pub(crate) outcome: String,
 }
 
-/// A control plane. Cheap to clone.
+/// REST client for a control plane. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct ControlPlaneClient {
-    peer: HttpsClient,
+    http: HttpsClient,
 }
 
 impl ControlPlaneClient {
-    pub(crate) fn new(peer: HttpsClient) -> Self {
-        Self { peer }
+    pub(crate) fn new(http: HttpsClient) -> Self {
+        Self { http }
     }
 
-    /// Writes Kubernetes objects as the resources that they are: all, or none.
+    /// Atomically writes Kubernetes objects as resources.
     pub(crate) async fn write(
         &self,
         objects: &[Value],
@@ -211,143 +213,163 @@ impl ControlPlaneClient {
             .await
     }
 
-    /// Deletes a resource; that there is none is as good.
+    /// Deletes a resource. Succeeds if it does not exist.
     pub(crate) async fn delete(
         &self,
         kind: &Descriptor,
         key: &ResourceKey,
     ) -> Result<(), ControlPlaneError> {
-        let path = format!("{}/{}", collection(kind, &key.mesh), segment(&key.name));
+        let path = format!(
+            "{}/{}",
+            collection_path(kind, &key.mesh),
+            encode_segment(&key.name)
+        );
         match self.call::<Value>(Method::DELETE, &path, None).await {
-            Err(ControlPlaneError::Refused(problem)) if problem.status == 404 => Ok(()),
-            answer => answer.map(drop),
+            Err(ControlPlaneError::Status(problem)) if problem.status == 404 => Ok(()),
+            response => response.map(drop),
         }
     }
 
-    /// A resource; `None` when there is none.
+    /// Gets a resource, or `None` if it does not exist.
     pub(crate) async fn get(
         &self,
         kind: &Descriptor,
         key: &ResourceKey,
     ) -> Result<Option<Value>, ControlPlaneError> {
-        let path = format!("{}/{}", collection(kind, &key.mesh), segment(&key.name));
+        let path = format!(
+            "{}/{}",
+            collection_path(kind, &key.mesh),
+            encode_segment(&key.name)
+        );
         match self.call(Method::GET, &path, None).await {
-            Err(ControlPlaneError::Refused(problem)) if problem.status == 404 => Ok(None),
-            answer => answer.map(Some),
+            Err(ControlPlaneError::Status(problem)) if problem.status == 404 => Ok(None),
+            response => response.map(Some),
         }
     }
 
-    /// All resources of a kind, and a revision from which their changes can be watched.
+    /// Lists all resources of a kind, and returns a revision from which to watch for changes.
     pub(crate) async fn list(
         &self,
         kind: &Descriptor,
     ) -> Result<(Vec<Value>, u64), ControlPlaneError> {
-        let (mut items, mut offset, mut at) = (Vec::new(), String::new(), None);
+        let (mut items, mut offset, mut first_revision) = (Vec::new(), String::new(), None);
         loop {
-            let path = format!("/{}?size={PAGE}{offset}", kind.plural);
-            let answer = self.answer(Method::GET, &path, None).await?;
-            // That of the first page: what changes while the others are read is told again.
-            let at = at.get_or_insert(revision(&answer)?);
-            let page: Listed = read(answer.body())?;
+            let path = format!("/{}?size={PAGE_SIZE}{offset}", kind.plural);
+            let response = self.send(Method::GET, &path, None).await?;
+            // Use the first page's revision, so that a watch replays the changes made while paging.
+            let first_revision = first_revision.get_or_insert(revision_header(&response)?);
+            let page: ListPage = decode(response.body())?;
             items.extend(page.items);
             let next = page.next.as_deref().and_then(|next| {
                 next.split(['?', '&'])
                     .find(|pair| pair.starts_with("offset="))
             });
             let Some(next) = next.filter(|next| *next != "offset=") else {
-                return Ok((items, *at));
+                return Ok((items, *first_revision));
             };
             offset = format!("&{next}");
         }
     }
 
-    /// Waits for the next changes of these kinds (none: of all) after a revision.
+    /// Waits for the next changes to `kinds` after revision `after`. An empty `kinds` matches all
+    /// kinds.
     pub(crate) async fn changes(
         &self,
         kinds: &[&str],
         after: u64,
     ) -> Result<ChangeBatch, ControlPlaneError> {
-        // Without changes it only says how far it is.
-        let tells = |line: &ChangeBatch| line.resync || !line.changes.is_empty();
-        self.line(kinds, after, tells).await
+        // A batch without changes only reports progress.
+        let predicate = |batch: &ChangeBatch| batch.resync || !batch.changes.is_empty();
+        self.next_batch(kinds, after, predicate).await
     }
 
-    /// Waits until the plane is further than a revision, also with what nobody may read: whom to trust as the global, and whose each
-    /// address is.
-    pub(crate) async fn moves_beyond(&self, after: u64) -> Result<(), ControlPlaneError> {
-        let tells = |line: &ChangeBatch| line.resync || line.revision > after;
-        self.line(&[], after, tells).await.map(drop)
+    /// Waits until the control plane's revision exceeds `after`. This includes changes to internal
+    /// state that the API does not expose, such as the
+    /// trusted global CAs and VIP allocations.
+    pub(crate) async fn wait_for_revision_after(
+        &self,
+        after: u64,
+    ) -> Result<(), ControlPlaneError> {
+        let predicate = |batch: &ChangeBatch| batch.resync || batch.revision > after;
+        self.next_batch(&[], after, predicate).await.map(drop)
     }
 
-    /// The first line of the feed after a revision that `tells` something.
-    async fn line(
+    /// Returns the first batch after revision `after` that matches `predicate`.
+    async fn next_batch(
         &self,
         kinds: &[&str],
         after: u64,
-        tells: impl Fn(&ChangeBatch) -> bool,
+        predicate: impl Fn(&ChangeBatch) -> bool,
     ) -> Result<ChangeBatch, ControlPlaneError> {
         let kinds: String = kinds.iter().map(|kind| format!("&kind={kind}")).collect();
-        let request = request(
+        let request = build_request(
             Method::GET,
             &format!("/torii/watch?after={after}{kinds}"),
             None,
         )?;
-        let answer = self.peer.open(request).await?;
-        if !answer.status().is_success() {
-            let (head, body) = answer.into_parts();
+        let response = self.http.send_streaming(request).await?;
+        if !response.status().is_success() {
+            let (head, body) = response.into_parts();
             let body = body
                 .collect()
                 .await
                 .map(|body| body.to_bytes())
                 .unwrap_or_default();
-            good(Response::from_parts(head, body))?;
-            return Err(ControlPlaneError::Strange(
-                "an answer without a feed".to_owned(),
+            check_status(Response::from_parts(head, body))?;
+            return Err(ControlPlaneError::Codec(
+                "the response is not a watch stream".to_owned(),
             ));
         }
-        let (mut body, mut lines) = (answer.into_body(), WatchDecoder::default());
+        let (mut body, mut decoder) = (response.into_body(), WatchDecoder::default());
         while let Some(frame) = body.frame().await {
-            let frame = frame.map_err(|error| self.peer.unreachable(error.to_string()))?;
+            let frame = frame.map_err(|error| self.http.unreachable(error.to_string()))?;
             let bytes = frame.data_ref().map(Bytes::as_ref).unwrap_or_default();
-            for line in lines
+            for line in decoder
                 .push(bytes)
-                .map_err(|error| ControlPlaneError::Strange(error.to_owned()))?
+                .map_err(|error| ControlPlaneError::Codec(error.to_owned()))?
             {
-                let changes: ChangeBatch = read(&line)?;
-                if tells(&changes) {
+                let changes: ChangeBatch = decode(&line)?;
+                if predicate(&changes) {
                     return Ok(changes);
                 }
             }
         }
-        Err(self.peer.unreachable("it ended the feed".to_owned()).into())
+        Err(self
+            .http
+            .unreachable("the server closed the watch stream".to_owned())
+            .into())
     }
 
-    /// Asks for what another process needs to go on as this zone; with the revision that it shows.
-    pub(crate) async fn for_standby(&self) -> Result<(Bytes, u64), ControlPlaneError> {
-        let answer = self.answer(Method::GET, "/torii/standby", None).await?;
-        let revision = revision(&answer)?;
-        Ok((answer.into_body(), revision))
+    /// Fetches a snapshot from which a standby can take over this zone, and its revision.
+    pub(crate) async fn standby_snapshot(&self) -> Result<(Bytes, u64), ControlPlaneError> {
+        let response = self.send(Method::GET, "/torii/standby", None).await?;
+        let revision = revision_header(&response)?;
+        Ok((response.into_body(), revision))
     }
 
-    /// Tells the plane that a copy of what it had at a revision is on another machine.
-    pub(crate) async fn standby_has(&self, revision: u64) -> Result<(), ControlPlaneError> {
+    /// Reports that a standby has stored the snapshot of `revision`.
+    pub(crate) async fn ack_standby_snapshot(
+        &self,
+        revision: u64,
+    ) -> Result<(), ControlPlaneError> {
         let path = format!("/torii/standby?revision={revision}");
-        self.answer(Method::PUT, &path, None).await.map(drop)
+        self.send(Method::PUT, &path, None).await.map(drop)
     }
 
-    /// Ends the plane, because another process goes on as its zone. Returns what that one needs to have everything.
-    pub(crate) async fn succeed(&self, successor: &str) -> Result<Bytes, ControlPlaneError> {
-        let path = format!("/torii/standby?successor={}", segment(successor));
-        let answer = self.answer(Method::POST, &path, None).await?;
-        Ok(answer.into_body())
+    /// Asks the control plane to exit because `successor` has taken over its zone. Returns its
+    /// final snapshot.
+    pub(crate) async fn step_down(&self, successor: &str) -> Result<Bytes, ControlPlaneError> {
+        let path = format!("/torii/standby?successor={}", encode_segment(successor));
+        let response = self.send(Method::POST, &path, None).await?;
+        Ok(response.into_body())
     }
 
-    /// Asks for the status of the plane and its proxies.
+    /// Gets the status of the control plane and its proxies.
     pub(crate) async fn status(&self) -> Result<ControlPlaneStatus, ControlPlaneError> {
         self.call(Method::GET, "/torii/status", None).await
     }
 
-    /// The nodes of the global.
+    /// Lists the members of the global control plane.
     pub(crate) async fn members(&self) -> Result<Vec<GlobalMember>, ControlPlaneError> {
         #[derive(Deserialize)]
         struct Members {
@@ -357,55 +379,61 @@ impl ControlPlaneClient {
         Ok(list.members)
     }
 
-    /// A token with which a machine becomes a node of the global.
-    pub(crate) async fn invite(
+    /// Issues a join token for a new global node.
+    pub(crate) async fn issue_join_token(
         &self,
         node: &str,
         address: &str,
-        valid: Duration,
+        valid_for: Duration,
     ) -> Result<String, ControlPlaneError> {
-        let valid = format!("{}s", valid.as_secs());
-        let invite = json!({ "name": node, "address": address, "validFor": valid });
-        let invitation: Value = self
-            .call(Method::POST, "/torii/members", Some(&invite))
+        let valid_for = format!("{}s", valid_for.as_secs());
+        let body = json!({ "name": node, "address": address, "validFor": valid_for });
+        let response: Value = self
+            .call(Method::POST, "/torii/members", Some(&body))
             .await?;
-        let token = invitation["token"].as_str().map(str::to_owned);
-        token.ok_or_else(|| ControlPlaneError::Strange("no token in it".to_owned()))
+        let token = response["token"].as_str().map(str::to_owned);
+        token.ok_or_else(|| ControlPlaneError::Codec("the response contains no token".to_owned()))
     }
 
-    /// A token for the proxies of one service.
+    /// Issues a dataplane token for all proxies of one service.
     pub(crate) async fn dataplane_token(
         &self,
         mesh: &str,
         service: &str,
-        valid: Duration,
+        valid_for: Duration,
     ) -> Result<String, ControlPlaneError> {
         let tags = json!({ "kuma.io/service": [service] });
-        self.token(json!({ "mesh": mesh, "tags": tags }), valid)
+        self.issue_token(json!({ "mesh": mesh, "tags": tags }), valid_for)
             .await
     }
 
-    /// A token for one proxy, whatever it serves.
+    /// Issues a dataplane token for one named proxy, valid for any service.
     pub(crate) async fn proxy_token(
         &self,
         mesh: &str,
         name: &str,
-        valid: Duration,
+        valid_for: Duration,
     ) -> Result<String, ControlPlaneError> {
-        self.token(json!({ "mesh": mesh, "name": name }), valid)
+        self.issue_token(json!({ "mesh": mesh, "name": name }), valid_for)
             .await
     }
 
-    async fn token(&self, mut claims: Value, valid: Duration) -> Result<String, ControlPlaneError> {
-        claims["validFor"] = format!("{}s", valid.as_secs()).into();
-        let answer = self
-            .answer(Method::POST, "/tokens/dataplane", Some(&claims))
+    async fn issue_token(
+        &self,
+        mut claims: Value,
+        valid_for: Duration,
+    ) -> Result<String, ControlPlaneError> {
+        claims["validFor"] = format!("{}s", valid_for.as_secs()).into();
+        let response = self
+            .send(Method::POST, "/tokens/dataplane", Some(&claims))
             .await?;
-        let token = String::from_utf8_lossy(answer.body()).trim().to_owned();
+        let token = String::from_utf8_lossy(response.body()).trim().to_owned();
         if token.split('.').count() == 3 {
             Ok(token)
         } else {
-            Err(ControlPlaneError::Strange("no token in it".to_owned()))
+            Err(ControlPlaneError::Codec(
+                "the response contains no token".to_owned(),
+            ))
         }
     }
 
@@ -415,34 +443,35 @@ impl ControlPlaneClient {
         path: &str,
         body: Option<&Value>,
     ) -> Result<T, ControlPlaneError> {
-        read(self.answer(method, path, body).await?.body())
+        decode(self.send(method, path, body).await?.body())
     }
 
-    async fn answer(
+    async fn send(
         &self,
         method: Method,
         path: &str,
         body: Option<&Value>,
     ) -> Result<Response<Bytes>, ControlPlaneError> {
-        good(self.peer.ask(request(method, path, body)?).await?)
+        check_status(self.http.send(build_request(method, path, body)?).await?)
     }
 }
 
-/// The revision that an answer shows.
-fn revision(answer: &Response<Bytes>) -> Result<u64, ControlPlaneError> {
-    let revision = answer.headers().get("x-torii-revision");
+/// Returns the revision in a response's headers.
+fn revision_header(response: &Response<Bytes>) -> Result<u64, ControlPlaneError> {
+    let revision = response.headers().get("x-torii-revision");
     let revision = revision.and_then(|value| value.to_str().ok()?.parse().ok());
-    revision.ok_or_else(|| ControlPlaneError::Strange("it does not say its revision".to_owned()))
+    revision
+        .ok_or_else(|| ControlPlaneError::Codec("the response has no revision header".to_owned()))
 }
 
-fn collection(kind: &Descriptor, mesh: &str) -> String {
+fn collection_path(kind: &Descriptor, mesh: &str) -> String {
     match kind.scope {
-        Scope::Mesh => format!("/meshes/{}/{}", segment(mesh), kind.plural),
+        Scope::Mesh => format!("/meshes/{}/{}", encode_segment(mesh), kind.plural),
         Scope::Global => format!("/{}", kind.plural),
     }
 }
 
-fn request(
+fn build_request(
     method: Method,
     path: &str,
     body: Option<&Value>,
@@ -451,26 +480,27 @@ fn request(
         .method(method)
         .uri(path)
         .header(CONTENT_TYPE, "application/json")
-        // Everything that is written from here is in the cluster, and would be written again.
+        // Do not wait for a replica. Everything written here also exists in Kubernetes and would be
+        // written again.
         .header("prefer", "wait=0");
     let body = body
         .map(|body| body.to_string().into_bytes())
         .unwrap_or_default();
     request
         .body(body)
-        .map_err(|error| ControlPlaneError::Strange(error.to_string()))
+        .map_err(|error| ControlPlaneError::Codec(error.to_string()))
 }
 
-fn good(answer: Response<Bytes>) -> Result<Response<Bytes>, ControlPlaneError> {
-    match answer.status() {
-        status if status.is_success() => Ok(answer),
-        status => Err(ControlPlaneError::Refused(Box::new(ErrorResponse::read(
+fn check_status(response: Response<Bytes>) -> Result<Response<Bytes>, ControlPlaneError> {
+    match response.status() {
+        status if status.is_success() => Ok(response),
+        status => Err(ControlPlaneError::Status(Box::new(ErrorResponse::parse(
             status,
-            answer.body(),
+            response.body(),
         )))),
     }
 }
 
-fn read<T: DeserializeOwned>(answer: &[u8]) -> Result<T, ControlPlaneError> {
-    serde_json::from_slice(answer).map_err(|error| ControlPlaneError::Strange(error.to_string()))
+fn decode<T: DeserializeOwned>(response: &[u8]) -> Result<T, ControlPlaneError> {
+    serde_json::from_slice(response).map_err(|error| ControlPlaneError::Codec(error.to_string()))
 }

@@ -1,7 +1,9 @@
-//! Definitions of our kinds for the API server, made from the registry.
+//! CustomResourceDefinitions, generated from the resource registry.
 //!
-//! Their schemas name what the API server has to know and preserve the rest. Rules are for the webhook and the door: a
-//! schema that becomes stricter makes objects that break it undeletable (kubernetes §D).
+//! The schemas declare only the fields that the API server needs, and preserve unknown fields.
+//! Validation is left to the webhook and the
+//! control plane, because tightening a schema makes existing objects that violate it impossible to
+//! delete (kubernetes §D).
 
 mod instance;
 #[cfg(test)]
@@ -13,12 +15,12 @@ use torii_resource::kinds::{Config, GlobalSecret, Secret};
 use torii_resource::registry::KINDS;
 use torii_resource::{Kind as _, Scope};
 
-/// API group of every kind of ours.
+/// API group of all Torii custom resources.
 pub const GROUP: &str = "kuma.io";
-/// Version of that group; it has no other.
+/// The only version of the API group.
 pub const VERSION: &str = "v1alpha1";
 
-/// The definitions of all kinds that are objects of their own in a cluster, in order of their names.
+/// Returns all CRDs, sorted by name.
 pub fn definitions() -> Vec<Value> {
     let mut definitions: Vec<_> = kinds().map(definition).collect();
     definitions.push(instance::definition());
@@ -30,7 +32,8 @@ pub fn definitions() -> Vec<Value> {
     definitions
 }
 
-/// The kinds of the registry that are objects of their own in a cluster: all but those that are Secrets and ConfigMaps there.
+/// Returns the registry kinds that have a CRD. The other kinds map to Kubernetes Secrets and
+/// ConfigMaps.
 pub fn kinds() -> impl Iterator<Item = &'static Descriptor> {
     let core = [
         Secret::DESCRIPTOR.name,
@@ -43,22 +46,23 @@ pub fn kinds() -> impl Iterator<Item = &'static Descriptor> {
         .filter(move |kind| !core.contains(&kind.name))
 }
 
-/// The name under which the API server has the objects of a kind: that of REST without its dashes (kubernetes §4.1).
+/// Returns the Kubernetes plural name of a kind, which is its REST plural without dashes
+/// (kubernetes §4.1).
 pub fn plural(kind: &Descriptor) -> String {
     kind.plural.replace('-', "")
 }
 
-/// All definitions as one text of YAML.
-pub fn documents() -> String {
-    let mut text = String::new();
+/// Returns all CRDs as multi-document YAML.
+pub fn to_yaml() -> String {
+    let mut yaml = String::new();
     for definition in definitions() {
-        text.push_str("---\n");
-        // JSON is YAML too: an error of the writer costs only looks.
-        text.push_str(
+        yaml.push_str("---\n");
+        // JSON is valid YAML, so the fallback only affects formatting.
+        yaml.push_str(
             &serde_saphyr::to_string(&definition).unwrap_or_else(|_| format!("{definition}\n")),
         );
     }
-    text
+    yaml
 }
 
 fn definition(kind: &Descriptor) -> Value {
@@ -69,26 +73,30 @@ fn definition(kind: &Descriptor) -> Value {
     };
     let mut properties = json!({
         "spec": { "type": "object", "x-kubernetes-preserve-unknown-fields": true },
-        "status": status(),
+        "status": status_schema(),
     });
     let mut columns = Vec::new();
     let mut selectable = Vec::new();
-    if kind.scope == Scope::Mesh && kind.is_carried() {
+    if kind.scope == Scope::Mesh && kind.is_opaque() {
         columns.push(column("Mesh", "string", r".metadata.labels.kuma\.io/mesh"));
     } else if kind.scope == Scope::Mesh {
-        // What a schema does not name is pruned, without a word to most clients.
-        properties["mesh"] = json!({ "type": "string", "description": "The mesh that it is in; `default` when absent." });
+        // The API server prunes undeclared fields, and most clients show no warning.
+        properties["mesh"] = json!({ "type": "string", "description": "Name of the mesh that this resource belongs to. Defaults to `default`." });
         columns.push(column("Mesh", "string", ".mesh"));
         selectable.push(json!({ "jsonPath": ".mesh" }));
     }
     columns.push(column(
         "Accepted",
         "string",
-        &condition("Accepted", "status"),
+        &condition_path("Accepted", "status"),
     ));
-    if !kind.is_carried() {
+    if !kind.is_opaque() {
         columns.push(column("Served", "string", ".status.served"));
-        columns.push(column("Reason", "string", &condition("Served", "reason")));
+        columns.push(column(
+            "Reason",
+            "string",
+            &condition_path("Served", "reason"),
+        ));
     }
     columns.push(column("Age", "date", ".metadata.creationTimestamp"));
     let mut version = json!({
@@ -97,7 +105,7 @@ fn definition(kind: &Descriptor) -> Value {
         "storage": true,
         "schema": { "openAPIV3Schema": {
             "type": "object",
-            "description": format!("A {} of Torii's and Kuma's control planes.", kind.name),
+            "description": format!("{} resource of the Torii control plane, compatible with Kuma.", kind.name),
             "properties": properties,
         } },
         "subresources": { "status": {} },
@@ -106,11 +114,11 @@ fn definition(kind: &Descriptor) -> Value {
     if !selectable.is_empty() {
         version["selectableFields"] = Value::from(selectable);
     }
-    resource(kind.name, &plural(kind), kind.short_names, scope, version)
+    build_crd(kind.name, &plural(kind), kind.short_names, scope, version)
 }
 
-/// The definition of a kind with one version.
-fn resource(kind: &str, plural: &str, short_names: &[&str], scope: &str, version: Value) -> Value {
+/// Builds a CRD with a single version.
+fn build_crd(kind: &str, plural: &str, short_names: &[&str], scope: &str, version: Value) -> Value {
     let mut names = json!({
         "kind": kind,
         "listKind": format!("{kind}List"),
@@ -118,7 +126,7 @@ fn resource(kind: &str, plural: &str, short_names: &[&str], scope: &str, version
         "singular": kind.to_lowercase(),
         "categories": ["kuma"],
     });
-    // Some are what REST's names with dashes are without them.
+    // Skip short names that equal the plural. Some are just the REST plural without dashes.
     let short_names: Vec<_> = short_names.iter().filter(|name| **name != plural).collect();
     if !short_names.is_empty() {
         names["shortNames"] = json!(short_names);
@@ -131,28 +139,29 @@ fn resource(kind: &str, plural: &str, short_names: &[&str], scope: &str, version
     })
 }
 
-/// Schema of the status that we write on an object. Kuma's newer kinds have more there.
-fn status() -> Value {
+/// Returns the schema of the status that the controller writes. Unknown fields are preserved
+/// because Kuma's newer kinds have more.
+fn status_schema() -> Value {
     json!({
         "type": "object",
         "x-kubernetes-preserve-unknown-fields": true,
         "properties": {
-            "conditions": conditions(),
+            "conditions": conditions_schema(),
             "revision": {
                 "type": "integer",
                 "format": "int64",
-                "description": "Revision at which the control plane has this object.",
+                "description": "Control plane revision at which this object was stored.",
             },
             "served": {
                 "type": "string",
-                "description": "Proxies that serve it, of those that should, e.g. `2/3`.",
+                "description": "Number of proxies that serve this resource out of those expected to, e.g. `2/3`.",
             },
         },
     })
 }
 
-/// A list of conditions as all of Kubernetes has them, merged by their types.
-fn conditions() -> Value {
+/// Returns the schema of a standard Kubernetes condition list, keyed by type.
+fn conditions_schema() -> Value {
     json!({
         "type": "array",
         "x-kubernetes-list-type": "map",
@@ -176,6 +185,6 @@ fn column(name: &str, r#type: &str, path: &str) -> Value {
     json!({ "name": name, "type": r#type, "jsonPath": path })
 }
 
-fn condition(r#type: &str, field: &str) -> String {
+fn condition_path(r#type: &str, field: &str) -> String {
     format!(r#".status.conditions[?(@.type=="{type}")].{field}"#)
 }

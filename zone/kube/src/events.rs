@@ -1,4 +1,4 @@
-//! Events, which `kubectl describe` shows below an object: what has happened to it, when it was another way before.
+//! Records Kubernetes Events, which `kubectl describe` shows, when an object's conditions change.
 
 use std::collections::hash_map::DefaultHasher;
 use std::hash::{Hash as _, Hasher as _};
@@ -8,34 +8,35 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use torii_runtime::clock;
 
-use crate::api::{ClusterApi, Collection, MANAGER};
+use crate::api::{ClusterApi, Collection, FIELD_MANAGER};
 use crate::crds::{GROUP, VERSION};
 
-/// Events that wait to be written. What has no place is not told: conditions say it too.
-const WAITING: usize = 1_000;
-/// Reasons that say only that something is on its way.
-const UNDERWAY: [&str; 5] = [
+/// Capacity of the Event queue. Events are dropped when it is full, because conditions carry the
+/// same information.
+const QUEUE_CAPACITY: usize = 1_000;
+/// Condition reasons that only indicate progress and do not produce an Event.
+const IN_PROGRESS_REASONS: [&str; 5] = [
     "Pending",
     "NoProxies",
     "DeploymentNotAvailable",
     "LoadBalancerAddressNotReady",
-    "Missing",
+    "ProxyDisconnected",
 ];
 
-/// An object that something happens to.
+/// The object that an Event is about.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct InvolvedObject {
     pub(crate) api_version: String,
     pub(crate) kind: String,
-    /// Empty for one of the whole cluster.
+    /// Empty for cluster-scoped objects.
     pub(crate) namespace: String,
     pub(crate) name: String,
     pub(crate) uid: String,
 }
 
 impl InvolvedObject {
-    /// An object of one of our kinds.
-    pub(crate) fn ours(kind: &str, (namespace, name, uid): (&str, &str, &str)) -> Self {
+    /// Returns a reference to a `kuma.io` custom resource.
+    pub(crate) fn custom(kind: &str, (namespace, name, uid): (&str, &str, &str)) -> Self {
         Self {
             api_version: format!("{GROUP}/{VERSION}"),
             kind: kind.to_owned(),
@@ -46,31 +47,31 @@ impl InvolvedObject {
     }
 }
 
-/// Recorder of events: a bounded queue before the API server. Cheap to clone.
+/// Records Events through a bounded queue. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct EventRecorder(mpsc::Sender<Value>);
 
 impl EventRecorder {
-    /// The second part writes them, for as long as it is polled.
-    pub(crate) fn open(api: ClusterApi) -> (Self, impl Future<Output = ()> + Send) {
-        let (send, mut waiting) = mpsc::channel::<Value>(WAITING);
-        let written = async move {
-            while let Some(event) = waiting.recv().await {
+    /// Returns the recorder and a future that writes the queued Events while it is polled.
+    pub(crate) fn new(api: ClusterApi) -> (Self, impl Future<Output = ()> + Send) {
+        let (tx, mut rx) = mpsc::channel::<Value>(QUEUE_CAPACITY);
+        let writer = async move {
+            while let Some(event) = rx.recv().await {
                 let text = |field: &str| event["metadata"][field].as_str().unwrap_or_default();
-                let collection = Collection::of::<Event>(Some(text("namespace")));
+                let collection = Collection::builtin::<Event>(Some(text("namespace")));
                 let put = api.put::<Value>(&collection, text("name"), &event, false);
                 if let Err(error) = put.await {
-                    tracing::debug!(%error, "an event is not written");
+                    tracing::debug!(%error, "failed to create Event");
                 }
             }
         };
-        (Self(send), written)
+        (Self(tx), writer)
     }
 
-    /// Something has happened to an object.
-    pub(crate) fn tell(
+    /// Queues an Event for an object.
+    pub(crate) fn record(
         &self,
-        about: &InvolvedObject,
+        object: &InvolvedObject,
         is_warning: bool,
         reason: &str,
         message: &str,
@@ -78,74 +79,80 @@ impl EventRecorder {
         let now = clock::now();
         let _ = self
             .0
-            .try_send(event(about, is_warning, reason, message, now));
+            .try_send(event(object, is_warning, reason, message, now));
     }
 
-    /// Tells which conditions of an object have turned.
-    pub(crate) fn tell_turns(&self, about: &InvolvedObject, before: &Value, after: &Value) {
-        for (is_warning, reason, message) in turns(before, after) {
-            self.tell(about, is_warning, reason, message);
+    /// Queues an Event for each condition that changed between the two statuses.
+    pub(crate) fn record_transitions(
+        &self,
+        object: &InvolvedObject,
+        before: &Value,
+        after: &Value,
+    ) {
+        for (is_warning, reason, message) in transitions(before, after) {
+            self.record(object, is_warning, reason, message);
         }
     }
 }
 
 fn event(
-    about: &InvolvedObject,
+    object: &InvolvedObject,
     is_warning: bool,
     reason: &str,
     message: &str,
     now: jiff::Timestamp,
 ) -> Value {
-    // As long as the API server takes one.
-    const LONGEST: usize = 1_000;
+    // Keep messages within the API server's length limit.
+    const MAX_MESSAGE_BYTES: usize = 1_000;
     let mut hasher = DefaultHasher::new();
     (reason, message, now.as_nanosecond()).hash(&mut hasher);
-    let at = now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
-    // What is of no namespace is told of in this one.
-    let namespace = Some(about.namespace.as_str()).filter(|name| !name.is_empty());
+    let timestamp = now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
+    // Events for cluster-scoped objects go to the `default` namespace.
+    let namespace = Some(object.namespace.as_str()).filter(|name| !name.is_empty());
     json!({
         "apiVersion": "v1",
         "kind": "Event",
         "metadata": {
-            "name": format!("{}.{:016x}", about.name, hasher.finish()),
+            "name": format!("{}.{:016x}", object.name, hasher.finish()),
             "namespace": namespace.unwrap_or("default"),
         },
         "involvedObject": {
-            "apiVersion": about.api_version,
-            "kind": about.kind,
-            "namespace": about.namespace,
-            "name": about.name,
-            "uid": about.uid,
+            "apiVersion": object.api_version,
+            "kind": object.kind,
+            "namespace": object.namespace,
+            "name": object.name,
+            "uid": object.uid,
         },
         "type": if is_warning { "Warning" } else { "Normal" },
         "reason": reason,
-        "message": &message[..message.floor_char_boundary(LONGEST)],
-        "source": { "component": MANAGER },
-        "firstTimestamp": at,
-        "lastTimestamp": at,
+        "message": &message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)],
+        "source": { "component": FIELD_MANAGER },
+        "firstTimestamp": timestamp,
+        "lastTimestamp": timestamp,
         "count": 1,
     })
 }
 
-/// The conditions that say something else than before: whether that is bad, its reason and its message.
-fn turns<'a>(before: &'a Value, after: &'a Value) -> Vec<(bool, &'a str, &'a str)> {
+/// Returns `(is_warning, reason, message)` for each condition whose status or reason changed.
+fn transitions<'a>(before: &'a Value, after: &'a Value) -> Vec<(bool, &'a str, &'a str)> {
     let conditions = |status: &'a Value| status["conditions"].as_array().into_iter().flatten();
-    let mut turns = Vec::new();
+    let mut transitions = Vec::new();
     for condition in conditions(after) {
-        let mut known = conditions(before).filter(|known| known["type"] == condition["type"]);
-        let is_same = known.next().is_some_and(|known| {
+        let mut previous =
+            conditions(before).filter(|previous| previous["type"] == condition["type"]);
+        let is_same = previous.next().is_some_and(|previous| {
             ["status", "reason"]
                 .iter()
-                .all(|field| known[field] == condition[field])
+                .all(|field| previous[field] == condition[field])
         });
         let text = |field: &str| condition[field].as_str().unwrap_or_default();
         let reason = text("reason");
-        if is_same || UNDERWAY.contains(&reason) {
+        if is_same || IN_PROGRESS_REASONS.contains(&reason) {
             continue;
         }
-        turns.push((text("status") != "True", reason, text("message")));
+        transitions.push((text("status") != "True", reason, text("message")));
     }
-    turns
+    transitions
 }
 
 #[cfg(test)]
@@ -153,34 +160,40 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_has_turned_is_told_and_not_what_is_underway() {
+    fn transitions_skip_unchanged_and_in_progress_conditions() {
         let condition = |kind: &str, status: &str, reason: &str| json!({ "type": kind, "status": status, "reason": reason, "message": "why" });
         let status = |conditions: &[Value]| json!({ "conditions": conditions });
         let accepted = condition("Accepted", "True", "Accepted");
         let pending = condition("Served", "Unknown", "Pending");
         let served = condition("Served", "True", "Served");
-        let rejected = condition("Served", "False", "Rejected");
+        let rejected = condition("Served", "False", "RejectedByEnvoy");
         let first = status(&[accepted.clone(), pending]);
-        assert_eq!(turns(&Value::Null, &first), [(false, "Accepted", "why")]);
+        assert_eq!(
+            transitions(&Value::Null, &first),
+            [(false, "Accepted", "why")]
+        );
         let second = status(&[accepted.clone(), served]);
-        assert_eq!(turns(&first, &second), [(false, "Served", "why")]);
-        assert_eq!(turns(&second, &second), []);
+        assert_eq!(transitions(&first, &second), [(false, "Served", "why")]);
+        assert_eq!(transitions(&second, &second), []);
         let third = status(&[accepted, rejected]);
-        assert_eq!(turns(&second, &third), [(true, "Rejected", "why")]);
+        assert_eq!(
+            transitions(&second, &third),
+            [(true, "RejectedByEnvoy", "why")]
+        );
     }
 
     #[test]
-    fn an_event_of_a_cluster_wide_object_is_in_the_default_namespace() {
-        let subject = InvolvedObject::ours("MeshGateway", ("", "edge", "u-1"));
-        let told = event(
+    fn event_for_cluster_scoped_object_uses_default_namespace() {
+        let subject = InvolvedObject::custom("MeshGateway", ("", "edge", "u-1"));
+        let built = event(
             &subject,
             true,
             "Invalid",
             &"é".repeat(1_000),
             jiff::Timestamp::UNIX_EPOCH,
         );
-        assert_eq!(told["metadata"]["namespace"], "default");
-        assert_eq!(told["involvedObject"]["namespace"], "");
-        assert_eq!(told["message"].as_str().unwrap().len(), 1_000);
+        assert_eq!(built["metadata"]["namespace"], "default");
+        assert_eq!(built["involvedObject"]["namespace"], "");
+        assert_eq!(built["message"].as_str().unwrap().len(), 1_000);
     }
 }

@@ -1,5 +1,8 @@
-//! `torii-kube lead`: several pods for one zone, whose control plane runs in one of them. When that pod is gone, another one goes on
-//! as the same zone, with its CA and its keys; everything else its global gives back.
+//! `torii-kube failover`: active/standby failover for a zone control plane.
+//!
+//! Several pods back one zone, and the control plane runs in one of them. If that pod is lost,
+//! another takes over with the zone's CA and
+//! keys, and restores the remaining state from the global control plane.
 
 mod child;
 mod dir_watch;
@@ -9,17 +12,17 @@ mod leader_tasks;
 mod run;
 mod standby_snapshot;
 
-pub(crate) use run::lead;
+pub(crate) use run::run_failover;
 
-/// The pod that begins, with its files in a folder.
+/// Returns the flags of the initial leader, with `dir` as its data directory.
 #[cfg(test)]
-fn first_pod(folder: &std::path::Path) -> crate::config::FailoverFlags {
+fn initial_leader_flags(dir: &std::path::Path) -> crate::config::FailoverFlags {
     crate::config::FailoverFlags {
         identity: "pod-0".to_owned(),
-        first: "pod-0".to_owned(),
+        initial_leader: "pod-0".to_owned(),
         app: "torii".to_owned(),
         namespace: "system".to_owned(),
-        data_dir: folder.to_owned(),
+        data_dir: dir.to_owned(),
         leader_address: None,
         diagnostics_address: ([127, 0, 0, 1], 1).into(),
         command: Vec::new(),

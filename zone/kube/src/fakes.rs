@@ -1,7 +1,7 @@
-//! A cluster and a plane that are played: what the loops do with them. Whether a real API server plays along is for the
-//! tests with a real cluster to say.
+//! Fake API server and control plane for controller tests. Compatibility with a real API server is
+//! covered by the Kubernetes system tests.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
+#![allow(clippy::unwrap_used, reason = "test helpers")]
 
 mod api_server;
 mod control_plane;
@@ -13,13 +13,13 @@ use axum::Router;
 
 pub(crate) use api_server::FakeApiServer;
 
-use crate::http::{Bearer, HttpsClient, tls};
+use crate::http::{Bearer, HttpsClient, tls_config};
 
-/// Serves until the test ends.
-pub(crate) async fn open(router: Router) -> HttpsClient {
+/// Serves `router` on loopback until the test ends, and returns a client for it.
+pub(crate) async fn serve(router: Router) -> HttpsClient {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address: SocketAddr = listener.local_addr().unwrap();
     tokio::spawn(async move { axum::serve(listener, router).await });
     let base = format!("http://{address}").parse().unwrap();
-    HttpsClient::new(base, tls(Vec::new(), None).unwrap(), Bearer::None)
+    HttpsClient::new(base, tls_config(Vec::new(), None).unwrap(), Bearer::None)
 }

@@ -1,6 +1,9 @@
-//! MeshGatewayInstance: pods that serve a MeshGateway, behind a Service (kubernetes §1).
+//! MeshGatewayInstance controller: runs gateway pods for a MeshGateway behind a Service
+//! (kubernetes §1).
 //!
-//! PURE but for `keeper` and `hindrance`: from an instance, the gateways and what is there to the objects that shall be.
+//! Only `controller` and `pod_failures` do I/O. The other modules compute the desired objects from
+//! the instance, the MeshGateways and the
+//! observed state.
 
 mod cache;
 mod controller;
@@ -17,7 +20,7 @@ mod status;
 mod tests;
 mod token;
 
-pub(crate) use controller::{InstanceContext, keep};
-pub(crate) use deployment::gateways_of;
+pub(crate) use controller::{InstanceContext, run};
+pub(crate) use deployment::gateway_origin;
 pub(crate) use desired::GatewaySettings;
-pub(crate) use spec::{GatewayInstance, NamespaceMeta, mesh_of};
+pub(crate) use spec::{GatewayInstance, NamespaceMeta, resolve_mesh};

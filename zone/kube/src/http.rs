@@ -1,4 +1,5 @@
-//! A server that is asked over HTTP with a token: the API server, and REST of the plane.
+//! HTTPS client with bearer token authentication, used for the API server and the control plane's
+//! REST API.
 
 use std::error::Error;
 use std::fmt;
@@ -20,39 +21,39 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Time limit for the head of an answer, and again for its body unless that goes on.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// A connection that is silent for so long is asked whether it lives: watches say nothing for minutes.
-const KEEPALIVE: Duration = Duration::from_secs(15);
+/// Timeout for the response headers, and separately for the body unless it is streamed.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// HTTP/2 keepalive interval and timeout. Needed because watches can be idle for minutes.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Token that requests carry.
+/// Source of the bearer token.
 #[derive(Clone)]
 pub(crate) enum Bearer {
-    /// Nothing, or a certificate.
+    /// No token. The client may authenticate with a certificate instead.
     None,
-    /// A token that stays.
+    /// A static token.
     Fixed(String),
-    /// A file whose token is replaced before it ends.
+    /// A token file. It is read for each request because the token is rotated before it expires.
     File(PathBuf),
 }
 
-/// Why there is no answer.
+/// Error from a request that got no complete response.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HttpClientError {
-    /// Nothing came back, or not all of it.
-    #[error("{server} cannot be asked: {reason}")]
+    /// The connection failed or timed out, or the response was incomplete.
+    #[error("request to {server} failed: {reason}")]
     Unreachable {
         /// Address of the server.
         server: String,
         /// Cause of the failure.
         reason: String,
     },
-    /// Token that cannot be read, or cannot be sent.
+    /// The token cannot be read or is not a valid header value.
     #[error("{0}")]
     Credential(String),
 }
 
-/// Client of one server. Cheap to clone: all clones share its connections.
+/// HTTPS client for one server. Clones are cheap and share the connection pool.
 #[derive(Clone)]
 pub(crate) struct HttpsClient {
     client: legacy::Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
@@ -62,20 +63,21 @@ pub(crate) struct HttpsClient {
 
 impl HttpsClient {
     pub(crate) fn new(base: Uri, tls: ClientConfig, bearer: Bearer) -> Self {
-        Self::with(base, None, tls, bearer)
+        Self::build(base, None, tls, bearer)
     }
 
-    /// Client of a server at an address that its certificate does not have: it must have this name.
-    pub(crate) fn named(
+    /// Creates a client that verifies the server certificate against `name` instead of the host in
+    /// `base`.
+    pub(crate) fn with_server_name(
         base: Uri,
         name: ServerName<'static>,
         tls: ClientConfig,
         bearer: Bearer,
     ) -> Self {
-        Self::with(base, Some(name), tls, bearer)
+        Self::build(base, Some(name), tls, bearer)
     }
 
-    fn with(
+    fn build(
         base: Uri,
         name: Option<ServerName<'static>>,
         tls: ClientConfig,
@@ -96,8 +98,8 @@ impl HttpsClient {
         let client = legacy::Client::builder(TokioExecutor::new())
             .timer(TokioTimer::new())
             .pool_timer(TokioTimer::new())
-            .http2_keep_alive_interval(KEEPALIVE)
-            .http2_keep_alive_timeout(KEEPALIVE)
+            .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
+            .http2_keep_alive_timeout(KEEPALIVE_INTERVAL)
             .http2_keep_alive_while_idle(true)
             .build(connector);
         Self {
@@ -107,46 +109,45 @@ impl HttpsClient {
         }
     }
 
-    /// Asks, and returns when the head of the answer is there. The request's URI is a path with its query.
-    pub(crate) async fn open(
+    /// Sends a request and returns as soon as the response headers arrive. The request URI is a
+    /// path and query.
+    pub(crate) async fn send_streaming(
         &self,
         request: Request<Vec<u8>>,
     ) -> Result<Response<Incoming>, HttpClientError> {
         let (mut head, body) = request.into_parts();
-        head.uri = self.at(&head.uri)?;
+        head.uri = self.resolve_uri(&head.uri)?;
         let agent = HeaderValue::from_static(concat!("torii-kube/", env!("CARGO_PKG_VERSION")));
         head.headers.insert(USER_AGENT, agent);
         if let Some(token) = self.token()? {
             let mut value =
                 HeaderValue::try_from(format!("Bearer {}", token.trim())).map_err(|_| {
-                    HttpClientError::Credential(
-                        "the token has characters that no token has".to_owned(),
-                    )
+                    HttpClientError::Credential("the token contains invalid characters".to_owned())
                 })?;
             value.set_sensitive(true);
             head.headers.insert(AUTHORIZATION, value);
         }
         let request = Request::from_parts(head, Full::new(Bytes::from(body)));
-        match tokio::time::timeout(PATIENCE, self.client.request(request)).await {
-            Ok(answer) => answer.map_err(|error| self.unreachable(innermost(&error))),
-            Err(_) => Err(self.late()),
+        match tokio::time::timeout(REQUEST_TIMEOUT, self.client.request(request)).await {
+            Ok(response) => response.map_err(|error| self.unreachable(root_cause(&error))),
+            Err(_) => Err(self.timeout_error()),
         }
     }
 
-    /// Asks, and returns the whole answer.
-    pub(crate) async fn ask(
+    /// Sends a request and returns the complete response.
+    pub(crate) async fn send(
         &self,
         request: Request<Vec<u8>>,
     ) -> Result<Response<Bytes>, HttpClientError> {
-        let (head, body) = self.open(request).await?.into_parts();
-        match tokio::time::timeout(PATIENCE, body.collect()).await {
+        let (head, body) = self.send_streaming(request).await?.into_parts();
+        match tokio::time::timeout(REQUEST_TIMEOUT, body.collect()).await {
             Ok(Ok(body)) => Ok(Response::from_parts(head, body.to_bytes())),
-            Ok(Err(error)) => Err(self.unreachable(innermost(&error))),
-            Err(_) => Err(self.late()),
+            Ok(Err(error)) => Err(self.unreachable(root_cause(&error))),
+            Err(_) => Err(self.timeout_error()),
         }
     }
 
-    /// An error of this server's.
+    /// Returns an `Unreachable` error for this server.
     pub(crate) fn unreachable(&self, reason: String) -> HttpClientError {
         HttpClientError::Unreachable {
             server: self.base.to_string(),
@@ -154,18 +155,22 @@ impl HttpsClient {
         }
     }
 
-    fn late(&self) -> HttpClientError {
-        self.unreachable(format!("no answer within {} s", PATIENCE.as_secs()))
+    fn timeout_error(&self) -> HttpClientError {
+        self.unreachable(format!(
+            "no response within {} s",
+            REQUEST_TIMEOUT.as_secs()
+        ))
     }
 
-    /// The base may have a path of its own: several clusters behind one address.
-    fn at(&self, asked: &Uri) -> Result<Uri, HttpClientError> {
-        let path = asked.path_and_query().map_or("/", |path| path.as_str());
+    /// Appends the request path to the base URL. The base can have a path prefix when several
+    /// clusters share one address.
+    fn resolve_uri(&self, uri: &Uri) -> Result<Uri, HttpClientError> {
+        let path = uri.path_and_query().map_or("/", |path| path.as_str());
         let base = self.base.path().trim_end_matches('/');
         let mut parts = self.base.clone().into_parts();
-        let whole = format!("{base}{path}").parse();
+        let joined = format!("{base}{path}").parse();
         parts.path_and_query = Some(
-            whole.map_err(|error: http::uri::InvalidUri| self.unreachable(error.to_string()))?,
+            joined.map_err(|error: http::uri::InvalidUri| self.unreachable(error.to_string()))?,
         );
         Uri::from_parts(parts).map_err(|error| self.unreachable(error.to_string()))
     }
@@ -176,7 +181,7 @@ impl HttpsClient {
             Bearer::Fixed(token) => Ok(Some(token.clone())),
             Bearer::File(path) => std::fs::read_to_string(path).map(Some).map_err(|error| {
                 HttpClientError::Credential(format!(
-                    "cannot read the token file {}: {error}",
+                    "failed to read token file {}: {error}",
                     path.display()
                 ))
             }),
@@ -185,17 +190,18 @@ impl HttpsClient {
 }
 
 impl fmt::Debug for HttpsClient {
-    /// Without the token.
+    /// Omits the token.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("HttpsPeer").field(&self.base).finish()
+        f.debug_tuple("HttpsClient").field(&self.base).finish()
     }
 }
 
-/// TLS that trusts these certificates alone, and shows one when there is one.
+/// Builds a TLS configuration that trusts only `trusted` and presents `identity`, if any, as the
+/// client certificate.
 ///
 /// # Errors
-/// A sentence that says what cannot be used.
-pub(crate) fn tls(
+/// Returns a message if a CA certificate or the client certificate is invalid.
+pub(crate) fn tls_config(
     trusted: Vec<CertificateDer<'static>>,
     identity: Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>,
 ) -> Result<ClientConfig, String> {
@@ -203,7 +209,7 @@ pub(crate) fn tls(
     for certificate in trusted {
         roots
             .add(certificate)
-            .map_err(|error| format!("a CA certificate cannot be used: {error}"))?;
+            .map_err(|error| format!("invalid CA certificate: {error}"))?;
     }
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ClientConfig::builder_with_provider(provider)
@@ -213,28 +219,26 @@ pub(crate) fn tls(
     match identity {
         Some((chain, key)) => config
             .with_client_auth_cert(chain, key)
-            .map_err(|error| format!("the client certificate cannot be used: {error}")),
+            .map_err(|error| format!("invalid client certificate: {error}")),
         None => Ok(config.with_no_client_auth()),
     }
 }
 
-/// The certificates of a PEM text, one at least.
+/// Parses one or more PEM certificates.
 ///
 /// # Errors
-/// A sentence that says what is wrong.
-pub(crate) fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
+/// Returns a message if the PEM is invalid or contains no certificate.
+pub(crate) fn parse_certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     match certificates {
-        Ok(certificates) if certificates.is_empty() => {
-            Err("there is no certificate in it".to_owned())
-        }
+        Ok(certificates) if certificates.is_empty() => Err("no certificate found".to_owned()),
         Ok(certificates) => Ok(certificates),
-        Err(error) => Err(format!("it is no PEM: {error}")),
+        Err(error) => Err(format!("invalid PEM: {error}")),
     }
 }
 
-/// The last of a chain of causes: the one that says something.
-fn innermost(error: &(dyn Error + 'static)) -> String {
+/// Returns the message of the last error in the source chain, which is the most specific one.
+fn root_cause(error: &(dyn Error + 'static)) -> String {
     let mut cause = error;
     while let Some(next) = cause.source() {
         cause = next;
@@ -247,24 +251,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_path_of_a_base_stays() {
+    fn request_uri_keeps_base_path() {
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let at = |base: &str| {
-            let peer = HttpsClient::new(
+        let resolve = |base: &str| {
+            let client = HttpsClient::new(
                 base.parse().unwrap(),
-                tls(Vec::new(), None).unwrap(),
+                tls_config(Vec::new(), None).unwrap(),
                 Bearer::None,
             );
-            peer.at(&"/api/v1/pods?limit=5".parse().unwrap())
+            client
+                .resolve_uri(&"/api/v1/pods?limit=5".parse().unwrap())
                 .unwrap()
                 .to_string()
         };
         assert_eq!(
-            at("https://10.0.0.1:6443"),
+            resolve("https://10.0.0.1:6443"),
             "https://10.0.0.1:6443/api/v1/pods?limit=5"
         );
         assert_eq!(
-            at("https://a/k8s/c1/"),
+            resolve("https://a/k8s/c1/"),
             "https://a/k8s/c1/api/v1/pods?limit=5"
         );
     }

@@ -1,6 +1,7 @@
-//! Whether a new pod gets a proxy, and what is added to it for that (kubernetes §3).
+//! Sidecar injection: decides whether a new pod gets a sidecar and builds the patch
+//! (kubernetes §3).
 //!
-//! PURE: from the pod, its namespace and what the cluster can to a patch, or to the reason why not.
+//! The result is a pure function of the pod, its namespace and the cluster's capabilities.
 
 mod exclusions;
 mod opt_in;

@@ -1,5 +1,6 @@
-//! Nodes of a global in the cluster: who is to be one and is no member yet, or was lost with its data, gets an invitation, in a Secret that its
-//! pod reads.
+//! Issues join tokens for global control plane nodes that are not members yet or may have lost
+//! their data. The tokens are stored in a Secret
+//! that the nodes' pods read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,178 +13,201 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 use torii_runtime::clock;
 
-use crate::api::{ClusterApi, Collection, MANAGER};
+use crate::api::{ClusterApi, Collection, FIELD_MANAGER};
 use crate::control_plane::{ControlPlaneClient, GlobalMember};
 
-const SECRET: &str = "torii-invitations";
-/// Annotation of the Secret with the expiry of its invitations, by node; without those that were used.
-const UNTIL: &str = "torii.io/until";
-const LIFE: Duration = Duration::from_secs(24 * 3600);
-/// Intervals at which the global's members are looked at: while somebody is missing, and else.
-const SOON: Duration = Duration::from_secs(5);
-const LATER: Duration = Duration::from_secs(20);
-/// Name among the members of the first node, which began alone: nobody has invited it.
-const FIRST: &str = "global-1";
-/// A node that was away for so long may have lost its data. One that has them does not need the invitation.
-const LOST: Duration = Duration::from_secs(60);
+const SECRET_NAME: &str = "torii-join-tokens";
+/// Annotation on the Secret with the expiry time of each node's unused join token.
+const EXPIRES_AT_ANNOTATION: &str = "torii.io/expires-at";
+const TOKEN_TTL: Duration = Duration::from_secs(24 * 3600);
+/// Intervals for polling the global cluster's members: while a node is missing, and otherwise.
+const FAST_POLL_INTERVAL: Duration = Duration::from_secs(5);
+const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(20);
+/// Member name of the first node, which bootstraps the cluster without a join token.
+const BOOTSTRAP_MEMBER: &str = "global-1";
+/// A node that is unreachable for this long may have lost its data. If it still has the data, it
+/// ignores the join token.
+const MEMBER_LOST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Returns the name that a pod's node has among the members.
-fn member(pod: &str) -> &str {
-    if pod.ends_with("-0") { FIRST } else { pod }
+/// Returns the member name of a pod's node.
+fn member_name(pod: &str) -> &str {
+    if pod.ends_with("-0") {
+        BOOTSTRAP_MEMBER
+    } else {
+        pod
+    }
 }
 
-/// The nodes that there shall be, and since when some do not answer.
-struct Roll {
+/// The expected nodes, and the time since which each unreachable member has been unreachable.
+struct NodeTracker {
     nodes: Vec<String>,
-    away: BTreeMap<String, Instant>,
-    /// Nodes that were invited in their own place. Any other invitation of a member was used.
-    again: BTreeSet<String>,
+    unreachable_since: BTreeMap<String, Instant>,
+    /// Members that were issued a token to rejoin. Any other member's token has been used.
+    rejoining: BTreeSet<String>,
 }
 
-impl Roll {
+impl NodeTracker {
     fn new(nodes: Vec<String>) -> Self {
         Self {
             nodes,
-            away: BTreeMap::new(),
-            again: BTreeSet::new(),
+            unreachable_since: BTreeMap::new(),
+            rejoining: BTreeSet::new(),
         }
     }
 
-    /// Takes how the members are now.
-    fn call(&mut self, members: &[GlobalMember], now: Instant) {
-        let silent = members.iter().filter(|member| !member.reachable);
-        let silent = silent.map(|member| {
-            let since = self.away.get(&member.name);
+    /// Records the current reachability of the members.
+    fn update(&mut self, members: &[GlobalMember], now: Instant) {
+        let unreachable = members.iter().filter(|member| !member.reachable);
+        let unreachable = unreachable.map(|member| {
+            let since = self.unreachable_since.get(&member.name);
             (member.name.clone(), since.copied().unwrap_or(now))
         });
-        self.away = silent.collect();
-        self.again
-            .retain(|node| self.away.contains_key(member(node)));
+        self.unreachable_since = unreachable.collect();
+        self.rejoining
+            .retain(|node| self.unreachable_since.contains_key(member_name(node)));
     }
 
-    /// Whether a node takes part, or will when it is back.
-    fn belongs(&self, node: &str, members: &[GlobalMember], now: Instant) -> bool {
-        let name = member(node);
-        let is_voter = members.iter().any(|one| one.voter && one.name == name);
-        let since = self.away.get(name);
-        is_voter && since.is_none_or(|since| now.duration_since(*since) < LOST)
+    /// Returns `true` if the node is a voter and has not been unreachable for too long.
+    fn is_healthy(&self, node: &str, members: &[GlobalMember], now: Instant) -> bool {
+        let name = member_name(node);
+        let is_voter = members
+            .iter()
+            .any(|member| member.voter && member.name == name);
+        let since = self.unreachable_since.get(name);
+        is_voter && since.is_none_or(|since| now.duration_since(*since) < MEMBER_LOST_TIMEOUT)
     }
 }
 
-/// Sees to it that every node can join. Does not end.
-pub(crate) async fn invite(
+/// Keeps a join token available for every node that needs one. Never returns.
+pub(crate) async fn run(
     api: ClusterApi,
-    plane: ControlPlaneClient,
+    control_plane: ControlPlaneClient,
     namespace: String,
     nodes: Vec<String>,
 ) {
     if nodes.is_empty() {
         return std::future::pending().await;
     }
-    let mut roll = Roll::new(nodes);
+    let mut tracker = NodeTracker::new(nodes);
     loop {
-        let pause = match invite_missing(&api, &plane, &namespace, &mut roll).await {
-            Ok(true) => LATER,
-            Ok(false) => SOON,
+        let interval = match reconcile(&api, &control_plane, &namespace, &mut tracker).await {
+            Ok(true) => SLOW_POLL_INTERVAL,
+            Ok(false) => FAST_POLL_INTERVAL,
             Err(reason) => {
-                tracing::warn!(reason, "nodes of the global are not invited: trying again");
-                SOON
+                tracing::warn!(
+                    reason,
+                    "failed to issue join tokens for global nodes; retrying"
+                );
+                FAST_POLL_INTERVAL
             }
         };
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(interval).await;
     }
 }
 
-/// Returns whether all are members, and there.
-async fn invite_missing(
+/// Clears used tokens and issues at most one new token. Returns `true` if all nodes are reachable
+/// members.
+async fn reconcile(
     api: &ClusterApi,
-    plane: &ControlPlaneClient,
+    control_plane: &ControlPlaneClient,
     namespace: &str,
-    roll: &mut Roll,
+    tracker: &mut NodeTracker,
 ) -> Result<bool, String> {
-    let members = plane.members().await.map_err(|error| error.to_string())?;
-    let asked = Instant::now();
-    roll.call(&members, asked);
-    let belongs = |node: &str| roll.belongs(node, &members, asked);
-    let secrets = Collection::of::<Secret>(Some(namespace));
+    let members = control_plane
+        .members()
+        .await
+        .map_err(|error| error.to_string())?;
+    let polled_at = Instant::now();
+    tracker.update(&members, polled_at);
+    let is_healthy = |node: &str| tracker.is_healthy(node, &members, polled_at);
+    let secrets = Collection::builtin::<Secret>(Some(namespace));
     let secret: Option<Value> =
-        (api.get(&secrets, SECRET).await).map_err(|error| error.to_string())?;
-    let known = secret.unwrap_or_default();
-    let (mut data, mut until) = (known["data"].clone(), invitations(&known));
+        (api.get(&secrets, SECRET_NAME).await).map_err(|error| error.to_string())?;
+    let current = secret.unwrap_or_default();
+    let (mut data, mut expirations) = (current["data"].clone(), token_expirations(&current));
     let is_member = |node: &str| {
-        let name = member(node);
-        members.iter().any(|one| one.voter && one.name == name)
+        let name = member_name(node);
+        members
+            .iter()
+            .any(|member| member.voter && member.name == name)
     };
-    let is_used = |node: &&String| is_member(node) && !roll.again.contains(*node);
-    let used: Vec<String> = until.keys().filter(is_used).cloned().collect();
+    let is_used = |node: &&String| is_member(node) && !tracker.rejoining.contains(*node);
+    let used: Vec<String> = expirations.keys().filter(is_used).cloned().collect();
     for node in &used {
-        until.remove(node);
-        // Its name stays: by that the first pod knows, without its data, that there are others.
+        expirations.remove(node);
+        // Keep the key, so that the first pod can detect an existing cluster even after losing its
+        // data.
         data[node] = "".into();
     }
     let now = clock::now();
-    let node = uninvited(&roll.nodes, (belongs, is_member), &until, now).cloned();
+    let node =
+        next_without_token(&tracker.nodes, (is_healthy, is_member), &expirations, now).cloned();
     if let Some(node) = &node {
-        let services = Collection::of::<Service>(Some(namespace));
+        let services = Collection::builtin::<Service>(Some(namespace));
         let service: Option<Value> =
             (api.get(&services, node).await).map_err(|error| error.to_string())?;
         let address = service.unwrap_or_default()["spec"]["clusterIP"].take();
         let address = address.as_str().filter(|address| *address != "None");
-        let address = address
-            .ok_or_else(|| format!("there is no Service {node} with an address of its own"))?;
-        let token = plane.invite(member(node), address, LIFE).await;
+        let address =
+            address.ok_or_else(|| format!("Service {node} not found, or it has no cluster IP"))?;
+        let token = control_plane
+            .issue_join_token(member_name(node), address, TOKEN_TTL)
+            .await;
         let token = token.map_err(|error| error.to_string())?;
         data[node] = BASE64.encode(token).into();
-        let end = now.saturating_add(LIFE).unwrap_or(Timestamp::MAX);
-        until.insert(node.clone(), end);
-        tracing::info!(node, address, "a node of the global is invited");
+        let expires_at = now.saturating_add(TOKEN_TTL).unwrap_or(Timestamp::MAX);
+        expirations.insert(node.clone(), expires_at);
+        tracing::info!(node, address, "issued join token for global node");
         if is_member(node) {
-            roll.again.insert(node.clone());
+            tracker.rejoining.insert(node.clone());
         }
     }
     if node.is_none() && used.is_empty() {
-        let is_here = |node: &String| is_member(node) && !roll.away.contains_key(member(node));
-        return Ok(roll.nodes.iter().all(is_here));
+        let is_reachable = |node: &String| {
+            is_member(node) && !tracker.unreachable_since.contains_key(member_name(node))
+        };
+        return Ok(tracker.nodes.iter().all(is_reachable));
     }
     let secret = json!({
         "apiVersion": "v1",
         "kind": "Secret",
         "metadata": {
-            "name": SECRET,
+            "name": SECRET_NAME,
             "namespace": namespace,
-            "labels": { "app.kubernetes.io/managed-by": MANAGER },
-            "annotations": { UNTIL: json!(until).to_string() },
+            "labels": { "app.kubernetes.io/managed-by": FIELD_MANAGER },
+            "annotations": { EXPIRES_AT_ANNOTATION: json!(expirations).to_string() },
         },
         "data": data,
     });
-    let written = api.apply::<Value>(&secrets, SECRET, &secret).await;
+    let written = api.apply::<Value>(&secrets, SECRET_NAME, &secret).await;
     written.map(|_| false).map_err(|error| error.to_string())
 }
 
-/// Returns the node to invite, of those that do not belong to the global and have no invitation that is still good.
+/// Returns the next node that needs a join token and has no valid one.
 ///
-/// Members that are away wait for nobody, and nobody for them: they may be down for days, and never need their invitations. New nodes come one after the
-/// other: of two that join at the same time one may be lost.
-fn uninvited<'a>(
+/// Unreachable members never block other nodes, because they can be down for days and never use
+/// their tokens. New nodes get tokens one at a
+/// time, because one of two concurrent joins can be lost.
+fn next_without_token<'a>(
     nodes: &'a [String],
-    (belongs, is_member): (impl Fn(&str) -> bool, impl Fn(&str) -> bool),
-    until: &BTreeMap<String, Timestamp>,
+    (is_healthy, is_member): (impl Fn(&str) -> bool, impl Fn(&str) -> bool),
+    expirations: &BTreeMap<String, Timestamp>,
     now: Timestamp,
 ) -> Option<&'a String> {
-    let away = nodes
+    let lost = nodes
         .iter()
-        .filter(|node| is_member(node) && !belongs(node));
+        .filter(|node| is_member(node) && !is_healthy(node));
     let new = nodes.iter().find(|node| !is_member(node));
-    away.chain(new)
-        .find(|node| until.get(*node).is_none_or(|until| *until <= now))
+    lost.chain(new)
+        .find(|node| expirations.get(*node).is_none_or(|until| *until <= now))
 }
 
-fn invitations(secret: &Value) -> BTreeMap<String, Timestamp> {
-    let noted = secret["metadata"]["annotations"][UNTIL].as_str();
-    let noted: Option<BTreeMap<String, String>> =
-        noted.and_then(|noted| serde_json::from_str(noted).ok());
-    let noted = noted.unwrap_or_default().into_iter();
-    noted
+fn token_expirations(secret: &Value) -> BTreeMap<String, Timestamp> {
+    let entries = secret["metadata"]["annotations"][EXPIRES_AT_ANNOTATION].as_str();
+    let entries: Option<BTreeMap<String, String>> =
+        entries.and_then(|entries| serde_json::from_str(entries).ok());
+    let entries = entries.unwrap_or_default().into_iter();
+    entries
         .filter_map(|(node, until)| Some((node, until.parse().ok()?)))
         .collect()
 }
@@ -193,62 +217,84 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nodes_are_invited_one_after_the_other() {
+    fn new_nodes_get_tokens_one_at_time() {
         let nodes = ["a", "b", "c"].map(str::to_owned);
-        let notes = r#"{"b":"2026-12-21T12:00:00Z","c":"2026-12-20T12:00:00Z"}"#;
-        let secret = json!({ "metadata": { "annotations": { UNTIL: notes } } });
-        let until = invitations(&secret);
+        let annotation = r#"{"b":"2026-12-21T12:00:00Z","c":"2026-12-20T12:00:00Z"}"#;
+        let secret =
+            json!({ "metadata": { "annotations": { EXPIRES_AT_ANNOTATION: annotation } } });
+        let expirations = token_expirations(&secret);
         let now = "2026-12-21T00:00:00Z".parse().unwrap();
         let next = |voters: &[&str]| {
-            let belongs = |node: &str| voters.contains(&node);
-            uninvited(&nodes, (belongs, belongs), &until, now).map(String::as_str)
+            let is_healthy = |node: &str| voters.contains(&node);
+            next_without_token(&nodes, (is_healthy, is_healthy), &expirations, now)
+                .map(String::as_str)
         };
         assert_eq!(next(&[]), Some("a"));
-        assert_eq!(next(&["a"]), None, "b has an invitation");
-        assert_eq!(next(&["a", "b"]), Some("c"), "that of c has ended");
+        assert_eq!(next(&["a"]), None, "b already has a token");
+        assert_eq!(next(&["a", "b"]), Some("c"), "the token of c has expired");
         assert_eq!(next(&["a", "b", "c"]), None);
     }
 
     #[test]
-    fn a_member_that_is_away_keeps_no_other_from_being_invited() {
+    fn unreachable_member_does_not_block_other_tokens() {
         let nodes = ["a", "b", "c", "d", "e"].map(str::to_owned);
-        let next = |members: &str, away: &str, invited: &str| {
-            let until = invited.chars().map(|node| (node.into(), Timestamp::MAX));
+        let next = |members: &str, lost: &str, has_token: &str| {
+            let expirations = has_token.chars().map(|node| (node.into(), Timestamp::MAX));
             let is_member = |node: &str| members.contains(node);
-            let belongs = |node: &str| is_member(node) && !away.contains(node);
+            let is_healthy = |node: &str| is_member(node) && !lost.contains(node);
             let now = Timestamp::UNIX_EPOCH;
-            uninvited(&nodes, (belongs, is_member), &until.collect(), now).map(String::as_str)
+            next_without_token(&nodes, (is_healthy, is_member), &expirations.collect(), now)
+                .map(String::as_str)
         };
         assert_eq!(next("abcde", "ab", ""), Some("a"));
-        assert_eq!(next("abcde", "ab", "a"), Some("b"), "two of five are lost");
+        assert_eq!(
+            next("abcde", "ab", "a"),
+            Some("b"),
+            "two of five members are unreachable"
+        );
         assert_eq!(next("abcde", "ab", "ab"), None);
-        assert_eq!(next("abc", "b", "b"), Some("d"), "three are to become five");
-        assert_eq!(next("abc", "b", "bd"), None, "e comes after d");
-        assert_eq!(next("acde", "c", "b"), Some("c"), "b does not come");
+        assert_eq!(
+            next("abc", "b", "b"),
+            Some("d"),
+            "scaling from three nodes to five"
+        );
+        assert_eq!(next("abc", "b", "bd"), None, "e waits for d to join");
+        assert_eq!(
+            next("acde", "c", "b"),
+            Some("c"),
+            "new node b has not joined"
+        );
     }
 
     #[test]
-    fn a_node_that_is_away_for_long_may_have_lost_its_data() {
-        let began = Instant::now();
+    fn member_is_presumed_lost_after_timeout() {
+        let started = Instant::now();
         let node = |voter, reachable| GlobalMember {
-            name: FIRST.to_owned(),
+            name: BOOTSTRAP_MEMBER.to_owned(),
             voter,
             reachable,
         };
-        let mut roll = Roll::new(Vec::new());
-        let mut belongs = |voter, reachable, after| {
-            let (members, now) = ([node(voter, reachable)], began + after);
-            roll.call(&members, now);
-            roll.belongs("torii-control-plane-0", &members, now)
+        let mut tracker = NodeTracker::new(Vec::new());
+        let mut is_healthy = |voter, reachable, after| {
+            let (members, now) = ([node(voter, reachable)], started + after);
+            tracker.update(&members, now);
+            tracker.is_healthy("torii-control-plane-0", &members, now)
         };
-        assert!(!belongs(false, true, Duration::ZERO), "it learns");
-        assert!(belongs(true, false, SOON));
-        assert!(belongs(true, false, LOST));
-        assert!(!belongs(true, false, LOST + SOON));
-        assert!(belongs(true, true, 2 * LOST));
         assert!(
-            belongs(true, false, 2 * LOST + SOON),
-            "that was another time"
+            !is_healthy(false, true, Duration::ZERO),
+            "a learner is not a voter"
+        );
+        assert!(is_healthy(true, false, FAST_POLL_INTERVAL));
+        assert!(is_healthy(true, false, MEMBER_LOST_TIMEOUT));
+        assert!(!is_healthy(
+            true,
+            false,
+            MEMBER_LOST_TIMEOUT + FAST_POLL_INTERVAL
+        ));
+        assert!(is_healthy(true, true, 2 * MEMBER_LOST_TIMEOUT));
+        assert!(
+            is_healthy(true, false, 2 * MEMBER_LOST_TIMEOUT + FAST_POLL_INTERVAL),
+            "the timer should restart for a new outage"
         );
     }
 }

@@ -1,4 +1,5 @@
-//! Leader election: of several replicas the one that holds the Lease works. Its work stops before somebody else can have it.
+//! Leader election with a Kubernetes Lease. The holder stops its work before another replica can
+//! acquire the Lease.
 
 use std::convert::Infallible;
 use std::time::{Duration, SystemTime};
@@ -11,14 +12,14 @@ use torii_runtime::clock;
 
 use crate::api::{ApiError, ClusterApi, Collection};
 
-/// After so long without a word of its holder others may take it.
-const DURATION: Duration = Duration::from_secs(15);
-/// After so long without having renewed it, its holder stops working.
-const DEADLINE: Duration = Duration::from_secs(10);
-/// Interval at which the Lease is renewed, and looked at.
-pub(crate) const EVERY: Duration = Duration::from_secs(4);
+/// Time without a renewal after which other replicas may acquire the Lease.
+const LEASE_DURATION: Duration = Duration::from_secs(15);
+/// Time without a successful renewal after which the holder stops its work.
+const RENEW_DEADLINE: Duration = Duration::from_secs(10);
+/// Interval for renewing and for polling the Lease.
+pub(crate) const RETRY_PERIOD: Duration = Duration::from_secs(4);
 
-/// The Lease as one replica sees it.
+/// One replica's view of a Lease.
 #[derive(Clone, Debug)]
 pub(crate) struct LeaderElector {
     api: ClusterApi,
@@ -26,53 +27,56 @@ pub(crate) struct LeaderElector {
     /// Name of the Lease.
     name: &'static str,
     namespace: String,
-    /// Identity of this replica, unique among all.
+    /// Unique identity of this replica.
     identity: String,
-    /// Spec at its last change, and when that was seen here: clocks of others do not count.
-    seen: Option<(Value, Instant)>,
-    /// Last renewal by another replica that had the Lease, by the clock there.
+    /// Last observed spec and the local time at which it was first seen. Expiry does not rely on
+    /// other replicas' clocks.
+    observed: Option<(Value, Instant)>,
+    /// Last renewal by another holder, by that holder's clock.
     renewed_elsewhere: Option<SystemTime>,
-    /// `acquireTime` that we have written last: it stays in a Lease that we have let go of.
+    /// The `acquireTime` that this replica last wrote. It remains in the Lease after a release.
     acquired: Option<Value>,
-    /// Lease as we have written it last: it is renewed without being read, and refused if somebody else has it.
+    /// The Lease as last written. A renewal skips the read, and fails with a conflict if another
+    /// replica has taken over.
     written: Option<Value>,
-    /// Time at which the Lease was asked for that is ours. Others count from when they see it, which may be long before the answer is here.
+    /// Time at which the last successful write was sent. Other replicas can see the write long
+    /// before its response arrives.
     renewed: Option<Instant>,
 }
 
-/// Decision about a Lease.
+/// What to do with an observed Lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
-    /// Lease that is free, expired or ours: we write ourselves into it.
+enum LeaseAction {
+    /// The Lease is free, expired or already held by this replica.
     Write,
-    /// Somebody else has it.
-    Leave,
+    /// Another replica holds the Lease.
+    Wait,
 }
 
-/// Whether the Lease can be ours, when it has been as it is for `unchanged`.
-fn step(spec: &Value, identity: &str, unchanged: Duration) -> Step {
+/// Decides whether to write a Lease whose spec has not changed for `unchanged`.
+fn decide(spec: &Value, identity: &str, unchanged: Duration) -> LeaseAction {
     let holder = spec["holderIdentity"].as_str().unwrap_or_default();
     let seconds = spec["leaseDurationSeconds"]
         .as_u64()
-        .map_or(DURATION, Duration::from_secs);
+        .map_or(LEASE_DURATION, Duration::from_secs);
     if holder.is_empty() || holder == identity || unchanged > seconds {
-        Step::Write
+        LeaseAction::Write
     } else {
-        Step::Leave
+        LeaseAction::Wait
     }
 }
 
-/// Builds the spec of the Lease when we have it.
-fn spec(before: &Value, identity: &str, now: Timestamp) -> Value {
+/// Builds the Lease spec with `identity` as the holder.
+fn holder_spec(before: &Value, identity: &str, now: Timestamp) -> Value {
     let now = now.strftime("%Y-%m-%dT%H:%M:%S.%6fZ").to_string();
-    let is_ours = before["holderIdentity"] == identity;
+    let is_holder = before["holderIdentity"] == identity;
     let transitions = before["leaseTransitions"].as_u64().unwrap_or_default();
     json!({
         "holderIdentity": identity,
-        "leaseDurationSeconds": DURATION.as_secs(),
-        "acquireTime": if is_ours { before["acquireTime"].clone() } else { now.clone().into() },
+        "leaseDurationSeconds": LEASE_DURATION.as_secs(),
+        "acquireTime": if is_holder { before["acquireTime"].clone() } else { now.clone().into() },
         "renewTime": now,
-        "leaseTransitions": if is_ours { transitions } else { transitions + 1 },
+        "leaseTransitions": if is_holder { transitions } else { transitions + 1 },
     })
 }
 
@@ -86,10 +90,10 @@ impl LeaderElector {
         Self {
             api,
             name,
-            collection: Collection::of::<Lease>(Some(namespace)),
+            collection: Collection::builtin::<Lease>(Some(namespace)),
             namespace: namespace.to_owned(),
             identity: identity.to_owned(),
-            seen: None,
+            observed: None,
             renewed_elsewhere: None,
             acquired: None,
             written: None,
@@ -97,79 +101,85 @@ impl LeaderElector {
         }
     }
 
-    /// Returns when the Lease is ours.
-    pub(crate) async fn gain(&mut self) {
-        let mut told = None;
+    /// Waits until this replica holds the Lease.
+    pub(crate) async fn acquire(&mut self) {
+        let mut last_logged = None;
         loop {
-            let error = match self.ask().await {
+            let error = match self.try_acquire_or_renew().await {
                 Ok(true) => return,
                 Ok(false) => None,
                 Err(error) => Some(error.to_string()),
             };
-            // An API server may be away for long: once is enough.
-            if told.as_ref() != Some(&error) {
+            // Log only changes, because an API server outage can be long.
+            if last_logged.as_ref() != Some(&error) {
                 match &error {
-                    None => tracing::info!("another replica works: this one waits for its Lease"),
-                    Some(error) => tracing::warn!(error, "the Lease cannot be had: trying again"),
+                    None => tracing::info!("another replica is the leader; waiting for the Lease"),
+                    Some(error) => tracing::warn!(error, "failed to acquire Lease; retrying"),
                 }
-                told = Some(error);
+                last_logged = Some(error);
             }
-            tokio::time::sleep(EVERY).await;
+            tokio::time::sleep(RETRY_PERIOD).await;
         }
     }
 
-    /// Keeps the Lease; returns when it may not be ours any more soon. Whatever works under it must have stopped then.
+    /// Renews the Lease until it is lost or the renew deadline passes. The caller must then stop
+    /// the work that the Lease protects.
     pub(crate) async fn hold(&mut self) {
         while let Some(renewed) = self.renewed
-            && renewed.elapsed() < DEADLINE
+            && renewed.elapsed() < RENEW_DEADLINE
         {
-            tokio::time::sleep(EVERY).await;
-            match tokio::time::timeout_at(renewed + DEADLINE, self.ask()).await {
+            tokio::time::sleep(RETRY_PERIOD).await;
+            match tokio::time::timeout_at(renewed + RENEW_DEADLINE, self.try_acquire_or_renew())
+                .await
+            {
                 Ok(Ok(true)) => {}
                 Ok(Ok(false)) | Err(_) => return,
-                Ok(Err(error)) => tracing::warn!(%error, "the Lease is not renewed: trying again"),
+                Ok(Err(error)) => tracing::warn!(%error, "failed to renew Lease; retrying"),
             }
         }
     }
 
-    /// Keeps the Lease, also while there is no API server: nobody else can have it then. Returns when somebody else has it.
-    pub(crate) async fn keep(&mut self) {
+    /// Renews the Lease until another replica holds it. API server outages are tolerated, because
+    /// no replica can acquire the Lease during one.
+    pub(crate) async fn hold_until_lost(&mut self) {
         loop {
             self.hold().await;
             loop {
-                match self.ask().await {
+                match self.try_acquire_or_renew().await {
                     Ok(true) => break,
                     Ok(false) => return,
-                    Err(error) => tracing::debug!(%error, "the Lease cannot be looked at"),
+                    Err(error) => tracing::debug!(%error, "failed to get Lease"),
                 }
-                tokio::time::sleep(EVERY).await;
+                tokio::time::sleep(RETRY_PERIOD).await;
             }
         }
     }
 
-    /// Looks who has it, so that it is known since when. Does not end.
+    /// Polls the Lease to track how long it has been unchanged. Never returns.
     pub(crate) async fn watch(&mut self) -> Infallible {
         loop {
-            // Nothing to say about an error: whoever wants to have it will be told.
-            let _ = self.look().await;
-            tokio::time::sleep(EVERY).await;
+            // Errors are logged when this replica tries to acquire the Lease.
+            let _ = self.observe().await;
+            tokio::time::sleep(RETRY_PERIOD).await;
         }
     }
 
-    /// Returns the last renewal by another replica that has the Lease, or had it before us, by the clock there.
+    /// Returns the last renewal by the current or previous holder, by that replica's clock. `None`
+    /// if it was this replica.
     pub(crate) fn renewed_elsewhere(&self) -> Option<SystemTime> {
         self.renewed_elsewhere
     }
 
-    /// The same of a Lease as it is found. Whoever has let go of it has lived until then.
+    /// Returns the renewal time in `spec` unless this replica wrote it. A released Lease still
+    /// shows when its holder was last alive.
     fn renewal_of_another(&self, spec: &Value) -> Option<SystemTime> {
-        let is_ours = spec["holderIdentity"] == self.identity.as_str()
+        let is_holder = spec["holderIdentity"] == self.identity.as_str()
             || self.acquired.as_ref() == Some(&spec["acquireTime"]);
         let renewed: Timestamp = spec["renewTime"].as_str()?.parse().ok()?;
-        (!is_ours).then(|| renewed.into())
+        (!is_holder).then(|| renewed.into())
     }
 
-    /// Lets others have it at once.
+    /// Releases the Lease so that another replica can acquire it immediately.
     pub(crate) async fn release(&self) {
         let lease: Result<Option<Value>, _> = self.api.get(&self.collection, self.name).await;
         if let Ok(Some(mut lease)) = lease
@@ -181,63 +191,66 @@ impl LeaderElector {
                 .put::<Value>(&self.collection, self.name, &lease, true)
                 .await;
             if let Err(error) = released {
-                tracing::debug!(%error, "the Lease ends by itself");
+                tracing::debug!(%error, "failed to release Lease; it will expire");
             }
         }
     }
 
-    /// The Lease, if there is one, and since when it is as it is.
-    async fn look(&mut self) -> Result<(Option<Value>, Instant), ApiError> {
-        let found: Option<Value> = self.api.get(&self.collection, self.name).await?;
-        let spec = found.as_ref().map_or(&Value::Null, |lease| &lease["spec"]);
-        let since = match &self.seen {
-            Some((seen, since)) if seen == spec => *since,
+    /// Gets the Lease, if it exists, and the local time since which it has been unchanged.
+    async fn observe(&mut self) -> Result<(Option<Value>, Instant), ApiError> {
+        let current: Option<Value> = self.api.get(&self.collection, self.name).await?;
+        let spec = current
+            .as_ref()
+            .map_or(&Value::Null, |lease| &lease["spec"]);
+        let since = match &self.observed {
+            Some((observed, since)) if observed == spec => *since,
             _ => {
                 let since = Instant::now();
                 self.renewed_elsewhere = self.renewal_of_another(spec);
-                self.seen = Some((spec.clone(), since));
+                self.observed = Some((spec.clone(), since));
                 since
             }
         };
-        Ok((found, since))
+        Ok((current, since))
     }
 
-    /// Writes ourselves into the Lease if that may be; returns whether it is ours.
-    pub(crate) async fn ask(&mut self) -> Result<bool, ApiError> {
+    /// Tries to acquire or renew the Lease. Returns `true` if this replica holds it.
+    pub(crate) async fn try_acquire_or_renew(&mut self) -> Result<bool, ApiError> {
         if let Some(lease) = self.written.take()
             && self.write(lease, true).await?
         {
             return Ok(true);
         }
-        let (found, since) = self.look().await?;
-        let exists = found.is_some();
-        let lease = found.unwrap_or_else(|| {
+        let (current, since) = self.observe().await?;
+        let exists = current.is_some();
+        let lease = current.unwrap_or_else(|| {
             json!({
                 "apiVersion": "coordination.k8s.io/v1",
                 "kind": "Lease",
                 "metadata": { "name": self.name, "namespace": self.namespace },
             })
         });
-        if step(&lease["spec"], &self.identity, since.elapsed()) == Step::Leave {
+        if decide(&lease["spec"], &self.identity, since.elapsed()) == LeaseAction::Wait {
             return Ok(false);
         }
         self.write(lease, exists).await
     }
 
-    /// Writes us into this Lease; `false`: it is not like that any more.
+    /// Writes the Lease with this replica as the holder. Returns `false` if the Lease has changed
+    /// since it was read.
     async fn write(&mut self, mut lease: Value, exists: bool) -> Result<bool, ApiError> {
-        lease["spec"] = spec(&lease["spec"], &self.identity, clock::now());
+        lease["spec"] = holder_spec(&lease["spec"], &self.identity, clock::now());
         self.acquired = Some(lease["spec"]["acquireTime"].clone());
-        let asked = Instant::now();
+        let sent_at = Instant::now();
         let written = self.api.put(&self.collection, self.name, &lease, exists);
         match written.await {
             Ok(written) => {
                 self.written = Some(written);
-                self.renewed = Some(asked);
+                self.renewed = Some(sent_at);
                 Ok(true)
             }
-            // Somebody else was faster, or has deleted it.
-            Err(error) if error.is_conflict() || error.is_absent() => Ok(false),
+            // Another replica updated the Lease first, or it was deleted.
+            Err(error) if error.is_conflict() || error.is_not_found() => Ok(false),
             Err(error) => Err(error),
         }
     }
@@ -252,70 +265,76 @@ mod tests {
     use futures::FutureExt as _;
 
     use super::*;
-    use crate::fakes::{FakeApiServer, open};
+    use crate::fakes::{FakeApiServer, serve};
 
     #[tokio::test]
-    async fn whoever_lets_go_of_it_has_lived_until_then() {
-        let (cluster, api) = FakeApiServer::open().await;
+    async fn released_lease_reports_last_renewal_of_other_holder() {
+        let (cluster, api) = FakeApiServer::start().await;
         let free = json!({ "metadata": { "name": "lease", "namespace": "system" }, "spec": {} });
         cluster.put("leases", free);
         let pod = |identity| LeaderElector::new(api.clone(), "lease", "system", identity);
         let (mut first, mut second) = (pod("a"), pod("b"));
-        assert!(first.ask().await.unwrap());
+        assert!(first.try_acquire_or_renew().await.unwrap());
         assert_eq!(first.renewed_elsewhere(), None);
         first.release().await;
-        assert!(second.ask().await.unwrap());
+        assert!(second.try_acquire_or_renew().await.unwrap());
         assert!(second.renewed_elsewhere().is_some());
-        // What it has let go of itself says nothing of others.
+        // A Lease that this replica released says nothing about other replicas.
         second.release().await;
         second.written = None;
-        assert!(second.ask().await.unwrap());
+        assert!(second.try_acquire_or_renew().await.unwrap());
         assert_eq!(second.renewed_elsewhere(), None);
     }
 
     #[tokio::test]
-    async fn a_lease_counts_from_when_it_was_asked_for() {
-        let heard = Arc::new(Mutex::new(None));
-        let noted = Arc::clone(&heard);
-        let answer = move |method: Method, Json(lease): Json<Value>| {
+    async fn renew_deadline_starts_when_request_is_sent() {
+        let received_at = Arc::new(Mutex::new(None));
+        let recorder = Arc::clone(&received_at);
+        let handler = move |method: Method, Json(lease): Json<Value>| {
             if method == Method::PUT {
-                noted.lock().unwrap().get_or_insert_with(Instant::now);
+                recorder.lock().unwrap().get_or_insert_with(Instant::now);
             }
             async { Json(lease) }
         };
-        let api = ClusterApi::of(open(Router::new().fallback(answer)).await);
+        let api = ClusterApi::new(serve(Router::new().fallback(handler)).await);
         let mut pod = LeaderElector::new(api, "lease", "system", "a");
         pod.written = Some(json!({}));
-        assert!(pod.ask().await.unwrap());
-        assert!(pod.renewed < *heard.lock().unwrap());
+        assert!(pod.try_acquire_or_renew().await.unwrap());
+        assert!(pod.renewed < *received_at.lock().unwrap());
 
-        // The answer took so long that others may have the Lease soon.
-        pod.renewed = Instant::now().checked_sub(DEADLINE);
+        // The response took so long that the Lease is about to expire.
+        pod.renewed = Instant::now().checked_sub(RENEW_DEADLINE);
         assert!(pod.hold().now_or_never().is_some());
     }
 
     #[test]
-    fn a_lease_is_taken_when_it_is_free_ours_or_silent_for_its_time() {
+    fn lease_is_acquired_when_free_own_or_expired() {
         let held = json!({ "holderIdentity": "b", "leaseDurationSeconds": 15 });
-        let after = |spec: &Value, seconds| step(spec, "a", Duration::from_secs(seconds));
-        assert_eq!(after(&held, 15), Step::Leave);
-        assert_eq!(after(&held, 16), Step::Write);
-        assert_eq!(after(&json!({ "holderIdentity": "" }), 0), Step::Write);
-        assert_eq!(after(&json!({ "holderIdentity": "a" }), 0), Step::Write);
-        assert_eq!(after(&Value::Null, 0), Step::Write);
-        // The holder stops before others may begin.
-        assert!(DEADLINE + EVERY < DURATION);
+        let after = |spec: &Value, seconds| decide(spec, "a", Duration::from_secs(seconds));
+        assert_eq!(after(&held, 15), LeaseAction::Wait);
+        assert_eq!(after(&held, 16), LeaseAction::Write);
+        assert_eq!(
+            after(&json!({ "holderIdentity": "" }), 0),
+            LeaseAction::Write
+        );
+        assert_eq!(
+            after(&json!({ "holderIdentity": "a" }), 0),
+            LeaseAction::Write
+        );
+        assert_eq!(after(&Value::Null, 0), LeaseAction::Write);
+        // The holder must stop before another replica can start.
+        assert!(RENEW_DEADLINE + RETRY_PERIOD < LEASE_DURATION);
     }
 
     #[test]
-    fn a_change_of_hands_is_counted() {
+    fn holder_change_increments_lease_transitions() {
         let at = |second| Timestamp::from_second(second).unwrap();
-        let first = spec(&Value::Null, "a", at(0));
-        let second = spec(&first, "a", at(4));
-        let third = spec(&second, "b", at(60));
+        let first = holder_spec(&Value::Null, "a", at(0));
+        let second = holder_spec(&first, "a", at(4));
+        let third = holder_spec(&second, "b", at(60));
         assert_eq!(second["acquireTime"], "1970-01-01T00:00:00.000000Z");
         assert_eq!(second["renewTime"], "1970-01-01T00:00:04.000000Z");
-        let counted = [&first, &second, &third].map(|spec| spec["leaseTransitions"].as_u64());
-        assert_eq!(counted, [Some(1), Some(1), Some(2)]);
+        let transitions = [&first, &second, &third].map(|spec| spec["leaseTransitions"].as_u64());
+        assert_eq!(transitions, [Some(1), Some(1), Some(2)]);
     }
 }

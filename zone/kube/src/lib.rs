@@ -1,7 +1,10 @@
-//! Torii in a Kubernetes cluster: a program beside the control plane, which knows nothing of Kubernetes.
+//! Kubernetes controllers and admission webhooks for Torii.
 //!
-//! It speaks to the plane through the one door that everybody uses (REST), and to the API server with types and requests
-//! of `kube`. What it decides is pure; how things are sent is in one place.
+//! They run as a separate binary, `torii-kube`, so the control plane does not depend on Kubernetes.
+//! The controllers use the
+//! control plane's public REST API like any other client, and build API server requests with the
+//! `kube` crate's types.
+//! Reconciliation logic is pure, and I/O is confined to the client modules.
 
 mod api;
 mod ca_publisher;

@@ -1,4 +1,4 @@
-//! The `torii-kube` program: everything it does is in `torii_kube`.
+//! Entry point of the `torii-kube` binary. The implementation is in the `torii_kube` library.
 
 use std::process::ExitCode;
 

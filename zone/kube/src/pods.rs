@@ -1,6 +1,6 @@
-//! Pods that have a proxy beside them, as Dataplanes of the zone (kubernetes §2).
+//! Pod controller: creates a Dataplane in the zone for each pod with a sidecar (kubernetes §2).
 //!
-//! PURE but for `keeper`: from a pod, its namespace and the Services that lead to it to the document that the door takes.
+//! The Dataplane is a pure function of the pod, its namespace and the Services that select it.
 
 mod cache;
 mod controller;
@@ -16,7 +16,7 @@ mod token;
 mod token_issuer;
 mod workload;
 
-pub(crate) use controller::{PodContext, keep};
-pub(crate) use gc::sweep;
-pub(crate) use observed::{SIDECAR, StringMap, switch};
+pub(crate) use controller::{PodContext, run};
+pub(crate) use gc::delete_orphans;
+pub(crate) use observed::{SIDECAR, StringMap, parse_bool};
 pub(crate) use ownership::PodOrigin;

@@ -1,9 +1,10 @@
-//! The container in which a pod has its proxy: a gateway, or one beside an application. PURE.
+//! Builds the proxy container of a gateway pod or a sidecar.
 
 mod annotations;
 mod container;
 
 pub(crate) use annotations::ProxyAnnotations;
 pub(crate) use container::{
-    CA, IDENTITY, ProxyContainer, READINESS_PORT, STOP, TOKEN, USER, field, mount,
+    CA_FILE, IDENTITY_DIR, PROXY_UID, ProxyContainer, READINESS_PORT, STOP_TIMEOUT_SECS,
+    TOKEN_FILE, field_env_var, mount,
 };

@@ -1,8 +1,9 @@
-//! Objects of our kinds, through the plane's one door and back: what `kubectl` writes becomes a resource, and what becomes
-//! of that is said on the object.
+//! Syncs custom resources to the control plane through its REST API, and reports the result in each
+//! object's status.
 //!
-//! The object is the truth: what is changed at the plane is written again. Objects of a kind that this plane does not own
-//! are refused by the door, with its reason.
+//! The Kubernetes object is the source of truth, so changes made directly in the control plane are
+//! overwritten. The control plane rejects
+//! kinds that it does not own, and its reason appears in the status.
 
 mod controller;
 mod convert;
@@ -11,6 +12,6 @@ mod served_condition;
 mod state;
 mod status_poll;
 
-pub(crate) use controller::{ResourceSyncContext, keep, kinds, taker};
-pub(crate) use convert::{ClusterOrigin, ConvertedObject, ORIGIN};
+pub(crate) use controller::{ResourceSyncContext, kinds, run, target_mode};
+pub(crate) use convert::{CLUSTER_LABEL, ClusterOrigin, ConvertedObject};
 pub(crate) use state::SyncState;

@@ -1,4 +1,5 @@
-//! `torii-kube run`: connects the cluster and the plane, and works while it holds the Lease.
+//! `torii-kube run`: connects to the cluster and the control plane, serves the webhooks, and runs
+//! the controllers while it holds the Lease.
 
 use std::convert::Infallible;
 use std::io;
@@ -26,35 +27,35 @@ use crate::pods::{self, PodContext, PodOrigin};
 use crate::resource_sync::{self, ClusterOrigin, ResourceSyncContext};
 use crate::webhook::{self, AdmissionValidator, Injector, WebhookCerts};
 
-/// Name of the Lease of whoever works.
-const LEASE: &str = "torii-kube";
-/// Time limit for the end of the process.
-const DRAIN: Duration = Duration::from_secs(5);
+/// Name of the Lease that the active replica holds.
+const LEASE_NAME: &str = "torii-kube";
+/// Time that tasks get to finish on shutdown.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Why the program ends without having been asked to.
+/// Fatal error of `torii-kube`.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RunError {
-    /// Missing connection to a cluster.
+    /// Failed to build the Kubernetes client.
     #[error(transparent)]
     Cluster(#[from] ConnectError),
-    /// The log.
+    /// Failed to initialize logging.
     #[error(transparent)]
     Log(#[from] LogError),
-    /// The metrics.
+    /// Failed to initialize metrics.
     #[error(transparent)]
     Metrics(#[from] MetricsError),
-    /// A port, or a signal.
+    /// I/O error, e.g. from binding a port or installing a signal handler.
     #[error("{0}")]
     System(#[from] io::Error),
-    /// Something that cannot go on without it has failed.
+    /// An essential task failed.
     #[error("{0}")]
     Failed(String),
 }
 
-/// Runs until it is asked to stop.
+/// Runs until shutdown.
 pub(crate) async fn run(flags: KubeFlags) -> Result<(), RunError> {
     torii_telemetry::log::init(None, None)?;
-    torii_runtime::core_dumps::forbid();
+    torii_runtime::core_dumps::disable();
     let metrics = Metrics::install(&[])?;
     let shutdown = Shutdown::new();
     shutdown.listen_for_signals()?;
@@ -62,29 +63,29 @@ pub(crate) async fn run(flags: KubeFlags) -> Result<(), RunError> {
     let readiness = Readiness::new();
     let blocker = readiness.register("control plane");
     let listener = tokio::net::TcpListener::bind(flags.diagnostics_address).await?;
-    let served = torii_runtime::serve_plain(
+    let server = torii_runtime::serve_plain(
         listener,
         diagnostics::router(readiness, metrics),
         shutdown.token(),
-        ServeOptions::for_anybody("diagnostics"),
+        ServeOptions::for_unauthenticated("diagnostics"),
     );
-    tasks.spawn("diagnostics", TaskRule::ESSENTIAL, served);
+    tasks.spawn("diagnostics", TaskRule::ESSENTIAL, server);
     let api = api::connect().await?;
     let identity = flags.identity.clone();
     let identity = identity.unwrap_or_else(|| {
-        // That of the pod: the process has the same id in all of them.
+        // Include the pod's hostname, because the process ID is the same in every pod.
         let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
         format!("{}-{}", host.trim(), std::process::id())
     });
-    let leadership = LeaderElector::new(api.clone(), LEASE, &flags.namespace, &identity);
-    let released = leadership.clone();
-    let worked = Box::pin(work(flags, api, tasks.clone(), leadership, blocker));
+    let elector = LeaderElector::new(api.clone(), LEASE_NAME, &flags.namespace, &identity);
+    let releaser = elector.clone();
+    let main_loop = Box::pin(serve(flags, api, tasks.clone(), elector, blocker));
     let reason = tokio::select! {
         reason = shutdown.stopping() => reason,
-        never = worked => match never {},
+        never = main_loop => match never {},
     };
-    released.release().await;
-    tasks.join(DRAIN).await;
+    releaser.release().await;
+    tasks.join(SHUTDOWN_TIMEOUT).await;
     if reason.is_failure() {
         Err(RunError::Failed(reason.to_string()))
     } else {
@@ -92,219 +93,225 @@ pub(crate) async fn run(flags: KubeFlags) -> Result<(), RunError> {
     }
 }
 
-/// Answers the API server always, and works while the Lease is ours and our plane is there, again and again.
-async fn work(
+/// Serves the webhooks, and runs the controllers while this replica holds the Lease. Reconnects
+/// whenever the control plane is lost.
+async fn serve(
     flags: KubeFlags,
     api: ClusterApi,
     tasks: Tasks,
-    mut leadership: LeaderElector,
+    mut elector: LeaderElector,
     blocker: Blocker,
 ) -> Infallible {
-    if flags.stands_by {
+    if flags.standby {
         blocker.clear();
     }
-    let home = ClusterOrigin {
+    let origin = ClusterOrigin {
         namespace: flags.namespace.clone(),
-        cluster: cluster(&api, &flags.namespace).await,
+        cluster: cluster_id(&api, &flags.namespace).await,
     };
-    // The webhook's authority, once its port was opened.
-    let mut listens = None;
+    // The webhook CA, set once the webhook server has been started.
+    let mut webhook_state = None;
     loop {
-        let planes = tokio::select! {
-            planes = ControlPlaneClients::reach(&flags) => planes,
-            never = leadership.watch() => match never {},
+        let clients = tokio::select! {
+            clients = ControlPlaneClients::connect(&flags) => clients,
+            never = elector.watch() => match never {},
         };
-        let authority = match listens {
-            Some(authority) => authority,
+        let webhook_ca = match webhook_state {
+            Some(webhook_ca) => webhook_ca,
             None => {
-                let judge = AdmissionValidator {
-                    mode: planes.plane.status.mode(),
-                    beside: planes.zone.as_ref().map(|zone| zone.status.mode()),
-                    gateways: planes.zone().is_some(),
-                    home: home.clone(),
+                let validator = AdmissionValidator {
+                    mode: clients.primary.status.mode(),
+                    colocated_zone: clients.zone.as_ref().map(|zone| zone.status.mode()),
+                    runs_gateways: clients.zone().is_some(),
+                    origin: origin.clone(),
                 };
-                let injector = match planes.zone() {
-                    Some(_) => Some(injector(&flags, &api).await),
+                let injector = match clients.zone() {
+                    Some(_) => Some(build_injector(&flags, &api).await),
                     None => None,
                 };
-                listen(&flags, &api, tasks.clone(), (judge, injector)).await
+                start_webhook(&flags, &api, tasks.clone(), (validator, injector)).await
             }
         };
         blocker.clear();
         let reason = tokio::select! {
-            never = lead(&flags, &api, (&planes, &home), authority.as_deref(), &mut leadership) => match never {},
-            reason = planes.lost() => reason,
+            never = run_controllers(&flags, &api, (&clients, &origin), webhook_ca.as_deref(), &mut elector) => match never {},
+            reason = clients.wait_for_disconnect() => reason,
         };
-        tracing::warn!("{reason}: it is reached anew, and another replica may work");
-        // A pod that stands by has no plane, and is ready all the same; in the one that leads the zone has a probe of its own.
-        if !flags.stands_by {
+        tracing::warn!("{reason}; releasing the Lease and reconnecting");
+        // A standby pod has no control plane but must stay ready. In the leader pod, the zone has
+        // its own readiness probe.
+        if !flags.standby {
             blocker.block(reason);
         }
-        leadership.release().await;
-        listens = Some(authority);
+        elector.release().await;
+        webhook_state = Some(webhook_ca);
     }
 }
 
-/// Works whenever the Lease is ours.
-async fn lead(
+/// Runs the controllers whenever this replica holds the Lease.
+async fn run_controllers(
     flags: &KubeFlags,
     api: &ClusterApi,
-    (planes, home): (&ControlPlaneClients, &ClusterOrigin),
-    authority: Option<&str>,
-    leadership: &mut LeaderElector,
+    (clients, origin): (&ControlPlaneClients, &ClusterOrigin),
+    webhook_ca: Option<&str>,
+    elector: &mut LeaderElector,
 ) -> Infallible {
-    let plane = &planes.plane.plane;
+    let control_plane = &clients.primary.client;
     loop {
-        leadership.gain().await;
-        tracing::info!("this replica works");
-        let work = Box::pin(async {
-            let (events, told) = EventRecorder::open(api.clone());
+        elector.acquire().await;
+        tracing::info!("acquired Lease; starting controllers");
+        let controllers = Box::pin(async {
+            let (events, event_writer) = EventRecorder::new(api.clone());
             let mut objects = JoinSet::new();
-            for (taker, kinds) in planes.takers() {
-                let documents = ResourceSyncContext {
+            for (target, kinds) in clients.sync_targets() {
+                let context = ResourceSyncContext {
                     api: api.clone(),
-                    plane: taker.plane.clone(),
+                    control_plane: target.client.clone(),
                     kinds,
-                    home: home.clone(),
+                    origin: origin.clone(),
                     events: events.clone(),
                 };
-                // A task of its own: news wake it where they were read, and a change that somebody waits for waits for no other thread.
+                // Spawn a separate task, so that the thread that reads an event also runs the sync
+                // and the change does not wait for another thread.
                 objects.spawn(async move {
-                    lasting("objects", || resource_sync::keep(documents.clone())).await;
+                    supervise("objects", || resource_sync::run(context.clone())).await;
                 });
             }
-            match planes.zone() {
-                // Proxies are the zones'.
+            match clients.zone() {
+                // Only zones have proxies.
                 None => {
-                    tokio::join!(objects.join_next(), told);
+                    tokio::join!(objects.join_next(), event_writer);
                 }
                 Some(zone) => {
-                    let shown = ca_publisher::show(api, &flags.namespace, &zone.ca);
+                    let ca_task = ca_publisher::publish(api, &flags.namespace, &zone.ca);
                     let pods = PodContext {
                         api: api.clone(),
-                        zone: zone.plane.clone(),
+                        zone: zone.client.clone(),
                         ca: zone.ca.clone(),
                         origin: PodOrigin {
-                            cluster: home.cluster.clone(),
+                            cluster: origin.cluster.clone(),
                             zone: zone.status.name.clone(),
-                            namespace: home.namespace.clone(),
+                            namespace: origin.namespace.clone(),
                         },
                         events: events.clone(),
                     };
-                    let pods = lasting("pods", || pods::keep(pods.clone()));
-                    let keeping = keeping(flags, api, (zone, home.cluster.clone()), events);
+                    let pods = supervise("pods", || pods::run(pods.clone()));
+                    let context =
+                        instance_context(flags, api, (zone, origin.cluster.clone()), events);
                     let instances =
-                        lasting("instances", || gateway_instance::keep(keeping.clone()));
-                    tokio::join!(objects.join_next(), instances, pods, told, shown);
+                        supervise("instances", || gateway_instance::run(context.clone()));
+                    tokio::join!(objects.join_next(), instances, pods, event_writer, ca_task);
                 }
             }
         });
         tokio::select! {
-            () = leadership.hold() => tracing::warn!("the Lease is lost: this replica stops working"),
-            () = join_tokens::invite(api.clone(), plane.clone(), flags.namespace.clone(), flags.global_nodes.clone()) => {}
-            () = announcing(flags, api, authority) => {}
-            () = work => {}
+            () = elector.hold() => tracing::warn!("lost Lease; stopping controllers"),
+            () = join_tokens::run(api.clone(), control_plane.clone(), flags.namespace.clone(), flags.global_nodes.clone()) => {}
+            () = sync_ca_bundle(flags, api, webhook_ca) => {}
+            () = controllers => {}
         }
     }
 }
 
-/// Runs a part of the work. When that ends, it is a fault of ours: it begins again, and the others go on. Does not end.
-async fn lasting<F: Future<Output = ()>>(part: &str, begin: impl Fn() -> F) {
-    const LONGEST_PAUSE: Duration = Duration::from_secs(60);
-    let mut backoff = Backoff::new(Duration::from_secs(1), LONGEST_PAUSE);
+/// Runs a controller and restarts it with backoff if it exits or panics, without affecting the
+/// others. Never returns.
+async fn supervise<F: Future<Output = ()>>(controller: &str, start: impl Fn() -> F) {
+    const MAX_BACKOFF: Duration = Duration::from_secs(60);
+    let mut backoff = Backoff::new(Duration::from_secs(1), MAX_BACKOFF);
     loop {
-        let began = tokio::time::Instant::now();
-        // What it knew goes with it.
-        let _ = AssertUnwindSafe(begin()).catch_unwind().await;
-        tracing::error!(
-            part,
-            "a fault of torii-kube itself has ended a part of its work: it begins again"
-        );
-        if began.elapsed() > LONGEST_PAUSE {
+        let started = tokio::time::Instant::now();
+        // The controller's state is dropped with it, so unwinding is safe.
+        let _ = AssertUnwindSafe(start()).catch_unwind().await;
+        tracing::error!(controller, "controller exited unexpectedly; restarting");
+        if started.elapsed() > MAX_BACKOFF {
             backoff.reset();
         }
         backoff.wait().await;
     }
 }
 
-/// Time for which a connection of the API server's may be without questions. It closes one itself after 90 s; whoever is faster than that may
-/// close it on a question, which is not asked again then. And a new connection costs more than most answers.
-const IDLE: Duration = Duration::from_secs(120);
+/// Idle timeout of webhook connections. It exceeds the API server's own 90 s, because closing first
+/// can race with a request that the API server
+/// does not retry. A new connection also costs more than most requests.
+const WEBHOOK_IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Opens the webhook's port. Without one the door still asks the same; returns by what the API server knows it.
-async fn listen(
+/// Starts the webhook server and returns its CA certificate, or `None` if it cannot start. The
+/// control plane validates resources either way.
+async fn start_webhook(
     flags: &KubeFlags,
     api: &ClusterApi,
     tasks: Tasks,
-    (judge, injector): (AdmissionValidator, Option<Injector>),
+    (validator, injector): (AdmissionValidator, Option<Injector>),
 ) -> Option<String> {
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(10));
-    let trust = loop {
-        match WebhookCerts::establish(api, &flags.namespace, &flags.webhook_service).await {
-            Ok(trust) => break trust,
-            // Without it no pod is created that is to have a proxy.
-            Err(error) if error.may_pass() => {
-                tracing::warn!(%error, "no webhook yet: trying again");
+    let certs = loop {
+        match WebhookCerts::load_or_create(api, &flags.namespace, &flags.webhook_service).await {
+            Ok(certs) => break certs,
+            // Keep retrying, because pods that need a sidecar cannot be created without the
+            // webhook.
+            Err(error) if error.is_retryable() => {
+                tracing::warn!(%error, "failed to set up webhook certificates; retrying");
                 backoff.wait().await;
             }
             Err(error) => {
-                tracing::warn!(%error, "no webhook: what is wrong is said on objects alone");
+                tracing::warn!(%error, "webhook disabled; validation errors will only appear in object statuses");
                 return None;
             }
         }
     };
     let listener = tokio::net::TcpListener::bind(flags.webhook_address).await;
     let listener = listener.inspect_err(
-        |error| tracing::warn!(%error, address = %flags.webhook_address, "no webhook"),
+        |error| tracing::warn!(%error, address = %flags.webhook_address, "failed to bind webhook address; webhook disabled"),
     );
     let stop = tasks.shutdown().token();
     let options = ServeOptions {
-        header_read_timeout: IDLE,
-        proof_timeout: Duration::from_secs(3600),
+        header_read_timeout: WEBHOOK_IDLE_TIMEOUT,
+        authn_timeout: Duration::from_secs(3600),
         ..ServeOptions::new("webhook")
     };
-    let served = torii_runtime::serve_tls(
+    let server = torii_runtime::serve_tls(
         listener.ok()?,
-        trust.tls,
-        webhook::router(judge, injector),
+        certs.tls,
+        webhook::router(validator, injector),
         stop,
         options,
     );
-    tasks.spawn("webhook", TaskRule::ESSENTIAL, served);
-    Some(trust.authority)
+    tasks.spawn("webhook", TaskRule::ESSENTIAL, server);
+    Some(certs.ca_pem)
 }
 
-/// Sees to it that the API server knows the webhook, also after somebody has installed it anew. Does not end.
-async fn announcing(flags: &KubeFlags, api: &ClusterApi, authority: Option<&str>) {
-    const EVERY: Duration = Duration::from_secs(60);
-    let Some(authority) = authority else {
+/// Keeps the `caBundle` of the webhook configurations up to date, including after a reinstall.
+/// Never returns.
+async fn sync_ca_bundle(flags: &KubeFlags, api: &ClusterApi, webhook_ca: Option<&str>) {
+    const SYNC_INTERVAL: Duration = Duration::from_secs(60);
+    let Some(webhook_ca) = webhook_ca else {
         return std::future::pending().await;
     };
-    let mut backoff = Backoff::new(Duration::from_millis(200), EVERY);
+    let mut backoff = Backoff::new(Duration::from_millis(200), SYNC_INTERVAL);
     loop {
-        match webhook::announce(api, &flags.webhook_configuration, authority).await {
+        match webhook::update_ca_bundle(api, &flags.webhook_configuration, webhook_ca).await {
             Ok(()) => {
                 backoff.reset();
-                tokio::time::sleep(EVERY).await;
+                tokio::time::sleep(SYNC_INTERVAL).await;
             }
-            // Until then no pod is created that is to have a proxy.
+            // Until this succeeds, pods that need a sidecar cannot be created.
             Err(error) => {
-                tracing::warn!(%error, "the API server does not know the webhook yet: trying again");
+                tracing::warn!(%error, "failed to update webhook caBundle; retrying");
                 backoff.wait().await;
             }
         }
     }
 }
 
-async fn injector(flags: &KubeFlags, api: &ClusterApi) -> Injector {
-    /// The first version whose init containers can run as long as their pod.
-    const SIDECARS: u32 = 29;
+async fn build_injector(flags: &KubeFlags, api: &ClusterApi) -> Injector {
+    /// First Kubernetes minor version with native sidecars.
+    const NATIVE_SIDECARS_MINOR: u32 = 29;
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(10));
     let minor = loop {
         match api.minor_version().await {
             Ok(minor) => break minor,
             Err(error) => {
-                tracing::warn!(%error, "the cluster does not tell its version: asking again")
+                tracing::warn!(%error, "failed to get Kubernetes version; retrying")
             }
         }
         backoff.wait().await;
@@ -313,19 +320,19 @@ async fn injector(flags: &KubeFlags, api: &ClusterApi) -> Injector {
         api: api.clone(),
         settings: InjectionSettings {
             image: flags.proxy_image.clone(),
-            proxy_address: proxy_address(flags),
-            has_sidecars: minor >= SIDECARS,
-            vip_range: flags.vip_range.clone(),
+            xds_address: xds_address(flags),
+            native_sidecars: minor >= NATIVE_SIDECARS_MINOR,
+            vip_cidr: flags.vip_cidr.clone(),
         },
     }
 }
 
-fn proxy_address(flags: &KubeFlags) -> String {
-    let address = flags.proxy_address.to_string();
+fn xds_address(flags: &KubeFlags) -> String {
+    let address = flags.xds_address.to_string();
     address.trim_end_matches('/').to_owned()
 }
 
-fn keeping(
+fn instance_context(
     flags: &KubeFlags,
     api: &ClusterApi,
     (zone, cluster): (&ConnectedControlPlane, String),
@@ -333,38 +340,40 @@ fn keeping(
 ) -> InstanceContext {
     InstanceContext {
         api: api.clone(),
-        zone: zone.plane.clone(),
+        zone: zone.client.clone(),
         ca: zone.ca.clone(),
         events,
         settings: GatewaySettings {
             image: flags.proxy_image.clone(),
             cluster,
             zone: zone.status.name.clone(),
-            proxy_address: proxy_address(flags),
-            authority: blake3::hash(zone.ca.as_bytes()).to_hex().as_str()[..16].to_owned(),
+            xds_address: xds_address(flags),
+            ca_digest: blake3::hash(zone.ca.as_bytes()).to_hex().as_str()[..16].to_owned(),
         },
     }
 }
 
-/// Returns the id that tells this cluster from others: that of our namespace. Asks until it is told.
-pub(crate) async fn cluster(api: &ClusterApi, namespace: &str) -> String {
+/// Returns the cluster ID, which is the UID of the control plane's namespace. Retries until it
+/// succeeds.
+pub(crate) async fn cluster_id(api: &ClusterApi, namespace: &str) -> String {
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(10));
     loop {
-        let found: Result<Option<Value>, _> =
-            api.get(&Collection::of::<Namespace>(None), namespace).await;
-        match found {
-            Ok(Some(found)) => {
-                return found["metadata"]["uid"]
+        let object: Result<Option<Value>, _> = api
+            .get(&Collection::builtin::<Namespace>(None), namespace)
+            .await;
+        match object {
+            Ok(Some(object)) => {
+                return object["metadata"]["uid"]
                     .as_str()
                     .unwrap_or_default()
                     .to_owned();
             }
             Ok(None) => tracing::warn!(
                 namespace,
-                "there is no such namespace: set --namespace to that of the control plane"
+                "namespace not found; set --namespace to the control plane's namespace"
             ),
             Err(error) => {
-                tracing::warn!(%error, "the cluster does not tell what it is: asking again")
+                tracing::warn!(%error, "failed to get cluster ID; retrying")
             }
         }
         backoff.wait().await;
@@ -378,19 +387,19 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_part_that_ends_begins_again_while_others_go_on() {
-        let begun = Cell::new(0);
-        let part = lasting("test", async || {
-            begun.set(begun.get() + 1);
-            assert!(begun.get() != 2, "a fault");
+    async fn supervise_restarts_controller_after_exit_or_panic() {
+        let starts = Cell::new(0);
+        let controller = supervise("test", async || {
+            starts.set(starts.get() + 1);
+            assert!(starts.get() != 2, "test panic");
         });
         let others = async {
-            while begun.get() < 3 {
+            while starts.get() < 3 {
                 tokio::time::sleep(Duration::from_secs(1)).await;
             }
         };
         tokio::select! {
-            () = part => panic!("it has ended"),
+            () = controller => panic!("the supervisor exited"),
             () = others => {}
         }
     }

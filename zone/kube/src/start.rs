@@ -1,4 +1,4 @@
-//! From the command line to an exit code.
+//! Command-line parsing and process entry point.
 
 use std::io::{self, Write as _};
 use std::process::ExitCode;
@@ -9,7 +9,7 @@ use crate::config::{FailoverFlags, KubeFlags};
 use crate::run::RunError;
 use crate::{crds, failover, run};
 
-/// What a Kubernetes cluster needs beside Torii's control plane.
+/// Kubernetes controllers and admission webhooks for the Torii control plane.
 #[derive(Debug, Parser)]
 #[command(name = "torii-kube", version, arg_required_else_help = true)]
 struct ToriiKube {
@@ -19,37 +19,44 @@ struct ToriiKube {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Print the definitions of all kinds, for `kubectl apply --server-side -f -`
+    /// Print all CustomResourceDefinitions as YAML
+    ///
+    /// Example: torii-kube crds | kubectl apply --server-side -f -
     Crds,
-    /// Connect the cluster with its control plane: what kubectl writes, gateways as pods, and what becomes of both
+    /// Run the controllers and webhooks that sync Kubernetes objects to the control plane, manage
+    /// gateway pods and inject sidecars
+    ///
+    /// Example: torii-kube run --control-plane-context ~/.local/share/torii/zone-east/context.yaml
     Run(Box<KubeFlags>),
-    /// Run a zone's control plane in one of several pods: torii-kube lead … -- torii zone run …
+    /// Run a zone control plane in one of several pods, with active/standby failover
+    ///
+    /// Example: torii-kube failover --initial-leader torii-0 … -- torii zone run …
     #[command(alias = "lead")]
-    Lead(Box<FailoverFlags>),
+    Failover(Box<FailoverFlags>),
 }
 
-/// Runs the program: parses the arguments of the process, does what they say, prints errors.
+/// Parses the command line, runs the command and prints any error to standard error.
 pub fn main() -> ExitCode {
     match ToriiKube::parse().command {
-        Command::Crds => print(&crds::documents()),
-        Command::Run(flags) => work(run::run(*flags)),
-        Command::Lead(flags) => work(failover::lead(*flags)),
+        Command::Crds => print(&crds::to_yaml()),
+        Command::Run(flags) => block_on(run::run(*flags)),
+        Command::Failover(flags) => block_on(failover::run_failover(*flags)),
     }
 }
 
-fn work(running: impl Future<Output = Result<(), RunError>>) -> ExitCode {
-    torii_runtime::memory::in_small_pages();
+fn block_on(future: impl Future<Output = Result<(), RunError>>) -> ExitCode {
+    torii_runtime::memory::disable_huge_pages();
     torii_auth::tls::install_provider();
-    // It waits most of the time, and each thread has memory of its own.
+    // Two threads are enough because the controllers are mostly idle, and each thread costs memory.
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
         .build();
-    let ended = match runtime {
-        Ok(runtime) => runtime.block_on(running).map_err(|error| error.to_string()),
-        Err(error) => Err(format!("cannot start the runtime: {error}")),
+    let result = match runtime {
+        Ok(runtime) => runtime.block_on(future).map_err(|error| error.to_string()),
+        Err(error) => Err(format!("failed to start the runtime: {error}")),
     };
-    match ended {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             let _ = writeln!(io::stderr(), "error: {error}");
@@ -58,13 +65,13 @@ fn work(running: impl Future<Output = Result<(), RunError>>) -> ExitCode {
     }
 }
 
-/// Writes to standard output; whoever has read enough of it is no error.
+/// Writes to standard output. A broken pipe is not an error.
 fn print(text: &str) -> ExitCode {
     match io::stdout().lock().write_all(text.as_bytes()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
             let _ = writeln!(
                 io::stderr(),
-                "error: cannot write to standard output: {error}"
+                "error: failed to write to standard output: {error}"
             );
             ExitCode::FAILURE
         }

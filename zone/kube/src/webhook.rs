@@ -1,7 +1,10 @@
-//! Admission webhook: the API server asks here before it stores an object of ours, or a pod that may get a proxy. Whoever uses
-//! `kubectl apply` is told at once.
+//! Admission webhooks. The validating webhook checks custom resources, so that `kubectl apply`
+//! fails immediately. The mutating webhook injects
+//! sidecars into pods.
 //!
-//! The door asks the same again (`documents`): the webhook may be passed by, and it does not know the other resources.
+//! The control plane validates each object again when `resource_sync` writes it, because the
+//! webhook can be bypassed and cannot see other
+//! resources.
 
 mod certs;
 mod server;
@@ -9,6 +12,6 @@ mod server;
 mod tests;
 mod validate;
 
-pub(crate) use certs::{WebhookCerts, announce};
+pub(crate) use certs::{WebhookCerts, update_ca_bundle};
 pub(crate) use server::{Injector, router};
 pub(crate) use validate::AdmissionValidator;

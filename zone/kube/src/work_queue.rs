@@ -1,4 +1,4 @@
-//! PURE: the order in which objects are written that the API server may refuse.
+//! Work queue for Kubernetes writes, which requeues failed items behind all others.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,20 +7,22 @@ use tokio::time::Instant;
 
 use crate::api::ApiError;
 
-/// Pause after a failure that is not the object's: others would fare no better.
-const PAUSE: Duration = Duration::from_secs(1);
-/// Pause before an object is tried again that the API server refuses as such.
-const REFUSED: Duration = Duration::from_secs(60);
+/// Time that the whole queue pauses after a transient API server error, since other items would
+/// fail too.
+const TRANSIENT_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Delay before retrying an item that the API server rejected.
+const REJECTED_RETRY_DELAY: Duration = Duration::from_secs(60);
 
-/// Objects that wait to be written. One that has failed comes again after all others: what is refused for good keeps nobody waiting.
+/// Objects waiting to be written. Failed items are retried only when no others are waiting, so a
+/// permanent rejection blocks nothing.
 #[derive(Debug)]
 pub(crate) struct WorkQueue<K> {
     waiting: BTreeSet<K>,
     failed: BTreeSet<K>,
-    /// Time of the next try of what has failed.
-    again: Option<Instant>,
-    /// End of the API server's pause.
-    rests: Option<Instant>,
+    /// Time at which the failed items are retried.
+    retry_at: Option<Instant>,
+    /// Time until which the whole queue is paused.
+    paused_until: Option<Instant>,
 }
 
 impl<K> Default for WorkQueue<K> {
@@ -28,63 +30,67 @@ impl<K> Default for WorkQueue<K> {
         Self {
             waiting: BTreeSet::new(),
             failed: BTreeSet::new(),
-            again: None,
-            rests: None,
+            retry_at: None,
+            paused_until: None,
         }
     }
 }
 
 impl<K: Ord> WorkQueue<K> {
-    /// Adds one that is another than it was: whatever has failed before may go well now.
-    pub(crate) fn insert(&mut self, one: K) {
-        self.failed.remove(&one);
-        self.waiting.insert(one);
+    /// Adds an item that has changed. It is no longer treated as failed, because the write may
+    /// succeed now.
+    pub(crate) fn insert(&mut self, item: K) {
+        self.failed.remove(&item);
+        self.waiting.insert(item);
     }
 
-    /// Adds objects. One that has failed keeps its place behind the others.
-    pub(crate) fn extend(&mut self, all: impl IntoIterator<Item = K>) {
+    /// Adds items. Those that have failed stay behind the others.
+    pub(crate) fn extend(&mut self, items: impl IntoIterator<Item = K>) {
         let failed = &self.failed;
-        let new = all.into_iter().filter(|one| !failed.contains(one));
+        let new = items.into_iter().filter(|item| !failed.contains(item));
         self.waiting.extend(new);
     }
 
-    pub(crate) fn remove(&mut self, one: &K) {
-        self.waiting.remove(one);
-        self.failed.remove(one);
+    pub(crate) fn remove(&mut self, item: &K) {
+        self.waiting.remove(item);
+        self.failed.remove(item);
     }
 
-    /// Takes the next one; `None`: none has its turn now.
-    pub(crate) fn next(&mut self, now: Instant) -> Option<K> {
-        if self.rests.is_some_and(|until| until > now) {
+    /// Removes and returns the next item, or `None` if none is due.
+    pub(crate) fn pop(&mut self, now: Instant) -> Option<K> {
+        if self.paused_until.is_some_and(|until| until > now) {
             return None;
         }
-        if self.waiting.is_empty() && self.again.take_if(|again| *again <= now).is_some() {
+        if self.waiting.is_empty() && self.retry_at.take_if(|retry_at| *retry_at <= now).is_some() {
             self.waiting.append(&mut self.failed);
         }
         self.waiting.pop_first()
     }
 
-    /// Returns the time at which one has its turn; `None`: nobody waits.
-    pub(crate) fn next_try(&self, now: Instant) -> Option<Instant> {
+    /// Returns the time at which the next item is due, or `None` if the queue is empty.
+    pub(crate) fn next_deadline(&self, now: Instant) -> Option<Instant> {
         let next = if self.waiting.is_empty() {
-            self.again.filter(|_| !self.failed.is_empty())?
+            self.retry_at.filter(|_| !self.failed.is_empty())?
         } else {
             now
         };
-        Some(self.rests.map_or(next, |until| until.max(next)))
+        Some(self.paused_until.map_or(next, |until| until.max(next)))
     }
 
-    /// The API server has not taken one.
-    pub(crate) fn fail(&mut self, one: K, error: &ApiError, now: Instant) {
-        let pause = if error.is_final() {
-            REFUSED
+    /// Requeues an item whose write failed.
+    pub(crate) fn requeue(&mut self, item: K, error: &ApiError, now: Instant) {
+        let delay = if error.is_permanent() {
+            REJECTED_RETRY_DELAY
         } else {
-            self.rests = Some(now + PAUSE);
-            PAUSE
+            self.paused_until = Some(now + TRANSIENT_RETRY_DELAY);
+            TRANSIENT_RETRY_DELAY
         };
-        let again = now + pause;
-        self.again = Some(self.again.map_or(again, |known| known.min(again)));
-        self.failed.insert(one);
+        let retry_at = now + delay;
+        self.retry_at = Some(
+            self.retry_at
+                .map_or(retry_at, |scheduled| scheduled.min(retry_at)),
+        );
+        self.failed.insert(item);
     }
 }
 
@@ -94,42 +100,50 @@ mod tests {
 
     use super::*;
 
-    fn refusal(code: u16) -> ApiError {
-        ApiError::Refused(Box::new(Status::failure("no", "").with_code(code)))
+    fn status_error(code: u16) -> ApiError {
+        ApiError::Status(Box::new(Status::failure("no", "").with_code(code)))
     }
 
     #[test]
-    fn whoever_is_refused_comes_again_behind_all_others() {
+    fn rejected_item_is_retried_after_all_others() {
         let now = Instant::now();
-        let mut turns = WorkQueue::default();
-        turns.extend(["a", "b", "c"]);
-        assert_eq!(turns.next(now), Some("a"));
-        turns.fail("a", &refusal(403), now);
-        turns.extend(["a", "b"]);
-        assert_eq!(turns.next(now), Some("b"));
-        assert_eq!(turns.next_try(now), Some(now));
-        let later = now + REFUSED;
-        assert_eq!(turns.next(later), Some("c"), "others wait still");
-        assert_eq!(turns.next(now), None);
-        assert_eq!(turns.next_try(now), Some(later));
-        assert_eq!(turns.next(later), Some("a"));
-        assert_eq!(turns.next_try(later), None);
-        turns.fail("a", &refusal(403), later);
-        turns.insert("a");
-        assert_eq!(turns.next(later), Some("a"), "somebody has mended it");
+        let mut queue = WorkQueue::default();
+        queue.extend(["a", "b", "c"]);
+        assert_eq!(queue.pop(now), Some("a"));
+        queue.requeue("a", &status_error(403), now);
+        queue.extend(["a", "b"]);
+        assert_eq!(queue.pop(now), Some("b"));
+        assert_eq!(queue.next_deadline(now), Some(now));
+        let later = now + REJECTED_RETRY_DELAY;
+        assert_eq!(
+            queue.pop(later),
+            Some("c"),
+            "waiting items should come first"
+        );
+        assert_eq!(queue.pop(now), None);
+        assert_eq!(queue.next_deadline(now), Some(later));
+        assert_eq!(queue.pop(later), Some("a"));
+        assert_eq!(queue.next_deadline(later), None);
+        queue.requeue("a", &status_error(403), later);
+        queue.insert("a");
+        assert_eq!(
+            queue.pop(later),
+            Some("a"),
+            "a changed item should be retried immediately"
+        );
     }
 
     #[test]
-    fn an_api_server_that_is_away_is_left_alone_for_a_moment() {
+    fn transient_error_pauses_queue() {
         let now = Instant::now();
-        let mut turns = WorkQueue::default();
-        turns.extend(["a", "b"]);
-        turns.next(now);
-        turns.fail("a", &refusal(503), now);
-        assert_eq!(turns.next(now), None);
-        let later = now + PAUSE;
-        assert_eq!(turns.next_try(now), Some(later));
-        assert_eq!(turns.next(later), Some("b"));
-        assert_eq!(turns.next(later), Some("a"));
+        let mut queue = WorkQueue::default();
+        queue.extend(["a", "b"]);
+        queue.pop(now);
+        queue.requeue("a", &status_error(503), now);
+        assert_eq!(queue.pop(now), None);
+        let later = now + TRANSIENT_RETRY_DELAY;
+        assert_eq!(queue.next_deadline(now), Some(later));
+        assert_eq!(queue.pop(later), Some("b"));
+        assert_eq!(queue.pop(later), Some("a"));
     }
 }

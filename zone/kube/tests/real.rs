@@ -1,10 +1,12 @@
-//! `torii-kube` between a real API server and real control planes: what `kubectl` writes comes to the planes, and an
-//! instance gets its pods.
+//! Runs `torii-kube` against a real API server and real control planes. Checks that objects applied
+//! with `kubectl` reach the control planes, and
+//! that a MeshGatewayInstance gets its pods.
 //!
-//! `TORII_CLUSTER_PROGRAMS` names a folder with etcd, kube-apiserver, kube-controller-manager and kubectl; `torii` is the one
-//! that was built beside `torii-kube`. Without them the test is skipped. No node runs the pods.
+//! `TORII_CLUSTER_PROGRAMS` must name a directory with etcd, kube-apiserver,
+//! kube-controller-manager and kubectl, and `torii` must be built
+//! next to `torii-kube`. Otherwise the test is skipped. There is no node, so the pods never run.
 
-#![expect(clippy::unwrap_used, reason = "tests, their functions included")]
+#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
 
 use std::fs::File;
 use std::io::Write as _;
@@ -16,14 +18,14 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use torii_auth::tls::Ca;
 
-/// Time limit of everything that the test waits for.
-const DEADLINE: Duration = Duration::from_secs(60);
-/// Addresses of this test alone, so that every port is the usual one.
+/// Timeout for each condition that the test waits for.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+/// Loopback addresses reserved for this test, so that every process can use its default ports.
 const CLUSTER: &str = "127.0.39.1";
 const GLOBAL: &str = "127.0.39.2";
 const ZONE: &str = "127.0.39.3";
 
-const RIGHTS: &str = include_str!("../../../deploy/kubernetes/torii-kube.yaml");
+const MANIFESTS: &str = include_str!("../../../deploy/kubernetes/torii-kube.yaml");
 const OBJECTS: &str = "
 apiVersion: kuma.io/v1alpha1
 kind: MeshGatewayInstance
@@ -47,58 +49,58 @@ spec:
   conf: { listeners: [{ port: 0, protocol: HTTP }] }
 ";
 
-/// A program that ends with the test.
-struct Running(Child);
+/// A child process that is killed on drop.
+struct ChildGuard(Child);
 
-impl Drop for Running {
+impl Drop for ChildGuard {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-struct Site {
-    running: Vec<Running>,
-    programs: PathBuf,
+struct Fixture {
+    children: Vec<ChildGuard>,
+    bin_dir: PathBuf,
     torii: PathBuf,
-    folder: TempDir,
+    dir: TempDir,
 }
 
-impl Site {
-    /// `None`: something is missing, and standard error says it.
+impl Fixture {
+    /// Returns `None`, and prints the reason to standard error, if a required binary is missing.
     fn new() -> Option<Self> {
         let torii = Path::new(env!("CARGO_BIN_EXE_torii-kube")).with_file_name("torii");
-        let programs = std::env::var_os("TORII_CLUSTER_PROGRAMS").map(PathBuf::from);
-        let missing = match &programs {
-            None => "TORII_CLUSTER_PROGRAMS names no folder with the programs of a cluster",
-            Some(_) if !torii.exists() => "there is no torii beside torii-kube: build torii-cli",
+        let bin_dir = std::env::var_os("TORII_CLUSTER_PROGRAMS").map(PathBuf::from);
+        let missing = match &bin_dir {
+            None => "TORII_CLUSTER_PROGRAMS is not set to a directory with the Kubernetes binaries",
+            Some(_) if !torii.exists() => "torii not found next to torii-kube; build torii-cli",
             Some(_) => {
                 return Some(Self {
-                    running: Vec::new(),
-                    programs: programs?,
+                    children: Vec::new(),
+                    bin_dir: bin_dir?,
                     torii,
-                    folder: tempfile::tempdir().unwrap(),
+                    dir: tempfile::tempdir().unwrap(),
                 });
             }
         };
-        // Not by a macro: those are captured, and nobody would see it.
+        // Write directly, because the test harness captures `eprintln!` output.
         let _ = writeln!(
             std::io::stderr(),
-            "skipped a real API server and its kubectl: {missing}"
+            "skipped the test with a real API server and kubectl: {missing}"
         );
         None
     }
 
     fn path(&self, name: &str) -> String {
-        self.folder.path().join(name).to_str().unwrap().to_owned()
+        self.dir.path().join(name).to_str().unwrap().to_owned()
     }
 
     fn command(&self, program: &Path, arguments: &str) -> Command {
         let mut command = Command::new(program);
         command
             .args(arguments.split_whitespace())
-            .current_dir(&self.folder)
-            .env("HOME", self.folder.path())
+            .current_dir(&self.dir)
+            .env("HOME", self.dir.path())
             .env("KUBECONFIG", self.path("kubeconfig"))
             .env_remove("XDG_CONFIG_HOME")
             .env_remove("XDG_DATA_HOME");
@@ -111,69 +113,69 @@ impl Site {
     }
 
     fn run(&mut self, mut command: Command) {
-        let log = File::create(self.path(&format!("{}.log", self.running.len()))).unwrap();
+        let log = File::create(self.path(&format!("{}.log", self.children.len()))).unwrap();
         let command = command.stdout(log.try_clone().unwrap()).stderr(log);
-        self.running.push(Running(command.spawn().unwrap()));
+        self.children.push(ChildGuard(command.spawn().unwrap()));
     }
 
-    /// Runs a command: returns what it says, or why it fails.
-    fn ask(&self, program: &Path, arguments: &str, input: &str) -> Result<String, String> {
+    /// Runs a command. Returns its standard output on success, and all of its output on failure.
+    fn exec(&self, program: &Path, arguments: &str, input: &str) -> Result<String, String> {
         let mut command = self.command(program, arguments);
         let command = command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
-        // Whoever does not want it all has said why.
+        // A command that closes its input early reports the reason in its output.
         let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
         let output = child.wait_with_output().unwrap();
-        let said = String::from_utf8(output.stdout).unwrap();
+        let stdout = String::from_utf8(output.stdout).unwrap();
         if output.status.success() {
-            Ok(said)
+            Ok(stdout)
         } else {
-            Err(said + &String::from_utf8_lossy(&output.stderr))
+            Err(stdout + &String::from_utf8_lossy(&output.stderr))
         }
     }
 
     fn kubectl(&self, arguments: &str, input: &str) -> Result<String, String> {
-        self.ask(&self.programs.join("kubectl"), arguments, input)
+        self.exec(&self.bin_dir.join("kubectl"), arguments, input)
     }
 
-    /// Waits until a command says something good.
-    fn until(&self, program: &Path, arguments: &str, good: impl Fn(&str) -> bool) {
-        let begun = Instant::now();
+    /// Reruns a command until it succeeds and its output matches `predicate`.
+    fn wait_for(&self, program: &Path, arguments: &str, predicate: impl Fn(&str) -> bool) {
+        let started = Instant::now();
         loop {
-            let said = self.ask(program, arguments, "");
-            if said.as_ref().is_ok_and(|said| good(said)) {
+            let stdout = self.exec(program, arguments, "");
+            if stdout.as_ref().is_ok_and(|stdout| predicate(stdout)) {
                 return;
             }
             assert!(
-                begun.elapsed() < DEADLINE,
-                "{arguments}: {said:?}\n{}",
-                self.last_words()
+                started.elapsed() < WAIT_TIMEOUT,
+                "{arguments}: {stdout:?}\n{}",
+                self.log_tails()
             );
             sleep(Duration::from_millis(100));
         }
     }
 
-    /// The ends of all logs.
-    fn last_words(&self) -> String {
-        let logs = (0..self.running.len()).map(|log| self.path(&format!("{log}.log")));
-        let mut words = String::new();
+    /// Returns the last lines of each process's log.
+    fn log_tails(&self) -> String {
+        let logs = (0..self.children.len()).map(|log| self.path(&format!("{log}.log")));
+        let mut tails = String::new();
         for log in logs {
             let text = std::fs::read_to_string(log).unwrap();
             let lines: Vec<&str> = text.lines().rev().take(5).collect();
             for line in lines.iter().rev() {
-                words += &format!("{line}\n");
+                tails += &format!("{line}\n");
             }
         }
-        words
+        tails
     }
 
-    fn until_kubectl(&self, arguments: &str, good: impl Fn(&str) -> bool) {
-        self.until(&self.programs.join("kubectl"), arguments, good);
+    fn wait_for_kubectl(&self, arguments: &str, predicate: impl Fn(&str) -> bool) {
+        self.wait_for(&self.bin_dir.join("kubectl"), arguments, predicate);
     }
 
-    /// etcd, the API server and its controllers.
+    /// Starts etcd, the API server and the controller manager.
     fn start_cluster(&mut self) {
-        let programs = self.programs.clone();
+        let bin_dir = self.bin_dir.clone();
         let key = Ca::generate("accounts", torii_runtime::clock::now()).unwrap();
         std::fs::write(self.path("accounts.key"), key.key_pem()).unwrap();
         std::fs::write(self.path("accounts.crt"), key.certificate_pem()).unwrap();
@@ -181,14 +183,14 @@ impl Site {
         std::fs::write(self.path("kubeconfig"), kubeconfig("test")).unwrap();
         let clients = format!("http://{CLUSTER}:2379");
         self.start(
-            &programs.join("etcd"),
+            &bin_dir.join("etcd"),
             &format!(
                 "--data-dir=etcd --unsafe-no-fsync --listen-client-urls={clients} --advertise-client-urls={clients}
                  --listen-peer-urls=http://{CLUSTER}:2380"
             ),
         );
         self.start(
-            &programs.join("kube-apiserver"),
+            &bin_dir.join("kube-apiserver"),
             &format!(
                 "--etcd-servers={clients} --bind-address={CLUSTER} --advertise-address={CLUSTER} --cert-dir=.
                  --endpoint-reconciler-type=none --service-cluster-ip-range=10.96.0.0/16 --authorization-mode=RBAC
@@ -196,19 +198,19 @@ impl Site {
                  --service-account-key-file=accounts.crt --service-account-signing-key-file=accounts.key"
             ),
         );
-        self.until_kubectl("get --raw /readyz", |_| true);
+        self.wait_for_kubectl("get --raw /readyz", |_| true);
         self.start(
-            &programs.join("kube-controller-manager"),
+            &bin_dir.join("kube-controller-manager"),
             "--kubeconfig=kubeconfig --service-account-private-key-file=accounts.key --leader-elect=false --secure-port=0",
         );
     }
 
-    /// A global and a zone of it.
-    fn start_planes(&mut self) {
+    /// Starts a global control plane and one zone.
+    fn start_control_planes(&mut self) {
         let torii = self.torii.clone();
         self.start(&torii, &format!("global run --address {GLOBAL}"));
-        self.until(&torii, "get meshes", |meshes| meshes.contains("default"));
-        let token = self.ask(&torii, "generate zone-token --zone east", "");
+        self.wait_for(&torii, "get meshes", |meshes| meshes.contains("default"));
+        let token = self.exec(&torii, "generate zone-token --zone east", "");
         std::fs::write(self.path("east.token"), token.unwrap()).unwrap();
         self.start(
             &torii,
@@ -218,10 +220,10 @@ impl Site {
         );
     }
 
-    /// With the rights of its service account, and no others.
+    /// Starts `torii-kube` with only the permissions of its service account.
     fn start_torii_kube(&mut self) {
-        self.kubectl("apply -f -", RIGHTS).unwrap();
-        // Nothing leads to a Service here.
+        self.kubectl("apply -f -", MANIFESTS).unwrap();
+        // Remove the webhooks, because Services are not routable in this cluster.
         let webhook =
             "delete validatingwebhookconfiguration,mutatingwebhookconfiguration torii-kube";
         self.kubectl(webhook, "").unwrap();
@@ -230,7 +232,7 @@ impl Site {
         let mut command = self.command(
             Path::new(env!("CARGO_BIN_EXE_torii-kube")),
             &format!(
-                "run --plane-context .local/share/torii/global/context.yaml --diagnostics-address {CLUSTER}:5690
+                "run --control-plane-context .local/share/torii/global/context.yaml --diagnostics-address {CLUSTER}:5690
                  --zone-context .local/share/torii/zone-east/context.yaml --webhook-address {CLUSTER}:5443"
             ),
         );
@@ -248,57 +250,65 @@ fn kubeconfig(token: &str) -> String {
 }
 
 #[test]
-fn what_kubectl_writes_is_served_and_goes_with_its_objects() {
-    let Some(mut site) = Site::new() else { return };
-    site.start_cluster();
-    site.start_planes();
-    let torii = site.torii.clone();
+fn applied_objects_are_synced_and_cleaned_up() {
+    let Some(mut fixture) = Fixture::new() else {
+        return;
+    };
+    fixture.start_cluster();
+    fixture.start_control_planes();
+    let torii = fixture.torii.clone();
 
     let kube = Path::new(env!("CARGO_BIN_EXE_torii-kube"));
-    let definitions = site.ask(kube, "crds", "").unwrap();
-    site.kubectl("apply --server-side -f -", &definitions)
+    let definitions = fixture.exec(kube, "crds", "").unwrap();
+    fixture
+        .kubectl("apply --server-side -f -", &definitions)
         .unwrap();
-    site.kubectl("wait crd --all --for=condition=Established", "")
+    fixture
+        .kubectl("wait crd --all --for=condition=Established", "")
         .unwrap();
-    site.start_torii_kube();
-    site.kubectl("apply -f -", OBJECTS).unwrap();
+    fixture.start_torii_kube();
+    fixture.kubectl("apply -f -", OBJECTS).unwrap();
 
     let accepted =
         r"get meshgateways -o jsonpath={.items[*].status.conditions[?(@.type=='Accepted')].status}";
-    site.until_kubectl(accepted, |said| said == "True False");
-    site.until(&torii, "get meshgateways", |said| {
-        said.contains("edge-gateway") && !said.contains("wrong")
+    fixture.wait_for_kubectl(accepted, |stdout| stdout == "True False");
+    fixture.wait_for(&torii, "get meshgateways", |stdout| {
+        stdout.contains("edge-gateway") && !stdout.contains("wrong")
     });
 
-    // The controllers make pods of the Deployment: it is a good one.
-    site.until_kubectl("get pods -l app=edge-gateway -o name", |said| {
-        said.lines().count() == 1
+    // The controller manager creates a pod, so the Deployment is valid.
+    fixture.wait_for_kubectl("get pods -l app=edge-gateway -o name", |stdout| {
+        stdout.lines().count() == 1
     });
     let port = "get service edge-gateway -o jsonpath={.spec.type}:{.spec.ports[*].port}";
-    site.until_kubectl(port, |said| said == "LoadBalancer:8080");
+    fixture.wait_for_kubectl(port, |stdout| stdout == "LoadBalancer:8080");
 
-    // A port of somebody else's that has the name of ours.
+    // Another writer changes the port number but keeps the port's name.
     let change = r#"patch service edge-gateway --type=json -p [{"op":"replace","path":"/spec/ports/0/port","value":99}]"#;
-    site.kubectl(change, "").unwrap();
-    site.until_kubectl(port, |said| said == "LoadBalancer:8080");
+    fixture.kubectl(change, "").unwrap();
+    fixture.wait_for_kubectl(port, |stdout| stdout == "LoadBalancer:8080");
 
-    // The token of the pods, which are asked for again without it.
+    // A deleted token Secret is recreated when new pods need it.
     let secret = "secret edge-gateway-torii-proxy";
-    site.kubectl(&format!("delete {secret}"), "").unwrap();
-    site.kubectl("rollout restart deployment edge-gateway", "")
+    fixture.kubectl(&format!("delete {secret}"), "").unwrap();
+    fixture
+        .kubectl("rollout restart deployment edge-gateway", "")
         .unwrap();
-    site.until_kubectl(&format!("get {secret}"), |_| true);
+    fixture.wait_for_kubectl(&format!("get {secret}"), |_| true);
 
-    site.kubectl(
-        "delete meshgatewayinstance edge-gateway --cascade=foreground",
-        "",
-    )
-    .unwrap();
-    site.kubectl("delete meshgateway edge-gateway", "").unwrap();
-    site.until(&torii, "get meshgateways", |said| {
-        !said.contains("edge-gateway")
+    fixture
+        .kubectl(
+            "delete meshgatewayinstance edge-gateway --cascade=foreground",
+            "",
+        )
+        .unwrap();
+    fixture
+        .kubectl("delete meshgateway edge-gateway", "")
+        .unwrap();
+    fixture.wait_for(&torii, "get meshgateways", |stdout| {
+        !stdout.contains("edge-gateway")
     });
-    site.until_kubectl("get deployments,services,pods -o name", |said| {
-        !said.contains("edge-gateway")
+    fixture.wait_for_kubectl("get deployments,services,pods -o name", |stdout| {
+        !stdout.contains("edge-gateway")
     });
 }

@@ -1,4 +1,5 @@
-//! Difference between two views of one proxy, for whoever remembers what it made of the former one.
+//! Compares two views of the same proxy, so that a renderer can reuse its output for the parts that
+//! did not change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,37 +13,39 @@ use crate::view::{
 
 type Names = BTreeSet<Arc<str>>;
 
-/// Changes in a view of a proxy that is otherwise as before.
+/// The differences between two otherwise identical views of a proxy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ViewChanges {
-    /// The services behind which there is not what there was.
+    /// Services whose upstreams changed.
     pub services: BTreeSet<Arc<str>>,
-    /// The names that have come, gone, or lead elsewhere: the first of each.
+    /// Hostnames that were added, removed or retargeted. Lists primary hostnames only, not aliases.
     pub names: BTreeSet<Arc<str>>,
 }
 
-// Every field is named below: a new one has to get its place among those that are compared.
+// The views are destructured exhaustively, so that a new field does not compile until it is
+// compared.
 
 impl SidecarView {
-    /// Returns the changes since a former view of the proxy; none when anything may be different.
+    /// Returns the changes since an earlier view of the proxy, or `None` if anything may have
+    /// changed.
     pub fn changes_since(&self, before: &Self) -> Option<ViewChanges> {
         let Self {
             proxy,
             mesh,
             ca,
-            absent,
-            ranges,
-            client,
+            missing_secrets: absent,
+            vip_cidrs: ranges,
+            outbound: client,
             policies,
         } = self;
-        let rest = is_same(proxy, &before.proxy)
+        let rest_unchanged = is_same(proxy, &before.proxy)
             && is_same(mesh, &before.mesh)
-            && is_same(ranges, &before.ranges)
-            && (ca, absent) == (&before.ca, &before.absent)
-            && policies.shares(&before.policies);
-        match (client, &before.client) {
-            (Some(now), Some(before)) if rest => now.changes_since(before),
-            (None, None) if rest => Some(ViewChanges::default()),
+            && is_same(ranges, &before.vip_cidrs)
+            && (ca, absent) == (&before.ca, &before.missing_secrets)
+            && policies.ptr_eq(&before.policies);
+        match (client, &before.outbound) {
+            (Some(now), Some(before)) if rest_unchanged => now.changes_since(before),
+            (None, None) if rest_unchanged => Some(ViewChanges::default()),
             _ => None,
         }
     }
@@ -51,106 +54,113 @@ impl SidecarView {
 impl OutboundView {
     fn changes_since(&self, before: &Self) -> Option<ViewChanges> {
         let Self {
-            reach,
-            names,
-            across,
+            upstreams: reach,
+            hostnames: names,
+            cross_mesh: across,
             policies,
         } = self;
-        if !policies.shares(&before.policies) || !across.keys().eq(before.across.keys()) {
+        if !policies.ptr_eq(&before.policies) || !across.keys().eq(before.cross_mesh.keys()) {
             return None;
         }
         let mut changes = ViewChanges::default();
-        differing(names, &before.names, &mut changes.names);
-        reach.changes_since(&before.reach, &mut changes.services)?;
-        for (now, before) in across.values().zip(before.across.values()) {
-            let CrossMeshGateways { reach, ca } = now;
+        diff_keys(names, &before.hostnames, &mut changes.names);
+        reach.changes_since(&before.upstreams, &mut changes.services)?;
+        for (now, before) in across.values().zip(before.cross_mesh.values()) {
+            let CrossMeshGateways {
+                upstreams: reach,
+                ca,
+            } = now;
             (*ca == before.ca).then_some(())?;
-            reach.changes_since(&before.reach, &mut changes.services)?;
+            reach.changes_since(&before.upstreams, &mut changes.services)?;
         }
         Some(changes)
     }
 }
 
 impl UpstreamView {
-    /// Adds the services behind which there is something else; none when anything else may differ, too.
+    /// Adds the services whose upstreams changed. Returns `None` if anything else may have changed
+    /// too.
     fn changes_since(&self, before: &Self, services: &mut Names) -> Option<()> {
         let Self {
             zone,
             mesh,
             own_mesh,
             ipv6,
-            home,
-            services: here,
-            departed,
+            local_addresses: home,
+            services: local,
+            last_protocols: departed,
             externals,
-            elsewhere,
-            ways,
+            remote_services: elsewhere,
+            remote_ingress_count: ways,
             egresses,
             hosts,
             secrets,
-            absent,
+            missing_secrets: absent,
         } = self;
-        let rest = (zone, own_mesh, ipv6, home, ways, absent)
+        let rest_unchanged = (zone, own_mesh, ipv6, home, ways, absent)
             == (
                 &before.zone,
                 &before.own_mesh,
                 &before.ipv6,
-                &before.home,
-                &before.ways,
-                &before.absent,
+                &before.local_addresses,
+                &before.remote_ingress_count,
+                &before.missing_secrets,
             )
             && is_same(mesh, &before.mesh)
             && is_same(hosts, &before.hosts)
             && (egresses, secrets) == (&before.egresses, &before.secrets);
-        if !rest {
+        if !rest_unchanged {
             return None;
         }
-        differing(here, &before.services, services);
-        differing(departed, &before.departed, services);
-        differing(elsewhere, &before.elsewhere, services);
-        differing_outside(externals, &before.externals, services);
+        diff_keys(local, &before.services, services);
+        diff_keys(departed, &before.last_protocols, services);
+        diff_keys(elsewhere, &before.remote_services, services);
+        diff_external_keys(externals, &before.externals, services);
         Some(())
     }
 }
 
-/// Whether both are the same; that is told at once when they are one.
-fn is_same<T: PartialEq>(one: &Arc<T>, other: &Arc<T>) -> bool {
-    Arc::ptr_eq(one, other) || one == other
+/// Compares by value, with a fast path for identical pointers.
+fn is_same<T: PartialEq>(left: &Arc<T>, right: &Arc<T>) -> bool {
+    Arc::ptr_eq(left, right) || left == right
 }
 
-/// The same for what is outside, which each view puts together anew.
-fn is_like(one: &Arc<ExternalServiceView>, other: &Arc<ExternalServiceView>) -> bool {
-    let mut services = one.services.iter().zip(&other.services);
-    one.permitted == other.permitted
-        && one.services.len() == other.services.len()
-        && services.all(|(one, other)| is_same(one, other))
+/// Like [`is_same`] for ExternalService views, which are rebuilt for every view.
+fn is_same_external(left: &Arc<ExternalServiceView>, right: &Arc<ExternalServiceView>) -> bool {
+    let mut services = left.services.iter().zip(&right.services);
+    left.permitted == right.permitted
+        && left.services.len() == right.services.len()
+        && services.all(|(left, right)| is_same(left, right))
 }
 
-/// Adds the names under which there is not the same in both. What they share is passed over.
-fn differing<T: PartialEq>(
+/// Adds the keys whose values differ between the maps. Skips the subtrees that they share.
+fn diff_keys<T: PartialEq>(
     now: &OrdMap<Arc<str>, T>,
     before: &OrdMap<Arc<str>, T>,
     names: &mut Names,
 ) {
-    let differs = before.diff(now).map(|item| match item {
+    let changed_keys = before.diff(now).map(|item| match item {
         DiffItem::Add(name, _) | DiffItem::Remove(name, _) => name,
         DiffItem::Update { new: (name, _), .. } => name,
     });
-    names.extend(differs.cloned());
+    names.extend(changed_keys.cloned());
 }
 
-/// The same for what is outside of the mesh: a few.
-fn differing_outside(
+/// Like [`diff_keys`] for ExternalServices, of which there are few.
+fn diff_external_keys(
     now: &BTreeMap<Arc<str>, Arc<ExternalServiceView>>,
     before: &BTreeMap<Arc<str>, Arc<ExternalServiceView>>,
     names: &mut Names,
 ) {
-    let has = |all: &BTreeMap<Arc<str>, Arc<ExternalServiceView>>, name: &str, one| {
-        all.get(name).is_some_and(|other| is_like(one, other))
+    let contains_same = |all: &BTreeMap<Arc<str>, Arc<ExternalServiceView>>, name: &str, left| {
+        all.get(name)
+            .is_some_and(|right| is_same_external(left, right))
     };
-    let here = now.iter().filter(|(name, one)| !has(before, name, one));
-    let gone = before.keys().filter(|name| !now.contains_key(*name));
-    names.extend(here.map(|(name, _)| name).chain(gone).cloned());
+    let changed = now
+        .iter()
+        .filter(|(name, left)| !contains_same(before, name, left));
+    let removed = before.keys().filter(|name| !now.contains_key(*name));
+    names.extend(changed.map(|(name, _)| name).chain(removed).cloned());
 }
 
 #[cfg(test)]
@@ -158,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_came_went_or_changed_differs() {
+    fn diff_reports_added_removed_and_changed_keys() {
         let map = |pairs: &[(&str, u8)]| -> OrdMap<Arc<str>, u8> {
             let pairs = pairs.iter();
             pairs
@@ -168,14 +178,14 @@ mod tests {
         let now = map(&[("a", 1), ("b", 2), ("d", 4), ("f", 6)]);
         let before = map(&[("b", 2), ("c", 3), ("d", 0), ("e", 5)]);
         let mut names = Names::new();
-        differing(&now, &before, &mut names);
+        diff_keys(&now, &before, &mut names);
         let names: Vec<&str> = names.iter().map(|name| &**name).collect();
         assert_eq!(names, ["a", "c", "d", "e", "f"]);
     }
 
-    /// Parts that both maps share are passed over, and nothing beside them.
+    /// The diff skips shared subtrees, but must not skip a change next to them.
     #[test]
-    fn one_change_among_many_differs_wherever_it_is() {
+    fn diff_finds_single_change_at_any_position() {
         let name = |number: u16| -> Arc<str> { Arc::from(format!("{number:03}")) };
         let before: OrdMap<Arc<str>, u8> = (0..300).map(|number| (name(number), 0)).collect();
         for number in 0..300 {
@@ -183,7 +193,7 @@ mod tests {
             let without = before.without(&name(number));
             for now in [changed, without] {
                 let mut names = Names::new();
-                differing(&now, &before, &mut names);
+                diff_keys(&now, &before, &mut names);
                 assert_eq!(names, Names::from([name(number)]));
             }
         }

@@ -1,7 +1,8 @@
-//! The mesh index: tables by kind, and for each class of builtin gateways what it is bound to. Changed in place, in
-//! proportion to the change.
+//! The mesh index: tables of resources by kind, and the dependencies of each gateway group. An
+//! update costs time proportional to the change.
 //!
-//! It finds who may need new configuration; what that configuration is, it does not know.
+//! The index determines which proxies may need new configuration. It does not render that
+//! configuration.
 
 mod apply;
 mod available_services;
@@ -53,81 +54,82 @@ use port_conflicts::GatewaysByAddress;
 pub use port_conflicts::PortConflict;
 use tables::CrossMeshContext;
 
-/// Proxies that a batch of changes concerns. No builtin gateway is in both `proxies` and `gone`.
+/// The proxies affected by a batch of changes. A builtin gateway is never in both `proxies` and
+/// `removed`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AffectedProxies {
-    /// Builtin gateways whose view may have changed; new ones included.
+    /// Builtin gateways that are new or whose view may have changed.
     pub proxies: BTreeSet<ProxyId>,
-    /// Proxies that are no builtin gateways any more, and other proxies that are not there any more.
-    pub gone: BTreeSet<ProxyId>,
-    /// Other proxies whose view may have changed, ingresses and egresses among them.
+    /// Proxies that were removed, or that are no longer builtin gateways.
+    pub removed: BTreeSet<ProxyId>,
+    /// Other proxies whose view may have changed, including zone ingresses and egresses.
     pub sidecars: BTreeSet<ProxyId>,
-    /// [`Index::problems`] says something else than before.
+    /// Whether the result of [`Index::problems`] changed.
     pub problems: bool,
 }
 
 impl AffectedProxies {
-    /// True when nobody is concerned.
+    /// Returns whether no proxy is affected.
     pub fn is_empty(&self) -> bool {
-        self.proxies.is_empty() && self.gone.is_empty() && self.sidecars.is_empty()
+        self.proxies.is_empty() && self.removed.is_empty() && self.sidecars.is_empty()
     }
 
-    fn changed(&mut self, id: ProxyId) {
-        self.gone.remove(&id);
+    fn mark_changed(&mut self, id: ProxyId) {
+        self.removed.remove(&id);
         self.proxies.insert(id);
     }
 
-    fn removed(&mut self, id: ProxyId) {
+    fn mark_removed(&mut self, id: ProxyId) {
         self.proxies.remove(&id);
-        self.gone.insert(id);
+        self.removed.insert(id);
     }
 }
 
-/// A resource that has no effect: the index could not read it, or does not use its kind.
+/// A resource that has no effect, because it failed to decode or its kind is not implemented.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnusedResource {
-    /// The resource.
+    /// The key of the resource.
     pub key: ResourceKey,
-    /// Why, and what to do.
+    /// The cause and how to fix it.
     pub reason: String,
-    /// Whether it is whole, and only its kind is of no use here.
+    /// True if the resource is valid but its kind is not implemented.
     pub readable: bool,
 }
 
-/// A MeshGateway that selects a proxy which uses another one.
+/// A MeshGateway that selects a proxy but loses to another MeshGateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShadowedGateway {
-    /// The one that is not served.
+    /// The MeshGateway that is not served.
     pub gateway: ResourceKey,
-    /// The one that is served in its place.
+    /// The MeshGateway that is served instead.
     pub by: ResourceKey,
     /// A proxy that both select.
     pub proxy: ProxyId,
-    /// Whether both select it equally specifically, so that the newer one, or the first by name, won.
-    pub by_chance: bool,
+    /// True if both selectors are equally specific, so that creation time or name broke the tie.
+    pub is_tie: bool,
 }
 
-/// The index of all meshes of a zone.
+/// The index of all meshes in a zone.
 pub struct Index {
     meshes: BTreeMap<String, MeshIndex>,
     egresses: BTreeMap<String, IndexedEgress>,
     ingresses: Ingresses,
-    offers: AvailableServices,
-    around: CrossMeshContext,
-    names: MeshHostnames,
+    available_services: AvailableServices,
+    context: CrossMeshContext,
+    hostnames: MeshHostnames,
     problems: BTreeMap<ResourceKey, String>,
-    carried: OpaquePolicies,
-    places: GatewaysByAddress,
-    /// Resources that egresses may depend on: nearly all.
-    beyond: Contents,
-    /// Specs of last good versions.
-    stand_ins: BTreeMap<ResourceKey, Bytes>,
+    opaque_policies: OpaquePolicies,
+    gateway_addresses: GatewaysByAddress,
+    /// Resources that zone egresses may depend on, which is almost all of them.
+    egress_inputs: Contents,
+    /// Last known good specs.
+    last_known_good: BTreeMap<ResourceKey, Bytes>,
 }
 
 impl fmt::Debug for Index {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Index")
-            .field("zone", &self.around.zone)
+            .field("zone", &self.context.zone)
             .field("meshes", &self.meshes.keys())
             .field("problems", &self.problems)
             .finish_non_exhaustive()
@@ -135,39 +137,41 @@ impl fmt::Debug for Index {
 }
 
 impl Index {
-    /// An empty index of this zone. An empty name: no zones (offline use).
+    /// Creates an empty index for `zone`. Use an empty name for offline rendering, which has no
+    /// zones.
     pub fn new(zone: &str) -> Self {
         Self {
             meshes: BTreeMap::new(),
             egresses: BTreeMap::new(),
             ingresses: Ingresses::default(),
-            offers: AvailableServices::default(),
-            around: CrossMeshContext {
+            available_services: AvailableServices::default(),
+            context: CrossMeshContext {
                 zone: Arc::from(zone),
                 egresses: Arc::default(),
                 hosts: Arc::default(),
-                ways: IngressRoutes::default(),
+                ingress_routes: IngressRoutes::default(),
                 cas: BTreeMap::new(),
-                absent: MissingSecretPolicy::Missing,
-                ranges: Arc::default(),
+                missing_secrets: MissingSecretPolicy::Missing,
+                vip_cidrs: Arc::default(),
             },
-            names: MeshHostnames::default(),
+            hostnames: MeshHostnames::default(),
             problems: BTreeMap::new(),
-            carried: OpaquePolicies::default(),
-            places: GatewaysByAddress::default(),
-            beyond: Contents::default(),
-            stand_ins: BTreeMap::new(),
+            opaque_policies: OpaquePolicies::default(),
+            gateway_addresses: GatewaysByAddress::default(),
+            egress_inputs: Contents::default(),
+            last_known_good: BTreeMap::new(),
         }
     }
 
-    /// The same, with placeholders for secrets that are not there: for offline use.
+    /// Substitutes placeholders for missing secrets, for offline rendering.
     #[must_use]
     pub fn with_placeholders(mut self) -> Self {
-        self.around.absent = MissingSecretPolicy::Placeholder;
+        self.context.missing_secrets = MissingSecretPolicy::Placeholder;
         self
     }
 
-    /// Applies changes in their order: `None` is a removal. Kinds that the index does not read are passed over.
+    /// Applies changes in order. `None` removes a resource. Kinds that the index does not use are
+    /// ignored.
     pub fn apply(
         &mut self,
         changes: impl IntoIterator<Item = (ResourceKey, Option<Arc<Resource>>)>,
@@ -175,45 +179,50 @@ impl Index {
         self.apply_with([], changes)
     }
 
-    /// Applies changes together with those of last good versions, which are served where the present one is at fault
-    /// ([`IndexedRoute::served`], [`SecretData::stand_in`]): specs by key; `None`: there is none any more. Which are kept, and until
-    /// when, whoever owns the resources decides.
+    /// Like [`Self::apply`], but also updates the last known good specs. These are served when the
+    /// current version of a resource is invalid ([`IndexedRoute::served`],
+    /// [`SecretData::last_known_good`]). `None` removes a spec. The caller decides which specs to
+    /// retain and for how long.
     ///
     /// [`IndexedRoute::served`]: crate::IndexedRoute::served
-    /// [`SecretData::stand_in`]: crate::SecretData::stand_in
+    /// [`SecretData::last_known_good`]: crate::SecretData::last_known_good
     pub fn apply_with(
         &mut self,
-        stand_ins: impl IntoIterator<Item = (ResourceKey, Option<Bytes>)>,
+        last_known_good: impl IntoIterator<Item = (ResourceKey, Option<Bytes>)>,
         changes: impl IntoIterator<Item = (ResourceKey, Option<Arc<Resource>>)>,
     ) -> AffectedProxies {
-        let mut touched = AffectedProxies::default();
-        // A resource may get another one, or lose it, without a change of its own.
-        let others = self.put_stand_ins(stand_ins);
-        let mut beyond = !others.is_empty();
-        let others = others.into_iter().map(|one| (one.key.clone(), Some(one)));
-        for (key, resource) in others.chain(changes) {
-            // An egress leads to nothing that a Dataplane has, and names that are made of its tags are known to `apply_to_mesh`; of
-            // ZoneIngresses the ways count, which `put_ingress` knows.
-            let apart = [
+        let mut affected = AffectedProxies::default();
+        // A resource's last known good spec can change even if the resource itself does not.
+        let reapply = self.put_last_known_good(last_known_good);
+        let mut egress_inputs_changed = !reapply.is_empty();
+        let reapply = reapply
+            .into_iter()
+            .map(|resource| (resource.key.clone(), Some(resource)));
+        for (key, resource) in reapply.chain(changes) {
+            // Egresses do not route to Dataplanes, and `apply_to_mesh` handles hostnames generated
+            // from their tags. For ZoneIngresses only the routes matter, which `put_ingress`
+            // handles.
+            let handled_separately = [
                 kinds::Dataplane::DESCRIPTOR.name,
                 kinds::ZoneIngress::DESCRIPTOR.name,
             ];
-            beyond |=
-                !apart.contains(&key.kind.as_str()) && self.beyond.put(&key, resource.as_ref());
-            self.apply_one(&key, resource.as_deref(), &mut touched);
+            egress_inputs_changed |= !handled_separately.contains(&key.kind.as_str())
+                && self.egress_inputs.put(&key, resource.as_ref());
+            self.apply_one(&key, resource.as_deref(), &mut affected);
         }
         for mesh in self.meshes.values_mut() {
-            mesh.settle();
+            mesh.finish_batch();
         }
-        self.settle_offers(&mut touched);
-        if beyond {
-            self.touch_egresses(&mut touched);
+        self.refresh_available_services(&mut affected);
+        if egress_inputs_changed {
+            self.invalidate_egresses(&mut affected);
         }
-        self.settle_names(&mut touched);
-        touched
+        self.refresh_hostnames(&mut affected);
+        affected
     }
 
-    /// Makes the index hold exactly these resources. Who sees no difference is not touched.
+    /// Replaces the contents of the index with `resources`. Proxies whose view is unchanged are not
+    /// reported.
     pub fn replace(
         &mut self,
         resources: impl IntoIterator<Item = Arc<Resource>>,
@@ -221,28 +230,30 @@ impl Index {
         self.replace_with([], resources)
     }
 
-    /// Makes the index hold exactly these resources and last good versions: see [`Self::apply_with`].
+    /// Replaces all resources and last known good specs. See [`Self::apply_with`].
     pub fn replace_with(
         &mut self,
-        stand_ins: impl IntoIterator<Item = (ResourceKey, Bytes)>,
+        last_known_good: impl IntoIterator<Item = (ResourceKey, Bytes)>,
         resources: impl IntoIterator<Item = Arc<Resource>>,
     ) -> AffectedProxies {
-        let stand_ins = stand_ins.into_iter().map(|(key, spec)| (key, Some(spec)));
+        let last_known_good = last_known_good
+            .into_iter()
+            .map(|(key, spec)| (key, Some(spec)));
         let mut versions: BTreeMap<ResourceKey, Option<Bytes>> = self
-            .stand_ins
+            .last_known_good
             .keys()
             .map(|key| (key.clone(), None))
             .collect();
-        versions.extend(stand_ins);
+        versions.extend(last_known_good);
         let resources: BTreeMap<ResourceKey, Arc<Resource>> = resources
             .into_iter()
             .map(|resource| (resource.key.clone(), resource))
             .collect();
         let mut stale: BTreeSet<ResourceKey> = self.problems.keys().cloned().collect();
-        self.carried.keys(&mut stale);
-        stale.extend(self.names.keys());
-        // Also of kinds that nothing else here reads: a deleted secret would stay in memory.
-        stale.extend(self.beyond.keys().cloned());
+        self.opaque_policies.keys(&mut stale);
+        stale.extend(self.hostnames.keys());
+        // Include kinds that no table reads. Otherwise a deleted secret would stay in memory.
+        stale.extend(self.egress_inputs.keys().cloned());
         for (mesh, index) in &self.meshes {
             index.keys(mesh, &mut stale);
         }
@@ -262,200 +273,210 @@ impl Index {
         )
     }
 
-    /// Takes these for the addresses of host names.
-    pub fn resolve(&mut self, addresses: HostAddresses) -> AffectedProxies {
-        let mut touched = AffectedProxies::default();
-        if *self.around.hosts != addresses {
-            self.around.hosts = Arc::new(addresses);
+    /// Sets the resolved IP addresses of DNS names.
+    pub fn set_host_addresses(&mut self, addresses: HostAddresses) -> AffectedProxies {
+        let mut affected = AffectedProxies::default();
+        if *self.context.hosts != addresses {
+            self.context.hosts = Arc::new(addresses);
             for index in self.meshes.values_mut() {
-                index.hosts_changed(&mut touched);
+                index.hosts_changed(&mut affected);
             }
-            self.touch_ingresses(&mut touched);
-            self.touch_egresses(&mut touched);
+            self.invalidate_ingresses(&mut affected);
+            self.invalidate_egresses(&mut affected);
         }
-        touched
+        affected
     }
 
-    /// All builtin gateway proxies, in order.
+    /// Returns all builtin gateway proxies, sorted.
     pub fn proxies(&self) -> impl Iterator<Item = &ProxyId> {
         self.meshes.values().flat_map(MeshIndex::proxies)
     }
 
-    /// View of a builtin gateway, which a generator reads; none when this proxy is no builtin gateway of this zone.
-    pub fn view(&self, id: &ProxyId) -> Option<GatewayView> {
-        self.meshes.get(&id.mesh)?.view(&id.name, &self.around)
-    }
-
-    /// View of any other proxy of a mesh, which a generator reads; none when this is a builtin gateway, or no proxy of this
+    /// Returns the view of a builtin gateway, or `None` if `id` is not a builtin gateway in this
     /// zone.
+    pub fn view(&self, id: &ProxyId) -> Option<GatewayView> {
+        self.meshes.get(&id.mesh)?.view(&id.name, &self.context)
+    }
+
+    /// Returns the view of any other mesh proxy, or `None` if `id` is a builtin gateway or is not
+    /// in this zone.
     pub fn sidecar(&self, id: &ProxyId) -> Option<SidecarView> {
-        let open_gateways =
-            |mesh: &str, service: &str| Some(self.meshes.get(mesh)?.open_gateways(service));
-        let names = self.names.of(&id.mesh);
+        let cross_mesh_gateways =
+            |mesh: &str, service: &str| Some(self.meshes.get(mesh)?.cross_mesh_gateways(service));
+        let hostnames = self.hostnames.for_mesh(&id.mesh);
         let mesh = self.meshes.get(&id.mesh)?;
-        mesh.sidecar(&id.name, &self.around, &open_gateways, names)
+        mesh.sidecar(&id.name, &self.context, &cross_mesh_gateways, hostnames)
     }
 
-    /// Why a proxy does not know a name, which is in lower case and not in its view; none: nobody wants it.
-    pub fn name_absence(&self, id: &ProxyId, name: &str) -> Option<UnresolvedReason> {
-        self.names
-            .absence(&id.mesh, name, &self.meshes, &self.around)
+    /// Explains why the lowercase hostname `name` is missing from a proxy's view. Returns `None` if
+    /// nothing claims that hostname.
+    pub fn unresolved_reason(&self, id: &ProxyId, name: &str) -> Option<UnresolvedReason> {
+        self.hostnames
+            .unresolved_reason(&id.mesh, name, &self.meshes, &self.context)
     }
 
-    /// View of an ingress of the zone, which a generator reads; none when this is none.
+    /// Returns the view of a zone ingress, or `None` if `id` is not an ingress of this zone.
     pub fn ingress(&self, id: &ProxyId) -> Option<IngressView> {
-        let proxy = self.own_ingress(id)?.clone();
+        let proxy = self.local_ingress(id)?.clone();
         Some(IngressView {
-            zone: self.around.zone.clone(),
-            home: proxy.home(),
+            zone: self.context.zone.clone(),
+            local_addresses: proxy.local_addresses(),
             proxy,
-            hosts: self.around.hosts.clone(),
-            egresses: self.around.egresses.clone(),
-            meshes: self.offers.iter().cloned().collect(),
+            hosts: self.context.hosts.clone(),
+            egresses: self.context.egresses.clone(),
+            meshes: self.available_services.iter().cloned().collect(),
             tunnels: self.ingresses.tunnels(&id.name).cloned(),
             advertised: self.ingresses.is_advertised(&id.name),
         })
     }
 
-    /// View of an egress of the zone, which a generator reads; none when this is none.
+    /// Returns the view of a zone egress, or `None` if `id` is not an egress of this zone.
     pub fn egress(&self, id: &ProxyId) -> Option<EgressView> {
-        let proxy = self.own_egress(id)?.clone();
+        let proxy = self.local_egress(id)?.clone();
         let meshes = self.meshes.values();
-        let meshes = meshes.filter_map(|mesh| mesh.egress(&proxy, &self.around));
+        let meshes = meshes.filter_map(|mesh| mesh.egress(&proxy, &self.context));
         Some(EgressView {
             meshes: meshes.collect(),
             proxy,
         })
     }
 
-    /// The egresses of the zone.
+    /// Returns the egresses of this zone.
     pub fn egresses(&self) -> impl Iterator<Item = &ProxyId> {
         self.egresses.values().map(|egress| &egress.proxy.id)
     }
 
-    /// Services that the zone announces to other zones. Nothing is known as long as it has no ingress.
+    /// Returns the services that this zone advertises to other zones. Empty while the zone has no
+    /// ingress.
     pub fn available(&self) -> Vec<AvailableService> {
-        self.offers.available()
+        self.available_services.available()
     }
 
-    /// Whether this is a proxy of the zone that is no builtin gateway.
+    /// Returns whether `id` is a proxy in this zone other than a builtin gateway.
     pub fn has_sidecar(&self, id: &ProxyId) -> bool {
-        if id.is_of_zone() {
-            return self.own_ingress(id).is_some() || self.own_egress(id).is_some();
+        if id.is_zone_proxy() {
+            return self.local_ingress(id).is_some() || self.local_egress(id).is_some();
         }
         let mesh = self.meshes.get(&id.mesh);
         mesh.is_some_and(|mesh| mesh.has_sidecar(&id.name))
     }
 
-    /// Whether proxies of this mesh are in the zone.
+    /// Returns whether this zone has proxies in `mesh`.
     pub fn has_proxies(&self, mesh: &str) -> bool {
         let mesh = self.meshes.get(mesh);
         mesh.is_some_and(MeshIndex::has_proxies)
     }
 
-    /// Whether the mesh of a proxy is there; that of a proxy which is of no mesh is.
+    /// Returns whether the proxy's Mesh exists. Always true for zone proxies, which belong to no
+    /// mesh.
     pub fn has_mesh_of(&self, id: &ProxyId) -> bool {
         let mesh = self.meshes.get(&id.mesh);
-        id.is_of_zone() || mesh.is_some_and(MeshIndex::is_there)
+        id.is_zone_proxy() || mesh.is_some_and(MeshIndex::exists)
     }
 
-    /// Whether proxies are in a mesh that is not there.
-    pub fn lacks_a_mesh(&self) -> bool {
+    /// Returns whether any proxy belongs to a Mesh that does not exist.
+    pub fn has_missing_mesh(&self) -> bool {
         let mut meshes = self.meshes.values();
-        meshes.any(|mesh| mesh.has_proxies() && !mesh.is_there())
+        meshes.any(|mesh| mesh.has_proxies() && !mesh.exists())
     }
 
-    /// Whether there are gateways of this shape.
-    pub fn has_class(&self, mesh: &str, shape: &str) -> bool {
+    /// Returns whether the gateway group exists.
+    pub fn has_group(&self, mesh: &str, group: &str) -> bool {
         let mesh = self.meshes.get(mesh);
-        mesh.is_some_and(|mesh| mesh.has_class(shape))
+        mesh.is_some_and(|mesh| mesh.has_group(group))
     }
 
-    /// Whether proxies of this mesh prove themselves to each other.
+    /// Returns whether `mesh` has mTLS enabled.
     pub fn has_mtls(&self, mesh: &str) -> bool {
         let mesh = self.meshes.get(mesh);
         mesh.is_some_and(MeshIndex::has_mtls)
     }
 
-    /// The resources that could not be read, in order of key; then the policies whose kinds are not applied.
+    /// Returns the resources that failed to decode, sorted by key, followed by the policies whose
+    /// kinds are not implemented.
     pub fn problems(&self) -> impl Iterator<Item = UnusedResource> {
         let unreadable = self.problems.iter().map(|(key, reason)| UnusedResource {
             key: key.clone(),
             reason: reason.clone(),
             readable: false,
         });
-        unreadable.chain(self.carried.problems())
+        unreadable.chain(self.opaque_policies.problems())
     }
 
-    /// MeshGateways that are not served because of others, in order of mesh and name.
-    pub fn overshadowed(&self) -> impl Iterator<Item = &ShadowedGateway> {
-        self.meshes.values().flat_map(MeshIndex::overshadowed)
+    /// Returns the MeshGateways that are shadowed by others, sorted by mesh and name.
+    pub fn shadowed_gateways(&self) -> impl Iterator<Item = &ShadowedGateway> {
+        self.meshes.values().flat_map(MeshIndex::shadowed_gateways)
     }
 }
 
 impl Index {
-    /// Takes these for last good versions; returns the resources that have another one now.
-    fn put_stand_ins(
+    /// Updates the last known good specs and returns the resources whose spec changed.
+    fn put_last_known_good(
         &mut self,
         versions: impl IntoIterator<Item = (ResourceKey, Option<Bytes>)>,
     ) -> Vec<Arc<Resource>> {
-        let mut others = Vec::new();
+        let mut reapply = Vec::new();
         for (key, version) in versions {
-            let known = match version.clone() {
-                Some(version) => self.stand_ins.insert(key.clone(), version),
-                None => self.stand_ins.remove(&key),
+            let previous = match version.clone() {
+                Some(version) => self.last_known_good.insert(key.clone(), version),
+                None => self.last_known_good.remove(&key),
             };
-            if known != version {
-                others.extend(self.beyond.get(&key).cloned());
+            if previous != version {
+                reapply.extend(self.egress_inputs.get(&key).cloned());
             }
         }
-        others
+        reapply
     }
 
-    fn own_ingress(&self, id: &ProxyId) -> Option<&Arc<ZoneProxy>> {
-        let known = id.is_ingress().then_some(&self.ingresses);
-        known?.own(&id.name, &self.around.zone)
+    fn local_ingress(&self, id: &ProxyId) -> Option<&Arc<ZoneProxy>> {
+        let table = id.is_ingress().then_some(&self.ingresses);
+        table?.local(&id.name, &self.context.zone)
     }
 
-    fn own_egress(&self, id: &ProxyId) -> Option<&Arc<ZoneProxy>> {
-        let known = id.is_egress().then_some(&self.egresses);
-        Some(&known?.get(&id.name)?.proxy)
+    fn local_egress(&self, id: &ProxyId) -> Option<&Arc<ZoneProxy>> {
+        let table = id.is_egress().then_some(&self.egresses);
+        Some(&table?.get(&id.name)?.proxy)
     }
 
-    fn touch_egresses(&self, touched: &mut AffectedProxies) {
-        touched.sidecars.extend(self.egresses().cloned());
+    fn invalidate_egresses(&self, affected: &mut AffectedProxies) {
+        affected.sidecars.extend(self.egresses().cloned());
     }
 
-    /// Brings what the ingresses lead to up to date, if there are any.
-    fn settle_offers(&mut self, touched: &mut AffectedProxies) {
-        if self.ingresses.all_own(&self.around.zone).next().is_none() {
-            self.offers = AvailableServices::default();
-        } else if self.offers.settle(&self.meshes, &self.around) {
-            self.touch_ingresses(touched);
+    /// Updates the services that the zone's ingresses expose, if it has any ingresses.
+    fn refresh_available_services(&mut self, affected: &mut AffectedProxies) {
+        if self
+            .ingresses
+            .all_local(&self.context.zone)
+            .next()
+            .is_none()
+        {
+            self.available_services = AvailableServices::default();
+        } else if self.available_services.refresh(&self.meshes, &self.context) {
+            self.invalidate_ingresses(affected);
         }
     }
 
-    /// Brings names up to date, if anything that gives them has changed.
-    fn settle_names(&mut self, touched: &mut AffectedProxies) {
-        let ranges = self.names.ranges();
-        if *self.around.ranges != *ranges {
-            self.around.ranges = Arc::new(ranges.clone());
+    /// Updates the hostnames whose sources changed.
+    fn refresh_hostnames(&mut self, affected: &mut AffectedProxies) {
+        let cidrs = self.hostnames.cidrs();
+        if *self.context.vip_cidrs != *cidrs {
+            self.context.vip_cidrs = Arc::new(cidrs.clone());
             for index in self.meshes.values() {
-                index.touch_sidecars(touched);
+                index.invalidate_sidecars(affected);
             }
         }
-        for (mesh, services) in self.names.settle(&self.meshes, &self.around) {
+        for (mesh, services) in self.hostnames.refresh(&self.meshes, &self.context) {
             if let Some(index) = self.meshes.get(&mesh) {
-                index.names_changed(&services, touched);
+                index.hostnames_changed(&services, affected);
             }
         }
     }
 
-    fn touch_ingresses(&self, touched: &mut AffectedProxies) {
-        let own = self.ingresses.all_own(&self.around.zone);
-        touched
+    fn invalidate_ingresses(&self, affected: &mut AffectedProxies) {
+        let local = self.ingresses.all_local(&self.context.zone);
+        affected
             .sidecars
-            .extend(own.map(|ingress| ingress.id.clone()));
+            .extend(local.map(|ingress| ingress.id.clone()));
     }
 }
 

@@ -1,8 +1,11 @@
-//! The mesh as the zone's generators read it: an index that is changed in place, and immutable views of it.
+//! An incrementally updated index of a zone's meshes, and the immutable views of it that renderers
+//! read.
 //!
-//! PURE: no I/O, no clock, no store. Resources come in as changes ([`Index::apply`]), the answer says which builtin
-//! gateways may need new configuration ([`AffectedProxies`]), and [`Index::view`] gives everything that a generator reads for
-//! one of them. Envoy is not known here.
+//! [`Index::apply`] takes resource changes and returns the proxies that may need new configuration
+//! ([`AffectedProxies`]). [`Index::view`] returns everything that the renderer needs for one
+//! builtin gateway. This crate does not depend on Envoy's API.
+//!
+//! Pure: no I/O, clock or randomness.
 
 mod diff;
 mod index;
@@ -20,7 +23,7 @@ pub use model::{
     AcceptorIngress, Egress, Endpoint, ExportedMesh, ExportedPort, ExportedService, Gateway,
     GatewayProxy, IndexedExternalService, IndexedRoute, IngressTunnels, InitiatorIngress,
     ListenerPolicies, LocalAddresses, LoopReason, MeshSettings, ProxyId, RemoteEndpoint,
-    RemoteService, SecretData, Service, SidecarProxy, ZoneProxy, address_of, is_ready,
+    RemoteService, SecretData, Service, SidecarProxy, ZoneProxy, is_ready, parse_ip,
 };
 pub use protocol::Protocol;
 pub use view::{

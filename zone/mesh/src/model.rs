@@ -1,6 +1,5 @@
-//! Resources as the index holds them: decoded once, at the door, and reduced to what generators read.
-//!
-//! Not here: how they are found (index), and what Envoy gets.
+//! Resources in the form that the index stores: decoded once when they are applied, and reduced to
+//! what the renderers need.
 
 mod dataplane;
 mod egress;
@@ -23,22 +22,24 @@ use std::fmt;
 use torii_resource::{Kind as _, ResourceKey, kinds};
 
 pub use dataplane::{GatewayProxy, SidecarProxy, is_ready};
-pub(crate) use dataplane::{IndexedDataplane, IndexedInbound, PackedSidecar, admin, named};
+pub(crate) use dataplane::{
+    IndexedDataplane, IndexedInbound, PackedSidecar, admin_endpoint, service_and_mesh,
+};
 pub use egress::Egress;
 pub(crate) use egress::IndexedEgress;
 pub use exported::{ExportedMesh, ExportedService};
 pub use external::IndexedExternalService;
-pub(crate) use external::secret;
+pub(crate) use external::secret_name;
 pub use gateway::Gateway;
 pub(crate) use ingress::Ingress;
 pub use ingress::{RemoteEndpoint, RemoteService};
-pub use loop_guard::{LocalAddresses, LoopReason, address_of};
+pub use loop_guard::{LocalAddresses, LoopReason, parse_ip};
 pub use mesh::MeshSettings;
 pub(crate) use mesh::{CaSource, certificates};
 pub use mesh_service::ExportedPort;
 pub(crate) use mesh_service::IndexedMeshService;
 pub use policy::ListenerPolicies;
-pub(crate) use policy::{ChangedPolicy, PolicySet, assert_governs};
+pub(crate) use policy::{ChangedPolicy, PolicySet, assert_applies_to};
 pub use route::IndexedRoute;
 pub use secret::SecretData;
 pub use service::{Endpoint, Service};
@@ -46,18 +47,18 @@ pub(crate) use tunnel::TunnelEnd;
 pub use tunnel::{AcceptorIngress, IngressTunnels, InitiatorIngress};
 pub use zone_proxy::ZoneProxy;
 
-/// A proxy of the zone: the key of its Dataplane, or of what it is when it belongs to no mesh.
+/// Identifies a proxy in the zone: a Dataplane, a ZoneIngress or a ZoneEgress.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProxyId {
-    /// Mesh of the Dataplane. In its place an ingress or egress has its kind, which no mesh can be called: their names are in
-    /// lower case.
+    /// Mesh of the Dataplane. For an ingress or egress this is the kind name, which cannot collide
+    /// with a mesh because mesh names are lowercase.
     pub mesh: String,
     /// Name of the resource.
     pub name: String,
 }
 
 impl ProxyId {
-    /// The ingress of this name.
+    /// Returns the id of the ZoneIngress `name`.
     pub fn ingress(name: &str) -> Self {
         Self {
             mesh: kinds::ZoneIngress::DESCRIPTOR.name.to_owned(),
@@ -65,7 +66,7 @@ impl ProxyId {
         }
     }
 
-    /// The egress of this name.
+    /// Returns the id of the ZoneEgress `name`.
     pub fn egress(name: &str) -> Self {
         Self {
             mesh: kinds::ZoneEgress::DESCRIPTOR.name.to_owned(),
@@ -73,8 +74,8 @@ impl ProxyId {
         }
     }
 
-    /// Id that all egresses of the zone have in a mesh, where they are one service, with one certificate. No Dataplane has such
-    /// an id.
+    /// Returns the id that all egresses of the zone share in `mesh`, where they act as one service
+    /// with one certificate. No Dataplane has this id.
     pub fn egresses_in(mesh: &str) -> Self {
         Self {
             mesh: mesh.to_owned(),
@@ -82,23 +83,23 @@ impl ProxyId {
         }
     }
 
-    /// Whether it is an ingress.
+    /// Returns whether the proxy is a zone ingress.
     pub fn is_ingress(&self) -> bool {
         self.mesh == kinds::ZoneIngress::DESCRIPTOR.name
     }
 
-    /// Whether it is an egress.
+    /// Returns whether the proxy is a zone egress.
     pub fn is_egress(&self) -> bool {
         self.mesh == kinds::ZoneEgress::DESCRIPTOR.name
     }
 
-    /// Whether it is either, which belong to their zone and to no mesh.
-    pub fn is_of_zone(&self) -> bool {
+    /// Returns whether the proxy is a zone ingress or egress, which belong to no mesh.
+    pub fn is_zone_proxy(&self) -> bool {
         self.is_ingress() || self.is_egress()
     }
 
-    /// The proxy that a resource says what it is, if it is one of a proxy.
-    pub fn of(key: &ResourceKey) -> Option<Self> {
+    /// Returns the id of the proxy that a resource defines, or `None` for other kinds.
+    pub fn from_key(key: &ResourceKey) -> Option<Self> {
         let id = match key.kind.as_str() {
             kind if kind == kinds::ZoneIngress::DESCRIPTOR.name => Self::ingress(&key.name),
             kind if kind == kinds::ZoneEgress::DESCRIPTOR.name => Self::egress(&key.name),
@@ -111,7 +112,7 @@ impl ProxyId {
         Some(id)
     }
 
-    /// The resource that says what the proxy is.
+    /// Returns the key of the resource that defines the proxy.
     pub fn key(&self) -> ResourceKey {
         if self.is_ingress() {
             ResourceKey::of::<kinds::ZoneIngress>("", &self.name)

@@ -1,35 +1,35 @@
-//! Protocols of services, and what several of them have in common (gateway-xds §4.5).
+//! Service protocols, and how to find the common protocol of several inbounds (gateway-xds §4.5).
 
-/// A protocol as the tag `kuma.io/protocol` names it.
+/// A value of the `kuma.io/protocol` tag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Protocol {
     /// HTTP/1.1.
     Http,
     /// HTTP/2 without TLS.
     Http2,
-    /// gRPC, which is HTTP/2 with more known about it.
+    /// gRPC over HTTP/2.
     Grpc,
     /// Kafka, treated as TCP.
     Kafka,
-    /// Bytes.
+    /// Plain TCP.
     Tcp,
 }
 
 impl Protocol {
     const ALL: [Self; 5] = [Self::Http, Self::Http2, Self::Grpc, Self::Kafka, Self::Tcp];
 
-    /// The protocol of this name, in upper or lower case (policies §1.7); none when it is not known.
+    /// Parses a protocol name, ignoring case (policies §1.7). Returns `None` if it is unknown.
     pub fn parse(name: &str) -> Option<Self> {
         let mut all = Self::ALL.into_iter();
-        all.find(|one| one.as_str().eq_ignore_ascii_case(name))
+        all.find(|protocol| protocol.as_str().eq_ignore_ascii_case(name))
     }
 
-    /// Whether it carries HTTP requests, so that more can be done with them than with bytes.
+    /// Returns whether the protocol is HTTP-based, so that HTTP features can be applied.
     pub const fn is_http(self) -> bool {
         matches!(self, Self::Http | Self::Http2 | Self::Grpc)
     }
 
-    /// Name of the protocol, as the tag has it.
+    /// Returns the tag value of the protocol.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Http => "http",
@@ -40,7 +40,7 @@ impl Protocol {
         }
     }
 
-    /// Protocols that it can be treated as, most specific first.
+    /// Returns the protocols that this one can be treated as, most specific first.
     const fn stack(self) -> &'static [Self] {
         match self {
             Self::Grpc => &[Self::Grpc, Self::Http2, Self::Tcp],
@@ -51,8 +51,8 @@ impl Protocol {
         }
     }
 
-    /// The most specific protocol that all have in common: `http` and `http2` give `tcp`. None when there is none, or
-    /// when one is not known.
+    /// Returns the most specific protocol that all have in common. For example, `http` and `http2`
+    /// yield `tcp`. Returns `None` if the input is empty or contains an unknown protocol.
     pub fn common(all: impl IntoIterator<Item = Option<Self>>) -> Option<Self> {
         let mut all = all.into_iter();
         let mut common = all.next()??;
@@ -61,7 +61,7 @@ impl Protocol {
             common = *common
                 .stack()
                 .iter()
-                .find(|one| other.stack().contains(one))?;
+                .find(|protocol| other.stack().contains(protocol))?;
         }
         Some(common)
     }
@@ -90,14 +90,14 @@ mod tests {
     }
 
     #[test]
-    fn names_are_known_in_any_case() {
+    fn parse_ignores_case() {
         assert_eq!(Protocol::parse("HTTP2"), Some(Protocol::Http2));
         assert_eq!(Protocol::parse("Grpc"), Some(Protocol::Grpc));
         assert_eq!(Protocol::parse(""), None);
     }
 
     #[test]
-    fn one_unknown_protocol_makes_the_whole_unknown() {
+    fn common_protocol_is_unknown_if_any_is_unknown() {
         assert_eq!(Protocol::common([Some(Protocol::Http), None]), None);
         assert_eq!(Protocol::common([]), None);
     }

@@ -1,6 +1,7 @@
-//! Choice of the MeshGateway for a proxy, and of the routes for a listener (gateway-xds §1.3, resources §6.1).
+//! Selects the MeshGateway for a proxy and the routes for a listener (gateway-xds §1.3,
+//! resources §6.1).
 //!
-//! Pure functions over tags; they know no index.
+//! These functions match tags only and do not depend on the index.
 
 use std::cmp::Reverse;
 
@@ -8,8 +9,8 @@ use torii_resource::tags::{TagRank, Tags, match_rank};
 
 use crate::model::{Gateway, IndexedRoute};
 
-/// The MeshGateway of a proxy with these tags: the most specific match; of equals the newest; of those the first by
-/// name. The order of the candidates does not matter.
+/// Returns the MeshGateway for a proxy with these tags. The most specific match wins, then the
+/// newest, then the first by name. The order of the candidates does not matter.
 pub fn gateway<'a, G>(candidates: impl IntoIterator<Item = &'a G>, tags: &Tags) -> Option<&'a G>
 where
     G: AsRef<Gateway> + 'a,
@@ -24,13 +25,13 @@ where
                 (rank, gateway.created, Reverse(gateway.key.name.as_str())),
             ))
         })
-        .max_by(|(_, one), (_, other)| one.cmp(other))
+        .max_by(|(_, left), (_, right)| left.cmp(right))
         .map(|(candidate, _)| candidate)
 }
 
-/// The MeshGateways that select a proxy with these tags too, and that it does not use: whether each selects it as
-/// specifically as the one that it uses, so that only age or name decided.
-pub fn overshadowed<'a, G>(
+/// Returns the MeshGateways that also select these tags but lose to `winner`. The flag is true if
+/// the match is equally specific, so that only creation time or name decided.
+pub fn shadowed<'a, G>(
     candidates: impl IntoIterator<Item = &'a G>,
     tags: &Tags,
     winner: &Gateway,
@@ -49,7 +50,8 @@ where
         .collect()
 }
 
-/// Best rank of a MeshGateway's selectors. No selectors at all match everything, as least specific.
+/// Returns the best rank among a MeshGateway's selectors. An empty selector list matches everything
+/// with the lowest rank.
 fn gateway_rank(gateway: &Gateway, tags: &Tags) -> Option<TagRank> {
     if gateway.selectors.is_empty() {
         return Some(TagRank::default());
@@ -61,7 +63,7 @@ fn gateway_rank(gateway: &Gateway, tags: &Tags) -> Option<TagRank> {
         .max()
 }
 
-/// Whether a route attaches to a listener with these merged tags: one of its selectors matches.
+/// Returns whether any selector of `route` matches the merged tags of a listener.
 pub fn attaches(route: &IndexedRoute, listener_tags: &Tags) -> bool {
     route
         .selectors
@@ -69,7 +71,8 @@ pub fn attaches(route: &IndexedRoute, listener_tags: &Tags) -> bool {
         .any(|selector| match_rank(selector, listener_tags).is_some())
 }
 
-/// Tags of a listener: the proxy's, overlaid by the MeshGateway's, overlaid by the listener's (gateway-xds §1.4).
+/// Merges the tags of a listener. MeshGateway tags override proxy tags, and listener tags override
+/// both (gateway-xds §1.4).
 pub fn listener_tags(proxy: &Tags, gateway: &Tags, listener: &Tags) -> Tags {
     let mut tags = proxy.clone();
     for overlay in [gateway, listener] {
@@ -101,27 +104,27 @@ mod tests {
             .collect()
     }
 
-    fn gateway_of(name: &str, revision: u64, selectors: &[&[(&str, &str)]]) -> Arc<Gateway> {
+    fn new_gateway(name: &str, revision: u64, selectors: &[&[(&str, &str)]]) -> Arc<Gateway> {
         Arc::new(Gateway {
-            stand_in: None,
+            last_known_good: None,
             key: ResourceKey::new("MeshGateway", "default", name),
             created: Stamp {
                 revision: Revision(revision),
                 time: Timestamp::UNIX_EPOCH,
             },
-            selectors: selectors.iter().map(|one| tags(one)).collect(),
+            selectors: selectors.iter().map(|item| tags(item)).collect(),
             tags: Tags::new(),
             listeners: Vec::new(),
         })
     }
 
-    fn chosen(candidates: &[Arc<Gateway>], of: &[(&str, &str)]) -> Option<String> {
+    fn selected(candidates: &[Arc<Gateway>], proxy_tags: &[(&str, &str)]) -> Option<String> {
         let mut names = Vec::new();
         for list in [
             candidates.to_vec(),
             candidates.iter().rev().cloned().collect(),
         ] {
-            names.push(gateway(&list, &tags(of)).map(|one| one.key.name.clone()));
+            names.push(gateway(&list, &tags(proxy_tags)).map(|item| item.key.name.clone()));
         }
         assert_eq!(
             names[0], names[1],
@@ -131,66 +134,69 @@ mod tests {
     }
 
     #[test]
-    fn more_tags_win_over_newer() {
+    fn more_specific_gateway_wins_over_newer() {
         let candidates = [
-            gateway_of(
+            new_gateway(
                 "specific",
                 1,
                 &[&[("kuma.io/service", "gw"), ("site", "*")]],
             ),
-            gateway_of("newer", 9, &[&[("kuma.io/service", "gw")]]),
+            new_gateway("newer", 9, &[&[("kuma.io/service", "gw")]]),
         ];
-        let of = [("kuma.io/service", "gw"), ("site", "east")];
-        assert_eq!(chosen(&candidates, &of).as_deref(), Some("specific"));
+        let proxy_tags = [("kuma.io/service", "gw"), ("site", "east")];
+        assert_eq!(
+            selected(&candidates, &proxy_tags).as_deref(),
+            Some("specific")
+        );
     }
 
     #[test]
-    fn of_as_many_tags_the_one_with_more_exact_values_wins() {
+    fn exact_value_wins_over_wildcard() {
         let candidates = [
-            gateway_of("any", 9, &[&[("kuma.io/service", "*")]]),
-            gateway_of("exact", 1, &[&[("kuma.io/service", "gw")]]),
+            new_gateway("any", 9, &[&[("kuma.io/service", "*")]]),
+            new_gateway("exact", 1, &[&[("kuma.io/service", "gw")]]),
         ];
         assert_eq!(
-            chosen(&candidates, &[("kuma.io/service", "gw")]).as_deref(),
+            selected(&candidates, &[("kuma.io/service", "gw")]).as_deref(),
             Some("exact")
         );
     }
 
     #[test]
-    fn of_equal_matches_the_newest_wins_then_the_first_by_name() {
+    fn tie_is_broken_by_age_then_name() {
         let selector: &[&[(&str, &str)]] = &[&[("kuma.io/service", "gw")]];
         let candidates = [
-            gateway_of("a", 1, selector),
-            gateway_of("c", 2, selector),
-            gateway_of("b", 2, selector),
+            new_gateway("a", 1, selector),
+            new_gateway("c", 2, selector),
+            new_gateway("b", 2, selector),
         ];
         assert_eq!(
-            chosen(&candidates, &[("kuma.io/service", "gw")]).as_deref(),
+            selected(&candidates, &[("kuma.io/service", "gw")]).as_deref(),
             Some("b")
         );
     }
 
     #[test]
-    fn a_star_wants_the_key_to_exist() {
-        let candidates = [gateway_of("a", 1, &[&[("site", "*")]])];
-        assert_eq!(chosen(&candidates, &[("kuma.io/service", "gw")]), None);
+    fn wildcard_requires_tag_to_exist() {
+        let candidates = [new_gateway("a", 1, &[&[("site", "*")]])];
+        assert_eq!(selected(&candidates, &[("kuma.io/service", "gw")]), None);
     }
 
     #[test]
-    fn any_of_several_selectors_is_enough() {
-        let candidates = [gateway_of(
+    fn any_matching_selector_selects_gateway() {
+        let candidates = [new_gateway(
             "a",
             1,
             &[&[("kuma.io/service", "x")], &[("kuma.io/service", "gw")]],
         )];
         assert_eq!(
-            chosen(&candidates, &[("kuma.io/service", "gw")]).as_deref(),
+            selected(&candidates, &[("kuma.io/service", "gw")]).as_deref(),
             Some("a")
         );
     }
 
     #[test]
-    fn later_tags_win_when_listener_tags_are_merged() {
+    fn listener_tags_override_gateway_and_proxy_tags() {
         let merged = listener_tags(
             &tags(&[("a", "proxy"), ("b", "proxy"), ("c", "proxy")]),
             &tags(&[("b", "gateway"), ("c", "gateway")]),

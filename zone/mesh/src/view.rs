@@ -1,4 +1,5 @@
-//! Views: everything that a generator reads for one proxy. Immutable and cheap to make: all that is big is shared.
+//! Views: the complete input of the renderer for one proxy. Views are immutable and cheap to build,
+//! because all large parts are shared.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,141 +16,146 @@ use torii_vip::ActiveVipCidrs;
 use crate::model::{
     Egress, ExportedMesh, Gateway, GatewayProxy, IndexedExternalService, IndexedRoute,
     IngressTunnels, ListenerPolicies, LocalAddresses, MeshSettings, PolicySet, RemoteService,
-    SecretData, Service, SidecarProxy, ZoneProxy, assert_governs, named,
+    SecretData, Service, SidecarProxy, ZoneProxy, assert_applies_to, service_and_mesh,
 };
 use crate::protocol::Protocol;
 
-/// A builtin gateway proxy, and the shape that it has in common with others.
+/// A builtin gateway proxy and the view that it shares with its group.
 #[derive(Clone, Debug)]
 pub struct GatewayView {
     /// The proxy.
     pub proxy: Arc<GatewayProxy>,
-    /// Shape of the proxy: all that it serves.
-    pub shape: Arc<GatewayGroupView>,
+    /// Everything that the proxy serves.
+    pub group: Arc<GatewayGroupView>,
 }
 
-/// Shape of all gateway proxies with the same tags in the same mesh: all that they serve but their addresses and identities.
-/// Shared by all of them, and the same `Arc` for as long as nothing in it changes.
+/// The view shared by all gateway proxies in a mesh that have the same tags. Contains everything
+/// except their addresses and identities. It remains the same `Arc` until its contents change.
 #[derive(Clone, Debug)]
 pub struct GatewayGroupView {
-    /// Name of the shape, unique in its mesh.
+    /// Name of the group, unique within its mesh.
     pub name: Arc<str>,
     /// `networking.gateway.tags` of the proxies.
     pub tags: Arc<Tags>,
-    /// Reach of the routes: all that is behind the services that attached routes name. Its secrets are those of listeners too.
-    pub reach: UpstreamView,
-    /// The MeshGateway that they select; none: they have no listeners.
+    /// Upstreams of the services that the attached routes reference. Also holds the listeners'
+    /// secrets.
+    pub upstreams: UpstreamView,
+    /// The selected MeshGateway. If `None`, the proxies have no listeners.
     pub gateway: Option<Arc<Gateway>>,
-    /// The listeners of that MeshGateway, in order of the document.
+    /// The listeners of that MeshGateway, in document order.
     pub listeners: Vec<ListenerView>,
     /// Policies that select the proxies.
     pub(crate) policies: PolicySet,
-    /// Certificates of the CA of the mesh, in PEM; none when the mesh has no mTLS or its CA is not there.
+    /// PEM certificates of the mesh's CA, or `None` if mTLS is disabled or the CA is missing.
     pub ca: Option<Arc<SecretData>>,
-    /// Certificates of the CAs of all meshes with mTLS, the own mesh last: for crossMesh listeners only.
+    /// CA certificates of all meshes with mTLS, with this mesh last. Set only if there is a
+    /// cross-mesh listener.
     pub all_cas: Vec<Arc<SecretData>>,
 }
 
 impl GatewayGroupView {
-    /// The policies of a kind that select the proxies as a whole, in order of name.
+    /// Returns the gateway-level policies of kind `K` that select the proxies, sorted by name.
     pub fn policies<K: PolicyKind>(&self) -> impl Iterator<Item = &Policy<K>> + Clone {
-        const { assert_governs::<K>(AttachmentPoint::Gateway) };
-        self.policies.of()
+        const { assert_applies_to::<K>(AttachmentPoint::Gateway) };
+        self.policies.of_kind()
     }
 }
 
-/// Reach of proxies: all that is behind the services that they name, and how they get there.
+/// The services that a set of proxies references, and how to reach them.
 #[derive(Clone, Debug)]
 pub struct UpstreamView {
-    /// The zone that the proxies are in; empty when there are no zones.
+    /// The zone of the proxies, or empty if there are no zones.
     pub zone: Arc<str>,
-    /// The mesh and what it is set to.
+    /// The mesh of the services, and its settings.
     pub mesh: Arc<MeshSettings>,
-    /// The mesh of the proxies, whose identities they have.
+    /// The mesh of the proxies, which determines their identities.
     pub own_mesh: Arc<str>,
-    /// Whether the proxies are at IPv6 addresses.
+    /// Whether the proxies have IPv6 addresses.
     pub ipv6: bool,
-    /// Home of the proxies: no endpoint is to lead back there.
-    pub home: LocalAddresses,
-    /// Each service that is named and that a Dataplane has. Here as below there may be others, too.
+    /// The proxies' own addresses, which no endpoint may point to.
+    pub local_addresses: LocalAddresses,
+    /// The referenced services that have Dataplanes. This map and those below may also contain
+    /// unreferenced services.
     pub services: OrdMap<Arc<str>, Arc<Service>>,
-    /// Protocols of named services when they last had instances, in this zone or in others; none: that was not known.
-    pub departed: OrdMap<Arc<str>, Option<Protocol>>,
-    /// Each service that is named and that an ExternalService has.
+    /// The protocol of each referenced service when it last had instances in any zone, or `None`
+    /// where it was unknown.
+    pub last_protocols: OrdMap<Arc<str>, Option<Protocol>>,
+    /// The referenced services that have ExternalServices.
     pub externals: BTreeMap<Arc<str>, Arc<ExternalServiceView>>,
-    /// Each service that is named and that another zone has. Of use only with mTLS.
-    pub elsewhere: OrdMap<Arc<str>, Arc<RemoteService>>,
-    /// Number of addresses that lead into other zones.
-    pub ways: u32,
-    /// The ZoneEgresses of the zone, in order.
+    /// The referenced services that exist in other zones. Usable only with mTLS.
+    pub remote_services: OrdMap<Arc<str>, Arc<RemoteService>>,
+    /// Number of distinct ingress addresses of other zones.
+    pub remote_ingress_count: u32,
+    /// The ZoneEgresses of the zone, sorted.
     pub egresses: Arc<[Egress]>,
-    /// Addresses of endpoints that have host names in the place of addresses.
+    /// Resolved IP addresses of endpoints that are given as hostnames.
     pub hosts: Arc<HostAddresses>,
-    /// Secrets of the mesh that are named; those that are not there are absent.
+    /// The referenced secrets that exist.
     pub secrets: BTreeMap<Arc<str>, Arc<SecretData>>,
-    /// Substitute for secrets that are not there.
-    pub absent: MissingSecretPolicy,
+    /// How to handle missing secrets.
+    pub missing_secrets: MissingSecretPolicy,
 }
 
-/// IP addresses by host name.
+/// IP addresses by hostname.
 pub type HostAddresses = BTreeMap<Arc<str>, Arc<str>>;
 
-/// Substitute for a secret that is not there.
+/// How to handle a referenced secret that does not exist.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MissingSecretPolicy {
-    /// Nothing: what needs it cannot be served.
+    /// Configuration that needs the secret cannot be served.
     #[default]
     Missing,
-    /// A placeholder: offline nobody has the secrets (choices §2).
+    /// Use a placeholder, because secrets are not available offline (choices §2).
     Placeholder,
 }
 
-/// A listener of the MeshGateway, as these proxies have it.
+/// A MeshGateway listener as bound to a gateway group.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ListenerView {
-    /// Position in `conf.listeners`.
+    /// Index in `conf.listeners`.
     pub index: usize,
-    /// The listener.
+    /// The listener's spec.
     pub spec: Arc<Listener>,
     /// Merged tags (gateway-xds §1.4).
     pub tags: Arc<Tags>,
-    /// Attached routes that fit its protocol, in order of name.
+    /// Attached routes that support the listener's protocol, sorted by name.
     pub routes: Vec<Arc<IndexedRoute>>,
-    /// Policies whose sources match its tags. Listeners with the same tags share them.
+    /// Policies whose sources match the listener's tags. Shared by listeners with the same tags.
     pub policies: Arc<ListenerPolicies>,
 }
 
-/// ExternalServices under the name of one service.
+/// The ExternalServices of one service.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ExternalServiceView {
-    /// All ExternalServices of that service, in order of name.
+    /// All ExternalServices of the service, sorted by name.
     pub services: Vec<Arc<IndexedExternalService>>,
-    /// Whether the proxies may reach any of them: a TrafficPermission allows it, or the mesh has none at all
-    /// (gateway-xds §4.3).
+    /// Whether the proxies may reach any of them, because a TrafficPermission allows it or the mesh
+    /// has no TrafficPermissions (gateway-xds §4.3).
     pub permitted: bool,
 }
 
-/// A proxy beside an application, and what its configuration depends on.
+/// A sidecar and everything that its configuration depends on.
 #[derive(Clone, Debug)]
 pub struct SidecarView {
     /// The proxy.
     pub proxy: Arc<SidecarProxy>,
     /// Settings of its mesh.
     pub mesh: Arc<MeshSettings>,
-    /// Certificates of the CA of the mesh, in PEM; none when the mesh has no mTLS or its CA is not there.
+    /// PEM certificates of the mesh's CA, or `None` if mTLS is disabled or the CA is missing.
     pub ca: Option<Arc<SecretData>>,
-    /// Substitute for secrets that are not there.
-    pub absent: MissingSecretPolicy,
-    /// Networks of the virtual addresses.
-    pub ranges: Arc<ActiveVipCidrs>,
-    /// Dependencies of its outbounds; none when it has none.
-    pub client: Option<OutboundView>,
-    /// All of the mesh.
+    /// How to handle missing secrets.
+    pub missing_secrets: MissingSecretPolicy,
+    /// The active VIP CIDRs.
+    pub vip_cidrs: Arc<ActiveVipCidrs>,
+    /// The dependencies of its outbounds, or `None` if it has none.
+    pub outbound: Option<OutboundView>,
+    /// All policies of the mesh.
     pub(crate) policies: PolicySet,
 }
 
 impl SidecarView {
-    /// The policies of a kind that may govern the proxy as a whole or what comes in, in order of name.
+    /// Returns the policies of kind `K` that may apply to the proxy or its inbounds, sorted by
+    /// name.
     ///
     /// ```
     /// fn limits(view: &torii_mesh::SidecarView) -> usize {
@@ -158,7 +164,7 @@ impl SidecarView {
     /// let _: fn(&torii_mesh::SidecarView) -> usize = limits;
     /// ```
     ///
-    /// Retries are the client's:
+    /// A Retry applies only to outbounds, so this does not compile:
     ///
     /// ```compile_fail,E0080
     /// fn retries(view: &torii_mesh::SidecarView) -> usize {
@@ -167,108 +173,110 @@ impl SidecarView {
     /// let _: fn(&torii_mesh::SidecarView) -> usize = retries;
     /// ```
     pub fn policies<K: PolicyKind>(&self) -> impl Iterator<Item = &Policy<K>> + Clone {
-        const { assert_governs::<K>(AttachmentPoint::Sidecar) };
-        self.policies.of()
+        const { assert_applies_to::<K>(AttachmentPoint::Sidecar) };
+        self.policies.of_kind()
     }
 }
 
-/// An ingress of the zone, and what it leads to.
+/// A zone ingress and its destinations.
 #[derive(Clone, Debug)]
 pub struct IngressView {
     /// The proxy.
     pub proxy: Arc<ZoneProxy>,
     /// Zone of the ingress.
     pub zone: Arc<str>,
-    /// Home of the ingress: no endpoint is to lead back there.
-    pub home: LocalAddresses,
-    /// Addresses of host names.
+    /// The ingress's own addresses, which no endpoint may point to.
+    pub local_addresses: LocalAddresses,
+    /// Resolved IP addresses of hostnames.
     pub hosts: Arc<HostAddresses>,
-    /// The ZoneEgresses of the zone, in order.
+    /// The ZoneEgresses of the zone, sorted.
     pub egresses: Arc<[Egress]>,
-    /// Services that the meshes have in the zone, in order of mesh.
+    /// The exported services, sorted by mesh.
     pub meshes: Vec<Arc<ExportedMesh>>,
-    /// Whether it says where other zones reach it.
+    /// Whether the ingress has an advertised address.
     pub advertised: bool,
-    /// Part that it has in reverse tunnels; none: it has none.
+    /// The role of the ingress in reverse tunnels, if any.
     pub tunnels: Option<IngressTunnels>,
 }
 
-/// An egress of the zone, and what it leads to.
+/// A zone egress and its destinations.
 #[derive(Clone, Debug)]
 pub struct EgressView {
     /// The proxy.
     pub proxy: Arc<ZoneProxy>,
-    /// The meshes that want one, in order of name.
+    /// The meshes that use zone egress, sorted by name.
     pub meshes: Vec<EgressMesh>,
 }
 
-/// Destinations of an egress for one mesh.
+/// The destinations of an egress in one mesh.
 #[derive(Clone, Debug)]
 pub struct EgressMesh {
-    /// The egress as a proxy of the mesh, which it is for those who connect to what is outside.
-    pub own: SidecarView,
-    /// Whether the zone has proxies of the mesh: its key comes with them (decision 029).
+    /// The egress as a sidecar of the mesh, which is how it appears to clients of ExternalServices.
+    pub sidecar: SidecarView,
+    /// Whether the zone has proxies in the mesh. The zone receives the mesh's CA key only if it
+    /// does (decision 007).
     pub has_proxies: bool,
-    /// In order of name.
+    /// Services sorted by name.
     pub services: Vec<EgressService>,
 }
 
-/// A service that is in other zones, or outside.
+/// A service in other zones, or an ExternalService.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EgressService {
     /// Name of the service.
     pub name: Arc<str>,
-    /// Tags beside the service by which clients ask for some of the instances. No tags, all instances, come first.
-    pub asked: BTreeSet<Tags>,
+    /// The tag subsets that clients may request, without the service tag. The empty subset, which
+    /// matches all instances, is first.
+    pub subsets: BTreeSet<Tags>,
 }
 
-/// Dependencies of a proxy's outbounds.
+/// The dependencies of a proxy's outbounds.
 #[derive(Clone, Debug)]
 pub struct OutboundView {
-    /// Reach of the outbounds: all that is behind the services that they and TrafficRoutes name.
-    pub reach: UpstreamView,
-    /// Names that applications may ask for, and the virtual addresses behind them, by the first of their names.
-    pub names: VipOutbounds,
-    /// Gateways that outbounds name in other meshes, by mesh: those that are open to all meshes. The own mesh may be among
-    /// them.
-    pub across: BTreeMap<Arc<str>, CrossMeshGateways>,
-    /// All of the mesh.
+    /// Upstreams of the services that outbounds and TrafficRoutes reference.
+    pub upstreams: UpstreamView,
+    /// The hostnames that applications may resolve, with their VIPs.
+    pub hostnames: VipOutbounds,
+    /// The referenced cross-mesh gateways, by mesh. May include the proxy's own mesh.
+    pub cross_mesh: BTreeMap<Arc<str>, CrossMeshGateways>,
+    /// All policies of the mesh.
     pub(crate) policies: PolicySet,
 }
 
 impl OutboundView {
-    /// The policies of a kind that may govern the outbounds, in order of name.
+    /// Returns the policies of kind `K` that may apply to the outbounds, sorted by name.
     pub fn policies<K: PolicyKind>(&self) -> impl Iterator<Item = &Policy<K>> + Clone {
-        const { assert_governs::<K>(AttachmentPoint::Client) };
-        self.policies.of()
+        const { assert_applies_to::<K>(AttachmentPoint::Client) };
+        self.policies.of_kind()
     }
 }
 
-/// Destinations of names, by the first of their names.
+/// VIP outbounds by primary hostname.
 pub type VipOutbounds = OrdMap<Arc<str>, Arc<VipOutbound>>;
 
-/// A name with an address that only the proxy knows, and where connections to it are to go.
+/// A hostname with its VIPs and the targets of its ports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VipOutbound {
-    /// The name, and others for the same.
+    /// The primary hostname, followed by its aliases.
     pub names: Vec<Arc<str>>,
-    /// The address that the names have now, then those that somebody may remember.
+    /// The current VIP, followed by previous ones that clients may have cached.
     pub addresses: Vec<Ipv4Addr>,
-    /// Ports of the name in order, each with its target.
+    /// The ports in ascending order, each with its target.
     pub ports: Vec<(u16, VipTarget)>,
 }
 
-/// Target of a port of a name.
+/// The target of one port of a hostname.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum VipTarget {
-    /// To a service of the own mesh. Nearly all do, and there may be thousands: each with a map of its tags takes ten times as much.
+    /// A service in the same mesh. This is by far the most common case and there may be thousands,
+    /// so it avoids a tag map, which would be ten times larger.
     Service(Arc<str>),
-    /// To what has these tags.
+    /// The endpoints that match these tags.
     Tags(Arc<Tags>),
 }
 
 impl VipTarget {
-    /// The tags of the destination.
+    /// Returns the destination tags.
     pub fn tags(&self) -> Cow<'_, Tags> {
         match self {
             Self::Service(service) => {
@@ -278,11 +286,11 @@ impl VipTarget {
         }
     }
 
-    /// The service, and the mesh that it is in if that is another one.
-    pub(crate) fn named(&self) -> Option<(&str, Option<&str>)> {
+    /// Returns the service and, for a cross-mesh target, its mesh.
+    pub(crate) fn service_and_mesh(&self) -> Option<(&str, Option<&str>)> {
         match self {
             Self::Service(service) => Some((service, None)),
-            Self::Tags(tags) => named(tags),
+            Self::Tags(tags) => service_and_mesh(tags),
         }
     }
 }
@@ -297,25 +305,29 @@ impl From<&Arc<Tags>> for VipTarget {
 }
 
 impl VipOutbound {
-    /// Target of a port; none when the name does not have it.
+    /// Returns the target of `port`, or `None` if the hostname does not have that port.
     pub fn target(&self, port: u16) -> Option<&VipTarget> {
         let mut ports = self.ports.iter();
         ports
-            .find(|(own, _)| *own == port)
+            .find(|(number, _)| *number == port)
             .map(|(_, target)| target)
     }
 
-    /// The services that its ports lead to, some more than once, each with its mesh if that is another one.
-    pub(crate) fn leads(&self) -> impl Iterator<Item = (&str, Option<&str>)> {
-        self.ports.iter().filter_map(|(_, target)| target.named())
+    /// Returns the service and optional mesh of each port's target, possibly with duplicates.
+    pub(crate) fn target_services(&self) -> impl Iterator<Item = (&str, Option<&str>)> {
+        self.ports
+            .iter()
+            .filter_map(|(_, target)| target.service_and_mesh())
     }
 }
 
-/// Gateways of another mesh that are open to all meshes.
+/// The cross-mesh gateways of one mesh.
 #[derive(Clone, Debug)]
 pub struct CrossMeshGateways {
-    /// The gateways by their service. What the mesh is set to is what the client's mesh is set to: that decides the way.
-    pub reach: UpstreamView,
-    /// Certificates of the CA of the mesh, in PEM; none when it has no mTLS or its CA is not there.
+    /// The gateways by service. The mesh settings are those of the client's mesh, because they
+    /// determine the request path.
+    pub upstreams: UpstreamView,
+    /// PEM certificates of the gateways' mesh CA, or `None` if mTLS is disabled or the CA is
+    /// missing.
     pub ca: Option<Arc<SecretData>>,
 }

@@ -1,11 +1,12 @@
-//! Benchmark of the time that a proxy takes to generate: `cargo bench -p torii-render`. Prints medians in milliseconds.
-//! `TORII_BENCH_ONLY` runs one part: `gateway` or `application`.
+//! Benchmarks how long it takes to render a proxy's configuration. Run it with
+//! `cargo bench -p torii-render`; it prints medians in milliseconds. Set `TORII_BENCH_ONLY` to
+//! `gateway` or `application` to run only that part.
 
 #![allow(
     clippy::unwrap_used,
     clippy::disallowed_types,
     clippy::disallowed_methods,
-    reason = "a benchmark measures time, and does what it is told to"
+    reason = "a benchmark needs the clock and reads its settings from the environment"
 )]
 
 use std::net::Ipv4Addr;
@@ -33,7 +34,7 @@ fn resource(yaml: &str) -> Arc<Resource> {
     })
 }
 
-/// A prefix route with a response header; `services` different backends.
+/// Returns a prefix route that sets a response header. Routes are spread over `services` backends.
 fn route(i: usize, services: usize, value: &str) -> Arc<Resource> {
     let service = i % services;
     resource(&format!(
@@ -44,7 +45,7 @@ fn route(i: usize, services: usize, value: &str) -> Arc<Resource> {
     ))
 }
 
-fn world(routes: usize, services: usize) -> Vec<Arc<Resource>> {
+fn gateway_resources(routes: usize, services: usize) -> Vec<Arc<Resource>> {
     let mut all = vec![
         resource(
             "{type: Dataplane, name: gw, networking: {address: 127.0.0.1, gateway: {type: BUILTIN, tags: \
@@ -85,25 +86,25 @@ fn median(mut round: impl FnMut(usize)) -> f64 {
 
 fn main() {
     let only = std::env::var("TORII_BENCH_ONLY").unwrap_or_default();
-    let wanted = |part: &str| only.is_empty() || only == part;
-    if wanted("gateway") {
-        gateways();
+    let is_selected = |part: &str| only.is_empty() || only == part;
+    if is_selected("gateway") {
+        bench_gateways();
     }
-    if wanted("application") {
+    if is_selected("application") {
         for services in [1000, 10_000] {
-            application(services, false);
-            application(services, true);
+            bench_sidecar(services, false);
+            bench_sidecar(services, true);
         }
     }
 }
 
-fn gateways() {
+fn bench_gateways() {
     let id = ProxyId {
         mesh: "default".to_owned(),
         name: "gw".to_owned(),
     };
     for services in [1, 500] {
-        let all = world(1000, services);
+        let all = gateway_resources(1000, services);
         let scratch = median(|_| {
             let mut index = Index::new("");
             index.apply(changes(&all));
@@ -114,13 +115,13 @@ fn gateways() {
         );
 
         let mut index = Index::new("");
-        index.apply(changes(&world(500, services)));
-        let mut before = render_gateway(&index.view(&id).unwrap()).parts;
+        index.apply(changes(&gateway_resources(500, services)));
+        let mut before = render_gateway(&index.view(&id).unwrap()).resources;
         let variants = [route(250, services, "new"), route(250, services, "old")];
         let changed = median(|i| {
-            let touched = index.apply(changes(&variants[i % 2..=i % 2]));
-            assert_eq!(touched.proxies.len(), 1);
-            let after = render_gateway(&index.view(&id).unwrap()).parts;
+            let affected = index.apply(changes(&variants[i % 2..=i % 2]));
+            assert_eq!(affected.proxies.len(), 1);
+            let after = render_gateway(&index.view(&id).unwrap()).resources;
             assert!(
                 after.get(TypeUrl::Route, "gw:HTTP:8080:*")
                     != before.get(TypeUrl::Route, "gw:HTTP:8080:*")
@@ -128,24 +129,24 @@ fn gateways() {
             before = after;
         });
         println!(
-            "{changed:8.3} ms  1 of 500 routes to {services} services changed: index, view, render without a memory"
+            "{changed:8.3} ms  1 of 500 routes to {services} services changed: index, view, uncached render"
         );
 
         let mut renderer = Renderer::default();
-        let mut before = renderer.render(&index.view(&id).unwrap()).parts;
-        let remembered = median(|i| {
-            let touched = index.apply(changes(std::slice::from_ref(&variants[(i + 1) % 2])));
-            assert_eq!(touched.proxies.len(), 1);
-            let after = renderer.render(&index.view(&id).unwrap()).parts;
+        let mut before = renderer.render(&index.view(&id).unwrap()).resources;
+        let cached = median(|i| {
+            let affected = index.apply(changes(std::slice::from_ref(&variants[(i + 1) % 2])));
+            assert_eq!(affected.proxies.len(), 1);
+            let after = renderer.render(&index.view(&id).unwrap()).resources;
             assert!(
                 after.get(TypeUrl::Route, "gw:HTTP:8080:*")
                     != before.get(TypeUrl::Route, "gw:HTTP:8080:*")
             );
             before = after;
         });
-        println!("{remembered:8.3} ms  the same with a memory");
+        println!("{cached:8.3} ms  same change with a cached render");
         let view = median(|_| drop(index.view(&id).unwrap()));
-        println!("{view:8.3} ms  of it the view");
+        println!("{view:8.3} ms  view only");
     }
 }
 
@@ -156,7 +157,7 @@ fn instance(service: usize, port: usize) -> Arc<Resource> {
     ))
 }
 
-/// The virtual address of a service's name.
+/// Returns the VIP lease of a service's hostname.
 fn lease(service: usize) -> Arc<Resource> {
     let number = u32::try_from(service).unwrap();
     let lease = VipLease {
@@ -165,11 +166,12 @@ fn lease(service: usize) -> Arc<Resource> {
         lingers: false,
         origin: torii_vip::HostnameOrigin::default(),
     };
-    Arc::new(lease.resource(Ipv4Addr::from_bits(0xf000_0001 + number)))
+    Arc::new(lease.to_resource(Ipv4Addr::from_bits(0xf000_0001 + number)))
 }
 
-/// A proxy beside an application that knows so many services, by ports or by names, of which one moves, and one is new.
-fn application(services: usize, by_name: bool) {
+/// Benchmarks a sidecar that reaches `services` services through outbound ports or hostnames: a
+/// full render, an endpoint change and a new service.
+fn bench_sidecar(services: usize, by_name: bool) {
     let outbounds = (0..services).filter(|_| !by_name).map(|i| {
         let port = 10_000 + i;
         format!("{{port: {port}, tags: {{kuma.io/service: svc-{i}}}}}")
@@ -192,40 +194,40 @@ fn application(services: usize, by_name: bool) {
         mesh: "default".to_owned(),
         name: "app".to_owned(),
     };
-    let program = DataplaneFeatures {
-        resolver: by_name.then_some(DnsMode::Port(15_053)),
+    let features = DataplaneFeatures {
+        dns: by_name.then_some(DnsMode::Port(15_053)),
         ..DataplaneFeatures::default()
     };
     let mut renderer = SidecarRenderer::default();
     let start = Instant::now();
     let view = index.sidecar(&id).unwrap();
-    let mut last = renderer.render(view, None, program.clone()).parts;
+    let mut last = renderer.render(view, None, features.clone()).resources;
     let scratch = start.elapsed().as_secs_f64() * 1000.0;
     let how = if by_name { "names" } else { "ports" };
     println!(
-        "{scratch:8.3} ms  an application's proxy that knows {services} services by {how} from scratch: view, render"
+        "{scratch:8.3} ms  sidecar with {services} services by {how} from scratch: view, render"
     );
-    let mut change = |what: &str, change: &dyn Fn(usize) -> Vec<Arc<Resource>>| {
-        // To read documents is not part of it.
+    let mut change = |label: &str, change: &dyn Fn(usize) -> Vec<Arc<Resource>>| {
+        // Parse the documents outside the measurement.
         let all: Vec<_> = (0..ROUNDS).map(change).collect();
         let before = last.clone();
         let changed = median(|i| {
             index.apply(changes(&all[i]));
             let view = index.sidecar(&id).unwrap();
-            last = renderer.render(view, None, program.clone()).parts;
+            last = renderer.render(view, None, features.clone()).resources;
         });
         assert!(last != before);
-        println!("{changed:8.3} ms  {what}: index, view, render");
+        println!("{changed:8.3} ms  {label}: index, view, render");
     };
-    change("1 of them changed", &|i| {
+    change("1 service changed", &|i| {
         vec![instance(services / 2, 81 + i)]
     });
     if by_name {
-        change("1 more", &|i| {
+        change("1 service added", &|i| {
             let new = services + i;
             vec![instance(new, 80), lease(new)]
         });
     }
     let view = median(|_| drop(index.sidecar(&id).unwrap()));
-    println!("{view:8.3} ms  of it the view");
+    println!("{view:8.3} ms  view only");
 }

@@ -1,4 +1,4 @@
-//! Collects what went wrong while one proxy is generated.
+//! Collects the errors and warnings that occur while a proxy is rendered.
 
 use std::collections::BTreeSet;
 
@@ -7,17 +7,18 @@ use torii_resource::ResourceKey;
 
 use crate::resource::XdsResourceError;
 
-/// Errors and notes, each once.
+/// Deduplicated errors and warnings (notes).
 #[derive(Debug, Default)]
 pub(crate) struct RenderDiagnostics {
     errors: BTreeSet<XdsResourceError>,
     notes: BTreeSet<XdsResourceError>,
 }
 
-/// The resource that a thing comes from, and the listener or route configuration that it goes to.
+/// The Kuma resource that causes a diagnostic, and the name of the affected listener or route
+/// configuration.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DiagnosticLocation<'a> {
-    pub(crate) part: &'a str,
+    pub(crate) xds_name: &'a str,
     pub(crate) resource: &'a ResourceKey,
 }
 
@@ -29,7 +30,7 @@ impl DiagnosticLocation<'_> {
         reason: impl Into<String>,
     ) -> XdsResourceError {
         XdsResourceError {
-            part: self.part.to_owned(),
+            xds_name: self.xds_name.to_owned(),
             resource: self.resource.clone(),
             field: field.into(),
             reason: reason.into(),
@@ -39,70 +40,71 @@ impl DiagnosticLocation<'_> {
 }
 
 impl RenderDiagnostics {
-    /// Something is left out.
+    /// Reports that part of the configuration is not served.
     pub(crate) fn error(
         &mut self,
-        place: DiagnosticLocation<'_>,
+        location: DiagnosticLocation<'_>,
         field: impl Into<String>,
         reason: impl Into<String>,
     ) {
-        let error = place.error(Severity::Degraded, field, reason);
+        let error = location.error(Severity::Degraded, field, reason);
         self.errors.insert(error);
     }
 
-    /// A whole listener is left out.
-    pub(crate) fn left_out(
+    /// Reports that a whole listener is not served.
+    pub(crate) fn outage(
         &mut self,
-        place: DiagnosticLocation<'_>,
+        location: DiagnosticLocation<'_>,
         field: impl Into<String>,
         reason: impl Into<String>,
     ) {
-        let error = place.error(Severity::Outage, field, reason);
+        let error = location.error(Severity::Outage, field, reason);
         self.errors.insert(error);
     }
 
-    /// Something is served that may surprise.
+    /// Warns about configuration that is served but may not do what the user expects.
     pub(crate) fn note(
         &mut self,
-        place: DiagnosticLocation<'_>,
+        location: DiagnosticLocation<'_>,
         field: impl Into<String>,
         reason: impl Into<String>,
     ) {
-        self.note_as(Severity::Notice, place, field, reason);
+        self.note_as(Severity::Notice, location, field, reason);
     }
 
-    /// Everything is served as it is written, and that does harm to those who send requests.
+    /// Warns, with the given severity, about configuration that is served as written but harms
+    /// traffic.
     pub(crate) fn note_as(
         &mut self,
         severity: Severity,
-        place: DiagnosticLocation<'_>,
+        location: DiagnosticLocation<'_>,
         field: impl Into<String>,
         reason: impl Into<String>,
     ) {
-        self.notes.insert(place.error(severity, field, reason));
+        self.notes.insert(location.error(severity, field, reason));
     }
 
-    /// Whether nothing is left out.
+    /// Returns whether there are no errors.
     pub(crate) fn is_clean(&self) -> bool {
         self.errors.is_empty()
     }
 
-    /// Whether there is nothing to tell.
+    /// Returns whether there are neither errors nor warnings.
     pub(crate) fn is_empty(&self) -> bool {
         self.errors.is_empty() && self.notes.is_empty()
     }
 
-    /// Errors that were reported before, elsewhere.
-    pub(crate) fn repeat(&mut self, errors: &[XdsResourceError]) {
+    /// Adds previously collected errors.
+    pub(crate) fn extend_errors(&mut self, errors: &[XdsResourceError]) {
         self.errors.extend(errors.iter().cloned());
     }
 
-    /// The same for notes.
-    pub(crate) fn repeat_notes(&mut self, notes: &[XdsResourceError]) {
+    /// Adds previously collected warnings.
+    pub(crate) fn extend_notes(&mut self, notes: &[XdsResourceError]) {
         self.notes.extend(notes.iter().cloned());
     }
 
-    /// Errors and notes, sorted.
+    /// Returns the errors and the warnings, each sorted.
     pub(crate) fn finish(self) -> (Vec<XdsResourceError>, Vec<XdsResourceError>) {
         (
             self.errors.into_iter().collect(),

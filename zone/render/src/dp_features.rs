@@ -1,24 +1,24 @@
-//! Work of the data plane program beside an Envoy.
+//! Features of the data plane agent that runs an Envoy.
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// A data plane program in its own words, as far as its Envoy's configuration depends on it.
+/// The settings that a data plane agent reports and that affect its Envoy's configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DataplaneFeatures {
-    /// Path of the pipe from which it reads lines of the access log.
+    /// Path of the pipe from which the agent reads access logs.
     pub log_pipe: Option<Arc<str>>,
-    /// Way in which it learns the names of the mesh; none: it answers no questions.
-    pub resolver: Option<DnsMode>,
-    /// More addresses of its machine, at which a gateway listens too.
-    pub also_at: Arc<[IpAddr]>,
+    /// How the agent gets the mesh hostnames. `None` if it runs no DNS proxy.
+    pub dns: Option<DnsMode>,
+    /// Additional local addresses on which a gateway listens.
+    pub extra_listen_addresses: Arc<[IpAddr]>,
 }
 
-/// Way in which a data plane program that answers the DNS questions of applications learns the names of the mesh (names §1).
+/// How the DNS proxy of a data plane agent gets the mesh hostnames (names §1).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DnsMode {
-    /// The program reads all names from Envoy, at this Unix socket.
+    /// The agent fetches the whole table from Envoy on this Unix socket.
     Socket(Arc<str>),
-    /// The program passes each question on to Envoy, at this UDP port of the loopback address.
+    /// The agent forwards each query to Envoy on this loopback UDP port.
     Port(u32),
 }

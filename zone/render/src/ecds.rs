@@ -1,11 +1,14 @@
-//! State that outlives a change of its surroundings: the counters of RateLimits, and open TCP connections.
+//! Moves rate limit and TCP proxy configuration to ECDS, so that token buckets and open TCP
+//! connections survive unrelated updates.
 //!
-//! Envoy makes a whole route configuration anew for one changed route, with empty buckets, and replaces a listener whose
-//! connections go elsewhere. So filters of the listener count for the routes, and what sends bytes on is no longer in the
-//! listener: both have configurations that come by themselves (ECDS; docs/decisions/028).
+//! When one route changes, Envoy rebuilds the whole route configuration with new token buckets.
+//! When a TCP proxy's upstream changes, it replaces the listener. To avoid both, rate limits are
+//! enforced by filters of the listener instead of by the routes, and the configurations of these
+//! filters and of the TCP proxies are delivered separately over ECDS (decision 012).
 //!
-//! What requests and connections get is the same, and stays where people read and change it: this takes parts as generators
-//! and templates made them, as the last step before a gateway is sent anything.
+//! The conversion does not change how traffic is handled. It runs last, on the output of the
+//! renderer and of ProxyTemplates, so the configuration that operators inspect and modify keeps its
+//! inline form.
 
 mod listener;
 mod rate_limit;
@@ -18,95 +21,98 @@ use std::sync::Arc;
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 
 use listener::EcdsListener;
-pub(crate) use rate_limit::{RateLimitFilters, is_counter};
-pub(crate) use sidecar::divided;
-pub use sidecar::lasting_sidecar;
+pub(crate) use rate_limit::{RateLimitFilters, is_rate_limit_filter};
+pub(crate) use sidecar::split_listener;
+pub use sidecar::split_sidecar_listeners;
 
-/// The route configurations of one class whose limits are counted elsewhere, again and again: what is not changed is not
-/// written.
+/// Converts the route configurations of one gateway group to use the ECDS rate limit filters.
+/// Unchanged route configurations are reused between calls.
 #[derive(Debug, Default)]
 pub struct EcdsRouteTables {
-    counters: Arc<RateLimitFilters>,
-    /// The route configurations of the last time, and what they became.
+    rate_limits: Arc<RateLimitFilters>,
+    /// Input and output of the previous conversion.
     last: Option<(XdsSnapshot, XdsSnapshot)>,
 }
 
-/// The listeners of one proxy, with those that they were made of.
+/// The converted listeners of one proxy, each with the listener that it was converted from.
 #[derive(Debug, Default)]
 pub(crate) struct EcdsListeners(BTreeMap<Arc<str>, (Arc<XdsResource>, EcdsListener)>);
 
 impl EcdsRouteTables {
-    /// The same parts.
+    /// Returns the ECDS form of `snapshot`.
     pub(crate) fn convert(
         &mut self,
-        parts: &XdsSnapshot,
-        counters: &Arc<RateLimitFilters>,
+        snapshot: &XdsSnapshot,
+        rate_limits: &Arc<RateLimitFilters>,
         listeners: &mut EcdsListeners,
     ) -> XdsSnapshot {
-        if self.counters != *counters {
+        if self.rate_limits != *rate_limits {
             self.last = None;
         }
-        self.counters = counters.clone();
-        let mut all = parts.clone();
-        all.take_type(TypeUrl::Route, self.tables(parts));
-        if listeners.update(&mut all) {
-            for part in counters.parts() {
-                all.insert(TypeUrl::ExtensionConfig, part.clone());
+        self.rate_limits = rate_limits.clone();
+        let mut output = snapshot.clone();
+        output.copy_type_from(TypeUrl::Route, self.convert_routes(snapshot));
+        if listeners.update(&mut output) {
+            for resource in rate_limits.resources() {
+                output.insert(TypeUrl::ExtensionConfig, resource.clone());
             }
         }
-        all
+        output
     }
 
-    fn tables(&mut self, parts: &XdsSnapshot) -> &XdsSnapshot {
+    fn convert_routes(&mut self, snapshot: &XdsSnapshot) -> &XdsSnapshot {
         let last = self.last.take();
-        let made = match last {
-            Some((given, made)) if given.shares(TypeUrl::Route, parts) => made,
+        let converted = match last {
+            Some((input, converted)) if input.shares_type(TypeUrl::Route, snapshot) => converted,
             last => {
-                let mut all = parts.clone();
-                for part in parts.of_type(TypeUrl::Route) {
-                    let known = last.as_ref().and_then(|(given, made)| {
-                        let given = given.get(TypeUrl::Route, &part.name)?;
-                        Arc::ptr_eq(given, part).then(|| made.get(TypeUrl::Route, &part.name))?
+                let mut output = snapshot.clone();
+                for resource in snapshot.of_type(TypeUrl::Route) {
+                    let cached = last.as_ref().and_then(|(input, converted)| {
+                        let input = input.get(TypeUrl::Route, &resource.name)?;
+                        Arc::ptr_eq(input, resource)
+                            .then(|| converted.get(TypeUrl::Route, &resource.name))?
                     });
-                    let made = match known {
-                        Some(known) => Some(known.clone()),
-                        None => table::counted(part, &self.counters).map(Arc::new),
+                    let converted = match cached {
+                        Some(cached) => Some(cached.clone()),
+                        None => table::convert(resource, &self.rate_limits).map(Arc::new),
                     };
-                    if let Some(made) = made.filter(|made| !Arc::ptr_eq(made, part)) {
-                        all.insert(TypeUrl::Route, made);
+                    if let Some(converted) =
+                        converted.filter(|converted| !Arc::ptr_eq(converted, resource))
+                    {
+                        output.insert(TypeUrl::Route, converted);
                     }
                 }
-                all
+                output
             }
         };
-        &self.last.insert((parts.clone(), made)).1
+        &self.last.insert((snapshot.clone(), converted)).1
     }
 }
 
 impl EcdsListeners {
-    /// Puts the listeners of the proxy into the place of those that they were made of, and what they ask for beside them. Tells
-    /// whether one counts.
-    fn update(&mut self, parts: &mut XdsSnapshot) -> bool {
-        let given: Vec<_> = parts.of_type(TypeUrl::Listener).cloned().collect();
+    /// Replaces the listeners in `snapshot` with their ECDS forms and adds the TCP proxy
+    /// configurations that they reference. Returns whether any listener has rate limit filters.
+    fn update(&mut self, snapshot: &mut XdsSnapshot) -> bool {
+        let input: Vec<_> = snapshot.of_type(TypeUrl::Listener).cloned().collect();
         self.0
-            .retain(|name, _| parts.get(TypeUrl::Listener, name).is_some());
-        let mut counts = false;
-        for part in given {
-            let name: Arc<str> = Arc::from(part.name.as_str());
-            let known = self.0.get(&name);
-            if !known.is_some_and(|(given, _)| Arc::ptr_eq(given, &part)) {
-                let made = EcdsListener::new(&part);
-                self.0.insert(name.clone(), (part, made));
+            .retain(|name, _| snapshot.get(TypeUrl::Listener, name).is_some());
+        let mut has_rate_limits = false;
+        for resource in input {
+            let name: Arc<str> = Arc::from(resource.name.as_str());
+            let cached = self.0.get(&name);
+            if !cached.is_some_and(|(input, _)| Arc::ptr_eq(input, &resource)) {
+                let converted = EcdsListener::new(&resource);
+                self.0.insert(name.clone(), (resource, converted));
             }
-            let Some((_, lasting)) = self.0.get(&name) else {
+            let Some((_, listener)) = self.0.get(&name) else {
                 continue;
             };
-            counts |= lasting.counts;
-            parts.insert(TypeUrl::Listener, lasting.listener.clone());
-            for target in &lasting.targets {
-                parts.insert(TypeUrl::ExtensionConfig, target.clone());
+            has_rate_limits |= listener.has_rate_limits;
+            snapshot.insert(TypeUrl::Listener, listener.listener.clone());
+            for tcp_proxy in &listener.tcp_proxies {
+                snapshot.insert(TypeUrl::ExtensionConfig, tcp_proxy.clone());
             }
         }
-        counts
+        has_rate_limits
     }
 }

@@ -1,5 +1,6 @@
-//! Services outside, for proxies of a mesh that go there through the zone's egress (mesh-traffic §4.4): mutual TLS of the mesh ends
-//! here, permissions and limits are those that the mesh has for the service, and what goes out is as the ExternalService says.
+//! Renders zone egress routes to external services (mesh-traffic §4.4). The egress terminates mesh
+//! mTLS, applies the mesh's permissions and rate limits for the service, and connects upstream as
+//! the ExternalService specifies.
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use crate::diagnostics::RenderDiagnostics;
 use crate::inbound::listener::filter;
 use crate::inbound::model::{ServedInbound, Workload};
 use crate::inbound::{rbac, rules};
-use crate::ingress::listener::{asks_for, name};
+use crate::ingress::listener::{name, sni_match};
 use crate::resource::XdsResource;
 use crate::tls::context;
 use crate::upstream::backend::{self, DestinationInfo, ServiceInfo, UpstreamKind};
@@ -20,43 +21,43 @@ use crate::upstream::cluster::{self, ClusterSpec};
 use crate::upstream::policies::{PolicySource, SidecarPolicies};
 use crate::wire;
 
-/// A way out of the mesh.
+/// The filter chain and cluster for one external destination.
 #[derive(Debug)]
 pub(crate) struct EgressRoute {
     pub(crate) chain: FilterChain,
     pub(crate) cluster: XdsResource,
-    /// Secrets that the chain asks for.
+    /// Names of the SDS secrets that the chain references.
     pub(crate) secrets: Vec<Arc<str>>,
 }
 
-/// The way to the ExternalServices with these tags; none when no ExternalService has them, or none can be reached as it wants,
-/// which is reported.
-pub(crate) fn way_out(
+/// Builds the route to the ExternalServices with the `destination` tags. Returns `None` if none has
+/// these tags, or if none can be reached as configured, which is reported in the diagnostics.
+pub(crate) fn build_egress_route(
     proxy: &ZoneProxy,
     (mesh, client): (&EgressMesh, &OutboundView),
     destination: &Tags,
     (server_name, cluster): (&str, &str),
     report: &mut RenderDiagnostics,
 ) -> Option<EgressRoute> {
-    let matched = ServiceInfo::of(&client.reach, destination).matched(destination);
+    let matched = ServiceInfo::lookup(&client.upstreams, destination).matched(destination);
     let tags = &Tags::from(&matched.first()?.tags);
-    let protocol = backend::spoken_outside(&matched).unwrap_or(Protocol::Tcp);
+    let protocol = backend::external_protocol(&matched).unwrap_or(Protocol::Tcp);
     let service = destination.get(SERVICE)?;
-    let wanted = ClusterSpec {
+    let spec = ClusterSpec {
         name: cluster,
         destination,
-        facts: DestinationInfo {
-            way: UpstreamKind::External,
+        info: DestinationInfo {
+            kind: UpstreamKind::External,
             protocol,
         },
         http: protocol.is_http(),
-        governing: PolicySource::Outbound {
+        policy_source: PolicySource::Outbound {
             policies: SidecarPolicies { client, proxy: &[] },
             service,
             balancer: None,
         },
     };
-    let built = cluster::build(&client.reach, wanted, report)?;
+    let built = cluster::build(&client.upstreams, spec, report)?;
     let inbound = ServedInbound {
         listener: name(proxy),
         address: &proxy.address,
@@ -68,26 +69,27 @@ pub(crate) fn way_out(
             port: proxy.port,
             protocol,
         },
-        outside: true,
+        external: true,
         service,
         tags,
         probe: None,
     };
-    let rules = rules::rules(&mesh.own, None, &inbound, report);
-    // All that are behind the name have to let a client through: nobody can tell which of them he gets.
+    let rules = rules::rules(&mesh.sidecar, None, &inbound, report);
+    // Every matching ExternalService must allow the client, because the load balancer may pick any
+    // of them.
     let mut filters: Vec<_> = matched
         .iter()
-        .map(|one| policy::for_inbound(mesh.own.policies(), &one.tags))
-        .map(|permission| rbac::filter(&mesh.own.mesh.name, cluster, permission))
+        .map(|external| policy::for_inbound(mesh.sidecar.policies(), &external.tags))
+        .map(|permission| rbac::filter(&mesh.sidecar.mesh.name, cluster, permission))
         .collect();
     filters.dedup();
     filters.push(filter(&inbound, &rules));
-    let tls = context::downstream_mesh(&mesh.own.mesh.name);
+    let tls = context::downstream_mesh(&mesh.sidecar.mesh.name);
     let chain = FilterChain {
-        filter_chain_match: asks_for(&[server_name.to_owned()]),
+        filter_chain_match: sni_match(&[server_name.to_owned()]),
         filters,
         transport_socket: Some(tls.socket),
-        transport_socket_connect_timeout: wire::millis(context::HANDSHAKE_MILLIS),
+        transport_socket_connect_timeout: wire::millis(context::HANDSHAKE_TIMEOUT_MILLIS),
         ..FilterChain::default()
     };
     Some(EgressRoute {

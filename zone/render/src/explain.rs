@@ -1,12 +1,14 @@
-//! The route engine: what a gateway does with one request, and why (the model that its configuration is written from).
+//! Explains how a gateway handles a request, using the model from which its configuration is
+//! rendered.
 //!
-//! It walks what the generator walks (ports, hosts, entries and their order) and asks it for the actions, so that there
-//! is one model. What it adds is Envoy 1.40's own part: paths made canonical, how hosts, headers and query parameters
-//! are compared, how headers are edited and redirects are put together. That part was learned from the real Envoy and is
-//! held against it by the conformance tests. It speaks of HTTP/1.1 and knows no client address: headers that Envoy
-//! derives from it (`x-forwarded-for`, `x-request-id`, …) are none of its business.
+//! The explainer walks the same ports, hosts and ordered route entries as the renderer and gets the
+//! route actions from it, so the two cannot diverge. It adds the behavior of Envoy 1.40: path
+//! normalization, matching of hosts, headers and query parameters, header mutation and redirects.
+//! The conformance tests check that behavior against a real Envoy.
 //!
-//! Nothing here writes configuration.
+//! The model assumes HTTP/1.1 and has no client address, so it does not cover headers that Envoy
+//! generates per connection or request (`x-forwarded-for`, `x-request-id`, …). This module renders
+//! no configuration.
 
 mod action;
 mod header_mutation;
@@ -30,7 +32,7 @@ use torii_mesh::GatewayView;
 
 pub use outbound::{
     OutboundContext, OutboundExplanation, OutboundOutcome, OutboundQuery, OutboundQueryError,
-    explain_client,
+    explain_outbound,
 };
 pub use request::{GatewayRequest, UrlError};
 pub use select_gateway::{ExplainRequest, GatewaySelector, GatewaySelectorError};
@@ -49,39 +51,40 @@ use action::MatchedRoute;
 use model::{ChainDestination, Model};
 use select::Selected;
 
-/// Explains what the gateway of this view does with the request.
+/// Explains how the gateway in `view` handles `request`.
 pub fn explain(view: &GatewayView, request: &GatewayRequest) -> Explanation {
     let mut explanation = Explanation {
         proxy: view.proxy.id.to_string(),
         gateway: view
-            .shape
+            .group
             .gateway
             .as_ref()
             .map(|gateway| gateway.key.to_string()),
-        request: NormalizedRequest::of(request),
+        request: NormalizedRequest::from_request(request),
         ..Explanation::default()
     };
-    let model = Model::of(view);
+    let model = Model::new(view);
     explanation.outcome = outcome(&model, request, &mut explanation);
-    explanation.notes.extend(model.faults());
-    explanation.notes.extend(not_explained(view));
+    explanation.notes.extend(model.errors());
+    explanation.notes.extend(proxy_template_note(view));
     explanation
 }
 
-/// A ProxyTemplate changes in Envoy's own terms what was explained: it is beyond this model.
-fn not_explained(view: &GatewayView) -> Option<String> {
-    let template = policies::template(&view.shape)?;
-    let changes = proxy_template::changes(&template.spec);
+/// Returns a note if a ProxyTemplate modifies the gateway, because the model does not cover raw
+/// Envoy modifications.
+fn proxy_template_note(view: &GatewayView) -> Option<String> {
+    let template = policies::template(&view.group)?;
+    let changes = proxy_template::changed_kinds(&template.spec);
     (!changes.is_empty()).then(|| {
         format!(
-            "{} changes this gateway ({}): Envoy may answer otherwise than is explained here",
+            "{} modifies this gateway ({}), so Envoy's behavior may differ from this explanation",
             template.key,
             changes.join(", ")
         )
     })
 }
 
-/// Goes through the steps until one has an answer.
+/// Runs the matching steps in order until one determines the outcome.
 fn outcome(
     model: &Model<'_>,
     request: &GatewayRequest,
@@ -93,23 +96,23 @@ fn outcome(
     let Some(listener) = found else {
         return select::no_listener(request, &explanation.listener);
     };
-    if let Some(closed) = select::speaks_otherwise(request, listener) {
+    if let Some(closed) = select::tls_mismatch(request, listener) {
         return closed;
     }
     let Selected { step, found } = select::chain(request, &listener.chains);
     explanation.filter_chain = step;
     let Some(chain) = found else {
         return RequestOutcome::Closed {
-            reason: "no filter chain has this server name".to_owned(),
+            reason: "no filter chain matches the server name".to_owned(),
         };
     };
-    let hosts = match &chain.way {
+    let hosts = match &chain.destination {
         ChainDestination::Hosts(hosts) => hosts,
         ChainDestination::Clusters(clusters) => return action::connected(model, clusters),
     };
-    let mut headers = match normalize::arrive(request) {
+    let mut headers = match normalize::normalize_request(request) {
         Ok(headers) => headers,
-        Err(answer) => return RequestOutcome::Answered(answer),
+        Err(reply) => return RequestOutcome::Answered(reply),
     };
     explanation.request.path.clone_from(&headers.path);
     let Selected { step, found } = select::host(&headers.authority, hosts);
@@ -117,23 +120,25 @@ fn outcome(
     let Some(host) = found else {
         return RequestOutcome::Answered(LocalReply::by_envoy(
             404,
-            "no virtual host has this host name",
+            "no virtual host matches the hostname",
         ));
     };
     if host.misdirected {
-        let reason = "another listener of the port serves this host: the client is told to connect again for it";
+        let reason = "misdirected request: another listener on this port serves this host, so the client must open a new connection";
         return RequestOutcome::Answered(LocalReply::by_envoy(421, reason));
     }
-    let of_host = Model::host_headers(listener, host);
+    let host_headers = Model::host_headers(listener, host);
     let entries = model.entries(chain, host);
     if entries.is_empty() {
-        return RequestOutcome::Answered(action::no_routes(&of_host, &headers));
+        return RequestOutcome::Answered(action::no_routes(&host_headers, &headers));
     }
-    explanation.notes.extend(hidden(&host.hostname, &entries));
+    explanation
+        .notes
+        .extend(shadowed_match_notes(&host.hostname, &entries));
     let (step, found) = select::route(&entries, &headers, &mut explanation.notes);
     explanation.route = step;
     let Some(entry) = found else {
-        let reason = "no route of the virtual host matches";
+        let reason = "no route in the virtual host matches";
         return RequestOutcome::Answered(LocalReply::by_envoy(404, reason));
     };
     MatchedRoute {
@@ -141,17 +146,19 @@ fn outcome(
         host,
         entry,
         secure: listener.is_secure(),
-        of_host: &of_host,
+        host_headers: &host_headers,
     }
-    .of(&mut headers, &mut explanation.notes)
+    .evaluate(&mut headers, &mut explanation.notes)
 }
 
-/// The matches of a host that no request comes to: whoever asks may have one of them in mind.
-fn hidden(hostname: &str, entries: &[RouteEntry<'_>]) -> Vec<String> {
+/// Returns a note for each shadowed match of a virtual host, because the user may have expected it
+/// to apply.
+fn shadowed_match_notes(hostname: &str, entries: &[RouteEntry<'_>]) -> Vec<String> {
     let keys: Vec<SortKey> = entries.iter().map(precedence::key).collect();
     let keys: Vec<&SortKey> = keys.iter().collect();
-    let found = shadowed::find(hostname, &keys, |place| Some(entries[place].criteria));
-    let told = found.into_iter();
-    told.map(|(key, reason)| format!("{} of {} {reason}", key.field(), key.name))
+    let found = shadowed::find(hostname, &keys, |index| Some(entries[index].criteria));
+    let matches = found.into_iter();
+    matches
+        .map(|(key, reason)| format!("{} of {} {reason}", key.field(), key.name))
         .collect()
 }

@@ -1,4 +1,5 @@
-//! A listener, an extension of one or a cluster without what it can serve without: for Envoys that refuse it as it is.
+//! Strips logging and tracing from an xDS resource, as a fallback when Envoy rejects the full
+//! resource.
 
 use bytes::Bytes;
 use prost::{Message, Name};
@@ -15,69 +16,75 @@ use torii_proto::envoy::google::protobuf::Any;
 use crate::resource::{TypeUrl, XdsResource, XdsResourceVersion};
 use crate::wire;
 
-/// The same listener, or extension of one, without access logs and traces, or the same cluster without the logs of its health
-/// checks; none when it has none of these. Envoy refuses the whole resource for a file that it cannot open, and has no other
-/// when it has just started.
-pub fn without_logs(of: TypeUrl, part: &XdsResource) -> Option<XdsResource> {
-    let message = match of {
-        TypeUrl::Listener => listener(&part.body)?,
+/// Returns a copy of a listener or ECDS resource without access logs and tracing, or of a cluster
+/// without health check logs. Returns `None` if there is nothing to remove.
+///
+/// Envoy rejects the whole resource if it cannot open a log file, and a newly started Envoy has no
+/// earlier version to keep using.
+pub fn without_logs(type_url: TypeUrl, resource: &XdsResource) -> Option<XdsResource> {
+    let message = match type_url {
+        TypeUrl::Listener => strip_listener(&resource.body)?,
         TypeUrl::ExtensionConfig => {
-            let mut message = TypedExtensionConfig::decode(part.body.clone()).ok()?;
-            let had = message.typed_config.as_mut().is_some_and(filter);
-            had.then(|| message.encode_to_vec())?
+            let mut message = TypedExtensionConfig::decode(resource.body.clone()).ok()?;
+            let stripped = message.typed_config.as_mut().is_some_and(strip_filter);
+            stripped.then(|| message.encode_to_vec())?
         }
         TypeUrl::Cluster => {
-            let mut message = Cluster::decode(part.body.clone()).ok()?;
+            let mut message = Cluster::decode(resource.body.clone()).ok()?;
             let checks = message.health_checks.iter_mut();
             let logs = checks.map(|check| std::mem::take(&mut check.event_logger).len());
             (logs.sum::<usize>() > 0).then(|| message.encode_to_vec())?
         }
         _ => return None,
     };
-    let body = Bytes::from(descriptor::canonical(of.as_str(), &message).ok()?);
+    let body = Bytes::from(descriptor::canonical(type_url.as_str(), &message).ok()?);
     Some(XdsResource {
-        version: XdsResourceVersion::of(&body),
+        version: XdsResourceVersion::from_body(&body),
         body,
-        ..part.clone()
+        ..resource.clone()
     })
 }
 
-fn listener(body: &Bytes) -> Option<Vec<u8>> {
+fn strip_listener(body: &Bytes) -> Option<Vec<u8>> {
     let mut message = Listener::decode(body.clone()).ok()?;
-    let mut had = !std::mem::take(&mut message.access_log).is_empty();
+    let mut stripped = !std::mem::take(&mut message.access_log).is_empty();
     let chains = message.filter_chains.iter_mut();
     let chains = chains.chain(&mut message.default_filter_chain);
-    for one in chains.flat_map(|chain| &mut chain.filters) {
-        if let Some(ConfigType::TypedConfig(config)) = &mut one.config_type {
-            had |= filter(config);
+    for network_filter in chains.flat_map(|chain| &mut chain.filters) {
+        if let Some(ConfigType::TypedConfig(config)) = &mut network_filter.config_type {
+            stripped |= strip_filter(config);
         }
     }
-    had.then(|| message.encode_to_vec())
+    stripped.then(|| message.encode_to_vec())
 }
 
-/// Takes them out of a network filter. Tells whether there were any.
-fn filter(config: &mut Any) -> bool {
-    let managed = take(config, |manager: &mut HttpConnectionManager| {
+/// Removes access logs and tracing from a network filter. Returns whether there were any.
+fn strip_filter(config: &mut Any) -> bool {
+    let stripped_hcm = strip_typed(config, |manager: &mut HttpConnectionManager| {
         let traced = manager.tracing.take().is_some();
         !std::mem::take(&mut manager.access_log).is_empty() || traced
     });
-    managed
-        || take(config, |proxy: &mut TcpProxy| {
+    stripped_hcm
+        || strip_typed(config, |proxy: &mut TcpProxy| {
             !std::mem::take(&mut proxy.access_log).is_empty()
         })
 }
 
-/// Takes something out of a configuration of this type. Tells whether there was anything.
-fn take<M: Message + Name + Default>(config: &mut Any, out: impl Fn(&mut M) -> bool) -> bool {
+/// Applies `strip` to `config` if it holds a message of type `M`. Returns whether anything was
+/// removed.
+fn strip_typed<M: Message + Name + Default>(
+    config: &mut Any,
+    strip: impl Fn(&mut M) -> bool,
+) -> bool {
     if config.type_url != M::type_url() {
         return false;
     }
     let Ok(mut message) = M::decode(config.value.as_slice()) else {
         return false;
     };
-    let had = out(&mut message);
-    if had {
+    let stripped = strip(&mut message);
+    if stripped {
         *config = wire::any(&message);
     }
-    had
+    stripped
 }

@@ -1,30 +1,30 @@
-//! Percentages as Envoy's fractions. For mirrors and fault injections.
+//! Converts percentages to Envoy's `FractionalPercent`, for mirroring and fault injection.
 
 use torii_proto::envoy::r#type::v3::FractionalPercent;
 use torii_proto::envoy::r#type::v3::fractional_percent::DenominatorType;
 
-/// A percentage as Envoy's fraction, in the smallest denominator that keeps it; none for nothing at all
-/// (policies §4.3).
+/// Converts a percentage to a fraction with the smallest denominator that preserves it. Returns
+/// `None` for zero, negative and NaN values (policies §4.3).
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "between 0 and 100"
+    reason = "the percentage is between 0 and 100"
 )]
-pub(crate) fn of(percentage: f64) -> Option<FractionalPercent> {
+pub(crate) fn from_percentage(percentage: f64) -> Option<FractionalPercent> {
     if percentage.is_nan() || percentage <= 0.0 {
         return None;
     }
     let percentage = percentage.min(100.0);
-    let of = |factor: f64, denominator: DenominatorType| FractionalPercent {
+    let scaled = |factor: f64, denominator: DenominatorType| FractionalPercent {
         numerator: (percentage * factor).round() as u32,
         denominator: denominator as i32,
     };
     Some(if percentage.fract() == 0.0 {
-        of(1.0, DenominatorType::Hundred)
+        scaled(1.0, DenominatorType::Hundred)
     } else if (percentage * 100.0).fract() == 0.0 {
-        of(100.0, DenominatorType::TenThousand)
+        scaled(100.0, DenominatorType::TenThousand)
     } else {
-        of(10_000.0, DenominatorType::Million)
+        scaled(10_000.0, DenominatorType::Million)
     })
 }
 
@@ -32,14 +32,14 @@ pub(crate) fn of(percentage: f64) -> Option<FractionalPercent> {
 mod tests {
     use torii_proto::envoy::r#type::v3::fractional_percent::DenominatorType;
 
-    use super::of;
+    use super::from_percentage;
 
     fn fraction(percentage: f64) -> Option<(u32, DenominatorType)> {
-        of(percentage).map(|share| (share.numerator, share.denominator()))
+        from_percentage(percentage).map(|fraction| (fraction.numerator, fraction.denominator()))
     }
 
     #[test]
-    fn a_share_keeps_the_smallest_denominator() {
+    fn uses_smallest_exact_denominator() {
         assert_eq!(fraction(1.0), Some((1, DenominatorType::Hundred)));
         assert_eq!(fraction(0.5), Some((50, DenominatorType::TenThousand)));
         assert_eq!(fraction(0.001), Some((10, DenominatorType::Million)));
@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_of_nothing_is_none() {
+    fn non_positive_percentage_is_none() {
         assert_eq!(fraction(0.0), None);
         assert_eq!(fraction(-1.0), None);
         assert_eq!(fraction(f64::NAN), None);

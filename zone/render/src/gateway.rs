@@ -1,7 +1,10 @@
-//! The builtin gateway: from listeners and routes to Envoy's messages (gateway-xds §1-§4).
+//! Translates the listeners and routes of a builtin gateway into Envoy configuration
+//! (gateway-xds §1-§4).
 //!
-//! `listener`, `hosts`, `entry`, `sort`, `hidden`, `governed`, `certificate`, `inert` decide; `plan`, `chain`, `criteria`,
-//! `action`, `redirect`, `tags`, `route`, `runtime` write messages. Nothing here looks outside of the shape.
+//! `listener`, `virtual_hosts`, `entry`, `precedence`, `shadowed`, `policies`, `certificate` and
+//! `ineffective` decide what is served. `plan`, `filter_chain`, `route_match`, `action`,
+//! `redirect`, `tags`, `route` and `runtime` build the Envoy messages. Their only input is the
+//! gateway group's view.
 
 pub(crate) mod action;
 pub(crate) mod certificate;

@@ -1,4 +1,5 @@
-//! HTTP settings that all proxies have in common, towards clients and towards services (`docs/defaults.md`).
+//! HTTP protocol settings that all proxies share, for downstream and upstream connections
+//! (`docs/reference/defaults.md`).
 
 use torii_proto::envoy::config::core::v3::{Http1ProtocolOptions, HttpProtocolOptions};
 use torii_proto::envoy::google::protobuf::Duration;
@@ -7,18 +8,22 @@ use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 
 use crate::wire;
 
-/// Lines of headers that a proxy beside an application and the answer of a service may have. Envoy's 100 are less than an answer
-/// with many cookies has, and a gateway adds some of its own to a request.
-pub(crate) const HEADER_LINES: u32 = 1_000;
-/// All of these headers together: more than any application takes, so that it is the one that refuses them.
-pub(crate) const HEADERS_KIB: u32 = 1_024;
+/// Maximum number of headers in a request to a sidecar or in an upstream response. Envoy's default
+/// of 100 is too low for responses with many cookies, and gateways add request headers of their
+/// own.
+pub(crate) const MAX_HEADER_COUNT: u32 = 1_000;
+/// Maximum total header size in KiB. Higher than the limit of any application, so that the
+/// application is the one that rejects oversized headers.
+pub(crate) const MAX_HEADERS_KIB: u32 = 1_024;
 
-/// HTTP/1 as clients of every age speak it. A request of HTTP/1.0 that names no host asks for this one.
-pub(crate) fn of_every_age(host: String) -> Http1ProtocolOptions {
+/// Returns HTTP/1 options that also accept HTTP/1.0. `host` is the default for HTTP/1.0 requests
+/// without a Host header.
+pub(crate) fn http1_options(host: String) -> Http1ProtocolOptions {
     Http1ProtocolOptions {
         accept_http_10: true,
         default_host_for_http_10: host,
-        // An offer that needs no answer. Others are refused: a client that asks for them cannot do without.
+        // A `TLS/` upgrade is only an offer and can be ignored. Other unsupported upgrades are
+        // rejected, because the client depends on them.
         ignore_http_11_upgrade: vec![StringMatcher {
             match_pattern: Some(MatchPattern::Prefix("TLS/".to_owned())),
             ..StringMatcher::default()
@@ -27,7 +32,7 @@ pub(crate) fn of_every_age(host: String) -> Http1ProtocolOptions {
     }
 }
 
-/// An address as a host: what any client asks for that knows no name.
+/// Formats an IP address as a Host header value, with brackets for IPv6.
 pub(crate) fn address_as_host(address: &str) -> String {
     if address.contains(':') {
         format!("[{address}]")
@@ -36,12 +41,12 @@ pub(crate) fn address_as_host(address: &str) -> String {
     }
 }
 
-/// For connections to a service, which are closed after this time without a request.
-pub(crate) fn to_service(idle: Option<Duration>) -> HttpProtocolOptions {
+/// Returns options for upstream connections, which are closed after `idle` without a request.
+pub(crate) fn upstream_options(idle: Option<Duration>) -> HttpProtocolOptions {
     HttpProtocolOptions {
         idle_timeout: idle,
-        max_headers_count: wire::number(HEADER_LINES),
-        max_response_headers_kb: wire::number(HEADERS_KIB),
+        max_headers_count: wire::number(MAX_HEADER_COUNT),
+        max_response_headers_kb: wire::number(MAX_HEADERS_KIB),
         ..HttpProtocolOptions::default()
     }
 }

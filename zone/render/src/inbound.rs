@@ -1,7 +1,8 @@
-//! The inbound side of a proxy beside a service: from its Dataplane to Envoy's messages (mesh-traffic §1.9, §1.10, §2.1).
+//! Renders the inbound listeners and clusters of a sidecar from its Dataplane
+//! (mesh-traffic §1.9, §1.10, §2.1).
 //!
-//! `model`, `source`, `rules` decide; `listener`, `http`, `permission`, `cluster`, `probe` write messages. Where its own requests
-//! go (outbounds) is not here, and which certificates it has neither.
+//! `model`, `source` and `rules` determine what to serve; `listener`, `http`, `rbac`, `cluster` and
+//! `probe` build the Envoy messages. Outbounds and certificates are rendered elsewhere.
 
 pub(crate) mod cluster;
 pub(crate) mod http;

@@ -1,7 +1,8 @@
-//! The way into a zone: connections of proxies of other zones, told apart by their server names and passed on as they are
-//! (mesh-traffic §4.3, names §8). TLS ends at the instance, so an ingress has no certificates, and reads nothing.
+//! Renders a zone ingress, which routes connections from other zones by SNI without terminating TLS
+//! (mesh-traffic §4.3, names §8). TLS ends at the destination sidecar, so an ingress has no
+//! certificates and cannot read the traffic.
 //!
-//! `passage` decides what is passed on, `listener` and `cluster` write messages.
+//! `sni_route` determines the routes; `listener` and `cluster` build the Envoy messages.
 
 pub(crate) mod cluster;
 pub(crate) mod listener;

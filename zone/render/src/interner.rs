@@ -1,45 +1,48 @@
-//! Parts that many proxies have alike, kept once: clients of one service get the same cluster for it, byte for byte.
+//! Deduplicates xDS resources across proxies. For example, all clients of a service receive a
+//! byte-identical cluster for it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use crate::resource::{TypeUrl, XdsResource, XdsResourceVersion, XdsSnapshot};
 
-/// Fewer parts than this are never looked through for those that nobody has any more.
-const FEW: usize = 1_024;
+/// Minimum table size at which entries of dropped resources are purged.
+const MIN_PURGE_SIZE: usize = 1_024;
 
-/// Knows the parts that proxies have. Cheap to clone: all clones are one.
+/// Holds weak references to the xDS resources in use. Clones share the same table.
 #[derive(Clone, Debug, Default)]
-pub struct XdsInterner(Arc<Mutex<InternedParts>>);
+pub struct XdsInterner(Arc<Mutex<InternedResources>>);
 
 #[derive(Debug, Default)]
-struct InternedParts {
-    parts: BTreeMap<(TypeUrl, XdsResourceVersion), Weak<XdsResource>>,
-    /// Number of parts above which they are looked through.
-    most: usize,
+struct InternedResources {
+    resources: BTreeMap<(TypeUrl, XdsResourceVersion), Weak<XdsResource>>,
+    /// Table size above which the next purge runs.
+    purge_threshold: usize,
 }
 
 impl XdsInterner {
-    /// The part that somebody has already, if it is the same in everything; else this one.
-    pub(crate) fn one(&self, of: TypeUrl, part: Arc<XdsResource>) -> Arc<XdsResource> {
-        // A map is whole after every statement.
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let key = (of, part.version.clone());
-        let same = known.parts.get(&key).and_then(Weak::upgrade);
-        if let Some(same) = same.filter(|same| **same == *part) {
-            return same;
+    /// Returns an equal resource that is already in use, or else registers and returns `resource`.
+    pub(crate) fn intern(&self, type_url: TypeUrl, resource: Arc<XdsResource>) -> Arc<XdsResource> {
+        // Poisoning can be ignored because the map is consistent after every statement.
+        let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let key = (type_url, resource.version.clone());
+        let existing = table.resources.get(&key).and_then(Weak::upgrade);
+        if let Some(existing) = existing.filter(|existing| **existing == *resource) {
+            return existing;
         }
-        known.parts.insert(key, Arc::downgrade(&part));
-        if known.parts.len() > known.most.max(FEW) {
-            known.parts.retain(|_, part| part.strong_count() > 0);
-            known.most = 2 * known.parts.len();
+        table.resources.insert(key, Arc::downgrade(&resource));
+        if table.resources.len() > table.purge_threshold.max(MIN_PURGE_SIZE) {
+            table
+                .resources
+                .retain(|_, resource| resource.strong_count() > 0);
+            table.purge_threshold = 2 * table.resources.len();
         }
-        part
+        resource
     }
 
-    /// The same parts, each as somebody has it already.
-    pub(crate) fn all(&self, parts: &XdsSnapshot) -> XdsSnapshot {
-        parts.map(|of, part| self.one(of, Arc::clone(part)))
+    /// Returns a copy of the snapshot in which every resource is interned.
+    pub(crate) fn intern_snapshot(&self, snapshot: &XdsSnapshot) -> XdsSnapshot {
+        snapshot.map(|type_url, resource| self.intern(type_url, Arc::clone(resource)))
     }
 }
 
@@ -49,31 +52,34 @@ mod tests {
 
     use super::*;
 
-    fn part(name: &str, body: &'static [u8]) -> Arc<XdsResource> {
+    fn resource(name: &str, body: &'static [u8]) -> Arc<XdsResource> {
         Arc::new(XdsResource::from_body(name, Bytes::from_static(body)))
     }
 
     #[test]
-    fn what_is_alike_is_kept_once_and_as_long_as_anybody_has_it() {
+    fn equal_resources_are_shared_and_purged_when_unused() {
         let interner = XdsInterner::default();
-        let first = interner.one(TypeUrl::Cluster, part("a", b"1"));
-        let again = interner.one(TypeUrl::Cluster, part("a", b"1"));
+        let first = interner.intern(TypeUrl::Cluster, resource("a", b"1"));
+        let again = interner.intern(TypeUrl::Cluster, resource("a", b"1"));
         assert!(Arc::ptr_eq(&first, &again));
-        // The same bytes for another name, or of another type, are something else.
-        for (of, name) in [(TypeUrl::Cluster, "b"), (TypeUrl::Route, "a")] {
-            let other = interner.one(of, part(name, b"1"));
+        // The same body with a different name or type is a different resource.
+        for (type_url, name) in [(TypeUrl::Cluster, "b"), (TypeUrl::Route, "a")] {
+            let other = interner.intern(type_url, resource(name, b"1"));
             assert_eq!(other.name, name);
             assert!(!Arc::ptr_eq(&first, &other));
         }
-        for number in 0..3 * FEW {
+        for number in 0..3 * MIN_PURGE_SIZE {
             let name = number.to_string();
             let body = Bytes::from(name.clone());
-            drop(interner.one(
+            drop(interner.intern(
                 TypeUrl::Cluster,
                 Arc::new(XdsResource::from_body(name, body)),
             ));
         }
-        let known = interner.0.lock().unwrap().parts.len();
-        assert!(known <= FEW + 1, "{known} of parts that nobody has");
+        let remaining = interner.0.lock().unwrap().resources.len();
+        assert!(
+            remaining <= MIN_PURGE_SIZE + 1,
+            "{remaining} entries remain for dropped resources"
+        );
     }
 }

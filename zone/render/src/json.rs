@@ -1,6 +1,8 @@
-//! Parts as one document that people and programs read: by type and name, in protobuf's JSON form.
+//! Converts an xDS snapshot to one JSON document, grouped by type and name, using the protobuf JSON
+//! mapping.
 //!
-//! For `torii translate` and `torii inspect`; nothing that goes to Envoy passes here.
+//! Used by `torii translate` and `torii inspect`. Configuration that is sent to Envoy does not pass
+//! through here.
 
 use std::collections::BTreeMap;
 
@@ -14,50 +16,57 @@ use crate::resource::{TypeUrl, XdsSnapshot};
 
 pub use torii_resource::redact::RedactionMode;
 
-/// Configuration of one proxy's Envoy: for each type a map from resource name to the resource. Always in the same order.
+/// The Envoy configuration of one proxy, with a map from name to resource for each xDS type. The
+/// order is deterministic.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ConfigDocument {
-    /// LDS.
+    /// LDS resources.
     pub listeners: BTreeMap<String, Value>,
-    /// RDS.
+    /// RDS resources.
     pub routes: BTreeMap<String, Value>,
-    /// CDS.
+    /// CDS resources.
     pub clusters: BTreeMap<String, Value>,
-    /// EDS.
+    /// EDS resources.
     pub endpoints: BTreeMap<String, Value>,
-    /// SDS.
+    /// SDS resources.
     pub secrets: BTreeMap<String, Value>,
-    /// RTDS.
+    /// RTDS resources.
     pub runtimes: BTreeMap<String, Value>,
-    /// SRDS; left out when there are none, as for most proxies.
+    /// SRDS resources. Omitted if empty, as for most proxies.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub scoped_routes: BTreeMap<String, Value>,
-    /// ECDS; left out when there are none.
+    /// ECDS resources. Omitted if empty.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub extension_configs: BTreeMap<String, Value>,
 }
 
 impl ConfigDocument {
-    /// Parts in readable form.
+    /// Converts a snapshot to JSON. `keys` controls whether private keys are masked.
     ///
     /// # Errors
-    /// When a part holds a message that this build does not know.
-    pub fn of(parts: &XdsSnapshot, keys: RedactionMode) -> Result<Self, DescriptorError> {
+    /// Returns an error if a resource contains a message type that this build has no descriptor
+    /// for.
+    pub fn from_snapshot(
+        snapshot: &XdsSnapshot,
+        keys: RedactionMode,
+    ) -> Result<Self, DescriptorError> {
         let mut document = Self::default();
-        for (of, part) in parts.iter() {
-            let mut json = descriptor::to_json(of.as_str(), &part.body)?;
+        for (type_url, resource) in snapshot.iter() {
+            let mut json = descriptor::to_json(type_url.as_str(), &resource.body)?;
             if keys == RedactionMode::Masked {
-                redact::hide_in_envoy(of.as_str(), &mut json);
+                redact::mask_envoy_message(type_url.as_str(), &mut json);
             }
             write_whole_numbers(&mut json);
-            document.of_type_mut(of).insert(part.name.clone(), json);
+            document
+                .of_type_mut(type_url)
+                .insert(resource.name.clone(), json);
         }
         Ok(document)
     }
 
-    fn of_type_mut(&mut self, of: TypeUrl) -> &mut BTreeMap<String, Value> {
-        match of {
+    fn of_type_mut(&mut self, type_url: TypeUrl) -> &mut BTreeMap<String, Value> {
+        match type_url {
             TypeUrl::Cluster => &mut self.clusters,
             TypeUrl::Endpoint => &mut self.endpoints,
             TypeUrl::Listener => &mut self.listeners,
@@ -70,19 +79,20 @@ impl ConfigDocument {
     }
 }
 
-/// Numbers without a fraction as protobuf's own libraries write them: `10000`, not `10000.0`.
+/// Rewrites whole numbers without a fraction, as the protobuf libraries do: `10000`, not `10000.0`.
 #[expect(
     clippy::cast_possible_truncation,
-    reason = "a whole number in the range of an i64"
+    reason = "the value is a whole number within the range of i64"
 )]
 fn write_whole_numbers(json: &mut Value) {
-    /// Up to here every whole number is a double.
-    const MOST: f64 = 9_007_199_254_740_992.0;
+    /// 2^53, up to which an `f64` represents every integer exactly.
+    const MAX_EXACT_INTEGER: f64 = 9_007_199_254_740_992.0;
 
     match json {
         Value::Number(number) if number.is_f64() => {
             let whole = number.as_f64();
-            let whole = whole.filter(|value| value.fract() == 0.0 && value.abs() <= MOST);
+            let whole =
+                whole.filter(|value| value.fract() == 0.0 && value.abs() <= MAX_EXACT_INTEGER);
             if let Some(value) = whole {
                 *json = Value::from(value as i64);
             }
@@ -121,14 +131,15 @@ mod tests {
                 ..TlsCertificate::default()
             })),
         };
-        let mut parts = XdsSnapshot::new();
-        parts.insert(TypeUrl::Secret, XdsResource::new("cert", &secret));
-        parts
+        let mut snapshot = XdsSnapshot::new();
+        snapshot.insert(TypeUrl::Secret, XdsResource::new("cert", &secret));
+        snapshot
     }
 
     #[test]
-    fn a_private_key_is_masked_and_its_certificate_is_not() {
-        let document = ConfigDocument::of(&certificate(), RedactionMode::Masked).unwrap();
+    fn private_key_is_masked_but_certificate_is_not() {
+        let document =
+            ConfigDocument::from_snapshot(&certificate(), RedactionMode::Masked).unwrap();
         let expected = json!({
             "name": "cert",
             "tlsCertificate": {
@@ -137,19 +148,19 @@ mod tests {
             },
         });
         assert_eq!(document.secrets["cert"], expected);
-        // Still the message that it says it is.
+        // The masked secret is still a valid message.
         descriptor::from_json(TypeUrl::Secret.as_str(), &document.secrets["cert"]).unwrap();
     }
 
     #[test]
-    fn a_private_key_is_shown_on_request() {
-        let document = ConfigDocument::of(&certificate(), RedactionMode::Shown).unwrap();
+    fn private_key_is_shown_on_request() {
+        let document = ConfigDocument::from_snapshot(&certificate(), RedactionMode::Shown).unwrap();
         let key = &document.secrets["cert"]["tlsCertificate"]["privateKey"];
         assert_eq!(*key, json!({"inlineBytes": "a2V5"}));
     }
 
     #[test]
-    fn keys_inside_of_other_resources_are_masked_too() {
+    fn keys_nested_in_other_resources_are_masked() {
         const TLS: &str =
             "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext";
         let mut json = json!({"filterChains": [{"transportSocket": {"typedConfig": {"@type": TLS, "commonTlsContext": {
@@ -159,7 +170,7 @@ mod tests {
                 "password": {"filename": "/etc/password"},
             }],
         }}}}]});
-        redact::hide_in_envoy(TypeUrl::Listener.as_str(), &mut json);
+        redact::mask_envoy_message(TypeUrl::Listener.as_str(), &mut json);
         let context =
             &json["filterChains"][0]["transportSocket"]["typedConfig"]["commonTlsContext"];
         let expected = json!({
@@ -171,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_without_a_fraction_is_written_without_one() {
+    fn whole_numbers_have_no_fraction() {
         let mut json = json!({"limit": 10_000.0, "list": [0.5, -3.0, 7], "much": 1e300});
         write_whole_numbers(&mut json);
         let text = json.to_string();
@@ -179,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn the_keys_of_the_document_have_a_fixed_order() {
+    fn document_keys_have_fixed_order() {
         let text = serde_json::to_string(&ConfigDocument::default()).unwrap();
         assert_eq!(
             text,

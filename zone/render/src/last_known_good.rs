@@ -1,7 +1,8 @@
-//! Last good versions: what is served of a resource whose present version is at fault.
+//! Decides when the last known good version of a resource is served because the current version is
+//! invalid.
 //!
-//! PURE judgements. Which versions are kept is decided where resources are stored, in the same write; so whoever has the same
-//! state serves the same (decision 061).
+//! These functions are pure. The store uses them to retain old versions in the same write as the
+//! change, so all replicas with the same state serve the same configuration (decision 013).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,109 +17,116 @@ use torii_resource::mesh_ca::{self, CaDataSource};
 use torii_resource::{Kind as _, Resource, kinds};
 
 use crate::gateway::certificate;
-use crate::gateway::entry::is_sound;
+use crate::gateway::entry::is_valid;
 use crate::tls::{CaBundle, ServerCertificate};
 use crate::upstream::cluster;
 
-/// Whether something of a resource's `former` version is served, because it has a fault now. Of Secrets [`SecretUse`] says more.
-pub fn is_needed(former: &Resource, now: &Resource) -> bool {
-    match now.key.kind.as_str() {
-        kind if kind == kinds::MeshGatewayRoute::DESCRIPTOR.name => keeps_route(former, now),
-        kind if kind == kinds::MeshGateway::DESCRIPTOR.name => keeps_certificate(former, now),
-        kind if kind == kinds::ExternalService::DESCRIPTOR.name => keeps_tls(former, now),
+/// Returns whether the `previous` version of a resource is still needed because `current` is
+/// invalid. For Secrets, see [`SecretUse`].
+pub fn is_needed(previous: &Resource, current: &Resource) -> bool {
+    match current.key.kind.as_str() {
+        kind if kind == kinds::MeshGatewayRoute::DESCRIPTOR.name => keeps_route(previous, current),
+        kind if kind == kinds::MeshGateway::DESCRIPTOR.name => keeps_certificate(previous, current),
+        kind if kind == kinds::ExternalService::DESCRIPTOR.name => keeps_tls(previous, current),
         _ => false,
     }
 }
 
-/// A route that has a fault goes on as a whole.
-fn keeps_route(former: &Resource, now: &Resource) -> bool {
-    let Ok(now) = IndexedRoute::decode(now) else {
+/// Returns whether an invalid route falls back to its previous version as a whole.
+fn keeps_route(previous: &Resource, current: &Resource) -> bool {
+    let Ok(current) = IndexedRoute::decode(current) else {
         return false;
     };
-    if is_sound(&now) {
+    if is_valid(&current) {
         return false;
     }
-    let Ok(former) = IndexedRoute::decode(former) else {
+    let Ok(previous) = IndexedRoute::decode(previous) else {
         return false;
     };
-    let (Some(new), Some(old)) = (now.http(), former.http()) else {
+    let (Some(new), Some(old)) = (current.http(), previous.http()) else {
         return false;
     };
-    // In another place the old rules were never meant to be.
-    now.selectors == former.selectors && new.hostnames == old.hostnames && is_sound(&former)
+    // The old rules must not be served for selectors or hostnames that they were not written for.
+    current.selectors == previous.selectors && new.hostnames == old.hostnames && is_valid(&previous)
 }
 
-/// A certificate that is in its listener goes on where the new one at the same place is at fault.
-fn keeps_certificate(former: &Resource, now: &Resource) -> bool {
+/// Returns whether an inline listener certificate is invalid and the previous one at the same
+/// position was valid.
+fn keeps_certificate(previous: &Resource, current: &Resource) -> bool {
     let certificates = |gateway: &Resource| {
         let gateway = gateway.decode::<kinds::MeshGateway>().unwrap_or_default();
         let listeners = gateway.conf.unwrap_or_default().listeners;
-        let places = listeners.into_iter().flat_map(|listener| {
+        let positions = listeners.into_iter().flat_map(|listener| {
             let sources = certificate::sources(&listener).iter().enumerate();
             let sources = sources.filter_map(|(n, source)| {
-                let is_good = ServerCertificate::parse(inline(source)?).is_ok();
-                Some(((listener.port, listener.hostname.clone(), n), is_good))
+                let is_valid_cert = ServerCertificate::parse(inline(source)?).is_ok();
+                Some(((listener.port, listener.hostname.clone(), n), is_valid_cert))
             });
             sources.collect::<Vec<_>>()
         });
-        places.collect::<BTreeMap<_, _>>()
+        positions.collect::<BTreeMap<_, _>>()
     };
-    let now = certificates(now);
-    let mut bad = now.into_iter().filter(|(_, is_good)| !is_good).peekable();
-    bad.peek().is_some() && {
-        let former = certificates(former);
-        bad.any(|(place, _)| former.get(&place) == Some(&true))
+    let current = certificates(current);
+    let mut invalid = current
+        .into_iter()
+        .filter(|(_, is_valid_cert)| !is_valid_cert)
+        .peekable();
+    invalid.peek().is_some() && {
+        let previous = certificates(previous);
+        invalid.any(|(position, _)| previous.get(&position) == Some(&true))
     }
 }
 
-/// TLS towards an external service goes on where what is in the service itself is at fault.
-fn keeps_tls(former: &Resource, now: &Resource) -> bool {
-    let read = |resource| {
+/// Returns whether an ExternalService's inline TLS settings are invalid and the previous ones were
+/// valid.
+fn keeps_tls(previous: &Resource, current: &Resource) -> bool {
+    let tls_state = |resource| {
         let service = IndexedExternalService::decode(resource).ok()?;
         let tls = service
             .tls
             .as_ref()
             .filter(|_| service.secrets.is_empty())?;
         let (host, _) = service.host_and_port()?;
-        let is_good = cluster::has_usable_tls(host, tls, &|_| None);
-        Some((service.tags, is_good))
+        let is_usable = cluster::has_usable_tls(host, tls, &|_| None);
+        Some((service.tags, is_usable))
     };
-    // With other tags it is another service.
-    read(now).is_some_and(|(tags, is_good)| !is_good && read(former) == Some((tags, true)))
+    // Different tags make it a different service.
+    tls_state(current)
+        .is_some_and(|(tags, is_usable)| !is_usable && tls_state(previous) == Some((tags, true)))
 }
 
-/// A use that the proxies of a mesh have for its Secrets.
+/// One way in which the proxies of a mesh use its Secrets.
 pub struct SecretUse(Purpose);
 
 enum Purpose {
     /// Certificate and key of a listener.
     Listener(String),
-    /// Certificates of the authority that signs for the mesh.
-    Authority(String),
-    /// Certificates and key towards an ExternalService at this host.
+    /// Certificates of the mesh CA.
+    Ca(String),
+    /// Certificates and key for TLS to an ExternalService at this host.
     External(String, Box<Tls>),
 }
 
 impl SecretUse {
-    /// Uses that a MeshGateway, an ExternalService or a Mesh stands for.
-    pub fn of(resource: &Resource) -> Vec<Self> {
+    /// Returns the uses of Secrets by a MeshGateway, an ExternalService or a Mesh.
+    pub fn for_resource(resource: &Resource) -> Vec<Self> {
         let purposes = match resource.key.kind.as_str() {
-            kind if kind == kinds::MeshGateway::DESCRIPTOR.name => listeners(resource),
+            kind if kind == kinds::MeshGateway::DESCRIPTOR.name => listener_purposes(resource),
             kind if kind == kinds::ExternalService::DESCRIPTOR.name => {
-                external(resource).into_iter().collect()
+                external_purpose(resource).into_iter().collect()
             }
             kind if kind == kinds::Mesh::DESCRIPTOR.name => {
-                authority(resource).into_iter().collect()
+                ca_purpose(resource).into_iter().collect()
             }
             _ => Vec::new(),
         };
         purposes.into_iter().map(Self).collect()
     }
 
-    /// Names of the Secrets that are read together.
+    /// Returns the names of the Secrets that are used together.
     pub fn secrets(&self) -> Vec<&str> {
         match &self.0 {
-            Purpose::Listener(name) | Purpose::Authority(name) => vec![name],
+            Purpose::Listener(name) | Purpose::Ca(name) => vec![name],
             Purpose::External(_, tls) => {
                 let sources = [&tls.ca_cert, &tls.client_cert, &tls.client_key];
                 sources.into_iter().flatten().filter_map(secret).collect()
@@ -126,28 +134,26 @@ impl SecretUse {
         }
     }
 
-    /// Whether the Secrets are good for it, with these contents by name.
-    pub fn works(&self, contents: impl Fn(&str) -> Option<Bytes>) -> bool {
+    /// Returns whether the Secrets are valid for this use. `contents` looks up a Secret by name.
+    pub fn is_satisfied(&self, contents: impl Fn(&str) -> Option<Bytes>) -> bool {
         match &self.0 {
             Purpose::Listener(name) => {
                 contents(name).is_some_and(|pem| ServerCertificate::parse(&pem).is_ok())
             }
-            Purpose::Authority(name) => {
-                contents(name).is_some_and(|pem| CaBundle::parse(&pem).is_ok())
-            }
+            Purpose::Ca(name) => contents(name).is_some_and(|pem| CaBundle::parse(&pem).is_ok()),
             Purpose::External(host, tls) => cluster::has_usable_tls(host, tls, &contents),
         }
     }
 }
 
 impl fmt::Debug for SecretUse {
-    /// Without what is inline: it may be a key.
+    /// Omits inline data, which can be a private key.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("SecretUse").field(&self.secrets()).finish()
     }
 }
 
-fn listeners(resource: &Resource) -> Vec<Purpose> {
+fn listener_purposes(resource: &Resource) -> Vec<Purpose> {
     let gateway = resource.decode::<kinds::MeshGateway>().unwrap_or_default();
     let listeners = gateway.conf.unwrap_or_default().listeners;
     let sources = listeners.iter().flat_map(certificate::sources);
@@ -157,19 +163,19 @@ fn listeners(resource: &Resource) -> Vec<Purpose> {
         .collect()
 }
 
-fn external(resource: &Resource) -> Option<Purpose> {
+fn external_purpose(resource: &Resource) -> Option<Purpose> {
     let external = IndexedExternalService::decode(resource).ok()?;
     let (host, _) = external.host_and_port()?;
     let host = host.to_owned();
     Some(Purpose::External(host, Box::new(external.tls?)))
 }
 
-fn authority(resource: &Resource) -> Option<Purpose> {
+fn ca_purpose(resource: &Resource) -> Option<Purpose> {
     let mesh = resource.decode::<kinds::Mesh>().ok()?;
-    let backend = mesh_ca::enabled(&mesh)?;
-    let authority = mesh_ca::authority(&resource.key.name, 0, backend).ok()?;
-    match authority.certificate {
-        CaDataSource::Secret(key) => Some(Purpose::Authority(key.name)),
+    let backend = mesh_ca::enabled_backend(&mesh)?;
+    let ca = mesh_ca::parse_backend(&resource.key.name, 0, backend).ok()?;
+    match ca.certificate {
+        CaDataSource::Secret(key) => Some(Purpose::Ca(key.name)),
         CaDataSource::Inline(_) => None,
     }
 }
@@ -189,29 +195,33 @@ fn secret(source: &DataSource) -> Option<&str> {
     }
 }
 
-/// Reads a secret, or its last good version where the present one is at fault: see [`of_versions`].
-pub(crate) fn read<T>(
+/// Parses a secret, falling back to its last known good version. See [`parse_first_valid`].
+pub(crate) fn parse_secret<T>(
     data: &SecretData,
     parse: impl FnMut(&Bytes) -> Result<T, String>,
 ) -> (Option<T>, Option<String>) {
-    of_versions([data.bytes()].into_iter().chain(data.stand_in()), parse)
+    parse_first_valid(
+        [data.bytes()].into_iter().chain(data.last_known_good()),
+        parse,
+    )
 }
 
-/// Reads the first of several versions that has no fault. The fault of the first one is told, and whether another one stands in.
-pub(crate) fn of_versions<V, T>(
+/// Parses versions in order and returns the first valid one, along with the error of the first
+/// version if it was invalid. The error says whether a fallback is being served.
+pub(crate) fn parse_first_valid<V, T>(
     versions: impl IntoIterator<Item = V>,
     mut parse: impl FnMut(V) -> Result<T, String>,
 ) -> (Option<T>, Option<String>) {
-    let mut fault = None;
+    let mut first_error = None;
     for version in versions {
         match parse(version) {
-            Ok(read) => {
-                let fault =
-                    fault.map(|reason: String| reason + "; the last good one is still served");
-                return (Some(read), fault);
+            Ok(parsed) => {
+                let first_error = first_error
+                    .map(|reason: String| reason + "; serving the last known good version");
+                return (Some(parsed), first_error);
             }
-            Err(reason) => fault = fault.or(Some(reason)),
+            Err(reason) => first_error = first_error.or(Some(reason)),
         }
     }
-    (None, fault)
+    (None, first_error)
 }

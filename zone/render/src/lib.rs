@@ -1,8 +1,11 @@
-//! From a mesh view to Envoy resources: one pure function per kind of proxy.
+//! Renders a mesh view into Envoy xDS resources, with one pure function per proxy type.
 //!
-//! PURE: no I/O, no clock, no randomness, no unordered maps: the same view gives the same bytes. What goes wrong in one
-//! listener or route is reported in [`Rendered::errors`] and leaves the rest serving. Sessions, order and warming are not
-//! here: a proxy's [`XdsSnapshot`] say by name what depends on what.
+//! Pure: no I/O, clock, randomness or unordered maps, so the same view always produces the same
+//! bytes. An error in one listener or route is reported in [`Rendered::errors`] and does not affect
+//! the others.
+//!
+//! ADS sessions, update ordering and warming are handled elsewhere. A proxy's [`XdsSnapshot`] only
+//! records the dependencies between its resources, by name.
 
 mod diagnostics;
 mod dp_features;
@@ -30,19 +33,19 @@ mod upstream;
 mod wire;
 
 pub use dp_features::{DataplaneFeatures, DnsMode};
-pub use ecds::{EcdsRouteTables, lasting_sidecar};
+pub use ecds::{EcdsRouteTables, split_sidecar_listeners};
 pub use explain::{
     BackendProblem, BackendTrace, Choice, EditKind, EditTrace, EndpointTrace, ExplainRequest,
     Explanation, Forwarded, GatewayRequest, GatewaySelector, GatewaySelectorError, HeaderLine,
     LocalReply, MirrorTrace, NormalizedRequest, OutboundContext, OutboundExplanation,
     OutboundOutcome, OutboundQuery, OutboundQueryError, RequestLimits, RequestOutcome,
-    ResponseSource, RouteChoice, RouteStep, TraceStep, UrlError, explain, explain_client,
+    ResponseSource, RouteChoice, RouteStep, TraceStep, UrlError, explain, explain_outbound,
 };
 pub use fallback::without_logs;
-pub use inbound::probe::{follow_probes, service_probes};
+pub use inbound::probe::{apply_probe_results, service_probes};
 pub use interner::XdsInterner;
 pub use json::{ConfigDocument, RedactionMode};
-pub use outbound::dns_table::NAMES_TABLE;
+pub use outbound::dns_table::DNS_TABLE_ROUTE_CONFIG;
 pub use proxy::egress::render_egress;
 pub use proxy::gateway::render_gateway;
 pub use proxy::ingress::render_ingress;

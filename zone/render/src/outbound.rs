@@ -1,8 +1,9 @@
-//! The outbound side of a proxy beside an application, which may be a gateway that is not ours: from its outbounds to
-//! Envoy's messages (mesh-traffic §2.2-§2.4, §5.5, §7).
+//! Renders the outbound listeners of a sidecar or delegated gateway
+//! (mesh-traffic §2.2-§2.4, §5.5, §7).
 //!
-//! `model`, `target` decide; `listener`, `http` write messages, and clusters are made in `reach`. `resolver` tells the
-//! applications' DNS which names there are, `passthrough` takes what the kernel redirects and no other listener is for.
+//! `model` and `target` determine what to serve, and `listener` and `http` build the Envoy
+//! messages. Clusters are rendered elsewhere. `dns_table` publishes the mesh hostnames to the DNS
+//! proxy, and `passthrough` handles redirected connections that match no other listener.
 
 pub(crate) mod dns_table;
 pub(crate) mod http;

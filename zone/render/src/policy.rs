@@ -1,9 +1,12 @@
-//! Effects of each source/destination policy on Envoy's messages, a policy a file (policies §4).
+//! Translates Kuma's source/destination policies into Envoy messages, with one module per policy
+//! (policies §4).
 //!
-//! From a spec to messages, and nothing else: which policy governs what is in `torii_resource::policy`, where the
-//! messages go is in `gateway`. A policy may come over KDS from a plane that checks less than our door does, so what
-//! Envoy refuses is never written: it is left out, or it is a reason to report where leaving it out would change what
-//! the policy means.
+//! Policy selection is in `torii_resource::policy`, and `gateway` decides where the messages are
+//! placed.
+//!
+//! A policy may arrive over KDS from a control plane whose validation is less strict than Torii's,
+//! so these modules never emit a value that Envoy would reject. They omit the value, or return an
+//! error if omitting it would change the meaning of the policy.
 
 pub(crate) mod access_log;
 pub(crate) mod circuit_breaker;

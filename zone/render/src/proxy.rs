@@ -1,6 +1,7 @@
-//! Proxies, a file for each kind: from its view to all of its parts.
+//! Renders a proxy's view into its complete xDS snapshot, with one module per proxy type.
 //!
-//! A file here says which parts there are and in which order they are made, never what is in them.
+//! These modules decide which resources exist and in which order they are built. Other modules
+//! build their contents.
 
 pub(crate) mod egress;
 pub(crate) mod gateway;

@@ -1,6 +1,7 @@
-//! The unit that goes to Envoy: one named resource, encoded once, with a content hash as its version.
+//! Encoded xDS resources and per-proxy snapshots. Each resource is encoded once and versioned by a
+//! hash of its content.
 //!
-//! Knows nothing of gateways or policies, and nothing of sessions.
+//! This module is independent of gateways, policies and ADS sessions.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,7 +22,7 @@ use torii_proto::envoy::service::runtime::v3::Runtime;
 use torii_proto::torii::status::v1::Severity;
 use torii_resource::ResourceKey;
 
-/// The types of resource that Torii serves over xDS.
+/// The resource types that Torii serves over xDS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TypeUrl {
     /// CDS.
@@ -43,7 +44,7 @@ pub enum TypeUrl {
 }
 
 impl TypeUrl {
-    /// Every type, in the order of `Ord`.
+    /// All types, in `Ord` order.
     pub const ALL: [Self; 8] = [
         Self::Cluster,
         Self::Endpoint,
@@ -55,7 +56,7 @@ impl TypeUrl {
         Self::ExtensionConfig,
     ];
 
-    /// The type URL as on the wire.
+    /// Returns the type URL.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Cluster => "type.googleapis.com/envoy.config.cluster.v3.Cluster",
@@ -73,9 +74,11 @@ impl TypeUrl {
         }
     }
 
-    /// The type of this URL; none when Torii does not serve it.
+    /// Parses a type URL. Returns `None` if Torii does not serve the type.
     pub fn parse(url: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|one| one.as_str() == url)
+        Self::ALL
+            .into_iter()
+            .find(|type_url| type_url.as_str() == url)
     }
 
     const fn index(self) -> usize {
@@ -89,9 +92,9 @@ impl fmt::Display for TypeUrl {
     }
 }
 
-/// A message that is a whole xDS resource of one type.
+/// A protobuf message that is a top-level xDS resource.
 pub trait XdsMessage: Message {
-    /// Type of the resource.
+    /// The xDS resource type.
     const TYPE: TypeUrl;
 }
 
@@ -127,24 +130,24 @@ impl XdsMessage for TypedExtensionConfig {
     const TYPE: TypeUrl = TypeUrl::ExtensionConfig;
 }
 
-/// Content hash of a part's body: 16 lower-case hexadecimal digits (xxh3, 64 bits). Cheap to clone.
+/// Content hash of a resource body: 64-bit xxh3 as 16 lowercase hex digits. Cheap to clone.
 ///
-/// It tells contents of one name apart; it is not a defence against an adversary.
+/// It distinguishes versions of one resource and is not cryptographically secure.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct XdsResourceVersion(Arc<str>);
 
 impl XdsResourceVersion {
-    /// The version of these bytes.
-    pub fn of(body: &[u8]) -> Self {
+    /// Computes the version of an encoded resource.
+    pub fn from_body(body: &[u8]) -> Self {
         Self(Arc::from(format!("{:016x}", xxh3_64(body))))
     }
 
-    /// The digits.
+    /// Returns the hex digits.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The digits, for whoever keeps them: nothing is copied.
+    /// Returns the hex digits as a shared string, without copying.
     pub fn shared(&self) -> Arc<str> {
         self.0.clone()
     }
@@ -156,42 +159,44 @@ impl fmt::Display for XdsResourceVersion {
     }
 }
 
-/// A named Envoy resource, and the names of the other resources that it uses.
+/// An encoded Envoy resource and the names of the resources that it depends on.
 #[derive(Clone, PartialEq, Eq)]
 pub struct XdsResource {
-    /// Resource name within its type.
+    /// Resource name, unique within its type.
     pub name: String,
-    /// The same, for [`XdsResource::shared_name`].
+    /// A shared copy of `name`, for [`XdsResource::shared_name`].
     pub(crate) key: Arc<str>,
     /// Hash of `body`.
     pub version: XdsResourceVersion,
-    /// The encoded message, without the `Any` around it.
+    /// The encoded message, without the `Any` wrapper.
     pub body: Bytes,
-    /// Clusters that a route, listener or extension sends to, mirrors included; sorted, each once.
+    /// Clusters that a route, listener or extension references, including mirrors. Sorted and
+    /// unique.
     pub clusters: Vec<Arc<str>>,
-    /// Route configurations (RDS) that a listener or scope asks for; sorted, each once.
+    /// Route configurations (RDS) that a listener or scope references. Sorted and unique.
     pub routes: Vec<Arc<str>>,
-    /// Extension configurations (ECDS) that a listener or route configuration asks for; sorted, each once.
+    /// Extension configurations (ECDS) that a listener or route configuration references. Sorted
+    /// and unique.
     pub extensions: Vec<Arc<str>>,
-    /// Secrets (SDS) that a cluster or listener asks for; sorted, each once.
+    /// Secrets (SDS) that a cluster or listener references. Sorted and unique.
     pub secrets: Vec<Arc<str>>,
-    /// Whether a listener finds its route configurations by scopes (SRDS): Envoy asks for all scopes that there are.
+    /// Whether a listener uses scoped routes (SRDS), in which case Envoy subscribes to all scopes.
     pub scoped: bool,
 }
 
 impl XdsResource {
-    /// Encodes a message; it uses nothing else until `with_…` says so.
+    /// Encodes a message. Use the `with_*` methods to add dependencies.
     pub fn new<M: XdsMessage>(name: impl Into<String>, message: &M) -> Self {
         Self::from_body(name, Bytes::from(message.encode_to_vec()))
     }
 
-    /// A part from bytes that are encoded already.
+    /// Creates a resource from an encoded message.
     pub fn from_body(name: impl Into<String>, body: Bytes) -> Self {
         let name = name.into();
         Self {
             key: Arc::from(name.as_str()),
             name,
-            version: XdsResourceVersion::of(&body),
+            version: XdsResourceVersion::from_body(&body),
             body,
             clusters: Vec::new(),
             routes: Vec::new(),
@@ -201,59 +206,59 @@ impl XdsResource {
         }
     }
 
-    /// The name, for whoever keeps it: nothing is copied, and all who have the part share it.
+    /// Returns the name as a shared string, without copying.
     pub fn shared_name(&self) -> Arc<str> {
         self.key.clone()
     }
 
-    /// The same part with these clusters as dependencies.
+    /// Sets the clusters that this resource depends on.
     #[must_use]
     pub fn with_clusters(mut self, names: impl IntoIterator<Item = Arc<str>>) -> Self {
         self.clusters = sorted(names);
         self
     }
 
-    /// The same part with these route configurations as dependencies.
+    /// Sets the route configurations that this resource depends on.
     #[must_use]
     pub fn with_routes(mut self, names: impl IntoIterator<Item = Arc<str>>) -> Self {
         self.routes = sorted(names);
         self
     }
 
-    /// The same part with these extension configurations as dependencies.
+    /// Sets the extension configurations that this resource depends on.
     #[must_use]
     pub fn with_extensions(mut self, names: impl IntoIterator<Item = Arc<str>>) -> Self {
         self.extensions = sorted(names);
         self
     }
 
-    /// The same part; whether it finds its route configurations by scopes.
+    /// Sets whether this listener uses scoped routes.
     #[must_use]
     pub fn with_scopes(mut self, scoped: bool) -> Self {
         self.scoped = scoped;
         self
     }
 
-    /// The same part with these secrets as dependencies.
+    /// Sets the secrets that this resource depends on.
     #[must_use]
     pub fn with_secrets(mut self, names: impl IntoIterator<Item = Arc<str>>) -> Self {
         self.secrets = sorted(names);
         self
     }
 
-    /// The body as Envoy's `Any`, to be put into a discovery response.
-    pub fn to_any(&self, of: TypeUrl) -> Any {
+    /// Wraps the body in an `Any` for a discovery response.
+    pub fn to_any(&self, type_url: TypeUrl) -> Any {
         Any {
-            type_url: of.as_str().to_owned(),
+            type_url: type_url.as_str().to_owned(),
             value: self.body.to_vec(),
         }
     }
 }
 
 impl fmt::Debug for XdsResource {
-    /// Without the body: it may be a secret.
+    /// Omits the body because it may contain a secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Part")
+        f.debug_struct("XdsResource")
             .field("name", &self.name)
             .field("version", &self.version)
             .field("bytes", &self.body.len())
@@ -273,97 +278,110 @@ fn sorted(names: impl IntoIterator<Item = Arc<str>>) -> Vec<Arc<str>> {
     names
 }
 
-/// All parts of one proxy by type and name. Equal when names and versions are. Cheap to clone: a clone shares the
-/// types in which it is not changed.
+/// All xDS resources of one proxy, by type and name.
+///
+/// Two snapshots are equal if their names and versions are equal. Cloning is cheap because the map
+/// of each type is copied on write.
 #[derive(Clone, Default)]
 pub struct XdsSnapshot {
     types: [Arc<BTreeMap<Arc<str>, Arc<XdsResource>>>; TypeUrl::ALL.len()],
 }
 
 impl XdsSnapshot {
-    /// None.
+    /// Creates an empty snapshot.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds a part; one of the same type and name is replaced and returned.
+    /// Inserts a resource. Returns the replaced resource of the same type and name, if any.
     pub fn insert(
         &mut self,
-        of: TypeUrl,
-        part: impl Into<Arc<XdsResource>>,
+        type_url: TypeUrl,
+        resource: impl Into<Arc<XdsResource>>,
     ) -> Option<Arc<XdsResource>> {
-        let part = part.into();
-        Arc::make_mut(&mut self.types[of.index()]).insert(part.shared_name(), part)
+        let resource = resource.into();
+        Arc::make_mut(&mut self.types[type_url.index()]).insert(resource.shared_name(), resource)
     }
 
-    /// The same names, each with the part that is given for its own. Built at once, for a map that grows is half empty.
+    /// Returns a snapshot in which each resource is replaced by `transform`. The maps are built in
+    /// bulk because incremental inserts leave B-tree nodes half empty.
     pub(crate) fn map(
         &self,
-        mut other: impl FnMut(TypeUrl, &Arc<XdsResource>) -> Arc<XdsResource>,
+        mut transform: impl FnMut(TypeUrl, &Arc<XdsResource>) -> Arc<XdsResource>,
     ) -> Self {
-        let types = TypeUrl::ALL.map(|of| {
-            let parts = self.of_type(of).map(|part| other(of, part));
-            Arc::new(parts.map(|part| (part.shared_name(), part)).collect())
+        let types = TypeUrl::ALL.map(|type_url| {
+            let resources = self
+                .of_type(type_url)
+                .map(|resource| transform(type_url, resource));
+            Arc::new(
+                resources
+                    .map(|resource| (resource.shared_name(), resource))
+                    .collect(),
+            )
         });
         Self { types }
     }
 
-    /// Takes a part out.
-    pub fn remove(&mut self, of: TypeUrl, name: &str) -> Option<Arc<XdsResource>> {
-        Arc::make_mut(&mut self.types[of.index()]).remove(name)
+    /// Removes and returns a resource.
+    pub fn remove(&mut self, type_url: TypeUrl, name: &str) -> Option<Arc<XdsResource>> {
+        Arc::make_mut(&mut self.types[type_url.index()]).remove(name)
     }
 
-    /// Has of one type what the other has.
-    pub(crate) fn take_type(&mut self, of: TypeUrl, other: &Self) {
-        self.types[of.index()] = other.types[of.index()].clone();
+    /// Replaces all resources of one type with those of `other`.
+    pub(crate) fn copy_type_from(&mut self, type_url: TypeUrl, other: &Self) {
+        self.types[type_url.index()] = other.types[type_url.index()].clone();
     }
 
-    /// Whether both have the very same parts of a type; false when that cannot be told without looking at them.
-    pub(crate) fn shares(&self, of: TypeUrl, other: &Self) -> bool {
-        Arc::ptr_eq(&self.types[of.index()], &other.types[of.index()])
+    /// Returns whether both snapshots share the same map for a type. `false` does not imply that
+    /// the contents differ.
+    pub(crate) fn shares_type(&self, type_url: TypeUrl, other: &Self) -> bool {
+        Arc::ptr_eq(
+            &self.types[type_url.index()],
+            &other.types[type_url.index()],
+        )
     }
 
-    /// Part of this type and name.
-    pub fn get(&self, of: TypeUrl, name: &str) -> Option<&Arc<XdsResource>> {
-        self.types[of.index()].get(name)
+    /// Returns the resource with this type and name.
+    pub fn get(&self, type_url: TypeUrl, name: &str) -> Option<&Arc<XdsResource>> {
+        self.types[type_url.index()].get(name)
     }
 
-    /// The parts of one type, in order of name.
-    pub fn of_type(&self, of: TypeUrl) -> impl ExactSizeIterator<Item = &Arc<XdsResource>> {
-        self.types[of.index()].values()
+    /// Returns the resources of one type, sorted by name.
+    pub fn of_type(&self, type_url: TypeUrl) -> impl ExactSizeIterator<Item = &Arc<XdsResource>> {
+        self.types[type_url.index()].values()
     }
 
-    /// All parts, in order of type and name.
+    /// Returns all resources, sorted by type and name.
     pub fn iter(&self) -> impl Iterator<Item = (TypeUrl, &Arc<XdsResource>)> {
-        TypeUrl::ALL
-            .into_iter()
-            .flat_map(|of| self.of_type(of).map(move |part| (of, part)))
+        TypeUrl::ALL.into_iter().flat_map(|type_url| {
+            self.of_type(type_url)
+                .map(move |resource| (type_url, resource))
+        })
     }
 
-    /// Number of parts of all types.
+    /// Returns the number of resources of all types.
     pub fn len(&self) -> usize {
-        self.types.iter().map(|parts| parts.len()).sum()
+        self.types.iter().map(|resources| resources.len()).sum()
     }
 
-    /// True when there is no part at all.
+    /// Returns whether the snapshot has no resources.
     pub fn is_empty(&self) -> bool {
-        self.types.iter().all(|parts| parts.is_empty())
+        self.types.iter().all(|resources| resources.is_empty())
     }
 }
 
 impl PartialEq for XdsSnapshot {
     fn eq(&self, other: &Self) -> bool {
-        self.types.iter().zip(&other.types).all(|(mine, theirs)| {
-            Arc::ptr_eq(mine, theirs)
-                || mine.len() == theirs.len()
-                    && mine
-                        .iter()
-                        .zip(&**theirs)
-                        .all(|((name, part), (other_name, other_part))| {
+        self.types.iter().zip(&other.types).all(|(left, right)| {
+            Arc::ptr_eq(left, right)
+                || left.len() == right.len()
+                    && left.iter().zip(&**right).all(
+                        |((name, resource), (other_name, other_resource))| {
                             name == other_name
-                                && (Arc::ptr_eq(part, other_part)
-                                    || part.version == other_part.version)
-                        })
+                                && (Arc::ptr_eq(resource, other_resource)
+                                    || resource.version == other_resource.version)
+                        },
+                    )
         })
     }
 }
@@ -376,30 +394,30 @@ impl fmt::Debug for XdsSnapshot {
     }
 }
 
-/// A fault in what a proxy reads: the rest is served.
+/// A problem in a proxy's input resources. The rest of its configuration is still served.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
-#[error("{part}: {resource}: {field}: {reason}")]
+#[error("{xds_name}: {resource}: {field}: {reason}")]
 pub struct XdsResourceError {
-    /// Listener or route configuration that is affected.
-    pub part: String,
-    /// Resource that is at fault.
+    /// Name of the affected listener or route configuration.
+    pub xds_name: String,
+    /// The Kuma resource that causes the problem.
     pub resource: ResourceKey,
-    /// Path of the field in it, e.g. `conf.listeners[0].protocol`.
+    /// Path of the field in that resource, for example `conf.listeners[0].protocol`.
     pub field: String,
-    /// Reason, and what to do.
+    /// The cause and the fix.
     pub reason: String,
-    /// Severity for those who send requests.
+    /// Impact on traffic.
     pub severity: Severity,
 }
 
-/// Everything generated for one proxy.
+/// The rendered configuration of one proxy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rendered {
-    /// Parts that Envoy gets.
-    pub parts: XdsSnapshot,
-    /// Errors: what is left out, and why; sorted.
+    /// The resources to send to Envoy.
+    pub resources: XdsSnapshot,
+    /// Configuration that is not served, and why. Sorted.
     pub errors: Vec<XdsResourceError>,
-    /// Notes: what is served and may surprise, e.g. a backend that nobody serves; sorted.
+    /// Warnings about configuration that is served, such as a backend without endpoints. Sorted.
     pub notes: Vec<XdsResourceError>,
 }
 

@@ -1,10 +1,13 @@
-//! A table for each host: how Envoy gets a route configuration of many hosts, so that a change costs what it touches.
+//! Splits large route configurations into scoped routes (SRDS), so that the cost of an update
+//! depends only on the hosts that it changes.
 //!
-//! Envoy builds a whole route configuration anew for one changed route. So that of a listener which serves any host is
-//! divided: each virtual host with exact names gets a route configuration of its own, found by a scope (SRDS) of that name, and
-//! the rest stays together. What requests get is the same (docs/decisions/027).
+//! Envoy rebuilds a whole route configuration when one route changes. The route configuration of a
+//! listener that serves any host is therefore split. Each virtual host with exact domains gets its
+//! own route configuration, selected by a scope for each domain, and the remaining hosts share a
+//! common one. Requests are routed the same way (decision 011).
 //!
-//! What the tables say is none of its business: it takes parts as generators and templates made them.
+//! The split does not interpret the routes. It runs on the output of the renderer and of
+//! ProxyTemplates.
 
 mod listener;
 mod table;
@@ -16,103 +19,113 @@ use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 
 use table::SplitRouteTable;
 
-/// The header in which a listener notes where the table of a request is: a word for the listener, and the host.
-const PLACE: &str = "x-torii-table";
-/// The filter that finds the common table for hosts without one of their own.
-const COMMON: &str = "common-table";
-/// The filter that looks again for hosts in capitals.
-const CASE: &str = "host-case";
-/// Host in the key of the scope for all hosts that have none of their own.
-const ANY: &str = "*";
+/// Internal header that holds a request's scope key, which consists of a listener prefix and the
+/// host.
+const SCOPE_KEY_HEADER: &str = "x-torii-table";
+/// Name of the filter that falls back to the common route configuration for hosts without their
+/// own.
+const FALLBACK_FILTER: &str = "common-table";
+/// Name of the filter that repeats the lookup for hosts with uppercase letters.
+const LOWERCASE_FILTER: &str = "host-case";
+/// Host part of the scope key of the common route configuration.
+const ANY_HOST: &str = "*";
 
-/// Whether a route configuration is one that is divided: whoever asks its listener for any host gets there.
-fn is_divided(name: &str) -> bool {
+/// Returns whether a route configuration is split, which is the case if it serves any host on its
+/// listener.
+fn should_split(name: &str) -> bool {
     name.ends_with(":*")
 }
 
-/// The key of a scope: a word for the listener, and the host. Colons end the host in a request.
-fn key(table: &str, host: &str) -> String {
-    let listener = table.trim_end_matches(ANY).replace(':', "/");
+/// Returns the scope key for a host. Colons in the listener prefix are replaced, because Envoy cuts
+/// the key at the first colon to drop the port.
+fn scope_key(table: &str, host: &str) -> String {
+    let listener = table.trim_end_matches(ANY_HOST).replace(':', "/");
     format!("{listener}{host}")
 }
 
-/// Divides the tables of the proxies of one class again and again, and writes only what differs from the last time.
+/// Splits the route configurations of one gateway group. Unchanged results are reused between
+/// calls.
 #[derive(Debug, Default)]
 pub struct ScopedRouteTables {
-    /// The route configurations of the last time, and what they became.
+    /// Input and output of the previous call.
     last: Option<(XdsSnapshot, XdsSnapshot)>,
-    /// By name of the route configuration.
-    divided: BTreeMap<String, SplitRouteTable>,
+    /// Split state by route configuration name.
+    split_tables: BTreeMap<String, SplitRouteTable>,
 }
 
-/// The listeners of one proxy that find their tables by scopes, with those that they were made of.
+/// The scoped listeners of one proxy, each with the listener that it was converted from.
 #[derive(Debug, Default)]
 pub struct ScopedListeners(BTreeMap<Arc<str>, (Arc<XdsResource>, Arc<XdsResource>)>);
 
 impl ScopedRouteTables {
-    /// The same parts with a table for each host.
-    pub fn divide(&mut self, parts: &XdsSnapshot, listeners: &mut ScopedListeners) -> XdsSnapshot {
-        let mut all = parts.clone();
-        let tables = self.tables(parts);
-        all.take_type(TypeUrl::Route, tables);
-        all.take_type(TypeUrl::ScopedRoute, tables);
-        listeners.update(&mut all);
-        all
+    /// Returns `snapshot` converted to scoped routes.
+    pub fn convert(
+        &mut self,
+        snapshot: &XdsSnapshot,
+        listeners: &mut ScopedListeners,
+    ) -> XdsSnapshot {
+        let mut output = snapshot.clone();
+        let tables = self.cached_split(snapshot);
+        output.copy_type_from(TypeUrl::Route, tables);
+        output.copy_type_from(TypeUrl::ScopedRoute, tables);
+        listeners.update(&mut output);
+        output
     }
 
-    fn tables(&mut self, parts: &XdsSnapshot) -> &XdsSnapshot {
-        let known = self.last.take().filter(|(given, _)| {
-            given.shares(TypeUrl::Route, parts) && given.shares(TypeUrl::ScopedRoute, parts)
+    fn cached_split(&mut self, snapshot: &XdsSnapshot) -> &XdsSnapshot {
+        let cached = self.last.take().filter(|(input, _)| {
+            input.shares_type(TypeUrl::Route, snapshot)
+                && input.shares_type(TypeUrl::ScopedRoute, snapshot)
         });
-        let made = match known {
-            Some((_, made)) => made,
-            None => self.make(parts),
+        let converted = match cached {
+            Some((_, converted)) => converted,
+            None => self.split_all(snapshot),
         };
-        &self.last.insert((parts.clone(), made)).1
+        &self.last.insert((snapshot.clone(), converted)).1
     }
 
-    fn make(&mut self, parts: &XdsSnapshot) -> XdsSnapshot {
-        let mut all = XdsSnapshot::new();
-        all.take_type(TypeUrl::ScopedRoute, parts);
-        let given = parts.of_type(TypeUrl::Route);
-        self.divided
-            .retain(|name, _| parts.get(TypeUrl::Route, name).is_some());
-        for part in given {
-            if !is_divided(&part.name) {
-                all.insert(TypeUrl::Route, part.clone());
+    fn split_all(&mut self, snapshot: &XdsSnapshot) -> XdsSnapshot {
+        let mut output = XdsSnapshot::new();
+        output.copy_type_from(TypeUrl::ScopedRoute, snapshot);
+        let input = snapshot.of_type(TypeUrl::Route);
+        self.split_tables
+            .retain(|name, _| snapshot.get(TypeUrl::Route, name).is_some());
+        for resource in input {
+            if !should_split(&resource.name) {
+                output.insert(TypeUrl::Route, resource.clone());
                 continue;
             }
-            let divided = self.divided.entry(part.name.clone()).or_default();
-            divided.update(part);
-            for (scopes, table) in divided.tables() {
-                all.insert(TypeUrl::Route, table.clone());
+            let split = self.split_tables.entry(resource.name.clone()).or_default();
+            split.update(resource);
+            for (scopes, table) in split.tables() {
+                output.insert(TypeUrl::Route, table.clone());
                 for scope in scopes {
-                    all.insert(TypeUrl::ScopedRoute, scope.clone());
+                    output.insert(TypeUrl::ScopedRoute, scope.clone());
                 }
             }
         }
-        all
+        output
     }
 }
 
 impl ScopedListeners {
-    fn update(&mut self, parts: &mut XdsSnapshot) {
-        let given: Vec<_> = parts.of_type(TypeUrl::Listener).cloned().collect();
+    fn update(&mut self, snapshot: &mut XdsSnapshot) {
+        let input: Vec<_> = snapshot.of_type(TypeUrl::Listener).cloned().collect();
         self.0
-            .retain(|name, _| parts.get(TypeUrl::Listener, name).is_some());
-        for part in given {
-            if !part.routes.iter().any(|name| is_divided(name)) {
+            .retain(|name, _| snapshot.get(TypeUrl::Listener, name).is_some());
+        for resource in input {
+            if !resource.routes.iter().any(|name| should_split(name)) {
                 continue;
             }
-            let known = self.0.get(part.name.as_str());
-            let known = known.filter(|(given, _)| Arc::ptr_eq(given, &part));
-            let scoped = match known {
+            let cached = self.0.get(resource.name.as_str());
+            let cached = cached.filter(|(input, _)| Arc::ptr_eq(input, &resource));
+            let scoped = match cached {
                 Some((_, scoped)) => scoped.clone(),
-                None => Arc::new(listener::scoped(&part)),
+                None => Arc::new(listener::to_scoped(&resource)),
             };
-            let name = Arc::from(part.name.as_str());
-            self.0.insert(name, (part, scoped.clone()));
-            parts.insert(TypeUrl::Listener, scoped);
+            let name = Arc::from(resource.name.as_str());
+            self.0.insert(name, (resource, scoped.clone()));
+            snapshot.insert(TypeUrl::Listener, scoped);
         }
     }
 }

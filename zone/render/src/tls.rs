@@ -1,7 +1,9 @@
-//! TLS as Envoy's messages: certificates that are known to be good, secrets (SDS), and the contexts that name them.
+//! Builds Envoy's TLS configuration: validated certificates, SDS secrets and the TLS contexts that
+//! reference them.
 //!
-//! A certificate that Envoy would refuse makes a listener warm for ever, or a cluster fail: it is refused here, with a
-//! reason. Which listener or cluster needs which context is decided elsewhere, and nothing is issued here.
+//! A certificate that Envoy rejects leaves a listener warming forever or makes a cluster fail, so
+//! such certificates are rejected here with a reason. This module does not issue certificates or
+//! choose which context a listener or cluster uses.
 
 mod certificate;
 pub mod context;
@@ -12,7 +14,7 @@ pub mod secret;
 mod secret_string;
 pub(crate) mod sni;
 
-pub(crate) use certificate::are_for;
+pub(crate) use certificate::covers_hostname;
 pub use certificate::{CaBundle, KeyType, ServerCertificate};
 pub use context::{ExternalTls, Pem, TlsSocket};
 pub use secret::{CertificateSource, SecretName};

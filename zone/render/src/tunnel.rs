@@ -1,8 +1,9 @@
-//! Reverse tunnels (names §9): an ingress that nobody can connect to opens connections to the ingress of another zone, which sends
-//! through them what comes for it.
+//! Renders reverse tunnels (names §9). An ingress without inbound connectivity (the initiator)
+//! connects to an ingress in another zone (the acceptor), which forwards the initiator's traffic
+//! through those connections.
 //!
-//! A tunnel is HTTP/2; each connection through it is a CONNECT stream, whose bytes are those of the clients: TLS between the
-//! proxies of the mesh goes from end to end.
+//! A tunnel is an HTTP/2 connection that carries each client connection as a CONNECT stream. The
+//! bytes are not modified, so mesh mTLS stays end to end.
 
 mod acceptor;
 mod initiator;
@@ -28,83 +29,90 @@ use crate::tls::secret;
 use crate::upstream::cluster::{BUFFER_LIMIT, STREAM_WINDOW};
 use crate::wire;
 
-/// Both ends ask each other that often whether they are there, and wait so long for the answer: a firewall that has forgotten a
-/// connection says nothing.
-const ASK_MILLIS: u32 = 2_000;
-const ANSWER_MILLIS: u32 = 2_000;
-/// Connections in one tunnel: all that clients may open.
-const STREAMS: u32 = 100_000;
-/// Bytes that may be on their way in one tunnel, for all its connections together.
+/// Interval and timeout of the keepalive pings that both ends send. A firewall can drop a
+/// connection's state without notifying either end.
+const PING_INTERVAL_MILLIS: u32 = 2_000;
+const PING_TIMEOUT_MILLIS: u32 = 2_000;
+/// Maximum number of concurrent streams in one tunnel, high enough for all connections that clients
+/// may open.
+const MAX_CONCURRENT_STREAMS: u32 = 100_000;
+/// Connection flow control window of a tunnel in bytes, shared by all its streams.
 const TUNNEL_WINDOW: u32 = 64 * STREAM_WINDOW;
 const CONNECT_TIMEOUT_MILLIS: u32 = 5_000;
 
-/// Adds what an ingress needs for its tunnels. `inside` is the name of its own listener.
+/// Adds the tunnel resources of an ingress to `snapshot`. `internal_listener` is the name of the
+/// ingress's own listener.
 pub(crate) fn add(
     proxy: &ZoneProxy,
     tunnels: &IngressTunnels,
     identity: Option<&ProxyIdentity>,
-    inside: &str,
-    parts: &mut XdsSnapshot,
+    internal_listener: &str,
+    snapshot: &mut XdsSnapshot,
     report: &mut RenderDiagnostics,
 ) {
     let Some(identity) = identity else { return };
     match tunnels {
-        IngressTunnels::Hub { port, hidden } => {
+        IngressTunnels::Acceptor {
+            port,
+            initiators: hidden,
+        } => {
             if hidden.is_empty() {
                 return;
             }
-            acceptor::add(proxy, *port, hidden, parts);
+            acceptor::add(proxy, *port, hidden, snapshot);
         }
-        IngressTunnels::Hidden {
-            hub: Some(other),
+        IngressTunnels::Initiator {
+            acceptor: Some(peer),
             id,
             ..
-        } => initiator::add(id, other, inside, parts),
-        IngressTunnels::Hidden {
-            hub: None, through, ..
+        } => initiator::add(id, peer, internal_listener, snapshot),
+        IngressTunnels::Initiator {
+            acceptor: None,
+            target_zone: through,
+            ..
         } => {
-            let place = DiagnosticLocation {
-                part: inside,
+            let location = DiagnosticLocation {
+                xds_name: internal_listener,
                 resource: &proxy.id.key(),
             };
             let reason = format!(
-                "no ingress of the zone '{through}' takes tunnels, so nobody reaches this one: give one there the label \
-                 torii.io/tunnels-at and an advertisedAddress"
+                "this ingress is unreachable because no ingress in zone '{through}' accepts tunnels: set the label torii.io/tunnel-port and an advertisedAddress on an ingress there"
             );
-            report.left_out(place, "labels[\"torii.io/tunnel-to\"]", reason);
+            report.outage(location, "labels[\"torii.io/tunnel-target-zone\"]", reason);
             return;
         }
     }
     let certificate = secret::tunnel(&identity.chain, &identity.key);
-    parts.insert(TypeUrl::Secret, certificate);
+    snapshot.insert(TypeUrl::Secret, certificate);
 }
 
-/// HTTP/2 as both ends of a tunnel speak it.
+/// Returns the HTTP/2 options of both tunnel ends.
 fn http2() -> Http2ProtocolOptions {
     Http2ProtocolOptions {
-        max_concurrent_streams: wire::number(STREAMS),
+        max_concurrent_streams: wire::number(MAX_CONCURRENT_STREAMS),
         initial_stream_window_size: wire::number(STREAM_WINDOW),
         initial_connection_window_size: wire::number(TUNNEL_WINDOW),
         allow_connect: true,
         connection_keepalive: Some(KeepaliveSettings {
-            interval: wire::millis(ASK_MILLIS),
-            timeout: wire::millis(ANSWER_MILLIS),
+            interval: wire::millis(PING_INTERVAL_MILLIS),
+            timeout: wire::millis(PING_TIMEOUT_MILLIS),
             ..KeepaliveSettings::default()
         }),
         ..Http2ProtocolOptions::default()
     }
 }
 
-/// A tunnel stays when nobody uses it: the next one who comes would have to wait for another.
-fn lasting() -> Option<HttpProtocolOptions> {
+/// Disables the idle timeout, because the next client would otherwise have to wait for a new
+/// tunnel.
+fn no_idle_timeout() -> Option<HttpProtocolOptions> {
     Some(HttpProtocolOptions {
         idle_timeout: Some(Duration::default()),
         ..HttpProtocolOptions::default()
     })
 }
 
-/// Cluster with what those of both ends have in common.
-fn cluster(name: &str) -> Cluster {
+/// Returns a cluster with the settings that both tunnel ends share.
+fn base_cluster(name: &str) -> Cluster {
     let mut cluster = Cluster {
         name: name.to_owned(),
         connect_timeout: wire::millis(CONNECT_TIMEOUT_MILLIS),
@@ -115,8 +123,8 @@ fn cluster(name: &str) -> Cluster {
     cluster
 }
 
-/// A cluster with one address, which is part of it.
-fn cluster_of(name: &str, of: DiscoveryType, address: Address) -> Cluster {
+/// Returns a cluster with a single inline endpoint.
+fn single_endpoint_cluster(name: &str, discovery_type: DiscoveryType, address: Address) -> Cluster {
     let endpoint = LbEndpoint {
         host_identifier: Some(HostIdentifier::Endpoint(Endpoint {
             address: Some(address),
@@ -125,7 +133,7 @@ fn cluster_of(name: &str, of: DiscoveryType, address: Address) -> Cluster {
         ..LbEndpoint::default()
     };
     Cluster {
-        cluster_discovery_type: Some(ClusterDiscoveryType::Type(of as i32)),
+        cluster_discovery_type: Some(ClusterDiscoveryType::Type(discovery_type as i32)),
         load_assignment: Some(ClusterLoadAssignment {
             cluster_name: name.to_owned(),
             endpoints: vec![LocalityLbEndpoints {
@@ -134,6 +142,6 @@ fn cluster_of(name: &str, of: DiscoveryType, address: Address) -> Cluster {
             }],
             ..ClusterLoadAssignment::default()
         }),
-        ..cluster(name)
+        ..base_cluster(name)
     }
 }

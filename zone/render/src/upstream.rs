@@ -1,8 +1,9 @@
-//! Services that any proxy sends to, and what is behind them: from a mesh's [`Reach`](torii_mesh::Reach) to clusters and endpoints
-//! (gateway-xds §4).
+//! Builds the clusters and endpoints of the services that a proxy sends traffic to, from a mesh's
+//! [`UpstreamView`](torii_mesh::UpstreamView) (gateway-xds §4).
 //!
-//! `backend`, `behind` and `governing` decide, `cluster` and `endpoint` write messages, `name` and `format` know Envoy's
-//! rules for names and format strings.
+//! `backend`, `resolve` and `policies` determine the endpoints and settings. `cluster` and
+//! `endpoint` build the Envoy messages. `name` and `format` implement Envoy's rules for names and
+//! format strings.
 
 pub(crate) mod backend;
 pub(crate) mod cluster;

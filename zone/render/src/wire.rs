@@ -1,7 +1,9 @@
-//! Deterministic encoding where the generated messages cannot give it, and message pieces that are encoded once.
+//! Protobuf encoding helpers for deterministic output and for message fragments that are encoded
+//! once and reused.
 //!
-//! The generated maps are unordered: a map with more than one key is written here, in order of key. Fields may follow
-//! each other in any order on the wire, so an encoded message is finished by appending the missing field.
+//! The generated map types are unordered, so a map with more than one key is encoded here in key
+//! order. Protobuf fields can appear in any order, so a field can be added to an encoded message by
+//! appending it.
 
 mod fields;
 
@@ -19,22 +21,22 @@ use torii_proto::envoy::config::core::v3::{
 use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::google::protobuf::{Any, Duration, UInt32Value, Value};
 
-pub(crate) use fields::{edited, fields};
+pub(crate) use fields::{fields, rewrite_fields};
 
-/// Appends an already encoded message as field `tag`.
+/// Appends an encoded message as field `tag`.
 pub(crate) fn append(buffer: &mut Vec<u8>, tag: u32, body: &[u8]) {
-    open(buffer, tag, body.len());
+    append_header(buffer, tag, body.len());
     buffer.extend_from_slice(body);
 }
 
-/// Begins field `tag` with a message of this many bytes, which are to follow.
-pub(crate) fn open(buffer: &mut Vec<u8>, tag: u32, length: usize) {
+/// Appends the key and length prefix of field `tag`. The caller must then append `length` bytes.
+pub(crate) fn append_header(buffer: &mut Vec<u8>, tag: u32, length: usize) {
     encode_key(tag, WireType::LengthDelimited, buffer);
     encode_varint(length as u64, buffer);
 }
 
-/// An encoded `google.protobuf.Struct`: field 1 is `map<string, Value>`.
-pub(crate) fn structure(fields: &BTreeMap<&str, Kind>) -> Vec<u8> {
+/// Encodes a `google.protobuf.Struct`, whose field 1 is `map<string, Value>`.
+pub(crate) fn encode_struct(fields: &BTreeMap<&str, Kind>) -> Vec<u8> {
     let values = fields.iter().map(|(key, kind)| {
         let value = Value {
             kind: Some(kind.clone()),
@@ -44,7 +46,7 @@ pub(crate) fn structure(fields: &BTreeMap<&str, Kind>) -> Vec<u8> {
     map(1, values)
 }
 
-/// An encoded `map<string, message>` of field `tag`; the entries come in order of key.
+/// Encodes a `map<string, message>` as field `tag`. The caller must pass the entries in key order.
 pub(crate) fn map<'a>(tag: u32, entries: impl IntoIterator<Item = (&'a str, Vec<u8>)>) -> Vec<u8> {
     let mut buffer = Vec::new();
     for (key, value) in entries {
@@ -56,7 +58,7 @@ pub(crate) fn map<'a>(tag: u32, entries: impl IntoIterator<Item = (&'a str, Vec<
     buffer
 }
 
-/// A message in an `Any`.
+/// Packs a message into an `Any`.
 pub(crate) fn any<M: Message + Name>(message: &M) -> Any {
     Any {
         type_url: M::type_url(),
@@ -64,7 +66,7 @@ pub(crate) fn any<M: Message + Name>(message: &M) -> Any {
     }
 }
 
-/// A TCP socket address.
+/// Builds a TCP socket address.
 pub(crate) fn address(host: &str, port: u32) -> Address {
     Address {
         address: Some(AddressKind::SocketAddress(SocketAddress {
@@ -75,7 +77,7 @@ pub(crate) fn address(host: &str, port: u32) -> Address {
     }
 }
 
-/// Configuration comes over the same ADS stream.
+/// Returns a config source that uses the ADS stream.
 pub(crate) fn ads() -> ConfigSource {
     ConfigSource {
         resource_api_version: ApiVersion::V3 as i32,
@@ -86,16 +88,16 @@ pub(crate) fn ads() -> ConfigSource {
     }
 }
 
-/// A duration of whole milliseconds.
+/// Converts milliseconds to a protobuf `Duration`.
 pub(crate) fn millis(millis: u32) -> Option<Duration> {
-    #[expect(clippy::cast_possible_wrap, reason = "below 1000 million")]
+    #[expect(clippy::cast_possible_wrap, reason = "the value is below 1e9")]
     Some(Duration {
         seconds: i64::from(millis / 1000),
         nanos: ((millis % 1000) * 1_000_000) as i32,
     })
 }
 
-/// A number that says that it is set.
+/// Wraps a value for an optional `UInt32Value` field.
 pub(crate) fn number(value: u32) -> Option<UInt32Value> {
     Some(UInt32Value { value })
 }
@@ -110,15 +112,15 @@ mod tests {
     use torii_proto::envoy::google::protobuf::Struct;
     use torii_proto::envoy::google::protobuf::value::Kind;
 
-    use super::{map, millis, structure};
+    use super::{encode_struct, map, millis};
 
     #[test]
-    fn a_structure_decodes_to_its_fields() {
+    fn encoded_struct_round_trips() {
         let fields = BTreeMap::from([
             ("b", Kind::NumberValue(2.0)),
             ("a", Kind::StringValue("x".to_owned())),
         ]);
-        let decoded = Struct::decode(&*structure(&fields)).unwrap();
+        let decoded = Struct::decode(&*encode_struct(&fields)).unwrap();
         assert_eq!(decoded.fields.len(), 2);
         assert_eq!(
             decoded.fields["a"].kind,
@@ -128,14 +130,14 @@ mod tests {
     }
 
     #[test]
-    fn a_map_decodes_to_its_entries() {
+    fn encoded_map_round_trips() {
         let bytes = map(1, [("x", Vec::new()), ("y", Vec::new())]);
         let decoded = Metadata::decode(&*bytes).unwrap();
         assert_eq!(decoded.filter_metadata.len(), 2);
     }
 
     #[test]
-    fn half_a_second_is_five_hundred_million_nanoseconds() {
+    fn millis_converts_to_seconds_and_nanos() {
         assert_eq!(millis(500).unwrap().nanos, 500_000_000);
         assert_eq!(millis(5_000).unwrap().seconds, 5);
     }

@@ -1,6 +1,7 @@
-//! Configuration of a connected proxy's Envoy as one document: for `torii inspect proxy`, and `kumactl inspect dataplane`.
+//! Serves a connected proxy's Envoy configuration for `torii inspect proxy` and
+//! `kumactl inspect dataplane`.
 //!
-//! Reads what the engine has published; generates nothing. Private keys never leave the zone this way.
+//! It reads the snapshot that the engine published and renders nothing. Private keys are redacted.
 
 use std::collections::BTreeMap;
 
@@ -19,10 +20,11 @@ use crate::api::proxy_query::ProxyQueryHandler;
 const TITLE: &str = "Could not retrieve the configuration of a proxy";
 
 impl ProxyQueryHandler {
-    /// Configuration that a connected proxy's Envoy is to have, in one of its forms. Private keys are masked.
+    /// Returns the desired Envoy configuration of a connected proxy in the requested format, with
+    /// private keys redacted.
     ///
     /// # Errors
-    /// 404 when it is not connected to this zone.
+    /// Returns 404 if the proxy is not connected to this zone.
     pub(crate) async fn config(
         &self,
         proxy: ProxyId,
@@ -31,35 +33,36 @@ impl ProxyQueryHandler {
         let document = self.document(proxy).await?;
         Ok(match form {
             ConfigForm::ByName => axum::Json(document).into_response(),
-            ConfigForm::ByType => axum::Json(typed(document)).into_response(),
+            ConfigForm::ByType => axum::Json(group_by_type(document)).into_response(),
             ConfigForm::Dump => axum::Json(dump(document, false)).into_response(),
             ConfigForm::DumpWithEndpoints => axum::Json(dump(document, true)).into_response(),
         })
     }
 
     async fn document(&self, id: ProxyId) -> Result<ConfigDocument, Problem> {
-        let Some(desired) = self.slots.desired(&id) else {
+        let Some(desired) = self.snapshots.desired(&id) else {
             return Err(Problem::new(
                 StatusCode::NOT_FOUND,
                 TITLE,
                 format!(
-                    "no Envoy of Dataplane {id} is connected to zone {}; `torii status` shows which proxy is where",
+                    "Dataplane {id} is not connected to zone {}. Run `torii status` to see which zone it is in",
                     self.zone
                 ),
             ));
         };
-        // Thousands of routes take a while, and everybody may ask.
-        let document = blocking_pool::run(blocking_pool::SMALL + 1, move || {
-            ConfigDocument::of(&desired.parts, RedactionMode::Masked)
+        // Use the bounded pool, because thousands of routes are slow to serialize and any user can
+        // request them.
+        let document = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, move || {
+            ConfigDocument::from_snapshot(&desired.snapshot, RedactionMode::Masked)
         });
         document.await?.map_err(|error| {
-            tracing::error!(proxy = %id, %error, "the configuration cannot be written as JSON");
+            tracing::error!(proxy = %id, %error, "failed to serialize Envoy configuration as JSON");
             Problem::internal(TITLE)
         })
     }
 }
 
-fn typed(document: ConfigDocument) -> Value {
+fn group_by_type(document: ConfigDocument) -> Value {
     let types = [
         (TypeUrl::Cluster, document.clusters),
         (TypeUrl::Endpoint, document.endpoints),
@@ -70,75 +73,94 @@ fn typed(document: ConfigDocument) -> Value {
         (TypeUrl::ExtensionConfig, document.extension_configs),
     ];
     let types = types.into_iter().filter(|(_, all)| !all.is_empty());
-    let types: BTreeMap<&str, _> = types.map(|(of, all)| (of.as_str(), all)).collect();
+    let types: BTreeMap<&str, _> = types
+        .map(|(type_url, all)| (type_url.as_str(), all))
+        .collect();
     json!({"xds": types})
 }
 
-/// A dump as Envoy has it, of what control planes send.
+/// Formats the dynamic resources like Envoy's `/config_dump`.
 fn dump(document: ConfigDocument, endpoints: bool) -> Value {
-    let part = |dump: &str, list: &str, items: Vec<Value>| {
-        let of = format!("type.googleapis.com/envoy.admin.v3.{dump}");
-        json!({"@type": of, list: items})
+    let section = |dump: &str, list: &str, items: Vec<Value>| {
+        let type_url = format!("type.googleapis.com/envoy.admin.v3.{dump}");
+        json!({"@type": type_url, list: items})
     };
-    let each = |of: TypeUrl, all: BTreeMap<String, Value>, show: fn(String, Value) -> Value| {
-        let typed = all.into_iter().map(|(name, mut resource)| {
-            resource["@type"] = of.as_str().into();
-            show(name, resource)
-        });
-        typed.collect()
-    };
-    let clusters = each(
+    let entries =
+        |type_url: TypeUrl, all: BTreeMap<String, Value>, wrap: fn(String, Value) -> Value| {
+            let typed = all.into_iter().map(|(name, mut resource)| {
+                resource["@type"] = type_url.as_str().into();
+                wrap(name, resource)
+            });
+            typed.collect()
+        };
+    let clusters = entries(
         TypeUrl::Cluster,
         document.clusters,
-        |_, it| json!({"cluster": it}),
+        |_, resource| json!({"cluster": resource}),
     );
-    let listeners = each(
+    let listeners = entries(
         TypeUrl::Listener,
         document.listeners,
-        |name, it| json!({"name": name, "active_state": {"listener": it}}),
+        |name, resource| json!({"name": name, "active_state": {"listener": resource}}),
     );
-    let routes = each(
+    let routes = entries(
         TypeUrl::Route,
         document.routes,
-        |_, it| json!({"route_config": it}),
+        |_, resource| json!({"route_config": resource}),
     );
-    let secrets = each(
+    let secrets = entries(
         TypeUrl::Secret,
         document.secrets,
-        |name, it| json!({"name": name, "secret": it}),
+        |name, resource| json!({"name": name, "secret": resource}),
     );
-    let mut configs = vec![part(
+    let mut configs = vec![section(
         "ClustersConfigDump",
         "dynamic_active_clusters",
         clusters,
     )];
     if endpoints {
-        let all = each(
+        let all = entries(
             TypeUrl::Endpoint,
             document.endpoints,
-            |_, it| json!({"endpoint_config": it}),
+            |_, resource| json!({"endpoint_config": resource}),
         );
-        configs.push(part("EndpointsConfigDump", "dynamic_endpoint_configs", all));
+        configs.push(section(
+            "EndpointsConfigDump",
+            "dynamic_endpoint_configs",
+            all,
+        ));
     }
-    configs.push(part("ListenersConfigDump", "dynamic_listeners", listeners));
-    configs.push(part("RoutesConfigDump", "dynamic_route_configs", routes));
-    configs.push(part("SecretsConfigDump", "dynamic_active_secrets", secrets));
+    configs.push(section(
+        "ListenersConfigDump",
+        "dynamic_listeners",
+        listeners,
+    ));
+    configs.push(section("RoutesConfigDump", "dynamic_route_configs", routes));
+    configs.push(section(
+        "SecretsConfigDump",
+        "dynamic_active_secrets",
+        secrets,
+    ));
     if !document.scoped_routes.is_empty() {
-        let all: Vec<_> = each(TypeUrl::ScopedRoute, document.scoped_routes, |_, it| it);
+        let all: Vec<_> = entries(
+            TypeUrl::ScopedRoute,
+            document.scoped_routes,
+            |_, resource| resource,
+        );
         let scopes = vec![json!({"scoped_route_configs": all})];
-        configs.push(part(
+        configs.push(section(
             "ScopedRoutesConfigDump",
             "dynamic_scoped_route_configs",
             scopes,
         ));
     }
     if !document.extension_configs.is_empty() {
-        let all = each(
+        let all = entries(
             TypeUrl::ExtensionConfig,
             document.extension_configs,
-            |_, it| json!({"ecds_filter": it}),
+            |_, resource| json!({"ecds_filter": resource}),
         );
-        configs.push(part("EcdsConfigDump", "ecds_filters", all));
+        configs.push(section("EcdsConfigDump", "ecds_filters", all));
     }
     json!({"configs": configs})
 }
@@ -148,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_dump_has_what_an_envoys_has() {
+    fn dump_matches_envoy_config_dump_layout() {
         let named = |name: &str| [(name.to_owned(), json!({"name": name}))].into();
         let document = || ConfigDocument {
             clusters: named("c"),
@@ -158,19 +180,19 @@ mod tests {
             extension_configs: named("x"),
             ..ConfigDocument::default()
         };
-        let short = dump(document(), false);
-        let cluster = &short["configs"][0]["dynamic_active_clusters"][0]["cluster"];
-        let of = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
-        assert_eq!(*cluster, json!({"@type": of, "name": "c"}));
-        let listener = &short["configs"][1]["dynamic_listeners"][0];
+        let without_endpoints = dump(document(), false);
+        let cluster = &without_endpoints["configs"][0]["dynamic_active_clusters"][0]["cluster"];
+        let type_url = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
+        assert_eq!(*cluster, json!({"@type": type_url, "name": "c"}));
+        let listener = &without_endpoints["configs"][1]["dynamic_listeners"][0];
         assert_eq!(listener["active_state"]["listener"]["name"], "l");
-        let configs = short["configs"].as_array().unwrap();
+        let configs = without_endpoints["configs"].as_array().unwrap();
         let [scopes, extensions] = configs.last_chunk().unwrap();
         let scopes = &scopes["dynamic_scoped_route_configs"][0];
         assert_eq!(scopes["scoped_route_configs"][0]["name"], "h");
         assert_eq!(extensions["ecds_filters"][0]["ecds_filter"]["name"], "x");
-        let long = dump(document(), true);
-        let endpoints = &long["configs"][1]["dynamic_endpoint_configs"][0];
+        let with_endpoints = dump(document(), true);
+        let endpoints = &with_endpoints["configs"][1]["dynamic_endpoint_configs"][0];
         assert_eq!(endpoints["endpoint_config"]["name"], "c");
     }
 }

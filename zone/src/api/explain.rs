@@ -1,7 +1,7 @@
-//! Explanation of what a proxy of this zone does with a request, a gateway or one beside an application: for `torii explain`.
+//! Serves `torii explain`: how a gateway or sidecar of this zone routes a request.
 //!
-//! Asks the engine for the proxy's view, as it stands, whether an Envoy is connected or not. What one that is has told of
-//! the endpoints is added. Decides nothing.
+//! It uses the engine's current view of the proxy, so the proxy need not be connected. If it is,
+//! the endpoint health that it reported is included.
 
 use std::fmt::Display;
 
@@ -11,71 +11,79 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use torii_api::Problem;
-use torii_render::{ExplainRequest, GatewaySelectorError, OutboundQuery, explain, explain_client};
+use torii_render::{
+    ExplainRequest, GatewaySelectorError, OutboundQuery, explain, explain_outbound,
+};
 use torii_runtime::blocking_pool;
 
 use crate::api::proxy_query::ProxyQueryHandler;
-use crate::health::endpoint_health::{fill_in, fill_in_client};
+use crate::health::endpoint_health::{add_health, add_outbound_health};
 
 const TITLE: &str = "Could not explain the request";
 
 impl ProxyQueryHandler {
-    /// Explains what a gateway does with a request. The question is an [`ExplainRequest`] as JSON.
+    /// Explains how a gateway routes a request. `query` is an [`ExplainRequest`] as JSON.
     ///
     /// # Errors
-    /// 404 when the zone has no such gateway, 400 when several could be meant or the question is none.
-    pub(crate) async fn explain(&self, question: &[u8]) -> Result<Response, Problem> {
-        let ExplainRequest { which, request } = read(question)?;
-        let view = self.engine.look(move |index| which.view(index)).await;
+    /// Returns 404 if no gateway matches, and 400 if several match or the query is malformed.
+    pub(crate) async fn explain(&self, query: &[u8]) -> Result<Response, Problem> {
+        let ExplainRequest {
+            selector: which,
+            request,
+        } = parse_query(query)?;
+        let view = self.engine.query(move |index| which.view(index)).await;
         let view = view.ok_or_else(|| Problem::internal(TITLE))?;
         let view = view.map_err(|error| match error {
-            GatewaySelectorError::Nobody(_) => self.absent(&error),
-            GatewaySelectorError::Several(_) => Problem::bad_request(error.to_string()),
+            GatewaySelectorError::NotFound(_) => self.not_found(&error),
+            GatewaySelectorError::Ambiguous(_) => Problem::bad_request(error.to_string()),
         })?;
-        let backends = self.backends.clone();
-        explained(move || {
+        let endpoint_health = self.endpoint_health.clone();
+        run_explain(move || {
             let mut explanation = explain(&view, &request);
-            fill_in(&mut explanation, &backends, &view.proxy.id);
+            add_health(&mut explanation, &endpoint_health, &view.proxy.id);
             explanation
         })
         .await
     }
 
-    /// Explains what becomes of a request of an application. The question is a [`OutboundQuery`] as JSON.
+    /// Explains how a sidecar routes an outbound request. `query` is an [`OutboundQuery`] as JSON.
     ///
     /// # Errors
-    /// 404 when the zone has no such proxy, 400 when the question is none.
-    pub(crate) async fn explain_client(&self, question: &[u8]) -> Result<Response, Problem> {
-        let question: OutboundQuery = read(question)?;
-        let asked = question.clone();
-        let scene = self.engine.look(move |index| asked.scene(index)).await;
-        let scene = scene.ok_or_else(|| Problem::internal(TITLE))?;
-        let scene = scene.map_err(|error| self.absent(&error))?;
-        let backends = self.backends.clone();
-        explained(move || {
-            let mut explanation = explain_client(&scene, &question);
-            fill_in_client(&mut explanation, &backends, &scene.view.proxy.id);
+    /// Returns 404 if the proxy does not exist, and 400 if the query is malformed.
+    pub(crate) async fn explain_outbound(&self, query: &[u8]) -> Result<Response, Problem> {
+        let query: OutboundQuery = parse_query(query)?;
+        let engine_query = query.clone();
+        let context = self
+            .engine
+            .query(move |index| engine_query.context(index))
+            .await;
+        let context = context.ok_or_else(|| Problem::internal(TITLE))?;
+        let context = context.map_err(|error| self.not_found(&error))?;
+        let endpoint_health = self.endpoint_health.clone();
+        run_explain(move || {
+            let mut explanation = explain_outbound(&context, &query);
+            add_outbound_health(&mut explanation, &endpoint_health, &context.view.proxy.id);
             explanation
         })
         .await
     }
 
-    pub(crate) fn absent(&self, why: &impl Display) -> Problem {
-        let detail = format!("zone {}: {why}", self.zone);
+    pub(crate) fn not_found(&self, reason: &impl Display) -> Problem {
+        let detail = format!("zone {}: {reason}", self.zone);
         Problem::new(StatusCode::NOT_FOUND, TITLE, detail)
     }
 }
 
-fn read<T: DeserializeOwned>(question: &[u8]) -> Result<T, Problem> {
-    serde_json::from_slice(question).map_err(|error| {
-        Problem::bad_request(format!("the body is no question about a request: {error}"))
-    })
+fn parse_query<T: DeserializeOwned>(query: &[u8]) -> Result<T, Problem> {
+    serde_json::from_slice(query)
+        .map_err(|error| Problem::bad_request(format!("invalid explain request: {error}")))
 }
 
-/// The answer of what may take a while: there may be thousands of routes. Everybody may ask, and proxies do not wait for it.
-async fn explained<T: Serialize + Send + 'static>(
+/// Runs `explain` on the bounded blocking pool. It is slow with thousands of routes and any user
+/// can request it, so it must not delay xDS.
+async fn run_explain<T: Serialize + Send + 'static>(
     explain: impl FnOnce() -> T + Send + 'static,
 ) -> Result<Response, Problem> {
-    let explanation = blocking_pool::run(blocking_pool::SMALL + 1, explain).await?;
+    let explanation = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, explain).await?;
     Ok(axum::Json(explanation).into_response())
 }

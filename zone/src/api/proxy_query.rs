@@ -1,4 +1,5 @@
-//! Answers of the zone about its proxies: asked at its own REST API, or by its global for those who ask there.
+//! Handles config dump and explain queries, from the zone's REST API or forwarded by the global
+//! control plane.
 
 use std::sync::Arc;
 
@@ -7,35 +8,35 @@ use axum::response::Response;
 use torii_api::Problem;
 use torii_api::inspect::proxy_query::ProxyQuerySource;
 use torii_mesh::ProxyId;
-use torii_proto::torii::status::v1::question::About;
+use torii_proto::torii::status::v1::query::Subject;
 
 use crate::engine;
 use crate::engine::snapshot_cache::SnapshotCache;
 use crate::health::endpoint_health::EndpointHealthTracker;
 
-/// Sources of these answers. Cheap to clone.
+/// Handles queries about the zone's proxies. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct ProxyQueryHandler {
-    /// Name of the zone.
+    /// Zone name.
     pub(crate) zone: Arc<str>,
     pub(crate) engine: engine::EngineHandle,
-    pub(crate) slots: SnapshotCache,
-    pub(crate) backends: EndpointHealthTracker,
+    pub(crate) snapshots: SnapshotCache,
+    pub(crate) endpoint_health: EndpointHealthTracker,
 }
 
 impl ProxyQuerySource for ProxyQueryHandler {
-    async fn inform(&self, about: About, zone: Option<&str>) -> Result<Response, Problem> {
+    async fn query(&self, query: Subject, zone: Option<&str>) -> Result<Response, Problem> {
         if let Some(zone) = zone.filter(|zone| **zone != *self.zone) {
-            return Err(self.absent(&format_args!("another zone is meant, {zone}")));
+            return Err(self.not_found(&format_args!("the request is for zone {zone}")));
         }
-        match about {
-            About::GatewayRequest(question) => self.explain(&question).await,
-            About::ClientRequest(question) => self.explain_client(&question).await,
-            About::Config(of) => {
-                let form = of.form();
+        match query {
+            Subject::GatewayRequest(body) => self.explain(&body).await,
+            Subject::ClientRequest(body) => self.explain_outbound(&body).await,
+            Subject::Config(target) => {
+                let form = target.form();
                 let proxy = ProxyId {
-                    mesh: of.mesh,
-                    name: of.name,
+                    mesh: target.mesh,
+                    name: target.name,
                 };
                 self.config(proxy, form).await
             }

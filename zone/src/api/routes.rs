@@ -1,4 +1,5 @@
-//! The zone's own REST routes: its status, and the operator's word that its global may be followed.
+//! REST routes that only a zone has: status, accepting a global control plane, and standby
+//! failover.
 
 use std::io;
 use std::sync::Arc;
@@ -31,183 +32,199 @@ use crate::kds_client::{KdsClientStatus, accept_global};
 use crate::proxies::inventory::ProxyInventory;
 use crate::proxies::name_conflicts::NameConflicts;
 
-/// State that the routes read.
+/// State shared by the zone's route handlers.
 #[derive(Debug)]
 pub(crate) struct ZoneRouteState {
-    pub(crate) insight: ProxyQueryHandler,
+    pub(crate) queries: ProxyQueryHandler,
     pub(crate) store: Store,
-    pub(crate) census: ProxyInventory,
-    pub(crate) standing: Arc<watch::Sender<KdsClientStatus>>,
-    pub(crate) again: Arc<Notify>,
-    pub(crate) rivals: NameConflicts,
-    /// Board with what the zone's keepers wait for.
-    pub(crate) board: ReconcileStatus,
-    /// Expiry of the zone's own CA.
-    pub(crate) own_ends: Vec<ExpiringCredential>,
-    /// Certificates that the meshes need, with their ends.
+    pub(crate) inventory: ProxyInventory,
+    pub(crate) kds_status: Arc<watch::Sender<KdsClientStatus>>,
+    pub(crate) reconnect: Arc<Notify>,
+    pub(crate) name_conflicts: NameConflicts,
+    /// Blocked work of the zone's reconcilers.
+    pub(crate) reconcile_status: ReconcileStatus,
+    /// Expiry of the zone's CA.
+    pub(crate) ca_expiry: Vec<ExpiringCredential>,
+    /// Expiry of the certificates that the meshes use.
     pub(crate) certificates: watch::Receiver<Arc<Vec<ExpiringCredential>>>,
-    /// Second copies of what is written here.
-    pub(crate) second_copies: ReplicationTracker,
-    /// The end of this process.
+    /// Replication progress of the zone's writes.
+    pub(crate) replication: ReplicationTracker,
+    /// Shutdown handle of this process.
     pub(crate) shutdown: Shutdown,
 }
 
-/// Every REST route of a zone, with the right that it needs.
+/// Returns every REST route of a zone with its required permission.
 pub fn rest_routes() -> Vec<RestRoute> {
-    torii_api::routes(own()).list().to_vec()
+    torii_api::routes(zone_routes()).list().to_vec()
 }
 
-/// Routes that only a zone has; their handlers need a [`ZoneRouteState`].
-pub(crate) fn own() -> Routes {
+/// Returns the zone-only routes. Their handlers need a [`ZoneRouteState`] extension.
+pub(crate) fn zone_routes() -> Routes {
     Routes::new()
-        .at(
+        .route(
             "/torii/status",
             [(Method::GET, Action::ReadStatus)],
             get(status),
         )
-        .at(
+        .route(
             "/torii/accept-global",
             [(Method::POST, Action::AcceptGlobal)],
             post(accept),
         )
-        .at(
+        .route(
             "/torii/standby",
             [
                 (Method::GET, Action::ManageStore),
                 (Method::PUT, Action::ManageStore),
                 (Method::POST, Action::ManageStore),
             ],
-            get(for_standby).put(standby_has).post(succeed),
+            get(get_standby_snapshot)
+                .put(record_standby_revision)
+                .post(hand_over),
         )
         .merge(proxy_query::routes::<ProxyQueryHandler>())
         .merge(inspect::routes())
 }
 
 async fn status(
-    Extension(picture): Extension<Arc<ZoneRouteState>>,
-    call: AuthenticatedRequest,
+    Extension(state): Extension<Arc<ZoneRouteState>>,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    call.require(Action::ReadStatus)?;
-    let own = expiry::of_caller(&call.proof);
-    Ok(axum::Json(picture.status(own)).into_response())
+    request.require(Action::ReadStatus)?;
+    let caller = expiry::caller_token(&request.principal);
+    Ok(axum::Json(state.status(caller)).into_response())
 }
 
 async fn accept(
-    Extension(picture): Extension<Arc<ZoneRouteState>>,
-    call: AuthenticatedRequest,
+    Extension(state): Extension<Arc<ZoneRouteState>>,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    call.require(Action::AcceptGlobal)?;
-    accept_global(&picture.store).await?;
-    tracing::warn!(by = %call.identity, "an operator accepts the next global, whatever it says");
-    picture.again.notify_one();
-    let unnoted = call.note("Global", "next", Outcome::Updated).await;
-    let warnings: Vec<_> = unnoted.into_iter().collect();
+    request.require(Action::AcceptGlobal)?;
+    accept_global(&state.store).await?;
+    tracing::warn!(by = %request.identity, "operator approved the next global control plane; fencing checks will be skipped once");
+    state.reconnect.notify_one();
+    let audit_warning = request.audit("Global", "next", Outcome::Updated).await;
+    let warnings: Vec<_> = audit_warning.into_iter().collect();
     Ok(axum::Json(serde_json::json!({ "warnings": warnings })).into_response())
 }
 
-/// Gives another process what it needs to go on as this zone.
-async fn for_standby(
-    Extension(picture): Extension<Arc<ZoneRouteState>>,
-    call: AuthenticatedRequest,
+/// Streams a snapshot from which a standby can take over this zone.
+async fn get_standby_snapshot(
+    Extension(state): Extension<Arc<ZoneRouteState>>,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    call.require(Action::ManageStore)?;
-    Ok(copy(&picture, &call))
+    request.require(Action::ManageStore)?;
+    Ok(snapshot_response(&state, &request))
 }
 
-fn copy(picture: &ZoneRouteState, call: &AuthenticatedRequest) -> Response {
-    let view = picture.store.view();
+fn snapshot_response(state: &ZoneRouteState, request: &AuthenticatedRequest) -> Response {
+    let view = state.store.view();
     let revision = view.revision();
     let write = move |output: &mut dyn io::Write| standby::write(output, &view, clock::now());
-    maintenance::streamed(call, revision, write)
+    maintenance::stream_backup(request, revision, write)
 }
 
-/// Notes that a standby has a copy of `?revision=N` on its disk.
-async fn standby_has(
-    Extension(picture): Extension<Arc<ZoneRouteState>>,
-    call: AuthenticatedRequest,
+/// Records that a standby has persisted the snapshot at `?revision=N`.
+async fn record_standby_revision(
+    Extension(state): Extension<Arc<ZoneRouteState>>,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    call.require(Action::ManageStore)?;
-    let revision = call.parameter("revision");
+    request.require(Action::ManageStore)?;
+    let revision = request.parameter("revision");
     let revision = revision.and_then(|text| text.parse().ok());
     let revision = revision
         .map(Revision)
-        .filter(|revision| *revision <= picture.store.view().revision());
+        .filter(|revision| *revision <= state.store.view().revision());
     let revision = revision.ok_or_else(|| {
         Problem::invalid_field(
             title::REQUEST,
             "revision",
-            "must be a revision that the zone has",
+            "must be a revision that exists in this zone",
         )
     })?;
-    picture.second_copies.at_standby(revision);
+    state.replication.record_standby(revision);
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// Ends this process, because `?successor=NAME` goes on as this zone from now on. The answer is what that one needs.
-async fn succeed(
-    Extension(picture): Extension<Arc<ZoneRouteState>>,
-    call: AuthenticatedRequest,
+/// Shuts down this process so that `?successor=NAME` can take over, and streams it a final
+/// snapshot.
+async fn hand_over(
+    Extension(state): Extension<Arc<ZoneRouteState>>,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    call.require(Action::ManageStore)?;
-    let successor = call.parameter("successor").filter(|name| !name.is_empty());
+    request.require(Action::ManageStore)?;
+    let successor = request
+        .parameter("successor")
+        .filter(|name| !name.is_empty());
     let successor = successor.ok_or_else(|| {
         Problem::invalid_field(
             title::REQUEST,
             "successor",
-            "must say who goes on as this zone",
+            "must name the process that takes over this zone",
         )
     })?;
-    // When it cannot be noted, the log says so: the answer has no place for it.
-    call.note("Successor", successor, Outcome::Created).await;
-    let reason = format!("{successor}, which goes on as this zone");
-    picture.shutdown.stop(ShutdownReason::Asked(reason));
-    Ok(copy(&picture, &call))
+    // The response cannot carry a warning, so a failure to write the audit record is only logged.
+    request
+        .audit("Successor", successor, Outcome::Created)
+        .await;
+    let reason = format!("{successor}, which is taking over this zone");
+    state.shutdown.stop(ShutdownReason::Requested(reason));
+    Ok(snapshot_response(&state, &request))
 }
 
 impl ZoneRouteState {
-    /// Expiries of everything that ends: what the caller has, what the zone has, what its meshes have.
-    fn endings(
+    /// Returns the expiry of the caller's token, the zone's credentials and the meshes'
+    /// certificates.
+    fn expiring_credentials(
         &self,
-        own: Option<ExpiringCredential>,
+        caller: Option<ExpiringCredential>,
         token: Option<Validity>,
     ) -> Vec<ExpiringCredential> {
         let token = token.map(|validity| ExpiringCredential {
-            sort: CredentialKind::ZoneToken,
-            of: format!("Zone {}", self.insight.zone),
+            kind: CredentialKind::ZoneToken,
+            owner: format!("Zone {}", self.queries.zone),
             validity,
-            remedy: "make a new one at the global, into the file of --token-file".to_owned(),
+            remedy:
+                "generate a new zone token on the global control plane and write it to --token-file"
+                    .to_owned(),
         });
-        let mut endings: Vec<ExpiringCredential> = own.into_iter().chain(token).collect();
-        endings.extend_from_slice(&self.own_ends);
-        endings.extend_from_slice(&self.certificates.borrow());
-        endings
+        let mut credentials: Vec<ExpiringCredential> = caller.into_iter().chain(token).collect();
+        credentials.extend_from_slice(&self.ca_expiry);
+        credentials.extend_from_slice(&self.certificates.borrow());
+        credentials
     }
 
-    /// The zone as its own REST shows it.
+    /// Returns this zone's entry in the status response.
     fn zone(&self) -> document::ReportedZone {
-        let engine = &self.insight.engine;
-        let generated = engine.generated().borrow().clone();
-        let proxies = self.census.since(0).reports;
-        let mut problems = engine.picture().borrow().problems.clone();
-        let standing = self.standing.borrow().clone();
-        problems.extend(standing.problems(&self.insight.zone));
-        problems.extend(self.rivals.problems());
-        let (cluster_id, epoch, revision) = generated
-            .mark
-            .map(|mark| (mark.cluster_id, mark.epoch, mark.revision.0))
+        let engine = &self.queries.engine;
+        let progress = engine.progress().borrow().clone();
+        let proxies = self.inventory.since(0).reports;
+        let mut problems = engine.status().borrow().problems.clone();
+        let kds_status = self.kds_status.borrow().clone();
+        problems.extend(kds_status.problems(&self.queries.zone));
+        problems.extend(self.name_conflicts.problems());
+        let (cluster_id, epoch, revision) = progress
+            .checkpoint
+            .map(|checkpoint| {
+                (
+                    checkpoint.cluster_id,
+                    checkpoint.epoch,
+                    checkpoint.revision.0,
+                )
+            })
             .unwrap_or_default();
         document::ReportedZone {
-            name: self.insight.zone.to_string(),
-            connected: Some(!standing.connected_to.is_empty()),
+            name: self.queries.zone.to_string(),
+            connected: Some(!kds_status.connected_to.is_empty()),
             authenticated: true,
             kind: "torii".to_owned(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            node: standing.connected_to,
+            node: kds_status.connected_to,
             cluster_id,
             epoch,
             revision,
-            guard: standing.guard,
-            error: standing.error,
+            fence_reason: kds_status.fence_reason,
+            error: kds_status.error,
             proxies: proxies
                 .into_iter()
                 .map(|report| document::at_revision(report, revision).into())
@@ -216,20 +233,25 @@ impl ZoneRouteState {
                 .into_iter()
                 .map(document::ReportedProblem::from)
                 .collect(),
-            token: standing.token,
-            connected_at_unix_ms: standing.connected_at_unix_ms,
+            token: kds_status.token,
+            connected_at_unix_ms: kds_status.connected_at_unix_ms,
             ..document::ReportedZone::default()
         }
     }
 
-    fn status(&self, own: Option<ExpiringCredential>) -> document::Status {
+    fn status(&self, caller: Option<ExpiringCredential>) -> document::Status {
         let zone = self.zone();
-        let endings = self.endings(own, zone.token);
-        let (ends, mut problems) = expiry::told(&endings, clock::now());
-        problems.extend(self.board.pending().into_iter().map(blocked_problem));
+        let credentials = self.expiring_credentials(caller, zone.token);
+        let (expirations, mut problems) = expiry::report(&credentials, clock::now());
+        problems.extend(
+            self.reconcile_status
+                .blocked()
+                .into_iter()
+                .map(blocked_problem),
+        );
         document::Status {
             role: "zone".to_owned(),
-            name: self.insight.zone.to_string(),
+            name: self.queries.zone.to_string(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster_id: zone.cluster_id.clone(),
             epoch: zone.epoch,
@@ -238,7 +260,7 @@ impl ZoneRouteState {
             zones: vec![zone],
             warnings: Vec::new(),
             problems,
-            ends,
+            expirations,
         }
     }
 }

@@ -1,6 +1,6 @@
-//! Announcements of ZoneIngresses: what the zone has for others (mesh-traffic §4.2).
+//! The services that ZoneIngresses advertise to other zones (mesh-traffic §4.2).
 //!
-//! The engine finds it, since it knows the meshes; a keeper writes it into each ingress.
+//! The engine computes the list, and a reconciler writes it to each ingress.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -18,41 +18,41 @@ use crate::cross_zone::tunnel::{self, TunnelAdvertisement};
 use crate::proxies::registration::SubmittedDataplane;
 use crate::storage::replica;
 
-/// Offer of the zone to others. Cheap to clone: all clones are one.
+/// The services that this zone advertises. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AdvertisedServices(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
-    /// None until the engine has read the meshes.
+    /// `None` until the engine has indexed the meshes.
     services: Mutex<Option<Arc<Vec<AvailableService>>>>,
-    news: Notify,
+    changed: Notify,
 }
 
 impl AdvertisedServices {
-    /// The zone has these from now on.
+    /// Replaces the advertised services.
     pub(crate) fn put(&self, services: Vec<AvailableService>) {
         *self.lock() = Some(Arc::new(services));
-        self.look_again();
+        self.trigger_reconcile();
     }
 
-    /// Services that the zone has; none when nobody knows yet.
+    /// Returns the advertised services, or `None` if they have not been computed yet.
     pub(crate) fn services(&self) -> Option<Arc<Vec<AvailableService>>> {
         self.lock().clone()
     }
 
-    /// Something that decides what an ingress says is another, and no resource shows it.
-    pub(crate) fn look_again(&self) {
-        self.0.news.notify_one();
+    /// Triggers reconciliation after a change that is not visible in any resource.
+    pub(crate) fn trigger_reconcile(&self) {
+        self.0.changed.notify_one();
     }
 
-    /// Told when an ingress may have to say something else.
-    pub(crate) fn news(&self) -> &Notify {
-        &self.0.news
+    /// Returns a handle that is notified when the ingresses need to be reconciled.
+    pub(crate) fn changed(&self) -> &Notify {
+        &self.0.changed
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Arc<Vec<AvailableService>>>> {
-        // Whole after every statement, so a panic elsewhere does not matter.
+        // The state is consistent after every statement, so poisoning can be ignored.
         self.0
             .services
             .lock()
@@ -60,8 +60,9 @@ impl AdvertisedServices {
     }
 }
 
-/// Puts these services into an ingress, and what it says of its tunnels; nothing when it has them, or cannot be read.
-pub(crate) fn announce(
+/// Returns the change that sets an ingress's services and tunnel settings, or `None` if it is up to
+/// date or cannot be decoded.
+pub(crate) fn advertise(
     ingress: &Resource,
     services: &[AvailableService],
     tunnels: Option<&TunnelAdvertisement>,
@@ -70,7 +71,7 @@ pub(crate) fn announce(
     let (mut after, mut spec) = (ingress.clone(), before.clone());
     spec.available_services = services.to_vec();
     if let Some(tunnels) = tunnels {
-        tunnels.put(&mut after, &mut spec);
+        tunnels.apply(&mut after, &mut spec);
     }
     if spec == before && after.labels == ingress.labels {
         return None;
@@ -86,44 +87,47 @@ pub(crate) fn announce(
     })
 }
 
-/// An ingress that is written anew keeps what its zone has said: others would lose their way until it is said again. What is in
-/// the file of its proxy nobody keeps up to date, and does not count.
-pub(crate) fn keep_announced(brought: &mut ParsedResource, stored: Option<&Resource>) {
-    let Ok(mut spec) = IngressSpec::decode(brought.spec.clone()) else {
+/// Copies the advertised services from the stored ingress to a resubmitted one, so that other zones
+/// keep their routes until the next reconciliation. Services in the submitted file are ignored,
+/// because they are not kept up to date.
+pub(crate) fn preserve_advertised(submitted: &mut ParsedResource, stored: Option<&Resource>) {
+    let Ok(mut spec) = IngressSpec::decode(submitted.spec.clone()) else {
         return;
     };
     if let Some(stored) = stored {
-        tunnel::keep(brought, &mut spec, stored);
+        tunnel::preserve_advertised(submitted, &mut spec, stored);
     }
     let stored = stored.and_then(|stored| stored.decode::<ZoneIngress>().ok());
     spec.available_services = stored.map_or_else(Vec::new, |stored| stored.available_services);
-    brought.spec = spec.encode_to_vec().into();
+    submitted.spec = spec.encode_to_vec().into();
 }
 
-/// Sends nobody to an ingress that is lost; nothing when that is so, or when the proxy did not bring its resource.
-pub(crate) fn missed(view: &View, id: &ProxyId) -> Option<Proposal> {
-    let mark = replica::registration(id);
-    let mut brought = SubmittedDataplane::read(view.mark(&mark)?);
+/// Returns the proposal that stops routing to a disconnected ingress, or `None` if that is already
+/// done or the ingress did not self-register.
+pub(crate) fn mark_unready(view: &View, id: &ProxyId) -> Option<Proposal> {
+    let metadata_key = replica::registration_key(id);
+    let mut submitted = SubmittedDataplane::from_bytes(view.metadata_value(&metadata_key)?);
     let stored = view.get(&id.key())?;
     let port = stored.decode::<ZoneIngress>().ok()?.networking?.port;
-    brought.out.is_empty().then(|| {
-        brought.out.push(port);
+    submitted.unready_ports.is_empty().then(|| {
+        submitted.unready_ports.push(port);
         Proposal {
-            changes: announce(stored, &[], None).into_iter().collect(),
-            marks: [(mark, Some(brought.to_mark()))].into(),
+            changes: advertise(stored, &[], None).into_iter().collect(),
+            metadata: [(metadata_key, Some(submitted.to_bytes()))].into(),
             by: id.key().to_string(),
         }
     })
 }
 
-/// Forgets that an ingress was lost; nothing when it was not. What it leads to is announced again by the keeper.
-pub(crate) fn found(view: &View, id: &ProxyId) -> Option<Proposal> {
-    let mark = replica::registration(id);
-    let mut brought = SubmittedDataplane::read(view.mark(&mark)?);
-    (!brought.out.is_empty()).then(|| {
-        brought.out.clear();
+/// Returns the proposal that clears an ingress's disconnected state, or `None` if it is not set.
+/// The reconciler then advertises its services again.
+pub(crate) fn mark_ready(view: &View, id: &ProxyId) -> Option<Proposal> {
+    let metadata_key = replica::registration_key(id);
+    let mut submitted = SubmittedDataplane::from_bytes(view.metadata_value(&metadata_key)?);
+    (!submitted.unready_ports.is_empty()).then(|| {
+        submitted.unready_ports.clear();
         Proposal {
-            marks: [(mark, Some(brought.to_mark()))].into(),
+            metadata: [(metadata_key, Some(submitted.to_bytes()))].into(),
             by: id.key().to_string(),
             ..Proposal::default()
         }

@@ -1,4 +1,5 @@
-//! Reverse tunnels (names §9): what the zone's ingresses show at the other end, and which other end a hidden one chooses.
+//! Reverse tunnels (names §9): the identity that the zone's ingresses present, and the acceptor and
+//! port that an initiator uses.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -14,15 +15,15 @@ use torii_render::ProxyIdentity;
 use torii_render::tls::SecretString;
 use torii_resource::kinds::ZoneIngress;
 use torii_resource::meta::label;
-use torii_resource::tunnel::{TunnelRole, key_label, ports_behind};
+use torii_resource::tunnel::{TunnelRole, initiator_ports, key_label};
 use torii_resource::{Kind as _, ParsedResource, Resource};
 use torii_store::View;
 
-/// File of the certificate and its key, in the zone's folder.
-const FILE: &str = "tunnel.pem";
+/// File in the data directory with the certificate and key.
+const FILE_NAME: &str = "tunnel.pem";
 
-/// Identity of the zone's ingresses. It stays the same for good: others know the key from the ingresses'
-/// resources, and are not told anew when there is no global.
+/// The tunnel identity of the zone's ingresses. It never changes, because other zones learn the key
+/// from ZoneIngress resources and cannot get updates while the global is down.
 #[derive(Clone, Debug)]
 pub(crate) struct TunnelIdentity {
     pub(crate) proxy: Arc<ProxyIdentity>,
@@ -31,17 +32,17 @@ pub(crate) struct TunnelIdentity {
 }
 
 impl TunnelIdentity {
-    /// Reads it from the zone's folder; made at the first start.
+    /// Loads the identity from the data directory, creating it on first start.
     ///
     /// # Errors
-    /// When the file cannot be read or written, or has something else.
+    /// Fails if the file cannot be read or written, or is invalid.
     pub(crate) fn load_or_create(
-        folder: &Path,
+        dir: &Path,
         zone: &str,
         ca: &Ca,
         now: Timestamp,
     ) -> Result<Self, LocalCaError> {
-        let issued = torii_auth::local_ca::kept(&folder.join(FILE), || {
+        let issued = torii_auth::local_ca::load_or_issue(&dir.join(FILE_NAME), || {
             let name = format!("Torii ingresses of zone {zone}");
             ca.issue(&name, [], TEN_YEARS, now)
         })?;
@@ -59,28 +60,38 @@ impl TunnelIdentity {
     }
 }
 
-/// Tunnels of an ingress as it tells others of them, beside what people wrote.
+/// The tunnel settings that the zone adds to a ZoneIngress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TunnelAdvertisement {
     /// Value of [`label::TUNNEL_KEY`].
     key: String,
-    /// Address and port by which others reach a hidden ingress, at the other end of its tunnel; an empty address and no port:
-    /// nowhere. None for one that is no hidden one: people say where it is.
+    /// For an initiator, the address and port on the acceptor at which other zones reach it, or an
+    /// empty address and port 0 if there is no acceptor. `None` for an acceptor, whose address the
+    /// operator sets.
     advertised: Option<(String, u32)>,
 }
 
 impl TunnelAdvertisement {
-    /// For an ingress of the own zone; none when it has to do with no tunnels.
-    pub(crate) fn of(view: &View, zone: &str, key: &str, ingress: &Resource) -> Option<Self> {
-        let advertised = match TunnelRole::of(&ingress.labels)? {
-            TunnelRole::Hub { .. } => None,
-            TunnelRole::Hidden { through } => {
+    /// Computes the settings for an ingress of this zone, or returns `None` if it uses no tunnels.
+    pub(crate) fn for_ingress(
+        view: &View,
+        zone: &str,
+        key: &str,
+        ingress: &Resource,
+    ) -> Option<Self> {
+        let advertised = match TunnelRole::from_labels(&ingress.labels)? {
+            TunnelRole::Acceptor { .. } => None,
+            TunnelRole::Initiator {
+                target_zone: through,
+            } => {
                 let all = view.list(ZoneIngress::DESCRIPTOR.name);
-                // Also those of the own zone: two hidden ones need two ports.
-                let others = all.filter(|one| one.key != ingress.key);
-                let others: Vec<_> = others.filter_map(|one| Other::read(one, zone)).collect();
-                let own = Other::read(ingress, zone)?;
-                Some(choose(&own, zone, &through, &others).unwrap_or_default())
+                // Include this zone's other ingresses, because each initiator needs its own port.
+                let others = all.filter(|peer| peer.key != ingress.key);
+                let others: Vec<_> = others
+                    .filter_map(|peer| TunnelPeer::read(peer, zone))
+                    .collect();
+                let local = TunnelPeer::read(ingress, zone)?;
+                Some(choose_endpoint(&local, zone, &through, &others).unwrap_or_default())
             }
         };
         Some(Self {
@@ -89,8 +100,8 @@ impl TunnelAdvertisement {
         })
     }
 
-    /// Writes it into the ingress.
-    pub(crate) fn put(&self, ingress: &mut Resource, spec: &mut IngressSpec) {
+    /// Writes the settings to an ingress.
+    pub(crate) fn apply(&self, ingress: &mut Resource, spec: &mut IngressSpec) {
         ingress.labels.insert(label::TUNNEL_KEY, &self.key);
         if let Some((address, port)) = &self.advertised {
             let networking = spec.networking.get_or_insert_default();
@@ -100,21 +111,26 @@ impl TunnelAdvertisement {
     }
 }
 
-/// Keeps in an ingress that is brought what its zone has said of its tunnels, as long as it is the same end of them.
-pub(crate) fn keep(brought: &mut ParsedResource, spec: &mut IngressSpec, stored: &Resource) {
-    let role = TunnelRole::of(&brought.labels);
+/// Copies the tunnel settings from the stored ingress to a resubmitted one, if its tunnel role is
+/// unchanged.
+pub(crate) fn preserve_advertised(
+    submitted: &mut ParsedResource,
+    spec: &mut IngressSpec,
+    stored: &Resource,
+) {
+    let role = TunnelRole::from_labels(&submitted.labels);
     let (Some(role), Some(key)) = (role, stored.label(label::TUNNEL_KEY)) else {
         return;
     };
-    if TunnelRole::of(&stored.labels).as_ref() != Some(&role) {
+    if TunnelRole::from_labels(&stored.labels).as_ref() != Some(&role) {
         return;
     }
-    brought.labels.insert(label::TUNNEL_KEY, key);
-    if matches!(role, TunnelRole::Hidden { .. })
+    submitted.labels.insert(label::TUNNEL_KEY, key);
+    if matches!(role, TunnelRole::Initiator { .. })
         && let Some(stored) = stored
             .decode::<ZoneIngress>()
             .ok()
-            .and_then(|it| it.networking)
+            .and_then(|stored_spec| stored_spec.networking)
     {
         let networking = spec.networking.get_or_insert_default();
         networking.advertised_address = stored.advertised_address;
@@ -122,117 +138,137 @@ pub(crate) fn keep(brought: &mut ParsedResource, spec: &mut IngressSpec, stored:
     }
 }
 
-/// An ingress, as far as tunnels go.
+/// The tunnel-related fields of a ZoneIngress.
 #[derive(Clone, Debug, Default)]
-struct Other {
+struct TunnelPeer {
     zone: String,
     name: String,
-    /// Port at which it takes tunnels.
-    takes: Option<u32>,
+    /// The port on which it accepts tunnels.
+    tunnel_port: Option<u32>,
     address: String,
     port: u32,
-    /// Whether it says that it leads to anything: one that is lost does not.
-    leads: bool,
+    /// Whether it advertises any services. A disconnected ingress does not.
+    has_services: bool,
 }
 
-impl Other {
-    /// `here`: the own zone, whose ingresses need not say it.
-    fn read(ingress: &Resource, here: &str) -> Option<Self> {
+impl TunnelPeer {
+    /// Decodes an ingress. `local_zone` is used if its spec names no zone.
+    fn read(ingress: &Resource, local_zone: &str) -> Option<Self> {
         let spec: IngressSpec = ingress.decode::<ZoneIngress>().ok()?;
         let networking = spec.networking.unwrap_or_default();
-        let known = ingress.label(label::TUNNEL_KEY).is_some();
-        let takes = match TunnelRole::of(&ingress.labels) {
-            Some(TunnelRole::Hub { port }) if known => Some(port),
+        let has_key = ingress.label(label::TUNNEL_KEY).is_some();
+        let tunnel_port = match TunnelRole::from_labels(&ingress.labels) {
+            Some(TunnelRole::Acceptor { port }) if has_key => Some(port),
             _ => None,
         };
         let zone = Some(spec.zone).filter(|zone| !zone.is_empty());
         Some(Self {
-            zone: zone.unwrap_or_else(|| here.to_owned()),
+            zone: zone.unwrap_or_else(|| local_zone.to_owned()),
             name: ingress.display_name().to_owned(),
-            takes,
+            tunnel_port,
             address: networking.advertised_address,
             port: networking.advertised_port,
-            leads: !spec.available_services.is_empty(),
+            has_services: !spec.available_services.is_empty(),
         })
     }
 }
 
-/// Address and port at the other end by which others reach a hidden ingress of `zone`, whose tunnels go to the zone `through`.
+/// Chooses the acceptor address and port for an initiator in `zone` that tunnels to the zone
+/// `through`.
 ///
-/// What it has stays as long as it is good: each change cuts connections. Nobody gives ports away. Of two that have chosen one at
-/// the same time, the first by zone and name keeps it, and the other takes the next.
-fn choose(own: &Other, zone: &str, through: &str, others: &[Other]) -> Option<(String, u32)> {
-    let takers = others.iter().filter(|one| one.zone == through);
-    let takers = takers.filter_map(|one| Some((one, one.takes?)));
-    let mut takers: Vec<_> = takers.filter(|(one, _)| !one.address.is_empty()).collect();
-    takers.sort_by_key(|(one, _)| (!one.leads, one.address != own.address, &one.name));
-    let (hub, port) = takers.first()?;
-    let here = others.iter().filter(|one| one.address == hub.address);
-    let taken: BTreeSet<u32> = here.clone().map(|one| one.port).collect();
-    let first = |one: &Other| (&*one.zone, &*one.name) < (zone, &*own.name);
-    let mut ports = ports_behind(*port);
-    let keeps = own.address == hub.address
-        && ports.contains(&own.port)
-        && !here.clone().any(|one| one.port == own.port && first(one));
-    let chosen = if keeps {
-        Some(own.port)
+/// A valid current choice is kept, because every change drops connections. There is no central
+/// allocator. If two initiators choose the same port, the first by zone and name keeps it and the
+/// other takes the next free one.
+fn choose_endpoint(
+    local: &TunnelPeer,
+    zone: &str,
+    through: &str,
+    others: &[TunnelPeer],
+) -> Option<(String, u32)> {
+    let acceptors = others.iter().filter(|peer| peer.zone == through);
+    let acceptors = acceptors.filter_map(|peer| Some((peer, peer.tunnel_port?)));
+    let mut acceptors: Vec<_> = acceptors
+        .filter(|(peer, _)| !peer.address.is_empty())
+        .collect();
+    acceptors.sort_by_key(|(peer, _)| {
+        (
+            !peer.has_services,
+            peer.address != local.address,
+            &peer.name,
+        )
+    });
+    let (acceptor, port) = acceptors.first()?;
+    let same_host = others
+        .iter()
+        .filter(|peer| peer.address == acceptor.address);
+    let taken: BTreeSet<u32> = same_host.clone().map(|peer| peer.port).collect();
+    let has_priority = |peer: &TunnelPeer| (&*peer.zone, &*peer.name) < (zone, &*local.name);
+    let mut ports = initiator_ports(*port);
+    let keep_current = local.address == acceptor.address
+        && ports.contains(&local.port)
+        && !same_host
+            .clone()
+            .any(|peer| peer.port == local.port && has_priority(peer));
+    let chosen = if keep_current {
+        Some(local.port)
     } else {
         ports.find(|port| !taken.contains(port))
     };
-    Some((hub.address.clone(), chosen?))
+    Some((acceptor.address.clone(), chosen?))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn hub(name: &str, address: &str) -> Other {
-        Other {
+    fn acceptor(name: &str, address: &str) -> TunnelPeer {
+        TunnelPeer {
             zone: "west".to_owned(),
             name: name.to_owned(),
-            takes: Some(9000),
+            tunnel_port: Some(9000),
             address: address.to_owned(),
             port: 443,
-            leads: true,
+            has_services: true,
         }
     }
 
-    fn hidden(zone: &str, address: &str, port: u32) -> Other {
-        Other {
+    fn initiator(zone: &str, address: &str, port: u32) -> TunnelPeer {
+        TunnelPeer {
             zone: zone.to_owned(),
             name: "in".to_owned(),
             address: address.to_owned(),
             port,
-            ..Other::default()
+            ..TunnelPeer::default()
         }
     }
 
     #[test]
-    fn a_hidden_ingress_takes_a_free_port_and_stays_there() {
-        let (new, hub) = (hidden("", "", 0), hub("in", "192.0.2.1"));
-        let place = |own: &Other, others: &[Other]| choose(own, "b", "west", others);
+    fn initiator_takes_free_port_and_keeps_it() {
+        let (new, acceptor) = (initiator("", "", 0), acceptor("in", "192.0.2.1"));
+        let choose =
+            |local: &TunnelPeer, others: &[TunnelPeer]| choose_endpoint(local, "b", "west", others);
         let at = |port| Some(("192.0.2.1".to_owned(), port));
-        assert_eq!(place(&new, &[]), None);
-        assert_eq!(place(&new, &[hidden("west", "192.0.2.1", 443)]), None);
-        assert_eq!(place(&new, std::slice::from_ref(&hub)), at(9001));
-        let first = hidden("a", "192.0.2.1", 9001);
-        let others = [hub.clone(), first];
-        assert_eq!(place(&new, &others), at(9002));
-        // Both have chosen the same: the first by zone keeps it.
-        let chosen = hidden("", "192.0.2.1", 9001);
-        assert_eq!(place(&chosen, &others), at(9002));
-        let others = [hub.clone(), hidden("c", "192.0.2.1", 9001)];
-        assert_eq!(place(&chosen, &others), at(9001));
-        // Those ports are other ones now.
-        let moved = Other {
-            takes: Some(7000),
-            ..hub
+        assert_eq!(choose(&new, &[]), None);
+        assert_eq!(choose(&new, &[initiator("west", "192.0.2.1", 443)]), None);
+        assert_eq!(choose(&new, std::slice::from_ref(&acceptor)), at(9001));
+        let first = initiator("a", "192.0.2.1", 9001);
+        let others = [acceptor.clone(), first];
+        assert_eq!(choose(&new, &others), at(9002));
+        // Both chose the same port. The first by zone name keeps it.
+        let chosen = initiator("", "192.0.2.1", 9001);
+        assert_eq!(choose(&chosen, &others), at(9002));
+        let others = [acceptor.clone(), initiator("c", "192.0.2.1", 9001)];
+        assert_eq!(choose(&chosen, &others), at(9001));
+        // The acceptor's port range has moved.
+        let moved = TunnelPeer {
+            tunnel_port: Some(7000),
+            ..acceptor
         };
-        assert_eq!(place(&chosen, &[moved]), at(7001));
+        assert_eq!(choose(&chosen, &[moved]), at(7001));
     }
 
     #[test]
-    fn two_hidden_ingresses_of_one_zone_come_to_have_two_ports() {
+    fn two_initiators_in_one_zone_converge_on_distinct_ports() {
         let ingress = |name: &str, zone: &str, label: (&str, &str)| {
             let spec = IngressSpec {
                 zone: zone.to_owned(),
@@ -242,49 +278,56 @@ mod tests {
             ingress.labels.insert(label.0, label.1);
             ingress
         };
-        let say = |place: &TunnelAdvertisement, ingress: &Resource| {
-            let (mut said, mut spec) = (ingress.clone(), ingress.decode::<ZoneIngress>().unwrap());
-            place.put(&mut said, &mut spec);
+        let advertise = |settings: &TunnelAdvertisement, ingress: &Resource| {
+            let (mut updated, mut spec) =
+                (ingress.clone(), ingress.decode::<ZoneIngress>().unwrap());
+            settings.apply(&mut updated, &mut spec);
             Resource {
-                labels: said.labels,
+                labels: updated.labels,
                 ..Resource::new::<ZoneIngress>("", &ingress.key.name, &spec)
             }
         };
-        let hub = TunnelAdvertisement {
+        let acceptor = TunnelAdvertisement {
             key: "k".to_owned(),
             advertised: Some(("192.0.2.1".to_owned(), 443)),
         };
-        let hub = say(&hub, &ingress("hub", "west", (label::TUNNELS_AT, "9000")));
-        let mut own = ["a", "b"].map(|name| ingress(name, "", (label::TUNNEL_TO, "west")));
+        let acceptor = advertise(
+            &acceptor,
+            &ingress("hub", "west", (label::TUNNEL_PORT, "9000")),
+        );
+        let mut local =
+            ["a", "b"].map(|name| ingress(name, "", (label::TUNNEL_TARGET_ZONE, "west")));
         let mut ports = Vec::new();
-        // Both are written at the same time, and each sees then what the other has taken.
+        // Both are written concurrently, and then each sees the other's choice.
         for _ in 0..3 {
-            let view = View::from_iter([hub.clone()].into_iter().chain(own.clone()));
-            own = own.map(|one| {
-                say(
-                    &TunnelAdvertisement::of(&view, "east", "k", &one).unwrap(),
-                    &one,
+            let view = View::from_iter([acceptor.clone()].into_iter().chain(local.clone()));
+            local = local.map(|peer| {
+                advertise(
+                    &TunnelAdvertisement::for_ingress(&view, "east", "k", &peer).unwrap(),
+                    &peer,
                 )
             });
             ports.push(
-                own.each_ref()
-                    .map(|one| Other::read(one, "east").unwrap().port),
+                local
+                    .each_ref()
+                    .map(|peer| TunnelPeer::read(peer, "east").unwrap().port),
             );
         }
         assert_eq!(ports, [[9001, 9001], [9001, 9002], [9001, 9002]]);
     }
 
     #[test]
-    fn a_hidden_ingress_leaves_one_that_is_lost_and_no_other() {
-        let [first, second] = [("a", "192.0.2.1"), ("b", "192.0.2.2")].map(|(n, a)| hub(n, a));
-        let own = hidden("", "192.0.2.2", 9001);
-        let place = |others: &[Other]| choose(&own, "hidden", "west", others).unwrap().0;
-        assert_eq!(place(&[first.clone(), second.clone()]), "192.0.2.2");
-        let lost = Other {
-            leads: false,
+    fn initiator_switches_acceptor_only_when_disconnected() {
+        let [first, second] = [("a", "192.0.2.1"), ("b", "192.0.2.2")].map(|(n, a)| acceptor(n, a));
+        let local = initiator("", "192.0.2.2", 9001);
+        let choose =
+            |others: &[TunnelPeer]| choose_endpoint(&local, "hidden", "west", others).unwrap().0;
+        assert_eq!(choose(&[first.clone(), second.clone()]), "192.0.2.2");
+        let disconnected = TunnelPeer {
+            has_services: false,
             ..second
         };
-        assert_eq!(place(&[first, lost.clone()]), "192.0.2.1");
-        assert_eq!(place(&[lost]), "192.0.2.2");
+        assert_eq!(choose(&[first, disconnected.clone()]), "192.0.2.1");
+        assert_eq!(choose(&[disconnected]), "192.0.2.2");
     }
 }

@@ -1,4 +1,4 @@
-//! Networks in which the zone's names have their addresses, as its operator wants it (decision 049).
+//! Validates and applies the zone's `--vip-cidr` setting (decision 015).
 
 use std::net::IpAddr;
 
@@ -17,12 +17,14 @@ use torii_vip::{ActiveVipCidrs, VipCidrs};
 
 use crate::config::ZoneConfig;
 
-/// The largest networks that a Kubernetes cluster has for its services, of IPv4 and IPv6, begin with the address of its API.
-const SERVICES: (u8, u8) = (12, 108);
-/// Pods of a cluster have addresses near each other, on each machine from another part of one network.
-const PODS: (u8, u8) = (16, 56);
-/// Networks in which nobody on the internet has an address: private ones, those of carriers and of benchmarks, and reserved ones.
-const PRIVATE: [&str; 7] = [
+/// IPv4 and IPv6 prefix lengths of the largest Kubernetes Service CIDR, which starts at the API
+/// server's address.
+const SERVICE_CIDR_PREFIX: (u8, u8) = (12, 108);
+/// IPv4 and IPv6 prefix lengths assumed for the pod CIDR. Each node gets a subnet of it.
+const POD_CIDR_PREFIX: (u8, u8) = (16, 56);
+/// Networks that are not routed on the internet: private, carrier-grade NAT, benchmarking and
+/// reserved.
+const PRIVATE_NETWORKS: [&str; 7] = [
     "10.0.0.0/8",
     "172.16.0.0/12",
     "192.168.0.0/16",
@@ -32,121 +34,122 @@ const PRIVATE: [&str; 7] = [
     "fc00::/7",
 ];
 
-/// Why names do not get addresses where the operator wants them.
+/// A failure to apply `--vip-cidr`.
 #[derive(Debug, thiserror::Error)]
 pub enum ZoneVipCidrError {
-    /// Somebody else has addresses there, or there are too few.
-    #[error(
-        "names cannot have their addresses in --vip-range {ranges}: {reason}; take a private network of which no part is in use"
-    )]
-    Taken {
-        /// The networks.
-        ranges: VipCidrs,
-        /// User of the network, or number of names that it has no room for.
+    /// The CIDR overlaps addresses in use, or is too small.
+    #[error("invalid --vip-cidr {cidrs}: {reason}. Use an unused private network")]
+    Conflict {
+        /// The configured CIDRs.
+        cidrs: VipCidrs,
+        /// What the CIDR overlaps, or how many hostnames it must hold.
         reason: String,
     },
-    /// The store did not take it.
-    #[error("cannot store where names have their addresses: {0}")]
+    /// The setting could not be stored.
+    #[error("failed to store the VIP CIDRs: {0}")]
     Store(#[from] StoreError),
 }
 
-/// Makes the store say what the operator wants, if it says something else. What has been good once is not asked about again: a
-/// zone that has served starts. `came_back`: it has served from another store, of which this one does not know all.
-pub(crate) async fn choose(
+/// Stores the configured VIP CIDRs if they changed. Unchanged CIDRs are not validated again, so a
+/// zone that ran before always starts. `restored` means that the zone ran with another store, so
+/// VIPs may be in use that this store does not know.
+pub(crate) async fn apply(
     config: &ZoneConfig,
     store: &Store,
-    machine: &HostInfo,
-    came_back: bool,
+    host: &HostInfo,
+    restored: bool,
     now: Timestamp,
 ) -> Result<(), ZoneVipCidrError> {
     let view = store.view();
     let key = ActiveVipCidrs::key();
-    let stored = view.get(&key).map(|one| &**one);
-    let before = ActiveVipCidrs::of(stored);
-    let (known, ranges) = (before.chosen(), config.vip_ranges);
-    for network in ranges.networks().filter(|network| !is_private(*network)) {
+    let stored = view.get(&key).map(|item| &**item);
+    let active = ActiveVipCidrs::from_resource(stored);
+    let (current, cidrs) = (active.configured(), config.vip_cidrs);
+    for network in cidrs.networks().filter(|network| !is_private(*network)) {
         tracing::warn!(
             %network,
-            "--vip-range is not a private network: applications do not reach whoever has addresses there on the internet; take a \
-             private one of which no part is in use, e.g. 10.240.0.0/16 or fd00:240::/64"
+            "--vip-cidr is not a private network, so applications cannot reach internet hosts in that range; use an unused private network such as 10.240.0.0/16 or fd00:240::/64"
         );
     }
-    if known == ranges {
+    if current == cidrs {
         return Ok(());
     }
-    if let Some(reason) = obstacle(ranges, known, machine, config.kubernetes, &view) {
-        return Err(ZoneVipCidrError::Taken { ranges, reason });
+    if let Some(reason) = find_conflict(cidrs, current, host, config.kubernetes, &view) {
+        return Err(ZoneVipCidrError::Conflict { cidrs, reason });
     }
-    let were_used = came_back || vip_changes::leases(&view).iter().next().is_some();
-    let next = before.succeeded_by(ranges, were_used, now);
+    let were_used = restored || vip_changes::leases(&view).iter().next().is_some();
+    let next = active.switch_to(cidrs, were_used, now);
     let proposal = Proposal {
-        changes: system_change::copy(next.resource(), stored)
+        changes: system_change::copy(next.to_resource(), stored)
             .into_iter()
             .collect(),
-        by: "the zone's setting --vip-range".to_owned(),
+        by: "--vip-cidr flag".to_owned(),
         ..Proposal::default()
     };
     store.propose(proposal).await?;
-    tracing::info!(networks = %ranges, "names have their addresses in other networks from now on");
+    tracing::info!(networks = %cidrs, "VIP CIDRs changed");
     Ok(())
 }
 
 fn is_private(network: IpNet) -> bool {
-    let mut private = PRIVATE.iter().filter_map(|one| one.parse::<IpNet>().ok());
+    let mut private = PRIVATE_NETWORKS
+        .iter()
+        .filter_map(|item| item.parse::<IpNet>().ok());
     private.any(|private| private.contains(&network))
 }
 
-/// Somebody who has addresses there, or the names that are too many; `known`: where names have theirs until now.
-fn obstacle(
-    ranges: VipCidrs,
-    known: VipCidrs,
-    machine: &HostInfo,
+/// Returns why `cidrs` cannot replace `current`: an overlap with addresses in use, or too little
+/// capacity.
+fn find_conflict(
+    cidrs: VipCidrs,
+    current: VipCidrs,
+    host: &HostInfo,
     kubernetes: Option<IpAddr>,
     view: &View,
 ) -> Option<String> {
-    // What all zones have has been good until now, and so has what this one has: only that of the other family may be new.
-    let good = [VipCidrs::default(), known];
-    let mut new = ranges.networks().filter(|network| {
-        let mut good = good.iter().flat_map(|one| one.networks());
-        good.all(|other| other != *network)
+    // Check only new networks. The default and the current ones are already in use.
+    let accepted = [VipCidrs::default(), current];
+    let mut new = cidrs.networks().filter(|network| {
+        let mut accepted = accepted.iter().flat_map(|item| item.networks());
+        accepted.all(|other| other != *network)
     });
-    let taken = new.find_map(|network| user_of(network, machine, kubernetes, view));
-    taken.or_else(|| {
-        if ranges.own() == known.own() {
+    let overlap = new.find_map(|network| find_overlap(network, host, kubernetes, view));
+    overlap.or_else(|| {
+        if cidrs.zone_cidr() == current.zone_cidr() {
             return None;
         }
-        let names = vip_changes::sources(view).names().len();
-        (names > ranges.room()).then(|| {
-            let room = ranges.room();
-            format!("there are {names} names, and it is good for {room}")
+        let hostnames = vip_changes::sources(view).names().len();
+        (hostnames > cidrs.capacity()).then(|| {
+            let capacity = cidrs.capacity();
+            format!("{hostnames} hostnames need a VIP, but it holds only {capacity}")
         })
     })
 }
 
-/// Somebody who has addresses in a network.
-fn user_of(
+/// Describes an address in use within `network`, if there is one.
+fn find_overlap(
     network: IpNet,
-    machine: &HostInfo,
+    host: &HostInfo,
     kubernetes: Option<IpAddr>,
     view: &View,
 ) -> Option<String> {
-    if let Some(clash) = machine.clash(network) {
-        return Some(format!("{clash} is there"));
+    if let Some(conflict) = host.find_conflict(network) {
+        return Some(format!("it overlaps {conflict}"));
     }
-    let shares = |address: IpAddr, (v4, v6): (u8, u8)| {
+    let overlaps = |address: IpAddr, (v4, v6): (u8, u8)| {
         let length = if address.is_ipv4() { v4 } else { v6 };
-        let around = IpNet::new(address, length).ok()?.trunc();
-        (around.contains(&network) || network.contains(&around)).then_some(around)
+        let enclosing = IpNet::new(address, length).ok()?.trunc();
+        (enclosing.contains(&network) || network.contains(&enclosing)).then_some(enclosing)
     };
     if let Some(api) = kubernetes {
-        if let Some(services) = shares(api, SERVICES) {
+        if let Some(services) = overlaps(api, SERVICE_CIDR_PREFIX) {
             return Some(format!(
-                "the cluster's services may have addresses in {services}, where its API has {api}"
+                "Kubernetes Services may use {services}, because the API server is at {api}"
             ));
         }
-        let mut pods = machine.addresses.iter().filter(|one| !one.is_loopback());
-        if let Some(pods) = pods.find_map(|pod| shares(*pod, PODS)) {
-            return Some(format!("the cluster's pods have addresses in {pods}"));
+        let mut pods = host.addresses.iter().filter(|item| !item.is_loopback());
+        if let Some(pods) = pods.find_map(|pod| overlaps(*pod, POD_CIDR_PREFIX)) {
+            return Some(format!("Kubernetes pods use {pods}"));
         }
     }
     let proxies = [
@@ -156,22 +159,22 @@ fn user_of(
     ];
     let mut proxies = proxies.into_iter().flat_map(|kind| view.list(kind));
     proxies.find_map(|proxy| {
-        let mut own = addresses_of(proxy).into_iter();
-        let address = own.find(|address| network.contains(address))?;
+        let mut addresses = addresses_of(proxy).into_iter();
+        let address = addresses.find(|address| network.contains(address))?;
         Some(format!("{} has the address {address}", proxy.key))
     })
 }
 
-/// Addresses at which others connect to a proxy.
+/// Returns the IP addresses at which a proxy can be reached.
 fn addresses_of(proxy: &Resource) -> Vec<IpAddr> {
     let kind = proxy.key.kind.as_str();
-    let found = if kind == Dataplane::DESCRIPTOR.name {
+    let candidates = if kind == Dataplane::DESCRIPTOR.name {
         let Spec { networking, .. } = proxy.decode::<Dataplane>().unwrap_or_default();
         let networking = networking.unwrap_or_default();
         let inbounds = networking.inbound.into_iter();
         let inbounds = inbounds.map(|inbound| inbound.address);
-        let own = [networking.address, networking.advertised_address];
-        own.into_iter().chain(inbounds).collect()
+        let addresses = [networking.address, networking.advertised_address];
+        addresses.into_iter().chain(inbounds).collect()
     } else if kind == ZoneIngress::DESCRIPTOR.name {
         let Ingress { networking, .. } = proxy.decode::<ZoneIngress>().unwrap_or_default();
         let networking = networking.unwrap_or_default();
@@ -180,7 +183,7 @@ fn addresses_of(proxy: &Resource) -> Vec<IpAddr> {
         let Egress { networking, .. } = proxy.decode::<ZoneEgress>().unwrap_or_default();
         vec![networking.unwrap_or_default().address]
     };
-    let parsed = found.iter().filter_map(|address| address.parse().ok());
+    let parsed = candidates.iter().filter_map(|address| address.parse().ok());
     parsed.collect()
 }
 

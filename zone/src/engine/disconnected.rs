@@ -1,5 +1,5 @@
-//! Proxies that are lost, for the index. Of a gateway only its mark says so, and a mark that changes alone makes no batch: whoever
-//! changes one tells the engine.
+//! Passes the disconnected state of proxies to the index. For a gateway, this state is only in
+//! store metadata. A metadata-only change produces no batch, so its writer must notify the engine.
 
 use torii_mesh::{AffectedProxies, ProxyId};
 
@@ -7,28 +7,31 @@ use super::Engine;
 use crate::storage::replica;
 
 impl Engine {
-    /// Tells the index whether these proxies are lost, and adds those whom that touches. The newest state counts: a batch that is
-    /// followed late may have an older mark.
-    pub(super) fn note_lost(
+    /// Updates the disconnected state of these proxies in the index, and adds the affected proxies
+    /// to `affected`. Reads the latest state, because a batch that is processed late may carry
+    /// older metadata.
+    pub(super) fn update_disconnected(
         &mut self,
         ids: impl Iterator<Item = ProxyId>,
-        touched: &mut AffectedProxies,
+        affected: &mut AffectedProxies,
     ) {
         let view = self.store.view();
         let states = ids.map(|id| {
-            let is_lost = replica::is_lost(&view, &id);
-            (id, is_lost)
+            let is_disconnected = replica::is_unready(&view, &id);
+            (id, is_disconnected)
         });
-        touched.sidecars.extend(self.index.lose(states));
+        affected
+            .sidecars
+            .extend(self.index.set_disconnected(states));
     }
 
-    /// The same outside of a batch: those whom it touches are rendered.
-    pub(super) async fn follow_lost(&mut self, ids: impl Iterator<Item = ProxyId>) {
-        let mut touched = AffectedProxies::default();
-        self.note_lost(ids, &mut touched);
-        if !touched.sidecars.is_empty() {
-            let generated = self.generated.borrow().clone();
-            self.follow(touched, generated).await;
+    /// Updates the disconnected state outside of a batch, and renders the affected proxies.
+    pub(super) async fn sync_disconnected(&mut self, ids: impl Iterator<Item = ProxyId>) {
+        let mut affected = AffectedProxies::default();
+        self.update_disconnected(ids, &mut affected);
+        if !affected.sidecars.is_empty() {
+            let progress = self.progress.borrow().clone();
+            self.process_affected(affected, progress).await;
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The engine's handle: what other tasks ask of it, and see of it.
+//! The handle through which other tasks send requests to the engine and observe its state.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,95 +9,97 @@ use torii_mesh::{HostAddresses, Index, ProxyId};
 
 use super::{EngineProgress, EngineStatus, IdleCheckpoint};
 
-/// Handle of other tasks on the engine.
+/// A handle to the engine task. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct EngineHandle {
-    pub(super) wishes: mpsc::UnboundedSender<EngineRequest>,
-    pub(super) generated: watch::Receiver<EngineProgress>,
-    pub(super) picture: watch::Receiver<Arc<EngineStatus>>,
+    pub(super) requests: mpsc::UnboundedSender<EngineRequest>,
+    pub(super) progress: watch::Receiver<EngineProgress>,
+    pub(super) status: watch::Receiver<Arc<EngineStatus>>,
 }
 
-/// Requests of other tasks to the engine.
+/// A request to the engine.
 #[derive(Debug)]
 pub(super) enum EngineRequest {
-    /// The first stream of a proxy has opened.
+    /// A proxy opened its first stream.
     Render(ProxyId),
-    /// The mark of a proxy may say that it is lost.
-    Lost(ProxyId),
-    /// Progress of the copy of the global that came without any change.
-    Followed(IdleCheckpoint),
-    /// Addresses of host names are others.
+    /// A proxy's disconnected state may have changed in the store metadata.
+    SyncDisconnected(ProxyId),
+    /// A KDS checkpoint arrived without resource changes.
+    Checkpoint(IdleCheckpoint),
+    /// Resolved hostname addresses changed.
     Resolved(HostAddresses),
-    /// Other endpoints take no connections now, or a proxy has gone.
-    Problems,
-    /// Somebody wants to read the index.
-    Look(IndexQuery),
+    /// Endpoint health changed, or a proxy disconnected.
+    RefreshProblems,
+    /// Runs a read-only query on the index.
+    Query(IndexQuery),
 }
 
-/// A short reading of the index.
+/// A short read-only query on the index.
 pub(super) struct IndexQuery(Box<dyn FnOnce(&Index) + Send>);
 
 impl IndexQuery {
-    pub(super) fn at(self, index: &Index) {
+    pub(super) fn run(self, index: &Index) {
         (self.0)(index);
     }
 }
 
 impl fmt::Debug for IndexQuery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Look")
+        f.write_str("IndexQuery")
     }
 }
 
 impl EngineHandle {
-    /// Asks for the configuration of a proxy whose first stream has opened.
+    /// Requests rendering of a proxy that opened its first stream.
     pub(crate) fn render(&self, id: ProxyId) {
-        // The engine is gone only when the process ends.
-        let _ = self.wishes.send(EngineRequest::Render(id));
+        // The engine stops only when the process exits.
+        let _ = self.requests.send(EngineRequest::Render(id));
     }
 
-    /// Says that a proxy may have been marked as lost, or as back. [`render`](Self::render) looks at that too.
-    pub(crate) fn lost(&self, id: ProxyId) {
-        let _ = self.wishes.send(EngineRequest::Lost(id));
+    /// Notifies the engine that a proxy may have been marked disconnected or reconnected.
+    /// [`render`](Self::render) also checks this.
+    pub(crate) fn sync_disconnected(&self, id: ProxyId) {
+        let _ = self.requests.send(EngineRequest::SyncDisconnected(id));
     }
 
-    /// Says how far the copy of the global is.
-    pub(crate) fn followed(&self, followed: IdleCheckpoint) {
-        let _ = self.wishes.send(EngineRequest::Followed(followed));
+    /// Reports a KDS checkpoint that came without resource changes.
+    pub(crate) fn report_checkpoint(&self, checkpoint: IdleCheckpoint) {
+        let _ = self.requests.send(EngineRequest::Checkpoint(checkpoint));
     }
 
-    /// Tells the addresses that host names have now.
+    /// Reports the current addresses of hostnames.
     pub(crate) fn resolved(&self, addresses: HostAddresses) {
-        let _ = self.wishes.send(EngineRequest::Resolved(addresses));
+        let _ = self.requests.send(EngineRequest::Resolved(addresses));
     }
 
-    /// Says that other endpoints take no connections now, or that a proxy has gone.
-    pub(crate) fn look_at_problems(&self) {
-        let _ = self.wishes.send(EngineRequest::Problems);
+    /// Requests a refresh of the problem list after endpoint health changed or a proxy
+    /// disconnected.
+    pub(crate) fn refresh_problems(&self) {
+        let _ = self.requests.send(EngineRequest::RefreshProblems);
     }
 
-    /// Reads the index between two batches. The engine waits meanwhile: whatever takes long is to be done with the
-    /// answer. None when the process ends.
-    pub(crate) async fn look<T: Send + 'static>(
+    /// Runs `read` on the index between two batches. It blocks the engine, so do expensive work on
+    /// the result instead. Returns `None` during shutdown.
+    pub(crate) async fn query<T: Send + 'static>(
         &self,
         read: impl FnOnce(&Index) -> T + Send + 'static,
     ) -> Option<T> {
-        let (tell, told) = oneshot::channel();
-        let look = IndexQuery(Box::new(move |index| {
-            // Whoever asked may have gone away.
-            let _ = tell.send(read(index));
+        let (tx, rx) = oneshot::channel();
+        let query = IndexQuery(Box::new(move |index| {
+            // The caller may have been cancelled.
+            let _ = tx.send(read(index));
         }));
-        self.wishes.send(EngineRequest::Look(look)).ok()?;
-        told.await.ok()
+        self.requests.send(EngineRequest::Query(query)).ok()?;
+        rx.await.ok()
     }
 
-    /// Progress of the engine, now and later.
-    pub(crate) fn generated(&self) -> watch::Receiver<EngineProgress> {
-        self.generated.clone()
+    /// Returns a receiver for the engine's progress.
+    pub(crate) fn progress(&self) -> watch::Receiver<EngineProgress> {
+        self.progress.clone()
     }
 
-    /// Picture of the proxies that serve or should, now and later.
-    pub(crate) fn picture(&self) -> watch::Receiver<Arc<EngineStatus>> {
-        self.picture.clone()
+    /// Returns a receiver for the engine's status.
+    pub(crate) fn status(&self) -> watch::Receiver<Arc<EngineStatus>> {
+        self.status.clone()
     }
 }

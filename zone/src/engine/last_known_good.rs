@@ -1,7 +1,8 @@
-//! Last good versions of what has a fault, beside the present ones: marks of the zone's store, written in the same batch as the
-//! fault that they are needed for. PURE.
+//! Keeps the last known good version of a resource that became invalid. It is stored as metadata,
+//! in the same batch as the invalid write.
 //!
-//! So whoever has this state serves the same: after a restart, and as a standby that goes on (decision 061).
+//! Because it is part of the stored state, the same configuration is served after a restart or a
+//! failover to the standby (decision 013).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,54 +16,54 @@ use torii_resource::kinds::{ExternalService, Mesh, MeshGateway, MeshGatewayRoute
 use torii_resource::{Kind, Resource, ResourceKey, Stamp};
 use torii_store::{Batch, Change, Op, View};
 
-/// Beginning of the marks' names.
+/// Prefix of the metadata keys.
 const PREFIX: &str = "last-good/";
 
-/// Bytes that one write keeps, at most: with its resources they have to fit into a command of the store.
-const MOST: usize = 2 << 20;
+/// Maximum bytes saved per write. They must fit in one store command together with the resources.
+const MAX_SAVED_BYTES: usize = 2 << 20;
 
-/// Marks of the store by name; `None` removes.
-type Marks = BTreeMap<String, Option<Bytes>>;
+/// Metadata updates by key. `None` deletes the key.
+type MetadataChanges = BTreeMap<String, Option<Bytes>>;
 
-/// Last good versions of what is written at the zone's own door.
+/// Admission hook that saves last known good versions for writes through the zone's REST API.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LastKnownGood;
 
 impl AdmissionHooks for LastKnownGood {
-    fn companions(&self, _write: &PlannedWrite<'_>) -> Result<Vec<Change>, Problem> {
+    fn dependent_changes(&self, _write: &PlannedWrite<'_>) -> Result<Vec<Change>, Problem> {
         Ok(Vec::new())
     }
 
-    fn marks(&self, view: &View, changes: &[Change]) -> Marks {
-        marks(view, changes)
+    fn metadata_updates(&self, view: &View, changes: &[Change]) -> MetadataChanges {
+        metadata_updates(view, changes)
     }
 }
 
-fn mark(key: &ResourceKey) -> String {
+fn metadata_key(key: &ResourceKey) -> String {
     format!("{PREFIX}{}/{}/{}", key.kind.as_str(), key.mesh, key.name)
 }
 
-/// The resource that a mark is for; `None`: it is another mark.
-pub(crate) fn resource_of(mark: &str) -> Option<ResourceKey> {
-    let mut parts = mark.strip_prefix(PREFIX)?.splitn(3, '/');
+/// Returns the resource that a metadata key refers to, or `None` for unrelated keys.
+pub(crate) fn parse_metadata_key(metadata_key: &str) -> Option<ResourceKey> {
+    let mut parts = metadata_key.strip_prefix(PREFIX)?.splitn(3, '/');
     let (kind, mesh, name) = (parts.next()?, parts.next()?, parts.next()?);
     Some(ResourceKey::new(kind, mesh, name))
 }
 
-/// Specs of all last good versions of a state.
+/// Returns the specs of all last known good versions.
 pub(crate) fn all(view: &View) -> impl Iterator<Item = (ResourceKey, Bytes)> {
-    let marks = view.marks_from(PREFIX);
-    marks.map_while(|(name, spec)| Some((resource_of(name)?, spec.clone())))
+    let entries = view.metadata_from(PREFIX);
+    entries.map_while(|(name, spec)| Some((parse_metadata_key(name)?, spec.clone())))
 }
 
-/// Specs of those that a batch changes; `None`: there is none any more.
+/// Returns the last known good versions that a batch changes. `None` means that one was removed.
 pub(crate) fn changed(batch: &Batch) -> impl Iterator<Item = (ResourceKey, Option<Bytes>)> {
-    let marks = batch.marks.iter();
-    marks.filter_map(|(name, spec)| Some((resource_of(name)?, spec.clone())))
+    let entries = batch.metadata.iter();
+    entries.filter_map(|(name, spec)| Some((parse_metadata_key(name)?, spec.clone())))
 }
 
-/// The marks that go with these changes of a state.
-pub(crate) fn marks(view: &View, changes: &[Change]) -> Marks {
+/// Returns the metadata updates to commit together with `changes`.
+pub(crate) fn metadata_updates(view: &View, changes: &[Change]) -> MetadataChanges {
     let after = ProjectedState::new(
         view,
         changes.iter().map(|change| (&change.key, spec(change))),
@@ -72,38 +73,38 @@ pub(crate) fn marks(view: &View, changes: &[Change]) -> Marks {
     for change in changes {
         let key = &change.key;
         let kind = key.kind.as_str();
-        if is::<Mesh>(kind) {
+        if is_kind::<Mesh>(kind) {
             meshes.insert(&key.name);
-        } else if is::<Secret>(kind) {
+        } else if is_kind::<Secret>(kind) {
             meshes.insert(&key.mesh);
-        } else if is::<MeshGateway>(kind) || is::<ExternalService>(kind) {
+        } else if is_kind::<MeshGateway>(kind) || is_kind::<ExternalService>(kind) {
             meshes.insert(&key.mesh);
-            versions.insert(key.clone(), of_resource(view, change));
-        } else if is::<MeshGatewayRoute>(kind) {
-            versions.insert(key.clone(), of_resource(view, change));
+            versions.insert(key.clone(), resource_version(view, change));
+        } else if is_kind::<MeshGatewayRoute>(kind) {
+            versions.insert(key.clone(), resource_version(view, change));
         }
     }
     for mesh in meshes {
-        versions.extend(of_secrets(view, &after, changes, mesh));
+        versions.extend(secret_versions(view, &after, changes, mesh));
     }
-    let mut room = MOST;
-    let mut marks = Marks::new();
+    let mut budget = MAX_SAVED_BYTES;
+    let mut marks = MetadataChanges::new();
     for (key, version) in versions {
-        let name = mark(&key);
-        if view.mark(&name) != version.as_ref() {
-            let version = version.filter(|spec| spec.len() <= room);
-            room -= version.as_ref().map_or(0, Bytes::len);
+        let name = metadata_key(&key);
+        if view.metadata_value(&name) != version.as_ref() {
+            let version = version.filter(|spec| spec.len() <= budget);
+            budget -= version.as_ref().map_or(0, Bytes::len);
             marks.insert(name, version);
         }
     }
     marks
 }
 
-fn is<K: Kind>(kind: &str) -> bool {
+fn is_kind<K: Kind>(kind: &str) -> bool {
     kind == K::DESCRIPTOR.name
 }
 
-/// The spec that a resource has after its change; `None`: it is gone.
+/// Returns the spec after a change, or `None` for a delete.
 fn spec(change: &Change) -> Option<&[u8]> {
     match &change.op {
         Op::Put { spec, .. } => Some(spec),
@@ -111,60 +112,62 @@ fn spec(change: &Change) -> Option<&[u8]> {
     }
 }
 
-fn of_resource(view: &View, change: &Change) -> Option<Bytes> {
+fn resource_version(view: &View, change: &Change) -> Option<Bytes> {
     let stored = view.get(&change.key)?;
     let Op::Put { spec, .. } = &change.op else {
         return None;
     };
-    let former = view.mark(&mark(&change.key)).unwrap_or(&stored.spec);
+    let previous = view
+        .metadata_value(&metadata_key(&change.key))
+        .unwrap_or(&stored.spec);
     let version = |spec: &Bytes| Resource {
         spec: spec.clone(),
         ..Resource::clone(stored)
     };
-    is_needed(&version(former), &version(spec)).then(|| former.clone())
+    is_needed(&version(previous), &version(spec)).then(|| previous.clone())
 }
 
-/// Versions of a mesh's Secrets. One is kept for as long as proxies have a use for it that the present one is not good for. Of a
-/// Secret that is deleted nothing stays.
-fn of_secrets(
+/// Returns the versions to keep for a mesh's Secrets. A version is kept while some use works with
+/// it but not with the current one. Nothing is kept of a deleted Secret.
+fn secret_versions(
     view: &View,
     after: &ProjectedState<'_>,
     changes: &[Change],
     mesh: &str,
 ) -> BTreeMap<ResourceKey, Option<Bytes>> {
-    let first = mark(&ResourceKey::of::<Secret>(mesh, ""));
-    let kept = view.marks_from(&first);
-    let kept = kept.map_while(|(name, spec)| Some((name.strip_prefix(&*first)?, spec)));
-    let mut former: BTreeMap<&str, &Bytes> = kept.collect();
+    let prefix = metadata_key(&ResourceKey::of::<Secret>(mesh, ""));
+    let saved = view.metadata_from(&prefix);
+    let saved = saved.map_while(|(name, spec)| Some((name.strip_prefix(&*prefix)?, spec)));
+    let mut previous: BTreeMap<&str, &Bytes> = saved.collect();
     for change in changes {
-        if is::<Secret>(change.key.kind.as_str())
+        if is_kind::<Secret>(change.key.kind.as_str())
             && change.key.mesh == mesh
             && let Some(stored) = view.get(&change.key)
             && spec(change) != Some(&*stored.spec)
         {
-            former.entry(&change.key.name).or_insert(&stored.spec);
+            previous.entry(&change.key.name).or_insert(&stored.spec);
         }
     }
-    if former.is_empty() {
+    if previous.is_empty() {
         return BTreeMap::new();
     }
     let key = |name: &str| ResourceKey::of::<Secret>(mesh, name);
-    let present = |name: &str| contents(after.get(&key(name))?);
+    let current = |name: &str| contents(after.get(&key(name))?);
     let served = |name: &str| {
         let now = after.get(&key(name))?;
-        contents(former.get(name).map_or(now, |spec| &spec[..]))
+        contents(previous.get(name).map_or(now, |spec| &spec[..]))
     };
     let mut needed = BTreeSet::new();
-    for of_mesh in uses(after, mesh) {
-        let secrets = of_mesh.secrets();
-        if secrets.iter().any(|name| former.contains_key(name))
-            && !of_mesh.works(present)
-            && of_mesh.works(served)
+    for secret_use in secret_uses(after, mesh) {
+        let secrets = secret_use.secrets();
+        if secrets.iter().any(|name| previous.contains_key(name))
+            && !secret_use.is_satisfied(current)
+            && secret_use.is_satisfied(served)
         {
             needed.extend(secrets.into_iter().map(ToOwned::to_owned));
         }
     }
-    let versions = former.iter().map(|(name, spec)| {
+    let versions = previous.iter().map(|(name, spec)| {
         let version = needed.contains(*name).then(|| Bytes::clone(spec));
         (key(name), version)
     });
@@ -175,20 +178,22 @@ fn contents(spec: &[u8]) -> Option<Bytes> {
     Some(SecretSpec::decode(spec).ok()?.data?.into())
 }
 
-/// Uses that the proxies of a mesh have for Secrets.
-fn uses(after: &ProjectedState<'_>, mesh: &str) -> Vec<SecretUse> {
+/// Returns every use of a Secret in a mesh.
+fn secret_uses(after: &ProjectedState<'_>, mesh: &str) -> Vec<SecretUse> {
     let settings = ResourceKey::of::<Mesh>("", mesh);
-    let mut users = after.list_in(MeshGateway::DESCRIPTOR.name, mesh);
-    users.extend(after.list_in(ExternalService::DESCRIPTOR.name, mesh));
-    users.extend(after.get(&settings).map(|spec| (&settings, spec)));
-    let users = users.into_iter().map(|(key, spec)| Resource {
+    let mut consumers = after.list_in(MeshGateway::DESCRIPTOR.name, mesh);
+    consumers.extend(after.list_in(ExternalService::DESCRIPTOR.name, mesh));
+    consumers.extend(after.get(&settings).map(|spec| (&settings, spec)));
+    let consumers = consumers.into_iter().map(|(key, spec)| Resource {
         key: key.clone(),
         labels: [].into(),
         spec: Bytes::copy_from_slice(spec),
         created: Stamp::default(),
         modified: Stamp::default(),
     });
-    users.flat_map(|user| SecretUse::of(&user)).collect()
+    consumers
+        .flat_map(|consumer| SecretUse::for_resource(&consumer))
+        .collect()
 }
 
 #[cfg(test)]

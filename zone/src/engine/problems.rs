@@ -1,6 +1,8 @@
-//! Problems: what is not served as its writer may expect. The one list that the zone shows and tells its global. PURE.
+//! Builds the list of problems that the zone shows in status and reports to the global: resources
+//! that are not served as written.
 //!
-//! A new source of problems is a field of [`ProblemSources`] and a line in [`ProblemSources::list`].
+//! To add a source of problems, add a field to [`ProblemSources`] and a line to
+//! [`ProblemSources::list`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +14,7 @@ use torii_resource::kinds::Mesh;
 
 use crate::health::endpoint_health::DegradedService;
 
-/// A problem with a resource; of the zone as a whole, not of a proxy.
+/// Creates a problem for a resource, not attributed to any proxy.
 pub(crate) fn problem(
     resource: &ResourceKey,
     severity: Severity,
@@ -30,55 +32,54 @@ pub(crate) fn problem(
     }
 }
 
-/// Sources of problems, apart from the configuration of proxies.
+/// Sources of problems other than rendering errors.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ProblemSources {
-    /// Resources that cannot be read, or whose kinds have no effect here.
-    pub(crate) unreadable: Vec<torii_mesh::UnusedResource>,
-    /// MeshGateways that are not served because of others.
-    pub(crate) overshadowed: Vec<ShadowedGateway>,
-    /// Ports that gateways of different sorts listen on.
-    pub(crate) contested: Vec<PortConflict>,
-    /// Why meshes have no working authority, by name of the mesh.
-    pub(crate) authorities: BTreeMap<String, String>,
-    /// Meshes that are not there, each by one of its proxies.
+    /// Resources that cannot be decoded or whose kind has no effect.
+    pub(crate) unused: Vec<torii_mesh::UnusedResource>,
+    /// MeshGateways that are shadowed by another one.
+    pub(crate) shadowed: Vec<ShadowedGateway>,
+    /// Ports that different gateways listen on at the same address.
+    pub(crate) port_conflicts: Vec<PortConflict>,
+    /// CA errors by mesh name.
+    pub(crate) ca_errors: BTreeMap<String, String>,
+    /// One proxy for each mesh that has proxies but no Mesh resource.
     pub(crate) without_mesh: Vec<ProxyId>,
-    /// Services some of whose endpoints take no connections.
-    pub(crate) unreached: Vec<DegradedService>,
+    /// Services with unhealthy endpoints.
+    pub(crate) degraded_services: Vec<DegradedService>,
 }
 
 impl ProblemSources {
-    /// Problems of all sources, what matters most first.
-    pub(crate) fn list(&self, faults: &ConfigErrors) -> Vec<Problem> {
-        let unreadable = self.unreadable.iter().map(|unreadable| {
-            let severity = if unreadable.readable {
+    /// Returns the problems of all sources, most severe first.
+    pub(crate) fn list(&self, errors: &ConfigErrors) -> Vec<Problem> {
+        let unused = self.unused.iter().map(|unused| {
+            let severity = if unused.readable {
                 Severity::Notice
             } else {
                 Severity::Degraded
             };
-            problem(&unreadable.key, severity, "", unreadable.reason.as_str())
+            problem(&unused.key, severity, "", unused.reason.as_str())
         });
-        let authorities = self.authorities.iter().map(|(mesh, reason)| {
+        let ca_errors = self.ca_errors.iter().map(|(mesh, reason)| {
             let mesh = ResourceKey::of::<Mesh>("", mesh);
             problem(&mesh, Severity::Degraded, "mtls", reason.as_str())
         });
-        let overshadowed = self.overshadowed.iter().map(not_served);
-        let mut all: Vec<Problem> = unreadable
-            .chain(authorities)
-            .chain(self.without_mesh.iter().map(forsaken))
-            .chain(overshadowed)
-            .chain(self.contested.iter().map(shared))
-            .chain(self.unreached.iter().map(DegradedService::problem))
-            .chain(faults.problems())
+        let shadowed = self.shadowed.iter().map(shadowed_gateway);
+        let mut all: Vec<Problem> = unused
+            .chain(ca_errors)
+            .chain(self.without_mesh.iter().map(missing_mesh))
+            .chain(shadowed)
+            .chain(self.port_conflicts.iter().map(port_conflict))
+            .chain(self.degraded_services.iter().map(DegradedService::problem))
+            .chain(errors.problems())
             .collect();
         all.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
         all
     }
 }
 
-fn forsaken(proxy: &ProxyId) -> Problem {
-    let reason = "is not in this zone any more, and proxies of it are: they go on with what they have and get nothing new. Write the \
-                  Mesh again, or stop them";
+fn missing_mesh(proxy: &ProxyId) -> Problem {
+    let reason = "no longer exists in this zone, but still has proxies. They keep their last configuration and get no updates. Recreate the Mesh or stop the proxies";
     let mesh = ResourceKey::of::<Mesh>("", &proxy.mesh);
     Problem {
         proxy: proxy.to_string(),
@@ -86,30 +87,29 @@ fn forsaken(proxy: &ProxyId) -> Problem {
     }
 }
 
-fn not_served(overshadowed: &ShadowedGateway) -> Problem {
-    let by = &overshadowed.by.name;
-    let (severity, why) = if overshadowed.by_chance {
-        let why = "selects the same gateways and is newer: give them different selectors, or put all listeners into one";
-        (Severity::Outage, why)
+fn shadowed_gateway(shadowed: &ShadowedGateway) -> Problem {
+    let winner = &shadowed.by.name;
+    let (severity, cause) = if shadowed.is_tie {
+        let cause = "selects the same gateways and is newer. Use different selectors, or merge the listeners into one MeshGateway";
+        (Severity::Outage, cause)
     } else {
-        (Severity::Notice, "selects the same gateways by more tags")
+        (Severity::Notice, "selects the same gateways with more tags")
     };
-    let reason = format!("is not served: {by} wins, which {why}");
+    let reason = format!("is shadowed by {winner}, which {cause}");
     Problem {
-        proxy: overshadowed.proxy.to_string(),
-        ..problem(&overshadowed.gateway, severity, "selectors", reason)
+        proxy: shadowed.proxy.to_string(),
+        ..problem(&shadowed.gateway, severity, "selectors", reason)
     }
 }
 
-fn shared(contested: &PortConflict) -> Problem {
+fn port_conflict(conflict: &PortConflict) -> Problem {
     let PortConflict {
         address,
         port,
-        sides: [(first, served), (second, gateway)],
-    } = contested;
+        proxies: [(first, served), (second, gateway)],
+    } = conflict;
     let reason = format!(
-        "{first} listens on port {port} of {address} too, and serves {}: each of the two gets a part of all connections; give one \
-         of them another port or address",
+        "{first} also listens on port {port} of {address} and serves {}, so connections are split between the two. Give one of them a different port or address",
         served.name
     );
     Problem {
@@ -118,23 +118,23 @@ fn shared(contested: &PortConflict) -> Problem {
     }
 }
 
-/// Faults of the configuration of proxies: each once, with those whom it concerns.
+/// Rendering errors, deduplicated across the proxies that they affect.
 #[derive(Debug, Default)]
 pub(crate) struct ConfigErrors {
     by_proxy: BTreeMap<ProxyId, Vec<XdsResourceError>>,
-    concerned: BTreeMap<Fault, BTreeSet<ProxyId>>,
+    affected: BTreeMap<ErrorKey, BTreeSet<ProxyId>>,
 }
 
-/// A fault, whichever part of the configuration it shows in.
+/// A rendering error, independent of the xDS resource in which it appears.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Fault {
+struct ErrorKey {
     resource: ResourceKey,
     field: String,
     reason: String,
     severity: Severity,
 }
 
-impl From<&XdsResourceError> for Fault {
+impl From<&XdsResourceError> for ErrorKey {
     fn from(error: &XdsResourceError) -> Self {
         Self {
             resource: error.resource.clone(),
@@ -146,33 +146,33 @@ impl From<&XdsResourceError> for Fault {
 }
 
 impl ConfigErrors {
-    /// Notes what is wrong with a proxy's configuration now; whether that is news.
-    pub(crate) fn put(&mut self, id: &ProxyId, faults: Vec<XdsResourceError>) -> bool {
-        let known = self.by_proxy.get(id).map_or(&[][..], Vec::as_slice);
-        if known == faults {
+    /// Replaces a proxy's rendering errors. Returns whether they changed.
+    pub(crate) fn put(&mut self, id: &ProxyId, errors: Vec<XdsResourceError>) -> bool {
+        let current = self.by_proxy.get(id).map_or(&[][..], Vec::as_slice);
+        if current == errors {
             return false;
         }
-        self.forget(id);
-        for fault in &faults {
-            let concerned = self.concerned.entry(fault.into()).or_default();
-            concerned.insert(id.clone());
+        self.remove(id);
+        for error in &errors {
+            let affected = self.affected.entry(error.into()).or_default();
+            affected.insert(id.clone());
         }
-        if !faults.is_empty() {
-            self.by_proxy.insert(id.clone(), faults);
+        if !errors.is_empty() {
+            self.by_proxy.insert(id.clone(), errors);
         }
         true
     }
 
-    /// A proxy has no configuration any more; whether anything was wrong with it.
-    pub(crate) fn forget(&mut self, id: &ProxyId) -> bool {
-        let Some(faults) = self.by_proxy.remove(id) else {
+    /// Removes a proxy. Returns whether it had any errors.
+    pub(crate) fn remove(&mut self, id: &ProxyId) -> bool {
+        let Some(errors) = self.by_proxy.remove(id) else {
             return false;
         };
-        for fault in faults.iter().map(Fault::from) {
-            if let Some(concerned) = self.concerned.get_mut(&fault) {
-                concerned.remove(id);
-                if concerned.is_empty() {
-                    self.concerned.remove(&fault);
+        for error in errors.iter().map(ErrorKey::from) {
+            if let Some(affected) = self.affected.get_mut(&error) {
+                affected.remove(id);
+                if affected.is_empty() {
+                    self.affected.remove(&error);
                 }
             }
         }
@@ -180,17 +180,17 @@ impl ConfigErrors {
     }
 
     fn problems(&self) -> impl Iterator<Item = Problem> {
-        self.concerned.iter().map(|(fault, concerned)| {
-            let first = concerned.first().map(ToString::to_string);
-            let others = concerned.len().saturating_sub(1);
+        self.affected.iter().map(|(error, affected)| {
+            let first = affected.first().map(ToString::to_string);
+            let others = affected.len().saturating_sub(1);
             Problem {
                 proxy: first.unwrap_or_default(),
-                others: u32::try_from(others).unwrap_or(u32::MAX),
+                other_proxies: u32::try_from(others).unwrap_or(u32::MAX),
                 ..problem(
-                    &fault.resource,
-                    fault.severity,
-                    &fault.field,
-                    fault.reason.as_str(),
+                    &error.resource,
+                    error.severity,
+                    &error.field,
+                    error.reason.as_str(),
                 )
             }
         })

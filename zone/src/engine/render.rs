@@ -1,4 +1,5 @@
-//! The rendering of a batch: what proxies of one class have in common is generated once, then completed for each.
+//! Renders a batch of proxies. The configuration shared by a gateway group is rendered once and
+//! then completed for each member.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,47 +13,47 @@ use torii_render::{
 
 use crate::metrics;
 
-/// At most this many proxies are completed on the engine's own task; more of them go to the blocking pool.
-const INLINE: usize = 4;
+/// Maximum number of gateways rendered on the engine task. Larger batches use the blocking pool.
+const MAX_INLINE_GATEWAYS: usize = 4;
 
-/// Names a class: mesh, and name of the shape.
-type ClassKey = (Arc<str>, Arc<str>);
+/// Identifies a gateway group by mesh and group name.
+type GroupKey = (Arc<str>, Arc<str>);
 
-/// The memories of the classes that have connected members.
+/// Cached rendering state of the gateway groups that have connected members.
 #[derive(Debug, Default)]
 pub(super) struct GroupRenderers {
-    known: BTreeMap<ClassKey, ClassMemory>,
-    host_tables: bool,
+    groups: BTreeMap<GroupKey, GroupState>,
+    scoped_routes: bool,
 }
 
-/// Memory of a class.
+/// Cached rendering state of one gateway group.
 #[derive(Debug, Default)]
-struct ClassMemory {
+struct GroupState {
     renderer: GroupRenderer,
-    lasting: EcdsRouteTables,
-    /// None when its gateways get whole tables.
-    tables: Option<ScopedRouteTables>,
+    ecds_routes: EcdsRouteTables,
+    /// `None` unless scoped routes are enabled.
+    scoped_tables: Option<ScopedRouteTables>,
 }
 
 /// A builtin gateway to render.
 #[derive(Debug)]
 pub(super) struct GatewayJob {
-    pub(super) own: PerProxyInput,
-    pub(super) shape: Arc<GatewayGroupView>,
+    pub(super) proxy_input: PerProxyInput,
+    pub(super) group_view: Arc<GatewayGroupView>,
     pub(super) renderer: PerProxyRenderer,
 }
 
-/// Another proxy to render.
+/// A sidecar to render.
 #[derive(Debug)]
 pub(super) struct SidecarJob {
     pub(super) view: SidecarView,
     pub(super) identity: Option<Arc<ProxyIdentity>>,
-    /// Data plane program, as far as the configuration depends on it.
-    pub(super) program: DataplaneFeatures,
+    /// Features of the data plane agent that affect the configuration.
+    pub(super) features: DataplaneFeatures,
     pub(super) renderer: PerProxyRenderer,
 }
 
-/// A proxy that was rendered.
+/// The result of rendering a proxy.
 #[derive(Debug)]
 pub(super) struct RenderedProxy {
     pub(super) id: ProxyId,
@@ -62,92 +63,102 @@ pub(super) struct RenderedProxy {
     pub(super) renderer: PerProxyRenderer,
 }
 
-/// The gateways of one class.
-struct ClassJob {
-    key: ClassKey,
-    memory: ClassMemory,
-    shape: Arc<GatewayGroupView>,
+/// The gateways of one group to render.
+struct GroupJob {
+    key: GroupKey,
+    state: GroupState,
+    group_view: Arc<GatewayGroupView>,
     members: Vec<(PerProxyInput, PerProxyRenderer)>,
 }
 
 impl GroupRenderers {
-    /// No classes yet; whether their gateways get a route table for each host.
-    pub(super) fn new(host_tables: bool) -> Self {
+    /// Creates an empty cache. `scoped_routes` gives gateways one route configuration per host.
+    pub(super) fn new(scoped_routes: bool) -> Self {
         Self {
-            known: BTreeMap::new(),
-            host_tables,
+            groups: BTreeMap::new(),
+            scoped_routes,
         }
     }
 
-    /// Renders gateways; on the blocking pool when they are many, so that heartbeats and streams go on meanwhile.
+    /// Renders gateways. Large batches run on the blocking pool, so that they do not stall
+    /// heartbeats and streams.
     pub(super) async fn render(&mut self, jobs: Vec<GatewayJob>) -> Vec<RenderedProxy> {
-        let few = jobs.len() <= INLINE;
-        let jobs = self.by_class(jobs);
-        metrics::generated(jobs.len());
-        let results = if few {
-            jobs.into_iter().map(ClassJob::run).collect()
+        let inline = jobs.len() <= MAX_INLINE_GATEWAYS;
+        let jobs = self.into_group_jobs(jobs);
+        metrics::count_renders(jobs.len());
+        let results = if inline {
+            jobs.into_iter().map(GroupJob::run).collect()
         } else {
-            run_many(jobs).await
+            run_on_blocking_pool(jobs).await
         };
         let mut all = Vec::new();
-        for (key, memory, done) in results {
-            self.known.insert(key, memory);
-            all.extend(done);
+        for (key, state, proxies) in results {
+            self.groups.insert(key, state);
+            all.extend(proxies);
         }
         all
     }
 
-    /// Forgets the classes that are not among these.
+    /// Drops the state of groups for which `live` returns false.
     pub(super) fn retain(&mut self, live: impl Fn(&str, &str) -> bool) {
-        self.known.retain(|(mesh, name), _| live(mesh, name));
+        self.groups.retain(|(mesh, name), _| live(mesh, name));
     }
 
-    fn by_class(&mut self, jobs: Vec<GatewayJob>) -> Vec<ClassJob> {
-        let mut classes: BTreeMap<ClassKey, ClassJob> = BTreeMap::new();
+    fn into_group_jobs(&mut self, jobs: Vec<GatewayJob>) -> Vec<GroupJob> {
+        let mut by_group: BTreeMap<GroupKey, GroupJob> = BTreeMap::new();
         for job in jobs {
-            let key = (job.shape.reach.mesh.name.clone(), job.shape.name.clone());
-            let class = classes.entry(key).or_insert_with_key(|key| ClassJob {
+            let key = (
+                job.group_view.upstreams.mesh.name.clone(),
+                job.group_view.name.clone(),
+            );
+            let group = by_group.entry(key).or_insert_with_key(|key| GroupJob {
                 key: key.clone(),
-                memory: self.known.remove(key).unwrap_or_else(|| ClassMemory {
-                    tables: self.host_tables.then(ScopedRouteTables::default),
-                    ..ClassMemory::default()
+                state: self.groups.remove(key).unwrap_or_else(|| GroupState {
+                    scoped_tables: self.scoped_routes.then(ScopedRouteTables::default),
+                    ..GroupState::default()
                 }),
-                shape: job.shape,
+                group_view: job.group_view,
                 members: Vec::new(),
             });
-            class.members.push((job.own, job.renderer));
+            group.members.push((job.proxy_input, job.renderer));
         }
-        classes.into_values().collect()
+        by_group.into_values().collect()
     }
 }
 
-impl ClassJob {
-    fn run(mut self) -> (ClassKey, ClassMemory, Vec<RenderedProxy>) {
-        let shared = self.memory.renderer.render(&self.shape);
-        let idle = self.shape.gateway.is_none();
+impl GroupJob {
+    fn run(mut self) -> (GroupKey, GroupState, Vec<RenderedProxy>) {
+        let shared = self.state.renderer.render(&self.group_view);
+        let idle = self.group_view.gateway.is_none();
         let members = self.members.into_iter();
-        let ClassMemory {
-            lasting, tables, ..
-        } = &mut self.memory;
-        let done = members.map(|(own, mut renderer)| {
-            let mut rendered = renderer.render(&shared, &own);
-            rendered.parts = renderer.lasting(&shared, &rendered.parts, lasting);
-            if let Some(tables) = tables {
-                rendered.parts = renderer.divide(&rendered.parts, tables);
+        let GroupState {
+            ecds_routes,
+            scoped_tables,
+            ..
+        } = &mut self.state;
+        let proxies = members.map(|(proxy_input, mut renderer)| {
+            let mut rendered = renderer.render(&shared, &proxy_input);
+            rendered.resources =
+                renderer.convert_to_ecds(&shared, &rendered.resources, ecds_routes);
+            if let Some(scoped_tables) = scoped_tables {
+                rendered.resources =
+                    renderer.convert_to_scoped_routes(&rendered.resources, scoped_tables);
             }
             RenderedProxy {
                 rendered,
-                id: own.proxy.id.clone(),
+                id: proxy_input.proxy.id.clone(),
                 idle,
                 renderer,
             }
         });
-        let done = done.collect();
-        (self.key, self.memory, done)
+        let proxies = proxies.collect();
+        (self.key, self.state, proxies)
     }
 }
 
-async fn run_many(jobs: Vec<ClassJob>) -> Vec<(ClassKey, ClassMemory, Vec<RenderedProxy>)> {
+async fn run_on_blocking_pool(
+    jobs: Vec<GroupJob>,
+) -> Vec<(GroupKey, GroupState, Vec<RenderedProxy>)> {
     let mut running = tokio::task::JoinSet::new();
     for job in jobs {
         running.spawn_blocking(move || job.run());
@@ -157,7 +168,7 @@ async fn run_many(jobs: Vec<ClassJob>) -> Vec<(ClassKey, ClassMemory, Vec<Render
         match result {
             Ok(result) => results.push(result),
             Err(error) => {
-                tracing::error!(%error, "rendering failed; the proxies concerned keep what they have")
+                tracing::error!(%error, "rendering task failed; affected proxies keep their current configuration")
             }
         }
     }
@@ -170,7 +181,7 @@ impl SidecarJob {
         let Self {
             view,
             identity,
-            program,
+            features,
             mut renderer,
         } = self;
         RenderedProxy {
@@ -178,14 +189,14 @@ impl SidecarJob {
             idle: false,
             rendered: renderer
                 .sidecar()
-                .sharing(interner)
-                .render(view, identity, program),
+                .with_interner(interner)
+                .render(view, identity, features),
             renderer,
         }
     }
 }
 
-/// An identity as generators take it.
+/// Converts an issued identity to the renderers' input type.
 pub(super) fn identity(issued: &crate::pki::certificates::IssuedIdentity) -> Arc<ProxyIdentity> {
     Arc::new(ProxyIdentity {
         chain: issued.chain_pem.clone(),

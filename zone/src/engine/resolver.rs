@@ -1,8 +1,9 @@
-//! Host names in the place of addresses: a Dataplane, or an ingress of another zone, may have one, and Envoy takes IP
-//! addresses alone where endpoints change (mesh-traffic §0.3).
+//! Resolves hostnames that Dataplanes and ZoneIngresses use as addresses, because EDS accepts only
+//! IP addresses (mesh-traffic §0.3).
 //!
-//! DNS tells nobody about changes, so names are asked for again and again, but only while there are any. Its last answers are marks of the
-//! zone's store: proxies that serve must not lose the way because their zone has started again while DNS is away.
+//! DNS has no change notifications, so hostnames are polled while any exist. The last results are
+//! saved as store metadata, so that proxies keep their endpoints if the zone restarts during a DNS
+//! outage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -14,52 +15,53 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use tokio::time::Instant;
 
-use torii_mesh::{HostAddresses, address_of};
+use torii_mesh::{HostAddresses, parse_ip};
 use torii_resource::kinds::{Dataplane, ExternalService, ZoneIngress};
 use torii_resource::{Kind, Resource, ResourceKey};
 use torii_store::{Proposal, Store, StoreEvent, View, Watch};
 
 use crate::engine::EngineHandle;
 
-/// Time for which an answer counts.
-const REFRESH: Duration = Duration::from_secs(10);
-/// Time that an answer is waited for.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// Time after which those that were answered need not wait for the others.
-const SOON: Duration = Duration::from_millis(200);
-/// Interval at which other answers than the first are stored: some names have another address each time.
-const STORED: Duration = Duration::from_secs(600);
-/// Beginning of the marks' names.
+/// Interval between resolutions.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
+/// Timeout of one DNS lookup.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Delay after which finished lookups are published without waiting for the rest.
+const PARTIAL_RESULT_DELAY: Duration = Duration::from_millis(200);
+/// Interval at which changed addresses are persisted. Some hostnames resolve differently on every
+/// lookup.
+const PERSIST_INTERVAL: Duration = Duration::from_secs(600);
+/// Prefix of the metadata keys.
 const PREFIX: &str = "host/";
-/// Questions that are asked at once.
-const AT_ONCE: usize = 16;
+/// Maximum number of concurrent lookups.
+const MAX_CONCURRENT_LOOKUPS: usize = 16;
 
-/// A host name, and what its address is wanted for.
+/// A hostname and the reason to resolve it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum WantedHostName {
-    /// To connect to it: Envoy gets the address.
+enum Lookup {
+    /// An endpoint address that is passed to Envoy.
     Endpoint(Arc<str>),
-    /// To know whether it means whichever machine dials it. Envoy asks DNS itself.
-    Guarded(Arc<str>),
+    /// Only checked for resolving to a loopback or unspecified address. Envoy resolves it itself.
+    LoopbackCheck(Arc<str>),
 }
 
-impl WantedHostName {
+impl Lookup {
     fn endpoint(&self) -> Option<Arc<str>> {
         match self {
             Self::Endpoint(host) => Some(host.clone()),
-            Self::Guarded(_) => None,
+            Self::LoopbackCheck(_) => None,
         }
     }
 }
 
-/// Names by the resource that has them.
+/// Hostnames by the resource that uses them.
 #[derive(Debug, Default)]
-struct WantedHostNames(BTreeMap<ResourceKey, BTreeSet<WantedHostName>>);
+struct LookupSet(BTreeMap<ResourceKey, BTreeSet<Lookup>>);
 
-impl WantedHostNames {
-    /// Takes note of a resource; whether it has a name that it had not.
+impl LookupSet {
+    /// Updates the hostnames of a resource. Returns whether it gained one.
     fn put(&mut self, key: &ResourceKey, resource: Option<&Resource>) -> bool {
-        let names = resource.map(names).unwrap_or_default();
+        let names = resource.map(lookups_for).unwrap_or_default();
         let before = self.0.remove(key).unwrap_or_default();
         let new = !names.is_subset(&before);
         if !names.is_empty() {
@@ -68,20 +70,20 @@ impl WantedHostNames {
         new
     }
 
-    fn all(&self) -> BTreeSet<WantedHostName> {
+    fn all(&self) -> BTreeSet<Lookup> {
         let mut all: BTreeSet<_> = self.0.values().flatten().cloned().collect();
-        // To connect to it more has to be known.
-        let endpoints: BTreeSet<_> = all.iter().filter_map(WantedHostName::endpoint).collect();
+        // An endpoint lookup supersedes a loopback check of the same host.
+        let endpoints: BTreeSet<_> = all.iter().filter_map(Lookup::endpoint).collect();
         all.retain(|name| match name {
-            WantedHostName::Endpoint(_) => true,
-            WantedHostName::Guarded(host) => !endpoints.contains(host),
+            Lookup::Endpoint(_) => true,
+            Lookup::LoopbackCheck(host) => !endpoints.contains(host),
         });
         all
     }
 }
 
-/// Host names that others are to connect to.
-fn names(resource: &Resource) -> BTreeSet<WantedHostName> {
+/// Returns the hostnames that a resource uses as addresses.
+fn lookups_for(resource: &Resource) -> BTreeSet<Lookup> {
     let kind = resource.key.kind.as_str();
     let mut addresses = Vec::new();
     if kind == ExternalService::DESCRIPTOR.name {
@@ -91,10 +93,10 @@ fn names(resource: &Resource) -> BTreeSet<WantedHostName> {
         let host = address
             .as_deref()
             .and_then(|address| address.rsplit_once(':'));
-        // What needs no DNS is known without it.
-        let host = host.filter(|(host, _)| !host.is_empty() && address_of(host).is_none());
+        // Skip hosts that resolve without DNS.
+        let host = host.filter(|(host, _)| !host.is_empty() && parse_ip(host).is_none());
         return host
-            .map(|(host, _)| WantedHostName::Guarded(Arc::from(host)))
+            .map(|(host, _)| Lookup::LoopbackCheck(Arc::from(host)))
             .into_iter()
             .collect();
     }
@@ -115,63 +117,66 @@ fn names(resource: &Resource) -> BTreeSet<WantedHostName> {
         addresses.extend(networking.map(|networking| networking.advertised_address));
     }
     let names = addresses.into_iter().filter(|address| {
-        let given = !address.is_empty();
-        given && address.parse::<IpAddr>().is_err()
+        let is_set = !address.is_empty();
+        is_set && address.parse::<IpAddr>().is_err()
     });
     names
-        .map(|name| WantedHostName::Endpoint(Arc::from(name)))
+        .map(|name| Lookup::Endpoint(Arc::from(name)))
         .collect()
 }
 
-/// Keeps the engine informed until the store stops.
-pub(crate) async fn follow(store: Store, engine: EngineHandle) {
+/// Resolves hostnames and sends the results to the engine until the store stops.
+pub(crate) async fn run(store: Store, engine: EngineHandle) {
     let view = store.view();
-    let mut feed = store.watch(view.revision());
-    let mut names = WantedHostNames::default();
+    let mut watch = store.watch(view.revision());
+    let mut names = LookupSet::default();
     for resource in view.iter() {
         names.put(&resource.key, Some(resource));
     }
-    // The engine begins with the same.
-    let mut known = stored(&view);
+    // The engine starts from the same stored addresses.
+    let mut cached = stored_addresses(&view);
     drop(view);
-    let mut kept = Instant::now();
+    let mut last_persist = Instant::now();
     loop {
-        let found = resolve(names.all(), &known, |some| engine.resolved(some.clone())).await;
-        if found != known {
-            known = found;
-            engine.resolved(known.clone());
+        let resolved = resolve(names.all(), &cached, |partial| {
+            engine.resolved(partial.clone())
+        })
+        .await;
+        if resolved != cached {
+            cached = resolved;
+            engine.resolved(cached.clone());
         }
-        let is_time = kept.elapsed() >= STORED;
-        if is_time {
-            kept = Instant::now();
+        let full = last_persist.elapsed() >= PERSIST_INTERVAL;
+        if full {
+            last_persist = Instant::now();
         }
-        keep(&store, &known, is_time).await;
-        if !something_to_do(&mut feed, &mut names).await {
+        persist(&store, &cached, full).await;
+        if !wait_for_work(&mut watch, &mut names).await {
             return;
         }
     }
 }
 
-/// Returns when there is a new name, or when answers have become old. False: the store has stopped.
-async fn something_to_do(feed: &mut Watch, names: &mut WantedHostNames) -> bool {
-    let old = tokio::time::sleep(REFRESH);
-    tokio::pin!(old);
+/// Waits for a new hostname or the next refresh. Returns false if the store has stopped.
+async fn wait_for_work(watch: &mut Watch, names: &mut LookupSet) -> bool {
+    let refresh = tokio::time::sleep(REFRESH_INTERVAL);
+    tokio::pin!(refresh);
     loop {
         let event = tokio::select! {
-            event = feed.next() => event,
-            () = &mut old, if !names.0.is_empty() => return true,
+            event = watch.next() => event,
+            () = &mut refresh, if !names.0.is_empty() => return true,
         };
         let new = match event {
             None => return false,
             Some(StoreEvent::Batch(batch)) => {
                 let new = batch.changes.iter().filter(|change| {
-                    // Every one has to be taken note of.
+                    // Do not short-circuit: every change must be recorded.
                     names.put(&change.key, change.after.as_deref())
                 });
                 new.count() > 0
             }
             Some(StoreEvent::Snapshot(view)) => {
-                *names = WantedHostNames::default();
+                *names = LookupSet::default();
                 let all = view.iter();
                 let new = all.filter(|resource| names.put(&resource.key, Some(resource)));
                 new.count() > 0
@@ -183,92 +188,96 @@ async fn something_to_do(feed: &mut Watch, names: &mut WantedHostNames) -> bool 
     }
 }
 
-/// Last answers of DNS that a state has.
-pub(crate) fn stored(view: &View) -> HostAddresses {
-    let marks = view.marks_from(PREFIX).map_while(|(name, address)| {
+/// Returns the persisted addresses.
+pub(crate) fn stored_addresses(view: &View) -> HostAddresses {
+    let marks = view.metadata_from(PREFIX).map_while(|(name, address)| {
         let address = std::str::from_utf8(address).unwrap_or_default();
         Some((name.strip_prefix(PREFIX)?.into(), address.into()))
     });
     marks.collect()
 }
 
-/// Stores the answers for names that have none yet; the others and those that nobody needs any more when it `is_time`.
-async fn keep(store: &Store, known: &HostAddresses, is_time: bool) {
-    let before = stored(&store.view());
-    let new = known.iter().filter(|(host, address)| {
+/// Persists the addresses of new hostnames. If `full` is set, also updates changed addresses and
+/// removes unused ones.
+async fn persist(store: &Store, cached: &HostAddresses, full: bool) {
+    let before = stored_addresses(&store.view());
+    let new = cached.iter().filter(|(host, address)| {
         let before = before.get(*host);
-        before.is_none() || is_time && before != Some(address)
+        before.is_none() || full && before != Some(address)
     });
     let new = new.map(|(host, address)| {
         let address = Bytes::copy_from_slice(address.as_bytes());
         (format!("{PREFIX}{host}"), Some(address))
     });
-    let gone = before
+    let removed = before
         .keys()
-        .filter(|host| is_time && !known.contains_key(*host));
-    let gone = gone.map(|host| (format!("{PREFIX}{host}"), None));
+        .filter(|host| full && !cached.contains_key(*host));
+    let removed = removed.map(|host| (format!("{PREFIX}{host}"), None));
     let proposal = Proposal {
-        marks: new.chain(gone).collect(),
-        by: "the answers of DNS".to_owned(),
+        metadata: new.chain(removed).collect(),
+        by: "DNS resolver".to_owned(),
         ..Proposal::default()
     };
-    if !proposal.marks.is_empty()
+    if !proposal.metadata.is_empty()
         && let Err(error) = store.propose(proposal).await
     {
-        tracing::debug!(%error, "addresses of host names are not stored");
+        tracing::debug!(%error, "failed to persist resolved addresses");
     }
 }
 
-/// The address of each name. One that DNS does not tell now is as it was; after a moment `tell` hears of those that have been answered.
-/// Of a guarded name only a loopback or unspecified address is of interest: the others of a big service change all the time.
+/// Resolves all hostnames. A failed lookup keeps the cached address. If lookups are slow,
+/// `on_partial` is called once with the results so far.
+///
+/// A loopback check keeps only loopback and unspecified addresses, because the other addresses of a
+/// large service change constantly.
 async fn resolve(
-    names: BTreeSet<WantedHostName>,
-    known: &HostAddresses,
-    mut tell: impl FnMut(&HostAddresses),
+    names: BTreeSet<Lookup>,
+    cached: &HostAddresses,
+    mut on_partial: impl FnMut(&HostAddresses),
 ) -> HostAddresses {
     let hosts = names.iter().map(|name| match name {
-        WantedHostName::Endpoint(host) | WantedHostName::Guarded(host) => host,
+        Lookup::Endpoint(host) | Lookup::LoopbackCheck(host) => host,
     });
-    let mut found: HostAddresses = hosts
-        .filter_map(|host| Some((host.clone(), known.get(host)?.clone())))
+    let mut resolved: HostAddresses = hosts
+        .filter_map(|host| Some((host.clone(), cached.get(host)?.clone())))
         .collect();
-    let questions = futures::stream::iter(names).map(|name| async move {
-        let (WantedHostName::Endpoint(host) | WantedHostName::Guarded(host)) = &name;
-        let asked = tokio::time::timeout(PATIENCE, tokio::net::lookup_host((&**host, 0)));
-        let all = asked.await.ok().and_then(Result::ok)?;
+    let lookups = futures::stream::iter(names).map(|name| async move {
+        let (Lookup::Endpoint(host) | Lookup::LoopbackCheck(host)) = &name;
+        let lookup = tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((&**host, 0)));
+        let all = lookup.await.ok().and_then(Result::ok)?;
         let all = all.map(|address| address.ip().to_canonical());
-        let guarded = matches!(name, WantedHostName::Guarded(_));
-        let wanted = all.filter(|ip| !guarded || ip.is_loopback() || ip.is_unspecified());
-        Some((host.clone(), first(wanted)))
+        let loopback_only = matches!(name, Lookup::LoopbackCheck(_));
+        let candidates = all.filter(|ip| !loopback_only || ip.is_loopback() || ip.is_unspecified());
+        Some((host.clone(), preferred_address(candidates)))
     });
-    let mut answers = pin!(questions.buffer_unordered(AT_ONCE));
-    let mut soon = pin!(tokio::time::sleep(SOON));
-    let mut is_told = false;
+    let mut results = pin!(lookups.buffer_unordered(MAX_CONCURRENT_LOOKUPS));
+    let mut partial_delay = pin!(tokio::time::sleep(PARTIAL_RESULT_DELAY));
+    let mut sent_partial = false;
     loop {
-        let answer = tokio::select! {
-            answer = answers.next() => answer,
-            () = &mut soon, if !is_told => {
-                is_told = true;
-                tell(&found);
+        let result = tokio::select! {
+            result = results.next() => result,
+            () = &mut partial_delay, if !sent_partial => {
+                sent_partial = true;
+                on_partial(&resolved);
                 continue;
             }
         };
-        match answer {
-            None => return found,
-            // Nobody has answered.
+        match result {
+            None => return resolved,
+            // The lookup failed or timed out.
             Some(None) => {}
             Some(Some((host, Some(address)))) => {
-                found.insert(host, address);
+                resolved.insert(host, address);
             }
             Some(Some((host, None))) => {
-                found.remove(&host);
+                resolved.remove(&host);
             }
         }
     }
 }
 
-/// The first in order, those of IPv4 before all others: every site can reach them.
-fn first(addresses: impl Iterator<Item = IpAddr>) -> Option<Arc<str>> {
+/// Returns the lowest address. IPv4 sorts first and is reachable from every zone.
+fn preferred_address(addresses: impl Iterator<Item = IpAddr>) -> Option<Arc<str>> {
     addresses.min().map(|ip| Arc::from(ip.to_string()))
 }
 
@@ -288,7 +297,7 @@ mod tests {
     use crate::pki::certificates::ProxyCertificates;
     use crate::testing::{TestZone, gateway, id, resource};
 
-    fn at(address: &str) -> Resource {
+    fn dataplane_at(address: &str) -> Resource {
         let spec = kuma::Dataplane {
             networking: Some(Networking {
                 address: address.to_owned(),
@@ -300,51 +309,64 @@ mod tests {
     }
 
     #[test]
-    fn of_several_addresses_one_that_every_site_reaches_is_taken() {
+    fn ipv4_address_is_preferred() {
         let all = ["2600:1f18::5", "34.0.0.2", "100.0.0.1"].map(|ip| ip.parse().unwrap());
-        assert_eq!(first(all.into_iter()).as_deref(), Some("34.0.0.2"));
+        assert_eq!(
+            preferred_address(all.into_iter()).as_deref(),
+            Some("34.0.0.2")
+        );
     }
 
     #[test]
-    fn a_name_is_new_once() {
-        let mut names = WantedHostNames::default();
-        let mut put = |resource: Option<&Resource>| names.put(&at("x").key, resource);
-        assert!(!put(Some(&at("10.0.0.1"))));
-        assert!(put(Some(&at("web.internal"))));
-        assert!(!put(Some(&at("web.internal"))));
+    fn hostname_is_reported_as_new_once() {
+        let mut names = LookupSet::default();
+        let mut put = |resource: Option<&Resource>| names.put(&dataplane_at("x").key, resource);
+        assert!(!put(Some(&dataplane_at("10.0.0.1"))));
+        assert!(put(Some(&dataplane_at("web.internal"))));
+        assert!(!put(Some(&dataplane_at("web.internal"))));
         assert!(!put(None));
         assert!(names.all().is_empty());
     }
 
     #[tokio::test]
-    async fn a_name_that_is_not_told_any_more_stays_as_it_was() {
-        let known = HostAddresses::from([(Arc::from("gone.invalid"), Arc::from("10.0.0.9"))]);
+    async fn failed_lookup_keeps_cached_address() {
+        let cached = HostAddresses::from([(Arc::from("gone.invalid"), Arc::from("10.0.0.9"))]);
         let names = ["gone.invalid", "never.invalid", "localhost"];
-        let names = names.map(|name| WantedHostName::Endpoint(Arc::from(name)));
-        let found = resolve(names.into(), &known, |_| ()).await;
-        assert_eq!(&*found["gone.invalid"], "10.0.0.9");
-        assert!(!found.contains_key("never.invalid"));
-        assert!(found["localhost"].parse::<IpAddr>().unwrap().is_loopback());
-        // An address as any other is of no interest where Envoy asks itself.
-        let names = ["10.0.0.9", "127.0.0.1"].map(|name| WantedHostName::Guarded(Arc::from(name)));
-        let found = resolve(names.into(), &HostAddresses::new(), |_| ()).await;
+        let names = names.map(|name| Lookup::Endpoint(Arc::from(name)));
+        let resolved = resolve(names.into(), &cached, |_| ()).await;
+        assert_eq!(&*resolved["gone.invalid"], "10.0.0.9");
+        assert!(!resolved.contains_key("never.invalid"));
+        assert!(
+            resolved["localhost"]
+                .parse::<IpAddr>()
+                .unwrap()
+                .is_loopback()
+        );
+        // A loopback check ignores ordinary addresses.
+        let names = ["10.0.0.9", "127.0.0.1"].map(|name| Lookup::LoopbackCheck(Arc::from(name)));
+        let resolved = resolve(names.into(), &HostAddresses::new(), |_| ()).await;
         assert_eq!(
-            found.keys().map(|name| &**name).collect::<Vec<_>>(),
+            resolved.keys().map(|name| &**name).collect::<Vec<_>>(),
             ["127.0.0.1"]
         );
     }
 
-    /// The zone's proxies have them, and would lose them.
+    /// Otherwise the zone's proxies would lose these endpoints.
     #[tokio::test]
-    async fn a_zone_that_starts_again_while_dns_is_away_knows_the_addresses_of_before() {
-        let zone = TestZone::following().await;
+    async fn restart_during_dns_outage_uses_persisted_addresses() {
+        let zone = TestZone::synced().await;
         zone.commit(vec![create(resource(&gateway("gw", "edge")))], None)
             .await;
-        let at = |address: &str| HostAddresses::from([("west.invalid".into(), address.into())]);
-        keep(&zone.store, &at("10.0.0.8"), false).await;
-        keep(&zone.store, &at("10.0.0.9"), false).await;
-        assert_eq!(stored(&zone.store.view()), at("10.0.0.8"), "it is early");
-        keep(&zone.store, &at("10.0.0.9"), true).await;
+        let addresses =
+            |address: &str| HostAddresses::from([("west.invalid".into(), address.into())]);
+        persist(&zone.store, &addresses("10.0.0.8"), false).await;
+        persist(&zone.store, &addresses("10.0.0.9"), false).await;
+        assert_eq!(
+            stored_addresses(&zone.store.view()),
+            addresses("10.0.0.8"),
+            "a changed address is persisted only in a full update"
+        );
+        persist(&zone.store, &addresses("10.0.0.9"), true).await;
 
         let certificates = ProxyCertificates::new(clock::now);
         let store = zone.store.clone();
@@ -357,11 +379,11 @@ mod tests {
         );
         let stop = CancellationToken::new();
         tokio::spawn(engine.run(stop.clone()));
-        let hosts = |index: &Index| index.view(&id("gw")).unwrap().shape.reach.hosts.clone();
-        assert_eq!(*handle.look(hosts).await.unwrap(), at("10.0.0.9"));
+        let hosts = |index: &Index| index.view(&id("gw")).unwrap().group.upstreams.hosts.clone();
+        assert_eq!(*handle.query(hosts).await.unwrap(), addresses("10.0.0.9"));
         stop.cancel();
-        keep(&zone.store, &HostAddresses::new(), true).await;
-        assert!(stored(&zone.store.view()).is_empty());
-        zone.end().await;
+        persist(&zone.store, &HostAddresses::new(), true).await;
+        assert!(stored_addresses(&zone.store.view()).is_empty());
+        zone.shutdown().await;
     }
 }

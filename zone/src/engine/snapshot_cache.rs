@@ -1,5 +1,8 @@
-//! Slots for the desired configuration of each connected proxy: the engine puts it there, ADS streams take it. And who may have
-//! what lasts, ADS or another stream: whose token does not fit his Dataplane any more is told here.
+//! Caches the latest xDS snapshot of each connected proxy. The engine publishes snapshots and ADS
+//! streams watch them.
+//!
+//! The cache also tracks all long-lived streams, and ends those whose token no longer matches the
+//! proxy's Dataplane.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,103 +17,104 @@ use torii_resource::{Resource, Revision};
 use crate::proxies::authn::{AuthenticatedProxy, ProxyAuthError};
 use crate::proxies::instance_id::ProxyInstanceId;
 
-/// Newest desired configuration of every proxy that has a stream. Cheap to clone: all clones share one state.
+/// The latest desired configuration of every connected proxy. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SnapshotCache(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// Number of the next stream.
-    next: u64,
-    /// Streams of any sort, by their number. In boxes: a map of one has room for eleven.
-    entitled: BTreeMap<ProxyId, BTreeMap<u64, Box<Entitled>>>,
-    slots: BTreeMap<ProxyId, Slot>,
-    /// Proxies of which something is new since somebody asked.
-    news: BTreeSet<ProxyId>,
-    /// Told when an ADS stream has gone.
-    gone: Arc<Notify>,
+    /// Id of the next stream.
+    next_stream_id: u64,
+    /// All authorized streams, by id. Boxed, because a B-tree node reserves space for 11 values.
+    authorized: BTreeMap<ProxyId, BTreeMap<u64, Box<AuthorizedStream>>>,
+    entries: BTreeMap<ProxyId, CacheEntry>,
+    /// Proxies that changed since the inventory last checked.
+    changed: BTreeSet<ProxyId>,
+    /// Notified when an ADS stream closes.
+    stream_closed: Arc<Notify>,
 }
 
 #[derive(Debug)]
-struct Entitled {
+struct AuthorizedStream {
     proxy: AuthenticatedProxy,
-    /// Told when the proxy's Dataplane becomes one that its token does not fit.
-    misfit: oneshot::Sender<ProxyAuthError>,
+    /// Signals that the token no longer matches the proxy's Dataplane.
+    revoked: oneshot::Sender<ProxyAuthError>,
 }
 
 #[derive(Debug)]
-struct Slot {
+struct CacheEntry {
     desired: watch::Sender<Option<Arc<DesiredConfig>>>,
-    /// In the order in which they were opened; in boxes as above.
+    /// ADS streams in the order they were opened. Boxed to keep B-tree nodes small.
     streams: BTreeMap<u64, Box<Stream>>,
-    /// Renderer with its memory of the last rendering; empty while a rendering has it.
+    /// The renderer, which caches its previous output. Empty while a render is using it.
     renderer: PerProxyRenderer,
 }
 
 #[derive(Debug)]
 struct Stream {
-    program: DataplaneFeatures,
-    process: ProxyInstanceId,
+    features: DataplaneFeatures,
+    instance: ProxyInstanceId,
 }
 
-impl Slot {
-    /// The program of the stream that is there longest: another one of the same proxy, however short, must not lead the
-    /// first one's logs and names away.
-    fn program(&self) -> DataplaneFeatures {
+impl CacheEntry {
+    /// Returns the features of the oldest stream, so that a short-lived second stream cannot
+    /// redirect the access logs and DNS table of the first.
+    fn features(&self) -> DataplaneFeatures {
         let first = self.streams.values().next();
         first
-            .map(|stream| stream.program.clone())
+            .map(|stream| stream.features.clone())
             .unwrap_or_default()
     }
 
-    /// The process that has the proxy's name and does not leave it to this one.
-    fn rival(&self, process: &ProxyInstanceId) -> Option<&ProxyInstanceId> {
-        let mut others = self.streams.values().map(|stream| &stream.process);
-        others.find(|other| other.stays(process))
+    /// Returns the connected process that keeps the proxy name against `instance`, if any.
+    fn conflict(&self, instance: &ProxyInstanceId) -> Option<&ProxyInstanceId> {
+        let mut others = self.streams.values().map(|stream| &stream.instance);
+        others.find(|other| other.wins_over(instance))
     }
 
-    /// Ends all streams: nothing that is published from now on is for them.
-    fn give_way(&mut self) {
+    /// Closes all streams, so that they receive no further snapshots.
+    fn evict(&mut self) {
         self.desired = watch::Sender::new(None);
         self.streams.clear();
     }
 }
 
-/// Contents of its proxy's slot that a stream gets.
+/// An ADS stream's subscription to its proxy's snapshots.
 #[derive(Debug)]
 pub(crate) struct SnapshotWatch {
-    /// The configuration; there already if another stream of the proxy is.
+    /// The desired configuration. Already set if the proxy has another stream.
     pub(crate) desired: watch::Receiver<Option<Arc<DesiredConfig>>>,
-    /// For how long the proxy may have it.
-    pub(crate) entitlement: StreamAuthorization,
-    /// To be kept as long as the stream.
-    pub(crate) hold: SnapshotGuard,
+    /// Signals when the stream is no longer authorized.
+    pub(crate) authorization: StreamAuthorization,
+    /// Must be held for the lifetime of the stream.
+    pub(crate) guard: SnapshotGuard,
 }
 
-/// Contents of a slot that the rendering of a connected proxy takes along.
+/// The cached inputs for rendering a connected proxy.
 #[derive(Debug, Default)]
 pub(crate) struct RenderInput {
-    /// To be brought back with what it renders. One that is not costs time only: the next one remembers nothing.
+    /// Should be returned when the result is published. Losing it only makes the next render
+    /// slower.
     pub(crate) renderer: PerProxyRenderer,
-    /// Data plane program, as far as the configuration depends on it.
-    pub(crate) program: DataplaneFeatures,
+    /// Features of the data plane agent that affect the configuration.
+    pub(crate) features: DataplaneFeatures,
 }
 
-/// The right to a stream, for as long as the token fits the Dataplane. To be kept until the stream ends.
+/// Authorizes a stream while its token matches the Dataplane. Must be held until the stream ends.
 #[derive(Debug)]
 pub(crate) struct StreamAuthorization {
-    slots: SnapshotCache,
+    cache: SnapshotCache,
     id: ProxyId,
-    number: u64,
-    misfit: oneshot::Receiver<ProxyAuthError>,
+    stream_id: u64,
+    revoked: oneshot::Receiver<ProxyAuthError>,
 }
 
 impl StreamAuthorization {
-    /// Why the proxy may not have the stream any more, once its Dataplane is such.
+    /// Waits until the stream is no longer authorized and returns the reason.
     pub(crate) async fn ended(&mut self) -> ProxyAuthError {
-        match (&mut self.misfit).await {
-            Ok(why) => why,
-            // Nobody can say it any more: this process ends.
+        match (&mut self.revoked).await {
+            Ok(reason) => reason,
+            // The sender is dropped only during shutdown.
             Err(_) => std::future::pending().await,
         }
     }
@@ -118,249 +122,260 @@ impl StreamAuthorization {
 
 impl Drop for StreamAuthorization {
     fn drop(&mut self) {
-        let mut state = self.slots.lock();
-        if let Some(all) = state.entitled.get_mut(&self.id) {
-            all.remove(&self.number);
-            if all.is_empty() {
-                state.entitled.remove(&self.id);
+        let mut state = self.cache.lock();
+        if let Some(streams) = state.authorized.get_mut(&self.id) {
+            streams.remove(&self.stream_id);
+            if streams.is_empty() {
+                state.authorized.remove(&self.id);
             }
         }
     }
 }
 
-/// A stream's hold on its proxy's slot: dropping the last one empties the slot.
+/// Keeps a proxy's cache entry alive. Dropping the last guard removes the entry.
 #[derive(Debug)]
 pub(crate) struct SnapshotGuard {
-    slots: SnapshotCache,
+    cache: SnapshotCache,
     id: ProxyId,
-    number: u64,
+    stream_id: u64,
 }
 
 impl SnapshotCache {
-    /// A stream of this proxy begins, whichever it is.
-    pub(crate) fn entitle(&self, proxy: &AuthenticatedProxy) -> StreamAuthorization {
-        self.lock().entitle(self, proxy)
+    /// Registers a stream of any type for re-authorization.
+    pub(crate) fn authorize_stream(&self, proxy: &AuthenticatedProxy) -> StreamAuthorization {
+        self.lock().authorize_stream(self, proxy)
     }
 
-    /// An ADS stream of this proxy begins. Ends those of a process whose place this one takes.
+    /// Registers an ADS stream, and closes the streams of a process that it replaces.
     ///
     /// # Errors
-    /// Why another process of the same name stays.
+    /// Returns the conflict message if another process keeps the proxy name.
     pub(crate) fn open(
         &self,
         proxy: &AuthenticatedProxy,
-        program: DataplaneFeatures,
-        process: &ProxyInstanceId,
+        features: DataplaneFeatures,
+        instance: &ProxyInstanceId,
     ) -> Result<SnapshotWatch, String> {
         let id = proxy.id().clone();
         let mut state = self.lock();
-        let slot = state.slots.entry(id.clone()).or_insert_with(|| Slot {
-            desired: watch::Sender::new(None),
-            streams: BTreeMap::new(),
-            renderer: PerProxyRenderer::default(),
-        });
-        if let Some(rival) = slot.rival(process) {
-            return Err(rival.refusal(process));
+        let entry = state
+            .entries
+            .entry(id.clone())
+            .or_insert_with(|| CacheEntry {
+                desired: watch::Sender::new(None),
+                streams: BTreeMap::new(),
+                renderer: PerProxyRenderer::default(),
+            });
+        if let Some(conflict) = entry.conflict(instance) {
+            return Err(conflict.conflict_message(instance));
         }
-        let mut streams = slot.streams.values();
-        // What was made since the last one gave way is for no program at all.
-        if slot.streams.is_empty() || streams.any(|stream| stream.process.is_other(process)) {
-            slot.give_way();
+        let mut streams = entry.streams.values();
+        // A snapshot rendered after the previous streams were evicted has no agent features, so
+        // discard it.
+        if entry.streams.is_empty() || streams.any(|stream| stream.instance.is_different(instance))
+        {
+            entry.evict();
         }
-        let desired = slot.desired.subscribe();
-        let entitlement = state.entitle(self, proxy);
-        let number = entitlement.number;
-        if let Some(slot) = state.slots.get_mut(&id) {
-            let process = process.clone();
-            let stream = Stream { program, process };
-            slot.streams.insert(number, Box::new(stream));
+        let desired = entry.desired.subscribe();
+        let authorization = state.authorize_stream(self, proxy);
+        let stream_id = authorization.stream_id;
+        if let Some(entry) = state.entries.get_mut(&id) {
+            let instance = instance.clone();
+            let stream = Stream { features, instance };
+            entry.streams.insert(stream_id, Box::new(stream));
         }
         Ok(SnapshotWatch {
             desired,
-            entitlement,
-            hold: SnapshotGuard {
-                slots: self.clone(),
+            authorization,
+            guard: SnapshotGuard {
+                cache: self.clone(),
                 id,
-                number,
+                stream_id,
             },
         })
     }
 
-    /// Why another process of the same name stays, if there is one.
-    pub(crate) fn rival(&self, id: &ProxyId, process: &ProxyInstanceId) -> Option<String> {
+    /// Returns the conflict message if another process keeps the proxy name.
+    pub(crate) fn conflict(&self, id: &ProxyId, instance: &ProxyInstanceId) -> Option<String> {
         let state = self.lock();
-        let rival = state.slots.get(id)?.rival(process)?;
-        Some(rival.refusal(process))
+        let conflict = state.entries.get(id)?.conflict(instance)?;
+        Some(conflict.conflict_message(instance))
     }
 
-    /// Returns when no other process of the same name stays.
-    pub(crate) async fn until_free(&self, id: &ProxyId, process: &ProxyInstanceId) {
-        let gone = self.lock().gone.clone();
+    /// Waits until no other process keeps the proxy name.
+    pub(crate) async fn wait_for_name(&self, id: &ProxyId, instance: &ProxyInstanceId) {
+        let stream_closed = self.lock().stream_closed.clone();
         loop {
-            let mut left = std::pin::pin!(gone.notified());
-            // Before it is asked: who goes in between is seen in the next round.
-            left.as_mut().enable();
-            if self.rival(id, process).is_none() {
+            let mut closed = std::pin::pin!(stream_closed.notified());
+            // Subscribe before checking, so that a stream closing in between is not missed.
+            closed.as_mut().enable();
+            if self.conflict(id, instance).is_none() {
                 return;
             }
-            left.await;
+            closed.await;
         }
     }
 
-    /// A proxy's Dataplane is another now: ends its streams whose tokens do not fit it. To be called before anything is
-    /// rendered from it.
-    pub(crate) fn rewritten(&self, id: &ProxyId, dataplane: &Resource) {
+    /// Ends the streams whose tokens do not match a changed Dataplane. Must be called before
+    /// anything is rendered from it.
+    pub(crate) fn reauthorize(&self, id: &ProxyId, dataplane: &Resource) {
         let mut state = self.lock();
         let State {
-            entitled, slots, ..
+            authorized,
+            entries: slots,
+            ..
         } = &mut *state;
-        let Some(all) = entitled.get_mut(id) else {
+        let Some(streams) = authorized.get_mut(id) else {
             return;
         };
-        let fits = |one: &Entitled| one.proxy.fits(&dataplane.spec, &dataplane.labels);
-        let misfits: Vec<_> = all
+        let check = |stream: &AuthorizedStream| {
+            stream.proxy.reauthorize(&dataplane.spec, &dataplane.labels)
+        };
+        let unauthorized: Vec<_> = streams
             .iter()
-            .filter_map(|(number, one)| Some((*number, fits(one).err()?)))
+            .filter_map(|(stream_id, stream)| Some((*stream_id, check(stream).err()?)))
             .collect();
-        for (number, why) in misfits {
-            if let Some(slot) = slots.get_mut(id)
-                && slot.streams.remove(&number).is_some()
+        for (stream_id, reason) in unauthorized {
+            if let Some(entry) = slots.get_mut(id)
+                && entry.streams.remove(&stream_id).is_some()
             {
-                // What is published from now on is not for it. Others of the same proxy connect again.
-                slot.desired = watch::Sender::new(None);
+                // Replace the channel so that this stream gets no more snapshots. The proxy's other
+                // streams reconnect.
+                entry.desired = watch::Sender::new(None);
             }
-            if let Some(one) = all.remove(&number) {
-                // The stream may have ended by itself.
-                let _ = one.misfit.send(why);
+            if let Some(stream) = streams.remove(&stream_id) {
+                // The stream may have ended already.
+                let _ = stream.revoked.send(reason);
             }
         }
     }
 
-    /// Ends every stream, for its Envoy to begin another: what is published from now on may have lower revisions than
-    /// what the streams have, and those never go back.
-    pub(crate) fn start_over(&self) {
-        for slot in self.lock().slots.values_mut() {
-            slot.desired = watch::Sender::new(None);
+    /// Closes all ADS streams so that Envoys reconnect. Needed when revisions may go backward,
+    /// which they never do within a stream.
+    pub(crate) fn close_all_streams(&self) {
+        for entry in self.lock().entries.values_mut() {
+            entry.desired = watch::Sender::new(None);
         }
     }
 
-    /// Ends the streams of a proxy whose place another one takes: nothing that is published from now on is for them.
-    pub(crate) fn give_way(&self, id: &ProxyId) {
-        if let Some(slot) = self.lock().slots.get_mut(id) {
-            slot.give_way();
+    /// Closes a proxy's ADS streams, so that they receive no further snapshots.
+    pub(crate) fn evict(&self, id: &ProxyId) {
+        if let Some(entry) = self.lock().entries.get_mut(id) {
+            entry.evict();
         }
     }
 
-    /// The proxies whose configuration anybody waits for.
-    pub(crate) fn all(&self) -> Vec<ProxyId> {
-        self.lock().slots.keys().cloned().collect()
+    /// Returns the connected proxies.
+    pub(crate) fn connected_proxies(&self) -> Vec<ProxyId> {
+        self.lock().entries.keys().cloned().collect()
     }
 
-    /// Number of proxies whose configuration anybody waits for.
+    /// Returns the number of connected proxies.
     pub(crate) fn count(&self) -> usize {
-        self.lock().slots.len()
+        self.lock().entries.len()
     }
 
-    /// Whether anybody waits for this proxy's configuration.
-    pub(crate) fn wanted(&self, id: &ProxyId) -> bool {
-        self.lock().slots.contains_key(id)
+    /// Returns whether the proxy has an ADS stream.
+    pub(crate) fn is_connected(&self, id: &ProxyId) -> bool {
+        self.lock().entries.contains_key(id)
     }
 
-    /// Takes what a rendering of this proxy needs; none when nobody waits for its configuration.
-    pub(crate) fn take(&self, id: &ProxyId) -> Option<RenderInput> {
+    /// Takes the inputs for rendering a proxy, or returns `None` if it is not connected.
+    pub(crate) fn take_render_input(&self, id: &ProxyId) -> Option<RenderInput> {
         let mut state = self.lock();
-        let slot = state.slots.get_mut(id)?;
+        let entry = state.entries.get_mut(id)?;
         Some(RenderInput {
-            renderer: std::mem::take(&mut slot.renderer),
-            program: slot.program(),
+            renderer: std::mem::take(&mut entry.renderer),
+            features: entry.features(),
         })
     }
 
-    /// Puts a proxy's configuration and its renderer into its slot, if it still has one.
+    /// Publishes a proxy's snapshot and stores its renderer, if the proxy is still connected.
     pub(crate) fn publish(&self, id: &ProxyId, desired: DesiredConfig, renderer: PerProxyRenderer) {
         let mut state = self.lock();
-        if let Some(slot) = state.slots.get_mut(id) {
-            slot.desired.send_replace(Some(Arc::new(desired)));
-            slot.renderer = renderer;
-            state.news.insert(id.clone());
+        if let Some(entry) = state.entries.get_mut(id) {
+            entry.desired.send_replace(Some(Arc::new(desired)));
+            entry.renderer = renderer;
+            state.changed.insert(id.clone());
         }
     }
 
-    /// Notes that something else of these proxies is new: whether they are there, and what for.
-    pub(crate) fn note<'a>(&self, ids: impl IntoIterator<Item = &'a ProxyId>) {
-        self.lock().news.extend(ids.into_iter().cloned());
+    /// Marks proxies as changed for the inventory.
+    pub(crate) fn mark_changed<'a>(&self, ids: impl IntoIterator<Item = &'a ProxyId>) {
+        self.lock().changed.extend(ids.into_iter().cloned());
     }
 
-    /// The proxies whose configuration was published, or that were noted, since the last call.
-    pub(crate) fn take_news(&self) -> BTreeSet<ProxyId> {
-        std::mem::take(&mut self.lock().news)
+    /// Returns the proxies that were published or marked as changed since the last call.
+    pub(crate) fn take_changed(&self) -> BTreeSet<ProxyId> {
+        std::mem::take(&mut self.lock().changed)
     }
 
-    /// Configuration that was published last for a proxy.
+    /// Returns a proxy's latest snapshot.
     pub(crate) fn desired(&self, id: &ProxyId) -> Option<Arc<DesiredConfig>> {
-        self.lock().slots.get(id)?.desired.borrow().clone()
+        self.lock().entries.get(id)?.desired.borrow().clone()
     }
 
-    /// Revision of the configuration that was published last for a proxy.
-    pub(crate) fn published(&self, id: &ProxyId) -> Option<Revision> {
+    /// Returns the revision of a proxy's latest snapshot.
+    pub(crate) fn published_revision(&self, id: &ProxyId) -> Option<Revision> {
         self.desired(id).map(|desired| desired.revision)
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // Whole after every statement, so a panic elsewhere does not matter.
+        // The state is consistent after every statement, so poisoning can be ignored.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl State {
-    fn entitle(
+    fn authorize_stream(
         &mut self,
-        slots: &SnapshotCache,
+        cache: &SnapshotCache,
         proxy: &AuthenticatedProxy,
     ) -> StreamAuthorization {
         let id = proxy.id().clone();
-        let (tell, misfit) = oneshot::channel();
-        let number = self.next;
-        self.next += 1;
-        let one = Entitled {
+        let (revoked_tx, revoked) = oneshot::channel();
+        let stream_id = self.next_stream_id;
+        self.next_stream_id += 1;
+        let stream = AuthorizedStream {
             proxy: proxy.clone(),
-            misfit: tell,
+            revoked: revoked_tx,
         };
-        let all = self.entitled.entry(id.clone()).or_default();
-        all.insert(number, Box::new(one));
+        let streams = self.authorized.entry(id.clone()).or_default();
+        streams.insert(stream_id, Box::new(stream));
         StreamAuthorization {
-            slots: slots.clone(),
+            cache: cache.clone(),
             id,
-            number,
-            misfit,
+            stream_id,
+            revoked,
         }
     }
 }
 
 impl SnapshotGuard {
-    /// Gives the slot up. Whether the streams that are left need another configuration: their program is another.
-    pub(crate) fn leave(&self) -> bool {
-        let mut state = self.slots.lock();
-        state.gone.notify_waiters();
-        let Some(slot) = state.slots.get_mut(&self.id) else {
+    /// Releases the cache entry. Returns whether the proxy must be rendered again, because its
+    /// remaining streams have different agent features.
+    pub(crate) fn release(&self) -> bool {
+        let mut state = self.cache.lock();
+        state.stream_closed.notify_waiters();
+        let Some(entry) = state.entries.get_mut(&self.id) else {
             return false;
         };
-        let before = slot.program();
-        slot.streams.remove(&self.number);
-        if !slot.streams.is_empty() {
-            return slot.program() != before;
+        let before = entry.features();
+        entry.streams.remove(&self.stream_id);
+        if !entry.streams.is_empty() {
+            return entry.features() != before;
         }
-        let emptied = state.slots.remove(&self.id);
-        // A slot may hold much: nobody waits while it is dropped.
+        let removed = state.entries.remove(&self.id);
+        // An entry can be large, so drop it outside the lock.
         drop(state);
-        drop(emptied);
+        drop(removed);
         false
     }
 }
 
 impl Drop for SnapshotGuard {
     fn drop(&mut self) {
-        self.leave();
+        self.release();
     }
 }
 

@@ -1,4 +1,4 @@
-//! Picture that others have of the engine: who there is, and what is wrong.
+//! The status that the engine publishes: expected proxies and current problems.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,40 +10,40 @@ use torii_store::View;
 use super::Engine;
 use super::render::RenderedProxy;
 use crate::engine::problems::ProblemSources;
-use crate::health::endpoint_health::{DegradedService, unreached};
+use crate::health::endpoint_health::{DegradedService, degraded_services};
 use crate::metrics;
 use crate::storage::replica;
 
-/// Proxies that serve or should, and what is wrong with what is served.
+/// The expected proxies and the problems with their configuration.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct EngineStatus {
     /// All builtin gateway Dataplanes, connected or not.
     pub(crate) proxies: BTreeSet<ProxyId>,
-    /// Other proxies that configuration was made for, or that have registered.
+    /// Other proxies that have been rendered or have self-registered.
     pub(crate) sidecars: BTreeSet<ProxyId>,
     /// Connected gateways that no MeshGateway selects.
     pub(crate) idle: BTreeSet<ProxyId>,
-    /// Problems: what is not served as its writer may expect.
+    /// Resources that are not served as written.
     pub(crate) problems: Vec<Problem>,
 }
 
 impl Engine {
-    /// Notes what came out for these proxies; whether anything is wrong that was not, or the other way round.
-    pub(super) fn note_done(&mut self, done: &[RenderedProxy]) -> bool {
-        let mut news = false;
-        for RenderedProxy { id, rendered, .. } in done {
-            let faults = rendered.errors.iter().chain(&rendered.notes);
-            news |= self.faults.put(id, faults.cloned().collect());
+    /// Records rendering results. Returns whether the set of rendering errors changed.
+    pub(super) fn record_results(&mut self, results: &[RenderedProxy]) -> bool {
+        let mut errors_changed = false;
+        for RenderedProxy { id, rendered, .. } in results {
+            let errors = rendered.errors.iter().chain(&rendered.notes);
+            errors_changed |= self.config_errors.put(id, errors.cloned().collect());
         }
-        self.picture.send_if_modified(|picture| {
+        self.status.send_if_modified(|status| {
             let mut changed = false;
-            for RenderedProxy { id, idle, .. } in done {
-                if !picture.proxies.contains(id) && !picture.sidecars.contains(id) {
-                    Arc::make_mut(picture).sidecars.insert(id.clone());
+            for RenderedProxy { id, idle, .. } in results {
+                if !status.proxies.contains(id) && !status.sidecars.contains(id) {
+                    Arc::make_mut(status).sidecars.insert(id.clone());
                     changed = true;
                 }
-                if picture.idle.contains(id) != *idle {
-                    let all = &mut Arc::make_mut(picture).idle;
+                if status.idle.contains(id) != *idle {
+                    let all = &mut Arc::make_mut(status).idle;
                     if *idle {
                         all.insert(id.clone());
                     } else {
@@ -54,100 +54,108 @@ impl Engine {
             }
             changed
         });
-        news
+        errors_changed
     }
 
-    /// Brings the list of what is wrong up to date, if anything in it may be `news`, or another source has some.
-    pub(super) fn note_problems(&mut self, news: bool) {
-        let (unreached, gone) = unreached(self.backends.dead(), &self.index);
-        for endpoint in &gone {
-            self.backends.forget(endpoint);
+    /// Rebuilds the problem list if `errors_changed` is set or another source changed.
+    pub(super) fn refresh_problems(&mut self, errors_changed: bool) {
+        let (degraded, stale) = degraded_services(self.endpoint_health.unhealthy(), &self.index);
+        for endpoint in &stale {
+            self.endpoint_health.remove(endpoint);
         }
-        let mut authorities = self.certificates.faults(&self.store.view());
-        // Without proxies of a mesh the zone needs no keys of it, and may not have them any more.
-        authorities.retain(|mesh, _| self.index.has_proxies(mesh));
+        let mut ca_errors = self.certificates.ca_errors(&self.store.view());
+        // A zone without proxies in a mesh does not need its keys, and may no longer have them.
+        ca_errors.retain(|mesh, _| self.index.has_proxies(mesh));
         let sources = ProblemSources {
-            unreadable: self.index.problems().collect(),
-            overshadowed: self.index.overshadowed().cloned().collect(),
-            contested: self.index.contested(|id| self.slots.wanted(id)),
-            authorities,
+            unused: self.index.problems().collect(),
+            shadowed: self.index.shadowed_gateways().cloned().collect(),
+            port_conflicts: self
+                .index
+                .port_conflicts(|id| self.snapshots.is_connected(id)),
+            ca_errors,
             without_mesh: self.without_mesh(),
-            unreached,
+            degraded_services: degraded,
         };
-        if !news && sources == self.problems {
+        if !errors_changed && sources == self.problems {
             return;
         }
         self.problems = sources;
-        metrics::dead_endpoints(
+        metrics::unhealthy_endpoints(
             self.problems
-                .unreached
+                .degraded_services
                 .iter()
-                .map(DegradedService::dead)
+                .map(DegradedService::unhealthy_count)
                 .sum(),
         );
-        let problems = self.problems.list(&self.faults);
+        let problems = self.problems.list(&self.config_errors);
         metrics::problems(&problems);
-        self.picture.send_if_modified(|picture| {
-            let changed = picture.problems != problems;
+        self.status.send_if_modified(|status| {
+            let changed = status.problems != problems;
             if changed {
-                Arc::make_mut(picture).problems = problems;
+                Arc::make_mut(status).problems = problems;
             }
             changed
         });
     }
 
-    /// The first connected proxy of each mesh that is not there.
+    /// Returns the first connected proxy of each missing Mesh.
     fn without_mesh(&self) -> Vec<ProxyId> {
-        if !self.index.lacks_a_mesh() {
+        if !self.index.has_missing_mesh() {
             return Vec::new();
         }
-        let mut connected = self.slots.all();
+        let mut connected = self.snapshots.connected_proxies();
         connected.retain(|id| !self.index.has_mesh_of(id));
         connected.dedup_by(|next, first| next.mesh == first.mesh);
         connected
     }
 
-    /// Proxies beside applications that have registered are missed until they come back, also after a restart.
-    pub(super) fn note_registered(&self, view: &View) {
+    /// Marks self-registered sidecars as expected, so that they are reported as disconnected after
+    /// a restart until they reconnect.
+    pub(super) fn expect_registered(&self, view: &View) {
         let registered = replica::registered(view).filter(|id| self.index.has_sidecar(id));
         let registered: BTreeSet<_> = registered.collect();
-        self.picture.send_if_modified(|picture| {
-            let changed = !registered.is_subset(&picture.sidecars);
+        self.status.send_if_modified(|status| {
+            let changed = !registered.is_subset(&status.sidecars);
             if changed {
-                self.slots.note(&registered);
-                Arc::make_mut(picture).sidecars.extend(registered);
+                self.snapshots.mark_changed(&registered);
+                Arc::make_mut(status).sidecars.extend(registered);
             }
             changed
         });
     }
 
-    /// Notes who there is, from the proxies that a batch touched and those that are no gateways any more.
-    pub(super) fn note_proxies(&mut self, touched: &BTreeSet<ProxyId>, gone: &BTreeSet<ProxyId>) {
-        let (index, slots) = (&self.index, &self.slots);
-        self.picture.send_if_modified(|picture| {
-            let is_sidecar = |id: &ProxyId| picture.sidecars.contains(id);
-            let left = gone.iter().filter(|id| {
-                picture.proxies.contains(id) || is_sidecar(id) && !index.has_sidecar(id)
+    /// Updates the expected proxies from the gateways that a batch affected and those that it
+    /// removed.
+    pub(super) fn update_expected(
+        &mut self,
+        affected: &BTreeSet<ProxyId>,
+        removed: &BTreeSet<ProxyId>,
+    ) {
+        let (index, snapshots) = (&self.index, &self.snapshots);
+        self.status.send_if_modified(|status| {
+            let is_sidecar = |id: &ProxyId| status.sidecars.contains(id);
+            let dropped = removed.iter().filter(|id| {
+                status.proxies.contains(id) || is_sidecar(id) && !index.has_sidecar(id)
             });
-            let left: Vec<_> = left.collect();
-            let known = |id: &&ProxyId| picture.proxies.contains(id) && !is_sidecar(id);
-            let came: Vec<_> = touched.iter().filter(|id| !known(id)).collect();
-            if left.is_empty() && came.is_empty() {
+            let dropped: Vec<_> = dropped.collect();
+            let is_known = |id: &&ProxyId| status.proxies.contains(id) && !is_sidecar(id);
+            let added: Vec<_> = affected.iter().filter(|id| !is_known(id)).collect();
+            if dropped.is_empty() && added.is_empty() {
                 return false;
             }
-            // Under the lock of the picture: whoever takes the note sees who is there now.
-            slots.note(left.iter().chain(&came).copied());
-            let picture = Arc::make_mut(picture);
-            for id in left {
-                picture.proxies.remove(id);
-                picture.idle.remove(id);
+            // Notify while holding the status lock, so that readers see the updated sets.
+            snapshots.mark_changed(dropped.iter().chain(&added).copied());
+            let status = Arc::make_mut(status);
+            for id in dropped {
+                status.proxies.remove(id);
+                status.idle.remove(id);
             }
-            picture
+            status
                 .sidecars
-                .retain(|id| !gone.contains(id) || index.has_sidecar(id));
-            for id in came {
-                picture.sidecars.remove(id);
-                picture.proxies.insert(id.clone());
+                .retain(|id| !removed.contains(id) || index.has_sidecar(id));
+            for id in added {
+                status.sidecars.remove(id);
+                status.proxies.insert(id.clone());
             }
             true
         });

@@ -6,84 +6,104 @@ use torii_runtime::clock;
 
 use super::*;
 use crate::proxies::instance_id::ProxyInstanceId;
-use crate::testing::{TestZone, gateway, id, proven, resource, token};
+use crate::testing::{TestZone, authenticated_proxy, gateway, id, resource, token};
 
-fn marked(mark: &str, stored: &str, local: Revision) -> EngineRequest {
-    EngineRequest::Followed(IdleCheckpoint {
-        mark: mark.parse().unwrap(),
+fn idle_checkpoint(checkpoint: &str, stored: &str, local: Revision) -> EngineRequest {
+    EngineRequest::Checkpoint(IdleCheckpoint {
+        checkpoint: checkpoint.parse().unwrap(),
         stored: stored.parse().unwrap(),
         local,
     })
 }
 
-/// Progress is not stored each time: what the store says is older then, and nobody loses his streams for it.
+/// Idle checkpoints are not always persisted. An older stored checkpoint must not close any
+/// streams.
 #[tokio::test]
-async fn the_newest_mark_counts_until_the_store_has_another() {
-    let zone = TestZone::following().await;
+async fn idle_checkpoint_applies_until_stored_checkpoint_changes() {
+    let zone = TestZone::synced().await;
     write(&zone, &gateway("gw", "edge")).await;
-    let slots = SnapshotCache::default();
-    let (mut engine, handle) = engine(&zone, &slots);
-    let (proxy, process) = (proven("gw", &token("gw")), ProxyInstanceId::default());
+    let snapshots = SnapshotCache::default();
+    let (mut engine, handle) = engine(&zone, &snapshots);
+    let (proxy, instance) = (
+        authenticated_proxy("gw", &token("gw")),
+        ProxyInstanceId::default(),
+    );
     let reached = || {
         handle
-            .generated()
+            .progress()
             .borrow()
-            .mark
+            .checkpoint
             .as_ref()
             .unwrap()
             .to_string()
     };
 
-    engine.replace(&zone.store.view()).await;
-    let stream = slots
-        .open(&proxy, DataplaneFeatures::default(), &process)
+    engine.rebuild(&zone.store.view()).await;
+    let stream = snapshots
+        .open(&proxy, DataplaneFeatures::default(), &instance)
         .unwrap();
-    let here = zone.store.view().revision();
-    let ahead = here.next();
+    let current = zone.store.view().revision();
+    let ahead = current.next();
     engine
-        .wish(marked("cluster/1/8", "cluster/1/5", ahead))
+        .handle_requests(idle_checkpoint("cluster/1/8", "cluster/1/5", ahead))
         .await;
-    assert_eq!(reached(), "cluster/1/5", "the engine has not got there");
+    assert_eq!(
+        reached(),
+        "cluster/1/5",
+        "the engine has not reached that revision"
+    );
     engine
-        .wish(marked("cluster/1/8", "cluster/1/5", here))
+        .handle_requests(idle_checkpoint("cluster/1/8", "cluster/1/5", current))
         .await;
     assert_eq!(reached(), "cluster/1/8");
     engine.index = Index::new("east");
-    engine.replace(&zone.store.view()).await;
+    engine.rebuild(&zone.store.view()).await;
     assert_eq!(reached(), "cluster/1/8");
-    assert!(stream.desired.has_changed().is_ok(), "it was ended");
+    assert!(
+        stream.desired.has_changed().is_ok(),
+        "the stream must stay open"
+    );
 
-    // Another global's state, which an operator has accepted.
+    // An operator accepted a rolled-back global.
     zone.commit(Vec::new(), Some("cluster/1/3")).await;
     engine
-        .wish(marked("cluster/1/9", "cluster/1/5", here))
+        .handle_requests(idle_checkpoint("cluster/1/9", "cluster/1/5", current))
         .await;
     assert_eq!(reached(), "cluster/1/8", "overtaken");
     engine
-        .wish(marked("cluster/1/3", "cluster/1/3", here))
+        .handle_requests(idle_checkpoint("cluster/1/3", "cluster/1/3", current))
         .await;
     assert_eq!(reached(), "cluster/1/3");
-    assert!(stream.desired.has_changed().is_err(), "it goes on");
-    zone.end().await;
+    assert!(
+        stream.desired.has_changed().is_err(),
+        "the stream must close"
+    );
+    zone.shutdown().await;
 }
 
-/// An engine that is far behind is told what there is, not what there was.
+/// An engine that falls far behind gets a snapshot, which does not list deletions.
 #[tokio::test]
-async fn a_proxy_whose_dataplane_was_deleted_unseen_connects_again() {
-    let zone = TestZone::following().await;
-    let slots = SnapshotCache::default();
-    let (mut engine, _handle) = engine(&zone, &slots);
-    let (proxy, process) = (proven("gw", &token("gw")), ProxyInstanceId::default());
-    let stream = slots
-        .open(&proxy, DataplaneFeatures::default(), &process)
+async fn rebuild_closes_stream_of_deleted_dataplane() {
+    let zone = TestZone::synced().await;
+    let snapshots = SnapshotCache::default();
+    let (mut engine, _handle) = engine(&zone, &snapshots);
+    let (proxy, instance) = (
+        authenticated_proxy("gw", &token("gw")),
+        ProxyInstanceId::default(),
+    );
+    let stream = snapshots
+        .open(&proxy, DataplaneFeatures::default(), &instance)
         .unwrap();
     assert!(stream.desired.has_changed().is_ok());
-    engine.replace(&zone.store.view()).await;
-    assert!(stream.desired.has_changed().is_err(), "it goes on");
-    zone.end().await;
+    engine.rebuild(&zone.store.view()).await;
+    assert!(
+        stream.desired.has_changed().is_err(),
+        "the stream must close"
+    );
+    zone.shutdown().await;
 }
 
-/// Writes a document; the next view has it.
+/// Commits a YAML document to the store.
 async fn write(zone: &TestZone, yaml: &str) {
     let resource = resource(yaml);
     let stored = zone.store.view().get(&resource.key).cloned();
@@ -91,97 +111,115 @@ async fn write(zone: &TestZone, yaml: &str) {
     zone.commit(vec![change], None).await;
 }
 
-fn engine(zone: &TestZone, slots: &SnapshotCache) -> (Engine, EngineHandle) {
+fn engine(zone: &TestZone, snapshots: &SnapshotCache) -> (Engine, EngineHandle) {
     let certificates = ProxyCertificates::new(clock::now);
-    let (store, backends) = (zone.store.clone(), EndpointHealthTracker::default());
-    Engine::new("east", store, slots.clone(), certificates, backends)
+    let (store, endpoint_health) = (zone.store.clone(), EndpointHealthTracker::default());
+    Engine::new(
+        "east",
+        store,
+        snapshots.clone(),
+        certificates,
+        endpoint_health,
+    )
 }
 
-/// Without its Mesh an application would take requests of anybody, in plain text.
+/// Without its Mesh, a sidecar would accept plaintext requests from any client.
 #[tokio::test]
-async fn proxies_whose_mesh_vanishes_keep_what_they_have() {
-    let zone = TestZone::following().await;
+async fn proxies_keep_config_when_mesh_is_deleted() {
+    let zone = TestZone::synced().await;
     write(&zone, &gateway("gw", "edge")).await;
-    let slots = SnapshotCache::default();
-    let (mut engine, handle) = engine(&zone, &slots);
-    let (proxy, process) = (proven("gw", &token("gw")), ProxyInstanceId::default());
-    let stream = slots
-        .open(&proxy, DataplaneFeatures::default(), &process)
+    let snapshots = SnapshotCache::default();
+    let (mut engine, handle) = engine(&zone, &snapshots);
+    let (proxy, instance) = (
+        authenticated_proxy("gw", &token("gw")),
+        ProxyInstanceId::default(),
+    );
+    let stream = snapshots
+        .open(&proxy, DataplaneFeatures::default(), &instance)
         .unwrap();
-    engine.replace(&zone.store.view()).await;
+    engine.rebuild(&zone.store.view()).await;
     let served = || stream.desired.borrow().clone().unwrap();
     let before = served();
 
     let mesh = ResourceKey::of::<Mesh>("", "default");
     let mesh = zone.store.view().get(&mesh).cloned().unwrap();
     zone.commit(vec![remove(&mesh)], None).await;
-    engine.replace(&zone.store.view()).await;
+    engine.rebuild(&zone.store.view()).await;
     assert!(Arc::ptr_eq(&before, &served()));
-    let told = handle.picture().borrow().problems.clone();
-    assert_eq!((&*told[0].kind, &*told[0].name), ("Mesh", "default"));
+    let problems = handle.status().borrow().problems.clone();
+    assert_eq!(
+        (&*problems[0].kind, &*problems[0].name),
+        ("Mesh", "default")
+    );
 
     write(&zone, "{type: Mesh, name: default}").await;
-    engine.replace(&zone.store.view()).await;
+    engine.rebuild(&zone.store.view()).await;
     assert!(!Arc::ptr_eq(&before, &served()));
-    assert!(handle.picture().borrow().problems.is_empty());
-    zone.end().await;
+    assert!(handle.status().borrow().problems.is_empty());
+    zone.shutdown().await;
 }
 
-/// Nobody looks whether it is still so: its configuration is made when it is back.
+/// Errors of a disconnected gateway are not checked again until it reconnects.
 #[tokio::test]
-async fn what_was_wrong_with_a_gateway_that_is_away_is_forgotten_when_it_may_be_right() {
-    let zone = TestZone::following().await;
+async fn errors_of_disconnected_gateway_are_dropped_on_change() {
+    let zone = TestZone::synced().await;
     write(&zone, &gateway("gw", "edge")).await;
-    let listens = "{type: MeshGateway, name: gw, selectors: [{match: {kuma.io/service: edge}}], conf: {listeners: [{port: 443, protocol: \
+    let mesh_gateway = "{type: MeshGateway, name: gw, selectors: [{match: {kuma.io/service: edge}}], conf: {listeners: [{port: 443, protocol: \
                    HTTPS, tls: {mode: TERMINATE, certificates: [{secret: nowhere}]}}]}}";
-    write(&zone, listens).await;
-    let slots = SnapshotCache::default();
-    let (mut engine, handle) = engine(&zone, &slots);
-    let (proxy, process) = (proven("gw", &token("gw")), ProxyInstanceId::default());
-    let stream = slots
-        .open(&proxy, DataplaneFeatures::default(), &process)
+    write(&zone, mesh_gateway).await;
+    let snapshots = SnapshotCache::default();
+    let (mut engine, handle) = engine(&zone, &snapshots);
+    let (proxy, instance) = (
+        authenticated_proxy("gw", &token("gw")),
+        ProxyInstanceId::default(),
+    );
+    let stream = snapshots
+        .open(&proxy, DataplaneFeatures::default(), &instance)
         .unwrap();
-    engine.replace(&zone.store.view()).await;
-    let problems = || handle.picture().borrow().problems.clone();
-    let named = |text: &str| problems().iter().any(|one| one.reason.contains(text));
-    assert!(named("nowhere"), "{:?}", problems());
+    engine.rebuild(&zone.store.view()).await;
+    let problems = || handle.status().borrow().problems.clone();
+    let mentions = |text: &str| problems().iter().any(|item| item.reason.contains(text));
+    assert!(mentions("nowhere"), "{:?}", problems());
     drop(stream);
-    engine.wish(EngineRequest::Problems).await;
-    assert!(named("nowhere"), "nothing has changed");
+    engine.handle_requests(EngineRequest::RefreshProblems).await;
+    assert!(mentions("nowhere"), "nothing has changed");
 
-    let listens = ResourceKey::of::<MeshGateway>("default", "gw");
-    let listens = zone.store.view().get(&listens).cloned().unwrap();
-    zone.commit(vec![remove(&listens)], None).await;
-    engine.replace(&zone.store.view()).await;
-    assert!(!named("nowhere"), "{:?}", problems());
-    zone.end().await;
+    let mesh_gateway = ResourceKey::of::<MeshGateway>("default", "gw");
+    let mesh_gateway = zone.store.view().get(&mesh_gateway).cloned().unwrap();
+    zone.commit(vec![remove(&mesh_gateway)], None).await;
+    engine.rebuild(&zone.store.view()).await;
+    assert!(!mentions("nowhere"), "{:?}", problems());
+    zone.shutdown().await;
 }
 
 #[tokio::test]
-async fn proxies_that_come_back_together_are_served_together() {
-    let zone = TestZone::following().await;
-    let slots = SnapshotCache::default();
-    let (mut engine, handle) = engine(&zone, &slots);
+async fn queued_render_requests_are_batched() {
+    let zone = TestZone::synced().await;
+    let snapshots = SnapshotCache::default();
+    let (mut engine, handle) = engine(&zone, &snapshots);
     let mut streams = Vec::new();
     for name in ["a", "b", "c"] {
         write(&zone, &gateway(name, "edge")).await;
-        let (proxy, process) = (proven(name, &token(name)), ProxyInstanceId::default());
-        streams.push((proxy, process));
+        let (proxy, instance) = (
+            authenticated_proxy(name, &token(name)),
+            ProxyInstanceId::default(),
+        );
+        streams.push((proxy, instance));
     }
-    engine.replace(&zone.store.view()).await;
-    let open = |(proxy, process)| {
-        slots
-            .open(proxy, DataplaneFeatures::default(), process)
+    engine.rebuild(&zone.store.view()).await;
+    let open = |(proxy, instance)| {
+        snapshots
+            .open(proxy, DataplaneFeatures::default(), instance)
             .unwrap()
     };
     let streams: Vec<_> = streams
         .iter()
-        .map(|(one, other)| open((one, other)))
+        .map(|(item, instance)| open((item, instance)))
         .collect();
     for name in ["b", "c"] {
         handle.render(id(name));
     }
-    engine.wish(EngineRequest::Render(id("a"))).await;
-    assert!(streams.iter().all(|one| one.desired.borrow().is_some()));
-    zone.end().await;
+    engine.handle_requests(EngineRequest::Render(id("a"))).await;
+    assert!(streams.iter().all(|item| item.desired.borrow().is_some()));
+    zone.shutdown().await;
 }

@@ -1,4 +1,5 @@
-//! Proxies that belong to the zone and to no mesh: ingresses, and egresses, which have a certificate in each mesh that wants one.
+//! Renders ingresses and egresses, which belong to no mesh. Egresses share one certificate per
+//! mesh.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +11,7 @@ use super::Engine;
 use super::render::{RenderedProxy, identity};
 
 impl Engine {
-    /// Renders the configuration of an ingress or egress; none when this is neither.
+    /// Renders an ingress or egress. Returns `None` for any other proxy.
     pub(super) fn render_zone_proxy(&self, id: &ProxyId, state: &View) -> Option<RenderedProxy> {
         let ingress = self.index.ingress(id);
         let tunnel = self.tunnel.as_ref().map(|identity| &*identity.proxy);
@@ -26,7 +27,7 @@ impl Engine {
     fn egress(&self, id: &ProxyId, state: &View) -> Option<Rendered> {
         let view = self.index.egress(id)?;
         let identities = view.meshes.iter().filter_map(|mesh| {
-            let mesh = &mesh.own.mesh.name;
+            let mesh = &mesh.sidecar.mesh.name;
             let issued = self
                 .certificates
                 .identity(state, &ProxyId::egresses_in(mesh))?;
@@ -35,37 +36,39 @@ impl Engine {
         Some(render_egress(&view, &identities.collect()))
     }
 
-    /// The proxies that need configuration because these certificates are due. That of a proxy that is away is forgotten: it
-    /// gets another one when it comes back.
-    pub(super) fn concerned(&self, due: Vec<ProxyId>) -> BTreeSet<ProxyId> {
-        let mut concerned = BTreeSet::new();
+    /// Returns the connected proxies to render for these due certificates. Certificates of
+    /// disconnected proxies are dropped and reissued on reconnect.
+    pub(super) fn affected_by_renewal(&self, due: Vec<ProxyId>) -> BTreeSet<ProxyId> {
+        let mut affected = BTreeSet::new();
         for id in due {
             let users = if is_shared(&id) {
                 self.index.egresses().cloned().collect()
             } else {
                 vec![id.clone()]
             };
-            let mut here = users.into_iter().filter(|user| self.slots.wanted(user));
-            match here.next() {
-                Some(first) => concerned.extend(here.chain([first])),
+            let mut connected = users
+                .into_iter()
+                .filter(|user| self.snapshots.is_connected(user));
+            match connected.next() {
+                Some(first) => affected.extend(connected.chain([first])),
                 None => self.certificates.forget(&id),
             }
         }
-        concerned
+        affected
     }
 
-    /// Forgets the certificates of the egresses when the last one is gone: nobody needs them.
-    pub(super) fn forget_egresses(&self, gone: &BTreeSet<ProxyId>) {
-        if gone.iter().any(ProxyId::is_egress) && self.index.egresses().next().is_none() {
-            let known = self.certificates.proxies();
-            for id in known.iter().filter(|id| is_shared(id)) {
+    /// Drops the shared egress certificates when the last egress is removed.
+    pub(super) fn drop_egress_certificates(&self, removed: &BTreeSet<ProxyId>) {
+        if removed.iter().any(ProxyId::is_egress) && self.index.egresses().next().is_none() {
+            let issued = self.certificates.proxies();
+            for id in issued.iter().filter(|id| is_shared(id)) {
                 self.certificates.forget(id);
             }
         }
     }
 }
 
-/// Whether a certificate is that of all egresses in a mesh.
+/// Returns whether `id` names the certificate shared by all egresses in a mesh.
 fn is_shared(id: &ProxyId) -> bool {
     *id == ProxyId::egresses_in(&id.mesh)
 }

@@ -1,6 +1,8 @@
-//! Second copies of the zone's own resources, which its store has on one machine: at the global, and at a standby (`torii-kube lead`).
+//! Tracks whether writes to the zone's single-node store have reached a second replica: the global
+//! control plane or a standby (`torii-kube failover`).
 //!
-//! A writer waits until there is one, or is told that there is none: then the resource would be lost with this machine's disk.
+//! A write waits for a replica. If there is none, the client gets a warning that the resource would
+//! be lost with this host's disk.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,97 +17,107 @@ use torii_resource::{KindName, ResourceKey, Revision};
 
 use crate::storage::local_state;
 
-/// Longest wait of an answer. A standby rests for a second after each copy.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// Maximum time that a write waits for a replica. A standby pauses for 1 s after each snapshot.
+const REPLICATION_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Warning for the writer.
-const ALONE: &str = "stored in this zone, and not yet at the global: until that has it, it would be lost with this machine's disk";
+/// Warning returned for a write that has no replica.
+const NOT_REPLICATED_WARNING: &str = "stored in this zone but not yet replicated to the global control plane; it will be lost if this host's disk fails";
 
-/// Progress of the others. Cheap to clone.
+/// Progress of the replicas. Clones share the same state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ReplicationTracker(Arc<watch::Sender<Copies>>);
+pub(crate) struct ReplicationTracker(Arc<watch::Sender<Replicas>>);
 
 #[derive(Debug, Default)]
-struct Copies {
-    /// Revisions up to which the global has the zone's resources, by their kinds; none while it is away.
+struct Replicas {
+    /// Per kind, the zone revision that the global has stored. Empty while it is disconnected.
     global: BTreeMap<KindName, Revision>,
-    /// Revision up to which a standby has everything; `None`: there is no standby, or it was waited for in vain.
+    /// Revision that the standby has stored, or `None` if there is no standby or the last wait for
+    /// it timed out.
     standby: Option<Revision>,
 }
 
-/// Notes of what the global has, for as long as its stream lasts.
+/// Records the global's progress for the lifetime of one KDS stream.
 #[derive(Debug)]
 pub(crate) struct GlobalReplicaProgress(ReplicationTracker);
 
 impl ReplicationTracker {
-    /// Begins the notes of a stream to the global.
-    pub(crate) fn at_global(&self) -> GlobalReplicaProgress {
+    /// Starts tracking a stream to the global.
+    pub(crate) fn track_global(&self) -> GlobalReplicaProgress {
         GlobalReplicaProgress(self.clone())
     }
 
-    /// Notes that a standby has everything up to a revision on its disk.
-    pub(crate) fn at_standby(&self, revision: Revision) {
+    /// Records that a standby has persisted everything up to `revision`.
+    pub(crate) fn record_standby(&self, revision: Revision) {
         let standby = Some(revision);
         self.0
-            .send_modify(|copies| copies.standby = copies.standby.max(standby));
+            .send_modify(|replicas| replicas.standby = replicas.standby.max(standby));
     }
 }
 
 impl GlobalReplicaProgress {
-    /// Notes that the global has stored what the zone had of a kind at a revision.
-    pub(crate) fn has(&self, kind: &KindName, revision: Revision) {
-        let Self(ReplicationTracker(copies)) = self;
-        copies.send_modify(|copies| {
-            copies.global.insert(kind.clone(), revision);
+    /// Records that the global has stored the zone's resources of `kind` up to `revision`.
+    pub(crate) fn record(&self, kind: &KindName, revision: Revision) {
+        let Self(ReplicationTracker(replicas)) = self;
+        replicas.send_modify(|replicas| {
+            replicas.global.insert(kind.clone(), revision);
         });
     }
 }
 
 impl Drop for GlobalReplicaProgress {
     fn drop(&mut self) {
-        let Self(ReplicationTracker(copies)) = self;
-        copies.send_modify(|copies| copies.global.clear());
+        let Self(ReplicationTracker(replicas)) = self;
+        replicas.send_modify(|replicas| replicas.global.clear());
     }
 }
 
-impl Copies {
-    /// Whether one of them has these kinds as they were at their revisions; `None`: nobody is going to have them soon.
-    fn have(&self, written: &[(KindName, Revision)]) -> Option<bool> {
+impl Replicas {
+    /// Returns whether a replica has these writes, or `None` if no replica is available.
+    fn is_replicated(&self, written: &[(KindName, Revision)]) -> Option<bool> {
         let at_global = written.iter().map(|(kind, revision)| {
-            let has = self.global.get(kind)?;
-            Some(has >= revision)
+            let stored = self.global.get(kind)?;
+            Some(stored >= revision)
         });
-        let at_standby = self.standby.map(|has| {
+        let at_standby = self.standby.map(|stored| {
             let mut revisions = written.iter().map(|(_, revision)| *revision);
-            revisions.all(|revision| has >= revision)
+            revisions.all(|revision| stored >= revision)
         });
-        // In this order: nobody, not yet, there.
+        // Ordered as `None` (no replica) < `Some(false)` (pending) < `Some(true)` (replicated).
         at_global.min().flatten().max(at_standby)
     }
 }
 
 impl ReplicationBarrier for ReplicationTracker {
-    fn made(&self, written: Vec<(ResourceKey, Revision)>) -> BoxFuture<'_, Option<String>> {
-        // The others are in a file of their own, which a cluster keeps in a Secret.
-        let travel =
-            |(key, _): &(ResourceKey, Revision)| !local_state::stays_here(key.kind.as_str());
-        let written = written.into_iter().filter(travel);
-        let written: Vec<_> = written.map(|(key, at)| (key.kind, at)).collect();
+    fn wait_for_replica(
+        &self,
+        written: Vec<(ResourceKey, Revision)>,
+    ) -> BoxFuture<'_, Option<String>> {
+        // Zone-only kinds are saved in a separate file, which is backed up to a Secret on
+        // Kubernetes.
+        let is_synced =
+            |(key, _): &(ResourceKey, Revision)| !local_state::is_zone_only_kind(key.kind.as_str());
+        let written = written.into_iter().filter(is_synced);
+        let written: Vec<_> = written
+            .map(|(key, revision)| (key.kind, revision))
+            .collect();
         async move {
             if written.is_empty() {
                 return None;
             }
-            let mut copies = self.0.subscribe();
-            let settled = copies.wait_for(|copies| copies.have(&written) != Some(false));
-            let is_there = match tokio::time::timeout(PATIENCE, settled).await {
-                Ok(copies) => copies.is_ok_and(|copies| copies.have(&written).is_some()),
+            let mut replicas = self.0.subscribe();
+            let settled =
+                replicas.wait_for(|replicas| replicas.is_replicated(&written) != Some(false));
+            let replicated = match tokio::time::timeout(REPLICATION_TIMEOUT, settled).await {
+                Ok(replicas) => {
+                    replicas.is_ok_and(|replicas| replicas.is_replicated(&written).is_some())
+                }
                 Err(_) => {
-                    // It may be gone: the next one who writes need not wait for it.
-                    self.0.send_modify(|copies| copies.standby = None);
+                    // The standby may be gone, so later writes should not wait for it.
+                    self.0.send_modify(|replicas| replicas.standby = None);
                     false
                 }
             };
-            (!is_there).then(|| ALONE.to_owned())
+            (!replicated).then(|| NOT_REPLICATED_WARNING.to_owned())
         }
         .boxed()
     }
@@ -118,36 +130,39 @@ mod tests {
 
     use super::*;
 
-    async fn made(copies: &ReplicationTracker, revision: u64) -> (bool, Duration) {
+    async fn timed_wait(replicas: &ReplicationTracker, revision: u64) -> (bool, Duration) {
         let written = vec![(ResourceKey::of::<Dataplane>("m", "a"), Revision(revision))];
-        let began = Instant::now();
-        let told = copies.made(written).await;
-        (told.is_none(), began.elapsed())
+        let started = Instant::now();
+        let outcome = replicas.wait_for_replica(written).await;
+        (outcome.is_none(), started.elapsed())
     }
 
     #[tokio::test(start_paused = true)]
-    async fn whoever_writes_waits_for_those_who_may_have_it_soon() {
-        let copies = ReplicationTracker::default();
-        assert_eq!(made(&copies, 1).await, (false, Duration::ZERO));
+    async fn write_waits_only_for_available_replicas() {
+        let replicas = ReplicationTracker::default();
+        assert_eq!(timed_wait(&replicas, 1).await, (false, Duration::ZERO));
         let secret = vec![(ResourceKey::of::<Secret>("m", "a"), Revision(1))];
-        assert_eq!(copies.made(secret).await, None);
+        assert_eq!(replicas.wait_for_replica(secret).await, None);
 
-        let (global, kind) = (copies.at_global(), KindName::new("Dataplane"));
-        global.has(&kind, Revision(4));
-        assert_eq!(made(&copies, 4).await, (true, Duration::ZERO));
-        let soon = async {
-            tokio::time::sleep(PATIENCE / 2).await;
-            global.has(&kind, Revision(6));
+        let (global, kind) = (replicas.track_global(), KindName::new("Dataplane"));
+        global.record(&kind, Revision(4));
+        assert_eq!(timed_wait(&replicas, 4).await, (true, Duration::ZERO));
+        let ack_later = async {
+            tokio::time::sleep(REPLICATION_TIMEOUT / 2).await;
+            global.record(&kind, Revision(6));
         };
-        assert_eq!(tokio::join!(made(&copies, 5), soon).0, (true, PATIENCE / 2));
-        assert_eq!(made(&copies, 7).await, (false, PATIENCE));
-        // It goes away while somebody waits.
-        let (told, ()) = tokio::join!(made(&copies, 7), async { drop(global) });
-        assert_eq!(told, (false, Duration::ZERO));
+        assert_eq!(
+            tokio::join!(timed_wait(&replicas, 5), ack_later).0,
+            (true, REPLICATION_TIMEOUT / 2)
+        );
+        assert_eq!(timed_wait(&replicas, 7).await, (false, REPLICATION_TIMEOUT));
+        // The global disconnects while a write is waiting.
+        let (outcome, ()) = tokio::join!(timed_wait(&replicas, 7), async { drop(global) });
+        assert_eq!(outcome, (false, Duration::ZERO));
 
-        copies.at_standby(Revision(7));
-        assert_eq!(made(&copies, 7).await, (true, Duration::ZERO));
-        assert_eq!(made(&copies, 8).await, (false, PATIENCE));
-        assert_eq!(made(&copies, 8).await, (false, Duration::ZERO));
+        replicas.record_standby(Revision(7));
+        assert_eq!(timed_wait(&replicas, 7).await, (true, Duration::ZERO));
+        assert_eq!(timed_wait(&replicas, 8).await, (false, REPLICATION_TIMEOUT));
+        assert_eq!(timed_wait(&replicas, 8).await, (false, Duration::ZERO));
     }
 }

@@ -1,7 +1,9 @@
-//! A standby's copy of the zone, from which it goes on while no global answers: everything that the store has, and how far it has followed
-//! the global. The zone's own Secrets, and whose the addresses are, come another way, and newer (`own`).
+//! The standby snapshot, from which a standby takes over the zone while the global control plane is
+//! unreachable. It contains the store's resources and sync state. Zone Secrets and VIP leases are
+//! excluded, because `local_state` provides newer copies.
 //!
-//! `GET /torii/standby` gives it; whoever stands by (`torii-kube lead`) puts it into the data folder, and takes it away when it leads.
+//! `GET /torii/standby` serves the snapshot. The standby (`torii-kube failover`) saves it in the
+//! data directory and removes it once it is the leader.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -20,70 +22,81 @@ use torii_store::{Change, Proposal, Store, View};
 
 use crate::{engine::last_known_good, storage::local_state, storage::replica};
 
-/// Name of the file. It holds private keys.
-const FILE: &str = "standby.backup";
-/// Kind of the resources as which the store's marks lie in the backup; there is no such kind.
-const MARK: &str = "Mark";
+/// Name of the file, which contains private keys.
+const FILE_NAME: &str = "standby.backup";
+/// Pseudo-kind under which store metadata is saved in the backup format.
+const METADATA_KIND: &str = "Mark";
 
-/// Writes a state for a standby.
+/// Writes a standby snapshot of `view`.
 ///
 /// # Errors
-/// When the output does not take it.
+/// Fails if `output` cannot be written.
 pub(crate) fn write(output: impl Write, view: &View, time: Timestamp) -> io::Result<()> {
-    let marks = view.marks().map(|(name, value)| Resource {
-        key: ResourceKey::new(MARK, "", name),
+    let metadata = view.metadata().map(|(name, value)| Resource {
+        key: ResourceKey::new(METADATA_KIND, "", name),
         labels: [].into(),
         spec: value.clone(),
         created: Stamp::default(),
         modified: Stamp::default(),
     });
-    let marks: Vec<Resource> = marks.collect();
+    let metadata: Vec<Resource> = metadata.collect();
     let resources = || {
         let all = view.iter().map(Arc::as_ref);
-        all.filter(|resource| !local_state::is_kept_apart(resource))
+        all.filter(|resource| !local_state::is_local_state(resource))
     };
     let header = Header {
         revision: view.revision(),
         epoch: view.epoch(),
         time,
-        resources: (marks.len() + resources().count()) as u64,
+        resources: (metadata.len() + resources().count()) as u64,
         encrypted: false,
     };
-    backup::write(output, &header, marks.iter().chain(resources()), None)
+    backup::write(output, &header, metadata.iter().chain(resources()), None)
 }
 
-/// Contents of the file, as a store takes them.
+/// A decoded standby snapshot.
 #[derive(Debug)]
-struct Inheritance {
+struct StandbyState {
     resources: Vec<Resource>,
-    marks: BTreeMap<String, Option<Bytes>>,
+    metadata: BTreeMap<String, Option<Bytes>>,
 }
 
-impl Inheritance {
-    /// Reads the file; `None`: there is none.
+impl StandbyState {
+    /// Reads the file. Returns `None` if it does not exist.
     fn read(path: &Path) -> io::Result<Option<Self>> {
         let file = match File::open(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             file => file?,
         };
-        // It is as old as the last change; whoever wrote it has dated it by the last word of the leader.
-        let heard = Timestamp::try_from(file.metadata()?.modified()?).map_err(io::Error::other)?;
+        // The contents date from the last change. The standby sets the mtime to its last contact
+        // with the leader.
+        let last_contact =
+            Timestamp::try_from(file.metadata()?.modified()?).map_err(io::Error::other)?;
         let Backup { resources, .. } = Backup::read(file, None)?;
-        let is_mark = |resource: &Resource| resource.key.kind.as_str() == MARK;
-        let (marks, mut resources): (Vec<_>, Vec<_>) = resources.into_iter().partition(is_mark);
-        // A store without a mesh has nothing to serve from: should this process end half-way, the next one does it again.
+        let is_metadata = |resource: &Resource| resource.key.kind.as_str() == METADATA_KIND;
+        let (metadata, mut resources): (Vec<_>, Vec<_>) =
+            resources.into_iter().partition(is_metadata);
+        // Write Meshes last. A store without one counts as never synced, so an interrupted restore
+        // is repeated.
         resources.sort_by_key(|resource| resource.key.kind.as_str() == Mesh::DESCRIPTOR.name);
-        let marks = marks.into_iter().map(|mark| (mark.key.name, mark.spec));
-        let mut marks: BTreeMap<_, _> = marks.map(|(name, value)| (name, Some(value))).collect();
-        // Whoever led may not have heard of the global either.
-        let since = marks.entry(replica::INHERITED.to_owned());
-        since.or_insert_with(|| Some(heard.to_string().into()));
-        Ok(Some(Self { resources, marks }))
+        let metadata = metadata
+            .into_iter()
+            .map(|entry| (entry.key.name, entry.spec));
+        let mut metadata: BTreeMap<_, _> =
+            metadata.map(|(name, value)| (name, Some(value))).collect();
+        // Keep an existing value, because the previous leader may not have reached the global
+        // either.
+        let since = metadata.entry(replica::INHERITED_KEY.to_owned());
+        since.or_insert_with(|| Some(last_contact.to_string().into()));
+        Ok(Some(Self {
+            resources,
+            metadata,
+        }))
     }
 
-    /// Proposals that bring it into a store; none for one that has something to serve from. PURE.
+    /// Returns the proposals that restore the snapshot, or none if the store has already synced.
     fn plan(&self, view: &View) -> Vec<Proposal> {
-        if replica::followed(view) {
+        if replica::has_synced(view) {
             return Vec::new();
         }
         let changes = self.resources.iter().filter_map(|resource| {
@@ -91,30 +104,32 @@ impl Inheritance {
             system_change::copy(resource.clone(), stored)
         });
         let changes: Vec<Change> = changes.collect();
-        let after = |key: &ResourceKey| {
+        let will_exist = |key: &ResourceKey| {
             view.get(key).is_some() || changes.iter().any(|change| change.key == *key)
         };
-        let mut marks = self.marks.clone();
-        // The zone's own Secrets come another way, and one may be deleted by now.
-        marks.retain(|mark, _| last_known_good::resource_of(mark).is_none_or(|key| after(&key)));
-        system_change::proposals(changes, marks)
+        let mut metadata = self.metadata.clone();
+        // Zone Secrets are restored separately, and one may have been deleted since.
+        metadata.retain(|entry, _| {
+            last_known_good::parse_metadata_key(entry).is_none_or(|key| will_exist(&key))
+        });
+        system_change::proposals(changes, metadata)
     }
 }
 
-/// Fills a store that has nothing to serve from with the folder's file. Returns since when the global was not followed; `None`: there is no
-/// such file.
+/// Restores the standby snapshot in `dir` into a store that has never synced. Returns the time of
+/// the last sync with the global, or `None` if there is no snapshot.
 ///
 /// # Errors
-/// When the file cannot be read, or the store does not take it.
-pub(crate) async fn inherit(store: &Store, folder: &Path) -> io::Result<Option<Timestamp>> {
-    let path = folder.join(FILE);
-    let read = tokio::task::spawn_blocking(move || Inheritance::read(&path));
-    let Some(inheritance) = read.await.map_err(io::Error::other)?? else {
+/// Fails if the file cannot be read or the store rejects the write.
+pub(crate) async fn restore(store: &Store, dir: &Path) -> io::Result<Option<Timestamp>> {
+    let path = dir.join(FILE_NAME);
+    let read = tokio::task::spawn_blocking(move || StandbyState::read(&path));
+    let Some(snapshot) = read.await.map_err(io::Error::other)?? else {
         return Ok(None);
     };
-    let stored = store.update("the standby", |view| (inheritance.plan(view), ()));
+    let stored = store.update("standby snapshot", |view| (snapshot.plan(view), ()));
     stored.await.map_err(io::Error::other)?;
-    Ok(replica::inherited(&store.view()))
+    Ok(replica::inherited_since(&store.view()))
 }
 
 #[cfg(test)]

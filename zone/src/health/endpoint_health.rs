@@ -1,4 +1,5 @@
-//! Whether backends answer: told by the Envoys that send to them, judged here, shown by status and `torii explain`.
+//! Passive endpoint health, derived from Envoy's load reports and shown by `torii status` and
+//! `torii explain`.
 
 mod endpoint;
 mod explain;
@@ -6,9 +7,9 @@ mod lrs;
 mod service;
 mod tracker;
 
-pub(crate) use explain::{fill_in, fill_in_client};
+pub(crate) use explain::{add_health, add_outbound_health};
 pub(crate) use lrs::LrsService;
-pub(crate) use service::{DegradedService, unreached};
+pub(crate) use service::{DegradedService, degraded_services};
 pub(crate) use tracker::EndpointHealthTracker;
 
 #[cfg(test)]

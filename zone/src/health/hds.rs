@@ -1,5 +1,6 @@
-//! `serviceProbe` of inbounds: an Envoy probes the application beside it, and the zone sends nobody to one that takes no
-//! connections (control-plane-api §13). What is probed and what follows is decided in `torii_render`.
+//! The health discovery service (HDS), which implements the `serviceProbe` of inbounds
+//! (control-plane-api §13). A sidecar probes its application, and the zone marks the inbound not
+//! ready if the probe fails. `torii_render` builds the probes and interprets the results.
 
 use prost::Message as _;
 use tokio_stream::wrappers::ReceiverStream;
@@ -11,20 +12,20 @@ use torii_proto::envoy::service::health::v3::health_discovery_service_server::He
 use torii_proto::envoy::service::health::v3::{
     EndpointHealthResponse, HealthCheckRequestOrEndpointHealthResponse, HealthCheckSpecifier,
 };
-use torii_render::{follow_probes, service_probes};
+use torii_render::{apply_probe_results, service_probes};
 use torii_resource::kinds::Dataplane;
 use torii_store::{Change, Error as StoreError, KeyPrecondition, Op, Proposal, View};
 
-use crate::proxies::admission::{ProxyAdmission, proof};
-use crate::proxies::aux_stream::{AuxResponse, AuxSender, AuxStream, going};
+use crate::proxies::admission::{ProxyAdmission, verified_token};
+use crate::proxies::aux_stream::{AuxResponse, AuxSender, AuxStream, shutting_down};
 
-/// The health discovery service of a zone.
+/// The zone's health discovery service.
 #[derive(Clone, Debug)]
 pub(crate) struct HdsService {
-    pub(crate) door: ProxyAdmission,
+    pub(crate) admission: ProxyAdmission,
 }
 
-type Said = HealthCheckRequestOrEndpointHealthResponse;
+type HdsRequest = HealthCheckRequestOrEndpointHealthResponse;
 
 #[tonic::async_trait]
 impl HealthDiscoveryService for HdsService {
@@ -32,76 +33,87 @@ impl HealthDiscoveryService for HdsService {
 
     async fn stream_health_check(
         &self,
-        request: Request<Streaming<Said>>,
+        request: Request<Streaming<HdsRequest>>,
     ) -> Result<AuxResponse<HealthCheckSpecifier>, Status> {
-        let node = |first: Said| match first.request_type {
+        let node = |first: HdsRequest| match first.request_type {
             Some(RequestType::HealthCheckRequest(first)) => Ok(first.node.unwrap_or_default()),
-            _ => Err(Status::invalid_argument("begin with a HealthCheckRequest")),
+            _ => Err(Status::invalid_argument(
+                "the first message must be a HealthCheckRequest",
+            )),
         };
-        let probes = self.clone();
-        let follow = |stream, answers| async move { probes.follow(stream, &answers).await };
-        self.door.serve_beside("probes", request, node, follow)
+        let service = self.clone();
+        let handler = |stream, sender| async move { service.handle_stream(stream, &sender).await };
+        self.admission
+            .serve_aux_stream("probes", request, node, handler)
     }
 
     async fn fetch_health_check(
         &self,
-        request: Request<Said>,
+        request: Request<HdsRequest>,
     ) -> Result<Response<HealthCheckSpecifier>, Status> {
-        let token = proof(request.extensions())?;
+        let token = verified_token(request.extensions())?;
         if let Some(RequestType::HealthCheckRequest(first)) = request.into_inner().request_type {
-            self.door
-                .known(&token, &first.node.unwrap_or_default())
+            self.admission
+                .authorize_node(&token, &first.node.unwrap_or_default())
                 .await?;
         }
-        Err(Status::unimplemented("open a stream: StreamHealthCheck"))
+        Err(Status::unimplemented(
+            "FetchHealthCheck is not supported: use StreamHealthCheck",
+        ))
     }
 }
 
 impl HdsService {
-    async fn follow(
+    async fn handle_stream(
         &self,
-        mut stream: AuxStream<Said>,
-        answers: &AuxSender<HealthCheckSpecifier>,
+        mut stream: AuxStream<HdsRequest>,
+        sender: &AuxSender<HealthCheckSpecifier>,
     ) -> Result<(), Status> {
-        let mut generated = self.door.engine.generated();
-        // An Envoy that is told nothing probes nothing.
-        let mut told_last = HealthCheckSpecifier::default();
+        let mut progress = self.admission.engine.progress();
+        // Envoy runs no probes until it receives a specifier, so an empty one need not be sent.
+        let mut last_sent = HealthCheckSpecifier::default();
         let mut revision = None;
         loop {
-            // Its Dataplane may have become one that the token does not fit: then its probes are not for this client.
+            // Re-authorize, because the Dataplane may have changed so that the token no longer
+            // matches it.
             let stored = stream.stored()?;
             if revision != Some(stored.modified.revision) {
                 revision = Some(stored.modified.revision);
-                let wanted = service_probes(&stored.decode::<Dataplane>().unwrap_or_default());
-                if wanted.cluster_health_checks != told_last.cluster_health_checks {
-                    told_last.clone_from(&wanted);
-                    if answers.send(Ok(wanted)).await.is_err() {
+                let specifier = service_probes(&stored.decode::<Dataplane>().unwrap_or_default());
+                if specifier.cluster_health_checks != last_sent.cluster_health_checks {
+                    last_sent.clone_from(&specifier);
+                    if sender.send(Ok(specifier)).await.is_err() {
                         return Ok(());
                     }
                 }
             }
             tokio::select! {
-                changed = generated.changed() => changed.map_err(|_| going())?,
+                changed = progress.changed() => changed.map_err(|_| shutting_down())?,
                 message = stream.next() => {
                     let Some(message) = message? else {
                         return Ok(());
                     };
-                    if let Some(RequestType::EndpointHealthResponse(found)) = message.request_type {
-                        self.take(stream.id(), &found).await?;
+                    if let Some(RequestType::EndpointHealthResponse(results)) = message.request_type {
+                        self.apply_results(stream.id(), &results).await?;
                     }
                 }
             }
         }
     }
 
-    /// Writes what was found, if it is news. Somebody else may write the Dataplane meanwhile: Envoy tells it again soon.
-    async fn take(&self, id: &ProxyId, found: &EndpointHealthResponse) -> Result<(), Status> {
-        let Some(proposal) = news(&self.door.store.view(), id, found) else {
+    /// Writes changed probe results to the Dataplane. A conflict is ignored, because Envoy soon
+    /// reports again.
+    async fn apply_results(
+        &self,
+        id: &ProxyId,
+        results: &EndpointHealthResponse,
+    ) -> Result<(), Status> {
+        let Some(proposal) = health_update(&self.admission.store.view(), id, results) else {
             return Ok(());
         };
-        match self.door.store.propose(proposal).await {
+        match self.admission.store.propose(proposal).await {
             Ok(_) => {
-                tracing::info!(%id, "the application beside a proxy has changed its mind about connections");
+                tracing::info!(%id, "inbound readiness changed after service probe");
                 Ok(())
             }
             Err(StoreError::Conflict { .. }) => Ok(()),
@@ -110,11 +122,11 @@ impl HdsService {
     }
 }
 
-/// Proposal that brings a Dataplane up to what its Envoy has found; none when that is no news.
-fn news(view: &View, id: &ProxyId, found: &EndpointHealthResponse) -> Option<Proposal> {
+/// Returns the proposal that applies probe results to a Dataplane, or `None` if nothing changes.
+fn health_update(view: &View, id: &ProxyId, results: &EndpointHealthResponse) -> Option<Proposal> {
     let stored = view.get(&id.key())?;
     let mut spec = stored.decode::<Dataplane>().ok()?;
-    follow_probes(&mut spec, found).then(|| Proposal {
+    apply_probe_results(&mut spec, results).then(|| Proposal {
         changes: vec![Change {
             key: stored.key.clone(),
             expect: KeyPrecondition::Modified(stored.modified.revision),

@@ -1,5 +1,5 @@
-//! Shows the global that somebody who may say so wants proxies of each mesh here: a token that it has made, with which one is
-//! connected.
+//! Proves to the global control plane that this zone runs proxies of a mesh, by presenting a
+//! globally issued token of a connected proxy.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,69 +7,70 @@ use std::sync::Arc;
 use tonic::Code;
 use tonic::transport::Channel;
 
-use torii_proto::torii::status::v1::Voucher;
+use torii_proto::torii::status::v1::AttestRequest;
 use torii_proto::torii::status::v1::zone_status_client::ZoneStatusClient;
-use torii_runtime::rejection_log::words;
+use torii_runtime::rejection_log::untrusted_message;
 
 use super::{KdsClient, connect};
-use crate::proxies::attestation::{ENOUGH, TokensByMesh};
+use crate::proxies::attestation::{MAX_TOKENS_PER_MESH, TokensByMesh};
 
-/// Runs until the connection fails; says why. A global that does not ask for it (Kuma's, an earlier build) is shown nothing more.
-pub(super) async fn run(upstream: &KdsClient, channel: Channel) -> String {
+/// Presents tokens until the connection fails, and returns the error. If the global does not
+/// implement attestation (Kuma or an older build), stays idle for the rest of the connection.
+pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
     let mut client = ZoneStatusClient::new(channel);
-    let mut tokens = upstream.vouchers.follow();
-    let mut progress = ShownTokens::default();
+    let mut tokens = kds.attestation_tokens.subscribe();
+    let mut progress = AttestationState::default();
     loop {
-        let present = tokens.borrow_and_update().clone();
-        while let Some((mesh, token)) = progress.next(&present) {
-            let voucher = Voucher {
+        let available = tokens.borrow_and_update().clone();
+        while let Some((mesh, token)) = progress.next(&available) {
+            let message = AttestRequest {
                 token: token.to_string(),
             };
-            let request = match connect::request(upstream, voucher).await {
+            let request = match connect::request(kds, message).await {
                 Ok(request) => request,
                 Err(error) => return error.to_string(),
             };
             match client
-                .vouch(request)
+                .attest(request)
                 .await
                 .map_err(|status| (status.code(), status))
             {
-                Ok(_) => progress.vouched.insert(mesh.to_owned()),
+                Ok(_) => progress.attested.insert(mesh.to_owned()),
                 Err((Code::InvalidArgument | Code::FailedPrecondition, status)) => {
-                    let reason = words(status.message());
-                    tracing::warn!(mesh, %reason, "the global does not take a proxy's token as a word for its mesh");
-                    progress.refused.insert(Arc::clone(token))
+                    let reason = untrusted_message(status.message());
+                    tracing::warn!(mesh, %reason, "global control plane rejected the mesh attestation token");
+                    progress.rejected.insert(Arc::clone(token))
                 }
                 Err((Code::Unimplemented, _)) => return std::future::pending().await,
                 Err((_, status)) => return status.to_string(),
             };
         }
-        // Never closed: this upstream has the other end.
+        // Cannot fail, because the KDS client holds the sender.
         let _ = tokens.changed().await;
     }
 }
 
-/// Tokens that were shown on this connection.
+/// Attestation results on this connection.
 #[derive(Default)]
-struct ShownTokens {
-    vouched: BTreeSet<String>,
-    refused: BTreeSet<Arc<str>>,
+struct AttestationState {
+    attested: BTreeSet<String>,
+    rejected: BTreeSet<Arc<str>>,
 }
 
-impl ShownTokens {
-    /// The next token to show, with its mesh. PURE.
-    fn next<'a>(&mut self, present: &'a TokensByMesh) -> Option<(&'a str, &'a Arc<str>)> {
-        // Where the last proxy has gone the global may forget the mesh.
-        self.vouched.retain(|mesh| present.contains_key(mesh));
-        let all = present.values().flatten();
+impl AttestationState {
+    /// Returns the next mesh to attest and the token to present.
+    fn next<'a>(&mut self, available: &'a TokensByMesh) -> Option<(&'a str, &'a Arc<str>)> {
+        // The global may forget a mesh after its last proxy disconnects, so attest it again later.
+        self.attested.retain(|mesh| available.contains_key(mesh));
+        let all = available.values().flatten();
         let all: BTreeSet<&Arc<str>> = all.collect();
-        self.refused.retain(|token| all.contains(token));
-        let mut open = present
+        self.rejected.retain(|token| all.contains(token));
+        let mut unattested = available
             .iter()
-            .filter(|(mesh, _)| !self.vouched.contains(*mesh));
-        open.find_map(|(mesh, tokens)| {
-            let mut tokens = tokens.iter().take(ENOUGH);
-            let token = tokens.find(|token| !self.refused.contains(*token))?;
+            .filter(|(mesh, _)| !self.attested.contains(*mesh));
+        unattested.find_map(|(mesh, tokens)| {
+            let mut tokens = tokens.iter().take(MAX_TOKENS_PER_MESH);
+            let token = tokens.find(|token| !self.rejected.contains(*token))?;
             Some((mesh.as_str(), token))
         })
     }
@@ -80,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_mesh_is_vouched_for_once_and_again_after_its_last_proxy() {
+    fn mesh_is_attested_once_and_again_after_last_proxy_leaves() {
         let tokens = |all: &[(&str, &[&str])]| -> TokensByMesh {
             let all = all.iter();
             all.map(|(mesh, tokens)| {
@@ -90,12 +91,12 @@ mod tests {
             .collect()
         };
         let both = tokens(&[("m", &["a", "b"]), ("n", &["c"])]);
-        let mut progress = ShownTokens::default();
-        progress.refused.insert(Arc::from("a"));
+        let mut progress = AttestationState::default();
+        progress.rejected.insert(Arc::from("a"));
         assert_eq!(progress.next(&both), Some(("m", &Arc::from("b"))));
-        progress.vouched.insert("m".to_owned());
+        progress.attested.insert("m".to_owned());
         assert_eq!(progress.next(&both), Some(("n", &Arc::from("c"))));
-        progress.vouched.insert("n".to_owned());
+        progress.attested.insert("n".to_owned());
         assert_eq!(progress.next(&both), None);
         assert_eq!(progress.next(&tokens(&[("n", &["c"])])), None);
         assert_eq!(progress.next(&both), Some(("m", &Arc::from("a"))));

@@ -1,4 +1,5 @@
-//! The connection to a node of the global, and the headers of every call on it (kds §1.1, §1.3).
+//! Connects to a global control plane node and adds the zone's headers to each request
+//! (kds §1.1, §1.3).
 
 use std::io;
 use std::net::IpAddr;
@@ -19,171 +20,173 @@ use tower::ServiceExt as _;
 
 use torii_api::admin::expiry;
 use torii_auth::tls::{
-    ALPN_H2, TlsError, certificates_from_pem, client_config_with_known, meaning,
+    ALPN_H2, TlsError, certificates_from_pem, explain_handshake_error, pinned_client_config,
 };
 use torii_auth::token::{self, TokenFileError};
 use torii_auth::{TrustBundle, Validity};
-use torii_kds::kuma::{self, BadHeader, ZoneInstanceId};
+use torii_kds::kuma::{self, InvalidKdsHeader, ZoneInstanceId};
 
 use super::KdsClient;
 use crate::config::{GlobalAddress, ZoneConfig};
 
-/// Time for a connection with TLS.
-const CONNECTED: Duration = Duration::from_secs(5);
-/// The part of it in which all addresses of a name have their turn.
-const ANSWERED: Duration = Duration::from_secs(4);
+/// Timeout for establishing a connection, including TLS.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for the TCP connection, divided among all addresses of a hostname.
+const TCP_CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Why there is no connection.
+/// A failure to connect to the global control plane.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ConnectError {
-    /// No CA certificate to trust.
+    /// No CA certificate is configured.
     #[error(
-        "no certificate to check the global with: say --global-ca-file FILE (`ca.crt` of `torii global init`)"
+        "cannot verify the global control plane's certificate: set --global-ca-file FILE to the global's `ca.crt`"
     )]
     NoCa,
-    /// A file cannot be read.
-    #[error("cannot read {path}: {source}")]
+    /// A file could not be read.
+    #[error("failed to read {path}: {source}")]
     File {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// Why.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The token's file.
+    /// The token file is invalid.
     #[error(transparent)]
     Token(#[from] TokenFileError),
-    /// No connection.
-    #[error("cannot connect to the global at {address}: {reason}")]
+    /// The connection failed.
+    #[error("failed to connect to the global control plane at {address}: {reason}")]
     Transport {
         /// Address of the global.
         address: String,
-        /// Why.
+        /// The cause of the failure.
         reason: String,
     },
-    /// The file has no certificate that can be used.
-    #[error("--global-ca-file: {0}")]
+    /// The CA file has no usable certificate.
+    #[error("invalid --global-ca-file: {0}")]
     Certificate(#[from] TlsError),
-    /// An address that is none.
-    #[error("the global's address cannot be used: {0}")]
+    /// The address is not a valid URI authority.
+    #[error("invalid global address: {0}")]
     Address(#[from] http::Error),
-    /// A value that a header cannot carry.
+    /// A value is not valid in a header.
     #[error(transparent)]
-    Header(#[from] BadHeader),
+    Header(#[from] InvalidKdsHeader),
 }
 
-/// Connects. The only thing with a time limit is the connection itself, never a call on it (kds §1.1).
+/// Connects to a global. Only connecting has a timeout; calls on the connection have none
+/// (kds §1.1).
 pub(super) async fn channel(
     config: &ZoneConfig,
-    authorities: &TrustBundle,
+    trust_bundle: &TrustBundle,
     address: &GlobalAddress,
 ) -> Result<Channel, ConnectError> {
-    let failed = |error: tonic::transport::Error| ConnectError::Transport {
+    let transport_error = |error: tonic::transport::Error| ConnectError::Transport {
         address: address.to_string(),
         reason: cause(&error),
     };
     let endpoint = Endpoint::from_shared(format!("http://{}", address.authority()))
-        .map_err(failed)?
+        .map_err(transport_error)?
         .tcp_nodelay(true)
-        .connect_timeout(CONNECTED)
-        // Not more often than every 20 s: Kuma counts faster ones as an attack (kds §1.1).
+        .connect_timeout(CONNECT_TIMEOUT)
+        // Kuma treats pings more frequent than every 20 s as abuse (kds §1.1).
         .http2_keep_alive_interval(Duration::from_secs(20))
         .keep_alive_timeout(Duration::from_secs(15))
         .keep_alive_while_idle(true)
         .initial_stream_window_size(4 << 20)
         .initial_connection_window_size(16 << 20);
     if !address.tls {
-        return endpoint.connect().await.map_err(failed);
+        return endpoint.connect().await.map_err(transport_error);
     }
     let path = config.global_ca_file.as_ref().ok_or(ConnectError::NoCa)?;
-    let trusted = authorities.instead_of(&read(path).await?)?;
+    let trusted = trust_bundle.resolve(&read_file(path).await?)?;
     let trusted = certificates_from_pem(trusted.as_bytes())?;
-    let tls = TlsConnector::from(Arc::new(client_config_with_known(&trusted, ALPN_H2)?));
-    // TLS is ours, so that a global may show the very certificate of the file; tonic only sees the stream in it.
+    let tls = TlsConnector::from(Arc::new(pinned_client_config(&trusted, ALPN_H2)?));
+    // Do TLS outside tonic, so that a global can present the pinned certificate itself instead of
+    // one signed by it.
     let origin = Uri::builder()
         .scheme("https")
         .authority(address.authority())
         .path_and_query("/")
         .build()?;
     let host = address.host.clone();
-    let connector = tower::service_fn(move |uri| encrypted(uri, host.clone(), tls.clone()));
+    let connector = tower::service_fn(move |uri| connect_tls(uri, host.clone(), tls.clone()));
     let endpoint = endpoint.origin(origin);
     endpoint
         .connect_with_connector(connector)
         .await
-        .map_err(failed)
+        .map_err(transport_error)
 }
 
-async fn encrypted(
+async fn connect_tls(
     uri: Uri,
     host: String,
     tls: TlsConnector,
 ) -> io::Result<TokioIo<TlsStream<TcpStream>>> {
     let name = ServerName::try_from(host).map_err(io::Error::other)?;
-    let stream = tcp(HttpConnector::new()).oneshot(uri).await;
+    let stream = configure_tcp(HttpConnector::new()).oneshot(uri).await;
     let stream = stream.map_err(io::Error::other)?.into_inner();
     tls.connect(name, stream).await.map(TokioIo::new)
 }
 
-/// Connections for TLS to go over. A name may have several addresses: one that is silent must not take the time of the others.
-fn tcp<R>(mut connector: HttpConnector<R>) -> HttpConnector<R> {
+/// Configures the TCP connector. The timeout is split across a hostname's addresses, so that an
+/// unresponsive one cannot use all of it.
+fn configure_tcp<R>(mut connector: HttpConnector<R>) -> HttpConnector<R> {
     connector.enforce_http(false);
     connector.set_nodelay(true);
-    connector.set_connect_timeout(Some(ANSWERED));
+    connector.set_connect_timeout(Some(TCP_CONNECT_TIMEOUT));
     connector
 }
 
-/// A call with the zone's headers. The token file is read for each, so that tokens rotate without a restart.
-pub(super) async fn request<T>(
-    upstream: &KdsClient,
-    message: T,
-) -> Result<Request<T>, ConnectError> {
-    let config = &upstream.config;
+/// Builds a request with the zone's headers. The token file is read every time, so tokens can
+/// rotate without a restart.
+pub(super) async fn request<T>(kds: &KdsClient, message: T) -> Result<Request<T>, ConnectError> {
+    let config = &kds.config;
     let token = match &config.token_file {
-        Some(path) => Some(token::from_text(&read(path).await?, path)?),
+        Some(path) => Some(token::from_text(&read_file(path).await?, path)?),
         None => None,
     };
-    let validity = token.as_deref().and_then(Validity::of_token);
+    let validity = token.as_deref().and_then(Validity::from_token);
     if let Some(token) = &validity {
-        expiry::measure_zone(&config.name, token);
+        expiry::record_zone_token(&config.name, token);
     }
-    upstream.set(|standing| standing.token = validity);
+    kds.update_status(|standing| standing.token = validity);
     let mut request = Request::new(message);
-    kuma::zone_headers(
+    kuma::add_zone_headers(
         request.metadata_mut(),
         &config.name,
-        &upstream.about.version,
+        &kds.server_info.version,
         false,
         token.as_deref(),
     )?;
-    let process = ZoneInstanceId {
-        address: place(config).await,
-        ..ZoneInstanceId::clone(&upstream.process)
+    let instance = ZoneInstanceId {
+        address: source_address(config).await,
+        ..ZoneInstanceId::clone(&kds.instance)
     };
-    process.add_to(request.metadata_mut())?;
+    instance.add_to(request.metadata_mut())?;
     Ok(request)
 }
 
-/// Address of the zone: by that the global tells it from another one with a copy of its folder. For one that listens on all
-/// addresses of its machine it is the one that it calls from.
-pub(super) async fn place(config: &ZoneConfig) -> IpAddr {
+/// Returns the zone's IP address, which lets the global distinguish it from a zone with a copy of
+/// its data directory. If the zone listens on all interfaces, this is its source address toward the
+/// global.
+pub(super) async fn source_address(config: &ZoneConfig) -> IpAddr {
     if !config.address.is_unspecified() {
         return config.address;
     }
     for global in &config.globals {
-        let called_from = async {
+        let local_addr = async {
             let socket = UdpSocket::bind((config.address, 0)).await?;
-            // Nothing is sent.
+            // Connecting a UDP socket only selects a route and sends nothing.
             socket.connect((global.host.as_str(), global.port)).await?;
             socket.local_addr()
         };
-        if let Ok(from) = called_from.await {
+        if let Ok(from) = local_addr.await {
             return from.ip();
         }
     }
     config.address
 }
 
-async fn read(path: &Path) -> Result<String, ConnectError> {
+async fn read_file(path: &Path) -> Result<String, ConnectError> {
     tokio::fs::read_to_string(path)
         .await
         .map_err(|source| ConnectError::File {
@@ -192,28 +195,32 @@ async fn read(path: &Path) -> Result<String, ConnectError> {
         })
 }
 
-/// Cause of a failure: what it means, or the last error in its chain. Tonic's own text alone is "transport error".
+/// Returns a readable cause: a known TLS failure, or the last error in the chain. Tonic's own
+/// message is only "transport error".
 fn cause(error: &(dyn std::error::Error + 'static)) -> String {
     let last = std::iter::successors(Some(error), |error| error.source()).last();
-    let words = || last.unwrap_or(error).to_string();
-    meaning(error).map_or_else(words, str::to_owned)
+    let fallback = || last.unwrap_or(error).to_string();
+    explain_handshake_error(error).map_or_else(fallback, str::to_owned)
 }
 
-/// Why a stream failed, for the operator of the zone. Whatever is no KDS answers with something that no gRPC is.
-pub(super) fn failure(status: &Status) -> String {
-    const HERE: &str = "--global-address must be the global's port for zones: grpcs://ADDRESS:5685";
-    if let Some(meaning) = meaning(status) {
-        return format!("{meaning}; {HERE}");
+/// Describes a stream failure for the operator, with a hint if the peer is not a KDS server.
+pub(super) fn describe_failure(status: &Status) -> String {
+    const HINT: &str =
+        "--global-address must be the global control plane's KDS port: grpcs://ADDRESS:5685";
+    if let Some(meaning) = explain_handshake_error(status) {
+        return format!("{meaning}; {HINT}");
     }
-    let words = status.message();
-    let foreign = ["protocol error", "operation was canceled", "http2 error"];
-    if status.code() == Code::Unimplemented || foreign.iter().any(|one| words.contains(one)) {
-        return format!("this is no global's port for zones ({words}); {HERE}");
+    let message = status.message();
+    let non_grpc_errors = ["protocol error", "operation was canceled", "http2 error"];
+    if status.code() == Code::Unimplemented
+        || non_grpc_errors.iter().any(|text| message.contains(text))
+    {
+        return format!("the address is not a KDS port ({message}); {HINT}");
     }
-    if words.contains("a dataplane token is needed") {
-        return format!("this is a zone's port for its proxies; {HERE}");
+    if message.contains("expected a dataplane token") {
+        return format!("the address is a zone's data plane port; {HINT}");
     }
-    format!("{:?}: {words}", status.code())
+    format!("{:?}: {message}", status.code())
 }
 
 #[cfg(test)]

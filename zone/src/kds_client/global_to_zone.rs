@@ -1,4 +1,5 @@
-//! The global-to-zone stream: the receiving machine between the connection and the zone's own store.
+//! The global-to-zone KDS stream. Drives the receiver state machine and writes its transactions to
+//! the zone's store.
 
 use std::collections::BTreeSet;
 use std::error::Error as _;
@@ -11,187 +12,197 @@ use tonic::{Code, Request, Response, Status};
 
 use torii_kds::driver::{self, CloseReason};
 use torii_kds::fencing::{FenceState, GlobalFence, LocalBaseline, PendingApproval};
-use torii_kds::kuma::{self, MESSAGE_LIMIT, NodeInfo, header};
+use torii_kds::kuma::{self, MAX_MESSAGE_BYTES, NodeInfo, header};
 use torii_kds::receiver::{self, Receiver, ReceiverError};
 use torii_kds::scope::{self, SyncOrigin};
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 use torii_proto::kuma::mesh::v1alpha1::sync::client::KDSSyncServiceClient;
 use torii_store::sim::failpoint;
 
-use super::{KdsClient, KdsClientStatus, Parting, connect, ingest};
+use super::{Disconnected, KdsClient, KdsClientStatus, connect, ingest};
 use crate::config::GlobalAddress;
 use crate::storage::replica;
 
-/// Runs the stream until it ends; says why.
+/// Runs the stream and returns why it ended.
 pub(super) async fn run(
-    upstream: &KdsClient,
+    kds: &KdsClient,
     address: &GlobalAddress,
     channel: Channel,
-) -> Parting {
-    // What an earlier stream has left behind half-way: this one starts from what it has stored.
-    if let Err(error) = upstream.come_to_rest().await {
+) -> Disconnected {
+    // Finish persisting what the previous stream received, because this one resumes from the stored
+    // state.
+    if let Err(error) = kds.flush().await {
         return error.to_string().into();
     }
-    let view = upstream.store.view();
-    let memory = match replica::memory(&view) {
-        Ok(memory) => memory,
+    let view = kds.store.view();
+    let fence = match replica::fence_state(&view) {
+        Ok(fence) => fence,
         Err(error) => {
-            upstream.set(|standing| standing.guard = error.to_string());
+            kds.update_status(|status| status.fence_reason = error.to_string());
             return error.to_string().into();
         }
     };
-    upstream.set(|standing| standing.holds = false);
-    let (queue, requests) = mpsc::channel(driver::QUEUE);
-    let blank = !replica::followed(&view);
-    let requests = driver::requests(requests, node(upstream, &memory, blank));
-    let requests = requests.inspect(follows(upstream, address));
-    let copies = view.iter().map(|resource| &**resource);
-    let copies = LocalBaseline::of(copies.filter(|resource| replica::is_copy(resource)));
+    kds.update_status(|status| status.approval_pending = false);
+    let (queue, requests) = mpsc::channel(driver::QUEUE_CAPACITY);
+    let never_synced = !replica::has_synced(&view);
+    let requests = driver::requests(requests, node(kds, &fence, never_synced));
+    let requests = requests.inspect(on_first_ack(kds, address));
+    let baseline = view.iter().map(|resource| &**resource);
+    let baseline = LocalBaseline::from_resources(
+        baseline.filter(|resource| replica::is_from_global(resource)),
+    );
     let receiver = Receiver::new(receiver::ReceiverConfig {
         types: kuma::zone_types(),
-        held: scope::held(&SyncOrigin::Global, view.iter().map(|resource| &**resource)),
-        guard: if failpoint::has(failpoint::LAGGING_REPLICA) {
-            GlobalFence::off()
+        stored_keys: scope::stored_keys(
+            &SyncOrigin::Global,
+            view.iter().map(|resource| &**resource),
+        ),
+        fence: if failpoint::is_enabled(failpoint::LAGGING_REPLICA) {
+            GlobalFence::disabled()
         } else {
-            GlobalFence::new(memory).with_copies(copies)
+            GlobalFence::new(fence).with_baseline(baseline)
         },
     });
     drop(view);
-    let request = match connect::request(upstream, requests).await {
+    let request = match connect::request(kds, requests).await {
         Ok(request) => request,
         Err(error) => return error.to_string().into(),
     };
-    // What an operator accepts is told by a new stream.
+    // An operator's approval takes effect on a new stream, not through this channel.
     let (controls, control) = mpsc::channel(1);
     let responses = Box::pin(responses(channel, request));
     let store = |transaction| {
-        // A task of its own: what has begun is stored whatever becomes of the stream.
-        let storing = ingest::store(upstream.clone(), transaction);
-        let storing = upstream.storing.spawn(storing);
-        async move { storing.await.unwrap_or_else(|error| Err(error.to_string())) }
+        // Spawn a task, so that the write completes even if the stream is dropped.
+        let persist = ingest::persist(kds.clone(), transaction);
+        let persist = kds.persist_tasks.spawn(persist);
+        async move { persist.await.unwrap_or_else(|error| Err(error.to_string())) }
     };
-    let following = driver::receive(receiver, responses, queue, control, store, |hold| {
-        tracing::warn!(%hold, "the global's set is held");
-        upstream.set(|standing| held(standing, address, &hold));
+    let receiving = driver::run_receiver(receiver, responses, queue, control, store, |approval| {
+        tracing::warn!(%approval, "initial sync from the global control plane is pending operator approval");
+        kds.update_status(|status| set_pending_approval(status, address, &approval));
     });
     let end = tokio::select! {
-        end = following => end,
-        () = reclaim(upstream, controls) => CloseReason::Stopped,
+        end = receiving => end,
+        () = retry_conflicts(kds, controls) => CloseReason::Stopped,
     };
-    Parting {
-        reason: ended(upstream, &end),
-        is_taken: matches!(&end, CloseReason::Failed(status) if status.metadata().contains_key(header::TAKEN)),
+    Disconnected {
+        reason: describe_close(kds, &end),
+        name_conflict: matches!(&end, CloseReason::Failed(status) if status.metadata().contains_key(header::NAME_IN_USE)),
     }
 }
 
-/// Asks again for what a resource of the zone stood in the way of, as soon as that is gone. Returns when the store stops.
-async fn reclaim(upstream: &KdsClient, controls: mpsc::Sender<receiver::ReceiverEvent>) {
-    let mut standing = upstream.standing.subscribe();
-    let mut batches = upstream.store.watch(upstream.store.view().revision());
-    let mut asked = BTreeSet::new();
+/// Requests a resource again once the zone resource with the same name is deleted. Returns when the
+/// store stops.
+async fn retry_conflicts(kds: &KdsClient, controls: mpsc::Sender<receiver::ReceiverEvent>) {
+    let mut status = kds.status.subscribe();
+    let mut batches = kds.store.watch(kds.store.view().revision());
+    let mut requested = BTreeSet::new();
     loop {
-        let free = ingest::free(
-            &upstream.store.view(),
-            &standing.borrow_and_update().conflicts,
-        );
-        if !free.is_empty() && free != asked {
-            // Closed only together with the stream.
+        let resolved =
+            ingest::resolved_conflicts(&kds.store.view(), &status.borrow_and_update().conflicts);
+        if !resolved.is_empty() && resolved != requested {
+            // The channel closes only when the stream ends.
             let _ = controls
-                .send(receiver::ReceiverEvent::Again(free.clone()))
+                .send(receiver::ReceiverEvent::RetryKeys(resolved.clone()))
                 .await;
         }
-        asked = free;
+        requested = resolved;
         tokio::select! {
             batch = batches.next() => if batch.is_none() {
                 return;
             },
-            Ok(()) = standing.changed() => {}
+            Ok(()) = status.changed() => {}
         }
     }
 }
 
-/// Responses of the global. The subscriptions wait in the request for the stream: a Kuma global sends its headers with the
-/// first answer only.
+/// Opens the stream lazily and returns its responses. Subscriptions must be queued first, because a
+/// Kuma global sends headers only with its first response.
 fn responses(
     channel: Channel,
     request: Request<impl Stream<Item = DeltaDiscoveryRequest> + Send + 'static>,
 ) -> impl Stream<Item = Result<DeltaDiscoveryResponse, Status>> {
     let mut client = KDSSyncServiceClient::new(channel)
         .accept_compressed(CompressionEncoding::Gzip)
-        .max_decoding_message_size(MESSAGE_LIMIT);
+        .max_decoding_message_size(MAX_MESSAGE_BYTES);
     let opening = async move {
-        let answer = client.global_to_zone_sync(request).await;
-        answer.map(Response::into_inner)
+        let response = client.global_to_zone_sync(request).await;
+        response.map(Response::into_inner)
     };
     futures::stream::once(opening).try_flatten()
 }
 
-/// The zone's node: the newest mark that it has, unless an operator lets any global through.
-fn node(upstream: &KdsClient, memory: &FenceState, blank: bool) -> NodeInfo {
+/// Returns the node info, which includes the latest checkpoint unless an operator has approved the
+/// next global.
+fn node(kds: &KdsClient, fence: &FenceState, never_synced: bool) -> NodeInfo {
     NodeInfo {
-        id: upstream.config.name.clone(),
-        instance: upstream.about.instance_id.clone(),
-        version: upstream.about.version.clone(),
+        id: kds.config.name.clone(),
+        instance: kds.server_info.instance_id.clone(),
+        version: kds.server_info.version.clone(),
         config: r#"{"store":{"type":"memory"}}"#.to_owned(),
-        mark: memory.announced().cloned(),
-        blank,
+        checkpoint: fence.announced_checkpoint().cloned(),
+        needs_restore: never_synced,
     }
 }
 
-/// The zone follows from the first answer on that it acknowledges: then it has stored what the global sent.
-fn follows(
-    upstream: &KdsClient,
+/// Returns a request observer that marks the zone connected on its first ACK, when the global's
+/// response has been stored.
+fn on_first_ack(
+    kds: &KdsClient,
     address: &GlobalAddress,
 ) -> impl FnMut(&DeltaDiscoveryRequest) + Send + 'static {
-    let upstream = upstream.clone();
+    let kds = kds.clone();
     let address = address.to_string();
-    let mut follows = false;
+    let mut acked = false;
     move |request| {
-        if follows || request.response_nonce.is_empty() {
+        if acked || request.response_nonce.is_empty() {
             return;
         }
-        follows = true;
-        tracing::info!(global = %address, "following the global");
-        upstream.set(|standing| {
-            standing.connect(&address);
-            if !standing.holds {
-                standing.guard.clear();
+        acked = true;
+        tracing::info!(global = %address, "connected to the global control plane");
+        kds.update_status(|status| {
+            status.set_connected(&address);
+            if !status.approval_pending {
+                status.fence_reason.clear();
             }
         });
     }
 }
 
-/// The first set of this stream is held; what an earlier stream was refused for is replaced.
-fn held(standing: &mut KdsClientStatus, address: &GlobalAddress, hold: &PendingApproval) {
-    standing.guard = hold.to_string();
-    standing.holds = true;
-    standing.connect(&address.to_string());
+/// Records that the initial sync is pending approval, replacing any earlier fence reason.
+fn set_pending_approval(
+    status: &mut KdsClientStatus,
+    address: &GlobalAddress,
+    approval: &PendingApproval,
+) {
+    status.fence_reason = approval.to_string();
+    status.approval_pending = true;
+    status.set_connected(&address.to_string());
 }
 
-fn ended(upstream: &KdsClient, end: &CloseReason) -> String {
-    if let CloseReason::Receiver(ReceiverError::Refused(refusal)) = end {
-        let reason = refusal.to_string();
-        // The global is asked again every few seconds.
-        if upstream.standing.borrow().guard != reason {
-            tracing::warn!(%reason, "the zone does not follow this global and keeps serving what it has");
+fn describe_close(kds: &KdsClient, end: &CloseReason) -> String {
+    if let CloseReason::Receiver(ReceiverError::Fenced(error)) = end {
+        let reason = error.to_string();
+        // The zone reconnects every few seconds, so log only changes.
+        if kds.status.borrow().fence_reason != reason {
+            tracing::warn!(%reason, "rejected the global control plane; serving cached configuration");
         }
-        upstream.set(|standing| standing.guard = reason);
+        kds.update_status(|status| status.fence_reason = reason);
     }
     match end {
         CloseReason::Failed(status)
-            if status.code() == Code::Unauthenticated && upstream.config.token_file.is_none() =>
+            if status.code() == Code::Unauthenticated && kds.config.token_file.is_none() =>
         {
-            let zone = &upstream.config.name;
+            let zone = &kds.config.name;
             format!(
-                "the zone has no token: make one at the global with `torii generate zone-token --zone {zone}`, and give the zone \
-                 its file with --token-file"
+                "the zone has no token. Run `torii generate zone-token --zone {zone}` against the global control plane and pass the file with --token-file"
             )
         }
-        // What has followed a global was at the right port.
+        // A transport error after a successful sync does not indicate a wrong port.
         CloseReason::Failed(status)
-            if status.source().is_none() || upstream.standing.borrow().connected_to.is_empty() =>
+            if status.source().is_none() || kds.status.borrow().connected_to.is_empty() =>
         {
-            connect::failure(status)
+            connect::describe_failure(status)
         }
         other => other.to_string(),
     }

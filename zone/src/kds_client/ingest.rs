@@ -1,4 +1,5 @@
-//! Intake of what the global sends, as proposals for the zone's own store. The plan is pure; the loop around it is not.
+//! Converts KDS transactions from the global control plane to proposals and commits them to the
+//! zone's store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -8,7 +9,7 @@ use tokio::sync::watch;
 
 use torii_api::resources::system_change;
 use torii_kds::fencing::FenceState;
-use torii_kds::kuma::own_kind;
+use torii_kds::kuma::restored_kind;
 use torii_kds::receiver::{InvalidResource, Transaction, TypeChange};
 use torii_kds::scope::SyncOrigin;
 use torii_kds::{Checkpoint, WireKey};
@@ -21,52 +22,57 @@ use super::KdsClient;
 use crate::engine::IdleCheckpoint;
 use crate::{engine::last_known_good, metrics, storage::replica};
 
-/// Memory of the global, when nothing has come with it and the store has an older mark.
+/// The latest fence state, if it came without resource changes and has not been persisted.
 pub(crate) type PendingFenceState = watch::Sender<Option<FenceState>>;
 
-/// Why a resource of the global has no place here.
-pub(super) const TAKEN: &str = "a resource of this zone has the same name; it stays, and the global's is not taken over until it is deleted here";
+/// Reason given for a resource from the global that conflicts with a zone resource.
+pub(super) const NAME_CONFLICT: &str = "a resource with the same name exists in this zone and takes precedence; delete it to use the global one";
 
-/// Result of a transaction.
+/// The writes needed for one transaction.
 #[derive(Debug)]
-struct IntakePlan {
-    /// Proposals, in order; nothing for what is stored alike. The last one has the guard's memory.
+struct IngestPlan {
+    /// Proposals in commit order, omitting unchanged resources. The last one includes the fence
+    /// state.
     proposals: Vec<Proposal>,
-    /// Resources that are not taken over.
-    refused: Vec<InvalidResource>,
-    /// Mark that the store keeps, when there is nothing to store but a later one.
-    passed: Option<Checkpoint>,
+    /// Resources that are not imported.
+    rejected: Vec<InvalidResource>,
+    /// The stored checkpoint, if the transaction only advances it and is therefore not persisted.
+    stored_checkpoint: Option<Checkpoint>,
 }
 
-fn plan(view: &View, transaction: &Transaction) -> IntakePlan {
+fn plan(view: &View, transaction: &Transaction) -> IngestPlan {
     let mut changes: BTreeMap<ResourceKey, Change> = BTreeMap::new();
-    let mut refused = transaction.refused.clone();
-    let mut marks = remembered(&transaction.memory);
-    if view.mark(replica::INHERITED).is_some() {
-        marks.insert(replica::INHERITED.to_owned(), None);
+    let mut rejected = transaction.rejected.clone();
+    let mut metadata = fence_metadata(&transaction.fence_state);
+    if view.metadata_value(replica::INHERITED_KEY).is_some() {
+        metadata.insert(replica::INHERITED_KEY.to_owned(), None);
     }
     for (kind, change) in &transaction.types {
-        if own_kind(kind).is_some() {
-            for own in returned(view, change) {
-                if own.label(label::REGISTERED).is_some()
-                    && let Some(proxy) = ProxyId::of(&own.key)
+        if restored_kind(kind).is_some() {
+            for resource in recovered(view, change) {
+                if resource.label(label::REGISTERED).is_some()
+                    && let Some(proxy) = ProxyId::from_key(&resource.key)
                 {
-                    marks.insert(
-                        replica::registration(&proxy),
+                    metadata.insert(
+                        replica::registration_key(&proxy),
                         Some(Bytes::from_static(b"1")),
                     );
                 }
-                let mut own = own.clone();
-                // The global's copy has it beside a hashed name; here it would be a label that nobody can take away.
-                own.labels.remove(label::DISPLAY_NAME);
-                changes.insert(own.key.clone(), system_change::create(own));
+                let mut resource = resource.clone();
+                // The global adds this label along with a hashed name. In the zone, it could never
+                // be removed.
+                resource.labels.remove(label::DISPLAY_NAME);
+                changes.insert(resource.key.clone(), system_change::create(resource));
             }
             continue;
         }
         for key in &change.removals {
             let key = SyncOrigin::Global.stored_key(kind, key);
-            if let Some(copy) = view.get(&key).filter(|stored| replica::is_copy(stored)) {
-                changes.insert(key, system_change::remove(copy));
+            if let Some(existing) = view
+                .get(&key)
+                .filter(|stored| replica::is_from_global(stored))
+            {
+                changes.insert(key, system_change::remove(existing));
             }
         }
         // A key in both lists is an update (kds §1.6).
@@ -78,60 +84,62 @@ fn plan(view: &View, transaction: &Transaction) -> IntakePlan {
                 Ok((stored, None)) => {
                     changes.remove(&stored);
                 }
-                Err(reason) => refused.push(refusal(kind, key, reason)),
+                Err(reason) => rejected.push(invalid_resource(kind, key, reason)),
             }
         }
     }
-    let passed = (changes.is_empty() && marks.len() == 1)
-        .then(|| passed(view, &transaction.memory))
+    let stored_checkpoint = (changes.is_empty() && metadata.len() == 1)
+        .then(|| deferrable_from(view, &transaction.fence_state))
         .flatten();
     let changes: Vec<Change> = changes.into_values().collect();
-    marks.extend(last_known_good::marks(view, &changes));
-    IntakePlan {
-        proposals: match passed {
+    metadata.extend(last_known_good::metadata_updates(view, &changes));
+    IngestPlan {
+        proposals: match stored_checkpoint {
             Some(_) => Vec::new(),
-            None => system_change::proposals(changes, marks),
+            None => system_change::proposals(changes, metadata),
         },
-        refused,
-        passed,
+        rejected,
+        stored_checkpoint,
     }
 }
 
-/// Store's mark with the guard's memory.
-fn remembered(memory: &FenceState) -> BTreeMap<String, Option<Bytes>> {
-    let bytes = Bytes::from(memory.to_bytes());
-    BTreeMap::from([(replica::MEMORY.to_owned(), Some(bytes))])
+/// Returns the metadata update that stores the fence state.
+fn fence_metadata(fence: &FenceState) -> BTreeMap<String, Option<Bytes>> {
+    let bytes = Bytes::from(fence.to_bytes());
+    BTreeMap::from([(replica::FENCE_STATE_KEY.to_owned(), Some(bytes))])
 }
 
-/// Mark of a state, if `memory` is further on the same way and nothing else. Then the state has everything up to there, whichever of the
-/// two marks it says.
-fn passed(view: &View, memory: &FenceState) -> Option<Checkpoint> {
-    let stored = replica::memory(view).ok()?;
-    let accepts = stored.accepted_once || memory.accepted_once;
-    let (from, to) = (stored.mark?, memory.mark.as_ref()?);
-    (!accepts && from.epoch == to.epoch && to.covers(&from)).then_some(from)
+/// Returns the stored checkpoint if `fence` only advances it within the same epoch. The store is
+/// then complete up to either checkpoint.
+fn deferrable_from(view: &View, fence: &FenceState) -> Option<Checkpoint> {
+    let stored = replica::fence_state(view).ok()?;
+    let approved = stored.accepted_once || fence.accepted_once;
+    let (from, to) = (stored.checkpoint?, fence.checkpoint.as_ref()?);
+    (!approved && from.epoch == to.epoch && to.covers(&from)).then_some(from)
 }
 
-/// Resources of its own that the zone gets back after it lost its disk. Only what it had then: what it has by now is newer, and
-/// what comes after the first set it sent itself.
-fn returned<'a>(view: &'a View, change: &'a TypeChange) -> impl Iterator<Item = &'a Resource> {
-    let first = change.upserts.values().filter(move |_| change.full);
-    first.filter(move |own| view.get(&own.key).is_none() && !replica::is_copy(own))
+/// Returns the zone's own resources to recover after disk loss. Only missing resources in the
+/// initial sync count: existing ones are newer, and later updates originate from this zone.
+fn recovered<'a>(view: &'a View, change: &'a TypeChange) -> impl Iterator<Item = &'a Resource> {
+    let initial = change.upserts.values().filter(move |_| change.full);
+    initial.filter(move |resource| {
+        view.get(&resource.key).is_none() && !replica::is_from_global(resource)
+    })
 }
 
-/// Key under which a resource is stored, and the change that makes it so, if one is needed.
+/// Returns a resource's key in the store, and the change needed to store it, if any.
 fn upsert(view: &View, resource: &Resource) -> Result<(ResourceKey, Option<Change>), &'static str> {
-    let adopted = SyncOrigin::Global.adopt(resource.clone());
-    let adopted = adopted.map_err(|error| error.reason)?;
-    let key = adopted.key.clone();
+    let imported = SyncOrigin::Global.import(resource.clone());
+    let imported = imported.map_err(|error| error.reason)?;
+    let key = imported.key.clone();
     let stored = view.get(&key).map(|stored| &**stored);
-    if stored.is_some_and(|stored| !replica::is_copy(stored)) {
-        return Err(TAKEN);
+    if stored.is_some_and(|stored| !replica::is_from_global(stored)) {
+        return Err(NAME_CONFLICT);
     }
-    Ok((key, system_change::copy(adopted, stored)))
+    Ok((key, system_change::copy(imported, stored)))
 }
 
-fn refusal(kind: &KindName, key: &WireKey, reason: &str) -> InvalidResource {
+fn invalid_resource(kind: &KindName, key: &WireKey, reason: &str) -> InvalidResource {
     InvalidResource {
         type_name: kind.clone(),
         key: Some(key.clone()),
@@ -139,113 +147,127 @@ fn refusal(kind: &KindName, key: &WireKey, reason: &str) -> InvalidResource {
     }
 }
 
-/// Resources that had no place and have one now.
-pub(super) fn free(
+/// Returns the resources whose name conflict has been resolved.
+pub(super) fn resolved_conflicts(
     view: &View,
     conflicts: &BTreeSet<InvalidResource>,
 ) -> BTreeSet<(KindName, WireKey)> {
-    let taken = conflicts.iter().filter(|refused| refused.reason == TAKEN);
-    taken
-        .filter_map(|refused| Some((&refused.type_name, refused.key.as_ref()?)))
+    let name_conflicts = conflicts
+        .iter()
+        .filter(|rejected| rejected.reason == NAME_CONFLICT);
+    name_conflicts
+        .filter_map(|rejected| Some((&rejected.type_name, rejected.key.as_ref()?)))
         .filter(|(kind, key)| {
             let stored = view.get(&SyncOrigin::Global.stored_key(kind, key));
-            stored.is_none_or(|stored| replica::is_copy(stored))
+            stored.is_none_or(|stored| replica::is_from_global(stored))
         })
         .map(|(kind, key)| (kind.clone(), key.clone()))
         .collect()
 }
 
-/// Resources that are not taken over after a transaction: what it says anew about one replaces what was known of it.
+/// Returns the import failures after a transaction. Any update of a resource replaces its earlier
+/// failure.
 fn conflicts(
-    known: &BTreeSet<InvalidResource>,
+    previous: &BTreeSet<InvalidResource>,
     transaction: &Transaction,
-    refused: Vec<InvalidResource>,
+    rejected: Vec<InvalidResource>,
 ) -> BTreeSet<InvalidResource> {
-    let again = |known: &InvalidResource| {
-        let same =
-            |new: &InvalidResource| (&new.type_name, &new.key) == (&known.type_name, &known.key);
-        let change = transaction.types.get(&known.type_name);
-        let told = change.is_some_and(|change| {
-            let key = known.key.as_ref();
+    let is_superseded = |previous: &InvalidResource| {
+        let same = |new: &InvalidResource| {
+            (&new.type_name, &new.key) == (&previous.type_name, &previous.key)
+        };
+        let change = transaction.types.get(&previous.type_name);
+        let updated = change.is_some_and(|change| {
+            let key = previous.key.as_ref();
             let named = key.is_none_or(|key| {
                 change.upserts.contains_key(key) || change.removals.contains(key)
             });
             change.full || named
         });
-        told || refused.iter().any(same)
+        updated || rejected.iter().any(same)
     };
-    let kept: BTreeSet<_> = known
+    let remaining: BTreeSet<_> = previous
         .iter()
-        .filter(|known| !again(known))
+        .filter(|previous| !is_superseded(previous))
         .cloned()
         .collect();
-    kept.into_iter().chain(refused).collect()
+    remaining.into_iter().chain(rejected).collect()
 }
 
-/// Stores a transaction and the guard's memory; then, and only then, it may be acknowledged. In one batch, unless it is
-/// too large for one: then the memory, which says how far the copy goes, is in the last. A mark that brings nothing waits for what comes
-/// next, or for [`settle`]: most changes of a global are for others (decision 060).
+/// Persists a transaction with its fence state. It may be ACKed only after this returns.
+///
+/// The transaction is one batch if it fits. Otherwise the fence state, which records sync progress,
+/// is in the last batch. A checkpoint without changes is deferred until the next write or
+/// [`flush_checkpoint`], because most changes on the global concern other zones (decision 005).
 ///
 /// # Errors
-/// A text that ends the stream: it is not stored, or not all of it, or it is unknown whether it is.
-pub(super) async fn store(upstream: KdsClient, transaction: Transaction) -> Result<(), String> {
+/// Returns a message that ends the stream if the write failed, was partial, or has an unknown
+/// outcome.
+pub(super) async fn persist(kds: KdsClient, transaction: Transaction) -> Result<(), String> {
     let started = Instant::now();
-    let stored = upstream.store.update("the global", |view| {
+    let stored = kds.store.update("global control plane", |view| {
         let plan = plan(view, &transaction);
-        (plan.proposals, (plan.refused, plan.passed))
+        (plan.proposals, (plan.rejected, plan.stored_checkpoint))
     });
-    let (revision, (refused, passed)) = stored.await.map_err(|error| error.to_string())?;
-    let memory = passed.is_some().then(|| transaction.memory.clone());
-    if memory.is_none() {
-        metrics::stored(started.elapsed());
+    let (revision, (rejected, stored_checkpoint)) =
+        stored.await.map_err(|error| error.to_string())?;
+    let fence = stored_checkpoint
+        .is_some()
+        .then(|| transaction.fence_state.clone());
+    if fence.is_none() {
+        metrics::record_persist(started.elapsed());
     }
-    upstream.unstored.send_replace(memory);
-    upstream.set(|standing| {
-        standing.conflicts = conflicts(&standing.conflicts, &transaction, refused);
-        standing.inherited = None;
+    kds.pending_fence.send_replace(fence);
+    kds.update_status(|standing| {
+        standing.conflicts = conflicts(&standing.conflicts, &transaction, rejected);
+        standing.standby_since = None;
     });
-    if let Some(mark) = transaction.mark {
-        metrics::revision(mark.revision.0);
-        upstream.engine.followed(IdleCheckpoint {
-            stored: passed.unwrap_or_else(|| mark.clone()),
-            mark,
+    if let Some(checkpoint) = transaction.checkpoint {
+        metrics::revision(checkpoint.revision.0);
+        kds.engine.report_checkpoint(IdleCheckpoint {
+            stored: stored_checkpoint.unwrap_or_else(|| checkpoint.clone()),
+            checkpoint,
             local: revision,
         });
     }
     Ok(())
 }
 
-/// Stores how far the global was followed, if that has waited for something to be stored with.
+/// Persists a deferred checkpoint, if there is one.
 ///
 /// # Errors
-/// When the store does not take it.
-pub(super) async fn settle(store: &Store, unstored: &PendingFenceState) -> Result<(), Error> {
-    let Some(memory) = unstored.send_replace(None) else {
+/// Fails if the store rejects the write.
+pub(super) async fn flush_checkpoint(
+    store: &Store,
+    pending: &PendingFenceState,
+) -> Result<(), Error> {
+    let Some(fence) = pending.send_replace(None) else {
         return Ok(());
     };
-    let stored = store.update("the global", |view| {
-        // An operator may have accepted another global meanwhile.
-        let marks = passed(view, &memory).map(|_| remembered(&memory));
+    let stored = store.update("global control plane", |view| {
+        // An operator may have approved another global in the meantime.
+        let metadata = deferrable_from(view, &fence).map(|_| fence_metadata(&fence));
         (
-            system_change::proposals(Vec::new(), marks.unwrap_or_default()),
+            system_change::proposals(Vec::new(), metadata.unwrap_or_default()),
             (),
         )
     });
     stored.await.map(|_| ())
 }
 
-/// Lets the next global through, whatever it says: an operator's decision, kept durably until it has been used.
+/// Persists an operator's approval to accept the next global without fencing checks. It applies
+/// once.
 ///
 /// # Errors
-/// When the store does not take it.
+/// Fails if the store rejects the write.
 pub(crate) async fn accept_global(store: &Store) -> Result<(), Error> {
-    // Damaged bytes are replaced: that is what the operator asks for.
-    let memory = FenceState {
+    // Replacing a corrupt fence state is intended here.
+    let fence = FenceState {
         accepted_once: true,
-        ..replica::memory(&store.view()).unwrap_or_default()
+        ..replica::fence_state(&store.view()).unwrap_or_default()
     };
     let proposal = Proposal {
-        marks: remembered(&memory),
+        metadata: fence_metadata(&fence),
         ..Proposal::default()
     };
     store.propose(proposal).await.map(|_| ())

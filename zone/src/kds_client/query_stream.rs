@@ -1,4 +1,4 @@
-//! Answers what somebody asks at the global about the proxies of this zone.
+//! Serves config dump and explain queries that the global control plane forwards to this zone.
 
 use axum::body::to_bytes;
 use axum::http::StatusCode;
@@ -13,84 +13,85 @@ use tonic::transport::Channel;
 
 use torii_api::Problem;
 use torii_api::inspect::proxy_query::ProxyQuerySource as _;
-use torii_kds::kuma::MESSAGE_LIMIT;
+use torii_kds::kuma::MAX_MESSAGE_BYTES;
 use torii_proto::torii::status::v1::zone_status_client::ZoneStatusClient;
-use torii_proto::torii::status::v1::{Answer, Question};
+use torii_proto::torii::status::v1::{Query, QueryResult};
 
 use super::{KdsClient, connect};
 use crate::api::proxy_query::ProxyQueryHandler;
 
-/// Questions that are answered at a time; more wait in the connection.
-const AT_ONCE: usize = 4;
-/// Room for what surrounds an answer in its message.
-const FRAME: usize = 1 << 10;
+/// Maximum number of queries handled concurrently. Others wait in the stream.
+const MAX_CONCURRENT_QUERIES: usize = 4;
+/// Bytes reserved for the message envelope around a response body.
+const ENVELOPE_BYTES: usize = 1 << 10;
 
-/// Runs until the stream ends; says why. A global that does not ask (Kuma's, an earlier build) is left alone on this connection.
-pub(super) async fn run(upstream: &KdsClient, channel: Channel) -> String {
-    let (queue, answers) = mpsc::channel(1);
-    let request = match connect::request(upstream, ReceiverStream::new(answers)).await {
+/// Runs the stream and returns why it ended. If the global does not implement it (Kuma or an older
+/// build), stays idle for the rest of the connection.
+pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
+    let (queue, results) = mpsc::channel(1);
+    let request = match connect::request(kds, ReceiverStream::new(results)).await {
         Ok(request) => request,
         Err(error) => return error.to_string(),
     };
     let mut client = ZoneStatusClient::new(channel)
         .send_compressed(CompressionEncoding::Gzip)
-        .max_encoding_message_size(MESSAGE_LIMIT);
-    let mut questions = match client.answers(request).await {
-        Ok(answer) => answer.into_inner(),
+        .max_encoding_message_size(MAX_MESSAGE_BYTES);
+    let mut queries = match client.stream_queries(request).await {
+        Ok(response) => response.into_inner(),
         Err(status) if status.code() == Code::Unimplemented => return std::future::pending().await,
         Err(status) => return status.to_string(),
     };
-    let mut asked = FuturesUnordered::new();
+    let mut in_flight = FuturesUnordered::new();
     loop {
         tokio::select! {
-            question = questions.message(), if asked.len() < AT_ONCE => match question {
-                Ok(Some(question)) => asked.push(answer(&upstream.insight, question)),
-                Ok(None) => return "the global closed the stream of questions".to_owned(),
+            query = queries.message(), if in_flight.len() < MAX_CONCURRENT_QUERIES => match query {
+                Ok(Some(query)) => in_flight.push(handle_query(&kds.queries, query)),
+                Ok(None) => return "the global control plane closed the query stream".to_owned(),
                 Err(status) => return status.to_string(),
             },
-            Some(answer) = asked.next() => if queue.send(answer).await.is_err() {
-                return "the stream of questions is closed".to_owned();
+            Some(response) = in_flight.next() => if queue.send(response).await.is_err() {
+                return "query stream closed".to_owned();
             },
         }
     }
 }
 
-/// Answers as the zone's own REST API does.
-async fn answer(insight: &ProxyQueryHandler, question: Question) -> Answer {
-    let answered = match question.about {
-        Some(about) => insight.inform(about, None).await,
+/// Handles a query the same way as the zone's REST API.
+async fn handle_query(handler: &ProxyQueryHandler, query: Query) -> QueryResult {
+    let result = match query.subject {
+        Some(about) => handler.query(about, None).await,
         None => Err(Problem::bad_request(format!(
-            "zone {} does not know this question: it is older than its global",
-            insight.zone
+            "zone {} does not support this query because it is older than the global control plane",
+            handler.zone
         ))),
     };
-    let (status, body) = whole(answered.into_response()).await;
-    if body.len() + FRAME <= MESSAGE_LIMIT {
-        return told(question.number, status, body);
+    let (status, body) = into_parts(result.into_response()).await;
+    if body.len() + ENVELOPE_BYTES <= MAX_MESSAGE_BYTES {
+        return query_result(query.id, status, body);
     }
     let problem = Problem::new(
         StatusCode::PAYLOAD_TOO_LARGE,
-        "The answer is too long",
+        "Response too large",
         format!(
-            "{} MiB do not fit through the global: ask zone {} itself, with --context ZONE",
+            "the response ({} MiB) is too large to forward through the global control plane. Query zone {} directly with --context ZONE",
             body.len() >> 20,
-            insight.zone
+            handler.zone
         ),
     );
-    let (status, body) = whole(problem.into_response()).await;
-    told(question.number, status, body)
+    let (status, body) = into_parts(problem.into_response()).await;
+    query_result(query.id, status, body)
 }
 
-async fn whole(response: Response) -> (StatusCode, Vec<u8>) {
+async fn into_parts(response: Response) -> (StatusCode, Vec<u8>) {
     let status = response.status();
-    // It is in memory: reading it cannot fail.
+    // Cannot fail, because the body is in memory.
     let body = to_bytes(response.into_body(), usize::MAX).await;
     (status, body.unwrap_or_default().to_vec())
 }
 
-fn told(number: u64, status: StatusCode, body: Vec<u8>) -> Answer {
-    Answer {
-        number,
+fn query_result(number: u64, status: StatusCode, body: Vec<u8>) -> QueryResult {
+    QueryResult {
+        id: number,
         status: status.as_u16().into(),
         body,
     }

@@ -1,4 +1,5 @@
-//! A zone that has nothing to serve from, and no global that answers: it begins with what a standby has kept of it.
+//! Falls back to the standby snapshot when a zone has never synced and the global control plane is
+//! unreachable.
 
 use std::time::Duration;
 
@@ -7,17 +8,17 @@ use tokio::time::Instant;
 use super::KdsClient;
 use crate::{failover::standby, storage::replica};
 
-/// Time for which such a zone waits for a global. A node that says that another process has the zone's name has answered: it is asked until
-/// that process is gone.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How long to wait for a global before falling back. A name conflict resets the wait, because the
+/// global is reachable and accepts the zone once the other process is gone.
+const FALLBACK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Attempts in a row that nobody has answered.
+/// Consecutive connection attempts that got no response.
 #[derive(Debug)]
 pub(super) struct FailedAttempts {
     since: Instant,
     attempts: usize,
-    /// Whether it was long enough once: there is nothing more to be done about it.
-    was_told: bool,
+    /// Whether the fallback has already been triggered.
+    triggered: bool,
 }
 
 impl FailedAttempts {
@@ -25,46 +26,47 @@ impl FailedAttempts {
         Self {
             since: Instant::now(),
             attempts: 0,
-            was_told: false,
+            triggered: false,
         }
     }
 
-    /// Notes an attempt that has failed.
-    pub(super) fn note(&mut self, is_answer: bool) {
-        if is_answer {
+    /// Records a failed attempt. A response from the global resets the count.
+    pub(super) fn record(&mut self, responded: bool) {
+        if responded {
             *self = Self::new();
         } else {
             self.attempts += 1;
         }
     }
 
-    /// Returns, once, when none of the global's nodes is going to answer soon. Cancel-safe.
-    pub(super) async fn lasts(&mut self, nodes: usize) {
-        if self.was_told || self.attempts < nodes {
+    /// Completes once, after every node has been tried and the timeout has elapsed. Cancel safe.
+    pub(super) async fn wait_for_fallback(&mut self, nodes: usize) {
+        if self.triggered || self.attempts < nodes {
             std::future::pending::<()>().await;
         }
-        tokio::time::sleep_until(self.since + PATIENCE).await;
-        self.was_told = true;
+        tokio::time::sleep_until(self.since + FALLBACK_TIMEOUT).await;
+        self.triggered = true;
     }
 }
 
 impl KdsClient {
-    /// Begins with what was kept, if there is nothing else to serve from. Not while a stream runs: it would go on from an empty store.
-    pub(super) async fn inherit(&self) {
-        if replica::followed(&self.store.view()) {
+    /// Restores the standby snapshot if the zone has never synced. Must not be called while a
+    /// stream is running, because that stream assumes an empty store.
+    pub(super) async fn restore_standby_snapshot(&self) {
+        if replica::has_synced(&self.store.view()) {
             return;
         }
-        self.storing.wait().await;
-        let since = match standby::inherit(&self.store, &self.config.data_dir).await {
+        self.persist_tasks.wait().await;
+        let since = match standby::restore(&self.store, &self.config.data_dir).await {
             Ok(since) => since,
             Err(error) => {
-                tracing::warn!(%error, "what the standby has kept cannot be used: waiting for the global");
+                tracing::warn!(%error, "failed to restore the standby snapshot; waiting for the global control plane");
                 None
             }
         };
         if let Some(since) = since {
-            tracing::warn!(%since, "no global has let this zone in: it goes on with what its standby had");
-            self.set(|standing| standing.inherited = Some(since));
+            tracing::warn!(%since, "cannot connect to the global control plane; starting from the standby snapshot");
+            self.update_status(|status| status.standby_since = Some(since));
         }
     }
 }
@@ -74,20 +76,31 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn every_node_is_asked_and_an_answer_is_no_silence() {
-        async fn lasts(silence: &mut FailedAttempts) -> bool {
-            let limit = PATIENCE + Duration::from_secs(1);
-            tokio::time::timeout(limit, silence.lasts(2)).await.is_ok()
+    async fn fallback_requires_all_nodes_to_be_unreachable() {
+        async fn falls_back(failures: &mut FailedAttempts) -> bool {
+            let limit = FALLBACK_TIMEOUT + Duration::from_secs(1);
+            tokio::time::timeout(limit, failures.wait_for_fallback(2))
+                .await
+                .is_ok()
         }
-        let mut silence = FailedAttempts::new();
-        silence.note(false);
-        assert!(!lasts(&mut silence).await, "the second node was not asked");
-        silence.note(false);
-        silence.note(true);
-        assert!(!lasts(&mut silence).await, "another process has the name");
-        silence.note(false);
-        silence.note(false);
-        assert!(lasts(&mut silence).await);
-        assert!(!lasts(&mut silence).await, "it is told once");
+        let mut failures = FailedAttempts::new();
+        failures.record(false);
+        assert!(
+            !falls_back(&mut failures).await,
+            "the second node has not been tried"
+        );
+        failures.record(false);
+        failures.record(true);
+        assert!(
+            !falls_back(&mut failures).await,
+            "a name conflict resets the count"
+        );
+        failures.record(false);
+        failures.record(false);
+        assert!(falls_back(&mut failures).await);
+        assert!(
+            !falls_back(&mut failures).await,
+            "the fallback triggers only once"
+        );
     }
 }

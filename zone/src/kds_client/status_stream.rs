@@ -1,4 +1,5 @@
-//! The status stream: what each proxy of the zone has, told to the global as it changes. Nothing is told on a timer.
+//! The status stream, which reports proxy status to the global control plane. Reports are sent on
+//! change, never on a timer.
 
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use tonic::Code;
 use tonic::transport::Channel;
 
 use torii_api_types::status::at_revision;
-use torii_kds::kuma::MESSAGE_LIMIT;
+use torii_kds::kuma::MAX_MESSAGE_BYTES;
 use torii_proto::torii::status::v1::zone_status_client::ZoneStatusClient;
 use torii_proto::torii::status::v1::{Problem, ZoneReport};
 
@@ -16,20 +17,21 @@ use super::{KdsClient, KdsClientStatus, connect};
 use crate::engine::EngineProgress;
 use crate::proxies::inventory::InventoryDelta;
 
-/// Longest time that news waits while Envoys take in a change. Each step of each of them would be a report, and whoever waits for the
-/// change wants to hear of its end.
-const GATHER: Duration = Duration::from_millis(25);
+/// Maximum time to batch changes while proxies apply an update. Otherwise every ACK would be its
+/// own report, although clients wait only for the final state.
+const MAX_BATCH_DELAY: Duration = Duration::from_millis(25);
 
-/// Runs the stream until it ends; says why. A global without this service (Kuma's) is asked no more on this connection.
-pub(super) async fn run(upstream: &KdsClient, channel: Channel) -> String {
+/// Runs the stream and returns why it ended. If the global does not implement it (Kuma), stays idle
+/// for the rest of the connection.
+pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
     let (queue, reports) = mpsc::channel(1);
-    let request = match connect::request(upstream, ReceiverStream::new(reports)).await {
+    let request = match connect::request(kds, ReceiverStream::new(reports)).await {
         Ok(request) => request,
         Err(error) => return error.to_string(),
     };
-    let mut client = ZoneStatusClient::new(channel).max_encoding_message_size(MESSAGE_LIMIT);
+    let mut client = ZoneStatusClient::new(channel).max_encoding_message_size(MAX_MESSAGE_BYTES);
     let mut acks = match client.report(request).await {
-        Ok(answer) => answer.into_inner(),
+        Ok(response) => response.into_inner(),
         Err(status) if status.code() == Code::Unimplemented => return std::future::pending().await,
         Err(status) => return status.to_string(),
     };
@@ -37,112 +39,121 @@ pub(super) async fn run(upstream: &KdsClient, channel: Channel) -> String {
         loop {
             match acks.message().await {
                 Ok(Some(_)) => {}
-                Ok(None) => return "the global closed the status stream".to_owned(),
+                Ok(None) => return "the global control plane closed the status stream".to_owned(),
                 Err(status) => return status.to_string(),
             }
         }
     };
     tokio::select! {
         ended = reading => ended,
-        () = write(upstream, queue) => "the status stream is closed".to_owned(),
+        () = send_reports(kds, queue) => "status stream closed".to_owned(),
     }
 }
 
-async fn write(upstream: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
-    let mut generated = upstream.engine.generated();
-    let mut picture = upstream.engine.picture();
-    let mut proxies = upstream.census.changes();
-    let mut standing = upstream.standing.subscribe();
-    let mut rivals = upstream.rivals.changes();
-    let mut teller = Teller::default();
+async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
+    let mut progress = kds.engine.progress();
+    let mut engine_status = kds.engine.status();
+    let mut proxies = kds.inventory.changes();
+    let mut status = kds.status.subscribe();
+    let mut name_conflicts = kds.name_conflicts.changes();
+    let mut builder = ReportBuilder::default();
     let mut counter = 0;
     loop {
-        // A place in the queue first: what changes while the connection is slow is told once, as it is then.
-        let Ok(place) = queue.reserve().await else {
+        // Reserve capacity first, so that changes during backpressure are coalesced into one
+        // current report.
+        let Ok(permit) = queue.reserve().await else {
             return;
         };
         proxies.mark_unchanged();
-        // How far the zone is before how far its proxies are: none of them is said to have what it has not been told of.
-        let generated_now = generated.borrow_and_update().clone();
-        let news = upstream.census.since(counter);
-        counter = news.counter;
-        let problems = picture.borrow_and_update().problems.clone();
-        let standing_now = standing.borrow_and_update().clone();
-        rivals.mark_unchanged();
-        let head = head(upstream, generated_now, problems, &standing_now);
-        match teller.next(head, news) {
-            Some(report) => place.send(report),
-            None => drop(place),
+        // Read the zone's revision before proxy status, so that no proxy is reported at a revision
+        // that it has not been sent.
+        let current_progress = progress.borrow_and_update().clone();
+        let delta = kds.inventory.since(counter);
+        counter = delta.counter;
+        let problems = engine_status.borrow_and_update().problems.clone();
+        let current_status = status.borrow_and_update().clone();
+        name_conflicts.mark_unchanged();
+        let base = base_report(kds, current_progress, problems, &current_status);
+        match builder.next(base, delta) {
+            Some(report) => permit.send(report),
+            None => drop(permit),
         }
         tokio::select! {
-            Ok(()) = generated.changed() => {}
-            Ok(()) = picture.changed() => {}
+            Ok(()) = progress.changed() => {}
+            Ok(()) = engine_status.changed() => {}
             Ok(()) = proxies.changed() => {}
-            Ok(()) = standing.changed() => {}
-            Ok(()) = rivals.changed() => {}
+            Ok(()) = status.changed() => {}
+            Ok(()) = name_conflicts.changed() => {}
             else => return,
         }
-        let _ = tokio::time::timeout(GATHER, upstream.census.at_rest()).await;
+        let _ = tokio::time::timeout(MAX_BATCH_DELAY, kds.inventory.wait_until_idle()).await;
     }
 }
 
-/// A report without its proxies.
-fn head(
-    upstream: &KdsClient,
-    generated: EngineProgress,
+/// Returns a report without proxy entries.
+fn base_report(
+    kds: &KdsClient,
+    progress: EngineProgress,
     mut problems: Vec<Problem>,
-    standing: &KdsClientStatus,
+    status: &KdsClientStatus,
 ) -> ZoneReport {
-    problems.extend(standing.problems(&upstream.config.name));
-    problems.extend(upstream.rivals.problems());
-    let (cluster_id, epoch, revision) = generated
-        .mark
-        .map(|mark| (mark.cluster_id, mark.epoch, mark.revision.0))
+    problems.extend(status.problems(&kds.config.name));
+    problems.extend(kds.name_conflicts.problems());
+    let (cluster_id, epoch, revision) = progress
+        .checkpoint
+        .map(|checkpoint| {
+            (
+                checkpoint.cluster_id,
+                checkpoint.epoch,
+                checkpoint.revision.0,
+            )
+        })
         .unwrap_or_default();
-    let authorities = upstream.authorities();
-    let authorities = match authorities.trusted.is_empty() {
+    let trust_bundle = kds.trust_bundle();
+    let trust_bundle = match trust_bundle.trusted.is_empty() {
         true => String::new(),
-        false => authorities.digest(),
+        false => trust_bundle.digest(),
     };
     ZoneReport {
-        authorities,
-        zone: upstream.config.name.clone(),
+        trust_bundle_digest: trust_bundle,
+        zone: kds.config.name.clone(),
         cluster_id,
         epoch,
         revision,
-        guard: standing.guard.clone(),
-        error: standing.error.clone(),
-        version: upstream.about.version.clone(),
+        fence_reason: status.fence_reason.clone(),
+        error: status.error.clone(),
+        version: kds.server_info.version.clone(),
         problems,
         ..ZoneReport::default()
     }
 }
 
-/// Memory of what was told on a stream so far: whatever is the same is not told again.
+/// Builds incremental reports for one stream, skipping unchanged ones.
 #[derive(Debug, Default)]
-struct Teller {
-    told: Option<ZoneReport>,
+struct ReportBuilder {
+    last_sent: Option<ZoneReport>,
     sequence: u64,
 }
 
-impl Teller {
-    /// The next report, if there is anything to tell. `now` has everything but proxies; the first report is full.
-    fn next(&mut self, now: ZoneReport, news: InventoryDelta) -> Option<ZoneReport> {
-        let nobody = !news.full && news.reports.is_empty() && news.gone.is_empty();
-        if nobody && self.told.as_ref() == Some(&now) {
+impl ReportBuilder {
+    /// Returns the next report, or `None` if nothing changed. `current` has all fields except
+    /// proxies. The first report is complete.
+    fn next(&mut self, current: ZoneReport, delta: InventoryDelta) -> Option<ZoneReport> {
+        let no_proxy_changes = !delta.full && delta.reports.is_empty() && delta.removed.is_empty();
+        if no_proxy_changes && self.last_sent.as_ref() == Some(&current) {
             return None;
         }
         self.sequence += 1;
-        self.told = Some(now.clone());
-        let reports = news.reports.into_iter();
+        self.last_sent = Some(current.clone());
+        let reports = delta.reports.into_iter();
         Some(ZoneReport {
-            full: news.full,
+            full: delta.full,
             sequence: self.sequence,
             proxies: reports
-                .map(|report| at_revision(report, now.revision))
+                .map(|report| at_revision(report, current.revision))
                 .collect(),
-            gone: news.gone.iter().map(ToString::to_string).collect(),
-            ..now
+            removed: delta.removed.iter().map(ToString::to_string).collect(),
+            ..current
         })
     }
 }

@@ -1,5 +1,5 @@
-//! The zone-to-global stream: what the zone owns (Dataplanes, its own gateways) on its way up. The zone is the server of
-//! the delta protocol here, though it dialled.
+//! The zone-to-global KDS stream, which sends zone-owned resources such as Dataplanes and gateways.
+//! The zone opens the connection but acts as the delta xDS server.
 
 use std::sync::Arc;
 
@@ -8,102 +8,104 @@ use tonic::transport::Channel;
 
 use torii_kds::Checkpoint;
 use torii_kds::driver;
-use torii_kds::kuma::MESSAGE_LIMIT;
+use torii_kds::kuma::MAX_MESSAGE_BYTES;
 use torii_kds::scope::SyncScope;
 use torii_kds::sender::{self, FullSnapshot, InitialSyncMode, PeerChanges, Sender, SenderAction};
 use torii_proto::kuma::mesh::v1alpha1::sync::client::KDSSyncServiceClient;
 use torii_resource::KindName;
 use torii_runtime::RetrySchedule;
-use torii_runtime::rejection_log::words;
+use torii_runtime::rejection_log::untrusted_message;
 use torii_store::{Batch, StoreEvent, View};
 
 use super::{KdsClient, connect};
 use crate::failover::replication::GlobalReplicaProgress;
 
-/// Events that wait for the sending machine.
-const FEED_QUEUE: usize = 16;
+/// Capacity of the sender's event queue.
+const EVENT_QUEUE_SIZE: usize = 16;
 
-/// Runs the stream until it ends; says why.
-pub(super) async fn run(upstream: &KdsClient, channel: Channel) -> String {
-    let (queue, responses) = mpsc::channel(driver::QUEUE);
-    let responses = driver::responses(responses, upstream.config.name.clone());
-    let request = match connect::request(upstream, responses).await {
+/// Runs the stream and returns why it ended.
+pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
+    let (queue, responses) = mpsc::channel(driver::QUEUE_CAPACITY);
+    let responses = driver::responses(responses, kds.config.name.clone());
+    let request = match connect::request(kds, responses).await {
         Ok(request) => request,
         Err(error) => return error.to_string(),
     };
     let mut client = KDSSyncServiceClient::new(channel)
         .accept_compressed(tonic::codec::CompressionEncoding::Gzip)
-        .max_decoding_message_size(MESSAGE_LIMIT);
+        .max_decoding_message_size(MAX_MESSAGE_BYTES);
     let requests = match client.zone_to_global_sync(request).await {
-        Ok(answer) => answer.into_inner(),
+        Ok(response) => response.into_inner(),
         Err(status) => return status.to_string(),
     };
-    let (peer, requests) = match driver::introduce(requests).await {
+    let (peer, requests) = match driver::peek_peer(requests).await {
         Ok(introduced) => introduced,
         Err(end) => return end.to_string(),
     };
     let scope = SyncScope::ToGlobal {
-        zone: Arc::from(upstream.config.name.as_str()),
+        zone: Arc::from(kds.config.name.as_str()),
         variant: peer.variant(),
     };
-    let (feed, events) = mpsc::channel(FEED_QUEUE);
-    // No marks upwards: what the global follows are a zone's resources, not its revisions.
+    let (events_tx, events) = mpsc::channel(EVENT_QUEUE_SIZE);
+    // No checkpoints in this direction, because the global tracks a zone's resources and not its
+    // revisions.
     let sender = Sender::new(sender::SenderConfig {
-        first: if peer.parts {
-            InitialSyncMode::Parts
+        initial_sync: if peer.accepts_chunks {
+            InitialSyncMode::Chunked
         } else {
-            InitialSyncMode::Whole
+            InitialSyncMode::SingleMessage
         },
         ..sender::SenderConfig::default()
     });
-    // Whatever an earlier stream was refused is offered anew.
-    upstream.set(|standing| {
-        standing.refused.clear();
-        standing.unoffered.clear();
+    // A new stream resends everything, including what was rejected before.
+    kds.update_status(|status| {
+        status.rejected.clear();
+        status.upload_error.clear();
     });
-    let notes = Notes {
+    let acks = AckTracker {
         retries: RetrySchedule::default(),
-        at_global: upstream.second_copies.at_global(),
+        replica_progress: kds.replication.track_global(),
     };
-    let pump = driver::send(sender, requests, queue, events, |action| {
-        if let Some((type_name, refusal)) = notes.take(action) {
-            upstream.set(|standing| standing.refuse(&type_name, refusal));
+    let sending = driver::run_sender(sender, requests, queue, events, |action| {
+        if let Some((type_name, rejection)) = acks.handle(action) {
+            kds.update_status(|status| status.set_rejection(&type_name, rejection));
         }
     });
     tokio::select! {
-        end = pump => end.to_string(),
-        () = feed_sender(upstream, &scope, (feed, &notes.retries)) => "the zone's store has stopped".to_owned(),
+        end = sending => end.to_string(),
+        () = send_store_events(kds, &scope, (events_tx, &acks.retries)) => "the zone's store stopped".to_owned(),
     }
 }
 
-/// Words of the sending machine about the global.
+/// Handles the global's ACKs and NACKs.
 #[derive(Debug)]
-struct Notes {
+struct AckTracker {
     retries: RetrySchedule<KindName>,
-    at_global: GlobalReplicaProgress,
+    replica_progress: GlobalReplicaProgress,
 }
 
-impl Notes {
-    /// Takes a word; the type that it is about, and why the global does not have all of that. None when that is not known.
-    fn take(&self, action: SenderAction) -> Option<(KindName, Option<String>)> {
+impl AckTracker {
+    /// Handles a sender action. Returns the resource type and its rejection reason, if any, or
+    /// `None` if the action says nothing about the type as a whole.
+    fn handle(&self, action: SenderAction) -> Option<(KindName, Option<String>)> {
         match action {
             SenderAction::Rejected(rejected) => {
-                let reason = words(&rejected.message).to_string();
-                tracing::warn!(type_name = %rejected.type_name, reason, "the global refuses resources of this zone");
+                let reason = untrusted_message(&rejected.message).to_string();
+                tracing::warn!(type_name = %rejected.type_name, reason, "global control plane rejected zone resources");
                 self.retries.add(&rejected.type_name);
                 Some((rejected.type_name, Some(reason)))
             }
             SenderAction::TooLarge(error) => {
-                tracing::error!(%error, "a kind of this zone is not sent to the global");
+                tracing::error!(%error, "resources are too large to send to the global control plane");
                 Some((error.type_name.clone(), Some(error.to_string())))
             }
             SenderAction::Acknowledged {
                 type_name,
-                mark,
-                is_whole: true,
+                checkpoint: mark,
+                all_accepted: true,
             } => {
-                self.retries.forget(&type_name);
-                self.at_global.has(&type_name, mark.revision);
+                self.retries.remove(&type_name);
+                self.replica_progress.record(&type_name, mark.revision);
                 Some((type_name, None))
             }
             SenderAction::Send(_) | SenderAction::Acknowledged { .. } => None,
@@ -111,62 +113,64 @@ impl Notes {
     }
 }
 
-async fn feed_sender(
-    upstream: &KdsClient,
+async fn send_store_events(
+    kds: &KdsClient,
     scope: &SyncScope,
-    (feed, retries): (mpsc::Sender<sender::SenderEvent>, &RetrySchedule<KindName>),
+    (events_tx, retries): (mpsc::Sender<sender::SenderEvent>, &RetrySchedule<KindName>),
 ) {
-    let view = upstream.store.view();
-    let mut watch = upstream.store.watch(view.revision());
-    let mut next = Some(sender::SenderEvent::Loaded(loaded(upstream, scope, &view)));
+    let view = kds.store.view();
+    let mut watch = kds.store.watch(view.revision());
+    let mut next = Some(sender::SenderEvent::Loaded(full_snapshot(
+        kds, scope, &view,
+    )));
     drop(view);
     loop {
         if let Some(event) = next.take()
-            && feed.send(event).await.is_err()
+            && events_tx.send(event).await.is_err()
         {
             return;
         }
         let event = tokio::select! {
             event = watch.next() => event,
-            type_name = retries.due() => {
+            type_name = retries.next_due() => {
                 next = Some(sender::SenderEvent::Retry { type_name });
                 continue;
             }
         };
         next = match event {
             Some(StoreEvent::Batch(batch)) => {
-                changed(upstream, scope, &batch).map(sender::SenderEvent::Changed)
+                peer_changes(kds, scope, &batch).map(sender::SenderEvent::Changed)
             }
-            Some(StoreEvent::Snapshot(view)) => {
-                Some(sender::SenderEvent::Loaded(loaded(upstream, scope, &view)))
-            }
+            Some(StoreEvent::Snapshot(view)) => Some(sender::SenderEvent::Loaded(full_snapshot(
+                kds, scope, &view,
+            ))),
             None => return,
         };
     }
 }
 
-fn loaded(upstream: &KdsClient, scope: &SyncScope, view: &View) -> FullSnapshot {
+fn full_snapshot(kds: &KdsClient, scope: &SyncScope, view: &View) -> FullSnapshot {
     FullSnapshot {
-        mark: mark(upstream, view.epoch(), view.revision()),
-        types: scope.sets(view.iter()),
+        checkpoint: checkpoint(kds, view.epoch(), view.revision()),
+        types: scope.snapshot(view.iter()),
         complete: None,
     }
 }
 
-/// Changes of a batch for the global; nothing for a batch that came from it.
-fn changed(upstream: &KdsClient, scope: &SyncScope, batch: &Batch) -> Option<PeerChanges> {
+/// Returns the changes of a batch to send to the global, or `None` if there are none.
+fn peer_changes(kds: &KdsClient, scope: &SyncScope, batch: &Batch) -> Option<PeerChanges> {
     let changes = batch.changes.iter();
     let changed = PeerChanges {
-        mark: mark(upstream, batch.epoch, batch.revision),
+        checkpoint: checkpoint(kds, batch.epoch, batch.revision),
         types: scope
             .changes(changes.map(|change| (change.before.as_deref(), change.after.as_ref()))),
     };
     (!changed.types.is_empty()).then_some(changed)
 }
 
-fn mark(upstream: &KdsClient, epoch: u64, revision: torii_resource::Revision) -> Checkpoint {
+fn checkpoint(kds: &KdsClient, epoch: u64, revision: torii_resource::Revision) -> Checkpoint {
     Checkpoint {
-        cluster_id: upstream.config.name.clone(),
+        cluster_id: kds.config.name.clone(),
         epoch,
         revision,
     }
@@ -174,53 +178,64 @@ fn mark(upstream: &KdsClient, epoch: u64, revision: torii_resource::Revision) ->
 
 #[cfg(test)]
 mod tests {
-    use torii_kds::sender::Rejected;
+    use torii_kds::sender::RejectedResponse;
 
     use super::*;
     use crate::failover::replication::ReplicationTracker;
     use crate::kds_client::KdsClientStatus;
 
-    /// A Kuma global, say, whose database was away for a moment.
+    /// For example, a Kuma global whose database was briefly unavailable.
     #[tokio::test(start_paused = true)]
-    async fn what_the_global_refuses_is_told_and_offered_again_until_it_is_taken() {
-        let notes = Notes {
+    async fn rejected_type_is_reported_and_retried_until_acked() {
+        let acks = AckTracker {
             retries: RetrySchedule::default(),
-            at_global: ReplicationTracker::default().at_global(),
+            replica_progress: ReplicationTracker::default().track_global(),
         };
-        let mut standing = KdsClientStatus::default();
-        let mut take = |action| {
-            if let Some((type_name, refusal)) = notes.take(action) {
-                standing.refuse(&type_name, refusal);
+        let mut status = KdsClientStatus::default();
+        let mut handle = |action| {
+            if let Some((type_name, rejection)) = acks.handle(action) {
+                status.set_rejection(&type_name, rejection);
             }
-            let problems = standing.problems("east");
+            let problems = status.problems("east");
             problems.map(|problem| problem.reason).collect::<Vec<_>>()
         };
         let dataplane = KindName::new("Dataplane");
-        let told = take(SenderAction::Rejected(Rejected {
+        let reported = handle(SenderAction::Rejected(RejectedResponse {
             type_name: dataplane.clone(),
             message: "no database".to_owned(),
             keys: Vec::new(),
         }));
-        assert!(told[0].contains("no database"), "{told:?}");
-        assert_eq!(notes.retries.due().await, dataplane);
-        let taken = |is_whole| SenderAction::Acknowledged {
+        assert!(reported[0].contains("no database"), "{reported:?}");
+        assert_eq!(acks.retries.next_due().await, dataplane);
+        let acked = |is_whole| SenderAction::Acknowledged {
             type_name: dataplane.clone(),
-            mark: "east/1/4".parse().unwrap(),
-            is_whole,
+            checkpoint: "east/1/4".parse().unwrap(),
+            all_accepted: is_whole,
         };
-        assert_eq!(take(taken(false)).len(), 1, "others were taken");
-        assert!(take(taken(true)).is_empty());
+        assert_eq!(
+            handle(acked(false)).len(),
+            1,
+            "a partial ACK does not clear the rejection"
+        );
+        assert!(handle(acked(true)).is_empty());
     }
 
     #[test]
-    fn a_zone_that_follows_and_is_not_heard_says_so() {
-        let mut standing = KdsClientStatus {
-            unoffered: "only 100 streams".to_owned(),
+    fn upload_error_is_reported_only_while_connected() {
+        let mut status = KdsClientStatus {
+            upload_error: "only 100 streams".to_owned(),
             ..KdsClientStatus::default()
         };
-        assert_eq!(standing.problems("east").count(), 0, "it says more itself");
-        standing.connect("global:5685");
-        let told = standing.problems("east").next().unwrap();
-        assert!(told.reason.ends_with("only 100 streams"), "{told:?}");
+        assert_eq!(
+            status.problems("east").count(),
+            0,
+            "not reported while disconnected"
+        );
+        status.set_connected("global:5685");
+        let reported = status.problems("east").next().unwrap();
+        assert!(
+            reported.reason.ends_with("only 100 streams"),
+            "{reported:?}"
+        );
     }
 }

@@ -1,12 +1,13 @@
-//! Certificates of the zone's proxies (mesh-traffic §1.4-§1.6): issued here, with the authority of the proxy's mesh, whose
-//! Secrets came from the global. A zone never makes an authority.
+//! Issues workload certificates to the zone's proxies (mesh-traffic §1.4-§1.6). They are signed by
+//! the mesh CA, whose Secrets are synced from the global control plane. A zone never creates a mesh
+//! CA.
 //!
-//! What a certificate proves and when a new one is due is decided in `want.rs` and `book.rs`; `authorities.rs` reads the
-//! authorities of a state. Private keys stay in memory: they are neither stored nor logged.
+//! `spec` defines a certificate's identity, `cache` schedules renewals, and `mesh_cas` loads the
+//! CAs. Private keys are held only in memory and never stored or logged.
 //!
-//! The engine uses it so: a change of a Mesh, or of a Secret that its authority is in, touches every proxy of the mesh;
-//! [`ProxyCertificates::due`] touches the others; whoever renders a proxy asks for its [`ProxyCertificates::identity`], after
-//! [`ProxyCertificates::prepare`] when there are many.
+//! The engine re-renders all proxies of a mesh when the Mesh or its CA Secrets change, and
+//! individual proxies when [`ProxyCertificates::due`] returns them. Rendering calls
+//! [`ProxyCertificates::identity`], preceded by [`ProxyCertificates::prepare`] for large batches.
 
 mod cache;
 mod mesh_cas;
@@ -31,19 +32,20 @@ use cache::CertificateTable;
 use mesh_cas::{MeshCaCache, Signer};
 use spec::CertificateSpec;
 
-/// Longest sleep: the wall clock, which certificates follow, may be set meanwhile, or the machine suspended.
-const LONGEST_SLEEP: Duration = Duration::from_secs(600);
+/// Upper bound on a sleep. Expiry follows the wall clock, which can jump if it is set or the host
+/// is suspended.
+const MAX_SLEEP: Duration = Duration::from_secs(600);
 
-/// Identity that a proxy proves itself with. Shows nothing of the key.
+/// A proxy's certificate and private key. `Debug` omits both.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct IssuedIdentity {
-    /// PEM of the certificate.
+    /// The certificate as PEM.
     pub(crate) chain_pem: String,
-    /// PEM of its private key.
+    /// The private key as PEM.
     pub(crate) key_pem: String,
-    /// Time of issue.
+    /// When the certificate was issued.
     pub(crate) issued_at: Timestamp,
-    /// End of its validity.
+    /// When the certificate expires.
     pub(crate) not_after: Timestamp,
 }
 
@@ -56,16 +58,16 @@ impl fmt::Debug for IssuedIdentity {
     }
 }
 
-/// Issues certificates, and remembers them for as long as they fit. Cheap to clone: all clones share one memory.
+/// Issues and caches workload certificates. Clones share the same cache.
 #[derive(Clone)]
 pub(crate) struct ProxyCertificates {
     shared: Arc<Shared>,
 }
 
 struct Shared {
-    known: Mutex<CertificateState>,
-    /// Something may be due earlier than before.
-    earlier: Notify,
+    state: Mutex<CertificateState>,
+    /// Notified when the next renewal time may have moved earlier.
+    rescheduled: Notify,
     clock: Clock,
 }
 
@@ -73,88 +75,92 @@ type Clock = Box<dyn Fn() -> Timestamp + Send + Sync>;
 
 #[derive(Default)]
 struct CertificateState {
-    book: CertificateTable,
-    authorities: MeshCaCache,
+    table: CertificateTable,
+    cas: MeshCaCache,
 }
 
 impl ProxyCertificates {
-    /// None issued yet; times are what `clock` says.
+    /// Creates an empty cache that reads the time from `clock`.
     pub(crate) fn new(clock: impl Fn() -> Timestamp + Send + Sync + 'static) -> Self {
         Self {
             shared: Arc::new(Shared {
-                known: Mutex::default(),
-                earlier: Notify::new(),
+                state: Mutex::default(),
+                rescheduled: Notify::new(),
                 clock: Box::new(clock),
             }),
         }
     }
 
-    /// The identity of a proxy in this state, a new one when the last does not fit or is due; `None`: its mesh has no
-    /// mTLS, there is no such Dataplane, or nothing could ever be issued to it ([`ProxyCertificates::faults`] says why).
-    /// While no new one can be issued, the last one stays.
+    /// Returns a proxy's identity, issuing a new certificate if the cached one is outdated or due
+    /// for renewal. If issuing fails, returns the previous one.
     ///
-    /// Issues on the caller's thread, which takes a millisecond or two.
+    /// Returns `None` if the mesh has no mTLS, the Dataplane does not exist, or no certificate
+    /// could ever be issued (see [`ProxyCertificates::faults`]).
+    ///
+    /// Signing blocks the calling thread for 1-2 ms.
     pub(crate) fn identity(&self, view: &View, id: &ProxyId) -> Option<Arc<IssuedIdentity>> {
-        let Some(want) = spec::of(view, id) else {
+        let Some(desired) = spec::for_proxy(view, id) else {
             self.forget(id);
             return None;
         };
         let now = (self.shared.clock)();
         let signer = {
-            let mut known = self.known();
-            let Some(signer) = known.authorities.signer(view, &want.mesh) else {
-                return known.book.last(id);
+            let mut state = self.state();
+            let Some(signer) = state.cas.signer(view, &desired.mesh) else {
+                return state.table.last(id);
             };
-            if let Some(fits) = known.book.fitting(id, &want, &signer, now) {
-                return Some(fits);
+            if let Some(cached) = state.table.get_valid(id, &desired, &signer, now) {
+                return Some(cached);
             }
             signer
         };
-        self.issue(id, want, signer, now)
+        self.issue(id, desired, signer, now)
     }
 
-    /// Without the lock while it signs: others need it meanwhile.
+    /// Issues a certificate. The lock is not held while signing, so that other threads can proceed.
     fn issue(
         &self,
         id: &ProxyId,
-        want: CertificateSpec,
+        desired: CertificateSpec,
         signer: Signer,
         now: Timestamp,
     ) -> Option<Arc<IssuedIdentity>> {
         let request = ProxyCertificateRequest {
-            uris: &want.uris,
-            lifetime: want.lifetime,
+            uris: &desired.uris,
+            lifetime: desired.lifetime,
             now,
         };
         let result = signer.ca.issue(request);
-        let mut known = self.known();
+        let mut state = self.state();
         let identity = match result {
             Ok(issued) => {
                 metrics::issued();
                 let identity = Arc::new(identity(issued, now));
-                known.book.issued(id, want, signer, Arc::clone(&identity));
+                state
+                    .table
+                    .record_issued(id, desired, signer, Arc::clone(&identity));
                 Some(identity)
             }
             Err(error) => {
                 metrics::failed();
-                tracing::warn!(proxy = %id, %error, "the proxy gets no new certificate");
-                known.book.failed(id, now);
-                known.book.last(id)
+                tracing::warn!(proxy = %id, %error, "failed to issue workload certificate");
+                state.table.record_failure(id, now);
+                state.table.last(id)
             }
         };
-        drop(known);
-        self.shared.earlier.notify_one();
+        drop(state);
+        self.shared.rescheduled.notify_one();
         identity
     }
 
-    /// Issues what these proxies need in this state, several at a time on the blocking pool; then
-    /// [`ProxyCertificates::identity`] answers at once.
+    /// Issues the certificates that these proxies need in parallel on the blocking pool, so that
+    /// [`ProxyCertificates::identity`] finds them cached.
     pub(crate) async fn prepare(&self, view: &View, proxies: impl IntoIterator<Item = ProxyId>) {
         let proxies: Vec<ProxyId> = proxies.into_iter().collect();
         let workers = std::thread::available_parallelism().map_or(1, NonZero::get);
-        let share = proxies.len().div_ceil(workers).max(1);
+        let chunk_size = proxies.len().div_ceil(workers).max(1);
         let mut jobs = JoinSet::new();
-        for chunk in proxies.chunks(share) {
+        for chunk in proxies.chunks(chunk_size) {
             let (certificates, view, chunk) = (self.clone(), view.clone(), chunk.to_vec());
             jobs.spawn_blocking(move || {
                 for id in &chunk {
@@ -162,56 +168,58 @@ impl ProxyCertificates {
                 }
             });
         }
-        while let Some(done) = jobs.join_next().await {
-            if let Err(error) = done {
-                tracing::error!(%error, "issuing failed; the proxies concerned keep what they have");
+        while let Some(result) = jobs.join_next().await {
+            if let Err(error) = result {
+                tracing::error!(%error, "certificate issuing task failed; affected proxies keep their current certificates");
             }
         }
     }
 
-    /// Waits until some proxies need a new certificate, and says which. Those for which nobody asks are told again after
-    /// a while.
+    /// Waits until certificates are due for renewal and returns their proxies. A proxy that is not
+    /// renewed is returned again after a delay.
     pub(crate) async fn due(&self) -> Vec<ProxyId> {
         loop {
             let now = (self.shared.clock)();
             let (due, next) = {
-                let mut known = self.known();
-                (known.book.take_due(now), known.book.next_due())
+                let mut state = self.state();
+                (state.table.take_due(now), state.table.next_due())
             };
             if !due.is_empty() {
                 return due;
             }
-            let left = next.map(|next| {
-                let left = next.duration_since(now);
-                Duration::try_from(left).unwrap_or_default()
+            let remaining = next.map(|next| {
+                let remaining = next.duration_since(now);
+                Duration::try_from(remaining).unwrap_or_default()
             });
             tokio::select! {
-                // Keeps a word that came since the look.
-                () = self.shared.earlier.notified() => {}
-                () = tokio::time::sleep(left.unwrap_or_default().min(LONGEST_SLEEP)), if left.is_some() => {}
+                // `Notify` stores a permit, so a notification sent since the check above is not
+                // lost.
+                () = self.shared.rescheduled.notified() => {}
+                () = tokio::time::sleep(remaining.unwrap_or_default().min(MAX_SLEEP)), if remaining.is_some() => {}
             }
         }
     }
 
-    /// Forgets a proxy, e.g. when its stream has ended: the next one gets a new certificate.
+    /// Drops a proxy's certificate, for example when its stream ends. Its next stream gets a new
+    /// one.
     pub(crate) fn forget(&self, id: &ProxyId) {
-        self.known().book.forget(id);
+        self.state().table.forget(id);
     }
 
-    /// Why meshes have no working authority in this state, by name of the mesh; the reason names the Secret.
-    pub(crate) fn faults(&self, view: &View) -> BTreeMap<String, String> {
-        self.known().authorities.faults(view)
+    /// Returns the CA error of each mesh whose CA is unusable. The message names the Secret.
+    pub(crate) fn ca_errors(&self, view: &View) -> BTreeMap<String, String> {
+        self.state().cas.errors(view)
     }
 
-    /// The proxies that have a certificate.
+    /// Returns the proxies that have a certificate.
     pub(crate) fn proxies(&self) -> BTreeSet<ProxyId> {
-        self.known().book.proxies()
+        self.state().table.proxies()
     }
 
-    fn known(&self) -> MutexGuard<'_, CertificateState> {
-        // Whole after every statement, so a panic elsewhere does not matter.
+    fn state(&self) -> MutexGuard<'_, CertificateState> {
+        // The state is consistent after every statement, so poisoning can be ignored.
         self.shared
-            .known
+            .state
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,4 +1,4 @@
-//! Identity of the zone: its CA and certificate, its own signing key for users, and the operator's way in.
+//! The zone's CA, serving certificate, user token signing key and initial admin credentials.
 
 use std::fs;
 use std::path::PathBuf;
@@ -21,23 +21,23 @@ use torii_store::{Change, Error as StoreError, KeyPrecondition, Proposal, Store,
 use crate::config::ZoneConfig;
 use crate::cross_zone::tunnel::TunnelIdentity;
 
-/// Serial of the first signing key.
-const FIRST: u64 = 1;
+/// Serial number of the initial signing key.
+const INITIAL_KEY_SERIAL: u64 = 1;
 const ADMIN_TOKEN: &str = "admin-user-token";
 const ADMIN_TOKEN_FILE: &str = "admin-token";
 
-/// Access for an operator; the caller makes a CLI context of it.
+/// Admin credentials from which the caller creates a CLI context.
 #[derive(Clone)]
 pub struct ZoneAdminCredentials {
-    /// Name of the zone.
+    /// Zone name.
     pub zone: String,
-    /// Address of the zone.
+    /// IP address of the zone control plane.
     pub address: std::net::IpAddr,
     /// REST port.
     pub port: u16,
-    /// PEM of the zone's CA certificate.
+    /// The zone's CA certificate as PEM.
     pub ca_pem: String,
-    /// User token of the admin.
+    /// The admin user token.
     pub token: String,
 }
 
@@ -45,36 +45,36 @@ impl std::fmt::Debug for ZoneAdminCredentials {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(
             f,
-            "Operator({} at {}:{})",
+            "ZoneAdminCredentials({} at {}:{})",
             self.zone, self.address, self.port
         )
     }
 }
 
-/// Why a zone has no identity.
+/// A failure to load or create the zone's identity.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
-    /// The CA's folder.
+    /// The CA could not be loaded or created.
     #[error(transparent)]
-    Authority(#[from] LocalCaError),
-    /// Certificates.
+    Ca(#[from] LocalCaError),
+    /// A certificate could not be issued or loaded.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// Keys.
+    /// A signing key could not be generated or encoded.
     #[error(transparent)]
     Key(#[from] KeyError),
-    /// The admin token.
+    /// The admin token could not be issued.
     #[error(transparent)]
     Token(#[from] IssueError),
-    /// The store did not take the first key.
-    #[error("cannot store the zone's first signing key: {0}")]
+    /// The initial signing key could not be stored.
+    #[error("failed to store the initial signing key: {0}")]
     Store(#[from] StoreError),
-    /// A file.
-    #[error("cannot write {path}: {source}")]
+    /// A file could not be written.
+    #[error("failed to write {path}: {source}")]
     File {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// Why.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
 }
@@ -82,20 +82,21 @@ pub enum IdentityError {
 /// The zone's certificates.
 #[derive(Debug)]
 pub(crate) struct ZoneIdentity {
-    /// PEM of the CA certificate: what proxies and clients are given.
+    /// The CA certificate as PEM, distributed to proxies and clients.
     pub(crate) ca_pem: String,
-    /// Fingerprint of that certificate: it is the same as long as the zone keeps its folder.
+    /// Fingerprint of the CA certificate. Stable for the lifetime of the data directory.
     pub(crate) fingerprint: String,
-    /// TLS of every port.
+    /// TLS configuration of all listeners.
     pub(crate) tls: Arc<ServerConfig>,
-    /// Host names and addresses in the certificate.
-    pub(crate) names: Vec<String>,
-    /// Of its ingresses, towards those of other zones.
+    /// SANs of the serving certificate.
+    pub(crate) sans: Vec<String>,
+    /// Identity that this zone's ingresses use for reverse tunnels.
     pub(crate) tunnel: TunnelIdentity,
 }
 
-/// The CA of the data folder, made at first start, and a certificate issued for the names of this start.
-pub(crate) fn certificates(
+/// Loads the CA from the data directory, creating it on first start, and issues a serving
+/// certificate for the configured SANs.
+pub(crate) fn load_identity(
     config: &ZoneConfig,
     now: Timestamp,
 ) -> Result<ZoneIdentity, IdentityError> {
@@ -104,12 +105,12 @@ pub(crate) fn certificates(
         &format!("Torii zone {} CA", config.name),
         now,
     )?;
-    let mut names = vec![config.address.to_string(), "localhost".to_owned()];
-    names.extend(config.san.iter().cloned());
+    let mut sans = vec![config.address.to_string(), "localhost".to_owned()];
+    sans.extend(config.san.iter().cloned());
     let common_name = format!("Torii zone {}", config.name);
     let issued = ca.issue(
         &common_name,
-        names.iter().map(String::as_str),
+        sans.iter().map(String::as_str),
         TEN_YEARS,
         now,
     )?;
@@ -120,51 +121,62 @@ pub(crate) fn certificates(
         ca_pem: ca.certificate_pem().to_owned(),
         fingerprint: fingerprint(ca.certificate()),
         tls: tls::server_config(identity, ClientAuth::None)?,
-        names,
+        sans,
         tunnel,
     })
 }
 
-/// The operator's way in: at first start the zone's own user signing key and an admin token are made; later the token
-/// is the one of then. `None`: the operator has taken the token's file away, or changed the keys, and has a newer token.
-pub(crate) async fn operator(
+/// Returns the initial admin credentials, creating the user signing key and the admin token on
+/// first start. Returns `None` if the token file was removed or the keys were rotated, in which
+/// case the operator has a newer token.
+pub(crate) async fn admin_credentials(
     config: &ZoneConfig,
     ca_pem: &str,
     store: &Store,
     now: Timestamp,
 ) -> Result<Option<ZoneAdminCredentials>, IdentityError> {
     let path = config.data_dir.join(ADMIN_TOKEN_FILE);
-    if users_keys(&store.view()).next().is_none() {
+    if user_signing_keys(&store.view()).next().is_none() {
         let signing = tokio::task::block_in_place(SigningKey::generate)?;
-        let token = issue(&UserClaims::admin(), &signing, FIRST, now, TEN_YEARS)?;
-        // The file first: without the key in the store, the next start makes both again.
+        let token = issue(
+            &UserClaims::admin(),
+            &signing,
+            INITIAL_KEY_SERIAL,
+            now,
+            TEN_YEARS,
+        )?;
+        // Write the file first. If the key then fails to be stored, the next start creates both
+        // again.
         write_private(&path, token.as_bytes()).map_err(|source| IdentityError::File {
             path: path.clone(),
             source,
         })?;
         let admin_token = ResourceKey::of::<GlobalSecret>("", ADMIN_TOKEN);
         let mut changes = vec![
-            create_secret(TokenFamily::User.signing_key(FIRST), &signing.to_pem()?),
-            // One that is there is of a key that is not.
+            create_secret(
+                TokenFamily::User.signing_key(INITIAL_KEY_SERIAL),
+                &signing.to_pem()?,
+            ),
+            // Overwrite any existing token, because its signing key no longer exists.
             Change {
                 expect: KeyPrecondition::Any,
                 ..create_secret(admin_token, &token)
             },
         ];
         changes.extend(
-            TokenRecord::of_admin(&token, "")
-                .map(|token| torii_api::tokens::token_records::recorded(&token)),
+            TokenRecord::for_admin_token(&token, "")
+                .map(|token| torii_api::tokens::token_records::to_change(&token)),
         );
         let proposal = Proposal {
             changes,
-            by: "the first start".to_owned(),
+            by: "zone bootstrap".to_owned(),
             ..Proposal::default()
         };
         store.propose(proposal).await?;
     }
     let view = store.view();
     let token = fs::read_to_string(&path).ok();
-    let token = token.filter(|token| is_newest(&view, token.trim(), now));
+    let token = token.filter(|token| is_current_token(&view, token.trim(), now));
     Ok(token.map(|token| ZoneAdminCredentials {
         zone: config.name.clone(),
         address: config.address,
@@ -174,21 +186,24 @@ pub(crate) async fn operator(
     }))
 }
 
-/// Keys that sign tokens of users.
-fn users_keys(view: &View) -> impl Iterator<Item = &Resource> {
-    let secrets = view.list(GlobalSecret::DESCRIPTOR.name).map(|one| &**one);
+/// Returns the user token signing keys.
+fn user_signing_keys(view: &View) -> impl Iterator<Item = &Resource> {
+    let secrets = view
+        .list(GlobalSecret::DESCRIPTOR.name)
+        .map(|secret| &**secret);
     secrets.filter(|secret| {
-        let of = TokenFamily::of_resource(&secret.key);
-        matches!(of, Some((TokenFamily::User, KeySecretRole::Signing(_))))
+        let family = TokenFamily::from_resource_key(&secret.key);
+        matches!(family, Some((TokenFamily::User, KeySecretRole::Signing(_))))
     })
 }
 
-/// Whether the token of the first start is good, and nobody can have a newer one because of another key.
-fn is_newest(view: &View, token: &str, now: Timestamp) -> bool {
+/// Returns whether the initial admin token is valid and was signed by the newest key.
+fn is_current_token(view: &View, token: &str, now: Timestamp) -> bool {
     let secrets = view.list(GlobalSecret::DESCRIPTOR.name);
-    let keys = KeyRing::from_resources(secrets.map(|one| &**one));
+    let keys = KeyRing::from_resources(secrets.map(|secret| &**secret));
     let newest = keys.signing_key(&TokenFamily::User);
-    newest.is_ok_and(|(serial, _)| serial == FIRST) && verify_user(token, &keys, now).is_ok()
+    newest.is_ok_and(|(serial, _)| serial == INITIAL_KEY_SERIAL)
+        && verify_user(token, &keys, now).is_ok()
 }
 
 #[cfg(test)]
@@ -200,19 +215,19 @@ mod tests {
     use super::*;
     use crate::config::ZoneFlags;
 
-    /// The key is changed as `torii tokens rotate user` does it and advises.
+    /// Rotates the key by the procedure of `torii tokens rotate user`.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_zone_whose_users_have_another_key_starts_and_leaves_their_tokens_alone() {
-        let folder = tempfile::tempdir().unwrap();
+    async fn restart_after_key_rotation_does_not_recreate_admin_token() {
+        let dir = tempfile::tempdir().unwrap();
         let flags = ZoneFlags {
             name: Some("east".to_owned()),
-            data_dir: Some(folder.path().to_owned()),
+            data_dir: Some(dir.path().to_owned()),
             ..ZoneFlags::default()
         };
         let config = flags.resolve().unwrap();
-        let store = StoreConfig::single("east", folder.path().join("store"));
+        let store = StoreConfig::single("east", dir.path().join("store"));
         let store = Store::open(store, None).await.unwrap();
-        let start = async || operator(&config, "", &store, clock::now()).await;
+        let start = async || admin_credentials(&config, "", &store, clock::now()).await;
         let first = start().await.unwrap().unwrap();
         assert_eq!(start().await.unwrap().unwrap().token, first.token);
 
@@ -225,18 +240,21 @@ mod tests {
         };
         let second = SigningKey::generate().unwrap().to_pem().unwrap();
         commit(create_secret(TokenFamily::User.signing_key(2), &second)).await;
-        assert!(start().await.unwrap().is_none(), "there is a newer token");
+        assert!(
+            start().await.unwrap().is_none(),
+            "the initial token is superseded"
+        );
         let old = store
             .view()
-            .get(&TokenFamily::User.signing_key(FIRST))
+            .get(&TokenFamily::User.signing_key(INITIAL_KEY_SERIAL))
             .cloned();
         commit(remove(&old.unwrap())).await;
         assert!(start().await.unwrap().is_none());
         let view = store.view();
         assert_eq!(
-            users_keys(&view).count(),
+            user_signing_keys(&view).count(),
             1,
-            "the old key is not made again"
+            "the initial key must not be recreated"
         );
         drop(view);
         store.shutdown().await;

@@ -1,4 +1,5 @@
-//! Admission of proxies, and of the Dataplanes, ZoneIngresses and ZoneEgresses that they bring along (control-plane-api §12.2, §12.3).
+//! Authenticates proxies and registers the Dataplanes, ZoneIngresses and ZoneEgresses that they
+//! submit (control-plane-api §12.2, §12.3).
 
 mod stream_authz;
 
@@ -21,116 +22,118 @@ use torii_proto::envoy::google::protobuf::value::Kind as ValueKind;
 use torii_resource::format::universal;
 use torii_resource::meta::label;
 use torii_resource::{Mode, ParsedResource, Resource};
-use torii_runtime::{Shutdown, blocking_pool, clock, foreign};
+use torii_runtime::{Shutdown, blocking_pool, clock, untrusted};
 use torii_store::{Error as StoreError, Store, View};
 
 use crate::cross_zone::ingress::{self, AdvertisedServices};
 use crate::engine::snapshot_cache::{SnapshotCache, SnapshotGuard, SnapshotWatch};
 use crate::proxies::attestation::{AttestationGuard, AttestationTokens};
-use crate::proxies::authn::{AuthenticatedProxy, ProxyAuthError, may_be};
-use crate::proxies::grace_period::{DisconnectTracker, RETURN};
+use crate::proxies::authn::{AuthenticatedProxy, ProxyAuthError, check_token_subject};
+use crate::proxies::grace_period::{DisconnectTracker, RECONNECT_WINDOW};
 use crate::proxies::instance_id::ProxyInstanceId;
 use crate::proxies::name_conflicts::NameConflicts;
-use crate::proxies::registration::{RegistrationAction, SubmittedDataplane, address, judge};
+use crate::proxies::registration::{RegistrationAction, SubmittedDataplane, decide, spec_address};
 use crate::{engine, proxies::unready, storage::replica};
 
-pub(crate) use stream_authz::UNTIL_FREE;
+pub(crate) use stream_authz::NAME_RELEASE_TIMEOUT;
 
-/// Number of times that a registration is tried when others change the same Dataplane.
-const ATTEMPTS: usize = 8;
-/// Bytes of a Dataplane as text.
-const LONGEST: usize = 64 << 10;
+/// Maximum registration attempts when the Dataplane is modified concurrently.
+const MAX_REGISTRATION_ATTEMPTS: usize = 8;
+/// Maximum size of a submitted resource.
+const MAX_RESOURCE_BYTES: usize = 64 << 10;
 
-/// The zone's door for proxies. Cheap to clone.
+/// Authenticates and registers the proxies of a zone. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct ProxyAdmission {
-    /// Through which Dataplanes are written.
+    /// The write path for submitted Dataplanes.
     pub(crate) api: Api,
     pub(crate) store: Store,
     pub(crate) keys: TokenKeys,
-    pub(crate) slots: SnapshotCache,
+    pub(crate) snapshots: SnapshotCache,
     pub(crate) engine: engine::EngineHandle,
     pub(crate) reports: ProxyStatusTable,
     pub(crate) grace: Duration,
-    /// Time that a proxy waits for its name while another process has it; [`UNTIL_FREE`].
-    pub(crate) patience: Duration,
-    /// Whether a token that names no service is enough for a proxy that brings its Dataplane, as in Kuma.
-    pub(crate) by_name: bool,
+    /// How long a proxy waits for another process to release its name. Defaults to
+    /// [`NAME_RELEASE_TIMEOUT`].
+    pub(crate) name_release_timeout: Duration,
+    /// Whether a proxy may self-register with a token that names no service, as in Kuma.
+    pub(crate) allow_name_only_tokens: bool,
     pub(crate) shutdown: Shutdown,
-    /// Absences of proxies, for the keeper of their Dataplanes.
-    pub(crate) absences: DisconnectTracker,
-    /// Services that the zone has for others, for the keeper of its ingresses.
-    pub(crate) offer: AdvertisedServices,
-    /// Tokens of connected proxies, which the zone shows its global for their meshes.
-    pub(crate) vouchers: AttestationTokens,
-    /// Rivals: proxies to whom the names of connected ones were refused.
-    pub(crate) rivals: NameConflicts,
+    /// Disconnected proxies, read by the deregistration reconciler.
+    pub(crate) disconnects: DisconnectTracker,
+    /// Services advertised to other zones, read by the ZoneIngress reconciler.
+    pub(crate) advertised_services: AdvertisedServices,
+    /// Tokens of connected proxies, which the zone presents to the global control plane to obtain
+    /// mesh keys.
+    pub(crate) attestation_tokens: AttestationTokens,
+    /// Proxies that were rejected because a connected proxy has the same name.
+    pub(crate) name_conflicts: NameConflicts,
 }
 
 impl std::fmt::Debug for ProxyAdmission {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Door")
+        f.debug_struct("ProxyAdmission")
             .field("api", &self.api)
             .finish_non_exhaustive()
     }
 }
 
-/// Lives as long as a proxy's stream.
+/// Held for the lifetime of a proxy's stream. Starts the grace period when dropped.
 #[derive(Debug)]
-struct Guard {
-    door: ProxyAdmission,
+struct StreamGuard {
+    admission: ProxyAdmission,
     id: ProxyId,
-    hold: SnapshotGuard,
-    _voucher: Option<AttestationGuard>,
-    /// Cancelled when the proxy has said goodbye.
-    left: CancellationToken,
+    snapshot_guard: SnapshotGuard,
+    _attestation: Option<AttestationGuard>,
+    /// Cancelled when the proxy announces a graceful shutdown.
+    graceful_close: CancellationToken,
 }
 
-/// In front of ADS: a token is genuine before the first message is read.
+/// Verifies the token before the first ADS message is read.
 impl Authenticator for ProxyAdmission {
-    type Proof = ProxyToken;
+    type Principal = ProxyToken;
 
-    fn prove(&self, head: &Parts) -> Result<ProxyToken, Box<AuthnRejection>> {
+    fn authenticate(&self, head: &Parts) -> Result<ProxyToken, Box<AuthnRejection>> {
         let kind = TokenKind::Dataplane;
-        let mut given = head.headers.get_all("authorization").iter();
-        let token = match (given.next(), given.next()) {
+        let mut values = head.headers.get_all("authorization").iter();
+        let token = match (values.next(), values.next()) {
             (Some(value), None) => value.to_str().map(bearer_or_raw).unwrap_or_default(),
             _ => "",
         };
-        let genuine = if token.is_empty() {
+        let verified = if token.is_empty() {
             Err(TokenError::Missing { kind })
         } else {
             self.verify(token)
         };
-        genuine.map_err(|error| {
-            if let (TokenError::Expired { .. }, Some(id)) = (&error, whose(token)) {
-                self.refused(&id, &error.to_string());
+        verified.map_err(|error| {
+            if let (TokenError::Expired { .. }, Some(id)) = (&error, token_subject(token)) {
+                self.record_rejection(&id, &error.to_string());
             }
             Box::new(AuthnRejection {
-                word: error.word(),
+                label: error.reason(),
                 reason: error.to_string(),
-                answer: Status::unauthenticated(error.told()).into_http(),
+                response: Status::unauthenticated(error.client_message()).into_http(),
             })
         })
     }
 }
 
 impl Admission for ProxyAdmission {
-    type Proof = ProxyToken;
+    type Principal = ProxyToken;
 
-    fn prove(&self, head: &Parts) -> Result<ProxyToken, Status> {
-        proof(&head.extensions)
+    fn authenticate(&self, head: &Parts) -> Result<ProxyToken, Status> {
+        verified_token(&head.extensions)
     }
 
     async fn admit(&self, token: ProxyToken, first: &FirstRequest) -> Result<ProxyStream, Status> {
-        let id = who(&first.node_id, first.metadata.as_ref())?;
-        let admitted = self.let_in(id.clone(), token, first).await;
-        admitted.inspect_err(|status| self.refused(&id, status.message()))
+        let id = parse_node_id(&first.node_id, first.metadata.as_ref())?;
+        let admitted = self.admit_stream(id.clone(), token, first).await;
+        admitted.inspect_err(|status| self.record_rejection(&id, status.message()))
     }
 }
 
 impl ProxyAdmission {
-    /// The zone's own name.
+    /// Returns the name of this zone.
     fn zone(&self) -> &str {
         match &*self.api.mode {
             Mode::Zone(name) => name,
@@ -138,158 +141,165 @@ impl ProxyAdmission {
         }
     }
 
-    /// Verifies a token before anything is known of the proxy.
+    /// Verifies a token without reference to any proxy.
     pub(crate) fn verify(&self, token: &str) -> Result<ProxyToken, TokenError> {
         ProxyToken::verify(token, self.zone(), &self.keys.load(), clock::now())
     }
 
-    async fn let_in(
+    async fn admit_stream(
         &self,
         id: ProxyId,
         token: ProxyToken,
         first: &FirstRequest,
     ) -> Result<ProxyStream, Status> {
-        // Before anything is looked up or read: the answer must not tell whether there is such a proxy.
-        may_be(&token, &id).map_err(|error| refused(&id, &error.into()))?;
-        let brought = self.brought(&id, first.metadata.as_ref()).await?;
-        let process = ProxyInstanceId::of(first.metadata.as_ref());
-        if self.slots.rival(&id, &process).is_some()
-            && self.elsewhere(&id, brought.as_ref()).is_none()
+        // Check before any lookup or parsing, so that the response does not reveal whether the
+        // proxy exists.
+        check_token_subject(&token, &id).map_err(|error| auth_error_status(&id, &error.into()))?;
+        let submitted = self.parse_submitted(&id, first.metadata.as_ref()).await?;
+        let instance = ProxyInstanceId::from_metadata(first.metadata.as_ref());
+        if self.snapshots.conflict(&id, &instance).is_some()
+            && self.address_conflict(&id, submitted.as_ref()).is_none()
         {
-            let proxy = match &brought {
-                Some(resource) => self.prove_brought(&token, &id, resource)?,
-                None => self.prove_stored(&token, &id, &self.store.view())?,
+            let proxy = match &submitted {
+                Some(resource) => self.authorize_submitted(&token, &id, resource)?,
+                None => self.authorize_stored(&token, &id, &self.store.view())?,
             };
-            self.until_free(&proxy, &process).await?;
+            self.wait_for_name(&proxy, &instance).await?;
         }
-        // Until the stream holds the slot nobody deletes the Dataplane for want of one.
-        let coming = self.absences.come(&id).await;
-        let proxy = match brought {
+        // Block deregistration until the stream holds its cache entry.
+        let connecting = self.disconnects.begin_connect(&id).await;
+        let proxy = match submitted {
             Some(resource) => {
-                let brought = SubmittedDataplane::new(&resource, process.replaces);
-                self.register(&id, &token, &resource, brought).await?
+                let submitted = SubmittedDataplane::new(&resource, instance.replaces);
+                self.register(&id, &token, &resource, submitted).await?
             }
             None => {
                 let view = self.store.view();
-                let proxy = self.prove_stored(&token, &id, &view)?;
-                // It may have brought its resource before it was lost.
-                if let Some(back) = unready::found(&view, &id) {
-                    let done = self.store.propose(back).await;
-                    done.map_err(|error| Status::unavailable(error.to_string()))?;
+                let proxy = self.authorize_stored(&token, &id, &view)?;
+                // The proxy may have self-registered and then been marked not ready when it
+                // disconnected.
+                if let Some(restore) = unready::mark_ready(&view, &id) {
+                    let result = self.store.propose(restore).await;
+                    result.map_err(|error| Status::unavailable(error.to_string()))?;
                 }
                 proxy
             }
         };
-        let opened = self.slots.open(&proxy, first.program(), &process);
+        let opened = self
+            .snapshots
+            .open(&proxy, first.dataplane_features(), &instance);
         let SnapshotWatch {
             desired,
-            entitlement,
-            hold,
-        } = opened.map_err(|why| self.taken(&id, &why))?;
-        let ended = self.lasting(&proxy, entitlement)?;
-        drop(coming);
+            authorization: entitlement,
+            guard: snapshot_guard,
+        } = opened.map_err(|reason| self.reject_name_conflict(&id, &reason))?;
+        let ended = self.watch_authorization(&proxy, entitlement)?;
+        drop(connecting);
         if id.is_ingress() {
-            self.offer.look_again();
+            self.advertised_services.trigger_reconcile();
         }
         if desired.borrow().is_none() {
             self.engine.render(id.clone());
         } else {
-            // Somebody else's change has rendered it meanwhile, which did not look whether it is still lost.
-            self.engine.lost(id.clone());
+            // An unrelated change has already rendered it, without updating its disconnected state.
+            self.engine.sync_disconnected(id.clone());
         }
         let key = id.clone();
-        let left = CancellationToken::new();
-        let guard = Guard {
-            door: self.clone(),
+        let graceful_close = CancellationToken::new();
+        let guard = StreamGuard {
+            admission: self.clone(),
             id,
-            hold,
-            _voucher: self.vouchers.add(&token),
-            left: left.clone(),
+            snapshot_guard,
+            _attestation: self.attestation_tokens.add(&token),
+            graceful_close: graceful_close.clone(),
         };
         Ok(ProxyStream {
             key,
             desired,
-            ended,
-            left,
+            revoked: ended,
+            client_closed: graceful_close,
             guard: Box::new(guard),
         })
     }
 }
 
-/// The token that the door has found genuine; every service of this port asks for it here.
+/// Returns the token that the authentication middleware verified. Every service on this port must
+/// use this.
 ///
 /// # Errors
-/// When the call came past the door.
-pub(crate) fn proof(found: &Extensions) -> Result<ProxyToken, Status> {
-    let proof = found.get::<ProxyToken>().cloned();
-    proof.ok_or_else(|| Status::unauthenticated("no proof"))
+/// Returns `Unauthenticated` if the request did not pass through the middleware.
+pub(crate) fn verified_token(extensions: &Extensions) -> Result<ProxyToken, Status> {
+    let token = extensions.get::<ProxyToken>().cloned();
+    token.ok_or_else(|| Status::unauthenticated("request is not authenticated"))
 }
 
-/// Status for a proxy whose token is good no more.
-pub(crate) fn told(ended: ReauthError) -> Status {
-    match ended {
-        ReauthError::Token(error) => Status::unauthenticated(error.told()),
-        ReauthError::Stopped => Status::unavailable(ended.to_string()),
+/// Converts a re-authentication failure to the status that ends the proxy's stream.
+pub(crate) fn reauth_status(failure: ReauthError) -> Status {
+    match failure {
+        ReauthError::Token(error) => Status::unauthenticated(error.client_message()),
+        ReauthError::Stopped => Status::unavailable(failure.to_string()),
     }
 }
 
-/// The Dataplane in a node's metadata, if there is one.
-fn brought_text(metadata: Option<&Struct>) -> Result<Option<&str>, Status> {
+/// Returns the resource submitted in the node metadata, if any.
+fn submitted_text(metadata: Option<&Struct>) -> Result<Option<&str>, Status> {
     let Some(text) = metadata.and_then(|metadata| metadata.fields.get("dataplane.resource")) else {
         return Ok(None);
     };
     match &text.kind {
         Some(ValueKind::StringValue(text)) => Ok(Some(text)),
         _ => Err(Status::invalid_argument(
-            "metadata dataplane.resource: not a text",
+            "invalid metadata dataplane.resource: must be a string",
         )),
     }
 }
 
-/// Proxy whose a token was that is genuine and has expired.
-fn whose(token: &str) -> Option<ProxyId> {
-    let claims = token::read::<DataplaneClaims>(token)?;
+/// Returns the proxy named in a token. Only for expired tokens whose signature has been verified.
+fn token_subject(token: &str) -> Option<ProxyId> {
+    let claims = token::read_claims::<DataplaneClaims>(token)?;
     (!claims.mesh.is_empty() && !claims.name.is_empty()).then_some(ProxyId {
         mesh: claims.mesh,
         name: claims.name,
     })
 }
 
-/// Status for a proxy with a genuine token that is not its own.
-fn refused(id: &ProxyId, why: &ProxyAuthError) -> Status {
-    let words = format!("{}: {why}", id.key());
-    match why {
-        ProxyAuthError::Token(_) => Status::unauthenticated(words),
-        ProxyAuthError::Denied(_) => Status::permission_denied(words),
-        ProxyAuthError::Dataplane(_) => Status::invalid_argument(words),
+/// Returns the status for a proxy whose token is valid but does not authorize it.
+fn auth_error_status(id: &ProxyId, reason: &ProxyAuthError) -> Status {
+    let message = format!("{}: {reason}", id.key());
+    match reason {
+        ProxyAuthError::Token(_) => Status::unauthenticated(message),
+        ProxyAuthError::Denied(_) => Status::permission_denied(message),
+        ProxyAuthError::Dataplane(_) => Status::invalid_argument(message),
     }
 }
 
 impl ProxyAdmission {
-    /// Remembers why a proxy that should serve is not let in, for status. What strangers ask for leaves nothing behind.
-    pub(crate) fn refused(&self, id: &ProxyId, why: &str) {
+    /// Records why a proxy was rejected, for status. Unknown proxies are not recorded, so clients
+    /// cannot grow the table.
+    pub(crate) fn record_rejection(&self, id: &ProxyId, reason: &str) {
         if self.store.view().get(&id.key()).is_some() {
-            self.reports.refused(id, why);
+            self.reports.record_rejection(id, reason);
         }
     }
 
-    /// The Dataplane in the node's metadata, as strict as any written one.
-    pub(crate) async fn brought(
+    /// Parses the resource in the node metadata, with the same strict validation as any other
+    /// write.
+    pub(crate) async fn parse_submitted(
         &self,
         id: &ProxyId,
         metadata: Option<&Struct>,
     ) -> Result<Option<ParsedResource>, Status> {
-        let Some(text) = brought_text(metadata)? else {
+        let Some(text) = submitted_text(metadata)? else {
             return Ok(None);
         };
         let (text, id) = (text.to_owned(), id.clone());
         let parsed = blocking_pool::run(text.len(), move || parse_resource(&text, &id)).await;
-        let parsed = parsed.map_err(|busy| Status::unavailable(busy.to_string()))?;
+        let parsed = parsed.map_err(|error| Status::unavailable(error.to_string()))?;
         parsed.map(Some).map_err(Status::invalid_argument)
     }
 
-    /// The proxy of the stored Dataplane, if the token fits that.
-    pub(crate) fn prove_stored(
+    /// Authorizes the token against the stored Dataplane.
+    pub(crate) fn authorize_stored(
         &self,
         token: &ProxyToken,
         id: &ProxyId,
@@ -297,47 +307,53 @@ impl ProxyAdmission {
     ) -> Result<AuthenticatedProxy, Status> {
         let stored = view.get(&id.key()).ok_or_else(|| {
             Status::not_found(format!(
-                "{} does not exist in this zone: apply it here, or start the proxy with a file that has it",
+                "{} not found in this zone. Apply it to the zone, or start the proxy with --dataplane-file",
                 id.key()
             ))
         })?;
-        AuthenticatedProxy::prove(token, id, &stored.spec, &stored.labels)
-            .map_err(|why| refused(id, &why))
+        AuthenticatedProxy::authorize(token, id, &stored.spec, &stored.labels)
+            .map_err(|reason| auth_error_status(id, &reason))
     }
 
-    /// The proxy of the Dataplane that it brings, if the token fits that.
-    fn prove_brought(
+    /// Authorizes the token against the submitted Dataplane.
+    fn authorize_submitted(
         &self,
         token: &ProxyToken,
         id: &ProxyId,
         resource: &ParsedResource,
     ) -> Result<AuthenticatedProxy, Status> {
-        AuthenticatedProxy::bring(token, id, resource, (&self.api.mode, self.by_name))
-            .map_err(|why| refused(id, &why))
+        AuthenticatedProxy::authorize_submitted(
+            token,
+            id,
+            resource,
+            (&self.api.mode, self.allow_name_only_tokens),
+        )
+        .map_err(|reason| auth_error_status(id, &reason))
     }
 
-    /// Stores the Dataplane that a proxy brings, with a mark that it did.
+    /// Stores the submitted Dataplane, with a metadata key that records the self-registration.
     async fn register(
         &self,
         id: &ProxyId,
         token: &ProxyToken,
         resource: &ParsedResource,
-        brought: SubmittedDataplane,
+        submitted: SubmittedDataplane,
     ) -> Result<AuthenticatedProxy, Status> {
-        let proxy = self.prove_brought(token, id, resource)?;
-        let mark = replica::registration(id);
-        for _ in 0..ATTEMPTS {
+        let proxy = self.authorize_submitted(token, id, resource)?;
+        let metadata_key = replica::registration_key(id);
+        for _ in 0..MAX_REGISTRATION_ATTEMPTS {
             let view = self.store.view();
             let existing = view.get(&resource.key);
-            // A proxy that would replace a stored Dataplane must be allowed to be that one, not only the one it brings.
+            // To replace a stored Dataplane, the token must be valid for both the stored and the
+            // submitted one.
             if let Some(stored) = existing {
-                let stored_proxy = self.prove_stored(token, id, &view)?;
-                match self.judge(id, (&brought, resource), stored, &view)? {
-                    RegistrationAction::Keep => match unready::found(&view, id) {
+                let stored_proxy = self.authorize_stored(token, id, &view)?;
+                match self.registration_action(id, (&submitted, resource), stored, &view)? {
+                    RegistrationAction::Keep => match unready::mark_ready(&view, id) {
                         None => return Ok(stored_proxy),
-                        Some(back) => match self.store.propose(back).await {
+                        Some(restore) => match self.store.propose(restore).await {
                             Ok(_) => {
-                                self.offer.look_again();
+                                self.advertised_services.trigger_reconcile();
                                 return Ok(stored_proxy);
                             }
                             Err(StoreError::Conflict { .. }) => continue,
@@ -345,22 +361,27 @@ impl ProxyAdmission {
                         },
                     },
                     RegistrationAction::Write => {}
-                    RegistrationAction::TakeOver => self.slots.give_way(id),
-                    RegistrationAction::Taken(why) => return Err(self.taken(id, &why)),
+                    RegistrationAction::TakeOver => self.snapshots.evict(id),
+                    RegistrationAction::Conflict(reason) => {
+                        return Err(self.reject_name_conflict(id, &reason));
+                    }
                 }
             }
-            // A Dataplane that somebody wrote stays when the proxy goes; one that a proxy brought does not.
-            let ours = existing.is_none() || view.mark(&mark).is_some();
-            let mark = match ours {
-                true => mark.clone(),
-                false => replica::overwritten(id),
+            // A self-registered Dataplane is deleted when its proxy stops. One that an operator
+            // created is kept.
+            let self_registered =
+                existing.is_none() || view.metadata_value(&metadata_key).is_some();
+            let metadata_key = match self_registered {
+                true => metadata_key.clone(),
+                false => replica::overwritten_key(id),
             };
             let mut resource = resource.clone();
             if id.is_ingress() {
-                ingress::keep_announced(&mut resource, existing.map(AsRef::as_ref));
+                ingress::preserve_advertised(&mut resource, existing.map(AsRef::as_ref));
             }
-            if ours {
-                // For the global: it gives the Dataplane back to a zone that lost its disk, and the mark with it.
+            if self_registered {
+                // The label is synced to the global, so the metadata key can be restored with the
+                // Dataplane after disk loss.
                 resource.labels.insert(label::REGISTERED, "true");
             }
             let request = WriteRequest {
@@ -368,92 +389,101 @@ impl ProxyAdmission {
                 precondition: existing.map_or(Precondition::Absent, |stored| {
                     Precondition::Modified(stored.modified.revision)
                 }),
-                once: None,
-                marks: [(mark, Some(brought.to_mark()))].into(),
+                idempotency_key: None,
+                metadata: [(metadata_key, Some(submitted.to_bytes()))].into(),
             };
-            match write(&self.api, proxy.proof(), request).await {
+            match write(&self.api, proxy.principal(), request).await {
                 Ok(_) => return Ok(proxy),
                 Err(problem) if problem.status == StatusCode::PRECONDITION_FAILED => {}
-                Err(problem) => return Err(unregistered(id, &problem)),
+                Err(problem) => return Err(registration_error_status(id, &problem)),
             }
         }
         Err(Status::unavailable(format!(
-            "{}: others keep changing it",
+            "failed to register {}: too many concurrent modifications",
             id.key()
         )))
     }
 
-    fn judge(
+    fn registration_action(
         &self,
         id: &ProxyId,
-        (brought, resource): (&SubmittedDataplane, &ParsedResource),
+        (submitted, resource): (&SubmittedDataplane, &ParsedResource),
         stored: &Resource,
         view: &View,
     ) -> Result<RegistrationAction, Status> {
-        let read = |spec: &Bytes| address(id, spec).map_err(|error| refused(id, &error.into()));
-        let last = replica::brought(view, id);
-        let (new, known) = (read(&resource.spec)?, read(&stored.spec)?);
-        let connected = self.slots.wanted(id);
-        Ok(judge((brought, &new), (&last, &known), connected))
+        let parse_address = |spec: &Bytes| {
+            spec_address(id, spec).map_err(|error| auth_error_status(id, &error.into()))
+        };
+        let previous = replica::last_submitted(view, id);
+        let (submitted_address, stored_address) =
+            (parse_address(&resource.spec)?, parse_address(&stored.spec)?);
+        let connected = self.snapshots.is_connected(id);
+        Ok(decide(
+            (submitted, &submitted_address),
+            (&previous, &stored_address),
+            connected,
+        ))
     }
 
-    /// After a start: proxies that registered before and do not come back are missed as well.
-    pub(crate) fn miss_those_who_registered_before(&self) {
+    /// Starts a grace period for every self-registered proxy at startup, so that those that never
+    /// reconnect are deregistered.
+    pub(crate) fn start_grace_periods(&self) {
         for id in replica::registered(&self.store.view()) {
-            self.absences.begin(id, RETURN.max(self.grace));
+            self.disconnects.begin(id, RECONNECT_WINDOW.max(self.grace));
         }
     }
 }
 
-impl Drop for Guard {
+impl Drop for StreamGuard {
     fn drop(&mut self) {
-        // The hold first: whether another stream holds the slot is what the grace period looks at.
-        if self.hold.leave() {
-            self.door.engine.render(self.id.clone());
+        // Release the cache entry first, because the grace period logic checks whether another
+        // stream holds it.
+        if self.snapshot_guard.release() {
+            self.admission.engine.render(self.id.clone());
         }
-        if !self.door.slots.wanted(&self.id) {
-            self.door.engine.look_at_problems();
+        if !self.admission.snapshots.is_connected(&self.id) {
+            self.admission.engine.refresh_problems();
         }
-        // One that has said goodbye does not come back, and others are to stop sending to it now.
-        let said_goodbye = self.left.is_cancelled();
-        let grace = if said_goodbye {
+        // A proxy that shut down gracefully will not reconnect, so stop routing to it immediately.
+        let graceful = self.graceful_close.is_cancelled();
+        let grace = if graceful {
             Duration::ZERO
         } else {
-            self.door.grace
+            self.admission.grace
         };
-        // A zone that stops keeps the Dataplanes of its proxies: they are there when it starts again.
-        if !self.door.shutdown.is_stopping() {
-            self.door.absences.begin(self.id.clone(), grace);
+        // Keep Dataplanes when the zone shuts down, so that they are present after a restart.
+        if !self.admission.shutdown.is_stopping() {
+            self.admission.disconnects.begin(self.id.clone(), grace);
         }
     }
 }
 
-/// Why a Dataplane is not taken, in words for the proxy's log.
-fn unregistered(id: &ProxyId, problem: &Problem) -> Status {
+/// Converts a failed Dataplane write to a status for the proxy's log.
+fn registration_error_status(id: &ProxyId, problem: &Problem) -> Status {
     let fields = problem.parameters.iter();
-    let mut why: Vec<_> = fields
-        .map(|wrong| format!("{}: {}", wrong.field, wrong.reason))
+    let mut reason: Vec<_> = fields
+        .map(|violation| format!("{}: {}", violation.field, violation.reason))
         .collect();
-    if why.is_empty() {
-        why.push(problem.to_string());
+    if reason.is_empty() {
+        reason.push(problem.to_string());
     }
-    let words = format!("{}: {}", id.key(), why.join("; "));
+    let message = format!("{}: {}", id.key(), reason.join("; "));
     if problem.status.is_server_error() {
-        Status::unavailable(words)
+        Status::unavailable(message)
     } else {
-        Status::invalid_argument(words)
+        Status::invalid_argument(message)
     }
 }
 
-/// The proxy that a node says it is: `<mesh>.<name>`, split at the first dot, or `.<name>` when it belongs to no mesh; then its
-/// metadata say what it is (control-plane-api §11.6).
-pub(crate) fn who(text: &str, metadata: Option<&Struct>) -> Result<ProxyId, Status> {
-    let sort = metadata.and_then(|metadata| metadata.fields.get("dataplane.proxyType"));
-    let sort = match sort.and_then(|sort| sort.kind.as_ref()) {
-        Some(ValueKind::StringValue(sort)) => sort.as_str(),
+/// Parses a node id: `<mesh>.<name>`, split at the first dot, or `.<name>` for a zone proxy, whose
+/// type is given by the metadata (control-plane-api §11.6).
+pub(crate) fn parse_node_id(text: &str, metadata: Option<&Struct>) -> Result<ProxyId, Status> {
+    let proxy_type = metadata.and_then(|metadata| metadata.fields.get("dataplane.proxyType"));
+    let proxy_type = match proxy_type.and_then(|proxy_type| proxy_type.kind.as_ref()) {
+        Some(ValueKind::StringValue(proxy_type)) => proxy_type.as_str(),
         _ => "",
     };
-    match (sort, text.split_once('.')) {
+    match (proxy_type, text.split_once('.')) {
         ("ingress", Some(("", name))) if !name.is_empty() => Ok(ProxyId::ingress(name)),
         ("egress", Some(("", name))) if !name.is_empty() => Ok(ProxyId::egress(name)),
         ("" | "dataplane", Some((mesh, name))) if !mesh.is_empty() && !name.is_empty() => {
@@ -463,29 +493,30 @@ pub(crate) fn who(text: &str, metadata: Option<&Struct>) -> Result<ProxyId, Stat
             })
         }
         _ => Err(Status::invalid_argument(format!(
-            "the node id \"{}\" is neither <mesh>.<name> of a Dataplane nor .<name> of a ZoneIngress or ZoneEgress",
-            foreign(text)
+            "invalid node id \"{}\": must be <mesh>.<name> for a Dataplane, or .<name> for a ZoneIngress or ZoneEgress",
+            untrusted(text)
         ))),
     }
 }
 
-/// Reads the resource that a proxy brings in its metadata: a Dataplane, ZoneIngress or ZoneEgress.
+/// Parses the Dataplane, ZoneIngress or ZoneEgress that a proxy submits in its metadata.
 ///
 /// # Errors
-/// What is wrong with it, in words for the proxy's log.
+/// Returns a message for the proxy's log if the resource is too large, is invalid, or does not
+/// match `id`.
 pub(crate) fn parse_resource(text: &str, id: &ProxyId) -> Result<ParsedResource, String> {
-    if text.len() > LONGEST {
-        return Err(format!("{}: it is longer than 64 KiB", id.key()));
+    if text.len() > MAX_RESOURCE_BYTES {
+        return Err(format!("{}: resource is larger than 64 KiB", id.key()));
     }
     let documents = universal::parse(text, "dataplane").map_err(|error| error.to_string())?;
     let mut documents = documents.into_iter();
     let resource = match (documents.next(), documents.next()) {
-        (Some(one), None) => one.resource,
-        _ => return Err(format!("{}: exactly one resource is expected", id.key())),
+        (Some(document), None) => document.resource,
+        _ => return Err(format!("{}: expected exactly one resource", id.key())),
     };
     if resource.key != id.key() {
         return Err(format!(
-            "the resource is {}, the proxy is {}: they must be the same",
+            "submitted resource {} does not match proxy {}",
             resource.key,
             id.key()
         ));

@@ -1,4 +1,5 @@
-//! Tokens by which proxies are connected. The zone shows its global one of each mesh: only then does it get the mesh's private keys.
+//! Tracks the tokens of connected proxies. The zone presents one per mesh to the global control
+//! plane to obtain that mesh's private keys.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,82 +9,85 @@ use tokio::sync::watch;
 
 use torii_auth::ProxyToken;
 
-/// Number of a mesh's tokens that the global is shown, at most: should it refuse one, it is shown another.
-pub(crate) const ENOUGH: usize = 8;
+/// Maximum number of tokens tried per mesh. If the global rejects one, the next is presented.
+pub(crate) const MAX_TOKENS_PER_MESH: usize = 8;
 
-/// Tokens that the global has made, by mesh, those that are shown first.
+/// Globally issued tokens by mesh, in the order in which they are presented.
 pub(crate) type TokensByMesh = BTreeMap<String, Vec<Arc<str>>>;
 
-/// Tokens that the zone can show. Cheap to clone: all clones share one state.
+/// Tokens available for attestation. Clones share the same state.
 #[derive(Clone, Default)]
 pub(crate) struct AttestationTokens(Arc<watch::Sender<TokensByMesh>>);
 
 impl AttestationTokens {
-    /// A proxy was let in by this token. `None`: the zone has made it itself, which shows nobody anything.
+    /// Adds the token of an admitted proxy. Returns `None` for a token that this zone issued, which
+    /// proves nothing to the global.
     pub(crate) fn add(&self, token: &ProxyToken) -> Option<AttestationGuard> {
-        // The zone's own proxies are of no mesh.
+        // Ingresses and egresses belong to no mesh.
         let ProxyToken::Dataplane(token) = token else {
             return None;
         };
-        let text = Arc::clone(token.of_global()?);
+        let text = Arc::clone(token.global_token()?);
         let mesh = token.mesh().to_owned();
         self.0.send_if_modified(|tokens| {
             let tokens = tokens.entry(mesh.clone()).or_default();
             tokens.push(Arc::clone(&text));
-            // The others are for when these have gone.
-            tokens.len() <= ENOUGH
+            // Further tokens are spares, so do not notify.
+            tokens.len() <= MAX_TOKENS_PER_MESH
         });
         Some(AttestationGuard {
-            vouchers: self.clone(),
+            registry: self.clone(),
             mesh,
             text,
         })
     }
 
-    /// Tokens that there are, now and whenever there is another one that may be shown, or a mesh has none any more.
-    pub(crate) fn follow(&self) -> watch::Receiver<TokensByMesh> {
+    /// Returns a receiver that is notified when a new token can be presented or a mesh loses its
+    /// last one.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<TokensByMesh> {
         self.0.subscribe()
     }
 }
 
 impl fmt::Debug for AttestationTokens {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Vouchers({} meshes)", self.0.borrow().len())
+        write!(f, "AttestationTokens({} meshes)", self.0.borrow().len())
     }
 }
 
-/// Hold on a voucher, for as long as a proxy is connected by its token.
+/// Keeps a token available while its proxy is connected.
 pub(crate) struct AttestationGuard {
-    vouchers: AttestationTokens,
+    registry: AttestationTokens,
     mesh: String,
     text: Arc<str>,
 }
 
 impl fmt::Debug for AttestationGuard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "VoucherHold(mesh {})", self.mesh)
+        write!(f, "AttestationGuard(mesh {})", self.mesh)
     }
 }
 
 impl Drop for AttestationGuard {
     fn drop(&mut self) {
-        self.vouchers.0.send_if_modified(|all| {
+        self.registry.0.send_if_modified(|all| {
             let Some(tokens) = all.get_mut(&self.mesh) else {
                 return false;
             };
-            let is_own = |token: &Arc<str>| Arc::ptr_eq(token, &self.text);
-            let own = tokens.iter().position(is_own);
-            if let Some(own) = own {
-                tokens.remove(own);
+            let is_same = |token: &Arc<str>| Arc::ptr_eq(token, &self.text);
+            let position = tokens.iter().position(is_same);
+            if let Some(position) = position {
+                tokens.remove(position);
             }
-            // The global may have refused all that it was shown: now there is another one.
-            let moved_up = own.is_some_and(|own| own < ENOUGH) && tokens.len() >= ENOUGH;
+            // A spare token is now eligible, and the global may have rejected all the others.
+            let spare_promoted = position.is_some_and(|position| position < MAX_TOKENS_PER_MESH)
+                && tokens.len() >= MAX_TOKENS_PER_MESH;
             let was_last = tokens.is_empty();
             if was_last {
                 all.remove(&self.mesh);
             }
-            // Whoever shows them has to see that the mesh was away: the global may forget it meanwhile.
-            was_last || moved_up
+            // Notify when a mesh has no tokens left, because the global may forget it.
+            was_last || spare_promoted
         });
     }
 }

@@ -1,4 +1,5 @@
-//! A data plane proxy whose token fits its Dataplane. What holds state for proxies asks for one.
+//! Proof that a proxy's token matches its Dataplane. Components that hold per-proxy state require
+//! an [`AuthenticatedProxy`].
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -9,43 +10,47 @@ use torii_mesh::ProxyId;
 use torii_proto::kuma::mesh::v1alpha1::Dataplane;
 use torii_resource::{AdmissionContext, CompactMap, Mode, ParsedResource};
 
-/// Only [`prove`](Self::prove) makes one.
+/// A proxy whose token matches its Dataplane. Created only by [`authorize`](Self::prove).
 #[derive(Clone, Debug)]
 pub(crate) struct AuthenticatedProxy {
     id: ProxyId,
     token: ProxyToken,
-    proof: Principal,
+    principal: Principal,
 }
 
-/// Why a token is not that of a proxy.
+/// Why a token does not authorize a proxy.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ProxyAuthError {
-    /// Token that does not fit.
-    #[error("{}", .0.told())]
+    /// The token does not match the proxy.
+    #[error("{}", .0.client_message())]
     Token(#[from] TokenError),
-    /// Identity without the right to ADS.
+    /// The principal has no permission to use ADS.
     #[error(transparent)]
     Denied(#[from] torii_auth::PermissionDenied),
-    /// Dataplane that cannot be read, so that no token fits it.
-    #[error("the Dataplane cannot be read: {0}")]
+    /// The Dataplane cannot be decoded, so no token can match it.
+    #[error("failed to decode Dataplane: {0}")]
     Dataplane(#[from] prost::DecodeError),
 }
 
-/// Whether a proxy may use the token at all, whatever it is stored as: to be asked before that is looked up, so that the answer
-/// does not tell whether there is such a proxy.
+/// Checks the token against the proxy id alone. Call this before looking up the Dataplane, so that
+/// the response does not reveal whether the proxy exists.
 ///
 /// # Errors
-/// Whose the token is.
-pub(crate) fn may_be(token: &ProxyToken, id: &ProxyId) -> Result<(), TokenError> {
+/// Fails if the token was issued for a different proxy or proxy type.
+pub(crate) fn check_token_subject(token: &ProxyToken, id: &ProxyId) -> Result<(), TokenError> {
     match token {
-        ProxyToken::Dataplane(token) if !id.is_of_zone() => token.may_be(&id.mesh, &id.name),
-        ProxyToken::Zone(token) if id.is_of_zone() => token.proof(scope(id), &id.name).map(drop),
-        _ => Err(of_other_sort(id)),
+        ProxyToken::Dataplane(token) if !id.is_zone_proxy() => {
+            token.check_proxy(&id.mesh, &id.name)
+        }
+        ProxyToken::Zone(token) if id.is_zone_proxy() => {
+            token.authenticate(required_scope(id), &id.name).map(drop)
+        }
+        _ => Err(wrong_token_kind(id)),
     }
 }
 
-/// Scope that the token of a proxy of the zone itself needs.
-fn scope(id: &ProxyId) -> ZoneScope {
+/// Returns the zone token scope that an ingress or egress requires.
+fn required_scope(id: &ProxyId) -> ZoneScope {
     if id.is_egress() {
         ZoneScope::Egress
     } else {
@@ -53,85 +58,91 @@ fn scope(id: &ProxyId) -> ZoneScope {
     }
 }
 
-/// The token is one of a data plane for a proxy of the zone, or the other way round.
-fn of_other_sort(id: &ProxyId) -> TokenError {
-    let (kind, found) = if id.is_of_zone() {
+/// Returns the error for a dataplane token used by a zone proxy, or the reverse.
+fn wrong_token_kind(id: &ProxyId) -> TokenError {
+    let (kind, found) = if id.is_zone_proxy() {
         (TokenKind::Zone, TokenKind::Dataplane)
     } else {
         (TokenKind::Dataplane, TokenKind::Zone)
     };
-    TokenError::OtherSort { kind, found }
+    TokenError::WrongKind { kind, found }
 }
 
 impl AuthenticatedProxy {
-    /// Holds a genuine token against the Dataplane of a proxy.
+    /// Checks a verified token against a proxy's Dataplane.
     ///
     /// # Errors
-    /// Why it is not that proxy's.
-    pub(crate) fn prove(
+    /// Fails if the token does not match the Dataplane or does not permit ADS.
+    pub(crate) fn authorize(
         token: &ProxyToken,
         id: &ProxyId,
         spec: &Bytes,
         labels: &CompactMap,
     ) -> Result<Self, ProxyAuthError> {
-        let proof = match token {
-            ProxyToken::Dataplane(token) if !id.is_of_zone() => {
+        let principal = match token {
+            ProxyToken::Dataplane(token) if !id.is_zone_proxy() => {
                 let dataplane = Dataplane::decode(spec.clone())?;
-                token.proof(&id.mesh, &id.name, labels, &dataplane)?
+                token.authenticate(&id.mesh, &id.name, labels, &dataplane)?
             }
-            ProxyToken::Zone(token) if id.is_of_zone() => token.proof(scope(id), &id.name)?,
-            _ => return Err(of_other_sort(id).into()),
+            ProxyToken::Zone(token) if id.is_zone_proxy() => {
+                token.authenticate(required_scope(id), &id.name)?
+            }
+            _ => return Err(wrong_token_kind(id).into()),
         };
-        check(proof.identity(), Action::Ads)?;
+        check(principal.identity(), Action::Ads)?;
         Ok(Self {
             id: id.clone(),
             token: token.clone(),
-            proof,
+            principal,
         })
     }
 
-    /// The same of a proxy that brings the Dataplane itself to the control plane `mode`. `by_name`: whether a token without a
-    /// service is enough.
+    /// Checks a verified token against a submitted Dataplane. `allow_name_only` accepts tokens that
+    /// name no service.
     ///
     /// # Errors
-    /// Why it is not that proxy's, or may not be.
-    pub(crate) fn bring(
+    /// Fails if the token does not match the Dataplane or does not allow self-registration.
+    pub(crate) fn authorize_submitted(
         token: &ProxyToken,
         id: &ProxyId,
         resource: &ParsedResource,
-        (mode, by_name): (&Mode, bool),
+        (mode, allow_name_only): (&Mode, bool),
     ) -> Result<Self, ProxyAuthError> {
         if let ProxyToken::Dataplane(token) = token
-            && !by_name
+            && !allow_name_only
         {
-            token.may_bring(&Dataplane::decode(resource.spec.clone())?)?;
+            token.check_self_registration(&Dataplane::decode(resource.spec.clone())?)?;
         }
-        // As it will be stored: in which zone it is, is not for the proxy to say.
-        let place = AdmissionContext {
+        // Check the spec as it will be stored, because the control plane sets the zone tag.
+        let context = AdmissionContext {
             mode,
             mesh: &id.mesh,
             name: &id.name,
             create: false,
         };
-        let spec = resource.kind.judge(&resource.spec, &place)?.spec;
-        Self::prove(token, id, &spec.into(), &resource.labels)
+        let spec = resource.kind.validate(&resource.spec, &context)?.spec;
+        Self::authorize(token, id, &spec.into(), &resource.labels)
     }
 
-    /// Id of the proxy.
+    /// Returns the proxy id.
     pub(crate) fn id(&self) -> &ProxyId {
         &self.id
     }
 
-    /// Proof that its token has given.
-    pub(crate) fn proof(&self) -> &Principal {
-        &self.proof
+    /// Returns the authenticated principal.
+    pub(crate) fn principal(&self) -> &Principal {
+        &self.principal
     }
 
-    /// Looks again, when the Dataplane is another.
+    /// Checks the token again after the Dataplane has changed.
     ///
     /// # Errors
-    /// Why the token is not that proxy's any more.
-    pub(crate) fn fits(&self, spec: &Bytes, labels: &CompactMap) -> Result<(), ProxyAuthError> {
-        Self::prove(&self.token, &self.id, spec, labels).map(drop)
+    /// Fails if the token no longer matches.
+    pub(crate) fn reauthorize(
+        &self,
+        spec: &Bytes,
+        labels: &CompactMap,
+    ) -> Result<(), ProxyAuthError> {
+        Self::authorize(&self.token, &self.id, spec, labels).map(drop)
     }
 }

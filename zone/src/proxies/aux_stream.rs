@@ -1,5 +1,5 @@
-//! The streams that an Envoy has beside ADS. One layer for all of them: whose a stream is, whether it still may have it, and what
-//! the client is told at its end. What is said on it is the affair of each service.
+//! Shared handling of Envoy's streams other than ADS (LRS and HDS): authentication, continued
+//! authorization, and the final status. Each service handles its own messages.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -14,45 +14,46 @@ use torii_auth::ProxyToken;
 use torii_mesh::ProxyId;
 use torii_proto::envoy::config::core::v3::Node;
 use torii_resource::{ParsedResource, Resource};
-use torii_runtime::rejection_log::words;
+use torii_runtime::rejection_log::untrusted_message;
 
-use crate::proxies::admission::{ProxyAdmission, proof, who};
-use crate::proxies::authn::{AuthenticatedProxy, may_be};
+use crate::proxies::admission::{ProxyAdmission, parse_node_id, verified_token};
+use crate::proxies::authn::{AuthenticatedProxy, check_token_subject};
 use crate::proxies::instance_id::ProxyInstanceId;
-use crate::proxies::registration::{SubmittedDataplane, address};
+use crate::proxies::registration::{SubmittedDataplane, spec_address};
 use crate::storage::replica;
 
-/// Time that a client has to say who it is, and then until its Dataplane is there: its other stream may just bring it.
-const BEGINNING: Duration = Duration::from_secs(10);
-/// Answers that may wait for the connection.
-const QUEUE: usize = 2;
+/// Timeout for the first message, and then for the proxy's Dataplane to exist. The ADS stream may
+/// still be registering it.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Number of responses that can be queued for a client.
+const RESPONSE_QUEUE_SIZE: usize = 2;
 
-/// Answers to a client.
+/// Sends responses to a client.
 pub(crate) type AuxSender<T> = mpsc::Sender<Result<T, Status>>;
-/// The same, as the service returns it.
+/// The response stream that a service returns.
 pub(crate) type AuxResponse<T> = Response<ReceiverStream<Result<T, Status>>>;
 
-/// Resolves when a proxy may not have a stream any more, to what it is told then.
-type Ended = Pin<Box<dyn Future<Output = Status> + Send>>;
+/// Resolves to an error status when the proxy is no longer authorized to hold the stream.
+type Unauthorized = Pin<Box<dyn Future<Output = Status> + Send>>;
 
-/// A stream of a proxy that is known.
+/// The request stream of an authenticated proxy.
 pub(crate) struct AuxStream<T> {
-    door: ProxyAdmission,
+    admission: ProxyAdmission,
     token: ProxyToken,
     id: ProxyId,
     inbound: Streaming<T>,
 }
 
 impl<T> AuxStream<T> {
-    /// Proxy that the stream belongs to.
+    /// Returns the id of the proxy.
     pub(crate) fn id(&self) -> &ProxyId {
         &self.id
     }
 
-    /// The next message; none when the client has gone. Cancel-safe.
+    /// Returns the next message, or `None` if the client disconnected. Cancel safe.
     ///
     /// # Errors
-    /// When the Dataplane is gone, or has become one that the token does not fit.
+    /// Fails if the Dataplane was deleted or no longer matches the token.
     pub(crate) async fn next(&mut self) -> Result<Option<T>, Status> {
         let Ok(Some(message)) = self.inbound.message().await else {
             return Ok(None);
@@ -61,154 +62,161 @@ impl<T> AuxStream<T> {
         Ok(Some(message))
     }
 
-    /// The Dataplane as it is now.
+    /// Returns the proxy's current Dataplane.
     ///
     /// # Errors
-    /// When it is gone, or has become one that the token does not fit.
+    /// Fails if the Dataplane was deleted or no longer matches the token.
     pub(crate) fn stored(&self) -> Result<Arc<Resource>, Status> {
-        let view = self.door.store.view();
-        self.door.prove_stored(&self.token, &self.id, &view)?;
+        let view = self.admission.store.view();
+        self.admission
+            .authorize_stored(&self.token, &self.id, &view)?;
         let stored = view.get(&self.id.key()).cloned();
-        stored.ok_or_else(|| absent(&self.id))
+        stored.ok_or_else(|| not_found(&self.id))
     }
 }
 
 impl ProxyAdmission {
-    /// Serves a stream beside ADS. `node` finds in the first message who calls; `follow` has the stream from then on, and ends
-    /// with what the client is told. It is dropped, whatever it waits for, when the proxy may not have the stream any more.
-    /// `name` is for the log.
+    /// Serves an auxiliary stream. `node` extracts the node from the first message. `handler` then
+    /// runs the stream, and its error is sent to the client. It is cancelled when the proxy is no
+    /// longer authorized. `name` is used in logs.
     ///
     /// # Errors
-    /// When the call came past the door.
-    pub(crate) fn serve_beside<In, Out, Followed>(
+    /// Fails if the request did not pass through the authentication middleware.
+    pub(crate) fn serve_aux_stream<In, Out, Fut>(
         &self,
         name: &'static str,
         request: Request<Streaming<In>>,
         node: impl FnOnce(In) -> Result<Node, Status> + Send + 'static,
-        follow: impl FnOnce(AuxStream<In>, AuxSender<Out>) -> Followed + Send + 'static,
+        handler: impl FnOnce(AuxStream<In>, AuxSender<Out>) -> Fut + Send + 'static,
     ) -> Result<AuxResponse<Out>, Status>
     where
         In: Send + 'static,
         Out: Send + 'static,
-        Followed: Future<Output = Result<(), Status>> + Send,
+        Fut: Future<Output = Result<(), Status>> + Send,
     {
-        let token = proof(request.extensions())?;
-        let (answers, receiver) = mpsc::channel(QUEUE);
-        let door = self.clone();
+        let token = verified_token(request.extensions())?;
+        let (sender, receiver) = mpsc::channel(RESPONSE_QUEUE_SIZE);
+        let admission = self.clone();
         tokio::spawn(async move {
             let served = async {
                 let mut inbound = request.into_inner();
-                let Some(first) = beginning(&mut inbound).await? else {
+                let Some(first) = first_message(&mut inbound).await? else {
                     return Ok(());
                 };
-                let (stream, ended) = door.clone().begin(token, &node(first)?, inbound).await?;
+                let (stream, unauthorized) = admission
+                    .clone()
+                    .open_aux_stream(token, &node(first)?, inbound)
+                    .await?;
                 tokio::select! {
                     biased;
-                    _ = door.shutdown.stopping() => Err(going()),
-                    status = ended => Err(status),
-                    followed = follow(stream, answers.clone()) => followed,
+                    _ = admission.shutdown.stopping() => Err(shutting_down()),
+                    status = unauthorized => Err(status),
+                    result = handler(stream, sender.clone()) => result,
                 }
             };
             if let Err(status) = served.await {
-                tracing::info!(stream = name, code = ?status.code(), reason = %words(status.message()), "a stream beside ADS ends");
-                // The client may be gone, or not reading: nobody waits for that.
-                let _ = answers.try_send(Err(status));
+                tracing::info!(stream = name, code = ?status.code(), reason = %untrusted_message(status.message()), "auxiliary xDS stream closed");
+                // Do not wait, because the client may have disconnected or stopped reading.
+                let _ = sender.try_send(Err(status));
             }
         });
         Ok(Response::new(ReceiverStream::new(receiver)))
     }
 
-    async fn begin<T>(
+    async fn open_aux_stream<T>(
         self,
         token: ProxyToken,
         node: &Node,
         inbound: Streaming<T>,
-    ) -> Result<(AuxStream<T>, Ended), Status> {
-        let (id, proxy) = self.known(&token, node).await?;
-        self.is_where_stored(&id, node).await?;
-        let process = ProxyInstanceId::of(node.metadata.as_ref());
-        self.until_free(&proxy, &process).await?;
-        let ended = self.lasting(&proxy, self.slots.entitle(&proxy))?;
+    ) -> Result<(AuxStream<T>, Unauthorized), Status> {
+        let (id, proxy) = self.authorize_node(&token, node).await?;
+        self.check_address(&id, node).await?;
+        let instance = ProxyInstanceId::from_metadata(node.metadata.as_ref());
+        self.wait_for_name(&proxy, &instance).await?;
+        let unauthorized =
+            self.watch_authorization(&proxy, self.snapshots.authorize_stream(&proxy))?;
         let stream = AuxStream {
-            door: self,
+            admission: self,
             token,
             id,
             inbound,
         };
-        Ok((stream, ended))
+        Ok((stream, unauthorized))
     }
 
-    /// The proxy that calls, once there is its Dataplane.
-    pub(crate) async fn known(
+    /// Authorizes the proxy, waiting for its Dataplane to exist.
+    pub(crate) async fn authorize_node(
         &self,
         token: &ProxyToken,
         node: &Node,
     ) -> Result<(ProxyId, AuthenticatedProxy), Status> {
-        let id = who(&node.id, node.metadata.as_ref())?;
-        // Before anything is looked up: the answer must not tell whether there is such a proxy.
-        may_be(token, &id).map_err(|error| Status::unauthenticated(error.told()))?;
-        let mut generated = self.engine.generated();
-        let there = async {
+        let id = parse_node_id(&node.id, node.metadata.as_ref())?;
+        // Check before any lookup, so that the response does not reveal whether the proxy exists.
+        check_token_subject(token, &id)
+            .map_err(|error| Status::unauthenticated(error.client_message()))?;
+        let mut progress = self.engine.progress();
+        let authorized = async {
             loop {
-                match self.prove_stored(token, &id, &self.store.view()) {
+                match self.authorize_stored(token, &id, &self.store.view()) {
                     Err(status) if status.code() == Code::NotFound => {}
-                    judged => return judged,
+                    result => return result,
                 }
-                if generated.changed().await.is_err() {
-                    return Err(going());
+                if progress.changed().await.is_err() {
+                    return Err(shutting_down());
                 }
             }
         };
-        let proxy = tokio::time::timeout(BEGINNING, there)
+        let proxy = tokio::time::timeout(HANDSHAKE_TIMEOUT, authorized)
             .await
-            .map_err(|_| absent(&id))??;
+            .map_err(|_| not_found(&id))??;
         Ok((id, proxy))
     }
 
-    /// Refuses a proxy that has the name of another one: what it finds on its own machine says nothing of that one's, and what it
-    /// sends to nobody says nothing of the backends.
-    async fn is_where_stored(&self, id: &ProxyId, node: &Node) -> Result<(), Status> {
-        let brought = self.brought(id, node.metadata.as_ref()).await?;
-        match self.elsewhere(id, brought.as_ref()) {
-            Some((there, here)) => Err(Status::already_exists(format!(
-                "{id} is the proxy at {there}, and this one is at {here}"
+    /// Rejects a proxy that has the same name as one at another address. Its probe results and load
+    /// reports would be attributed to the wrong proxy.
+    async fn check_address(&self, id: &ProxyId, node: &Node) -> Result<(), Status> {
+        let submitted = self.parse_submitted(id, node.metadata.as_ref()).await?;
+        match self.address_conflict(id, submitted.as_ref()) {
+            Some((stored_address, submitted_address)) => Err(Status::already_exists(format!(
+                "{id} is registered at {stored_address}, but this proxy is at {submitted_address}"
             ))),
             None => Ok(()),
         }
     }
 
-    /// The address of the stored proxy, and that of one which brings itself, if they are two. An operator may have written
-    /// another address since it was brought last: then they are one.
-    pub(crate) fn elsewhere(
+    /// Returns the stored and submitted addresses if they belong to different proxies. An unchanged
+    /// submission is the same proxy, even if an operator has since edited the address.
+    pub(crate) fn address_conflict(
         &self,
         id: &ProxyId,
-        brought: Option<&ParsedResource>,
+        submitted: Option<&ParsedResource>,
     ) -> Option<(String, String)> {
-        let brought = brought?;
+        let submitted = submitted?;
         let view = self.store.view();
-        if SubmittedDataplane::new(brought, 0).is_known(&replica::brought(&view, id)) {
+        if SubmittedDataplane::new(submitted, 0).is_same_as(&replica::last_submitted(&view, id)) {
             return None;
         }
-        let there = address(id, &view.get(&id.key())?.spec).ok()?;
-        let here = address(id, &brought.spec).ok()?;
-        (there != here).then_some((there, here))
+        let stored_address = spec_address(id, &view.get(&id.key())?.spec).ok()?;
+        let submitted_address = spec_address(id, &submitted.spec).ok()?;
+        (stored_address != submitted_address).then_some((stored_address, submitted_address))
     }
 }
 
-/// First message of a client; none: it has gone.
-async fn beginning<T>(inbound: &mut Streaming<T>) -> Result<Option<T>, Status> {
-    let late = |_| Status::deadline_exceeded("no first request within 10 s");
-    let first = tokio::time::timeout(BEGINNING, inbound.message());
-    first.await.map_err(late)?
+/// Returns the client's first message, or `None` if it disconnected.
+async fn first_message<T>(inbound: &mut Streaming<T>) -> Result<Option<T>, Status> {
+    let timed_out =
+        |_| Status::deadline_exceeded("timed out after 10s waiting for the first request");
+    let first = tokio::time::timeout(HANDSHAKE_TIMEOUT, inbound.message());
+    first.await.map_err(timed_out)?
 }
 
-fn absent(id: &ProxyId) -> Status {
-    Status::unavailable(format!("{} does not exist in this zone", id.key()))
+fn not_found(id: &ProxyId) -> Status {
+    Status::unavailable(format!("{} not found in this zone", id.key()))
 }
 
-/// Status for a client when this process ends.
-pub(crate) fn going() -> Status {
-    Status::unavailable("the zone stops, connect again")
+/// Returns the status sent to clients during shutdown.
+pub(crate) fn shutting_down() -> Status {
+    Status::unavailable("the zone control plane is shutting down; reconnect")
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! `POST /bootstrap` on the data plane port: how an Envoy gets to know its zone (control-plane-api §11).
+//! `POST /bootstrap` on the data plane port, which returns a proxy's Envoy bootstrap configuration
+//! (control-plane-api §11).
 
 #[cfg(test)]
 mod complexity_tests;
@@ -9,7 +10,7 @@ mod stats_tags;
 
 pub(crate) use handler::{Bootstrap, router};
 
-/// Reads a body, first as that of a stranger, and makes the document.
+/// Parses a body as before and after authentication, then builds the bootstrap configuration.
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) fn fuzz(body: &[u8]) {
     let _ = request::BootstrapCaller::parse(body);
@@ -20,9 +21,9 @@ pub(crate) fn fuzz(body: &[u8]) {
         xds_host: "127.0.0.1",
         xds_port: 5678,
         service: "edge",
-        sort: config::BootstrapProxyType::Gateway,
+        proxy_type: config::BootstrapProxyType::Gateway,
         admin_port: 9901,
-        probed: false,
+        has_service_probe: false,
         trusted_ca_base64: "",
     };
     let document = config::document(&request, &settings);

@@ -1,8 +1,8 @@
-//! Absences of registered proxies, and how long each may stay away.
+//! Tracks the grace periods of disconnected proxies.
 //!
-//! A proxy can come back at any time, also just when its Dataplane is about to be changed for its absence. The two exclude
-//! each other, for each proxy by itself: one that comes waits until what is being done is done, and while it comes nothing
-//! is begun.
+//! A proxy can reconnect just as its Dataplane is about to be deregistered. The two are mutually
+//! exclusive per proxy: a reconnecting proxy waits for a deregistration in progress, and no
+//! deregistration starts while the proxy is reconnecting.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,55 +13,57 @@ use tokio::time::Instant;
 
 use torii_mesh::ProxyId;
 
-/// So many are named together: what is done for them is one revision.
-const TOGETHER: usize = 256;
-/// Time in which Envoys come back that could not reach their zone: the pauses between their attempts grow to half of it.
-pub(crate) const RETURN: Duration = Duration::from_secs(60);
-/// Longest time for which an ingress that is away is excused. A zone whose proxies have all died looks like one that none of them
-/// reaches, and other zones would be sent to it for ever.
-pub(crate) const INGRESS_EXCUSED: Duration = Duration::from_secs(5 * 60);
+/// Maximum number of expired proxies per batch. A batch is deregistered in one revision.
+const MAX_BATCH_SIZE: usize = 256;
+/// Time allowed for Envoys to reconnect after the zone was unreachable. Their reconnect backoff
+/// grows to half of this.
+pub(crate) const RECONNECT_WINDOW: Duration = Duration::from_secs(60);
+/// Maximum extended grace period of a ZoneIngress. A zone whose proxies have all died looks the
+/// same as an unreachable control plane. Without this limit, other zones would keep routing to it
+/// forever.
+pub(crate) const MAX_INGRESS_GRACE_PERIOD: Duration = Duration::from_secs(5 * 60);
 
-/// The proxies of a zone that are away. Cheap to clone: all clones are one list.
+/// The disconnected proxies of a zone. Clones share the same state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct DisconnectTracker(Arc<SharedAbsences>);
+pub(crate) struct DisconnectTracker(Arc<Shared>);
 
 #[derive(Debug, Default)]
-struct SharedAbsences {
-    state: Mutex<AbsenceState>,
-    /// Told when there may be something to do.
-    news: Notify,
-    /// Told when something is done.
-    done: Notify,
+struct Shared {
+    state: Mutex<TrackerState>,
+    /// Notified when a grace period may have expired.
+    changed: Notify,
+    /// Notified when a deregistration finishes or is postponed.
+    finished: Notify,
 }
 
 #[derive(Debug, Default)]
-struct AbsenceState {
-    away: BTreeMap<ProxyId, AwayProxy>,
-    /// The same in the order in which their time is over.
-    order: BTreeSet<(Instant, ProxyId)>,
-    /// Number of a proxy's streams that are beginning.
-    coming: BTreeMap<ProxyId, usize>,
+struct TrackerState {
+    disconnected: BTreeMap<ProxyId, DisconnectedProxy>,
+    /// The disconnected proxies, ordered by deadline.
+    deadlines: BTreeSet<(Instant, ProxyId)>,
+    /// Number of streams being admitted, per proxy.
+    connecting: BTreeMap<ProxyId, usize>,
 }
 
 #[derive(Debug)]
-struct AwayProxy {
+struct DisconnectedProxy {
     since: Instant,
-    /// Until when the proxy may come back as if nothing had been.
-    until: Instant,
-    /// Whether it has more time because nobody was here.
-    excused: bool,
-    /// Whether its Dataplane is being changed.
-    acted_on: bool,
+    /// End of the grace period.
+    deadline: Instant,
+    /// Whether the grace period was extended because no proxy was connected.
+    extended: bool,
+    /// Whether the proxy's Dataplane is being updated or deleted.
+    deregistering: bool,
 }
 
-/// A proxy that is coming: nothing is done for its absence while this lives.
+/// Prevents deregistration of a proxy while it connects.
 #[derive(Debug)]
 pub(crate) struct ReconnectGuard {
-    absences: DisconnectTracker,
+    tracker: DisconnectTracker,
     id: ProxyId,
 }
 
-/// Proxies whose time is over, and how long it is until the next one's.
+/// Proxies whose grace period has expired, and the time until the next expiry.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct ExpiredProxies {
     pub(crate) proxies: Vec<ProxyId>,
@@ -69,182 +71,212 @@ pub(crate) struct ExpiredProxies {
 }
 
 impl DisconnectTracker {
-    /// A proxy is away from now on, and may come back within `grace`.
+    /// Starts or restarts the grace period of a proxy.
     pub(crate) fn begin(&self, id: ProxyId, grace: Duration) {
         let since = Instant::now();
-        let until = since + grace;
+        let deadline = since + grace;
         let mut state = self.lock();
-        let AbsenceState { away, order, .. } = &mut *state;
-        let absence = away.entry(id.clone()).or_insert(AwayProxy {
+        let TrackerState {
+            disconnected,
+            deadlines,
+            ..
+        } = &mut *state;
+        let entry = disconnected.entry(id.clone()).or_insert(DisconnectedProxy {
             since,
-            until,
-            excused: false,
-            acted_on: false,
+            deadline,
+            extended: false,
+            deregistering: false,
         });
-        order.remove(&(absence.until, id.clone()));
-        (absence.since, absence.until) = (since, until);
-        absence.excused = false;
-        order.insert((until, id));
+        deadlines.remove(&(entry.deadline, id.clone()));
+        (entry.since, entry.deadline) = (since, deadline);
+        entry.extended = false;
+        deadlines.insert((deadline, id));
         drop(state);
-        self.0.news.notify_one();
+        self.0.changed.notify_one();
     }
 
-    /// A proxy comes, perhaps back. Waits while its Dataplane is being changed because it was away.
-    pub(crate) async fn come(&self, id: &ProxyId) -> ReconnectGuard {
+    /// Marks a proxy as connecting, after waiting for any deregistration in progress.
+    pub(crate) async fn begin_connect(&self, id: &ProxyId) -> ReconnectGuard {
         loop {
-            // Before the look: what is done after it is told.
-            let done = self.0.done.notified();
+            // Subscribe before checking the state, so that no notification is missed.
+            let finished = self.0.finished.notified();
             {
                 let mut state = self.lock();
-                if !state.away.get(id).is_some_and(|absence| absence.acted_on) {
-                    *state.coming.entry(id.clone()).or_default() += 1;
+                if !state
+                    .disconnected
+                    .get(id)
+                    .is_some_and(|entry| entry.deregistering)
+                {
+                    *state.connecting.entry(id.clone()).or_default() += 1;
                     return ReconnectGuard {
-                        absences: self.clone(),
+                        tracker: self.clone(),
                         id: id.clone(),
                     };
                 }
             }
-            done.await;
+            finished.await;
         }
     }
 
-    /// The proxies whose time is over: nobody of them comes before [`Self::end`] or [`Self::postpone`]. Those that are `here`
-    /// are forgotten.
-    pub(crate) fn overdue(&self, here: impl Fn(&ProxyId) -> bool) -> ExpiredProxies {
+    /// Returns the proxies whose grace period has expired, and blocks them from reconnecting until
+    /// [`Self::end`] or [`Self::postpone`] is called. Expired proxies for which `is_connected`
+    /// returns true are removed instead.
+    pub(crate) fn take_expired(&self, is_connected: impl Fn(&ProxyId) -> bool) -> ExpiredProxies {
         let now = Instant::now();
         let mut state = self.lock();
-        let AbsenceState {
-            away,
-            order,
-            coming,
+        let TrackerState {
+            disconnected,
+            deadlines,
+            connecting,
         } = &mut *state;
-        let due = order.iter().take_while(|(until, _)| *until <= now);
+        let due = deadlines
+            .iter()
+            .take_while(|(deadline, _)| *deadline <= now);
         let due: Vec<ProxyId> = due.map(|(_, id)| id.clone()).collect();
-        let mut overdue = ExpiredProxies::default();
+        let mut expired = ExpiredProxies::default();
         for id in due {
-            if overdue.proxies.len() == TOGETHER {
-                overdue.next = Some(Duration::ZERO);
-                return overdue;
+            if expired.proxies.len() == MAX_BATCH_SIZE {
+                expired.next = Some(Duration::ZERO);
+                return expired;
             }
-            let Some(absence) = away.get_mut(&id) else {
+            let Some(entry) = disconnected.get_mut(&id) else {
                 continue;
             };
-            if !absence.acted_on {
-                if coming.contains_key(&id) {
+            if !entry.deregistering {
+                if connecting.contains_key(&id) {
                     continue;
                 }
-                if here(&id) {
-                    order.remove(&(absence.until, id.clone()));
-                    away.remove(&id);
+                if is_connected(&id) {
+                    deadlines.remove(&(entry.deadline, id.clone()));
+                    disconnected.remove(&id);
                     continue;
                 }
-                absence.acted_on = true;
+                entry.deregistering = true;
             }
-            overdue.proxies.push(id);
+            expired.proxies.push(id);
         }
-        overdue.next = next(order, now);
-        overdue
+        expired.next = time_until_next_deadline(deadlines, now);
+        expired
     }
 
-    /// Time until the next one's is over.
-    pub(crate) fn next(&self) -> Option<Duration> {
-        next(&self.lock().order, Instant::now())
+    /// Returns the time until the next grace period expires.
+    pub(crate) fn next_expiry(&self) -> Option<Duration> {
+        time_until_next_deadline(&self.lock().deadlines, Instant::now())
     }
 
-    /// Number of proxies that are away and not `here`.
-    pub(crate) fn count(&self, here: impl Fn(&ProxyId) -> bool) -> usize {
+    /// Returns the number of tracked proxies that have not reconnected.
+    pub(crate) fn count(&self, is_connected: impl Fn(&ProxyId) -> bool) -> usize {
         let state = self.lock();
-        state.away.keys().filter(|id| !here(id)).count()
+        state
+            .disconnected
+            .keys()
+            .filter(|id| !is_connected(id))
+            .count()
     }
 
-    /// Gives one that was lost more time, if more are `away` than `here`: then it is rather the zone that they cannot reach. They serve
-    /// on, and whoever is back first must find the others. Whether it has more time now.
-    pub(crate) fn excuse(&self, id: &ProxyId, away: usize, here: usize) -> bool {
+    /// Extends the grace period of a proxy if more proxies are disconnected than connected. Returns
+    /// whether it was extended.
+    ///
+    /// A mass disconnect most likely means that the control plane is unreachable. The proxies keep
+    /// serving, and the first one to reconnect must still get the others as endpoints.
+    pub(crate) fn extend_grace_period(
+        &self,
+        id: &ProxyId,
+        disconnected: usize,
+        connected: usize,
+    ) -> bool {
         let now = Instant::now();
         let mut state = self.lock();
-        let AbsenceState {
-            away: all, order, ..
+        let TrackerState {
+            disconnected: entries,
+            deadlines,
+            ..
         } = &mut *state;
-        let Some(absence) = all.get_mut(id) else {
+        let Some(entry) = entries.get_mut(id) else {
             return false;
         };
-        // Somebody is back at last: now the others come, too.
-        let is_first_look = std::mem::replace(&mut absence.excused, here == 0);
-        let mut until = if here == 0 || is_first_look {
-            now + RETURN
+        // Once the first proxy reconnects, allow the others a full reconnect window.
+        let was_extended = std::mem::replace(&mut entry.extended, connected == 0);
+        let mut deadline = if connected == 0 || was_extended {
+            now + RECONNECT_WINDOW
         } else {
-            absence.since + RETURN
+            entry.since + RECONNECT_WINDOW
         };
         if id.is_ingress() {
-            until = until.min(absence.since + INGRESS_EXCUSED);
+            deadline = deadline.min(entry.since + MAX_INGRESS_GRACE_PERIOD);
         }
-        if away <= here && !is_first_look || until <= now {
+        if disconnected <= connected && !was_extended || deadline <= now {
             return false;
         }
-        order.remove(&(absence.until, id.clone()));
-        absence.until = until;
-        absence.acted_on = false;
-        order.insert((until, id.clone()));
+        deadlines.remove(&(entry.deadline, id.clone()));
+        entry.deadline = deadline;
+        entry.deregistering = false;
+        deadlines.insert((deadline, id.clone()));
         drop(state);
-        self.0.done.notify_waiters();
+        self.0.finished.notify_waiters();
         true
     }
 
-    /// Everything is done for the absence of a proxy.
+    /// Stops tracking a proxy after its deregistration has finished.
     pub(crate) fn end(&self, id: &ProxyId) {
         let mut state = self.lock();
-        if let Some(absence) = state.away.remove(id) {
-            state.order.remove(&(absence.until, id.clone()));
+        if let Some(entry) = state.disconnected.remove(id) {
+            state.deadlines.remove(&(entry.deadline, id.clone()));
         }
         drop(state);
-        self.0.done.notify_waiters();
+        self.0.finished.notify_waiters();
     }
 
-    /// Nothing can be done now, e.g. because the disk is full. Whoever comes does not wait for it.
+    /// Unblocks reconnecting proxies when deregistration cannot proceed, for example because the
+    /// disk is full.
     pub(crate) fn postpone(&self) {
-        for absence in self.lock().away.values_mut() {
-            absence.acted_on = false;
+        for entry in self.lock().disconnected.values_mut() {
+            entry.deregistering = false;
         }
-        self.0.done.notify_waiters();
+        self.0.finished.notify_waiters();
     }
 
-    /// Told when [`Self::overdue`] may say something else.
-    pub(crate) fn news(&self) -> &Notify {
-        &self.0.news
+    /// Returns a handle that is notified when the result of [`Self::take_expired`] may have
+    /// changed.
+    pub(crate) fn changed(&self) -> &Notify {
+        &self.0.changed
     }
 
-    /// Whether a proxy is away and something may have to be done for it.
+    /// Returns whether a proxy is tracked as disconnected.
     #[cfg(test)]
-    pub(crate) fn holds(&self, id: &ProxyId) -> bool {
-        self.lock().away.contains_key(id)
+    pub(crate) fn contains(&self, id: &ProxyId) -> bool {
+        self.lock().disconnected.contains_key(id)
     }
 
-    fn lock(&self) -> MutexGuard<'_, AbsenceState> {
-        // Whole after every statement, so a panic elsewhere does not matter.
+    fn lock(&self) -> MutexGuard<'_, TrackerState> {
+        // The state is consistent after every statement, so poisoning can be ignored.
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn next(order: &BTreeSet<(Instant, ProxyId)>, now: Instant) -> Option<Duration> {
-    let next = order.iter().find(|(until, _)| *until > now);
-    next.map(|(until, _)| *until - now)
+fn time_until_next_deadline(
+    deadlines: &BTreeSet<(Instant, ProxyId)>,
+    now: Instant,
+) -> Option<Duration> {
+    let next = deadlines.iter().find(|(deadline, _)| *deadline > now);
+    next.map(|(deadline, _)| *deadline - now)
 }
 
 impl Drop for ReconnectGuard {
     fn drop(&mut self) {
-        let mut state = self.absences.lock();
-        if let Some(coming) = state.coming.get_mut(&self.id) {
-            *coming -= 1;
-            if *coming == 0 {
-                state.coming.remove(&self.id);
+        let mut state = self.tracker.lock();
+        if let Some(connecting) = state.connecting.get_mut(&self.id) {
+            *connecting -= 1;
+            if *connecting == 0 {
+                state.connecting.remove(&self.id);
             }
         }
-        // It was passed over while it came.
-        let waits = state.away.get(&self.id);
-        let waits = waits.is_some_and(|absence| absence.until <= Instant::now());
+        // Its expiry was skipped while it was connecting, so check it again.
+        let needs_check = state.disconnected.get(&self.id);
+        let needs_check = needs_check.is_some_and(|entry| entry.deadline <= Instant::now());
         drop(state);
-        if waits {
-            self.absences.0.news.notify_one();
+        if needs_check {
+            self.tracker.0.changed.notify_one();
         }
     }
 }
@@ -259,88 +291,102 @@ mod tests {
     const GRACE: Duration = Duration::from_secs(10);
 
     #[tokio::test(start_paused = true)]
-    async fn a_proxy_has_its_grace_and_only_the_one_whose_time_is_over_is_named() {
-        let absences = DisconnectTracker::default();
-        let nobody = |_: &ProxyId| false;
-        absences.begin(id("a"), GRACE);
-        absences.begin(id("b"), 2 * GRACE);
-        let early = absences.overdue(nobody);
+    async fn proxy_expires_only_after_its_grace_period() {
+        let tracker = DisconnectTracker::default();
+        let none_connected = |_: &ProxyId| false;
+        tracker.begin(id("a"), GRACE);
+        tracker.begin(id("b"), 2 * GRACE);
+        let early = tracker.take_expired(none_connected);
         assert_eq!((early.proxies, early.next), (vec![], Some(GRACE)));
         tokio::time::advance(GRACE).await;
-        let later = absences.overdue(nobody);
+        let later = tracker.take_expired(none_connected);
         assert_eq!(
             (later.proxies, later.next),
             (vec![id("a")], Some(GRACE)),
-            "the other one still has time"
+            "the grace period of b has not expired"
         );
         tokio::time::advance(GRACE).await;
-        let last = absences.overdue(|who| *who == id("b"));
+        let last = tracker.take_expired(|proxy| *proxy == id("b"));
         assert_eq!((last.proxies, last.next), (vec![id("a")], None));
-        assert!(!absences.holds(&id("b")), "it is here");
+        assert!(!tracker.contains(&id("b")), "b has reconnected");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_comes_and_what_is_done_for_its_absence_exclude_each_other() {
-        let absences = DisconnectTracker::default();
-        let nobody = |_: &ProxyId| false;
-        absences.begin(id("a"), Duration::ZERO);
-        let coming = absences.come(&id("a")).await;
-        assert_eq!(absences.overdue(nobody), ExpiredProxies::default());
-        drop(coming);
-        assert_eq!(absences.overdue(nobody).proxies, [id("a")]);
+    async fn reconnect_and_deregistration_are_mutually_exclusive() {
+        let tracker = DisconnectTracker::default();
+        let none_connected = |_: &ProxyId| false;
+        tracker.begin(id("a"), Duration::ZERO);
+        let connecting = tracker.begin_connect(&id("a")).await;
+        assert_eq!(
+            tracker.take_expired(none_connected),
+            ExpiredProxies::default()
+        );
+        drop(connecting);
+        assert_eq!(tracker.take_expired(none_connected).proxies, [id("a")]);
 
-        let gone = id("a");
-        let mut back = std::pin::pin!(absences.come(&gone));
-        assert!(futures::poll!(&mut back).is_pending());
-        // Others have nothing to do with it.
-        drop(absences.come(&id("b")).await);
-        absences.end(&id("a"));
-        drop(back.await);
-        assert_eq!(absences.overdue(nobody), ExpiredProxies::default());
+        let proxy = id("a");
+        let mut reconnect = std::pin::pin!(tracker.begin_connect(&proxy));
+        assert!(futures::poll!(&mut reconnect).is_pending());
+        // Other proxies are not blocked.
+        drop(tracker.begin_connect(&id("b")).await);
+        tracker.end(&id("a"));
+        drop(reconnect.await);
+        assert_eq!(
+            tracker.take_expired(none_connected),
+            ExpiredProxies::default()
+        );
     }
 
     #[tokio::test(start_paused = true)]
-    async fn most_proxies_at_once_have_time_from_when_their_zone_is_reached_again() {
-        let absences = DisconnectTracker::default();
-        let lost = |absences: &DisconnectTracker, (away, here)| {
-            let overdue = absences.overdue(|_| false).proxies;
-            let lost = overdue
+    async fn mass_disconnect_extends_grace_period_until_zone_is_reachable() {
+        let tracker = DisconnectTracker::default();
+        let count_expired = |tracker: &DisconnectTracker, (disconnected, here)| {
+            let expired = tracker.take_expired(|_| false).proxies;
+            let not_extended = expired
                 .into_iter()
-                .filter(|id| !absences.excuse(id, away, here));
-            lost.count()
+                .filter(|id| !tracker.extend_grace_period(id, disconnected, here));
+            not_extended.count()
         };
         for name in ["a", "b"] {
-            absences.begin(id(name), GRACE);
+            tracker.begin(id(name), GRACE);
         }
         tokio::time::advance(GRACE).await;
-        assert_eq!(lost(&absences, (2, 1)), 0);
-        assert_eq!(absences.next(), Some(RETURN - GRACE));
-        tokio::time::advance(RETURN - GRACE).await;
-        assert_eq!(lost(&absences, (2, 0)), 0, "nobody reaches it");
-        tokio::time::advance(10 * RETURN).await;
-        assert_eq!(lost(&absences, (2, 0)), 0);
-        tokio::time::advance(RETURN).await;
-        assert_eq!(lost(&absences, (1, 1)), 0, "one has just come back");
-        tokio::time::advance(RETURN).await;
-        assert_eq!(lost(&absences, (2, 1)), 2);
+        assert_eq!(count_expired(&tracker, (2, 1)), 0);
+        assert_eq!(tracker.next_expiry(), Some(RECONNECT_WINDOW - GRACE));
+        tokio::time::advance(RECONNECT_WINDOW - GRACE).await;
+        assert_eq!(
+            count_expired(&tracker, (2, 0)),
+            0,
+            "no proxy can reach the zone"
+        );
+        tokio::time::advance(10 * RECONNECT_WINDOW).await;
+        assert_eq!(count_expired(&tracker, (2, 0)), 0);
+        tokio::time::advance(RECONNECT_WINDOW).await;
+        assert_eq!(
+            count_expired(&tracker, (1, 1)),
+            0,
+            "one proxy has just reconnected"
+        );
+        tokio::time::advance(RECONNECT_WINDOW).await;
+        assert_eq!(count_expired(&tracker, (2, 1)), 2);
 
-        absences.begin(id("c"), GRACE);
+        tracker.begin(id("c"), GRACE);
         tokio::time::advance(GRACE).await;
-        let overdue = absences.overdue(|_| false).proxies;
-        assert!(overdue.contains(&id("c")) && !absences.excuse(&id("c"), 1, 1));
+        let expired = tracker.take_expired(|_| false).proxies;
+        assert!(expired.contains(&id("c")) && !tracker.extend_grace_period(&id("c"), 1, 1));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn nobody_waits_for_what_cannot_be_done() {
-        let absences = DisconnectTracker::default();
-        absences.begin(id("a"), Duration::ZERO);
-        assert_eq!(absences.overdue(|_| false).proxies, [id("a")]);
-        let gone = id("a");
-        let mut back = std::pin::pin!(absences.come(&gone));
-        assert!(futures::poll!(&mut back).is_pending());
-        absences.postpone();
-        drop(back.await);
-        assert_eq!(absences.overdue(|_| true), ExpiredProxies::default());
-        assert!(!absences.holds(&id("a")), "it is here");
+    async fn postpone_unblocks_reconnecting_proxy() {
+        let tracker = DisconnectTracker::default();
+        tracker.begin(id("a"), Duration::ZERO);
+        assert_eq!(tracker.take_expired(|_| false).proxies, [id("a")]);
+        let proxy = id("a");
+        let mut reconnect = std::pin::pin!(tracker.begin_connect(&proxy));
+        assert!(futures::poll!(&mut reconnect).is_pending());
+        tracker.postpone();
+        drop(reconnect.await);
+        assert_eq!(tracker.take_expired(|_| true), ExpiredProxies::default());
+        assert!(!tracker.contains(&id("a")), "a has reconnected");
     }
 }

@@ -1,58 +1,60 @@
-//! Processes that run proxies: two that were started with the same file differ in nothing else. PURE.
+//! Identifies a proxy process, to distinguish two processes that were started with the same
+//! Dataplane file.
 
 use torii_proto::envoy::google::protobuf::Struct;
 use torii_proto::envoy::google::protobuf::value::Kind;
-use torii_runtime::rejection_log::words;
+use torii_runtime::rejection_log::untrusted_message;
 
-/// Characters that are remembered of what a process is called.
-const LONGEST: usize = 200;
+/// Maximum length of a process name, in characters.
+const MAX_NAME_CHARS: usize = 200;
 
-/// The process of a proxy, as its node tells.
+/// The identity of a proxy process, from its node metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ProxyInstanceId {
-    /// Name of the process, in words; empty when the node does not tell.
+    /// Human-readable process name. Empty if unknown.
     name: String,
-    /// Time at which it was started to take the place of another one, in milliseconds since 1970; 0: it was not.
+    /// Unix time in milliseconds at which it was started with `--replace`, or 0.
     pub(crate) replaces: u64,
 }
 
 impl ProxyInstanceId {
-    /// From the metadata of a node.
-    pub(crate) fn of(metadata: Option<&Struct>) -> Self {
-        let said = |key| text(dynamic(metadata?)?, key);
-        // Each of Kuma's data planes has a folder of its own.
-        let folder = || {
+    /// Reads the identity from node metadata.
+    pub(crate) fn from_metadata(metadata: Option<&Struct>) -> Self {
+        let field = |key| text(dynamic(metadata?)?, key);
+        // Each `kuma-dp` process has its own working directory.
+        let from_workdir = || {
             Some(format!(
-                "the one with the folder {}",
+                "process with workdir {}",
                 text(metadata?, "workdir")?
             ))
         };
-        let name = said("torii.process").map(str::to_owned).or_else(folder);
-        let name = name.map(|name| name.chars().take(LONGEST).collect());
-        let replaces = said("torii.replace").and_then(|at| at.parse().ok());
+        let name = field("torii.process")
+            .map(str::to_owned)
+            .or_else(from_workdir);
+        let name = name.map(|name| name.chars().take(MAX_NAME_CHARS).collect());
+        let replaces = field("torii.replace").and_then(|value| value.parse().ok());
         Self {
             name: name.unwrap_or_default(),
             replaces: replaces.unwrap_or_default(),
         }
     }
 
-    /// Whether these are two for certain.
-    pub(crate) fn is_other(&self, than: &Self) -> bool {
-        !self.name.is_empty() && !than.name.is_empty() && self.name != than.name
+    /// Returns whether the two are known to be different processes.
+    pub(crate) fn is_different(&self, other: &Self) -> bool {
+        !self.name.is_empty() && !other.name.is_empty() && self.name != other.name
     }
 
-    /// Whether this one has a name that `newcomer` wants, and keeps it.
-    pub(crate) fn stays(&self, newcomer: &Self) -> bool {
-        self.is_other(newcomer) && newcomer.replaces <= self.replaces
+    /// Returns whether this process keeps the proxy name when `other` claims it.
+    pub(crate) fn wins_over(&self, other: &Self) -> bool {
+        self.is_different(other) && other.replaces <= self.replaces
     }
 
-    /// Why another one is not served while this one is.
-    pub(crate) fn refusal(&self, newcomer: &Self) -> String {
+    /// Returns the error message for `other`, which is rejected while this process is connected.
+    pub(crate) fn conflict_message(&self, other: &Self) -> String {
         format!(
-            "a proxy of this name runs already: {}. This one is {}: give it another name, stop the other one, or start this \
-             one with --replace to take its place",
-            words(&self.name),
-            words(&newcomer.name)
+            "a proxy with this name is already running ({}). Rename this proxy ({}), stop the other one, or start this one with --replace",
+            untrusted_message(&self.name),
+            untrusted_message(&other.name)
         )
     }
 }
@@ -83,20 +85,23 @@ mod tests {
     }
 
     #[test]
-    fn the_first_of_two_processes_stays_unless_the_second_was_started_to_replace_it() {
+    fn first_process_keeps_name_unless_replaced() {
         let rows = [
             (("a", 0), ("b", 0), true),
             (("a", 0), ("b", 5), false),
             (("b", 5), ("a", 0), true),
             (("b", 5), ("a", 5), true),
-            // The same one, on another stream; and those that do not tell.
+            // The same process on another stream, and processes without a name.
             (("a", 0), ("a", 0), false),
             (("", 0), ("b", 0), false),
             (("a", 0), ("", 0), false),
         ];
-        for ((first, its), (second, wish), stays) in rows {
-            let (first, second) = (process(first, its), process(second, wish));
-            assert_eq!(first.stays(&second), stays, "{first:?} {second:?}");
+        for ((first, first_replaces), (second, second_replaces), expected) in rows {
+            let (first, second) = (
+                process(first, first_replaces),
+                process(second, second_replaces),
+            );
+            assert_eq!(first.wins_over(&second), expected, "{first:?} {second:?}");
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Every proxy of the zone that serves or should, as it is now.
+//! Inventory of the zone's expected proxies and their status.
 //!
-//! Kept up to date in proportion to what changes: whoever reads it first takes in what is new, and then reads only what
-//! has changed since he read last. Nothing walks all proxies but a first reading.
+//! Updates are incremental. Each read first applies pending changes and then returns only what
+//! changed since the reader's last cursor. Only a full read visits every proxy.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,213 +19,223 @@ use crate::engine::snapshot_cache::SnapshotCache;
 use crate::metrics;
 use crate::proxies::report::{self, ExpectedProxy};
 
-/// Proxies that are gone and that readers may not have heard of yet; whoever reads more seldom reads everything again.
-const GONE: usize = 1_024;
+/// Maximum number of tombstones kept for removed proxies. A reader that falls further behind gets a
+/// full list.
+const MAX_TOMBSTONES: usize = 1_024;
 
-/// Reads the proxies. Cheap to clone: all clones share what is known.
+/// The proxy inventory. Clones share the same state.
 #[derive(Clone, Debug)]
 pub(crate) struct ProxyInventory {
-    picture: watch::Receiver<Arc<EngineStatus>>,
-    slots: SnapshotCache,
+    engine_status: watch::Receiver<Arc<EngineStatus>>,
+    snapshots: SnapshotCache,
     reports: ProxyStatusTable,
-    known: Arc<Mutex<CountedProxies>>,
+    state: Arc<Mutex<InventoryState>>,
 }
 
-/// News that a reader has not read yet.
+/// Changes since a reader's last read.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct InventoryDelta {
-    /// To be given when it is read the next time.
+    /// The cursor to pass to the next read.
     pub(crate) counter: u64,
-    /// Whether these are all proxies that there are.
+    /// Whether `reports` is the complete list.
     pub(crate) full: bool,
-    /// Proxies that have what their zone has are without revisions.
+    /// Changed proxies. Revisions are omitted for proxies that are in sync.
     pub(crate) reports: Vec<ProxyReport>,
-    /// Proxies that are gone, or that should not serve any more.
-    pub(crate) gone: Vec<ProxyId>,
+    /// Proxies that were removed or are no longer expected.
+    pub(crate) removed: Vec<ProxyId>,
 }
 
 #[derive(Debug, Default)]
-struct CountedProxies {
-    entries: BTreeMap<ProxyId, CountedProxy>,
-    /// The proxies by their last change.
-    order: BTreeMap<u64, ProxyId>,
+struct InventoryState {
+    entries: BTreeMap<ProxyId, InventoryEntry>,
+    /// Proxies ordered by their last change.
+    by_change: BTreeMap<u64, ProxyId>,
     counter: u64,
-    /// Up to where the streams' own reports are read.
-    seen: u64,
-    /// Number of those that are gone.
-    gone: usize,
-    /// A reader that has read up to before this has missed some that are gone.
-    forgotten: u64,
+    /// Cursor into the ADS status table.
+    reports_cursor: u64,
+    /// Number of tombstones.
+    tombstones: usize,
+    /// A reader with an older cursor has missed pruned tombstones.
+    pruned_at: u64,
     states: BTreeMap<ProxyState, usize>,
 }
 
 #[derive(Debug)]
-struct CountedProxy {
-    /// None when it is gone.
+struct InventoryEntry {
+    /// `None` for a tombstone.
     report: Option<ProxyReport>,
     changed: u64,
 }
 
 impl ProxyInventory {
-    /// Nobody is known yet.
+    /// Creates an empty inventory.
     pub(crate) fn new(
-        picture: watch::Receiver<Arc<EngineStatus>>,
-        slots: SnapshotCache,
+        engine_status: watch::Receiver<Arc<EngineStatus>>,
+        snapshots: SnapshotCache,
         reports: ProxyStatusTable,
     ) -> Self {
         Self {
-            picture,
-            slots,
+            engine_status,
+            snapshots,
             reports,
-            known: Arc::default(),
+            state: Arc::default(),
         }
     }
 
-    /// Changes since the counter had this value; 0: all proxies.
+    /// Returns the changes since `counter`, or all proxies if it is 0.
     pub(crate) fn since(&self, counter: u64) -> InventoryDelta {
         self.refreshed().since(counter)
     }
 
-    /// Changes when proxies do; also for changes that are none for a reader.
+    /// Returns a receiver that is notified when proxy status changes. Notifications may be
+    /// spurious.
     pub(crate) fn changes(&self) -> watch::Receiver<u64> {
         self.reports.changes()
     }
 
-    /// Waits until no proxy has anything on its way.
-    pub(crate) async fn at_rest(&self) {
+    /// Waits until no proxy has pending configuration.
+    pub(crate) async fn wait_until_idle(&self) {
         let mut proxies = self.reports.changes();
-        let is_busy = |known: &CountedProxies| {
-            let pending = known.states.get(&ProxyState::Pending);
+        let is_busy = |state: &InventoryState| {
+            let pending = state.states.get(&ProxyState::Pending);
             pending.is_some_and(|count| *count > 0)
         };
         while is_busy(&self.refreshed()) && proxies.changed().await.is_ok() {}
     }
 
-    /// Keeps the metrics up to date, also while nobody reads. Ends with the engine.
-    pub(crate) async fn follow(self) {
-        let mut picture = self.picture.clone();
+    /// Keeps the proxy metrics up to date even without readers. Returns when the engine stops.
+    pub(crate) async fn run(self) {
+        let mut engine_status = self.engine_status.clone();
         let mut proxies = self.reports.changes();
         loop {
             drop(self.refreshed());
             tokio::select! {
-                Ok(()) = picture.changed() => {}
+                Ok(()) = engine_status.changed() => {}
                 Ok(()) = proxies.changed() => {}
                 else => return,
             }
         }
     }
 
-    /// Counted proxies with everything that is new.
-    fn refreshed(&self) -> MutexGuard<'_, CountedProxies> {
-        // Whole after every statement, so a panic elsewhere does not matter.
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut ids = self.slots.take_news();
-        let (seen, changed) = self.reports.changed_since(known.seen);
-        known.seen = seen;
+    /// Applies pending changes and returns the locked state.
+    fn refreshed(&self) -> MutexGuard<'_, InventoryState> {
+        // The state is consistent after every statement, so poisoning can be ignored.
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ids = self.snapshots.take_changed();
+        let (reports_cursor, changed) = self.reports.changed_since(state.reports_cursor);
+        state.reports_cursor = reports_cursor;
         ids.extend(changed.iter().map(|id| ProxyId::clone(id)));
         if ids.is_empty() {
-            return known;
+            return state;
         }
-        let picture = Arc::clone(&self.picture.borrow());
+        let engine_status = Arc::clone(&self.engine_status.borrow());
         let now = u64::try_from(clock::now().as_millisecond()).unwrap_or_default();
         for id in ids {
-            let report = self.report(&id, &picture);
-            known.put(id, report, now);
+            let report = self.report(&id, &engine_status);
+            state.put(id, report, now);
         }
-        metrics::proxies(&known.states);
-        known
+        metrics::proxies(&state.states);
+        state
     }
 
-    fn report(&self, id: &ProxyId, picture: &EngineStatus) -> Option<ProxyReport> {
+    fn report(&self, id: &ProxyId, engine_status: &EngineStatus) -> Option<ProxyReport> {
         let status = self.reports.get(id);
-        if !picture.proxies.contains(id) && !picture.sidecars.contains(id) {
+        if !engine_status.proxies.contains(id) && !engine_status.sidecars.contains(id) {
             if status.is_some_and(|status| !status.connected) {
-                self.reports.forget(id);
+                self.reports.remove(id);
             }
             return None;
         }
-        let seen = ExpectedProxy {
+        let expected = ExpectedProxy {
             status,
-            published: self.slots.published(id),
-            idle: picture.idle.contains(id),
+            published: self.snapshots.published_revision(id),
+            idle: engine_status.idle.contains(id),
         };
-        // Without its revisions one that has everything stays the same, however often its zone moves on.
-        Some(at_revision(report::proxy(id, seen), 0))
+        // Omit revisions, so that the report of an in-sync proxy does not change with every new
+        // revision.
+        Some(at_revision(report::build(id, expected), 0))
     }
 }
 
-impl CountedProxies {
-    /// Takes a proxy in as it is at `now`, in milliseconds since 1970.
+impl InventoryState {
+    /// Records a proxy's report. `now` is Unix time in milliseconds.
     fn put(&mut self, id: ProxyId, mut report: Option<ProxyReport>, now: u64) {
         let entry = self.entries.get(&id);
-        let before = entry.and_then(|entry| entry.report.as_ref());
+        let previous = entry.and_then(|entry| entry.report.as_ref());
         if let Some(report) = &mut report {
-            let (away, connected) = before.map_or((0, 0), |before| {
-                (before.away_since_unix_ms, before.connected_since_unix_ms)
+            let (disconnected, connected) = previous.map_or((0, 0), |previous| {
+                (
+                    previous.disconnected_since_unix_ms,
+                    previous.connected_since_unix_ms,
+                )
             });
             let since = |since| if since == 0 { now } else { since };
             if report.connected {
                 report.connected_since_unix_ms = since(connected);
             } else {
-                report.away_since_unix_ms = since(away);
+                report.disconnected_since_unix_ms = since(disconnected);
             }
         }
-        if before == report.as_ref() {
+        if previous == report.as_ref() {
             return;
         }
-        if let Some(count) = before.and_then(|before| self.states.get_mut(&ProxyState::of(before)))
+        if let Some(count) =
+            previous.and_then(|previous| self.states.get_mut(&ProxyState::from_report(previous)))
         {
             *count -= 1;
         }
         if let Some(report) = &report {
-            *self.states.entry(ProxyState::of(report)).or_default() += 1;
+            *self
+                .states
+                .entry(ProxyState::from_report(report))
+                .or_default() += 1;
         }
-        let was_gone = entry.is_some_and(|entry| entry.report.is_none());
-        self.gone -= usize::from(was_gone);
-        self.gone += usize::from(report.is_none());
+        let was_tombstone = entry.is_some_and(|entry| entry.report.is_none());
+        self.tombstones -= usize::from(was_tombstone);
+        self.tombstones += usize::from(report.is_none());
         if let Some(entry) = entry {
-            self.order.remove(&entry.changed);
+            self.by_change.remove(&entry.changed);
         }
         self.counter += 1;
-        self.order.insert(self.counter, id.clone());
+        self.by_change.insert(self.counter, id.clone());
         let changed = self.counter;
-        self.entries.insert(id, CountedProxy { report, changed });
-        if self.gone > GONE {
-            self.forget_gone();
+        self.entries.insert(id, InventoryEntry { report, changed });
+        if self.tombstones > MAX_TOMBSTONES {
+            self.prune_tombstones();
         }
     }
 
-    fn forget_gone(&mut self) {
-        self.forgotten = self.counter;
-        self.gone = 0;
-        let order = &mut self.order;
+    fn prune_tombstones(&mut self) {
+        self.pruned_at = self.counter;
+        self.tombstones = 0;
+        let by_change = &mut self.by_change;
         self.entries.retain(|_, entry| {
             if entry.report.is_none() {
-                order.remove(&entry.changed);
+                by_change.remove(&entry.changed);
             }
             entry.report.is_some()
         });
     }
 
     fn since(&self, counter: u64) -> InventoryDelta {
-        let full = counter == 0 || counter < self.forgotten;
-        let mut news = InventoryDelta {
+        let full = counter == 0 || counter < self.pruned_at;
+        let mut delta = InventoryDelta {
             counter: self.counter,
             full,
             ..InventoryDelta::default()
         };
         if full {
             let reports = self.entries.values();
-            news.reports = reports.filter_map(|entry| entry.report.clone()).collect();
-            return news;
+            delta.reports = reports.filter_map(|entry| entry.report.clone()).collect();
+            return delta;
         }
-        for id in self.order.range(counter + 1..).map(|(_, id)| id) {
+        for id in self.by_change.range(counter + 1..).map(|(_, id)| id) {
             match self.entries.get(id).and_then(|entry| entry.report.clone()) {
-                Some(report) => news.reports.push(report),
-                None => news.gone.push(id.clone()),
+                Some(report) => delta.reports.push(report),
+                None => delta.removed.push(id.clone()),
             }
         }
-        news
+        delta
     }
 }
 

@@ -1,4 +1,5 @@
-//! Proxies that are refused because another one has their name: status names both, until they have not tried for a while.
+//! Tracks proxies that were rejected because another proxy has the same name. Status shows the
+//! conflict until the rejected proxy stops retrying.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,51 +12,51 @@ use torii_proto::torii::status::v1::{Problem, Severity};
 
 use crate::engine::problems::problem;
 
-/// Longer than the pauses between an Envoy's attempts.
-const KEPT: Duration = Duration::from_secs(60);
+/// How long a conflict is kept after the last attempt. Longer than Envoy's reconnect backoff.
+const CONFLICT_TTL: Duration = Duration::from_secs(60);
 
-/// Why each was refused last, with the number of that attempt.
-type RefusedRivals = BTreeMap<ProxyId, (u64, String)>;
+/// The attempt number and reason of each proxy's latest rejection.
+type Rejections = BTreeMap<ProxyId, (u64, String)>;
 
-/// The rivals of connected proxies. Cheap to clone: all clones share one state.
+/// Current name conflicts. Clones share the same state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct NameConflicts(Arc<watch::Sender<RefusedRivals>>);
+pub(crate) struct NameConflicts(Arc<watch::Sender<Rejections>>);
 
 impl NameConflicts {
-    /// Notes that a proxy is refused, for a reason that names both places.
-    pub(crate) fn note(&self, id: &ProxyId, reason: &str) {
-        let mut number = 0;
-        self.0.send_if_modified(|refused| {
-            let known = refused.remove(id);
-            number = known.as_ref().map_or(0, |(number, _)| number + 1);
-            let is_news = known.is_none_or(|(_, known)| known != reason);
-            refused.insert(id.clone(), (number, reason.to_owned()));
-            is_news
+    /// Records a rejection. `reason` should identify both proxies.
+    pub(crate) fn record(&self, id: &ProxyId, reason: &str) {
+        let mut attempt = 0;
+        self.0.send_if_modified(|rejections| {
+            let previous = rejections.remove(id);
+            attempt = previous.as_ref().map_or(0, |(attempt, _)| attempt + 1);
+            let changed = previous.is_none_or(|(_, previous)| previous != reason);
+            rejections.insert(id.clone(), (attempt, reason.to_owned()));
+            changed
         });
-        let (rivals, id) = (self.clone(), id.clone());
+        let (conflicts, id) = (self.clone(), id.clone());
         tokio::spawn(async move {
-            tokio::time::sleep(KEPT).await;
-            rivals.forget(&id, number);
+            tokio::time::sleep(CONFLICT_TTL).await;
+            conflicts.expire(&id, attempt);
         });
     }
 
-    fn forget(&self, id: &ProxyId, attempt: u64) {
-        self.0.send_if_modified(|refused| {
-            let is_last = refused.get(id).is_some_and(|(last, _)| *last == attempt);
-            is_last && refused.remove(id).is_some()
+    fn expire(&self, id: &ProxyId, attempt: u64) {
+        self.0.send_if_modified(|rejections| {
+            let is_last = rejections.get(id).is_some_and(|(last, _)| *last == attempt);
+            is_last && rejections.remove(id).is_some()
         });
     }
 
-    /// Tells when there is another one, or one has given up.
-    pub(crate) fn changes(&self) -> watch::Receiver<RefusedRivals> {
+    /// Returns a receiver that is notified when a conflict is added, changes or expires.
+    pub(crate) fn changes(&self) -> watch::Receiver<Rejections> {
         self.0.subscribe()
     }
 
-    /// Problems that an operator should know of: one for each name that a proxy is refused.
+    /// Returns one problem per conflicting name.
     pub(crate) fn problems(&self) -> Vec<Problem> {
-        let refused = self.0.borrow();
-        // Whoever asks at the place of the second one finds nobody.
-        let problems = refused
+        let rejections = self.0.borrow();
+        // Degraded, because nothing serves requests at the rejected proxy's address.
+        let problems = rejections
             .iter()
             .map(|(id, (_, reason))| problem(&id.key(), Severity::Degraded, "", reason.as_str()));
         problems.collect()
@@ -67,28 +68,28 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_rival_is_named_until_it_gives_up() {
-        let rivals = NameConflicts::default();
+    async fn conflict_is_reported_until_retries_stop() {
+        let conflicts = NameConflicts::default();
         let id = ProxyId {
             mesh: "m".to_owned(),
             name: "a".to_owned(),
         };
-        let mut changes = rivals.changes();
-        rivals.note(&id, "here and there");
+        let mut changes = conflicts.changes();
+        conflicts.record(&id, "name conflict");
         assert!(changes.has_changed().unwrap());
         changes.mark_unchanged();
-        tokio::time::sleep(KEPT / 2).await;
-        rivals.note(&id, "here and there");
-        assert!(!changes.has_changed().unwrap(), "it says the same");
-        tokio::time::sleep(KEPT * 3 / 4).await;
-        let told = &rivals.problems()[0];
-        assert_eq!(told.reason, "here and there");
+        tokio::time::sleep(CONFLICT_TTL / 2).await;
+        conflicts.record(&id, "name conflict");
+        assert!(!changes.has_changed().unwrap(), "the reason is unchanged");
+        tokio::time::sleep(CONFLICT_TTL * 3 / 4).await;
+        let problem = &conflicts.problems()[0];
+        assert_eq!(problem.reason, "name conflict");
         assert_eq!(
-            told.severity(),
+            problem.severity(),
             Severity::Degraded,
             "`status --check` fails"
         );
         changes.changed().await.unwrap();
-        assert!(rivals.problems().is_empty());
+        assert!(conflicts.problems().is_empty());
     }
 }

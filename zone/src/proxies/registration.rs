@@ -1,7 +1,7 @@
-//! Registration: what a proxy that brings its Dataplane does to the stored one. PURE.
+//! Decides how a submitted Dataplane affects the stored one.
 //!
-//! Envoy brings the same text with every stream, for as long as it runs. So the text says something new only when it differs
-//! from what the proxy brought last: an operator's later word stays until then.
+//! Envoy submits the same Dataplane on every stream for its whole lifetime. It is therefore applied
+//! only if it differs from the previous submission, so that an operator's edits survive reconnects.
 
 use bytes::Bytes;
 
@@ -11,16 +11,15 @@ use torii_mesh::ProxyId;
 use torii_proto::kuma::mesh::v1alpha1::{Dataplane, ZoneEgress, ZoneIngress};
 use torii_resource::ParsedResource;
 
-/// Dataplane that a proxy brings, as the store remembers it.
+/// The stored record of a submitted Dataplane.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SubmittedDataplane {
-    /// Time at which the proxy was started to take the place of another one of its name, in milliseconds since 1970; 0: it was
-    /// not.
+    /// Unix time in milliseconds at which the proxy was started with `--replace`, or 0.
     pub(crate) replaces: u64,
-    /// Hash of the Dataplane; empty when it is not known.
+    /// Hash of the Dataplane. Empty if unknown.
     hash: String,
-    /// Ports of its inbounds that are out of use since the proxy was lost.
-    pub(crate) out: Vec<u32>,
+    /// Inbound ports that were marked not ready when the proxy's connection was lost.
+    pub(crate) unready_ports: Vec<u32>,
 }
 
 impl SubmittedDataplane {
@@ -36,18 +35,18 @@ impl SubmittedDataplane {
         Self {
             replaces,
             hash: hasher.finalize().to_hex().to_string(),
-            out: Vec::new(),
+            unready_ports: Vec::new(),
         }
     }
 
-    /// Whether this is what was brought last.
-    pub(crate) fn is_known(&self, last: &Self) -> bool {
-        self.hash == last.hash
+    /// Returns whether this is the same Dataplane as the previous submission.
+    pub(crate) fn is_same_as(&self, previous: &Self) -> bool {
+        self.hash == previous.hash
     }
 
-    /// From a mark of the store. Earlier builds wrote `1`, which says nothing.
-    pub(crate) fn read(mark: &[u8]) -> Self {
-        let text = std::str::from_utf8(mark).unwrap_or_default();
+    /// Decodes a metadata value. Older builds wrote `1`, which decodes to the default.
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Self {
+        let text = std::str::from_utf8(bytes).unwrap_or_default();
         let mut parts = text.split(' ');
         let (Some(replaces), Some(hash)) = (parts.next(), parts.next()) else {
             return Self::default();
@@ -55,59 +54,59 @@ impl SubmittedDataplane {
         Self {
             replaces: replaces.parse().unwrap_or_default(),
             hash: hash.to_owned(),
-            out: parts.filter_map(|port| port.parse().ok()).collect(),
+            unready_ports: parts.filter_map(|port| port.parse().ok()).collect(),
         }
     }
 
-    pub(crate) fn to_mark(&self) -> Bytes {
+    pub(crate) fn to_bytes(&self) -> Bytes {
         let mut text = format!("{} {}", self.replaces, self.hash);
-        for port in &self.out {
+        for port in &self.unready_ports {
             text.push_str(&format!(" {port}"));
         }
         Bytes::from(text)
     }
 }
 
-/// Decision about the stored Dataplane.
+/// What to do with the stored Dataplane.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RegistrationAction {
-    /// No change: the stored one stays as it is.
+    /// Keep the stored Dataplane.
     Keep,
-    /// Replacement by what the proxy brings.
+    /// Replace it with the submitted one.
     Write,
-    /// The same, and the streams of the proxy that had the name end.
+    /// Replace it, and close the streams of the proxy that had the name.
     TakeOver,
-    /// Another proxy of that name runs: the first one stays.
-    Taken(String),
+    /// Reject the submission, because another proxy with this name is running.
+    Conflict(String),
 }
 
-/// Judges what a proxy brings, with its address. `last` is what was brought last, then the address that is stored; `connected`
-/// whether a proxy of that name has a stream.
-pub(crate) fn judge(
-    (brought, here): (&SubmittedDataplane, &str),
-    (last, there): (&SubmittedDataplane, &str),
+/// Decides how to handle a submission. The tuples hold the new submission with its address, and the
+/// previous submission with the stored address. `connected` is whether a proxy with this name has a
+/// stream.
+pub(crate) fn decide(
+    (submitted, new_address): (&SubmittedDataplane, &str),
+    (previous, stored_address): (&SubmittedDataplane, &str),
     connected: bool,
 ) -> RegistrationAction {
-    if brought.is_known(last) {
+    if submitted.is_same_as(previous) {
         return RegistrationAction::Keep;
     }
-    if !connected || here == there {
+    if !connected || new_address == stored_address {
         RegistrationAction::Write
-    } else if brought.replaces > last.replaces {
+    } else if submitted.replaces > previous.replaces {
         RegistrationAction::TakeOver
     } else {
-        RegistrationAction::Taken(format!(
-            "a proxy of this name runs at {there} already, and this one is at {here}: give it another name, stop the other \
-             one, or start this one with --replace to take its place"
+        RegistrationAction::Conflict(format!(
+            "a proxy with this name is already running at {stored_address}. Rename this proxy (at {new_address}), stop the other one, or start this one with --replace"
         ))
     }
 }
 
-/// The address in what a proxy is stored as.
+/// Returns the address in the spec of a Dataplane, ZoneIngress or ZoneEgress.
 ///
 /// # Errors
-/// When the bytes are not that.
-pub(crate) fn address(id: &ProxyId, spec: &Bytes) -> Result<String, DecodeError> {
+/// Fails if the spec cannot be decoded.
+pub(crate) fn spec_address(id: &ProxyId, spec: &Bytes) -> Result<String, DecodeError> {
     if id.is_ingress() {
         let networking = ZoneIngress::decode(spec.clone())?.networking;
         return Ok(networking.unwrap_or_default().address);
@@ -124,62 +123,71 @@ pub(crate) fn address(id: &ProxyId, spec: &Bytes) -> Result<String, DecodeError>
 mod tests {
     use super::*;
 
-    fn brought(hash: &str, replaces: u64) -> SubmittedDataplane {
+    fn submitted(hash: &str, replaces: u64) -> SubmittedDataplane {
         SubmittedDataplane {
             replaces,
             hash: hash.to_owned(),
-            out: Vec::new(),
+            unready_ports: Vec::new(),
         }
     }
 
     #[test]
-    fn a_text_that_was_brought_before_says_nothing_new() {
-        let (one, edited) = ("10.0.0.1", "10.0.0.9");
-        let known = SubmittedDataplane::read(&brought("a", 7).to_mark());
-        assert_eq!(known, brought("a", 7));
-        let missed = SubmittedDataplane {
-            out: vec![80, 443],
-            ..brought("", 0)
+    fn resubmitting_same_dataplane_keeps_stored_one() {
+        let (original, edited) = ("10.0.0.1", "10.0.0.9");
+        let recorded = SubmittedDataplane::from_bytes(&submitted("a", 7).to_bytes());
+        assert_eq!(recorded, submitted("a", 7));
+        let unready = SubmittedDataplane {
+            unready_ports: vec![80, 443],
+            ..submitted("", 0)
         };
-        assert_eq!(SubmittedDataplane::read(&missed.to_mark()), missed);
-        let again = (&brought("a", 0), one);
+        assert_eq!(SubmittedDataplane::from_bytes(&unready.to_bytes()), unready);
+        let resubmitted = (&submitted("a", 0), original);
         assert_eq!(
-            judge(again, (&known, edited), true),
+            decide(resubmitted, (&recorded, edited), true),
             RegistrationAction::Keep
         );
-        let newer = (&brought("b", 0), one);
-        assert_eq!(judge(newer, (&known, one), true), RegistrationAction::Write);
-        // An earlier build did not say what was brought.
+        let newer = (&submitted("b", 0), original);
         assert_eq!(
-            judge(again, (&SubmittedDataplane::read(b"1"), one), true),
+            decide(newer, (&recorded, original), true),
+            RegistrationAction::Write
+        );
+        // An older build did not record the submission.
+        assert_eq!(
+            decide(
+                resubmitted,
+                (&SubmittedDataplane::from_bytes(b"1"), original),
+                true
+            ),
             RegistrationAction::Write
         );
     }
 
     #[test]
-    fn the_first_of_two_proxies_with_one_name_stays_unless_the_second_is_told_to_replace_it() {
+    fn first_proxy_keeps_name_unless_replaced() {
         let (first, second) = ("10.0.0.1", "10.0.0.2");
-        let known = (&brought("a", 0), first);
-        let RegistrationAction::Taken(why) = judge((&brought("b", 0), second), known, true) else {
+        let recorded = (&submitted("a", 0), first);
+        let RegistrationAction::Conflict(message) =
+            decide((&submitted("b", 0), second), recorded, true)
+        else {
             panic!()
         };
         assert!(
-            why.contains("10.0.0.1") && why.contains("10.0.0.2"),
-            "{why}"
+            message.contains("10.0.0.1") && message.contains("10.0.0.2"),
+            "{message}"
         );
         assert_eq!(
-            judge((&brought("b", 0), second), known, false),
+            decide((&submitted("b", 0), second), recorded, false),
             RegistrationAction::Write
         );
         assert_eq!(
-            judge((&brought("b", 5), second), known, true),
+            decide((&submitted("b", 5), second), recorded, true),
             RegistrationAction::TakeOver
         );
-        // The replaced one does not fight back.
-        let now = (&brought("b", 5), second);
+        // The replaced proxy cannot take the name back.
+        let replacement = (&submitted("b", 5), second);
         assert!(matches!(
-            judge((&brought("a", 3), first), now, true),
-            RegistrationAction::Taken(_)
+            decide((&submitted("a", 3), first), replacement, true),
+            RegistrationAction::Conflict(_)
         ));
     }
 }

@@ -1,32 +1,32 @@
-//! Reports about the zone's proxies. PURE: what is known in, a report out.
+//! Builds the status report of a proxy.
 //!
-//! What the report comes to, and whether "served" may be said, is decided in `torii_api_types::status` alone.
+//! Only `torii_api_types::status` decides whether a report means that a revision is served.
 
 use torii_ads::ProxyStatus;
 use torii_mesh::ProxyId;
 use torii_proto::torii::status::v1::{ProxyReport, Rejection};
 use torii_resource::Revision;
 
-/// Facts that are known of a proxy that should serve.
+/// The known state of an expected proxy.
 #[derive(Debug, Default)]
 pub(crate) struct ExpectedProxy {
-    /// Status that its streams told; none when it has had none since the zone started.
+    /// Status of its ADS streams, or `None` if it has not connected since the zone started.
     pub(crate) status: Option<ProxyStatus>,
-    /// Revision of the configuration that was made for it last.
+    /// Revision of its latest published snapshot.
     pub(crate) published: Option<Revision>,
     /// Whether it is a gateway that no MeshGateway selects.
     pub(crate) idle: bool,
 }
 
-/// The report of a proxy that should serve.
-pub(crate) fn proxy(id: &ProxyId, seen: ExpectedProxy) -> ProxyReport {
-    let reason = reason(&seen);
-    let status = seen.status.unwrap_or_default();
-    // Published and not yet taken up by the stream counts as pending: nobody has acknowledged it, and what was rejected
-    // before may be gone from it. A rejection stays unacknowledged for good.
-    let behind = seen.published.is_none_or(|published| {
-        let unanswered = status.rejections.is_empty() && status.acknowledged < published;
-        status.sent < published || unanswered
+/// Builds the report of an expected proxy.
+pub(crate) fn build(id: &ProxyId, expected: ExpectedProxy) -> ProxyReport {
+    let reason = reason(&expected);
+    let status = expected.status.unwrap_or_default();
+    // A snapshot that is published but not yet sent counts as pending, because it is not ACKed and
+    // may fix an earlier NACK. A NACKed revision is never ACKed, so it does not count as pending.
+    let behind = expected.published.is_none_or(|published| {
+        let unacked = status.rejections.is_empty() && status.acknowledged < published;
+        status.sent < published || unacked
     });
     ProxyReport {
         id: id.to_string(),
@@ -38,35 +38,35 @@ pub(crate) fn proxy(id: &ProxyId, seen: ExpectedProxy) -> ProxyReport {
             .rejections
             .into_iter()
             .map(|rejection| Rejection {
-                type_url: rejection.of.as_str().to_owned(),
+                type_url: rejection.type_url.as_str().to_owned(),
                 resources: vec![rejection.resource],
                 message: rejection.message,
                 revision: rejection.revision.0,
             })
             .collect(),
-        waiting: status.waiting.unwrap_or_default(),
+        pending_reason: status.warming_cluster.unwrap_or_default(),
         envoy_version: status.envoy_version,
         reason,
-        // Who remembers the report before this one knows.
-        away_since_unix_ms: 0,
+        // Filled in by the inventory, which has the previous report.
+        disconnected_since_unix_ms: 0,
         connected_since_unix_ms: 0,
     }
 }
 
-/// Why it does not serve, or does not serve anything.
-fn reason(seen: &ExpectedProxy) -> String {
-    let Some(status) = &seen.status else {
-        return "no Envoy has connected as it since the zone started".to_owned();
+/// Returns why the proxy is not serving, or an empty string.
+fn reason(expected: &ExpectedProxy) -> String {
+    let Some(status) = &expected.status else {
+        return "has not connected since the zone control plane started".to_owned();
     };
     if !status.connected {
-        let absence = status.absence.as_ref();
-        return absence.map_or_else(|| "it is not connected".to_owned(), ToString::to_string);
+        let disconnect_reason = status.disconnect_reason.as_ref();
+        return disconnect_reason.map_or_else(|| "not connected".to_owned(), ToString::to_string);
     }
-    if status.silent {
-        return "its Envoy has not answered for some seconds".to_owned();
+    if status.unresponsive {
+        return "Envoy has not responded for several seconds".to_owned();
     }
-    if seen.idle {
-        return "no MeshGateway selects it: it serves nothing".to_owned();
+    if expected.idle {
+        return "no MeshGateway selects this proxy, so it has no listeners".to_owned();
     }
     String::new()
 }

@@ -1,4 +1,5 @@
-//! PURE: the Dataplane of a proxy that was lost. It stays, for the proxy is missed, but nobody is sent to it until it is back.
+//! Marks the inbounds of a proxy not ready when its connection is lost, and ready again when it
+//! reconnects. The Dataplane is kept, so that status reports the proxy as disconnected.
 
 use prost::Message as _;
 use torii_mesh::{ProxyId, is_ready};
@@ -13,72 +14,77 @@ use torii_store::{Change, KeyPrecondition, Op, Proposal, View};
 use crate::proxies::registration::SubmittedDataplane;
 use crate::{cross_zone::ingress, storage::replica};
 
-/// Port in the place of the inbounds that a gateway of ours does not have: the index reads from the mark that it is lost.
-const GATEWAY: u32 = 0;
+/// Placeholder port recorded for a builtin gateway, which has no inbounds. The index reads it from
+/// the metadata to see that the gateway is disconnected.
+const GATEWAY_PLACEHOLDER_PORT: u32 = 0;
 
-/// Takes the inbounds of a lost proxy out of use; nothing when the proxy did not bring its Dataplane, or has none in use.
-pub(crate) fn missed(view: &View, id: &ProxyId) -> Option<Proposal> {
+/// Returns the proposal that marks a proxy's inbounds not ready, or `None` if it did not
+/// self-register or has no ready inbounds.
+pub(crate) fn mark_unready(view: &View, id: &ProxyId) -> Option<Proposal> {
     if id.is_ingress() {
-        return ingress::missed(view, id);
+        return ingress::mark_unready(view, id);
     }
     if id.is_egress() {
-        // The proxies of the zone find out for themselves, and have no other way where it was the only one.
+        // Proxies detect a failed egress themselves, and have no alternative if it was the only
+        // one.
         return None;
     }
-    change(view, id, take_out)
+    update_dataplane(view, id, disable_inbounds)
 }
 
-/// Puts them back into use when it is found again; nothing when it was not missed.
-pub(crate) fn found(view: &View, id: &ProxyId) -> Option<Proposal> {
+/// Returns the proposal that restores a reconnected proxy's inbounds, or `None` if they were not
+/// marked.
+pub(crate) fn mark_ready(view: &View, id: &ProxyId) -> Option<Proposal> {
     if id.is_ingress() {
-        return ingress::found(view, id);
+        return ingress::mark_ready(view, id);
     }
     if id.is_egress() {
         return None;
     }
-    change(view, id, put_back)
+    update_dataplane(view, id, restore_inbounds)
 }
 
-/// Takes out of use what is in use; whether that is anything.
-fn take_out(brought: &mut SubmittedDataplane, networking: &mut Networking) -> bool {
-    let known = brought.out.len();
+/// Marks ready inbounds not ready and records their ports. Returns whether anything changed.
+fn disable_inbounds(submitted: &mut SubmittedDataplane, networking: &mut Networking) -> bool {
+    let recorded = submitted.unready_ports.len();
     let gateway = networking.gateway.as_ref();
-    if known == 0 && gateway.is_some_and(|gateway| gateway.r#type() == GatewayType::Builtin) {
-        brought.out.push(GATEWAY);
+    if recorded == 0 && gateway.is_some_and(|gateway| gateway.r#type() == GatewayType::Builtin) {
+        submitted.unready_ports.push(GATEWAY_PLACEHOLDER_PORT);
     }
     let inbounds = networking.inbound.iter_mut();
     for inbound in inbounds.filter(|inbound| is_ready(inbound)) {
-        brought.out.push(inbound.port);
+        submitted.unready_ports.push(inbound.port);
         inbound.state = State::NotReady.into();
-        // What earlier versions of Kuma read.
+        // The field that older Kuma versions read.
         inbound.health = Some(Health { ready: false });
     }
-    // Missed once is enough: it is asked again until there is nothing to do.
-    brought.out.len() > known
+    // Must be idempotent, because the reconciler calls this until nothing changes.
+    submitted.unready_ports.len() > recorded
 }
 
-/// Puts back into use what was taken out of it; whether that is anything.
-fn put_back(brought: &mut SubmittedDataplane, networking: &mut Networking) -> bool {
-    let out = std::mem::take(&mut brought.out);
-    let taken =
-        |inbound: &&mut Inbound| out.contains(&inbound.port) && inbound.state() == State::NotReady;
-    for inbound in networking.inbound.iter_mut().filter(taken) {
+/// Restores the recorded inbounds. Returns whether there were any.
+fn restore_inbounds(submitted: &mut SubmittedDataplane, networking: &mut Networking) -> bool {
+    let ports = std::mem::take(&mut submitted.unready_ports);
+    let was_disabled = |inbound: &&mut Inbound| {
+        ports.contains(&inbound.port) && inbound.state() == State::NotReady
+    };
+    for inbound in networking.inbound.iter_mut().filter(was_disabled) {
         inbound.state = State::Ready.into();
         inbound.health = None;
     }
-    !out.is_empty()
+    !ports.is_empty()
 }
 
-fn change(
+fn update_dataplane(
     view: &View,
     id: &ProxyId,
-    change: impl FnOnce(&mut SubmittedDataplane, &mut Networking) -> bool,
+    update: impl FnOnce(&mut SubmittedDataplane, &mut Networking) -> bool,
 ) -> Option<Proposal> {
-    let mark = replica::registration(id);
-    let mut brought = SubmittedDataplane::read(view.mark(&mark)?);
+    let metadata_key = replica::registration_key(id);
+    let mut submitted = SubmittedDataplane::from_bytes(view.metadata_value(&metadata_key)?);
     let stored = view.get(&id.key())?;
     let mut spec: DataplaneSpec = stored.decode::<Dataplane>().ok()?;
-    change(&mut brought, spec.networking.as_mut()?).then(|| Proposal {
+    update(&mut submitted, spec.networking.as_mut()?).then(|| Proposal {
         changes: vec![Change {
             key: stored.key.clone(),
             expect: KeyPrecondition::Modified(stored.modified.revision),
@@ -88,7 +94,7 @@ fn change(
                 created: None,
             },
         }],
-        marks: [(mark, Some(brought.to_mark()))].into(),
+        metadata: [(metadata_key, Some(submitted.to_bytes()))].into(),
         by: format!("dataplane {id}"),
     })
 }
@@ -98,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_in_use_is_in_use_again() {
+    fn only_previously_ready_inbounds_are_restored() {
         let inbound = |port, state: State, ready| Inbound {
             port,
             state: state.into(),
@@ -107,7 +113,7 @@ mod tests {
         };
         let inbounds = [
             inbound(80, State::Ready, true),
-            // As earlier versions of Kuma say it.
+            // Not ready in the format of older Kuma versions.
             inbound(81, State::Ready, false),
             inbound(82, State::NotReady, false),
             inbound(80, State::Ignored, true),
@@ -116,13 +122,13 @@ mod tests {
             inbound: inbounds.to_vec(),
             ..Networking::default()
         };
-        let mut brought = SubmittedDataplane::default();
-        assert!(take_out(&mut brought, &mut networking));
-        assert_eq!(brought.out, [80]);
+        let mut submitted = SubmittedDataplane::default();
+        assert!(disable_inbounds(&mut submitted, &mut networking));
+        assert_eq!(submitted.unready_ports, [80]);
         assert!(!networking.inbound.iter().any(is_ready));
-        assert!(!take_out(&mut brought, &mut networking));
+        assert!(!disable_inbounds(&mut submitted, &mut networking));
 
-        assert!(put_back(&mut brought, &mut networking));
+        assert!(restore_inbounds(&mut submitted, &mut networking));
         assert!(is_ready(&networking.inbound[0]));
         assert_eq!(networking.inbound[1..], inbounds[1..]);
     }

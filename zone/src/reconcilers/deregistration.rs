@@ -1,8 +1,10 @@
-//! Departures: what becomes of the Dataplanes of proxies that went away.
+//! Deregisters disconnected proxies.
 //!
-//! One that was stopped is gone: so is the Dataplane that it brought along. One that was lost is missed until it is back or
-//! somebody deletes its Dataplane; nobody is sent to it meanwhile. What people wrote stays as it is. When most are lost at once,
-//! it is rather this control plane that is cut off (decision 063).
+//! After a graceful shutdown, a self-registered Dataplane is deleted. After a lost connection, it
+//! is marked not ready and reported as disconnected until the proxy reconnects or an operator
+//! deletes it. Operator-created Dataplanes are left unchanged. If most proxies disconnect together,
+//! the control plane itself is probably partitioned, so their grace period is extended (decision
+//! 009).
 
 use std::cell::LazyCell;
 
@@ -19,92 +21,98 @@ use crate::engine::snapshot_cache::SnapshotCache;
 use crate::proxies::grace_period::DisconnectTracker;
 use crate::{cross_zone::ingress, proxies::unready, storage::replica};
 
-/// Wants no Dataplane in use whose proxy is away for good.
+/// Deletes or disables the Dataplanes of proxies whose grace period has expired.
 #[derive(Debug)]
 pub(crate) struct DeregistrationReconciler {
-    pub(crate) absences: DisconnectTracker,
-    pub(crate) slots: SnapshotCache,
+    pub(crate) disconnects: DisconnectTracker,
+    pub(crate) snapshots: SnapshotCache,
     pub(crate) reports: ProxyStatusTable,
     pub(crate) engine: EngineHandle,
 }
 
 impl Reconciler for DeregistrationReconciler {
-    const NAME: &'static str = "departures";
+    const NAME: &'static str = "deregistration";
 
-    /// Nothing: who goes tells it.
-    fn concerns(&self, _changed: &ResourceChange) -> bool {
+    /// Triggered by disconnects, not by resource changes.
+    fn is_triggered_by(&self, _changed: &ResourceChange) -> bool {
         false
     }
 
-    fn wish(&self, view: &View, now: Timestamp) -> ReconcilePlan {
-        let here = |id: &ProxyId| self.slots.wanted(id);
-        let overdue = self.absences.overdue(here);
+    fn reconcile(&self, view: &View, now: Timestamp) -> ReconcilePlan {
+        let is_connected = |id: &ProxyId| self.snapshots.is_connected(id);
+        let expired = self.disconnects.take_expired(is_connected);
         let mut proposal = Proposal::default();
-        // Counted when somebody was lost.
-        let counts = LazyCell::new(|| (self.absences.count(here), self.slots.count()));
-        for id in &overdue.proxies {
+        // Computed lazily, only if a connection was lost.
+        let counts =
+            LazyCell::new(|| (self.disconnects.count(is_connected), self.snapshots.count()));
+        for id in &expired.proxies {
             let status = self.reports.get(id);
-            let stopped =
-                status.is_some_and(|status| status.absence == Some(DisconnectReason::Stopped));
-            if !stopped && self.absences.excuse(id, counts.0, counts.1) {
+            let stopped = status
+                .is_some_and(|status| status.disconnect_reason == Some(DisconnectReason::Stopped));
+            if !stopped && self.disconnects.extend_grace_period(id, counts.0, counts.1) {
                 continue;
             }
-            if let Some(farewell) = farewell(view, id, stopped) {
-                proposal.changes.extend(farewell.changes);
-                proposal.marks.extend(farewell.marks);
+            if let Some(deregistration) = deregister(view, id, stopped) {
+                proposal.changes.extend(deregistration.changes);
+                proposal.metadata.extend(deregistration.metadata);
                 continue;
             }
             if view.get(&id.key()).is_none() {
-                self.reports.forget(id);
+                self.reports.remove(id);
             }
             if !stopped {
-                self.engine.lost(id.clone());
+                self.engine.sync_disconnected(id.clone());
             }
-            self.absences.end(id);
+            self.disconnects.end(id);
         }
-        let next = overdue.next.into_iter().chain(self.absences.next()).min();
+        let next = expired
+            .next
+            .into_iter()
+            .chain(self.disconnects.next_expiry())
+            .min();
         ReconcilePlan {
             proposal,
-            again: next.map(|left| now + left),
+            requeue_at: next.map(|remaining| now + remaining),
             ..ReconcilePlan::default()
         }
     }
 
-    fn postponed(&self) {
-        self.absences.postpone();
+    fn on_postponed(&self) {
+        self.disconnects.postpone();
     }
 }
 
-/// Proposal for the Dataplane of a proxy that is away; nothing when it is done, or when there is nothing to do for one that did
-/// not bring its resource.
-fn farewell(view: &View, id: &ProxyId, stopped: bool) -> Option<Proposal> {
-    let mark = replica::registration(id);
+/// Returns the proposal that deregisters a disconnected proxy, or `None` if there is nothing left
+/// to do.
+fn deregister(view: &View, id: &ProxyId, stopped: bool) -> Option<Proposal> {
+    let metadata_key = replica::registration_key(id);
     let stored = view.get(&id.key());
-    if view.mark(&mark).is_none() {
-        let overwritten = replica::overwritten(id);
-        if stored.is_none() && view.mark(&overwritten).is_some() {
+    if view.metadata_value(&metadata_key).is_none() {
+        let overwritten = replica::overwritten_key(id);
+        if stored.is_none() && view.metadata_value(&overwritten).is_some() {
             return Some(Proposal {
-                marks: [(overwritten, None)].into(),
+                metadata: [(overwritten, None)].into(),
                 ..Proposal::default()
             });
         }
-        // What people wrote stays; what the zone has said in it would lead others to nobody.
-        let silent = ingress::announce(stored.filter(|_| id.is_ingress())?, &[], None)?;
+        // Keep an operator-created ingress, but clear its services so that other zones stop routing
+        // to it.
+        let clear_services = ingress::advertise(stored.filter(|_| id.is_ingress())?, &[], None)?;
         return Some(Proposal {
-            changes: vec![silent],
+            changes: vec![clear_services],
             ..Proposal::default()
         });
     }
     if !stopped && stored.is_some() {
-        return unready::missed(view, id);
+        return unready::mark_unready(view, id);
     }
-    // The Dataplane and its mark go together.
+    // Delete the Dataplane and its registration metadata atomically.
     Some(Proposal {
         changes: stored
             .iter()
             .map(|stored| system_change::remove(stored))
             .collect(),
-        marks: [(mark, None)].into(),
+        metadata: [(metadata_key, None)].into(),
         ..Proposal::default()
     })
 }

@@ -1,4 +1,5 @@
-//! The virtual addresses of names that no global gives any: there is none, it is Kuma's, or it cannot be reached (names §4.3).
+//! Allocates VIPs in the zone when the global control plane does not, because there is none, it is
+//! Kuma, or it is unreachable (names §4.3).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,77 +14,84 @@ use torii_vip::{ActiveVipCidrs, VipAllocator, VipDemand, VipLeases};
 
 use crate::storage::replica;
 
-/// Time that a global has for the address of a new name. What the zone gives away meanwhile is served as well as the global's,
-/// but other zones have another.
-const PATIENCE: SignedDuration = SignedDuration::from_secs(3);
+/// How long to wait for the global to allocate a VIP for a new hostname. A VIP that the zone
+/// allocates instead works just as well, but differs from the one in other zones.
+const GLOBAL_ALLOCATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 
-/// Wants an address for each name that the global has none for; for each name, where the operator has chosen their network.
+/// Allocates a VIP for each hostname that has none from the global, or for all hostnames if the
+/// zone has its own VIP CIDR.
 #[derive(Debug, Default)]
-pub(crate) struct ZoneVipReconciler(Mutex<NamesMemory>);
+pub(crate) struct ZoneVipReconciler(Mutex<VipState>);
 
 #[derive(Debug, Default)]
-struct NamesMemory {
-    names: HostnameTracker,
-    /// Until when the global has time for a name.
-    waiting: BTreeMap<Arc<str>, Timestamp>,
+struct VipState {
+    hostnames: HostnameTracker,
+    /// Per hostname, the deadline for the global to allocate a VIP.
+    deadlines: BTreeMap<Arc<str>, Timestamp>,
 }
 
 impl Reconciler for ZoneVipReconciler {
-    const NAME: &'static str = "names";
+    const NAME: &'static str = "vips";
 
-    fn concerns(&self, changed: &ResourceChange) -> bool {
-        vip_changes::concerned(changed)
+    fn is_triggered_by(&self, changed: &ResourceChange) -> bool {
+        vip_changes::affects_vips(changed)
     }
 
-    fn wish(&self, view: &View, now: Timestamp) -> ReconcilePlan {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let NamesMemory { names, waiting } = &mut *known;
+    fn reconcile(&self, view: &View, now: Timestamp) -> ReconcilePlan {
+        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let VipState {
+            hostnames,
+            deadlines,
+        } = &mut *state;
         let key = ActiveVipCidrs::key();
-        let stored = view.get(&key).map(|one| &**one);
-        let ranges = ActiveVipCidrs::of(stored);
-        let lasting = ranges.lasting(now);
-        let ended = (lasting != ranges)
-            .then(|| system_change::copy(lasting.resource(), stored))
+        let stored = view.get(&key).map(|resource| &**resource);
+        let cidrs = ActiveVipCidrs::from_resource(stored);
+        let unexpired = cidrs.without_expired(now);
+        let cidr_update = (unexpired != cidrs)
+            .then(|| system_change::copy(unexpired.to_resource(), stored))
             .flatten();
-        let own = ranges.chosen().own();
-        // Only a global of Torii's leaves a mark.
-        let follows = own.is_none() && replica::mark(view).is_some();
-        let mut without = BTreeSet::new();
-        let need = |name: &Arc<str>, leases: &VipLeases| {
-            if own.is_none() && leases.is_served_by_global(name) {
-                waiting.remove(name);
-                return VipDemand::No;
+        let zone_cidr = cidrs.configured().zone_cidr();
+        // Only a Torii global sends checkpoints.
+        let has_torii_global = zone_cidr.is_none() && replica::checkpoint(view).is_some();
+        let mut unallocated = BTreeSet::new();
+        let demand = |name: &Arc<str>, leases: &VipLeases| {
+            if zone_cidr.is_none() && leases.is_served_by_global(name) {
+                deadlines.remove(name);
+                return VipDemand::NotNeeded;
             }
-            if !follows || leases.has(VipAllocator::ALONE, name) {
-                return VipDemand::Yes;
+            if !has_torii_global || leases.has_vip(VipAllocator::ZONE_FALLBACK, name) {
+                return VipDemand::Needed;
             }
-            without.insert(name.clone());
-            let end = *waiting.entry(name.clone()).or_insert(now + PATIENCE);
-            if end <= now {
-                VipDemand::Yes
+            unallocated.insert(name.clone());
+            let deadline = *deadlines
+                .entry(name.clone())
+                .or_insert(now + GLOBAL_ALLOCATION_TIMEOUT);
+            if deadline <= now {
+                VipDemand::Needed
             } else {
-                VipDemand::From(end)
+                VipDemand::NeededAt(deadline)
             }
         };
-        let (mut changes, again) = names.settle(view, ranges.allotter(), now, need);
-        changes.extend(ended);
-        let homeless = (names.homeless() > 0).then(|| BlockedReason {
+        let (mut changes, requeue_at) = hostnames.allocate(view, cidrs.allocator(), now, demand);
+        changes.extend(cidr_update);
+        let exhausted = (hostnames.unallocated_count() > 0).then(|| BlockedReason {
             resource: None,
             reason: format!(
-                "{} names have no address, because {} is full: start the zone with a larger --vip-range",
-                names.homeless(),
-                ranges.chosen(),
+                "{} hostnames have no VIP because {} is exhausted. Restart the zone with a larger --vip-cidr",
+                hostnames.unallocated_count(),
+                cidrs.configured(),
             ),
         });
-        // Whose time is over is asked about until it has an address, however long that takes, or nothing gives it any more.
-        waiting.retain(|name, end| *end > now || without.contains(name));
+        // Keep an expired deadline until the hostname gets a VIP or is removed, so that the wait
+        // does not restart.
+        deadlines.retain(|name, deadline| *deadline > now || unallocated.contains(name));
         ReconcilePlan {
             proposal: Proposal {
                 changes,
                 ..Proposal::default()
             },
-            again: again.into_iter().chain(lasting.again()).min(),
-            obstacles: homeless.into_iter().collect(),
+            requeue_at: requeue_at.into_iter().chain(unexpired.next_expiry()).min(),
+            blocked: exhausted.into_iter().collect(),
         }
     }
 }
@@ -101,7 +109,7 @@ mod tests {
     use super::*;
     use crate::testing::TestZone;
 
-    /// An instance of the service `a`.
+    /// Returns a Dataplane of the service `a`.
     fn instance() -> Resource {
         let inbound = Inbound {
             port: 80,
@@ -118,42 +126,43 @@ mod tests {
         Resource::new::<Dataplane>("default", "a-1", &spec)
     }
 
-    /// The global may be away, and about to give that address to another.
+    /// The global may be unreachable and about to reassign that VIP.
     #[tokio::test]
-    async fn a_name_whose_address_the_global_only_keeps_gets_one_of_the_zone() {
+    async fn zone_allocates_vip_when_global_lease_is_about_to_expire() {
         let start = Timestamp::UNIX_EPOCH;
-        for (lingers, given) in [(true, 0), (false, 1)] {
+        for (lingers, allocated) in [(true, 0), (false, 1)] {
             let lease = VipLease {
                 name: "a.mesh".into(),
                 unused_since: Some(start),
                 lingers,
                 origin: torii_vip::HostnameOrigin::default(),
             };
-            let state = [instance(), lease.resource([240, 1, 2, 3].into())];
+            let state = [instance(), lease.to_resource([240, 1, 2, 3].into())];
             let zone = TestZone::new().await;
             zone.commit(state.map(create).into(), Some("a/1/3")).await;
-            let (keeper, view) = (ZoneVipReconciler::default(), zone.store.view());
-            assert!(keeper.wish(&view, start).is_empty());
-            let wish = keeper.wish(&view, start + PATIENCE);
-            assert_eq!(wish.proposal.changes.len(), given, "{lingers}");
-            zone.end().await;
+            let (reconciler, view) = (ZoneVipReconciler::default(), zone.store.view());
+            assert!(reconciler.reconcile(&view, start).is_empty());
+            let plan = reconciler.reconcile(&view, start + GLOBAL_ALLOCATION_TIMEOUT);
+            assert_eq!(plan.proposal.changes.len(), allocated, "{lingers}");
+            zone.shutdown().await;
         }
     }
 
-    /// Wishes are worked out twice before they are made so, and again for minutes where they cannot be.
+    /// A plan is computed twice before it is committed, and repeatedly for minutes if the commit
+    /// fails.
     #[tokio::test]
-    async fn a_name_waits_for_the_global_once() {
+    async fn wait_for_global_is_not_restarted() {
         let zone = TestZone::new().await;
         zone.commit(vec![create(instance())], Some("a/1/3")).await;
-        let (keeper, view) = (ZoneVipReconciler::default(), zone.store.view());
+        let (reconciler, view) = (ZoneVipReconciler::default(), zone.store.view());
         let start = Timestamp::UNIX_EPOCH;
-        let wish = keeper.wish(&view, start);
-        assert!(wish.is_empty());
-        assert_eq!(wish.again, Some(start + PATIENCE));
-        for late in [3, 3, 60] {
-            let wish = keeper.wish(&view, start + PATIENCE * late);
-            assert_eq!(wish.proposal.changes.len(), 1, "{late}");
+        let plan = reconciler.reconcile(&view, start);
+        assert!(plan.is_empty());
+        assert_eq!(plan.requeue_at, Some(start + GLOBAL_ALLOCATION_TIMEOUT));
+        for factor in [3, 3, 60] {
+            let plan = reconciler.reconcile(&view, start + GLOBAL_ALLOCATION_TIMEOUT * factor);
+            assert_eq!(plan.proposal.changes.len(), 1, "{factor}");
         }
-        zone.end().await;
+        zone.shutdown().await;
     }
 }

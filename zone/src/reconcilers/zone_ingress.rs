@@ -1,4 +1,5 @@
-//! Keeper of what the zone's ingresses say that it has: other zones go by that.
+//! Keeps the `availableServices` of the zone's ingresses up to date. Other zones route by that
+//! list.
 
 use std::sync::Arc;
 
@@ -10,46 +11,49 @@ use torii_resource::Kind as _;
 use torii_resource::kinds::ZoneIngress;
 use torii_store::{Proposal, ResourceChange, View};
 
-use crate::cross_zone::ingress::{AdvertisedServices, announce};
+use crate::cross_zone::ingress::{AdvertisedServices, advertise};
 use crate::cross_zone::tunnel::TunnelAdvertisement;
 use crate::engine::snapshot_cache::SnapshotCache;
 use crate::storage::replica;
 
-/// Wants each ingress to say what the zone has, as long as its proxy is there. One that people wrote and that has no proxy of
-/// ours stays as it is.
+/// Writes the zone's services to each ingress whose proxy is connected. An operator-created ingress
+/// without a connected proxy is left unchanged.
 #[derive(Debug)]
 pub(crate) struct ZoneIngressReconciler {
-    pub(crate) offer: AdvertisedServices,
-    pub(crate) slots: SnapshotCache,
-    /// Name of the zone.
+    pub(crate) advertised_services: AdvertisedServices,
+    pub(crate) snapshots: SnapshotCache,
+    /// Zone name.
     pub(crate) zone: String,
-    /// The key that its ingresses show at the other end of tunnels.
+    /// The key that this zone's ingresses present on reverse tunnels.
     pub(crate) tunnel_key: Arc<str>,
 }
 
 impl Reconciler for ZoneIngressReconciler {
-    const NAME: &'static str = "ingresses";
+    const NAME: &'static str = "zone-ingress";
 
-    fn concerns(&self, changed: &ResourceChange) -> bool {
+    fn is_triggered_by(&self, changed: &ResourceChange) -> bool {
         changed.key.kind.as_str() == ZoneIngress::DESCRIPTOR.name
     }
 
-    fn wish(&self, view: &View, _now: Timestamp) -> ReconcilePlan {
-        let Some(services) = self.offer.services() else {
+    fn reconcile(&self, view: &View, _now: Timestamp) -> ReconcilePlan {
+        let Some(services) = self.advertised_services.services() else {
             return ReconcilePlan::default();
         };
-        let own = view.list(ZoneIngress::DESCRIPTOR.name);
-        let own = own.filter(|ingress| !replica::is_copy(ingress));
-        let changes = own.filter_map(|ingress| {
+        let local = view.list(ZoneIngress::DESCRIPTOR.name);
+        let local = local.filter(|ingress| !replica::is_from_global(ingress));
+        let changes = local.filter_map(|ingress| {
             let id = ProxyId::ingress(&ingress.key.name);
-            let registered = view.mark(&replica::registration(&id)).is_some();
-            if !registered && !self.slots.wanted(&id) {
+            let registered = view
+                .metadata_value(&replica::registration_key(&id))
+                .is_some();
+            if !registered && !self.snapshots.is_connected(&id) {
                 return None;
             }
-            let lost = replica::is_lost(view, &id);
-            let tunnels = TunnelAdvertisement::of(view, &self.zone, &self.tunnel_key, ingress);
-            let services = if lost { &[][..] } else { &services };
-            announce(ingress, services, tunnels.as_ref())
+            let disconnected = replica::is_unready(view, &id);
+            let tunnels =
+                TunnelAdvertisement::for_ingress(view, &self.zone, &self.tunnel_key, ingress);
+            let services = if disconnected { &[][..] } else { &services };
+            advertise(ingress, services, tunnels.as_ref())
         });
         ReconcilePlan {
             proposal: Proposal {

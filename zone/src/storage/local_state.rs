@@ -1,8 +1,8 @@
-//! Resources that only this zone has, in a file of its data folder: its own Secrets, with the keys of the tokens that it has
-//! made, and the leases of addresses that it has given to names, as far as they would not come out the same again.
+//! Saves zone-only state to a file in the data directory: the zone's Secrets, including its token
+//! signing keys, and the VIP leases that cannot be recomputed.
 //!
-//! Everything else the global gives back to a zone that has lost its store. With this file it is the zone that it was, also at
-//! another machine.
+//! A zone that loses its store recovers everything else from the global control plane. With this
+//! file, it keeps its identity even on another host.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -22,62 +22,67 @@ use torii_vip::{ActiveVipCidrs, VipAllocator, VipLeases};
 
 use crate::storage::replica;
 
-/// Name of the file. It holds private keys.
-const FILE: &str = "own.backup";
-/// Name of the store's mark that is there while only a part of the file is back in it.
-const PART: &str = "own/part";
+/// Name of the file, which contains private keys.
+const FILE_NAME: &str = "own.backup";
+/// Metadata key that is set while a restore from the file is incomplete.
+const PARTIAL_RESTORE_KEY: &str = "own/part";
 
-/// Why a zone does not get back what only it has.
+/// A failure to restore zone-only state.
 #[derive(Debug, thiserror::Error)]
 pub enum LocalStateError {
-    /// The file.
+    /// The file could not be read.
     #[error(
-        "cannot read {path}: {source}; without the file the zone starts too, and the tokens that it has made are good for nothing then"
+        "failed to read {path}: {source}. The zone can start without this file, but all tokens that it issued will be invalid"
     )]
     File {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// Why.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The store did not take it.
-    #[error("cannot store what the zone had of its own: {0}")]
+    /// The restored resources could not be stored.
+    #[error("failed to store restored zone state: {0}")]
     Store(#[from] StoreError),
 }
 
-/// Whether the global never has a zone's resources of this kind.
-pub(crate) fn stays_here(kind: &str) -> bool {
+/// Returns whether a zone's resources of this kind are never synced to the global.
+pub(crate) fn is_zone_only_kind(kind: &str) -> bool {
     let mut kinds = KINDS.iter().map(|entry| &entry.descriptor);
-    kinds.any(|known| {
-        known.name == kind && known.sync.provided_by_zone && !known.sync.consumed_by_global
+    kinds.any(|descriptor| {
+        descriptor.name == kind
+            && descriptor.sync.provided_by_zone
+            && !descriptor.sync.consumed_by_global
     })
 }
 
-/// Whether whoever goes on as this zone has a resource from its file, or makes it again by itself.
-pub(crate) fn is_kept_apart(resource: &Resource) -> bool {
-    let is_apart = VipLeases::is_of_zone(&resource.key) || stays_here(resource.key.kind.as_str());
-    is_apart && !replica::is_copy(resource)
+/// Returns whether a successor of this zone restores the resource from the file or recomputes it.
+pub(crate) fn is_local_state(resource: &Resource) -> bool {
+    let is_local =
+        VipLeases::is_zone_owned(&resource.key) || is_zone_only_kind(resource.key.kind.as_str());
+    is_local && !replica::is_from_global(resource)
 }
 
-/// The giver of the zone's own addresses.
-fn allotter(view: &View) -> VipAllocator {
-    let ranges = view.get(&ActiveVipCidrs::key()).map(|one| &**one);
-    ActiveVipCidrs::of(ranges).allotter()
+/// Returns the zone's VIP allocator.
+fn allocator(view: &View) -> VipAllocator {
+    let cidrs = view.get(&ActiveVipCidrs::key()).map(|item| &**item);
+    ActiveVipCidrs::from_resource(cidrs).allocator()
 }
 
-/// Whether the file has a resource, where this one gives addresses.
-fn is_own(allotter: VipAllocator, resource: &Resource) -> bool {
-    let is_kept = match VipLeases::is_of_zone(&resource.key) {
-        true => VipLeases::is_memory(allotter, resource),
-        false => stays_here(resource.key.kind.as_str()),
+/// Returns whether a resource belongs in the file.
+fn should_save(allocator: VipAllocator, resource: &Resource) -> bool {
+    let needs_saving = match VipLeases::is_zone_owned(&resource.key) {
+        true => VipLeases::needs_backup(allocator, resource),
+        false => is_zone_only_kind(resource.key.kind.as_str()),
     };
-    is_kept && !replica::is_copy(resource)
+    needs_saving && !replica::is_from_global(resource)
 }
 
-fn own(view: &View) -> Vec<Resource> {
-    let of = allotter(view);
+fn resources_to_save(view: &View) -> Vec<Resource> {
+    let vip_allocator = allocator(view);
     let all = view.iter().map(Arc::as_ref);
-    all.filter(|one| is_own(of, one)).cloned().collect()
+    all.filter(|item| should_save(vip_allocator, item))
+        .cloned()
+        .collect()
 }
 
 fn read(path: &Path) -> io::Result<Vec<Resource>> {
@@ -97,11 +102,15 @@ fn write(path: &Path, view: &View, resources: Vec<Resource>) -> io::Result<()> {
     write_private(path, &bytes)
 }
 
-/// Gives a store that has nothing of its own what the folder's file has; whether it did: then the zone is not as new as its store.
-pub(crate) async fn restore(store: &Store, folder: &Path) -> Result<bool, LocalStateError> {
-    let path = folder.join(FILE);
+/// Restores the file into a store that has no zone-only state or an incomplete restore. Returns
+/// whether it did, which means that the zone is older than its store.
+pub(crate) async fn restore(store: &Store, dir: &Path) -> Result<bool, LocalStateError> {
+    let path = dir.join(FILE_NAME);
     let view = store.view();
-    if !path.exists() || !own(&view).is_empty() && view.mark(PART).is_none() {
+    if !path.exists()
+        || !resources_to_save(&view).is_empty()
+            && view.metadata_value(PARTIAL_RESTORE_KEY).is_none()
+    {
         return Ok(false);
     }
     drop(view);
@@ -110,41 +119,42 @@ pub(crate) async fn restore(store: &Store, folder: &Path) -> Result<bool, LocalS
         expect: KeyPrecondition::Any,
         ..system_change::create(resource)
     });
-    let whole = BTreeMap::from([(PART.to_owned(), None)]);
-    let part = BTreeMap::from([(PART.to_owned(), Some(Bytes::new()))]);
-    for mut proposal in system_change::proposals(changes.collect(), whole) {
-        if proposal.marks.is_empty() {
-            proposal.marks.clone_from(&part);
+    let complete = BTreeMap::from([(PARTIAL_RESTORE_KEY.to_owned(), None)]);
+    let partial = BTreeMap::from([(PARTIAL_RESTORE_KEY.to_owned(), Some(Bytes::new()))]);
+    for mut proposal in system_change::proposals(changes.collect(), complete) {
+        if proposal.metadata.is_empty() {
+            proposal.metadata.clone_from(&partial);
         }
-        proposal.by = format!("the zone's file {FILE}");
+        proposal.by = format!("restore from {FILE_NAME}");
         store.propose(proposal).await?;
     }
-    tracing::info!("the zone has its own Secrets from the file {FILE}");
+    tracing::info!("restored zone Secrets from {FILE_NAME}");
     Ok(true)
 }
 
-/// Makes the file what the store is.
-pub(crate) fn save(store: &Store, folder: &Path) {
-    let (path, view) = (folder.join(FILE), store.view());
-    let resources = own(&view);
-    let is_so = read(&path).is_ok_and(|known| known == resources);
-    if !is_so && let Err(error) = write(&path, &view, resources) {
-        tracing::warn!(%error, "what only this zone has is not kept beside its store");
+/// Writes the store's zone-only state to the file if it differs.
+pub(crate) fn save(store: &Store, dir: &Path) {
+    let (path, view) = (dir.join(FILE_NAME), store.view());
+    let resources = resources_to_save(&view);
+    let up_to_date = read(&path).is_ok_and(|saved| saved == resources);
+    if !up_to_date && let Err(error) = write(&path, &view, resources) {
+        tracing::warn!(%error, "failed to save zone state file");
     }
 }
 
-/// Keeps the file as the store is. Ends with the store.
-pub(crate) async fn keep(store: Store, folder: PathBuf) {
+/// Keeps the file in sync with the store until the store stops.
+pub(crate) async fn run(store: Store, dir: PathBuf) {
     let mut changes = store.watch(store.view().revision());
     loop {
-        save(&store, &folder);
+        save(&store, &dir);
         loop {
             match changes.next().await {
                 Some(StoreEvent::Batch(batch)) => {
-                    let of = allotter(&store.view());
+                    let vip_allocator = allocator(&store.view());
                     let changes = batch.changes.iter();
-                    let mut versions = changes.flat_map(|one| one.before.iter().chain(&one.after));
-                    if versions.any(|one| is_own(of, one)) {
+                    let mut versions =
+                        changes.flat_map(|item| item.before.iter().chain(&item.after));
+                    if versions.any(|item| should_save(vip_allocator, item)) {
                         break;
                     }
                 }
@@ -168,27 +178,27 @@ mod tests {
 
     use super::*;
 
-    async fn open(folder: &Path, name: &str) -> Store {
-        let config = StoreConfig::single("east", folder.join(name));
+    async fn open(dir: &Path, name: &str) -> Store {
+        let config = StoreConfig::single("east", dir.join(name));
         Store::open(config, None).await.unwrap()
     }
 
-    async fn written(is_so: impl Fn() -> bool) {
-        let written = async {
-            while !is_so() {
+    async fn wait_until(condition: impl Fn() -> bool) {
+        let waiting = async {
+            while !condition() {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        let written = tokio::time::timeout(Duration::from_secs(60), written);
-        written.await.unwrap();
+        let waiting = tokio::time::timeout(Duration::from_secs(60), waiting);
+        waiting.await.unwrap();
     }
 
     #[tokio::test]
-    async fn a_zone_without_its_store_has_its_own_secrets_again() {
-        let folder = tempfile::tempdir().unwrap();
-        let folder = folder.path();
-        let store = open(folder, "first").await;
-        tokio::spawn(keep(store.clone(), folder.to_owned()));
+    async fn secrets_are_restored_after_store_loss() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        let store = open(dir, "first").await;
+        tokio::spawn(run(store.clone(), dir.to_owned()));
         let key = TokenFamily::User.signing_key(1);
         let proposal = Proposal {
             changes: vec![create_secret(key.clone(), "pem")],
@@ -196,45 +206,52 @@ mod tests {
         };
         store.propose(proposal).await.unwrap();
         let stored = store.view().get(&key).cloned().unwrap();
-        let file = folder.join(FILE);
-        written(|| read(&file).is_ok_and(|resources| resources.len() == 1)).await;
+        let file = dir.join(FILE_NAME);
+        wait_until(|| read(&file).is_ok_and(|resources| resources.len() == 1)).await;
 
-        let other = open(folder, "second").await;
-        restore(&other, folder).await.unwrap();
+        let other = open(dir, "second").await;
+        restore(&other, dir).await.unwrap();
         let restored = other.view().get(&key).cloned().unwrap();
         assert_eq!(restored.spec, stored.spec);
         let audit = other.view();
         let newest = audit.audit().records().next_back().unwrap();
-        assert!(newest.by.contains(FILE), "{newest:?}");
-        // The process has ended in the middle of it.
+        assert!(newest.by.contains(FILE_NAME), "{newest:?}");
+        // Simulate a crash in the middle of a restore.
         let proposal = Proposal {
             changes: vec![create_secret(TokenFamily::User.signing_key(2), "pem")],
-            marks: [(PART.to_owned(), Some(Bytes::new()))].into(),
+            metadata: [(PARTIAL_RESTORE_KEY.to_owned(), Some(Bytes::new()))].into(),
             ..Proposal::default()
         };
-        let half = open(folder, "half").await;
-        half.propose(proposal).await.unwrap();
-        assert!(restore(&half, folder).await.unwrap());
-        assert!(half.view().get(&key).is_some() && half.view().mark(PART).is_none());
-        // What it has is newer than the file.
-        std::fs::write(folder.join(FILE), "damaged").unwrap();
-        restore(&other, folder).await.unwrap();
-        let third = open(folder, "third").await;
-        let refused = restore(&third, folder).await.unwrap_err().to_string();
-        assert!(refused.contains(FILE), "{refused}");
+        let interrupted = open(dir, "half").await;
+        interrupted.propose(proposal).await.unwrap();
+        assert!(restore(&interrupted, dir).await.unwrap());
+        assert!(
+            interrupted.view().get(&key).is_some()
+                && interrupted
+                    .view()
+                    .metadata_value(PARTIAL_RESTORE_KEY)
+                    .is_none()
+        );
+        // A store that already has zone-only state ignores the file.
+        std::fs::write(dir.join(FILE_NAME), "corrupt").unwrap();
+        restore(&other, dir).await.unwrap();
+        let third = open(dir, "third").await;
+        let error = restore(&third, dir).await.unwrap_err().to_string();
+        assert!(error.contains(FILE_NAME), "{error}");
     }
 
-    /// Another pod begins with an empty store, and an application may remember addresses for longer than that takes.
+    /// A replacement pod starts with an empty store, while applications may still have the old VIPs
+    /// cached.
     #[tokio::test]
-    async fn a_zone_without_its_store_gives_no_name_the_address_of_another() {
-        let folder = tempfile::tempdir().unwrap();
-        let folder = folder.path();
-        let store = open(folder, "first").await;
-        tokio::spawn(keep(store.clone(), folder.to_owned()));
-        let file = folder.join(FILE);
-        written(|| file.exists()).await;
-        let chosen = VipCidrs::read(["10.9.0.0/16"]).unwrap();
-        let ranges = ActiveVipCidrs::default().succeeded_by(chosen, true, Timestamp::UNIX_EPOCH);
+    async fn vip_leases_are_restored_after_store_loss() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        let store = open(dir, "first").await;
+        tokio::spawn(run(store.clone(), dir.to_owned()));
+        let file = dir.join(FILE_NAME);
+        wait_until(|| file.exists()).await;
+        let chosen = VipCidrs::parse(["10.9.0.0/16"]).unwrap();
+        let cidrs = ActiveVipCidrs::default().switch_to(chosen, true, Timestamp::UNIX_EPOCH);
         let lease = |name: &str, address| {
             let lease = VipLease {
                 name: name.into(),
@@ -242,12 +259,12 @@ mod tests {
                 lingers: false,
                 origin: torii_vip::HostnameOrigin::default(),
             };
-            lease.resource(address)
+            lease.to_resource(address)
         };
-        let first = ranges.allotter().candidates("a.mesh").next().unwrap();
+        let first = cidrs.allocator().candidates("a.mesh").next().unwrap();
         let second = Ipv4Addr::new(10, 9, 1, 2);
         let resources = [
-            ranges.resource(),
+            cidrs.to_resource(),
             lease("a.mesh", first),
             lease("b.mesh", second),
         ];
@@ -256,16 +273,16 @@ mod tests {
             ..Proposal::default()
         };
         store.propose(proposal).await.unwrap();
-        // Not only at a good end.
-        written(|| read(&file).is_ok_and(|resources| resources.len() == 2)).await;
+        // The file is written continuously, not only on a graceful shutdown.
+        wait_until(|| read(&file).is_ok_and(|resources| resources.len() == 2)).await;
 
-        let other = open(folder, "second").await;
-        assert!(restore(&other, folder).await.unwrap());
+        let other = open(dir, "second").await;
+        assert!(restore(&other, dir).await.unwrap());
         let view = other.view();
-        let restored = view.get(&ActiveVipCidrs::key()).map(|one| &**one);
-        assert_eq!(ActiveVipCidrs::of(restored), ranges);
+        let restored = view.get(&ActiveVipCidrs::key()).map(|item| &**item);
+        assert_eq!(ActiveVipCidrs::from_resource(restored), cidrs);
         assert!(view.get(&VipLeases::key(second)).is_some());
-        // It has that one again by itself.
+        // This lease is recomputed, so it is not saved.
         assert!(view.get(&VipLeases::key(first)).is_none());
     }
 }

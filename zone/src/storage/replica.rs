@@ -1,4 +1,5 @@
-//! The zone's durable copy: how what the global sent lies in the zone's own store, and how far it has been followed.
+//! The zone's durable replica of the global's resources, and the store metadata that tracks sync
+//! progress and proxy registrations.
 
 use jiff::Timestamp;
 
@@ -12,106 +13,125 @@ use torii_store::{Batch, View};
 
 use crate::proxies::registration::SubmittedDataplane;
 
-/// Name of the store's mark that holds the guard's memory of the global. It is written in the same batch as what the
-/// global sent, so that the copy and the memory are never apart.
-pub(crate) const MEMORY: &str = "upstream";
+/// Metadata key of the fence state. It is written in the same batch as the synced resources, so the
+/// two are always consistent.
+pub(crate) const FENCE_STATE_KEY: &str = "upstream";
 
-/// Name of the store's mark that says since when the copy was not followed, because its zone has begun with what a standby had kept. The
-/// next word of the global takes it away.
-pub(crate) const INHERITED: &str = "inherited";
+/// Metadata key that is set when the zone starts from the standby snapshot. Its value is the time
+/// since which the replica has not been synced. The next update from the global removes it.
+pub(crate) const INHERITED_KEY: &str = "inherited";
 
-/// Prefix of the store's marks for Dataplanes that a proxy brought along: only those are changed or deleted when it goes.
-const REGISTERED: &str = "registered/";
-/// The same for what a proxy brought in the place of what somebody wrote.
-const OVERWRITTEN: &str = "overwritten/";
+/// Metadata key prefix for self-registered Dataplanes. Only these are modified or deleted when
+/// their proxy disconnects.
+const REGISTERED_PREFIX: &str = "registered/";
+/// Metadata key prefix for submitted Dataplanes that replaced an operator-created one.
+const OVERWRITTEN_PREFIX: &str = "overwritten/";
 
-/// Name of the mark of a Dataplane that its proxy brought along.
-pub(crate) fn registration(id: &ProxyId) -> String {
-    format!("{REGISTERED}{}/{}", id.mesh, id.name)
+/// Returns the metadata key of a self-registered Dataplane.
+pub(crate) fn registration_key(id: &ProxyId) -> String {
+    format!("{REGISTERED_PREFIX}{}/{}", id.mesh, id.name)
 }
 
-/// Name of the mark of what a proxy brought along although somebody had written its Dataplane: that stays when it goes.
-pub(crate) fn overwritten(id: &ProxyId) -> String {
-    format!("{OVERWRITTEN}{}/{}", id.mesh, id.name)
+/// Returns the metadata key of a submitted Dataplane that replaced an operator-created one. Such a
+/// Dataplane is kept when its proxy stops.
+pub(crate) fn overwritten_key(id: &ProxyId) -> String {
+    format!("{OVERWRITTEN_PREFIX}{}/{}", id.mesh, id.name)
 }
 
-/// The resource that a proxy brought along last.
-pub(crate) fn brought(view: &View, id: &ProxyId) -> SubmittedDataplane {
-    let mark = view.mark(&registration(id));
-    let mark = mark.or_else(|| view.mark(&overwritten(id)));
-    mark.map(|mark| SubmittedDataplane::read(mark))
+/// Returns the record of the resource that a proxy last submitted.
+pub(crate) fn last_submitted(view: &View, id: &ProxyId) -> SubmittedDataplane {
+    let value = view.metadata_value(&registration_key(id));
+    let value = value.or_else(|| view.metadata_value(&overwritten_key(id)));
+    value
+        .map(|value| SubmittedDataplane::from_bytes(value))
         .unwrap_or_default()
 }
 
-/// The proxies that brought their Dataplane along.
+/// Returns the self-registered proxies.
 pub(crate) fn registered(view: &View) -> impl Iterator<Item = ProxyId> {
-    let marks = view.marks_from(REGISTERED);
-    marks.map_while(|(name, _)| registered_by(name))
+    let entries = view.metadata_from(REGISTERED_PREFIX);
+    entries.map_while(|(name, _)| parse_registration_key(name))
 }
 
-/// The proxies that are lost.
-pub(crate) fn lost(view: &View) -> impl Iterator<Item = ProxyId> {
-    let marks = view.marks_from(REGISTERED);
-    let marks = marks.map_while(|(name, mark)| Some((registered_by(name)?, mark)));
-    let lost = marks.filter(|(_, mark)| !SubmittedDataplane::read(mark).out.is_empty());
-    lost.map(|(id, _)| id)
+/// Returns the proxies that are marked not ready because their connection was lost.
+pub(crate) fn unready_proxies(view: &View) -> impl Iterator<Item = ProxyId> {
+    let entries = view.metadata_from(REGISTERED_PREFIX);
+    let entries = entries.map_while(|(name, value)| Some((parse_registration_key(name)?, value)));
+    let unready = entries.filter(|(_, value)| {
+        !SubmittedDataplane::from_bytes(value)
+            .unready_ports
+            .is_empty()
+    });
+    unready.map(|(id, _)| id)
 }
 
-/// Whether a proxy was lost and is not back: nobody is to be sent to it.
-pub(crate) fn is_lost(view: &View, id: &ProxyId) -> bool {
-    let mark = view.mark(&registration(id));
-    mark.is_some_and(|mark| !SubmittedDataplane::read(mark).out.is_empty())
+/// Returns whether a proxy is marked not ready because its connection was lost.
+pub(crate) fn is_unready(view: &View, id: &ProxyId) -> bool {
+    let value = view.metadata_value(&registration_key(id));
+    value.is_some_and(|value| {
+        !SubmittedDataplane::from_bytes(value)
+            .unready_ports
+            .is_empty()
+    })
 }
 
-/// Proxies whose marks a batch changes.
-pub(crate) fn registered_in(batch: &Batch) -> impl Iterator<Item = ProxyId> {
-    batch.marks.keys().filter_map(|name| registered_by(name))
+/// Returns the proxies whose registration metadata a batch changes.
+pub(crate) fn changed_registrations(batch: &Batch) -> impl Iterator<Item = ProxyId> {
+    batch
+        .metadata
+        .keys()
+        .filter_map(|name| parse_registration_key(name))
 }
 
-fn registered_by(mark: &str) -> Option<ProxyId> {
-    let (mesh, name) = mark.strip_prefix(REGISTERED)?.split_once('/')?;
+fn parse_registration_key(key: &str) -> Option<ProxyId> {
+    let (mesh, name) = key.strip_prefix(REGISTERED_PREFIX)?.split_once('/')?;
     Some(ProxyId {
         mesh: mesh.to_owned(),
         name: name.to_owned(),
     })
 }
 
-/// The guard's memory in a state.
+/// Returns the stored fence state.
 ///
 /// # Errors
-/// When the stored bytes are damaged: the zone must not follow any global then.
-pub(crate) fn memory(view: &View) -> Result<FenceState, InvalidFenceState> {
-    view.mark(MEMORY).map_or_else(
+/// Fails if the stored value is corrupt. The zone must then not sync from any global.
+pub(crate) fn fence_state(view: &View) -> Result<FenceState, InvalidFenceState> {
+    view.metadata_value(FENCE_STATE_KEY).map_or_else(
         || Ok(FenceState::default()),
         |bytes| FenceState::from_bytes(bytes),
     )
 }
 
-/// Since when a state has not followed the global that its zone never heard itself; `None`: it has.
-pub(crate) fn inherited(view: &View) -> Option<Timestamp> {
-    let since = std::str::from_utf8(view.mark(INHERITED)?).ok()?;
+/// Returns the time of the last sync if the replica came from the standby snapshot and has not been
+/// synced since.
+pub(crate) fn inherited_since(view: &View) -> Option<Timestamp> {
+    let since = std::str::from_utf8(view.metadata_value(INHERITED_KEY)?).ok()?;
     since.parse().ok()
 }
 
-/// Up to which mark of the global a state goes.
-pub(crate) fn mark(view: &View) -> Option<Checkpoint> {
-    memory(view).ok()?.mark
+/// Returns the KDS checkpoint that the replica has reached.
+pub(crate) fn checkpoint(view: &View) -> Option<Checkpoint> {
+    fence_state(view).ok()?.checkpoint
 }
 
-/// The mark that a batch brings the copy to, if it changes it.
-pub(crate) fn mark_in(batch: &Batch) -> Option<Checkpoint> {
-    let bytes = batch.marks.get(MEMORY)?.as_ref()?;
-    FenceState::from_bytes(bytes).ok()?.mark
+/// Returns the KDS checkpoint that a batch sets, if any.
+pub(crate) fn checkpoint_in(batch: &Batch) -> Option<Checkpoint> {
+    let bytes = batch.metadata.get(FENCE_STATE_KEY)?.as_ref()?;
+    FenceState::from_bytes(bytes).ok()?.checkpoint
 }
 
-/// Whether a resource of the zone's store is a copy from the global.
-pub(crate) fn is_copy(resource: &Resource) -> bool {
+/// Returns whether a resource was synced from the global.
+pub(crate) fn is_from_global(resource: &Resource) -> bool {
     SyncOrigin::Global.owns(resource)
 }
 
-/// Whether the zone has ever followed a global: there is a mark of a Torii one, or a mesh of any.
-pub(crate) fn followed(view: &View) -> bool {
-    mark(view).is_some() || view.list(Mesh::DESCRIPTOR.name).any(|mesh| is_copy(mesh))
+/// Returns whether the zone has ever synced: it has a checkpoint from a Torii global, or a Mesh
+/// from any global.
+pub(crate) fn has_synced(view: &View) -> bool {
+    checkpoint(view).is_some()
+        || view
+            .list(Mesh::DESCRIPTOR.name)
+            .any(|mesh| is_from_global(mesh))
 }
 
 #[cfg(test)]

@@ -1,49 +1,50 @@
-//! Heartbeat of a proxy, by which its machine knows that it lives.
+//! Heartbeat that tells the nftables rules that the sidecar is running.
 //!
-//! By packets that the rules note and drop before they go anywhere: whoever sends them needs no right to change rules,
-//! only to be the user whom the rules know as the proxy's. That the kernel refuses to send them is the receipt.
+//! The sidecar sends UDP packets that the rules record and then drop. This needs no privilege to
+//! change rules; the sender only has to run as the sidecar's user. A dropped packet makes the send
+//! fail with `EPERM`, which serves as the acknowledgment.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use crate::led_to_the_proxy;
+use crate::redirected_nameservers;
 use crate::rules::{
-    ANSWERS_QUESTIONS, HEARD, LEAVES, PORT_OF_ARRIVALS, PORT_OF_CONNECTIONS, PORT_OF_QUESTIONS,
-    SPARES_IPV6, TAKES_CONNECTIONS,
+    DNS_HEARTBEAT_PORT, DNS_PROBE_PORT, INBOUND_PROBE_PORT, IPV6_EXCLUDED_PROBE_PORT,
+    OUTBOUND_HEARTBEAT_PORT, OUTBOUND_PROBE_PORT, PRESENCE_PROBE_PORT, SHUTDOWN_PORT,
 };
 
-/// Anything of this machine: rules look at the port.
-const HERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+/// Destination of control packets. Any local address works, because the rules match on the port.
+const CONTROL_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
-/// Port of the discard protocol: nobody answers there.
-const DISCARD: u16 = 9;
+/// Port of the discard protocol, which never responds.
+const DISCARD_PORT: u16 = 9;
 
-/// The proxy's voice.
+/// Sends heartbeats and probes to the nftables rules.
 #[derive(Debug)]
 pub struct Heartbeat {
     v4: UdpSocket,
-    /// `None` on a machine without IPv6.
+    /// `None` if the host has no IPv6.
     v6: Option<UdpSocket>,
 }
 
-/// Whether a machine has rules that lead to this proxy.
+/// Whether the host has rules that redirect traffic to this sidecar.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RulesPresence {
-    /// Rules are there, and they know this process's user as the proxy's.
-    Yes,
-    /// Nobody noted it.
-    No,
+    /// Rules are installed for the user that this process runs as.
+    Installed,
+    /// No rule matched the packet.
+    Missing,
 }
 
 impl Heartbeat {
-    /// Interval of the heartbeat: rules forget after ten times as long.
-    pub const EVERY: Duration = Duration::from_secs(1);
+    /// Heartbeat interval. The rules expire a heartbeat after ten intervals.
+    pub const INTERVAL: Duration = Duration::from_secs(1);
 
-    /// Takes two sockets for it.
+    /// Opens an IPv4 socket and, if available, an IPv6 socket.
     ///
     /// # Errors
-    /// When there can be none.
+    /// Returns an error if the IPv4 socket cannot be opened.
     pub fn new() -> io::Result<Self> {
         let v4 = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
         v4.set_nonblocking(true)?;
@@ -52,71 +53,78 @@ impl Heartbeat {
         Ok(Self { v4, v6 })
     }
 
-    /// The proxy takes connections that applications open.
-    pub fn takes_connections(&self) -> RulesPresence {
-        self.say(HERE, TAKES_CONNECTIONS)
+    /// Signals that the sidecar accepts outbound connections from applications.
+    pub fn signal_outbound_ready(&self) -> RulesPresence {
+        self.signal(CONTROL_ADDRESS, OUTBOUND_HEARTBEAT_PORT)
     }
 
-    /// The proxy answers the questions that are for these servers of the machine, which are all of them. Nothing is sent where nobody would note it: it would
-    /// go to the server.
-    pub fn answers_questions(&self, servers: &[SocketAddr]) -> RulesPresence {
-        self.about(servers, ANSWERS_QUESTIONS)
+    /// Signals that the sidecar answers DNS queries addressed to `servers`, the complete list of
+    /// the host's resolvers. Sends nothing to them if no rules are installed, because the packets
+    /// would reach the resolvers.
+    pub fn signal_dns_ready(&self, servers: &[SocketAddr]) -> RulesPresence {
+        self.signal_for_resolvers(servers, DNS_HEARTBEAT_PORT)
     }
 
-    /// Returns the port that the rules lead connections to, if it is not the proxy's `own`. The proxy must not say that it takes them then.
-    pub fn other_port_of_connections(&self, own: u16) -> Option<u16> {
-        self.other_port(PORT_OF_CONNECTIONS, own)
+    /// Returns the outbound redirect port of the rules if it differs from `expected`. In that case
+    /// the sidecar must not send the outbound heartbeat.
+    pub fn mismatched_outbound_port(&self, expected: u16) -> Option<u16> {
+        self.mismatched_port(OUTBOUND_PROBE_PORT, expected)
     }
 
-    /// Returns the port that the rules lead questions to, if it is not the proxy's `own`. The proxy must not say that it answers them then.
-    pub fn other_port_of_questions(&self, own: u16) -> Option<u16> {
-        self.other_port(PORT_OF_QUESTIONS, own)
+    /// Returns the DNS redirect port of the rules if it differs from `expected`. In that case the
+    /// sidecar must not send the DNS heartbeat.
+    pub fn mismatched_dns_port(&self, expected: u16) -> Option<u16> {
+        self.mismatched_port(DNS_PROBE_PORT, expected)
     }
 
-    /// Returns the port that the rules lead connections from outside to, if it is not the proxy's `own`. They are refused there.
-    pub fn other_port_of_arrivals(&self, own: u16) -> Option<u16> {
-        self.other_port(PORT_OF_ARRIVALS, own)
+    /// Returns the inbound redirect port of the rules if it differs from `expected`. In that case
+    /// inbound connections are refused.
+    pub fn mismatched_inbound_port(&self, expected: u16) -> Option<u16> {
+        self.mismatched_port(INBOUND_PROBE_PORT, expected)
     }
 
-    /// Whether the rules know that this address is for names: then they refuse what goes there past the proxy. Where they do not, an empty
-    /// packet leaves for it.
-    pub fn refuses(&self, name: IpAddr) -> bool {
-        self.say((name, 0).into(), DISCARD) == RulesPresence::Yes
+    /// Returns whether the rules treat `vip` as a VIP and so reject traffic to it that bypasses the
+    /// sidecar. If they do not, an empty UDP packet is sent to the address.
+    pub fn is_vip_covered(&self, vip: IpAddr) -> bool {
+        self.signal((vip, 0).into(), DISCARD_PORT) == RulesPresence::Installed
     }
 
-    /// Whether what applications open to this address of a name comes to the proxy: the machine has a way there, without which the kernel
-    /// does not even ask the rules, and they do not spare IPv6.
-    pub fn leads(&self, name: Ipv6Addr) -> bool {
-        // That looks for the way, and sends nothing.
-        let way = UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0))
-            .and_then(|socket| socket.connect((name, DISCARD)));
-        way.is_ok() && self.say(HERE, SPARES_IPV6) == RulesPresence::No
+    /// Returns whether application connections to an IPv6 VIP reach the sidecar. The host needs a
+    /// route to it, or the kernel never evaluates the rules, and the rules must not exclude IPv6.
+    pub fn is_redirected(&self, vip: Ipv6Addr) -> bool {
+        // Connecting a UDP socket looks up the route without sending anything.
+        let route = UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0))
+            .and_then(|socket| socket.connect((vip, DISCARD_PORT)));
+        route.is_ok()
+            && self.signal(CONTROL_ADDRESS, IPV6_EXCLUDED_PROBE_PORT) == RulesPresence::Missing
     }
 
-    /// The proxy leaves: new connections and questions go their own way from now on.
-    pub fn leaves(&self, servers: &[SocketAddr]) {
-        self.say(HERE, LEAVES);
-        self.about(servers, LEAVES);
+    /// Signals shutdown, so that new connections and DNS queries bypass the sidecar.
+    pub fn signal_shutdown(&self, servers: &[SocketAddr]) {
+        self.signal(CONTROL_ADDRESS, SHUTDOWN_PORT);
+        self.signal_for_resolvers(servers, SHUTDOWN_PORT);
     }
 
-    fn about(&self, servers: &[SocketAddr], what: u16) -> RulesPresence {
-        let heard = self.say(HERE, HEARD);
-        if heard == RulesPresence::Yes {
-            for server in led_to_the_proxy(servers) {
-                self.say(*server, what);
+    fn signal_for_resolvers(&self, servers: &[SocketAddr], control_port: u16) -> RulesPresence {
+        let presence = self.signal(CONTROL_ADDRESS, PRESENCE_PROBE_PORT);
+        if presence == RulesPresence::Installed {
+            for server in redirected_nameservers(servers) {
+                self.signal(*server, control_port);
             }
         }
-        heard
+        presence
     }
 
-    /// Rules only say yes or no, so their port is found by halving. Those that say nothing about it have no other.
-    fn other_port(&self, sign: u16, own: u16) -> Option<u16> {
+    /// Finds the redirect port by binary search, because the rules can only answer yes or no.
+    /// Returns `None` if the port is `expected` or the rules do not answer this probe.
+    fn mismatched_port(&self, control_port: u16, expected: u16) -> Option<u16> {
         let is_between = |first: u16, last: u16| {
             let ports = [first.to_be_bytes(), last.to_be_bytes()];
-            self.send(HERE, sign, ports.as_flattened()) == RulesPresence::Yes
+            self.send(CONTROL_ADDRESS, control_port, ports.as_flattened())
+                == RulesPresence::Installed
         };
         let (mut first, mut last) = (0, u16::MAX);
-        if is_between(own, own) || !is_between(first, last) {
+        if is_between(expected, expected) || !is_between(first, last) {
             return None;
         }
         while first < last {
@@ -126,16 +134,16 @@ impl Heartbeat {
                 false => first = middle + 1,
             }
         }
-        // The rules may have been replaced meanwhile.
-        (first != own && is_between(first, first)).then_some(first)
+        // The rules may have been replaced during the search.
+        (first != expected && is_between(first, first)).then_some(first)
     }
 
-    fn say(&self, to: SocketAddr, what: u16) -> RulesPresence {
-        self.send(to, what, &[])
+    fn signal(&self, to: SocketAddr, control_port: u16) -> RulesPresence {
+        self.send(to, control_port, &[])
     }
 
-    fn send(&self, mut to: SocketAddr, what: u16, body: &[u8]) -> RulesPresence {
-        to.set_port(what);
+    fn send(&self, mut to: SocketAddr, control_port: u16, body: &[u8]) -> RulesPresence {
+        to.set_port(control_port);
         let socket = match to {
             SocketAddr::V4(_) => Some(&self.v4),
             SocketAddr::V6(_) => self.v6.as_ref(),
@@ -143,9 +151,9 @@ impl Heartbeat {
         let sent = socket.map(|socket| socket.send_to(body, to));
         match sent {
             Some(Err(error)) if error.kind() == io::ErrorKind::PermissionDenied => {
-                RulesPresence::Yes
+                RulesPresence::Installed
             }
-            _ => RulesPresence::No,
+            _ => RulesPresence::Missing,
         }
     }
 }

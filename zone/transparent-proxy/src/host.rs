@@ -1,4 +1,5 @@
-//! Facts of a machine: its routes, its IPv6, its users, and rules of others.
+//! Inspects the host: routes, IPv6 support, users, nameservers and firewall rules of other
+//! software.
 
 use std::fmt;
 use std::fs;
@@ -7,42 +8,43 @@ use std::process::Command;
 
 use ipnet::{IpNet, Ipv4Net};
 
-/// Facts that matter for a redirection.
+/// Properties of the host that affect transparent proxying.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HostInfo {
-    /// Routes of the machine.
+    /// IPv4 and IPv6 routes.
     pub routes: Vec<Route>,
-    /// Addresses of the machine itself.
+    /// Local IP addresses.
     pub addresses: Vec<IpAddr>,
-    /// Whether it has IPv6 at all.
+    /// Whether the host has any IPv6 address.
     pub ipv6: bool,
     /// Whether Kuma's rules are installed.
-    pub kuma: bool,
-    /// Applications ask systemd-resolved by its own socket, where no rule sees their questions.
-    pub resolved: bool,
-    /// Servers that it asks for names.
-    pub servers: Vec<IpAddr>,
-    /// Whether a firewall drops what comes in to a port that it does not know.
-    pub firewall: bool,
-    /// Ports that the machine leads on to containers.
-    pub published: Vec<u16>,
-    /// Port of the ssh session that this process belongs to.
-    pub session: Option<u16>,
-    /// Ports at which somebody takes connections from outside, each behind the id of his user.
+    pub has_kuma_rules: bool,
+    /// Whether applications query systemd-resolved over its Unix socket, where nftables cannot
+    /// redirect the queries.
+    pub uses_systemd_resolved: bool,
+    /// Nameservers from `/etc/resolv.conf`.
+    pub nameservers: Vec<IpAddr>,
+    /// Whether a firewall drops inbound traffic by default.
+    pub has_firewall: bool,
+    /// Host ports that are published by containers.
+    pub published_ports: Vec<u16>,
+    /// Server port of the SSH session that this process runs in.
+    pub ssh_port: Option<u16>,
+    /// Non-loopback TCP listeners as `(uid, port)` pairs.
     pub listeners: Vec<(u32, u16)>,
 }
 
-/// A part of a machine's networks.
+/// A local address or a routed network of the host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LocalNetwork<'a> {
-    /// An address of the machine itself.
+    /// A local IP address.
     Address(IpAddr),
-    /// A network that it has a route to.
+    /// A network that the host has a route to.
     Route(&'a Route),
 }
 
 impl LocalNetwork<'_> {
-    /// The network, or that of the address alone.
+    /// Returns the network. An address yields a single-address network.
     pub(crate) fn network(&self) -> IpNet {
         match self {
             Self::Address(address) => (*address).into(),
@@ -54,93 +56,95 @@ impl LocalNetwork<'_> {
 impl fmt::Display for LocalNetwork<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Address(address) => write!(f, "this machine's own address {address}"),
+            Self::Address(address) => write!(f, "local address {address}"),
             Self::Route(Route { network, device }) => {
-                write!(f, "this machine's network {network} ({device})")
+                write!(f, "local network {network} ({device})")
             }
         }
     }
 }
 
-/// Way of packets for a network.
+/// An entry of the routing table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Route {
-    /// The network.
+    /// Destination network.
     pub network: IpNet,
-    /// The device.
+    /// Name of the outgoing interface.
     pub device: String,
 }
 
 impl HostInfo {
-    /// Looks at this one. What cannot be seen counts as not there.
-    pub fn look() -> Self {
-        let rules = rules_of_others();
+    /// Inspects the current host. Anything that cannot be read is treated as absent.
+    pub fn detect() -> Self {
+        let rules = list_firewall_rules();
         Self {
-            kuma: are_kumas(&rules),
-            firewall: drop_strangers(&rules),
-            published: published(&rules),
-            session: session(),
-            servers: name_servers().iter().map(SocketAddr::ip).collect(),
+            has_kuma_rules: contains_kuma_rules(&rules),
+            has_firewall: drops_by_default(&rules),
+            published_ports: published_ports(&rules),
+            ssh_port: ssh_port(),
+            nameservers: name_servers().iter().map(SocketAddr::ip).collect(),
             listeners: ["/proc/net/tcp", "/proc/net/tcp6"]
-                .map(|table| listeners(&read(table)))
+                .map(|table| parse_listeners(&read(table)))
                 .concat(),
-            resolved: asks_resolved(&read("/etc/nsswitch.conf"))
+            uses_systemd_resolved: prefers_systemd_resolved(&read("/etc/nsswitch.conf"))
                 && fs::exists("/run/systemd/resolve/io.systemd.Resolve").unwrap_or(false),
-            ..Self::networks()
+            ..Self::detect_networks()
         }
     }
 
-    /// Looks at its networks alone.
-    pub fn networks() -> Self {
-        let v6 = own_addresses_v6(&read("/proc/net/if_inet6"));
-        let routes_v6 = routes_v6(&read("/proc/net/ipv6_route"));
+    /// Inspects only the addresses and routes of the current host.
+    pub fn detect_networks() -> Self {
+        let v6 = parse_local_addresses_v6(&read("/proc/net/if_inet6"));
+        let routes_v6 = parse_routes_v6(&read("/proc/net/ipv6_route"));
         Self {
             ipv6: !v6.is_empty(),
-            routes: [routes(&read("/proc/net/route")), routes_v6].concat(),
-            addresses: [own_addresses(&read("/proc/net/fib_trie")), v6].concat(),
+            routes: [parse_routes(&read("/proc/net/route")), routes_v6].concat(),
+            addresses: [parse_local_addresses(&read("/proc/net/fib_trie")), v6].concat(),
             ..Self::default()
         }
     }
 
-    /// Finds an address or route of this machine that shares addresses with a network that is to be for names. PURE.
-    pub fn clash(&self, names: IpNet) -> Option<LocalNetwork<'_>> {
-        let mut own = self.addresses.iter();
-        if let Some(address) = own.find(|address| names.contains(*address)) {
+    /// Returns a local address or route that overlaps `vip_cidr`. Does no I/O.
+    pub fn find_conflict(&self, vip_cidr: IpNet) -> Option<LocalNetwork<'_>> {
+        let mut addresses = self.addresses.iter();
+        if let Some(address) = addresses.find(|address| vip_cidr.contains(*address)) {
             return Some(LocalNetwork::Address(*address));
         }
-        // The shortest are ways out to everywhere, in parts: a VPN that spares a private network has such as 224.0.0.0/3. The same
-        // network is the way that names have been given.
-        let shares = |route: &&Route| {
+        // Ignore very short prefixes, which are parts of a split default route: a VPN that excludes
+        // private networks has routes such as 224.0.0.0/3. Also ignore a route for exactly this
+        // CIDR, which was added for the VIPs.
+        let overlaps = |route: &&Route| {
             let network = route.network;
-            let around = network.contains(&names) && network.prefix_len() > 6;
-            network != names && (around || names.contains(&network))
+            let encloses = network.contains(&vip_cidr) && network.prefix_len() > 6;
+            network != vip_cidr && (encloses || vip_cidr.contains(&network))
         };
-        self.routes.iter().find(shares).map(LocalNetwork::Route)
+        self.routes.iter().find(overlaps).map(LocalNetwork::Route)
     }
 }
 
-/// The servers that this machine asks for names, in their order: those of `/etc/resolv.conf`.
+/// Returns the nameservers in `/etc/resolv.conf`, in order.
 pub fn name_servers() -> Vec<SocketAddr> {
     let text = fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
-    servers(&text, |device| {
+    parse_resolv_conf(&text, |device| {
         let index = fs::read_to_string(format!("/sys/class/net/{device}/ifindex"));
         index.ok()?.trim().parse().ok()
     })
 }
 
-/// The servers whose questions are the proxy's. A program of this machine that comes first passes questions on, mostly to those behind it, and
-/// they would come back to it by way of the proxy. PURE.
-pub fn led_to_the_proxy(servers: &[SocketAddr]) -> &[SocketAddr] {
-    let others = servers.iter().position(|server| !server.ip().is_loopback());
-    match others {
+/// Returns the nameservers whose queries are redirected to the sidecar. If the list starts with
+/// local forwarders, only those are redirected. A forwarder usually queries the servers listed
+/// after it, and redirecting those queries would loop back to it. Does no I/O.
+pub fn redirected_nameservers(servers: &[SocketAddr]) -> &[SocketAddr] {
+    let first_remote = servers.iter().position(|server| !server.ip().is_loopback());
+    match first_remote {
         None | Some(0) => servers,
-        Some(others) => &servers[..others],
+        Some(first_remote) => &servers[..first_remote],
     }
 }
 
-/// Servers as glibc reads them: three at most, and this machine where there is none.
-fn servers(resolv_conf: &str, index_of: impl Fn(&str) -> Option<u32>) -> Vec<SocketAddr> {
-    let mut found: Vec<SocketAddr> = Vec::new();
+/// Parses nameservers as glibc does: at most three, and localhost if none is listed.
+fn parse_resolv_conf(resolv_conf: &str, index_of: impl Fn(&str) -> Option<u32>) -> Vec<SocketAddr> {
+    let mut parsed: Vec<SocketAddr> = Vec::new();
     for line in resolv_conf.lines() {
         let mut words = line.split_whitespace();
         let (Some("nameserver"), Some(address)) = (words.next(), words.next()) else {
@@ -159,26 +163,27 @@ fn servers(resolv_conf: &str, index_of: impl Fn(&str) -> Option<u32>) -> Vec<Soc
             }
             Err(_) => None,
         };
-        found.extend(server);
+        parsed.extend(server);
     }
-    found.truncate(3);
-    if found.is_empty() {
-        found.push((Ipv4Addr::LOCALHOST, 53).into());
+    parsed.truncate(3);
+    if parsed.is_empty() {
+        parsed.push((Ipv4Addr::LOCALHOST, 53).into());
     }
-    found
+    parsed
 }
 
-/// The id of a user, by name or number; `None`: this machine has no such user. A number needs none: in containers users have no
-/// names.
+/// Resolves a user name or number to a UID, or returns `None` if there is no such user. A number is
+/// accepted without a passwd entry, because container users often have none.
 pub fn user_id(user: &str) -> Option<u32> {
     let local = fs::read_to_string("/etc/passwd").unwrap_or_default();
     find_user(&local, user).or_else(|| {
-        // Users may be in a directory elsewhere. An option is no name.
-        let known = Command::new("getent")
+        // The user may come from a directory service. `--` keeps the name from being parsed as an
+        // option.
+        let output = Command::new("getent")
             .args(["passwd", "--", user])
             .output()
             .ok()?;
-        find_user(&String::from_utf8_lossy(&known.stdout), user).or_else(|| user.parse().ok())
+        find_user(&String::from_utf8_lossy(&output.stdout), user).or_else(|| user.parse().ok())
     })
 }
 
@@ -187,12 +192,12 @@ fn find_user(passwd: &str, user: &str) -> Option<u32> {
         let mut fields = line.split(':');
         Some((fields.next()?, fields.nth(1)?))
     });
-    let mut found = entries.filter(|(name, id)| *name == user || *id == user);
-    found.next()?.1.parse().ok()
+    let mut parsed = entries.filter(|(name, id)| *name == user || *id == user);
+    parsed.next()?.1.parse().ok()
 }
 
-/// Reads `/proc/net/route`: numbers there are as the machine has them in memory.
-fn routes(table: &str) -> Vec<Route> {
+/// Parses `/proc/net/route`, which prints addresses in native byte order.
+fn parse_routes(table: &str) -> Vec<Route> {
     let address = |field: &str| {
         let number = u32::from_str_radix(field, 16).ok()?;
         Some(Ipv4Addr::from(number.to_ne_bytes()))
@@ -209,13 +214,13 @@ fn routes(table: &str) -> Vec<Route> {
     table.lines().skip(1).filter_map(route).collect()
 }
 
-/// Reads `/proc/net/tcp`, or that of IPv6: address and port, the other end's, the state, of which 0A is listening, and three fields later the
-/// user. What listens on loopback addresses nobody reaches from outside.
-fn listeners(table: &str) -> Vec<(u32, u16)> {
+/// Parses `/proc/net/tcp` or `/proc/net/tcp6` and returns the listening sockets (state `0A`) as
+/// `(uid, port)`. Skips loopback listeners, which other hosts cannot reach.
+fn parse_listeners(table: &str) -> Vec<(u32, u16)> {
     let listener = |line: &str| {
         let fields: Vec<&str> = line.split_whitespace().collect();
         let (address, port) = fields.get(1)?.split_once(':')?;
-        // In IPv4 its first byte is 127, which is the last one here where machines begin with the smallest.
+        // An IPv4 loopback address starts with 127, which is printed last on little-endian hosts.
         let first = u32::from_str_radix(address.get(..8)?, 16)
             .ok()?
             .to_ne_bytes()[0];
@@ -235,22 +240,22 @@ fn read(path: &str) -> String {
     fs::read_to_string(path).unwrap_or_default()
 }
 
-/// Reads `/proc/net/fib_trie`, where each address is above what it is: `/32 host LOCAL`.
-fn own_addresses(trie: &str) -> Vec<IpAddr> {
-    let mut found = Vec::new();
+/// Parses `/proc/net/fib_trie`, where a local address is followed by the line `/32 host LOCAL`.
+fn parse_local_addresses(trie: &str) -> Vec<IpAddr> {
+    let mut parsed = Vec::new();
     let mut last: Option<IpAddr> = None;
     for line in trie.lines().map(str::trim) {
         if let Some(address) = line.strip_prefix("|-- ") {
             last = address.parse().ok();
         } else if line == "/32 host LOCAL" {
-            found.extend(last.filter(|address| !found.contains(address)));
+            parsed.extend(last.filter(|address| !parsed.contains(address)));
         }
     }
-    found
+    parsed
 }
 
-/// Reads `/proc/net/if_inet6`, whose lines begin with an address in 32 digits.
-fn own_addresses_v6(table: &str) -> Vec<IpAddr> {
+/// Parses `/proc/net/if_inet6`, whose lines start with an address as 32 hex digits.
+fn parse_local_addresses_v6(table: &str) -> Vec<IpAddr> {
     let addresses = table.lines().filter_map(|line| address_v6(line.get(..32)?));
     addresses.map(IpAddr::V6).collect()
 }
@@ -259,8 +264,9 @@ fn address_v6(digits: &str) -> Option<Ipv6Addr> {
     u128::from_str_radix(digits, 16).ok().map(Ipv6Addr::from)
 }
 
-/// Reads `/proc/net/ipv6_route`: network, its length, and behind much else the device.
-fn routes_v6(table: &str) -> Vec<Route> {
+/// Parses `/proc/net/ipv6_route`. The first two fields are the network and prefix length, and the
+/// last is the device.
+fn parse_routes_v6(table: &str) -> Vec<Route> {
     let route = |line: &str| {
         let fields: Vec<&str> = line.split_whitespace().collect();
         let network = address_v6(fields.first()?)?;
@@ -270,78 +276,83 @@ fn routes_v6(table: &str) -> Vec<Route> {
             device: (*fields.get(9)?).to_owned(),
         })
     };
-    // There are its own addresses, and what it refuses.
+    // Routes on `lo` are local addresses and reject routes.
     let routes = table.lines().filter_map(route);
     routes.filter(|route| route.device != "lo").collect()
 }
 
-/// `hosts: files resolve [!UNAVAIL=return] dns`
-fn asks_resolved(nsswitch: &str) -> bool {
+/// Returns whether `resolve` precedes `dns` in `nsswitch.conf`, as in
+/// `hosts: files resolve [!UNAVAIL=return] dns`.
+fn prefers_systemd_resolved(nsswitch: &str) -> bool {
     let mut lines = nsswitch.lines().map(str::trim);
     let hosts = lines.find_map(|line| line.strip_prefix("hosts:"));
     let mut sources = hosts.into_iter().flat_map(str::split_whitespace);
     sources.find(|source| ["resolve", "dns"].contains(source)) == Some("resolve")
 }
 
-pub(crate) fn has_kumas_rules() -> bool {
-    are_kumas(&rules_of_others())
+pub(crate) fn kuma_rules_installed() -> bool {
+    contains_kuma_rules(&list_firewall_rules())
 }
 
-/// Chains of all tables, and the rules of the older kind. Empty where they cannot be seen.
-fn rules_of_others() -> String {
-    let said = |program: &str, arguments: &[&str]| {
+/// Returns the chains of all nftables tables followed by the iptables rules. A listing that cannot
+/// be read is empty.
+fn list_firewall_rules() -> String {
+    let stdout_of = |program: &str, arguments: &[&str]| {
         let output = Command::new(program).args(arguments).output();
         output.map_or_else(
             |_| String::new(),
             |output| String::from_utf8_lossy(&output.stdout).into_owned(),
         )
     };
-    said("nft", &["list", "chains"]) + &said("iptables-save", &[])
+    stdout_of("nft", &["list", "chains"]) + &stdout_of("iptables-save", &[])
 }
 
-fn are_kumas(rules: &str) -> bool {
+fn contains_kuma_rules(rules: &str) -> bool {
     rules.contains("KUMA_MESH")
 }
 
-/// `ufw` and most rules by hand have a policy for what no rule takes; firewalld has a rule at the end.
-fn drop_strangers(rules: &str) -> bool {
+/// Detects a default-deny firewall. `ufw` and most handwritten rules use a drop policy; firewalld
+/// uses a final rule instead.
+fn drops_by_default(rules: &str) -> bool {
     rules.lines().any(|line| {
         let by_policy = line.contains("hook input") && line.contains("policy drop");
         by_policy || line.starts_with(":INPUT DROP") || line.starts_with("table inet firewalld")
     })
 }
 
-/// `-A DOCKER ! -i docker0 -p tcp -m tcp --dport 8080 -j DNAT --to-destination 172.17.0.2:80`
-fn published(rules: &str) -> Vec<u16> {
+/// Returns the ports of DNAT rules such as `-A DOCKER ! -i docker0 -p tcp -m tcp --dport 8080 -j
+/// DNAT --to-destination 172.17.0.2:80`.
+fn published_ports(rules: &str) -> Vec<u16> {
     let port = |rule: &str| {
-        let (_, behind) = rule.split_once("-p tcp ")?.1.split_once("--dport ")?;
-        let port = behind.split_whitespace().next()?.parse().ok()?;
+        let (_, rest) = rule.split_once("-p tcp ")?.1.split_once("--dport ")?;
+        let port = rest.split_whitespace().next()?.parse().ok()?;
         rule.contains("-j DNAT").then_some(port)
     };
     rules.lines().filter_map(port).collect()
 }
 
-/// Looks for the session in this process and those above it: `sudo` takes the variable from the programs that it runs.
-fn session() -> Option<u16> {
+/// Returns the server port of the SSH session. Also searches ancestor processes, because `sudo`
+/// removes `SSH_CONNECTION` from the environment.
+fn ssh_port() -> Option<u16> {
     let mut process = "self".to_owned();
     loop {
         let environment = fs::read(format!("/proc/{process}/environ")).unwrap_or_default();
-        if let Some(port) = port_of_session(&environment) {
+        if let Some(port) = parse_ssh_port(&environment) {
             return Some(port);
         }
         let status = read(&format!("/proc/{process}/status"));
-        let above = status.lines().find_map(|line| line.strip_prefix("PPid:"));
-        // The first one has none.
-        let above = above?.trim().parse::<u32>().ok();
-        process = above.filter(|above| *above > 0)?.to_string();
+        let parent = status.lines().find_map(|line| line.strip_prefix("PPid:"));
+        // The parent ID of the init process is 0.
+        let parent = parent?.trim().parse::<u32>().ok();
+        process = parent.filter(|parent| *parent > 0)?.to_string();
     }
 }
 
-/// `SSH_CONNECTION=10.0.0.9 50124 10.0.0.1 22`
-fn port_of_session(environment: &[u8]) -> Option<u16> {
+/// Returns the server port from `SSH_CONNECTION=10.0.0.9 50124 10.0.0.1 22`.
+fn parse_ssh_port(environment: &[u8]) -> Option<u16> {
     let mut variables = environment.split(|byte| *byte == 0);
-    let ends = variables.find_map(|variable| variable.strip_prefix(b"SSH_CONNECTION="))?;
-    str::from_utf8(ends).ok()?.split(' ').nth(3)?.parse().ok()
+    let value = variables.find_map(|variable| variable.strip_prefix(b"SSH_CONNECTION="))?;
+    str::from_utf8(value).ok()?.split(' ').nth(3)?.parse().ok()
 }
 
 #[cfg(test)]
@@ -349,24 +360,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn routes_are_read_as_the_kernel_writes_them() {
-        // As a little-endian machine has them.
+    fn parses_proc_net_route() {
+        // Little-endian byte order.
         let table = "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n\
                      eth0\t00000000\t0100000A\t0003\t0\t0\t0\t00000000\t0\t0\t0\n\
                      eth1\t000001F0\t00000000\t0001\t0\t0\t0\t0000FFFF\t0\t0\t0\n";
-        let found = routes(table);
+        let parsed = parse_routes(table);
         if cfg!(target_endian = "little") {
-            let found: Vec<_> = found
+            let parsed: Vec<_> = parsed
                 .iter()
                 .map(|route| format!("{} {}", route.network, route.device))
                 .collect();
-            assert_eq!(found, ["0.0.0.0/0 eth0", "240.1.0.0/16 eth1"]);
+            assert_eq!(parsed, ["0.0.0.0/0 eth0", "240.1.0.0/16 eth1"]);
         }
-        assert_eq!(routes("").len(), 0);
+        assert_eq!(parse_routes("").len(), 0);
     }
 
     #[test]
-    fn listeners_are_read_as_the_kernel_writes_them() {
+    fn parses_proc_net_tcp_listeners() {
         let head = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n";
         let line = |address: &str, state: &str, user: u32| {
             format!(
@@ -382,55 +393,55 @@ mod tests {
             line("00000000000000000000000001000000:0019", "0A", 0),
         ];
         if cfg!(target_endian = "little") {
-            assert_eq!(listeners(&table.concat()), [(998, 8080), (0, 22)]);
+            assert_eq!(parse_listeners(&table.concat()), [(998, 8080), (0, 22)]);
         }
-        assert_eq!(listeners(""), []);
+        assert_eq!(parse_listeners(""), []);
     }
 
     #[test]
-    fn ipv6_is_read_as_the_kernel_writes_it() {
+    fn parses_ipv6_addresses_and_routes() {
         let addresses = "fd770000000000000000000000000001 02 40 00 80     eth0\n\
                          00000000000000000000000000000001 01 80 10 80       lo\n";
-        let found = own_addresses_v6(addresses);
+        let parsed = parse_local_addresses_v6(addresses);
         assert_eq!(
-            found,
-            ["fd77::1", "::1"].map(|one| one.parse::<IpAddr>().unwrap())
+            parsed,
+            ["fd77::1", "::1"].map(|text| text.parse::<IpAddr>().unwrap())
         );
-        let none = "00000000000000000000000000000000";
+        let zeros = "00000000000000000000000000000000";
         let route = |network: &str, length: &str, device: &str| {
             format!(
-                "{network} {length} {none} 00 {none} 00000400 00000001 00000000 00000001 {device:>8}\n"
+                "{network} {length} {zeros} 00 {zeros} 00000400 00000001 00000000 00000001 {device:>8}\n"
             )
         };
         let table = [
             route("fd770000000000000000000000000000", "40", "eth0"),
-            route(none, "00", "eth0"),
-            route(none, "00", "lo"),
+            route(zeros, "00", "eth0"),
+            route(zeros, "00", "lo"),
         ];
-        let found = routes_v6(&table.concat());
-        let found: Vec<_> = found
+        let parsed = parse_routes_v6(&table.concat());
+        let parsed: Vec<_> = parsed
             .iter()
             .map(|route| format!("{} {}", route.network, route.device))
             .collect();
-        assert_eq!(found, ["fd77::/64 eth0", "::/0 eth0"]);
+        assert_eq!(parsed, ["fd77::/64 eth0", "::/0 eth0"]);
     }
 
     #[test]
-    fn a_machine_knows_its_own_addresses() {
+    fn parses_local_addresses_from_fib_trie() {
         let trie = "Main:\n  +-- 0.0.0.0/0 3 0 5\n     |-- 0.0.0.0\n        /0 universe UNICAST\n     |-- 10.9.0.1\n\
                     \x20       /32 host LOCAL\n     |-- 10.9.255.255\n        /32 link BROADCAST\nLocal:\n     |-- 10.9.0.1\n\
                     \x20       /32 host LOCAL\n";
-        assert_eq!(own_addresses(trie), [IpAddr::from([10, 9, 0, 1])]);
-        // That of this very machine can be read.
+        assert_eq!(parse_local_addresses(trie), [IpAddr::from([10, 9, 0, 1])]);
+        // The current host's addresses can be read too.
         assert!(
-            HostInfo::networks()
+            HostInfo::detect_networks()
                 .addresses
                 .contains(&Ipv4Addr::LOCALHOST.into())
         );
     }
 
     #[test]
-    fn users_are_known_by_name_and_by_number() {
+    fn user_resolves_by_name_or_uid() {
         let passwd =
             "root:x:0:0:root:/root:/bin/sh\ntorii:x:998:997::/var/lib/torii:/bin/false\nbroken\n";
         assert_eq!(find_user(passwd, "torii"), Some(998));
@@ -444,21 +455,21 @@ mod tests {
     }
 
     #[test]
-    fn servers_are_those_that_glibc_asks() {
+    fn parses_resolv_conf_like_glibc() {
         let index = |device: &str| (device == "eth0").then_some(7);
-        let found = |text: &str| {
-            let servers = servers(text, index);
+        let parsed = |text: &str| {
+            let servers = parse_resolv_conf(text, index);
             let servers: Vec<_> = servers.iter().map(ToString::to_string).collect();
             servers.join(" ")
         };
         let text = "# nameserver 1.1.1.1\nsearch a.b\nnameserver\t10.0.0.2 # DHCP\n nameserver fe80::1%eth0\n\
                     nameserver nonsense\nnameserver fd00::1\nnameserver 10.0.0.3\noptions ndots:2\n";
-        assert_eq!(found(text), "10.0.0.2:53 [fe80::1%7]:53 [fd00::1]:53");
-        assert_eq!(found("search a.b\nnameserver\n"), "127.0.0.1:53");
+        assert_eq!(parsed(text), "10.0.0.2:53 [fe80::1%7]:53 [fd00::1]:53");
+        assert_eq!(parsed("search a.b\nnameserver\n"), "127.0.0.1:53");
     }
 
     #[test]
-    fn a_firewall_is_known_by_what_it_does_with_strangers() {
+    fn detects_default_deny_firewall() {
         let chain = |policy: &str| {
             format!(
                 "table ip filter {{\n\tchain INPUT {{\n\t\ttype filter hook input priority filter; policy {policy};\n\t}}\n}}\n"
@@ -480,47 +491,48 @@ mod tests {
             ("table inet firewalld {\n}\n".to_owned(), true),
             (String::new(), false),
         ] {
-            assert_eq!(drop_strangers(&rules), closed, "{rules}");
+            assert_eq!(drops_by_default(&rules), closed, "{rules}");
         }
     }
 
     #[test]
-    fn ports_of_containers_are_those_that_are_led_on() {
+    fn published_ports_come_from_tcp_dnat_rules() {
         let rules = "*nat\n-A PREROUTING -m addrtype --dst-type LOCAL -j DOCKER\n-A DOCKER ! -i docker0 -p tcp -m tcp --dport 8080 -j DNAT \
                      --to-destination 172.17.0.2:80\n-A DOCKER ! -i docker0 -p udp -m udp --dport 53 -j DNAT --to-destination 172.17.0.3:53\n\
                      -A INPUT -p tcp -m tcp --dport 22 -j ACCEPT\n";
-        assert_eq!(published(rules), [8080]);
+        assert_eq!(published_ports(rules), [8080]);
     }
 
     #[test]
-    fn a_session_says_by_which_port_it_came() {
+    fn parses_ssh_port_from_environment() {
         let environment = b"HOME=/root\0SSH_CONNECTION=10.0.0.9 50124 10.0.0.1 2222\0TERM=x\0";
-        assert_eq!(port_of_session(environment), Some(2222));
-        for none in [&b""[..], b"HOME=/root\0", b"SSH_CONNECTION=\0"] {
-            assert_eq!(port_of_session(none), None);
+        assert_eq!(parse_ssh_port(environment), Some(2222));
+        for environment in [&b""[..], b"HOME=/root\0", b"SSH_CONNECTION=\0"] {
+            assert_eq!(parse_ssh_port(environment), None);
         }
     }
 
     #[test]
-    fn what_a_forwarder_of_this_machine_asks_is_left_alone() {
-        let (own, own_6) = ("127.0.0.1:53", "[::1]:53");
-        let (one, other) = ("10.0.0.2:53", "10.0.0.3:53");
-        for (servers, led) in [
-            (vec![own, one, other], vec![own]),
-            (vec![own, own_6, one], vec![own, own_6]),
-            // Applications ask the first one first.
-            (vec![one, own], vec![one, own]),
-            (vec![one, other], vec![one, other]),
-            (vec![own], vec![own]),
+    fn nameservers_after_local_forwarder_are_not_redirected() {
+        let (local, local_v6) = ("127.0.0.1:53", "[::1]:53");
+        let (first, second) = ("10.0.0.2:53", "10.0.0.3:53");
+        for (servers, expected) in [
+            (vec![local, first, second], vec![local]),
+            (vec![local, local_v6, first], vec![local, local_v6]),
+            // Applications try the first nameserver first.
+            (vec![first, local], vec![first, local]),
+            (vec![first, second], vec![first, second]),
+            (vec![local], vec![local]),
         ] {
-            let parse = |all: Vec<&str>| Vec::from_iter(all.iter().map(|one| one.parse().unwrap()));
-            assert_eq!(led_to_the_proxy(&parse(servers)), parse(led));
+            let parse =
+                |all: Vec<&str>| Vec::from_iter(all.iter().map(|text| text.parse().unwrap()));
+            assert_eq!(redirected_nameservers(&parse(servers)), parse(expected));
         }
     }
 
     #[test]
-    fn resolved_is_asked_where_it_comes_before_dns() {
-        for (hosts, asked) in [
+    fn systemd_resolved_is_used_when_listed_before_dns() {
+        for (hosts, expected) in [
             ("hosts: files dns", false),
             (
                 "passwd: files\n hosts:  mymachines resolve [!UNAVAIL=return] files dns",
@@ -529,7 +541,7 @@ mod tests {
             ("hosts: files dns resolve", false),
             ("", false),
         ] {
-            assert_eq!(asks_resolved(hosts), asked, "{hosts}");
+            assert_eq!(prefers_systemd_resolved(hosts), expected, "{hosts}");
         }
     }
 }

@@ -1,16 +1,17 @@
-//! Putting the table into the kernel, and taking it out.
+//! Installs and removes the nftables table.
 
 use std::io::{self, Write as _};
 use std::process::{Command, Output, Stdio};
 
 use crate::RedirectConfig;
-use crate::host::has_kumas_rules;
-use crate::rules::{TABLE, notes};
+use crate::host::kuma_rules_installed;
+use crate::rules::{TABLE, carry_over_heartbeats};
 
-/// The address from which the proxy brings IPv6 connections to applications. 127.0.0.6, its IPv4 form, every machine has.
-const OWN_IPV6: &str = "::6/128";
+/// Source address of the sidecar's IPv6 connections to applications. Its IPv4 counterpart,
+/// 127.0.0.6, exists on every host.
+const INBOUND_SOURCE_IPV6: &str = "::6/128";
 
-/// A program that changes the kernel's settings, and the package that has it.
+/// An external command and the package that provides it.
 struct Tool {
     program: &'static str,
     package: &'static str,
@@ -25,75 +26,77 @@ const IP: Tool = Tool {
     package: "iproute2",
 };
 
-/// Why rules could not be changed. Nothing is half done then.
+/// Error returned when the rules cannot be changed. No partial change is left behind.
 #[derive(Debug, thiserror::Error)]
 pub enum RedirectError {
-    /// A program is missing.
+    /// A required command could not be run.
     #[error(
-        "{program} cannot be run ({reason}): install the package {package}, as in `apt-get install {package}`"
+        "failed to run {program}: {reason}; install the {package} package, for example with `apt-get install {package}`"
     )]
-    Program {
-        /// Name of the program.
+    Spawn {
+        /// Name of the command.
         program: &'static str,
-        /// Package that has it.
+        /// Package that provides the command.
         package: &'static str,
-        /// Error of the system.
+        /// The underlying I/O error.
         reason: io::Error,
     },
-    /// Not root, nor somebody with its right over the network.
+    /// The process is not root and lacks `CAP_NET_ADMIN`.
     #[error(
-        "the kernel lets only root change rules: run it with sudo, and in a container with the capability NET_ADMIN"
+        "permission denied while changing nftables rules; run with sudo, or with the NET_ADMIN capability in a container"
     )]
-    Right,
-    /// Whatever else the kernel does not like.
-    #[error("the kernel does not take the rules, and nothing is changed: {0}")]
-    Refused(String),
+    PermissionDenied,
+    /// `nft` failed for another reason. Holds the start of its error output.
+    #[error("failed to apply nftables rules (nothing was changed): {0}")]
+    Rejected(String),
 }
 
-/// Puts the table in the place of the one that is there, in one step.
+/// Atomically installs the table, replacing any existing one.
 ///
 /// # Errors
-/// Why it is not there. The machine is as it was before.
-pub fn install(redirection: &RedirectConfig) -> Result<(), RedirectError> {
-    let listing = listing()?.unwrap_or_default();
-    let rules = redirection.rules() + &notes(&listing, redirection);
-    let added = redirection.ipv6 && redirection.inbound.is_some() && own_ipv6("add")?;
-    let applied = nft(&["-f", "-"], &rules).and_then(understood);
+/// Returns an error if `nft` or `ip` cannot be run, or if the rules are rejected. The host is left
+/// unchanged.
+pub fn install(config: &RedirectConfig) -> Result<(), RedirectError> {
+    let listing = list_table()?.unwrap_or_default();
+    let rules = config.rules() + &carry_over_heartbeats(&listing, config);
+    let added = config.ipv6 && config.inbound_port.is_some() && change_source_address("add")?;
+    let applied = nft(&["-f", "-"], &rules).and_then(check_output);
     if applied.is_err() && added {
-        // What is in the way of it was in the way of the rules.
-        let _ = own_ipv6("del");
+        // Ignore a rollback error, because it has the same cause as the error being returned.
+        let _ = change_source_address("del");
     }
     applied.map(|_| ())
 }
 
-/// Takes the table out, and what was added for it. Whether there was anything: somebody may have flushed all rules, or stopped an
-/// installation half way.
+/// Removes the table and the loopback address added for it. Returns whether either existed; one can
+/// exist without the other after a ruleset flush or an interrupted installation.
 ///
 /// # Errors
-/// Why it is still there.
+/// Returns an error if `nft` or `ip` cannot be run, or if the table cannot be deleted.
 pub fn uninstall() -> Result<bool, RedirectError> {
-    let was_there = listing()?.is_some();
-    if was_there {
-        understood(nft(&["delete", "table", "inet", TABLE], "")?)?;
+    let had_table = list_table()?.is_some();
+    if had_table {
+        check_output(nft(&["delete", "table", "inet", TABLE], "")?)?;
     }
-    // Kuma's rules need the same address.
-    let had_address = !has_kumas_rules() && own_ipv6("del")?;
-    Ok(was_there || had_address)
+    // Kuma's rules use the same address, so keep it if they are installed.
+    let had_address = !kuma_rules_installed() && change_source_address("del")?;
+    Ok(had_table || had_address)
 }
 
-/// The table as it is; `None`: there is none.
-fn listing() -> Result<Option<String>, RedirectError> {
+/// Returns the listing of the installed table, or `None` if it does not exist.
+fn list_table() -> Result<Option<String>, RedirectError> {
     let output = nft(&["list", "table", "inet", TABLE], "")?;
     let missing = String::from_utf8_lossy(&output.stderr).contains("No such file or directory");
     match missing {
         true => Ok(None),
-        false => understood(output).map(Some),
+        false => check_output(output).map(Some),
     }
 }
 
-/// Whether it was changed: an address that is there already, or missing already, is as it should be.
-fn own_ipv6(what: &str) -> Result<bool, RedirectError> {
-    let arguments = ["-6", "address", what, OWN_IPV6, "dev", "lo"];
+/// Adds (`add`) or deletes (`del`) the IPv6 source address and returns whether anything changed. An
+/// address that is already in the desired state is not an error.
+fn change_source_address(action: &str) -> Result<bool, RedirectError> {
+    let arguments = ["-6", "address", action, INBOUND_SOURCE_IPV6, "dev", "lo"];
     let output = run(&IP, &arguments, "")?;
     Ok(output.status.success())
 }
@@ -102,21 +105,21 @@ fn nft(arguments: &[&str], input: &str) -> Result<Output, RedirectError> {
     run(&NFT, arguments, input)
 }
 
-fn understood(output: Output) -> Result<String, RedirectError> {
+fn check_output(output: Output) -> Result<String, RedirectError> {
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }
-    let words = String::from_utf8_lossy(&output.stderr);
-    if words.contains("Operation not permitted") {
-        return Err(RedirectError::Right);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    if stderr.contains("Operation not permitted") {
+        return Err(RedirectError::PermissionDenied);
     }
-    // Below each error is the line that it is about.
-    let first: Vec<&str> = words.lines().take(4).map(str::trim).collect();
-    Err(RedirectError::Refused(first.join(" ")))
+    // `nft` prints the offending rule below each error.
+    let first: Vec<&str> = stderr.lines().take(4).map(str::trim).collect();
+    Err(RedirectError::Rejected(first.join(" ")))
 }
 
 fn run(tool: &Tool, arguments: &[&str], input: &str) -> Result<Output, RedirectError> {
-    let ran = || {
+    let execute = || {
         let mut child = Command::new(tool.program)
             .args(arguments)
             .env("LC_ALL", "C")
@@ -124,7 +127,8 @@ fn run(tool: &Tool, arguments: &[&str], input: &str) -> Result<Output, RedirectE
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()?;
-        // One that does not read has an error to tell.
+        // A command that exits without reading its input reports a more useful error than the
+        // failed write.
         let written = child
             .stdin
             .take()
@@ -135,7 +139,7 @@ fn run(tool: &Tool, arguments: &[&str], input: &str) -> Result<Output, RedirectE
             _ => Ok(output),
         }
     };
-    ran().map_err(|reason| RedirectError::Program {
+    execute().map_err(|reason| RedirectError::Spawn {
         program: tool.program,
         package: tool.package,
         reason,
@@ -146,9 +150,9 @@ fn run(tool: &Tool, arguments: &[&str], input: &str) -> Result<Output, RedirectE
 mod tests {
     use super::*;
 
-    /// The machines that run tests have them all.
+    /// Test hosts have all of these tools, so other tests would not notice a missing dependency.
     #[test]
-    fn images_and_packages_bring_the_programs_that_lead_applications_to_their_proxy() {
+    fn image_and_packages_depend_on_required_tools() {
         for file in ["container/build.sh", "package/make.sh"] {
             let path = format!("{}/../../deploy/{file}", env!("CARGO_MANIFEST_DIR"));
             let script = std::fs::read_to_string(path).unwrap();

@@ -1,8 +1,9 @@
-//! Transparent proxying on a Linux machine: one nftables table that leads an application's connections and its questions
-//! for names to the proxy beside it, and brings the proxy what comes from outside.
+//! Transparent proxying on Linux. A single nftables table redirects the outbound connections and
+//! DNS queries of applications, and inbound connections, to the sidecar.
 //!
-//! [`RedirectConfig::rules`] and [`check()`] decide, and do no I/O; [`install()`], [`HostInfo::look`] and [`Heartbeat`] act.
-//! What the proxy does with a connection is the business of its zone.
+//! [`RedirectConfig::rules`] and [`check()`] do no I/O; [`install()`], [`HostInfo::detect`] and
+//! [`Heartbeat`] do. The zone control plane determines how the sidecar handles a redirected
+//! connection.
 
 mod heartbeat;
 mod host;
@@ -12,8 +13,8 @@ mod preflight;
 mod rules;
 
 pub use heartbeat::{Heartbeat, RulesPresence};
-pub use host::{HostInfo, LocalNetwork, Route, led_to_the_proxy, name_servers, user_id};
+pub use host::{HostInfo, LocalNetwork, Route, name_servers, redirected_nameservers, user_id};
 pub use install::{RedirectError, install, uninstall};
-pub use ports::{ExcludedUids, PortError, PortRange, port_spans};
+pub use ports::{ExcludedUids, PortError, PortRange, parse_port_ranges};
 pub use preflight::{PreflightWarning, check};
 pub use rules::{DnsRedirect, Exclusions, RedirectConfig};

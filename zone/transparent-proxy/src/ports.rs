@@ -1,30 +1,30 @@
-//! Ports and users as the command line writes them.
+//! Parses the port and UID arguments of the command line.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// A port, or all from one to another.
+/// An inclusive range of ports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PortRange {
     first: u16,
     last: u16,
 }
 
-/// A text that is no port, range or user.
+/// Error returned for an invalid port, port range or UID exclusion.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct PortError(String);
 
 impl PortRange {
-    /// Makes a span of one port.
-    pub const fn one(port: u16) -> Self {
+    /// Creates a range that contains only `port`.
+    pub const fn single(port: u16) -> Self {
         Self {
             first: port,
             last: port,
         }
     }
 
-    /// Whether a port is in it.
+    /// Returns `true` if the range contains `port`.
     pub fn contains(self, port: u16) -> bool {
         (self.first..=self.last).contains(&port)
     }
@@ -32,13 +32,13 @@ impl PortRange {
 
 impl From<u16> for PortRange {
     fn from(port: u16) -> Self {
-        Self::one(port)
+        Self::single(port)
     }
 }
 
 impl fmt::Display for PortRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        span(f, self.first.into(), self.last.into())
+        write_range(f, self.first.into(), self.last.into())
     }
 }
 
@@ -46,33 +46,36 @@ impl FromStr for PortRange {
     type Err = PortError;
 
     fn from_str(text: &str) -> Result<Self, PortError> {
-        let wrong = || {
+        let invalid = || {
             PortError(format!(
-                "{text:?} is neither a port, as 443, nor a range, as 8000-8100"
+                "invalid port {text:?}: expected a port such as 443 or a range such as 8000-8100"
             ))
         };
-        let (first, last) = numbers::<u16>(text).ok_or_else(wrong)?;
+        let (first, last) = parse_range::<u16>(text).ok_or_else(invalid)?;
         if first == 0 {
-            return Err(PortError("port 0 is no port".to_owned()));
+            return Err(PortError(
+                "invalid port 0: must be between 1 and 65535".to_owned(),
+            ));
         }
         Ok(Self { first, last })
     }
 }
 
-/// Users whose connections, or some of them, do not go through the proxy.
+/// A range of UIDs whose outbound traffic is excluded from redirection, optionally limited to a
+/// protocol and ports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExcludedUids {
     first: u32,
     last: u32,
-    /// `None`: TCP and UDP.
+    /// `None` means both TCP and UDP.
     protocol: Option<&'static str>,
-    /// Empty: all.
+    /// Empty means all ports.
     ports: Vec<PortRange>,
 }
 
 impl ExcludedUids {
-    /// A user and a port, whatever the protocol is.
-    pub fn one(uid: u32, port: u16) -> Self {
+    /// Excludes one port for one UID, for both TCP and UDP.
+    pub fn single(uid: u32, port: u16) -> Self {
         Self {
             first: uid,
             last: uid,
@@ -81,18 +84,18 @@ impl ExcludedUids {
         }
     }
 
-    /// Whether a user's questions for names are spared.
-    pub(crate) fn spares_questions(&self) -> bool {
+    /// Returns `true` if the exclusion covers DNS queries (UDP port 53).
+    pub(crate) fn excludes_dns(&self) -> bool {
         let udp = self.protocol.is_none_or(|protocol| protocol == "udp");
         udp && (self.ports.is_empty() || self.ports.iter().any(|ports| ports.contains(53)))
     }
 
-    /// Returns the condition for packets of theirs, as nftables writes it.
-    pub(crate) fn packets(&self) -> String {
-        let users = Users(self.first, self.last);
+    /// Returns the nftables match expression for the excluded packets.
+    pub(crate) fn nft_match(&self) -> String {
+        let users = UidRange(self.first, self.last);
         let ports = match self.ports.as_slice() {
             [] => String::new(),
-            ports => format!(" th dport {{ {} }}", listed(ports)),
+            ports => format!(" th dport {{ {} }}", format_port_set(ports)),
         };
         match self.protocol {
             Some(protocol) => format!("meta skuid {users} meta l4proto {protocol}{ports}"),
@@ -101,22 +104,22 @@ impl ExcludedUids {
     }
 }
 
-struct Users(u32, u32);
+struct UidRange(u32, u32);
 
-impl fmt::Display for Users {
+impl fmt::Display for UidRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        span(f, self.0, self.1)
+        write_range(f, self.0, self.1)
     }
 }
 
-/// Text as Kuma's command has it: `tcp:443,8000-8100:1000-1005`, `udp:53:101`, or only `1000`.
+/// Parses the `kumactl` syntax: `tcp:443,8000-8100:1000-1005`, `udp:53:101` or just `1000`.
 impl FromStr for ExcludedUids {
     type Err = PortError;
 
     fn from_str(text: &str) -> Result<Self, PortError> {
-        let wrong = |why: &str| {
+        let invalid = |why: &str| {
             PortError(format!(
-                "{text:?}: {why}; it is PROTOCOL:PORTS:USERS, as tcp:443,8000-8100:1000-1005 or udp:53:101, or USERS alone"
+                "invalid exclusion {text:?}: {why}; expected UIDS or PROTOCOL:PORTS:UIDS, such as tcp:443,8000-8100:1000-1005 or udp:53:101"
             ))
         };
         let parts: Vec<&str> = text.split(':').collect();
@@ -124,19 +127,20 @@ impl FromStr for ExcludedUids {
             [users] => ("", "", *users),
             [ports, users] => ("", *ports, *users),
             [protocol, ports, users] => (*protocol, *ports, *users),
-            _ => return Err(wrong("it has too many parts")),
+            _ => return Err(invalid("too many fields")),
         };
         let protocol = match protocol {
             "" | "*" => None,
             "tcp" => Some("tcp"),
             "udp" => Some("udp"),
-            _ => return Err(wrong("the protocol is tcp or udp")),
+            _ => return Err(invalid("the protocol must be tcp or udp")),
         };
         let ports = match ports {
             "" | "*" => Vec::new(),
-            ports => port_spans(ports)?,
+            ports => parse_port_ranges(ports)?,
         };
-        let (first, last) = numbers::<u32>(users).ok_or_else(|| wrong("users are numbers"))?;
+        let (first, last) =
+            parse_range::<u32>(users).ok_or_else(|| invalid("UIDs must be a number or a range"))?;
         Ok(Self {
             first,
             last,
@@ -146,40 +150,43 @@ impl FromStr for ExcludedUids {
     }
 }
 
-/// Ports and ranges with commas between them.
+/// Parses a comma-separated list of ports and port ranges.
 ///
 /// # Errors
-/// Which of them is neither.
-pub fn port_spans(text: &str) -> Result<Vec<PortRange>, PortError> {
-    text.split(',').map(|one| one.trim().parse()).collect()
+/// Returns an error that names the first invalid element.
+pub fn parse_port_ranges(text: &str) -> Result<Vec<PortRange>, PortError> {
+    text.split(',')
+        .map(|element| element.trim().parse())
+        .collect()
 }
 
-/// Element list of nftables, each port once: a set refuses ranges that overlap.
-pub(crate) fn listed(ports: &[PortRange]) -> String {
+/// Formats ports as nftables set elements. Merges the ranges, because a set rejects overlapping
+/// ones.
+pub(crate) fn format_port_set(ports: &[PortRange]) -> String {
     let mut ports = ports.to_vec();
     ports.sort_unstable();
-    let mut apart: Vec<PortRange> = Vec::new();
-    for span in ports {
-        match apart.last_mut() {
-            Some(before) if u32::from(span.first) <= u32::from(before.last) + 1 => {
-                before.last = before.last.max(span.last);
+    let mut merged: Vec<PortRange> = Vec::new();
+    for range in ports {
+        match merged.last_mut() {
+            Some(previous) if u32::from(range.first) <= u32::from(previous.last) + 1 => {
+                previous.last = previous.last.max(range.last);
             }
-            _ => apart.push(span),
+            _ => merged.push(range),
         }
     }
-    let words: Vec<String> = apart.iter().map(ToString::to_string).collect();
-    words.join(", ")
+    let elements: Vec<String> = merged.iter().map(ToString::to_string).collect();
+    elements.join(", ")
 }
 
-fn numbers<N: FromStr + PartialOrd + Copy>(text: &str) -> Option<(N, N)> {
-    // `parse` takes a sign.
+fn parse_range<N: FromStr + PartialOrd + Copy>(text: &str) -> Option<(N, N)> {
+    // `parse` would accept a leading `+`.
     let number = |text: &str| text.parse().ok().filter(|_| !text.starts_with('+'));
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let (first, last) = (number(first)?, number(last)?);
     (first <= last).then_some((first, last))
 }
 
-fn span(f: &mut fmt::Formatter<'_>, first: u32, last: u32) -> fmt::Result {
+fn write_range(f: &mut fmt::Formatter<'_>, first: u32, last: u32) -> fmt::Result {
     match first == last {
         true => write!(f, "{first}"),
         false => write!(f, "{first}-{last}"),
@@ -191,17 +198,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ports_are_listed_once_and_in_order() {
-        let ports = port_spans("8080, 443,8000-8100,8101,22,65535,65530-65535").unwrap();
-        assert_eq!(listed(&ports), "22, 443, 8000-8101, 65530-65535");
-        for wrong in ["", "0", "70000", "9-8", "a", "1-", "+5", "80;drop"] {
-            assert!(port_spans(wrong).is_err(), "{wrong}");
+    fn port_set_is_sorted_and_merged() {
+        let ports = parse_port_ranges("8080, 443,8000-8100,8101,22,65535,65530-65535").unwrap();
+        assert_eq!(format_port_set(&ports), "22, 443, 8000-8101, 65530-65535");
+        for invalid in ["", "0", "70000", "9-8", "a", "1-", "+5", "80;drop"] {
+            assert!(parse_port_ranges(invalid).is_err(), "{invalid}");
         }
     }
 
     #[test]
-    fn users_are_spared_as_kumas_command_says_it() {
-        for (text, packets, questions) in [
+    fn uid_exclusions_parse_kumactl_syntax() {
+        for (text, nft_match, excludes_dns) in [
             ("1000", "meta skuid 1000 meta l4proto { tcp, udp }", true),
             (
                 "tcp:443,80:7-9",
@@ -221,11 +228,11 @@ mod tests {
             ("udp:*:5", "meta skuid 5 meta l4proto udp", true),
         ] {
             let users: ExcludedUids = text.parse().unwrap();
-            assert_eq!(users.packets(), packets, "{text}");
-            assert_eq!(users.spares_questions(), questions, "{text}");
+            assert_eq!(users.nft_match(), nft_match, "{text}");
+            assert_eq!(users.excludes_dns(), excludes_dns, "{text}");
         }
-        for wrong in ["", "tcp:80:bob", "icmp:80:1", "a:b:c:d", "tcp:0:1", "5-4"] {
-            assert!(wrong.parse::<ExcludedUids>().is_err(), "{wrong}");
+        for invalid in ["", "tcp:80:bob", "icmp:80:1", "a:b:c:d", "tcp:0:1", "5-4"] {
+            assert!(invalid.parse::<ExcludedUids>().is_err(), "{invalid}");
         }
     }
 }

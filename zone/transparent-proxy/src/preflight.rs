@@ -1,182 +1,168 @@
-//! Whether a redirection can work on a machine. PURE.
+//! Preflight checks that a redirect configuration can work on a host.
 
 use std::net::Ipv4Addr;
 
 use ipnet::{IpNet, Ipv4Net};
 
-use crate::ports::{ExcludedUids, PortRange, listed};
+use crate::ports::{ExcludedUids, PortRange, format_port_set};
 use crate::{DnsRedirect, HostInfo, RedirectConfig};
 
-/// Concern that somebody who installs rules should know.
+/// A problem found before installing the rules.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PreflightWarning {
-    /// The rules would do harm, or nothing: they are not installed.
-    Obstacle(String),
-    /// Something will not work until it is seen to.
-    Advice(String),
+    /// The rules would be harmful or ineffective, so they are not installed.
+    Fatal(String),
+    /// The rules can be installed, but something will not work until the operator fixes it.
+    Advisory(String),
 }
 
-/// Network around the addresses that control planes give to names: those of 240.0.0.0/8 and 244.0.0.0/8.
-const GIVEN: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(240, 0, 0, 0), 5);
+/// Smallest CIDR that covers the VIPs that control planes allocate: 240.0.0.0/8 and 244.0.0.0/8.
+const ALLOCATED_VIP_CIDR: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(240, 0, 0, 0), 5);
 
-/// Returns what is in the way of a redirection, and what to do about it.
-pub fn check(redirection: &RedirectConfig, machine: &HostInfo) -> Vec<PreflightWarning> {
-    let mut concerns = Vec::new();
-    let mut obstacle = |reason: String| concerns.push(PreflightWarning::Obstacle(reason));
-    if redirection.proxy == 0 {
-        obstacle(
-            "the proxy must not run as root: nothing that root does would go through it; make a user for it and name that \
-             with --user"
+/// Returns the problems with installing `config` on `host`. Each message includes the fix.
+pub fn check(config: &RedirectConfig, host: &HostInfo) -> Vec<PreflightWarning> {
+    let mut warnings = Vec::new();
+    let mut fail = |reason: String| warnings.push(PreflightWarning::Fatal(reason));
+    if config.proxy_uid == 0 {
+        fail(
+            "the sidecar must not run as root, because all traffic of root would bypass it; create a dedicated user and pass it with --user"
                 .to_owned(),
         );
     }
-    if machine.kuma {
-        obstacle(
-            "the rules of `kumactl install transparent-proxy` are on this machine, and both would apply: run `kumactl \
-             uninstall transparent-proxy` first"
+    if host.has_kuma_rules {
+        fail(
+            "rules from `kumactl install transparent-proxy` are already installed and would conflict; run `kumactl uninstall transparent-proxy` first"
                 .to_owned(),
         );
     }
-    if let [port] = *led(redirection, machine.session.into_iter()) {
-        obstacle(format!(
-            "you came by ssh to port {port}, which would be led to the proxy, and could not come again: spare it with \
-             --exclude-inbound-ports {port}"
+    if let [port] = *redirected_ports(config, host.ssh_port.into_iter()) {
+        fail(format!(
+            "your SSH session uses port {port}, which would be redirected to the sidecar and lock you out; exclude it with --exclude-inbound-ports {port}"
         ));
     }
-    let mut ports = vec![redirection.outbound, redirection.dns];
-    ports.extend(redirection.inbound);
+    let mut ports = vec![config.outbound_port, config.dns_port];
+    ports.extend(config.inbound_port);
     ports.sort_unstable();
-    if ports.windows(2).any(|two| two[0] == two[1]) {
-        obstacle("the proxy's ports must differ from each other".to_owned());
+    if ports.windows(2).any(|pair| pair[0] == pair[1]) {
+        fail("the inbound, outbound and DNS redirect ports must be different".to_owned());
     }
-    for names in &redirection.virtual_addresses {
-        if let Some(reason) = in_the_way(*names, redirection, machine) {
-            obstacle(reason);
+    for vip_cidr in &config.vip_cidrs {
+        if let Some(reason) = vip_cidr_conflict(*vip_cidr, config, host) {
+            fail(reason);
         }
     }
-    let forwarder = redirection
-        .servers
+    let forwarder = config
+        .nameservers
         .iter()
         .find(|server| server.is_loopback());
-    let all = redirection.questions == DnsRedirect::All;
-    let spares = redirection
-        .spared
+    let redirects_all_dns = config.dns_redirect == DnsRedirect::All;
+    let excludes_forwarder = config
+        .exclusions
         .users
         .iter()
-        .any(ExcludedUids::spares_questions);
-    if let Some(server) = forwarder.filter(|_| all && !spares) {
-        obstacle(format!(
-            "{server} in /etc/resolv.conf is a program of this machine, whose own questions would come back to it with \
-             --redirect-all-dns-traffic: name its user, as --exclude-outbound-ports-for-uids udp:53:UID, or leave the flag out"
+        .any(ExcludedUids::excludes_dns);
+    if let Some(server) = forwarder.filter(|_| redirects_all_dns && !excludes_forwarder) {
+        fail(format!(
+            "nameserver {server} in /etc/resolv.conf is a local forwarder, and --redirect-all-dns-traffic would loop its queries back to it; exclude its user with --exclude-outbound-ports-for-uids udp:53:UID, or omit the flag"
         ));
     }
-    let mut advice = |reason: String| concerns.push(PreflightWarning::Advice(reason));
-    for names in &redirection.virtual_addresses {
-        let leads = |route: &crate::Route| route.network.contains(names);
-        let is_spared = names.addr().is_ipv6() && !redirection.ipv6;
-        if is_spared || machine.routes.iter().any(leads) {
+    let mut warn = |reason: String| warnings.push(PreflightWarning::Advisory(reason));
+    for vip_cidr in &config.vip_cidrs {
+        let covers_vips = |route: &crate::Route| route.network.contains(vip_cidr);
+        let is_excluded = vip_cidr.addr().is_ipv6() && !config.ipv6;
+        if is_excluded || host.routes.iter().any(covers_vips) {
             continue;
         }
-        let device = machine
-            .routes
-            .first()
-            .map_or("DEVICE", |route| &route.device);
-        advice(format!(
-            "this machine has no default route, without which the kernel does not even try the addresses of names: \
-             `ip route add {names} dev {device}` (not lo)"
+        let device = host.routes.first().map_or("DEVICE", |route| &route.device);
+        warn(format!(
+            "this host has no default route, so connections to VIPs fail before they can be redirected; run `ip route add {vip_cidr} dev {device}` (the device must not be lo)"
         ));
     }
-    if let Some(port) = redirection.inbound.filter(|_| machine.firewall) {
-        advice(format!(
-            "a firewall of this machine lets only some ports in, and sees port {port} from now on, whichever port of an \
-             application somebody asks for: it has to let that one in (`ufw allow {port}/tcp`)"
+    if let Some(port) = config.inbound_port.filter(|_| host.has_firewall) {
+        warn(format!(
+            "a firewall on this host restricts inbound ports and will see all redirected connections on port {port}; allow that port (`ufw allow {port}/tcp`)"
         ));
     }
-    let published = led(redirection, machine.published.iter().copied());
+    let published = redirected_ports(config, host.published_ports.iter().copied());
     if !published.is_empty() {
-        let ports = listed(&published).replace(' ', "");
-        advice(format!(
-            "what comes from outside to port {ports} is for containers, and does not reach them past the proxy: spare it with \
-             --exclude-inbound-ports {ports}"
+        let ports = format_port_set(&published).replace(' ', "");
+        warn(format!(
+            "port {ports} is published by a container and would be redirected to the sidecar; to keep the container reachable, use --exclude-inbound-ports {ports}"
         ));
     }
-    let others = others(redirection, machine);
-    if !others.is_empty() {
-        let ports = listed(&others).replace(' ', "");
-        advice(format!(
-            "what comes from outside to port {ports} would come to the proxy beside the application, whose user listens there: \
-             if that is this proxy's own redirectPortOutbound, say it with --redirect-outbound-port; if it is for another proxy of \
-             this machine, spare it with --exclude-inbound-ports {ports}"
+    let other_ports = other_listener_ports(config, host);
+    if !other_ports.is_empty() {
+        let ports = format_port_set(&other_ports).replace(' ', "");
+        warn(format!(
+            "the sidecar's user listens on port {ports}, which would be redirected to the sidecar; if it is this sidecar's redirectPortOutbound, pass it with --redirect-outbound-port; if it belongs to another proxy on this host, exclude it with --exclude-inbound-ports {ports}"
         ));
     }
-    if machine.resolved && redirection.questions != DnsRedirect::None {
-        advice(
-            "applications here ask systemd-resolved by its own socket, so no question for a name of the mesh comes to the \
-             proxy: take `resolve` out of the line `hosts:` of /etc/nsswitch.conf, so that they ask by DNS"
+    if host.uses_systemd_resolved && config.dns_redirect != DnsRedirect::None {
+        warn(
+            "applications on this host query systemd-resolved over its Unix socket, so lookups of mesh hostnames bypass the sidecar; remove `resolve` from the `hosts:` line of /etc/nsswitch.conf"
                 .to_owned(),
         );
     }
-    concerns.extend(past_the_proxy(redirection, machine).map(PreflightWarning::Advice));
-    concerns
+    warnings.extend(dns_bypass_warning(config, host).map(PreflightWarning::Advisory));
+    warnings
 }
 
-/// Advice on servers behind a forwarder of the machine. Questions to them are left alone, because the forwarder's own are among
-/// them, and not every application asks the first server first.
-fn past_the_proxy(redirection: &RedirectConfig, machine: &HostInfo) -> Option<String> {
-    let servers = machine.servers.iter();
-    let past = servers.filter(|server| !redirection.servers.contains(server));
-    let past: Vec<String> = past.map(ToString::to_string).collect();
-    (redirection.questions == DnsRedirect::Own && !past.is_empty()).then(|| {
+/// Returns a warning about nameservers listed after a local forwarder. Queries to them are not
+/// redirected, because they include the forwarder's own queries, and not every application tries
+/// the first nameserver first.
+fn dns_bypass_warning(config: &RedirectConfig, host: &HostInfo) -> Option<String> {
+    let servers = host.nameservers.iter();
+    let bypassed = servers.filter(|server| !config.nameservers.contains(server));
+    let bypassed: Vec<String> = bypassed.map(ToString::to_string).collect();
+    (config.dns_redirect == DnsRedirect::ResolvConf && !bypassed.is_empty()).then(|| {
         format!(
-            "/etc/resolv.conf has {} behind a program of this machine, and questions that go there do not come to the proxy: \
-             applications that ask all servers or each in turn (musl, `options rotate`) send names of the mesh there, and do not \
-             always find them; leave only that program in the file, or say --redirect-all-dns-traffic and name its user, as \
-             --exclude-outbound-ports-for-uids udp:53:UID",
-            past.join(" and ")
+            "nameserver {} is listed after a local forwarder in /etc/resolv.conf, so DNS queries to it bypass the sidecar; applications that query all nameservers or rotate them (musl, `options rotate`) will leak mesh hostnames to it and sometimes fail to resolve them; list only the forwarder, or use --redirect-all-dns-traffic and exclude the forwarder's user with --exclude-outbound-ports-for-uids udp:53:UID",
+            bypassed.join(" and ")
         )
     })
 }
 
-/// Ports of other programs that the proxy's user runs, such as gateways, which would be led to the proxy. Its own for what comes from outside it
-/// does not open.
-fn others(redirection: &RedirectConfig, machine: &HostInfo) -> Vec<PortRange> {
-    let listeners = machine.listeners.iter();
-    let others = listeners.filter(|(user, _)| *user == redirection.proxy);
-    led(redirection, others.map(|(_, port)| *port))
+/// Returns the redirected ports on which other processes of the sidecar's user listen, such as
+/// gateways. The sidecar does not bind its own inbound service ports.
+fn other_listener_ports(config: &RedirectConfig, host: &HostInfo) -> Vec<PortRange> {
+    let listeners = host.listeners.iter();
+    let same_user = listeners.filter(|(user, _)| *user == config.proxy_uid);
+    redirected_ports(config, same_user.map(|(_, port)| *port))
 }
 
-/// Picks the ports from which everybody who comes from outside would be led to the proxy.
-fn led(redirection: &RedirectConfig, ports: impl Iterator<Item = u16>) -> Vec<PortRange> {
-    let Some(inbound) = redirection.inbound else {
+/// Returns those of `ports` for which inbound connections would be redirected to the sidecar.
+fn redirected_ports(config: &RedirectConfig, ports: impl Iterator<Item = u16>) -> Vec<PortRange> {
+    let Some(inbound) = config.inbound_port else {
         return Vec::new();
     };
-    let own = [inbound, redirection.outbound, redirection.dns];
-    let spared = &redirection.spared.inbound_ports;
-    let led = ports
-        .filter(|port| !own.contains(port) && !spared.iter().any(|ports| ports.contains(*port)));
-    led.map(PortRange::one).collect()
+    let proxy_ports = [inbound, config.outbound_port, config.dns_port];
+    let excluded = &config.exclusions.inbound_ports;
+    let redirected = ports.filter(|port| {
+        !proxy_ports.contains(port) && !excluded.iter().any(|ports| ports.contains(*port))
+    });
+    redirected.map(PortRange::single).collect()
 }
 
-/// Others that have addresses where those of names are, or would not lead them to the proxy.
-fn in_the_way(names: IpNet, redirection: &RedirectConfig, machine: &HostInfo) -> Option<String> {
-    let given = IpNet::V4(GIVEN);
-    if let Some(clash) = machine.clash(names) {
-        let is_beside = names.contains(&given)
-            && !given.contains(&clash.network())
-            && !clash.network().contains(&given);
-        let advice = match is_beside {
-            true => format!("say --vip-range {GIVEN}, where all names have theirs"),
-            false => "have the zone give them others (`torii zone run --vip-range NETWORK`), and say the same --vip-range here"
+/// Returns an error message if a VIP CIDR overlaps an address or route of the host, or an excluded
+/// destination.
+fn vip_cidr_conflict(vip_cidr: IpNet, config: &RedirectConfig, host: &HostInfo) -> Option<String> {
+    let allocated = IpNet::V4(ALLOCATED_VIP_CIDR);
+    if let Some(conflict) = host.find_conflict(vip_cidr) {
+        let can_narrow = vip_cidr.contains(&allocated)
+            && !allocated.contains(&conflict.network())
+            && !conflict.network().contains(&allocated);
+        let fix = match can_narrow {
+            true => format!("use --vip-cidr {ALLOCATED_VIP_CIDR}, which covers all allocated VIPs"),
+            false => "choose another range with `torii zone run --vip-cidr CIDR` and pass the same --vip-cidr here"
                 .to_owned(),
         };
-        return Some(format!(
-            "{names} is for names, but {clash} is there: {advice}"
-        ));
+        return Some(format!("VIP CIDR {vip_cidr} overlaps {conflict}; {fix}"));
     }
-    let mut spared = redirection.spared.outbound_destinations.iter();
-    let network = spared.find(|network| network.contains(&names) || names.contains(*network))?;
+    let mut excluded = config.exclusions.outbound_destinations.iter();
+    let network =
+        excluded.find(|network| network.contains(&vip_cidr) || vip_cidr.contains(*network))?;
     Some(format!(
-        "--exclude-outbound-ips {network} would take names away: their addresses are in {names}"
+        "--exclude-outbound-ips {network} overlaps the VIP CIDR {vip_cidr} and would make mesh hostnames unreachable"
     ))
 }
 

@@ -1,333 +1,388 @@
-//! The table. PURE: the same redirection gives the same text.
+//! Renders the nftables table. The same configuration always yields the same text.
 //!
-//! It is one table of our own, which `nft -f` replaces as a whole or not at all (names §6). What is our own invention is
-//! how it knows that the proxy lives: the proxy needs no right to change rules, it sends packets that never arrive
-//! ([`Heartbeat`](crate::Beat)), and the kernel notes each in a set whose elements are forgotten after a while. Rules that hold
-//! only as long as the note is there stop leading anybody to a proxy that is gone.
+//! All rules are in one dedicated table, which `nft -f` replaces atomically (names §6). The
+//! liveness mechanism is specific to Torii. The sidecar has no privilege to change rules, so it
+//! sends UDP control packets ([`Heartbeat`](crate::Heartbeat)) that the rules drop and record in a
+//! set with element timeouts. Redirect rules that depend on such an element stop applying when the
+//! sidecar is gone.
 
 use std::fmt::Write as _;
 use std::net::{IpAddr, Ipv4Addr};
 
 use ipnet::IpNet;
 
-use crate::ports::{ExcludedUids, PortRange, listed};
+use crate::ports::{ExcludedUids, PortRange, format_port_set};
 
-/// Name of the table.
+/// Name of the nftables table.
 pub(crate) const TABLE: &str = "torii";
-/// Sign of the proxy, which is a UDP port like those below: it asks whether it is heard.
-pub(crate) const HEARD: u16 = 15055;
-/// Sign that it takes connections.
-pub(crate) const TAKES_CONNECTIONS: u16 = 15056;
-/// Sign that it answers the questions for the server that the packet is for.
-pub(crate) const ANSWERS_QUESTIONS: u16 = 15057;
-/// Sign that it leaves.
-pub(crate) const LEAVES: u16 = 15058;
-/// Sign that asks whether IPv6 stays as it is: noted only where that is so.
-pub(crate) const SPARES_IPV6: u16 = 15059;
-/// Sign that asks whether connections are led to a port between the two that the packet has: dropped only where that is so.
-pub(crate) const PORT_OF_CONNECTIONS: u16 = 15060;
-/// Sign that asks the same about questions.
-pub(crate) const PORT_OF_QUESTIONS: u16 = 15061;
-/// Sign that asks the same about what comes from outside.
-pub(crate) const PORT_OF_ARRIVALS: u16 = 15062;
-/// Timeout of a note: some beats may be late on a busy machine.
-const NOTED: &str = "10s";
-/// Timeout of a note after the proxy has said that it leaves.
-const GONE: &str = "10ms";
+/// Control port that probes whether rules are installed for the sender's user. All control packets
+/// use UDP.
+pub(crate) const PRESENCE_PROBE_PORT: u16 = 15055;
+/// Control port of the heartbeat that enables outbound redirection.
+pub(crate) const OUTBOUND_HEARTBEAT_PORT: u16 = 15056;
+/// Control port of the heartbeat that enables DNS redirection for the nameserver that the packet is
+/// addressed to.
+pub(crate) const DNS_HEARTBEAT_PORT: u16 = 15057;
+/// Control port that signals sidecar shutdown.
+pub(crate) const SHUTDOWN_PORT: u16 = 15058;
+/// Control port that probes whether IPv6 is excluded. The packet is dropped only if it is.
+pub(crate) const IPV6_EXCLUDED_PROBE_PORT: u16 = 15059;
+/// Control port that probes the outbound redirect port. The packet is dropped only if that port is
+/// within the range in its payload.
+pub(crate) const OUTBOUND_PROBE_PORT: u16 = 15060;
+/// Control port that probes the DNS redirect port in the same way.
+pub(crate) const DNS_PROBE_PORT: u16 = 15061;
+/// Control port that probes the inbound redirect port in the same way.
+pub(crate) const INBOUND_PROBE_PORT: u16 = 15062;
+/// Lifetime of a recorded heartbeat. Allows for several late heartbeats on a busy host.
+const HEARTBEAT_TIMEOUT: &str = "10s";
+/// Remaining lifetime of a recorded heartbeat after the shutdown signal.
+const SHUTDOWN_TIMEOUT: &str = "10ms";
 
-const NO_IPV6: &str = "meta nfproto ipv6 return";
+const SKIP_IPV6: &str = "meta nfproto ipv6 return";
 
-// Elements of the set `alive`: an expression with the same value for every packet.
-const CONNECTIONS: &str = "meta mark and 0x0";
-const QUESTIONS: &str = "meta mark and 0x0 or 0x1";
+// Keys of the `alive` set. Each expression has the same value for every packet.
+const OUTBOUND_KEY: &str = "meta mark and 0x0";
+const DNS_KEY: &str = "meta mark and 0x0 or 0x1";
 
-/// Questions for names that go to the proxy.
+/// Which DNS queries are redirected to the sidecar.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DnsRedirect {
-    /// Questions to the machine's own servers.
+    /// Queries to the nameservers in `/etc/resolv.conf`.
     #[default]
-    Own,
-    /// Questions to any server.
+    ResolvConf,
+    /// Queries to any server.
     All,
-    /// None.
+    /// No queries.
     None,
 }
 
-/// Connections that do not go through the proxy.
+/// Traffic that is excluded from redirection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Exclusions {
-    /// Ports of this machine that stay as they are.
+    /// Local ports whose inbound connections are not redirected.
     pub inbound_ports: Vec<PortRange>,
-    /// Networks that reach this machine's ports directly.
+    /// Source networks whose inbound connections are not redirected.
     pub inbound_sources: Vec<IpNet>,
-    /// Ports elsewhere that are reached directly; not those of names.
+    /// Destination ports whose outbound connections are not redirected. Does not apply to VIPs.
     pub outbound_ports: Vec<PortRange>,
-    /// Addresses elsewhere that are reached directly.
+    /// Destination networks whose outbound connections are not redirected.
     pub outbound_destinations: Vec<IpNet>,
-    /// Users who reach some ports, or all, directly.
+    /// Users whose outbound traffic is not redirected, on some or all ports.
     pub users: Vec<ExcludedUids>,
 }
 
-/// Redirection of a machine's connections.
+/// Configuration of the transparent proxy rules on a host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RedirectConfig {
-    /// User id of the proxy, whose own connections are left alone.
-    pub proxy: u32,
-    /// The proxy's port for what comes from outside; `None`: that stays as it is, as for gateways.
-    pub inbound: Option<u16>,
-    /// The proxy's port for what applications open.
-    pub outbound: u16,
-    /// The proxy's port for questions.
-    pub dns: u16,
-    /// Questions that go there.
-    pub questions: DnsRedirect,
-    /// Servers of the machine that are known when the table is made. The proxy tells of others while it runs.
-    pub servers: Vec<IpAddr>,
-    /// Whether what applications open goes its own way while no proxy tells that it lives. What comes from outside never does:
-    /// it would get past the rules of the mesh.
-    pub open: bool,
-    /// IPv6 too.
+    /// UID of the sidecar, whose own connections are not redirected.
+    pub proxy_uid: u32,
+    /// Sidecar port for inbound connections. `None` disables inbound redirection, as gateways
+    /// require.
+    pub inbound_port: Option<u16>,
+    /// Sidecar port for outbound connections.
+    pub outbound_port: u16,
+    /// Sidecar port for DNS queries.
+    pub dns_port: u16,
+    /// Which DNS queries are redirected.
+    pub dns_redirect: DnsRedirect,
+    /// Nameservers at install time. The sidecar's heartbeat adds others at run time.
+    pub nameservers: Vec<IpAddr>,
+    /// Whether outbound traffic bypasses the sidecar while there is no heartbeat. Inbound traffic
+    /// never fails open, because it would bypass mesh policies.
+    pub fail_open: bool,
+    /// Whether IPv6 traffic is redirected too.
     pub ipv6: bool,
-    /// Addresses that stand for names, and lead nowhere but through the proxy.
-    pub virtual_addresses: Vec<IpNet>,
-    /// Connections that stay as they are.
-    pub spared: Exclusions,
+    /// VIP ranges, which are reachable only through the sidecar.
+    pub vip_cidrs: Vec<IpNet>,
+    /// Traffic that is not redirected.
+    pub exclusions: Exclusions,
 }
 
 impl RedirectConfig {
-    /// The table, as `nft -f` reads it: in the place of the one that is there, if there is one.
+    /// Returns an `nft -f` script that creates the table, replacing any existing one.
     pub fn rules(&self) -> String {
         let mut text =
             format!("table inet {TABLE}\ndelete table inet {TABLE}\ntable inet {TABLE} {{\n");
-        self.sets(&mut text);
-        self.signs(&mut text);
-        if self.questions != DnsRedirect::None {
-            self.zones(&mut text);
+        self.write_sets(&mut text);
+        self.write_control_chains(&mut text);
+        if self.dns_redirect != DnsRedirect::None {
+            self.write_conntrack_zones(&mut text);
         }
-        chain(
+        write_base_chain(
             &mut text,
             "out",
             "nat hook output priority -105",
-            &self.out(),
+            &self.outbound_rules(),
         );
-        if let Some(port) = self.inbound {
-            let rules = self.pre(port);
-            chain(
+        if let Some(port) = self.inbound_port {
+            let rules = self.inbound_rules(port);
+            write_base_chain(
                 &mut text,
                 "pre",
                 "nat hook prerouting priority -105",
                 &rules,
             );
         }
-        // No name has the last address of all: servers of DHCP and others speak to everybody on their network by it.
-        let everybody = format!("ip daddr {} accept", Ipv4Addr::BROADCAST);
-        // Whatever still has such an address was not led to the proxy: it fails at once instead of after a time-out.
-        let lost = self.virtual_addresses.iter().flat_map(|names| {
-            let family = family(names);
+        // The broadcast address is never a VIP, and DHCP and other protocols need it.
+        let allow_broadcast = format!("ip daddr {} accept", Ipv4Addr::BROADCAST);
+        // A packet that is still addressed to a VIP here was not redirected. Reject it so that the
+        // client fails immediately instead of timing out.
+        let reject_vips = self.vip_cidrs.iter().flat_map(|cidr| {
+            let family = family(cidr);
             [
-                format!("{family} daddr {names} meta l4proto tcp reject with tcp reset"),
-                format!("{family} daddr {names} reject"),
+                format!("{family} daddr {cidr} meta l4proto tcp reject with tcp reset"),
+                format!("{family} daddr {cidr} reject"),
             ]
         });
-        let lost: Vec<String> = [everybody].into_iter().chain(lost).collect();
-        chain(&mut text, "lost", "filter hook output priority 0", &lost);
+        let reject_vips: Vec<String> = [allow_broadcast].into_iter().chain(reject_vips).collect();
+        write_base_chain(
+            &mut text,
+            "lost",
+            "filter hook output priority 0",
+            &reject_vips,
+        );
         text.push_str("}\n");
         text
     }
 
-    fn sets(&self, text: &mut String) {
-        let spared = &self.spared;
-        set(
+    fn write_sets(&self, text: &mut String) {
+        let exclusions = &self.exclusions;
+        write_set(
             text,
             "in_ports",
             "inet_service; flags interval",
-            &listed(&spared.inbound_ports),
+            &format_port_set(&exclusions.inbound_ports),
         );
-        set(
+        write_set(
             text,
             "out_ports",
             "inet_service; flags interval",
-            &listed(&spared.outbound_ports),
+            &format_port_set(&exclusions.outbound_ports),
         );
         for (name, networks) in [
-            ("in", &spared.inbound_sources),
-            ("out", &spared.outbound_destinations),
+            ("in", &exclusions.inbound_sources),
+            ("out", &exclusions.outbound_destinations),
         ] {
             let (v4, v6): (Vec<IpNet>, Vec<IpNet>) = networks
                 .iter()
                 .partition(|network| network.addr().is_ipv4());
             let kind = |family: &str| format!("{family}; flags interval; auto-merge");
-            set(text, &format!("{name}4"), &kind("ipv4_addr"), &words(&v4));
-            set(text, &format!("{name}6"), &kind("ipv6_addr"), &words(&v6));
+            write_set(
+                text,
+                &format!("{name}4"),
+                &kind("ipv4_addr"),
+                &join_elements(&v4),
+            );
+            write_set(
+                text,
+                &format!("{name}6"),
+                &kind("ipv6_addr"),
+                &join_elements(&v6),
+            );
         }
-        // While no proxy lives, an open machine asks its servers itself.
-        let known = if self.open { &[][..] } else { &self.servers };
+        // With fail-open, the sets start empty so that DNS queries reach the nameservers directly
+        // until a sidecar is running.
+        let nameservers = if self.fail_open {
+            &[][..]
+        } else {
+            &self.nameservers
+        };
         let (v4, v6): (Vec<IpAddr>, Vec<IpAddr>) =
-            known.iter().partition(|server| server.is_ipv4());
+            nameservers.iter().partition(|server| server.is_ipv4());
         let kind = |family: &str| format!("{family}; size 1024; flags dynamic,timeout");
-        set(text, "servers4", &kind("ipv4_addr"), &words(&v4));
-        set(text, "servers6", &kind("ipv6_addr"), &words(&v6));
-        set(text, "alive", "mark; size 1024; flags dynamic,timeout", "");
+        write_set(text, "servers4", &kind("ipv4_addr"), &join_elements(&v4));
+        write_set(text, "servers6", &kind("ipv6_addr"), &join_elements(&v6));
+        write_set(text, "alive", "mark; size 1024; flags dynamic,timeout", "");
     }
 
-    /// Writes the chains that note what the proxy tells, before connection tracking sees it.
-    fn signs(&self, text: &mut String) {
+    /// Writes the chains that handle control packets. They run before connection tracking.
+    fn write_control_chains(&self, text: &mut String) {
         let mut rules = Vec::new();
-        // Not `delete`: what a packet has deleted keeps its place for a while, and the set can be full
-        // (findings/nftables-emptied-set-is-full.sh).
-        for (port, time) in [(ANSWERS_QUESTIONS, NOTED), (LEAVES, GONE)] {
+        // Use a short timeout instead of `delete`, because an element deleted from the packet path
+        // keeps its slot for a while and the set can fill up
+        // (findings/nftables-deleted-elements-count-toward-set-size.sh).
+        for (port, timeout) in [
+            (DNS_HEARTBEAT_PORT, HEARTBEAT_TIMEOUT),
+            (SHUTDOWN_PORT, SHUTDOWN_TIMEOUT),
+        ] {
             rules.push(format!(
-                "udp dport {port} update @alive {{ {QUESTIONS} timeout {time} }}"
+                "udp dport {port} update @alive {{ {DNS_KEY} timeout {timeout} }}"
             ));
             rules.push(format!(
-                "udp dport {port} update @servers4 {{ ip daddr timeout {time} }}"
+                "udp dport {port} update @servers4 {{ ip daddr timeout {timeout} }}"
             ));
             rules.push(format!(
-                "udp dport {port} update @servers6 {{ ip6 daddr timeout {time} }}"
+                "udp dport {port} update @servers6 {{ ip6 daddr timeout {timeout} }}"
             ));
         }
-        for (port, time) in [(TAKES_CONNECTIONS, NOTED), (LEAVES, GONE)] {
+        for (port, timeout) in [
+            (OUTBOUND_HEARTBEAT_PORT, HEARTBEAT_TIMEOUT),
+            (SHUTDOWN_PORT, SHUTDOWN_TIMEOUT),
+        ] {
             rules.push(format!(
-                "udp dport {port} update @alive {{ {CONNECTIONS} timeout {time} }}"
+                "udp dport {port} update @alive {{ {OUTBOUND_KEY} timeout {timeout} }}"
             ));
         }
         rules.push("drop".to_owned());
-        plain_chain(text, "signs", &rules);
-        let proxy = self.proxy;
-        let last = if self.ipv6 { LEAVES } else { SPARES_IPV6 };
-        let told = format!("meta skuid {proxy} udp dport {HEARD}-{last} goto signs");
-        // The two ports are the first four bytes behind the header of UDP.
-        let between = |sign: u16, port: u16| {
+        write_chain(text, "signs", &rules);
+        let proxy_uid = self.proxy_uid;
+        let last = if self.ipv6 {
+            SHUTDOWN_PORT
+        } else {
+            IPV6_EXCLUDED_PROBE_PORT
+        };
+        let heartbeat_rule =
+            format!("meta skuid {proxy_uid} udp dport {PRESENCE_PROBE_PORT}-{last} goto signs");
+        // The two ports of the range are the first four bytes after the UDP header.
+        let port_probe_rule = |control_port: u16, port: u16| {
             format!(
-                "meta skuid {proxy} udp dport {sign} @th,64,16 <= {port} @th,80,16 >= {port} drop"
+                "meta skuid {proxy_uid} udp dport {control_port} @th,64,16 <= {port} @th,80,16 >= {port} drop"
             )
         };
-        let mut rules = vec![told, between(PORT_OF_CONNECTIONS, self.outbound)];
-        if self.questions != DnsRedirect::None {
-            rules.push(between(PORT_OF_QUESTIONS, self.dns));
+        let mut rules = vec![
+            heartbeat_rule,
+            port_probe_rule(OUTBOUND_PROBE_PORT, self.outbound_port),
+        ];
+        if self.dns_redirect != DnsRedirect::None {
+            rules.push(port_probe_rule(DNS_PROBE_PORT, self.dns_port));
         }
-        rules.extend(self.inbound.map(|port| between(PORT_OF_ARRIVALS, port)));
-        chain(text, "tell", "filter hook output priority -310", &rules);
+        rules.extend(
+            self.inbound_port
+                .map(|port| port_probe_rule(INBOUND_PROBE_PORT, port)),
+        );
+        write_base_chain(text, "tell", "filter hook output priority -310", &rules);
     }
 
-    /// A question of the proxy's may have the port that an application's had a moment ago: connection tracking would take it for that one, and
-    /// lead the proxy to itself. So the questions that go to the proxy are tracked in a zone of their own, with its answers. All others
-    /// are tracked as ever, also those that the machine passes on for containers.
-    fn zones(&self, text: &mut String) {
+    /// Writes the chain that puts redirected DNS queries and their responses in a separate
+    /// conntrack zone.
+    ///
+    /// An upstream query of the sidecar can reuse the source port of a recent application query.
+    /// Connection tracking would treat both as one flow and redirect the sidecar to itself. All
+    /// other queries, including those forwarded for containers, stay in the default zone.
+    fn write_conntrack_zones(&self, text: &mut String) {
         let mut rules = Vec::new();
         if !self.ipv6 {
-            rules.push(NO_IPV6.to_owned());
+            rules.push(SKIP_IPV6.to_owned());
         }
-        let proxy = self.proxy;
+        let proxy_uid = self.proxy_uid;
         rules.push(format!(
-            "meta skuid {proxy} udp sport {} ct zone set 1",
-            self.dns
+            "meta skuid {proxy_uid} udp sport {} ct zone set 1",
+            self.dns_port
         ));
-        rules.extend(self.alone());
-        let alive = self.alive_for_udp();
-        for server in self.asked() {
+        rules.extend(self.uid_exemptions());
+        let alive = self.udp_liveness_condition();
+        for server in self.nameserver_conditions() {
             rules.push(format!("udp dport 53 {server}{alive}ct zone set 1"));
         }
-        chain(text, "zones", "filter hook output priority -300", &rules);
+        write_base_chain(text, "zones", "filter hook output priority -300", &rules);
     }
 
-    /// Rules for what applications open.
-    fn out(&self) -> Vec<String> {
-        let proxy = self.proxy;
+    /// Returns the rules for outbound traffic.
+    fn outbound_rules(&self) -> Vec<String> {
+        let proxy_uid = self.proxy_uid;
         let mut rules = Vec::new();
         if !self.ipv6 {
-            rules.push(NO_IPV6.to_owned());
+            rules.push(SKIP_IPV6.to_owned());
         }
-        // What the proxy brings to the application.
+        // Connections from the sidecar to the local application.
         rules.push("oifname \"lo\" ip saddr 127.0.0.6 return".to_owned());
         rules.push("oifname \"lo\" ip6 saddr ::6 return".to_owned());
-        if let Some(port) = self.inbound {
-            // A service that calls itself by name: the proxy's way out leads to its own way in.
-            let own = format!("meta skuid {proxy} oifname \"lo\"");
+        if let Some(port) = self.inbound_port {
+            // When a service calls itself by hostname, the sidecar's outbound connection must go to
+            // its own inbound listener.
+            let from_proxy = format!("meta skuid {proxy_uid} oifname \"lo\"");
             let ports = "tcp dport != 53 tcp dport != @in_ports";
             rules.push(format!(
-                "{own} ip daddr != 127.0.0.0/8 {ports} redirect to :{port}"
+                "{from_proxy} ip daddr != 127.0.0.0/8 {ports} redirect to :{port}"
             ));
             rules.push(format!(
-                "{own} ip6 daddr != ::1 {ports} redirect to :{port}"
+                "{from_proxy} ip6 daddr != ::1 {ports} redirect to :{port}"
             ));
         }
-        rules.extend(self.alone());
-        if self.questions != DnsRedirect::None {
-            let dns = self.dns;
-            let alive = self.alive_for_udp();
-            for server in self.asked() {
-                rules.push(format!("udp dport 53 {server}{alive}redirect to :{dns}"));
-                // Not every proxy answers over TCP: ours says so.
+        rules.extend(self.uid_exemptions());
+        if self.dns_redirect != DnsRedirect::None {
+            let dns_port = self.dns_port;
+            let alive = self.udp_liveness_condition();
+            for server in self.nameserver_conditions() {
                 rules.push(format!(
-                    "tcp dport 53 {server}{QUESTIONS} @alive redirect to :{dns}"
+                    "udp dport 53 {server}{alive}redirect to :{dns_port}"
+                ));
+                // Not every DNS proxy supports TCP, so redirect TCP only after a heartbeat from
+                // Torii's.
+                rules.push(format!(
+                    "tcp dport 53 {server}{DNS_KEY} @alive redirect to :{dns_port}"
                 ));
                 rules.push(format!("tcp dport 53 {server}return"));
             }
         }
         rules.push("meta l4proto != tcp return".to_owned());
         rules.push("oifname \"lo\" return".to_owned());
-        if self.open {
-            rules.push(format!("{CONNECTIONS} != @alive return"));
+        if self.fail_open {
+            rules.push(format!("{OUTBOUND_KEY} != @alive return"));
         }
-        // A name is nowhere but behind the proxy, whatever its port.
-        if !self.spared.outbound_ports.is_empty() {
-            rules.extend(self.virtual_addresses.iter().map(|names| {
-                let (family, port) = (family(names), self.outbound);
-                format!("{family} daddr {names} meta l4proto tcp redirect to :{port}")
+        // VIPs are reachable only through the sidecar, so port exclusions do not apply to them.
+        if !self.exclusions.outbound_ports.is_empty() {
+            rules.extend(self.vip_cidrs.iter().map(|cidr| {
+                let (family, port) = (family(cidr), self.outbound_port);
+                format!("{family} daddr {cidr} meta l4proto tcp redirect to :{port}")
             }));
         }
         rules.push("tcp dport @out_ports return".to_owned());
         rules.push("ip daddr @out4 return".to_owned());
         rules.push("ip6 daddr @out6 return".to_owned());
-        rules.push(format!("meta l4proto tcp redirect to :{}", self.outbound));
+        rules.push(format!(
+            "meta l4proto tcp redirect to :{}",
+            self.outbound_port
+        ));
         rules
     }
 
-    /// Rules for what comes from outside.
-    fn pre(&self, port: u16) -> Vec<String> {
+    /// Returns the rules for inbound traffic.
+    fn inbound_rules(&self, port: u16) -> Vec<String> {
         let mut rules = vec!["meta l4proto != tcp return".to_owned()];
         if !self.ipv6 {
-            rules.push(NO_IPV6.to_owned());
+            rules.push(SKIP_IPV6.to_owned());
         }
         rules.extend([
             "tcp dport @in_ports return".to_owned(),
             "ip saddr @in4 return".to_owned(),
             "ip6 saddr @in6 return".to_owned(),
-            // What a router passes on is not for this machine.
+            // Forwarded traffic is not addressed to this host.
             "fib daddr type != local return".to_owned(),
             format!("meta l4proto tcp redirect to :{port}"),
         ]);
         rules
     }
 
-    /// Rules that leave the proxy and those users alone who are spared.
-    fn alone(&self) -> impl Iterator<Item = String> {
-        let proxy = format!("meta skuid {} return", self.proxy);
-        let users = self.spared.users.iter();
-        let users = users.map(|users| format!("{} return", users.packets()));
-        [proxy].into_iter().chain(users)
+    /// Returns the rules that exempt the sidecar and the excluded users.
+    fn uid_exemptions(&self) -> impl Iterator<Item = String> {
+        let proxy_uid = format!("meta skuid {} return", self.proxy_uid);
+        let users = self.exclusions.users.iter();
+        let users = users.map(|users| format!("{} return", users.nft_match()));
+        [proxy_uid].into_iter().chain(users)
     }
 
-    /// Condition for questions over UDP, with a space behind it: a closed machine leads them to its proxy also when that is gone.
-    fn alive_for_udp(&self) -> String {
-        match self.open {
-            true => format!("{QUESTIONS} @alive "),
+    /// Returns the liveness condition for UDP queries, with a trailing space. Empty for
+    /// fail-closed, which redirects even when the sidecar is down.
+    fn udp_liveness_condition(&self) -> String {
+        match self.fail_open {
+            true => format!("{DNS_KEY} @alive "),
             false => String::new(),
         }
     }
 
-    /// Conditions for the servers whose questions are the proxy's, each with a space behind it.
-    fn asked(&self) -> &'static [&'static str] {
-        match self.questions {
-            DnsRedirect::Own => &["ip daddr @servers4 ", "ip6 daddr @servers6 "],
+    /// Returns the conditions that match the redirected nameservers, each with a trailing space.
+    fn nameserver_conditions(&self) -> &'static [&'static str] {
+        match self.dns_redirect {
+            DnsRedirect::ResolvConf => &["ip daddr @servers4 ", "ip6 daddr @servers6 "],
             DnsRedirect::All => &[""],
             DnsRedirect::None => &[],
         }
     }
 }
 
-/// The word by which a rule looks at the addresses of this network's family.
+/// Returns the nftables keyword for the network's address family.
 fn family(network: &IpNet) -> &'static str {
     if network.addr().is_ipv4() {
         "ip"
@@ -336,21 +391,21 @@ fn family(network: &IpNet) -> &'static str {
     }
 }
 
-fn set(text: &mut String, name: &str, kind: &str, elements: &str) {
+fn write_set(text: &mut String, name: &str, kind: &str, elements: &str) {
     let elements = match elements {
         "" => String::new(),
-        some => format!(" elements = {{ {some} }};"),
+        list => format!(" elements = {{ {list} }};"),
     };
-    // Nothing fails that is written into a string.
+    // Writing to a `String` cannot fail.
     let _ = writeln!(text, "\tset {name} {{ type {kind};{elements} }}");
 }
 
-fn chain(text: &mut String, name: &str, hook: &str, rules: &[String]) {
+fn write_base_chain(text: &mut String, name: &str, hook: &str, rules: &[String]) {
     let hook = format!("type {hook}; policy accept;");
-    plain_chain(text, name, &[&[hook], rules].concat());
+    write_chain(text, name, &[&[hook], rules].concat());
 }
 
-fn plain_chain(text: &mut String, name: &str, lines: &[String]) {
+fn write_chain(text: &mut String, name: &str, lines: &[String]) {
     let _ = writeln!(
         text,
         "\tchain {name} {{\n\t\t{}\n\t}}",
@@ -358,20 +413,21 @@ fn plain_chain(text: &mut String, name: &str, lines: &[String]) {
     );
 }
 
-fn words<T: ToString>(all: &[T]) -> String {
-    let all: Vec<String> = all.iter().map(ToString::to_string).collect();
-    all.join(", ")
+fn join_elements<T: ToString>(items: &[T]) -> String {
+    let items: Vec<String> = items.iter().map(ToString::to_string).collect();
+    items.join(", ")
 }
 
-/// Returns what the proxy has told lately, from a listing of the table: lines to put behind [`RedirectConfig::rules`], so that
-/// nobody takes it for dead until it tells again. Notes about a port that the next rules do not lead to are left out.
-pub(crate) fn notes(listing: &str, next: &RedirectConfig) -> String {
-    let stays = |note: &&str| {
-        let is_of_connections = note.starts_with("0x00000000");
-        let port = if is_of_connections {
-            next.outbound
+/// Returns commands that carry the recorded heartbeats over from a listing of the installed table.
+/// Appending them to [`RedirectConfig::rules`] keeps redirection active until the next heartbeat.
+/// Heartbeats for a port that `next` changes are omitted.
+pub(crate) fn carry_over_heartbeats(listing: &str, next: &RedirectConfig) -> String {
+    let is_port_unchanged = |element: &&str| {
+        let is_outbound = element.starts_with("0x00000000");
+        let port = if is_outbound {
+            next.outbound_port
         } else {
-            next.dns
+            next.dns_port
         };
         listing.contains(&format!("redirect to :{port}\n"))
     };
@@ -382,16 +438,16 @@ pub(crate) fn notes(listing: &str, next: &RedirectConfig) -> String {
         let elements = body.and_then(|(body, _)| body.split_once("elements = {"));
         let elements = elements.and_then(|(_, rest)| rest.split_once('}'));
         let elements = elements.map_or("", |(elements, _)| elements).split(',');
-        // Those without an end are of the rules.
-        let noted = elements
+        // Elements without an expiry are static and come from the rules.
+        let heartbeats = elements
             .map(str::trim)
-            .filter(|one| one.contains("expires"));
-        let noted: Vec<&str> = noted.filter(stays).collect();
-        if !noted.is_empty() {
+            .filter(|element| element.contains("expires"));
+        let heartbeats: Vec<&str> = heartbeats.filter(is_port_unchanged).collect();
+        if !heartbeats.is_empty() {
             let _ = writeln!(
                 lines,
                 "add element inet {TABLE} {set} {{ {} }}",
-                noted.join(", ")
+                heartbeats.join(", ")
             );
         }
     }
@@ -402,60 +458,60 @@ pub(crate) fn notes(listing: &str, next: &RedirectConfig) -> String {
 mod tests {
     use super::*;
 
-    fn usual() -> RedirectConfig {
+    fn test_config() -> RedirectConfig {
         RedirectConfig {
-            proxy: 5678,
-            inbound: Some(15006),
-            outbound: 15001,
-            dns: 15053,
-            questions: DnsRedirect::Own,
-            servers: vec!["10.77.0.2".parse().unwrap(), "fd77::2".parse().unwrap()],
-            open: true,
+            proxy_uid: 5678,
+            inbound_port: Some(15006),
+            outbound_port: 15001,
+            dns_port: 15053,
+            dns_redirect: DnsRedirect::ResolvConf,
+            nameservers: vec!["10.77.0.2".parse().unwrap(), "fd77::2".parse().unwrap()],
+            fail_open: true,
             ipv6: true,
-            virtual_addresses: vec!["240.0.0.0/4".parse().unwrap()],
-            spared: Exclusions {
-                inbound_ports: crate::port_spans("22,5680-5682").unwrap(),
+            vip_cidrs: vec!["240.0.0.0/4".parse().unwrap()],
+            exclusions: Exclusions {
+                inbound_ports: crate::parse_port_ranges("22,5680-5682").unwrap(),
                 ..Exclusions::default()
             },
         }
     }
 
     #[test]
-    fn an_open_machine_is_led_to_a_proxy_that_lives() {
-        insta::assert_snapshot!(usual().rules());
+    fn fail_open_rules_require_heartbeat() {
+        insta::assert_snapshot!(test_config().rules());
     }
 
     #[test]
-    fn a_closed_machine_is_led_to_its_proxy_whatever_happens() {
+    fn fail_closed_rules_always_redirect() {
         let closed = RedirectConfig {
-            open: false,
-            ..usual()
+            fail_open: false,
+            ..test_config()
         };
         insta::assert_snapshot!(closed.rules());
     }
 
     #[test]
-    fn what_the_proxy_told_is_taken_along() {
+    fn heartbeats_are_carried_over_on_reinstall() {
         let listing = "table inet torii {\n\tset alive {\n\t\ttype mark\n\t\telements = { 0x00000000 timeout 10s expires 9s968ms,\n\
                        \t\t\t     0x00000001 timeout 10s expires 9s }\n\t}\n\n\tset servers4 {\n\t\telements = { 10.1.1.1, 10.1.1.2 \
                        timeout 10s expires 5s }\n\t}\n\n\tset servers6 {\n\t\ttype ipv6_addr\n\t}\n}\n";
         let listing = &format!("{listing}redirect to :15053\nredirect to :15001\n");
         assert_eq!(
-            notes(listing, &usual()),
+            carry_over_heartbeats(listing, &test_config()),
             "add element inet torii alive { 0x00000000 timeout 10s expires 9s968ms, 0x00000001 timeout 10s expires 9s }\n\
              add element inet torii servers4 { 10.1.1.2 timeout 10s expires 5s }\n"
         );
-        assert_eq!(notes("", &usual()), "");
+        assert_eq!(carry_over_heartbeats("", &test_config()), "");
     }
 
     #[test]
-    fn a_gateway_keeps_its_ports_and_everything_can_be_spared() {
+    fn gateway_rules_skip_inbound_and_apply_exclusions() {
         let gateway = RedirectConfig {
-            inbound: None,
-            questions: DnsRedirect::All,
+            inbound_port: None,
+            dns_redirect: DnsRedirect::All,
             ipv6: false,
-            spared: Exclusions {
-                outbound_ports: crate::port_spans("443").unwrap(),
+            exclusions: Exclusions {
+                outbound_ports: crate::parse_port_ranges("443").unwrap(),
                 outbound_destinations: vec![
                     "10.0.0.0/8".parse().unwrap(),
                     "fd00::/8".parse().unwrap(),
@@ -463,7 +519,7 @@ mod tests {
                 users: vec!["udp:53:101".parse().unwrap()],
                 ..Exclusions::default()
             },
-            ..usual()
+            ..test_config()
         };
         insta::assert_snapshot!(gateway.rules());
     }

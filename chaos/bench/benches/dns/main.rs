@@ -1,54 +1,58 @@
-//! Names, from the write of a service to an answer in another zone. Prints figures and adds them to `target/bench/names.json`,
-//! beside those of the DNS server.
+//! Benchmarks hostname propagation and scale. Prints the results and merges them into
+//! `target/bench/names.json`, which also holds the DNS server's results.
 //!
-//! `cargo bench -p torii-cli --bench names`, or `make bench-names`. Two parts, of which `TORII_BENCH_ONLY` runs one:
+//! Run with `make bench-dns`. Set `TORII_BENCH_ONLY` to run only one of the two parts:
 //!
-//! - `way`: a new service of one zone is asked for by name in the other, beside plain changes of a route: the whole way, and its
-//!   end alone. Then requests between zones, beside the same without any control plane. An application's connections are led to its proxy by the kernel, so this
-//!   part has a network of its own, which takes root. `TORII_BENCH_CHANGES` (100), `TORII_BENCH_REQUESTS` (4,000 a round).
-//! - `scale`: many names and proxies in one zone. `TORII_BENCH_NAMES` (10,000), `TORII_BENCH_PROXIES` (1,000).
+//! - `propagation`: time until a new service in one zone responds under its hostname in the other
+//!   zone, compared with a plain route change. Both are timed end to end and for the last hop
+//!   alone. Also compares cross-zone request latency with and without running control planes. The
+//!   kernel redirects connections to the sidecar, so this part runs in its own network namespace
+//!   and requires root. Configured by `TORII_BENCH_CHANGES` (default 100) and
+//!   `TORII_BENCH_REQUESTS` (default 4,000 per round).
+//! - `scale`: many hostnames and proxies in one zone. Configured by `TORII_BENCH_NAMES` (default
+//!   10,000) and `TORII_BENCH_PROXIES` (default 1,000).
 
+mod propagation;
 mod scale;
-mod way;
 
 use std::error::Error;
 use std::path::Path;
 
-use torii_bench::figures::Figures;
+use torii_bench::results::Results;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().collect();
-    let has = |word: &str| arguments.iter().any(|argument| argument == word);
-    // `cargo test --benches` and `cargo bench -- --list` only look at what there is.
-    if has("--list") || has("--test") {
+    let has_flag = |flag: &str| arguments.iter().any(|argument| argument == flag);
+    // `cargo test --benches` and `cargo bench -- --list` must not start a run.
+    if has_flag("--list") || has_flag("--test") {
         return Ok(());
     }
     torii_auth::tls::install_provider();
-    let mut figures = Figures::default();
-    if has(way::INSIDE) {
-        way::run(&mut figures)?;
-        return write(&figures);
+    let mut results = Results::default();
+    if has_flag(propagation::IN_NAMESPACE_FLAG) {
+        propagation::run(&mut results)?;
+        return write(&results);
     }
     let only = std::env::var("TORII_BENCH_ONLY").unwrap_or_default();
-    let wanted = |part: &str| only.is_empty() || only == part;
-    if wanted("way") {
-        way::in_a_network()?;
+    let selected = |part: &str| only.is_empty() || only == part;
+    if selected("propagation") {
+        propagation::run_in_namespace()?;
     }
-    if wanted("scale") {
-        scale::run(&mut figures)?;
+    if selected("scale") {
+        scale::run(&mut results)?;
     }
-    write(&figures)
+    write(&results)
 }
 
-/// Into the workspace's target folder, whatever folder the benchmark runs in.
-fn write(figures: &Figures) -> Result<(), Box<dyn Error>> {
+/// Writes the results to the workspace's target directory, regardless of the working directory.
+fn write(results: &Results) -> Result<(), Box<dyn Error>> {
     let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/bench");
-    figures.write(&target.join("names.json"))?;
+    results.write(&target.join("names.json"))?;
     Ok(())
 }
 
-/// A number that the user may have set.
-fn number(variable: &str, default: usize) -> usize {
-    let said = std::env::var(variable).ok();
-    said.and_then(|text| text.parse().ok()).unwrap_or(default)
+/// Reads a number from an environment variable, or returns `default`.
+fn env_number(variable: &str, default: usize) -> usize {
+    let value = std::env::var(variable).ok();
+    value.and_then(|text| text.parse().ok()).unwrap_or(default)
 }

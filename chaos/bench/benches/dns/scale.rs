@@ -1,7 +1,8 @@
-//! Many names and many proxies in one zone: its memory, and what a changed service costs it.
+//! Measures a zone's memory use and the cost of a service change with many hostnames and proxies.
 //!
-//! A real global and a real zone; the proxies' streams are this process's. Proxies of a class reach the same services, as the
-//! instances of one application do, and no two classes have one in common. So a change concerns one class.
+//! Runs real global and zone control planes. This process simulates the proxies' xDS streams.
+//! Proxies in a group reach the same services, like replicas of one application, and no two groups
+//! share a service. A change therefore affects one group.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -14,63 +15,64 @@ use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::google::protobuf::{ListValue, Struct, Value};
 use torii_render::TypeUrl;
 
-use crate::number;
-use torii_bench::client::{self, Audience, Head, Target};
-use torii_bench::figures::Figures;
+use crate::env_number;
+use torii_bench::client::{self, PartialResponse, StreamObserver, Target};
+use torii_bench::results::Results;
 use torii_testing::proc_stats::{cpu_seconds, resident_mib};
 
 const ZONE: &str = "east";
-/// Third byte of the addresses: beside a demo that may run.
+/// Third octet of the loopback addresses, chosen so as not to conflict with a running demo.
 const NET: u8 = 72;
-/// Proxies of a class.
-const CLASS: usize = 10;
-/// Services that each class reaches.
-const REACHED: usize = 10;
-/// Documents of one write.
-const BATCH: usize = 500;
+/// Number of proxies per group.
+const GROUP_SIZE: usize = 10;
+/// Number of services that each group reaches.
+const SERVICES_PER_GROUP: usize = 10;
+/// Number of documents per write.
+const BATCH_SIZE: usize = 500;
 const CHANGES: usize = 100;
-/// Time in which what came before comes to rest, and for which a zone is watched to which nothing happens.
-const REST: Duration = Duration::from_secs(10);
-/// Deadline for anything.
-const LOST: Duration = Duration::from_secs(600);
+/// Time allowed for earlier work to finish. Also the sampling period for idle CPU usage.
+const SETTLE_TIME: Duration = Duration::from_secs(10);
+/// Timeout for every wait.
+const TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Counts of what all streams have seen.
+/// Counters shared by all streams.
 #[derive(Debug, Default)]
-struct Seen {
-    /// Streams that have listeners.
+struct Counters {
+    /// Streams that have received listeners.
     ready: AtomicUsize,
-    /// Sets of endpoints.
+    /// EDS responses received.
     endpoints: AtomicUsize,
     ended: AtomicUsize,
 }
 
-impl Audience for Seen {
-    fn acknowledged(&self, response: &Head) {
-        if response.of() == Some(TypeUrl::Endpoint) {
+impl StreamObserver for Counters {
+    fn on_ack(&self, response: &PartialResponse) {
+        if response.resource_type() == Some(TypeUrl::Endpoint) {
             self.endpoints.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    fn opened(&self) {
+    fn on_synced(&self) {
         self.ready.fetch_add(1, Ordering::Relaxed);
     }
 
-    fn ended(&self) {
+    fn on_closed(&self) {
         self.ended.fetch_add(1, Ordering::Relaxed);
     }
 }
 
-pub(crate) fn run(figures: &mut Figures) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(results: &mut Results) -> Result<(), Box<dyn Error>> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
         .build()?;
-    runtime.block_on(measure(figures))
+    runtime.block_on(measure(results))
 }
 
-async fn measure(figures: &mut Figures) -> Result<(), Box<dyn Error>> {
-    let names = number("TORII_BENCH_NAMES", 10_000);
-    let proxies = number("TORII_BENCH_PROXIES", 1_000).min(names / REACHED * CLASS);
+async fn measure(results: &mut Results) -> Result<(), Box<dyn Error>> {
+    let names = env_number("TORII_BENCH_NAMES", 10_000);
+    let proxies =
+        env_number("TORII_BENCH_PROXIES", 1_000).min(names / SERVICES_PER_GROUP * GROUP_SIZE);
     let binary = torii_testing::torii_binary();
     let mut options = PlaygroundOptions::new(&binary)
         .nodes(1)
@@ -78,121 +80,129 @@ async fn measure(figures: &mut Figures) -> Result<(), Box<dyn Error>> {
         .without_gateways();
     options.net = Some(NET);
     options.apps = false;
-    let site = Playground::start(options).await?;
-    let zone = site.zone(ZONE)?.control_plane.id().await;
-    let zone = zone.ok_or("the zone does not run")?;
+    let playground = Playground::start(options).await?;
+    let zone = playground.zone(ZONE)?.control_plane.id().await;
+    let zone = zone.ok_or("zone control plane is not running")?;
 
     let all = (0..names).map(|service| instance(service, 0));
     let all: Vec<String> = all.chain((0..proxies).map(proxy)).collect();
-    for batch in all.chunks(BATCH) {
-        let client = site.zone_client(ZONE)?;
+    for batch in all.chunks(BATCH_SIZE) {
+        let client = playground.zone_client(ZONE)?;
         client
             .apply(batch.join("---\n"), |n, _| n.to_string())
             .await?;
     }
-    known(&site, names).await?;
-    tokio::time::sleep(REST).await;
+    wait_for_vips(&playground, names).await?;
+    tokio::time::sleep(SETTLE_TIME).await;
     println!(
-        "{names} names without proxies: {:.1} MiB",
+        "{names} hostnames, no proxies: {:.1} MiB",
         resident_mib(zone)?
     );
 
     let claims =
         json!({ "mesh": "default", "tags": { "kuma.io/service": ["client"] }, "validFor": "1h" });
     let target = Target {
-        address: site.layout().zone_address(0),
-        ca: std::fs::read_to_string(site.layout().zone_ca(ZONE))?,
-        token: site.client()?.token("dataplane", &claims).await?,
+        address: playground.layout().zone_address(0),
+        ca: std::fs::read_to_string(playground.layout().zone_ca(ZONE))?,
+        token: playground
+            .client()?
+            .issue_token("dataplane", &claims)
+            .await?,
         per_connection: 1,
         metadata: metadata(),
-        table: None,
+        route_config: None,
     };
-    let seen = Arc::<Seen>::default();
+    let counters = Arc::<Counters>::default();
     let ids = (0..proxies).map(|proxy| format!("client-{proxy}"));
-    let streams = client::open(&target, ids.collect(), &seen).await?;
-    wait_until("all proxies have listeners", LOST, || async {
-        let ready = seen.ready.load(Ordering::Relaxed);
-        let ended = seen.ended.load(Ordering::Relaxed);
+    let streams = client::open(&target, ids.collect(), &counters).await?;
+    wait_until("all proxies have listeners", TIMEOUT, || async {
+        let ready = counters.ready.load(Ordering::Relaxed);
+        let ended = counters.ended.load(Ordering::Relaxed);
         let all = ready >= proxies;
         all.then_some(())
-            .ok_or_else(|| format!("{ready} of {proxies}; {ended} have ended"))
+            .ok_or_else(|| format!("{ready} of {proxies} ready, {ended} closed"))
     })
     .await?;
-    tokio::time::sleep(REST).await;
-    figures.add("names_zone_mib", resident_mib(zone)?);
-    // A thousand connections are asked whether they live, whatever else happens.
+    tokio::time::sleep(SETTLE_TIME).await;
+    results.add("names_zone_mib", resident_mib(zone)?);
+    // Keepalives on a thousand connections use CPU even when nothing changes.
     let before = cpu_seconds(zone)?;
-    tokio::time::sleep(REST).await;
-    let idle = (cpu_seconds(zone)? - before) / REST.as_secs_f64();
-    figures.add("names_zone_idle_cpu_ms_per_s", idle * 1000.0);
+    tokio::time::sleep(SETTLE_TIME).await;
+    let idle = (cpu_seconds(zone)? - before) / SETTLE_TIME.as_secs_f64();
+    results.add("names_zone_idle_cpu_ms_per_s", idle * 1000.0);
 
-    // What nobody reaches tells what the write itself costs.
-    let reached = proxies / CLASS * REACHED;
-    let classes = [
-        ("service_change_cpu_ms_per_class", 0, CLASS),
+    // Changing a service that no proxy reaches measures the cost of the write alone.
+    let reached = proxies / GROUP_SIZE * SERVICES_PER_GROUP;
+    let cases = [
+        ("service_change_cpu_ms_per_class", 0, GROUP_SIZE),
         ("service_change_cpu_ms_unreached", reached, 0),
     ];
-    for (figure, first, told) in classes {
+    for (key, first, notified) in cases {
         if first == names {
             continue;
         }
-        let all = if told > 0 { reached } else { names - reached };
+        let all = if notified > 0 {
+            reached
+        } else {
+            names - reached
+        };
         let services = (0..CHANGES).map(|change| first + change % all);
         let (before, started) = (cpu_seconds(zone)?, Instant::now());
-        change(&site, &seen, services, told).await?;
+        change(&playground, &counters, services, notified).await?;
         let cpu = cpu_seconds(zone)? - before - idle * started.elapsed().as_secs_f64();
-        figures.add(figure, cpu * 1000.0 / CHANGES as f64);
+        results.add(key, cpu * 1000.0 / CHANGES as f64);
     }
     drop(streams);
-    site.stop().await;
+    playground.stop().await;
     Ok(())
 }
 
-/// Gives each of these services another instance, of which so many proxies are told before the next one.
+/// Adds an instance to each service in turn, and waits for `proxies` proxies to receive each
+/// update.
 async fn change(
-    site: &Playground,
-    seen: &Seen,
+    playground: &Playground,
+    counters: &Counters,
     services: impl Iterator<Item = usize>,
     proxies: usize,
 ) -> Result<(), Box<dyn Error>> {
-    let client = site.zone_client(ZONE)?;
+    let client = playground.zone_client(ZONE)?;
     for (change, service) in services.enumerate() {
-        let told = seen.endpoints.load(Ordering::Relaxed);
+        let before = counters.endpoints.load(Ordering::Relaxed);
         client
             .apply(instance(service, change + 1), |n, _| n.to_string())
             .await?;
         let started = Instant::now();
-        while seen.endpoints.load(Ordering::Relaxed) < told + proxies {
-            if started.elapsed() > LOST {
-                return Err("a changed service does not reach its proxies".into());
+        while counters.endpoints.load(Ordering::Relaxed) < before + proxies {
+            if started.elapsed() > TIMEOUT {
+                return Err("timed out waiting for a service change to reach its proxies".into());
             }
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     }
-    // What others are told of the last one.
+    // Include any updates that the last change causes for other proxies.
     tokio::time::sleep(Duration::from_secs(1)).await;
     Ok(())
 }
 
-/// Waits until the zone has an address for each name.
-async fn known(site: &Playground, names: usize) -> Result<(), Box<dyn Error>> {
+/// Waits until the zone has allocated a VIP for every hostname.
+async fn wait_for_vips(playground: &Playground, names: usize) -> Result<(), Box<dyn Error>> {
     let last = format!("svc-{}.mesh", names - 1);
-    let first = ["get", "names", "svc-0.mesh", "-o", "json"];
-    let last = ["get", "names", &last, "-o", "json"];
-    let all_known = || async {
-        for asked in [&first, &last] {
-            let said = site.torii_in(ZONE, asked, "").await;
-            let said = said.map_err(|error| error.to_string())?;
-            if !said.contains("240.") {
-                return Err(said);
+    let first = ["get", "hostnames", "svc-0.mesh", "-o", "json"];
+    let last = ["get", "hostnames", &last, "-o", "json"];
+    let all_allocated = || async {
+        for args in [&first, &last] {
+            let output = playground.torii_in(ZONE, args, "").await;
+            let output = output.map_err(|error| error.to_string())?;
+            if !output.contains("240.") {
+                return Err(output);
             }
         }
         Ok(())
     };
-    Ok(wait_until("all names have addresses", LOST, all_known).await?)
+    Ok(wait_until("all hostnames have VIPs", TIMEOUT, all_allocated).await?)
 }
 
-/// An instance of a service.
+/// Returns the Dataplane of one service instance.
 fn instance(service: usize, number: usize) -> String {
     let port = 1000 + number;
     format!(
@@ -201,10 +211,10 @@ fn instance(service: usize, number: usize) -> String {
     )
 }
 
-/// A proxy beside an application, whose connections are led to it.
+/// Returns the Dataplane of a sidecar with transparent proxying.
 fn proxy(index: usize) -> String {
-    let first = index / CLASS * REACHED;
-    let reached: Vec<String> = (first..first + REACHED)
+    let first = index / GROUP_SIZE * SERVICES_PER_GROUP;
+    let reached: Vec<String> = (first..first + SERVICES_PER_GROUP)
         .map(|n| format!("svc-{n}"))
         .collect();
     format!(
@@ -215,7 +225,7 @@ fn proxy(index: usize) -> String {
     )
 }
 
-/// Node metadata of a `torii dp run` that answers questions for names.
+/// Returns the node metadata of a `torii dp run` with the embedded DNS server.
 fn metadata() -> Struct {
     let value = |kind| Value { kind: Some(kind) };
     let text = |text: &str| value(Kind::StringValue(text.to_owned()));

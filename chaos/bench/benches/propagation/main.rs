@@ -1,9 +1,13 @@
-//! Propagation: how long a change takes from the write to a gateway's first changed answer, on the real processes of
-//! the demo, in release builds. Prints a table and writes `target/bench/propagation.json`.
+//! Measures propagation latency from a write to the first changed gateway response, using release
+//! builds of the demo's processes. Prints a table and writes `target/bench/propagation.json`.
 //!
-//! `cargo bench -p torii-cli --bench propagation`; `TORII_BENCH_CHANGES` changes how many changes a row has (200).
-//! `TORII_BENCH_AGAINST=/path/to/older/torii` has that program take the same changes in turn in a site of its own, and gives
-//! ratios: a machine that is slower for a while is so for both.
+//! Part of `make bench`. To run it alone, use `cargo build --release -p torii-cli` and then
+//! `cargo bench -p torii-bench --bench propagation`. `TORII_BENCH_CHANGES` sets the number of
+//! changes per row (default 200).
+//!
+//! `TORII_BENCH_AGAINST=/path/to/older/torii` runs that binary in a second deployment and reports
+//! ratios. Changes alternate between the two, so a temporary slowdown of the host affects both
+//! equally.
 
 mod rows;
 mod setup;
@@ -18,15 +22,15 @@ use crate::rows::Change;
 use crate::setup::{Bench, NET};
 use crate::stats::Report;
 
-/// Other routes in the second half of the rows.
-const OTHERS: usize = 500;
-/// Numbers of other routes, each with the ending of its figures' names.
-const ROWS: [(usize, &str); 2] = [(0, ""), (OTHERS, "_500")];
-/// Time for which idle processes are watched.
-const IDLE: Duration = Duration::from_secs(60);
+/// Number of unrelated routes in the second half of the rows.
+const OTHER_ROUTES: usize = 500;
+/// Numbers of unrelated routes, each with the suffix of its result keys.
+const ROWS: [(usize, &str); 2] = [(0, ""), (OTHER_ROUTES, "_500")];
+/// Sampling period for idle resource usage.
+const IDLE_PERIOD: Duration = Duration::from_secs(60);
 
 fn main() -> Result<(), Box<dyn Error>> {
-    // `cargo test --benches` and `cargo bench -- --list` only look at what there is.
+    // `cargo test --benches` and `cargo bench -- --list` must not start a run.
     if std::env::args().any(|argument| argument == "--list" || argument == "--test") {
         return Ok(());
     }
@@ -43,59 +47,63 @@ fn main() -> Result<(), Box<dyn Error>> {
     let bench = Bench::start(&runtime, &torii_testing::torii_binary(), NET)?;
     if let Some(older) = std::env::var_os("TORII_BENCH_AGAINST").map(PathBuf::from) {
         let older = Bench::start(&runtime, &older, NET + 1)?;
-        against(&bench, &older, changes, &mut report)?;
+        run_comparison(&bench, &older, changes, &mut report)?;
         older.stop();
     } else {
-        alone(&bench, changes, &mut report)?;
+        run_single(&bench, changes, &mut report)?;
     }
     bench.stop();
     report.print();
-    // The workspace's target folder, whatever folder the benchmark runs in.
+    // Use the workspace's target directory, regardless of the working directory.
     let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/bench");
     report.write(&target.join("propagation.json"))?;
     Ok(())
 }
 
-/// Every row, a floor for each, and what idle processes use.
-fn alone(bench: &Bench<'_>, changes: usize, report: &mut Report) -> Result<(), Box<dyn Error>> {
-    for (others, suffix) in ROWS {
-        bench.others(others)?;
+/// Measures every row, its Envoy baseline, and idle resource usage.
+fn run_single(
+    bench: &Bench<'_>,
+    changes: usize,
+    report: &mut Report,
+) -> Result<(), Box<dyn Error>> {
+    for (other_routes, suffix) in ROWS {
+        bench.add_other_routes(other_routes)?;
         let header = rows::run(bench, Change::Header, changes)?;
         let backend = rows::run(bench, Change::Backend, changes)?;
-        let floor = rows::floor(bench, others, changes)?;
-        if others == 0 {
-            report.quantiles("commit", "", &header.commits);
+        let baseline = rows::run_baseline(bench, other_routes, changes)?;
+        if other_routes == 0 {
+            report.add_quantiles("commit", "", &header.commits);
         }
-        report.quantiles("header", suffix, &header.seen);
-        report.quantiles("backend", suffix, &backend.seen);
-        report.quantiles("backend_floor", suffix, &floor.seen);
-        report.wrong("header", &header);
-        report.wrong("backend", &backend);
-        report.wrong("floor", &floor);
+        report.add_quantiles("header", suffix, &header.latencies);
+        report.add_quantiles("backend", suffix, &backend.latencies);
+        report.add_quantiles("backend_floor", suffix, &baseline.latencies);
+        report.add_unexpected("header", &header);
+        report.add_unexpected("backend", &backend);
+        report.add_unexpected("floor", &baseline);
     }
-    report.idle(&usage::idle(bench, IDLE)?);
+    report.add_idle(&usage::idle(bench, IDLE_PERIOD)?);
     Ok(())
 }
 
-/// The same rows for two programs.
-fn against(
+/// Measures the same rows for two binaries and reports their ratios.
+fn run_comparison(
     bench: &Bench<'_>,
     older: &Bench<'_>,
     changes: usize,
     report: &mut Report,
 ) -> Result<(), Box<dyn Error>> {
-    for (others, suffix) in ROWS {
-        bench.others(others)?;
-        older.others(others)?;
-        let [header, before] = rows::in_turn([bench, older], Change::Header, changes)?;
-        if others == 0 {
-            report.ratio("commit", "", &header.commits, &before.commits);
+    for (other_routes, suffix) in ROWS {
+        bench.add_other_routes(other_routes)?;
+        older.add_other_routes(other_routes)?;
+        let [header, before] = rows::run_interleaved([bench, older], Change::Header, changes)?;
+        if other_routes == 0 {
+            report.add_ratio("commit", "", &header.commits, &before.commits);
         }
-        report.ratio("header", suffix, &header.seen, &before.seen);
-        report.wrong("header", &header);
-        let [backend, before] = rows::in_turn([bench, older], Change::Backend, changes)?;
-        report.ratio("backend", suffix, &backend.seen, &before.seen);
-        report.wrong("backend", &backend);
+        report.add_ratio("header", suffix, &header.latencies, &before.latencies);
+        report.add_unexpected("header", &header);
+        let [backend, before] = rows::run_interleaved([bench, older], Change::Backend, changes)?;
+        report.add_ratio("backend", suffix, &backend.latencies, &before.latencies);
+        report.add_unexpected("backend", &backend);
     }
     Ok(())
 }

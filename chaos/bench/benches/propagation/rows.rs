@@ -1,4 +1,5 @@
-//! The rows: a number of changes, one after the other, each timed from the write to the first changed answer.
+//! Measures one table row: a series of changes, each timed from the write to the first changed
+//! response.
 
 use std::error::Error;
 use std::net::SocketAddr;
@@ -8,38 +9,38 @@ use std::time::{Duration, Instant};
 use torii_client::RestClient;
 use torii_render::XdsSnapshot;
 
-use crate::setup::{self, Bench, FLOOR, SERVICES};
+use crate::setup::{self, BASELINE_ADDRESS, Bench, SERVICES};
 use torii_bench::envoy::Envoy;
-use torii_bench::floor::Floor;
+use torii_bench::envoy_baseline::BaselineServer;
 use torii_bench::prepared;
-use torii_bench::probe::{Answer, Probe};
+use torii_bench::probe::{Probe, ProbeResponse};
 
 const HOST: &str = "foo.example.com";
-/// A change that is not seen for this long is lost.
-const LOST: Duration = Duration::from_secs(20);
+/// Maximum time for a change to reach a gateway.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Part of the route that a change concerns.
+/// The part of the route that a change modifies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
-    /// A response header of the route: one route configuration.
+    /// A response header, which changes one route configuration.
     Header,
-    /// The backend, to a service that no other route uses: a cluster comes and one goes.
+    /// The backend. No other route uses either service, so one cluster is added and one is removed.
     Backend,
 }
 
-/// Measurements of a number of changes.
+/// Measurements of a series of changes.
 #[derive(Debug, Default)]
 pub(crate) struct Row {
-    /// Write to the answer of the write.
+    /// Latency of each write.
     pub(crate) commits: Vec<Duration>,
-    /// Write (or push) to the first changed answer, each gateway by itself.
-    pub(crate) seen: Vec<Duration>,
-    /// Requests of the probes.
-    pub(crate) asked: u64,
-    /// Answers that were neither the old nor the new one.
-    pub(crate) wrong: u64,
-    /// The last wrong one.
-    pub(crate) example: Option<Answer>,
+    /// Latency from each write or push to the first changed response, one entry per gateway.
+    pub(crate) latencies: Vec<Duration>,
+    /// Number of probe requests.
+    pub(crate) requests: u64,
+    /// Number of responses that were neither the old nor the new one.
+    pub(crate) unexpected: u64,
+    /// The last unexpected response.
+    pub(crate) last_unexpected: Option<ProbeResponse>,
 }
 
 /// State of the measured route.
@@ -50,8 +51,8 @@ struct State {
 }
 
 impl State {
-    fn answer(self) -> Answer {
-        Answer::ok(
+    fn response(self) -> ProbeResponse {
+        ProbeResponse::ok(
             &self.header.to_string(),
             SERVICES.get(self.service).copied().unwrap_or_default(),
         )
@@ -78,12 +79,13 @@ impl State {
     }
 }
 
-/// Pauses between changes differ, so that they do not fall into step with anything.
-fn pause(index: usize) -> Duration {
+/// Returns a varying delay, so that changes do not synchronize with a periodic task.
+fn delay(index: usize) -> Duration {
     Duration::from_millis(20 + (index as u64 * 37) % 41)
 }
 
-/// Changes at the global, one after the other, seen at the gateways of both zones.
+/// Applies sequential changes at the global control plane and observes them at the gateways of both
+/// zones.
 pub(crate) struct Changes<'a> {
     bench: &'a Bench<'a>,
     client: RestClient,
@@ -94,16 +96,16 @@ pub(crate) struct Changes<'a> {
 }
 
 impl<'a> Changes<'a> {
-    /// Begins with the first state, served.
+    /// Applies the initial state and waits until it is served.
     pub(crate) fn start(bench: &'a Bench<'a>, change: Change) -> Result<Self, Box<dyn Error>> {
         let state = State {
             header: 0,
             service: 0,
         };
-        bench.put(&state.document())?;
+        bench.apply(&state.document())?;
         Ok(Self {
             bench,
-            client: bench.site.client()?,
+            client: bench.playground.client()?,
             change,
             state,
             probes: bench
@@ -115,11 +117,11 @@ impl<'a> Changes<'a> {
         })
     }
 
-    /// Makes one change, and waits until every gateway answers with it.
+    /// Applies one change and waits until every gateway serves it.
     pub(crate) fn next(&mut self) -> Result<(), Box<dyn Error>> {
         let next = self.state.after(self.change);
         for probe in &self.probes {
-            probe.expect(self.state.answer(), next.answer());
+            probe.expect(self.state.response(), next.response());
         }
         let document = next.document();
         let started = Instant::now();
@@ -128,36 +130,38 @@ impl<'a> Changes<'a> {
             .block_on(self.client.apply(document, |number, _| number.to_string()))?;
         self.row.commits.push(started.elapsed());
         for probe in &self.probes {
-            let at = probe
-                .wait(LOST)
-                .ok_or("a change was not seen at a gateway within 20 s")?;
-            self.row.seen.push(at.saturating_duration_since(started));
+            let observed_at = probe
+                .wait(CHANGE_TIMEOUT)
+                .ok_or("timed out after 20s waiting for a change to reach a gateway")?;
+            self.row
+                .latencies
+                .push(observed_at.saturating_duration_since(started));
         }
         self.state = next;
         Ok(())
     }
 
     /// Returns the measurements.
-    pub(crate) fn end(mut self) -> Row {
+    pub(crate) fn finish(mut self) -> Row {
         for probe in &self.probes {
-            self.row.count(probe);
+            self.row.add_counts(probe);
         }
         self.row
     }
 }
 
-/// A number of changes.
+/// Measures `count` changes.
 pub(crate) fn run(bench: &Bench<'_>, change: Change, count: usize) -> Result<Row, Box<dyn Error>> {
     let mut changes = Changes::start(bench, change)?;
     for index in 0..count {
-        std::thread::sleep(pause(index));
+        std::thread::sleep(delay(index));
         changes.next()?;
     }
-    Ok(changes.end())
+    Ok(changes.finish())
 }
 
-/// The same changes with two programs, in turn: rows of the first and of the second.
-pub(crate) fn in_turn(
+/// Measures the same changes alternately on two deployments and returns one row for each.
+pub(crate) fn run_interleaved(
     benches: [&Bench<'_>; 2],
     change: Change,
     count: usize,
@@ -165,8 +169,8 @@ pub(crate) fn in_turn(
     let mut first = Changes::start(benches[0], change)?;
     let mut second = Changes::start(benches[1], change)?;
     for index in 0..count {
-        std::thread::sleep(pause(index));
-        // Neither is always the one that has rested longer.
+        std::thread::sleep(delay(index));
+        // Alternate the order, so that neither deployment always has the longer idle time.
         if index % 2 == 0 {
             first.next()?;
             second.next()?;
@@ -175,73 +179,83 @@ pub(crate) fn in_turn(
             first.next()?;
         }
     }
-    Ok([first.end(), second.end()])
+    Ok([first.finish(), second.finish()])
 }
 
 impl Row {
-    fn count(&mut self, probe: &Probe) {
-        let (asked, wrong) = probe.counts();
-        self.asked += asked;
-        self.wrong += wrong;
-        self.example = self.example.take().or_else(|| probe.last_wrong());
+    fn add_counts(&mut self, probe: &Probe) {
+        let (requests, unexpected) = probe.counts();
+        self.requests += requests;
+        self.unexpected += unexpected;
+        self.last_unexpected = self
+            .last_unexpected
+            .take()
+            .or_else(|| probe.last_unexpected());
     }
 }
 
-/// The same backend changes, pushed to an Envoy from prepared bytes.
-pub(crate) fn floor(bench: &Bench<'_>, others: usize, count: usize) -> Result<Row, Box<dyn Error>> {
+/// Measures the same backend changes when pushed to an Envoy as pre-rendered snapshots.
+pub(crate) fn run_baseline(
+    bench: &Bench<'_>,
+    other_routes: usize,
+    count: usize,
+) -> Result<Row, Box<dyn Error>> {
     let states = [0, 1].map(|service| State { header: 0, service });
-    let parts = states.map(|state| prepare(state, others));
-    let [first, second] = parts;
+    let snapshots = states.map(|state| prepare(state, other_routes));
+    let [first, second] = snapshots;
     let prepared = [Arc::new(first?), Arc::new(second?)];
-    // A port of its own for each run: the server of the last one may still hold its own.
-    let port = if others == 0 { 5779 } else { 5780 };
-    let server = SocketAddr::from((FLOOR, port));
-    let floor = bench
+    // Use a separate port per run, because the previous run's server may still be listening.
+    let port = if other_routes == 0 { 5779 } else { 5780 };
+    let server = SocketAddr::from((BASELINE_ADDRESS, port));
+    let baseline = bench
         .runtime
-        .block_on(Floor::start(server, Arc::clone(&prepared[0])))?;
+        .block_on(BaselineServer::start(server, Arc::clone(&prepared[0])))?;
     let _envoy = Envoy::start(&bench.envoy, server)?;
-    let probe = Probe::start(SocketAddr::from((FLOOR, 8080)), HOST);
-    // The start of Envoy is not measured.
-    probe.expect(Answer::ok("", ""), states[0].answer());
+    let probe = Probe::start(SocketAddr::from((BASELINE_ADDRESS, 8080)), HOST);
+    // Exclude Envoy's startup from the measurement.
+    probe.expect(ProbeResponse::ok("", ""), states[0].response());
     probe
-        .wait(LOST)
-        .ok_or("the floor's Envoy does not answer within 20 s")?;
+        .wait(CHANGE_TIMEOUT)
+        .ok_or("timed out after 20s waiting for the baseline Envoy to respond")?;
     let before = probe.counts();
 
     let mut row = Row::default();
     for index in 0..count {
-        std::thread::sleep(pause(index));
+        std::thread::sleep(delay(index));
         let (old, new) = (index % 2, (index + 1) % 2);
-        probe.expect(states[old].answer(), states[new].answer());
+        probe.expect(states[old].response(), states[new].response());
         let started = Instant::now();
-        floor.push(Arc::clone(&prepared[new]));
-        let at = probe
-            .wait(LOST)
-            .ok_or("a pushed change was not seen within 20 s")?;
-        row.seen.push(at.saturating_duration_since(started));
+        baseline.push(Arc::clone(&prepared[new]));
+        let observed_at = probe
+            .wait(CHANGE_TIMEOUT)
+            .ok_or("timed out after 20s waiting for a pushed change")?;
+        row.latencies
+            .push(observed_at.saturating_duration_since(started));
     }
-    row.count(&probe);
-    row.asked -= before.0;
-    row.wrong -= before.1;
-    if row.wrong == 0 {
-        row.example = None;
+    row.add_counts(&probe);
+    row.requests -= before.0;
+    row.unexpected -= before.1;
+    if row.unexpected == 0 {
+        row.last_unexpected = None;
     }
     Ok(row)
 }
 
-/// Renders the configuration of a gateway at the floor's address, with the very generators that zones run.
-fn prepare(state: State, others: usize) -> Result<XdsSnapshot, Box<dyn Error>> {
+/// Renders the baseline gateway's configuration with the same renderers that zones use.
+fn prepare(state: State, other_routes: usize) -> Result<XdsSnapshot, Box<dyn Error>> {
     let mut documents = vec![
         "type: Mesh\nname: default\n".to_owned(),
         torii_local::gateway(),
         state.document(),
         format!(
-            "type: Dataplane\nmesh: default\nname: floor\nnetworking:\n  address: {FLOOR}\n  gateway:\n    type: BUILTIN\n    \
+            "type: Dataplane\nmesh: default\nname: floor\nnetworking:\n  address: {BASELINE_ADDRESS}\n  gateway:\n    type: BUILTIN\n    \
              tags:\n      kuma.io/service: edge-gateway\n"
         ),
-        setup::dataplane("demo-app_kuma-demo_svc_5000", FLOOR, 5000),
+        setup::dataplane("demo-app_kuma-demo_svc_5000", BASELINE_ADDRESS, 5000),
     ];
-    documents.extend(setup::ports().map(|(service, port)| setup::dataplane(service, FLOOR, port)));
-    documents.extend((0..others).map(setup::other_route));
-    prepared::parts(&documents)
+    documents.extend(
+        setup::ports().map(|(service, port)| setup::dataplane(service, BASELINE_ADDRESS, port)),
+    );
+    documents.extend((0..other_routes).map(setup::other_route));
+    prepared::render(&documents)
 }

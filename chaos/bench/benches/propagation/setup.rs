@@ -1,4 +1,5 @@
-//! The site that is measured: the demo's, and in each zone a second application that no other route uses.
+//! The deployment under test: the demo, plus backends in each zone that only the measured route
+//! uses.
 
 use std::error::Error;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -8,68 +9,69 @@ use std::process::{Child, Command, Stdio};
 use tokio::runtime::Runtime;
 use torii_local::{Playground, PlaygroundOptions, StartupObserver};
 
-/// The two services that the measured route moves between.
+/// The two services that the measured route alternates between.
 pub(crate) const SERVICES: [&str; 2] = ["blue", "green"];
 const PORTS: [u16; 2] = [5101, 5102];
-/// Third byte of the addresses: beside a demo that may run.
+/// Third octet of the loopback addresses, chosen so as not to conflict with a running demo.
 pub(crate) const NET: u8 = 70;
-/// Address of the floor's server and Envoy.
-pub(crate) const FLOOR: Ipv4Addr = floor(NET);
+/// Address of the baseline server and its Envoy.
+pub(crate) const BASELINE_ADDRESS: Ipv4Addr = baseline_address(NET);
 
-const fn floor(net: u8) -> Ipv4Addr {
+const fn baseline_address(net: u8) -> Ipv4Addr {
     Ipv4Addr::new(127, 0, net, 41)
 }
 
-/// The running site.
+/// The running deployment.
 pub(crate) struct Bench<'a> {
     pub(crate) runtime: &'a Runtime,
-    pub(crate) site: Playground,
+    pub(crate) playground: Playground,
     pub(crate) envoy: PathBuf,
     apps: Vec<Child>,
 }
 
 impl<'a> Bench<'a> {
-    /// Starts everything and waits until both gateways answer. `net` is the third byte of its addresses.
+    /// Starts the deployment and waits until both gateways serve the route. `net` is the third
+    /// octet of its addresses.
     pub(crate) fn start(
         runtime: &'a Runtime,
         binary: &Path,
         net: u8,
     ) -> Result<Self, Box<dyn Error>> {
-        let named = std::env::var_os("TORII_ENVOY").map(PathBuf::from);
-        let envoy = torii_agent::find_envoy(named.as_deref())?;
+        let envoy_override = std::env::var_os("TORII_ENVOY").map(PathBuf::from);
+        let envoy = torii_agent::find_envoy(envoy_override.as_deref())?;
         let mut options = PlaygroundOptions::new(binary)
             .envoy(&envoy)
-            .watcher(StartupObserver::new(|step| eprintln!("{step}")));
+            .observer(StartupObserver::new(|step| eprintln!("{step}")));
         options.net = Some(net);
-        let site = runtime.block_on(Playground::start(options))?;
+        let playground = runtime.block_on(Playground::start(options))?;
         let mut bench = Self {
             runtime,
-            site,
+            playground,
             envoy,
             apps: Vec::new(),
         };
-        bench.applications(binary, net)?;
-        bench.put(&route(0, SERVICES[0]))?;
+        bench.start_backends(binary, net)?;
+        bench.apply(&route(0, SERVICES[0]))?;
         Ok(bench)
     }
 
-    fn applications(&mut self, binary: &Path, net: u8) -> Result<(), Box<dyn Error>> {
-        let places: Vec<(Option<String>, Ipv4Addr)> = self
-            .site
+    fn start_backends(&mut self, binary: &Path, net: u8) -> Result<(), Box<dyn Error>> {
+        let hosts: Vec<(Option<String>, Ipv4Addr)> = self
+            .playground
             .zones()
             .iter()
             .map(|zone| {
-                let address = self.site.layout().zone_address(zone.index);
+                let address = self.playground.layout().zone_address(zone.index);
                 (Some(zone.control_plane.name().to_owned()), address)
             })
-            .chain([(None, floor(net))])
+            .chain([(None, baseline_address(net))])
             .collect();
-        for (zone, address) in places {
+        for (zone, address) in hosts {
             for (service, port) in SERVICES.iter().zip(PORTS) {
                 let app = Command::new(binary)
                     .args([
                         "demo-app",
-                        "--say",
+                        "--message",
                         service,
                         "--address",
                         &format!("{address}:{port}"),
@@ -81,7 +83,7 @@ impl<'a> Bench<'a> {
                 self.apps.push(app);
                 if let Some(zone) = &zone {
                     let document = dataplane(service, address, port);
-                    self.runtime.block_on(self.site.torii_in(
+                    self.runtime.block_on(self.playground.torii_in(
                         zone,
                         &["apply", "-f", "-"],
                         &document,
@@ -92,56 +94,63 @@ impl<'a> Bench<'a> {
         Ok(())
     }
 
-    /// Writes documents at the global.
-    pub(crate) fn put(&self, yaml: &str) -> Result<(), Box<dyn Error>> {
-        self.runtime.block_on(self.site.apply_and_wait(yaml))?;
+    /// Applies documents at the global control plane and waits until they are served.
+    pub(crate) fn apply(&self, yaml: &str) -> Result<(), Box<dyn Error>> {
+        self.runtime
+            .block_on(self.playground.apply_and_wait(yaml))?;
         Ok(())
     }
 
-    /// Makes this many other routes, and waits until they are served.
-    pub(crate) fn others(&self, count: usize) -> Result<(), Box<dyn Error>> {
+    /// Creates `count` unrelated routes and waits until they are served.
+    pub(crate) fn add_other_routes(&self, count: usize) -> Result<(), Box<dyn Error>> {
         if count == 0 {
             return Ok(());
         }
         let documents: Vec<String> = (0..count).map(other_route).collect();
-        self.put(&documents.join("---\n"))
+        self.apply(&documents.join("---\n"))
     }
 
-    /// Gateways: name of the zone and address of the listener.
+    /// Returns the listener address of each zone's gateway.
     pub(crate) fn gateways(&self) -> Vec<SocketAddr> {
-        self.site
+        self.playground
             .zones()
             .iter()
-            .map(|zone| SocketAddr::from((self.site.layout().zone_address(zone.index), 8080)))
+            .map(|zone| SocketAddr::from((self.playground.layout().zone_address(zone.index), 8080)))
             .collect()
     }
 
-    /// Process ids of the global's nodes and of the zones.
+    /// Returns the PIDs of the global nodes and of the zone control planes.
     pub(crate) fn process_ids(&self) -> Result<(Vec<u32>, Vec<u32>), Box<dyn Error>> {
         self.runtime.block_on(async {
             let mut globals = Vec::new();
-            for server in self.site.globals() {
-                globals.push(server.id().await.ok_or("a global node does not run")?);
+            for server in self.playground.globals() {
+                globals.push(server.id().await.ok_or("global node is not running")?);
             }
             let mut zones = Vec::new();
-            for zone in self.site.zones() {
-                zones.push(zone.control_plane.id().await.ok_or("a zone does not run")?);
+            for zone in self.playground.zones() {
+                zones.push(
+                    zone.control_plane
+                        .id()
+                        .await
+                        .ok_or("zone control plane is not running")?,
+                );
             }
             Ok((globals, zones))
         })
     }
 
-    /// Stops everything.
+    /// Stops all processes.
     pub(crate) fn stop(mut self) {
         for app in &mut self.apps {
             let _ = app.kill();
             let _ = app.wait();
         }
-        self.runtime.block_on(self.site.stop());
+        self.runtime.block_on(self.playground.stop());
     }
 }
 
-/// The measured route: a response header that says the change, and the backend.
+/// Returns the measured route, with the change number in a response header and `service` as the
+/// backend.
 pub(crate) fn route(change: usize, service: &str) -> String {
     format!(
         "\
@@ -171,7 +180,7 @@ conf:
     )
 }
 
-/// A route that nobody asks for, to the demo's application.
+/// Returns a route to the demo application that receives no requests.
 pub(crate) fn other_route(index: usize) -> String {
     format!(
         "\
@@ -196,7 +205,7 @@ conf:
     )
 }
 
-/// An application's Dataplane.
+/// Returns the Dataplane of a backend.
 pub(crate) fn dataplane(service: &str, address: Ipv4Addr, port: u16) -> String {
     format!(
         "\
@@ -214,7 +223,7 @@ networking:
     )
 }
 
-/// Ports of the two services.
+/// Returns the two services with their ports.
 pub(crate) fn ports() -> impl Iterator<Item = (&'static str, u16)> {
     SERVICES.into_iter().zip(PORTS)
 }

@@ -1,4 +1,4 @@
-//! Figures: medians and p99 by nearest rank, a table for people and a flat map for programs.
+//! Computes nearest-rank quantiles and reports them as a table and as a flat JSON map.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,15 +7,15 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::rows::Row;
-use crate::usage::Idle;
+use crate::usage::IdleUsage;
 
-/// All figures of a run, in order of their measurement.
+/// All results of a run, in measurement order.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
-    figures: Vec<(String, f64)>,
+    results: Vec<(String, f64)>,
     rows: Vec<(String, usize, Quantiles)>,
-    wrong: u64,
-    asked: u64,
+    unexpected: u64,
+    requests: u64,
     notes: Vec<String>,
 }
 
@@ -28,16 +28,16 @@ struct Quantiles {
 }
 
 impl Report {
-    /// A row of durations: `<name>_p50_ms<suffix>` and `<name>_p99_ms<suffix>`.
-    pub(crate) fn quantiles(&mut self, name: &str, suffix: &str, durations: &[Duration]) {
+    /// Adds a row of durations, with the keys `<name>_p50_ms<suffix>` and `<name>_p99_ms<suffix>`.
+    pub(crate) fn add_quantiles(&mut self, name: &str, suffix: &str, durations: &[Duration]) {
         let mut millis: Vec<f64> = durations
             .iter()
             .map(|duration| duration.as_secs_f64() * 1000.0)
             .collect();
         millis.sort_by(f64::total_cmp);
-        let at = |share: f64| {
+        let at = |fraction: f64| {
             // Nearest rank.
-            let rank = (share * millis.len() as f64).ceil().max(1.0) as usize;
+            let rank = (fraction * millis.len() as f64).ceil().max(1.0) as usize;
             millis.get(rank - 1).copied().unwrap_or(f64::NAN)
         };
         let quantiles = Quantiles {
@@ -46,46 +46,47 @@ impl Report {
             p99: at(0.99),
             max: at(1.0),
         };
-        self.figures
+        self.results
             .push((format!("{name}_p50_ms{suffix}"), quantiles.p50));
-        self.figures
+        self.results
             .push((format!("{name}_p99_ms{suffix}"), quantiles.p99));
         self.rows
             .push((format!("{name}{suffix}"), millis.len(), quantiles));
     }
 
-    /// A row of two programs: both in the table, and `<name>_p50_ratio<suffix>`, the newer's median by the older's.
-    pub(crate) fn ratio(
+    /// Adds a row for each of two binaries, and the key `<name>_p50_ratio<suffix>`: the newer
+    /// median divided by the older.
+    pub(crate) fn add_ratio(
         &mut self,
         name: &str,
         suffix: &str,
         newer: &[Duration],
         older: &[Duration],
     ) {
-        self.quantiles(name, suffix, newer);
-        self.quantiles(&format!("older_{name}"), suffix, older);
+        self.add_quantiles(name, suffix, newer);
+        self.add_quantiles(&format!("older_{name}"), suffix, older);
         if let [.., (_, _, newer), (_, _, older)] = self.rows.as_slice() {
             let ratio = newer.p50 / older.p50;
-            self.figures
+            self.results
                 .push((format!("{name}_p50_ratio{suffix}"), ratio));
         }
     }
 
-    /// Answers that were neither the old nor the new one.
-    pub(crate) fn wrong(&mut self, what: &str, row: &Row) {
-        self.wrong += row.wrong;
-        self.asked += row.asked;
-        if let Some(example) = &row.example {
+    /// Records the row's requests and unexpected responses.
+    pub(crate) fn add_unexpected(&mut self, label: &str, row: &Row) {
+        self.unexpected += row.unexpected;
+        self.requests += row.requests;
+        if let Some(example) = &row.last_unexpected {
             self.notes.push(format!(
-                "{what}: {} wrong answers, the last was {example:?}",
-                row.wrong
+                "{label}: {} unexpected responses; last: {example:?}",
+                row.unexpected
             ));
         }
     }
 
     /// Adds the CPU time and memory of idle processes.
-    pub(crate) fn idle(&mut self, idle: &Idle) {
-        self.figures.extend([
+    pub(crate) fn add_idle(&mut self, idle: &IdleUsage) {
+        self.results.extend([
             ("idle_cpu_percent_global".to_owned(), idle.cpu_global),
             ("idle_cpu_percent_zone".to_owned(), idle.cpu_zone),
             ("rss_mib_global".to_owned(), idle.rss_global),
@@ -93,11 +94,11 @@ impl Report {
         ]);
     }
 
-    /// The table.
+    /// Prints the table.
     pub(crate) fn print(&self) {
         println!();
         println!(
-            "Write to the first changed answer of a gateway in a zone, in ms (both zones; commit: the write's own answer)"
+            "Latency from write to first changed gateway response, in ms (both zones; commit: latency of the write itself)"
         );
         println!(
             "{:<24} {:>6} {:>9} {:>9} {:>9} {:>9}",
@@ -110,8 +111,11 @@ impl Report {
             );
         }
         println!();
-        println!("wrong answers: {} of {}", self.wrong, self.asked);
-        for (name, value) in self.figures.iter().filter(|(name, _)| {
+        println!(
+            "unexpected responses: {} of {}",
+            self.unexpected, self.requests
+        );
+        for (name, value) in self.results.iter().filter(|(name, _)| {
             ["idle", "rss", "ratio"]
                 .iter()
                 .any(|part| name.contains(part))
@@ -122,23 +126,23 @@ impl Report {
             println!("note: {note}");
         }
         println!(
-            "floor = the same change pushed to an Envoy from prepared bytes, with no control plane"
+            "floor = baseline: the same change pushed to Envoy as a pre-rendered snapshot, without a control plane"
         );
         println!(
-            "reference (recordings of Kuma 2.13.9, same kind of machine): 2.3 s p50 with defaults, 0.1 s fastest"
+            "reference (recorded with Kuma 2.13.9 on comparable hardware): 2.3 s p50 with defaults, 0.1 s at best"
         );
     }
 
-    /// The flat map.
+    /// Writes the results as a flat JSON map.
     pub(crate) fn write(&self, path: &Path) -> io::Result<()> {
         let mut map: BTreeMap<&str, f64> = self
-            .figures
+            .results
             .iter()
             .map(|(name, value)| (name.as_str(), *value))
             .collect();
-        map.insert("wrong_answers", self.wrong as f64);
-        if let Some(folder) = path.parent() {
-            fs::create_dir_all(folder)?;
+        map.insert("wrong_answers", self.unexpected as f64);
+        if let Some(dir) = path.parent() {
+            fs::create_dir_all(dir)?;
         }
         fs::write(path, serde_json::to_vec_pretty(&map)?)
     }

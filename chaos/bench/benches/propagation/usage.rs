@@ -1,4 +1,4 @@
-//! CPU time and resident memory of processes while nothing happens.
+//! Measures the CPU and memory usage of idle control planes.
 
 use std::error::Error;
 use std::time::Duration;
@@ -6,17 +6,18 @@ use std::time::Duration;
 use crate::setup::Bench;
 use torii_testing::proc_stats::{cpu_seconds, resident_mib};
 
-/// Averages over the nodes of the global and over the zones.
+/// Highest CPU usage (percent) and resident memory (MiB) among the global nodes and among the
+/// zones.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Idle {
+pub(crate) struct IdleUsage {
     pub(crate) cpu_global: f64,
     pub(crate) cpu_zone: f64,
     pub(crate) rss_global: f64,
     pub(crate) rss_zone: f64,
 }
 
-/// Watches the control planes for a while; the worst process of each role is reported.
-pub(crate) fn idle(bench: &Bench<'_>, time: Duration) -> Result<Idle, Box<dyn Error>> {
+/// Samples the control planes for `time` and reports the highest usage in each role.
+pub(crate) fn idle(bench: &Bench<'_>, time: Duration) -> Result<IdleUsage, Box<dyn Error>> {
     let (globals, zones) = bench.process_ids()?;
     let before = |ids: &[u32]| -> Result<Vec<f64>, Box<dyn Error>> {
         ids.iter().map(|id| cpu_seconds(*id)).collect()
@@ -37,7 +38,7 @@ pub(crate) fn idle(bench: &Bench<'_>, time: Duration) -> Result<Idle, Box<dyn Er
         }
         Ok(worst)
     };
-    Ok(Idle {
+    Ok(IdleUsage {
         cpu_global: percent(&globals, &global_before)?,
         cpu_zone: percent(&zones, &zone_before)?,
         rss_global: rss(&globals)?,

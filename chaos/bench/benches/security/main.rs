@@ -1,13 +1,15 @@
-//! Cost of strangers: a change's way to the gateway alone, and while connections without a proof stay open and refused calls
-//! arrive. Memory is what a process grows by beyond what as many changes cost alone. Real processes, one run. Prints a table
-//! and writes `target/bench/hostile.json`.
+//! Measures how unauthenticated traffic affects configuration propagation.
 //!
-//! `cargo bench -p torii-cli --bench hostile`; `TORII_BENCH_CHANGES` changes how many changes each half has (200).
+//! Times changes from the write to the gateway twice: on an otherwise idle deployment, and while
+//! unauthenticated connections are held open and rejected calls arrive. Memory growth is reported
+//! net of what the same number of changes costs without that traffic. Runs real processes once,
+//! prints a table and writes `target/bench/hostile.json`.
+//!
+//! Part of `make bench`. To run it alone, use `cargo build --release -p torii-cli` and then
+//! `cargo bench -p torii-bench --bench security`. `TORII_BENCH_CHANGES` sets the number of changes
+//! per phase (default 200).
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "what the tests with strangers share with it"
-)]
+#![expect(clippy::unwrap_used, reason = "benchmark code")]
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -23,25 +25,25 @@ use tokio::task::JoinHandle;
 use tokio::time::MissedTickBehavior;
 use torii_local::{Playground, PlaygroundOptions, StartupObserver, route_with_header};
 
-use torii_bench::probe::{Answer, Probe};
-use torii_system_tests::attacks::flood::Refused;
-use torii_system_tests::attacks::{Held, idle};
+use torii_bench::probe::{Probe, ProbeResponse};
+use torii_system_tests::attacks::flood::ForgedTokenClient;
+use torii_system_tests::attacks::{HeldConnections, idle};
 use torii_system_tests::targets::Targets;
 use torii_system_tests::usage::Usage;
 
 const ZONE: &str = "east";
 const HOST: &str = "foo.example.com";
-/// Connections without a proof, half of them at the global.
-const CROWD: usize = 2000;
-/// Of them, made at a time.
-const BATCH: usize = 50;
-/// Between refused calls: 200 a second.
-const REFUSED: Duration = Duration::from_millis(5);
-/// A change that is not seen for this long is lost.
-const LOST: Duration = Duration::from_secs(20);
+/// Number of unauthenticated connections. Half of them go to the global control plane.
+const CONNECTIONS: usize = 2000;
+/// Number of connections opened at a time.
+const BATCH_SIZE: usize = 50;
+/// Interval between rejected calls (200 per second).
+const REJECTED_CALL_INTERVAL: Duration = Duration::from_millis(5);
+/// Maximum time for a change to reach the gateway.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn main() -> Result<(), Box<dyn Error>> {
-    // `cargo test --benches` and `cargo bench -- --list` only look at what there is.
+    // `cargo test --benches` and `cargo bench -- --list` must not start a run.
     if std::env::args().any(|argument| argument == "--list" || argument == "--test") {
         return Ok(());
     }
@@ -52,162 +54,166 @@ fn main() -> Result<(), Box<dyn Error>> {
     let changes = std::env::var("TORII_BENCH_CHANGES").ok();
     let changes = changes.and_then(|text| text.parse().ok()).unwrap_or(200);
     let runtime = Runtime::new()?;
-    let site = runtime.block_on(start())?;
+    let playground = runtime.block_on(start())?;
 
-    // Everything has been used as often before it is measured: what grows then grows with changes, or with strangers.
-    measure(&runtime, &site, 0, changes)?;
-    let start = usage(&runtime, &site)?;
-    let quiet = measure(&runtime, &site, changes, changes)?;
-    let before = usage(&runtime, &site)?;
-    let strangers = Strangers::come(&runtime, &site);
-    let hostile = measure(&runtime, &site, 2 * changes, changes)?;
-    let after = usage(&runtime, &site)?;
+    // Warm up with the same number of changes, so that later growth is due to changes or to
+    // unauthenticated traffic.
+    measure(&runtime, &playground, 0, changes)?;
+    let start = usage(&runtime, &playground)?;
+    let quiet = measure(&runtime, &playground, changes, changes)?;
+    let before = usage(&runtime, &playground)?;
+    let attackers = Attackers::start(&runtime, &playground);
+    let hostile = measure(&runtime, &playground, 2 * changes, changes)?;
+    let after = usage(&runtime, &playground)?;
     let (changed, grown) = (growth(&start, &before), growth(&before, &after));
-    let strange = grown.iter().zip(&changed);
-    let strange = strange.map(|(all, changed)| all - changed.max(0.0));
+    let net_growth = grown.iter().zip(&changed);
+    let net_growth = net_growth.map(|(all, changed)| all - changed.max(0.0));
 
-    let mut figures = BTreeMap::from([
-        ("rss_growth_mib", strange.fold(0.0, f64::max)),
+    let mut results = BTreeMap::from([
+        ("rss_growth_mib", net_growth.fold(0.0, f64::max)),
         ("rss_growth_with_changes_mib", largest(&grown)),
         ("rss_growth_quiet_mib", largest(&changed)),
         ("quiet_cpu_s", cpu(&start, &before)),
         ("hostile_cpu_s", cpu(&before, &after)),
-        ("connections", strangers.open.load(Ordering::Relaxed) as f64),
+        ("connections", attackers.open.load(Ordering::Relaxed) as f64),
         (
             "refused_calls",
-            strangers.refused.load(Ordering::Relaxed) as f64,
+            attackers.rejected.load(Ordering::Relaxed) as f64,
         ),
         ("debug_build", f64::from(u8::from(cfg!(debug_assertions)))),
     ]);
-    for (names, share) in [
+    for (names, fraction) in [
         (["quiet_p50_ms", "hostile_p50_ms", "ratio_p50"], 0.5),
         (["quiet_p99_ms", "hostile_p99_ms", "ratio_p99"], 0.99),
     ] {
-        let (quiet, hostile) = (quantile(&quiet, share), quantile(&hostile, share));
-        figures.extend(names.into_iter().zip([quiet, hostile, hostile / quiet]));
+        let (quiet, hostile) = (quantile(&quiet, fraction), quantile(&hostile, fraction));
+        results.extend(names.into_iter().zip([quiet, hostile, hostile / quiet]));
     }
-    strangers.go();
-    runtime.block_on(site.stop());
+    attackers.stop();
+    runtime.block_on(playground.stop());
     println!(
-        "\nWrite to the gateway's first changed answer, alone and among strangers; {changes} changes each"
+        "\nLatency from write to first changed gateway response, without and with unauthenticated traffic; {changes} changes each"
     );
-    for (name, value) in &figures {
+    for (name, value) in &results {
         println!("{name:<27} {value:>10.2}");
     }
-    // The workspace's target folder, whatever folder the benchmark runs in.
+    // Use the workspace's target directory, regardless of the working directory.
     let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/bench");
     std::fs::create_dir_all(&target)?;
     std::fs::write(
         target.join("hostile.json"),
-        serde_json::to_vec_pretty(&figures)?,
+        serde_json::to_vec_pretty(&results)?,
     )?;
     Ok(())
 }
 
 async fn start() -> Result<Playground, Box<dyn Error>> {
     let binary = torii_testing::torii_binary();
-    let named = std::env::var_os("TORII_ENVOY").map(PathBuf::from);
-    let envoy = torii_agent::find_envoy(named.as_deref())?;
+    let envoy_override = std::env::var_os("TORII_ENVOY").map(PathBuf::from);
+    let envoy = torii_agent::find_envoy(envoy_override.as_deref())?;
     let options = PlaygroundOptions::new(&binary)
         .envoy(&envoy)
         .zones(&[ZONE])
-        .watcher(StartupObserver::new(|step| eprintln!("{step}")));
+        .observer(StartupObserver::new(|step| eprintln!("{step}")));
     Ok(Playground::start(options).await?)
 }
 
-/// Milliseconds from the write to the first changed answer, of so many changes.
+/// Applies `count` changes and returns the sorted latencies from write to first changed response,
+/// in milliseconds.
 fn measure(
     runtime: &Runtime,
-    site: &Playground,
+    playground: &Playground,
     first: usize,
     count: usize,
 ) -> Result<Vec<f64>, Box<dyn Error>> {
-    let client = site.client()?;
-    let state = |number: usize| Answer::ok(&number.to_string(), ZONE);
+    let client = playground.client()?;
+    let state = |number: usize| ProbeResponse::ok(&number.to_string(), ZONE);
     let document = |number: usize| route_with_header("x-torii-change", &number.to_string());
-    runtime.block_on(site.apply_and_wait(&document(first)))?;
+    runtime.block_on(playground.apply_and_wait(&document(first)))?;
     let probe = Probe::start(
-        SocketAddr::from((site.layout().zone_address(0), 8080)),
+        SocketAddr::from((playground.layout().zone_address(0), 8080)),
         HOST,
     );
-    let mut seen = Vec::new();
+    let mut latencies = Vec::new();
     for number in first..first + count {
-        // Pauses differ, so that changes do not fall into step with anything.
+        // Vary the delay so that changes do not synchronize with a periodic task.
         std::thread::sleep(Duration::from_millis(20 + (number as u64 * 37) % 41));
         probe.expect(state(number), state(number + 1));
         let started = Instant::now();
         runtime.block_on(client.apply(document(number + 1), |number, _| number.to_string()))?;
-        let at = probe
-            .wait(LOST)
-            .ok_or("a change was not seen within 20 s")?;
-        seen.push(at.saturating_duration_since(started).as_secs_f64() * 1000.0);
+        let observed_at = probe
+            .wait(CHANGE_TIMEOUT)
+            .ok_or("timed out after 20s waiting for a change to reach the gateway")?;
+        latencies.push(observed_at.saturating_duration_since(started).as_secs_f64() * 1000.0);
     }
-    let (asked, wrong) = probe.counts();
-    if wrong > 0 {
+    let (requests, unexpected) = probe.counts();
+    if unexpected > 0 {
         return Err(format!(
-            "{wrong} of {asked} answers are wrong: {:?}",
-            probe.last_wrong()
+            "{unexpected} of {requests} responses were unexpected; last: {:?}",
+            probe.last_unexpected()
         )
         .into());
     }
-    seen.sort_by(f64::total_cmp);
-    Ok(seen)
+    latencies.sort_by(f64::total_cmp);
+    Ok(latencies)
 }
 
-/// By nearest rank, of sorted values.
-fn quantile(sorted: &[f64], share: f64) -> f64 {
-    let rank = (share * sorted.len() as f64).ceil().max(1.0) as usize;
+/// Returns the nearest-rank quantile of sorted values.
+fn quantile(sorted: &[f64], fraction: f64) -> f64 {
+    let rank = (fraction * sorted.len() as f64).ceil().max(1.0) as usize;
     sorted.get(rank - 1).copied().unwrap_or(f64::NAN)
 }
 
-/// Memory and CPU time of each control plane.
-fn usage(runtime: &Runtime, site: &Playground) -> Result<Vec<Usage>, Box<dyn Error>> {
-    let zones = site.zones().iter().map(|zone| &zone.control_plane);
-    let servers = site.globals().iter().chain(zones);
+/// Returns the memory and CPU usage of each control plane process.
+fn usage(runtime: &Runtime, playground: &Playground) -> Result<Vec<Usage>, Box<dyn Error>> {
+    let zones = playground.zones().iter().map(|zone| &zone.control_plane);
+    let servers = playground.globals().iter().chain(zones);
     servers
         .map(|server| {
             let id = runtime.block_on(server.id());
-            Ok(Usage::of(id.ok_or("a control plane does not run")?))
+            Ok(Usage::for_pid(id.ok_or("control plane is not running")?))
         })
         .collect()
 }
 
-/// MiB by which each has grown.
+/// Returns the resident memory growth of each process, in MiB.
 fn growth(old: &[Usage], new: &[Usage]) -> Vec<f64> {
-    let both = old.iter().zip(new);
-    both.map(|(old, new)| new.resident - old.resident).collect()
+    let pairs = old.iter().zip(new);
+    pairs
+        .map(|(old, new)| new.resident - old.resident)
+        .collect()
 }
 
 fn largest(values: &[f64]) -> f64 {
     values.iter().copied().fold(0.0, f64::max)
 }
 
-/// Seconds of processor time that all took together.
+/// Returns the CPU time used by all processes together, in seconds.
 fn cpu(old: &[Usage], new: &[Usage]) -> f64 {
-    let both = old.iter().zip(new);
-    both.map(|(old, new)| new.cpu - old.cpu).sum()
+    let pairs = old.iter().zip(new);
+    pairs.map(|(old, new)| new.cpu - old.cpu).sum()
 }
 
-/// Strangers that come, and come again when they are turned out, until they are told to go.
-struct Strangers {
+/// Unauthenticated clients that reconnect whenever the server closes their connections.
+struct Attackers {
     open: Arc<AtomicUsize>,
-    refused: Arc<AtomicUsize>,
+    rejected: Arc<AtomicUsize>,
     tasks: [JoinHandle<()>; 2],
 }
 
-impl Strangers {
-    /// Returns when all are there, or no more are let in.
-    fn come(runtime: &Runtime, site: &Playground) -> Self {
-        let (open, refused) = (Arc::<AtomicUsize>::default(), Arc::<AtomicUsize>::default());
-        let mut crowd = Crowd::default();
-        let targets = Targets::of(site);
+impl Attackers {
+    /// Starts the clients. Returns once all connections are open or the servers accept no more.
+    fn start(runtime: &Runtime, playground: &Playground) -> Self {
+        let (open, rejected) = (Arc::<AtomicUsize>::default(), Arc::<AtomicUsize>::default());
+        let mut connections = IdleConnections::default();
+        let targets = Targets::new(playground);
         let mut present = 0;
         runtime.block_on(async {
-            while present < CROWD {
-                crowd
+            while present < CONNECTIONS {
+                connections
                     .0
-                    .push(idle::run(&targets, [&targets.kds, &targets.proxies], BATCH).await);
-                let now = crowd.open();
+                    .push(idle::run(&targets, [&targets.kds, &targets.proxies], BATCH_SIZE).await);
+                let now = connections.count_open();
                 if now <= present {
                     break;
                 }
@@ -215,34 +221,38 @@ impl Strangers {
             }
         });
         let tasks = [
-            runtime.spawn(crowding(crowd, Targets::of(site), Arc::clone(&open))),
-            runtime.spawn(calling(targets, Arc::clone(&refused))),
+            runtime.spawn(maintain_connections(
+                connections,
+                Targets::new(playground),
+                Arc::clone(&open),
+            )),
+            runtime.spawn(send_rejected_calls(targets, Arc::clone(&rejected))),
         ];
         open.store(present, Ordering::Relaxed);
         Self {
             open,
-            refused,
+            rejected,
             tasks,
         }
     }
 
-    fn go(self) {
+    fn stop(self) {
         for task in self.tasks {
             task.abort();
         }
     }
 }
 
-/// Idle connections, as they came.
+/// Batches of idle connections, oldest first.
 #[derive(Default)]
-struct Crowd(Vec<Held>);
+struct IdleConnections(Vec<HeldConnections>);
 
-impl Crowd {
-    /// Counts the connections that have not been closed.
-    fn open(&mut self) -> usize {
+impl IdleConnections {
+    /// Returns the number of connections that are still open.
+    fn count_open(&mut self) -> usize {
         let mut open = 0;
         self.0.retain_mut(|held| {
-            let left = held.open();
+            let left = held.count_open();
             open += left;
             left > 0
         });
@@ -250,31 +260,35 @@ impl Crowd {
     }
 }
 
-async fn crowding(mut crowd: Crowd, targets: Targets, open: Arc<AtomicUsize>) {
-    let mut pace = tokio::time::interval(Duration::from_secs(1));
-    pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+async fn maintain_connections(
+    mut connections: IdleConnections,
+    targets: Targets,
+    open: Arc<AtomicUsize>,
+) {
+    let mut ticker = tokio::time::interval(Duration::from_secs(1));
+    ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        pace.tick().await;
-        let present = crowd.open();
+        ticker.tick().await;
+        let present = connections.count_open();
         open.store(present, Ordering::Relaxed);
-        let missing = CROWD.saturating_sub(present);
-        crowd.0.push(
+        let missing = CONNECTIONS.saturating_sub(present);
+        connections.0.push(
             idle::run(
                 &targets,
                 [&targets.kds, &targets.proxies],
-                BATCH.min(missing),
+                BATCH_SIZE.min(missing),
             )
             .await,
         );
     }
 }
 
-async fn calling(targets: Targets, refused: Arc<AtomicUsize>) {
-    let mut pace = tokio::time::interval(REFUSED);
-    let mut caller = Refused::new(&targets);
+async fn send_rejected_calls(targets: Targets, rejected: Arc<AtomicUsize>) {
+    let mut ticker = tokio::time::interval(REJECTED_CALL_INTERVAL);
+    let mut caller = ForgedTokenClient::new(&targets);
     loop {
-        pace.tick().await;
+        ticker.tick().await;
         caller.call().await;
-        refused.fetch_add(1, Ordering::Relaxed);
+        rejected.fetch_add(1, Ordering::Relaxed);
     }
 }

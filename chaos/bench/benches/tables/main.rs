@@ -1,13 +1,18 @@
-//! Route tables of gateways: what a change of one route costs an Envoy, with our tables and with the same in the words that
-//! Kuma uses (decision 027). Ours have a table for each host, as `torii zone run --host-tables` makes them. Both are pushed from
-//! prepared bytes to the same Envoy, one after the other on one machine. Then what a zone needs for itself.
-//! Prints a table and writes ratios to `target/bench/tables.json`.
+//! Measures what a change to one route costs Envoy, with Torii's route configurations and with
+//! their equivalent in Kuma's form (decision 011).
 //!
-//! `cargo bench -p torii-cli --bench tables`; `TORII_BENCH_CHANGES` changes how many changes a row has (40).
+//! Torii's form has one route configuration per host, as with `torii zone run --scoped-routes`.
+//! Both forms are pushed as pre-rendered snapshots to the same Envoy binary, one after the other on
+//! one host. The benchmark then measures a zone control plane's memory use. It prints a table and
+//! writes ratios to `target/bench/tables.json`.
+//!
+//! Part of `make bench`. To run it alone, use `cargo build --release -p torii-cli` and then
+//! `cargo bench -p torii-bench --bench tables`. `TORII_BENCH_CHANGES` sets the number of changes
+//! per row (default 40).
 
-mod long;
+mod kuma_form;
 mod memory;
-mod world;
+mod scenario;
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -20,36 +25,37 @@ use std::time::{Duration, Instant};
 use torii_render::{ScopedListeners, ScopedRouteTables, XdsSnapshot};
 
 use torii_bench::envoy::Envoy;
-use torii_bench::floor::Floor;
-use torii_bench::probe::{Answer, Probe};
+use torii_bench::envoy_baseline::BaselineServer;
+use torii_bench::probe::{Probe, ProbeResponse};
 use torii_testing::proc_stats;
 
-/// Address of server, Envoy and application: beside a demo that may run.
+/// Address of the xDS server, Envoy and the backend, chosen so as not to conflict with a running
+/// demo.
 const ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 71, 41);
-/// A change that is not seen for this long is lost.
-const LOST: Duration = Duration::from_secs(60);
-/// Between two changes, so that Envoy has thrown the old table away.
-const PAUSE: Duration = Duration::from_millis(200);
+/// Maximum time for a change to take effect.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Delay between changes, so that Envoy has freed the old route configuration.
+const CHANGE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Measurements with one form of tables.
+/// Measurements for one form of route configuration.
 #[derive(Debug)]
 struct Row {
-    /// From the push to the first changed answer, median.
-    seen: Duration,
-    /// Processor time of Envoy for a change, until then, in seconds.
+    /// Median latency from the push to the first changed response.
+    latency: Duration,
+    /// Envoy's mean CPU time per change until the first changed response, in seconds.
     cpu: f64,
     rss_mib: f64,
     kib: usize,
-    wrong: u64,
+    unexpected: u64,
 }
 
 fn main() -> Result<(), Box<dyn Error>> {
-    // `cargo test --benches` and `cargo bench -- --list` only look at what there is.
+    // `cargo test --benches` and `cargo bench -- --list` must not start a run.
     if std::env::args().any(|argument| argument == "--list" || argument == "--test") {
         return Ok(());
     }
-    let named = std::env::var_os("TORII_ENVOY").map(PathBuf::from);
-    let envoy = torii_agent::find_envoy(named.as_deref())?;
+    let envoy_override = std::env::var_os("TORII_ENVOY").map(PathBuf::from);
+    let envoy = torii_agent::find_envoy(envoy_override.as_deref())?;
     let changes = std::env::var("TORII_BENCH_CHANGES").ok();
     let changes = changes.and_then(|text| text.parse().ok()).unwrap_or(40);
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -57,113 +63,113 @@ fn main() -> Result<(), Box<dyn Error>> {
         .enable_all()
         .build()?;
     let mut app = Command::new(torii_testing::torii_binary())
-        .args(["demo-app", "--say", world::SERVICE, "--address"])
-        .arg(format!("{ADDRESS}:{}", world::PORT))
+        .args(["demo-app", "--message", scenario::SERVICE, "--address"])
+        .arg(format!("{ADDRESS}:{}", scenario::PORT))
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()?;
 
-    println!("hosts routes  form      KiB  seen ms  Envoy's processor ms  MiB");
-    let mut figures = BTreeMap::new();
-    let mut wrong = 0;
+    println!("hosts routes  form      KiB   p50 ms          Envoy CPU ms  MiB");
+    let mut results = BTreeMap::new();
+    let mut unexpected = 0;
     for (port, hosts, routes, name) in [(5781, 1, 500, "500"), (5783, 500, 10, "5000")] {
-        let tables = [0, 1].map(|change| world::parts(ADDRESS, hosts, routes, change));
+        let tables = [0, 1].map(|change| scenario::render(ADDRESS, hosts, routes, change));
         let [first, second] = tables;
         let ours = [first?, second?];
         let [first, second] = &ours;
-        let theirs = [long::of(first)?, long::of(second)?];
-        let (mut divided, mut listeners) =
+        let theirs = [kuma_form::convert(first)?, kuma_form::convert(second)?];
+        let (mut scoped_tables, mut listeners) =
             (ScopedRouteTables::default(), ScopedListeners::default());
-        let ours = ours.map(|parts| divided.divide(&parts, &mut listeners));
+        let ours = ours.map(|snapshot| scoped_tables.convert(&snapshot, &mut listeners));
         let mut rows = Vec::new();
-        for (port, form, tables) in [(port, "before", theirs), (port + 1, "now", ours)] {
+        for (port, form, tables) in [(port, "kuma", theirs), (port + 1, "torii", ours)] {
             let server = SocketAddr::from((ADDRESS, port));
             let tables = tables.map(Arc::new);
-            let floor = runtime.block_on(Floor::start(server, tables[0].clone()))?;
-            let row = measure(&Envoy::start(&envoy, server)?, &floor, &tables, changes)?;
+            let baseline = runtime.block_on(BaselineServer::start(server, tables[0].clone()))?;
+            let row = measure(&Envoy::start(&envoy, server)?, &baseline, &tables, changes)?;
             println!(
                 "{hosts:>5} {:>6}  {form:<6} {:>6} {:>8.1} {:>21.1} {:>4.0}",
                 hosts * routes,
                 row.kib,
-                row.seen.as_secs_f64() * 1000.0,
+                row.latency.as_secs_f64() * 1000.0,
                 row.cpu * 1000.0,
                 row.rss_mib
             );
-            wrong += row.wrong;
+            unexpected += row.unexpected;
             rows.push(row);
         }
         let [before, now] = &rows[..] else {
             continue;
         };
-        let seen = now.seen.as_secs_f64() / before.seen.as_secs_f64();
-        figures.insert(format!("header_{name}_ratio"), seen);
-        figures.insert(format!("envoy_cpu_{name}_ratio"), now.cpu / before.cpu);
-        figures.insert(
+        let latency = now.latency.as_secs_f64() / before.latency.as_secs_f64();
+        results.insert(format!("header_{name}_ratio"), latency);
+        results.insert(format!("envoy_cpu_{name}_ratio"), now.cpu / before.cpu);
+        results.insert(
             format!("rss_gateway_{name}_ratio"),
             now.rss_mib / before.rss_mib,
         );
     }
     let _ = app.kill();
     let _ = app.wait();
-    println!("wrong answers: {wrong}");
-    let [idle, busy] = memory::of_zone(&runtime, &envoy)?;
-    println!("a zone: {idle:.1} MiB, with 500 routes {busy:.1} MiB");
-    figures.insert("rss_zone_mib".to_owned(), idle);
-    figures.insert("rss_zone_500_mib".to_owned(), busy);
-    #[expect(clippy::cast_precision_loss, reason = "a count of requests")]
-    figures.insert("wrong_answers".to_owned(), wrong as f64);
-    // The workspace's target folder, whatever folder the benchmark runs in.
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/bench");
-    std::fs::create_dir_all(&folder)?;
+    println!("unexpected responses: {unexpected}");
+    let [idle, busy] = memory::measure_zone(&runtime, &envoy)?;
+    println!("zone control plane: {idle:.1} MiB idle, {busy:.1} MiB with 500 routes");
+    results.insert("rss_zone_mib".to_owned(), idle);
+    results.insert("rss_zone_500_mib".to_owned(), busy);
+    #[expect(clippy::cast_precision_loss, reason = "request counts are small")]
+    results.insert("wrong_answers".to_owned(), unexpected as f64);
+    // Use the workspace's target directory, regardless of the working directory.
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/bench");
+    std::fs::create_dir_all(&dir)?;
     std::fs::write(
-        folder.join("tables.json"),
-        serde_json::to_vec_pretty(&figures)?,
+        dir.join("tables.json"),
+        serde_json::to_vec_pretty(&results)?,
     )?;
     Ok(())
 }
 
-/// Pushes one of two tables after the other.
+/// Pushes the two snapshots alternately and measures each change.
 fn measure(
     envoy: &Envoy,
-    floor: &Floor,
+    baseline: &BaselineServer,
     tables: &[Arc<XdsSnapshot>; 2],
     changes: usize,
 ) -> Result<Row, Box<dyn Error>> {
-    let answer = |change: usize| Answer::ok(&change.to_string(), world::SERVICE);
-    let probe = Probe::start(SocketAddr::from((ADDRESS, 8080)), &world::host(0));
-    // The start of Envoy is not measured.
-    probe.expect(Answer::ok("", ""), answer(0));
+    let response = |change: usize| ProbeResponse::ok(&change.to_string(), scenario::SERVICE);
+    let probe = Probe::start(SocketAddr::from((ADDRESS, 8080)), &scenario::host(0));
+    // Exclude Envoy's startup from the measurement.
+    probe.expect(ProbeResponse::ok("", ""), response(0));
     probe
-        .wait(LOST)
-        .ok_or("Envoy does not answer within a minute")?;
-    let wrong = probe.counts().1;
-    let mut seen = Vec::with_capacity(changes);
+        .wait(CHANGE_TIMEOUT)
+        .ok_or("timed out after 60s waiting for Envoy to respond")?;
+    let unexpected = probe.counts().1;
+    let mut latencies = Vec::with_capacity(changes);
     let mut cpu = 0.0;
     for change in 0..changes {
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(CHANGE_INTERVAL);
         let (old, new) = (change % 2, (change + 1) % 2);
-        probe.expect(answer(old), answer(new));
+        probe.expect(response(old), response(new));
         let (started, before) = (Instant::now(), proc_stats::cpu_seconds(envoy.child.id())?);
-        floor.push(tables[new].clone());
-        let at = probe
-            .wait(LOST)
-            .ok_or("a change was not seen within a minute")?;
-        seen.push(at.saturating_duration_since(started));
+        baseline.push(tables[new].clone());
+        let observed_at = probe
+            .wait(CHANGE_TIMEOUT)
+            .ok_or("timed out after 60s waiting for a change")?;
+        latencies.push(observed_at.saturating_duration_since(started));
         cpu += proc_stats::cpu_seconds(envoy.child.id())? - before;
     }
-    let wrong = probe.counts().1 - wrong;
-    if let Some(answer) = probe.last_wrong().filter(|_| wrong > 0) {
-        println!("a wrong answer: {answer:?}");
+    let unexpected = probe.counts().1 - unexpected;
+    if let Some(response) = probe.last_unexpected().filter(|_| unexpected > 0) {
+        println!("last unexpected response: {response:?}");
     }
-    seen.sort_unstable();
-    #[expect(clippy::cast_precision_loss, reason = "some dozens")]
+    latencies.sort_unstable();
+    #[expect(clippy::cast_precision_loss, reason = "the number of changes is small")]
     let cpu = cpu / changes as f64;
     Ok(Row {
-        seen: seen[changes / 2],
+        latency: latencies[changes / 2],
         cpu,
         rss_mib: proc_stats::resident_mib(envoy.child.id())?,
-        kib: world::changed(&tables[0], &tables[1]) / 1024,
-        wrong,
+        kib: scenario::changed_bytes(&tables[0], &tables[1]) / 1024,
+        unexpected,
     })
 }

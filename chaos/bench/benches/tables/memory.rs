@@ -1,4 +1,4 @@
-//! Memory that a zone needs for itself: with nothing to do, and with many routes.
+//! Measures a zone control plane's memory use when idle and with many routes.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -10,27 +10,28 @@ use torii_local::{Playground, PlaygroundOptions};
 
 use torii_testing::proc_stats::resident_mib;
 
-/// Until a process has given back what a change took.
-const QUIET: Duration = Duration::from_secs(30);
+/// Time for a process to release the memory that it allocated for a change.
+const SETTLE_TIME: Duration = Duration::from_secs(30);
 const ROUTES: usize = 500;
 
-/// Resident memory in MiB of a zone with one gateway: idle, and with 500 more routes.
-pub(crate) fn of_zone(runtime: &Runtime, envoy: &Path) -> Result<[f64; 2], Box<dyn Error>> {
+/// Returns the resident memory in MiB of a zone control plane with one gateway: idle, and with 500
+/// more routes.
+pub(crate) fn measure_zone(runtime: &Runtime, envoy: &Path) -> Result<[f64; 2], Box<dyn Error>> {
     let binary = torii_testing::torii_binary();
     let options = PlaygroundOptions::new(&binary)
         .envoy(envoy)
         .nodes(1)
         .zones(&["east"]);
     runtime.block_on(async {
-        let site = Playground::start(options).await?;
-        let zone = site.zone("east")?.control_plane.id().await;
-        let zone = zone.ok_or("the zone does not run")?;
-        tokio::time::sleep(QUIET).await;
+        let playground = Playground::start(options).await?;
+        let zone = playground.zone("east")?.control_plane.id().await;
+        let zone = zone.ok_or("zone control plane is not running")?;
+        tokio::time::sleep(SETTLE_TIME).await;
         let idle = resident_mib(zone)?;
-        site.apply_and_wait(&routes()?).await?;
-        tokio::time::sleep(QUIET).await;
+        playground.apply_and_wait(&routes()?).await?;
+        tokio::time::sleep(SETTLE_TIME).await;
         let busy = resident_mib(zone)?;
-        site.stop().await;
+        playground.stop().await;
         Ok([idle, busy])
     })
 }

@@ -1,7 +1,9 @@
-//! Latency of one changed route of 5,000: from the change in the index to the last byte of the response on the stream.
+//! Measures the latency of changing one of 5,000 routes, from the index update to the last byte of
+//! the xDS response.
 //!
-//! Everything in between is what a zone runs: index, memory of the class, memory of the proxy, and the ADS service. The
-//! bytes are taken where the service hands them to HTTP/2; connection, encryption and client are not part of it.
+//! The path in between is the zone's own code: the index, the group renderer, the per-proxy
+//! renderer and the ADS service. Bytes are read where the service passes them to HTTP/2, so the
+//! connection, TLS and the client are excluded.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -26,23 +28,23 @@ use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDis
 use torii_render::{GroupRenderer, PerProxyInput, PerProxyRenderer, TypeUrl};
 use torii_resource::{Resource, Revision};
 
-use crate::world;
-use torii_bench::figures::{Figures, at, millis};
+use crate::scenario;
+use torii_bench::results::{Results, millis, quantile};
 
 const ROUTES: usize = 5000;
 const SERVICES: usize = 500;
 const ROUNDS: usize = 101;
 const PATH: &str =
     "/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources";
-/// Deadline for the answer to anything.
-const LOST: Duration = Duration::from_secs(20);
+/// Timeout for each response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
-struct Door(watch::Receiver<Option<Arc<DesiredConfig>>>);
+struct AllowAll(watch::Receiver<Option<Arc<DesiredConfig>>>);
 
-impl Admission for Door {
-    type Proof = ();
+impl Admission for AllowAll {
+    type Principal = ();
 
-    fn prove(&self, _: &Parts) -> Result<(), Status> {
+    fn authenticate(&self, _: &Parts) -> Result<(), Status> {
         Ok(())
     }
 
@@ -53,17 +55,17 @@ impl Admission for Door {
                 name: "gw".to_owned(),
             },
             desired: self.0.clone(),
-            ended: Box::pin(std::future::pending()),
-            left: CancellationToken::new(),
+            revoked: Box::pin(std::future::pending()),
+            client_closed: CancellationToken::new(),
             guard: Box::new(()),
         })
     }
 }
 
-/// The zone's path from a change to the desired state of one proxy.
+/// The zone's pipeline from a resource change to the desired configuration of one proxy.
 struct Zone {
     index: Index,
-    class: GroupRenderer,
+    group: GroupRenderer,
     proxy: PerProxyRenderer,
     desired: watch::Sender<Option<Arc<DesiredConfig>>>,
     revision: u64,
@@ -71,13 +73,16 @@ struct Zone {
 
 impl Zone {
     fn publish(&mut self) -> Result<(), Box<dyn Error>> {
-        let view = self.index.view(&world::id()).ok_or("no such gateway")?;
-        let shared = self.class.render(&view.shape);
+        let view = self
+            .index
+            .view(&scenario::id())
+            .ok_or("gateway not found")?;
+        let shared = self.group.render(&view.group);
         let rendered = self.proxy.render(&shared, &PerProxyInput::new(view.proxy));
         self.revision += 1;
         self.desired.send_replace(Some(Arc::new(DesiredConfig {
             revision: Revision(self.revision),
-            parts: Arc::new(rendered.parts),
+            snapshot: Arc::new(rendered.resources),
         })));
         Ok(())
     }
@@ -88,7 +93,7 @@ impl Zone {
     }
 }
 
-/// The client's end of a stream, below HTTP/2.
+/// The client side of an ADS stream, without HTTP/2.
 struct Stream {
     requests: mpsc::Sender<Bytes>,
     body: tonic::body::Body,
@@ -100,7 +105,7 @@ impl Stream {
         desired: watch::Receiver<Option<Arc<DesiredConfig>>>,
     ) -> Result<Self, Box<dyn Error>> {
         let ads = AdsServer::new(
-            Door(desired),
+            AllowAll(desired),
             ProxyStatusTable::new(),
             "bench",
             CancellationToken::new(),
@@ -110,15 +115,15 @@ impl Stream {
         let request = http::Request::post(PATH)
             .header("content-type", "application/grpc")
             .body(tonic::body::Body::new(StreamBody::new(frames)))?;
-        let answer = ads.into_service().oneshot(request).await?;
+        let response = ads.into_service().oneshot(request).await?;
         Ok(Self {
             requests,
-            body: answer.into_body(),
+            body: response.into_body(),
             buffer: BytesMut::new(),
         })
     }
 
-    async fn say(&self, request: &DeltaDiscoveryRequest) -> Result<(), Box<dyn Error>> {
+    async fn send(&self, request: &DeltaDiscoveryRequest) -> Result<(), Box<dyn Error>> {
         let mut bytes = BytesMut::new();
         bytes.put_u8(0);
         bytes.put_u32(u32::try_from(request.encoded_len())?);
@@ -127,7 +132,7 @@ impl Stream {
         Ok(())
     }
 
-    /// The next message, undecoded, and when its last byte was there.
+    /// Returns the next encoded message and the time at which its last byte arrived.
     async fn next(&mut self) -> Result<(Bytes, Instant), Box<dyn Error>> {
         let mut at = Instant::now();
         loop {
@@ -139,8 +144,8 @@ impl Stream {
                     return Ok((message, at));
                 }
             }
-            let frame = tokio::time::timeout(LOST, self.body.frame()).await?;
-            let frame = frame.ok_or("the stream ends")??;
+            let frame = tokio::time::timeout(RESPONSE_TIMEOUT, self.body.frame()).await?;
+            let frame = frame.ok_or("stream closed")??;
             at = Instant::now();
             if let Ok(data) = frame.into_data() {
                 self.buffer.extend_from_slice(&data);
@@ -148,12 +153,14 @@ impl Stream {
         }
     }
 
-    /// The next message, acknowledged.
-    async fn take(&mut self) -> Result<(DeltaDiscoveryResponse, usize, Instant), Box<dyn Error>> {
+    /// Receives and ACKs the next response. Returns it with its size in bytes and its arrival time.
+    async fn receive_and_ack(
+        &mut self,
+    ) -> Result<(DeltaDiscoveryResponse, usize, Instant), Box<dyn Error>> {
         let (bytes, at) = self.next().await?;
         let size = bytes.len();
         let message = DeltaDiscoveryResponse::decode(bytes)?;
-        self.say(&DeltaDiscoveryRequest {
+        self.send(&DeltaDiscoveryRequest {
             type_url: message.type_url.clone(),
             response_nonce: message.nonce.clone(),
             ..DeltaDiscoveryRequest::default()
@@ -162,13 +169,13 @@ impl Stream {
         Ok((message, size, at))
     }
 
-    async fn subscribe(&self, of: TypeUrl, names: Vec<String>) -> Result<(), Box<dyn Error>> {
-        self.say(&DeltaDiscoveryRequest {
+    async fn subscribe(&self, type_url: TypeUrl, names: Vec<String>) -> Result<(), Box<dyn Error>> {
+        self.send(&DeltaDiscoveryRequest {
             node: Some(Node {
                 id: "default.gw".to_owned(),
                 ..Node::default()
             }),
-            type_url: of.as_str().to_owned(),
+            type_url: type_url.as_str().to_owned(),
             resource_names_subscribe: names,
             ..DeltaDiscoveryRequest::default()
         })
@@ -176,78 +183,84 @@ impl Stream {
     }
 }
 
-/// Runs it on one thread: what the figure has is all that is done.
-pub(crate) fn run(figures: &mut Figures) -> Result<(), Box<dyn Error>> {
+/// Runs the benchmark on one thread, so that the result includes all the work.
+pub(crate) fn run(results: &mut Results) -> Result<(), Box<dyn Error>> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    runtime.block_on(measure(figures))
+    runtime.block_on(measure(results))
 }
 
-async fn measure(figures: &mut Figures) -> Result<(), Box<dyn Error>> {
-    let documents = world::documents(ROUTES, SERVICES);
-    let resources: Result<Vec<_>, _> = documents.iter().map(|one| world::stored(one)).collect();
+async fn measure(results: &mut Results) -> Result<(), Box<dyn Error>> {
+    let documents = scenario::documents(ROUTES, SERVICES);
+    let resources: Result<Vec<_>, _> = documents
+        .iter()
+        .map(|document| scenario::stored(document))
+        .collect();
     let (sender, desired) = watch::channel(None);
     let mut zone = Zone {
-        index: world::index(&resources?),
-        class: GroupRenderer::default(),
+        index: scenario::index(&resources?),
+        group: GroupRenderer::default(),
         proxy: PerProxyRenderer::default(),
         desired: sender,
         revision: 0,
     };
     zone.publish()?;
     let mut stream = Stream::open(desired).await?;
-    let names = |zone: &Zone, of: TypeUrl| -> Vec<String> {
+    let names = |zone: &Zone, type_url: TypeUrl| -> Vec<String> {
         let desired = zone.desired.borrow();
-        let parts = desired.iter().flat_map(|desired| desired.parts.of_type(of));
-        parts.map(|part| part.name.clone()).collect()
+        let xds_resources = desired
+            .iter()
+            .flat_map(|desired| desired.snapshot.of_type(type_url));
+        xds_resources
+            .map(|resource| resource.name.clone())
+            .collect()
     };
-    for of in [
+    for type_url in [
         TypeUrl::Cluster,
         TypeUrl::Endpoint,
         TypeUrl::Listener,
         TypeUrl::Route,
     ] {
-        stream.subscribe(of, names(&zone, of)).await?;
-        stream.take().await?;
+        stream.subscribe(type_url, names(&zone, type_url)).await?;
+        stream.receive_and_ack().await?;
     }
 
     let variants = [
-        world::stored(&world::route(ROUTES / 2, SERVICES, "new"))?,
-        world::stored(&world::route(ROUTES / 2, SERVICES, "old"))?,
+        scenario::stored(&scenario::route(ROUTES / 2, SERVICES, "new"))?,
+        scenario::stored(&scenario::route(ROUTES / 2, SERVICES, "old"))?,
     ];
-    let (mut generated, mut times, mut size) = (Vec::new(), Vec::new(), 0);
+    let (mut render_times, mut times, mut size) = (Vec::new(), Vec::new(), 0);
     for round in 0..ROUNDS {
         let started = Instant::now();
         zone.change(&variants[round % 2])?;
-        generated.push(millis(started.elapsed()));
-        let (message, bytes, at) = stream.take().await?;
+        render_times.push(millis(started.elapsed()));
+        let (message, bytes, at) = stream.receive_and_ack().await?;
         times.push(millis(at.saturating_duration_since(started)));
         if message.type_url != TypeUrl::Route.as_str() || message.resources.len() != 1 {
             return Err(format!(
-                "{} resources of {} are sent",
+                "expected one route configuration, got {} resources of type {}",
                 message.resources.len(),
                 message.type_url
             )
             .into());
         }
         size = bytes;
-        // The acknowledgement is taken in before the next round.
+        // Let the server process the ACK before the next round.
         for _ in 0..100 {
             tokio::task::yield_now().await;
         }
     }
-    generated.sort_by(f64::total_cmp);
+    render_times.sort_by(f64::total_cmp);
     times.sort_by(f64::total_cmp);
     println!(
-        "1 of {ROUTES} routes to {SERVICES} services changed, {size} bytes on the stream: {:.2} ms p10, {:.2} ms median, \
-         {:.2} ms p90; of it generation {:.2} ms p10, {:.2} ms median",
-        at(&times, 0.1),
-        at(&times, 0.5),
-        at(&times, 0.9),
-        at(&generated, 0.1),
-        at(&generated, 0.5)
+        "1 of {ROUTES} routes to {SERVICES} services changed, {size} bytes on the stream: {:.2} ms p10, {:.2} ms median, {:.2} ms p90; rendering alone: {:.2} ms p10, {:.2} ms median",
+        quantile(&times, 0.1),
+        quantile(&times, 0.5),
+        quantile(&times, 0.9),
+        quantile(&render_times, 0.1),
+        quantile(&render_times, 0.5)
     );
-    figures.add("change_5000_ms", at(&times, 0.5));
+    results.add("change_5000_ms", quantile(&times, 0.5));
     Ok(())
 }

@@ -1,12 +1,13 @@
-//! The same work several times, and what it takes.
+//! Times repeated runs of the same work.
 
 use std::fs;
 use std::time::Instant;
 
-use torii_bench::figures::millis;
+use torii_bench::results::millis;
 
-/// CPU time of this thread so far, in milliseconds: on a busy machine it says more than the clock. Linux has it exactly
-/// only when the thread pauses, so it is for many rounds together.
+/// Returns this thread's CPU time in milliseconds, which is more reliable than wall time on a busy
+/// host. Linux reports it exactly only when the thread is descheduled, so use it across many
+/// rounds.
 pub(crate) fn cpu_millis() -> f64 {
     const NANOS: f64 = 1e6;
     let text = fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
@@ -17,7 +18,7 @@ pub(crate) fn cpu_millis() -> f64 {
     run.unwrap_or(f64::NAN) / NANOS
 }
 
-/// Milliseconds that each of some rounds takes, sorted.
+/// Runs `round` `count` times and returns the sorted durations in milliseconds.
 pub(crate) fn rounds(count: usize, mut round: impl FnMut(usize)) -> Vec<f64> {
     let mut times: Vec<f64> = (0..count)
         .map(|number| {

@@ -1,66 +1,67 @@
 //! Faults that can be injected.
 
-/// A fault that was injected, for the count.
+/// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Fault {
-    /// A minority is cut off, both ways.
+    /// Splits the nodes into two groups that cannot reach each other.
     Partition,
-    /// Two nodes do not reach each other.
+    /// Partitions two nodes from each other.
     Link,
-    /// Asymmetric link: one node does not reach another, which reaches it.
+    /// Drops messages from one node to another, in one direction only.
     OneWay,
-    /// A node hears nobody, but all hear it.
-    Deaf,
-    /// A node hears all, but nobody hears it.
-    Mute,
-    /// Datagrams between two nodes wait.
+    /// Drops all messages to a node. The node can still send.
+    DropInbound,
+    /// Drops all messages from a node. The node can still receive.
+    DropOutbound,
+    /// Holds datagrams between two nodes and releases them later.
     Hold,
-    /// Datagrams take long.
+    /// Increases network latency.
     Delay,
-    /// Datagrams get lost.
+    /// Drops random datagrams.
     Loss,
-    /// Datagrams arrive twice.
-    Double,
-    /// A process ends, its machine loses what was not synced.
+    /// Duplicates random datagrams.
+    Duplicate,
+    /// Kills a process and discards its unsynced writes.
     Crash,
-    /// All machines lose power at once.
+    /// Crashes all nodes at the same time.
     PowerLoss,
-    /// Syncs take long.
+    /// Increases fsync latency.
     SlowDisk,
-    /// A sync fails.
+    /// Fails the next fsync.
     FailedSync,
-    /// A disk takes nothing any more.
+    /// Fills a disk.
     FullDisk,
-    /// A wall clock jumps.
+    /// Moves a wall clock forward or backward.
     ClockJump,
-    /// A node campaigns.
+    /// Makes a node start an election.
     Election,
-    /// The leader gives leadership to some node.
-    HandOver,
-    /// A node writes a snapshot.
+    /// Transfers leadership to a random node.
+    TransferLeader,
+    /// Makes a node write a snapshot.
     Snapshot,
-    /// A node forgets its log.
+    /// Makes a node purge its log up to its snapshot.
     Purge,
-    /// Other nodes vote.
+    /// Changes the set of voters.
     Churn,
-    /// A bit flips on a disk: the node has to come back as another, with nothing.
-    Rot,
-    /// An old copy of a node's disks is put back, while the others can be asked: the node has to find out. When somebody
-    /// remembers more than the copy has, it comes back as another, with nothing.
-    OldCopy,
+    /// Flips a bit on a disk. The node must rejoin with a new ID and an empty disk.
+    BitRot,
+    /// Restores a node's disks from an old image while all peers are reachable. The node must
+    /// detect the rollback. If a peer recorded a newer acknowledgment than the image has, the node
+    /// rejoins with a new ID and an empty disk.
+    StaleDisk,
 }
 
-/// All of them.
+/// All fault kinds.
 pub const FAULTS: [Fault; 22] = [
     Fault::Partition,
     Fault::Link,
     Fault::OneWay,
-    Fault::Deaf,
-    Fault::Mute,
+    Fault::DropInbound,
+    Fault::DropOutbound,
     Fault::Hold,
     Fault::Delay,
     Fault::Loss,
-    Fault::Double,
+    Fault::Duplicate,
     Fault::Crash,
     Fault::PowerLoss,
     Fault::SlowDisk,
@@ -68,10 +69,10 @@ pub const FAULTS: [Fault; 22] = [
     Fault::FullDisk,
     Fault::ClockJump,
     Fault::Election,
-    Fault::HandOver,
+    Fault::TransferLeader,
     Fault::Snapshot,
     Fault::Purge,
     Fault::Churn,
-    Fault::Rot,
-    Fault::OldCopy,
+    Fault::BitRot,
+    Fault::StaleDisk,
 ];

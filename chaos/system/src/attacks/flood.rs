@@ -1,88 +1,97 @@
-//! Calls with tokens that look right and are signed by nobody, to every port.
+//! Floods every port with calls whose tokens are well-formed but have invalid signatures.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::Method;
 use serde_json::json;
 
-use super::Held;
+use super::HeldConnections;
+use crate::raw_client::{Body, Http2Client, full_body, grpc_frame};
 use crate::targets::Targets;
-use crate::visitor::{Body, Visit, message, whole};
 
-pub async fn run(targets: &Targets, count: usize) -> Held {
-    let mut refused = Refused::new(targets);
+pub async fn run(targets: &Targets, count: usize) -> HeldConnections {
+    let mut client = ForgedTokenClient::new(targets);
     for _ in 0..count {
-        refused.call().await;
+        client.call().await;
     }
-    Held::default()
+    HeldConnections::default()
 }
 
-/// Somebody who is refused again and again, at each port in turn.
-pub struct Refused<'a> {
+/// A client that sends calls with a forged token to each port in turn.
+pub struct ForgedTokenClient<'a> {
     targets: &'a Targets,
     token: String,
-    visits: [Option<Visit>; 4],
+    connections: [Option<Http2Client>; 4],
     calls: usize,
 }
 
-impl<'a> Refused<'a> {
+impl<'a> ForgedTokenClient<'a> {
     pub fn new(targets: &'a Targets) -> Self {
         Self {
             targets,
-            token: forged(),
-            visits: [const { None }; 4],
+            token: forged_token(),
+            connections: [const { None }; 4],
             calls: 0,
         }
     }
 
-    /// Makes one call. What is answered is for others to judge; a connection that was closed is made anew at the next one.
+    /// Sends one call and ignores the response, which other tests check. Reconnects on the next
+    /// call if the connection was closed.
     pub async fn call(&mut self) {
-        let (targets, which) = (self.targets, self.calls % self.visits.len());
+        let (targets, port_index) = (self.targets, self.calls % self.connections.len());
         self.calls += 1;
         let port = [
             &targets.kds,
             &targets.global,
             &targets.zone,
             &targets.proxies,
-        ][which];
-        let slot = &mut self.visits[which];
-        if slot.as_ref().is_none_or(Visit::closed) {
-            *slot = port.from(targets.stranger(self.calls)).enter().await.ok();
+        ][port_index];
+        let slot = &mut self.connections[port_index];
+        if slot.as_ref().is_none_or(Http2Client::is_closed) {
+            *slot = port
+                .with_source(targets.attacker_address(self.calls))
+                .connect()
+                .await
+                .ok();
         }
-        let Some(visit) = slot else { return };
-        if visit.ask(request(visit, which, &self.token)).await.is_err() {
+        let Some(connection) = slot else { return };
+        if connection
+            .round_trip(request(connection, port_index, &self.token))
+            .await
+            .is_err()
+        {
             *slot = None;
         }
     }
 }
 
-fn request(visit: &Visit, which: usize, token: &str) -> http::Request<Body> {
+fn request(connection: &Http2Client, port_index: usize, token: &str) -> http::Request<Body> {
     let bearer = format!("Bearer {token}");
-    let request = match which {
-        0 => visit
-            .call("/kuma.mesh.v1alpha1.GlobalKDSService/HealthCheck")
+    let request = match port_index {
+        0 => connection
+            .grpc_request("/kuma.mesh.v1alpha1.GlobalKDSService/HealthCheck")
             .header("client-id", "east")
             .header("authorization", bearer)
-            .body(whole(message(&[], 0))),
+            .body(full_body(grpc_frame(&[], 0))),
         3 => {
             let body = json!({"mesh": "default", "name": "app-east", "dataplaneToken": token});
-            let request = visit.request(&Method::POST, "/bootstrap");
-            request.body(whole(body.to_string()))
+            let request = connection.request(&Method::POST, "/bootstrap");
+            request.body(full_body(body.to_string()))
         }
-        _ => visit
+        _ => connection
             .request(&Method::GET, "/meshes")
             .header("authorization", bearer)
-            .body(whole("")),
+            .body(full_body("")),
     };
     request.unwrap()
 }
 
-/// A token in the right form, with a signature of the right length.
-fn forged() -> String {
-    let head = URL_SAFE_NO_PAD.encode(r#"{"alg":"RS256","kid":"1","typ":"JWT"}"#);
+/// Returns a well-formed token with an invalid signature of the correct length.
+fn forged_token() -> String {
+    let header = URL_SAFE_NO_PAD.encode(r#"{"alg":"RS256","kid":"1","typ":"JWT"}"#);
     let claims = URL_SAFE_NO_PAD.encode(
         r#"{"Name":"x","Zone":"east","Scope":["cp"],"Mesh":"default","exp":4000000000,"jti":"x"}"#,
     );
     let signature = URL_SAFE_NO_PAD.encode([7; 256]);
-    format!("{head}.{claims}.{signature}")
+    format!("{header}.{claims}.{signature}")
 }

@@ -1,25 +1,25 @@
-//! TCP connections on which nothing is said, or only the first bytes of a TLS handshake.
+//! Opens TCP connections that send nothing, or only the first bytes of a TLS handshake.
 
-use super::{Connection, Held, connections};
+use super::{Connection, HeldConnections, connect_all};
 use crate::targets::Targets;
 
-/// A record of 512 bytes is announced, and its first one sent.
-const BEGUN: [u8; 6] = [0x16, 0x03, 0x01, 0x02, 0x00, 0x01];
+/// The header of a 512-byte TLS record, followed by only its first byte.
+const PARTIAL_HANDSHAKE: [u8; 6] = [0x16, 0x03, 0x01, 0x02, 0x00, 0x01];
 
-pub(super) async fn run(targets: &Targets, count: usize) -> Held {
+pub(super) async fn run(targets: &Targets, count: usize) -> HeldConnections {
     let ports = targets.all();
-    let one = |number: usize| {
-        let port = ports[number % ports.len()].from(targets.stranger(number));
+    let connect = |number: usize| {
+        let port = ports[number % ports.len()].with_source(targets.attacker_address(number));
         async move {
-            let stream = port.knock().await?;
+            let stream = port.connect_tcp().await?;
             if number.is_multiple_of(2) {
                 stream.writable().await.map_err(|error| error.to_string())?;
                 stream
-                    .try_write(&BEGUN)
+                    .try_write(&PARTIAL_HANDSHAKE)
                     .map_err(|error| error.to_string())?;
             }
-            Ok(Connection::Silent(stream))
+            Ok(Connection::Tcp(stream))
         }
     };
-    connections((0..count).map(one)).await
+    connect_all((0..count).map(connect)).await
 }

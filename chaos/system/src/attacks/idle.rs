@@ -1,14 +1,18 @@
-//! HTTP/2 connections that ask for nothing and answer every ping.
+//! Opens HTTP/2 connections that send no requests but ACK every ping.
 
-use super::{Connection, Held, connections};
+use super::{Connection, HeldConnections, connect_all};
+use crate::raw_client::Port;
 use crate::targets::Targets;
-use crate::visitor::Port;
 
-/// So many of them, at these ports in turn.
-pub async fn run<const N: usize>(targets: &Targets, ports: [&Port; N], count: usize) -> Held {
-    let one = |number: usize| {
-        let port = ports[number % N].from(targets.stranger(number / N));
-        async move { port.enter().await.map(Connection::Greeted) }
+/// Opens `count` connections, spread evenly over `ports`.
+pub async fn run<const N: usize>(
+    targets: &Targets,
+    ports: [&Port; N],
+    count: usize,
+) -> HeldConnections {
+    let connect = |number: usize| {
+        let port = ports[number % N].with_source(targets.attacker_address(number / N));
+        async move { port.connect().await.map(Connection::Http2) }
     };
-    connections((0..count).map(one)).await
+    connect_all((0..count).map(connect)).await
 }

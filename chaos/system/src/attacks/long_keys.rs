@@ -1,48 +1,51 @@
-//! Small documents that a careless parser takes long to read, or makes large: long keys above many items, keys that come
-//! again, merges of merges.
+//! Sends small documents that cost a naive parser much time or memory: long keys with many items,
+//! repeated keys, and nested merges.
 
 use http::Method;
 use serde_json::json;
 
-use super::Held;
+use super::HeldConnections;
+use crate::raw_client::{Http2Client, full_body};
 use crate::targets::Targets;
-use crate::visitor::{Visit, whole};
 
 const LENGTH: usize = 64 << 10;
 
-pub(super) async fn run(targets: &Targets, count: usize) -> Held {
+pub(super) async fn run(targets: &Targets, count: usize) -> HeldConnections {
     let documents = [many_items(), repeated_keys(), merges()];
-    let strangers = [
-        targets.proxies.from(targets.stranger(0)),
-        targets.global.from(targets.stranger(0)),
+    let ports = [
+        targets.proxies.with_source(targets.attacker_address(0)),
+        targets.global.with_source(targets.attacker_address(0)),
     ];
     for number in 0..count {
         let document = &documents[number % documents.len()];
-        // A connection that was refused something may be closed.
-        let Ok(visit) = strangers[number % 2].enter().await else {
+        // Reconnect each time, because the server may close a connection after rejecting a request.
+        let Ok(connection) = ports[number % 2].connect().await else {
             continue;
         };
         let request = match number % 2 {
-            0 => bootstrap(&visit, document),
-            _ => visit
+            0 => bootstrap(&connection, document),
+            _ => connection
                 .request(&Method::PUT, "/torii/resources")
-                .body(whole(document.clone())),
+                .body(full_body(document.clone())),
         };
-        // What is answered, and whether at all, is for others to judge.
-        let _ = visit.ask(request.unwrap()).await;
+        // Ignore the response or its absence, which other tests check.
+        let _ = connection.round_trip(request.unwrap()).await;
     }
-    Held::default()
+    HeldConnections::default()
 }
 
-fn bootstrap(visit: &Visit, document: &str) -> http::Result<http::Request<crate::visitor::Body>> {
+fn bootstrap(
+    connection: &Http2Client,
+    document: &str,
+) -> http::Result<http::Request<crate::raw_client::Body>> {
     let body = json!({
         "mesh": "default",
         "name": "app-east",
         "dataplaneToken": "x",
         "dataplaneResource": document,
     });
-    let request = visit.request(&Method::POST, "/bootstrap");
-    request.body(whole(body.to_string()))
+    let request = connection.request(&Method::POST, "/bootstrap");
+    request.body(full_body(body.to_string()))
 }
 
 fn key() -> String {

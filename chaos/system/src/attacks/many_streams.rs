@@ -1,15 +1,15 @@
-//! Streams that are opened and on which nothing is said.
+//! Opens streams that never send a message.
 
-use super::Held;
-use super::slow_bodies::hold;
+use super::HeldConnections;
+use super::slow_bodies::hold_requests;
+use crate::raw_client::{Http2Client, unfinished_body};
 use crate::targets::Targets;
-use crate::visitor::{Visit, unfinished};
 
-/// Streams on a connection: as many as servers used to allow.
-const A_CONNECTION: usize = 1000;
+/// Streams per connection, which is the limit that the servers used to have.
+const STREAMS_PER_CONNECTION: usize = 1000;
 
-pub(super) async fn run(targets: &Targets, count: usize) -> Held {
-    let places = [
+pub(super) async fn run(targets: &Targets, count: usize) -> HeldConnections {
+    let endpoints = [
         (
             &targets.kds,
             "/kuma.mesh.v1alpha1.KDSSyncService/GlobalToZoneSync",
@@ -19,13 +19,14 @@ pub(super) async fn run(targets: &Targets, count: usize) -> Held {
             "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources",
         ),
     ];
-    let mut held = Held::default();
-    let connections = count.div_ceil(A_CONNECTION).max(places.len());
+    let mut held = HeldConnections::default();
+    let connections = count.div_ceil(STREAMS_PER_CONNECTION).max(endpoints.len());
     for number in 0..connections {
-        let (port, path) = places[number % places.len()];
-        let request = |visit: &Visit| visit.call(path).body(unfinished(""));
-        let port = port.from(targets.stranger(number));
-        hold(&mut held, &port, count / connections, request).await;
+        let (port, path) = endpoints[number % endpoints.len()];
+        let request =
+            |connection: &Http2Client| connection.grpc_request(path).body(unfinished_body(""));
+        let port = port.with_source(targets.attacker_address(number));
+        hold_requests(&mut held, &port, count / connections, request).await;
     }
     held
 }

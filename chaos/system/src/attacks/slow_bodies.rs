@@ -1,15 +1,15 @@
-//! Messages of which all but the end is sent, to everything that takes one.
+//! Sends all but the end of a large message to every endpoint that accepts one.
 
 use bytes::Bytes;
 use http::Method;
 
-use super::{Connection, Held};
+use super::{Connection, HeldConnections};
+use crate::raw_client::{Http2Client, Port, grpc_frame, unfinished_body};
 use crate::targets::Targets;
-use crate::visitor::{Port, Visit, message, unfinished};
 
 const LENGTH: usize = 1 << 20;
 
-pub(super) async fn run(targets: &Targets, count: usize) -> Held {
+pub(super) async fn run(targets: &Targets, count: usize) -> HeldConnections {
     let rpcs: [(&Port, &str); 3] = [
         (
             &targets.kds,
@@ -30,30 +30,30 @@ pub(super) async fn run(targets: &Targets, count: usize) -> Held {
         (&targets.zone, Method::PUT, "/torii/resources"),
     ];
     let body = Bytes::from(vec![b' '; LENGTH]);
-    let mut held = Held::default();
-    let share = count / (rpcs.len() + routes.len());
+    let mut held = HeldConnections::default();
+    let per_endpoint = count / (rpcs.len() + routes.len());
     for (number, (port, path)) in rpcs.into_iter().enumerate() {
-        let request = |visit: &Visit| {
-            let request = visit.call(path).header("client-id", "east");
-            request.body(unfinished(message(&body, LENGTH + 100)))
+        let request = |connection: &Http2Client| {
+            let request = connection.grpc_request(path).header("client-id", "east");
+            request.body(unfinished_body(grpc_frame(&body, LENGTH + 100)))
         };
-        hold(
+        hold_requests(
             &mut held,
-            &port.from(targets.stranger(number)),
-            share,
+            &port.with_source(targets.attacker_address(number)),
+            per_endpoint,
             request,
         )
         .await;
     }
     for (number, (port, method, path)) in routes.into_iter().enumerate() {
-        let request = |visit: &Visit| {
-            let request = visit.request(&method, path);
-            request.body(unfinished(body.clone()))
+        let request = |connection: &Http2Client| {
+            let request = connection.request(&method, path);
+            request.body(unfinished_body(body.clone()))
         };
-        hold(
+        hold_requests(
             &mut held,
-            &port.from(targets.stranger(number)),
-            share,
+            &port.with_source(targets.attacker_address(number)),
+            per_endpoint,
             request,
         )
         .await;
@@ -61,19 +61,19 @@ pub(super) async fn run(targets: &Targets, count: usize) -> Held {
     held
 }
 
-/// So many requests on one connection, none of which ends.
-pub(super) async fn hold(
-    held: &mut Held,
+/// Sends `count` unfinished requests on one connection and holds them open.
+pub(super) async fn hold_requests(
+    held: &mut HeldConnections,
     port: &Port,
     count: usize,
-    request: impl Fn(&Visit) -> http::Result<http::Request<crate::visitor::Body>>,
+    request: impl Fn(&Http2Client) -> http::Result<http::Request<crate::raw_client::Body>>,
 ) {
-    let Ok(visit) = port.enter().await else {
+    let Ok(connection) = port.connect().await else {
         return;
     };
     for _ in 0..count {
-        let answer = visit.send(request(&visit).unwrap());
-        held.requests.push(Box::new(answer));
+        let response = connection.send(request(&connection).unwrap());
+        held.requests.push(Box::new(response));
     }
-    held.add(Connection::Greeted(visit));
+    held.add(Connection::Http2(connection));
 }

@@ -1,26 +1,27 @@
-//! A small disk: a file system in memory, which only root can mount.
+//! A small tmpfs for disk-full tests. Mounting it requires root.
 
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// A mounted file system; it goes when dropped.
+/// A mounted file system that is unmounted on drop.
 pub(crate) struct SmallDisk(PathBuf);
 
 impl SmallDisk {
-    /// With a copy of a folder, and beside it; `None` when it cannot be mounted.
-    pub(crate) fn with(data: &Path) -> Option<Self> {
-        let place = data.with_extension("small");
-        fs::create_dir_all(&place).unwrap();
+    /// Mounts the file system next to `data` and copies `data` into it. Returns `None` if mounting
+    /// fails.
+    pub(crate) fn from_dir(data: &Path) -> Option<Self> {
+        let mount_point = data.with_extension("small");
+        fs::create_dir_all(&mount_point).unwrap();
         let mounted = Command::new("mount")
             .args(["-t", "tmpfs", "-o", "size=160m,mode=700", "torii-faults"])
-            .arg(&place)
+            .arg(&mount_point)
             .output();
         if !mounted.is_ok_and(|output| output.status.success()) {
             return None;
         }
-        let disk = Self(place);
+        let disk = Self(mount_point);
         copy(data, disk.path());
         Some(disk)
     }
@@ -29,20 +30,20 @@ impl SmallDisk {
         &self.0
     }
 
-    /// Takes all the room there is.
+    /// Uses up all free space.
     pub(crate) fn fill(&self) {
         let mut file = File::create(self.filler()).unwrap();
         let zeros = vec![0; 1 << 16];
         while file.write_all(&zeros).is_ok() {}
     }
 
-    /// Gives it back.
+    /// Releases the space taken by `fill`.
     pub(crate) fn free(&self) {
         fs::remove_file(self.filler()).unwrap();
     }
 
-    /// Copies everything back to where it came from.
-    pub(crate) fn give_back(self, data: &Path) {
+    /// Replaces `data` with the contents of this file system.
+    pub(crate) fn copy_back(self, data: &Path) {
         fs::remove_dir_all(data).unwrap();
         fs::create_dir(data).unwrap();
         copy(self.path(), data);
@@ -55,10 +56,10 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // At once for everybody, even if a process still has a file open there.
+        // Unmount lazily, because a process may still have a file open.
         let unmounted = Command::new("umount").arg("--lazy").arg(&self.0).status();
         if !unmounted.is_ok_and(|status| status.success()) {
-            eprintln!("{} is still mounted", self.0.display());
+            eprintln!("failed to unmount {}", self.0.display());
         }
     }
 }

@@ -1,9 +1,11 @@
-//! The whole way: a change is written at the global, and every Envoy serves it, whatever happens on the way. No Envoy
-//! ever goes back to a state older than one that it has served, or loses what nobody removed, or the way to a service that
-//! is there.
+//! End-to-end propagation under faults: every Envoy eventually serves a change written at the
+//! global control plane.
+//!
+//! No Envoy may revert to an older state than it has served, lose configuration that was not
+//! deleted, or lose the route to an existing service.
 
+mod clients;
 mod nemesis;
-mod users;
 
 use torii_local::{Playground, PlaygroundOptions};
 use torii_store::sim::failpoint::LAGGING_REPLICA;
@@ -11,70 +13,75 @@ use torii_store::sim::failpoint::LAGGING_REPLICA;
 use crate::links::Links;
 use crate::run::Run;
 use crate::{DEADLINE, with_envoy};
+use clients::Clients;
 use nemesis::{FAULTS, Fault, Nemesis};
-use users::Users;
 
-/// A route waits for its clusters to be warm in Envoy, but not for ever: over a link that stands still for longer, it is
-/// sent without, and 503 may be the answer for a moment. Here it waits for longer than any fault lasts, so nothing excuses
-/// a 503.
-fn patient() -> Option<PlaygroundOptions> {
+/// Returns options with a warming timeout longer than any fault, so that every 503 is a failure.
+///
+/// A route update waits for its clusters to warm up in Envoy, but only until the warming timeout.
+/// If a link stalls for longer, the route is sent anyway and Envoy may briefly return 503.
+fn options_with_long_warming() -> Option<PlaygroundOptions> {
     let mut options = with_envoy()?;
     let seconds = DEADLINE.as_secs().to_string();
-    let patience = ["--warming-seconds".to_owned(), seconds];
-    options.zone_arguments.extend(patience);
+    let warming_timeout = ["--warming-timeout".to_owned(), seconds];
+    options.zone_arguments.extend(warming_timeout);
     Some(options)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_envoy_gets_to_the_newest_state_and_never_goes_back() {
-    let Some(options) = patient() else { return };
+async fn envoys_converge_to_latest_state_without_reverting() {
+    let Some(options) = options_with_long_warming() else {
+        return;
+    };
     let mut run = Run::begin().await;
-    let site = Playground::start(options).await.unwrap();
-    let links = Links::lay(&site, "").await;
-    let users = Users::start(&site).await;
+    let playground = Playground::start(options).await.unwrap();
+    let links = Links::install(&playground, "").await;
+    let clients = Clients::start(&playground).await;
     while run.next_round().is_some() {
         let mut nemesis = Nemesis {
-            site: &site,
+            playground: &playground,
             links: &links,
-            users: &users,
+            clients: &clients,
             run: &mut run,
         };
         for fault in nemesis.run.shuffled(&FAULTS) {
             nemesis.inject(fault).await;
-            assert_eq!(users.wrong(), None);
+            assert_eq!(clients.violation(), None);
         }
     }
-    site.check().await.unwrap();
-    users.settle().await;
-    assert_eq!(users.wrong(), None);
-    users.end().await;
-    links.check();
-    run.end();
-    site.stop().await;
+    playground.check().await.unwrap();
+    clients.wait_until_converged().await;
+    assert_eq!(clients.violation(), None);
+    clients.stop().await;
+    links.assert_used();
+    run.finish();
+    playground.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_global_that_answers_zones_from_a_lagging_replica_is_found_out() {
-    let Some(options) = patient() else { return };
+async fn checker_detects_zone_served_from_lagging_replica() {
+    let Some(options) = options_with_long_warming() else {
+        return;
+    };
     let mut run = Run::begin().await;
-    let site = Playground::start(options.zones(&["east"])).await.unwrap();
+    let playground = Playground::start(options.zones(&["east"])).await.unwrap();
     let bug = format!("{LAGGING_REPLICA}=return");
-    for zone in site.zones() {
+    for zone in playground.zones() {
         zone.control_plane.set_variable("FAILPOINTS", Some(&bug));
     }
-    let links = Links::lay(&site, &bug).await;
-    let users = Users::start(&site).await;
+    let links = Links::install(&playground, &bug).await;
+    let clients = Clients::start(&playground).await;
     let mut nemesis = Nemesis {
-        site: &site,
+        playground: &playground,
         links: &links,
-        users: &users,
+        clients: &clients,
         run: &mut run,
     };
-    nemesis.inject(Fault::OnlyALaggingReplica).await;
-    let wrong = users.wrong().unwrap_or_default();
-    println!("found: {wrong}");
-    assert!(wrong.starts_with("east: change "), "{wrong}");
-    users.end().await;
-    run.end();
-    site.stop().await;
+    nemesis.inject(Fault::LaggingReplica).await;
+    let violation = clients.violation().unwrap_or_default();
+    println!("detected: {violation}");
+    assert!(violation.starts_with("east: change "), "{violation}");
+    clients.stop().await;
+    run.finish();
+    playground.stop().await;
 }

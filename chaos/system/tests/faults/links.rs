@@ -1,6 +1,7 @@
-//! Every connection between the processes of a site through a fault proxy of its own.
+//! Routes every connection between a deployment's processes through its own fault proxy.
 //!
-//! Proxies and not rules of a firewall: they need no rights, and a connection can be held, slowed or reset as well.
+//! Unlike firewall rules, proxies need no privileges and can also stall, throttle or reset a
+//! connection.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -8,73 +9,75 @@ use std::net::{Ipv4Addr, SocketAddr};
 use torii_chaos::{ConnectionFault, FaultProxy};
 use torii_local::Playground;
 
-/// Connection between two processes, by their numbers: who opens it to whom.
+/// A directed connection between two processes, identified by their indexes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Link {
-    /// Node of the global to another: the way of everything that the first one asks.
+    /// From one global node to another. Carries all requests that `from` sends to `to`.
     Peer { from: usize, to: usize },
-    /// A zone to a node of the global.
+    /// From a zone to a global node.
     Zone { zone: usize, node: usize },
-    /// The gateway of a zone to its zone.
+    /// From a gateway to its zone control plane.
     Gateway { zone: usize },
 }
 
-/// All links of a site.
+/// All links of a deployment.
 pub(crate) struct Links {
     proxies: BTreeMap<Link, FaultProxy>,
-    /// Settings that tell each node of the global where the proxies to the others are.
-    detours: Vec<String>,
+    /// Per global node, the failpoint settings that redirect its peer connections to the proxies.
+    redirects: Vec<String>,
 }
 
 impl Links {
-    /// Starts the processes of a site again, with the proxies between them, and `settings` for the global's fail points.
-    pub(crate) async fn lay(site: &Playground, settings: &str) -> Self {
+    /// Restarts the deployment's processes with proxies between them. `settings` configures the
+    /// failpoints of the global nodes.
+    pub(crate) async fn install(playground: &Playground, settings: &str) -> Self {
         let mut links = Self {
             proxies: BTreeMap::new(),
-            detours: Vec::new(),
+            redirects: Vec::new(),
         };
-        links.between_nodes(site, settings).await;
-        for zone in site.zones() {
-            links.around_zone(site, zone.index).await;
+        links.proxy_peer_links(playground, settings).await;
+        for zone in playground.zones() {
+            links.proxy_zone_links(playground, zone.index).await;
         }
         links
     }
 
-    /// Gives a node of the global these settings of fail points from its next start on.
-    pub(crate) fn arm(&self, site: &Playground, node: usize, settings: &str) {
-        let all = format!("{}{settings}", self.detours[node]);
-        site.globals()[node].set_variable("FAILPOINTS", Some(&all));
+    /// Sets a global node's failpoints, effective from its next start.
+    pub(crate) fn set_failpoints(&self, playground: &Playground, node: usize, settings: &str) {
+        let all = format!("{}{settings}", self.redirects[node]);
+        playground.globals()[node].set_variable("FAILPOINTS", Some(&all));
     }
 
-    /// Misbehaves on the links that `chosen` names.
+    /// Injects `fault` on the links that match `chosen`.
     pub(crate) fn set(&self, fault: ConnectionFault, chosen: impl Fn(Link) -> bool) {
         for (_, proxy) in self.proxies.iter().filter(|(link, _)| chosen(**link)) {
             proxy.set(fault);
         }
     }
 
-    /// Everything passes again.
+    /// Removes the faults from all links.
     pub(crate) fn heal(&self) {
         self.set(ConnectionFault::None, |_| true);
     }
 
-    /// Number of connections that were opened on a link.
+    /// Returns the number of connections that were opened on a link.
     pub(crate) fn opened(&self, link: Link) -> u64 {
         self.proxies.get(&link).map_or(0, FaultProxy::accepted)
     }
 
-    /// All processes went through the proxies: what happened there happened to them.
-    pub(crate) fn check(&self) {
+    /// Asserts that the processes connected through the proxies. Otherwise the faults had no
+    /// effect.
+    pub(crate) fn assert_used(&self) {
         for (link, proxy) in &self.proxies {
-            // A zone follows one node at a time.
-            let some = match *link {
+            // A zone syncs from only one node at a time.
+            let used = match *link {
                 Link::Zone { zone, .. } => self.proxies.iter().any(|(other, proxy)| {
-                    matches!(other, Link::Zone { zone: of, .. } if *of == zone)
+                    matches!(other, Link::Zone { zone: link_zone, .. } if *link_zone == zone)
                         && proxy.accepted() > 0
                 }),
                 _ => proxy.accepted() > 0,
             };
-            assert!(some, "nobody took {link:?}");
+            assert!(used, "{link:?} was never used");
         }
     }
 
@@ -83,34 +86,37 @@ impl Links {
         self.proxies.insert(link, proxy);
     }
 
-    async fn between_nodes(&mut self, site: &Playground, settings: &str) {
-        let layout = site.layout();
-        for (from, server) in site.globals().iter().enumerate() {
+    async fn proxy_peer_links(&mut self, playground: &Playground, settings: &str) {
+        let layout = playground.layout();
+        for (from, server) in playground.globals().iter().enumerate() {
             server.stop().await;
-            let mut detours = String::new();
+            let mut redirects = String::new();
             for to in (0..layout.nodes).filter(|to| *to != from) {
                 let address = SocketAddr::from((layout.node_address(to), 5686));
-                let detour = SocketAddr::from((detour(site, 150 + 10 * from + to), 5686));
-                self.add(Link::Peer { from, to }, detour, address).await;
-                detours.push_str(&format!("{address}=return({detour});"));
+                let proxy_address =
+                    SocketAddr::from((proxy_address(playground, 150 + 10 * from + to), 5686));
+                self.add(Link::Peer { from, to }, proxy_address, address)
+                    .await;
+                redirects.push_str(&format!("{address}=return({proxy_address});"));
             }
-            self.detours.push(detours);
-            self.arm(site, from, settings);
+            self.redirects.push(redirects);
+            self.set_failpoints(playground, from, settings);
         }
-        for server in site.globals() {
+        for server in playground.globals() {
             server.start().await.unwrap();
         }
         for node in 0..layout.nodes {
-            site.global_ready(node).await.unwrap();
+            playground.global_ready(node).await.unwrap();
         }
     }
 
-    async fn around_zone(&mut self, site: &Playground, zone: usize) {
-        let layout = site.layout();
-        let place = &site.zones()[zone];
+    async fn proxy_zone_links(&mut self, playground: &Playground, zone: usize) {
+        let layout = playground.layout();
+        let target_zone = &playground.zones()[zone];
         let mut globals = Vec::new();
         for node in 0..layout.nodes {
-            // The same address as the node's, for its certificate names it.
+            // Listen on the node's own IP address, because that is what its certificate is valid
+            // for.
             let address = layout.node_address(node);
             let port = 15_685 + u16::try_from(zone).unwrap();
             self.add(
@@ -121,24 +127,24 @@ impl Links {
             .await;
             globals.push(format!("grpcs://{address}:{port}"));
         }
-        let control_plane = &place.control_plane;
+        let control_plane = &target_zone.control_plane;
         control_plane.set_flag("--global-address", &globals.join(","));
-        // Envoy is sent to where its bootstrap came from.
-        let detour = detour(site, 180 + zone);
+        // The bootstrap points Envoy at the address from which it was fetched.
+        let proxy_address = proxy_address(playground, 180 + zone);
         let target = (layout.zone_address(zone), 5678).into();
-        self.add(Link::Gateway { zone }, (detour, 5678).into(), target)
+        self.add(Link::Gateway { zone }, (proxy_address, 5678).into(), target)
             .await;
-        control_plane.set_flag("--san", &detour.to_string());
+        control_plane.set_flag("--san", &proxy_address.to_string());
         control_plane.restart().await.unwrap();
-        site.zone_ready(control_plane.name()).await.unwrap();
-        if let Some(gateway) = &place.gateway {
-            gateway.set_flag("--cp-address", &format!("https://{detour}:5678"));
+        playground.zone_ready(control_plane.name()).await.unwrap();
+        if let Some(gateway) = &target_zone.gateway {
+            gateway.set_flag("--cp-address", &format!("https://{proxy_address}:5678"));
             gateway.restart().await.unwrap();
         }
     }
 }
 
-/// An address of the site that no process has.
-fn detour(site: &Playground, last: usize) -> Ipv4Addr {
-    Ipv4Addr::new(127, 0, site.layout().net, u8::try_from(last).unwrap())
+/// Returns an address in the deployment's subnet that no process uses.
+fn proxy_address(playground: &Playground, last: usize) -> Ipv4Addr {
+    Ipv4Addr::new(127, 0, playground.layout().net, u8::try_from(last).unwrap())
 }

@@ -1,10 +1,12 @@
-//! Real processes under faults: killed, stood still, cut off, out of disk. What clients of the store were told, and what
-//! users of the gateways saw, must be explained by what was written.
+//! Fault injection tests with real processes, which are killed, paused, partitioned or run out of
+//! disk space. The responses to store clients and to gateway clients must be consistent with the
+//! writes.
 //!
-//! Each test makes one round of faults. `make chaos-processes MINUTES=n` goes on for longer (`TORII_FAULTS_MINUTES`);
-//! `TORII_FAULTS_SEED` gives the order of an earlier run again, not its timing.
+//! Each test runs one round of faults. `make chaos-system MINUTES=n` runs for longer
+//! (`TORII_FAULTS_MINUTES`). `TORII_FAULTS_SEED` reproduces the fault order of an earlier run, but
+//! not its timing.
 
-#![expect(clippy::unwrap_used, reason = "tests, their functions included")]
+#![expect(clippy::unwrap_used, reason = "tests and test helpers")]
 
 mod disk;
 mod gateways;
@@ -19,5 +21,5 @@ use std::time::Duration;
 use torii_system_tests::support;
 use torii_system_tests::support::{binary, with_envoy, without_envoy};
 
-/// Deadline for anything before a test gives up: faults make most things slow.
+/// Timeout for every wait. Longer than usual, because faults slow most operations down.
 const DEADLINE: Duration = support::DEADLINE.saturating_mul(3);

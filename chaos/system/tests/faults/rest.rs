@@ -1,4 +1,5 @@
-//! Single requests to one node: what came back, and what that says about whether it was done.
+//! Sends single REST requests to a specific node, and distinguishes requests that were not sent
+//! from those with an unknown outcome.
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -19,27 +20,27 @@ use torii_client::context::{ConnectionFlags, ControlPlaneTarget};
 use torii_local::Playground;
 
 const ROUTES: &str = "/meshes/default/meshgatewayroutes";
-/// Longer than an election, shorter than the patience of a node.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// Longer than an election, but shorter than a node's own request timeout.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Result of a request.
 #[derive(Clone, Debug)]
 pub(crate) enum Reply {
-    /// An answer.
-    Answer(Answer),
-    /// No connection: the node was not asked.
+    /// The node responded.
+    Response(RestResponse),
+    /// The connection failed, so the request was not sent.
     NotSent,
-    /// No answer, although the node was asked.
+    /// The request may have been sent, but no response arrived.
     Lost,
 }
 
-/// An answer.
+/// A REST API response.
 #[derive(Clone, Debug)]
-pub(crate) struct Answer {
+pub(crate) struct RestResponse {
     pub(crate) status: u16,
-    /// Of the store, as far as the answer is about it.
+    /// Store revision from `x-torii-revision`, or 0 if the header is absent.
     pub(crate) revision: u64,
-    pub(crate) tag: String,
+    pub(crate) etag: String,
     pub(crate) body: Value,
 }
 
@@ -48,10 +49,10 @@ pub(crate) struct Answer {
 pub(crate) enum Condition<'a> {
     None,
     Absent,
-    Tag(&'a str),
+    Etag(&'a str),
 }
 
-/// The REST API of each node of a global, past every proxy.
+/// Client for the REST API of each global node. Bypasses the fault proxies.
 pub(crate) struct Rest {
     client: legacy::Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
     nodes: Vec<String>,
@@ -59,14 +60,14 @@ pub(crate) struct Rest {
 }
 
 impl Rest {
-    pub(crate) fn of(site: &Playground) -> Self {
-        let layout = site.layout();
+    pub(crate) fn for_playground(playground: &Playground) -> Self {
+        let layout = playground.layout();
         let addresses = (0..layout.nodes).map(|node| layout.node_address(node));
-        Self::at(layout.global_context(), addresses)
+        Self::new(layout.global_context(), addresses)
     }
 
-    /// Of nodes at these addresses, with the token of a context file.
-    pub(crate) fn at(context: PathBuf, addresses: impl Iterator<Item = Ipv4Addr>) -> Self {
+    /// Creates a client for the nodes at `addresses`, with the CA and token from a context file.
+    pub(crate) fn new(context: PathBuf, addresses: impl Iterator<Item = Ipv4Addr>) -> Self {
         let target = ControlPlaneTarget::resolve(&ConnectionFlags {
             config_file: Some(context),
             ..ConnectionFlags::default()
@@ -97,7 +98,7 @@ impl Rest {
         self.nodes.len()
     }
 
-    /// GET of one route, or of a list when `name` begins with `?`.
+    /// Gets one route, or lists routes if `name` starts with `?`.
     pub(crate) async fn get(&self, node: usize, name: &str) -> Reply {
         let path = match name.starts_with('?') {
             true => name.to_owned(),
@@ -107,7 +108,7 @@ impl Rest {
             .await
     }
 
-    /// PUT of a route.
+    /// Creates or updates a route.
     pub(crate) async fn put(
         &self,
         node: usize,
@@ -125,7 +126,7 @@ impl Rest {
         .await
     }
 
-    /// DELETE of a route.
+    /// Deletes a route.
     pub(crate) async fn delete(&self, node: usize, name: &str) -> Reply {
         let path = format!("/{name}");
         self.send(node, Method::DELETE, &path, Condition::None, None)
@@ -148,11 +149,11 @@ impl Rest {
         request = match condition {
             Condition::None => request,
             Condition::Absent => request.header(header::IF_NONE_MATCH, "*"),
-            Condition::Tag(tag) => request.header(header::IF_MATCH, tag),
+            Condition::Etag(etag) => request.header(header::IF_MATCH, etag),
         };
         let body = body.map(Value::to_string).unwrap_or_default();
         let request = request.body(Full::from(body)).unwrap();
-        let answer = async {
+        let reply = async {
             let response = self.client.request(request).await;
             let (head, body) = match response {
                 Ok(response) => response.into_parts(),
@@ -167,32 +168,32 @@ impl Rest {
                 let text = value.and_then(|value| value.to_str().ok());
                 text.unwrap_or_default().to_owned()
             };
-            Reply::Answer(Answer {
+            Reply::Response(RestResponse {
                 status: head.status.as_u16(),
                 revision: text(HeaderName::from_static("x-torii-revision"))
                     .parse()
                     .unwrap_or_default(),
-                tag: text(header::ETAG),
+                etag: text(header::ETAG),
                 body: serde_json::from_slice(&body.to_bytes()).unwrap_or_default(),
             })
         };
-        // A connection that is not there in time was perhaps only slow.
-        let answer = tokio::time::timeout(PATIENCE, answer).await;
-        answer.unwrap_or(Reply::Lost)
+        // A timeout leaves the outcome unknown, because the connection may only have been slow.
+        let reply = tokio::time::timeout(REQUEST_TIMEOUT, reply).await;
+        reply.unwrap_or(Reply::Lost)
     }
 }
 
-/// A route that selects nothing and carries a value.
-pub(crate) fn carrier(name: &str, value: &str) -> Value {
+/// Returns a route that selects no gateway and stores `value` in a selector tag.
+pub(crate) fn route_with_value(name: &str, value: &str) -> Value {
     json!({
         "type": "MeshGatewayRoute", "mesh": "default", "name": name,
-        "selectors": [{ "match": { "kuma.io/service": "nobody", "value": value } }],
+        "selectors": [{ "match": { "kuma.io/service": "no-gateway", "value": value } }],
         "conf": { "tcp": { "rules": [{ "backends": [{ "destination": { "kuma.io/service": "nothing" } }] }] } },
     })
 }
 
-/// The value that [`carrier`] put in.
-pub(crate) fn carried(route: &Value) -> Option<String> {
+/// Returns the value that [`route_with_value`] stored in the route.
+pub(crate) fn route_value(route: &Value) -> Option<String> {
     let value = route["selectors"][0]["match"]["value"].as_str();
     value.map(str::to_owned)
 }

@@ -1,4 +1,5 @@
-//! Three nodes of the global, clients that write and read at all of them, and every fault of [`nemesis`] while they do.
+//! Runs clients that read and write on all three global nodes while every fault in [`nemesis`] is
+//! injected.
 
 mod clients;
 mod nemesis;
@@ -15,15 +16,19 @@ use clients::Clients;
 use nemesis::{FAULTS, Nemesis, SETTINGS};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_clients_are_told_is_linearizable_whatever_happens_to_the_nodes() {
+async fn history_is_linearizable_under_node_faults() {
     let mut run = Run::begin().await;
-    let site = Playground::start(without_envoy().zones(&[])).await.unwrap();
-    let last_words = LastWords(site.globals());
-    let links = Links::lay(&site, SETTINGS).await;
+    let playground = Playground::start(without_envoy().zones(&[])).await.unwrap();
+    let log_tails = LogTailOnPanic(playground.globals());
+    let links = Links::install(&playground, SETTINGS).await;
     while let Some(round) = run.next_round() {
-        let clients = Clients::start(Rest::of(&site), round, run.below(usize::MAX));
+        let clients = Clients::start(
+            Rest::for_playground(&playground),
+            round,
+            run.random_below(usize::MAX),
+        );
         let mut nemesis = Nemesis {
-            site: &site,
+            playground: &playground,
             links: &links,
             clients: &clients,
             run: &mut run,
@@ -31,19 +36,20 @@ async fn what_clients_are_told_is_linearizable_whatever_happens_to_the_nodes() {
         for fault in nemesis.run.shuffled(&FAULTS) {
             nemesis.inject(fault).await;
         }
-        site.check().await.unwrap();
-        clients.judge().await;
+        playground.check().await.unwrap();
+        clients.verify().await;
     }
-    links.check();
-    run.end();
-    drop(last_words);
-    site.stop().await;
+    links.assert_used();
+    run.finish();
+    drop(log_tails);
+    playground.stop().await;
 }
 
-/// Shows the end of each node's log when a test fails: the files are gone after that.
-struct LastWords<'a>(&'a [Server]);
+/// Prints the tail of each node's log if the test fails, because the log files are deleted
+/// afterward.
+struct LogTailOnPanic<'a>(&'a [Server]);
 
-impl Drop for LastWords<'_> {
+impl Drop for LogTailOnPanic<'_> {
     fn drop(&mut self) {
         if !std::thread::panicking() {
             return;
@@ -51,8 +57,8 @@ impl Drop for LastWords<'_> {
         for server in self.0 {
             let log = std::fs::read_to_string(server.log()).unwrap_or_default();
             let lines: Vec<&str> = log.lines().collect();
-            let end = lines[lines.len().saturating_sub(15)..].join("\n");
-            println!("{}:\n{end}", server.name());
+            let tail = lines[lines.len().saturating_sub(15)..].join("\n");
+            println!("{}:\n{tail}", server.name());
         }
     }
 }

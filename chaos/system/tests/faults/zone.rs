@@ -1,4 +1,4 @@
-//! A zone without room on its disk.
+//! Tests a zone whose disk is full.
 
 use std::path::Path;
 
@@ -7,11 +7,11 @@ use torii_local::{Playground, route_with_header, wait_until};
 use crate::disk::SmallDisk;
 use crate::{DEADLINE, with_envoy};
 
-/// Waits until the gateway sets the response header `x-change` to this.
-async fn serves(site: &Playground, value: &str) {
-    wait_until("the gateway has a change", DEADLINE, || async {
-        let answer = site.ask("east", "/").await?;
-        let seen = answer.header("x-change").to_owned();
+/// Waits until the gateway sets the `x-change` response header to `value`.
+async fn wait_until_served(playground: &Playground, value: &str) {
+    wait_until("gateway serves the change", DEADLINE, || async {
+        let response = playground.request("east", "/").await?;
+        let seen = response.header("x-change").to_owned();
         (seen == value).then_some(()).ok_or(seen)
     })
     .await
@@ -19,58 +19,62 @@ async fn serves(site: &Playground, value: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_zone_whose_disk_is_full_serves_on_says_at_the_global_why_it_is_behind_and_follows_when_there_is_room()
- {
+async fn zone_with_full_disk_keeps_serving_reports_cause_and_recovers() {
     let Some(options) = with_envoy() else { return };
-    let site = Playground::start(options.nodes(1).zones(&["east"]))
+    let playground = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let zone = &site.zone("east").unwrap().control_plane;
-    let own = site.layout().data_dir(zone.name());
-    let run_in = |folder: &Path| zone.set_flag("--data-dir", &folder.display().to_string());
+    let zone = &playground.zone("east").unwrap().control_plane;
+    let data_dir = playground.layout().data_dir(zone.name());
+    let set_data_dir = |dir: &Path| zone.set_flag("--data-dir", &dir.display().to_string());
     zone.stop().await;
-    let Some(disk) = SmallDisk::with(&own) else {
-        println!("a file system cannot be mounted here");
-        return site.stop().await;
+    let Some(disk) = SmallDisk::from_dir(&data_dir) else {
+        println!("skipped: failed to mount a tmpfs");
+        return playground.stop().await;
     };
-    run_in(disk.path());
+    set_data_dir(disk.path());
     zone.start().await.unwrap();
-    site.zone_ready("east").await.unwrap();
-    site.apply_and_wait(&route_with_header("x-change", "before"))
+    playground.zone_ready("east").await.unwrap();
+    playground
+        .apply_and_wait(&route_with_header("x-change", "before"))
         .await
         .unwrap();
-    serves(&site, "before").await;
+    wait_until_served(&playground, "before").await;
 
     disk.fill();
-    site.apply(&route_with_header("x-change", "after"))
+    playground
+        .apply(&route_with_header("x-change", "after"))
         .await
         .unwrap();
-    wait_until("the global's status says why", DEADLINE, || async {
-        let status = site
+    wait_until("global status reports the full disk", DEADLINE, || async {
+        let status = playground
             .torii(&["status"], "")
             .await
             .map_err(|error| error.to_string())?;
-        let why = status
+        let reported = status
             .lines()
             .any(|line| line.contains("zone east") && line.contains("disk is full"));
-        why.then_some(()).ok_or(status)
+        reported.then_some(()).ok_or(status)
     })
     .await
     .unwrap();
-    let check = site.torii(&["status", "--check"], "").await;
-    assert!(check.is_err(), "nobody would notice");
-    serves(&site, "before").await;
+    let check = playground.torii(&["status", "--check"], "").await;
+    assert!(
+        check.is_err(),
+        "`status --check` must fail while the disk is full"
+    );
+    wait_until_served(&playground, "before").await;
 
     disk.free();
-    serves(&site, "after").await;
-    wait_until("nothing is wrong any more", DEADLINE, || async {
-        let status = site.torii(&["status", "--check"], "").await;
+    wait_until_served(&playground, "after").await;
+    wait_until("`status --check` succeeds", DEADLINE, || async {
+        let status = playground.torii(&["status", "--check"], "").await;
         status.map(drop).map_err(|error| error.to_string())
     })
     .await
     .unwrap();
     zone.stop().await;
-    disk.give_back(&own);
-    run_in(&own);
-    site.stop().await;
+    disk.copy_back(&data_dir);
+    set_data_dir(&data_dir);
+    playground.stop().await;
 }

@@ -1,14 +1,14 @@
-//! Access: every port, route and RPC, asked by everybody.
+//! Access control matrix: calls every port, route and RPC with every kind of caller.
 //!
-//! What is new in the product and not in the [table](places) fails here. A refused call leaves nothing behind, and its
-//! answer does not tell what exists.
+//! The tests fail if the product has an endpoint that is missing from the [table](endpoints). A
+//! rejected call must not change any state, and its response must not reveal which resources exist.
 
 mod callers;
-mod ends;
-mod places;
-mod questions;
+mod endpoints;
+mod expectations;
+mod requests;
+mod revocation;
 mod sources;
-mod verdict;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -25,22 +25,23 @@ use torii_auth::tls::TlsIdentity;
 use torii_local::Playground;
 use torii_proto::descriptor;
 
-pub(crate) use callers::token_of;
+pub(crate) use callers::context_token;
 use callers::{Caller, Callers, PROXY, ZONE};
-use places::{
-    ADS, LOADS, NODE_PORTS, OTHER_ROUTES, PROBES, Place, ROUTES, SERVICES, Transport, ZONE_PORTS,
-    kinds,
+use endpoints::{
+    ADS, HDS, LRS, NODE_PORTS, OTHER_ROUTES, ROUTES, SERVICES, ServerPort, Transport, ZONE_PORTS,
+    kind_routes,
 };
-use questions::{Question, What, hello, questions};
+use expectations::Outcome;
+use requests::{AccessRequest, Operation, all_requests, first_message};
+use torii_system_tests::raw_client::{Port, RawResponse, full_body, grpc_frame};
 use torii_system_tests::support::without_envoy;
-use torii_system_tests::visitor::{Answer, Port, message, whole};
-use verdict::Verdict;
 
-/// Questions at a time. Some of what is served has no end: they wait together.
-const AT_A_TIME: usize = 16;
-/// Callers, one of each sort.
-const SORTS: [Caller; 5] = [
-    Caller::Nobody,
+/// Number of concurrent requests. Some served requests are streams that never end, so they wait
+/// concurrently.
+const CONCURRENCY: usize = 16;
+/// One caller of each kind.
+const CALLER_KINDS: [Caller; 5] = [
+    Caller::Anonymous,
     Caller::User,
     Caller::Admin,
     Caller::ZoneAdmin,
@@ -48,8 +49,8 @@ const SORTS: [Caller; 5] = [
 ];
 
 #[test]
-fn every_route_and_service_of_the_product_is_in_the_table() {
-    let known: BTreeSet<String> = ROUTES
+fn table_lists_every_route_and_service() {
+    let listed: BTreeSet<String> = ROUTES
         .iter()
         .map(|(_, _, route, _)| *route)
         .chain(OTHER_ROUTES.iter().copied())
@@ -57,28 +58,29 @@ fn every_route_and_service_of_the_product_is_in_the_table() {
         .collect();
     assert_eq!(
         sources::routes(),
-        known,
-        "left: the product's routes; right: those of cli/tests/hostile/access/places.rs"
+        listed,
+        "left: routes in the product; right: routes in chaos/system/tests/security/access/endpoints.rs"
     );
-    let own = ROUTES.iter();
-    let own = own.map(|(_, method, route, action)| (method.clone(), (*route).to_owned(), *action));
-    let known: Vec<_> = own.chain(kinds()).collect();
+    let routes = ROUTES.iter();
+    let routes =
+        routes.map(|(_, method, route, action)| (method.clone(), (*route).to_owned(), *action));
+    let listed: Vec<_> = routes.chain(kind_routes()).collect();
     for route in torii_api::routes(Routes::new()).list() {
         assert!(
-            known.contains(&(route.method.clone(), route.path.clone(), route.action)),
-            "{route:?} is not in cli/tests/hostile/access/places.rs, or needs another right there"
+            listed.contains(&(route.method.clone(), route.path.clone(), route.action)),
+            "{route:?} is missing from chaos/system/tests/security/access/endpoints.rs, or is listed with another permission"
         );
     }
     for service in descriptor::kuma().services() {
         let name = service.full_name();
         assert!(
-            SERVICES.iter().any(|(known, _)| *known == name),
-            "the service {name} has no line in cli/tests/hostile/access/places.rs"
+            SERVICES.iter().any(|(listed, _)| *listed == name),
+            "service {name} is missing from chaos/system/tests/security/access/endpoints.rs"
         );
     }
 }
 
-/// The ports of a site.
+/// The ports of a deployment.
 struct Ports {
     node: Ipv4Addr,
     zone: Ipv4Addr,
@@ -87,8 +89,8 @@ struct Ports {
 }
 
 impl Ports {
-    fn of(site: &Playground) -> Self {
-        let layout = site.layout();
+    fn new(playground: &Playground) -> Self {
+        let layout = playground.layout();
         Self {
             node: layout.node_address(0),
             zone: layout.zone_address(0),
@@ -97,63 +99,68 @@ impl Ports {
         }
     }
 
-    fn at(&self, place: Place) -> Port {
+    fn port(&self, endpoint: ServerPort) -> Port {
         let node = |port| Port::secure(SocketAddr::from((self.node, port)), &self.global_ca, None);
         let zone = |port| Port::secure(SocketAddr::from((self.zone, port)), &self.zone_ca, None);
         let plain = |address: Ipv4Addr, port| Port::plain(SocketAddr::from((address, port)));
-        match place {
-            Place::Global(Transport::Secure) => node(5682),
-            Place::Global(Transport::Plain) => plain(self.node, 5681),
-            Place::Zone(Transport::Secure) => zone(5682),
-            Place::Zone(Transport::Plain) => plain(self.zone, 5681),
-            Place::Kds => node(5685),
-            Place::Peers => node(5686),
-            Place::Proxies => zone(5678),
-            Place::Diagnostics => plain(self.node, 5680),
+        match endpoint {
+            ServerPort::Global(Transport::Secure) => node(5682),
+            ServerPort::Global(Transport::Plain) => plain(self.node, 5681),
+            ServerPort::Zone(Transport::Secure) => zone(5682),
+            ServerPort::Zone(Transport::Plain) => plain(self.zone, 5681),
+            ServerPort::Kds => node(5685),
+            ServerPort::Peers => node(5686),
+            ServerPort::Proxies => zone(5678),
+            ServerPort::Diagnostics => plain(self.node, 5680),
         }
     }
 }
 
-/// Asks one question of all these callers, on one connection.
-async fn ask(
+/// Sends one request as each of the callers, over one connection.
+async fn send_as(
     port: &Port,
-    question: &Question,
+    case: &AccessRequest,
     callers: &[(Caller, Option<&str>)],
-) -> BTreeMap<Caller, Result<Answer, String>> {
-    let visit = match port.enter().await {
-        Ok(visit) => visit,
+) -> BTreeMap<Caller, Result<RawResponse, String>> {
+    let connection = match port.connect().await {
+        Ok(connection) => connection,
         Err(error) => {
-            let refused = callers.iter();
-            return refused
+            let failed = callers.iter();
+            return failed
                 .map(|(caller, _)| (*caller, Err(error.clone())))
                 .collect();
         }
     };
-    let mut answers = BTreeMap::new();
+    let mut responses = BTreeMap::new();
     for (caller, token) in callers {
-        let mut request = match &question.what {
-            What::Rest(method, path) => visit
+        let mut request = match &case.operation {
+            Operation::Rest(method, path) => connection
                 .request(method, path)
                 .header("content-type", "application/json"),
-            What::Rpc(path, _) => visit.call(path).header("client-id", ZONE),
-            What::Bootstrap => visit.request(&Method::POST, "/bootstrap"),
+            Operation::Rpc(path, _) => connection.grpc_request(path).header("client-id", ZONE),
+            Operation::Bootstrap => connection.request(&Method::POST, "/bootstrap"),
         };
-        match (token, question.place, &question.what) {
-            (None, ..) | (_, _, What::Bootstrap) => {}
-            // Envoy sends it as it is in the bootstrap.
-            (Some(token), Place::Proxies, _) => request = request.header("authorization", *token),
+        match (token, case.port, &case.operation) {
+            (None, ..) | (_, _, Operation::Bootstrap) => {}
+            // Envoy sends the token exactly as it appears in the bootstrap.
+            (Some(token), ServerPort::Proxies, _) => {
+                request = request.header("authorization", *token)
+            }
             (Some(token), ..) => {
                 request = request.header("authorization", format!("Bearer {token}"));
             }
         }
-        let body = match &question.what {
-            What::Rest(..) => whole("{}"),
-            What::Rpc(_, first) => whole(message(first, first.len())),
-            What::Bootstrap => whole(bootstrap(PROXY, *token)),
+        let body = match &case.operation {
+            Operation::Rest(..) => full_body("{}"),
+            Operation::Rpc(_, first) => full_body(grpc_frame(first, first.len())),
+            Operation::Bootstrap => full_body(bootstrap(PROXY, *token)),
         };
-        answers.insert(*caller, visit.ask(request.body(body).unwrap()).await);
+        responses.insert(
+            *caller,
+            connection.round_trip(request.body(body).unwrap()).await,
+        );
     }
-    answers
+    responses
 }
 
 fn bootstrap(name: &str, token: Option<&str>) -> String {
@@ -161,192 +168,212 @@ fn bootstrap(name: &str, token: Option<&str>) -> String {
     json!({"mesh": "default", "name": name, "dataplaneToken": token}).to_string()
 }
 
-/// Reads from an answer what became of its caller.
-fn judged(question: &Question, answer: &Result<Answer, String>) -> Result<Verdict, String> {
-    let answer = answer.as_ref().map_err(Clone::clone)?;
-    Ok(match (&question.what, answer.status, answer.grpc) {
-        (What::Rest(..), 401, _) | (What::Rpc(..), _, Some(16)) => Verdict::Unproven,
-        (What::Rest(..), 403, _) | (What::Rpc(..), _, Some(7)) => Verdict::Denied,
-        // `kuma-dp` gives up at a 403 or 422 only, and at nothing else.
-        (What::Bootstrap, 403 | 422, _) => Verdict::Unproven,
-        (What::Rest(..) | What::Bootstrap, 500.., _) => return Err(format!("{answer:?}")),
-        _ => Verdict::Served,
+/// Classifies a response as served, unauthenticated or denied.
+fn classify(
+    case: &AccessRequest,
+    response: &Result<RawResponse, String>,
+) -> Result<Outcome, String> {
+    let response = response.as_ref().map_err(Clone::clone)?;
+    Ok(match (&case.operation, response.status, response.grpc) {
+        (Operation::Rest(..), 401, _) | (Operation::Rpc(..), _, Some(16)) => {
+            Outcome::Unauthenticated
+        }
+        (Operation::Rest(..), 403, _) | (Operation::Rpc(..), _, Some(7)) => Outcome::Denied,
+        // `kuma-dp` stops retrying only on 403 or 422.
+        (Operation::Bootstrap, 403 | 422, _) => Outcome::Unauthenticated,
+        (Operation::Rest(..) | Operation::Bootstrap, 500.., _) => {
+            return Err(format!("{response:?}"));
+        }
+        _ => Outcome::Served,
     })
 }
 
-/// Questions, with the ports to ask and the callers who ask.
+/// The requests, the ports to send them to, and the callers that send them.
 struct Table {
     ports: Ports,
     callers: Callers,
-    questions: Vec<Question>,
+    requests: Vec<AccessRequest>,
 }
 
 impl Table {
-    /// Asks everything of everybody who is to be served, or of everybody else. Gives what went otherwise.
-    async fn wrong(self: &Arc<Self>, served: bool) -> Vec<String> {
-        let places = Arc::new(Semaphore::new(AT_A_TIME));
+    /// Sends every request as the callers that should be served (if `served`) or as all other
+    /// callers. Returns the mismatches.
+    async fn mismatches(self: &Arc<Self>, served: bool) -> Vec<String> {
+        let permits = Arc::new(Semaphore::new(CONCURRENCY));
         let mut tasks = JoinSet::new();
-        for index in 0..self.questions.len() {
-            let (table, places) = (Arc::clone(self), Arc::clone(&places));
+        for index in 0..self.requests.len() {
+            let (table, permits) = (Arc::clone(self), Arc::clone(&permits));
             tasks.spawn(async move {
-                let _place = places.acquire().await.unwrap();
-                table.ask(&table.questions[index], served).await
+                let _permit = permits.acquire().await.unwrap();
+                table.check_request(&table.requests[index], served).await
             });
         }
         tasks.join_all().await.concat()
     }
 
-    async fn ask(&self, question: &Question, served: bool) -> Vec<String> {
-        let expected = |caller| question.verdict(caller);
-        let asked: Vec<_> = self
+    async fn check_request(&self, case: &AccessRequest, served: bool) -> Vec<String> {
+        let expected = |caller| case.expected_outcome(caller);
+        let callers: Vec<_> = self
             .callers
             .iter()
-            .filter(|(caller, _)| question.all || SORTS.contains(caller))
-            .filter(|(caller, _)| (expected(*caller) == Verdict::Served) == served)
+            .filter(|(caller, _)| case.all_callers || CALLER_KINDS.contains(caller))
+            .filter(|(caller, _)| (expected(*caller) == Outcome::Served) == served)
             .collect();
-        if asked.is_empty() {
+        if callers.is_empty() {
             return Vec::new();
         }
-        let answers = ask(&self.ports.at(question.place), question, &asked).await;
-        let wrong = answers.into_iter().filter(|(caller, answer)| {
-            let judged = judged(question, answer);
-            match question.place {
-                // Without a node's certificate there is no connection, whatever token comes with it.
-                Place::Peers => judged.is_ok(),
-                _ => judged != Ok(expected(*caller)),
+        let responses = send_as(&self.ports.port(case.port), case, &callers).await;
+        let mismatches = responses.into_iter().filter(|(caller, response)| {
+            let actual = classify(case, response);
+            match case.port {
+                // Without a node certificate, the connection must fail regardless of the token.
+                ServerPort::Peers => actual.is_ok(),
+                _ => actual != Ok(expected(*caller)),
             }
         });
-        wrong
-            .map(|(caller, answer)| {
+        mismatches
+            .map(|(caller, response)| {
                 let expected = expected(caller);
-                format!("{question} by {caller:?}: {expected:?}, but: {answer:?}")
+                format!("{case} as {caller:?}: expected {expected:?}, got {response:?}")
             })
             .collect()
     }
 }
 
-/// State that a refused call must leave as it was.
-async fn state(site: &Playground) -> (Status, Status) {
-    let zone = site.zone_client(ZONE).unwrap();
-    (site.status().await.unwrap(), zone.status().await.unwrap())
+/// Returns the state that rejected calls must not change.
+async fn state(playground: &Playground) -> (Status, Status) {
+    let zone = playground.zone_client(ZONE).unwrap();
+    (
+        playground.status().await.unwrap(),
+        zone.status().await.unwrap(),
+    )
 }
 
-/// Two questions that differ in whether what they name exists. A stranger gets the same answer.
-async fn told(ports: &Ports) -> Vec<String> {
-    let rest = |path: &str| What::Rest(Method::GET, path.to_owned());
+/// Sends unauthenticated requests for an existing and a missing resource, and returns the cases
+/// whose responses differ.
+async fn existence_leaks(ports: &Ports) -> Vec<String> {
+    let rest = |path: &str| Operation::Rest(Method::GET, path.to_owned());
     let rpc = |path: String, name| {
-        let first = hello(&path, name);
-        What::Rpc(path, first)
+        let first = first_message(&path, name);
+        Operation::Rpc(path, first)
     };
     let ads = |name| rpc(format!("/{ADS}/DeltaAggregatedResources"), name);
-    let loads = |name| rpc(format!("/{LOADS}/StreamLoadStats"), name);
-    let probes = |name| rpc(format!("/{PROBES}/StreamHealthCheck"), name);
+    let loads = |name| rpc(format!("/{LRS}/StreamLoadStats"), name);
+    let probes = |name| rpc(format!("/{HDS}/StreamHealthCheck"), name);
     let pairs = [
         (
-            Place::Global(Transport::Secure),
+            ServerPort::Global(Transport::Secure),
             rest("/meshes/default"),
             rest("/meshes/no-such"),
         ),
         (
-            Place::Zone(Transport::Secure),
+            ServerPort::Zone(Transport::Secure),
             rest("/meshes/default/dataplanes/app-east"),
             rest("/meshes/default/dataplanes/no-such"),
         ),
-        (Place::Proxies, ads(PROXY), ads("no-such")),
-        (Place::Proxies, loads(PROXY), loads("no-such")),
-        (Place::Proxies, probes(PROXY), probes("no-such")),
+        (ServerPort::Proxies, ads(PROXY), ads("no-such")),
+        (ServerPort::Proxies, loads(PROXY), loads("no-such")),
+        (ServerPort::Proxies, probes(PROXY), probes("no-such")),
     ];
-    let mut differ = Vec::new();
-    for (place, known, unknown) in pairs {
-        let mut answers = Vec::new();
-        for what in [known, unknown] {
-            let question = Question {
-                place,
+    let mut leaks = Vec::new();
+    for (endpoint, existing, missing) in pairs {
+        let mut responses = Vec::new();
+        for operation in [existing, missing] {
+            let case = AccessRequest {
+                port: endpoint,
                 action: Action::ReadIndex,
-                what,
-                all: true,
+                operation,
+                all_callers: true,
             };
             for token in [None, Some("nonsense")] {
-                let callers = [(Caller::Nobody, token)];
-                let answer = ask(&ports.at(place), &question, &callers).await;
-                // Its own words may come back to the caller.
-                let answer = format!("{answer:?}").replace(PROXY, "no-such");
-                answers.push(answer);
+                let callers = [(Caller::Anonymous, token)];
+                let response = send_as(&ports.port(endpoint), &case, &callers).await;
+                // A response may echo the name from the request.
+                let response = format!("{response:?}").replace(PROXY, "no-such");
+                responses.push(response);
             }
         }
-        if answers[..2] != answers[2..] {
-            differ.push(format!("{place:?}: {answers:#?}"));
+        if responses[..2] != responses[2..] {
+            leaks.push(format!("{endpoint:?}: {responses:#?}"));
         }
     }
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for (mesh, name) in [
         ("default", PROXY),
         ("default", "no-such"),
         ("no-such", "no-such"),
     ] {
-        let visit = ports.at(Place::Proxies).enter().await.unwrap();
+        let connection = ports.port(ServerPort::Proxies).connect().await.unwrap();
         let body = json!({"mesh": mesh, "name": name, "dataplaneToken": "nonsense"});
-        let request = visit.request(&Method::POST, "/bootstrap");
-        let request = request.body(whole(body.to_string())).unwrap();
-        let answer = format!("{:?}", visit.ask(request).await);
-        answers.push(
-            answer
+        let request = connection.request(&Method::POST, "/bootstrap");
+        let request = request.body(full_body(body.to_string())).unwrap();
+        let response = format!("{:?}", connection.round_trip(request).await);
+        responses.push(
+            response
                 .replace(PROXY, "no-such")
                 .replace("default", "no-such"),
         );
     }
-    if answers.iter().any(|answer| *answer != answers[0]) {
-        differ.push(format!("POST /bootstrap: {answers:#?}"));
+    if responses.iter().any(|response| *response != responses[0]) {
+        leaks.push(format!("POST /bootstrap: {responses:#?}"));
     }
-    differ
+    leaks
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_gets_in_who_should_not_leaves_a_trace_or_learns_a_name() {
+async fn unauthorized_calls_are_rejected_without_side_effects_or_leaks() {
     let mut options = without_envoy().nodes(1).zones(&[ZONE]);
     options.global_arguments.push("--http".to_owned());
     options.zone_arguments.push("--http".to_owned());
-    let site = Playground::start(options).await.unwrap();
-    let ports = Ports::of(&site);
-    assert_eq!(sources::listening(ports.node), BTreeSet::from(NODE_PORTS));
-    let of_the_app = site.layout().app(0).1;
-    let mut of_the_zone = sources::listening(ports.zone);
-    of_the_zone.remove(&of_the_app);
-    assert_eq!(of_the_zone, BTreeSet::from(ZONE_PORTS));
+    let playground = Playground::start(options).await.unwrap();
+    let ports = Ports::new(&playground);
+    assert_eq!(
+        sources::listening_ports(ports.node),
+        BTreeSet::from(NODE_PORTS)
+    );
+    let app_port = playground.layout().app(0).1;
+    let mut zone_ports = sources::listening_ports(ports.zone);
+    zone_ports.remove(&app_port);
+    assert_eq!(zone_ports, BTreeSet::from(ZONE_PORTS));
 
-    let global = ports.at(Place::Global(Transport::Secure));
-    let callers = Callers::make(&site, &global).await;
+    let global = ports.port(ServerPort::Global(Transport::Secure));
+    let callers = Callers::issue(&playground, &global).await;
     let table = Arc::new(Table {
         ports,
         callers,
-        questions: questions(),
+        requests: all_requests(),
     });
-    let before = state(&site).await;
-    let refused = table.wrong(false).await;
-    let learnt = told(&table.ports).await;
-    let after = state(&site).await;
-    let served = table.wrong(true).await;
-    let all = [refused, served, learnt].concat();
+    let before = state(&playground).await;
+    let rejected = table.mismatches(false).await;
+    let leaks = existence_leaks(&table.ports).await;
+    let after = state(&playground).await;
+    let served = table.mismatches(true).await;
+    let all = [rejected, served, leaks].concat();
     assert!(
         all.is_empty(),
-        "{} are wrong:\n{}",
+        "{} failures:\n{}",
         all.len(),
         all.join("\n")
     );
-    assert_eq!(before, after, "refused calls have left something");
-    assert!(a_node_is_known_by_its_certificate(&site, &table.ports).await);
-    site.stop().await;
+    assert_eq!(before, after, "rejected calls changed the state");
+    assert!(peer_port_accepts_node_certificate(&playground, &table.ports).await);
+    playground.stop().await;
 }
 
-/// Whether a node's certificate gets an answer at the port for peers, which nobody else does.
-async fn a_node_is_known_by_its_certificate(site: &Playground, ports: &Ports) -> bool {
-    let folder = site.layout().cluster_dir().join(site.layout().node_name(0));
-    let read = |name: &str| std::fs::read(folder.join(name)).unwrap();
+/// Returns whether the peer port accepts a node certificate. It accepts no other caller.
+async fn peer_port_accepts_node_certificate(playground: &Playground, ports: &Ports) -> bool {
+    let dir = playground
+        .layout()
+        .cluster_dir()
+        .join(playground.layout().node_name(0));
+    let read = |name: &str| std::fs::read(dir.join(name)).unwrap();
     let identity = TlsIdentity::from_pem(&read("node.crt"), &read("node.key")).unwrap();
     let address = SocketAddr::from((ports.node, 5686));
     let port = Port::secure(address, &ports.global_ca, Some(identity));
-    let visit = port.enter().await.unwrap();
-    let request = visit.call("/torii.peer.v1.RaftPeer/Ask");
-    let answer = visit.ask(request.body(whole(message(&[], 0))).unwrap());
-    answer.await.is_ok_and(|answer| answer.grpc != Some(16))
+    let connection = port.connect().await.unwrap();
+    let request = connection.grpc_request("/torii.peer.v1.RaftPeer/Call");
+    let response = connection.round_trip(request.body(full_body(grpc_frame(&[], 0))).unwrap());
+    response
+        .await
+        .is_ok_and(|response| response.grpc != Some(16))
 }

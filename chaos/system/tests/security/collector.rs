@@ -1,4 +1,4 @@
-//! Collector of the gateway's access log.
+//! TCP collector for the gateway's access log.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::TcpListener;
 
-/// Keeps the lines that arrive at an address.
+/// Stores the lines received on a TCP address.
 pub(crate) struct Collector(Arc<Mutex<Vec<String>>>);
 
 impl Collector {
@@ -18,8 +18,8 @@ impl Collector {
             while let Ok((stream, _)) = listener.accept().await {
                 let lines = Arc::clone(&lines);
                 tokio::spawn(async move {
-                    let mut arriving = BufReader::new(stream).lines();
-                    while let Ok(Some(line)) = arriving.next_line().await {
+                    let mut incoming = BufReader::new(stream).lines();
+                    while let Ok(Some(line)) = incoming.next_line().await {
                         lines.lock().unwrap().push(line);
                     }
                 });
@@ -28,8 +28,8 @@ impl Collector {
         collector
     }
 
-    /// Whether a line with this has arrived.
-    pub(crate) fn has(&self, text: &str) -> bool {
+    /// Returns whether a received line contains `text`.
+    pub(crate) fn contains(&self, text: &str) -> bool {
         let lines = self.0.lock().unwrap();
         lines.iter().any(|line| line.contains(text))
     }

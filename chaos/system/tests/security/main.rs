@@ -1,87 +1,99 @@
-//! Callers who prove nothing, at the real processes: who gets in, and what the others can do from outside.
+//! Security tests against real processes: access control on every port, and the impact of attacks
+//! by unauthenticated clients.
 //!
-//! Each test starts a site of its own on loopback addresses that nobody else uses.
+//! Each test starts its own deployment on unused loopback addresses.
 
-#![expect(clippy::unwrap_used, reason = "tests, their functions included")]
+#![expect(clippy::unwrap_used, reason = "tests and test helpers")]
 
 mod access;
 mod collector;
-mod scene;
+mod fixture;
 
 use std::time::Duration;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use torii_local::wait_until;
 
-use scene::{Effect, Scene};
-use torii_system_tests::attacks::{ATTACKS, MARK};
+use fixture::{Fixture, Impact};
+use torii_system_tests::attacks::{ATTACKS, FORGED_LOG_LINE};
 use torii_system_tests::support::{DEADLINE, with_envoy};
 
-/// MiB that a control plane's machine has.
-const MEMORY: f64 = 512.0;
-/// Longest time until an operator's new connection is served, whoever else is there: a debug build on busy cores.
-const ENTRY: Duration = Duration::from_secs(3);
-/// Bytes of log that an attack may cause. An operator's change causes some too.
-const LOG: u64 = 64 << 10;
+/// Memory limit of a control plane host, in MiB.
+const MAX_MEMORY_MIB: f64 = 512.0;
+/// Maximum time to serve an operator's new connection during an attack. Allows for a debug build on
+/// busy cores.
+const MAX_OPERATOR_LATENCY: Duration = Duration::from_secs(3);
+/// Maximum log output per attack, in bytes. This includes the lines that the operator's change
+/// causes.
+const MAX_LOG_BYTES: u64 = 64 << 10;
 
-/// `TORII_HOSTILE=long` (`make test-hostile`): three nodes and larger counts.
+/// `TORII_SECURITY=long` (`make test-security`) uses three nodes and larger counts.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_site_on_small_machines_goes_on_serving_whatever_strangers_do() {
+async fn deployment_with_tight_limits_keeps_serving_under_attack() {
     let Some(options) = with_envoy() else { return };
-    let long = std::env::var("TORII_HOSTILE").is_ok_and(|form| form == "long");
+    let long = std::env::var("TORII_SECURITY").is_ok_and(|mode| mode == "long");
     let (nodes, files) = if long { (3, 1024) } else { (1, 512) };
-    // The attackers have more files than the attacked.
+    // Give the attackers more file descriptors than their targets.
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit {
         current: limit.maximum,
         ..limit
     };
     setrlimit(Resource::Nofile, raised).unwrap();
-    let mut scene = Scene::start(options.nodes(nodes), files).await;
+    let mut fixture = Fixture::start(options.nodes(nodes), files).await;
     let mut effects = Vec::new();
-    println!("{}", Effect::HEAD);
+    println!("{}", Impact::HEADER);
     for attack in ATTACKS {
-        let mut effect = scene.suffer(attack, attack.counts[usize::from(long)]).await;
-        println!("{effect} {:>6}", effect.held.open());
+        let mut effect = fixture
+            .run_attack(attack, attack.counts[usize::from(long)])
+            .await;
+        println!("{effect} {:>6}", effect.held.count_open());
         effects.push((attack, effect));
     }
-    // Who has not proved who he is has an eighth of the files for 30 s; the short form does not wait for that.
-    let left = if long { 0 } else { files as usize / 8 };
-    let mut wrong = Vec::new();
+    // Unauthenticated clients may hold an eighth of the file descriptors for 30 s. The short run
+    // does not wait that long.
+    let max_open = if long { 0 } else { files as usize / 8 };
+    let mut failures = Vec::new();
     for (attack, effect) in &mut effects {
         let name = attack.name;
-        if effect.growth > attack.memory || effect.peak > MEMORY {
+        if effect.growth > attack.max_growth_mib || effect.peak > MAX_MEMORY_MIB {
             let (growth, peak) = (effect.growth, effect.peak);
-            wrong.push(format!("{name}: {growth:.0} MiB more, {peak:.0} MiB"));
+            failures.push(format!(
+                "{name}: memory grew by {growth:.0} MiB, peak {peak:.0} MiB"
+            ));
         }
-        if let Ok(entry) = effect.entry
-            && entry > ENTRY
+        if let Ok(latency) = effect.operator
+            && latency > MAX_OPERATOR_LATENCY
         {
-            wrong.push(format!("{name}: an operator got in after {entry:?}"));
+            failures.push(format!("{name}: operator request took {latency:?}"));
         }
-        let served = [&effect.health, &effect.entry, &effect.change];
-        wrong.extend(served.into_iter().filter_map(|served| {
-            let error = served.as_ref().err()?;
+        let served = [&effect.health, &effect.operator, &effect.change];
+        failures.extend(served.into_iter().filter_map(|outcome| {
+            let error = outcome.as_ref().err()?;
             Some(format!("{name}: {error}"))
         }));
-        if effect.log > LOG {
-            wrong.push(format!("{name}: {} bytes of log", effect.log));
+        if effect.log > MAX_LOG_BYTES {
+            failures.push(format!("{name}: logged {} bytes", effect.log));
         }
         let closed = wait_until("connections are closed", DEADLINE, || {
-            let open = effect.held.open();
-            async move { (open <= left).then_some(()).ok_or_else(|| open.to_string()) }
+            let open = effect.held.count_open();
+            async move {
+                (open <= max_open)
+                    .then_some(())
+                    .ok_or_else(|| open.to_string())
+            }
         });
         if let Err(error) = closed.await {
-            wrong.push(format!("{name}: {error}"));
+            failures.push(format!("{name}: {error}"));
         }
     }
-    if let Err(error) = scene.logs().await {
-        wrong.push(error.to_string());
+    if let Err(error) = fixture.wait_for_access_log().await {
+        failures.push(error.to_string());
     }
-    if scene.has_line(MARK) {
-        wrong.push("a stranger has written a line of the log".to_owned());
+    if fixture.has_line(FORGED_LOG_LINE) {
+        failures.push("an unauthenticated client forged a log line".to_owned());
     }
-    scene.site.check().await.unwrap();
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    scene.site.stop().await;
+    fixture.playground.check().await.unwrap();
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    fixture.playground.stop().await;
 }

@@ -13,13 +13,13 @@ use torii_client::context::{Context, ContextFile, ControlPlaneTarget, RedactedSt
 use super::FileFlag;
 
 const EXAMPLES: &str = "\
-Examples:
+Example:
   torii context add shop --address https://10.0.0.1:5682,https://10.0.0.2:5682 --ca-file ca.crt --token-file jo.token
 
-The certificate and the token are copied into the context file, which only you can read. A colleague's token:
-`torii generate user-token --help`.";
+The certificate and token are copied into the context file, which only you can read. To issue a token for another user,
+see `torii generate user-token --help`.";
 
-/// Add a control plane
+/// Add a context for a control plane
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Add {
@@ -27,19 +27,19 @@ pub(super) struct Add {
     #[arg(value_name = "NAME")]
     pub(super) name: String,
 
-    /// REST API of the control plane, e.g. https://10.0.0.1:5682; several nodes separated by commas
+    /// REST API URL, e.g. https://10.0.0.1:5682; separate multiple nodes with commas
     #[arg(long, value_name = "URL", value_delimiter = ',', required = true)]
     pub(super) address: Vec<String>,
 
-    /// Certificate of the CA that signed the control plane's certificate (PEM)
+    /// CA certificate that signed the control plane's certificate (PEM)
     #[arg(long, value_name = "FILE")]
     pub(super) ca_file: PathBuf,
 
-    /// File with your user token
+    /// File containing your user token
     #[arg(long, value_name = "FILE")]
     pub(super) token_file: PathBuf,
 
-    /// Make it the current one
+    /// Make this the current context
     #[arg(long = "use")]
     pub(super) current: bool,
 
@@ -59,18 +59,18 @@ impl Add {
             token: Some(RedactedString::new(&token)),
             ..Context::default()
         };
-        // What cannot be called is refused now, not by each command later.
-        RestClient::new(&ControlPlaneTarget::of(&context, Path::new("."))?)?;
+        // Reject an unusable context now rather than in every later command.
+        RestClient::new(&ControlPlaneTarget::from_context(&context, Path::new("."))?)?;
         let path = self.file.path();
-        if !ContextFile::remember(&path, &self.name, &context)? {
+        if !ContextFile::add(&path, &self.name, &context)? {
             return Err(Failure::Other(format!(
-                "there is a context {0} for another control plane already: choose another name, or \
+                "context {0} already exists for a different control plane; choose another name, or run \
                  `torii context delete {0}` first",
                 self.name
             )));
         }
         if self.current {
-            ContextFile::make_current(&path, &self.name)?;
+            ContextFile::set_current(&path, &self.name)?;
         }
         Ok(format!("context {} added", self.name))
     }

@@ -7,8 +7,9 @@ use crate::output::table::TextTable;
 
 use super::FileFlag;
 
-/// Show all contexts; the current one has a star
+/// List contexts, marking the current one with *
 #[derive(Args, Debug)]
+#[command(after_help = "Example:\n  torii context list")]
 pub(super) struct List {
     #[command(flatten)]
     pub(super) file: FileFlag,
@@ -17,16 +18,16 @@ pub(super) struct List {
 impl List {
     pub(super) fn run(&self) -> Result<String, Failure> {
         let (_, file) = self.file.load()?;
-        let mut grid = TextTable::new(&["CURRENT", "NAME", "ADDRESS"], false);
+        let mut table = TextTable::new(&["CURRENT", "NAME", "ADDRESS"], false);
         for (name, context) in &file.contexts {
             let current = file.current.as_ref() == Some(name);
             let address = context.address.iter().chain(&context.addresses).next();
-            grid.plain([
+            table.plain_row([
                 if current { "*" } else { " " },
                 name,
                 address.map_or("", String::as_str),
             ]);
         }
-        Ok(grid.render())
+        Ok(table.render())
     }
 }

@@ -7,8 +7,9 @@ use torii_client::context::ContextFile;
 
 use super::FileFlag;
 
-/// Forget a control plane; its token is gone with it
+/// Delete a context and its stored token
 #[derive(Args, Debug)]
+#[command(after_help = "Example:\n  torii context delete shop")]
 pub(super) struct Delete {
     /// Name of the context
     #[arg(id = "context", value_name = "NAME")]
@@ -20,15 +21,16 @@ pub(super) struct Delete {
 
 impl Delete {
     pub(super) fn run(&self) -> Result<String, Failure> {
-        ContextFile::forget(&self.file.path(), &self.name)?;
+        ContextFile::remove(&self.file.path(), &self.name)?;
         Ok(format!("context {} deleted", self.name))
     }
 }
 
-/// Give a context another name
+/// Rename a context
 #[derive(Args, Debug)]
+#[command(after_help = "Example:\n  torii context rename global production")]
 pub(super) struct Rename {
-    /// Present name
+    /// Current name
     #[arg(id = "context", value_name = "NAME")]
     pub(super) name: String,
 
@@ -43,6 +45,6 @@ pub(super) struct Rename {
 impl Rename {
     pub(super) fn run(&self) -> Result<String, Failure> {
         ContextFile::rename(&self.file.path(), &self.name, &self.new)?;
-        Ok(format!("context {} is {} now", self.name, self.new))
+        Ok(format!("context {} renamed to {}", self.name, self.new))
     }
 }

@@ -7,10 +7,11 @@ use torii_client::context::{ConnectionFlags, ContextFile, ControlPlaneTarget};
 
 use super::FileFlag;
 
-/// Show what commands would talk to, without the token
+/// Show a context's connection settings, without the token
 #[derive(Args, Debug)]
+#[command(after_help = "Examples:\n  torii context show\n  torii context show east")]
 pub(super) struct Show {
-    /// Name of the context; the current one without it
+    /// Name of the context [default: the current context]
     #[arg(id = "context", value_name = "NAME")]
     pub(super) name: Option<String>,
 
@@ -24,7 +25,7 @@ impl Show {
         let target = ControlPlaneTarget::resolve(&flags)?;
         let path = flags.path();
         let file = ContextFile::load(&path).unwrap_or_default();
-        let name = file.choose(flags.context.as_deref(), &path);
+        let name = file.select(flags.context.as_deref(), &path);
         let name = name.map_or("none", |(name, _)| name);
         let mut text = format!("context    {name}\nfile       {}\n", path.display());
         for address in &target.addresses {
@@ -33,9 +34,9 @@ impl Show {
                 address.to_string().trim_end_matches('/')
             ));
         }
-        let known = |known: bool| if known { "yes" } else { "no" };
-        text.push_str(&format!("ca         {}\n", known(!target.ca.is_empty())));
-        text.push_str(&format!("token      {}\n", known(target.token.is_some())));
+        let yes_no = |present: bool| if present { "yes" } else { "no" };
+        text.push_str(&format!("ca         {}\n", yes_no(!target.ca.is_empty())));
+        text.push_str(&format!("token      {}\n", yes_no(target.token.is_some())));
         let variables = flags.variables();
         if self.name.is_none() && !variables.is_empty() {
             text.push_str(&format!("set by     {}\n", variables.join(", ")));
@@ -43,9 +44,10 @@ impl Show {
         Ok(text)
     }
 
-    /// Flags by which a command would find the same: what is named outranks the environment.
+    /// Returns the connection flags that select this context. An explicit name or file overrides
+    /// the environment.
     fn flags(&self) -> ConnectionFlags {
-        let environment = ConnectionFlags::of_environment();
+        let environment = ConnectionFlags::from_env();
         if self.name.is_none() && self.file.config_file == environment.config_file {
             return environment;
         }

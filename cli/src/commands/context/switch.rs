@@ -7,8 +7,9 @@ use torii_client::context::{ConnectionFlags, ContextFile};
 
 use super::FileFlag;
 
-/// Make a context the current one
+/// Set the current context
 #[derive(Args, Debug)]
+#[command(after_help = "Example:\n  torii context use east")]
 pub(super) struct Use {
     /// Name of the context
     #[arg(id = "context", value_name = "NAME")]
@@ -20,17 +21,17 @@ pub(super) struct Use {
 
 impl Use {
     pub(super) fn run(&self) -> Result<String, Failure> {
-        // An unknown name is an error that lists the known ones.
-        ContextFile::make_current(&self.file.path(), &self.name)?;
-        let named = ConnectionFlags::of_environment().context;
-        let outranked = named.filter(|named| *named != self.name);
-        let outranked = outranked.map(|named| {
-            format!(", but TORII_CONTEXT names {named}, which commands use before it: unset it")
+        // For an unknown name, the error lists the existing contexts.
+        ContextFile::set_current(&self.file.path(), &self.name)?;
+        let env_context = ConnectionFlags::from_env().context;
+        let override_note = env_context.filter(|env_context| *env_context != self.name);
+        let override_note = override_note.map(|env_context| {
+            format!(", but TORII_CONTEXT={env_context} takes precedence; unset it")
         });
         Ok(format!(
-            "context {} is current{}",
+            "switched to context {}{}",
             self.name,
-            outranked.unwrap_or_default()
+            override_note.unwrap_or_default()
         ))
     }
 }

@@ -1,10 +1,10 @@
-//! A file with two contexts.
+//! Tests `torii context` against a file with two contexts.
 
 use std::fs;
 
 use super::*;
 
-const TWO: &str = "\
+const TWO_CONTEXTS: &str = "\
 current: demo
 contexts:
   demo: {address: \"https://127.0.0.11:5682\", ca: PEM, token: top-secret}
@@ -12,18 +12,18 @@ contexts:
 ";
 
 fn file() -> (tempfile::TempDir, impl Fn() -> FileFlag) {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("context.yaml");
-    fs::write(&path, TWO).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("context.yaml");
+    fs::write(&path, TWO_CONTEXTS).unwrap();
     let flag = move || FileFlag {
         config_file: Some(path.clone()),
     };
-    (folder, flag)
+    (dir, flag)
 }
 
 #[test]
-fn the_current_context_has_a_star() {
-    let (_folder, flag) = file();
+fn list_marks_current_context() {
+    let (_dir, flag) = file();
     let text = list::List { file: flag() }.run().unwrap();
     assert_eq!(
         text,
@@ -32,8 +32,8 @@ fn the_current_context_has_a_star() {
 }
 
 #[test]
-fn another_context_can_be_made_current_but_not_an_unknown_one() {
-    let (_folder, flag) = file();
+fn use_switches_context_and_rejects_unknown_name() {
+    let (_dir, flag) = file();
     let choose = |name: &str| {
         switch::Use {
             name: name.to_owned(),
@@ -48,8 +48,8 @@ fn another_context_can_be_made_current_but_not_an_unknown_one() {
 }
 
 #[test]
-fn showing_a_context_does_not_show_its_token() {
-    let (_folder, flag) = file();
+fn show_hides_token() {
+    let (_dir, flag) = file();
     let show = show::Show {
         name: None,
         file: flag(),
@@ -62,11 +62,11 @@ fn showing_a_context_does_not_show_its_token() {
 }
 
 #[test]
-fn a_colleagues_context_is_added_renamed_and_deleted() {
-    let (folder, flag) = file();
-    let (ca, token) = (folder.path().join("ca.crt"), folder.path().join("jo.token"));
+fn context_can_be_added_renamed_and_deleted() {
+    let (dir, flag) = file();
+    let (ca, token) = (dir.path().join("ca.crt"), dir.path().join("jo.token"));
     fs::write(&ca, "PEM").unwrap();
-    let made = rcgen::generate_simple_self_signed(vec!["a".to_owned()]).unwrap();
+    let generated = rcgen::generate_simple_self_signed(vec!["a".to_owned()]).unwrap();
     let add = |name: &str, address: &str| {
         add::Add {
             name: name.to_owned(),
@@ -78,16 +78,16 @@ fn a_colleagues_context_is_added_renamed_and_deleted() {
         }
         .run()
     };
-    let refused = |address: &str, words: &str| {
+    let assert_rejected = |address: &str, expected: &str| {
         let error = add("shop", address).unwrap_err().to_string();
-        assert!(error.contains(words), "{error}");
+        assert!(error.contains(expected), "{error}");
     };
     fs::write(&token, "").unwrap();
-    refused("https://a:1", "jo.token is empty");
+    assert_rejected("https://a:1", "jo.token is empty");
     fs::write(&token, "a.b.c\n").unwrap();
-    refused("https://a:1", "no certificate");
-    fs::write(&ca, made.cert.pem()).unwrap();
-    refused("a", "not an HTTPS URL");
+    assert_rejected("https://a:1", "no certificate");
+    fs::write(&ca, generated.cert.pem()).unwrap();
+    assert_rejected("a", "not an HTTPS URL");
     add("shop", "https://a:1").unwrap();
     assert!(
         add("east", "https://a:1")
@@ -105,14 +105,14 @@ fn a_colleagues_context_is_added_renamed_and_deleted() {
     };
     assert!(rename("shop", "east").is_err());
     rename("shop", "work").unwrap();
-    let known = flag().load().unwrap().1;
-    assert_eq!(known.current.as_deref(), Some("work"));
-    assert_eq!(known.contexts["work"].addresses, ["https://b:1"]);
+    let stored = flag().load().unwrap().1;
+    assert_eq!(stored.current.as_deref(), Some("work"));
+    assert_eq!(stored.contexts["work"].addresses, ["https://b:1"]);
     let delete = remove::Delete {
         name: "work".to_owned(),
         file: flag(),
     };
     delete.run().unwrap();
-    let known = flag().load().unwrap().1;
-    assert_eq!((known.current, known.contexts.len()), (None, 2));
+    let stored = flag().load().unwrap().1;
+    assert_eq!((stored.current, stored.contexts.len()), (None, 2));
 }

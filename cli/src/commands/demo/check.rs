@@ -1,4 +1,4 @@
-//! `torii demo --check`: what must hold when things break.
+//! `torii demo --check`: verifies that the gateways keep serving during failures.
 
 use std::time::Duration;
 
@@ -6,167 +6,191 @@ use torii_api_types::status::{ProxyState, Status};
 
 use torii_local::{Playground, PlaygroundError, ProbeResponse, route_with_header, wait_until};
 
-use super::Story;
+use super::SharedProgress;
 use super::cross_zone::CrossZoneCheck;
 
 const HEADER: &str = "x-torii-demo";
 pub(super) const DEADLINE: Duration = Duration::from_secs(60);
-/// Rounds of right answers that prove that the gateways go on.
-const ROWS: usize = 20;
+/// Number of request rounds that must succeed after each step.
+const ROUNDS: usize = 20;
 
-/// Breaks one thing after the other.
-pub(super) async fn check(site: &Playground, story: &Story) -> Result<(), PlaygroundError> {
-    story.step("sending requests through both gateways");
-    all_answer(site, None).await?;
+/// Injects each failure in turn and verifies the gateways' responses.
+pub(super) async fn check(
+    deployment: &Playground,
+    progress: &SharedProgress,
+) -> Result<(), PlaygroundError> {
+    progress.step("sending requests through both gateways");
+    verify_all_gateways(deployment, None).await?;
 
-    let [first, second] = two_zones(site)?;
-    story.step(&format!(
-        "asking in zone {first} for a service that only zone {second} has"
+    let [first, second] = two_zones(deployment)?;
+    progress.step(&format!(
+        "calling a service in zone {second} from zone {first}"
     ));
-    let abroad = CrossZoneCheck::open(site, [first, second]).await?;
-    abroad.ask_zone(site).await?;
-    story.step("asking the gateway of another mesh, over mutual TLS");
-    abroad.ask_mesh(site).await?;
+    let cross_zone = CrossZoneCheck::start(deployment, [first, second]).await?;
+    cross_zone.verify_cross_zone(deployment).await?;
+    progress.step("calling another mesh's gateway over mTLS");
+    cross_zone.verify_cross_mesh(deployment).await?;
 
-    story.step("changing the route: a response header");
-    change(site, "one").await?;
+    progress.step("adding a response header to the route");
+    update_route(deployment, "one").await?;
 
-    let leader = site.leader().await?;
-    story.step(&format!(
+    let leader = deployment.leader().await?;
+    progress.step(&format!(
         "killing the leader, {}, with SIGKILL",
-        site.global(leader)?.name()
+        deployment.global(leader)?.name()
     ));
-    site.global(leader)?.kill9().await;
-    all_answer(site, Some("one")).await?;
+    deployment.global(leader)?.kill9().await;
+    verify_all_gateways(deployment, Some("one")).await?;
 
-    story.step("changing the route again, with two of three nodes");
-    change(site, "two").await?;
+    progress.step("changing the route with two of three nodes running");
+    update_route(deployment, "two").await?;
 
-    story.step("stopping the whole global");
-    for server in site.globals() {
+    progress.step("stopping all global nodes");
+    for server in deployment.globals() {
         server.stop().await;
     }
-    all_answer(site, Some("two")).await?;
-    abroad.ask_zone(site).await?;
-    abroad.ask_mesh(site).await?;
-    abroad.close().await;
+    verify_all_gateways(deployment, Some("two")).await?;
+    cross_zone.verify_cross_zone(deployment).await?;
+    cross_zone.verify_cross_mesh(deployment).await?;
+    cross_zone.stop().await;
 
-    let [restarted, _] = two_zones(site)?;
-    story.step(&format!("restarting zone {restarted} without a global"));
-    site.zone(restarted)?.control_plane.restart().await?;
-    site.zone_ready(restarted).await?;
-    all_answer(site, Some("two")).await?;
+    let [restarted, _] = two_zones(deployment)?;
+    progress.step(&format!(
+        "restarting zone {restarted} while the global is down"
+    ));
+    deployment.zone(restarted)?.control_plane.restart().await?;
+    deployment.zone_ready(restarted).await?;
+    verify_all_gateways(deployment, Some("two")).await?;
 
-    let [_, other] = two_zones(site)?;
+    let [_, other] = two_zones(deployment)?;
     for zone in [restarted, other] {
-        story.step(&format!(
-            "restarting the Envoy of zone {zone} without a global"
+        progress.step(&format!(
+            "restarting Envoy in zone {zone} while the global is down"
         ));
-        let gateway = site.gateway(zone)?;
+        let gateway = deployment.gateway(zone)?;
         gateway.kill9().await;
         gateway.start().await?;
-        answers(site, zone, Some("two")).await?;
+        wait_for_gateway(deployment, zone, Some("two")).await?;
     }
-    all_answer(site, Some("two")).await?;
+    verify_all_gateways(deployment, Some("two")).await?;
 
-    story.step("starting the global again: nothing may change, and a change must arrive");
-    for server in site.globals() {
+    progress
+        .step("restarting the global and verifying that state is preserved and changes propagate");
+    for server in deployment.globals() {
         server.start().await?;
     }
-    for index in 0..site.globals().len() {
-        site.global_ready(index).await?;
+    for index in 0..deployment.globals().len() {
+        deployment.global_ready(index).await?;
     }
-    all_answer(site, Some("two")).await?;
-    // `--wait` does not wait for zones that are not connected (yet).
-    settled(site).await?;
-    change(site, "three").await?;
-    settled(site).await?;
-    site.check().await
+    verify_all_gateways(deployment, Some("two")).await?;
+    // `--wait` skips zones that have not reconnected yet.
+    wait_until_synced(deployment).await?;
+    update_route(deployment, "three").await?;
+    wait_until_synced(deployment).await?;
+    deployment.check().await
 }
 
-fn two_zones(site: &Playground) -> Result<[&str; 2], PlaygroundError> {
-    match site.zones() {
+fn two_zones(deployment: &Playground) -> Result<[&str; 2], PlaygroundError> {
+    match deployment.zones() {
         [first, second, ..] => Ok([first.control_plane.name(), second.control_plane.name()]),
-        _ => Err(PlaygroundError::Broken(
+        _ => Err(PlaygroundError::Unexpected(
             "the check needs two zones".to_owned(),
         )),
     }
 }
 
-/// Writes the route with another header value, and sees it in every zone.
-async fn change(site: &Playground, value: &str) -> Result<(), PlaygroundError> {
-    site.apply_and_wait(&route_with_header(HEADER, value))
+/// Applies the route with a new header value and verifies it in every zone.
+async fn update_route(deployment: &Playground, value: &str) -> Result<(), PlaygroundError> {
+    deployment
+        .apply_and_wait(&route_with_header(HEADER, value))
         .await?;
-    for zone in site.zones() {
+    for zone in deployment.zones() {
         let name = zone.control_plane.name();
-        // `--wait` has said that it is served: the first answer must have it.
-        let answer = site.ask(name, "/").await.map_err(PlaygroundError::Broken)?;
-        expect(name, &answer, Some(value)).map_err(PlaygroundError::Broken)?;
+        // `--wait` reported the change as served, so the first response must include it.
+        let response = deployment
+            .request(name, "/")
+            .await
+            .map_err(PlaygroundError::Unexpected)?;
+        verify_response(name, &response, Some(value)).map_err(PlaygroundError::Unexpected)?;
     }
     Ok(())
 }
 
-/// Every answer of every gateway is right, many times.
-async fn all_answer(site: &Playground, value: Option<&str>) -> Result<(), PlaygroundError> {
-    for _ in 0..ROWS {
-        for zone in site.zones() {
+/// Verifies repeatedly that every gateway returns the expected response.
+async fn verify_all_gateways(
+    deployment: &Playground,
+    value: Option<&str>,
+) -> Result<(), PlaygroundError> {
+    for _ in 0..ROUNDS {
+        for zone in deployment.zones() {
             let name = zone.control_plane.name();
-            let answer = site.ask(name, "/").await.map_err(PlaygroundError::Broken)?;
-            expect(name, &answer, value).map_err(PlaygroundError::Broken)?;
+            let response = deployment
+                .request(name, "/")
+                .await
+                .map_err(PlaygroundError::Unexpected)?;
+            verify_response(name, &response, value).map_err(PlaygroundError::Unexpected)?;
         }
     }
     Ok(())
 }
 
-/// A gateway that was restarted comes to the right answer.
-async fn answers(
-    site: &Playground,
+/// Waits until a restarted gateway returns the expected response.
+async fn wait_for_gateway(
+    deployment: &Playground,
     zone: &str,
     value: Option<&str>,
 ) -> Result<(), PlaygroundError> {
-    let what = format!("the gateway of zone {zone} answers again");
-    wait_until(&what, DEADLINE, || async {
-        let answer = site.ask(zone, "/").await?;
-        expect(zone, &answer, value)
+    let description = format!("the gateway in zone {zone} responds again");
+    wait_until(&description, DEADLINE, || async {
+        let response = deployment.request(zone, "/").await?;
+        verify_response(zone, &response, value)
     })
     .await
 }
 
-fn expect(zone: &str, answer: &ProbeResponse, value: Option<&str>) -> Result<(), String> {
-    let found = answer.header(HEADER);
-    if answer.status.is_success() && answer.body == zone && found == value.unwrap_or_default() {
+fn verify_response(
+    zone: &str,
+    response: &ProbeResponse,
+    value: Option<&str>,
+) -> Result<(), String> {
+    let found = response.header(HEADER);
+    if response.status.is_success() && response.body == zone && found == value.unwrap_or_default() {
         return Ok(());
     }
     Err(format!(
-        "the gateway of zone {zone} answered {} {:?} with {HEADER} {found:?}, expected {zone:?} with {:?}",
-        answer.status,
-        answer.body,
+        "the gateway in zone {zone} returned {} {:?} with {HEADER} {found:?}, expected {zone:?} with {:?}",
+        response.status,
+        response.body,
         value.unwrap_or_default()
     ))
 }
 
-/// The status when every zone is connected and every gateway has acknowledged everything.
-pub(super) async fn settled(site: &Playground) -> Result<Status, PlaygroundError> {
+/// Waits until every zone is connected and every gateway has acknowledged its configuration, then
+/// returns the status.
+pub(super) async fn wait_until_synced(deployment: &Playground) -> Result<Status, PlaygroundError> {
     wait_until(
-        "every gateway is shown as acknowledged",
+        "every gateway has acknowledged its configuration",
         DEADLINE,
         || async {
-            let status = site.status().await.map_err(|error| error.to_string())?;
-            for zone in site.zones() {
+            let status = deployment
+                .status()
+                .await
+                .map_err(|error| error.to_string())?;
+            for zone in deployment.zones() {
                 let name = zone.control_plane.name();
-                let shown = status
+                let reported = status
                     .zones
                     .iter()
-                    .find(|shown| shown.name == name && shown.connected == Some(true));
-                let shown =
-                    shown.ok_or_else(|| format!("zone {name} is not shown as connected"))?;
-                let ready = shown
+                    .find(|reported| reported.name == name && reported.connected == Some(true));
+                let reported =
+                    reported.ok_or_else(|| format!("zone {name} is not reported as connected"))?;
+                let ready = reported
                     .proxies
                     .iter()
                     .filter(|proxy| proxy.state == ProxyState::Acknowledged);
                 if ready.count() < usize::from(zone.gateway.is_some()) {
                     return Err(format!(
-                        "the gateway of zone {name} is not shown as acknowledged"
+                        "the gateway in zone {name} has not acknowledged its configuration"
                     ));
                 }
             }

@@ -1,5 +1,7 @@
-//! Requests into another zone and into another mesh, for `torii demo --check`: a mesh `shop`, whose service is in the second zone alone and
-//! whose gateway is in the first, and an application of the mesh `visitors`.
+//! Cross-zone and cross-mesh requests for `torii demo --check`.
+//!
+//! The mesh `shop` has a gateway in the first zone and a service in the second zone only. A client
+//! in the mesh `clients` calls that gateway.
 
 use torii_local::{Playground, PlaygroundError, Server, wait_until};
 
@@ -11,117 +13,139 @@ name: shop
 mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}
 ---
 type: Mesh
-name: visitors
+name: clients
 mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}
 ---
 type: MeshGateway
 mesh: shop
-name: door
-selectors: [{match: {kuma.io/service: door}}]
+name: storefront
+selectors: [{match: {kuma.io/service: storefront}}]
 conf:
   listeners:
-  - {port: 8095, protocol: HTTP, tags: {for: everybody}}
+  - {port: 8095, protocol: HTTP, tags: {for: public}}
   - {port: 8096, protocol: HTTP, crossMesh: true, hostname: shop.mesh, tags: {for: meshes}}
 ---
 type: MeshGatewayRoute
 mesh: shop
-name: door
-selectors: [{match: {kuma.io/service: door}}]
+name: storefront
+selectors: [{match: {kuma.io/service: storefront}}]
 conf: {http: {rules: [{matches: [{path: {match: PREFIX, value: /}}], backends: [{destination: {kuma.io/service: shelf}}]}]}}
 ";
 const INGRESS: &str = "\
 type: ZoneIngress
-name: way-in
-networking: {address: THERE, port: 10001, advertisedAddress: THERE, advertisedPort: 10001}
+name: ingress
+networking: {address: REMOTE_IP, port: 10001, advertisedAddress: REMOTE_IP, advertisedPort: 10001}
 ";
-const SHELF: &str = "\
+const BACKEND: &str = "\
 type: Dataplane
 mesh: shop
 name: shelf
 networking:
-  address: THERE
+  address: REMOTE_IP
   inbound:
-  - {port: 5201, servicePort: 5000, serviceAddress: THERE, tags: {kuma.io/service: shelf, kuma.io/protocol: http}}
+  - {port: 5201, servicePort: 5000, serviceAddress: REMOTE_IP, tags: {kuma.io/service: shelf, kuma.io/protocol: http}}
 ";
-const DOOR: &str = "\
+const GATEWAY: &str = "\
 type: Dataplane
 mesh: shop
-name: door
-networking: {address: HERE, gateway: {type: BUILTIN, tags: {kuma.io/service: door}}}
+name: storefront
+networking: {address: LOCAL_IP, gateway: {type: BUILTIN, tags: {kuma.io/service: storefront}}}
 ";
-const VISITOR: &str = "\
+const CLIENT: &str = "\
 type: Dataplane
-mesh: visitors
-name: visitor
+mesh: clients
+name: client
 networking:
-  address: HERE
-  gateway: {type: DELEGATED, tags: {kuma.io/service: visitor}}
-  outbound: [{address: HERE, port: 8097, tags: {kuma.io/service: door, kuma.io/mesh: shop}}]
+  address: LOCAL_IP
+  gateway: {type: DELEGATED, tags: {kuma.io/service: client}}
+  outbound: [{address: LOCAL_IP, port: 8097, tags: {kuma.io/service: storefront, kuma.io/mesh: shop}}]
 ";
 
-/// Proxies for requests into another zone and another mesh, with the URLs to ask. They run for as long as this is kept.
+/// Proxies and URLs for the cross-zone and cross-mesh requests. The proxies run until this value is
+/// dropped.
 pub(super) struct CrossZoneCheck {
     proxies: Vec<Server>,
-    zone: String,
-    other: String,
-    mesh: String,
+    cross_zone_url: String,
+    remote_zone: String,
+    cross_mesh_url: String,
 }
 
 impl CrossZoneCheck {
-    /// Starts it between two zones.
-    pub(super) async fn open(
-        site: &Playground,
-        [here, there]: [&str; 2],
+    /// Starts the proxies in the two zones.
+    pub(super) async fn start(
+        deployment: &Playground,
+        [local, remote]: [&str; 2],
     ) -> Result<Self, PlaygroundError> {
         let address = |zone: &str| {
-            let index = site.zone(zone)?.index;
-            Ok::<_, PlaygroundError>(site.layout().zone_address(index).to_string())
+            let index = deployment.zone(zone)?.index;
+            Ok::<_, PlaygroundError>(deployment.layout().zone_address(index).to_string())
         };
-        let (own, other) = (address(here)?, address(there)?);
-        site.apply(MESHES).await?;
+        let (local_ip, remote_ip) = (address(local)?, address(remote)?);
+        deployment.apply(MESHES).await?;
         let documents = [
-            (there, "way-in", INGRESS),
-            (there, "shelf", SHELF),
-            (here, "door", DOOR),
-            (here, "visitor", VISITOR),
+            (remote, "ingress", INGRESS),
+            (remote, "shelf", BACKEND),
+            (local, "storefront", GATEWAY),
+            (local, "client", CLIENT),
         ];
         let mut proxies = Vec::new();
         for (zone, name, document) in documents {
-            let document = document.replace("THERE", &other).replace("HERE", &own);
-            proxies.push(site.proxy(zone, name, &document).await?);
+            let document = document
+                .replace("REMOTE_IP", &remote_ip)
+                .replace("LOCAL_IP", &local_ip);
+            proxies.push(deployment.proxy(zone, name, &document).await?);
         }
         Ok(Self {
             proxies,
-            zone: format!("http://{own}:8095/"),
-            mesh: format!("http://{own}:8097/"),
-            other: there.to_owned(),
+            cross_zone_url: format!("http://{local_ip}:8095/"),
+            cross_mesh_url: format!("http://{local_ip}:8097/"),
+            remote_zone: remote.to_owned(),
         })
     }
 
-    /// A service that only the other zone has answers through its ingress.
-    pub(super) async fn ask_zone(&self, site: &Playground) -> Result<(), PlaygroundError> {
-        self.ask(site, "a service of the other zone answers", &self.zone)
-            .await
+    /// Verifies that a service in the remote zone responds through its zone ingress.
+    pub(super) async fn verify_cross_zone(
+        &self,
+        deployment: &Playground,
+    ) -> Result<(), PlaygroundError> {
+        self.verify(
+            deployment,
+            "the service in the remote zone responds",
+            &self.cross_zone_url,
+        )
+        .await
     }
 
-    /// The gateway of another mesh answers an application.
-    pub(super) async fn ask_mesh(&self, site: &Playground) -> Result<(), PlaygroundError> {
-        self.ask(site, "the gateway of another mesh answers", &self.mesh)
-            .await
+    /// Verifies that an application can reach another mesh's gateway.
+    pub(super) async fn verify_cross_mesh(
+        &self,
+        deployment: &Playground,
+    ) -> Result<(), PlaygroundError> {
+        self.verify(
+            deployment,
+            "the cross-mesh gateway responds",
+            &self.cross_mesh_url,
+        )
+        .await
     }
 
-    async fn ask(&self, site: &Playground, what: &str, url: &str) -> Result<(), PlaygroundError> {
-        wait_until(what, DEADLINE, || async {
-            let answer = site.probe().get(url, Some("shop.mesh")).await?;
-            let good = answer.status.is_success() && answer.body == self.other;
-            good.then_some(())
-                .ok_or_else(|| format!("{} {:?}", answer.status, answer.body))
+    async fn verify(
+        &self,
+        deployment: &Playground,
+        description: &str,
+        url: &str,
+    ) -> Result<(), PlaygroundError> {
+        wait_until(description, DEADLINE, || async {
+            let response = deployment.probe().get(url, Some("shop.mesh")).await?;
+            let ok = response.status.is_success() && response.body == self.remote_zone;
+            ok.then_some(())
+                .ok_or_else(|| format!("{} {:?}", response.status, response.body))
         })
         .await
     }
 
-    /// Stops the proxies in good order.
-    pub(super) async fn close(self) {
+    /// Stops the proxies gracefully.
+    pub(super) async fn stop(self) {
         for proxy in self.proxies.iter().rev() {
             proxy.stop().await;
         }

@@ -1,12 +1,14 @@
-//! Suggestions for whoever watches the demo.
+//! Hints that are printed once the demo is running.
 
 use torii_local::Playground;
 
-/// Commands that work as they stand.
-pub(super) fn text(site: &Playground) -> String {
-    let layout = site.layout();
-    let mut text = "\nAsk through the gateways; each answers with its zone's name:\n".to_owned();
-    for zone in site.zones() {
+/// Returns commands that the user can run as printed.
+pub(super) fn text(deployment: &Playground) -> String {
+    let layout = deployment.layout();
+    let mut text =
+        "\nSend requests through the gateways. Each responds with the name of its zone:\n"
+            .to_owned();
+    for zone in deployment.zones() {
         let url = layout.gateway_url(zone.index);
         text.push_str(&format!("  curl -H 'Host: foo.example.com' {url}/\n"));
     }

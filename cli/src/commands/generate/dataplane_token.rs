@@ -11,29 +11,29 @@ use crate::commands::connect;
 use crate::error::{Exit, Failure};
 use crate::output::error::warn;
 use crate::output::{Terminal, print};
-use torii_agent::{ProxyType, StartingProxy, read, variable};
+use torii_agent::{ProxyType, StartingProxy, parse_variable, read};
 use torii_client::context::ConnectionFlags;
 use torii_runtime::duration::DurationArg;
 
-use super::{grouped, tag};
+use super::{group_by_key, tag};
 
 const EXAMPLES: &str = "\
 Examples:
   torii generate dataplane-token --dataplane-file gateway.yaml > gateway.token
   torii generate dataplane-token --tag kuma.io/service=edge-gateway --valid-for 24h
 
-With --dataplane-file the token is good for this very Dataplane: its name, mesh and services. A token without a service is
-good only for a Dataplane that is written in the zone, not for a proxy that brings its own (torii dp run
---dataplane-file): that one could be any service. A zone issues tokens too, good in that zone only.
+With --dataplane-file, the token is bound to that Dataplane's name, mesh and services. A token without a service tag
+works only with a Dataplane that already exists in the zone. It does not work with `torii dp run --dataplane-file`,
+because a self-registering proxy could then claim any service. A token issued by a zone is valid only in that zone.
 
-A token lives 30 days, unless --valid-for says otherwise. Write a new one into the same file before that: torii dp run
-reads it again, and no request is cut.";
+Tokens expire after 30 days unless you set --valid-for. To renew one, overwrite its file before it expires: `torii dp run`
+rereads the file without interrupting traffic.";
 
-/// Issue a token with which a data plane proxy runs
+/// Issue a token for a data plane proxy
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct DataplaneToken {
-    /// File with the Dataplane that the token is for, YAML or JSON; - for standard input
+    /// YAML or JSON file with the Dataplane to bind the token to (- for standard input)
     #[arg(short, long, value_name = "FILE", conflicts_with_all = ["name", "tags"])]
     dataplane_file: Option<PathBuf>,
 
@@ -43,12 +43,12 @@ pub(super) struct DataplaneToken {
         long = "dataplane-var",
         value_name = "KEY=VALUE",
         value_delimiter = ',',
-        value_parser = variable,
+        value_parser = parse_variable,
         requires = "dataplane_file"
     )]
     variables: Vec<(String, String)>,
 
-    /// Name of the Dataplane; any without it
+    /// Name of the Dataplane [default: any name]
     #[arg(
         long,
         value_name = "NAME",
@@ -67,12 +67,12 @@ pub(super) struct DataplaneToken {
     )]
     mesh: String,
 
-    /// Tag that the Dataplane must have; the same key again allows another value
+    /// Tag that the Dataplane must have; repeat a key to allow more values
     #[arg(long = "tag", value_name = "KEY=VALUE", value_delimiter = ',', value_parser = tag)]
     tags: Vec<(String, String)>,
 
-    /// How long, e.g. 720h or 30d
-    #[arg(long, value_name = "TIME", default_value = "720h")]
+    /// Token lifetime, e.g. 720h or 30d
+    #[arg(long, value_name = "DURATION", default_value = "720h")]
     valid_for: DurationArg,
 
     #[command(flatten)]
@@ -86,9 +86,9 @@ impl DataplaneToken {
             let text = read("--dataplane-file", file)?;
             let proxy = StartingProxy::parse(&text, &file.display().to_string(), &variables)?;
             if proxy.proxy_type != ProxyType::Dataplane {
-                let scope = proxy.proxy_type.word();
+                let scope = proxy.proxy_type.as_str();
                 return Err(Failure::Usage(format!(
-                    "{} has a zone's {scope}, whose token `torii generate zone-token --zone ZONE --scope {scope}` makes",
+                    "{} defines a zone {scope}; issue its token with `torii generate zone-token --zone ZONE --scope {scope}`",
                     file.display()
                 )));
             }
@@ -99,20 +99,20 @@ impl DataplaneToken {
             (self.name, self.mesh) = (proxy.name, proxy.mesh);
         } else if !self.tags.iter().any(|(key, _)| key == SERVICE) {
             warn(
-                "this token names no service, so it is good only for a Dataplane that is written in the zone; for a proxy that \
-                 brings its own give --dataplane-file FILE or --tag kuma.io/service=SERVICE",
+                "the token has no kuma.io/service tag, so it works only with a pre-created Dataplane; for a self-registering \
+                 proxy, add --dataplane-file FILE or --tag kuma.io/service=SERVICE",
                 terminal,
             );
         }
         let claims = json!({
             "name": self.name,
             "mesh": self.mesh,
-            "tags": grouped(&self.tags),
+            "tags": group_by_key(&self.tags),
             "type": "dataplane",
             "validFor": self.valid_for.to_go(),
         });
         let client = connect(&self.connection, terminal)?;
-        print(&client.token("dataplane", &claims).await?)?;
+        print(&client.issue_token("dataplane", &claims).await?)?;
         Ok(Exit::Success)
     }
 }

@@ -14,7 +14,7 @@ Examples:
   torii generate user-token --name jo --group mesh-system:admin --valid-for 24h
   torii generate user-token --name ci --group team-a --valid-for 720h > ci.token";
 
-/// Issue a token with which a user or a program calls the REST API
+/// Issue a user token for the REST API
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct UserToken {
@@ -22,12 +22,12 @@ pub(super) struct UserToken {
     #[arg(long, value_name = "NAME")]
     name: String,
 
-    /// Group of the user (repeatable); mesh-system:admin may do everything
+    /// Group of the user (repeatable); mesh-system:admin grants full access
     #[arg(long = "group", value_name = "GROUP", value_delimiter = ',')]
     groups: Vec<String>,
 
-    /// How long, e.g. 720h or 30d
-    #[arg(long, value_name = "TIME", default_value = "24h")]
+    /// Token lifetime, e.g. 720h or 30d
+    #[arg(long, value_name = "DURATION", default_value = "24h")]
     valid_for: DurationArg,
 
     #[command(flatten)]
@@ -39,7 +39,7 @@ impl UserToken {
         let claims =
             json!({"name": self.name, "groups": self.groups, "validFor": self.valid_for.to_go()});
         let client = connect(&self.connection, terminal)?;
-        print(&client.token("user", &claims).await?)?;
+        print(&client.issue_token("user", &claims).await?)?;
         Ok(Exit::Success)
     }
 }

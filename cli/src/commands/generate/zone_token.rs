@@ -13,17 +13,17 @@ use torii_runtime::duration::DurationArg;
 const EXAMPLES: &str = "\
 Examples:
   torii generate zone-token --zone east > east.token
-  torii zone run --name east --token-file east.token";
+  torii zone run --name east --address 127.0.0.21 --token-file east.token";
 
-/// Issue a token with which a zone joins the global
+/// Issue a token for a zone's control plane, ingress or egress
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct ZoneToken {
-    /// Name of the zone; the token is good for no other
+    /// Zone that the token is valid for
     #[arg(long, value_name = "ZONE", value_parser = zone_name)]
     zone: String,
 
-    /// What the token is good for
+    /// Components that can use the token
     #[arg(
         long,
         value_name = "SCOPE",
@@ -33,29 +33,29 @@ pub(super) struct ZoneToken {
     )]
     scope: Vec<Scope>,
 
-    /// How long, e.g. 720h or 30d
-    #[arg(long, value_name = "TIME", default_value = "720h")]
+    /// Token lifetime, e.g. 720h or 30d
+    #[arg(long, value_name = "DURATION", default_value = "720h")]
     valid_for: DurationArg,
 
     #[command(flatten)]
     connection: ConnectionFlags,
 }
 
-/// A name that a zone can have.
+/// Validates a zone name.
 fn zone_name(text: &str) -> Result<String, ZoneConfigError> {
     match is_zone_name(text) {
         true => Ok(text.to_owned()),
-        false => Err(ZoneConfigError::BadName(text.to_owned())),
+        false => Err(ZoneConfigError::InvalidName(text.to_owned())),
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Scope {
-    /// The zone's control plane
+    /// The zone control plane
     Cp,
-    /// Its zone ingresses
+    /// Zone ingresses
     Ingress,
-    /// Its zone egresses
+    /// Zone egresses
     Egress,
 }
 
@@ -74,7 +74,7 @@ impl ZoneToken {
         let scope: Vec<&str> = self.scope.iter().map(|scope| scope.as_str()).collect();
         let claims = json!({"zone": self.zone, "scope": scope, "validFor": self.valid_for.to_go()});
         let client = connect(&self.connection, terminal)?;
-        print(&client.token("zone", &claims).await?)?;
+        print(&client.issue_token("zone", &claims).await?)?;
         Ok(Exit::Success)
     }
 }

@@ -1,4 +1,4 @@
-//! Columns that a table shows, kind by kind: those that fit 80 characters, and with `-o wide` the rest. PURE.
+//! Table columns for each kind. The default columns fit in 80 characters; `-o wide` adds the rest.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -8,37 +8,37 @@ use torii_auth::Validity;
 use torii_resource::kind::Descriptor;
 use torii_resource::{Access, Scope};
 
-use crate::output::age::{left, since};
+use crate::output::age::{remaining, since};
 use crate::output::table::TextTable;
 
-/// Field with the zones that have a Secret; added for a table alone.
+/// Synthetic field with the zones that receive a Secret. Added only for table output.
 pub(super) const ZONES: &str = "torii.io/in-zones";
 
-/// A column that only some kinds have.
+/// A kind-specific column.
 struct Column {
-    head: &'static str,
-    /// Only with `-o wide`.
+    header: &'static str,
+    /// Shown only with `-o wide`.
     wide: bool,
-    of: fn(&Value) -> String,
+    value: fn(&Value) -> String,
 }
 
-const fn column(head: &'static str, of: fn(&Value) -> String) -> Column {
+const fn column(header: &'static str, value: fn(&Value) -> String) -> Column {
     Column {
-        head,
+        header,
         wide: false,
-        of,
+        value,
     }
 }
 
-const fn wide(head: &'static str, of: fn(&Value) -> String) -> Column {
+const fn wide(header: &'static str, value: fn(&Value) -> String) -> Column {
     Column {
-        head,
+        header,
         wide: true,
-        of,
+        value,
     }
 }
 
-/// The columns of a kind, between its name and its age.
+/// Returns the columns of a kind that appear between its name and its age.
 fn columns(kind: &str) -> &'static [Column] {
     match kind {
         "Dataplane" => {
@@ -48,17 +48,17 @@ fn columns(kind: &str) -> &'static [Column] {
                     column("ADDRESS", |dataplane| {
                         text(&dataplane["networking"]["address"])
                     }),
-                    wide("TAGS", |dataplane| every_tag(dataplane).join(" ")),
+                    wide("TAGS", |dataplane| all_tags(dataplane).join(" ")),
                 ]
             }
         }
-        "MeshGateway" => &const { [column("LISTENERS", listeners), wide("SELECTS", selects)] },
+        "MeshGateway" => &const { [column("LISTENERS", listeners), wide("SELECTORS", selectors)] },
         "MeshGatewayRoute" => {
             &const {
                 [
                     column("HOSTS", hosts),
                     column("RULES", rules),
-                    wide("SELECTS", selects),
+                    wide("SELECTORS", selectors),
                 ]
             }
         }
@@ -77,79 +77,80 @@ fn columns(kind: &str) -> &'static [Column] {
     }
 }
 
-/// Resources of one kind as a table.
+/// Renders resources of one kind as a table.
 pub(super) fn table(
     kind: &Descriptor,
     resources: &[Value],
     is_wide: bool,
     now: Timestamp,
 ) -> String {
-    let own = || {
+    let kind_columns = || {
         let columns = columns(kind.name).iter();
         columns.filter(move |column| is_wide || !column.wide)
     };
-    let mut heads = match kind.scope {
+    let mut headers = match kind.scope {
         Scope::Mesh => vec!["MESH", "NAME"],
         Scope::Global => vec!["NAME"],
     };
-    heads.extend(own().map(|column| column.head));
-    heads.push("AGE");
+    headers.extend(kind_columns().map(|column| column.header));
+    headers.push("AGE");
     let secrets = kind.access == Access::Admin;
     if secrets {
-        heads.push("ENDS IN");
+        headers.push("EXPIRES IN");
     }
-    let located = resources.iter().any(|resource| resource[ZONES].is_array());
-    if located {
-        heads.push("ZONES");
+    let has_zones = resources.iter().any(|resource| resource[ZONES].is_array());
+    if has_zones {
+        headers.push("ZONES");
     }
-    let mut grid = TextTable::new(&heads, false);
+    let mut output = TextTable::new(&headers, false);
     for resource in resources {
-        let mut cells = Vec::with_capacity(heads.len());
+        let mut cells = Vec::with_capacity(headers.len());
         if kind.scope == Scope::Mesh {
             cells.push(text(&resource["mesh"]));
         }
         cells.push(text(&resource["name"]));
-        cells.extend(own().map(|column| (column.of)(resource)));
+        cells.extend(kind_columns().map(|column| (column.value)(resource)));
         cells.push(since(&text(&resource["creationTime"]), now));
         if secrets {
-            cells.push(certificate(resource, now));
+            cells.push(certificate_validity(resource, now));
         }
-        if located {
-            cells.push(few(each(&resource[ZONES]).map(text).collect()));
+        if has_zones {
+            cells.push(abbreviate(items(&resource[ZONES]).map(text).collect()));
         }
-        grid.plain(cells.iter().map(String::as_str));
+        output.plain_row(cells.iter().map(String::as_str));
     }
-    grid.render()
+    output.render()
 }
 
-/// Remaining validity of the certificate in a Secret; nothing for other Secrets.
-fn certificate(secret: &Value, now: Timestamp) -> String {
+/// Returns the remaining validity of the certificate in a Secret, or an empty string if it has
+/// none.
+fn certificate_validity(secret: &Value, now: Timestamp) -> String {
     let data = BASE64.decode(text(&secret["data"])).unwrap_or_default();
-    Validity::of_pem(&data).map_or_else(String::new, |validity| left(validity.until, now))
+    Validity::from_pem(&data).map_or_else(String::new, |validity| remaining(validity.until, now))
 }
 
 fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
-fn each(value: &Value) -> impl Iterator<Item = &Value> {
+fn items(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-/// `a, b`, or how many there are when that would be long.
-fn few(mut texts: Vec<String>) -> String {
-    const FITS: usize = 36;
+/// Joins values as `a, b`, or abbreviates them as `a +1` if the result is too long.
+fn abbreviate(mut texts: Vec<String>) -> String {
+    const MAX_WIDTH: usize = 36;
     texts.dedup();
     let joined = texts.join(", ");
     match texts.first() {
-        Some(first) if joined.chars().count() > FITS && texts.len() > 1 => {
+        Some(first) if joined.chars().count() > MAX_WIDTH && texts.len() > 1 => {
             format!("{first} +{}", texts.len() - 1)
         }
         _ => joined,
     }
 }
 
-/// `https://foo.example.com:8443`
+/// Formats listeners as `https://foo.example.com:8443`.
 fn listeners(gateway: &Value) -> String {
     let listener = |listener: &Value| {
         let protocol = text(&listener["protocol"]).to_lowercase();
@@ -159,43 +160,44 @@ fn listeners(gateway: &Value) -> String {
         };
         format!("{protocol}://{host}:{}", listener["port"])
     };
-    few(each(&gateway["conf"]["listeners"]).map(listener).collect())
+    abbreviate(items(&gateway["conf"]["listeners"]).map(listener).collect())
 }
 
-fn selects(resource: &Value) -> String {
-    let matches = each(&resource["selectors"]).filter_map(|selector| selector["match"].as_object());
+fn selectors(resource: &Value) -> String {
+    let matches =
+        items(&resource["selectors"]).filter_map(|selector| selector["match"].as_object());
     let tags = matches.flatten();
     let tags = tags.map(|(key, value)| format!("{key}={}", text(value)));
     tags.collect::<Vec<_>>().join(" ")
 }
 
 fn hosts(route: &Value) -> String {
-    let hosts: Vec<String> = each(&route["conf"]["http"]["hostnames"])
+    let hosts: Vec<String> = items(&route["conf"]["http"]["hostnames"])
         .map(text)
         .collect();
     if hosts.is_empty() {
         return "*".to_owned();
     }
-    few(hosts)
+    abbreviate(hosts)
 }
 
 fn rules(route: &Value) -> String {
-    let count = |protocol: &str| each(&route["conf"][protocol]["rules"]).count();
+    let count = |protocol: &str| items(&route["conf"][protocol]["rules"]).count();
     (count("http") + count("tcp")).to_string()
 }
 
 fn services(dataplane: &Value) -> String {
-    let tags = every_tag(dataplane);
+    let tags = all_tags(dataplane);
     let services = tags
         .iter()
         .filter_map(|tag| tag.strip_prefix("kuma.io/service="));
-    few(services.map(str::to_owned).collect())
+    abbreviate(services.map(str::to_owned).collect())
 }
 
-/// All tags of a Dataplane's inbounds and gateway, once each, in order.
-fn every_tag(dataplane: &Value) -> Vec<String> {
+/// Returns the sorted, deduplicated tags of a Dataplane's inbounds and gateway.
+fn all_tags(dataplane: &Value) -> Vec<String> {
     let networking = &dataplane["networking"];
-    let mut tags: Vec<String> = each(&networking["inbound"])
+    let mut tags: Vec<String> = items(&networking["inbound"])
         .chain([&networking["gateway"]])
         .filter_map(|part| part["tags"].as_object())
         .flatten()
@@ -213,24 +215,24 @@ mod tests {
     use super::*;
     use crate::commands::kind_arg;
 
-    fn shown(name: &str, resource: Value, is_wide: bool) -> String {
+    fn render(name: &str, resource: Value, is_wide: bool) -> String {
         let now = "2026-03-01T12:00:00Z".parse().unwrap();
         table(kind_arg::find(name).unwrap(), &[resource], is_wide, now)
     }
 
     #[test]
-    fn a_kind_without_columns_of_its_own_shows_name_and_age() {
+    fn kind_without_extra_columns_shows_name_and_age() {
         let retry = json!({"mesh": "default", "name": "r", "creationTime": "2026-03-01T11:00:00Z"});
         assert_eq!(
-            shown("Retry", retry, true),
+            render("Retry", retry, true),
             "MESH     NAME  AGE\ndefault  r     60m\n"
         );
         let zone = json!({"type": "Zone", "name": "east", "creationTime": "2026-03-01T11:59:30Z"});
-        assert_eq!(shown("Zone", zone, false), "NAME  AGE\neast  30s\n");
+        assert_eq!(render("Zone", zone, false), "NAME  AGE\neast  30s\n");
     }
 
     #[test]
-    fn gateways_show_where_they_listen() {
+    fn gateways_show_listeners() {
         let gateway = json!({
             "mesh": "default", "name": "edge",
             "selectors": [{"match": {"kuma.io/service": "edge"}}],
@@ -240,10 +242,10 @@ mod tests {
             ]},
         });
         assert_eq!(
-            shown("MeshGateway", gateway.clone(), false),
+            render("MeshGateway", gateway.clone(), false),
             "MESH     NAME  LISTENERS       AGE\ndefault  edge  http://*:80 +1  -\n"
         );
-        assert!(shown("MeshGateway", gateway, true).contains("kuma.io/service=edge"));
+        assert!(render("MeshGateway", gateway, true).contains("kuma.io/service=edge"));
     }
 
     #[test]
@@ -253,28 +255,28 @@ mod tests {
             "conf": {"http": {"hostnames": ["a.example.com"], "rules": [{}, {}]}},
         });
         assert_eq!(
-            shown("MeshGatewayRoute", route, false),
+            render("MeshGatewayRoute", route, false),
             "MESH     NAME  HOSTS          RULES  AGE\ndefault  r     a.example.com  2      -\n"
         );
     }
 
     #[test]
-    fn secrets_show_which_zones_have_them() {
+    fn secrets_show_zones() {
         let mut secret = json!({"mesh": "default", "name": "site"});
-        let alone = shown("Secret", secret.clone(), false);
+        let without_zones = render("Secret", secret.clone(), false);
         assert_eq!(
-            alone,
-            "MESH     NAME  AGE  ENDS IN\ndefault  site  -    -\n"
+            without_zones,
+            "MESH     NAME  AGE  EXPIRES IN\ndefault  site  -    -\n"
         );
         secret[ZONES] = json!(["east", "west"]);
         assert_eq!(
-            shown("Secret", secret, false),
-            "MESH     NAME  AGE  ENDS IN  ZONES\ndefault  site  -    -        east, west\n"
+            render("Secret", secret, false),
+            "MESH     NAME  AGE  EXPIRES IN  ZONES\ndefault  site  -    -           east, west\n"
         );
     }
 
     #[test]
-    fn dataplanes_show_services_and_only_wide_every_tag() {
+    fn dataplanes_show_tags_only_in_wide_output() {
         let dataplane = json!({
             "mesh": "default", "name": "app", "creationTime": "",
             "networking": {"address": "10.0.0.1", "inbound": [
@@ -283,9 +285,9 @@ mod tests {
             ]},
         });
         assert_eq!(
-            shown("Dataplane", dataplane.clone(), false),
+            render("Dataplane", dataplane.clone(), false),
             "MESH     NAME  SERVICE  ADDRESS   AGE\ndefault  app   app      10.0.0.1  -\n"
         );
-        assert!(shown("Dataplane", dataplane, true).contains("a=b kuma.io/service=app"));
+        assert!(render("Dataplane", dataplane, true).contains("a=b kuma.io/service=app"));
     }
 }

@@ -1,71 +1,74 @@
-//! `torii get names`: what applications may ask for, and who lost a name to whom.
+//! `torii get hostnames`: lists mesh hostnames and hostname conflicts.
 
 use torii_api::inspect::hostnames::{HostnameEntry, HostnameList};
 
 use crate::error::{Exit, Failure};
-use crate::output::error::tell;
+use crate::output::error::print_stderr;
 use crate::output::table::TextTable;
 use crate::output::{OutputFormat, print, print_document};
 use torii_client::RestClient;
 
-/// Words for the names of the mesh, in the place of a kind.
-pub(super) const NAMES: [&str; 4] = ["hostnames", "hostname", "names", "name"];
-/// Most meshes that a row names.
-const MESHES: usize = 3;
+/// Arguments that select hostnames instead of a kind.
+pub(super) const KIND_ALIASES: [&str; 4] = ["hostnames", "hostname", "names", "name"];
+/// Maximum number of meshes listed in a row.
+const MAX_MESHES: usize = 3;
 
-/// Shows them all, or one; those of a mesh, or of all.
+/// Prints all hostnames or a single one, optionally limited to one mesh.
 pub(super) async fn show(
     client: &RestClient,
     mesh: Option<&str>,
-    wanted: Option<&str>,
+    hostname: Option<&str>,
     format: OutputFormat,
 ) -> Result<Exit, Failure> {
-    let mut names = client.names().await?;
+    let mut list = client.hostnames().await?;
     if let Some(mesh) = mesh {
-        keep_those_of(mesh, &mut names);
+        retain_mesh(mesh, &mut list);
     }
-    if let Some(wanted) = wanted {
-        let wanted = wanted.trim_end_matches('.').to_ascii_lowercase();
-        names
-            .names
-            .retain(|one| one.name == wanted || one.aliases.contains(&wanted));
-        names
-            .lost
-            .retain(|lost| lost.name.eq_ignore_ascii_case(&wanted));
-        if names == HostnameList::default() {
-            let place = mesh.map_or_else(String::new, |mesh| format!(" in mesh {mesh}"));
+    if let Some(hostname) = hostname {
+        let hostname = hostname.trim_end_matches('.').to_ascii_lowercase();
+        list.names
+            .retain(|entry| entry.name == hostname || entry.aliases.contains(&hostname));
+        list.lost
+            .retain(|unassigned| unassigned.name.eq_ignore_ascii_case(&hostname));
+        if list == HostnameList::default() {
+            let scope = mesh.map_or_else(String::new, |mesh| format!(" in mesh {mesh}"));
             return Err(Failure::Other(format!(
-                "nothing gives the name {wanted}{place}: `torii get names` shows those that there are. The name of a service that has gone still resolves for an hour, and leads to nobody"
+                "hostname {hostname} not found{scope}; run `torii get hostnames` to list hostnames. The hostname of a removed service keeps resolving for an hour but has no endpoints"
             )));
         }
     }
     match format {
-        OutputFormat::Table => tables(&names)?,
-        format => print_document(&names, format)?,
+        OutputFormat::Table => tables(&list)?,
+        format => print_document(&list, format)?,
     }
     Ok(Exit::Success)
 }
 
-/// Leaves what applications of one mesh get, and do not get.
-fn keep_those_of(mesh: &str, names: &mut HostnameList) {
-    let is_among = |meshes: &mut Vec<String>| {
-        meshes.retain(|one| one == mesh);
+/// Keeps only the assigned and unassigned hostnames that are visible in `mesh`.
+fn retain_mesh(mesh: &str, list: &mut HostnameList) {
+    let retain_visible = |meshes: &mut Vec<String>| {
+        meshes.retain(|entry| entry == mesh);
         !meshes.is_empty()
     };
-    names.names.retain_mut(|name| {
-        name.ports.retain_mut(|port| is_among(&mut port.meshes));
+    list.names.retain_mut(|name| {
+        name.ports
+            .retain_mut(|port| retain_visible(&mut port.meshes));
         !name.ports.is_empty()
     });
-    names.lost.retain_mut(|lost| is_among(&mut lost.meshes));
+    list.lost
+        .retain_mut(|unassigned| retain_visible(&mut unassigned.meshes));
 }
 
-fn tables(names: &HostnameList) -> Result<(), Failure> {
-    let mut served = TextTable::new(&["NAME", "ADDRESS", "PORT", "LEADS TO", "FROM MESH"], false);
-    for name in &names.names {
+fn tables(list: &HostnameList) -> Result<(), Failure> {
+    let mut assigned = TextTable::new(
+        &["HOSTNAME", "ADDRESS", "PORT", "TARGET", "VISIBLE IN"],
+        false,
+    );
+    for name in &list.names {
         let address = address(name);
         for port in &name.ports {
             let (number, meshes) = (port.port.to_string(), meshes(&port.meshes));
-            served.plain([
+            assigned.plain_row([
                 name.name.as_str(),
                 &address,
                 &number,
@@ -74,45 +77,43 @@ fn tables(names: &HostnameList) -> Result<(), Failure> {
             ]);
         }
     }
-    match served.is_empty() {
-        true => {
-            tell("no names: there are no services, and no gateways that are open to all meshes")
-        }
-        false => print(&served.render())?,
+    match assigned.is_empty() {
+        true => print_stderr("no hostnames found: there are no services or cross-mesh gateways"),
+        false => print(&assigned.render())?,
     }
-    if names.lost.is_empty() {
+    if list.lost.is_empty() {
         return Ok(());
     }
-    let mut lost = TextTable::new(
-        &["NOT GIVEN", "PORT", "WANTED BY", "FROM MESH", "WHY"],
+    let mut unassigned = TextTable::new(
+        &["UNASSIGNED", "PORT", "REQUESTED BY", "VISIBLE IN", "REASON"],
         false,
     );
-    for one in &names.lost {
-        let number = match one.port {
+    for entry in &list.lost {
+        let number = match entry.port {
             0 => "-".to_owned(),
             port => port.to_string(),
         };
-        let meshes = meshes(&one.meshes);
-        lost.plain([
-            one.name.as_str(),
+        let meshes = meshes(&entry.meshes);
+        unassigned.plain_row([
+            entry.name.as_str(),
             &number,
-            &one.provider,
+            &entry.provider,
             &meshes,
-            &one.reason,
+            &entry.reason,
         ]);
     }
-    print(&format!("\n{}", lost.render()))
+    print(&format!("\n{}", unassigned.render()))
 }
 
 fn address(name: &HostnameEntry) -> String {
-    let of_now = |v4: bool| name.addresses.iter().find(|one| one.is_ipv4() == v4);
-    let of_now: Vec<_> = [of_now(true), of_now(false)]
+    let current = |v4: bool| name.addresses.iter().find(|entry| entry.is_ipv4() == v4);
+    let current: Vec<_> = [current(true), current(false)]
         .into_iter()
         .flatten()
         .collect();
-    match of_now.as_slice() {
+    match current.as_slice() {
         [] => "(none yet)".to_owned(),
-        some => some
+        addresses => addresses
             .iter()
             .map(ToString::to_string)
             .collect::<Vec<_>>()
@@ -121,8 +122,8 @@ fn address(name: &HostnameEntry) -> String {
 }
 
 fn meshes(meshes: &[String]) -> String {
-    match meshes.len().saturating_sub(MESHES) {
+    match meshes.len().saturating_sub(MAX_MESHES) {
         0 => meshes.join(","),
-        more => format!("{} and {more} more", meshes[..MESHES].join(",")),
+        more => format!("{} and {more} more", meshes[..MAX_MESHES].join(",")),
     }
 }

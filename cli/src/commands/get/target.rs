@@ -1,4 +1,4 @@
-//! Arguments of `torii get`, as people write them: `KIND`, `KIND,KIND`, `KIND NAME`, `KIND/NAME`, `all`. PURE.
+//! Parses the arguments of `torii get`: `KIND`, `KIND,KIND`, `KIND NAME`, `KIND/NAME` or `all`.
 
 use torii_resource::kind::Descriptor;
 use torii_resource::{Access, registry};
@@ -7,28 +7,28 @@ use crate::commands::kind_arg;
 use crate::commands::resource_arg::split;
 use crate::error::Failure;
 
-/// Resources that are to be shown.
+/// The resources to show.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum GetTarget {
-    /// Resource of this kind and name.
+    /// One resource, by kind and name.
     One(&'static Descriptor, String),
-    /// Everything of some kinds.
+    /// All resources of the given kinds.
     Kinds(Vec<&'static Descriptor>),
-    /// Resources of all kinds, as far as the caller may read them.
+    /// All resources that the caller can read.
     All,
 }
 
 impl GetTarget {
-    /// From the two arguments.
+    /// Parses the `KIND` and `NAME` arguments.
     ///
     /// # Errors
-    /// When a kind is not known, or a name stands with several kinds.
-    pub(super) fn parse(what: &str, name: Option<&str>) -> Result<Self, Failure> {
-        let (what, name) = split(what, name)?;
-        let all = what.eq_ignore_ascii_case("all");
+    /// Fails if a kind is unknown or a name is combined with multiple kinds.
+    pub(super) fn parse(kind_arg_text: &str, name: Option<&str>) -> Result<Self, Failure> {
+        let (kind_arg_text, name) = split(kind_arg_text, name)?;
+        let all = kind_arg_text.eq_ignore_ascii_case("all");
         let kinds: Vec<_> = match all {
             true => Vec::new(),
-            false => what
+            false => kind_arg_text
                 .split(',')
                 .map(kind_arg::find)
                 .collect::<Result<_, _>>()?,
@@ -38,12 +38,12 @@ impl GetTarget {
             (None, _) => Ok(Self::Kinds(kinds)),
             (Some(name), [kind]) => Ok(Self::One(kind, name.to_owned())),
             (Some(name), _) => Err(Failure::Usage(format!(
-                "{name:?} can be of one kind only: ask for each kind by itself"
+                "a name ({name:?}) requires exactly one kind; get each kind separately"
             ))),
         }
     }
 
-    /// The kinds; without those that no caller can read.
+    /// Returns the selected kinds, excluding internal ones.
     pub(super) fn kinds(&self) -> Vec<&'static Descriptor> {
         match self {
             Self::One(kind, _) => vec![kind],
@@ -61,8 +61,8 @@ impl GetTarget {
 mod tests {
     use super::*;
 
-    fn parse(what: &str, name: Option<&str>) -> Result<String, u8> {
-        match GetTarget::parse(what, name) {
+    fn parse(kinds: &str, name: Option<&str>) -> Result<String, u8> {
+        match GetTarget::parse(kinds, name) {
             Ok(GetTarget::One(kind, name)) => Ok(format!("{} {name}", kind.name)),
             Ok(GetTarget::Kinds(kinds)) => {
                 let names: Vec<_> = kinds.iter().map(|kind| kind.name).collect();
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn all_ways_to_name_resources_are_understood() {
+    fn parse_accepts_all_argument_forms() {
         let cases = [
             ("zones", None, Ok("Zone")),
             ("meshgateway", Some("edge"), Ok("MeshGateway edge")),
@@ -86,14 +86,14 @@ mod tests {
             ("zones,", None, Err(2)),
             ("all", Some("a"), Err(2)),
         ];
-        for (what, name, expected) in cases {
+        for (kinds, name, expected) in cases {
             let expected = expected.map(str::to_owned);
-            assert_eq!(parse(what, name), expected, "{what} {name:?}");
+            assert_eq!(parse(kinds, name), expected, "{kinds} {name:?}");
         }
     }
 
     #[test]
-    fn all_has_no_kind_that_nobody_can_read() {
+    fn all_excludes_internal_kinds() {
         let kinds = GetTarget::All.kinds();
         assert!(kinds.len() > 10);
         assert!(kinds.iter().all(|kind| kind.access != Access::Internal));

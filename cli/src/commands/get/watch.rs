@@ -1,4 +1,4 @@
-//! `torii get --watch`: a line for each change.
+//! `torii get --watch`: prints one line per change.
 
 use std::collections::BTreeSet;
 
@@ -7,24 +7,25 @@ use torii_api::WatchChange;
 
 use crate::commands::kind_arg;
 use crate::error::Failure;
-use crate::output::{print_on, written};
+use crate::output::{print_streaming, serialize_document};
 use torii_client::RestClient;
 
-use super::{Get, GetTarget, OfKind, OutputFormat, Shape};
+use super::{Get, GetFormat, GetTarget, KindResources, OutputFormat};
 
-/// Field of what is gone.
-const DELETED: &str = "deletedByRevision";
+/// Field that marks a deleted resource.
+const DELETED_FIELD: &str = "deletedByRevision";
 
-/// Prints what happens after `from` to what is wanted, until the process ends, nobody reads it, or the control plane has lost the thread.
+/// Prints changes to the selected resources after revision `from`, until the process exits,
+/// standard output closes, or the watch falls too far behind.
 pub(super) async fn watch(
     client: &RestClient,
     get: &Get,
-    wanted: &GetTarget,
-    found: &[OfKind],
+    target: &GetTarget,
+    found: &[KindResources],
     from: u64,
 ) -> Result<(), Failure> {
     let kinds: Vec<_> = found.iter().map(|(kind, _)| *kind).collect();
-    let mut known: BTreeSet<String> = found
+    let mut existing: BTreeSet<String> = found
         .iter()
         .flat_map(|(kind, resources)| {
             resources.iter().map(|resource| {
@@ -35,35 +36,36 @@ pub(super) async fn watch(
         .collect();
     client
         .watch(&kinds, from, |revision, change| {
-            if !concerns(&change, get, wanted) {
+            if !is_selected(&change, get, target) {
                 return Ok(());
             }
             let kind = kind_arg::find(&change.r#type)?;
             let title = kind_arg::title(kind, &change.mesh, &change.name);
-            let what = match &change.resource {
+            let action = match &change.resource {
                 None => {
-                    known.remove(&title);
+                    existing.remove(&title);
                     "deleted"
                 }
-                Some(_) if known.insert(title.clone()) => "created",
+                Some(_) if existing.insert(title.clone()) => "created",
                 Some(_) => "updated",
             };
             match get.output {
-                Shape::Json => print_on(&document(change, revision).to_string()),
-                Shape::Yaml => {
-                    let document = written(&document(change, revision), OutputFormat::Yaml)?;
-                    print_on(&format!("---\n{document}"))
+                GetFormat::Json => print_streaming(&document(change, revision).to_string()),
+                GetFormat::Yaml => {
+                    let document =
+                        serialize_document(&document(change, revision), OutputFormat::Yaml)?;
+                    print_streaming(&format!("---\n{document}"))
                 }
-                _ => print_on(&format!("{title} {what} by revision {revision}")),
+                _ => print_streaming(&format!("{title} {action} at revision {revision}")),
             }
         })
         .await?;
     Err(Failure::Other(
-        "too much has changed at once to tell it all: start again".to_owned(),
+        "the watch fell too far behind; run the command again".to_owned(),
     ))
 }
 
-/// The changed resource; of one that is gone, what it was and which revision deleted it.
+/// Returns the changed resource or, for a deletion, its identity and the deleting revision.
 fn document(change: WatchChange, revision: u64) -> Value {
     let WatchChange {
         r#type,
@@ -72,17 +74,17 @@ fn document(change: WatchChange, revision: u64) -> Value {
         resource,
     } = change;
     resource.unwrap_or_else(|| match mesh.as_str() {
-        "" => json!({"type": r#type, "name": name, DELETED: revision}),
-        mesh => json!({"type": r#type, "mesh": mesh, "name": name, DELETED: revision}),
+        "" => json!({"type": r#type, "name": name, DELETED_FIELD: revision}),
+        mesh => json!({"type": r#type, "mesh": mesh, "name": name, DELETED_FIELD: revision}),
     })
 }
 
-fn concerns(change: &WatchChange, get: &Get, wanted: &GetTarget) -> bool {
-    let named = match wanted {
+fn is_selected(change: &WatchChange, get: &Get, target: &GetTarget) -> bool {
+    let name_matches = match target {
         GetTarget::One(_, name) => *name == change.name,
         _ => true,
     };
-    named && (get.all_meshes || change.mesh.is_empty() || change.mesh == get.within.mesh())
+    name_matches && (get.all_meshes || change.mesh.is_empty() || change.mesh == get.mesh_arg.mesh())
 }
 
 #[cfg(test)]
@@ -90,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn programs_are_told_of_deletions_as_they_are_told_of_resources() {
+    fn deletion_is_reported_as_document() {
         let change = |resource| WatchChange {
             r#type: "Mesh".to_owned(),
             mesh: String::new(),
@@ -99,7 +101,7 @@ mod tests {
         };
         let resource = json!({"type": "Mesh", "name": "shop"});
         assert_eq!(document(change(Some(resource.clone())), 7), resource);
-        let gone = json!({"type": "Mesh", "name": "shop", "deletedByRevision": 7});
-        assert_eq!(document(change(None), 7), gone);
+        let deleted = json!({"type": "Mesh", "name": "shop", "deletedByRevision": 7});
+        assert_eq!(document(change(None), 7), deleted);
     }
 }

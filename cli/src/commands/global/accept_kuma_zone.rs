@@ -8,14 +8,14 @@ use crate::output::{Terminal, error};
 use torii_client::context::ConnectionFlags;
 
 const EXAMPLES: &str = "\
-A zone of Kuma's needs private keys that one of Torii's does without. So once a zone was Torii's, nobody gets them by saying that
-it is Kuma's: he would only need the zone's token. `torii status` shows when that was tried. When the zone really is to be Kuma's
-again, or to run an earlier build of Torii, this command says so; it counts until a zone of Torii's comes by the name.
+Kuma zones need private keys that Torii zones do not. To keep a stolen zone token from exposing those keys, a zone that
+has connected as Torii cannot later connect as Kuma. `torii status` reports such attempts. Run this command to move a zone
+back to Kuma or to an earlier Torii build. The approval lasts until a Torii zone connects with that name again.
 
-Examples:
+Example:
   torii global accept-kuma-zone east";
 
-/// Let a zone that was Torii's be Kuma's from now on
+/// Allow a former Torii zone to connect as a Kuma zone
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct AcceptKumaZone {
@@ -32,7 +32,7 @@ impl AcceptKumaZone {
         let client = connect(&self.connection, terminal)?;
         client.accept_kuma_zone(&self.zone).await?;
         let note = format!(
-            "zone {} may be Kuma's: if it comes as such, it gets private keys",
+            "zone {} can now connect as a Kuma zone and will then receive private keys",
             self.zone
         );
         error::note(&note, terminal);

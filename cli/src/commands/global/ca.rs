@@ -1,4 +1,4 @@
-//! `torii global authority`.
+//! `torii global ca`.
 
 use std::time::{Duration, Instant};
 
@@ -12,40 +12,43 @@ use torii_client::context::ConnectionFlags;
 use torii_runtime::duration::DurationOrSeconds;
 
 const EXAMPLES: &str = "\
-Nodes prove themselves by certificates of the cluster's own authority (CA). Whoever was a node knows its key: make another one after
-`torii global members remove`. It goes in steps, and cuts nobody off: zones, and the context files of users, learn to trust the new
-authority with their next contact; then nodes get certificates of it; then the old one counts no more. When somebody has not learnt
-it yet, the command says who, and stops. Run it again later: it goes on where it was.
+Nodes authenticate with certificates from the cluster's CA. Every former node has the CA key, so rotate the CA after
+`torii global members remove`. A rotation has three phases and causes no downtime:
+  1. Zones and CLI contexts start trusting the new CA the next time they connect.
+  2. Nodes switch to certificates from the new CA.
+  3. The old CA is retired.
+If a client does not trust the new CA yet, the command lists it and stops. Run the command again to resume.
 
-Zones of Kuma's, `kumactl` and curl trust a file, and cannot say what is in it. Put there what --certificates prints, and tell
-the command by name who has it now.
+Kuma zones, `kumactl` and curl read a CA file and cannot report its contents. Update that file with the output of
+--bundle, then confirm each of these clients by name with --assume-trusted.
 
 Examples:
-  torii global authority                      whether a change is under way, and for whom it waits
-  torii global authority --rotate             make another authority, or go on with it
-  torii global authority --certificates > new.crt    for zones of Kuma's and other clients that trust a file
-  torii global authority --rotate --informed kuma-1  go on: zone kuma-1 has that file";
+  torii global ca                                   show the rotation phase and what it is waiting for
+  torii global ca --rotate                          start or resume a rotation
+  torii global ca --bundle > new.crt                export the trust bundle for Kuma zones and other clients
+  torii global ca --rotate --assume-trusted kuma-1  resume after updating the CA file of zone kuma-1";
 
-/// Between two questions.
-const PAUSE: Duration = Duration::from_millis(300);
+/// Interval between polls of the rotation.
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
-/// Show or change the authority (CA) that the global proves itself by
+/// Show or rotate the global control plane's CA
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct CaCommand {
-    /// Make another one, or go on with that
+    /// Start or resume a CA rotation
     #[arg(long)]
     rotate: bool,
 
-    /// Go on although some have not learnt the new one: they are cut off until their file has it
+    /// Continue even if some clients do not trust the new CA; they cannot connect until their CA
+    /// file is updated
     #[arg(long, alias = "cut-off", requires = "rotate")]
-    cut_off: bool,
+    force: bool,
 
-    /// A zone or user whose file has the new certificates by now; repeatable
+    /// Zone or user whose CA file already has the new bundle (repeatable)
     #[arg(long, alias = "informed", value_name = "NAME", requires = "rotate")]
-    informed: Vec<String>,
+    assume_trusted: Vec<String>,
 
-    /// How long to wait for those who are connected
+    /// Seconds to wait for connected clients to trust the new CA
     #[arg(
         long,
         alias = "patience",
@@ -53,11 +56,11 @@ pub(super) struct CaCommand {
         default_value = "30s",
         requires = "rotate"
     )]
-    patience: DurationOrSeconds,
+    timeout: DurationOrSeconds,
 
-    /// Print the certificates to trust (PEM)
+    /// Print the trust bundle (PEM)
     #[arg(long, alias = "certificates", conflicts_with = "rotate")]
-    certificates: bool,
+    bundle: bool,
 
     #[command(flatten)]
     connection: ConnectionFlags,
@@ -69,69 +72,73 @@ impl CaCommand {
             return self.rotate(terminal).await;
         }
         let client = connect(&self.connection, terminal)?;
-        let now = client.authorities().await?;
-        if self.certificates {
-            print(&now.authorities.bundle())?;
+        let status = client.ca_status().await?;
+        if self.bundle {
+            print(&status.trust_bundle.bundle())?;
         } else {
-            print(&told(&now))?;
+            print(&render_status(&status))?;
         }
         Ok(Exit::Success)
     }
 
     async fn rotate(&self, terminal: Terminal) -> Result<Exit, Failure> {
-        let began = Instant::now();
-        let patience = self.patience.0;
-        // Whoever is connected learns within moments, and is not to be cut off for that.
-        let cut_off = || self.cut_off && began.elapsed() >= patience;
-        let limit = if self.cut_off { patience * 2 } else { patience };
+        let started = Instant::now();
+        let timeout = self.timeout.0;
+        // Connected clients update within moments, so force only after the timeout.
+        let force = || self.force && started.elapsed() >= timeout;
+        let limit = if self.force { timeout * 2 } else { timeout };
         let mut step = None;
         loop {
-            // Each time anew: the context learns on the way whom to trust.
+            // Reconnect each time to pick up the trust bundle that the previous request stored.
             let client = connect(&self.connection, terminal)?;
-            let advance = CaRotationRequest {
+            let request = CaRotationRequest {
                 begin: step.is_none(),
-                cut_off: cut_off(),
-                informed: self.informed.clone(),
+                force: force(),
+                assume_trusted: self.assume_trusted.clone(),
             };
-            let now = client.advance_authorities(advance).await?;
-            if now.step != step {
-                step = now.step;
-                error::note(about(now.step), terminal);
+            let status = client.advance_ca_rotation(request).await?;
+            if status.phase != step {
+                step = status.phase;
+                error::note(describe_phase(status.phase), terminal);
             }
-            if now.step == Some(CaRotationPhase::Done) {
+            if status.phase == Some(CaRotationPhase::Complete) {
                 return Ok(Exit::Success);
             }
-            if began.elapsed() >= limit {
+            if started.elapsed() >= limit {
                 return Err(Failure::Other(format!(
-                    "this waits for some, and goes on when the command is run again:\n{}\nWith --cut-off it goes on without them, but for nodes: zones and users among them get no answer until their file has the new \
-                     certificates. Gateways serve on.",
-                    waits(&now).trim_end()
+                    "the CA rotation is blocked; run the command again to resume:\n{}\n--force skips zones and users, but not nodes. Skipped clients cannot connect until their CA file has the new \
+                     bundle. Gateways keep serving.",
+                    render_blockers(&status).trim_end()
                 )));
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
 
-const fn about(step: Option<CaRotationPhase>) -> &'static str {
+const fn describe_phase(step: Option<CaRotationPhase>) -> &'static str {
     match step {
-        None => "the cluster has the authority that it began with",
-        Some(CaRotationPhase::Learn) => "there is a new authority: everybody learns to trust it",
-        Some(CaRotationPhase::Issue) => "nodes change to certificates of the new authority",
-        Some(CaRotationPhase::Done) => "the cluster proves itself by its new authority alone",
+        None => "the cluster uses its initial CA",
+        Some(CaRotationPhase::Trust) => "distributing the new CA to clients",
+        Some(CaRotationPhase::Reissue) => "switching nodes to certificates from the new CA",
+        Some(CaRotationPhase::Complete) => "CA rotation complete: the cluster uses only the new CA",
     }
 }
 
-fn told(now: &CaStatus) -> String {
-    format!("{}\n{}", about(now.step), waits(now))
+fn render_status(status: &CaStatus) -> String {
+    format!(
+        "{}\n{}",
+        describe_phase(status.phase),
+        render_blockers(status)
+    )
 }
 
-/// For whom the next step waits, a line each.
-fn waits(now: &CaStatus) -> String {
-    let nodes = now.nodes.iter().map(|node| {
-        format!("node {node} is not ready: it follows when it runs; if it is gone for good, remove it with `torii global members`")
+/// Lists what blocks the next phase, one line each.
+fn render_blockers(status: &CaStatus) -> String {
+    let nodes = status.nodes.iter().map(|node| {
+        format!("node {node} is not ready; start it, or remove it with `torii global members remove` if it is permanently lost")
     });
-    let others = now.others.iter().cloned();
+    let others = status.pending_clients.iter().cloned();
     nodes
         .chain(others)
         .map(|line| format!("  {line}\n"))

@@ -9,18 +9,18 @@ use crate::output::{Terminal, error};
 use torii_client::context::ConnectionFlags;
 
 const EXAMPLES: &str = "\
-A global keeps a window of past revisions (`torii global run --help`: --history-…): `torii get … --revision N` reads them,
-and zones that were away for a while get only what they missed. This command forgets the older ones now. Nothing that is
-in effect is lost.
+The global control plane retains a window of past revisions (see the --history-* flags of `torii global run`). It uses
+them for `torii get … --revision N` and to send reconnecting zones only the changes they missed. This command discards
+older revisions immediately. Current resources are not affected.
 
-Examples:
+Example:
   torii global compact --before 1200";
 
-/// Forget how everything was before a revision
+/// Discard the history before a revision
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Compact {
-    /// The oldest revision that can still be read afterwards
+    /// Oldest revision to keep
     #[arg(long, value_name = "REVISION")]
     before: u64,
 
@@ -33,7 +33,7 @@ impl Compact {
         let client = connect(&self.connection, terminal)?;
         client.compact(Revision(self.before)).await?;
         error::note(
-            &format!("revisions before {} are forgotten", self.before),
+            &format!("compacted revisions before {}", self.before),
             terminal,
         );
         Ok(Exit::Success)

@@ -13,67 +13,66 @@ use crate::output::{Terminal, error, print};
 use torii_client::context::{ConnectionFlags, ContextFile};
 
 const EXAMPLES: &str = "\
-Examples:
+Example:
   torii global init --out cluster --node a=10.0.0.1 --node b=10.0.0.2 --node c=10.0.0.3
 
-Every node then starts from its folder, on its own machine:
+Copy each node's directory to its host and start the node:
   torii global run --dir cluster/a
 
-Until a node's first start is done, its folder has the keys and the admin's token of the whole cluster in clear text, in
-seed.yaml; the node deletes that file then. Delete copies of the folder yourself.
+Each directory contains seed.yaml, with the cluster's keys and admin token in plain text. The node deletes this file
+after its first start. Delete any other copies yourself.
 
-The folder OUT/ca has the cluster's CA with its key: keep it safe. The way in for the operator (addresses, CA,
-admin token) is added to the context file, so that `torii status` works at once. A cluster of one node needs no init.";
+OUT/ca contains the cluster's CA and its private key; keep it safe. An admin context (addresses, CA and token) is added
+to the context file, so `torii status` works right away. A single-node cluster does not need init.";
 
-/// Write a folder for each node of a new cluster
+/// Create a directory for each node of a new cluster
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Init {
-    /// Folder for the nodes' folders
-    #[arg(long, value_name = "FOLDER")]
+    /// Parent directory for the node directories
+    #[arg(long, value_name = "DIR")]
     out: PathBuf,
 
-    /// A node: its name, and the IP address that all its ports listen on (repeatable)
-    #[arg(long = "node", value_name = "NAME=ADDRESS", required = true, value_parser = member)]
+    /// Node name and the IP address that it listens on (repeatable)
+    #[arg(long = "node", value_name = "NAME=ADDRESS", required = true, value_parser = parse_member)]
     nodes: Vec<ClusterMember>,
 
-    /// Name of the new context [default: global, or that of the folder when there is a global already]
-    // An id of its own: where an argument is called `context`, those that there are complete it.
+    /// Name of the new context [default: global, or the name of the --out directory if global is
+    /// taken]
+    // Uses a distinct id because arguments with the id `context` complete to existing contexts.
     #[arg(id = "new_context", long = "context", value_name = "NAME")]
     context: Option<String>,
 
-    /// Context file to add it to. Default: $XDG_CONFIG_HOME/torii/context.yaml, else ~/.config/torii/context.yaml
+    /// Context file to add the context to [default: $XDG_CONFIG_HOME/torii/context.yaml, or
+    /// ~/.config/torii/context.yaml]
     #[arg(long, value_name = "FILE", env = "TORII_CONFIG")]
     config_file: Option<PathBuf>,
 }
 
 impl Init {
     pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        // Keys take their time.
-        let made = tokio::task::spawn_blocking(move || self.make(terminal));
-        made.await
+        // Key generation is slow.
+        let task = tokio::task::spawn_blocking(move || self.create(terminal));
+        task.await
             .map_err(|error| Failure::Other(error.to_string()))?
     }
 
-    fn make(&self, terminal: Terminal) -> Result<Exit, Failure> {
+    fn create(&self, terminal: Terminal) -> Result<Exit, Failure> {
         let path = self.context_file();
-        let name = ContextFile::change(&path, |file| {
-            // Before any key is made: somebody may still need the old one's token.
-            let name = new_name(self.context.as_deref(), &self.out, file).ok_or_else(|| {
+        let name = ContextFile::update(&path, |file| {
+            // Check the name before generating keys. Overwriting a context could lose a token that
+            // is still needed.
+            let name = new_context_name(self.context.as_deref(), &self.out, file).ok_or_else(|| {
                 Failure::Usage(format!(
-                    "--context: {} has a context of that name already; choose another one",
+                    "--context: a context with that name already exists in {}; choose another name",
                     path.display()
                 ))
             })?;
-            let operator = init(&self.out, &self.nodes, Timestamp::now())
+            let admin = init(&self.out, &self.nodes, Timestamp::now())
                 .map_err(|error| Failure::Other(error.to_string()))?;
             let port = torii_global::config::API_PORT;
-            let context = initial_context::context(
-                &operator.addresses,
-                port,
-                &operator.ca_pem,
-                &operator.token,
-            );
+            let context =
+                initial_context::context(&admin.addresses, port, &admin.ca_pem, &admin.token);
             file.contexts.insert(name.clone(), context);
             file.current = Some(name.clone());
             Ok::<_, Failure>(name)
@@ -81,10 +80,10 @@ impl Init {
         for node in &self.nodes {
             print(&self.out.join(&node.name).display().to_string())?;
         }
-        if let Some(warning) = idle(self.nodes.len()) {
+        if let Some(warning) = even_size_warning(self.nodes.len()) {
             error::warn(&warning, terminal);
         }
-        let note = format!("context {name} in {} is current", path.display());
+        let note = format!("switched to context {name} in {}", path.display());
         error::note(&note, terminal);
         Ok(Exit::Success)
     }
@@ -98,15 +97,16 @@ impl Init {
     }
 }
 
-/// A sentence about a number of nodes of which one is of no use: a majority has to be there.
-fn idle(nodes: usize) -> Option<String> {
+/// Returns a warning for even cluster sizes, which tolerate no more failures than a cluster with
+/// one node fewer.
+fn even_size_warning(nodes: usize) -> Option<String> {
     match nodes {
         2 => Some(
-            "with two nodes nothing can be written when either is away: have three, or one"
+            "a two-node cluster cannot accept writes if either node is down; use three nodes or one"
                 .to_owned(),
         ),
         even if even > 2 && even.is_multiple_of(2) => Some(format!(
-            "{even} nodes go on when {} of them are away, and so do {}: have one more, or one less",
+            "a cluster of {even} nodes tolerates {} failed node(s), the same as a cluster of {}; add or remove one node",
             (even - 1) / 2,
             even - 1
         )),
@@ -114,31 +114,32 @@ fn idle(nodes: usize) -> Option<String> {
     }
 }
 
-/// The name of the new context: the one that is asked for, or the first usual one that is free. `None`: it is taken.
-fn new_name(asked: Option<&str>, out: &Path, file: &ContextFile) -> Option<String> {
-    let folder = out.file_name().and_then(|name| name.to_str());
-    let usual = ["global"].into_iter().chain(folder);
-    let names: Vec<&str> = asked.map_or_else(|| usual.collect(), |asked| vec![asked]);
+/// Returns the requested context name or the first free default name, or `None` if it is taken.
+fn new_context_name(requested: Option<&str>, out: &Path, file: &ContextFile) -> Option<String> {
+    let dir = out.file_name().and_then(|name| name.to_str());
+    let defaults = ["global"].into_iter().chain(dir);
+    let names: Vec<&str> =
+        requested.map_or_else(|| defaults.collect(), |requested| vec![requested]);
     let mut free = names
         .into_iter()
         .filter(|name| !file.contexts.contains_key(*name));
     free.next().map(str::to_owned)
 }
 
-pub(super) fn member(text: &str) -> Result<ClusterMember, String> {
+pub(super) fn parse_member(text: &str) -> Result<ClusterMember, String> {
     let (name, address) = text
         .split_once('=')
         .filter(|(name, _)| !name.is_empty())
-        .ok_or_else(|| format!("{text:?} is not of the form NAME=ADDRESS, e.g. a=10.0.0.1"))?;
+        .ok_or_else(|| format!("invalid node {text:?}: expected NAME=ADDRESS, e.g. a=10.0.0.1"))?;
     if !is_node_name(name) {
         return Err(format!(
-            "{name:?}: a node's name has lower-case letters, digits and '-' only"
+            "invalid node name {name:?}: use only lowercase letters, digits and '-'"
         ));
     }
     Ok(ClusterMember {
         name: name.to_owned(),
         address: address.parse().map_err(|_| {
-            format!("{address:?} is not an IP address; a host name may change its meaning")
+            format!("{address:?} is not an IP address; hostnames are not allowed because their resolution can change")
         })?,
     })
 }
@@ -150,10 +151,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_global_is_named_after_its_folder() {
+    fn second_context_is_named_after_output_dir() {
         let mut file = ContextFile::default();
-        let mut take = |asked| {
-            let name = new_name(asked, Path::new("/tmp/cluster"), &file)?;
+        let mut take = |requested| {
+            let name = new_context_name(requested, Path::new("/tmp/cluster"), &file)?;
             file.contexts
                 .insert(name.clone(), torii_client::context::Context::default());
             Some(name)
@@ -166,49 +167,53 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn contexts_that_are_added_meanwhile_stay() {
-        let folder = tempfile::tempdir().unwrap();
+    async fn concurrent_inits_keep_both_contexts() {
+        let dir = tempfile::tempdir().unwrap();
         let init = |name: &str| {
             let init = Init {
-                out: folder.path().join(name),
-                nodes: vec![member("a=127.0.0.1").unwrap()],
+                out: dir.path().join(name),
+                nodes: vec![parse_member("a=127.0.0.1").unwrap()],
                 context: Some(name.to_owned()),
-                config_file: Some(folder.path().join("context.yaml")),
+                config_file: Some(dir.path().join("context.yaml")),
             };
             init.run(Terminal::detect())
         };
-        let (one, other) = tokio::join!(init("one"), init("other"));
-        one.and(other).unwrap();
-        let file = ContextFile::load(&folder.path().join("context.yaml")).unwrap();
+        let (first, second) = tokio::join!(init("one"), init("other"));
+        first.and(second).unwrap();
+        let file = ContextFile::load(&dir.path().join("context.yaml")).unwrap();
         assert_eq!(Vec::from_iter(file.contexts.keys()), ["one", "other"]);
     }
 
     #[test]
-    fn a_node_that_makes_nothing_safer_is_told() {
-        assert_eq!([1, 3, 5].map(idle), [None, None, None]);
-        assert!(idle(2).unwrap().contains("either is away"));
-        let four = idle(4).unwrap();
+    fn even_cluster_size_warns() {
+        assert_eq!([1, 3, 5].map(even_size_warning), [None, None, None]);
         assert!(
-            four.contains("1 of them") && four.contains("so do 3"),
+            even_size_warning(2)
+                .unwrap()
+                .contains("either node is down")
+        );
+        let four = even_size_warning(4).unwrap();
+        assert!(
+            four.contains("tolerates 1 failed") && four.contains("cluster of 3"),
             "{four}"
         );
     }
 
     #[test]
-    fn a_node_is_a_name_and_an_ip_address() {
-        let node = member("a=10.0.0.1").unwrap();
+    fn parse_member_requires_name_and_ip() {
+        let node = parse_member("a=10.0.0.1").unwrap();
         assert_eq!(
             (node.name.as_str(), node.address),
             ("a", IpAddr::from([10, 0, 0, 1]))
         );
-        for wrong in [
+        for invalid in [
             "a",
             "=10.0.0.1",
             "a=localhost",
             "../a=10.0.0.1",
             "A=10.0.0.1",
         ] {
-            assert!(member(wrong).is_err(), "{wrong}");
+            assert!(parse_member(invalid).is_err(), "{invalid}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The first start of a machine that joins a cluster: its certificate and its folder.
+//! Joins a new node to a cluster: obtains its certificate and creates its directory.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 use http::Uri;
 use torii_auth::token::read_node;
 use torii_global::config::{API_PORT, GlobalConfig};
-use torii_global::members::join::{JoiningNode, moved};
+use torii_global::members::join::{JoiningNode, relocation_address};
 use torii_global::node_dir::NodeDir;
 use torii_runtime::clock;
 
@@ -14,69 +14,71 @@ use crate::error::Failure;
 use torii_client::RestClient;
 use torii_client::context::{ControlPlaneTarget, RedactedString};
 
-/// Makes the node's folder if it is to join and has none yet. One that has is where its newest invitation says.
+/// Joins the cluster if `--join` is set and the node has no directory yet. An existing node takes
+/// its address from its latest join token.
 pub(super) async fn join(config: &mut GlobalConfig) -> Result<(), Failure> {
-    let folder = config.folder();
-    let (Some(at), Some(file)) = (&config.join, &config.token_file) else {
+    let dir = config.node_dir();
+    let (Some(peer), Some(file)) = (&config.join, &config.token_file) else {
         return Ok(());
     };
-    if NodeDir::exists(&folder) {
-        tracing::info!(folder = %folder.display(), "this node has a folder already: it does not join again");
+    if NodeDir::exists(&dir) {
+        tracing::info!(folder = %dir.display(), "node directory exists; skipping join");
         let token = std::fs::read_to_string(file).unwrap_or_default();
-        let known = NodeDir::read(&folder).map_err(|error| Failure::Other(error.to_string()))?;
-        same_node(&token, &known.cluster.name, &config.data_dir)?;
+        let existing = NodeDir::read(&dir).map_err(|error| Failure::Other(error.to_string()))?;
+        ensure_same_node(&token, &existing.cluster.name, &config.data_dir)?;
         config.address = config
             .address
-            .or_else(|| moved(&token, &folder, clock::now()));
+            .or_else(|| relocation_address(&token, &dir, clock::now()));
         return Ok(());
     }
     let token = std::fs::read_to_string(file).map_err(|source| Failure::Read {
         path: file.clone(),
         source,
     })?;
-    let other = |error: &dyn std::fmt::Display| Failure::Other(error.to_string());
-    let newcomer = JoiningNode::new(&token).map_err(|error| other(&error))?;
-    let address = newcomer.address();
+    let to_failure = |error: &dyn std::fmt::Display| Failure::Other(error.to_string());
+    let joining = JoiningNode::new(&token).map_err(|error| to_failure(&error))?;
+    let address = joining.address();
     if config.address.is_some_and(|given| given != address) {
         return Err(Failure::Usage(format!(
-            "--address: the token is for {address}; leave the flag out, or make a token for the other address"
+            "--address: the token was issued for {address}; remove the flag, or issue a token for the other address"
         )));
     }
     let client = RestClient::new(&ControlPlaneTarget {
-        addresses: vec![rest(at)?],
-        ca: newcomer.ca().to_owned(),
+        addresses: vec![api_url(peer)?],
+        ca: joining.ca().to_owned(),
         token: Some(RedactedString::new(&token)),
         warnings: Vec::new(),
         origin: None,
     })?;
-    let admission = client.join(&newcomer.application()).await?;
-    newcomer
-        .settle(admission, &folder, &config.store())
-        .map_err(|error| other(&error))?;
-    tracing::info!(%at, folder = %folder.display(), "the cluster has given this node its certificate");
+    let response = client.join(&joining.join_request()).await?;
+    joining
+        .write_node_dir(response, &dir, &config.store_dir())
+        .map_err(|error| to_failure(&error))?;
+    tracing::info!(%peer, folder = %dir.display(), "joined the cluster and received a node certificate");
     Ok(())
 }
 
-/// Whether the invitation is for the node whose folder this is: it would start instead of the new one, with a cluster of its own.
-fn same_node(token: &str, known: &str, data_dir: &Path) -> Result<(), Failure> {
+/// Checks that the join token is for the node that owns the directory. Otherwise the existing node,
+/// with its own cluster, would start instead of the new one.
+fn ensure_same_node(token: &str, existing: &str, data_dir: &Path) -> Result<(), Failure> {
     match read_node(token) {
-        Ok(invited) if invited.node != known => Err(Failure::Usage(format!(
-            "--join: the token is for node {}, and {} has node {known} already: give the new node a folder of its own, with --data-dir",
-            invited.node,
+        Ok(claims) if claims.node != existing => Err(Failure::Usage(format!(
+            "--join: the token is for node {}, but {} already contains node {existing}; use --data-dir to give the new node its own directory",
+            claims.node,
             data_dir.display()
         ))),
-        // A token that is gone or spent is of no use any more, and none is needed.
+        // A missing or used token is fine because the node has already joined.
         _ => Ok(()),
     }
 }
 
-/// The REST API at `HOST[:PORT]`.
-fn rest(at: &str) -> Result<Uri, Failure> {
+/// Returns the REST API URL for `HOST[:PORT]`.
+fn api_url(peer: &str) -> Result<Uri, Failure> {
     let port = |text: &str| text.parse::<u16>().is_ok();
-    let authority = match at.parse::<IpAddr>() {
+    let authority = match peer.parse::<IpAddr>() {
         Ok(IpAddr::V6(address)) => format!("[{address}]:{API_PORT}"),
-        Err(_) if at.rsplit(':').next().is_some_and(port) => at.to_owned(),
-        Ok(IpAddr::V4(_)) | Err(_) => format!("{at}:{API_PORT}"),
+        Err(_) if peer.rsplit(':').next().is_some_and(port) => peer.to_owned(),
+        Ok(IpAddr::V4(_)) | Err(_) => format!("{peer}:{API_PORT}"),
     };
     let uri = Uri::builder()
         .scheme("https")
@@ -84,7 +86,7 @@ fn rest(at: &str) -> Result<Uri, Failure> {
         .path_and_query("/");
     uri.build().map_err(|_| {
         Failure::Usage(format!(
-            "--join: {at:?} is not of the form HOST[:PORT], e.g. 10.0.0.1"
+            "--join: invalid address {peer:?}: expected HOST[:PORT], e.g. 10.0.0.1"
         ))
     })
 }
@@ -99,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_machine_that_has_another_node_does_not_start_that_one_instead() {
+    fn join_rejects_directory_of_another_node() {
         let claims = NodeClaims {
             node: "d".to_owned(),
             address: [127, 0, 0, 14].into(),
@@ -108,26 +110,26 @@ mod tests {
         let key = SigningKey::generate().unwrap();
         let hour = Duration::from_secs(3600);
         let token = issue(&claims, &key, 1, clock::now(), hour).unwrap();
-        let folder = Path::new("/data");
-        let Err(Failure::Usage(reason)) = same_node(&token, "global-1", folder) else {
-            panic!("it is not refused");
+        let dir = Path::new("/data");
+        let Err(Failure::Usage(reason)) = ensure_same_node(&token, "global-1", dir) else {
+            panic!("expected a usage error");
         };
         assert!(reason.contains("node global-1") && reason.contains("--data-dir"));
-        assert!(same_node(&token, "d", folder).is_ok());
-        assert!(same_node("", "global-1", folder).is_ok());
+        assert!(ensure_same_node(&token, "d", dir).is_ok());
+        assert!(ensure_same_node("", "global-1", dir).is_ok());
     }
 
     #[test]
-    fn the_port_of_the_rest_api_need_not_be_said() {
-        for (given, wanted) in [
+    fn api_url_defaults_to_rest_port() {
+        for (given, expected) in [
             ("10.0.0.1", "https://10.0.0.1:5682/"),
             ("10.0.0.1:7000", "https://10.0.0.1:7000/"),
             ("a.example.com", "https://a.example.com:5682/"),
             ("::1", "https://[::1]:5682/"),
             ("[::1]:7000", "https://[::1]:7000/"),
         ] {
-            assert_eq!(rest(given).unwrap().to_string(), wanted);
+            assert_eq!(api_url(given).unwrap().to_string(), expected);
         }
-        assert!(rest("https://a").is_err());
+        assert!(api_url("https://a").is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! `torii global keys`: what the store encrypts its data with.
+//! `torii global keys`: the store's encryption keys.
 
 use clap::Args;
 
@@ -8,23 +8,23 @@ use crate::output::{OutputFormat, Terminal, error, print, print_document};
 use torii_client::context::ConnectionFlags;
 
 const EXAMPLES: &str = "\
-Everything that a node writes to its disk is encrypted with a key from the file `store.keys` in the node's folder; all
-nodes have the same. --rotate makes a new key, gives it to every node, and has all of them use it from then on. Every
-node must be reachable for that. Old keys stay in the file, for what they have encrypted.
+Each node encrypts its data at rest with a key from `store.keys` in its directory. All nodes share the same keys.
+--rotate generates a new key, distributes it and makes it the active key, which requires every node to be reachable.
+Old keys are kept to decrypt existing data.
 
 Examples:
-  torii global keys                           numbers of the keys, the one in use first
+  torii global keys                           list key IDs, starting with the active key
   torii global keys --rotate";
 
-/// Show or rotate the keys that the store encrypts with
+/// Show or rotate the store's encryption keys
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Keys {
-    /// Make a new key and use it from now on
+    /// Generate a new key and make it the active key
     #[arg(long)]
     rotate: bool,
 
-    /// How to print it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     output: OutputFormat,
 
@@ -35,7 +35,7 @@ pub(super) struct Keys {
 impl Keys {
     pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let client = connect(&self.connection, terminal)?;
-        let keys = client.keys(self.rotate).await?;
+        let keys = client.store_keys(self.rotate).await?;
         for warning in &keys.warnings {
             error::warn(warning, terminal);
         }

@@ -14,28 +14,28 @@ use crate::output::{OutputFormat, Terminal, error, print, print_document};
 use torii_client::context::ConnectionFlags;
 use torii_runtime::duration::DurationArg;
 
-use super::init::member;
+use super::init::parse_member;
 
 const EXAMPLES: &str = "\
 Examples:
-  torii global members                              who is there, who leads, who lags
-  torii global members add b=10.0.0.2 > b.token     invite a machine; then, on that machine:
+  torii global members                              list members with their roles and replication lag
+  torii global members add b=10.0.0.2 > b.token     issue a join token; then, on the new host:
   torii global run --join 10.0.0.1 --token-file b.token
-  torii global members transfer b                   let b lead, e.g. before work on the leader
-  torii global members remove c                     c leaves; its process ends by itself
+  torii global members transfer-leader b            make b the leader, e.g. before maintenance
+  torii global members remove c                     remove c; its process then exits
 
-A new node gets everything first and votes once it has caught up. Have three nodes, or five: two are worse than one, for
-both are needed then. A node whose disk is lost is replaced by adding its name again. What would cost the cluster its
-quorum is refused.";
+A new node joins as a learner and becomes a voter once it has caught up. Run three or five nodes: two are less available
+than one, because both are required. To replace a node that lost its disk, add its name again. Changes that would lose
+quorum are rejected.";
 
-/// Show the nodes of the global, and change who they are
+/// List and change the members of the global control plane
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES, args_conflicts_with_subcommands = true)]
 pub(super) struct Members {
     #[command(subcommand)]
-    what: Option<What>,
+    command: Option<MembersSubcommand>,
 
-    /// How to print them
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     output: OutputFormat,
 
@@ -44,30 +44,32 @@ pub(super) struct Members {
 }
 
 #[derive(Debug, Subcommand)]
-enum What {
+enum MembersSubcommand {
     Add(Add),
     Remove(Remove),
     #[command(alias = "transfer")]
-    Transfer(Transfer),
+    TransferLeader(TransferLeader),
 }
 
-/// Print a token with which a machine becomes a node, new or in the place of a dead one
+/// Issue a join token for a new or replacement node
 #[derive(Args, Debug)]
+#[command(after_help = "Example:\n  torii global members add b=10.0.0.2 > b.token")]
 struct Add {
-    /// Name of the node, and the IP address that all its ports will listen on
-    #[arg(value_name = "NAME=ADDRESS", value_parser = member)]
+    /// Node name and the IP address that it will listen on
+    #[arg(value_name = "NAME=ADDRESS", value_parser = parse_member)]
     node: ClusterMember,
 
-    /// How long the token is good, e.g. 30m
-    #[arg(long, value_name = "TIME", default_value = "1h")]
+    /// Token lifetime, e.g. 30m
+    #[arg(long, value_name = "DURATION", default_value = "1h")]
     valid_for: DurationArg,
 
     #[command(flatten)]
     connection: ConnectionFlags,
 }
 
-/// Remove a node from the cluster; the leader passes leadership on first
+/// Remove a node from the cluster; a leader transfers leadership first
 #[derive(Args, Debug)]
+#[command(after_help = "Example:\n  torii global members remove c")]
 struct Remove {
     /// Name of the node
     #[arg(value_name = "NAME")]
@@ -77,10 +79,11 @@ struct Remove {
     connection: ConnectionFlags,
 }
 
-/// Let another node lead
+/// Transfer leadership to another node
 #[derive(Args, Debug)]
-struct Transfer {
-    /// Name of the node that is to lead
+#[command(after_help = "Example:\n  torii global members transfer-leader b")]
+struct TransferLeader {
+    /// Name of the new leader
     #[arg(value_name = "NAME")]
     name: String,
 
@@ -90,26 +93,26 @@ struct Transfer {
 
 impl Members {
     pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        match self.what {
+        match self.command {
             None => {
                 let list = connect(&self.connection, terminal)?.members().await?;
                 match self.output {
-                    OutputFormat::Table => print(&table(&list, terminal.paint_out))?,
+                    OutputFormat::Table => print(&table(&list, terminal.color_stdout))?,
                     format => print_document(&list, format)?,
                 }
             }
-            Some(What::Add(add)) => add.run(terminal).await?,
-            Some(What::Remove(Remove { name, connection })) => {
+            Some(MembersSubcommand::Add(add)) => add.run(terminal).await?,
+            Some(MembersSubcommand::Remove(Remove { name, connection })) => {
                 let client = connect(&connection, terminal)?;
                 for warning in client.remove_member(&name).await?.warnings {
                     error::warn(&warning, terminal);
                 }
-                error::note(&format!("{name} is no member any more"), terminal);
+                error::note(&format!("removed member {name}"), terminal);
             }
-            Some(What::Transfer(Transfer { name, connection })) => {
+            Some(MembersSubcommand::TransferLeader(TransferLeader { name, connection })) => {
                 let client = connect(&connection, terminal)?;
                 client.transfer_leadership(&name).await?;
-                error::note(&format!("{name} leads"), terminal);
+                error::note(&format!("{name} is now the leader"), terminal);
             }
         }
         Ok(Exit::Success)
@@ -120,17 +123,17 @@ impl Add {
     async fn run(self, terminal: Terminal) -> Result<(), Failure> {
         let client = connect(&self.connection, terminal)?;
         let ClusterMember { name, address } = self.node;
-        let invite = JoinTokenRequest {
+        let request = JoinTokenRequest {
             name: name.clone(),
             address,
             valid_for: self.valid_for.to_go(),
         };
-        let invitation = client.invite_member(&invite).await?;
-        print(&invitation.token)?;
+        let response = client.issue_join_token(&request).await?;
+        print(&response.token)?;
         let file = Path::new(&name).with_extension("token");
         let note = format!(
-            "on {address}, with this token in {file}: torii global run --join {} --token-file {file}",
-            invitation.at,
+            "copy the token to {file} on {address} and run there: torii global run --join {} --token-file {file}",
+            response.at,
             file = file.display(),
         );
         error::note(&note, terminal);
@@ -138,8 +141,8 @@ impl Add {
     }
 }
 
-fn table(list: &MemberList, paint: bool) -> String {
-    let mut grid = TextTable::new(&["NAME", "ADDRESS", "ROLE", "REACHABLE", "BEHIND"], paint);
+fn table(list: &MemberList, color: bool) -> String {
+    let mut output = TextTable::new(&["NAME", "ADDRESS", "ROLE", "REACHABLE", "LAG"], color);
     for member in &list.members {
         let role = match (member.leader, member.voter) {
             (true, _) => "leader",
@@ -151,14 +154,14 @@ fn table(list: &MemberList, paint: bool) -> String {
         } else {
             ("no", Some(TextStyle::Bad))
         };
-        let behind = member.behind.map(|entries| entries.to_string());
-        grid.row([
+        let lag = member.behind.map(|entries| entries.to_string());
+        output.row([
             (member.name.as_str(), None),
             (&member.address, None),
             (role, None),
             reachable,
-            (behind.as_deref().unwrap_or("unknown"), None),
+            (lag.as_deref().unwrap_or("unknown"), None),
         ]);
     }
-    grid.render()
+    output.render()
 }

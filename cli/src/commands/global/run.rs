@@ -5,20 +5,20 @@ use torii_global::GlobalAdminCredentials;
 use torii_global::config::GlobalFlags;
 
 use crate::commands::initial_context;
-use crate::commands::server_flags::{ServerFlags, ended};
+use crate::commands::server_flags::{ServerFlags, exit_status};
 use crate::error::{Exit, Failure};
 
 use super::join::join;
 
 const EXAMPLES: &str = "\
 Examples:
-  torii global run                            a global of one node, with a CA, keys and a context of its own
-  torii global run --dir cluster/a            a node of a cluster that `torii global init` has prepared
+  torii global run                            start a single-node cluster, generating its CA and keys
+  torii global run --dir cluster/a            start a node created by `torii global init`
   torii global run --join 10.0.0.1 --token-file b.token
-                                              a node more, invited with `torii global members add`
+                                              join a cluster with a token from `torii global members add`
 
-The first start of a global of one node writes a context for `torii` to the context file. SIGTERM and SIGINT stop the
-node in good order.";
+On its first start, a single-node cluster adds an admin context to the context file. SIGTERM and SIGINT shut the node
+down gracefully.";
 
 /// Run a node of the global control plane
 #[derive(Args, Debug)]
@@ -28,30 +28,26 @@ pub(super) struct Run {
     flags: GlobalFlags,
 
     #[command(flatten)]
-    serving: ServerFlags,
+    server: ServerFlags,
 }
 
 impl Run {
     pub(super) async fn run(self) -> Result<Exit, Failure> {
-        let shutdown = self.serving.begin()?;
+        let shutdown = self.server.init()?;
         let mut config = self
             .flags
             .resolve()
             .map_err(|error| Failure::Usage(error.to_string()))?;
         join(&mut config).await?;
         let (data_dir, port) = (config.data_dir.clone(), config.api_port);
-        let first_start = |operator: &GlobalAdminCredentials| {
-            let context = initial_context::context(
-                &operator.addresses,
-                port,
-                &operator.ca_pem,
-                &operator.token,
-            );
-            initial_context::leave(&data_dir, self.serving.context_file, "global", &context);
+        let on_first_start = |admin: &GlobalAdminCredentials| {
+            let context =
+                initial_context::context(&admin.addresses, port, &admin.ca_pem, &admin.token);
+            initial_context::save(&data_dir, self.server.context_file, "global", &context);
         };
-        torii_global::run(config, shutdown.clone(), first_start)
+        torii_global::run(config, shutdown.clone(), on_first_start)
             .await
             .map_err(|error| Failure::Other(error.to_string()))?;
-        ended(&shutdown)
+        exit_status(&shutdown)
     }
 }

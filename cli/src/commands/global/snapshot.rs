@@ -1,4 +1,4 @@
-//! `torii global snapshot`: backups of everything that a global holds.
+//! `torii global snapshot`: backs up and restores the global control plane's state.
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter};
@@ -20,58 +20,65 @@ use crate::output::{Terminal, error, print};
 use torii_client::context::{ConnectionFlags, ContextFile, RedactedString};
 use torii_client::{ClientError, RestClient};
 
-/// Bytes of resources that travel in one part of a restore, about.
-const PART: usize = 1 << 20;
-/// Longest wait until the nodes know the signing keys of a backup.
-const SETTLING: Duration = Duration::from_secs(15);
-/// Between two looks at that.
-const PAUSE: Duration = Duration::from_millis(100);
+/// Approximate size of each uploaded part of a restore, in bytes.
+const PART_BYTES: usize = 1 << 20;
+/// Maximum time to wait for the nodes to load the backup's signing keys.
+const KEY_RELOAD_TIMEOUT: Duration = Duration::from_secs(15);
+/// Interval between polls during that wait.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 const EXAMPLES: &str = "\
-A backup holds every resource of one revision, private keys and tokens among them: keep it as safe as the nodes, or
-encrypt it with --key-file. Saving one disturbs nobody. A restore replaces everything on all nodes of a running global at
-once, in a new epoch, so that the zones take it as what you want. What is connected stays connected. Tokens are those of
-the backup afterwards; if yours is not, your context gets a new one.
+A backup contains every resource at one revision, including private keys and tokens. Protect it like the nodes
+themselves, or encrypt it with --key-file. Saving a backup does not affect the cluster.
+
+A restore atomically replaces all data on every node of a running global control plane. It starts a new epoch, so zones
+accept the restored state, and existing connections stay open. Afterwards, only tokens signed by the backup's keys are
+valid. If yours is not, your context gets a new one.
 
 Examples:
   torii global snapshot save monday.backup
-  torii global snapshot save monday.backup --key-file backup.keys      the file is made if there is none
-  torii global snapshot save monday.backup --stale                      when a majority of the nodes is lost
+  torii global snapshot save monday.backup --key-file backup.keys      creates the key file if needed
+  torii global snapshot save monday.backup --stale                     after losing quorum
   torii global snapshot verify monday.backup
   torii global snapshot restore monday.backup --yes
 
-After a total loss: start a new global (`torii global init`, `torii global run`), restore the backup into it, and then
-point the zones to it.";
+To recover from a total loss, start a new cluster (`torii global init`, `torii global run`), restore the backup into it,
+and then point the zones at it.";
 
 /// Save, verify and restore backups
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES, subcommand_required = true, arg_required_else_help = true)]
 pub(super) struct Snapshot {
     #[command(subcommand)]
-    what: What,
+    command: SnapshotSubcommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum What {
-    /// Write a backup of the newest state to a file
+enum SnapshotSubcommand {
+    /// Save a backup of the latest state to a file
+    #[command(
+        after_help = "Example:\n  torii global snapshot save monday.backup --key-file backup.keys"
+    )]
     Save(Save),
-    /// Read a backup, check every byte, and say what is in it
+    /// Verify a backup's integrity and summarize its contents
+    #[command(after_help = "Example:\n  torii global snapshot verify monday.backup")]
     Verify(Verify),
-    /// Replace everything that the global holds by a backup
+    /// Replace all data in the global control plane with a backup
+    #[command(after_help = "Example:\n  torii global snapshot restore monday.backup --yes")]
     Restore(Restore),
 }
 
 #[derive(Args, Debug)]
 struct Save {
-    /// The file; must not exist
+    /// Backup file to create; must not exist
     #[arg(value_name = "FILE")]
     file: PathBuf,
 
-    /// Encrypt the backup with the keys of this file; it is made if there is none
+    /// Key file to encrypt the backup with; created if it does not exist
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
 
-    /// Take what one node has, though it may be behind; works without a majority of the nodes
+    /// Read from a single node, which may be behind; works without a quorum
     #[arg(long)]
     stale: bool,
 
@@ -81,26 +88,26 @@ struct Save {
 
 #[derive(Args, Debug)]
 struct Verify {
-    /// The backup
+    /// Backup file
     #[arg(value_name = "FILE")]
     file: PathBuf,
 
-    /// Key file that it was encrypted with
+    /// Key file that the backup was encrypted with
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
 }
 
 #[derive(Args, Debug)]
 struct Restore {
-    /// The backup
+    /// Backup file
     #[arg(value_name = "FILE")]
     file: PathBuf,
 
-    /// Key file that it was encrypted with
+    /// Key file that the backup was encrypted with
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
 
-    /// Do it: everything that was written since the backup is gone then
+    /// Confirm the restore, which discards all changes made since the backup
     #[arg(long)]
     yes: bool,
 
@@ -110,14 +117,14 @@ struct Restore {
 
 impl Snapshot {
     pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        match self.what {
-            What::Save(save) => save.run(terminal).await,
-            What::Verify(verify) => {
+        match self.command {
+            SnapshotSubcommand::Save(save) => save.run(terminal).await,
+            SnapshotSubcommand::Verify(verify) => {
                 let backup = read(&verify.file, verify.key_file.as_deref())?;
                 print(&describe(&backup.header))?;
                 Ok(Exit::Success)
             }
-            What::Restore(restore) => restore.run(terminal).await,
+            SnapshotSubcommand::Restore(restore) => restore.run(terminal).await,
         }
     }
 }
@@ -126,18 +133,18 @@ impl Save {
     async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         if self.file.exists() {
             return Err(Failure::Usage(format!(
-                "{} exists: a backup is never overwritten",
+                "{} already exists; backups are never overwritten",
                 self.file.display()
             )));
         }
         let client = connect(&self.connection, terminal)?.stale(self.stale);
         let keys = keys(self.key_file.as_deref(), StoreKeys::open)?;
         let mut bytes = Vec::new();
-        client.save(&mut bytes).await?;
-        // What came is read again before anybody relies on it.
-        let backup = Backup::read(&*bytes, None).map_err(|error| damaged(&self.file, &error))?;
+        client.save_backup(&mut bytes).await?;
+        // Verify the download before saving it.
+        let backup = Backup::read(&*bytes, None).map_err(|error| file_error(&self.file, &error))?;
         write(&self.file, &backup, keys.as_ref()).map_err(|error| {
-            Failure::Other(format!("cannot write {}: {error}", self.file.display()))
+            Failure::Other(format!("failed to write {}: {error}", self.file.display()))
         })?;
         print(&describe(&Header {
             encrypted: keys.is_some(),
@@ -145,7 +152,7 @@ impl Save {
         }))?;
         if keys.is_none() {
             error::warn(
-                "the backup holds private keys and tokens: keep it safe, or use --key-file",
+                "the backup contains private keys and tokens; keep it safe, or encrypt it with --key-file",
                 terminal,
             );
         }
@@ -159,54 +166,55 @@ impl Restore {
         let client = connect(&self.connection, terminal)?;
         if !self.yes {
             return Err(Failure::Usage(format!(
-                "this replaces everything that the global holds by {}; say --yes to do it",
+                "this replaces all data in the global control plane with the {}; pass --yes to confirm",
                 describe(&backup.header).trim_end()
             )));
         }
-        let present = client.credential().map(RedactedString::expose);
-        let token = next_token(&backup, present, Timestamp::now()).map_err(|error| {
+        let current_token = client.credential().map(RedactedString::expose);
+        let token = next_token(&backup, current_token, Timestamp::now()).map_err(|error| {
             let file = self.file.display();
             Failure::Other(format!(
-                "{file}: nobody could log in after a restore: {error}; restore another backup"
+                "{file}: restoring this backup would lock out all users: {error}; restore a different backup"
             ))
         })?;
         let token = token.as_deref().map(RedactedString::new);
         let Header {
             revision, epoch, ..
         } = backup.header;
-        let number = u64::try_from(Timestamp::now().as_microsecond()).unwrap_or_default();
+        let restore_id = u64::try_from(Timestamp::now().as_microsecond()).unwrap_or_default();
         let mut progress = Progress::new(terminal);
-        progress.step("sending the backup");
-        let parts = send(&client, number, backup).await?;
-        progress.step("replacing everything");
-        let installation = RestoreCommitRequest {
+        progress.step("uploading the backup");
+        let parts = upload(&client, restore_id, backup).await?;
+        progress.step("restoring the backup");
+        let commit_request = RestoreCommitRequest {
             parts,
             revision,
             epoch,
             token: token
                 .as_ref()
-                .and_then(|token| TokenRecord::of_admin(token.expose(), "")),
+                .and_then(|token| TokenRecord::for_admin_token(token.expose(), "")),
         };
-        let installed = install(&client, number, &installation, token.as_ref()).await?;
+        let restored = commit(&client, restore_id, &commit_request, token.as_ref()).await?;
         progress.done();
         print(&format!(
             "restored: revision {}, epoch {}",
-            installed.revision, installed.epoch
+            restored.revision, restored.epoch
         ))?;
-        token.map_or(Ok(()), |token| self.hand_over(&token, terminal))?;
+        token.map_or(Ok(()), |token| self.save_token(&token, terminal))?;
         Ok(Exit::Success)
     }
 
-    /// Puts the new token where the old one was, or shows it: without it nobody gets in.
-    fn hand_over(&self, token: &RedactedString, terminal: Terminal) -> Result<(), Failure> {
+    /// Saves the new admin token in the context, or else prints it. Without it, the operator would
+    /// be locked out.
+    fn save_token(&self, token: &RedactedString, terminal: Terminal) -> Result<(), Failure> {
         let ConnectionFlags { context, .. } = &self.connection;
         let reason = if self.connection.has_token() {
-            "the token that you gave is not good any more".to_owned()
+            "the token that you passed is no longer valid".to_owned()
         } else {
-            match ContextFile::renew(&self.connection.path(), context.as_deref(), token) {
+            match ContextFile::set_token(&self.connection.path(), context.as_deref(), token) {
                 Ok(name) => {
                     let note = format!(
-                        "the signing keys are those of the backup now: context {name} has a new token, for the admin"
+                        "restored the backup's signing keys and saved a new admin token in context {name}"
                     );
                     error::note(&note, terminal);
                     return Ok(());
@@ -215,55 +223,60 @@ impl Restore {
             }
         };
         print(token.expose())?;
-        let warning = format!("{reason}; the one printed here is good, for the admin: keep it");
+        let warning = format!("{reason}; save the new admin token printed above");
         error::warn(&warning, terminal);
         Ok(())
     }
 }
 
-/// Lays a backup aside at the global. Returns in how many parts.
-async fn send(client: &RestClient, number: u64, backup: Backup) -> Result<u32, Failure> {
+/// Uploads a backup in parts and returns the number of parts.
+async fn upload(client: &RestClient, restore_id: u64, backup: Backup) -> Result<u32, Failure> {
     let mut parts = 0;
     for part in split(backup) {
         let mut bytes = Vec::new();
         part.write(&mut bytes, None)
             .map_err(|error| Failure::Other(error.to_string()))?;
-        client.stage(number, parts, bytes).await?;
+        client.upload_backup_part(restore_id, parts, bytes).await?;
         parts += 1;
     }
     Ok(parts)
 }
 
-/// Makes the backup that was sent the state. With a token that is good only then, returns when it is: the next command
-/// needs it, and it tells whether the backup was installed when the answer was lost.
-async fn install(
+/// Commits the uploaded backup.
+///
+/// If `token` is valid only after the restore, waits until the control plane accepts it. The next
+/// command needs that token, and its acceptance confirms the restore even if the response was lost.
+async fn commit(
     client: &RestClient,
-    number: u64,
-    installation: &RestoreCommitRequest,
+    restore_id: u64,
+    commit_request: &RestoreCommitRequest,
     token: Option<&RedactedString>,
 ) -> Result<RestoreResponse, ClientError> {
-    let answer = client.install(number, installation).await;
-    let Some(token) = token else { return answer };
-    if answer.as_ref().is_err_and(|error| !error.may_be_done()) {
-        return answer;
+    let response = client.commit_restore(restore_id, commit_request).await;
+    let Some(token) = token else { return response };
+    if response
+        .as_ref()
+        .is_err_and(|error| !error.may_have_applied())
+    {
+        return response;
     }
     let client = client.with_token(token);
-    let deadline = Instant::now() + SETTLING;
+    let deadline = Instant::now() + KEY_RELOAD_TIMEOUT;
     loop {
         match client.status().await {
             Ok(status) => {
-                return Ok(answer.unwrap_or(RestoreResponse {
+                return Ok(response.unwrap_or(RestoreResponse {
                     revision: Revision(status.revision),
                     epoch: status.epoch,
                 }));
             }
-            Err(_) if Instant::now() < deadline => tokio::time::sleep(PAUSE).await,
-            Err(_) => return answer,
+            Err(_) if Instant::now() < deadline => tokio::time::sleep(POLL_INTERVAL).await,
+            Err(_) => return response,
         }
     }
 }
 
-/// Backups of a part of the resources each; at least one.
+/// Splits a backup into one or more smaller backups.
 fn split(backup: Backup) -> Vec<Backup> {
     let header = backup.header;
     let part = |resources: Vec<_>| Backup {
@@ -275,17 +288,17 @@ fn split(backup: Backup) -> Vec<Backup> {
         resources,
     };
     let mut parts = Vec::new();
-    let mut open = Vec::new();
+    let mut pending = Vec::new();
     let mut size = 0;
     for resource in backup.resources {
-        if size > PART {
-            parts.push(part(std::mem::take(&mut open)));
+        if size > PART_BYTES {
+            parts.push(part(std::mem::take(&mut pending)));
             size = 0;
         }
         size += resource.spec.len() + 256;
-        open.push(resource);
+        pending.push(resource);
     }
-    parts.push(part(open));
+    parts.push(part(pending));
     parts
 }
 
@@ -295,31 +308,30 @@ fn read(path: &Path, key_file: Option<&Path>) -> Result<Backup, Failure> {
         path: path.to_owned(),
         source,
     })?;
-    Backup::read(BufReader::new(file), keys.as_ref()).map_err(|error| damaged(path, &error))
+    Backup::read(BufReader::new(file), keys.as_ref()).map_err(|error| file_error(path, &error))
 }
 
 fn keys(
     file: Option<&Path>,
     read: impl Fn(&Path) -> Result<StoreKeys, StoreKeyError>,
 ) -> Result<Option<StoreKeys>, Failure> {
-    let keys = file.map(|path| read(path).map_err(|error| damaged(path, &error)));
+    let keys = file.map(|path| read(path).map_err(|error| file_error(path, &error)));
     keys.transpose()
 }
 
-fn damaged(path: &Path, error: &dyn std::fmt::Display) -> Failure {
+fn file_error(path: &Path, error: &dyn std::fmt::Display) -> Failure {
     Failure::Other(format!("{}: {error}", path.display()))
 }
 
-/// Writes a new file whole or not at all, for its owner only: nobody else has opened it before, whoever may write into the folder.
+/// Writes a new owner-only file atomically. The temporary file is created exclusively, so other
+/// users cannot open it even if they can write to the directory.
 fn write(path: &Path, backup: &Backup, keys: Option<&StoreKeys>) -> io::Result<()> {
-    let folder = path
-        .parent()
-        .filter(|folder| !folder.as_os_str().is_empty());
+    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
     let name = format!("{}.", path.file_name().unwrap_or_default().display());
     let file = tempfile::Builder::new()
         .prefix(&name)
         .suffix(".part")
-        .tempfile_in(folder.unwrap_or_else(|| Path::new(".")))?;
+        .tempfile_in(dir.unwrap_or_else(|| Path::new(".")))?;
     let mut output = BufWriter::new(file);
     backup.write(&mut output, keys)?;
     let file = output
@@ -332,7 +344,7 @@ fn write(path: &Path, backup: &Backup, keys: Option<&StoreKeys>) -> io::Result<(
 
 fn describe(header: &Header) -> String {
     format!(
-        "backup of revision {} (epoch {}), {} resources, made {}{}\n",
+        "backup of revision {} (epoch {}), {} resources, created {}{}\n",
         header.revision,
         header.epoch,
         header.resources,
@@ -348,12 +360,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_backup_is_written_into_no_file_that_others_have_made() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("backup");
-        let theirs = folder.path().join("backup.part");
-        std::fs::write(&theirs, "").unwrap();
-        std::fs::set_permissions(&theirs, std::fs::Permissions::from_mode(0o666)).unwrap();
+    fn write_never_reuses_existing_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("backup");
+        let foreign = dir.path().join("backup.part");
+        std::fs::write(&foreign, "").unwrap();
+        std::fs::set_permissions(&foreign, std::fs::Permissions::from_mode(0o666)).unwrap();
         let backup = Backup {
             header: Header {
                 revision: Revision(1),
@@ -365,10 +377,10 @@ mod tests {
             resources: Vec::new(),
         };
         write(&path, &backup, None).unwrap();
-        assert_eq!(std::fs::read(&theirs).unwrap(), b"");
-        // Somebody else's, that came after the first look.
-        assert!(write(&theirs, &backup, None).is_err());
-        assert_eq!(std::fs::read(&theirs).unwrap(), b"");
+        assert_eq!(std::fs::read(&foreign).unwrap(), b"");
+        // A file that another user created after the existence check is not overwritten.
+        assert!(write(&foreign, &backup, None).is_err());
+        assert_eq!(std::fs::read(&foreign).unwrap(), b"");
         let mode = path.metadata().unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         assert_eq!(read(&path, None).unwrap().header.revision, Revision(1));

@@ -10,14 +10,14 @@ use torii_client::context::ConnectionFlags;
 
 const EXAMPLES: &str = "\
 Examples:
-  torii inspect proxy default/edge-gateway-1 --config
-  torii inspect proxy default/edge-gateway-1 --config -o json | jq '.listeners | keys'
+  torii inspect proxy default/edge-gateway-1
+  torii inspect proxy default/edge-gateway-1 -o json | jq '.listeners | keys'
 
-The zone that the proxy is connected to says it; the global passes the question on. It is printed in the form of
-`torii translate`, with private keys masked: what Envoy is to have, whether it has taken it yet or not (`torii status`
-says that). While the global is away, ask the zone itself, with --context ZONE.";
+The output has the format of `torii translate`, with private keys masked. It is the desired configuration; `torii status`
+shows whether Envoy has acknowledged it. The global control plane forwards the query to the proxy's zone. If the global
+control plane is down, query the zone directly with --context ZONE.";
 
-/// Show what a connected proxy's Envoy is to have
+/// Show the Envoy configuration generated for a connected proxy
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Proxy {
@@ -25,11 +25,11 @@ pub(super) struct Proxy {
     #[arg(value_name = "MESH/NAME", value_parser = proxy_arg::parse)]
     proxy: ProxyId,
 
-    /// Show its Envoy configuration, which is what there is to show
-    #[arg(long)]
+    /// Has no effect; accepted for compatibility
+    #[arg(long, hide = true)]
     config: bool,
 
-    /// How to print it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     output: DataFormat,
 

@@ -6,46 +6,47 @@ use clap::{Args, ValueEnum};
 use ipnet::{IpNet, Ipv4Net};
 use torii_transparent_proxy::{
     DnsRedirect, ExcludedUids, Exclusions, HostInfo, PortRange, PreflightWarning, RedirectConfig,
-    check, install, led_to_the_proxy, name_servers, user_id,
+    check, install, name_servers, redirected_nameservers, user_id,
 };
 
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error, print};
 
 const EXAMPLES: &str = "\
-Applications then need no settings: what they open goes through the proxy (`torii dp run`) beside them, names of the mesh
-work (curl http://backend.mesh), and what comes from outside comes through the proxy. The Dataplane says so too:
+Redirects inbound and outbound traffic through the sidecar (`torii dp run`), so applications need no configuration and
+can use mesh hostnames (curl http://backend.mesh). The Dataplane must enable it too:
   networking: {transparentProxying: {redirectPortInbound: 15006, redirectPortOutbound: 15001}, …}
 
-It is one nftables table, `inet torii`, put there as a whole or not at all; a second time changes nothing. It is gone after
-a restart of the machine: the service torii-transparent-proxy brings it back.
+The rules form one nftables table, `inet torii`, and installing it is atomic and idempotent. The table does not survive a
+reboot; the torii-transparent-proxy service reinstalls it.
 
-While no `torii dp run` lives, what applications open goes its own way, and only names of the mesh fail. What comes from
-outside waits for the proxy: it would get past the mesh's permissions. With --fail-closed everything waits, which
-`kuma-dp` needs: it does not tell the kernel that it lives.
+While `torii dp run` is down, outbound traffic bypasses the sidecar and only mesh hostnames fail. Inbound traffic stays
+blocked because it would otherwise bypass mesh permissions. --fail-closed blocks both directions. It is required with
+`kuma-dp`, which does not send the heartbeat that fail-open needs.
 
 Examples:
   torii install transparent-proxy --dry-run
   torii install transparent-proxy --exclude-inbound-ports 9100 --exclude-outbound-ports 443,8000-8100
-  torii install transparent-proxy --redirect-inbound=false     beside an API gateway, which listens itself
+  torii install transparent-proxy --redirect-inbound=false     for an API gateway that accepts traffic directly
   torii uninstall transparent-proxy";
 
-/// Inbound ports that are reached directly unless a flag says otherwise: ssh, those of Torii's own planes, and the one at which a proxy says
-/// whether it serves.
-const OWN_PORTS: &str = "22,5678,5680-5682,5685-5686,9902";
+/// Inbound ports excluded from redirection by default: SSH, the control plane ports and the proxy's
+/// readiness port.
+const DEFAULT_EXCLUDED_PORTS: &str = "22,5678,5680-5682,5685-5686,9902";
 
-/// Network of the names' virtual addresses, unless a zone's operator wants them elsewhere.
-const NAMES: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(240, 0, 0, 0), 4);
+/// Default CIDR of virtual IPs.
+const DEFAULT_VIP_CIDR: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(240, 0, 0, 0), 4);
 
-/// Lead an application's traffic through the proxy beside it (Linux, as root)
+/// Redirect application traffic through the sidecar (Linux, requires root)
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct TransparentProxy {
-    /// Print the rules, and change nothing
+    /// Print the rules without installing them
     #[arg(long)]
     dry_run: bool,
 
-    /// Name or id of the user that the proxy runs as, and no application: what that user opens is left alone
+    /// Name or UID of the user that runs the proxy. Its traffic is not redirected, so applications
+    /// must run as other users
     #[arg(
         long,
         visible_alias = "kuma-dp-user",
@@ -55,109 +56,110 @@ pub(super) struct TransparentProxy {
     )]
     user: String,
 
-    /// Lead what comes from outside through the proxy
+    /// Redirect inbound traffic to the proxy
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value_t = true, default_missing_value = "true", action = clap::ArgAction::Set)]
     redirect_inbound: bool,
 
-    /// Ask the proxy for names, instead of the servers in /etc/resolv.conf
+    /// Redirect DNS queries for the servers in /etc/resolv.conf to the proxy
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value_t = true, default_missing_value = "true", action = clap::ArgAction::Set)]
     redirect_dns: bool,
 
-    /// Ask the proxy for names, whichever server an application asks
+    /// Redirect DNS queries to the proxy regardless of their destination server
     #[arg(long)]
     redirect_all_dns_traffic: bool,
 
-    /// Lead nothing past a proxy that is gone: applications wait for it
+    /// Block traffic while the sidecar is down
     #[arg(long)]
     fail_closed: bool,
 
-    /// Ports of this machine that are reached directly, besides 22 and Torii's own
+    /// Inbound ports to exclude from redirection, in addition to 22 and Torii's own ports
     #[arg(long, value_name = "PORTS", value_delimiter = ',')]
     exclude_inbound_ports: Vec<PortRange>,
 
-    /// Spare no ports but those that are named here: for a pod, whose port 22 is an application's
+    /// Also redirect inbound port 22 and Torii's own ports. Use this in pods
     #[arg(long, alias = "all-inbound-ports")]
-    all_inbound_ports: bool,
+    no_default_exclusions: bool,
 
-    /// Addresses and networks that reach this machine directly
-    #[arg(long, value_name = "NETWORKS", value_delimiter = ',', value_parser = network)]
+    /// Source IPs and CIDRs to exclude from inbound redirection
+    #[arg(long, value_name = "CIDRS", value_delimiter = ',', value_parser = parse_cidr)]
     exclude_inbound_ips: Vec<IpNet>,
 
-    /// Ports elsewhere that applications reach directly; names of the mesh go through the proxy at every port
+    /// Outbound ports to exclude from redirection; mesh hostnames are redirected on every port
     #[arg(long, value_name = "PORTS", value_delimiter = ',')]
     exclude_outbound_ports: Vec<PortRange>,
 
-    /// Addresses and networks that applications reach directly
-    #[arg(long, value_name = "NETWORKS", value_delimiter = ',', value_parser = network)]
+    /// Destination IPs and CIDRs to exclude from outbound redirection
+    #[arg(long, value_name = "CIDRS", value_delimiter = ',', value_parser = parse_cidr)]
     exclude_outbound_ips: Vec<IpNet>,
 
-    /// Users who reach ports directly, e.g. tcp:443,8000-8100:1000-1005 or udp:53:101 (repeatable)
+    /// Outbound ports to exclude for specific UIDs, e.g. tcp:443,8000-8100:1000-1005 or udp:53:101
+    /// (repeatable)
     #[arg(long, value_name = "PROTOCOL:PORTS:USERS")]
     exclude_outbound_ports_for_uids: Vec<ExcludedUids>,
 
-    /// IPv4 alone, or IPv6 too
+    /// IP families to redirect
     #[arg(long, value_name = "MODE", value_enum, default_value = "dualstack")]
-    ip_family_mode: Families,
+    ip_family_mode: IpFamilyMode,
 
-    /// The proxy's port for what comes from outside: redirectPortInbound of the Dataplane
+    /// Proxy port for inbound traffic; must match the Dataplane's redirectPortInbound
     #[arg(long, value_name = "PORT", default_value_t = 15006, value_parser = clap::value_parser!(u16).range(1..))]
     redirect_inbound_port: u16,
 
-    /// The proxy's port for what applications open: redirectPortOutbound of the Dataplane
+    /// Proxy port for outbound traffic; must match the Dataplane's redirectPortOutbound
     #[arg(long, value_name = "PORT", default_value_t = 15001, value_parser = clap::value_parser!(u16).range(1..))]
     redirect_outbound_port: u16,
 
-    /// The proxy's port for questions: --dns-port of `torii dp run`
+    /// Proxy port for DNS queries; must match --dns-port of `torii dp run`
     #[arg(long, value_name = "PORT", default_value_t = 15053, value_parser = clap::value_parser!(u16).range(1..))]
     redirect_dns_port: u16,
 
-    /// Addresses that the zone gives to names: what `torii zone run --vip-range` was told
+    /// CIDRs of virtual IPs; must match --vip-cidr of `torii zone run`
     #[arg(
         long, alias = "vip-range",
-        value_name = "NETWORK",
+        value_name = "CIDR",
         value_delimiter = ',',
-        default_values_t = [IpNet::V4(NAMES)]
+        default_values_t = [IpNet::V4(DEFAULT_VIP_CIDR)]
     )]
-    vip_range: Vec<IpNet>,
+    vip_cidr: Vec<IpNet>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Families {
+enum IpFamilyMode {
     Dualstack,
     Ipv4,
 }
 
 impl TransparentProxy {
     pub(super) fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let machine = HostInfo::look();
-        let redirection = self.redirection(&machine)?;
-        let concerns = check(&redirection, &machine);
-        for concern in &concerns {
-            match concern {
-                PreflightWarning::Advice(advice) => error::warn(advice, terminal),
-                PreflightWarning::Obstacle(reason) if self.dry_run => error::warn(reason, terminal),
-                PreflightWarning::Obstacle(_) => {}
+        let host = HostInfo::detect();
+        let config = self.redirect_config(&host)?;
+        let warnings = check(&config, &host);
+        for warning in &warnings {
+            match warning {
+                PreflightWarning::Advisory(advice) => error::warn(advice, terminal),
+                PreflightWarning::Fatal(reason) if self.dry_run => error::warn(reason, terminal),
+                PreflightWarning::Fatal(_) => {}
             }
         }
         if self.dry_run {
-            print(&redirection.rules())?;
+            print(&config.rules())?;
             return Ok(Exit::Success);
         }
-        let obstacles = concerns.into_iter().filter_map(|concern| match concern {
-            PreflightWarning::Obstacle(reason) => Some(reason),
-            PreflightWarning::Advice(_) => None,
+        let blockers = warnings.into_iter().filter_map(|warning| match warning {
+            PreflightWarning::Fatal(reason) => Some(reason),
+            PreflightWarning::Advisory(_) => None,
         });
-        let obstacles: Vec<String> = obstacles.collect();
-        if !obstacles.is_empty() {
+        let blockers: Vec<String> = blockers.collect();
+        if !blockers.is_empty() {
             return Err(Failure::Other(format!(
-                "nothing is installed: {}",
-                obstacles.join("; ")
+                "failed to install the transparent proxy: {}",
+                blockers.join("; ")
             )));
         }
-        install(&redirection)?;
+        install(&config)?;
         error::note(
             &format!(
-                "this machine's traffic goes through the proxy that runs as {}; `torii uninstall transparent-proxy` takes it back",
+                "transparent proxy installed for proxy user {}; remove it with `torii uninstall transparent-proxy`",
                 self.user
             ),
             terminal,
@@ -165,39 +167,39 @@ impl TransparentProxy {
         Ok(Exit::Success)
     }
 
-    fn redirection(&self, machine: &HostInfo) -> Result<RedirectConfig, Failure> {
+    fn redirect_config(&self, host: &HostInfo) -> Result<RedirectConfig, Failure> {
         let proxy = user_id(&self.user).ok_or_else(|| {
             Failure::Other(format!(
-                "nothing is installed: this machine has no user {:?} for the proxy to run as; make one (`useradd --system \
-                 {0}`), or name another with --user",
+                "failed to install the transparent proxy: user {:?} not found; create it (`useradd --system \
+                 {0}`), or choose another with --user",
                 self.user
             ))
         })?;
-        let mut inbound_ports = if self.all_inbound_ports {
+        let mut inbound_ports = if self.no_default_exclusions {
             Vec::new()
         } else {
-            torii_transparent_proxy::port_spans(OWN_PORTS)
+            torii_transparent_proxy::parse_port_ranges(DEFAULT_EXCLUDED_PORTS)
                 .map_err(|error| Failure::Other(error.to_string()))?
         };
         inbound_ports.extend(&self.exclude_inbound_ports);
         Ok(RedirectConfig {
-            proxy,
-            inbound: self.redirect_inbound.then_some(self.redirect_inbound_port),
-            outbound: self.redirect_outbound_port,
-            dns: self.redirect_dns_port,
-            questions: match (self.redirect_all_dns_traffic, self.redirect_dns) {
+            proxy_uid: proxy,
+            inbound_port: self.redirect_inbound.then_some(self.redirect_inbound_port),
+            outbound_port: self.redirect_outbound_port,
+            dns_port: self.redirect_dns_port,
+            dns_redirect: match (self.redirect_all_dns_traffic, self.redirect_dns) {
                 (true, _) => DnsRedirect::All,
-                (false, true) => DnsRedirect::Own,
+                (false, true) => DnsRedirect::ResolvConf,
                 (false, false) => DnsRedirect::None,
             },
-            servers: led_to_the_proxy(&name_servers())
+            nameservers: redirected_nameservers(&name_servers())
                 .iter()
                 .map(|server| server.ip())
                 .collect(),
-            open: !self.fail_closed,
-            ipv6: machine.ipv6 && self.ip_family_mode == Families::Dualstack,
-            virtual_addresses: virtual_addresses(&self.vip_range),
-            spared: Exclusions {
+            fail_open: !self.fail_closed,
+            ipv6: host.ipv6 && self.ip_family_mode == IpFamilyMode::Dualstack,
+            vip_cidrs: vip_cidrs(&self.vip_cidr),
+            exclusions: Exclusions {
                 inbound_ports,
                 inbound_sources: self.exclude_inbound_ips.clone(),
                 outbound_ports: self.exclude_outbound_ports.clone(),
@@ -208,19 +210,23 @@ impl TransparentProxy {
     }
 }
 
-/// All networks of names: a zone that was told only one of IPv6 has their IPv4 addresses where all have them.
-fn virtual_addresses(told: &[IpNet]) -> Vec<IpNet> {
-    let usual = told.iter().all(|network| network.addr().is_ipv6());
-    let usual = usual.then_some(IpNet::V4(NAMES));
-    usual.into_iter().chain(told.iter().copied()).collect()
+/// Returns all VIP CIDRs. A zone configured with only an IPv6 CIDR still uses the default IPv4
+/// CIDR.
+fn vip_cidrs(configured: &[IpNet]) -> Vec<IpNet> {
+    let fallback = configured.iter().all(|network| network.addr().is_ipv6());
+    let fallback = fallback.then_some(IpNet::V4(DEFAULT_VIP_CIDR));
+    fallback
+        .into_iter()
+        .chain(configured.iter().copied())
+        .collect()
 }
 
-/// An address is a network of one.
-fn network(text: &str) -> Result<IpNet, String> {
+/// Parses a CIDR, or a single IP address as a host CIDR.
+fn parse_cidr(text: &str) -> Result<IpNet, String> {
     let address = text.parse::<IpAddr>().map(IpNet::from);
-    address.or_else(|_| text.parse()).map_err(|_| {
-        format!("{text:?} is neither an address, as 10.0.0.1, nor a network, as 10.0.0.0/8")
-    })
+    address
+        .or_else(|_| text.parse())
+        .map_err(|_| format!("{text:?} is not an IP address (10.0.0.1) or a CIDR (10.0.0.0/8)"))
 }
 
 #[cfg(test)]
@@ -230,22 +236,26 @@ mod tests {
     use super::*;
 
     #[derive(Parser)]
-    struct Words {
+    struct TestCli {
         #[command(flatten)]
         install: TransparentProxy,
     }
 
-    /// Guards services on port 22 of pods, such as those of Git: a client's proxy speaks mTLS to them.
+    /// A pod may serve port 22 (for example, Git over SSH). Client sidecars connect to it with
+    /// mTLS, so it must be redirected.
     #[test]
-    fn a_pod_has_no_ports_of_its_machine() {
-        let spared = |more: &[&str]| {
-            let words = ["torii", "--user=5678", "--exclude-inbound-ports=9902"];
-            let words = Words::parse_from(words.iter().chain(more));
-            let redirection = words.install.redirection(&HostInfo::look());
-            redirection.ok().unwrap().spared.inbound_ports
+    fn default_exclusions_can_be_disabled() {
+        let excluded = |extra: &[&str]| {
+            let args = ["torii", "--user=5678", "--exclude-inbound-ports=9902"];
+            let args = TestCli::parse_from(args.iter().chain(extra));
+            let config = args.install.redirect_config(&HostInfo::detect());
+            config.ok().unwrap().exclusions.inbound_ports
         };
-        let spans = |text: &str| torii_transparent_proxy::port_spans(text).unwrap();
-        assert_eq!(spared(&[]), spans(&format!("{OWN_PORTS},9902")));
-        assert_eq!(spared(&["--all-inbound-ports"]), spans("9902"));
+        let spans = |text: &str| torii_transparent_proxy::parse_port_ranges(text).unwrap();
+        assert_eq!(
+            excluded(&[]),
+            spans(&format!("{DEFAULT_EXCLUDED_PORTS},9902"))
+        );
+        assert_eq!(excluded(&["--no-default-exclusions"]), spans("9902"));
     }
 }

@@ -1,12 +1,12 @@
-//! The exit codes: a row for each line of their table (docs/decisions/018-what-wait-says.md) that a receipt shows. What ends with 1
-//! is never waited for: `cli/tests/e2e/bad_input.rs`.
+//! Tests each row of the exit code table in decision 008 that depends on propagation. Exit code 1
+//! occurs before waiting and is covered by `cli/tests/e2e/bad_input.rs`.
 
 use std::time::Duration;
 
 use torii_api_types::status::ReportedRejection;
 
 use torii_client::context::ControlPlaneTarget;
-use torii_testing::stub_server::{Fake, StubReply};
+use torii_testing::stub_server::{StubReply, StubServer};
 
 use super::*;
 
@@ -42,12 +42,12 @@ fn problem(severity: Severity) -> ReportedProblem {
     }
 }
 
-fn with(mut zone: ReportedZone, severity: Severity) -> ReportedZone {
+fn with_problem(mut zone: ReportedZone, severity: Severity) -> ReportedZone {
     zone.problems.push(problem(severity));
     zone
 }
 
-fn receipt(zones: Vec<ReportedZone>) -> PropagationStatus {
+fn propagation(zones: Vec<ReportedZone>) -> PropagationStatus {
     PropagationStatus {
         revision: 42,
         epoch: 1,
@@ -56,30 +56,30 @@ fn receipt(zones: Vec<ReportedZone>) -> PropagationStatus {
     }
 }
 
-fn outcome(before: Vec<ReportedZone>, after: Vec<ReportedZone>, purpose: WaitGoal) -> Outcome {
-    let span = DurationArg(Duration::from_secs(30));
+fn outcome(before: Vec<ReportedZone>, after: Vec<ReportedZone>, goal: WaitGoal) -> WaitOutcome {
+    let timeout = DurationArg(Duration::from_secs(30));
     let before = Baseline {
         zones: before,
         ..Baseline::default()
     };
-    Outcome::of(&receipt(after), &before, purpose, span, false)
+    WaitOutcome::evaluate(&propagation(after), &before, goal, timeout, false)
 }
 
 fn served() -> ReportedZone {
-    let there = proxy("default/a", ProxyState::Acknowledged);
-    zone("east", true, 42, vec![there])
+    let acknowledged = proxy("default/a", ProxyState::Acknowledged);
+    zone("east", true, 42, vec![acknowledged])
 }
 
-fn of(state: ProxyState) -> ReportedZone {
-    let others = vec![
+fn zone_with_state(state: ProxyState) -> ReportedZone {
+    let proxies = vec![
         proxy("default/a", ProxyState::Acknowledged),
         proxy("default/b", state),
     ];
-    zone("east", true, 42, others)
+    zone("east", true, 42, proxies)
 }
 
 #[test]
-fn each_line_of_the_table_of_exit_codes() {
+fn exit_codes_match_table() {
     let idle = || {
         let mut zone = served();
         "no MeshGateway selects it".clone_into(&mut zone.proxies[0].reason);
@@ -91,21 +91,28 @@ fn each_line_of_the_table_of_exit_codes() {
         ..west(true)
     };
     let serve = WaitGoal::Serve;
-    let dead = |severity| {
-        let mut zone = with(served(), severity);
-        "10.0.0.1:80 takes no connections".clone_into(&mut zone.problems[0].reason);
+    let unhealthy = |severity| {
+        let mut zone = with_problem(served(), severity);
+        "10.0.0.1:80 is unreachable".clone_into(&mut zone.problems[0].reason);
         zone
     };
-    // What, the zones before and after, what for, the exit code, and a part of what is said.
+    // Each row: description, zones before, zones after, goal, exit code, expected message fragment.
     let rows = [
-        ("everybody has it", vec![], vec![served()], serve, 0, ""),
         (
-            "a zone was away before",
+            "all gateways acknowledged",
+            vec![],
+            vec![served()],
+            serve,
+            0,
+            "",
+        ),
+        (
+            "a zone was already disconnected",
             vec![west(false)],
             vec![served(), west(false)],
             serve,
             0,
-            "not waited for",
+            "skipped",
         ),
         (
             "a Kuma zone",
@@ -113,34 +120,34 @@ fn each_line_of_the_table_of_exit_codes() {
             vec![served(), kuma()],
             serve,
             0,
-            "does not tell",
+            "does not report gateway status",
         ),
         (
             "a new problem",
             vec![served()],
-            vec![with(served(), Severity::Degraded)],
+            vec![with_problem(served(), Severity::Degraded)],
             serve,
             0,
             "Degraded",
         ),
         (
-            "one endpoint of a service takes no connections, others do",
+            "one of several endpoints of a service is unreachable",
             vec![served()],
-            vec![dead(Severity::Degraded)],
+            vec![unhealthy(Severity::Degraded)],
             serve,
             0,
-            "takes no connections",
+            "is unreachable",
         ),
         (
             "a known problem",
-            vec![with(served(), Severity::Degraded)],
-            vec![with(served(), Severity::Degraded)],
+            vec![with_problem(served(), Severity::Degraded)],
+            vec![with_problem(served(), Severity::Degraded)],
             serve,
             0,
             "",
         ),
         (
-            "nothing is left, on purpose",
+            "a removal leaves nothing to serve",
             vec![served()],
             vec![idle()],
             WaitGoal::Remove,
@@ -148,9 +155,9 @@ fn each_line_of_the_table_of_exit_codes() {
             "idle",
         ),
         (
-            "a listener is left out, for its last route was deleted",
+            "a listener is omitted because its last route was deleted",
             vec![served()],
-            vec![with(served(), Severity::Outage)],
+            vec![with_problem(served(), Severity::Outage)],
             WaitGoal::Remove,
             0,
             "Outage",
@@ -158,23 +165,23 @@ fn each_line_of_the_table_of_exit_codes() {
         (
             "an Envoy rejects",
             vec![],
-            vec![of(ProxyState::Rejected)],
+            vec![zone_with_state(ProxyState::Rejected)],
             serve,
             3,
             "is rejected",
         ),
         (
-            "a gateway is missing",
+            "a gateway is disconnected",
             vec![],
-            vec![of(ProxyState::Missing)],
+            vec![zone_with_state(ProxyState::Disconnected)],
             serve,
             3,
-            "missing",
+            "disconnected",
         ),
         (
             "a gateway is late",
             vec![],
-            vec![of(ProxyState::Pending)],
+            vec![zone_with_state(ProxyState::Pending)],
             serve,
             3,
             "is pending after 30s",
@@ -185,39 +192,39 @@ fn each_line_of_the_table_of_exit_codes() {
             vec![zone("east", true, 41, served().proxies)],
             serve,
             3,
-            "has revision 41",
+            "is at revision 41",
         ),
         (
-            "a zone is lost meanwhile",
+            "a zone disconnects during the wait",
             vec![west(true)],
             vec![served(), west(false)],
             serve,
             3,
-            "has lost its connection",
+            "disconnected during the wait",
         ),
         (
-            "a listener is left out",
+            "a listener is omitted",
             vec![],
-            vec![with(served(), Severity::Outage)],
+            vec![with_problem(served(), Severity::Outage)],
             serve,
             3,
             "Outage",
         ),
         (
-            "it was left out before",
-            vec![with(served(), Severity::Outage)],
-            vec![with(served(), Severity::Outage)],
+            "a listener was already omitted",
+            vec![with_problem(served(), Severity::Outage)],
+            vec![with_problem(served(), Severity::Outage)],
             serve,
             3,
             "Outage",
         ),
         (
-            "a service has no endpoint left that takes connections",
-            vec![dead(Severity::Outage)],
-            vec![dead(Severity::Outage)],
+            "all endpoints of a service are unreachable",
+            vec![unhealthy(Severity::Outage)],
+            vec![unhealthy(Severity::Outage)],
             serve,
             3,
-            "takes no connections",
+            "is unreachable",
         ),
         (
             "only a Kuma zone",
@@ -245,50 +252,50 @@ fn each_line_of_the_table_of_exit_codes() {
             "no gateway serves",
         ),
     ];
-    for (what, before, after, purpose, code, said) in rows {
-        let outcome = outcome(before, after, purpose);
+    for (case, before, after, goal, code, expected) in rows {
+        let outcome = outcome(before, after, goal);
         let failed = !outcome.failures.is_empty();
-        assert_eq!(if failed { 3 } else { 0 }, code, "{what}: {outcome:?}");
+        assert_eq!(if failed { 3 } else { 0 }, code, "{case}: {outcome:?}");
         let lines = if failed {
             &outcome.failures
         } else {
-            &outcome.doubts
+            &outcome.warnings
         };
-        assert!(lines.join("\n").contains(said), "{what}: {outcome:?}");
+        assert!(lines.join("\n").contains(expected), "{case}: {outcome:?}");
         assert!(
-            failed || !said.is_empty() || lines.is_empty(),
-            "{what}: {outcome:?}"
+            failed || !expected.is_empty() || lines.is_empty(),
+            "{case}: {outcome:?}"
         );
     }
 }
 
 #[test]
-fn only_who_serves_is_said_to() {
-    let text = |after| outcome(vec![], after, WaitGoal::Serve).success(42);
+fn success_message_lists_only_serving_proxies() {
+    let text = |after| outcome(vec![], after, WaitGoal::Serve).success_message(42);
     assert_eq!(
         text(vec![served()]),
         "revision 42 is served by: east default/a\n"
     );
-    let said = text(vec![of(ProxyState::Missing)]);
-    assert!(!said.contains("default/b"), "{said}");
+    let message = text(vec![zone_with_state(ProxyState::Disconnected)]);
+    assert!(!message.contains("default/b"), "{message}");
 }
 
 #[test]
-fn a_revision_that_nobody_has_told_of_is_not_served() {
+fn unreported_revision_is_not_served() {
     let waited = WaitResult {
         revision: 42,
-        span: DurationArg(Duration::from_secs(30)),
-        paint: false,
+        timeout: DurationArg(Duration::from_secs(30)),
+        color: false,
         before: Baseline::default(),
-        news: Vec::new(),
-        receipt: None,
+        new_problems: Vec::new(),
+        propagation: None,
     };
-    let ended = waited.finish(WaitGoal::Serve, false);
-    assert_eq!(ended.unwrap_err().exit().code(), 3);
+    let result = waited.finish(WaitGoal::Serve, false);
+    assert_eq!(result.unwrap_err().exit().code(), 3);
 }
 
 #[test]
-fn what_is_missing_and_what_was_rejected_is_said() {
+fn failures_describe_disconnected_and_rejected_proxies() {
     let mut rejected = proxy("default/a", ProxyState::Rejected);
     rejected.rejections.push(ReportedRejection {
         type_url: "type.googleapis.com/envoy.config.route.v3.RouteConfiguration".to_owned(),
@@ -296,14 +303,18 @@ fn what_is_missing_and_what_was_rejected_is_said() {
         message: "no such cluster".to_owned(),
         revision: 42,
     });
-    let mut missing = proxy("default/c", ProxyState::Missing);
-    missing.reason = "it is refused: its token expired".to_owned();
+    let mut disconnected = proxy("default/c", ProxyState::Disconnected);
+    disconnected.reason = "authentication failed: the token expired".to_owned();
     let after = vec![
         zone(
             "east",
             true,
             42,
-            vec![rejected, proxy("default/b", ProxyState::Pending), missing],
+            vec![
+                rejected,
+                proxy("default/b", ProxyState::Pending),
+                disconnected,
+            ],
         ),
         zone("north", true, 41, Vec::new()),
         zone(
@@ -315,33 +326,33 @@ fn what_is_missing_and_what_was_rejected_is_said() {
     ];
     let outcome = outcome(Vec::new(), after, WaitGoal::Serve);
     insta::assert_snapshot!(outcome.failures.join("\n"), @r"
-    rejected: zone east, default/a: its Envoy rejected RouteConfiguration edge-gateway:HTTP:8080 of revision 42: no such cluster
+    rejected: zone east, default/a: Envoy rejected RouteConfiguration edge-gateway:HTTP:8080 at revision 42: no such cluster
     not served: zone east, default/b is pending after 30s (sent 42, acknowledged 41)
-    missing: zone east, default/c: it is refused: its token expired
-    not served: zone north has revision 41 after 30s
+    disconnected: zone east, default/c: authentication failed: the token expired
+    not served: zone north is at revision 41 after 30s
     ");
     assert_eq!(
-        outcome.doubts,
-        ["unknown: zone west is not connected: not waited for"]
+        outcome.warnings,
+        ["unknown: zone west is not connected; skipped"]
     );
 }
 
 #[test]
-fn what_was_known_before_a_change_is_no_news() {
+fn new_problems_excludes_baseline() {
     let before = Baseline {
         problems: vec![problem(Severity::Degraded)],
         ..Baseline::default()
     };
-    let ended = problem(Severity::Notice);
-    let now = vec![problem(Severity::Degraded), ended.clone()];
-    assert_eq!(before.news(now), [ended]);
+    let expired = problem(Severity::Notice);
+    let current = vec![problem(Severity::Degraded), expired.clone()];
+    assert_eq!(before.new_problems(current), [expired]);
 }
 
-/// A token may end in the middle of it.
+/// For example, the token can expire during the wait.
 #[tokio::test]
-async fn a_change_that_nobody_tells_of_is_stored_all_the_same() {
-    let refused = r#"{"title":"Access Denied","detail":"the token has ended"}"#;
-    let node = Fake::http(&[StubReply::say(401, refused)]).await;
+async fn failed_watch_exits_with_not_served() {
+    let body = r#"{"title":"Access Denied","detail":"the token has expired"}"#;
+    let node = StubServer::http(&[StubReply::respond(401, body)]).await;
     let client = RestClient::new(&ControlPlaneTarget {
         addresses: vec![node.url().parse().unwrap()],
         ca: String::new(),
@@ -349,22 +360,22 @@ async fn a_change_that_nobody_tells_of_is_stored_all_the_same() {
         warnings: Vec::new(),
         origin: None,
     });
-    let span = DurationArg(Duration::from_secs(30));
+    let timeout = DurationArg(Duration::from_secs(30));
     let (before, terminal) = (Baseline::default(), Terminal::detect());
-    let waited = wait(&client.unwrap(), 42, before, span, terminal).await;
-    let ended = waited.finish(WaitGoal::Serve, false);
-    assert_eq!(ended.unwrap_err().exit().code(), 3);
+    let waited = wait(&client.unwrap(), 42, before, timeout, terminal).await;
+    let result = waited.finish(WaitGoal::Serve, false);
+    assert_eq!(result.unwrap_err().exit().code(), 3);
 }
 
 #[tokio::test]
-async fn a_zone_is_not_asked_to_write_what_it_cannot_wait_for() {
+async fn baseline_rejects_zone_context() {
     let status = Status {
         role: "zone".to_owned(),
         name: "east".to_owned(),
         ..Status::default()
     };
     let status = serde_json::to_string(&status).unwrap();
-    let zone = Fake::http(&[StubReply::say(200, &status)]).await;
+    let zone = StubServer::http(&[StubReply::respond(200, &status)]).await;
     let client = RestClient::new(&ControlPlaneTarget {
         addresses: vec![zone.url().parse().unwrap()],
         ca: String::new(),
@@ -372,7 +383,7 @@ async fn a_zone_is_not_asked_to_write_what_it_cannot_wait_for() {
         warnings: Vec::new(),
         origin: None,
     });
-    let failure = Baseline::ask(&client.unwrap()).await.unwrap_err();
+    let failure = Baseline::fetch(&client.unwrap()).await.unwrap_err();
     assert_eq!(failure.exit().code(), 2);
     assert!(failure.to_string().contains("zone east"), "{failure}");
 }

@@ -9,14 +9,14 @@ use torii_client::ClientError;
 use torii_client::context::ConnectionFlags;
 
 const EXAMPLES: &str = "\
-A zone remembers which global it has followed and up to which revision. It refuses another global, and one that is older
-than what it has seen, and keeps serving what it has: a global that lost its data must not wipe a zone. `torii status`
-shows when a zone refuses, and why. When the other global is the right one, this command says so.
+A zone remembers which global control plane it syncs from and the latest revision it received. It rejects a different
+or rolled-back global control plane and keeps serving its cached configuration, so that data loss there cannot wipe the
+zone. `torii status` shows when this happens and why. Run this command if the new global control plane is the right one.
 
-Examples:
+Example:
   torii zone accept-global --context east";
 
-/// Tell a zone to follow the global that it refuses
+/// Make a zone sync from a global control plane that it has rejected
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct AcceptGlobal {
@@ -28,17 +28,17 @@ impl AcceptGlobal {
     pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let client = connect(&self.connection, terminal)?;
         match client.accept_global().await {
-            // What a control plane answers that does not have the path.
-            Err(ClientError::Refused(problem)) if problem.status == 404 => {
+            // Only zones have this endpoint.
+            Err(ClientError::Rejected(problem)) if problem.status == 404 => {
                 return Err(Failure::Usage(
-                    "this control plane is not a zone's; name the zone's own context with --context"
+                    "this is not a zone control plane; select the zone's context with --context"
                         .to_owned(),
                 ));
             }
             outcome => outcome?,
         }
         error::note(
-            "the zone follows the global that it is connected to",
+            "the zone now syncs from the global control plane that it is connected to",
             terminal,
         );
         Ok(Exit::Success)

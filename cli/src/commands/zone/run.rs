@@ -5,20 +5,23 @@ use torii_zone::ZoneAdminCredentials;
 use torii_zone::config::ZoneFlags;
 
 use crate::commands::initial_context;
-use crate::commands::server_flags::{ServerFlags, ended};
+use crate::commands::server_flags::{ServerFlags, exit_status};
 use crate::error::{Exit, Failure};
 
 const EXAMPLES: &str = "\
 Examples:
-  torii generate zone-token --zone east > east.token
-  torii zone run --name east --token-file east.token
-  torii zone run --name east --token-file east.token --global-ca-file cluster/ca.crt \\
-    --global-address grpcs://10.0.0.1:5685,grpcs://10.0.0.2:5685 --address 10.1.0.1 --san zone-east.example.com
+  On the same host as `torii global run`, which already uses the ports on 127.0.0.1:
+    torii generate zone-token --zone east > east.token
+    torii zone run --name east --address 127.0.0.21 --token-file east.token
+  On its own host:
+    torii zone run --name east --token-file east.token --global-ca-file cluster/ca.crt \\
+      --global-address grpcs://10.0.0.1:5685,grpcs://10.0.0.2:5685 --address 10.1.0.1 --san zone-east.example.com
 
-A zone that has followed its global once starts and serves without it. Its context is written to the context file and to
-context.yaml in its data folder. SIGTERM and SIGINT stop it in good order; its gateways go on.";
+After its first sync, a zone can start and serve without the global control plane. Its admin context is written to the
+context file and to context.yaml in its data directory. SIGTERM and SIGINT shut it down gracefully; its gateways keep
+serving.";
 
-/// Run a zone's control plane
+/// Run a zone control plane
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Run {
@@ -26,34 +29,25 @@ pub(super) struct Run {
     flags: ZoneFlags,
 
     #[command(flatten)]
-    serving: ServerFlags,
+    server: ServerFlags,
 }
 
 impl Run {
     pub(super) async fn run(self) -> Result<Exit, Failure> {
-        let shutdown = self.serving.begin()?;
+        let shutdown = self.server.init()?;
         let config = self
             .flags
             .resolve()
             .map_err(|error| Failure::Usage(error.to_string()))?;
         let data_dir = config.data_dir.clone();
-        let known = |operator: &ZoneAdminCredentials| {
-            let context = initial_context::context(
-                &[operator.address],
-                operator.port,
-                &operator.ca_pem,
-                &operator.token,
-            );
-            initial_context::leave(
-                &data_dir,
-                self.serving.context_file,
-                &operator.zone,
-                &context,
-            );
+        let on_first_start = |admin: &ZoneAdminCredentials| {
+            let context =
+                initial_context::context(&[admin.address], admin.port, &admin.ca_pem, &admin.token);
+            initial_context::save(&data_dir, self.server.context_file, &admin.zone, &context);
         };
-        torii_zone::run(config, shutdown.clone(), known)
+        torii_zone::run(config, shutdown.clone(), on_first_start)
             .await
             .map_err(|error| Failure::Other(error.to_string()))?;
-        ended(&shutdown)
+        exit_status(&shutdown)
     }
 }

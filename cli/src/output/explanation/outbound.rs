@@ -1,24 +1,24 @@
-//! The way of a request from an application, as text.
+//! Renders the explanation of a sidecar's outbound request as text.
 
 use torii_render::{OutboundExplanation, OutboundOutcome};
 
 use crate::output::terminal::TextStyle;
 
-use super::Text;
+use super::ExplanationWriter;
 
-/// The whole explanation.
-pub(crate) fn render(explanation: &OutboundExplanation, paint: bool) -> String {
-    let mut text = Text {
+/// Renders the explanation.
+pub(crate) fn render(explanation: &OutboundExplanation, color: bool) -> String {
+    let mut text = ExplanationWriter {
         out: String::new(),
-        paint,
+        color,
     };
     let request = &explanation.request;
     let url = format!("{}://{}{}", request.scheme, request.host, request.path);
     text.line("request", &format!("{} {url}", request.method), None);
-    let from = "an application beside it";
+    let from = "the application behind this sidecar";
     text.line("from", &explanation.proxy, Some(from));
     if let Some(name) = &explanation.name {
-        text.line("name", name, None);
+        text.line("hostname", name, None);
     }
     if let Some(address) = &explanation.address {
         text.line("address", address, None);
@@ -34,24 +34,24 @@ pub(crate) fn render(explanation: &OutboundExplanation, paint: bool) -> String {
     text.out
 }
 
-fn outcome(outcome: &OutboundOutcome, text: &mut Text) {
-    let paint = text.paint;
+fn outcome(outcome: &OutboundOutcome, text: &mut ExplanationWriter) {
+    let color = text.color;
     match outcome {
         OutboundOutcome::Sent { backends } => {
-            let word = match outcome.answers() {
-                true => TextStyle::Good.on("sent", paint),
-                false => TextStyle::Bad.on("nobody answers", paint),
+            let summary = match outcome.is_served() {
+                true => TextStyle::Good.apply("sent", color),
+                false => TextStyle::Bad.apply("no backend can respond", color),
             };
-            text.line("outcome", &word, None);
+            text.line("outcome", &summary, None);
             text.endpoints(backends, |_| true);
         }
-        OutboundOutcome::Past { reason } => {
-            text.line("outcome", "past the mesh", Some(reason));
+        OutboundOutcome::Passthrough { reason } => {
+            text.line("outcome", "passthrough", Some(reason));
         }
         OutboundOutcome::Refused { reason } => {
             text.line(
                 "outcome",
-                &TextStyle::Bad.on("no connection", paint),
+                &TextStyle::Bad.apply("no connection", color),
                 Some(reason),
             );
         }

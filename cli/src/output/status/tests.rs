@@ -1,4 +1,4 @@
-//! Whole outputs, as people see them.
+//! Tests the rendered status output.
 
 use torii_api_types::status::{ReportedProblem, ReportedProxy, ReportedRejection, Severity};
 
@@ -48,21 +48,21 @@ fn status() -> Status {
     east.problems.push(ReportedProblem {
         resource: "MeshGatewayRoute default/edge-gateway-route".to_owned(),
         field: "conf.http.rules[0].backends[0]".to_owned(),
-        reason: "no Dataplane of this zone offers the service shop: requests get 503".to_owned(),
+        reason: "service shop has no Dataplane in this zone, so requests get 503".to_owned(),
         severity: Severity::Degraded,
-        others: 2,
+        other_proxies: 2,
         proxy: "default/gateway-east".to_owned(),
     });
-    let mut gone = proxy("default/gateway-east-2", ProxyState::Missing, 40);
-    gone.reason = "its connection was lost".to_owned();
-    gone.away_since_unix_ms = 1_798_000_000_000;
-    east.proxies.push(gone);
+    let mut disconnected = proxy("default/gateway-east-2", ProxyState::Disconnected, 40);
+    disconnected.reason = "connection lost".to_owned();
+    disconnected.disconnected_since_unix_ms = 1_798_000_000_000;
+    east.proxies.push(disconnected);
     let mut west = zone(
         "west",
         Some(true),
         vec![proxy("default/gateway-west", ProxyState::Rejected, 40)],
     );
-    west.guard = "the global is at revision 7, which is older than 42".to_owned();
+    west.fence_reason = "the global is at revision 7, which is older than 42".to_owned();
     west.authenticated = false;
     west.proxies[0].rejections.push(ReportedRejection {
         type_url: "type.googleapis.com/envoy.config.listener.v3.Listener".to_owned(),
@@ -70,8 +70,8 @@ fn status() -> Status {
         message: "Error adding/updating listener(s): cannot bind\n".to_owned(),
         revision: 42,
     });
-    west.proxies[0].waiting = "cluster shop is not warm yet".to_owned();
-    let lost = zone(
+    west.proxies[0].pending_reason = "cluster shop is still warming".to_owned();
+    let north = zone(
         "north",
         Some(false),
         vec![proxy("default/gateway-north", ProxyState::Unknown, 42)],
@@ -90,7 +90,7 @@ fn status() -> Status {
         ],
         zones: vec![
             east,
-            lost,
+            north,
             ReportedZone {
                 name: "south".to_owned(),
                 ..ReportedZone::default()
@@ -105,12 +105,12 @@ fn status() -> Status {
 }
 
 #[test]
-fn a_site_with_every_kind_of_trouble() {
+fn renders_every_kind_of_problem() {
     insta::assert_snapshot!(render(&status(), false));
 }
 
 #[test]
-fn empty_sections_are_left_out() {
+fn empty_sections_are_omitted() {
     let text = render(
         &Status {
             role: "global".to_owned(),
@@ -126,7 +126,7 @@ fn empty_sections_are_left_out() {
 }
 
 #[test]
-fn colour_comes_only_when_painted() {
+fn color_is_used_only_when_enabled() {
     assert!(!render(&status(), false).contains('\u{1b}'));
     assert!(render(&status(), true).contains('\u{1b}'));
 }

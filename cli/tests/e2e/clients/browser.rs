@@ -1,39 +1,40 @@
-//! Chromium without a window: one page, which does everything and tells the service that it came from.
+//! Runs cases in headless Chromium. A single page runs them all and posts the results to its
+//! origin.
 
 use std::process::Stdio;
 
 use tokio::process::Command;
 use torii_local::wait_until;
 
-use super::facts::Fact;
-use super::stage::Stage;
+use super::cases::Case;
+use super::fixture::ClientFixture;
 use crate::DEADLINE;
 
-/// Before the facts of a page.
+/// JavaScript helpers available to every case.
 const HELPERS: &str = "
 const text = async (url, options) => (await fetch(url, options)).text();
-const talk = (url, words) => new Promise((got, failed) => {
+const echo = (url, payload) => new Promise((resolve, reject) => {
     const socket = new WebSocket(url);
-    socket.onopen = () => socket.send(words);
-    socket.onmessage = message => { got(message.data); socket.close(); };
-    socket.onerror = () => failed(Error('the WebSocket failed'));
+    socket.onopen = () => socket.send(payload);
+    socket.onmessage = message => { resolve(message.data); socket.close(); };
+    socket.onerror = () => reject(Error('WebSocket error'));
 });
 ";
 
-/// Returns the answer that the page gets for each fact.
-pub(super) async fn visit(stage: &Stage, facts: &[&Fact]) -> Vec<String> {
-    let steps = facts
+/// Returns the page's result for each case.
+pub(super) async fn run_in_browser(fixture: &ClientFixture, cases: &[&Case]) -> Vec<String> {
+    let steps = cases
         .iter()
-        .map(|fact| format!("async () => {},\n", fact.by));
+        .map(|case| format!("async () => {},\n", case.script));
     let steps: String = steps.collect();
-    stage.shop.show(format!(
-        "<!doctype html><script type=module>{HELPERS}const answers = [];\nfor (const step of [\n{steps}]) {{\n  \
-         answers.push(await step().catch(String));\n}}\n\
-         await fetch('/report', {{ method: 'POST', body: JSON.stringify(answers) }});</script>"
+    fixture.shop.set_page(format!(
+        "<!doctype html><script type=module>{HELPERS}const results = [];\nfor (const step of [\n{steps}]) {{\n  \
+         results.push(await step().catch(String));\n}}\n\
+         await fetch('/report', {{ method: 'POST', body: JSON.stringify(results) }});</script>"
     ));
-    let folder = tempfile::tempdir().unwrap();
-    let resolver = format!("MAP *.example.com {}", stage.address());
-    let log = std::fs::File::create(folder.path().join("log")).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let resolver = format!("MAP *.example.com {}", fixture.address());
+    let log = std::fs::File::create(dir.path().join("log")).unwrap();
     let browser = Command::new("chromium")
         .args([
             "--headless",
@@ -46,11 +47,11 @@ pub(super) async fn visit(stage: &Stage, facts: &[&Fact]) -> Vec<String> {
             "--disable-background-networking",
             "--disable-sync",
         ])
-        .arg(format!("--user-data-dir={}", folder.path().display()))
+        .arg(format!("--user-data-dir={}", dir.path().display()))
         .arg(format!("--host-resolver-rules={resolver}"))
         .arg(format!(
             "--ignore-certificate-errors-spki-list={}",
-            stage.key_hash()
+            fixture.key_hash()
         ))
         .arg("https://shop.example.com:8443/page")
         .stdin(Stdio::null())
@@ -59,16 +60,16 @@ pub(super) async fn visit(stage: &Stage, facts: &[&Fact]) -> Vec<String> {
         .kill_on_drop(true)
         .spawn();
     let mut browser = browser.unwrap();
-    let report = wait_until("the page reports", DEADLINE, || async {
-        stage.shop.report().ok_or_else(String::new)
+    let report = wait_until("the page posts its results", DEADLINE, || async {
+        fixture.shop.report().ok_or_else(String::new)
     });
     let report = report.await;
     browser.kill().await.unwrap();
     match report {
         Ok(report) => serde_json::from_str(&report).unwrap(),
         Err(error) => {
-            let log = std::fs::read_to_string(folder.path().join("log")).unwrap();
-            vec![format!("{error}\n{log}"); facts.len()]
+            let log = std::fs::read_to_string(dir.path().join("log")).unwrap();
+            vec![format!("{error}\n{log}"); cases.len()]
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The clients: whether they are here, and how they are told what to do.
+//! Detects which clients are installed and runs test cases with them.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -6,11 +6,11 @@ use std::process::Stdio;
 use tokio::process::Command;
 
 use super::browser;
-use super::facts::Fact;
-use super::stage::Stage;
+use super::cases::Case;
+use super::fixture::ClientFixture;
 use crate::DEADLINE;
 
-/// Before a program of Python: every host below `example.com` is the gateway.
+/// Prelude for Python cases. Resolves every host under `example.com` to the gateway.
 const PYTHON: &str = "
 import os, socket, ssl
 gateway, ca = os.environ['GATEWAY'], os.environ['CA']
@@ -27,24 +27,24 @@ options = [('grpc.ssl_target_name_override', 'shop.example.com'), ('grpc.default
 channel = grpc.secure_channel(gateway + ':8443', grpc.ssl_channel_credentials(open(ca, 'rb').read()), options)
 ";
 
-/// Client program.
+/// A client used to run test cases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Client {
     Curl,
-    /// In front of the gateway, and `curl` in front of that.
+    /// nginx as a reverse proxy between `curl` and the gateway.
     Nginx,
-    /// With what it brings along.
+    /// Python with only its standard library.
     Python,
     WebSockets,
     Grpc,
-    /// A program that knows HTTP/2's rules by heart.
+    /// HTTP/2 conformance tester.
     H2spec,
-    /// Chromium. It does what it is told in one page of shop.example.com.
+    /// Chromium. Runs all its cases in one page on shop.example.com.
     Browser,
 }
 
 impl Client {
-    /// Name of the client in `TORII_REQUIRE`.
+    /// Returns the client's name as used in `TORII_REQUIRE`.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Curl => "curl",
@@ -57,75 +57,77 @@ impl Client {
         }
     }
 
-    /// An error when it is not here.
-    pub(super) async fn find(self) -> Result<(), String> {
+    /// Returns an error if the client is not installed.
+    pub(super) async fn check_installed(self) -> Result<(), String> {
         let found = match self {
-            Self::WebSockets => runs(&python(), &["-c", "import websockets.sync.client"]).await,
-            Self::Grpc => runs(&python(), &["-c", "import grpc"]).await,
-            Self::Python => runs(&python(), &["--version"]).await,
-            Self::Nginx => runs(Path::new(self.name()), &["-v"]).await,
-            Self::H2spec => runs(&tools().join("h2spec"), &["--version"]).await,
-            Self::Curl | Self::Browser => runs(Path::new(self.name()), &["--version"]).await,
+            Self::WebSockets => succeeds(&python(), &["-c", "import websockets.sync.client"]).await,
+            Self::Grpc => succeeds(&python(), &["-c", "import grpc"]).await,
+            Self::Python => succeeds(&python(), &["--version"]).await,
+            Self::Nginx => succeeds(Path::new(self.name()), &["-v"]).await,
+            Self::H2spec => succeeds(&tools_dir().join("h2spec"), &["--version"]).await,
+            Self::Curl | Self::Browser => succeeds(Path::new(self.name()), &["--version"]).await,
         };
         let name = self.name();
-        let missing = || format!("there is no {name}; `make test-clients` installs what it can");
+        let missing =
+            || format!("{name} not found; run `make test-clients` to install the clients");
         found.then_some(()).ok_or_else(missing)
     }
 
-    /// Returns the answer that it gets for each of these facts.
-    pub(super) async fn say(self, stage: &Stage, facts: &[&Fact]) -> Vec<String> {
+    /// Runs the cases and returns the output of each.
+    pub(super) async fn run(self, fixture: &ClientFixture, cases: &[&Case]) -> Vec<String> {
         if self == Self::Browser {
-            return browser::visit(stage, facts).await;
+            return browser::run_in_browser(fixture, cases).await;
         }
-        let mut said = Vec::new();
-        for fact in facts {
+        let mut outputs = Vec::new();
+        for case in cases {
             let mut command = match self {
                 Self::Curl | Self::Nginx | Self::H2spec | Self::Browser => {
                     let mut shell = Command::new("sh");
-                    shell.args(["-c", fact.by]);
+                    shell.args(["-c", case.script]);
                     shell
                 }
-                Self::Python => program("", fact.by),
-                Self::WebSockets => program(WEBSOCKETS, fact.by),
-                Self::Grpc => program(GRPC, fact.by),
+                Self::Python => python_command("", case.script),
+                Self::WebSockets => python_command(WEBSOCKETS, case.script),
+                Self::Grpc => python_command(GRPC, case.script),
             };
-            command.envs(stage.variables()).stdin(Stdio::null());
+            command.envs(fixture.environment()).stdin(Stdio::null());
             let output = tokio::time::timeout(DEADLINE, command.kill_on_drop(true).output());
-            said.push(match output.await {
+            outputs.push(match output.await {
                 Ok(Ok(output)) => {
                     let (out, err) = (output.stdout, output.stderr);
                     String::from_utf8_lossy(&[out, err].concat()).into_owned()
                 }
                 Ok(Err(error)) => error.to_string(),
-                Err(_) => "nothing".to_owned(),
+                Err(_) => "timed out".to_owned(),
             });
         }
-        said
+        outputs
     }
 }
 
-fn program(more: &str, by: &str) -> Command {
+fn python_command(prelude: &str, script: &str) -> Command {
     let mut command = Command::new(python());
-    command.args(["-c", &[PYTHON, more, by].concat()]);
+    command.args(["-c", &[PYTHON, prelude, script].concat()]);
     command
 }
 
-/// Folder into which `make test-clients` puts what it makes.
-pub(super) fn tools() -> PathBuf {
+/// Returns the directory that `make test-clients` installs clients into.
+pub(super) fn tools_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/tools/clients/bin")
 }
 
-/// The one with libraries that `make test-clients` makes, else the machine's.
+/// Returns the Python environment created by `make test-clients`, or the system Python if there is
+/// none.
 fn python() -> PathBuf {
-    let made = tools().join("python3");
-    if made.is_file() {
-        made
+    let installed = tools_dir().join("python3");
+    if installed.is_file() {
+        installed
     } else {
         PathBuf::from("python3")
     }
 }
 
-async fn runs(program: &Path, arguments: &[&str]) -> bool {
+async fn succeeds(program: &Path, arguments: &[&str]) -> bool {
     let mut command = Command::new(program);
     let command = command.args(arguments).stdin(Stdio::null());
     let output = command.output().await;

@@ -1,6 +1,6 @@
 #!/bin/sh
-# The clients of `make test-clients`, as far as this machine allows: programs by Debian's packages, which only root can
-# install, libraries of Python and h2spec below target/tools. What is missing afterwards is skipped by the test.
+# Installs the clients for `make test-clients` where possible: Debian packages (requires root), and Python libraries and
+# h2spec under target/tools. The test skips clients that are still missing.
 set -eu
 cd "$(dirname "$0")"
 clients=$(cd ../../../.. && pwd)/target/tools/clients
@@ -11,9 +11,9 @@ for program in chromium nginx; do
 done
 if [ -n "$missing" ] && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
     echo "installing$missing"
-    # Several words.
+    # Word splitting is intended.
     # shellcheck disable=SC2086
-    ../../../../.ci/install $missing >/dev/null 2>&1 || echo "cannot install$missing" >&2
+    ../../../../.ci/install $missing >/dev/null 2>&1 || echo "failed to install$missing" >&2
 fi
 
 if ! cmp -s requirements.txt "$clients/requirements.txt"; then
@@ -23,12 +23,12 @@ if ! cmp -s requirements.txt "$clients/requirements.txt"; then
         "$clients/bin/pip" install --quiet --disable-pip-version-check -r requirements.txt; then
         cp requirements.txt "$clients/requirements.txt"
     else
-        echo 'cannot install the libraries of Python' >&2
+        echo 'failed to install the Python libraries' >&2
     fi
 fi
 
 if [ ! -x "$clients/bin/h2spec" ] && command -v go >/dev/null; then
     echo 'building h2spec'
     GOBIN="$clients/bin" go install github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatible >/dev/null 2>&1 ||
-        echo 'cannot build h2spec' >&2
+        echo 'failed to build h2spec' >&2
 fi

@@ -1,28 +1,28 @@
-# More WebSockets to one service than Envoy allows by itself, all open at once; then a page of that service.
+# Opens more concurrent WebSockets to one service than Envoy allows by default, then requests a page from the same service.
 import asyncio
 import urllib.request
 
-from websockets.asyncio.client import connect as open_chat
+from websockets.asyncio.client import connect
 
 COUNT = 1100
 
 
-async def talk(chat):
-    await chat.send('hello')
-    return await chat.recv() == 'hello'
+async def echo(websocket):
+    await websocket.send('hello')
+    return await websocket.recv() == 'hello'
 
 
 async def main():
-    doors = asyncio.Semaphore(20)
+    handshake_limit = asyncio.Semaphore(20)
 
-    async def enter():
-        async with doors:
-            return await open_chat('ws://shop.example.com:8080/chat', open_timeout=60)
+    async def open_websocket():
+        async with handshake_limit:
+            return await connect('ws://shop.example.com:8080/chat', open_timeout=60)
 
-    chats = await asyncio.gather(*(enter() for _ in range(COUNT)))
+    websockets = await asyncio.gather(*(open_websocket() for _ in range(COUNT)))
     page = await asyncio.to_thread(urllib.request.urlopen, 'http://shop.example.com:8080/chat', None, 20)
-    words = page.read().decode()
-    print(sum([await talk(chat) for chat in chats]), 'talk, and there is', words)
+    body = page.read().decode()
+    print(sum([await echo(websocket) for websocket in websockets]), 'talk, and there is', body)
 
 
 asyncio.run(main())

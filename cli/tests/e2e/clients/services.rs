@@ -1,4 +1,4 @@
-//! The services behind the gateway.
+//! Backend services for the client tests.
 
 use std::convert::Infallible;
 use std::future::Ready;
@@ -21,42 +21,47 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 
-/// Time that a slow page takes.
-const SLOW: Duration = Duration::from_secs(7);
-/// The host whose health is told.
+/// Response delay of `/slow`.
+const SLOW_DELAY: Duration = Duration::from_secs(7);
+/// The only host for which `/healthy` succeeds.
 const HEALTHY_HOST: &str = "named.example.com";
-/// Time that an instance needs for what it has begun when it is told to stop.
-const LAST: Duration = Duration::from_secs(1);
-/// Time that work takes: longer than the 16 s that gateways of Kuma give a try.
-const WORK: Duration = Duration::from_secs(17);
-/// Seconds for which events go on: longer than an answer may take by default.
-const EVENTS: usize = 17;
-/// More than the 100 lines of headers that Envoy takes by itself.
-const COOKIES: usize = 150;
-/// Body of `/much`.
-static MUCH: [u8; 20_000_000] = [0; 20_000_000];
-/// First bytes of a server of MySQL 8.
-const MYSQL: &[u8] = b"\x09\x00\x00\x00\n8.0.36\x00";
+/// Time that an instance takes to finish a `/stop` request after it starts shutting down.
+const SHUTDOWN_DELAY: Duration = Duration::from_secs(1);
+/// Response delay of `/work`. Exceeds the 16 s per-try timeout of Kuma gateways.
+const WORK_DELAY: Duration = Duration::from_secs(17);
+/// Number of events, sent one per second. The stream outlasts the default request timeout.
+const EVENT_COUNT: usize = 17;
+/// Exceeds Envoy's default limit of 100 headers.
+const COOKIE_COUNT: usize = 150;
+/// Response body of `/much`.
+static LARGE_BODY: [u8; 20_000_000] = [0; 20_000_000];
+/// Start of a MySQL 8 handshake.
+const MYSQL_HANDSHAKE: &[u8] = b"\x09\x00\x00\x00\n8.0.36\x00";
 
-/// With the status of gRPC behind it.
-type Answer = WithTrailers<Full<Bytes>, Ready<Option<Result<HeaderMap, Infallible>>>>;
+/// Response body followed by gRPC status trailers.
+type ResponseBody = WithTrailers<Full<Bytes>, Ready<Option<Result<HeaderMap, Infallible>>>>;
 
-/// A web site. It answers with its name, and with method, host and path as it saw them. `/page` is a page, `/report` keeps
-/// what is sent to it, `/slow` takes its time, `/file` can be had in parts, `/cookies` sets many, `…/much` is long, and what is sent by gRPC comes
-/// back. Whoever posts to `…/order` has an order, but no answer, and to `…/work` one after a while; a GET of `…/order` tells how
-/// many there are. `…/healthy` is an error for whoever does not know its host. With `…/stop` it shuts down, if it can, and
-/// answers all the same.
+/// An HTTP service that responds with its name and the method, host and path that it received.
+///
+/// - `/page` serves the configured page, and `/report` stores the request body.
+/// - `/slow` responds after a delay, `/file` supports range requests, `/cookies` sets many cookies,
+///   and `*/much` returns 20 MB.
+/// - gRPC requests are echoed.
+/// - A POST to `*/order` counts an order and closes the connection without a response. `*/work`
+///   counts an order and responds after a delay. A GET of `*/order` returns the count.
+/// - `*/healthy` returns 400 unless the host is [`HEALTHY_HOST`].
+/// - `*/stop` shuts down a stoppable instance, which still responds to that request.
 #[derive(Clone, Debug)]
-pub(super) struct Web {
+pub(super) struct WebService {
     name: &'static str,
     page: Arc<Mutex<String>>,
     report: Arc<Mutex<Option<String>>>,
     orders: Arc<AtomicUsize>,
-    /// Of an instance that can shut down.
+    /// Triggers the shutdown of a stoppable instance.
     stop: CancellationToken,
 }
 
-impl Web {
+impl WebService {
     fn new(name: &'static str) -> Self {
         Self {
             name,
@@ -69,13 +74,13 @@ impl Web {
 
     pub(super) async fn start(name: &'static str, address: SocketAddr) -> Self {
         let web = Self::new(name);
-        let answering = web.clone();
+        let handler = web.clone();
         serve(address, move |stream| {
-            let web = answering.clone();
+            let web = handler.clone();
             async move {
-                let answer = service_fn(move |request| web.clone().answer(request));
+                let service = service_fn(move |request| web.clone().handle(request));
                 let _ = auto::Builder::new(TokioExecutor::new())
-                    .serve_connection(TokioIo::new(stream), answer)
+                    .serve_connection(TokioIo::new(stream), service)
                     .await;
             }
         })
@@ -83,8 +88,8 @@ impl Web {
         web
     }
 
-    /// An instance that is stopped as web servers are in a rolling update: it takes no connections any more, closes those
-    /// that are idle, and finishes what it has begun.
+    /// Starts an instance that shuts down gracefully, as in a rolling update. It stops accepting
+    /// connections, closes idle ones and finishes in-flight requests.
     pub(super) async fn start_stoppable(name: &'static str, address: SocketAddr) {
         let web = Self::new(name);
         let listener = TcpListener::bind(address).await.unwrap();
@@ -93,9 +98,9 @@ impl Web {
             {
                 let (stop, web) = (web.stop.clone(), web.clone());
                 tokio::spawn(async move {
-                    let answer = service_fn(move |request| web.clone().answer(request));
+                    let service = service_fn(move |request| web.clone().handle(request));
                     let builder = auto::Builder::new(TokioExecutor::new());
-                    let mut serving = pin!(builder.serve_connection(TokioIo::new(stream), answer));
+                    let mut serving = pin!(builder.serve_connection(TokioIo::new(stream), service));
                     if stop.run_until_cancelled(serving.as_mut()).await.is_none() {
                         serving.as_mut().graceful_shutdown();
                         let _ = serving.await;
@@ -105,83 +110,85 @@ impl Web {
         });
     }
 
-    /// Changes `/page` from now on; nothing has been reported.
-    pub(super) fn show(&self, page: String) {
+    /// Sets the content of `/page` and clears the stored report.
+    pub(super) fn set_page(&self, page: String) {
         *self.page.lock().unwrap() = page;
         *self.report.lock().unwrap() = None;
     }
 
-    /// Returns what was sent to `/report`.
+    /// Returns the last body sent to `/report`.
     pub(super) fn report(&self) -> Option<String> {
         self.report.lock().unwrap().clone()
     }
 
-    async fn answer(self, request: Request<Incoming>) -> std::io::Result<Response<Answer>> {
+    async fn handle(self, request: Request<Incoming>) -> std::io::Result<Response<ResponseBody>> {
         let (head, body) = request.into_parts();
         let Ok(body) = body.collect().await else {
-            return Ok(plain(Bytes::new()));
+            return Ok(ok_response(Bytes::new()));
         };
         let body = body.to_bytes();
         let path = head.uri.path();
-        let said = |name: &str| {
+        let header = |name: &str| {
             let value = head.headers.get(name);
             value
                 .and_then(|value| value.to_str().ok())
                 .unwrap_or_default()
         };
-        if said("content-type").starts_with("application/grpc") {
-            let mut response = plain(body);
+        if header("content-type").starts_with("application/grpc") {
+            let mut response = ok_response(body);
             let grpc = HeaderValue::from_static("application/grpc");
             response.headers_mut().insert("content-type", grpc);
             return Ok(response);
         }
         if path == "/page" {
-            let mut response = plain(self.page.lock().unwrap().clone().into());
+            let mut response = ok_response(self.page.lock().unwrap().clone().into());
             let html = HeaderValue::from_static("text/html");
             response.headers_mut().insert("content-type", html);
             return Ok(response);
         }
         if path == "/file" {
-            return Ok(part(said("range")));
+            return Ok(range_response(header("range")));
         }
         if path == "/cookies" {
-            let mut response = plain(Bytes::new());
-            for cookie in 0..COOKIES {
+            let mut response = ok_response(Bytes::new());
+            for cookie in 0..COOKIE_COUNT {
                 let cookie = HeaderValue::from_str(&format!("c{cookie}=1")).unwrap();
                 response.headers_mut().append("set-cookie", cookie);
             }
             return Ok(response);
         }
         if path.ends_with("/much") {
-            return Ok(plain(Bytes::from_static(&MUCH)));
+            return Ok(ok_response(Bytes::from_static(&LARGE_BODY)));
         }
         if path.ends_with("/work") {
             self.orders.fetch_add(1, Ordering::SeqCst);
-            tokio::time::sleep(WORK).await;
+            tokio::time::sleep(WORK_DELAY).await;
         }
         if path.ends_with("/order") {
             if head.method == Method::POST {
                 self.orders.fetch_add(1, Ordering::SeqCst);
-                return Err(std::io::Error::other("closes the connection"));
+                return Err(std::io::Error::other(
+                    "closing the connection without a response",
+                ));
             }
             let orders = self.orders.load(Ordering::SeqCst);
-            return Ok(plain(format!("orders: {orders}").into()));
+            return Ok(ok_response(format!("orders: {orders}").into()));
         }
         if path.ends_with("/stop") {
             self.stop.cancel();
-            tokio::time::sleep(LAST).await;
+            tokio::time::sleep(SHUTDOWN_DELAY).await;
         }
         if path == "/slow" {
-            tokio::time::sleep(SLOW).await;
+            tokio::time::sleep(SLOW_DELAY).await;
         }
         if path == "/report" {
             let report = String::from_utf8_lossy(&body).into_owned();
             *self.report.lock().unwrap() = Some(report);
         }
         let authority = head.uri.authority().map(|authority| authority.as_str());
-        let host = authority.unwrap_or_else(|| said("host"));
-        let said = format!("{}: {} {host} {path}\n", self.name, head.method);
-        let mut response = plain(said.into());
+        let host = authority.unwrap_or_else(|| header("host"));
+        let text = format!("{}: {} {host} {path}\n", self.name, head.method);
+        let mut response = ok_response(text.into());
         if path.ends_with("/healthy") && host != HEALTHY_HOST {
             *response.status_mut() = StatusCode::BAD_REQUEST;
         }
@@ -189,21 +196,20 @@ impl Web {
     }
 }
 
-/// Serves the range that a client wants of a file of 4,000 letters: from the first byte that it names to the end, or to the
-/// last that it names.
-fn part(range: &str) -> Response<Answer> {
+/// Serves a 4,000-byte file, or the part of it selected by the `Range` header value.
+fn range_response(range: &str) -> Response<ResponseBody> {
     let file = Bytes::from("abcdefghij".repeat(400));
     let length = file.len();
     let range = range.strip_prefix("bytes=");
-    let wanted = range.and_then(|range| range.split_once('-'));
-    let (status, (first, last)) = match wanted {
+    let bounds = range.and_then(|range| range.split_once('-'));
+    let (status, (first, last)) = match bounds {
         Some((first, last)) => (
             StatusCode::PARTIAL_CONTENT,
             (first.parse().unwrap(), last.parse().unwrap_or(length - 1)),
         ),
         None => (StatusCode::OK, (0, length - 1)),
     };
-    let mut response = plain(file.slice(first..=last));
+    let mut response = ok_response(file.slice(first..=last));
     *response.status_mut() = status;
     let headers = response.headers_mut();
     headers.insert("content-type", HeaderValue::from_static("text/plain"));
@@ -214,30 +220,30 @@ fn part(range: &str) -> Response<Answer> {
     response
 }
 
-/// An answer that pages of other hosts may read, with the status of gRPC behind it.
-fn plain(body: Bytes) -> Response<Answer> {
+/// Returns a response that allows cross-origin reads and ends with gRPC status trailers.
+fn ok_response(body: Bytes) -> Response<ResponseBody> {
     let status = (
         HeaderName::from_static("grpc-status"),
         HeaderValue::from_static("0"),
     );
     let trailers = std::future::ready(Some(Ok(HeaderMap::from_iter([status]))));
     let mut response = Response::new(Full::new(body).with_trailers(trailers));
-    let anybody = HeaderValue::from_static("*");
+    let any_origin = HeaderValue::from_static("*");
     response
         .headers_mut()
-        .insert("access-control-allow-origin", anybody);
+        .insert("access-control-allow-origin", any_origin);
     response
 }
 
-/// Accepts WebSockets as strictly as RFC 6455 wants it, and sends back what comes. Who wants none gets a page.
+/// Starts a WebSocket echo server that requires the RFC 6455 handshake. Other requests get a page.
 pub(super) async fn chat(address: SocketAddr) {
     serve(address, |mut stream| async move {
-        let _ = talk(&mut stream).await;
+        let _ = serve_websocket(&mut stream).await;
     })
     .await;
 }
 
-async fn talk(stream: &mut TcpStream) -> std::io::Result<()> {
+async fn serve_websocket(stream: &mut TcpStream) -> std::io::Result<()> {
     let mut stream = BufReader::new(stream);
     let (mut upgrade, mut key) = (false, None);
     loop {
@@ -258,34 +264,35 @@ async fn talk(stream: &mut TcpStream) -> std::io::Result<()> {
         return stream.write_all(page).await;
     }
     let Some(key) = key else {
-        let refusal = b"HTTP/1.1 400 Bad Request\r\ncontent-length: 0\r\n\r\n";
-        return stream.write_all(refusal).await;
+        let rejection = b"HTTP/1.1 400 Bad Request\r\ncontent-length: 0\r\n\r\n";
+        return stream.write_all(rejection).await;
     };
-    let accept = accept(&key).await?;
+    let accept = websocket_accept(&key).await?;
     let switch = format!(
         "HTTP/1.1 101 Switching Protocols\r\nupgrade: websocket\r\nconnection: Upgrade\r\nsec-websocket-accept: {accept}\r\n\r\n"
     );
     stream.write_all(switch.as_bytes()).await?;
     loop {
-        // Frames of clients are masked; these here are short.
+        // Client frames are masked. Test payloads are short, so there is no extended length.
         let mut head = [0; 6];
         stream.read_exact(&mut head).await?;
         let length = head[1] & 0x7f;
-        let mut words = vec![0; usize::from(length)];
-        stream.read_exact(&mut words).await?;
-        for (at, byte) in words.iter_mut().enumerate() {
-            *byte ^= head[2 + at % 4];
+        let mut payload = vec![0; usize::from(length)];
+        stream.read_exact(&mut payload).await?;
+        for (index, byte) in payload.iter_mut().enumerate() {
+            *byte ^= head[2 + index % 4];
         }
         stream.write_all(&[head[0], length]).await?;
-        stream.write_all(&words).await?;
+        stream.write_all(&payload).await?;
         if head[0] & 0x0f == 8 {
             return Ok(());
         }
     }
 }
 
-/// Computes a WebSocket server's answer to a client's key: OpenSSL does it, for nothing here knows SHA-1.
-async fn accept(key: &str) -> std::io::Result<String> {
+/// Computes `Sec-WebSocket-Accept` for `key`. Uses OpenSSL because the tests have no SHA-1
+/// dependency.
+async fn websocket_accept(key: &str) -> std::io::Result<String> {
     let digest = "printf %s258EAFA5-E914-47DA-95CA-C5AB0DC85B11 \"$0\" | openssl sha1 -binary | openssl base64";
     let mut shell = tokio::process::Command::new("sh");
     let output = shell.args(["-c", digest, key]).stdin(Stdio::null());
@@ -293,7 +300,7 @@ async fn accept(key: &str) -> std::io::Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
-/// Sends an event a second, and then the end.
+/// Starts a server that sends one event per second, followed by a final line.
 pub(super) async fn events(address: SocketAddr) {
     serve(address, |mut stream| async move {
         let head =
@@ -303,7 +310,7 @@ pub(super) async fn events(address: SocketAddr) {
         if sent.is_ok() {
             sent = stream.write_all(head).await;
         }
-        for _ in 0..EVENTS {
+        for _ in 0..EVENT_COUNT {
             if sent.is_err() {
                 return;
             }
@@ -315,48 +322,48 @@ pub(super) async fn events(address: SocketAddr) {
     .await;
 }
 
-/// Refuses whatever is sent before it has read it, as services do for which an upload is too large.
-pub(super) async fn refuser(address: SocketAddr) {
+/// Starts a server that responds with 413 before it has read the request body.
+pub(super) async fn reject_uploads(address: SocketAddr) {
     serve(address, |mut stream| async move {
-        let refusal = b"HTTP/1.1 413 Payload Too Large\r\ncontent-length: 9\r\n\r\ntoo large";
-        let mut some = vec![0; 4096];
-        if stream.read(&mut some).await.is_ok() && stream.write_all(refusal).await.is_ok() {
-            // Who closes with something unread takes back what he has said.
-            while stream.read(&mut some).await.is_ok_and(|read| read > 0) {}
+        let rejection = b"HTTP/1.1 413 Payload Too Large\r\ncontent-length: 9\r\n\r\ntoo large";
+        let mut buffer = vec![0; 4096];
+        if stream.read(&mut buffer).await.is_ok() && stream.write_all(rejection).await.is_ok() {
+            // Closing with unread data would reset the connection and discard the response.
+            while stream.read(&mut buffer).await.is_ok_and(|read| read > 0) {}
         }
     })
     .await;
 }
 
-/// Says how much it was sent, when that is all.
+/// Starts a server that reads until EOF and replies with the number of bytes received.
 pub(super) async fn counter(address: SocketAddr) {
     serve(address, |mut stream| async move {
-        let mut all = Vec::new();
-        if stream.read_to_end(&mut all).await.is_ok() {
-            let said = format!("{} bytes", all.len());
-            let _ = stream.write_all(said.as_bytes()).await;
+        let mut received = Vec::new();
+        if stream.read_to_end(&mut received).await.is_ok() {
+            let reply = format!("{} bytes", received.len());
+            let _ = stream.write_all(reply.as_bytes()).await;
         }
     })
     .await;
 }
 
-/// Greets, and agrees to every line.
+/// Starts an SMTP server that sends a greeting and accepts every command.
 pub(super) async fn mail(address: SocketAddr) {
     serve(address, |stream| async move {
         let mut stream = BufReader::new(stream);
-        let mut greeted = stream.write_all(b"220 mail is ready\r\n").await;
+        let mut written = stream.write_all(b"220 mail is ready\r\n").await;
         let mut line = String::new();
-        while greeted.is_ok() && stream.read_line(&mut line).await.is_ok_and(|read| read > 0) {
-            greeted = stream.write_all(b"250 ok\r\n").await;
+        while written.is_ok() && stream.read_line(&mut line).await.is_ok_and(|read| read > 0) {
+            written = stream.write_all(b"250 ok\r\n").await;
         }
     })
     .await;
 }
 
-/// Greets as MySQL does, and waits for an answer.
+/// Starts a server that sends a MySQL handshake and waits for a reply.
 pub(super) async fn database(address: SocketAddr) {
     serve(address, |mut stream| async move {
-        if stream.write_all(MYSQL).await.is_ok() {
+        if stream.write_all(MYSQL_HANDSHAKE).await.is_ok() {
             let _ = stream.read_u8().await;
         }
     })
@@ -365,12 +372,12 @@ pub(super) async fn database(address: SocketAddr) {
 
 async fn serve<F: Future<Output = ()> + Send + 'static>(
     address: SocketAddr,
-    answer: impl Fn(TcpStream) -> F + Send + 'static,
+    handler: impl Fn(TcpStream) -> F + Send + 'static,
 ) {
     let listener = TcpListener::bind(address).await.unwrap();
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(answer(stream));
+            tokio::spawn(handler(stream));
         }
     });
 }

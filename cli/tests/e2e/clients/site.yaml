@@ -1,4 +1,4 @@
-# The gateway of these tests: every kind of listener. `wild` is a certificate for *.example.com.
+# Test gateway with every listener type. `wild` is a certificate for *.example.com.
 type: MeshGateway
 mesh: default
 name: edge-gateway
@@ -22,7 +22,7 @@ conf:
     hostname: '*.example.com'
     tls: {mode: TERMINATE, certificates: [{secret: wild}]}
     tags: {host: rest}
-  # Behind a balancer that speaks the PROXY protocol.
+  # For clients behind a load balancer that uses the PROXY protocol.
   - port: 9443
     protocol: HTTPS
     tls: {mode: TERMINATE, certificates: [{secret: wild}]}
@@ -132,7 +132,7 @@ conf:
     rules:
     - backends: [{destination: {kuma.io/service: counter}}]
 ---
-# It tells its health only to those who know its name.
+# This service passes health checks only if they set the expected Host header.
 type: HealthCheck
 mesh: default
 name: named

@@ -1,4 +1,4 @@
-//! Services that a shell has no command for.
+//! Backend services that cannot be started with a shell command.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -14,41 +14,41 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-/// Remembers the host and path of every request.
+/// An HTTP server that records the host and path of every request.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Witness(Arc<Mutex<Vec<String>>>);
+pub(super) struct RecordingBackend(Arc<Mutex<Vec<String>>>);
 
-impl Witness {
+impl RecordingBackend {
     pub(super) async fn start(address: SocketAddr) -> Self {
         let listener = TcpListener::bind(address).await.unwrap();
-        let witness = Self::default();
-        let seen = witness.clone();
+        let backend = Self::default();
+        let requests = backend.clone();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let seen = seen.clone();
+                let requests = requests.clone();
                 let service = service_fn(move |request: Request<Incoming>| {
                     let host = request.headers()["host"].to_str().unwrap();
                     let line = format!("{host}{}", request.uri());
-                    seen.0.lock().unwrap().push(line);
+                    requests.0.lock().unwrap().push(line);
                     async { Ok::<_, Infallible>(Response::new(Full::<Bytes>::default())) }
                 });
-                let answering =
+                let connection =
                     http1::Builder::new().serve_connection(TokioIo::new(stream), service);
-                tokio::spawn(answering);
+                tokio::spawn(connection);
             }
         });
-        witness
+        backend
     }
 
-    pub(super) fn seen(&self) -> Vec<String> {
+    pub(super) fn requests(&self) -> Vec<String> {
         self.0.lock().unwrap().clone()
     }
 }
 
-/// Answers gRPC over HTTP/2 with what it was sent and the status "ok", which comes after it.
+/// Starts a gRPC server that echoes the request body, followed by an OK status trailer.
 pub(super) async fn grpc(address: SocketAddr) {
     let listener = TcpListener::bind(address).await.unwrap();
-    let answer = async |request: Request<Incoming>| {
+    let handler = async |request: Request<Incoming>| {
         assert_eq!(request.version(), Version::HTTP_2);
         let body = request.into_body().collect().await.unwrap().to_bytes();
         let status = HeaderMap::from_iter([(
@@ -65,22 +65,22 @@ pub(super) async fn grpc(address: SocketAddr) {
     };
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            let answering = http2::Builder::new(TokioExecutor::new())
-                .serve_connection(TokioIo::new(stream), service_fn(answer));
-            tokio::spawn(answering);
+            let connection = http2::Builder::new(TokioExecutor::new())
+                .serve_connection(TokioIo::new(stream), service_fn(handler));
+            tokio::spawn(connection);
         }
     });
 }
 
-/// Accepts every WebSocket, and sends back what comes.
+/// Starts a WebSocket server that echoes all bytes.
 pub(super) async fn websocket(address: SocketAddr) {
     let listener = TcpListener::bind(address).await.unwrap();
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             tokio::spawn(async move {
-                let head = head(&mut stream).await?;
+                let head = read_head(&mut stream).await?;
                 assert!(head.to_lowercase().contains("upgrade: websocket"), "{head}");
-                // The answer to the client's key, which is the one of RFC 6455.
+                // The accept value for the sample key in RFC 6455, which the client uses.
                 let switch = "HTTP/1.1 101 Switching Protocols\r\nupgrade: websocket\r\nconnection: Upgrade\r\nsec-websocket-accept: \
                               s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n";
                 stream.write_all(switch.as_bytes()).await?;
@@ -91,8 +91,8 @@ pub(super) async fn websocket(address: SocketAddr) {
     });
 }
 
-/// An HTTP/1 head, with the empty line.
-pub(super) async fn head(stream: &mut TcpStream) -> std::io::Result<String> {
+/// Reads an HTTP/1 message head, including the final empty line.
+pub(super) async fn read_head(stream: &mut TcpStream) -> std::io::Result<String> {
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
         head.push(stream.read_u8().await?);

@@ -1,4 +1,5 @@
-//! Certificates that change, and one that turns bad, under the connections of the example "https".
+//! Replaces certificates of the "https" example while connections are open, including with an
+//! invalid one.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -8,115 +9,116 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use torii_local::{Playground, wait_until};
 
-use super::reader::Reader;
+use super::runner::ExampleRunner;
 use super::tls::Connection;
-use super::{end, site};
+use super::{start_site, stop_site};
 use crate::DEADLINE;
 
 const SHOP: &str = "shop.example.com";
 const BLOG: &str = "blog.example.com";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_certificate_changes_under_open_connections_and_a_bad_one_harms_nobody() {
-    let Some((site, mut reader)) = site().await else {
+async fn certificate_updates_do_not_disrupt_traffic() {
+    let Some((site, mut runner)) = start_site().await else {
         return;
     };
-    reader.follow("https").await;
+    runner.run_example("https").await;
     let gateway = SocketAddr::from((site.layout().zone_address(0), 8443));
-    new_connections_get_the_new_certificate_and_no_request_fails(gateway, &reader).await;
-    a_bad_certificate_is_told_and_the_last_good_one_stays(gateway, &site, &reader).await;
-    certificates_may_be_in_the_listener_itself(gateway, &site, &reader).await;
-    end(site, reader).await;
+    check_rotation_fails_no_requests(gateway, &runner).await;
+    check_invalid_certificate_keeps_last_known_good(gateway, &site, &runner).await;
+    check_inline_certificates(gateway, &site, &runner).await;
+    stop_site(site, runner).await;
 }
 
-async fn new_connections_get_the_new_certificate_and_no_request_fails(
-    gateway: SocketAddr,
-    reader: &Reader,
-) {
+async fn check_rotation_fails_no_requests(gateway: SocketAddr, runner: &ExampleRunner) {
     let mut old = Connection::open(gateway, BLOG).await.unwrap();
-    old.ask().await.unwrap();
+    old.send_request().await.unwrap();
     let done = Arc::new(AtomicBool::new(false));
-    let visitor = tokio::spawn({
+    let client = tokio::spawn({
         let done = done.clone();
         async move {
             let mut requests = 0;
             while !done.load(Ordering::Relaxed) {
                 let mut connection = Connection::open(gateway, BLOG).await?;
-                connection.ask().await?;
+                connection.send_request().await?;
                 requests += 1;
             }
             Ok::<_, String>(requests)
         }
     });
-    reader
+    runner
         .run("sh deploy/examples/certificate.sh blog blog.example.com ecdsa | torii apply -f - --wait")
         .await;
     let mut new = Connection::open(gateway, BLOG).await.unwrap();
     assert_ne!(new.certificate(), old.certificate());
-    old.ask().await.unwrap();
-    new.ask().await.unwrap();
+    old.send_request().await.unwrap();
+    new.send_request().await.unwrap();
     done.store(true, Ordering::Relaxed);
-    let requests = visitor.await.unwrap().unwrap();
-    assert!(requests > 0, "somebody asked meanwhile");
+    let requests = client.await.unwrap().unwrap();
+    assert!(requests > 0, "no requests were sent during the rotation");
 }
 
-async fn a_bad_certificate_is_told_and_the_last_good_one_stays(
+async fn check_invalid_certificate_keeps_last_known_good(
     gateway: SocketAddr,
     site: &Playground,
-    reader: &Reader,
+    runner: &ExampleRunner,
 ) {
     let good = Connection::open(gateway, BLOG).await.unwrap();
-    // Whole in itself, but the key is of another certificate.
-    reader
+    // The PEM data is well formed, but the key belongs to another certificate.
+    runner
         .run(
             "echo \"{type: Secret, mesh: default, name: blog, data: $(cat blog.crt shop-ecdsa.key | base64 -w0)}\" | torii \
              apply -f -",
         )
         .await;
-    wait_until("status names the certificate", DEADLINE, || async {
-        let status = site.status().await.map_err(|error| error.to_string())?;
-        let problems = status.zones.iter().flat_map(|zone| &zone.problems);
-        let told = problems.clone().any(|problem| {
-            problem.resource == "MeshGateway default/edge-gateway"
-                && problem.field == "conf.listeners[1].tls.certificates[0]"
-                && problem.reason.contains("last good one")
-        });
-        told.then_some(())
-            .ok_or_else(|| format!("{:?}", problems.collect::<Vec<_>>()))
-    })
+    wait_until(
+        "status reports the invalid certificate",
+        DEADLINE,
+        || async {
+            let status = site.status().await.map_err(|error| error.to_string())?;
+            let problems = status.zones.iter().flat_map(|zone| &zone.problems);
+            let is_reported = problems.clone().any(|problem| {
+                problem.resource == "MeshGateway default/edge-gateway"
+                    && problem.field == "conf.listeners[1].tls.certificates[0]"
+                    && problem.reason.contains("last known good")
+            });
+            is_reported
+                .then_some(())
+                .ok_or_else(|| format!("{:?}", problems.collect::<Vec<_>>()))
+        },
+    )
     .await
     .unwrap();
 
-    reader
+    runner
         .run("sh deploy/examples/certificate.sh shop-ecdsa shop.example.com ecdsa | torii apply -f - --wait")
         .await;
-    let file = reader.file("deploy/examples/https/gateway.yaml");
+    let file = runner.file("deploy/examples/https/gateway.yaml");
     let text = std::fs::read_to_string(file).unwrap();
     let changed = text.replace("value: /\n", "value: /new\n");
     assert_ne!(changed, text);
     site.apply_and_wait(&changed).await.unwrap();
     for host in [SHOP, BLOG] {
         let mut connection = Connection::open(gateway, host).await.unwrap();
-        let answer = connection.ask().await.unwrap_err();
-        assert!(answer.contains("404"), "{host}: the new route: {answer}");
+        let error = connection.send_request().await.unwrap_err();
+        assert!(
+            error.contains("404"),
+            "{host}: expected the new route to apply: {error}"
+        );
         if host == BLOG {
             assert_eq!(connection.certificate(), good.certificate());
         }
     }
 }
 
-async fn certificates_may_be_in_the_listener_itself(
-    gateway: SocketAddr,
-    site: &Playground,
-    reader: &Reader,
-) {
+async fn check_inline_certificates(gateway: SocketAddr, site: &Playground, runner: &ExampleRunner) {
     let script = "sh deploy/examples/certificate.sh";
-    reader
+    runner
         .run(&format!("{script} bytes {BLOG} rsa > /dev/null && {script} text '*.example.com' ecdsa > /dev/null"))
         .await;
-    let bytes = reader.run("cat bytes.key bytes.crt | base64 -w0").await;
-    let text = reader.run("cat text.key text.crt").await;
-    let file = reader.file("deploy/examples/https/gateway.yaml");
+    let bytes = runner.run("cat bytes.key bytes.crt | base64 -w0").await;
+    let text = runner.run("cat text.key text.crt").await;
+    let file = runner.file("deploy/examples/https/gateway.yaml");
     let listeners = std::fs::read_to_string(file).unwrap();
     let changed = listeners
         .replace("secret: blog", &format!("inline: {bytes}"))
@@ -124,8 +126,8 @@ async fn certificates_may_be_in_the_listener_itself(
     site.apply_and_wait(&changed).await.unwrap();
     for (host, file) in [(BLOG, "bytes.crt"), ("any.example.com", "text.crt")] {
         let mut connection = Connection::open(gateway, host).await.unwrap();
-        connection.ask().await.unwrap();
-        let given = CertificateDer::from_pem_file(reader.file(file)).unwrap();
-        assert_eq!(connection.certificate(), given, "{host}");
+        connection.send_request().await.unwrap();
+        let expected = CertificateDer::from_pem_file(runner.file(file)).unwrap();
+        assert_eq!(connection.certificate(), expected, "{host}");
     }
 }

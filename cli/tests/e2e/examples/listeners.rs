@@ -1,4 +1,4 @@
-//! Examples of listeners: HTTPS, TLS, TCP, and how many connections they have.
+//! Listener examples: HTTPS, TLS, TCP and connection limits.
 
 use std::net::SocketAddr;
 
@@ -6,78 +6,90 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use torii_local::{Playground, wait_until};
 
-use super::reader::Reader;
-use super::{end, site};
+use super::runner::ExampleRunner;
+use super::{start_site, stop_site};
 use crate::DEADLINE;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn listeners_of_every_protocol_serve_as_the_examples_say() {
-    let Some((site, mut reader)) = site().await else {
+async fn listener_examples_match_readmes() {
+    let Some((site, mut runner)) = start_site().await else {
         return;
     };
     for example in ["https", "tls-passthrough", "tls-terminate", "tcp"] {
-        reader.follow(example).await;
+        runner.run_example(example).await;
     }
-    no_more_connections_than_allowed(&site, &mut reader).await;
-    reader.follow("behind-a-balancer").await;
-    reader.follow("external-service").await;
-    // The last: whoever waits for a later change may still be told of what this one breaks.
-    a_partner_is_trusted_by_its_own_certificate_only(&site, &reader).await;
-    end(site, reader).await;
+    check_connection_limit(&site, &mut runner).await;
+    runner.run_example("behind-a-load-balancer").await;
+    runner.run_example("external-service").await;
+    // Must run last, because a later `--wait` could still report the failures that this check
+    // causes.
+    check_external_service_verifies_ca(&site, &runner).await;
+    stop_site(site, runner).await;
 }
 
-/// After "external-service".
-async fn a_partner_is_trusted_by_its_own_certificate_only(site: &Playground, reader: &Reader) {
+/// Requires the "external-service" example to be applied.
+async fn check_external_service_verifies_ca(site: &Playground, runner: &ExampleRunner) {
     let gateway = format!("{}:8080", site.layout().zone_address(0));
-    let answers = async |path: &str| {
-        let ask = format!("curl -s -o /dev/null -w '%{{http_code}}' http://{gateway}/{path}");
-        reader.run(&ask).await
+    let status_of = async |path: &str| {
+        let curl = format!("curl -s -o /dev/null -w '%{{http_code}}' http://{gateway}/{path}");
+        runner.run(&curl).await
     };
-    // What failed before a change may be told while it is waited for: then the partner takes no connections, says `--wait`, and
-    // ends with 3.
+    // Failures from before the change can still be reported during the wait. `--wait` then reports
+    // the partner as unreachable and exits with 3.
     let trust = async |file: &str| {
         let secret = "{type: Secret, mesh: default, name: partner-ca, data: $(base64 -w0 ";
         let apply = format!("echo \"{secret}{file})}}\" | torii apply -f - --wait || test $? = 3");
-        reader.run(&apply).await;
+        runner.run(&apply).await;
     };
-    reader
+    runner
         .run("sh deploy/examples/certificate.sh other partner.example.com rsa > /dev/null")
         .await;
     for file in ["other.crt", "partner.key"] {
         trust(file).await;
-        assert_eq!(answers("secure/partner").await, "503", "{file}");
-        assert_eq!(answers("plain").await, "200", "{file}");
+        assert_eq!(status_of("secure/partner").await, "503", "{file}");
+        assert_eq!(status_of("plain").await, "200", "{file}");
     }
-    let status = reader.run("torii status").await;
+    let status = runner.run("torii status").await;
     assert!(
         status.contains("ExternalService default/partner: networking.tls.caCert"),
         "{status}"
     );
     trust("partner.crt").await;
-    assert_eq!(answers("secure/partner").await, "200");
+    assert_eq!(status_of("secure/partner").await, "200");
 }
 
-async fn no_more_connections_than_allowed(site: &Playground, reader: &mut Reader) {
-    reader.follow("connection-limit").await;
+async fn check_connection_limit(site: &Playground, runner: &mut ExampleRunner) {
+    runner.run_example("connection-limit").await;
     let gateway = SocketAddr::from((site.layout().zone_address(0), 8082));
-    // The request of the example has ended, but Envoy may not have counted that yet.
-    let mut first = wait_until("a connection", DEADLINE, || ask(gateway))
-        .await
-        .unwrap();
-    let second = wait_until("another one", DEADLINE, || ask(gateway))
-        .await
-        .unwrap();
-    assert!(ask(gateway).await.is_err(), "a third one is closed");
+    // The example's request has finished, but Envoy may still count its connection.
+    let mut first = wait_until("the first connection is accepted", DEADLINE, || {
+        connect(gateway)
+    })
+    .await
+    .unwrap();
+    let second = wait_until("the second connection is accepted", DEADLINE, || {
+        connect(gateway)
+    })
+    .await
+    .unwrap();
+    assert!(
+        connect(gateway).await.is_err(),
+        "the third connection must be closed"
+    );
     drop(second);
-    let third = wait_until("there is room again", DEADLINE, || ask(gateway))
-        .await
-        .unwrap();
+    let third = wait_until(
+        "a new connection is accepted after one is closed",
+        DEADLINE,
+        || connect(gateway),
+    )
+    .await
+    .unwrap();
     drop(third);
     request(&mut first).await.unwrap();
 }
 
-/// A connection that has answered a request.
-async fn ask(gateway: SocketAddr) -> Result<TcpStream, String> {
+/// Opens a connection and completes one request on it.
+async fn connect(gateway: SocketAddr) -> Result<TcpStream, String> {
     let mut stream = TcpStream::connect(gateway)
         .await
         .map_err(|error| error.to_string())?;
@@ -90,16 +102,16 @@ async fn request(stream: &mut TcpStream) -> Result<(), String> {
         stream
             .write_all(b"HEAD / HTTP/1.1\r\nhost: a.example.com\r\n\r\n")
             .await?;
-        let mut answer = Vec::new();
-        while !answer.ends_with(b"\r\n\r\n") {
-            answer.push(stream.read_u8().await?);
+        let mut response = Vec::new();
+        while !response.ends_with(b"\r\n\r\n") {
+            response.push(stream.read_u8().await?);
         }
-        std::io::Result::Ok(answer)
+        std::io::Result::Ok(response)
     };
-    let answer = exchange.await.map_err(|error| error.to_string())?;
-    let answer = String::from_utf8_lossy(&answer);
-    answer
+    let response = exchange.await.map_err(|error| error.to_string())?;
+    let response = String::from_utf8_lossy(&response);
+    response
         .starts_with("HTTP/1.1 200")
         .then_some(())
-        .ok_or_else(|| answer.into_owned())
+        .ok_or_else(|| response.into_owned())
 }

@@ -1,25 +1,25 @@
-//! A mesh with mTLS.
+//! Examples that use a mesh with mTLS.
 
 use std::net::SocketAddr;
 
 use torii_api_types::status::ProxyState;
 use torii_local::{Playground, wait_until};
 
-use super::backend::Witness;
-use super::reader::Reader;
+use super::backend::RecordingBackend;
+use super::runner::ExampleRunner;
 use super::tls::Connection;
-use super::{backend, end, protocols, site};
+use super::{backend, protocols, start_site, stop_site};
 use crate::DEADLINE;
 
-/// Certificates are good for a few seconds.
-const HASTE: &str = "
+/// Mesh setting that makes workload certificates expire after 5 s.
+const SHORT_CERT_LIFETIME: &str = "
       dpCert:
         rotation:
           expiration: 5s
 ";
 
-/// Services outside of the mesh that has an egress, and who may use them.
-const OUTSIDE: &str = "{type: ExternalService, mesh: guarded, name: greeter, \
+/// ExternalServices of the mesh that uses a zone egress, with a permission and routes for them.
+const EXTERNAL_SERVICES: &str = "{type: ExternalService, mesh: guarded, name: greeter, \
      tags: {kuma.io/service: greeter, kuma.io/protocol: grpc}, networking: {address: 'GREETER'}}
 ---
 {type: ExternalService, mesh: guarded, name: named, tags: {kuma.io/service: named, kuma.io/protocol: http}, \
@@ -34,130 +34,138 @@ const OUTSIDE: &str = "{type: ExternalService, mesh: guarded, name: greeter, \
 ";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_gateway_proves_itself_to_a_sidecar_which_permits_or_refuses() {
-    let Some((site, mut reader)) = site().await else {
+async fn mtls_example_authenticates_gateway_and_enforces_permissions() {
+    let Some((site, mut runner)) = start_site().await else {
         return;
     };
-    reader.follow("mtls").await;
-    let file = reader.file("deploy/examples/mtls/mesh.yaml");
+    runner.run_example("mtls").await;
+    let file = runner.file("deploy/examples/mtls/mesh.yaml");
     let mesh = std::fs::read_to_string(file).unwrap();
-    let hasty = format!("{}{HASTE}", mesh.trim_end());
-    // The example ends with requests that were refused. That may be told while a change is waited for, which then is not served.
-    wait_until("nothing is refused any more", DEADLINE, || async {
-        let applied = site.apply_and_wait(&hasty).await;
-        applied.map_err(|error| error.to_string())
-    })
+    let short_lived = format!("{}{SHORT_CERT_LIFETIME}", mesh.trim_end());
+    // The example ends with denied requests. `--wait` fails while those are still being reported,
+    // so retry.
+    wait_until(
+        "the denied requests are no longer reported",
+        DEADLINE,
+        || async {
+            let applied = site.apply_and_wait(&short_lived).await;
+            applied.map_err(|error| error.to_string())
+        },
+    )
     .await
     .unwrap();
-    requests_go_through_while_certificates_are_renewed(&site).await;
+    check_requests_succeed_during_certificate_rotation(&site).await;
     site.apply_and_wait(&mesh).await.unwrap();
-    requests_go_through_while_the_zone_is_away(&site).await;
-    permissions_are_followed_again(&site, &reader).await;
-    end(site, reader).await;
+    check_requests_succeed_while_zone_is_down(&site).await;
+    check_permission_changes_apply_after_restart(&site, &runner).await;
+    stop_site(site, runner).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn applications_reach_services_gateways_of_other_meshes_and_what_is_outside() {
-    let Some((site, mut reader)) = site().await else {
+async fn delegated_cross_mesh_egress_and_probe_examples_match_readmes() {
+    let Some((site, mut runner)) = start_site().await else {
         return;
     };
     for example in ["delegated-gateway", "cross-mesh", "egress"] {
-        reader.follow(example).await;
+        runner.run_example(example).await;
     }
-    services_outside_get_through_the_egress_what_they_need(&site).await;
-    reader.follow("service-probe").await;
-    end(site, reader).await;
+    check_egress_rewrites_host_and_forwards_trailers(&site).await;
+    runner.run_example("service-probe").await;
+    stop_site(site, runner).await;
 }
 
-/// Their own name as Host, and the end of a gRPC call.
-async fn services_outside_get_through_the_egress_what_they_need(site: &Playground) {
+/// Checks that the egress sets the ExternalService's hostname as `Host` and forwards gRPC trailers.
+async fn check_egress_rewrites_host_and_forwards_trailers(site: &Playground) {
     let address = site.layout().zone_address(0);
     backend::grpc(SocketAddr::from((address, 5153))).await;
-    // Only a host name is written into requests.
-    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let named = free.local_addr().unwrap();
-    drop(free);
-    let seen = Witness::start(named).await;
-    let resources = OUTSIDE
+    // `Host` is rewritten only if the address is a hostname, so use `localhost`.
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let named = listener.local_addr().unwrap();
+    drop(listener);
+    let recorder = RecordingBackend::start(named).await;
+    let resources = EXTERNAL_SERVICES
         .replace("GREETER", &format!("{address}:5153"))
         .replace("NAMED", &format!("localhost:{}", named.port()));
     site.apply_and_wait(&resources).await.unwrap();
     let gateway = SocketAddr::from((address, 8096));
     let url = format!("http://{gateway}/named");
-    wait_until("the service outside is reached", DEADLINE, || async {
-        let answer = site.probe().get(&url, Some("a.example.com")).await?;
-        match answer.status.as_u16() {
+    wait_until("the external service is reachable", DEADLINE, || async {
+        let response = site.probe().get(&url, Some("a.example.com")).await?;
+        match response.status.as_u16() {
             200 => Ok(()),
             status => Err(status.to_string()),
         }
     })
     .await
     .unwrap();
-    assert_eq!(seen.seen(), ["localhost/named"]);
-    assert_eq!(protocols::greet(gateway, "/by.Egress/Greet").await, "0");
+    assert_eq!(recorder.requests(), ["localhost/named"]);
+    assert_eq!(protocols::grpc_call(gateway, "/by.Egress/Greet").await, "0");
 }
 
-async fn requests_go_through_while_certificates_are_renewed(site: &Playground) {
+async fn check_requests_succeed_during_certificate_rotation(site: &Playground) {
     let sidecar = SocketAddr::from((site.layout().zone_address(0), 5111));
-    let mut shown = Vec::new();
+    let mut certificates = Vec::new();
     let renewals = async {
-        while shown.len() < 3 {
-            ask(site).await.unwrap();
+        while certificates.len() < 3 {
+            send_request(site).await.unwrap();
             let connection = Connection::open(sidecar, "vault").await.unwrap();
-            if shown.last() != Some(&connection.certificate()) {
-                shown.push(connection.certificate());
+            if certificates.last() != Some(&connection.certificate()) {
+                certificates.push(connection.certificate());
             }
         }
     };
     tokio::time::timeout(DEADLINE, renewals)
         .await
-        .expect("two more certificates");
+        .expect("the certificate should rotate twice");
 }
 
-async fn requests_go_through_while_the_zone_is_away(site: &Playground) {
+async fn check_requests_succeed_while_zone_is_down(site: &Playground) {
     let zone = &site.zone("east").unwrap().control_plane;
     zone.stop().await;
     for _ in 0..20 {
-        ask(site).await.unwrap();
+        send_request(site).await.unwrap();
     }
     zone.start().await.unwrap();
     site.zone_ready("east").await.unwrap();
-    wait_until("all proxies are back", DEADLINE, || async {
-        ask(site).await.unwrap();
+    wait_until("all proxies reconnect", DEADLINE, || async {
+        send_request(site).await.unwrap();
         let status = site.status().await.map_err(|error| error.to_string())?;
         let proxies: Vec<_> = status.zones.iter().flat_map(|zone| &zone.proxies).collect();
-        let settled = |proxy: &str| {
+        let is_acknowledged = |proxy: &str| {
             let mut proxies = proxies.iter();
-            proxies.any(|one| one.id == proxy && one.state == ProxyState::Acknowledged)
+            proxies.any(|status| status.id == proxy && status.state == ProxyState::Acknowledged)
         };
-        let all = settled("secure/vault-1") && settled("secure/secure-gateway-1");
-        all.then_some(()).ok_or_else(|| format!("{proxies:?}"))
+        let all_acknowledged =
+            is_acknowledged("secure/vault-1") && is_acknowledged("secure/secure-gateway-1");
+        all_acknowledged
+            .then_some(())
+            .ok_or_else(|| format!("{proxies:?}"))
     })
     .await
     .unwrap();
 }
 
-async fn permissions_are_followed_again(site: &Playground, reader: &Reader) {
-    reader
+async fn check_permission_changes_apply_after_restart(site: &Playground, runner: &ExampleRunner) {
+    runner
         .run("torii delete --mesh secure trafficpermission gateway-to-vault --wait")
         .await;
-    wait_until("nobody is let in", DEADLINE, || async {
-        let answer = ask(site).await;
-        answer.map_or_else(
-            |refused| refused.contains("503").then_some(()).ok_or(refused),
-            |()| Err("it is let in".to_owned()),
+    wait_until("requests are denied", DEADLINE, || async {
+        let response = send_request(site).await;
+        response.map_or_else(
+            |error| error.contains("503").then_some(()).ok_or(error),
+            |()| Err("the request was allowed".to_owned()),
         )
     })
     .await
     .unwrap();
 }
 
-/// A request through the gateway, which must be answered 200.
-async fn ask(site: &Playground) -> Result<(), String> {
+/// Sends a request through the gateway. Fails unless the status is 200.
+async fn send_request(site: &Playground) -> Result<(), String> {
     let url = format!("http://{}:8090/", site.layout().zone_address(0));
-    let answer = site.probe().get(&url, None).await?;
-    match answer.status.as_u16() {
+    let response = site.probe().get(&url, None).await?;
+    match response.status.as_u16() {
         200 => Ok(()),
-        status => Err(format!("{status}: {}", answer.body)),
+        status => Err(format!("{status}: {}", response.body)),
     }
 }

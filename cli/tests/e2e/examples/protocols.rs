@@ -1,4 +1,4 @@
-//! Protocols that services may speak below HTTP routes: WebSocket and gRPC.
+//! WebSocket and gRPC examples, which use HTTP routes.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -11,57 +11,58 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use super::backend;
-use super::site;
+use super::start_site;
 use crate::DEADLINE;
 
-/// A text frame of one letter, as a client masks it.
+/// A masked WebSocket text frame with a one-byte payload.
 const FRAME: [u8; 7] = [0x81, 0x81, 1, 2, 3, 4, b'x' ^ 1];
-/// gRPC's framing of a message of two bytes.
+/// A length-prefixed gRPC message of two bytes.
 const MESSAGE: &[u8] = &[0, 0, 0, 0, 2, 8, 1];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn websockets_and_grpc_reach_their_services_as_the_examples_say() {
-    let Some((site, mut reader)) = site().await else {
+async fn websocket_and_grpc_examples_reach_their_services() {
+    let Some((site, mut runner)) = start_site().await else {
         return;
     };
     let address = site.layout().zone_address(0);
     let gateway = SocketAddr::from((address, 8080));
     backend::websocket(SocketAddr::from((address, 5107))).await;
-    reader.follow("websocket").await;
-    silent_websockets_live_as_long_as_the_policy_says(gateway).await;
+    runner.run_example("websocket").await;
+    check_websocket_idle_timeouts(gateway).await;
 
-    reader.follow("grpc").await;
-    reader.stop().await;
+    runner.run_example("grpc").await;
+    runner.stop().await;
     backend::grpc(SocketAddr::from((address, 5108))).await;
     for path in ["/by.Inbound/Greet", "/by.Destination/Greet"] {
-        assert_eq!(greet(gateway, path).await, "0", "{path}");
+        assert_eq!(grpc_call(gateway, path).await, "0", "{path}");
     }
     site.stop().await;
 }
 
-/// The one is silent longer than its request may take, and than the other may be.
-async fn silent_websockets_live_as_long_as_the_policy_says(gateway: SocketAddr) {
-    let mut quiet = open(gateway, "/chat").await;
-    let mut other = open(gateway, "/news").await;
-    echo(&mut quiet).await;
-    echo(&mut other).await;
+/// `/chat` stays open past its request timeout, while `/news` is closed by its shorter idle
+/// timeout.
+async fn check_websocket_idle_timeouts(gateway: SocketAddr) {
+    let mut chat = open_websocket(gateway, "/chat").await;
+    let mut news = open_websocket(gateway, "/news").await;
+    echo(&mut chat).await;
+    echo(&mut news).await;
     let mut rest = Vec::new();
-    tokio::time::timeout(DEADLINE, other.read_to_end(&mut rest))
+    tokio::time::timeout(DEADLINE, news.read_to_end(&mut rest))
         .await
-        .expect("a WebSocket that is silent for longer than its policy says is closed")
+        .expect("an idle WebSocket should be closed after its idle timeout")
         .unwrap();
     assert!(rest.is_empty(), "{rest:?}");
-    echo(&mut quiet).await;
+    echo(&mut chat).await;
 }
 
-async fn open(gateway: SocketAddr, path: &str) -> TcpStream {
+async fn open_websocket(gateway: SocketAddr, path: &str) -> TcpStream {
     let mut stream = TcpStream::connect(gateway).await.unwrap();
     let request = format!(
         "GET {path} HTTP/1.1\r\nhost: a.example.com\r\nconnection: Upgrade\r\nupgrade: websocket\r\nsec-websocket-version: \
          13\r\nsec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
     );
     stream.write_all(request.as_bytes()).await.unwrap();
-    let head = backend::head(&mut stream).await.unwrap();
+    let head = backend::read_head(&mut stream).await.unwrap();
     assert!(head.starts_with("HTTP/1.1 101"), "{head}");
     assert!(head.contains("s3pPLMBiTxaQ9kYGzzhZRbK+xOo="), "{head}");
     stream
@@ -69,13 +70,13 @@ async fn open(gateway: SocketAddr, path: &str) -> TcpStream {
 
 async fn echo(stream: &mut TcpStream) {
     stream.write_all(&FRAME).await.unwrap();
-    let mut back = [0; FRAME.len()];
-    stream.read_exact(&mut back).await.unwrap();
-    assert_eq!(back, FRAME);
+    let mut echoed = [0; FRAME.len()];
+    stream.read_exact(&mut echoed).await.unwrap();
+    assert_eq!(echoed, FRAME);
 }
 
-/// The status that a call ends with.
-pub(super) async fn greet(gateway: SocketAddr, path: &str) -> String {
+/// Makes a unary gRPC call and returns its `grpc-status`.
+pub(super) async fn grpc_call(gateway: SocketAddr, path: &str) -> String {
     let stream = TcpStream::connect(gateway).await.unwrap();
     let (mut sender, connection) =
         hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(stream))

@@ -1,17 +1,17 @@
-//! Examples of routes: what they match, change and choose.
+//! Route examples: matching, filters and backend selection.
 
 use std::net::SocketAddr;
 
 use torii_local::{Playground, wait_until};
 
-use super::backend::Witness;
-use super::reader::Reader;
-use super::{end, site};
+use super::backend::RecordingBackend;
+use super::runner::ExampleRunner;
+use super::{start_site, stop_site};
 use crate::DEADLINE;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn requests_are_matched_changed_and_shared_out_as_the_examples_say() {
-    let Some((site, mut reader)) = site().await else {
+async fn route_examples_match_readmes() {
+    let Some((site, mut runner)) = start_site().await else {
         return;
     };
     for example in [
@@ -23,34 +23,34 @@ async fn requests_are_matched_changed_and_shared_out_as_the_examples_say() {
         "hostnames",
         "unserved-backend",
     ] {
-        reader.follow(example).await;
+        runner.run_example(example).await;
     }
-    every_request_is_copied(&site, &mut reader).await;
-    weights_are_shares(&site, &mut reader).await;
-    end(site, reader).await;
+    check_mirror_receives_request(&site, &mut runner).await;
+    check_weighted_traffic_split(&site, &mut runner).await;
+    stop_site(site, runner).await;
 }
 
-async fn every_request_is_copied(site: &Playground, reader: &mut Reader) {
+async fn check_mirror_receives_request(site: &Playground, runner: &mut ExampleRunner) {
     let address = site.layout().zone_address(0);
-    let shadow = Witness::start(SocketAddr::from((address, 5104))).await;
-    reader.follow("mirror").await;
-    wait_until("the copy arrives", DEADLINE, || async {
-        let seen = shadow.seen();
-        (seen == ["shop.example.com/cart"])
+    let mirror = RecordingBackend::start(SocketAddr::from((address, 5104))).await;
+    runner.run_example("mirror").await;
+    wait_until("the mirrored request arrives", DEADLINE, || async {
+        let requests = mirror.requests();
+        (requests == ["shop.example.com/cart"])
             .then_some(())
-            .ok_or_else(|| format!("{seen:?}"))
+            .ok_or_else(|| format!("{requests:?}"))
     })
     .await
     .unwrap();
 }
 
-async fn weights_are_shares(site: &Playground, reader: &mut Reader) {
-    reader.follow("weights").await;
-    let mut second = 0;
+async fn check_weighted_traffic_split(site: &Playground, runner: &mut ExampleRunner) {
+    runner.run_example("weights").await;
+    let mut v2_count = 0;
     for _ in 0..300 {
-        let answer = site.ask("east", "/").await.unwrap();
-        second += usize::from(answer.body == "v2");
+        let response = site.request("east", "/").await.unwrap();
+        v2_count += usize::from(response.body == "v2");
     }
-    // 30 are expected; these bounds are missed once in some ten million times.
-    assert!((6..=60).contains(&second), "{second} of 300");
+    // The expected count is 30. These bounds fail about once in ten million runs.
+    assert!((6..=60).contains(&v2_count), "{v2_count} of 300");
 }

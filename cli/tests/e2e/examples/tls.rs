@@ -1,4 +1,4 @@
-//! A TLS client that looks at certificates and believes all of them.
+//! A TLS client that exposes the server certificate without verifying it.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// A connection to the host that it asks for.
+/// A TLS connection that uses `host` for both SNI and the `Host` header.
 pub(super) struct Connection {
     stream: TlsStream<TcpStream>,
     host: &'static str,
@@ -23,9 +23,9 @@ impl Connection {
         let provider = CryptoProvider::get_default().unwrap();
         let mut config = ClientConfig::builder()
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(Gullible(provider.clone())))
+            .with_custom_certificate_verifier(Arc::new(NoCertificateVerification(provider.clone())))
             .with_no_client_auth();
-        // Each handshake shows the certificate.
+        // Disable resumption so that every handshake presents the certificate.
         config.resumption = rustls::client::Resumption::disabled();
         let tcp = TcpStream::connect(gateway)
             .await
@@ -38,37 +38,37 @@ impl Connection {
         Ok(Self { stream, host })
     }
 
-    /// Certificate that the other side showed.
+    /// Returns the server's leaf certificate.
     pub(super) fn certificate(&self) -> CertificateDer<'static> {
         let (_, session) = self.stream.get_ref();
         session.peer_certificates().unwrap()[0].clone().into_owned()
     }
 
-    /// A request that must be answered 200.
-    pub(super) async fn ask(&mut self) -> Result<(), String> {
+    /// Sends a request. Fails unless the status is 200.
+    pub(super) async fn send_request(&mut self) -> Result<(), String> {
         let request = format!("HEAD / HTTP/1.1\r\nhost: {}\r\n\r\n", self.host);
         let exchange = async {
             self.stream.write_all(request.as_bytes()).await?;
-            let mut answer = Vec::new();
-            while !answer.ends_with(b"\r\n\r\n") {
-                answer.push(self.stream.read_u8().await?);
+            let mut response = Vec::new();
+            while !response.ends_with(b"\r\n\r\n") {
+                response.push(self.stream.read_u8().await?);
             }
-            std::io::Result::Ok(answer)
+            std::io::Result::Ok(response)
         };
-        let answer = exchange.await.map_err(|error| error.to_string())?;
-        let answer = String::from_utf8_lossy(&answer);
-        answer
+        let response = exchange.await.map_err(|error| error.to_string())?;
+        let response = String::from_utf8_lossy(&response);
+        response
             .starts_with("HTTP/1.1 200")
             .then_some(())
-            .ok_or_else(|| answer.into_owned())
+            .ok_or_else(|| response.into_owned())
     }
 }
 
-/// Believes whatever certificate it is shown.
+/// Accepts any server certificate.
 #[derive(Debug)]
-struct Gullible(Arc<CryptoProvider>);
+struct NoCertificateVerification(Arc<CryptoProvider>);
 
-impl ServerCertVerifier for Gullible {
+impl ServerCertVerifier for NoCertificateVerification {
     fn verify_server_cert(
         &self,
         _end_entity: &CertificateDer<'_>,

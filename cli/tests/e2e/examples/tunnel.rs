@@ -1,76 +1,91 @@
-//! A zone that nobody can connect to, through the ingress of another one.
+//! The reverse tunnel example: a zone without inbound connectivity is reached through another
+//! zone's ingress.
 
 use std::net::SocketAddr;
 
 use tokio::net::TcpStream;
 use torii_local::{Playground, wait_until};
 
-use super::end;
-use super::reader::Reader;
+use super::runner::ExampleRunner;
+use super::stop_site;
 use crate::{DEADLINE, with_envoy};
 
-const ANSWER: &str = "ledger, from a hidden zone";
+const EXPECTED_BODY: &str = "ledger, from a hidden zone";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_zone_without_an_open_port_is_reached_and_comes_back_by_itself() {
+async fn reverse_tunnel_reaches_private_zone_and_reconnects() {
     let Some(options) = with_envoy() else { return };
     let envoy = options.envoy.clone().unwrap();
     let site = Playground::start(options.nodes(1).without_gateways().zones(&["east", "west"]));
     let site = site.await.unwrap();
-    let mut reader = Reader::new(&site, &envoy);
-    reader.follow("tunnel").await;
-    let hidden = site.layout().zone_address(2);
-    let listening = TcpStream::connect((hidden, 10011)).await;
-    assert!(listening.is_err(), "the hidden ingress listens somewhere");
+    let mut runner = ExampleRunner::new(&site, &envoy);
+    runner.run_example("tunnel").await;
+    let initiator_address = site.layout().zone_address(2);
+    let listening = TcpStream::connect((initiator_address, 10011)).await;
+    assert!(
+        listening.is_err(),
+        "the tunnel initiator must not listen on a port"
+    );
     let url = "http://books.example.com:8097/";
-    let asked = ["explain", url, "--mesh", "books", "-o", "json"];
-    let way = site.torii_in("east", &asked, "").await.unwrap();
+    let explain = ["explain", url, "--mesh", "books", "-o", "json"];
+    let explanation = site.torii_in("east", &explain, "").await.unwrap();
     let west = site.layout().zone_address(1);
     assert!(
-        way.contains(&format!("\"{west}:9001\"")) && way.contains("\"hidden\""),
-        "{way}"
+        explanation.contains(&format!("\"{west}:9001\"")) && explanation.contains("\"hidden\""),
+        "{explanation}"
     );
 
-    // The other end is gone: nobody waits, and nobody gets another service's answer. Then both find each other again.
-    reader.kill("proxies/hub.yaml").await;
-    fails(&site, "the other end is gone").await;
+    // Without the acceptor, requests must fail instead of hanging or reaching another service. The
+    // tunnel recovers when it returns.
+    runner.kill("proxies/hub.yaml").await;
+    wait_until_unreachable(&site, "requests fail without the tunnel acceptor").await;
     let run = "torii dp run --ca-cert-file";
     let east = site.layout().zone_address(0);
-    let hub = format!(
+    let start_acceptor = format!(
         "{run} $WEST_CA --cp-address https://{west}:5678 --dataplane-token-file hub.token --dataplane-file \
          deploy/examples/tunnel/proxies/hub.yaml"
     );
-    reader.start(&hub).await;
-    answers(&site, "the other end is back").await;
+    runner.start(&start_acceptor).await;
+    wait_until_reachable(&site, "requests succeed after the tunnel acceptor restarts").await;
 
-    // The hidden end dies and comes back, and all that while there is no global.
+    // Kill and restart the initiator while the global control plane is down.
     site.global(0).unwrap().stop().await;
-    reader.kill("proxies/hidden.yaml").await;
-    fails(&site, "the hidden end is gone").await;
-    reader
+    runner.kill("proxies/hidden.yaml").await;
+    wait_until_unreachable(&site, "requests fail without the tunnel initiator").await;
+    runner
         .start(&format!(
-            "{run} hidden/ca.crt --cp-address https://{hidden}:5678 --dataplane-token-file hidden-ingress.token \
+            "{run} hidden/ca.crt --cp-address https://{initiator_address}:5678 --dataplane-token-file hidden-ingress.token \
              --dataplane-file deploy/examples/tunnel/proxies/hidden.yaml"
         ))
         .await;
-    answers(&site, "the hidden end is back").await;
+    wait_until_reachable(
+        &site,
+        "requests succeed after the tunnel initiator restarts",
+    )
+    .await;
     let gateway = SocketAddr::from((east, 8097));
     for _ in 0..40 {
-        assert_eq!(ask(&site, gateway).await.as_deref(), Ok(ANSWER));
+        assert_eq!(
+            send_request(&site, gateway).await.as_deref(),
+            Ok(EXPECTED_BODY)
+        );
     }
-    // The gateway keeps its connections, for whose end both would wait.
-    reader.kill("proxies/hidden.yaml").await;
-    reader.kill("proxies/hub.yaml").await;
-    end(site, reader).await;
+    // Kill both, because a graceful stop would wait for the gateway's open connections.
+    runner.kill("proxies/hidden.yaml").await;
+    runner.kill("proxies/hub.yaml").await;
+    stop_site(site, runner).await;
 }
 
-async fn answers(site: &Playground, what: &str) {
+async fn wait_until_reachable(site: &Playground, description: &str) {
     let gateway = SocketAddr::from((site.layout().zone_address(0), 8097));
-    wait_until(what, DEADLINE, || async {
-        // A worker that has no tunnel yet answers nothing: all have to have one.
+    wait_until(description, DEADLINE, || async {
+        // Each Envoy worker needs its own tunnel, so send enough requests to reach every worker.
         for _ in 0..20 {
-            let said = ask(site, gateway).await?;
-            assert_eq!(said, ANSWER, "{what}: another's answer");
+            let body = send_request(site, gateway).await?;
+            assert_eq!(
+                body, EXPECTED_BODY,
+                "{description}: response from the wrong service"
+            );
         }
         Ok(())
     })
@@ -78,22 +93,23 @@ async fn answers(site: &Playground, what: &str) {
     .unwrap();
 }
 
-async fn fails(site: &Playground, what: &str) {
+async fn wait_until_unreachable(site: &Playground, description: &str) {
     let gateway = SocketAddr::from((site.layout().zone_address(0), 8097));
-    wait_until(what, DEADLINE, || async {
-        let said = ask(site, gateway).await;
-        said.map_or_else(|_| Ok(()), Err)
+    wait_until(description, DEADLINE, || async {
+        let result = send_request(site, gateway).await;
+        result.map_or_else(|_| Ok(()), Err)
     })
     .await
     .unwrap();
 }
 
-/// Sends a request through the gateway, and returns the body of the answer if that is 200.
-async fn ask(site: &Playground, gateway: SocketAddr) -> Result<String, String> {
+/// Sends a request through the gateway and returns the response body. Fails unless the status is
+/// 200.
+async fn send_request(site: &Playground, gateway: SocketAddr) -> Result<String, String> {
     let url = format!("http://{gateway}/");
-    let answer = site.probe().get(&url, None).await?;
-    match answer.status.as_u16() {
-        200 => Ok(answer.body),
-        status => Err(format!("{status}: {}", answer.body)),
+    let response = site.probe().get(&url, None).await?;
+    match response.status.as_u16() {
+        200 => Ok(response.body),
+        status => Err(format!("{status}: {}", response.body)),
     }
 }

@@ -1,4 +1,4 @@
-//! The bootstrap exchange: the answer that kuma-dp reads, the document that Envoy takes.
+//! The bootstrap exchange: the response that kuma-dp parses and the configuration that Envoy loads.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -7,28 +7,38 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
-use super::{RECORDING, ZONE, exchange, fetch, request, site, token, zone};
-use crate::recorded::{lines, text};
+use super::{
+    RECORDING, ZONE, bootstrap_request, fetch_bootstrap, issue_token, recorded_exchange,
+    start_site, xds_port_client,
+};
+use crate::recorded::{load_recording, text};
 use crate::with_envoy;
 
-/// Prefixes of paths where our document differs from the recorded one on purpose, with the reasons.
-const DIFFERENT: [(&str, &str); 7] = [
+/// Path prefixes where Torii's bootstrap intentionally differs from the recorded one, each with the
+/// reason.
+const INTENTIONAL_DIFFERENCES: [(&str, &str); 7] = [
     (
         "admin.allowPaths",
-        "every user of the machine reaches the port, and the configuration has the token",
+        "any local user can reach the admin port, and the configuration contains the token",
     ),
-    ("hdsConfig", "a gateway has no application beside it"),
-    ("clusterManager", "Envoy tells which endpoints are dead"),
-    ("statsConfig", "they cost a gateway's Envoy 25 ms a cluster"),
-    ("node.metadata.spireAgent", "there is no SPIRE"),
-    ("node.metadata.features", "in the order of the request"),
+    ("hdsConfig", "a gateway has no application to probe"),
+    (
+        "clusterManager",
+        "load reports are used to detect unhealthy endpoints",
+    ),
+    (
+        "statsConfig",
+        "stats tags cost a gateway's Envoy 25 ms per cluster",
+    ),
+    ("node.metadata.spireAgent", "SPIRE is not supported"),
+    ("node.metadata.features", "listed in request order"),
     (
         "node.metadata.version.envoy.kumaDpCompatible",
-        "passed on as it came; Kuma leaves false out",
+        "copied from the request; Kuma omits false",
     ),
 ];
-/// Paths whose values are this site's, not the recording's.
-const OF_THE_SITE: [&str; 11] = [
+/// Paths whose values depend on the deployment and therefore differ from the recording.
+const DEPLOYMENT_SPECIFIC: [&str; 11] = [
     "admin.address.socketAddress.portValue",
     "dynamicResources.adsConfig.grpcServices.0.initialMetadata.0.value",
     "node.metadata.dataplane.admin.port",
@@ -42,26 +52,26 @@ const OF_THE_SITE: [&str; 11] = [
     "staticResources.secrets.0.validationContext.trustedCa.inlineBytes",
 ];
 
-/// Path and value of every leaf.
-fn leaves(value: &Value) -> BTreeMap<String, String> {
-    fn walk(value: &Value, path: &str, into: &mut BTreeMap<String, String>) {
-        let below = |key: &str| match path {
+/// Flattens `value` into a map from dotted path to leaf value.
+fn flatten(value: &Value) -> BTreeMap<String, String> {
+    fn walk(value: &Value, path: &str, leaves: &mut BTreeMap<String, String>) {
+        let child_path = |key: &str| match path {
             "" => key.to_owned(),
             path => format!("{path}.{key}"),
         };
         match value {
             Value::Object(fields) if !fields.is_empty() => {
                 for (key, value) in fields {
-                    walk(value, &below(key), into);
+                    walk(value, &child_path(key), leaves);
                 }
             }
             Value::Array(items) if !items.is_empty() => {
                 for (index, value) in items.iter().enumerate() {
-                    walk(value, &below(&index.to_string()), into);
+                    walk(value, &child_path(&index.to_string()), leaves);
                 }
             }
             other => {
-                into.insert(path.to_owned(), other.to_string());
+                leaves.insert(path.to_owned(), other.to_string());
             }
         }
     }
@@ -71,55 +81,66 @@ fn leaves(value: &Value) -> BTreeMap<String, String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_recorded_kuma_dp_gets_the_answer_that_its_kuma_gave_and_envoy_accepts_it() {
-    let Some(recording) = lines(RECORDING) else {
+async fn bootstrap_matches_kuma_and_passes_envoy_validation() {
+    let Some(recording) = load_recording(RECORDING) else {
         return;
     };
     let Some(envoy) = with_envoy().and_then(|options| options.envoy) else {
         return;
     };
-    let site = site().await;
-    let token = token(&site).await;
-    let (answer, document) = fetch(&recording, &site, &token).await;
+    let site = start_site().await;
+    let token = issue_token(&site).await;
+    let (response, document) = fetch_bootstrap(&recording, &site, &token).await;
     let recorded: Value =
-        serde_json::from_str(text(exchange(&recording), "response_body_raw")).unwrap();
+        serde_json::from_str(text(recorded_exchange(&recording), "response_body_raw")).unwrap();
     let sidecar = "kumaSidecarConfiguration";
     let mut expected = recorded[sidecar].clone();
     expected["networking"]["address"] = site.layout().zone_address(0).to_string().into();
-    for (key, value) in leaves(&expected) {
-        assert_eq!(leaves(&answer[sidecar]).get(&key), Some(&value), "{key}");
+    for (key, value) in flatten(&expected) {
+        assert_eq!(flatten(&response[sidecar]).get(&key), Some(&value), "{key}");
     }
 
-    let kumas = STANDARD.decode(text(&recorded, "bootstrap")).unwrap();
-    let kumas: Value = serde_saphyr::from_str(std::str::from_utf8(&kumas).unwrap()).unwrap();
-    let (kumas, ours) = (leaves(&kumas), leaves(&document));
-    let excused = |path: &String| DIFFERENT.iter().any(|(prefix, _)| path.starts_with(prefix));
-    for (path, value) in &kumas {
-        let found = ours.get(path);
+    let kuma = STANDARD.decode(text(&recorded, "bootstrap")).unwrap();
+    let kuma: Value = serde_saphyr::from_str(std::str::from_utf8(&kuma).unwrap()).unwrap();
+    let (kuma, torii) = (flatten(&kuma), flatten(&document));
+    let may_differ = |path: &String| {
+        INTENTIONAL_DIFFERENCES
+            .iter()
+            .any(|(prefix, _)| path.starts_with(prefix))
+    };
+    for (path, value) in &kuma {
+        let found = torii.get(path);
         assert!(
-            found.is_some() || excused(path),
-            "the document lacks {path}"
+            found.is_some() || may_differ(path),
+            "the bootstrap is missing {path}"
         );
-        if !excused(path) && !OF_THE_SITE.iter().any(|own| path.starts_with(own)) {
+        if !may_differ(path)
+            && !DEPLOYMENT_SPECIFIC
+                .iter()
+                .any(|prefix| path.starts_with(prefix))
+        {
             assert_eq!(found, Some(value), "{path}");
         }
     }
-    let more: Vec<_> = ours
+    let extra: Vec<_> = torii
         .keys()
-        .filter(|path| !kumas.contains_key(*path) && !excused(path))
+        .filter(|path| !kuma.contains_key(*path) && !may_differ(path))
         .collect();
-    assert!(more.is_empty(), "fields that Kuma does not send: {more:?}");
+    assert!(
+        extra.is_empty(),
+        "fields that Kuma does not send: {extra:?}"
+    );
     assert_eq!(
-        ours["dynamicResources.adsConfig.apiType"], "\"GRPC\"",
-        "this kuma-dp does not announce delta"
+        torii["dynamicResources.adsConfig.apiType"], "\"GRPC\"",
+        "this kuma-dp version does not advertise delta xDS"
     );
     validate(&envoy, &site.layout().dir, &document).await;
     site.stop().await;
 }
 
-/// The Envoy itself says whether it would start with the document.
-async fn validate(envoy: &Path, folder: &Path, document: &Value) {
-    let file = folder.join("validated.yaml");
+/// Validates the bootstrap with `envoy --mode validate`.
+async fn validate(envoy: &Path, dir: &Path, document: &Value) {
+    let file = dir.join("validated.yaml");
     std::fs::write(&file, document.to_string()).unwrap();
     let output = tokio::process::Command::new(envoy)
         .args(["--mode", "validate", "-c"])
@@ -135,29 +156,30 @@ async fn validate(envoy: &Path, folder: &Path, document: &Value) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn refusals_of_a_bootstrap_are_those_that_kuma_dp_knows() {
-    let Some(recording) = lines(RECORDING) else {
+async fn bootstrap_errors_use_status_codes_that_kuma_dp_expects() {
+    let Some(recording) = load_recording(RECORDING) else {
         return;
     };
-    let site = site().await;
-    let token = token(&site).await;
-    let zone = zone(&site);
+    let site = start_site().await;
+    let token = issue_token(&site).await;
+    let zone = xds_port_client(&site);
     let json = [
         ("accept", "application/json"),
         ("content-type", "application/json"),
     ];
-    let ask = async |change: fn(&mut Value)| {
-        let mut body = request(&recording, &site, &token);
-        change(&mut body);
+    let post = async |modify: fn(&mut Value)| {
+        let mut body = bootstrap_request(&recording, &site, &token);
+        modify(&mut body);
         zone.send("POST", "/bootstrap", &json, Some(&body.to_string()))
             .await
     };
     let malformed = zone.send("POST", "/bootstrap", &json, Some("{")).await;
     assert_eq!((malformed.status, malformed.body.as_str()), (400, ""));
-    let no_token = ask(|body| body["dataplaneToken"] = "".into()).await;
+    let no_token = post(|body| body["dataplaneToken"] = "".into()).await;
     assert_eq!(no_token.status, 422, "{}", no_token.body);
-    // Whole text: kuma-dp prints it and ends. It does not say whether there is such a mesh: the token is of another one.
-    let no_mesh = ask(|body| {
+    // kuma-dp prints the body and exits. The token is for another mesh, so the body must not reveal
+    // whether this mesh exists.
+    let no_mesh = post(|body| {
         body["mesh"] = "nomesh".into();
         body["dataplaneResource"] = "".into();
     })
@@ -166,16 +188,16 @@ async fn refusals_of_a_bootstrap_are_those_that_kuma_dp_knows() {
         (no_mesh.status, no_mesh.body.contains("nomesh")),
         (403, false)
     );
-    // A Dataplane that nobody wrote yet: kuma-dp asks again only when the body is empty.
-    let not_yet = ask(|body| body["dataplaneResource"] = "".into()).await;
-    assert_eq!((not_yet.status, not_yet.body.as_str()), (404, ""));
-    let strange = ask(|body| body["dataplaneResource"] = r#"{"type":"Dataplane"}"#.into()).await;
-    assert_eq!(strange.status, 422, "{}", strange.body);
-    // Very old proxies do not say what they accept, and get the document itself.
-    let body = request(&recording, &site, &token).to_string();
-    let old = zone.send("POST", "/bootstrap", &[], Some(&body)).await;
+    // The Dataplane does not exist yet. kuma-dp retries only if the body is empty.
+    let no_dataplane = post(|body| body["dataplaneResource"] = "".into()).await;
+    assert_eq!((no_dataplane.status, no_dataplane.body.as_str()), (404, ""));
+    let invalid = post(|body| body["dataplaneResource"] = r#"{"type":"Dataplane"}"#.into()).await;
+    assert_eq!(invalid.status, 422, "{}", invalid.body);
+    // Very old proxies send no `Accept` header and receive the bare bootstrap.
+    let body = bootstrap_request(&recording, &site, &token).to_string();
+    let legacy = zone.send("POST", "/bootstrap", &[], Some(&body)).await;
     assert_eq!(
-        (old.status, old.header("content-type")),
+        (legacy.status, legacy.header("content-type")),
         (200, "text/x-yaml")
     );
     assert_eq!(site.zone(ZONE).unwrap().index, 0);

@@ -1,78 +1,82 @@
-//! A real Envoy, started from the bootstrap that a kuma-dp 2.13.9 gets: state of the world, not delta.
+//! Runs a real Envoy with the bootstrap that kuma-dp 2.13.9 receives, which uses state-of-the-world
+//! xDS.
 
 use torii_local::{Playground, route_with_header, wait_until};
 
-use super::{PROXY, RECORDING, ZONE, fetch, sidecar, site, start, token};
-use crate::backends::says;
-use crate::https::operator;
-use crate::recorded::lines;
+use super::{
+    PROXY, RECORDING, ZONE, fetch_bootstrap, issue_token, sidecar, start_envoy, start_site,
+};
+use crate::endpoint_health::wait_for_output;
+use crate::https::admin_client;
+use crate::recorded::load_recording;
 use crate::{DEADLINE, with_envoy};
 
-/// Waits until the gateway's answers have this header.
-async fn served(site: &Playground, value: &str) {
-    let what = format!("the gateway answers with {value:?}");
-    wait_until(&what, DEADLINE, || async {
-        let answer = site.ask(ZONE, "/").await?;
-        let seen = (
-            answer.status.as_u16(),
-            answer.body.as_str(),
-            answer.header("x-change"),
+/// Waits until the gateway responds with `value` in the `x-change` header.
+async fn wait_until_served(site: &Playground, value: &str) {
+    let description = format!("the gateway responds with {value:?}");
+    wait_until(&description, DEADLINE, || async {
+        let response = site.request(ZONE, "/").await?;
+        let actual = (
+            response.status.as_u16(),
+            response.body.as_str(),
+            response.header("x-change"),
         );
-        (seen == (200, ZONE, value))
+        (actual == (200, ZONE, value))
             .then_some(())
-            .ok_or_else(|| format!("{seen:?}"))
+            .ok_or_else(|| format!("{actual:?}"))
     })
     .await
     .unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_envoy_started_as_by_kuma_dp_serves_and_follows_route_changes() {
-    let Some(recording) = lines(RECORDING) else {
+async fn envoy_with_kuma_dp_bootstrap_serves_route_updates() {
+    let Some(recording) = load_recording(RECORDING) else {
         return;
     };
     let Some(envoy) = with_envoy().and_then(|options| options.envoy) else {
         return;
     };
-    let site = site().await;
-    let token = token(&site).await;
-    let (_, document) = fetch(&recording, &site, &token).await;
+    let site = start_site().await;
+    let token = issue_token(&site).await;
+    let (_, document) = fetch_bootstrap(&recording, &site, &token).await;
     assert_eq!(document["dynamicResources"]["adsConfig"]["apiType"], "GRPC");
-    let mut running = start(&envoy, &site, PROXY, &document);
-    served(&site, "").await;
+    let mut envoy_process = start_envoy(&envoy, &site, PROXY, &document);
+    wait_until_served(&site, "").await;
 
-    // The Dataplane that came with the stream is the zone's, and with its labels the global's.
-    let copy = operator(&site)
+    // The self-registered Dataplane is synced to the global control plane with the zone's label.
+    let synced = admin_client(&site)
         .await
         .get(&format!("/meshes/default/dataplanes/{PROXY}"))
         .await;
-    assert_eq!(copy["labels"]["kuma.io/zone"], ZONE);
-    assert_eq!(copy["networking"]["gateway"]["type"], "BUILTIN");
+    assert_eq!(synced["labels"]["kuma.io/zone"], ZONE);
+    assert_eq!(synced["networking"]["gateway"]["type"], "BUILTIN");
 
     site.apply_and_wait(&route_with_header("x-change", "one"))
         .await
         .unwrap();
     assert_eq!(
-        site.ask(ZONE, "/").await.unwrap().header("x-change"),
+        site.request(ZONE, "/").await.unwrap().header("x-change"),
         "one",
-        "--wait knows what a state-of-the-world Envoy has"
+        "--wait must track state-of-the-world ACKs"
     );
 
-    // It tells which endpoints answer, with the token that is in its document.
+    // Envoy reports endpoint health, authenticating with the token in its bootstrap.
     let explain = ["explain", "http://foo.example.com:8080/"];
-    says(&site, Some(ZONE), &explain, "takes connections").await;
+    wait_for_output(&site, Some(ZONE), &explain, " reachable").await;
 
-    // Its reconnect is a burst with versions: it is answered, goes on serving, and follows.
+    // On reconnect, Envoy sends all its requests with their versions. It must keep serving and
+    // receive further updates.
     let control_plane = &site.zone(ZONE).unwrap().control_plane;
     control_plane.restart().await.unwrap();
     site.zone_ready(ZONE).await.unwrap();
     site.apply(&route_with_header("x-change", "two"))
         .await
         .unwrap();
-    served(&site, "two").await;
-    assert!(running.try_wait().unwrap().is_none(), "Envoy has ended");
-    running.kill().await.unwrap();
+    wait_until_served(&site, "two").await;
+    assert!(envoy_process.try_wait().unwrap().is_none(), "Envoy exited");
+    envoy_process.kill().await.unwrap();
 
-    sidecar::probes_and_answers_for_names(&envoy, &site, &recording).await;
+    sidecar::check_service_probe_and_dns(&envoy, &site, &recording).await;
     site.stop().await;
 }

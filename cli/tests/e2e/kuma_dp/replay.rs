@@ -1,4 +1,5 @@
-//! The recorded state-of-the-world stream of the Envoy, message by message, with our names, versions and nonces in it.
+//! Replays Envoy's recorded state-of-the-world stream message by message, substituting Torii's
+//! resource names, versions and nonces.
 
 use std::collections::BTreeMap;
 
@@ -19,9 +20,9 @@ use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
 use torii_proto::envoy::service::discovery::v3::{DiscoveryRequest, DiscoveryResponse};
 
-use super::{RECORDING, ZONE, dataplane, site, token};
+use super::{RECORDING, ZONE, issue_token, recorded_dataplane, start_site};
 use crate::DEADLINE;
-use crate::recorded::{lines, message, messages};
+use crate::recorded::{load_recording, message, messages};
 
 const METHOD: &str = "StreamAggregatedResources";
 const RTDS: &str = "type.googleapis.com/envoy.service.runtime.v3.Runtime";
@@ -29,18 +30,18 @@ const CDS: &str = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
 const EDS: &str = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment";
 const LDS: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
 const RDS: &str = "type.googleapis.com/envoy.config.route.v3.RouteConfiguration";
-/// Kuma's listeners have no filters that ask for this, so it is not in the recording.
+/// Not in the recording, because Kuma's listeners do not use ECDS.
 const ECDS: &str = "type.googleapis.com/envoy.config.core.v3.TypedExtensionConfig";
 
-/// The recorded Envoy, on one stream.
-struct Stream {
+/// An ADS stream on which the test acts as the recorded Envoy.
+struct AdsStream {
     requests: mpsc::Sender<DiscoveryRequest>,
     responses: Streaming<DiscoveryResponse>,
     nonce: u64,
 }
 
-impl Stream {
-    /// Opens the stream as Envoy does: its headers, and the first request with the node.
+impl AdsStream {
+    /// Opens the stream with Envoy's headers and sends `first`, which carries the node.
     async fn open(channel: &Channel, token: &str, first: DiscoveryRequest) -> Self {
         let (requests, queue) = mpsc::channel(16);
         requests.send(first).await.unwrap();
@@ -64,20 +65,25 @@ impl Stream {
     async fn send(&self, request: DiscoveryRequest) {
         assert!(
             request.node.is_none(),
-            "only the first request has the node"
+            "only the first request may carry the node"
         );
         self.requests.send(request).await.unwrap();
     }
 
-    /// The next response, and that it is one of the stream: decimal nonces that count over all types.
+    /// Returns the next response after checking its invariants. Nonces are decimal and increase
+    /// across all types.
     async fn next(&mut self) -> DiscoveryResponse {
         let response = tokio::time::timeout(DEADLINE, self.responses.message())
             .await
-            .expect("an answer")
+            .expect("timed out waiting for a response")
             .unwrap()
             .unwrap();
         let nonce: u64 = response.nonce.parse().unwrap();
-        assert!(nonce > self.nonce, "{nonce} after {}", self.nonce);
+        assert!(
+            nonce > self.nonce,
+            "nonce {nonce} is not greater than {}",
+            self.nonce
+        );
         self.nonce = nonce;
         assert!(!response.version_info.is_empty());
         assert!(
@@ -94,7 +100,7 @@ impl Stream {
         response
     }
 
-    /// The next response, of this type.
+    /// Returns the next response, which must have type `type_url`.
     async fn expect(&mut self, type_url: &str) -> DiscoveryResponse {
         let response = self.next().await;
         assert_eq!(response.type_url, type_url);
@@ -102,7 +108,7 @@ impl Stream {
     }
 }
 
-/// An ACK as Envoy writes it.
+/// Builds an ACK as Envoy does.
 fn ack(names: &[String], response: &DiscoveryResponse) -> DiscoveryRequest {
     DiscoveryRequest {
         type_url: response.type_url.clone(),
@@ -121,7 +127,7 @@ async fn connect(site: &Playground) -> Channel {
         .domain_name(address.to_string());
     Endpoint::from_shared(format!("https://{address}:5678"))
         .unwrap()
-        // Envoy names its cluster as the authority.
+        // Envoy uses its cluster name as the `:authority`.
         .origin("https://ads_cluster".parse().unwrap())
         .tls_config(tls)
         .unwrap()
@@ -130,8 +136,13 @@ async fn connect(site: &Playground) -> Channel {
         .unwrap()
 }
 
-/// The recorded requests of one stream, in order; the Dataplane in the node is this site's.
-fn requests(events: &[Value], site: &Playground, recording: &[Value]) -> Vec<DiscoveryRequest> {
+/// Returns the recorded requests of the first stream in order, with this deployment's Dataplane in
+/// the node metadata.
+fn recorded_requests(
+    events: &[Value],
+    site: &Playground,
+    recording: &[Value],
+) -> Vec<DiscoveryRequest> {
     let stream = messages(events, METHOD, "client->server").next().unwrap()["stream"].clone();
     let events: Vec<Value> = events
         .iter()
@@ -148,30 +159,37 @@ fn requests(events: &[Value], site: &Playground, recording: &[Value]) -> Vec<Dis
                 .and_then(|node| node.metadata.as_mut());
             if let Some(metadata) = metadata {
                 let resource = metadata.fields.get_mut("dataplane.resource").unwrap();
-                resource.kind = Some(Kind::StringValue(dataplane(recording, site)));
+                resource.kind = Some(Kind::StringValue(recorded_dataplane(recording, site)));
             }
             request
         })
         .collect()
 }
 
-/// Names of what a response brings, by a reader of its bodies.
-fn names(response: &DiscoveryResponse, read: impl Fn(&[u8]) -> Vec<String>) -> Vec<String> {
+/// Collects the names that `extract` returns for each resource in the response.
+fn collect_names(
+    response: &DiscoveryResponse,
+    extract: impl Fn(&[u8]) -> Vec<String>,
+) -> Vec<String> {
     let bodies = response.resources.iter();
-    bodies.flat_map(|resource| read(&resource.value)).collect()
+    bodies
+        .flat_map(|resource| extract(&resource.value))
+        .collect()
 }
 
-/// Clusters that want their endpoints from EDS.
+/// Returns the names of the clusters that use EDS.
 fn eds_names(response: &DiscoveryResponse) -> Vec<String> {
-    names(response, |body| {
+    collect_names(response, |body| {
         let cluster = Cluster::decode(body).unwrap();
         let eds = cluster.eds_cluster_config.is_some();
         eds.then_some(cluster.name).into_iter().collect()
     })
 }
 
-/// The connection managers of listeners.
-fn managers(response: &DiscoveryResponse) -> impl Iterator<Item = HttpConnectionManager> {
+/// Returns the HTTP connection managers of all listeners in the response.
+fn connection_managers(
+    response: &DiscoveryResponse,
+) -> impl Iterator<Item = HttpConnectionManager> {
     let listeners = response.resources.iter();
     let listeners = listeners.map(|resource| Listener::decode(&*resource.value).unwrap());
     let chains = listeners.flat_map(|listener| listener.filter_chains);
@@ -184,9 +202,10 @@ fn managers(response: &DiscoveryResponse) -> impl Iterator<Item = HttpConnection
     })
 }
 
-/// Route tables that listeners want from RDS. Their names are in the filter's bytes, as in Envoy's own request.
+/// Returns the RDS route configuration names. Like Envoy, this reads them from the filter
+/// configuration.
 fn rds_names(response: &DiscoveryResponse) -> Vec<String> {
-    let managers = managers(response);
+    let managers = connection_managers(response);
     let names = managers.filter_map(|manager| match manager.route_specifier {
         Some(RouteSpecifier::Rds(rds)) => Some(rds.route_config_name),
         _ => None,
@@ -194,16 +213,16 @@ fn rds_names(response: &DiscoveryResponse) -> Vec<String> {
     names.collect()
 }
 
-/// Filters whose configuration listeners want from ECDS.
+/// Returns the names of the HTTP filters that use ECDS.
 fn ecds_names(response: &DiscoveryResponse) -> Vec<String> {
-    let filters = managers(response).flat_map(|manager| manager.http_filters);
+    let filters = connection_managers(response).flat_map(|manager| manager.http_filters);
     let filters = filters
         .filter(|filter| matches!(filter.config_type, Some(HttpConfigType::ConfigDiscovery(_))));
     filters.map(|filter| filter.name).collect()
 }
 
-/// First request of an Envoy for the filters of its listeners.
-fn extensions(names: &[String]) -> DiscoveryRequest {
+/// Builds Envoy's initial ECDS request.
+fn ecds_request(names: &[String]) -> DiscoveryRequest {
     DiscoveryRequest {
         type_url: ECDS.to_owned(),
         resource_names: names.to_vec(),
@@ -211,46 +230,54 @@ fn extensions(names: &[String]) -> DiscoveryRequest {
     }
 }
 
-/// State of the recorded Envoy after its start: each type's response and the names that it asked for.
-type Held = BTreeMap<&'static str, (Vec<String>, DiscoveryResponse)>;
+/// Envoy's state after startup: the subscribed names and the last response for each type.
+type EnvoyState = BTreeMap<&'static str, (Vec<String>, DiscoveryResponse)>;
 
-/// The recorded start: RTDS alone, then each type when the one before has been answered.
-async fn start(stream: &mut Stream, recorded: &[DiscoveryRequest]) -> Held {
+/// Replays the recorded startup: RTDS first, then each type after the response to the previous one.
+async fn replay_startup(stream: &mut AdsStream, recorded: &[DiscoveryRequest]) -> EnvoyState {
     let order: Vec<&str> = recorded
         .iter()
         .filter(|request| request.response_nonce.is_empty())
         .map(|request| request.type_url.as_str())
         .collect();
-    assert_eq!(order, [RTDS, CDS, EDS, LDS, RDS], "as recorded");
-    let first = |type_url: &str, names: &[String]| {
+    assert_eq!(
+        order,
+        [RTDS, CDS, EDS, LDS, RDS],
+        "unexpected request order in the recording"
+    );
+    let initial_request = |type_url: &str, names: &[String]| {
         let of_type = |request: &&DiscoveryRequest| request.type_url == type_url;
         let mut request = recorded.iter().find(of_type).unwrap().clone();
         request.resource_names = names.to_vec();
         request
     };
-    let mut held = Held::new();
+    let mut state = EnvoyState::new();
     let runtime = stream.expect(RTDS).await;
     let layer = recorded[0].resource_names.clone();
-    assert_eq!(runtime.resources.len(), 1, "the layer that was asked for");
+    assert_eq!(
+        runtime.resources.len(),
+        1,
+        "expected only the requested runtime layer"
+    );
 
-    stream.send(first(CDS, &[])).await;
+    stream.send(initial_request(CDS, &[])).await;
     stream.send(ack(&layer, &runtime)).await;
     let clusters = stream.expect(CDS).await;
     let eds = eds_names(&clusters);
-    assert_eq!(eds.len(), 1, "the demo's service");
-    // Envoy asks for the endpoints before it acknowledges the cluster that wants them.
-    stream.send(first(EDS, &eds)).await;
+    assert_eq!(eds.len(), 1, "expected only the demo service");
+    // Envoy requests the endpoints before it acknowledges their cluster.
+    stream.send(initial_request(EDS, &eds)).await;
     stream.send(ack(&[], &clusters)).await;
     let endpoints = stream.expect(EDS).await;
     assert_eq!(endpoints.resources.len(), 1);
-    stream.send(first(LDS, &[])).await;
+    stream.send(initial_request(LDS, &[])).await;
     stream.send(ack(&eds, &endpoints)).await;
     let listeners = stream.expect(LDS).await;
     let rds = rds_names(&listeners);
     assert_eq!(rds.len(), 1);
     let ecds = ecds_names(&listeners);
-    stream.send(first(RDS, &rds)).await;
-    stream.send(extensions(&ecds)).await;
+    stream.send(initial_request(RDS, &rds)).await;
+    stream.send(ecds_request(&ecds)).await;
     stream.send(ack(&[], &listeners)).await;
     let routes = stream.expect(RDS).await;
     assert_eq!(routes.resources.len(), 1);
@@ -266,48 +293,51 @@ async fn start(stream: &mut Stream, recorded: &[DiscoveryRequest]) -> Held {
         (RDS, rds, routes),
         (ECDS, ecds, filters),
     ] {
-        held.insert(type_url, (names, response));
+        state.insert(type_url, (names, response));
     }
-    held
+    state
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_recorded_envoy_is_answered_as_it_needs_at_start_on_a_change_and_after_a_reconnect() {
-    let (Some(recording), Some(reconnect)) = (lines(RECORDING), lines("dp/zone-restart.jsonl"))
-    else {
+async fn recorded_envoy_gets_expected_responses_on_start_update_and_reconnect() {
+    let (Some(recording), Some(reconnect)) = (
+        load_recording(RECORDING),
+        load_recording("dp/zone-restart.jsonl"),
+    ) else {
         return;
     };
-    let site = site().await;
-    let token = token(&site).await;
+    let site = start_site().await;
+    let token = issue_token(&site).await;
     let channel = connect(&site).await;
-    let recorded = requests(&recording, &site, &recording);
-    let mut stream = Stream::open(&channel, &token, recorded[0].clone()).await;
-    let start: Vec<_> = recorded.iter().take(10).cloned().collect();
-    let mut held = self::start(&mut stream, &start).await;
-    acknowledged(&site).await;
+    let recorded = recorded_requests(&recording, &site, &recording);
+    let mut stream = AdsStream::open(&channel, &token, recorded[0].clone()).await;
+    let startup: Vec<_> = recorded.iter().take(10).cloned().collect();
+    let mut state = replay_startup(&mut stream, &startup).await;
+    wait_until_acknowledged(&site).await;
 
-    // A change of the route alone is a response of RDS alone, with another version.
+    // A route change produces only an RDS response, with a new version.
     site.apply(&route_with_header("x-change", "one"))
         .await
         .unwrap();
     let routes = stream.expect(RDS).await;
-    let (names, before) = held.get_mut(RDS).unwrap();
+    let (names, before) = state.get_mut(RDS).unwrap();
     assert_ne!(routes.version_info, before.version_info);
     stream.send(ack(names, &routes)).await;
     *before = routes;
-    acknowledged(&site).await;
+    wait_until_acknowledged(&site).await;
 
-    // The burst of a reconnect: everything at once, with versions and without nonces. Each is answered.
+    // On reconnect, Envoy requests all types together, with versions but without nonces. Each
+    // request must get a response.
     drop(stream);
-    let burst = requests(&reconnect, &site, &recording);
+    let burst = recorded_requests(&reconnect, &site, &recording);
     let burst: Vec<_> = burst
         .into_iter()
         .take(5)
         .inspect(|request| assert!(!request.version_info.is_empty()))
-        .chain([extensions(&[])])
+        .chain([ecds_request(&[])])
         .map(|mut request| {
             assert!(request.response_nonce.is_empty());
-            let (names, response) = &held[request.type_url.as_str()];
+            let (names, response) = &state[request.type_url.as_str()];
             request.resource_names.clone_from(names);
             request.version_info.clone_from(&response.version_info);
             request
@@ -317,56 +347,65 @@ async fn the_recorded_envoy_is_answered_as_it_needs_at_start_on_a_change_and_aft
         .iter()
         .map(|request| request.type_url.as_str())
         .collect();
-    assert_eq!(order, [RTDS, CDS, EDS, LDS, RDS, ECDS], "as recorded");
-    let mut stream = Stream::open(&channel, &token, burst[0].clone()).await;
+    assert_eq!(
+        order,
+        [RTDS, CDS, EDS, LDS, RDS, ECDS],
+        "unexpected request order in the recording"
+    );
+    let mut stream = AdsStream::open(&channel, &token, burst[0].clone()).await;
     for request in &burst[1..] {
         stream.send(request.clone()).await;
     }
-    let mut answered = BTreeMap::new();
-    while answered.len() < burst.len() {
+    let mut received = BTreeMap::new();
+    while received.len() < burst.len() {
         let response = stream.next().await;
-        let (names, before) = &held[response.type_url.as_str()];
+        let (names, before) = &state[response.type_url.as_str()];
         assert_eq!(
             response.version_info, before.version_info,
-            "nothing changed: {}",
+            "the version of {} must not change",
             response.type_url
         );
         stream.send(ack(names, &response)).await;
         assert!(
-            answered
+            received
                 .insert(response.type_url.clone(), response.resources.len())
                 .is_none(),
-            "{} is answered twice",
+            "duplicate response for {}",
             response.type_url
         );
     }
-    assert!(answered.values().all(|count| *count > 0), "{answered:?}");
-    // A replaced cluster makes Envoy ask for its endpoints once more, without a nonce: that is no acknowledgement.
-    let again = burst.iter().find(|request| request.type_url == EDS);
-    stream.send(again.unwrap().clone()).await;
+    assert!(received.values().all(|count| *count > 0), "{received:?}");
+    // When a cluster is replaced, Envoy requests its endpoints again without a nonce. That request
+    // is not an ACK and needs a response.
+    let eds_request = burst.iter().find(|request| request.type_url == EDS);
+    stream.send(eds_request.unwrap().clone()).await;
     let endpoints = stream.expect(EDS).await;
-    stream.send(ack(&held[EDS].0, &endpoints)).await;
-    acknowledged(&site).await;
+    stream.send(ack(&state[EDS].0, &endpoints)).await;
+    wait_until_acknowledged(&site).await;
     site.stop().await;
 }
 
-/// The zone says that the proxy has everything.
-async fn acknowledged(site: &Playground) {
+/// Waits until the zone reports that the proxy has acknowledged its configuration.
+async fn wait_until_acknowledged(site: &Playground) {
     use torii_api_types::status::ProxyState;
     use torii_local::wait_until;
 
-    wait_until("the proxy has acknowledged", DEADLINE, || async {
-        let status = site
-            .zone_client(ZONE)
-            .unwrap()
-            .status()
-            .await
-            .map_err(|error| error.to_string())?;
-        let proxies = &status.zones[0].proxies;
-        (proxies.len() == 1 && proxies[0].state == ProxyState::Acknowledged)
-            .then_some(())
-            .ok_or_else(|| format!("{proxies:?}"))
-    })
+    wait_until(
+        "the proxy acknowledges its configuration",
+        DEADLINE,
+        || async {
+            let status = site
+                .zone_client(ZONE)
+                .unwrap()
+                .status()
+                .await
+                .map_err(|error| error.to_string())?;
+            let proxies = &status.zones[0].proxies;
+            (proxies.len() == 1 && proxies[0].state == ProxyState::Acknowledged)
+                .then_some(())
+                .ok_or_else(|| format!("{proxies:?}"))
+        },
+    )
     .await
     .unwrap();
 }

@@ -1,5 +1,7 @@
-//! A real Envoy beside an application, started from the bootstrap that a kuma-dp 2.13.9 gets: Envoy itself probes the application
-//! (control-plane-api §13), and answers for names where kuma-dp's CoreDNS asks (names §1).
+//! Runs a real Envoy sidecar with the bootstrap that kuma-dp 2.13.9 receives.
+//!
+//! Envoy probes the application (control-plane-api §13) and answers the DNS queries that kuma-dp's
+//! CoreDNS would forward to it (names §1).
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -9,23 +11,24 @@ use serde_json::{Value, json};
 use tokio::net::{TcpListener, UdpSocket};
 use torii_local::{Playground, wait_until};
 
-use super::{ZONE, fetch_with, request, start};
+use super::{ZONE, bootstrap_request, fetch_bootstrap_with, start_envoy};
 use crate::DEADLINE;
 
 const NAME: &str = "stock-1";
-const APPLICATION: u16 = 5162;
-/// Codes of DNS answers.
+const APPLICATION_PORT: u16 = 5162;
+/// DNS response codes.
 const NO_ERROR: u8 = 0;
-const NO_SUCH_NAME: u8 = 3;
+const NXDOMAIN: u8 = 3;
 
-/// Starts one on a site that stands, and has it do both.
-pub(super) async fn probes_and_answers_for_names(
+/// Starts a sidecar in a running deployment and checks its service probe and DNS filter.
+pub(super) async fn check_service_probe_and_dns(
     envoy: &Path,
     site: &Playground,
     recording: &[Value],
 ) {
     let address = site.layout().zone_address(0);
-    // These are not at the site's own addresses, so they are the site's own ports.
+    // These ports are not bound to the deployment's addresses, so their numbers must be unique to
+    // it.
     let [admin, inbound, outbound, dns] = [1, 2, 3, 4].map(|port| site.layout().admin_port(port));
     let dataplane = json!({
         "type": "Dataplane", "mesh": "default", "name": NAME,
@@ -34,13 +37,13 @@ pub(super) async fn probes_and_answers_for_names(
             "admin": { "port": admin },
             "transparentProxying": { "redirectPortInbound": inbound, "redirectPortOutbound": outbound },
             "inbound": [{
-                "port": 5161, "servicePort": APPLICATION, "serviceAddress": address,
+                "port": 5161, "servicePort": APPLICATION_PORT, "serviceAddress": address,
                 "serviceProbe": { "tcp": {} },
                 "tags": { "kuma.io/service": "stock" },
             }],
         },
     });
-    let words = [
+    let arguments = [
         "generate",
         "dataplane-token",
         "--name",
@@ -48,48 +51,59 @@ pub(super) async fn probes_and_answers_for_names(
         "--tag",
         "kuma.io/service=stock",
     ];
-    let token = site.torii_in(ZONE, &words, "").await.unwrap();
-    let mut body = request(recording, site, token.trim());
+    let token = site.torii_in(ZONE, &arguments, "").await.unwrap();
+    let mut body = bootstrap_request(recording, site, token.trim());
     body["name"] = NAME.into();
     body["dataplaneResource"] = dataplane.to_string().into();
     body["dnsPort"] = dns.into();
-    let (_, document) = fetch_with(recording, site, &body).await;
-    let mut running = start(envoy, site, NAME, &document);
+    let (_, document) = fetch_bootstrap_with(recording, site, &body).await;
+    let mut envoy_process = start_envoy(envoy, site, NAME, &document);
 
-    is_ready(site, false).await;
-    let _application = TcpListener::bind((address, APPLICATION)).await.unwrap();
-    is_ready(site, true).await;
+    wait_for_readiness(site, false).await;
+    let _application = TcpListener::bind((address, APPLICATION_PORT))
+        .await
+        .unwrap();
+    wait_for_readiness(site, true).await;
 
-    let addresses = wait_until("its own name is answered", DEADLINE, || async {
-        match ask(dns, "stock.mesh").await? {
-            (NO_ERROR, addresses) => Ok(addresses),
-            other => Err(format!("{other:?}")),
-        }
-    });
-    let [given] = addresses.await.unwrap()[..] else {
-        panic!("not one address");
-    };
-    let told = site.torii_in(ZONE, &["get", "names", "stock.mesh"], "");
-    let told = told.await.unwrap();
-    let mut words = told.split_whitespace();
-    assert!(
-        words.any(|word| word.parse() == Ok(given)),
-        "{given}: {told}"
+    let addresses = wait_until(
+        "the sidecar resolves its own hostname",
+        DEADLINE,
+        || async {
+            match query_dns(dns, "stock.mesh").await? {
+                (NO_ERROR, addresses) => Ok(addresses),
+                other => Err(format!("{other:?}")),
+            }
+        },
     );
-    // On this code CoreDNS asks the machine's own servers.
-    let unknown = wait_until("an unknown name", DEADLINE, || ask(dns, "nobody.mesh"));
-    assert_eq!(unknown.await.unwrap(), (NO_SUCH_NAME, Vec::new()));
-    running.kill().await.unwrap();
+    let [vip] = addresses.await.unwrap()[..] else {
+        panic!("expected exactly one address");
+    };
+    let output = site.torii_in(ZONE, &["get", "hostnames", "stock.mesh"], "");
+    let output = output.await.unwrap();
+    let mut fields = output.split_whitespace();
+    assert!(
+        fields.any(|word| word.parse() == Ok(vip)),
+        "{vip}: {output}"
+    );
+    // On NXDOMAIN, CoreDNS falls back to the upstream resolvers.
+    let unknown = wait_until(
+        "the sidecar responds to a query for an unknown hostname",
+        DEADLINE,
+        || query_dns(dns, "unknown.mesh"),
+    );
+    assert_eq!(unknown.await.unwrap(), (NXDOMAIN, Vec::new()));
+    envoy_process.kill().await.unwrap();
 }
 
-/// Waits until the zone says so of the inbound, in the words of every version of Kuma.
-async fn is_ready(site: &Playground, ready: bool) {
-    let what = format!("the inbound is ready: {ready}");
-    wait_until(&what, DEADLINE, || async {
-        let words = ["get", "dataplane", NAME, "-o", "json"];
-        let said = site.torii_in(ZONE, &words, "").await;
-        let said = said.map_err(|error| error.to_string())?;
-        let dataplane: Value = serde_json::from_str(&said).unwrap();
+/// Waits until both readiness fields of the inbound match `ready`. Older Kuma versions read
+/// `health`, and newer ones `state`.
+async fn wait_for_readiness(site: &Playground, ready: bool) {
+    let description = format!("the inbound's readiness is {ready}");
+    wait_until(&description, DEADLINE, || async {
+        let get = ["get", "dataplane", NAME, "-o", "json"];
+        let output = site.torii_in(ZONE, &get, "").await;
+        let output = output.map_err(|error| error.to_string())?;
+        let dataplane: Value = serde_json::from_str(&output).unwrap();
         let inbound = &dataplane["networking"]["inbound"][0];
         let health = inbound
             .get("health")
@@ -97,31 +111,34 @@ async fn is_ready(site: &Playground, ready: bool) {
         let state = inbound["state"] != "NotReady";
         ((health, state) == (ready, ready))
             .then_some(())
-            .ok_or(said)
+            .ok_or(output)
     })
     .await
     .unwrap();
 }
 
-/// Asks for the A records of a name. Returns the code of the answer, and their addresses.
-async fn ask(port: u16, name: &str) -> Result<(u8, Vec<Ipv4Addr>), String> {
-    // An id, the wish for recursion, one question.
-    let mut question = vec![0, 7, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
+/// Queries the A records of `name`. Returns the response code and the addresses.
+async fn query_dns(port: u16, name: &str) -> Result<(u8, Vec<Ipv4Addr>), String> {
+    // Header: an ID, the recursion desired flag and one question.
+    let mut query = vec![0, 7, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
     for label in name.split('.') {
-        question.push(label.len().try_into().unwrap());
-        question.extend(label.bytes());
+        query.push(label.len().try_into().unwrap());
+        query.extend(label.bytes());
     }
-    question.extend([0, 0, 1, 0, 1]);
+    query.extend([0, 0, 1, 0, 1]);
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let sent = socket.send_to(&question, (Ipv4Addr::LOCALHOST, port));
+    let sent = socket.send_to(&query, (Ipv4Addr::LOCALHOST, port));
     sent.await.unwrap();
-    let mut answer = [0; 512];
-    let length = tokio::time::timeout(Duration::from_secs(1), socket.recv(&mut answer)).await;
-    let length = length.map_err(|_| "no answer")?.unwrap();
-    // Records follow the question. All have the same name and so the same length, and end with their address.
-    let records = &answer[question.len()..length];
-    let each = records.len().checked_div(answer[7].into());
-    let records = each.into_iter().flat_map(|each| records.chunks(each));
+    let mut response = [0; 512];
+    let length = tokio::time::timeout(Duration::from_secs(1), socket.recv(&mut response)).await;
+    let length = length.map_err(|_| "the DNS query timed out")?.unwrap();
+    // The records follow the question section. They share one name, so they have equal lengths, and
+    // each ends with its address.
+    let records = &response[query.len()..length];
+    let record_length = records.len().checked_div(response[7].into());
+    let records = record_length
+        .into_iter()
+        .flat_map(|record_length| records.chunks(record_length));
     let addresses = records.map(|record| Ipv4Addr::from(*record.last_chunk::<4>().unwrap()));
-    Ok((answer[3] & 0x0f, addresses.collect()))
+    Ok((response[3] & 0x0f, addresses.collect()))
 }

@@ -1,4 +1,4 @@
-//! A zone of ours, as a process, whose global is not.
+//! A Torii zone process that connects to the fake Kuma global control plane.
 
 use std::path::PathBuf;
 use std::process::{Output, Stdio};
@@ -13,11 +13,11 @@ use torii_local::{Playground, wait_until};
 use torii_resource::registry;
 
 use super::ZONE;
-use super::scripted::Global;
+use super::fake_global::FakeKumaGlobal;
 use crate::{DEADLINE, binary};
 
-/// A running zone. It is killed when this is dropped.
-pub(crate) struct Zone {
+/// A running zone, which is killed on drop.
+pub(crate) struct ZoneProcess {
     child: Child,
     context: PathBuf,
     log: PathBuf,
@@ -38,9 +38,9 @@ fn command(context: &PathBuf) -> Command {
     command
 }
 
-impl Zone {
-    /// Starts one at the address of the site's first zone, in the site's folder.
-    pub(crate) async fn start(site: &Playground, global: &Global) -> Self {
+impl ZoneProcess {
+    /// Starts a zone in the deployment's directory, on the address reserved for its first zone.
+    pub(crate) async fn start(site: &Playground, global: &FakeKumaGlobal) -> Self {
         let layout = site.layout();
         let (data, log) = (layout.data_dir(ZONE), layout.log(ZONE));
         let context = data.join("context.yaml");
@@ -62,7 +62,7 @@ impl Zone {
             context,
             log,
         };
-        wait_until("the zone can be asked", DEADLINE, || async {
+        wait_until("the zone's REST API responds", DEADLINE, || async {
             started.client().map(drop)?;
             started.status().await.map(drop)
         })
@@ -80,23 +80,23 @@ impl Zone {
         RestClient::new(&target).map_err(|error| error.to_string())
     }
 
-    /// Status that it reports itself.
+    /// Returns the zone's own status.
     pub(crate) async fn status(&self) -> Result<Status, String> {
         let status = self.client()?.status().await;
         status.map_err(|error| error.to_string())
     }
 
-    /// `GET /meshes/default/<plural>`
+    /// Lists the resources of a kind in the default mesh.
     pub(crate) async fn list(&self, plural: &str) -> Result<Vec<Value>, String> {
         let kind = &registry::by_plural(plural).unwrap().descriptor;
         let listed = self.client()?.list(kind, Some("default")).await;
         listed.map_err(|error| error.to_string())
     }
 
-    /// Waits until the zone has exactly these of a kind.
-    pub(crate) async fn has(&self, plural: &str, names: &[&str]) {
-        let what = format!("the zone has the {plural} {names:?}");
-        wait_until(&what, DEADLINE, || async {
+    /// Waits until the zone has exactly these resources of a kind.
+    pub(crate) async fn wait_for_resources(&self, plural: &str, names: &[&str]) {
+        let description = format!("the zone has {plural} {names:?}");
+        wait_until(&description, DEADLINE, || async {
             let items = self.list(plural).await?;
             let found: Vec<_> = items
                 .iter()
@@ -110,7 +110,7 @@ impl Zone {
         .unwrap();
     }
 
-    /// Runs a `torii` command as the zone's operator.
+    /// Runs a `torii` command with the zone's admin context.
     pub(crate) async fn torii(&self, arguments: &[&str], input: &str) -> String {
         let mut child = command(&self.context)
             .args(arguments)
@@ -119,7 +119,7 @@ impl Zone {
             .spawn()
             .unwrap();
         let mut stdin = child.stdin.take().unwrap();
-        // A command that does not read its input has closed it.
+        // The write fails if the command exits without reading its input.
         let _ = stdin.write_all(input.as_bytes()).await;
         drop(stdin);
         let Output {
@@ -136,12 +136,12 @@ impl Zone {
     }
 }
 
-impl Drop for Zone {
+impl Drop for ZoneProcess {
     fn drop(&mut self) {
         let _ = self.child.start_kill();
         if std::thread::panicking() {
             let log = std::fs::read_to_string(&self.log).unwrap_or_default();
-            eprintln!("the zone's log:\n{log}");
+            eprintln!("zone log:\n{log}");
         }
     }
 }

@@ -1,5 +1,7 @@
-//! A zone of Kuma's and one of ours under one global: each learns the way into the other. Kuma's side is played as kds §4.5 and
-//! mesh-traffic §4.2 describe it, since no recording has an ingress.
+//! A Kuma zone and a Torii zone under one global control plane receive each other's ZoneIngress.
+//!
+//! No recording contains an ingress, so the Kuma side is simulated according to kds §4.5 and
+//! mesh-traffic §4.2.
 
 use std::net::Ipv4Addr;
 
@@ -17,20 +19,20 @@ use torii_proto::kuma::mesh::v1alpha1::zone_ingress::{AvailableService, Networki
 use torii_proto::kuma::mesh::v1alpha1::{KumaResource, ZoneIngress, kuma_resource};
 use torii_resource::name::hashed;
 
-use super::{WRAPPER, ZONE, Zone, client, opened, request};
+use super::{FakeKumaZone, WRAPPER_TYPE_URL, ZONE, client, decode_resource, request};
 use crate::{DEADLINE, with_envoy};
 
 const KIND: &str = "ZoneIngress";
 const TYPE_URL: &str = "type.googleapis.com/kuma.mesh.v1alpha1.ZoneIngress";
-/// Our zone, and the service of its demo application.
-const OURS: &str = "west";
+/// The Torii zone, and the service of its demo application.
+const TORII_ZONE: &str = "west";
 const APPLICATION: &str = "demo-app_kuma-demo_svc_5000";
 const MESH: &str = "{type: Mesh, name: default, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_ingress_of_kumas_and_ours_lead_into_each_others_zones() {
+async fn kuma_and_torii_zones_exchange_zone_ingresses() {
     let Some(options) = with_envoy() else { return };
-    let mut options = options.nodes(1).zones(&[OURS]);
+    let mut options = options.nodes(1).zones(&[TORII_ZONE]);
     options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), ZONE.to_owned()];
     let site = Playground::start(options).await.unwrap();
     let route = route().replace(APPLICATION, "ledger");
@@ -40,77 +42,77 @@ async fn an_ingress_of_kumas_and_ours_lead_into_each_others_zones() {
         resource_names_subscribe: vec!["*".to_owned()],
         ..DeltaDiscoveryRequest::default()
     };
-    let mut zone = Zone::join(&site, &[subscription]).await;
+    let mut zone = FakeKumaZone::join(&site, &[subscription]).await;
 
     let address = site.layout().zone_address(1);
-    let theirs = TcpListener::bind((address, 10_001)).await.unwrap();
-    let _stream = announce(&site, address).await;
-    let asking = wait_until::<(), _>("a request comes to Kuma's ingress", DEADLINE, || async {
-        Err(format!("{:?}", site.ask(OURS, "/").await))
-    });
+    let kuma_listener = TcpListener::bind((address, 10_001)).await.unwrap();
+    let _stream = publish_kuma_ingress(&site, address).await;
+    let send_requests =
+        wait_until::<(), _>("a request reaches the Kuma ingress", DEADLINE, || async {
+            Err(format!("{:?}", site.request(TORII_ZONE, "/").await))
+        });
     let hello = tokio::select! {
-        hello = first_record(&theirs) => hello,
-        late = asking => panic!("{late:?}"),
+        hello = read_tls_record(&kuma_listener) => hello,
+        timeout = send_requests => panic!("{timeout:?}"),
     };
-    // The name by which Kuma's ingress chooses a chain, behind its length (names §8.1).
-    let name = b"\x00\x14ledger{mesh=default}";
-    let has_name = hello.windows(name.len()).any(|bytes| bytes == name);
-    assert!(has_name, "{}", String::from_utf8_lossy(&hello));
+    // The length-prefixed SNI that Kuma's ingress uses to select a filter chain (names §8.1).
+    let sni = b"\x00\x14ledger{mesh=default}";
+    let has_sni = hello.windows(sni.len()).any(|bytes| bytes == sni);
+    assert!(has_sni, "{}", String::from_utf8_lossy(&hello));
 
-    ours_arrives(&site, &mut zone).await;
+    check_torii_ingress_is_synced(&site, &mut zone).await;
     site.stop().await;
 }
 
-/// Takes a connection, and reads the first record of TLS.
-async fn first_record(ingress: &TcpListener) -> Vec<u8> {
+/// Accepts a connection and returns the first TLS record.
+async fn read_tls_record(ingress: &TcpListener) -> Vec<u8> {
     let (mut stream, _) = ingress.accept().await.unwrap();
     let mut head = [0; 5];
     stream.read_exact(&mut head).await.unwrap();
-    assert_eq!(head[0], 22, "a handshake");
+    assert_eq!(head[0], 22, "expected a TLS handshake record");
     let mut record = vec![0; u16::from_be_bytes([head[3], head[4]]).into()];
     stream.read_exact(&mut record).await.unwrap();
     record
 }
 
-/// Tells the global of Kuma's ingress when it asks. Returns both ends of the stream, which stays open while they are kept.
-async fn announce(
+/// Sends the Kuma ZoneIngress once the global control plane subscribes. The stream stays open until
+/// the returned halves are dropped.
+async fn publish_kuma_ingress(
     site: &Playground,
     address: Ipv4Addr,
 ) -> (
     mpsc::Sender<DeltaDiscoveryResponse>,
     Streaming<DeltaDiscoveryRequest>,
 ) {
-    let (answers, sent) = mpsc::channel(1);
-    let asked = client(site).await.zone_to_global_sync(request(sent)).await;
-    let mut asked = asked.unwrap().into_inner();
+    let (responses, sent) = mpsc::channel(1);
+    let requests = client(site).await.zone_to_global_sync(request(sent)).await;
+    let mut requests = requests.unwrap().into_inner();
     let mut next = async || loop {
-        let request = tokio::time::timeout(DEADLINE, asked.message()).await;
+        let request = tokio::time::timeout(DEADLINE, requests.message()).await;
         let request = request.unwrap().unwrap().unwrap();
         if request.type_url == KIND {
             break request;
         }
     };
     next().await;
-    let answer = DeltaDiscoveryResponse {
+    let response = DeltaDiscoveryResponse {
         control_plane: Some(ControlPlane {
             identifier: ZONE.to_owned(),
         }),
         type_url: KIND.to_owned(),
         nonce: "1".to_owned(),
-        resources: vec![kumas_ingress(address)],
+        resources: vec![kuma_ingress(address)],
         ..DeltaDiscoveryResponse::default()
     };
-    answers.send(answer).await.unwrap();
-    let receipt = next().await;
-    assert_eq!(
-        (&*receipt.response_nonce, receipt.error_detail),
-        ("1", None)
-    );
-    (answers, asked)
+    responses.send(response).await.unwrap();
+    let ack = next().await;
+    assert_eq!((&*ack.response_nonce, ack.error_detail), ("1", None));
+    (responses, requests)
 }
 
-/// An ingress that others reach at another address and port than it listens on, and that leaves its zone for the global to say.
-fn kumas_ingress(address: Ipv4Addr) -> Resource {
+/// Returns a ZoneIngress that advertises a different address and port than it listens on. The
+/// global control plane must fill in its zone.
+fn kuma_ingress(address: Ipv4Addr) -> Resource {
     let tags = [
         ("kuma.io/service", "ledger"),
         ("kuma.io/protocol", "http"),
@@ -157,42 +159,44 @@ fn kumas_ingress(address: Ipv4Addr) -> Resource {
         ..Resource::default()
     };
     let outer = resource.resource.get_or_insert_default();
-    (outer.type_url, outer.value) = (WRAPPER.to_owned(), body.encode_to_vec());
+    (outer.type_url, outer.value) = (WRAPPER_TYPE_URL.to_owned(), body.encode_to_vec());
     resource
 }
 
-/// Starts an ingress in our zone, and waits until Kuma's zone knows what it leads to. Its own it must never get back.
-async fn ours_arrives(site: &Playground, zone: &mut Zone) {
+/// Starts an ingress in the Torii zone and waits until the Kuma zone receives it with its services.
+/// The Kuma zone must never receive its own ingress.
+async fn check_torii_ingress_is_synced(site: &Playground, zone: &mut FakeKumaZone) {
     let address = site.layout().zone_address(0);
     let document = format!(
         "type: ZoneIngress\nname: ours\nnetworking: {{address: {address}, port: 10001, advertisedAddress: 192.0.2.7, \
          advertisedPort: 443}}\n"
     );
-    let proxy = site.proxy(OURS, "ours", &document).await.unwrap();
-    let ours = loop {
-        let answer = zone.next("our ingress with its services").await;
-        let Some(resource) = answer.resources.first() else {
+    let proxy = site.proxy(TORII_ZONE, "ours", &document).await.unwrap();
+    let ingress = loop {
+        let response = zone.next("the Torii ingress and its services").await;
+        let Some(resource) = response.resources.first() else {
             continue;
         };
-        let (meta, type_url, spec) = opened(resource);
-        assert_eq!(answer.resources.len(), 1);
-        assert_eq!(meta.name, hashed("", "ours", &[OURS]));
+        let (meta, type_url, spec) = decode_resource(resource);
+        assert_eq!(response.resources.len(), 1);
+        assert_eq!(meta.name, hashed("", "ours", &[TORII_ZONE]));
         assert_eq!(type_url, TYPE_URL);
-        let ours = ZoneIngress::decode(spec.as_slice()).unwrap();
-        let mut services = ours.available_services.iter();
+        let ingress = ZoneIngress::decode(spec.as_slice()).unwrap();
+        let mut services = ingress.available_services.iter();
         if services.any(|service| service.tags["kuma.io/service"] == APPLICATION) {
-            break ours;
+            break ingress;
         }
     };
-    // Kuma takes one without a zone for its own, and sends nobody to one without an advertised address.
-    assert_eq!(ours.zone, OURS);
-    let networking = ours.networking.unwrap();
+    // Kuma treats an ingress without a zone as local, and does not route to one without an
+    // advertised address.
+    assert_eq!(ingress.zone, TORII_ZONE);
+    let networking = ingress.networking.unwrap();
     let advertised = (&*networking.advertised_address, networking.advertised_port);
     assert_eq!(advertised, ("192.0.2.7", 443));
-    let [service] = ours.available_services.as_slice() else {
-        panic!("{:?}", ours.available_services);
+    let [service] = ingress.available_services.as_slice() else {
+        panic!("{:?}", ingress.available_services);
     };
     assert_eq!((&*service.mesh, service.instances), ("default", 1));
-    assert_eq!(service.tags["kuma.io/zone"], OURS);
+    assert_eq!(service.tags["kuma.io/zone"], TORII_ZONE);
     proxy.kill9().await;
 }

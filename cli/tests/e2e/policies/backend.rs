@@ -1,4 +1,4 @@
-//! A server that does as it is told by the paths that it is asked for, and counts.
+//! A test backend that counts requests and selects its response by path.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -16,11 +16,17 @@ use hyper_util::server::conn::auto;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-/// Length of the answer to `/big`.
-pub(super) const BIG: usize = 192 * 1024;
+/// Length of the `/big` response body in bytes.
+pub(super) const BIG_BODY_BYTES: usize = 192 * 1024;
 
-/// HTTP/1 and HTTP/2, without TLS. `/status/N` is answered N; `/hold` when [`Backend::release`] is called; `/big` at
-/// length; `/grpc` with gRPC's status 14, unavailable; `/healthy` by health; everything else by status.
+/// A plaintext HTTP/1 and HTTP/2 server.
+///
+/// - `/status/N` returns status N.
+/// - `/hold` responds when [`Backend::release`] is called.
+/// - `/big` returns a large body.
+/// - `/grpc` returns gRPC status 14 (unavailable).
+/// - `/healthy` returns 200 or 503, as set by [`Backend::set_healthy`].
+/// - Other paths return the status set by [`Backend::set_status`].
 #[derive(Clone, Debug)]
 pub(super) struct Backend {
     pub(super) address: SocketAddr,
@@ -29,13 +35,13 @@ pub(super) struct Backend {
 
 #[derive(Debug)]
 struct State {
-    /// By method and path.
+    /// Request counts by method and path.
     hits: Mutex<BTreeMap<String, usize>>,
     unhealthy: AtomicBool,
-    /// For paths that mean nothing.
+    /// Status for paths without special handling.
     status: AtomicU16,
     connections: AtomicUsize,
-    /// Number of times that `/hold` was let go.
+    /// Number of times that `/hold` requests were released.
     released: watch::Sender<usize>,
 }
 
@@ -56,35 +62,35 @@ impl Backend {
         backend
     }
 
-    /// Number of requests for this, e.g. `GET /`.
-    pub(super) fn hits(&self, what: &str) -> usize {
+    /// Returns the number of requests with this method and path, such as `GET /`.
+    pub(super) fn hits(&self, request: &str) -> usize {
         let hits = self.state.hits.lock().unwrap();
-        hits.get(what).copied().unwrap_or(0)
+        hits.get(request).copied().unwrap_or(0)
     }
 
-    /// Returns all requests so far, each once.
-    pub(super) fn asked(&self) -> Vec<String> {
+    /// Returns the distinct requests received so far.
+    pub(super) fn requests(&self) -> Vec<String> {
         self.state.hits.lock().unwrap().keys().cloned().collect()
     }
 
-    /// Sets whether `/healthy` is answered well from now on.
+    /// Sets whether `/healthy` returns 200.
     pub(super) fn set_healthy(&self, healthy: bool) {
         self.state.unhealthy.store(!healthy, Ordering::SeqCst);
     }
 
-    /// Sets the status for paths that mean nothing, from now on.
+    /// Sets the status for paths without special handling.
     pub(super) fn set_status(&self, status: u16) {
         self.state.status.store(status, Ordering::SeqCst);
     }
 
-    /// Number of open connections.
+    /// Returns the number of open connections.
     pub(super) fn connections(&self) -> usize {
         self.state.connections.load(Ordering::SeqCst)
     }
 
-    /// Lets everything go that waits at `/hold`.
+    /// Completes all pending `/hold` requests.
     pub(super) fn release(&self) {
-        self.state.released.send_modify(|times| *times += 1);
+        self.state.released.send_modify(|count| *count += 1);
     }
 
     async fn serve(self, listener: TcpListener) {
@@ -92,7 +98,7 @@ impl Backend {
             let state = self.state.clone();
             state.connections.fetch_add(1, Ordering::SeqCst);
             let backend = self.clone();
-            let service = service_fn(move |request| backend.clone().answer(request));
+            let service = service_fn(move |request| backend.clone().handle(request));
             tokio::spawn(async move {
                 let _ = auto::Builder::new(TokioExecutor::new())
                     .serve_connection(TokioIo::new(stream), service)
@@ -102,7 +108,7 @@ impl Backend {
         }
     }
 
-    async fn answer(self, request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
+    async fn handle(self, request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
         let path = request.uri().path().to_owned();
         let mut released = self.state.released.subscribe();
         {
@@ -111,7 +117,8 @@ impl Backend {
                 .entry(format!("{} {path}", request.method()))
                 .or_default() += 1;
         }
-        // Whoever answers sooner closes the connection to an upload.
+        // Read the whole body, because responding early would close the connection during an
+        // upload.
         let _ = request.into_body().collect().await;
         let mut response = Response::new(Full::default());
         match path.trim_start_matches('/').split('/').collect::<Vec<_>>()[..] {
@@ -119,7 +126,7 @@ impl Backend {
             ["hold", ..] => {
                 let _ = released.changed().await;
             }
-            ["big"] => *response.body_mut() = Full::from(vec![b'b'; BIG]),
+            ["big"] => *response.body_mut() = Full::from(vec![b'b'; BIG_BODY_BYTES]),
             ["grpc"] => {
                 let headers = response.headers_mut();
                 let grpc = HeaderValue::from_static("application/grpc");

@@ -1,73 +1,80 @@
-//! CircuitBreaker: what is refused to spare a service, and which instance is left out.
+//! CircuitBreaker: overload thresholds and outlier detection.
 
 use torii_local::{ProbeResponse, wait_until};
 
-use super::stage::{SERVICE, Stage};
+use super::fixture::{PolicyFixture, SERVICE};
 use crate::DEADLINE;
 
-pub(super) async fn what_would_be_too_much_for_a_service_is_refused(stage: &Stage) {
-    stage.apply_example("circuit-breaker").await;
-    let first = stage.ask("/hold");
+pub(super) async fn excess_requests_are_rejected(fixture: &PolicyFixture) {
+    fixture.apply_example("circuit-breaker").await;
+    let first = fixture.get("/hold");
     let others = async {
-        wait_until("the one connection is in use", DEADLINE, || async {
-            match stage.app.hits("GET /hold") {
+        wait_until("the only connection is in use", DEADLINE, || async {
+            match fixture.app.hits("GET /hold") {
                 1 => Ok(()),
                 hits => Err(hits.to_string()),
             }
         })
         .await
         .unwrap();
-        // One of them waits for the connection; whichever is too much ends at once.
+        // One request is queued for the connection. The other exceeds the limit and fails
+        // immediately.
         tokio::select! {
-            answer = stage.ask("/hold/2") => is_refused(&answer),
-            answer = stage.ask("/hold/3") => is_refused(&answer),
+            response = fixture.get("/hold/2") => assert_overloaded(&response),
+            response = fixture.get("/hold/3") => assert_overloaded(&response),
         }
-        stage.app.release();
+        fixture.app.release();
     };
     let (first, ()) = tokio::join!(first, others);
     assert_eq!(first.status.as_u16(), 200);
-    assert_eq!(stage.ask("/").await.status.as_u16(), 200);
-    stage.delete("circuitbreaker", "demo-app").await;
+    assert_eq!(fixture.get("/").await.status.as_u16(), 200);
+    fixture.delete("circuitbreaker", "demo-app").await;
 }
 
-fn is_refused(answer: &ProbeResponse) {
-    assert_eq!(answer.status.as_u16(), 503, "{answer:?}");
-    assert_eq!(answer.header("x-envoy-overloaded"), "true");
+fn assert_overloaded(response: &ProbeResponse) {
+    assert_eq!(response.status.as_u16(), 503, "{response:?}");
+    assert_eq!(response.header("x-envoy-overloaded"), "true");
 }
 
-pub(super) async fn an_instance_that_answers_errors_is_ejected(stage: &Stage) {
-    let bad = stage.backend(5002).await;
-    bad.set_status(500);
-    stage.join("bad", SERVICE, "http", &bad).await;
-    wait_until("both are asked", DEADLINE, || async {
-        stage.ask("/").await;
-        (bad.hits("GET /") > 0)
-            .then_some(())
-            .ok_or_else(String::new)
-    })
+pub(super) async fn failing_endpoint_is_ejected(fixture: &PolicyFixture) {
+    let failing = fixture.backend(5002).await;
+    failing.set_status(500);
+    fixture.register("bad", SERVICE, "http", &failing).await;
+    wait_until(
+        "the second endpoint receives requests",
+        DEADLINE,
+        || async {
+            fixture.get("/").await;
+            (failing.hits("GET /") > 0)
+                .then_some(())
+                .ok_or_else(String::new)
+        },
+    )
     .await
     .unwrap();
-    // Without a policy of its own nobody is left out.
+    // Without a CircuitBreaker for the service, no endpoint is ejected.
     for _ in 0..20 {
-        stage.ask("/").await;
+        fixture.get("/").await;
     }
-    assert!(bad.hits("GET /") >= 6, "{}", bad.hits("GET /"));
+    assert!(failing.hits("GET /") >= 6, "{}", failing.hits("GET /"));
 
-    // One of two is more than the share that Envoy ejects by itself.
-    let share = [("  maxEjectionPercent: 50\n", "")];
-    stage.apply_changed("circuit-breaker", &share).await;
-    wait_until("the bad one is left out", DEADLINE, || async {
-        let before = bad.hits("GET /");
+    // Ejecting one of two endpoints exceeds Envoy's default maximum ejection percentage.
+    let default_max_ejection = [("  maxEjectionPercent: 50\n", "")];
+    fixture
+        .apply_modified("circuit-breaker", &default_max_ejection)
+        .await;
+    wait_until("the failing endpoint is ejected", DEADLINE, || async {
+        let before = failing.hits("GET /");
         for _ in 0..10 {
-            stage.ask("/").await;
+            fixture.get("/").await;
         }
-        match bad.hits("GET /") - before {
+        match failing.hits("GET /") - before {
             0 => Ok(()),
-            more => Err(format!("{more} of 10 requests")),
+            hits => Err(format!("{hits} of 10 requests")),
         }
     })
     .await
     .unwrap();
-    stage.leave("bad").await;
-    stage.delete("circuitbreaker", "demo-app").await;
+    fixture.deregister("bad").await;
+    fixture.delete("circuitbreaker", "demo-app").await;
 }

@@ -1,14 +1,15 @@
-//! FaultInjection: answers that are late, slow, or errors.
+//! FaultInjection: delays, bandwidth limits and aborts.
 
 use std::time::{Duration, Instant};
 
-use super::backend::BIG;
-use super::stage::Stage;
+use super::backend::BIG_BODY_BYTES;
+use super::fixture::PolicyFixture;
 
-/// 300 ms, and Envoy's loop reads the clock once a round, so its timers may be a little early.
-const DELAY: Duration = Duration::from_millis(270);
-/// 192 KiB at 128 KiB a second, of which Envoy lets a second's worth through at once.
-const TRANSFER: Duration = Duration::from_millis(300);
+/// The configured delay is 300 ms. Envoy's timers can fire slightly early because it reads the
+/// clock once per event loop iteration.
+const MIN_DELAY: Duration = Duration::from_millis(270);
+/// Minimum time to transfer 192 KiB at 128 KiB/s. Envoy sends the first second's worth immediately.
+const MIN_TRANSFER_TIME: Duration = Duration::from_millis(300);
 
 const SLOW: &str = "  delay:
     percentage: 100
@@ -22,25 +23,29 @@ const ABORT: &str = "  abort:
     httpStatus: 418
 ";
 
-pub(super) async fn answers_are_late_slow_or_errors(stage: &Stage) {
-    stage.apply_example("fault-injection").await;
+pub(super) async fn delay_bandwidth_limit_and_abort_are_injected(fixture: &PolicyFixture) {
+    fixture.apply_example("fault-injection").await;
     let started = Instant::now();
-    assert_eq!(stage.ask("/").await.status.as_u16(), 200);
-    assert!(started.elapsed() >= DELAY, "{:?}", started.elapsed());
+    assert_eq!(fixture.get("/").await.status.as_u16(), 200);
+    assert!(started.elapsed() >= MIN_DELAY, "{:?}", started.elapsed());
     let started = Instant::now();
-    assert_eq!(stage.ask("/big").await.body.len(), BIG);
+    assert_eq!(fixture.get("/big").await.body.len(), BIG_BODY_BYTES);
     assert!(
-        started.elapsed() >= DELAY + TRANSFER,
+        started.elapsed() >= MIN_DELAY + MIN_TRANSFER_TIME,
         "{:?}",
         started.elapsed()
     );
 
-    stage
-        .apply_changed("fault-injection", &[(SLOW, ABORT)])
+    fixture
+        .apply_modified("fault-injection", &[(SLOW, ABORT)])
         .await;
-    let before = stage.app.hits("GET /");
-    assert_eq!(stage.ask("/").await.status.as_u16(), 418);
-    assert_eq!(stage.app.hits("GET /"), before, "the service was not asked");
-    stage.delete("faultinjection", "demo-app").await;
-    assert_eq!(stage.ask("/").await.status.as_u16(), 200);
+    let before = fixture.app.hits("GET /");
+    assert_eq!(fixture.get("/").await.status.as_u16(), 418);
+    assert_eq!(
+        fixture.app.hits("GET /"),
+        before,
+        "an aborted request must not reach the service"
+    );
+    fixture.delete("faultinjection", "demo-app").await;
+    assert_eq!(fixture.get("/").await.status.as_u16(), 200);
 }

@@ -1,9 +1,9 @@
-//! HealthCheck: what an instance sees of it, and what happens to one that fails.
+//! HealthCheck: the checks that endpoints receive, and the exclusion of failing endpoints.
 
 use torii_local::wait_until;
 
 use super::backend::Backend;
-use super::stage::{SERVICE, Stage};
+use super::fixture::{PolicyFixture, SERVICE};
 use crate::DEADLINE;
 
 const HTTP: &str = "  http:
@@ -11,58 +11,62 @@ const HTTP: &str = "  http:
     expectedStatuses: [200]
 ";
 
-/// `GET /checked HTTP/1.1…`, and `HTTP/1.1 200`.
+/// Sends `GET /checked HTTP/1.1` and expects `HTTP/1.1 200`.
 const TCP: &str = "  tcp:
     send: R0VUIC9jaGVja2VkIEhUVFAvMS4xDQpob3N0OiBhcHANCg0K
     receive: [SFRUUC8xLjEgMjAw]
 ";
 
-pub(super) async fn an_instance_that_fails_its_checks_gets_no_requests(stage: &Stage) {
-    let other = stage.backend(5003).await;
-    other.set_healthy(false);
-    stage.join("other", SERVICE, "http", &other).await;
-    shares(stage, &other, true).await;
+pub(super) async fn unhealthy_endpoint_gets_no_requests(fixture: &PolicyFixture) {
+    let endpoint = fixture.backend(5003).await;
+    endpoint.set_healthy(false);
+    fixture.register("other", SERVICE, "http", &endpoint).await;
+    wait_for_traffic(fixture, &endpoint, true).await;
 
-    stage.apply_example("health-check").await;
-    shares(stage, &other, false).await;
-    assert!(other.hits("GET /healthy") > 0);
-    assert!(stage.app.hits("GET /healthy") > 0);
-    other.set_healthy(true);
-    shares(stage, &other, true).await;
-    other.set_healthy(false);
-    shares(stage, &other, false).await;
+    fixture.apply_example("health-check").await;
+    wait_for_traffic(fixture, &endpoint, false).await;
+    assert!(endpoint.hits("GET /healthy") > 0);
+    assert!(fixture.app.hits("GET /healthy") > 0);
+    endpoint.set_healthy(true);
+    wait_for_traffic(fixture, &endpoint, true).await;
+    endpoint.set_healthy(false);
+    wait_for_traffic(fixture, &endpoint, false).await;
 
-    stage.delete("healthcheck", "demo-app").await;
-    shares(stage, &other, true).await;
-    stage.leave("other").await;
+    fixture.delete("healthcheck", "demo-app").await;
+    wait_for_traffic(fixture, &endpoint, true).await;
+    fixture.deregister("other").await;
 }
 
-pub(super) async fn a_check_without_http_sends_and_awaits_bytes(stage: &Stage) {
-    stage.apply_changed("health-check", &[(HTTP, TCP)]).await;
-    wait_until("the check has arrived", DEADLINE, || async {
-        match stage.app.hits("GET /checked") {
-            0 => Err(format!("{:?}", stage.app.asked())),
-            _ => Ok(()),
-        }
-    })
+pub(super) async fn tcp_health_check_sends_and_expects_payload(fixture: &PolicyFixture) {
+    fixture.apply_modified("health-check", &[(HTTP, TCP)]).await;
+    wait_until(
+        "the backend receives the health check",
+        DEADLINE,
+        || async {
+            match fixture.app.hits("GET /checked") {
+                0 => Err(format!("{:?}", fixture.app.requests())),
+                _ => Ok(()),
+            }
+        },
+    )
     .await
     .unwrap();
-    assert_eq!(stage.ask("/").await.status.as_u16(), 200);
-    stage.delete("healthcheck", "demo-app").await;
+    assert_eq!(fixture.get("/").await.status.as_u16(), 200);
+    fixture.delete("healthcheck", "demo-app").await;
 }
 
-/// Waits until an instance gets a share of the requests, or nothing.
-async fn shares(stage: &Stage, other: &Backend, some: bool) {
-    let what = format!("an instance gets requests: {some}");
-    wait_until(&what, DEADLINE, || async {
-        let before = other.hits("GET /");
+/// Waits until `endpoint` does or does not receive requests, according to `expected`.
+async fn wait_for_traffic(fixture: &PolicyFixture, endpoint: &Backend, expected: bool) {
+    let description = format!("the endpoint receives requests: {expected}");
+    wait_until(&description, DEADLINE, || async {
+        let before = endpoint.hits("GET /");
         for _ in 0..10 {
-            stage.ask("/").await;
+            fixture.get("/").await;
         }
-        let more = other.hits("GET /") - before;
-        ((more > 0) == some)
+        let hits = endpoint.hits("GET /") - before;
+        ((hits > 0) == expected)
             .then_some(())
-            .ok_or_else(|| format!("{more} of 10"))
+            .ok_or_else(|| format!("{hits} of 10"))
     })
     .await
     .unwrap();

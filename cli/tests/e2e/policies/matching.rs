@@ -1,11 +1,13 @@
-//! Choice of the policy that governs. Each one injects a status of its own, so that answers say which it was.
+//! Policy matching. Each policy injects a distinct status code, so the response shows which one
+//! applied.
 
 use torii_local::{gateway, wait_until};
 
-use super::stage::{SERVICE, Stage, route};
+use super::fixture::{PolicyFixture, SERVICE, route};
 use crate::DEADLINE;
 
-/// A FaultInjection that answers `status`; sources and destinations are flow mappings of tags.
+/// Returns a FaultInjection that aborts with `status`. `source` and `destination` are YAML flow
+/// mapping entries of tags.
 fn fault(name: &str, source: &str, destination: &str, status: u16) -> String {
     format!(
         "type: FaultInjection\nmesh: default\nname: {name}\nsources:\n- match: {{{source}}}\ndestinations:\n- match: {{{destination}, \
@@ -18,18 +20,21 @@ fn from_edge(name: &str, service: &str, status: u16) -> String {
     fault(name, "kuma.io/service: edge-gateway", &destination, status)
 }
 
-/// Path, port, and the status that every zone answers.
-async fn answered(stage: &Stage, why: &str, rows: &[(&str, u16, u16)]) {
+/// Asserts for each `(path, port, status)` that the gateway in every zone returns the status.
+async fn assert_statuses(fixture: &PolicyFixture, case: &str, rows: &[(&str, u16, u16)]) {
     for (path, port, status) in rows {
-        for zone in 0..stage.site.zones().len() {
-            let answer = stage.status(zone, *port, path).await.unwrap();
-            assert_eq!(answer, *status, "{why}: {path} at {port} in zone {zone}");
+        for zone in 0..fixture.site.zones().len() {
+            let actual = fixture.status(zone, *port, path).await.unwrap();
+            assert_eq!(
+                actual, *status,
+                "{case}: {path} on port {port} in zone {zone}"
+            );
         }
     }
 }
 
-/// Gives the gateway a second listener, and both of them routes to services.
-pub(super) async fn prepare(stage: &Stage) {
+/// Adds a second listener to the gateway, and routes to several services on both listeners.
+pub(super) async fn prepare(fixture: &PolicyFixture) {
     let second = "    - port: 8081\n      protocol: HTTP\n      hostname: foo.example.com\n      tags:\n        port: http-8081\n";
     let routes = [
         route("hold", "/hold", &[&format!("kuma.io/service: {SERVICE}")]),
@@ -48,7 +53,7 @@ pub(super) async fn prepare(stage: &Stage) {
         ),
         route("d", "/d", &["kuma.io/service: d"]),
     ];
-    stage
+    fixture
         .apply(&format!(
             "{}{second}---\n{}",
             gateway(),
@@ -57,35 +62,39 @@ pub(super) async fn prepare(stage: &Stage) {
         .await;
 }
 
-/// A Timeout is about the connections to the service, of which the gateway has some for each listener.
-pub(super) async fn a_service_behind_two_listeners_is_governed_for_each(stage: &Stage) {
+/// A Timeout applies to upstream connections, which the gateway keeps separately for each listener.
+pub(super) async fn policy_is_selected_per_listener(fixture: &PolicyFixture) {
     let timeout = format!(
         "type: Timeout\nmesh: default\nname: second\nsources:\n- match: {{kuma.io/service: edge-gateway, port: http-8081}}\ndestinations:\n\
          - match: {{kuma.io/service: {SERVICE}}}\nconf:\n  http: {{requestTimeout: 30s, maxStreamDuration: 200ms}}\n"
     );
-    stage.apply(&timeout).await;
+    fixture.apply(&timeout).await;
     let second = async {
-        let answer = stage.ask_at(0, 8081, "/hold/second").await.unwrap();
-        assert_eq!(answer.body, "upstream max stream duration reached");
-        wait_until("the first listener's request is held", DEADLINE, || async {
-            match stage.app.hits("GET /hold/first") {
-                1 => Ok(()),
-                hits => Err(hits.to_string()),
-            }
-        })
+        let response = fixture.get_at(0, 8081, "/hold/second").await.unwrap();
+        assert_eq!(response.body, "upstream max stream duration reached");
+        wait_until(
+            "the request through the first listener is pending",
+            DEADLINE,
+            || async {
+                match fixture.app.hits("GET /hold/first") {
+                    1 => Ok(()),
+                    hits => Err(hits.to_string()),
+                }
+            },
+        )
         .await
         .unwrap();
-        stage.app.release();
+        fixture.app.release();
     };
-    let (first, ()) = tokio::join!(stage.ask("/hold/first"), second);
+    let (first, ()) = tokio::join!(fixture.get("/hold/first"), second);
     assert_eq!(first.status.as_u16(), 200);
-    stage.delete("timeout", "second").await;
+    fixture.delete("timeout", "second").await;
 }
 
-pub(super) async fn the_policy_that_fits_best_governs(stage: &Stage) {
+pub(super) async fn most_specific_policy_applies(fixture: &PolicyFixture) {
     let edge = "kuma.io/service: edge-gateway, port: http-808";
     let a = "kuma.io/service: a";
-    stage
+    fixture
         .apply(
             &[
                 fault("listener-0", &format!("{edge}0"), a, 401),
@@ -94,58 +103,80 @@ pub(super) async fn the_policy_that_fits_best_governs(stage: &Stage) {
             .join("---\n"),
         )
         .await;
-    answered(
-        stage,
-        "tags of the listener",
+    assert_statuses(
+        fixture,
+        "listener tags select the policy",
         &[("/a", 8080, 401), ("/a", 8081, 402)],
     )
     .await;
 
     let v1 = "kuma.io/service: a, version: v1";
-    stage
+    fixture
         .apply(&fault("v1", &format!("{edge}0"), v1, 403))
         .await;
     let rows = [("/v1", 8080, 403), ("/a", 8080, 401), ("/v1", 8081, 402)];
-    answered(stage, "tags of the backend", &rows).await;
-    let of_east = "kuma.io/service: edge-gateway, kuma.io/zone: east";
+    assert_statuses(fixture, "backend tags select the policy", &rows).await;
+    let east_source = "kuma.io/service: edge-gateway, kuma.io/zone: east";
     let destination = "kuma.io/service: d";
-    stage.apply(&fault("east", of_east, destination, 410)).await;
-    assert_eq!(stage.status(0, 8080, "/d").await.unwrap(), 410);
+    fixture
+        .apply(&fault("east", east_source, destination, 410))
+        .await;
+    assert_eq!(fixture.status(0, 8080, "/d").await.unwrap(), 410);
     assert_eq!(
-        stage.status(1, 8080, "/d").await.unwrap(),
+        fixture.status(1, 8080, "/d").await.unwrap(),
         503,
-        "not in west"
+        "the policy must not apply in zone west"
     );
     for name in ["v1", "listener-0", "listener-1", "east"] {
-        stage.delete("faultinjection", name).await;
+        fixture.delete("faultinjection", name).await;
     }
 
-    stage.apply(&from_edge("to-a", "a", 404)).await;
-    stage.apply(&from_edge("a-to-b", "b", 405)).await;
+    fixture.apply(&from_edge("to-a", "a", 404)).await;
+    fixture.apply(&from_edge("a-to-b", "b", 405)).await;
     let rows = [("/a", 8080, 404), ("/b", 8080, 405), ("/both", 8080, 404)];
-    answered(stage, "of several backends' the oldest", &rows).await;
+    assert_statuses(
+        fixture,
+        "with several backends, the oldest policy wins",
+        &rows,
+    )
+    .await;
 
-    stage.apply(&from_edge("to-all", "*", 406)).await;
+    fixture.apply(&from_edge("to-all", "*", 406)).await;
     let rows = [
         ("/a", 8080, 404),
         ("/both", 8080, 404),
         ("/one-named", 8080, 406),
         ("/d", 8080, 406),
     ];
-    answered(stage, "of several backends' one for all", &rows).await;
+    assert_statuses(
+        fixture,
+        "with several backends, a wildcard policy wins if one backend has no other",
+        &rows,
+    )
+    .await;
 
-    // The first by name is the older one of them.
-    stage.apply(&from_edge("d-1", "d", 407)).await;
-    stage.apply(&from_edge("d-2", "d", 408)).await;
-    answered(stage, "of two alike the newest", &[("/d", 8080, 408)]).await;
-    stage.apply(&from_edge("d-1", "d", 409)).await;
-    answered(
-        stage,
-        "written again is not created again",
+    // The policy that sorts first by name is also the older one.
+    fixture.apply(&from_edge("d-1", "d", 407)).await;
+    fixture.apply(&from_edge("d-2", "d", 408)).await;
+    assert_statuses(
+        fixture,
+        "of two equally specific policies, the newest wins",
         &[("/d", 8080, 408)],
     )
     .await;
-    stage.delete("faultinjection", "d-1").await;
-    stage.apply(&from_edge("d-1", "d", 409)).await;
-    answered(stage, "created again", &[("/d", 8080, 409)]).await;
+    fixture.apply(&from_edge("d-1", "d", 409)).await;
+    assert_statuses(
+        fixture,
+        "an update does not change the creation time",
+        &[("/d", 8080, 408)],
+    )
+    .await;
+    fixture.delete("faultinjection", "d-1").await;
+    fixture.apply(&from_edge("d-1", "d", 409)).await;
+    assert_statuses(
+        fixture,
+        "a recreated policy is the newest",
+        &[("/d", 8080, 409)],
+    )
+    .await;
 }

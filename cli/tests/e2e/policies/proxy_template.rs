@@ -1,12 +1,12 @@
-//! ProxyTemplate: what it changes, what it cannot, and its import.
+//! ProxyTemplate: modifications, failing modifications and imports.
 
 use torii_local::wait_until;
 
-use super::stage::{Stage, changed};
+use super::fixture::{PolicyFixture, modified_example};
 use crate::DEADLINE;
 
-/// Modification with another type than the filter that it names: the door cannot know.
-const BAD: &str = "  - httpFilter:
+/// A patch whose type differs from that of the matched filter. Admission cannot detect this.
+const MISMATCHED_PATCH: &str = "  - httpFilter:
       operation: patch
       match:
         name: envoy.filters.http.router
@@ -17,62 +17,65 @@ const BAD: &str = "  - httpFilter:
           maxRequestBytes: 1024
 ";
 
-/// Envoy takes no more than 8192: only it knows.
-const REFUSED: (&str, &str) = (
+/// A value that only Envoy validates: `maxRequestHeadersKb` is limited to 8192.
+const REJECTED_BY_ENVOY: (&str, &str) = (
     "serverName: edge",
-    "serverName: refused\n          maxRequestHeadersKb: 9000",
+    "serverName: rejected\n          maxRequestHeadersKb: 9000",
 );
 
-pub(super) async fn what_only_envoy_refuses_is_told_and_the_gateway_goes_on(stage: &Stage) {
-    let text = changed("proxy-template", &[REFUSED]);
-    let refused = stage.site.apply_and_wait(&text).await.unwrap_err();
-    let refused = refused.to_string();
-    assert!(refused.contains("MaxRequestHeadersKb"), "{refused}");
-    assert_eq!(stage.ask("/").await.header("server"), "Kuma Gateway");
+pub(super) async fn envoy_nack_is_reported_and_gateway_keeps_serving(fixture: &PolicyFixture) {
+    let text = modified_example("proxy-template", &[REJECTED_BY_ENVOY]);
+    let error = fixture.site.apply_and_wait(&text).await.unwrap_err();
+    let error = error.to_string();
+    assert!(error.contains("MaxRequestHeadersKb"), "{error}");
+    assert_eq!(fixture.get("/").await.header("server"), "Kuma Gateway");
     assert!(
-        clusters(stage).await.contains("extra::"),
-        "the other modification is made"
+        clusters(fixture).await.contains("extra::"),
+        "the other modification must still apply"
     );
-    stage.says(&["rejected", "MaxRequestHeadersKb"]).await;
-    stage.apply_example("proxy-template").await;
-    assert_eq!(stage.ask("/").await.header("server"), "edge");
-    stage.delete("proxytemplate", "edge").await;
+    fixture
+        .wait_for_status_line(&["rejected", "MaxRequestHeadersKb"])
+        .await;
+    fixture.apply_example("proxy-template").await;
+    assert_eq!(fixture.get("/").await.header("server"), "edge");
+    fixture.delete("proxytemplate", "edge").await;
 }
 
-pub(super) async fn modifications_are_made_each_by_itself(stage: &Stage) {
-    assert_eq!(stage.ask("/").await.header("server"), "Kuma Gateway");
-    stage.apply_example("proxy-template").await;
-    assert_eq!(stage.ask("/").await.header("server"), "edge");
-    assert!(clusters(stage).await.contains("extra::"));
+pub(super) async fn modifications_are_applied_independently(fixture: &PolicyFixture) {
+    assert_eq!(fixture.get("/").await.header("server"), "Kuma Gateway");
+    fixture.apply_example("proxy-template").await;
+    assert_eq!(fixture.get("/").await.header("server"), "edge");
+    assert!(clusters(fixture).await.contains("extra::"));
 
-    let with_bad = changed(
+    let with_mismatched_patch = modified_example(
         "proxy-template",
         &[("serverName: edge", "serverName: again")],
-    ) + BAD;
-    stage.apply(&with_bad).await;
-    assert_eq!(stage.ask("/").await.header("server"), "again");
-    stage
-        .says(&[
+    ) + MISMATCHED_PATCH;
+    fixture.apply(&with_mismatched_patch).await;
+    assert_eq!(fixture.get("/").await.header("server"), "again");
+    fixture
+        .wait_for_status_line(&[
             "ProxyTemplate default/edge",
             "conf.modifications[2].httpFilter.value",
         ])
         .await;
 
-    let without_import = changed("proxy-template", &[("- gateway-proxy", "- default-proxy")]);
-    stage.apply(&without_import).await;
+    let without_import =
+        modified_example("proxy-template", &[("- gateway-proxy", "- default-proxy")]);
+    fixture.apply(&without_import).await;
     wait_until("the gateway has no listeners", DEADLINE, || async {
-        match stage.status(0, 8080, "/").await {
+        match fixture.status(0, 8080, "/").await {
             Err(_) => Ok(()),
             Ok(status) => Err(status.to_string()),
         }
     })
     .await
     .unwrap();
-    stage.delete("proxytemplate", "edge").await;
-    assert_eq!(stage.ask("/").await.header("server"), "Kuma Gateway");
+    fixture.delete("proxytemplate", "edge").await;
+    assert_eq!(fixture.get("/").await.header("server"), "Kuma Gateway");
 }
 
-/// Clusters as Envoy itself lists them.
-async fn clusters(stage: &Stage) -> String {
-    stage.site.envoy("east", "/clusters").await.unwrap()
+/// Returns the output of Envoy's `/clusters` admin endpoint.
+async fn clusters(fixture: &PolicyFixture) -> String {
+    fixture.site.envoy("east", "/clusters").await.unwrap()
 }

@@ -1,29 +1,29 @@
-//! RateLimit: what those are answered who ask too much.
+//! RateLimit: the response to requests that exceed the limit.
 
-use super::stage::Stage;
+use super::fixture::PolicyFixture;
 
-pub(super) async fn what_is_too_much_is_refused_as_the_policy_says(stage: &Stage) {
-    stage.apply_example("rate-limit").await;
-    let before = stage.app.hits("GET /");
+pub(super) async fn excess_requests_get_configured_response(fixture: &PolicyFixture) {
+    fixture.apply_example("rate-limit").await;
+    let before = fixture.app.hits("GET /");
     for _ in 0..3 {
-        assert_eq!(stage.ask("/").await.status.as_u16(), 200);
+        assert_eq!(fixture.get("/").await.status.as_u16(), 200);
     }
-    let refused = stage.ask("/").await;
-    assert_eq!(refused.status.as_u16(), 429);
-    assert_eq!(refused.header("x-rate-limited"), "true");
-    assert_eq!(stage.app.hits("GET /") - before, 3);
+    let limited = fixture.get("/").await;
+    assert_eq!(limited.status.as_u16(), 429);
+    assert_eq!(limited.header("x-rate-limited"), "true");
+    assert_eq!(fixture.app.hits("GET /") - before, 3);
 
-    let words = [
+    let replacements = [
         ("requests: 3", "requests: 1"),
         ("interval: 10s", "interval: 1h"),
         ("status: 429", "status: 503"),
         ("x-rate-limited", "x-too-much"),
     ];
-    stage.apply_changed("rate-limit", &words).await;
-    assert_eq!(stage.ask("/").await.status.as_u16(), 200);
-    let refused = stage.ask("/").await;
-    assert_eq!(refused.status.as_u16(), 503);
-    assert_eq!(refused.header("x-too-much"), "true");
-    stage.delete("ratelimit", "demo-app").await;
-    assert_eq!(stage.ask("/").await.status.as_u16(), 200);
+    fixture.apply_modified("rate-limit", &replacements).await;
+    assert_eq!(fixture.get("/").await.status.as_u16(), 200);
+    let limited = fixture.get("/").await;
+    assert_eq!(limited.status.as_u16(), 503);
+    assert_eq!(limited.header("x-too-much"), "true");
+    fixture.delete("ratelimit", "demo-app").await;
+    assert_eq!(fixture.get("/").await.status.as_u16(), 200);
 }

@@ -1,4 +1,4 @@
-//! Timeout: what ends when it takes too long.
+//! Timeout: request, idle, stream and connect timeouts.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -6,21 +6,22 @@ use std::time::{Duration, Instant};
 use tokio::net::{TcpSocket, TcpStream};
 use torii_local::wait_until;
 
-use super::stage::{SERVICE, Stage};
+use super::fixture::{PolicyFixture, SERVICE};
 use crate::DEADLINE;
 
-pub(super) async fn each_kind_of_waiting_has_its_end(stage: &Stage) {
-    stage.apply_example("timeout").await;
+pub(super) async fn request_idle_and_stream_timeouts_fire(fixture: &PolicyFixture) {
+    fixture.apply_example("timeout").await;
     let started = Instant::now();
-    let answer = stage.ask("/hold").await;
-    assert_eq!(answer.status.as_u16(), 504);
-    assert_eq!(answer.body, "upstream request timeout");
-    // Envoy's loop reads the clock once a round, so its timers may be a little early.
+    let response = fixture.get("/hold").await;
+    assert_eq!(response.status.as_u16(), 504);
+    assert_eq!(response.body, "upstream request timeout");
+    // Envoy's timers can fire slightly early because it reads the clock once per event loop
+    // iteration.
     assert!(started.elapsed() >= Duration::from_millis(900));
 
-    stage.ask("/").await;
+    fixture.get("/").await;
     wait_until("idle connections are closed", DEADLINE, || async {
-        match stage.app.connections() {
+        match fixture.app.connections() {
             0 => Ok(()),
             open => Err(format!("{open} connections")),
         }
@@ -28,62 +29,70 @@ pub(super) async fn each_kind_of_waiting_has_its_end(stage: &Stage) {
     .await
     .unwrap();
 
-    let long = ("requestTimeout: 1s", "requestTimeout: 30s");
-    let silent = ("idleTimeout: 2s", "streamIdleTimeout: 300ms");
-    stage.apply_changed("timeout", &[long, silent]).await;
-    let answer = stage.ask("/hold").await;
-    assert_eq!(answer.status.as_u16(), 504);
-    assert_eq!(answer.body, "stream timeout");
+    let long_request = ("requestTimeout: 1s", "requestTimeout: 30s");
+    let stream_idle = ("idleTimeout: 2s", "streamIdleTimeout: 300ms");
+    fixture
+        .apply_modified("timeout", &[long_request, stream_idle])
+        .await;
+    let response = fixture.get("/hold").await;
+    assert_eq!(response.status.as_u16(), 504);
+    assert_eq!(response.body, "stream timeout");
 
-    let whole = ("idleTimeout: 2s", "maxStreamDuration: 300ms");
-    stage.apply_changed("timeout", &[long, whole]).await;
-    let answer = stage.ask("/hold").await;
-    assert_eq!(answer.body, "upstream max stream duration reached");
-    stage.delete("timeout", "demo-app").await;
-    stage.app.release();
+    let max_duration = ("idleTimeout: 2s", "maxStreamDuration: 300ms");
+    fixture
+        .apply_modified("timeout", &[long_request, max_duration])
+        .await;
+    let response = fixture.get("/hold").await;
+    assert_eq!(response.body, "upstream max stream duration reached");
+    fixture.delete("timeout", "demo-app").await;
+    fixture.app.release();
 }
 
-/// Not even what the policy for all services says.
-pub(super) async fn zero_is_no_limit(stage: &Stage) {
-    let other = stage.backend(5016).await;
-    stage.join("other", "other", "http", &other).await;
-    stage
+/// A zero timeout overrides even a timeout set for all services.
+pub(super) async fn zero_disables_timeout(fixture: &PolicyFixture) {
+    let other = fixture.backend(5016).await;
+    fixture.register("other", "other", "http", &other).await;
+    fixture
         .route("other", "/hold/other", &["kuma.io/service: other"])
         .await;
-    let everybody = [(SERVICE, "'*'"), ("name: demo-app", "name: everybody")];
-    stage.apply_changed("timeout", &everybody).await;
+    let all_services = [(SERVICE, "'*'"), ("name: demo-app", "name: all-services")];
+    fixture.apply_modified("timeout", &all_services).await;
     let unlimited = [("requestTimeout: 1s", "requestTimeout: 0s")];
-    stage.apply_changed("timeout", &unlimited).await;
-    stage.answers("/hold/other", 504).await;
+    fixture.apply_modified("timeout", &unlimited).await;
+    fixture.wait_for_status_code("/hold/other", 504).await;
 
-    let unlimited = stage.ask("/hold/unlimited");
+    let unlimited = fixture.get("/hold/unlimited");
     let limited = async {
-        wait_until("the other has begun", DEADLINE, || async {
-            let hits = stage.app.hits("GET /hold/unlimited");
-            (hits > 0).then_some(()).ok_or_else(String::new)
-        })
+        wait_until(
+            "the request without a timeout reaches the backend",
+            DEADLINE,
+            || async {
+                let hits = fixture.app.hits("GET /hold/unlimited");
+                (hits > 0).then_some(()).ok_or_else(String::new)
+            },
+        )
         .await
         .unwrap();
-        let answer = stage.ask("/hold/other").await;
-        assert_eq!(answer.status.as_u16(), 504);
-        stage.app.release();
+        let response = fixture.get("/hold/other").await;
+        assert_eq!(response.status.as_u16(), 504);
+        fixture.app.release();
     };
-    let (answer, ()) = tokio::join!(unlimited, limited);
-    assert_eq!(answer.status.as_u16(), 200);
-    stage.delete("timeout", "demo-app").await;
-    stage.delete("timeout", "everybody").await;
-    stage.delete("meshgatewayroute", "other").await;
-    stage.leave("other").await;
+    let (response, ()) = tokio::join!(unlimited, limited);
+    assert_eq!(response.status.as_u16(), 200);
+    fixture.delete("timeout", "demo-app").await;
+    fixture.delete("timeout", "all-services").await;
+    fixture.delete("meshgatewayroute", "other").await;
+    fixture.deregister("other").await;
 }
 
-/// A listener whose queue is full: nobody gets a connection any more, and nobody is told.
-pub(super) struct Deaf {
+/// A listener with a full accept queue. Connection attempts hang instead of failing.
+pub(super) struct UnresponsiveListener {
     pub(super) address: SocketAddr,
     _listener: tokio::net::TcpListener,
     _queue: Vec<TcpStream>,
 }
 
-impl Deaf {
+impl UnresponsiveListener {
     pub(super) async fn start(address: SocketAddr) -> Self {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind(address).unwrap();
@@ -102,27 +111,31 @@ impl Deaf {
     }
 }
 
-pub(super) async fn a_connection_that_is_not_made_in_time_is_given_up(stage: &Stage) {
-    let deaf = Deaf::start(SocketAddr::from((stage.address(), 5009))).await;
-    stage.join_at("deaf", "deaf", "http", deaf.address).await;
-    stage
+pub(super) async fn connect_timeout_fires(fixture: &PolicyFixture) {
+    let unresponsive =
+        UnresponsiveListener::start(SocketAddr::from((fixture.address(), 5009))).await;
+    fixture
+        .register_at("deaf", "deaf", "http", unresponsive.address)
+        .await;
+    fixture
         .route("deaf", "/deaf", &["kuma.io/service: deaf"])
         .await;
-    let words = [
+    let replacements = [
         (SERVICE, "deaf"),
         ("connectTimeout: 500ms", "connectTimeout: 50ms"),
         ("requestTimeout: 1s", "requestTimeout: 30s"),
     ];
-    stage.apply_changed("timeout", &words).await;
-    // With the mesh's own 2 s for a connection the five retries would take as long as a probe waits.
-    let given_up = wait_until("the connection is given up", DEADLINE, || async {
-        let answer = stage.ask("/deaf").await;
-        (answer.status.as_u16() == 503 && answer.body.contains("connection timeout"))
+    fixture.apply_modified("timeout", &replacements).await;
+    // With the mesh default of 2 s per connection attempt, five retries would take as long as the
+    // probe's own timeout.
+    let timed_out = wait_until("the connection attempt times out", DEADLINE, || async {
+        let response = fixture.get("/deaf").await;
+        (response.status.as_u16() == 503 && response.body.contains("connection timeout"))
             .then_some(())
-            .ok_or_else(|| format!("{} {}", answer.status, answer.body))
+            .ok_or_else(|| format!("{} {}", response.status, response.body))
     });
-    given_up.await.unwrap();
-    stage.delete("timeout", "demo-app").await;
-    stage.delete("meshgatewayroute", "deaf").await;
-    stage.leave("deaf").await;
+    timed_out.await.unwrap();
+    fixture.delete("timeout", "demo-app").await;
+    fixture.delete("meshgatewayroute", "deaf").await;
+    fixture.deregister("deaf").await;
 }

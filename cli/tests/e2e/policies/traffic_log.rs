@@ -1,4 +1,5 @@
-//! TrafficLog: lines in a file, and lines sent to an address through the data plane.
+//! TrafficLog: access logs written to a file, or forwarded to a TCP collector by the data plane
+//! agent.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -9,16 +10,16 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::TcpListener;
 use torii_local::wait_until;
 
-use super::stage::{SERVICE, Stage, TCP_PORT, changed};
+use super::fixture::{PolicyFixture, SERVICE, TCP_PORT, modified_example};
 use crate::DEADLINE;
 
-pub(super) async fn lines_arrive_in_files_and_at_addresses(stage: &Stage) {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("access.log");
+pub(super) async fn access_logs_reach_file_and_tcp_backends(fixture: &PolicyFixture) {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("access.log");
     let file_lines = || std::fs::read_to_string(&file).unwrap_or_default();
-    let received = Received::start(SocketAddr::from((stage.address(), 6514))).await;
-    let (path, address) = (file.display().to_string(), received.address.to_string());
-    let places = [
+    let collector = LogCollector::start(SocketAddr::from((fixture.address(), 6514))).await;
+    let (path, address) = (file.display().to_string(), collector.address.to_string());
+    let replacements = [
         ("/tmp/torii-access.log", path.as_str()),
         ("127.0.0.1:6514", &address),
     ];
@@ -27,22 +28,22 @@ pub(super) async fn lines_arrive_in_files_and_at_addresses(stage: &Stage) {
         &*format!("kuma.io/service: {SERVICE}"),
     );
     let to_collector = ("backend: file", "backend: collector");
-    stage.add_tcp_listener(SERVICE).await;
+    fixture.add_tcp_listener(SERVICE).await;
 
-    stage
-        .apply_changed("traffic-log", &[&places[..], &[one_service]].concat())
+    fixture
+        .apply_modified("traffic-log", &[&replacements[..], &[one_service]].concat())
         .await;
     for _ in 0..40 {
-        ask(stage, "/for-one-service").await;
+        send_padded_request(fixture, "/for-one-service").await;
     }
 
-    stage.apply_changed("traffic-log", &places).await;
-    let ip = stage.address();
-    let ends = format!("\"foo.example.com\" \"edge-gateway\" \"*\" \"{ip}\" \"{ip}:5000\"");
+    fixture.apply_modified("traffic-log", &replacements).await;
+    let ip = fixture.address();
+    let suffix = format!("\"foo.example.com\" \"edge-gateway\" \"*\" \"{ip}\" \"{ip}:5000\"");
     let is_http = |line: &str| {
         line.starts_with("[20")
             && line.contains("] default \"GET /to-file HTTP/1.1\" 200 - 0 0 ")
-            && line.ends_with(&ends)
+            && line.ends_with(&suffix)
     };
     let is_tcp = |line: &str| {
         line.starts_with("[20")
@@ -51,90 +52,105 @@ pub(super) async fn lines_arrive_in_files_and_at_addresses(stage: &Stage) {
             ))
             && line.ends_with(" bytes")
     };
-    wait_until("the file has a line for each", DEADLINE, || async {
-        ask(stage, "/to-file").await;
-        stage.status(0, TCP_PORT, "/").await?;
-        let text = file_lines();
-        (text.lines().any(is_http) && text.lines().any(is_tcp))
-            .then_some(())
-            .ok_or_else(|| short(&text))
-    })
+    wait_until(
+        "the file has an HTTP and a TCP log line",
+        DEADLINE,
+        || async {
+            send_padded_request(fixture, "/to-file").await;
+            fixture.status(0, TCP_PORT, "/").await?;
+            let text = file_lines();
+            (text.lines().any(is_http) && text.lines().any(is_tcp))
+                .then_some(())
+                .ok_or_else(|| summarize(&text))
+        },
+    )
     .await
     .unwrap();
     assert!(
         !file_lines().contains("/for-one-service"),
-        "a policy for one service is none for a gateway"
+        "a policy that selects one destination must not apply to a gateway"
     );
 
-    stage
-        .apply_changed("traffic-log", &[&places[..], &[to_collector]].concat())
+    fixture
+        .apply_modified(
+            "traffic-log",
+            &[&replacements[..], &[to_collector]].concat(),
+        )
         .await;
-    wait_until("the address has got a line", DEADLINE, || async {
-        ask(stage, "/to-address").await;
-        let lines = received.lines();
+    wait_until("the collector receives a log line", DEADLINE, || async {
+        send_padded_request(fixture, "/to-address").await;
+        let lines = collector.lines();
         lines
             .iter()
             .any(|line| {
                 line.starts_with("[20") && line.contains("\"GET /to-address HTTP/1.1\" 200")
             })
             .then_some(())
-            .ok_or_else(|| short(&lines.join("\n")))
+            .ok_or_else(|| summarize(&lines.join("\n")))
     })
     .await
     .unwrap();
-    let to_nobody = ("backend: file", "backend: nobody");
-    stage
-        .apply_changed("traffic-log", &[&places[..], &[to_nobody]].concat())
+    let to_unknown = ("backend: file", "backend: unknown");
+    fixture
+        .apply_modified("traffic-log", &[&replacements[..], &[to_unknown]].concat())
         .await;
-    stage
-        .says(&["TrafficLog default/edge", "conf.backend", "no such backend"])
+    fixture
+        .wait_for_status_line(&[
+            "TrafficLog default/edge",
+            "conf.backend",
+            "logging backend not found",
+        ])
         .await;
-    stage.delete("trafficlog", "edge").await;
-    stage.remove_tcp_listener().await;
+    fixture.delete("trafficlog", "edge").await;
+    fixture.remove_tcp_listener().await;
 }
 
-/// Envoy refuses a whole listener for a file that it cannot open, and after a restart it has no older one.
-pub(super) async fn a_log_that_cannot_be_opened_costs_nobody_a_request(stage: &Stage) {
-    let file = "/no/such/folder/access.log";
-    stage.add_tcp_listener(SERVICE).await;
-    let policy = changed("traffic-log", &[("/tmp/torii-access.log", file)]);
-    let told = stage.site.apply_and_wait(&policy).await.unwrap_err();
-    assert!(told.to_string().contains(file), "{told}");
-    let gateway = stage.site.gateway("east").unwrap();
+/// Envoy rejects the entire listener if it cannot open a log file, and after a restart it has no
+/// previous listener to keep.
+pub(super) async fn unwritable_log_file_fails_no_requests(fixture: &PolicyFixture) {
+    let file = "/no/such/dir/access.log";
+    fixture.add_tcp_listener(SERVICE).await;
+    let policy = modified_example("traffic-log", &[("/tmp/torii-access.log", file)]);
+    let error = fixture.site.apply_and_wait(&policy).await.unwrap_err();
+    assert!(error.to_string().contains(file), "{error}");
+    let gateway = fixture.site.gateway("east").unwrap();
     gateway.restart().await.unwrap();
-    stage.answers("/", 200).await;
-    wait_until("the TCP listener answers", DEADLINE, || {
-        stage.status(0, TCP_PORT, "/")
+    fixture.wait_for_status_code("/", 200).await;
+    wait_until("the TCP listener responds", DEADLINE, || {
+        fixture.status(0, TCP_PORT, "/")
     })
     .await
     .unwrap();
-    stage.says(&[file, "serves without logs"]).await;
-    stage.delete("trafficlog", "edge").await;
-    stage.remove_tcp_listener().await;
+    fixture
+        .wait_for_status_line(&[file, "serving without access logs"])
+        .await;
+    fixture.delete("trafficlog", "edge").await;
+    fixture.remove_tcp_listener().await;
 }
 
-/// A request with a long line in the log: Envoy writes when it has 64 KiB, or after ten seconds.
-async fn ask(stage: &Stage, path: &str) {
-    let long = "agent".repeat(800);
-    stage
-        .send(&Method::GET, path, &[(USER_AGENT, &long)])
+/// Sends a request that produces a long log line, because Envoy flushes only after 64 KiB or ten
+/// seconds.
+async fn send_padded_request(fixture: &PolicyFixture, path: &str) {
+    let padding = "agent".repeat(800);
+    fixture
+        .send(&Method::GET, path, &[(USER_AGENT, &padding)])
         .await
         .unwrap();
 }
 
-/// Last lines, without what makes them long.
-fn short(lines: &str) -> String {
+/// Returns the last log lines without their padding.
+fn summarize(lines: &str) -> String {
     let lines: Vec<_> = lines.lines().rev().take(6).collect();
     lines.join("\n").replace("agent", "")
 }
 
-/// An address that takes lines.
-struct Received {
+/// A TCP server that collects log lines.
+struct LogCollector {
     address: SocketAddr,
     lines: Arc<Mutex<Vec<String>>>,
 }
 
-impl Received {
+impl LogCollector {
     async fn start(address: SocketAddr) -> Self {
         let listener = TcpListener::bind(address).await.unwrap();
         let lines: Arc<Mutex<Vec<String>>> = Arc::default();

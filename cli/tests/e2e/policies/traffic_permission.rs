@@ -1,41 +1,47 @@
-//! TrafficPermission: it gates external services that a gateway reaches directly.
+//! TrafficPermission: access to ExternalServices that a gateway connects to directly.
 
-use super::stage::Stage;
+use super::fixture::PolicyFixture;
 
-pub(super) async fn an_external_service_is_reached_with_a_permission_only(stage: &Stage) {
-    let outside = stage.backend(8000).await;
-    let address = outside.address.to_string();
-    let place = ("127.0.0.1:8000", address.as_str());
-    stage.apply_changed("traffic-permission", &[place]).await;
-    stage.answers("/outside", 200).await;
-    assert!(outside.hits("GET /outside") > 0);
+pub(super) async fn external_service_requires_permission(fixture: &PolicyFixture) {
+    let external = fixture.backend(8000).await;
+    let address = external.address.to_string();
+    let set_address = ("127.0.0.1:8000", address.as_str());
+    fixture
+        .apply_modified("traffic-permission", &[set_address])
+        .await;
+    fixture.wait_for_status_code("/outside", 200).await;
+    assert!(external.hits("GET /outside") > 0);
 
-    // The most specific one counts, whoever it is for.
-    let other = (
+    // The most specific permission applies, even if its sources do not include the gateway.
+    let other_source = (
         "sources:\n- match:\n    kuma.io/service: edge-gateway",
         "sources:\n- match:\n    kuma.io/service: other",
     );
-    stage
-        .apply_changed("traffic-permission", &[place, other])
+    fixture
+        .apply_modified("traffic-permission", &[set_address, other_source])
         .await;
-    let before = outside.hits("GET /outside");
-    assert_eq!(stage.ask("/outside").await.status.as_u16(), 503);
-    assert_eq!(outside.hits("GET /outside"), before);
+    let before = external.hits("GET /outside");
+    assert_eq!(fixture.get("/outside").await.status.as_u16(), 503);
+    assert_eq!(external.hits("GET /outside"), before);
 
-    stage.apply_changed("traffic-permission", &[place]).await;
-    assert_eq!(stage.ask("/outside").await.status.as_u16(), 200);
-    stage.delete("trafficpermission", "edge-to-outside").await;
+    fixture
+        .apply_modified("traffic-permission", &[set_address])
+        .await;
+    assert_eq!(fixture.get("/outside").await.status.as_u16(), 200);
+    fixture.delete("trafficpermission", "edge-to-outside").await;
     assert_eq!(
-        stage.ask("/outside").await.status.as_u16(),
+        fixture.get("/outside").await.status.as_u16(),
         200,
         "allow-all-default"
     );
-    stage.delete("trafficpermission", "allow-all-default").await;
+    fixture
+        .delete("trafficpermission", "allow-all-default")
+        .await;
     assert_eq!(
-        stage.ask("/outside").await.status.as_u16(),
+        fixture.get("/outside").await.status.as_u16(),
         200,
-        "no permission in the mesh"
+        "a mesh without any permission allows access"
     );
-    stage.delete("meshgatewayroute", "outside").await;
-    stage.delete("externalservice", "outside").await;
+    fixture.delete("meshgatewayroute", "outside").await;
+    fixture.delete("externalservice", "outside").await;
 }

@@ -1,43 +1,44 @@
-//! TrafficTrace: collectors in the test get spans.
+//! TrafficTrace: spans are sent to fake Zipkin and Datadog collectors.
 
 use torii_local::wait_until;
 
 use super::backend::Backend;
-use super::stage::Stage;
+use super::fixture::PolicyFixture;
 use crate::DEADLINE;
 
-pub(super) async fn spans_arrive_at_the_collector(stage: &Stage) {
-    let zipkin = stage.backend(9411).await;
-    let datadog = stage.backend(8126).await;
-    let (at_zipkin, address) = (
+pub(super) async fn spans_reach_selected_collector(fixture: &PolicyFixture) {
+    let zipkin = fixture.backend(9411).await;
+    let datadog = fixture.backend(8126).await;
+    let (zipkin_url, address) = (
         format!("http://{}", zipkin.address),
-        stage.address().to_string(),
+        fixture.address().to_string(),
     );
-    let places = [
-        ("http://127.0.0.1:9411", at_zipkin.as_str()),
+    let replacements = [
+        ("http://127.0.0.1:9411", zipkin_url.as_str()),
         ("address: 127.0.0.1", &format!("address: {address}")),
     ];
-    stage.apply_changed("traffic-trace", &places).await;
-    gets(stage, &zipkin, "POST /api/v2/spans").await;
-    assert_eq!(datadog.asked(), [""; 0]);
+    fixture.apply_modified("traffic-trace", &replacements).await;
+    wait_for_spans(fixture, &zipkin, "POST /api/v2/spans").await;
+    assert_eq!(datadog.requests(), [""; 0]);
 
-    let mut to_datadog = places.to_vec();
+    let mut to_datadog = replacements.to_vec();
     to_datadog.push(("conf:\n  backend: zipkin", "conf:\n  backend: datadog"));
-    stage.apply_changed("traffic-trace", &to_datadog).await;
-    gets(stage, &datadog, "/traces").await;
-    stage.delete("traffictrace", "edge").await;
+    fixture.apply_modified("traffic-trace", &to_datadog).await;
+    wait_for_spans(fixture, &datadog, "/traces").await;
+    fixture.delete("traffictrace", "edge").await;
 }
 
-/// Sends requests until a collector was told of some.
-async fn gets(stage: &Stage, collector: &Backend, what: &str) {
-    wait_until(what, DEADLINE, || async {
-        stage.ask("/").await;
-        let asked = collector.asked();
-        asked
+/// Sends requests through the gateway until the collector receives a request that contains
+/// `expected`.
+async fn wait_for_spans(fixture: &PolicyFixture, collector: &Backend, expected: &str) {
+    wait_until(expected, DEADLINE, || async {
+        fixture.get("/").await;
+        let requests = collector.requests();
+        requests
             .iter()
-            .any(|one| one.contains(what))
+            .any(|request| request.contains(expected))
             .then_some(())
-            .ok_or_else(|| format!("{asked:?}"))
+            .ok_or_else(|| format!("{requests:?}"))
     })
     .await
     .unwrap();

@@ -1,23 +1,23 @@
-//! The one rule for "a proxy has what its zone has". PURE: zones report by it, the global judges receipts by it, and
-//! status, metrics and `--wait` show what it says.
+//! Defines when a proxy is in sync with its zone. Zone reports, propagation status, metrics and
+//! `--wait` all use this definition.
 
 use torii_proto::torii::status::v1::ProxyReport;
 
 use super::{PropagationStatus, ProxyState, ReportedProxy, ReportedZone};
 
-/// Time that a missing proxy is waited for, in milliseconds: an Envoy that lost its zone comes back with growing pauses. One
-/// that has been away for longer is told at once.
-const RETURN: u64 = 60_000;
+/// How long to wait for a disconnected proxy, in milliseconds, because Envoy reconnects with
+/// backoff. A proxy that has been disconnected for longer is reported immediately.
+const RECONNECT_WAIT_MS: u64 = 60_000;
 
 impl ProxyState {
-    /// The state of a proxy that its zone reports, with regard to everything that the zone has. Whoever does not hear of
-    /// the zone any more says [`ProxyState::Unknown`] instead.
+    /// Derives a proxy's state from its zone's report. If the zone has stopped reporting, use
+    /// `ProxyState::Unknown` instead.
     ///
-    /// "Served" is said of [`ProxyState::Acknowledged`] alone: the proxy is connected, nothing is on its way, and its Envoy
-    /// has rejected nothing.
-    pub fn of(report: &ProxyReport) -> Self {
+    /// Only `ProxyState::Acknowledged` counts as "served": the proxy is connected, no update is in
+    /// flight, and Envoy has rejected nothing.
+    pub fn from_report(report: &ProxyReport) -> Self {
         if !report.connected {
-            Self::Missing
+            Self::Disconnected
         } else if report.pending {
             Self::Pending
         } else if report.rejections.is_empty() {
@@ -28,16 +28,16 @@ impl ProxyState {
     }
 }
 
-/// Whether a proxy has everything that its zone has.
-pub fn is_settled(report: &ProxyReport) -> bool {
-    ProxyState::of(report) == ProxyState::Acknowledged
+/// Returns whether a proxy has acknowledged everything that its zone has stored.
+pub fn is_in_sync(report: &ProxyReport) -> bool {
+    ProxyState::from_report(report) == ProxyState::Acknowledged
 }
 
-/// The report as it is when the zone has reached `revision`: a proxy that has everything that its zone has moves on with
-/// it, without a word.
+/// Returns the report as of `revision`. A proxy that is in sync advances with its zone without a
+/// new report.
 #[must_use]
 pub fn at_revision(report: ProxyReport, revision: u64) -> ProxyReport {
-    if !is_settled(&report) {
+    if !is_in_sync(&report) {
         return report;
     }
     ProxyReport {
@@ -48,59 +48,65 @@ pub fn at_revision(report: ProxyReport, revision: u64) -> ProxyReport {
 }
 
 impl ReportedProxy {
-    /// Whether "served" may be said of it, with regard to what its state is about.
-    pub fn serves(&self) -> bool {
-        // One that no MeshGateway selects has everything, and serves nothing: the reason says so.
+    /// Returns whether the proxy counts as "served".
+    pub fn is_serving(&self) -> bool {
+        // A gateway that no MeshGateway selects is in sync but serves nothing, and has a reason
+        // set.
         self.state == ProxyState::Acknowledged && self.reason.is_empty()
     }
 
-    /// Time from which nothing more is to be expected of it, in milliseconds since 1970; `None`: it has yet to speak.
-    fn has_spoken_at(&self) -> Option<u64> {
+    /// Returns when the proxy's state becomes final, in milliseconds since the Unix epoch, or
+    /// `None` while a response is outstanding.
+    fn final_at(&self) -> Option<u64> {
         match self.state {
             ProxyState::Acknowledged | ProxyState::Rejected => Some(0),
-            ProxyState::Missing => Some(self.away_since_unix_ms.saturating_add(RETURN)),
+            ProxyState::Disconnected => Some(
+                self.disconnected_since_unix_ms
+                    .saturating_add(RECONNECT_WAIT_MS),
+            ),
             ProxyState::Pending | ProxyState::Unknown => None,
         }
     }
 }
 
 impl ReportedZone {
-    /// Whether it can tell what its proxies have: it is connected, and no Kuma zone.
-    pub fn tells(&self) -> bool {
+    /// Returns whether the zone reports proxy status: it is connected and is not a Kuma zone.
+    pub fn reports_proxies(&self) -> bool {
         self.connected == Some(true) && self.kind != "kuma"
     }
 
-    /// Whether it has stored everything up to this revision.
-    pub fn has(&self, epoch: u64, revision: u64) -> bool {
+    /// Returns whether the zone has stored all changes up to this revision.
+    pub fn has_revision(&self, epoch: u64, revision: u64) -> bool {
         (self.epoch, self.revision) >= (epoch, revision)
     }
 }
 
 impl PropagationStatus {
-    /// Whether waiting for longer is of no use. `now` is in milliseconds since 1970.
+    /// Returns whether further waiting is pointless. `now` is in milliseconds since the Unix epoch.
     pub fn is_settled(&self, now: u64) -> bool {
         self.settled_at().is_some_and(|settled| settled <= now)
     }
 
-    /// Time from which waiting for longer is of no use, in milliseconds since 1970: it is done, or everybody who can tell has
-    /// spoken, though not all say that they have it. `None`: only a change can settle it.
+    /// Returns when further waiting becomes pointless, in milliseconds since the Unix epoch. That
+    /// is when propagation is done, or when every reporting zone has the revision and all of its
+    /// proxies are in a final state. Returns `None` if that takes another status update.
     pub fn settled_at(&self) -> Option<u64> {
         if self.done {
             return Some(0);
         }
-        let mut zones = self.zones.iter().filter(|zone| zone.tells());
+        let mut zones = self.zones.iter().filter(|zone| zone.reports_proxies());
         let proxies = zones.clone().flat_map(|zone| &zone.proxies);
-        let spoken: Option<Vec<u64>> = proxies.map(ReportedProxy::has_spoken_at).collect();
-        let have_it = zones.all(|zone| {
-            // A global of an earlier version does not say.
+        let final_times: Option<Vec<u64>> = proxies.map(ReportedProxy::final_at).collect();
+        let all_stored = zones.all(|zone| {
+            // Older global control planes do not report the epoch.
             let epoch = if self.epoch == 0 {
                 zone.epoch
             } else {
                 self.epoch
             };
-            zone.has(epoch, self.revision)
+            zone.has_revision(epoch, self.revision)
         });
-        spoken?.into_iter().max().filter(|_| have_it)
+        final_times?.into_iter().max().filter(|_| all_stored)
     }
 }
 
@@ -122,24 +128,28 @@ mod tests {
     }
 
     #[test]
-    fn only_a_connected_proxy_with_nothing_open_has_what_its_zone_has() {
+    fn only_connected_proxy_without_pending_or_rejected_updates_is_in_sync() {
         let rows = [
             ((true, false, false), ProxyState::Acknowledged),
             ((true, true, false), ProxyState::Pending),
             ((true, true, true), ProxyState::Pending),
             ((true, false, true), ProxyState::Rejected),
-            ((false, false, false), ProxyState::Missing),
-            ((false, true, false), ProxyState::Missing),
-            ((false, false, true), ProxyState::Missing),
-            ((false, true, true), ProxyState::Missing),
+            ((false, false, false), ProxyState::Disconnected),
+            ((false, true, false), ProxyState::Disconnected),
+            ((false, false, true), ProxyState::Disconnected),
+            ((false, true, true), ProxyState::Disconnected),
         ];
         for ((connected, pending, rejected), expected) in rows {
             let report = report(connected, pending, rejected);
-            assert_eq!(ProxyState::of(&report), expected, "{report:?}");
-            let moved = at_revision(report.clone(), 9);
-            let settled = expected == ProxyState::Acknowledged;
-            let revisions = if settled { (9, 9) } else { (4, 3) };
-            assert_eq!((moved.sent, moved.acknowledged), revisions, "{report:?}");
+            assert_eq!(ProxyState::from_report(&report), expected, "{report:?}");
+            let advanced = at_revision(report.clone(), 9);
+            let in_sync = expected == ProxyState::Acknowledged;
+            let revisions = if in_sync { (9, 9) } else { (4, 3) };
+            assert_eq!(
+                (advanced.sent, advanced.acknowledged),
+                revisions,
+                "{report:?}"
+            );
         }
     }
 }

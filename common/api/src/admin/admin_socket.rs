@@ -1,7 +1,8 @@
-//! The way in for whoever owns the machine that a control plane runs on: a socket in its data folder gives him a new token of
-//! the operator, also when every other token and every key is gone.
+//! Unix socket in the data directory that issues admin tokens. It restores admin access even if all
+//! tokens and signing keys are lost.
 //!
-//! Who connects is told by the kernel: root, or the owner of the folder. He could read everything there anyway.
+//! Clients are authenticated by their peer credentials. Only root and the owner of the data
+//! directory are accepted, and both can already read everything in it.
 
 use std::fs::{self, File, Permissions};
 use std::io;
@@ -26,58 +27,60 @@ use crate::resources::system_change::create_secret;
 use crate::tokens::keys::TokenKeys;
 use crate::tokens::token_records::TokenRecord;
 
-/// Name of the socket in the data folder.
-const SOCKET: &str = "admin.sock";
-/// Longest path of a socket that every system takes, in bytes.
-const LONGEST: usize = 100;
-/// For one caller.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// For the first start of a control plane, which another node may lead.
-const FIRST_START: Duration = Duration::from_secs(20);
-/// Longest question, in bytes.
-const QUESTION: u64 = 64;
+/// File name of the socket in the data directory.
+const SOCKET_NAME: &str = "admin.sock";
+/// Maximum socket path length in bytes that all platforms accept.
+const MAX_SOCKET_PATH_BYTES: usize = 100;
+/// Timeout for serving one client.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long to wait for cluster bootstrap, which another node may be leading.
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(20);
+/// Maximum request size in bytes.
+const MAX_REQUEST_BYTES: u64 = 64;
 
-/// Answer of the socket: one line of JSON.
+/// Response of the admin socket: one line of JSON.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct AdminTokenResponse {
-    /// A token of the operator.
+    /// The admin token.
     pub token: String,
-    /// Warning although there is a token.
+    /// A warning that did not prevent issuing the token.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub warning: String,
-    /// Why there is none.
+    /// Why no token was issued.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub error: String,
 }
 
 impl std::fmt::Debug for AdminTokenResponse {
-    /// Without the token.
+    /// Omits the token.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("AdminTokenAnswer")
+        f.debug_struct("AdminTokenResponse")
             .field("warning", &self.warning)
             .field("error", &self.error)
             .finish_non_exhaustive()
     }
 }
 
-/// A socket's path. Long ones go by way of the open folder, which must stay open meanwhile.
-fn path(folder: &Path) -> io::Result<(PathBuf, Option<File>)> {
-    let path = folder.join(SOCKET);
-    if path.as_os_str().len() <= LONGEST {
+/// Returns the socket path. A path that is too long goes through `/proc/self/fd`, and the returned
+/// directory handle must stay open while it is used.
+fn socket_path(dir: &Path) -> io::Result<(PathBuf, Option<File>)> {
+    let path = dir.join(SOCKET_NAME);
+    if path.as_os_str().len() <= MAX_SOCKET_PATH_BYTES {
         return Ok((path, None));
     }
-    let open = File::open(folder)?;
-    let short = format!("/proc/self/fd/{}/{SOCKET}", open.as_raw_fd());
-    Ok((short.into(), Some(open)))
+    let handle = File::open(dir)?;
+    let short = format!("/proc/self/fd/{}/{SOCKET_NAME}", handle.as_raw_fd());
+    Ok((short.into(), Some(handle)))
 }
 
-/// Asks the control plane whose data are in `folder` for a token that is good for so long.
+/// Requests an admin token with lifetime `valid_for` from the control plane whose data directory is
+/// `dir`.
 ///
 /// # Errors
-/// When it does not run, or the caller may not.
-pub async fn ask(folder: &Path, valid_for: &str) -> io::Result<AdminTokenResponse> {
-    let (path, _open) = path(folder)?;
+/// Fails if the control plane is not running or the caller lacks permission.
+pub async fn request_token(dir: &Path, valid_for: &str) -> io::Result<AdminTokenResponse> {
+    let (path, _handle) = socket_path(dir)?;
     let mut stream = UnixStream::connect(path).await?;
     stream
         .write_all(format!("{valid_for}\n").as_bytes())
@@ -87,26 +90,27 @@ pub async fn ask(folder: &Path, valid_for: &str) -> io::Result<AdminTokenRespons
     Ok(serde_json::from_str(&line)?)
 }
 
-/// Answers at the socket in `folder`, one caller after the other. `name` is that of the control plane, for the audit.
+/// Serves the admin socket in `dir`, one client at a time. `name` identifies the control plane in
+/// the audit log.
 ///
 /// # Errors
-/// When there can be no socket.
-pub async fn serve(folder: PathBuf, name: String, store: Store, keys: TokenKeys) -> io::Result<()> {
-    let (path, _open) = path(&folder)?;
-    // One that a process left which is no more: the store's lock lets only one run.
+/// Fails if the socket cannot be created.
+pub async fn serve(dir: PathBuf, name: String, store: Store, keys: TokenKeys) -> io::Result<()> {
+    let (path, _handle) = socket_path(&dir)?;
+    // An existing socket is stale, because the store's lock allows only one process.
     match fs::remove_file(&path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
     let listener = UnixListener::bind(&path)?;
     fs::set_permissions(&path, Permissions::from_mode(0o600))?;
-    let owner = fs::metadata(&folder)?.uid();
+    let owner = fs::metadata(&dir)?.uid();
     loop {
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
             Err(error) => {
-                // Out of descriptors, say: others will be closed.
-                tracing::warn!(%error, "nobody can be let in at the socket of this machine");
+                // Usually file descriptor exhaustion, which is transient.
+                tracing::warn!(%error, "failed to accept admin socket connection");
                 tokio::time::sleep(Duration::from_secs(1)).await;
                 continue;
             }
@@ -115,72 +119,76 @@ pub async fn serve(folder: PathBuf, name: String, store: Store, keys: TokenKeys)
         let Some(uid) = caller.ok().filter(|uid| *uid == 0 || *uid == owner) else {
             continue;
         };
-        let by = format!("uid {uid} on the machine of {name}");
-        if timeout(PATIENCE, answer(stream, &by, &store, &keys))
-            .await
-            .is_err()
+        let actor = format!("uid {uid} on the host of {name}");
+        if timeout(
+            REQUEST_TIMEOUT,
+            handle_client(stream, &actor, &store, &keys),
+        )
+        .await
+        .is_err()
         {
-            tracing::warn!(by, "nobody waits for an answer at the socket");
+            tracing::warn!(actor, "admin socket request timed out");
         }
     }
 }
 
-async fn answer(stream: UnixStream, by: &str, store: &Store, keys: &TokenKeys) {
+async fn handle_client(stream: UnixStream, actor: &str, store: &Store, keys: &TokenKeys) {
     let mut stream = BufReader::new(stream);
-    let mut question = String::new();
+    let mut request = String::new();
     if (&mut stream)
-        .take(QUESTION)
-        .read_line(&mut question)
+        .take(MAX_REQUEST_BYTES)
+        .read_line(&mut request)
         .await
         .is_err()
     {
         return;
     }
-    let answer = made(question.trim(), by, store, keys).await;
-    let answer = answer.unwrap_or_else(|error| AdminTokenResponse {
+    let response = issue_token(request.trim(), actor, store, keys).await;
+    let response = response.unwrap_or_else(|error| AdminTokenResponse {
         error,
         ..AdminTokenResponse::default()
     });
-    // Texts only: cannot fail. The caller may be gone.
-    let line = serde_json::to_vec(&answer).unwrap_or_default();
+    // Serializing strings cannot fail. Write errors are ignored because the client may have
+    // disconnected.
+    let line = serde_json::to_vec(&response).unwrap_or_default();
     let _ = stream.write_all(&line).await;
     let _ = stream.shutdown().await;
 }
 
-/// A token of the operator, signed with a new key if there is none.
-async fn made(
+/// Issues an admin token, creating a signing key first if there is none.
+async fn issue_token(
     valid_for: &str,
-    by: &str,
+    actor: &str,
     store: &Store,
     keys: &TokenKeys,
 ) -> Result<AdminTokenResponse, String> {
-    let valid = duration::parse(valid_for).map_err(|error| error.to_string())?;
-    if valid.is_zero() || valid > TEN_YEARS {
-        return Err("a token can be good for ten years at most".to_owned());
+    let lifetime = duration::parse(valid_for).map_err(|error| error.to_string())?;
+    if lifetime.is_zero() || lifetime > TEN_YEARS {
+        return Err("invalid token lifetime: must be positive and at most 10 years".to_owned());
     }
-    founded(store).await?;
+    wait_for_bootstrap(store).await?;
     if keys.load().signing_key(&TokenFamily::User).is_err() {
-        add_key(by, store).await?;
+        add_key(actor, store).await?;
     }
     let now = Timestamp::now();
-    let token = keys.load().issue(&UserClaims::admin(), now, valid);
+    let token = keys.load().issue(&UserClaims::admin(), now, lifetime);
     let token = token.map_err(|error| error.to_string())?;
-    let record = TokenRecord::of_admin(&token, by);
+    let record = TokenRecord::for_admin_token(&token, actor);
     let proposal = Proposal {
         changes: record
             .iter()
-            .map(crate::tokens::token_records::recorded)
+            .map(crate::tokens::token_records::to_change)
             .collect(),
-        by: by.to_owned(),
+        by: actor.to_owned(),
         ..Proposal::default()
     };
-    // Without a majority of the nodes this is the time when it is needed.
-    let noted = store.propose(proposal).await;
-    let warning = noted.err().map(|error| {
-        tracing::warn!(by, %error, "a token of the operator was made that is not in the audit");
-        format!("the token is good, but not in the audit: {error}")
+    // Return the token even if the write fails: it is needed most when quorum is lost.
+    let recorded = store.propose(proposal).await;
+    let warning = recorded.err().map(|error| {
+        tracing::warn!(actor, %error, "failed to record admin token in the audit log");
+        format!("the token is valid, but was not recorded in the audit log: {error}")
     });
-    tracing::warn!(by, "a token of the operator was made at the socket");
+    tracing::warn!(actor, "issued admin token through the admin socket");
     Ok(AdminTokenResponse {
         token,
         warning: warning.unwrap_or_default(),
@@ -188,42 +196,44 @@ async fn made(
     })
 }
 
-/// Waits for the first start, which makes the first keys and expects that there are none.
-async fn founded(store: &Store) -> Result<(), String> {
+/// Waits for cluster bootstrap, which creates the first keys and requires that none exist.
+async fn wait_for_bootstrap(store: &Store) -> Result<(), String> {
     if store.view().revision() > Revision::ZERO {
         return Ok(());
     }
-    let mut feed = store.watch(Revision::ZERO);
-    match timeout(FIRST_START, feed.next()).await {
+    let mut watch = store.watch(Revision::ZERO);
+    match timeout(BOOTSTRAP_TIMEOUT, watch.next()).await {
         Ok(Some(_)) => Ok(()),
         _ => Err(
-            "the first start is not done: ask again when a majority of the nodes runs".to_owned(),
+            "cluster bootstrap has not completed; retry when a majority of the nodes is running"
+                .to_owned(),
         ),
     }
 }
 
-/// A key with a number that no secret has, whatever is in it.
-async fn add_key(by: &str, store: &Store) -> Result<(), String> {
+/// Creates a user token signing key. Its serial number is above that of every existing key secret,
+/// valid or not.
+async fn add_key(actor: &str, store: &Store) -> Result<(), String> {
     let view = store.view();
     let secrets = view.list(GlobalSecret::DESCRIPTOR.name);
-    let serials = secrets.filter_map(|secret| match TokenFamily::of_resource(&secret.key)? {
-        (TokenFamily::User, KeySecretRole::Signing(serial)) => Some(serial),
-        _ => None,
-    });
+    let serials = secrets.filter_map(
+        |secret| match TokenFamily::from_resource_key(&secret.key)? {
+            (TokenFamily::User, KeySecretRole::Signing(serial)) => Some(serial),
+            _ => None,
+        },
+    );
     let next = serials.max().unwrap_or_default().saturating_add(1);
-    let made = tokio::task::spawn_blocking(|| SigningKey::generate()?.to_pem()).await;
-    let pem = made
+    let generated = tokio::task::spawn_blocking(|| SigningKey::generate()?.to_pem()).await;
+    let pem = generated
         .map_err(|error| error.to_string())?
         .map_err(|error| error.to_string())?;
     let proposal = Proposal {
         changes: vec![create_secret(TokenFamily::User.signing_key(next), &pem)],
-        by: by.to_owned(),
+        by: actor.to_owned(),
         ..Proposal::default()
     };
     let added = store.propose(proposal).await;
     added.map(drop).map_err(|error| {
-        format!(
-            "there is no key to sign users' tokens with, and a new one cannot be stored: {error}"
-        )
+        format!("no user token signing key exists, and storing a new one failed: {error}")
     })
 }

@@ -1,4 +1,4 @@
-//! `GET /torii/audit`: who changed what, a page at a time, with what is needed to verify the chain.
+//! `GET /torii/audit`: returns a page of the audit log, with the hash needed to verify its chain.
 
 use axum::response::{IntoResponse, Response};
 use http::{Method, StatusCode};
@@ -9,48 +9,51 @@ use torii_store::Digest;
 use torii_store::state::audit::AuditRecord;
 
 use crate::authn::request::AuthenticatedRequest;
-use crate::resources::read::{stamped, view};
+use crate::resources::read::{view, with_revision};
 use crate::server::problem::{Problem, title};
 use crate::{server::http_errors, server::json};
 
-/// Records of one answer, unless the caller wants fewer.
-const PAGE: usize = 1000;
+/// Default and maximum number of records per response.
+const MAX_PAGE_SIZE: usize = 1000;
 
-/// A part of the trail.
+/// A page of the audit log.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AuditPage {
-    /// Chain value in front of the first record.
+    /// Chain hash preceding the first record.
     pub before: Digest,
-    /// Consecutive records, the oldest first.
+    /// Consecutive records, oldest first.
     pub records: Vec<AuditRecord>,
-    /// Whether there are records after these.
+    /// Whether more records follow.
     pub more: bool,
 }
 
-/// Records after the revision `after` (default: from the oldest that is kept), at most `size`.
-pub(crate) async fn read(call: AuthenticatedRequest) -> Response {
-    if call.method != Method::GET {
-        return http_errors::no_method("GET");
+/// Returns at most `size` records after revision `after`. By default, starts at the oldest retained
+/// record.
+pub(crate) async fn read(request: AuthenticatedRequest) -> Response {
+    if request.method != Method::GET {
+        return http_errors::method_not_allowed("GET");
     }
-    page(&call)
+    read_page(&request)
         .await
         .unwrap_or_else(IntoResponse::into_response)
 }
 
-async fn page(call: &AuthenticatedRequest) -> Result<Response, Problem> {
-    call.require(Action::ReadAudit)?;
-    let after = Revision(number(call, "after")?.unwrap_or(0));
-    let size = number(call, "size")?.map_or(PAGE, |size| usize::try_from(size).unwrap_or(PAGE));
-    let view = view(call).await?;
-    let trail = view.audit();
-    let mut before = trail.before();
+async fn read_page(request: &AuthenticatedRequest) -> Result<Response, Problem> {
+    request.require(Action::ReadAudit)?;
+    let after = Revision(integer_parameter(request, "after")?.unwrap_or(0));
+    let size = integer_parameter(request, "size")?.map_or(MAX_PAGE_SIZE, |size| {
+        usize::try_from(size).unwrap_or(MAX_PAGE_SIZE)
+    });
+    let view = view(request).await?;
+    let log = view.audit();
+    let mut before = log.before();
     let mut records = Vec::new();
     let mut more = false;
-    for record in trail.records() {
+    for record in log.records() {
         if record.revision <= after {
             before = record.chain;
-        } else if records.len() < size.clamp(1, PAGE) {
+        } else if records.len() < size.clamp(1, MAX_PAGE_SIZE) {
             records.push((**record).clone());
         } else {
             more = true;
@@ -62,16 +65,17 @@ async fn page(call: &AuthenticatedRequest) -> Result<Response, Problem> {
         records,
         more,
     };
-    Ok(stamped(
+    Ok(with_revision(
         json::response(StatusCode::OK, &page),
         view.revision(),
     ))
 }
 
-fn number(call: &AuthenticatedRequest, name: &str) -> Result<Option<u64>, Problem> {
+fn integer_parameter(request: &AuthenticatedRequest, name: &str) -> Result<Option<u64>, Problem> {
     let parse = |text: &str| {
-        text.parse()
-            .map_err(|_| Problem::invalid_field(title::LIST, name, "must be a number from 0"))
+        text.parse().map_err(|_| {
+            Problem::invalid_field(title::LIST, name, "must be a non-negative integer")
+        })
     };
-    call.parameter(name).map(parse).transpose()
+    request.parameter(name).map(parse).transpose()
 }

@@ -3,15 +3,15 @@
 use torii_api_types::status::ReportedProblem;
 use torii_reconcile::BlockedItem;
 
-/// Problem that is the obstacle of a keeper.
-pub fn blocked_problem(pending: BlockedItem) -> ReportedProblem {
-    let resource = pending.obstacle.resource;
+/// Reports a reconciler's blocked work as a problem.
+pub fn blocked_problem(item: BlockedItem) -> ReportedProblem {
+    let resource = item.blocked.resource;
     ReportedProblem {
         resource: resource.map_or_else(
-            || format!("keeper {}", pending.keeper),
+            || format!("reconciler {}", item.reconciler),
             |resource| resource.to_string(),
         ),
-        reason: pending.obstacle.reason,
+        reason: item.blocked.reason,
         ..ReportedProblem::default()
     }
 }

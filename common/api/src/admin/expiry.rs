@@ -1,5 +1,5 @@
-//! Endings to come: certificates that meshes and gateways need, tokens, authorities. Told before it happens, by status and
-//! metrics alike.
+//! Tracks the expiry of tokens, CAs and the certificates that meshes and gateways use, so that
+//! status and metrics can warn in advance.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,148 +16,158 @@ use torii_store::{Store, StoreEvent, View};
 
 use torii_api_types::status::{NextExpiry, ReportedProblem, Severity};
 
-/// The gauge of what ends: of each sort (`what`) the first, in seconds since 1970; of tokens of zones each.
-pub const METRIC: &str = "torii_ends_timestamp_seconds";
+/// Gauge with the earliest expiry of each credential kind, in seconds since the Unix epoch. Zone
+/// tokens have one series per zone.
+pub const METRIC: &str = "torii_credential_expiration_timestamp_seconds";
 /// Help text of [`METRIC`].
-pub const METRIC_HELP: &str =
-    "When the first token or certificate of a sort ends, in seconds since 1970; status names it.";
+pub const METRIC_HELP: &str = "Earliest expiration time of each kind of token or certificate, in seconds since the Unix epoch. `torii status` names the credential.";
 
-/// Puts into the metrics when the first of each sort ends.
-pub fn measure(endings: &[ExpiringCredential]) {
-    Gauges::default().set(endings);
+/// Sets the expiry gauge of each credential kind.
+pub fn record_metrics(credentials: &[ExpiringCredential]) {
+    Gauges::default().set(credentials);
 }
 
-/// Puts into the metrics when the token of a zone ends.
-pub fn measure_zone(zone: &str, token: &Validity) {
-    let what = CredentialKind::ZoneToken.as_str();
-    let gauge = metrics::gauge!(METRIC, "what" => what, "zone" => zone.to_owned());
+/// Sets the expiry gauge of a zone's token.
+pub fn record_zone_token(zone: &str, token: &Validity) {
+    let kind_name = CredentialKind::ZoneToken.as_str();
+    let gauge = metrics::gauge!(METRIC, "kind" => kind_name, "zone" => zone.to_owned());
     gauge.set(token.until.as_second() as f64);
 }
 
-/// Takes that back: the zone has gone, perhaps to another node with another token.
-pub fn forget_zone(zone: &str) {
-    let what = CredentialKind::ZoneToken.as_str();
-    metrics::gauge!(METRIC, "what" => what, "zone" => zone.to_owned()).set(f64::NAN);
+/// Clears the expiry gauge of a disconnected zone, which may have reconnected to another node with
+/// another token.
+pub fn clear_zone_token(zone: &str) {
+    let kind_name = CredentialKind::ZoneToken.as_str();
+    metrics::gauge!(METRIC, "kind" => kind_name, "zone" => zone.to_owned()).set(f64::NAN);
 }
 
-/// Values of the gauges that say when the first of each sort ends.
+/// Gauge values: the earliest expiry of each credential kind.
 #[derive(Debug, Default)]
 struct Gauges(BTreeMap<CredentialKind, f64>);
 
 impl Gauges {
-    /// Works them out. One of which nothing is left that could end is no number: a gauge cannot be taken back. PURE.
-    fn follow(&mut self, endings: &[ExpiringCredential]) -> &BTreeMap<CredentialKind, f64> {
+    /// Recomputes the values. A kind with no credentials left becomes NaN, because a gauge cannot
+    /// be unregistered.
+    fn update(&mut self, credentials: &[ExpiringCredential]) -> &BTreeMap<CredentialKind, f64> {
         self.0.values_mut().for_each(|value| *value = f64::NAN);
-        let first = first(endings).into_iter();
-        let present = first.map(|(sort, it)| (sort, it.validity.until.as_second() as f64));
+        let earliest = earliest_by_kind(credentials).into_iter();
+        let present =
+            earliest.map(|(kind, credential)| (kind, credential.validity.until.as_second() as f64));
         self.0.extend(present);
         &self.0
     }
 
-    fn set(&mut self, endings: &[ExpiringCredential]) {
-        for (sort, value) in self.follow(endings) {
-            metrics::gauge!(METRIC, "what" => sort.as_str()).set(*value);
+    fn set(&mut self, credentials: &[ExpiringCredential]) {
+        for (kind, value) in self.update(credentials) {
+            metrics::gauge!(METRIC, "kind" => kind.as_str()).set(*value);
         }
     }
 }
 
-/// Sorts of things that end: values of the metric's label, and what status calls them.
+/// Kind of an expiring credential, as shown in status and in the metric label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CredentialKind {
-    /// Of the one who asks.
-    OwnToken,
-    /// Of a zone that is connected.
+    /// The caller's own token.
+    CallerToken,
+    /// The token of a connected zone.
     ZoneToken,
-    /// Of the control plane.
-    Authority,
-    /// Of a mesh.
-    MeshAuthority,
-    /// Of a listener, or towards something outside.
+    /// The control plane CA.
+    ControlPlaneCa,
+    /// A mesh CA.
+    MeshCa,
+    /// A listener certificate, or a client certificate for an external service.
     Certificate,
 }
 
 impl CredentialKind {
-    /// Word for people and Prometheus.
+    /// Returns the name used in status and metrics.
     pub const fn as_str(self) -> &'static str {
         match self {
-            Self::OwnToken => "your token",
+            Self::CallerToken => "your token",
             Self::ZoneToken => "zone token",
-            Self::Authority => "control plane CA",
-            Self::MeshAuthority => "mesh CA",
+            Self::ControlPlaneCa => "control plane CA",
+            Self::MeshCa => "mesh CA",
             Self::Certificate => "certificate",
         }
     }
 }
 
-/// Something that ends.
+/// A token or certificate with an expiry time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExpiringCredential {
-    /// Sort of token or certificate.
-    pub sort: CredentialKind,
-    /// Resource that has it: `Secret default/site`, `Zone east`.
-    pub of: String,
-    /// Validity, whose end is told.
+    /// Kind of token or certificate.
+    pub kind: CredentialKind,
+    /// Resource that holds it, such as `Secret default/site` or `Zone east`.
+    pub owner: String,
+    /// Validity period.
     pub validity: Validity,
-    /// Remedy before the end.
+    /// What the operator should do before it expires.
     pub remedy: String,
 }
 
-/// Of each sort the first to end, and everything that has ended or is about to.
-pub fn told(
-    endings: &[ExpiringCredential],
+/// Returns the next expiry of each kind, and a problem for each credential that has expired or
+/// expires soon.
+pub fn report(
+    credentials: &[ExpiringCredential],
     now: Timestamp,
 ) -> (Vec<NextExpiry>, Vec<ReportedProblem>) {
-    let first = first(endings).into_values().map(|ending| NextExpiry {
-        what: ending.sort.as_str().to_owned(),
-        of: ending.of.clone(),
-        at: ending.validity.until,
-    });
-    let mut near: Vec<&ExpiringCredential> = endings
+    let earliest = earliest_by_kind(credentials)
+        .into_values()
+        .map(|credential| NextExpiry {
+            kind: credential.kind.as_str().to_owned(),
+            owner: credential.owner.clone(),
+            expires_at: credential.validity.until,
+        });
+    let mut expiring: Vec<&ExpiringCredential> = credentials
         .iter()
-        .filter(|ending| ending.validity.is_near_its_end(now))
+        .filter(|credential| credential.validity.expires_soon(now))
         .collect();
-    near.sort_by_key(|ending| ending.validity.until);
-    let problems = near.into_iter().map(|ending| ending.problem(now));
-    (first.collect(), problems.collect())
+    expiring.sort_by_key(|credential| credential.validity.until);
+    let problems = expiring
+        .into_iter()
+        .map(|credential| credential.problem(now));
+    (earliest.collect(), problems.collect())
 }
 
-/// Of each sort the first to end.
-pub fn first(endings: &[ExpiringCredential]) -> BTreeMap<CredentialKind, &ExpiringCredential> {
-    let mut first: BTreeMap<CredentialKind, &ExpiringCredential> = BTreeMap::new();
-    for ending in endings {
-        let known = first.entry(ending.sort).or_insert(ending);
-        if ending.validity < known.validity {
-            *known = ending;
+/// Returns the credential of each kind that expires first.
+pub fn earliest_by_kind(
+    credentials: &[ExpiringCredential],
+) -> BTreeMap<CredentialKind, &ExpiringCredential> {
+    let mut earliest: BTreeMap<CredentialKind, &ExpiringCredential> = BTreeMap::new();
+    for credential in credentials {
+        let current = earliest.entry(credential.kind).or_insert(credential);
+        if credential.validity < current.validity {
+            *current = credential;
         }
     }
-    first
+    earliest
 }
 
 impl ExpiringCredential {
     fn problem(&self, now: Timestamp) -> ReportedProblem {
         let Self {
-            sort,
-            of,
+            kind,
+            owner,
             validity,
             remedy,
         } = self;
-        let distance = validity.until.duration_since(now).as_secs();
-        let time = match distance.unsigned_abs() {
+        let remaining_secs = validity.until.duration_since(now).as_secs();
+        let time = match remaining_secs.unsigned_abs() {
             seconds if seconds >= 2 * 86_400 => format!("{} days", seconds / 86_400),
             seconds if seconds >= 2 * 3_600 => format!("{} hours", seconds / 3_600),
             seconds if seconds >= 120 => format!("{} minutes", seconds / 60),
             seconds => format!("{seconds} s"),
         };
-        let what = sort.as_str();
-        let (severity, reason) = if validity.is_over(now) {
-            let reason = format!("the {what} has ended {time} ago: {remedy}");
+        let kind_name = kind.as_str();
+        let (severity, reason) = if validity.is_expired(now) {
+            let reason = format!("the {kind_name} expired {time} ago: {remedy}");
             (Severity::Degraded, reason)
         } else {
-            let reason = format!("the {what} ends in {time}: {remedy}");
+            let reason = format!("the {kind_name} expires in {time}: {remedy}");
             (Severity::Notice, reason)
         };
         ReportedProblem {
-            resource: of.clone(),
+            resource: owner.clone(),
             reason,
             severity,
             ..ReportedProblem::default()
@@ -165,61 +175,62 @@ impl ExpiringCredential {
     }
 }
 
-/// The end of the token with which somebody asks.
-pub fn of_caller(proof: &Principal) -> Option<ExpiringCredential> {
+/// Returns the expiry of the caller's token.
+pub fn caller_token(principal: &Principal) -> Option<ExpiringCredential> {
     Some(ExpiringCredential {
-        sort: CredentialKind::OwnToken,
-        of: format!("User token {}", proof.token_id()?),
-        validity: proof.validity()?,
-        remedy: "make a new one with `torii generate user-token`, while this one is good"
+        kind: CredentialKind::CallerToken,
+        owner: format!("User token {}", principal.token_id()?),
+        validity: principal.validity()?,
+        remedy: "issue a new token with `torii generate user-token` before this one expires"
             .to_owned(),
     })
 }
 
-/// The end of a control plane's own authority, from its certificate.
-pub fn of_authority(of: &str, certificate_pem: &str) -> Option<ExpiringCredential> {
+/// Returns the expiry of a control plane CA certificate.
+pub fn control_plane_ca(owner: &str, certificate_pem: &str) -> Option<ExpiringCredential> {
     Some(ExpiringCredential {
-        sort: CredentialKind::Authority,
-        of: of.to_owned(),
-        validity: Validity::of_pem(certificate_pem.as_bytes())?,
-        remedy: "nobody who trusts it can connect afterwards".to_owned(),
+        kind: CredentialKind::ControlPlaneCa,
+        owner: owner.to_owned(),
+        validity: Validity::from_pem(certificate_pem.as_bytes())?,
+        remedy: "clients that trust this CA cannot connect after it expires".to_owned(),
     })
 }
 
-/// The certificates in a store, by what has them, and who needs them.
+/// The certificates and certificate references in the store, by resource.
 #[derive(Debug, Default)]
-struct Certificates(BTreeMap<ResourceKey, CertificateFacts>);
+struct Certificates(BTreeMap<ResourceKey, CertificateUsage>);
 
 #[derive(Debug, Default)]
-struct CertificateFacts {
+struct CertificateUsage {
     validity: Option<Validity>,
-    /// Secrets that it names.
-    needs: Vec<ResourceKey>,
+    /// Secrets that the resource references.
+    secret_refs: Vec<ResourceKey>,
 }
 
-/// Keeps the endings of certificates in `told` as the store has them, until it stops.
-pub async fn follow(store: Store, told: watch::Sender<Arc<Vec<ExpiringCredential>>>) {
+/// Publishes certificate expiry times to `sender` and to the metrics as the store changes. Runs
+/// until the store stops.
+pub async fn watch_certificates(store: Store, sender: watch::Sender<Arc<Vec<ExpiringCredential>>>) {
     let view = store.view();
-    let mut feed = store.watch(view.revision());
-    let mut certificates = Certificates::of(&view);
+    let mut events = store.watch(view.revision());
+    let mut certificates = Certificates::from_view(&view);
     let mut gauges = Gauges::default();
     drop(view);
     loop {
-        let endings = certificates.endings();
-        gauges.set(&endings);
-        told.send_replace(Arc::new(endings));
+        let credentials = certificates.in_use();
+        gauges.set(&credentials);
+        sender.send_replace(Arc::new(credentials));
         let mut changed = false;
         while !changed {
-            changed = match feed.next().await {
+            changed = match events.next().await {
                 Some(StoreEvent::Batch(batch)) => {
                     let mut changed = false;
                     for change in &batch.changes {
-                        changed |= certificates.take(&change.key, change.after.as_deref());
+                        changed |= certificates.update(&change.key, change.after.as_deref());
                     }
                     changed
                 }
                 Some(StoreEvent::Snapshot(view)) => {
-                    certificates = Certificates::of(&view);
+                    certificates = Certificates::from_view(&view);
                     true
                 }
                 None => return,
@@ -229,74 +240,75 @@ pub async fn follow(store: Store, told: watch::Sender<Arc<Vec<ExpiringCredential
 }
 
 impl Certificates {
-    fn of(view: &View) -> Self {
+    fn from_view(view: &View) -> Self {
         let mut certificates = Self::default();
         for resource in view.iter() {
-            certificates.take(&resource.key, Some(resource));
+            certificates.update(&resource.key, Some(resource));
         }
         certificates
     }
 
-    /// Learns how a resource is now. Returns whether that has to do with certificates.
-    fn take(&mut self, key: &ResourceKey, now: Option<&Resource>) -> bool {
-        let known = now
-            .map(CertificateFacts::of)
-            .filter(CertificateFacts::is_any);
-        match known {
-            Some(known) => {
-                self.0.insert(key.clone(), known);
+    /// Records the current state of a resource. Returns whether it has, or had, a certificate or a
+    /// reference to one.
+    fn update(&mut self, key: &ResourceKey, resource: Option<&Resource>) -> bool {
+        let facts = resource
+            .map(CertificateUsage::from_resource)
+            .filter(CertificateUsage::is_relevant);
+        match facts {
+            Some(facts) => {
+                self.0.insert(key.clone(), facts);
                 true
             }
             None => self.0.remove(key).is_some(),
         }
     }
 
-    /// Endings of what something needs: a Secret that nothing names may end.
-    fn endings(&self) -> Vec<ExpiringCredential> {
-        let mut needed: BTreeMap<&ResourceKey, CredentialKind> = BTreeMap::new();
-        for (key, known) in &self.0 {
-            let sort = sort_of(key);
-            needed.extend(known.needs.iter().map(|secret| (secret, sort)));
+    /// Returns the certificates that are in use. Unreferenced Secrets are ignored.
+    fn in_use(&self) -> Vec<ExpiringCredential> {
+        let mut in_use: BTreeMap<&ResourceKey, CredentialKind> = BTreeMap::new();
+        for (key, facts) in &self.0 {
+            let kind = credential_kind(key);
+            in_use.extend(facts.secret_refs.iter().map(|secret| (secret, kind)));
             if key.kind.as_str() != Secret::DESCRIPTOR.name {
-                needed.insert(key, sort);
+                in_use.insert(key, kind);
             }
         }
-        let ending = |(key, sort): (&ResourceKey, CredentialKind)| {
+        let credential = |(key, kind): (&ResourceKey, CredentialKind)| {
             Some(ExpiringCredential {
-                sort,
-                of: key.to_string(),
+                kind,
+                owner: key.to_string(),
                 validity: self.0.get(key)?.validity?,
-                remedy: match sort {
-                    CredentialKind::MeshAuthority => {
-                        "the mesh needs a new authority, and its proxies new certificates from it"
+                remedy: match kind {
+                    CredentialKind::MeshCa => {
+                        "switch the mesh to a new CA so that its proxies get new certificates"
                     }
-                    _ => "write a new one in its place",
+                    _ => "replace it with a new certificate",
                 }
                 .to_owned(),
             })
         };
-        needed.into_iter().filter_map(ending).collect()
+        in_use.into_iter().filter_map(credential).collect()
     }
 }
 
-fn sort_of(key: &ResourceKey) -> CredentialKind {
+fn credential_kind(key: &ResourceKey) -> CredentialKind {
     if key.kind.as_str() == Mesh::DESCRIPTOR.name {
-        CredentialKind::MeshAuthority
+        CredentialKind::MeshCa
     } else {
         CredentialKind::Certificate
     }
 }
 
-impl CertificateFacts {
-    fn is_any(&self) -> bool {
-        self.validity.is_some() || !self.needs.is_empty()
+impl CertificateUsage {
+    fn is_relevant(&self) -> bool {
+        self.validity.is_some() || !self.secret_refs.is_empty()
     }
 
-    fn of(resource: &Resource) -> Self {
-        let mut validity = Validity::all_of_pem(&resource.spec).into_iter().min();
-        let mut needs = Vec::new();
+    fn from_resource(resource: &Resource) -> Self {
+        let mut validity = Validity::all_from_pem(&resource.spec).into_iter().min();
+        let mut secret_refs = Vec::new();
         let key = &resource.key;
-        let named = |source: &DataSource| match &source.r#type {
+        let secret_key = |source: &DataSource| match &source.r#type {
             Some(Type::Secret(name)) => Some(ResourceKey::of::<Secret>(&key.mesh, name)),
             _ => None,
         };
@@ -308,26 +320,26 @@ impl CertificateFacts {
                     .and_then(|spec| spec.conf);
                 let listeners = conf.iter().flat_map(|conf| &conf.listeners);
                 let tls = listeners.filter_map(|listener| listener.tls.as_ref());
-                needs.extend(tls.flat_map(|tls| &tls.certificates).filter_map(named));
+                secret_refs.extend(tls.flat_map(|tls| &tls.certificates).filter_map(secret_key));
             }
             kind if kind == ExternalService::DESCRIPTOR.name => {
                 let spec = resource.decode::<ExternalService>().ok();
                 let tls = spec.and_then(|spec| spec.networking?.tls);
-                needs.extend(
+                secret_refs.extend(
                     tls.iter()
-                        .filter_map(|tls| named(tls.client_cert.as_ref()?)),
+                        .filter_map(|tls| secret_key(tls.client_cert.as_ref()?)),
                 );
             }
             kind if kind == Mesh::DESCRIPTOR.name => {
                 let spec = resource.decode::<Mesh>().ok();
-                let backend = spec.as_ref().and_then(mesh_ca::enabled);
-                let authority =
-                    backend.and_then(|backend| mesh_ca::authority(&key.name, 0, backend).ok());
-                // Another one in it was its authority once, or is not yet.
-                validity = match authority.map(|authority| authority.certificate) {
-                    Some(CaDataSource::Inline(pem)) => Validity::of_pem(&pem),
+                let backend = spec.as_ref().and_then(mesh_ca::enabled_backend);
+                let ca =
+                    backend.and_then(|backend| mesh_ca::parse_backend(&key.name, 0, backend).ok());
+                // Only the enabled backend matters. The others are former or future CAs.
+                validity = match ca.map(|ca| ca.certificate) {
+                    Some(CaDataSource::Inline(pem)) => Validity::from_pem(&pem),
                     Some(CaDataSource::Secret(secret)) => {
-                        needs.push(secret);
+                        secret_refs.push(secret);
                         None
                     }
                     None => None,
@@ -335,7 +347,10 @@ impl CertificateFacts {
             }
             _ => {}
         }
-        Self { validity, needs }
+        Self {
+            validity,
+            secret_refs,
+        }
     }
 }
 
@@ -386,16 +401,16 @@ mod tests {
     }
 
     #[test]
-    fn a_listeners_certificate_is_told_before_its_end_and_one_that_nothing_names_is_not() {
+    fn referenced_certificate_is_reported_before_expiry() {
         let mut certificates = Certificates::default();
         for resource in [secret("site", 30), secret("unused", 1), gateway("site")] {
-            assert!(certificates.take(&resource.key, Some(&resource)));
+            assert!(certificates.update(&resource.key, Some(&resource)));
         }
-        let endings = certificates.endings();
+        let credentials = certificates.in_use();
         let problems = |day| {
-            let (ends, problems) = told(&endings, at(day));
-            assert_eq!(ends.len(), 1);
-            assert_eq!(ends[0].of, "Secret default/site");
+            let (expirations, problems) = report(&credentials, at(day));
+            assert_eq!(expirations.len(), 1);
+            assert_eq!(expirations[0].owner, "Secret default/site");
             problems
                 .into_iter()
                 .map(|problem| problem.reason)
@@ -403,22 +418,22 @@ mod tests {
         };
         assert_eq!(problems(20), Vec::<String>::new());
         assert!(
-            problems(25)[0].contains("ends in 5 days"),
+            problems(25)[0].contains("expires in 5 days"),
             "{:?}",
             problems(25)
         );
         assert!(
-            problems(51)[0].contains("has ended 20 days ago"),
+            problems(51)[0].contains("expired 20 days ago"),
             "{:?}",
             problems(51)
         );
-        // The gateway goes: nobody needs it any more.
-        assert!(certificates.take(&gateway("site").key, None));
-        assert_eq!(certificates.endings(), []);
+        // Deleting the gateway leaves the Secret unreferenced.
+        assert!(certificates.update(&gateway("site").key, None));
+        assert_eq!(certificates.in_use(), []);
     }
 
     #[test]
-    fn an_authority_that_a_mesh_does_not_use_any_more_may_end() {
+    fn unused_mesh_ca_is_not_reported() {
         let issued = secret("old", 1);
         let pem = issued.decode::<Secret>().unwrap().data.unwrap();
         let pem = serde_json::Value::from(String::from_utf8(pem).unwrap());
@@ -431,8 +446,8 @@ mod tests {
             let spec = parsed.spec;
             let mesh = Resource::new::<Mesh>("", "default", &kuma::Mesh::default());
             let mut certificates = Certificates::default();
-            certificates.take(&mesh.key.clone(), Some(&Resource { spec, ..mesh }));
-            certificates.endings().len()
+            certificates.update(&mesh.key.clone(), Some(&Resource { spec, ..mesh }));
+            certificates.in_use().len()
         };
         assert_eq!(mesh("old"), 1);
         for unused in ["new", ""] {
@@ -441,24 +456,21 @@ mod tests {
     }
 
     #[test]
-    fn the_metrics_do_not_warn_of_a_certificate_that_nobody_needs_any_more() {
+    fn gauge_is_cleared_when_certificate_is_no_longer_used() {
         let mut certificates = Certificates::default();
         let mut gauges = Gauges::default();
-        assert!(gauges.follow(&certificates.endings()).is_empty());
+        assert!(gauges.update(&certificates.in_use()).is_empty());
         for resource in [secret("site", 30), gateway("site")] {
-            certificates.take(&resource.key, Some(&resource));
+            certificates.update(&resource.key, Some(&resource));
         }
-        let endings = certificates.endings();
-        let end = endings[0].validity.until.as_second() as f64;
+        let credentials = certificates.in_use();
+        let expires_at = credentials[0].validity.until.as_second() as f64;
         assert_eq!(
-            *gauges.follow(&endings),
-            [(CredentialKind::Certificate, end)].into()
+            *gauges.update(&credentials),
+            [(CredentialKind::Certificate, expires_at)].into()
         );
-        certificates.take(&gateway("site").key, None);
-        let measured = gauges.follow(&certificates.endings());
-        assert!(
-            measured[&CredentialKind::Certificate].is_nan(),
-            "{measured:?}"
-        );
+        certificates.update(&gateway("site").key, None);
+        let values = gauges.update(&certificates.in_use());
+        assert!(values[&CredentialKind::Certificate].is_nan(), "{values:?}");
     }
 }

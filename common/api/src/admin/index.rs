@@ -1,4 +1,4 @@
-//! The system documents: index, configuration, kinds, and who asks (control-plane-api §3).
+//! System endpoints: index, configuration, resource kinds and `who-am-i` (control-plane-api §3).
 
 use axum::extract::Request;
 use axum::middleware::Next;
@@ -16,22 +16,23 @@ use crate::api::ServerInfo;
 use crate::authn::request::AuthenticatedRequest;
 use crate::{authn::authz, resources::kri, server::http_errors, server::json};
 
-/// Answers a GET with a document made from the call; any other method with 405.
+/// Responds to GET with the JSON document that `build` returns, and to other methods with 405.
 pub(crate) fn document<T: Serialize>(
-    call: &AuthenticatedRequest,
+    request: &AuthenticatedRequest,
     action: Action,
-    make: impl FnOnce(&AuthenticatedRequest) -> T,
+    build: impl FnOnce(&AuthenticatedRequest) -> T,
 ) -> Response {
-    if call.method != Method::GET {
-        return http_errors::no_method("GET");
+    if request.method != Method::GET {
+        return http_errors::method_not_allowed("GET");
     }
-    match authz::check(&call.identity, action) {
-        Ok(()) => json::response(StatusCode::OK, &make(call)),
+    match authz::check(&request.identity, action) {
+        Ok(()) => json::response(StatusCode::OK, &build(request)),
         Err(problem) => problem.into_response(),
     }
 }
 
-/// `GET /`. Serves `tagline` and `product`, so that every `kumactl` takes it for a Kuma (control-plane-api §16.2).
+/// Response to `GET /`. Has both `tagline` and `product`, so that every `kumactl` version
+/// recognizes it as Kuma (control-plane-api §16.2).
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RootDocument {
@@ -45,45 +46,47 @@ pub(crate) struct RootDocument {
     based_on_kuma: &'static str,
 }
 
-pub(crate) fn index(call: &AuthenticatedRequest) -> RootDocument {
-    let about = &call.api.about;
+pub(crate) fn index(request: &AuthenticatedRequest) -> RootDocument {
+    let info = &request.api.server_info;
     RootDocument {
-        hostname: about.hostname.clone(),
+        hostname: info.hostname.clone(),
         tagline: "Kuma",
         product: "Kuma",
-        version: about.version.clone(),
-        instance_id: about.instance_id.clone(),
-        cluster_id: cluster_id(&call.api.store.view()),
+        version: info.version.clone(),
+        instance_id: info.instance_id.clone(),
+        cluster_id: cluster_id(&request.api.store.view()),
         gui: "",
-        based_on_kuma: ServerInfo::KUMA,
+        based_on_kuma: ServerInfo::KUMA_VERSION,
     }
 }
 
-/// `GET /` of somebody without a token: the same words everywhere, so that he learns nothing of what there is here. With
-/// these `kumactl config control-planes add` takes an address for a control plane; it asks before it uses its token.
+/// Response to an unauthenticated `GET /`. It is the same on every server, so it reveals nothing
+/// about the deployment. `kumactl config control-planes add` needs it because it probes the address
+/// before it sends its token.
 #[derive(Serialize)]
-struct Greeting {
+struct AnonymousIndex {
     tagline: &'static str,
     product: &'static str,
     version: String,
 }
 
-/// Answers `GET /` without a token; everything else goes on to the door.
-pub(crate) async fn greet(request: Request, next: Next) -> Response {
-    let asks = request.method() == Method::GET && request.uri().path() == "/";
-    if !asks || request.headers().contains_key(header::AUTHORIZATION) {
+/// Responds to `GET /` without a token. Passes all other requests on to authentication.
+pub(crate) async fn anonymous_index(request: Request, next: Next) -> Response {
+    let is_index = request.method() == Method::GET && request.uri().path() == "/";
+    if !is_index || request.headers().contains_key(header::AUTHORIZATION) {
         return next.run(request).await;
     }
-    let greeting = Greeting {
+    let body = AnonymousIndex {
         tagline: "Kuma",
         product: "Kuma",
-        // With this word no `kumactl` compares versions.
-        version: format!("{}-preview", ServerInfo::KUMA),
+        // `kumactl` skips its version check for preview versions.
+        version: format!("{}-preview", ServerInfo::KUMA_VERSION),
     };
-    json::response(StatusCode::OK, &greeting)
+    json::response(StatusCode::OK, &body)
 }
 
-/// Content of the Config that the first leader writes (resources §2.12); empty until then.
+/// Returns the cluster id from the Config that the first leader writes (resources §2.12), or an
+/// empty string before that.
 fn cluster_id(view: &View) -> String {
     view.get(&ResourceKey::of::<Config>("", "kuma-cluster-id"))
         .and_then(|resource| resource.decode::<Config>().ok())
@@ -91,7 +94,8 @@ fn cluster_id(view: &View) -> String {
         .unwrap_or_default()
 }
 
-/// `GET /config`: what clients of Kuma read of it, nothing of the process's own settings.
+/// Response to `GET /config`. Contains only the fields that Kuma clients read, not the process's
+/// settings.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Configuration {
@@ -124,8 +128,8 @@ struct ApiServer {
     read_only: bool,
 }
 
-pub(crate) fn configuration(call: &AuthenticatedRequest) -> Configuration {
-    let (mode, zone) = match &*call.api.mode {
+pub(crate) fn configuration(request: &AuthenticatedRequest) -> Configuration {
+    let (mode, zone) = match &*request.api.mode {
         Mode::Global => ("global", None),
         Mode::Zone(name) => ("zone", Some(ConfiguredZone { name: name.clone() })),
     };
@@ -138,8 +142,8 @@ pub(crate) fn configuration(call: &AuthenticatedRequest) -> Configuration {
     }
 }
 
-pub(crate) fn who(call: &AuthenticatedRequest) -> WhoAmI {
-    match &call.identity {
+pub(crate) fn who_am_i(request: &AuthenticatedRequest) -> WhoAmI {
+    match &request.identity {
         Identity::User { name, groups } => WhoAmI {
             name: name.clone(),
             groups: groups.clone(),
@@ -151,7 +155,7 @@ pub(crate) fn who(call: &AuthenticatedRequest) -> WhoAmI {
     }
 }
 
-/// `GET /_resources` (control-plane-api §3.4).
+/// Response to `GET /_resources` (control-plane-api §3.4).
 #[derive(Serialize)]
 pub(crate) struct Kinds {
     resources: Vec<KindDocument>,
@@ -170,19 +174,19 @@ struct KindDocument {
     singular_display_name: String,
 }
 
-pub(crate) fn kinds(call: &AuthenticatedRequest) -> Kinds {
+pub(crate) fn kinds(request: &AuthenticatedRequest) -> Kinds {
     let served = KINDS
         .iter()
         .filter(|kind| kind.descriptor.access != Access::Internal);
     Kinds {
         resources: served
-            .map(|kind| kind_document(&kind.descriptor, &call.api.mode))
+            .map(|kind| kind_document(&kind.descriptor, &request.api.mode))
             .collect(),
     }
 }
 
 fn kind_document(kind: &Descriptor, mode: &Mode) -> KindDocument {
-    let singular = spaced(kind.name);
+    let singular = display_name(kind.name);
     KindDocument {
         include_in_federation: kind.sync.provided_by_global && kind.sync.consumed_by_zone,
         name: kind.name,
@@ -198,8 +202,8 @@ fn kind_document(kind: &Descriptor, mode: &Mode) -> KindDocument {
     }
 }
 
-/// `MeshGateway` as `Mesh Gateway`.
-fn spaced(name: &str) -> String {
+/// Converts `MeshGateway` to `Mesh Gateway`.
+fn display_name(name: &str) -> String {
     let mut words = String::with_capacity(name.len() + 4);
     for letter in name.chars() {
         if letter.is_ascii_uppercase() && !words.is_empty() {
@@ -227,7 +231,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn display_names_are_those_of_kuma() {
+    fn display_names_match_kuma() {
         let cases = [
             ("Mesh", "Mesh", "Meshes"),
             (
@@ -238,14 +242,14 @@ mod tests {
             ("GlobalSecret", "Global Secret", "Global Secrets"),
             ("MeshRetry", "Mesh Retry", "Mesh Retries"),
         ];
-        for (name, one, many) in cases {
-            assert_eq!(spaced(name), one);
-            assert_eq!(plural(&spaced(name)), many);
+        for (name, expected_singular, expected_plural) in cases {
+            assert_eq!(display_name(name), expected_singular);
+            assert_eq!(plural(&display_name(name)), expected_plural);
         }
     }
 
     #[test]
-    fn every_served_kind_is_listed_once_with_its_path() {
+    fn kind_document_has_path_and_read_only_flag() {
         for kind in KINDS {
             let document = kind_document(&kind.descriptor, &Mode::Zone("east".into()));
             assert_eq!(document.path, kind.descriptor.plural);

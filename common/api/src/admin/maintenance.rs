@@ -1,4 +1,4 @@
-//! Upkeep of the store by operators: backups, its keys, its history.
+//! Store maintenance endpoints: backup, encryption key rotation and history compaction.
 
 use std::io;
 
@@ -13,79 +13,87 @@ use torii_auth::Action;
 use torii_resource::Revision;
 use torii_store::{Outcome, backup};
 
-use crate::authn::reauth::ended;
+use crate::authn::reauth::wait_until_invalid;
 use crate::authn::request::AuthenticatedRequest;
-use crate::resources::read::{stamped, view};
+use crate::resources::read::{view, with_revision};
 use crate::server::problem::{Problem, title};
 use crate::{server::http_errors, server::json};
 
-/// Parts of a backup that wait for a slow reader.
-const WAITING: usize = 4;
-/// Bytes of a part.
-const PART: usize = 256 << 10;
+/// Number of backup chunks buffered for a slow client.
+const MAX_BUFFERED_CHUNKS: usize = 4;
+/// Size of a backup chunk in bytes.
+const CHUNK_BYTES: usize = 256 << 10;
 
-/// `GET /torii/snapshot`: a backup of the newest state, as a stream.
-pub(crate) async fn snapshot(call: AuthenticatedRequest) -> Response {
-    if call.method != Method::GET {
-        return http_errors::no_method("GET");
+/// `GET /torii/snapshot`: streams a backup of the latest state.
+pub(crate) async fn snapshot(request: AuthenticatedRequest) -> Response {
+    if request.method != Method::GET {
+        return http_errors::method_not_allowed("GET");
     }
-    save(&call)
+    save(&request)
         .await
         .unwrap_or_else(IntoResponse::into_response)
 }
 
-async fn save(call: &AuthenticatedRequest) -> Result<Response, Problem> {
-    call.require(Action::ManageStore)?;
-    let view = view(call).await?;
+async fn save(request: &AuthenticatedRequest) -> Result<Response, Problem> {
+    request.require(Action::ManageStore)?;
+    let view = view(request).await?;
     let revision = view.revision();
     let write =
         move |output: &mut dyn io::Write| backup::write_view(output, &view, jiff::Timestamp::now());
-    Ok(streamed(call, revision, write))
+    Ok(stream_backup(request, revision, write))
 }
 
-/// Answers with what `write` writes of a revision, at the pace of the reader, and as long as he may read it.
-pub fn streamed(
-    call: &AuthenticatedRequest,
+/// Streams the output of `write` with backpressure. The stream fails if the caller's token expires
+/// or is revoked.
+pub fn stream_backup(
+    request: &AuthenticatedRequest,
     revision: Revision,
     write: impl FnOnce(&mut dyn io::Write) -> io::Result<()> + Send + 'static,
 ) -> Response {
-    let (output, parts) = mpsc::channel(WAITING);
-    // It ends when the reader goes away: the next part finds nobody.
-    tokio::task::spawn_blocking(move || write_parts(write, output));
-    let allowed = Box::pin(ended(call.proof.clone(), call.api.keys.clone()));
-    let parts = stream::unfold(Some((parts, allowed)), |state| async move {
-        let (mut parts, mut allowed) = state?;
+    let (output, chunks) = mpsc::channel(MAX_BUFFERED_CHUNKS);
+    // The task ends when the client disconnects, because sending the next chunk fails.
+    tokio::task::spawn_blocking(move || write_chunks(write, output));
+    let invalidated = Box::pin(wait_until_invalid(
+        request.principal.clone(),
+        request.api.keys.clone(),
+    ));
+    let chunks = stream::unfold(Some((chunks, invalidated)), |state| async move {
+        let (mut chunks, mut invalidated) = state?;
         tokio::select! {
             biased;
-            // An error: the reader must not take a part for the whole.
-            why = &mut allowed => Some((Err(io::Error::other(why)), None)),
-            part = parts.recv() => Some((part?, Some((parts, allowed)))),
+            // End with an error, so that the client does not mistake a truncated backup for a
+            // complete one.
+            reason = &mut invalidated => Some((Err(io::Error::other(reason)), None)),
+            chunk = chunks.recv() => Some((chunk?, Some((chunks, invalidated)))),
         }
     });
-    let mut response = Response::new(Body::from_stream(parts));
-    let kind = HeaderValue::from_static("application/octet-stream");
-    response.headers_mut().insert(header::CONTENT_TYPE, kind);
-    stamped(response, revision)
+    let mut response = Response::new(Body::from_stream(chunks));
+    let content_type = HeaderValue::from_static("application/octet-stream");
+    response
+        .headers_mut()
+        .insert(header::CONTENT_TYPE, content_type);
+    with_revision(response, revision)
 }
 
-fn write_parts(
+fn write_chunks(
     write: impl FnOnce(&mut dyn io::Write) -> io::Result<()>,
-    parts: mpsc::Sender<io::Result<Bytes>>,
+    chunks: mpsc::Sender<io::Result<Bytes>>,
 ) {
-    let mut output = io::BufWriter::with_capacity(PART, Parts(&parts));
+    let mut output = io::BufWriter::with_capacity(CHUNK_BYTES, ChunkWriter(&chunks));
     if let Err(error) = write(&mut output) {
         drop(output);
-        // The reader must not take a part for the whole; it may be gone itself.
-        let _ = parts.blocking_send(Err(error));
+        // Forward the error, so that the client does not mistake a truncated backup for a complete
+        // one. It may have disconnected already.
+        let _ = chunks.blocking_send(Err(error));
     }
 }
 
-struct Parts<'a>(&'a mpsc::Sender<io::Result<Bytes>>);
+struct ChunkWriter<'a>(&'a mpsc::Sender<io::Result<Bytes>>);
 
-impl io::Write for Parts<'_> {
+impl io::Write for ChunkWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let part = Bytes::copy_from_slice(bytes);
-        let sent = self.0.blocking_send(Ok(part));
+        let chunk = Bytes::copy_from_slice(bytes);
+        let sent = self.0.blocking_send(Ok(chunk));
         sent.map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe))?;
         Ok(bytes.len())
     }
@@ -95,50 +103,55 @@ impl io::Write for Parts<'_> {
     }
 }
 
-/// `GET /torii/keys`, and `POST` for a new one.
-pub(crate) async fn keys(call: AuthenticatedRequest) -> Response {
-    let answer = match call.method {
-        Method::GET => call.require(Action::ManageStore).map(|()| None),
-        Method::POST => rotate(&call).await,
-        _ => return http_errors::no_method("GET, POST"),
+/// `GET /torii/keys` lists the encryption keys. `POST` rotates them.
+pub(crate) async fn keys(request: AuthenticatedRequest) -> Response {
+    let result = match request.method {
+        Method::GET => request.require(Action::ManageStore).map(|()| None),
+        Method::POST => rotate(&request).await,
+        _ => return http_errors::method_not_allowed("GET, POST"),
     };
-    let numbers = || call.api.store.keys().into_iter();
+    let key_ids = || request.api.store.key_ids().into_iter();
     let keys = |warning: Option<String>| StoreKeyList {
-        keys: numbers().map(|number| format!("{number:016x}")).collect(),
+        keys: key_ids().map(|id| format!("{id:016x}")).collect(),
         warnings: warning.into_iter().collect(),
     };
-    match answer {
+    match result {
         Ok(warning) => json::response(StatusCode::OK, &keys(warning)),
         Err(problem) => problem.into_response(),
     }
 }
 
-async fn rotate(call: &AuthenticatedRequest) -> Result<Option<String>, Problem> {
-    call.require(Action::ManageStore)?;
-    let key = format!("{:016x}", call.api.store.rotate_keys().await?);
-    tracing::info!(key, by = %call.identity, "the store has a new key");
-    Ok(call.note("StoreKey", &key, Outcome::Created).await)
+async fn rotate(request: &AuthenticatedRequest) -> Result<Option<String>, Problem> {
+    request.require(Action::ManageStore)?;
+    let key = format!("{:016x}", request.api.store.rotate_keys().await?);
+    tracing::info!(key, by = %request.identity, "rotated store encryption key");
+    Ok(request.audit("StoreKey", &key, Outcome::Created).await)
 }
 
-/// `POST /torii/compact?before=REVISION`: forgets how everything was before it.
-pub(crate) async fn compact(call: AuthenticatedRequest) -> Response {
-    if call.method != Method::POST {
-        return http_errors::no_method("POST");
+/// `POST /torii/compact?before=REVISION`: discards the history before a revision.
+pub(crate) async fn compact(request: AuthenticatedRequest) -> Response {
+    if request.method != Method::POST {
+        return http_errors::method_not_allowed("POST");
     }
-    compacted(&call)
+    try_compact(&request)
         .await
         .unwrap_or_else(IntoResponse::into_response)
 }
 
-async fn compacted(call: &AuthenticatedRequest) -> Result<Response, Problem> {
-    call.require(Action::ManageStore)?;
-    let before = call.parameter("before").and_then(|text| text.parse().ok());
+async fn try_compact(request: &AuthenticatedRequest) -> Result<Response, Problem> {
+    request.require(Action::ManageStore)?;
+    let before = request
+        .parameter("before")
+        .and_then(|text| text.parse().ok());
     let before = before.ok_or_else(|| {
-        Problem::invalid_field(title::REQUEST, "before", "must be a revision, a number")
+        Problem::invalid_field(title::REQUEST, "before", "must be a revision number")
     })?;
-    let by = call.identity.to_string();
-    call.api.store.compact(Revision(before), &by).await?;
-    let (oldest, newest) = call.api.store.kept();
-    let kept = serde_json::json!({"oldest": oldest, "newest": newest});
-    Ok(stamped(json::response(StatusCode::OK, &kept), newest))
+    let actor = request.identity.to_string();
+    request.api.store.compact(Revision(before), &actor).await?;
+    let (oldest, newest) = request.api.store.retained_range();
+    let retained = serde_json::json!({"oldest": oldest, "newest": newest});
+    Ok(with_revision(
+        json::response(StatusCode::OK, &retained),
+        newest,
+    ))
 }

@@ -1,6 +1,8 @@
-//! Authentication for REST: a user token in `Authorization`, or nobody. Nobody gets 401, everywhere.
+//! Authenticates REST requests by the user token in `Authorization`. Requests without a valid token
+//! get 401 on every path.
 //!
-//! Trusts no address: loopback is not an identity (control-plane-api §8.2 is not copied). Decides no rights.
+//! No source address is trusted, not even loopback (unlike Kuma, control-plane-api §8.2).
+//! Authorization happens elsewhere.
 
 use axum::response::IntoResponse as _;
 use http::request::Parts;
@@ -13,53 +15,52 @@ use crate::authn::authn_layer::{Authenticator, AuthnRejection};
 use crate::server::problem::Problem;
 
 impl Authenticator for Api {
-    type Proof = Principal;
+    type Principal = Principal;
 
-    fn prove(&self, head: &Parts) -> Result<Principal, Box<AuthnRejection>> {
+    fn authenticate(&self, head: &Parts) -> Result<Principal, Box<AuthnRejection>> {
         let keys = self.keys.load();
         if keys.signing_key(&TokenFamily::User).is_err() {
-            return Err(starting());
+            return Err(startup_rejection());
         }
-        given(&head.headers)
+        bearer_token(&head.headers)
             .ok_or(TokenError::Missing {
                 kind: TokenKind::User,
             })
             .and_then(|token| Principal::user(token, &keys, Timestamp::now()))
-            .map_err(refusal)
+            .map_err(token_rejection)
     }
 }
 
-/// The token, if there is one and no more.
-fn given(headers: &HeaderMap) -> Option<&str> {
-    let mut given = headers.get_all(header::AUTHORIZATION).iter();
-    let (Some(value), None) = (given.next(), given.next()) else {
+/// Returns the bearer token if the request has exactly one `Authorization` header.
+fn bearer_token(headers: &HeaderMap) -> Option<&str> {
+    let mut values = headers.get_all(header::AUTHORIZATION).iter();
+    let (Some(value), None) = (values.next(), values.next()) else {
         return None;
     };
     value.to_str().ok().and_then(token::bearer)
 }
 
-fn starting() -> Box<AuthnRejection> {
+fn startup_rejection() -> Box<AuthnRejection> {
     let problem = Problem::unavailable(
-        "still starting: there are no keys yet to check tokens with; if it stays so, `torii global admin-token` on the node's \
-         own machine makes a way in",
+        "still starting: no token signing keys are available yet. If this persists, run `torii global admin-token` on the node's host to restore admin access",
     );
     Box::new(AuthnRejection {
-        word: "still starting",
+        label: "still starting",
         reason: problem.detail.clone(),
-        answer: problem.into_response(),
+        response: problem.into_response(),
     })
 }
 
-/// Refuses a caller who has no good token, or has none any more, with 401.
-pub(crate) fn refusal(error: TokenError) -> Box<AuthnRejection> {
-    let mut answer = Problem::unauthenticated(error.told()).into_response();
+/// Builds the 401 response for a missing, invalid, expired or revoked token.
+pub(crate) fn token_rejection(error: TokenError) -> Box<AuthnRejection> {
+    let mut response = Problem::unauthenticated(error.client_message()).into_response();
     let scheme = HeaderValue::from_static("Bearer");
-    answer
+    response
         .headers_mut()
         .insert(header::WWW_AUTHENTICATE, scheme);
     Box::new(AuthnRejection {
-        word: error.word(),
+        label: error.reason(),
         reason: error.to_string(),
-        answer,
+        response,
     })
 }

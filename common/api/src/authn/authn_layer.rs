@@ -1,7 +1,8 @@
-//! The one layer in front of every port: a caller proves who he is with the head of his request, before any of its body is
-//! read. Whoever does not is answered at once, counted, and told nothing about what there is here.
+//! Authentication middleware for all server ports.
 //!
-//! What a proof is, and the form of a refusal, are the port's: a [`Authenticator`].
+//! A client authenticates with its request headers before any of the body is read. A client that
+//! fails is rejected immediately and counted, and learns nothing about the available routes. Each
+//! port defines its credentials and its rejection format by implementing [`Authenticator`].
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -10,61 +11,72 @@ use axum::response::Response;
 use http::request::Parts;
 use torii_runtime::{PeerInfo, RejectionLog};
 
-/// A caller who is not let in.
+/// A failed authentication attempt.
 #[derive(Debug)]
 pub struct AuthnRejection {
-    /// Why, in a few fixed words: refused calls are counted by them.
-    pub word: &'static str,
-    /// Why, for the operator's log.
+    /// Short constant reason, used as a metric label.
+    pub label: &'static str,
+    /// Detailed reason for the log.
     pub reason: String,
-    /// Response to the caller.
-    pub answer: Response,
+    /// Response to send to the client.
+    pub response: Response,
 }
 
-/// Judges the callers of a port.
+/// Authenticates the requests on one port.
 pub trait Authenticator: Clone + Send + Sync + 'static {
-    /// Proof that handlers find in the request's extensions; only a verification makes one.
-    type Proof: Clone + Send + Sync + 'static;
+    /// The authenticated caller, which is added to the request extensions. Only successful
+    /// verification may construct one.
+    type Principal: Clone + Send + Sync + 'static;
 
-    /// Judges a caller by the head of his request.
+    /// Authenticates a request by its headers.
     ///
     /// # Errors
-    /// The refusal, in the form of the port's protocol.
-    fn prove(&self, head: &Parts) -> Result<Self::Proof, Box<AuthnRejection>>;
+    /// Returns a rejection in the format of the port's protocol.
+    fn authenticate(&self, head: &Parts) -> Result<Self::Principal, Box<AuthnRejection>>;
 }
 
 #[derive(Clone)]
-struct Door<D> {
-    keeper: D,
-    refusals: RejectionLog,
+struct AuthnState<D> {
+    authenticator: D,
+    rejections: RejectionLog,
 }
 
-/// Puts the door in front of all that a router serves, unknown paths included. Refused callers go to `refusals`.
-pub fn prove_first<D: Authenticator>(router: Router, keeper: D, refusals: RejectionLog) -> Router {
-    let door = Door { keeper, refusals };
-    let guarded = router.layer(middleware::from_fn_with_state(door, pass::<D>));
-    Router::new().fallback_service(guarded)
+/// Requires authentication for every request to `router`, including unknown paths. Failures are
+/// recorded in `rejections`.
+pub fn require_authentication<D: Authenticator>(
+    router: Router,
+    authenticator: D,
+    rejections: RejectionLog,
+) -> Router {
+    let state = AuthnState {
+        authenticator,
+        rejections,
+    };
+    let authenticated = router.layer(middleware::from_fn_with_state(state, authn_middleware::<D>));
+    Router::new().fallback_service(authenticated)
 }
 
-async fn pass<D: Authenticator>(
-    State(door): State<Door<D>>,
+async fn authn_middleware<D: Authenticator>(
+    State(state): State<AuthnState<D>>,
     request: Request,
     next: Next,
 ) -> Response {
     let (mut head, body) = request.into_parts();
     let peer = head.extensions.get::<PeerInfo>();
-    match door.keeper.prove(&head) {
-        Ok(proof) => {
+    match state.authenticator.authenticate(&head) {
+        Ok(principal) => {
             if let Some(peer) = peer {
-                peer.proved();
+                peer.mark_authenticated();
             }
-            head.extensions.insert(proof);
+            head.extensions.insert(principal);
             next.run(Request::from_parts(head, body)).await
         }
-        Err(refusal) => {
+        Err(rejection) => {
             let remote = peer.map(|peer| peer.remote);
-            door.refusals.note(refusal.word, remote, &refusal.reason);
-            refusal.answer
+            state
+                .rejections
+                .record(rejection.label, remote, &rejection.reason);
+            rejection.response
         }
     }
 }

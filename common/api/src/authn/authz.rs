@@ -1,4 +1,5 @@
-//! Rights that operations of the API need; whether a caller has one is `torii_auth`'s one table.
+//! Maps API operations to the permissions that they require. The permission table is in
+//! `torii_auth`.
 
 use torii_auth::{Action, Identity};
 use torii_resource::redact::RedactionMode;
@@ -6,30 +7,31 @@ use torii_resource::{Access, Descriptor};
 
 use crate::server::problem::Problem;
 
-/// Refuses a caller who may not: 401 for nobody, 403 for others.
+/// Checks a permission. Fails with 401 for anonymous callers and 403 otherwise.
 pub(crate) fn check(identity: &Identity, action: Action) -> Result<(), Problem> {
     torii_auth::check(identity, action).map_err(Problem::from)
 }
 
-/// Refuses a caller who may not read resources of a kind.
-pub(crate) fn read(identity: &Identity, kind: &Descriptor) -> Result<(), Problem> {
-    check(identity, Action::ReadResource(kind.access)).map_err(|problem| named(problem, kind))
+/// Checks that the caller may read resources of a kind.
+pub(crate) fn check_read(identity: &Identity, kind: &Descriptor) -> Result<(), Problem> {
+    check(identity, Action::ReadResource(kind.access)).map_err(|problem| with_kind(problem, kind))
 }
 
-/// Refuses a caller who may not write resources of a kind.
-pub(crate) fn write(identity: &Identity, kind: &Descriptor) -> Result<(), Problem> {
-    check(identity, Action::WriteResource(kind.access)).map_err(|problem| named(problem, kind))
+/// Checks that the caller may write resources of a kind.
+pub(crate) fn check_write(identity: &Identity, kind: &Descriptor) -> Result<(), Problem> {
+    check(identity, Action::WriteResource(kind.access)).map_err(|problem| with_kind(problem, kind))
 }
 
-/// Private keys in resources that everybody reads are shown to those who may read Secrets.
-pub(crate) fn private_keys(identity: &Identity) -> RedactionMode {
+/// Returns the caller's redaction mode. Inline private keys are visible only to callers who may
+/// read Secrets.
+pub(crate) fn redaction_mode(identity: &Identity) -> RedactionMode {
     match torii_auth::check(identity, Action::ReadResource(Access::Admin)) {
         Ok(()) => RedactionMode::Shown,
         Err(_) => RedactionMode::Masked,
     }
 }
 
-fn named(problem: Problem, kind: &Descriptor) -> Problem {
+fn with_kind(problem: Problem, kind: &Descriptor) -> Problem {
     Problem {
         detail: format!("{} (type {:?})", problem.detail, kind.name),
         ..problem

@@ -1,5 +1,7 @@
-//! PURE: nobody takes his own way in away. A write of users' signing keys or of their revocation list is refused when the
-//! writer's token would not be good afterwards, or no new one could be made: he could not even undo it.
+//! Prevents admin lockout.
+//!
+//! A write to the user token signing keys or revocation list is rejected if it would invalidate the
+//! caller's token or leave no key to issue new ones. The caller could not undo such a write.
 
 use jiff::Timestamp;
 use torii_auth::{Identity, KeyRing, Principal, TokenError, TokenFamily};
@@ -8,30 +10,33 @@ use torii_resource::{Kind as _, Resource, ResourceKey, Stamp};
 use torii_store::{Change, View};
 
 use crate::resources::projected_state::ProjectedState;
-use crate::resources::system_change::as_it_is;
+use crate::resources::system_change::assert_unchanged;
 
-/// Whether a resource decides who gets in.
-pub(crate) fn concerns(key: &ResourceKey) -> bool {
-    matches!(TokenFamily::of_resource(key), Some((TokenFamily::User, _)))
+/// Returns whether a resource is a user token key or revocation list.
+pub(crate) fn affects_user_auth(key: &ResourceKey) -> bool {
+    matches!(
+        TokenFamily::from_resource_key(key),
+        Some((TokenFamily::User, _))
+    )
 }
 
-/// Conditions for the commit: the users' keys and revocation lists that the write leaves alone must still be as they are now,
-/// so that two writers do not take each other's way in away.
+/// Checks that a write does not lock out `writer`.
 ///
-/// `writer` is who would do it.
+/// Returns preconditions for the user token keys and revocation lists that the write leaves
+/// unchanged, so that two concurrent writers cannot lock each other out.
 ///
 /// # Errors
-/// Why the writer, or anybody, could not get in afterwards, and how to do it right.
-pub(crate) fn kept(
+/// Returns why the write would cause a lockout, and how to make the change safely.
+pub(crate) fn check(
     view: &View,
     after: &ProjectedState<'_>,
     writer: &Principal,
     now: Timestamp,
 ) -> Result<Vec<Change>, String> {
     let secrets = after.list_in(GlobalSecret::DESCRIPTOR.name, "");
-    let users: Vec<Resource> = secrets
+    let user_secrets: Vec<Resource> = secrets
         .into_iter()
-        .filter(|(key, _)| concerns(key))
+        .filter(|(key, _)| affects_user_auth(key))
         .map(|(key, spec)| Resource {
             key: key.clone(),
             labels: [].into(),
@@ -40,40 +45,43 @@ pub(crate) fn kept(
             modified: Stamp::default(),
         })
         .collect();
-    let keys = KeyRing::from_resources(&users);
-    let written = |key: &ResourceKey| {
+    let keys = KeyRing::from_resources(&user_secrets);
+    let is_modified = |key: &ResourceKey| {
         let stored = view.get(key).map(|stored| &*stored.spec);
         after.get(key) != stored
     };
-    if let Some(bad) = keys.problems().find(|bad| written(&bad.resource)) {
-        return Err(format!("it would not be a key: {}", bad.reason));
+    if let Some(problem) = keys
+        .problems()
+        .find(|problem| is_modified(&problem.resource))
+    {
+        return Err(format!("invalid key: {}", problem.reason));
     }
     if keys.signing_key(&TokenFamily::User).is_err() {
         return Err(format!(
-            "no key would be left to sign users' tokens with: {ROTATE}"
+            "no user token signing key would remain: {ROTATION_HINT}"
         ));
     }
     if matches!(writer.identity(), Identity::User { .. }) {
-        writer.holds(&keys, now).map_err(|error| explain(&error))?;
+        writer
+            .revalidate(&keys, now)
+            .map_err(|error| lockout_message(&error))?;
     }
-    let unchanged = users.iter().filter_map(|user| {
-        let stored = view.get(&user.key)?;
-        (stored.spec == user.spec).then(|| as_it_is(stored))
+    let unchanged = user_secrets.iter().filter_map(|secret| {
+        let stored = view.get(&secret.key)?;
+        (stored.spec == secret.spec).then(|| assert_unchanged(stored))
     });
     Ok(unchanged.collect())
 }
 
-const ROTATE: &str = "first add a key with the next number, make a new token with `torii generate user-token` and use it \
-                      (`--token-file`), then take the old key away";
+const ROTATION_HINT: &str = "add a key with the next serial number, issue a new token with `torii generate user-token`, switch to it (`--token-file`), and then remove the old key";
 
-fn explain(error: &TokenError) -> String {
+fn lockout_message(error: &TokenError) -> String {
     match error {
         TokenError::Revoked { id, .. } => format!(
-            "your own token ({id}) would be refused afterwards: let another admin revoke it, or do it with a new one"
+            "this would revoke your own token ({id}): have another admin revoke it, or use a different token"
         ),
         _ => format!(
-            "your own token, and every other of the same key, would be refused afterwards. In an import, leave this document \
-             out or give it the next number. To change keys, {ROTATE}"
+            "this would invalidate your own token and all others signed with the same key. In an import, omit this document or give it the next serial number. To rotate keys, {ROTATION_HINT}"
         ),
     }
 }

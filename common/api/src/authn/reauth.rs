@@ -1,37 +1,40 @@
-//! Looking again: what ends an answer that lasts, such as a feed or a stream, when its caller would not be let in any more.
+//! Re-authenticates long-lived streams, so that they end when the client's token expires or is
+//! revoked.
 
 use torii_auth::{Principal, TokenError};
 
 use crate::tokens::keys::TokenKeys;
 
-/// Why a caller has to go.
+/// Why a stream must be closed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReauthError {
-    /// His token has ended or was revoked, or its key is gone.
+    /// The token expired or was revoked, or its signing key was deleted.
     #[error("{0}")]
     Token(TokenError),
-    /// Nobody can say any more whether the token is good: the store has stopped, and the process is about to.
-    #[error("this control plane stops; connect again")]
+    /// The token can no longer be checked because the store has stopped and the process is shutting
+    /// down.
+    #[error("the control plane is shutting down; reconnect")]
     Stopped,
 }
 
-/// Returns when a caller would not be let in any more, with the reason: at once when keys change, and at the very end of his
-/// token. To be waited for beside whatever is served to him.
-pub async fn ended(proof: Principal, keys: TokenKeys) -> ReauthError {
+/// Waits until the principal's token is no longer valid and returns the reason. Checks on every key
+/// change and at the token's expiry. Run it concurrently with the stream.
+pub async fn wait_until_invalid(principal: Principal, keys: TokenKeys) -> ReauthError {
     let mut changes = keys.changes().subscribe();
     loop {
-        // Before it is asked: what changes in between is seen in the next round.
+        // Reset before checking, so that a concurrent change triggers another iteration.
         changes.mark_unchanged();
         let now = jiff::Timestamp::now();
-        if let Err(error) = proof.holds(&keys.load(), now) {
+        if let Err(error) = principal.revalidate(&keys.load(), now) {
             return ReauthError::Token(error);
         }
         let expiry = async {
-            match proof.expires() {
-                // A span that no duration can say is for ever. A clock that is behind is asked again.
+            match principal.expires() {
+                // An unrepresentable duration means forever. If the wall clock lags, the next
+                // iteration checks again.
                 Some(at) => {
-                    let left = std::time::Duration::try_from(at.duration_since(now));
-                    tokio::time::sleep(left.unwrap_or(std::time::Duration::MAX)).await;
+                    let remaining = std::time::Duration::try_from(at.duration_since(now));
+                    tokio::time::sleep(remaining.unwrap_or(std::time::Duration::MAX)).await;
                 }
                 None => std::future::pending().await,
             }

@@ -1,4 +1,4 @@
-//! A request as handlers take it: who asks, what for, and the whole body.
+//! Axum extractor for an authenticated request with a buffered body.
 
 use axum::body::Body;
 use axum::extract::{FromRequest, Query, Request};
@@ -13,79 +13,91 @@ use torii_resource::ResourceKey;
 use torii_store::{AdminOperation, Outcome};
 
 use crate::api::Api;
-use crate::authn::authenticate::refusal;
+use crate::authn::authenticate::token_rejection;
 use crate::authn::authz;
-use crate::authn::reauth::ended;
+use crate::authn::reauth::wait_until_invalid;
 use crate::resources::write::CommittedWrite;
 use crate::server::problem::Problem;
 
-/// An authenticated request with its body in memory.
+/// An authenticated request whose body has been read into memory.
 #[derive(Debug)]
 pub struct AuthenticatedRequest {
-    /// The API's parts.
+    /// Shared API state.
     pub api: Api,
-    /// Proof of who the caller is.
-    pub proof: Principal,
-    /// The same, for rights and the audit.
+    /// The authenticated caller.
+    pub principal: Principal,
+    /// The caller's identity, for authorization and the audit log.
     pub identity: Identity,
-    /// Method.
+    /// HTTP method.
     pub method: Method,
     /// Path and query.
     pub uri: Uri,
-    /// Headers.
+    /// Request headers.
     pub headers: HeaderMap,
-    /// The query, decoded, in the order given.
+    /// Decoded query parameters, in request order.
     pub query: Vec<(String, String)>,
-    /// The body; at most [`Api::BODY_LIMIT`] bytes.
+    /// Request body of at most [`Api::BODY_LIMIT`] bytes.
     pub body: Bytes,
 }
 
 impl AuthenticatedRequest {
-    /// The first value of a query parameter.
+    /// Returns the first value of a query parameter.
     pub fn parameter(&self, name: &str) -> Option<&str> {
         let pair = self.query.iter().find(|(key, _)| key == name);
         pair.map(|(_, value)| value.as_str())
     }
 
-    /// Refuses the caller unless the one table of rights lets it.
+    /// Checks that the caller is authorized for `action`.
     ///
     /// # Errors
-    /// 403, or 401 for nobody.
+    /// Returns 403 if permission is denied, or 401 if the caller is anonymous.
     pub fn require(&self, action: Action) -> Result<(), Problem> {
         authz::check(&self.identity, action)
     }
 
-    /// Ends an answer that lasts when the caller would not be let in any more, or this process stops.
-    pub fn while_allowed<S: Stream>(&self, answer: S) -> impl Stream<Item = S::Item> + use<S> {
-        let ended = Box::pin(ended(self.proof.clone(), self.api.keys.clone()));
-        answer
+    /// Terminates a long-lived response when the caller's token expires or is revoked, or on
+    /// shutdown.
+    pub fn while_authorized<S: Stream>(&self, stream: S) -> impl Stream<Item = S::Item> + use<S> {
+        let ended = Box::pin(wait_until_invalid(
+            self.principal.clone(),
+            self.api.keys.clone(),
+        ));
+        stream
             .take_until(ended)
             .take_until(self.api.stop.clone().cancelled_owned())
     }
 
-    /// Waits until a second machine has what the caller has written, where the store is on one; not for callers who can write it again
-    /// (`Prefer: wait=0`). Returns what the caller is to be told when none has it.
-    pub(crate) async fn second_copy<'a>(
+    /// Waits until a second replica has the written resources, if the store runs on a single node.
+    /// Clients that can repeat their writes skip the wait with `Prefer: wait=0`. Returns a warning
+    /// for the client if no replica has them.
+    pub(crate) async fn wait_for_replica<'a>(
         &self,
         written: impl Iterator<Item = (&'a ResourceKey, &'a CommittedWrite)>,
     ) -> Option<String> {
-        let copy = self.api.second_copy.as_ref()?;
+        let barrier = self.api.replication_barrier.as_ref()?;
         let preferences = self.headers.get_all("prefer").iter();
         let mut preferences = preferences.filter_map(|value| value.to_str().ok());
-        if preferences.any(|value| value.split([',', ';']).any(|one| one.trim() == "wait=0")) {
+        if preferences.any(|value| {
+            value
+                .split([',', ';'])
+                .any(|preference| preference.trim() == "wait=0")
+        }) {
             return None;
         }
-        let written = written.map(|(key, one)| (key.clone(), one.modified));
-        copy.made(written.collect()).await
+        let written = written.map(|(key, write)| (key.clone(), write.modified));
+        barrier.wait_for_replica(written.collect()).await
     }
 
-    /// Notes in the audit what the caller has done to the store itself, e.g. `StoreKey 00ff… created`. It is done: when it
-    /// cannot be noted, the answer has to carry the warning that this returns.
-    pub async fn note(&self, kind: &str, name: &str, outcome: Outcome) -> Option<String> {
-        let deed = AdminOperation::new(self.identity.to_string(), kind, name, outcome);
-        let error = self.api.store.note(deed).await.err()?;
-        tracing::warn!(kind, name, by = %self.identity, %error, "not in the audit");
-        Some(format!("it is done, but not in the audit: {error}"))
+    /// Records a completed admin operation in the audit log, such as `StoreKey 00ff… created`. If
+    /// recording fails, returns a warning that the response must include, because the operation has
+    /// already taken effect.
+    pub async fn audit(&self, kind: &str, name: &str, outcome: Outcome) -> Option<String> {
+        let operation = AdminOperation::new(self.identity.to_string(), kind, name, outcome);
+        let error = self.api.store.record_audit(operation).await.err()?;
+        tracing::warn!(kind, name, by = %self.identity, %error, "failed to write audit record");
+        Some(format!(
+            "the operation succeeded, but was not recorded in the audit log: {error}"
+        ))
     }
 }
 
@@ -94,23 +106,24 @@ impl FromRequest<Api> for AuthenticatedRequest {
 
     async fn from_request(request: Request, api: &Api) -> Result<Self, Self::Rejection> {
         let (mut parts, body) = request.into_parts();
-        // No proof means that the request came past the door: refused, never anonymous.
-        let proof = parts
+        // A missing principal means that the request bypassed the authentication layer. Reject it;
+        // never treat it as anonymous.
+        let principal = parts
             .extensions
             .remove::<Principal>()
             .ok_or_else(|| Problem::unauthenticated("Unauthenticated").into_response())?;
         let Query(query) = Query::<Vec<(String, String)>>::try_from_uri(&parts.uri)
-            .map_err(|_| Problem::bad_request("the query is not valid").into_response())?;
-        let body = read(body).await.map_err(IntoResponse::into_response)?;
-        // It may have taken its time, and the token may have been revoked meanwhile: or its owner would have begun to make himself
-        // another one before.
-        proof
-            .holds(&api.keys.load(), Timestamp::now())
-            .map_err(|error| refusal(error).answer)?;
+            .map_err(|_| Problem::bad_request("invalid query string").into_response())?;
+        let body = read_body(body).await.map_err(IntoResponse::into_response)?;
+        // Re-authenticate after reading the body. Otherwise a client could start a token request,
+        // stall the body until its own token is revoked, and still receive a new token.
+        principal
+            .revalidate(&api.keys.load(), Timestamp::now())
+            .map_err(|error| token_rejection(error).response)?;
         Ok(Self {
             api: api.clone(),
-            identity: proof.identity().clone(),
-            proof,
+            identity: principal.identity().clone(),
+            principal,
             method: parts.method,
             uri: parts.uri,
             headers: parts.headers,
@@ -120,12 +133,10 @@ impl FromRequest<Api> for AuthenticatedRequest {
     }
 }
 
-async fn read(body: Body) -> Result<Bytes, Problem> {
+async fn read_body(body: Body) -> Result<Bytes, Problem> {
     match Limited::new(body, Api::BODY_LIMIT).collect().await {
         Ok(collected) => Ok(collected.to_bytes()),
         Err(error) if error.is::<LengthLimitError>() => Err(Problem::too_large(Api::BODY_LIMIT)),
-        Err(_) => Err(Problem::bad_request(
-            "the body could not be read to its end",
-        )),
+        Err(_) => Err(Problem::bad_request("failed to read the request body")),
     }
 }

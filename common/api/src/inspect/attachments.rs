@@ -1,5 +1,5 @@
-//! Places where policies govern a proxy beside an application (control-plane-api §9.1): the proxy itself, its inbounds, its
-//! outbounds, and the services that it sends to. PURE.
+//! Computes where policies attach to a sidecar: the proxy itself, its inbounds, its outbounds and
+//! its upstream services (control-plane-api §9.1).
 
 use serde_json::{Map, Value};
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
@@ -7,15 +7,15 @@ use torii_resource::ResourceKey;
 use torii_resource::policy::{self, Policy};
 use torii_resource::tags::{SERVICE, Tags};
 
-use super::tables::{PolicyTable, PolicyTables, tags_of};
+use super::tables::{PolicyTable, PolicyTables, proxy_tags};
 
-/// Address of an outbound that names none.
+/// Default address of an outbound.
 const LOOPBACK: &str = "127.0.0.1";
 
-/// A place, with the policies that are in force there. Compared as Kuma sorts them.
+/// An attachment point and the policies in effect there. Ordered as in Kuma.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Attachment {
-    sort: &'static str,
+    kind: &'static str,
     name: String,
     service: String,
     /// Never empty.
@@ -23,74 +23,75 @@ pub(super) struct Attachment {
 }
 
 impl Attachment {
-    /// The place alone, in Kuma's form.
-    pub(super) fn place(self) -> Map<String, Value> {
+    /// Returns the attachment point, without its policies, in Kuma's format.
+    pub(super) fn into_json(self) -> Map<String, Value> {
         let fields = [
-            ("type", self.sort.to_owned()),
+            ("type", self.kind.to_owned()),
             ("name", self.name),
             ("service", self.service),
         ];
-        let given = fields.into_iter().filter(|(_, value)| !value.is_empty());
-        given
+        let non_empty = fields.into_iter().filter(|(_, value)| !value.is_empty());
+        non_empty
             .map(|(field, value)| (field.to_owned(), Value::from(value)))
             .collect()
     }
 }
 
-/// All places of a proxy where something governs it, in order.
+/// Returns a proxy's attachment points that have at least one policy, sorted.
 pub(super) fn attachments(tables: &PolicyTables, networking: &Networking) -> Vec<Attachment> {
-    let tags = tags_of(networking);
+    let tags = proxy_tags(networking);
     let proxy: Vec<&Tags> = tags.iter().collect();
     let mut found = vec![Attachment {
-        sort: "dataplane",
+        kind: "dataplane",
         policies: tables.trace(&proxy).cloned().into_iter().collect(),
         ..Attachment::default()
     }];
     for inbound in &networking.inbound {
-        let address = named(&inbound.address, &networking.address);
+        let address = address_or(&inbound.address, &networking.address);
         let workload = match inbound.service_port {
             0 => inbound.port,
             port => port,
         };
         found.push(Attachment {
-            sort: "inbound",
+            kind: "inbound",
             name: format!("{address}:{}:{workload}", inbound.port),
             service: inbound.tags.get(SERVICE).cloned().unwrap_or_default(),
-            policies: of_inbound(tables, &inbound.tags),
+            policies: inbound_policies(tables, &inbound.tags),
         });
     }
     for outbound in &networking.outbound {
         let Some(service) = outbound.tags.get(SERVICE) else {
             continue;
         };
-        let governing = |kinds: &[&dyn PolicyTable]| {
+        let matching = |kinds: &[&dyn PolicyTable]| {
             let policies = kinds.iter();
-            let policies = policies.filter_map(|kind| kind.of_service(&proxy, service));
+            let policies = policies.filter_map(|kind| kind.for_service(&proxy, service));
             policies.cloned().collect()
         };
-        let address = named(&outbound.address, LOOPBACK);
+        let address = address_or(&outbound.address, LOOPBACK);
         found.push(Attachment {
-            sort: "outbound",
+            kind: "outbound",
             name: format!("{address}:{}", outbound.port),
             service: service.clone(),
-            policies: governing(&tables.of_outbounds()),
+            policies: matching(&tables.outbound_kinds()),
         });
         found.push(Attachment {
-            sort: "service",
+            kind: "service",
             name: service.clone(),
             service: service.clone(),
-            policies: governing(&tables.of_services()),
+            policies: matching(&tables.service_kinds()),
         });
     }
-    found.retain(|one| !one.policies.is_empty());
+    found.retain(|attachment| !attachment.policies.is_empty());
     found.sort();
-    // Several outbounds lead to one service.
+    // Several outbounds can target the same service.
     found.dedup();
     found
 }
 
-/// Policies of an inbound: one TrafficPermission decides who gets in, of the others all that match act.
-fn of_inbound(tables: &PolicyTables, tags: &Tags) -> Vec<ResourceKey> {
+/// Returns the policies of an inbound: the best-matching TrafficPermission, and all matching
+/// policies of the other kinds.
+fn inbound_policies(tables: &PolicyTables, tags: &Tags) -> Vec<ResourceKey> {
     fn keys<K: torii_resource::Kind>(policies: Vec<&Policy<K>>) -> Vec<ResourceKey> {
         policies.iter().map(|policy| policy.key.clone()).collect()
     }
@@ -103,6 +104,6 @@ fn of_inbound(tables: &PolicyTables, tags: &Tags) -> Vec<ResourceKey> {
     .concat()
 }
 
-fn named<'a>(address: &'a str, other: &'a str) -> &'a str {
-    if address.is_empty() { other } else { address }
+fn address_or<'a>(address: &'a str, default: &'a str) -> &'a str {
+    if address.is_empty() { default } else { address }
 }

@@ -1,4 +1,4 @@
-//! The forms that all overviews have in common. PURE.
+//! JSON building blocks shared by all overviews.
 
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
@@ -7,8 +7,8 @@ use torii_resource::redact::RedactionMode;
 
 use crate::resources::redact;
 
-/// Fields of a document's metadata; all others are of its spec.
-const META: [&str; 6] = [
+/// Metadata fields of a resource. All other fields belong to its spec.
+const METADATA_FIELDS: [&str; 6] = [
     "type",
     "mesh",
     "name",
@@ -17,12 +17,13 @@ const META: [&str; 6] = [
     "labels",
 ];
 
-/// A resource's metadata under the type of its overview, its spec in a field of its own, and its insight, if there is one.
+/// Builds an overview: the resource's metadata with the overview type, its spec under `field`, and
+/// its insight, if any.
 pub(super) fn overview(resource: &Resource, field: &str, insight: Option<Value>) -> Value {
     let Value::Object(mut fields) = redact::universal(resource, RedactionMode::Masked) else {
         return Value::Null;
     };
-    let mut document = meta(&mut fields);
+    let mut document = take_metadata(&mut fields);
     document.insert(
         "type".to_owned(),
         format!("{}Overview", resource.key.kind.as_str()).into(),
@@ -35,7 +36,7 @@ pub(super) fn overview(resource: &Resource, field: &str, insight: Option<Value>)
     document.into()
 }
 
-/// The document of something that is known of a mesh, and is no resource itself.
+/// Builds the metadata of an insight that is derived from a mesh and not stored as a resource.
 pub(super) fn insight(kind: &str, mesh: &Resource, name: &str) -> Map<String, Value> {
     let mut document = Map::new();
     document.insert("type".to_owned(), kind.into());
@@ -49,22 +50,22 @@ pub(super) fn insight(kind: &str, mesh: &Resource, name: &str) -> Map<String, Va
     document
 }
 
-/// A resource without its spec.
+/// Returns a resource without its spec.
 pub(super) fn metadata(resource: &Resource) -> Value {
     match redact::universal(resource, RedactionMode::Masked) {
-        Value::Object(mut fields) => meta(&mut fields).into(),
+        Value::Object(mut fields) => take_metadata(&mut fields).into(),
         other => other,
     }
 }
 
-fn meta(fields: &mut Map<String, Value>) -> Map<String, Value> {
-    let taken = META.iter();
-    taken
+fn take_metadata(fields: &mut Map<String, Value>) -> Map<String, Value> {
+    let names = METADATA_FIELDS.iter();
+    names
         .filter_map(|name| fields.remove_entry(*name))
         .collect()
 }
 
-/// A number in all, and by health. Kuma writes no zeros.
+/// Proxy counts by health. Zeros are omitted from the JSON, as in Kuma.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Count {
     pub(super) online: usize,
@@ -76,7 +77,7 @@ pub(super) struct Count {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Health {
     Online,
-    /// Some of its inbounds are out of use.
+    /// Some of its inbounds are not ready.
     Degraded,
     Offline,
 }
@@ -94,27 +95,27 @@ impl Count {
         self.online + self.degraded + self.offline
     }
 
-    pub(super) fn document(self) -> Value {
-        let parts = [
+    pub(super) fn to_json(self) -> Value {
+        let counts = [
             ("total", self.total()),
             ("online", self.online),
             ("partiallyDegraded", self.degraded),
             ("offline", self.offline),
         ];
-        numbers(parts)
+        non_zero_counts(counts)
     }
 }
 
-/// An object of numbers, without those that are zero.
-pub(super) fn numbers<'a>(parts: impl IntoIterator<Item = (&'a str, usize)>) -> Value {
-    let parts = parts.into_iter().filter(|(_, number)| *number > 0);
-    let parts: Map<_, _> = parts
+/// Builds a JSON object from the non-zero counts.
+pub(super) fn non_zero_counts<'a>(counts: impl IntoIterator<Item = (&'a str, usize)>) -> Value {
+    let counts = counts.into_iter().filter(|(_, number)| *number > 0);
+    let counts: Map<_, _> = counts
         .map(|(name, number)| (name.to_owned(), json!(number)))
         .collect();
-    parts.into()
+    counts.into()
 }
 
-/// A time in milliseconds since 1970 as Kuma writes it.
+/// Formats milliseconds since the Unix epoch as Kuma does.
 pub(super) fn time(unix_ms: u64) -> Value {
     let time = i64::try_from(unix_ms)
         .ok()

@@ -1,4 +1,4 @@
-//! Choice of the MeshGateway that a builtin gateway's proxy uses. PURE.
+//! Selects the MeshGateway for a builtin gateway proxy.
 
 use std::cmp::Reverse;
 
@@ -14,15 +14,16 @@ use torii_store::View;
 pub(super) struct Gateways<'a>(Vec<(&'a Resource, Spec)>);
 
 impl<'a> Gateways<'a> {
-    pub(super) fn of(view: &'a View, mesh: &str) -> Self {
+    pub(super) fn for_mesh(view: &'a View, mesh: &str) -> Self {
         let gateways = view.list_in(MeshGateway::DESCRIPTOR.name, mesh);
         let decoded = gateways
             .filter_map(|gateway| Some((&**gateway, gateway.decode::<MeshGateway>().ok()?)));
         Self(decoded.collect())
     }
 
-    /// The one that selects the proxy most specifically; of equals the newest, then the first by name. `None`: it is no
-    /// builtin gateway, or none selects it.
+    /// Returns the MeshGateway that selects the proxy most specifically. Ties go to the newest,
+    /// then to the first by name. Returns `None` if the proxy is not a builtin gateway or nothing
+    /// selects it.
     pub(super) fn used_by(&self, networking: &Networking) -> Option<(&'a ResourceKey, &Spec)> {
         let proxy = networking.gateway.as_ref()?;
         if proxy.r#type() != GatewayType::Builtin {
@@ -30,10 +31,10 @@ impl<'a> Gateways<'a> {
         }
         let selecting = self.0.iter().filter_map(|(resource, spec)| {
             let name = Reverse(resource.key.name.as_str());
-            let place = (rank(spec, &proxy.tags)?, resource.created, name);
-            Some((place, (&resource.key, spec)))
+            let order = (rank(spec, &proxy.tags)?, resource.created, name);
+            Some((order, (&resource.key, spec)))
         });
-        let used = selecting.max_by(|(one, _), (other, _)| one.cmp(other));
+        let used = selecting.max_by(|(a, _), (b, _)| a.cmp(b));
         used.map(|(_, used)| used)
     }
 }

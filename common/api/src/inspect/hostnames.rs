@@ -1,4 +1,4 @@
-//! `GET /torii/names`: each name that applications may ask for, its address, and who gives it.
+//! `GET /torii/hostnames`: lists the mesh hostnames with their VIPs, providers and conflicts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,117 +19,140 @@ use torii_vip::{ConflictReason, HostnameConflict, HostnameProvider, HostnameSour
 
 use crate::authn::request::AuthenticatedRequest;
 use crate::resources::plan::{WriteIntent, WriteOp};
-use crate::resources::read::{stamped, view};
+use crate::resources::read::{view, with_revision};
 use crate::resources::vip_changes;
 use crate::server::http_errors;
 use crate::server::json;
 use crate::server::problem::Problem;
 
-pub(crate) async fn read(call: AuthenticatedRequest) -> Response {
-    if call.method != Method::GET {
-        return http_errors::no_method("GET");
+pub(crate) async fn read(request: AuthenticatedRequest) -> Response {
+    if request.method != Method::GET {
+        return http_errors::method_not_allowed("GET");
     }
-    answer(&call)
+    list(&request)
         .await
         .unwrap_or_else(IntoResponse::into_response)
 }
 
-async fn answer(call: &AuthenticatedRequest) -> Result<Response, Problem> {
-    call.require(Action::ReadResource(Access::Open))?;
-    let view = view(call).await?;
+async fn list(request: &AuthenticatedRequest) -> Result<Response, Problem> {
+    request.require(Action::ReadResource(Access::Open))?;
+    let view = view(request).await?;
     let revision = view.revision();
-    let names = blocking_pool::run(blocking_pool::SMALL + 1, move || names(&view)).await?;
-    Ok(stamped(json::response(StatusCode::OK, &names), revision))
+    let hostnames = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, move || {
+        list_hostnames(&view)
+    })
+    .await?;
+    Ok(with_revision(
+        json::response(StatusCode::OK, &hostnames),
+        revision,
+    ))
 }
 
-/// The names that these resources want and do not have, or take from services, in words for whoever has just written them.
-pub(crate) async fn not_given(call: &AuthenticatedRequest, intents: &[WriteIntent]) -> Vec<String> {
-    let worth = |intent: &WriteIntent| matches!(&intent.what, WriteOp::Put(one) if may_clash(one));
-    if !intents.iter().any(worth) {
+/// Returns warnings for hostnames that the written resources requested but did not get, or took
+/// from a service.
+pub(crate) async fn conflict_warnings(
+    request: &AuthenticatedRequest,
+    intents: &[WriteIntent],
+) -> Vec<String> {
+    let needs_scan = |intent: &WriteIntent| matches!(&intent.op, WriteOp::Put(resource) if may_conflict(resource));
+    if !intents.iter().any(needs_scan) {
         return Vec::new();
     }
     let written = intents.iter().map(|intent| intent.key().clone()).collect();
-    // They are written, whatever becomes of these words.
-    let Ok(view) = view(call).await else {
+    // The write is already committed, so failing to compute warnings is not an error.
+    let Ok(view) = view(request).await else {
         return Vec::new();
     };
-    let lost = blocking_pool::run(blocking_pool::SMALL + 1, move || lost_by(&written, &view)).await;
-    lost.unwrap_or_default()
+    let warnings = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, move || {
+        find_conflicts(&written, &view)
+    })
+    .await;
+    warnings.unwrap_or_default()
 }
 
-/// Warns of the services of a Dataplane whose names DNS cannot carry.
-pub(crate) fn nameless(resource: &ParsedResource) -> Vec<String> {
+/// Returns a warning for each service of a Dataplane whose hostname is not a valid DNS name.
+pub(crate) fn invalid_hostname_warnings(resource: &ParsedResource) -> Vec<String> {
     if resource.key.kind.as_str() != Dataplane::DESCRIPTOR.name {
         return Vec::new();
     }
     let hosts: BTreeSet<_> = services(&resource.spec)
-        .map(|service| validation::of_service(&service))
+        .map(|service| validation::service_hostname(&service))
         .collect();
-    let hosts = hosts.iter().filter(|host| validation::name(host).is_none());
-    let reason = ConflictReason::NoName;
+    let hosts = hosts
+        .iter()
+        .filter(|host| validation::normalize(host).is_none());
+    let reason = ConflictReason::InvalidDnsName;
     hosts
-        .map(|host| format!("applications do not get the name {host}: {reason}"))
+        .map(|host| format!("applications cannot use hostname {host}: {reason}"))
         .collect()
 }
 
-/// Services of the inbounds in the spec of a Dataplane.
+/// Returns the inbound services in an encoded Dataplane spec.
 fn services(spec: &[u8]) -> impl Iterator<Item = String> + use<> {
     let spec = <Dataplane as Kind>::Spec::decode(spec).unwrap_or_default();
     let inbounds = spec.networking.unwrap_or_default().inbound.into_iter();
-    inbounds.filter_map(|mut one| one.tags.remove(SERVICE))
+    inbounds.filter_map(|mut inbound| inbound.tags.remove(SERVICE))
 }
 
-/// Services of a resource that is a Dataplane.
-fn services_of(key: &ResourceKey, view: &View) -> impl Iterator<Item = String> {
+/// Returns the services of the stored resource if it is a Dataplane.
+fn stored_services(key: &ResourceKey, view: &View) -> impl Iterator<Item = String> {
     let is_dataplane = key.kind.as_str() == Dataplane::DESCRIPTOR.name;
     let stored = view.get(key).filter(|_| is_dataplane);
-    stored.into_iter().flat_map(|one| services(&one.spec))
+    stored
+        .into_iter()
+        .flat_map(|resource| services(&resource.spec))
 }
 
-/// Whether a resource is worth a look at all names. Proxies come and go all the time: of those only such are, whose service has capitals,
-/// dots or underscores, and is not called as all are on Kubernetes. Of two services that are spelt alike, one is so.
-fn may_clash(resource: &ParsedResource) -> bool {
-    const GIVERS: [&str; 3] = [
+/// Returns whether writing a resource justifies scanning all hostnames for conflicts.
+///
+/// Dataplanes churn constantly, so they qualify only if a service name contains uppercase letters,
+/// dots or underscores and is not in Kubernetes form. When two services map to the same hostname,
+/// at least one of them has such a name.
+fn may_conflict(resource: &ParsedResource) -> bool {
+    const PROVIDER_KINDS: [&str; 3] = [
         ExternalService::DESCRIPTOR.name,
         MeshGateway::DESCRIPTOR.name,
         VirtualOutbound::DESCRIPTOR.name,
     ];
-    let is_odd = |service: String| {
-        let odd = |one: char| one.is_ascii_uppercase() || matches!(one, '.' | '_');
-        service.contains(odd) && !service.contains("_svc")
+    let is_ambiguous = |service: String| {
+        let is_special = |c: char| c.is_ascii_uppercase() || matches!(c, '.' | '_');
+        service.contains(is_special) && !service.contains("_svc")
     };
     let kind = resource.key.kind.as_str();
-    GIVERS.contains(&kind)
-        || kind == Dataplane::DESCRIPTOR.name && services(&resource.spec).any(is_odd)
+    PROVIDER_KINDS.contains(&kind)
+        || kind == Dataplane::DESCRIPTOR.name && services(&resource.spec).any(is_ambiguous)
 }
 
-fn lost_by(written: &BTreeSet<ResourceKey>, view: &View) -> Vec<String> {
-    let gives = |key: &ResourceKey| {
-        // Those give names to what others have.
-        let to_others = key.kind.as_str() == VirtualOutbound::DESCRIPTOR.name;
-        let own =
-            || HostnameSources::of(view.get(key).map(|one| &**one)) != HostnameSources::default();
-        to_others || own()
+fn find_conflicts(written: &BTreeSet<ResourceKey>, view: &View) -> Vec<String> {
+    let defines_hostnames = |key: &ResourceKey| {
+        // A VirtualOutbound generates hostnames from other resources.
+        let is_virtual_outbound = key.kind.as_str() == VirtualOutbound::DESCRIPTOR.name;
+        let has_own_hostnames = || {
+            HostnameSources::from_resources(view.get(key).map(|resource| &**resource))
+                != HostnameSources::default()
+        };
+        is_virtual_outbound || has_own_hostnames()
     };
-    // Most gateways are for those who come from outside.
-    if !written.iter().any(gives) {
+    // Most gateways serve only external clients and define no mesh hostname.
+    if !written.iter().any(defines_hostnames) {
         return Vec::new();
     }
     let sources = vip_changes::sources(view);
     let mut instances = BTreeMap::new();
     for key in written {
-        instances.extend(services_of(key, view).map(|service| ((key.mesh.as_str(), service), key)));
+        instances
+            .extend(stored_services(key, view).map(|service| ((key.mesh.as_str(), service), key)));
     }
-    // Gateways may be open to all meshes; others give names in their own.
-    let everywhere = written
+    // A cross-mesh gateway defines hostnames in all meshes, other resources only in their own.
+    let all_meshes = written
         .iter()
-        .any(|key| key.kind.as_str() == MeshGateway::DESCRIPTOR.name && gives(key));
+        .any(|key| key.kind.as_str() == MeshGateway::DESCRIPTOR.name && defines_hostnames(key));
     let meshes = view.list(Mesh::DESCRIPTOR.name);
     let meshes = meshes.map(|mesh| mesh.key.name.as_str());
-    let meshes = meshes.filter(|mesh| everywhere || written.iter().any(|key| key.mesh == *mesh));
-    let mut lost: BTreeMap<(ResourceKey, String), Vec<&str>> = BTreeMap::new();
+    let meshes = meshes.filter(|mesh| all_meshes || written.iter().any(|key| key.mesh == *mesh));
+    let mut conflicts: BTreeMap<(ResourceKey, String), Vec<&str>> = BTreeMap::new();
     for mesh in meshes {
-        let written_one = |provider: &HostnameProvider| {
+        let written_key = |provider: &HostnameProvider| {
             let key = match provider {
                 HostnameProvider::VirtualOutbound(name) => {
                     ResourceKey::of::<VirtualOutbound>(mesh, name)
@@ -143,108 +166,108 @@ fn lost_by(written: &BTreeSet<ResourceKey>, view: &View) -> Vec<String> {
                 HostnameProvider::Service(name) => {
                     (*instances.get(&(mesh, name.to_string()))?).clone()
                 }
-                HostnameProvider::Departed(_) => return None,
+                HostnameProvider::RemovedService(_) => return None,
             };
             written.contains(&key).then_some(key)
         };
-        for loss in sources.directory(mesh).losses() {
-            for (provider, words) in concerned(loss) {
-                let Some(key) = written_one(provider) else {
+        for conflict in sources.hostname_table(mesh).conflicts() {
+            for (provider, effect) in affected_providers(conflict) {
+                let Some(key) = written_key(provider) else {
                     continue;
                 };
-                let meshes = lost.entry((key, words)).or_default();
+                let meshes = conflicts.entry((key, effect)).or_default();
                 if meshes.last() != Some(&mesh) {
                     meshes.push(mesh);
                 }
             }
         }
     }
-    let lost = lost.into_iter().map(|((key, words), meshes)| {
-        format!("{key}: applications of mesh {} {words}", meshes.join(", "))
+    let conflicts = conflicts.into_iter().map(|((key, effect), meshes)| {
+        format!("{key}: applications in mesh {} {effect}", meshes.join(", "))
     });
-    lost.collect()
+    conflicts.collect()
 }
 
-/// Providers whose writers are to hear of a loss, each with what it means for applications.
-fn concerned(loss: &HostnameConflict) -> Vec<(&HostnameProvider, String)> {
+/// Returns the providers to warn about a conflict, each with its effect on applications.
+fn affected_providers(conflict: &HostnameConflict) -> Vec<(&HostnameProvider, String)> {
     let HostnameConflict {
         name,
         provider,
         reason,
         ..
-    } = loss;
-    let not_given = (provider, format!("do not get the name {name}: {reason}"));
+    } = conflict;
+    let unassigned = (provider, format!("cannot use hostname {name}: {reason}"));
     match (provider, reason) {
-        // Of several the most specific is meant to have a name.
+        // Expected: the most specific VirtualOutbound wins.
         (HostnameProvider::VirtualOutbound(_), ConflictReason::Taken(HostnameProvider::VirtualOutbound(_)))
-        // That is said when the document is read.
-        | (HostnameProvider::Service(_), ConflictReason::NoName) => Vec::new(),
-        (_, ConflictReason::Shared) => {
-            let words = format!("get to one destination alone by the name {name}: {reason}");
-            vec![(provider, words)]
+        // Already reported when the document is decoded.
+        | (HostnameProvider::Service(_), ConflictReason::InvalidDnsName) => Vec::new(),
+        (_, ConflictReason::Ambiguous) => {
+            let effect = format!("reach only one destination through hostname {name}: {reason}");
+            vec![(provider, effect)]
         }
-        (HostnameProvider::Service(_), ConflictReason::Taken(by)) => {
-            let words = format!(
-                "are led elsewhere: {by} takes the name {name} from {provider}; choose another name or port for one of them"
+        (HostnameProvider::Service(_), ConflictReason::Taken(winner)) => {
+            let effect = format!(
+                "are routed to a different destination: {winner} takes hostname {name} from {provider}; change the hostname or port of one of them"
             );
-            vec![not_given, (by, words)]
+            vec![unassigned, (winner, effect)]
         }
-        _ => vec![not_given],
+        _ => vec![unassigned],
     }
 }
 
-/// The names in a state.
-fn names(view: &View) -> HostnameList {
+/// Lists the hostnames in `view`.
+fn list_hostnames(view: &View) -> HostnameList {
     let sources = vip_changes::sources(view);
     let leases = vip_changes::leases(view);
     let meshes = view
         .list(Mesh::DESCRIPTOR.name)
         .map(|mesh| mesh.key.name.as_str());
     let meshes: BTreeSet<&str> = meshes.collect();
-    let mut served: BTreeMap<String, HostnameEntry> = BTreeMap::new();
+    let mut entries: BTreeMap<String, HostnameEntry> = BTreeMap::new();
     let mut ports: BTreeMap<(String, u16, String), Vec<String>> = BTreeMap::new();
-    let mut lost: BTreeMap<(String, u16, String, String), Vec<String>> = BTreeMap::new();
+    let mut conflicts: BTreeMap<(String, u16, String, String), Vec<String>> = BTreeMap::new();
     for mesh in meshes {
-        let directory = sources.directory(mesh);
-        for (name, known) in directory.names() {
-            served
+        let table = sources.hostname_table(mesh);
+        for (name, resolved) in table.names() {
+            entries
                 .entry(name.to_string())
                 .or_insert_with(|| HostnameEntry {
                     name: name.to_string(),
-                    addresses: leases.addresses_of_both_families(name).collect(),
+                    addresses: leases.dual_stack_addresses(name).collect(),
                     ..HostnameEntry::default()
                 });
-            if let Some(one) = served.get_mut(&**name) {
-                let new = known.aliases.iter().map(ToString::to_string);
-                let new: Vec<_> = new.filter(|alias| !one.aliases.contains(alias)).collect();
-                one.aliases.extend(new);
+            if let Some(entry) = entries.get_mut(&**name) {
+                let new = resolved.aliases.iter().map(ToString::to_string);
+                let new: Vec<_> = new.filter(|alias| !entry.aliases.contains(alias)).collect();
+                entry.aliases.extend(new);
             }
-            for (port, lead) in &known.ports {
-                let key = (name.to_string(), *port, lead.provider.to_string());
+            for (port, target) in &resolved.ports {
+                let key = (name.to_string(), *port, target.provider.to_string());
                 ports.entry(key).or_default().push(mesh.to_owned());
             }
         }
-        for loss in directory.losses() {
-            let (provider, reason) = (loss.provider.to_string(), loss.reason.to_string());
-            let key = (loss.name.clone(), loss.port, provider, reason);
-            let meshes = lost.entry(key).or_default();
-            // Of one mesh, somebody may lose a name more than once.
+        for conflict in table.conflicts() {
+            let (provider, reason) = (conflict.provider.to_string(), conflict.reason.to_string());
+            let key = (conflict.name.clone(), conflict.port, provider, reason);
+            let meshes = conflicts.entry(key).or_default();
+            // A provider can lose the same hostname more than once in one mesh.
             if meshes.last().is_none_or(|last| last != mesh) {
                 meshes.push(mesh.to_owned());
             }
         }
     }
     for ((name, port, provider), meshes) in ports {
-        if let Some(one) = served.get_mut(&name) {
-            one.ports.push(HostnamePort {
+        if let Some(entry) = entries.get_mut(&name) {
+            entry.ports.push(HostnamePort {
                 port,
                 provider,
                 meshes,
             });
         }
     }
-    let lost =
-        lost.into_iter().map(
+    let conflicts =
+        conflicts.into_iter().map(
             |((name, port, provider, reason), meshes)| UnassignedHostname {
                 name,
                 port,
@@ -254,8 +277,8 @@ fn names(view: &View) -> HostnameList {
             },
         );
     HostnameList {
-        names: served.into_values().collect(),
-        lost: lost.collect(),
+        names: entries.into_values().collect(),
+        lost: conflicts.collect(),
     }
 }
 
@@ -266,7 +289,7 @@ mod tests {
 
     use super::*;
 
-    const SITE: &str = "\
+    const MANIFESTS: &str = "\
 {type: Mesh, name: default}
 ---
 {type: Mesh, name: other}
@@ -289,9 +312,9 @@ mod tests {
  conf: {listeners: [{port: 80, protocol: HTTP, hostname: web.mesh}]}}
 ";
 
-    /// Warnings for whoever has written this resource of a site.
-    fn told_of(site: &str, kind: &str, name: &str) -> String {
-        let documents = universal::parse(site, "test").unwrap().into_iter();
+    /// Returns the warnings for writing the named resource of `manifests`.
+    fn warnings_for(manifests: &str, kind: &str, name: &str) -> String {
+        let documents = universal::parse(manifests, "test").unwrap().into_iter();
         let resources = documents.map(|document| Resource {
             key: document.resource.key,
             labels: document.resource.labels,
@@ -301,93 +324,115 @@ mod tests {
         });
         let view: View = resources.collect();
         let key = ResourceKey::new(kind, "default", name);
-        lost_by(&BTreeSet::from([key]), &view).concat()
+        find_conflicts(&BTreeSet::from([key]), &view).concat()
     }
 
-    /// The site with an instance of each of these services, and a VirtualOutbound that gives this host to all.
-    fn with(services: &[&str], host: &str) -> String {
+    /// Returns the manifests with one Dataplane per service added, and `host` as the template of
+    /// the VirtualOutbound `good`.
+    fn with_services(services: &[&str], host: &str) -> String {
         let instances = services.iter().enumerate().map(|(number, service)| {
             format!(
                 "---\n{{type: Dataplane, mesh: default, name: d-{number}, networking: {{address: 10.0.0.1, inbound: [{{port: 80, \
                  tags: {{kuma.io/service: {service}}}}}]}}}}\n"
             )
         });
-        SITE.replace("{{.s}}.own", host) + &instances.collect::<Vec<_>>().concat()
+        MANIFESTS.replace("{{.s}}.own", host) + &instances.collect::<Vec<_>>().concat()
     }
 
     #[test]
-    fn whoever_takes_the_name_of_a_service_is_told_so() {
-        let told = told_of(&with(&["api"], "web.mesh"), "VirtualOutbound", "good");
-        assert!(
-            told.contains("takes the name web.mesh from service web"),
-            "{told}"
+    fn taking_hostname_of_service_warns() {
+        let warnings = warnings_for(
+            &with_services(&["api"], "web.mesh"),
+            "VirtualOutbound",
+            "good",
         );
-        // That name answers.
-        assert!(told.contains("one destination alone"), "{told}");
-        assert!(!told.contains("do not get the name"), "{told}");
-        let same = with(&["api"], "{{.s}}.mesh");
-        assert_eq!(told_of(&same, "VirtualOutbound", "good"), "");
+        assert!(
+            warnings.contains("takes hostname web.mesh from service web"),
+            "{warnings}"
+        );
+        // The hostname still resolves.
+        assert!(warnings.contains("only one destination"), "{warnings}");
+        assert!(!warnings.contains("cannot use hostname"), "{warnings}");
+        let same = with_services(&["api"], "{{.s}}.mesh");
+        assert_eq!(warnings_for(&same, "VirtualOutbound", "good"), "");
     }
 
     #[test]
-    fn whoever_writes_a_service_that_is_spelt_like_another_is_told_so() {
-        let site = with(&["Web", "a.b", "a_b", "c_d"], "{{.s}}.own");
-        for (name, words) in [
-            ("d-0", "do not get the name Web.mesh: service web has it"),
-            ("d-1", "takes the name a.b.mesh from service a_b"),
-            ("d-2", "do not get the name a.b.mesh: service a.b has it"),
+    fn service_with_colliding_hostname_warns() {
+        let manifests = with_services(&["Web", "a.b", "a_b", "c_d"], "{{.s}}.own");
+        for (name, expected) in [
+            (
+                "d-0",
+                "cannot use hostname Web.mesh: already used by service web",
+            ),
+            ("d-1", "takes hostname a.b.mesh from service a_b"),
+            (
+                "d-2",
+                "cannot use hostname a.b.mesh: already used by service a.b",
+            ),
         ] {
-            let told = told_of(&site, "Dataplane", name);
-            assert!(told.contains(words), "{name}: {told}");
+            let warnings = warnings_for(&manifests, "Dataplane", name);
+            assert!(warnings.contains(expected), "{name}: {warnings}");
         }
-        assert_eq!(told_of(&site, "Dataplane", "d-3"), "");
+        assert_eq!(warnings_for(&manifests, "Dataplane", "d-3"), "");
     }
 
     #[test]
-    fn an_ordinary_instance_costs_no_look_at_all_names() {
-        for (service, looks) in [
+    fn ordinary_dataplane_skips_conflict_scan() {
+        for (service, expected) in [
             ("api", false),
             ("api_shop_svc_80", false),
             ("Api", true),
             ("a.b", true),
             ("a_b", true),
         ] {
-            let instance = universal::parse(&with(&[service], "x"), "test")
+            let instance = universal::parse(&with_services(&[service], "x"), "test")
                 .unwrap()
                 .pop();
-            assert_eq!(may_clash(&instance.unwrap().resource), looks, "{service}");
+            assert_eq!(
+                may_conflict(&instance.unwrap().resource),
+                expected,
+                "{service}"
+            );
         }
     }
 
     #[test]
-    fn whoever_writes_a_name_that_nobody_gets_is_told_so() {
-        let told = |kind: &str, name: &str| told_of(SITE, kind, name);
-        let numbers = told("VirtualOutbound", "numbers");
-        assert!(numbers.contains("web.10: DNS cannot carry it"), "{numbers}");
-        let odd = told("MeshGateway", "odd");
-        assert!(odd.contains("web.10: DNS cannot carry it"), "{odd}");
-        let open = told("MeshGateway", "open");
-        assert!(open.contains("web.mesh: service web has it"), "{open}");
-        // Those of the other mesh do get it.
-        assert!(open.contains("of mesh default do not"), "{open}");
+    fn unassigned_hostname_warns() {
+        let warnings = |kind: &str, name: &str| warnings_for(MANIFESTS, kind, name);
+        let numbers = warnings("VirtualOutbound", "numbers");
+        assert!(numbers.contains("web.10: invalid DNS name"), "{numbers}");
+        let odd = warnings("MeshGateway", "odd");
+        assert!(odd.contains("web.10: invalid DNS name"), "{odd}");
+        let open = warnings("MeshGateway", "open");
+        assert!(
+            open.contains("web.mesh: already used by service web"),
+            "{open}"
+        );
+        // The other mesh does get the hostname.
+        assert!(open.contains("in mesh default cannot"), "{open}");
         for (kind, name) in [("VirtualOutbound", "good"), ("MeshGateway", "edge")] {
-            assert_eq!(told(kind, name), "", "{name}");
+            assert_eq!(warnings(kind, name), "", "{name}");
         }
     }
 
     #[test]
-    fn so_is_whoever_writes_a_service_that_cannot_have_one() {
-        let told = |text: &str| -> Vec<String> {
+    fn service_with_invalid_hostname_warns() {
+        let warnings = |text: &str| -> Vec<String> {
             let documents = universal::parse(text, "test").unwrap();
             documents
                 .iter()
                 .flat_map(crate::resources::decode::warnings)
                 .collect()
         };
-        assert!(told(SITE).is_empty());
-        let [warning] = &told(&SITE.replace("service: web}", "service: 'web:80'}"))[..] else {
-            panic!("not one warning")
+        assert!(warnings(MANIFESTS).is_empty());
+        let [warning] = &warnings(&MANIFESTS.replace("service: web}", "service: 'web:80'}"))[..]
+        else {
+            panic!("expected exactly one warning")
         };
-        assert!(warning.contains("web:80.mesh: DNS cannot"), "{warning}");
+        assert!(
+            warning.contains("web:80.mesh: invalid DNS name"),
+            "{warning}"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Meshes: what each has, and how its proxies are. PURE.
+//! Builds MeshInsights: resource counts and proxy health of a mesh.
 
 use std::collections::BTreeMap;
 
@@ -8,12 +8,12 @@ use torii_resource::kinds::Dataplane;
 use torii_resource::registry::KINDS;
 use torii_resource::{Access, Descriptor, Kind as _, Resource, Scope};
 
-use super::document::{self, Count, numbers};
+use super::document::{self, Count, non_zero_counts};
 use super::proxy::{Proxies, UNKNOWN, networking};
-use super::{Scene, service};
+use super::{InspectContext, service};
 
-/// Kinds of a mesh that say what there is, and not how it shall behave.
-const THINGS: [&str; 9] = [
+/// Mesh-scoped kinds that describe services and infrastructure, and so are not counted as policies.
+const NON_POLICY_KINDS: [&str; 9] = [
     "ExternalService",
     "MeshExternalService",
     "MeshGateway",
@@ -25,48 +25,48 @@ const THINGS: [&str; 9] = [
     "MeshZoneAddress",
 ];
 
-pub(super) fn insight(scene: &Scene, proxies: &Proxies<'_>, mesh: &Resource) -> Value {
+pub(super) fn insight(context: &InspectContext, proxies: &Proxies<'_>, mesh: &Resource) -> Value {
     let name = mesh.key.name.as_str();
     let mut document = document::insight("MeshInsight", mesh, name);
     let mut put = |field: &str, value: Value| document.insert(field.to_owned(), value);
     let mut all = Count::default();
     let [mut standard, mut builtin, mut delegated] = [Count::default(); 3];
     let mut envoys: BTreeMap<&str, Count> = BTreeMap::new();
-    for dataplane in scene.view.list_in(Dataplane::DESCRIPTOR.name, name) {
+    for dataplane in context.view.list_in(Dataplane::DESCRIPTOR.name, name) {
         let Some(networking) = networking(dataplane) else {
             continue;
         };
-        let health = proxies.health(dataplane, &networking, &scene.here);
-        let sort = match networking.gateway.as_ref().map(|gateway| gateway.r#type()) {
+        let health = proxies.health(dataplane, &networking, &context.local_zone);
+        let by_type = match networking.gateway.as_ref().map(|gateway| gateway.r#type()) {
             None => &mut standard,
             Some(GatewayType::Builtin) => &mut builtin,
             Some(GatewayType::Delegated) => &mut delegated,
         };
-        sort.add(health);
+        by_type.add(health);
         all.add(health);
-        let envoy = proxies.envoy(dataplane, &scene.here);
+        let envoy = proxies.envoy_version(dataplane, &context.local_zone);
         envoys.entry(envoy).or_default().add(health);
     }
-    put("dataplanes", all.document());
-    put("policies", counted(scene, name, is_policy));
-    put("resources", counted(scene, name, |_| true));
+    put("dataplanes", all.to_json());
+    put("policies", count_by_kind(context, name, is_policy));
+    put("resources", count_by_kind(context, name, |_| true));
     let versions: Map<_, _> = envoys
         .into_iter()
-        .map(|(version, count)| (version.to_owned(), count.document()))
+        .map(|(version, count)| (version.to_owned(), count.to_json()))
         .collect();
     let dp = match all.total() {
         0 => json!({}),
-        _ => json!({"kumaDp": {UNKNOWN: all.document()}, "envoy": versions}),
+        _ => json!({"kumaDp": {UNKNOWN: all.to_json()}, "envoy": versions}),
     };
     put("dpVersions", dp);
     put("mTLS", json!({}));
-    let (internal, external) = service::count(scene, proxies, name);
+    let (internal, external) = service::count(context, proxies, name);
     let services = [
         ("total", internal + external),
         ("internal", internal),
         ("external", external),
     ];
-    put("services", numbers(services));
+    put("services", non_zero_counts(services));
     let gateways = Count {
         online: builtin.online + delegated.online,
         degraded: builtin.degraded + delegated.degraded,
@@ -75,25 +75,27 @@ pub(super) fn insight(scene: &Scene, proxies: &Proxies<'_>, mesh: &Resource) -> 
     put(
         "dataplanesByType",
         json!({
-            "standard": standard.document(),
-            "gateway": gateways.document(),
-            "gatewayBuiltin": builtin.document(),
-            "gatewayDelegated": delegated.document(),
+            "standard": standard.to_json(),
+            "gateway": gateways.to_json(),
+            "gatewayBuiltin": builtin.to_json(),
+            "gatewayDelegated": delegated.to_json(),
         }),
     );
     Value::Object(document)
 }
 
 fn is_policy(kind: &Descriptor) -> bool {
-    kind.access == Access::Open && !kind.sync.is_of_zones() && !THINGS.contains(&kind.name)
+    kind.access == Access::Open
+        && !kind.sync.is_zone_owned()
+        && !NON_POLICY_KINDS.contains(&kind.name)
 }
 
-/// Counts the resources of a mesh by kind, for each kind that is wanted and has any.
-fn counted(scene: &Scene, mesh: &str, wanted: fn(&Descriptor) -> bool) -> Value {
+/// Counts a mesh's resources for each kind that `include` accepts. Omits kinds without resources.
+fn count_by_kind(context: &InspectContext, mesh: &str, include: fn(&Descriptor) -> bool) -> Value {
     let kinds = KINDS.iter().map(|kind| &kind.descriptor);
-    let kinds = kinds.filter(|kind| kind.scope == Scope::Mesh && wanted(kind));
+    let kinds = kinds.filter(|kind| kind.scope == Scope::Mesh && include(kind));
     let counts = kinds.filter_map(|kind| {
-        let count = scene.view.list_in(kind.name, mesh).count();
+        let count = context.view.list_in(kind.name, mesh).count();
         (count > 0).then(|| (kind.name.to_owned(), json!({"total": count})))
     });
     Value::Object(counts.collect())

@@ -1,6 +1,7 @@
-//! Policies that govern the proxies of a mesh, and where (control-plane-api §9.1). PURE.
+//! Computes which policies apply to the proxies of a mesh, and where (control-plane-api §9.1).
 //!
-//! Of Kuma's older kinds, by the rules of `torii_resource::policy`. What is only carried governs nothing here.
+//! Covers Kuma's source/destination policies, matched by `torii_resource::policy`. Opaque kinds
+//! apply to nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,11 +20,11 @@ use super::attachments::attachments;
 use super::document::metadata;
 use super::gateway::Gateways;
 use super::proxy::networking;
-use super::tables::{PolicyTables, tags_of};
+use super::tables::{PolicyTables, proxy_tags};
 
 const ANY_HOST: &str = "*";
 
-/// Everything of a mesh that says how its proxies behave.
+/// The gateways, routes and policies of one mesh.
 pub(super) struct Policies<'a> {
     view: &'a View,
     mesh: &'a str,
@@ -33,7 +34,7 @@ pub(super) struct Policies<'a> {
 }
 
 impl<'a> Policies<'a> {
-    pub(super) fn of(view: &'a View, mesh: &'a str) -> Self {
+    pub(super) fn for_mesh(view: &'a View, mesh: &'a str) -> Self {
         let routes = view.list_in(MeshGatewayRoute::DESCRIPTOR.name, mesh);
         let routes = routes.filter_map(|route| {
             let spec = route.decode::<MeshGatewayRoute>().ok()?;
@@ -42,14 +43,14 @@ impl<'a> Policies<'a> {
         Self {
             view,
             mesh,
-            gateways: Gateways::of(view, mesh),
-            tables: PolicyTables::of(view, mesh),
+            gateways: Gateways::for_mesh(view, mesh),
+            tables: PolicyTables::for_mesh(view, mesh),
             routes: routes.collect(),
         }
     }
 
-    /// The policies of one proxy.
-    pub(super) fn of_proxy(&self, dataplane: &Resource) -> Value {
+    /// Returns the policies that apply to a proxy.
+    pub(super) fn for_proxy(&self, dataplane: &Resource) -> Value {
         let networking = networking(dataplane).unwrap_or_default();
         let Some((gateway, spec)) = self.gateways.used_by(&networking) else {
             let items = self.attachments(&networking, None);
@@ -60,15 +61,15 @@ impl<'a> Policies<'a> {
             "gateway": {"mesh": self.mesh, "name": gateway.name},
             "listeners": self.listeners(spec, &networking, None),
         });
-        let whole = self.whole(&networking);
-        if !whole.is_empty() {
-            document["policies"] = self.shown(&whole);
+        let proxy_wide = self.proxy_wide(&networking);
+        if !proxy_wide.is_empty() {
+            document["policies"] = self.metadata_by_kind(&proxy_wide);
         }
         document
     }
 
-    /// The proxies that a policy governs.
-    pub(super) fn governed_by(&self, policy: &ResourceKey) -> Value {
+    /// Returns the proxies that a policy applies to.
+    pub(super) fn matched_proxies(&self, policy: &ResourceKey) -> Value {
         let dataplanes = self.view.list_in(Dataplane::DESCRIPTOR.name, self.mesh);
         let items: Vec<Value> = dataplanes
             .filter_map(|dataplane| {
@@ -81,9 +82,9 @@ impl<'a> Policies<'a> {
                     });
                 };
                 let listeners = self.listeners(spec, &networking, Some(policy));
-                let whole = self.whole(&networking);
-                let governed = !listeners.is_empty() || whole.contains(policy);
-                governed.then(|| {
+                let proxy_wide = self.proxy_wide(&networking);
+                let applies = !listeners.is_empty() || proxy_wide.contains(policy);
+                applies.then(|| {
                     json!({
                         "kind": "MeshGatewayDataplane",
                         "dataplane": proxy,
@@ -96,13 +97,13 @@ impl<'a> Policies<'a> {
         json!({"total": items.len(), "items": items})
     }
 
-    /// The gateways that serve a MeshGatewayRoute.
-    pub(super) fn serving(&self, route: &str) -> Value {
+    /// Returns the gateway proxies that serve a MeshGatewayRoute.
+    pub(super) fn route_proxies(&self, route: &str) -> Value {
         let dataplanes = self.view.list_in(Dataplane::DESCRIPTOR.name, self.mesh);
         let serving = dataplanes.filter(|dataplane| {
             let networking = networking(dataplane).unwrap_or_default();
             let gateway = self.gateways.used_by(&networking);
-            let listeners = gateway.map(|(_, spec)| tagged(spec, &networking));
+            let listeners = gateway.map(|(_, spec)| tagged_listeners(spec, &networking));
             listeners.into_iter().flatten().any(|(listener, tags)| {
                 self.attached(listener, &tags)
                     .any(|attached| attached.route == route)
@@ -114,64 +115,67 @@ impl<'a> Policies<'a> {
         json!({"total": items.len(), "items": items})
     }
 
-    /// Metadata of policies by kind, of which there is one each.
-    fn shown(&self, policies: &[ResourceKey]) -> Value {
-        let shown = policies.iter().filter_map(|key| {
+    /// Maps each kind to the metadata of its single policy.
+    fn metadata_by_kind(&self, policies: &[ResourceKey]) -> Value {
+        let entries = policies.iter().filter_map(|key| {
             let resource = self.view.get(key)?;
             Some((key.kind.to_string(), metadata(resource)))
         });
-        Value::Object(shown.collect())
+        Value::Object(entries.collect())
     }
 
-    /// Metadata of policies by kind, each kind a list, as Kuma has them for proxies beside applications.
-    fn listed(&self, policies: &[ResourceKey]) -> Value {
+    /// Maps each kind to a list of policy metadata, which is Kuma's format for sidecars.
+    fn metadata_lists_by_kind(&self, policies: &[ResourceKey]) -> Value {
         let mut kinds: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
         for key in policies {
-            let shown = self.view.get(key).map(|resource| metadata(resource));
-            kinds.entry(key.kind.as_str()).or_default().extend(shown);
+            let entry = self.view.get(key).map(|resource| metadata(resource));
+            kinds.entry(key.kind.as_str()).or_default().extend(entry);
         }
         json!(kinds)
     }
 
-    /// The policies of a whole gateway.
-    fn whole(&self, networking: &Networking) -> Vec<ResourceKey> {
-        let tags = tags_of(networking);
+    /// Returns the policies that apply to a gateway proxy as a whole.
+    fn proxy_wide(&self, networking: &Networking) -> Vec<ResourceKey> {
+        let tags = proxy_tags(networking);
         let tags: Vec<&Tags> = tags.iter().collect();
-        let whole = [self.tables.log(&tags), self.tables.trace(&tags)];
-        whole.into_iter().flatten().cloned().collect()
+        let proxy_wide = [self.tables.log(&tags), self.tables.trace(&tags)];
+        proxy_wide.into_iter().flatten().cloned().collect()
     }
 
-    /// Listeners with hosts, routes and destinations; of a policy only those that it governs.
+    /// Returns the listeners with their hosts, routes and destinations. If `only` is set, returns
+    /// just those that this policy applies to.
     fn listeners(
         &self,
         gateway: &MeshGateway,
         networking: &Networking,
-        of: Option<&ResourceKey>,
+        only: Option<&ResourceKey>,
     ) -> Vec<Value> {
-        let listeners = tagged(gateway, networking).into_iter();
+        let listeners = tagged_listeners(gateway, networking).into_iter();
         let listeners = listeners.filter_map(|(listener, tags)| {
-            let hosts = self.hosts(listener, &tags, of);
-            (of.is_none() || !hosts.is_empty()).then(|| {
+            let hosts = self.hosts(listener, &tags, only);
+            (only.is_none() || !hosts.is_empty()).then(|| {
                 json!({"port": listener.port, "protocol": listener.protocol().as_str_name(), "hosts": hosts})
             })
         });
         listeners.collect()
     }
 
-    fn hosts(&self, listener: &Listener, tags: &Tags, of: Option<&ResourceKey>) -> Vec<Value> {
-        let mut known: BTreeMap<Tags, Vec<ResourceKey>> = BTreeMap::new();
+    fn hosts(&self, listener: &Listener, tags: &Tags, only: Option<&ResourceKey>) -> Vec<Value> {
+        let mut cache: BTreeMap<Tags, Vec<ResourceKey>> = BTreeMap::new();
         let mut hosts: BTreeMap<String, Vec<Value>> = BTreeMap::new();
         for attached in self.attached(listener, tags) {
             let destinations: Vec<Value> = attached
                 .backends
                 .into_iter()
                 .filter_map(|backend| {
-                    let governs = known
+                    let policies = cache
                         .entry(backend.clone())
-                        .or_insert_with(|| self.of_backend(tags, backend));
-                    match of {
-                        None => Some(json!({"tags": backend, "policies": self.shown(governs)})),
-                        Some(of) => governs.contains(of).then(|| json!(backend)),
+                        .or_insert_with(|| self.backend_policies(tags, backend));
+                    match only {
+                        None => Some(
+                            json!({"tags": backend, "policies": self.metadata_by_kind(policies)}),
+                        ),
+                        Some(only) => policies.contains(only).then(|| json!(backend)),
                     }
                 })
                 .collect();
@@ -189,7 +193,7 @@ impl<'a> Policies<'a> {
             .collect()
     }
 
-    /// The routes that a listener with these tags has.
+    /// Returns the routes attached to a listener with these tags.
     fn attached<'b>(
         &'b self,
         listener: &'b Listener,
@@ -214,33 +218,40 @@ impl<'a> Policies<'a> {
             (!hosts.is_empty()).then(|| AttachedRoute {
                 route: name,
                 hosts,
-                backends: backends.into_iter().map(|one| &one.destination).collect(),
+                backends: backends
+                    .into_iter()
+                    .map(|backend| &backend.destination)
+                    .collect(),
             })
         })
     }
 
-    fn of_backend(&self, listener: &Tags, backend: &Tags) -> Vec<ResourceKey> {
-        let kinds = self.tables.of_backends();
+    fn backend_policies(&self, listener: &Tags, backend: &Tags) -> Vec<ResourceKey> {
+        let kinds = self.tables.backend_kinds();
         let policies = kinds.iter();
-        let policies = policies.filter_map(|kind| kind.of_backend(listener, backend));
+        let policies = policies.filter_map(|kind| kind.for_backend(listener, backend));
         policies.cloned().collect()
     }
 
-    /// Places where policies govern a proxy beside an application, each with them; of a policy only its places.
-    fn attachments(&self, networking: &Networking, of: Option<&ResourceKey>) -> Vec<Value> {
+    /// Returns a sidecar's attachment points with their policies. If `only` is set, returns just
+    /// the attachment points of this policy.
+    fn attachments(&self, networking: &Networking, only: Option<&ResourceKey>) -> Vec<Value> {
         let all = attachments(&self.tables, networking).into_iter();
-        let wanted = all.filter(|one| of.is_none_or(|of| one.policies.contains(of)));
-        let places = wanted.map(|one| {
-            let matched = of.is_none().then(|| self.listed(&one.policies));
-            let mut place: Map<String, Value> = one.place();
-            place.extend(matched.map(|matched| ("matchedPolicies".to_owned(), matched)));
-            place.into()
+        let selected =
+            all.filter(|attachment| only.is_none_or(|only| attachment.policies.contains(only)));
+        let points = selected.map(|attachment| {
+            let matched = only
+                .is_none()
+                .then(|| self.metadata_lists_by_kind(&attachment.policies));
+            let mut point: Map<String, Value> = attachment.into_json();
+            point.extend(matched.map(|matched| ("matchedPolicies".to_owned(), matched)));
+            point.into()
         });
-        places.collect()
+        points.collect()
     }
 }
 
-/// A route as a listener has it.
+/// A route attached to a listener.
 struct AttachedRoute<'a> {
     route: &'a str,
     hosts: BTreeSet<String>,
@@ -248,9 +259,13 @@ struct AttachedRoute<'a> {
     backends: BTreeSet<&'a Tags>,
 }
 
-/// The listeners of a gateway at one of its proxies, each with the tags by which routes and policies select it.
-fn tagged<'a>(gateway: &'a MeshGateway, networking: &Networking) -> Vec<(&'a Listener, Tags)> {
-    let mut tags: Tags = tags_of(networking).into_iter().flatten().collect();
+/// Returns a gateway's listeners on one proxy, each with the merged tags that routes and policies
+/// select on.
+fn tagged_listeners<'a>(
+    gateway: &'a MeshGateway,
+    networking: &Networking,
+) -> Vec<(&'a Listener, Tags)> {
+    let mut tags: Tags = proxy_tags(networking).into_iter().flatten().collect();
     tags.extend(gateway.tags.clone());
     let listeners = gateway.conf.iter().flat_map(|conf| &conf.listeners);
     let listeners = listeners.map(|listener| {
@@ -261,7 +276,7 @@ fn tagged<'a>(gateway: &'a MeshGateway, networking: &Networking) -> Vec<(&'a Lis
     listeners.collect()
 }
 
-/// The hosts that a listener and a route have in common.
+/// Returns the intersection of a listener's hostname and a route's hostnames.
 fn common_hosts(listener: &str, route: &[String]) -> BTreeSet<String> {
     let listener = if listener.is_empty() {
         ANY_HOST
@@ -271,11 +286,11 @@ fn common_hosts(listener: &str, route: &[String]) -> BTreeSet<String> {
     if route.is_empty() {
         return [listener.to_owned()].into();
     }
-    let within = |host: &str, wide: &str| {
-        host == wide
-            || wide
+    let within = |host: &str, pattern: &str| {
+        host == pattern
+            || pattern
                 .strip_prefix(ANY_HOST)
-                .is_some_and(|end| host.ends_with(end))
+                .is_some_and(|suffix| host.ends_with(suffix))
     };
     let common = route.iter().filter_map(|host| match host {
         host if within(host, listener) => Some(host.clone()),
@@ -290,7 +305,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_host_is_common_when_one_has_the_other() {
+    fn common_hosts_intersects_wildcards() {
         let common = |listener: &str, route: &[&str]| {
             let route: Vec<String> = route.iter().map(|host| (*host).to_owned()).collect();
             Vec::from_iter(common_hosts(listener, &route))

@@ -1,4 +1,4 @@
-//! Data plane proxies: their Dataplanes, joined with what their zones say of them. PURE.
+//! Joins Dataplanes with the proxy status that their zones report.
 
 use std::collections::BTreeMap;
 
@@ -15,11 +15,11 @@ use torii_api_types::status::{ProxyState, ReportedProxy, ReportedZone};
 use super::document::{self, Health, time};
 use super::gateway::Gateways;
 
-/// The proxies that zones tell of, by zone and `mesh/name`.
+/// Reported proxies, indexed by zone and `mesh/name`.
 pub(super) struct Proxies<'a>(BTreeMap<(&'a str, &'a str), (&'a ReportedZone, &'a ReportedProxy)>);
 
 impl<'a> Proxies<'a> {
-    pub(super) fn of(zones: &'a [ReportedZone]) -> Self {
+    pub(super) fn new(zones: &'a [ReportedZone]) -> Self {
         let proxies = zones.iter().flat_map(|zone| {
             let proxies = zone.proxies.iter();
             proxies.map(move |proxy| ((zone.name.as_str(), proxy.id.as_str()), (zone, proxy)))
@@ -27,18 +27,19 @@ impl<'a> Proxies<'a> {
         Self(proxies.collect())
     }
 
-    /// The proxy of a Dataplane that is stored in the zone `here`, or at the global.
+    /// Finds the status of a Dataplane stored in `local_zone`, or on the global control plane if
+    /// that is empty.
     fn find(
         &self,
         dataplane: &Resource,
-        here: &str,
+        local_zone: &str,
     ) -> Option<(&'a ReportedZone, &'a ReportedProxy)> {
-        // The global has it under a longer name.
-        let (zone, name) = match here {
+        // The global control plane stores it under a longer name.
+        let (zone, name) = match local_zone {
             "" => (dataplane.label(label::ZONE)?, dataplane.display_name()),
-            here => (here, dataplane.key.name.as_str()),
+            local_zone => (local_zone, dataplane.key.name.as_str()),
         };
-        // What belongs to no mesh has its kind there.
+        // Proxies without a mesh use their kind in place of the mesh.
         let mesh = match dataplane.key.mesh.as_str() {
             "" => dataplane.key.kind.as_str(),
             mesh => mesh,
@@ -47,26 +48,27 @@ impl<'a> Proxies<'a> {
         self.0.get(&(zone, id.as_str())).copied()
     }
 
-    pub(super) fn overview(&self, dataplane: &Resource, here: &str) -> Value {
-        self.overview_as("dataplane", dataplane, here)
+    pub(super) fn overview(&self, dataplane: &Resource, local_zone: &str) -> Value {
+        self.overview_as("dataplane", dataplane, local_zone)
     }
 
-    /// The overview of any proxy, whose resource and insight have this field.
-    pub(super) fn overview_as(&self, field: &str, proxy: &Resource, here: &str) -> Value {
-        let insight = self.find(proxy, here);
-        let insight = insight.map(|(zone, proxy)| insight_of(zone, proxy, here));
+    /// Returns the overview of any kind of proxy, with its spec under `field`.
+    pub(super) fn overview_as(&self, field: &str, proxy: &Resource, local_zone: &str) -> Value {
+        let insight = self.find(proxy, local_zone);
+        let insight = insight.map(|(zone, proxy)| proxy_insight(zone, proxy, local_zone));
         document::overview(proxy, field, insight)
     }
 
-    /// Health as Kuma's clients judge it (control-plane-api §6.2): of a gateway only the connection counts.
+    /// Returns the health as Kuma clients compute it (control-plane-api §6.2). For a gateway, only
+    /// the connection counts.
     pub(super) fn health(
         &self,
         dataplane: &Resource,
         networking: &Networking,
-        here: &str,
+        local_zone: &str,
     ) -> Health {
-        let found = self.find(dataplane, here);
-        if !found.is_some_and(|(zone, proxy)| is_online(zone, proxy, here)) {
+        let found = self.find(dataplane, local_zone);
+        if !found.is_some_and(|(zone, proxy)| is_online(zone, proxy, local_zone)) {
             return Health::Offline;
         }
         let inbounds = &networking.inbound;
@@ -82,40 +84,47 @@ impl<'a> Proxies<'a> {
         }
     }
 
-    /// The version of a proxy's Envoy.
-    pub(super) fn envoy(&self, dataplane: &Resource, here: &str) -> &'a str {
-        let found = self.find(dataplane, here);
+    /// Returns a proxy's Envoy version.
+    pub(super) fn envoy_version(&self, dataplane: &Resource, local_zone: &str) -> &'a str {
+        let found = self.find(dataplane, local_zone);
         let version = found.map_or("", |(_, proxy)| proxy.envoy_version.as_str());
         if version.is_empty() { UNKNOWN } else { version }
     }
 }
 
-/// Kuma's word for a version that nobody has told.
+/// Kuma's placeholder for an unreported version.
 pub(super) const UNKNOWN: &str = "unknown";
 
-/// Whether a proxy is connected, as far as the zone `here`, or the global, can tell.
-fn is_online(zone: &ReportedZone, proxy: &ReportedProxy, here: &str) -> bool {
-    // A zone hears its own proxies, also while it does not reach its global.
-    (zone.connected == Some(true) || zone.name == here)
-        && !matches!(proxy.state, ProxyState::Missing | ProxyState::Unknown)
+/// Returns whether a proxy is connected, as far as this control plane knows.
+fn is_online(zone: &ReportedZone, proxy: &ReportedProxy, local_zone: &str) -> bool {
+    // A zone knows the state of its own proxies even while it is disconnected from the global
+    // control plane.
+    (zone.connected == Some(true) || zone.name == local_zone)
+        && !matches!(proxy.state, ProxyState::Disconnected | ProxyState::Unknown)
 }
 
-fn insight_of(zone: &ReportedZone, proxy: &ReportedProxy, here: &str) -> Value {
-    let ended = proxy.away_since_unix_ms.max(zone.ended_at_unix_ms);
-    // Of one that has gone the zone knows since when, and not any more since when it had been there.
-    let began = [
+fn proxy_insight(zone: &ReportedZone, proxy: &ReportedProxy, local_zone: &str) -> Value {
+    let disconnected_at = proxy
+        .disconnected_since_unix_ms
+        .max(zone.disconnected_at_unix_ms);
+    // The connect time of a disconnected proxy is not retained, so fall back to its disconnect
+    // time.
+    let connected_at = [
         proxy.connected_since_unix_ms,
-        ended,
+        disconnected_at,
         zone.connected_at_unix_ms,
     ];
-    let began = began.into_iter().find(|at| *at > 0).unwrap_or_default();
+    let connected_at = connected_at
+        .into_iter()
+        .find(|at| *at > 0)
+        .unwrap_or_default();
     let mut subscription = Map::new();
     let mut put = |field: &str, value: Value| subscription.insert(field.to_owned(), value);
     put("id", format!("{}/{}", zone.name, proxy.id).into());
     put("controlPlaneInstanceId", zone.name.as_str().into());
-    put("connectTime", time(began));
-    if !is_online(zone, proxy, here) {
-        put("disconnectTime", time(ended.max(began)));
+    put("connectTime", time(connected_at));
+    if !is_online(zone, proxy, local_zone) {
+        put("disconnectTime", time(disconnected_at.max(connected_at)));
     }
     let rejected = proxy.rejections.len();
     let mut total = Map::new();
@@ -136,12 +145,12 @@ fn insight_of(zone: &ReportedZone, proxy: &ReportedProxy, here: &str) -> Value {
     json!({"subscriptions": [subscription]})
 }
 
-/// Keys of the Dataplanes that use a MeshGateway.
-pub(super) fn of_gateway<'a>(
+/// Returns the keys of the Dataplanes that use a MeshGateway.
+pub(super) fn using_gateway<'a>(
     view: &'a View,
     gateway: &'a ResourceKey,
 ) -> impl Iterator<Item = &'a ResourceKey> {
-    let gateways = Gateways::of(view, &gateway.mesh);
+    let gateways = Gateways::for_mesh(view, &gateway.mesh);
     let dataplanes = view.list_in(Dataplane::DESCRIPTOR.name, &gateway.mesh);
     dataplanes.filter_map(move |dataplane| {
         let (used, _) = gateways.used_by(&networking(dataplane)?)?;
@@ -149,7 +158,7 @@ pub(super) fn of_gateway<'a>(
     })
 }
 
-/// Networking of a Dataplane; `None`: it cannot be read, or has none.
+/// Returns a Dataplane's networking, or `None` if it has none or cannot be decoded.
 pub(super) fn networking(dataplane: &Resource) -> Option<Networking> {
     dataplane.decode::<Dataplane>().ok()?.networking
 }

@@ -1,5 +1,7 @@
-//! Questions about proxies, which their zone answers: at its own REST API, or at the global, which passes them on. Both planes have
-//! these routes.
+//! Config dump and explain endpoints for proxies.
+//!
+//! The proxy's zone computes the response. The global control plane serves the same routes and
+//! forwards each query to the zone.
 
 use axum::Extension;
 use axum::extract::Path;
@@ -7,8 +9,8 @@ use axum::response::Response;
 use axum::routing::{get, post};
 use http::Method;
 use torii_auth::Action;
-use torii_proto::torii::status::v1::question::About;
-use torii_proto::torii::status::v1::{ConfigForm, ConfigQuestion};
+use torii_proto::torii::status::v1::query::Subject;
+use torii_proto::torii::status::v1::{ConfigForm, ConfigQuery};
 use torii_resource::Kind;
 use torii_resource::kinds::{ZoneEgress, ZoneIngress};
 
@@ -16,133 +18,139 @@ use crate::authn::request::AuthenticatedRequest;
 use crate::server::problem::Problem;
 use crate::server::routes::Routes;
 
-/// Bytes of a question about a request. No Envoy takes one with more than 60 KiB of headers.
-const LONGEST: usize = 64 << 10;
+/// Maximum size of an explain request in bytes. Envoy rejects requests with more than 60 KiB of
+/// headers.
+const MAX_BODY_BYTES: usize = 64 << 10;
 
-/// Source of answers to questions about proxies.
+/// Handles proxy queries, either locally or by forwarding them.
 pub trait ProxyQuerySource: Clone + Send + Sync + 'static {
-    /// The answer, or why there is none. `zone` says whose proxy is meant, where several zones could have it.
-    fn inform(
+    /// Runs a query. `zone` selects the zone if several could have the proxy.
+    fn query(
         &self,
-        about: About,
+        subject: Subject,
         zone: Option<&str>,
     ) -> impl Future<Output = Result<Response, Problem>> + Send;
 }
 
-/// The routes; their handlers need an [`ProxyQuerySource`] of this type.
+/// Returns the routes. Their handlers require a [`ProxyQuerySource`] extension of type `I`.
 pub fn routes<I: ProxyQuerySource>() -> Routes {
     let read = || [(Method::GET, Action::ReadProxyConfig)];
-    // Headers of a request do not belong in URLs.
-    let ask = || [(Method::POST, Action::ReadProxyConfig)];
+    // POST, because the headers of the request to explain must not appear in a URL.
+    let explain = || [(Method::POST, Action::ReadProxyConfig)];
     Routes::new()
-        .at("/torii/explain", ask(), post(gateway_request::<I>))
-        .at("/torii/explain/client", ask(), post(client_request::<I>))
-        .at(
+        .route("/torii/explain", explain(), post(gateway_request::<I>))
+        .route(
+            "/torii/explain/client",
+            explain(),
+            post(client_request::<I>),
+        )
+        .route(
             "/torii/proxies/{mesh}/{name}/config",
             read(),
             get(by_name::<I>),
         )
-        .at(
+        .route(
             "/meshes/{mesh}/dataplanes/{name}/_config",
             read(),
             get(by_type::<I>),
         )
-        .at(
+        .route(
             "/meshes/{mesh}/dataplanes/{name}/xds",
             read(),
             get(dump::<I>),
         )
-        .at(
+        .route(
             "/zoneingresses/{name}/xds",
             read(),
-            get(dump_of_zone::<I, ZoneIngress>),
+            get(zone_proxy_dump::<I, ZoneIngress>),
         )
-        .at(
+        .route(
             "/zoneegresses/{name}/xds",
             read(),
-            get(dump_of_zone::<I, ZoneEgress>),
+            get(zone_proxy_dump::<I, ZoneEgress>),
         )
 }
 
-/// Explains what becomes of a request to a gateway.
+/// Explains how a gateway would handle a request.
 async fn gateway_request<I: ProxyQuerySource>(
-    informant: Extension<I>,
-    call: AuthenticatedRequest,
+    source: Extension<I>,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    let about = About::GatewayRequest(body(&call)?);
-    inform(informant, about, &call).await
+    let subject = Subject::GatewayRequest(body(&request)?);
+    run_query(source, subject, &request).await
 }
 
-/// The same of a request that an application makes.
+/// Explains how a sidecar would handle an application's outbound request.
 async fn client_request<I: ProxyQuerySource>(
-    informant: Extension<I>,
-    call: AuthenticatedRequest,
+    source: Extension<I>,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    let about = About::ClientRequest(body(&call)?);
-    inform(informant, about, &call).await
+    let subject = Subject::ClientRequest(body(&request)?);
+    run_query(source, subject, &request).await
 }
 
-/// Configuration that an Envoy is to have, in the form of `torii inspect proxy`.
+/// Returns a proxy's desired Envoy configuration in the format of `torii inspect proxy`.
 async fn by_name<I: ProxyQuerySource>(
-    informant: Extension<I>,
+    source: Extension<I>,
     proxy: Path<(String, String)>,
-    call: AuthenticatedRequest,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    inform(informant, config(proxy, ConfigForm::ByName), &call).await
+    run_query(source, config(proxy, ConfigForm::ByName), &request).await
 }
 
-/// The same by type and name (control-plane-api §9.3).
+/// Returns the desired configuration keyed by type and name (control-plane-api §9.3).
 async fn by_type<I: ProxyQuerySource>(
-    informant: Extension<I>,
+    source: Extension<I>,
     proxy: Path<(String, String)>,
-    call: AuthenticatedRequest,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    inform(informant, config(proxy, ConfigForm::ByType), &call).await
+    run_query(source, config(proxy, ConfigForm::ByType), &request).await
 }
 
-/// The same in the form of Envoy's own `/config_dump` (control-plane-api §9.2), which nobody else on its machine is shown.
+/// Returns the desired configuration in the format of Envoy's `/config_dump`
+/// (control-plane-api §9.2), which other users on the proxy's host cannot access.
 async fn dump<I: ProxyQuerySource>(
-    informant: Extension<I>,
+    source: Extension<I>,
     proxy: Path<(String, String)>,
-    call: AuthenticatedRequest,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    let form = match call.parameter("include_eds") {
+    let form = match request.parameter("include_eds") {
         Some("true") => ConfigForm::DumpWithEndpoints,
         _ => ConfigForm::Dump,
     };
-    inform(informant, config(proxy, form), &call).await
+    run_query(source, config(proxy, form), &request).await
 }
 
-/// The same of a proxy that belongs to no mesh: it has its kind there.
-async fn dump_of_zone<I: ProxyQuerySource, K: Kind>(
-    informant: Extension<I>,
+/// Returns the config dump of a zone ingress or egress, which uses its kind in place of the mesh.
+async fn zone_proxy_dump<I: ProxyQuerySource, K: Kind>(
+    source: Extension<I>,
     Path(name): Path<String>,
-    call: AuthenticatedRequest,
+    request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     let proxy = (K::DESCRIPTOR.name.to_owned(), name);
-    dump(informant, Path(proxy), call).await
+    dump(source, Path(proxy), request).await
 }
 
-fn config(Path((mesh, name)): Path<(String, String)>, form: ConfigForm) -> About {
-    About::Config(ConfigQuestion {
+fn config(Path((mesh, name)): Path<(String, String)>, form: ConfigForm) -> Subject {
+    Subject::Config(ConfigQuery {
         mesh,
         name,
         form: form.into(),
     })
 }
 
-async fn inform<I: ProxyQuerySource>(
-    Extension(informant): Extension<I>,
-    about: About,
-    call: &AuthenticatedRequest,
+async fn run_query<I: ProxyQuerySource>(
+    Extension(source): Extension<I>,
+    subject: Subject,
+    request: &AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    call.require(Action::ReadProxyConfig)?;
-    informant.inform(about, call.parameter("zone")).await
+    request.require(Action::ReadProxyConfig)?;
+    source.query(subject, request.parameter("zone")).await
 }
 
-fn body(call: &AuthenticatedRequest) -> Result<Vec<u8>, Problem> {
-    match call.body.len() > LONGEST {
-        true => Err(Problem::too_large(LONGEST)),
-        false => Ok(call.body.to_vec()),
+fn body(request: &AuthenticatedRequest) -> Result<Vec<u8>, Problem> {
+    match request.body.len() > MAX_BODY_BYTES {
+        true => Err(Problem::too_large(MAX_BODY_BYTES)),
+        false => Ok(request.body.to_vec()),
     }
 }

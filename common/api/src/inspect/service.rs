@@ -1,4 +1,4 @@
-//! Services: who offers them, and how these are. PURE.
+//! Builds ServiceInsights: the proxies behind each service and their health.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,31 +8,35 @@ use torii_resource::kinds::{Dataplane, ExternalService};
 use torii_resource::tags::{SERVICE, ZONE};
 use torii_resource::{Kind as _, Resource};
 
-use super::Scene;
+use super::InspectContext;
 use super::document::{self, Count};
 use super::proxy::{Proxies, networking};
 
-/// A service, as a mesh has it.
+/// Aggregated state of one service in a mesh.
 #[derive(Debug, Default)]
 struct Service {
     count: Count,
     zones: BTreeSet<String>,
-    /// Kuma's word for its sort; empty for the usual one.
-    sort: &'static str,
-    /// Of an external service only: Torii has no names for the others.
+    /// Kuma's `serviceType`. Empty for internal services.
+    service_type: &'static str,
+    /// Set only for external services.
     address: String,
 }
 
-/// Documents of the services of a mesh, by name.
-pub(super) fn insights(scene: &Scene, proxies: &Proxies<'_>, mesh: &Resource) -> Vec<Value> {
-    let services = of_mesh(scene, proxies, &mesh.key.name);
+/// Returns the insights of a mesh's services, sorted by name.
+pub(super) fn insights(
+    context: &InspectContext,
+    proxies: &Proxies<'_>,
+    mesh: &Resource,
+) -> Vec<Value> {
+    let services = mesh_services(context, proxies, &mesh.key.name);
     let documents = services.into_iter().map(|(name, service)| {
         let mut document = document::insight("ServiceInsight", mesh, &name);
         document.insert("mesh".to_owned(), mesh.key.name.as_str().into());
         document.insert("status".to_owned(), service.status().into());
-        document.insert("dataplanes".to_owned(), service.count.document());
+        document.insert("dataplanes".to_owned(), service.count.to_json());
         for (field, text) in [
-            ("serviceType", service.sort),
+            ("serviceType", service.service_type),
             ("addressPort", service.address.as_str()),
         ] {
             if !text.is_empty() {
@@ -48,10 +52,12 @@ pub(super) fn insights(scene: &Scene, proxies: &Proxies<'_>, mesh: &Resource) ->
     documents.collect()
 }
 
-/// Counts the services of a mesh: inside of it, and outside.
-pub(super) fn count(scene: &Scene, proxies: &Proxies<'_>, mesh: &str) -> (usize, usize) {
-    let services = of_mesh(scene, proxies, mesh);
-    let external = services.values().filter(|service| service.sort == EXTERNAL);
+/// Returns the number of internal and external services in a mesh.
+pub(super) fn count(context: &InspectContext, proxies: &Proxies<'_>, mesh: &str) -> (usize, usize) {
+    let services = mesh_services(context, proxies, mesh);
+    let external = services
+        .values()
+        .filter(|service| service.service_type == EXTERNAL);
     let external = external.count();
     (services.len() - external, external)
 }
@@ -61,7 +67,7 @@ const EXTERNAL: &str = "external";
 impl Service {
     fn status(&self) -> &'static str {
         match self.count {
-            _ if self.sort == EXTERNAL => "not_available",
+            _ if self.service_type == EXTERNAL => "not_available",
             Count {
                 online: 0,
                 degraded: 0,
@@ -77,36 +83,40 @@ impl Service {
     }
 }
 
-fn of_mesh(scene: &Scene, proxies: &Proxies<'_>, mesh: &str) -> BTreeMap<String, Service> {
+fn mesh_services(
+    context: &InspectContext,
+    proxies: &Proxies<'_>,
+    mesh: &str,
+) -> BTreeMap<String, Service> {
     let mut services: BTreeMap<String, Service> = BTreeMap::new();
-    for dataplane in scene.view.list_in(Dataplane::DESCRIPTOR.name, mesh) {
+    for dataplane in context.view.list_in(Dataplane::DESCRIPTOR.name, mesh) {
         let Some(networking) = networking(dataplane) else {
             continue;
         };
-        let health = proxies.health(dataplane, &networking, &scene.here);
+        let health = proxies.health(dataplane, &networking, &context.local_zone);
         let gateway = networking.gateway.iter().map(|gateway| {
-            let sort = match gateway.r#type() {
+            let service_type = match gateway.r#type() {
                 GatewayType::Builtin => "gateway_builtin",
                 GatewayType::Delegated => "gateway_delegated",
             };
-            (sort, &gateway.tags)
+            (service_type, &gateway.tags)
         });
         let inbounds = networking.inbound.iter().map(|inbound| ("", &inbound.tags));
-        // A proxy counts once, however many ports it has for a service.
+        // Count a proxy once per service, even if it has several ports for it.
         let mut counted = BTreeSet::new();
-        for (sort, tags) in gateway.chain(inbounds) {
+        for (service_type, tags) in gateway.chain(inbounds) {
             let Some(name) = tags.get(SERVICE) else {
                 continue;
             };
             let service = services.entry(name.clone()).or_default();
-            service.sort = sort;
+            service.service_type = service_type;
             service.zones.extend(tags.get(ZONE).cloned());
             if counted.insert(name) {
                 service.count.add(health);
             }
         }
     }
-    for external in scene.view.list_in(ExternalService::DESCRIPTOR.name, mesh) {
+    for external in context.view.list_in(ExternalService::DESCRIPTOR.name, mesh) {
         let Ok(spec) = external.decode::<ExternalService>() else {
             continue;
         };
@@ -114,8 +124,11 @@ fn of_mesh(scene: &Scene, proxies: &Proxies<'_>, mesh: &str) -> BTreeMap<String,
             continue;
         };
         let service = services.entry(name.clone()).or_default();
-        service.sort = EXTERNAL;
-        service.address = spec.networking.map(|it| it.address).unwrap_or_default();
+        service.service_type = EXTERNAL;
+        service.address = spec
+            .networking
+            .map(|networking| networking.address)
+            .unwrap_or_default();
     }
     services
 }

@@ -1,4 +1,4 @@
-//! The policies of a mesh by kind, as `inspect` asks for them. PURE.
+//! A mesh's policies by kind, with the lookups that `inspect` needs.
 
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_resource::kinds::{
@@ -10,16 +10,16 @@ use torii_resource::tags::Tags;
 use torii_resource::{Kind, ResourceKey};
 use torii_store::View;
 
-/// The policies of one kind that governs connections.
+/// All policies of one connection policy kind.
 pub(super) trait PolicyTable {
-    /// The one for connections from a gateway's listener to a backend.
-    fn of_backend(&self, listener: &Tags, backend: &Tags) -> Option<&ResourceKey>;
-    /// The one for connections from a proxy to a service.
-    fn of_service(&self, proxy: &[&Tags], service: &str) -> Option<&ResourceKey>;
+    /// Returns the policy for connections from a gateway listener to a backend.
+    fn for_backend(&self, listener: &Tags, backend: &Tags) -> Option<&ResourceKey>;
+    /// Returns the policy for connections from a proxy to a service.
+    fn for_service(&self, proxy: &[&Tags], service: &str) -> Option<&ResourceKey>;
 }
 
 impl<K: ConnectionPolicy> PolicyTable for Vec<Policy<K>> {
-    fn of_backend(&self, listener: &Tags, backend: &Tags) -> Option<&ResourceKey> {
+    fn for_backend(&self, listener: &Tags, backend: &Tags) -> Option<&ResourceKey> {
         let candidates = self.iter().filter_map(|policy| {
             let rank = K::selects(&policy.spec, listener)?;
             Some(Candidate { policy, rank })
@@ -28,7 +28,7 @@ impl<K: ConnectionPolicy> PolicyTable for Vec<Policy<K>> {
         policy::for_destination(&candidates, backend).map(|policy| &policy.key)
     }
 
-    fn of_service(&self, proxy: &[&Tags], service: &str) -> Option<&ResourceKey> {
+    fn for_service(&self, proxy: &[&Tags], service: &str) -> Option<&ResourceKey> {
         policy::for_outbound(self, proxy, service).map(|policy| &policy.key)
     }
 }
@@ -48,7 +48,7 @@ pub(super) struct PolicyTables {
 }
 
 impl PolicyTables {
-    pub(super) fn of(view: &View, mesh: &str) -> Self {
+    pub(super) fn for_mesh(view: &View, mesh: &str) -> Self {
         Self {
             breakers: table(view, mesh),
             checks: table(view, mesh),
@@ -63,8 +63,8 @@ impl PolicyTables {
         }
     }
 
-    /// Kinds that govern what a gateway's listener sends to a backend.
-    pub(super) fn of_backends(&self) -> [&dyn PolicyTable; 6] {
+    /// Returns the kinds that apply to traffic from a gateway listener to a backend.
+    pub(super) fn backend_kinds(&self) -> [&dyn PolicyTable; 6] {
         [
             &self.breakers,
             &self.faults,
@@ -75,37 +75,37 @@ impl PolicyTables {
         ]
     }
 
-    /// Kinds that Kuma shows at each outbound of a proxy beside an application.
-    pub(super) fn of_outbounds(&self) -> [&dyn PolicyTable; 3] {
+    /// Returns the kinds that Kuma shows for each outbound of a sidecar.
+    pub(super) fn outbound_kinds(&self) -> [&dyn PolicyTable; 3] {
         [&self.limits, &self.timeouts, &self.routes]
     }
 
-    /// Kinds that it shows at the service to which outbounds lead.
-    pub(super) fn of_services(&self) -> [&dyn PolicyTable; 4] {
+    /// Returns the kinds that Kuma shows for the service that an outbound targets.
+    pub(super) fn service_kinds(&self) -> [&dyn PolicyTable; 4] {
         [&self.breakers, &self.checks, &self.retries, &self.logs]
     }
 
-    /// The TrafficTrace of a whole proxy with these tags.
+    /// Returns the TrafficTrace for a proxy with these tags.
     pub(super) fn trace(&self, proxy: &[&Tags]) -> Option<&ResourceKey> {
         policy::for_proxy(&self.traces, proxy).map(|policy| &policy.key)
     }
 
-    /// The TrafficLog of a whole gateway with these tags.
+    /// Returns the TrafficLog for a gateway with these tags.
     pub(super) fn log(&self, gateway: &[&Tags]) -> Option<&ResourceKey> {
-        self.logs.of_service(gateway, PASS_THROUGH)
+        self.logs.for_service(gateway, PASS_THROUGH)
     }
 }
 
-/// The policies of one kind that can be read.
+/// Decodes the policies of one kind, skipping any that fail to decode.
 fn table<K: Kind>(view: &View, mesh: &str) -> Vec<Policy<K>> {
     let policies = view.list_in(K::DESCRIPTOR.name, mesh);
     policies
-        .filter_map(|one| Policy::decode(one).ok())
+        .filter_map(|resource| Policy::decode(resource).ok())
         .collect()
 }
 
-/// The tag sets of a proxy: of its gateway, or of its inbounds.
-pub(super) fn tags_of(networking: &Networking) -> Vec<Tags> {
+/// Returns the tag sets of a proxy's gateway or inbounds.
+pub(super) fn proxy_tags(networking: &Networking) -> Vec<Tags> {
     let gateway = networking.gateway.iter().map(|gateway| &gateway.tags);
     let inbounds = networking.inbound.iter().map(|inbound| &inbound.tags);
     gateway.chain(inbounds).cloned().collect()

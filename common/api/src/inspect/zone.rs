@@ -1,4 +1,4 @@
-//! Zones and their connections. PURE.
+//! Builds zone overviews.
 
 use serde_json::{Map, Value, json};
 use torii_resource::ResourceKey;
@@ -9,12 +9,12 @@ use torii_api_types::status::ReportedZone;
 
 use super::document::{self, time};
 
-/// The Zone, if there is such a resource, and its connection.
+/// Returns the Zone resource, if there is one, with its connection state.
 pub(super) fn overview(view: &View, zone: &ReportedZone) -> Value {
     let insight = insight(zone);
     match view.get(&ResourceKey::of::<ZoneKind>("", &zone.name)) {
         Some(resource) => document::overview(resource, "zone", insight),
-        // A zone has no resource for itself.
+        // A zone control plane has no Zone resource for itself.
         None => json!({
             "type": "ZoneOverview",
             "name": zone.name,
@@ -26,7 +26,7 @@ pub(super) fn overview(view: &View, zone: &ReportedZone) -> Value {
     }
 }
 
-/// `None`: it is not known to have ever been connected.
+/// Returns `None` if the zone is not known to have ever connected.
 fn insight(zone: &ReportedZone) -> Option<Value> {
     if zone.connected_at_unix_ms == 0 {
         return None;
@@ -42,7 +42,7 @@ fn insight(zone: &ReportedZone) -> Option<Value> {
     if zone.connected != Some(true) {
         put(
             "disconnectTime",
-            time(zone.ended_at_unix_ms.max(zone.connected_at_unix_ms)),
+            time(zone.disconnected_at_unix_ms.max(zone.connected_at_unix_ms)),
         );
     }
     put("status", json!({"total": {}, "stat": {}}));
@@ -50,7 +50,7 @@ fn insight(zone: &ReportedZone) -> Option<Value> {
         "version",
         json!({"kumaCp": {"version": zone.version, "kumaCpGlobalCompatible": true}}),
     );
-    // kumactl reads the sort of the store from it.
+    // kumactl reads the store type from this field.
     let config = match zone.kind.as_str() {
         "torii" => json!({"store": {"type": "torii"}}),
         _ => json!({}),

@@ -1,5 +1,5 @@
-//! `PUT /torii/resources`: several documents, YAML or JSON, as one revision or not at all. With `?dryRun=true` it says
-//! what would become of them.
+//! `PUT /torii/resources`: applies several YAML or JSON documents atomically, in one revision. With
+//! `?dryRun=true`, reports the outcome without writing.
 
 use axum::response::{IntoResponse, Response};
 use http::{Method, StatusCode};
@@ -11,8 +11,8 @@ use torii_resource::{Access, ParsedResource, Resource, Revision};
 
 use crate::authn::request::AuthenticatedRequest;
 use crate::resources::plan::{IntentError, WriteIntent, WriteOp};
-use crate::resources::precondition::{Precondition, once};
-use crate::resources::read::stamped;
+use crate::resources::precondition::{Precondition, idempotency_key};
+use crate::resources::read::with_revision;
 use crate::resources::write::{self, BatchError, CommittedWrite, DryRunResult, MetadataUpdates};
 use crate::server::http_errors::{self, RequestRejection};
 use crate::server::problem::{Parameter, Problem};
@@ -23,91 +23,95 @@ use crate::{
 
 const TITLE: &str = "Could not process the resources";
 
-/// Applies the documents of the body.
-pub(crate) async fn apply(call: AuthenticatedRequest) -> Response {
-    if call.method != Method::PUT {
-        return http_errors::no_method("PUT");
+/// Applies the documents in the request body.
+pub(crate) async fn apply(request: AuthenticatedRequest) -> Response {
+    if request.method != Method::PUT {
+        return http_errors::method_not_allowed("PUT");
     }
-    applied(&call)
+    try_apply(&request)
         .await
         .unwrap_or_else(IntoResponse::into_response)
 }
 
-async fn applied(call: &AuthenticatedRequest) -> Result<Response, RequestRejection> {
-    http_errors::require_yaml_or_json(&call.headers)?;
-    // Who may write nothing has nothing read; which kinds he may write is known when they are.
-    authz::check(&call.identity, Action::WriteResource(Access::Open))?;
-    let batch = decode::aside(&call.body, |body| {
-        decode::documents(body).map(ParsedBatch::of)
+async fn try_apply(request: &AuthenticatedRequest) -> Result<Response, RequestRejection> {
+    http_errors::require_yaml_or_json(&request.headers)?;
+    // Reject read-only clients before parsing. Per-kind permissions are checked once the kinds are
+    // known.
+    authz::check(&request.identity, Action::WriteResource(Access::Open))?;
+    let batch = decode::on_blocking_pool(&request.body, |body| {
+        decode::documents(body).map(ParsedBatch::from_documents)
     })
     .await?;
-    if batch.intents.is_empty() && batch.wrong.is_empty() {
-        return Err(Problem::bad_request("the body has no document").into());
+    if batch.intents.is_empty() && batch.violations.is_empty() {
+        return Err(Problem::bad_request("request body contains no documents").into());
     }
-    Ok(carry_out(call, batch).await?)
+    Ok(execute(request, batch).await?)
 }
 
-/// Does what a batch says, or only tells what that would be.
-pub(crate) async fn carry_out(
-    call: &AuthenticatedRequest,
+/// Applies a batch, or reports its outcome if the request is a dry run.
+pub(crate) async fn execute(
+    request: &AuthenticatedRequest,
     mut batch: ParsedBatch,
 ) -> Result<Response, Problem> {
-    let dry = dry_run(call)?;
-    batch.warnings.extend(first_probes(call, &batch.intents));
-    let documents = if dry || !batch.wrong.is_empty() {
-        let foreseen = write::foresee(&call.api, &call.proof, &batch.intents).await;
-        foreseen.map(|foreseen| foretold(call, &batch, foreseen))
+    let is_dry_run = dry_run(request)?;
+    batch
+        .warnings
+        .extend(probe_warnings(request, &batch.intents));
+    let documents = if is_dry_run || !batch.violations.is_empty() {
+        let results = write::dry_run(&request.api, &request.principal, &batch.intents).await;
+        results.map(|results| dry_run_response(request, &batch, results))
     } else {
-        let once = once(call)?;
-        let written = write::all(
-            &call.api,
-            &call.proof,
+        let idempotency_key = idempotency_key(request)?;
+        let written = write::commit_all(
+            &request.api,
+            &request.principal,
             &batch.intents,
-            once.as_ref(),
+            idempotency_key.as_ref(),
             &MetadataUpdates::new(),
         )
         .await;
         match written {
             Ok(written) => {
-                let mut lost = hostnames::not_given(call, &batch.intents).await;
-                // The others are short already: once more, and what they say of how many there are would be wrong.
-                shorten(&mut lost, |more| format!("and {more} more"));
-                batch.warnings.extend(lost);
+                let mut unassigned = hostnames::conflict_warnings(request, &batch.intents).await;
+                // Truncate only these. The other warnings are already truncated, and a second pass
+                // would miscount the omitted ones.
+                truncate_list(&mut unassigned, |more| format!("and {more} more"));
+                batch.warnings.extend(unassigned);
                 let keys = batch.intents.iter().map(WriteIntent::key);
-                let alone = call.second_copy(keys.zip(&written)).await;
-                batch.warnings.extend(alone);
-                Ok(answer(call, &batch, &written))
+                let replica_warning = request.wait_for_replica(keys.zip(&written)).await;
+                batch.warnings.extend(replica_warning);
+                Ok(commit_response(request, &batch, &written))
             }
-            Err(refusal) => Err(refusal),
+            Err(error) => Err(error),
         }
     };
     match documents {
-        Ok(answer) if batch.wrong.is_empty() => Ok(answer),
-        Ok(_) => Err(batch.problem(Vec::new())),
-        Err(BatchError::Faults(faults)) => Err(batch.problem(faults)),
-        Err(BatchError::Whole(problem)) => Err(problem),
+        Ok(response) if batch.violations.is_empty() => Ok(response),
+        Ok(_) => Err(batch.into_problem(Vec::new())),
+        Err(BatchError::Intents(errors)) => Err(batch.into_problem(errors)),
+        Err(BatchError::Batch(problem)) => Err(problem),
     }
 }
 
-/// Warnings for the Dataplanes that are about to get their first probe.
-fn first_probes(call: &AuthenticatedRequest, intents: &[WriteIntent]) -> Vec<String> {
-    let view = call.api.store.view();
-    let warnings = intents.iter().filter_map(|intent| match &intent.what {
-        WriteOp::Put(one) => Some(format!(
+/// Returns a warning for each Dataplane that is getting its first `serviceProbe`.
+fn probe_warnings(request: &AuthenticatedRequest, intents: &[WriteIntent]) -> Vec<String> {
+    let view = request.api.store.view();
+    let warnings = intents.iter().filter_map(|intent| match &intent.op {
+        WriteOp::Put(resource) => Some(format!(
             "{}: {}",
-            one.key,
-            probe_warning::first(&view, one)?
+            resource.key,
+            probe_warning::for_first_probe(&view, resource)?
         )),
         WriteOp::Delete(_) => None,
     });
     let mut warnings = warnings.collect();
-    shorten(&mut warnings, |more| format!("and {more} more"));
+    truncate_list(&mut warnings, |more| format!("and {more} more"));
     warnings
 }
 
-/// Whether nothing is to be written: `?dryRun=true`, or `All` as Kubernetes has it.
-fn dry_run(call: &AuthenticatedRequest) -> Result<bool, Problem> {
-    match call.parameter("dryRun") {
+/// Parses the `dryRun` parameter, which is enabled by `true` or, as in Kubernetes, `All`.
+fn dry_run(request: &AuthenticatedRequest) -> Result<bool, Problem> {
+    match request.parameter("dryRun") {
         None | Some("false") => Ok(false),
         Some("true" | "All") => Ok(true),
         Some(_) => Err(Problem::invalid_field(
@@ -118,148 +122,153 @@ fn dry_run(call: &AuthenticatedRequest) -> Result<bool, Problem> {
     }
 }
 
-fn answer(
-    call: &AuthenticatedRequest,
+fn commit_response(
+    request: &AuthenticatedRequest,
     batch: &ParsedBatch,
     written: &[CommittedWrite],
 ) -> Response {
-    let revision = written.iter().map(|one| one.revision).max();
-    let revision = revision.unwrap_or_else(|| call.api.store.view().revision());
-    let documents = batch.numbered().zip(written);
+    let revision = written.iter().map(|write| write.revision).max();
+    let revision = revision.unwrap_or_else(|| request.api.store.view().revision());
+    let documents = batch.indexed().zip(written);
     let documents = documents
-        .map(|((number, intent), one)| AppliedDocument::new(number, intent.key(), one.outcome));
+        .map(|((index, intent), write)| AppliedDocument::new(index, intent.key(), write.outcome));
     respond(batch, revision, documents.collect())
 }
 
-fn foretold(
-    call: &AuthenticatedRequest,
+fn dry_run_response(
+    request: &AuthenticatedRequest,
     batch: &ParsedBatch,
-    foreseen: Vec<DryRunResult>,
+    results: Vec<DryRunResult>,
 ) -> Response {
-    let keys = authz::private_keys(&call.identity);
-    let shown = |resource: &Resource| redact::universal(resource, keys);
-    let documents = batch.numbered().zip(foreseen);
-    let documents = documents.map(|((number, intent), one)| {
+    let keys = authz::redaction_mode(&request.identity);
+    let to_json = |resource: &Resource| redact::universal(resource, keys);
+    let documents = batch.indexed().zip(results);
+    let documents = documents.map(|((index, intent), result)| {
         let (before, after) = (
-            one.before.as_deref().map(shown),
-            one.after.as_ref().map(shown),
+            result.before.as_deref().map(to_json),
+            result.after.as_ref().map(to_json),
         );
-        AppliedDocument::new(number, intent.key(), one.outcome).showing(before, after)
+        AppliedDocument::new(index, intent.key(), result.outcome).with_contents(before, after)
     });
-    respond(batch, call.api.store.view().revision(), documents.collect())
+    respond(
+        batch,
+        request.api.store.view().revision(),
+        documents.collect(),
+    )
 }
 
 fn respond(batch: &ParsedBatch, revision: Revision, documents: Vec<AppliedDocument>) -> Response {
-    let applied = AppliedBatch {
+    let body = AppliedBatch {
         revision,
         documents,
         warnings: batch.warnings.clone(),
     };
-    stamped(json::response(StatusCode::OK, &applied), revision)
+    with_revision(json::response(StatusCode::OK, &body), revision)
 }
 
-/// The documents of a batch: those that could be read, and what is wrong with the others.
+/// The valid documents of a batch and the parse errors of the invalid ones.
 pub(crate) struct ParsedBatch {
     intents: Vec<WriteIntent>,
-    /// The document of each intent.
-    numbers: Vec<usize>,
-    wrong: Vec<Parameter>,
-    /// Number of documents that could not be read.
-    unread: usize,
+    /// Document index of each intent.
+    indexes: Vec<usize>,
+    violations: Vec<Parameter>,
+    /// Number of documents that failed to parse.
+    invalid_count: usize,
     warnings: Vec<String>,
 }
 
 impl ParsedBatch {
-    /// A batch that is from no documents.
-    pub(crate) fn of_intents(intents: Vec<WriteIntent>) -> Self {
+    /// Creates a batch from intents that were not parsed from documents.
+    pub(crate) fn from_intents(intents: Vec<WriteIntent>) -> Self {
         Self {
-            numbers: (0..intents.len()).collect(),
+            indexes: (0..intents.len()).collect(),
             intents,
-            wrong: Vec::new(),
-            unread: 0,
+            violations: Vec::new(),
+            invalid_count: 0,
             warnings: Vec::new(),
         }
     }
 
-    fn of(entries: Vec<ParsedDocument>) -> Self {
-        let (mut intents, mut numbers) = (Vec::new(), Vec::new());
-        let (mut wrong, mut unread) = (Vec::new(), 0);
+    fn from_documents(entries: Vec<ParsedDocument>) -> Self {
+        let (mut intents, mut indexes) = (Vec::new(), Vec::new());
+        let (mut invalid_fields, mut invalid_count) = (Vec::new(), 0);
         let mut warnings = Vec::new();
-        for (number, entry) in entries.into_iter().enumerate() {
+        for (index, entry) in entries.into_iter().enumerate() {
             match entry {
-                ParsedDocument::Resource(read) => {
-                    let key = &read.resource.key;
-                    let told = decode::warnings(&read).into_iter();
-                    warnings.extend(told.map(|warning| format!("{key}: {warning}")));
-                    intents.push(intent(read.resource));
-                    numbers.push(number);
+                ParsedDocument::Resource(document) => {
+                    let key = &document.resource.key;
+                    let document_warnings = decode::warnings(&document).into_iter();
+                    warnings.extend(document_warnings.map(|warning| format!("{key}: {warning}")));
+                    intents.push(put_intent(document.resource));
+                    indexes.push(index);
                 }
-                ParsedDocument::PassedOver(place, reason) => {
-                    warnings.push(format!("{}: passed over: {reason}", place.resource));
+                ParsedDocument::Skipped(location, reason) => {
+                    warnings.push(format!("{}: skipped: {reason}", location.resource));
                 }
-                ParsedDocument::Refused(refused) => {
-                    unread += 1;
-                    let resource = Some(refused.place.resource).filter(|name| !name.is_empty());
-                    // Beyond that nothing more is told.
-                    let room = (MAX_LISTED + 1).saturating_sub(wrong.len());
-                    let violations = refused.violations.into_iter().take(room);
-                    wrong.extend(violations.map(|violation| Parameter {
+                ParsedDocument::Invalid(invalid) => {
+                    invalid_count += 1;
+                    let resource = Some(invalid.location.resource).filter(|name| !name.is_empty());
+                    // Violations beyond the limit are not reported.
+                    let remaining = (MAX_LISTED + 1).saturating_sub(invalid_fields.len());
+                    let violations = invalid.violations.into_iter().take(remaining);
+                    invalid_fields.extend(violations.map(|violation| Parameter {
                         field: violation.field,
                         reason: violation.reason,
-                        document: Some(number),
+                        document: Some(index),
                         resource: resource.clone(),
                     }));
                 }
             }
         }
-        shorten(&mut warnings, |more| format!("and {more} more"));
+        truncate_list(&mut warnings, |more| format!("and {more} more"));
         Self {
             intents,
-            numbers,
-            wrong,
-            unread,
+            indexes,
+            violations: invalid_fields,
+            invalid_count,
             warnings,
         }
     }
 
-    /// Intents to write, each with the number of its document.
-    fn numbered(&self) -> impl Iterator<Item = (usize, &WriteIntent)> {
-        self.numbers.iter().copied().zip(&self.intents)
+    /// Returns each intent with its document index.
+    fn indexed(&self) -> impl Iterator<Item = (usize, &WriteIntent)> {
+        self.indexes.iter().copied().zip(&self.intents)
     }
 
-    /// Problem that tells of many: every field of every document, each with its document's number and resource.
-    fn problem(self, faults: Vec<IntentError>) -> Problem {
-        let status = match faults.first().map(|fault| fault.problem.status) {
+    /// Combines all errors into one problem that lists each invalid field with its document index
+    /// and resource.
+    fn into_problem(self, errors: Vec<IntentError>) -> Problem {
+        let status = match errors.first().map(|error| error.problem.status) {
             Some(first)
-                if self.unread == 0 && faults.iter().all(|fault| fault.problem.status == first) =>
+                if self.invalid_count == 0
+                    && errors.iter().all(|error| error.problem.status == first) =>
             {
                 first
             }
             _ => StatusCode::BAD_REQUEST,
         };
-        let refused = faults.len() + self.unread;
-        let documents = self.intents.len() + self.unread;
-        let detail = format!("{refused} of {documents} documents are refused; nothing was stored");
-        let mut parameters = self.wrong;
-        for fault in faults {
-            let number = self.numbers.get(fault.index).copied();
+        let rejected = errors.len() + self.invalid_count;
+        let documents = self.intents.len() + self.invalid_count;
+        let detail =
+            format!("{rejected} of {documents} documents were rejected; nothing was stored");
+        let mut parameters = self.violations;
+        for error in errors {
+            let index = self.indexes.get(error.index).copied();
             let resource = self
                 .intents
-                .get(fault.index)
+                .get(error.index)
                 .map(|intent| intent.key().to_string());
-            parameters.extend(
-                faulty(fault.problem)
-                    .into_iter()
-                    .map(|parameter| Parameter {
-                        document: number,
-                        resource: resource.clone(),
-                        ..parameter
-                    }),
-            );
+            parameters.extend(into_parameters(error.problem).into_iter().map(|parameter| {
+                Parameter {
+                    document: index,
+                    resource: resource.clone(),
+                    ..parameter
+                }
+            }));
         }
         parameters.sort_by_key(|parameter| parameter.document);
-        shorten(&mut parameters, |_| Parameter {
-            reason: "and more: correct these first".to_owned(),
+        truncate_list(&mut parameters, |_| Parameter {
+            reason: "more errors omitted; fix these first".to_owned(),
             ..Parameter::default()
         });
         Problem {
@@ -269,8 +278,9 @@ impl ParsedBatch {
     }
 }
 
-/// Cuts a list that would make the answer much longer than the request; its last line says so.
-fn shorten<T>(list: &mut Vec<T>, last: impl FnOnce(usize) -> T) {
+/// Truncates `list` so that the response cannot grow much larger than the request. Appends
+/// `last(omitted)` if anything was dropped.
+fn truncate_list<T>(list: &mut Vec<T>, last: impl FnOnce(usize) -> T) {
     let more = list.len().saturating_sub(MAX_LISTED);
     if more > 0 {
         list.truncate(MAX_LISTED);
@@ -278,16 +288,17 @@ fn shorten<T>(list: &mut Vec<T>, last: impl FnOnce(usize) -> T) {
     }
 }
 
-fn intent(resource: ParsedResource) -> WriteIntent {
+fn put_intent(resource: ParsedResource) -> WriteIntent {
     WriteIntent {
-        what: WriteOp::Put(Box::new(resource)),
+        op: WriteOp::Put(Box::new(resource)),
         precondition: Precondition::None,
         created: None,
     }
 }
 
-/// The parameters of a document's problem; its words stand for those that it does not have.
-fn faulty(problem: Problem) -> Vec<Parameter> {
+/// Returns the invalid fields of a problem, or a single entry with its title and detail if it has
+/// none.
+fn into_parameters(problem: Problem) -> Vec<Parameter> {
     if problem.parameters.is_empty() {
         return vec![Parameter {
             reason: format!("{}: {}", problem.title, problem.detail.trim_end()),

@@ -1,4 +1,4 @@
-//! PURE: what goes with a resource that is removed, and what forbids its removal (resources §4.4, §4.5).
+//! Cascading deletes, and the conditions that block a delete (resources §4.4, §4.5).
 
 use torii_resource::kinds::{Dataplane, Mesh, Zone};
 use torii_resource::meta::label;
@@ -8,8 +8,13 @@ use torii_store::{Change, KeyPrecondition, Op, View};
 
 use crate::server::problem::{Problem, title};
 
-/// The removals that belong to the removal of `key`; or why it may not be removed.
-pub(crate) fn with(mode: &Mode, view: &View, key: &ResourceKey) -> Result<Vec<Change>, Problem> {
+/// Returns the deletes that must accompany the deletion of `key`, or an error if it may not be
+/// deleted.
+pub(crate) fn dependent_deletes(
+    mode: &Mode,
+    view: &View,
+    key: &ResourceKey,
+) -> Result<Vec<Change>, Problem> {
     if is_mesh(key) {
         if view
             .list_in(Dataplane::DESCRIPTOR.name, &key.name)
@@ -22,38 +27,39 @@ pub(crate) fn with(mode: &Mode, view: &View, key: &ResourceKey) -> Result<Vec<Ch
                 "unable to delete mesh, there are still some dataplanes attached",
             ));
         }
-        return Ok(of_mesh(view, &key.name));
+        return Ok(mesh_deletes(view, &key.name));
     }
     if key.kind.as_str() == Zone::DESCRIPTOR.name && *mode == Mode::Global {
-        return Ok(of_zone(view, &key.name));
+        return Ok(zone_deletes(view, &key.name));
     }
     Ok(Vec::new())
 }
 
-/// Whether the key is of a Mesh.
 pub(crate) fn is_mesh(key: &ResourceKey) -> bool {
     key.kind.as_str() == Mesh::DESCRIPTOR.name
 }
 
-/// Removal of everything that lives in a mesh, Dataplanes apart: they forbid the removal of their mesh.
-pub(crate) fn of_mesh(view: &View, mesh: &str) -> Vec<Change> {
+/// Returns deletes for all resources in a mesh except Dataplanes, which block the deletion of their
+/// mesh.
+pub(crate) fn mesh_deletes(view: &View, mesh: &str) -> Vec<Change> {
     KINDS
         .iter()
         .map(|kind| &kind.descriptor)
         .filter(|kind| kind.scope == Scope::Mesh && kind.name != Dataplane::DESCRIPTOR.name)
         .flat_map(|kind| view.list_in(kind.name, mesh))
-        .map(|resource| removal(resource))
+        .map(|resource| delete_change(resource))
         .collect()
 }
 
-/// The removal of what is in a mesh that is not there, on condition that nobody makes that mesh meanwhile; nothing when it
-/// is there, or empty. Dataplanes are apart: their zones take them back.
-pub fn orphans(view: &View, mesh: &str) -> Vec<Change> {
+/// Returns deletes for the resources of a mesh that no longer exists, with the precondition that
+/// the mesh is not recreated concurrently. Returns nothing if the mesh exists or has no resources.
+/// Dataplanes are excluded because their zones delete them.
+pub fn orphan_deletes(view: &View, mesh: &str) -> Vec<Change> {
     let key = ResourceKey::of::<Mesh>("", mesh);
     if view.get(&key).is_some() {
         return Vec::new();
     }
-    let mut changes = of_mesh(view, mesh);
+    let mut changes = mesh_deletes(view, mesh);
     if !changes.is_empty() {
         let absent = Change {
             key,
@@ -65,15 +71,15 @@ pub fn orphans(view: &View, mesh: &str) -> Vec<Change> {
     changes
 }
 
-/// Removal of everything that the global holds for a zone: copies of what the zone owns.
-fn of_zone(view: &View, zone: &str) -> Vec<Change> {
+/// Returns deletes for the global control plane's copies of the resources that a zone owns.
+fn zone_deletes(view: &View, zone: &str) -> Vec<Change> {
     view.iter()
         .filter(|resource| owner(resource) == Some(ResourceOwner::Zone(zone)))
-        .map(|resource| removal(resource))
+        .map(|resource| delete_change(resource))
         .collect()
 }
 
-fn removal(resource: &Resource) -> Change {
+fn delete_change(resource: &Resource) -> Change {
     Change {
         key: resource.key.clone(),
         expect: KeyPrecondition::Modified(resource.modified.revision),
@@ -81,16 +87,17 @@ fn removal(resource: &Resource) -> Change {
     }
 }
 
-/// Owner of a resource, as its labels say.
+/// Owner of a resource according to its labels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ResourceOwner<'a> {
-    /// The global.
+    /// The global control plane.
     Global,
-    /// The zone of this name; empty when the label is missing.
+    /// The named zone. The name is empty if the zone label is missing.
     Zone(&'a str),
 }
 
-/// The owner; `None` when no label says it: then it is the control plane that holds the resource.
+/// Returns the owner, or `None` if the resource has no origin label and so belongs to the local
+/// control plane.
 pub(crate) fn owner(resource: &Resource) -> Option<ResourceOwner<'_>> {
     match resource.label(label::ORIGIN)? {
         "global" => Some(ResourceOwner::Global),

@@ -1,6 +1,7 @@
-//! Changes of past revisions, and their undoing: `GET /torii/changes/{revisions}`, `POST /torii/undo/{revisions}`.
+//! Revision history: `GET /torii/changes/{revisions}` and `POST /torii/undo/{revisions}`.
 //!
-//! `12` is what revision 12 changed; `12..20` what came after 12, up to 20.
+//! `12` means the changes of revision 12. `12..20` means the changes after 12, up to and including
+//! 20.
 
 use std::sync::Arc;
 
@@ -21,153 +22,168 @@ use crate::resources::batch::{self, AppliedBatch, AppliedDocument, ParsedBatch};
 use crate::resources::ownership::{self, Verb};
 use crate::resources::plan::{WriteIntent, WriteOp};
 use crate::resources::precondition::Precondition;
-use crate::resources::read::{forgotten, present, stamped};
+use crate::resources::read::{current_view, revision_unavailable, with_revision};
 use crate::server::problem::{Parameter, Problem};
 use crate::{authn::authz, resources::redact, server::json};
 
-const UNDO: &str = "Could not undo the changes";
+const UNDO_TITLE: &str = "Could not undo the changes";
 
-/// Shows every resource that was changed, before and after; those that the caller may read.
-pub(crate) async fn changes(Path(revisions): Path<String>, call: AuthenticatedRequest) -> Response {
-    match shown(&call, &revisions).await {
+/// Returns each changed resource that the caller may read, before and after the change.
+pub(crate) async fn changes(
+    Path(revisions): Path<String>,
+    request: AuthenticatedRequest,
+) -> Response {
+    match try_changes(&request, &revisions).await {
         Ok(response) => response,
         Err(problem) => problem.into_response(),
     }
 }
 
-async fn shown(call: &AuthenticatedRequest, revisions: &str) -> Result<Response, Problem> {
-    let changes = changed(call, revisions).await?;
-    let keys = authz::private_keys(&call.identity);
+async fn try_changes(request: &AuthenticatedRequest, revisions: &str) -> Result<Response, Problem> {
+    let changes = net_changes(request, revisions).await?;
+    let redaction = authz::redaction_mode(&request.identity);
     let readable = changes.iter().filter(|change| {
         let kind = registry::by_name(change.key.kind.as_str());
-        kind.is_some_and(|kind| authz::read(&call.identity, &kind.descriptor).is_ok())
+        kind.is_some_and(|kind| authz::check_read(&request.identity, &kind.descriptor).is_ok())
     });
-    let documents = readable.enumerate().map(|(number, change)| {
-        let shown = |it: &Option<Arc<Resource>>| it.as_ref().map(|it| redact::universal(it, keys));
-        AppliedDocument::new(number, &change.key, outcome(change))
-            .showing(shown(&change.before), shown(&change.after))
+    let documents = readable.enumerate().map(|(index, change)| {
+        let to_json = |resource: &Option<Arc<Resource>>| {
+            resource
+                .as_ref()
+                .map(|resource| redact::universal(resource, redaction))
+        };
+        AppliedDocument::new(index, &change.key, outcome(change))
+            .with_contents(to_json(&change.before), to_json(&change.after))
     });
-    let revision = call.api.store.view().revision();
-    let answer = AppliedBatch {
+    let revision = request.api.store.view().revision();
+    let body = AppliedBatch {
         revision,
         documents: documents.collect(),
         warnings: Vec::new(),
     };
-    Ok(stamped(json::response(StatusCode::OK, &answer), revision))
+    Ok(with_revision(
+        json::response(StatusCode::OK, &body),
+        revision,
+    ))
 }
 
-/// Puts every resource that was changed back to what it was, as one new revision, or none of them. `?dryRun=true` says what
-/// would be done.
-pub(crate) async fn undo(Path(revisions): Path<String>, call: AuthenticatedRequest) -> Response {
-    match undone(&call, &revisions).await {
+/// Atomically reverts all changed resources in one new revision. With `?dryRun=true`, reports the
+/// outcome without writing.
+pub(crate) async fn undo(Path(revisions): Path<String>, request: AuthenticatedRequest) -> Response {
+    match try_undo(&request, &revisions).await {
         Ok(response) => response,
         Err(problem) => problem.into_response(),
     }
 }
 
-async fn undone(call: &AuthenticatedRequest, revisions: &str) -> Result<Response, Problem> {
-    call.require(Action::WriteResource(Access::Open))?;
-    let mut changes = changed(call, revisions).await?;
-    let view = present(call).await?;
-    changes
-        .retain(|change| is_of_people_here(&call.api.mode, change) && !lets_in(&view, &change.key));
+async fn try_undo(request: &AuthenticatedRequest, revisions: &str) -> Result<Response, Problem> {
+    request.require(Action::WriteResource(Access::Open))?;
+    let mut changes = net_changes(request, revisions).await?;
+    let view = current_view(request).await?;
+    changes.retain(|change| {
+        is_local_user_change(&request.api.mode, change) && !controls_access(&view, &change.key)
+    });
     if changes.is_empty() {
         let detail = format!(
-            "revision {revisions} changed nothing that somebody has written here, but for what decides who gets in, which stays as it \
-             is: there is nothing to undo"
+            "nothing to undo: revision {revisions} has no user changes on this control plane other than to credentials, which are never undone"
         );
-        return Err(Problem::new(StatusCode::CONFLICT, UNDO, detail));
+        return Err(Problem::new(StatusCode::CONFLICT, UNDO_TITLE, detail));
     }
     let mut intents = Vec::new();
-    let mut later = Vec::new();
+    let mut conflicts = Vec::new();
     for change in &changes {
         match reverse(&view, change) {
             Ok(intent) => intents.extend(intent),
-            Err(reason) => later.push(Parameter {
+            Err(reason) => conflicts.push(Parameter {
                 reason,
                 resource: Some(change.key.to_string()),
                 ..Parameter::default()
             }),
         }
     }
-    if !later.is_empty() {
+    if !conflicts.is_empty() {
         return Err(Problem {
-            parameters: later,
+            parameters: conflicts,
             ..Problem::new(
                 StatusCode::CONFLICT,
-                UNDO,
-                "what was changed again since would be lost; nothing was done: undo the later changes first, or a range that \
-                 has them too, e.g. 12..20",
+                UNDO_TITLE,
+                "undoing would overwrite later changes, so nothing was changed. Undo the later changes first, or use a range that includes them, such as 12..20",
             )
         });
     }
-    batch::carry_out(call, ParsedBatch::of_intents(intents)).await
+    batch::execute(request, ParsedBatch::from_intents(intents)).await
 }
 
-/// Whether a change is one to undo here. Proxies that came and went meanwhile, and what the other side owns, stay as they are.
-fn is_of_people_here(mode: &Mode, change: &ResourceChange) -> bool {
+/// Returns whether a user made the change on this control plane. Self-registered proxies and
+/// resources owned by another control plane are not undone.
+fn is_local_user_change(mode: &Mode, change: &ResourceChange) -> bool {
     let resource = change.after.as_ref().or(change.before.as_ref());
     resource.is_some_and(|resource| {
         resource.label(label::REGISTERED).is_none()
-            && ownership::copy(mode, resource, Verb::Put).is_ok()
+            && ownership::check_owner(mode, resource, Verb::Put).is_ok()
     })
 }
 
-/// Whether a resource decides who gets in: tokens, their keys and revocations, and what the cluster proves itself by. Undone,
-/// a stolen token or key would be good again. What went with its mesh comes back with it.
-fn lets_in(view: &View, key: &ResourceKey) -> bool {
+/// Returns whether a resource controls access: token records, signing keys, revocation lists and
+/// the cluster's identity. Undoing these would make a stolen token or key valid again. Keys that
+/// were deleted with their mesh are restored with it.
+fn controls_access(view: &View, key: &ResourceKey) -> bool {
     match registry::by_name(key.kind.as_str()).map(|kind| kind.descriptor.scope) {
         Some(Scope::Mesh) => {
-            TokenFamily::of_resource(key).is_some()
+            TokenFamily::from_resource_key(key).is_some()
                 && view.get(&ResourceKey::of::<Mesh>("", &key.mesh)).is_some()
         }
         Some(Scope::Global) => {
             [GlobalSecret::DESCRIPTOR.name, Config::DESCRIPTOR.name].contains(&key.kind.as_str())
         }
-        // Records of the control plane's own.
+        // Internal records of the control plane.
         None => true,
     }
 }
 
-/// Intent that undoes a change; `None`: the resource is as it was. The reason when somebody has changed it since.
+/// Returns the intent that undoes a change, or `None` if the resource is already in its old state.
+/// Fails if the resource has changed again since.
 fn reverse(view: &View, change: &ResourceChange) -> Result<Option<WriteIntent>, String> {
-    let now = view.get(&change.key);
-    if alike(now, change.before.as_ref()) {
+    let current = view.get(&change.key);
+    if same_content(current, change.before.as_ref()) {
         return Ok(None);
     }
-    if !alike(now, change.after.as_ref()) {
-        return Err(match now {
-            Some(now) => format!("was changed again by revision {}", now.modified.revision),
-            None => "was deleted since".to_owned(),
+    if !same_content(current, change.after.as_ref()) {
+        return Err(match current {
+            Some(current) => format!(
+                "was changed again by revision {}",
+                current.modified.revision
+            ),
+            None => "has since been deleted".to_owned(),
         });
     }
-    let what = match &change.before {
+    let op = match &change.before {
         None => WriteOp::Delete(change.key.clone()),
         Some(before) => {
             let kind = registry::by_name(change.key.kind.as_str());
             WriteOp::Put(Box::new(ParsedResource {
-                kind: kind.ok_or("is of a kind that this version does not know")?,
+                kind: kind.ok_or("has a kind that this version does not support")?,
                 key: before.key.clone(),
                 labels: before.labels.clone(),
                 spec: before.spec.clone(),
             }))
         }
     };
-    let precondition = match now {
-        Some(now) => Precondition::Modified(now.modified.revision),
+    let precondition = match current {
+        Some(current) => Precondition::Modified(current.modified.revision),
         None => Precondition::Absent,
     };
     Ok(Some(WriteIntent {
-        what,
+        op,
         precondition,
         created: change.before.as_ref().map(|before| before.created),
     }))
 }
 
-/// Whether two states of a resource say the same.
-fn alike(one: Option<&Arc<Resource>>, other: Option<&Arc<Resource>>) -> bool {
+/// Returns whether two versions of a resource have the same labels and spec.
+fn same_content(a: Option<&Arc<Resource>>, b: Option<&Arc<Resource>>) -> bool {
     let content = |resource: &Arc<Resource>| (resource.labels.clone(), resource.spec.clone());
-    one.map(content) == other.map(content)
+    a.map(content) == b.map(content)
 }
 
 fn outcome(change: &ResourceChange) -> Outcome {
@@ -178,34 +194,34 @@ fn outcome(change: &ResourceChange) -> Outcome {
     }
 }
 
-/// The changes of these revisions, each resource once.
-async fn changed(
-    call: &AuthenticatedRequest,
+/// Returns the net change of each resource over a range of revisions.
+async fn net_changes(
+    request: &AuthenticatedRequest,
     revisions: &str,
 ) -> Result<Vec<ResourceChange>, Problem> {
-    let (after, to) = range(revisions).ok_or_else(|| {
+    let (after, to) = parse_range(revisions).ok_or_else(|| {
         let mut violations = Violations::new();
         violations.add(
             "revisions",
-            "must be a revision, e.g. 12, or two, e.g. 12..20",
+            "must be a revision, such as 12, or a range, such as 12..20",
         );
         Problem::invalid("Invalid request", violations)
     })?;
-    // Another node may be further.
-    if to > call.api.store.view().revision() {
-        present(call).await?;
+    // This node may be lagging.
+    if to > request.api.store.view().revision() {
+        current_view(request).await?;
     }
-    let mut changes = call
+    let mut changes = request
         .api
         .store
         .changes(after, to)
-        .map_err(|error| forgotten(&error))?;
-    changes.retain(|change| !alike(change.before.as_ref(), change.after.as_ref()));
+        .map_err(|error| revision_unavailable(&error))?;
+    changes.retain(|change| !same_content(change.before.as_ref(), change.after.as_ref()));
     Ok(changes)
 }
 
-/// After which revision, and up to which.
-fn range(text: &str) -> Option<(Revision, Revision)> {
+/// Parses a revision or range into an exclusive start and an inclusive end.
+fn parse_range(text: &str) -> Option<(Revision, Revision)> {
     let number = |text: &str| text.parse::<u64>().ok();
     let (after, to) = match text.split_once("..") {
         Some((after, to)) => (number(after)?, number(to)?),
@@ -221,8 +237,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn proxies_that_came_meanwhile_and_what_others_own_are_not_undone() {
-        let made = |labels: &[(&str, &str)]| {
+    fn self_registered_and_synced_resources_are_not_undone() {
+        let created = |labels: &[(&str, &str)]| {
             let spec = <Dataplane as torii_resource::Kind>::Spec::default();
             let mut resource = Resource::new::<Dataplane>("default", "d", &spec);
             resource.labels = labels.iter().copied().collect();
@@ -233,27 +249,27 @@ mod tests {
             }
         };
         let zone = Mode::Zone("east".to_owned());
-        let of_zone = made(&[(label::ORIGIN, "zone"), (label::ZONE, "east")]);
-        assert!(is_of_people_here(&zone, &of_zone));
-        assert!(!is_of_people_here(&Mode::Global, &of_zone));
-        assert!(!is_of_people_here(
+        let zone_owned = created(&[(label::ORIGIN, "zone"), (label::ZONE, "east")]);
+        assert!(is_local_user_change(&zone, &zone_owned));
+        assert!(!is_local_user_change(&Mode::Global, &zone_owned));
+        assert!(!is_local_user_change(
             &zone,
-            &made(&[(label::ORIGIN, "global")])
+            &created(&[(label::ORIGIN, "global")])
         ));
-        assert!(!is_of_people_here(
+        assert!(!is_local_user_change(
             &zone,
-            &made(&[(label::REGISTERED, "true")])
+            &created(&[(label::REGISTERED, "true")])
         ));
-        assert!(is_of_people_here(&Mode::Global, &made(&[])));
+        assert!(is_local_user_change(&Mode::Global, &created(&[])));
     }
 
     #[test]
-    fn revisions_are_one_or_a_range() {
-        let range = |text| range(text).map(|(after, to)| (after.0, to.0));
+    fn parses_single_revision_and_range() {
+        let range = |text| parse_range(text).map(|(after, to)| (after.0, to.0));
         assert_eq!(range("12"), Some((11, 12)));
         assert_eq!(range("12..20"), Some((12, 20)));
-        for wrong in ["0", "", "12..", "20..12", "12..12", "x", "-1"] {
-            assert_eq!(range(wrong), None, "{wrong}");
+        for invalid in ["0", "", "12..", "20..12", "12..12", "x", "-1"] {
+            assert_eq!(range(invalid), None, "{invalid}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! PUT and DELETE of one resource: from the request to the door and back.
+//! Handlers for PUT and DELETE of a single resource.
 
 use axum::response::Response;
 use http::{StatusCode, header};
@@ -7,84 +7,94 @@ use torii_resource::{Descriptor, ResourceKey};
 use torii_store::Outcome;
 
 use crate::authn::request::AuthenticatedRequest;
-use crate::resources::precondition::{Precondition, etag, once};
-use crate::resources::read::stamped;
+use crate::resources::precondition::{Precondition, etag, idempotency_key};
+use crate::resources::read::with_revision;
 use crate::resources::write::{self, CommittedWrite, MetadataUpdates, WriteRequest};
 use crate::server::http_errors::{self, RequestRejection};
 use crate::{
     authn::authz, resources::decode, resources::ownership, resources::probe_warning, server::json,
 };
 
-/// Body of a write that was done: `{}`, or what the writer should know (control-plane-api §5.2).
+/// Response body of a successful write: `{}`, or its warnings (control-plane-api §5.2).
 #[derive(Serialize)]
-struct Done {
+struct WriteResponse {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
 }
 
-/// PUT of one resource.
+/// Creates or replaces a resource.
 pub(crate) async fn put(
     kind: &Descriptor,
     mesh: &str,
     name: &str,
-    call: &AuthenticatedRequest,
+    request: &AuthenticatedRequest,
 ) -> Result<Response, RequestRejection> {
-    http_errors::require_json(&call.headers)?;
-    authz::write(&call.identity, kind)?;
-    ownership::kind(&call.api.mode, kind)?;
-    let precondition = Precondition::of(&call.headers)?;
+    http_errors::require_json(&request.headers)?;
+    authz::check_write(&request.identity, kind)?;
+    ownership::check_kind(&request.api.mode, kind)?;
+    let precondition = Precondition::from_headers(&request.headers)?;
     let key = ResourceKey::new(kind.name, mesh, name);
-    let document = decode::aside(&call.body, move |body| decode::body(&key, body)).await?;
+    let document =
+        decode::on_blocking_pool(&request.body, move |body| decode::body(&key, body)).await?;
     let mut warnings = decode::warnings(&document);
-    warnings.extend(probe_warning::first(
-        &call.api.store.view(),
+    warnings.extend(probe_warning::for_first_probe(
+        &request.api.store.view(),
         &document.resource,
     ));
     let key = document.resource.key.clone();
-    let request = WriteRequest {
+    let write_request = WriteRequest {
         resource: document.resource,
         precondition,
-        once: once(call)?,
-        marks: MetadataUpdates::new(),
+        idempotency_key: idempotency_key(request)?,
+        metadata: MetadataUpdates::new(),
     };
-    let written = write::write(&call.api, &call.proof, request).await?;
-    warnings.extend(call.second_copy([(&key, &written)].into_iter()).await);
+    let written = write::write(&request.api, &request.principal, write_request).await?;
+    warnings.extend(
+        request
+            .wait_for_replica([(&key, &written)].into_iter())
+            .await,
+    );
     let status = match written.outcome {
         Outcome::Created => StatusCode::CREATED,
         _ => StatusCode::OK,
     };
-    let mut response = done(status, &written, warnings);
+    let mut response = write_response(status, &written, warnings);
     response
         .headers_mut()
         .insert(header::ETAG, etag(written.modified));
     Ok(response)
 }
 
-/// DELETE of one resource.
+/// Deletes a resource.
 pub(crate) async fn delete(
     kind: &Descriptor,
     mesh: &str,
     name: &str,
-    call: &AuthenticatedRequest,
+    request: &AuthenticatedRequest,
 ) -> Result<Response, RequestRejection> {
-    let precondition = Precondition::of(&call.headers)?;
+    let precondition = Precondition::from_headers(&request.headers)?;
     let key = ResourceKey::new(kind.name, mesh, name);
     let written = write::delete(
-        &call.api,
-        &call.proof,
+        &request.api,
+        &request.principal,
         key.clone(),
         precondition,
-        once(call)?.as_ref(),
+        idempotency_key(request)?.as_ref(),
     )
     .await?;
-    let warning = call.second_copy([(&key, &written)].into_iter()).await;
-    Ok(done(
+    let warning = request
+        .wait_for_replica([(&key, &written)].into_iter())
+        .await;
+    Ok(write_response(
         StatusCode::OK,
         &written,
         warning.into_iter().collect(),
     ))
 }
 
-fn done(status: StatusCode, written: &CommittedWrite, warnings: Vec<String>) -> Response {
-    stamped(json::response(status, &Done { warnings }), written.revision)
+fn write_response(status: StatusCode, written: &CommittedWrite, warnings: Vec<String>) -> Response {
+    with_revision(
+        json::response(status, &WriteResponse { warnings }),
+        written.revision,
+    )
 }

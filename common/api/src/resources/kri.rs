@@ -1,10 +1,10 @@
-//! Kuma's resource identifiers (control-plane-api §4.4). PURE.
+//! Kuma resource identifiers (KRIs; control-plane-api §4.4).
 
 use torii_resource::meta::label;
 use torii_resource::{Resource, registry};
 
-/// The kinds that have identifiers in Kuma 2.13, with their short names there. Those that are only carried all have one, the
-/// first short name of theirs.
+/// Kinds that have a KRI in Kuma 2.13, with their short names. In addition, every opaque kind has a
+/// KRI that uses its first short name.
 const SHORT_NAMES: [(&str, &str); 5] = [
     ("Dataplane", "dp"),
     ("Mesh", "m"),
@@ -13,20 +13,20 @@ const SHORT_NAMES: [(&str, &str); 5] = [
     ("ZoneIngress", "zi"),
 ];
 
-/// Kuma's short name of a kind; empty for kinds without one.
+/// Returns Kuma's short name for a kind, or an empty string if it has none.
 pub(crate) fn short_name(kind: &str) -> &'static str {
     if let Some((_, short)) = SHORT_NAMES.iter().find(|(name, _)| *name == kind) {
         return short;
     }
     registry::by_name(kind)
-        .filter(|kind| kind.descriptor.is_carried())
+        .filter(|kind| kind.descriptor.is_opaque())
         .and_then(|kind| kind.descriptor.short_names.first())
         .copied()
         .unwrap_or_default()
 }
 
-/// The identifier of a resource: `kri_<kind>_<mesh>_<zone>_<namespace>_<name>_<section>`.
-pub(crate) fn of(resource: &Resource) -> Option<String> {
+/// Returns a resource's KRI: `kri_<kind>_<mesh>_<zone>_<namespace>_<name>_<section>`.
+pub(crate) fn for_resource(resource: &Resource) -> Option<String> {
     let short = short_name(resource.key.kind.as_str());
     (!short.is_empty()).then(|| {
         format!(
@@ -51,15 +51,18 @@ mod tests {
     }
 
     #[test]
-    fn identifiers_are_those_of_kuma() {
+    fn identifiers_match_kuma() {
         let mesh = empty::<Mesh>("", "default");
-        assert_eq!(of(&mesh).as_deref(), Some("kri_m____default_"));
+        assert_eq!(for_resource(&mesh).as_deref(), Some("kri_m____default_"));
         let mut copy = empty::<Dataplane>("default", "gw-east-72c7xz24x47zvwf4");
         copy.labels.insert(label::ZONE, "east");
         copy.labels.insert(label::DISPLAY_NAME, "gw-east");
-        assert_eq!(of(&copy).as_deref(), Some("kri_dp_default_east__gw-east_"));
+        assert_eq!(
+            for_resource(&copy).as_deref(),
+            Some("kri_dp_default_east__gw-east_")
+        );
         assert_eq!(short_name("MeshHTTPRoute"), "mhttpr");
         let route = empty::<MeshGatewayRoute>("default", "r");
-        assert_eq!(of(&route), None);
+        assert_eq!(for_resource(&route), None);
     }
 }

@@ -1,7 +1,7 @@
-//! PURE: which control plane may change a kind, and a stored resource (control-plane-api §5.6,
-//! choices §2). Knows no callers: rights are elsewhere.
+//! Decides which control plane may modify a kind or a stored resource (control-plane-api §5.6,
+//! choices §2). Authorization of callers is separate.
 
-pub use torii_api_types::messages::{AT_GLOBAL, IN_ZONE};
+pub use torii_api_types::messages::{READ_ONLY_ON_GLOBAL, READ_ONLY_ON_ZONE};
 use torii_auth::TokenFamily;
 use torii_auth::keys::KeySecretRole;
 use torii_resource::{Descriptor, Mode, Resource, ResourceKey};
@@ -9,54 +9,54 @@ use torii_resource::{Descriptor, Mode, Resource, ResourceKey};
 use crate::resources::cascade::{ResourceOwner, owner};
 use crate::server::problem::Problem;
 
-/// Change that is asked of a resource.
+/// The requested operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verb {
     /// Create or replace.
     Put,
-    /// Remove.
+    /// Delete.
     Delete,
 }
 
-/// Refuses a kind that is read-only here.
-pub(crate) fn kind(mode: &Mode, kind: &Descriptor) -> Result<(), Problem> {
-    if kind.sync.writable_in(mode) {
+/// Rejects a kind that is read-only on this control plane.
+pub(crate) fn check_kind(mode: &Mode, descriptor: &Descriptor) -> Result<(), Problem> {
+    if descriptor.sync.writable_in(mode) {
         return Ok(());
     }
     Err(Problem::not_allowed(match mode {
-        Mode::Global => AT_GLOBAL,
-        Mode::Zone(_) => IN_ZONE,
+        Mode::Global => READ_ONLY_ON_GLOBAL,
+        Mode::Zone(_) => READ_ONLY_ON_ZONE,
     }))
 }
 
-/// Refuses a stored copy of what the other side owns.
-pub(crate) fn copy(mode: &Mode, stored: &Resource, verb: Verb) -> Result<(), Problem> {
+/// Rejects changes to a synced copy of a resource that another control plane owns.
+pub(crate) fn check_owner(mode: &Mode, stored: &Resource, verb: Verb) -> Result<(), Problem> {
     let key = &stored.key;
     match (mode, owner(stored), verb) {
         (Mode::Zone(_), Some(ResourceOwner::Global), _) => Err(Problem::not_allowed(format!(
-            "{key} is a copy of what the global control plane owns: change it there"
+            "{key} is owned by the global control plane; change it there"
         ))),
         (Mode::Global, Some(ResourceOwner::Zone(zone)), Verb::Delete) => Err(Problem::not_allowed(
-            format!("{key} belongs to zone {zone:?}: delete it there"),
+            format!("{key} is owned by zone {zone:?}; delete it there"),
         )),
         (Mode::Global, Some(ResourceOwner::Zone(zone)), Verb::Put) => {
             Err(Problem::conflict(format!(
-                "the name of {key} is taken by a resource of zone {zone:?}: choose another, or change it there"
+                "{key} conflicts with a resource owned by zone {zone:?}; choose another name, or change it in that zone"
             )))
         }
         _ => Ok(()),
     }
 }
 
-/// Refuses a zone's own resource with the name of a list of revoked tokens that comes from the global: that one would not be taken
-/// over then.
-pub(crate) fn revocations(mode: &Mode, key: &ResourceKey) -> Result<(), Problem> {
-    match (mode, TokenFamily::of_resource(key)) {
+/// Rejects a zone resource that has the name of a revocation list synced from the global control
+/// plane, because it would block the sync of that list.
+pub(crate) fn check_revocation_list(mode: &Mode, key: &ResourceKey) -> Result<(), Problem> {
+    match (mode, TokenFamily::from_resource_key(key)) {
         (Mode::Zone(zone), Some((family, KeySecretRole::Revocations)))
             if family != TokenFamily::User && *key == family.revocations() =>
         {
             Err(Problem::not_allowed(format!(
-                "{key} is the global's: `torii tokens revoke`, there for all zones, and with `--context {zone}` for this one alone"
+                "{key} is managed by the global control plane. Run `torii tokens revoke` there to revoke a token in all zones, or with `--context {zone}` for this zone only"
             )))
         }
         _ => Ok(()),
@@ -88,17 +88,17 @@ mod tests {
     }
 
     #[test]
-    fn a_kind_of_the_other_side_is_405() {
-        assert!(kind(&Mode::Global, &MeshGatewayRoute::DESCRIPTOR).is_ok());
+    fn kind_of_other_control_plane_returns_405() {
+        assert!(check_kind(&Mode::Global, &MeshGatewayRoute::DESCRIPTOR).is_ok());
         assert_eq!(
-            kind(&zone(), &MeshGatewayRoute::DESCRIPTOR)
+            check_kind(&zone(), &MeshGatewayRoute::DESCRIPTOR)
                 .unwrap_err()
                 .status,
             405
         );
-        assert!(kind(&zone(), &Dataplane::DESCRIPTOR).is_ok());
+        assert!(check_kind(&zone(), &Dataplane::DESCRIPTOR).is_ok());
         assert_eq!(
-            kind(&Mode::Global, &Dataplane::DESCRIPTOR)
+            check_kind(&Mode::Global, &Dataplane::DESCRIPTOR)
                 .unwrap_err()
                 .status,
             405
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_of_the_other_side_is_refused_and_its_owner_named() {
+    fn synced_copy_is_rejected_and_error_names_owner() {
         let from_global = gateway(&[(label::ORIGIN, "global")]);
         let from_zone = gateway(&[(label::ORIGIN, "zone"), (label::ZONE, "west")]);
         let cases = [
@@ -116,16 +116,16 @@ mod tests {
             (Mode::Global, &from_zone, Verb::Delete, 405, "west"),
         ];
         for (mode, stored, verb, status, owner) in cases {
-            let problem = copy(&mode, stored, verb).unwrap_err();
+            let problem = check_owner(&mode, stored, verb).unwrap_err();
             assert_eq!(problem.status, status);
             assert!(problem.detail.contains(owner), "{problem}");
         }
     }
 
     #[test]
-    fn what_is_ones_own_may_be_changed() {
-        let own = gateway(&[(label::ORIGIN, "zone"), (label::ZONE, "east")]);
-        assert!(copy(&zone(), &own, Verb::Delete).is_ok());
-        assert!(copy(&Mode::Global, &gateway(&[]), Verb::Put).is_ok());
+    fn locally_owned_resource_is_writable() {
+        let local = gateway(&[(label::ORIGIN, "zone"), (label::ZONE, "east")]);
+        assert!(check_owner(&zone(), &local, Verb::Delete).is_ok());
+        assert!(check_owner(&Mode::Global, &gateway(&[]), Verb::Put).is_ok());
     }
 }

@@ -1,18 +1,18 @@
-//! Selection of a part of a list: page and filters (control-plane-api §5.5). PURE: query in, choice out.
+//! Pagination and filtering of lists (control-plane-api §5.5).
 
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
-use torii_resource::http_path::segment;
+use torii_resource::http_path::encode_segment;
 use torii_resource::kinds::Dataplane;
 use torii_resource::{Descriptor, Kind as _, Resource};
 
 use crate::server::problem::{Problem, title};
 
 const DEFAULT_SIZE: usize = 100;
-const MAXIMUM_SIZE: usize = 1000;
-/// Filters of a request: each resource of the list is held against all of them.
-const MAXIMUM_FILTERS: usize = 64;
+const MAX_SIZE: usize = 1000;
+/// Maximum number of filters per request. Every resource is checked against each of them.
+const MAX_FILTERS: usize = 64;
 
-/// A page of a filtered list.
+/// The pagination and filter parameters of a list request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ListQuery {
     size: usize,
@@ -20,19 +20,19 @@ pub(crate) struct ListQuery {
     name: Option<String>,
     labels: Vec<(String, String)>,
     tags: Vec<(String, String)>,
-    gateway: Option<Gateway>,
+    gateway: Option<GatewayFilter>,
 }
 
-/// The filter `gateway` of Dataplane lists.
+/// Values of the `gateway` filter on Dataplane lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Gateway {
+enum GatewayFilter {
     Any,
     No,
     Builtin,
     Delegated,
 }
 
-/// A page: the resources on it, how many match in all, and where the next page starts.
+/// One page of a list, with the total number of matches and the offset of the next page.
 #[derive(Debug)]
 pub(crate) struct ResourcePage<'a> {
     pub(crate) items: Vec<&'a Resource>,
@@ -41,14 +41,14 @@ pub(crate) struct ResourcePage<'a> {
 }
 
 impl ListQuery {
-    /// Reads the query of a list of `kind`. `template` is the path with its parameters in braces: error fields
-    /// start with it.
+    /// Parses the query of a list request for `kind`. `template` is the route pattern, such as
+    /// `/meshes/{mesh}/dataplanes`, and prefixes field names in errors.
     pub(crate) fn parse(
         query: &[(String, String)],
         kind: &Descriptor,
         template: &str,
     ) -> Result<Self, Problem> {
-        let mut selection = Self {
+        let mut parsed = Self {
             size: DEFAULT_SIZE,
             offset: 0,
             name: None,
@@ -56,17 +56,17 @@ impl ListQuery {
             tags: Vec::new(),
             gateway: None,
         };
-        let proxies = kind.name == Dataplane::DESCRIPTOR.name;
+        let is_dataplane = kind.name == Dataplane::DESCRIPTOR.name;
         for (key, value) in query {
             match key.as_str() {
-                "size" => selection.size = size(value)?,
-                "offset" => selection.offset = offset(value)?,
-                "name" => selection.name = Some(value.clone()).filter(|name| !name.is_empty()),
-                "tag" if proxies => {
-                    let (key, part) = value.split_once(':').unwrap_or((value, ""));
-                    selection.tags.push((key.to_owned(), part.to_owned()));
+                "size" => parsed.size = parse_size(value)?,
+                "offset" => parsed.offset = parse_offset(value)?,
+                "name" => parsed.name = Some(value.clone()).filter(|name| !name.is_empty()),
+                "tag" if is_dataplane => {
+                    let (key, substring) = value.split_once(':').unwrap_or((value, ""));
+                    parsed.tags.push((key.to_owned(), substring.to_owned()));
                 }
-                "gateway" if proxies => selection.gateway = gateway(value, template)?,
+                "gateway" if is_dataplane => parsed.gateway = parse_gateway(value, template)?,
                 _ => {
                     if let Some(inner) = key
                         .strip_prefix("filter[")
@@ -80,20 +80,21 @@ impl ListQuery {
                                 "filters are only supported on labels",
                             )
                         })?;
-                        selection.labels.push((label.to_owned(), value.clone()));
+                        parsed.labels.push((label.to_owned(), value.clone()));
                     }
                 }
             }
         }
-        let filters = selection.labels.len() + selection.tags.len();
-        if filters > MAXIMUM_FILTERS {
-            let reason = format!("{filters} filters are too many: {MAXIMUM_FILTERS} are taken");
+        let filters = parsed.labels.len() + parsed.tags.len();
+        if filters > MAX_FILTERS {
+            let reason =
+                format!("too many filters: {filters} given, at most {MAX_FILTERS} allowed");
             return Err(Problem::invalid_field(title::LIST, "filter", reason));
         }
-        Ok(selection)
+        Ok(parsed)
     }
 
-    /// The page of `resources`, which come in the order of the list.
+    /// Returns the requested page of `resources`, which must be in list order.
     pub(crate) fn page<'a>(
         &self,
         resources: impl Iterator<Item = &'a Resource>,
@@ -115,15 +116,15 @@ impl ListQuery {
     }
 
     fn matches(&self, resource: &Resource) -> bool {
-        let named = self
+        let name_matches = self
             .name
             .as_ref()
-            .is_none_or(|part| resource.key.name.contains(part));
-        let labelled = self
+            .is_none_or(|substring| resource.key.name.contains(substring));
+        let labels_match = self
             .labels
             .iter()
             .all(|(key, value)| resource.label(key) == Some(value));
-        named && labelled && self.matches_proxy(resource)
+        name_matches && labels_match && self.matches_proxy(resource)
     }
 
     fn matches_proxy(&self, resource: &Resource) -> bool {
@@ -134,24 +135,30 @@ impl ListQuery {
             return false;
         };
         let networking = spec.networking.unwrap_or_default();
-        let is_gateway = match (self.gateway, &networking.gateway) {
-            (None, _) | (Some(Gateway::Any), Some(_)) | (Some(Gateway::No), None) => true,
-            (Some(Gateway::Builtin), Some(gateway)) => gateway.r#type() == GatewayType::Builtin,
-            (Some(Gateway::Delegated), Some(gateway)) => gateway.r#type() != GatewayType::Builtin,
+        let gateway_matches = match (self.gateway, &networking.gateway) {
+            (None, _) | (Some(GatewayFilter::Any), Some(_)) | (Some(GatewayFilter::No), None) => {
+                true
+            }
+            (Some(GatewayFilter::Builtin), Some(gateway)) => {
+                gateway.r#type() == GatewayType::Builtin
+            }
+            (Some(GatewayFilter::Delegated), Some(gateway)) => {
+                gateway.r#type() != GatewayType::Builtin
+            }
             _ => false,
         };
-        is_gateway
-            && self.tags.iter().all(|(key, part)| {
+        gateway_matches
+            && self.tags.iter().all(|(key, substring)| {
                 let inbounds = networking.inbound.iter().map(|inbound| &inbound.tags);
                 let gateway = networking.gateway.iter().map(|gateway| &gateway.tags);
                 inbounds
                     .chain(gateway)
-                    .any(|tags| tags.get(key).is_some_and(|value| value.contains(part)))
+                    .any(|tags| tags.get(key).is_some_and(|value| value.contains(substring)))
             })
     }
 }
 
-fn size(value: &str) -> Result<usize, Problem> {
+fn parse_size(value: &str) -> Result<usize, Problem> {
     let invalid = |reason: String| Problem {
         detail: "Invalid page size".to_owned(),
         ..Problem::invalid_field(title::LIST, "size", reason)
@@ -159,9 +166,9 @@ fn size(value: &str) -> Result<usize, Problem> {
     let size: usize = value
         .parse()
         .map_err(|_| invalid("invalid format".to_owned()))?;
-    if size > MAXIMUM_SIZE {
+    if size > MAX_SIZE {
         return Err(invalid(format!(
-            "invalid page size of {size}. Maximum page size is {MAXIMUM_SIZE}"
+            "invalid page size of {size}. Maximum page size is {MAX_SIZE}"
         )));
     }
     if size == 0 {
@@ -172,7 +179,7 @@ fn size(value: &str) -> Result<usize, Problem> {
     Ok(size)
 }
 
-fn offset(value: &str) -> Result<usize, Problem> {
+fn parse_offset(value: &str) -> Result<usize, Problem> {
     value.parse().map_err(|_| Problem {
         title: title::LIST.to_owned(),
         ..Problem::bad_request(format!(
@@ -181,14 +188,14 @@ fn offset(value: &str) -> Result<usize, Problem> {
     })
 }
 
-fn gateway(value: &str, template: &str) -> Result<Option<Gateway>, Problem> {
+fn parse_gateway(value: &str, template: &str) -> Result<Option<GatewayFilter>, Problem> {
     match value {
         "" => Ok(None),
-        "true" => Ok(Some(Gateway::Any)),
-        "false" => Ok(Some(Gateway::No)),
-        "builtin" => Ok(Some(Gateway::Builtin)),
-        "delegated" => Ok(Some(Gateway::Delegated)),
-        // The spelling is the reference's.
+        "true" => Ok(Some(GatewayFilter::Any)),
+        "false" => Ok(Some(GatewayFilter::No)),
+        "builtin" => Ok(Some(GatewayFilter::Builtin)),
+        "delegated" => Ok(Some(GatewayFilter::Delegated)),
+        // The misspelling matches Kuma.
         _ => Err(Problem::invalid_field(
             title::LIST,
             format!("{template}.gateway"),
@@ -197,7 +204,7 @@ fn gateway(value: &str, template: &str) -> Result<Option<Gateway>, Problem> {
     }
 }
 
-/// The same query with another offset, its keys sorted and its values escaped, as Go's `url.Values` writes it.
+/// Returns the query with a new offset, with sorted keys and escaped values like Go's `url.Values`.
 pub(crate) fn next_query(query: &[(String, String)], offset: usize) -> String {
     let offset = ("offset".to_owned(), offset.to_string());
     let mut pairs: Vec<_> = query
@@ -213,9 +220,9 @@ pub(crate) fn next_query(query: &[(String, String)], offset: usize) -> String {
     pairs.join("&")
 }
 
-/// Text as forms have it.
+/// Applies form URL encoding.
 fn escape(text: &str) -> String {
-    segment(text).replace("%20", "+")
+    encode_segment(text).replace("%20", "+")
 }
 
 #[cfg(test)]

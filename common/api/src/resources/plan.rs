@@ -1,7 +1,8 @@
-//! PURE: what a write asks for + the present state → one proposal, or everything that is wrong with it.
+//! Turns write requests and the current state into one proposal, or into a list of all errors.
+//! Pure: no I/O, clock or randomness.
 //!
-//! Rules about one resource's content are in `torii_resource`; who owns what is in `ownership.rs`, what goes with a
-//! removal in `cascade.rs`. Knows no HTTP requests and no callers.
+//! Validation of a single resource is in `torii_resource`, ownership in `ownership.rs`, and
+//! cascading deletes in `cascade.rs`. This module does not depend on HTTP.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,121 +24,126 @@ use crate::resources::projected_state::ProjectedState;
 use crate::server::problem::{Problem, title};
 use crate::{authn::lockout, resources::cascade, resources::system_change};
 
-/// A write that somebody asks for.
+/// A requested write.
 #[derive(Clone, Debug)]
 pub(crate) struct WriteIntent {
-    pub(crate) what: WriteOp,
+    pub(crate) op: WriteOp,
     /// Condition on the stored resource.
     pub(crate) precondition: Precondition,
-    /// Creation of a resource that comes back; of equal policies the newest counts.
+    /// Original creation stamp of a restored resource. It matters because the newest of equally
+    /// specific policies wins.
     pub(crate) created: Option<Stamp>,
 }
 
-/// Create or replace, or remove.
+/// The operation of a write.
 #[derive(Clone, Debug)]
 pub(crate) enum WriteOp {
-    /// Resource to store, as decoded; not judged yet.
+    /// A decoded but not yet validated resource to create or replace.
     Put(Box<ParsedResource>),
     Delete(ResourceKey),
 }
 
 impl WriteIntent {
     pub(crate) fn key(&self) -> &ResourceKey {
-        match &self.what {
+        match &self.op {
             WriteOp::Put(parsed) => &parsed.key,
             WriteOp::Delete(key) => key,
         }
     }
 
-    /// The key, and the labels that are given to it.
+    /// Returns the key and labels of a put.
     fn labels(&self) -> Option<(&ResourceKey, &Labels)> {
-        match &self.what {
+        match &self.op {
             WriteOp::Put(parsed) => Some((&parsed.key, &parsed.labels)),
             WriteOp::Delete(_) => None,
         }
     }
 
-    /// The key, and the spec that it will have.
+    /// Returns the key and its new spec, which is `None` for a delete.
     fn effect(&self) -> (&ResourceKey, Option<&[u8]>) {
-        match &self.what {
+        match &self.op {
             WriteOp::Put(parsed) => (&parsed.key, Some(&parsed.spec)),
             WriteOp::Delete(key) => (key, None),
         }
     }
 }
 
-/// Why one of several intents cannot be done.
+/// Why one intent of a batch was rejected.
 #[derive(Clone, Debug)]
 pub(crate) struct IntentError {
     /// Index of the intent.
     pub(crate) index: usize,
-    /// Why.
+    /// The error.
     pub(crate) problem: Problem,
 }
 
-/// Input of planning, beside the intents.
+/// Everything that planning needs in addition to the intents.
 #[derive(Clone, Copy)]
 pub(crate) struct PlanInput<'a> {
     pub(crate) mode: &'a Mode,
     pub(crate) view: &'a View,
-    pub(crate) companions: &'a dyn AdmissionHooks,
-    /// Caller that writes: he stays able to get in.
+    pub(crate) admission_hooks: &'a dyn AdmissionHooks,
+    /// The caller, who must not be locked out by the write.
     pub(crate) writer: &'a Principal,
     pub(crate) now: Timestamp,
 }
 
-/// Plans all intents as one batch: a proposal that does what was asked if the state is still as it was here. Its first
-/// changes are those of the intents, in order. Every intent is judged, so that a caller sees everything that is wrong at
-/// once.
+/// Plans all intents as one proposal, which applies only if the affected resources are unchanged.
+/// The proposal starts with the intents' own changes, in order. All intents are validated, so that
+/// the caller sees every error in one response.
 pub(crate) fn plan(
-    scene: PlanInput<'_>,
+    input: PlanInput<'_>,
     intents: &[WriteIntent],
 ) -> Result<Proposal, Vec<IntentError>> {
-    let after = ProjectedState::new(scene.view, intents.iter().map(WriteIntent::effect))
+    let after = ProjectedState::new(input.view, intents.iter().map(WriteIntent::effect))
         .with_labels(intents.iter().filter_map(WriteIntent::labels));
-    let mut draft = Draft::of(intents);
-    let mut faults = Vec::new();
+    let mut draft = Draft::new(intents);
+    let mut errors = Vec::new();
     for (index, intent) in intents.iter().enumerate() {
-        if let Err(problem) = draft.add(scene, &after, intent) {
-            faults.push(IntentError { index, problem });
+        if let Err(problem) = draft.add(input, &after, intent) {
+            errors.push(IntentError { index, problem });
         }
     }
     if let Some(index) = intents
         .iter()
-        .position(|intent| lockout::concerns(intent.key()))
+        .position(|intent| lockout::affects_user_auth(intent.key()))
     {
-        match lockout::kept(scene.view, &after, scene.writer, scene.now) {
-            Ok(kept) => kept.into_iter().for_each(|change| draft.also(change)),
-            Err(reason) => faults.push(IntentError {
+        match lockout::check(input.view, &after, input.writer, input.now) {
+            Ok(guards) => guards
+                .into_iter()
+                .for_each(|change| draft.add_dependent(change)),
+            Err(reason) => errors.push(IntentError {
                 index,
                 problem: Problem::invalid_field(title::PROCESS, "name", reason),
             }),
         }
     }
-    if !faults.is_empty() {
-        return Err(faults);
+    if !errors.is_empty() {
+        return Err(errors);
     }
     let mut proposal = draft.finish();
-    let marks = scene.companions.marks(scene.view, &proposal.changes);
-    proposal.marks.extend(marks);
+    let metadata = input
+        .admission_hooks
+        .metadata_updates(input.view, &proposal.changes);
+    proposal.metadata.extend(metadata);
     Ok(proposal)
 }
 
-/// A proposal in the making: each key at most once.
+/// A proposal under construction. Each key appears at most once.
 struct Draft {
     changes: Vec<Change>,
-    /// Keys that the caller's own changes have.
-    asked: BTreeSet<ResourceKey>,
-    /// Changes that go with them; what the caller asks for wins.
-    others: BTreeMap<ResourceKey, Change>,
-    marks: BTreeMap<String, Option<Bytes>>,
-    /// Meshes that the same batch writes: its mesh-scoped documents may refer to them.
+    /// Keys that the caller writes explicitly.
+    requested: BTreeSet<ResourceKey>,
+    /// Dependent changes. An explicit write to the same key takes precedence.
+    dependents: BTreeMap<ResourceKey, Change>,
+    metadata: BTreeMap<String, Option<Bytes>>,
+    /// Meshes written by the same batch, which its mesh-scoped resources may reference.
     meshes: BTreeSet<String>,
 }
 
 impl Draft {
-    fn of(intents: &[WriteIntent]) -> Self {
-        let meshes = intents.iter().filter_map(|intent| match &intent.what {
+    fn new(intents: &[WriteIntent]) -> Self {
+        let meshes = intents.iter().filter_map(|intent| match &intent.op {
             WriteOp::Put(parsed) if parsed.key.kind.as_str() == Mesh::DESCRIPTOR.name => {
                 Some(parsed.key.name.clone())
             }
@@ -145,16 +151,16 @@ impl Draft {
         });
         Self {
             changes: Vec::with_capacity(intents.len()),
-            asked: BTreeSet::new(),
-            others: BTreeMap::new(),
-            marks: BTreeMap::new(),
+            requested: BTreeSet::new(),
+            dependents: BTreeMap::new(),
+            metadata: BTreeMap::new(),
             meshes: meshes.collect(),
         }
     }
 
     fn add(
         &mut self,
-        scene: PlanInput<'_>,
+        input: PlanInput<'_>,
         after: &ProjectedState<'_>,
         intent: &WriteIntent,
     ) -> Result<(), Problem> {
@@ -164,117 +170,117 @@ impl Draft {
             .ok_or_else(|| {
                 Problem::bad_request(format!("unknown resource type {:?}", key.kind.as_str()))
             })?;
-        ownership::kind(scene.mode, &kind.descriptor)?;
-        if !self.asked.insert(key.clone()) {
-            let reason = format!("{key} is more than once in the request");
+        ownership::check_kind(input.mode, &kind.descriptor)?;
+        if !self.requested.insert(key.clone()) {
+            let reason = format!("{key} appears more than once in the request");
             return Err(Problem::invalid_field(title::PROCESS, "name", reason));
         }
         if !self.meshes.contains(&key.mesh) {
-            require_mesh(scene.view, &key.mesh)?;
+            require_mesh(input.view, &key.mesh)?;
         }
-        let stored = scene.view.get(key).map(Arc::as_ref);
+        let stored = input.view.get(key).map(Arc::as_ref);
         intent.precondition.check(key, stored)?;
-        match &intent.what {
-            WriteOp::Put(parsed) => self.put(scene, after, parsed, stored, intent.created),
-            WriteOp::Delete(key) => self.delete(scene, after, key, stored),
+        match &intent.op {
+            WriteOp::Put(parsed) => self.put(input, after, parsed, stored, intent.created),
+            WriteOp::Delete(key) => self.delete(input, after, key, stored),
         }
     }
 
     fn put(
         &mut self,
-        scene: PlanInput<'_>,
+        input: PlanInput<'_>,
         after: &ProjectedState<'_>,
         parsed: &ParsedResource,
         stored: Option<&Resource>,
         created: Option<Stamp>,
     ) -> Result<(), Problem> {
         match stored {
-            Some(stored) => ownership::copy(scene.mode, stored, Verb::Put)?,
-            None => ownership::revocations(scene.mode, &parsed.key)?,
+            Some(stored) => ownership::check_owner(input.mode, stored, Verb::Put)?,
+            None => ownership::check_revocation_list(input.mode, &parsed.key)?,
         }
-        let resource = admitted(scene.mode, parsed, stored)?;
-        if *scene.mode == Mode::Global {
-            self.marks
-                .extend(system_change::in_use(scene.view, &parsed.kind.descriptor));
+        let resource = admit_resource(input.mode, parsed, stored)?;
+        if *input.mode == Mode::Global {
+            self.metadata
+                .extend(system_change::in_use(input.view, &parsed.kind.descriptor));
         }
         if stored.is_none() {
-            self.guard_mesh(scene.view, &resource.key.mesh);
+            self.guard_mesh(input.view, &resource.key.mesh);
         }
         let write = PlannedWrite {
             resource: &resource,
             stored,
             after,
         };
-        for companion in scene.companions.companions(&write)? {
-            self.also(companion);
+        for change in input.admission_hooks.dependent_changes(&write)? {
+            self.add_dependent(change);
         }
         let op = Op::Put {
             labels: resource.labels,
             spec: resource.spec,
             created: created.filter(|_| stored.is_none()),
         };
-        self.place(resource.key, stored, op);
+        self.push_change(resource.key, stored, op);
         Ok(())
     }
 
     fn delete(
         &mut self,
-        scene: PlanInput<'_>,
+        input: PlanInput<'_>,
         after: &ProjectedState<'_>,
         key: &ResourceKey,
         stored: Option<&Resource>,
     ) -> Result<(), Problem> {
         let stored = stored.ok_or_else(|| Problem::not_found(title::DELETE))?;
-        ownership::copy(scene.mode, stored, Verb::Delete)?;
-        scene.companions.before_delete(key, after)?;
-        for removal in cascade::with(scene.mode, scene.view, key)? {
-            self.also(removal);
+        ownership::check_owner(input.mode, stored, Verb::Delete)?;
+        input.admission_hooks.before_delete(key, after)?;
+        for removal in cascade::dependent_deletes(input.mode, input.view, key)? {
+            self.add_dependent(removal);
         }
-        self.place(key.clone(), Some(stored), Op::Delete);
+        self.push_change(key.clone(), Some(stored), Op::Delete);
         Ok(())
     }
 
-    fn place(&mut self, key: ResourceKey, stored: Option<&Resource>, op: Op) {
+    fn push_change(&mut self, key: ResourceKey, stored: Option<&Resource>, op: Op) {
         let before = stored.map(|stored| stored.modified.revision);
         let expect = before.map_or(KeyPrecondition::Absent, KeyPrecondition::Modified);
         self.changes.push(Change { key, expect, op });
     }
 
-    fn also(&mut self, change: Change) {
-        self.others.entry(change.key.clone()).or_insert(change);
+    fn add_dependent(&mut self, change: Change) {
+        self.dependents.entry(change.key.clone()).or_insert(change);
     }
 
-    /// Ties the creation of a resource to its mesh: writes the mesh as it is, which changes nothing, on condition
-    /// that it is still there. Without it, a mesh that is deleted meanwhile would leave an orphan.
+    /// Makes the creation of a resource conditional on its mesh being unchanged, by adding a no-op
+    /// write of the mesh. Otherwise a concurrent mesh deletion would leave an orphan.
     fn guard_mesh(&mut self, view: &View, mesh: &str) {
         if let Some(mesh) = view.get(&ResourceKey::of::<Mesh>("", mesh)) {
-            self.also(system_change::as_it_is(mesh));
+            self.add_dependent(system_change::assert_unchanged(mesh));
         }
     }
 
     fn finish(self) -> Proposal {
         let Self {
             mut changes,
-            asked,
-            others,
-            marks,
+            requested,
+            dependents,
+            metadata,
             ..
         } = self;
         changes.extend(
-            others
+            dependents
                 .into_values()
-                .filter(|change| !asked.contains(&change.key)),
+                .filter(|change| !requested.contains(&change.key)),
         );
         Proposal {
             changes,
-            marks,
+            metadata,
             ..Proposal::default()
         }
     }
 }
 
-/// The resource as it will be stored, by the rules of its kind.
-fn admitted(
+/// Runs admission and returns the resource as it will be stored.
+fn admit_resource(
     mode: &Mode,
     parsed: &ParsedResource,
     stored: Option<&Resource>,
@@ -290,7 +296,7 @@ fn admitted(
     })
 }
 
-/// Refuses a mesh that does not exist; nothing to refuse for a kind outside of meshes.
+/// Returns 404 if the mesh does not exist. Accepts the empty mesh of global-scoped kinds.
 pub(crate) fn require_mesh(view: &View, mesh: &str) -> Result<(), Problem> {
     if mesh.is_empty() || view.get(&ResourceKey::of::<Mesh>("", mesh)).is_some() {
         Ok(())

@@ -1,4 +1,5 @@
-//! `If-Match` and `If-None-Match`: what a caller says about the present state of the resource that it writes.
+//! Conditional and idempotent writes: the `If-Match`, `If-None-Match` and `Idempotency-Key`
+//! headers.
 
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use torii_resource::{Resource, ResourceKey, Revision};
@@ -7,34 +8,34 @@ use torii_store::IdempotencyKey;
 use crate::authn::request::AuthenticatedRequest;
 use crate::server::problem::Problem;
 
-/// Header of every answer that has read or written the store: the revision that it saw or made.
+/// Response header with the store revision that the request read or created.
 pub(crate) const REVISION: HeaderName = HeaderName::from_static("x-torii-revision");
 
-/// Condition on the resource for the write to happen.
+/// Condition that the stored resource must meet for a write to apply.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Precondition {
-    /// Nothing: a lost race is tried again.
+    /// Unconditional. The write is retried if it loses a race.
     #[default]
     None,
-    /// Existence of the resource (`If-Match: *`).
+    /// The resource must exist (`If-Match: *`).
     Exists,
-    /// Revision of its last change (`If-Match: "17"`).
+    /// The resource must have been last modified at this revision (`If-Match: "17"`).
     Modified(Revision),
-    /// Absence of the resource (`If-None-Match: *`).
+    /// The resource must not exist (`If-None-Match: *`).
     Absent,
 }
 
 impl Precondition {
-    /// Reads the headers.
+    /// Parses the precondition headers.
     ///
     /// # Errors
-    /// 400 for a value that is not an entity tag of ours.
-    pub(crate) fn of(headers: &HeaderMap) -> Result<Self, Problem> {
+    /// Returns 400 if a value is neither `*` nor an ETag of this API.
+    pub(crate) fn from_headers(headers: &HeaderMap) -> Result<Self, Problem> {
         if let Some(value) = headers.get(header::IF_NONE_MATCH) {
             return match value.as_bytes() {
                 b"*" => Ok(Self::Absent),
                 _ => Err(Problem::bad_request(
-                    "If-None-Match takes only * on a write",
+                    "invalid If-None-Match header: writes support only *",
                 )),
             };
         }
@@ -50,19 +51,19 @@ impl Precondition {
                 let revision = digits.unwrap_or(text).parse();
                 revision
                     .map(|revision| Self::Modified(Revision(revision)))
-                    .map_err(|_| wrong())
+                    .map_err(|_| invalid_if_match())
             }
-            Err(_) => Err(wrong()),
+            Err(_) => Err(invalid_if_match()),
         }
     }
 
-    /// 412 when the stored resource is not as the caller says.
+    /// Returns 412 if the stored resource does not meet the precondition.
     pub(crate) fn check(self, key: &ResourceKey, stored: Option<&Resource>) -> Result<(), Problem> {
         let found = stored.map(|resource| resource.modified.revision);
         let holds = match self {
             Self::None => true,
             Self::Exists => found.is_some(),
-            Self::Modified(wanted) => found == Some(wanted),
+            Self::Modified(expected) => found == Some(expected),
             Self::Absent => found.is_none(),
         };
         if holds {
@@ -73,46 +74,49 @@ impl Precondition {
     }
 }
 
-fn wrong() -> Problem {
+fn invalid_if_match() -> Problem {
     Problem::bad_request(
-        "If-Match takes one ETag as a GET of the resource gives it, e.g. \"17\", or *",
+        "invalid If-Match header: must be * or a single ETag from a GET of the resource, such as \"17\"",
     )
 }
 
-/// Header with which a writer makes it safe to send a write again: a key of its own choice for this request only.
+/// Header that makes a write safe to retry. The client chooses a unique value for each request.
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 
-/// The writer's key, if it has one.
+/// Returns the request's idempotency key, if it has one.
 ///
 /// # Errors
-/// 400 for a key that is too long or no text.
-pub(crate) fn once(call: &AuthenticatedRequest) -> Result<Option<IdempotencyKey>, Problem> {
-    let Some(key) = call.headers.get(IDEMPOTENCY_KEY) else {
+/// Returns 400 if the key is too long or not ASCII text.
+pub(crate) fn idempotency_key(
+    request: &AuthenticatedRequest,
+) -> Result<Option<IdempotencyKey>, Problem> {
+    let Some(key) = request.headers.get(IDEMPOTENCY_KEY) else {
         return Ok(None);
     };
     let key = key
         .to_str()
         .map_err(|_| Problem::bad_request("Idempotency-Key must be plain text"))?;
     let condition = |name: HeaderName| {
-        call.headers
+        request
+            .headers
             .get(name)
             .map_or(&[][..], HeaderValue::as_bytes)
     };
-    let identity = call.identity.to_string();
-    let request = [
+    let identity = request.identity.to_string();
+    let parts = [
         identity.as_bytes(),
-        call.method.as_str().as_bytes(),
-        call.uri.path().as_bytes(),
+        request.method.as_str().as_bytes(),
+        request.uri.path().as_bytes(),
         condition(header::IF_MATCH),
         condition(header::IF_NONE_MATCH),
-        &call.body,
+        &request.body,
     ];
-    Ok(Some(IdempotencyKey::new(key, &request)?))
+    Ok(Some(IdempotencyKey::new(key, &parts)?))
 }
 
-/// The entity tag of a resource: the revision of its last change.
+/// Returns the ETag of a resource that was last modified at `revision`.
 pub(crate) fn etag(revision: Revision) -> HeaderValue {
-    // Digits and quotes are always a valid header value; the fallback cannot happen.
+    // Digits and quotes are always a valid header value, so the fallback is unreachable.
     HeaderValue::try_from(format!("\"{revision}\""))
         .unwrap_or_else(|_| HeaderValue::from_static("\"0\""))
 }
@@ -121,25 +125,28 @@ pub(crate) fn etag(revision: Revision) -> HeaderValue {
 mod tests {
     use super::*;
 
-    fn given(name: HeaderName, value: &'static str) -> Result<Precondition, Problem> {
-        Precondition::of(&HeaderMap::from_iter([(
+    fn parse(name: HeaderName, value: &'static str) -> Result<Precondition, Problem> {
+        Precondition::from_headers(&HeaderMap::from_iter([(
             name,
             HeaderValue::from_static(value),
         )]))
     }
 
     #[test]
-    fn headers_are_read_as_preconditions() {
-        assert_eq!(Precondition::of(&HeaderMap::new()), Ok(Precondition::None));
-        assert_eq!(given(header::IF_MATCH, "*"), Ok(Precondition::Exists));
+    fn headers_parse_into_preconditions() {
         assert_eq!(
-            given(header::IF_MATCH, "\"17\""),
+            Precondition::from_headers(&HeaderMap::new()),
+            Ok(Precondition::None)
+        );
+        assert_eq!(parse(header::IF_MATCH, "*"), Ok(Precondition::Exists));
+        assert_eq!(
+            parse(header::IF_MATCH, "\"17\""),
             Ok(Precondition::Modified(Revision(17)))
         );
-        assert_eq!(given(header::IF_NONE_MATCH, "*"), Ok(Precondition::Absent));
+        assert_eq!(parse(header::IF_NONE_MATCH, "*"), Ok(Precondition::Absent));
         for value in ["W/\"17\"", "\"x\"", "\"1\", \"2\"", ""] {
             assert_eq!(
-                given(header::IF_MATCH, value).unwrap_err().status,
+                parse(header::IF_MATCH, value).unwrap_err().status,
                 400,
                 "{value}"
             );
@@ -147,12 +154,12 @@ mod tests {
     }
 
     #[test]
-    fn a_precondition_that_does_not_hold_is_412() {
+    fn failed_precondition_returns_412() {
         let key = ResourceKey::new("Mesh", "", "default");
         assert_eq!(Precondition::None.check(&key, None), Ok(()));
         assert_eq!(Precondition::Absent.check(&key, None), Ok(()));
-        for wanted in [Precondition::Exists, Precondition::Modified(Revision(3))] {
-            assert_eq!(wanted.check(&key, None).unwrap_err().status, 412);
+        for precondition in [Precondition::Exists, Precondition::Modified(Revision(3))] {
+            assert_eq!(precondition.check(&key, None).unwrap_err().status, 412);
         }
     }
 }

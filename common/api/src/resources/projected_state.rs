@@ -1,6 +1,7 @@
-//! PURE: the state as it will be when a request is done, for rules that look at more than one resource.
+//! The state as it will be after a request is applied, for validation that involves several
+//! resources.
 //!
-//! What goes with a removal by cascade is not shown as removed: no rule needs it.
+//! Cascading deletes are not reflected, because no validation depends on them.
 
 use std::collections::BTreeMap;
 
@@ -8,17 +9,17 @@ use torii_resource::labels::Labels;
 use torii_resource::{Resource, ResourceKey};
 use torii_store::View;
 
-/// A state, and what a request puts into it and takes from it.
+/// A store view with a request's writes and deletes applied on top.
 #[derive(Debug)]
 pub struct ProjectedState<'a> {
     view: &'a View,
     request: BTreeMap<&'a ResourceKey, Option<&'a [u8]>>,
-    /// Labels that the request gives to what it puts in.
+    /// Labels of the resources that the request writes.
     labels: BTreeMap<&'a ResourceKey, &'a Labels>,
 }
 
 impl<'a> ProjectedState<'a> {
-    /// The state `view` with these specs put in, and the resources without one removed.
+    /// Overlays `request` on `view`. An entry without a spec is a delete.
     pub fn new(
         view: &'a View,
         request: impl IntoIterator<Item = (&'a ResourceKey, Option<&'a [u8]>)>,
@@ -30,7 +31,7 @@ impl<'a> ProjectedState<'a> {
         }
     }
 
-    /// With the labels of what is put in.
+    /// Sets the labels of the resources that the request writes.
     #[must_use]
     pub fn with_labels(
         mut self,
@@ -40,15 +41,16 @@ impl<'a> ProjectedState<'a> {
         self
     }
 
-    /// The encoded spec of a resource, if there will be one.
+    /// Returns the encoded spec of a resource, or `None` if it will not exist.
     pub fn get(&self, key: &ResourceKey) -> Option<&'a [u8]> {
         match self.request.get(key) {
-            Some(asked) => *asked,
+            Some(spec) => *spec,
             None => self.view.get(key).map(|stored| &*stored.spec),
         }
     }
 
-    /// The labels that a resource will have, as its writer gives them, if there will be one.
+    /// Returns the labels of a resource as its writer specified them, or `None` if it will not
+    /// exist.
     pub fn labels(&self, key: &ResourceKey) -> Option<&'a Labels> {
         match self.request.get(key) {
             Some(_) => self.labels.get(key).copied(),
@@ -56,27 +58,28 @@ impl<'a> ProjectedState<'a> {
         }
     }
 
-    /// Resource that is stored under a key now, whatever the request makes of it.
+    /// Returns the currently stored resource, ignoring the request.
     pub fn stored(&self, key: &ResourceKey) -> Option<&'a Resource> {
         self.view.get(key).map(|stored| &**stored)
     }
 
-    /// The resources of a kind that there will be in a mesh: keys and encoded specs, by name.
+    /// Returns the keys and encoded specs of the resources of `kind` that will exist in `mesh`,
+    /// sorted by name.
     pub fn list_in(&self, kind: &str, mesh: &str) -> BTreeMap<&'a ResourceKey, &'a [u8]> {
         let stored = self
             .view
             .list_in(kind, mesh)
             .map(|stored| (&stored.key, &*stored.spec));
-        let mut found: BTreeMap<_, _> = stored.collect();
+        let mut resources: BTreeMap<_, _> = stored.collect();
         for (key, spec) in &self.request {
             if key.kind.as_str() == kind && key.mesh == mesh {
                 match spec {
-                    Some(spec) => found.insert(key, spec),
-                    None => found.remove(key),
+                    Some(spec) => resources.insert(key, spec),
+                    None => resources.remove(key),
                 };
             }
         }
-        found
+        resources
     }
 }
 
@@ -85,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_request_says_wins_over_what_is_stored() {
+    fn request_overrides_stored_state() {
         let view = View::default();
         let [a, b, other] =
             ["a", "b", "c"].map(|name| ResourceKey::new("RateLimit", "default", name));
@@ -94,8 +97,11 @@ mod tests {
         assert_eq!(after.get(&b), None);
         assert_eq!(after.get(&other), None);
         let names = |mesh| {
-            let found = after.list_in("RateLimit", mesh);
-            found.into_keys().map(|key| &key.name).collect::<Vec<_>>()
+            let resources = after.list_in("RateLimit", mesh);
+            resources
+                .into_keys()
+                .map(|key| &key.name)
+                .collect::<Vec<_>>()
         };
         assert_eq!(names("default"), ["a"]);
         assert!(names("demo").is_empty());

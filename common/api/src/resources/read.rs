@@ -1,4 +1,5 @@
-//! Reading: one resource, or a page of a list. Linearizable unless the caller takes what this node has.
+//! Handlers for GET of a resource or a list. Reads are linearizable unless the client requests a
+//! stale read.
 
 use std::sync::Arc;
 
@@ -17,67 +18,66 @@ use crate::resources::precondition::{REVISION, etag};
 use crate::server::problem::{Problem, title};
 use crate::{authn::authz, resources::redact, server::json};
 
-/// The state to answer from, as the query's `consistency` and `revision` ask.
-pub(crate) async fn view(call: &AuthenticatedRequest) -> Result<View, Problem> {
-    view_by(call, |revision| call.api.store.view_at(revision)).await
+/// Returns the view selected by the `consistency` and `revision` query parameters.
+pub(crate) async fn view(request: &AuthenticatedRequest) -> Result<View, Problem> {
+    select_view(request, |revision| request.api.store.view_at(revision)).await
 }
 
-/// The same for resources of a kind: those that operators write are kept for longer.
-async fn view_of(call: &AuthenticatedRequest, kind: &Descriptor) -> Result<View, Problem> {
-    let store = &call.api.store;
-    view_by(call, |revision| match kind.sync.is_of_zones() {
+/// Like `view`, but uses the longer history that is retained for kinds that operators write.
+async fn view_for_kind(request: &AuthenticatedRequest, kind: &Descriptor) -> Result<View, Problem> {
+    let store = &request.api.store;
+    select_view(request, |revision| match kind.sync.is_zone_owned() {
         true => store.view_at(revision),
-        false => store.written_at(revision),
+        false => store.user_view_at(revision),
     })
     .await
 }
 
-async fn view_by(
-    call: &AuthenticatedRequest,
-    at: impl Fn(Revision) -> Result<View, RevisionUnavailable>,
+async fn select_view(
+    request: &AuthenticatedRequest,
+    view_at: impl Fn(Revision) -> Result<View, RevisionUnavailable>,
 ) -> Result<View, Problem> {
-    let Some(text) = call.parameter("revision") else {
-        return present(call).await;
+    let Some(text) = request.parameter("revision") else {
+        return current_view(request).await;
     };
     let revision = text.parse().map(Revision).map_err(|_| {
-        Problem::invalid_field(title::RETRIEVE, "revision", "must be a revision, a number")
+        Problem::invalid_field(title::RETRIEVE, "revision", "must be a revision number")
     })?;
-    let past = match at(revision) {
-        // Another node may be further.
+    let result = match view_at(revision) {
+        // This node may be lagging.
         Err(RevisionUnavailable { newest, .. }) if revision > newest => {
-            present(call).await?;
-            at(revision)
+            current_view(request).await?;
+            view_at(revision)
         }
-        past => past,
+        result => result,
     };
-    past.map_err(|error| forgotten(&error))
+    result.map_err(|error| revision_unavailable(&error))
 }
 
-/// 410: a revision cannot be read, and what to do.
-pub(crate) fn forgotten(error: &RevisionUnavailable) -> Problem {
-    let remedy = match error.asked > error.newest {
+/// Returns 410 for a revision that is not available, with the fix.
+pub(crate) fn revision_unavailable(error: &RevisionUnavailable) -> Problem {
+    let remedy = match error.requested > error.newest {
         true => "",
         false => {
-            "; a backup from then has it (`torii global snapshot`), and a global that runs with a larger --history-revisions keeps \
-             more from now on"
+            "; it is available only in a backup from that time (`torii global snapshot`). To retain more history, run the global control plane with a larger --history-revisions"
         }
     };
     let detail = format!("{error}{remedy}");
     Problem::new(StatusCode::GONE, title::RETRIEVE, detail)
 }
 
-pub(crate) async fn present(call: &AuthenticatedRequest) -> Result<View, Problem> {
-    match call.parameter("consistency") {
-        Some("stale") => Ok(call.api.store.view()),
+pub(crate) async fn current_view(request: &AuthenticatedRequest) -> Result<View, Problem> {
+    match request.parameter("consistency") {
+        Some("stale") => Ok(request.api.store.view()),
         None | Some("" | "linearizable") => {
-            call.api
+            request.api
                 .store
                 .linearizable()
                 .await
                 .map_err(|error| match error {
                     StoreError::Retry { .. } | StoreError::Unknown(_) => Problem::unavailable(
                         format!(
-                            "{error}; `--stale` (consistency=stale) reads what one node has, without the others"
+                            "{error}; use `--stale` (consistency=stale) to read one node's local state without a quorum"
                         ),
                     ),
                     other => other.into(),
@@ -91,26 +91,26 @@ pub(crate) async fn present(call: &AuthenticatedRequest) -> Result<View, Problem
     }
 }
 
-/// GET of one resource.
-pub(crate) async fn one(
+/// Returns one resource.
+pub(crate) async fn get(
     kind: &Descriptor,
     mesh: &str,
     name: &str,
-    call: &AuthenticatedRequest,
+    request: &AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    authz::read(&call.identity, kind)?;
-    let format = Format::of(call)?;
-    let view = view_of(call, kind).await?;
+    authz::check_read(&request.identity, kind)?;
+    let format = Format::from_request(request)?;
+    let view = view_for_kind(request, kind).await?;
     require_mesh(&view, mesh)?;
     let resource = view
         .get(&ResourceKey::new(kind.name, mesh, name))
         .ok_or_else(|| Problem::not_found(title::RETRIEVE))?;
-    let document = format.write(resource, authz::private_keys(&call.identity))?;
+    let document = format.render(resource, authz::redaction_mode(&request.identity))?;
     let mut response = json::response(StatusCode::OK, &document);
     response
         .headers_mut()
         .insert(header::ETAG, etag(resource.modified.revision));
-    Ok(stamped(response, view.revision()))
+    Ok(with_revision(response, view.revision()))
 }
 
 #[derive(Serialize)]
@@ -120,64 +120,66 @@ struct ResourceList {
     next: Option<String>,
 }
 
-/// GET of a list: in one mesh, or everywhere.
+/// Lists the resources of a kind in one mesh or in all meshes.
 pub(crate) async fn list(
     kind: &Descriptor,
     mesh: Option<&str>,
-    call: &AuthenticatedRequest,
+    request: &AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    authz::read(&call.identity, kind)?;
+    authz::check_read(&request.identity, kind)?;
     let template = match mesh {
         Some(_) => format!("/meshes/{{mesh}}/{}", kind.plural),
         None => format!("/{}", kind.plural),
     };
-    let selection = ListQuery::parse(&call.query, kind, &template)?;
-    let view = view_of(call, kind).await?;
+    let query = ListQuery::parse(&request.query, kind, &template)?;
+    let view = view_for_kind(request, kind).await?;
     let page = match mesh {
         Some(mesh) => {
             require_mesh(&view, mesh)?;
-            selection.page(view.list_in(kind.name, mesh).map(Arc::as_ref))
+            query.page(view.list_in(kind.name, mesh).map(Arc::as_ref))
         }
-        None => selection.page(view.list(kind.name).map(Arc::as_ref)),
+        None => query.page(view.list(kind.name).map(Arc::as_ref)),
     };
-    let keys = authz::private_keys(&call.identity);
+    let redaction = authz::redaction_mode(&request.identity);
     let items = page.items.into_iter();
     let list = ResourceList {
         total: page.total,
-        items: items.map(|item| redact::universal(item, keys)).collect(),
-        next: page.next.map(|offset| next(call, offset)),
+        items: items
+            .map(|item| redact::universal(item, redaction))
+            .collect(),
+        next: page.next.map(|offset| next_url(request, offset)),
     };
-    Ok(stamped(
+    Ok(with_revision(
         json::response(StatusCode::OK, &list),
         view.revision(),
     ))
 }
 
-/// The address of the next page: absolute, as this request came (control-plane-api §5.5).
-pub(crate) fn next(call: &AuthenticatedRequest, offset: usize) -> String {
-    let host = call
+/// Returns the absolute URL of the next page, based on the request's host (control-plane-api §5.5).
+pub(crate) fn next_url(request: &AuthenticatedRequest, offset: usize) -> String {
+    let host = request
         .headers
         .get(header::HOST)
         .and_then(|host| host.to_str().ok());
-    let authority = call.uri.authority().map(http::uri::Authority::as_str);
+    let authority = request.uri.authority().map(http::uri::Authority::as_str);
     format!(
         "{}://{}{}?{}",
-        call.api.scheme,
+        request.api.scheme,
         host.or(authority).unwrap_or("localhost"),
-        call.uri.path(),
-        next_query(&call.query, offset)
+        request.uri.path(),
+        next_query(&request.query, offset)
     )
 }
 
-/// Adds the revision that the answer is of.
-pub(crate) fn stamped(mut response: Response, revision: Revision) -> Response {
+/// Adds the `x-torii-revision` header.
+pub(crate) fn with_revision(mut response: Response, revision: Revision) -> Response {
     response
         .headers_mut()
         .insert(REVISION, HeaderValue::from(revision.0));
     response
 }
 
-/// Form of a resource in an answer.
+/// Output format of a resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Format {
     Universal,
@@ -185,8 +187,8 @@ enum Format {
 }
 
 impl Format {
-    fn of(call: &AuthenticatedRequest) -> Result<Self, Problem> {
-        match call.parameter("format") {
+    fn from_request(request: &AuthenticatedRequest) -> Result<Self, Problem> {
+        match request.parameter("format") {
             None | Some("" | "universal") => Ok(Self::Universal),
             Some("k8s" | "kubernetes") => Ok(Self::Kubernetes),
             Some(_) => Err(Problem::invalid_field(
@@ -197,12 +199,11 @@ impl Format {
         }
     }
 
-    fn write(self, resource: &Resource, keys: RedactionMode) -> Result<Value, Problem> {
+    fn render(self, resource: &Resource, redaction: RedactionMode) -> Result<Value, Problem> {
         match self {
-            Self::Universal => Ok(redact::universal(resource, keys)),
-            Self::Kubernetes => {
-                redact::kubernetes(resource, keys).ok_or_else(|| Problem::internal(title::RETRIEVE))
-            }
+            Self::Universal => Ok(redact::universal(resource, redaction)),
+            Self::Kubernetes => redact::kubernetes(resource, redaction)
+                .ok_or_else(|| Problem::internal(title::RETRIEVE)),
         }
     }
 }

@@ -1,5 +1,5 @@
-//! From a stored resource to the document that an answer has: the only way out, so that nobody sees a private key who may
-//! not.
+//! Serializes stored resources for responses. Every response must use this module, so that private
+//! keys are masked for callers who may not see them.
 
 use serde_json::Value;
 use torii_resource::format::{kubernetes, universal};
@@ -8,17 +8,18 @@ use torii_resource::{Resource, Scope, registry};
 
 use crate::resources::kri;
 
-/// The Universal document. A resource that this build cannot read (it came from a peer with another idea of its kind)
-/// is shown without its spec: one bad resource does not make a list unreadable.
-pub(crate) fn universal(resource: &Resource, keys: RedactionMode) -> Value {
+/// Returns a resource in Universal format. If this build cannot decode the spec, for example
+/// because a peer has another version of the kind, only the metadata is returned, so that one bad
+/// resource does not break a list.
+pub(crate) fn universal(resource: &Resource, redaction: RedactionMode) -> Value {
     let mut document = universal::to_json(resource).unwrap_or_else(|error| {
-        tracing::warn!(%error, "a stored resource cannot be shown");
+        tracing::warn!(%error, "failed to decode stored resource");
         metadata(resource)
     });
-    if let (Some(kri), Value::Object(fields)) = (kri::of(resource), &mut document) {
+    if let (Some(kri), Value::Object(fields)) = (kri::for_resource(resource), &mut document) {
         fields.insert("kri".to_owned(), Value::from(kri));
     }
-    shown(document, keys)
+    apply_redaction(document, redaction)
 }
 
 fn metadata(resource: &Resource) -> Value {
@@ -37,15 +38,15 @@ fn metadata(resource: &Resource) -> Value {
     document
 }
 
-/// The Kubernetes object; `None` when the stored spec cannot be read.
-pub(crate) fn kubernetes(resource: &Resource, keys: RedactionMode) -> Option<Value> {
+/// Returns a resource in Kubernetes format, or `None` if its spec cannot be decoded.
+pub(crate) fn kubernetes(resource: &Resource, redaction: RedactionMode) -> Option<Value> {
     let object = kubernetes::to_object(resource, kubernetes::SYSTEM_NAMESPACE).ok()?;
-    Some(shown(object, keys))
+    Some(apply_redaction(object, redaction))
 }
 
-fn shown(mut document: Value, keys: RedactionMode) -> Value {
-    if keys == RedactionMode::Masked {
-        redact::hide(&mut document);
+fn apply_redaction(mut document: Value, redaction: RedactionMode) -> Value {
+    if redaction == RedactionMode::Masked {
+        redact::mask_document(&mut document);
     }
     document
 }

@@ -1,5 +1,5 @@
-//! Changes that a control plane proposes itself, past the door for users: its first resources, and copies of what
-//! another control plane owns. PURE: a state in, changes out.
+//! Builds changes that a control plane proposes itself, bypassing admission: its bootstrap
+//! resources and its copies of resources owned by another control plane.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +10,13 @@ use torii_proto::kuma::system::v1alpha1::Secret;
 use torii_resource::{Descriptor, Resource, ResourceKey, Revision};
 use torii_store::{Change, KeyPrecondition, Op, Proposal, View};
 
-/// Encoded contents of one proposal, in bytes, about: well below the store's limit for a command.
-const CONTENTS: usize = 4 << 20;
-/// Size of a change in a proposal beside its texts, in bytes, about.
-const AROUND: usize = 64;
+/// Approximate maximum encoded size of a proposal in bytes, well below the store's command size
+/// limit.
+const MAX_PROPOSAL_BYTES: usize = 4 << 20;
+/// Approximate encoded size of a change in bytes, excluding its name, labels and spec.
+const CHANGE_OVERHEAD_BYTES: usize = 64;
 
-/// Creates a resource that must not exist.
+/// Returns a change that creates a resource, which must not exist.
 pub fn create(resource: Resource) -> Change {
     Change {
         expect: KeyPrecondition::Absent,
@@ -23,7 +24,7 @@ pub fn create(resource: Resource) -> Change {
     }
 }
 
-/// Creates the secret of this key, which must not exist.
+/// Returns a change that creates a secret, which must not exist.
 pub fn create_secret(key: ResourceKey, data: &str) -> Change {
     let secret = Secret {
         data: Some(data.as_bytes().to_vec()),
@@ -39,22 +40,24 @@ pub fn create_secret(key: ResourceKey, data: &str) -> Change {
     }
 }
 
-/// Makes what is `stored` the same as the `copy`, provided that nobody changes it meanwhile; `None`: it is already.
+/// Returns a change that makes `stored` equal to `copy` unless it is modified concurrently, or
+/// `None` if they are already equal.
 pub fn copy(copy: Resource, stored: Option<&Resource>) -> Option<Change> {
     let Some(stored) = stored else {
         return Some(create(copy));
     };
-    let alike = stored.labels == copy.labels
+    let unchanged = stored.labels == copy.labels
         && stored.spec == copy.spec
         && (copy.created.revision == Revision::ZERO || stored.created == copy.created);
-    (!alike).then(|| Change {
+    (!unchanged).then(|| Change {
         expect: KeyPrecondition::Modified(stored.modified.revision),
         ..put(copy)
     })
 }
 
-/// Writes what is `stored` as it is, which changes nothing, on condition that nobody changes it meanwhile.
-pub fn as_it_is(stored: &Resource) -> Change {
+/// Returns a no-op write of `stored`, which makes the proposal fail if the resource is modified
+/// concurrently.
+pub fn assert_unchanged(stored: &Resource) -> Change {
     Change {
         key: stored.key.clone(),
         expect: KeyPrecondition::Modified(stored.modified.revision),
@@ -66,7 +69,7 @@ pub fn as_it_is(stored: &Resource) -> Change {
     }
 }
 
-/// Removes what is `stored`, provided that nobody changes it meanwhile.
+/// Returns a change that deletes `stored` unless it is modified concurrently.
 pub fn remove(stored: &Resource) -> Change {
     Change {
         key: stored.key.clone(),
@@ -75,45 +78,46 @@ pub fn remove(stored: &Resource) -> Change {
     }
 }
 
-/// Changes as proposals that the store takes: one, unless there is too much for one. The marks are in the last, so
-/// that they say "all of it".
-pub fn proposals(changes: Vec<Change>, marks: BTreeMap<String, Option<Bytes>>) -> Vec<Proposal> {
+/// Splits changes into proposals that fit the store's size limit. The metadata goes into the last
+/// proposal, so it is written only after all changes.
+pub fn proposals(changes: Vec<Change>, metadata: BTreeMap<String, Option<Bytes>>) -> Vec<Proposal> {
     let mut proposals = Vec::new();
-    let mut open = Proposal::default();
+    let mut current = Proposal::default();
     let mut size = 0;
     for change in changes {
-        let takes = size_of(&change);
-        if size + takes > CONTENTS && !open.changes.is_empty() {
-            proposals.push(std::mem::take(&mut open));
+        let change_size = encoded_size(&change);
+        if size + change_size > MAX_PROPOSAL_BYTES && !current.changes.is_empty() {
+            proposals.push(std::mem::take(&mut current));
             size = 0;
         }
-        size += takes;
-        open.changes.push(change);
+        size += change_size;
+        current.changes.push(change);
     }
-    open.marks = marks;
-    if !(open.changes.is_empty() && open.marks.is_empty()) {
-        proposals.push(open);
+    current.metadata = metadata;
+    if !(current.changes.is_empty() && current.metadata.is_empty()) {
+        proposals.push(current);
     }
     proposals
 }
 
-/// The mark which says that a global has had resources of a carried kind: from then on "there is none" is what it means,
-/// and not that nobody has brought them here yet. `None`: the mark is set, or the kind needs none.
+/// Returns the metadata entry that records that the global control plane has stored resources of an
+/// opaque kind. From then on, an empty set means that there are none, not that they have yet to be
+/// imported. Returns `None` if the entry exists or the kind is not opaque.
 pub fn in_use(view: &View, kind: &Descriptor) -> Option<(String, Option<Bytes>)> {
-    let mark = mark_in_use(kind);
-    (kind.is_carried() && view.mark(&mark).is_none()).then_some((mark, Some(Bytes::new())))
+    let key = in_use_key(kind);
+    (kind.is_opaque() && view.metadata_value(&key).is_none()).then_some((key, Some(Bytes::new())))
 }
 
-/// Whether an empty set of this kind means that there is none (see [`in_use`]).
+/// Returns whether an empty set of this kind is authoritative (see [`in_use`]).
 pub fn is_complete(view: &View, kind: &Descriptor) -> bool {
-    !kind.is_carried() || view.mark(&mark_in_use(kind)).is_some()
+    !kind.is_opaque() || view.metadata_value(&in_use_key(kind)).is_some()
 }
 
-fn mark_in_use(kind: &Descriptor) -> String {
+fn in_use_key(kind: &Descriptor) -> String {
     format!("in-use/{}", kind.name)
 }
 
-/// A resource of another control plane keeps its creation there, if that one says it.
+/// A resource from another control plane keeps its original creation stamp, if it has one.
 fn put(resource: Resource) -> Change {
     let created = (resource.created.revision > Revision::ZERO).then_some(resource.created);
     Change {
@@ -127,7 +131,7 @@ fn put(resource: Resource) -> Change {
     }
 }
 
-fn size_of(change: &Change) -> usize {
+fn encoded_size(change: &Change) -> usize {
     let contents = match &change.op {
         Op::Put { labels, spec, .. } => {
             let labels = labels
@@ -137,7 +141,7 @@ fn size_of(change: &Change) -> usize {
         }
         Op::Delete => 0,
     };
-    AROUND + change.key.mesh.len() + change.key.name.len() + contents
+    CHANGE_OVERHEAD_BYTES + change.key.mesh.len() + change.key.name.len() + contents
 }
 
 #[cfg(test)]
@@ -154,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_that_is_stored_alike_needs_no_change() {
+    fn copy_is_skipped_when_stored_resource_is_equal() {
         let mut stored = mesh("a", &[("x", "1")]);
         stored.modified.revision = Revision(7);
         assert_eq!(copy(mesh("a", &[("x", "1")]), Some(&stored)), None);
@@ -167,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_of_another_age_is_a_change() {
+    fn copy_with_different_creation_stamp_is_written() {
         let stored = mesh("a", &[]);
         let mut older = mesh("a", &[]);
         older.created.revision = Revision(3);
@@ -175,30 +179,30 @@ mod tests {
     }
 
     #[test]
-    fn too_much_for_one_proposal_becomes_several_and_the_last_has_the_marks() {
+    fn large_batch_is_split_with_metadata_in_last_proposal() {
         let large = || {
             let mut large = mesh("a", &[]);
-            large.spec = vec![0; CONTENTS / 2].into();
+            large.spec = vec![0; MAX_PROPOSAL_BYTES / 2].into();
             create(large)
         };
-        let marks = BTreeMap::from([("m".to_owned(), None)]);
-        let proposals = proposals(vec![large(), large(), large()], marks.clone());
+        let metadata = BTreeMap::from([("m".to_owned(), None)]);
+        let proposals = proposals(vec![large(), large(), large()], metadata.clone());
         let sizes: Vec<_> = proposals
             .iter()
             .map(|proposal| proposal.changes.len())
             .collect();
         assert_eq!(sizes, [1, 1, 1]);
-        let told: Vec<_> = proposals
+        let actual: Vec<_> = proposals
             .into_iter()
-            .map(|proposal| proposal.marks)
+            .map(|proposal| proposal.metadata)
             .collect();
-        assert_eq!(told, [BTreeMap::new(), BTreeMap::new(), marks]);
+        assert_eq!(actual, [BTreeMap::new(), BTreeMap::new(), metadata]);
     }
 
     #[test]
-    fn marks_alone_are_a_proposal_and_nothing_is_none() {
+    fn empty_batch_yields_proposal_only_with_metadata() {
         assert!(proposals(Vec::new(), BTreeMap::new()).is_empty());
-        let marks = BTreeMap::from([("m".to_owned(), Some(Bytes::new()))]);
-        assert_eq!(proposals(Vec::new(), marks).len(), 1);
+        let metadata = BTreeMap::from([("m".to_owned(), Some(Bytes::new()))]);
+        assert_eq!(proposals(Vec::new(), metadata).len(), 1);
     }
 }

@@ -1,4 +1,4 @@
-//! Virtual addresses as changes of the replicated state. PURE: a state in, changes out.
+//! Turns VIP allocations into store changes. Performs no I/O.
 
 use std::sync::Arc;
 
@@ -11,87 +11,100 @@ use torii_vip::{HostnameSources, VipAllocator, VipDemand, VipLeases, VipTracker}
 
 use crate::resources::system_change;
 
-/// Most changes at once: those of a mesh that has just come, with thousands of services, are several proposals.
-const MOST: usize = 5_000;
+/// Maximum number of changes per call. A new mesh with thousands of services takes several
+/// proposals.
+const MAX_CHANGES: usize = 5_000;
 
-/// Everything in a state that gives names.
+/// Returns the resources in `view` that define hostnames.
 pub fn sources(view: &View) -> HostnameSources {
     let kinds = HostnameSources::KINDS.into_iter();
-    HostnameSources::of(kinds.flat_map(|kind| view.list(kind)).map(|one| &**one))
+    HostnameSources::from_resources(
+        kinds
+            .flat_map(|kind| view.list(kind))
+            .map(|resource| &**resource),
+    )
 }
 
-/// The virtual addresses of a state, and whose they are.
+/// Returns the VIP leases in `view`.
 pub fn leases(view: &View) -> VipLeases {
-    VipLeases::of(view.list(Config::DESCRIPTOR.name).map(|one| &**one))
+    VipLeases::from_resources(
+        view.list(Config::DESCRIPTOR.name)
+            .map(|resource| &**resource),
+    )
 }
 
-/// Whether a change may give a name, take one away, or be about its address.
-pub fn concerned(changed: &ResourceChange) -> bool {
-    VipLeases::concerns(&changed.key) || HostnameSources::KINDS.contains(&changed.key.kind.as_str())
+/// Returns whether a change can add or remove a hostname or affect its VIP.
+pub fn affects_vips(changed: &ResourceChange) -> bool {
+    VipLeases::is_vip_key(&changed.key)
+        || HostnameSources::KINDS.contains(&changed.key.kind.as_str())
 }
 
-/// Names of a state as an allotter knows them, for whoever looks at one state after the other: what that costs follows what has
-/// changed between them.
+/// Tracks the hostnames in successive store views for a VIP allocator. An update costs time
+/// proportional to what changed since the previous view.
 #[derive(Debug, Default)]
 pub struct HostnameTracker {
-    book: VipTracker,
-    /// The state that the book is of.
-    seen: Option<View>,
+    tracker: VipTracker,
+    /// The view that `tracker` reflects.
+    last_view: Option<View>,
 }
 
 impl HostnameTracker {
-    /// Changes that give every name that needs one an address of this allotter, and nobody else one of its range; with the time
-    /// at which to look again.
-    pub fn settle(
+    /// Returns the changes that allocate a VIP to each hostname that needs one and release the
+    /// allocator's other VIPs, and the time at which to call again.
+    pub fn allocate(
         &mut self,
         view: &View,
-        of: VipAllocator,
+        allocator: VipAllocator,
         now: Timestamp,
-        need: impl FnMut(&Arc<str>, &VipLeases) -> VipDemand,
+        demand: impl FnMut(&Arc<str>, &VipLeases) -> VipDemand,
     ) -> (Vec<Change>, Option<Timestamp>) {
-        self.follow(view);
-        let settlement = self.book.settle(of, now, need);
-        let changes = settlement.changes.into_iter().take(MOST);
+        self.update(view);
+        let plan = self.tracker.plan(allocator, now, demand);
+        let changes = plan.changes.into_iter().take(MAX_CHANGES);
         let changes = changes.filter_map(|(address, lease)| {
             let key = VipLeases::key(address);
-            let stored = view.get(&key).map(|one| &**one);
+            let stored = view.get(&key).map(|resource| &**resource);
             match lease {
-                Some(lease) => system_change::copy(lease.resource(address), stored),
+                Some(lease) => system_change::copy(lease.to_resource(address), stored),
                 None => stored.map(system_change::remove),
             }
         });
-        (changes.collect(), settlement.again)
+        (changes.collect(), plan.requeue_at)
     }
 
-    /// Number of names that found no free address when they were last looked at.
-    pub fn homeless(&self) -> usize {
-        self.book.homeless()
+    /// Returns the number of hostnames for which the last allocation found no free VIP.
+    pub fn unallocated_count(&self) -> usize {
+        self.tracker.unallocated_count()
     }
 
-    fn follow(&mut self, view: &View) {
-        let rules = VirtualOutbound::DESCRIPTOR.name;
-        let before = self.seen.replace(view.clone());
+    fn update(&mut self, view: &View) {
+        let virtual_outbound = VirtualOutbound::DESCRIPTOR.name;
+        let before = self.last_view.replace(view.clone());
         let changed = before.as_ref().and_then(|before| {
             let changed = view.changed_since(before)?;
-            // A VirtualOutbound gives names to what others have.
-            let apart = !changed.iter().any(|key| key.kind.as_str() == rules);
-            apart.then_some((before, changed))
+            // A VirtualOutbound generates hostnames from other resources, so changing one requires
+            // a full rebuild.
+            let incremental = !changed
+                .iter()
+                .any(|key| key.kind.as_str() == virtual_outbound);
+            incremental.then_some((before, changed))
         });
         let Some((before, changed)) = changed else {
-            self.book = VipTracker::new(view.list(rules).map(|one| &**one));
+            self.tracker = VipTracker::new(view.list(virtual_outbound).map(|resource| &**resource));
             let kinds = HostnameSources::KINDS
                 .into_iter()
-                .filter(|kind| *kind != rules);
+                .filter(|kind| *kind != virtual_outbound);
             for kind in kinds.chain([Config::DESCRIPTOR.name]) {
                 for resource in view.list(kind) {
-                    self.book.change(None, Some(resource));
+                    self.tracker.apply_change(None, Some(resource));
                 }
             }
             return;
         };
         for key in changed {
-            let [before, after] = [before, view].map(|state| state.get(key).map(|one| &**one));
-            self.book.change(before, after);
+            let [before, after] =
+                [before, view].map(|state| state.get(key).map(|resource| &**resource));
+            self.tracker.apply_change(before, after);
         }
     }
 }

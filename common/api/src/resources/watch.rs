@@ -1,7 +1,8 @@
-//! `GET /torii/watch`: committed changes as JSON lines, as they come.
+//! `GET /torii/watch`: streams committed changes as newline-delimited JSON.
 //!
-//! Reads the store's bounded ring at the caller's pace: a caller that is too slow gets a `resync` line and the end. A line
-//! is encoded once for all callers that want the same kinds and may see the same.
+//! Each watcher reads the store's bounded ring buffer at its own speed. A watcher that falls too
+//! far behind receives a `resync` event and the stream ends. Each event is encoded once for all
+//! watchers with the same kinds and redaction mode.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -22,72 +23,84 @@ use crate::authn::request::AuthenticatedRequest;
 use crate::server::problem::{Problem, title};
 use crate::{authn::authz, resources::read, resources::redact, server::http_errors};
 
-/// Lines that are kept for other callers.
-const KEPT: usize = 32;
-/// After the last line to a caller: when it is told how far the feed is, if changes that do not concern it have gone by.
-const PROGRESS: Duration = Duration::from_secs(1);
+/// Number of encoded events cached for other watchers.
+const CACHE_CAPACITY: usize = 32;
+/// Minimum time between an event and a following progress event. Progress is sent only if changes
+/// were filtered out.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The newest lines, encoded.
+/// Cache of the most recently encoded events.
 #[derive(Debug, Default)]
-pub(crate) struct WatchEventCache(Mutex<VecDeque<(Stand, Choice, Option<Bytes>)>>);
+pub(crate) struct WatchEventCache(Mutex<VecDeque<(Position, WatchFilter, Option<Bytes>)>>);
 
 /// Epoch and revision.
-type Stand = (u64, Revision);
+type Position = (u64, Revision);
 
 impl WatchEventCache {
-    /// A batch as a line; `None`: it has nothing of these kinds.
-    fn of(&self, batch: &Batch, choice: &Choice) -> Result<Option<Bytes>, serde_json::Error> {
-        let stand = (batch.epoch, batch.revision);
+    /// Returns the encoded event for a batch, or `None` if no change matches the filter.
+    fn get_or_encode(
+        &self,
+        batch: &Batch,
+        filter: &WatchFilter,
+    ) -> Result<Option<Bytes>, serde_json::Error> {
+        let position = (batch.epoch, batch.revision);
         let mut lines = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = lines
+        let cached = lines
             .iter()
             .rev()
-            .find(|(at, of, _)| *at == stand && of == choice);
-        if let Some((_, _, line)) = known {
+            .find(|(cached_position, cached_filter, _)| {
+                *cached_position == position && cached_filter == filter
+            });
+        if let Some((_, _, line)) = cached {
             return Ok(line.clone());
         }
-        let line = line(batch, choice);
+        let line = to_event(batch, filter);
         let line = (!line.changes.is_empty())
-            .then(|| encoded(&line))
+            .then(|| encode(&line))
             .transpose()?;
-        lines.push_back((stand, choice.clone(), line.clone()));
-        if lines.len() > KEPT {
+        lines.push_back((position, filter.clone(), line.clone()));
+        if lines.len() > CACHE_CAPACITY {
             lines.pop_front();
         }
         Ok(line)
     }
 }
 
-/// Changes after `after` (default: from now on), of the kinds given (default: all that the caller may read).
-pub(crate) async fn watch(call: AuthenticatedRequest) -> Response {
-    if call.method != Method::GET {
-        return http_errors::no_method("GET");
+/// Streams the changes after revision `after` (default: the current one) to the given kinds
+/// (default: all that the caller may read).
+pub(crate) async fn watch(request: AuthenticatedRequest) -> Response {
+    if request.method != Method::GET {
+        return http_errors::method_not_allowed("GET");
     }
-    match start(&call) {
-        Ok((choice, watch)) => {
-            let first = lost(&call, watch.seen()).await;
+    match start_watch(&request) {
+        Ok((filter, watch)) => {
+            let first = resync_if_rolled_back(&request, watch.last_revision()).await;
             let reader = Reader {
                 first,
-                ..Reader::new(watch, choice, Arc::clone(&call.api.lines))
+                ..Reader::new(watch, filter, Arc::clone(&request.api.watch_cache))
             };
             let lines = stream::unfold(Some(reader), |reader| async {
                 let mut reader = reader?;
                 let line = reader.next().await?;
                 Some((line, (!reader.ended).then_some(reader)))
             });
-            let mut response = Response::new(Body::from_stream(call.while_allowed(lines)));
+            let mut response = Response::new(Body::from_stream(request.while_authorized(lines)));
             let lines = HeaderValue::from_static("application/x-ndjson");
             response.headers_mut().insert(header::CONTENT_TYPE, lines);
-            read::stamped(response, call.api.store.view().revision())
+            read::with_revision(response, request.api.store.view().revision())
         }
         Err(problem) => problem.into_response(),
     }
 }
 
-/// Returns what there is instead of the revision that a caller has seen, in a store that has lost its data since. One node may
-/// only lag behind the others; without them nobody can tell, and the caller waits.
-async fn lost(call: &AuthenticatedRequest, seen: Revision) -> Option<StoreEvent> {
-    let store = &call.api.store;
+/// Returns a snapshot event if the client has seen a revision that the store has since lost. This
+/// node may merely be lagging, so a linearizable read decides. Without a quorum that is impossible,
+/// and the client keeps waiting.
+async fn resync_if_rolled_back(
+    request: &AuthenticatedRequest,
+    seen: Revision,
+) -> Option<StoreEvent> {
+    let store = &request.api.store;
     if seen <= store.view().revision() {
         return None;
     }
@@ -97,22 +110,26 @@ async fn lost(call: &AuthenticatedRequest, seen: Revision) -> Option<StoreEvent>
 
 type Kinds = BTreeSet<&'static str>;
 
-/// Part of the feed that a caller gets to see.
+/// The kinds that a watcher receives and how they are redacted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Choice {
+struct WatchFilter {
     kinds: Kinds,
-    keys: RedactionMode,
+    redaction: RedactionMode,
 }
 
-fn start(call: &AuthenticatedRequest) -> Result<(Choice, Watch), Problem> {
-    let after = match call.parameter("after") {
-        None => call.api.store.view().revision(),
+fn start_watch(request: &AuthenticatedRequest) -> Result<(WatchFilter, Watch), Problem> {
+    let after = match request.parameter("after") {
+        None => request.api.store.view().revision(),
         Some(text) => text.parse().map(Revision).map_err(|_| {
-            Problem::invalid_field(title::LIST, "after", "must be a revision, a number from 0")
+            Problem::invalid_field(
+                title::LIST,
+                "after",
+                "must be a revision (a non-negative integer)",
+            )
         })?,
     };
     let mut kinds = Kinds::new();
-    for (_, name) in call.query.iter().filter(|(key, _)| key == "kind") {
+    for (_, name) in request.query.iter().filter(|(key, _)| key == "kind") {
         let kind = registry::by_any_name(name)
             .map(|kind| &kind.descriptor)
             .filter(|kind| kind.access != Access::Internal)
@@ -123,7 +140,7 @@ fn start(call: &AuthenticatedRequest) -> Result<(Choice, Watch), Problem> {
                     format!("unknown resource type {name:?}"),
                 )
             })?;
-        authz::read(&call.identity, kind)?;
+        authz::check_read(&request.identity, kind)?;
         kinds.insert(kind.name);
     }
     if kinds.is_empty() {
@@ -131,60 +148,68 @@ fn start(call: &AuthenticatedRequest) -> Result<(Choice, Watch), Problem> {
             .iter()
             .map(|kind| &kind.descriptor)
             .filter(|kind| {
-                kind.access != Access::Internal && authz::read(&call.identity, kind).is_ok()
+                kind.access != Access::Internal
+                    && authz::check_read(&request.identity, kind).is_ok()
             });
         kinds.extend(readable.map(|kind| kind.name));
     }
-    let keys = authz::private_keys(&call.identity);
-    Ok((Choice { kinds, keys }, call.api.store.watch(after)))
+    let redaction = authz::redaction_mode(&request.identity);
+    Ok((
+        WatchFilter { kinds, redaction },
+        request.api.store.watch(after),
+    ))
 }
 
-/// A caller's way through the feed.
+/// State of one watcher's stream.
 struct Reader {
-    /// Event before those of the watch.
+    /// Event to send before those from `watch`.
     first: Option<StoreEvent>,
     watch: Watch,
-    choice: Choice,
-    shared: Arc<WatchEventCache>,
-    /// Time at which the last line went to the caller.
-    told: Instant,
-    /// Epoch of the changes that have gone by since, none of which concerned the caller.
-    passed: Option<u64>,
-    /// The last line was the last.
+    filter: WatchFilter,
+    cache: Arc<WatchEventCache>,
+    /// When the last event was sent.
+    last_sent: Instant,
+    /// Epoch of the changes filtered out since the last event, if any.
+    skipped_epoch: Option<u64>,
+    /// Set once the final event has been sent.
     ended: bool,
 }
 
 impl Reader {
-    fn new(watch: Watch, choice: Choice, shared: Arc<WatchEventCache>) -> Self {
+    fn new(watch: Watch, filter: WatchFilter, cache: Arc<WatchEventCache>) -> Self {
         Self {
             first: None,
             watch,
-            choice,
-            shared,
-            told: Instant::now(),
-            passed: None,
+            filter,
+            cache,
+            last_sent: Instant::now(),
+            skipped_epoch: None,
             ended: false,
         }
     }
 
-    /// The next line. Cancel-safe.
+    /// Returns the next encoded event. Cancel safe.
     async fn next(&mut self) -> Option<Result<Bytes, serde_json::Error>> {
-        let line = self.line().await?;
+        let line = self.poll_line().await?;
         self.ended |= line.is_err();
-        self.told = Instant::now();
-        self.passed = None;
+        self.last_sent = Instant::now();
+        self.skipped_epoch = None;
         Some(line)
     }
 
-    async fn line(&mut self) -> Option<Result<Bytes, serde_json::Error>> {
-        let due = self.told + PROGRESS;
+    async fn poll_line(&mut self) -> Option<Result<Bytes, serde_json::Error>> {
+        let due = self.last_sent + PROGRESS_INTERVAL;
         loop {
-            let event = match (self.first.take(), self.passed) {
+            let event = match (self.first.take(), self.skipped_epoch) {
                 (Some(first), _) => first,
                 (None, None) => self.watch.next().await?,
-                // Asked first: there may always be another change.
+                // Checked before polling, because a steady stream of changes would keep the timeout
+                // from firing.
                 (None, Some(epoch)) if Instant::now() >= due => {
-                    return Some(encoded(&WatchEvent::mark(epoch, self.watch.seen())));
+                    return Some(encode(&WatchEvent::progress(
+                        epoch,
+                        self.watch.last_revision(),
+                    )));
                 }
                 (None, Some(_)) => match timeout_at(due, self.watch.next()).await {
                     Ok(event) => event?,
@@ -192,49 +217,49 @@ impl Reader {
                 },
             };
             match event {
-                StoreEvent::Batch(batch) => match self.shared.of(&batch, &self.choice) {
-                    Ok(None) => self.passed = Some(batch.epoch),
+                StoreEvent::Batch(batch) => match self.cache.get_or_encode(&batch, &self.filter) {
+                    Ok(None) => self.skipped_epoch = Some(batch.epoch),
                     line => return line.transpose(),
                 },
                 StoreEvent::Snapshot(view) => {
                     self.ended = true;
                     let line = WatchEvent {
                         resync: true,
-                        ..WatchEvent::mark(view.epoch(), view.revision())
+                        ..WatchEvent::progress(view.epoch(), view.revision())
                     };
-                    return Some(encoded(&line));
+                    return Some(encode(&line));
                 }
             }
         }
     }
 }
 
-fn line(batch: &Batch, choice: &Choice) -> WatchEvent {
-    let concerned = batch
+fn to_event(batch: &Batch, filter: &WatchFilter) -> WatchEvent {
+    let matching = batch
         .changes
         .iter()
-        .filter(|change| choice.kinds.contains(change.key.kind.as_str()));
+        .filter(|change| filter.kinds.contains(change.key.kind.as_str()));
     WatchEvent {
         revision: batch.revision,
         epoch: batch.epoch,
         resync: false,
         time: Some(batch.time),
-        changes: concerned
-            .map(|change| changed(&change.key, change.after.as_deref(), choice.keys))
+        changes: matching
+            .map(|change| to_change(&change.key, change.after.as_deref(), filter.redaction))
             .collect(),
     }
 }
 
-fn changed(key: &ResourceKey, after: Option<&Resource>, keys: RedactionMode) -> WatchChange {
+fn to_change(key: &ResourceKey, after: Option<&Resource>, redaction: RedactionMode) -> WatchChange {
     WatchChange {
         r#type: key.kind.as_str().to_owned(),
         mesh: key.mesh.clone(),
         name: key.name.clone(),
-        resource: after.map(|after| redact::universal(after, keys)),
+        resource: after.map(|after| redact::universal(after, redaction)),
     }
 }
 
-fn encoded(line: &WatchEvent) -> Result<Bytes, serde_json::Error> {
+fn encode(line: &WatchEvent) -> Result<Bytes, serde_json::Error> {
     let mut bytes = serde_json::to_vec(line)?;
     bytes.push(b'\n');
     Ok(bytes.into())

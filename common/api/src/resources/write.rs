@@ -1,6 +1,7 @@
-//! The one door in: authorize → decode → default → validate → propose. REST, batches and controllers come through it.
+//! The write path: authorize → decode → default → validate → propose. REST handlers, batches and
+//! controllers all use it.
 //!
-//! The rules are in `plan.rs`; this file tries a plan against the store and again when somebody was faster.
+//! `plan.rs` builds the proposal. This module commits it and plans again after a conflict.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,197 +24,219 @@ use crate::resources::precondition::Precondition;
 use crate::server::problem::{Problem, title};
 use crate::{authn::authz, authn::lockout, resources::cascade};
 
-/// A resource to create or to replace.
+/// A request to create or replace a resource.
 #[derive(Clone, Debug)]
 pub struct WriteRequest {
-    /// Resource as decoded from a document; defaults and validation come at the door.
+    /// The decoded resource, before defaulting and validation.
     pub resource: ParsedResource,
-    /// Condition on the stored resource; [`Precondition::None`] lets a lost race be tried again.
+    /// Condition on the stored resource. With [`Precondition::None`], conflicts are retried.
     pub precondition: Precondition,
-    /// Makes it safe to send the same request again.
-    pub once: Option<IdempotencyKey>,
-    /// Marks of the store that change with it; `None` removes one.
-    pub marks: MetadataUpdates,
+    /// Makes the request safe to retry.
+    pub idempotency_key: Option<IdempotencyKey>,
+    /// Store metadata to update atomically with the resource.
+    pub metadata: MetadataUpdates,
 }
 
-/// Marks of the store by name.
+/// Store metadata values by key. `None` deletes the key.
 pub type MetadataUpdates = BTreeMap<String, Option<Bytes>>;
 
-/// A write that is committed.
+/// Result of a committed write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommittedWrite {
-    /// Revision of the batch; the present revision when nothing changed.
+    /// Revision of the batch, or the current revision if nothing changed.
     pub revision: Revision,
-    /// Revision of the resource's last change: its entity tag.
+    /// Revision of the resource's last change, which is its ETag.
     pub modified: Revision,
-    /// Change that was made to the resource.
+    /// The change that was made.
     pub outcome: Outcome,
 }
 
-/// Number of times that a write is planned: once from this node's state, then from the newest.
-const ATTEMPTS: usize = 6;
+/// Maximum number of attempts per write. The first may use this node's local state, and the rest
+/// use linearizable reads.
+const MAX_ATTEMPTS: usize = 6;
 
 /// Creates or replaces a resource.
 ///
 /// # Errors
-/// A [`Problem`] says why it was not done, or that it is unknown whether it was.
+/// Returns a [`Problem`] if the write was rejected or its outcome is unknown.
 pub async fn write(
     api: &Api,
-    proof: &Principal,
+    principal: &Principal,
     request: WriteRequest,
 ) -> Result<CommittedWrite, Problem> {
     let intent = WriteIntent {
-        what: WriteOp::Put(Box::new(request.resource)),
+        op: WriteOp::Put(Box::new(request.resource)),
         precondition: request.precondition,
         created: None,
     };
-    one(api, proof, intent, request.once.as_ref(), &request.marks).await
+    commit_one(
+        api,
+        principal,
+        intent,
+        request.idempotency_key.as_ref(),
+        &request.metadata,
+    )
+    .await
 }
 
-/// Removes a resource and what belongs to it.
+/// Deletes a resource and its dependents.
 ///
 /// # Errors
-/// A [`Problem`] says why it was not done, or that it is unknown whether it was.
+/// Returns a [`Problem`] if the delete was rejected or its outcome is unknown.
 pub async fn delete(
     api: &Api,
-    proof: &Principal,
+    principal: &Principal,
     key: ResourceKey,
     precondition: Precondition,
-    once: Option<&IdempotencyKey>,
+    idempotency_key: Option<&IdempotencyKey>,
 ) -> Result<CommittedWrite, Problem> {
     let intent = WriteIntent {
-        what: WriteOp::Delete(key),
+        op: WriteOp::Delete(key),
         precondition,
         created: None,
     };
-    one(api, proof, intent, once, &MetadataUpdates::new()).await
+    commit_one(
+        api,
+        principal,
+        intent,
+        idempotency_key,
+        &MetadataUpdates::new(),
+    )
+    .await
 }
 
-async fn one(
+async fn commit_one(
     api: &Api,
-    proof: &Principal,
+    principal: &Principal,
     intent: WriteIntent,
-    once: Option<&IdempotencyKey>,
-    marks: &MetadataUpdates,
+    idempotency_key: Option<&IdempotencyKey>,
+    metadata: &MetadataUpdates,
 ) -> Result<CommittedWrite, Problem> {
-    let written = all(api, proof, &[intent], once, marks)
+    let written = commit_all(api, principal, &[intent], idempotency_key, metadata)
         .await
-        .map_err(first)?;
-    // One intent in, one result out.
+        .map_err(first_problem)?;
+    // There is exactly one result per intent.
     written
         .into_iter()
         .next()
         .ok_or_else(|| Problem::internal(title::PROCESS))
 }
 
-/// The first reason of several.
-pub(crate) fn first(refusal: BatchError) -> Problem {
-    match refusal {
-        BatchError::Faults(faults) => match faults.into_iter().next() {
-            Some(fault) => fault.problem,
+/// Returns the first error of a batch.
+pub(crate) fn first_problem(error: BatchError) -> Problem {
+    match error {
+        BatchError::Intents(errors) => match errors.into_iter().next() {
+            Some(error) => error.problem,
             None => Problem::internal(title::PROCESS),
         },
-        BatchError::Whole(problem) => problem,
+        BatchError::Batch(problem) => problem,
     }
 }
 
-/// Why a batch was not done.
+/// Why a batch failed.
 #[derive(Clone, Debug)]
 pub(crate) enum BatchError {
-    /// Because of some of its intents.
-    Faults(Vec<IntentError>),
-    /// Problem of the batch as a whole.
-    Whole(Problem),
+    /// Individual intents were rejected.
+    Intents(Vec<IntentError>),
+    /// The batch failed as a whole.
+    Batch(Problem),
 }
 
 impl From<Problem> for BatchError {
     fn from(problem: Problem) -> Self {
-        Self::Whole(problem)
+        Self::Batch(problem)
     }
 }
 
-/// Does all intents as one revision, or none.
-pub(crate) async fn all(
+/// Commits all intents atomically in one revision.
+pub(crate) async fn commit_all(
     api: &Api,
-    proof: &Principal,
+    principal: &Principal,
     intents: &[WriteIntent],
-    once: Option<&IdempotencyKey>,
-    marks: &MetadataUpdates,
+    idempotency_key: Option<&IdempotencyKey>,
+    metadata: &MetadataUpdates,
 ) -> Result<Vec<CommittedWrite>, BatchError> {
-    authorize(proof.identity(), intents)?;
-    for attempt in 0..ATTEMPTS {
-        let newest = attempt > 0 || needs_newest(intents);
-        let view = if newest {
-            api.store.linearizable().await.map_err(unread)?
+    authorize(principal.identity(), intents)?;
+    for attempt in 0..MAX_ATTEMPTS {
+        let latest = attempt > 0 || needs_latest(intents);
+        let view = if latest {
+            api.store.linearizable().await.map_err(read_error)?
         } else {
             api.store.view()
         };
-        // Planned anew it would be refused, or be another write: it has been done.
-        if let Some(once) = once
-            && let Some(committed) = view.answered(once).map_err(Problem::from)?
+        // The request was already committed. Planning it again could fail or produce a different
+        // write.
+        if let Some(idempotency_key) = idempotency_key
+            && let Some(committed) = view.cached_result(idempotency_key).map_err(Problem::from)?
         {
             return Ok(results(intents, &view, &committed));
         }
-        let planned = match planned(api, proof, &view, intents) {
+        let planned = match plan_proposal(api, principal, &view, intents) {
             Ok(proposal) => proposal,
-            // What this node knows may be old: only the newest state may refuse.
-            Err(_) if !newest => continue,
-            Err(faults) => return Err(BatchError::Faults(faults)),
+            // Local state may be stale, so reject only on the basis of the latest state.
+            Err(_) if !latest => continue,
+            Err(errors) => return Err(BatchError::Intents(errors)),
         };
         let mut proposal = Proposal {
-            by: proof.identity().to_string(),
+            by: principal.identity().to_string(),
             ..planned
         };
-        proposal.marks.extend(marks.clone());
-        let proposed = match once {
-            Some(once) => api.store.propose_once(once, proposal).await,
+        proposal.metadata.extend(metadata.clone());
+        let proposed = match idempotency_key {
+            Some(idempotency_key) => {
+                api.store
+                    .propose_idempotent(idempotency_key, proposal)
+                    .await
+            }
             None => api.store.propose(proposal).await,
         };
         match proposed {
             Ok(committed) => {
-                sweep(api, &proof.identity().to_string(), intents).await;
+                delete_orphans(api, &principal.identity().to_string(), intents).await;
                 return Ok(results(intents, &view, &committed));
             }
             Err(StoreError::Conflict { key, found }) => {
-                let given = intents.iter().find(|intent| *intent.key() == key);
-                if given.is_some_and(|intent| intent.precondition != Precondition::None) {
+                let conflicting = intents.iter().find(|intent| *intent.key() == key);
+                if conflicting.is_some_and(|intent| intent.precondition != Precondition::None) {
                     return Err(
                         Problem::stale(&key, Some(found.0).filter(|found| *found > 0)).into(),
                     );
                 }
             }
-            Err(error) => return Err(BatchError::Whole(error.into())),
+            Err(error) => return Err(BatchError::Batch(error.into())),
         }
     }
-    Err(BatchError::Whole(Problem::conflict(
-        "others keep changing the same resources: nothing was stored; try again",
+    Err(BatchError::Batch(Problem::conflict(
+        "too many concurrent changes to the same resources; nothing was stored. Try again",
     )))
 }
 
-/// A write that is not done: what it would do.
+/// What a write would do.
 #[derive(Debug)]
 pub(crate) struct DryRunResult {
     pub(crate) outcome: Outcome,
     pub(crate) before: Option<Arc<Resource>>,
-    /// Without the stamps that only a commit can give.
+    /// The resulting resource, without the stamps that a commit assigns.
     pub(crate) after: Option<Resource>,
 }
 
-/// Says what [`all`] would do or refuse now, and does nothing.
-pub(crate) async fn foresee(
+/// Returns what [`commit_all`] would do now, without writing.
+pub(crate) async fn dry_run(
     api: &Api,
-    proof: &Principal,
+    principal: &Principal,
     intents: &[WriteIntent],
 ) -> Result<Vec<DryRunResult>, BatchError> {
-    authorize(proof.identity(), intents)?;
-    let view = api.store.linearizable().await.map_err(unread)?;
-    let proposal = planned(api, proof, &view, intents).map_err(BatchError::Faults)?;
-    // The changes that were asked for come first in a proposal, in order.
-    let asked = proposal.changes.into_iter().take(intents.len());
-    Ok(asked.map(|change| foreseen(&view, change)).collect())
+    authorize(principal.identity(), intents)?;
+    let view = api.store.linearizable().await.map_err(read_error)?;
+    let proposal = plan_proposal(api, principal, &view, intents).map_err(BatchError::Intents)?;
+    // A proposal starts with the requested changes, in order.
+    let requested = proposal.changes.into_iter().take(intents.len());
+    Ok(requested
+        .map(|change| dry_run_result(&view, change))
+        .collect())
 }
 
-fn foreseen(view: &View, change: Change) -> DryRunResult {
+fn dry_run_result(view: &View, change: Change) -> DryRunResult {
     let before = view.get(&change.key).cloned();
     let Op::Put { labels, spec, .. } = change.op else {
         return DryRunResult {
@@ -249,66 +272,67 @@ fn authorize(identity: &Identity, intents: &[WriteIntent]) -> Result<(), Problem
         let name = intent.key().kind.as_str();
         let kind = registry::by_name(name)
             .ok_or_else(|| Problem::bad_request(format!("unknown resource type {name:?}")))?;
-        if is_own(identity, intent.key()) {
+        if is_own_resource(identity, intent.key()) {
             authz::check(identity, Action::Register)?;
         } else {
-            authz::write(identity, &kind.descriptor)?;
+            authz::check_write(identity, &kind.descriptor)?;
         }
     }
     Ok(())
 }
 
-/// Whether it is what the proxy that writes is stored as.
-fn is_own(identity: &Identity, key: &ResourceKey) -> bool {
+/// Returns whether `key` is the calling proxy's own resource.
+fn is_own_resource(identity: &Identity, key: &ResourceKey) -> bool {
     match identity {
         Identity::Dataplane { mesh, name } => *key == ResourceKey::of::<Dataplane>(mesh, name),
-        Identity::ZoneProxy { scope, name } => Some(key) == scope.proxy(name).as_ref(),
+        Identity::ZoneProxy { scope, name } => Some(key) == scope.proxy_key(name).as_ref(),
         _ => false,
     }
 }
 
-/// A removal is judged by what else there is, which no condition of a proposal covers; so are the two kinds of which one
-/// excludes the other, what decides who gets in, and for which zones something is.
-fn needs_newest(intents: &[WriteIntent]) -> bool {
+/// Returns whether the intents must be planned against the latest state, because their validation
+/// reads resources that the proposal's preconditions do not cover. This applies to deletes, the
+/// mutually exclusive ExternalService and RateLimit, user token keys, and zone-scoped resources.
+fn needs_latest(intents: &[WriteIntent]) -> bool {
     let exclusive = [ExternalService::DESCRIPTOR.name, RateLimit::DESCRIPTOR.name];
-    let is_scoped = |what: &WriteOp| match what {
+    let is_scoped = |op: &WriteOp| match op {
         WriteOp::Put(parsed) => parsed.labels.contains_key(label::ZONES),
         WriteOp::Delete(_) => true,
     };
     intents.iter().any(|intent| {
-        is_scoped(&intent.what)
+        is_scoped(&intent.op)
             || exclusive.contains(&intent.key().kind.as_str())
-            || lockout::concerns(intent.key())
+            || lockout::affects_user_auth(intent.key())
     })
 }
 
-fn planned(
+fn plan_proposal(
     api: &Api,
-    proof: &Principal,
+    principal: &Principal,
     view: &View,
     intents: &[WriteIntent],
 ) -> Result<Proposal, Vec<IntentError>> {
-    let scene = PlanInput {
+    let input = PlanInput {
         mode: &api.mode,
         view,
-        companions: &*api.companions,
-        writer: proof,
+        admission_hooks: &*api.admission_hooks,
+        writer: principal,
         now: Timestamp::now(),
     };
-    plan(scene, intents)
+    plan(input, intents)
 }
 
-/// A read that failed: nothing was written, so nothing is unknown.
-fn unread(error: StoreError) -> Problem {
+/// Maps a failed read. Nothing was written, so the outcome is never unknown.
+fn read_error(error: StoreError) -> Problem {
     match error {
         StoreError::Unknown(_) => {
-            Problem::unavailable("the newest state could not be read; nothing was changed")
+            Problem::unavailable("failed to read the latest state; nothing was changed")
         }
         other => other.into(),
     }
 }
 
-/// The changes that were asked for come first in a proposal, in order.
+/// Returns the result of each intent. A proposal starts with the requested changes, in order.
 fn results(intents: &[WriteIntent], before: &View, committed: &Committed) -> Vec<CommittedWrite> {
     let written = intents.iter().enumerate().map(|(index, intent)| {
         let outcome = committed.outcomes.get(index).copied();
@@ -326,24 +350,25 @@ fn results(intents: &[WriteIntent], before: &View, committed: &Committed) -> Vec
     written.collect()
 }
 
-/// Removes what came into a mesh between the plan for its removal and the commit. Nothing can come after it: the
-/// creation of a resource is tied to its mesh. Failing here leaves an orphan, which a keeper of the global takes away.
-async fn sweep(api: &Api, by: &str, intents: &[WriteIntent]) {
-    let gone = intents.iter().filter_map(|intent| match &intent.what {
+/// Deletes resources that were created in a mesh between planning its deletion and committing it.
+/// None can be created later, because creation is conditional on the mesh. If this fails, the
+/// global control plane's garbage collector deletes the orphans.
+async fn delete_orphans(api: &Api, actor: &str, intents: &[WriteIntent]) {
+    let deleted = intents.iter().filter_map(|intent| match &intent.op {
         WriteOp::Delete(key) if cascade::is_mesh(key) => Some(&key.name),
         WriteOp::Delete(_) | WriteOp::Put(_) => None,
     });
-    for mesh in gone {
-        let left = api.store.update(by, |view| {
-            let changes = cascade::orphans(view, mesh);
+    for mesh in deleted {
+        let cleanup = api.store.update(actor, |view| {
+            let changes = cascade::orphan_deletes(view, mesh);
             let proposal = Proposal {
                 changes,
                 ..Proposal::default()
             };
             (vec![proposal], ())
         });
-        if let Err(error) = left.await {
-            tracing::warn!(%mesh, %error, "what was left of a removed mesh is not removed yet");
+        if let Err(error) = cleanup.await {
+            tracing::warn!(%mesh, %error, "failed to delete remaining resources of deleted mesh");
         }
     }
 }

@@ -1,18 +1,18 @@
-//! Answers of the HTTP layer itself, as plain text: unknown paths, wrong methods, wrong media types
-//! (control-plane-api §2). Knows no kinds.
+//! Plain-text errors of the HTTP layer: unknown path, wrong method and unsupported media type
+//! (control-plane-api §2).
 
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
-pub use torii_api_types::messages::NO_PAGE;
+pub use torii_api_types::messages::PAGE_NOT_FOUND;
 
 use crate::server::problem::Problem;
 
-/// Why a request is not done: an error document, or the words of the HTTP layer.
+/// Why a request was rejected.
 #[derive(Debug)]
 pub(crate) enum RequestRejection {
-    /// An error document.
+    /// A JSON error response.
     Document(Problem),
-    /// Plain text.
+    /// A plain-text error of the HTTP layer.
     Plain(StatusCode, &'static str),
 }
 
@@ -26,7 +26,7 @@ impl IntoResponse for RequestRejection {
     fn into_response(self) -> Response {
         match self {
             Self::Document(problem) => problem.into_response(),
-            Self::Plain(status, words) => (status, words).into_response(),
+            Self::Plain(status, text) => (status, text).into_response(),
         }
     }
 }
@@ -40,13 +40,13 @@ const NOT_ACCEPTABLE: RequestRejection = RequestRejection::Plain(
     "406: Not Acceptable\n\nAvailable representations: application/json",
 );
 
-/// 404 for a path that is not served.
-pub(crate) fn no_page() -> Response {
-    (StatusCode::NOT_FOUND, NO_PAGE).into_response()
+/// Returns 404 for an unknown path.
+pub(crate) fn not_found() -> Response {
+    (StatusCode::NOT_FOUND, PAGE_NOT_FOUND).into_response()
 }
 
-/// 405 for a method that the path does not have.
-pub(crate) fn no_method(allow: &str) -> Response {
+/// Returns 405 with an `Allow` header.
+pub(crate) fn method_not_allowed(allow: &str) -> Response {
     let mut response = (StatusCode::METHOD_NOT_ALLOWED, "405: Method Not Allowed").into_response();
     if let Ok(allow) = HeaderValue::from_str(allow) {
         response.headers_mut().insert(header::ALLOW, allow);
@@ -54,14 +54,14 @@ pub(crate) fn no_method(allow: &str) -> Response {
     response
 }
 
-/// The media type of the body, without parameters, in lower case.
+/// Returns the body's media type in lowercase, without parameters.
 pub(crate) fn media_type(headers: &HeaderMap) -> Option<String> {
     let value = headers.get(header::CONTENT_TYPE)?.to_str().ok()?;
     let media = value.split(';').next().unwrap_or(value);
     Some(media.trim().to_ascii_lowercase())
 }
 
-/// Refuses a body that is not said to be JSON.
+/// Rejects a request whose `Content-Type` is not JSON.
 pub(crate) fn require_json(headers: &HeaderMap) -> Result<(), RequestRejection> {
     match media_type(headers).as_deref() {
         Some("application/json") => Ok(()),
@@ -69,7 +69,7 @@ pub(crate) fn require_json(headers: &HeaderMap) -> Result<(), RequestRejection> 
     }
 }
 
-/// Refuses a body that is said to be neither YAML nor JSON.
+/// Rejects a request whose `Content-Type` is neither YAML nor JSON.
 pub(crate) fn require_yaml_or_json(headers: &HeaderMap) -> Result<(), RequestRejection> {
     match media_type(headers).as_deref() {
         Some(
@@ -80,53 +80,57 @@ pub(crate) fn require_yaml_or_json(headers: &HeaderMap) -> Result<(), RequestRej
     }
 }
 
-/// Refuses a caller that takes no JSON. No `Accept` takes everything.
+/// Rejects a request whose `Accept` header excludes JSON. A missing header accepts everything.
 pub(crate) fn accepts_json(headers: &HeaderMap) -> Result<(), RequestRejection> {
-    let mut given = false;
+    let mut has_accept = false;
     for value in headers.get_all(header::ACCEPT) {
-        given = true;
+        has_accept = true;
         let Ok(value) = value.to_str() else { continue };
-        let takes = value.split(',').any(|range| {
+        let accepted = value.split(',').any(|range| {
             let range = range.split(';').next().unwrap_or(range).trim();
             matches!(range, "*/*" | "application/*" | "application/json")
         });
-        if takes {
+        if accepted {
             return Ok(());
         }
     }
-    if given { Err(NOT_ACCEPTABLE) } else { Ok(()) }
+    if has_accept {
+        Err(NOT_ACCEPTABLE)
+    } else {
+        Ok(())
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn with(name: header::HeaderName, value: &'static str) -> HeaderMap {
+    fn headers_with(name: header::HeaderName, value: &'static str) -> HeaderMap {
         HeaderMap::from_iter([(name, HeaderValue::from_static(value))])
     }
 
     #[test]
-    fn a_charset_does_not_matter() {
+    fn content_type_charset_is_ignored() {
         assert!(
-            require_json(&with(
+            require_json(&headers_with(
                 header::CONTENT_TYPE,
                 "application/json; charset=utf-8"
             ))
             .is_ok()
         );
-        assert!(require_json(&with(header::CONTENT_TYPE, "application/yaml")).is_err());
+        assert!(require_json(&headers_with(header::CONTENT_TYPE, "application/yaml")).is_err());
         assert!(require_json(&HeaderMap::new()).is_err());
     }
 
     #[test]
-    fn every_range_that_includes_json_is_accepted() {
+    fn accept_ranges_that_include_json_are_allowed() {
         assert!(accepts_json(&HeaderMap::new()).is_ok());
         for accept in ["application/json", "text/html, */*;q=0.1", "application/*"] {
             assert!(
-                accepts_json(&with(header::ACCEPT, accept)).is_ok(),
+                accepts_json(&headers_with(header::ACCEPT, accept)).is_ok(),
                 "{accept}"
             );
         }
-        assert!(accepts_json(&with(header::ACCEPT, "text/yaml")).is_err());
+        assert!(accepts_json(&headers_with(header::ACCEPT, "text/yaml")).is_err());
     }
 }

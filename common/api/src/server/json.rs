@@ -1,18 +1,18 @@
-//! JSON answers as Kuma writes them: one-space indent, a newline at the end (control-plane-api §2).
+//! JSON responses in Kuma's format: one-space indent and a trailing newline (control-plane-api §2).
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode, header};
 use serde::Serialize;
 
-/// A JSON answer, laid out as Kuma's.
+/// Builds a JSON response in Kuma's format.
 pub fn response(status: StatusCode, value: &impl Serialize) -> Response {
     let mut body = Vec::with_capacity(512);
     let formatter = serde_json::ser::PrettyFormatter::with_indent(b" ");
     let mut serializer = serde_json::Serializer::with_formatter(&mut body, formatter);
     if let Err(error) = value.serialize(&mut serializer) {
-        // Only a map with keys that are not text can end here.
-        tracing::error!(%error, "an answer could not be written as JSON");
+        // Only a map with non-string keys can fail.
+        tracing::error!(%error, "failed to serialize response");
         return StatusCode::INTERNAL_SERVER_ERROR.into_response();
     }
     body.push(b'\n');

@@ -1,6 +1,6 @@
-//! The error document that clients read (control-plane-api §7), and how each failure becomes one.
+//! The API's error response (control-plane-api §7) and conversions from internal errors.
 //!
-//! Knows no kinds and no routes. Never carries a secret: only field paths, reasons, names and revisions.
+//! An error never contains secrets, only field paths, reasons, names and revisions.
 
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode, header};
@@ -12,57 +12,58 @@ use torii_store::{Error as StoreError, KeyRotationError};
 
 use crate::server::json;
 
-/// A wrong field of a request, of a document, or of one document of several.
+/// An invalid field of a request or of one of its documents.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Parameter {
-    /// Path as in `conf.listeners[0].port`; empty: the whole document.
+    /// Field path, such as `conf.listeners[0].port`. Empty if the error concerns the whole
+    /// document.
     pub field: String,
-    /// Why, and what to do.
+    /// The cause and how to fix it.
     pub reason: String,
-    /// Number of the document in its batch, counted from 0.
+    /// Zero-based index of the document in its batch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub document: Option<usize>,
-    /// The resource of that document, e.g. `MeshGateway default/edge-gateway`, once it is known.
+    /// The document's resource, if known, such as `MeshGateway default/edge-gateway`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resource: Option<String>,
 }
 
-/// Why a request was not done: status and the document that says it.
+/// An API error: the HTTP status and the contents of the error response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{title} ({detail})")]
 pub struct Problem {
     /// HTTP status.
     pub status: StatusCode,
-    /// Failure in a few words, e.g. `Could not retrieve a resource`.
+    /// Short summary, such as `Could not retrieve a resource`.
     pub title: String,
-    /// Why.
+    /// The cause.
     pub detail: String,
-    /// The fields that are wrong.
+    /// Invalid fields.
     pub parameters: Vec<Parameter>,
-    /// Seconds after which another try makes sense.
+    /// Value of the `Retry-After` header, in seconds.
     pub retry_after: Option<u32>,
 }
 
-/// The words of control-plane-api §7 for what was tried.
+/// Kuma's error titles for each operation (control-plane-api §7).
 pub mod title {
     /// GET of one resource.
     pub const RETRIEVE: &str = "Could not retrieve a resource";
     /// GET of a list.
     pub const LIST: &str = "Could not retrieve resources";
-    /// PUT, until the resource is checked.
+    /// PUT of a resource.
     pub const PROCESS: &str = "Could not process a resource";
     /// DELETE.
     pub const DELETE: &str = "Could not delete a resource";
     /// Any operation in a mesh that does not exist.
     pub const MESH: &str = "Failed to retrieve Mesh";
-    /// A token request with a wrong field.
+    /// A token request with an invalid field.
     pub const REQUEST: &str = "Invalid request";
 }
 
 const NOT_VALID: &str = "Resource is not valid";
 
 impl Problem {
-    /// A problem without parameters.
+    /// Creates a problem without invalid fields.
     pub fn new(status: StatusCode, title: impl Into<String>, detail: impl Into<String>) -> Self {
         Self {
             status,
@@ -73,12 +74,12 @@ impl Problem {
         }
     }
 
-    /// 404: the thing of the operation, or its mesh, does not exist.
+    /// Returns 404: the resource or its mesh does not exist.
     pub fn not_found(title: &str) -> Self {
         Self::new(StatusCode::NOT_FOUND, title, "Not found")
     }
 
-    /// 400 with what is wrong with a document's fields.
+    /// Returns 400 with a document's field violations.
     pub fn invalid(title: &str, violations: Violations) -> Self {
         Self::invalid_parameters(
             title,
@@ -93,14 +94,14 @@ impl Problem {
         )
     }
 
-    /// 400 with one wrong field.
+    /// Returns 400 with one invalid field.
     pub fn invalid_field(title: &str, field: impl Into<String>, reason: impl Into<String>) -> Self {
         let mut violations = Violations::new();
         violations.add(field, reason);
         Self::invalid(title, violations)
     }
 
-    /// 400 with ready-made parameters.
+    /// Returns 400 with the given invalid fields.
     pub fn invalid_parameters(title: &str, parameters: Vec<Parameter>) -> Self {
         Self {
             parameters,
@@ -108,12 +109,12 @@ impl Problem {
         }
     }
 
-    /// 400: the request cannot be understood.
+    /// Returns 400 for a malformed request.
     pub fn bad_request(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, "Bad Request", detail)
     }
 
-    /// 401: no token, or one that is not good. `detail` says which and must not contain it.
+    /// Returns 401 for a missing or invalid token. `detail` must not contain the token.
     pub fn unauthenticated(detail: impl Into<String>) -> Self {
         Self::new(
             StatusCode::UNAUTHORIZED,
@@ -122,22 +123,22 @@ impl Problem {
         )
     }
 
-    /// 403: the caller is known and may not do this.
+    /// Returns 403: the caller is authenticated but not authorized.
     pub fn denied(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::FORBIDDEN, "Access Denied", detail)
     }
 
-    /// 405 as a document: the resource cannot be changed here.
+    /// Returns 405: the resource cannot be modified on this control plane.
     pub fn not_allowed(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::METHOD_NOT_ALLOWED, "Method not allowed", detail)
     }
 
-    /// 409: somebody else has the name, or was faster.
+    /// Returns 409: the name is taken, or a concurrent write won.
     pub fn conflict(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::CONFLICT, "Conflict", detail)
     }
 
-    /// 412: the resource is not at the revision that the caller named.
+    /// Returns 412: the resource does not meet the request's precondition.
     pub fn stale(key: &ResourceKey, found: Option<u64>) -> Self {
         let found = found.map_or_else(
             || "does not exist".to_owned(),
@@ -147,33 +148,33 @@ impl Problem {
             StatusCode::PRECONDITION_FAILED,
             "Precondition Failed",
             format!(
-                "{key} {found}, which is not what the request's precondition says; read it again and retry"
+                "{key} {found}, which does not match the request's precondition; read it again and retry"
             ),
         )
     }
 
-    /// 413: the body is larger than `limit` bytes.
+    /// Returns 413: the body exceeds `limit` bytes.
     pub fn too_large(limit: usize) -> Self {
         Self::new(
             StatusCode::PAYLOAD_TOO_LARGE,
             "Request Entity Too Large",
-            format!("the body has more than {limit} bytes; split it into several requests"),
+            format!("request body exceeds {limit} bytes; split it into several requests"),
         )
     }
 
-    /// 504: the time is over and the write may or may not have been committed.
+    /// Returns 504: the request timed out, and the write may or may not have been committed.
     pub fn unknown_outcome(detail: impl Into<String>) -> Self {
         Self::new(
             StatusCode::GATEWAY_TIMEOUT,
             "Outcome unknown",
             format!(
-                "{}: unknown whether it was done; read before writing again",
+                "{}: the write may or may not have been committed; read before writing again",
                 detail.into()
             ),
         )
     }
 
-    /// 503: nothing was changed, another try may succeed.
+    /// Returns 503: nothing was changed, and a retry may succeed.
     pub fn unavailable(detail: impl Into<String>) -> Self {
         Self {
             retry_after: Some(1),
@@ -185,7 +186,7 @@ impl Problem {
         }
     }
 
-    /// 500: a fault of ours; the words for the log go to the log, not to the caller.
+    /// Returns 500. The cause belongs in the log, not in the response.
     pub fn internal(title: &str) -> Self {
         Self::new(
             StatusCode::INTERNAL_SERVER_ERROR,
@@ -196,41 +197,42 @@ impl Problem {
 }
 
 impl From<StoreError> for Problem {
-    /// Without a precondition of the caller; see [`Problem::stale`] for the other case.
+    /// Assumes that the request had no precondition. Otherwise, use [`Problem::stale`] for
+    /// conflicts.
     fn from(error: StoreError) -> Self {
-        let words = error.to_string();
+        let message = error.to_string();
         match error {
-            StoreError::Conflict { .. } => Self::conflict(words),
-            StoreError::Refused(_) => Self::bad_request(words),
-            StoreError::Retry { .. } => Self::unavailable(words),
-            StoreError::Unknown(_) => Self::unknown_outcome(words),
+            StoreError::Conflict { .. } => Self::conflict(message),
+            StoreError::Rejected(_) => Self::bad_request(message),
+            StoreError::Retry { .. } => Self::unavailable(message),
+            StoreError::Unknown(_) => Self::unknown_outcome(message),
             StoreError::Stopped(_) | StoreError::Outdated(_) => Self::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "Service unavailable",
-                words,
+                message,
             ),
         }
     }
 }
 
 impl From<Overloaded> for Problem {
-    fn from(busy: Overloaded) -> Self {
-        Self::unavailable(busy.to_string())
+    fn from(error: Overloaded) -> Self {
+        Self::unavailable(error.to_string())
     }
 }
 
 impl From<KeyRotationError> for Problem {
-    /// 409 when a node is missing: to ask again at once is no use.
-    fn from(reason: KeyRotationError) -> Self {
-        match reason {
-            KeyRotationError::Missing(_) => Self::conflict(reason.to_string()),
+    /// A missing node maps to 409 instead of 503, because an immediate retry would not help.
+    fn from(error: KeyRotationError) -> Self {
+        match error {
+            KeyRotationError::NodesUnavailable(_) => Self::conflict(error.to_string()),
             KeyRotationError::Store(error) => error.into(),
         }
     }
 }
 
 impl From<PermissionDenied> for Problem {
-    /// 401 for nobody, 403 for others.
+    /// Maps to 401 for anonymous callers and 403 otherwise.
     fn from(denied: PermissionDenied) -> Self {
         if denied.anonymous {
             Self::unauthenticated(denied.to_string())
@@ -253,7 +255,7 @@ struct StandardError<'a> {
     causes: Vec<Cause<'a>>,
 }
 
-/// A parameter in the words of old clients.
+/// An invalid field in the format that older clients read.
 #[derive(Serialize)]
 struct Cause<'a> {
     field: &'a str,
@@ -261,7 +263,7 @@ struct Cause<'a> {
 }
 
 impl Problem {
-    /// Document of the response (control-plane-api §2).
+    /// Returns the response body (control-plane-api §2).
     pub fn document(&self) -> impl Serialize {
         StandardError {
             r#type: "/std-errors",
@@ -301,7 +303,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn store_errors_keep_refused_retry_and_unknown_apart() {
+    fn store_errors_map_to_distinct_statuses() {
         let key = ResourceKey::new("Mesh", "", "default");
         let conflict = StoreError::Conflict {
             key,
@@ -309,7 +311,7 @@ mod tests {
         };
         let cases = [
             (conflict, 409, None),
-            (StoreError::Refused("too large".into()), 400, None),
+            (StoreError::Rejected("too large".into()), 400, None),
             (
                 StoreError::Retry {
                     reason: "no leader".into(),
@@ -328,8 +330,10 @@ mod tests {
     }
 
     #[test]
-    fn a_rotation_that_lacks_a_node_is_not_to_be_asked_for_again_at_once() {
-        let missing = Problem::from(KeyRotationError::Missing("c does not answer".into()));
+    fn key_rotation_with_missing_node_returns_409_without_retry_after() {
+        let missing = Problem::from(KeyRotationError::NodesUnavailable(
+            "c is unreachable".into(),
+        ));
         assert_eq!((missing.status.as_u16(), missing.retry_after), (409, None));
         let leaderless = StoreError::Retry {
             reason: "no leader".into(),
@@ -339,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_outcome_says_read_before_writing_again() {
+    fn unknown_outcome_advises_reading_before_retry() {
         let problem = Problem::from(StoreError::Unknown("leader lost".into()));
         assert!(
             problem.detail.contains("read before writing again"),

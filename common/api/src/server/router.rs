@@ -1,4 +1,4 @@
-//! Routes: those of every kind in the registry, and the system's own. Hands a request to whom it concerns.
+//! Builds the API router from the system routes and the routes of every registered kind.
 
 use axum::Router;
 use axum::extract::{Path, Request, State};
@@ -15,7 +15,7 @@ use tower::Layer as _;
 use tower::util::MapRequestLayer;
 
 use crate::api::Api;
-use crate::authn::authn_layer::prove_first;
+use crate::authn::authn_layer::require_authentication;
 use crate::authn::request::AuthenticatedRequest;
 use crate::server::problem::Problem;
 use crate::server::routes::Routes;
@@ -25,28 +25,28 @@ use crate::{
     tokens, tokens::token_lifecycle,
 };
 
-/// The REST API.
+/// Returns the router of the REST API.
 pub fn router(api: Api) -> Router {
     router_with(api, Routes::new())
 }
 
-/// The REST API with a plane's own routes, behind the same door and time limit.
-pub fn router_with(api: Api, own: Routes) -> Router {
+/// Returns the router with `extra` routes added, behind the same authentication and timeout.
+pub fn router_with(api: Api, extra: Routes) -> Router {
     let server = if api.scheme == "https" { "api" } else { "http" };
-    let served = routes(own)
+    let router = routes(extra)
         .into_router()
-        .fallback(|| async { http_errors::no_page() })
+        .fallback(|| async { http_errors::not_found() })
         .with_state(api.clone());
-    let served = prove_first(served, api.clone(), RejectionLog::new(server))
-        .layer(middleware::from_fn(index::greet));
-    let served = served.layer(middleware::from_fn_with_state(api, limit_time));
-    // Before routing: a layer of the router itself would come after it.
-    Router::new().fallback_service(MapRequestLayer::new(without_trailing_slash).layer(served))
+    let router = require_authentication(router, api.clone(), RejectionLog::new(server))
+        .layer(middleware::from_fn(index::anonymous_index));
+    let router = router.layer(middleware::from_fn_with_state(api, enforce_timeout));
+    // Wraps the router, because a layer on the router itself would run after routing.
+    Router::new().fallback_service(MapRequestLayer::new(without_trailing_slash).layer(router))
 }
 
-/// Routes of a plane that has these of its own: they are joined with those of each kind in the registry, and the system's.
-pub fn routes(own: Routes) -> Routes {
-    let mut routes = system_routes().merge(own);
+/// Merges `extra` with the system routes and the routes of every registered kind.
+pub fn routes(extra: Routes) -> Routes {
+    let mut routes = system_routes().merge(extra);
     for kind in KINDS {
         if kind.descriptor.access != Access::Internal {
             routes = kind_routes(routes, &kind.descriptor);
@@ -58,100 +58,104 @@ pub fn routes(own: Routes) -> Routes {
 fn system_routes() -> Routes {
     const READ: [(Method, Action); 1] = [(Method::GET, Action::ReadIndex)];
     Routes::new()
-        .at(
+        .route(
             "/",
             READ,
-            any(|call: AuthenticatedRequest| async move {
-                index::document(&call, Action::ReadIndex, index::index)
+            any(|request: AuthenticatedRequest| async move {
+                index::document(&request, Action::ReadIndex, index::index)
             }),
         )
-        .at(
+        .route(
             "/config",
             [(Method::GET, Action::ReadControlPlaneConfig)],
-            any(|call: AuthenticatedRequest| async move {
-                index::document(&call, Action::ReadControlPlaneConfig, index::configuration)
+            any(|request: AuthenticatedRequest| async move {
+                index::document(
+                    &request,
+                    Action::ReadControlPlaneConfig,
+                    index::configuration,
+                )
             }),
         )
-        .at(
+        .route(
             "/who-am-i",
             READ,
-            any(|call: AuthenticatedRequest| async move {
-                index::document(&call, Action::ReadIndex, index::who)
+            any(|request: AuthenticatedRequest| async move {
+                index::document(&request, Action::ReadIndex, index::who_am_i)
             }),
         )
-        .at(
+        .route(
             "/_resources",
             READ,
-            any(|call: AuthenticatedRequest| async move {
-                index::document(&call, Action::ReadIndex, index::kinds)
+            any(|request: AuthenticatedRequest| async move {
+                index::document(&request, Action::ReadIndex, index::kinds)
             }),
         )
-        .at(
+        .route(
             "/tokens/dataplane",
             [(Method::POST, Action::GenerateDataplaneToken)],
             any(tokens::dataplane),
         )
-        .at(
+        .route(
             "/tokens/zone",
             [(Method::POST, Action::GenerateZoneToken)],
             any(tokens::zone),
         )
-        .at(
+        .route(
             "/tokens/user",
             [(Method::POST, Action::GenerateUserToken)],
             any(tokens::user),
         )
-        .at(
+        .route(
             "/torii/tokens",
             [(Method::GET, Action::ReadAudit)],
             any(token_lifecycle::list),
         )
-        .at(
+        .route(
             "/torii/tokens/revoke",
             [(Method::POST, Action::GenerateUserToken)],
             any(token_lifecycle::revoke),
         )
-        .at(
+        .route(
             "/torii/tokens/keys",
             [(Method::POST, Action::GenerateUserToken)],
             any(token_lifecycle::rotate),
         )
-        .at(
+        .route(
             "/torii/resources",
             [(Method::PUT, Action::WriteResource(Access::Open))],
             any(batch::apply),
         )
-        .at(
+        .route(
             "/torii/changes/{revisions}",
             [(Method::GET, Action::ReadResource(Access::Open))],
             any(history::changes),
         )
-        .at(
+        .route(
             "/torii/undo/{revisions}",
             [(Method::POST, Action::WriteResource(Access::Open))],
             any(history::undo),
         )
-        .at(
+        .route(
             "/torii/watch",
             [(Method::GET, Action::ReadResource(Access::Open))],
             any(watch::watch),
         )
-        .at(
-            "/torii/names",
+        .route(
+            "/torii/hostnames",
             [(Method::GET, Action::ReadResource(Access::Open))],
             any(hostnames::read),
         )
-        .at(
+        .route(
             "/torii/audit",
             [(Method::GET, Action::ReadAudit)],
             any(audit::read),
         )
-        .at(
+        .route(
             "/torii/snapshot",
             [(Method::GET, Action::ManageStore)],
             any(maintenance::snapshot),
         )
-        .at(
+        .route(
             "/torii/keys",
             [
                 (Method::GET, Action::ManageStore),
@@ -159,7 +163,7 @@ fn system_routes() -> Routes {
             ],
             any(maintenance::keys),
         )
-        .at(
+        .route(
             "/torii/compact",
             [(Method::POST, Action::ManageStore)],
             any(maintenance::compact),
@@ -169,41 +173,43 @@ fn system_routes() -> Routes {
 fn kind_routes(mut routes: Routes, kind: &'static Descriptor) -> Routes {
     let read = (Method::GET, Action::ReadResource(kind.access));
     let write = |method| (method, Action::WriteResource(kind.access));
-    let each = || [write(Method::PUT), write(Method::DELETE), read.clone()];
-    let all = || [read.clone()];
+    let item_methods = || [write(Method::PUT), write(Method::DELETE), read.clone()];
+    let list_methods = || [read.clone()];
     for path in std::iter::once(&kind.plural).chain(kind.aliases) {
-        routes = routes.at(
+        routes = routes.route(
             &format!("/{path}"),
-            all(),
-            any(move |call: AuthenticatedRequest| async move { list(kind, None, &call).await }),
+            list_methods(),
+            any(move |request: AuthenticatedRequest| async move {
+                handle_list(kind, None, &request).await
+            }),
         );
         routes = match kind.scope {
-            Scope::Global => routes.at(
+            Scope::Global => routes.route(
                 &format!("/{path}/{{name}}"),
-                each(),
+                item_methods(),
                 any(
-                    move |Path(name): Path<String>, call: AuthenticatedRequest| async move {
-                        one(kind, "", &name, &call).await
+                    move |Path(name): Path<String>, request: AuthenticatedRequest| async move {
+                        handle_resource(kind, "", &name, &request).await
                     },
                 ),
             ),
             Scope::Mesh => routes
-                .at(
+                .route(
                     &format!("/meshes/{{mesh}}/{path}"),
-                    all(),
+                    list_methods(),
                     any(
-                        move |Path(mesh): Path<String>, call: AuthenticatedRequest| async move {
-                            list(kind, Some(&mesh), &call).await
+                        move |Path(mesh): Path<String>, request: AuthenticatedRequest| async move {
+                            handle_list(kind, Some(&mesh), &request).await
                         },
                     ),
                 )
-                .at(
+                .route(
                     &format!("/meshes/{{mesh}}/{path}/{{name}}"),
-                    each(),
+                    item_methods(),
                     any(
                         move |Path((mesh, name)): Path<(String, String)>,
-                              call: AuthenticatedRequest| async move {
-                            one(kind, &mesh, &name, &call).await
+                              request: AuthenticatedRequest| async move {
+                            handle_resource(kind, &mesh, &name, &request).await
                         },
                     ),
                 ),
@@ -212,42 +218,54 @@ fn kind_routes(mut routes: Routes, kind: &'static Descriptor) -> Routes {
     routes
 }
 
-async fn list(kind: &Descriptor, mesh: Option<&str>, call: &AuthenticatedRequest) -> Response {
-    if call.method != Method::GET {
-        return http_errors::no_method("GET");
+async fn handle_list(
+    kind: &Descriptor,
+    mesh: Option<&str>,
+    request: &AuthenticatedRequest,
+) -> Response {
+    if request.method != Method::GET {
+        return http_errors::method_not_allowed("GET");
     }
-    if let Err(refused) = http_errors::accepts_json(&call.headers) {
-        return refused.into_response();
+    if let Err(rejection) = http_errors::accepts_json(&request.headers) {
+        return rejection.into_response();
     }
-    read::list(kind, mesh, call)
+    read::list(kind, mesh, request)
         .await
         .unwrap_or_else(IntoResponse::into_response)
 }
 
-async fn one(kind: &Descriptor, mesh: &str, name: &str, call: &AuthenticatedRequest) -> Response {
-    if let Err(refused) = http_errors::accepts_json(&call.headers) {
-        return refused.into_response();
+async fn handle_resource(
+    kind: &Descriptor,
+    mesh: &str,
+    name: &str,
+    request: &AuthenticatedRequest,
+) -> Response {
+    if let Err(rejection) = http_errors::accepts_json(&request.headers) {
+        return rejection.into_response();
     }
-    match call.method {
-        Method::GET => read::one(kind, mesh, name, call).await.map_err(Into::into),
-        Method::PUT => item::put(kind, mesh, name, call).await,
-        Method::DELETE => item::delete(kind, mesh, name, call).await,
-        _ => return http_errors::no_method("PUT, DELETE, GET"),
+    match request.method {
+        Method::GET => read::get(kind, mesh, name, request)
+            .await
+            .map_err(Into::into),
+        Method::PUT => item::put(kind, mesh, name, request).await,
+        Method::DELETE => item::delete(kind, mesh, name, request).await,
+        _ => return http_errors::method_not_allowed("PUT, DELETE, GET"),
     }
     .unwrap_or_else(IntoResponse::into_response)
 }
 
-/// Gives a request up after the API's time: a read failed, a write's outcome is unknown.
-async fn limit_time(State(api): State<Api>, request: Request, next: Next) -> Response {
-    let reads = matches!(*request.method(), Method::GET | Method::HEAD);
+/// Applies the request timeout. A read that times out has failed, but the outcome of a write is
+/// unknown.
+async fn enforce_timeout(State(api): State<Api>, request: Request, next: Next) -> Response {
+    let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
     match tokio::time::timeout(api.timeout, next.run(request)).await {
         Ok(response) => response,
-        Err(_) if reads => Problem::unavailable("the answer took too long").into_response(),
-        Err(_) => Problem::unknown_outcome("the request took too long").into_response(),
+        Err(_) if is_read => Problem::unavailable("request timed out").into_response(),
+        Err(_) => Problem::unknown_outcome("request timed out").into_response(),
     }
 }
 
-/// `/meshes/` is `/meshes` (control-plane-api §2).
+/// Treats `/meshes/` as `/meshes` (control-plane-api §2).
 fn without_trailing_slash(mut request: Request) -> Request {
     if let Some(uri) = trimmed(request.uri()) {
         *request.uri_mut() = uri;

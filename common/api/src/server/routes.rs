@@ -1,4 +1,5 @@
-//! The list of a server's routes: what the router is made from, and what tests go through.
+//! Route table with the permission that each route requires. Used to build the router and to test
+//! every route.
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -13,19 +14,20 @@ use crate::authn::authz;
 use crate::server::http_errors;
 use crate::server::problem::Problem;
 
-/// A route with what callers can do there.
+/// One method of one path, and the permission that it requires.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestRoute {
-    /// Method.
+    /// HTTP method.
     pub method: Method,
     /// Path with `{parameters}`.
     pub path: String,
-    /// The right that it needs at least. A handler may ask for more once it knows the resources.
+    /// Minimum required permission. A handler may require more once it knows the resources
+    /// involved.
     pub action: Action,
 }
 
-/// Routes, each with the right that it needs: a caller without it is refused before his request's body is read, and a
-/// method that is not listed is not served.
+/// Routes with their required permissions. Unauthorized requests are rejected before their body is
+/// read, and unlisted methods get 405.
 #[derive(Clone, Debug, Default)]
 pub struct Routes {
     router: Router<Api>,
@@ -33,14 +35,14 @@ pub struct Routes {
 }
 
 impl Routes {
-    /// None.
+    /// Creates an empty route table.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// With a path, its methods and what they need, and who answers them.
+    /// Adds a path with its handler, its methods and their required permissions.
     #[must_use]
-    pub fn at<const N: usize>(
+    pub fn route<const N: usize>(
         mut self,
         path: &str,
         methods: [(Method, Action); N],
@@ -51,13 +53,13 @@ impl Routes {
             path: path.to_owned(),
             action,
         });
-        let check = middleware::from_fn_with_state(routes.to_vec(), check);
-        self.router = self.router.route(path, handler.layer(check));
+        let layer = middleware::from_fn_with_state(routes.to_vec(), authorize);
+        self.router = self.router.route(path, handler.layer(layer));
         self.list.extend(routes);
         self
     }
 
-    /// With those of another list.
+    /// Adds the routes of `other`.
     #[must_use]
     pub fn merge(mut self, other: Self) -> Self {
         self.router = self.router.merge(other.router);
@@ -65,14 +67,14 @@ impl Routes {
         self
     }
 
-    /// With a value that the handlers find as an [`Extension`](axum::Extension).
+    /// Provides `value` to the handlers as an [`Extension`](axum::Extension).
     #[must_use]
-    pub fn with<T: Clone + Send + Sync + 'static>(mut self, value: T) -> Self {
+    pub fn with_extension<T: Clone + Send + Sync + 'static>(mut self, value: T) -> Self {
         self.router = self.router.layer(axum::Extension(value));
         self
     }
 
-    /// All of them, in the order in which they were added.
+    /// Returns all routes in insertion order.
     pub fn list(&self) -> &[RestRoute] {
         &self.list
     }
@@ -82,17 +84,17 @@ impl Routes {
     }
 }
 
-/// Refuses who may not, before anything of the body is read.
-async fn check(State(routes): State<Vec<RestRoute>>, request: Request, next: Next) -> Response {
+/// Authorizes a request before its body is read.
+async fn authorize(State(routes): State<Vec<RestRoute>>, request: Request, next: Next) -> Response {
     let Some(route) = routes
         .iter()
         .find(|route| route.method == *request.method())
     else {
         let methods: Vec<_> = routes.iter().map(|route| route.method.as_str()).collect();
-        return http_errors::no_method(&methods.join(", "));
+        return http_errors::method_not_allowed(&methods.join(", "));
     };
     let allowed = match request.extensions().get::<Principal>() {
-        Some(proof) => authz::check(proof.identity(), route.action),
+        Some(principal) => authz::check(principal.identity(), route.action),
         None => Err(Problem::unauthenticated("Unauthenticated")),
     };
     match allowed {

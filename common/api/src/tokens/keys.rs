@@ -1,7 +1,8 @@
-//! The keys that tokens are verified and signed with, always as the store has them.
+//! Token signing and verification keys, kept consistent with the store.
 //!
-//! Whoever was told that a change is committed must find it in force: a new mesh's key signs at once, a revoked token is
-//! refused at once. So nothing follows the store in the background; whoever asks brings the keys up to date first.
+//! A committed change must take effect immediately: a new mesh's key can sign, and a revoked token
+//! is rejected. The keys are therefore not refreshed in the background. Each lookup first applies
+//! the pending changes.
 
 mod changes;
 
@@ -16,60 +17,62 @@ use torii_store::{Store, StoreEvent, View, Watch};
 
 use changes::KeyChanges;
 
-/// A store's keys. Cheap to clone; the clones share what was read.
+/// The token keys in a store. Clones are cheap and share one cache.
 #[derive(Clone)]
 pub struct TokenKeys(Arc<Shared>);
 
 struct Shared {
-    known: Mutex<LoadedKeys>,
-    /// For answers that last; begun with the first of them.
+    loaded: Mutex<LoadedKeys>,
+    /// Change notifications for long-lived responses. Started on first use.
     changes: Mutex<Option<KeyChanges>>,
 }
 
 struct LoadedKeys {
     store: Store,
-    /// Changes of the store since `ring` was read.
-    feed: Watch,
+    /// Store changes since `ring` was loaded.
+    watch: Watch,
     ring: Arc<KeyRing>,
 }
 
 impl TokenKeys {
-    /// The keys in this store, now and later.
-    pub fn of(store: &Store) -> Self {
+    /// Loads the keys from `store` and tracks later changes.
+    pub fn new(store: &Store) -> Self {
         let view = store.view();
-        let known = LoadedKeys {
+        let loaded = LoadedKeys {
             store: store.clone(),
-            feed: store.watch(view.revision()),
-            ring: Arc::new(of_view(&view)),
+            watch: store.watch(view.revision()),
+            ring: Arc::new(load_ring(&view)),
         };
         Self(Arc::new(Shared {
-            known: Mutex::new(known),
+            loaded: Mutex::new(loaded),
             changes: Mutex::default(),
         }))
     }
 
-    /// The keys as this node has them now. Costs next to nothing unless keys have changed since the last call.
+    /// Returns this node's current keys. Cheap unless keys have changed since the last call.
     pub fn load(&self) -> Arc<KeyRing> {
-        // A panic while the lock is held leaves a ring that is whole, if old; the feed then has passed what it misses.
-        let mut known = self.known();
-        known.catch_up();
-        Arc::clone(&known.ring)
+        // A panic under the lock leaves a consistent but possibly stale ring, because the watch has
+        // already consumed the missed changes.
+        let mut loaded = self.lock();
+        loaded.catch_up();
+        Arc::clone(&loaded.ring)
     }
 
-    /// Tells when they change.
+    /// Returns a notifier for key changes.
     pub(crate) fn changes(&self) -> KeyChanges {
         let changes = self.0.changes.lock();
         let mut changes = changes.unwrap_or_else(PoisonError::into_inner);
-        // Should its task have failed, no feed and no stream would last for a moment until the process is restarted.
-        let lives = changes.as_ref().filter(|changes| !changes.is_over());
-        lives.cloned().unwrap_or_else(|| {
-            let begun = KeyChanges::of(&self.known().store);
-            changes.insert(begun).clone()
+        // Restart the task if it has failed. Otherwise every long-lived stream would end
+        // immediately until the process restarts.
+        let running = changes.as_ref().filter(|changes| !changes.is_closed());
+        running.cloned().unwrap_or_else(|| {
+            let started = KeyChanges::spawn(&self.lock().store);
+            changes.insert(started).clone()
         })
     }
 
-    fn known(&self) -> MutexGuard<'_, LoadedKeys> {
-        self.0.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, LoadedKeys> {
+        self.0.loaded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -82,17 +85,17 @@ impl fmt::Debug for TokenKeys {
 impl LoadedKeys {
     fn catch_up(&mut self) {
         let mut changed = BTreeSet::new();
-        while let Some(event) = self.feed.try_next() {
+        while let Some(event) = self.watch.try_next() {
             match event {
                 StoreEvent::Batch(batch) => {
                     let families = batch
                         .changes
                         .iter()
-                        .map(|change| TokenFamily::of_resource(&change.key));
+                        .map(|change| TokenFamily::from_resource_key(&change.key));
                     changed.extend(families.flatten().map(|(family, _)| family));
                 }
                 StoreEvent::Snapshot(view) => {
-                    self.ring = Arc::new(of_view(&view));
+                    self.ring = Arc::new(load_ring(&view));
                     changed.clear();
                 }
             }
@@ -103,25 +106,25 @@ impl LoadedKeys {
         let view = self.store.view();
         let mut ring = KeyRing::clone(&self.ring);
         for family in &changed {
-            ring.replace(family, secrets_of(&view, family));
+            ring.replace(family, family_secrets(&view, family));
         }
-        warn(&ring);
+        log_invalid_keys(&ring);
         self.ring = Arc::new(ring);
     }
 }
 
-/// The key ring of a state.
-fn of_view(view: &View) -> KeyRing {
+/// Loads the key ring from a view.
+fn load_ring(view: &View) -> KeyRing {
     let secrets = [GlobalSecret::DESCRIPTOR.name, Secret::DESCRIPTOR.name]
         .into_iter()
         .flat_map(|kind| view.list(kind));
     let ring = KeyRing::from_resources(secrets.map(|resource| &**resource));
-    warn(&ring);
+    log_invalid_keys(&ring);
     ring
 }
 
-/// All secrets among which the family's keys are.
-fn secrets_of<'a>(view: &'a View, family: &TokenFamily) -> Vec<&'a Resource> {
+/// Returns the secrets that can hold the family's keys.
+fn family_secrets<'a>(view: &'a View, family: &TokenFamily) -> Vec<&'a Resource> {
     let secrets: Vec<_> = match family {
         TokenFamily::User | TokenFamily::Zone => view.list(GlobalSecret::DESCRIPTOR.name).collect(),
         TokenFamily::Dataplane { mesh } => view.list_in(Secret::DESCRIPTOR.name, mesh).collect(),
@@ -129,8 +132,8 @@ fn secrets_of<'a>(view: &'a View, family: &TokenFamily) -> Vec<&'a Resource> {
     secrets.into_iter().map(|resource| &**resource).collect()
 }
 
-fn warn(ring: &KeyRing) {
+fn log_invalid_keys(ring: &KeyRing) {
     for problem in ring.problems() {
-        tracing::warn!(%problem, "a secret should be a key and is not");
+        tracing::warn!(%problem, "ignoring invalid token key secret");
     }
 }

@@ -1,12 +1,12 @@
-//! Signs the tokens whose requests `tokens.rs` has checked, and notes who asked for them. Keys and signing are
-//! `torii_auth`'s.
+//! Issues tokens for requests that `tokens.rs` has validated, and records who requested them.
+//! Signing itself is in `torii_auth`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use http::StatusCode;
 use jiff::Timestamp;
-use torii_auth::keys::OF_ZONES;
+use torii_auth::keys::FIRST_ZONE_SERIAL;
 use torii_auth::{
     Claims, DataplaneClaims, IssueError, SigningKey, TokenFamily, TokenKind, UserClaims,
     ZoneClaims, token,
@@ -22,110 +22,121 @@ use crate::tokens::token_records::{self, TokenRecord};
 use crate::tokens::{DataplaneRequest, UserRequest, ZoneRequest};
 
 pub(crate) async fn dataplane(
-    call: &AuthenticatedRequest,
-    request: DataplaneRequest,
-    valid: Duration,
+    request: &AuthenticatedRequest,
+    body: DataplaneRequest,
+    lifetime: Duration,
 ) -> Result<String, Problem> {
-    let tags: BTreeMap<String, BTreeSet<String>> = request
+    let tags: BTreeMap<String, BTreeSet<String>> = body
         .tags
         .unwrap_or_default()
         .into_iter()
         .map(|(tag, values)| (tag, values.into_iter().collect()))
         .collect();
     let claims = DataplaneClaims {
-        name: request.name,
-        mesh: request.mesh,
+        name: body.name,
+        mesh: body.mesh,
         tags,
-        proxy_type: request.r#type,
-        workload: request.workload,
+        proxy_type: body.r#type,
+        workload: body.workload,
     };
-    if matches!(*call.api.mode, Mode::Zone(_)) {
-        own_key(call, &claims.family()).await?;
+    if matches!(*request.api.mode, Mode::Zone(_)) {
+        ensure_zone_key(request, &claims.family()).await?;
     }
     let tags = claims.tags.iter();
-    let rights = tags
+    let permissions = tags
         .map(|(tag, values)| {
             let values: Vec<&str> = values.iter().map(String::as_str).collect();
             format!("{tag}={}", values.join("|"))
         })
         .collect();
-    issue(call, &claims, valid, (&claims.name, &claims.mesh, rights)).await
+    issue(
+        request,
+        &claims,
+        lifetime,
+        (&claims.name, &claims.mesh, permissions),
+    )
+    .await
 }
 
 pub(crate) async fn zone(
-    call: &AuthenticatedRequest,
-    request: ZoneRequest,
-    valid: Duration,
+    request: &AuthenticatedRequest,
+    body: ZoneRequest,
+    lifetime: Duration,
 ) -> Result<String, Problem> {
     let claims = ZoneClaims {
-        zone: request.zone,
-        scope: request.scope.unwrap_or_default(),
+        zone: body.zone,
+        scope: body.scope.unwrap_or_default(),
     };
-    let rights = claims.scope.clone();
-    issue(call, &claims, valid, (&claims.zone, "", rights)).await
+    let permissions = claims.scope.clone();
+    issue(request, &claims, lifetime, (&claims.zone, "", permissions)).await
 }
 
 pub(crate) async fn user(
-    call: &AuthenticatedRequest,
-    request: UserRequest,
-    valid: Duration,
+    request: &AuthenticatedRequest,
+    body: UserRequest,
+    lifetime: Duration,
 ) -> Result<String, Problem> {
     let claims = UserClaims {
-        name: request.name,
-        groups: request.groups.unwrap_or_default(),
+        name: body.name,
+        groups: body.groups.unwrap_or_default(),
     };
-    let rights = claims.groups.clone();
-    issue(call, &claims, valid, (&claims.name, "", rights)).await
+    let permissions = claims.groups.clone();
+    issue(request, &claims, lifetime, (&claims.name, "", permissions)).await
 }
 
-/// A token, once its record is committed: whoever has one is in the audit. `of` is name, mesh and rights.
+/// Signs a token and returns it only after its record is committed, so that every issued token is
+/// in the audit log. `subject` is the name, mesh and permissions.
 async fn issue<C: Claims>(
-    call: &AuthenticatedRequest,
+    request: &AuthenticatedRequest,
     claims: &C,
-    valid: Duration,
-    of: (&str, &str, Vec<String>),
+    lifetime: Duration,
+    subject: (&str, &str, Vec<String>),
 ) -> Result<String, Problem> {
     let now = Timestamp::now();
-    let made = call.api.keys.load().issue(claims, now, valid);
-    let made = made.map_err(|error| refused(call, &claims.family(), &error))?;
-    let (name, mesh, rights) = of;
+    let jwt = request.api.keys.load().issue(claims, now, lifetime);
+    let jwt = jwt.map_err(|error| issue_problem(request, &claims.family(), &error))?;
+    let (name, mesh, permissions) = subject;
     let record = TokenRecord {
-        id: token::id(&made).unwrap_or_default(),
+        id: token::id(&jwt).unwrap_or_default(),
         kind: C::KIND.to_string(),
         name: name.to_owned(),
         mesh: mesh.to_owned(),
-        rights,
-        expires: now.saturating_add(valid).unwrap_or(Timestamp::MAX),
-        key: token::serial(&made),
-        by: call.identity.to_string(),
+        rights: permissions,
+        expires: now.saturating_add(lifetime).unwrap_or(Timestamp::MAX),
+        key: token::serial(&jwt),
+        by: request.identity.to_string(),
         revoked: false,
     };
-    let mut changes = token_records::swept(&call.api.store.view(), now);
-    changes.push(token_records::recorded(&record));
+    let mut changes = token_records::garbage_collect(&request.api.store.view(), now);
+    changes.push(token_records::to_change(&record));
     let proposal = Proposal {
         changes,
         by: record.by,
         ..Proposal::default()
     };
-    call.api.store.propose(proposal).await?;
-    Ok(made)
+    request.api.store.propose(proposal).await?;
+    Ok(jwt)
 }
 
-fn refused(call: &AuthenticatedRequest, family: &TokenFamily, error: &IssueError) -> Problem {
+fn issue_problem(
+    request: &AuthenticatedRequest,
+    family: &TokenFamily,
+    error: &IssueError,
+) -> Problem {
     match error {
-        IssueError::NoSigningKey(words) => {
-            let detail = match (&*call.api.mode, family) {
+        IssueError::NoSigningKey(message) => {
+            let detail = match (&*request.api.mode, family) {
                 (Mode::Zone(_), TokenFamily::Zone) => {
-                    format!("{words}; the global makes tokens of zones")
+                    format!("{message}; zone tokens are issued by the global control plane")
                 }
-                (_, TokenFamily::Dataplane { .. }) => words.to_string(),
+                (_, TokenFamily::Dataplane { .. }) => message.to_string(),
                 (_, TokenFamily::User | TokenFamily::Zone) => {
                     let kind = match family {
                         TokenFamily::User => TokenKind::User,
                         _ => TokenKind::Zone,
                     };
                     format!(
-                        "there is no key to sign {kind} tokens with: `torii tokens rotate {kind}` makes one"
+                        "no {kind} token signing key exists; create one with `torii tokens rotate {kind}`"
                     )
                 }
             };
@@ -135,46 +146,49 @@ fn refused(call: &AuthenticatedRequest, family: &TokenFamily, error: &IssueError
             Problem::invalid_field(title::REQUEST, "validFor", error.to_string())
         }
         IssueError::Key(_) => {
-            tracing::error!(%error, "a token could not be signed");
+            tracing::error!(%error, "failed to sign token");
             Problem::internal(title::REQUEST)
         }
     }
 }
 
-/// Sees to it that a zone can sign tokens of data planes: its global has sent public keys only, so it has a key of its own,
-/// made when it is first needed. Other zones do not take such tokens.
-async fn own_key(call: &AuthenticatedRequest, family: &TokenFamily) -> Result<(), Problem> {
+/// Ensures that a zone can sign dataplane tokens. The global control plane syncs only public keys,
+/// so the zone generates its own key on first use. Other zones do not accept tokens signed with it.
+async fn ensure_zone_key(
+    request: &AuthenticatedRequest,
+    family: &TokenFamily,
+) -> Result<(), Problem> {
     let TokenFamily::Dataplane { mesh } = family else {
         return Ok(());
     };
-    if call.api.keys.load().signing_key(family).is_ok() {
+    if request.api.keys.load().signing_key(family).is_ok() {
         return Ok(());
     }
-    require_mesh(&call.api.store.view(), mesh)?;
-    add_key(call, family, OF_ZONES).await
+    require_mesh(&request.api.store.view(), mesh)?;
+    add_key(request, family, FIRST_ZONE_SERIAL).await
 }
 
-/// Makes a key and stores it under this serial, unless there is one meanwhile.
+/// Generates a signing key and stores it under `serial`, unless that key was created concurrently.
 pub(crate) async fn add_key(
-    call: &AuthenticatedRequest,
+    request: &AuthenticatedRequest,
     family: &TokenFamily,
     serial: u64,
 ) -> Result<(), Problem> {
-    let made = tokio::task::spawn_blocking(|| SigningKey::generate()?.to_pem()).await;
-    let pem = match made {
+    let generated = tokio::task::spawn_blocking(|| SigningKey::generate()?.to_pem()).await;
+    let pem = match generated {
         Ok(Ok(pem)) => pem,
         Ok(Err(error)) => {
-            tracing::error!(%error, "a signing key could not be made");
+            tracing::error!(%error, "failed to generate signing key");
             return Err(Problem::internal(title::REQUEST));
         }
         Err(_) => return Err(Problem::internal(title::REQUEST)),
     };
     let proposal = Proposal {
         changes: vec![create_secret(family.signing_key(serial), &pem)],
-        by: call.identity.to_string(),
+        by: request.identity.to_string(),
         ..Proposal::default()
     };
-    match call.api.store.propose(proposal).await {
+    match request.api.store.propose(proposal).await {
         Ok(_) | Err(StoreError::Conflict { .. }) => Ok(()),
         Err(error) => Err(error.into()),
     }

@@ -1,4 +1,4 @@
-//! `/torii/tokens`: what becomes of tokens after they were made: they are listed, revoked, and their keys changed.
+//! `/torii/tokens`: lists and revokes issued tokens, and rotates their signing keys.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use http::{Method, StatusCode};
 use jiff::Timestamp;
 use prost::Message as _;
 pub use torii_api_types::tokens::{RevokeRequest, RotateRequest, RotateResponse, TokenList};
-use torii_auth::keys::{KeySecretRole, OF_ZONES};
+use torii_auth::keys::{FIRST_ZONE_SERIAL, KeySecretRole};
 use torii_auth::{Action, TokenFamily};
 use torii_proto::kuma::system::v1alpha1::Secret;
 use torii_resource::{ParsedResource, ResourceKey, registry};
@@ -21,81 +21,85 @@ use crate::server::problem::{Problem, title};
 use crate::tokens::token_records::{self, TokenRecord};
 use crate::{resources::read, server::http_errors, server::json, tokens::sign};
 
-/// Retries of a revocation when others have changed the same list meanwhile.
-const RACES: usize = 5;
+/// Number of times that a revocation is retried after a concurrent change to the revocation list.
+const MAX_CONFLICT_RETRIES: usize = 5;
 
 /// `GET /torii/tokens`.
-pub(crate) async fn list(call: AuthenticatedRequest) -> Response {
-    if call.method != Method::GET {
-        return http_errors::no_method("GET");
+pub(crate) async fn list(request: AuthenticatedRequest) -> Response {
+    if request.method != Method::GET {
+        return http_errors::method_not_allowed("GET");
     }
-    let listed = async {
-        call.require(Action::ReadAudit)?;
-        let view = read::view(&call).await?;
-        let tokens = token_records::tokens(&view, &call.api.keys.load(), Timestamp::now());
+    let response = async {
+        request.require(Action::ReadAudit)?;
+        let view = read::view(&request).await?;
+        let tokens = token_records::tokens(&view, &request.api.keys.load(), Timestamp::now());
         Ok(json::response(StatusCode::OK, &TokenList { tokens }))
     };
-    listed.await.unwrap_or_else(problem)
+    response.await.unwrap_or_else(error_response)
 }
 
 /// `POST /torii/tokens/revoke`.
-pub(crate) async fn revoke(call: AuthenticatedRequest) -> Response {
-    if call.method != Method::POST {
-        return http_errors::no_method("POST");
+pub(crate) async fn revoke(request: AuthenticatedRequest) -> Response {
+    if request.method != Method::POST {
+        return http_errors::method_not_allowed("POST");
     }
-    revoked(&call).await.unwrap_or_else(problem)
+    revoke_with_retry(&request)
+        .await
+        .unwrap_or_else(error_response)
 }
 
 /// `POST /torii/tokens/keys`.
-pub(crate) async fn rotate(call: AuthenticatedRequest) -> Response {
-    if call.method != Method::POST {
-        return http_errors::no_method("POST");
+pub(crate) async fn rotate(request: AuthenticatedRequest) -> Response {
+    if request.method != Method::POST {
+        return http_errors::method_not_allowed("POST");
     }
-    rotated(&call).await.unwrap_or_else(problem)
+    rotate_key(&request).await.unwrap_or_else(error_response)
 }
 
-fn problem(problem: Problem) -> Response {
-    problem.into_response()
+fn error_response(error: Problem) -> Response {
+    error.into_response()
 }
 
-async fn revoked(call: &AuthenticatedRequest) -> Result<Response, Problem> {
-    call.require(Action::GenerateUserToken)?;
-    let asked: RevokeRequest = body(call)?;
-    for _ in 0..RACES {
-        match revoke_now(call, &asked).await {
-            // Somebody else has changed the same list meanwhile.
+async fn revoke_with_retry(request: &AuthenticatedRequest) -> Result<Response, Problem> {
+    request.require(Action::GenerateUserToken)?;
+    let selector: RevokeRequest = parse_body(request)?;
+    for _ in 0..MAX_CONFLICT_RETRIES {
+        match try_revoke(request, &selector).await {
+            // The revocation list was modified concurrently.
             Err(problem) if problem.status == StatusCode::PRECONDITION_FAILED => {}
-            answer => return answer,
+            result => return result,
         }
     }
-    revoke_now(call, &asked).await
+    try_revoke(request, &selector).await
 }
 
-async fn revoke_now(
-    call: &AuthenticatedRequest,
-    asked: &RevokeRequest,
+async fn try_revoke(
+    request: &AuthenticatedRequest,
+    selector: &RevokeRequest,
 ) -> Result<Response, Problem> {
-    let view = call.api.store.linearizable().await?;
-    let known = token_records::tokens(&view, &call.api.keys.load(), Timestamp::now());
-    let chosen = choose(asked, known)?;
+    let view = request.api.store.linearizable().await?;
+    let records = token_records::tokens(&view, &request.api.keys.load(), Timestamp::now());
+    let selected = select_tokens(selector, records)?;
     let mut lists: BTreeMap<TokenFamily, Vec<&str>> = BTreeMap::new();
-    for token in &chosen {
+    for token in &selected {
         lists.entry(token.family()).or_default().push(&token.id);
     }
     let intents: Vec<WriteIntent> = lists
         .iter()
-        .filter_map(|(family, ids)| with(&view, &family.revocations_in(&call.api.mode), ids))
+        .filter_map(|(family, ids)| {
+            add_revocations(&view, &family.revocations_in(&request.api.mode), ids)
+        })
         .collect();
-    write::all(
-        &call.api,
-        &call.proof,
+    write::commit_all(
+        &request.api,
+        &request.principal,
         &intents,
         None,
         &MetadataUpdates::new(),
     )
     .await
-    .map_err(write::first)?;
-    let tokens = chosen.into_iter();
+    .map_err(write::first_problem)?;
+    let tokens = selected.into_iter();
     let tokens = tokens
         .map(|token| TokenRecord {
             revoked: true,
@@ -105,57 +109,57 @@ async fn revoke_now(
     Ok(json::response(StatusCode::OK, &TokenList { tokens }))
 }
 
-/// The tokens that are meant.
-fn choose(asked: &RevokeRequest, known: Vec<TokenRecord>) -> Result<Vec<TokenRecord>, Problem> {
-    let wrong = |field, reason: String| Problem::invalid_field(title::REQUEST, field, reason);
-    if asked.ids.is_empty() && asked.name.is_empty() {
-        return Err(wrong("ids", "give ids of tokens, or a name".to_owned()));
+/// Returns the tokens that the request selects.
+fn select_tokens(
+    selector: &RevokeRequest,
+    records: Vec<TokenRecord>,
+) -> Result<Vec<TokenRecord>, Problem> {
+    let invalid = |field, reason: String| Problem::invalid_field(title::REQUEST, field, reason);
+    if selector.ids.is_empty() && selector.name.is_empty() {
+        return Err(invalid("ids", "specify token ids or a name".to_owned()));
     }
-    if !asked.kind.is_empty() {
-        family(&asked.kind, &asked.mesh)?;
+    if !selector.kind.is_empty() {
+        parse_family(&selector.kind, &selector.mesh)?;
     }
-    let fits = |token: &TokenRecord| {
-        (asked.kind.is_empty() || token.kind == asked.kind)
-            && (asked.mesh.is_empty() || token.mesh == asked.mesh)
+    let matches_scope = |token: &TokenRecord| {
+        (selector.kind.is_empty() || token.kind == selector.kind)
+            && (selector.mesh.is_empty() || token.mesh == selector.mesh)
     };
-    let (mut chosen, others): (Vec<_>, Vec<_>) = known.into_iter().partition(|token| {
-        fits(token)
-            && (!asked.name.is_empty() && token.name == asked.name || asked.ids.contains(&token.id))
+    let (mut selected, others): (Vec<_>, Vec<_>) = records.into_iter().partition(|token| {
+        matches_scope(token)
+            && (!selector.name.is_empty() && token.name == selector.name
+                || selector.ids.contains(&token.id))
     });
-    if chosen.is_empty() && !asked.name.is_empty() {
-        let reason = format!(
-            "no token of {:?} is known here that is still good",
-            asked.name
-        );
-        return Err(wrong("name", reason));
+    if selected.is_empty() && !selector.name.is_empty() {
+        let reason = format!("no unexpired token found for {:?}", selector.name);
+        return Err(invalid("name", reason));
     }
-    for id in &asked.ids {
-        if chosen.iter().any(|token| token.id == *id) {
+    for id in &selector.ids {
+        if selected.iter().any(|token| token.id == *id) {
             continue;
         }
-        if asked.kind.is_empty() || others.iter().any(|token| token.id == *id) {
-            return Err(wrong(
+        if selector.kind.is_empty() || others.iter().any(|token| token.id == *id) {
+            return Err(invalid(
                 "ids",
                 format!(
-                    "no such token is known here: {id:?}; of one that was made elsewhere say whose it is: user, zone or dataplane, \
-                     and the mesh"
+                    "token {id:?} not found. For a token issued elsewhere, specify its kind (user, zone or dataplane) and its mesh"
                 ),
             ));
         }
-        // The list is separated by commas.
+        // The revocation list is comma-separated.
         if id.is_empty()
             || id.len() > 128
             || !id
                 .bytes()
                 .all(|byte| byte.is_ascii_graphic() && byte != b',')
         {
-            return Err(wrong("ids", format!("{id:?} is no id of a token")));
+            return Err(invalid("ids", format!("invalid token id {id:?}")));
         }
-        chosen.push(TokenRecord {
+        selected.push(TokenRecord {
             id: id.clone(),
-            kind: asked.kind.clone(),
+            kind: selector.kind.clone(),
             name: String::new(),
-            mesh: asked.mesh.clone(),
+            mesh: selector.mesh.clone(),
             rights: Vec::new(),
             expires: Timestamp::MAX,
             key: None,
@@ -163,11 +167,12 @@ fn choose(asked: &RevokeRequest, known: Vec<TokenRecord>) -> Result<Vec<TokenRec
             revoked: false,
         });
     }
-    Ok(chosen)
+    Ok(selected)
 }
 
-/// The revocation list with these ids; `None`: it has them.
-fn with(view: &View, key: &ResourceKey, ids: &[&str]) -> Option<WriteIntent> {
+/// Returns a write that adds `ids` to a revocation list, or `None` if the list already contains
+/// them.
+fn add_revocations(view: &View, key: &ResourceKey, ids: &[&str]) -> Option<WriteIntent> {
     let stored = view.get(key);
     let data = stored
         .and_then(|stored| Secret::decode(stored.spec.clone()).ok()?.data)
@@ -191,7 +196,7 @@ fn with(view: &View, key: &ResourceKey, ids: &[&str]) -> Option<WriteIntent> {
         data: Some(list.join(",").into_bytes()),
     };
     Some(WriteIntent {
-        what: WriteOp::Put(Box::new(ParsedResource {
+        op: WriteOp::Put(Box::new(ParsedResource {
             kind: registry::by_name(key.kind.as_str())?,
             key: key.clone(),
             labels: stored
@@ -199,7 +204,7 @@ fn with(view: &View, key: &ResourceKey, ids: &[&str]) -> Option<WriteIntent> {
                 .unwrap_or_default(),
             spec: secret.encode_to_vec().into(),
         })),
-        // Others may add to it at the same time.
+        // Guards against concurrent additions.
         precondition: stored.map_or(Precondition::Absent, |stored| {
             Precondition::Modified(stored.modified.revision)
         }),
@@ -207,52 +212,56 @@ fn with(view: &View, key: &ResourceKey, ids: &[&str]) -> Option<WriteIntent> {
     })
 }
 
-async fn rotated(call: &AuthenticatedRequest) -> Result<Response, Problem> {
-    call.require(Action::GenerateUserToken)?;
-    let RotateRequest { kind, mesh } = body(call)?;
-    let family = family(&kind, &mesh)?;
-    let view = call.api.store.linearizable().await?;
-    // Users and zones are of no mesh, whatever the caller says.
+async fn rotate_key(request: &AuthenticatedRequest) -> Result<Response, Problem> {
+    request.require(Action::GenerateUserToken)?;
+    let RotateRequest { kind, mesh } = parse_body(request)?;
+    let family = parse_family(&kind, &mesh)?;
+    let view = request.api.store.linearizable().await?;
+    // User and zone keys are global-scoped, so the request's mesh is ignored for them.
     let first_key = family.signing_key(1);
     require_mesh(&view, &first_key.mesh)?;
     let mut older: Vec<(u64, String)> = view
         .list_in(first_key.kind.as_str(), &first_key.mesh)
-        .filter_map(|secret| match TokenFamily::of_resource(&secret.key)? {
-            (of, KeySecretRole::Signing(serial)) if of == family => {
-                Some((serial, secret.key.to_string()))
-            }
-            _ => None,
-        })
+        .filter_map(
+            |secret| match TokenFamily::from_resource_key(&secret.key)? {
+                (key_family, KeySecretRole::Signing(serial)) if key_family == family => {
+                    Some((serial, secret.key.to_string()))
+                }
+                _ => None,
+            },
+        )
         .collect();
     older.sort_unstable();
-    let first = match (&*call.api.mode, &family) {
-        (torii_resource::Mode::Zone(_), TokenFamily::Dataplane { .. }) => OF_ZONES,
+    let first = match (&*request.api.mode, &family) {
+        (torii_resource::Mode::Zone(_), TokenFamily::Dataplane { .. }) => FIRST_ZONE_SERIAL,
         _ => 1,
     };
     let next = older
         .last()
         .map_or(first, |(newest, _)| (newest + 1).max(first));
-    sign::add_key(call, &family, next).await?;
-    let rotated = RotateResponse {
+    sign::add_key(request, &family, next).await?;
+    let response = RotateResponse {
         key: family.signing_key(next).to_string(),
         older: older.into_iter().map(|(_, key)| key).collect(),
     };
-    Ok(json::response(StatusCode::OK, &rotated))
+    Ok(json::response(StatusCode::OK, &response))
 }
 
-fn family(kind: &str, mesh: &str) -> Result<TokenFamily, Problem> {
-    let wrong = |field, reason| Err(Problem::invalid_field(title::REQUEST, field, reason));
+fn parse_family(kind: &str, mesh: &str) -> Result<TokenFamily, Problem> {
+    let invalid = |field, reason| Err(Problem::invalid_field(title::REQUEST, field, reason));
     match (kind, mesh) {
         ("user", _) => Ok(TokenFamily::User),
         ("zone", _) => Ok(TokenFamily::Zone),
-        ("dataplane", "") => wrong("mesh", "cannot be empty for tokens of data planes"),
+        ("dataplane", "") => invalid("mesh", "cannot be empty for dataplane tokens"),
         ("dataplane", mesh) => Ok(TokenFamily::Dataplane {
             mesh: mesh.to_owned(),
         }),
-        _ => wrong("kind", "must be one of [\"user\", \"zone\", \"dataplane\"]"),
+        _ => invalid("kind", "must be one of [\"user\", \"zone\", \"dataplane\"]"),
     }
 }
 
-fn body<T: serde::de::DeserializeOwned>(call: &AuthenticatedRequest) -> Result<T, Problem> {
-    serde_json::from_slice(&call.body).map_err(|error| Problem::bad_request(error.to_string()))
+fn parse_body<T: serde::de::DeserializeOwned>(
+    request: &AuthenticatedRequest,
+) -> Result<T, Problem> {
+    serde_json::from_slice(&request.body).map_err(|error| Problem::bad_request(error.to_string()))
 }

@@ -1,8 +1,9 @@
-//! Tokens that this control plane has made: a record of each, never the token itself. With it the audit says who made which
-//! token, and a token can be revoked without being at hand.
+//! Records of the tokens that this control plane has issued. The tokens themselves are never
+//! stored.
 //!
-//! A record is a resource of a kind that the registry does not know: it is replicated, in backups and in the audit like all
-//! others, and no way out but this one shows it.
+//! The records let the audit log show who issued which token, and let an operator revoke a token
+//! without having it. A record is a resource of a kind that is not in the registry. It is
+//! replicated, backed up and audited like any other resource, but only this module exposes it.
 
 use bytes::Bytes;
 use jiff::Timestamp;
@@ -11,15 +12,16 @@ use torii_auth::{KeyRing, TokenFamily};
 use torii_resource::ResourceKey;
 use torii_store::{Change, KeyPrecondition, Op, View};
 
-/// Kind of the records.
+/// Resource kind of the records.
 const KIND: &str = "Token";
-/// Records that are kept; what ends first goes first.
-const KEPT: usize = 10_000;
-/// Records of ended tokens that go with one new one: more than one, so that they become fewer.
-const SWEPT: usize = 64;
+/// Maximum number of records. Those that expire first are evicted first.
+const MAX_RECORDS: usize = 10_000;
+/// Maximum number of records deleted per issued token. Greater than one, so that a backlog shrinks.
+const MAX_DELETES_PER_ISSUE: usize = 64;
 
-/// Adds the record. Its name is what the audit shows of it.
-pub fn recorded(record: &TokenRecord) -> Change {
+/// Returns the change that stores this record. The resource name describes the token because
+/// the audit log shows only names.
+pub fn to_change(record: &TokenRecord) -> Change {
     let TokenRecord {
         id,
         kind,
@@ -29,7 +31,7 @@ pub fn recorded(record: &TokenRecord) -> Change {
         expires,
         ..
     } = record;
-    let of = match (name.as_str(), mesh.as_str()) {
+    let subject = match (name.as_str(), mesh.as_str()) {
         ("", mesh) => format!("any of mesh {mesh}"),
         (name, "") => name.to_owned(),
         (name, mesh) => format!("{mesh}/{name}"),
@@ -39,47 +41,49 @@ pub fn recorded(record: &TokenRecord) -> Change {
     } else {
         format!(" ({})", rights.join(", "))
     };
-    let name = format!("{id} of {kind} {of}{rights} until {expires:.0}");
+    let name = format!("{id} of {kind} {subject}{rights} until {expires:.0}");
     Change {
         key: ResourceKey::new(KIND, "", &name),
         expect: KeyPrecondition::Any,
         op: Op::Put {
             labels: [].into(),
-            // Texts and a time: cannot fail.
+            // Serializing strings and a timestamp cannot fail.
             spec: serde_json::to_vec(record).unwrap_or_default().into(),
             created: None,
         },
     }
 }
 
-/// The records themselves. A restored backup has none of those that were made since, and tokens outlive it.
-pub fn records(view: &View) -> impl Iterator<Item = ResourceKey> {
+/// Returns the keys of all records. A backup lacks the records created after it, but those tokens
+/// stay valid after a restore.
+pub fn record_keys(view: &View) -> impl Iterator<Item = ResourceKey> {
     view.list(KIND).map(|record| record.key.clone())
 }
 
-/// The tokens that are good now or revoked, those that end first at the front.
+/// Returns the unexpired tokens, including revoked ones, sorted by expiry.
 pub fn tokens(view: &View, keys: &KeyRing, now: Timestamp) -> Vec<TokenRecord> {
     let mut tokens: Vec<TokenRecord> = view
         .list(KIND)
-        .filter_map(|record| read(&record.spec))
+        .filter_map(|record| decode(&record.spec))
         .filter(|token| token.expires > now)
         .map(|token| TokenRecord {
             revoked: keys.is_revoked(&token.family(), &token.id),
             ..token
         })
         .collect();
-    tokens.sort_by(|one, other| (one.expires, &one.id).cmp(&(other.expires, &other.id)));
+    tokens.sort_by(|a, b| (a.expires, &a.id).cmp(&(b.expires, &b.id)));
     tokens
 }
 
-/// Removes records of tokens that have ended, and of those that end first when there are too many: proxies' before those of people
-/// and zones, for there may be thousands of pods a day, each with a token.
-pub(crate) fn swept(view: &View, now: Timestamp) -> Vec<Change> {
+/// Returns deletes for the records of expired tokens and, above the limit, of those that expire
+/// first. Dataplane tokens are evicted before user and zone tokens, because thousands of pods per
+/// day may each get a token.
+pub(crate) fn garbage_collect(view: &View, now: Timestamp) -> Vec<Change> {
     let order = |record: &Bytes| {
-        let token = read(record).filter(|token| token.expires > now);
+        let token = decode(record).filter(|token| token.expires > now);
         token.map(|token| {
-            let is_proxys = matches!(token.family(), TokenFamily::Dataplane { .. });
-            (!is_proxys, token.expires)
+            let is_dataplane = matches!(token.family(), TokenFamily::Dataplane { .. });
+            (!is_dataplane, token.expires)
         })
     };
     let mut records: Vec<_> = view
@@ -87,12 +91,12 @@ pub(crate) fn swept(view: &View, now: Timestamp) -> Vec<Change> {
         .map(|record| (order(&record.spec), &record.key))
         .collect();
     records.sort_unstable();
-    let over = (records.len() + 1).saturating_sub(KEPT);
+    let excess = (records.len() + 1).saturating_sub(MAX_RECORDS);
     records
         .into_iter()
         .enumerate()
-        .take_while(|(index, (good, _))| *index < over || good.is_none())
-        .take(SWEPT)
+        .take_while(|(index, (unexpired, _))| *index < excess || unexpired.is_none())
+        .take(MAX_DELETES_PER_ISSUE)
         .map(|(_, (_, key))| Change {
             key: key.clone(),
             expect: KeyPrecondition::Any,
@@ -101,7 +105,7 @@ pub(crate) fn swept(view: &View, now: Timestamp) -> Vec<Change> {
         .collect()
 }
 
-fn read(spec: &Bytes) -> Option<TokenRecord> {
+fn decode(spec: &Bytes) -> Option<TokenRecord> {
     serde_json::from_slice(spec).ok()
 }
 
@@ -112,9 +116,9 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn tokens_of_thousands_of_pods_do_not_push_out_what_is_known_of_people_and_zones() {
-        let folder = tempfile::tempdir().unwrap();
-        let store = Store::open(StoreConfig::single("a", folder.path()), None).await;
+    async fn dataplane_tokens_are_evicted_before_user_and_zone_tokens() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(StoreConfig::single("a", dir.path()), None).await;
         let store = store.unwrap();
         let now = Timestamp::UNIX_EPOCH;
         let token = |kind: &str, number: usize, expires: i64| TokenRecord {
@@ -128,18 +132,18 @@ mod tests {
             by: String::new(),
             revoked: false,
         };
-        let pods = (2..KEPT).map(|number| token("dataplane", number, 1_000));
+        let pods = (2..MAX_RECORDS).map(|number| token("dataplane", number, 1_000));
         let changes = pods.chain([token("user", 0, 10), token("zone", 1, 10)]);
-        let changes = changes.map(|token| recorded(&token)).collect();
+        let changes = changes.map(|token| to_change(&token)).collect();
         let proposal = Proposal {
             changes,
             ..Proposal::default()
         };
         store.propose(proposal).await.unwrap();
-        let [one] = &swept(&store.view(), now)[..] else {
-            panic!("there is one too many with the next")
+        let [evicted] = &garbage_collect(&store.view(), now)[..] else {
+            panic!("expected exactly one record to be evicted")
         };
-        assert!(one.key.name.contains("dataplane"), "{}", one.key);
+        assert!(evicted.key.name.contains("dataplane"), "{}", evicted.key);
         store.shutdown().await;
     }
 }

@@ -1,4 +1,4 @@
-//! The way in for whoever owns the machine.
+//! The admin socket in the data directory.
 
 use std::time::Duration;
 
@@ -8,67 +8,67 @@ use torii_auth::TokenFamily;
 use torii_auth::keys::SigningKey;
 use torii_store::{Proposal, Store, StoreConfig};
 
-use crate::rig::{Rig, request};
+use crate::fixture::{Fixture, request};
 
 #[tokio::test]
-async fn whoever_owns_the_machine_gets_in_also_when_every_key_is_gone() {
-    let rig = Rig::global().await;
-    let folder = tempfile::tempdir().unwrap();
-    // Longer than the path of a socket may be.
-    let data = folder.path().join("d".repeat(120));
+async fn socket_issues_admin_token_even_without_signing_keys() {
+    let fixture = Fixture::global().await;
+    let dir = tempfile::tempdir().unwrap();
+    // Exceeds the maximum socket path length.
+    let data = dir.path().join("d".repeat(120));
     std::fs::create_dir(&data).unwrap();
     assert!(
-        admin_socket::ask(&data, "1h").await.is_err(),
-        "nothing runs"
+        admin_socket::request_token(&data, "1h").await.is_err(),
+        "no server is running yet"
     );
-    let (store, keys) = (rig.api.store.clone(), rig.api.keys.clone());
+    let (store, keys) = (fixture.api.store.clone(), fixture.api.keys.clone());
     let server = admin_socket::serve(data.clone(), "node a".to_owned(), store, keys);
     let server = tokio::spawn(server);
-    let ask = async || {
+    let request_token = async || {
         for _ in 0..600 {
-            if let Ok(answer) = admin_socket::ask(&data, "1h").await {
-                return answer;
+            if let Ok(response) = admin_socket::request_token(&data, "1h").await {
+                return response;
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        panic!("the socket does not answer");
+        panic!("timed out waiting for the admin socket");
     };
-    let gets_in = async |token: &str| {
+    let status_with = async |token: &str| {
         let bearer = format!("Bearer {token}");
         let call = request("GET", "/globalsecrets", None, &[("authorization", &bearer)]);
-        rig.send(call).await.status.as_u16()
+        fixture.send(call).await.status.as_u16()
     };
-    assert_eq!(gets_in(&ask().await.token).await, 200);
+    assert_eq!(status_with(&request_token().await.token).await, 200);
 
-    rig.remove(&TokenFamily::User.signing_key(1)).await;
-    assert_eq!(rig.get("/").await.status, 503, "nobody can be let in");
-    let answer = ask().await;
-    assert_eq!((&*answer.error, &*answer.warning), ("", ""));
-    assert_eq!(gets_in(&answer.token).await, 200);
-    let audit = rig.api.store.view().audit().clone();
+    fixture.remove(&TokenFamily::User.signing_key(1)).await;
+    assert_eq!(fixture.get("/").await.status, 503, "no signing key exists");
+    let response = request_token().await;
+    assert_eq!((&*response.error, &*response.warning), ("", ""));
+    assert_eq!(status_with(&response.token).await, 200);
+    let audit = fixture.api.store.view().audit().clone();
     let newest = audit.records().next_back().unwrap();
     assert!(
-        newest.by.ends_with("on the machine of node a"),
+        newest.by.ends_with("on the host of node a"),
         "{}",
         newest.by
     );
     assert!(
-        admin_socket::ask(&data, "1000000h")
+        admin_socket::request_token(&data, "1000000h")
             .await
             .unwrap()
             .error
-            .contains("ten years")
+            .contains("at most 10 years")
     );
     server.abort();
 }
 
 #[tokio::test]
-async fn who_asks_before_the_first_start_is_done_is_not_in_its_way() {
-    let folder = tempfile::tempdir().unwrap();
-    let config = StoreConfig::single("test", folder.path().join("store"));
+async fn request_before_bootstrap_does_not_create_key() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = StoreConfig::single("test", dir.path().join("store"));
     let store = Store::open(config, None).await.unwrap();
-    let data = folder.path().to_owned();
-    let keys = TokenKeys::of(&store);
+    let data = dir.path().to_owned();
+    let keys = TokenKeys::new(&store);
     let server = admin_socket::serve(
         data.clone(),
         "node a".to_owned(),
@@ -76,15 +76,15 @@ async fn who_asks_before_the_first_start_is_done_is_not_in_its_way() {
         keys.clone(),
     );
     let server = tokio::spawn(server);
-    let asks = async {
+    let requester = async {
         loop {
-            if let Ok(answer) = admin_socket::ask(&data, "1h").await {
-                return answer;
+            if let Ok(response) = admin_socket::request_token(&data, "1h").await {
+                return response;
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    let starts = async {
+    let bootstrap = async {
         let key = SigningKey::generate().unwrap();
         let first = create_secret(TokenFamily::User.signing_key(1), &key.to_pem().unwrap());
         let proposal = Proposal {
@@ -93,9 +93,9 @@ async fn who_asks_before_the_first_start_is_done_is_not_in_its_way() {
         };
         store.propose(proposal).await.unwrap();
     };
-    let (answer, ()) = tokio::join!(asks, starts);
-    assert_eq!(&*answer.error, "");
-    let known = keys.load();
-    assert_eq!(known.signing_key(&TokenFamily::User).unwrap().0, 1);
+    let (response, ()) = tokio::join!(requester, bootstrap);
+    assert_eq!(&*response.error, "");
+    let ring = keys.load();
+    assert_eq!(ring.signing_key(&TokenFamily::User).unwrap().0, 1);
     server.abort();
 }

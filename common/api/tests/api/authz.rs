@@ -1,4 +1,4 @@
-//! Rights: callers without a token have none, users read, admins write.
+//! Authorization: anonymous clients have no access, users can read, and admins can write.
 
 use axum::response::IntoResponse as _;
 use axum::routing::any;
@@ -8,9 +8,9 @@ use torii_auth::Action;
 use tower::ServiceExt as _;
 
 use crate::crud::{GATEWAY, PATH};
-use crate::rig::{Rig, reader, request, zone_token};
+use crate::fixture::{Fixture, reader, request, zone_token};
 
-const EVERYWHERE: &[(&str, &str)] = &[
+const ENDPOINTS: &[(&str, &str)] = &[
     ("GET", "/"),
     ("GET", "/config"),
     ("GET", "/_resources"),
@@ -30,53 +30,59 @@ const EVERYWHERE: &[(&str, &str)] = &[
 ];
 
 #[tokio::test]
-async fn without_a_good_token_every_path_is_401() {
-    let rig = Rig::global().await;
-    let before = rig.revision();
+async fn invalid_or_missing_token_returns_401_on_every_path() {
+    let fixture = Fixture::global().await;
+    let before = fixture.revision();
     let zone = format!("Bearer {}", zone_token());
     let other_scheme = format!("Basic {}", reader());
     for authorization in ["", "Bearer abc", "Bearer ", &zone, &other_scheme] {
-        for (method, path) in EVERYWHERE {
+        for (method, path) in ENDPOINTS {
             if authorization.is_empty() && (*method, *path) == ("GET", "/") {
-                // Answered with a greeting: the next test.
+                // Served anonymously; see the next test.
                 continue;
             }
             let local = [("authorization", authorization), ("host", "localhost")];
-            let answer = rig.send(request(method, path, Some(GATEWAY), &local)).await;
-            assert_eq!(answer.status, 401, "{method} {path} with {authorization:?}");
-            assert_eq!(answer.json()["title"], "Invalid authentication data");
-            assert_eq!(answer.header("www-authenticate"), Some("Bearer"));
-            assert_eq!(answer.header("access-control-allow-origin"), None);
+            let response = fixture
+                .send(request(method, path, Some(GATEWAY), &local))
+                .await;
+            assert_eq!(
+                response.status, 401,
+                "{method} {path} with {authorization:?}"
+            );
+            assert_eq!(response.json()["title"], "Invalid authentication data");
+            assert_eq!(response.header("www-authenticate"), Some("Bearer"));
+            assert_eq!(response.header("access-control-allow-origin"), None);
         }
     }
-    assert_eq!(rig.revision(), before);
+    assert_eq!(fixture.revision(), before);
 }
 
 #[tokio::test]
-async fn who_has_no_token_yet_hears_that_it_is_a_control_plane_and_nothing_more() {
-    let (global, other) = (Rig::global().await, Rig::global().await);
-    let nobody = [("authorization", "")];
-    let greeting = global.send(request("GET", "/", None, &nobody)).await;
-    assert_eq!(greeting.status, 200);
-    // What every kumactl looks at before it takes the address (control-plane-api §16.2).
-    let document = greeting.json();
+async fn anonymous_index_reveals_only_product_and_version() {
+    let (global, other) = (Fixture::global().await, Fixture::global().await);
+    let anonymous = [("authorization", "")];
+    let index = global.send(request("GET", "/", None, &anonymous)).await;
+    assert_eq!(index.status, 200);
+    // Every kumactl version checks these fields before it accepts an address
+    // (control-plane-api §16.2).
+    let document = index.json();
     assert_eq!(
         (&document["product"], &document["tagline"]),
         (&"Kuma".into(), &"Kuma".into())
     );
     assert!(document["version"].as_str().unwrap().contains("preview"));
-    let elsewhere = other.send(request("GET", "/", None, &nobody)).await;
-    assert_eq!(greeting.text(), elsewhere.text());
+    let other_index = other.send(request("GET", "/", None, &anonymous)).await;
+    assert_eq!(index.text(), other_index.text());
     for (method, path) in [("GET", "/who-am-i"), ("POST", "/"), ("HEAD", "/")] {
-        let answer = global.send(request(method, path, None, &nobody)).await;
-        assert_eq!(answer.status, 401, "{method} {path}");
+        let response = global.send(request(method, path, None, &anonymous)).await;
+        assert_eq!(response.status, 401, "{method} {path}");
     }
 }
 
 #[tokio::test]
-async fn an_error_never_repeats_the_token() {
-    let rig = Rig::global().await;
-    let answer = rig
+async fn error_response_does_not_echo_token() {
+    let fixture = Fixture::global().await;
+    let response = fixture
         .send(request(
             "GET",
             "/",
@@ -85,17 +91,17 @@ async fn an_error_never_repeats_the_token() {
         ))
         .await;
     assert!(
-        !answer.text().contains("not-a-secret-but-still"),
+        !response.text().contains("not-a-secret-but-still"),
         "{}",
-        answer.text()
+        response.text()
     );
 }
 
 #[tokio::test]
-async fn a_reader_reads_open_kinds_and_writes_nothing() {
-    let rig = Rig::global().await;
-    rig.put(PATH, GATEWAY).await;
-    let before = rig.revision();
+async fn reader_can_read_open_kinds_but_not_write() {
+    let fixture = Fixture::global().await;
+    fixture.put(PATH, GATEWAY).await;
+    let before = fixture.revision();
     let bearer = format!("Bearer {}", reader());
     let bearer = [("authorization", bearer.as_str())];
     let secret = "/meshes/default/secrets/s";
@@ -115,29 +121,34 @@ async fn a_reader_reads_open_kinds_and_writes_nothing() {
         ("PUT", "/torii/resources", Some(GATEWAY), 403),
         ("GET", "/torii/watch?kind=Secret", None, 403),
     ] {
-        let answer = rig.send(request(method, path, body, &bearer)).await;
-        assert_eq!(answer.status, status, "{method} {path}: {}", answer.text());
+        let response = fixture.send(request(method, path, body, &bearer)).await;
+        assert_eq!(
+            response.status,
+            status,
+            "{method} {path}: {}",
+            response.text()
+        );
         if status == 403 {
-            assert_eq!(answer.json()["title"], "Access Denied");
+            assert_eq!(response.json()["title"], "Access Denied");
         }
     }
-    assert_eq!(rig.revision(), before);
+    assert_eq!(fixture.revision(), before);
 }
 
 #[tokio::test]
-async fn the_internal_kind_is_not_served() {
-    let rig = Rig::global().await;
-    assert_eq!(rig.get("/configs").await.status, 404);
+async fn internal_kind_is_not_served() {
+    let fixture = Fixture::global().await;
+    assert_eq!(fixture.get("/configs").await.status, 404);
     let body = r#"{"type":"Config","name":"kuma-cluster-id","config":"x"}"#;
-    let answer = rig.put("/torii/resources", body).await;
-    assert_eq!(answer.status, 403, "{}", answer.text());
-    assert!(rig.stored("Config", "", "kuma-cluster-id").is_none());
+    let response = fixture.put("/torii/resources", body).await;
+    assert_eq!(response.status, 403, "{}", response.text());
+    assert!(fixture.stored("Config", "", "kuma-cluster-id").is_none());
 }
 
 #[tokio::test]
-async fn a_planes_own_route_is_behind_the_same_door() {
-    let rig = Rig::global().await;
-    let own = Routes::new().at(
+async fn extra_route_requires_authentication_and_authorization() {
+    let fixture = Fixture::global().await;
+    let extra = Routes::new().route(
         "/torii/accept",
         [(Method::POST, Action::AcceptGlobal)],
         any(|call: AuthenticatedRequest| async move {
@@ -147,9 +158,13 @@ async fn a_planes_own_route_is_behind_the_same_door() {
             }
         }),
     );
-    let router = router_with(rig.api.clone(), own);
-    let reads = format!("Bearer {}", reader());
-    for (authorization, status) in [(None, 200), (Some(reads.as_str()), 403), (Some(""), 401)] {
+    let router = router_with(fixture.api.clone(), extra);
+    let reader_header = format!("Bearer {}", reader());
+    for (authorization, status) in [
+        (None, 200),
+        (Some(reader_header.as_str()), 403),
+        (Some(""), 401),
+    ] {
         let headers: Vec<_> = authorization
             .map(|value| ("authorization", value))
             .into_iter()

@@ -1,4 +1,4 @@
-//! `PUT /torii/resources`: all documents or none, and everything that is wrong at once.
+//! `PUT /torii/resources`: atomicity, dry runs and error reporting.
 
 use std::sync::Arc;
 
@@ -8,21 +8,22 @@ use torii_resource::Kind as _;
 use torii_resource::kinds::{Mesh, Secret};
 use torii_store::{Change, KeyPrecondition, Op};
 
-use crate::rig::{Answer, Rig, empty, request};
+use crate::fixture::{Fixture, TestResponse, empty, request};
 
 const PATH: &str = "/torii/resources";
 
-async fn apply(rig: &Rig, yaml: &str) -> Answer {
-    rig.send(request(
-        "PUT",
-        PATH,
-        Some(yaml),
-        &[("content-type", "application/yaml")],
-    ))
-    .await
+async fn apply(fixture: &Fixture, yaml: &str) -> TestResponse {
+    fixture
+        .send(request(
+            "PUT",
+            PATH,
+            Some(yaml),
+            &[("content-type", "application/yaml")],
+        ))
+        .await
 }
 
-const GOOD: &str = "\
+const VALID_BATCH: &str = "\
 type: MeshGateway
 mesh: demo
 name: edge
@@ -39,25 +40,27 @@ data: YQ==
 ";
 
 #[tokio::test]
-async fn documents_of_a_new_mesh_are_one_revision() {
-    let rig = Rig::global().await;
-    let before = rig.revision();
-    let answer = apply(&rig, GOOD).await;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    assert_eq!(rig.revision(), before + 1);
+async fn batch_with_new_mesh_is_one_revision() {
+    let fixture = Fixture::global().await;
+    let before = fixture.revision();
+    let response = apply(&fixture, VALID_BATCH).await;
+    assert_eq!(response.status, 200, "{}", response.text());
+    assert_eq!(fixture.revision(), before + 1);
     assert_eq!(
-        answer.header("x-torii-revision"),
+        response.header("x-torii-revision"),
         Some((before + 1).to_string().as_str())
     );
     assert_eq!(
-        answer.json(),
+        response.json(),
         json!({"revision": before + 1, "documents": [
             {"document": 0, "type": "MeshGateway", "mesh": "demo", "name": "edge", "outcome": "Created"},
             {"document": 1, "type": "Mesh", "name": "demo", "outcome": "Created"},
             {"document": 2, "type": "Secret", "mesh": "demo", "name": "s", "outcome": "Created"},
         ]})
     );
-    let again = apply(&rig, &GOOD.replace("8080", "8081")).await.json();
+    let again = apply(&fixture, &VALID_BATCH.replace("8080", "8081"))
+        .await
+        .json();
     let outcomes: Vec<_> = (0..3)
         .map(|index| again["documents"][index]["outcome"].clone())
         .collect();
@@ -65,45 +68,51 @@ async fn documents_of_a_new_mesh_are_one_revision() {
 }
 
 #[tokio::test]
-async fn a_dry_run_says_what_would_be_done_and_does_nothing() {
-    let rig = Rig::global().await;
-    apply(&rig, GOOD).await;
-    let before = rig.revision();
+async fn dry_run_reports_outcomes_without_writing() {
+    let fixture = Fixture::global().await;
+    apply(&fixture, VALID_BATCH).await;
+    let before = fixture.revision();
     let headers = [("content-type", "application/yaml")];
     let text = format!(
         "{}---\ntype: Mesh\nname: new\n",
-        GOOD.replace("8080", "8081")
+        VALID_BATCH.replace("8080", "8081")
     );
-    let dry = format!("{PATH}?dryRun=true");
-    let answer = rig
-        .send(request("PUT", &dry, Some(&text), &headers))
+    let dry_run = format!("{PATH}?dryRun=true");
+    let response = fixture
+        .send(request("PUT", &dry_run, Some(&text), &headers))
         .await
         .json();
     let outcomes: Vec<_> = (0..4)
-        .map(|index| answer["documents"][index]["outcome"].clone())
+        .map(|index| response["documents"][index]["outcome"].clone())
         .collect();
     assert_eq!(outcomes, ["Updated", "Unchanged", "Unchanged", "Created"]);
-    let port = |which: &str| answer["documents"][0][which]["conf"]["listeners"][0]["port"].clone();
+    let port =
+        |which: &str| response["documents"][0][which]["conf"]["listeners"][0]["port"].clone();
     assert_eq!((port("before"), port("after")), (json!(8080), json!(8081)));
-    assert_eq!(answer["documents"][3]["before"], json!(null));
-    assert_eq!(rig.revision(), before);
-    let odd = format!("{PATH}?dryRun=perhaps");
-    let answer = rig.send(request("PUT", &odd, Some(GOOD), &headers)).await;
-    assert_eq!((answer.status.as_u16(), rig.revision()), (400, before));
+    assert_eq!(response["documents"][3]["before"], json!(null));
+    assert_eq!(fixture.revision(), before);
+    let invalid = format!("{PATH}?dryRun=perhaps");
+    let response = fixture
+        .send(request("PUT", &invalid, Some(VALID_BATCH), &headers))
+        .await;
+    assert_eq!(
+        (response.status.as_u16(), fixture.revision()),
+        (400, before)
+    );
 }
 
 #[tokio::test]
-async fn one_bad_document_keeps_all_out_and_every_fault_is_named() {
-    let rig = Rig::global().await;
-    let before = rig.revision();
+async fn invalid_document_rejects_batch_and_all_errors_are_listed() {
+    let fixture = Fixture::global().await;
+    let before = fixture.revision();
     let text = format!(
-        "{GOOD}---\ntype: MeshGateway\nname: x\nnope: 1\n---\n{}---\ntype: Dataplane\nname: d\nnetworking: {{}}\n",
+        "{VALID_BATCH}---\ntype: MeshGateway\nname: x\nnope: 1\n---\n{}---\ntype: Dataplane\nname: d\nnetworking: {{}}\n",
         "type: MeshGateway\nname: y\nselectors: []\nconf: {listeners: [{port: 0, protocol: HTTP}]}\n"
     );
-    let answer = apply(&rig, &text).await;
-    assert_eq!(answer.status, 400, "{}", answer.text());
-    assert_eq!(rig.revision(), before);
-    let found: Vec<_> = answer.json()["invalid_parameters"]
+    let response = apply(&fixture, &text).await;
+    assert_eq!(response.status, 400, "{}", response.text());
+    assert_eq!(fixture.revision(), before);
+    let found: Vec<_> = response.json()["invalid_parameters"]
         .as_array()
         .unwrap()
         .iter()
@@ -122,52 +131,55 @@ async fn one_bad_document_keeps_all_out_and_every_fault_is_named() {
         (5, "Dataplane default/d", ""),
     ];
     for (document, resource, field) in expected {
-        let wanted = (document, resource.to_owned(), field.to_owned());
-        assert!(found.contains(&wanted), "{wanted:?} is not in {found:?}");
+        let entry = (document, resource.to_owned(), field.to_owned());
+        assert!(found.contains(&entry), "{entry:?} is not in {found:?}");
     }
     assert!(
-        answer.json()["detail"].as_str().unwrap().contains("3 of 6"),
+        response.json()["detail"]
+            .as_str()
+            .unwrap()
+            .contains("3 of 6"),
         "{}",
-        answer.text()
+        response.text()
     );
 }
 
 #[tokio::test]
-async fn a_text_that_is_no_yaml_or_empty_is_400() {
-    let rig = Rig::global().await;
+async fn malformed_empty_or_duplicate_input_returns_400() {
+    let fixture = Fixture::global().await;
     for text in ["a: [", "", "# nothing\n"] {
-        assert_eq!(apply(&rig, text).await.status, 400, "{text:?}");
+        assert_eq!(apply(&fixture, text).await.status, 400, "{text:?}");
     }
     let mut twice = "type: Mesh\nname: m\n---\n".repeat(2);
-    assert_eq!(apply(&rig, &twice).await.status, 400);
+    assert_eq!(apply(&fixture, &twice).await.status, 400);
     twice.truncate(twice.len() / 2);
-    assert_eq!(apply(&rig, &twice).await.status, 200);
+    assert_eq!(apply(&fixture, &twice).await.status, 200);
 }
 
 #[tokio::test]
-async fn a_key_that_is_there_twice_is_told_and_the_last_value_stored() {
-    let rig = Rig::global().await;
+async fn duplicate_key_warns_and_keeps_last_value() {
+    let fixture = Fixture::global().await;
     let yaml = "type: Zone\nname: z\nenabled: true\nenabled: false\n";
-    let answer = apply(&rig, yaml).await;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    let told = "enabled: \"enabled\" is there more than once: the last one counts";
+    let response = apply(&fixture, yaml).await;
+    assert_eq!(response.status, 200, "{}", response.text());
+    let warning = "enabled: duplicate key \"enabled\": the last value is used";
     assert_eq!(
-        answer.json()["warnings"],
-        json!([format!("Zone z: {told}")])
+        response.json()["warnings"],
+        json!([format!("Zone z: {warning}")])
     );
     let json = r#"{"type":"Zone","name":"z","enabled":true,"enabled":false}"#;
-    let answer = rig.put("/zones/z", json).await;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    assert_eq!(answer.json(), json!({"warnings": [told]}));
+    let response = fixture.put("/zones/z", json).await;
+    assert_eq!(response.status, 200, "{}", response.text());
+    assert_eq!(response.json(), json!({"warnings": [warning]}));
     let once = r#"{"type":"Zone","name":"z","enabled":false}"#;
-    assert_eq!(rig.put("/zones/z", once).await.json(), json!({}));
+    assert_eq!(fixture.put("/zones/z", once).await.json(), json!({}));
 }
 
-/// Gives a new mesh a secret, as the global gives it a signing key.
-struct Key;
+/// Adds a secret to each new mesh, as the global control plane adds a signing key.
+struct AddSecretHook;
 
-impl AdmissionHooks for Key {
-    fn companions(&self, write: &PlannedWrite<'_>) -> Result<Vec<Change>, Problem> {
+impl AdmissionHooks for AddSecretHook {
+    fn dependent_changes(&self, write: &PlannedWrite<'_>) -> Result<Vec<Change>, Problem> {
         if write.resource.key.kind.as_str() != Mesh::DESCRIPTOR.name {
             return Ok(Vec::new());
         }
@@ -188,20 +200,20 @@ impl AdmissionHooks for Key {
 }
 
 #[tokio::test]
-async fn what_belongs_to_a_new_mesh_is_in_the_same_revision() {
-    let rig = Rig::with_companions(Arc::new(Key)).await;
-    let before = rig.revision();
+async fn dependent_changes_share_revision_with_new_mesh() {
+    let fixture = Fixture::with_admission_hooks(Arc::new(AddSecretHook)).await;
+    let before = fixture.revision();
     let mesh = r#"{"type":"Mesh","name":"demo"}"#;
-    assert_eq!(rig.put("/meshes/demo", mesh).await.status, 201);
-    assert_eq!(rig.revision(), before + 1);
-    let key = rig.stored("Secret", "demo", "key").unwrap();
-    let mesh = rig.stored("Mesh", "", "demo").unwrap();
+    assert_eq!(fixture.put("/meshes/demo", mesh).await.status, 201);
+    assert_eq!(fixture.revision(), before + 1);
+    let key = fixture.stored("Secret", "demo", "key").unwrap();
+    let mesh = fixture.stored("Mesh", "", "demo").unwrap();
     assert_eq!(key.created.revision, mesh.created.revision);
 }
 
 #[tokio::test]
-async fn kubernetes_objects_are_taken_too() {
-    let rig = Rig::global().await;
+async fn kubernetes_objects_are_accepted() {
+    let fixture = Fixture::global().await;
     let text = "\
 apiVersion: kuma.io/v1alpha1
 kind: MeshGateway
@@ -211,15 +223,15 @@ spec:
   selectors: [{match: {kuma.io/service: edge}}]
   conf: {listeners: [{port: 8080, protocol: HTTP}]}
 ";
-    let answer = apply(&rig, text).await;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    assert!(rig.stored("MeshGateway", "default", "edge").is_some());
+    let response = apply(&fixture, text).await;
+    assert_eq!(response.status, 200, "{}", response.text());
+    assert!(fixture.stored("MeshGateway", "default", "edge").is_some());
 }
 
 #[tokio::test]
-async fn the_first_probe_of_a_stored_dataplane_is_said_to_need_a_restart() {
-    let rig = Rig::zone().await;
-    rig.store(empty::<Mesh>("", "demo"), &[]).await;
+async fn first_probe_on_stored_dataplane_warns_about_restart() {
+    let fixture = Fixture::zone().await;
+    fixture.store(empty::<Mesh>("", "demo"), &[]).await;
     let dataplane = |probe: bool| {
         let mut inbound = json!({"port": 80, "servicePort": 81, "tags": {"kuma.io/service": "a"}});
         if probe {
@@ -229,17 +241,17 @@ async fn the_first_probe_of_a_stored_dataplane_is_said_to_need_a_restart() {
         json!({"type": "Dataplane", "mesh": "demo", "name": "a", "networking": networking})
             .to_string()
     };
-    let warns = |answer: Answer| {
-        assert!(answer.status.is_success(), "{}", answer.text());
-        answer.text().contains("has to be restarted")
+    let warns = |response: TestResponse| {
+        assert!(response.status.is_success(), "{}", response.text());
+        response.text().contains("until it is restarted")
     };
     for (probe, warned) in [(true, false), (false, false), (true, true), (true, false)] {
-        assert_eq!(warns(apply(&rig, &dataplane(probe)).await), warned);
+        assert_eq!(warns(apply(&fixture, &dataplane(probe)).await), warned);
     }
     for probe in [false, true] {
-        let answer = rig
+        let response = fixture
             .put("/meshes/demo/dataplanes/a", &dataplane(probe))
             .await;
-        assert_eq!(warns(answer), probe);
+        assert_eq!(warns(response), probe);
     }
 }

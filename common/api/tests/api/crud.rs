@@ -1,19 +1,19 @@
-//! Create, read, replace, delete; what the answers look like.
+//! Create, read, update and delete, and the format of responses.
 
 use serde_json::json;
 use torii_resource::kinds::Dataplane;
 
-use crate::rig::{Rig, empty};
+use crate::fixture::{Fixture, empty};
 
 pub(crate) const GATEWAY: &str = r#"{"type":"MeshGateway","mesh":"default","name":"edge","selectors":[{"match":{"kuma.io/service":"edge"}}],"conf":{"listeners":[{"port":8080,"protocol":"HTTP"}]}}"#;
 pub(crate) const PATH: &str = "/meshes/default/meshgateways/edge";
 
 #[tokio::test]
-async fn a_resource_is_created_read_replaced_and_deleted() {
-    let rig = Rig::global().await;
-    let created = rig.put(PATH, GATEWAY).await;
+async fn resource_is_created_read_replaced_and_deleted() {
+    let fixture = Fixture::global().await;
+    let created = fixture.put(PATH, GATEWAY).await;
     assert_eq!((created.status.as_u16(), created.text()), (201, "{}\n"));
-    let first = rig.revision();
+    let first = fixture.revision();
     assert_eq!(
         created.header("x-torii-revision"),
         Some(first.to_string().as_str())
@@ -23,7 +23,7 @@ async fn a_resource_is_created_read_replaced_and_deleted() {
         Some(format!("\"{first}\"").as_str())
     );
 
-    let got = rig.get(PATH).await;
+    let got = fixture.get(PATH).await;
     assert_eq!(got.status, 200);
     assert_eq!(got.header("etag"), created.header("etag"));
     let document = got.json();
@@ -33,138 +33,144 @@ async fn a_resource_is_created_read_replaced_and_deleted() {
     assert_eq!(document["conf"]["listeners"][0]["port"], 8080);
     assert_eq!(document["creationTime"], document["modificationTime"]);
 
-    let replaced = rig.put(PATH, &GATEWAY.replace("8080", "8081")).await;
+    let replaced = fixture.put(PATH, &GATEWAY.replace("8080", "8081")).await;
     assert_eq!((replaced.status.as_u16(), replaced.text()), (200, "{}\n"));
-    assert_eq!(rig.revision(), first + 1);
+    assert_eq!(fixture.revision(), first + 1);
 
-    let deleted = rig.delete(PATH).await;
+    let deleted = fixture.delete(PATH).await;
     assert_eq!((deleted.status.as_u16(), deleted.text()), (200, "{}\n"));
-    let gone = rig.delete(PATH).await;
-    assert_eq!(gone.status, 404);
-    assert_eq!(gone.json()["title"], "Could not delete a resource");
-    assert_eq!(rig.get(PATH).await.status, 404);
+    let missing = fixture.delete(PATH).await;
+    assert_eq!(missing.status, 404);
+    assert_eq!(missing.json()["title"], "Could not delete a resource");
+    assert_eq!(fixture.get(PATH).await.status, 404);
 }
 
 #[tokio::test]
-async fn the_same_again_changes_nothing() {
-    let rig = Rig::global().await;
-    rig.put(PATH, GATEWAY).await;
-    let before = rig.revision();
-    let again = rig.put(PATH, GATEWAY).await;
+async fn identical_put_creates_no_revision() {
+    let fixture = Fixture::global().await;
+    fixture.put(PATH, GATEWAY).await;
+    let before = fixture.revision();
+    let again = fixture.put(PATH, GATEWAY).await;
     assert_eq!(again.status, 200);
-    assert_eq!(rig.revision(), before);
+    assert_eq!(fixture.revision(), before);
     assert_eq!(again.header("etag"), Some(format!("\"{before}\"").as_str()));
 }
 
 #[tokio::test]
-async fn what_a_get_shows_can_be_put_back() {
-    let rig = Rig::global().await;
-    rig.put(PATH, GATEWAY).await;
-    let shown = rig.get(PATH).await;
-    let before = rig.revision();
-    assert_eq!(rig.put(PATH, shown.text()).await.status, 200);
-    assert_eq!(rig.revision(), before, "nothing changed");
+async fn get_response_can_be_put_back_unchanged() {
+    let fixture = Fixture::global().await;
+    fixture.put(PATH, GATEWAY).await;
+    let fetched = fixture.get(PATH).await;
+    let before = fixture.revision();
+    assert_eq!(fixture.put(PATH, fetched.text()).await.status, 200);
+    assert_eq!(fixture.revision(), before, "nothing changed");
 }
 
 #[tokio::test]
-async fn a_missing_mesh_is_404_with_its_own_title() {
-    let rig = Rig::global().await;
+async fn missing_mesh_returns_404_with_mesh_title() {
+    let fixture = Fixture::global().await;
     let path = "/meshes/nomesh/meshgateways/edge";
     let body = GATEWAY.replace("\"default\"", "\"nomesh\"");
-    for answer in [
-        rig.get(path).await,
-        rig.get("/meshes/nomesh/meshgateways").await,
-        rig.put(path, &body).await,
-        rig.delete(path).await,
+    for response in [
+        fixture.get(path).await,
+        fixture.get("/meshes/nomesh/meshgateways").await,
+        fixture.put(path, &body).await,
+        fixture.delete(path).await,
     ] {
-        assert_eq!(answer.status, 404);
-        assert_eq!(answer.json()["title"], "Failed to retrieve Mesh");
-        assert_eq!(answer.json()["detail"], "Not found");
+        assert_eq!(response.status, 404);
+        assert_eq!(response.json()["title"], "Failed to retrieve Mesh");
+        assert_eq!(response.json()["detail"], "Not found");
     }
-    let mesh = rig.get("/meshes/nomesh").await;
+    let mesh = fixture.get("/meshes/nomesh").await;
     assert_eq!(mesh.json()["title"], "Could not retrieve a resource");
 }
 
 #[tokio::test]
-async fn both_spellings_of_a_path_and_a_trailing_slash_are_served() {
-    let rig = Rig::global().await;
+async fn path_aliases_and_trailing_slash_are_served() {
+    let fixture = Fixture::global().await;
     let secret = r#"{"type":"GlobalSecret","name":"s","data":"YQ=="}"#;
-    assert_eq!(rig.put("/globalsecrets/s", secret).await.status, 201);
+    assert_eq!(fixture.put("/globalsecrets/s", secret).await.status, 201);
     for path in [
         "/global-secrets/s",
         "/globalsecrets/s",
         "/globalsecrets/s/",
         "/globalsecrets/s/?x=1",
     ] {
-        assert_eq!(rig.get(path).await.json()["data"], "YQ==", "{path}");
+        assert_eq!(fixture.get(path).await.json()["data"], "YQ==", "{path}");
     }
 }
 
 #[tokio::test]
-async fn the_kubernetes_form_is_served_on_request() {
-    let rig = Rig::global().await;
-    rig.put(PATH, GATEWAY).await;
+async fn format_parameter_returns_kubernetes_object() {
+    let fixture = Fixture::global().await;
+    fixture.put(PATH, GATEWAY).await;
     for format in ["k8s", "kubernetes"] {
-        let object = rig.get(&format!("{PATH}?format={format}")).await.json();
+        let object = fixture.get(&format!("{PATH}?format={format}")).await.json();
         assert_eq!(object["apiVersion"], "kuma.io/v1alpha1");
         assert_eq!(object["mesh"], "default");
         assert_eq!(object["spec"]["conf"]["listeners"][0]["port"], 8080);
     }
-    let other = rig.get(&format!("{PATH}?format=xx")).await;
+    let other = fixture.get(&format!("{PATH}?format=xx")).await;
     assert_eq!(other.status, 400);
     assert_eq!(other.fields(), [""]);
 }
 
 #[tokio::test]
-async fn a_mesh_with_dataplanes_stays_and_another_takes_everything_along() {
-    let rig = Rig::global().await;
-    rig.put("/meshes/demo", r#"{"type":"Mesh","name":"demo"}"#)
+async fn mesh_delete_cascades_unless_mesh_has_dataplanes() {
+    let fixture = Fixture::global().await;
+    fixture
+        .put("/meshes/demo", r#"{"type":"Mesh","name":"demo"}"#)
         .await;
-    rig.put(
-        "/meshes/demo/meshgateways/edge",
-        &GATEWAY.replace("\"default\"", "\"demo\""),
-    )
-    .await;
-    rig.put(
-        "/meshes/demo/secrets/s",
-        r#"{"type":"Secret","mesh":"demo","name":"s","data":"YQ=="}"#,
-    )
-    .await;
+    fixture
+        .put(
+            "/meshes/demo/meshgateways/edge",
+            &GATEWAY.replace("\"default\"", "\"demo\""),
+        )
+        .await;
+    fixture
+        .put(
+            "/meshes/demo/secrets/s",
+            r#"{"type":"Secret","mesh":"demo","name":"s","data":"YQ=="}"#,
+        )
+        .await;
     let proxy = empty::<Dataplane>("default", "d");
-    rig.store(
-        proxy,
-        &[("kuma.io/origin", "zone"), ("kuma.io/zone", "east")],
-    )
-    .await;
+    fixture
+        .store(
+            proxy,
+            &[("kuma.io/origin", "zone"), ("kuma.io/zone", "east")],
+        )
+        .await;
 
-    let refused = rig.delete("/meshes/default").await;
-    assert_eq!(refused.status, 400);
-    assert_eq!(refused.fields(), ["mesh"]);
-    assert_eq!(rig.delete("/meshes/demo").await.status, 200);
-    assert!(rig.stored("MeshGateway", "demo", "edge").is_none());
-    assert!(rig.stored("Secret", "demo", "s").is_none());
-    assert!(rig.stored("Mesh", "", "default").is_some());
+    let rejected = fixture.delete("/meshes/default").await;
+    assert_eq!(rejected.status, 400);
+    assert_eq!(rejected.fields(), ["mesh"]);
+    assert_eq!(fixture.delete("/meshes/demo").await.status, 200);
+    assert!(fixture.stored("MeshGateway", "demo", "edge").is_none());
+    assert!(fixture.stored("Secret", "demo", "s").is_none());
+    assert!(fixture.stored("Mesh", "", "default").is_some());
 }
 
 #[tokio::test]
-async fn deleting_a_zone_removes_what_came_from_it() {
-    let rig = Rig::global().await;
-    rig.put("/zones/east", r#"{"type":"Zone","name":"east"}"#)
+async fn zone_delete_removes_its_synced_resources() {
+    let fixture = Fixture::global().await;
+    fixture
+        .put("/zones/east", r#"{"type":"Zone","name":"east"}"#)
         .await;
     for (name, zone) in [("a", "east"), ("b", "west")] {
         let proxy = empty::<Dataplane>("default", name);
-        rig.store(proxy, &[("kuma.io/origin", "zone"), ("kuma.io/zone", zone)])
+        fixture
+            .store(proxy, &[("kuma.io/origin", "zone"), ("kuma.io/zone", zone)])
             .await;
     }
-    assert_eq!(rig.delete("/zones/east").await.status, 200);
-    assert!(rig.stored("Dataplane", "default", "a").is_none());
-    assert!(rig.stored("Dataplane", "default", "b").is_some());
+    assert_eq!(fixture.delete("/zones/east").await.status, 200);
+    assert!(fixture.stored("Dataplane", "default", "a").is_none());
+    assert!(fixture.stored("Dataplane", "default", "b").is_some());
 }
 
 #[tokio::test]
-async fn system_documents_satisfy_kumactl() {
-    let rig = Rig::global().await;
-    let index = rig.get("/").await.json();
+async fn system_endpoints_have_fields_kumactl_needs() {
+    let fixture = Fixture::global().await;
+    let index = fixture.get("/").await.json();
     for key in [
         "hostname",
         "tagline",
@@ -180,7 +186,7 @@ async fn system_documents_satisfy_kumactl() {
         (&index["product"], &index["tagline"]),
         (&json!("Kuma"), &json!("Kuma"))
     );
-    let kinds = rig.get("/_resources").await.json();
+    let kinds = fixture.get("/_resources").await.json();
     let gateway = kinds["resources"]
         .as_array()
         .unwrap()
@@ -194,14 +200,14 @@ async fn system_documents_satisfy_kumactl() {
                "singularDisplayName": "Mesh Gateway"})
     );
     assert_eq!(
-        rig.get("/who-am-i").await.json()["name"],
+        fixture.get("/who-am-i").await.json()["name"],
         "mesh-system:admin"
     );
-    assert_eq!(rig.get("/config").await.json()["mode"], "global");
+    assert_eq!(fixture.get("/config").await.json()["mode"], "global");
     for path in ["/versions", "/nope", "/meshes/default/nope", "/configs"] {
-        let answer = rig.get(path).await;
+        let response = fixture.get(path).await;
         assert_eq!(
-            (answer.status.as_u16(), answer.text()),
+            (response.status.as_u16(), response.text()),
             (404, "404: Page Not Found"),
             "{path}"
         );
@@ -209,8 +215,8 @@ async fn system_documents_satisfy_kumactl() {
 }
 
 #[tokio::test]
-async fn the_http_layer_answers_in_plain_text() {
-    let rig = Rig::global().await;
+async fn unsupported_method_returns_405_with_allow_header() {
+    let fixture = Fixture::global().await;
     for (method, path, allow) in [
         ("POST", "/meshes/default/meshgateways", "GET"),
         ("PATCH", PATH, "PUT, DELETE, GET"),
@@ -219,37 +225,40 @@ async fn the_http_layer_answers_in_plain_text() {
         ("PUT", "/", "GET"),
         ("GET", "/tokens/user", "POST"),
     ] {
-        let answer = rig.call(method, path, None).await;
-        assert_eq!(answer.status, 405, "{method} {path}");
-        assert_eq!(answer.header("allow"), Some(allow), "{method} {path}");
+        let response = fixture.call(method, path, None).await;
+        assert_eq!(response.status, 405, "{method} {path}");
+        assert_eq!(response.header("allow"), Some(allow), "{method} {path}");
     }
 }
 
 #[tokio::test]
-async fn a_stale_read_is_answered_from_this_node() {
-    let rig = Rig::global().await;
-    rig.put(PATH, GATEWAY).await;
+async fn consistency_parameter_accepts_stale_and_rejects_unknown() {
+    let fixture = Fixture::global().await;
+    fixture.put(PATH, GATEWAY).await;
     assert_eq!(
-        rig.get(&format!("{PATH}?consistency=stale")).await.status,
+        fixture
+            .get(&format!("{PATH}?consistency=stale"))
+            .await
+            .status,
         200
     );
-    let wrong = rig.get(&format!("{PATH}?consistency=maybe")).await;
-    assert_eq!(wrong.fields(), ["consistency"]);
+    let invalid = fixture.get(&format!("{PATH}?consistency=maybe")).await;
+    assert_eq!(invalid.fields(), ["consistency"]);
 }
 
 #[tokio::test]
-async fn a_store_that_stopped_is_503_and_still_answers_stale_reads() {
-    let rig = Rig::global().await;
-    rig.put(PATH, GATEWAY).await;
-    rig.api.store.shutdown().await;
-    for answer in [
-        rig.get(PATH).await,
-        rig.put(PATH, &GATEWAY.replace("8080", "8081")).await,
-        rig.delete(PATH).await,
+async fn stopped_store_returns_503_but_serves_stale_reads() {
+    let fixture = Fixture::global().await;
+    fixture.put(PATH, GATEWAY).await;
+    fixture.api.store.shutdown().await;
+    for response in [
+        fixture.get(PATH).await,
+        fixture.put(PATH, &GATEWAY.replace("8080", "8081")).await,
+        fixture.delete(PATH).await,
     ] {
-        assert_eq!(answer.status, 503, "{}", answer.text());
-        assert_eq!(answer.json()["title"], "Service unavailable");
+        assert_eq!(response.status, 503, "{}", response.text());
+        assert_eq!(response.json()["title"], "Service unavailable");
     }
-    let stale = rig.get(&format!("{PATH}?consistency=stale")).await;
+    let stale = fixture.get(&format!("{PATH}?consistency=stale")).await;
     assert_eq!(stale.status, 200);
 }

@@ -1,22 +1,23 @@
-//! Bad input: refused with the field's path and the reason, nothing stored.
+//! Invalid input is rejected with a field path and a reason, and nothing is stored.
 
 use axum::body::Body;
 use http::{Request, header};
 
 use crate::crud::{GATEWAY, PATH};
-use crate::rig::{Rig, admin, request};
+use crate::fixture::{Fixture, admin, request};
 
 const ROUTE: &str = "/meshes/default/meshgatewayroutes/r";
 const SPACE: &str = " ";
 
-/// Faults, each with the path it is sent to, the body, and the field that the answer must name.
-fn table() -> Vec<(&'static str, String, String, &'static str)> {
+/// Returns the invalid cases: description, request path, body, and the field that the error must
+/// name.
+fn invalid_cases() -> Vec<(&'static str, String, String, &'static str)> {
     let long = "a".repeat(254);
-    let gateway = |what: &str, with: &str| GATEWAY.replace(what, with);
+    let gateway = |from: &str, to: &str| GATEWAY.replace(from, to);
     vec![
         ("unknown field", PATH.into(), gateway("\"conf\":", "\"confg\":"), "confg"),
         (
-            "unknown field inside",
+            "unknown nested field",
             PATH.into(),
             gateway("\"port\":8080", "\"port\":8080,\"prot\":1"),
             "conf.listeners[0].prot",
@@ -32,13 +33,13 @@ fn table() -> Vec<(&'static str, String, String, &'static str)> {
         ("port of another type", PATH.into(), gateway("8080", "\"a\""), "conf.listeners[0].port"),
         ("unknown enum value", PATH.into(), gateway("HTTP", "NOPE"), "conf.listeners[0].protocol"),
         (
-            "too long name",
+            "name too long",
             format!("/meshes/default/meshgateways/{long}"),
             gateway("\"name\":\"edge\"", &format!("\"name\":\"{long}\"")),
             "name",
         ),
         (
-            "name with capitals",
+            "uppercase name",
             "/meshes/default/meshgateways/X_y".into(),
             gateway("\"name\":\"edge\"", "\"name\":\"X_y\""),
             "name",
@@ -49,7 +50,7 @@ fn table() -> Vec<(&'static str, String, String, &'static str)> {
         ("unknown type", PATH.into(), gateway("MeshGateway", "Nope"), "type"),
         ("no type", PATH.into(), gateway("\"type\":\"MeshGateway\",", ""), "type"),
         (
-            "origin of a zone at the global",
+            "zone origin on the global control plane",
             PATH.into(),
             gateway("\"conf\":", "\"labels\":{\"kuma.io/origin\":\"zone\"},\"conf\":"),
             "labels[\"kuma.io/origin\"]",
@@ -64,7 +65,7 @@ fn table() -> Vec<(&'static str, String, String, &'static str)> {
             "conf.http.rules[0].matches[0].value",
         ),
         (
-            "a mesh's name that is too long",
+            "mesh name too long",
             format!("/meshes/{}", "m".repeat(64)),
             format!("{{\"type\":\"Mesh\",\"name\":\"{}\"}}", "m".repeat(64)),
             "name",
@@ -73,62 +74,62 @@ fn table() -> Vec<(&'static str, String, String, &'static str)> {
 }
 
 #[tokio::test]
-async fn every_bad_document_is_refused_by_field_and_nothing_is_stored() {
-    let rig = Rig::global().await;
-    let before = rig.revision();
-    for (what, path, body, field) in table() {
-        let answer = rig.put(&path, &body).await;
-        assert_eq!(answer.status, 400, "{what}: {}", answer.text());
+async fn invalid_documents_are_rejected_by_field_and_not_stored() {
+    let fixture = Fixture::global().await;
+    let before = fixture.revision();
+    for (case, path, body, field) in invalid_cases() {
+        let response = fixture.put(&path, &body).await;
+        assert_eq!(response.status, 400, "{case}: {}", response.text());
         assert!(
-            answer.fields().iter().any(|found| found == field),
-            "{what}: {}",
-            answer.text()
+            response.fields().iter().any(|found| found == field),
+            "{case}: {}",
+            response.text()
         );
-        let document = answer.json();
-        assert_eq!(document["type"], "/std-errors", "{what}");
-        assert_eq!(document["details"], document["detail"], "{what}");
+        let document = response.json();
+        assert_eq!(document["type"], "/std-errors", "{case}");
+        assert_eq!(document["details"], document["detail"], "{case}");
         assert_eq!(
             document["causes"][0]["field"], document["invalid_parameters"][0]["field"],
-            "{what}"
+            "{case}"
         );
         assert!(
             !document["invalid_parameters"][0]["reason"]
                 .as_str()
                 .unwrap()
                 .is_empty(),
-            "{what}"
+            "{case}"
         );
     }
-    assert_eq!(rig.revision(), before, "something was stored");
+    assert_eq!(fixture.revision(), before, "something was stored");
 }
 
 #[tokio::test]
-async fn a_body_that_is_no_json_is_refused_in_kumas_words() {
-    let rig = Rig::global().await;
+async fn non_json_body_is_rejected_with_kuma_message() {
+    let fixture = Fixture::global().await;
     for body in ["{", "", "type: MeshGateway", "[]", "null", SPACE] {
-        let answer = rig.put(PATH, body).await;
-        assert_eq!(answer.status, 400, "{body:?}: {}", answer.text());
+        let response = fixture.put(PATH, body).await;
+        assert_eq!(response.status, 400, "{body:?}: {}", response.text());
         assert!(
-            answer.text().contains("MeshGateway") || answer.text().contains("type"),
+            response.text().contains("MeshGateway") || response.text().contains("type"),
             "{body:?}"
         );
     }
-    assert!(rig.stored("MeshGateway", "default", "edge").is_none());
+    assert!(fixture.stored("MeshGateway", "default", "edge").is_none());
 }
 
 #[tokio::test]
-async fn all_errors_of_a_document_come_at_once() {
-    let rig = Rig::global().await;
+async fn all_field_errors_are_reported_together() {
+    let fixture = Fixture::global().await;
     let body = r#"{"type":"MeshGateway","mesh":"default","name":"edge","selectors":[],
                    "conf":{"listeners":[{"port":0,"protocol":"HTTP"}]}}"#;
-    let fields = rig.put(PATH, body).await.fields();
+    let fields = fixture.put(PATH, body).await.fields();
     assert_eq!(fields, ["selectors", "conf.listeners[0].port"]);
 }
 
 #[tokio::test]
-async fn only_json_is_taken_and_given() {
-    let rig = Rig::global().await;
-    let answer = rig
+async fn only_json_is_accepted_and_returned() {
+    let fixture = Fixture::global().await;
+    let response = fixture
         .send(request(
             "PUT",
             PATH,
@@ -137,41 +138,42 @@ async fn only_json_is_taken_and_given() {
         ))
         .await;
     assert_eq!(
-        (answer.status.as_u16(), answer.text()),
+        (response.status.as_u16(), response.text()),
         (415, "415: Unsupported Media Type")
     );
-    let answer = rig
+    let response = fixture
         .send(request("PUT", PATH, Some(GATEWAY), &[("content-type", "")]))
         .await;
-    assert_eq!(answer.status, 415);
+    assert_eq!(response.status, 415);
     let charset = [("content-type", "application/json; charset=utf-8")];
     assert_eq!(
-        rig.send(request("PUT", PATH, Some(GATEWAY), &charset))
+        fixture
+            .send(request("PUT", PATH, Some(GATEWAY), &charset))
             .await
             .status,
         201
     );
-    let answer = rig
+    let response = fixture
         .send(request("GET", PATH, None, &[("accept", "text/yaml")]))
         .await;
-    assert_eq!(answer.status, 406);
+    assert_eq!(response.status, 406);
     assert_eq!(
-        answer.text(),
+        response.text(),
         "406: Not Acceptable\n\nAvailable representations: application/json"
     );
 }
 
 #[tokio::test]
-async fn a_body_above_ten_mebibytes_is_413() {
-    let rig = Rig::global().await;
+async fn body_over_10_mib_returns_413() {
+    let fixture = Fixture::global().await;
     let body = format!("{}{}", GATEWAY, " ".repeat(10 * 1024 * 1024));
     let sent = Request::put(PATH)
         .header(header::AUTHORIZATION, format!("Bearer {}", admin()))
         .header(header::CONTENT_TYPE, "application/json")
         .body(Body::from(body))
         .unwrap();
-    let answer = rig.send(sent).await;
-    assert_eq!(answer.status, 413);
-    assert_eq!(answer.json()["status"], 413);
-    assert!(rig.stored("MeshGateway", "default", "edge").is_none());
+    let response = fixture.send(sent).await;
+    assert_eq!(response.status, 413);
+    assert_eq!(response.json()["status"], 413);
+    assert!(fixture.stored("MeshGateway", "default", "edge").is_none());
 }

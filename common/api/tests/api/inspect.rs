@@ -1,4 +1,4 @@
-//! Answers that a real `kumactl inspect` got from its Kuma, against ours: the same facts in the same places.
+//! Compares the inspect endpoints with the responses that a real `kumactl inspect` got from Kuma.
 
 use std::sync::Arc;
 
@@ -10,10 +10,10 @@ use torii_resource::policy::AttachmentPoint;
 use torii_resource::registry::KINDS;
 use torii_resource::{Resource, Stamp};
 
-use crate::replay::{lines, recordings, seed, timeless};
-use crate::rig::{Rig, request};
+use crate::fixture::{Fixture, request};
+use crate::replay::{lines, recordings, seed, without_timestamps};
 
-/// Kinds whose effect is compared.
+/// Policy kinds whose matching is compared.
 const POLICIES: [&str; 7] = [
     "/timeouts/",
     "/retries/",
@@ -24,10 +24,10 @@ const POLICIES: [&str; 7] = [
     "/fault-injections/",
 ];
 
-/// The recorded site: a gateway in each of two connected zones.
-struct Site;
+/// The recorded deployment: two connected zones with one gateway each.
+struct RecordedZones;
 
-impl InsightSnapshot for Site {
+impl InsightSnapshot for RecordedZones {
     fn zones(&self) -> Vec<ReportedZone> {
         let zone = |name: &str| ReportedZone {
             name: name.to_owned(),
@@ -55,18 +55,17 @@ fn gateway(zone: &str, state: ProxyState) -> ReportedProxy {
     }
 }
 
-/// Online by Kuma's rule (control-plane-api §6.2).
+/// Returns whether an insight is online by Kuma's rule (control-plane-api §6.2).
 fn is_online(insight: &Value) -> bool {
     let subscriptions = insight["subscriptions"].as_array();
-    subscriptions
-        .into_iter()
-        .flatten()
-        .any(|one| one["connectTime"].is_string() && one.get("disconnectTime").is_none())
+    subscriptions.into_iter().flatten().any(|subscription| {
+        subscription["connectTime"].is_string() && subscription.get("disconnectTime").is_none()
+    })
 }
 
-/// Facts of an item that are not of the recorded run alone.
-fn facts(item: &Value) -> Value {
-    let mut facts = json!({"name": item["name"], "mesh": item["mesh"], "type": item["type"]});
+/// Returns the fields of an item that do not vary between runs.
+fn stable_fields(item: &Value) -> Value {
+    let mut stable = json!({"name": item["name"], "mesh": item["mesh"], "type": item["type"]});
     let fields: &[&str] = match item["type"].as_str() {
         Some("DataplaneOverview") => &["labels", "dataplane"],
         Some("ZoneOverview") => &["zone"],
@@ -75,45 +74,50 @@ fn facts(item: &Value) -> Value {
         _ => &["dataplane"],
     };
     for field in fields {
-        facts[*field] = item[*field].clone();
+        stable[*field] = item[*field].clone();
     }
     for field in ["dataplaneInsight", "zoneInsight"] {
-        facts[field] = is_online(&item[field]).into();
+        stable[field] = is_online(&item[field]).into();
     }
-    facts
+    stable
 }
 
 #[tokio::test]
-async fn kumactl_inspect_finds_the_facts_that_its_kuma_gave() {
-    let Some(folder) = recordings() else { return };
-    let mut before = lines(folder.join("rest/rest.jsonl"));
-    for command in lines(folder.join("kumactl/get.jsonl")) {
+async fn inspect_matches_recorded_kuma_responses() {
+    let Some(dir) = recordings() else { return };
+    let mut before = lines(dir.join("rest/rest.jsonl"));
+    for command in lines(dir.join("kumactl/get.jsonl")) {
         before.extend(command["http"].as_array().unwrap().iter().cloned());
     }
-    let own = routes().with(InsightSource(Arc::new(Site)));
-    let rig = Rig::global().await.with_routes(own);
-    seed(&rig, &before, "global").await;
-    for command in lines(folder.join("kumactl/apply.jsonl")) {
+    let extra = routes().with_extension(InsightSource(Arc::new(RecordedZones)));
+    let fixture = Fixture::global().await.with_routes(extra);
+    seed(&fixture, &before, "global").await;
+    for command in lines(dir.join("kumactl/apply.jsonl")) {
         for exchange in command["http"].as_array().unwrap() {
             let path = exchange["path"].as_str().unwrap();
             let policy = POLICIES.iter().any(|kind| path.contains(kind));
             if exchange["to"] == "global" && exchange["method"] == "PUT" && policy {
-                rig.put(path, exchange["request_body"].as_str().unwrap())
+                fixture
+                    .put(path, exchange["request_body"].as_str().unwrap())
                     .await;
             }
         }
     }
     let mut compared = 0;
-    for command in lines(folder.join("kumactl/inspect.jsonl")) {
+    for command in lines(dir.join("kumactl/inspect.jsonl")) {
         for exchange in command["http"].as_array().unwrap() {
             let path = exchange["path"].as_str().unwrap();
-            let governs =
+            let is_policy =
                 POLICIES.iter().any(|kind| path.contains(kind)) || path.ends_with("/policies");
-            if exchange["to"] == "global" && governs && exchange["status"] == 200 {
-                let answer = rig.get(path).await;
+            if exchange["to"] == "global" && is_policy && exchange["status"] == 200 {
+                let response = fixture.get(path).await;
                 let recorded = exchange["response_body"].as_str().unwrap();
                 let recorded: Value = serde_json::from_str(recorded).unwrap();
-                assert_eq!(timeless(&answer.json()), timeless(&recorded), "{path}");
+                assert_eq!(
+                    without_timestamps(&response.json()),
+                    without_timestamps(&recorded),
+                    "{path}"
+                );
                 compared += 1;
                 continue;
             }
@@ -121,25 +125,29 @@ async fn kumactl_inspect_finds_the_facts_that_its_kuma_gave() {
             if exchange["to"] != "global" || !lists.iter().any(|list| path.contains(list)) {
                 continue;
             }
-            let answer = rig.send(request("GET", path, None, &[])).await;
-            assert_eq!(answer.status, 200, "{path}: {}", answer.text());
+            let response = fixture.send(request("GET", path, None, &[])).await;
+            assert_eq!(response.status, 200, "{path}: {}", response.text());
             let recorded: Value =
                 serde_json::from_str(exchange["response_body"].as_str().unwrap()).unwrap();
-            let ours = answer.json();
+            let actual = response.json();
             for item in recorded["items"].as_array().unwrap() {
-                // What other commands had written before.
+                // Created by other commands earlier in the recording.
                 if ["demo", "ext", "north"]
                     .iter()
                     .any(|other| item["name"] == **other)
                 {
                     continue;
                 }
-                let ours = ours["items"].as_array().unwrap().iter().map(facts);
-                let ours: Vec<_> = ours.collect();
+                let actual = actual["items"]
+                    .as_array()
+                    .unwrap()
+                    .iter()
+                    .map(stable_fields);
+                let actual: Vec<_> = actual.collect();
                 assert!(
-                    ours.contains(&facts(item)),
-                    "{path}: {:#}\n{ours:#?}",
-                    facts(item)
+                    actual.contains(&stable_fields(item)),
+                    "{path}: {:#}\n{actual:#?}",
+                    stable_fields(item)
                 );
                 compared += 1;
             }
@@ -148,17 +156,17 @@ async fn kumactl_inspect_finds_the_facts_that_its_kuma_gave() {
     assert!(compared > 30, "only {compared} items were compared");
 }
 
-/// A global whose zone has this gateway.
-struct Lost(ReportedZone);
+/// Reports a single zone.
+struct SingleZone(ReportedZone);
 
-impl InsightSnapshot for Lost {
+impl InsightSnapshot for SingleZone {
     fn zones(&self) -> Vec<ReportedZone> {
         vec![self.0.clone()]
     }
 }
 
 #[tokio::test]
-async fn nobody_is_online_of_whom_nothing_is_heard() {
+async fn proxy_is_online_only_while_reported_connected() {
     let dataplane = json!({
         "networking": {
             "address": "10.0.0.1",
@@ -168,9 +176,9 @@ async fn nobody_is_online_of_whom_nothing_is_heard() {
     for (connected, state, online) in [
         (Some(true), ProxyState::Acknowledged, true),
         (Some(true), ProxyState::Rejected, true),
-        (Some(true), ProxyState::Missing, false),
+        (Some(true), ProxyState::Disconnected, false),
         (Some(false), ProxyState::Unknown, false),
-        // The zone itself says it, while its global is away.
+        // A zone reports its own proxy while it is disconnected from the global control plane.
         (Some(false), ProxyState::Acknowledged, true),
         (None, ProxyState::Unknown, false),
     ] {
@@ -181,56 +189,56 @@ async fn nobody_is_online_of_whom_nothing_is_heard() {
             proxies: vec![gateway("east", state)],
             ..ReportedZone::default()
         };
-        let own = routes().with(InsightSource(Arc::new(Lost(zone))));
-        let rig = Rig::zone().await.with_routes(own);
+        let extra = routes().with_extension(InsightSource(Arc::new(SingleZone(zone))));
+        let fixture = Fixture::zone().await.with_routes(extra);
         let mut document = dataplane.clone();
         document["type"] = "Dataplane".into();
         document["mesh"] = "default".into();
         document["name"] = "gw-east".into();
         let path = "/meshes/default/dataplanes/gw-east";
-        let written = rig.put(path, &document.to_string()).await;
+        let written = fixture.put(path, &document.to_string()).await;
         assert_eq!(written.status, 201, "{}", written.text());
-        let shown = rig.get(&format!("{path}/_overview")).await.json();
-        assert_eq!(is_online(&shown["dataplaneInsight"]), online, "{shown:#}");
-        let mesh = rig.get("/mesh-insights/default").await.json();
+        let body = fixture.get(&format!("{path}/_overview")).await.json();
+        assert_eq!(is_online(&body["dataplaneInsight"]), online, "{body:#}");
+        let mesh = fixture.get("/mesh-insights/default").await.json();
         let counted = usize::from(online);
         assert_eq!(
             mesh["dataplanes"]["online"].as_u64().unwrap_or(0),
             counted as u64
         );
-        let zones = rig.get("/zones/_overview").await.json();
+        let zones = fixture.get("/zones/_overview").await.json();
         let insight = &zones["items"][0]["zoneInsight"];
         assert_eq!(is_online(insight), connected == Some(true), "{zones:#}");
     }
 }
 
 #[tokio::test]
-async fn a_proxy_that_has_gone_was_connected_until_then_and_not_in_1970() {
-    let gone = ReportedProxy {
+async fn disconnected_proxy_connect_time_falls_back_to_disconnect_time() {
+    let disconnected = ReportedProxy {
         connected_since_unix_ms: 0,
-        away_since_unix_ms: 1_800_000_000_000,
-        ..gateway("east", ProxyState::Missing)
+        disconnected_since_unix_ms: 1_800_000_000_000,
+        ..gateway("east", ProxyState::Disconnected)
     };
     let zone = ReportedZone {
         name: "east".to_owned(),
         connected: Some(true),
-        proxies: vec![gone],
+        proxies: vec![disconnected],
         ..ReportedZone::default()
     };
-    let own = routes().with(InsightSource(Arc::new(Lost(zone))));
-    let rig = Rig::global().await.with_routes(own);
+    let extra = routes().with_extension(InsightSource(Arc::new(SingleZone(zone))));
+    let fixture = Fixture::global().await.with_routes(extra);
     let proxy = "{type: Dataplane, mesh: default, name: gw-east, labels: {kuma.io/zone: east}, networking: {address: 10.0.0.4}}";
-    store(&rig, proxy).await;
-    let shown = rig
+    store(&fixture, proxy).await;
+    let body = fixture
         .get("/meshes/default/dataplanes/gw-east/_overview")
         .await;
-    let shown = &shown.json()["dataplaneInsight"]["subscriptions"][0];
+    let body = &body.json()["dataplaneInsight"]["subscriptions"][0];
     for field in ["connectTime", "disconnectTime"] {
-        assert_eq!(shown[field], "2027-01-15T08:00:00Z", "{shown:#}");
+        assert_eq!(body[field], "2027-01-15T08:00:00Z", "{body:#}");
     }
 }
 
-/// A gateway, two applications and one that only asks: what `deploy/examples/policies` are for.
+/// A gateway, a client and a server that the policies in `deploy/examples/policies` select.
 const PROXIES: &str = "type: Dataplane
 name: gateway
 networking: {address: 10.0.0.1, gateway: {type: BUILTIN, tags: {kuma.io/service: edge-gateway}}}
@@ -246,17 +254,17 @@ selectors: [{match: {kuma.io/service: edge-gateway}}]
 conf: {http: {rules: [{matches: [{path: {match: PREFIX, value: /}}], backends: [{destination: {kuma.io/service: backend, kuma.io/protocol: http}}]}]}}
 ---
 type: Dataplane
-name: asking
+name: client
 networking:
   address: 10.0.0.2
   inbound: [{port: 80, servicePort: 8080, tags: {kuma.io/service: edge-gateway}}]
   outbound: [{port: 10001, tags: {kuma.io/service: backend}}]
 ---
 type: Dataplane
-name: asked
+name: server
 networking: {address: 10.0.0.3, inbound: [{port: 80, tags: {kuma.io/service: backend, kuma.io/protocol: http}}]}";
 
-async fn store(rig: &Rig, text: &str) {
+async fn store(fixture: &Fixture, text: &str) {
     for document in universal::parse(text, "test").unwrap() {
         let parsed = document.resource;
         let resource = Resource {
@@ -266,73 +274,74 @@ async fn store(rig: &Rig, text: &str) {
             created: Stamp::default(),
             modified: Stamp::default(),
         };
-        rig.store(resource, &[]).await;
+        fixture.store(resource, &[]).await;
     }
 }
 
-async fn inspected() -> Rig {
-    let rig = Rig::global().await;
-    let rig = rig.with_routes(routes().with(InsightSource(Arc::new(Site))));
-    store(&rig, PROXIES).await;
-    rig
+async fn inspect_fixture() -> Fixture {
+    let fixture = Fixture::global().await;
+    let fixture =
+        fixture.with_routes(routes().with_extension(InsightSource(Arc::new(RecordedZones))));
+    store(&fixture, PROXIES).await;
+    fixture
 }
 
 #[tokio::test]
-async fn an_inbound_that_is_ignored_makes_no_service_worse() {
-    let rig = inspected().await;
+async fn ignored_inbound_does_not_degrade_service() {
+    let fixture = inspect_fixture().await;
     for (state, status) in [("Ignored", "online"), ("NotReady", "partially_degraded")] {
         let proxy = format!(
             "{{type: Dataplane, mesh: default, name: gw-east, labels: {{kuma.io/zone: east}}, networking: {{address: 10.0.0.4, inbound: \
              [{{port: 80, tags: {{kuma.io/service: web}}}}, {{port: 81, state: {state}, tags: {{kuma.io/service: web}}}}]}}}}"
         );
-        store(&rig, &proxy).await;
-        let shown = rig.get("/meshes/default/service-insights/web").await;
-        assert_eq!(shown.json()["status"], status);
+        store(&fixture, &proxy).await;
+        let body = fixture.get("/meshes/default/service-insights/web").await;
+        assert_eq!(body.json()["status"], status);
     }
 }
 
 #[tokio::test]
-async fn every_kind_of_policies_is_shown_at_the_proxies_that_it_governs() {
-    let rig = inspected().await;
-    let folder = concat!(
+async fn every_policy_kind_is_shown_for_matching_proxies() {
+    let fixture = inspect_fixture().await;
+    let dir = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/../../deploy/examples/policies"
     );
-    for file in std::fs::read_dir(folder).unwrap() {
+    for file in std::fs::read_dir(dir).unwrap() {
         let text = std::fs::read_to_string(file.unwrap().path()).unwrap();
-        store(&rig, &text).await;
+        store(&fixture, &text).await;
     }
     for kind in KINDS {
         let descriptor = &kind.descriptor;
         let Some(policy) = kind.policy else { continue };
-        // It gives names, at which Kuma shows nothing.
+        // VirtualOutbound only defines hostnames, and Kuma shows no attachment for it.
         if descriptor.name == "VirtualOutbound" {
             continue;
         }
-        let view = rig.api.store.view();
+        let view = fixture.api.store.view();
         let mut examples = view.list_in(descriptor.name, "default");
         let example = examples.next().expect(descriptor.name);
         let path = format!(
             "/meshes/default/{}/{}/dataplanes",
             descriptor.plural, example.key.name
         );
-        let shown = rig.get(&path).await.json();
-        let shown: Vec<&str> = shown["items"]
+        let matched = fixture.get(&path).await.json();
+        let matched: Vec<&str> = matched["items"]
             .as_array()
             .unwrap()
             .iter()
             .map(|item| item["dataplane"]["name"].as_str().unwrap())
             .collect();
-        for side in policy.governs {
-            let proxies: &[&str] = match side {
+        for point in policy.attachment_points {
+            let proxies: &[&str] = match point {
                 AttachmentPoint::Listener => &["gateway"],
-                AttachmentPoint::Sidecar => &["asking", "asked"],
-                AttachmentPoint::Client => &["asking"],
+                AttachmentPoint::Sidecar => &["client", "server"],
+                AttachmentPoint::Client => &["client"],
                 AttachmentPoint::Gateway | AttachmentPoint::External => continue,
             };
             assert!(
-                proxies.iter().any(|proxy| shown.contains(proxy)),
-                "{} governs {side:?}, and is shown only at {shown:?}: name it in inspect/tables.rs",
+                proxies.iter().any(|proxy| matched.contains(proxy)),
+                "{} applies to {point:?} but is shown only for {matched:?}; add it to inspect/tables.rs",
                 descriptor.name
             );
         }
@@ -340,8 +349,8 @@ async fn every_kind_of_policies_is_shown_at_the_proxies_that_it_governs() {
 }
 
 #[tokio::test]
-async fn policies_of_an_application_are_shown_where_kuma_shows_them() {
-    let rig = inspected().await;
+async fn sidecar_policies_use_kuma_attachment_points() {
+    let fixture = inspect_fixture().await;
     let all = "sources: [{match: {kuma.io/service: '*'}}]\ndestinations: [{match: {kuma.io/service: '*'}}]";
     for kind in [
         "FaultInjection",
@@ -350,24 +359,24 @@ async fn policies_of_an_application_are_shown_where_kuma_shows_them() {
         "Timeout",
         "TrafficPermission",
     ] {
-        store(&rig, &format!("type: {kind}\nname: one\n{all}")).await;
+        store(&fixture, &format!("type: {kind}\nname: one\n{all}")).await;
     }
-    store(&rig, &format!("type: RateLimit\nname: two\n{all}")).await;
+    store(&fixture, &format!("type: RateLimit\nname: two\n{all}")).await;
     store(
-        &rig,
+        &fixture,
         "type: TrafficTrace\nname: one\nselectors: [{match: {kuma.io/service: '*'}}]",
     )
     .await;
-    let shown = rig
-        .get("/meshes/default/dataplanes/asking/policies")
+    let body = fixture
+        .get("/meshes/default/dataplanes/client/policies")
         .await
         .json();
-    let items = shown["items"].as_array().unwrap().iter().map(|item| {
+    let items = body["items"].as_array().unwrap().iter().map(|item| {
         let matched = item["matchedPolicies"].as_object().unwrap().iter();
         let matched = matched
             .map(|(kind, policies)| format!("{kind} {}", policies.as_array().unwrap().len()));
-        let place = ["type", "name", "service"].map(|field| item[field].as_str().unwrap_or("-"));
-        (place.join(" "), matched.collect::<Vec<_>>().join(", "))
+        let point = ["type", "name", "service"].map(|field| item[field].as_str().unwrap_or("-"));
+        (point.join(" "), matched.collect::<Vec<_>>().join(", "))
     });
     let expected = [
         ("dataplane - -", "TrafficTrace 1"),
@@ -378,49 +387,53 @@ async fn policies_of_an_application_are_shown_where_kuma_shows_them() {
         ("outbound 127.0.0.1:10001 backend", "RateLimit 1, Timeout 1"),
         ("service backend backend", "Retry 1"),
     ];
-    let expected = expected.map(|(place, policies)| (place.to_owned(), policies.to_owned()));
-    assert_eq!(items.collect::<Vec<_>>(), expected, "{shown:#}");
+    let expected = expected.map(|(point, policies)| (point.to_owned(), policies.to_owned()));
+    assert_eq!(items.collect::<Vec<_>>(), expected, "{body:#}");
 
-    let places = rig
+    let dataplanes = fixture
         .get("/meshes/default/fault-injections/one/dataplanes")
         .await
         .json();
-    let asked = places["items"]
+    let server = dataplanes["items"]
         .as_array()
         .unwrap()
         .iter()
-        .find(|item| item["dataplane"]["name"] == "asked");
+        .find(|item| item["dataplane"]["name"] == "server");
     assert_eq!(
-        asked.unwrap()["attachments"],
+        server.unwrap()["attachments"],
         json!([{"type": "inbound", "name": "10.0.0.3:80:80", "service": "backend"}])
     );
 }
 
-/// `kumactl` 2.4 asks for them with the policies, and fails without an answer.
+/// `kumactl` 2.4 requests the rules together with the policies, and fails without a response.
 #[tokio::test]
-async fn a_proxy_has_no_rules_of_newer_policies() {
-    let rig = inspected().await;
-    let rules = rig.get("/meshes/default/dataplanes/gateway/rules").await;
+async fn rules_endpoint_returns_empty_list() {
+    let fixture = inspect_fixture().await;
+    let rules = fixture
+        .get("/meshes/default/dataplanes/gateway/rules")
+        .await;
     assert_eq!(rules.status, 200, "{}", rules.text());
     assert_eq!(rules.json(), json!({"total": 0, "items": []}));
-    let nobody = rig.get("/meshes/default/dataplanes/nobody/rules").await;
-    assert_eq!(nobody.json()["status"], 404);
+    let missing = fixture
+        .get("/meshes/default/dataplanes/missing/rules")
+        .await;
+    assert_eq!(missing.json()["status"], 404);
 }
 
 #[tokio::test]
-async fn a_route_is_shown_at_the_gateways_that_serve_it() {
-    let rig = inspected().await;
+async fn route_lists_gateways_that_serve_it() {
+    let fixture = inspect_fixture().await;
     let served = "{type: MeshGatewayRoute, mesh: default, name: moved, selectors: [{match: {kuma.io/service: edge-gateway}}], conf: \
                   {http: {rules: [{matches: [{path: {match: PREFIX, value: /old}}], filters: [{redirect: {hostname: new.test, statusCode: 301}}]}]}}}";
-    store(&rig, served).await;
+    store(&fixture, served).await;
     store(
-        &rig,
+        &fixture,
         &served
             .replace("moved", "other")
-            .replace("edge-gateway", "nobody"),
+            .replace("edge-gateway", "unmatched"),
     )
     .await;
-    store(&rig, &served.replace("moved", "tcp").replace("http: {rules: [{matches: [{path: {match: PREFIX, value: /old}}], filters: [{redirect: {hostname: new.test, statusCode: 301}}]}]}", "tcp: {rules: [{backends: [{destination: {kuma.io/service: backend}}]}]}")).await;
+    store(&fixture, &served.replace("moved", "tcp").replace("http: {rules: [{matches: [{path: {match: PREFIX, value: /old}}], filters: [{redirect: {hostname: new.test, statusCode: 301}}]}]}", "tcp: {rules: [{backends: [{destination: {kuma.io/service: backend}}]}]}")).await;
     let gateway = json!([{"dataplane": {"mesh": "default", "name": "gateway"}}]);
     for (route, proxies) in [
         ("all", gateway.clone()),
@@ -429,7 +442,7 @@ async fn a_route_is_shown_at_the_gateways_that_serve_it() {
         ("tcp", json!([])),
     ] {
         let path = format!("/meshes/default/meshgatewayroutes/{route}/dataplanes");
-        let shown = rig.get(&path).await.json();
-        assert_eq!(shown["items"], proxies, "{route}");
+        let body = fixture.get(&path).await.json();
+        assert_eq!(body["items"], proxies, "{route}");
     }
 }

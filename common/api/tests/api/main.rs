@@ -1,25 +1,25 @@
-//! The REST API against a real single-node store, called without a socket.
+//! Tests the REST API in process against a real single-node store.
 
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
-    reason = "everything here is a test"
+    reason = "test code"
 )]
 
 mod admin_socket;
 mod authz;
 mod batch;
 mod crud;
+mod fixture;
 mod input;
 mod inspect;
+mod lists;
 mod lockout;
 mod maintenance;
-mod owners;
-mod pages;
-mod private;
+mod redaction;
 mod replay;
-mod rig;
+mod resource_ownership;
 mod tokens;
 mod undo;
 mod watch;

@@ -1,4 +1,5 @@
-//! The requests that a real `kumactl` 2.13.9 made, against us: same status, same documents as its Kuma gave.
+//! Replays the requests of a real `kumactl` 2.13.9 and expects the statuses and bodies that Kuma
+//! returned.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -9,9 +10,9 @@ use torii_resource::format::{self, ReadOptions};
 use torii_resource::{Access, Resource, ResourceKey, Stamp, registry};
 use torii_store::Change;
 
-use crate::rig::{Rig, request};
+use crate::fixture::{Fixture, request};
 
-/// The folder of recordings, if this machine has them.
+/// Returns the recordings directory, if it is available.
 pub(crate) fn recordings() -> Option<PathBuf> {
     Some(torii_testing::shared()?.join("recordings"))
 }
@@ -24,11 +25,11 @@ pub(crate) fn lines(file: PathBuf) -> Vec<Value> {
         .collect()
 }
 
-/// Companions of the recorded global: a connected zone is not deleted.
-struct Connected;
+/// Mimics the recorded global control plane, which does not delete a connected zone.
+struct ConnectedZoneHook;
 
-impl AdmissionHooks for Connected {
-    fn companions(&self, _write: &PlannedWrite<'_>) -> Result<Vec<Change>, Problem> {
+impl AdmissionHooks for ConnectedZoneHook {
+    fn dependent_changes(&self, _write: &PlannedWrite<'_>) -> Result<Vec<Change>, Problem> {
         Ok(Vec::new())
     }
 
@@ -44,8 +45,8 @@ impl AdmissionHooks for Connected {
     }
 }
 
-/// Stores what the recorded control plane had: the items of its recorded lists.
-pub(crate) async fn seed(rig: &Rig, recorded: &[Value], to: &str) {
+/// Stores the items of the recorded list responses from the control plane `to`.
+pub(crate) async fn seed(fixture: &Fixture, recorded: &[Value], to: &str) {
     for exchange in recorded {
         let path = exchange["path"].as_str().unwrap();
         let seeded = ["dataplanes", "meshgateways", "meshgatewayroutes", "zones"];
@@ -74,13 +75,13 @@ pub(crate) async fn seed(rig: &Rig, recorded: &[Value], to: &str) {
                 created: Stamp::default(),
                 modified: Stamp::default(),
             };
-            rig.store(resource, &[]).await;
+            fixture.store(resource, &[]).await;
         }
     }
 }
 
-/// Whether the path is one that we serve: the index, or that of a kind that we have.
-fn served(path: &str) -> bool {
+/// Returns whether Torii serves the path: the index or a registered kind.
+fn is_served(path: &str) -> bool {
     let path = path.split('?').next().unwrap_or(path);
     let segments: Vec<_> = path.trim_matches('/').split('/').collect();
     let kind = match segments.as_slice() {
@@ -91,17 +92,17 @@ fn served(path: &str) -> bool {
     registry::by_plural(kind).is_some_and(|kind| kind.descriptor.access != Access::Internal)
 }
 
-/// A document without what differs from run to run.
-pub(crate) fn timeless(document: &Value) -> Value {
+/// Removes the timestamps, which differ between runs.
+pub(crate) fn without_timestamps(document: &Value) -> Value {
     match document {
         Value::Object(fields) => {
             let kept = fields.iter().filter(|(key, _)| !key.ends_with("ationTime"));
             Value::Object(
-                kept.map(|(key, value)| (key.clone(), timeless(value)))
+                kept.map(|(key, value)| (key.clone(), without_timestamps(value)))
                     .collect(),
             )
         }
-        Value::Array(items) => items.iter().map(timeless).collect(),
+        Value::Array(items) => items.iter().map(without_timestamps).collect(),
         other => other.clone(),
     }
 }
@@ -115,39 +116,45 @@ fn keys(document: &Value) -> Vec<&String> {
         .collect()
 }
 
-/// Compares our answer with the recorded one; the words say where it was.
-fn compare(what: &str, recorded: &Value, ours: &Value) {
+/// Compares a response with the recorded one. `context` identifies the request in failures.
+fn compare(context: &str, recorded: &Value, actual: &Value) {
     if let Some(title) = recorded.get("title") {
-        assert_eq!(sorted(keys(recorded)), sorted(keys(ours)), "{what}");
-        // Kuma's Mesh manager has a title of its own for a wrong CA backend.
+        assert_eq!(sorted(keys(recorded)), sorted(keys(actual)), "{context}");
+        // Kuma's Mesh manager uses a different title for an invalid CA backend.
         if title != "Failed to create a resource" {
-            assert_eq!(recorded["title"], ours["title"], "{what}");
+            assert_eq!(recorded["title"], actual["title"], "{context}");
         }
     } else if recorded.get("product").is_some() {
         for key in keys(recorded) {
-            assert!(ours.get(key).is_some(), "{what}: no {key}");
+            assert!(actual.get(key).is_some(), "{context}: no {key}");
         }
     } else if let Some(items) = recorded["items"].as_array() {
-        assert_eq!(sorted(keys(recorded)), sorted(keys(ours)), "{what}");
-        for item in items.iter().filter(|item| expected(item)) {
-            let found = ours["items"]
+        assert_eq!(sorted(keys(recorded)), sorted(keys(actual)), "{context}");
+        for item in items.iter().filter(|item| is_expected(item)) {
+            let found = actual["items"]
                 .as_array()
                 .unwrap()
                 .iter()
-                .find(|own| own["name"] == item["name"] && own["mesh"] == item["mesh"]);
-            let found = found.unwrap_or_else(|| panic!("{what}: no {}", item["name"]));
-            assert_eq!(timeless(item), timeless(found), "{what}");
+                .find(|candidate| {
+                    candidate["name"] == item["name"] && candidate["mesh"] == item["mesh"]
+                });
+            let found = found.unwrap_or_else(|| panic!("{context}: no {}", item["name"]));
+            assert_eq!(
+                without_timestamps(item),
+                without_timestamps(found),
+                "{context}"
+            );
         }
     } else {
-        let mut ours = timeless(ours);
+        let mut actual = without_timestamps(actual);
         let no_effect = |warning: &Value| warning.as_str().unwrap().contains("no effect on Torii");
-        if let Some(warnings) = ours["warnings"].as_array()
+        if let Some(warnings) = actual["warnings"].as_array()
             && warnings.iter().all(no_effect)
         {
-            // What Kuma renders and we only carry.
-            ours.as_object_mut().unwrap().remove("warnings");
+            // Kuma renders these kinds, but Torii only stores them and warns about that.
+            actual.as_object_mut().unwrap().remove("warnings");
         }
-        assert_eq!(timeless(recorded), ours, "{what}");
+        assert_eq!(without_timestamps(recorded), actual, "{context}");
     }
 }
 
@@ -156,42 +163,43 @@ fn sorted(mut keys: Vec<&String>) -> Vec<&String> {
     keys
 }
 
-/// Whether we have an item too: not what came by KDS after the seed, and not the recorded control plane's own keys.
-fn expected(item: &Value) -> bool {
+/// Returns whether Torii should have the item too. Excludes resources synced over KDS after
+/// seeding, and the recorded control plane's own keys.
+fn is_expected(item: &Value) -> bool {
     let name = item["name"].as_str().unwrap();
     let kind = item["type"].as_str().unwrap();
-    // A Kuma control plane makes those itself that we only carry.
-    let made = registry::by_name(kind).is_some_and(|kind| kind.descriptor.is_carried())
+    // Kuma creates default resources of the kinds that Torii treats as opaque.
+    let is_default = registry::by_name(kind).is_some_and(|kind| kind.descriptor.is_opaque())
         || matches!(kind, "Secret" | "GlobalSecret");
-    !(name.starts_with("rec-zone-") || made && !name.starts_with("rec-"))
+    !(name.starts_with("rec-zone-") || is_default && !name.starts_with("rec-"))
 }
 
 #[tokio::test]
-async fn a_real_kumactl_gets_the_answers_that_its_kuma_gave() {
-    let Some(folder) = recordings() else { return };
-    let mut before = lines(folder.join("rest/rest.jsonl"));
-    // What kumactl found later, apart from what it made itself.
-    for command in lines(folder.join("kumactl/get.jsonl")) {
+async fn kumactl_requests_match_recorded_kuma_responses() {
+    let Some(dir) = recordings() else { return };
+    let mut before = lines(dir.join("rest/rest.jsonl"));
+    // Also seed what kumactl listed later, except for the resources that it created.
+    for command in lines(dir.join("kumactl/get.jsonl")) {
         before.extend(command["http"].as_array().unwrap().iter().cloned());
     }
-    let global = Rig::with_companions(Arc::new(Connected)).await;
-    let zone = Rig::zone().await;
+    let global = Fixture::with_admission_hooks(Arc::new(ConnectedZoneHook)).await;
+    let zone = Fixture::zone().await;
     seed(&global, &before, "global").await;
     seed(&zone, &before, "zone east").await;
     let mut replayed = 0;
     for file in ["apply", "get", "delete"] {
-        for (number, command) in lines(folder.join(format!("kumactl/{file}.jsonl")))
+        for (number, command) in lines(dir.join(format!("kumactl/{file}.jsonl")))
             .iter()
             .enumerate()
         {
             for exchange in command["http"].as_array().unwrap() {
-                let rig = if exchange["to"] == "global" {
+                let fixture = if exchange["to"] == "global" {
                     &global
                 } else {
                     &zone
                 };
-                if served(exchange["path"].as_str().unwrap()) {
-                    replay(rig, exchange, &format!("{file} {number}")).await;
+                if is_served(exchange["path"].as_str().unwrap()) {
+                    replay(fixture, exchange, &format!("{file} {number}")).await;
                     replayed += 1;
                 }
             }
@@ -200,7 +208,7 @@ async fn a_real_kumactl_gets_the_answers_that_its_kuma_gave() {
     assert!(replayed > 100, "only {replayed} requests were replayed");
 }
 
-async fn replay(rig: &Rig, exchange: &Value, place: &str) {
+async fn replay(fixture: &Fixture, exchange: &Value, location: &str) {
     let text = |key: &str| exchange[key].as_str().unwrap_or_default();
     let mut headers: Vec<_> = exchange["request_headers"]
         .as_object()
@@ -211,33 +219,34 @@ async fn replay(rig: &Rig, exchange: &Value, place: &str) {
         .collect();
     headers.push(("host", text("host")));
     let body = exchange["request_body"].as_str();
-    let answer = rig
+    let response = fixture
         .send(request(text("method"), text("path"), body, &headers))
         .await;
-    let what = format!("{place}: {} {}", text("method"), text("path"));
+    let context = format!("{location}: {} {}", text("method"), text("path"));
     assert_eq!(
-        answer.status.as_u16(),
+        response.status.as_u16(),
         exchange["status"].as_u64().unwrap() as u16,
-        "{what}: {}",
-        answer.text()
+        "{context}: {}",
+        response.text()
     );
     let recorded: Value = serde_json::from_str(text("response_body")).unwrap();
-    compare(&what, &recorded, &answer.json());
+    compare(&context, &recorded, &response.json());
 }
 
-/// Requests that we answer otherwise than Kuma on purpose: an unknown field is an error, and a zone does not change what the
-/// global owns.
-const DIFFERENT: [&str; 2] = ["unknown field", "a copy that came from the global"];
-/// The recorded requests of which a caller without a token is an admin have one here; those that show what a caller
-/// who is none gets are not replayed, as we answer 401.
-const NOBODY: [&str; 2] = ["X-Forwarded-For", "Host"];
+/// Requests that Torii deliberately handles differently: an unknown field is an error, and a zone
+/// cannot change resources that the global control plane owns.
+const KNOWN_DIFFERENCES: [&str; 2] = ["unknown field", "a copy that came from the global"];
+/// Kuma treats loopback clients without a token as admins, so the replay adds an admin token.
+/// Requests with these headers exercise non-admin access and are skipped, because Torii returns
+/// 401.
+const ANONYMOUS_HEADERS: [&str; 2] = ["X-Forwarded-For", "Host"];
 
 #[tokio::test]
-async fn a_raw_client_gets_the_statuses_and_titles_that_kuma_gave() {
-    let Some(folder) = recordings() else { return };
-    let recorded = lines(folder.join("rest/rest.jsonl"));
-    let global = Rig::with_companions(Arc::new(Connected)).await;
-    let zone = Rig::zone().await;
+async fn raw_requests_match_recorded_kuma_statuses_and_titles() {
+    let Some(dir) = recordings() else { return };
+    let recorded = lines(dir.join("rest/rest.jsonl"));
+    let global = Fixture::with_admission_hooks(Arc::new(ConnectedZoneHook)).await;
+    let zone = Fixture::zone().await;
     seed(&global, &recorded, "global").await;
     seed(&zone, &recorded, "zone east").await;
     let mut replayed = 0;
@@ -248,26 +257,26 @@ async fn a_raw_client_gets_the_statuses_and_titles_that_kuma_gave() {
             .filter(|part| !part.is_empty());
         let views = segments.clone().any(|part| part.starts_with('_')) || segments.count() > 4;
         let skipped = views
-            || !served(text("path"))
-            || DIFFERENT.contains(&text("note"))
-            || NOBODY
+            || !is_served(text("path"))
+            || KNOWN_DIFFERENCES.contains(&text("note"))
+            || ANONYMOUS_HEADERS
                 .iter()
                 .any(|name| exchange["request_headers"].get(name).is_some());
         if skipped || text("note") == "invalid token" {
             continue;
         }
-        let rig = if exchange["to"] == "global" {
+        let fixture = if exchange["to"] == "global" {
             &global
         } else {
             &zone
         };
-        raw(rig, exchange, number).await;
+        replay_raw(fixture, exchange, number).await;
         replayed += 1;
     }
     assert!(replayed > 60, "only {replayed} requests were replayed");
 }
 
-async fn raw(rig: &Rig, exchange: &Value, number: usize) {
+async fn replay_raw(fixture: &Fixture, exchange: &Value, number: usize) {
     let text = |key: &str| exchange[key].as_str().unwrap_or_default();
     let headers: Vec<_> = exchange["request_headers"]
         .as_object()
@@ -277,26 +286,31 @@ async fn raw(rig: &Rig, exchange: &Value, number: usize) {
         .collect();
     let body = exchange["request_body"].as_str();
     let path = text("path").replace('[', "%5B").replace(']', "%5D");
-    let answer = rig
+    let response = fixture
         .send(request(text("method"), &path, body, &headers))
         .await;
-    let what = format!(
+    let context = format!(
         "{number}: {} {} ({})",
         text("method"),
         text("path"),
         text("note")
     );
     let status = text("status_line").split(' ').nth(1).unwrap();
-    assert_eq!(answer.status.as_str(), status, "{what}: {}", answer.text());
+    assert_eq!(
+        response.status.as_str(),
+        status,
+        "{context}: {}",
+        response.text()
+    );
     if let Ok(Value::Object(document)) = serde_json::from_str(text("response_body"))
         && let Some(title) = document.get("title")
     {
-        assert_eq!(*title, answer.json()["title"], "{what}");
-        if answer.status != 400 {
-            assert_eq!(document["detail"], answer.json()["detail"], "{what}");
+        assert_eq!(*title, response.json()["title"], "{context}");
+        if response.status != 400 {
+            assert_eq!(document["detail"], response.json()["detail"], "{context}");
         }
     }
     if text("response_body").starts_with("40") || text("response_body").starts_with("41") {
-        assert_eq!(text("response_body"), answer.text(), "{what}");
+        assert_eq!(text("response_body"), response.text(), "{context}");
     }
 }

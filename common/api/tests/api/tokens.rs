@@ -1,4 +1,4 @@
-//! `POST /tokens/…`.
+//! Token issuance, listing, revocation and key rotation.
 
 use std::time::Duration;
 
@@ -9,37 +9,40 @@ use torii_proto::kuma::system::v1alpha1 as proto;
 use torii_resource::Resource;
 use torii_resource::kinds::{GlobalSecret, Secret};
 
-use crate::rig::{Rig, expired, request};
+use crate::fixture::{Fixture, expired, request};
 
 #[tokio::test]
-async fn tokens_are_issued_that_verify() {
-    let rig = Rig::global().await;
+async fn issued_tokens_verify() {
+    let fixture = Fixture::global().await;
     let now = Timestamp::now;
-    let keys = rig.api.keys.load();
+    let keys = fixture.api.keys.load();
 
     let body =
         r#"{"name":"","mesh":"default","tags":{},"type":"","workload":"","validFor":"24h0m0s"}"#;
-    let answer = rig.call("POST", "/tokens/dataplane", Some(body)).await;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    assert_eq!(answer.header("content-type"), Some("text/plain"));
-    let claims = verify_dataplane(answer.text(), "default", &keys, now()).unwrap();
+    let response = fixture.call("POST", "/tokens/dataplane", Some(body)).await;
+    assert_eq!(response.status, 200, "{}", response.text());
+    assert_eq!(response.header("content-type"), Some("text/plain"));
+    let claims = verify_dataplane(response.text(), "default", &keys, now()).unwrap();
     assert_eq!(claims.mesh, "default");
 
     let body = r#"{"zone":"east","scope":["cp"],"validFor":"1h"}"#;
-    let answer = rig.call("POST", "/tokens/zone", Some(body)).await;
+    let response = fixture.call("POST", "/tokens/zone", Some(body)).await;
     assert_eq!(
-        verify_zone(answer.text(), &keys, now()).unwrap().zone,
+        verify_zone(response.text(), &keys, now()).unwrap().zone,
         "east"
     );
 
     let body = r#"{"name":"jo","groups":null,"validFor":"1h"}"#;
-    let answer = rig.call("POST", "/tokens/user", Some(body)).await;
-    assert_eq!(verify_user(answer.text(), &keys, now()).unwrap().name, "jo");
+    let response = fixture.call("POST", "/tokens/user", Some(body)).await;
+    assert_eq!(
+        verify_user(response.text(), &keys, now()).unwrap().name,
+        "jo"
+    );
 }
 
 #[tokio::test]
-async fn a_wrong_request_names_the_field() {
-    let rig = Rig::global().await;
+async fn invalid_request_error_names_field() {
+    let fixture = Fixture::global().await;
     for (path, body, field) in [
         ("/tokens/dataplane", r#"{"validFor":"1h"}"#, "mesh"),
         (
@@ -66,57 +69,57 @@ async fn a_wrong_request_names_the_field() {
         ),
         ("/tokens/user", r#"{"validFor":"1h"}"#, "name"),
     ] {
-        let answer = rig.call("POST", path, Some(body)).await;
-        assert_eq!(answer.status, 400, "{path} {body}");
-        assert_eq!(answer.fields(), [field], "{path} {body}");
-        assert_eq!(answer.json()["title"], "Invalid request");
+        let response = fixture.call("POST", path, Some(body)).await;
+        assert_eq!(response.status, 400, "{path} {body}");
+        assert_eq!(response.fields(), [field], "{path} {body}");
+        assert_eq!(response.json()["title"], "Invalid request");
     }
 }
 
 #[tokio::test]
-async fn without_a_signing_key_the_secret_that_is_missing_is_named() {
-    let rig = Rig::global().await;
+async fn missing_signing_key_error_names_secret() {
+    let fixture = Fixture::global().await;
     let body = r#"{"mesh":"nomesh","validFor":"1h"}"#;
-    let answer = rig.call("POST", "/tokens/dataplane", Some(body)).await;
-    assert_eq!(answer.status, 404);
-    assert_eq!(answer.json()["title"], "Signing Key not found");
+    let response = fixture.call("POST", "/tokens/dataplane", Some(body)).await;
+    assert_eq!(response.status, 404);
+    assert_eq!(response.json()["title"], "Signing Key not found");
     assert_eq!(
-        answer.json()["detail"],
+        response.json()["detail"],
         "there is no signing key with KID 1. Secret of name \"dataplane-token-signing-key-nomesh-1\" in mesh \
          \"nomesh\" is not found. If signing key was rotated, regenerate the token"
     );
 }
 
 #[tokio::test]
-async fn an_invitation_that_is_over_names_the_command_that_makes_another() {
-    let rig = Rig::global().await;
+async fn expired_token_error_names_command_to_reissue_it() {
+    let fixture = Fixture::global().await;
     let node = NodeClaims {
         node: "b".into(),
         address: [10, 0, 0, 2].into(),
         ca: String::new(),
     };
-    for (token, maker) in [
+    for (token, command) in [
         (expired(&node), "torii global members add"),
         (expired(&UserClaims::admin()), "torii generate user-token"),
     ] {
         let bearer = format!("Bearer {token}");
         let call = request("GET", "/meshes", None, &[("authorization", &bearer)]);
-        let answer = rig.send(call).await;
-        assert_eq!(answer.status, 401);
-        assert!(answer.text().contains(maker), "{answer:?}");
+        let response = fixture.send(call).await;
+        assert_eq!(response.status, 401);
+        assert!(response.text().contains(command), "{response:?}");
     }
 }
 
 #[tokio::test]
-async fn a_body_that_is_no_json_is_400_without_a_body() {
-    let rig = Rig::global().await;
-    let answer = rig.call("POST", "/tokens/user", Some("{")).await;
-    assert_eq!((answer.status.as_u16(), answer.text()), (400, ""));
+async fn non_json_body_returns_empty_400() {
+    let fixture = Fixture::global().await;
+    let response = fixture.call("POST", "/tokens/user", Some("{")).await;
+    assert_eq!((response.status.as_u16(), response.text()), (400, ""));
 }
 
 #[tokio::test]
-async fn a_key_is_in_force_and_out_of_it_as_soon_as_its_write_is_answered() {
-    let rig = Rig::global().await;
+async fn key_changes_take_effect_immediately() {
+    let fixture = Fixture::global().await;
     let key = SigningKey::generate().unwrap();
     let spec = proto::Secret {
         data: Some(key.to_pem().unwrap().into_bytes()),
@@ -128,31 +131,32 @@ async fn a_key_is_in_force_and_out_of_it_as_soon_as_its_write_is_answered() {
         let bearer = format!("Bearer {token}");
         let call = || request("GET", "/meshes", None, &[("authorization", &bearer)]);
 
-        rig.store(Resource::new::<GlobalSecret>("", &name, &spec), &[])
+        fixture
+            .store(Resource::new::<GlobalSecret>("", &name, &spec), &[])
             .await;
-        assert_eq!(rig.send(call()).await.status, 200);
-        let answer = rig.delete(&format!("/global-secrets/{name}")).await;
-        assert_eq!(answer.status, 200, "{}", answer.text());
-        assert_eq!(rig.send(call()).await.status, 401);
+        assert_eq!(fixture.send(call()).await.status, 200);
+        let response = fixture.delete(&format!("/global-secrets/{name}")).await;
+        assert_eq!(response.status, 200, "{}", response.text());
+        assert_eq!(fixture.send(call()).await.status, 401);
     }
 }
 
 #[tokio::test]
-async fn a_token_is_in_the_audit_on_the_list_and_refused_as_soon_as_it_is_revoked() {
-    let rig = Rig::global().await;
+async fn token_is_audited_listed_and_rejected_once_revoked() {
+    let fixture = Fixture::global().await;
     let body = r#"{"name":"jo","groups":["mesh-system:admin"],"validFor":"1h"}"#;
-    let answer = rig.call("POST", "/tokens/user", Some(body)).await;
-    let token = answer.text().to_owned();
+    let response = fixture.call("POST", "/tokens/user", Some(body)).await;
+    let token = response.text().to_owned();
     let id = id(&token).unwrap();
 
-    let audit = rig.get("/torii/audit").await.json();
+    let audit = fixture.get("/torii/audit").await.json();
     let newest = audit["records"].as_array().unwrap().last().unwrap();
     assert_eq!(newest["by"], "user mesh-system:admin");
-    let noted = newest["changes"][0]["key"]["name"].as_str().unwrap();
+    let record_name = newest["changes"][0]["key"]["name"].as_str().unwrap();
     for word in [&*id, "user jo", "mesh-system:admin", "until"] {
-        assert!(noted.contains(word), "{noted}");
+        assert!(record_name.contains(word), "{record_name}");
     }
-    let listed = rig.get("/torii/tokens").await;
+    let listed = fixture.get("/torii/tokens").await;
     assert!(!listed.text().contains(&token));
     let listed = listed.json();
     assert_eq!(listed["tokens"][0]["id"], *id);
@@ -160,39 +164,49 @@ async fn a_token_is_in_the_audit_on_the_list_and_refused_as_soon_as_it_is_revoke
 
     let bearer = format!("Bearer {token}");
     let call = || request("GET", "/meshes", None, &[("authorization", &bearer)]);
-    assert_eq!(rig.send(call()).await.status, 200);
+    assert_eq!(fixture.send(call()).await.status, 200);
     let body = format!(r#"{{"ids":["{id}"]}}"#);
-    let own = request(
+    let self_revoke = request(
         "POST",
         "/torii/tokens/revoke",
         Some(&body),
         &[("authorization", &bearer)],
     );
-    assert_eq!(rig.send(own).await.status, 400, "nobody revokes his own");
-    let revoked = rig.call("POST", "/torii/tokens/revoke", Some(&body)).await;
-    assert_eq!(revoked.status, 200, "{}", revoked.text());
-    assert_eq!(rig.send(call()).await.status, 401);
     assert_eq!(
-        rig.get("/torii/tokens").await.json()["tokens"][0]["revoked"],
+        fixture.send(self_revoke).await.status,
+        400,
+        "callers cannot revoke their own token"
+    );
+    let revoked = fixture
+        .call("POST", "/torii/tokens/revoke", Some(&body))
+        .await;
+    assert_eq!(revoked.status, 200, "{}", revoked.text());
+    assert_eq!(fixture.send(call()).await.status, 401);
+    assert_eq!(
+        fixture.get("/torii/tokens").await.json()["tokens"][0]["revoked"],
         true
     );
 }
 
 #[tokio::test]
-async fn tokens_of_zones_and_data_planes_are_revoked_by_name_or_by_kind() {
-    let rig = Rig::global().await;
-    let make = async |path: &str, body: &str| {
-        let answer = rig.call("POST", path, Some(body)).await;
-        assert_eq!(answer.status, 200, "{}", answer.text());
-        id(answer.text()).unwrap()
+async fn zone_and_dataplane_tokens_are_revoked_by_name_or_kind() {
+    let fixture = Fixture::global().await;
+    let issue_token = async |path: &str, body: &str| {
+        let response = fixture.call("POST", path, Some(body)).await;
+        assert_eq!(response.status, 200, "{}", response.text());
+        id(response.text()).unwrap()
     };
-    let zone = make("/tokens/zone", r#"{"zone":"east","scope":["cp"]}"#).await;
-    let dataplane = make("/tokens/dataplane", r#"{"name":"gw","mesh":"default"}"#).await;
-    let revoke = async |body: &str| rig.call("POST", "/torii/tokens/revoke", Some(body)).await;
+    let zone = issue_token("/tokens/zone", r#"{"zone":"east","scope":["cp"]}"#).await;
+    let dataplane = issue_token("/tokens/dataplane", r#"{"name":"gw","mesh":"default"}"#).await;
+    let revoke = async |body: &str| {
+        fixture
+            .call("POST", "/torii/tokens/revoke", Some(body))
+            .await
+    };
     for (body, status) in [
         (r#"{"name":"east"}"#, 200),
         (r#"{"name":"gw"}"#, 200),
-        (r#"{"name":"nobody"}"#, 400),
+        (r#"{"name":"unknown"}"#, 400),
         (r#"{"ids":["made-elsewhere"]}"#, 400),
         (r#"{"ids":["made-elsewhere"],"kind":"dataplane"}"#, 400),
         (
@@ -202,10 +216,10 @@ async fn tokens_of_zones_and_data_planes_are_revoked_by_name_or_by_kind() {
         (r#"{"ids":["a,b"],"kind":"zone"}"#, 400),
         ("{}", 400),
     ] {
-        let answer = revoke(body).await;
-        assert_eq!(answer.status, status, "{body}: {}", answer.text());
+        let response = revoke(body).await;
+        assert_eq!(response.status, status, "{body}: {}", response.text());
     }
-    let keys = rig.api.keys.load();
+    let keys = fixture.api.keys.load();
     let mesh = TokenFamily::Dataplane {
         mesh: "default".into(),
     };
@@ -215,65 +229,67 @@ async fn tokens_of_zones_and_data_planes_are_revoked_by_name_or_by_kind() {
 }
 
 #[tokio::test]
-async fn a_new_key_signs_at_once_and_the_old_one_still_verifies() {
-    let rig = Rig::global().await;
-    let answer = rig
+async fn rotated_key_signs_immediately_and_old_key_still_verifies() {
+    let fixture = Fixture::global().await;
+    let response = fixture
         .call("POST", "/torii/tokens/keys", Some(r#"{"kind":"user"}"#))
         .await;
     assert_eq!(
-        answer.json()["key"],
+        response.json()["key"],
         "GlobalSecret user-token-signing-key-2"
     );
     assert_eq!(
-        answer.json()["older"][0],
+        response.json()["older"][0],
         "GlobalSecret user-token-signing-key-1"
     );
-    assert_eq!(rig.get("/").await.status, 200);
-    let keys = rig.api.keys.load();
+    assert_eq!(fixture.get("/").await.status, 200);
+    let keys = fixture.api.keys.load();
     assert_eq!(keys.signing_key(&TokenFamily::User).unwrap().0, 2);
 
-    // Users are of no mesh, whatever a program says.
+    // The mesh is ignored for user tokens.
     let body = r#"{"kind":"user","mesh":"default"}"#;
-    let answer = rig.call("POST", "/torii/tokens/keys", Some(body)).await;
+    let response = fixture.call("POST", "/torii/tokens/keys", Some(body)).await;
     let next = "GlobalSecret user-token-signing-key-3";
-    assert_eq!(answer.json()["key"], next, "{}", answer.text());
+    assert_eq!(response.json()["key"], next, "{}", response.text());
 }
 
 #[tokio::test]
-async fn a_zone_that_has_public_keys_only_signs_for_itself() {
-    let rig = Rig::zone().await;
+async fn zone_with_only_public_keys_generates_own_signing_key() {
+    let fixture = Fixture::zone().await;
     let family = TokenFamily::Dataplane {
         mesh: "default".into(),
     };
-    // What its global sends in the place of the private key.
+    // The global control plane syncs the public key instead of the private key.
     let key = SigningKey::generate().unwrap();
     let public = proto::Secret {
         data: Some(key.public_pem().unwrap().into_bytes()),
     };
     let name = family.public_key(3).unwrap().name;
-    rig.store(
-        Resource::new::<Secret>("default", &name, &public),
-        &[("kuma.io/origin", "global")],
-    )
-    .await;
-    rig.remove(&family.signing_key(1)).await;
+    fixture
+        .store(
+            Resource::new::<Secret>("default", &name, &public),
+            &[("kuma.io/origin", "global")],
+        )
+        .await;
+    fixture.remove(&family.signing_key(1)).await;
     let claims = DataplaneClaims {
         mesh: "default".into(),
         ..DataplaneClaims::default()
     };
     let hour = Duration::from_secs(3600);
-    let of_global = issue(&claims, &key, 3, Timestamp::now(), hour).unwrap();
+    let from_global = issue(&claims, &key, 3, Timestamp::now(), hour).unwrap();
     let body = r#"{"mesh":"default","name":"gw"}"#;
-    let own = rig.call("POST", "/tokens/dataplane", Some(body)).await;
-    assert_eq!(own.status, 200, "{}", own.text());
-    for token in [&*of_global, own.text()] {
-        // Later than either was issued, however slow the machine is.
+    let from_zone = fixture.call("POST", "/tokens/dataplane", Some(body)).await;
+    assert_eq!(from_zone.status, 200, "{}", from_zone.text());
+    for token in [&*from_global, from_zone.text()] {
+        // Read the clock after both tokens were issued, so that a slow host cannot fail the test.
         let now = Timestamp::now();
-        verify_dataplane(token, "default", &rig.api.keys.load(), now).unwrap();
+        verify_dataplane(token, "default", &fixture.api.keys.load(), now).unwrap();
     }
     let unknown = r#"{"mesh":"nomesh","name":"gw"}"#;
     assert_eq!(
-        rig.call("POST", "/tokens/dataplane", Some(unknown))
+        fixture
+            .call("POST", "/tokens/dataplane", Some(unknown))
             .await
             .status,
         404
@@ -281,9 +297,9 @@ async fn a_zone_that_has_public_keys_only_signs_for_itself() {
 }
 
 #[tokio::test]
-async fn names_that_a_terminal_would_obey_and_tokens_for_centuries_are_refused() {
-    let rig = Rig::global().await;
-    let before = rig.revision();
+async fn control_characters_and_excessive_lifetimes_are_rejected() {
+    let fixture = Fixture::global().await;
+    let before = fixture.revision();
     for (path, body, field) in [
         (
             "/tokens/user",
@@ -311,41 +327,46 @@ async fn names_that_a_terminal_would_obey_and_tokens_for_centuries_are_refused()
             "validFor",
         ),
     ] {
-        let answer = rig.call("POST", path, Some(body)).await;
+        let response = fixture.call("POST", path, Some(body)).await;
         assert_eq!(
-            (answer.status.as_u16(), answer.fields()),
+            (response.status.as_u16(), response.fields()),
             (400, vec![field.to_owned()]),
             "{body}"
         );
     }
-    assert_eq!(rig.revision(), before);
+    assert_eq!(fixture.revision(), before);
 }
 
-/// A zone's own list had the name of the global's and kept it out: whoever was revoked there stayed in here.
+/// Regression test: a zone's own revocation list had the same name as the global one and blocked
+/// its sync, so globally revoked tokens stayed valid in the zone.
 #[tokio::test]
-async fn a_zone_that_revokes_a_token_itself_still_hears_of_those_that_the_global_revokes() {
-    let rig = Rig::zone().await;
+async fn zone_revocations_do_not_block_global_revocations() {
+    let fixture = Fixture::zone().await;
     let mesh = TokenFamily::Dataplane {
         mesh: "default".to_owned(),
     };
     let revoke = r#"{"ids": ["here"], "kind": "dataplane", "mesh": "default"}"#;
-    let answer = rig.call("POST", "/torii/tokens/revoke", Some(revoke)).await;
-    assert_eq!(answer.status, 200, "{}", answer.text());
+    let response = fixture
+        .call("POST", "/torii/tokens/revoke", Some(revoke))
+        .await;
+    assert_eq!(response.status, 200, "{}", response.text());
     let list = mesh.revocations();
-    assert!(rig.stored("Secret", "default", &list.name).is_none());
+    assert!(fixture.stored("Secret", "default", &list.name).is_none());
     let path = format!("/meshes/default/secrets/{}", list.name);
-    let own = format!(
+    let from_zone = format!(
         r#"{{"type":"Secret","mesh":"default","name":"{}","data":"YQ=="}}"#,
         list.name
     );
-    assert_eq!(rig.put(&path, &own).await.status, 405);
+    assert_eq!(fixture.put(&path, &from_zone).await.status, 405);
 
     let spec = proto::Secret {
         data: Some(b"there".to_vec()),
     };
-    let of_global = Resource::new::<Secret>("default", &list.name, &spec);
-    rig.store(of_global, &[("kuma.io/origin", "global")]).await;
-    let keys = rig.api.keys.load();
+    let from_global = Resource::new::<Secret>("default", &list.name, &spec);
+    fixture
+        .store(from_global, &[("kuma.io/origin", "global")])
+        .await;
+    let keys = fixture.api.keys.load();
     assert!(
         ["here", "there"]
             .iter()

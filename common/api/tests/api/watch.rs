@@ -1,4 +1,4 @@
-//! `GET /torii/watch`: committed changes as lines.
+//! `GET /torii/watch`: streaming of committed changes.
 
 use axum::body::Body;
 use http_body_util::BodyExt as _;
@@ -8,122 +8,135 @@ use torii_resource::Resource;
 use torii_resource::kinds::GlobalSecret;
 
 use crate::crud::{GATEWAY, PATH};
-use crate::rig::{Rig, admin, reader, request};
+use crate::fixture::{Fixture, admin, reader, request};
 
-async fn line(body: &mut Body) -> Value {
+async fn next_event(body: &mut Body) -> Value {
     let next = tokio::time::timeout(std::time::Duration::from_secs(20), body.frame());
-    let frame = next.await.expect("no line came").unwrap().unwrap();
+    let frame = next
+        .await
+        .expect("timed out waiting for a watch event")
+        .unwrap()
+        .unwrap();
     serde_json::from_slice(&frame.into_data().unwrap()).unwrap()
 }
 
 #[tokio::test]
-async fn changes_after_a_revision_come_in_order() {
-    let rig = Rig::global().await;
-    let start = rig.revision();
-    rig.put(PATH, GATEWAY).await;
-    rig.put(
-        "/globalsecrets/s",
-        r#"{"type":"GlobalSecret","name":"s","data":"YQ=="}"#,
-    )
-    .await;
-    let mut body = rig
+async fn changes_after_revision_arrive_in_order() {
+    let fixture = Fixture::global().await;
+    let start = fixture.revision();
+    fixture.put(PATH, GATEWAY).await;
+    fixture
+        .put(
+            "/globalsecrets/s",
+            r#"{"type":"GlobalSecret","name":"s","data":"YQ=="}"#,
+        )
+        .await;
+    let mut body = fixture
         .open(&format!("/torii/watch?after={start}&kind=MeshGateway"))
         .await;
-    let first = line(&mut body).await;
+    let first = next_event(&mut body).await;
     assert_eq!(first["revision"], start + 1);
     assert_eq!(first["changes"][0]["type"], "MeshGateway");
     assert_eq!(
         first["changes"][0]["resource"]["conf"]["listeners"][0]["port"],
         8080
     );
-    rig.delete(PATH).await;
-    let second = line(&mut body).await;
+    fixture.delete(PATH).await;
+    let second = next_event(&mut body).await;
     assert_eq!(
         second["revision"],
         start + 3,
-        "the secret is not of the kind asked for"
+        "the secret is filtered out by kind"
     );
     assert_eq!(second["changes"][0]["resource"], Value::Null);
 }
 
 #[tokio::test]
-async fn a_reader_sees_no_secrets() {
-    let rig = Rig::global().await;
-    let start = rig.revision();
-    rig.put(
-        "/globalsecrets/s",
-        r#"{"type":"GlobalSecret","name":"s","data":"YQ=="}"#,
-    )
-    .await;
-    rig.put(PATH, GATEWAY).await;
+async fn reader_does_not_receive_secrets() {
+    let fixture = Fixture::global().await;
+    let start = fixture.revision();
+    fixture
+        .put(
+            "/globalsecrets/s",
+            r#"{"type":"GlobalSecret","name":"s","data":"YQ=="}"#,
+        )
+        .await;
+    fixture.put(PATH, GATEWAY).await;
     let bearer = format!("Bearer {}", reader());
     let path = format!("/torii/watch?after={start}");
     let sent = request("GET", &path, None, &[("authorization", &bearer)]);
-    let mut body = rig.respond(sent).await;
-    assert_eq!(line(&mut body).await["changes"][0]["type"], "MeshGateway");
+    let mut body = fixture.stream(sent).await;
+    assert_eq!(
+        next_event(&mut body).await["changes"][0]["type"],
+        "MeshGateway"
+    );
 }
 
 #[tokio::test]
-async fn a_wrong_revision_or_kind_is_400() {
-    let rig = Rig::global().await;
+async fn invalid_revision_or_kind_returns_400() {
+    let fixture = Fixture::global().await;
     for (query, field) in [
         ("after=x", "after"),
         ("kind=Nope", "kind"),
         ("kind=Config", "kind"),
     ] {
-        let answer = rig.get(&format!("/torii/watch?{query}")).await;
-        assert_eq!(answer.status, 400);
-        assert_eq!(answer.fields(), [field]);
+        let response = fixture.get(&format!("/torii/watch?{query}")).await;
+        assert_eq!(response.status, 400);
+        assert_eq!(response.fields(), [field]);
     }
 }
 
 #[tokio::test]
-async fn the_feed_ends_when_the_process_is_asked_to_stop() {
-    let rig = Rig::global().await;
-    let mut body = rig.open("/torii/watch").await;
-    rig.api.stop.cancel();
+async fn stream_ends_on_shutdown() {
+    let fixture = Fixture::global().await;
+    let mut body = fixture.open("/torii/watch").await;
+    fixture.api.stop.cancel();
     let end = tokio::time::timeout(std::time::Duration::from_secs(20), body.frame());
-    assert!(end.await.expect("it does not end").is_none());
+    assert!(
+        end.await
+            .expect("timed out waiting for the stream to end")
+            .is_none()
+    );
 }
 
 #[tokio::test]
-async fn a_caller_whom_nothing_concerns_is_told_how_far_the_feed_is() {
-    let rig = Rig::global().await;
-    let start = rig.revision();
-    let mut body = rig.open("/torii/watch?kind=GlobalSecret").await;
-    rig.put(PATH, GATEWAY).await;
-    let mark = line(&mut body).await;
-    assert_eq!(mark["revision"], start + 1);
-    assert_eq!(mark["changes"].as_array().unwrap().len(), 0);
-    let mut again = rig.open(&format!("/torii/watch?after={start}")).await;
-    let mut other = rig.open(&format!("/torii/watch?after={start}")).await;
-    assert_eq!(line(&mut again).await, line(&mut other).await);
+async fn filtered_changes_produce_progress_event() {
+    let fixture = Fixture::global().await;
+    let start = fixture.revision();
+    let mut body = fixture.open("/torii/watch?kind=GlobalSecret").await;
+    fixture.put(PATH, GATEWAY).await;
+    let progress = next_event(&mut body).await;
+    assert_eq!(progress["revision"], start + 1);
+    assert_eq!(progress["changes"].as_array().unwrap().len(), 0);
+    let mut again = fixture.open(&format!("/torii/watch?after={start}")).await;
+    let mut other = fixture.open(&format!("/torii/watch?after={start}")).await;
+    assert_eq!(next_event(&mut again).await, next_event(&mut other).await);
 }
 
-/// A store that has lost its data begins again with small numbers.
+/// A store that lost its data restarts at low revisions.
 #[tokio::test]
-async fn a_caller_who_knows_more_than_there_is_has_to_read_everything_again() {
-    let rig = Rig::global().await;
-    let ahead = rig.revision() + 1000;
-    let mut body = rig.open(&format!("/torii/watch?after={ahead}")).await;
-    let told = line(&mut body).await;
-    assert_eq!(told["resync"], true, "{told}");
-    assert_eq!(told["revision"], rig.revision());
-    assert!(body.frame().await.is_none(), "it is the last line");
+async fn revision_ahead_of_store_triggers_resync() {
+    let fixture = Fixture::global().await;
+    let ahead = fixture.revision() + 1000;
+    let mut body = fixture.open(&format!("/torii/watch?after={ahead}")).await;
+    let event = next_event(&mut body).await;
+    assert_eq!(event["resync"], true, "{event}");
+    assert_eq!(event["revision"], fixture.revision());
+    assert!(body.frame().await.is_none(), "resync is the last event");
 }
 
-/// Opens a feed, and waits until it ends.
-async fn feed(rig: &Rig, token: &str) -> impl Future<Output = ()> + use<> {
+/// Opens a watch and returns a future that completes when the stream ends.
+async fn open_watch(fixture: &Fixture, token: &str) -> impl Future<Output = ()> + use<> {
     let bearer = format!("Bearer {token}");
     let sent = request("GET", "/torii/watch", None, &[("authorization", &bearer)]);
-    let mut body = rig.respond(sent).await;
+    let mut body = fixture.stream(sent).await;
     async move {
         let end = tokio::time::timeout(std::time::Duration::from_secs(20), async {
             while let Some(frame) = body.frame().await {
                 frame.unwrap();
             }
         });
-        end.await.expect("it ends");
+        end.await.expect("timed out waiting for the stream to end");
     }
 }
 
@@ -135,53 +148,57 @@ fn secret(name: &str, data: String) -> Resource {
 }
 
 #[tokio::test]
-async fn a_feed_ends_when_its_token_is_revoked_or_ends_or_its_key_is_gone() {
-    let rig = Rig::global().await;
-    let mut others = rig.open("/torii/watch?kind=MeshGateway").await;
+async fn stream_ends_on_token_revocation_expiry_or_key_deletion() {
+    let fixture = Fixture::global().await;
+    let mut unaffected = fixture.open("/torii/watch?kind=MeshGateway").await;
 
     let revoked = reader();
-    let ends = feed(&rig, &revoked).await;
+    let closed = open_watch(&fixture, &revoked).await;
     let id = torii_auth::token::id(&revoked).unwrap();
     let list = torii_auth::TokenFamily::User.revocations().name;
-    rig.store(secret(&list, id), &[]).await;
-    ends.await;
+    fixture.store(secret(&list, id), &[]).await;
+    closed.await;
 
     let key = torii_auth::SigningKey::generate().unwrap();
     let name = torii_auth::TokenFamily::User.signing_key(7).name;
-    rig.store(secret(&name, key.to_pem().unwrap()), &[]).await;
+    fixture
+        .store(secret(&name, key.to_pem().unwrap()), &[])
+        .await;
     let issue = |seconds| {
         let claims = torii_auth::UserClaims::admin();
-        let valid = std::time::Duration::from_secs(seconds);
-        torii_auth::token::issue(&claims, &key, 7, jiff::Timestamp::now(), valid).unwrap()
+        let lifetime = std::time::Duration::from_secs(seconds);
+        torii_auth::token::issue(&claims, &key, 7, jiff::Timestamp::now(), lifetime).unwrap()
     };
-    feed(&rig, &issue(2)).await.await;
+    open_watch(&fixture, &issue(2)).await.await;
 
-    let ends = feed(&rig, &issue(3600)).await;
-    rig.remove(&torii_auth::TokenFamily::User.signing_key(7))
+    let closed = open_watch(&fixture, &issue(3600)).await;
+    fixture
+        .remove(&torii_auth::TokenFamily::User.signing_key(7))
         .await;
-    ends.await;
+    closed.await;
 
-    rig.put(PATH, GATEWAY).await;
-    // What did not concern it has gone by meanwhile, and it may have been told so.
+    fixture.put(PATH, GATEWAY).await;
+    // Skip any progress events caused by the filtered changes above.
     loop {
-        let line = line(&mut others).await;
-        if let Some(change) = line["changes"].get(0) {
+        let event = next_event(&mut unaffected).await;
+        if let Some(change) = event["changes"].get(0) {
             assert_eq!(change["type"], "MeshGateway");
             break;
         }
     }
 }
 
-/// Way around a revocation: whoever expects it could have begun to make himself another token before.
+/// A client that expects to be revoked could start a token request beforehand and finish it
+/// afterwards.
 #[tokio::test]
-async fn a_request_is_not_done_whose_token_is_revoked_before_all_of_it_is_there() {
-    let rig = Rig::global().await;
+async fn request_is_rejected_if_token_is_revoked_while_body_is_read() {
+    let fixture = Fixture::global().await;
     let token = admin();
-    let (begun, has_begun) = oneshot::channel();
-    let (go_on, rest) = oneshot::channel::<()>();
+    let (started, has_started) = oneshot::channel();
+    let (resume, resumed) = oneshot::channel::<()>();
     let body = futures::stream::once(async move {
-        begun.send(()).unwrap();
-        rest.await.unwrap();
+        started.send(()).unwrap();
+        resumed.await.unwrap();
         Ok::<_, std::io::Error>(
             r#"{"name": "ghost", "groups": ["mesh-system:admin"], "validFor": "1h"}"#,
         )
@@ -190,13 +207,13 @@ async fn a_request_is_not_done_whose_token_is_revoked_before_all_of_it_is_there(
     let mut request = request("POST", "/tokens/user", Some(""), &authorization);
     *request.body_mut() = Body::from_stream(body);
     let revoked = async {
-        has_begun.await.unwrap();
+        has_started.await.unwrap();
         let list = torii_auth::TokenFamily::User.revocations().name;
         let id = torii_auth::token::id(&token).unwrap();
-        rig.store(secret(&list, id), &[]).await;
-        go_on.send(()).unwrap();
+        fixture.store(secret(&list, id), &[]).await;
+        resume.send(()).unwrap();
     };
-    let (answer, ()) = tokio::join!(rig.send(request), revoked);
-    assert_eq!(answer.status, 401, "{}", answer.text());
-    assert!(answer.text().contains("revoked"), "{}", answer.text());
+    let (response, ()) = tokio::join!(fixture.send(request), revoked);
+    assert_eq!(response.status, 401, "{}", response.text());
+    assert!(response.text().contains("revoked"), "{}", response.text());
 }

@@ -1,4 +1,4 @@
-//! Key rings from secrets.
+//! Tests for loading key rings from secrets.
 
 use torii_resource::kinds::GlobalSecret;
 
@@ -13,49 +13,52 @@ fn resource(key: &ResourceKey, data: &[u8]) -> Resource {
     resource
 }
 
-fn named(name: &str, key: &SigningKey) -> Resource {
+fn key_secret(name: &str, key: &SigningKey) -> Resource {
     resource(
         &ResourceKey::of::<GlobalSecret>("", name),
         key.to_pem().unwrap().as_bytes(),
     )
 }
 
-fn same(left: &PublicKey, right: &SigningKey) -> bool {
+fn is_same_key(left: &PublicKey, right: &SigningKey) -> bool {
     left.to_pem().unwrap() == right.public_pem().unwrap()
 }
 
 #[test]
-fn the_highest_serial_signs_and_all_verify() {
+fn highest_serial_signs_and_all_keys_verify() {
     let (old, new) = (
         SigningKey::generate().unwrap(),
         SigningKey::generate().unwrap(),
     );
-    // 10 is more than 9, though its name comes first.
+    // Serial 10 is higher than 9, although its name sorts first.
     let resources = [
-        named("user-token-signing-key-10", &new),
-        named("user-token-signing-key-9", &old),
+        key_secret("user-token-signing-key-10", &new),
+        key_secret("user-token-signing-key-9", &old),
     ];
     let ring = KeyRing::from_resources(&resources);
     let (serial, key) = ring.signing_key(&TokenFamily::User).unwrap();
     assert_eq!(serial, 10);
     assert_eq!(key.to_pem().unwrap(), new.to_pem().unwrap());
-    assert!(same(ring.public_key(&TokenFamily::User, 9).unwrap(), &old));
+    assert!(is_same_key(
+        ring.public_key(&TokenFamily::User, 9).unwrap(),
+        &old
+    ));
     assert!(ring.problems().count() == 0);
 }
 
 #[test]
-fn of_two_names_with_one_serial_the_canonical_wins_in_any_order() {
+fn canonical_name_wins_for_duplicate_serial() {
     let (padded, plain) = (
         SigningKey::generate().unwrap(),
         SigningKey::generate().unwrap(),
     );
     let mut resources = [
-        named("user-token-signing-key-0002", &padded),
-        named("user-token-signing-key-2", &plain),
+        key_secret("user-token-signing-key-0002", &padded),
+        key_secret("user-token-signing-key-2", &plain),
     ];
     for _ in 0..2 {
         let ring = KeyRing::from_resources(&resources);
-        assert!(same(
+        assert!(is_same_key(
             ring.public_key(&TokenFamily::User, 2).unwrap(),
             &plain
         ));
@@ -64,12 +67,15 @@ fn of_two_names_with_one_serial_the_canonical_wins_in_any_order() {
 }
 
 #[test]
-fn a_zone_verifies_with_public_keys_and_cannot_sign() {
+fn zone_verifies_with_public_key_and_cannot_sign() {
     let key = SigningKey::generate().unwrap();
     let public = TokenFamily::Zone.public_key(1).unwrap();
     let resources = [resource(&public, key.public_pem().unwrap().as_bytes())];
     let ring = KeyRing::from_resources(&resources);
-    assert!(same(ring.public_key(&TokenFamily::Zone, 1).unwrap(), &key));
+    assert!(is_same_key(
+        ring.public_key(&TokenFamily::Zone, 1).unwrap(),
+        &key
+    ));
     let error = ring
         .signing_key(&TokenFamily::Zone)
         .unwrap_err()
@@ -82,7 +88,7 @@ fn a_zone_verifies_with_public_keys_and_cannot_sign() {
 }
 
 #[test]
-fn the_words_about_a_missing_mesh_key_are_kumas() {
+fn missing_mesh_key_error_matches_kuma() {
     let family = TokenFamily::Dataplane {
         mesh: "nomesh".to_owned(),
     };
@@ -98,12 +104,12 @@ fn the_words_about_a_missing_mesh_key_are_kumas() {
 }
 
 #[test]
-fn a_bad_secret_is_a_problem_and_the_others_work() {
+fn invalid_secret_is_reported_and_other_keys_work() {
     let key = SigningKey::generate().unwrap();
     let bad = TokenFamily::User.signing_key(2);
     let resources = [
         resource(&bad, b"hush"),
-        named("user-token-signing-key-1", &key),
+        key_secret("user-token-signing-key-1", &key),
     ];
     let ring = KeyRing::from_resources(&resources);
     assert_eq!(ring.signing_key(&TokenFamily::User).unwrap().0, 1);
@@ -115,7 +121,7 @@ fn a_bad_secret_is_a_problem_and_the_others_work() {
 }
 
 #[test]
-fn revocation_lists_are_read_with_blanks_and_newlines() {
+fn revocation_list_ignores_whitespace() {
     let resources = [resource(
         &TokenFamily::Zone.revocations(),
         b"one, two\n,three\n\n",

@@ -1,4 +1,4 @@
-//! Keys and their names.
+//! Tests for key encodings and secret names.
 
 use rsa::pkcs8::{EncodePrivateKey as _, EncodePublicKey as _};
 
@@ -11,19 +11,22 @@ fn dataplane(mesh: &str) -> TokenFamily {
 }
 
 #[test]
-fn a_key_goes_through_each_of_its_forms() {
+fn key_round_trips_through_all_encodings() {
     let key = SigningKey::generate().unwrap();
     let pem = key.to_pem().unwrap();
     assert!(pem.starts_with("-----BEGIN RSA PRIVATE KEY-----\n"));
     let pkcs_8 = key.private.to_pkcs8_pem(LineEnding::LF).unwrap();
     let der = key.private.to_pkcs1_der().unwrap();
-    for form in [
+    for encoded in [
         pem.as_bytes(),
         format!("\n{pem}\n\n").as_bytes(),
         pkcs_8.as_bytes(),
         der.as_bytes(),
     ] {
-        assert_eq!(SigningKey::from_bytes(form).unwrap().to_pem().unwrap(), pem);
+        assert_eq!(
+            SigningKey::from_bytes(encoded).unwrap().to_pem().unwrap(),
+            pem
+        );
     }
     let public = key.public_pem().unwrap();
     assert!(public.starts_with("-----BEGIN RSA PUBLIC KEY-----\n"));
@@ -32,9 +35,9 @@ fn a_key_goes_through_each_of_its_forms() {
         .to_public_key()
         .to_public_key_pem(LineEnding::LF)
         .unwrap();
-    for form in [public.as_bytes(), spki.as_bytes()] {
+    for encoded in [public.as_bytes(), spki.as_bytes()] {
         assert_eq!(
-            PublicKey::from_bytes(form).unwrap().to_pem().unwrap(),
+            PublicKey::from_bytes(encoded).unwrap().to_pem().unwrap(),
             public
         );
     }
@@ -45,7 +48,7 @@ fn a_key_goes_through_each_of_its_forms() {
 }
 
 #[test]
-fn other_bytes_are_refused_without_showing_them() {
+fn malformed_key_error_does_not_leak_input() {
     for bytes in [
         &b""[..],
         b"secret",
@@ -61,7 +64,7 @@ fn other_bytes_are_refused_without_showing_them() {
 }
 
 #[test]
-fn a_short_key_is_refused() {
+fn short_key_is_rejected() {
     let short = rsa::PrivateKey::new(&mut SysRng, 1024).unwrap();
     let pem = short.to_pkcs1_pem(LineEnding::LF).unwrap();
     assert!(matches!(
@@ -71,7 +74,7 @@ fn a_short_key_is_refused() {
 }
 
 #[test]
-fn secrets_have_kumas_names() {
+fn secret_names_match_kuma() {
     assert_eq!(
         TokenFamily::User.signing_key(1).to_string(),
         "GlobalSecret user-token-signing-key-1"
@@ -104,9 +107,9 @@ fn secrets_have_kumas_names() {
 }
 
 #[test]
-fn a_resource_is_known_by_its_name_and_serials_by_their_value() {
-    let global = |name| TokenFamily::of_resource(&ResourceKey::of::<GlobalSecret>("", name));
-    let secret = |name| TokenFamily::of_resource(&ResourceKey::of::<Secret>("default", name));
+fn resource_name_determines_family_role_and_serial() {
+    let global = |name| TokenFamily::from_resource_key(&ResourceKey::of::<GlobalSecret>("", name));
+    let secret = |name| TokenFamily::from_resource_key(&ResourceKey::of::<Secret>("default", name));
     assert_eq!(
         global("user-token-signing-key-0002"),
         Some((TokenFamily::User, KeySecretRole::Signing(2)))
@@ -147,7 +150,7 @@ fn a_resource_is_known_by_its_name_and_serials_by_their_value() {
         assert_eq!(secret(name), None, "{name}");
     }
     assert_eq!(
-        TokenFamily::of_resource(&ResourceKey::new("Mesh", "", "user-token-signing-key-1")),
+        TokenFamily::from_resource_key(&ResourceKey::new("Mesh", "", "user-token-signing-key-1")),
         None
     );
 }

@@ -1,4 +1,4 @@
-//! A builtin authority is made (mesh-traffic §1.2): the same certificate that Kuma makes.
+//! Generates a builtin mesh CA with the same certificate profile as Kuma (mesh-traffic §1.2).
 
 use std::fmt;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use super::issue::set_validity;
 use super::key::CaKey;
 use crate::tls::key_from_pem;
 
-/// Certificate and key of a new authority, as its two Secrets hold them.
+/// The certificate and key of a new CA, in the format stored in its two Secrets.
 #[derive(Clone)]
 pub struct CaKeyPair {
     /// PEM `CERTIFICATE`.
@@ -29,27 +29,29 @@ pub struct CaKeyPair {
 
 impl fmt::Debug for CaKeyPair {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Pair(…)")
+        f.write_str("CaKeyPair(…)")
     }
 }
 
-/// A new authority for `mesh`. Takes up to seconds of CPU time for a long key: not on an async worker.
+/// Generates a CA for `mesh`. A large key takes seconds of CPU time, so do not call this on an
+/// async worker.
 ///
 /// # Errors
-/// When the system has no randomness, or the name of the mesh cannot be in a certificate.
-pub fn make(
+/// Fails if the system random number generator fails or the mesh name cannot be encoded in a
+/// certificate.
+pub fn generate(
     mesh: &str,
     bits: u32,
     lifetime: Duration,
     now: Timestamp,
 ) -> Result<CaKeyPair, MeshCaError> {
-    let bits = usize::try_from(bits).map_err(make_error)?;
-    let private = rsa::PrivateKey::new(&mut SysRng, bits).map_err(make_error)?;
+    let bits = usize::try_from(bits).map_err(generate_error)?;
+    let private = rsa::PrivateKey::new(&mut SysRng, bits).map_err(generate_error)?;
     let key_pem = private
         .to_pkcs1_pem(LineEnding::LF)
-        .map_err(make_error)?
+        .map_err(generate_error)?
         .to_string();
-    let key = CaKey::new(&key_from_pem(key_pem.as_bytes()).map_err(make_error)?)?;
+    let key = CaKey::new(&key_from_pem(key_pem.as_bytes()).map_err(generate_error)?)?;
 
     let mut params = CertificateParams::default();
     params.serial_number = Some(SerialNumber::from_slice(&[0]));
@@ -61,18 +63,18 @@ pub fn make(
         .distinguished_name
         .push(DnType::OrganizationalUnitName, "Mesh");
     params.distinguished_name.push(DnType::CommonName, mesh);
-    let uri = Ia5String::try_from(format!("spiffe://{mesh}")).map_err(make_error)?;
+    let uri = Ia5String::try_from(format!("spiffe://{mesh}")).map_err(generate_error)?;
     params.subject_alt_names = vec![SanType::URI(uri)];
     set_validity(&mut params, now, lifetime)?;
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    let certificate = params.self_signed(&key).map_err(make_error)?;
+    let certificate = params.self_signed(&key).map_err(generate_error)?;
     Ok(CaKeyPair {
         certificate_pem: certificate.pem(),
         key_pem,
     })
 }
 
-fn make_error(error: impl fmt::Display) -> MeshCaError {
-    MeshCaError::Make(error.to_string())
+fn generate_error(error: impl fmt::Display) -> MeshCaError {
+    MeshCaError::Generate(error.to_string())
 }

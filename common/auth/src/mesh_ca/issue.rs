@@ -1,7 +1,8 @@
-//! Certificates for proxies (mesh-traffic §1.4).
+//! Issues workload certificates for proxies (mesh-traffic §1.4).
 //!
-//! DEVIATE: their keys are ECDSA P-256, where Kuma makes RSA 2048 keys. Every Envoy takes them, and one is made in a
-//! twentieth of a millisecond instead of a tenth of a second of CPU time, for each proxy and several times a day.
+//! Unlike Kuma, which uses RSA 2048, Torii uses ECDSA P-256 keys. Every Envoy version accepts them,
+//! and generating one takes 0.05 ms of CPU time instead of 100 ms. Each proxy needs a new key
+//! several times a day.
 
 use std::fmt;
 use std::time::Duration;
@@ -15,65 +16,67 @@ use rcgen::{
     KeyPair, KeyUsagePurpose, SanType, date_time_ymd,
 };
 
-use super::sign::{Unsigned, sign};
+use super::sign::{PlaceholderSigner, sign};
 use super::{MeshCa, MeshCaError};
 
-/// Time by which certificates are dated back, for clocks that differ.
-const SLACK: Duration = Duration::from_secs(10);
-/// The end of what X.509 can say is the year 9999.
-const LONGEST: Duration = Duration::from_secs(1000 * 365 * 24 * 3600);
+/// Certificates are backdated by this much to tolerate clock skew.
+const CLOCK_SKEW_ALLOWANCE: Duration = Duration::from_secs(10);
+/// Keeps the expiry well before the year 9999, the latest that X.509 can represent.
+const MAX_LIFETIME: Duration = Duration::from_secs(1000 * 365 * 24 * 3600);
 
-/// Identity that a proxy needs a certificate for.
+/// Parameters of a workload certificate.
 #[derive(Clone, Copy, Debug)]
 pub struct ProxyCertificateRequest<'a> {
-    /// URIs that it is to prove, in order.
+    /// URI SANs, in order.
     pub uris: &'a [String],
-    /// Validity of the certificate, from now on.
+    /// How long the certificate is valid, starting at `now`.
     pub lifetime: Duration,
-    /// The time now.
+    /// The current time.
     pub now: Timestamp,
 }
 
-/// A certificate with its private key. Shows nothing of the key.
+/// A workload certificate with its private key. Its `Debug` output omits the key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct WorkloadCertificate {
-    /// PEM of the certificate alone: proxies know the authority (mesh-traffic §1.3).
+    /// The leaf certificate in PEM. The CA is omitted because proxies already have it
+    /// (mesh-traffic §1.3).
     pub chain_pem: String,
-    /// PEM (PKCS#8) of the private key.
+    /// The private key in PKCS#8 PEM.
     pub key_pem: String,
-    /// End of the validity.
+    /// When the certificate expires.
     pub not_after: Timestamp,
 }
 
 impl fmt::Debug for WorkloadCertificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("IssuedToProxy")
+        f.debug_struct("WorkloadCertificate")
             .field("not_after", &self.not_after)
             .finish_non_exhaustive()
     }
 }
 
 impl MeshCa {
-    /// A new key and its certificate. Takes a millisecond or two of CPU time: many of them not on an async worker.
+    /// Generates a key and issues a certificate for it. This takes 1-2 ms of CPU time, so do not
+    /// issue large batches on an async worker.
     ///
     /// # Errors
-    /// When a URI cannot be in a certificate.
+    /// Fails if a URI cannot be encoded in a certificate.
     pub fn issue(
         &self,
         request: ProxyCertificateRequest<'_>,
     ) -> Result<WorkloadCertificate, MeshCaError> {
-        let key = KeyPair::generate().map_err(make)?;
-        // Its name is put in when it signs.
-        let mut authority = CertificateParams::default();
+        let key = KeyPair::generate().map_err(generate_error)?;
+        // `sign` fills in the issuer name.
+        let mut ca_params = CertificateParams::default();
         if let Some(key_id) = &self.key_id {
-            authority.key_identifier_method = KeyIdMethod::PreSpecified(key_id.clone());
+            ca_params.key_identifier_method = KeyIdMethod::PreSpecified(key_id.clone());
         }
         let mut params = CertificateParams::default();
         params.distinguished_name = DistinguishedName::new();
-        params.subject_alt_names = request.uris.iter().map(uri).collect::<Result<_, _>>()?;
+        params.subject_alt_names = request.uris.iter().map(uri_san).collect::<Result<_, _>>()?;
         set_validity(&mut params, request.now, request.lifetime)?;
         params.is_ca = IsCa::ExplicitNoCa;
-        // Only an authority with an identifier can be named by it.
+        // The extension can only refer to a CA that has a subject key identifier.
         params.use_authority_key_identifier_extension = self.key_id.is_some();
         params.key_usages = vec![
             KeyUsagePurpose::DigitalSignature,
@@ -84,56 +87,56 @@ impl MeshCa {
             ExtendedKeyUsagePurpose::ServerAuth,
             ExtendedKeyUsagePurpose::ClientAuth,
         ];
-        let issuer = Issuer::from_params(&authority, Unsigned(&self.key));
-        let unsigned = params.signed_by(&key, &issuer).map_err(make)?;
+        let issuer = Issuer::from_params(&ca_params, PlaceholderSigner(&self.key));
+        let unsigned = params.signed_by(&key, &issuer).map_err(generate_error)?;
         let certificate = sign(unsigned.der(), &self.subject, &self.key)
-            .ok_or_else(|| make("the authority's key does not sign"))?;
+            .ok_or_else(|| generate_error("signing with the CA key failed"))?;
         Ok(WorkloadCertificate {
-            chain_pem: pem(&certificate),
+            chain_pem: encode_pem(&certificate),
             key_pem: key.serialize_pem(),
-            not_after: end(request.now, request.lifetime)?,
+            not_after: expiry(request.now, request.lifetime)?,
         })
     }
 }
 
-/// PEM of a certificate.
-fn pem(certificate: &[u8]) -> String {
+/// Encodes a DER certificate as PEM.
+fn encode_pem(certificate: &[u8]) -> String {
     let mut pem = "-----BEGIN CERTIFICATE-----\n".to_owned();
-    for (index, letter) in STANDARD.encode(certificate).chars().enumerate() {
+    for (index, character) in STANDARD.encode(certificate).chars().enumerate() {
         if index > 0 && index % 64 == 0 {
             pem.push('\n');
         }
-        pem.push(letter);
+        pem.push(character);
     }
     pem + "\n-----END CERTIFICATE-----\n"
 }
 
-fn uri(text: &String) -> Result<SanType, MeshCaError> {
+fn uri_san(text: &String) -> Result<SanType, MeshCaError> {
     Ia5String::try_from(text.as_str())
         .map(SanType::URI)
-        .map_err(|_| MeshCaError::Make(format!("`{text}` cannot be in a certificate: not ASCII")))
+        .map_err(|_| MeshCaError::Generate(format!("URI `{text}` contains non-ASCII characters")))
 }
 
-/// Writes a validity from a little before `now` until `lifetime` after it.
+/// Sets the validity period from slightly before `now` to `now + lifetime`.
 pub(super) fn set_validity(
     params: &mut CertificateParams,
     now: Timestamp,
     lifetime: Duration,
 ) -> Result<(), MeshCaError> {
-    let since_1970 = u64::try_from(now.as_second()).map_err(make)?;
-    let now = date_time_ymd(1970, 1, 1) + Duration::from_secs(since_1970);
-    if lifetime > LONGEST {
-        return Err(make("a validity of more than a thousand years"));
+    let unix_seconds = u64::try_from(now.as_second()).map_err(generate_error)?;
+    let now = date_time_ymd(1970, 1, 1) + Duration::from_secs(unix_seconds);
+    if lifetime > MAX_LIFETIME {
+        return Err(generate_error("lifetime exceeds 1000 years"));
     }
-    params.not_before = now - SLACK;
+    params.not_before = now - CLOCK_SKEW_ALLOWANCE;
     params.not_after = now + lifetime;
     Ok(())
 }
 
-fn end(now: Timestamp, lifetime: Duration) -> Result<Timestamp, MeshCaError> {
-    now.checked_add(lifetime).map_err(make)
+fn expiry(now: Timestamp, lifetime: Duration) -> Result<Timestamp, MeshCaError> {
+    now.checked_add(lifetime).map_err(generate_error)
 }
 
-fn make(error: impl fmt::Display) -> MeshCaError {
-    MeshCaError::Make(error.to_string())
+fn generate_error(error: impl fmt::Display) -> MeshCaError {
+    MeshCaError::Generate(error.to_string())
 }

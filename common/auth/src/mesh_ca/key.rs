@@ -1,4 +1,4 @@
-//! A private key that signs certificates, of any form that people have: PKCS#1, PKCS#8, SEC1; RSA, ECDSA, Ed25519.
+//! CA signing keys. Supports RSA, ECDSA and Ed25519 keys in PKCS#1, PKCS#8 or SEC1 encoding.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use x509_parser::x509::SubjectPublicKeyInfo;
 
 use super::MeshCaError;
 
-/// Signature schemes with rcgen's algorithm for each, in order of preference.
+/// Signature schemes and the corresponding rcgen algorithms, in order of preference.
 const SCHEMES: [(SignatureScheme, &SignatureAlgorithm); 4] = [
     (SignatureScheme::RSA_PKCS1_SHA256, &rcgen::PKCS_RSA_SHA256),
     (
@@ -26,33 +26,33 @@ const SCHEMES: [(SignatureScheme, &SignatureAlgorithm); 4] = [
     (SignatureScheme::ED25519, &rcgen::PKCS_ED25519),
 ];
 
-/// The key. Shows nothing of itself.
+/// The private key of a CA. Its `Debug` output is redacted.
 pub(super) struct CaKey {
     key: Arc<dyn rustls::sign::SigningKey>,
     scheme: SignatureScheme,
     algorithm: &'static SignatureAlgorithm,
-    /// DER of the public key with its algorithm, and its bare bits.
+    /// DER-encoded `SubjectPublicKeyInfo`. `public_key` contains only the key bits.
     public_key_info: Vec<u8>,
     public_key: Vec<u8>,
 }
 
 impl CaKey {
     pub(super) fn new(der: &PrivateKeyDer<'_>) -> Result<Self, MeshCaError> {
-        let unusable = || {
+        let unsupported = || {
             MeshCaError::Key(
-                "the private key cannot sign here: it must be RSA of 2048 to 4096 bits, ECDSA P-256 or P-384, or Ed25519"
+                "unsupported private key: must be RSA (2048 to 4096 bits), ECDSA P-256 or P-384, or Ed25519"
                     .to_owned(),
             )
         };
-        let key = any_supported_type(der).map_err(|_| unusable())?;
+        let key = any_supported_type(der).map_err(|_| unsupported())?;
         let (scheme, algorithm) = SCHEMES
             .into_iter()
             .find(|(scheme, _)| key.choose_scheme(&[*scheme]).is_some())
-            .ok_or_else(unusable)?;
-        let public_key_info = key.public_key().ok_or_else(unusable)?.to_vec();
+            .ok_or_else(unsupported)?;
+        let public_key_info = key.public_key().ok_or_else(unsupported)?.to_vec();
         let public_key = SubjectPublicKeyInfo::from_der(&public_key_info)
             .map(|(_, info)| info.subject_public_key.data.to_vec())
-            .map_err(|_| unusable())?;
+            .map_err(|_| unsupported())?;
         Ok(Self {
             key,
             scheme,
@@ -62,8 +62,8 @@ impl CaKey {
         })
     }
 
-    /// Whether the certificate is of this key.
-    pub(super) fn is_of(&self, certificate: &CertificateDer<'_>) -> bool {
+    /// Returns whether `certificate` contains this key's public key.
+    pub(super) fn matches_certificate(&self, certificate: &CertificateDer<'_>) -> bool {
         X509Certificate::from_der(certificate)
             .is_ok_and(|(_, parsed)| parsed.public_key().raw == self.public_key_info)
     }

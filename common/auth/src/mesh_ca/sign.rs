@@ -1,8 +1,8 @@
-//! The last step of a certificate: the authority's name is put in as it is in its own certificate, byte by byte, and the
-//! whole is signed.
+//! Signs a certificate after copying the CA's subject byte for byte into its issuer field.
 //!
-//! The library makes the rest, but cannot write every name that it reads: of an attribute that is there twice (two
-//! domain components, as in many companies' authorities) it keeps one, and then nobody finds the chain.
+//! rcgen builds the rest of the certificate but cannot reproduce every distinguished name. It keeps
+//! only one value of a repeated attribute, such as the two domain components in many corporate CAs,
+//! and chain building then fails.
 
 use rcgen::{PublicKeyData, SignatureAlgorithm, SigningKey};
 
@@ -11,10 +11,10 @@ use super::key::CaKey;
 const SEQUENCE: u8 = 0x30;
 const BIT_STRING: u8 = 0x03;
 
-/// Stands for the authority's key while the library makes what is to be signed.
-pub(super) struct Unsigned<'a>(pub(super) &'a CaKey);
+/// A placeholder for the CA key that lets rcgen build the certificate without signing it.
+pub(super) struct PlaceholderSigner<'a>(pub(super) &'a CaKey);
 
-impl PublicKeyData for Unsigned<'_> {
+impl PublicKeyData for PlaceholderSigner<'_> {
     fn der_bytes(&self) -> &[u8] {
         self.0.der_bytes()
     }
@@ -24,33 +24,37 @@ impl PublicKeyData for Unsigned<'_> {
     }
 }
 
-impl SigningKey for Unsigned<'_> {
+impl SigningKey for PlaceholderSigner<'_> {
     fn sign(&self, _message: &[u8]) -> Result<Vec<u8>, rcgen::Error> {
         Ok(Vec::new())
     }
 }
 
-/// The certificate with `issuer` for the name of its issuer, signed with `key`. `None`: it is no certificate, or the key
-/// does not sign.
+/// Replaces the issuer of `certificate` and signs it with `key`. Returns `None` if the certificate
+/// is malformed or signing fails.
 pub(super) fn sign(certificate: &[u8], issuer: &[u8], key: &CaKey) -> Option<Vec<u8>> {
-    let (_, certificate, _) = element(certificate)?;
-    let (_, to_be_signed, rest) = element(certificate)?;
-    let (algorithm, _, _) = element(rest)?;
+    let (_, certificate, _) = split_element(certificate)?;
+    let (_, to_be_signed, rest) = split_element(certificate)?;
+    let (algorithm, _, _) = split_element(rest)?;
 
-    // Version, serial number, algorithm, then the issuer (RFC 5280 §4.1).
-    let (version, _, rest) = element(to_be_signed)?;
-    let (serial, _, rest) = element(rest)?;
-    let (signature, _, rest) = element(rest)?;
-    let (_, _, rest) = element(rest)?;
-    let to_be_signed = wrap(SEQUENCE, &[version, serial, signature, issuer, rest]);
+    // The issuer follows the version, serial number and signature algorithm (RFC 5280 §4.1).
+    let (version, _, rest) = split_element(to_be_signed)?;
+    let (serial, _, rest) = split_element(rest)?;
+    let (signature, _, rest) = split_element(rest)?;
+    let (_, _, rest) = split_element(rest)?;
+    let to_be_signed = encode_element(SEQUENCE, &[version, serial, signature, issuer, rest]);
     let signature = key.sign(&to_be_signed).ok()?;
-    // No unused bits in the last byte.
-    let signature = wrap(BIT_STRING, &[&[0], &signature]);
-    Some(wrap(SEQUENCE, &[&to_be_signed, algorithm, &signature]))
+    // The leading zero is the number of unused bits in the last byte.
+    let signature = encode_element(BIT_STRING, &[&[0], &signature]);
+    Some(encode_element(
+        SEQUENCE,
+        &[&to_be_signed, algorithm, &signature],
+    ))
 }
 
-/// The first element of DER: all of it, its contents, and what comes after it.
-fn element(der: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
+/// Splits off the first DER element. Returns the whole element, its contents and the remaining
+/// input.
+fn split_element(der: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
     let first = usize::from(*der.get(1)?);
     let (header, length) = if first < 0x80 {
         (2, first)
@@ -66,8 +70,8 @@ fn element(der: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
     Some((whole, whole.get(header..)?, rest))
 }
 
-/// An element of these contents, one after another.
-fn wrap(tag: u8, contents: &[&[u8]]) -> Vec<u8> {
+/// Encodes a DER element from the concatenation of `contents`.
+fn encode_element(tag: u8, contents: &[&[u8]]) -> Vec<u8> {
     let length: usize = contents.iter().map(|part| part.len()).sum();
     let mut der = vec![tag];
     let bytes = length.to_be_bytes();
@@ -75,7 +79,7 @@ fn wrap(tag: u8, contents: &[&[u8]]) -> Vec<u8> {
     match (significant.as_slice(), u8::try_from(significant.len())) {
         ([], _) => der.push(0),
         ([short], _) if *short < 0x80 => der.push(*short),
-        // A length has as many bytes as an address: eight.
+        // A `usize` length has at most eight bytes, so the count always fits.
         (long, count) => {
             der.push(0x80 | count.unwrap_or_default());
             der.extend_from_slice(long);
@@ -92,20 +96,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_wrapped_is_an_element_whatever_its_length() {
+    fn element_round_trips_at_length_boundaries() {
         for length in [0, 1, 127, 128, 255, 256, 65_535, 65_536, 70_000] {
             let contents = vec![7; length];
-            let der = wrap(SEQUENCE, &[&contents, b"!"]);
-            let mut all = der.clone();
-            all.extend_from_slice(b"rest");
-            let (whole, inside, rest) = element(&all).unwrap();
+            let der = encode_element(SEQUENCE, &[&contents, b"!"]);
+            let mut input = der.clone();
+            input.extend_from_slice(b"rest");
+            let (whole, parsed_contents, rest) = split_element(&input).unwrap();
             assert_eq!((whole, rest), (&*der, &b"rest"[..]), "{length}");
-            assert_eq!(inside.len(), length + 1);
+            assert_eq!(parsed_contents.len(), length + 1);
         }
     }
 
     #[test]
-    fn what_is_cut_off_is_no_element() {
+    fn truncated_element_is_rejected() {
         for der in [
             &b""[..],
             b"\x30",
@@ -114,7 +118,7 @@ mod tests {
             b"\x30\x85\x01\x01\x01\x01\x01",
             b"\x30\x84\xff\xff\xff\xff",
         ] {
-            assert!(element(der).is_none(), "{der:?}");
+            assert!(split_element(der).is_none(), "{der:?}");
         }
     }
 }

@@ -15,11 +15,12 @@ fn der(pem: &str) -> CertificateDer<'static> {
 }
 
 fn builtin() -> CaKeyPair {
-    make("demo", 2048, DAY * 3650, now()).unwrap()
+    generate("demo", 2048, DAY * 3650, now()).unwrap()
 }
 
-/// A certificate with these usages and its key, as an operator brings it.
-fn brought(is_ca: IsCa, usages: &[KeyUsagePurpose]) -> (String, String) {
+/// Returns a self-signed certificate with the given usages and its key, as an operator would
+/// provide them.
+fn provided_ca(is_ca: IsCa, usages: &[KeyUsagePurpose]) -> (String, String) {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::default();
     params.is_ca = is_ca;
@@ -28,46 +29,46 @@ fn brought(is_ca: IsCa, usages: &[KeyUsagePurpose]) -> (String, String) {
 }
 
 fn root() -> (String, String) {
-    brought(
+    provided_ca(
         IsCa::Ca(rcgen::BasicConstraints::Unconstrained),
         &[KeyUsagePurpose::KeyCertSign],
     )
 }
 
 #[test]
-fn a_builtin_authority_is_the_certificate_that_kuma_makes() {
+fn builtin_ca_certificate_matches_kuma() {
     let pair = builtin();
     assert!(
         pair.key_pem
             .starts_with("-----BEGIN RSA PRIVATE KEY-----\n")
     );
     let der = der(&pair.certificate_pem);
-    let (_, read) = X509Certificate::from_der(&der).unwrap();
-    assert_eq!(read.subject().to_string(), "O=Kuma, OU=Mesh, CN=demo");
-    assert_eq!(read.issuer().as_raw(), read.subject().as_raw());
-    assert_eq!(read.raw_serial(), [0]);
-    assert!(read.is_ca());
-    let usage = read.key_usage().unwrap().unwrap().value;
+    let (_, parsed) = X509Certificate::from_der(&der).unwrap();
+    assert_eq!(parsed.subject().to_string(), "O=Kuma, OU=Mesh, CN=demo");
+    assert_eq!(parsed.issuer().as_raw(), parsed.subject().as_raw());
+    assert_eq!(parsed.raw_serial(), [0]);
+    assert!(parsed.is_ca());
+    let usage = parsed.key_usage().unwrap().unwrap().value;
     assert!(usage.key_cert_sign() && usage.crl_sign());
     assert_eq!(usage.flags.count_ones(), 2);
-    let names = read.subject_alternative_name().unwrap().unwrap();
+    let names = parsed.subject_alternative_name().unwrap().unwrap();
     assert_eq!(
         format!("{:?}", names.value.general_names),
         r#"[URI("spiffe://demo")]"#
     );
-    let validity = read.validity();
+    let validity = parsed.validity();
     assert_eq!(validity.not_before.timestamp(), now().as_second() - 10);
     assert_eq!(
         validity.not_after.timestamp(),
         now().as_second() + 3650 * 24 * 3600
     );
-    assert!(read.verify_signature(None).is_ok());
+    assert!(parsed.verify_signature(None).is_ok());
     assert!(problems(pair.certificate_pem.as_bytes(), pair.key_pem.as_bytes()).is_empty());
     assert!(!format!("{pair:?}").contains("KEY"));
 }
 
 #[test]
-fn a_proxys_certificate_proves_its_uris_in_order_and_is_signed_by_the_authority() {
+fn workload_certificate_has_ordered_uris_and_ca_signature() {
     let pair = builtin();
     let ca = MeshCa::from_pem(pair.certificate_pem.as_bytes(), pair.key_pem.as_bytes()).unwrap();
     let uris = ["spiffe://demo/web", "kuma://kuma.io/service/web"].map(str::to_owned);
@@ -88,7 +89,10 @@ fn a_proxys_certificate_proves_its_uris_in_order_and_is_signed_by_the_authority(
     assert_eq!(leaf.subject().to_string(), "");
     assert!(!leaf.is_ca());
     let names = leaf.subject_alternative_name().unwrap().unwrap();
-    assert!(names.critical, "the subject is empty");
+    assert!(
+        names.critical,
+        "SAN must be critical because the subject is empty"
+    );
     assert_eq!(
         format!("{:?}", names.value.general_names),
         r#"[URI("spiffe://demo/web"), URI("kuma://kuma.io/service/web")]"#
@@ -97,13 +101,13 @@ fn a_proxys_certificate_proves_its_uris_in_order_and_is_signed_by_the_authority(
     assert!(usage.digital_signature() && usage.key_encipherment() && usage.key_agreement());
     let extended = leaf.extended_key_usage().unwrap().unwrap().value;
     assert!(extended.server_auth && extended.client_auth);
-    let again = ca.issue(request).unwrap();
-    assert_ne!(again.key_pem, issued.key_pem);
+    let reissued = ca.issue(request).unwrap();
+    assert_ne!(reissued.key_pem, issued.key_pem);
     assert!(!format!("{issued:?} {ca:?}").contains("KEY"));
 }
 
 #[test]
-fn an_authority_that_an_operator_brings_signs_whatever_its_key_is() {
+fn provided_ecdsa_ca_issues_certificates_for_ascii_uris() {
     let (certificate, key) = root();
     let ca = MeshCa::from_pem(certificate.as_bytes(), key.as_bytes()).unwrap();
     let uris = ["spiffe://demo/web".to_owned()];
@@ -122,15 +126,15 @@ fn an_authority_that_an_operator_brings_signs_whatever_its_key_is() {
 }
 
 #[test]
-fn every_certificate_of_a_chain_must_be_able_to_sign() {
-    let (good, key) = root();
+fn every_chain_certificate_must_be_valid_ca() {
+    let (valid, key) = root();
     let ca = IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
-    let (agreeing, _) = brought(
+    let (with_key_agreement, _) = provided_ca(
         ca,
         &[KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::KeyAgreement],
     );
-    let (leaf, leaf_key) = brought(IsCa::ExplicitNoCa, &[]);
-    let found = |chain: &str, key: &str| {
+    let (leaf, leaf_key) = provided_ca(IsCa::ExplicitNoCa, &[]);
+    let problem_kinds = |chain: &str, key: &str| {
         problems(chain.as_bytes(), key.as_bytes())
             .iter()
             .map(|problem| match problem {
@@ -138,24 +142,27 @@ fn every_certificate_of_a_chain_must_be_able_to_sign() {
                 MeshCaError::NoCertificate => "no certificate".to_owned(),
                 MeshCaError::Key(_) => "key".to_owned(),
                 MeshCaError::Mismatch => "mismatch".to_owned(),
-                MeshCaError::Make(reason) => reason.clone(),
+                MeshCaError::Generate(reason) => reason.clone(),
             })
             .collect::<Vec<_>>()
     };
     let none: [&str; 0] = [];
-    assert_eq!(found(&good, &key), none);
-    assert_eq!(found(&format!("{good}{agreeing}"), &key), ["chain 1"]);
+    assert_eq!(problem_kinds(&valid, &key), none);
     assert_eq!(
-        found(&format!("{good}{leaf}"), &key),
+        problem_kinds(&format!("{valid}{with_key_agreement}"), &key),
+        ["chain 1"]
+    );
+    assert_eq!(
+        problem_kinds(&format!("{valid}{leaf}"), &key),
         ["chain 1", "chain 1"]
     );
-    assert_eq!(found(&leaf, &leaf_key), ["chain 0", "chain 0"]);
-    assert_eq!(found(&leaf, &key), ["mismatch"]);
-    assert_eq!(found("nothing", &key), ["no certificate"]);
-    assert_eq!(found(&good, "nothing"), ["key"]);
+    assert_eq!(problem_kinds(&leaf, &leaf_key), ["chain 0", "chain 0"]);
+    assert_eq!(problem_kinds(&leaf, &key), ["mismatch"]);
+    assert_eq!(problem_kinds("nothing", &key), ["no certificate"]);
+    assert_eq!(problem_kinds(&valid, "nothing"), ["key"]);
 }
 
-/// `DC=example, DC=com, OU=a, OU=b`, which the library cannot write.
+/// Returns the DER of `DC=example, DC=com, OU=a, OU=b`, which rcgen cannot encode.
 fn name_with_repeated_attributes() -> Vec<u8> {
     let attribute = |oid: &[u8], tag: u8, value: &str| {
         let value = [&[tag, value.len() as u8][..], value.as_bytes()].concat();
@@ -165,18 +172,18 @@ fn name_with_repeated_attributes() -> Vec<u8> {
     };
     let component = &[0x09, 0x92, 0x26, 0x89, 0x93, 0xf2, 0x2c, 0x64, 0x01, 0x19];
     let unit = &[0x55, 0x04, 0x0b];
-    let all = [
+    let attributes = [
         attribute(component, 0x16, "com"),
         attribute(component, 0x16, "example"),
         attribute(unit, 0x13, "a"),
         attribute(unit, 0x0c, "b"),
     ]
     .concat();
-    [&[0x30, all.len() as u8][..], &all].concat()
+    [&[0x30, attributes.len() as u8][..], &attributes].concat()
 }
 
 #[test]
-fn the_authoritys_name_is_in_certificates_as_it_is_in_its_own() {
+fn issuer_name_matches_ca_subject_exactly() {
     let (certificate, key) = root();
     let mut ca = MeshCa::from_pem(certificate.as_bytes(), key.as_bytes()).unwrap();
     ca.subject = name_with_repeated_attributes();
@@ -196,12 +203,12 @@ fn the_authoritys_name_is_in_certificates_as_it_is_in_its_own() {
         let root = der(&certificate);
         let (_, root) = X509Certificate::from_der(&root).unwrap();
         assert!(leaf.verify_signature(Some(root.public_key())).is_ok());
-        let named =
+        let authority_key_id =
             leaf.iter_extensions()
                 .find_map(|extension| match extension.parsed_extension() {
                     ParsedExtension::AuthorityKeyIdentifier(id) => id.key_identifier.as_ref(),
                     _ => None,
                 });
-        assert_eq!(named.map(|id| id.0.to_vec()), key_id);
+        assert_eq!(authority_key_id.map(|id| id.0.to_vec()), key_id);
     }
 }

@@ -10,7 +10,7 @@ use crate::keys::SigningKey;
 const HOUR: Duration = Duration::from_secs(3600);
 
 static KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
-static OTHER: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
+static OTHER_KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
 
 fn now() -> Timestamp {
     "2026-11-24T16:34:16Z".parse().unwrap()
@@ -22,7 +22,8 @@ fn mesh(name: &str) -> TokenFamily {
     }
 }
 
-/// The ring with these keys, all of the serial 1, and this revocation list for every family.
+/// Returns a key ring with these keys, all with serial 1, and the same revocation list for every
+/// family.
 fn ring(keys: &[(TokenFamily, &SigningKey)], revoked: &str) -> KeyRing {
     let secret = |key, data| {
         let spec = torii_proto::kuma::system::v1alpha1::Secret { data: Some(data) };
@@ -42,34 +43,52 @@ fn ring(keys: &[(TokenFamily, &SigningKey)], revoked: &str) -> KeyRing {
     KeyRing::from_resources(&resources)
 }
 
-fn users(key: &SigningKey, revoked: &str) -> KeyRing {
+fn user_ring(key: &SigningKey, revoked: &str) -> KeyRing {
     ring(&[(TokenFamily::User, key)], revoked)
 }
 
 #[test]
-fn a_proof_holds_until_its_token_ends_or_is_revoked_or_its_key_is_gone_or_another() {
-    let good = users(&KEY, "");
-    let token = good.issue(&UserClaims::admin(), now(), HOUR).unwrap();
-    let proof = Principal::user(&token, &good, now()).unwrap();
-    assert!(proof.identity().is_admin());
-    assert_eq!(proof.expires(), Some(now() + HOUR));
+fn revalidation_fails_after_expiry_revocation_or_key_change() {
+    let valid_ring = user_ring(&KEY, "");
+    let token = valid_ring.issue(&UserClaims::admin(), now(), HOUR).unwrap();
+    let principal = Principal::user(&token, &valid_ring, now()).unwrap();
+    assert!(principal.identity().is_admin());
+    assert_eq!(principal.expires(), Some(now() + HOUR));
     let id = token::id(&token).unwrap();
-    for (what, ring, at, expected) in [
-        ("as it was", good.clone(), now(), None),
-        ("another was revoked", users(&KEY, "x"), now(), None),
-        ("late", good, now() + HOUR, Some("expired token")),
-        ("revoked", users(&KEY, &id), now(), Some("revoked token")),
-        ("no key", KeyRing::default(), now(), Some("unknown key")),
-        ("another key", users(&OTHER, ""), now(), Some("unknown key")),
+    for (case, ring, at, expected) in [
+        ("unchanged", valid_ring.clone(), now(), None),
+        ("other token revoked", user_ring(&KEY, "x"), now(), None),
+        ("expired", valid_ring, now() + HOUR, Some("expired token")),
+        (
+            "revoked",
+            user_ring(&KEY, &id),
+            now(),
+            Some("revoked token"),
+        ),
+        (
+            "key deleted",
+            KeyRing::default(),
+            now(),
+            Some("unknown key"),
+        ),
+        (
+            "key replaced",
+            user_ring(&OTHER_KEY, ""),
+            now(),
+            Some("unknown key"),
+        ),
     ] {
-        let word = proof.holds(&ring, at).err().map(|error| error.word());
-        assert_eq!(word, expected, "{what}");
+        let reason = principal
+            .revalidate(&ring, at)
+            .err()
+            .map(|error| error.reason());
+        assert_eq!(reason, expected, "{case}");
     }
 }
 
 #[test]
-fn a_data_planes_token_is_verified_before_anything_is_known_of_the_proxy() {
-    let ring = ring(&[(mesh("a"), &KEY), (mesh("b"), &OTHER)], "");
+fn dataplane_token_is_verified_before_proxy_lookup() {
+    let ring = ring(&[(mesh("a"), &KEY), (mesh("b"), &OTHER_KEY)], "");
     let claims = |mesh: &str| DataplaneClaims {
         mesh: mesh.to_owned(),
         name: "gw".to_owned(),
@@ -78,36 +97,46 @@ fn a_data_planes_token_is_verified_before_anything_is_known_of_the_proxy() {
     let token = |mesh: &str, key| token::issue(&claims(mesh), key, 1, now(), HOUR).unwrap();
     let verify = |token: &str| DataplaneToken::verify(token, &ring, now());
     assert_eq!(verify(&token("a", &KEY)).unwrap().mesh, "a");
-    assert_eq!(verify(&token("", &OTHER)).unwrap().mesh, "b", "by its key");
-    for bad in [token("a", &OTHER), token("nowhere", &KEY), "x".to_owned()] {
-        let told = verify(&bad).unwrap_err().told();
-        assert_eq!(told, verify("").unwrap_err().told(), "all hear the same");
+    assert_eq!(
+        verify(&token("", &OTHER_KEY)).unwrap().mesh,
+        "b",
+        "the signing key identifies the mesh"
+    );
+    for invalid in [
+        token("a", &OTHER_KEY),
+        token("nowhere", &KEY),
+        "x".to_owned(),
+    ] {
+        let message = verify(&invalid).unwrap_err().client_message();
+        assert_eq!(
+            message,
+            verify("").unwrap_err().client_message(),
+            "all invalid tokens must get the same message"
+        );
     }
-    let genuine = verify(&token("a", &KEY)).unwrap();
-    let proof =
-        |mesh, name| genuine.proof(mesh, name, &CompactMap::default(), &Dataplane::default());
-    assert!(proof("a", "gw").is_ok());
+    let verified = verify(&token("a", &KEY)).unwrap();
+    let authenticate = |mesh, name| {
+        verified.authenticate(mesh, name, &CompactMap::default(), &Dataplane::default())
+    };
+    assert!(authenticate("a", "gw").is_ok());
     assert_eq!(
-        proof("a", "x").unwrap_err().word(),
-        "token of another proxy"
+        authenticate("a", "x").unwrap_err().reason(),
+        "wrong proxy name"
     );
-    assert_eq!(
-        proof("b", "gw").unwrap_err().word(),
-        "token of another mesh"
-    );
+    assert_eq!(authenticate("b", "gw").unwrap_err().reason(), "wrong mesh");
 }
 
 #[test]
-fn only_a_zone_that_an_operator_named_comes_in_without_a_token() {
-    let named = |zone: &str| zone == "kz";
-    assert!(Principal::named_zone("east", named).is_none());
-    let proof = Principal::named_zone("kz", named).unwrap();
-    assert!(!proof.by_token() && proof.holds(&KeyRing::default(), now()).is_ok());
+fn tokenless_zone_requires_operator_approval() {
+    let is_allowed = |zone: &str| zone == "kz";
+    assert!(Principal::tokenless_zone("east", is_allowed).is_none());
+    let principal = Principal::tokenless_zone("kz", is_allowed).unwrap();
+    assert!(!principal.has_token() && principal.revalidate(&KeyRing::default(), now()).is_ok());
 }
 
 #[test]
-fn an_ingress_proves_itself_with_a_token_of_its_zone_for_ingresses() {
-    let ring = ring(&[(TokenFamily::Zone, &KEY), (mesh("a"), &OTHER)], "");
+fn ingress_requires_zone_token_with_ingress_scope() {
+    let ring = ring(&[(TokenFamily::Zone, &KEY), (mesh("a"), &OTHER_KEY)], "");
     let verify = |zone: &str, scope: &[&str]| {
         let claims = ZoneClaims {
             zone: zone.to_owned(),
@@ -115,24 +144,31 @@ fn an_ingress_proves_itself_with_a_token_of_its_zone_for_ingresses() {
         };
         let token = token::issue(&claims, &KEY, 1, now(), HOUR).unwrap();
         match ProxyToken::verify(&token, "east", &ring, now())? {
-            ProxyToken::Zone(token) => token.proof(ZoneScope::Ingress, "in"),
+            ProxyToken::Zone(token) => token.authenticate(ZoneScope::Ingress, "in"),
             ProxyToken::Dataplane(token) => panic!("{token:?}"),
         }
     };
-    let proof = verify("east", &["egress", "ingress"]).unwrap();
-    assert_eq!(proof.identity().to_string(), "ingress in");
-    assert!(verify("", &["ingress"]).is_ok(), "good in every zone");
-    for (zone, scope, word) in [
-        ("east", "cp", "token of another scope"),
-        ("east", "egress", "token of another scope"),
-        ("west", "ingress", "token of another zone"),
+    let principal = verify("east", &["egress", "ingress"]).unwrap();
+    assert_eq!(principal.identity().to_string(), "ingress in");
+    assert!(
+        verify("", &["ingress"]).is_ok(),
+        "an empty zone claim matches every zone"
+    );
+    for (zone, scope, reason) in [
+        ("east", "cp", "wrong scope"),
+        ("east", "egress", "wrong scope"),
+        ("west", "ingress", "wrong zone"),
     ] {
-        assert_eq!(verify(zone, &[scope]).unwrap_err().word(), word, "{scope}");
+        assert_eq!(
+            verify(zone, &[scope]).unwrap_err().reason(),
+            reason,
+            "{scope}"
+        );
     }
 }
 
 #[test]
-fn an_egress_with_the_wrong_token_is_told_which_one_to_make() {
+fn wrong_zone_proxy_token_error_suggests_flags() {
     let ring = ring(&[(TokenFamily::Zone, &KEY)], "");
     for (zone, scope, advice) in [
         ("west", "egress", "--zone east --scope egress`"),

@@ -1,4 +1,4 @@
-//! A certificate authority: made once, then it issues certificates for nodes and servers.
+//! A certificate authority that issues certificates for nodes and servers.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -16,47 +16,48 @@ use rustls::pki_types::CertificateDer;
 use super::certificate::CertificateInfo;
 use super::config::certificates_from_pem;
 
-/// Validity of a CA.
+/// Lifetime of a CA certificate.
 const CA_VALIDITY: Duration = Duration::from_secs(20 * 365 * 24 * 3600);
-/// Time by which certificates are dated back, for clocks that differ.
-const SLACK: Duration = Duration::from_secs(3600);
+/// Certificates are backdated by this much to tolerate clock skew.
+const CLOCK_SKEW_ALLOWANCE: Duration = Duration::from_secs(3600);
 
-/// Why a certificate, a key or a TLS configuration could not be made or read.
+/// An error parsing or creating a certificate, key or TLS configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// PEM without what was looked for.
-    #[error("no {0} in the PEM text")]
+    /// The PEM data does not contain the expected item.
+    #[error("no {0} found in PEM data")]
     NoPem(&'static str),
-    /// The certificate does not parse.
-    #[error("the certificate cannot be read: {0}")]
+    /// The certificate cannot be parsed.
+    #[error("failed to parse certificate: {0}")]
     Certificate(String),
-    /// A certificate that may not sign others.
-    #[error("the certificate of `{0}` is not a CA's: give the CA certificate itself")]
+    /// The certificate is not a CA certificate.
+    #[error("certificate `{0}` is not a CA certificate: provide the certificate of the CA itself")]
     NotCa(String),
-    /// Key and certificate are of different pairs.
-    #[error("the private key does not belong to the certificate of `{0}`")]
+    /// The private key does not match the certificate.
+    #[error("private key does not match certificate `{0}`")]
     KeyMismatch(String),
-    /// A leaf with the name of its CA would look self-signed to OpenSSL (dependencies, trap 4).
-    #[error("a certificate may not have its CA's common name `{0}`: choose another")]
+    /// A leaf has the same name as its CA, so OpenSSL would treat it as self-signed (dependencies,
+    /// trap 4).
+    #[error("common name `{0}` is already used by the CA: choose a different name")]
     SameName(String),
-    /// A name that cannot be in a certificate.
+    /// A name cannot be used as a subject alternative name.
     #[error("`{0}` is neither an IP address nor a DNS name")]
     Name(String),
-    /// The end of the validity is out of range.
-    #[error("a validity of {0:?} is out of range")]
+    /// The expiry is out of range.
+    #[error("certificate lifetime {0:?} is out of range")]
     Validity(Duration),
-    /// Not a certificate request.
-    #[error("the certificate request cannot be used: {0}")]
+    /// The certificate signing request is invalid.
+    #[error("invalid certificate signing request: {0}")]
     Request(String),
     /// Signing or encoding failed.
-    #[error("cannot make a certificate: {0}")]
-    Make(String),
-    /// rustls does not take it.
-    #[error("TLS configuration: {0}")]
+    #[error("failed to generate certificate: {0}")]
+    Generate(String),
+    /// rustls rejected the configuration.
+    #[error("invalid TLS configuration: {0}")]
     Config(String),
 }
 
-/// A CA with its private key. Shows nothing of the key.
+/// A CA with its private key. Its `Debug` output omits the key.
 pub struct Ca {
     common_name: String,
     certificate: CertificateDer<'static>,
@@ -67,14 +68,14 @@ pub struct Ca {
 /// A certificate with its private key.
 #[derive(Clone)]
 pub struct IssuedCertificate {
-    /// PEM of the certificate, without its CA's.
+    /// The certificate in PEM, without the CA certificate.
     pub certificate_pem: String,
-    /// PEM (PKCS#8) of the private key.
+    /// The private key in PKCS#8 PEM.
     pub key_pem: String,
 }
 
 impl IssuedCertificate {
-    /// Both, one after the other in one text.
+    /// Parses PEM data that contains a certificate followed by its key.
     pub(crate) fn from_pem(text: &str) -> Result<Self, TlsError> {
         let key = text
             .find("-----BEGIN PRIVATE KEY-----")
@@ -87,47 +88,49 @@ impl IssuedCertificate {
         })
     }
 
-    /// SHA-256 of the public key, in the URL's form of base64 without padding.
+    /// Returns the SHA-256 hash of the public key in unpadded URL-safe base64.
     ///
     /// # Errors
-    /// When the certificate does not parse.
+    /// Fails if the certificate cannot be parsed.
     pub fn key_pin(&self) -> Result<String, TlsError> {
         let certificate = certificates_from_pem(self.certificate_pem.as_bytes())?.swap_remove(0);
-        Ok(CertificateInfo::read(&certificate)?.key_pin())
+        Ok(CertificateInfo::parse(&certificate)?.key_pin())
     }
 }
 
-/// A new key, and the request for its certificate ([`Ca::certify`]).
+/// A private key and a certificate signing request (CSR) for [`Ca::sign_request`].
 pub struct CertificateRequest {
-    /// PEM of the request.
+    /// The CSR in PEM.
     pub request_pem: String,
-    /// PEM (PKCS#8) of the private key, which stays here.
+    /// The private key in PKCS#8 PEM. It is never sent to the CA.
     pub key_pem: String,
 }
 
 impl CertificateRequest {
-    /// Makes both.
+    /// Generates a key and a CSR for it.
     ///
     /// # Errors
-    /// When the system has no randomness.
+    /// Fails if the system random number generator fails.
     pub fn generate() -> Result<Self, TlsError> {
-        Self::with(&KeyPair::generate().map_err(make)?)
+        Self::from_key_pair(&KeyPair::generate().map_err(generate_error)?)
     }
 
-    /// For a key that is there: its certificate is to be made anew.
+    /// Creates a CSR for an existing key, to renew its certificate.
     ///
     /// # Errors
-    /// When `key_pem` is no key.
+    /// Fails if `key_pem` is not a valid private key.
     pub fn for_key(key_pem: &str) -> Result<Self, TlsError> {
-        Self::with(&KeyPair::from_pem(key_pem).map_err(|_| TlsError::NoPem("private key"))?)
+        Self::from_key_pair(
+            &KeyPair::from_pem(key_pem).map_err(|_| TlsError::NoPem("private key"))?,
+        )
     }
 
-    fn with(key: &KeyPair) -> Result<Self, TlsError> {
+    fn from_key_pair(key: &KeyPair) -> Result<Self, TlsError> {
         let request = CertificateParams::default()
             .serialize_request(key)
-            .map_err(make)?;
+            .map_err(generate_error)?;
         Ok(Self {
-            request_pem: request.pem().map_err(make)?,
+            request_pem: request.pem().map_err(generate_error)?,
             key_pem: key.serialize_pem(),
         })
     }
@@ -140,16 +143,16 @@ impl fmt::Debug for CertificateRequest {
 }
 
 impl Ca {
-    /// A new CA: ECDSA P-256, valid for 20 years.
+    /// Generates an ECDSA P-256 CA that is valid for 20 years.
     ///
     /// # Errors
-    /// When the system has no randomness or the name cannot be encoded.
+    /// Fails if the system random number generator fails or the name cannot be encoded.
     pub fn generate(common_name: &str, now: Timestamp) -> Result<Self, TlsError> {
-        let key = KeyPair::generate().map_err(make)?;
+        let key = KeyPair::generate().map_err(generate_error)?;
         let mut params = params(common_name, now, CA_VALIDITY)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let certificate = params.self_signed(&key).map_err(make)?;
+        let certificate = params.self_signed(&key).map_err(generate_error)?;
         Ok(Self {
             common_name: common_name.to_owned(),
             certificate: certificate.der().clone(),
@@ -158,21 +161,22 @@ impl Ca {
         })
     }
 
-    /// Reads a CA from its certificate and key.
+    /// Loads a CA from its PEM certificate and key.
     ///
     /// # Errors
-    /// When one does not parse, the certificate is not a CA's, or the two do not belong together.
+    /// Fails if either cannot be parsed, the certificate is not a CA certificate, or the key does
+    /// not match it.
     pub fn from_pem(certificate_pem: &str, key_pem: &str) -> Result<Self, TlsError> {
         let certificate = certificates_from_pem(certificate_pem.as_bytes())?.swap_remove(0);
-        let info = CertificateInfo::read(&certificate)?;
+        let info = CertificateInfo::parse(&certificate)?;
         if !info.is_ca {
             return Err(TlsError::NotCa(info.common_name));
         }
-        let key = KeyPair::from_pem(key_pem).map_err(|_| TlsError::NoPem("private key of a CA"))?;
+        let key = KeyPair::from_pem(key_pem).map_err(|_| TlsError::NoPem("CA private key"))?;
         if key.subject_public_key_info() != info.public_key {
             return Err(TlsError::KeyMismatch(info.common_name));
         }
-        let issuer = Issuer::from_ca_cert_der(&certificate, key).map_err(make)?;
+        let issuer = Issuer::from_ca_cert_der(&certificate, key).map_err(generate_error)?;
         Ok(Self {
             common_name: info.common_name,
             certificate,
@@ -181,10 +185,11 @@ impl Ca {
         })
     }
 
-    /// A new certificate for servers and clients alike. `names`: DNS names and IP addresses that it is valid for.
+    /// Generates a key and issues a certificate for both server and client authentication. `names`
+    /// lists the DNS and IP SANs.
     ///
     /// # Errors
-    /// When a name cannot be in a certificate, or `common_name` is the CA's own.
+    /// Fails if a name is invalid or `common_name` equals the CA's common name.
     pub fn issue<'a>(
         &self,
         common_name: &str,
@@ -192,21 +197,24 @@ impl Ca {
         validity: Duration,
         now: Timestamp,
     ) -> Result<IssuedCertificate, TlsError> {
-        let key = KeyPair::generate().map_err(make)?;
-        let params = self.leaf(common_name, names, validity, now)?;
-        let certificate = params.signed_by(&key, &self.issuer).map_err(make)?;
+        let key = KeyPair::generate().map_err(generate_error)?;
+        let params = self.leaf_params(common_name, names, validity, now)?;
+        let certificate = params
+            .signed_by(&key, &self.issuer)
+            .map_err(generate_error)?;
         Ok(IssuedCertificate {
             certificate_pem: certificate.pem(),
             key_pem: key.serialize_pem(),
         })
     }
 
-    /// Certificate as by [`Ca::issue`], for a key that stays with its owner: `request` is a [`CertificateRequest`]'s PEM. Only its key
-    /// counts; the names are those given here.
+    /// Like [`Ca::issue`], but for the public key in `request`, the PEM of a
+    /// [`CertificateRequest`]. All other fields of the CSR are ignored.
     ///
     /// # Errors
-    /// When the request is not one, or not signed with its own key; otherwise as [`Ca::issue`].
-    pub fn certify<'a>(
+    /// Fails if the CSR is malformed or its signature is invalid, and in the same cases as
+    /// [`Ca::issue`].
+    pub fn sign_request<'a>(
         &self,
         request: &str,
         common_name: &str,
@@ -216,12 +224,12 @@ impl Ca {
     ) -> Result<String, TlsError> {
         let mut request = CertificateSigningRequestParams::from_pem(request)
             .map_err(|error| TlsError::Request(error.to_string()))?;
-        request.params = self.leaf(common_name, names, validity, now)?;
-        let certificate = request.signed_by(&self.issuer).map_err(make)?;
+        request.params = self.leaf_params(common_name, names, validity, now)?;
+        let certificate = request.signed_by(&self.issuer).map_err(generate_error)?;
         Ok(certificate.pem())
     }
 
-    fn leaf<'a>(
+    fn leaf_params<'a>(
         &self,
         common_name: &str,
         names: impl IntoIterator<Item = &'a str>,
@@ -232,7 +240,7 @@ impl Ca {
             return Err(TlsError::SameName(common_name.to_owned()));
         }
         let mut params = params(common_name, now, validity)?;
-        // Explicit, because rcgen writes a subject key identifier only then.
+        // rcgen writes a subject key identifier only if this is explicit.
         params.is_ca = IsCa::ExplicitNoCa;
         params.use_authority_key_identifier_extension = true;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -247,17 +255,18 @@ impl Ca {
         Ok(params)
     }
 
-    /// The CA's certificate.
+    /// Returns the CA certificate.
     pub fn certificate(&self) -> &CertificateDer<'static> {
         &self.certificate
     }
 
-    /// PEM of the CA's certificate.
+    /// Returns the CA certificate in PEM.
     pub fn certificate_pem(&self) -> &str {
         &self.certificate_pem
     }
 
-    /// PEM (PKCS#8) of the CA's private key. For a file that only its owner reads.
+    /// Returns the CA's private key in PKCS#8 PEM. Store it only in a file that other users cannot
+    /// read.
     pub fn key_pem(&self) -> String {
         self.issuer.key().serialize_pem()
     }
@@ -271,7 +280,7 @@ impl fmt::Debug for Ca {
 
 impl fmt::Debug for IssuedCertificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Issued(…)")
+        f.write_str("IssuedCertificate(…)")
     }
 }
 
@@ -288,21 +297,21 @@ fn params(
     params
         .distinguished_name
         .push(DnType::CommonName, common_name);
-    let since_1970 = u64::try_from(now.as_second()).map_err(|_| TlsError::Validity(validity))?;
-    let now = date_time_ymd(1970, 1, 1) + Duration::from_secs(since_1970);
-    // X.509 ends with the year 9999; nobody needs more than a century.
+    let unix_seconds = u64::try_from(now.as_second()).map_err(|_| TlsError::Validity(validity))?;
+    let now = date_time_ymd(1970, 1, 1) + Duration::from_secs(unix_seconds);
+    // X.509 dates end at the year 9999, and a century is enough.
     if validity > CA_VALIDITY * 5 {
         return Err(TlsError::Validity(validity));
     }
-    params.not_before = now - SLACK;
+    params.not_before = now - CLOCK_SKEW_ALLOWANCE;
     params.not_after = now + validity;
     Ok(params)
 }
 
-/// Checks that a certificate can be for this DNS name or IP address.
+/// Checks that `name` is a valid DNS or IP subject alternative name.
 ///
 /// # Errors
-/// [`TlsError::Name`].
+/// Returns [`TlsError::Name`] otherwise.
 pub fn check_name(name: &str) -> Result<(), TlsError> {
     alternative_name(name).map(drop)
 }
@@ -311,16 +320,16 @@ fn alternative_name(name: &str) -> Result<SanType, TlsError> {
     if let Ok(address) = name.parse::<IpAddr>() {
         return Ok(SanType::IpAddress(address));
     }
-    let plausible = !name.is_empty()
+    let is_valid = !name.is_empty()
         && name.len() <= 253
         && name
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | '*'));
-    let dns = Ia5String::try_from(name).ok().filter(|_| plausible);
+    let dns = Ia5String::try_from(name).ok().filter(|_| is_valid);
     dns.map(SanType::DnsName)
         .ok_or_else(|| TlsError::Name(name.to_owned()))
 }
 
-fn make(error: rcgen::Error) -> TlsError {
-    TlsError::Make(error.to_string())
+fn generate_error(error: rcgen::Error) -> TlsError {
+    TlsError::Generate(error.to_string())
 }

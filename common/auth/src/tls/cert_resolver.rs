@@ -1,5 +1,5 @@
-//! The certificate that a process shows at the moment: servers and clients ask for it at each handshake, so that a renewed
-//! one needs no restart.
+//! A hot-reloadable certificate. Servers and clients resolve it on each handshake, so renewal needs
+//! no restart.
 
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -11,37 +11,37 @@ use rustls::sign::CertifiedKey;
 
 use super::ca::TlsError;
 use super::certificate::CertificateInfo;
-use super::config::{TlsIdentity, config, provider};
+use super::config::{TlsIdentity, config_error, provider};
 
-/// A certificate with its key that can be replaced. A clone is another handle on the same one.
+/// A replaceable certificate and key. Clones share the same state.
 #[derive(Clone)]
-pub struct ReloadableCert(Arc<RwLock<Current>>);
+pub struct ReloadableCert(Arc<RwLock<LoadedCert>>);
 
-struct Current {
+struct LoadedCert {
     certified: Arc<CertifiedKey>,
     info: Arc<CertificateInfo>,
 }
 
 impl ReloadableCert {
-    /// Shows this certificate until it is [replaced](Self::replace).
+    /// Creates a resolver that presents `identity` until it is [replaced](Self::replace).
     ///
     /// # Errors
-    /// When key and certificate do not belong together, or the certificate does not parse.
+    /// Fails if the key does not match the certificate or the certificate cannot be parsed.
     pub fn new(identity: TlsIdentity) -> Result<Self, TlsError> {
-        Ok(Self(Arc::new(RwLock::new(Current::new(identity)?))))
+        Ok(Self(Arc::new(RwLock::new(LoadedCert::new(identity)?))))
     }
 
-    /// Shows another one at the next handshakes. Open connections go on.
+    /// Replaces the certificate for future handshakes. Existing connections are unaffected.
     ///
     /// # Errors
-    /// As [`ReloadableCert::new`]; the present one stays then.
+    /// Fails in the same cases as [`ReloadableCert::new`], and keeps the current certificate.
     pub fn replace(&self, identity: TlsIdentity) -> Result<(), TlsError> {
-        let next = Current::new(identity)?;
+        let next = LoadedCert::new(identity)?;
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = next;
         Ok(())
     }
 
-    /// Details of the present certificate.
+    /// Returns the fields of the current certificate.
     pub fn info(&self) -> Arc<CertificateInfo> {
         self.read(|current| Arc::clone(&current.info))
     }
@@ -50,19 +50,19 @@ impl ReloadableCert {
         self.read(|current| Arc::clone(&current.certified))
     }
 
-    fn read<T>(&self, read: impl FnOnce(&Current) -> T) -> T {
-        // Only whole ones are put in.
+    fn read<T>(&self, read: impl FnOnce(&LoadedCert) -> T) -> T {
+        // Poisoning is harmless because the value is only ever replaced as a whole.
         read(&self.0.read().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
-impl Current {
+impl LoadedCert {
     fn new(identity: TlsIdentity) -> Result<Self, TlsError> {
         let leaf = identity.chain.first();
-        let info = CertificateInfo::read(leaf.ok_or(TlsError::NoPem("certificate"))?)?;
+        let info = CertificateInfo::parse(leaf.ok_or(TlsError::NoPem("certificate"))?)?;
         let certified = CertifiedKey::from_der(identity.chain, identity.key, &provider());
         Ok(Self {
-            certified: Arc::new(certified.map_err(config)?),
+            certified: Arc::new(certified.map_err(config_error)?),
             info: Arc::new(info),
         })
     }
@@ -91,6 +91,6 @@ impl ResolvesClientCert for ReloadableCert {
 impl fmt::Debug for ReloadableCert {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = self.info().common_name.clone();
-        f.debug_tuple("Shown").field(&name).finish()
+        f.debug_tuple("ReloadableCert").field(&name).finish()
     }
 }

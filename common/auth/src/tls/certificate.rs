@@ -1,4 +1,4 @@
-//! Contents of a certificate.
+//! Parsed certificate fields and fingerprints.
 
 use std::fmt::Write as _;
 use std::net::IpAddr;
@@ -11,38 +11,38 @@ use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate, X509Name}
 
 use super::ca::TlsError;
 
-/// Facts of a certificate that the rest of the code needs.
+/// The certificate fields that Torii uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateInfo {
-    /// Common name of the subject; empty without one.
+    /// Common name of the subject, or empty if it has none.
     pub common_name: String,
-    /// Common name of whoever issued it; empty without one.
+    /// Common name of the issuer, or empty if it has none.
     pub issuer: String,
-    /// DNS names that it is valid for.
+    /// DNS subject alternative names.
     pub dns_names: Vec<String>,
-    /// IP addresses that it is valid for.
+    /// IP subject alternative names.
     pub ip_addresses: Vec<IpAddr>,
-    /// Whether it may sign others.
+    /// Whether this is a CA certificate.
     pub is_ca: bool,
-    /// Begin of its validity, in seconds since 1970.
+    /// Start of the validity period, in Unix seconds.
     pub not_before: i64,
-    /// End of its validity, in seconds since 1970.
+    /// End of the validity period, in Unix seconds.
     pub not_after: i64,
-    /// DER of the public key with its algorithm.
+    /// DER-encoded `SubjectPublicKeyInfo`.
     pub(crate) public_key: Vec<u8>,
 }
 
 impl CertificateInfo {
-    /// Reads a certificate. Verifies nothing.
+    /// Parses a certificate without verifying it.
     ///
     /// # Errors
-    /// When it does not parse.
-    pub fn read(certificate: &CertificateDer<'_>) -> Result<Self, TlsError> {
-        let broken = |reason: String| TlsError::Certificate(reason);
-        let (_, parsed) =
-            X509Certificate::from_der(certificate).map_err(|error| broken(error.to_string()))?;
-        let name = |of: &X509Name<'_>| {
-            let name = of.iter_common_name().next();
+    /// Fails if the certificate is malformed.
+    pub fn parse(certificate: &CertificateDer<'_>) -> Result<Self, TlsError> {
+        let parse_error = |reason: String| TlsError::Certificate(reason);
+        let (_, parsed) = X509Certificate::from_der(certificate)
+            .map_err(|error| parse_error(error.to_string()))?;
+        let name = |distinguished_name: &X509Name<'_>| {
+            let name = distinguished_name.iter_common_name().next();
             let name = name.and_then(|name| name.as_str().ok());
             name.unwrap_or_default().to_owned()
         };
@@ -58,46 +58,47 @@ impl CertificateInfo {
         };
         let names = parsed
             .subject_alternative_name()
-            .map_err(|error| broken(error.to_string()))?;
+            .map_err(|error| parse_error(error.to_string()))?;
         for name in names.iter().flat_map(|names| &names.value.general_names) {
             match name {
                 GeneralName::DNSName(name) => info.dns_names.push((*name).to_owned()),
-                GeneralName::IPAddress(bytes) => info.ip_addresses.extend(address(bytes)),
+                GeneralName::IPAddress(bytes) => info.ip_addresses.extend(parse_ip(bytes)),
                 _ => {}
             }
         }
         Ok(info)
     }
 
-    /// SHA-256 of the public key, in lower-case hex: it stays the same when a certificate is made anew for the same key.
+    /// Returns the SHA-256 hash of the public key in lowercase hex. It does not change when a
+    /// certificate is renewed with the same key.
     pub fn key_fingerprint(&self) -> String {
-        hex(&self.public_key)
+        sha256_hex(&self.public_key)
     }
 
-    /// The same hash in the URL's form of base64, without padding.
+    /// Returns the SHA-256 hash of the public key in unpadded URL-safe base64.
     pub(crate) fn key_pin(&self) -> String {
         URL_SAFE_NO_PAD.encode(Sha256::digest(&self.public_key))
     }
 
-    /// Whether the certificate is that of `name`: a DNS name of it, or its common name (kds §3.4).
-    pub fn is_of(&self, name: &str) -> bool {
+    /// Returns whether `name` is the common name or one of the DNS names (kds §3.4).
+    pub fn has_name(&self, name: &str) -> bool {
         self.common_name == name || self.dns_names.iter().any(|dns| dns == name)
     }
 }
 
-fn address(bytes: &[u8]) -> Option<IpAddr> {
+fn parse_ip(bytes: &[u8]) -> Option<IpAddr> {
     <[u8; 4]>::try_from(bytes)
         .map(IpAddr::from)
         .or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from))
         .ok()
 }
 
-/// SHA-256 of a certificate, in lower-case hex: how people compare two.
+/// Returns the SHA-256 fingerprint of a certificate in lowercase hex.
 pub fn fingerprint(certificate: &CertificateDer<'_>) -> String {
-    hex(certificate)
+    sha256_hex(certificate)
 }
 
-fn hex(bytes: &[u8]) -> String {
+fn sha256_hex(bytes: &[u8]) -> String {
     Sha256::digest(bytes)
         .iter()
         .fold(String::new(), |mut text, byte| {

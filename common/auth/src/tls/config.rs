@@ -1,4 +1,4 @@
-//! rustls configurations for servers and clients, and reading PEM.
+//! rustls server and client configurations, and PEM parsing.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,31 +14,31 @@ use super::ca::{IssuedCertificate, TlsError};
 use super::cert_resolver::ReloadableCert;
 use super::trust_store::ReloadableTrustStore;
 
-/// HTTP/2, or HTTP/1.1 for those who do not speak it.
+/// ALPN protocols for HTTP/2 with a fallback to HTTP/1.1.
 pub const ALPN_ANY: &[&[u8]] = &[b"h2", b"http/1.1"];
-/// HTTP/2 alone: gRPC clients.
+/// ALPN protocols for HTTP/2 only, used by gRPC clients.
 pub const ALPN_H2: &[&[u8]] = &[b"h2"];
 
-/// Makes *ring* the process's provider: first thing in every `main` and every test that uses TLS (dependencies, trap
-/// 3). More than once does no harm.
+/// Installs *ring* as the process-wide crypto provider. Call this first in every `main` and in
+/// every test that uses TLS (dependencies, trap 3). Idempotent.
 pub fn install_provider() {
-    // An error means that one is installed already.
+    // An error means that a provider is already installed.
     let _ = rustls::crypto::ring::default_provider().install_default();
 }
 
 /// A certificate chain, leaf first, and its private key.
 pub struct TlsIdentity {
-    /// Leaf first.
+    /// The certificate chain, leaf first.
     pub chain: Vec<CertificateDer<'static>>,
-    /// Of the leaf.
+    /// The leaf's private key.
     pub key: PrivateKeyDer<'static>,
 }
 
 impl TlsIdentity {
-    /// Reads both from PEM.
+    /// Parses a certificate chain and a private key from PEM.
     ///
     /// # Errors
-    /// When one of them is not in its text.
+    /// Fails if either is missing or malformed.
     pub fn from_pem(chain: &[u8], key: &[u8]) -> Result<Self, TlsError> {
         Ok(Self {
             chain: certificates_from_pem(chain)?,
@@ -70,45 +70,47 @@ impl fmt::Debug for TlsIdentity {
     }
 }
 
-/// Whether a server asks clients for a certificate.
+/// A server's client certificate policy.
 #[derive(Clone, Copy, Debug)]
 pub enum ClientAuth<'a> {
-    /// No: they have tokens.
+    /// Does not request a certificate. Clients authenticate with tokens.
     None,
-    /// Yes, of one of these CAs, if they have one.
+    /// Accepts clients without a certificate. A certificate that is presented must be issued by one
+    /// of these CAs.
     Optional(&'a [CertificateDer<'static>]),
-    /// Yes, of one of these CAs; without one there is no connection.
+    /// Requires a certificate issued by one of these CAs.
     Required(&'a [CertificateDer<'static>]),
-    /// The same, of one of those that are trusted at the moment.
-    Present(&'a ReloadableTrustStore),
+    /// Requires a certificate issued by a CA that is in the trust store at the time of the
+    /// handshake.
+    Reloadable(&'a ReloadableTrustStore),
 }
 
-/// Configuration of a server that shows `identity`, with ALPN [`ALPN_ANY`].
+/// Builds a server configuration that presents `identity` and offers [`ALPN_ANY`].
 ///
 /// # Errors
-/// When key and certificate do not belong together or a CA certificate does not parse.
+/// Fails if the key does not match the certificate or a CA certificate cannot be parsed.
 pub fn server_config(
     identity: TlsIdentity,
     clients: ClientAuth<'_>,
 ) -> Result<Arc<ServerConfig>, TlsError> {
-    server_config_showing(ReloadableCert::new(identity)?, clients)
+    reloadable_server_config(ReloadableCert::new(identity)?, clients)
 }
 
-/// Configuration as by [`server_config`], with a certificate that can be replaced while the server runs.
+/// Like [`server_config`], but with a certificate that can be replaced while the server runs.
 ///
 /// # Errors
-/// When a CA certificate does not parse.
-pub fn server_config_showing(
-    shown: ReloadableCert,
+/// Fails if a CA certificate cannot be parsed.
+pub fn reloadable_server_config(
+    certificate: ReloadableCert,
     clients: ClientAuth<'_>,
 ) -> Result<Arc<ServerConfig>, TlsError> {
     let builder = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(VERSIONS)
-        .map_err(config)?;
+        .map_err(config_error)?;
     let builder = match clients {
         ClientAuth::None => builder.with_no_client_auth(),
-        ClientAuth::Present(trusted) => {
-            builder.with_client_cert_verifier(Arc::new(trusted.clone()))
+        ClientAuth::Reloadable(trust_store) => {
+            builder.with_client_cert_verifier(Arc::new(trust_store.clone()))
         }
         ClientAuth::Optional(cas) | ClientAuth::Required(cas) => {
             let verifier =
@@ -125,9 +127,10 @@ pub fn server_config_showing(
             )
         }
     };
-    let mut server = builder.with_cert_resolver(Arc::new(shown));
+    let mut server = builder.with_cert_resolver(Arc::new(certificate));
     if !matches!(clients, ClientAuth::None) {
-        // A resumed session brings the client's former certificate, and nobody looks at its end again.
+        // A resumed session would reuse the client's earlier certificate without checking its
+        // expiry.
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
     }
@@ -135,11 +138,11 @@ pub fn server_config_showing(
     Ok(Arc::new(server))
 }
 
-/// Configuration of a client that trusts `cas` alone and shows `identity`, if it has one. `alpn`: [`ALPN_H2`] for
-/// gRPC; empty where the HTTP client sets it itself.
+/// Builds a client configuration that trusts only `cas` and presents `identity`, if given. Set
+/// `alpn` to [`ALPN_H2`] for gRPC, or leave it empty if the HTTP client sets it.
 ///
 /// # Errors
-/// When key and certificate do not belong together or a CA certificate does not parse.
+/// Fails if the key does not match the certificate or a CA certificate cannot be parsed.
 pub fn client_config(
     cas: &[CertificateDer<'static>],
     identity: Option<TlsIdentity>,
@@ -147,42 +150,43 @@ pub fn client_config(
 ) -> Result<ClientConfig, TlsError> {
     let builder = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(VERSIONS)
-        .map_err(config)?
+        .map_err(config_error)?
         .with_root_certificates(roots(cas)?);
     let mut client = match identity {
         Some(identity) => builder
             .with_client_auth_cert(identity.chain, identity.key)
-            .map_err(config)?,
+            .map_err(config_error)?,
         None => builder.with_no_client_auth(),
     };
     client.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
     Ok(client)
 }
 
-/// Configuration of a gRPC client that trusts these CAs alone, and shows a certificate; both can be replaced.
+/// Builds a gRPC client configuration whose trust roots and client certificate can be replaced at
+/// runtime.
 ///
 /// # Errors
-/// When the provider has no version of TLS.
-pub fn client_config_showing(
-    trusted: ReloadableTrustStore,
-    shown: ReloadableCert,
+/// Fails if the crypto provider supports none of the TLS versions.
+pub fn reloadable_client_config(
+    trust_store: ReloadableTrustStore,
+    certificate: ReloadableCert,
 ) -> Result<ClientConfig, TlsError> {
     let mut client = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(VERSIONS)
-        .map_err(config)?
+        .map_err(config_error)?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(trusted))
-        .with_client_cert_resolver(Arc::new(shown));
-    // A resumed session would show the certificate that it began with.
+        .with_custom_certificate_verifier(Arc::new(trust_store))
+        .with_client_cert_resolver(Arc::new(certificate));
+    // A resumed session would keep using the certificate of the original handshake.
     client.resumption = Resumption::disabled();
     client.alpn_protocols = ALPN_H2.iter().map(|name| name.to_vec()).collect();
     Ok(client)
 }
 
-/// Every certificate of a PEM text, in its order; at least one.
+/// Parses all certificates in PEM data, in order. The result is never empty.
 ///
 /// # Errors
-/// When there is none or the PEM is broken.
+/// Fails if the PEM is malformed or contains no certificate.
 pub fn certificates_from_pem(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let certificates: Vec<_> = CertificateDer::pem_slice_iter(pem)
         .collect::<Result<_, _>>()
@@ -193,10 +197,10 @@ pub fn certificates_from_pem(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>,
     Ok(certificates)
 }
 
-/// The first private key of a PEM text: PKCS#8, PKCS#1 or SEC1.
+/// Parses the first PKCS#8, PKCS#1 or SEC1 private key in PEM data.
 ///
 /// # Errors
-/// When there is none.
+/// Fails if there is no private key.
 pub fn key_from_pem(pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
     PrivateKeyDer::from_pem_slice(pem).map_err(|_| TlsError::NoPem("private key"))
 }
@@ -211,11 +215,11 @@ pub(super) fn provider() -> Arc<CryptoProvider> {
 pub(super) fn roots(cas: &[CertificateDer<'static>]) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for ca in cas {
-        roots.add(ca.clone()).map_err(config)?;
+        roots.add(ca.clone()).map_err(config_error)?;
     }
     Ok(roots)
 }
 
-pub(super) fn config(error: rustls::Error) -> TlsError {
+pub(super) fn config_error(error: rustls::Error) -> TlsError {
     TlsError::Config(error.to_string())
 }

@@ -1,4 +1,4 @@
-//! Files with keys, tokens and certificates: whole or not there, and keys for their owner alone.
+//! Atomic, durable writes of key, token and certificate files.
 
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
@@ -6,31 +6,30 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-/// Writes a file that only its owner may read (mode 0600): keys and tokens. Durable when it returns; a reader sees the
-/// old content or the new, never a part. Blocking.
+/// Atomically writes a key or token file with mode 0600. Blocks until the file is durable.
 ///
 /// # Errors
-/// What the file system says, with the path.
+/// Returns the I/O error, with the path added to its message.
 pub fn write_private(path: &Path, content: &[u8]) -> io::Result<()> {
     write(path, content, 0o600)
 }
 
-/// Like [`write_private`], readable for all (mode 0644): certificates.
+/// Like [`write_private`], but with mode 0644. Use this for certificates.
 ///
 /// # Errors
-/// What the file system says, with the path.
+/// Returns the I/O error, with the path added to its message.
 pub fn write_public(path: &Path, content: &[u8]) -> io::Result<()> {
     write(path, content, 0o644)
 }
 
 fn write(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
-    let temporary = temporary_name(path);
-    let written = write_new(&temporary, content, mode).and_then(|()| fs::rename(&temporary, path));
-    if written.is_err() {
-        // Best effort: the error of the write is what matters.
+    let temporary = temporary_path(path);
+    let result = write_new(&temporary, content, mode).and_then(|()| fs::rename(&temporary, path));
+    if result.is_err() {
+        // Best-effort cleanup. The write error is the one to report.
         let _ = fs::remove_file(&temporary);
     }
-    written
+    result
         .and_then(|()| {
             let parent = path
                 .parent()
@@ -40,13 +39,13 @@ fn write(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
         .map_err(|error| {
             io::Error::new(
                 error.kind(),
-                format!("cannot write {}: {error}", path.display()),
+                format!("failed to write {}: {error}", path.display()),
             )
         })
 }
 
 fn write_new(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
-    // A new file, so that its mode is right before anything is in it.
+    // Create a new file so that the mode is set before any content is written.
     let mut file = OpenOptions::new()
         .write(true)
         .create_new(true)
@@ -56,8 +55,9 @@ fn write_new(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     file.sync_all()
 }
 
-/// In the same folder, because a rename does not cross file systems; random, because two processes may write.
-fn temporary_name(path: &Path) -> PathBuf {
+/// Returns a temporary path in the same directory, because a rename cannot cross file systems. The
+/// name is random because two processes can write concurrently.
+fn temporary_path(path: &Path) -> PathBuf {
     let mut name = OsString::from(".");
     name.push(path.file_name().unwrap_or_default());
     name.push(format!(".{}.tmp", uuid::Uuid::new_v4().simple()));

@@ -1,46 +1,49 @@
-//! Meaning of a failed TLS handshake for the person who gave the address or the CA. PURE.
+//! Explains TLS handshake failures that are caused by a wrong address or CA.
 
 use std::error::Error;
 use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error as Tls, InvalidMessage};
 
-/// The meaning of an error that has one of TLS among its causes, when it comes from a wrong address or a wrong CA: nothing was
-/// asked then. `None`: its own words have to do.
-pub fn meaning(error: &(dyn Error + 'static)) -> Option<&'static str> {
+/// Returns an explanation if the source chain of `error` contains a TLS error that indicates a
+/// wrong address or CA. In that case no request was sent. Returns `None` if the caller should
+/// report the original error.
+pub fn explain_handshake_error(error: &(dyn Error + 'static)) -> Option<&'static str> {
     let mut cause = Some(error);
     while let Some(error) = cause {
         if let Some(error) = error.downcast_ref::<Tls>() {
-            return of_tls(error);
+            return explain_tls_error(error);
         }
-        // It shows the causes of its inner error, and not that itself.
+        // `io::Error::source` skips the inner error and returns that error's source.
         let inner = error
             .downcast_ref::<io::Error>()
             .and_then(io::Error::get_ref);
         if let Some(inner) = inner {
-            return meaning(inner);
+            return explain_handshake_error(inner);
         }
         cause = error.source();
     }
     None
 }
 
-fn of_tls(error: &Tls) -> Option<&'static str> {
+fn explain_tls_error(error: &Tls) -> Option<&'static str> {
     Some(match error {
         Tls::InvalidMessage(InvalidMessage::InvalidContentType) => {
-            "it does not speak TLS: this is another port"
+            "the server does not speak TLS: check the port"
         }
         Tls::InvalidCertificate(CertificateError::UnknownIssuer) => {
-            "its certificate is not from the CA that was given: this is another control plane, or the file is another's ca.crt"
+            "the server certificate is not signed by the configured CA: check that the address and ca.crt belong to the same control plane"
         }
         Tls::InvalidCertificate(
             CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-        ) => "its certificate does not name this address: start it with --san ADDRESS",
+        ) => {
+            "the server certificate has no SAN for this address: restart the server with --san ADDRESS"
+        }
         Tls::InvalidCertificate(
             CertificateError::Expired | CertificateError::ExpiredContext { .. },
-        ) => "its certificate has expired: compare the clocks of the machines",
+        ) => "the server certificate has expired: check the clocks on both hosts",
         Tls::AlertReceived(AlertDescription::CertificateRequired) => {
-            "it asks for a certificate: this is the port between the nodes of a global"
+            "the server requires a client certificate: this is the peer port of a global control plane node"
         }
         _ => return None,
     })
@@ -51,13 +54,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_cause_is_found_wherever_it_is() {
+    fn finds_tls_error_nested_in_io_errors() {
         let inner = || Tls::InvalidMessage(InvalidMessage::InvalidContentType);
         let wrapped = io::Error::other(io::Error::other(inner()));
-        assert!(meaning(&inner()).unwrap().contains("TLS"));
-        assert!(meaning(&io::Error::other(inner())).is_some());
-        assert!(meaning(&wrapped).is_some());
-        assert_eq!(meaning(&io::Error::other("else")), None);
-        assert_eq!(meaning(&Tls::DecryptError), None);
+        assert!(explain_handshake_error(&inner()).unwrap().contains("TLS"));
+        assert!(explain_handshake_error(&io::Error::other(inner())).is_some());
+        assert!(explain_handshake_error(&wrapped).is_some());
+        assert_eq!(explain_handshake_error(&io::Error::other("else")), None);
+        assert_eq!(explain_handshake_error(&Tls::DecryptError), None);
     }
 }

@@ -1,6 +1,7 @@
-//! A client that also trusts a server for being known: its certificate is one of those that the client was given.
+//! A server certificate verifier that also accepts pinned certificates.
 //!
-//! Every Universal Kuma makes itself a certificate that is its own CA, which no verifier takes as a server's.
+//! Kuma in Universal mode generates a self-signed CA certificate and serves with it. Standard
+//! verifiers reject a CA certificate as a leaf.
 
 use std::sync::Arc;
 
@@ -11,28 +12,33 @@ use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, Signa
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::ca::TlsError;
-use super::config::{VERSIONS, config, provider, roots};
+use super::config::{VERSIONS, config_error, provider, roots};
 
-/// Configuration of a client without a certificate that takes servers with a certificate of one of these CAs, for the
-/// name that it asks for, and those whose certificate is one of these: whoever has its key is who was meant, whatever
-/// names it has. Validity in time counts for both.
+/// Builds a client configuration, without a client certificate, that accepts two kinds of server
+/// certificate:
+///
+/// - A certificate issued by one of `trusted` that is valid for the server name.
+/// - A certificate that is itself in `trusted`. Its names are not checked, because possession of
+///   the key identifies the server.
+///
+/// The validity period is checked in both cases.
 ///
 /// # Errors
-/// When a certificate does not parse.
-pub fn client_config_with_known(
+/// Fails if a certificate cannot be parsed.
+pub fn pinned_client_config(
     trusted: &[CertificateDer<'static>],
     alpn: &[&[u8]],
 ) -> Result<ClientConfig, TlsError> {
-    let issued = WebPkiServerVerifier::builder_with_provider(Arc::new(roots(trusted)?), provider())
+    let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(roots(trusted)?), provider())
         .build()
         .map_err(|error| TlsError::Config(error.to_string()))?;
-    let verifier = KnownServerVerifier {
-        known: trusted.to_vec(),
-        issued,
+    let verifier = PinnedServerVerifier {
+        pinned: trusted.to_vec(),
+        webpki,
     };
     let mut client = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(VERSIONS)
-        .map_err(config)?
+        .map_err(config_error)?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
         .with_no_client_auth();
@@ -41,12 +47,12 @@ pub fn client_config_with_known(
 }
 
 #[derive(Debug)]
-struct KnownServerVerifier {
-    known: Vec<CertificateDer<'static>>,
-    issued: Arc<WebPkiServerVerifier>,
+struct PinnedServerVerifier {
+    pinned: Vec<CertificateDer<'static>>,
+    webpki: Arc<WebPkiServerVerifier>,
 }
 
-impl ServerCertVerifier for KnownServerVerifier {
+impl ServerCertVerifier for PinnedServerVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -55,10 +61,11 @@ impl ServerCertVerifier for KnownServerVerifier {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if self.known.iter().any(|known| known == end_entity) {
-            return in_time(end_entity, now).map(|()| ServerCertVerified::assertion());
+        if self.pinned.iter().any(|pinned| pinned == end_entity) {
+            return check_validity_period(end_entity, now)
+                .map(|()| ServerCertVerified::assertion());
         }
-        self.issued
+        self.webpki
             .verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
     }
 
@@ -68,7 +75,7 @@ impl ServerCertVerifier for KnownServerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.issued
+        self.webpki
             .verify_tls12_signature(message, certificate, signature)
     }
 
@@ -78,16 +85,16 @@ impl ServerCertVerifier for KnownServerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.issued
+        self.webpki
             .verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.issued.supported_verify_schemes()
+        self.webpki.supported_verify_schemes()
     }
 }
 
-fn in_time(certificate: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
+fn check_validity_period(certificate: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
     let (_, parsed) =
         X509Certificate::from_der(certificate).map_err(|_| CertificateError::BadEncoding)?;
     let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);

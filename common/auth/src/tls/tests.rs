@@ -1,4 +1,4 @@
-//! Certificates, handshakes with and without a client certificate, files.
+//! Tests for certificates, handshakes with and without client certificates, and key files.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::sync::Arc;
@@ -23,8 +23,8 @@ fn node(ca: &Ca, name: &str) -> TlsIdentity {
     TlsIdentity::try_from(&ca.issue(name, NAMES, YEAR, Timestamp::now()).unwrap()).unwrap()
 }
 
-/// Shakes hands in memory. Returns what the server saw of the client: the number of its certificates, or that there was no
-/// connection.
+/// Performs an in-memory handshake. Returns the number of client certificates that the server
+/// received, or the handshake error.
 async fn handshake(
     server: Arc<ServerConfig>,
     client: ClientConfig,
@@ -47,7 +47,7 @@ async fn handshake(
         .connect(name, right)
         .await;
     let read = match connected {
-        // TLS 1.3: a client learns at its first read that its certificate was refused.
+        // In TLS 1.3, a client learns that its certificate was rejected only on its first read.
         Ok(mut stream) => stream
             .read_u8()
             .await
@@ -55,12 +55,12 @@ async fn handshake(
             .map_err(|error| error.to_string()),
         Err(error) => Err(error.to_string()),
     };
-    let seen = accepting.await.unwrap()?;
-    read.map(|()| seen)
+    let certificate_count = accepting.await.unwrap()?;
+    read.map(|()| certificate_count)
 }
 
 #[tokio::test]
-async fn a_client_trusts_the_ca_and_each_name_of_the_certificate() {
+async fn client_verifies_server_ca_and_name() {
     install_provider();
     let ca = ca("ca");
     let trusted = [ca.certificate().clone()];
@@ -78,92 +78,121 @@ async fn a_client_trusts_the_ca_and_each_name_of_the_certificate() {
         .unwrap_err();
     assert!(!error.is_empty());
     let other = [self::ca("other").certificate().clone()];
-    let stranger = client_config(&other, None, ALPN_ANY).unwrap();
-    assert!(handshake(server, stranger, "localhost").await.is_err());
+    let untrusting_client = client_config(&other, None, ALPN_ANY).unwrap();
+    assert!(
+        handshake(server, untrusting_client, "localhost")
+            .await
+            .is_err()
+    );
 }
 
-/// Certificate like the one that a Universal Kuma makes for itself: its own CA.
+/// Uses a self-signed CA certificate as the server certificate, as Kuma does in Universal mode.
 #[tokio::test]
-async fn a_server_whose_certificate_is_the_given_one_is_known_whatever_its_names() {
+async fn pinned_certificate_is_accepted_for_any_name() {
     install_provider();
-    let own = |ca: &Ca| {
+    let self_signed_server = |ca: &Ca| {
         let identity =
             TlsIdentity::from_pem(ca.certificate_pem().as_bytes(), ca.key_pem().as_bytes());
         server_config(identity.unwrap(), ClientAuth::None).unwrap()
     };
     let kuma = ca("kuma");
     let trusted = [kuma.certificate().clone()];
-    let client = || client_config_with_known(&trusted, ALPN_H2).unwrap();
-    assert_eq!(handshake(own(&kuma), client(), "localhost").await, Ok(0));
+    let client = || pinned_client_config(&trusted, ALPN_H2).unwrap();
+    assert_eq!(
+        handshake(self_signed_server(&kuma), client(), "localhost").await,
+        Ok(0)
+    );
     let plain = client_config(&trusted, None, ALPN_H2).unwrap();
-    assert!(handshake(own(&kuma), plain, "localhost").await.is_err());
-    let other = handshake(own(&ca("kuma")), client(), "localhost").await;
-    assert!(other.is_err(), "another certificate of the same name");
+    assert!(
+        handshake(self_signed_server(&kuma), plain, "localhost")
+            .await
+            .is_err()
+    );
+    let other = handshake(self_signed_server(&ca("kuma")), client(), "localhost").await;
+    assert!(
+        other.is_err(),
+        "a different certificate with the same name must be rejected"
+    );
 
-    // One that it issued is judged as ever, by name too.
+    // Certificates issued by the pinned CA are verified normally, including the name.
     let issued = server_config(node(&kuma, "node"), ClientAuth::None).unwrap();
-    for (name, good) in [("localhost", true), ("127.0.0.99", false)] {
-        let shaken = handshake(Arc::clone(&issued), client(), name).await;
-        assert_eq!(shaken.is_ok(), good, "{name}: {shaken:?}");
+    for (name, accepted) in [("localhost", true), ("127.0.0.99", false)] {
+        let result = handshake(Arc::clone(&issued), client(), name).await;
+        assert_eq!(result.is_ok(), accepted, "{name}: {result:?}");
     }
 
     let long_ago = Timestamp::from_second(0).unwrap();
     let old = Ca::generate("old", long_ago).unwrap();
     let trusted = [old.certificate().clone()];
-    let client = client_config_with_known(&trusted, ALPN_H2).unwrap();
-    let error = handshake(own(&old), client, "localhost").await.unwrap_err();
+    let client = pinned_client_config(&trusted, ALPN_H2).unwrap();
+    let error = handshake(self_signed_server(&old), client, "localhost")
+        .await
+        .unwrap_err();
     assert!(!error.is_empty(), "expired");
 }
 
 #[tokio::test]
-async fn a_server_that_requires_certificates_takes_its_cas_only() {
+async fn server_accepts_only_client_certificates_from_its_ca() {
     install_provider();
     let ca = ca("ca");
     let trusted = [ca.certificate().clone()];
     let required = server_config(node(&ca, "node-1"), ClientAuth::Required(&trusted)).unwrap();
-    let with = |identity| client_config(&trusted, identity, ALPN_H2).unwrap();
-    let own = with(Some(node(&ca, "node-2")));
+    let client_with = |identity| client_config(&trusted, identity, ALPN_H2).unwrap();
+    let trusted_client = client_with(Some(node(&ca, "node-2")));
     assert_eq!(
-        handshake(Arc::clone(&required), own, "localhost").await,
+        handshake(Arc::clone(&required), trusted_client, "localhost").await,
         Ok(1)
     );
     assert!(
-        handshake(Arc::clone(&required), with(None), "localhost")
+        handshake(Arc::clone(&required), client_with(None), "localhost")
             .await
             .is_err()
     );
-    let foreign = with(Some(node(&self::ca("ca"), "node-3")));
+    let foreign = client_with(Some(node(&self::ca("ca"), "node-3")));
     assert!(handshake(required, foreign, "localhost").await.is_err());
     let optional = server_config(node(&ca, "node-1"), ClientAuth::Optional(&trusted)).unwrap();
-    assert_eq!(handshake(optional, with(None), "localhost").await, Ok(0));
+    assert_eq!(
+        handshake(optional, client_with(None), "localhost").await,
+        Ok(0)
+    );
 }
 
 #[test]
-fn a_ca_reads_itself_and_issues_again() {
+fn reloaded_ca_issues_certificates() {
     let first = ca("the CA");
-    let again = Ca::from_pem(first.certificate_pem(), &first.key_pem()).unwrap();
-    let issued = again.issue("node", NAMES, YEAR, Timestamp::now()).unwrap();
+    let reloaded = Ca::from_pem(first.certificate_pem(), &first.key_pem()).unwrap();
+    let issued = reloaded
+        .issue("node", NAMES, YEAR, Timestamp::now())
+        .unwrap();
     let leaf = certificates_from_pem(issued.certificate_pem.as_bytes())
         .unwrap()
         .swap_remove(0);
-    let info = CertificateInfo::read(&leaf).unwrap();
+    let info = CertificateInfo::parse(&leaf).unwrap();
     assert_eq!(info.common_name, "node");
     assert_eq!(info.dns_names, ["localhost"]);
     assert_eq!(info.ip_addresses.len(), 2);
-    assert!(!info.is_ca && info.is_of("node") && info.is_of("localhost") && !info.is_of("node-2"));
-    assert!(CertificateInfo::read(first.certificate()).unwrap().is_ca);
+    assert!(
+        !info.is_ca
+            && info.has_name("node")
+            && info.has_name("localhost")
+            && !info.has_name("node-2")
+    );
+    assert!(CertificateInfo::parse(first.certificate()).unwrap().is_ca);
     assert_eq!(
         identifiers(&leaf).1,
         identifiers(first.certificate()).0,
-        "the leaf's issuer key is the CA's"
+        "the leaf's authority key ID must match the CA's subject key ID"
     );
     assert!(identifiers(&leaf).0.is_some());
     assert_eq!(fingerprint(&leaf).len(), 64);
     assert_ne!(fingerprint(&leaf), fingerprint(first.certificate()));
-    assert_eq!(format!("{first:?} {issued:?}"), "Ca(\"the CA\") Issued(…)");
+    assert_eq!(
+        format!("{first:?} {issued:?}"),
+        "Ca(\"the CA\") IssuedCertificate(…)"
+    );
 }
 
-/// Subject and authority key identifiers.
+/// Returns the subject and authority key identifiers.
 fn identifiers(certificate: &CertificateDer<'_>) -> (Option<Vec<u8>>, Option<Vec<u8>>) {
     use x509_parser::prelude::{FromDer as _, ParsedExtension, X509Certificate};
     let (_, parsed) = X509Certificate::from_der(certificate).unwrap();
@@ -181,7 +210,7 @@ fn identifiers(certificate: &CertificateDer<'_>) -> (Option<Vec<u8>>, Option<Vec
 }
 
 #[test]
-fn what_is_no_ca_or_does_not_fit_is_refused() {
+fn invalid_ca_and_leaf_parameters_are_rejected() {
     let ca = ca("ca");
     let leaf = ca.issue("node", NAMES, YEAR, Timestamp::now()).unwrap();
     assert!(matches!(
@@ -217,9 +246,9 @@ fn what_is_no_ca_or_does_not_fit_is_refused() {
 }
 
 #[test]
-fn private_files_are_for_their_owner_and_replaced_whole() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("key.pem");
+fn private_file_has_mode_0600_and_is_replaced_atomically() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("key.pem");
     write_private(&path, b"one").unwrap();
     write_private(&path, b"two").unwrap();
     assert_eq!(std::fs::read(&path).unwrap(), b"two");
@@ -227,31 +256,31 @@ fn private_files_are_for_their_owner_and_replaced_whole() {
         std::fs::metadata(&path).unwrap().permissions().mode() & 0o777,
         0o600
     );
-    let public = folder.path().join("cert.pem");
+    let public = dir.path().join("cert.pem");
     write_public(&public, b"three").unwrap();
     assert_eq!(
-        std::fs::read_dir(folder.path()).unwrap().count(),
+        std::fs::read_dir(dir.path()).unwrap().count(),
         2,
-        "no temporary file is left"
+        "no temporary file should remain"
     );
-    let error = write_private(&folder.path().join("none/key.pem"), b"x")
+    let error = write_private(&dir.path().join("none/key.pem"), b"x")
         .unwrap_err()
         .to_string();
     assert!(error.contains("none/key.pem"), "{error}");
 }
 
 #[test]
-fn a_request_is_certified_for_the_names_that_the_ca_says() {
+fn csr_is_signed_with_names_chosen_by_ca() {
     let ca = ca("ca");
     let request = CertificateRequest::generate().unwrap();
-    let certified = |pem: &str| ca.certify(pem, "c", ["c", "10.0.0.3"], YEAR, Timestamp::now());
-    let certificate = certified(&request.request_pem).unwrap();
+    let sign = |pem: &str| ca.sign_request(pem, "c", ["c", "10.0.0.3"], YEAR, Timestamp::now());
+    let certificate = sign(&request.request_pem).unwrap();
     let identity =
         TlsIdentity::from_pem(certificate.as_bytes(), request.key_pem.as_bytes()).unwrap();
-    let info = CertificateInfo::read(&identity.chain[0]).unwrap();
-    assert!(info.is_of("c") && !info.is_ca, "{info:?}");
+    let info = CertificateInfo::parse(&identity.chain[0]).unwrap();
+    assert!(info.has_name("c") && !info.is_ca, "{info:?}");
     assert_eq!(info.dns_names, ["c"]);
-    // Key and certificate belong together.
+    // Fails unless the key matches the certificate.
     server_config(identity, ClientAuth::None).unwrap();
-    assert!(matches!(certified("x"), Err(TlsError::Request(_))));
+    assert!(matches!(sign("x"), Err(TlsError::Request(_))));
 }

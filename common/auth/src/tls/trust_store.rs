@@ -1,4 +1,4 @@
-//! The authorities that a process trusts at the moment: servers and clients ask for them at each handshake, so that another one
+//! Hot-reloadable trust roots. Servers and clients read them on each handshake, so CA rotation
 //! needs no restart.
 
 use std::fmt;
@@ -14,7 +14,7 @@ use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use super::ca::TlsError;
 use super::config::{provider, roots};
 
-/// Authorities that can be replaced. A clone is another handle on the same ones.
+/// A replaceable set of trusted CAs. Clones share the same state.
 #[derive(Clone)]
 pub struct ReloadableTrustStore(Arc<RwLock<Verifiers>>);
 
@@ -25,26 +25,26 @@ struct Verifiers {
 }
 
 impl ReloadableTrustStore {
-    /// Trusts these, until they are [replaced](Self::replace).
+    /// Creates a trust store that trusts `cas` until they are [replaced](Self::replace).
     ///
     /// # Errors
-    /// When a certificate does not parse.
-    pub fn new(authorities: &[CertificateDer<'static>]) -> Result<Self, TlsError> {
-        Ok(Self(Arc::new(RwLock::new(Verifiers::new(authorities)?))))
+    /// Fails if a certificate cannot be parsed.
+    pub fn new(cas: &[CertificateDer<'static>]) -> Result<Self, TlsError> {
+        Ok(Self(Arc::new(RwLock::new(Verifiers::new(cas)?))))
     }
 
-    /// Trusts others at the next handshakes. Open connections go on.
+    /// Replaces the trusted CAs for future handshakes. Existing connections are unaffected.
     ///
     /// # Errors
-    /// As [`ReloadableTrustStore::new`]; the present ones stay then.
-    pub fn replace(&self, authorities: &[CertificateDer<'static>]) -> Result<(), TlsError> {
-        let next = Verifiers::new(authorities)?;
+    /// Fails in the same cases as [`ReloadableTrustStore::new`], and keeps the current CAs.
+    pub fn replace(&self, cas: &[CertificateDer<'static>]) -> Result<(), TlsError> {
+        let next = Verifiers::new(cas)?;
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = next;
         Ok(())
     }
 
-    fn now(&self) -> Verifiers {
-        // Only whole ones are put in.
+    fn current(&self) -> Verifiers {
+        // Poisoning is harmless because the value is only ever replaced as a whole.
         self.0
             .read()
             .unwrap_or_else(PoisonError::into_inner)
@@ -53,8 +53,8 @@ impl ReloadableTrustStore {
 }
 
 impl Verifiers {
-    fn new(authorities: &[CertificateDer<'static>]) -> Result<Self, TlsError> {
-        let roots = Arc::new(roots(authorities)?);
+    fn new(cas: &[CertificateDer<'static>]) -> Result<Self, TlsError> {
+        let roots = Arc::new(roots(cas)?);
         let servers =
             WebPkiServerVerifier::builder_with_provider(Arc::clone(&roots), provider()).build();
         let clients = WebPkiClientVerifier::builder_with_provider(roots, provider()).build();
@@ -74,7 +74,7 @@ impl ServerCertVerifier for ReloadableTrustStore {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let servers = self.now().servers;
+        let servers = self.current().servers;
         servers.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
     }
 
@@ -84,7 +84,7 @@ impl ServerCertVerifier for ReloadableTrustStore {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let servers = self.now().servers;
+        let servers = self.current().servers;
         servers.verify_tls12_signature(message, certificate, signature)
     }
 
@@ -94,19 +94,19 @@ impl ServerCertVerifier for ReloadableTrustStore {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let servers = self.now().servers;
+        let servers = self.current().servers;
         servers.verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.now().servers.supported_verify_schemes()
+        self.current().servers.supported_verify_schemes()
     }
 }
 
-/// A client without a certificate of one of the authorities gets no connection.
+/// Rejects clients that do not present a certificate issued by a trusted CA.
 impl ClientCertVerifier for ReloadableTrustStore {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        // Clients have one certificate each: there is nothing to choose.
+        // Each client has only one certificate, so hints are unnecessary.
         &[]
     }
 
@@ -116,7 +116,7 @@ impl ClientCertVerifier for ReloadableTrustStore {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let clients = self.now().clients;
+        let clients = self.current().clients;
         clients.verify_client_cert(end_entity, intermediates, now)
     }
 
@@ -126,7 +126,7 @@ impl ClientCertVerifier for ReloadableTrustStore {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let clients = self.now().clients;
+        let clients = self.current().clients;
         clients.verify_tls12_signature(message, certificate, signature)
     }
 
@@ -136,17 +136,17 @@ impl ClientCertVerifier for ReloadableTrustStore {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let clients = self.now().clients;
+        let clients = self.current().clients;
         clients.verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.now().clients.supported_verify_schemes()
+        self.current().clients.supported_verify_schemes()
     }
 }
 
 impl fmt::Debug for ReloadableTrustStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Trusted(…)")
+        f.write_str("ReloadableTrustStore(…)")
     }
 }

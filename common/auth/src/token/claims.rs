@@ -1,4 +1,4 @@
-//! Claims of tokens, with Kuma's names, and the checks against who sends them.
+//! Token claims, named as in Kuma, and the checks that match them against the caller.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -16,47 +16,47 @@ use super::error::{TokenError, TokenKind};
 use crate::keys::TokenFamily;
 use crate::rbac::Identity;
 
-/// The label of the workload that a proxy belongs to.
-const WORKLOAD: &str = "kuma.io/workload";
+/// The label that names a proxy's workload.
+const WORKLOAD_LABEL: &str = "kuma.io/workload";
 
 mod sealed {
     #[expect(
         unnameable_types,
-        reason = "sealed: these kinds of tokens are all there are"
+        reason = "sealed trait: other crates must not add token kinds"
     )]
     pub trait Sealed {}
 }
 
-/// The kinds of claims.
+/// The claims of one kind of token.
 pub trait Claims: sealed::Sealed + Serialize + DeserializeOwned {
-    /// Kind of the tokens that have these claims.
+    /// The kind of token that has these claims.
     const KIND: TokenKind;
 
-    /// Family of the keys that sign such a token.
+    /// Returns the key family that signs this token.
     fn family(&self) -> TokenFamily;
 
-    /// From a JSON object with names in lower case.
+    /// Deserializes the claims from a JSON object with lowercase names.
     ///
     /// # Errors
-    /// When a claim has another type.
+    /// Fails if a claim has the wrong type.
     fn from_claims(claims: Value) -> Result<Self, serde_json::Error> {
         serde_json::from_value(claims)
     }
 }
 
-/// A user: name and groups.
+/// The claims of a user token.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all(serialize = "PascalCase"))]
 pub struct UserClaims {
     /// Name of the user.
     #[serde(default, deserialize_with = "null_is_default")]
     pub name: String,
-    /// Groups as in the token, without those that every authenticated user is in.
+    /// The groups listed in the token. The implicit group of all authenticated users is not added.
     #[serde(default, deserialize_with = "null_is_default")]
     pub groups: Vec<String>,
 }
 
-/// A zone and what it may use the token for.
+/// The claims of a zone token.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all(serialize = "PascalCase"))]
 pub struct ZoneClaims {
@@ -68,7 +68,7 @@ pub struct ZoneClaims {
     pub scope: Vec<String>,
 }
 
-/// A data plane proxy. Empty = not restricted.
+/// The claims of a dataplane token. An empty claim imposes no restriction.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all(serialize = "PascalCase"))]
 pub struct DataplaneClaims {
@@ -78,10 +78,10 @@ pub struct DataplaneClaims {
     /// Mesh of the proxy.
     #[serde(default, deserialize_with = "null_is_default")]
     pub mesh: String,
-    /// Values that the proxy's tags may have.
+    /// Allowed values for each of the proxy's tags.
     #[serde(default, deserialize_with = "null_is_default")]
     pub tags: BTreeMap<String, BTreeSet<String>>,
-    /// `dataplane`, `ingress`, `egress`.
+    /// `dataplane`, `ingress` or `egress`.
     #[serde(
         default,
         rename(serialize = "Type", deserialize = "type"),
@@ -93,7 +93,7 @@ pub struct DataplaneClaims {
     pub workload: String,
 }
 
-/// A machine that may become a node of the global, once.
+/// The claims of a single-use join token, which lets a host become a global control plane node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all(serialize = "PascalCase"))]
 pub struct NodeClaims {
@@ -101,7 +101,8 @@ pub struct NodeClaims {
     pub node: String,
     /// Address of the node.
     pub address: IpAddr,
-    /// PEM of the cluster's CA certificate: the bearer talks to nobody who cannot show one of its certificates.
+    /// The cluster CA certificate in PEM. The joining node connects only to servers with a
+    /// certificate from this CA.
     pub ca: String,
 }
 
@@ -109,7 +110,8 @@ impl sealed::Sealed for NodeClaims {}
 impl Claims for NodeClaims {
     const KIND: TokenKind = TokenKind::Node;
 
-    /// The users' keys: such a token is an operator's word. It is no user's token, since it has no name of a user.
+    /// Join tokens are signed with the user token keys, because an operator issues them. They
+    /// cannot be used as user tokens because they have no user name.
     fn family(&self) -> TokenFamily {
         TokenFamily::User
     }
@@ -145,9 +147,9 @@ impl Claims for DataplaneClaims {
 }
 
 impl NodeClaims {
-    /// The identity that a verified token gives.
+    /// Converts verified claims to an identity.
     pub fn identity(self) -> Identity {
-        Identity::Newcomer {
+        Identity::JoiningNode {
             name: self.node,
             address: self.address,
         }
@@ -155,7 +157,8 @@ impl NodeClaims {
 }
 
 impl UserClaims {
-    /// The operator: everything is allowed (control-plane-api §8.5).
+    /// Returns the claims of the admin user, which has all user permissions
+    /// (control-plane-api §8.5).
     pub fn admin() -> Self {
         Self {
             name: crate::rbac::ADMIN.to_owned(),
@@ -163,25 +166,25 @@ impl UserClaims {
         }
     }
 
-    /// The identity that a verified token gives.
+    /// Converts verified claims to an identity.
     pub fn identity(self) -> Identity {
         Identity::user(self.name, self.groups)
     }
 }
 
-/// Purpose of a zone token (kds §3.2).
+/// What a zone token can be used for (kds §3.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ZoneScope {
-    /// The zone's control plane: KDS and status.
+    /// The zone control plane: KDS and status reports.
     ControlPlane,
-    /// The zone's ingress.
+    /// A zone ingress.
     Ingress,
-    /// The zone's egress.
+    /// A zone egress.
     Egress,
 }
 
 impl ZoneScope {
-    /// Word in tokens.
+    /// Returns the name used in the `Scope` claim.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::ControlPlane => "cp",
@@ -190,14 +193,15 @@ impl ZoneScope {
         }
     }
 
-    /// The scope of this name.
+    /// Parses a scope name.
     pub fn parse(name: &str) -> Option<Self> {
         let all = [Self::ControlPlane, Self::Ingress, Self::Egress];
         all.into_iter().find(|scope| scope.as_str() == name)
     }
 
-    /// Key of the resource that a proxy of this sort and name is stored as; none for a control plane, which is no proxy.
-    pub fn proxy(self, name: &str) -> Option<ResourceKey> {
+    /// Returns the resource key of the zone proxy with this scope and name, or `None` for the
+    /// control plane scope.
+    pub fn proxy_key(self, name: &str) -> Option<ResourceKey> {
         match self {
             Self::ControlPlane => None,
             Self::Ingress => Some(ResourceKey::of::<ZoneIngress>("", name)),
@@ -207,7 +211,7 @@ impl ZoneScope {
 }
 
 impl ZoneClaims {
-    /// The claims of a zone's control plane.
+    /// Returns the claims for the control plane of `zone`.
     pub fn control_plane(zone: &str) -> Self {
         Self {
             zone: zone.to_owned(),
@@ -215,33 +219,33 @@ impl ZoneClaims {
         }
     }
 
-    /// Whether `zone` may use the token for `scope`. An empty zone in a token fits ingress and egress of every zone
-    /// (control-plane-api §10.5), but no control plane.
+    /// Checks that `zone` can use the token for `scope`. An empty zone claim matches the ingress
+    /// and egress of any zone (control-plane-api §10.5), but never a control plane.
     ///
     /// # Errors
-    /// [`TokenError::WrongScope`] or [`TokenError::WrongZone`].
+    /// Returns [`TokenError::WrongScope`] or [`TokenError::WrongZone`].
     pub fn check(&self, zone: &str, scope: ZoneScope) -> Result<(), TokenError> {
-        if !self.has(scope) {
+        if !self.has_scope(scope) {
             return Err(TokenError::WrongScope {
-                needed: scope.as_str(),
+                required: scope.as_str(),
                 scopes: self.scope.clone(),
             });
         }
-        let any = self.zone.is_empty() && scope != ZoneScope::ControlPlane;
-        if self.zone != zone && !any {
+        let matches_any_zone = self.zone.is_empty() && scope != ZoneScope::ControlPlane;
+        if self.zone != zone && !matches_any_zone {
             return Err(TokenError::WrongZone {
                 token: self.zone.clone(),
                 zone: zone.to_owned(),
-                needed: scope.as_str(),
+                required: scope.as_str(),
             });
         }
         Ok(())
     }
 
-    /// Whether the token is for an ingress or an egress of `zone`.
+    /// Checks that the token is for an ingress or egress of `zone`.
     pub(crate) fn check_any_proxy(&self, zone: &str) -> Result<(), TokenError> {
         let mut scopes = [ZoneScope::Ingress, ZoneScope::Egress].into_iter();
-        match scopes.find(|scope| self.has(*scope)) {
+        match scopes.find(|scope| self.has_scope(*scope)) {
             Some(scope) => self.check(zone, scope),
             None => Err(TokenError::NoProxyScope {
                 scopes: self.scope.clone(),
@@ -249,17 +253,19 @@ impl ZoneClaims {
         }
     }
 
-    fn has(&self, scope: ZoneScope) -> bool {
-        self.scope.iter().any(|has| has == scope.as_str())
+    fn has_scope(&self, scope: ZoneScope) -> bool {
+        self.scope.iter().any(|granted| granted == scope.as_str())
     }
 }
 
 impl DataplaneClaims {
-    /// Whether a proxy of this resource may use the token (control-plane-api §10.5): name, mesh and type fit if the
-    /// token has them, and of each tag in the token the proxy has values, all of them allowed.
+    /// Checks that the proxy with this Dataplane can use the token (control-plane-api §10.5).
+    ///
+    /// The name, mesh, type and workload claims must match if they are set. For each tag in the
+    /// token, the proxy must have that tag and only allowed values.
     ///
     /// # Errors
-    /// The first of the token's claims that does not fit.
+    /// Returns an error for the first claim that does not match.
     pub fn check(
         &self,
         mesh: &str,
@@ -284,7 +290,7 @@ impl DataplaneClaims {
                 token: self.proxy_type.clone(),
             });
         }
-        let label = labels.get(WORKLOAD).unwrap_or_default();
+        let label = labels.get(WORKLOAD_LABEL).unwrap_or_default();
         if !self.workload.is_empty() && self.workload != label {
             return Err(TokenError::WrongWorkload {
                 token: self.workload.clone(),
@@ -311,17 +317,18 @@ impl DataplaneClaims {
 }
 
 impl DataplaneClaims {
-    /// Whether a proxy may bring this Dataplane itself: only with a token that says which services it may be. A name alone
-    /// would let its bearer be any service. That the services fit is what [`check`](Self::check) looks at.
+    /// Checks that a proxy can self-register this Dataplane. The token must restrict
+    /// `kuma.io/service`, because a token with only a name would let its holder impersonate any
+    /// service. [`check`](Self::check) verifies that the services match.
     ///
     /// # Errors
-    /// [`TokenError::NoService`].
-    pub fn check_brought(&self, dataplane: &Dataplane) -> Result<(), TokenError> {
+    /// Returns [`TokenError::NoService`] if the token has no service restriction.
+    pub fn check_self_registration(&self, dataplane: &Dataplane) -> Result<(), TokenError> {
         let services = kinds::Dataplane::tags(dataplane)
             .remove(SERVICE)
             .unwrap_or_default();
-        let named = self.tags.get(SERVICE).is_some_and(|all| !all.is_empty());
-        if named || services.is_empty() {
+        let restricts_service = self.tags.get(SERVICE).is_some_and(|all| !all.is_empty());
+        if restricts_service || services.is_empty() {
             return Ok(());
         }
         Err(TokenError::NoService {
@@ -330,7 +337,7 @@ impl DataplaneClaims {
     }
 }
 
-/// Go writes `null` for an empty list.
+/// Deserializes `null` as the default value, because Go encodes an empty list as `null`.
 fn null_is_default<'de, D, T>(deserializer: D) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,

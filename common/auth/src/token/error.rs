@@ -1,4 +1,4 @@
-//! Faults of tokens, and what to do about them. Never any of the token, apart from its id.
+//! Token errors. Messages suggest a fix and never contain the token itself.
 
 use std::fmt;
 
@@ -7,16 +7,16 @@ use serde_json::{Map, Value};
 
 use crate::keyring::NoSigningKey;
 
-/// Kind of a token, by whose it is.
+/// The kind of a token, by the caller that it identifies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TokenKind {
-    /// A user of REST.
+    /// A REST API user.
     User,
-    /// A zone's control plane, ingress or egress.
+    /// A zone control plane, ingress or egress.
     Zone,
     /// A data plane proxy.
     Dataplane,
-    /// A machine that is to become a node of the global.
+    /// A host that joins the global control plane cluster.
     Node,
 }
 
@@ -32,8 +32,8 @@ impl fmt::Display for TokenKind {
 }
 
 impl TokenKind {
-    /// Kind of the tokens with such claims, their names in lower case. `None`: nobody can tell.
-    pub(super) fn of(claims: &Map<String, Value>) -> Option<Self> {
+    /// Infers the kind from claims with lowercase names. Returns `None` if they match no kind.
+    pub(super) fn from_claims(claims: &Map<String, Value>) -> Option<Self> {
         let has = |name| claims.contains_key(name);
         match () {
             () if has("node") => Some(Self::Node),
@@ -44,18 +44,18 @@ impl TokenKind {
         }
     }
 
-    /// Why else the key may not be here.
-    const fn without_key(self) -> &'static str {
+    /// Returns a hint about another reason why the signing key could be missing.
+    const fn unknown_key_hint(self) -> &'static str {
         match self {
             Self::Dataplane => {
-                ". In a zone: it may be that the mesh is for others, see the label torii.io/zones of the Mesh at the global"
+                ". In a zone, the mesh may be scoped to other zones: check the Mesh's torii.io/zones label on the global control plane"
             }
             Self::User | Self::Zone | Self::Node => "",
         }
     }
 
-    /// The command that makes such tokens.
-    const fn maker(self) -> &'static str {
+    /// Returns the command that issues this kind of token.
+    const fn issue_command(self) -> &'static str {
         match self {
             Self::User => "torii generate user-token",
             Self::Zone => "torii generate zone-token",
@@ -65,212 +65,210 @@ impl TokenKind {
     }
 }
 
-/// Why a caller's token does not let it in.
+/// Why a token was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
-    /// None was sent.
-    #[error("a {kind} token is missing: make one with `{}` and send it as `authorization`", .kind.maker())]
+    /// No token was sent.
+    #[error("missing {kind} token: generate one with `{}` and send it as `authorization`", .kind.issue_command())]
     Missing {
         /// Kind of the token.
         kind: TokenKind,
     },
-    /// Not such a token.
-    #[error("the {kind} token is not valid: {reason}; make one with `{}`", .kind.maker())]
+    /// The token is not a well-formed token of this kind.
+    #[error("invalid {kind} token: {reason}; generate a new one with `{}`", .kind.issue_command())]
     Malformed {
         /// Kind of the token.
         kind: TokenKind,
-        /// Fault of the token.
+        /// What is wrong with the token.
         reason: &'static str,
     },
-    /// Signed with a key that is not here.
-    #[error("the {kind} token was signed with an unknown key: {key}{}", .kind.without_key())]
+    /// The token was signed with a key that this control plane does not have.
+    #[error("{kind} token was signed with an unknown key: {key}{}", .kind.unknown_key_hint())]
     UnknownKey {
         /// Kind of the token.
         kind: TokenKind,
-        /// The key that is missing.
+        /// The missing key.
         key: NoSigningKey,
     },
-    /// Not signed with the key that it names.
+    /// The signature does not match the key named by `kid`.
     #[error(
-        "the {kind} token's signature is wrong: it was made by another control plane or changed on the way; make one \
-         here with `{}`", .kind.maker()
+        "invalid {kind} token signature: the token was issued by a different control plane or was modified; generate a new one with `{}`", .kind.issue_command()
     )]
     BadSignature {
         /// Kind of the token.
         kind: TokenKind,
     },
-    /// Somebody else's: a user's given to a zone, say.
-    #[error("this is a {found} token, and a {kind} token is needed: make one with `{}`", .kind.maker())]
-    OtherSort {
-        /// Kind that is needed.
+    /// The token is of the wrong kind, such as a user token presented by a zone.
+    #[error("expected a {kind} token, but got a {found} token: generate one with `{}`", .kind.issue_command())]
+    WrongKind {
+        /// The expected kind.
         kind: TokenKind,
-        /// Kind that the token says it is.
+        /// The kind inferred from the token's claims.
         found: TokenKind,
     },
-    /// Too old.
-    #[error("the {kind} token expired at {at}: make a new one with `{}`", .kind.maker())]
+    /// The token has expired.
+    #[error("{kind} token expired at {at}: generate a new one with `{}`", .kind.issue_command())]
     Expired {
         /// Kind of the token.
         kind: TokenKind,
-        /// Expiry.
+        /// When the token expired.
         at: Timestamp,
     },
-    /// Too new.
+    /// The token is not valid yet.
     #[error(
-        "the {kind} token is valid from {from} on: compare the clocks of the machine that made it and of this one"
+        "{kind} token is not valid until {from}: check the clocks on this host and on the host that issued it"
     )]
     NotYetValid {
         /// Kind of the token.
         kind: TokenKind,
-        /// Start of the validity.
+        /// Start of the validity period.
         from: Timestamp,
     },
-    /// On the revocation list.
-    #[error("the {kind} token {id} is revoked: make a new one with `{}`", .kind.maker())]
+    /// The token is on the revocation list.
+    #[error("{kind} token {id} is revoked: generate a new one with `{}`", .kind.issue_command())]
     Revoked {
         /// Kind of the token.
         kind: TokenKind,
-        /// The token's id (`jti`).
+        /// The token ID (`jti`).
         id: String,
     },
-    /// A zone with the token of another.
+    /// The zone token was issued for a different zone.
     #[error(
-        "the token is of zone `{token}`, not of `{zone}`: use `torii generate zone-token --zone {zone} --scope {needed}`"
+        "zone token is for zone `{token}`, not `{zone}`: use `torii generate zone-token --zone {zone} --scope {required}`"
     )]
     WrongZone {
-        /// In the token.
+        /// The zone in the token.
         token: String,
-        /// Zone that sent it.
+        /// The zone that presented the token.
         zone: String,
-        /// Scope that it needs.
-        needed: &'static str,
+        /// The required scope.
+        required: &'static str,
     },
-    /// A zone token for other uses.
+    /// The zone token lacks the required scope.
     #[error(
-        "the zone token has the scopes {scopes:?}, not `{needed}`: make one with `--scope {needed}`"
+        "zone token has scopes {scopes:?}, but `{required}` is required: generate one with `--scope {required}`"
     )]
     WrongScope {
-        /// Scope that it needs.
-        needed: &'static str,
-        /// Scopes that it has.
+        /// The required scope.
+        required: &'static str,
+        /// The scopes in the token.
         scopes: Vec<String>,
     },
-    /// A zone token for no proxy, shown by one of which it is not known yet what it is.
+    /// A proxy whose type is not known yet presented a zone token with neither the ingress nor the
+    /// egress scope.
     #[error(
-        "the zone token has the scopes {scopes:?}, and is for no proxy: make one with `--scope ingress` for a ZoneIngress, with \
-         `--scope egress` for a ZoneEgress"
+        "zone token has scopes {scopes:?} and cannot be used by a proxy: generate one with `--scope ingress` for a ZoneIngress or `--scope egress` for a ZoneEgress"
     )]
     NoProxyScope {
-        /// Scopes that it has.
+        /// The scopes in the token.
         scopes: Vec<String>,
     },
-    /// A data plane token for a proxy of another mesh.
+    /// The dataplane token was issued for a different mesh.
     #[error(
-        "the dataplane token is for mesh `{token}`, the proxy is in mesh `{mesh}`: make one for that mesh"
+        "dataplane token is for mesh `{token}`, but the proxy is in mesh `{mesh}`: generate a token for the proxy's mesh"
     )]
     WrongMesh {
-        /// In the token.
+        /// The mesh in the token.
         token: String,
-        /// Of the proxy.
+        /// The proxy's mesh.
         mesh: String,
     },
-    /// A data plane token for a proxy of another name.
+    /// The dataplane token was issued for a different proxy.
     #[error(
-        "the dataplane token is for the proxy `{token}`, not for `{name}`: make one with `--name {name}`"
+        "dataplane token is for proxy `{token}`, not `{name}`: generate one with `--name {name}`"
     )]
     WrongName {
-        /// In the token.
+        /// The name in the token.
         token: String,
-        /// Of the proxy.
+        /// The proxy's name.
         name: String,
     },
-    /// A data plane token for another type of proxy.
-    #[error("the dataplane token is for a proxy of type `{token}`, this one is a dataplane")]
+    /// The dataplane token was issued for a different proxy type.
+    #[error("dataplane token is for proxy type `{token}`, but this proxy has type `dataplane`")]
     WrongType {
-        /// In the token.
+        /// The proxy type in the token.
         token: String,
     },
-    /// A data plane token that asks for a tag that the proxy does not have, or allows other values.
-    #[error(
-        "the dataplane token allows {allowed:?} for the tag `{tag}`, the Dataplane has {found:?}"
-    )]
+    /// The proxy lacks a tag that the token requires, or has a value that the token does not allow.
+    #[error("dataplane token allows {allowed:?} for tag `{tag}`, but the Dataplane has {found:?}")]
     WrongTags {
-        /// The tag.
+        /// The tag name.
         tag: String,
-        /// The values in the token.
+        /// The values allowed by the token.
         allowed: Vec<String>,
-        /// The values of the proxy, over all its inbounds.
+        /// The proxy's values across all inbounds.
         found: Vec<String>,
     },
-    /// A proxy that brings its own Dataplane, with a token that does not say which service it may be.
+    /// A proxy tried to self-register with a token that does not restrict its services.
     #[error(
-        "the dataplane token names no `kuma.io/service`, so it is good only for a Dataplane that is written in the zone; \
-         the proxy brings its own, for {services:?}: make a token with `torii generate dataplane-token --dataplane-file \
-         FILE`, or start the zone with --name-only-dataplane-tokens"
+        "dataplane token has no `kuma.io/service` tag, so it works only with a pre-created Dataplane, but the proxy self-registers for {services:?}: generate a token with `torii generate dataplane-token --dataplane-file FILE`, or start the zone with --name-only-dataplane-tokens"
     )]
     NoService {
         /// The services of the Dataplane.
         services: Vec<String>,
     },
-    /// A data plane token for another workload.
+    /// The dataplane token was issued for a different workload.
     #[error(
-        "the dataplane token is for the workload `{token}`, the Dataplane's label `kuma.io/workload` is `{label}`"
+        "dataplane token is for workload `{token}`, but the Dataplane's `kuma.io/workload` label is `{label}`"
     )]
     WrongWorkload {
-        /// In the token.
+        /// The workload in the token.
         token: String,
-        /// Of the proxy; empty without the label.
+        /// The proxy's workload label, or empty if it has none.
         label: String,
     },
 }
 
 impl TokenError {
-    /// Message for the caller. Whoever has no genuine token hears the same, whatever is wrong with it and whatever there is
-    /// here; the reason itself is for the operator's log.
-    pub fn told(&self) -> String {
+    /// Returns the message to send to the client.
+    ///
+    /// Missing, malformed and unverifiable tokens all get the same message, so that it reveals
+    /// nothing about this control plane's keys or meshes. Use `Display` to log the actual cause.
+    pub fn client_message(&self) -> String {
         match self {
             Self::Missing { kind }
             | Self::Malformed { kind, .. }
             | Self::UnknownKey { kind, .. }
             | Self::BadSignature { kind } => format!(
-                "a valid {kind} token is missing: make one with `{}` and send it as `authorization`",
-                kind.maker()
+                "missing or invalid {kind} token: generate one with `{}` and send it as `authorization`",
+                kind.issue_command()
             ),
-            genuine => genuine.to_string(),
+            other => other.to_string(),
         }
     }
 
-    /// In a word what is wrong: for metrics, and for logs that count.
-    pub const fn word(&self) -> &'static str {
+    /// Returns a short, constant reason for metrics and aggregated logs.
+    pub const fn reason(&self) -> &'static str {
         match self {
             Self::Missing { .. } => "no token",
             Self::Malformed { .. } => "malformed token",
             Self::UnknownKey { .. } => "unknown key",
             Self::BadSignature { .. } => "bad signature",
-            Self::OtherSort { .. } => "token of another sort",
+            Self::WrongKind { .. } => "wrong token kind",
             Self::Expired { .. } => "expired token",
-            Self::NotYetValid { .. } => "token of the future",
+            Self::NotYetValid { .. } => "token not yet valid",
             Self::Revoked { .. } => "revoked token",
-            Self::WrongZone { .. } => "token of another zone",
-            Self::WrongScope { .. } | Self::NoProxyScope { .. } => "token of another scope",
-            Self::WrongMesh { .. } => "token of another mesh",
-            Self::WrongName { .. } => "token of another proxy",
-            Self::WrongType { .. } => "token of another type",
-            Self::WrongTags { .. } => "token of another service",
-            Self::NoService { .. } => "token without a service",
-            Self::WrongWorkload { .. } => "token of another workload",
+            Self::WrongZone { .. } => "wrong zone",
+            Self::WrongScope { .. } | Self::NoProxyScope { .. } => "wrong scope",
+            Self::WrongMesh { .. } => "wrong mesh",
+            Self::WrongName { .. } => "wrong proxy name",
+            Self::WrongType { .. } => "wrong proxy type",
+            Self::WrongTags { .. } => "wrong tags",
+            Self::NoService { .. } => "missing service tag",
+            Self::WrongWorkload { .. } => "wrong workload",
         }
     }
 
-    /// Whether the token is genuine but does not allow this (HTTP 403, gRPC `PERMISSION_DENIED`); otherwise the caller
-    /// is nobody (HTTP 401, gRPC `UNAUTHENTICATED`), as kds §3.4 has it.
+    /// Returns true if the token is valid but does not permit the request (HTTP 403, gRPC
+    /// `PERMISSION_DENIED`). Otherwise the caller is unauthenticated (HTTP 401, gRPC
+    /// `UNAUTHENTICATED`). See kds §3.4.
     pub fn is_forbidden(&self) -> bool {
         match self {
             Self::Missing { .. }
             | Self::Malformed { .. }
             | Self::UnknownKey { .. }
             | Self::BadSignature { .. }
-            | Self::OtherSort { .. }
+            | Self::WrongKind { .. }
             | Self::Expired { .. }
             | Self::NotYetValid { .. }
             | Self::Revoked { .. } => false,

@@ -1,34 +1,33 @@
-//! A token as a file has it.
+//! Reads tokens from files.
 
 use std::path::{Path, PathBuf};
 
-/// Why a file gives no token.
+/// An error reading a token file.
 #[derive(Debug, thiserror::Error)]
 pub enum TokenFileError {
-    /// The file.
-    #[error("cannot read the token file {path}: {source}")]
+    /// The file could not be read.
+    #[error("failed to read token file {path}: {source}")]
     Read {
         /// Path of the file.
         path: PathBuf,
-        /// Why.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// Most often of a command that failed: `torii generate … > FILE`.
-    #[error(
-        "the token file {0} is empty: the command that should have written it may have failed; run it again"
-    )]
+    /// The file is empty, usually because `torii generate … > FILE` failed.
+    #[error("token file {0} is empty: the command that wrote it may have failed; run it again")]
     Empty(PathBuf),
-    /// Something else, or more than a token.
+    /// The file does not contain exactly one token.
     #[error(
-        "the token file {0} has no token in it, or more than a token: it must be one line, as `torii generate` prints it"
+        "invalid token file {0}: expected a single token on one line, as printed by `torii generate`"
     )]
     NoToken(PathBuf),
 }
 
-/// The token of a file: nothing else may be in it but space around it.
+/// Reads a token from a file. Surrounding whitespace is ignored.
 ///
 /// # Errors
-/// With the name of the file.
+/// Fails if the file cannot be read or does not contain exactly one token. The error names the
+/// file.
 pub fn from_file(path: &Path) -> Result<String, TokenFileError> {
     let text = std::fs::read_to_string(path).map_err(|source| TokenFileError::Read {
         path: path.to_owned(),
@@ -37,19 +36,21 @@ pub fn from_file(path: &Path) -> Result<String, TokenFileError> {
     from_text(&text, path)
 }
 
-/// The same for a file that was read.
+/// Like [`from_file`], but for contents that were already read from `path`.
 ///
 /// # Errors
-/// With the name of the file.
+/// Fails if `text` is not exactly one token. The error names the file.
 pub fn from_text(text: &str, path: &Path) -> Result<String, TokenFileError> {
-    let token = text.trim_matches(|letter: char| letter.is_whitespace() || letter.is_control());
+    let token =
+        text.trim_matches(|character: char| character.is_whitespace() || character.is_control());
     if token.is_empty() {
         return Err(TokenFileError::Empty(path.to_owned()));
     }
-    // What a JWT is made of (RFC 7515 §3.1).
+    // A JWT consists of three base64url segments (RFC 7515 §3.1).
     let part = |part: &str| {
-        let plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'=');
-        !part.is_empty() && part.bytes().all(plain)
+        let is_base64url =
+            |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'=');
+        !part.is_empty() && part.bytes().all(is_base64url)
     };
     if token.split('.').count() == 3 && token.split('.').all(part) {
         Ok(token.to_owned())
@@ -63,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_without_one_whole_token_is_refused_with_its_name() {
+    fn invalid_token_file_error_names_file() {
         let path = Path::new("east.token");
         assert_eq!(from_text(" a.b-1.c_2=\n", path).unwrap(), "a.b-1.c_2=");
         for text in [

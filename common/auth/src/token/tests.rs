@@ -1,4 +1,4 @@
-//! The matrix of tokens: what opens, and all that does not.
+//! Tests for issuing and verifying tokens.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -16,9 +16,9 @@ use super::*;
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// Making keys takes a second each: one for all.
+/// Shared between tests, because generating a key takes about a second.
 static KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
-static OTHER: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
+static OTHER_KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
 
 fn now() -> Timestamp {
     "2026-11-24T16:34:16Z".parse().unwrap()
@@ -37,7 +37,7 @@ fn secret(key: torii_resource::ResourceKey, data: Vec<u8>) -> Resource {
     resource
 }
 
-fn ring_with(revoked: &str) -> KeyRing {
+fn ring_with_revocations(revoked: &str) -> KeyRing {
     let pem = KEY.to_pem().unwrap().into_bytes();
     let mut resources = Vec::new();
     for family in [TokenFamily::User, TokenFamily::Zone, default_mesh()] {
@@ -48,7 +48,7 @@ fn ring_with(revoked: &str) -> KeyRing {
 }
 
 fn ring() -> KeyRing {
-    ring_with("")
+    ring_with_revocations("")
 }
 
 fn zone_token() -> String {
@@ -76,8 +76,8 @@ fn zone_claims() -> Value {
     json!({ "Zone": "east", "Scope": ["cp"], "jti": "an-id", "exp": now().as_second() + 60 })
 }
 
-/// Verifies, and makes sure that the error has nothing of the token.
-fn refused(token: &str, ring: &KeyRing, now: Timestamp) -> TokenError {
+/// Asserts that verification fails and that the error does not leak the token.
+fn expect_rejected(token: &str, ring: &KeyRing, now: Timestamp) -> TokenError {
     let error = verify_zone(token, ring, now).unwrap_err();
     for part in token.split('.').filter(|part| part.len() > 3) {
         assert!(!error.to_string().contains(part), "{error}");
@@ -87,73 +87,76 @@ fn refused(token: &str, ring: &KeyRing, now: Timestamp) -> TokenError {
 }
 
 #[test]
-fn an_issued_token_is_verified_until_it_expires() {
+fn token_is_valid_until_expiry() {
     let ring = ring();
     let token = zone_token();
     let claims = verify_zone(&token, &ring, now()).unwrap();
     assert_eq!(claims, ZoneClaims::control_plane("east"));
     assert_eq!(claims.check("east", ZoneScope::ControlPlane), Ok(()));
-    // Clocks may differ by the slack.
-    assert!(verify_zone(&token, &ring, now() - SLACK).is_ok());
+    // Some clock skew is tolerated.
+    assert!(verify_zone(&token, &ring, now() - CLOCK_SKEW_ALLOWANCE).is_ok());
     assert!(matches!(
-        refused(&token, &ring, now() - 2 * SLACK),
+        expect_rejected(&token, &ring, now() - 2 * CLOCK_SKEW_ALLOWANCE),
         TokenError::NotYetValid { .. }
     ));
     assert!(verify_zone(&token, &ring, now() + HOUR - Duration::from_secs(1)).is_ok());
-    let error = refused(&token, &ring, now() + HOUR);
+    let error = expect_rejected(&token, &ring, now() + HOUR);
     assert_eq!(
         error.to_string(),
-        "the zone token expired at 2026-11-24T17:34:16Z: make a new one with `torii generate zone-token`"
+        "zone token expired at 2026-11-24T17:34:16Z: generate a new one with `torii generate zone-token`"
     );
 }
 
 #[test]
-fn a_missing_or_malformed_token_is_refused() {
+fn missing_or_malformed_token_is_rejected() {
     let ring = ring();
     assert_eq!(
-        refused("", &ring, now()),
+        expect_rejected("", &ring, now()),
         TokenError::Missing {
             kind: TokenKind::Zone
         }
     );
-    let long = "a".repeat(MAX_BYTES + 1);
+    let long = "a".repeat(MAX_TOKEN_BYTES + 1);
     for token in ["abc", "a.b.c", "..", "e30.e30.", &long] {
         assert!(
-            matches!(refused(token, &ring, now()), TokenError::Malformed { .. }),
+            matches!(
+                expect_rejected(token, &ring, now()),
+                TokenError::Malformed { .. }
+            ),
             "{token:.20}"
         );
     }
 }
 
 #[test]
-fn a_token_of_another_key_is_refused() {
+fn token_signed_with_other_key_is_rejected() {
     let ring = ring();
     let claims = ZoneClaims::control_plane("east");
-    let forged = issue(&claims, &OTHER, 1, now(), HOUR).unwrap();
+    let forged = issue(&claims, &OTHER_KEY, 1, now(), HOUR).unwrap();
     assert!(matches!(
-        refused(&forged, &ring, now()),
+        expect_rejected(&forged, &ring, now()),
         TokenError::BadSignature { .. }
     ));
     let unknown = issue(&claims, &KEY, 2, now(), HOUR).unwrap();
-    let error = refused(&unknown, &ring, now()).to_string();
+    let error = expect_rejected(&unknown, &ring, now()).to_string();
     assert!(error.contains("zone-token-signing-key-2"), "{error}");
 }
 
 #[test]
-fn changed_claims_break_the_signature() {
+fn modified_claims_invalidate_signature() {
     let token = zone_token();
     let mut parts: Vec<_> = token.split('.').map(str::to_owned).collect();
     let mut claims = part(&token, 1);
     claims["Zone"] = json!("west");
     parts[1] = BASE64_URL_SAFE_NO_PAD.encode(claims.to_string());
     assert!(matches!(
-        refused(&parts.join("."), &ring(), now()),
+        expect_rejected(&parts.join("."), &ring(), now()),
         TokenError::BadSignature { .. }
     ));
 }
 
 #[test]
-fn no_other_algorithm_is_accepted() {
+fn only_rs256_is_accepted() {
     let ring = ring();
     let claims = zone_claims();
     let encode = |value: &Value| BASE64_URL_SAFE_NO_PAD.encode(value.to_string());
@@ -164,11 +167,11 @@ fn no_other_algorithm_is_accepted() {
             encode(&claims)
         );
         assert!(matches!(
-            refused(&unsigned, &ring, now()),
+            expect_rejected(&unsigned, &ring, now()),
             TokenError::Malformed { .. }
         ));
     }
-    // HS256 with the public key as the shared secret: the classic confusion.
+    // Algorithm confusion: HS256 with the public key as the shared secret.
     let mut header = Header::new(Algorithm::HS256);
     header.kid = Some("1".to_owned());
     let public = KEY.public_pem().unwrap();
@@ -178,20 +181,20 @@ fn no_other_algorithm_is_accepted() {
         &EncodingKey::from_secret(public.as_bytes()).unwrap(),
     );
     assert!(matches!(
-        refused(&confused, &ring, now()),
+        expect_rejected(&confused, &ring, now()),
         TokenError::Malformed { .. }
     ));
     let mut header = Header::new(Algorithm::RS512);
     header.kid = Some("1".to_owned());
     let other = signed(&header, &claims, KEY.encoding());
     assert!(matches!(
-        refused(&other, &ring, now()),
+        expect_rejected(&other, &ring, now()),
         TokenError::Malformed { .. }
     ));
 }
 
 #[test]
-fn kid_expiry_and_id_are_needed() {
+fn kid_expiry_and_id_are_required() {
     let ring = ring();
     assert!(
         verify_zone(
@@ -207,14 +210,14 @@ fn kid_expiry_and_id_are_needed() {
         KEY.encoding(),
     );
     assert!(matches!(
-        refused(&no_kid, &ring, now()),
+        expect_rejected(&no_kid, &ring, now()),
         TokenError::Malformed { .. }
     ));
     for claim in ["exp", "jti"] {
         let mut claims = zone_claims();
         claims.as_object_mut().unwrap().remove(claim);
         let token = signed(&header(), &claims, KEY.encoding());
-        let error = refused(&token, &ring, now()).to_string();
+        let error = expect_rejected(&token, &ring, now()).to_string();
         assert!(error.contains(claim), "{error}");
     }
     for (claim, value) in [
@@ -227,14 +230,17 @@ fn kid_expiry_and_id_are_needed() {
         claims[claim] = value;
         let token = signed(&header(), &claims, KEY.encoding());
         assert!(
-            matches!(refused(&token, &ring, now()), TokenError::Malformed { .. }),
+            matches!(
+                expect_rejected(&token, &ring, now()),
+                TokenError::Malformed { .. }
+            ),
             "{claim}"
         );
     }
 }
 
 #[test]
-fn claims_are_read_in_any_case_and_null_is_nothing() {
+fn claim_names_are_case_insensitive_and_null_is_empty() {
     let claims = json!({ "zone": "east", "SCOPE": null, "JTI": "an-id", "Exp": now().as_second() + 60, "nbf": null });
     let token = signed(&header(), &claims, KEY.encoding());
     let claims = verify_zone(&token, &ring(), now()).unwrap();
@@ -242,10 +248,11 @@ fn claims_are_read_in_any_case_and_null_is_nothing() {
 }
 
 #[test]
-fn a_revoked_token_is_refused_by_its_id() {
+fn revoked_token_is_rejected() {
     let token = zone_token();
     let id = part(&token, 1)["jti"].as_str().unwrap().to_owned();
-    let error = verify_zone(&token, &ring_with(&format!("x,{id}\n")), now()).unwrap_err();
+    let error =
+        verify_zone(&token, &ring_with_revocations(&format!("x,{id}\n")), now()).unwrap_err();
     assert_eq!(
         error,
         TokenError::Revoked {
@@ -256,10 +263,10 @@ fn a_revoked_token_is_refused_by_its_id() {
 }
 
 #[test]
-fn a_token_of_one_family_opens_no_other() {
-    // Same key, same serial: then the claims must not fit by accident. With keys of their own, the signature fails, and it
-    // is told what was mistaken for what.
-    let pem = OTHER.to_pem().unwrap().into_bytes();
+fn token_is_rejected_by_other_families() {
+    // The families share a serial but not a key, so verification fails and the error names the kind
+    // of token that was presented.
+    let pem = OTHER_KEY.to_pem().unwrap().into_bytes();
     let mut resources = vec![secret(TokenFamily::User.signing_key(1), pem)];
     resources.push(secret(
         TokenFamily::Zone.signing_key(1),
@@ -275,14 +282,14 @@ fn a_token_of_one_family_opens_no_other() {
     );
     assert!(matches!(
         verify_zone(&user, &ring, now()),
-        Err(TokenError::OtherSort {
+        Err(TokenError::WrongKind {
             found: TokenKind::User,
             ..
         })
     ));
     assert!(matches!(
         verify_dataplane(&user, "default", &ring, now()),
-        Err(TokenError::OtherSort {
+        Err(TokenError::WrongKind {
             found: TokenKind::User,
             ..
         })
@@ -290,7 +297,7 @@ fn a_token_of_one_family_opens_no_other() {
 }
 
 #[test]
-fn a_dataplane_token_is_verified_with_its_meshs_key() {
+fn dataplane_token_is_verified_with_mesh_key() {
     let ring = ring();
     let claims = DataplaneClaims {
         name: "gw-east".to_owned(),
@@ -309,7 +316,7 @@ fn a_dataplane_token_is_verified_with_its_meshs_key() {
 }
 
 #[test]
-fn credentials_are_read_from_headers_as_clients_send_them() {
+fn bearer_token_is_extracted_from_headers() {
     assert_eq!(bearer("Bearer abc"), Some("abc"));
     assert_eq!(bearer("bearer abc"), None);
     assert_eq!(bearer("Basic abc"), None);
@@ -319,7 +326,7 @@ fn credentials_are_read_from_headers_as_clients_send_them() {
 }
 
 #[test]
-fn issued_tokens_have_the_layout_of_kumas() {
+fn issued_tokens_match_kuma_layout() {
     let Some(shared) = torii_testing::shared() else {
         return;
     };
@@ -335,7 +342,8 @@ fn issued_tokens_have_the_layout_of_kumas() {
             continue;
         }
         let theirs = part(token, 1);
-        let start = Timestamp::from_second(theirs["nbf"].as_i64().unwrap()).unwrap() + SLACK;
+        let start =
+            Timestamp::from_second(theirs["nbf"].as_i64().unwrap()).unwrap() + CLOCK_SKEW_ALLOWANCE;
         let valid = theirs["exp"].as_i64().unwrap() - start.as_second();
         let valid = Duration::from_secs(u64::try_from(valid).unwrap());
         let lower = |claims: &Value| {
@@ -390,7 +398,7 @@ fn issued_tokens_have_the_layout_of_kumas() {
 
 proptest! {
     #[test]
-    fn no_bytes_make_verification_panic(bytes in any::<Vec<u8>>()) {
+    fn arbitrary_bytes_never_panic_verification(bytes in any::<Vec<u8>>()) {
         let text = String::from_utf8_lossy(&bytes);
         let _ = verify_zone(&text, &ring(), now());
         let encoded = BASE64_URL_SAFE_NO_PAD.encode(&bytes);
@@ -401,7 +409,7 @@ proptest! {
     }
 
     #[test]
-    fn no_signed_claims_make_verification_panic(exp in any::<f64>(), nbf in any::<f64>(), name in any::<String>()) {
+    fn arbitrary_signed_claims_never_panic_verification(exp in any::<f64>(), nbf in any::<f64>(), name in any::<String>()) {
         let claims = json!({ "Name": name, "exp": exp, "nbf": nbf, "jti": name });
         let token = signed(&header(), &claims, KEY.encoding());
         let _ = verify_dataplane(&token, "default", &ring(), now());
@@ -409,7 +417,7 @@ proptest! {
 }
 
 #[test]
-fn the_token_of_a_node_to_be_is_no_users_token_nor_the_other_way_round() {
+fn join_and_user_tokens_are_not_interchangeable() {
     let ring = ring();
     let claims = NodeClaims {
         node: "c".to_owned(),
@@ -419,11 +427,11 @@ fn the_token_of_a_node_to_be_is_no_users_token_nor_the_other_way_round() {
     let token = ring.issue(&claims, now(), HOUR).unwrap();
     assert_eq!(verify_node(&token, &ring, now()), Ok(claims.clone()));
     assert_eq!(read_node(&format!("{token}\n")), Ok(claims));
-    let revoked = ring_with(&id(&token).unwrap());
-    let spent = verify_node(&token, &revoked, now());
+    let revoked = ring_with_revocations(&id(&token).unwrap());
+    let result = verify_node(&token, &revoked, now());
     assert!(
-        matches!(spent, Err(TokenError::Revoked { .. })),
-        "{spent:?}"
+        matches!(result, Err(TokenError::Revoked { .. })),
+        "{result:?}"
     );
     assert_eq!(verify_user(&token, &ring, now()).unwrap().name, "");
     let user = ring.issue(&UserClaims::admin(), now(), HOUR).unwrap();

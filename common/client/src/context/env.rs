@@ -4,8 +4,8 @@ use std::env;
 
 use clap::builder::Resettable;
 
-/// A command for which variables without a value are not there, as service managers and scripts leave them (`TORII_CONTEXT=`): no
-/// file, address or context has an empty name.
+/// Makes `command` ignore empty environment variables, which service managers and scripts often
+/// leave (`TORII_CONTEXT=`). No file, address or context has an empty name.
 pub fn without_empty_variables(command: clap::Command) -> clap::Command {
     command
         .mut_args(|argument| match has_empty_variable(&argument) {

@@ -1,4 +1,4 @@
-//! The context file: named control planes, and which one is meant when none is named.
+//! The context file: named control planes and the current context.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,84 +11,84 @@ use torii_auth::TrustBundle;
 
 use super::RedactedString;
 
-/// A fault of the context file, or of what it leads to.
+/// An error in the context file, the connection flags, or a file they reference.
 #[derive(Debug, thiserror::Error)]
 pub enum ContextError {
-    /// Neither a file nor flags say where the control plane is.
+    /// Neither a context file nor flags specify a control plane.
     #[error(
-        "no control plane is known: there is no context file at {}; name one with --config-file (a control plane writes \
-         it at first start, for the user that it runs as), or give --address, --ca-file and --token-file",
+        "no control plane is configured: context file {} not found; set --config-file (a control plane writes one on its \
+         first start, for the user that runs it), or pass --address, --ca-file and --token-file",
         .0.display()
     )]
-    Nowhere(PathBuf),
-    /// The file cannot be read.
-    #[error("cannot read the context file {}: {source}", .path.display())]
+    NotConfigured(PathBuf),
+    /// The file could not be read.
+    #[error("failed to read context file {}: {source}", .path.display())]
     Read {
-        /// The file.
+        /// Path of the context file.
         path: PathBuf,
-        /// Error of the system.
+        /// Underlying I/O error.
         source: io::Error,
     },
-    /// The file cannot be written.
-    #[error("cannot write the context file {}: {source}", .path.display())]
+    /// The file could not be written.
+    #[error("failed to write context file {}: {source}", .path.display())]
     Write {
-        /// The file.
+        /// Path of the context file.
         path: PathBuf,
-        /// Error of the system.
+        /// Underlying I/O error.
         source: io::Error,
     },
-    /// The file is not a context file.
-    #[error("the context file {} cannot be understood: {reason}", .path.display())]
+    /// The file could not be parsed.
+    #[error("invalid context file {}: {reason}", .path.display())]
     Syntax {
-        /// The file.
+        /// Path of the context file.
         path: PathBuf,
-        /// Error of the parser, without the file's text.
+        /// Parser error, without any of the file's contents.
         reason: String,
     },
-    /// No context of that name.
+    /// The named context does not exist.
     #[error(
-        "there is no context {name:?} in {}; it has: {} (a control plane adds its own when it starts for the first time)",
-        .path.display(), list(.known)
+        "context {name:?} not found in {}; available contexts: {} (a control plane adds its context on its first start)",
+        .path.display(), list(.available)
     )]
     Unknown {
-        /// The file.
+        /// Path of the context file.
         path: PathBuf,
-        /// The name asked for.
+        /// The requested context.
         name: String,
-        /// Names that it has.
-        known: Vec<String>,
+        /// Names of the existing contexts.
+        available: Vec<String>,
     },
-    /// The file says `current` nowhere and has not exactly one context.
-    #[error("{} does not say which context is current; choose with --context or `torii context use`: {}", .path.display(), list(.known))]
+    /// The file has no `current` context and does not have exactly one context.
+    #[error("{} has no current context; select one with --context or `torii context use`: {}", .path.display(), list(.available))]
     NoCurrent {
-        /// The file.
+        /// Path of the context file.
         path: PathBuf,
-        /// Names that it has.
-        known: Vec<String>,
+        /// Names of the existing contexts.
+        available: Vec<String>,
     },
-    /// A field or flag of the connection is wrong.
+    /// A connection flag or context field is invalid.
     #[error("{field}: {reason}")]
     Invalid {
-        /// Flag, or field of the file.
+        /// Name of the flag or field.
         field: String,
-        /// Why, and what to do.
+        /// The cause and the fix.
         reason: String,
     },
 }
 
 fn list(names: &[String]) -> String {
     if names.is_empty() {
-        "nothing".to_owned()
+        "none".to_owned()
     } else {
         names.join(", ")
     }
 }
 
-/// The file as a whole.
+/// The contents of a context file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ContextFile {
-    /// Name of the context to use when none is named.
+    /// Context to use when none is specified.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current: Option<String>,
     /// Contexts by name.
@@ -96,47 +96,48 @@ pub struct ContextFile {
     pub contexts: BTreeMap<String, Context>,
 }
 
-/// A control plane in the context file.
+/// Connection settings for one control plane.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Context {
-    /// URL of its REST API, e.g. `https://127.0.0.1:5682`.
+    /// URL of the REST API, e.g. `https://127.0.0.1:5682`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
-    /// Further nodes of the same control plane: the next one is asked when one does not answer.
+    /// Additional nodes of the same control plane, tried in order on failure.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<String>,
-    /// Certificate of the CA that the control plane's certificate is from, as PEM.
+    /// PEM certificate of the CA that signed the control plane's certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
-    /// The same in a file; relative paths start at the context file's folder.
+    /// File containing the CA certificate, relative to the context file's directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_file: Option<PathBuf>,
-    /// Authorities that the control plane has named since; they bring `ca` or `ca_file` up to date, whichever was given.
+    /// Latest trust bundle from the control plane. It updates `ca` or `ca_file` after a CA
+    /// rotation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authorities: Option<TrustBundle>,
     /// User token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<RedactedString>,
-    /// The same in a file; relative paths start at the context file's folder.
+    /// File containing the user token, relative to the context file's directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token_file: Option<PathBuf>,
 }
 
 impl ContextFile {
-    /// Reads a file.
+    /// Reads a context file.
     ///
     /// # Errors
-    /// When it cannot be read, or is not a context file.
+    /// Fails if the file cannot be read or parsed.
     pub fn load(path: &Path) -> Result<Self, ContextError> {
         let text = fs::read_to_string(path).map_err(|source| match source.kind() {
-            io::ErrorKind::NotFound => ContextError::Nowhere(path.to_owned()),
+            io::ErrorKind::NotFound => ContextError::NotConfigured(path.to_owned()),
             _ => ContextError::Read {
                 path: path.to_owned(),
                 source,
             },
         })?;
-        // Without a snippet: it would show the token.
+        // Omit the source snippet from errors because it could contain a token.
         let options = serde_saphyr::options! { with_snippet: false };
         serde_saphyr::from_str_with_options(&text, options).map_err(|error| ContextError::Syntax {
             path: path.to_owned(),
@@ -144,46 +145,45 @@ impl ContextFile {
         })
     }
 
-    /// Writes the file so that only its owner can read it, in one step: a reader sees the old or the new one.
+    /// Writes the file atomically with owner-only permissions.
     ///
     /// # Errors
-    /// When the folder or the file cannot be written.
+    /// Fails if the directory or file cannot be written.
     pub fn save(&self, path: &Path) -> Result<(), ContextError> {
-        let failed = |source: io::Error| ContextError::Write {
+        let write_error = |source: io::Error| ContextError::Write {
             path: path.to_owned(),
             source,
         };
         let text = serde_saphyr::to_string(self)
-            .map_err(|error| failed(io::Error::other(error.to_string())))?;
-        let folder = path
-            .parent()
-            .filter(|folder| !folder.as_os_str().is_empty());
-        let folder = folder.unwrap_or_else(|| Path::new("."));
-        fs::create_dir_all(folder).map_err(failed)?;
-        // `NamedTempFile` is made with mode 0600.
-        let mut file = tempfile::NamedTempFile::new_in(folder).map_err(failed)?;
-        file.write_all(text.as_bytes()).map_err(failed)?;
-        file.as_file().sync_all().map_err(failed)?;
-        file.persist(path).map_err(|error| failed(error.error))?;
+            .map_err(|error| write_error(io::Error::other(error.to_string())))?;
+        let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
+        let dir = dir.unwrap_or_else(|| Path::new("."));
+        fs::create_dir_all(dir).map_err(write_error)?;
+        // `NamedTempFile` uses mode 0600.
+        let mut file = tempfile::NamedTempFile::new_in(dir).map_err(write_error)?;
+        file.write_all(text.as_bytes()).map_err(write_error)?;
+        file.as_file().sync_all().map_err(write_error)?;
+        file.persist(path)
+            .map_err(|error| write_error(error.error))?;
         Ok(())
     }
 
-    /// The context of that name, or the current one, or the only one.
+    /// Returns the named context, or else the current context, or else the only context.
     ///
     /// # Errors
-    /// When there is none of that name, or none is current.
-    pub fn choose<'a>(
+    /// Fails if the named context does not exist or there is no current context.
+    pub fn select<'a>(
         &'a self,
         name: Option<&str>,
         path: &Path,
     ) -> Result<(&'a str, &'a Context), ContextError> {
-        let known = || self.contexts.keys().cloned().collect::<Vec<_>>();
+        let available = || self.contexts.keys().cloned().collect::<Vec<_>>();
         let Some(name) = name.or(self.current.as_deref()) else {
             return match self.contexts.iter().next() {
                 Some((name, context)) if self.contexts.len() == 1 => Ok((name, context)),
                 _ => Err(ContextError::NoCurrent {
                     path: path.to_owned(),
-                    known: known(),
+                    available: available(),
                 }),
             };
         };
@@ -193,17 +193,17 @@ impl ContextFile {
             .ok_or_else(|| ContextError::Unknown {
                 path: path.to_owned(),
                 name: name.to_owned(),
-                known: known(),
+                available: available(),
             })
     }
 }
 
-/// A sentence when others than the owner can read the file, which has a token in it.
-pub(super) fn exposure(path: &Path) -> Option<String> {
+/// Returns a warning if other users can access the file, which contains tokens.
+pub(super) fn permissions_warning(path: &Path) -> Option<String> {
     let mode = fs::metadata(path).ok()?.permissions().mode() & 0o777;
     (mode & 0o077 != 0).then(|| {
         format!(
-            "the context file {0} can be read by others (mode {mode:04o}); it has a token in it: chmod 600 {0}",
+            "context file {0} contains a token but is readable by other users (mode {mode:04o}); run: chmod 600 {0}",
             path.display()
         )
     })

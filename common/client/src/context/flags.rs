@@ -1,4 +1,4 @@
-//! The flags that every command has which talks to a control plane.
+//! Connection flags shared by all commands that call a control plane.
 
 use std::env;
 use std::ffi::OsString;
@@ -10,61 +10,62 @@ use clap::{ArgMatches, Args, Command, FromArgMatches};
 
 use super::without_empty_variables;
 
-/// Which control plane to talk to. Each flag overrides what the context file says.
+/// Selects the control plane. Each flag overrides the context file.
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Connection")]
 pub struct ConnectionFlags {
-    /// What of them does not count.
-    // The first: reading the other flags takes them out of what clap has found.
+    /// Environment variables that the command line overrides.
+    // Must be first, because parsing the other fields removes them from clap's matches.
     #[command(flatten)]
-    pub outranked: OverriddenFlags,
+    pub overridden: OverriddenFlags,
 
-    /// Context file. Default: $XDG_CONFIG_HOME/torii/context.yaml, else ~/.config/torii/context.yaml
+    /// Context file [default: $XDG_CONFIG_HOME/torii/context.yaml, or ~/.config/torii/context.yaml]
     #[arg(long, value_name = "FILE", env = "TORII_CONFIG")]
     pub config_file: Option<PathBuf>,
 
-    /// Context of the file to use instead of its current one
+    /// Context to use instead of the current one
     #[arg(long, value_name = "NAME", env = "TORII_CONTEXT")]
     pub context: Option<String>,
 
-    /// REST API of the control plane, e.g. https://127.0.0.1:5682; several nodes separated by commas
+    /// REST API URL, e.g. https://127.0.0.1:5682; separate multiple nodes with commas
     #[arg(long, value_name = "URL", env = "TORII_ADDRESS", value_delimiter = ',')]
     pub address: Vec<String>,
 
-    /// Certificate of the CA that signed the control plane's certificate (PEM)
+    /// CA certificate that signed the control plane's certificate (PEM)
     #[arg(long, value_name = "FILE", env = "TORII_CA_FILE")]
     pub ca_file: Option<PathBuf>,
 
-    /// User token; --token-file is safer, since others can see a process's arguments
+    /// User token; prefer --token-file, because other users can see command-line arguments
     #[arg(long, value_name = "TOKEN")]
     pub token: Option<String>,
 
-    /// File with the user token; --token wins
+    /// File containing the user token; --token takes precedence
     #[arg(long, value_name = "FILE", env = "TORII_TOKEN_FILE")]
     pub token_file: Option<PathBuf>,
 }
 
-/// Flags that do not count: only the environment has them, and the command line says which context or file to use.
+/// Flags to ignore because they come from the environment while the command line selects a context
+/// or context file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OverriddenFlags {
     address: bool,
     ca_file: bool,
     token_file: bool,
-    /// Whether the command line says which control plane to talk to.
-    said: bool,
+    /// Whether the command line selects a control plane.
+    explicit: bool,
 }
 
 impl FromArgMatches for OverriddenFlags {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let said = |flag| matches.value_source(flag) == Some(ValueSource::CommandLine);
-        let named = said("context") || said("config_file");
-        let outranked =
-            |flag| named && matches.value_source(flag) == Some(ValueSource::EnvVariable);
+        let on_command_line = |flag| matches.value_source(flag) == Some(ValueSource::CommandLine);
+        let selects_context = on_command_line("context") || on_command_line("config_file");
+        let is_overridden =
+            |flag| selects_context && matches.value_source(flag) == Some(ValueSource::EnvVariable);
         Ok(Self {
-            address: outranked("address"),
-            ca_file: outranked("ca_file"),
-            token_file: outranked("token_file"),
-            said: said("context") || said("address"),
+            address: is_overridden("address"),
+            ca_file: is_overridden("ca_file"),
+            token_file: is_overridden("token_file"),
+            explicit: on_command_line("context") || on_command_line("address"),
         })
     }
 
@@ -85,8 +86,8 @@ impl Args for OverriddenFlags {
 }
 
 impl ConnectionFlags {
-    /// Flags of a command that is given none: what the environment says.
-    pub fn of_environment() -> Self {
+    /// Returns the flags that result from the environment alone.
+    pub fn from_env() -> Self {
         let command = Self::augment_args(Command::new("torii").no_binary_name(true));
         let command = without_empty_variables(command);
         let matches = command.try_get_matches_from(iter::empty::<OsString>());
@@ -94,45 +95,46 @@ impl ConnectionFlags {
         flags.unwrap_or_default()
     }
 
-    /// Variables that say what to talk to, of flags [of the environment](Self::of_environment).
+    /// Returns the names of the connection variables that are set, for flags from
+    /// [`Self::from_env`].
     pub fn variables(&self) -> Vec<&'static str> {
-        let said = [
+        let is_set = [
             (self.context.is_some(), "TORII_CONTEXT"),
             (!self.address.is_empty(), "TORII_ADDRESS"),
             (self.ca_file.is_some(), "TORII_CA_FILE"),
             (self.token_file.is_some(), "TORII_TOKEN_FILE"),
         ];
-        let said = said.into_iter().filter(|(said, _)| *said);
-        said.map(|(_, variable)| variable).collect()
+        let is_set = is_set.into_iter().filter(|(is_set, _)| *is_set);
+        is_set.map(|(_, variable)| variable).collect()
     }
 
-    /// The flags without what does not count.
-    pub(super) fn ranked(&self) -> Self {
+    /// Returns the flags without the overridden environment variables.
+    pub(super) fn effective(&self) -> Self {
         let mut flags = self.clone();
         let OverriddenFlags {
             address,
             ca_file,
             token_file,
-            said: _,
-        } = self.outranked;
+            explicit: _,
+        } = self.overridden;
         flags.address.retain(|_| !address);
         flags.ca_file.take_if(|_| ca_file);
         flags.token_file.take_if(|_| token_file);
         flags
     }
 
-    /// Whether the command line itself says which control plane to talk to, and not only the environment.
-    pub fn are_said(&self) -> bool {
-        self.outranked.said
+    /// Returns whether the command line, rather than the environment, selects a control plane.
+    pub fn is_explicit(&self) -> bool {
+        self.overridden.explicit
     }
 
-    /// Whether they name a token, in place of the context's.
+    /// Returns whether the flags supply a token that overrides the context's.
     pub fn has_token(&self) -> bool {
-        let flags = self.ranked();
+        let flags = self.effective();
         flags.token.is_some() || flags.token_file.is_some()
     }
 
-    /// The context file that is meant, whether or not it exists.
+    /// Returns the path of the context file, which may not exist.
     pub fn path(&self) -> PathBuf {
         self.config_file.clone().unwrap_or_else(|| {
             default_path(
@@ -143,10 +145,10 @@ impl ConnectionFlags {
     }
 }
 
-/// Default path of the context file: in `$XDG_CONFIG_HOME`, else in `~/.config`.
+/// Returns the default path of the context file, under `$XDG_CONFIG_HOME` or `~/.config`.
 pub(super) fn default_path(config_home: Option<PathBuf>, home: Option<PathBuf>) -> PathBuf {
     config_home
-        // The XDG specification: a relative path there is to be ignored.
+        // The XDG specification requires ignoring relative paths.
         .filter(|path| path.is_absolute())
         .or_else(|| home.map(|home| home.join(".config")))
         .unwrap_or_else(|| PathBuf::from("."))

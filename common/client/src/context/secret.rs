@@ -1,21 +1,21 @@
-//! A token in memory.
+//! A string type for tokens that keeps them out of debug output.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A text that is never printed by accident.
+/// A string whose `Debug` output is redacted.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct RedactedString(String);
 
 impl RedactedString {
-    /// Wraps a token; space around it, such as the last line's end of a file, is dropped.
+    /// Wraps a token, trimming whitespace such as a file's trailing newline.
     pub fn new(text: &str) -> Self {
         Self(text.trim().to_owned())
     }
 
-    /// The token itself.
+    /// Returns the token.
     pub fn expose(&self) -> &str {
         &self.0
     }
@@ -23,6 +23,6 @@ impl RedactedString {
 
 impl fmt::Debug for RedactedString {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("HiddenText(…)")
+        f.write_str("RedactedString(…)")
     }
 }

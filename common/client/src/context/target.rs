@@ -1,4 +1,4 @@
-//! From file and flags to one control plane that can be called.
+//! Resolves the context file and flags to a control plane's connection settings.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,109 +7,111 @@ use http::Uri;
 use torii_auth::TrustBundle;
 use torii_runtime::settings::is_loopback;
 
-use super::file::exposure;
+use super::file::permissions_warning;
 use super::{ConnectionFlags, Context, ContextError, ContextFile, RedactedString};
 
-/// A control plane: where it is, whom to trust, who we are.
+/// A control plane's addresses, trusted CA and credentials.
 #[derive(Clone, Debug)]
 pub struct ControlPlaneTarget {
-    /// URLs of its nodes, in the order in which they are tried; never empty.
+    /// Node URLs in the order in which they are tried; never empty.
     pub addresses: Vec<Uri>,
-    /// PEM of the CA; empty only when every address is plain HTTP.
+    /// PEM CA certificates; empty only if every address uses plain HTTP.
     pub ca: String,
     /// User token.
     pub token: Option<RedactedString>,
-    /// Warnings for the user before the call, e.g. that others can read the token.
+    /// Warnings to show before the request, for example that other users can read the token.
     pub warnings: Vec<String>,
-    /// The context that it comes from, if that says whom to trust.
+    /// The context that supplied the addresses and CA, unless flags override them.
     pub origin: Option<ContextOrigin>,
 }
 
-/// Place where the CLI keeps what a control plane says of its authorities.
+/// The context in which to store trust bundle updates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContextOrigin {
-    /// The context file.
+    /// Path of the context file.
     pub file: PathBuf,
     /// Name of the context.
     pub context: String,
-    /// Digest of what is known; empty: nothing.
-    pub known: String,
+    /// Digest of the stored trust bundle; empty if there is none.
+    pub bundle_digest: String,
 }
 
 impl ControlPlaneTarget {
-    /// Resolves file and flags together to one control plane.
+    /// Resolves the flags and the context file.
     ///
     /// # Errors
-    /// When a file cannot be read, or something is missing or wrong; says which flag or field.
+    /// Fails if a file cannot be read or a setting is missing or invalid. The error names the flag
+    /// or field.
     pub fn resolve(flags: &ConnectionFlags) -> Result<Self, ContextError> {
-        let flags = &flags.ranked();
+        let flags = &flags.effective();
         let path = flags.path();
-        let wanted =
+        let needs_context =
             flags.context.is_some() || flags.config_file.is_some() || flags.address.is_empty();
         let (name, context, warnings) = if path.exists() {
             let file = ContextFile::load(&path)?;
-            match file.choose(flags.context.as_deref(), &path) {
+            match file.select(flags.context.as_deref(), &path) {
                 Ok((name, context)) => (
                     Some(name.to_owned()),
                     context.clone(),
-                    exposure(&path).into_iter().collect(),
+                    permissions_warning(&path).into_iter().collect(),
                 ),
-                // The flags say enough without the file.
-                Err(ContextError::NoCurrent { .. }) if !wanted => {
+                // The flags are sufficient without a context.
+                Err(ContextError::NoCurrent { .. }) if !needs_context => {
                     (None, Context::default(), Vec::new())
                 }
                 Err(error) => return Err(error),
             }
-        } else if wanted {
-            return Err(ContextError::Nowhere(path));
+        } else if needs_context {
+            return Err(ContextError::NotConfigured(path));
         } else {
             (None, Context::default(), Vec::new())
         };
-        let folder = path.parent().map(Path::to_owned).unwrap_or_default();
-        let known = context.authorities.as_ref().map(TrustBundle::digest);
-        let given = flags.ca_file.is_none() && flags.address.is_empty();
-        let origin = name.filter(|_| given).map(|context| ContextOrigin {
+        let dir = path.parent().map(Path::to_owned).unwrap_or_default();
+        let bundle_digest = context.authorities.as_ref().map(TrustBundle::digest);
+        let from_context = flags.ca_file.is_none() && flags.address.is_empty();
+        let origin = name.filter(|_| from_context).map(|context| ContextOrigin {
             file: path,
             context,
-            known: known.unwrap_or_default(),
+            bundle_digest: bundle_digest.unwrap_or_default(),
         });
         Ok(Self {
             origin,
-            ..Self::merge(flags, &context, &folder, warnings)?
+            ..Self::merge(flags, &context, &dir, warnings)?
         })
     }
 
-    /// A context without flags; relative paths start at `folder`.
+    /// Resolves a context without flags. Relative paths are relative to `dir`.
     ///
     /// # Errors
-    /// As [`resolve`](Self::resolve).
-    pub fn of(context: &Context, folder: &Path) -> Result<Self, ContextError> {
-        Self::merge(&ConnectionFlags::default(), context, folder, Vec::new())
+    /// See [`resolve`](Self::resolve).
+    pub fn from_context(context: &Context, dir: &Path) -> Result<Self, ContextError> {
+        Self::merge(&ConnectionFlags::default(), context, dir, Vec::new())
     }
 
     fn merge(
         flags: &ConnectionFlags,
         context: &Context,
-        folder: &Path,
+        dir: &Path,
         warnings: Vec<String>,
     ) -> Result<Self, ContextError> {
         let addresses = addresses(flags, context)?;
         let ca = match (&flags.ca_file, &context.ca, &context.ca_file) {
             (Some(file), _, _) => read("--ca-file", file)?,
             (None, Some(pem), _) => pem.clone(),
-            (None, None, Some(file)) => read("caFile", &folder.join(file))?,
+            (None, None, Some(file)) => read("caFile", &dir.join(file))?,
             (None, None, None) => String::new(),
         };
-        let ca =
-            match &context.authorities {
-                Some(authorities) if flags.ca_file.is_none() => authorities
-                    .instead_of(&ca)
+        let ca = match &context.authorities {
+            Some(authorities) if flags.ca_file.is_none() => {
+                authorities
+                    .resolve(&ca)
                     .map_err(|error| ContextError::Invalid {
                         field: "ca".to_owned(),
                         reason: error.to_string(),
-                    })?,
-                _ => ca,
-            };
+                    })?
+            }
+            _ => ca,
+        };
         if ca.is_empty()
             && addresses
                 .iter()
@@ -117,8 +119,8 @@ impl ControlPlaneTarget {
         {
             return Err(ContextError::Invalid {
                 field: "--ca-file".to_owned(),
-                reason: "the control plane's certificate cannot be checked without the certificate of its CA; \
-                         give that file, or a context that has it"
+                reason: "a CA certificate is required to verify the control plane's certificate; \
+                         pass the file, or use a context that has one"
                     .to_owned(),
             });
         }
@@ -129,9 +131,9 @@ impl ControlPlaneTarget {
             &context.token_file,
         ) {
             (Some(token), ..) => Some(RedactedString::new(token)),
-            (None, Some(file), ..) => Some(token("--token-file", file)?),
+            (None, Some(file), ..) => Some(read_token("--token-file", file)?),
             (None, None, Some(token), _) => Some(token.clone()),
-            (None, None, None, Some(file)) => Some(token("tokenFile", &folder.join(file))?),
+            (None, None, None, Some(file)) => Some(read_token("tokenFile", &dir.join(file))?),
             (None, None, None, None) => None,
         };
         Ok(Self {
@@ -156,14 +158,17 @@ fn addresses(flags: &ConnectionFlags, context: &Context) -> Result<Vec<Uri>, Con
     if texts.is_empty() {
         return Err(ContextError::Invalid {
             field: "address".to_owned(),
-            reason: "the context has no address; add one, e.g. https://127.0.0.1:5682, or give --address".to_owned(),
+            reason: "the context has no address; add one, e.g. https://127.0.0.1:5682, or pass --address".to_owned(),
         });
     }
-    texts.iter().map(|text| address(field, text)).collect()
+    texts
+        .iter()
+        .map(|text| parse_address(field, text))
+        .collect()
 }
 
-/// Checks one address: HTTPS, or HTTP to this machine.
-fn address(field: &str, text: &str) -> Result<Uri, ContextError> {
+/// Parses an address, allowing plain HTTP only for loopback hosts.
+fn parse_address(field: &str, text: &str) -> Result<Uri, ContextError> {
     let invalid = |reason: &str| ContextError::Invalid {
         field: field.to_owned(),
         reason: format!("{text:?} {reason}, e.g. https://127.0.0.1:5682"),
@@ -176,20 +181,18 @@ fn address(field: &str, text: &str) -> Result<Uri, ContextError> {
         .host()
         .ok_or_else(|| invalid("is not a URL with a host"))?;
     if uri.path() != "/" && !uri.path().is_empty() {
-        return Err(invalid("has a path; give scheme, host and port only"));
+        return Err(invalid("has a path; use only scheme, host and port"));
     }
     match uri.scheme_str() {
         Some("https") => Ok(uri),
         Some("http") if is_loopback(host) => Ok(uri),
-        Some("http") => Err(invalid(
-            "would send the token over the network in the clear; use HTTPS",
-        )),
+        Some("http") => Err(invalid("would send the token unencrypted; use HTTPS")),
         _ => Err(invalid("is not an HTTPS URL")),
     }
 }
 
-/// The token of a file, which has nothing else in it.
-fn token(field: &str, path: &Path) -> Result<RedactedString, ContextError> {
+/// Reads a file that contains only a token.
+fn read_token(field: &str, path: &Path) -> Result<RedactedString, ContextError> {
     let token = torii_auth::token::from_file(path);
     token
         .map(|token| RedactedString::new(&token))
@@ -202,6 +205,6 @@ fn token(field: &str, path: &Path) -> Result<RedactedString, ContextError> {
 fn read(field: &str, path: &PathBuf) -> Result<String, ContextError> {
     fs::read_to_string(path).map_err(|error| ContextError::Invalid {
         field: field.to_owned(),
-        reason: format!("cannot read {}: {error}", path.display()),
+        reason: format!("failed to read {}: {error}", path.display()),
     })
 }

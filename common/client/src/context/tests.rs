@@ -1,4 +1,4 @@
-//! File and flags, together and alone.
+//! Tests how the context file and flags combine.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::flags::default_path;
 use super::*;
 
-const TWO: &str = "\
+const TWO_CONTEXTS: &str = "\
 current: demo
 contexts:
   demo:
@@ -24,25 +24,25 @@ contexts:
     tokenFile: token
 ";
 
-fn folder() -> tempfile::TempDir {
-    let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join("context.yaml"), TWO).unwrap();
-    fs::write(folder.path().join("ca.crt"), "east CA").unwrap();
-    fs::write(folder.path().join("token"), "east.token.x\n").unwrap();
-    folder
+fn config_dir() -> tempfile::TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("context.yaml"), TWO_CONTEXTS).unwrap();
+    fs::write(dir.path().join("ca.crt"), "east CA").unwrap();
+    fs::write(dir.path().join("token"), "east.token.x\n").unwrap();
+    dir
 }
 
-fn flags(folder: &Path) -> ConnectionFlags {
+fn flags(dir: &Path) -> ConnectionFlags {
     ConnectionFlags {
-        config_file: Some(folder.join("context.yaml")),
+        config_file: Some(dir.join("context.yaml")),
         ..ConnectionFlags::default()
     }
 }
 
 #[test]
-fn the_current_context_has_every_node_once() {
-    let folder = folder();
-    let target = ControlPlaneTarget::resolve(&flags(folder.path())).unwrap();
+fn addresses_are_deduplicated() {
+    let dir = config_dir();
+    let target = ControlPlaneTarget::resolve(&flags(dir.path())).unwrap();
     let addresses: Vec<_> = target.addresses.iter().map(ToString::to_string).collect();
     assert_eq!(
         addresses,
@@ -53,11 +53,11 @@ fn the_current_context_has_every_node_once() {
 }
 
 #[test]
-fn files_of_a_context_are_relative_to_the_context_file() {
-    let folder = folder();
+fn paths_are_relative_to_context_file() {
+    let dir = config_dir();
     let flags = ConnectionFlags {
         context: Some("east".to_owned()),
-        ..flags(folder.path())
+        ..flags(dir.path())
     };
     let target = ControlPlaneTarget::resolve(&flags).unwrap();
     assert_eq!(target.ca, "east CA");
@@ -65,44 +65,44 @@ fn files_of_a_context_are_relative_to_the_context_file() {
 }
 
 #[test]
-fn flags_override_the_file_and_suffice_without_it() {
-    let folder = folder();
+fn flags_override_context_file() {
+    let dir = config_dir();
     let flags = ConnectionFlags {
         address: vec!["https://10.0.0.1:5682".to_owned()],
         token: Some("mine".to_owned()),
-        ..flags(folder.path())
+        ..flags(dir.path())
     };
     let target = ControlPlaneTarget::resolve(&flags).unwrap();
     assert_eq!(target.addresses, ["https://10.0.0.1:5682"]);
     assert_eq!(target.token.unwrap().expose(), "mine");
     assert!(
         target.ca.starts_with("-----BEGIN"),
-        "the context's CA stays"
+        "the context's CA is kept"
     );
 
     let context = Context {
         address: Some("http://127.0.0.1:5681".to_owned()),
         ..Context::default()
     };
-    let target = ControlPlaneTarget::of(&context, Path::new("/nowhere")).unwrap();
+    let target = ControlPlaneTarget::from_context(&context, Path::new("/nowhere")).unwrap();
     assert!(target.token.is_none());
 }
 
 #[test]
-fn what_is_missing_is_named_with_what_to_do() {
-    let folder = folder();
-    let base = flags(folder.path());
+fn errors_name_setting_and_fix() {
+    let dir = config_dir();
+    let base = flags(dir.path());
     let cases = [
         (
             ConnectionFlags {
                 context: Some("west".to_owned()),
                 ..base.clone()
             },
-            "it has: demo, east",
+            "available contexts: demo, east",
         ),
         (
             ConnectionFlags {
-                config_file: Some(folder.path().join("none.yaml")),
+                config_file: Some(dir.path().join("none.yaml")),
                 ..base.clone()
             },
             "--ca-file",
@@ -112,7 +112,7 @@ fn what_is_missing_is_named_with_what_to_do() {
                 address: vec!["http://10.0.0.1:5681".to_owned()],
                 ..base.clone()
             },
-            "in the clear",
+            "unencrypted",
         ),
         (
             ConnectionFlags {
@@ -123,29 +123,29 @@ fn what_is_missing_is_named_with_what_to_do() {
         ),
         (
             ConnectionFlags {
-                token_file: Some(folder.path().join("none")),
+                token_file: Some(dir.path().join("none")),
                 ..base
             },
             "--token-file",
         ),
     ];
-    for (flags, words) in cases {
+    for (flags, expected) in cases {
         let error = ControlPlaneTarget::resolve(&flags).unwrap_err().to_string();
-        assert!(error.contains(words), "{error}");
+        assert!(error.contains(expected), "{error}");
     }
 }
 
 #[test]
-fn neither_errors_nor_debug_output_show_the_token() {
-    let folder = folder();
-    let target = ControlPlaneTarget::resolve(&flags(folder.path())).unwrap();
+fn errors_and_debug_output_hide_token() {
+    let dir = config_dir();
+    let target = ControlPlaneTarget::resolve(&flags(dir.path())).unwrap();
     assert!(!format!("{target:?}").contains("top-secret"));
-    let broken = TWO.replace(
+    let invalid = TWO_CONTEXTS.replace(
         "token: top-secret",
         "token: top-secret\n    tokn: top-secret",
     );
-    fs::write(folder.path().join("context.yaml"), broken).unwrap();
-    let error = ControlPlaneTarget::resolve(&flags(folder.path()))
+    fs::write(dir.path().join("context.yaml"), invalid).unwrap();
+    let error = ControlPlaneTarget::resolve(&flags(dir.path()))
         .unwrap_err()
         .to_string();
     assert!(error.contains("tokn"), "{error}");
@@ -153,10 +153,10 @@ fn neither_errors_nor_debug_output_show_the_token() {
 }
 
 #[test]
-fn a_saved_file_is_private_and_reads_back() {
-    let folder = folder();
-    let path = folder.path().join("deeper/context.yaml");
-    let mut file = ContextFile::load(&folder.path().join("context.yaml")).unwrap();
+fn saved_file_is_private_and_round_trips() {
+    let dir = config_dir();
+    let path = dir.path().join("deeper/context.yaml");
+    let mut file = ContextFile::load(&dir.path().join("context.yaml")).unwrap();
     file.current = Some("east".to_owned());
     file.save(&path).unwrap();
     assert_eq!(ContextFile::load(&path).unwrap(), file);
@@ -167,11 +167,11 @@ fn a_saved_file_is_private_and_reads_back() {
 }
 
 #[test]
-fn a_file_that_others_can_read_is_a_warning() {
-    let folder = folder();
-    let path = folder.path().join("context.yaml");
+fn world_readable_file_warns() {
+    let dir = config_dir();
+    let path = dir.path().join("context.yaml");
     fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).unwrap();
-    let warnings = ControlPlaneTarget::resolve(&flags(folder.path()))
+    let warnings = ControlPlaneTarget::resolve(&flags(dir.path()))
         .unwrap()
         .warnings;
     assert!(
@@ -180,7 +180,7 @@ fn a_file_that_others_can_read_is_a_warning() {
     );
     fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).unwrap();
     assert!(
-        ControlPlaneTarget::resolve(&flags(folder.path()))
+        ControlPlaneTarget::resolve(&flags(dir.path()))
             .unwrap()
             .warnings
             .is_empty()
@@ -188,7 +188,7 @@ fn a_file_that_others_can_read_is_a_warning() {
 }
 
 #[test]
-fn the_default_path_follows_xdg_then_home() {
+fn default_path_prefers_xdg_over_home() {
     let home = || Some(PathBuf::from("/home/jo"));
     assert_eq!(
         default_path(Some("/etc/xdg".into()), home()),

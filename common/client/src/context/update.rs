@@ -1,4 +1,4 @@
-//! Changing the context file: a control plane more, another token.
+//! Locked updates of the context file.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -8,17 +8,20 @@ use torii_auth::TrustBundle;
 use super::{Context, ContextError, ContextFile, RedactedString};
 
 impl ContextFile {
-    /// Adds a context to the file at `path`, which need not exist; it becomes the current one when there is none.
-    /// A context of that name for other addresses stays, since somebody may need its token: then the answer is `false`.
+    /// Adds a context to the file at `path`, creating the file if needed. The context becomes
+    /// current if no other is.
+    ///
+    /// Returns `false` and changes nothing if the name belongs to a context with different
+    /// addresses, because its token may still be needed.
     ///
     /// # Errors
-    /// When the file cannot be read or written.
-    pub fn remember(path: &Path, name: &str, context: &Context) -> Result<bool, ContextError> {
-        Self::change(path, |file| {
+    /// Fails if the file cannot be read or written.
+    pub fn add(path: &Path, name: &str, context: &Context) -> Result<bool, ContextError> {
+        Self::update(path, |file| {
             if file
                 .contexts
                 .get(name)
-                .is_some_and(|old| !old.same_place(context))
+                .is_some_and(|old| !old.has_same_addresses(context))
             {
                 return Ok(false);
             }
@@ -28,17 +31,17 @@ impl ContextFile {
         })
     }
 
-    /// Gives the context that is meant by `name`, or by nothing, another token. Returns the context's name.
+    /// Replaces the token of the named or current context and returns the context's name.
     ///
     /// # Errors
-    /// When there is no such context, or the file cannot be read or written.
-    pub fn renew(
+    /// Fails if the context does not exist or the file cannot be read or written.
+    pub fn set_token(
         path: &Path,
         name: Option<&str>,
         token: &RedactedString,
     ) -> Result<String, ContextError> {
-        Self::change(path, |file| {
-            let name = file.choose(name, path)?.0.to_owned();
+        Self::update(path, |file| {
+            let name = file.select(name, path)?.0.to_owned();
             if let Some(context) = file.contexts.get_mut(&name) {
                 context.token = Some(token.clone());
                 context.token_file = None;
@@ -47,56 +50,61 @@ impl ContextFile {
         })
     }
 
-    /// Keeps what a context's control plane says of its authorities.
+    /// Stores the trust bundle that a context's control plane reported.
     ///
     /// # Errors
-    /// When there is no such context, or the file cannot be read or written.
-    pub fn learn(path: &Path, name: &str, authorities: &TrustBundle) -> Result<(), ContextError> {
-        Self::change(path, |file| {
-            file.choose(Some(name), path)?;
+    /// Fails if the context does not exist or the file cannot be read or written.
+    pub fn set_trust_bundle(
+        path: &Path,
+        name: &str,
+        bundle: &TrustBundle,
+    ) -> Result<(), ContextError> {
+        Self::update(path, |file| {
+            file.select(Some(name), path)?;
             if let Some(context) = file.contexts.get_mut(name) {
-                context.authorities = Some(authorities.clone());
+                context.authorities = Some(bundle.clone());
             }
             Ok(())
         })
     }
 
-    /// Makes a context the one that is meant when none is named.
+    /// Sets the current context.
     ///
     /// # Errors
-    /// When there is no such context, or the file cannot be read or written.
-    pub fn make_current(path: &Path, name: &str) -> Result<(), ContextError> {
-        Self::change(path, |file| {
-            file.choose(Some(name), path)?;
+    /// Fails if the context does not exist or the file cannot be read or written.
+    pub fn set_current(path: &Path, name: &str) -> Result<(), ContextError> {
+        Self::update(path, |file| {
+            file.select(Some(name), path)?;
             file.current = Some(name.to_owned());
             Ok(())
         })
     }
 
-    /// Takes a context out, with its token.
+    /// Removes a context and its token.
     ///
     /// # Errors
-    /// When there is no such context, or the file cannot be read or written.
-    pub fn forget(path: &Path, name: &str) -> Result<(), ContextError> {
-        Self::change(path, |file| {
-            file.choose(Some(name), path)?;
+    /// Fails if the context does not exist or the file cannot be read or written.
+    pub fn remove(path: &Path, name: &str) -> Result<(), ContextError> {
+        Self::update(path, |file| {
+            file.select(Some(name), path)?;
             file.contexts.remove(name);
             file.current.take_if(|current| current == name);
             Ok(())
         })
     }
 
-    /// Gives a context another name.
+    /// Renames a context.
     ///
     /// # Errors
-    /// When there is no such context, the new name is taken, or the file cannot be read or written.
+    /// Fails if the context does not exist, the new name is taken, or the file cannot be read or
+    /// written.
     pub fn rename(path: &Path, name: &str, new: &str) -> Result<(), ContextError> {
-        Self::change(path, |file| {
-            let context = file.choose(Some(name), path)?.1.clone();
+        Self::update(path, |file| {
+            let context = file.select(Some(name), path)?.1.clone();
             if file.contexts.contains_key(new) {
                 return Err(ContextError::Invalid {
                     field: "NEW".to_owned(),
-                    reason: format!("there is a context {new:?} already"),
+                    reason: format!("context {new:?} already exists"),
                 });
             }
             file.contexts.remove(name);
@@ -108,43 +116,42 @@ impl ContextFile {
         })
     }
 
-    /// Changes the file at `path`, which need not exist, while nobody else does.
+    /// Applies `change` to the file at `path` under an exclusive lock, creating the file if needed.
     ///
     /// # Errors
-    /// When the file cannot be read or written, and what `change` says: then it stays as it is.
-    pub fn change<T, E: From<ContextError>>(
+    /// Fails if the file cannot be read or written or if `change` fails. The file is then
+    /// unchanged.
+    pub fn update<T, E: From<ContextError>>(
         path: &Path,
         change: impl FnOnce(&mut Self) -> Result<T, E>,
     ) -> Result<T, E> {
-        let failed = |source| ContextError::Write {
+        let write_error = |source| ContextError::Write {
             path: path.to_owned(),
             source,
         };
-        let folder = path
-            .parent()
-            .filter(|folder| !folder.as_os_str().is_empty());
-        let folder = folder.unwrap_or_else(|| Path::new("."));
-        fs::create_dir_all(folder).map_err(failed)?;
-        // Zones that start together add their contexts together: one after the other.
-        let lock = File::open(folder).map_err(failed)?;
-        lock.lock().map_err(failed)?;
+        let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
+        let dir = dir.unwrap_or_else(|| Path::new("."));
+        fs::create_dir_all(dir).map_err(write_error)?;
+        // Zones that start at the same time add their contexts concurrently.
+        let lock = File::open(dir).map_err(write_error)?;
+        lock.lock().map_err(write_error)?;
         let mut file = if path.exists() {
             Self::load(path)?
         } else {
             Self::default()
         };
         let before = file.clone();
-        let done = change(&mut file)?;
+        let result = change(&mut file)?;
         if file != before {
             file.save(path)?;
         }
-        Ok(done)
+        Ok(result)
     }
 }
 
 impl Context {
-    fn same_place(&self, other: &Self) -> bool {
-        let places = |context: &Self| -> Vec<String> {
+    fn has_same_addresses(&self, other: &Self) -> bool {
+        let addresses = |context: &Self| -> Vec<String> {
             context
                 .address
                 .iter()
@@ -152,7 +159,7 @@ impl Context {
                 .cloned()
                 .collect()
         };
-        places(self) == places(other)
+        addresses(self) == addresses(other)
     }
 }
 
@@ -169,45 +176,48 @@ mod tests {
     }
 
     #[test]
-    fn a_new_context_is_added_and_the_first_is_current() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("deep/context.yaml");
-        assert!(ContextFile::remember(&path, "global", &context("https://a:1", "t1")).unwrap());
-        assert!(ContextFile::remember(&path, "east", &context("https://b:1", "t2")).unwrap());
+    fn first_added_context_becomes_current() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("deep/context.yaml");
+        assert!(ContextFile::add(&path, "global", &context("https://a:1", "t1")).unwrap());
+        assert!(ContextFile::add(&path, "east", &context("https://b:1", "t2")).unwrap());
         let file = ContextFile::load(&path).unwrap();
         assert_eq!(file.current.as_deref(), Some("global"));
         assert_eq!(file.contexts.len(), 2);
     }
 
     #[test]
-    fn a_context_is_replaced_only_by_one_of_the_same_place() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("context.yaml");
+    fn add_replaces_context_only_with_same_addresses() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("context.yaml");
         let (old, other, renewed) = (
             context("https://a:1", "t1"),
             context("https://b:1", "t2"),
             context("https://a:1", "t3"),
         );
-        assert!(ContextFile::remember(&path, "global", &old).unwrap());
-        assert!(!ContextFile::remember(&path, "global", &other).unwrap());
+        assert!(ContextFile::add(&path, "global", &old).unwrap());
+        assert!(!ContextFile::add(&path, "global", &other).unwrap());
         assert_eq!(ContextFile::load(&path).unwrap().contexts["global"], old);
-        assert!(ContextFile::remember(&path, "global", &renewed).unwrap());
+        assert!(ContextFile::add(&path, "global", &renewed).unwrap());
         assert_eq!(
             ContextFile::load(&path).unwrap().contexts["global"],
             renewed
         );
     }
     #[test]
-    fn the_context_in_use_gets_another_token_and_keeps_the_rest() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("context.yaml");
+    fn set_token_preserves_other_fields() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("context.yaml");
         let new = RedactedString::new("new");
-        assert!(ContextFile::renew(&path, None, &new).is_err());
+        assert!(ContextFile::set_token(&path, None, &new).is_err());
         for name in ["global", "east"] {
-            ContextFile::remember(&path, name, &context("https://a:1", "old")).unwrap();
+            ContextFile::add(&path, name, &context("https://a:1", "old")).unwrap();
         }
-        for (meant, name) in [(None, "global"), (Some("east"), "east")] {
-            assert_eq!(ContextFile::renew(&path, meant, &new).unwrap(), name);
+        for (requested, name) in [(None, "global"), (Some("east"), "east")] {
+            assert_eq!(
+                ContextFile::set_token(&path, requested, &new).unwrap(),
+                name
+            );
             let renewed = &ContextFile::load(&path).unwrap().contexts[name];
             assert_eq!(renewed, &context("https://a:1", "new"));
         }

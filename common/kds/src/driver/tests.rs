@@ -1,4 +1,5 @@
-//! Two pumps back to back, and peers that do not do their part. Time is tokio's paused clock.
+//! Tests with two connected drivers, and with unresponsive peers. Timeouts use tokio's paused
+//! clock.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -31,8 +32,8 @@ fn mesh(name: &str) -> Resource {
 fn loaded(revision: u64, resources: &[Resource]) -> sender::SenderEvent {
     let resources: Vec<_> = resources.iter().cloned().map(Arc::new).collect();
     sender::SenderEvent::Loaded(FullSnapshot {
-        mark: format!("c/1/{revision}").parse().unwrap(),
-        types: scope().sets(&resources),
+        checkpoint: format!("c/1/{revision}").parse().unwrap(),
+        types: scope().snapshot(&resources),
         complete: None,
     })
 }
@@ -43,8 +44,8 @@ fn node() -> NodeInfo {
         instance: "i".to_owned(),
         version: "2.13.9".to_owned(),
         config: String::new(),
-        mark: None,
-        blank: false,
+        checkpoint: None,
+        needs_restore: false,
     }
 }
 
@@ -56,7 +57,7 @@ fn subscribe(type_name: &str) -> DeltaDiscoveryRequest {
         unsubscribe: Vec::new(),
         error: None,
     };
-    kuma::request(request, &node())
+    kuma::encode_request(request, &node())
 }
 
 fn sender(torii: bool, mesh_first: bool) -> Sender {
@@ -67,131 +68,161 @@ fn sender(torii: bool, mesh_first: bool) -> Sender {
     })
 }
 
-/// From the feed of one end to the store of the other and back, over Kuma's messages.
+/// Sends updates through Kuma's messages to the receiver's store, and checks the ACKs.
 #[tokio::test]
-async fn a_change_goes_from_the_feed_to_the_store_and_its_acknowledgement_back() {
-    let (down_in, down_out) = mpsc::channel(QUEUE);
-    let (up_in, up_out) = mpsc::channel(QUEUE);
-    let (feed, feed_out) = mpsc::channel(8);
-    let (_control, control_out) = mpsc::channel(8);
-    let (reached, mut marks) = mpsc::unbounded_channel();
+async fn change_is_stored_and_acknowledged() {
+    let (responses_tx, responses_rx) = mpsc::channel(QUEUE_CAPACITY);
+    let (requests_tx, requests_rx) = mpsc::channel(QUEUE_CAPACITY);
+    let (updates, updates_rx) = mpsc::channel(8);
+    let (_control, control_rx) = mpsc::channel(8);
+    let (checkpoints_tx, mut checkpoints) = mpsc::unbounded_channel();
     let stored = Arc::new(Mutex::new(BTreeSet::new()));
 
-    let requests = requests(up_out, node()).map(Ok);
+    let requests = requests(requests_rx, node()).map(Ok);
     let global = tokio::spawn(async move {
-        let (peer, requests) = introduce(Box::pin(requests)).await?;
+        let (peer, requests) = peek_peer(Box::pin(requests)).await?;
         let sender = sender(peer.torii, true);
-        let notice = move |action| {
+        let notify = move |action| {
             if let sender::SenderAction::Acknowledged {
-                type_name, mark, ..
+                type_name,
+                checkpoint: mark,
+                ..
             } = action
                 && type_name.as_str() == PROGRESS
             {
-                reached.send(mark.to_string()).unwrap();
+                checkpoints_tx.send(mark.to_string()).unwrap();
             }
         };
-        Err::<(), CloseReason>(send(sender, requests, down_in, feed_out, notice).await)
+        Err::<(), CloseReason>(run_sender(sender, requests, responses_tx, updates_rx, notify).await)
     });
     let receiver = Receiver::new(receiver::ReceiverConfig {
         types: kuma::zone_types(),
-        held: BTreeMap::new(),
-        guard: GlobalFence::new(FenceState::default()),
+        stored_keys: BTreeMap::new(),
+        fence: GlobalFence::new(FenceState::default()),
     });
-    let copy = Arc::clone(&stored);
+    let shared = Arc::clone(&stored);
     let store = move |transaction: Transaction| {
-        let copy = Arc::clone(&copy);
+        let shared = Arc::clone(&shared);
         async move {
-            let mut copy = copy.lock().unwrap();
+            let mut shared = shared.lock().unwrap();
             for change in transaction.types.into_values() {
-                copy.extend(change.upserts.keys().map(ToString::to_string));
-                copy.retain(|key| !change.removals.iter().any(|gone| gone.to_string() == *key));
+                shared.extend(change.upserts.keys().map(ToString::to_string));
+                shared.retain(|key| {
+                    !change
+                        .removals
+                        .iter()
+                        .any(|removed| removed.to_string() == *key)
+                });
             }
             Ok(())
         }
     };
-    let responses = responses(down_out, "global".to_owned()).map(Ok);
-    let zone = tokio::spawn(receive(
+    let responses = responses(responses_rx, "global".to_owned()).map(Ok);
+    let zone = tokio::spawn(run_receiver(
         receiver,
         Box::pin(responses),
-        up_in,
-        control_out,
+        requests_tx,
+        control_rx,
         store,
         |_| {},
     ));
 
-    feed.send(loaded(1, &[mesh("a"), mesh("b")])).await.unwrap();
-    assert_eq!(marks.recv().await.unwrap(), "c/1/1");
+    updates
+        .send(loaded(1, &[mesh("a"), mesh("b")]))
+        .await
+        .unwrap();
+    assert_eq!(checkpoints.recv().await.unwrap(), "c/1/1");
     assert_eq!(
         *stored.lock().unwrap(),
         BTreeSet::from(["a.".to_owned(), "b.".to_owned()])
     );
 
     let change = sender::SenderEvent::Changed(PeerChanges {
-        mark: "c/1/2".parse().unwrap(),
+        checkpoint: "c/1/2".parse().unwrap(),
         types: BTreeMap::from([(
             KindName::new("Mesh"),
             scope().change(Some(&mesh("a")), None),
         )]),
     });
-    feed.send(change).await.unwrap();
-    assert_eq!(marks.recv().await.unwrap(), "c/1/2");
+    updates.send(change).await.unwrap();
+    assert_eq!(checkpoints.recv().await.unwrap(), "c/1/2");
     assert_eq!(*stored.lock().unwrap(), BTreeSet::from(["b.".to_owned()]));
 
-    drop(feed);
+    drop(updates);
     assert!(matches!(global.await.unwrap(), Err(CloseReason::Stopped)));
     assert!(matches!(zone.await.unwrap(), CloseReason::Closed));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_peer_that_never_acknowledges_is_named_after_a_minute() {
-    let (down, _responses) = mpsc::channel(QUEUE);
-    let (feed, feed_out) = mpsc::channel(8);
-    feed.send(loaded(1, &[])).await.unwrap();
+async fn unacknowledged_response_times_out() {
+    let (responses_tx, _responses) = mpsc::channel(QUEUE_CAPACITY);
+    let (updates, updates_rx) = mpsc::channel(8);
+    updates.send(loaded(1, &[])).await.unwrap();
     let requests = Box::pin(stream::iter([Ok(subscribe("Secret"))]).chain(stream::pending()));
-    let before = Instant::now();
-    let end = send(sender(false, false), requests, down, feed_out, |_| {}).await;
+    let start = Instant::now();
+    let end = run_sender(
+        sender(false, false),
+        requests,
+        responses_tx,
+        updates_rx,
+        |_| {},
+    )
+    .await;
     assert_eq!(
         end.status().message(),
-        "the peer has not acknowledged response 1 of Secret within 60 s"
+        "timed out after 60s waiting for the peer to acknowledge Secret response 1"
     );
     assert_eq!(end.status().code(), tonic::Code::Unavailable);
-    assert!(before.elapsed() >= ACK_LIMIT);
+    assert!(start.elapsed() >= ACK_TIMEOUT);
 }
 
 #[tokio::test(start_paused = true)]
-async fn types_wait_for_mesh_only_so_long() {
-    let (down, mut responses) = mpsc::channel(QUEUE);
-    let (feed, feed_out) = mpsc::channel(8);
-    feed.send(loaded(1, &[])).await.unwrap();
+async fn other_types_stop_waiting_for_mesh_after_timeout() {
+    let (responses_tx, mut responses) = mpsc::channel(QUEUE_CAPACITY);
+    let (updates, updates_rx) = mpsc::channel(8);
+    updates.send(loaded(1, &[])).await.unwrap();
     let requests = Box::pin(stream::iter([Ok(subscribe("Secret"))]).chain(stream::pending()));
-    let before = Instant::now();
-    let pump = tokio::spawn(send(sender(false, true), requests, down, feed_out, |_| {}));
+    let start = Instant::now();
+    let driver = tokio::spawn(run_sender(
+        sender(false, true),
+        requests,
+        responses_tx,
+        updates_rx,
+        |_| {},
+    ));
     assert_eq!(responses.recv().await.unwrap().type_name.as_str(), "Secret");
-    assert_eq!(before.elapsed().as_secs(), MESH_WAIT.as_secs());
-    drop(feed);
-    assert!(matches!(pump.await.unwrap(), CloseReason::Stopped));
+    assert_eq!(start.elapsed().as_secs(), MESH_SYNC_TIMEOUT.as_secs());
+    drop(updates);
+    assert!(matches!(driver.await.unwrap(), CloseReason::Stopped));
 }
 
 #[tokio::test]
-async fn a_peer_that_does_not_read_is_given_up() {
-    let (down, _responses) = mpsc::channel(1);
-    let (feed, feed_out) = mpsc::channel(8);
-    feed.send(loaded(1, &[])).await.unwrap();
+async fn full_queue_closes_stream() {
+    let (responses_tx, _responses) = mpsc::channel(1);
+    let (updates, updates_rx) = mpsc::channel(8);
+    updates.send(loaded(1, &[])).await.unwrap();
     let flood = Box::pin(
         stream::iter(["A", "B", "C"])
             .map(|name| Ok(subscribe(name)))
             .chain(stream::pending()),
     );
-    let end = send(sender(false, false), flood, down, feed_out, |_| {}).await;
-    assert!(matches!(end, CloseReason::Full), "{end}");
+    let end = run_sender(
+        sender(false, false),
+        flood,
+        responses_tx,
+        updates_rx,
+        |_| {},
+    )
+    .await;
+    assert!(matches!(end, CloseReason::QueueFull), "{end}");
 }
 
 #[tokio::test]
-async fn a_served_stream_never_ends_with_ok() {
-    for told in [true, false] {
-        let (end, end_out) = oneshot::channel();
-        let mut items = Box::pin(served(stream::iter([1]), end_out));
-        if told {
+async fn server_stream_never_ends_with_ok() {
+    for send_status in [true, false] {
+        let (end, end_rx) = oneshot::channel();
+        let mut items = Box::pin(with_close_status(stream::iter([1]), end_rx));
+        if send_status {
             end.send(CloseReason::Closed.status()).unwrap();
         } else {
             drop(end);
@@ -206,8 +237,8 @@ async fn a_served_stream_never_ends_with_ok() {
 }
 
 #[tokio::test]
-async fn a_store_that_fails_ends_the_stream() {
-    let response = kuma::response(
+async fn store_failure_closes_stream() {
+    let response = kuma::encode_response(
         &sender::SenderResponse {
             type_name: KindName::new("Mesh"),
             nonce: "1".to_owned(),
@@ -217,42 +248,39 @@ async fn a_store_that_fails_ends_the_stream() {
                 .into_iter()
                 .collect(),
             removed: Vec::new(),
-            mark: None,
+            checkpoint: None,
             full: true,
         },
         "global",
     );
     let receiver = Receiver::new(receiver::ReceiverConfig {
         types: kuma::zone_types(),
-        held: BTreeMap::new(),
-        guard: GlobalFence::off(),
+        stored_keys: BTreeMap::new(),
+        fence: GlobalFence::disabled(),
     });
-    let (up, mut requests) = mpsc::channel(QUEUE);
-    let (_control, control_out) = mpsc::channel(8);
+    let (requests_tx, mut requests) = mpsc::channel(QUEUE_CAPACITY);
+    let (_control, control_rx) = mpsc::channel(8);
     let responses = Box::pin(stream::iter([Ok(response)]).chain(stream::pending()));
     let store = |_| async { Err("disk full".to_owned()) };
-    let end = receive(receiver, responses, up, control_out, store, |_| {}).await;
+    let end = run_receiver(receiver, responses, requests_tx, control_rx, store, |_| {}).await;
     assert_eq!(
         end.to_string(),
-        "what the peer sent could not be stored: disk full"
+        "failed to store resources from the peer: disk full"
     );
     requests.close();
     let mut sent = 0;
     while let Some(request) = requests.recv().await {
-        assert_eq!(request.nonce, "", "nothing is acknowledged");
+        assert_eq!(request.nonce, "", "no response should be acknowledged");
         sent += 1;
     }
     assert_eq!(sent, kuma::zone_types().len());
 }
 
 #[test]
-fn a_lost_connection_is_told_without_the_words_of_libraries() {
-    let inside = std::io::Error::other("h2 protocol error");
-    let lost = CloseReason::Failed(Status::from_error(Box::new(inside)));
-    assert_eq!(lost.to_string(), "the connection was lost");
-    let refused = CloseReason::Failed(Status::unauthenticated("the token has ended"));
-    assert_eq!(
-        refused.to_string(),
-        "the stream failed: the token has ended"
-    );
+fn transport_error_hides_library_details() {
+    let source = std::io::Error::other("h2 protocol error");
+    let lost = CloseReason::Failed(Status::from_error(Box::new(source)));
+    assert_eq!(lost.to_string(), "connection lost");
+    let rejected = CloseReason::Failed(Status::unauthenticated("token expired"));
+    assert_eq!(rejected.to_string(), "stream failed: token expired");
 }

@@ -1,5 +1,5 @@
-//! First set of a global, as far as an operator has to agree to what it would do to a zone: removals, another store behind the
-//! same address, and meshes with less protection than before. PURE.
+//! Safety checks on the initial sync. An operator must approve mass removals, a different store
+//! behind the same address, and changes that weaken a mesh's mTLS.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,44 +13,47 @@ use torii_resource::{Kind as _, KindName, Resource};
 
 use crate::key::WireKey;
 
-/// Name of the Config with which a global's store says who it is; a blank one has another value.
-const CLUSTER_ID: &str = "kuma-cluster-id";
+/// Name of the Config that identifies a global control plane's store. A recreated store has a
+/// different value.
+const CLUSTER_ID_CONFIG: &str = "kuma-cluster-id";
 
-const OFF: &str = "would be without mTLS";
-const PERMISSIVE: &str = "would let callers in without mTLS (mode PERMISSIVE)";
-const OTHER_AUTHORITY: &str = "would trust another certificate authority";
+const MTLS_DISABLED: &str = "would have mTLS disabled";
+const MTLS_PERMISSIVE: &str = "would accept clients without mTLS (mode PERMISSIVE)";
+const CA_CHANGED: &str = "would trust a different CA";
 
-/// Store id and certificate authorities that a zone has of its global, to compare a first set with.
+/// The store ID and mesh CAs that a zone has already synced. The initial sync is compared with
+/// them.
 #[derive(Clone, Debug, Default)]
 pub struct LocalBaseline {
     cluster_id: Option<String>,
-    /// The certificate authority that a mesh's proxies prove themselves with; meshes without one are left out.
-    authorities: BTreeMap<String, CertificateAuthorityBackend>,
+    /// The enabled CA backend of each mesh that has one.
+    ca_backends: BTreeMap<String, CertificateAuthorityBackend>,
 }
 
 impl LocalBaseline {
-    /// Collects what matters of these resources, all from the global. One that cannot be read protects nothing.
-    pub fn of<'a>(resources: impl IntoIterator<Item = &'a Resource>) -> Self {
-        let mut copies = Self::default();
+    /// Builds the baseline from resources synced from the global control plane. Resources that
+    /// cannot be decoded are ignored.
+    pub fn from_resources<'a>(resources: impl IntoIterator<Item = &'a Resource>) -> Self {
+        let mut baseline = Self::default();
         for resource in resources {
-            copies.add(resource);
+            baseline.add(resource);
         }
-        copies
+        baseline
     }
 
     fn add(&mut self, resource: &Resource) {
         let key = &resource.key;
-        if key.kind.as_str() == Config::DESCRIPTOR.name && key.name == CLUSTER_ID {
+        if key.kind.as_str() == Config::DESCRIPTOR.name && key.name == CLUSTER_ID_CONFIG {
             self.cluster_id = resource.decode::<Config>().ok().map(|spec| spec.config);
         } else if key.kind.as_str() == Mesh::DESCRIPTOR.name
-            && let Some(authority) = authority(resource)
+            && let Some(backend) = enabled_ca_backend(resource)
         {
-            self.authorities.insert(key.name.clone(), authority);
+            self.ca_backends.insert(key.name.clone(), backend);
         }
     }
 }
 
-fn authority(mesh: &Resource) -> Option<CertificateAuthorityBackend> {
+fn enabled_ca_backend(mesh: &Resource) -> Option<CertificateAuthorityBackend> {
     let Mtls {
         enabled_backend,
         backends,
@@ -61,30 +64,30 @@ fn authority(mesh: &Resource) -> Option<CertificateAuthorityBackend> {
         .find(|backend| !backend.name.is_empty() && backend.name == enabled_backend)
 }
 
-/// Reason to hold a first set.
+/// Why an initial sync needs operator approval.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ApprovalReason {
-    /// Removal of all, or most, of what the zone has of a type.
+    /// The sync would remove all or most of the zone's resources of one type.
     Removal {
-        /// The type.
+        /// The resource type.
         type_name: KindName,
-        /// Number of resources of the type that the zone has from the global.
-        held: usize,
-        /// Number of them that the set would remove.
+        /// Number of resources of this type that the zone has from the global control plane.
+        existing: usize,
+        /// Number of those resources that the sync would remove.
         removed: usize,
     },
-    /// The global has another store than the one that the zone follows.
+    /// The global control plane has a different store than the one that the zone synced from.
     OtherStore {
-        /// Cluster id that the global says.
+        /// The cluster ID sent by the global control plane.
         offered: String,
-        /// Cluster id that the zone has stored.
-        known: String,
+        /// The cluster ID stored in the zone.
+        stored: String,
     },
-    /// A mesh would be open to callers that it refuses now.
-    Weaker {
+    /// A mesh would accept clients that it currently rejects.
+    WeakenedMtls {
         /// Name of the mesh.
         mesh: String,
-        /// Change that weakens it, as the end of a sentence about the mesh.
+        /// Describes the change. Completes the sentence "mesh NAME ...".
         change: &'static str,
     },
 }
@@ -94,22 +97,22 @@ impl fmt::Display for ApprovalReason {
         match self {
             Self::Removal {
                 type_name,
-                held,
+                existing,
                 removed,
             } => write!(
                 f,
-                "it would remove {removed} of the {held} {type_name} that this zone has"
+                "it would remove {removed} of this zone's {existing} {type_name} resources"
             ),
-            Self::OtherStore { offered, known } => write!(
+            Self::OtherStore { offered, stored } => write!(
                 f,
-                "the global's store is {offered}, this zone follows {known}: it lost its data, or it is another global"
+                "global control plane has store ID {offered}, but this zone synced from {stored}: it lost its data or is a different control plane"
             ),
-            Self::Weaker { mesh, change } => write!(f, "mesh {mesh} {change}"),
+            Self::WeakenedMtls { mesh, change } => write!(f, "mesh {mesh} {change}"),
         }
     }
 }
 
-/// First set while it arrives, type by type.
+/// Collects approval reasons while the initial sync arrives, one type at a time.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct InitialSync {
     reasons: Vec<ApprovalReason>,
@@ -117,75 +120,87 @@ pub(crate) struct InitialSync {
 }
 
 impl InitialSync {
-    /// Notes what a type's complete set would remove.
-    pub(crate) fn removes(&mut self, reason: ApprovalReason) {
+    /// Records that a type's snapshot would remove too many resources.
+    pub(crate) fn record_removal(&mut self, reason: ApprovalReason) {
         self.reasons.push(reason);
     }
 
-    /// Notes what a resource of the set would change.
-    pub(crate) fn brings(&mut self, key: &WireKey, resource: &Resource, copies: &LocalBaseline) {
+    /// Records the effect of a received resource.
+    pub(crate) fn record_resource(
+        &mut self,
+        key: &WireKey,
+        resource: &Resource,
+        baseline: &LocalBaseline,
+    ) {
         let name = resource.key.kind.as_str();
-        if name == Config::DESCRIPTOR.name && &*key.name == CLUSTER_ID {
+        if name == Config::DESCRIPTOR.name && &*key.name == CLUSTER_ID_CONFIG {
             self.cluster_id = resource.decode::<Config>().ok().map(|spec| spec.config);
         } else if name == Mesh::DESCRIPTOR.name
-            && let Some(before) = copies.authorities.get(&*key.name)
-            && let Some(change) = weaker(before, authority(resource).as_ref())
+            && let Some(before) = baseline.ca_backends.get(&*key.name)
+            && let Some(change) = describe_weakening(before, enabled_ca_backend(resource).as_ref())
         {
-            self.reasons.push(ApprovalReason::Weaker {
+            self.reasons.push(ApprovalReason::WeakenedMtls {
                 mesh: key.name.to_string(),
                 change,
             });
         }
     }
 
-    /// Why the whole set is to be held, now that it is complete; nothing when it is not.
+    /// Returns why the completed sync needs approval, or nothing if it does not.
     ///
-    /// A `foreign` global is told by its store's id: one that kept its data may change any mesh. A first Torii global has
-    /// an id of its own, and a certificate authority in another form than the export that it was filled from.
-    pub(crate) fn reasons(self, copies: &LocalBaseline, foreign: bool) -> Vec<ApprovalReason> {
+    /// A `foreign` global control plane is identified by its store ID, and can change any mesh if
+    /// the ID is unchanged. On the first sync from Torii, the ID and CA changes are ignored: Torii
+    /// has its own ID, and stores CAs in a different form than the export that it was loaded from.
+    pub(crate) fn into_reasons(
+        self,
+        baseline: &LocalBaseline,
+        foreign: bool,
+    ) -> Vec<ApprovalReason> {
         let mut reasons = self.reasons;
         if !foreign {
             reasons.retain(|reason| {
-                !matches!(reason, ApprovalReason::Weaker { change, .. } if *change == OTHER_AUTHORITY)
+                !matches!(reason, ApprovalReason::WeakenedMtls { change, .. } if *change == CA_CHANGED)
             });
             return reasons;
         }
-        if let (Some(offered), Some(known)) = (self.cluster_id, &copies.cluster_id) {
-            if offered == *known {
+        if let (Some(offered), Some(stored)) = (self.cluster_id, &baseline.cluster_id) {
+            if offered == *stored {
                 reasons.retain(|reason| matches!(reason, ApprovalReason::Removal { .. }));
             } else {
-                let known = known.clone();
-                reasons.insert(0, ApprovalReason::OtherStore { offered, known });
+                let stored = stored.clone();
+                reasons.insert(0, ApprovalReason::OtherStore { offered, stored });
             }
         }
         reasons
     }
 }
 
-/// Returns the change that makes a mesh with this authority easier to get into, if there is one.
-fn weaker(
+/// Describes how the change from `before` to `after` weakens a mesh's mTLS, if it does.
+fn describe_weakening(
     before: &CertificateAuthorityBackend,
     after: Option<&CertificateAuthorityBackend>,
 ) -> Option<&'static str> {
     let Some(after) = after else {
-        return Some(OFF);
+        return Some(MTLS_DISABLED);
     };
     let permissive = certificate_authority_backend::Mode::Permissive;
     if after.mode() == permissive && before.mode() != permissive {
-        return Some(PERMISSIVE);
+        return Some(MTLS_PERMISSIVE);
     }
-    let same =
+    let unchanged =
         (&before.name, &before.r#type, &before.conf) == (&after.name, &after.r#type, &after.conf);
-    (!same).then_some(OTHER_AUTHORITY)
+    (!unchanged).then_some(CA_CHANGED)
 }
 
-/// The types of which a zone has something: a first set is judged when all of them have been answered.
-pub(crate) fn awaited(
-    held: &BTreeMap<KindName, BTreeSet<WireKey>>,
+/// Returns the subscribed types of which the zone already has resources. The initial sync is
+/// checked once all of them have arrived.
+pub(crate) fn required_types(
+    existing: &BTreeMap<KindName, BTreeSet<WireKey>>,
     subscribed: &[KindName],
 ) -> BTreeSet<KindName> {
-    let some = held.iter().filter(|(_, keys)| !keys.is_empty());
-    some.map(|(name, _)| name.clone())
+    let non_empty = existing.iter().filter(|(_, keys)| !keys.is_empty());
+    non_empty
+        .map(|(name, _)| name.clone())
         .filter(|name| subscribed.contains(name))
         .collect()
 }
@@ -205,11 +220,11 @@ mod tests {
         resource(parsed.key, parsed.spec)
     }
 
-    fn store(id: &str) -> Resource {
+    fn cluster_id_config(id: &str) -> Resource {
         let spec = torii_proto::kuma::system::v1alpha1::Config {
             config: id.to_owned(),
         };
-        let key = torii_resource::ResourceKey::of::<Config>("", CLUSTER_ID);
+        let key = torii_resource::ResourceKey::of::<Config>("", CLUSTER_ID_CONFIG);
         resource(key, spec.encode_to_vec().into())
     }
 
@@ -223,65 +238,71 @@ mod tests {
         }
     }
 
-    fn judged(before: &[Resource], after: &[Resource], foreign: bool) -> Vec<String> {
-        let copies = LocalBaseline::of(before);
-        let mut set = InitialSync::default();
+    fn approval_reasons(before: &[Resource], after: &[Resource], foreign: bool) -> Vec<String> {
+        let baseline = LocalBaseline::from_resources(before);
+        let mut sync = InitialSync::default();
         for resource in after {
             let key = WireKey::new("", &resource.key.name);
-            set.brings(&key, resource, &copies);
+            sync.record_resource(&key, resource, &baseline);
         }
-        let reasons = set.reasons(&copies, foreign);
+        let reasons = sync.into_reasons(&baseline, foreign);
         reasons.iter().map(ToString::to_string).collect()
     }
 
     const STRICT: &str = "mtls: {enabledBackend: a, backends: [{name: a, type: builtin}]}";
 
     #[test]
-    fn a_mesh_that_gets_weaker_is_a_reason_unless_the_global_kept_its_store() {
+    fn weakened_mesh_needs_approval_unless_store_is_unchanged() {
         let before = mesh(STRICT);
         for (after, reason) in [
             (STRICT, None),
-            ("{}", Some(OFF)),
-            ("mtls: {backends: [{name: a, type: builtin}]}", Some(OFF)),
+            ("{}", Some(MTLS_DISABLED)),
+            (
+                "mtls: {backends: [{name: a, type: builtin}]}",
+                Some(MTLS_DISABLED),
+            ),
             (
                 "mtls: {enabledBackend: a, backends: [{name: a, type: builtin, mode: PERMISSIVE}]}",
-                Some(PERMISSIVE),
+                Some(MTLS_PERMISSIVE),
             ),
             (
                 "mtls: {enabledBackend: b, backends: [{name: b, type: builtin}]}",
-                Some(OTHER_AUTHORITY),
+                Some(CA_CHANGED),
             ),
         ] {
             let after = mesh(if after == "{}" { "" } else { after });
-            let found = judged(from_ref(&before), from_ref(&after), true);
+            let found = approval_reasons(from_ref(&before), from_ref(&after), true);
             let expected: Vec<_> = reason
                 .iter()
                 .map(|reason| format!("mesh default {reason}"))
                 .collect();
             assert_eq!(found, expected);
-            let same = judged(
-                &[before.clone(), store("x")],
-                &[after.clone(), store("x")],
+            let same_store = approval_reasons(
+                &[before.clone(), cluster_id_config("x")],
+                &[after.clone(), cluster_id_config("x")],
                 true,
             );
-            assert!(same.is_empty(), "{same:?}");
-            let torii = judged(from_ref(&before), from_ref(&after), false);
+            assert!(same_store.is_empty(), "{same_store:?}");
+            let torii = approval_reasons(from_ref(&before), from_ref(&after), false);
             assert_eq!(
                 torii.is_empty(),
-                reason.is_none_or(|reason| reason == OTHER_AUTHORITY)
+                reason.is_none_or(|reason| reason == CA_CHANGED)
             );
         }
-        assert!(judged(&[mesh("")], &[mesh(STRICT)], true).is_empty());
+        assert!(approval_reasons(&[mesh("")], &[mesh(STRICT)], true).is_empty());
     }
 
     #[test]
-    fn another_store_is_a_reason_by_itself() {
-        let found = judged(&[store("x")], &[store("y")], true);
+    fn different_store_needs_approval() {
+        let found = approval_reasons(&[cluster_id_config("x")], &[cluster_id_config("y")], true);
         assert!(
             found.len() == 1 && found[0].contains("lost its data"),
             "{found:?}"
         );
-        assert!(judged(&[store("x")], &[store("y")], false).is_empty());
-        assert!(judged(&[], &[store("y")], true).is_empty());
+        assert!(
+            approval_reasons(&[cluster_id_config("x")], &[cluster_id_config("y")], false)
+                .is_empty()
+        );
+        assert!(approval_reasons(&[], &[cluster_id_config("y")], true).is_empty());
     }
 }

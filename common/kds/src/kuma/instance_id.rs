@@ -1,4 +1,4 @@
-//! Process of a zone that calls: tells a reconnect from a second zone of the same name.
+//! Identifies a zone process, to distinguish a reconnect from a second zone with the same name.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -6,32 +6,33 @@ use std::str::FromStr;
 
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 
-use crate::kuma::{BadHeader, header};
+use crate::kuma::{InvalidKdsHeader, header};
 
-/// A process of a Torii zone. In a header: `<instance> <folder> <address>`.
+/// Identifies one process of a Torii zone. The header format is
+/// `<instance> <data_dir_id> <address>`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZoneInstanceId {
-    /// Changes at each start.
+    /// Changes on every start.
     pub instance: String,
-    /// Stays the same as long as the zone keeps its data folder.
-    pub folder: String,
-    /// Address of the zone's own ports.
+    /// Stays the same as long as the zone keeps its data directory.
+    pub data_dir_id: String,
+    /// The address that the zone listens on.
     pub address: IpAddr,
 }
 
-/// A text that is not of three words, the last one an IP address.
+/// The input is not three space-separated fields that end with an IP address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not a zone's process")]
+#[error("invalid zone instance ID")]
 pub struct InvalidInstanceId;
 
 impl ZoneInstanceId {
-    /// Adds it to a call.
+    /// Adds the ID to a request's metadata.
     ///
     /// # Errors
-    /// When a value is not visible ASCII.
-    pub fn add_to(&self, metadata: &mut MetadataMap) -> Result<(), BadHeader> {
+    /// Fails if a value is not visible ASCII.
+    pub fn add_to(&self, metadata: &mut MetadataMap) -> Result<(), InvalidKdsHeader> {
         let value = AsciiMetadataValue::try_from(self.to_string());
-        let value = value.map_err(|_| BadHeader(header::PROCESS))?;
+        let value = value.map_err(|_| InvalidKdsHeader(header::PROCESS))?;
         metadata.insert(header::PROCESS, value);
         Ok(())
     }
@@ -39,7 +40,7 @@ impl ZoneInstanceId {
 
 impl fmt::Display for ZoneInstanceId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {} {}", self.instance, self.folder, self.address)
+        write!(f, "{} {} {}", self.instance, self.data_dir_id, self.address)
     }
 }
 
@@ -47,16 +48,16 @@ impl FromStr for ZoneInstanceId {
     type Err = InvalidInstanceId;
 
     fn from_str(text: &str) -> Result<Self, InvalidInstanceId> {
-        let words: Vec<&str> = text.split(' ').collect();
-        let [instance, folder, address] = words[..] else {
+        let fields: Vec<&str> = text.split(' ').collect();
+        let [instance, data_dir_id, address] = fields[..] else {
             return Err(InvalidInstanceId);
         };
-        if instance.is_empty() || folder.is_empty() {
+        if instance.is_empty() || data_dir_id.is_empty() {
             return Err(InvalidInstanceId);
         }
         Ok(Self {
             instance: instance.to_owned(),
-            folder: folder.to_owned(),
+            data_dir_id: data_dir_id.to_owned(),
             address: address.parse().map_err(|_| InvalidInstanceId)?,
         })
     }
@@ -67,10 +68,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_survives_its_header_and_other_texts_are_none() {
+    fn instance_id_round_trips_and_rejects_invalid_input() {
         let process = ZoneInstanceId {
             instance: "host-1a2b".to_owned(),
-            folder: "f00d".to_owned(),
+            data_dir_id: "f00d".to_owned(),
             address: "::1".parse().unwrap(),
         };
         let mut metadata = MetadataMap::new();

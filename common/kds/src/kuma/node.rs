@@ -1,4 +1,4 @@
-//! The node that each end names itself by, and what can be learnt from a peer's (kds §1.6, §2.2).
+//! The xDS node that each end of a stream identifies itself with (kds §1.6, §2.2).
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::google::protobuf::value::Kind as ValueKind;
 use torii_proto::envoy::google::protobuf::{ListValue, Struct, Value};
 
-use crate::kuma::{MESSAGE_LIMIT, NODE_FEATURES, feature};
+use crate::kuma::{MAX_MESSAGE_BYTES, NODE_FEATURES, feature};
 use crate::scope::Variant;
 use crate::version::Checkpoint;
 
@@ -14,33 +14,37 @@ const VERSION: &str = "version";
 const FEATURES: &str = "features";
 const CONFIG: &str = "config";
 const INSTANCE: &str = "control-plane-id";
-/// Torii's own: the newest mark that the zone has stored. Kuma ignores unknown metadata.
-const MARK: &str = "torii-mark";
+/// Torii extension: the zone's newest stored checkpoint. Kuma ignores unknown metadata.
+const CHECKPOINT: &str = "torii-mark";
 
-/// Torii's own: the zone has nothing.
-const BLANK: &str = "torii-blank";
-/// More than any zone needs; a message is in memory as a whole.
-const LARGEST_LIMIT: usize = 1 << 30;
+/// Torii extension: the zone's store is empty.
+const NEEDS_RESTORE: &str = "torii-blank";
+/// Upper bound on the message size that a zone can configure. Messages are buffered in memory in
+/// full.
+const MAX_CONFIGURABLE_MESSAGE_BYTES: usize = 1 << 30;
 
-/// Identity of this end, as its requests carry it.
+/// The local node's identity, as sent in requests.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NodeInfo {
-    /// The zone's name, on both streams: a global too identifies itself with it.
+    /// The zone name. The global control plane also uses it as its node ID.
     pub id: String,
-    /// Instance id of this control plane.
+    /// Instance ID of this control plane.
     pub instance: String,
-    /// Version, as a semantic version.
+    /// Semantic version of this control plane.
     pub version: String,
-    /// A zone's configuration without secrets, as JSON with at least `store.type`; a global sends none.
+    /// The zone's configuration as JSON, without secrets and with at least `store.type`. Empty on a
+    /// global control plane.
     pub config: String,
-    /// A zone: the newest mark that it has stored, so that the global does not answer from an older state.
-    pub mark: Option<Checkpoint>,
-    /// A zone: it has never followed a global, or has lost its disk, and takes its own resources back.
-    pub blank: bool,
+    /// The zone's newest stored checkpoint, so that the global control plane does not respond from
+    /// an older state.
+    pub checkpoint: Option<Checkpoint>,
+    /// Whether the zone has never synced or has lost its disk, and needs its own resources
+    /// restored.
+    pub needs_restore: bool,
 }
 
 impl fmt::Debug for NodeInfo {
-    /// Without the configuration: it is long.
+    /// Omits the configuration, which is long.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -53,16 +57,24 @@ impl fmt::Debug for NodeInfo {
 impl NodeInfo {
     pub(crate) fn to_node(&self) -> Node {
         let build = fields([
-            ("version", text(&self.version)),
-            ("gitTag", text("")),
-            ("gitCommit", text("")),
-            ("buildDate", text("")),
+            ("version", string_value(&self.version)),
+            ("gitTag", string_value("")),
+            ("gitCommit", string_value("")),
+            ("buildDate", string_value("")),
         ]);
         let features = ListValue {
-            values: NODE_FEATURES.iter().map(|feature| text(feature)).collect(),
+            values: NODE_FEATURES
+                .iter()
+                .map(|feature| string_value(feature))
+                .collect(),
         };
-        let mark = self.mark.iter().map(|mark| (MARK, text(&mark.to_string())));
-        let blank = self.blank.then(|| (BLANK, text("true")));
+        let checkpoint = self
+            .checkpoint
+            .iter()
+            .map(|checkpoint| (CHECKPOINT, string_value(&checkpoint.to_string())));
+        let needs_restore = self
+            .needs_restore
+            .then(|| (NEEDS_RESTORE, string_value("true")));
         let metadata = [
             (
                 VERSION,
@@ -72,47 +84,50 @@ impl NodeInfo {
                 )]))),
             ),
             (FEATURES, value(ValueKind::ListValue(features))),
-            (CONFIG, text(&self.config)),
-            (INSTANCE, text(&self.instance)),
+            (CONFIG, string_value(&self.config)),
+            (INSTANCE, string_value(&self.instance)),
         ];
         Node {
             id: self.id.clone(),
-            metadata: Some(fields(metadata.into_iter().chain(mark).chain(blank))),
+            metadata: Some(fields(
+                metadata.into_iter().chain(checkpoint).chain(needs_restore),
+            )),
             ..Node::default()
         }
     }
 }
 
-/// Node of a peer, from the first request of a stream: what it says about itself.
+/// What a peer reports about itself in the first request of a stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KdsPeer {
-    /// The zone's name as the peer says it; the authenticated name is in the headers.
+    /// The zone name claimed by the peer. The authenticated name is in the headers.
     pub zone: String,
-    /// Instance id.
+    /// Instance ID.
     pub instance: String,
-    /// Version of its control plane.
+    /// Version of the peer's control plane.
     pub version: String,
-    /// Configuration as JSON; empty from a global.
+    /// Configuration as JSON. Empty for a global control plane.
     pub config: String,
-    /// Whether it is Torii.
+    /// Whether the peer is Torii.
     pub torii: bool,
-    /// Whether it takes a set in several responses.
-    pub parts: bool,
-    /// Whether it takes names with a hash.
+    /// Whether the peer accepts a snapshot split across several responses.
+    pub accepts_chunks: bool,
+    /// Whether the peer accepts names with a hash suffix.
     pub hash_suffix: bool,
-    /// Whether it takes policies of other zones.
+    /// Whether the peer accepts policies from other zones.
     pub producer_policies: bool,
-    /// Whether it verifies tokens of data planes with public keys.
+    /// Whether the peer verifies dataplane tokens with public keys.
     pub public_keys: bool,
-    /// The newest mark that it has stored, if it says one.
-    pub mark: Option<Checkpoint>,
-    /// Whether it takes its own resources back.
-    pub blank: bool,
+    /// The peer's newest stored checkpoint, if it sent one.
+    pub checkpoint: Option<Checkpoint>,
+    /// Whether the peer needs its own resources restored.
+    pub needs_restore: bool,
 }
 
 impl KdsPeer {
-    /// Reads a node; what is missing or of another type stays empty.
-    pub fn of(node: &Node) -> Self {
+    /// Parses node metadata. Fields that are missing or have the wrong type get their default
+    /// value.
+    pub fn from_node(node: &Node) -> Self {
         let metadata = node.metadata.as_ref();
         let field = |key: &str| {
             metadata
@@ -141,16 +156,17 @@ impl KdsPeer {
             version: version.to_owned(),
             config: field(CONFIG).to_owned(),
             torii: features.contains(&feature::TORII_PLAIN_NAMES),
-            parts: features.contains(&feature::TORII_PARTS),
+            accepts_chunks: features.contains(&feature::TORII_PARTS),
             hash_suffix: features.contains(&feature::HASH_SUFFIX),
             producer_policies: features.contains(&feature::PRODUCER_POLICY_FLOW),
             public_keys: features.contains(&feature::TORII_PUBLIC_KEYS),
-            mark: field(MARK).parse().ok(),
-            blank: field(BLANK) == "true",
+            checkpoint: field(CHECKPOINT).parse().ok(),
+            needs_restore: field(NEEDS_RESTORE) == "true",
         }
     }
 
-    /// The largest message that a zone takes, in bytes, as its configuration says; [`MESSAGE_LIMIT`] when it does not.
+    /// Returns the maximum message size in bytes from the zone's configuration, or
+    /// [`MAX_MESSAGE_BYTES`] if it is not set.
     pub fn message_limit(&self) -> usize {
         let config: serde_json::Value = serde_json::from_str(&self.config).unwrap_or_default();
         let limit = config
@@ -158,10 +174,12 @@ impl KdsPeer {
             .and_then(serde_json::Value::as_u64);
         limit
             .and_then(|limit| usize::try_from(limit).ok())
-            .map_or(MESSAGE_LIMIT, |limit| limit.clamp(1 << 20, LARGEST_LIMIT))
+            .map_or(MAX_MESSAGE_BYTES, |limit| {
+                limit.clamp(1 << 20, MAX_CONFIGURABLE_MESSAGE_BYTES)
+            })
     }
 
-    /// Variant in which this peer gets resources.
+    /// Returns the protocol variant to use for this peer.
     pub fn variant(&self) -> Variant {
         match (self.torii, self.hash_suffix) {
             (true, _) if self.public_keys => Variant::Torii,
@@ -177,8 +195,8 @@ fn value(kind: ValueKind) -> Value {
     Value { kind: Some(kind) }
 }
 
-fn text(text: &str) -> Value {
-    value(ValueKind::StringValue(text.to_owned()))
+fn string_value(string_value: &str) -> Value {
+    value(ValueKind::StringValue(string_value.to_owned()))
 }
 
 fn fields<'a>(fields: impl IntoIterator<Item = (&'a str, Value)>) -> Struct {

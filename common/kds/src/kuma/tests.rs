@@ -1,4 +1,4 @@
-//! The dialect, message by message.
+//! Tests for the KDS wire format.
 
 use tonic::metadata::MetadataMap;
 
@@ -14,19 +14,19 @@ fn node() -> NodeInfo {
         instance: "vm-1".to_owned(),
         version: "2.13.9".to_owned(),
         config: r#"{"store":{"type":"memory"}}"#.to_owned(),
-        mark: "c/1/2".parse().ok(),
-        blank: true,
+        checkpoint: "c/1/2".parse().ok(),
+        needs_restore: true,
     }
 }
 
-fn request_of(
+fn wire_request(
     nonce: &str,
     subscribe: &[&str],
     unsubscribe: &[&str],
     error: Option<&str>,
 ) -> DeltaDiscoveryRequest {
     let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
-    request(
+    encode_request(
         receiver::ReceiverRequest {
             type_name: KindName::new("Mesh"),
             nonce: nonce.to_owned(),
@@ -39,9 +39,9 @@ fn request_of(
 }
 
 #[test]
-fn a_subscription_has_the_full_node_and_everything_else_its_id() {
-    let subscription = request_of("", &["*"], &[], None);
-    let peer = KdsPeer::of(subscription.node.as_ref().unwrap());
+fn only_subscriptions_carry_full_node() {
+    let subscription = wire_request("", &["*"], &[], None);
+    let peer = KdsPeer::from_node(subscription.node.as_ref().unwrap());
     assert_eq!(
         peer,
         KdsPeer {
@@ -50,12 +50,12 @@ fn a_subscription_has_the_full_node_and_everything_else_its_id() {
             version: "2.13.9".to_owned(),
             config: node().config,
             torii: true,
-            parts: true,
-            blank: true,
+            accepts_chunks: true,
+            needs_restore: true,
             hash_suffix: true,
             producer_policies: false,
             public_keys: true,
-            mark: Some(Checkpoint {
+            checkpoint: Some(Checkpoint {
                 cluster_id: "c".to_owned(),
                 epoch: 1,
                 revision: Revision(2)
@@ -63,8 +63,8 @@ fn a_subscription_has_the_full_node_and_everything_else_its_id() {
         }
     );
     for other in [
-        request_of("7", &[], &[], None),
-        request_of("7", &["*"], &[], Some("no")),
+        wire_request("7", &[], &[], None),
+        wire_request("7", &["*"], &[], Some("no")),
     ] {
         let node = other.node.unwrap();
         assert_eq!((node.id.as_str(), node.metadata), ("east", None));
@@ -72,32 +72,32 @@ fn a_subscription_has_the_full_node_and_everything_else_its_id() {
 }
 
 #[test]
-fn requests_are_what_they_mean() {
+fn requests_map_to_sender_events() {
     let name = KindName::new("Mesh");
     assert!(
-        matches!(sender_event(request_of("", &["*"], &[], None)), sender::SenderEvent::Subscribe { type_name } if type_name == name)
+        matches!(sender_event(wire_request("", &["*"], &[], None)), sender::SenderEvent::Subscribe { type_name } if type_name == name)
     );
     assert!(
-        matches!(sender_event(request_of("3", &[], &[], None)), sender::SenderEvent::Ack { nonce, .. } if nonce == "3")
+        matches!(sender_event(wire_request("3", &[], &[], None)), sender::SenderEvent::Ack { nonce, .. } if nonce == "3")
     );
     assert!(
-        matches!(sender_event(request_of("3", &["*"], &[], Some("no"))), sender::SenderEvent::Nack { message, .. } if message == "no")
+        matches!(sender_event(wire_request("3", &["*"], &[], Some("no"))), sender::SenderEvent::Nack { message, .. } if message == "no")
     );
     let keys = ["a.b.default", "*"];
     assert!(matches!(
-        sender_event(request_of("3", &keys, &keys, None)),
+        sender_event(wire_request("3", &keys, &keys, None)),
         sender::SenderEvent::Resend { keys, .. } if keys == [WireKey::new("default", "a.b")]
     ));
 }
 
 #[test]
-fn headers_are_written_and_read() {
+fn zone_headers_round_trip() {
     let mut metadata = MetadataMap::new();
-    zone_headers(&mut metadata, "east", "2.13.9", true, Some("secret-token")).unwrap();
+    add_zone_headers(&mut metadata, "east", "2.13.9", true, Some("secret-token")).unwrap();
     let process: ZoneInstanceId = "i f 127.0.0.1".parse().unwrap();
     process.add_to(&mut metadata).unwrap();
     assert_eq!(
-        ZoneHeaders::read(&metadata),
+        ZoneHeaders::from_metadata(&metadata),
         Some(ZoneHeaders {
             zone: "east".to_owned(),
             version: "2.13.9".to_owned(),
@@ -112,10 +112,10 @@ fn headers_are_written_and_read() {
         "Bearer secret-token"
     );
     assert!(!format!("{metadata:?}").contains("secret-token"));
-    assert_eq!(ZoneHeaders::read(&MetadataMap::new()), None);
+    assert_eq!(ZoneHeaders::from_metadata(&MetadataMap::new()), None);
     assert_eq!(
-        zone_headers(&mut MetadataMap::new(), "e\nst", "1", false, None),
-        Err(BadHeader("client-id"))
+        add_zone_headers(&mut MetadataMap::new(), "e\nst", "1", false, None),
+        Err(InvalidKdsHeader("client-id"))
     );
 }
 
@@ -126,23 +126,24 @@ fn mesh_is_subscribed_first_and_progress_last() {
     assert_eq!(types.last().map(String::as_str), Some(PROGRESS));
     assert!(!types.contains(&"Dataplane".to_owned()) && !types.contains(&"ZoneEgress".to_owned()));
     assert!(types.contains(&"ZoneIngress".to_owned()));
-    // What has no effect is asked for only where somebody could expect one.
+    // Among the opaque kinds, only policies are subscribed, because users could expect them to have
+    // an effect.
     assert!(types.contains(&"MeshTrafficPermission".to_owned()));
     assert!(!types.contains(&"MeshService".to_owned()));
-    let (carried, rendered): (Vec<_>, Vec<_>) = global_types().into_iter().partition(|name| {
+    let (opaque, rendered): (Vec<_>, Vec<_>) = global_types().into_iter().partition(|name| {
         let kind = registry::by_name(name.as_str()).unwrap();
-        kind.descriptor.is_carried()
+        kind.descriptor.is_opaque()
     });
     assert_eq!(
         rendered,
         ["Dataplane", "MeshGateway", "ZoneEgress", "ZoneIngress"].map(KindName::new)
     );
-    // All but MeshMultiZoneService.
-    assert_eq!(carried.len(), 24);
+    // All except MeshMultiZoneService.
+    assert_eq!(opaque.len(), 24);
 }
 
 #[test]
-fn features_decide_how_resources_look() {
+fn peer_features_select_variant() {
     let peer = |torii, hash_suffix, public_keys| KdsPeer {
         torii,
         hash_suffix,
@@ -152,16 +153,16 @@ fn features_decide_how_resources_look() {
     assert_eq!(peer(true, true, true).variant(), Variant::Torii);
     assert_eq!(peer(true, true, false).variant(), Variant::ToriiWithKeys);
     assert_eq!(peer(false, true, true).variant(), Variant::HashedTargeted);
-    let late = KdsPeer {
+    let with_producer_policies = KdsPeer {
         producer_policies: true,
         ..peer(false, true, false)
     };
-    assert_eq!(late.variant(), Variant::Hashed);
+    assert_eq!(with_producer_policies.variant(), Variant::Hashed);
     assert_eq!(peer(false, false, false).variant(), Variant::Plain);
 }
 
 #[test]
-fn a_body_is_read_refused_with_its_name_or_refused_without() {
+fn invalid_resource_keeps_key_when_recoverable() {
     let wrap = |name: &str, type_url: &str, value: Vec<u8>| WireResource {
         name: name.to_owned(),
         resource: Some(Any {
@@ -182,14 +183,14 @@ fn a_body_is_read_refused_with_its_name_or_refused_without() {
         }
         .encode_to_vec()
     };
-    let named = Some(WireKey::new("", "default"));
+    let expected_key = Some(WireKey::new("", "default"));
     let mesh = "type.googleapis.com/kuma.mesh.v1alpha1.Mesh";
     let rows = [
         (wrap("", WRAPPER_TYPE_URL, body(spec(mesh, b""))), Ok(())),
         (wrap("", WRAPPER_TYPE_URL, body(spec("", b"{}"))), Ok(())),
         (
             wrap("", WRAPPER_TYPE_URL, body(spec(mesh, b"\xff"))),
-            Err(named.clone()),
+            Err(expected_key.clone()),
         ),
         (
             wrap(
@@ -197,29 +198,32 @@ fn a_body_is_read_refused_with_its_name_or_refused_without() {
                 WRAPPER_TYPE_URL,
                 body(spec("type.googleapis.com/x.Y", b"")),
             ),
-            Err(named.clone()),
+            Err(expected_key.clone()),
         ),
-        (wrap("", WRAPPER_TYPE_URL, body(None)), Err(named.clone())),
+        (
+            wrap("", WRAPPER_TYPE_URL, body(None)),
+            Err(expected_key.clone()),
+        ),
         (
             wrap("default.", "type.googleapis.com/x.Y", body(spec(mesh, b""))),
-            Err(named.clone()),
+            Err(expected_key.clone()),
         ),
         (
             wrap("default.", WRAPPER_TYPE_URL, b"\xff\xff".to_vec()),
-            Err(named),
+            Err(expected_key),
         ),
         (wrap("", WRAPPER_TYPE_URL, b"\xff\xff".to_vec()), Err(None)),
         (WireResource::default(), Err(None)),
     ];
-    for (number, (wire, wanted)) in rows.into_iter().enumerate() {
-        let got = match item(&KindName::new("Mesh"), wire) {
-            receiver::Item::Good(key, _) => {
+    for (number, (wire, expected)) in rows.into_iter().enumerate() {
+        let actual = match decode_item(&KindName::new("Mesh"), wire) {
+            receiver::ReceivedItem::Valid(key, _) => {
                 assert_eq!(key.to_string(), "default.");
                 Ok(())
             }
-            receiver::Item::Bad { key, .. } => Err(key),
+            receiver::ReceivedItem::Invalid { key, .. } => Err(key),
         };
-        assert_eq!(got, wanted, "row {number}");
+        assert_eq!(actual, expected, "row {number}");
     }
 }
 

@@ -1,14 +1,14 @@
-//! Responses that have arrived and are not stored yet, with the acknowledgements that storing them allows.
+//! Accumulates responses that are not stored yet, and the ACKs to send once they are.
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry as Place;
+use std::collections::btree_map::Entry;
 
 use torii_resource::KindName;
 
 use crate::receiver::{InvalidResource, ReceiverRequest, TypeChange};
 use crate::version::Checkpoint;
 
-/// A response that will be acknowledged, or refused with `error`.
+/// A pending ACK, or a NACK if `error` is set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Ack {
     pub(super) type_name: KindName,
@@ -18,7 +18,7 @@ pub(super) struct Ack {
 
 impl From<Ack> for ReceiverRequest {
     fn from(ack: Ack) -> Self {
-        // A refusal repeats the subscription, as Kuma's does (kds §1.6).
+        // A NACK repeats the subscription, as in Kuma (kds §1.6).
         let subscribe = if ack.error.is_some() {
             vec!["*".to_owned()]
         } else {
@@ -38,29 +38,29 @@ impl From<Ack> for ReceiverRequest {
 pub(super) struct Batch {
     pub(super) types: BTreeMap<KindName, TypeChange>,
     pub(super) acks: Vec<Ack>,
-    pub(super) refused: Vec<InvalidResource>,
-    pub(super) mark: Option<Checkpoint>,
+    pub(super) rejected: Vec<InvalidResource>,
+    pub(super) checkpoint: Option<Checkpoint>,
 }
 
 impl Batch {
-    /// Nothing arrived.
+    /// Returns whether the batch contains no responses.
     pub(super) fn is_empty(&self) -> bool {
-        self.acks.is_empty() && self.mark.is_none()
+        self.acks.is_empty() && self.checkpoint.is_none()
     }
 
-    /// Nothing to write.
-    pub(super) fn writes_nothing(&self) -> bool {
+    /// Returns whether the batch changes no resources.
+    pub(super) fn has_no_changes(&self) -> bool {
         self.types.values().all(TypeChange::is_empty)
     }
 
-    /// Adds a change after what is there already.
+    /// Merges in a later change.
     pub(super) fn add(&mut self, type_name: &KindName, change: TypeChange) {
         match self.types.entry(type_name.clone()) {
-            Place::Vacant(place) => {
-                place.insert(change);
+            Entry::Vacant(entry) => {
+                entry.insert(change);
             }
-            Place::Occupied(mut place) => {
-                let earlier = place.get_mut();
+            Entry::Occupied(mut entry) => {
+                let earlier = entry.get_mut();
                 earlier.full |= change.full;
                 for key in change.removals {
                     earlier.upserts.remove(&key);
@@ -74,15 +74,15 @@ impl Batch {
         }
     }
 
-    /// Adds a later batch.
+    /// Merges in a later batch.
     pub(super) fn append(&mut self, later: Self) {
         for (type_name, change) in later.types {
             self.add(&type_name, change);
         }
         self.acks.extend(later.acks);
-        self.refused.extend(later.refused);
-        if later.mark.is_some() {
-            self.mark = later.mark;
+        self.rejected.extend(later.rejected);
+        if later.checkpoint.is_some() {
+            self.checkpoint = later.checkpoint;
         }
     }
 }

@@ -1,93 +1,100 @@
-//! The machine: when a transaction is complete, when it is acknowledged, what is held.
+//! The receiver state machine. Groups responses into transactions, acknowledges them once stored,
+//! and defers them while approval is pending.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use torii_resource::KindName;
 
-use crate::fencing::{GlobalFence, InitialSync, awaited};
+use crate::fencing::{GlobalFence, InitialSync, required_types};
 use crate::key::WireKey;
-use crate::kuma::own_kind;
+use crate::kuma::restored_kind;
 use crate::receiver::batch::{Ack, Batch};
 use crate::receiver::{
-    Incoming, InvalidResource, Item, ReceiverAction, ReceiverConfig, ReceiverError, ReceiverEvent,
-    ReceiverRequest, Transaction, TypeChange,
+    InvalidResource, ReceivedItem, ReceivedResponse, ReceiverAction, ReceiverConfig, ReceiverError,
+    ReceiverEvent, ReceiverRequest, Transaction, TypeChange,
 };
-use crate::version::{Checkpoint, MORE, PROGRESS};
+use crate::version::{CHUNK_NONCE_SUFFIX, Checkpoint, PROGRESS};
 
-/// Number of refused resources that a NACK names; more only fill logs.
-const NAMED: usize = 10;
+/// Maximum number of rejected resources listed in a NACK, to keep logs short.
+const MAX_NACK_RESOURCES: usize = 10;
 
-/// In how many responses a set may come: more than any store has, and an end for who never ends.
-const MAX_PARTS: usize = 1024;
+/// Maximum number of responses in one snapshot. No real store needs this many, and it bounds a peer
+/// that never finishes.
+const MAX_CHUNKS: usize = 1024;
 
-/// Kind of the peer, by how it closes a transaction. Decided by its first response.
+/// How the peer delimits transactions. Determined by its first response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Peer {
-    /// By `torii.Progress`.
+enum PeerType {
+    /// A transaction ends with `torii.Progress`.
     Torii,
-    /// By silence.
+    /// A transaction ends when the stream is idle.
     Foreign,
 }
 
-/// The receiving machine of one stream.
+/// The receiver state machine of one stream.
 #[derive(Debug)]
 pub struct Receiver {
     types: Vec<KindName>,
-    /// Keys from this peer by type, what is about to be stored included.
-    known: BTreeMap<KindName, BTreeSet<WireKey>>,
-    guard: GlobalFence,
-    peer: Option<Peer>,
-    answered: BTreeSet<KindName>,
+    /// Keys received from this peer by type, including those that are not stored yet.
+    known_keys: BTreeMap<KindName, BTreeSet<WireKey>>,
+    fence: GlobalFence,
+    peer: Option<PeerType>,
+    received_types: BTreeSet<KindName>,
     open: Batch,
     ready: Batch,
     committing: Option<(Vec<Ack>, Transaction)>,
-    /// Sets of which more is to come.
-    parts: BTreeMap<KindName, (usize, Incoming)>,
-    /// The first set as far as it has arrived; none when it is judged.
-    first: Option<InitialSync>,
-    /// Types that the first set has to have before it is judged: those of which something would be lost.
-    awaited: BTreeSet<KindName>,
-    /// Everything since the first set, when that is held.
-    held: Option<Batch>,
+    /// Incomplete snapshots, with the number of chunks received so far.
+    chunks: BTreeMap<KindName, (usize, ReceivedResponse)>,
+    /// The initial sync received so far, or `None` once it has been checked.
+    initial_sync: Option<InitialSync>,
+    /// Types that must arrive before the initial sync is checked, because the zone could lose
+    /// resources of these types.
+    required_types: BTreeSet<KindName>,
+    /// The initial sync and all later responses, while approval is pending.
+    deferred: Option<Batch>,
     last_nonces: BTreeMap<KindName, String>,
-    refused: BTreeMap<KindName, BTreeSet<WireKey>>,
-    /// Something was to be asked for again while an answer of its type was not stored yet.
-    postponed: bool,
-    ended: bool,
+    rejected: BTreeMap<KindName, BTreeSet<WireKey>>,
+    /// Whether a retry was postponed because a response of the same type was not stored yet.
+    retry_postponed: bool,
+    closed: bool,
 }
 
 impl Receiver {
-    /// A machine for a stream that is about to open.
+    /// Creates a receiver for a new stream.
     pub fn new(config: ReceiverConfig) -> Self {
-        let first = config.guard.judges_sets().then(InitialSync::default);
-        let awaited = match &first {
-            Some(_) => awaited(&config.held, &config.types),
+        let initial_sync = config
+            .fence
+            .checks_initial_sync()
+            .then(InitialSync::default);
+        let required_types = match &initial_sync {
+            Some(_) => required_types(&config.stored_keys, &config.types),
             None => BTreeSet::new(),
         };
         Self {
             types: config.types,
-            known: config.held,
-            guard: config.guard,
+            known_keys: config.stored_keys,
+            fence: config.fence,
             peer: None,
-            answered: BTreeSet::new(),
+            received_types: BTreeSet::new(),
             open: Batch::default(),
             ready: Batch::default(),
             committing: None,
-            parts: BTreeMap::new(),
-            first,
-            awaited,
-            held: None,
+            chunks: BTreeMap::new(),
+            initial_sync,
+            required_types,
+            deferred: None,
             last_nonces: BTreeMap::new(),
-            refused: BTreeMap::new(),
-            postponed: false,
-            ended: false,
+            rejected: BTreeMap::new(),
+            retry_postponed: false,
+            closed: false,
         }
     }
 
-    /// Takes an event and says what to do. After [`ReceiverAction::End`] nothing happens any more.
+    /// Handles an event and returns the actions to perform. All events after
+    /// [`ReceiverAction::Close`] are ignored.
     pub fn handle(&mut self, event: ReceiverEvent) -> Vec<ReceiverAction> {
         let mut actions = Vec::new();
-        if self.ended {
+        if self.closed {
             return actions;
         }
         let result = match event {
@@ -99,27 +106,27 @@ impl Receiver {
                 );
                 Ok(())
             }
-            ReceiverEvent::Response(incoming) => self.response(incoming, &mut actions),
+            ReceiverEvent::Response(response) => self.on_response(response, &mut actions),
             ReceiverEvent::Idle => {
-                self.idle();
+                self.on_idle();
                 Ok(())
             }
             ReceiverEvent::Committed => {
-                self.committed(&mut actions);
+                self.on_committed(&mut actions);
                 Ok(())
             }
             ReceiverEvent::Failed(reason) => Err(ReceiverError::Store(reason)),
             ReceiverEvent::Accepted => {
-                self.accepted();
+                self.on_accepted();
                 Ok(())
             }
             ReceiverEvent::Retry => {
                 self.retry(&mut actions);
                 Ok(())
             }
-            ReceiverEvent::Again(keys) => {
+            ReceiverEvent::RetryKeys(keys) => {
                 for (type_name, key) in keys {
-                    self.refused.entry(type_name).or_default().insert(key);
+                    self.rejected.entry(type_name).or_default().insert(key);
                 }
                 self.retry(&mut actions);
                 Ok(())
@@ -127,136 +134,145 @@ impl Receiver {
         };
         match result {
             Ok(()) => self.commit(&mut actions),
-            Err(ending) => {
-                self.ended = true;
-                actions.push(ReceiverAction::End(ending));
+            Err(error) => {
+                self.closed = true;
+                actions.push(ReceiverAction::Close(error));
             }
         }
         actions
     }
 
-    /// Whether a transaction is being stored.
-    pub fn committing(&self) -> bool {
+    /// Returns whether a transaction is being stored.
+    pub fn is_committing(&self) -> bool {
         self.committing.is_some()
     }
 
-    fn response(
+    fn on_response(
         &mut self,
-        incoming: Incoming,
+        response: ReceivedResponse,
         actions: &mut Vec<ReceiverAction>,
     ) -> Result<(), ReceiverError> {
-        if !self.types.contains(&incoming.type_name) && own_kind(&incoming.type_name).is_none() {
-            return Ok(()); // nobody asked; kds §9.2
+        if !self.types.contains(&response.type_name) && restored_kind(&response.type_name).is_none()
+        {
+            return Ok(()); // Not subscribed (kds §9.2).
         }
-        self.recognise(incoming.mark.as_ref())?;
-        self.guard.judge(incoming.mark.as_ref())?;
+        self.detect_peer_type(response.checkpoint.as_ref())?;
+        self.fence.check(response.checkpoint.as_ref())?;
         self.last_nonces
-            .insert(incoming.type_name.clone(), incoming.nonce.clone());
-        if incoming.type_name.as_str() == PROGRESS {
-            self.progress(incoming, actions);
+            .insert(response.type_name.clone(), response.nonce.clone());
+        if response.type_name.as_str() == PROGRESS {
+            self.on_progress(response, actions);
             return Ok(());
         }
-        let Some(incoming) = self.complete(incoming)? else {
+        let Some(response) = self.assemble_chunks(response)? else {
             return Ok(());
         };
-        self.take(incoming);
-        if self.peer == Some(Peer::Foreign) && self.awaited.is_empty() {
-            self.judge_first(actions);
+        self.add_response(response);
+        if self.peer == Some(PeerType::Foreign) && self.required_types.is_empty() {
+            self.check_initial_sync(actions);
         }
         Ok(())
     }
 
-    /// The set that a response ends, with its earlier parts; nothing while more is to come.
-    fn complete(&mut self, incoming: Incoming) -> Result<Option<Incoming>, ReceiverError> {
-        let (count, whole) = match self.parts.remove(&incoming.type_name) {
-            None => (1, incoming),
+    /// Merges a response with its earlier chunks. Returns `None` if more chunks follow.
+    fn assemble_chunks(
+        &mut self,
+        response: ReceivedResponse,
+    ) -> Result<Option<ReceivedResponse>, ReceiverError> {
+        let (count, merged) = match self.chunks.remove(&response.type_name) {
+            None => (1, response),
             Some((count, mut earlier)) => {
-                earlier.items.extend(incoming.items);
-                earlier.removed.extend(incoming.removed);
-                earlier.nonce = incoming.nonce;
+                earlier.items.extend(response.items);
+                earlier.removed.extend(response.removed);
+                earlier.nonce = response.nonce;
                 (count + 1, earlier)
             }
         };
-        if !whole.nonce.ends_with(MORE) {
-            return Ok(Some(whole));
+        if !merged.nonce.ends_with(CHUNK_NONCE_SUFFIX) {
+            return Ok(Some(merged));
         }
-        if count == MAX_PARTS {
-            return Err(ReceiverError::Protocol("a set in too many parts"));
+        if count == MAX_CHUNKS {
+            return Err(ReceiverError::Protocol("a snapshot with too many chunks"));
         }
-        self.parts.insert(whole.type_name.clone(), (count, whole));
+        self.chunks
+            .insert(merged.type_name.clone(), (count, merged));
         Ok(None)
     }
 
-    /// Holds everything that came so far if the first set does what an operator has to see.
-    fn judge_first(&mut self, actions: &mut Vec<ReceiverAction>) {
-        let Some(first) = self.first.take() else {
+    /// Checks the initial sync. If it needs operator approval, defers everything received so far.
+    fn check_initial_sync(&mut self, actions: &mut Vec<ReceiverAction>) {
+        let Some(initial_sync) = self.initial_sync.take() else {
             return;
         };
-        let foreign = self.peer == Some(Peer::Foreign);
-        if let Err(hold) = self.guard.judge_first(first, foreign) {
-            self.held = Some(std::mem::take(&mut self.open));
-            actions.push(ReceiverAction::Held(hold));
+        let foreign = self.peer == Some(PeerType::Foreign);
+        if let Err(approval) = self.fence.check_initial_sync(initial_sync, foreign) {
+            self.deferred = Some(std::mem::take(&mut self.open));
+            actions.push(ReceiverAction::NeedsApproval(approval));
         }
     }
 
-    /// The peer says marks always or never.
-    fn recognise(&mut self, mark: Option<&Checkpoint>) -> Result<(), ReceiverError> {
-        let follows_marks = self.types.iter().any(|name| name.as_str() == PROGRESS);
-        let peer = match mark {
-            Some(_) if follows_marks => Peer::Torii,
-            _ => Peer::Foreign,
+    /// Detects the peer type. A peer must send checkpoints either always or never.
+    fn detect_peer_type(&mut self, checkpoint: Option<&Checkpoint>) -> Result<(), ReceiverError> {
+        let uses_checkpoints = self.types.iter().any(|name| name.as_str() == PROGRESS);
+        let peer = match checkpoint {
+            Some(_) if uses_checkpoints => PeerType::Torii,
+            _ => PeerType::Foreign,
         };
         match *self.peer.get_or_insert(peer) {
-            known if known == peer => Ok(()),
-            Peer::Torii => Err(ReceiverError::Protocol(
-                "a response without a mark after some with one",
+            detected if detected == peer => Ok(()),
+            PeerType::Torii => Err(ReceiverError::Protocol(
+                "a response without a checkpoint after responses with one",
             )),
-            Peer::Foreign => Err(ReceiverError::Protocol(
-                "a response with a mark after some without one",
+            PeerType::Foreign => Err(ReceiverError::Protocol(
+                "a response with a checkpoint after responses without one",
             )),
         }
     }
 
-    /// Everything up to the mark was sent before this.
-    fn progress(&mut self, incoming: Incoming, actions: &mut Vec<ReceiverAction>) {
+    /// Ends the open transaction. The peer has already sent every change up to this checkpoint.
+    fn on_progress(&mut self, response: ReceivedResponse, actions: &mut Vec<ReceiverAction>) {
         self.open.acks.push(Ack {
-            type_name: incoming.type_name,
-            nonce: incoming.nonce,
+            type_name: response.type_name,
+            nonce: response.nonce,
             error: None,
         });
-        // A foreign peer answers an unknown type with an empty response: nothing more than that.
-        let Some(mark) = incoming.mark.filter(|_| self.peer == Some(Peer::Torii)) else {
+        // A foreign peer replies to an unknown type with an empty response, which has no further
+        // meaning.
+        let Some(checkpoint) = response
+            .checkpoint
+            .filter(|_| self.peer == Some(PeerType::Torii))
+        else {
             return;
         };
-        self.open.mark = Some(mark);
-        self.judge_first(actions);
-        let complete = std::mem::take(&mut self.open);
-        self.held
+        self.open.checkpoint = Some(checkpoint);
+        self.check_initial_sync(actions);
+        let batch = std::mem::take(&mut self.open);
+        self.deferred
             .as_mut()
             .unwrap_or(&mut self.ready)
-            .append(complete);
+            .append(batch);
     }
 
-    /// Takes a response into the open batch.
-    fn take(&mut self, incoming: Incoming) {
-        let type_name = incoming.type_name;
-        let first = self.answered.insert(type_name.clone());
-        let known = self.known.entry(type_name.clone()).or_default();
+    /// Adds a response to the open batch.
+    fn add_response(&mut self, response: ReceivedResponse) {
+        let type_name = response.type_name;
+        let is_first = self.received_types.insert(type_name.clone());
+        let known_keys = self.known_keys.entry(type_name.clone()).or_default();
         let mut change = TypeChange {
-            full: first,
+            full: is_first,
             ..TypeChange::default()
         };
-        let mut refused = Vec::new();
+        let mut rejected = Vec::new();
         let mut present = BTreeSet::new();
-        for item in incoming.items {
+        for item in response.items {
             match item {
-                Item::Good(key, resource) => {
+                ReceivedItem::Valid(key, resource) => {
                     present.insert(key.clone());
                     change.upserts.insert(key, *resource);
                 }
-                Item::Bad { key, reason } => {
+                ReceivedItem::Invalid { key, reason } => {
                     present.extend(key.clone());
-                    refused.push(InvalidResource {
+                    rejected.push(InvalidResource {
                         type_name: type_name.clone(),
                         key,
                         reason,
@@ -264,84 +280,93 @@ impl Receiver {
                 }
             }
         }
-        // A resource without a readable name may be any of those that seem to be missing: then none is.
-        let nameless = refused.iter().any(|refused| refused.key.is_none());
-        if first && !nameless {
-            change.removals.extend(known.difference(&present).cloned());
+        // A resource with an unreadable name could be any of the missing ones, so infer no
+        // removals.
+        let has_unnamed = rejected.iter().any(|rejected| rejected.key.is_none());
+        if is_first && !has_unnamed {
+            change
+                .removals
+                .extend(known_keys.difference(&present).cloned());
         }
-        // A key in both lists counts as an update (kds §1.6); one that is not held needs no removal.
+        // A key in both lists counts as an update (kds §1.6). Unknown keys need no removal.
         change.removals.extend(
-            incoming
+            response
                 .removed
                 .into_iter()
-                .filter(|key| known.contains(key) && !present.contains(key)),
+                .filter(|key| known_keys.contains(key) && !present.contains(key)),
         );
 
-        if let (true, Some(set)) = (first, &mut self.first) {
+        if let (true, Some(sync)) = (is_first, &mut self.initial_sync) {
             let removed = change.removals.len();
-            let brought = &change.upserts;
-            self.guard
-                .look_at(set, &type_name, known.len(), removed, brought);
-            self.awaited.remove(&type_name);
+            let received = &change.upserts;
+            self.fence.record_initial_response(
+                sync,
+                &type_name,
+                known_keys.len(),
+                removed,
+                received,
+            );
+            self.required_types.remove(&type_name);
         }
         for key in &change.removals {
-            known.remove(key);
+            known_keys.remove(key);
         }
-        known.extend(change.upserts.keys().cloned());
-        self.note_refused(&type_name, &change, &refused);
+        known_keys.extend(change.upserts.keys().cloned());
+        self.track_rejected(&type_name, &change, &rejected);
 
         self.open.acks.push(Ack {
-            error: nack_text(&refused),
+            error: nack_message(&rejected),
             type_name: type_name.clone(),
-            nonce: incoming.nonce,
+            nonce: response.nonce,
         });
-        self.open.refused.extend(refused);
+        self.open.rejected.extend(rejected);
         self.open.add(&type_name, change);
     }
 
-    fn note_refused(
+    fn track_rejected(
         &mut self,
         type_name: &KindName,
         change: &TypeChange,
-        refused: &[InvalidResource],
+        rejected: &[InvalidResource],
     ) {
-        let keys = self.refused.entry(type_name.clone()).or_default();
+        let keys = self.rejected.entry(type_name.clone()).or_default();
         keys.retain(|key| !change.upserts.contains_key(key) && !change.removals.contains(key));
-        keys.extend(refused.iter().filter_map(|refused| refused.key.clone()));
+        keys.extend(rejected.iter().filter_map(|rejected| rejected.key.clone()));
     }
 
-    /// A foreign peer has nothing more to say for now.
-    fn idle(&mut self) {
-        if self.peer != Some(Peer::Foreign) || self.committing.is_some() {
+    /// Ends the open transaction of a foreign peer.
+    fn on_idle(&mut self) {
+        if self.peer != Some(PeerType::Foreign) || self.committing.is_some() {
             return;
         }
-        // Until the first set is judged nothing of it is stored.
-        if self.awaited.is_empty() {
-            let complete = std::mem::take(&mut self.open);
-            self.held
+        // Store nothing until the initial sync has been checked.
+        if self.required_types.is_empty() {
+            let batch = std::mem::take(&mut self.open);
+            self.deferred
                 .as_mut()
                 .unwrap_or(&mut self.ready)
-                .append(complete);
+                .append(batch);
         }
     }
 
-    fn accepted(&mut self) {
-        self.guard.accept();
-        self.first = None;
-        self.awaited.clear();
-        if let Some(held) = self.held.take() {
-            self.ready.append(held);
+    fn on_accepted(&mut self) {
+        self.fence.accept();
+        self.initial_sync = None;
+        self.required_types.clear();
+        if let Some(deferred) = self.deferred.take() {
+            self.ready.append(deferred);
         }
     }
 
-    /// Asks for the transaction to be stored, or acknowledges at once when there is nothing to store.
+    /// Starts a commit, or acknowledges immediately if there is nothing to store.
     fn commit(&mut self, actions: &mut Vec<ReceiverAction>) {
         if self.committing.is_some() || self.ready.is_empty() {
             return;
         }
         let batch = std::mem::take(&mut self.ready);
-        let reached = batch.mark.is_none() || batch.mark == self.guard.memory().mark;
-        if batch.writes_nothing() && batch.refused.is_empty() && reached {
+        let checkpoint_unchanged =
+            batch.checkpoint.is_none() || batch.checkpoint == self.fence.state().checkpoint;
+        if batch.has_no_changes() && batch.rejected.is_empty() && checkpoint_unchanged {
             actions.extend(
                 batch
                     .acks
@@ -351,47 +376,49 @@ impl Receiver {
             return;
         }
         let transaction = Transaction {
-            memory: self.guard.remember(batch.mark.as_ref()),
+            fence_state: self.fence.next_state(batch.checkpoint.as_ref()),
             types: batch.types,
-            mark: batch.mark,
-            refused: batch.refused,
+            checkpoint: batch.checkpoint,
+            rejected: batch.rejected,
         };
-        let told = Transaction {
+        let summary = Transaction {
             types: BTreeMap::new(),
-            refused: Vec::new(),
+            rejected: Vec::new(),
             ..transaction.clone()
         };
-        self.committing = Some((batch.acks, told));
+        self.committing = Some((batch.acks, summary));
         actions.push(ReceiverAction::Commit(transaction));
     }
 
-    fn committed(&mut self, actions: &mut Vec<ReceiverAction>) {
+    fn on_committed(&mut self, actions: &mut Vec<ReceiverAction>) {
         let Some((acks, transaction)) = self.committing.take() else {
             return;
         };
-        self.guard.committed(transaction.memory);
+        self.fence.on_committed(transaction.fence_state);
         actions.extend(acks.into_iter().map(|ack| ReceiverAction::Send(ack.into())));
-        if std::mem::take(&mut self.postponed) {
+        if std::mem::take(&mut self.retry_postponed) {
             self.retry(actions);
         }
     }
 
-    /// The resend trick (kds §1.6). It acknowledges, so a type whose answer is not stored yet is left alone.
+    /// Requests rejected resources again by unsubscribing and resubscribing in one request
+    /// (kds §1.6). That request also acts as an ACK, so types with an unstored response are
+    /// postponed.
     fn retry(&mut self, actions: &mut Vec<ReceiverAction>) {
         let committing = self.committing.iter().flat_map(|(acks, _)| acks);
-        let unanswered: BTreeSet<&KindName> = committing
+        let unacknowledged: BTreeSet<&KindName> = committing
             .chain(&self.open.acks)
             .chain(&self.ready.acks)
-            .chain(self.held.iter().flat_map(|held| &held.acks))
+            .chain(self.deferred.iter().flat_map(|deferred| &deferred.acks))
             .map(|ack| &ack.type_name)
             .collect();
-        let mut postponed = false;
-        for (type_name, keys) in &self.refused {
+        let mut retry_postponed = false;
+        for (type_name, keys) in &self.rejected {
             let Some(nonce) = self.last_nonces.get(type_name).filter(|_| !keys.is_empty()) else {
                 continue;
             };
-            if unanswered.contains(type_name) {
-                postponed = true;
+            if unacknowledged.contains(type_name) {
+                retry_postponed = true;
                 continue;
             }
             let names: Vec<String> = keys.iter().map(ToString::to_string).collect();
@@ -403,7 +430,7 @@ impl Receiver {
                 error: None,
             }));
         }
-        self.postponed = postponed;
+        self.retry_postponed = retry_postponed;
     }
 }
 
@@ -417,26 +444,26 @@ fn subscription(type_name: &KindName) -> ReceiverRequest {
     }
 }
 
-/// Writes the text of a NACK about resources that were not taken; the others of the response are stored (kds §6.4, 2.10).
-/// `None`: all were taken.
-fn nack_text(refused: &[InvalidResource]) -> Option<String> {
-    if refused.is_empty() {
+/// Formats the NACK message for rejected resources, or returns `None` if there are none. The other
+/// resources in the response are still stored (kds §6.4, 2.10).
+fn nack_message(rejected: &[InvalidResource]) -> Option<String> {
+    if rejected.is_empty() {
         return None;
     }
-    let named: Vec<String> = refused
+    let listed: Vec<String> = rejected
         .iter()
-        .take(NAMED)
+        .take(MAX_NACK_RESOURCES)
         .map(ToString::to_string)
         .collect();
-    let more = refused.len().saturating_sub(NAMED);
+    let more = rejected.len().saturating_sub(MAX_NACK_RESOURCES);
     let more = if more > 0 {
         format!("; and {more} more")
     } else {
         String::new()
     };
     Some(format!(
-        "user error: {} not stored, all others are: {}{more}",
-        refused.len(),
-        named.join("; ")
+        "user error: {} rejected, all other resources were stored: {}{more}",
+        rejected.len(),
+        listed.join("; ")
     ))
 }

@@ -1,4 +1,4 @@
-//! Scripted globals against the receiving machine (kds §1.6, §6.4, §11.3 Z1-Z5).
+//! Tests the receiver state machine against scripted peers (kds §1.6, §6.4, §11.3 Z1-Z5).
 
 use torii_resource::Stamp;
 
@@ -14,7 +14,7 @@ fn key(name: &str) -> WireKey {
     WireKey::new("default", name)
 }
 
-fn good(name: &str) -> Item {
+fn valid(name: &str) -> ReceivedItem {
     let resource = Resource {
         key: torii_resource::ResourceKey::new("A", "default", name),
         labels: [].into(),
@@ -22,59 +22,59 @@ fn good(name: &str) -> Item {
         created: Stamp::default(),
         modified: Stamp::default(),
     };
-    Item::Good(key(name), Box::new(resource))
+    ReceivedItem::Valid(key(name), Box::new(resource))
 }
 
-fn bad(name: Option<&str>) -> Item {
-    Item::Bad {
+fn invalid(name: Option<&str>) -> ReceivedItem {
+    ReceivedItem::Invalid {
         key: name.map(key),
-        reason: "spec cannot be read".to_owned(),
+        reason: "failed to decode spec".to_owned(),
     }
 }
 
 fn response(
     type_name: &str,
     nonce: &str,
-    mark: &str,
-    items: Vec<Item>,
+    checkpoint: &str,
+    items: Vec<ReceivedItem>,
     removed: &[&str],
 ) -> ReceiverEvent {
-    ReceiverEvent::Response(Incoming {
+    ReceiverEvent::Response(ReceivedResponse {
         type_name: kind(type_name),
         nonce: nonce.to_owned(),
-        mark: mark.parse().ok(),
+        checkpoint: checkpoint.parse().ok(),
         items,
         removed: removed.iter().map(|name| key(name)).collect(),
     })
 }
 
-fn config(held: &[(&str, &[&str])], guard: GlobalFence) -> ReceiverConfig {
+fn config(stored: &[(&str, &[&str])], fence: GlobalFence) -> ReceiverConfig {
     ReceiverConfig {
         types: ["A", "B", PROGRESS].map(kind).to_vec(),
-        held: held
+        stored_keys: stored
             .iter()
             .map(|(name, names)| (kind(name), names.iter().map(|name| key(name)).collect()))
             .collect(),
-        guard,
+        fence,
     }
 }
 
-fn zone(held: &[(&str, &[&str])]) -> Receiver {
-    Receiver::new(config(held, GlobalFence::new(FenceState::default())))
+fn zone(stored: &[(&str, &[&str])]) -> Receiver {
+    Receiver::new(config(stored, GlobalFence::new(FenceState::default())))
 }
 
-fn following(mark: &str, held: &[(&str, &[&str])]) -> Receiver {
+fn zone_synced_to(checkpoint: &str, stored: &[(&str, &[&str])]) -> Receiver {
     Receiver::new(config(
-        held,
+        stored,
         GlobalFence::new(FenceState {
-            mark: mark.parse().ok(),
+            checkpoint: checkpoint.parse().ok(),
             accepted_once: false,
         }),
     ))
 }
 
-/// An action in one line.
-fn show(action: &ReceiverAction) -> String {
+/// Formats an action on one line.
+fn describe(action: &ReceiverAction) -> String {
     match action {
         ReceiverAction::Send(request) if request.nonce.is_empty() => {
             format!("subscribe {}", request.type_name)
@@ -103,319 +103,370 @@ fn show(action: &ReceiverAction) -> String {
                     text += &format!("-{}", key.name);
                 }
             }
-            if let Some(mark) = &transaction.mark {
-                text += &format!(" @{mark}");
+            if let Some(checkpoint) = &transaction.checkpoint {
+                text += &format!(" @{checkpoint}");
             }
             text
         }
-        ReceiverAction::Held(hold) => {
+        ReceiverAction::NeedsApproval(approval) => {
             let reason = |reason: &ApprovalReason| match reason {
                 ApprovalReason::Removal {
                     type_name,
-                    held,
+                    existing,
                     removed,
-                } => format!(" {type_name} {removed}/{held}"),
+                } => format!(" {type_name} {removed}/{existing}"),
                 other => format!(" {other}"),
             };
             format!(
                 "hold{}",
-                hold.reasons.iter().map(reason).collect::<String>()
+                approval.reasons.iter().map(reason).collect::<String>()
             )
         }
-        ReceiverAction::End(ReceiverError::Refused(refusal)) => {
-            format!("refuse {}", refusal.name())
+        ReceiverAction::Close(ReceiverError::Fenced(error)) => {
+            format!("reject {}", error.name())
         }
-        ReceiverAction::End(ending) => format!("end: {ending}"),
+        ReceiverAction::Close(error) => format!("end: {error}"),
     }
 }
 
-fn tell(receiver: &mut Receiver, event: ReceiverEvent) -> Vec<String> {
-    receiver.handle(event).iter().map(show).collect()
+fn handle(receiver: &mut Receiver, event: ReceiverEvent) -> Vec<String> {
+    receiver.handle(event).iter().map(describe).collect()
 }
 
 #[test]
-fn all_types_are_subscribed_before_anything_is_read() {
+fn start_subscribes_to_all_types() {
     assert_eq!(
-        tell(&mut zone(&[]), ReceiverEvent::Start),
+        handle(&mut zone(&[]), ReceiverEvent::Start),
         ["subscribe A", "subscribe B", "subscribe torii.Progress"]
     );
 }
 
 #[test]
-fn everything_up_to_a_progress_mark_is_one_transaction_and_acknowledged_when_stored() {
+fn responses_up_to_checkpoint_commit_together_and_ack_after_commit() {
     let mut zone = zone(&[]);
-    assert!(tell(&mut zone, response("A", "1", "c/1/4", vec![good("a")], &[])).is_empty());
-    assert!(tell(&mut zone, response("B", "2", "c/1/4", vec![good("b")], &[])).is_empty());
     assert!(
-        tell(&mut zone, ReceiverEvent::Idle).is_empty(),
-        "silence closes nothing for a Torii peer"
+        handle(
+            &mut zone,
+            response("A", "1", "c/1/4", vec![valid("a")], &[])
+        )
+        .is_empty()
+    );
+    assert!(
+        handle(
+            &mut zone,
+            response("B", "2", "c/1/4", vec![valid("b")], &[])
+        )
+        .is_empty()
+    );
+    assert!(
+        handle(&mut zone, ReceiverEvent::Idle).is_empty(),
+        "an idle stream must not end a Torii peer's transaction"
     );
     assert_eq!(
-        tell(&mut zone, response(PROGRESS, "3", "c/1/4", vec![], &[])),
+        handle(&mut zone, response(PROGRESS, "3", "c/1/4", vec![], &[])),
         ["commit A(full):+a B(full):+b @c/1/4"]
     );
     assert_eq!(
-        tell(&mut zone, ReceiverEvent::Committed),
+        handle(&mut zone, ReceiverEvent::Committed),
         ["ack A#1", "ack B#2", "ack torii.Progress#3"]
     );
 }
 
 #[test]
-fn a_response_during_a_commit_goes_into_the_next_transaction() {
+fn response_during_commit_joins_next_transaction() {
     let mut zone = zone(&[]);
-    tell(&mut zone, response("A", "1", "c/1/4", vec![good("a")], &[]));
-    tell(&mut zone, response(PROGRESS, "2", "c/1/4", vec![], &[]));
-    assert!(tell(&mut zone, response("B", "3", "c/1/5", vec![good("b")], &[])).is_empty());
+    handle(
+        &mut zone,
+        response("A", "1", "c/1/4", vec![valid("a")], &[]),
+    );
+    handle(&mut zone, response(PROGRESS, "2", "c/1/4", vec![], &[]));
+    assert!(
+        handle(
+            &mut zone,
+            response("B", "3", "c/1/5", vec![valid("b")], &[])
+        )
+        .is_empty()
+    );
     assert_eq!(
-        tell(&mut zone, ReceiverEvent::Committed),
+        handle(&mut zone, ReceiverEvent::Committed),
         ["ack A#1", "ack torii.Progress#2"]
     );
     assert_eq!(
-        tell(&mut zone, response(PROGRESS, "4", "c/1/5", vec![], &[])),
+        handle(&mut zone, response(PROGRESS, "4", "c/1/5", vec![], &[])),
         ["commit B(full):+b @c/1/5"]
     );
 }
 
 #[test]
-fn a_foreign_peer_is_committed_when_it_is_silent_and_its_empty_progress_answer_is_harmless() {
+fn foreign_peer_commits_on_idle_and_empty_progress_is_ignored() {
     let mut zone = zone(&[("A", &["a", "b"])]);
-    tell(
+    handle(
         &mut zone,
-        response("A", "1", "", vec![good("a"), good("n")], &[]),
+        response("A", "1", "", vec![valid("a"), valid("n")], &[]),
     );
-    tell(&mut zone, response(PROGRESS, "2", "", vec![], &[]));
+    handle(&mut zone, response(PROGRESS, "2", "", vec![], &[]));
     assert_eq!(
-        tell(&mut zone, ReceiverEvent::Idle),
+        handle(&mut zone, ReceiverEvent::Idle),
         ["commit A(full):+a+n-b"]
     );
     assert_eq!(
-        tell(&mut zone, ReceiverEvent::Committed),
+        handle(&mut zone, ReceiverEvent::Committed),
         ["ack A#1", "ack torii.Progress#2"]
     );
-    assert_eq!(tell(&mut zone, ReceiverEvent::Idle), [""; 0]);
+    assert_eq!(handle(&mut zone, ReceiverEvent::Idle), [""; 0]);
 }
 
 #[test]
-fn only_the_first_response_of_a_type_is_the_complete_set() {
+fn only_first_response_of_type_is_full_snapshot() {
     let mut zone = zone(&[]);
-    tell(
+    handle(
         &mut zone,
-        response("A", "1", "", vec![good("a"), good("b")], &[]),
+        response("A", "1", "", vec![valid("a"), valid("b")], &[]),
     );
-    tell(&mut zone, ReceiverEvent::Idle);
-    tell(&mut zone, ReceiverEvent::Committed);
-    tell(
+    handle(&mut zone, ReceiverEvent::Idle);
+    handle(&mut zone, ReceiverEvent::Committed);
+    handle(
         &mut zone,
-        response("A", "2", "", vec![good("c")], &["a", "never-held"]),
+        response("A", "2", "", vec![valid("c")], &["a", "never-held"]),
     );
-    assert_eq!(tell(&mut zone, ReceiverEvent::Idle), ["commit A:+c-a"]);
+    assert_eq!(handle(&mut zone, ReceiverEvent::Idle), ["commit A:+c-a"]);
 }
 
 #[test]
-fn a_key_in_both_lists_is_an_update() {
+fn key_in_both_lists_is_update() {
     let mut zone = zone(&[("A", &["a"])]);
-    tell(&mut zone, response("A", "1", "", vec![good("a")], &["a"]));
-    assert_eq!(tell(&mut zone, ReceiverEvent::Idle), ["commit A(full):+a"]);
-}
-
-#[test]
-fn an_empty_answer_to_an_empty_zone_is_acknowledged_without_a_write() {
-    let mut zone = zone(&[]);
-    tell(&mut zone, response("A", "1", "", vec![], &[]));
-    assert_eq!(tell(&mut zone, ReceiverEvent::Idle), ["ack A#1"]);
-}
-
-/// kds §6.4, 2.10: the valid ones are stored, the others are named.
-#[test]
-fn an_unreadable_resource_is_refused_alone_and_its_old_copy_stays() {
-    let mut zone = zone(&[("A", &["x", "y"])]);
-    tell(
-        &mut zone,
-        response("A", "1", "", vec![good("y"), bad(Some("x"))], &[]),
+    handle(&mut zone, response("A", "1", "", vec![valid("a")], &["a"]));
+    assert_eq!(
+        handle(&mut zone, ReceiverEvent::Idle),
+        ["commit A(full):+a"]
     );
-    assert_eq!(tell(&mut zone, ReceiverEvent::Idle), ["commit A(full):+y"]);
+}
+
+#[test]
+fn empty_response_to_empty_zone_is_acked_without_write() {
+    let mut zone = zone(&[]);
+    handle(&mut zone, response("A", "1", "", vec![], &[]));
+    assert_eq!(handle(&mut zone, ReceiverEvent::Idle), ["ack A#1"]);
+}
+
+/// Valid resources are stored and the NACK lists the others (kds §6.4, 2.10).
+#[test]
+fn invalid_resource_is_rejected_alone_and_old_version_is_kept() {
+    let mut zone = zone(&[("A", &["x", "y"])]);
+    handle(
+        &mut zone,
+        response("A", "1", "", vec![valid("y"), invalid(Some("x"))], &[]),
+    );
+    assert_eq!(
+        handle(&mut zone, ReceiverEvent::Idle),
+        ["commit A(full):+y"]
+    );
     let actions = zone.handle(ReceiverEvent::Committed);
     let [ReceiverAction::Send(request)] = &actions[..] else {
         panic!("{actions:?}");
     };
     assert_eq!(
         request.error.as_deref(),
-        Some("user error: 1 not stored, all others are: A x.default: spec cannot be read")
+        Some(
+            "user error: 1 rejected, all other resources were stored: A x.default: failed to decode spec"
+        )
     );
     assert_eq!(request.subscribe, ["*"]);
     assert_eq!(
-        tell(&mut zone, ReceiverEvent::Retry),
+        handle(&mut zone, ReceiverEvent::Retry),
         ["resend A#1 x.default"]
     );
 }
 
 #[test]
-fn a_resource_without_a_readable_name_removes_nothing() {
+fn unnamed_invalid_resource_prevents_removals() {
     let mut zone = zone(&[("A", &["x", "y"])]);
-    tell(
+    handle(
         &mut zone,
-        response("A", "1", "", vec![good("y"), bad(None)], &[]),
+        response("A", "1", "", vec![valid("y"), invalid(None)], &[]),
     );
-    assert_eq!(tell(&mut zone, ReceiverEvent::Idle), ["commit A(full):+y"]);
-}
-
-#[test]
-fn what_is_not_stored_yet_is_not_asked_for_again() {
-    let mut zone = zone(&[]);
-    tell(&mut zone, response("A", "1", "", vec![bad(Some("x"))], &[]));
-    assert!(tell(&mut zone, ReceiverEvent::Retry).is_empty());
-}
-
-/// A Secret of the zone itself had the name (O5).
-#[test]
-fn what_found_no_place_is_asked_for_again_once_its_type_is_answered() {
-    let again = || ReceiverEvent::Again(BTreeSet::from([(kind("A"), key("x"))]));
-    let mut zone = zone(&[]);
-    tell(&mut zone, response("A", "1", "", vec![good("x")], &[]));
-    tell(&mut zone, ReceiverEvent::Idle);
-    assert!(tell(&mut zone, again()).is_empty(), "not stored yet");
     assert_eq!(
-        tell(&mut zone, ReceiverEvent::Committed),
+        handle(&mut zone, ReceiverEvent::Idle),
+        ["commit A(full):+y"]
+    );
+}
+
+#[test]
+fn retry_is_postponed_while_response_is_not_stored() {
+    let mut zone = zone(&[]);
+    handle(
+        &mut zone,
+        response("A", "1", "", vec![invalid(Some("x"))], &[]),
+    );
+    assert!(handle(&mut zone, ReceiverEvent::Retry).is_empty());
+}
+
+/// Happens when a zone-local Secret had the same name as a synced one.
+#[test]
+fn retry_keys_are_requested_after_type_is_acked() {
+    let retry_keys = || ReceiverEvent::RetryKeys(BTreeSet::from([(kind("A"), key("x"))]));
+    let mut zone = zone(&[]);
+    handle(&mut zone, response("A", "1", "", vec![valid("x")], &[]));
+    handle(&mut zone, ReceiverEvent::Idle);
+    assert!(
+        handle(&mut zone, retry_keys()).is_empty(),
+        "the response is not stored yet"
+    );
+    assert_eq!(
+        handle(&mut zone, ReceiverEvent::Committed),
         ["ack A#1", "resend A#1 x.default"]
     );
-    tell(&mut zone, response("A", "2", "", vec![good("x")], &[]));
-    assert_eq!(tell(&mut zone, ReceiverEvent::Idle), ["commit A:+x"]);
-    tell(&mut zone, ReceiverEvent::Committed);
-    assert!(tell(&mut zone, ReceiverEvent::Retry).is_empty(), "it came");
-    assert_eq!(tell(&mut zone, again()), ["resend A#2 x.default"]);
+    handle(&mut zone, response("A", "2", "", vec![valid("x")], &[]));
+    assert_eq!(handle(&mut zone, ReceiverEvent::Idle), ["commit A:+x"]);
+    handle(&mut zone, ReceiverEvent::Committed);
+    assert!(
+        handle(&mut zone, ReceiverEvent::Retry).is_empty(),
+        "the resource was already received"
+    );
+    assert_eq!(handle(&mut zone, retry_keys()), ["resend A#2 x.default"]);
 }
 
 #[test]
-fn a_failed_store_ends_the_stream_and_acknowledges_nothing() {
+fn store_failure_closes_stream_without_acks() {
     let mut zone = zone(&[]);
-    tell(&mut zone, response("A", "1", "", vec![good("a")], &[]));
-    tell(&mut zone, ReceiverEvent::Idle);
-    let end = tell(&mut zone, ReceiverEvent::Failed("disk full".to_owned()));
+    handle(&mut zone, response("A", "1", "", vec![valid("a")], &[]));
+    handle(&mut zone, ReceiverEvent::Idle);
+    let end = handle(&mut zone, ReceiverEvent::Failed("disk full".to_owned()));
     assert_eq!(
         end,
-        ["end: what the peer sent could not be stored: disk full"]
+        ["end: failed to store resources from the peer: disk full"]
     );
-    assert!(tell(&mut zone, ReceiverEvent::Committed).is_empty());
+    assert!(handle(&mut zone, ReceiverEvent::Committed).is_empty());
 }
 
 #[test]
-fn a_type_that_nobody_asked_for_is_ignored() {
+fn unsubscribed_type_is_ignored() {
     let mut zone = zone(&[]);
-    assert!(tell(&mut zone, response("Z", "1", "", vec![good("a")], &[])).is_empty());
-    assert!(tell(&mut zone, ReceiverEvent::Idle).is_empty());
+    assert!(handle(&mut zone, response("Z", "1", "", vec![valid("a")], &[])).is_empty());
+    assert!(handle(&mut zone, ReceiverEvent::Idle).is_empty());
 }
 
 #[test]
-fn a_global_of_another_cluster_or_an_older_one_changes_nothing() {
-    for (mark, refusal) in [
-        ("other/1/90", "refuse other_cluster"),
-        ("c/1/9", "refuse older"),
-        ("", "refuse no_mark"),
+fn different_or_older_global_is_rejected() {
+    for (checkpoint, expected) in [
+        ("other/1/90", "reject other_cluster"),
+        ("c/1/9", "reject older"),
+        ("", "reject no_mark"),
     ] {
-        let mut zone = following("c/1/10", &[("A", &["a"])]);
+        let mut zone = zone_synced_to("c/1/10", &[("A", &["a"])]);
         assert_eq!(
-            tell(&mut zone, response("A", "1", mark, vec![], &[])),
-            [refusal]
+            handle(&mut zone, response("A", "1", checkpoint, vec![], &[])),
+            [expected]
         );
     }
 }
 
 #[test]
-fn the_followed_global_may_remove_everything_at_a_later_mark() {
-    let mut zone = following("c/1/10", &[("A", &["a", "b"])]);
-    tell(&mut zone, response("A", "1", "c/1/11", vec![], &[]));
+fn known_global_can_remove_everything_at_later_checkpoint() {
+    let mut zone = zone_synced_to("c/1/10", &[("A", &["a", "b"])]);
+    handle(&mut zone, response("A", "1", "c/1/11", vec![], &[]));
     assert_eq!(
-        tell(&mut zone, response(PROGRESS, "2", "c/1/11", vec![], &[])),
+        handle(&mut zone, response(PROGRESS, "2", "c/1/11", vec![], &[])),
         ["commit A(full):-a-b @c/1/11"]
     );
 }
 
-/// The reference implementation obeys here (kds §6.3, recorded).
+/// A Kuma zone deletes its resources in this case (kds §6.3, recorded).
 #[test]
-fn a_foreign_global_that_came_back_empty_is_held_until_an_operator_accepts() {
+fn empty_foreign_global_needs_operator_approval() {
     let mut zone = zone(&[("A", &["a"])]);
     assert_eq!(
-        tell(&mut zone, response("A", "1", "", vec![], &[])),
+        handle(&mut zone, response("A", "1", "", vec![], &[])),
         ["hold A 1/1"]
     );
-    tell(&mut zone, response("B", "2", "", vec![good("b")], &[]));
+    handle(&mut zone, response("B", "2", "", vec![valid("b")], &[]));
     assert!(
-        tell(&mut zone, ReceiverEvent::Idle).is_empty(),
-        "the whole is held"
+        handle(&mut zone, ReceiverEvent::Idle).is_empty(),
+        "all types must wait for approval"
     );
     assert_eq!(
-        tell(&mut zone, ReceiverEvent::Accepted),
+        handle(&mut zone, ReceiverEvent::Accepted),
         ["commit A(full):-a B(full):+b"]
     );
     assert_eq!(
-        tell(&mut zone, ReceiverEvent::Committed),
+        handle(&mut zone, ReceiverEvent::Committed),
         ["ack A#1", "ack B#2"]
     );
 }
 
-/// An update of the one mesh came before the empty answers, and switched mTLS off (M2).
+/// Regression test: a Mesh update that disabled mTLS arrived before the empty responses of the
+/// other types.
 #[test]
-fn nothing_of_a_first_set_is_stored_before_all_that_could_be_lost_is_answered() {
+fn initial_sync_is_not_stored_until_required_types_arrive() {
     let mut zone = zone(&[("A", &["a", "b"]), ("B", &["b"])]);
-    tell(
+    handle(
         &mut zone,
-        response("A", "1", "", vec![good("a"), good("b")], &[]),
+        response("A", "1", "", vec![valid("a"), valid("b")], &[]),
     );
-    assert!(tell(&mut zone, ReceiverEvent::Idle).is_empty());
+    assert!(handle(&mut zone, ReceiverEvent::Idle).is_empty());
     assert_eq!(
-        tell(&mut zone, response("B", "2", "", vec![], &[])),
+        handle(&mut zone, response("B", "2", "", vec![], &[])),
         ["hold B 1/1"]
     );
-    assert!(tell(&mut zone, ReceiverEvent::Idle).is_empty());
+    assert!(handle(&mut zone, ReceiverEvent::Idle).is_empty());
 
     let mut zone = self::zone(&[("A", &["a"]), ("B", &["b"])]);
-    tell(&mut zone, response("A", "1", "", vec![good("a")], &[]));
-    tell(&mut zone, ReceiverEvent::Idle);
-    tell(&mut zone, response("B", "2", "", vec![good("b")], &[]));
+    handle(&mut zone, response("A", "1", "", vec![valid("a")], &[]));
+    handle(&mut zone, ReceiverEvent::Idle);
+    handle(&mut zone, response("B", "2", "", vec![valid("b")], &[]));
     assert_eq!(
-        tell(&mut zone, ReceiverEvent::Idle),
+        handle(&mut zone, ReceiverEvent::Idle),
         ["commit A(full):+a B(full):+b"]
     );
 }
 
 #[test]
-fn a_set_in_parts_is_one_set_whose_last_nonce_is_acknowledged() {
+fn chunked_snapshot_is_merged_and_last_nonce_is_acked() {
     let mut zone = zone(&[("A", &["a", "c", "gone"])]);
-    tell(&mut zone, response("A", "1+", "", vec![good("a")], &[]));
-    assert!(tell(&mut zone, ReceiverEvent::Idle).is_empty());
-    tell(&mut zone, response("A", "2+", "", vec![good("b")], &[]));
-    tell(&mut zone, response("A", "3", "", vec![good("c")], &[]));
+    handle(&mut zone, response("A", "1+", "", vec![valid("a")], &[]));
+    assert!(handle(&mut zone, ReceiverEvent::Idle).is_empty());
+    handle(&mut zone, response("A", "2+", "", vec![valid("b")], &[]));
+    handle(&mut zone, response("A", "3", "", vec![valid("c")], &[]));
     assert_eq!(
-        tell(&mut zone, ReceiverEvent::Idle),
+        handle(&mut zone, ReceiverEvent::Idle),
         ["commit A(full):+a+b+c-gone"]
     );
-    assert_eq!(tell(&mut zone, ReceiverEvent::Committed), ["ack A#3"]);
+    assert_eq!(handle(&mut zone, ReceiverEvent::Committed), ["ack A#3"]);
 
-    let parts = (0..).map(|_| tell(&mut zone, response("A", "4+", "", vec![], &[])));
-    let end = parts.take(2000).find(|actions| !actions.is_empty());
+    let chunks = (0..).map(|_| handle(&mut zone, response("A", "4+", "", vec![], &[])));
+    let end = chunks.take(2000).find(|actions| !actions.is_empty());
     assert_eq!(
         end.unwrap(),
-        ["end: the peer sends a set in too many parts"]
+        ["end: protocol error: the peer sent a snapshot with too many chunks"]
     );
 }
 
 #[test]
-fn a_first_torii_global_does_not_wipe_what_a_foreign_one_left() {
+fn first_torii_global_needs_approval_to_remove_foreign_resources() {
     let mut zone = zone(&[("A", &["a", "b", "c"])]);
-    tell(&mut zone, response("A", "1", "c/1/1", vec![], &[]));
-    tell(&mut zone, response("B", "2", "c/1/1", vec![good("b")], &[]));
+    handle(&mut zone, response("A", "1", "c/1/1", vec![], &[]));
+    handle(
+        &mut zone,
+        response("B", "2", "c/1/1", vec![valid("b")], &[]),
+    );
     assert_eq!(
-        tell(&mut zone, response(PROGRESS, "3", "c/1/1", vec![], &[])),
+        handle(&mut zone, response(PROGRESS, "3", "c/1/1", vec![], &[])),
         ["hold A 3/3"]
     );
-    assert!(tell(&mut zone, response("B", "4", "c/1/2", vec![good("c")], &[])).is_empty());
-    assert!(tell(&mut zone, response(PROGRESS, "5", "c/1/2", vec![], &[])).is_empty());
+    assert!(
+        handle(
+            &mut zone,
+            response("B", "4", "c/1/2", vec![valid("c")], &[])
+        )
+        .is_empty()
+    );
+    assert!(handle(&mut zone, response(PROGRESS, "5", "c/1/2", vec![], &[])).is_empty());
     assert_eq!(
-        tell(&mut zone, ReceiverEvent::Accepted),
+        handle(&mut zone, ReceiverEvent::Accepted),
         ["commit A(full):-a-b-c B(full):+b+c @c/1/2"]
     );
     assert_eq!(
-        tell(&mut zone, ReceiverEvent::Committed),
+        handle(&mut zone, ReceiverEvent::Committed),
         [
             "ack A#1",
             "ack B#2",
@@ -427,39 +478,41 @@ fn a_first_torii_global_does_not_wipe_what_a_foreign_one_left() {
 }
 
 #[test]
-fn a_progress_that_brings_nothing_new_is_not_stored_again() {
-    let mut zone = following("c/1/10", &[]);
+fn unchanged_checkpoint_is_not_stored_again() {
+    let mut zone = zone_synced_to("c/1/10", &[]);
     assert_eq!(
-        tell(&mut zone, response(PROGRESS, "1", "c/1/10", vec![], &[])),
+        handle(&mut zone, response(PROGRESS, "1", "c/1/10", vec![], &[])),
         ["ack torii.Progress#1"]
     );
     assert_eq!(
-        tell(&mut zone, response(PROGRESS, "2", "c/1/11", vec![], &[])),
+        handle(&mut zone, response(PROGRESS, "2", "c/1/11", vec![], &[])),
         ["commit @c/1/11"]
     );
 }
 
 #[test]
-fn a_peer_cannot_be_torii_now_and_foreign_then() {
+fn peer_that_stops_sending_checkpoints_is_protocol_error() {
     let mut zone = zone(&[]);
-    tell(&mut zone, response("A", "1", "c/1/4", vec![], &[]));
-    let end = tell(&mut zone, response("B", "2", "", vec![], &[]));
+    handle(&mut zone, response("A", "1", "c/1/4", vec![], &[]));
+    let end = handle(&mut zone, response("B", "2", "", vec![], &[]));
     assert_eq!(
         end,
-        ["end: the peer sends a response without a mark after some with one"]
+        [
+            "end: protocol error: the peer sent a response without a checkpoint after responses with one"
+        ]
     );
 }
 
 #[test]
-fn a_global_takes_in_a_torii_zone_without_its_marks() {
+fn global_ignores_checkpoints_from_torii_zone() {
     let mut global = Receiver::new(ReceiverConfig {
         types: vec![kind("A")],
-        held: BTreeMap::from([(kind("A"), BTreeSet::from([key("old")]))]),
-        guard: GlobalFence::off(),
+        stored_keys: BTreeMap::from([(kind("A"), BTreeSet::from([key("old")]))]),
+        fence: GlobalFence::disabled(),
     });
-    tell(&mut global, response("A", "1", "east/1/4", vec![], &[]));
+    handle(&mut global, response("A", "1", "east/1/4", vec![], &[]));
     assert_eq!(
-        tell(&mut global, ReceiverEvent::Idle),
+        handle(&mut global, ReceiverEvent::Idle),
         ["commit A(full):-old"]
     );
 }

@@ -1,4 +1,4 @@
-//! Entries on the wire: a key and an encoded body. Bodies are encoded once and shared between peers.
+//! Encoded resources, ready to send. Bodies are encoded once and shared between peers.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,54 +11,54 @@ use crate::key::WireKey;
 use crate::scope::SyncScope;
 use crate::version::ResourceVersion;
 
-/// A resource as one variant of peers gets it.
+/// A resource encoded for one protocol variant.
 #[derive(Clone)]
 pub struct SyncEntry {
-    /// Identity on the wire.
+    /// The resource's wire key.
     pub key: WireKey,
     /// Hash of [`body`](Self::body).
     pub version: ResourceVersion,
-    /// Bytes of the body.
+    /// Size of the body in bytes.
     size: usize,
     body: Body,
-    /// The zone that it comes from, when the global passes it on to others.
+    /// The originating zone, if the global control plane forwards this resource to other zones.
     pub zone: Option<Arc<str>>,
 }
 
 #[derive(Clone)]
 enum Body {
     Encoded(Bytes),
-    /// Encoded again whenever it is sent, from what the store has in any case.
+    /// Encoded on each send from the resource that the store already keeps in memory.
     Stored(Arc<Resource>, SyncScope),
 }
 
 impl SyncEntry {
-    /// An entry of these bytes; the version follows from them.
+    /// Creates an entry from an encoded body. The version is the body's hash.
     pub fn new(key: WireKey, body: impl Into<Bytes>) -> Self {
         let body = body.into();
         Self {
             key,
-            version: ResourceVersion::of(&body),
+            version: ResourceVersion::from_body(&body),
             size: body.len(),
             body: Body::Encoded(body),
             zone: None,
         }
     }
 
-    /// The same without its bytes, which are made of this resource.
+    /// Drops the encoded body and re-encodes it from `resource` on demand.
     #[must_use]
-    pub(crate) fn of_store(self, resource: Arc<Resource>, scope: SyncScope) -> Self {
+    pub(crate) fn with_lazy_body(self, resource: Arc<Resource>, scope: SyncScope) -> Self {
         Self {
             body: Body::Stored(resource, scope),
             ..self
         }
     }
 
-    /// The encoded `KumaResource`: the value of the Any in the response.
+    /// Returns the encoded `KumaResource`, which is the value of the `Any` in a response.
     pub fn body(&self) -> Bytes {
         match &self.body {
             Body::Encoded(body) => body.clone(),
-            // What could be encoded once can be again.
+            // Encoding succeeded before, so it cannot fail now.
             Body::Stored(resource, scope) => {
                 let body = scope.body(resource, &self.key.name);
                 body.unwrap_or_default().into()
@@ -66,31 +66,32 @@ impl SyncEntry {
         }
     }
 
-    /// The same, as one that comes from this zone.
+    /// Sets the originating zone.
     #[must_use]
-    pub fn of_zone(self, zone: &str) -> Self {
+    pub fn with_zone(self, zone: &str) -> Self {
         Self {
             zone: Some(Arc::from(zone)),
             ..self
         }
     }
 
-    /// About the bytes that the entry takes in a response (body, key, hex version, framing).
+    /// Returns the approximate size of the entry in a response, in bytes, including the key, hex
+    /// version and framing.
     pub(crate) fn wire_size(&self) -> usize {
         self.size + self.key.name.len() + self.key.mesh.len() + 160
     }
 }
 
-/// Changes of one type.
+/// Changes to the resources of one type.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
     /// New or changed entries.
     pub upserts: Vec<Arc<SyncEntry>>,
-    /// Keys that are gone for this peer: deleted, or no longer in its scope.
+    /// Keys that were deleted or left the peer's scope.
     pub removals: Vec<WireKey>,
 }
 
-/// The version stands for the body.
+/// Compares versions instead of bodies.
 impl PartialEq for SyncEntry {
     fn eq(&self, other: &Self) -> bool {
         (&self.key, self.version, &self.zone) == (&other.key, other.version, &other.zone)
@@ -100,11 +101,11 @@ impl PartialEq for SyncEntry {
 impl Eq for SyncEntry {}
 
 impl fmt::Debug for SyncEntry {
-    /// Without the body: it may be a secret.
+    /// Omits the body, which can be a secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "Entry({} {} bytes @{})",
+            "SyncEntry({} {} bytes @{})",
             self.key, self.size, self.version
         )
     }

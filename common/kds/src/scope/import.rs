@@ -1,4 +1,5 @@
-//! Adoption of a received resource as a stored one: who owns it, whatever it says about itself (kds §4.5, §4.6).
+//! Converts a received resource to a stored one. Ownership comes from the stream, never from the
+//! resource's own labels (kds §4.5, §4.6).
 
 use std::sync::Arc;
 
@@ -6,70 +7,72 @@ use torii_resource::meta::label;
 use torii_resource::{KindName, Resource, ResourceKey, registry};
 
 use crate::key::WireKey;
-use crate::scope::{GLOBAL, ZONE, in_mesh, zone_tag};
+use crate::scope::{GLOBAL, ZONE, is_mesh_scoped, zone_tag};
 
-/// Origin of received resources.
+/// The peer that resources are received from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SyncOrigin {
-    /// At a zone: from its global.
+    /// A zone receives from the global control plane.
     Global,
-    /// At the global: from a zone.
+    /// The global control plane receives from a zone.
     Zone {
-        /// The authenticated name of the zone; nothing else attributes a resource.
+        /// The authenticated zone name, which alone determines ownership.
         zone: Arc<str>,
-        /// The zone sends plain names that are not unique between zones (header without `hash-suffix`, up to 2.5):
-        /// they are stored as `<zone>.<name>`.
+        /// Whether to store resources as `<zone>.<name>`. Needed for Kuma 2.5 and earlier, which
+        /// send no `hash-suffix` header and whose names are not unique across zones.
         prefix: bool,
     },
 }
 
-/// A resource that this peer may not send.
+/// The peer is not allowed to send this resource.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{key} is refused: {reason}")]
+#[error("rejected {key}: {reason}")]
 pub struct ImportError {
     /// Key of the resource.
     pub key: ResourceKey,
-    /// Why.
+    /// Why the resource was rejected.
     pub reason: &'static str,
 }
 
 impl SyncOrigin {
-    /// The resource as it is stored here: under the peer's name and labels.
+    /// Converts a received resource to its stored form, and sets its name and origin labels for
+    /// this peer.
     ///
     /// # Errors
-    /// When the kind does not travel this way, or mesh and kind do not fit.
-    pub fn adopt(&self, mut resource: Resource) -> Result<Resource, ImportError> {
-        let refuse = |resource: &Resource, reason| {
+    /// Fails if the kind is not synced in this direction, the name is empty, or the mesh does not
+    /// match the kind's scope.
+    pub fn import(&self, mut resource: Resource) -> Result<Resource, ImportError> {
+        let reject = |resource: &Resource, reason| {
             Err(ImportError {
                 key: resource.key.clone(),
                 reason,
             })
         };
         let Some(kind) = registry::by_name(resource.key.kind.as_str()) else {
-            return refuse(&resource, "its kind is unknown here");
+            return reject(&resource, "unknown kind");
         };
         if resource.key.name.is_empty() {
-            return refuse(&resource, "it has no name");
+            return reject(&resource, "name is empty");
         }
-        if in_mesh(&resource.key) == resource.key.mesh.is_empty() {
-            return refuse(&resource, "its mesh does not fit the scope of its kind");
+        if is_mesh_scoped(&resource.key) == resource.key.mesh.is_empty() {
+            return reject(&resource, "mesh does not match the scope of the kind");
         }
         let sync = kind.descriptor.sync;
         match self {
             Self::Global => {
-                // The global's own, or what it forwards from other zones.
+                // Covers both global resources and resources forwarded from other zones.
                 if !sync.consumed_by_zone {
-                    return refuse(&resource, "a global does not send this kind");
+                    return reject(&resource, "kind is not synced from global to zone");
                 }
                 resource.labels.insert(label::ORIGIN, GLOBAL);
             }
             Self::Zone { zone, .. } => {
                 if !(sync.consumed_by_global && sync.provided_by_zone) {
-                    return refuse(&resource, "a zone does not send this kind");
+                    return reject(&resource, "kind is not synced from zone to global");
                 }
-                let said = [(label::ORIGIN, ZONE), (label::ZONE, zone)];
-                resource.labels.extend(said);
-                zone_tag::to_zone(&mut resource, zone);
+                let origin_labels = [(label::ORIGIN, ZONE), (label::ZONE, zone)];
+                resource.labels.extend(origin_labels);
+                zone_tag::enforce_zone(&mut resource, zone);
                 let key = WireKey::new(&resource.key.mesh, &resource.key.name);
                 resource.key = self.stored_key(&resource.key.kind, &key);
             }
@@ -77,7 +80,7 @@ impl SyncOrigin {
         Ok(resource)
     }
 
-    /// The stored key of a wire key, e.g. of a removed one.
+    /// Converts a wire key, such as that of a removed resource, to its stored key.
     pub fn stored_key(&self, kind: &KindName, key: &WireKey) -> ResourceKey {
         let name = match self {
             Self::Zone { zone, prefix: true } => format!("{zone}.{}", key.name),
@@ -90,7 +93,7 @@ impl SyncOrigin {
         }
     }
 
-    /// The wire key of a stored key: the inverse of [`SyncOrigin::stored_key`].
+    /// Converts a stored key to its wire key. The inverse of [`SyncOrigin::stored_key`].
     pub fn wire_key(&self, key: &ResourceKey) -> WireKey {
         let name = match self {
             Self::Zone { zone, prefix: true } => key
@@ -103,7 +106,8 @@ impl SyncOrigin {
         WireKey::new(&key.mesh, name)
     }
 
-    /// Whether a stored resource came from this peer: only such ones may it change or remove.
+    /// Returns whether a stored resource came from this peer. A peer can change or remove only its
+    /// own resources.
     pub fn owns(&self, resource: &Resource) -> bool {
         match self {
             Self::Global => resource.label(label::ORIGIN) == Some(GLOBAL),

@@ -1,6 +1,7 @@
-//! Rules of scope, one row each: who gets what, and how it looks (kds §4.3-§4.9, §11.3 G5).
+//! Table-driven tests of which resources are synced and how they are encoded (kds §4.3-§4.9, §11.3
+//! G5).
 
-mod adopt;
+mod import;
 mod keys;
 
 use torii_proto::kuma::mesh::v1alpha1::KumaResource;
@@ -12,9 +13,9 @@ use crate::version::ResourceVersion;
 
 const TORII: SyncScope = to_zone(Variant::Torii);
 const KUMA: SyncScope = to_zone(Variant::Hashed);
-const OLD: SyncScope = to_zone(Variant::Plain);
+const LEGACY_KUMA: SyncScope = to_zone(Variant::Plain);
 
-/// Kind, mesh, name and labels of a resource, and what becomes of it.
+/// The kind, mesh, name and labels of a resource, and the expected result.
 type Row<'a, T> = (
     &'a str,
     &'a str,
@@ -71,9 +72,9 @@ fn labels(entry: &SyncEntry) -> String {
         .join(" ")
 }
 
-/// (kind, mesh, name, labels) → the wire key at a Kuma zone and the labels there.
+/// Each row gives the expected wire key and labels at a Kuma zone.
 #[test]
-fn what_a_zone_gets() {
+fn global_to_zone_filters_renames_and_labels_resources() {
     let rows: &[Row<'_, (&str, &str)>] = &[
         (
             "Mesh",
@@ -197,24 +198,24 @@ fn what_a_zone_gets() {
         ("Zone", "", "east", &[], None),
         ("NoSuchKind", "default", "x", &[], None),
     ];
-    for (kind, mesh, name, given, wanted) in rows {
-        let resource = resource(kind, mesh, name, given);
+    for (kind, mesh, name, input_labels, expected) in rows {
+        let resource = resource(kind, mesh, name, input_labels);
         let entry = KUMA.entry(&resource);
-        let wanted = wanted.map(|(key, labels)| {
+        let expected = expected.map(|(key, labels)| {
             let hash = hashed(mesh, resource.display_name(), &[]);
             let hash = hash.rsplit('-').next().unwrap();
             (key.replace("HASH", hash), labels.to_owned())
         });
-        let got = entry
+        let actual = entry
             .as_ref()
             .map(|entry| (entry.key.to_string(), labels(entry)));
-        assert_eq!(got, wanted, "{kind} {mesh}/{name} {given:?}");
+        assert_eq!(actual, expected, "{kind} {mesh}/{name} {input_labels:?}");
         assert_eq!(KUMA.key(&resource), entry.map(|entry| entry.key));
     }
 }
 
 #[test]
-fn names_are_plain_for_torii_and_old_zones_and_creation_travels_to_torii_only() {
+fn plain_names_and_creation_stamp_depend_on_variant() {
     let mut gateway = resource("MeshGateway", "default", "edge", &[]);
     gateway.created = Stamp {
         revision: torii_resource::Revision(7),
@@ -231,21 +232,21 @@ fn names_are_plain_for_torii_and_old_zones_and_creation_travels_to_torii_only() 
         version(&TORII),
         ("edge".to_owned(), "7@2024-05-01T10:00:00Z".to_owned())
     );
-    assert_eq!(version(&OLD), ("edge".to_owned(), String::new()));
+    assert_eq!(version(&LEGACY_KUMA), ("edge".to_owned(), String::new()));
     assert_eq!(version(&KUMA).1, "");
 }
 
 #[test]
-fn what_a_global_gets_from_a_zone() {
-    let all = "display-name=dp env=universal mesh=default origin=zone zone=east";
+fn zone_to_global_filters_renames_and_labels_resources() {
+    let zone_labels = "display-name=dp env=universal mesh=default origin=zone zone=east";
     let rows: &[Row<'_, &str>] = &[
-        ("Dataplane", "default", "dp", &[], Some(all)),
+        ("Dataplane", "default", "dp", &[], Some(zone_labels)),
         (
             "Dataplane",
             "default",
             "dp",
             &[(ORIGIN, "zone"), (ZONE_LABEL, "lies")],
-            Some(all),
+            Some(zone_labels),
         ),
         ("Dataplane", "default", "dp", &[(ORIGIN, "global")], None),
         (
@@ -267,7 +268,7 @@ fn what_a_global_gets_from_a_zone() {
             "default",
             "dp",
             &[(ORIGIN, "zone")],
-            Some(all),
+            Some(zone_labels),
         ),
         ("MeshGateway", "default", "dp", &[(ORIGIN, "global")], None),
         (
@@ -281,19 +282,19 @@ fn what_a_global_gets_from_a_zone() {
         ("GlobalSecret", "", "envoy-admin-ca", &[], None),
         ("Mesh", "", "default", &[], None),
     ];
-    for (kind, mesh, name, given, wanted) in rows {
-        let resource = resource(kind, mesh, name, given);
+    for (kind, mesh, name, input_labels, expected) in rows {
+        let resource = resource(kind, mesh, name, input_labels);
         let plain = to_global(Variant::Torii).entry(&resource);
         assert_eq!(
             plain.as_ref().map(labels).as_deref(),
-            *wanted,
-            "{kind} {given:?}"
+            *expected,
+            "{kind} {input_labels:?}"
         );
         for variant in [Variant::Hashed, Variant::Plain] {
             let entry = to_global(variant).entry(&resource);
             assert_eq!(
                 entry.map(|entry| entry.key.name.to_string()),
-                wanted.map(|_| hashed(mesh, name, &["east"])),
+                expected.map(|_| hashed(mesh, name, &["east"])),
                 "a Kuma global always gets hashed names"
             );
         }
@@ -301,35 +302,38 @@ fn what_a_global_gets_from_a_zone() {
 }
 
 #[test]
-fn what_a_zone_keeps_without_its_bytes_is_sent_with_the_same() {
+fn lazy_body_matches_eagerly_encoded_body() {
     let stored = Arc::new(resource("Dataplane", "m", "d", &[(MESH, "m")]));
     for variant in [Variant::Torii, Variant::Hashed] {
         let scope = to_global(variant);
         let [entry] = &scope.change(None, Some(&stored)).upserts[..] else {
-            panic!("one resource, one entry")
+            panic!("expected exactly one entry")
         };
         assert_eq!(entry.body(), scope.entry(&stored).unwrap().body());
-        assert_eq!(entry.version, ResourceVersion::of(&entry.body()));
+        assert_eq!(entry.version, ResourceVersion::from_body(&entry.body()));
     }
 }
 
 #[test]
-fn a_change_is_an_upsert_a_removal_or_nothing() {
-    let here = Arc::new(resource("MeshGateway", "m", "g", &[]));
+fn store_change_maps_to_upsert_removal_or_nothing() {
+    let synced = Arc::new(resource("MeshGateway", "m", "g", &[]));
     let disabled = Arc::new(resource("MeshGateway", "m", "g", &[(KDS_SYNC, "disabled")]));
     let key = vec![WireKey::new("m", "g")];
-    assert_eq!(TORII.change(None, Some(&here)).upserts.len(), 1);
-    assert_eq!(TORII.change(Some(&here), None).removals, key);
-    let leaves = TORII.change(Some(&here), Some(&disabled));
-    assert_eq!((leaves.upserts.len(), leaves.removals), (0, key));
-    let update = TORII.change(Some(&here), Some(&here));
+    assert_eq!(TORII.change(None, Some(&synced)).upserts.len(), 1);
+    assert_eq!(TORII.change(Some(&synced), None).removals, key);
+    let leaves_scope = TORII.change(Some(&synced), Some(&disabled));
+    assert_eq!(
+        (leaves_scope.upserts.len(), leaves_scope.removals),
+        (0, key)
+    );
+    let update = TORII.change(Some(&synced), Some(&synced));
     assert_eq!((update.upserts.len(), update.removals.len()), (1, 0));
     assert_eq!(TORII.change(Some(&disabled), None), Changes::default());
 }
 
 /// kds §11.3 G3, §10.2 P16.
 #[test]
-fn the_same_resource_has_the_same_bytes() {
+fn encoding_is_deterministic() {
     let gateway = resource(
         "MeshGateway",
         "m",
@@ -339,9 +343,9 @@ fn the_same_resource_has_the_same_bytes() {
     assert_eq!(KUMA.entry(&gateway), KUMA.entry(&gateway.clone()));
 }
 
-/// kds §1.5, byte vectors.
+/// Uses the test vectors in kds §1.5.
 #[test]
-fn bytes_and_version_are_kumas() {
+fn version_hash_matches_kuma() {
     let mesh = resource("Mesh", "", "default", &[(DISPLAY_NAME, "default")]);
     assert_eq!(
         KUMA.entry(&mesh).unwrap().version.to_string(),

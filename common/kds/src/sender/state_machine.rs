@@ -1,28 +1,31 @@
-//! The machine over all types: order, nonces, marks.
+//! The sender state machine. Coordinates ordering, nonces and checkpoints across all types.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_resource::KindName;
 
-use crate::sender::type_state::{Draft, Pending, Removals, TypeState, fitting};
-use crate::sender::{
-    FullSnapshot, PeerChanges, Rejected, SenderAction, SenderConfig, SenderError, SenderEvent,
-    SenderResponse, TooLarge,
+use crate::sender::type_state::{
+    PendingResponse, Removals, ResponseDraft, TypeState, count_fitting,
 };
-use crate::version::{Checkpoint, MORE, Nonces, PROGRESS};
+use crate::sender::{
+    FullSnapshot, PeerChanges, RejectedResponse, ResponseTooLarge, SenderAction, SenderConfig,
+    SenderError, SenderEvent, SenderResponse,
+};
+use crate::version::{CHUNK_NONCE_SUFFIX, Checkpoint, Nonces, PROGRESS};
 
-/// More types than any Kuma has (43 in 2.13.9), less than would hurt.
+/// Bounds memory use per stream. Kuma 2.13.9 has 43 types.
 const MAX_TYPES: usize = 512;
 
-/// Order of answers (kds §4.10): Mesh, Secret, Config, GlobalSecret, then the rest by name.
-type Place = (u8, KindName);
+/// Sort key that orders responses (kds §4.10): Mesh, Secret, Config, GlobalSecret, then the other
+/// types by name.
+type SortKey = (u8, KindName);
 
-const MESH: u8 = 0;
+const MESH_RANK: u8 = 0;
 
-fn place(type_name: &KindName) -> Place {
+fn sort_key(type_name: &KindName) -> SortKey {
     let rank = match type_name.as_str() {
-        "Mesh" => MESH,
+        "Mesh" => MESH_RANK,
         "Secret" => 1,
         "Config" => 2,
         "GlobalSecret" => 3,
@@ -37,48 +40,48 @@ struct Progress {
     subscribed: bool,
     pending: Option<(String, Checkpoint)>,
     last: Option<Checkpoint>,
-    /// Responses went out since the last one.
-    open: bool,
+    /// Whether responses were sent since the last checkpoint.
+    has_new_responses: bool,
 }
 
-/// The sending machine of one stream.
+/// The sender state machine of one stream.
 #[derive(Debug)]
 pub struct Sender {
     config: SenderConfig,
-    channels: BTreeMap<Place, TypeState>,
+    type_states: BTreeMap<SortKey, TypeState>,
     nonces: Nonces,
     newest: Option<Checkpoint>,
-    /// See [`Loaded::complete`].
+    /// See [`FullSnapshot::complete`].
     complete: Option<Arc<BTreeSet<KindName>>>,
     covered: Option<Checkpoint>,
     progress: Progress,
-    released: bool,
+    mesh_wait_expired: bool,
 }
 
 impl Sender {
-    /// A machine for a stream that just opened.
+    /// Creates a sender for a new stream.
     pub fn new(config: SenderConfig) -> Self {
         Self {
             config,
-            channels: BTreeMap::new(),
+            type_states: BTreeMap::new(),
             nonces: Nonces::default(),
             newest: None,
             complete: None,
             covered: None,
             progress: Progress::default(),
-            released: false,
+            mesh_wait_expired: false,
         }
     }
 
-    /// Takes an event and says what to do.
+    /// Handles an event and returns the actions to perform.
     ///
     /// # Errors
-    /// When the stream has to end.
+    /// Any error is fatal, and the caller must close the stream.
     pub fn handle(&mut self, event: SenderEvent) -> Result<Vec<SenderAction>, SenderError> {
         let mut actions = Vec::new();
         match event {
-            SenderEvent::Loaded(loaded) => self.load(loaded)?,
-            SenderEvent::Changed(changed) => self.change(changed)?,
+            SenderEvent::Loaded(snapshot) => self.load(snapshot)?,
+            SenderEvent::Changed(changed) => self.apply_changes(changed)?,
             SenderEvent::Subscribe { type_name } => self.subscribe(&type_name)?,
             SenderEvent::Ack { type_name, nonce } => actions.extend(self.ack(type_name, &nonce)),
             SenderEvent::Nack {
@@ -91,106 +94,109 @@ impl Sender {
                 nonce,
                 keys,
             } => {
-                let Some(channel) = self.channels.get_mut(&place(&type_name)) else {
+                let Some(state) = self.type_states.get_mut(&sort_key(&type_name)) else {
                     return Ok(actions);
                 };
-                if channel.last_nonce.as_ref() == Some(&nonce) {
-                    channel.force(keys);
+                if state.last_nonce.as_ref() == Some(&nonce) {
+                    state.force_resend(keys);
                 }
                 actions.extend(self.ack(type_name, &nonce));
             }
             SenderEvent::Retry { type_name } => {
-                if let Some(channel) = self.channels.get_mut(&place(&type_name)) {
-                    channel.retry();
+                if let Some(state) = self.type_states.get_mut(&sort_key(&type_name)) {
+                    state.retry();
                 }
             }
-            SenderEvent::Release => self.released |= self.holding(),
+            SenderEvent::MeshWaitTimeout => self.mesh_wait_expired |= self.is_waiting_for_mesh(),
         }
         self.flush(&mut actions);
         Ok(actions)
     }
 
-    /// Whether other types wait for Mesh. The shell bounds the wait and sends [`SenderEvent::Release`].
-    pub fn holding(&self) -> bool {
+    /// Returns whether other types are waiting for Mesh. The caller must bound the wait and then
+    /// send [`SenderEvent::MeshWaitTimeout`].
+    pub fn is_waiting_for_mesh(&self) -> bool {
         self.newest.is_some()
-            && self.gate_closed()
+            && self.must_wait_for_mesh()
             && self
-                .channels
+                .type_states
                 .iter()
-                .any(|((rank, _), channel)| *rank != MESH && channel.unsent_upserts())
+                .any(|((rank, _), state)| *rank != MESH_RANK && state.has_unsent_upserts())
     }
 
-    /// Unacknowledged responses: type and nonce. The shell bounds their age.
+    /// Returns the type and nonce of each unacknowledged response. The caller must time them out.
     pub fn unacknowledged(&self) -> impl Iterator<Item = (&str, &str)> {
         let progress = self
             .progress
             .pending
             .iter()
             .map(|(nonce, _)| (PROGRESS, nonce.as_str()));
-        self.channels
+        self.type_states
             .iter()
-            .filter_map(|((_, name), channel)| {
-                Some((name.as_str(), channel.pending.as_ref()?.nonce.as_str()))
+            .filter_map(|((_, name), state)| {
+                Some((name.as_str(), state.pending.as_ref()?.nonce.as_str()))
             })
             .chain(progress)
     }
 
-    fn load(&mut self, loaded: FullSnapshot) -> Result<(), SenderError> {
-        let since = self.advance(&loaded.mark)?;
-        self.complete = loaded.complete;
-        let mut types = loaded.types;
-        for ((_, name), channel) in &mut self.channels {
-            channel.load(types.remove(name).unwrap_or_default(), &since);
+    fn load(&mut self, snapshot: FullSnapshot) -> Result<(), SenderError> {
+        let since = self.advance(&snapshot.checkpoint)?;
+        self.complete = snapshot.complete;
+        let mut types = snapshot.types;
+        for ((_, name), state) in &mut self.type_states {
+            state.load(types.remove(name).unwrap_or_default(), &since);
         }
         for (name, entries) in types {
-            self.channels
-                .entry(place(&name))
+            self.type_states
+                .entry(sort_key(&name))
                 .or_default()
                 .load(entries, &since);
         }
         Ok(())
     }
 
-    fn change(&mut self, changed: PeerChanges) -> Result<(), SenderError> {
+    fn apply_changes(&mut self, changed: PeerChanges) -> Result<(), SenderError> {
         if self.newest.is_none() {
-            return Err(SenderError::NotLoaded(changed.mark));
+            return Err(SenderError::NotLoaded(changed.checkpoint));
         }
-        let since = self.advance(&changed.mark)?;
+        let since = self.advance(&changed.checkpoint)?;
         for (name, changes) in changed.types {
-            self.channels
-                .entry(place(&name))
+            self.type_states
+                .entry(sort_key(&name))
                 .or_default()
-                .change(changes, &since);
+                .apply_changes(changes, &since);
         }
         Ok(())
     }
 
-    /// Moves to a newer state; an older or another one is an error (kds §10.2 P1). Returns the first mark that the move
-    /// passes: what it brings may have happened there already.
-    fn advance(&mut self, mark: &Checkpoint) -> Result<Checkpoint, SenderError> {
+    /// Advances to a newer state. An older state or a different cluster is an error (kds §10.2 P1).
+    /// Returns the first checkpoint after the previous state, which is the earliest at which the
+    /// new changes could have happened.
+    fn advance(&mut self, checkpoint: &Checkpoint) -> Result<Checkpoint, SenderError> {
         if let Some(newest) = &self.newest
-            && newest.cluster_id != mark.cluster_id
+            && newest.cluster_id != checkpoint.cluster_id
         {
             return Err(SenderError::OtherCluster {
                 from: newest.cluster_id.clone(),
-                to: mark.cluster_id.clone(),
+                to: checkpoint.cluster_id.clone(),
             });
         }
-        // A peer that remembers another cluster decides for itself: only an order within one cluster is judged here.
-        for needed in self.newest.iter().chain(&self.config.at_least) {
-            if mark < needed {
+        // Checkpoints are only ordered within a cluster. A peer that knows a different cluster
+        // applies its own fence.
+        for required in self.newest.iter().chain(&self.config.min_checkpoint) {
+            if checkpoint < required {
                 return Err(SenderError::Stale {
-                    have: mark.clone(),
-                    needed: needed.clone(),
+                    current: checkpoint.clone(),
+                    required: required.clone(),
                 });
             }
         }
-        let since = match self.newest.replace(mark.clone()) {
+        let since = match self.newest.replace(checkpoint.clone()) {
             Some(mut before) => {
                 before.revision = before.revision.next();
                 before
             }
-            None => mark.clone(),
+            None => checkpoint.clone(),
         };
         Ok(since)
     }
@@ -199,39 +205,39 @@ impl Sender {
         if self.config.torii && type_name.as_str() == PROGRESS {
             self.progress = Progress {
                 subscribed: true,
-                open: true,
+                has_new_responses: true,
                 ..Progress::default()
             };
             return Ok(());
         }
-        let place = place(type_name);
-        if self.channels.len() >= MAX_TYPES && !self.channels.contains_key(&place) {
+        let key = sort_key(type_name);
+        if self.type_states.len() >= MAX_TYPES && !self.type_states.contains_key(&key) {
             return Err(SenderError::TooManyTypes(MAX_TYPES));
         }
-        self.channels.entry(place).or_default().subscribe();
+        self.type_states.entry(key).or_default().subscribe();
         Ok(())
     }
 
     fn ack(&mut self, type_name: KindName, nonce: &str) -> Option<SenderAction> {
-        let (mark, is_whole) = if self.config.torii && type_name.as_str() == PROGRESS {
-            let (_, mark) = self
+        let (checkpoint, all_accepted) = if self.config.torii && type_name.as_str() == PROGRESS {
+            let (_, checkpoint) = self
                 .progress
                 .pending
                 .take_if(|(pending, _)| pending == nonce)?;
-            (mark, true)
+            (checkpoint, true)
         } else {
-            let place = place(&type_name);
-            let channel = self.channels.get_mut(&place)?;
-            let Pending { mark, .. } = channel.ack(nonce)?;
-            if place.0 == MESH {
-                self.released = false;
+            let key = sort_key(&type_name);
+            let state = self.type_states.get_mut(&key)?;
+            let PendingResponse { checkpoint, .. } = state.ack(nonce)?;
+            if key.0 == MESH_RANK {
+                self.mesh_wait_expired = false;
             }
-            (mark, channel.is_whole())
+            (checkpoint, state.all_accepted())
         };
         Some(SenderAction::Acknowledged {
             type_name,
-            mark,
-            is_whole,
+            checkpoint,
+            all_accepted,
         })
     }
 
@@ -242,23 +248,27 @@ impl Sender {
                 .take_if(|(pending, _)| pending == nonce)?;
             Vec::new()
         } else {
-            self.channels.get_mut(&place(&type_name))?.nack(nonce)?.keys
+            self.type_states
+                .get_mut(&sort_key(&type_name))?
+                .nack(nonce)?
+                .keys
         };
-        Some(SenderAction::Rejected(Rejected {
+        Some(SenderAction::Rejected(RejectedResponse {
             type_name,
             message,
             keys,
         }))
     }
 
-    /// Whether other types have to wait for Mesh: its first answer is not judged, or a new mesh cannot go out yet.
-    fn gate_closed(&self) -> bool {
-        if !self.config.mesh_first || self.config.torii || self.released {
+    /// Returns whether other types must wait for Mesh, because its first response is unacknowledged
+    /// or a new mesh cannot be sent yet.
+    fn must_wait_for_mesh(&self) -> bool {
+        if !self.config.mesh_first || self.config.torii || self.mesh_wait_expired {
             return false;
         }
-        match self.channels.first_key_value() {
-            Some(((MESH, _), mesh)) if mesh.subscribed() => {
-                !mesh.judged() || (mesh.pending.is_some() && mesh.unsent_upserts())
+        match self.type_states.first_key_value() {
+            Some(((MESH_RANK, _), mesh)) if mesh.is_subscribed() => {
+                !mesh.has_ack_or_nack() || (mesh.pending.is_some() && mesh.has_unsent_upserts())
             }
             _ => true,
         }
@@ -268,89 +278,93 @@ impl Sender {
         let Some(newest) = self.newest.clone() else {
             return;
         };
-        let places: Vec<Place> = self.channels.keys().cloned().collect();
-        for place in &places {
-            if place.0 == MESH {
-                self.send(place, Removals::Later, &newest, actions);
-            } else if !self.gate_closed() {
-                self.send(place, Removals::Now, &newest, actions);
+        let sort_keys: Vec<SortKey> = self.type_states.keys().cloned().collect();
+        for key in &sort_keys {
+            if key.0 == MESH_RANK {
+                self.send(key, Removals::Later, &newest, actions);
+            } else if !self.must_wait_for_mesh() {
+                self.send(key, Removals::Now, &newest, actions);
             }
         }
-        // What lives in a mesh goes before the mesh.
-        if let Some(mesh) = places.first().filter(|place| place.0 == MESH)
+        // Remove a mesh's resources before the mesh.
+        if let Some(mesh) = sort_keys.first().filter(|key| key.0 == MESH_RANK)
             && !self
-                .channels
+                .type_states
                 .iter()
-                .any(|((rank, _), channel)| *rank != MESH && channel.unsent_removals())
+                .any(|((rank, _), state)| *rank != MESH_RANK && state.has_unsent_removals())
         {
             self.send(mesh, Removals::Now, &newest, actions);
         }
-        self.close(&newest, actions);
+        self.send_checkpoint(&newest, actions);
     }
 
     fn send(
         &mut self,
-        place: &Place,
+        key: &SortKey,
         removals: Removals,
         newest: &Checkpoint,
         actions: &mut Vec<SenderAction>,
     ) {
-        let SenderConfig { limits, first, .. } = self.config;
+        let SenderConfig {
+            limits,
+            initial_sync: mode,
+            ..
+        } = self.config;
         let complete = self.complete.as_ref();
-        let Some(channel) = self.channels.get_mut(place) else {
+        let Some(state) = self.type_states.get_mut(key) else {
             return;
         };
-        channel.incomplete = complete.is_some_and(|complete| !complete.contains(&place.1));
-        match channel.next(limits, first, removals) {
+        state.incomplete = complete.is_some_and(|complete| !complete.contains(&key.1));
+        match state.next_response(limits, mode, removals) {
             Ok(None) => {}
-            Ok(Some(Draft {
+            Ok(Some(ResponseDraft {
                 mut entries,
                 removed,
                 full,
             })) => {
-                let mark = self.config.torii.then(|| newest.clone());
+                let checkpoint = self.config.torii.then(|| newest.clone());
                 let keys: Vec<_> = entries
                     .iter()
                     .map(|entry| entry.key.clone())
                     .chain(removed.iter().cloned())
                     .collect();
                 loop {
-                    let fitting = fitting(&entries, limits.ceiling());
-                    if fitting == entries.len() {
+                    let count = count_fitting(&entries, limits.max_response_bytes());
+                    if count == entries.len() {
                         break;
                     }
-                    let rest = entries.split_off(fitting);
-                    let part = std::mem::replace(&mut entries, rest);
+                    let rest = entries.split_off(count);
+                    let chunk = std::mem::replace(&mut entries, rest);
                     actions.push(SenderAction::Send(SenderResponse {
-                        type_name: place.1.clone(),
-                        nonce: format!("{}{MORE}", self.nonces.next_nonce()),
-                        entries: part,
+                        type_name: key.1.clone(),
+                        nonce: format!("{}{CHUNK_NONCE_SUFFIX}", self.nonces.next_nonce()),
+                        entries: chunk,
                         removed: Vec::new(),
-                        mark: mark.clone(),
+                        checkpoint: checkpoint.clone(),
                         full,
                     }));
                 }
                 let nonce = self.nonces.next_nonce();
-                channel.pending = Some(Pending {
+                state.pending = Some(PendingResponse {
                     nonce: nonce.clone(),
-                    mark: newest.clone(),
+                    checkpoint: newest.clone(),
                     keys,
                 });
-                channel.last_nonce = Some(nonce.clone());
-                self.progress.open = true;
+                state.last_nonce = Some(nonce.clone());
+                self.progress.has_new_responses = true;
                 actions.push(SenderAction::Send(SenderResponse {
-                    type_name: place.1.clone(),
+                    type_name: key.1.clone(),
                     nonce,
                     entries,
                     removed,
-                    mark,
+                    checkpoint,
                     full,
                 }));
             }
             Err(oversize) => {
-                if channel.reported.replace(oversize.bytes) != Some(oversize.bytes) {
-                    actions.push(SenderAction::TooLarge(TooLarge {
-                        type_name: place.1.clone(),
+                if state.reported_size.replace(oversize.bytes) != Some(oversize.bytes) {
+                    actions.push(SenderAction::TooLarge(ResponseTooLarge {
+                        type_name: key.1.clone(),
                         resources: oversize.resources,
                         bytes: oversize.bytes,
                         limit: limits.message,
@@ -360,49 +374,50 @@ impl Sender {
         }
     }
 
-    /// Says how far everything was sent.
+    /// Sends a checkpoint that reports how far all changes have been sent.
     ///
-    /// A Torii peer acknowledges only what a progress mark has closed, so whatever went out is followed by one, with
-    /// an unchanged mark if it must be: otherwise a type that waits for its acknowledgement would wait for ever.
-    fn close(&mut self, newest: &Checkpoint, actions: &mut Vec<SenderAction>) {
-        let owed = self.channels.values().any(TypeState::owed);
-        if !self.progress.subscribed || self.progress.pending.is_some() || owed {
+    /// A Torii peer acknowledges responses only after a checkpoint ends their transaction. Every
+    /// response must therefore be followed by a checkpoint, even an unchanged one. Otherwise a type
+    /// that waits for its ACK would wait forever.
+    fn send_checkpoint(&mut self, newest: &Checkpoint, actions: &mut Vec<SenderAction>) {
+        let response_due = self.type_states.values().any(TypeState::response_due);
+        if !self.progress.subscribed || self.progress.pending.is_some() || response_due {
             return;
         }
-        self.cover(newest);
-        let Some(mark) = self.covered.clone() else {
+        self.advance_covered(newest);
+        let Some(checkpoint) = self.covered.clone() else {
             return;
         };
-        if !self.progress.open && self.progress.last.as_ref() == Some(&mark) {
+        if !self.progress.has_new_responses && self.progress.last.as_ref() == Some(&checkpoint) {
             return;
         }
         let nonce = self.nonces.next_nonce();
-        self.progress.pending = Some((nonce.clone(), mark.clone()));
-        self.progress.last = Some(mark.clone());
-        self.progress.open = false;
+        self.progress.pending = Some((nonce.clone(), checkpoint.clone()));
+        self.progress.last = Some(checkpoint.clone());
+        self.progress.has_new_responses = false;
         actions.push(SenderAction::Send(SenderResponse {
             type_name: KindName::new(PROGRESS),
             nonce,
             entries: Vec::new(),
             removed: Vec::new(),
-            mark: Some(mark),
+            checkpoint: Some(checkpoint),
             full: false,
         }));
     }
 
-    /// Moves the covered mark: up to the newest, or to just before the oldest change that could not be sent yet.
-    fn cover(&mut self, newest: &Checkpoint) {
+    /// Advances the covered checkpoint to `newest`, or to just before the oldest unsent change.
+    fn advance_covered(&mut self, newest: &Checkpoint) {
         let oldest = self
-            .channels
+            .type_states
             .values()
-            .filter_map(TypeState::since)
-            .min_by_key(|mark| (mark.epoch, mark.revision));
+            .filter_map(TypeState::oldest_unsent)
+            .min_by_key(|checkpoint| (checkpoint.epoch, checkpoint.revision));
         let candidate = match oldest {
             None => newest.clone(),
             Some(since) => {
                 let mut before = since.clone();
                 before.revision.0 = before.revision.0.saturating_sub(1);
-                // The revision before the first of a new epoch does not exist in it.
+                // The revision before the first one of a new epoch does not exist in that epoch.
                 let epoch = self
                     .covered
                     .as_ref()

@@ -1,4 +1,5 @@
-//! Channel of one type on one stream: what the peer should have, what it was sent, and what waits. Knows no other type.
+//! The sender's state for one type on one stream: the desired entries, what was sent, and what is
+//! still pending.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -9,15 +10,15 @@ use crate::scope::SyncEntry;
 use crate::sender::{Changes, InitialSyncMode, MessageLimits};
 use crate::version::{Checkpoint, ResourceVersion};
 
-/// A key: what it should be, and what was sent last.
+/// The desired and the last sent entry of one key.
 #[derive(Debug, Default)]
-struct Slot {
+struct KeyState {
     entry: Option<Arc<SyncEntry>>,
     sent: Option<Arc<SyncEntry>>,
 }
 
-impl Slot {
-    fn upsert(&self) -> Option<&Arc<SyncEntry>> {
+impl KeyState {
+    fn unsent_entry(&self) -> Option<&Arc<SyncEntry>> {
         self.entry
             .as_ref()
             .filter(|entry| self.sent_version() != Some(entry.version))
@@ -28,30 +29,30 @@ impl Slot {
     }
 }
 
-/// A response without its acknowledgement.
+/// A response that is not acknowledged yet.
 #[derive(Debug)]
-pub(super) struct Pending {
+pub(super) struct PendingResponse {
     pub(super) nonce: String,
-    pub(super) mark: Checkpoint,
+    pub(super) checkpoint: Checkpoint,
     pub(super) keys: Vec<WireKey>,
 }
 
 /// Contents of the next response.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Draft {
+pub(super) struct ResponseDraft {
     pub(super) entries: Vec<Arc<SyncEntry>>,
     pub(super) removed: Vec<WireKey>,
     pub(super) full: bool,
 }
 
-/// A response that does not fit.
+/// A response that exceeds the size limit.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Oversize {
     pub(super) resources: usize,
     pub(super) bytes: usize,
 }
 
-/// Whether removals may be part of the next delta.
+/// Whether the next delta can include removals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Removals {
     Now,
@@ -60,263 +61,273 @@ pub(super) enum Removals {
 
 #[derive(Debug, Default)]
 pub(super) struct TypeState {
-    slots: BTreeMap<WireKey, Slot>,
-    /// Keys to look at; `true`: send even if the peer should have it already.
+    key_states: BTreeMap<WireKey, KeyState>,
+    /// Keys that may need to be sent. `true` forces a send even if the peer should already have the
+    /// entry.
     dirty: BTreeMap<WireKey, bool>,
-    /// Mark of the oldest change that is not sent.
-    since: Option<Checkpoint>,
+    /// Checkpoint of the oldest unsent change.
+    oldest_unsent: Option<Checkpoint>,
     subscribed: bool,
-    /// A subscription waits for its answer.
-    owed: bool,
-    /// Whether there may be more than this side knows: an empty set is no answer then.
+    /// Whether a subscription still needs a response.
+    response_due: bool,
+    /// Whether the local state of this type may be incomplete. If so, an empty snapshot is not
+    /// sent.
     pub(super) incomplete: bool,
     acked: bool,
     nacked: bool,
-    pub(super) pending: Option<Pending>,
+    pub(super) pending: Option<PendingResponse>,
     pub(super) last_nonce: Option<String>,
-    /// Keys that the peer has refused, until they are sent again.
+    /// Keys that the peer rejected and that were not resent yet.
     rejected: BTreeSet<WireKey>,
-    /// Size that was reported as too large.
-    pub(super) reported: Option<usize>,
+    /// The size that was last reported as too large, to avoid duplicate reports.
+    pub(super) reported_size: Option<usize>,
 }
 
 impl TypeState {
-    pub(super) fn subscribed(&self) -> bool {
+    pub(super) fn is_subscribed(&self) -> bool {
         self.subscribed
     }
 
-    /// A subscription of which no answer went out yet.
-    pub(super) fn owed(&self) -> bool {
-        self.owed
+    /// Returns whether a subscription still needs a response.
+    pub(super) fn response_due(&self) -> bool {
+        self.response_due
     }
 
-    /// Whether the peer has judged a response on this stream.
-    pub(super) fn judged(&self) -> bool {
+    /// Returns whether the peer has ACKed or NACKed any response on this stream.
+    pub(super) fn has_ack_or_nack(&self) -> bool {
         self.acked || self.nacked
     }
 
-    pub(super) fn since(&self) -> Option<&Checkpoint> {
-        self.since.as_ref()
+    pub(super) fn oldest_unsent(&self) -> Option<&Checkpoint> {
+        self.oldest_unsent.as_ref()
     }
 
-    /// A (new) subscription: whatever the peer held on this stream, it wants an answer. An unacknowledged response is
-    /// given up: the peer asked anew instead of judging it.
+    /// Handles a new or repeated subscription, which always needs a response. Any unacknowledged
+    /// response is abandoned, because the peer resubscribed instead of acknowledging it.
     pub(super) fn subscribe(&mut self) {
         self.subscribed = true;
-        self.owed = true;
+        self.response_due = true;
         self.pending = None;
     }
 
-    /// Replaces the set. `since`: the first mark of which something in it may not be sent yet.
+    /// Replaces all entries. `since` is the first checkpoint whose changes may still be unsent.
     pub(super) fn load(&mut self, entries: Vec<Arc<SyncEntry>>, since: &Checkpoint) {
         let incoming: BTreeMap<WireKey, Arc<SyncEntry>> = entries
             .into_iter()
             .map(|entry| (entry.key.clone(), entry))
             .collect();
-        let gone: Vec<WireKey> = self
-            .slots
+        let removed: Vec<WireKey> = self
+            .key_states
             .iter()
-            .filter(|(key, slot)| slot.entry.is_some() && !incoming.contains_key(key))
+            .filter(|(key, state)| state.entry.is_some() && !incoming.contains_key(key))
             .map(|(key, _)| key.clone())
             .collect();
-        let fresh = incoming
+        let changed = incoming
             .into_values()
             .filter(|entry| {
-                let slot = self.slots.get(&entry.key);
-                slot.and_then(|slot| slot.entry.as_ref())
-                    .map(|held| held.version)
+                let state = self.key_states.get(&entry.key);
+                state
+                    .and_then(|state| state.entry.as_ref())
+                    .map(|current| current.version)
                     != Some(entry.version)
             })
             .collect();
-        self.change(
+        self.apply_changes(
             Changes {
-                upserts: fresh,
-                removals: gone,
+                upserts: changed,
+                removals: removed,
             },
             since,
         );
     }
 
-    /// Applies a batch, or several.
-    pub(super) fn change(&mut self, changes: Changes, since: &Checkpoint) {
+    /// Applies the changes of one or more batches.
+    pub(super) fn apply_changes(&mut self, changes: Changes, since: &Checkpoint) {
         for entry in changes.upserts {
             let key = entry.key.clone();
-            self.slots.entry(key.clone()).or_default().entry = Some(entry);
-            self.touch(key, since);
+            self.key_states.entry(key.clone()).or_default().entry = Some(entry);
+            self.mark_dirty(key, since);
         }
         for key in changes.removals {
-            let Some(slot) = self.slots.get_mut(&key) else {
+            let Some(state) = self.key_states.get_mut(&key) else {
                 continue;
             };
-            slot.entry = None;
-            if slot.sent.is_none() {
-                self.slots.remove(&key);
+            state.entry = None;
+            if state.sent.is_none() {
+                self.key_states.remove(&key);
                 self.dirty.remove(&key);
             } else {
-                self.touch(key, since);
+                self.mark_dirty(key, since);
             }
         }
-        self.settle();
+        self.clear_oldest_if_clean();
     }
 
-    fn touch(&mut self, key: WireKey, since: &Checkpoint) {
+    fn mark_dirty(&mut self, key: WireKey, since: &Checkpoint) {
         if self.subscribed {
             self.dirty.entry(key).or_default();
-            self.since.get_or_insert_with(|| since.clone());
+            self.oldest_unsent.get_or_insert_with(|| since.clone());
         }
     }
 
-    /// Marks keys as not delivered. They were sent before, so no mark is held up by them.
-    pub(super) fn force(&mut self, keys: impl IntoIterator<Item = WireKey>) {
+    /// Marks keys to be sent again. They were sent before, so they do not hold back the checkpoint.
+    pub(super) fn force_resend(&mut self, keys: impl IntoIterator<Item = WireKey>) {
         self.dirty.extend(keys.into_iter().map(|key| (key, true)));
     }
 
-    /// Sends what was refused again.
+    /// Schedules the rejected resources to be sent again.
     pub(super) fn retry(&mut self) {
         if !self.acked && self.nacked {
-            self.owed = true;
+            self.response_due = true;
         } else {
-            self.force(self.rejected.clone());
+            self.force_resend(self.rejected.clone());
         }
     }
 
-    /// Takes the pending response if this is its nonce.
-    pub(super) fn ack(&mut self, nonce: &str) -> Option<Pending> {
+    /// Takes the pending response if `nonce` matches it.
+    pub(super) fn ack(&mut self, nonce: &str) -> Option<PendingResponse> {
         let pending = self.pending.take_if(|pending| pending.nonce == nonce)?;
         self.acked = true;
         Some(pending)
     }
 
-    /// Takes the pending response if this is its nonce, and remembers what was in it.
-    pub(super) fn nack(&mut self, nonce: &str) -> Option<Pending> {
+    /// Takes the pending response if `nonce` matches it, and records its keys as rejected.
+    pub(super) fn nack(&mut self, nonce: &str) -> Option<PendingResponse> {
         let pending = self.pending.take_if(|pending| pending.nonce == nonce)?;
         self.nacked = true;
         if !self.acked {
-            // The next response is the complete set again. The rest of this one is no reason to send that now.
+            // The next response is a full snapshot again. The unsent remainder of this one must not
+            // trigger it immediately.
             self.dirty.retain(|_, forced| !*forced);
         }
         self.rejected.extend(pending.keys.iter().cloned());
         Some(pending)
     }
 
-    /// Whether the peer has refused nothing that was not sent again since.
-    pub(super) fn is_whole(&self) -> bool {
+    /// Returns whether no rejected resources are waiting to be resent.
+    pub(super) fn all_accepted(&self) -> bool {
         self.rejected.is_empty()
     }
 
-    pub(super) fn unsent_upserts(&self) -> bool {
-        self.owed
+    pub(super) fn has_unsent_upserts(&self) -> bool {
+        self.response_due
             || self.dirty.keys().any(|key| {
-                self.slots
+                self.key_states
                     .get(key)
-                    .is_some_and(|slot| slot.upsert().is_some())
+                    .is_some_and(|state| state.unsent_entry().is_some())
             })
     }
 
-    pub(super) fn unsent_removals(&self) -> bool {
-        self.dirty
-            .keys()
-            .any(|key| self.slots.get(key).is_some_and(|slot| slot.entry.is_none()))
+    pub(super) fn has_unsent_removals(&self) -> bool {
+        self.dirty.keys().any(|key| {
+            self.key_states
+                .get(key)
+                .is_some_and(|state| state.entry.is_none())
+        })
     }
 
-    /// The next response, if one is due; counts as sent.
+    /// Builds the next response, if one is due, and records it as sent.
     ///
     /// # Errors
-    /// When it does not fit; then nothing changes.
-    pub(super) fn next(
+    /// Fails without changing any state if the response exceeds the size limit.
+    pub(super) fn next_response(
         &mut self,
         limits: MessageLimits,
-        first: InitialSyncMode,
+        mode: InitialSyncMode,
         removals: Removals,
-    ) -> Result<Option<Draft>, Oversize> {
+    ) -> Result<Option<ResponseDraft>, Oversize> {
         if !self.subscribed || self.pending.is_some() {
             return Ok(None);
         }
-        let draft = if self.owed || (!self.acked && !self.dirty.is_empty()) {
-            let full = self.full(limits, first)?;
-            if self.incomplete && full.entries.is_empty() && full.removed.is_empty() {
-                self.owed = false;
+        let draft = if self.response_due || (!self.acked && !self.dirty.is_empty()) {
+            let snapshot = self.build_snapshot(limits, mode)?;
+            if self.incomplete && snapshot.entries.is_empty() && snapshot.removed.is_empty() {
+                self.response_due = false;
                 self.dirty.clear();
-                self.settle();
+                self.clear_oldest_if_clean();
                 return Ok(None);
             }
-            Some(full)
+            Some(snapshot)
         } else {
-            self.delta(limits, removals)?
+            self.build_delta(limits, removals)?
         };
         if let Some(draft) = &draft {
-            self.sent(draft);
+            self.record_sent(draft);
         }
-        self.settle();
+        self.clear_oldest_if_clean();
         Ok(draft)
     }
 
-    /// The complete set. What this stream sent before and is gone is named too: a peer that refused the first answer
-    /// may read this one as a delta (kds §1.6).
-    fn full(&self, limits: MessageLimits, first: InitialSyncMode) -> Result<Draft, Oversize> {
+    /// Builds a full snapshot. It also lists previously sent keys that no longer exist, because a
+    /// peer that rejected the first response may treat this one as a delta (kds §1.6).
+    fn build_snapshot(
+        &self,
+        limits: MessageLimits,
+        mode: InitialSyncMode,
+    ) -> Result<ResponseDraft, Oversize> {
         let mut entries: Vec<_> = self
-            .slots
+            .key_states
             .values()
-            .filter_map(|slot| slot.entry.clone())
+            .filter_map(|state| state.entry.clone())
             .collect();
         let sizes = || entries.iter().map(|entry| entry.wire_size());
-        let ceiling = limits.ceiling();
-        if let Some(bytes) = sizes().find(|size| *size > ceiling) {
+        let max_bytes = limits.max_response_bytes();
+        if let Some(bytes) = sizes().find(|size| *size > max_bytes) {
             return Err(Oversize {
                 resources: 1,
                 bytes,
             });
         }
         let bytes: usize = sizes().sum();
-        if bytes > ceiling {
-            match first {
-                InitialSyncMode::Whole => {
+        if bytes > max_bytes {
+            match mode {
+                InitialSyncMode::SingleMessage => {
                     return Err(Oversize {
                         resources: entries.len(),
                         bytes,
                     });
                 }
-                InitialSyncMode::Parts => {}
+                InitialSyncMode::Chunked => {}
                 InitialSyncMode::Deltas => {
-                    entries.truncate(fitting(&entries, ceiling));
+                    entries.truncate(count_fitting(&entries, max_bytes));
                 }
             }
         }
         let removed = self
-            .slots
+            .key_states
             .iter()
-            .filter(|(_, slot)| slot.entry.is_none() && slot.sent.is_some())
+            .filter(|(_, state)| state.entry.is_none() && state.sent.is_some())
             .map(|(key, _)| key.clone())
             .collect();
-        Ok(Draft {
+        Ok(ResponseDraft {
             entries,
             removed,
             full: true,
         })
     }
 
-    /// Up to one chunk of what changed; keys that turn out to be as sent are dropped.
-    fn delta(
+    /// Builds a delta of at most one chunk. Clears dirty keys whose entry was already sent.
+    fn build_delta(
         &mut self,
         limits: MessageLimits,
         removals: Removals,
-    ) -> Result<Option<Draft>, Oversize> {
-        let mut draft = Draft {
+    ) -> Result<Option<ResponseDraft>, Oversize> {
+        let mut draft = ResponseDraft {
             entries: Vec::new(),
             removed: Vec::new(),
             full: false,
         };
-        let mut same = Vec::new();
+        let mut unchanged = Vec::new();
         let mut oversize = None;
         let mut bytes = 0;
         for (key, forced) in &self.dirty {
-            let slot = self.slots.get(key);
-            match slot.and_then(|slot| slot.entry.as_ref()) {
+            let state = self.key_states.get(key);
+            match state.and_then(|state| state.entry.as_ref()) {
                 Some(entry)
-                    if *forced || slot.and_then(Slot::sent_version) != Some(entry.version) =>
+                    if *forced || state.and_then(KeyState::sent_version) != Some(entry.version) =>
                 {
                     let size = entry.wire_size();
-                    if size > limits.ceiling() {
+                    if size > limits.max_response_bytes() {
                         oversize = Some(Oversize {
                             resources: 1,
                             bytes: size,
@@ -329,7 +340,7 @@ impl TypeState {
                     bytes += size;
                     draft.entries.push(Arc::clone(entry));
                 }
-                None if *forced || slot.is_some_and(|slot| slot.sent.is_some()) => {
+                None if *forced || state.is_some_and(|state| state.sent.is_some()) => {
                     if removals == Removals::Later {
                         continue;
                     }
@@ -340,10 +351,10 @@ impl TypeState {
                     bytes += size;
                     draft.removed.push(key.clone());
                 }
-                _ => same.push(key.clone()),
+                _ => unchanged.push(key.clone()),
             }
         }
-        for key in same {
+        for key in unchanged {
             self.dirty.remove(&key);
         }
         if !draft.entries.is_empty() || !draft.removed.is_empty() {
@@ -352,44 +363,46 @@ impl TypeState {
         oversize.map_or(Ok(None), Err)
     }
 
-    fn sent(&mut self, draft: &Draft) {
+    fn record_sent(&mut self, draft: &ResponseDraft) {
         if draft.full {
-            self.owed = false;
+            self.response_due = false;
             self.rejected.clear();
-            self.slots.retain(|_, slot| slot.entry.is_some());
-            // All of them, unless the set did not fit: then the rest follows.
+            self.key_states.retain(|_, state| state.entry.is_some());
+            // Everything was sent unless the snapshot was truncated. In that case the rest follows
+            // as deltas.
             self.dirty.clear();
             if let Some(last) = draft.entries.last() {
                 let rest = (Bound::Excluded(&last.key), Bound::Unbounded);
-                let rest = self.slots.range::<WireKey, _>(rest);
+                let rest = self.key_states.range::<WireKey, _>(rest);
                 self.dirty.extend(rest.map(|(key, _)| (key.clone(), true)));
             }
         }
         for entry in &draft.entries {
             self.dirty.remove(&entry.key);
             self.rejected.remove(&entry.key);
-            if let Some(slot) = self.slots.get_mut(&entry.key) {
-                slot.sent = Some(Arc::clone(entry));
+            if let Some(state) = self.key_states.get_mut(&entry.key) {
+                state.sent = Some(Arc::clone(entry));
             }
         }
         for key in &draft.removed {
             self.dirty.remove(key);
             self.rejected.remove(key);
-            self.slots.remove(key);
+            self.key_states.remove(key);
         }
-        self.reported = None;
+        self.reported_size = None;
     }
 
-    /// Nothing waits: no mark is held up.
-    fn settle(&mut self) {
+    /// Stops holding back the checkpoint if no changes are unsent.
+    fn clear_oldest_if_clean(&mut self) {
         if self.dirty.is_empty() {
-            self.since = None;
+            self.oldest_unsent = None;
         }
     }
 }
 
-/// Counts the first entries that fit into a message of this size; at least one, if there is any.
-pub(super) fn fitting(entries: &[Arc<SyncEntry>], size: usize) -> usize {
+/// Returns how many leading entries fit in `size` bytes. Returns at least 1 unless `entries` is
+/// empty.
+pub(super) fn count_fitting(entries: &[Arc<SyncEntry>], size: usize) -> usize {
     let mut bytes = 0;
     let fitting = entries.iter().take_while(|entry| {
         bytes += entry.wire_size();

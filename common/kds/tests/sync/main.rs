@@ -1,5 +1,5 @@
-//! Both ends of the protocol from outside of the crate.
+//! Integration tests for both ends of KDS.
 
-mod hostile;
 mod model;
 mod recordings;
+mod untrusted_input;

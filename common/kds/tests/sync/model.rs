@@ -1,62 +1,66 @@
-//! A store, a sending and a receiving machine, and a link that is cut and restarted at any point: both ends are equal
-//! at the end, nothing is removed that the source did not delete, and a mark never claims too much.
+//! Model-based test of a store, a sender and a receiver over a link that can disconnect at any
+//! point.
 //!
-//! Everything passes through Kuma's messages. The source answers from a lagging replica now and then, and an impostor
-//! without data takes its place: the receiver has to notice.
+//! Checks that both ends converge, that only resources deleted at the source are removed, and that
+//! a checkpoint never covers changes that were not stored.
+//!
+//! All traffic is encoded as Kuma's messages. The source is sometimes a lagging replica or a
+//! different global control plane without data, which the receiver must detect.
 
 #![expect(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
-    reason = "a test, its functions included"
+    reason = "test helpers can panic"
 )]
 
 use proptest::prelude::{Just, ProptestConfig, Strategy, any, prop, prop_oneof, proptest};
 
-mod world;
+mod fixture;
 
-use world::{KINDS, World};
+use fixture::{KINDS, Model};
 
 #[derive(Clone, Debug)]
 pub(crate) enum Op {
     Put(usize, u8),
     Delete(usize, u8),
-    /// The sender hears of the next change.
-    Feed,
-    /// The sender's feed was overrun.
-    Overrun,
+    /// Delivers the next store change to the sender.
+    NextChange,
+    /// The sender's watch stream lagged, so it reloads the full state.
+    Reload,
     ToReceiver,
-    /// `ToReceiver` with one resource in the response that cannot be read.
-    Spoil,
+    /// Like `ToReceiver`, but one resource in the response cannot be decoded.
+    Corrupt,
     Idle,
     Store,
     ToSender,
-    Release,
-    Cut,
-    /// Stored, and cut before the acknowledgement.
-    StoreAndCut,
-    /// A new stream, answered from a replica that lags by so many revisions; the peer says its mark or not.
+    MeshWaitTimeout,
+    Disconnect,
+    /// Stores the transaction and disconnects before the ACK.
+    StoreAndDisconnect,
+    /// Opens a stream to a replica that lags by this many revisions. The flag is whether the zone
+    /// announces its checkpoint.
     Open(u64, bool),
-    /// A new stream, answered by a global that has nothing.
-    Impostor,
+    /// Opens a stream to a different global control plane without data.
+    OpenToEmptyGlobal,
 }
 
 fn op() -> impl Strategy<Value = Op> {
     prop_oneof![
         6 => (0..KINDS.len(), 0..4u8).prop_map(|(kind, name)| Op::Put(kind, name)),
         3 => (0..KINDS.len(), 0..4u8).prop_map(|(kind, name)| Op::Delete(kind, name)),
-        6 => Just(Op::Feed),
-        1 => Just(Op::Overrun),
+        6 => Just(Op::NextChange),
+        1 => Just(Op::Reload),
         8 => Just(Op::ToReceiver),
-        1 => Just(Op::Spoil),
+        1 => Just(Op::Corrupt),
         4 => Just(Op::Idle),
         5 => Just(Op::Store),
         8 => Just(Op::ToSender),
-        1 => Just(Op::Release),
-        1 => Just(Op::Cut),
-        1 => Just(Op::StoreAndCut),
+        1 => Just(Op::MeshWaitTimeout),
+        1 => Just(Op::Disconnect),
+        1 => Just(Op::StoreAndDisconnect),
         2 => (0..4u64, any::<bool>()).prop_map(|(lag, announce)| Op::Open(lag, announce)),
-        1 => Just(Op::Impostor),
+        1 => Just(Op::OpenToEmptyGlobal),
     ]
 }
 
@@ -68,12 +72,12 @@ proptest! {
     })]
 
     #[test]
-    fn a_torii_zone_and_its_global_are_equal_in_the_end(ops in prop::collection::vec(op(), 0..150)) {
-        World::run(true, ops);
+    fn torii_peers_converge(ops in prop::collection::vec(op(), 0..150)) {
+        Model::run(true, ops);
     }
 
     #[test]
-    fn a_foreign_pair_is_equal_in_the_end(ops in prop::collection::vec(op(), 0..150)) {
-        World::run(false, ops);
+    fn foreign_peers_converge(ops in prop::collection::vec(op(), 0..150)) {
+        Model::run(false, ops);
     }
 }

@@ -1,11 +1,7 @@
-//! Recordings of real Kuma 2.13.9 programs: everything decodes, what we would send is what they sent, and either recorded end
-//! gets answers from our machines that it accepts.
+//! Compatibility tests against traffic recorded from Kuma 2.13.9. Every message must decode, Torii
+//! must encode the same bytes, and both state machines must respond as the recorded peer expects.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test, its functions included"
-)]
+#![expect(clippy::unwrap_used, clippy::panic, reason = "test helpers can panic")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -16,7 +12,7 @@ use prost::Message;
 
 use torii_kds::fencing::{FenceState, GlobalFence};
 use torii_kds::kuma::{self, KdsPeer};
-use torii_kds::receiver::{self, Item, Receiver};
+use torii_kds::receiver::{self, ReceivedItem, Receiver};
 use torii_kds::scope::{SyncScope, Variant};
 use torii_kds::sender::{self, FullSnapshot, Sender};
 use torii_kds::{ResourceVersion, SyncEntry, WireKey};
@@ -33,24 +29,24 @@ const FILES: [&str; 6] = [
     "all-kinds",
     "backoff",
 ];
-const DOWN: &str = "/kuma.mesh.v1alpha1.KDSSyncService/GlobalToZoneSync";
-const UP: &str = "/kuma.mesh.v1alpha1.KDSSyncService/ZoneToGlobalSync";
+const GLOBAL_TO_ZONE: &str = "/kuma.mesh.v1alpha1.KDSSyncService/GlobalToZoneSync";
+const ZONE_TO_GLOBAL: &str = "/kuma.mesh.v1alpha1.KDSSyncService/ZoneToGlobalSync";
 
-/// The folder with the recordings, if this machine has it.
+/// Returns the directory with the recordings, if it exists on this host.
 fn recordings() -> Option<PathBuf> {
     Some(torii_testing::shared()?.join("recordings/kds"))
 }
 
 #[derive(Debug)]
-struct Recorded {
+struct RecordedMessage {
     method: String,
     type_name: String,
     stream: u64,
     raw: Vec<u8>,
 }
 
-fn read(folder: &std::path::Path, file: &str) -> Vec<Recorded> {
-    let text = std::fs::read_to_string(folder.join(format!("{file}.jsonl"))).unwrap();
+fn read_recording(dir: &std::path::Path, file: &str) -> Vec<RecordedMessage> {
+    let text = std::fs::read_to_string(dir.join(format!("{file}.jsonl"))).unwrap();
     let lines = text
         .lines()
         .map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
@@ -58,7 +54,7 @@ fn read(folder: &std::path::Path, file: &str) -> Vec<Recorded> {
         .filter(|line| line["event"] == "message")
         .map(|line| {
             let text = |key: &str| line[key].as_str().unwrap().to_owned();
-            Recorded {
+            RecordedMessage {
                 method: text("method"),
                 type_name: text("type"),
                 stream: line["stream"].as_u64().unwrap(),
@@ -70,7 +66,7 @@ fn read(folder: &std::path::Path, file: &str) -> Vec<Recorded> {
         .collect()
 }
 
-fn responses(recorded: &[Recorded], method: &str) -> Vec<DeltaDiscoveryResponse> {
+fn responses(recorded: &[RecordedMessage], method: &str) -> Vec<DeltaDiscoveryResponse> {
     recorded
         .iter()
         .filter(|message| {
@@ -80,7 +76,7 @@ fn responses(recorded: &[Recorded], method: &str) -> Vec<DeltaDiscoveryResponse>
         .collect()
 }
 
-fn requests(recorded: &[Recorded], method: &str) -> Vec<DeltaDiscoveryRequest> {
+fn requests(recorded: &[RecordedMessage], method: &str) -> Vec<DeltaDiscoveryRequest> {
     recorded
         .iter()
         .filter(|message| {
@@ -90,42 +86,48 @@ fn requests(recorded: &[Recorded], method: &str) -> Vec<DeltaDiscoveryRequest> {
         .collect()
 }
 
-fn again<M: Message + Default>(raw: &[u8]) -> usize {
+fn reencoded_len<M: Message + Default>(raw: &[u8]) -> usize {
     M::decode(raw).unwrap().encoded_len()
 }
 
 #[test]
-fn every_message_decodes_without_a_loss() {
-    let Some(folder) = recordings() else { return };
+fn recorded_messages_decode_without_loss() {
+    let Some(dir) = recordings() else { return };
     let mut count = 0;
     for file in FILES {
-        for message in read(&folder, file) {
+        for message in read_recording(&dir, file) {
             let raw = message.raw.as_slice();
             let length = match message.type_name.as_str() {
                 "envoy.service.discovery.v3.DeltaDiscoveryRequest" => {
-                    again::<DeltaDiscoveryRequest>(raw)
+                    reencoded_len::<DeltaDiscoveryRequest>(raw)
                 }
                 "envoy.service.discovery.v3.DeltaDiscoveryResponse" => {
-                    again::<DeltaDiscoveryResponse>(raw)
+                    reencoded_len::<DeltaDiscoveryResponse>(raw)
                 }
                 "kuma.mesh.v1alpha1.ZoneHealthCheckRequest" => {
-                    again::<mesh::ZoneHealthCheckRequest>(raw)
+                    reencoded_len::<mesh::ZoneHealthCheckRequest>(raw)
                 }
                 "kuma.mesh.v1alpha1.ZoneHealthCheckResponse" => {
-                    again::<mesh::ZoneHealthCheckResponse>(raw)
+                    reencoded_len::<mesh::ZoneHealthCheckResponse>(raw)
                 }
-                "kuma.mesh.v1alpha1.XDSConfigRequest" => again::<mesh::XdsConfigRequest>(raw),
-                "kuma.mesh.v1alpha1.XDSConfigResponse" => again::<mesh::XdsConfigResponse>(raw),
-                "kuma.mesh.v1alpha1.StatsRequest" => again::<mesh::StatsRequest>(raw),
-                "kuma.mesh.v1alpha1.StatsResponse" => again::<mesh::StatsResponse>(raw),
-                "kuma.mesh.v1alpha1.ClustersRequest" => again::<mesh::ClustersRequest>(raw),
-                "kuma.mesh.v1alpha1.ClustersResponse" => again::<mesh::ClustersResponse>(raw),
-                other => panic!("{file}: a message of type {other}"),
+                "kuma.mesh.v1alpha1.XDSConfigRequest" => {
+                    reencoded_len::<mesh::XdsConfigRequest>(raw)
+                }
+                "kuma.mesh.v1alpha1.XDSConfigResponse" => {
+                    reencoded_len::<mesh::XdsConfigResponse>(raw)
+                }
+                "kuma.mesh.v1alpha1.StatsRequest" => reencoded_len::<mesh::StatsRequest>(raw),
+                "kuma.mesh.v1alpha1.StatsResponse" => reencoded_len::<mesh::StatsResponse>(raw),
+                "kuma.mesh.v1alpha1.ClustersRequest" => reencoded_len::<mesh::ClustersRequest>(raw),
+                "kuma.mesh.v1alpha1.ClustersResponse" => {
+                    reencoded_len::<mesh::ClustersResponse>(raw)
+                }
+                other => panic!("{file}: unexpected message type {other}"),
             };
             assert_eq!(
                 length,
                 raw.len(),
-                "{file}: {} loses a field",
+                "{file}: {} lost a field when decoded",
                 message.type_name
             );
             count += 1;
@@ -134,7 +136,8 @@ fn every_message_decodes_without_a_loss() {
     assert!(count > 1000, "{count} messages");
 }
 
-/// A resource as its owner stored it before it was sent: no origin, the writer's name.
+/// Reconstructs a resource as its source stored it: with its original name and without origin
+/// labels.
 fn source(sent: &Resource, keep: &[&str]) -> Resource {
     let mut source = sent.clone();
     sent.display_name().clone_into(&mut source.key.name);
@@ -145,24 +148,24 @@ fn source(sent: &Resource, keep: &[&str]) -> Resource {
     source
 }
 
-/// Every resource of our kinds: the same bytes and the same version come out of our own encoder.
+/// For every supported kind, Torii's encoder must produce the recorded bytes and version.
 #[test]
-fn what_kuma_sent_is_what_we_would_send() {
-    let Some(folder) = recordings() else { return };
+fn encoded_resources_match_kuma() {
+    let Some(dir) = recordings() else { return };
     let to_zone = SyncScope::ToZone {
         variant: Variant::Hashed,
         public_key: |key| Some(key.to_vec()),
     };
     let mut seen: BTreeMap<(String, &str), usize> = BTreeMap::new();
     for file in FILES {
-        let recorded = read(&folder, file);
+        let recorded = read_recording(&dir, file);
         for (method, keep) in [
             (
-                DOWN,
+                GLOBAL_TO_ZONE,
                 &[label::DISPLAY_NAME, label::MESH, label::KDS_SYNC][..],
             ),
             (
-                UP,
+                ZONE_TO_GLOBAL,
                 &[
                     label::PROXY_TYPE,
                     label::ENV,
@@ -172,9 +175,10 @@ fn what_kuma_sent_is_what_we_would_send() {
             ),
         ] {
             for response in responses(&recorded, method) {
-                // Those of a zone are made by its control plane itself, without the labels that its API computes.
-                let made = method == UP && response.type_url == "HostnameGenerator";
-                if made || registry::by_name(&response.type_url).is_none() {
+                // A Kuma zone creates these internally, without the labels that its API computes.
+                let is_generated =
+                    method == ZONE_TO_GLOBAL && response.type_url == "HostnameGenerator";
+                if is_generated || registry::by_name(&response.type_url).is_none() {
                     continue;
                 }
                 let zone: Arc<str> = response
@@ -185,12 +189,12 @@ fn what_kuma_sent_is_what_we_would_send() {
                     .as_str()
                     .into();
                 let wires = response.resources.clone();
-                for (item, wire) in kuma::incoming(response).items.into_iter().zip(wires) {
-                    let Item::Good(key, resource) = item else {
+                for (item, wire) in kuma::decode_response(response).items.into_iter().zip(wires) {
+                    let ReceivedItem::Valid(key, resource) = item else {
                         panic!("{file}: {item:?}")
                     };
                     let sent = wire.resource.unwrap().value;
-                    assert_eq!(ResourceVersion::of(&sent).to_string(), wire.version);
+                    assert_eq!(ResourceVersion::from_body(&sent).to_string(), wire.version);
                     assert_eq!(
                         mesh::KumaResource::decode(sent.as_slice())
                             .unwrap()
@@ -199,9 +203,9 @@ fn what_kuma_sent_is_what_we_would_send() {
                     );
                     assert_eq!(key.to_string(), wire.name);
                     let mut source = source(&resource, keep);
-                    if method == DOWN && resource.key.kind.as_str() == "GlobalSecret" {
+                    if method == GLOBAL_TO_ZONE && resource.key.kind.as_str() == "GlobalSecret" {
                         if !source.key.name.starts_with("zone-token-signing-key") {
-                            // Kuma has a deny-list, we have an allow-list (kds §10.2 P10).
+                            // Kuma uses a denylist, but Torii uses an allowlist (kds §10.2 P10).
                             assert_eq!(to_zone.entry(&source), None, "{}", source.key);
                             continue;
                         }
@@ -211,10 +215,14 @@ fn what_kuma_sent_is_what_we_would_send() {
                         zone: Arc::clone(&zone),
                         variant: Variant::Hashed,
                     };
-                    let scope = if method == DOWN { &to_zone } else { &to_global };
+                    let scope = if method == GLOBAL_TO_ZONE {
+                        &to_zone
+                    } else {
+                        &to_global
+                    };
                     let entry = scope
                         .entry(&source)
-                        .unwrap_or_else(|| panic!("{file}: {source:?} does not travel"));
+                        .unwrap_or_else(|| panic!("{file}: {source:?} is not synced"));
                     assert_eq!(entry, SyncEntry::new(key, sent), "{file}: {source:?}");
                     *seen
                         .entry((resource.key.kind.to_string(), method))
@@ -255,17 +263,17 @@ fn what_kuma_sent_is_what_we_would_send() {
     );
 }
 
-/// The state of the recorded global, as our sender would load it.
-fn state(recorded: &[Recorded]) -> FullSnapshot {
+/// Returns the recorded global control plane's state as a sender snapshot.
+fn recorded_snapshot(recorded: &[RecordedMessage]) -> FullSnapshot {
     let scope = SyncScope::ToZone {
         variant: Variant::Hashed,
         public_key: |key| Some(key.to_vec()),
     };
     let mut resources: BTreeMap<_, Arc<Resource>> = BTreeMap::new();
-    for response in responses(recorded, DOWN) {
+    for response in responses(recorded, GLOBAL_TO_ZONE) {
         if registry::by_name(&response.type_url).is_some() {
-            for item in kuma::incoming(response).items {
-                let Item::Good(_, resource) = item else {
+            for item in kuma::decode_response(response).items {
+                let ReceivedItem::Valid(_, resource) = item else {
                     panic!("{item:?}")
                 };
                 let source = source(&resource, &[]);
@@ -274,20 +282,20 @@ fn state(recorded: &[Recorded]) -> FullSnapshot {
         }
     }
     FullSnapshot {
-        mark: "c/1/1".parse().unwrap(),
-        types: scope.sets(resources.values()),
+        checkpoint: "c/1/1".parse().unwrap(),
+        types: scope.snapshot(resources.values()),
         complete: None,
     }
 }
 
-/// The zone's requests of one stream against our sender: each type is answered once, in full, after its subscription.
+/// Replays a zone's subscriptions against the sender. Each type must get exactly one full response.
 #[test]
-fn a_recorded_zone_gets_answers_from_our_sender_that_it_accepts() {
-    let Some(folder) = recordings() else { return };
+fn sender_responses_are_valid_for_recorded_kuma_zone() {
+    let Some(dir) = recordings() else { return };
     for file in ["first-join", "reconnect-and-changes"] {
-        let recorded = read(&folder, file);
-        let requests = requests(&recorded, DOWN);
-        let peer = KdsPeer::of(requests[0].node.as_ref().unwrap());
+        let recorded = read_recording(&dir, file);
+        let requests = requests(&recorded, GLOBAL_TO_ZONE);
+        let peer = KdsPeer::from_node(requests[0].node.as_ref().unwrap());
         assert_eq!(
             (peer.zone.as_str(), peer.version.as_str(), peer.variant()),
             ("east", "2.13.9", Variant::Hashed)
@@ -299,76 +307,86 @@ fn a_recorded_zone_gets_answers_from_our_sender_that_it_accepts() {
             mesh_first: true,
             ..sender::SenderConfig::default()
         });
-        let mut answers: BTreeMap<String, DeltaDiscoveryResponse> = BTreeMap::new();
+        let mut responses_by_type: BTreeMap<String, DeltaDiscoveryResponse> = BTreeMap::new();
         let mut nonces = BTreeSet::new();
-        let mut unjudged: Vec<String> = Vec::new();
-        let take = |actions: Vec<sender::SenderAction>,
-                    answers: &mut BTreeMap<_, _>,
-                    unjudged: &mut Vec<String>| {
+        let mut unacked: Vec<String> = Vec::new();
+        let collect_responses = |actions: Vec<sender::SenderAction>,
+                                 responses_by_type: &mut BTreeMap<_, _>,
+                                 unacked: &mut Vec<String>| {
             for action in actions {
                 if let sender::SenderAction::Send(response) = action {
                     assert!(response.full, "{response:?}");
-                    let wire = kuma::response(&response, "global");
-                    unjudged.push(wire.type_url.clone());
+                    let wire = kuma::encode_response(&response, "global");
+                    unacked.push(wire.type_url.clone());
                     assert!(
-                        answers.insert(wire.type_url.clone(), wire).is_none(),
-                        "answered twice"
+                        responses_by_type
+                            .insert(wire.type_url.clone(), wire)
+                            .is_none(),
+                        "duplicate response"
                     );
                 }
             }
         };
         let mut subscribed = BTreeSet::new();
-        take(
+        collect_responses(
             sender
-                .handle(sender::SenderEvent::Loaded(state(&recorded)))
+                .handle(sender::SenderEvent::Loaded(recorded_snapshot(&recorded)))
                 .unwrap(),
-            &mut answers,
-            &mut unjudged,
+            &mut responses_by_type,
+            &mut unacked,
         );
         for request in requests {
             if request.response_nonce.is_empty() {
                 subscribed.insert(request.type_url.clone());
-                take(
+                collect_responses(
                     sender.handle(kuma::sender_event(request)).unwrap(),
-                    &mut answers,
-                    &mut unjudged,
+                    &mut responses_by_type,
+                    &mut unacked,
                 );
             }
         }
-        // The zone acknowledges in the order of the answers, with our nonces instead of the recorded ones.
-        while !unjudged.is_empty() {
-            for type_url in std::mem::take(&mut unjudged) {
-                let nonce = answers[&type_url].nonce.clone();
-                assert!(nonces.insert(nonce.clone()), "a nonce twice");
+        // Acknowledge the responses in order, using the sender's nonces instead of the recorded
+        // ones.
+        while !unacked.is_empty() {
+            for type_url in std::mem::take(&mut unacked) {
+                let nonce = responses_by_type[&type_url].nonce.clone();
+                assert!(nonces.insert(nonce.clone()), "duplicate nonce");
                 let ack = DeltaDiscoveryRequest {
                     type_url,
                     response_nonce: nonce,
                     ..DeltaDiscoveryRequest::default()
                 };
-                take(
+                collect_responses(
                     sender.handle(kuma::sender_event(ack)).unwrap(),
-                    &mut answers,
-                    &mut unjudged,
+                    &mut responses_by_type,
+                    &mut unacked,
                 );
             }
         }
         assert_eq!(subscribed.len(), 43, "{file}");
         assert_eq!(
-            answers.keys().cloned().collect::<BTreeSet<_>>(),
+            responses_by_type.keys().cloned().collect::<BTreeSet<_>>(),
             subscribed,
             "{file}"
         );
         assert_eq!(sender.unacknowledged().count(), 0);
-        judge_as_a_zone(&answers);
+        assert_valid_for_kuma_zone(&responses_by_type);
     }
 }
 
-/// Checks what a Kuma zone insists on (kds §1.5, §4.6): else it drops the connection, or stores nothing.
-fn judge_as_a_zone(answers: &BTreeMap<String, DeltaDiscoveryResponse>) {
-    for (type_url, answer) in answers {
-        assert_eq!(answer.system_version_info, "", "Kuma gets no mark");
-        assert_eq!(answer.control_plane.as_ref().unwrap().identifier, "global");
-        for wire in &answer.resources {
+/// Asserts what a Kuma zone requires (kds §1.5, §4.6). Otherwise it drops the connection or stores
+/// nothing.
+fn assert_valid_for_kuma_zone(responses_by_type: &BTreeMap<String, DeltaDiscoveryResponse>) {
+    for (type_url, response) in responses_by_type {
+        assert_eq!(
+            response.system_version_info, "",
+            "a Kuma zone must not get a checkpoint"
+        );
+        assert_eq!(
+            response.control_plane.as_ref().unwrap().identifier,
+            "global"
+        );
+        for wire in &response.resources {
             let any = wire.resource.as_ref().unwrap();
             assert_eq!(
                 any.type_url,
@@ -377,10 +395,10 @@ fn judge_as_a_zone(answers: &BTreeMap<String, DeltaDiscoveryResponse>) {
             let body = mesh::KumaResource::decode(any.value.as_slice()).unwrap();
             let meta = body.meta.unwrap();
             assert_eq!(meta.labels["kuma.io/origin"], "global");
-            assert_eq!(meta.version, "", "Kuma sends it empty");
+            assert_eq!(meta.version, "", "Kuma leaves the version empty");
             assert_eq!(wire.name, format!("{}.{}", meta.name, meta.mesh));
             let kind = &registry::by_name(type_url).unwrap().descriptor;
-            let expected = if kind.is_carried() {
+            let expected = if kind.is_opaque() {
                 String::new()
             } else {
                 format!("type.googleapis.com/{}", kind.message)
@@ -389,42 +407,44 @@ fn judge_as_a_zone(answers: &BTreeMap<String, DeltaDiscoveryResponse>) {
         }
     }
     for needed in ["Mesh", "Secret", "GlobalSecret", "Config"] {
-        assert!(!answers[needed].resources.is_empty(), "{needed}");
+        assert!(!responses_by_type[needed].resources.is_empty(), "{needed}");
     }
 }
 
-/// The global's responses against our receiver: stored, and acknowledged with the recorded nonces.
+/// Replays a global control plane's responses against the receiver, which must store them and ACK
+/// the recorded nonces.
 #[test]
-fn a_recorded_global_is_followed_and_acknowledged() {
-    let Some(folder) = recordings() else { return };
+fn receiver_stores_and_acks_recorded_kuma_global() {
+    let Some(dir) = recordings() else { return };
     for file in ["first-join", "reconnect-and-changes", "zone-restart"] {
-        let recorded = read(&folder, file);
+        let recorded = read_recording(&dir, file);
         let stream = recorded
             .iter()
-            .find(|message| message.method == DOWN)
+            .find(|message| message.method == GLOBAL_TO_ZONE)
             .unwrap()
             .stream;
-        let recorded: Vec<Recorded> = recorded
+        let recorded: Vec<RecordedMessage> = recorded
             .into_iter()
             .filter(|message| message.stream == stream)
             .collect();
         let types = kuma::zone_types();
         let mut zone = Receiver::new(receiver::ReceiverConfig {
             types: types.clone(),
-            held: BTreeMap::new(),
-            guard: GlobalFence::new(FenceState::default()),
+            stored_keys: BTreeMap::new(),
+            fence: GlobalFence::new(FenceState::default()),
         });
         let mut acknowledged = BTreeSet::new();
         let mut stored: BTreeSet<(KindName, WireKey)> = BTreeSet::new();
-        for response in responses(&recorded, DOWN) {
-            let mut actions =
-                zone.handle(receiver::ReceiverEvent::Response(kuma::incoming(response)));
+        for response in responses(&recorded, GLOBAL_TO_ZONE) {
+            let mut actions = zone.handle(receiver::ReceiverEvent::Response(
+                kuma::decode_response(response),
+            ));
             actions.extend(zone.handle(receiver::ReceiverEvent::Idle));
             while let Some(action) = actions.pop() {
                 match action {
                     receiver::ReceiverAction::Commit(transaction) => {
                         assert_eq!(
-                            (&transaction.mark, &transaction.refused),
+                            (&transaction.checkpoint, &transaction.rejected),
                             (&None, &Vec::new()),
                             "{file}"
                         );
@@ -442,13 +462,13 @@ fn a_recorded_global_is_followed_and_acknowledged() {
                 }
             }
         }
-        let theirs: BTreeSet<(String, String)> = requests(&recorded, DOWN)
+        let recorded_acks: BTreeSet<(String, String)> = requests(&recorded, GLOBAL_TO_ZONE)
             .into_iter()
             .filter(|request| !request.response_nonce.is_empty())
             .map(|request| (request.type_url, request.response_nonce))
-            .filter(|(name, _)| types.iter().any(|known| known.as_str() == name))
+            .filter(|(name, _)| types.iter().any(|subscribed| subscribed.as_str() == name))
             .collect();
-        assert_eq!(acknowledged, theirs, "{file}");
+        assert_eq!(acknowledged, recorded_acks, "{file}");
         assert!(
             stored.contains(&(KindName::new("Mesh"), WireKey::new("", "default"))),
             "{file}"

@@ -1,6 +1,7 @@
-//! The body of a resource on KDS: `KumaResource` with the spec as `Any` (kds §1.5). Same resource, same bytes.
+//! KDS encoding of a resource: a `KumaResource` with the spec as an `Any` (kds §1.5). The encoding
+//! is deterministic.
 //!
-//! Knows no streams and no naming rules: the name on the wire is given.
+//! Streams and naming rules are handled elsewhere; the caller supplies the wire name.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,26 +17,26 @@ use crate::kind::KindEntry;
 use crate::meta::{Resource, ResourceKey, Revision, Stamp};
 use crate::registry;
 
-/// Type URL of the `Any` around a [`KumaResource`] in a response.
+/// Type URL of the `Any` that wraps a [`KumaResource`] in a response.
 pub const WRAPPER_TYPE_URL: &str = "type.googleapis.com/kuma.mesh.v1alpha1.KumaResource";
 
 const PREFIX: &str = "type.googleapis.com/";
 
-/// A resource as it came by KDS.
+/// A resource received over KDS.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Received {
-    /// Kind, mesh and the name on the wire.
+    /// Kind, mesh and wire name.
     pub key: ResourceKey,
     /// Labels as sent.
     pub labels: CompactMap,
-    /// The spec, in its one encoding.
+    /// The canonically encoded spec.
     pub spec: Bytes,
-    /// Creation at the origin; a Kuma peer does not say.
+    /// When the resource was created at its origin. Kuma peers do not send this.
     pub created: Option<Stamp>,
 }
 
 impl fmt::Debug for Received {
-    /// Without the spec: it may be a secret.
+    /// Omits the spec, which may be a secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Received")
             .field("key", &self.key)
@@ -46,38 +47,39 @@ impl fmt::Debug for Received {
     }
 }
 
-/// Why a body cannot be read. Fatal for the stream by Kuma's rules, never a rejection of one resource (kds §1.5).
+/// Error converting a KDS resource. As in Kuma, it terminates the stream instead of rejecting a
+/// single resource (kds §1.5).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AnyError {
-    /// The kind is none of this build's.
+    /// This build does not support the kind.
     #[error("kind {0} is unknown to this control plane")]
     UnknownKind(String),
-    /// The spec is another message.
+    /// The spec has an unexpected message type.
     #[error(
-        "{resource}: spec has type {found:?} instead of {wanted:?}: the peer's version does not fit"
+        "{resource}: spec has type {found:?} instead of {expected:?}: the peer's version is incompatible"
     )]
     WrongType {
         /// Key of the resource.
         resource: ResourceKey,
         /// Type URL received.
         found: String,
-        /// Type URL of the kind.
-        wanted: String,
+        /// Expected type URL for the kind.
+        expected: String,
     },
-    /// The bytes are not what the type says.
-    #[error("{resource}: spec cannot be read: {reason}")]
+    /// The bytes do not decode as the declared type.
+    #[error("{resource}: failed to decode spec: {reason}")]
     Malformed {
         /// Key of the resource.
         resource: ResourceKey,
-        /// The decoder's words, without the content.
+        /// The decoder's error message. Never includes the content.
         reason: String,
     },
 }
 
-/// The body of a resource, with the name and labels that it has on the wire. `version` is empty, as Kuma sends it.
+/// Encodes a resource for KDS with the given wire name and labels. `version` is empty, as in Kuma.
 ///
 /// # Errors
-/// When the kind is unknown.
+/// Fails if the kind is unknown.
 pub fn to_kuma_resource(
     resource: &Resource,
     wire_name: &str,
@@ -99,29 +101,30 @@ pub fn to_kuma_resource(
     })
 }
 
-/// Adds the creation order for another Torii: `<revision>@<time>` (choices §2).
+/// Stores the creation stamp in `version` as `<revision>@<time>`, for Torii peers (choices §2).
 pub fn set_created(body: &mut KumaResource, created: &Stamp) {
     if let Some(meta) = &mut body.meta {
         meta.version = format!("{}@{}", created.revision, created.time);
     }
 }
 
-/// A body as a resource of this kind. Protobuf and JSON specs are both taken, unknown fields are ignored.
+/// Decodes a KDS resource of the given kind. Accepts protobuf and JSON specs, and ignores unknown
+/// fields.
 ///
 /// # Errors
-/// When the kind is unknown, or the spec is not of it.
+/// Fails if the kind is unknown or the spec does not match it.
 pub fn from_kuma_resource(kind: &str, body: KumaResource) -> Result<Received, AnyError> {
     let kind = lookup(kind)?;
     let meta = body.meta.unwrap_or_default();
     let key = ResourceKey::new(kind.descriptor.name, &meta.mesh, &meta.name);
-    let wanted = type_url(kind);
+    let expected = type_url(kind);
     let malformed = |reason: String| AnyError::Malformed {
         resource: key.clone(),
         reason,
     };
     let any = body.spec.unwrap_or_default();
-    if kind.descriptor.is_carried() && any.type_url.is_empty() {
-        spec::check_carried(&any.value).map_err(|error| malformed(error.to_string()))?;
+    if kind.descriptor.is_opaque() && any.type_url.is_empty() {
+        spec::check_opaque(&any.value).map_err(|error| malformed(error.to_string()))?;
         return Ok(Received {
             labels: (&meta.labels).into(),
             spec: any.value.into(),
@@ -134,13 +137,13 @@ pub fn from_kuma_resource(kind: &str, body: KumaResource) -> Result<Received, An
             serde_json::from_slice(&any.value).map_err(|error| malformed(error.to_string()))?;
         proto_json::decode(kind.descriptor.message, &json, Strictness::Lenient)
             .map_err(|violations| malformed(violations.to_string()))?
-    } else if any.type_url.is_empty() || any.type_url == wanted {
+    } else if any.type_url.is_empty() || any.type_url == expected {
         any.value
     } else {
         return Err(AnyError::WrongType {
             resource: key,
             found: any.type_url,
-            wanted,
+            expected,
         });
     };
     let spec = kind
@@ -154,7 +157,8 @@ pub fn from_kuma_resource(kind: &str, body: KumaResource) -> Result<Received, An
     })
 }
 
-/// `<revision>@<time>`; anything else is no order, not an error.
+/// Parses `<revision>@<time>`. Any other value means that the creation order is unknown, which is
+/// not an error.
 fn parse_created(version: &str) -> Option<Stamp> {
     let (revision, time) = version.split_once('@')?;
     Some(Stamp {
@@ -167,9 +171,9 @@ fn lookup(kind: &str) -> Result<&'static KindEntry, AnyError> {
     registry::by_name(kind).ok_or_else(|| AnyError::UnknownKind(kind.to_owned()))
 }
 
-/// Empty for JSON (kds §1.5).
+/// Returns an empty URL for kinds whose spec is JSON (kds §1.5).
 fn type_url(kind: &KindEntry) -> String {
-    if kind.descriptor.is_carried() {
+    if kind.descriptor.is_opaque() {
         return String::new();
     }
     format!("{PREFIX}{}", kind.descriptor.message)

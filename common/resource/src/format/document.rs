@@ -1,6 +1,6 @@
-//! Text to resources: several documents, each Universal or Kubernetes.
+//! Parses text with one or more Universal or Kubernetes documents into resources.
 //!
-//! Decides only which format a document is in, and what of a text is documents.
+//! This module only splits the text into documents and detects the format of each.
 
 use std::fmt;
 use std::mem;
@@ -17,32 +17,32 @@ use crate::kind::KindEntry;
 use crate::labels;
 use crate::meta::ResourceKey;
 use crate::name::MAX_NAME;
-use crate::violation::{Violations, cut};
+use crate::violation::{Violations, truncate};
 
-/// The form of a document.
+/// The format of a document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DocumentFormat {
-    /// `type`, `mesh`, `name` and the spec's fields side by side.
+    /// `type`, `mesh`, `name` and the spec's fields at the top level.
     Universal,
     /// `apiVersion`, `kind`, `metadata`, `spec`.
     Kubernetes,
 }
 
-/// A resource as its writer gave it: nothing is defaulted, computed or validated yet.
+/// A resource as submitted, before defaults, computed labels and validation.
 #[derive(Clone)]
 pub struct ParsedResource {
     /// Kind of the resource.
     pub kind: &'static KindEntry,
-    /// Kind, mesh and name; the mesh is the default one when the document had none.
+    /// Kind, mesh and name. Uses the default mesh if the document has none.
     pub key: ResourceKey,
-    /// Labels that the document had.
+    /// Labels from the document.
     pub labels: CompactMap,
-    /// The spec, in its one encoding.
+    /// The canonically encoded spec.
     pub spec: Bytes,
 }
 
 impl fmt::Debug for ParsedResource {
-    /// Without the spec: it may be a secret.
+    /// Omits the spec, which may be a secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ParsedResource")
             .field("key", &self.key)
@@ -52,167 +52,176 @@ impl fmt::Debug for ParsedResource {
     }
 }
 
-/// A document of a text that is a resource.
+/// A document that was parsed into a resource.
 #[derive(Clone, Debug)]
 pub struct Document {
     /// Resource that the document describes.
     pub resource: ParsedResource,
-    /// The form it was in.
+    /// The format of the source document.
     pub format: DocumentFormat,
-    /// Place in the text, for messages.
-    pub place: DocumentLocation,
-    /// Warnings for its writer although it is accepted: keys that are there more than once, a kind without effect.
+    /// Location in the source, for messages.
+    pub location: DocumentLocation,
+    /// Problems that do not prevent acceptance, such as duplicate keys or a kind that has no
+    /// effect.
     pub warnings: Violations,
     lines: Option<KeyLines>,
 }
 
 impl Document {
-    /// Place of a field, or of the nearest thing around it that is there; if it was read with [`ReadOptions::lines`].
-    pub fn place_of(&self, field: &str) -> DocumentLocation {
+    /// Returns the location of a field, or of its closest existing ancestor. Requires
+    /// [`ReadOptions::lines`].
+    pub fn location_of(&self, field: &str) -> DocumentLocation {
         let line = self.lines.as_ref().map_or(0, |lines| lines.0.line(field));
-        self.place.at(line)
+        self.location.at_line(line)
     }
 }
 
-/// Meaning of a document, or of an item of a list of Kubernetes or of REST.
+/// The result of parsing one document, or one item of a Kubernetes or REST list.
 #[derive(Clone, Debug)]
 pub enum ParsedDocument {
     /// A resource.
     Resource(Document),
-    /// Resource whose fields are wrong.
-    Refused(InvalidDocument),
-    /// Nothing that a control plane keeps, and the reason.
-    PassedOver(DocumentLocation, String),
+    /// A resource with invalid fields.
+    Invalid(InvalidDocument),
+    /// A document that control planes do not store, with the reason for skipping it.
+    Skipped(DocumentLocation, String),
 }
 
-/// Purpose that a text is read for: decides what may stand in it beside resources.
+/// Controls which non-resource documents the input may contain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ParseMode {
-    /// For the very resources that it has: everything else is wrong.
+    /// Every document must be a resource.
     #[default]
     Exact,
-    /// To write what it has: objects that are for Kubernetes are passed over.
+    /// For applying resources. Skips unrelated Kubernetes objects.
     Write,
-    /// To look at it only: reports of control planes and what makes gateways on Kubernetes are passed over as well.
-    Look,
+    /// For read-only use. Also skips control plane insights and Kubernetes-only gateway objects.
+    ReadOnly,
 }
 
-/// Options of a reader.
+/// Options for parsing documents.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadOptions<'a> {
-    /// Treatment of unknown fields.
+    /// How to handle unknown fields.
     pub strictness: Strictness,
-    /// Mesh of a mesh-scoped document that names none; without it such a document is wrong.
+    /// Mesh for mesh-scoped documents that omit it. If `None`, such documents are invalid.
     pub default_mesh: Option<&'a str>,
-    /// Kubernetes namespace that is no part of a name (resources §1.4).
+    /// Kubernetes namespace that is not appended to resource names (resources §1.4).
     pub system_namespace: &'a str,
-    /// Purpose that the text is read for.
-    pub purpose: ParseMode,
-    /// Whether documents remember on which lines their fields stand: for people with an editor.
+    /// Which non-resource documents to skip.
+    pub mode: ParseMode,
+    /// Whether to record the line number of each field, for diagnostics.
     pub lines: bool,
 }
 
 impl Default for ReadOptions<'_> {
-    /// Options with which the CLI reads files: strict, mesh `default`, namespace `kuma-system`.
+    /// Returns the options that the CLI uses for files: strict, mesh `default`, namespace
+    /// `kuma-system`.
     fn default() -> Self {
         Self {
             strictness: Strictness::Strict,
             default_mesh: Some("default"),
             system_namespace: kubernetes::SYSTEM_NAMESPACE,
-            purpose: ParseMode::Exact,
+            mode: ParseMode::Exact,
             lines: false,
         }
     }
 }
 
-/// Reads everything that a text has, in its order: YAML with any number of documents, or JSON. `file` stands in messages.
+/// Parses all documents of a YAML stream or JSON text, in order. `file` is used in messages.
 ///
 /// # Errors
-/// When the text as a whole is neither.
+/// Fails if the text is neither YAML nor JSON.
 pub fn entries(
     text: &str,
     file: &str,
     options: &ReadOptions<'_>,
 ) -> Result<Vec<ParsedDocument>, FormatError> {
-    let entries = flat(yaml::parse(text, file)?).map(|(index, parsed)| {
-        let place = DocumentLocation {
+    let entries = flatten_lists(yaml::parse(text, file)?).map(|(index, parsed)| {
+        let location = DocumentLocation {
             file: file.to_owned(),
             document: index + 1,
             line: parsed.line,
             resource: String::new(),
         };
-        entry(parsed, place, options)
+        entry(parsed, location, options)
     });
     Ok(entries.collect())
 }
 
-/// The documents of a text with their numbers; instead of a list its items.
-fn flat(documents: Vec<Parsed>) -> impl Iterator<Item = (usize, Parsed)> {
+/// Pairs each document with its index, expanding lists into their items.
+fn flatten_lists(documents: Vec<Parsed>) -> impl Iterator<Item = (usize, Parsed)> {
     let documents = documents.into_iter().enumerate();
-    documents.flat_map(|(index, parsed)| items(parsed).into_iter().map(move |one| (index, one)))
+    documents.flat_map(|(index, parsed)| items(parsed).into_iter().map(move |item| (index, item)))
 }
 
-/// The resources of a text.
+/// Parses a text into resources.
 ///
 /// # Errors
-/// All documents that are wrong, with all their wrong fields; or that the text as a whole is neither YAML nor JSON.
+/// Fails if the text is neither YAML nor JSON. Otherwise, returns every invalid document with all
+/// of its violations.
 pub fn from_text(
     text: &str,
     file: &str,
     options: &ReadOptions<'_>,
 ) -> Result<Vec<Document>, FormatError> {
-    let (mut documents, mut refused) = (Vec::new(), Vec::new());
+    let (mut documents, mut invalid) = (Vec::new(), Vec::new());
     for entry in entries(text, file, options)? {
         match entry {
             ParsedDocument::Resource(document) => documents.push(document),
-            ParsedDocument::Refused(wrong) => refused.push(wrong),
-            ParsedDocument::PassedOver(..) => {}
+            ParsedDocument::Invalid(document) => invalid.push(document),
+            ParsedDocument::Skipped(..) => {}
         }
     }
-    if refused.is_empty() {
+    if invalid.is_empty() {
         Ok(documents)
     } else {
-        Err(FormatError::Invalid(refused))
+        Err(FormatError::Invalid(invalid))
     }
 }
 
-/// The items of a list as `kubectl get -o yaml` and `kumactl get -o yaml` print it; or the document, if it is none.
+/// Returns the items of a list as printed by `kubectl get -o yaml` or `kumactl get -o yaml`, or the
+/// document itself if it is not a list.
 fn items(mut parsed: Parsed) -> Vec<Parsed> {
-    let listed = match parsed.node.get("kind").and_then(DocumentNode::as_text) {
+    let is_list = match parsed.node.get("kind").and_then(DocumentNode::as_text) {
         Some(kind) => kind.ends_with("List"),
         None => parsed.node.get("type").is_none(),
     };
-    if listed
+    if is_list
         && let DocumentNode::Map(entries) = &mut parsed.node
         && let Some((_, DocumentNode::List(items))) =
             entries.iter_mut().find(|(key, _)| **key == *"items")
     {
-        let mut repeated = Some(parsed.repeated);
+        let mut repeated = Some(parsed.duplicates);
         let items = mem::take(items).into_iter();
         return items
             .map(|node| Parsed {
                 line: node.first_line().into(),
                 node,
-                repeated: repeated.take().unwrap_or_default(),
+                duplicates: repeated.take().unwrap_or_default(),
             })
             .collect();
     }
     vec![parsed]
 }
 
-fn entry(parsed: Parsed, mut place: DocumentLocation, options: &ReadOptions<'_>) -> ParsedDocument {
-    let format = form(&parsed.node);
-    if let Some(reason) = non_resource::reason(&parsed.node, format, options.purpose) {
-        place.resource = title(&parsed.node, format);
-        return ParsedDocument::PassedOver(place, reason);
+fn entry(
+    parsed: Parsed,
+    mut location: DocumentLocation,
+    options: &ReadOptions<'_>,
+) -> ParsedDocument {
+    let format = detect_format(&parsed.node);
+    if let Some(reason) = non_resource::skip_reason(&parsed.node, format, options.mode) {
+        location.resource = title(&parsed.node, format);
+        return ParsedDocument::Skipped(location, reason);
     }
-    match document(parsed, place, options) {
+    match document(parsed, location, options) {
         Ok(document) => ParsedDocument::Resource(document),
-        Err(refused) => ParsedDocument::Refused(refused),
+        Err(invalid) => ParsedDocument::Invalid(invalid),
     }
 }
 
-fn form(node: &DocumentNode) -> DocumentFormat {
+fn detect_format(node: &DocumentNode) -> DocumentFormat {
     if node.get("apiVersion").is_some() {
         DocumentFormat::Kubernetes
     } else {
@@ -220,48 +229,48 @@ fn form(node: &DocumentNode) -> DocumentFormat {
     }
 }
 
-/// The resource of one JSON text, e.g. a request's body.
+/// Parses a single JSON resource, such as a request body.
 ///
 /// # Errors
-/// When it is not JSON, not an object, or has wrong fields.
+/// Fails if the text is not a JSON object or has invalid fields.
 pub fn from_json(
     text: &[u8],
     file: &str,
     options: &ReadOptions<'_>,
 ) -> Result<Document, FormatError> {
     let parsed = yaml::parse_json(text, file)?;
-    let place = DocumentLocation {
+    let location = DocumentLocation {
         file: file.to_owned(),
         document: 1,
         ..DocumentLocation::default()
     };
-    document(parsed, place, options).map_err(|refused| FormatError::Invalid(vec![refused]))
+    document(parsed, location, options).map_err(|invalid| FormatError::Invalid(vec![invalid]))
 }
 
 fn document(
     parsed: Parsed,
-    mut place: DocumentLocation,
+    mut location: DocumentLocation,
     options: &ReadOptions<'_>,
 ) -> Result<Document, InvalidDocument> {
     let node = &parsed.node;
-    let format = form(node);
+    let format = detect_format(node);
     let read = match format {
         DocumentFormat::Universal => universal::read(node, options),
         DocumentFormat::Kubernetes => kubernetes::read(node, options),
     };
     match read {
         Ok(resource) => {
-            place.resource = resource.key.to_string();
-            let mut warnings = parsed.repeated;
-            labels::warn_of_unknown(&resource.labels, &mut warnings);
-            if resource.kind.descriptor.is_carried() {
+            location.resource = resource.key.to_string();
+            let mut warnings = parsed.duplicates;
+            labels::warn_unknown(&resource.labels, &mut warnings);
+            if resource.kind.descriptor.is_opaque() {
                 warnings.add(
                     match format {
                         DocumentFormat::Universal => "type",
                         DocumentFormat::Kubernetes => "kind",
                     },
                     format!(
-                        "{} has no effect on Torii's proxies: it is stored and passed on to Kuma zones",
+                        "{} has no effect on Torii's proxies: it is only stored and synced to Kuma zones",
                         resource.key.kind
                     ),
                 );
@@ -269,30 +278,30 @@ fn document(
             Ok(Document {
                 resource,
                 format,
-                place,
+                location,
                 warnings,
                 lines: options.lines.then_some(KeyLines(parsed.node)),
             })
         }
         Err(violations) => {
-            place.resource = title(node, format);
+            location.resource = title(node, format);
             let lines = violations
                 .iter()
                 .map(|violation| node.line(&violation.field));
             Err(InvalidDocument {
                 lines: lines.collect(),
-                place,
+                location,
                 violations,
             })
         }
     }
 }
 
-/// Kind, mesh and name as far as a wrong document has them.
+/// Returns the kind, mesh and name of an invalid document, as far as they are present.
 fn title(node: &DocumentNode, format: DocumentFormat) -> String {
     let text = |node: Option<&DocumentNode>| {
         let text = node.and_then(DocumentNode::as_text).unwrap_or_default();
-        cut(text.to_owned(), MAX_NAME)
+        truncate(text.to_owned(), MAX_NAME)
     };
     let (kind, name) = match format {
         DocumentFormat::Universal => (text(node.get("type")), text(node.get("name"))),

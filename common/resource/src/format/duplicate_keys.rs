@@ -1,4 +1,5 @@
-//! Value of a key that is there several times: the last, as Kuma's readers take it, but with a word; and what `<<` merges in.
+//! Resolves duplicate keys and YAML merge keys (`<<`). As in Kuma, the last value of a duplicate
+//! key wins, but Torii also warns.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -7,39 +8,41 @@ use super::node::{DocumentKey, DocumentNode};
 use super::path::Path;
 use crate::violation::Violations;
 
-/// The key of YAML whose value, a map or several, gives all keys that the map itself has not.
+/// The YAML merge key. Its value, a map or a list of maps, supplies the keys that the enclosing map
+/// lacks.
 const MERGE: &str = "<<";
-/// Up to so many keys are compared with each other without a set.
-const FEW: usize = 12;
+/// Maps with at most this many keys are checked for duplicates pairwise instead of with a set.
+const MAX_PAIRWISE_KEYS: usize = 12;
 
 type Entries = Vec<(DocumentKey, DocumentNode)>;
 
-/// Gives every key once, where it first stood, with its last value. Each repeated key is noted at its path.
-pub(crate) fn settle(node: &mut DocumentNode, merges: bool) -> Violations {
-    let mut reader = Reader {
+/// Deduplicates keys, keeping the position of the first occurrence and the value of the last.
+/// Returns a warning for each duplicate.
+pub(crate) fn resolve(node: &mut DocumentNode, merges: bool) -> Violations {
+    let mut resolver = Resolver {
         path: Path::default(),
-        repeated: Violations::new(),
+        duplicates: Violations::new(),
         merges,
     };
-    reader.node(node);
-    reader.repeated
+    resolver.node(node);
+    resolver.duplicates
 }
 
-struct Reader {
+struct Resolver {
     path: Path,
-    repeated: Violations,
+    duplicates: Violations,
     merges: bool,
 }
 
-impl Reader {
+impl Resolver {
     fn node(&mut self, node: &mut DocumentNode) {
         match node {
             DocumentNode::List(items) => {
                 for (index, item) in items.iter_mut().enumerate() {
                     if matches!(item, DocumentNode::List(_) | DocumentNode::Map(_)) {
-                        let here = self.path.index(index);
+                        let parent = self.path.index(index);
                         self.node(item);
-                        self.path.back(here);
+                        self.path.truncate(parent);
                     }
                 }
             }
@@ -47,14 +50,14 @@ impl Reader {
                 self.last_wins(entries);
                 for (key, value) in entries.iter_mut() {
                     if self.merges && **key == *MERGE {
-                        // What it repeats was noted where it is defined.
-                        let noted = mem::take(&mut self.repeated);
+                        // Duplicates in a merged map were already reported where it is defined.
+                        let reported = mem::take(&mut self.duplicates);
                         self.node(value);
-                        self.repeated = noted;
+                        self.duplicates = reported;
                     } else if matches!(value, DocumentNode::List(_) | DocumentNode::Map(_)) {
-                        let here = self.step(key);
+                        let parent = self.push_key(key);
                         self.node(value);
-                        self.path.back(here);
+                        self.path.truncate(parent);
                     }
                 }
                 if self.merges {
@@ -66,40 +69,42 @@ impl Reader {
     }
 
     fn last_wins(&mut self, entries: &mut Entries) {
-        if distinct(entries) {
+        if keys_are_unique(entries) {
             return;
         }
-        let mut places: BTreeMap<String, usize> = BTreeMap::new();
-        let mut kept: Entries = Vec::new();
+        let mut positions: BTreeMap<String, usize> = BTreeMap::new();
+        let mut unique: Entries = Vec::new();
         for (key, value) in mem::take(entries) {
-            let known = places.get(&*key).and_then(|place| kept.get_mut(*place));
-            match known {
-                // Several may be merged.
-                Some(_) if self.merges && *key == *MERGE => kept.push((key, value)),
+            let existing = positions
+                .get(&*key)
+                .and_then(|position| unique.get_mut(*position));
+            match existing {
+                // A map may have several merge keys.
+                Some(_) if self.merges && *key == *MERGE => unique.push((key, value)),
                 Some(first) => {
-                    self.note(&key);
+                    self.report_duplicate(&key);
                     *first = (key, value);
                 }
                 None => {
-                    places.insert(key.to_string(), kept.len());
-                    kept.push((key, value));
+                    positions.insert(key.to_string(), unique.len());
+                    unique.push((key, value));
                 }
             }
         }
-        *entries = kept;
+        *entries = unique;
     }
 
-    fn note(&mut self, key: &str) {
-        if self.repeated.is_full() {
-            return self.repeated.add("", "");
+    fn report_duplicate(&mut self, key: &str) {
+        if self.duplicates.is_full() {
+            return self.duplicates.add("", "");
         }
-        let here = self.step(key);
-        let reason = format!("{key:?} is there more than once: the last one counts");
-        self.repeated.add(self.path.as_str(), reason);
-        self.path.back(here);
+        let parent = self.push_key(key);
+        let reason = format!("duplicate key {key:?}: the last value is used");
+        self.duplicates.add(self.path.as_str(), reason);
+        self.path.truncate(parent);
     }
 
-    fn step(&mut self, key: &str) -> usize {
+    fn push_key(&mut self, key: &str) -> usize {
         let plain = key.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_');
         if plain || self.path.as_str().is_empty() {
             self.path.field(key)
@@ -109,8 +114,8 @@ impl Reader {
     }
 }
 
-fn distinct(entries: &[(DocumentKey, DocumentNode)]) -> bool {
-    if entries.len() <= FEW {
+fn keys_are_unique(entries: &[(DocumentKey, DocumentNode)]) -> bool {
+    if entries.len() <= MAX_PAIRWISE_KEYS {
         let mut rest = entries;
         while let Some(((key, _), more)) = rest.split_first() {
             if more.iter().any(|(other, _)| other == key) {
@@ -124,31 +129,32 @@ fn distinct(entries: &[(DocumentKey, DocumentNode)]) -> bool {
     entries.iter().all(|(key, _)| seen.insert(&**key))
 }
 
-/// Puts the keys that `<<` brings behind the map's own. What cannot be merged stays a key like any other.
+/// Appends the keys merged by `<<` after the map's own keys. A `<<` whose value cannot be merged
+/// stays an ordinary key.
 fn merge(entries: &mut Entries) {
     let merges = |(key, value): &(DocumentKey, DocumentNode)| {
         let map = |node: &DocumentNode| matches!(node, DocumentNode::Map(_));
         **key == *MERGE
             && match value {
                 DocumentNode::List(items) => items.iter().all(map),
-                one => map(one),
+                node => map(node),
             }
     };
     if !entries.iter().any(merges) {
         return;
     }
-    let (merged, own): (Entries, Entries) = mem::take(entries).into_iter().partition(merges);
-    *entries = own;
-    let mut known: BTreeSet<String> = entries.iter().map(|(key, _)| key.to_string()).collect();
+    let (merged, explicit): (Entries, Entries) = mem::take(entries).into_iter().partition(merges);
+    *entries = explicit;
+    let mut seen: BTreeSet<String> = entries.iter().map(|(key, _)| key.to_string()).collect();
     let maps = merged.into_iter().flat_map(|(_, value)| match value {
         DocumentNode::List(items) => items,
-        one => vec![one],
+        node => vec![node],
     });
     for map in maps {
         if let DocumentNode::Map(more) = map {
             entries.extend(
                 more.into_iter()
-                    .filter(|(key, _)| known.insert(key.to_string())),
+                    .filter(|(key, _)| seen.insert(key.to_string())),
             );
         }
     }
@@ -172,12 +178,15 @@ mod tests {
     }
 
     #[test]
-    fn the_last_value_counts_and_every_repetition_is_noted_at_its_path() {
+    fn last_value_wins_and_duplicates_are_reported_with_path() {
         let tags = map(&[("kuma.io/zone", text("1")), ("kuma.io/zone", text("2"))]);
         let list = DocumentNode::List(vec![text("x"), map(&[("tags", tags)])]);
         let mut node = map(&[("a", text("1")), ("b", list), ("a", text("2"))]);
-        let repeated = settle(&mut node, false);
-        let fields: Vec<_> = repeated.iter().map(|one| one.field.as_str()).collect();
+        let duplicates = resolve(&mut node, false);
+        let fields: Vec<_> = duplicates
+            .iter()
+            .map(|violation| violation.field.as_str())
+            .collect();
         assert_eq!(fields, ["a", "b[1].tags[\"kuma.io/zone\"]"]);
         let tags = map(&[("kuma.io/zone", text("2"))]);
         let list = DocumentNode::List(vec![text("x"), map(&[("tags", tags)])]);
@@ -185,14 +194,14 @@ mod tests {
     }
 
     #[test]
-    fn what_a_lost_value_repeats_is_not_noted() {
-        let lost = map(&[("x", text("1")), ("x", text("2"))]);
-        let mut node = map(&[("a", lost), ("a", DocumentNode::Null)]);
-        assert_eq!(settle(&mut node, false).iter().count(), 1);
+    fn duplicates_in_overridden_value_are_not_reported() {
+        let overridden = map(&[("x", text("1")), ("x", text("2"))]);
+        let mut node = map(&[("a", overridden), ("a", DocumentNode::Null)]);
+        assert_eq!(resolve(&mut node, false).iter().count(), 1);
     }
 
     #[test]
-    fn a_map_of_many_keys_is_held_against_the_same_rule() {
+    fn duplicates_are_detected_in_large_maps() {
         let mut names: Vec<String> = (0..100).map(|number| format!("k{number}")).collect();
         names.push("k7".to_owned());
         let entries: Vec<_> = names
@@ -200,12 +209,12 @@ mod tests {
             .map(|name| (name.as_str(), text("v")))
             .collect();
         let mut node = map(&entries);
-        assert_eq!(settle(&mut node, false).iter().count(), 1);
+        assert_eq!(resolve(&mut node, false).iter().count(), 1);
         assert!(matches!(node, DocumentNode::Map(entries) if entries.len() == 100));
     }
 
     #[test]
-    fn merged_keys_stand_behind_the_maps_own_and_the_first_to_bring_one_wins() {
+    fn merged_keys_follow_explicit_keys_and_first_source_wins() {
         let base = map(&[("a", text("base")), ("b", text("base"))]);
         let more = map(&[("<<", base), ("b", text("more"))]);
         let other = map(&[("c", text("other")), ("b", text("other"))]);
@@ -213,8 +222,8 @@ mod tests {
             ("<<", DocumentNode::List(vec![more, other])),
             ("a", text("own")),
         ]);
-        let repeated = settle(&mut node, true);
-        assert!(repeated.is_empty(), "{repeated}");
+        let duplicates = resolve(&mut node, true);
+        assert!(duplicates.is_empty(), "{duplicates}");
         let merged = [
             ("a", text("own")),
             ("b", text("more")),
@@ -224,10 +233,10 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_map_is_not_merged() {
+    fn non_map_value_is_not_merged() {
         let mut node = map(&[("<<", text("a")), ("b", DocumentNode::Null)]);
         let before = node.clone();
-        settle(&mut node, true);
+        resolve(&mut node, true);
         assert_eq!(node, before);
     }
 }

@@ -1,6 +1,7 @@
-//! Envoy's messages as people write them in a ProxyTemplate: YAML or JSON, with Go's durations, as Kuma reads them.
+//! Parses the Envoy messages embedded in a ProxyTemplate. Like Kuma, accepts YAML or JSON with Go
+//! duration strings.
 //!
-//! Reads only; what is done with a message is the generator's business.
+//! The renderer applies the parsed messages.
 
 use prost_reflect::{Kind, MessageDescriptor};
 use serde_json::{Map, Value};
@@ -11,7 +12,7 @@ use crate::format::node::{DocumentKey, DocumentNode};
 use crate::format::proto_json::duration;
 use crate::format::yaml;
 
-/// Types of resources that a template may add.
+/// Resource types that a template may add.
 const RESOURCES: [&str; 6] = [
     "envoy.config.cluster.v3.Cluster",
     "envoy.config.endpoint.v3.ClusterLoadAssignment",
@@ -22,32 +23,33 @@ const RESOURCES: [&str; 6] = [
 ];
 const TYPE: &str = "@type";
 
-/// The encoded message of this full name that a text describes. The same text always gives the same bytes.
+/// Parses `text` as the message with the given full name and encodes it deterministically.
 ///
 /// # Errors
-/// The reason, for the user: no document, an unknown field or type, a value of another type.
+/// Returns a user-facing reason if the text is not a document, or has an unknown field, unknown
+/// type or mistyped value.
 pub fn message(name: &str, text: &str) -> Result<Vec<u8>, String> {
     let node = document(text)?;
-    let json = typed(Some(&find(name)?), &node);
+    let json = to_proto_json(Some(&find(name)?), &node);
     descriptor::from_json(name, &json).map_err(|error| error.to_string())
 }
 
-/// The changes of messages of this full name that a text describes.
+/// Parses `text` as a patch for the message with the given full name.
 ///
 /// # Errors
-/// As [`message`].
+/// Same as [`message`].
 pub fn patch(name: &str, text: &str) -> Result<Patch, String> {
-    let json = typed(Some(&find(name)?), &document(text)?);
+    let json = to_proto_json(Some(&find(name)?), &document(text)?);
     Patch::from_json(name, json).map_err(|error| error.to_string())
 }
 
-/// The changes of a filter's configuration that a text describes: its `typedConfig`. `name` is the full name of the
-/// filter's message.
+/// Parses the `typedConfig` of a filter as a patch for the filter's configuration. `name` is the
+/// full name of the filter message.
 ///
 /// # Errors
-/// As [`message`], and when there is no `typedConfig`.
+/// Same as [`message`]. Also fails if `typedConfig` is missing.
 pub fn config_patch(name: &str, text: &str) -> Result<Patch, String> {
-    let mut json = typed(Some(&find(name)?), &document(text)?);
+    let mut json = to_proto_json(Some(&find(name)?), &document(text)?);
     descriptor::from_json(name, &json).map_err(|error| error.to_string())?;
     let config = json.as_object_mut().and_then(|filter| {
         let config = filter.remove("typedConfig");
@@ -56,15 +58,18 @@ pub fn config_patch(name: &str, text: &str) -> Result<Patch, String> {
     let Some(Value::Object(mut config)) = config else {
         return Err("typedConfig is missing".to_owned());
     };
-    let of = config.remove(TYPE);
-    let of = of.as_ref().and_then(Value::as_str).unwrap_or_default();
-    Patch::from_json(of, Value::Object(config)).map_err(|error| error.to_string())
+    let type_url = config.remove(TYPE);
+    let type_url = type_url
+        .as_ref()
+        .and_then(Value::as_str)
+        .unwrap_or_default();
+    Patch::from_json(type_url, Value::Object(config)).map_err(|error| error.to_string())
 }
 
-/// The full name and the encoding of the resource that a text with an `@type` describes.
+/// Parses an xDS resource that declares its `@type`, and returns its full name and encoding.
 ///
 /// # Errors
-/// As [`message`], and when the type is not one of a resource.
+/// Same as [`message`]. Also fails if the type is not a supported resource type.
 pub fn resource(text: &str) -> Result<(String, Vec<u8>), String> {
     let node = document(text)?;
     let url = node
@@ -80,7 +85,7 @@ pub fn resource(text: &str) -> Result<(String, Vec<u8>), String> {
                 .join(", ")
         ));
     }
-    let mut json = typed(Some(&find(name)?), &node);
+    let mut json = to_proto_json(Some(&find(name)?), &node);
     if let Value::Object(fields) = &mut json {
         fields.remove(TYPE);
     }
@@ -88,21 +93,21 @@ pub fn resource(text: &str) -> Result<(String, Vec<u8>), String> {
     Ok((name.to_owned(), bytes))
 }
 
-/// A text as JSON, whatever message it is: durations stay as they are written.
+/// Converts `text` to JSON without a message descriptor. Durations are left unchanged.
 ///
 /// # Errors
-/// When it is no document.
+/// Fails if the text is not a document.
 pub(crate) fn json(text: &str) -> Result<Value, String> {
-    document(text).map(|node| typed(None, &node))
+    document(text).map(|node| to_proto_json(None, &node))
 }
 
-/// The one document of a text, which must be an object.
+/// Parses `text`, which must be a single document containing an object.
 pub(crate) fn document(text: &str) -> Result<DocumentNode, String> {
     let mut documents = yaml::parse(text, "value").map_err(|error| error.to_string())?;
     match (documents.pop(), documents.is_empty()) {
-        // The text is a field of a resource: nobody would be told.
-        (Some(document), true) if !document.repeated.is_empty() => {
-            Err(format!("has a key twice: {}", document.repeated))
+        // The text is nested in a resource field, so a warning would not reach the user.
+        (Some(document), true) if !document.duplicates.is_empty() => {
+            Err(format!("has a duplicate key: {}", document.duplicates))
         }
         (Some(document), true) if matches!(document.node, DocumentNode::Map(_)) => {
             Ok(document.node)
@@ -111,7 +116,7 @@ pub(crate) fn document(text: &str) -> Result<DocumentNode, String> {
             "must be an object, not {}",
             document.node.describe()
         )),
-        (Some(_), false) => Err("must be one document".to_owned()),
+        (Some(_), false) => Err("must be a single document".to_owned()),
         (None, _) => Err("is empty".to_owned()),
     }
 }
@@ -119,16 +124,16 @@ pub(crate) fn document(text: &str) -> Result<DocumentNode, String> {
 fn find(name: &str) -> Result<MessageDescriptor, String> {
     descriptor::envoy()
         .get_message_by_name(name)
-        .ok_or_else(|| format!("{name} is no message of Envoy's API"))
+        .ok_or_else(|| format!("{name} is not an Envoy API message"))
 }
 
 fn full_name(url: &str) -> &str {
     url.rsplit_once('/').map_or(url, |(_, name)| name)
 }
 
-/// JSON as protobuf's stock reader takes it: durations in seconds, and text where text is meant. `None` stands for what
-/// has no type here; the reader finds what is wrong.
-fn typed(descriptor: Option<&MessageDescriptor>, node: &DocumentNode) -> Value {
+/// Converts a node to canonical protobuf JSON: durations in seconds, and strings for string fields.
+/// `descriptor` is `None` if the type is unknown; the protobuf decoder reports any errors later.
+fn to_proto_json(descriptor: Option<&MessageDescriptor>, node: &DocumentNode) -> Value {
     match node {
         DocumentNode::Null => Value::Null,
         DocumentNode::Bool(value, _) => Value::Bool(*value),
@@ -139,9 +144,12 @@ fn typed(descriptor: Option<&MessageDescriptor>, node: &DocumentNode) -> Value {
                 |value| Value::String(duration::print(value.seconds, value.nanos)),
             ),
         DocumentNode::String(text) => Value::String(text.clone()),
-        DocumentNode::List(items) => {
-            Value::Array(items.iter().map(|item| typed(descriptor, item)).collect())
-        }
+        DocumentNode::List(items) => Value::Array(
+            items
+                .iter()
+                .map(|item| to_proto_json(descriptor, item))
+                .collect(),
+        ),
         DocumentNode::Map(entries) => Value::Object(object(descriptor, node, entries)),
     }
 }
@@ -151,12 +159,13 @@ fn object(
     node: &DocumentNode,
     entries: &[(DocumentKey, DocumentNode)],
 ) -> Map<String, Value> {
-    // An Any is what its type says.
+    // An `Any` is described by its `@type`.
     let inner = node
         .get(TYPE)
         .and_then(DocumentNode::as_text)
         .and_then(|url| find(full_name(url)).ok());
-    // Open objects have fields of any name, which are not those of their messages.
+    // The keys of a `Struct` are arbitrary and must not be looked up as fields of the `Struct`
+    // message.
     let descriptor = inner
         .as_ref()
         .or(descriptor)
@@ -171,33 +180,34 @@ fn object(
                         .or_else(|| descriptor.get_field_by_name(key))
                 })
                 .map(|field| field.kind());
-            (key.to_string(), of_field(kind, value))
+            (key.to_string(), field_to_json(kind, value))
         })
         .collect()
 }
 
-fn of_field(kind: Option<Kind>, node: &DocumentNode) -> Value {
+fn field_to_json(kind: Option<Kind>, node: &DocumentNode) -> Value {
     match (kind, node) {
         (Some(Kind::Message(entry)), DocumentNode::Map(entries)) if entry.is_map_entry() => {
             let kind = entry.map_entry_value_field().kind();
             Value::Object(
                 entries
                     .iter()
-                    .map(|(key, value)| (key.to_string(), of_field(Some(kind.clone()), value)))
+                    .map(|(key, value)| (key.to_string(), field_to_json(Some(kind.clone()), value)))
                     .collect(),
             )
         }
-        (Some(Kind::Message(descriptor)), _) => typed(Some(&descriptor), node),
+        (Some(Kind::Message(descriptor)), _) => to_proto_json(Some(&descriptor), node),
         (Some(Kind::String), DocumentNode::List(items)) => Value::Array(
             items
                 .iter()
-                .map(|item| of_field(Some(Kind::String), item))
+                .map(|item| field_to_json(Some(Kind::String), item))
                 .collect(),
         ),
-        (Some(Kind::String), _) => node
-            .as_text()
-            .map_or_else(|| typed(None, node), |text| Value::String(text.to_owned())),
-        _ => typed(None, node),
+        (Some(Kind::String), _) => node.as_text().map_or_else(
+            || to_proto_json(None, node),
+            |text| Value::String(text.to_owned()),
+        ),
+        _ => to_proto_json(None, node),
     }
 }
 

@@ -1,25 +1,25 @@
-//! Faults of a text before it is a resource.
+//! Errors from parsing text into resources.
 
 use std::fmt;
 
 use crate::violation::{MAX_LISTED, Violations};
 
-/// Place of a document.
+/// Location of a document.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DocumentLocation {
-    /// File name, or what stands for it (`request body`).
+    /// File name, or a description of the source such as `request body`.
     pub file: String,
-    /// Number of the document in the file, from 1; 0 when the file as a whole is meant.
+    /// 1-based index of the document in the file, or 0 for the whole file.
     pub document: usize,
-    /// Line of the document's first key, from 1; 0 when unknown.
+    /// 1-based line of the document's first key, or 0 if unknown.
     pub line: u64,
-    /// Kind, mesh and name, as far as they could be read.
+    /// Kind, mesh and name, as far as they could be parsed.
     pub resource: String,
 }
 
 impl DocumentLocation {
-    /// The same, but on this line, if it is known.
-    pub(crate) fn at(&self, line: u32) -> Self {
+    /// Returns a copy that points to `line`, unless `line` is 0 (unknown).
+    pub(crate) fn at_line(&self, line: u32) -> Self {
         Self {
             line: if line > 0 { line.into() } else { self.line },
             ..self.clone()
@@ -44,69 +44,70 @@ impl fmt::Display for DocumentLocation {
     }
 }
 
-/// A document whose fields are wrong.
+/// A document with invalid fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InvalidDocument {
     /// File, document and resource.
-    pub place: DocumentLocation,
-    /// Every wrong field.
+    pub location: DocumentLocation,
+    /// One violation per invalid field.
     pub violations: Violations,
-    /// The line of each of them, from 1; 0 when unknown.
+    /// 1-based line of each violation, or 0 if unknown.
     pub(crate) lines: Vec<u32>,
 }
 
 impl fmt::Display for InvalidDocument {
-    /// A line for each wrong field, with its own place.
+    /// Writes one line per violation, each with its own location.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, violation) in self.violations.iter().enumerate() {
             let line = self.lines.get(index).copied().unwrap_or_default();
             let separator = if index == 0 { "" } else { "\n" };
-            write!(f, "{separator}{}: {violation}", self.place.at(line))?;
+            write!(f, "{separator}{}: {violation}", self.location.at_line(line))?;
         }
         Ok(())
     }
 }
 
-/// A text that cannot be read as resources.
+/// Error parsing text into resources.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FormatError {
-    /// Not YAML or not JSON.
-    #[error("{place}: {message}")]
+    /// The text is not valid YAML or JSON.
+    #[error("{location}: {message}")]
     Syntax {
-        /// File; the line is `line`.
-        place: Box<DocumentLocation>,
-        /// Line of the mistake, from 1; 0 when unknown.
+        /// The file. The position is in `line` and `column`.
+        location: Box<DocumentLocation>,
+        /// 1-based line of the error, or 0 if unknown.
         line: u64,
-        /// Column of the mistake, from 1; 0 when unknown.
+        /// 1-based column of the error, or 0 if unknown.
         column: u64,
-        /// The parser's words, with line, column and a snippet where it has one and the text no secrets.
+        /// The parser's message, with line and column. Includes a source snippet if available,
+        /// unless the text may contain secrets.
         message: String,
     },
-    /// Every document whose fields are wrong, one at least.
-    #[error("{}", listed(.0))]
+    /// All documents with invalid fields. Never empty.
+    #[error("{}", format_documents(.0))]
     Invalid(Vec<InvalidDocument>),
 }
 
-/// A line for each wrong field; of documents beyond [`MAX_LISTED`] only the number.
-fn listed(refused: &[InvalidDocument]) -> String {
-    let mut lines: Vec<String> = refused
+/// Formats one line per violation. Documents beyond [`MAX_LISTED`] are only counted.
+fn format_documents(invalid: &[InvalidDocument]) -> String {
+    let mut lines: Vec<String> = invalid
         .iter()
         .take(MAX_LISTED)
         .map(ToString::to_string)
         .collect();
-    let more = refused.len().saturating_sub(MAX_LISTED);
+    let more = invalid.len().saturating_sub(MAX_LISTED);
     if more > 0 {
-        lines.push(format!("and {more} more documents: correct these first"));
+        lines.push(format!("and {more} more documents: fix these first"));
     }
     lines.join("\n")
 }
 
 impl FormatError {
-    /// The wrong fields of the first wrong document, when the text could be parsed.
+    /// Returns the violations of the first invalid document, or `None` for a syntax error.
     pub fn violations(&self) -> Option<&Violations> {
         match self {
             Self::Syntax { .. } => None,
-            Self::Invalid(refused) => refused.first().map(|refused| &refused.violations),
+            Self::Invalid(invalid) => invalid.first().map(|invalid| &invalid.violations),
         }
     }
 }

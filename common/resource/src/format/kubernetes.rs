@@ -1,7 +1,9 @@
-//! Kubernetes objects (resources §1.4): `mesh` beside `spec`, Secrets and Config as core objects.
+//! The Kubernetes format (resources §1.4). `mesh` is a sibling of `spec`, and Secrets and Config
+//! are core API objects.
 //!
-//! Names: a namespaced object's name is `<name>.<namespace>`, except in the system namespace, which Kuma takes off
-//! before a name travels (resources §5.2); Secrets and Config have no namespace part.
+//! The resource name of a namespaced object is `<name>.<namespace>`. The system namespace is
+//! omitted, because Kuma strips it before syncing a name (resources §5.2). Secret and Config names
+//! never include a namespace.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -18,24 +20,25 @@ use crate::meta::{Resource, ResourceKey, Stamp, label};
 use crate::registry;
 use crate::violation::Violations;
 
-/// Namespace of a control plane unless it is told another.
+/// Default namespace of the control plane.
 pub const SYSTEM_NAMESPACE: &str = "kuma-system";
-/// API group and version of every kind of ours.
+/// API group and version of all Kuma kinds.
 const API_VERSION: &str = "kuma.io/v1alpha1";
-/// Types of the core Secrets that are resources.
+/// Types of the core Secrets that represent resources.
 const SECRET_TYPE: &str = "system.kuma.io/secret";
 const GLOBAL_SECRET_TYPE: &str = "system.kuma.io/global-secret";
-/// Labels that are annotations on Kubernetes: their values may be longer than a label's (kubernetes §4.3).
+/// Labels that are stored as annotations on Kubernetes, because their values may exceed the label
+/// length limit (kubernetes §4.3).
 const ANNOTATIONS: [&str; 3] = [
     label::DISPLAY_NAME,
     "k8s.kuma.io/service-account",
     "kuma.io/workload",
 ];
 
-/// A resource as a Kubernetes object.
+/// Converts a resource to a Kubernetes object.
 ///
 /// # Errors
-/// When the stored spec is not the kind's message, or the kind is unknown.
+/// Fails if the kind is unknown or the stored spec does not decode.
 pub fn to_object(resource: &Resource, system_namespace: &str) -> Result<Value, Violations> {
     let name = resource.key.kind.as_str();
     let mut violations = Violations::new();
@@ -46,7 +49,7 @@ pub fn to_object(resource: &Resource, system_namespace: &str) -> Result<Value, V
         return core_object(resource, kind, system_namespace);
     }
     let spec = spec::fields(kind, &resource.spec)?;
-    let mut object = head(API_VERSION, name);
+    let mut object = type_meta(API_VERSION, name);
     let (name, namespace) = match resource.key.name.rsplit_once('.') {
         _ if !kind.descriptor.namespaced => (resource.key.name.as_str(), None),
         Some((name, namespace)) if !name.is_empty() && !namespace.is_empty() => {
@@ -54,54 +57,54 @@ pub fn to_object(resource: &Resource, system_namespace: &str) -> Result<Value, V
         }
         _ => (resource.key.name.as_str(), Some(system_namespace)),
     };
-    let carried = kind.descriptor.is_carried();
-    let object_meta = if carried && kind.descriptor.scope == Scope::Mesh {
+    let opaque = kind.descriptor.is_opaque();
+    let object_meta = if opaque && kind.descriptor.scope == Scope::Mesh {
         object_metadata(&with_mesh_label(resource), name, namespace)
     } else {
         object_metadata(resource, name, namespace)
     };
     object.insert("metadata".to_owned(), object_meta);
-    if !carried && kind.descriptor.scope == Scope::Mesh {
+    if !opaque && kind.descriptor.scope == Scope::Mesh {
         object.insert("mesh".to_owned(), Value::from(resource.key.mesh.as_str()));
     }
     object.insert("spec".to_owned(), Value::Object(spec));
     Ok(Value::Object(object))
 }
 
-/// Secret, GlobalSecret and Config.
+/// Converts a Secret, GlobalSecret or Config.
 fn core_object(
     resource: &Resource,
     kind: &KindEntry,
     system_namespace: &str,
 ) -> Result<Value, Violations> {
     let name = kind.descriptor.name;
-    let labelled;
-    let shown = if name == Secret::DESCRIPTOR.name {
-        labelled = with_mesh_label(resource);
-        &labelled
+    let labeled;
+    let source = if name == Secret::DESCRIPTOR.name {
+        labeled = with_mesh_label(resource);
+        &labeled
     } else {
         resource
     };
-    let object_meta = object_metadata(shown, &resource.key.name, Some(system_namespace));
-    let broken = |error: prost::DecodeError| {
+    let object_meta = object_metadata(source, &resource.key.name, Some(system_namespace));
+    let decode_error = |error: prost::DecodeError| {
         let mut violations = Violations::new();
-        violations.add("", format!("not a {}: {error}", kind.descriptor.message));
+        violations.add("", format!("invalid {}: {error}", kind.descriptor.message));
         violations
     };
     let mut object = if name == Config::DESCRIPTOR.name {
-        head("v1", "ConfigMap")
+        type_meta("v1", "ConfigMap")
     } else {
-        head("v1", "Secret")
+        type_meta("v1", "Secret")
     };
     object.insert("metadata".to_owned(), object_meta);
     if name == Config::DESCRIPTOR.name {
-        let spec = system::Config::decode(resource.spec.clone()).map_err(broken)?;
+        let spec = system::Config::decode(resource.spec.clone()).map_err(decode_error)?;
         object.insert(
             "data".to_owned(),
             metadata::object([("config".to_owned(), spec.config)]),
         );
     } else {
-        let spec = system::Secret::decode(resource.spec.clone()).map_err(broken)?;
+        let spec = system::Secret::decode(resource.spec.clone()).map_err(decode_error)?;
         let secret_type = if name == Secret::DESCRIPTOR.name {
             SECRET_TYPE
         } else {
@@ -116,14 +119,14 @@ fn core_object(
     Ok(Value::Object(object))
 }
 
-/// Secrets and carried kinds name their mesh in a label, all others in a field.
+/// Secrets and opaque kinds store their mesh in a label. All other kinds use a field.
 fn with_mesh_label(resource: &Resource) -> Resource {
-    let mut labelled = resource.clone();
-    labelled.labels.insert(label::MESH, &resource.key.mesh);
-    labelled
+    let mut labeled = resource.clone();
+    labeled.labels.insert(label::MESH, &resource.key.mesh);
+    labeled
 }
 
-fn head(api_version: &str, kind: &str) -> Map<String, Value> {
+fn type_meta(api_version: &str, kind: &str) -> Map<String, Value> {
     let mut object = Map::new();
     object.insert("kind".to_owned(), Value::from(kind));
     object.insert("apiVersion".to_owned(), Value::from(api_version));
@@ -156,7 +159,7 @@ fn object_metadata(resource: &Resource, name: &str, namespace: Option<&str>) -> 
     Value::Object(map)
 }
 
-/// Reads one Kubernetes object.
+/// Parses one Kubernetes object.
 pub(crate) fn read(
     node: &DocumentNode,
     options: &ReadOptions<'_>,
@@ -170,7 +173,7 @@ pub(crate) fn read(
         (API_VERSION, "Secret" | "GlobalSecret" | "Config") => {
             violations.add(
                 "kind",
-                "on Kubernetes this is a v1 Secret or ConfigMap (resources of the core API)",
+                "on Kubernetes, this kind is a core v1 Secret or ConfigMap",
             );
             None
         }
@@ -178,7 +181,9 @@ pub(crate) fn read(
         (other, name) => {
             violations.add(
                 "apiVersion",
-                format!("{other} {name} is not a resource of this control plane; {API_VERSION} is"),
+                format!(
+                    "{other} {name} is not a resource of this control plane; expected {API_VERSION}"
+                ),
             );
             None
         }
@@ -188,12 +193,12 @@ pub(crate) fn read(
     };
     let empty = DocumentNode::Map(Vec::new());
     let object_meta = node.get("metadata").unwrap_or(&empty);
-    let mut labels = metadata::texts(
+    let mut labels = metadata::string_map(
         object_meta.get("labels"),
         "metadata.labels",
         &mut violations,
     );
-    let annotations = metadata::texts(
+    let annotations = metadata::string_map(
         object_meta.get("annotations"),
         "metadata.annotations",
         &mut violations,
@@ -287,7 +292,7 @@ fn mesh(
             .unwrap_or_else(|| "default".to_owned());
     }
     match labels.get(label::MESH) {
-        Some(label) if kind.descriptor.is_carried() => label.clone(),
+        Some(label) if kind.descriptor.is_opaque() => label.clone(),
         _ => metadata::mesh(node, labels, options.default_mesh, violations),
     }
 }
@@ -302,10 +307,7 @@ fn spec(
     if let (DocumentNode::Map(entries), proto_json::Strictness::Strict) = (node, options.strictness)
     {
         for (key, _) in entries.iter().filter(|(key, _)| !KEYS.contains(&&**key)) {
-            violations.add(
-                &**key,
-                "unknown field: the fields of the resource stand below spec",
-            );
+            violations.add(&**key, "unknown field: resource fields belong under spec");
         }
     }
     match spec::read(
@@ -316,13 +318,13 @@ fn spec(
     ) {
         Ok(spec) => spec.to_vec(),
         Err(more) => {
-            violations.extend(metadata::below("spec", more));
+            violations.extend(metadata::prefix_paths("spec", more));
             Vec::new()
         }
     }
 }
 
-/// `data.value` in base64, or `stringData.value` as it is.
+/// Reads the base64 `data.value` or the plain `stringData.value`.
 fn secret_spec(node: &DocumentNode, violations: &mut Violations) -> Vec<u8> {
     let plain = node.get("stringData").and_then(|data| data.get("value"));
     let data = if let Some(plain) = plain {

@@ -1,35 +1,36 @@
-//! On which line of a text a field stands, for errors.
+//! Maps field paths to source lines for error messages.
 
 use std::fmt;
 
 use super::node::DocumentNode;
 
-/// Number of keys of a map that are looked through, at most.
+/// Maximum number of keys searched in one map.
 const MAX_KEYS: usize = 10_000;
 
-/// The keys of a document, with their lines.
+/// The keys of a document, with their line numbers.
 #[derive(Clone)]
 pub(crate) struct KeyLines(pub(crate) DocumentNode);
 
 impl fmt::Debug for KeyLines {
-    /// Without the values: they may be secrets.
+    /// Omits the values, which may be secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("KeyLines").finish_non_exhaustive()
     }
 }
 
 impl DocumentNode {
-    /// The line of a field, or of the nearest thing around it that is there; 0 when unknown.
+    /// Returns the line of a field or of its closest existing ancestor, or 0 if unknown.
     pub(crate) fn line(&self, field: &str) -> u32 {
-        // Rules speak of a spec, which stands deeper in an object of Kubernetes; and of labels, as do those of metadata.
-        let deeper = ["spec", "metadata"].map(|key| self.get(key));
-        let mut starts = [Some(self)].into_iter().chain(deeper).flatten();
+        // Violation paths are relative to the spec or the metadata, which are nested one level
+        // deeper in a Kubernetes object.
+        let nested = ["spec", "metadata"].map(|key| self.get(key));
+        let mut starts = [Some(self)].into_iter().chain(nested).flatten();
         starts
-            .find_map(|start| start.follow(field))
+            .find_map(|start| start.find_line(field))
             .unwrap_or_else(|| self.first_line())
     }
 
-    /// The line of its first key; 0 when it has none, or the line is unknown.
+    /// Returns the line of the first key, or 0 if there is none or its line is unknown.
     pub(crate) fn first_line(&self) -> u32 {
         match self {
             Self::Map(entries) => entries.first().map_or(0, |(key, _)| key.line),
@@ -38,18 +39,18 @@ impl DocumentNode {
         }
     }
 
-    /// `None` when not even the first step of the path is there.
-    fn follow(&self, field: &str) -> Option<u32> {
+    /// Returns `None` if not even the first path segment exists.
+    fn find_line(&self, field: &str) -> Option<u32> {
         let (mut node, mut rest, mut line) = (self, field, None);
         while !rest.is_empty() {
             let step = match node {
                 Self::Map(entries) => entries.iter().take(MAX_KEYS).find_map(|(key, value)| {
-                    after(rest, key).map(|rest| (Some(key.line), value, rest))
+                    strip_key(rest, key).map(|rest| (Some(key.line), value, rest))
                 }),
                 Self::List(items) => index(rest).and_then(|(index, rest)| {
                     let item = items.get(index)?;
-                    let own = Some(item.first_line()).filter(|line| *line > 0);
-                    Some((own.or(line), item, rest))
+                    let item_line = Some(item.first_line()).filter(|line| *line > 0);
+                    Some((item_line.or(line), item, rest))
                 }),
                 _ => None,
             };
@@ -60,29 +61,31 @@ impl DocumentNode {
     }
 }
 
-/// Rest of a path behind its first key, `key` or `["key"]`; none when it begins with another.
-fn after<'a>(path: &'a str, key: &str) -> Option<&'a str> {
+/// Strips a leading `key` or `["key"]` segment. Returns `None` if the path starts with another key.
+fn strip_key<'a>(path: &'a str, key: &str) -> Option<&'a str> {
     if path.starts_with("[\"") {
-        return path.strip_prefix(&format!("[{key:?}]")).map(trimmed);
+        return path.strip_prefix(&format!("[{key:?}]")).map(strip_dot);
     }
     let end = path.find(['.', '[']).unwrap_or(path.len());
     let (name, rest) = path.split_at(end);
-    folded(name).eq(folded(key)).then(|| trimmed(rest))
+    normalize_name(name)
+        .eq(normalize_name(key))
+        .then(|| strip_dot(rest))
 }
 
-/// Fields of messages have two spellings.
-fn folded(name: &str) -> impl Iterator<Item = u8> {
+/// Normalizes a field name so that its snake case and camel case spellings compare equal.
+fn normalize_name(name: &str) -> impl Iterator<Item = u8> {
     let letters = name.bytes().filter(|byte| *byte != b'_');
     letters.map(|byte| byte.to_ascii_lowercase())
 }
 
-/// `[7].rest`.
+/// Splits `[7].rest` into the index and the rest.
 fn index(path: &str) -> Option<(usize, &str)> {
     let (index, rest) = path.strip_prefix('[')?.split_once(']')?;
-    Some((index.parse().ok()?, trimmed(rest)))
+    Some((index.parse().ok()?, strip_dot(rest)))
 }
 
-fn trimmed(rest: &str) -> &str {
+fn strip_dot(rest: &str) -> &str {
     rest.strip_prefix('.').unwrap_or(rest)
 }
 
@@ -91,7 +94,7 @@ mod tests {
     use crate::format::{ParsedDocument, ReadOptions, entries};
 
     #[test]
-    fn a_field_is_found_in_both_forms_or_what_is_around_it() {
+    fn field_or_closest_ancestor_is_located_in_both_formats() {
         let text = "\
 type: MeshGateway
 name: a
@@ -120,7 +123,7 @@ items:
         };
         let entries = entries(text, "x", &options).unwrap();
         let found = |number: usize, field: &str| match &entries[number] {
-            ParsedDocument::Resource(document) => document.place_of(field).line,
+            ParsedDocument::Resource(document) => document.location_of(field).line,
             other => panic!("{other:?}"),
         };
         assert_eq!(found(0, "conf.listeners[0].tags[\"kuma.io/x\"]"), 7);

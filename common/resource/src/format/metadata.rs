@@ -1,4 +1,4 @@
-//! Metadata that both document forms share: labels, times, and the search for a kind.
+//! Metadata handling shared by both document formats: labels, timestamps and kind lookup.
 
 use std::collections::BTreeMap;
 
@@ -12,12 +12,13 @@ use crate::meta::{Stamp, label};
 use crate::name::MAX_NAME;
 use crate::registry::{self, KINDS};
 use crate::validation::CANNOT_BE_EMPTY;
-use crate::violation::{Violations, cut};
+use crate::violation::{Violations, truncate};
 
-/// Kinds of Kuma and of Kubernetes that are created in a zone on Kubernetes and are no resources of a control plane.
+/// Kinds that exist only as objects in a Kubernetes zone and are not control plane resources.
 const KUBERNETES_ONLY: [&str; 3] = ["MeshGatewayInstance", "MeshGatewayConfig", "ContainerPatch"];
 
-/// Kinds of Kuma in which control planes tell what they see. Nobody writes them, and nothing is generated from them.
+/// Kuma's read-only status kinds. Users do not write them, and no configuration is rendered from
+/// them.
 const REPORTS: [&str; 11] = [
     "DataplaneInsight",
     "DataplaneOverview",
@@ -32,20 +33,20 @@ const REPORTS: [&str; 11] = [
     "ZoneOverview",
 ];
 
-/// Text for a time that is not known (control-plane-api §5.4).
+/// Placeholder for an unknown timestamp (control-plane-api §5.4).
 const UNKNOWN_TIME: &str = "0001-01-01T00:00:00Z";
 
-/// Whether a document of this type makes something in a zone on Kubernetes, and only there.
+/// Returns whether the kind only has an effect in a Kubernetes zone.
 pub(crate) fn is_for_kubernetes(name: &str) -> bool {
     KUBERNETES_ONLY.contains(&name)
 }
 
-/// Whether a control plane writes documents of this type by itself, to tell what it sees.
+/// Returns whether the kind is status that a control plane reports.
 pub(crate) fn is_report(name: &str) -> bool {
     REPORTS.contains(&name)
 }
 
-/// The kind of this name, or why there is none, noted at `field`.
+/// Looks up a kind by name. If there is none, adds a violation at `field`.
 pub(crate) fn kind(
     name: &str,
     field: &str,
@@ -54,19 +55,19 @@ pub(crate) fn kind(
     if let Some(kind) = registry::by_name(name) {
         return Some(kind);
     }
-    let shown = cut(name.to_owned(), MAX_NAME);
+    let truncated = truncate(name.to_owned(), MAX_NAME);
     let reason = if is_for_kubernetes(name) {
         format!(
-            "{name} is created in a zone on Kubernetes (kubectl apply there), not at a control plane"
+            "{name} must be created with `kubectl apply` in a Kubernetes zone, not through a control plane"
         )
     } else if is_report(name) {
-        format!("{name} is what a control plane reports, not what is written: leave it out")
+        format!("{name} is read-only status reported by a control plane: remove it")
     } else {
         let names = || KINDS.iter().map(|kind| kind.descriptor.name);
         match nearest(name, names()) {
-            Some(near) => format!("unknown kind {shown:?}, did you mean {near:?}?"),
+            Some(suggestion) => format!("unknown kind {truncated:?}, did you mean {suggestion:?}?"),
             None => format!(
-                "unknown kind {shown:?}; known: {}",
+                "unknown kind {truncated:?}; known: {}",
                 names().collect::<Vec<_>>().join(", ")
             ),
         }
@@ -75,7 +76,8 @@ pub(crate) fn kind(
     None
 }
 
-/// Text of a metadata field; empty when it is absent, null or of another type, which is noted.
+/// Returns a string field. Returns an empty string if it is absent or null, or if it has another
+/// type, which is also a violation.
 pub(crate) fn text(
     node: Option<&DocumentNode>,
     field: &str,
@@ -85,7 +87,7 @@ pub(crate) fn text(
         None | Some(DocumentNode::Null) => String::new(),
         Some(node) => node.as_text().map_or_else(
             || {
-                violations.add(field, format!("must be text, not {}", node.describe()));
+                violations.add(field, format!("must be a string, not {}", node.describe()));
                 String::new()
             },
             str::to_owned,
@@ -93,7 +95,7 @@ pub(crate) fn text(
     }
 }
 
-/// A [`text`] that must be there.
+/// Like [`text`], but the field must not be empty.
 pub(crate) fn required(
     node: Option<&DocumentNode>,
     field: &str,
@@ -109,8 +111,8 @@ pub(crate) fn required(
     text(node, field, violations)
 }
 
-/// An object of texts, e.g. labels.
-pub(crate) fn texts(
+/// Reads a map of strings, such as labels.
+pub(crate) fn string_map(
     node: Option<&DocumentNode>,
     field: &str,
     violations: &mut Violations,
@@ -126,7 +128,10 @@ pub(crate) fn texts(
                     }
                     None => violations.add(
                         format!("{field}[{:?}]", &**key),
-                        format!("must be text (put it in quotes), not {}", value.describe()),
+                        format!(
+                            "must be a string (put it in quotes), not {}",
+                            value.describe()
+                        ),
                     ),
                 }
             }
@@ -139,10 +144,10 @@ pub(crate) fn texts(
     map
 }
 
-/// The mesh of a document of a kind that has one.
+/// Returns the mesh of a mesh-scoped document.
 ///
-/// Newer kinds of Kuma take it from the label; the older ones have a field for it. Who gives only the label means that
-/// mesh, not the default one.
+/// Newer Kuma kinds take the mesh from a label, and older kinds from a field. A document with only
+/// the label must not silently end up in the default mesh.
 pub(crate) fn mesh(
     node: &DocumentNode,
     labels: &BTreeMap<String, String>,
@@ -154,10 +159,10 @@ pub(crate) fn mesh(
         return mesh;
     }
     match (default, labels.get(label::MESH)) {
-        (Some(default), Some(labelled)) if default != labelled => violations.add(
+        (Some(default), Some(mesh_label)) if default != mesh_label => violations.add(
             "mesh",
             format!(
-                "is missing, and the label {} alone does not count: add `mesh: {labelled}`",
+                "is missing, and the label {} alone is not enough: add `mesh: {mesh_label}`",
                 label::MESH
             ),
         ),
@@ -167,20 +172,20 @@ pub(crate) fn mesh(
     mesh
 }
 
-/// Checks a time that is read and ignored: `creationTime`, `modificationTime`.
-pub(crate) fn time(node: Option<&DocumentNode>, field: &str, violations: &mut Violations) {
-    let good = match node {
+/// Validates a timestamp that is otherwise ignored (`creationTime`, `modificationTime`).
+pub(crate) fn check_time(node: Option<&DocumentNode>, field: &str, violations: &mut Violations) {
+    let valid = match node {
         None | Some(DocumentNode::Null) => true,
         Some(node) => node
             .as_text()
             .is_some_and(|text| text.parse::<Timestamp>().is_ok()),
     };
-    if !good {
+    if !valid {
         violations.add(field, "must be a time such as 2026-11-24T16:19:12Z");
     }
 }
 
-/// A stamp's time as REST prints it.
+/// Formats a stamp's time for the REST API.
 pub(crate) fn print_time(stamp: &Stamp) -> Value {
     if *stamp == Stamp::default() {
         Value::from(UNKNOWN_TIME)
@@ -189,18 +194,18 @@ pub(crate) fn print_time(stamp: &Stamp) -> Value {
     }
 }
 
-/// An object of texts.
-pub(crate) fn object<T: Into<String>>(texts: impl IntoIterator<Item = (T, T)>) -> Value {
+/// Builds a JSON object with string values.
+pub(crate) fn object<T: Into<String>>(entries: impl IntoIterator<Item = (T, T)>) -> Value {
     Value::Object(
-        texts
+        entries
             .into_iter()
             .map(|(key, value)| (key.into(), Value::String(value.into())))
             .collect::<Map<_, _>>(),
     )
 }
 
-/// Prefixes the paths of a spec's violations.
-pub(crate) fn below(prefix: &str, violations: Violations) -> Violations {
+/// Prepends `prefix` to the path of each violation.
+pub(crate) fn prefix_paths(prefix: &str, violations: Violations) -> Violations {
     let mut result = Violations::new();
     for violation in violations {
         let field = match violation.field.as_str() {

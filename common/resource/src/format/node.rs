@@ -1,7 +1,9 @@
-//! A parsed document before its types are known: JSON, plus the text of unquoted YAML scalars and the lines of keys.
+//! An untyped document tree: JSON, plus the source text of unquoted YAML scalars and the line
+//! numbers of keys.
 //!
-//! Unquoted `8080` or `yes` is a number or a boolean to a YAML parser, but the value of a tag to the user: a field of
-//! text takes the text, every other field the value.
+//! A YAML parser reads an unquoted `8080` or `yes` as a number or a boolean, but as a tag value the
+//! user means a string. String fields therefore use the source text, and all other fields use the
+//! parsed value.
 
 use std::ops::Deref;
 
@@ -10,36 +12,38 @@ use serde_json::{Number, Value};
 /// A node of a document.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum DocumentNode {
-    /// Nothing.
+    /// A null value.
     Null,
-    /// `true`, `false`, in YAML also `yes`, `no`, `on`, `off`; with the text when it was unquoted YAML.
+    /// `true` or `false`, and in YAML also `yes`, `no`, `on` and `off`. Keeps the source text of
+    /// unquoted YAML.
     Bool(bool, ScalarForm),
-    /// A number; with the text when it was unquoted YAML.
+    /// A number. Keeps the source text of unquoted YAML.
     Number(Number, ScalarForm),
-    /// Text.
+    /// A string.
     String(String),
     /// A list.
     List(Vec<Self>),
-    /// Key and value pairs in document order; keys distinct once `keys` has seen them.
+    /// Key-value pairs in document order. Keys are unique after `duplicate_keys` has processed
+    /// them.
     Map(Vec<(DocumentKey, Self)>),
 }
 
-/// Form in which a scalar that is no text was written.
+/// How a non-string scalar was written in the source.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum ScalarForm {
-    /// Form that does not matter: JSON, or a tag says what it is.
-    Plainly,
-    /// Bytes of the text that spell it. Only while the text is read.
-    At { start: u32, length: u32 },
-    /// So.
-    As(Box<str>),
+    /// The spelling does not matter, because the source is JSON or a YAML tag gives the type.
+    Typed,
+    /// Byte range of the scalar in the source. Only used during parsing.
+    Span { start: u32, length: u32 },
+    /// The source text of the scalar.
+    Literal(Box<str>),
 }
 
 /// A key of a map.
 #[derive(Clone, Debug)]
 pub(crate) struct DocumentKey {
     text: Box<str>,
-    /// Line of the key in its text, from 1; 0 when that is not known.
+    /// 1-based source line of the key, or 0 if unknown.
     pub(crate) line: u32,
 }
 
@@ -61,26 +65,26 @@ impl Deref for DocumentKey {
 }
 
 impl PartialEq for DocumentKey {
-    /// The same text, wherever it stands.
+    /// Compares the text and ignores the line.
     fn eq(&self, other: &Self) -> bool {
         self.text == other.text
     }
 }
 
 impl DocumentNode {
-    /// Names the type of the node, for an error.
+    /// Describes the node's type for an error message.
     pub(crate) fn describe(&self) -> &'static str {
         match self {
             Self::Null => "null",
             Self::Bool(..) => "a boolean",
             Self::Number(..) => "a number",
-            Self::String(_) => "text",
+            Self::String(_) => "a string",
             Self::List(_) => "a list",
             Self::Map(_) => "an object",
         }
     }
 
-    /// The value of a key, when this is a map that has it.
+    /// Returns the value of `key` if this is a map that contains it.
     pub(crate) fn get(&self, key: &str) -> Option<&Self> {
         match self {
             Self::Map(entries) => entries
@@ -91,7 +95,7 @@ impl DocumentNode {
         }
     }
 
-    /// The node as JSON, in the order of the document.
+    /// Converts the node to JSON, preserving key order.
     pub(crate) fn to_json(&self) -> Value {
         match self {
             Self::Null => Value::Null,
@@ -106,13 +110,12 @@ impl DocumentNode {
         }
     }
 
-    /// The text of a string, or of an unquoted scalar.
+    /// Returns the text of a string or an unquoted scalar.
     pub(crate) fn as_text(&self) -> Option<&str> {
         match self {
             Self::String(text) => Some(text),
-            Self::Bool(_, ScalarForm::As(text)) | Self::Number(_, ScalarForm::As(text)) => {
-                Some(text)
-            }
+            Self::Bool(_, ScalarForm::Literal(text))
+            | Self::Number(_, ScalarForm::Literal(text)) => Some(text),
             _ => None,
         }
     }
@@ -122,8 +125,8 @@ impl From<&Value> for DocumentNode {
     fn from(value: &Value) -> Self {
         match value {
             Value::Null => Self::Null,
-            Value::Bool(value) => Self::Bool(*value, ScalarForm::Plainly),
-            Value::Number(value) => Self::Number(value.clone(), ScalarForm::Plainly),
+            Value::Bool(value) => Self::Bool(*value, ScalarForm::Typed),
+            Value::Number(value) => Self::Number(value.clone(), ScalarForm::Typed),
             Value::String(value) => Self::String(value.clone()),
             Value::Array(items) => Self::List(items.iter().map(Self::from).collect()),
             Value::Object(entries) => Self::Map(

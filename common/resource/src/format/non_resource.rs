@@ -1,18 +1,19 @@
-//! Documents in people's files that are no resources: applications' objects for Kubernetes, and reports of control planes. To
-//! leave it out by hand would be work for nothing.
+//! Detects documents that are not resources, such as an application's Kubernetes objects and
+//! control plane insights, so that users do not have to remove them from their files.
 
 use super::document::{DocumentFormat, ParseMode};
 use super::metadata;
 use super::node::DocumentNode;
 use crate::meta::label;
 
-/// Why a document is to be passed over, for its writer; `None` for one that is, or should be, a resource.
-pub(crate) fn reason(
+/// Returns a user-facing reason to skip the document, or `None` if it should be parsed as a
+/// resource.
+pub(crate) fn skip_reason(
     node: &DocumentNode,
     format: DocumentFormat,
-    purpose: ParseMode,
+    mode: ParseMode,
 ) -> Option<String> {
-    if purpose == ParseMode::Exact {
+    if mode == ParseMode::Exact {
         return None;
     }
     let text = |key: &str| {
@@ -22,28 +23,30 @@ pub(crate) fn reason(
     };
     let metadata = node.get("metadata");
     match format {
-        DocumentFormat::Universal => of_kuma(text("type"), purpose),
+        DocumentFormat::Universal => kuma_skip_reason(text("type"), mode),
         DocumentFormat::Kubernetes if text("apiVersion").starts_with("kuma.io/") => {
-            of_kuma(text("kind"), purpose)
+            kuma_skip_reason(text("kind"), mode)
         }
         DocumentFormat::Kubernetes => {
-            // A Secret with a mesh is meant for us, whatever its type: its reader says what is missing.
+            // A Secret with a mesh label is meant for Torii whatever its type. The parser reports
+            // what is missing.
             let labels = metadata.and_then(|metadata| metadata.get("labels"));
-            let ours = text("kind") == "Secret"
+            let is_resource = text("kind") == "Secret"
                 && (text("type").starts_with("system.kuma.io/")
                     || labels.is_some_and(|labels| labels.get(label::MESH).is_some()));
-            (!ours).then(|| "it is for Kubernetes, not for a control plane".to_owned())
+            (!is_resource)
+                .then(|| "it is a Kubernetes object, not a control plane resource".to_owned())
         }
     }
 }
 
-fn of_kuma(kind: &str, purpose: ParseMode) -> Option<String> {
-    if purpose != ParseMode::Look {
+fn kuma_skip_reason(kind: &str, mode: ParseMode) -> Option<String> {
+    if mode != ParseMode::ReadOnly {
         return None;
     }
     if metadata::is_report(kind) {
-        return Some("it is what a control plane reports, not what is written".to_owned());
+        return Some("it is read-only status reported by a control plane".to_owned());
     }
     metadata::is_for_kubernetes(kind)
-        .then(|| "it has an effect in a zone on Kubernetes only".to_owned())
+        .then(|| "it only has an effect in a Kubernetes zone".to_owned())
 }

@@ -1,40 +1,41 @@
-//! Place of a reader in a document, as `conf.listeners[0].tags["port"]`.
+//! The current field path while traversing a document, such as `conf.listeners[0].tags["port"]`.
 
 use std::fmt::Write as _;
 
-/// Grows and shrinks with the reader's steps: a long key costs its length once, not once for everything below it.
+/// A path that is extended and truncated in place, so that a long key is copied once instead of
+/// once per descendant.
 #[derive(Debug, Default)]
 pub(crate) struct Path(String);
 
 impl Path {
-    /// Steps into a field of a message; [`back`](Self::back) with the result steps out again.
+    /// Appends a message field. Pass the result to `truncate` to remove it again.
     pub(crate) fn field(&mut self, name: &str) -> usize {
-        let here = self.0.len();
-        if here > 0 {
+        let parent_len = self.0.len();
+        if parent_len > 0 {
             self.0.push('.');
         }
         self.0.push_str(name);
-        here
+        parent_len
     }
 
-    /// Steps into the value of a key that anybody may choose.
+    /// Appends a user-defined map key.
     pub(crate) fn key(&mut self, key: &str) -> usize {
-        let here = self.0.len();
+        let parent_len = self.0.len();
         // Writing to a string cannot fail.
         let _ = write!(self.0, "[{key:?}]");
-        here
+        parent_len
     }
 
-    /// Steps into an item of a list.
+    /// Appends a list index.
     pub(crate) fn index(&mut self, index: usize) -> usize {
-        let here = self.0.len();
+        let parent_len = self.0.len();
         let _ = write!(self.0, "[{index}]");
-        here
+        parent_len
     }
 
-    /// Back to where a step began.
-    pub(crate) fn back(&mut self, here: usize) {
-        self.0.truncate(here);
+    /// Restores the path to the length returned by an earlier append.
+    pub(crate) fn truncate(&mut self, parent_len: usize) {
+        self.0.truncate(parent_len);
     }
 
     pub(crate) fn as_str(&self) -> &str {

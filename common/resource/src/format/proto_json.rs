@@ -1,8 +1,9 @@
-//! JSON and protobuf by the rules of Kuma's legacy `jsonpb` codec (resources §1.3), driven by descriptors.
+//! Descriptor-driven conversion between JSON and protobuf, following Kuma's legacy `jsonpb` codec
+//! (resources §1.3).
 //!
-//! Differs from stock proto3 JSON: Go duration text, quoted numbers, unknown enum numbers kept, several members of a
-//! oneof allowed, 64-bit integers as strings. Differs from Kuma in one decided point: an unknown field is an error when
-//! the reader is [`Strictness::Strict`]. Never validates.
+//! Differences from standard proto3 JSON: Go duration strings, quoted numbers, unknown enum numbers
+//! are kept, several members of a oneof are allowed, and 64-bit integers are strings. Unlike Kuma,
+//! [`Strictness::Strict`] deliberately rejects unknown fields. Specs are not validated here.
 
 mod decode;
 pub(crate) mod duration;
@@ -19,37 +20,37 @@ use crate::violation::Violations;
 
 pub(crate) use suggest::nearest;
 
-/// Treatment of unknown fields.
+/// How to handle unknown fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Strictness {
-    /// An error: what a person writes (REST, CLI).
+    /// Reject them. Used for user input (REST, CLI).
     #[default]
     Strict,
-    /// Ignored, as in Kuma: what another control plane sends (KDS, copies).
+    /// Ignore them, as Kuma does. Used for data from other control planes (KDS, copies).
     Lenient,
 }
 
-/// The bytes of a message of this full name from its JSON. Maps are not in order yet: see
-/// [`crate::KindEntry::normalize`].
+/// Converts JSON to the protobuf encoding of the message with the given full name. Maps are not
+/// sorted yet; see [`crate::KindEntry::normalize`].
 ///
 /// # Errors
-/// One violation for every wrong field, with its path.
+/// Returns one violation per invalid field, with its path.
 pub fn decode(message: &str, json: &Value, strictness: Strictness) -> Result<Vec<u8>, Violations> {
     decode_node(message, &DocumentNode::from(json), strictness, &[])
 }
 
-/// Decodes as [`decode()`] does, from a parsed document. Keys among `passed_over` are none of the message's.
+/// Like [`decode()`], for a parsed document. Skips the top-level keys in `ignored_keys`.
 pub(crate) fn decode_node(
     message: &str,
     node: &DocumentNode,
     strictness: Strictness,
-    passed_over: &[&str],
+    ignored_keys: &[&str],
 ) -> Result<Vec<u8>, Violations> {
     let descriptor = descriptor(message)?;
     let mut decoder = decode::Decoder::new(strictness);
     let message = match node {
-        DocumentNode::Map(entries) if !passed_over.is_empty() => {
-            decoder.fields(&descriptor, entries, passed_over)
+        DocumentNode::Map(entries) if !ignored_keys.is_empty() => {
+            decoder.fields(&descriptor, entries, ignored_keys)
         }
         node => decoder.message(&descriptor, node),
     };
@@ -61,16 +62,17 @@ pub(crate) fn decode_node(
     }
 }
 
-/// The JSON object of an encoded message of this full name: declaration order, defaults left out.
+/// Converts an encoded message with the given full name to JSON. Fields are in declaration order,
+/// and default values are omitted.
 ///
 /// # Errors
-/// When the bytes are not that message.
+/// Fails if the bytes do not decode as that message.
 pub fn encode(message: &str, bytes: &[u8]) -> Result<Map<String, Value>, Violations> {
     let descriptor = descriptor(message)?;
     let message = DynamicMessage::decode(descriptor, bytes).map_err(|error| {
-        one(
+        single_violation(
             "",
-            format!("the stored bytes are not a {message}: {error}; write the resource again"),
+            format!("failed to decode the stored {message}: {error}. Apply the resource again"),
         )
     })?;
     Ok(encode::object(&message))
@@ -79,10 +81,10 @@ pub fn encode(message: &str, bytes: &[u8]) -> Result<Map<String, Value>, Violati
 fn descriptor(message: &str) -> Result<MessageDescriptor, Violations> {
     torii_proto::descriptor::kuma()
         .get_message_by_name(message)
-        .ok_or_else(|| one("", format!("this build has no message {message}")))
+        .ok_or_else(|| single_violation("", format!("unknown message type {message}")))
 }
 
-fn one(field: &str, reason: String) -> Violations {
+fn single_violation(field: &str, reason: String) -> Violations {
     let mut violations = Violations::new();
     violations.add(field, reason);
     violations

@@ -1,5 +1,5 @@
-//! Typed reads of open objects (`google.protobuf.Struct`), as the configuration of a plugin is: absent is the default,
-//! another type is an error.
+//! Typed access to `google.protobuf.Struct` values, such as plugin configuration. A missing field
+//! yields the default, and a field of another type is an error.
 
 use prost_types::Struct;
 use prost_types::value::Kind;
@@ -13,22 +13,22 @@ fn field<'a>(object: Option<&'a Struct>, key: &str) -> Option<&'a Kind> {
         .filter(|kind| !matches!(kind, Kind::NullValue(_)))
 }
 
-/// Text; empty when absent.
+/// Returns a string field, or an empty string if it is absent.
 ///
 /// # Errors
-/// The key, and that it is no text.
+/// Fails if the value is not a string.
 pub fn text<'a>(object: Option<&'a Struct>, key: &str) -> Result<&'a str, String> {
     match field(object, key) {
         None => Ok(""),
         Some(Kind::StringValue(text)) => Ok(text),
-        Some(_) => Err(format!("{key}: must be text")),
+        Some(_) => Err(format!("{key}: must be a string")),
     }
 }
 
-/// A boolean, if there is one.
+/// Returns a boolean field, if present.
 ///
 /// # Errors
-/// The key, and that it is no boolean.
+/// Fails if the value is not a boolean.
 pub fn boolean(object: Option<&Struct>, key: &str) -> Result<Option<bool>, String> {
     match field(object, key) {
         None => Ok(None),
@@ -37,10 +37,10 @@ pub fn boolean(object: Option<&Struct>, key: &str) -> Result<Option<bool>, Strin
     }
 }
 
-/// A whole number of 32 bits, quoted or not; 0 when absent.
+/// Returns an unsigned 32-bit integer field, which may be quoted, or 0 if it is absent.
 ///
 /// # Errors
-/// The key, and that it is no such number.
+/// Fails if the value is not an integer in range.
 pub fn unsigned(object: Option<&Struct>, key: &str) -> Result<u32, String> {
     let value = match field(object, key) {
         None => return Ok(0),
@@ -50,7 +50,7 @@ pub fn unsigned(object: Option<&Struct>, key: &str) -> Result<u32, String> {
             #[expect(
                 clippy::cast_possible_truncation,
                 clippy::cast_sign_loss,
-                reason = "whole and in range"
+                reason = "checked to be an integer in range"
             )]
             Some(*value as u32)
         }
@@ -60,10 +60,10 @@ pub fn unsigned(object: Option<&Struct>, key: &str) -> Result<u32, String> {
     value.ok_or_else(|| format!("{key}: must be a whole number from 0 to {}", u32::MAX))
 }
 
-/// An object, if there is one.
+/// Returns an object field, if present.
 ///
 /// # Errors
-/// The key, and that it is no object.
+/// Fails if the value is not an object.
 pub fn object<'a>(object: Option<&'a Struct>, key: &str) -> Result<Option<&'a Struct>, String> {
     match field(object, key) {
         None => Ok(None),
@@ -72,10 +72,10 @@ pub fn object<'a>(object: Option<&'a Struct>, key: &str) -> Result<Option<&'a St
     }
 }
 
-/// A list of objects; empty when absent.
+/// Returns a list of objects, or an empty list if the field is absent.
 ///
 /// # Errors
-/// The key, and that it is no list of objects.
+/// Fails if the value is not a list of objects.
 pub fn objects<'a>(object: Option<&'a Struct>, key: &str) -> Result<Vec<&'a Struct>, String> {
     match field(object, key) {
         None => Ok(Vec::new()),

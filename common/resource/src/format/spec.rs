@@ -1,5 +1,5 @@
-//! The spec of a resource between its stored bytes and a document: a protobuf message's JSON, or JSON that is kept as it
-//! came.
+//! Converts a spec between its stored bytes and a document. Specs are protobuf messages, except for
+//! opaque kinds, which are stored as JSON.
 
 use bytes::Bytes;
 use serde::de::IgnoredAny;
@@ -11,50 +11,54 @@ use super::proto_json::{self, Strictness};
 use crate::kind::KindEntry;
 use crate::violation::Violations;
 
-/// The fields of a stored spec, as a document has them below `spec` (Kubernetes) or at its top (Universal).
+/// Returns the fields of a stored spec as they appear under `spec` (Kubernetes) or at the top level
+/// (Universal).
 ///
 /// # Errors
-/// When the stored bytes are not of the kind.
+/// Fails if the stored bytes do not decode as the kind's spec.
 pub fn fields(kind: &KindEntry, spec: &[u8]) -> Result<Map<String, Value>, Violations> {
-    if !kind.descriptor.is_carried() {
+    if !kind.descriptor.is_opaque() {
         return proto_json::encode(kind.descriptor.message, spec);
     }
-    serde_json::from_slice(spec).map_err(|error| not_of(kind, &error))
+    serde_json::from_slice(spec).map_err(|error| decode_error(kind, &error))
 }
 
-/// Reads the fields of a spec and brings it into its one encoding. Keys among `metadata` are none of it.
+/// Parses the fields of a spec into its canonical encoding, skipping the keys in `metadata`.
 pub(crate) fn read(
     kind: &KindEntry,
     node: &DocumentNode,
     strictness: Strictness,
     metadata: &[&str],
 ) -> Result<Bytes, Violations> {
-    if kind.descriptor.is_carried() {
+    if kind.descriptor.is_opaque() {
         return match node {
             DocumentNode::Map(_) => Ok(node.to_json().to_string().into()),
-            other => Err(one(format!("must be an object, not {}", other.describe()))),
+            other => Err(single_violation(format!(
+                "must be an object, not {}",
+                other.describe()
+            ))),
         };
     }
     let message = kind.descriptor.message;
     let bytes = proto_json::decode_node(message, node, strictness, metadata)?;
     kind.normalize(&bytes)
         .map(Bytes::from)
-        .map_err(|error| not_of(kind, &error))
+        .map_err(|error| decode_error(kind, &error))
 }
 
-/// Whether these bytes are a JSON object, as the specs of carried kinds are.
+/// Checks that the bytes are a JSON object, as required for the spec of an opaque kind.
 ///
 /// # Errors
-/// The parser's words.
-pub(super) fn check_carried(spec: &[u8]) -> Result<(), serde_json::Error> {
+/// Returns the parser's error.
+pub(super) fn check_opaque(spec: &[u8]) -> Result<(), serde_json::Error> {
     serde_json::from_slice::<BTreeMap<String, IgnoredAny>>(spec).map(drop)
 }
 
-fn not_of(kind: &KindEntry, error: &dyn std::fmt::Display) -> Violations {
-    one(format!("not a {}: {error}", kind.descriptor.name))
+fn decode_error(kind: &KindEntry, error: &dyn std::fmt::Display) -> Violations {
+    single_violation(format!("invalid {}: {error}", kind.descriptor.name))
 }
 
-fn one(reason: String) -> Violations {
+fn single_violation(reason: String) -> Violations {
     let mut violations = Violations::new();
     violations.add("", reason);
     violations

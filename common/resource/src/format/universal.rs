@@ -1,4 +1,5 @@
-//! Universal documents (resources §1.2): metadata and spec fields side by side, as REST, kumactl and files have them.
+//! The Universal format (resources §1.2), used by REST, kumactl and files. Metadata and spec fields
+//! are both at the top level.
 
 use serde_json::{Map, Value};
 
@@ -11,7 +12,8 @@ use crate::meta::{Resource, ResourceKey};
 use crate::registry;
 use crate::violation::Violations;
 
-/// Keys that are metadata, not spec. `kri` and `status` are what an answer has and an input may repeat.
+/// Top-level keys that are not part of the spec. `kri` and `status` appear in responses and are
+/// accepted in input.
 const METADATA: [&str; 8] = [
     "type",
     "mesh",
@@ -23,31 +25,32 @@ const METADATA: [&str; 8] = [
     "status",
 ];
 
-/// Field with the spec of carried kinds; all others have its fields beside the metadata.
+/// Field that holds the spec of opaque kinds. Other kinds have their spec fields at the top level.
 const SPEC: &str = "spec";
 
-/// The resources of a file as the CLI reads it: strict, mesh `default` when a document names none. Kubernetes objects
-/// are recognised by their `apiVersion`.
+/// Parses a file as the CLI does: strictly, with mesh `default` for documents that omit it.
+/// Kubernetes objects are recognized by their `apiVersion`.
 ///
 /// # Errors
-/// When it is malformed, or for all documents with wrong fields.
+/// Fails if the text is malformed. Otherwise, returns every document with invalid fields.
 pub fn parse(text: &str, file: &str) -> Result<Vec<Document>, FormatError> {
     document::from_text(text, file, &ReadOptions::default())
 }
 
-/// A resource as REST answers with it: `type, mesh, name, creationTime, modificationTime, labels`, then the spec.
+/// Converts a resource to its REST representation: `type, mesh, name, creationTime,
+/// modificationTime, labels`, then the spec.
 ///
 /// # Errors
-/// When the stored spec is not the kind's message, or the kind is unknown.
+/// Fails if the kind is unknown or the stored spec does not decode.
 pub fn to_json(resource: &Resource) -> Result<Value, FormatError> {
-    let failed = |violations| {
+    let to_error = |violations| {
         let place = DocumentLocation {
             file: "store".to_owned(),
             resource: resource.key.to_string(),
             ..DocumentLocation::default()
         };
         FormatError::Invalid(vec![InvalidDocument {
-            place,
+            location: place,
             violations,
             lines: Vec::new(),
         }])
@@ -55,9 +58,9 @@ pub fn to_json(resource: &Resource) -> Result<Value, FormatError> {
     let name = resource.key.kind.as_str();
     let mut violations = Violations::new();
     let Some(kind) = metadata::kind(name, "type", &mut violations) else {
-        return Err(failed(violations));
+        return Err(to_error(violations));
     };
-    let fields = spec::fields(kind, &resource.spec).map_err(failed)?;
+    let fields = spec::fields(kind, &resource.spec).map_err(to_error)?;
 
     let mut map = Map::new();
     map.insert("type".to_owned(), Value::from(name));
@@ -76,7 +79,7 @@ pub fn to_json(resource: &Resource) -> Result<Value, FormatError> {
     if !resource.labels.is_empty() {
         map.insert("labels".to_owned(), metadata::object(&resource.labels));
     }
-    if kind.descriptor.is_carried() {
+    if kind.descriptor.is_opaque() {
         map.insert(SPEC.to_owned(), Value::Object(fields));
     } else {
         map.extend(fields);
@@ -84,14 +87,14 @@ pub fn to_json(resource: &Resource) -> Result<Value, FormatError> {
     Ok(Value::Object(map))
 }
 
-/// A resource as one YAML document, without a `---` line.
+/// Converts a resource to one YAML document, without a `---` line.
 ///
 /// # Errors
-/// As [`to_json`].
+/// Same as [`to_json`].
 pub fn to_yaml(resource: &Resource) -> Result<String, FormatError> {
     let json = to_json(resource)?;
     yaml::to_text(&json).map_err(|error| FormatError::Syntax {
-        place: Box::new(DocumentLocation {
+        location: Box::new(DocumentLocation {
             file: "store".to_owned(),
             resource: resource.key.to_string(),
             ..DocumentLocation::default()
@@ -102,7 +105,7 @@ pub fn to_yaml(resource: &Resource) -> Result<String, FormatError> {
     })
 }
 
-/// Reads one Universal document.
+/// Parses one Universal document.
 pub(crate) fn read(
     node: &DocumentNode,
     options: &ReadOptions<'_>,
@@ -118,7 +121,10 @@ pub(crate) fn read(
     let type_name = metadata::text(node.get("type"), "type", &mut violations);
     if type_name.is_empty() {
         if violations.is_empty() {
-            violations.add("type", "cannot be empty: give the kind, e.g. MeshGateway");
+            violations.add(
+                "type",
+                "cannot be empty: set it to the resource kind, e.g. MeshGateway",
+            );
         }
         return Err(violations);
     }
@@ -126,27 +132,27 @@ pub(crate) fn read(
         return Err(violations);
     };
     let name = metadata::required(node.get("name"), "name", &mut violations);
-    let labels = metadata::texts(node.get("labels"), "labels", &mut violations);
+    let labels = metadata::string_map(node.get("labels"), "labels", &mut violations);
     let mesh = match kind.descriptor.scope {
         Scope::Global => String::new(),
         Scope::Mesh => metadata::mesh(node, &labels, options.default_mesh, &mut violations),
     };
-    metadata::time(node.get("creationTime"), "creationTime", &mut violations);
-    metadata::time(
+    metadata::check_time(node.get("creationTime"), "creationTime", &mut violations);
+    metadata::check_time(
         node.get("modificationTime"),
         "modificationTime",
         &mut violations,
     );
 
-    let read = if kind.descriptor.is_carried() {
+    let read = if kind.descriptor.is_opaque() {
         let keys = entries.iter().map(|(key, _)| &**key);
         for key in keys.filter(|key| !METADATA.contains(key) && *key != SPEC) {
-            let reason = format!("unknown field: the fields of a {type_name} stand below {SPEC}");
+            let reason = format!("unknown field: {type_name} fields belong under {SPEC}");
             violations.add(key, reason);
         }
         let fields = node.get(SPEC).unwrap_or(&DocumentNode::Null);
         spec::read(kind, fields, options.strictness, &[])
-            .map_err(|wrong| metadata::below(SPEC, wrong))
+            .map_err(|errors| metadata::prefix_paths(SPEC, errors))
     } else {
         spec::read(kind, node, options.strictness, &METADATA)
     };
@@ -165,11 +171,11 @@ pub(crate) fn read(
     }
 }
 
-/// The kind that REST serves at this path reads its body: type, mesh and name of body and URL must agree
-/// (control-plane-api §5.7).
+/// Parses a REST request body. Its type, mesh and name must match the URL (control-plane-api §5.7).
 ///
 /// # Errors
-/// As [`crate::format::from_json`]; and when `type`, `mesh` or `name` differ from the URL's.
+/// Same as [`crate::format::from_json`]. Also fails if `type`, `mesh` or `name` differs from the
+/// URL.
 pub fn from_request(body: &[u8], url: &ResourceKey) -> Result<Document, FormatError> {
     let options = ReadOptions {
         default_mesh: Some(&url.mesh),
@@ -177,7 +183,7 @@ pub fn from_request(body: &[u8], url: &ResourceKey) -> Result<Document, FormatEr
     };
     let parsed = document::from_json(body, "request body", &options);
     let mut violations = Violations::new();
-    let mut differs = |field: &str| {
+    let mut report_mismatch = |field: &str| {
         violations.add(
             field,
             format!("{field} from the URL has to be the same as in body"),
@@ -187,22 +193,22 @@ pub fn from_request(body: &[u8], url: &ResourceKey) -> Result<Document, FormatEr
         Ok(document) => {
             let key = &document.resource.key;
             if key.kind != url.kind {
-                differs("type");
+                report_mismatch("type");
             }
             if key.mesh != url.mesh
                 && registry::by_name(url.kind.as_str())
                     .is_some_and(|kind| kind.descriptor.scope == Scope::Mesh)
             {
-                differs("mesh");
+                report_mismatch("mesh");
             }
             if key.name != url.name {
-                differs("name");
+                report_mismatch("name");
             }
             if violations.is_empty() {
                 return Ok(document);
             }
             Err(FormatError::Invalid(vec![InvalidDocument {
-                place: document.place,
+                location: document.location,
                 violations,
                 lines: Vec::new(),
             }]))

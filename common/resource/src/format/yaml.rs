@@ -1,7 +1,8 @@
-//! YAML and JSON text to nodes and back. Time and memory grow with the text only: keys, nodes, depth, documents and what
-//! aliases repeat are bounded. Of a key that is there twice the last value counts, and it is told.
+//! Converts between YAML or JSON text and document nodes, independently of kinds and protobuf.
 //!
-//! Knows no kinds and no protobuf.
+//! Time and memory are linear in the input size, because key length, node count, depth, document
+//! count and alias expansion are all bounded. For a duplicate key, the last value wins and a
+//! warning is reported.
 
 use std::cell::Cell;
 use std::fmt;
@@ -19,31 +20,33 @@ use crate::format::error::{DocumentLocation, FormatError};
 use crate::format::node::{DocumentKey, DocumentNode, ScalarForm};
 use crate::violation::{self, Violations};
 
-/// A document of a file: where it starts, and its content.
+/// A parsed document and the line where it starts.
 pub(crate) struct Parsed {
     pub(crate) line: u64,
     pub(crate) node: DocumentNode,
-    /// Keys that are there more than once.
-    pub(crate) repeated: Violations,
+    /// Warnings about duplicate keys.
+    pub(crate) duplicates: Violations,
 }
 
-/// Most values of one text, those in lists and maps included. 5,000 routes have some 100,000.
+/// Maximum number of values in one text, including nested ones. 5,000 routes have about 100,000.
 const MAX_NODES: usize = 1_000_000;
-/// Most YAML events (values, and starts and ends of lists and maps) of one text.
+/// Maximum number of YAML events (values, and starts and ends of lists and maps) in one text.
 const MAX_EVENTS: usize = 2 * MAX_NODES;
-/// Most documents of one text.
+/// Maximum number of documents in one text.
 const MAX_DOCUMENTS: usize = 20_000;
-/// Most levels of lists and maps: the reader takes some 35 KiB of stack for each in a build without optimisation, and
-/// threads have 2 MiB.
+/// Maximum nesting depth of lists and maps. The parser uses about 35 KiB of stack per level in an
+/// unoptimized build, and threads have 2 MiB.
 const MAX_DEPTH: usize = 40;
-/// Longest key, in bytes.
-const MAX_KEY: usize = 1024;
-/// Most events that aliases may repeat, and so many for a byte of text at most: templates are small, bombs are not.
+/// Maximum key length, in bytes.
+const MAX_KEY_BYTES: usize = 1024;
+/// Maximum number of events replayed by aliases. Replays are also limited to one per input byte,
+/// which allows small templates but not alias bombs.
 const MAX_ALIAS_EVENTS: usize = 100_000;
-/// Longest words of a parser about a text that it cannot read, in bytes: they may show some of it.
-const MAX_WORDS: usize = 2 * 1024;
+/// Maximum length of a parser error message, in bytes. The message may quote the input.
+const MAX_ERROR_BYTES: usize = 2 * 1024;
 
-/// Every document of a text that is not empty. YAML, or JSON when the text is a JSON object.
+/// Returns all non-empty documents of a text. Parses it as JSON if it is a JSON object, and as YAML
+/// otherwise.
 pub(crate) fn parse(text: &str, file: &str) -> Result<Vec<Parsed>, FormatError> {
     if text.trim_start().starts_with('{')
         && let Ok(parsed) = parse_json(text.as_bytes(), file)
@@ -51,14 +54,14 @@ pub(crate) fn parse(text: &str, file: &str) -> Result<Vec<Parsed>, FormatError> 
         return Ok(vec![parsed]);
     }
     let documents: Vec<Document> = serde_saphyr::from_multiple_with_options(text, options(text))
-        .map_err(|error| syntax(&error, text, file))?;
+        .map_err(|error| syntax_error(&error, text, file))?;
     let documents = documents.into_iter().map(|Document { line, mut node }| {
-        write_out(&mut node, text);
-        let repeated = duplicate_keys::settle(&mut node, true);
+        resolve_spans(&mut node, text);
+        let duplicates = duplicate_keys::resolve(&mut node, true);
         Parsed {
             line: line.into(),
             node,
-            repeated,
+            duplicates,
         }
     });
     Ok(documents
@@ -68,38 +71,40 @@ pub(crate) fn parse(text: &str, file: &str) -> Result<Vec<Parsed>, FormatError> 
 
 /// Parses one JSON value.
 pub(crate) fn parse_json(text: &[u8], file: &str) -> Result<Parsed, FormatError> {
-    let left = Cell::new(MAX_NODES);
+    let remaining = Cell::new(MAX_NODES);
     let mut reader = serde_json::Deserializer::from_slice(text);
-    let node = Json { left: &left }
-        .read(&mut reader)
-        .and_then(|node| reader.end().map(|()| node));
+    let node = Json {
+        remaining: &remaining,
+    }
+    .read(&mut reader)
+    .and_then(|node| reader.end().map(|()| node));
     let mut node = node.map_err(|error| FormatError::Syntax {
-        place: Box::new(DocumentLocation {
+        location: Box::new(DocumentLocation {
             file: file.to_owned(),
             ..DocumentLocation::default()
         }),
         line: u64::try_from(error.line()).unwrap_or(0),
         column: u64::try_from(error.column()).unwrap_or(0),
-        message: violation::cut(error.to_string(), MAX_WORDS),
+        message: violation::truncate(error.to_string(), MAX_ERROR_BYTES),
     })?;
-    let repeated = duplicate_keys::settle(&mut node, false);
+    let duplicates = duplicate_keys::resolve(&mut node, false);
     Ok(Parsed {
         line: 0,
         node,
-        repeated,
+        duplicates,
     })
 }
 
-/// JSON as YAML text, in block style, order kept.
+/// Serializes JSON as block-style YAML, preserving key order.
 ///
 /// # Errors
-/// Never for JSON: the serializer's own error type asks for it.
+/// Does not fail for JSON values. The serializer's signature requires the `Result`.
 pub fn to_text(value: &Value) -> Result<String, serde_saphyr::SerializeError> {
     serde_saphyr::to_string(value)
 }
 
 fn options(text: &str) -> Options {
-    let repeated = text.len().min(MAX_ALIAS_EVENTS);
+    let max_replayed = text.len().min(MAX_ALIAS_EVENTS);
     serde_saphyr::options! {
         budget: serde_saphyr::budget! {
             max_events: MAX_EVENTS,
@@ -111,10 +116,10 @@ fn options(text: &str) -> Options {
             max_depth: MAX_DEPTH,
         },
         alias_limits: serde_saphyr::alias_limits! {
-            max_total_replayed_events: repeated,
+            max_total_replayed_events: max_replayed,
             max_replay_stack_depth: 16,
         },
-        // Both are left to `keys`, which does them in one walk, with bounds and with words.
+        // The `duplicate_keys` module handles both in one bounded pass, and reports warnings.
         duplicate_keys: serde_saphyr::options::DuplicateKeyPolicy::PassThrough,
         merge_keys: serde_saphyr::options::MergeKeyPolicy::AsOrdinary,
         emit_comments: false,
@@ -124,44 +129,47 @@ fn options(text: &str) -> Options {
     }
 }
 
-/// Whether lines of a text may be shown around a fault: errors end in logs of pipelines, which more people read than documents.
-fn is_harmless(text: &str) -> bool {
-    // Without first letters, which are written in either way.
+/// Returns whether errors may quote lines of the text. Errors end up in CI logs, which have more
+/// readers than the documents do.
+fn is_safe_to_quote(text: &str) -> bool {
+    // The first letters are omitted so that both capitalizations match.
     let words = ["ecret", "PRIVATE KEY", "nline", "oken", "assword"];
     let mut words = words.into_iter();
     !words.any(|word| memmem::find(text.as_bytes(), word.as_bytes()).is_some())
 }
 
-fn syntax(error: &serde_saphyr::Error, text: &str, file: &str) -> FormatError {
+fn syntax_error(error: &serde_saphyr::Error, text: &str, file: &str) -> FormatError {
     let location = error.location();
     let error = match error {
-        serde_saphyr::Error::WithSnippet { error, .. } if !is_harmless(text) => error,
+        serde_saphyr::Error::WithSnippet { error, .. } if !is_safe_to_quote(text) => error,
         error => error,
     };
     FormatError::Syntax {
-        place: Box::new(DocumentLocation {
+        location: Box::new(DocumentLocation {
             file: file.to_owned(),
             ..DocumentLocation::default()
         }),
         line: location.as_ref().map_or(0, serde_saphyr::Location::line),
         column: location.as_ref().map_or(0, serde_saphyr::Location::column),
-        message: violation::cut(error.to_string(), MAX_WORDS),
+        message: violation::truncate(error.to_string(), MAX_ERROR_BYTES),
     }
 }
 
-/// Gives unquoted scalars the text that they are in the source.
-fn write_out(node: &mut DocumentNode, source: &str) {
+/// Replaces the span of each unquoted scalar with its source text.
+fn resolve_spans(node: &mut DocumentNode, source: &str) {
     match node {
-        DocumentNode::Bool(_, written) | DocumentNode::Number(_, written) => {
-            if let ScalarForm::At { start, length } = *written {
-                *written = text_at(source, start, length)
-                    .map_or(ScalarForm::Plainly, |text| ScalarForm::As(text.into()));
+        DocumentNode::Bool(_, form) | DocumentNode::Number(_, form) => {
+            if let ScalarForm::Span { start, length } = *form {
+                *form = text_at(source, start, length)
+                    .map_or(ScalarForm::Typed, |text| ScalarForm::Literal(text.into()));
             }
         }
-        DocumentNode::List(items) => items.iter_mut().for_each(|item| write_out(item, source)),
+        DocumentNode::List(items) => items
+            .iter_mut()
+            .for_each(|item| resolve_spans(item, source)),
         DocumentNode::Map(entries) => entries
             .iter_mut()
-            .for_each(|(_, value)| write_out(value, source)),
+            .for_each(|(_, value)| resolve_spans(value, source)),
         DocumentNode::Null | DocumentNode::String(_) => {}
     }
 }
@@ -170,41 +178,41 @@ fn text_at(source: &str, start: u32, length: u32) -> Option<&str> {
     let start = usize::try_from(start).ok()?;
     let end = start.checked_add(usize::try_from(length).ok()?)?;
     let text = source.get(start..end)?.trim();
-    // A tagged scalar (`!!int 5`) is what its tag says, not its text.
+    // The type of a tagged scalar (`!!int 5`) comes from its tag, so its text is not kept.
     (!text.is_empty() && !text.starts_with(['!', '&', '*', '"', '\''])).then_some(text)
 }
 
-/// Access to the nodes of a format.
-trait Form: Copy {
-    /// A key, as the format has it.
+/// Deserializes the nodes of one input format.
+trait InputFormat: Copy {
+    /// The format's representation of a map key.
     type Key: DeserializeOwned + Into<DocumentKey>;
 
-    /// Reads one node, with all below it.
+    /// Deserializes one node and its descendants.
     fn read<'de, D: Deserializer<'de>>(self, deserializer: D) -> Result<DocumentNode, D::Error>;
 }
 
 #[derive(Clone, Copy)]
 struct Json<'a> {
-    /// Number of nodes that there may still be.
-    left: &'a Cell<usize>,
+    /// Remaining node budget.
+    remaining: &'a Cell<usize>,
 }
 
-impl Form for Json<'_> {
+impl InputFormat for Json<'_> {
     type Key = String;
 
     fn read<'de, D: Deserializer<'de>>(self, deserializer: D) -> Result<DocumentNode, D::Error> {
-        let left = self.left.get().checked_sub(1).ok_or_else(|| {
+        let remaining = self.remaining.get().checked_sub(1).ok_or_else(|| {
             D::Error::custom(format_args!(
-                "it has more than {MAX_NODES} values: split it"
+                "input has more than {MAX_NODES} values: split it"
             ))
         })?;
-        self.left.set(left);
-        deserializer.deserialize_any(AnyNode(self))
+        self.remaining.set(remaining);
+        deserializer.deserialize_any(NodeVisitor(self))
     }
 }
 
 impl From<String> for DocumentKey {
-    /// JSON's reader does not say where it stands.
+    /// The JSON parser does not report positions.
     fn from(key: String) -> Self {
         Self::new(key, 0)
     }
@@ -213,7 +221,7 @@ impl From<String> for DocumentKey {
 #[derive(Clone, Copy)]
 struct Yaml;
 
-impl Form for Yaml {
+impl InputFormat for Yaml {
     type Key = Spanned<String>;
 
     fn read<'de, D: Deserializer<'de>>(self, deserializer: D) -> Result<DocumentNode, D::Error> {
@@ -231,7 +239,7 @@ fn line(location: &serde_saphyr::Location) -> u32 {
     u32::try_from(location.line()).unwrap_or(0)
 }
 
-/// A YAML node and the line where it begins.
+/// A YAML node and the line where it starts.
 struct Document {
     line: u32,
     node: DocumentNode,
@@ -243,18 +251,19 @@ impl<'de> Deserialize<'de> for Document {
 
         impl<'de> Deserialize<'de> for Bare {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                deserializer.deserialize_any(AnyNode(Yaml)).map(Self)
+                deserializer.deserialize_any(NodeVisitor(Yaml)).map(Self)
             }
         }
 
         let spanned = Spanned::<Bare>::deserialize(deserializer)?;
         let Bare(mut node) = spanned.value;
-        if let DocumentNode::Bool(_, written) | DocumentNode::Number(_, written) = &mut node {
+        if let DocumentNode::Bool(_, form) | DocumentNode::Number(_, form) = &mut node {
             let span = spanned.defined.span();
-            let place = |value: Option<u64>| value.and_then(|value| u32::try_from(value).ok());
-            if let (Some(start), Some(length)) = (place(span.byte_offset()), place(span.byte_len()))
+            let to_u32 = |value: Option<u64>| value.and_then(|value| u32::try_from(value).ok());
+            if let (Some(start), Some(length)) =
+                (to_u32(span.byte_offset()), to_u32(span.byte_len()))
             {
-                *written = ScalarForm::At { start, length };
+                *form = ScalarForm::Span { start, length };
             }
         }
         Ok(Self {
@@ -264,13 +273,13 @@ impl<'de> Deserialize<'de> for Document {
     }
 }
 
-/// Takes whatever comes, and reads what is below it in the same form.
-struct AnyNode<F>(F);
+/// Visitor that accepts any value and deserializes its children in the same format.
+struct NodeVisitor<F>(F);
 
-/// A node below another.
-struct Below<F>(F);
+/// Seed for deserializing a child node.
+struct ChildSeed<F>(F);
 
-impl<'de, F: Form> DeserializeSeed<'de> for Below<F> {
+impl<'de, F: InputFormat> DeserializeSeed<'de> for ChildSeed<F> {
     type Value = DocumentNode;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<DocumentNode, D::Error> {
@@ -278,7 +287,7 @@ impl<'de, F: Form> DeserializeSeed<'de> for Below<F> {
     }
 }
 
-impl<'de, F: Form> Visitor<'de> for AnyNode<F> {
+impl<'de, F: InputFormat> Visitor<'de> for NodeVisitor<F> {
     type Value = DocumentNode;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -286,21 +295,21 @@ impl<'de, F: Form> Visitor<'de> for AnyNode<F> {
     }
 
     fn visit_bool<E>(self, value: bool) -> Result<DocumentNode, E> {
-        Ok(DocumentNode::Bool(value, ScalarForm::Plainly))
+        Ok(DocumentNode::Bool(value, ScalarForm::Typed))
     }
 
     fn visit_i64<E>(self, value: i64) -> Result<DocumentNode, E> {
-        Ok(DocumentNode::Number(value.into(), ScalarForm::Plainly))
+        Ok(DocumentNode::Number(value.into(), ScalarForm::Typed))
     }
 
     fn visit_u64<E>(self, value: u64) -> Result<DocumentNode, E> {
-        Ok(DocumentNode::Number(value.into(), ScalarForm::Plainly))
+        Ok(DocumentNode::Number(value.into(), ScalarForm::Typed))
     }
 
     fn visit_f64<E: serde::de::Error>(self, value: f64) -> Result<DocumentNode, E> {
         Number::from_f64(value)
-            .map(|value| DocumentNode::Number(value, ScalarForm::Plainly))
-            .ok_or_else(|| E::custom("not a finite number; quote it if it is text"))
+            .map(|value| DocumentNode::Number(value, ScalarForm::Typed))
+            .ok_or_else(|| E::custom("not a finite number; quote it if it is a string"))
     }
 
     fn visit_str<E>(self, value: &str) -> Result<DocumentNode, E> {
@@ -325,7 +334,7 @@ impl<'de, F: Form> Visitor<'de> for AnyNode<F> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<DocumentNode, A::Error> {
         let mut list = Vec::new();
-        while let Some(item) = items.next_element_seed(Below(self.0))? {
+        while let Some(item) = items.next_element_seed(ChildSeed(self.0))? {
             list.push(item);
         }
         Ok(DocumentNode::List(list))
@@ -335,11 +344,14 @@ impl<'de, F: Form> Visitor<'de> for AnyNode<F> {
         let mut map: Vec<(DocumentKey, DocumentNode)> = Vec::new();
         while let Some(key) = entries.next_key::<F::Key>()? {
             let key: DocumentKey = key.into();
-            if key.len() > MAX_KEY {
-                let reason = format!("a key has {} bytes: {MAX_KEY} is the most", key.len());
+            if key.len() > MAX_KEY_BYTES {
+                let reason = format!(
+                    "key is {} bytes long, but the maximum is {MAX_KEY_BYTES}",
+                    key.len()
+                );
                 return Err(A::Error::custom(reason));
             }
-            map.push((key, entries.next_value_seed(Below(self.0))?));
+            map.push((key, entries.next_value_seed(ChildSeed(self.0))?));
         }
         Ok(DocumentNode::Map(map))
     }

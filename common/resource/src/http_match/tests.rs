@@ -3,7 +3,7 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::r#match::
     Header, Path, Query,
 };
 
-use super::{MatchRank, beginning, impossible, overshadowed};
+use super::{MatchRank, find_shadowed, literal_prefix, unsatisfiable_reason};
 
 const EXACT: i32 = 0;
 const PREFIX: i32 = 1;
@@ -19,7 +19,7 @@ fn path(kind: i32, value: &str) -> Match {
     }
 }
 
-fn header(one: Match, kind: i32, value: &str) -> Match {
+fn header(base: Match, kind: i32, value: &str) -> Match {
     let header = Header {
         name: "x-a".to_owned(),
         r#match: kind,
@@ -27,17 +27,17 @@ fn header(one: Match, kind: i32, value: &str) -> Match {
     };
     Match {
         headers: vec![header],
-        ..one
+        ..base
     }
 }
 
-/// Of these matches, which are equal in rank as they stand, the pairs of a hidden one and what hides it.
-fn hidden(matches: &[Match]) -> Vec<(usize, usize)> {
-    let ranks: Vec<MatchRank> = matches.iter().map(MatchRank::of).collect();
+/// Returns `(shadowed, shadowing)` index pairs. Matches of equal rank keep their given order.
+fn shadowed(matches: &[Match]) -> Vec<(usize, usize)> {
+    let ranks: Vec<MatchRank> = matches.iter().map(MatchRank::new).collect();
     let mut order: Vec<usize> = (0..matches.len()).collect();
-    order.sort_by(|one, other| ranks[*one].cmp(&ranks[*other]));
-    let sorted: Vec<&MatchRank> = order.iter().map(|place| &ranks[*place]).collect();
-    let found = overshadowed(&sorted, |place| Some(&matches[order[place]]));
+    order.sort_by(|left, right| ranks[*left].cmp(&ranks[*right]));
+    let sorted: Vec<&MatchRank> = order.iter().map(|index| &ranks[*index]).collect();
+    let found = find_shadowed(&sorted, |index| Some(&matches[order[index]]));
     let found = found.into_iter();
     found
         .map(|(later, earlier)| (order[later], order[earlier]))
@@ -45,60 +45,69 @@ fn hidden(matches: &[Match]) -> Vec<(usize, usize)> {
 }
 
 #[test]
-fn an_expression_below_a_plain_prefix_is_hidden() {
+fn regex_under_unconditional_prefix_is_shadowed() {
     let api = path(REGEX, "/api/[1-9][0-9]*/(.*)");
-    assert_eq!(hidden(&[api.clone(), path(PREFIX, "/")]), [(0, 1)]);
-    assert_eq!(hidden(&[path(PREFIX, "/api/"), api.clone()]), [(1, 0)]);
-    assert_eq!(hidden(&[path(PREFIX, "/ap"), api.clone()]), []);
-    assert_eq!(hidden(&[header(path(PREFIX, "/"), 3, ""), api]), []);
+    assert_eq!(shadowed(&[api.clone(), path(PREFIX, "/")]), [(0, 1)]);
+    assert_eq!(shadowed(&[path(PREFIX, "/api/"), api.clone()]), [(1, 0)]);
+    assert_eq!(shadowed(&[path(PREFIX, "/ap"), api.clone()]), []);
+    assert_eq!(shadowed(&[header(path(PREFIX, "/"), 3, ""), api]), []);
 }
 
 #[test]
-fn an_equal_match_is_hidden_and_one_that_wants_less_is_not() {
-    let one = || path(EXACT, "/a");
-    assert_eq!(hidden(&[one(), one()]), [(1, 0)]);
-    let (present, equal) = (header(one(), 3, ""), header(one(), 0, "1"));
-    assert_eq!(hidden(&[present.clone(), equal.clone()]), [(1, 0)]);
-    assert_eq!(hidden(&[equal, present]), []);
-    assert_eq!(hidden(&[one(), header(one(), 0, "1")]), []);
+fn equal_match_is_shadowed_but_broader_match_is_not() {
+    let exact = || path(EXACT, "/a");
+    assert_eq!(shadowed(&[exact(), exact()]), [(1, 0)]);
+    let (present, equal) = (header(exact(), 3, ""), header(exact(), 0, "1"));
+    assert_eq!(shadowed(&[present.clone(), equal.clone()]), [(1, 0)]);
+    assert_eq!(shadowed(&[equal, present]), []);
+    assert_eq!(shadowed(&[exact(), header(exact(), 0, "1")]), []);
 }
 
 #[test]
-fn a_path_that_no_request_arrives_with_is_impossible() {
-    for wanted in ["/a//b", "/a/../b", "/a%2Fb", "/%7Ea", "/a?b=c", "/a b"] {
-        assert!(impossible(&path(EXACT, wanted)).is_some(), "{wanted}");
-        assert!(impossible(&path(PREFIX, wanted)).is_some(), "{wanted}");
+fn non_canonical_path_is_unsatisfiable() {
+    for value in ["/a//b", "/a/../b", "/a%2Fb", "/%7Ea", "/a?b=c", "/a b"] {
+        assert!(
+            unsatisfiable_reason(&path(EXACT, value)).is_some(),
+            "{value}"
+        );
+        assert!(
+            unsatisfiable_reason(&path(PREFIX, value)).is_some(),
+            "{value}"
+        );
     }
-    for wanted in ["/", "/a", "/a/", "/a%20b", "/~a"] {
-        assert_eq!(impossible(&path(EXACT, wanted)), None, "{wanted}");
-        assert_eq!(impossible(&path(PREFIX, wanted)), None, "{wanted}");
+    for value in ["/", "/a", "/a/", "/a%20b", "/~a"] {
+        assert_eq!(unsatisfiable_reason(&path(EXACT, value)), None, "{value}");
+        assert_eq!(unsatisfiable_reason(&path(PREFIX, value)), None, "{value}");
     }
     let mut both = header(path(PREFIX, "/"), 2, "");
     both.headers
         .extend(header(Match::default(), 0, "1").headers);
-    assert!(impossible(&both).is_some());
+    assert!(unsatisfiable_reason(&both).is_some());
 }
 
 #[test]
-fn an_expression_that_fits_no_whole_path_is_impossible() {
-    for wanted in ["api/.*", "^api", r"/search\?q=.*", r"\.php$"] {
-        assert!(impossible(&path(REGEX, wanted)).is_some(), "{wanted}");
+fn regex_matching_no_full_path_is_unsatisfiable() {
+    for value in ["api/.*", "^api", r"/search\?q=.*", r"\.php$"] {
+        assert!(
+            unsatisfiable_reason(&path(REGEX, value)).is_some(),
+            "{value}"
+        );
     }
-    for wanted in [
+    for value in [
         "/api/.*", "^/api", ".*", r"\/a", "(/a|b)", "a|/b", "/a?", "a?/b", "[/]a",
     ] {
-        assert_eq!(impossible(&path(REGEX, wanted)), None, "{wanted}");
+        assert_eq!(unsatisfiable_reason(&path(REGEX, value)), None, "{value}");
     }
 }
 
 #[test]
-fn nothing_has_two_values_at_once() {
+fn conflicting_exact_values_are_unsatisfiable() {
     let headers = |kinds: [i32; 2], values: [&str; 2]| {
-        let mut one = header(path(PREFIX, "/"), kinds[0], values[0]);
+        let mut combined = header(path(PREFIX, "/"), kinds[0], values[0]);
         let mut other = header(Match::default(), kinds[1], values[1]).headers;
         other[0].name = "X-A".to_owned();
-        one.headers.extend(other);
-        impossible(&one)
+        combined.headers.extend(other);
+        unsatisfiable_reason(&combined)
     };
     assert!(headers([0, 0], ["1", "2"]).is_some());
     assert_eq!(headers([0, 0], ["1", "1"]), None);
@@ -109,7 +118,7 @@ fn nothing_has_two_values_at_once() {
             value: value.to_owned(),
             r#match: 0,
         };
-        impossible(&Match {
+        unsatisfiable_reason(&Match {
             query_parameters: values.map(query).into(),
             ..Match::default()
         })
@@ -119,8 +128,8 @@ fn nothing_has_two_values_at_once() {
 }
 
 #[test]
-fn expressions_begin_with_what_is_sure() {
-    for (expression, wanted) in [
+fn literal_prefix_is_conservative() {
+    for (expression, expected) in [
         ("/api/[0-9]+", "/api/"),
         ("^/a\\.b.*", "/a.b"),
         ("/ab?c", "/a"),
@@ -131,6 +140,6 @@ fn expressions_begin_with_what_is_sure() {
         ("/\\Qa|b\\E", ""),
         ("/\\w", "/"),
     ] {
-        assert_eq!(beginning(expression), wanted, "{expression}");
+        assert_eq!(literal_prefix(expression), expected, "{expression}");
     }
 }

@@ -1,4 +1,5 @@
-//! CircuitBreaker: limits on what goes to a destination, and which of its endpoints are left out after errors.
+//! CircuitBreaker: connection and request limits for a destination, and outlier detection for its
+//! endpoints.
 
 use torii_proto::kuma::mesh::v1alpha1::CircuitBreaker as Spec;
 use torii_proto::kuma::mesh::v1alpha1::circuit_breaker::Conf;
@@ -9,11 +10,11 @@ use crate::policy::connection_policy;
 use crate::validation::{CANNOT_BE_EMPTY, check_connection, envoy_duration};
 use crate::violation::Violations;
 
-const HUNDRED: &str = "has to be in [0 - 100] range";
-/// Envoy takes the factor in thousandths, in 32 bits.
+const PERCENT_RANGE: &str = "has to be in [0 - 100] range";
+/// Envoy stores the factor in thousandths in a 32-bit integer.
 const MAX_FACTOR: f64 = 4_294_967.0;
 
-/// The kind `CircuitBreaker`.
+/// The `CircuitBreaker` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct CircuitBreaker;
 
@@ -61,13 +62,13 @@ impl Kind for CircuitBreaker {
     }
 }
 
-/// policies §4.1.
+/// Applies the rules of policies §4.1.
 fn check_conf(conf: Option<&Conf>, violations: &mut Violations) {
     let detectors = conf.and_then(|conf| conf.detectors.as_ref());
     let thresholds = conf.and_then(|conf| conf.thresholds.as_ref());
-    let detected = detectors.is_some_and(has_detector);
-    let limited = thresholds.is_some_and(has_number);
-    let Some(conf) = conf.filter(|_| detected || limited) else {
+    let any_detector = detectors.is_some_and(has_detector);
+    let any_threshold = thresholds.is_some_and(has_threshold);
+    let Some(conf) = conf.filter(|_| any_detector || any_threshold) else {
         violations.add(
             "conf",
             "must have at least one of the detector or threshold configured",
@@ -78,32 +79,32 @@ fn check_conf(conf: Option<&Conf>, violations: &mut Violations) {
         .max_ejection_percent
         .is_some_and(|percent| percent > 100)
     {
-        violations.add("conf.maxEjectionPercent", HUNDRED);
+        violations.add("conf.maxEjectionPercent", PERCENT_RANGE);
     }
-    if detectors.is_some() && !detected {
+    if detectors.is_some() && !any_detector {
         violations.add("conf.detectors", CANNOT_BE_EMPTY);
     }
     let threshold = detectors
         .and_then(|detectors| detectors.failure.as_ref())
         .and_then(|failure| failure.threshold);
     if threshold.is_some_and(|threshold| threshold > 100) {
-        violations.add("conf.detectors.failure.threshold", HUNDRED);
+        violations.add("conf.detectors.failure.threshold", PERCENT_RANGE);
     }
-    if thresholds.is_some() && !limited {
+    if thresholds.is_some() && !any_threshold {
         violations.add("conf.thresholds", CANNOT_BE_EMPTY);
     }
 }
 
-/// An empty detector counts: it has Envoy's defaults.
+/// An empty detector counts, because it uses Envoy's defaults.
 fn has_detector(detectors: &Detectors) -> bool {
     *detectors != Detectors::default()
 }
 
-fn has_number(thresholds: &Thresholds) -> bool {
+fn has_threshold(thresholds: &Thresholds) -> bool {
     *thresholds != Thresholds::default()
 }
 
-connection_policy!(CircuitBreaker governs Listener, Client);
+connection_policy!(CircuitBreaker applies_to Listener, Client);
 
 #[cfg(test)]
 mod tests {
@@ -117,7 +118,7 @@ destinations: [{{match: {{kuma.io/service: '*'}}}}]\nconf: {conf}"
     }
 
     #[test]
-    fn a_detector_or_a_threshold_is_enough() {
+    fn one_detector_or_threshold_is_sufficient() {
         for good in [
             "{detectors: {totalErrors: {}}}",
             "{thresholds: {maxRetries: 0}}",
@@ -133,7 +134,7 @@ destinations: [{{match: {{kuma.io/service: '*'}}}}]\nconf: {conf}"
     }
 
     #[test]
-    fn without_either_nothing_else_is_said() {
+    fn missing_detectors_and_thresholds_is_only_violation() {
         for empty in [
             "{}",
             "{maxEjectionPercent: 101}",
@@ -148,7 +149,7 @@ destinations: [{{match: {{kuma.io/service: '*'}}}}]\nconf: {conf}"
     }
 
     #[test]
-    fn empty_sections_and_percentages_over_100_are_named() {
+    fn empty_sections_and_percentages_over_100_are_rejected() {
         assert_eq!(
             kuma_fields(&conf("{detectors: {}, thresholds: {maxRetries: 1}}")),
             ["conf.detectors"]
@@ -166,7 +167,7 @@ destinations: [{{match: {{kuma.io/service: '*'}}}}]\nconf: {conf}"
     }
 
     #[test]
-    fn what_envoy_refuses_is_refused_at_the_door_only() {
+    fn values_invalid_for_envoy_fail_only_strict_validation() {
         let yaml = conf(
             "{interval: 0s, baseEjectionTime: -1s, detectors: {standardDeviation: {factor: -0.1}}}",
         );

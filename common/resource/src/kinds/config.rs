@@ -1,16 +1,17 @@
-//! Config: internal documents of a control plane, e.g. `kuma-cluster-id`. Any spec is valid.
+//! Config: internal control plane data, e.g. `kuma-cluster-id`. Any spec is valid.
 
 use torii_proto::kuma::system::v1alpha1::Config as Spec;
 
 use crate::kind::{Access, AdmissionContext, Descriptor, Kind, Scope, SyncFlags};
 use crate::violation::Violations;
 
-/// Name of the Config that says which authorities (CAs) a Torii cluster has, once the first was succeeded by another.
-pub const AUTHORITIES: &str = "torii-authorities";
-/// Prefix in the names of Configs that say whose a virtual address is, one for each; the address follows.
-pub const VIRTUAL_ADDRESS: &str = "torii-address-";
+/// Name of the Config that lists a Torii cluster's CAs. It exists after the first CA rotation.
+pub const TRUST_BUNDLE_CONFIG: &str = "torii-authorities";
+/// Name prefix of the Configs that each record the owner of one VIP. The address follows the
+/// prefix.
+pub const VIP_CONFIG_PREFIX: &str = "torii-address-";
 
-/// The kind `Config`.
+/// The `Config` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct Config;
 
@@ -23,7 +24,7 @@ impl Kind for Config {
         aliases: &[],
         short_names: &[],
         scope: Scope::Global,
-        sync: SyncFlags::DOWN_AND_LOCAL,
+        sync: SyncFlags::GLOBAL_TO_ZONE_AND_LOCAL,
         access: Access::Internal,
         message: "kuma.system.v1alpha1.Config",
         hashed: false,

@@ -1,4 +1,4 @@
-//! Dataplane: a proxy of a zone, with the services it serves or the gateway it is.
+//! Dataplane: a sidecar with its services, or a gateway proxy.
 
 #[cfg(test)]
 mod tests;
@@ -15,28 +15,32 @@ use crate::kind::{
 };
 use crate::meta::label;
 use crate::tags::{self, Tags};
-use crate::validation::address;
+use crate::validation::address_error;
 use crate::violation::Violations;
 
-/// The kind `Dataplane`.
+/// The `Dataplane` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct Dataplane;
 
 impl Dataplane {
-    /// Port of Envoy's admin interface, on 127.0.0.1, when `networking.admin` names none.
+    /// Default port of Envoy's admin interface on 127.0.0.1, used if `networking.admin` sets none.
     pub const ADMIN_PORT: u32 = 9901;
 
-    /// Port of an inbound that stands for no service: the mark of Kuma's zones for a pod that nobody calls (mesh-traffic §0.1).
-    pub const NO_PORT: u32 = 49_151;
+    /// Placeholder inbound port that Kuma zones use for a pod without a service
+    /// (mesh-traffic §0.1).
+    pub const SERVICELESS_PORT: u32 = 49_151;
 
-    /// Tags of each inbound, then of the gateway, to be changed.
+    /// Returns mutable references to the tags of each inbound, then of the gateway.
     pub fn all_tags(networking: &mut Networking) -> impl Iterator<Item = &mut Tags> {
-        let inbounds = networking.inbound.iter_mut().map(|one| &mut one.tags);
-        let gateway = networking.gateway.iter_mut().map(|one| &mut one.tags);
+        let inbounds = networking
+            .inbound
+            .iter_mut()
+            .map(|inbound| &mut inbound.tags);
+        let gateway = networking.gateway.iter_mut().map(|config| &mut config.tags);
         inbounds.chain(gateway)
     }
 
-    /// All values that a proxy has for each tag: those of its gateway and of every inbound.
+    /// Returns all values of each tag across the proxy's gateway and inbounds.
     pub fn tags(spec: &Spec) -> BTreeMap<&str, BTreeSet<&str>> {
         let mut all: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
         let networking = spec.networking.iter();
@@ -67,8 +71,8 @@ impl Kind for Dataplane {
         namespaced: true,
     };
 
-    /// The zone's tag (resources §3.14). An inbound with a `serviceProbe` counts as ready from the start, not as in Kuma:
-    /// where no proxy runs beside the application, nobody would ever say that it is.
+    /// Sets the zone tag (resources §3.14). Unlike in Kuma, an inbound with a `serviceProbe` starts
+    /// out ready, because nothing would ever mark it ready if no sidecar runs.
     fn set_defaults(spec: &mut Self::Spec, context: &AdmissionContext<'_>) {
         let Some(networking) = &mut spec.networking else {
             return;
@@ -90,7 +94,7 @@ impl Kind for Dataplane {
             return violations;
         };
         if !networking.advertised_address.is_empty()
-            && let Some(reason) = address(&networking.advertised_address)
+            && let Some(reason) = address_error(&networking.advertised_address)
         {
             violations.add("networking.advertisedAddress", reason);
         }

@@ -1,4 +1,4 @@
-//! ExternalService: something outside of every mesh that proxies reach under a name of a service.
+//! ExternalService: a destination outside any mesh that proxies reach by a service name.
 
 #[cfg(test)]
 mod tests;
@@ -9,7 +9,7 @@ use torii_proto::kuma::mesh::v1alpha1::ExternalService as Spec;
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::violation::Violations;
 
-/// The kind `ExternalService`.
+/// The `ExternalService` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct ExternalService;
 

@@ -1,4 +1,4 @@
-//! FaultInjection: delays, errors and slow answers on purpose.
+//! FaultInjection: injects delays, errors and response bandwidth limits.
 
 mod bandwidth;
 #[cfg(test)]
@@ -11,12 +11,13 @@ use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::connection_policy;
 use crate::violation::Violations;
 
-/// The kind `FaultInjection`.
+/// The `FaultInjection` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct FaultInjection;
 
 impl FaultInjection {
-    /// The limit of a `responseBandwidth` such as `50 mbps`, in kilobits per second. `None`: it is not one.
+    /// Parses a `responseBandwidth` limit such as `50 mbps` into kilobits per second. Returns
+    /// `None` if it is invalid.
     pub fn kbps(limit: &str) -> Option<u64> {
         bandwidth::kbps(limit)
     }
@@ -41,4 +42,4 @@ impl Kind for FaultInjection {
     }
 }
 
-connection_policy!(FaultInjection governs Listener, Sidecar);
+connection_policy!(FaultInjection applies_to Listener, Sidecar);

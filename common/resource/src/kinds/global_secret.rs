@@ -1,11 +1,12 @@
-//! GlobalSecret: a secret outside of meshes, e.g. a signing key. Any spec is valid; never print it.
+//! GlobalSecret: a secret that is not mesh-scoped, e.g. a signing key. Any spec is valid. Never log
+//! the spec.
 
 use torii_proto::kuma::system::v1alpha1::Secret as Spec;
 
 use crate::kind::{Access, AdmissionContext, Descriptor, Kind, Scope, SyncFlags};
 use crate::violation::Violations;
 
-/// The kind `GlobalSecret`.
+/// The `GlobalSecret` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct GlobalSecret;
 
@@ -18,7 +19,7 @@ impl Kind for GlobalSecret {
         aliases: &["global-secrets"],
         short_names: &["global-secret"],
         scope: Scope::Global,
-        sync: SyncFlags::DOWN_AND_LOCAL,
+        sync: SyncFlags::GLOBAL_TO_ZONE_AND_LOCAL,
         access: Access::Admin,
         message: "kuma.system.v1alpha1.Secret",
         hashed: false,

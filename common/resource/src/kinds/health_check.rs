@@ -1,4 +1,4 @@
-//! HealthCheck: how proxies probe the endpoints of a destination themselves.
+//! HealthCheck: active health checking of a destination's endpoints.
 
 #[cfg(test)]
 mod tests;
@@ -11,7 +11,7 @@ use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::connection_policy;
 use crate::violation::Violations;
 
-/// The kind `HealthCheck`.
+/// The `HealthCheck` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct HealthCheck;
 
@@ -34,4 +34,4 @@ impl Kind for HealthCheck {
     }
 }
 
-connection_policy!(HealthCheck governs Listener, Client);
+connection_policy!(HealthCheck applies_to Listener, Client);

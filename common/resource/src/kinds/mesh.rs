@@ -1,4 +1,4 @@
-//! Mesh: an isolated set of services, with its certificate authority and its backends for logs, metrics and traces.
+//! Mesh: an isolated set of services, with its CA and its logging, metrics and tracing backends.
 
 mod prometheus;
 #[cfg(test)]
@@ -13,7 +13,7 @@ use crate::violation::Violations;
 
 pub(crate) use validate::check_metrics_backend;
 
-/// The kind `Mesh`.
+/// The `Mesh` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct Mesh;
 
@@ -33,7 +33,7 @@ impl Kind for Mesh {
         namespaced: false,
     };
 
-    /// Prometheus backends get their defaults written out (resources §3.14).
+    /// Fills in the defaults of Prometheus backends (resources §3.14).
     fn set_defaults(spec: &mut Self::Spec, _context: &AdmissionContext<'_>) {
         for backend in spec
             .metrics
@@ -50,7 +50,7 @@ impl Kind for Mesh {
         validate::check(spec)
     }
 
-    /// The second stage of Kuma's validation, as far as it needs no certificates.
+    /// Applies the second stage of Kuma's validation, except for checks that need certificates.
     fn validate_strict(spec: &Self::Spec, context: &AdmissionContext<'_>) -> Violations {
         mesh_ca::check(context.name, spec)
     }

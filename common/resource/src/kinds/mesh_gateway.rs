@@ -10,7 +10,7 @@ use torii_proto::kuma::mesh::v1alpha1::MeshGateway as Spec;
 use crate::kind::{Access, AdmissionContext, Descriptor, Kind, Scope, SyncFlags};
 use crate::violation::Violations;
 
-/// The kind `MeshGateway`.
+/// The `MeshGateway` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct MeshGateway;
 

@@ -1,4 +1,4 @@
-//! MeshGatewayRoute: what the listeners of a MeshGateway do with requests and connections.
+//! MeshGatewayRoute: routes the requests and connections that a MeshGateway's listeners accept.
 
 mod header;
 mod shadowed;
@@ -12,7 +12,7 @@ use torii_proto::kuma::mesh::v1alpha1::MeshGatewayRoute as Spec;
 use crate::kind::{Access, AdmissionContext, Descriptor, Kind, Scope, SyncFlags};
 use crate::violation::Violations;
 
-/// The kind `MeshGatewayRoute`.
+/// The `MeshGatewayRoute` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct MeshGatewayRoute;
 

@@ -1,8 +1,8 @@
-//! Kuma's newer kinds, which Torii stores as they came and passes on to Kuma zones. They have no effect on its own
-//! proxies (docs/decisions: "Kuma's newer kinds").
+//! Opaque kinds: newer Kuma kinds that Torii stores unchanged and syncs to Kuma zones. They have no
+//! effect on Torii's proxies (decision 005).
 //!
-//! Their specs are JSON, on disk and on the wire. Only the shape is looked at, never what a spec means: its fields,
-//! what its targets are, and its durations. A kind is a line in [`crate::registry`].
+//! Their specs are JSON, both on disk and on the wire. Only the structure is validated: top-level
+//! fields, target kinds and durations. Each kind is one line in [`crate::registry`].
 
 mod durations;
 
@@ -12,95 +12,95 @@ use crate::format::proto_json::nearest;
 use crate::kind::{Access, Descriptor, KindEntry, Scope, SyncFlags};
 use crate::violation::Violations;
 
-/// A field at the top of a spec.
+/// A top-level field of a spec.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Field {
     name: &'static str,
-    form: Form,
+    field_type: FieldType,
     required: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Form {
-    Text,
+enum FieldType {
+    String,
     Number,
     Object,
     List,
-    /// An object that selects: it has a `kind`.
+    /// A target reference: an object with a `kind`.
     Target,
     /// A list of objects, each with a `targetRef`.
     Targets,
 }
 
-const fn field(name: &'static str, form: Form) -> Field {
+const fn field(name: &'static str, field_type: FieldType) -> Field {
     Field {
         name,
-        form,
+        field_type,
         required: false,
     }
 }
 
-const fn required(name: &'static str, form: Form) -> Field {
+const fn required(name: &'static str, field_type: FieldType) -> Field {
     Field {
         name,
-        form,
+        field_type,
         required: true,
     }
 }
 
-const TARGET: Field = field("targetRef", Form::Target);
-const TO: Field = field("to", Form::Targets);
-const FROM: Field = field("from", Form::Targets);
-const RULES: Field = field("rules", Form::List);
+const TARGET: Field = field("targetRef", FieldType::Target);
+const TO: Field = field("to", FieldType::Targets);
+const FROM: Field = field("from", FieldType::Targets);
+const RULES: Field = field("rules", FieldType::List);
 
-/// Policies about outgoing traffic.
-pub(crate) const OUTGOING: &[Field] = &[TARGET, TO];
-/// Policies about incoming traffic.
-pub(crate) const INCOMING: &[Field] = &[TARGET, FROM, RULES];
-/// Policies about both.
-pub(crate) const BOTH_WAYS: &[Field] = &[TARGET, TO, FROM, RULES];
-/// Policies with one configuration for a proxy.
-pub(crate) const PROXY: &[Field] = &[TARGET, field("default", Form::Object)];
+/// Policies for outbound traffic.
+pub(crate) const OUTBOUND: &[Field] = &[TARGET, TO];
+/// Policies for inbound traffic.
+pub(crate) const INBOUND: &[Field] = &[TARGET, FROM, RULES];
+/// Policies for both directions.
+pub(crate) const BIDIRECTIONAL: &[Field] = &[TARGET, TO, FROM, RULES];
+/// Policies with a single configuration per proxy.
+pub(crate) const PROXY: &[Field] = &[TARGET, field("default", FieldType::Object)];
 
 pub(crate) const HOSTNAME_GENERATOR: &[Field] = &[
-    required("template", Form::Text),
-    field("selector", Form::Object),
-    field("extension", Form::Object),
+    required("template", FieldType::String),
+    field("selector", FieldType::Object),
+    field("extension", FieldType::Object),
 ];
 pub(crate) const EXTERNAL_SERVICE: &[Field] = &[
-    required("match", Form::Object),
-    field("endpoints", Form::List),
-    field("tls", Form::Object),
-    field("extension", Form::Object),
+    required("match", FieldType::Object),
+    field("endpoints", FieldType::List),
+    field("tls", FieldType::Object),
+    field("extension", FieldType::Object),
 ];
 pub(crate) const IDENTITY: &[Field] = &[
-    field("selector", Form::Object),
-    field("spiffeID", Form::Object),
-    field("provider", Form::Object),
+    field("selector", FieldType::Object),
+    field("spiffeID", FieldType::Object),
+    field("provider", FieldType::Object),
 ];
 pub(crate) const MULTI_ZONE_SERVICE: &[Field] = &[
-    required("selector", Form::Object),
-    required("ports", Form::List),
+    required("selector", FieldType::Object),
+    required("ports", FieldType::List),
 ];
 pub(crate) const OPEN_TELEMETRY_BACKEND: &[Field] = &[
-    field("endpoint", Form::Object),
-    field("protocol", Form::Text),
-    field("env", Form::Object),
+    field("endpoint", FieldType::Object),
+    field("protocol", FieldType::String),
+    field("env", FieldType::Object),
 ];
 pub(crate) const SERVICE: &[Field] = &[
-    field("selector", Form::Object),
-    field("ports", Form::List),
-    field("identities", Form::List),
-    field("state", Form::Text),
+    field("selector", FieldType::Object),
+    field("ports", FieldType::List),
+    field("identities", FieldType::List),
+    field("state", FieldType::String),
 ];
 pub(crate) const TRUST: &[Field] = &[
-    required("trustDomain", Form::Text),
-    required("caBundles", Form::List),
-    field("origin", Form::Object),
+    required("trustDomain", FieldType::String),
+    required("caBundles", FieldType::List),
+    field("origin", FieldType::Object),
 ];
 pub(crate) const ZONE_ADDRESS: &[Field] = &[
-    required("address", Form::Text),
-    required("port", Form::Number),
+    required("address", FieldType::String),
+    required("port", FieldType::Number),
 ];
 pub(crate) const WORKLOAD: &[Field] = &[];
 
@@ -117,25 +117,26 @@ const TARGET_KINDS: [&str; 9] = [
     "Dataplane",
 ];
 
-/// A policy: written at the global or in a zone, in a mesh, for every zone (kds §4.2).
+/// Returns the entry for a mesh-scoped policy that is written on any control plane and synced to
+/// every zone (kds §4.2).
 pub(crate) const fn policy(
     name: &'static str,
     plural: &'static str,
     short_name: &'static [&'static str],
     fields: &'static [Field],
 ) -> KindEntry {
-    in_mesh(name, plural, short_name, SyncFlags::BOTH, fields)
+    mesh_scoped(name, plural, short_name, SyncFlags::BOTH, fields)
 }
 
-/// Another kind that lives in a mesh.
-pub(crate) const fn in_mesh(
+/// Returns the entry for any other mesh-scoped kind.
+pub(crate) const fn mesh_scoped(
     name: &'static str,
     plural: &'static str,
     short_names: &'static [&'static str],
     sync: SyncFlags,
     fields: &'static [Field],
 ) -> KindEntry {
-    KindEntry::carried(
+    KindEntry::opaque(
         Descriptor {
             name,
             plural,
@@ -152,24 +153,26 @@ pub(crate) const fn in_mesh(
     )
 }
 
-/// A kind outside of meshes, written at the global or in a zone.
+/// Returns the entry for a global-scoped kind that is written on any control plane.
 pub(crate) const fn global(
     name: &'static str,
     plural: &'static str,
     short_names: &'static [&'static str],
     fields: &'static [Field],
 ) -> KindEntry {
-    let mut entry = in_mesh(name, plural, short_names, SyncFlags::BOTH, fields);
+    let mut entry = mesh_scoped(name, plural, short_names, SyncFlags::BOTH, fields);
     entry.descriptor.scope = Scope::Global;
     entry
 }
 
-/// Whether specs with these fields are about proxies.
+/// Returns whether specs with these fields target proxies.
 pub(crate) fn selects_proxies(fields: &[Field]) -> bool {
-    fields.iter().any(|field| field.form == Form::Target)
+    fields
+        .iter()
+        .any(|field| field.field_type == FieldType::Target)
 }
 
-/// Checks the shape of an encoded spec.
+/// Validates the structure of an encoded spec.
 pub(crate) fn check(fields: &[Field], spec: &[u8]) -> Violations {
     let mut violations = Violations::new();
     match serde_json::from_slice::<Map<String, Value>>(spec) {
@@ -187,13 +190,13 @@ fn check_fields(fields: &[Field], spec: &Map<String, Value>, violations: &mut Vi
         let path = format!("spec.{name}");
         match fields.iter().find(|field| field.name == name) {
             Some(_) if value.is_null() => {}
-            Some(field) => check_value(field.form, &path, value, violations),
+            Some(field) => check_value(field.field_type, &path, value, violations),
             None => {
-                let known = fields.iter().map(|field| field.name);
-                let near = nearest(name, known)
-                    .map(|near| format!(", did you mean {near:?}?"))
+                let names = fields.iter().map(|field| field.name);
+                let suggestion = nearest(name, names)
+                    .map(|suggestion| format!(", did you mean {suggestion:?}?"))
                     .unwrap_or_default();
-                violations.add(path, format!("unknown field{near}"));
+                violations.add(path, format!("unknown field{suggestion}"));
             }
         }
     }
@@ -204,29 +207,29 @@ fn check_fields(fields: &[Field], spec: &Map<String, Value>, violations: &mut Vi
     }
 }
 
-fn check_value(form: Form, path: &str, value: &Value, violations: &mut Violations) {
-    let (good, wanted) = match form {
-        Form::Text => (value.is_string(), "text"),
-        Form::Number => (value.is_number(), "a number"),
-        Form::Object | Form::Target => (value.is_object(), "an object"),
-        Form::List | Form::Targets => (value.is_array(), "a list"),
+fn check_value(field_type: FieldType, path: &str, value: &Value, violations: &mut Violations) {
+    let (valid, expected) = match field_type {
+        FieldType::String => (value.is_string(), "a string"),
+        FieldType::Number => (value.is_number(), "a number"),
+        FieldType::Object | FieldType::Target => (value.is_object(), "an object"),
+        FieldType::List | FieldType::Targets => (value.is_array(), "a list"),
     };
-    if !good {
-        violations.add(path, format!("must be {wanted}"));
+    if !valid {
+        violations.add(path, format!("must be {expected}"));
         return;
     }
-    match form {
-        Form::Target => check_target(path, value, violations),
-        Form::Targets => {
+    match field_type {
+        FieldType::Target => check_target(path, value, violations),
+        FieldType::Targets => {
             for (index, item) in value.as_array().into_iter().flatten().enumerate() {
                 let path = format!("{path}[{index}].targetRef");
                 match item.get("targetRef") {
                     Some(target) if target.is_object() => check_target(&path, target, violations),
-                    _ => violations.add(path, "must be an object: say what it is about"),
+                    _ => violations.add(path, "must be an object that selects a target"),
                 }
             }
         }
-        Form::Text | Form::Number | Form::Object | Form::List => {}
+        FieldType::String | FieldType::Number | FieldType::Object | FieldType::List => {}
     }
 }
 
@@ -245,13 +248,13 @@ mod tests {
     use crate::kinds::test_util::{kuma, kuma_fields};
 
     #[test]
-    fn the_shape_of_a_policy_is_checked_and_its_meaning_is_not() {
+    fn policy_structure_is_validated_but_not_semantics() {
         let policy = "type: MeshTimeout\nname: t\nspec: ";
-        for good in [
+        for valid in [
             "{}",
             "{targetRef: {kind: Mesh}, to: [{targetRef: {kind: MeshService, name: b}, default: {of: tomorrow}}]}",
         ] {
-            assert!(kuma(&format!("{policy}{good}")).is_empty(), "{good}");
+            assert!(kuma(&format!("{policy}{valid}")).is_empty(), "{valid}");
         }
         let bad =
             "{form: [], to: [{}, {targetRef: {kind: Me}}], rules: 1, targetRef: {kind: Mesh}}";
@@ -268,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_kind_cannot_be_without_is_missed() {
+    fn missing_required_field_is_rejected() {
         assert_eq!(
             kuma("type: HostnameGenerator\nname: g\nspec: {template: null}"),
             ["spec.template: cannot be empty"]

@@ -1,4 +1,4 @@
-//! ProxyTemplate: changes of what a proxy's Envoy gets, in Envoy's own terms.
+//! ProxyTemplate: modifies a proxy's Envoy configuration using Envoy's own API.
 
 #[cfg(test)]
 mod tests;
@@ -11,7 +11,7 @@ use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::proxy_policy;
 use crate::violation::Violations;
 
-/// The kind `ProxyTemplate`.
+/// The `ProxyTemplate` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct ProxyTemplate;
 
@@ -34,4 +34,4 @@ impl Kind for ProxyTemplate {
     }
 }
 
-proxy_policy!(ProxyTemplate governs Gateway);
+proxy_policy!(ProxyTemplate applies_to Gateway);

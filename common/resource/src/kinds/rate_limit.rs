@@ -1,4 +1,4 @@
-//! RateLimit: how many requests a proxy lets through in an interval.
+//! RateLimit: limits the number of requests that a proxy allows per interval.
 
 #[cfg(test)]
 mod tests;
@@ -11,14 +11,15 @@ use crate::policy::connection_policy;
 use crate::tags::{ANY, SERVICE};
 use crate::violation::Violations;
 
-/// The kind `RateLimit`.
+/// The `RateLimit` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct RateLimit;
 
 impl RateLimit {
-    /// Whether an ExternalService of this name of a service may not stand beside the policy: its destinations name it,
-    /// or all services, with other tags, which nobody can tell of an external service (policies §4.2, §4.6).
-    pub fn excludes_external(spec: &Spec, service: &str) -> bool {
+    /// Returns whether the policy conflicts with an ExternalService for `service`. It does if a
+    /// destination selects that service, or all services, together with other tags, which cannot be
+    /// evaluated for an external service (policies §4.2, §4.6).
+    pub fn conflicts_with_external_service(spec: &Spec, service: &str) -> bool {
         spec.destinations.iter().any(|selector| {
             selector.r#match.len() > 1
                 && selector
@@ -48,4 +49,4 @@ impl Kind for RateLimit {
     }
 }
 
-connection_policy!(RateLimit governs Listener, Sidecar, Client);
+connection_policy!(RateLimit applies_to Listener, Sidecar, Client);

@@ -1,4 +1,4 @@
-//! Retry: when a request or a connection attempt that failed is made again.
+//! Retry: when to retry a failed request or connection attempt.
 
 #[cfg(test)]
 mod tests;
@@ -11,7 +11,7 @@ use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::connection_policy;
 use crate::violation::Violations;
 
-/// The kind `Retry`.
+/// The `Retry` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct Retry;
 
@@ -30,4 +30,4 @@ impl Kind for Retry {
     }
 }
 
-connection_policy!(Retry governs Listener, Client);
+connection_policy!(Retry applies_to Listener, Client);

@@ -1,11 +1,12 @@
-//! Secret: a secret of a mesh, e.g. the certificate of a listener. Any spec is valid; never print it.
+//! Secret: a mesh-scoped secret, e.g. a listener's certificate. Any spec is valid. Never log the
+//! spec.
 
 use torii_proto::kuma::system::v1alpha1::Secret as Spec;
 
 use crate::kind::{Access, AdmissionContext, Descriptor, Kind, Scope, SyncFlags};
 use crate::violation::Violations;
 
-/// The kind `Secret`.
+/// The `Secret` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct Secret;
 
@@ -18,7 +19,7 @@ impl Kind for Secret {
         aliases: &[],
         short_names: &[],
         scope: Scope::Mesh,
-        sync: SyncFlags::DOWN_AND_LOCAL,
+        sync: SyncFlags::GLOBAL_TO_ZONE_AND_LOCAL,
         access: Access::Admin,
         message: "kuma.system.v1alpha1.Secret",
         hashed: false,

@@ -1,25 +1,25 @@
-//! For tests: the rules of a kind on a YAML document.
+//! Test helpers that validate a YAML document.
 
 use crate::format::universal;
 use crate::kind::{AdmissionContext, Mode};
 use crate::violation::Violation;
 
-/// Violations of Kuma's rules as `field: reason`.
+/// Returns the violations of Kuma's rules as `field: reason`.
 pub(super) fn kuma(yaml: &str) -> Vec<String> {
     run(yaml, false)
 }
 
-/// Violations of what only REST and CLI refuse, as `field: reason`.
+/// Returns the strict violations as `field: reason`.
 pub(super) fn strict(yaml: &str) -> Vec<String> {
     run(yaml, true)
 }
 
-/// Fields of Kuma's rules alone.
+/// Returns the fields that violate Kuma's rules.
 pub(super) fn kuma_fields(yaml: &str) -> Vec<String> {
     fields(&kuma(yaml))
 }
 
-/// Fields of the strict rules alone.
+/// Returns the fields that violate the strict rules.
 pub(super) fn strict_fields(yaml: &str) -> Vec<String> {
     fields(&strict(yaml))
 }
@@ -32,7 +32,7 @@ fn fields(violations: &[String]) -> Vec<String> {
         .collect()
 }
 
-/// Fields that the writer is told about although they are accepted.
+/// Returns the fields that have warnings.
 pub(super) fn warned_fields(yaml: &str) -> Vec<String> {
     let documents = universal::parse(yaml, "test.yaml").unwrap();
     let resource = &documents.first().unwrap().resource;
@@ -49,11 +49,11 @@ fn run(yaml: &str, strict: bool) -> Vec<String> {
         name: &resource.key.name,
         create: true,
     };
-    let judged = resource.kind.judge(&resource.spec, &context).unwrap();
+    let validated = resource.kind.validate(&resource.spec, &context).unwrap();
     let found = if strict {
-        judged.strict
+        validated.strict
     } else {
-        judged.violations
+        validated.violations
     };
     found
         .into_iter()

@@ -1,4 +1,4 @@
-//! Timeout: how long connections, requests and streams may take or be silent.
+//! Timeout: connect, request, stream and idle timeouts.
 
 use prost_types::Duration;
 use torii_proto::kuma::mesh::v1alpha1::Timeout as Spec;
@@ -10,7 +10,7 @@ use crate::policy::connection_policy;
 use crate::validation::{CANNOT_BE_EMPTY, check_connection, envoy_duration, is_zero};
 use crate::violation::Violations;
 
-/// The kind `Timeout`.
+/// The `Timeout` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct Timeout;
 
@@ -30,7 +30,7 @@ impl Kind for Timeout {
         violations
     }
 
-    /// Envoy refuses a connect timeout of zero, and anything negative.
+    /// Envoy rejects a zero connect timeout and any negative duration.
     fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
         let mut violations = Violations::new();
         let Some(conf) = &spec.conf else {
@@ -42,8 +42,8 @@ impl Kind for Timeout {
             1,
             &mut violations,
         );
-        for (field, duration) in others(conf) {
-            // Zero is "no limit".
+        for (field, duration) in other_timeouts(conf) {
+            // Zero disables the timeout.
             envoy_duration(
                 field,
                 duration.filter(|duration| !is_zero(duration)),
@@ -55,25 +55,25 @@ impl Kind for Timeout {
     }
 }
 
-/// Looser than policies §4.12: any time may stand alone, for the others come from a more general policy, and zero is "no limit",
-/// which else nobody could say.
+/// More lenient than policies §4.12. Any timeout may be set alone, because the others are inherited
+/// from a more general policy. Zero is allowed, because it is the only way to disable a timeout.
 fn check_conf(conf: &Conf, violations: &mut Violations) {
-    const NO_TIME: &str = "at least one timeout in section has to be defined";
+    const NO_TIMEOUT: &str = "at least one timeout in section has to be defined";
     if conf.tcp.is_some_and(|tcp| tcp == Tcp::default()) {
         violations.add("conf.tcp.idleTimeout", CANNOT_BE_EMPTY);
     }
     if conf.http.is_some_and(|http| http == Http::default()) {
         let fields = "requestTimeout, idleTimeout, streamIdleTimeout or maxStreamDuration";
-        violations.add("conf.http", format!("{NO_TIME}: {fields}"));
+        violations.add("conf.http", format!("{NO_TIMEOUT}: {fields}"));
     }
     if conf.grpc.is_some_and(|grpc| grpc == Grpc::default()) {
         let fields = "streamIdleTimeout or maxStreamDuration";
-        violations.add("conf.grpc", format!("{NO_TIME}: {fields}"));
+        violations.add("conf.grpc", format!("{NO_TIMEOUT}: {fields}"));
     }
 }
 
-/// All durations but the connect timeout, with their paths.
-fn others(conf: &Conf) -> [(&'static str, Option<&Duration>); 7] {
+/// Returns every duration except the connect timeout, with its field path.
+fn other_timeouts(conf: &Conf) -> [(&'static str, Option<&Duration>); 7] {
     let (tcp, http, grpc) = (conf.tcp.as_ref(), conf.http.as_ref(), conf.grpc.as_ref());
     [
         (
@@ -107,7 +107,7 @@ fn others(conf: &Conf) -> [(&'static str, Option<&Duration>); 7] {
     ]
 }
 
-connection_policy!(Timeout governs Listener, Client);
+connection_policy!(Timeout applies_to Listener, Client);
 
 #[cfg(test)]
 mod tests {
@@ -121,7 +121,7 @@ destinations: [{{match: {{kuma.io/service: '*'}}}}]\n{conf}"
     }
 
     #[test]
-    fn a_conf_may_be_empty_or_whole() {
+    fn empty_partial_and_complete_confs_are_valid() {
         for good in [
             "conf: {}",
             "conf: {connectTimeout: 3s}",
@@ -138,7 +138,7 @@ destinations: [{{match: {{kuma.io/service: '*'}}}}]\n{conf}"
     }
 
     #[test]
-    fn a_section_needs_a_timeout_of_its_own() {
+    fn section_requires_at_least_one_timeout() {
         assert_eq!(kuma(&conf("")), ["conf: cannot be empty"]);
         assert_eq!(
             kuma_fields(&conf("conf: {tcp: {}, http: {}, grpc: {}}")),
@@ -147,7 +147,7 @@ destinations: [{{match: {{kuma.io/service: '*'}}}}]\n{conf}"
     }
 
     #[test]
-    fn what_envoy_refuses_is_refused_at_the_door_only() {
+    fn values_invalid_for_envoy_fail_only_strict_validation() {
         let yaml = conf(
             "conf: {connectTimeout: 0s, tcp: {idleTimeout: -1s}, http: {requestTimeout: 500us, idleTimeout: -1ns}}",
         );

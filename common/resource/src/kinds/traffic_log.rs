@@ -1,4 +1,5 @@
-//! TrafficLog: which log backend of the Mesh gets a line for every request or connection.
+//! TrafficLog: selects the Mesh logging backend that receives access logs for requests and
+//! connections.
 
 use torii_proto::kuma::mesh::v1alpha1::TrafficLog as Spec;
 
@@ -7,7 +8,7 @@ use crate::policy::connection_policy;
 use crate::validation::check_connection;
 use crate::violation::Violations;
 
-/// The kind `TrafficLog`.
+/// The `TrafficLog` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct TrafficLog;
 
@@ -21,7 +22,7 @@ impl Kind for TrafficLog {
         "kuma.mesh.v1alpha1.TrafficLog",
     );
 
-    /// The selectors alone: an unknown backend means no log (policies §4.10).
+    /// Validates only the selectors. An unknown backend disables logging (policies §4.10).
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
         let mut violations = Violations::new();
         check_connection(&spec.sources, &spec.destinations, &mut violations);
@@ -29,14 +30,14 @@ impl Kind for TrafficLog {
     }
 }
 
-connection_policy!(TrafficLog governs Gateway, Client);
+connection_policy!(TrafficLog applies_to Gateway, Client);
 
 #[cfg(test)]
 mod tests {
     use crate::kinds::test_util::kuma;
 
     #[test]
-    fn destinations_have_a_service_and_nothing_else() {
+    fn destinations_allow_only_service_tag() {
         let log = |selectors: &str| format!("type: TrafficLog\nname: l\n{selectors}");
         assert!(
             kuma(&log(

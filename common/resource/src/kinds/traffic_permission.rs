@@ -1,13 +1,14 @@
-//! TrafficPermission: who may talk to whom. Gateways are clients of it, and it opens external services to them.
+//! TrafficPermission: which services may connect to which. It applies to gateways as clients, and
+//! grants them access to external services.
 
 use torii_proto::kuma::mesh::v1alpha1::TrafficPermission as Spec;
 
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::connection_policy;
-use crate::validation::check_free_connection;
+use crate::validation::check_connection_any_tags;
 use crate::violation::Violations;
 
-/// The kind `TrafficPermission`.
+/// The `TrafficPermission` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct TrafficPermission;
 
@@ -21,15 +22,15 @@ impl Kind for TrafficPermission {
         "kuma.mesh.v1alpha1.TrafficPermission",
     );
 
-    /// Any tags on both sides (policies §1.3).
+    /// Sources and destinations may use any tags (policies §1.3).
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
         let mut violations = Violations::new();
-        check_free_connection(&spec.sources, &spec.destinations, &mut violations);
+        check_connection_any_tags(&spec.sources, &spec.destinations, &mut violations);
         violations
     }
 }
 
-connection_policy!(TrafficPermission governs Sidecar, External);
+connection_policy!(TrafficPermission applies_to Sidecar, External);
 
 #[cfg(test)]
 mod tests {
@@ -44,7 +45,7 @@ destinations: [{match: {kuma.io/service: a, version: '*'}}]";
     }
 
     #[test]
-    fn both_sides_are_needed() {
+    fn sources_and_destinations_are_required() {
         assert_eq!(
             kuma("type: TrafficPermission\nname: p\nsources: [{}]"),
             [

@@ -1,4 +1,5 @@
-//! TrafficRoute: where the outbounds of sidecars lead. Gateways route by MeshGatewayRoute: it has no effect on them.
+//! TrafficRoute: routes the outbound traffic of sidecars. It has no effect on gateways, which use
+//! MeshGatewayRoute.
 
 mod http;
 #[cfg(test)]
@@ -12,7 +13,7 @@ use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::connection_policy;
 use crate::violation::Violations;
 
-/// The kind `TrafficRoute`.
+/// The `TrafficRoute` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct TrafficRoute;
 
@@ -35,4 +36,4 @@ impl Kind for TrafficRoute {
     }
 }
 
-connection_policy!(TrafficRoute governs Gateway, Client);
+connection_policy!(TrafficRoute applies_to Gateway, Client);

@@ -1,4 +1,4 @@
-//! TrafficTrace: which tracing backend of the Mesh gets the spans of a proxy.
+//! TrafficTrace: selects the Mesh tracing backend that receives a proxy's spans.
 
 use torii_proto::kuma::mesh::v1alpha1::TrafficTrace as Spec;
 
@@ -7,7 +7,7 @@ use crate::policy::proxy_policy;
 use crate::validation::{TagRules, check_selector_list};
 use crate::violation::Violations;
 
-/// The kind `TrafficTrace`.
+/// The `TrafficTrace` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct TrafficTrace;
 
@@ -21,7 +21,7 @@ impl Kind for TrafficTrace {
         "kuma.mesh.v1alpha1.TrafficTrace",
     );
 
-    /// The selectors alone: an unknown backend means no tracing (policies §4.11).
+    /// Validates only the selectors. An unknown backend disables tracing (policies §4.11).
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
         let mut violations = Violations::new();
         check_selector_list(
@@ -34,14 +34,14 @@ impl Kind for TrafficTrace {
     }
 }
 
-proxy_policy!(TrafficTrace governs Gateway, Sidecar);
+proxy_policy!(TrafficTrace applies_to Gateway, Sidecar);
 
 #[cfg(test)]
 mod tests {
     use crate::kinds::test_util::kuma;
 
     #[test]
-    fn a_selector_of_any_tags_is_needed() {
+    fn selector_is_required_and_may_use_any_tags() {
         assert!(
             kuma("type: TrafficTrace\nname: t\nselectors: [{match: {version: '1'}}]").is_empty()
         );

@@ -1,11 +1,12 @@
-//! Zone: a zone that the global knows. Any spec is valid; absent `enabled` means enabled.
+//! Zone: a zone registered with the global control plane. Any spec is valid, and `enabled` defaults
+//! to true.
 
 use torii_proto::kuma::system::v1alpha1::Zone as Spec;
 
 use crate::kind::{Access, AdmissionContext, Descriptor, Kind, Scope, SyncFlags};
 use crate::violation::Violations;
 
-/// The kind `Zone`.
+/// The `Zone` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct Zone;
 

@@ -1,13 +1,13 @@
-//! ZoneEgress: the proxy through which the proxies of a zone leave it.
+//! ZoneEgress: the proxy through which traffic leaves a zone.
 
 use torii_proto::kuma::mesh::v1alpha1::ZoneEgress as Spec;
 
 use crate::kind::{Access, AdmissionContext, ComputedLabels, Descriptor, Kind, Scope, SyncFlags};
 use crate::meta::label;
-use crate::validation::{check_admin_port, dialled_address, optional_address, port};
+use crate::validation::{check_admin_port, check_optional_address, port, require_address};
 use crate::violation::Violations;
 
-/// The kind `ZoneEgress`.
+/// The `ZoneEgress` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct ZoneEgress;
 
@@ -27,7 +27,8 @@ impl Kind for ZoneEgress {
         namespaced: true,
     };
 
-    /// resources §3.6; the doubled path element is Kuma's.
+    /// Applies the rules of resources §3.6. The repeated path segment (`address.address`) matches
+    /// Kuma.
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
         let mut violations = Violations::new();
         let networking = spec.networking.clone().unwrap_or_default();
@@ -37,15 +38,15 @@ impl Kind for ZoneEgress {
             networking.port,
             &mut violations,
         );
-        optional_address("networking.address", &networking.address, &mut violations);
+        check_optional_address("networking.address", &networking.address, &mut violations);
         port("networking.port", networking.port, &mut violations);
         violations
     }
 
-    /// An address that cannot be dialled is an endpoint that Envoy refuses.
+    /// Requires an address, because Envoy rejects an endpoint without one.
     fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
         let networking = spec.networking.as_ref();
-        dialled_address(networking.map(|networking| networking.address.as_str()))
+        require_address(networking.map(|networking| networking.address.as_str()))
     }
 
     fn computed_labels(_spec: &Self::Spec) -> ComputedLabels {
@@ -64,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn an_egress_needs_a_port_and_an_address_that_can_be_dialled() {
+    fn egress_requires_port_and_dialable_address() {
         let cases: &[(&str, &[&str], &[&str])] = &[
             ("address: 10.0.0.1, port: 10002", &[], &[]),
             ("", &["networking.port"], &["networking.address"]),

@@ -8,10 +8,10 @@ use torii_proto::kuma::mesh::v1alpha1::ZoneIngress as Spec;
 
 use crate::kind::{Access, AdmissionContext, ComputedLabels, Descriptor, Kind, Scope, SyncFlags};
 use crate::meta::label;
-use crate::validation::{dialled_address, unreachable};
+use crate::validation::{advertised_address_error, require_address};
 use crate::violation::Violations;
 
-/// The kind `ZoneIngress`.
+/// The `ZoneIngress` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct ZoneIngress;
 
@@ -35,15 +35,15 @@ impl Kind for ZoneIngress {
         validate::check(spec)
     }
 
-    /// An address that cannot be dialled is an endpoint that Envoy refuses, or one where nobody answers.
+    /// Requires dialable addresses. Otherwise, Envoy rejects the endpoint or cannot connect to it.
     fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
         let networking = spec.networking.as_ref();
         let mut violations =
-            dialled_address(networking.map(|networking| networking.address.as_str()));
-        let told = networking.and_then(|networking| {
-            unreachable(&networking.advertised_address, &networking.address)
+            require_address(networking.map(|networking| networking.address.as_str()));
+        let error = networking.and_then(|networking| {
+            advertised_address_error(&networking.advertised_address, &networking.address)
         });
-        if let Some(reason) = told {
+        if let Some(reason) = error {
             violations.add("networking.advertisedAddress", reason);
         }
         violations

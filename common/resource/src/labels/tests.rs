@@ -1,4 +1,4 @@
-//! Labels of 2.13 (kds §4.8), with the recorded answers.
+//! Tests the label rules of Kuma 2.13 (kds §4.8) against recorded responses.
 
 use super::{Labels, check, check_immutable, compute};
 use crate::format::universal;
@@ -22,19 +22,19 @@ fn computed(yaml: &str, mode: &Mode) -> Labels {
         name: &resource.key.name,
         create: true,
     };
-    let judged = resource.kind.judge(&resource.spec, &context).unwrap();
+    let validated = resource.kind.validate(&resource.spec, &context).unwrap();
     compute(
         resource.kind,
         &resource.key,
         &resource.labels,
-        judged.labels,
+        validated.labels,
         mode,
     )
 }
 
-fn wrong<const N: usize>(given: [(&str, &str); N], mode: &Mode) -> Vec<String> {
+fn invalid_fields<const N: usize>(pairs: [(&str, &str); N], mode: &Mode) -> Vec<String> {
     let key = ResourceKey::of::<MeshGateway>("default", "x");
-    check(&MeshGateway::DESCRIPTOR, &key, &labels(given), mode)
+    check(&MeshGateway::DESCRIPTOR, &key, &labels(pairs), mode)
         .into_iter()
         .map(|violation| violation.field)
         .collect()
@@ -45,7 +45,7 @@ fn east() -> Mode {
 }
 
 #[test]
-fn a_global_adds_the_mesh_alone() {
+fn global_adds_only_mesh_label() {
     let yaml = "{type: MeshGateway, name: x, labels: {team: a}}";
     assert_eq!(
         computed(yaml, &Mode::Global),
@@ -56,7 +56,7 @@ fn a_global_adds_the_mesh_alone() {
 }
 
 #[test]
-fn a_zone_adds_what_the_recording_shows() {
+fn zone_adds_same_labels_as_kuma() {
     let gateway = labels([
         ("kuma.io/env", "universal"),
         ("kuma.io/mesh", "default"),
@@ -73,7 +73,7 @@ fn a_zone_adds_what_the_recording_shows() {
 }
 
 #[test]
-fn given_labels_must_agree_with_the_place() {
+fn user_labels_must_match_control_plane_and_mesh() {
     let key = ResourceKey::of::<MeshGateway>("default", "x");
     let violations = check(
         &MeshGateway::DESCRIPTOR,
@@ -85,33 +85,33 @@ fn given_labels_must_agree_with_the_place() {
         violations.to_string(),
         "labels[\"kuma.io/origin\"]: the origin label must be set to 'global'"
     );
-    assert!(wrong([("kuma.io/origin", "global")], &Mode::Global).is_empty());
+    assert!(invalid_fields([("kuma.io/origin", "global")], &Mode::Global).is_empty());
     assert_eq!(
-        wrong([("kuma.io/origin", "global")], &east()),
+        invalid_fields([("kuma.io/origin", "global")], &east()),
         ["labels[\"kuma.io/origin\"]"]
     );
     assert_eq!(
-        wrong([("kuma.io/zone", "west")], &east()),
+        invalid_fields([("kuma.io/zone", "west")], &east()),
         ["labels[\"kuma.io/zone\"]"]
     );
     assert!(
-        wrong(
+        invalid_fields(
             [("kuma.io/zone", "east"), ("kuma.io/origin", "zone")],
             &east()
         )
         .is_empty()
     );
     assert_eq!(
-        wrong([("kuma.io/mesh", "other")], &east()),
+        invalid_fields([("kuma.io/mesh", "other")], &east()),
         ["labels[\"kuma.io/mesh\"]"]
     );
 }
 
 #[test]
-fn label_syntax_is_that_of_kubernetes() {
+fn label_syntax_follows_kubernetes() {
     let long = "a".repeat(63);
     assert!(
-        wrong(
+        invalid_fields(
             [("a.b/c_d.E-1", "x"), ("a", ""), (&long, &long)],
             &Mode::Global
         )
@@ -119,20 +119,24 @@ fn label_syntax_is_that_of_kubernetes() {
     );
     let too_long = "a".repeat(64);
     for bad in ["", "-a", "a-", "a b", "/a", "A.b/c", "a/b/c", &too_long] {
-        assert_eq!(wrong([(bad, "x")], &Mode::Global).len(), 1, "{bad}");
+        assert_eq!(
+            invalid_fields([(bad, "x")], &Mode::Global).len(),
+            1,
+            "{bad}"
+        );
     }
     for bad in ["-a", "a b", "ä", &too_long] {
         assert_eq!(
-            wrong([("a", bad)], &Mode::Global),
+            invalid_fields([("a", bad)], &Mode::Global),
             ["labels[\"a\"]"],
             "{bad}"
         );
     }
-    assert!(wrong([("kuma.io/display-name", &too_long)], &Mode::Global).is_empty());
+    assert!(invalid_fields([("kuma.io/display-name", &too_long)], &Mode::Global).is_empty());
 }
 
 #[test]
-fn a_workload_is_a_dns_label() {
+fn workload_must_be_dns_label() {
     let key = ResourceKey::of::<Dataplane>("default", "d");
     let check = |workload| {
         check(
@@ -148,7 +152,7 @@ fn a_workload_is_a_dns_label() {
 }
 
 #[test]
-fn origin_zone_and_display_name_never_change() {
+fn origin_zone_and_display_name_are_immutable() {
     let before = labels([
         ("kuma.io/origin", "zone"),
         ("kuma.io/zone", "east"),
@@ -168,7 +172,7 @@ fn origin_zone_and_display_name_never_change() {
 }
 
 #[test]
-fn who_writes_a_carried_kind_in_a_zone_says_so() {
+fn opaque_kind_written_in_zone_requires_origin_label() {
     let kind = &registry::by_name("MeshTimeout").unwrap().descriptor;
     let key = ResourceKey::new("MeshTimeout", "default", "x");
     let zone = labels([("kuma.io/origin", "zone")]);

@@ -19,38 +19,38 @@ fn backend(fields: &str) -> CertificateAuthorityBackend {
         .remove(0)
 }
 
-fn fields(found: Result<CaBackend, Violations>) -> Vec<String> {
-    found.unwrap_err().into_iter().map(|v| v.field).collect()
+fn fields(result: Result<CaBackend, Violations>) -> Vec<String> {
+    result.unwrap_err().into_iter().map(|v| v.field).collect()
 }
 
 #[test]
-fn a_builtin_authority_has_kumas_names_and_defaults() {
-    let found = authority("m", 0, &backend("type: builtin")).unwrap();
-    let builtin = found.builtin.unwrap();
+fn builtin_ca_uses_kuma_names_and_defaults() {
+    let ca = parse_backend("m", 0, &backend("type: builtin")).unwrap();
+    let builtin = ca.builtin.unwrap();
     assert_eq!((builtin.bits, builtin.validity), (2048, DEFAULT_VALIDITY));
     assert_eq!(
-        found.certificate.to_string(),
+        ca.certificate.to_string(),
         "Secret m/m.ca-builtin-cert-ca-1"
     );
-    assert_eq!(found.key.to_string(), "Secret m/m.ca-builtin-key-ca-1");
-    let own = backend("type: builtin, conf: {caCert: {RSAbits: 4096, expiration: 2y}}");
-    let builtin = authority("m", 0, &own).unwrap().builtin.unwrap();
+    assert_eq!(ca.key.to_string(), "Secret m/m.ca-builtin-key-ca-1");
+    let custom = backend("type: builtin, conf: {caCert: {RSAbits: 4096, expiration: 2y}}");
+    let builtin = parse_backend("m", 0, &custom).unwrap().builtin.unwrap();
     assert_eq!((builtin.bits, builtin.validity), (4096, YEAR * 2));
-    assert_eq!(secrets("m", &own).len(), 2);
+    assert_eq!(secrets("m", &custom).len(), 2);
 }
 
 #[test]
-fn a_provided_authority_is_in_secrets_or_inline() {
-    let found = authority(
+fn provided_ca_uses_secrets_or_inline_data() {
+    let ca = parse_backend(
         "m",
         0,
         &backend("type: provided, conf: {cert: {secret: c}, key: {inline: a2V5}}"),
     )
     .unwrap();
-    assert_eq!(found.builtin, None);
-    assert_eq!(found.certificate.to_string(), "Secret m/c");
-    assert_eq!(found.key, CaDataSource::Inline(b"key".to_vec()));
-    assert!(!format!("{found:?}").contains("107"), "{found:?}");
+    assert_eq!(ca.builtin, None);
+    assert_eq!(ca.certificate.to_string(), "Secret m/c");
+    assert_eq!(ca.key, CaDataSource::Inline(b"key".to_vec()));
+    assert!(!format!("{ca:?}").contains("107"), "{ca:?}");
     let text = backend("type: provided, conf: {cert: {inlineString: abc}, key: {secret: k}}");
     let keys: Vec<_> = secrets("m", &text)
         .iter()
@@ -60,7 +60,7 @@ fn a_provided_authority_is_in_secrets_or_inline() {
 }
 
 #[test]
-fn what_is_wrong_is_at_kumas_paths() {
+fn violations_use_kuma_paths() {
     let cases: [(&str, &[&str]); 9] = [
         ("type: nope", &["mtls.backends[3].type"]),
         (
@@ -108,28 +108,32 @@ fn what_is_wrong_is_at_kumas_paths() {
             ],
         ),
     ];
-    for (text, wanted) in cases {
-        assert_eq!(fields(authority("m", 3, &backend(text))), wanted, "{text}");
+    for (text, expected) in cases {
+        assert_eq!(
+            fields(parse_backend("m", 3, &backend(text))),
+            expected,
+            "{text}"
+        );
     }
     let mut long = backend("type: builtin");
     long.name = "A".to_owned();
     assert_eq!(
-        fields(authority("m", 0, &long)),
+        fields(parse_backend("m", 0, &long)),
         ["mtls.backends[0].conf.mtls.backends.name"]
     );
 }
 
 #[test]
-fn only_an_enabled_backend_signs() {
+fn only_enabled_backend_is_returned() {
     let backends = "backends: [{name: ca-1, type: builtin}]";
-    assert!(enabled(&spec("")).is_none());
-    assert!(enabled(&spec(&format!("mtls: {{{backends}}}"))).is_none());
+    assert!(enabled_backend(&spec("")).is_none());
+    assert!(enabled_backend(&spec(&format!("mtls: {{{backends}}}"))).is_none());
     let on = spec(&format!("mtls: {{enabledBackend: ca-1, {backends}}}"));
-    assert_eq!(enabled(&on).unwrap().name, "ca-1");
+    assert_eq!(enabled_backend(&on).unwrap().name, "ca-1");
 }
 
 #[test]
-fn certificates_last_a_day_unless_the_backend_says_otherwise() {
+fn certificate_lifetime_defaults_to_one_day() {
     let lifetime = |expiration: &str| {
         certificate_lifetime(&backend(&format!(
             "type: builtin, dpCert: {{rotation: {{expiration: '{expiration}'}}}}"
@@ -147,16 +151,16 @@ fn certificates_last_a_day_unless_the_backend_says_otherwise() {
 }
 
 #[test]
-fn the_door_refuses_what_cannot_become_an_authority_unless_told_not_to_look() {
-    let judge = |fields: &str| {
+fn admission_rejects_invalid_ca_unless_validation_is_skipped() {
+    let admit_mesh = |fields: &str| {
         let yaml = format!("type: Mesh\nname: m\n{fields}");
         let documents = universal::parse(&yaml, "test.yaml").unwrap();
         admit(&documents[0].resource, None, &Mode::Global)
     };
     let bad = "backends: [{name: ca-1, type: provided, dpCert: {rotation: {expiration: '0'}}}]";
-    let found = judge(&format!("mtls: {{{bad}}}")).unwrap_err();
-    assert_eq!(found.iter().count(), 3, "{found}");
-    let endless = "backends: [{name: ca-1, type: builtin, dpCert: {rotation: {expiration: 99999999999999999999y}}}]";
-    assert!(judge(&format!("mtls: {{{endless}}}")).is_err());
-    assert!(judge(&format!("mtls: {{skipValidation: true, {bad}}}")).is_ok());
+    let violations = admit_mesh(&format!("mtls: {{{bad}}}")).unwrap_err();
+    assert_eq!(violations.iter().count(), 3, "{violations}");
+    let overflowing = "backends: [{name: ca-1, type: builtin, dpCert: {rotation: {expiration: 99999999999999999999y}}}]";
+    assert!(admit_mesh(&format!("mtls: {{{overflowing}}}")).is_err());
+    assert!(admit_mesh(&format!("mtls: {{skipValidation: true, {bad}}}")).is_ok());
 }

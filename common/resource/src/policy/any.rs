@@ -1,4 +1,4 @@
-//! Policies without the type of their kind, for code that keeps all kinds alike.
+//! Type-erased policies, for code that handles all policy kinds uniformly.
 
 use std::any::Any;
 use std::fmt;
@@ -10,17 +10,17 @@ use crate::tags::{TagRank, Tags};
 
 /// A stored policy of any kind.
 pub trait AnyPolicy: Any + fmt::Debug + Send + Sync {
-    /// Identity.
+    /// Returns the policy's key.
     fn key(&self) -> &ResourceKey;
 
-    /// Sides that it governs.
-    fn governs(&self) -> &'static [AttachmentPoint];
+    /// Returns the attachment points that the policy applies to.
+    fn attachment_points(&self) -> &'static [AttachmentPoint];
 
-    /// Rank with which it selects who has these tags; none when it does not.
+    /// Returns the rank with which the policy selects these tags, or `None` if it does not.
     fn selects(&self, tags: &Tags) -> Option<TagRank>;
 
-    /// Whether the other one is of the same kind and age, and says the same.
-    fn is_like(&self, other: &dyn AnyPolicy) -> bool;
+    /// Returns whether `other` has the same kind, creation stamp and spec.
+    fn is_equivalent(&self, other: &dyn AnyPolicy) -> bool;
 }
 
 impl<K: PolicyKind> AnyPolicy for Policy<K> {
@@ -28,41 +28,41 @@ impl<K: PolicyKind> AnyPolicy for Policy<K> {
         &self.key
     }
 
-    fn governs(&self) -> &'static [AttachmentPoint] {
-        K::GOVERNS
+    fn attachment_points(&self) -> &'static [AttachmentPoint] {
+        K::ATTACHMENT_POINTS
     }
 
     fn selects(&self, tags: &Tags) -> Option<TagRank> {
         K::selects(&self.spec, tags)
     }
 
-    fn is_like(&self, other: &dyn AnyPolicy) -> bool {
+    fn is_equivalent(&self, other: &dyn AnyPolicy) -> bool {
         other
-            .of_kind::<K>()
+            .downcast::<K>()
             .is_some_and(|other| self.spec == other.spec && self.created == other.created)
     }
 }
 
 impl dyn AnyPolicy {
-    /// The policy with its type; none when it is of another kind.
-    pub fn of_kind<K: PolicyKind>(&self) -> Option<&Policy<K>> {
+    /// Downcasts to kind `K`. Returns `None` if the policy has another kind.
+    pub fn downcast<K: PolicyKind>(&self) -> Option<&Policy<K>> {
         let any: &dyn Any = self;
         any.downcast_ref()
     }
 }
 
-/// Facts that the registry has of a kind of policies.
+/// The registry's information about a policy kind.
 #[derive(Clone, Copy, Debug)]
 pub struct PolicyEntry {
-    /// Sides that they govern.
-    pub governs: &'static [AttachmentPoint],
+    /// Attachment points that the kind applies to.
+    pub attachment_points: &'static [AttachmentPoint],
     decode: fn(&Resource) -> Result<Arc<dyn AnyPolicy>, prost::DecodeError>,
 }
 
 impl PolicyEntry {
-    pub(crate) const fn of<K: PolicyKind>() -> Self {
+    pub(crate) const fn new<K: PolicyKind>() -> Self {
         Self {
-            governs: K::GOVERNS,
+            attachment_points: K::ATTACHMENT_POINTS,
             decode: |resource| Ok(Arc::new(Policy::<K>::decode(resource)?)),
         }
     }
@@ -70,7 +70,7 @@ impl PolicyEntry {
     /// Decodes a policy of this kind.
     ///
     /// # Errors
-    /// When the bytes are not that kind's message.
+    /// Fails if the bytes do not decode as the kind's message.
     pub fn decode(&self, resource: &Resource) -> Result<Arc<dyn AnyPolicy>, prost::DecodeError> {
         (self.decode)(resource)
     }

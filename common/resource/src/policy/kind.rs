@@ -1,67 +1,70 @@
-//! Kinds of policies in their own words: whom they govern, and where their selectors are.
+//! Traits through which a policy kind declares its attachment points and selectors.
 
 use torii_proto::kuma::mesh::v1alpha1::Selector;
 
 use crate::kind::Kind;
 use crate::tags::{TagRank, Tags};
 
-/// Something that a policy can govern. Whoever has it is looked at again when the policy changes, and nobody else.
+/// What a policy can apply to. When a policy changes, only the proxies with one of its attachment
+/// points are re-evaluated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AttachmentPoint {
-    /// Traffic that a listener of a builtin gateway sends; the policy selects the listener's merged tags.
+    /// Outbound traffic of a builtin gateway listener. The policy selects the listener's merged
+    /// tags.
     Listener,
-    /// A builtin gateway as a whole; the policy selects the gateway's own tags.
+    /// A whole builtin gateway. The policy selects the gateway's tags.
     Gateway,
-    /// A proxy beside an application as a whole, and what comes in there.
+    /// A whole sidecar, including its inbound traffic.
     Sidecar,
-    /// Traffic that a proxy beside an application sends.
+    /// Outbound traffic of a sidecar.
     Client,
-    /// Traffic that any proxy sends to ExternalServices.
+    /// Traffic from any proxy to ExternalServices.
     External,
 }
 
-/// A kind of policies: a [`ConnectionPolicy`] or a [`ProxyPolicy`].
+/// A policy kind: either a [`ConnectionPolicy`] or a [`ProxyPolicy`].
 pub trait PolicyKind: Kind {
-    /// Sides that its objects govern, or where it has to be said that they do nothing. Generators can ask for a kind only where
-    /// it says so here.
-    const GOVERNS: &'static [AttachmentPoint];
+    /// Attachment points where the kind applies, or where it must be reported as having no effect.
+    /// Renderers can only query a kind at these points.
+    const ATTACHMENT_POINTS: &'static [AttachmentPoint];
 
-    /// Rank with which a policy selects who has these tags; none when it does not.
+    /// Returns the rank with which a policy selects these tags, or `None` if it does not.
     fn selects(spec: &Self::Spec, tags: &Tags) -> Option<TagRank>;
 }
 
-/// Whether a kind says that it governs this.
-pub const fn governs<K: PolicyKind>(side: AttachmentPoint) -> bool {
-    let mut sides = K::GOVERNS;
-    while let [first, others @ ..] = sides {
-        if *first as u8 == side as u8 {
+/// Returns whether kind `K` declares this attachment point.
+pub const fn applies_to<K: PolicyKind>(point: AttachmentPoint) -> bool {
+    let mut points = K::ATTACHMENT_POINTS;
+    while let [first, rest @ ..] = points {
+        if *first as u8 == point as u8 {
             return true;
         }
-        sides = others;
+        points = rest;
     }
     false
 }
 
-/// A kind whose objects govern connections from sources to destinations.
+/// A policy kind that applies to connections from sources to destinations.
 pub trait ConnectionPolicy: PolicyKind {
-    /// Selectors of who connects: any of these.
+    /// Returns the source selectors. Any one of them must match.
     fn sources(spec: &Self::Spec) -> &[Selector];
-    /// To what: any of these.
+    /// Returns the destination selectors. Any one of them must match.
     fn destinations(spec: &Self::Spec) -> &[Selector];
 }
 
-/// A kind whose objects govern whole proxies.
+/// A policy kind that applies to whole proxies.
 pub trait ProxyPolicy: PolicyKind {
-    /// Selectors of proxies: any of these; none at all is all.
+    /// Returns the proxy selectors. Any one of them must match, and an empty list matches all
+    /// proxies.
     fn selectors(spec: &Self::Spec) -> &[Selector];
 }
 
-/// `connection_policy!(Timeout governs Listener, Client)`: makes a [`ConnectionPolicy`] of a kind whose spec has both
+/// `connection_policy!(Timeout applies_to Listener, Client)`: makes a [`ConnectionPolicy`] of a kind whose spec has both
 /// lists as fields, as all of Kuma's have.
 macro_rules! connection_policy {
-    ($kind:ident governs $($side:ident),+) => {
+    ($kind:ident applies_to $($side:ident),+) => {
         impl $crate::policy::PolicyKind for $kind {
-            const GOVERNS: &'static [$crate::policy::AttachmentPoint] = &[$($crate::policy::AttachmentPoint::$side),+];
+            const ATTACHMENT_POINTS: &'static [$crate::policy::AttachmentPoint] = &[$($crate::policy::AttachmentPoint::$side),+];
 
             fn selects(
                 spec: &Self::Spec,
@@ -84,11 +87,11 @@ macro_rules! connection_policy {
 }
 pub(crate) use connection_policy;
 
-/// `proxy_policy!(TrafficTrace governs Gateway, Sidecar)`: makes a [`ProxyPolicy`] of a kind whose spec has `selectors`.
+/// `proxy_policy!(TrafficTrace applies_to Gateway, Sidecar)`: makes a [`ProxyPolicy`] of a kind whose spec has `selectors`.
 macro_rules! proxy_policy {
-    ($kind:ident governs $($side:ident),+) => {
+    ($kind:ident applies_to $($side:ident),+) => {
         impl $crate::policy::PolicyKind for $kind {
-            const GOVERNS: &'static [$crate::policy::AttachmentPoint] = &[$($crate::policy::AttachmentPoint::$side),+];
+            const ATTACHMENT_POINTS: &'static [$crate::policy::AttachmentPoint] = &[$($crate::policy::AttachmentPoint::$side),+];
 
             fn selects(
                 spec: &Self::Spec,

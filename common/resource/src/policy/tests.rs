@@ -1,4 +1,4 @@
-//! Choices and examples of policies §1.4, §3, §9.2.
+//! Tests policy selection with the examples of policies §1.4, §3 and §9.2.
 
 use proptest::prelude::*;
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
@@ -43,8 +43,8 @@ fn timeout(name: &str, revision: u64, sources: &[Selector], to: &[Selector]) -> 
     policy(name, revision, spec)
 }
 
-/// From every service.
-fn to(name: &str, revision: u64, destination: &str) -> Policy<Timeout> {
+/// Returns a Timeout from every service to `destination`.
+fn timeout_to(name: &str, revision: u64, destination: &str) -> Policy<Timeout> {
     timeout(name, revision, &[service(ANY)], &[service(destination)])
 }
 
@@ -57,7 +57,7 @@ fn rate_limit(name: &str, revision: u64, to: &[Selector]) -> Policy<RateLimit> {
     policy(name, revision, spec)
 }
 
-/// Policies that select a listener with these tags, with their ranks.
+/// Returns the policies that select a listener with these tags, with their ranks.
 fn candidates<'a, K: ConnectionPolicy>(
     policies: impl IntoIterator<Item = &'a Policy<K>>,
     listener: &Tags,
@@ -73,7 +73,7 @@ fn name<K: Kind>(policy: Option<&Policy<K>>) -> Option<&str> {
     policy.map(|policy| policy.key.name.as_str())
 }
 
-/// For a gateway `edge`: the policy of each backend, and of the route.
+/// Returns the policy selected for each backend, and for the route, on gateway `edge`.
 fn choose<'a, K: ConnectionPolicy>(
     policies: &'a [Policy<K>],
     backends: &[Tags],
@@ -98,38 +98,38 @@ fn backends(services: &[&str]) -> Vec<Tags> {
 }
 
 #[test]
-fn of_two_alike_the_newest_governs_a_backend_then_the_first_by_name() {
-    let policies = [to("b", 2, ANY), to("a", 1, ANY)];
+fn backend_tie_is_broken_by_newest_then_name() {
+    let policies = [timeout_to("b", 2, ANY), timeout_to("a", 1, ANY)];
     assert_eq!(
         choose(&policies, &backends(&["x"])),
         (vec![Some("b")], Some("b"))
     );
-    // As from a Kuma global: no creation travels.
-    let policies = [to("b", 0, ANY), to("a", 0, ANY)];
+    // A Kuma global control plane does not send creation stamps.
+    let policies = [timeout_to("b", 0, ANY), timeout_to("a", 0, ANY)];
     assert_eq!(choose(&policies, &backends(&["x"])).1, Some("a"));
 }
 
 #[test]
-fn of_several_backends_the_oldest_policy_governs_the_route() {
-    let policies = [to("to-a", 2, "a"), to("to-b", 1, "b")];
+fn route_uses_oldest_backend_policy() {
+    let policies = [timeout_to("to-a", 2, "a"), timeout_to("to-b", 1, "b")];
     assert_eq!(
         choose(&policies, &backends(&["a", "b"])),
         (vec![Some("to-a"), Some("to-b")], Some("to-b"))
     );
-    let policies = [to("z", 0, "a"), to("y", 0, "b")];
+    let policies = [timeout_to("z", 0, "a"), timeout_to("y", 0, "b")];
     assert_eq!(choose(&policies, &backends(&["a", "b"])).1, Some("y"));
 }
 
 #[test]
-fn a_policy_for_every_service_governs_the_route_before_older_ones() {
-    let policies = [to("to-a", 1, "a"), to("all", 9, ANY)];
+fn route_prefers_wildcard_policy_over_older_ones() {
+    let policies = [timeout_to("to-a", 1, "a"), timeout_to("all", 9, ANY)];
     assert_eq!(
         choose(&policies, &backends(&["a", "b"])),
         (vec![Some("to-a"), Some("all")], Some("all"))
     );
-    // Both destinations in one policy: it counts as one for every service.
+    // A policy with both destinations counts as a wildcard policy.
     let both = timeout("both", 9, &[service(ANY)], &[service("a"), service(ANY)]);
-    let policies = [both, to("to-b", 1, "b")];
+    let policies = [both, timeout_to("to-b", 1, "b")];
     assert_eq!(
         choose(&policies, &backends(&["b", "a"])),
         (vec![Some("to-b"), Some("both")], Some("both"))
@@ -137,26 +137,26 @@ fn a_policy_for_every_service_governs_the_route_before_older_ones() {
 }
 
 #[test]
-fn a_policy_of_a_listener_beats_that_of_its_gateway() {
-    let of_gateway = timeout("gateway", 9, &[service("edge")], &[service(ANY)]);
-    let of_listener = timeout(
+fn listener_policy_overrides_gateway_policy() {
+    let gateway_policy = timeout("gateway", 9, &[service("edge")], &[service(ANY)]);
+    let listener_policy = timeout(
         "listener",
         1,
         &[selector(&[(SERVICE, "edge"), ("port", "http")])],
         &[service(ANY)],
     );
-    let of_other = timeout(
+    let other_policy = timeout(
         "other",
         9,
         &[selector(&[(SERVICE, "edge"), ("port", "tcp")])],
         &[service(ANY)],
     );
-    let policies = [of_gateway, of_listener, of_other];
+    let policies = [gateway_policy, listener_policy, other_policy];
     assert_eq!(choose(&policies, &backends(&["a"])).1, Some("listener"));
 }
 
 #[test]
-fn a_gateway_ranks_the_first_matching_source_and_a_sidecar_the_best() {
+fn gateway_ranks_first_matching_source_and_sidecar_ranks_best() {
     let sources = [
         service(ANY),
         selector(&[(SERVICE, "edge"), ("port", "http")]),
@@ -174,7 +174,7 @@ fn a_gateway_ranks_the_first_matching_source_and_a_sidecar_the_best() {
 }
 
 #[test]
-fn a_destination_without_a_service_never_governs_a_route() {
+fn destination_without_service_never_applies_to_route() {
     let policies = [rate_limit("v2", 1, &[selector(&[("version", "v2")])])];
     let backend = tags(&[(SERVICE, "a"), ("version", "v2")]);
     assert_eq!(choose(&policies, &[backend]), (vec![Some("v2")], None));
@@ -183,7 +183,7 @@ fn a_destination_without_a_service_never_governs_a_route() {
 }
 
 #[test]
-fn a_policy_of_two_backends_is_filed_for_the_first_of_them() {
+fn shared_policy_is_evaluated_for_first_backend_only() {
     let subset = rate_limit(
         "r",
         1,
@@ -200,7 +200,7 @@ fn a_policy_of_two_backends_is_filed_for_the_first_of_them() {
 }
 
 #[test]
-fn a_proxy_has_its_most_specific_template_and_one_without_selectors_is_for_all() {
+fn proxy_uses_most_specific_template_and_empty_selectors_match_all() {
     let template = |name: &str, revision, selectors: &[Selector]| {
         let spec = kuma::ProxyTemplate {
             selectors: selectors.to_vec(),
@@ -228,8 +228,8 @@ fn a_proxy_has_its_most_specific_template_and_one_without_selectors_is_for_all()
 }
 
 #[test]
-fn a_log_for_a_backend_is_none_for_what_passes_through() {
-    let policies = [to("to-a", 9, "a"), to("all", 1, ANY)];
+fn service_specific_policy_does_not_apply_to_passthrough() {
+    let policies = [timeout_to("to-a", 9, "a"), timeout_to("all", 1, ANY)];
     let proxy = tags(&[(SERVICE, "edge")]);
     assert_eq!(
         name(for_outbound(&policies, &[&proxy], PASS_THROUGH)),
@@ -242,7 +242,7 @@ fn a_log_for_a_backend_is_none_for_what_passes_through() {
 }
 
 #[test]
-fn a_permission_hides_less_specific_ones_whatever_its_sources() {
+fn permission_shadows_less_specific_ones_regardless_of_sources() {
     let permission = |name: &str, from: &str, to: &str| {
         let spec = kuma::TrafficPermission {
             sources: vec![service(from)],
@@ -261,7 +261,7 @@ fn a_permission_hides_less_specific_ones_whatever_its_sources() {
 }
 
 #[test]
-fn what_acts_on_an_inbound_is_ordered_by_the_first_source_then_the_newest_then_by_name() {
+fn inbound_policies_sort_by_first_source_then_newest_then_name() {
     let limit = |name: &str, revision: u64, sources: &[Selector], to: &str| {
         let spec = kuma::RateLimit {
             sources: sources.to_vec(),
@@ -294,7 +294,7 @@ fn what_acts_on_an_inbound_is_ordered_by_the_first_source_then_the_newest_then_b
     assert_eq!(
         all_for_inbound(&twice, &inbound).len(),
         1,
-        "it is there once"
+        "the policy must appear once"
     );
 }
 
@@ -332,8 +332,8 @@ fn any_tags() -> impl Strategy<Value = Tags> {
     })
 }
 
-/// The choice for a backend, written down as a sorted list.
-fn by_sorting<'a>(
+/// Reference implementation of backend selection that sorts all matches.
+fn select_by_sorting<'a>(
     policies: &'a [Policy<RateLimit>],
     source: &Tags,
     backend: &Tags,
@@ -366,12 +366,12 @@ fn by_sorting<'a>(
 
 proptest! {
     #[test]
-    fn the_policy_of_a_backend_is_the_first_of_a_sorted_list_in_any_order(
+    fn backend_selection_matches_reference_in_any_input_order(
         policies in any_policies(),
         source in any_tags(),
         backend in any_tags(),
     ) {
-        let expected = by_sorting(&policies, &source, &backend);
+        let expected = select_by_sorting(&policies, &source, &backend);
         let forward = candidates(&policies, &source);
         prop_assert_eq!(name(for_destination(&forward, &backend)), expected);
         let backward = candidates(policies.iter().rev(), &source);
@@ -379,7 +379,7 @@ proptest! {
     }
 
     #[test]
-    fn the_policy_of_a_route_is_one_of_its_backends_and_names_a_service_of_theirs(
+    fn route_policy_comes_from_backend_and_names_its_service(
         policies in any_policies(),
         source in any_tags(),
         backends in prop::collection::vec(any_tags(), 0..4),

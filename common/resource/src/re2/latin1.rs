@@ -1,9 +1,11 @@
-//! Classes and assertions that are about ASCII to RE2, and about Unicode to the crate `regex`.
+//! Translates classes and assertions that are ASCII-only in RE2 but Unicode-aware in the `regex`
+//! crate.
 
-/// Rewrites a pattern that `normal` has written: there a backslash before a letter is a class or an assertion.
-pub(super) fn ascii_classes(normal: &str) -> String {
-    let mut out = String::with_capacity(normal.len() + 16);
-    let mut chars = normal.chars();
+/// Rewrites the output of `normalize`, in which a backslash before a letter is always a class or an
+/// assertion.
+pub(super) fn ascii_classes(normalized: &str) -> String {
+    let mut out = String::with_capacity(normalized.len() + 16);
+    let mut chars = normalized.chars();
     while let Some(c) = chars.next() {
         if c != '\\' {
             out.push(c);
@@ -29,18 +31,22 @@ pub(super) fn ascii_classes(normal: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::re2::whole_text;
+    use crate::re2::to_anchored_regex;
 
     #[test]
-    fn classes_are_those_of_ascii_and_text_is_read_by_bytes() {
-        for (pattern, wanted) in [
+    fn classes_are_ascii_and_matching_is_bytewise() {
+        for (pattern, expected) in [
             (r"/\d+", r"\A(?:/[0-9]+)\z"),
             (r"[\D\s]\b", r"\A(?:[[^0-9][\t\n\f\r ]](?-u:\b))\z"),
             (r"\Qa.b\E", r"\A(?:a\x{2E}b)\z"),
             ("é", "\\A(?:Ã©)\\z"),
             (r"\\d", r"\A(?:\x{5C}d)\z"),
         ] {
-            assert_eq!(whole_text(pattern).as_deref(), Ok(wanted), "{pattern}");
+            assert_eq!(
+                to_anchored_regex(pattern).as_deref(),
+                Ok(expected),
+                "{pattern}"
+            );
         }
     }
 }

@@ -1,16 +1,16 @@
-//! RE2's spelling of a pattern, rewritten so that `regex-syntax` reads it as RE2 does: `\Q..\E`, octal escapes,
-//! braces that are no repetition, `[` inside a class, and no set operations.
+//! Rewrites an RE2 pattern so that `regex-syntax` parses it the same way. Handles `\Q..\E`, octal
+//! escapes, literal braces, `[` inside a class, and RE2's lack of set operations.
 
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// Names of `[:...:]`.
+/// Valid names in `[:...:]`.
 const ASCII_CLASSES: [&str; 14] = [
     "alnum", "alpha", "ascii", "blank", "cntrl", "digit", "graph", "lower", "print", "punct",
     "space", "upper", "word", "xdigit",
 ];
 
-/// The rewritten pattern.
+/// Returns the rewritten pattern.
 pub(super) fn rewrite(pattern: &str) -> Result<String, String> {
     let mut reader = Reader {
         chars: pattern.chars().peekable(),
@@ -36,16 +36,16 @@ struct Reader<'a> {
     chars: Peekable<Chars<'a>>,
 }
 
-/// Meaning of an escape.
+/// A parsed escape sequence.
 enum Escape {
-    /// Single character.
+    /// A single character.
     Char(char),
-    /// A class or assertion, in the spelling of `regex-syntax`.
+    /// A class or assertion, in `regex-syntax` syntax.
     Other(String),
 }
 
 impl Reader<'_> {
-    /// After a backslash, outside of a class.
+    /// Parses an escape outside a class. The backslash is already consumed.
     fn escape(&mut self, out: &mut String) -> Result<(), String> {
         match self.chars.peek() {
             Some('Q') => {
@@ -67,7 +67,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// `\Q` to `\E` or the end.
+    /// Parses literal text from `\Q` up to `\E` or the end.
     fn quoted(&mut self, out: &mut String) {
         while let Some(c) = self.chars.next() {
             if c == '\\' && self.chars.peek() == Some(&'E') {
@@ -78,10 +78,10 @@ impl Reader<'_> {
         }
     }
 
-    /// The character or class of an escape, its backslash already read.
+    /// Parses the character or class of an escape. The backslash is already consumed.
     fn escaped(&mut self) -> Result<Escape, String> {
         let Some(c) = self.chars.next() else {
-            return Err("a backslash at the end".to_owned());
+            return Err("trailing backslash".to_owned());
         };
         match c {
             '0'..='7' => self.octal(c).map(Escape::Char),
@@ -97,12 +97,12 @@ impl Reader<'_> {
             }
             'p' | 'P' => self.unicode(c).map(Escape::Other),
             c if c.is_ascii() && !c.is_ascii_alphanumeric() => Ok(Escape::Char(c)),
-            '8' | '9' => Err(format!("it has no back references, as \\{c}")),
-            c => Err(format!("it has no escape \\{c}")),
+            '8' | '9' => Err(format!("backreferences such as \\{c} are not supported")),
+            c => Err(format!("unsupported escape \\{c}")),
         }
     }
 
-    /// Up to three octal digits; a single one other than 0 would be a back reference.
+    /// Parses up to three octal digits. A single nonzero digit would be a backreference.
     fn octal(&mut self, first: char) -> Result<char, String> {
         let mut value = first.to_digit(8).unwrap_or_default();
         let mut digits = 1;
@@ -114,15 +114,19 @@ impl Reader<'_> {
             digits += 1;
         }
         if digits == 1 && first != '0' {
-            return Err(format!("it has no back references, as \\{first}"));
+            return Err(format!(
+                "backreferences such as \\{first} are not supported"
+            ));
         }
-        latin1(value)
-            .ok_or_else(|| "an octal escape may be \\377 at most: Envoy compares bytes".to_owned())
+        latin1(value).ok_or_else(|| {
+            "an octal escape must be at most \\377, because Envoy matches bytes".to_owned()
+        })
     }
 
     /// `\xFF` or `\x{FF}`.
     fn hex(&mut self) -> Result<char, String> {
-        const WRONG: &str = "\\x needs two hex digits, or {...} up to FF: Envoy compares bytes";
+        const INVALID_HEX: &str =
+            "\\x requires two hex digits or {...} up to FF, because Envoy matches bytes";
         let mut digits = String::new();
         if self.chars.peek() == Some(&'{') {
             self.chars.next();
@@ -130,7 +134,7 @@ impl Reader<'_> {
                 match self.chars.next() {
                     Some('}') => break,
                     Some(c) if c.is_ascii_hexdigit() && digits.len() < 8 => digits.push(c),
-                    _ => return Err(WRONG.to_owned()),
+                    _ => return Err(INVALID_HEX.to_owned()),
                 }
             }
         } else {
@@ -138,13 +142,13 @@ impl Reader<'_> {
                 digits.extend(self.chars.next().filter(char::is_ascii_hexdigit));
             }
             if digits.len() != 2 {
-                return Err(WRONG.to_owned());
+                return Err(INVALID_HEX.to_owned());
             }
         }
         u32::from_str_radix(&digits, 16)
             .ok()
             .and_then(latin1)
-            .ok_or_else(|| WRONG.to_owned())
+            .ok_or_else(|| INVALID_HEX.to_owned())
     }
 
     /// `\pL`, `\p{Greek}`, `\p{^Greek}`.
@@ -169,7 +173,8 @@ impl Reader<'_> {
         Ok(format!("\\{kind}{{{name}}}"))
     }
 
-    /// `{n}`, `{n,}` or `{n,m}`, its brace already read; anything else is literal text to RE2.
+    /// Parses `{n}`, `{n,}` or `{n,m}` after the opening brace. RE2 treats anything else as literal
+    /// text.
     fn repetition(&mut self) -> Option<String> {
         let mut ahead = self.chars.clone();
         let mut inside = String::new();
@@ -184,14 +189,14 @@ impl Reader<'_> {
         let number = |text: &str| {
             !text.is_empty() && text.len() < 8 && (text == "0" || !text.starts_with('0'))
         };
-        let good = number(min) && (max.is_empty() || number(max)) && !max.contains(',');
-        good.then(|| {
+        let valid = number(min) && (max.is_empty() || number(max)) && !max.contains(',');
+        valid.then(|| {
             self.chars = ahead;
             format!("{{{inside}}}")
         })
     }
 
-    /// A class, its `[` already read.
+    /// Parses a class after its `[`.
     fn class(&mut self, out: &mut String) -> Result<(), String> {
         out.push('[');
         if self.chars.peek() == Some(&'^') {
@@ -201,7 +206,7 @@ impl Reader<'_> {
         let mut first = true;
         loop {
             let Some(c) = self.chars.next() else {
-                return Err("a [ without ]".to_owned());
+                return Err("missing closing ]".to_owned());
             };
             match c {
                 ']' if !first => break,
@@ -214,14 +219,14 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// `[:alpha:]`, its `[` already read. Without `:]` the bracket is a character.
+    /// Parses `[:alpha:]` after its `[`. Without a closing `:]`, the bracket is a literal.
     fn ascii_class(&mut self, out: &mut String) -> Result<(), String> {
         let rest: String = self.chars.clone().skip(1).collect();
         let Some((name, _)) = rest.split_once(":]") else {
             return self.member('[', out);
         };
         if !ASCII_CLASSES.contains(&name.strip_prefix('^').unwrap_or(name)) {
-            return Err(format!("there is no class [:{name}:]"));
+            return Err(format!("unknown character class [:{name}:]"));
         }
         out.push_str(&format!("[:{name}:]"));
         for _ in 0..name.chars().count() + 3 {
@@ -230,16 +235,16 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// A character, an escape or a range of a class, its first character already read.
+    /// Parses a character, escape or range in a class. `first` is already consumed.
     fn member(&mut self, first: char, out: &mut String) -> Result<(), String> {
         let low = match first {
             '\\' => match self.escaped()? {
                 Escape::Char(c) => c,
                 Escape::Other(text) if text.starts_with("\\A") || text.starts_with("\\z") => {
-                    return Err(format!("a class cannot have {text}"));
+                    return Err(format!("{text} is not allowed in a character class"));
                 }
                 Escape::Other(text) if text.eq_ignore_ascii_case("\\b") => {
-                    return Err(format!("a class cannot have {text}"));
+                    return Err(format!("{text} is not allowed in a character class"));
                 }
                 Escape::Other(text) => {
                     out.push_str(&text);
@@ -261,7 +266,7 @@ impl Reader<'_> {
                 Escape::Other(text) => return Err(format!("a range cannot end with {text}")),
             },
             Some(c) => c,
-            None => return Err("a [ without ]".to_owned()),
+            None => return Err("missing closing ]".to_owned()),
         };
         if low > high {
             return Err(format!("the range {low}-{high} is empty"));
@@ -273,12 +278,12 @@ impl Reader<'_> {
     }
 }
 
-/// The character of a byte.
+/// Converts a byte value to its Latin-1 character.
 fn latin1(value: u32) -> Option<char> {
     u8::try_from(value).ok().map(char::from)
 }
 
-/// A character that stands for itself, in and out of classes.
+/// Appends a literal character in a form that is valid both inside and outside classes.
 fn push_literal(out: &mut String, c: char) {
     if c.is_ascii_alphanumeric() || !c.is_ascii() || c == '_' {
         out.push(c);

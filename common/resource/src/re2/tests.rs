@@ -1,9 +1,10 @@
-//! Table of what RE2 takes; `tests/resource/re2_envoy.rs` holds the same table against a real Envoy.
+//! Tests with tables of patterns that RE2 accepts and rejects. `tests/resource/re2_envoy.rs` checks
+//! the same tables against a real Envoy.
 
 use super::check;
 
 #[test]
-fn patterns_of_re2_are_taken() {
+fn valid_re2_patterns_are_accepted() {
     for good in include_str!("accepted.txt").lines() {
         assert_eq!(check(good), Ok(()), "{good}");
     }
@@ -11,16 +12,16 @@ fn patterns_of_re2_are_taken() {
 }
 
 #[test]
-fn patterns_that_re2_has_not_are_refused_with_a_reason() {
-    for bad in include_str!("refused.txt").lines() {
+fn invalid_re2_patterns_are_rejected_with_reason() {
+    for bad in include_str!("rejected.txt").lines() {
         assert!(check(bad).is_err_and(|reason| !reason.is_empty()), "{bad}");
     }
 }
 
 #[test]
-fn a_pattern_that_re2_finds_too_large_is_refused() {
+fn oversized_program_is_rejected() {
     assert_eq!(check(&".{1000}".repeat(20)), Ok(()));
-    // A real Envoy takes 232 of them, 53 of \pL{1000}.
+    // A real Envoy accepts 232 repeats of `.{1000}` and 53 of `\pL{1000}`.
     assert!(check(&".{1000}".repeat(233)).is_err());
     assert!(check(&"\\pL{1000}".repeat(54)).is_err());
 }

@@ -1,4 +1,4 @@
-//! Private keys as text.
+//! Detects private keys in text.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -6,23 +6,25 @@ use memchr::memmem;
 
 use super::{MASK, MASK_BASE64};
 
-/// In the first line of every private key in PEM.
-const PEM: &str = "PRIVATE KEY";
-/// The same within base64, by where its first byte falls in a group of three; without the characters that its neighbours
-/// have a part in.
-const IN_BASE64: [&str; 3] = ["UFJJVkFURSBLRV", "BSSVZBVEUgS0VZ", "QUklWQVRFIEtFW"];
+/// Appears in the first line of every PEM private key.
+const PEM_MARKER: &str = "PRIVATE KEY";
+/// The base64 encodings of that marker at each of the three byte alignments, without the characters
+/// that depend on adjacent bytes.
+const BASE64_MARKERS: [&str; 3] = ["UFJJVkFURSBLRV", "BSSVZBVEUgS0VZ", "QUklWQVRFIEtFW"];
 
-/// Whether a text has a private key in it: in PEM, or PEM in base64, however it is broken into lines.
+/// Returns whether `text` contains a private key as PEM or base64-encoded PEM, regardless of line
+/// breaks.
 pub(super) fn is_private_key(text: &str) -> bool {
-    if text.contains(PEM) {
+    if text.contains(PEM_MARKER) {
         return true;
     }
-    let within = |text: &str| IN_BASE64.iter().any(|part| text.contains(part));
-    within(text)
-        || text.contains('\n') && within(&text.split_whitespace().collect::<Vec<_>>().concat())
+    let has_marker = |text: &str| BASE64_MARKERS.iter().any(|marker| text.contains(marker));
+    has_marker(text)
+        || text.contains('\n') && has_marker(&text.split_whitespace().collect::<Vec<_>>().concat())
 }
 
-/// Whether a text (or the base64 of one) is PEM of things that everybody may see, such as certificates, and nothing else.
+/// Returns whether `text`, decoded first if `base64` is set, is PEM without a private key, such as
+/// certificates.
 pub(super) fn is_public(text: &str, base64: bool) -> bool {
     const BEGIN: &str = "-----BEGIN ";
     let decoded;
@@ -37,13 +39,14 @@ pub(super) fn is_public(text: &str, base64: bool) -> bool {
     } else {
         text
     };
-    text.contains(BEGIN) && !text.contains(PEM)
+    text.contains(BEGIN) && !text.contains(PEM_MARKER)
 }
 
-/// Whether an encoded spec may have a private key or a mask in it, and is worth a closer look. Quick: writes pass here.
-pub(super) fn is_conspicuous(spec: &[u8]) -> bool {
-    [PEM, MASK, MASK_BASE64]
+/// Returns whether an encoded spec may contain a private key or a mask. This is a fast pre-check,
+/// because it runs on every write.
+pub(super) fn may_contain_key_or_mask(spec: &[u8]) -> bool {
+    [PEM_MARKER, MASK, MASK_BASE64]
         .iter()
-        .chain(&IN_BASE64)
-        .any(|part| memmem::find(spec, part.as_bytes()).is_some())
+        .chain(&BASE64_MARKERS)
+        .any(|marker| memmem::find(spec, marker.as_bytes()).is_some())
 }

@@ -1,4 +1,5 @@
-//! Fields that Envoy marks as sensitive in its API (`udpa.annotations.sensitive`), and redacts itself in its admin interface.
+//! Fields that Envoy's API marks as sensitive (`udpa.annotations.sensitive`) and that its admin
+//! interface redacts.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -25,8 +26,8 @@ static FIELDS: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
         .collect()
 });
 
-/// Whether a field of a message of Envoy's is marked.
-pub(super) fn is(field: &FieldDescriptor) -> bool {
+/// Returns whether Envoy marks the field as sensitive.
+pub(super) fn is_sensitive(field: &FieldDescriptor) -> bool {
     FIELDS.contains(field.full_name())
 }
 
@@ -35,7 +36,7 @@ mod tests {
     use super::FIELDS;
 
     #[test]
-    fn envoys_own_marks_are_known() {
+    fn envoy_sensitive_annotations_are_loaded() {
         for field in [
             "envoy.extensions.transport_sockets.tls.v3.TlsCertificate.private_key",
             "envoy.extensions.transport_sockets.tls.v3.TlsCertificate.password",

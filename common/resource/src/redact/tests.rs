@@ -15,21 +15,21 @@ use crate::registry::KINDS;
 const PEM: &str = "-----BEGIN PRIVATE KEY-----\nbm90IGEga2V5\n-----END PRIVATE KEY-----\n";
 const CERTIFICATE: &str = "-----BEGIN CERTIFICATE-----\nbm90IG9uZQ==\n-----END CERTIFICATE-----\n";
 
-/// A message with every field set, and of each oneof the `turn`-th member.
-fn full(
-    of: &MessageDescriptor,
-    turn: usize,
+/// Builds a message with every field set. `variant` selects the member of each oneof.
+fn populate(
+    descriptor: &MessageDescriptor,
+    variant: usize,
     text: &dyn Fn(&FieldDescriptor) -> String,
 ) -> DynamicMessage {
-    let mut message = DynamicMessage::new(of.clone());
-    for field in of.fields() {
+    let mut message = DynamicMessage::new(descriptor.clone());
+    for field in descriptor.fields() {
         if let Some(oneof) = field.containing_oneof() {
             let members: Vec<_> = oneof.fields().collect();
-            if members[turn % members.len()] != field {
+            if members[variant % members.len()] != field {
                 continue;
             }
         }
-        let one = |kind: &Kind| match kind {
+        let value_for = |kind: &Kind| match kind {
             Kind::String => Some(Field::String(text(&field))),
             Kind::Bytes => Some(Field::Bytes(text(&field).into_bytes().into())),
             Kind::Message(inner) if inner.full_name() == "google.protobuf.Struct" => {
@@ -44,14 +44,16 @@ fn full(
                 value.set_field_by_name("value", Field::Bytes(bytes.into()));
                 Some(Field::Message(value))
             }
-            Kind::Message(inner) => Some(Field::Message(full(inner, turn, text))),
+            Kind::Message(inner) => Some(Field::Message(populate(inner, variant, text))),
             _ => None,
         };
         let value = match field.kind() {
-            Kind::Message(entry) if field.is_map() => one(&entry.map_entry_value_field().kind())
-                .map(|value| Field::Map([(MapKey::String("key".into()), value)].into())),
-            kind if field.is_list() => one(&kind).map(|value| Field::List(vec![value])),
-            kind => one(&kind),
+            Kind::Message(entry) if field.is_map() => {
+                value_for(&entry.map_entry_value_field().kind())
+                    .map(|value| Field::Map([(MapKey::String("key".into()), value)].into()))
+            }
+            kind if field.is_list() => value_for(&kind).map(|value| Field::List(vec![value])),
+            kind => value_for(&kind),
         };
         if let Some(value) = value {
             message.try_set_field(&field, value).ok();
@@ -60,9 +62,10 @@ fn full(
     message
 }
 
-/// Every kind that users without rights read, with a key wherever one fits: a new kind is looked at too.
+/// Puts a key in every possible field of every kind that non-admins can read, so that new kinds are
+/// covered automatically.
 #[test]
-fn no_kind_shows_a_private_key_wherever_it_is() {
+fn private_keys_are_masked_in_every_field_of_every_kind() {
     let opaque = "neither PEM nor known";
     let everywhere = |_: &FieldDescriptor| PEM.to_owned();
     let in_sources = |field: &FieldDescriptor| match field.name() {
@@ -75,23 +78,23 @@ fn no_kind_shows_a_private_key_wherever_it_is() {
         .filter(|kind| kind.descriptor.access == Access::Open)
     {
         let message = descriptor::kuma().get_message_by_name(kind.descriptor.message);
-        let spec = |turn, fill| match &message {
-            Some(message) => full(message, turn, fill).encode_to_vec(),
-            // Kinds that are only carried have no message: any field may stand in them.
+        let spec = |variant, fill| match &message {
+            Some(message) => populate(message, variant, fill).encode_to_vec(),
+            // Opaque kinds have no message, so they can contain any field.
             None => json!({"tls": {"key": PEM, "clientKey": {"inlineString": opaque}}})
                 .to_string()
                 .into_bytes(),
         };
-        for (turn, fill) in (0..12).flat_map(|turn| fills.map(|fill| (turn, fill))) {
+        for (variant, fill) in (0..12).flat_map(|variant| fills.map(|fill| (variant, fill))) {
             let resource = Resource {
                 key: ResourceKey::new(kind.descriptor.name, "default", "a"),
                 labels: [("note".to_owned(), PEM.to_owned())].into(),
-                spec: spec(turn, fill).into(),
+                spec: spec(variant, fill).into(),
                 created: Stamp::default(),
                 modified: Stamp::default(),
             };
             let mut document = universal::to_json(&resource).unwrap();
-            let found = hide(&mut document);
+            let found = mask_document(&mut document);
             assert!(!found.private.is_empty());
             let text = document.to_string();
             for secret in [PEM, opaque] {
@@ -99,7 +102,7 @@ fn no_kind_shows_a_private_key_wherever_it_is() {
                 for form in [quoted.trim_matches('"'), &BASE64.encode(secret)] {
                     assert!(
                         !text.contains(form),
-                        "{} shows {form}: {text}",
+                        "{} leaks {form}: {text}",
                         resource.key
                     );
                 }
@@ -109,7 +112,7 @@ fn no_kind_shows_a_private_key_wherever_it_is() {
 }
 
 #[test]
-fn certificates_stay_and_keys_are_named() {
+fn certificates_are_kept_and_masked_keys_are_reported() {
     let both = format!("{CERTIFICATE}{PEM}");
     let mut document = json!({
         "networking": {"tls": {
@@ -124,23 +127,23 @@ fn certificates_stay_and_keys_are_named() {
     expected["conf"]["certificates"][1] = json!({"inlineString": MASK});
     expected["conf"]["certificates"][2] = json!({"inline": MASK_BASE64});
     expected["newer"]["insecureInline"]["value"] = json!(MASK);
-    let found = hide(&mut document);
+    let found = mask_document(&mut document);
     assert_eq!(document, expected);
-    let places = [
+    let paths = [
         "conf.certificates[1].inlineString",
         "conf.certificates[2].inline",
         "newer.insecureInline.value",
     ];
-    assert_eq!(found.private, places);
-    let again = hide(&mut document);
+    assert_eq!(found.private, paths);
+    let again = mask_document(&mut document);
     assert_eq!(
         (again.private, again.masks),
-        (Vec::new(), places.map(str::to_owned).to_vec())
+        (Vec::new(), paths.map(str::to_owned).to_vec())
     );
 }
 
 #[test]
-fn what_envoy_marks_is_hidden_in_a_templates_text_and_the_rest_stays() {
+fn only_sensitive_envoy_fields_are_masked_in_template_text() {
     let secret = "\
 # the site's
 \"@type\": type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret
@@ -161,7 +164,7 @@ tls_certificate:
             {"listener": {"operation": "patch", "value": "name: ["}},
         ],
     }});
-    let found = hide(&mut document);
+    let found = mask_document(&mut document);
     assert_eq!(
         found.private,
         [
@@ -189,7 +192,7 @@ tls_certificate:
 }
 
 #[test]
-fn a_key_is_seen_in_any_form_of_base64() {
+fn key_is_detected_at_any_base64_alignment() {
     for before in ["", "x", "xy"] {
         let encoded = BASE64.encode(format!("{before}{PEM}"));
         let lines: Vec<String> = encoded
@@ -200,8 +203,8 @@ fn a_key_is_seen_in_any_form_of_base64() {
         for text in [encoded.clone(), lines.join("\n  ")] {
             assert!(is_private_key(&text), "{text}");
         }
-        assert!(is_conspicuous(encoded.as_bytes()));
+        assert!(may_contain_key_or_mask(encoded.as_bytes()));
     }
     assert!(!is_private_key(CERTIFICATE));
-    assert!(!is_conspicuous(CERTIFICATE.as_bytes()));
+    assert!(!may_contain_key_or_mask(CERTIFICATE.as_bytes()));
 }

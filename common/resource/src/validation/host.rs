@@ -1,4 +1,4 @@
-//! Host names, addresses and URLs (resources §3.2).
+//! Validators for hostnames, addresses and URLs (resources §3.2).
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -8,15 +8,15 @@ use super::CANNOT_BE_EMPTY;
 use crate::name::is_subdomain;
 use crate::violation::Violations;
 
-/// Longest host name that 2.13 takes.
+/// Maximum hostname length that Kuma 2.13 accepts.
 const MAX_HOSTNAME: usize = 253;
-/// Longest DNS name, dots not counted.
+/// Maximum length of a DNS name, excluding dots.
 const MAX_DNS_NAME: usize = 255;
 const MAX_LABEL: usize = 63;
 
-/// Why this is not `*`, `*.` and a domain, or a domain. Lower case only: Envoy compares without case and refuses
-/// duplicates (gateway-xds §11.2).
-pub(crate) fn hostname(text: &str) -> Option<String> {
+/// Returns the reason if `text` is not `*`, a wildcard domain or a domain. Requires lowercase,
+/// because Envoy compares domains case-insensitively and rejects duplicates (gateway-xds §11.2).
+pub(crate) fn hostname_error(text: &str) -> Option<String> {
     if text == "*" {
         return None;
     }
@@ -36,8 +36,8 @@ pub(crate) fn hostname(text: &str) -> Option<String> {
     (text.len() > MAX_HOSTNAME).then(|| format!("must be at most {MAX_HOSTNAME} characters"))
 }
 
-/// Why this is not an address that a proxy can be reached at.
-pub(crate) fn address(text: &str) -> Option<&'static str> {
+/// Returns the reason if `text` is not a valid proxy address.
+pub(crate) fn address_error(text: &str) -> Option<&'static str> {
     if text.is_empty() {
         Some("address can't be empty")
     } else if is_unspecified(text) {
@@ -49,53 +49,54 @@ pub(crate) fn address(text: &str) -> Option<&'static str> {
     }
 }
 
-/// However it is written.
+/// Returns whether `text` is an unspecified IP address in any notation.
 fn is_unspecified(text: &str) -> bool {
     let ip = text.parse::<IpAddr>().map(|ip| ip.to_canonical());
     ip.is_ok_and(|ip| ip.is_unspecified())
 }
 
-/// Why other zones cannot connect to an ingress at the address that it tells them; `own`: where it listens.
-pub(crate) fn unreachable(text: &str, own: &str) -> Option<&'static str> {
+/// Returns the reason if other zones cannot connect to an ingress at its advertised address `text`.
+/// `listen_address` is where the ingress listens.
+pub(crate) fn advertised_address_error(text: &str, listen_address: &str) -> Option<&'static str> {
     let ip = |text: &str| text.parse::<IpAddr>().map(|ip| ip.to_canonical());
-    let told = ip(text).ok()?;
-    // Where it has such an address itself, machines do, and names have others (`--vip-range`).
-    let is_for_names =
-        |ip: IpAddr| matches!(ip, IpAddr::V4(ip) if [240, 244].contains(&ip.octets()[0]));
-    let is_for_neighbours = match told {
+    let advertised = ip(text).ok()?;
+    // If the ingress itself listens in this range, the range belongs to hosts, and VIPs use another
+    // one (`--vip-cidr`).
+    let is_vip = |ip: IpAddr| matches!(ip, IpAddr::V4(ip) if [240, 244].contains(&ip.octets()[0]));
+    let is_link_local = match advertised {
         IpAddr::V4(ip) => ip.is_link_local(),
         IpAddr::V6(ip) => ip.is_unicast_link_local(),
     };
-    // Where it listens on a loopback address itself, all zones are on one machine.
-    if told.is_loopback() && !ip(own).is_ok_and(|own| own.is_loopback()) {
+    // If the ingress itself listens on loopback, all zones run on one host.
+    if advertised.is_loopback()
+        && !ip(listen_address).is_ok_and(|listen_address| listen_address.is_loopback())
+    {
+        Some("is a loopback address: use the address at which other zones reach this ingress")
+    } else if advertised.is_multicast() || is_link_local {
         Some(
-            "leads every machine to itself: give the address by which other zones reach this ingress",
+            "is a multicast or link-local address: use the address at which other zones reach this ingress",
         )
-    } else if told.is_multicast() || is_for_neighbours {
+    } else if is_vip(advertised) && !ip(listen_address).is_ok_and(is_vip) {
         Some(
-            "does not lead to one machine from everywhere: give the address by which other zones reach this ingress",
-        )
-    } else if is_for_names(told) && !ip(own).is_ok_and(is_for_names) {
-        Some(
-            "is for names, in every zone: give the address by which other zones reach this ingress",
+            "is in the range that every zone uses for VIPs: use the address at which other zones reach this ingress",
         )
     } else {
         None
     }
 }
 
-/// Notes an address that a proxy cannot be reached at, at the path that Kuma gives it (resources §3.6).
-pub(crate) fn optional_address(path: &str, text: &str, violations: &mut Violations) {
+/// Validates a proxy address if it is set, reporting at Kuma's field path (resources §3.6).
+pub(crate) fn check_optional_address(path: &str, text: &str, violations: &mut Violations) {
     if !text.is_empty()
-        && let Some(reason) = address(text)
+        && let Some(reason) = address_error(text)
     {
         violations.add(format!("{path}.address"), reason);
     }
 }
 
-/// Checks the address of a zone proxy that others dial: one that cannot be dialled is an endpoint that Envoy refuses. Kuma lets
-/// it pass.
-pub(crate) fn dialled_address(address: Option<&str>) -> Violations {
+/// Requires an address on a zone proxy, because Envoy rejects an endpoint without one. Kuma does
+/// not check this.
+pub(crate) fn require_address(address: Option<&str>) -> Violations {
     let mut violations = Violations::new();
     if address.is_none_or(str::is_empty) {
         violations.add("networking.address", CANNOT_BE_EMPTY);
@@ -103,7 +104,8 @@ pub(crate) fn dialled_address(address: Option<&str>) -> Violations {
     violations
 }
 
-/// Notes an admin port that is also the port that a zone proxy listens on (resources §3.6).
+/// Rejects an admin port that conflicts with the port on which a zone proxy listens
+/// (resources §3.6).
 pub(crate) fn check_admin_port(
     admin: Option<&EnvoyAdmin>,
     address: &str,
@@ -113,28 +115,30 @@ pub(crate) fn check_admin_port(
     if admin.is_some_and(|admin| admin.port == port) && is_local(address) {
         violations.add(
             "networking.admin.port",
-            "must differ from networking.port: both are on the same address",
+            "must differ from networking.port, because both listen on the same address",
         );
     }
 }
 
-/// An IP literal as Go's `net.ParseIP` takes it.
+/// Returns whether `text` is an IP literal according to Go's `net.ParseIP`.
 pub(crate) fn is_ip(text: &str) -> bool {
     text.parse::<IpAddr>().is_ok()
 }
 
-/// 127.0.0.1 or an unspecified address, however they are written: where the admin port listens.
+/// Returns whether `text` is 127.0.0.1 or an unspecified address in any notation. Those overlap
+/// with the admin listener.
 pub(crate) fn is_local(text: &str) -> bool {
     let ip = text.parse::<IpAddr>().map(|ip| ip.to_canonical());
     ip.is_ok_and(|ip| ip.is_unspecified() || ip == IpAddr::V4(Ipv4Addr::LOCALHOST))
 }
 
-/// An IP literal or a DNS name.
+/// Returns whether `text` is an IP literal or a DNS name.
 pub(crate) fn is_host(text: &str) -> bool {
     is_ip(text) || is_dns_name(text)
 }
 
-/// Go's `net.SplitHostPort`: host and port, either may be empty, IPv6 in brackets.
+/// Splits host and port like Go's `net.SplitHostPort`. Either may be empty, and IPv6 addresses need
+/// brackets.
 pub(crate) fn split_host_port(text: &str) -> Option<(&str, &str)> {
     let (host, port) = text.rsplit_once(':')?;
     match host.strip_prefix('[') {
@@ -146,7 +150,8 @@ pub(crate) fn split_host_port(text: &str) -> Option<(&str, &str)> {
     }
 }
 
-/// Kuma's `dns_name`: labels of letters, digits, `-` and `_`, a trailing dot or underscore allowed.
+/// Applies Kuma's `dns_name` rule: labels of letters, digits, `-` and `_`, with an optional
+/// trailing dot or underscore.
 fn is_dns_name(text: &str) -> bool {
     let body = text.strip_suffix(['.', '_']).unwrap_or(text);
     let length = text.bytes().filter(|b| *b != b'.').count();
@@ -164,12 +169,12 @@ fn is_dns_name(text: &str) -> bool {
         })
 }
 
-/// Kuma's `dns_name` without upper case, at most as long as one may be.
+/// Applies Kuma's `dns_name` rule, and also requires lowercase and at most 255 bytes.
 pub(crate) fn is_lower_dns_name(text: &str) -> bool {
     text.len() <= MAX_DNS_NAME && is_dns_name(text) && !text.bytes().any(|b| b.is_ascii_uppercase())
 }
 
-/// Go's `url.ParseRequestURI`: an absolute path or an absolute URL.
+/// Returns whether `text` is an absolute path or URL, like Go's `url.ParseRequestURI`.
 pub(crate) fn is_url_path(text: &str) -> bool {
     !text.bytes().any(|b| b.is_ascii_control() || b == b' ')
         && (text.starts_with('/')
@@ -177,13 +182,13 @@ pub(crate) fn is_url_path(text: &str) -> bool {
         && valid_escapes(text)
 }
 
-/// `HOST:PORT`, both not empty, IPv6 in brackets.
+/// Returns whether `text` is `HOST:PORT` with both parts non-empty. IPv6 addresses need brackets.
 pub(crate) fn is_host_port(text: &str) -> bool {
     split_host_port(text).is_some_and(|(host, port)| !host.is_empty() && !port.is_empty())
 }
 
-/// Why this is not a URL with an explicit port.
-pub(crate) fn url_with_port(text: &str) -> Option<&'static str> {
+/// Returns the reason if `text` is not a URL with an explicit port.
+pub(crate) fn url_with_port_error(text: &str) -> Option<&'static str> {
     if text.is_empty() {
         return Some(CANNOT_BE_EMPTY);
     }
@@ -192,12 +197,12 @@ pub(crate) fn url_with_port(text: &str) -> Option<&'static str> {
     };
     let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
     let host = authority.rsplit('@').next().unwrap_or_default();
-    let port_good = host
+    let has_port = host
         .rsplit_once(':')
         .is_some_and(|(_, port)| !port.is_empty() && port.bytes().all(|b| b.is_ascii_digit()));
     if text.bytes().any(|b| b.is_ascii_control() || b == b' ') || !valid_escapes(text) {
         Some("invalid URL")
-    } else if port_good {
+    } else if has_port {
         None
     } else {
         Some("port has to be explicitly specified")
@@ -214,7 +219,7 @@ fn scheme_and_rest(text: &str) -> Option<(&str, &str)> {
     .then_some((scheme, rest))
 }
 
-/// Every `%` is followed by two hex digits.
+/// Returns whether every `%` is followed by two hex digits.
 fn valid_escapes(text: &str) -> bool {
     text.split('%')
         .skip(1)
@@ -223,10 +228,10 @@ fn valid_escapes(text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{address, hostname, is_host_port, is_url_path, url_with_port};
+    use super::{address_error, hostname_error, is_host_port, is_url_path, url_with_port_error};
 
     #[test]
-    fn hostnames_are_star_wildcard_or_lower_case_domain() {
+    fn hostname_must_be_wildcard_or_lowercase_domain() {
         for good in [
             "*",
             "*.example.com",
@@ -235,11 +240,11 @@ mod tests {
             "10.0.0.1",
             "a-b.c1",
         ] {
-            assert_eq!(hostname(good), None, "{good}");
+            assert_eq!(hostname_error(good), None, "{good}");
         }
         for bad in ["*foo.com", "*.", "**", "*.*.com"] {
             assert_eq!(
-                hostname(bad).as_deref(),
+                hostname_error(bad).as_deref(),
                 Some("invalid wildcard domain"),
                 "{bad}"
             );
@@ -247,15 +252,19 @@ mod tests {
         for bad in [
             "FOO.com", "a_b", "foo.com.", "foo:80", "::1", "a.*.com", "-a", "",
         ] {
-            assert_eq!(hostname(bad).as_deref(), Some("invalid hostname"), "{bad}");
+            assert_eq!(
+                hostname_error(bad).as_deref(),
+                Some("invalid hostname"),
+                "{bad}"
+            );
         }
-        assert!(hostname(&["abcdefg"; 40].join(".")).is_some());
+        assert!(hostname_error(&["abcdefg"; 40].join(".")).is_some());
     }
 
     #[test]
-    fn addresses_are_ip_or_dns_name() {
+    fn address_must_be_ip_or_dns_name() {
         for good in ["10.0.0.1", "fd00::1", "web.example.com", "A_b.c", "host."] {
-            assert_eq!(address(good), None, "{good}");
+            assert_eq!(address_error(good), None, "{good}");
         }
         for bad in [
             "",
@@ -268,12 +277,12 @@ mod tests {
             "http://x",
             "-a",
         ] {
-            assert!(address(bad).is_some(), "{bad}");
+            assert!(address_error(bad).is_some(), "{bad}");
         }
     }
 
     #[test]
-    fn host_and_port_need_both_parts() {
+    fn host_port_requires_both_parts() {
         for good in ["a:1", "[::1]:80", "10.0.0.1:5000"] {
             assert!(is_host_port(good), "{good}");
         }
@@ -283,12 +292,13 @@ mod tests {
     }
 
     #[test]
-    fn urls_are_absolute() {
+    fn urls_must_be_absolute() {
         assert!(is_url_path("/8080/healthz") && is_url_path("http://x/y"));
         assert!(!is_url_path("healthz") && !is_url_path("") && !is_url_path("/%zz"));
-        assert_eq!(url_with_port("http://zipkin:9411/api/v2/spans"), None);
+        assert_eq!(url_with_port_error("http://zipkin:9411/api/v2/spans"), None);
         assert!(
-            url_with_port("http://zipkin/api").is_some() && url_with_port("zipkin:9411").is_some()
+            url_with_port_error("http://zipkin/api").is_some()
+                && url_with_port_error("zipkin:9411").is_some()
         );
     }
 }

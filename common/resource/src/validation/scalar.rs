@@ -1,4 +1,4 @@
-//! Ports, durations and header names (resources §3.2).
+//! Validators for ports, durations and header names (resources §3.2).
 
 use std::time;
 
@@ -7,22 +7,22 @@ use prost_types::Duration;
 use super::CANNOT_BE_EMPTY;
 use crate::violation::Violations;
 
-const PORT: &str = "port must be in the range [1, 65535]";
+const PORT_RANGE: &str = "port must be in the range [1, 65535]";
 
-/// 1 to 65535.
+/// Returns whether the port is from 1 to 65535.
 pub(crate) fn port_in_range(port: u32) -> bool {
     (1..=65_535).contains(&port)
 }
 
-/// Notes a port out of range.
+/// Adds a violation if the port is out of range.
 pub(crate) fn port(path: impl Into<String>, port: u32, violations: &mut Violations) {
     if !port_in_range(port) {
-        violations.add(path, PORT);
+        violations.add(path, PORT_RANGE);
     }
 }
 
-/// `0`, or a number with one of the units y, w, d, h, m, s, ms; a year has 365 days. `None`: it is not, or is longer
-/// than anything lasts.
+/// Parses `0`, or a number with one of the units y, w, d, h, m, s, ms. A year has 365 days. Returns
+/// `None` if the text is malformed or overflows.
 pub(crate) fn simple_duration(text: &str) -> Option<time::Duration> {
     const DAY: u64 = 24 * 3600;
     if text == "0" {
@@ -42,7 +42,7 @@ pub(crate) fn simple_duration(text: &str) -> Option<time::Duration> {
     number.checked_mul(seconds).map(time::Duration::from_secs)
 }
 
-/// Whether the text has the form of a [`simple_duration`], however long.
+/// Returns whether `text` has the syntax of a [`simple_duration`], even if it overflows.
 pub(crate) fn is_simple_duration(text: &str) -> bool {
     text == "0" || split_simple(text).is_some()
 }
@@ -50,11 +50,11 @@ pub(crate) fn is_simple_duration(text: &str) -> bool {
 fn split_simple(text: &str) -> Option<(&str, &str)> {
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     let (number, unit) = text.split_at_checked(digits)?;
-    let known = ["y", "w", "d", "h", "m", "s", "ms"].contains(&unit);
-    (digits > 0 && known).then_some((number, unit))
+    let is_unit = ["y", "w", "d", "h", "m", "s", "ms"].contains(&unit);
+    (digits > 0 && is_unit).then_some((number, unit))
 }
 
-/// Notes a duration that is present and zero or not representable; a negative one passes, as in Kuma.
+/// Rejects a duration that is zero or out of range. As in Kuma, a negative one is accepted.
 pub(crate) fn positive_duration(
     path: impl Into<String>,
     duration: Option<&Duration>,
@@ -69,7 +69,7 @@ pub(crate) fn positive_duration(
     }
 }
 
-/// Notes a duration that is missing, zero or not representable.
+/// Rejects a duration that is missing, zero or out of range.
 pub(crate) fn required_duration(
     path: impl Into<String>,
     duration: Option<&Duration>,
@@ -82,20 +82,20 @@ pub(crate) fn required_duration(
     }
 }
 
-/// No time at all.
+/// Returns whether the duration is zero.
 pub(crate) fn is_zero(duration: &Duration) -> bool {
     duration.seconds == 0 && duration.nanos == 0
 }
 
-/// Notes a duration that Envoy refuses or cannot count: negative, longer than its 292 years, or shorter than this
-/// many milliseconds. Envoy counts in milliseconds, so that less than one is none.
+/// Rejects a duration that is negative, longer than Envoy's maximum of 292 years, or shorter than
+/// `min_ms` milliseconds. Envoy truncates to milliseconds, so anything below 1 ms becomes zero.
 pub(crate) fn envoy_duration(
     path: impl Into<String>,
     duration: Option<&Duration>,
-    least: u32,
+    min_ms: u32,
     violations: &mut Violations,
 ) {
-    /// Range of nanoseconds in 64 bits.
+    /// Range of a signed 64-bit count of nanoseconds.
     const MAX_SECONDS: i64 = i64::MAX / 1_000_000_000;
     let Some(duration) = duration else {
         return;
@@ -104,16 +104,13 @@ pub(crate) fn envoy_duration(
     if duration.seconds < 0 || duration.nanos < 0 {
         violations.add(path, "must not be negative");
     } else if duration.seconds >= MAX_SECONDS {
-        violations.add(
-            path,
-            "is longer than Envoy can count: write at most 290 years",
-        );
-    } else if nanos < i128::from(least) * 1_000_000 {
-        violations.add(path, format!("must be at least {least}ms"));
+        violations.add(path, "is too long for Envoy: use at most 290 years");
+    } else if nanos < i128::from(min_ms) * 1_000_000 {
+        violations.add(path, format!("must be at least {min_ms}ms"));
     }
 }
 
-/// Notes a percentage that is missing or out of range.
+/// Rejects a percentage that is missing or out of range.
 pub(crate) fn percentage(path: impl Into<String>, value: Option<f64>, violations: &mut Violations) {
     match value {
         None => violations.add(path, CANNOT_BE_EMPTY),
@@ -124,7 +121,7 @@ pub(crate) fn percentage(path: impl Into<String>, value: Option<f64>, violations
     }
 }
 
-/// Notes a header to add that Envoy refuses (gateway-xds §11.2). An empty name is another rule's.
+/// Rejects a header that Envoy cannot add (gateway-xds §11.2). Another rule reports empty names.
 pub(crate) fn envoy_header(
     name_field: impl Into<String>,
     name: &str,
@@ -141,11 +138,11 @@ pub(crate) fn envoy_header(
         );
     }
     if value.bytes().any(|b| matches!(b, b'\r' | b'\n' | 0)) {
-        violations.add(value_field, "must not have line breaks or zero bytes");
+        violations.add(value_field, "must not contain line breaks or NUL bytes");
     }
 }
 
-/// An HTTP token (RFC 9110 §5.6.2).
+/// Returns whether `name` is an HTTP token (RFC 9110 §5.6.2).
 pub(crate) fn is_header_name(name: &str) -> bool {
     !name.is_empty()
         && name

@@ -1,4 +1,4 @@
-//! Tag maps and selector lists (resources §3.2).
+//! Validators for tag maps and selector lists (resources §3.2).
 
 use torii_proto::kuma::mesh::v1alpha1::Selector;
 
@@ -8,22 +8,22 @@ use crate::violation::Violations;
 /// Rules for a tag map.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TagRules<'a> {
-    /// `*` and slashes are allowed in values: a selector, not the tags of something.
+    /// Whether the map is a selector, whose values may be `*` or contain slashes.
     pub(crate) selector: bool,
-    /// The map may not be empty.
+    /// The map must not be empty.
     pub(crate) at_least_one: bool,
-    /// `kuma.io/service` must be there.
+    /// `kuma.io/service` is required.
     pub(crate) service: bool,
-    /// Keys that may not be there.
+    /// Keys that are not allowed.
     pub(crate) reserved: &'a [&'a str],
-    /// Nothing but `kuma.io/service` may be there.
+    /// Only `kuma.io/service` is allowed.
     pub(crate) only_service: bool,
-    /// `kuma.io/protocol` must be one of these; empty: it is not looked at.
+    /// Allowed values of `kuma.io/protocol`. If empty, the tag is not checked.
     pub(crate) protocols: &'a [&'a str],
 }
 
 impl TagRules<'static> {
-    /// A selector of services, also the destination of a backend.
+    /// A selector that requires a service. Also used for backend destinations.
     pub(crate) const SERVICE_SELECTOR: Self = Self {
         selector: true,
         at_least_one: true,
@@ -32,12 +32,12 @@ impl TagRules<'static> {
         only_service: false,
         protocols: &[],
     };
-    /// A selector of one service, or of all.
+    /// A selector with only the service tag.
     pub(crate) const ONLY_SERVICE: Self = Self {
         only_service: true,
         ..Self::SERVICE_SELECTOR
     };
-    /// A selector of anything.
+    /// A selector with any tags.
     pub(crate) const SELECTOR: Self = Self {
         service: false,
         ..Self::SERVICE_SELECTOR
@@ -59,7 +59,7 @@ pub(crate) fn check_tags(
     if rules.at_least_one && tags.is_empty() {
         violations.add(path, "must have at least one tag");
     }
-    check_whole(path, tags, rules, violations);
+    check_map(path, tags, rules, violations);
     for (key, value) in tags {
         let at_key = || format!("{path}[{key:?}]");
         if key.is_empty() {
@@ -102,8 +102,8 @@ pub(crate) fn check_tags(
     }
 }
 
-/// Rules of a map as a whole that come before those of its keys.
-fn check_whole(path: &str, tags: &Tags, rules: TagRules<'_>, violations: &mut Violations) {
+/// Applies the map-level rules, which are reported before the per-key rules.
+fn check_map(path: &str, tags: &Tags, rules: TagRules<'_>, violations: &mut Violations) {
     if rules.only_service && !(tags.len() == 1 && tags.contains_key(SERVICE)) {
         violations.add(path, format!("must consist of exactly one tag {SERVICE:?}"));
     }
@@ -120,7 +120,8 @@ fn check_whole(path: &str, tags: &Tags, rules: TagRules<'_>, violations: &mut Vi
     }
 }
 
-/// Checks the selectors of a gateway object: at least one, each with a service.
+/// Checks the selectors of a gateway resource. There must be at least one, and each needs a
+/// service.
 pub(crate) fn check_selectors(selectors: &[Selector], violations: &mut Violations) {
     check_selector_list(
         "selectors",
@@ -130,7 +131,7 @@ pub(crate) fn check_selectors(selectors: &[Selector], violations: &mut Violation
     );
 }
 
-/// Checks a list of selectors, of which there must be one at least.
+/// Checks a list of selectors that must not be empty.
 pub(crate) fn check_selector_list(
     path: &str,
     selectors: &[Selector],
@@ -160,7 +161,8 @@ pub(crate) fn check_each_selector(
     }
 }
 
-/// Checks sources with a service and destinations of one service or all: most source/destination policies.
+/// Checks the selectors of most source/destination policies: sources need a service, and
+/// destinations may have only a service.
 pub(crate) fn check_connection(
     sources: &[Selector],
     destinations: &[Selector],
@@ -176,7 +178,7 @@ pub(crate) fn check_connection(
 }
 
 /// Checks sources and destinations that may have any tags (policies §1.3).
-pub(crate) fn check_free_connection(
+pub(crate) fn check_connection_any_tags(
     sources: &[Selector],
     destinations: &[Selector],
     violations: &mut Violations,
@@ -185,7 +187,7 @@ pub(crate) fn check_free_connection(
     check_selector_list("destinations", destinations, TagRules::SELECTOR, violations);
 }
 
-/// Notes a `kuma.io/protocol` that no service has, upper case allowed; an empty one is another rule's.
+/// Rejects an unknown `kuma.io/protocol`, ignoring case. Another rule reports an empty value.
 pub(crate) fn check_protocol(path: &str, tags: &Tags, violations: &mut Violations) {
     const PROTOCOLS: [&str; 5] = ["grpc", "http", "http2", "kafka", "tcp"];
     if let Some(protocol) = tags.get(PROTOCOL)
@@ -202,7 +204,7 @@ pub(crate) fn check_protocol(path: &str, tags: &Tags, violations: &mut Violation
     }
 }
 
-/// Characters of a tag's name.
+/// Returns whether `text` is a valid tag name.
 pub(crate) fn is_tag_name(text: &str) -> bool {
     !text.is_empty()
         && text

@@ -1,6 +1,6 @@
-//! From a document to what may be stored.
+//! Tests admission, from a parsed document to a storable resource.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
+#![allow(clippy::unwrap_used, reason = "test helpers")]
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -40,7 +40,7 @@ fn fields(violations: &Violations) -> Vec<&str> {
 }
 
 #[test]
-fn a_dataplane_of_a_zone_gets_labels_and_the_zone_tag() {
+fn zone_dataplane_gets_labels_and_zone_tag() {
     let zone = Mode::Zone("east".to_owned());
     let dataplane = parsed(
         "{type: Dataplane, name: gw, networking: {address: 127.0.0.1, gateway: {type: BUILTIN, tags: {kuma.io/service: edge}}}}",
@@ -55,13 +55,13 @@ fn a_dataplane_of_a_zone_gets_labels_and_the_zone_tag() {
         json["labels"].to_string(),
         r#"{"kuma.io/env":"universal","kuma.io/mesh":"default","kuma.io/origin":"zone","kuma.io/proxy-type":"gateway","kuma.io/zone":"east"}"#
     );
-    // Again the same: nothing changes.
+    // Admission is idempotent.
     let again = admit(&dataplane, Some(&stored(&dataplane, &admitted)), &zone).unwrap();
     assert_eq!(again, admitted);
 }
 
 #[test]
-fn everything_wrong_is_said_at_once() {
+fn all_violations_are_reported_together() {
     let gateway = parsed(
         "{type: MeshGateway, name: X_y, labels: {kuma.io/origin: zone}, selectors: [{match: {kuma.io/service: a}}], \
          conf: {listeners: [{port: 0, protocol: TLS}]}}",
@@ -79,7 +79,7 @@ fn everything_wrong_is_said_at_once() {
 }
 
 #[test]
-fn labels_that_never_change_are_held_against_the_stored_ones() {
+fn immutable_labels_are_checked_against_stored_resource() {
     let gateway = parsed(
         "{type: MeshGateway, name: x, labels: {kuma.io/display-name: y}, selectors: [{match: {kuma.io/service: a}}], conf: {listeners: [{port: 1, protocol: HTTP}]}}",
     );
@@ -93,7 +93,7 @@ fn labels_that_never_change_are_held_against_the_stored_ones() {
 }
 
 #[test]
-fn a_name_that_2_4_took_is_refused_on_update_too() {
+fn name_valid_in_kuma_2_4_is_rejected_on_update() {
     let mut mesh = parsed("{type: Mesh, name: a}");
     let existing = stored(&mesh, &admit(&mesh, None, &Mode::Global).unwrap());
     mesh.key.name = "a_b".to_owned();
@@ -103,10 +103,10 @@ fn a_name_that_2_4_took_is_refused_on_update_too() {
     );
 }
 
-/// Number of times that a [`CountedSpec`] was read.
-static READS: AtomicUsize = AtomicUsize::new(0);
+/// Number of times that a [`CountedSpec`] was decoded.
+static DECODES: AtomicUsize = AtomicUsize::new(0);
 
-/// A spec of one field.
+/// A spec with one field.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct CountedSpec(String);
 
@@ -122,7 +122,7 @@ impl Message for CountedSpec {
         buffer: &mut impl Buf,
         context: DecodeContext,
     ) -> Result<(), DecodeError> {
-        READS.fetch_add(1, Ordering::SeqCst);
+        DECODES.fetch_add(1, Ordering::SeqCst);
         string::merge(wire_type, &mut self.0, buffer, context)
     }
 
@@ -166,10 +166,10 @@ impl Kind for Counted {
     }
 }
 
-static COUNTED: KindEntry = KindEntry::of::<Counted>();
+static COUNTED: KindEntry = KindEntry::new::<Counted>();
 
 #[test]
-fn the_door_reads_a_spec_once_for_all_that_it_asks_of_it() {
+fn admission_decodes_spec_once() {
     let parsed = ParsedResource {
         kind: &COUNTED,
         key: ResourceKey::new("Counted", "default", "a"),
@@ -177,7 +177,7 @@ fn the_door_reads_a_spec_once_for_all_that_it_asks_of_it() {
         spec: CountedSpec("text".to_owned()).encode_to_vec().into(),
     };
     let admitted = admit(&parsed, None, &Mode::Global).unwrap();
-    assert_eq!(READS.load(Ordering::SeqCst), 1);
+    assert_eq!(DECODES.load(Ordering::SeqCst), 1);
     let stored = CountedSpec::decode(admitted.spec).unwrap();
     assert_eq!(stored.0, "text!");
 }

@@ -1,4 +1,5 @@
-//! The examples of this repository: one for every policy, all admitted, and the same through every format.
+//! Checks that every policy kind has an example in the repository, and that each example is
+//! admitted and round-trips through every format.
 
 use std::collections::BTreeSet;
 
@@ -9,12 +10,15 @@ use torii_resource::{Mode, Resource, Stamp, admit};
 use crate::shared;
 
 #[test]
-fn every_policy_has_an_example_that_is_admitted_and_survives_every_format() {
+fn every_policy_has_valid_example_that_round_trips() {
     let mut found = BTreeSet::new();
-    for (path, parsed) in shared::policies::of_repository() {
+    for (path, parsed) in shared::policies::repository_examples() {
         let admitted = admit(&parsed, None, &Mode::Global)
             .unwrap_or_else(|violations| panic!("{}: {violations}", path.display()));
-        assert_eq!(admitted.spec, parsed.spec, "no defaults are written");
+        assert_eq!(
+            admitted.spec, parsed.spec,
+            "admission must not add defaults"
+        );
         let resource = Resource {
             key: parsed.key.clone(),
             labels: parsed.labels.clone(),
@@ -26,9 +30,9 @@ fn every_policy_has_an_example_that_is_admitted_and_survives_every_format() {
         let object = kubernetes::to_object(&resource, kubernetes::SYSTEM_NAMESPACE).unwrap();
         for document in [json, object] {
             let text = document.to_string();
-            let back = from_json(text.as_bytes(), "again", &ReadOptions::default()).unwrap();
-            assert_eq!(back.resource.key, parsed.key);
-            assert_eq!(back.resource.spec, parsed.spec, "{text}");
+            let decoded = from_json(text.as_bytes(), "again", &ReadOptions::default()).unwrap();
+            assert_eq!(decoded.resource.key, parsed.key);
+            assert_eq!(decoded.resource.spec, parsed.spec, "{text}");
         }
         let body =
             any::to_kuma_resource(&resource, &parsed.key.name, (&resource.labels).into()).unwrap();
@@ -38,7 +42,7 @@ fn every_policy_has_an_example_that_is_admitted_and_survives_every_format() {
     }
     let policies = KINDS.iter().filter(|kind| kind.policy.is_some());
     let names = policies.map(|kind| kind.descriptor.name.to_owned());
-    // It is no policy, and Kuma counts it among them.
+    // ExternalService is not a policy, but Kuma lists it as one.
     let expected: BTreeSet<String> = names.chain(["ExternalService".to_owned()]).collect();
     assert_eq!(found, expected);
 }

@@ -1,6 +1,6 @@
-//! Every kind goes through all formats and comes back the same; the byte vectors of kds §1.5.
+//! Round-trips every kind through all formats, and checks the byte vectors of kds §1.5.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
+#![allow(clippy::unwrap_used, reason = "test helpers")]
 
 use std::collections::BTreeMap;
 
@@ -15,11 +15,11 @@ use torii_resource::{ParsedResource, Resource, Revision, Scope, Stamp};
 
 use crate::shared;
 
-fn is_carried(kind: &str) -> bool {
-    registry::by_name(kind).unwrap().descriptor.is_carried()
+fn is_opaque(kind: &str) -> bool {
+    registry::by_name(kind).unwrap().descriptor.is_opaque()
 }
 
-/// A resource of each kind with a spec that says something.
+/// Returns a resource of the given kind with a non-trivial spec.
 fn example(kind: &str) -> Resource {
     let spec = match kind {
         "Config" => json!({"config": "{\"a\": 1}"}),
@@ -48,7 +48,7 @@ fn example(kind: &str) -> Resource {
             "advertisedPort": 443}, "availableServices": [{"tags": {"kuma.io/service": "web", "b": "1", "a": "2"},
             "instances": 3, "mesh": "m1"}, {"tags": {"kuma.io/service": "ext"}, "mesh": "m1", "externalService": true}]})
         }
-        carried if is_carried(carried) => {
+        opaque if is_opaque(opaque) => {
             json!({"spec": {"targetRef": {"kind": "Mesh"}, "b": [1.0, 2, null], "a": {"on": true, "at": 1e-7}}})
         }
         policy => shared::policies::example(policy),
@@ -64,8 +64,8 @@ fn example(kind: &str) -> Resource {
         .as_object_mut()
         .unwrap()
         .extend(spec.as_object().unwrap().clone());
-    if kind == "Secret" || is_carried(kind) && !mesh.is_empty() {
-        // On Kubernetes their mesh is this label.
+    if kind == "Secret" || is_opaque(kind) && !mesh.is_empty() {
+        // On Kubernetes, these kinds store their mesh in this label.
         document["labels"]["kuma.io/mesh"] = Value::from(mesh);
     }
     let text = document.to_string();
@@ -87,18 +87,18 @@ fn example(kind: &str) -> Resource {
     }
 }
 
-fn same(resource: &Resource, parsed: &ParsedResource) {
+fn assert_same(resource: &Resource, parsed: &ParsedResource) {
     assert_eq!(parsed.key, resource.key);
     assert_eq!(parsed.labels, resource.labels);
     assert_eq!(parsed.spec, resource.spec, "{}", resource.key);
 }
 
 #[test]
-fn every_kind_comes_back_from_universal_json_and_yaml() {
+fn every_kind_round_trips_through_universal_json_and_yaml() {
     for kind in KINDS {
         let resource = example(kind.descriptor.name);
         let json = universal::to_json(&resource).unwrap().to_string();
-        same(
+        assert_same(
             &resource,
             &from_json(json.as_bytes(), "x", &ReadOptions::default())
                 .unwrap()
@@ -107,12 +107,12 @@ fn every_kind_comes_back_from_universal_json_and_yaml() {
         let yaml = universal::to_yaml(&resource).unwrap();
         let documents = from_text(&yaml, "x", &ReadOptions::default()).unwrap();
         assert_eq!(documents[0].format, DocumentFormat::Universal);
-        same(&resource, &documents[0].resource);
+        assert_same(&resource, &documents[0].resource);
     }
 }
 
 #[test]
-fn policies_are_printed_as_they_were_written() {
+fn policies_are_printed_as_written() {
     for kind in shared::policies::KINDS {
         let json = universal::to_json(&example(kind)).unwrap();
         for (field, value) in shared::policies::example(kind).as_object().unwrap() {
@@ -122,7 +122,7 @@ fn policies_are_printed_as_they_were_written() {
 }
 
 #[test]
-fn every_kind_comes_back_from_kubernetes() {
+fn every_kind_round_trips_through_kubernetes() {
     for kind in KINDS {
         let mut resource = example(kind.descriptor.name);
         for (name, namespace) in [("x", "kuma-system"), ("x.y.demo", "demo")] {
@@ -138,13 +138,13 @@ fn every_kind_comes_back_from_kubernetes() {
             let document =
                 from_json(object.to_string().as_bytes(), "x", &ReadOptions::default()).unwrap();
             assert_eq!(document.format, DocumentFormat::Kubernetes);
-            same(&resource, &document.resource);
+            assert_same(&resource, &document.resource);
         }
     }
 }
 
 #[test]
-fn every_kind_comes_back_from_kds_and_its_creation_with_it() {
+fn every_kind_round_trips_through_kds_with_creation_stamp() {
     for kind in KINDS {
         let resource = example(kind.descriptor.name);
         let mut body =
@@ -162,9 +162,9 @@ fn every_kind_comes_back_from_kds_and_its_creation_with_it() {
         let received = any::from_kuma_resource(kind.descriptor.name, body.clone()).unwrap();
         assert_eq!(received.created, Some(resource.created));
 
-        // A later Kuma sends JSON with an empty type URL.
+        // Newer Kuma versions send JSON with an empty type URL.
         let mut json = torii_resource::format::spec::fields(kind, &resource.spec).unwrap();
-        if !kind.descriptor.is_carried() {
+        if !kind.descriptor.is_opaque() {
             json.insert("fieldOfTomorrow".to_owned(), Value::from(1));
         }
         body.spec = Some(prost_types::Any {
@@ -183,7 +183,7 @@ fn every_kind_comes_back_from_kds_and_its_creation_with_it() {
 }
 
 #[test]
-fn a_version_that_is_no_creation_is_ignored() {
+fn malformed_creation_stamp_is_ignored() {
     for version in ["", "7", "@", "7@yesterday", "x@2026-11-24T16:19:07Z"] {
         let mut body = any::to_kuma_resource(&example("Zone"), "x", BTreeMap::new()).unwrap();
         body.meta.as_mut().unwrap().version = version.to_owned();
@@ -196,7 +196,7 @@ fn a_version_that_is_no_creation_is_ignored() {
 }
 
 #[test]
-fn the_default_mesh_has_the_bytes_of_kuma() {
+fn default_mesh_encoding_matches_kuma() {
     // kds §1.5
     const HEX: &str = "0a440a0764656661756c74321f0a146b756d612e696f2f646973706c61792d6e616d65120764656661756c7432180a\
                        0e6b756d612e696f2f6f726967696e1206676c6f62616c122d0a2b747970652e676f6f676c65617069732e636f6d2f\
@@ -221,7 +221,7 @@ fn the_default_mesh_has_the_bytes_of_kuma() {
 }
 
 #[test]
-fn a_carried_policy_has_the_bytes_of_kuma_whatever_its_spec_says() {
+fn opaque_policy_encoding_matches_kuma_and_preserves_spec() {
     // kds §1.5
     const HEX: &str = "0a7b0a1a6d792d706f6c6963792d37327834347a3638387a627866377766120764656661756c7432210a146b756d612e696f2f\
                        646973706c61792d6e616d6512096d792d706f6c69637932170a0c6b756d612e696f2f6d657368120764656661756c743218\
@@ -242,11 +242,14 @@ fn a_carried_policy_has_the_bytes_of_kuma_whatever_its_spec_says() {
         .collect();
     assert_eq!(hex, HEX);
 
-    let strange = r#"{ "z":1.50, "a" : {"new":[]} }"#;
+    let non_canonical = r#"{ "z":1.50, "a" : {"new":[]} }"#;
     let mut body = body;
-    body.spec.as_mut().unwrap().value = strange.into();
+    body.spec.as_mut().unwrap().value = non_canonical.into();
     let received = any::from_kuma_resource("MeshTimeout", body.clone()).unwrap();
-    assert_eq!(received.spec, strange, "kept as it came");
+    assert_eq!(
+        received.spec, non_canonical,
+        "the spec must be preserved byte for byte"
+    );
     for bad in ["", "[]", "{", "{}{}", "1"] {
         body.spec.as_mut().unwrap().value = bad.into();
         assert!(
@@ -257,14 +260,14 @@ fn a_carried_policy_has_the_bytes_of_kuma_whatever_its_spec_says() {
 }
 
 #[test]
-fn who_writes_a_carried_kind_is_told_that_it_has_no_effect_here() {
+fn opaque_kind_warns_that_it_has_no_effect() {
     let text = "type: MeshRetry\nname: r\nmesh: default\nspec: {to: []}\n";
     let documents = from_text(text, "x", &ReadOptions::default()).unwrap();
     let warnings: Vec<_> = documents[0].warnings.iter().collect();
     assert_eq!(warnings.len(), 1);
     assert!(warnings[0].reason.contains("no effect on Torii's proxies"));
-    for (wrong, field) in [("to: []", "to"), ("spec: []", "spec"), ("a: 1", "a")] {
-        let text = format!("type: MeshRetry\nname: r\nmesh: default\n{wrong}\n");
+    for (invalid, field) in [("to: []", "to"), ("spec: []", "spec"), ("a: 1", "a")] {
+        let text = format!("type: MeshRetry\nname: r\nmesh: default\n{invalid}\n");
         let error = from_text(&text, "x", &ReadOptions::default()).unwrap_err();
         let violations = error.violations().unwrap();
         assert_eq!(violations.iter().next().unwrap().field, field);
@@ -272,7 +275,7 @@ fn who_writes_a_carried_kind_is_told_that_it_has_no_effect_here() {
 }
 
 #[test]
-fn json_answers_have_the_order_of_kuma() {
+fn json_field_order_matches_kuma() {
     let json = universal::to_json(&example("MeshGateway"))
         .unwrap()
         .to_string();
@@ -290,7 +293,7 @@ fn json_answers_have_the_order_of_kuma() {
 }
 
 #[test]
-fn debug_prints_never_show_a_secret() {
+fn debug_output_omits_secrets() {
     let secret = example("Secret");
     let parsed = from_json(
         universal::to_json(&secret).unwrap().to_string().as_bytes(),

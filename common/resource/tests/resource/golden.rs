@@ -1,18 +1,19 @@
-//! The inputs of the golden gateway cases: all are valid by Kuma's rules, and what the door refuses of them is listed.
+//! Checks that the inputs of the golden gateway cases pass Kuma's rules, and that only the listed
+//! ones fail strict validation.
 
 use torii_resource::format::universal;
 use torii_resource::{AdmissionContext, Mode};
 
-/// Cases that the door refuses on purpose, with the first refused field.
-const REFUSED: [(&str, &str); 0] = [];
+/// Cases that strict validation deliberately rejects, with the first rejected field.
+const REJECTED: [(&str, &str); 0] = [];
 
 #[test]
 fn golden_inputs_are_valid_and_admitted() {
-    let Some(folder) = torii_testing::shared() else {
+    let Some(dir) = torii_testing::shared() else {
         return;
     };
-    let (mut count, mut refused) = (0, Vec::new());
-    for kind in std::fs::read_dir(folder.join("golden/gateway")).unwrap() {
+    let (mut count, mut rejected) = (0, Vec::new());
+    for kind in std::fs::read_dir(dir.join("golden/gateway")).unwrap() {
         let mut cases: Vec<_> = std::fs::read_dir(kind.unwrap().path())
             .unwrap()
             .map(|case| case.unwrap().path())
@@ -21,7 +22,7 @@ fn golden_inputs_are_valid_and_admitted() {
         for case in cases {
             let text = std::fs::read_to_string(case.join("inputs.yaml")).unwrap();
             let name = case.file_name().unwrap().to_string_lossy().into_owned();
-            // Kinds of later slices stand in the same files.
+            // The files also contain kinds that are not supported yet.
             for document in text.split("\n---\n") {
                 let Ok(documents) = universal::parse(document, &name) else {
                     continue;
@@ -34,15 +35,15 @@ fn golden_inputs_are_valid_and_admitted() {
                         name: &resource.key.name,
                         create: true,
                     };
-                    let judged = resource.kind.judge(&resource.spec, &context).unwrap();
+                    let validated = resource.kind.validate(&resource.spec, &context).unwrap();
                     assert!(
-                        judged.violations.is_empty(),
+                        validated.violations.is_empty(),
                         "{name}: {}: {}",
                         resource.key,
-                        judged.violations
+                        validated.violations
                     );
-                    let strict = judged.strict;
-                    refused.extend(
+                    let strict = validated.strict;
+                    rejected.extend(
                         strict
                             .iter()
                             .map(|violation| (name.clone(), violation.to_owned())),
@@ -53,9 +54,9 @@ fn golden_inputs_are_valid_and_admitted() {
         }
     }
     assert!(count > 50, "only {count} documents found");
-    let refused: Vec<_> = refused
+    let rejected: Vec<_> = rejected
         .iter()
         .map(|(name, violation)| (name.as_str(), violation.field.as_str()))
         .collect();
-    assert_eq!(refused, REFUSED);
+    assert_eq!(rejected, REJECTED);
 }

@@ -1,6 +1,7 @@
-//! Documents as people write them: YAML's traps, wrong documents, and the words they get.
+//! Tests parsing of hand-written documents: YAML pitfalls, invalid documents and their error
+//! messages.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "helpers of tests")]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "test helpers")]
 
 use prost::Message as _;
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
@@ -15,7 +16,7 @@ fn error(text: &str) -> String {
     parse(text, "edge.yaml").unwrap_err().to_string()
 }
 
-/// `field: reason` of every violation.
+/// Returns every violation as `field: reason`.
 fn violations(text: &str) -> Vec<String> {
     let error = parse(text, "edge.yaml").unwrap_err();
     error
@@ -31,7 +32,7 @@ fn gateway(document: &Document) -> kuma::MeshGateway {
 }
 
 #[test]
-fn unquoted_scalars_keep_their_text_where_text_is_meant() {
+fn unquoted_scalars_keep_source_text_in_string_fields() {
     for (written, text) in [
         ("8080", "8080"),
         ("yes", "yes"),
@@ -70,7 +71,7 @@ fn unquoted_scalars_keep_their_text_where_text_is_meant() {
 }
 
 #[test]
-fn unquoted_keys_keep_their_text() {
+fn unquoted_keys_keep_source_text() {
     let documents = parse(
         "type: MeshGateway\nname: x\ntags: {8080: a, yes: b, null: c}",
         "x",
@@ -81,7 +82,7 @@ fn unquoted_keys_keep_their_text() {
 }
 
 #[test]
-fn typed_fields_take_yamls_reading() {
+fn typed_fields_use_yaml_values() {
     let yaml = "type: MeshGateway\nname: x\nconf: {listeners: [{port: 0x50, crossMesh: yes}, {port: '81', crossMesh: off}]}";
     let listeners = gateway(&parse(yaml, "x").unwrap()[0])
         .conf
@@ -92,13 +93,13 @@ fn typed_fields_take_yamls_reading() {
     assert_eq!(
         violations("type: MeshGateway\nname: x\nconf: {listeners: [{port: 0080}]}"),
         [
-            "conf.listeners[0].port: must be a number without leading zeros: YAML readers disagree on 017"
+            "conf.listeners[0].port: must be a number without leading zeros, because YAML parsers disagree on values such as 017"
         ]
     );
 }
 
 #[test]
-fn anchors_and_merge_keys_work_and_bombs_do_not() {
+fn anchors_and_merge_keys_work_and_alias_bombs_are_rejected() {
     let yaml = "type: MeshGateway\nname: x\nconf:\n  listeners:\n  - &a {port: 80, protocol: HTTP, tags: {v: 017}}\n  - <<: *a\n    port: 81\n";
     let listeners = gateway(&parse(yaml, "x").unwrap()[0])
         .conf
@@ -116,55 +117,62 @@ fn anchors_and_merge_keys_work_and_bombs_do_not() {
 }
 
 #[test]
-fn malformed_yaml_is_shown_with_line_column_and_text() {
+fn syntax_error_has_line_column_and_snippet() {
     let Err(FormatError::Syntax {
         line,
         column,
         message,
-        place,
+        location,
     }) = parse("type: Mesh\nname: [x\nfoo: }\n", "edge.yaml")
     else {
         panic!("accepted");
     };
-    assert_eq!((line, place.file.as_str()), (3, "edge.yaml"));
+    assert_eq!((line, location.file.as_str()), (3, "edge.yaml"));
     assert!(column > 0 && message.contains("foo: }"), "{message}");
 }
 
 #[test]
-fn of_a_key_that_is_there_twice_the_last_counts_and_a_warning_says_so() {
-    let told = |document: &Document| document.warnings.to_string();
+fn duplicate_key_uses_last_value_and_warns() {
+    let warnings = |document: &Document| document.warnings.to_string();
     let document = &parse("type: Mesh\nname: x\nname: y\n", "x").unwrap()[0];
     assert_eq!(document.resource.key.name, "y");
     assert_eq!(
-        told(document),
-        "name: \"name\" is there more than once: the last one counts"
+        warnings(document),
+        "name: duplicate key \"name\": the last value is used"
     );
     let json = br#"{"type": "MeshGateway", "mesh": "default", "name": "x",
         "conf": {"listeners": [{"port": 1, "protocol": "TCP", "port": 2}]}}"#;
     let url = ResourceKey::of::<MeshGateway>("default", "x");
     let document = from_request(json, &url).unwrap();
     assert_eq!(gateway(&document).conf.unwrap().listeners[0].port, 2);
-    assert!(told(&document).starts_with("conf.listeners[0].port: "));
+    assert!(warnings(&document).starts_with("conf.listeners[0].port: "));
     let yaml = "type: MeshGateway\nname: x\ntags: &a {v: 1}\nconf:\n  listeners:\n  - tags: {<<: *a, v: 2}\n";
     let document = &parse(yaml, "x").unwrap()[0];
-    assert!(document.warnings.is_empty(), "{}", told(document));
+    assert!(document.warnings.is_empty(), "{}", warnings(document));
 }
 
 #[test]
-fn a_label_of_torii_that_means_nothing_gets_a_warning() {
-    let told = |label: &str| {
+fn unknown_torii_label_produces_warning() {
+    let warnings = |label: &str| {
         let text = format!("{{type: ZoneIngress, name: x, labels: {{{label}: west}}}}");
         parse(&text, "x").unwrap()[0].warnings.to_string()
     };
-    let misspelt = told("torii.io/tunnel-too");
-    assert!(misspelt.contains("torii.io/tunnel-to,"), "{misspelt}");
-    for label in ["torii.io/tunnel-to", "torii.io/pod-of", "example.com/team"] {
-        assert_eq!(told(label), "");
+    let misspelled = warnings("torii.io/tunnel-too");
+    assert!(
+        misspelled.contains("torii.io/tunnel-target-zone,"),
+        "{misspelled}"
+    );
+    for label in [
+        "torii.io/tunnel-target-zone",
+        "torii.io/zone-namespace",
+        "example.com/team",
+    ] {
+        assert_eq!(warnings(label), "");
     }
 }
 
 #[test]
-fn several_documents_are_read_in_order_and_empty_ones_skipped() {
+fn documents_are_parsed_in_order_and_empty_ones_skipped() {
     let yaml = "---\n# nothing\n---\ntype: Mesh\nname: a\n---\n---\ntype: MeshGateway\nname: b\nmesh: a\n...\n---\n{type: Zone, name: c}\n";
     let keys: Vec<_> = parse(yaml, "x")
         .unwrap()
@@ -176,7 +184,7 @@ fn several_documents_are_read_in_order_and_empty_ones_skipped() {
 }
 
 #[test]
-fn an_error_names_file_document_line_resource_field_and_reason() {
+fn error_names_file_document_line_resource_field_and_reason() {
     let yaml = "type: Mesh\nname: a\n---\ntype: MeshGateway\nname: b\nconf:\n  listners: []\n";
     assert_eq!(
         error(yaml),
@@ -185,7 +193,7 @@ fn an_error_names_file_document_line_resource_field_and_reason() {
 }
 
 #[test]
-fn reports_of_a_control_plane_can_be_passed_over_in_both_forms() {
+fn insights_are_skipped_in_both_formats_when_read_only() {
     let text = "type: Mesh
 name: a
 ---
@@ -199,35 +207,35 @@ kind: DataplaneInsight
 metadata: {name: dp-1}
 status: {subscriptions: []}
 ";
-    let (keys, passed_over) = sorted(text, ParseMode::Look);
+    let (keys, skipped) = classify(text, ParseMode::ReadOnly);
     assert_eq!(keys, ["Mesh a"]);
-    let reason = "it is what a control plane reports, not what is written";
+    let reason = "it is read-only status reported by a control plane";
     assert_eq!(
-        passed_over,
+        skipped,
         [
             format!(
-                "edge.yaml, document 2, line 4: ServiceInsight a/all-services-a: passed over: {reason}"
+                "edge.yaml, document 2, line 4: ServiceInsight a/all-services-a: skipped: {reason}"
             ),
-            format!("edge.yaml, document 3, line 9: DataplaneInsight dp-1: passed over: {reason}"),
+            format!("edge.yaml, document 3, line 9: DataplaneInsight dp-1: skipped: {reason}"),
         ]
     );
     let error = error(&text.replace("type: Mesh\n", "type: Mush\n"));
     assert!(error.contains("Mush"), "{error}");
 }
 
-/// The keys of resources, and what is said of documents that are none.
-fn sorted(text: &str, purpose: ParseMode) -> (Vec<String>, Vec<String>) {
+/// Returns the keys of the resources, and the messages for all other documents.
+fn classify(text: &str, mode: ParseMode) -> (Vec<String>, Vec<String>) {
     let options = ReadOptions {
-        purpose,
+        mode,
         ..ReadOptions::default()
     };
     let (mut keys, mut others) = (Vec::new(), Vec::new());
     for entry in entries(text, "edge.yaml", &options).unwrap() {
         match entry {
             ParsedDocument::Resource(document) => keys.push(document.resource.key.to_string()),
-            ParsedDocument::Refused(refused) => others.push(refused.to_string()),
-            ParsedDocument::PassedOver(place, reason) => {
-                others.push(format!("{place}: passed over: {reason}"));
+            ParsedDocument::Invalid(invalid) => others.push(invalid.to_string()),
+            ParsedDocument::Skipped(location, reason) => {
+                others.push(format!("{location}: skipped: {reason}"));
             }
         }
     }
@@ -235,7 +243,7 @@ fn sorted(text: &str, purpose: ParseMode) -> (Vec<String>, Vec<String>) {
 }
 
 #[test]
-fn what_is_for_kubernetes_is_passed_over() {
+fn unrelated_kubernetes_objects_are_skipped() {
     let text = "apiVersion: v1
 kind: Namespace
 metadata: {name: tally}
@@ -257,25 +265,25 @@ metadata: {name: porch, namespace: tally}
 type: Mesh
 name: a
 ";
-    let (keys, others) = sorted(text, ParseMode::Write);
+    let (keys, others) = classify(text, ParseMode::Write);
     assert_eq!(keys, ["Mesh a"]);
     let expected = [
-        "line 1: Namespace tally: passed over: it is for Kubernetes",
-        "line 5: Secret of-an-application: passed over: it is for Kubernetes",
+        "line 1: Namespace tally: skipped: it is a Kubernetes object",
+        "line 5: Secret of-an-application: skipped: it is a Kubernetes object",
         "line 13: Secret ours: type: must be system.kuma.io/secret",
-        "line 16: MeshGatewayInstance porch: kind: MeshGatewayInstance is created in a zone on Kubernetes",
+        "line 16: MeshGatewayInstance porch: kind: MeshGatewayInstance must be created with `kubectl apply` in a Kubernetes zone",
     ];
     assert_eq!(others.len(), expected.len(), "{others:#?}");
-    for (told, expected) in others.iter().zip(expected) {
-        assert!(told.contains(expected), "{told}");
+    for (message, expected) in others.iter().zip(expected) {
+        assert!(message.contains(expected), "{message}");
     }
-    // Who only looks need not take it out; who wants one resource is told of everything else.
-    assert!(sorted(text, ParseMode::Look).1[3].contains("passed over"));
-    assert!(!sorted(text, ParseMode::Exact).1[0].contains("passed over"));
+    // Read-only mode also skips Kubernetes-only kinds, and exact mode skips nothing.
+    assert!(classify(text, ParseMode::ReadOnly).1[3].contains("skipped"));
+    assert!(!classify(text, ParseMode::Exact).1[0].contains("skipped"));
 }
 
 #[test]
-fn lists_of_kubernetes_and_of_rest_are_their_items() {
+fn kubernetes_and_rest_lists_expand_to_items() {
     let kubernetes = "apiVersion: v1
 items:
 - apiVersion: kuma.io/v1alpha1
@@ -290,18 +298,18 @@ metadata: {resourceVersion: ''}
 type: Mesh
 name: c
 ";
-    let (keys, others) = sorted(kubernetes, ParseMode::Exact);
+    let (keys, others) = classify(kubernetes, ParseMode::Exact);
     assert_eq!(keys, ["Mesh a", "Mesh c"]);
     assert_eq!(
         others,
         ["edge.yaml, line 8: Mesh: metadata.name: cannot be empty"]
     );
     let rest = "items:\n- {type: Mesh, name: a}\n- {type: Zone, name: b}\nnext: null\ntotal: 2\n";
-    assert_eq!(sorted(rest, ParseMode::Exact).0, ["Mesh a", "Zone b"]);
+    assert_eq!(classify(rest, ParseMode::Exact).0, ["Mesh a", "Zone b"]);
 }
 
 #[test]
-fn all_wrong_fields_of_all_documents_are_named_at_once_with_their_lines() {
+fn all_violations_of_all_documents_are_reported_with_lines() {
     let text = "type: MeshGateway
 name: a
 conf:
@@ -333,40 +341,43 @@ conf:
 }
 
 #[test]
-fn a_mesh_that_is_only_a_label_is_asked_for_as_a_field() {
+fn mesh_label_without_mesh_field_is_rejected() {
     let object = "apiVersion: kuma.io/v1alpha1\nkind: MeshGateway\nmetadata: {name: x, labels: {kuma.io/mesh: north}}\n";
-    let wanted =
-        "mesh: is missing, and the label kuma.io/mesh alone does not count: add `mesh: north`";
-    assert_eq!(violations(object), [wanted]);
+    let expected =
+        "mesh: is missing, and the label kuma.io/mesh alone is not enough: add `mesh: north`";
+    assert_eq!(violations(object), [expected]);
     assert_eq!(
         violations("type: MeshGateway\nname: x\nlabels: {kuma.io/mesh: north}"),
-        [wanted]
+        [expected]
     );
     assert!(parse(&object.replace("north", "default"), "x").is_ok());
     assert!(parse(&format!("{object}mesh: north"), "x").is_ok());
 }
 
 #[test]
-fn wrong_metadata_is_named() {
+fn invalid_metadata_is_reported() {
     let cases = [
         ("[a]", ": a resource must be an object, not a list"),
         (
             "name: x",
-            "type: cannot be empty: give the kind, e.g. MeshGateway",
+            "type: cannot be empty: set it to the resource kind, e.g. MeshGateway",
         ),
         (
             "type: MeshGatewy\nname: x",
             "type: unknown kind \"MeshGatewy\", did you mean \"MeshGateway\"?",
         ),
         ("type: Mesh", "name: cannot be empty"),
-        ("type: Mesh\nname: [x]", "name: must be text, not a list"),
+        (
+            "type: Mesh\nname: [x]",
+            "name: must be a string, not a list",
+        ),
         (
             "type: Mesh\nname: x\nlabels: {a: [b]}",
-            "labels[\"a\"]: must be text (put it in quotes), not a list",
+            "labels[\"a\"]: must be a string (put it in quotes), not a list",
         ),
         (
             "type: Mesh\nname: x\nlabels: a",
-            "labels: must be an object, not text",
+            "labels: must be an object, not a string",
         ),
         (
             "type: Mesh\nname: x\ncreationTime: today",
@@ -374,19 +385,19 @@ fn wrong_metadata_is_named() {
         ),
         (
             "type: MeshGatewayInstance\nname: x",
-            "type: MeshGatewayInstance is created in a zone on Kubernetes (kubectl apply there), not at a control plane",
+            "type: MeshGatewayInstance must be created with `kubectl apply` in a Kubernetes zone, not through a control plane",
         ),
         (
             "type: ServiceInsight\nmesh: default\nname: x",
-            "type: ServiceInsight is what a control plane reports, not what is written: leave it out",
+            "type: ServiceInsight is read-only status reported by a control plane: remove it",
         ),
         (
             "apiVersion: kuma.io/v1alpha1\nkind: MeshGatewayInstance\nmetadata: {name: x}",
-            "kind: MeshGatewayInstance is created in a zone on Kubernetes (kubectl apply there), not at a control plane",
+            "kind: MeshGatewayInstance must be created with `kubectl apply` in a Kubernetes zone, not through a control plane",
         ),
         (
             "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: x}",
-            "apiVersion: apps/v1 Deployment is not a resource of this control plane; kuma.io/v1alpha1 is",
+            "apiVersion: apps/v1 Deployment is not a resource of this control plane; expected kuma.io/v1alpha1",
         ),
         (
             "apiVersion: kuma.io/v1alpha1\nkind: Mesh\nmetadata: {name: x}\nspec: {mtsl: {}}",
@@ -394,7 +405,7 @@ fn wrong_metadata_is_named() {
         ),
         (
             "apiVersion: kuma.io/v1alpha1\nkind: Mesh\nmetadata: {name: x}\nmtls: {}",
-            "mtls: unknown field: the fields of the resource stand below spec",
+            "mtls: unknown field: resource fields belong under spec",
         ),
         (
             "apiVersion: v1\nkind: Secret\nmetadata: {name: x}",
@@ -415,14 +426,14 @@ fn wrong_metadata_is_named() {
 }
 
 #[test]
-fn what_an_answer_has_is_taken_back() {
+fn response_only_fields_are_accepted_in_input() {
     let yaml = "type: MeshGateway\nname: x\nmesh: m\ncreationTime: '0001-01-01T00:00:00Z'\nmodificationTime: 2026-11-24T16:19:12.5Z\nkri: kri_mgw_m___x_\nstatus: {a: b}\nlabels: {}";
     let document = &parse(yaml, "x").unwrap()[0];
     assert!(document.resource.spec.is_empty() && document.resource.labels.is_empty());
 }
 
 #[test]
-fn a_mesh_is_taken_from_the_options_when_there_is_none() {
+fn missing_mesh_defaults_from_options() {
     let read = |mesh| {
         let options = ReadOptions {
             default_mesh: mesh,
@@ -438,7 +449,7 @@ fn a_mesh_is_taken_from_the_options_when_there_is_none() {
 }
 
 #[test]
-fn a_stringdata_secret_and_a_display_name_annotation_are_read() {
+fn secret_string_data_and_display_name_annotation_are_parsed() {
     let yaml = "apiVersion: v1\nkind: Secret\ntype: system.kuma.io/secret\nmetadata:\n  name: cert\n  labels: {kuma.io/mesh: m}\n  annotations: {kuma.io/display-name: shown, other: x}\nstringData: {value: text}\n";
     let resource = &parse(yaml, "x").unwrap()[0].resource;
     assert_eq!(resource.key.to_string(), "Secret m/cert");
@@ -449,24 +460,24 @@ fn a_stringdata_secret_and_a_display_name_annotation_are_read() {
 }
 
 #[test]
-fn a_request_must_agree_with_its_url() {
+fn request_body_must_match_url() {
     let url = ResourceKey::of::<MeshGateway>("default", "x");
-    let wrong = |body: &str| {
+    let error_for = |body: &str| {
         let error = from_request(body.as_bytes(), &url).unwrap_err();
         error.violations().unwrap().to_string()
     };
     let same = "from the URL has to be the same as in body";
     assert!(from_request(br#"{"type": "MeshGateway", "name": "x"}"#, &url).is_ok());
     assert_eq!(
-        wrong(r#"{"type": "MeshGateway", "name": "y"}"#),
+        error_for(r#"{"type": "MeshGateway", "name": "y"}"#),
         format!("name: name {same}")
     );
     assert_eq!(
-        wrong(r#"{"type": "MeshGateway", "name": "x", "mesh": "other"}"#),
+        error_for(r#"{"type": "MeshGateway", "name": "x", "mesh": "other"}"#),
         format!("mesh: mesh {same}")
     );
     assert_eq!(
-        wrong(r#"{"type": "MeshGatewayRoute", "name": "x"}"#),
+        error_for(r#"{"type": "MeshGatewayRoute", "name": "x"}"#),
         format!("type: type {same}")
     );
     assert!(matches!(
@@ -480,8 +491,8 @@ fn a_request_must_agree_with_its_url() {
 }
 
 #[test]
-fn what_is_said_of_a_broken_secret_shows_nothing_of_it() {
-    for fault in [
+fn syntax_error_in_secret_does_not_leak_content() {
+    for malformed in [
         "\"HIDDEN",
         "HIDDEN: HIDDEN",
         "*HIDDEN",
@@ -489,12 +500,15 @@ fn what_is_said_of_a_broken_secret_shows_nothing_of_it() {
         "{HIDDEN",
         "[HIDDEN",
     ] {
-        let text = format!("type: Secret\nmesh: m\nname: s\nkeep: HIDDEN\ndata: {fault}\n");
+        let text = format!("type: Secret\nmesh: m\nname: s\nkeep: HIDDEN\ndata: {malformed}\n");
         let error = parse(&text, "x").unwrap_err();
         assert!(
             matches!(error, FormatError::Syntax { .. }),
-            "{fault}: {error}"
+            "{malformed}: {error}"
         );
-        assert!(!error.to_string().contains("HIDDEN"), "{fault}: {error}");
+        assert!(
+            !error.to_string().contains("HIDDEN"),
+            "{malformed}: {error}"
+        );
     }
 }

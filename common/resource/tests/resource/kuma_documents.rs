@@ -1,4 +1,4 @@
-//! Documents as people have them for Kuma: each is admitted as it stands, but for what only Kubernetes can do.
+//! Checks that existing Kuma documents are admitted unchanged, except for Kubernetes-only kinds.
 
 use torii_resource::format::{FormatError, universal};
 use torii_resource::{Mode, admit};
@@ -6,7 +6,7 @@ use torii_resource::{Mode, admit};
 const DOCUMENTS: &str = include_str!("kuma_documents.yaml");
 
 #[test]
-fn documents_for_kuma_are_admitted_as_they_stand() {
+fn kuma_documents_are_admitted_unchanged() {
     let documents = universal::parse(DOCUMENTS, "kuma_documents.yaml").unwrap();
     assert_eq!(documents.len(), 8);
     for document in documents {
@@ -20,12 +20,12 @@ fn documents_for_kuma_are_admitted_as_they_stand() {
 }
 
 #[test]
-fn a_gateway_instance_is_refused_with_where_it_belongs() {
+fn gateway_instance_is_rejected_with_kubernetes_hint() {
     let instance = "apiVersion: kuma.io/v1alpha1\nkind: MeshGatewayInstance\n\
-                    metadata: {name: door, namespace: web}\nspec: {replicas: 1, tags: {kuma.io/service: door}}\n";
+                    metadata: {name: edge, namespace: web}\nspec: {replicas: 1, tags: {kuma.io/service: edge}}\n";
     match universal::parse(instance, "instance.yaml") {
         Err(error @ FormatError::Invalid(_)) => {
-            assert!(error.to_string().contains("zone on Kubernetes"), "{error}");
+            assert!(error.to_string().contains("Kubernetes zone"), "{error}");
         }
         other => panic!("{other:?}"),
     }

@@ -1,4 +1,4 @@
-# Documents as people have them for Kuma, in both of its forms. Every version takes them as they stand.
+# Typical Kuma documents in Universal and Kubernetes format. Every version must accept them unchanged.
 type: Dataplane
 mesh: default
 name: door-1

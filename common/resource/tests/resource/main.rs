@@ -1,14 +1,15 @@
-//! Kinds, formats and admission from outside of the crate. One program: each would be linked with all that it needs.
+//! Integration tests for kinds, formats and admission. They share one binary to avoid linking the
+//! dependencies repeatedly.
 
 mod admission;
-mod documents;
+mod arbitrary_input;
+mod citations;
+mod complexity;
 mod examples;
 mod formats;
 mod golden;
-mod hostile;
 mod input;
 mod kuma_documents;
-mod linear;
 mod names;
 mod purity;
 mod re2_envoy;

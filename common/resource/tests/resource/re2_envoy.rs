@@ -1,4 +1,5 @@
-//! The tables of `re2` against a real Envoy: what we take it takes, what we refuse it refuses (or we say why not).
+//! Checks the pattern tables of `re2` against a real Envoy. Both must accept and reject the same
+//! patterns, apart from the listed exceptions.
 
 use std::path::Path;
 use std::process::Command;
@@ -6,10 +7,10 @@ use std::process::Command;
 use serde_json::{Value, json};
 use torii_resource::re2;
 
-/// Refused by us on purpose although Envoy takes it.
+/// Patterns that Torii deliberately rejects although Envoy accepts them.
 const STRICTER: [&str; 1] = ["(?P<n>x)(?P<n>y)"];
 
-/// A bootstrap with a route for each pattern and Kuma's program size limit.
+/// Returns a bootstrap with one route per pattern and Kuma's program size limit.
 fn bootstrap(patterns: &[&str]) -> Value {
     let routes: Vec<_> = patterns
         .iter()
@@ -49,7 +50,7 @@ fn accepts(envoy: &Path, patterns: &[&str]) -> Result<(), String> {
 }
 
 #[test]
-fn envoy_takes_what_we_take() {
+fn envoy_accepts_valid_patterns() {
     let Some(envoy) = torii_testing::envoy() else {
         return;
     };
@@ -58,13 +59,13 @@ fn envoy_takes_what_we_take() {
 }
 
 #[test]
-fn envoy_refuses_what_we_refuse() {
+fn envoy_rejects_invalid_patterns() {
     let Some(envoy) = torii_testing::envoy() else {
         return;
     };
-    for pattern in include_str!("../../src/re2/refused.txt").lines() {
-        let taken = accepts(&envoy, &[pattern]).is_ok();
-        assert_eq!(taken, STRICTER.contains(&pattern), "{pattern}");
+    for pattern in include_str!("../../src/re2/rejected.txt").lines() {
+        let accepted = accepts(&envoy, &[pattern]).is_ok();
+        assert_eq!(accepted, STRICTER.contains(&pattern), "{pattern}");
         assert!(re2::check(pattern).is_err());
     }
 }

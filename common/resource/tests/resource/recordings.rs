@@ -1,6 +1,6 @@
-//! Recordings of real Kuma 2.13.9 programs: what they sent and answered is read, and ours is the same.
+//! Checks that Torii parses and reproduces requests and responses recorded from Kuma 2.13.9.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "helpers of tests")]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "test helpers")]
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use torii_resource::{Mode, Resource, Revision, Stamp, admit};
 
 use crate::shared;
 
-/// Exchanges of a recording, whatever its form.
+/// Returns the HTTP exchanges of a recording in either format.
 fn exchanges(lines: &[Value]) -> Vec<Value> {
     lines
         .iter()
@@ -30,20 +30,20 @@ fn parse(text: &str) -> Option<Value> {
     serde_json::from_str(text).ok()
 }
 
-fn known(resource: &Value) -> bool {
+fn is_supported(resource: &Value) -> bool {
     resource["type"]
         .as_str()
         .is_some_and(|name| registry::by_name(name).is_some())
         && resource["name"].is_string()
 }
 
-/// Resources in a body: itself, or the items of a list.
+/// Returns the resources in a body, which is a single resource or a list.
 fn resources(body: &Value) -> Vec<Value> {
     let found = match &body["items"] {
         Value::Array(items) => items.clone(),
         _ => vec![body.clone()],
     };
-    found.into_iter().filter(known).collect()
+    found.into_iter().filter(is_supported).collect()
 }
 
 fn stored(json: &Value) -> Resource {
@@ -68,8 +68,8 @@ fn stored(json: &Value) -> Resource {
 }
 
 #[test]
-fn recorded_answers_are_read_and_printed_the_same() {
-    let Some(folder) = torii_testing::shared() else {
+fn recorded_responses_round_trip() {
+    let Some(dir) = torii_testing::shared() else {
         return;
     };
     let mut count = 0;
@@ -78,21 +78,21 @@ fn recorded_answers_are_read_and_printed_the_same() {
         "kumactl/export.jsonl",
         "rest/rest.jsonl",
     ] {
-        for exchange in exchanges(&shared::lines(&folder, name)) {
+        for exchange in exchanges(&shared::lines(&dir, name)) {
             let body = exchange["response_body"]
                 .as_str()
                 .and_then(parse)
                 .unwrap_or_default();
             for mut json in resources(&body) {
-                // Insights beside a Dataplane and sections of overviews are no resources.
+                // Overviews, which combine a resource with its insight, are not resources.
                 if json.get("dataplane").is_some() || json.get("zone").is_some() {
                     continue;
                 }
-                let ours = universal::to_json(&stored(&json)).unwrap();
+                let actual = universal::to_json(&stored(&json)).unwrap();
                 for computed in ["kri", "status"] {
                     json.as_object_mut().unwrap().remove(computed);
                 }
-                assert_eq!(ours, json, "{name}");
+                assert_eq!(actual, json, "{name}");
                 count += 1;
             }
         }
@@ -101,13 +101,13 @@ fn recorded_answers_are_read_and_printed_the_same() {
 }
 
 #[test]
-fn recorded_writes_are_admitted_as_kuma_did() {
-    let Some(folder) = torii_testing::shared() else {
+fn recorded_successful_writes_are_admitted() {
+    let Some(dir) = torii_testing::shared() else {
         return;
     };
     let mut count = 0;
     for name in ["kumactl/apply.jsonl", "rest/rest.jsonl"] {
-        for exchange in exchanges(&shared::lines(&folder, name)) {
+        for exchange in exchanges(&shared::lines(&dir, name)) {
             let status = exchange["status"].as_u64().map_or_else(
                 || {
                     exchange["status_line"]
@@ -117,7 +117,7 @@ fn recorded_writes_are_admitted_as_kuma_did() {
                 },
                 |status| format!("HTTP/1.1 {status}"),
             );
-            let taken = status.contains(" 200") || status.contains(" 201");
+            let accepted = status.contains(" 200") || status.contains(" 201");
             let unknown_field = exchange["note"] == "unknown field";
             let Some(body) = exchange["request_body"]
                 .as_str()
@@ -125,7 +125,7 @@ fn recorded_writes_are_admitted_as_kuma_did() {
             else {
                 continue;
             };
-            if !taken || unknown_field || !parse(body).is_some_and(|json| known(&json)) {
+            if !accepted || unknown_field || !parse(body).is_some_and(|json| is_supported(&json)) {
                 continue;
             }
             let parsed = from_json(body.as_bytes(), "recorded", &ReadOptions::default())
@@ -152,13 +152,13 @@ fn recorded_writes_are_admitted_as_kuma_did() {
 }
 
 #[test]
-fn recorded_refusals_have_our_field_and_reason() {
-    let Some(folder) = torii_testing::shared() else {
+fn recorded_rejections_match_field_and_reason() {
+    let Some(dir) = torii_testing::shared() else {
         return;
     };
     let mut count = 0;
-    for exchange in shared::lines(&folder, "rest/rest.jsonl") {
-        let answer = exchange["response_body"]
+    for exchange in shared::lines(&dir, "rest/rest.jsonl") {
+        let response = exchange["response_body"]
             .as_str()
             .and_then(parse)
             .unwrap_or_default();
@@ -169,8 +169,8 @@ fn recorded_refusals_have_our_field_and_reason() {
             continue;
         };
         let (Some(expected), true) = (
-            answer["invalid_parameters"].as_array(),
-            parse(body).is_some_and(|json| known(&json)),
+            response["invalid_parameters"].as_array(),
+            parse(body).is_some_and(|json| is_supported(&json)),
         ) else {
             continue;
         };
@@ -191,30 +191,33 @@ fn recorded_refusals_have_our_field_and_reason() {
         } else {
             Mode::Zone("east".to_owned())
         };
-        let ours: Vec<_> = admit(&parsed, None, &mode)
+        let actual: Vec<_> = admit(&parsed, None, &mode)
             .unwrap_err()
             .into_iter()
             .map(|violation| (violation.field, violation.reason))
             .collect();
-        let theirs: Vec<_> = expected
+        let recorded: Vec<_> = expected
             .iter()
             .map(|parameter| {
                 let text = |key: &str| parameter[key].as_str().unwrap().to_owned();
                 (text("field"), text("reason"))
             })
             .collect();
-        assert_eq!(ours, theirs);
+        assert_eq!(actual, recorded);
         count += 1;
     }
-    assert!(count >= 5, "only {count} refusals found in the recordings");
+    assert!(
+        count >= 5,
+        "only {count} rejections found in the recordings"
+    );
 }
 
 #[test]
-fn the_recorded_kubernetes_form_is_ours() {
-    let Some(folder) = torii_testing::shared() else {
+fn kubernetes_format_matches_recording() {
+    let Some(dir) = torii_testing::shared() else {
         return;
     };
-    let lines = shared::lines(&folder, "rest/rest.jsonl");
+    let lines = shared::lines(&dir, "rest/rest.jsonl");
     let body = |suffix: &str| {
         lines
             .iter()
@@ -232,8 +235,8 @@ fn the_recorded_kubernetes_form_is_ours() {
 }
 
 #[test]
-fn recorded_kds_bodies_are_encoded_byte_for_byte_the_same() {
-    let Some(folder) = torii_testing::shared() else {
+fn kds_encoding_matches_recordings_byte_for_byte() {
+    let Some(dir) = torii_testing::shared() else {
         return;
     };
     let (mut count, mut kinds) = (0, BTreeSet::new());
@@ -242,7 +245,7 @@ fn recorded_kds_bodies_are_encoded_byte_for_byte_the_same() {
         "kds/all-kinds.jsonl",
         "kds/reconnect-and-changes.jsonl",
     ] {
-        for line in shared::lines(&folder, name) {
+        for line in shared::lines(&dir, name) {
             if line["type"] != "envoy.service.discovery.v3.DeltaDiscoveryResponse" {
                 continue;
             }
@@ -268,10 +271,10 @@ fn recorded_kds_bodies_are_encoded_byte_for_byte_the_same() {
                     created: Stamp::default(),
                     modified: Stamp::default(),
                 };
-                let ours =
+                let actual =
                     any::to_kuma_resource(&resource, &resource.key.name, (&resource.labels).into())
                         .unwrap();
-                assert_eq!(ours.encode_to_vec(), wrapper.value, "{}", entry.name);
+                assert_eq!(actual.encode_to_vec(), wrapper.value, "{}", entry.name);
                 count += 1;
                 kinds.insert(response.type_url.clone());
             }
@@ -279,7 +282,7 @@ fn recorded_kds_bodies_are_encoded_byte_for_byte_the_same() {
     }
     assert!(count > 20, "only {count} bodies found in the recordings");
     for kind in shared::policies::KINDS {
-        // The one policy that was not recorded.
+        // TrafficTrace is the only policy that was not recorded.
         assert_eq!(kinds.contains(kind), kind != "TrafficTrace", "{kind}");
     }
 }

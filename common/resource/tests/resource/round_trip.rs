@@ -1,6 +1,7 @@
-//! Generated gateways and routes survive JSON, YAML and Kubernetes unchanged, and encode deterministically.
+//! Checks that generated gateways and routes round-trip through JSON, YAML and Kubernetes, and
+//! encode deterministically.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "helpers of tests")]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "test helpers")]
 
 use std::collections::BTreeMap;
 
@@ -26,7 +27,7 @@ use torii_resource::{Kind, Resource};
 
 type Tags = BTreeMap<String, String>;
 
-/// Text with everything that YAML may take for something else.
+/// Generates strings, including ones that YAML could interpret as another type.
 fn text() -> impl Strategy<Value = String> {
     prop_oneof![
         "[ -~]{0,12}",
@@ -233,38 +234,40 @@ fn route() -> impl Strategy<Value = RouteSpec> {
     })
 }
 
-/// Through all three text forms; the spec's bytes are the same after each.
-fn survives<K: Kind>(spec: &K::Spec) {
+/// Asserts that the encoded spec is unchanged after a round trip through each of the three text
+/// formats.
+fn assert_round_trips<K: Kind>(spec: &K::Spec) {
     let resource = Resource::new::<K>("m", "x", spec);
     let options = ReadOptions::default();
     let json = universal::to_json(&resource).unwrap().to_string();
-    let back = from_json(json.as_bytes(), "json", &options).unwrap();
-    assert_eq!(back.resource.spec, resource.spec);
+    let decoded = from_json(json.as_bytes(), "json", &options).unwrap();
+    assert_eq!(decoded.resource.spec, resource.spec);
     let yaml = universal::to_yaml(&resource).unwrap();
-    let back = from_text(&yaml, "yaml", &options).unwrap_or_else(|error| panic!("{error}\n{yaml}"));
-    assert_eq!(back[0].resource.spec, resource.spec, "{yaml}");
+    let decoded =
+        from_text(&yaml, "yaml", &options).unwrap_or_else(|error| panic!("{error}\n{yaml}"));
+    assert_eq!(decoded[0].resource.spec, resource.spec, "{yaml}");
     let object = kubernetes::to_object(&resource, kubernetes::SYSTEM_NAMESPACE)
         .unwrap()
         .to_string();
-    let back = from_json(object.as_bytes(), "kubernetes", &options).unwrap();
-    assert_eq!(back.resource.spec, resource.spec);
+    let decoded = from_json(object.as_bytes(), "kubernetes", &options).unwrap();
+    assert_eq!(decoded.resource.spec, resource.spec);
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_gateway_survives_every_format(spec in gateway()) {
-        survives::<MeshGateway>(&spec);
+    fn gateway_round_trips_through_every_format(spec in gateway()) {
+        assert_round_trips::<MeshGateway>(&spec);
     }
 
     #[test]
-    fn a_route_survives_every_format(spec in route()) {
-        survives::<MeshGatewayRoute>(&spec);
+    fn route_round_trips_through_every_format(spec in route()) {
+        assert_round_trips::<MeshGatewayRoute>(&spec);
     }
 
     #[test]
-    fn any_text_is_read_or_refused(text in any::<String>()) {
+    fn parsing_arbitrary_text_is_deterministic(text in any::<String>()) {
         let once = universal::parse(&text, "x").map(|documents| documents.len());
         let twice = universal::parse(&text, "x").map(|documents| documents.len());
         prop_assert_eq!(once, twice);

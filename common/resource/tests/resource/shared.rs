@@ -1,4 +1,4 @@
-//! For tests: the folder of shared material beside the repository, or a skip.
+//! Test helpers for the shared data directory outside the repository. Tests skip if it is missing.
 
 #![allow(
     clippy::panic,
@@ -12,9 +12,9 @@ pub(crate) mod policies;
 
 use std::path::Path;
 
-/// The JSON lines of a recording.
-pub(crate) fn lines(folder: &Path, name: &str) -> Vec<serde_json::Value> {
-    let path = folder.join("recordings").join(name);
+/// Reads the JSON lines of a recording.
+pub(crate) fn lines(dir: &Path, name: &str) -> Vec<serde_json::Value> {
+    let path = dir.join("recordings").join(name);
     let text = std::fs::read_to_string(&path)
         .unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     text.lines()

@@ -1,4 +1,4 @@
-//! A running child.
+//! A running child process.
 
 use std::fs;
 use std::io;
@@ -11,8 +11,8 @@ use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 use super::spawner;
 
-/// A running child in a process group of its own: only we send it signals, whoever sends some to our group. Dropping it kills it, and the
-/// group.
+/// A child in its own process group, so that signals sent to the parent's group do not reach it.
+/// Dropping it kills the group.
 #[derive(Debug)]
 pub struct Child {
     child: tokio::process::Child,
@@ -20,10 +20,10 @@ pub struct Child {
 }
 
 impl Child {
-    /// Starts a command.
+    /// Spawns a command.
     ///
     /// # Errors
-    /// When the program cannot be started.
+    /// Fails if the program cannot be started.
     pub async fn spawn(mut command: Command) -> io::Result<Self> {
         command.process_group(0);
         let child = spawner::spawn(command).await?;
@@ -34,47 +34,47 @@ impl Child {
         Ok(Self { child, pid })
     }
 
-    /// Process id; `None` once its end was waited for.
+    /// Returns the process ID, or `None` once the child has been reaped.
     pub fn id(&self) -> Option<u32> {
         self.child.id()
     }
 
-    /// Waits for its end. Cancel-safe.
+    /// Waits for the child to exit. Cancel-safe.
     ///
     /// # Errors
-    /// When the system cannot tell.
+    /// Fails if the exit status is unavailable.
     pub async fn wait(&mut self) -> io::Result<ExitStatus> {
         self.child.wait().await
     }
 
-    /// Exit status, or `None` while it runs.
-    pub fn ended(&mut self) -> Option<ExitStatus> {
+    /// Returns the exit status, or `None` if the child is still running.
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().ok().flatten()
     }
 
-    /// Asks it to stop (SIGTERM).
+    /// Sends SIGTERM to the child.
     pub fn terminate(&self) {
         self.signal(Signal::TERM, kill_process);
     }
 
-    /// Kills it, its group, and the groups of its own children (SIGKILL).
+    /// Sends SIGKILL to the child's group and to the groups of its children.
     pub fn kill(&self) {
         self.signal(Signal::KILL, signal_all);
     }
 
-    /// Stands all that [`kill`](Self::kill) ends still (SIGSTOP), or lets it go on (SIGCONT).
+    /// Pauses (SIGSTOP) or resumes (SIGCONT) the processes that [`kill`](Self::kill) targets.
     pub fn freeze(&self, frozen: bool) {
         let signal = if frozen { Signal::STOP } else { Signal::CONT };
         self.signal(signal, signal_all);
     }
 
-    /// Asks it to stop, and kills it after `deadline`.
+    /// Sends SIGTERM and kills the child if it has not exited after `timeout`.
     ///
     /// # Errors
-    /// When the system cannot tell how it ended.
-    pub async fn stop(&mut self, deadline: Duration) -> io::Result<ExitStatus> {
+    /// Fails if the exit status is unavailable.
+    pub async fn stop(&mut self, timeout: Duration) -> io::Result<ExitStatus> {
         self.terminate();
-        if let Ok(status) = tokio::time::timeout(deadline, self.wait()).await {
+        if let Ok(status) = tokio::time::timeout(timeout, self.wait()).await {
             return status;
         }
         self.kill();
@@ -82,28 +82,28 @@ impl Child {
     }
 
     fn signal(&self, signal: Signal, send: impl Fn(Pid, Signal) -> rustix::io::Result<()>) {
-        // A process that was waited for has given its id back: another may have it. `id` knows.
+        // Once the child is reaped, `id` returns `None` and another process may reuse its PID.
         let Some(pid) = self.pid.filter(|_| self.child.id().is_some()) else {
             return;
         };
-        // An error means that it has just ended.
+        // An error means that the child has just exited.
         let _ = send(pid, signal);
     }
 }
 
-/// Sends a signal to a process's group, and to the groups that its children lead.
+/// Signals a process's group and the groups led by its children.
 fn signal_all(process: Pid, signal: Signal) -> rustix::io::Result<()> {
-    // First: whoever loses his parent gets another one.
+    // List the children first, because they are reparented when their parent dies.
     let children = children(process);
     let sent = kill_process_group(process, signal);
     for child in children {
-        // One that leads no group was in the first one.
+        // This fails for a child that leads no group, which was signaled with its parent.
         let _ = kill_process_group(child, signal);
     }
     sent
 }
 
-/// Processes that this one has started, as far as the system tells.
+/// Returns the children of `parent` according to `/proc`.
 fn children(parent: Pid) -> Vec<Pid> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     let processes =
@@ -115,20 +115,20 @@ fn children(parent: Pid) -> Vec<Pid> {
 
 fn parent_of(process: Pid) -> Option<Pid> {
     let stat = fs::read_to_string(format!("/proc/{}/stat", process.as_raw_nonzero())).ok()?;
-    // Behind the program's name, which may have anything in it: state, parent.
+    // The state and the parent PID follow the command name, which can contain any character.
     let (_, fields) = stat.rsplit_once(')')?;
     Pid::from_raw(fields.split_whitespace().nth(1)?.parse().ok()?)
 }
 
 impl Drop for Child {
     fn drop(&mut self) {
-        if self.ended().is_some() {
+        if self.exit_status().is_some() {
             return;
         }
         self.kill();
-        // A killed process gives its ports back when it is gone, not when it is killed.
+        // A killed process releases its ports only once it has exited.
         let deadline = Instant::now() + Duration::from_secs(5);
-        while self.ended().is_none() && Instant::now() < deadline {
+        while self.exit_status().is_none() && Instant::now() < deadline {
             thread::sleep(Duration::from_millis(1));
         }
     }
@@ -147,9 +147,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_child_that_ignores_sigterm_is_killed_after_the_deadline() {
-        let folder = tempfile::tempdir().unwrap();
-        let ready = folder.path().join("ready");
+    async fn child_ignoring_sigterm_is_killed_after_timeout() {
+        let dir = tempfile::tempdir().unwrap();
+        let ready = dir.path().join("ready");
         let script = format!(
             "trap '' TERM; touch {}; while :; do sleep 1; done",
             ready.display()
@@ -163,9 +163,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_child_that_obeys_keeps_its_own_exit_code() {
-        let folder = tempfile::tempdir().unwrap();
-        let ready = folder.path().join("ready");
+    async fn graceful_stop_returns_child_exit_code() {
+        let dir = tempfile::tempdir().unwrap();
+        let ready = dir.path().join("ready");
         let script = format!(
             "trap 'exit 7' TERM; touch {}; while :; do sleep 0.05; done",
             ready.display()
@@ -182,9 +182,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn dropping_a_group_takes_the_grandchildren_along() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("pid");
+    async fn drop_kills_grandchildren() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("pid");
         let script = format!(
             "sleep 600 & echo $! > {0}.new; mv {0}.new {0}; wait",
             file.display()
@@ -195,14 +195,14 @@ mod tests {
         }
         let pid: i32 = fs::read_to_string(&file).unwrap().trim().parse().unwrap();
         drop(child);
-        let gone = || {
+        let has_exited = || {
             let state = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
             state.is_empty() || state.contains(") Z ")
         };
         let deadline = Instant::now() + Duration::from_secs(20);
-        while !gone() && Instant::now() < deadline {
+        while !has_exited() && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        assert!(gone());
+        assert!(has_exited());
     }
 }

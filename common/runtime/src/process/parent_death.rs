@@ -1,4 +1,4 @@
-//! The binding of a child to its parent.
+//! Ties a child's lifetime to its parent with the parent-death signal.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -6,71 +6,75 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, id};
 
-/// Way in which children are started.
+/// How to start child processes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Launcher {
-    /// Through this `torii` binary, so that they end with this process.
-    Bound(PathBuf),
-    /// Directly: a parent that is killed leaves them.
-    Free,
+    /// Through the given `torii` binary, so that children exit with this process.
+    KillWithParent(PathBuf),
+    /// Directly. Children survive if this process is killed.
+    Direct,
 }
 
 impl Launcher {
-    /// Binds through the binary that this process runs. Only for the `torii` binary itself.
+    /// Launches through the current executable, which must be the `torii` binary.
     pub fn this_binary() -> Self {
-        // The link works even when the file has been replaced by a newer build.
+        // This link works even if a newer build has replaced the file.
         let link = Path::new("/proc/self/exe");
         if link.exists() {
-            Self::Bound(link.to_owned())
+            Self::KillWithParent(link.to_owned())
         } else {
-            Self::Free
+            Self::Direct
         }
     }
 
-    /// Binds through a `torii` binary at a known place.
+    /// Launches through the `torii` binary at the given path.
     pub fn through(binary: &Path) -> Self {
         if cfg!(target_os = "linux") {
-            Self::Bound(binary.to_owned())
+            Self::KillWithParent(binary.to_owned())
         } else {
-            Self::Free
+            Self::Direct
         }
     }
 
-    /// The command that runs `program`.
+    /// Returns a command that runs `program`.
     pub fn command(&self, program: &Path) -> Command {
         match self {
-            Self::Free => Command::new(program),
-            Self::Bound(binary) => {
+            Self::Direct => Command::new(program),
+            Self::KillWithParent(binary) => {
                 let mut command = Command::new(binary);
-                command.arg("exec-bound").arg(id().to_string()).arg(program);
+                command.arg("exec-child").arg(id().to_string()).arg(program);
                 command
             }
         }
     }
 }
 
-/// Binds this process to its parent and becomes `program`. Returns only when that failed.
-pub fn become_bound(parent: u32, program: &OsStr, arguments: &[OsString]) -> io::Error {
-    match bind(parent) {
+/// Sets the parent-death signal and executes `program`. Returns only on failure.
+pub fn exec_with_parent_death_signal(
+    parent: u32,
+    program: &OsStr,
+    arguments: &[OsString],
+) -> io::Error {
+    match set_death_signal(parent) {
         Ok(()) => Command::new(program).args(arguments).exec(),
         Err(error) => error,
     }
 }
 
 #[cfg(target_os = "linux")]
-fn bind(parent: u32) -> io::Result<()> {
+fn set_death_signal(parent: u32) -> io::Result<()> {
     use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 
     set_parent_process_death_signal(Some(Signal::KILL))?;
-    // The parent may have died before the kernel knew of the wish.
-    let present = getppid().map(Pid::as_raw_nonzero);
-    if present.is_none_or(|present| u32::try_from(present.get()) != Ok(parent)) {
-        return Err(io::Error::other("the parent process has ended"));
+    // The parent may have exited before the signal was set.
+    let current = getppid().map(Pid::as_raw_nonzero);
+    if current.is_none_or(|current| u32::try_from(current.get()) != Ok(parent)) {
+        return Err(io::Error::other("the parent process has exited"));
     }
     Ok(())
 }
 
 #[cfg(not(target_os = "linux"))]
-fn bind(_parent: u32) -> io::Result<()> {
+fn set_death_signal(_parent: u32) -> io::Result<()> {
     Ok(())
 }

@@ -1,7 +1,7 @@
-//! The thread that starts all children.
+//! A dedicated thread that spawns all children.
 //!
-//! The kernel's "kill me when my parent dies" means the parent's *thread*: a child that was started by a worker thread
-//! would be killed when the runtime lets that thread go. This thread lives as long as the process.
+//! The parent-death signal fires when the parent *thread* exits. A child spawned on a runtime
+//! worker would be killed when that worker stops, whereas this thread lives as long as the process.
 
 use std::io;
 use std::process::Command;
@@ -16,24 +16,24 @@ use tokio::sync::oneshot;
 struct Job {
     command: Command,
     runtime: Handle,
-    answer: oneshot::Sender<io::Result<Child>>,
+    reply: oneshot::Sender<io::Result<Child>>,
 }
 
-// One for the process: the thread has no state, and two would do no harm.
+// A global is fine here: the thread is stateless, and a second one would be harmless.
 static JOBS: OnceLock<Option<Sender<Job>>> = OnceLock::new();
 
-/// Starts a command from the lasting thread.
+/// Spawns a command on the dedicated thread.
 pub(super) async fn spawn(command: Command) -> io::Result<Child> {
-    let gone = || io::Error::other("the thread that starts processes has ended");
-    let (answer, result) = oneshot::channel();
+    let thread_exited = || io::Error::other("the spawner thread has exited");
+    let (reply, result) = oneshot::channel();
     let job = Job {
         command,
         runtime: Handle::current(),
-        answer,
+        reply,
     };
-    let jobs = JOBS.get_or_init(start).as_ref().ok_or_else(gone)?;
-    jobs.send(job).map_err(|_| gone())?;
-    result.await.map_err(|_| gone())?
+    let jobs = JOBS.get_or_init(start).as_ref().ok_or_else(thread_exited)?;
+    jobs.send(job).map_err(|_| thread_exited())?;
+    result.await.map_err(|_| thread_exited())?
 }
 
 fn start() -> Option<Sender<Job>> {
@@ -44,8 +44,8 @@ fn start() -> Option<Sender<Job>> {
             let _runtime = job.runtime.enter();
             let mut command = tokio::process::Command::from(job.command);
             let child = command.kill_on_drop(true).spawn();
-            // Nobody waits any more: dropping the child kills it.
-            drop(job.answer.send(child));
+            // If the caller is gone, dropping the child kills it.
+            drop(job.reply.send(child));
         }
     };
     thread.spawn(run).ok().map(|_| jobs)

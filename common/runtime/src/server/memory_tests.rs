@@ -1,4 +1,4 @@
-//! Memory that a connection of somebody holds who has proved nothing.
+//! Measures the memory that an unauthenticated connection uses.
 
 use std::sync::mpsc;
 
@@ -14,20 +14,23 @@ use super::tests::{connector, request, router, tls};
 use super::*;
 
 const CONNECTIONS: usize = 50;
-/// Bytes of each.
-const MOST: i64 = 48 << 10;
+/// Memory limit per connection.
+const MAX_BYTES_PER_CONNECTION: i64 = 48 << 10;
 
-/// A connection on which one question was answered.
-async fn visit(address: SocketAddr, certificate: &CertificateDer<'static>) -> SendRequest<Body> {
+/// Opens a connection and completes one request on it.
+async fn open_connection(
+    address: SocketAddr,
+    certificate: &CertificateDer<'static>,
+) -> SendRequest<Body> {
     let stream = TcpStream::connect(address).await.unwrap();
     let name = ServerName::try_from("localhost").unwrap();
     let connecting = connector(certificate).connect(name, stream);
     let io = TokioIo::new(connecting.await.unwrap());
-    let greeted = http2::handshake(TokioExecutor::new(), io).await;
-    let (mut sender, connection) = greeted.unwrap();
+    let handshake = http2::handshake(TokioExecutor::new(), io).await;
+    let (mut sender, connection) = handshake.unwrap();
     tokio::spawn(connection);
-    let answer = sender.send_request(request()).await.unwrap();
-    answer.into_body().collect().await.unwrap();
+    let response = sender.send_request(request()).await.unwrap();
+    response.into_body().collect().await.unwrap();
     sender
 }
 
@@ -36,13 +39,13 @@ fn runtime() -> Runtime {
 }
 
 #[test]
-fn a_stranger_who_asked_once_and_stays_holds_little() {
+fn idle_unauthenticated_connection_uses_bounded_memory() {
     let (config, certificate) = tls();
     let (bound, address) = mpsc::channel();
-    let here = CancellationToken::new();
-    // On a thread of its own, whose memory is counted.
+    let all_connected = CancellationToken::new();
+    // The server runs on its own thread, because allocations are measured per thread.
     let server = std::thread::spawn({
-        let here = here.clone();
+        let all_connected = all_connected.clone();
         move || {
             let runtime = runtime();
             let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
@@ -54,7 +57,7 @@ fn a_stranger_who_asked_once_and_stays_holds_little() {
                 runtime.block_on(async {
                     tokio::select! {
                         _ = serving.as_mut() => {}
-                        () = here.cancelled() => {}
+                        () = all_connected.cancelled() => {}
                     }
                 });
             });
@@ -62,16 +65,19 @@ fn a_stranger_who_asked_once_and_stays_holds_little() {
         }
     });
     let address = address.recv().unwrap();
-    let visits = runtime();
-    let held: Vec<SendRequest<Body>> = visits.block_on(async {
+    let client_runtime = runtime();
+    let held: Vec<SendRequest<Body>> = client_runtime.block_on(async {
         let mut held = Vec::new();
         for _ in 0..CONNECTIONS {
-            held.push(visit(address, &certificate).await);
+            held.push(open_connection(address, &certificate).await);
         }
         held
     });
-    here.cancel();
-    let each = server.join().unwrap() / CONNECTIONS as i64;
+    all_connected.cancel();
+    let per_connection = server.join().unwrap() / CONNECTIONS as i64;
     drop(held);
-    assert!((1..MOST).contains(&each), "{each} bytes a connection");
+    assert!(
+        (1..MAX_BYTES_PER_CONNECTION).contains(&per_connection),
+        "{per_connection} bytes per connection"
+    );
 }

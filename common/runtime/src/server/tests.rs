@@ -1,4 +1,4 @@
-//! Servers over real sockets: both HTTP versions, peers, limits, draining.
+//! Server tests over real sockets: HTTP versions, peer information, limits and draining.
 
 use axum::Extension;
 use axum::body::Body;
@@ -14,7 +14,7 @@ use tokio_rustls::TlsConnector;
 
 use super::*;
 
-const LONG: Duration = Duration::from_secs(30);
+const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 struct Server {
     address: SocketAddr,
@@ -38,7 +38,7 @@ pub(super) fn router() -> Router {
     )
 }
 
-async fn plain(router: Router, options: ServeOptions) -> Server {
+async fn start_plaintext(router: Router, options: ServeOptions) -> Server {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let stop = CancellationToken::new();
@@ -50,11 +50,11 @@ async fn plain(router: Router, options: ServeOptions) -> Server {
     }
 }
 
-async fn end(server: Server) {
+async fn stop_server(server: Server) {
     server.stop.cancel();
-    tokio::time::timeout(LONG, server.task)
+    tokio::time::timeout(TEST_TIMEOUT, server.task)
         .await
-        .expect("ends in time")
+        .expect("server stops in time")
         .unwrap()
         .unwrap();
 }
@@ -80,7 +80,7 @@ async fn text(response: http::Response<hyper::body::Incoming>) -> String {
     .unwrap()
 }
 
-async fn get_1<S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send + 'static>(
+async fn get_http1<S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send + 'static>(
     stream: S,
 ) -> String {
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
@@ -90,7 +90,7 @@ async fn get_1<S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send + 
     text(sender.send_request(request()).await.unwrap()).await
 }
 
-async fn get_2<S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send + 'static>(
+async fn get_http2<S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send + 'static>(
     stream: S,
 ) -> String {
     let (mut sender, connection) =
@@ -102,21 +102,21 @@ async fn get_2<S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send + 
 }
 
 #[tokio::test]
-async fn one_plain_port_speaks_both_versions() {
-    let server = plain(router(), ServeOptions::new("test")).await;
+async fn plaintext_port_serves_http1_and_http2() {
+    let server = start_plaintext(router(), ServeOptions::new("test")).await;
     let connect = || TcpStream::connect(server.address);
     assert_eq!(
-        get_1(connect().await.unwrap()).await,
+        get_http1(connect().await.unwrap()).await,
         "127.0.0.1 HTTP/1.1 false"
     );
     assert_eq!(
-        get_2(connect().await.unwrap()).await,
+        get_http2(connect().await.unwrap()).await,
         "127.0.0.1 HTTP/2.0 false"
     );
-    end(server).await;
+    stop_server(server).await;
 }
 
-/// A server's TLS, and the certificate to trust.
+/// Returns a server TLS configuration and its certificate.
 pub(super) fn tls() -> (rustls::ServerConfig, CertificateDer<'static>) {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let key = KeyPair::generate().unwrap();
@@ -148,7 +148,7 @@ pub(super) fn connector(certificate: &CertificateDer<'static>) -> TlsConnector {
 }
 
 #[tokio::test]
-async fn over_tls_both_versions_work_with_and_without_alpn() {
+async fn tls_port_serves_both_versions_with_and_without_alpn() {
     let (config, certificate) = tls();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -163,7 +163,7 @@ async fn over_tls_both_versions_work_with_and_without_alpn() {
     ));
 
     let client = client(&certificate);
-    for (alpn, version_2) in [("", false), ("", true), ("http/1.1", false), ("h2", true)] {
+    for (alpn, http2) in [("", false), ("", true), ("http/1.1", false), ("h2", true)] {
         let mut client = client.clone();
         if !alpn.is_empty() {
             client.alpn_protocols = vec![alpn.as_bytes().to_vec()];
@@ -174,14 +174,14 @@ async fn over_tls_both_versions_work_with_and_without_alpn() {
             .connect(name, stream)
             .await
             .unwrap();
-        let answer = if version_2 {
-            get_2(stream).await
+        let response = if http2 {
+            get_http2(stream).await
         } else {
-            get_1(stream).await
+            get_http1(stream).await
         };
-        assert!(answer.ends_with("false"), "{answer}");
+        assert!(response.ends_with("false"), "{response}");
     }
-    end(Server {
+    stop_server(Server {
         address,
         stop,
         task,
@@ -190,33 +190,33 @@ async fn over_tls_both_versions_work_with_and_without_alpn() {
 }
 
 #[tokio::test]
-async fn a_silent_client_is_closed_after_the_head_timeout() {
+async fn silent_client_is_closed_after_header_timeout() {
     let mut options = ServeOptions::new("test");
     options.header_read_timeout = Duration::from_millis(20);
-    let server = plain(router(), options).await;
+    let server = start_plaintext(router(), options).await;
     for start in ["", "PRI * HT", "GET / HTTP/1.1\r\nhost:"] {
         let mut stream = TcpStream::connect(server.address).await.unwrap();
         stream.write_all(start.as_bytes()).await.unwrap();
         let mut rest = Vec::new();
-        tokio::time::timeout(LONG, stream.read_to_end(&mut rest))
+        tokio::time::timeout(TEST_TIMEOUT, stream.read_to_end(&mut rest))
             .await
             .expect("closed")
             .unwrap_or_default();
     }
-    end(server).await;
+    stop_server(server).await;
 }
 
 #[tokio::test]
-async fn a_connection_on_which_nobody_proves_himself_is_closed_and_another_stays() {
-    let known = Router::new().route(
+async fn only_unauthenticated_connection_is_closed_after_timeout() {
+    let authenticating = Router::new().route(
         "/",
-        get(|Extension(peer): Extension<PeerInfo>| async move { peer.proved() }),
+        get(|Extension(peer): Extension<PeerInfo>| async move { peer.mark_authenticated() }),
     );
     let mut options = ServeOptions::new("test");
-    options.proof_timeout = Duration::from_millis(300);
-    let mut ends = Vec::new();
-    for router in [router(), known] {
-        let server = plain(router, options.clone()).await;
+    options.authn_timeout = Duration::from_millis(300);
+    let mut was_closed = Vec::new();
+    for router in [router(), authenticating] {
+        let server = start_plaintext(router, options.clone()).await;
         let stream = TcpStream::connect(server.address).await.unwrap();
         let (mut sender, connection) =
             hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(stream))
@@ -224,16 +224,16 @@ async fn a_connection_on_which_nobody_proves_himself_is_closed_and_another_stays
                 .unwrap();
         let connection = tokio::spawn(connection);
         text(sender.send_request(request()).await.unwrap()).await;
-        let closed = tokio::time::timeout(options.proof_timeout * 5, connection).await;
-        ends.push(closed.is_ok());
+        let closed = tokio::time::timeout(options.authn_timeout * 5, connection).await;
+        was_closed.push(closed.is_ok());
         drop(sender);
-        end(server).await;
+        stop_server(server).await;
     }
-    assert_eq!(ends, [true, false]);
+    assert_eq!(was_closed, [true, false]);
 }
 
 #[tokio::test]
-async fn a_request_that_has_begun_is_answered_while_the_server_drains() {
+async fn in_flight_request_completes_during_drain() {
     let (started, mut running) = tokio::sync::mpsc::channel(1);
     let release = CancellationToken::new();
     let gate = release.clone();
@@ -245,17 +245,17 @@ async fn a_request_that_has_begun_is_answered_while_the_server_drains() {
             "done"
         }),
     );
-    let server = plain(slow, ServeOptions::new("test")).await;
-    let answer = tokio::spawn(get_2(TcpStream::connect(server.address).await.unwrap()));
+    let server = start_plaintext(slow, ServeOptions::new("test")).await;
+    let response = tokio::spawn(get_http2(TcpStream::connect(server.address).await.unwrap()));
     running.recv().await.unwrap();
     server.stop.cancel();
     release.cancel();
-    assert_eq!(answer.await.unwrap(), "done");
-    end(server).await;
+    assert_eq!(response.await.unwrap(), "done");
+    stop_server(server).await;
 }
 
 #[tokio::test]
-async fn a_request_that_never_ends_is_cut_off_after_the_drain() {
+async fn endless_request_is_aborted_after_drain() {
     let (started, mut running) = tokio::sync::mpsc::channel(1);
     let endless = Router::new().route(
         "/",
@@ -266,69 +266,69 @@ async fn a_request_that_never_ends_is_cut_off_after_the_drain() {
     );
     let mut options = ServeOptions::new("test");
     options.drain = Duration::from_millis(20);
-    let server = plain(endless, options).await;
+    let server = start_plaintext(endless, options).await;
     let mut stream = TcpStream::connect(server.address).await.unwrap();
     stream
         .write_all(b"GET / HTTP/1.1\r\nhost: a\r\n\r\n")
         .await
         .unwrap();
     running.recv().await.unwrap();
-    end(server).await;
+    stop_server(server).await;
 }
 
 #[tokio::test]
-async fn clients_beyond_the_limit_wait_until_one_leaves() {
+async fn clients_over_limit_wait_for_free_connection() {
     let mut options = ServeOptions::new("test");
     options.max_connections = 1;
-    let server = plain(router(), options).await;
+    let server = start_plaintext(router(), options).await;
     let first = TcpStream::connect(server.address).await.unwrap();
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(first))
         .await
         .unwrap();
     let connection = tokio::spawn(connection);
     text(sender.send_request(request()).await.unwrap()).await;
-    let second = tokio::spawn(get_1(TcpStream::connect(server.address).await.unwrap()));
+    let second = tokio::spawn(get_http1(TcpStream::connect(server.address).await.unwrap()));
     tokio::task::yield_now().await;
     assert!(!second.is_finished());
     drop(sender);
     connection.await.unwrap().unwrap();
     assert!(second.await.unwrap().starts_with("127.0.0.1"));
-    end(server).await;
+    stop_server(server).await;
 }
 
-/// Strangers who said nothing after their handshake kept their connections for seconds after others had their places: more and
-/// more of them, until nobody was let in.
+/// Regression test: evicted connections that were silent after the handshake stayed open for
+/// seconds. They accumulated until no client could connect.
 #[tokio::test]
-async fn a_stranger_whose_place_another_one_has_is_gone_at_once_whatever_he_has_said() {
+async fn evicted_connection_is_closed_immediately() {
     let mut options = ServeOptions::new("test");
-    options.max_strangers = 2;
-    (options.header_read_timeout, options.proof_timeout) = (LONG * 2, LONG * 2);
-    for said in ["", "PRI * HT", "GET / HTTP/1.1\r\nhost:"] {
-        let server = plain(router(), options.clone()).await;
-        let connect = async |from: u8| {
+    options.max_unauthenticated = 2;
+    (options.header_read_timeout, options.authn_timeout) = (TEST_TIMEOUT * 2, TEST_TIMEOUT * 2);
+    for sent in ["", "PRI * HT", "GET / HTTP/1.1\r\nhost:"] {
+        let server = start_plaintext(router(), options.clone()).await;
+        let connect = async |host: u8| {
             let socket = tokio::net::TcpSocket::new_v4().unwrap();
-            socket.bind(([127, 0, 0, from], 0).into()).unwrap();
+            socket.bind(([127, 0, 0, host], 0).into()).unwrap();
             socket.connect(server.address).await.unwrap()
         };
-        let mut strangers = [connect(2).await, connect(2).await];
-        for stranger in &mut strangers {
-            stranger.write_all(said.as_bytes()).await.unwrap();
+        let mut clients = [connect(2).await, connect(2).await];
+        for client in &mut clients {
+            client.write_all(sent.as_bytes()).await.unwrap();
         }
         let operator = connect(3).await;
-        assert!(get_1(operator).await.starts_with("127.0.0.3"));
+        assert!(get_http1(operator).await.starts_with("127.0.0.3"));
         let mut rest = Vec::new();
-        let closed = tokio::time::timeout(LONG, strangers[0].read_to_end(&mut rest));
+        let closed = tokio::time::timeout(TEST_TIMEOUT, clients[0].read_to_end(&mut rest));
         closed.await.expect("closed").unwrap_or_default();
-        end(server).await;
+        stop_server(server).await;
     }
 }
 
 #[tokio::test]
-async fn a_client_that_has_not_asked_anything_does_not_hold_up_the_end() {
+async fn idle_client_does_not_delay_shutdown() {
     let (config, certificate) = tls();
     let mut options = ServeOptions::new("test");
-    // Who waits for the drain fails the test.
-    options.drain = LONG * 2;
+    // Longer than the test's timeout, so waiting for the drain fails the test.
+    options.drain = TEST_TIMEOUT * 2;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let stop = CancellationToken::new();
@@ -340,10 +340,10 @@ async fn a_client_that_has_not_asked_anything_does_not_hold_up_the_end() {
         task,
     };
     let _silent = TcpStream::connect(server.address).await.unwrap();
-    // Connections are accepted in their order: who is answered came after the silent one.
+    // Connections are accepted in order, so a response here means that the silent one was accepted.
     let stream = TcpStream::connect(server.address).await.unwrap();
     let name = ServerName::try_from("localhost").unwrap();
     let connecting = connector(&certificate).connect(name, stream);
-    get_1(connecting.await.unwrap()).await;
-    end(server).await;
+    get_http1(connecting.await.unwrap()).await;
+    stop_server(server).await;
 }

@@ -1,34 +1,34 @@
-//! The rules of tasks.
+//! Tests of task supervision rules.
 
 use std::convert::Infallible;
 
 use super::*;
 
-const LONG: Duration = Duration::from_secs(30);
+const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test]
-async fn a_failing_essential_task_stops_the_process_and_is_named() {
+async fn essential_task_failure_stops_process_with_task_name() {
     let tasks = Tasks::new(Shutdown::new());
     tasks.spawn("store", TaskRule::ESSENTIAL, async { Err("disk full") });
     let reason = tasks.shutdown().stopping().await;
     assert_eq!(reason.to_string(), "disk full (task store)");
     assert!(reason.is_failure());
-    assert!(tasks.join(LONG).await.is_empty());
+    assert!(tasks.join(TEST_TIMEOUT).await.is_empty());
 }
 
 #[tokio::test]
-async fn a_failing_optional_task_stops_nothing() {
+async fn optional_task_failure_does_not_stop_process() {
     let tasks = Tasks::new(Shutdown::new());
-    tasks.spawn("extra", TaskRule::OPTIONAL, async { Err("no matter") });
-    assert!(tasks.join(LONG).await.is_empty());
+    tasks.spawn("extra", TaskRule::OPTIONAL, async { Err("ignored") });
+    assert!(tasks.join(TEST_TIMEOUT).await.is_empty());
     assert!(!tasks.shutdown().is_stopping());
 }
 
 #[tokio::test]
-async fn a_panic_counts_as_an_error() {
+async fn panic_counts_as_error() {
     let tasks = Tasks::new(Shutdown::new());
     tasks.spawn("buggy", TaskRule::LOOP, async {
-        if tasks_exist() {
+        if should_panic() {
             panic!("index out of range");
         }
         Ok::<(), Infallible>(())
@@ -40,12 +40,12 @@ async fn a_panic_counts_as_an_error() {
     );
 }
 
-fn tasks_exist() -> bool {
+fn should_panic() -> bool {
     true
 }
 
 #[tokio::test]
-async fn at_the_end_an_abort_task_is_dropped_and_a_wait_task_finishes() {
+async fn shutdown_drops_abort_task_and_waits_for_wait_task() {
     let tasks = Tasks::new(Shutdown::new());
     let (sent, received) = tokio::sync::oneshot::channel();
     tasks.spawn(
@@ -56,18 +56,18 @@ async fn at_the_end_an_abort_task_is_dropped_and_a_wait_task_finishes() {
     let stopping = tasks.shutdown().token();
     tasks.spawn("orderly", TaskRule::ESSENTIAL, async move {
         stopping.cancelled().await;
-        sent.send("finished").map_err(|_| "nobody listens")
+        sent.send("finished").map_err(|_| "receiver dropped")
     });
     assert_eq!(tasks.running(), ["endless", "orderly"]);
     tasks
         .shutdown()
-        .stop(ShutdownReason::Asked("a test".to_owned()));
-    assert!(tasks.join(LONG).await.is_empty());
+        .stop(ShutdownReason::Requested("a test".to_owned()));
+    assert!(tasks.join(TEST_TIMEOUT).await.is_empty());
     assert_eq!(received.await, Ok("finished"));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_task_that_ignores_the_end_is_named_and_dropped_at_the_deadline() {
+async fn task_that_ignores_shutdown_is_aborted_at_deadline() {
     let tasks = Tasks::new(Shutdown::new());
     tasks.spawn(
         "deaf",
@@ -76,13 +76,13 @@ async fn a_task_that_ignores_the_end_is_named_and_dropped_at_the_deadline() {
     );
     tasks
         .shutdown()
-        .stop(ShutdownReason::Asked("a test".to_owned()));
+        .stop(ShutdownReason::Requested("a test".to_owned()));
     assert_eq!(tasks.join(Duration::from_secs(5)).await, ["deaf"]);
-    assert!(tasks.join(LONG).await.is_empty());
+    assert!(tasks.join(TEST_TIMEOUT).await.is_empty());
 }
 
 #[tokio::test]
-async fn forcing_does_not_wait_for_the_deadline() {
+async fn force_does_not_wait_for_deadline() {
     let tasks = Tasks::new(Shutdown::new());
     tasks.spawn(
         "deaf",

@@ -1,5 +1,6 @@
-//! The few calls of etcd's API that the benchmark makes, by etcd's names and field numbers. Our own nodes answer the same
-//! calls ([`crate::node`]): so one client measures both.
+//! The subset of etcd's gRPC API that the benchmark uses, with etcd's method names and field
+//! numbers. Torii's benchmark nodes serve the same API ([`crate::node`]), so one client measures
+//! both systems.
 
 use std::time::Duration;
 
@@ -14,7 +15,8 @@ use tonic_prost::ProstCodec;
 pub(crate) const PUT: &str = "/etcdserverpb.KV/Put";
 pub(crate) const WATCH: &str = "/etcdserverpb.Watch/Watch";
 pub(crate) const STATUS: &str = "/etcdserverpb.Maintenance/Status";
-/// Ours alone: adds a node, whose name is the key and whose address is the value, and waits until it has caught up.
+/// Torii only: adds a node and waits until it has caught up. The key is the node's name and the
+/// value is its address.
 pub(crate) const ADD: &str = "/bench/Add";
 
 #[derive(Clone, PartialEq, Message)]
@@ -33,9 +35,9 @@ pub(crate) struct Put {
     pub(crate) value: Bytes,
 }
 
-/// The answer to a put, or to a question for the state.
+/// Response to a put or status request.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Answer {
+pub(crate) struct UnaryResponse {
     #[prost(message, optional, tag = 1)]
     pub(crate) header: Option<Header>,
     #[prost(string, tag = 2)]
@@ -45,16 +47,16 @@ pub(crate) struct Answer {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Nothing {}
+pub(crate) struct StatusRequest {}
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Watch {
     #[prost(message, optional, tag = 1)]
-    pub(crate) create: Option<Watched>,
+    pub(crate) create: Option<WatchCreateRequest>,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Watched {
+pub(crate) struct WatchCreateRequest {
     #[prost(bytes = "bytes", tag = 1)]
     pub(crate) key: Bytes,
 }
@@ -70,23 +72,23 @@ pub(crate) struct Events {
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Event {
     #[prost(message, optional, tag = 2)]
-    pub(crate) pair: Option<Pair>,
+    pub(crate) kv: Option<KeyValue>,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Pair {
+pub(crate) struct KeyValue {
     #[prost(bytes = "bytes", tag = 1)]
     pub(crate) key: Bytes,
     #[prost(bytes = "bytes", tag = 5)]
     pub(crate) value: Bytes,
 }
 
-/// Client with one connection to one node. A clone shares it.
+/// Client with one connection to one node. Clones share the connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Client(Grpc<Channel>);
 
 impl Client {
-    /// Connects when it is used.
+    /// Creates a client that connects on first use.
     pub(crate) fn new(address: &str) -> Result<Self, tonic::transport::Error> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))?
             .tcp_nodelay(true)
@@ -102,42 +104,44 @@ impl Client {
     async fn call<Q: Message + 'static, A: Message + Default + 'static>(
         &mut self,
         path: &'static str,
-        question: Q,
+        request: Q,
     ) -> Result<A, Status> {
         self.ready().await?;
         let (path, codec) = (PathAndQuery::from_static(path), ProstCodec::default());
-        let answer = self.0.unary(Request::new(question), path, codec).await?;
-        Ok(answer.into_inner())
+        let response = self.0.unary(Request::new(request), path, codec).await?;
+        Ok(response.into_inner())
     }
 
-    pub(crate) async fn put(&mut self, key: String, value: Bytes) -> Result<Answer, Status> {
+    pub(crate) async fn put(&mut self, key: String, value: Bytes) -> Result<UnaryResponse, Status> {
         let key = key.into();
         self.call(PUT, Put { key, value }).await
     }
 
-    pub(crate) async fn add(&mut self, name: &str, address: &str) -> Result<Answer, Status> {
+    pub(crate) async fn add(&mut self, name: &str, address: &str) -> Result<UnaryResponse, Status> {
         let (key, value) = (name.to_owned().into(), address.to_owned().into());
         self.call(ADD, Put { key, value }).await
     }
 
-    pub(crate) async fn status(&mut self) -> Result<Answer, Status> {
-        self.call(STATUS, Nothing {}).await
+    pub(crate) async fn status(&mut self) -> Result<UnaryResponse, Status> {
+        self.call(STATUS, StatusRequest {}).await
     }
 
-    /// Returns when the node has begun to watch.
+    /// Starts a watch and returns once the node has confirmed it.
     pub(crate) async fn watch(&mut self, key: &str) -> Result<Streaming<Events>, Status> {
         self.ready().await?;
         let key = key.to_owned().into();
-        let create = Some(Watched { key });
-        // The request's side stays open: to close it would end the watch.
+        let create = Some(WatchCreateRequest { key });
+        // Keep the request stream open, because closing it would end the watch.
         let requests = futures::stream::iter([Watch { create }]);
         let requests = futures::StreamExt::chain(requests, futures::stream::pending());
         let (path, codec) = (PathAndQuery::from_static(WATCH), ProstCodec::default());
-        let answer = self.0.streaming(Request::new(requests), path, codec).await;
-        let mut events: Streaming<Events> = answer?.into_inner();
+        let response = self.0.streaming(Request::new(requests), path, codec).await;
+        let mut events: Streaming<Events> = response?.into_inner();
         match events.message().await? {
             Some(Events { created: true, .. }) => Ok(events),
-            other => Err(Status::internal(format!("no watch: {other:?}"))),
+            other => Err(Status::internal(format!(
+                "watch was not created: {other:?}"
+            ))),
         }
     }
 }

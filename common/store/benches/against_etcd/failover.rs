@@ -1,25 +1,25 @@
-//! The leader is killed, again and again: how long until the next write is acknowledged.
+//! Repeatedly kills the leader and measures the time until the next acknowledged write.
 
 use std::error::Error;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::figures::{Figures, at, millis};
+use crate::cluster::{BenchCluster, System};
+use crate::env_number;
 use crate::load::value;
-use crate::setting;
-use crate::site::{Site, System};
+use crate::results::{BenchResults, millis, quantile};
 
-pub(crate) async fn run(folder: &Path, figures: &mut Figures) -> Result<(), Box<dyn Error>> {
-    let mut site = Site::start(System::Torii, folder).await?;
-    let kills = setting("TORII_BENCH_KILLS", 100)?;
-    let mut took = Vec::new();
+pub(crate) async fn run(dir: &Path, results: &mut BenchResults) -> Result<(), Box<dyn Error>> {
+    let mut cluster = BenchCluster::start(System::Torii, dir).await?;
+    let kills = env_number("TORII_BENCH_KILLS", 100)?;
+    let mut latencies = Vec::new();
     for number in 0..kills {
-        let leader = site.leader().await?;
-        let survivor = site.follower().await?;
-        let mut client = site.client(survivor)?;
+        let leader = cluster.leader().await?;
+        let survivor = cluster.follower().await?;
+        let mut client = cluster.client(survivor)?;
         client.status().await?;
         let start = Instant::now();
-        site.kill(leader)?;
+        cluster.kill(leader)?;
         while client
             .put("failover".into(), value(number | 1 << 61))
             .await
@@ -27,18 +27,18 @@ pub(crate) async fn run(folder: &Path, figures: &mut Figures) -> Result<(), Box<
         {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
-        took.push(millis(start.elapsed()));
-        site.run(leader)?;
-        let revision = site.revision(survivor).await?;
-        site.reached(leader, revision).await?;
+        latencies.push(millis(start.elapsed()));
+        cluster.start_node(leader)?;
+        let revision = cluster.revision(survivor).await?;
+        cluster.wait_for_revision(leader, revision).await?;
     }
-    took.sort_by(f64::total_cmp);
+    latencies.sort_by(f64::total_cmp);
     println!(
-        "{kills} leaders killed; next write after {:.0} ms at best, {:.0} ms in the middle, {:.0} ms at worst",
-        at(&took, 0.0),
-        at(&took, 0.5),
-        at(&took, 1.0)
+        "{kills} leaders killed; time to next write: min {:.0} ms, median {:.0} ms, max {:.0} ms",
+        quantile(&latencies, 0.0),
+        quantile(&latencies, 0.5),
+        quantile(&latencies, 1.0)
     );
-    figures.add("failover_p99_ms", at(&took, 0.99), "<= 1000");
+    results.add("failover_p99_ms", quantile(&latencies, 0.99), "<= 1000");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Clients that write, and one that watches.
+//! Write and watch load generators.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -8,39 +8,40 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use tokio::task::JoinSet;
 
-use crate::figures::{at, millis};
-use crate::site::Site;
+use crate::cluster::BenchCluster;
+use crate::results::{millis, quantile};
 use torii_testing::proc_stats::cpu_seconds;
 
-/// Bytes of a value.
-pub(crate) const VALUE: usize = 1024;
-/// Keys that a load writes to, again and again.
-const KEYS: u64 = 10_000;
-/// Connections that many clients share.
-const CONNECTIONS: usize = 8;
-/// Pause of a client before it repeats a write that failed.
-const PAUSE: Duration = Duration::from_millis(10);
+/// Size of a value in bytes.
+pub(crate) const VALUE_BYTES: usize = 1024;
+/// Number of keys that a timed load overwrites.
+const KEY_COUNT: u64 = 10_000;
+/// Maximum number of connections shared by the clients.
+const MAX_CONNECTIONS: usize = 8;
+/// Delay before a client retries a failed write.
+const RETRY_DELAY: Duration = Duration::from_millis(10);
 
-/// Figures of some clients that each made one write after the other.
+/// Results of a load in which each client writes sequentially.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Load {
-    /// Acknowledged writes a second.
+pub(crate) struct LoadResult {
+    /// Acknowledged writes per second.
     pub(crate) throughput: f64,
-    /// Median of a write, in milliseconds.
+    /// Median write latency in milliseconds.
     pub(crate) p50: f64,
     pub(crate) p99: f64,
-    /// Writes that failed and were sent again.
+    /// Number of failed attempts that were retried.
     pub(crate) failed: u64,
-    /// CPU that the three nodes used, in microseconds a write.
+    /// CPU time of the three nodes, in microseconds per write.
     pub(crate) node_cpu: f64,
-    /// CPU that the clients used, in microseconds a write.
+    /// CPU time of the clients, in microseconds per write.
     pub(crate) client_cpu: f64,
 }
 
-/// A value that differs from all others of this run: the store writes nothing when nothing changes.
+/// Returns a value that is unique within the run, because the store skips writes that change
+/// nothing.
 pub(crate) fn value(number: u64) -> Bytes {
-    let mut value = vec![0; VALUE];
-    // Neither system compresses what it writes to its log; but it should not look like a page of zeros either.
+    let mut value = vec![0; VALUE_BYTES];
+    // Neither system compresses its log, but avoid unrealistic all-zero pages anyway.
     let mut state = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     for chunk in value.chunks_mut(8) {
         state = state.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(1);
@@ -49,40 +50,40 @@ pub(crate) fn value(number: u64) -> Bytes {
     value.into()
 }
 
-/// End of a load.
+/// When a load stops.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Until {
     Time(Duration),
-    /// Number of writes, each to a key of its own.
+    /// After this many writes, each to a different key.
     Writes(u64),
 }
 
-/// Lets clients write to the leader.
+/// Runs `clients` concurrent writers against the leader.
 pub(crate) async fn write(
-    site: &Site,
+    cluster: &BenchCluster,
     clients: usize,
     until: Until,
-) -> Result<Load, Box<dyn Error>> {
+) -> Result<LoadResult, Box<dyn Error>> {
     static NEXT: AtomicU64 = AtomicU64::new(1);
-    let leader = site.leader().await?;
-    let connections = (0..clients.min(CONNECTIONS)).map(|_| site.client(leader));
+    let leader = cluster.leader().await?;
+    let connections = (0..clients.min(MAX_CONNECTIONS)).map(|_| cluster.client(leader));
     let connections = connections.collect::<Result<Vec<_>, _>>()?;
-    let this = std::process::id();
-    let cpu = (site.cpu()?, cpu_seconds(this)?);
+    let pid = std::process::id();
+    let cpu = (cluster.cpu()?, cpu_seconds(pid)?);
     let (end, count, keys) = match until {
-        Until::Time(time) => (Some(Instant::now() + time), u64::MAX, KEYS),
+        Until::Time(time) => (Some(Instant::now() + time), u64::MAX, KEY_COUNT),
         Until::Writes(count) => (None, count, u64::MAX),
     };
-    let taken = Arc::new(AtomicU64::new(0));
+    let next_key = Arc::new(AtomicU64::new(0));
     let mut tasks = JoinSet::new();
     let start = Instant::now();
     for client in 0..clients {
         let mut connection = connections[client % connections.len()].clone();
-        let taken = Arc::clone(&taken);
+        let next_key = Arc::clone(&next_key);
         tasks.spawn(async move {
-            let (mut took, mut failed) = (Vec::new(), 0);
+            let (mut latencies, mut failed) = (Vec::new(), 0);
             while end.is_none_or(|end| Instant::now() < end) {
-                let key = taken.fetch_add(1, Ordering::Relaxed);
+                let key = next_key.fetch_add(1, Ordering::Relaxed);
                 if key >= count {
                     break;
                 }
@@ -91,53 +92,57 @@ pub(crate) async fn write(
                 let sent = Instant::now();
                 while connection.put(key.clone(), value.clone()).await.is_err() {
                     failed += 1;
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
-                took.push(millis(sent.elapsed()));
+                latencies.push(millis(sent.elapsed()));
             }
-            (took, failed)
+            (latencies, failed)
         });
     }
-    let (mut took, mut failed) = (Vec::new(), 0);
+    let (mut latencies, mut failed) = (Vec::new(), 0);
     while let Some(client) = tasks.join_next().await {
         let client = client?;
-        took.extend(client.0);
+        latencies.extend(client.0);
         failed += client.1;
     }
     let seconds = start.elapsed().as_secs_f64();
-    let writes = took.len() as f64;
-    took.sort_by(f64::total_cmp);
-    Ok(Load {
+    let writes = latencies.len() as f64;
+    latencies.sort_by(f64::total_cmp);
+    Ok(LoadResult {
         throughput: writes / seconds,
-        p50: at(&took, 0.5),
-        p99: at(&took, 0.99),
+        p50: quantile(&latencies, 0.5),
+        p99: quantile(&latencies, 0.99),
         failed,
-        node_cpu: (site.cpu()? - cpu.0) / writes * 1e6,
-        client_cpu: (cpu_seconds(this)? - cpu.1) / writes * 1e6,
+        node_cpu: (cluster.cpu()? - cpu.0) / writes * 1e6,
+        client_cpu: (cpu_seconds(pid)? - cpu.1) / writes * 1e6,
     })
 }
 
-/// From sending a write to the leader until a watcher on another node has it: the median, in milliseconds.
-pub(crate) async fn watch(site: &Site, writes: u64) -> Result<f64, Box<dyn Error>> {
+/// Returns the median time in milliseconds from sending a write to the leader until a watcher on a
+/// follower receives it.
+pub(crate) async fn watch(cluster: &BenchCluster, writes: u64) -> Result<f64, Box<dyn Error>> {
     const KEY: &str = "watched";
-    let mut writer = site.client(site.leader().await?)?;
-    let mut events = site.client(site.follower().await?)?.watch(KEY).await?;
-    let mut took = Vec::new();
+    let mut writer = cluster.client(cluster.leader().await?)?;
+    let mut events = cluster
+        .client(cluster.follower().await?)?
+        .watch(KEY)
+        .await?;
+    let mut latencies = Vec::new();
     for number in 0..writes {
         let value = value(number | 1 << 63);
         let sent = Instant::now();
-        let (answer, seen) = tokio::join!(writer.put(KEY.into(), value.clone()), async {
-            while let Some(news) = events.message().await? {
-                let mut pairs = news.events.into_iter().filter_map(|event| event.pair);
+        let (response, seen) = tokio::join!(writer.put(KEY.into(), value.clone()), async {
+            while let Some(batch) = events.message().await? {
+                let mut pairs = batch.events.into_iter().filter_map(|event| event.kv);
                 if pairs.any(|pair| pair.value == value) {
                     return Ok(Some(millis(sent.elapsed())));
                 }
             }
             Ok::<_, tonic::Status>(None)
         });
-        answer?;
-        took.push(seen?.ok_or("the watch has ended")?);
+        response?;
+        latencies.push(seen?.ok_or("watch stream closed")?);
     }
-    took.sort_by(f64::total_cmp);
-    Ok(at(&took, 0.5))
+    latencies.sort_by(f64::total_cmp);
+    Ok(quantile(&latencies, 0.5))
 }

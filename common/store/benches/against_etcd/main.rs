@@ -1,34 +1,37 @@
-//! The store against etcd: three processes each, on the same disk, each write synced, the same client. Prints tables and
-//! writes `target/bench/store.json`.
+//! Benchmarks the store against etcd. Each runs as three processes on the same disk, with every
+//! write fsynced and the same client. Prints tables and writes `target/bench/store.json`.
 //!
-//! `make bench-store` builds etcd and runs this; without etcd (`TORII_ETCD` names the program) there are no ratios. The
-//! client is this process; our nodes are this program again ([`node`]), and answer as etcd does ([`api`]).
-//! `TORII_BENCH_ONLY` runs one part: `race`, `scale` or `failover`. `TORII_BENCH_ROUNDS` (5), `TORII_BENCH_RESOURCES`
-//! (100,000) and `TORII_BENCH_KILLS` (100) make it shorter.
+//! `make bench-store` builds etcd and runs this benchmark. `TORII_ETCD` is the path of the etcd
+//! binary. Without it, no ratios are reported. This process is the client. It re-executes itself
+//! for the Torii nodes ([`node`]), which serve a subset of etcd's API ([`api`]).
+//!
+//! `TORII_BENCH_ONLY` selects one part: `race` (the comparison with etcd), `scale` or `failover`.
+//! Lower `TORII_BENCH_ROUNDS` (default 5), `TORII_BENCH_RESOURCES` (100,000) or `TORII_BENCH_KILLS`
+//! (100) for a shorter run.
 
 mod api;
+mod cluster;
 mod failover;
-mod figures;
 mod load;
 mod node;
 mod race;
+mod results;
 mod scale;
-mod site;
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use torii_store::Member;
 
-use crate::figures::Figures;
+use crate::results::BenchResults;
 
-/// Allocator, as in `torii`.
+/// Same allocator as the `torii` binary.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    // `cargo test --benches` and `cargo bench -- --list` only look at what there is.
+    // `cargo test --benches` and `cargo bench -- --list` only enumerate benchmarks.
     if arguments
         .iter()
         .any(|argument| argument == "--list" || argument == "--test")
@@ -37,12 +40,12 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     let runtime = tokio::runtime::Runtime::new()?;
     match arguments.as_slice() {
-        [role, name, folder, door, join, members @ ..] if role == "node" => {
+        [role, name, dir, client_address, join, members @ ..] if role == "node" => {
             let members = members.chunks_exact(2);
-            runtime.block_on(node::run(node::Start {
+            runtime.block_on(node::run(node::NodeArgs {
                 name,
-                folder: Path::new(folder),
-                door,
+                data_dir: Path::new(dir),
+                client_address,
                 members: members
                     .map(|pair| Member::new(&pair[0], &pair[1]))
                     .collect(),
@@ -57,36 +60,36 @@ async fn measure() -> Result<(), Box<dyn Error>> {
     let etcd = std::env::var_os("TORII_ETCD").filter(|path| !path.is_empty());
     let etcd = etcd.map(PathBuf::from);
     let only = std::env::var("TORII_BENCH_ONLY").unwrap_or_default();
-    let wanted = |part: &str| only.is_empty() || only == part;
-    // The workspace's target folder, whatever folder the benchmark runs in. A temporary folder may be in memory, where
-    // a sync costs nothing.
+    let selected = |part: &str| only.is_empty() || only == part;
+    // Use the workspace's target directory regardless of the working directory. The system temp
+    // directory may be in memory, where fsync is free.
     let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/bench");
     std::fs::create_dir_all(&target)?;
-    let folder = || tempfile::tempdir_in(&target);
-    let mut figures = Figures::default();
+    let temp_dir = || tempfile::tempdir_in(&target);
+    let mut results = BenchResults::default();
     println!(
         "values of {} bytes; both systems wait for fdatasync",
-        load::VALUE
+        load::VALUE_BYTES
     );
-    if wanted("race") {
-        race::run(etcd.as_deref(), folder()?.path(), &mut figures).await?;
+    if selected("race") {
+        race::run(etcd.as_deref(), temp_dir()?.path(), &mut results).await?;
     }
-    if wanted("scale") {
-        scale::run(folder()?.path(), &mut figures).await?;
+    if selected("scale") {
+        scale::run(temp_dir()?.path(), &mut results).await?;
     }
-    if wanted("failover") {
-        failover::run(folder()?.path(), &mut figures).await?;
+    if selected("failover") {
+        failover::run(temp_dir()?.path(), &mut results).await?;
     }
-    figures.write(&target.join("store.json"))?;
+    results.write(&target.join("store.json"))?;
     Ok(())
 }
 
-/// A number from the environment.
-fn setting(name: &str, otherwise: u64) -> Result<u64, Box<dyn Error>> {
+/// Reads a number from an environment variable, or returns `default` if it is unset.
+fn env_number(name: &str, default: u64) -> Result<u64, Box<dyn Error>> {
     match std::env::var(name) {
         Ok(text) => text
             .parse()
-            .map_err(|error| format!("{name} is {text:?}: {error}").into()),
-        Err(_) => Ok(otherwise),
+            .map_err(|error| format!("invalid {name} value {text:?}: {error}").into()),
+        Err(_) => Ok(default),
     }
 }

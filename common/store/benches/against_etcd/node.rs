@@ -1,5 +1,5 @@
-//! Node of ours in a process of its own: a store with its peer service, and a door for the benchmark's client that answers as
-//! etcd does.
+//! A Torii benchmark node, run as a separate process: a store, its peer service, and an
+//! etcd-compatible client endpoint.
 
 use std::convert::Infallible;
 use std::error::Error;
@@ -19,49 +19,49 @@ use torii_store::{
 };
 use tower::service_fn;
 
-use crate::api::{self, Answer, Event, Events, Header, Nothing, Pair, Put};
+use crate::api::{self, Event, Events, Header, KeyValue, Put, StatusRequest, UnaryResponse};
 
 const KIND: &str = "MeshGateway";
 const MESH: &str = "default";
 
-/// Arguments that a node is started with.
-pub(crate) struct Start<'a> {
+/// Startup arguments of a node.
+pub(crate) struct NodeArgs<'a> {
     pub(crate) name: &'a str,
-    pub(crate) folder: &'a Path,
-    /// Address of the client's door.
-    pub(crate) door: &'a str,
-    /// Names and peer addresses of all nodes of the cluster, this one included.
+    pub(crate) data_dir: &'a Path,
+    /// Address to serve client requests on.
+    pub(crate) client_address: &'a str,
+    /// Names and peer addresses of all nodes, including this one.
     pub(crate) members: Vec<Member>,
-    /// Whether it waits until a leader adds it.
+    /// Whether the node waits for the leader to add it.
     pub(crate) join: bool,
 }
 
 /// Runs until the process is killed.
-pub(crate) async fn run(start: Start<'_>) -> Result<(), Box<dyn Error>> {
-    let this = start.members.iter().find(|node| node.name == start.name);
-    let this = this.ok_or("the node is not among its members")?.clone();
+pub(crate) async fn run(args: NodeArgs<'_>) -> Result<(), Box<dyn Error>> {
+    let this = args.members.iter().find(|node| node.name == args.name);
+    let this = this.ok_or("this node is not in the member list")?.clone();
     let keys = StoreKeys::from_secret([7; 32]);
-    let mut config = StoreConfig::replicated(&this, start.members, start.folder, keys);
-    config.join = start.join;
+    let mut config = StoreConfig::replicated(&this, args.members, args.data_dir, keys);
+    config.join = args.join;
     let store = Store::open(config, Some(PeerTransport::plaintext())).await?;
     let peers = Server::builder()
         .tcp_nodelay(true)
         .add_service(store.peer_service())
         .serve(this.address.parse()?);
-    let answering = store.clone();
-    let door = service_fn(move |request| answer(answering.clone(), request));
-    let door = Server::builder()
+    let serving_store = store.clone();
+    let client_service = service_fn(move |request| handle_request(serving_store.clone(), request));
+    let client_service = Server::builder()
         .tcp_nodelay(true)
-        .serve(start.door.parse()?, door);
+        .serve(args.client_address.parse()?, client_service);
     tokio::select! {
-        ended = peers => ended?,
-        ended = door => ended?,
-        ended = store.stopped() => return Err(ended.map_or_else(|| "it was stopped".into(), Into::into)),
+        result = peers => result?,
+        result = client_service => result?,
+        result = store.stopped() => return Err(result.map_or_else(|| "store was shut down".into(), Into::into)),
     }
     Ok(())
 }
 
-async fn answer(
+async fn handle_request(
     store: Store,
     request: http::Request<Body>,
 ) -> Result<http::Response<Body>, Infallible> {
@@ -77,8 +77,8 @@ async fn answer(
             grpc.streaming(watch, request).await
         }
         api::STATUS => {
-            let status = service_fn(move |_: Request<Nothing>| {
-                let state = state(&store);
+            let status = service_fn(move |_: Request<StatusRequest>| {
+                let state = status_response(&store);
                 async { Ok(Response::new(state)) }
             });
             let mut grpc = Grpc::new(ProstCodec::default());
@@ -93,10 +93,10 @@ async fn answer(
     Ok(response)
 }
 
-fn state(store: &Store) -> Answer {
+fn status_response(store: &Store) -> UnaryResponse {
     let members = store.members();
     let members = members.borrow();
-    Answer {
+    UnaryResponse {
         header: Some(Header {
             member: members.this,
             revision: i64::try_from(store.view().revision().0).unwrap_or(i64::MAX),
@@ -106,14 +106,14 @@ fn state(store: &Store) -> Answer {
     }
 }
 
-fn text(bytes: &Bytes) -> Result<&str, Status> {
+fn utf8(bytes: &Bytes) -> Result<&str, Status> {
     std::str::from_utf8(bytes).map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
-async fn put(store: Store, request: Request<Put>) -> Result<Response<Answer>, Status> {
+async fn put(store: Store, request: Request<Put>) -> Result<Response<UnaryResponse>, Status> {
     let Put { key, value } = request.into_inner();
     let change = Change {
-        key: ResourceKey::new(KIND, MESH, text(&key)?),
+        key: ResourceKey::new(KIND, MESH, utf8(&key)?),
         expect: KeyPrecondition::Any,
         op: Op::Put {
             labels: [].into(),
@@ -131,18 +131,18 @@ async fn put(store: Store, request: Request<Put>) -> Result<Response<Answer>, St
         member: 0,
         revision: i64::try_from(committed.revision.0).unwrap_or(i64::MAX),
     };
-    Ok(Response::new(Answer {
+    Ok(Response::new(UnaryResponse {
         header: Some(header),
-        ..Answer::default()
+        ..UnaryResponse::default()
     }))
 }
 
-async fn add(store: Store, request: Request<Put>) -> Result<Response<Answer>, Status> {
+async fn add(store: Store, request: Request<Put>) -> Result<Response<UnaryResponse>, Status> {
     let Put { key, value } = request.into_inner();
-    let member = Member::new(text(&key)?, text(&value)?);
+    let member = Member::new(utf8(&key)?, utf8(&value)?);
     let added = store.add_learner(&member).await;
     added.map_err(|error| Status::unavailable(error.to_string()))?;
-    Ok(Response::new(Answer::default()))
+    Ok(Response::new(UnaryResponse::default()))
 }
 
 async fn watch(
@@ -151,25 +151,27 @@ async fn watch(
 ) -> Result<Response<impl Stream<Item = Result<Events, Status>>>, Status> {
     let first = request.into_inner().message().await?;
     let key = first.and_then(|watch| watch.create);
-    let key = key.ok_or_else(|| Status::invalid_argument("no key"))?.key;
-    let key = ResourceKey::new(KIND, MESH, text(&key)?);
+    let key = key
+        .ok_or_else(|| Status::invalid_argument("missing watch key"))?
+        .key;
+    let key = ResourceKey::new(KIND, MESH, utf8(&key)?);
     let created = Events {
         created: true,
         events: Vec::new(),
     };
-    let feed = store.watch(store.view().revision());
-    let events = futures::stream::unfold((feed, key), async |(mut feed, key)| {
-        let events = next(&mut feed, &key).await?;
-        Some((Ok(events), (feed, key)))
+    let store_watch = store.watch(store.view().revision());
+    let events = futures::stream::unfold((store_watch, key), async |(mut store_watch, key)| {
+        let events = next_events(&mut store_watch, &key).await?;
+        Some((Ok(events), (store_watch, key)))
     });
     let created = futures::stream::iter([Ok(created)]);
     Ok(Response::new(created.chain(events)))
 }
 
-/// The next revision that changes the key.
-async fn next(feed: &mut Watch, key: &ResourceKey) -> Option<Events> {
+/// Waits for the next revision that changes `key`.
+async fn next_events(store_watch: &mut Watch, key: &ResourceKey) -> Option<Events> {
     loop {
-        let found = match feed.next().await? {
+        let found = match store_watch.next().await? {
             Fed::Batch(batch) => {
                 let mut changes = batch.changes.iter();
                 let change = changes.find(|change| change.key == *key);
@@ -178,13 +180,13 @@ async fn next(feed: &mut Watch, key: &ResourceKey) -> Option<Events> {
             Fed::Snapshot(view) => view.get(key).cloned(),
         };
         if let Some(resource) = found {
-            let pair = Some(Pair {
+            let pair = Some(KeyValue {
                 key: resource.key.name.to_string().into(),
                 value: resource.spec.clone(),
             });
             return Some(Events {
                 created: false,
-                events: vec![Event { pair }],
+                events: vec![Event { kv: pair }],
             });
         }
     }

@@ -1,95 +1,98 @@
-//! The same load on both systems, by turns: latency of one client, throughput of many, put to watch.
+//! Runs the same loads on both systems in alternation: single-client latency, multi-client
+//! throughput, and put-to-watch latency.
 
 use std::error::Error;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::figures::{Figures, median};
-use crate::load::{Load, Until, watch, write};
-use crate::setting;
-use crate::site::{Site, System};
+use crate::cluster::{BenchCluster, System};
+use crate::env_number;
+use crate::load::{LoadResult, Until, watch, write};
+use crate::results::{BenchResults, median};
 
 /// Duration of each load.
-const TIME: Duration = Duration::from_secs(3);
-const WATCHED: u64 = 300;
-/// Numbers of clients that are compared.
-const CLIENTS: [usize; 3] = [1, 64, 256];
+const LOAD_DURATION: Duration = Duration::from_secs(3);
+const WATCH_WRITES: u64 = 300;
+/// Client counts to compare.
+const CLIENT_COUNTS: [usize; 3] = [1, 64, 256];
 
-/// Figures of one system in one round: a load for each number of clients, and put to watch in milliseconds.
+/// Results of one system in one round: one load per client count, and the put-to-watch latency in
+/// milliseconds.
 struct Round {
-    loads: Vec<Load>,
+    loads: Vec<LoadResult>,
     watch: f64,
 }
 
 pub(crate) async fn run(
     etcd: Option<&Path>,
-    folder: &Path,
-    figures: &mut Figures,
+    dir: &Path,
+    results: &mut BenchResults,
 ) -> Result<(), Box<dyn Error>> {
-    let mut sites = vec![Site::start(System::Torii, folder).await?];
+    let mut clusters = vec![BenchCluster::start(System::Torii, dir).await?];
     if let Some(etcd) = etcd {
-        sites.push(Site::start(System::Etcd(etcd.to_owned()), folder).await?);
+        clusters.push(BenchCluster::start(System::Etcd(etcd.to_owned()), dir).await?);
     }
-    for site in &sites {
-        let version = site.client(0)?.status().await?.version;
-        println!("{} {version}, three nodes", site.system.name());
-        // The first writes pay for connections and files that grow.
-        write(site, 64, Until::Time(TIME / 3)).await?;
+    for cluster in &clusters {
+        let version = cluster.client(0)?.status().await?.version;
+        println!("{} {version}, three nodes", cluster.system.name());
+        // Warm up, because the first writes pay for connection setup and file growth.
+        write(cluster, 64, Until::Time(LOAD_DURATION / 3)).await?;
     }
     let mut rounds: Vec<Vec<Round>> = Vec::new();
-    for _ in 0..setting("TORII_BENCH_ROUNDS", 5)? {
+    for _ in 0..env_number("TORII_BENCH_ROUNDS", 5)? {
         let mut round: Vec<Round> = Vec::new();
-        round.resize_with(sites.len(), || Round {
+        round.resize_with(clusters.len(), || Round {
             loads: Vec::new(),
             watch: 0.0,
         });
-        for clients in CLIENTS {
-            for (site, round) in sites.iter().zip(&mut round) {
-                let load = write(site, clients, Until::Time(TIME)).await?;
-                print(site.system.name(), clients, &load);
+        for clients in CLIENT_COUNTS {
+            for (cluster, round) in clusters.iter().zip(&mut round) {
+                let load = write(cluster, clients, Until::Time(LOAD_DURATION)).await?;
+                print(cluster.system.name(), clients, &load);
                 round.loads.push(load);
             }
         }
-        for (site, round) in sites.iter().zip(&mut round) {
-            round.watch = watch(site, WATCHED).await?;
+        for (cluster, round) in clusters.iter().zip(&mut round) {
+            round.watch = watch(cluster, WATCH_WRITES).await?;
             println!(
                 "{:>6}  put to watch      p50 {:6.2} ms",
-                site.system.name(),
+                cluster.system.name(),
                 round.watch
             );
         }
         rounds.push(round);
     }
-    report(&rounds, figures);
+    report(&rounds, results);
     Ok(())
 }
 
-fn print(name: &str, clients: usize, load: &Load) {
+fn print(name: &str, clients: usize, load: &LoadResult) {
     println!(
-        "{name:>6}  {clients:>3} clients  {:8.0} writes/s  p50 {:6.2} ms  p99 {:7.2} ms  CPU of a write: nodes {:4.0} µs, client {:4.0} µs  failed {}",
+        "{name:>6}  {clients:>3} clients  {:8.0} writes/s  p50 {:6.2} ms  p99 {:7.2} ms  CPU per write: nodes {:4.0} µs, client {:4.0} µs  failed {}",
         load.throughput, load.p50, load.p99, load.node_cpu, load.client_cpu, load.failed
     );
 }
 
-/// Ratios are taken within a round: what else the machine does changes between them.
-fn report(rounds: &[Vec<Round>], figures: &mut Figures) {
-    let ratio = |figure: &dyn Fn(&Round) -> f64| {
+/// Reports ratios. They are computed within each round, because background load on the host varies
+/// between rounds.
+fn report(rounds: &[Vec<Round>], results: &mut BenchResults) {
+    let ratio = |metric: &dyn Fn(&Round) -> f64| {
         let ratios = rounds.iter().filter_map(|round| match round.as_slice() {
-            [ours, theirs] => Some(figure(ours) / figure(theirs)),
+            [ours, theirs] => Some(metric(ours) / metric(theirs)),
             _ => None,
         });
         median(ratios)
     };
     if rounds.iter().all(|round| round.len() < 2) {
-        println!("no ratios: TORII_ETCD names no etcd");
+        println!("no ratios: TORII_ETCD is not set");
         return;
     }
-    println!("ours / etcd's, medians of {} rounds", rounds.len());
-    let first = ratio(&|round| round.loads[0].p50);
-    figures.add("commit_p50_ratio", first, "<= 0.5");
-    let second = ratio(&|round| round.loads[1].throughput);
-    figures.add("throughput_64_ratio", second, ">= 2");
-    let third = ratio(&|round| round.loads[2].throughput);
-    figures.add("throughput_256_ratio", third, ">= 2");
-    figures.add("watch_p50_ratio", ratio(&|round| round.watch), "<= 1");
+    println!("torii / etcd, median of {} rounds", rounds.len());
+    let commit_p50 = ratio(&|round| round.loads[0].p50);
+    results.add("commit_p50_ratio", commit_p50, "<= 0.5");
+    let throughput_64 = ratio(&|round| round.loads[1].throughput);
+    results.add("throughput_64_ratio", throughput_64, ">= 2");
+    let throughput_256 = ratio(&|round| round.loads[2].throughput);
+    results.add("throughput_256_ratio", throughput_256, ">= 2");
+    results.add("watch_p50_ratio", ratio(&|round| round.watch), "<= 1");
 }

@@ -1,4 +1,5 @@
-//! 100,000 resources of 1 KiB: memory, start from disk, a snapshot for an empty node; all while writes go on.
+//! Measures memory use, startup from disk and snapshot installation with 100,000 resources of 1
+//! KiB, under continuous writes.
 
 use std::error::Error;
 use std::path::Path;
@@ -7,75 +8,80 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
 use crate::api::Client;
-use crate::figures::Figures;
+use crate::cluster::{BenchCluster, System, node_name};
+use crate::env_number;
 use crate::load::{Until, value, write};
-use crate::setting;
-use crate::site::{Site, System, name};
+use crate::results::BenchResults;
 
-/// Between two of the writes that go on.
-const PAUSE: Duration = Duration::from_millis(5);
+/// Delay between background writes and between polls.
+const INTERVAL: Duration = Duration::from_millis(5);
 
-pub(crate) async fn run(folder: &Path, figures: &mut Figures) -> Result<(), Box<dyn Error>> {
-    let mut site = Site::start(System::Torii, folder).await?;
-    let resources = setting("TORII_BENCH_RESOURCES", 100_000)?;
-    let filled = write(&site, 64, Until::Writes(resources)).await?;
+pub(crate) async fn run(dir: &Path, results: &mut BenchResults) -> Result<(), Box<dyn Error>> {
+    let mut cluster = BenchCluster::start(System::Torii, dir).await?;
+    let resources = env_number("TORII_BENCH_RESOURCES", 100_000)?;
+    let filled = write(&cluster, 64, Until::Writes(resources)).await?;
     println!(
-        "{resources} resources written, {:.0} a second",
+        "{resources} resources written, {:.0} per second",
         filled.throughput
     );
-    let leader = site.leader().await?;
-    let mut going_on = JoinSet::new();
-    going_on.spawn(go_on(site.client(leader)?));
+    let leader = cluster.leader().await?;
+    let mut background = JoinSet::new();
+    background.spawn(write_continuously(cluster.client(leader)?));
 
-    let follower = site.follower().await?;
-    site.kill(follower)?;
-    let revision = site.revision(leader).await?;
+    let follower = cluster.follower().await?;
+    cluster.kill(follower)?;
+    let revision = cluster.revision(leader).await?;
     let start = Instant::now();
-    site.run(follower)?;
-    site.reached(follower, revision).await?;
-    let started = start.elapsed().as_secs_f64();
+    cluster.start_node(follower)?;
+    cluster.wait_for_revision(follower, revision).await?;
+    let startup_secs = start.elapsed().as_secs_f64();
 
-    let empty = 3;
-    site.run(empty)?;
-    // Until it answers, it is the process that takes its time.
-    while site.client(empty)?.status().await.is_err() {
-        tokio::time::sleep(PAUSE).await;
+    let new_node = 3;
+    cluster.start_node(new_node)?;
+    // Exclude process startup from the measurement.
+    while cluster.client(new_node)?.status().await.is_err() {
+        tokio::time::sleep(INTERVAL).await;
     }
-    let revision = site.revision(leader).await?;
+    let revision = cluster.revision(leader).await?;
     let start = Instant::now();
-    // It may take longer than a leader waits: what counts is when the node has everything.
+    // The installation may outlast the leader's request timeout, so measure until the node has
+    // caught up.
     tokio::select! {
-        added = add(&site, empty) => added?,
-        reached = site.reached(empty, revision) => reached?,
+        added = add(&cluster, new_node) => added?,
+        reached = cluster.wait_for_revision(new_node, revision) => reached?,
     }
-    site.reached(empty, revision).await?;
-    let installed = start.elapsed().as_secs_f64();
-    let memory = site.memory()?;
-    going_on.shutdown().await;
+    cluster.wait_for_revision(new_node, revision).await?;
+    let install_secs = start.elapsed().as_secs_f64();
+    let memory = cluster.memory()?;
+    background.shutdown().await;
 
-    figures.add("rss_mib_100k", memory, "<= 400");
-    figures.add("start_s_100k", started, "<= 5");
-    figures.add("install_s_100k", installed, "<= 10");
+    results.add("rss_mib_100k", memory, "<= 400");
+    results.add("start_s_100k", startup_secs, "<= 5");
+    results.add("install_s_100k", install_secs, "<= 10");
     Ok(())
 }
 
-/// Asks whoever leads until the node is added.
-async fn add(site: &Site, node: usize) -> Result<(), Box<dyn Error>> {
+/// Retries adding the node through the current leader until it succeeds.
+async fn add(cluster: &BenchCluster, node: usize) -> Result<(), Box<dyn Error>> {
     loop {
-        let mut leader = site.client(site.leader().await?)?;
-        if leader.add(&name(node), &site.peer(node)).await.is_ok() {
+        let mut leader = cluster.client(cluster.leader().await?)?;
+        if leader
+            .add(&node_name(node), &cluster.peer_address(node))
+            .await
+            .is_ok()
+        {
             return Ok(());
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(INTERVAL).await;
     }
 }
 
-async fn go_on(mut client: Client) {
+async fn write_continuously(mut client: Client) {
     for number in 0.. {
-        // One that fails is one less.
+        // Failed background writes do not matter.
         let _ = client
             .put(format!("more-{}", number % 100), value(number | 1 << 62))
             .await;
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(INTERVAL).await;
     }
 }

@@ -1,7 +1,8 @@
-//! Replicas compare themselves: all have applied the same log, so at the same revision all must hold the same.
+//! Periodic consistency check between replicas.
 //!
-//! The leader asks the others now and then for the fingerprint of their state. A difference is an alarm for people: which
-//! state is right, only they can say. Nothing here changes a state.
+//! All replicas apply the same log, so their states must be identical at the same revision. The
+//! leader periodically requests each node's state hash. A mismatch raises an alarm, because only an
+//! operator can decide which state is correct. The check never modifies state.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,44 +19,44 @@ use crate::raft::types::Peer;
 use crate::state::digest::Digest;
 use crate::watch::WatchHub;
 
-/// Time limit for the answer of one node.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// Timeout for one node's response.
+const HASH_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Periodic comparison of the nodes' states, which only the leader makes.
+/// Periodically compares the nodes' state hashes. Only active on the leader.
 pub(crate) struct ConsistencyCheck {
-    pub(crate) feed: WatchHub,
+    pub(crate) watch_hub: WatchHub,
     pub(crate) peers: Arc<Peers>,
     pub(crate) members: watch::Receiver<Membership>,
-    pub(crate) end: watch::Receiver<StopReason>,
-    pub(crate) every: Duration,
-    /// The nodes that differed the last time.
-    pub(crate) differing: watch::Sender<Vec<Node>>,
+    pub(crate) stop_reason: watch::Receiver<StopReason>,
+    pub(crate) interval: Duration,
+    /// Nodes found inconsistent by the last check.
+    pub(crate) inconsistent: watch::Sender<Vec<Node>>,
 }
 
 impl ConsistencyCheck {
-    /// Compares until the store has stopped.
+    /// Runs until the store stops.
     pub(crate) async fn run(mut self) {
         let mut compared = Revision::ZERO;
         loop {
             tokio::select! {
-                _ = self.end.wait_for(|end| *end != StopReason::Running) => return,
-                () = sleep(self.every) => {}
+                _ = self.stop_reason.wait_for(|stop_reason| *stop_reason != StopReason::Running) => return,
+                () = sleep(self.interval) => {}
             }
             let members = self.members.borrow().clone();
-            let newest = self.feed.view().revision();
+            let newest = self.watch_hub.view().revision();
             if !members.is_leader() {
-                // The next leader compares for itself.
-                self.tell(Vec::new());
+                // The next leader runs its own check.
+                self.report(Vec::new());
             } else if newest > compared && self.compare(&members, newest).await {
                 compared = newest;
             }
         }
     }
 
-    /// Whether everybody has answered.
+    /// Runs one check. Returns whether every node could be compared.
     async fn compare(&self, members: &Membership, newest: Revision) -> bool {
-        let mut same = Vec::new();
-        let mut whole = true;
+        let mut results = Vec::new();
+        let mut complete = true;
         for node in &members.nodes {
             if node.id == members.this {
                 continue;
@@ -64,48 +65,52 @@ impl ConsistencyCheck {
                 name: node.name.clone(),
                 address: node.address.clone(),
             };
-            let asked = timeout(PATIENCE, self.peers.digest(node.id, &peer, newest));
-            let theirs = asked.await.ok().and_then(Result::ok).flatten();
-            match theirs.and_then(|(revision, digest)| self.same(revision, digest)) {
-                Some(equal) => same.push((node, equal)),
-                None => whole = false,
+            let request = timeout(
+                HASH_REQUEST_TIMEOUT,
+                self.peers.digest(node.id, &peer, newest),
+            );
+            let peer_hash = request.await.ok().and_then(Result::ok).flatten();
+            match peer_hash.and_then(|(revision, digest)| self.matches_local(revision, digest)) {
+                Some(equal) => results.push((node, equal)),
+                None => complete = false,
             }
         }
         let this = members.nodes.iter().find(|node| node.id == members.this);
-        self.tell(differing(this, &same));
-        whole
+        self.report(inconsistent_nodes(this, &results));
+        complete
     }
 
-    /// Whether this node had the same at that revision, if it still knows.
-    fn same(&self, revision: Revision, theirs: Digest) -> Option<bool> {
-        let (found, own) = self.feed.digest_up_to(revision)?;
-        (found == revision).then_some(own == theirs)
+    /// Returns whether this node had the same hash at `revision`, or `None` if that revision is no
+    /// longer retained.
+    fn matches_local(&self, revision: Revision, peer_hash: Digest) -> Option<bool> {
+        let (found, local_hash) = self.watch_hub.digest_up_to(revision)?;
+        (found == revision).then_some(local_hash == peer_hash)
     }
 
-    fn tell(&self, nodes: Vec<Node>) {
-        metrics::differing(nodes.len());
+    fn report(&self, nodes: Vec<Node>) {
+        metrics::set_inconsistent_nodes(nodes.len());
         for node in &nodes {
             tracing::error!(
                 node = %node.name,
-                "the state of this node differs from that of the others at the same revision: set its data aside and let it join anew"
+                "node state is inconsistent with the other nodes at the same revision; quarantine its data directory and rejoin it"
             );
         }
-        self.differing.send_if_modified(|known| {
-            let changed = *known != nodes;
+        self.inconsistent.send_if_modified(|current| {
+            let changed = *current != nodes;
             if changed {
-                *known = nodes;
+                *current = nodes;
             }
             changed
         });
     }
 }
 
-/// Returns the nodes that differ from the others, when these nodes have the same as `this` one or not. With as many on both
-/// sides nobody can say: then it is those that the leader does not agree with.
-fn differing(this: Option<&Node>, same: &[(&Node, bool)]) -> Vec<Node> {
-    let with = 1 + same.iter().filter(|(_, same)| *same).count();
-    let without = same.len() + 1 - with;
-    if without > with {
+/// Returns the nodes in the minority, given whether each peer matches `this` node. On a tie,
+/// returns the nodes that do not match the leader.
+fn inconsistent_nodes(this: Option<&Node>, same: &[(&Node, bool)]) -> Vec<Node> {
+    let matching = 1 + same.iter().filter(|(_, same)| *same).count();
+    let mismatching = same.len() + 1 - matching;
+    if mismatching > matching {
         return this.cloned().into_iter().collect();
     }
     let others = same.iter().filter(|(_, same)| !same);

@@ -1,16 +1,20 @@
-//! Elections: when a node stands, and when a leader gives up. openraft's own timer is off.
+//! Decides when a node campaigns and when a leader steps down. Replaces openraft's election timer,
+//! which is disabled.
 //!
-//! openraft 0.9 raises a node's term whenever the node has heard of no leader for a while. One that others hear, but
-//! that hears nobody, does so again and again: each time it takes votes, it never learns that it has won, and nobody
-//! else does. A leader that others hear, but that hears nobody, is worse: it commits nothing, and its signs of life keep
-//! others from standing. So [`task`] has two rules more:
+//! openraft 0.9 increments a node's term whenever the node has had no contact with a leader for a
+//! while. A node that can send but not receive does this repeatedly: it collects the votes each
+//! time but never learns that it won, so no leader is established. A leader that can send but not
+//! receive is worse: it commits nothing, and its heartbeats keep the others from campaigning.
+//! [`task`] therefore adds two rules:
 //!
-//! - **Pre-vote** (Raft dissertation §9.6). A node asks the others first whether they would vote for it. Who leads, hears
-//!   a leader, or has a longer log, says no ([`ElectionState::favours`]). Without a majority nothing happens, to nobody.
-//! - **Check quorum** (Raft dissertation §6.2). A leader that has had no answer from a majority for a while asks who is
-//!   there, and when that is no majority it leads no more.
+//! - **Pre-vote** (Raft dissertation §9.6). A node first asks the others whether they would vote
+//!   for it. A node denies the request if it is the leader, has a live leader, or has a longer log
+//!   ([`ElectionState::grants_pre_vote`]). Without a quorum, no node changes its state.
+//! - **Check quorum** (Raft dissertation §6.2). A leader that has had no response from a quorum for
+//!   a while probes its peers, and steps down if no quorum responds.
 //!
-//! Neither says who is elected: that is left to openraft's votes, which are on disk. A wrong answer costs time only.
+//! Neither rule elects a leader. Only openraft's durable votes do, so a wrong response can only
+//! cost time.
 
 mod state;
 pub(crate) mod task;
@@ -22,18 +26,20 @@ use crate::raft::types::{LogId, Raft, Vote};
 
 pub(crate) use crate::cluster::election::state::ElectionState;
 
-/// The answer to a pre-vote.
+/// Response to a pre-vote request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PreVoteResponse {
-    /// Whether the node would vote for the one that asks.
+    /// Whether the node would vote for the requester.
     pub(crate) granted: bool,
-    /// The vote that it goes by. One who stands has to ask for a greater one.
+    /// The node's current vote. A candidate must request a greater one.
     pub(crate) vote: Vote,
 }
 
-/// Adopts a vote that is greater than the node's own, as if the candidate had asked for it with a log that is long
-/// enough. Whether the node goes by this vote now, or by a greater one: openraft takes none over as long as the leader that
-/// the node knows may be alive, and counts that from the start of the node.
+/// Adopts a vote greater than the node's own, as if a candidate with a long enough log had
+/// requested it.
+///
+/// Returns whether the node now has this vote or a greater one. openraft rejects the vote while the
+/// known leader's lease may be valid, and it starts that lease when the node starts.
 pub(crate) async fn adopt_vote(raft: &Raft, vote: Vote) -> bool {
     let request = VoteRequest {
         vote,

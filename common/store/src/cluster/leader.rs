@@ -1,4 +1,5 @@
-//! Proposals and the read index at a node that may be the leader, for others and for itself. Never forwards: one hop at most.
+//! Leader-side handling of proposals and ReadIndex requests, both local and forwarded. Never
+//! forwards again, so a request takes at most one hop.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -9,80 +10,82 @@ use tokio::time::timeout;
 
 use crate::env::DiskReserve;
 use crate::error::Error;
-use crate::raft::types::{Payload, Raft, Sealed};
+use crate::raft::types::{EncryptedCommand, Payload, Raft};
 use crate::state::command::Committed;
 
 mod group_commit;
 
 pub(crate) use crate::cluster::leader::group_commit::ProposalBatcher;
 
-/// Result for a command that a node was asked to propose.
+/// Result of asking a node to propose a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Proposed {
-    /// Committed at this log index, with what the state machine said.
+pub(crate) enum ProposeResult {
+    /// Committed at this log index, with the state machine's result.
     Done {
         index: u64,
-        answer: Result<Committed, Error>,
+        result: Result<Committed, Error>,
     },
-    /// Certainly not proposed: the node does not lead, or was not reached.
+    /// Definitely not proposed: the node is not the leader or was unreachable.
     NotLeader(String),
-    /// The node's store has stopped before it proposed anything.
+    /// The node's store stopped before proposing the command.
     Stopped(String),
-    /// Outcome unknown: the command may or may not be committed, now or later.
+    /// The command may have been committed, or may still be.
     Unknown(String),
-    /// The leader has no room for it. Nothing was proposed.
-    Full(String),
+    /// Not proposed because the leader's disk is full.
+    DiskFull(String),
 }
 
-/// Number of entries that a state must have applied to be linearizable, or why the node cannot say.
+/// Number of entries that a node must apply before a read is linearizable, or an error message.
 pub(crate) type ReadIndex = Result<u64, String>;
 
-/// Proposes commands as one entry of the log if this node leads. One outcome a command, in order.
+/// Proposes `commands` as one log entry if this node is the leader. Returns one result per command,
+/// in order.
 async fn propose(
     raft: &Raft,
     reserve: &DiskReserve,
-    commands: Vec<Sealed>,
-    patience: Duration,
-) -> Vec<Proposed> {
+    commands: Vec<EncryptedCommand>,
+    time_limit: Duration,
+) -> Vec<ProposeResult> {
     let count = commands.len();
-    let all = |proposed: Proposed| vec![proposed; count];
+    let for_all = |proposed: ProposeResult| vec![proposed; count];
     if let Err(reason) = reserve.check() {
-        return all(Proposed::Full(reason));
+        return for_all(ProposeResult::DiskFull(reason));
     }
-    let (payload, logged) = Payload::new(commands).observed();
-    let Ok(result) = timeout(patience, Box::pin(raft.client_write(payload))).await else {
-        return all(uncommitted(patience));
+    let (payload, logged) = Payload::new(commands).with_logged_flag();
+    let Ok(result) = timeout(time_limit, Box::pin(raft.client_write(payload))).await else {
+        return for_all(commit_timed_out(time_limit));
     };
-    // "Not the leader" can also mean: was the leader, the entry is in logs, another leader takes over. Only an entry
-    // that never reached this node's log is certainly gone.
+    // `ForwardToLeader` can also mean that this node lost leadership after appending the entry,
+    // which the next leader may still commit. Only an entry that never reached this node's log is
+    // definitely discarded.
     let logged = logged.load(Ordering::Acquire);
-    all(match result {
+    for_all(match result {
         Ok(response) if response.data.0.len() == count => {
             let index = response.log_id.index;
-            let answers = response.data.0.into_iter();
-            return answers
-                .map(|answer| Proposed::Done { index, answer })
+            let results = response.data.0.into_iter();
+            return results
+                .map(|result| ProposeResult::Done { index, result })
                 .collect();
         }
-        Ok(_) => Proposed::Unknown("the state machine gave no answer".into()),
+        Ok(_) => ProposeResult::Unknown("the state machine returned no result".into()),
         Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) if !logged => {
-            Proposed::NotLeader("the node that was asked does not lead".into())
+            ProposeResult::NotLeader("the contacted node is not the leader".into())
         }
-        Err(RaftError::Fatal(fatal)) if !logged => Proposed::Stopped(fatal.to_string()),
-        Err(error) => Proposed::Unknown(error.to_string()),
+        Err(RaftError::Fatal(fatal)) if !logged => ProposeResult::Stopped(fatal.to_string()),
+        Err(error) => ProposeResult::Unknown(error.to_string()),
     })
 }
 
-fn uncommitted(patience: Duration) -> Proposed {
-    Proposed::Unknown(format!(
-        "not committed within {patience:?}; a majority may be missing"
+fn commit_timed_out(time_limit: Duration) -> ProposeResult {
+    ProposeResult::Unknown(format!(
+        "not committed within {time_limit:?}; the cluster may have lost its quorum"
     ))
 }
 
-/// Confirms that this node leads, and says up to where a reader has to wait.
+/// Confirms leadership with a quorum and returns the read index.
 pub(crate) async fn read_index(raft: &Raft) -> ReadIndex {
     #[cfg(feature = "mutants")]
-    if crate::sim::mutants::is(crate::sim::mutants::Mutant::ReadWithoutLeadership) {
+    if crate::sim::mutants::is_active(crate::sim::mutants::Mutant::ReadWithoutLeadership) {
         let applied = raft.metrics().borrow().last_applied;
         return Ok(applied.map_or(0, |id| id.index + 1));
     }

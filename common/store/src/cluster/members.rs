@@ -1,11 +1,11 @@
-//! Members of the cluster, and its leader.
+//! Cluster membership and leadership.
 
 use serde::{Deserialize, Serialize};
 
-/// A node that takes part in the cluster, as the operator names it.
+/// A cluster member, as configured by the operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// Number of the node in the log; see [`node_id`].
+    /// Raft node ID. See [`node_id`].
     pub id: u64,
     /// Name of the node, unique in the cluster.
     pub name: String,
@@ -14,7 +14,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// A member whose number follows from its name.
+    /// Creates a member whose ID is derived from its name.
     pub fn new(name: &str, address: &str) -> Self {
         Self {
             id: node_id(name),
@@ -24,8 +24,8 @@ impl Member {
     }
 }
 
-/// Number of the node with this name: FNV-1a (64 bits) of the name, so that every node computes the same without
-/// asking, whatever the order in its member list. Never 0.
+/// Returns the Raft node ID for `name`: its 64-bit FNV-1a hash, so that all nodes agree without
+/// coordination and regardless of the order of their member lists. Never 0.
 pub fn node_id(name: &str) -> u64 {
     let hash = name.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)
@@ -33,45 +33,45 @@ pub fn node_id(name: &str) -> u64 {
     hash.max(1)
 }
 
-/// A node as the replicated membership has it.
+/// A node in the replicated membership.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
-    /// Number of the node.
+    /// Raft node ID.
     pub id: u64,
     /// Name of the node.
     pub name: String,
     /// Address of its peer service, `host:port`.
     pub address: String,
-    /// Whether it counts for a majority (a learner does not).
+    /// Whether the node counts toward the quorum. `false` for a learner.
     pub voter: bool,
 }
 
-/// Members, leader and term, as one node knows them at the moment.
+/// One node's current view of the members, leader and term.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Membership {
     /// All nodes, ordered by id.
     pub nodes: Vec<Node>,
-    /// The leader, when one is known.
+    /// ID of the leader, if known.
     pub leader: Option<u64>,
     /// Raft term.
     pub term: u64,
-    /// The node that says so.
+    /// ID of the local node.
     pub this: u64,
 }
 
 impl Membership {
-    /// Whether the node that says so leads.
+    /// Returns whether the local node is the leader.
     pub fn is_leader(&self) -> bool {
         self.leader == Some(self.this)
     }
 
-    /// The node that leads, when it is known and a member.
+    /// Returns the leader, if it is known and is a member.
     pub fn leader_node(&self) -> Option<&Node> {
         let leader = self.leader?;
         self.nodes.iter().find(|node| node.id == leader)
     }
 
-    /// The voter with this number.
+    /// Returns the voter with this ID.
     pub(crate) fn voter(&self, id: u64) -> Option<Node> {
         let voter = |node: &&Node| node.voter && node.id == id;
         self.nodes.iter().find(voter).cloned()

@@ -1,4 +1,4 @@
-//! Calls between the nodes of one cluster: Raft's messages, forwarded writes, questions for the read index.
+//! RPCs between the nodes of a cluster: Raft messages, forwarded writes and ReadIndex requests.
 
 pub(crate) mod append_stream;
 pub(crate) mod client;
@@ -6,5 +6,6 @@ mod liveness;
 pub mod rpc;
 pub mod transport;
 
-/// Largest message between peers, in bytes. An append is about 1 MiB, or one command of up to 8 MiB.
-pub(crate) const MAX_MESSAGE: usize = 64 << 20;
+/// Maximum size of a peer message in bytes. An append is about 1 MiB, or a single command of up to
+/// 8 MiB.
+pub(crate) const MAX_MESSAGE_BYTES: usize = 64 << 20;

@@ -1,19 +1,23 @@
-//! Promises that nodes remember of each other, so that a node cannot go back on its word.
+//! Detects at startup that this node's data directory was rolled back or lost.
 //!
-//! A follower's answers are promises: "I go by this vote", "my log holds this entry". Leaders are elected and entries
-//! committed on them. A node whose data were replaced by an older copy, or are gone, has broken them without knowing. So a
-//! node that starts asks the other voters first ([`task`]), and until they have answered it neither votes nor campaigns
-//! nor takes entries ([`StartupPhaseHandle`]). Then one of these holds:
+//! Raft assumes that a node never forgets a vote or an acknowledged log entry. Restoring an old
+//! disk image breaks that assumption and can lose committed writes, and the node cannot detect it
+//! from its own disk. It therefore asks the other voters for the last vote and log id that it
+//! acknowledged to them ([`task`]). Until they respond, it does not vote, campaign or accept
+//! entries ([`StartupPhaseHandle`]). There are two outcomes:
 //!
-//! - Somebody remembers a promise that the data do not keep: the store stops, [`Error::Outdated`](crate::Error).
-//! - Nobody does, but those who could may have been restarted since. Whatever the node may have promised, the one it
-//!   promised it to has it in its own log and vote. So the node takes over the greatest vote, and until its log reaches
-//!   as far as the furthest one, it votes only for candidates whose log does, and does not campaign ([`decision`]).
+//! - A peer reports an acknowledgment that the local data does not reflect. The store stops with
+//!   [`Error::Outdated`](crate::Error).
+//! - No peer does, but peers may have restarted and forgotten. Anything that this node acknowledged
+//!   is still in the recipient's own log and vote. The node therefore adopts the greatest vote.
+//!   Until its log has caught up with the longest one, it does not campaign and votes only for
+//!   candidates whose log is at least that long ([`decision`]).
 //!
-//! A voter that says nothing for ten of the longest election time-outs is taken to be absent, as long as the others are,
-//! with this node, a majority: else no cluster could start without one of its nodes. When one of those has waited for it
-//! that long already, this node asks it once and waits no more. This is the limit of it: a promise that only an absent
-//! node knows of cannot be remembered.
+//! A voter that is unresponsive for ten maximum election timeouts is considered absent, provided
+//! that the other voters and this node form a quorum. Otherwise no cluster could start with a node
+//! down. If a peer has already waited that long for the voter, this node tries it only once. The
+//! check therefore cannot detect the loss of an acknowledgment that only an absent node knows
+//! about.
 
 mod decision;
 mod peer_acks;
@@ -31,7 +35,8 @@ use crate::raft::types::{LogId, Raft, StoredMembership, Vote};
 pub(crate) use crate::cluster::rollback_check::peer_acks::PeerAcks;
 pub(crate) use crate::cluster::rollback_check::phase::StartupPhaseHandle;
 
-/// Promise of a node to another one: it goes by this vote, and with it its log holds this entry and all before it.
+/// What a node has acknowledged to a peer: a vote, and under that vote its log up to and including
+/// `last`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct AckedState {
     pub(crate) vote: Vote,
@@ -39,33 +44,33 @@ pub(crate) struct AckedState {
 }
 
 impl AckedState {
-    /// Whether a node that is where `own` says can have made this promise, and keeps it. A later vote excuses a shorter
-    /// log: its leader may have cut what the former one left.
-    pub(crate) fn kept(&self, own: &NodePosition) -> bool {
-        let (now, then) = (own.vote.leader_id, self.vote.leader_id);
-        now > then || (now == then && own.last >= self.last)
+    /// Returns whether a node at position `own` still reflects this acknowledgment. A greater vote
+    /// permits a shorter log, because the new leader may have truncated its predecessor's entries.
+    pub(crate) fn is_satisfied_by(&self, own: &NodePosition) -> bool {
+        let (current, acked) = (own.vote.leader_id, self.vote.leader_id);
+        current > acked || (current == acked && own.last >= self.last)
     }
 }
 
-/// Position of a node, by its own data.
+/// A node's Raft state according to its own disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodePosition {
     pub(crate) vote: Vote,
-    /// The end of its log.
+    /// Last log id.
     pub(crate) last: Option<LogId>,
-    /// Members of the cluster, as far as it knows.
+    /// Latest membership known to the node.
     pub(crate) membership: StoredMembership,
 }
 
 impl NodePosition {
-    /// Reads the present position of this node; `None` when Raft has stopped.
-    pub(crate) async fn of(raft: &Raft, log: &LogReader) -> Option<Self> {
+    /// Reads this node's current position. Returns `None` if Raft has stopped.
+    pub(crate) async fn read(raft: &Raft, log: &LogReader) -> Option<Self> {
         let membership = raft.with_raft_state(|state| {
             let effective = state.membership_state.effective();
             StoredMembership::new(*effective.log_id(), effective.membership().clone())
         });
         let membership = membership.await.ok()?;
-        let (vote, last) = log.end();
+        let (vote, last) = log.vote_and_last_log_id();
         Some(Self {
             vote,
             last,
@@ -74,33 +79,34 @@ impl NodePosition {
     }
 }
 
-/// Question of one node to another: what do you remember of me? And this is what I remember of you.
+/// Asks a peer what the sender has acknowledged to it, and reports what the peer has acknowledged
+/// to the sender.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RollbackCheckRequest {
-    /// Number of the node that asks.
+    /// ID of the sender.
     pub(crate) from: u64,
-    /// The newest promise of the one that is asked.
-    pub(crate) remembered: Option<AckedState>,
+    /// Latest state that the recipient acknowledged to the sender.
+    pub(crate) acked: Option<AckedState>,
 }
 
-/// The answer to a [`RollbackCheckRequest`].
+/// Response to a [`RollbackCheckRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RollbackCheckResponse {
-    /// The newest promise of the one that asked, since the one that answers was started.
-    pub(crate) remembered: Option<AckedState>,
-    /// Position of the node that answers.
+    /// Latest state that the requester acknowledged to the responder since the responder started.
+    pub(crate) acked: Option<AckedState>,
+    /// Position of the responder.
     pub(crate) position: NodePosition,
-    /// For how long it has asked others in vain.
-    pub(crate) silence: BTreeMap<u64, Duration>,
+    /// How long each of the responder's peers has been unresponsive.
+    pub(crate) unresponsive_for: BTreeMap<u64, Duration>,
 }
 
-/// Says that a node's data are older than what it has told others.
-pub(crate) fn outdated(witness: &str, promise: &AckedState, own: &NodePosition) -> String {
+/// Describes how a node's data is behind what it acknowledged to `witness`.
+pub(crate) fn outdated_reason(witness: &str, acked: &AckedState, own: &NodePosition) -> String {
     let entries = |last: Option<LogId>| last.map_or(0, |last| last.index + 1);
     format!(
-        "{witness} remembers this node in term {} with {} entries of the log, the data say term {} and {} entries",
-        promise.vote.leader_id.term,
-        entries(promise.last),
+        "this node acknowledged term {} and {} log entries to {witness}, but its data has term {} and {} entries",
+        acked.vote.leader_id.term,
+        entries(acked.last),
         own.vote.leader_id.term,
         entries(own.last)
     )

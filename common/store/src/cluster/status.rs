@@ -1,4 +1,4 @@
-//! Follows Raft and tells, in our words, who leads and whether the node still runs.
+//! Watches Raft metrics and publishes the membership, the leader and the store's stop reason.
 
 use std::sync::Arc;
 
@@ -11,99 +11,110 @@ use crate::open::OpenedStore;
 use crate::raft::types::{Peer, Vote};
 use crate::watch::WatchHub;
 
-/// End of a store's life, and its reason.
+/// Whether the store has stopped, and why.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum StopReason {
-    /// Not yet.
+    /// The store is still running.
     Running,
-    /// Somebody called shutdown.
-    Asked,
-    /// Disk, data or Raft failed.
+    /// Shutdown was requested.
+    Shutdown,
+    /// The disk, the data or Raft failed.
     Failed(String),
-    /// The data are older than what the node has told others.
+    /// The data is older than what the node acknowledged to its peers.
     Outdated(String),
 }
 
-/// Starts the task "store-status". It ends with Raft, closes the feed then, and says why Raft ended: whoever ends it
-/// says so in `asked` first. `lost`: see [`lose`].
-pub(crate) fn follow(
+/// Spawns the `store-status` task.
+///
+/// When Raft stops, the task closes all watches and publishes the reason. Code that stops Raft
+/// deliberately must send its reason on `opened.stop_tx` beforehand. For `lost_leader`, see
+/// [`set_lost_leader`].
+pub(crate) fn spawn_watcher(
     opened: &OpenedStore,
-    mut lost: watch::Receiver<Option<Vote>>,
+    mut lost_leader: watch::Receiver<Option<Vote>>,
     this: u64,
 ) -> (watch::Receiver<Membership>, watch::Receiver<StopReason>) {
-    let (raft, feed, asked) = (&opened.raft, opened.feed.clone(), opened.end.subscribe());
-    let (promises, peers) = (Arc::clone(&opened.promises), Arc::clone(&opened.peers));
+    let (raft, watch_hub, requested) = (
+        &opened.raft,
+        opened.watch_hub.clone(),
+        opened.stop_tx.subscribe(),
+    );
+    let (peer_acks, peers) = (Arc::clone(&opened.peer_acks), Arc::clone(&opened.peers));
     let mut server = raft.server_metrics();
-    let all = raft.metrics();
-    let first = membership(&server.borrow_and_update(), None, this);
-    peers.locate(&first.nodes);
-    let (members, members_out) = watch::channel(first);
-    let (end, end_out) = watch::channel(StopReason::Running);
-    let last = LastWord { end, feed };
-    opened.lifelong.spawn("store-status", async move {
+    let raft_metrics = raft.metrics();
+    let initial = membership(&server.borrow_and_update(), None, this);
+    peers.update_addresses(&initial.nodes);
+    let (members, members_rx) = watch::channel(initial);
+    let (stop_tx, stop_rx) = watch::channel(StopReason::Running);
+    let guard = StopGuard { stop_tx, watch_hub };
+    opened.supervisor.spawn("store-status", async move {
         loop {
             tokio::select! {
                 biased;
                 changed = server.changed() => if changed.is_err() { break },
-                Ok(()) = lost.changed() => {}
+                Ok(()) = lost_leader.changed() => {}
             }
-            let lost = *lost.borrow_and_update();
-            let now = membership(&server.borrow_and_update(), lost, this);
-            promises.keep(&now.nodes);
-            peers.locate(&now.nodes);
+            let lost_leader = *lost_leader.borrow_and_update();
+            let current = membership(&server.borrow_and_update(), lost_leader, this);
+            peer_acks.retain_members(&current.nodes);
+            peers.update_addresses(&current.nodes);
             members.send_if_modified(|members| {
-                let changed = *members != now;
+                let changed = *members != current;
                 if changed {
-                    *members = now;
+                    *members = current;
                 }
                 changed
             });
         }
         members.send_modify(|members| members.leader = None);
-        let asked = asked.borrow().clone();
-        let reason = if asked == StopReason::Running {
-            failure(&all.borrow())
+        let requested = requested.borrow().clone();
+        let reason = if requested == StopReason::Running {
+            failure(&raft_metrics.borrow())
         } else {
-            asked
+            requested
         };
         if let StopReason::Failed(reason) | StopReason::Outdated(reason) = &reason {
-            tracing::error!(%reason, "the store has stopped");
+            tracing::error!(%reason, "store stopped");
         }
-        last.end.send_replace(reason);
+        guard.stop_tx.send_replace(reason);
     });
-    (members_out, end_out)
+    (members_rx, stop_rx)
 }
 
-/// Sees to it that everybody hears of the end, even if the task that tells of it panics.
-struct LastWord {
-    end: watch::Sender<StopReason>,
-    feed: WatchHub,
+/// Publishes a stop reason and closes all watches, even if the status task panics.
+struct StopGuard {
+    stop_tx: watch::Sender<StopReason>,
+    watch_hub: WatchHub,
 }
 
-impl Drop for LastWord {
+impl Drop for StopGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let reason = "its task store-status panicked".to_owned();
-            self.end.send_replace(StopReason::Failed(reason));
+            let reason = "task store-status panicked".to_owned();
+            self.stop_tx.send_replace(StopReason::Failed(reason));
         }
-        self.feed.close();
+        self.watch_hub.close();
     }
 }
 
-/// Notes the vote whose leader leads this node no more, as far as it can tell: the leader is silent, or has removed the
-/// node. With `None` there is no doubt about it.
-pub(crate) fn lose(lost: &watch::Sender<Option<Vote>>, vote: Option<Vote>) {
-    lost.send_if_modified(|known| std::mem::replace(known, vote) != vote);
+/// Records the vote of a leader that this node has lost, because the leader is unresponsive or has
+/// removed the node. `None` clears it.
+pub(crate) fn set_lost_leader(lost_leader: &watch::Sender<Option<Vote>>, vote: Option<Vote>) {
+    lost_leader.send_if_modified(|current| std::mem::replace(current, vote) != vote);
 }
 
 fn failure(metrics: &RaftMetrics<u64, Peer>) -> StopReason {
     match &metrics.running_state {
-        Ok(()) => StopReason::Failed("Raft ended".into()),
+        Ok(()) => StopReason::Failed("Raft stopped unexpectedly".into()),
         Err(fatal) => StopReason::Failed(fatal.to_string()),
     }
 }
 
-fn membership(metrics: &RaftServerMetrics<u64, Peer>, lost: Option<Vote>, this: u64) -> Membership {
+fn membership(
+    metrics: &RaftServerMetrics<u64, Peer>,
+    lost_leader: Option<Vote>,
+    this: u64,
+) -> Membership {
     let membership = metrics.membership_config.membership();
     let voters: Vec<u64> = membership.voter_ids().collect();
     let nodes = membership.nodes().map(|(id, peer)| Node {
@@ -112,14 +123,14 @@ fn membership(metrics: &RaftServerMetrics<u64, Peer>, lost: Option<Vote>, this: 
         address: peer.address.clone(),
         voter: voters.contains(id),
     });
-    // A leader that was removed still goes by its own vote.
-    let leads = metrics.state == ServerState::Leader;
+    // A removed leader still holds a vote for itself.
+    let is_leader = metrics.state == ServerState::Leader;
     let leader = metrics
         .current_leader
-        .filter(|_| lost != Some(metrics.vote));
+        .filter(|_| lost_leader != Some(metrics.vote));
     Membership {
         nodes: nodes.collect(),
-        leader: leader.filter(|leader| *leader != this || leads),
+        leader: leader.filter(|leader| *leader != this || is_leader),
         term: metrics.vote.leader_id().get_term(),
         this,
     }

@@ -1,26 +1,26 @@
-//! Encoding of values in log, snapshot and peer messages: postcard, after one byte with the version of the format.
+//! Encoding for the log, snapshots and peer messages: one format version byte followed by postcard.
 
 use std::io;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Version of everything that this build writes.
+/// Format version that this build writes.
 const VERSION: u8 = 3;
-/// Room for most values, in bytes: what grows from nothing is copied again and again.
-const USUAL: usize = 2048;
+/// Initial buffer size in bytes. Fits most values and avoids repeated reallocation.
+const INITIAL_BUFFER_BYTES: usize = 2048;
 
-/// Why bytes are not the value that was expected.
+/// Failure to encode or decode a value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CodecError {
-    #[error("nothing there")]
+    #[error("empty input")]
     Empty,
-    #[error("format {0} is not known to this build, which reads format {VERSION}")]
+    #[error("unsupported format version {0} (this build reads version {VERSION})")]
     Version(u8),
-    #[error("not readable: {0}")]
-    Contents(postcard::Error),
-    #[error("{0} bytes too many")]
-    Rest(usize),
+    #[error("failed to decode: {0}")]
+    Postcard(postcard::Error),
+    #[error("{0} trailing bytes")]
+    TrailingBytes(usize),
 }
 
 impl From<CodecError> for io::Error {
@@ -29,38 +29,39 @@ impl From<CodecError> for io::Error {
     }
 }
 
-/// Encodes.
+/// Encodes a value.
 ///
 /// # Errors
-/// When the value has a shape that postcard cannot carry: none of ours has.
+/// Returns an error if postcard cannot represent the value. This does not happen for the store's
+/// types.
 pub(crate) fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, CodecError> {
-    let mut bytes = Vec::with_capacity(USUAL);
+    let mut bytes = Vec::with_capacity(INITIAL_BUFFER_BYTES);
     bytes.push(VERSION);
-    postcard::to_extend(value, bytes).map_err(CodecError::Contents)
+    postcard::to_extend(value, bytes).map_err(CodecError::Postcard)
 }
 
-/// Decodes what [`encode`] made.
+/// Decodes the output of [`encode`].
 ///
 /// # Errors
-/// When the bytes are anything else.
+/// Returns an error if `bytes` is not exactly one encoded value.
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
-    let (value, rest) = decode_first(bytes)?;
+    let (value, rest) = decode_prefix(bytes)?;
     if rest.is_empty() {
         Ok(value)
     } else {
-        Err(CodecError::Rest(rest.len()))
+        Err(CodecError::TrailingBytes(rest.len()))
     }
 }
 
-/// Decodes what [`encode`] made, and gives whatever stands behind it.
+/// Decodes one value written by [`encode`] and returns it with the remaining bytes.
 ///
 /// # Errors
-/// When the bytes begin with anything else.
-pub(crate) fn decode_first<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), CodecError> {
+/// Returns an error if `bytes` does not start with an encoded value.
+pub(crate) fn decode_prefix<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), CodecError> {
     match bytes.split_first() {
         None => Err(CodecError::Empty),
         Some((&VERSION, contents)) => {
-            postcard::take_from_bytes(contents).map_err(CodecError::Contents)
+            postcard::take_from_bytes(contents).map_err(CodecError::Postcard)
         }
         Some((&version, _)) => Err(CodecError::Version(version)),
     }

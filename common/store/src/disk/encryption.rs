@@ -1,7 +1,8 @@
-//! Encryption at rest: what the store writes, log entries and snapshots, is sealed with a key of the node's key file.
+//! Encryption at rest for log entries and snapshots, with keys from the node's key file.
 //!
-//! XChaCha20-Poly1305 with random nonces. All nodes of a cluster have the same keys: entries and snapshots travel between
-//! them as they are on the disk. Several keys can be known; one of them seals.
+//! Uses XChaCha20-Poly1305 with random nonces. All nodes of a cluster share the same keys, because
+//! entries and snapshots are replicated in their on-disk form. A node can hold several keys. Only
+//! the active key encrypts new data.
 
 use std::fmt;
 use std::fs::File;
@@ -15,84 +16,84 @@ use base64::engine::general_purpose::STANDARD;
 use chacha20poly1305::aead::{Aead as _, AeadInPlace as _, Payload};
 use chacha20poly1305::{KeyInit as _, XChaCha20Poly1305, XNonce};
 
-use crate::disk::fs::{folder_of, sync_directory};
+use crate::disk::fs::{parent_dir, sync_directory};
 use crate::raft::runtime::random;
 use crate::state::digest::Digest;
 
-const NONCE: usize = 24;
-/// Bytes that sealing adds: number of the key, nonce, tag.
-const AROUND: usize = 8 + NONCE + 16;
+const NONCE_BYTES: usize = 24;
+/// Bytes that encryption adds: key ID, nonce and tag.
+const OVERHEAD_BYTES: usize = 8 + NONCE_BYTES + 16;
 
-const EXPLANATION: &str = "\
-# Keys that a Torii store encrypts its data with; every node of a cluster has the same ones.
-# The first is used for what is written now, the others are for what was written before.
-# Without them the data and encrypted backups cannot be read: keep a copy in a safe place.
+const KEY_FILE_HEADER: &str = "\
+# Encryption keys of a Torii store. All nodes of a cluster share the same keys.
+# The first key encrypts new data. The others decrypt older data.
+# The data and encrypted backups cannot be read without these keys. Keep a copy in a safe place.
 ";
 
-/// Why sealed bytes could not be opened, or a key file not be used.
+/// Failure to encrypt, decrypt or use a key file.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreKeyError {
-    /// Sealed with a key that is not known here.
+    /// The data was encrypted with a key that this node does not have.
     #[error(
-        "the data are sealed with key {0:016x}, which this node's key file does not have: copy the key file of another node, or the one that was in use when they were written"
+        "the data is encrypted with key {0:016x}, which is not in this node's key file: copy the key file from another node, or use the one that the data was written with"
     )]
     Unknown(u64),
-    /// Not what was sealed.
-    #[error("the data are damaged, or were altered")]
-    Damaged,
-    /// The file holds something else.
-    #[error("line {0} is not a key (32 bytes in Base64)")]
+    /// The ciphertext failed authentication.
+    #[error("the data is corrupt or was tampered with")]
+    Corrupt,
+    /// This line of the key file is not a valid key.
+    #[error("line {0} is not a key (expected 32 bytes in Base64)")]
     Line(usize),
-    /// No key to seal with, or more to seal than the cipher takes.
-    #[error("the data cannot be encrypted")]
-    Unsealable,
-    /// The file holds no key.
-    #[error("there is no key in it")]
+    /// There is no key, or the plaintext is too large for the cipher.
+    #[error("failed to encrypt the data")]
+    Encrypt,
+    /// The key file contains no key.
+    #[error("the file contains no key")]
     Empty,
     /// The file cannot be read or written.
     #[error(transparent)]
     File(#[from] io::Error),
 }
 
-/// A key and its number, which follows from it.
+/// A key and its ID, which is derived from the secret.
 #[derive(Clone)]
 struct Key {
-    number: u64,
+    id: u64,
     secret: [u8; 32],
     cipher: XChaCha20Poly1305,
 }
 
 impl Key {
     fn new(secret: [u8; 32]) -> Self {
-        let digest = Digest::of(&[b"torii store key", &secret]);
-        let (number, _) = digest
+        let digest = Digest::from_parts(&[b"torii store key", &secret]);
+        let (id, _) = digest
             .as_bytes()
             .split_first_chunk()
             .unwrap_or((&[0; 8], &[]));
         Self {
-            number: u64::from_le_bytes(*number),
+            id: u64::from_le_bytes(*id),
             secret,
             cipher: XChaCha20Poly1305::new((&secret).into()),
         }
     }
 }
 
-/// The keys of a store. A clone is another handle on the same keys.
+/// The encryption keys of a store. Clones share the same keys.
 #[derive(Clone)]
 pub struct StoreKeys {
     keys: Arc<RwLock<Vec<Key>>>,
-    /// File that the keys are kept in; `None`: nowhere.
+    /// File that the keys are persisted to, if any.
     file: Option<PathBuf>,
 }
 
 impl fmt::Debug for StoreKeys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("StoreKeys").field(&self.numbers()).finish()
+        f.debug_tuple("StoreKeys").field(&self.ids()).finish()
     }
 }
 
 impl StoreKeys {
-    /// Generates one new key.
+    /// Generates a key set with one random key.
     pub fn generate() -> Self {
         Self::from_secret(random())
     }
@@ -104,15 +105,15 @@ impl StoreKeys {
         }
     }
 
-    /// Takes one given key.
+    /// Creates a key set with one given key.
     pub fn from_secret(secret: [u8; 32]) -> Self {
         Self::new(vec![Key::new(secret)])
     }
 
-    /// Reads a key file's text.
+    /// Parses the contents of a key file.
     ///
     /// # Errors
-    /// [`StoreKeyError::Line`] and [`StoreKeyError::Empty`].
+    /// Returns [`StoreKeyError::Line`] or [`StoreKeyError::Empty`].
     pub fn parse(text: &str) -> Result<Self, StoreKeyError> {
         let mut keys = Vec::new();
         for (number, line) in (1..).zip(text.lines().map(str::trim)) {
@@ -129,19 +130,19 @@ impl StoreKeys {
         Ok(Self::new(keys))
     }
 
-    /// A key file's text. Secret.
+    /// Serializes the keys in key file format. The result is secret.
     pub fn to_text(&self) -> String {
-        let lines = self.with(|keys| {
+        let lines = self.with_keys(|keys| {
             let lines = keys.iter().map(|key| STANDARD.encode(key.secret) + "\n");
             lines.collect::<String>()
         });
-        format!("{EXPLANATION}{lines}")
+        format!("{KEY_FILE_HEADER}{lines}")
     }
 
-    /// Reads a key file, and keeps it up to date when the keys change.
+    /// Reads a key file. Later key rotations are persisted to the same file.
     ///
     /// # Errors
-    /// When the file cannot be used.
+    /// Returns an error if the file is unreadable or invalid.
     pub fn read(path: &Path) -> Result<Self, StoreKeyError> {
         let keys = Self::parse(&std::fs::read_to_string(path)?)?;
         Ok(Self {
@@ -150,10 +151,10 @@ impl StoreKeys {
         })
     }
 
-    /// Reads a key file as [`StoreKeys::read`] does, but makes one with a new key if there is none.
+    /// Like [`StoreKeys::read`], but creates the file with a new key if it does not exist.
     ///
     /// # Errors
-    /// When the file cannot be used.
+    /// Returns an error if the file is invalid or cannot be read or created.
     pub fn open(path: &Path) -> Result<Self, StoreKeyError> {
         if !path.try_exists()? {
             Self::generate().save(path)?;
@@ -161,15 +162,16 @@ impl StoreKeys {
         Self::read(path)
     }
 
-    /// Replaces a key file, readable by its owner only, and makes that durable.
+    /// Atomically and durably replaces a key file, with mode 0600.
     ///
     /// # Errors
-    /// When the file cannot be written.
+    /// Returns an error if the file cannot be written.
     pub fn save(&self, path: &Path) -> io::Result<()> {
-        let folder = folder_of(path);
-        std::fs::create_dir_all(folder)?;
+        let dir = parent_dir(path);
+        std::fs::create_dir_all(dir)?;
         let temporary = path.with_extension("new");
-        // What an earlier try has left, or what others have made, who could read on.
+        // Never reuse an existing file. It may be left from an earlier attempt, or belong to
+        // another user who could then read the keys.
         match std::fs::remove_file(&temporary) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
@@ -182,109 +184,121 @@ impl StoreKeys {
         file.write_all(self.to_text().as_bytes())?;
         file.sync_all()?;
         std::fs::rename(&temporary, path)?;
-        sync_directory(folder)
+        sync_directory(dir)
     }
 
-    /// Adds the keys of others that are missing here. What is written is sealed as before.
-    pub fn learn(&self, others: &Self) {
-        let others = others.with(<[Key]>::to_vec);
+    /// Adds any missing keys from `others`. The active key does not change.
+    pub fn merge(&self, others: &Self) {
+        let others = others.with_keys(<[Key]>::to_vec);
         let mut keys = self.keys.write().unwrap_or_else(PoisonError::into_inner);
         for key in others {
-            if keys.iter().all(|known| known.number != key.number) {
+            if keys.iter().all(|existing| existing.id != key.id) {
                 keys.push(key);
             }
         }
     }
 
-    /// Seals with this key from now on. Whether it is known.
-    pub fn prefer(&self, number: u64) -> bool {
+    /// Makes key `id` the active key. Returns `false` if it is unknown.
+    pub fn activate(&self, id: u64) -> bool {
         let mut keys = self.keys.write().unwrap_or_else(PoisonError::into_inner);
-        let Some(at) = keys.iter().position(|key| key.number == number) else {
+        let Some(index) = keys.iter().position(|key| key.id == id) else {
             return false;
         };
-        if let Some(chosen) = keys.get_mut(..=at) {
+        if let Some(chosen) = keys.get_mut(..=index) {
             chosen.rotate_right(1);
         }
         true
     }
 
-    /// Learns keys from a key file's text and keeps them durably: a peer's request before any node seals with a new one.
+    /// Adds the keys in `text` (key file format) and persists them. The leader requests this before
+    /// any node uses a new key.
     ///
     /// # Errors
-    /// A reason for people.
-    pub(crate) fn take_over(&self, text: &str) -> Result<(), String> {
+    /// Returns a user-facing message.
+    pub(crate) fn import_and_persist(&self, text: &str) -> Result<(), String> {
         let others = Self::parse(text).map_err(|error| error.to_string())?;
-        self.learn(&others);
-        self.keep()
+        self.merge(&others);
+        self.persist()
     }
 
-    /// Seals with a known key from now on, also after a restart.
+    /// Makes key `id` the active key and persists that choice.
     ///
     /// # Errors
-    /// A reason for people.
-    pub(crate) fn use_from_now_on(&self, number: u64) -> Result<(), String> {
-        if !self.prefer(number) {
-            return Err(format!("the key {number:016x} is not known here"));
+    /// Returns a user-facing message.
+    pub(crate) fn activate_and_persist(&self, id: u64) -> Result<(), String> {
+        if !self.activate(id) {
+            return Err(format!("key {id:016x} not found on this node"));
         }
-        self.keep()
+        self.persist()
     }
 
-    fn keep(&self) -> Result<(), String> {
+    fn persist(&self) -> Result<(), String> {
         let Some(file) = &self.file else {
             return Ok(());
         };
         self.save(file)
-            .map_err(|error| format!("the key file {} cannot be written: {error}", file.display()))
+            .map_err(|error| format!("failed to write key file {}: {error}", file.display()))
     }
 
-    /// The numbers of the keys; the first seals.
-    pub fn numbers(&self) -> Vec<u64> {
-        self.with(|keys| keys.iter().map(|key| key.number).collect())
+    /// Returns the key IDs, with the active key first.
+    pub fn ids(&self) -> Vec<u64> {
+        self.with_keys(|keys| keys.iter().map(|key| key.id).collect())
     }
 
-    /// Encrypts. `context` says what it is, and is needed to open it.
+    /// Encrypts `contents` with the active key. `context` is the associated data and is required to
+    /// decrypt.
     ///
     /// # Errors
-    /// [`StoreKeyError::Unsealable`]: there is nothing then that could be stored.
-    pub(crate) fn seal(&self, context: &[u8], contents: &[u8]) -> Result<Vec<u8>, StoreKeyError> {
-        let nonce: [u8; NONCE] = random();
-        self.with(|keys| {
-            let key = keys.first().ok_or(StoreKeyError::Unsealable)?;
-            let mut sealed = Vec::with_capacity(contents.len() + AROUND);
-            sealed.extend_from_slice(&key.number.to_le_bytes());
-            sealed.extend_from_slice(&nonce);
-            sealed.extend_from_slice(contents);
-            let (nonce, encrypted) = (XNonce::from(nonce), &mut sealed[8 + NONCE..]);
+    /// Returns [`StoreKeyError::Encrypt`] if encryption fails.
+    pub(crate) fn encrypt(
+        &self,
+        context: &[u8],
+        contents: &[u8],
+    ) -> Result<Vec<u8>, StoreKeyError> {
+        let nonce: [u8; NONCE_BYTES] = random();
+        self.with_keys(|keys| {
+            let key = keys.first().ok_or(StoreKeyError::Encrypt)?;
+            let mut ciphertext = Vec::with_capacity(contents.len() + OVERHEAD_BYTES);
+            ciphertext.extend_from_slice(&key.id.to_le_bytes());
+            ciphertext.extend_from_slice(&nonce);
+            ciphertext.extend_from_slice(contents);
+            let (nonce, encrypted) = (XNonce::from(nonce), &mut ciphertext[8 + NONCE_BYTES..]);
             let tag = (key.cipher).encrypt_in_place_detached(&nonce, context, encrypted);
-            sealed.extend_from_slice(&tag.map_err(|_| StoreKeyError::Unsealable)?);
-            Ok(sealed)
+            ciphertext.extend_from_slice(&tag.map_err(|_| StoreKeyError::Encrypt)?);
+            Ok(ciphertext)
         })
     }
 
-    /// Decrypts what [`StoreKeys::seal`] made in the same context.
+    /// Decrypts the output of [`StoreKeys::encrypt`] with the same `context`.
     ///
     /// # Errors
-    /// [`StoreKeyError::Unknown`] and [`StoreKeyError::Damaged`].
-    pub(crate) fn unseal(&self, context: &[u8], sealed: &[u8]) -> Result<Vec<u8>, StoreKeyError> {
-        let (number, rest) = sealed.split_first_chunk().ok_or(StoreKeyError::Damaged)?;
-        let number = u64::from_le_bytes(*number);
+    /// Returns [`StoreKeyError::Unknown`] or [`StoreKeyError::Corrupt`].
+    pub(crate) fn decrypt(
+        &self,
+        context: &[u8],
+        ciphertext: &[u8],
+    ) -> Result<Vec<u8>, StoreKeyError> {
+        let (id, rest) = ciphertext
+            .split_first_chunk()
+            .ok_or(StoreKeyError::Corrupt)?;
+        let id = u64::from_le_bytes(*id);
         let (nonce, encrypted) = rest
-            .split_first_chunk::<NONCE>()
-            .ok_or(StoreKeyError::Damaged)?;
+            .split_first_chunk::<NONCE_BYTES>()
+            .ok_or(StoreKeyError::Corrupt)?;
         let payload = Payload {
             msg: encrypted,
             aad: context,
         };
-        self.with(|keys| {
-            let key = keys.iter().find(|key| key.number == number);
-            let key = key.ok_or(StoreKeyError::Unknown(number))?;
-            let opened = key.cipher.decrypt(&XNonce::from(*nonce), payload);
-            opened.map_err(|_| StoreKeyError::Damaged)
+        self.with_keys(|keys| {
+            let key = keys.iter().find(|key| key.id == id);
+            let key = key.ok_or(StoreKeyError::Unknown(id))?;
+            let plaintext = key.cipher.decrypt(&XNonce::from(*nonce), payload);
+            plaintext.map_err(|_| StoreKeyError::Corrupt)
         })
     }
 
-    fn with<T>(&self, read: impl FnOnce(&[Key]) -> T) -> T {
-        // Only whole keys are put in.
+    fn with_keys<T>(&self, read: impl FnOnce(&[Key]) -> T) -> T {
+        // Ignoring lock poisoning is safe because only complete keys are inserted.
         read(&self.keys.read().unwrap_or_else(PoisonError::into_inner))
     }
 }
@@ -294,89 +308,91 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_sealed_opens_with_its_key_and_context_only() {
+    fn decrypt_requires_same_key_and_context() {
         let keys = StoreKeys::generate();
-        let sealed = keys.seal(b"log", b"a private key").unwrap();
-        assert_eq!(sealed.len(), AROUND + 13);
-        assert!(!sealed.windows(7).any(|part| part == b"private"));
-        assert_eq!(keys.unseal(b"log", &sealed).unwrap(), b"a private key");
-        let other = keys.unseal(b"snapshot", &sealed).unwrap_err();
-        assert!(matches!(other, StoreKeyError::Damaged));
-        let stranger = StoreKeys::generate().unseal(b"log", &sealed).unwrap_err();
-        assert!(matches!(stranger, StoreKeyError::Unknown(number) if number == keys.numbers()[0]));
-        for at in 8..sealed.len() {
-            let mut bad = sealed.clone();
-            bad[at] ^= 1;
-            assert!(keys.unseal(b"log", &bad).is_err(), "byte {at}");
+        let ciphertext = keys.encrypt(b"log", b"a private key").unwrap();
+        assert_eq!(ciphertext.len(), OVERHEAD_BYTES + 13);
+        assert!(!ciphertext.windows(7).any(|part| part == b"private"));
+        assert_eq!(keys.decrypt(b"log", &ciphertext).unwrap(), b"a private key");
+        let other = keys.decrypt(b"snapshot", &ciphertext).unwrap_err();
+        assert!(matches!(other, StoreKeyError::Corrupt));
+        let wrong_key = StoreKeys::generate()
+            .decrypt(b"log", &ciphertext)
+            .unwrap_err();
+        assert!(matches!(wrong_key, StoreKeyError::Unknown(id) if id == keys.ids()[0]));
+        for index in 8..ciphertext.len() {
+            let mut bad = ciphertext.clone();
+            bad[index] ^= 1;
+            assert!(keys.decrypt(b"log", &bad).is_err(), "byte {index}");
         }
-        assert!(keys.unseal(b"log", &sealed[..20]).is_err());
+        assert!(keys.decrypt(b"log", &ciphertext[..20]).is_err());
     }
 
     #[test]
-    fn without_a_key_nothing_is_sealed_and_nothing_empty_comes_out() {
-        let sealed = StoreKeys::new(Vec::new()).seal(b"log", b"1");
-        assert!(matches!(sealed, Err(StoreKeyError::Unsealable)));
+    fn encrypt_fails_without_key() {
+        let ciphertext = StoreKeys::new(Vec::new()).encrypt(b"log", b"1");
+        assert!(matches!(ciphertext, Err(StoreKeyError::Encrypt)));
     }
 
     #[test]
-    fn keys_are_written_into_no_file_that_others_have_made() {
+    fn save_does_not_reuse_preexisting_temp_file() {
         use std::os::unix::fs::PermissionsExt as _;
 
-        let folder = tempfile::tempdir().unwrap();
-        let (path, theirs) = (folder.path().join("a.key"), folder.path().join("a.new"));
-        std::fs::write(&theirs, "").unwrap();
-        std::fs::set_permissions(&theirs, std::fs::Permissions::from_mode(0o666)).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let (path, preexisting) = (dir.path().join("a.key"), dir.path().join("a.new"));
+        std::fs::write(&preexisting, "").unwrap();
+        std::fs::set_permissions(&preexisting, std::fs::Permissions::from_mode(0o666)).unwrap();
         StoreKeys::generate().save(&path).unwrap();
         let mode = path.metadata().unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
     }
 
     #[test]
-    fn a_new_key_seals_and_the_old_one_still_opens() {
+    fn new_key_encrypts_and_old_key_still_decrypts() {
         let keys = StoreKeys::generate();
-        let old = keys.seal(b"", b"1").unwrap();
+        let old = keys.encrypt(b"", b"1").unwrap();
         let next = StoreKeys::generate();
-        let number = next.numbers()[0];
-        assert!(!keys.prefer(number));
-        keys.learn(&next);
-        assert_ne!(keys.numbers()[0], number);
-        assert!(keys.prefer(number));
-        assert_eq!(keys.numbers()[0], number);
-        let new = keys.seal(b"", b"2").unwrap();
-        assert_eq!(next.unseal(b"", &new).unwrap(), b"2");
-        assert!(next.unseal(b"", &old).is_err());
-        assert_eq!(keys.unseal(b"", &old).unwrap(), b"1");
+        let id = next.ids()[0];
+        assert!(!keys.activate(id));
+        keys.merge(&next);
+        assert_ne!(keys.ids()[0], id);
+        assert!(keys.activate(id));
+        assert_eq!(keys.ids()[0], id);
+        let new = keys.encrypt(b"", b"2").unwrap();
+        assert_eq!(next.decrypt(b"", &new).unwrap(), b"2");
+        assert!(next.decrypt(b"", &old).is_err());
+        assert_eq!(keys.decrypt(b"", &old).unwrap(), b"1");
     }
 
     #[test]
-    fn a_key_file_is_made_once_and_for_its_owner_only() {
+    fn key_file_is_created_once_with_owner_only_mode() {
         use std::os::unix::fs::PermissionsExt as _;
 
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("new/store.keys");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("new/store.keys");
         let keys = StoreKeys::open(&path).unwrap();
-        keys.learn(&StoreKeys::generate());
+        keys.merge(&StoreKeys::generate());
         keys.save(&path).unwrap();
-        assert_eq!(StoreKeys::open(&path).unwrap().numbers(), keys.numbers());
+        assert_eq!(StoreKeys::open(&path).unwrap().ids(), keys.ids());
         let mode = std::fs::metadata(&path).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         assert!(!format!("{keys:?}").contains(keys.to_text().lines().last().unwrap()));
-        let learned = StoreKeys::generate();
+        let imported = StoreKeys::generate();
         let keys = StoreKeys::read(&path).unwrap();
-        keys.take_over(&learned.to_text()).unwrap();
-        keys.use_from_now_on(learned.numbers()[0]).unwrap();
-        assert_eq!(StoreKeys::read(&path).unwrap().numbers(), keys.numbers());
-        assert_eq!(keys.numbers()[0], learned.numbers()[0]);
-        for (text, wrong) in [("# none\n", "no key"), ("\nabc\n", "line 2")] {
+        keys.import_and_persist(&imported.to_text()).unwrap();
+        keys.activate_and_persist(imported.ids()[0]).unwrap();
+        assert_eq!(StoreKeys::read(&path).unwrap().ids(), keys.ids());
+        assert_eq!(keys.ids()[0], imported.ids()[0]);
+        for (text, expected) in [("# none\n", "no key"), ("\nabc\n", "line 2")] {
             let error = StoreKeys::parse(text).unwrap_err().to_string();
-            assert!(error.contains(wrong), "{error}");
+            assert!(error.contains(expected), "{error}");
         }
     }
 
     #[test]
-    fn a_key_file_can_be_named_without_its_folder() {
-        let here = tempfile::NamedTempFile::new_in(".").unwrap();
-        let name = Path::new(here.path().file_name().unwrap());
+    fn save_accepts_bare_file_name() {
+        let file = tempfile::NamedTempFile::new_in(".").unwrap();
+        let name = Path::new(file.path().file_name().unwrap());
         StoreKeys::generate().save(name).unwrap();
         assert!(StoreKeys::read(name).is_ok());
     }

@@ -1,18 +1,19 @@
-//! Format of a record on a disk (checksum, length, index, contents), and the scan that verifies the records of a log.
+//! On-disk record format (checksum, length, index, contents), and the scan that verifies a log's
+//! records.
 //!
-//! Pure. A record that is not whole at the very end of the log is a write that a crash interrupted: nobody was told that
-//! it is durable, so it is cut. Anywhere else it is damage.
+//! An incomplete record at the very end of the log is a torn write. It was never acknowledged as
+//! durable, so it is truncated. An incomplete record anywhere else is corruption.
 
 use std::io;
 use std::ops::RangeInclusive;
 
-/// In front of a record: CRC-32 of all that follows, length of the contents, index.
-pub(crate) const HEADER: usize = 4 + 4 + 8;
+/// Size of the record header: CRC-32 of everything that follows, content length, and index.
+pub(crate) const HEADER_BYTES: usize = 4 + 4 + 8;
 
-pub(crate) fn seal_record(index: u64, contents: &[u8]) -> Vec<u8> {
-    let mut record = Vec::with_capacity(HEADER + contents.len());
+pub(crate) fn encode_record(index: u64, contents: &[u8]) -> Vec<u8> {
+    let mut record = Vec::with_capacity(HEADER_BYTES + contents.len());
     record.extend_from_slice(&[0; 4]);
-    // Proposals are bounded to megabytes long before they come here.
+    // Proposals are limited to a few megabytes before they reach this point.
     record.extend_from_slice(
         &u32::try_from(contents.len())
             .unwrap_or(u32::MAX)
@@ -25,21 +26,21 @@ pub(crate) fn seal_record(index: u64, contents: &[u8]) -> Vec<u8> {
     record
 }
 
-pub(crate) fn open_record(index: u64, record: &[u8]) -> io::Result<&[u8]> {
+pub(crate) fn decode_record(index: u64, record: &[u8]) -> io::Result<&[u8]> {
     let parts = record
         .split_first_chunk::<4>()
         .and_then(|(checksum, rest)| {
             let (length, rest) = rest.split_first_chunk::<4>()?;
-            let (number, contents) = rest.split_first_chunk::<8>()?;
+            let (stored_index, contents) = rest.split_first_chunk::<8>()?;
             Some((
                 u32::from_le_bytes(*checksum),
                 u32::from_le_bytes(*length),
-                u64::from_le_bytes(*number),
+                u64::from_le_bytes(*stored_index),
                 contents,
             ))
         });
-    let Some((checksum, length, number, contents)) = parts else {
-        return Err(invalid(format!("record {index} is cut inside its header")));
+    let Some((checksum, length, stored_index, contents)) = parts else {
+        return Err(invalid(format!("record {index} has a truncated header")));
     };
     if length as usize != contents.len() {
         return Err(invalid(format!(
@@ -48,62 +49,62 @@ pub(crate) fn open_record(index: u64, record: &[u8]) -> io::Result<&[u8]> {
         )));
     }
     if checksum != crc32fast::hash(&record[4..]) {
-        return Err(invalid(format!("record {index} has a wrong checksum")));
+        return Err(invalid(format!("record {index} has an invalid checksum")));
     }
-    if number != index {
+    if stored_index != index {
         return Err(invalid(format!(
-            "record {index} says that it is record {number}"
+            "record {index} has index {stored_index} in its header"
         )));
     }
     Ok(contents)
 }
 
-/// Compares a record with its checksum, piece by piece. The first piece holds the checksum.
+/// Verifies a record's checksum incrementally. The first chunk must contain the stored checksum.
 #[derive(Debug, Default)]
 pub(crate) struct Checksum {
-    said: Option<[u8; 4]>,
-    found: crc32fast::Hasher,
+    expected: Option<[u8; 4]>,
+    hasher: crc32fast::Hasher,
 }
 
 impl Checksum {
-    pub(crate) fn add(&mut self, piece: &[u8]) {
-        let rest = match (self.said, piece.split_first_chunk::<4>()) {
-            (None, Some((said, rest))) => {
-                self.said = Some(*said);
+    pub(crate) fn update(&mut self, chunk: &[u8]) {
+        let rest = match (self.expected, chunk.split_first_chunk::<4>()) {
+            (None, Some((expected, rest))) => {
+                self.expected = Some(*expected);
                 rest
             }
-            _ => piece,
+            _ => chunk,
         };
-        self.found.update(rest);
+        self.hasher.update(rest);
     }
 
-    pub(crate) fn fits(self) -> bool {
-        self.said == Some(self.found.finalize().to_le_bytes())
+    pub(crate) fn is_valid(self) -> bool {
+        self.expected == Some(self.hasher.finalize().to_le_bytes())
     }
 }
 
-/// Walks the records of a log in order and says which are good.
+/// Verifies the records of a log in order and tracks the valid range.
 #[derive(Debug, Default)]
 pub(crate) struct Scan {
-    good: Option<RangeInclusive<u64>>,
+    valid: Option<RangeInclusive<u64>>,
     torn: Option<(u64, io::Error)>,
 }
 
 impl Scan {
-    /// The next record, sealed as it is on the disk.
+    /// Verifies the next record, in its on-disk encoding.
     ///
     /// # Errors
-    /// `InvalidData` when it does not continue the good ones before it.
+    /// Returns `InvalidData` if the record does not directly follow the previous valid record.
     pub(crate) fn next(&mut self, index: u64, record: &[u8]) -> io::Result<()> {
         if let Some((_, error)) = self.torn.take() {
-            // What follows it was written later: this is not an interrupted write.
+            // A later record exists, so the bad record is not a torn write.
             return Err(error);
         }
-        if let Err(error) = open_record(index, record) {
+        if let Err(error) = decode_record(index, record) {
             self.torn = Some((index, error));
             return Ok(());
         }
-        self.good = Some(match self.good.take() {
+        self.valid = Some(match self.valid.take() {
             None => index..=index,
             Some(range) if *range.end() + 1 == index => *range.start()..=index,
             Some(range) => {
@@ -116,12 +117,13 @@ impl Scan {
         Ok(())
     }
 
-    /// The good records, and the index of a last one that must be cut.
-    pub(crate) fn end(self) -> (Option<RangeInclusive<u64>>, Option<u64>) {
+    /// Returns the range of valid records, and the index of a torn final record that must be
+    /// truncated.
+    pub(crate) fn finish(self) -> (Option<RangeInclusive<u64>>, Option<u64>) {
         if let Some((index, error)) = &self.torn {
-            tracing::warn!(index, %error, "the last record of the log was interrupted; it is cut");
+            tracing::warn!(index, %error, "truncating torn record at the end of the log");
         }
-        (self.good, self.torn.map(|(index, _)| index))
+        (self.valid, self.torn.map(|(index, _)| index))
     }
 }
 

@@ -1,6 +1,7 @@
-//! Files of the snapshots: a folder behind a small trait, so that a simulated one can stand in for it.
+//! File system abstraction for snapshot files, so that a simulated directory can replace the real
+//! one.
 //!
-//! Knows names and bytes. Never decides when to sync: who writes a snapshot does.
+//! It handles file names and bytes only. The snapshot writer decides when to sync.
 
 #[cfg(feature = "simulation")]
 pub(crate) mod sim;
@@ -14,58 +15,61 @@ use std::task::{Context, Poll};
 use rustix::fs::Advice;
 use tokio::io::{AsyncRead, AsyncSeek, AsyncWrite, ReadBuf};
 
-/// Bytes that the disk of a folder can still take, as far as is known.
-pub(crate) fn free_bytes(folder: &Path) -> Option<u64> {
-    let space = rustix::fs::statvfs(folder).ok()?;
+/// Returns the free space in bytes on the file system of `dir`, if known.
+pub(crate) fn free_bytes(dir: &Path) -> Option<u64> {
+    let space = rustix::fs::statvfs(dir).ok()?;
     Some(space.f_bavail.saturating_mul(space.f_frsize))
 }
 
-/// Makes sure that what is read from a file is what is on the disk. After a sync that failed, the system's memory still has
-/// what the disk has not, and nothing tells a process that starts later.
-pub(crate) fn settle(file: &fs::File) -> io::Result<()> {
-    // Only what is written can be dropped.
+/// Syncs a file and drops it from the page cache, so that later reads reflect the disk. After a
+/// failed sync, the page cache can hold data that never reached the disk, and a process started
+/// later gets no error.
+pub(crate) fn sync_and_drop_cache(file: &fs::File) -> io::Result<()> {
+    // Only clean pages can be dropped.
     file.sync_data()?;
     Ok(rustix::fs::fadvise(file, 0, None, Advice::DontNeed)?)
 }
 
-/// Bytes of the disk that no snapshot takes: what the log's journal believes in when it moves a part into sled, and what two
-/// writers can take before they look again.
-const SPARED: u64 = 64 << 20;
+/// Disk space that snapshots must leave free. Covers a WAL flush to sled, plus what two writers can
+/// use between free space checks.
+const RESERVED_BYTES: u64 = 64 << 20;
 
-/// A folder that belongs to one store.
+/// A directory used exclusively by one store.
 pub(crate) trait StoreDir: std::fmt::Debug + Send + Sync + 'static {
-    /// Makes the folder if there is none.
+    /// Creates the directory if it does not exist.
     ///
     /// # Errors
-    /// As all others here: when the disk refuses.
-    fn prepare(&self) -> io::Result<()>;
+    /// Like all methods of this trait, returns any file system error.
+    fn ensure_exists(&self) -> io::Result<()>;
 
-    /// All names in it.
-    fn names(&self) -> io::Result<Vec<String>>;
+    /// Lists all file names.
+    fn list(&self) -> io::Result<Vec<String>>;
 
-    /// A new, empty file, for writing and reading; replaces one of the same name.
+    /// Creates an empty file for reading and writing, replacing any file with the same name.
     fn create(&self, name: &str) -> io::Result<File>;
 
-    /// An existing file, for reading.
+    /// Opens an existing file for reading.
     fn open(&self, name: &str) -> io::Result<File>;
 
-    /// Gives a file another name, over the one that has it.
+    /// Renames a file, replacing any file named `to`.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
-    /// Gives a file a second name, which nobody may have.
+    /// Creates a hard link. `to` must not exist.
     fn link(&self, from: &str, to: &str) -> io::Result<()>;
 
-    /// Removes a name.
+    /// Unlinks a file.
     fn remove(&self, name: &str) -> io::Result<()>;
 
-    /// Makes names durable: a new file, a rename or a removal survives a power loss only after this.
+    /// Syncs the directory. Creations, renames and removals survive a power loss only after this
+    /// call.
     fn sync(&self) -> io::Result<()>;
 
-    /// Checks that a large file may go on: the log on the same disk needs some room too.
+    /// Checks that a large file may keep growing and still leave space for the log on the same
+    /// disk.
     ///
     /// # Errors
-    /// `StorageFull` when it may not.
-    fn check_room(&self) -> io::Result<()> {
+    /// Returns `StorageFull` otherwise.
+    fn check_free_space(&self) -> io::Result<()> {
         Ok(())
     }
 }
@@ -73,25 +77,25 @@ pub(crate) trait StoreDir: std::fmt::Debug + Send + Sync + 'static {
 /// An open file.
 #[derive(Debug)]
 pub(crate) enum File {
-    System(fs::File),
+    Os(fs::File),
     #[cfg(feature = "simulation")]
     Simulated(sim::SimFile),
 }
 
 impl File {
-    /// Makes the contents durable, not the name.
+    /// Makes the file's contents durable, but not its directory entry.
     pub(crate) fn sync(&self) -> io::Result<()> {
         match self {
-            Self::System(file) => file.sync_all(),
+            Self::Os(file) => file.sync_all(),
             #[cfg(feature = "simulation")]
             Self::Simulated(file) => file.sync(),
         }
     }
 
-    /// Bytes in it.
+    /// Returns the file size in bytes.
     pub(crate) fn length(&self) -> io::Result<u64> {
         match self {
-            Self::System(file) => Ok(file.metadata()?.len()),
+            Self::Os(file) => Ok(file.metadata()?.len()),
             #[cfg(feature = "simulation")]
             Self::Simulated(file) => file.length(),
         }
@@ -101,7 +105,7 @@ impl File {
 impl Read for File {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match self {
-            Self::System(file) => file.read(buffer),
+            Self::Os(file) => file.read(buffer),
             #[cfg(feature = "simulation")]
             Self::Simulated(file) => file.read(buffer),
         }
@@ -111,7 +115,7 @@ impl Read for File {
 impl Write for File {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self {
-            Self::System(file) => file.write(bytes),
+            Self::Os(file) => file.write(bytes),
             #[cfg(feature = "simulation")]
             Self::Simulated(file) => file.write(bytes),
         }
@@ -119,7 +123,7 @@ impl Write for File {
 
     fn flush(&mut self) -> io::Result<()> {
         match self {
-            Self::System(file) => file.flush(),
+            Self::Os(file) => file.flush(),
             #[cfg(feature = "simulation")]
             Self::Simulated(_) => Ok(()),
         }
@@ -129,17 +133,18 @@ impl Write for File {
 impl Seek for File {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
         match self {
-            Self::System(file) => file.seek(to),
+            Self::Os(file) => file.seek(to),
             #[cfg(feature = "simulation")]
             Self::Simulated(file) => file.seek(to),
         }
     }
 }
 
-/// An open file for async code: the system's goes to threads that may block, a simulated one answers at once.
+/// An open file for async code. Real files use the blocking pool, and simulated files complete
+/// immediately.
 #[derive(Debug)]
 pub(crate) enum AsyncFile {
-    System(tokio::fs::File),
+    Os(tokio::fs::File),
     #[cfg(feature = "simulation")]
     Simulated(sim::SimFile),
 }
@@ -147,7 +152,7 @@ pub(crate) enum AsyncFile {
 impl From<File> for AsyncFile {
     fn from(file: File) -> Self {
         match file {
-            File::System(file) => Self::System(file.into()),
+            File::Os(file) => Self::Os(file.into()),
             #[cfg(feature = "simulation")]
             File::Simulated(file) => Self::Simulated(file),
         }
@@ -161,7 +166,7 @@ impl AsyncRead for AsyncFile {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Self::System(file) => Pin::new(file).poll_read(cx, buffer),
+            Self::Os(file) => Pin::new(file).poll_read(cx, buffer),
             #[cfg(feature = "simulation")]
             Self::Simulated(file) => {
                 let read = file.read(buffer.initialize_unfilled());
@@ -178,7 +183,7 @@ impl AsyncWrite for AsyncFile {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            Self::System(file) => Pin::new(file).poll_write(cx, bytes),
+            Self::Os(file) => Pin::new(file).poll_write(cx, bytes),
             #[cfg(feature = "simulation")]
             Self::Simulated(file) => Poll::Ready(file.write(bytes)),
         }
@@ -186,7 +191,7 @@ impl AsyncWrite for AsyncFile {
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Self::System(file) => Pin::new(file).poll_flush(cx),
+            Self::Os(file) => Pin::new(file).poll_flush(cx),
             #[cfg(feature = "simulation")]
             Self::Simulated(_) => Poll::Ready(Ok(())),
         }
@@ -194,7 +199,7 @@ impl AsyncWrite for AsyncFile {
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Self::System(file) => Pin::new(file).poll_shutdown(cx),
+            Self::Os(file) => Pin::new(file).poll_shutdown(cx),
             #[cfg(feature = "simulation")]
             Self::Simulated(_) => Poll::Ready(Ok(())),
         }
@@ -204,7 +209,7 @@ impl AsyncWrite for AsyncFile {
 impl AsyncSeek for AsyncFile {
     fn start_seek(self: Pin<&mut Self>, to: SeekFrom) -> io::Result<()> {
         match self.get_mut() {
-            Self::System(file) => Pin::new(file).start_seek(to),
+            Self::Os(file) => Pin::new(file).start_seek(to),
             #[cfg(feature = "simulation")]
             Self::Simulated(file) => file.seek(to).map(|_| ()),
         }
@@ -212,53 +217,56 @@ impl AsyncSeek for AsyncFile {
 
     fn poll_complete(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<u64>> {
         match self.get_mut() {
-            Self::System(file) => Pin::new(file).poll_complete(cx),
+            Self::Os(file) => Pin::new(file).poll_complete(cx),
             #[cfg(feature = "simulation")]
             Self::Simulated(file) => Poll::Ready(file.stream_position()),
         }
     }
 }
 
-/// A folder of the system.
+/// A directory on the real file system.
 #[derive(Debug)]
 pub(crate) struct OsDir {
     path: PathBuf,
-    /// Bytes of the disk that large files leave.
-    spared: u64,
+    /// Free space in bytes that large files must leave.
+    reserved_bytes: u64,
 }
 
 impl OsDir {
-    /// The folder with this path; it need not exist yet.
+    /// Creates a handle for `path`, which does not have to exist yet.
     pub(crate) fn new(path: impl Into<PathBuf>) -> Self {
         Self {
             path: path.into(),
-            spared: SPARED,
+            reserved_bytes: RESERVED_BYTES,
         }
     }
 
-    /// The same folder on a disk of which this much is for others.
+    /// Overrides the amount of space to leave free.
     #[cfg(test)]
-    pub(crate) fn sparing(self, spared: u64) -> Self {
-        Self { spared, ..self }
+    pub(crate) fn with_reserved_bytes(self, reserved_bytes: u64) -> Self {
+        Self {
+            reserved_bytes,
+            ..self
+        }
     }
 }
 
 impl StoreDir for OsDir {
-    fn check_room(&self) -> io::Result<()> {
+    fn check_free_space(&self) -> io::Result<()> {
         match free_bytes(&self.path) {
-            Some(free) if free < self.spared => Err(io::ErrorKind::StorageFull.into()),
+            Some(free) if free < self.reserved_bytes => Err(io::ErrorKind::StorageFull.into()),
             _ => Ok(()),
         }
     }
 
-    fn prepare(&self) -> io::Result<()> {
+    fn ensure_exists(&self) -> io::Result<()> {
         fs::create_dir_all(&self.path)
     }
 
-    fn names(&self) -> io::Result<Vec<String>> {
+    fn list(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for entry in fs::read_dir(&self.path)? {
-            // What is not text is not ours.
+            // The store never creates non-UTF-8 names.
             names.extend(entry?.file_name().into_string());
         }
         names.sort_unstable();
@@ -272,11 +280,11 @@ impl StoreDir for OsDir {
             .create(true)
             .truncate(true)
             .open(self.path.join(name))?;
-        Ok(File::System(file))
+        Ok(File::Os(file))
     }
 
     fn open(&self, name: &str) -> io::Result<File> {
-        fs::File::open(self.path.join(name)).map(File::System)
+        fs::File::open(self.path.join(name)).map(File::Os)
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -296,14 +304,14 @@ impl StoreDir for OsDir {
     }
 }
 
-/// The folder that a path is in; a bare name is in the one we are in.
-pub(crate) fn folder_of(path: &Path) -> &Path {
+/// Returns the parent directory of `path`, or the current directory for a bare file name.
+pub(crate) fn parent_dir(path: &Path) -> &Path {
     path.parent()
-        .filter(|folder| !folder.as_os_str().is_empty())
+        .filter(|dir| !dir.as_os_str().is_empty())
         .unwrap_or_else(|| Path::new("."))
 }
 
-/// Makes names in a directory durable.
+/// Makes a directory's entries durable.
 pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
     fs::File::open(path)?.sync_all()
 }

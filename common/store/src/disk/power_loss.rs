@@ -1,6 +1,6 @@
-//! Power loss for tests: mixes a file from what was on the disk before and after a write.
+//! Simulates torn writes in tests by mixing a file's contents from before and after a write.
 
-/// A small generator, so that a failure can be repeated.
+/// Small seeded generator, so that failures are reproducible.
 pub(super) struct Random(pub(super) u64);
 
 impl Random {
@@ -13,22 +13,22 @@ impl Random {
     }
 }
 
-/// Pieces of `old` or `new`, since a disk writes them in any order; what only `new` has may also be zero. `share` is that of
-/// old ones, in percent.
+/// Takes each block from `old` or `new` at random, since a disk writes blocks in any order. Blocks
+/// beyond the end of `old` may be zero. `old_percent` is the probability of an old block.
 pub(super) fn mix(
     old: &[u8],
     new: &[u8],
-    piece: usize,
+    block_size: usize,
     random: &mut Random,
-    share: u64,
+    old_percent: u64,
 ) -> Vec<u8> {
     let mut mixed = new.to_vec();
-    for (number, part) in mixed.chunks_mut(piece).enumerate() {
-        if random.below(100) < share {
-            let old = old.get(number * piece..).unwrap_or_default();
-            let known = old.len().min(part.len());
-            part[..known].copy_from_slice(&old[..known]);
-            part[known..].fill(0);
+    for (number, block) in mixed.chunks_mut(block_size).enumerate() {
+        if random.below(100) < old_percent {
+            let old = old.get(number * block_size..).unwrap_or_default();
+            let overlap = old.len().min(block.len());
+            block[..overlap].copy_from_slice(&old[..overlap]);
+            block[overlap..].fill(0);
         }
     }
     mixed

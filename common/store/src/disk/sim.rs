@@ -1,7 +1,7 @@
-//! A log's disk in memory that loses what was not synced, and can be slow, full or broken.
+//! In-memory log disk that loses unsynced writes and can be slow, full or failed.
 //!
-//! Written changes are visible at once; a crash keeps a prefix of those that were not synced, and may leave the next
-//! record torn.
+//! Writes are visible immediately. A crash keeps a prefix of the unsynced writes and may leave the
+//! next record torn.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,10 +12,10 @@ use bytes::Bytes;
 use rand08::Rng;
 use rand08::rngs::SmallRng;
 
-use crate::disk::frame::{Scan, invalid, open_record, seal_record};
+use crate::disk::frame::{Scan, decode_record, encode_record, invalid};
 use crate::disk::{Disk, DiskWrite, LogScan, Slot};
 
-/// Contents of the disk: records and small values.
+/// Disk contents: records and slots.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LogImage {
     records: BTreeMap<u64, Vec<u8>>,
@@ -26,13 +26,13 @@ impl LogImage {
     fn apply(&mut self, change: &DiskWrite) {
         match change {
             DiskWrite::Append { index, record } => {
-                self.records.insert(*index, seal_record(*index, record));
+                self.records.insert(*index, encode_record(*index, record));
             }
             DiskWrite::Truncate { from } => drop(self.records.split_off(from)),
             DiskWrite::Purge { to } => self.records = self.records.split_off(&(to + 1)),
             DiskWrite::Set { slot, value } => {
                 let number = *slot as u64;
-                self.slots.insert(number, seal_record(number, value));
+                self.slots.insert(number, encode_record(number, value));
             }
         }
     }
@@ -42,29 +42,29 @@ impl LogImage {
 struct State {
     visible: LogImage,
     durable: LogImage,
-    /// Written, not synced, in order.
+    /// Unsynced writes, in order.
     pending: Vec<DiskWrite>,
-    slowness: Duration,
+    max_latency: Duration,
     full: bool,
     fail_next_sync: bool,
-    broken: bool,
-    /// Grows with every crash: handles of a process that is gone do nothing.
-    life: u64,
+    failed: bool,
+    /// Incremented on every crash, to invalidate the handles of the crashed process.
+    incarnation: u64,
     syncs: u64,
 }
 
-/// The disk itself; it outlives the processes that open it.
+/// The simulated disk. Outlives the processes that open it.
 #[derive(Debug)]
 pub(crate) struct SimLog {
     state: Mutex<State>,
     random: Arc<Mutex<SmallRng>>,
 }
 
-/// Handle of one process on the disk.
+/// One process's handle on the disk.
 #[derive(Debug)]
 struct Handle {
     disk: Arc<SimLog>,
-    life: u64,
+    incarnation: u64,
 }
 
 impl SimLog {
@@ -75,17 +75,17 @@ impl SimLog {
         }
     }
 
-    /// Reads everything, cuts a torn end.
+    /// Verifies all records and truncates a torn tail.
     ///
     /// # Errors
-    /// `InvalidData` when it is damaged elsewhere.
+    /// Returns `InvalidData` if any other data is corrupt.
     pub(crate) fn open(self: &Arc<Self>) -> io::Result<(Arc<dyn Disk>, LogScan)> {
         let mut state = lock(&self.state);
         let slot = |slot: Slot| {
             let number = slot as u64;
-            let sealed = state.visible.slots.get(&number);
-            let opened = sealed.map(|sealed| open_record(number, sealed).map(<[u8]>::to_vec));
-            opened.transpose()
+            let encoded = state.visible.slots.get(&number);
+            let decoded = encoded.map(|encoded| decode_record(number, encoded).map(<[u8]>::to_vec));
+            decoded.transpose()
         };
         let mut found = LogScan {
             vote: slot(Slot::Vote)?,
@@ -96,49 +96,50 @@ impl SimLog {
             indexes: None,
         };
         let mut scan = Scan::default();
-        for (index, sealed) in &state.visible.records {
-            scan.next(*index, sealed)?;
+        for (index, encoded) in &state.visible.records {
+            scan.next(*index, encoded)?;
         }
-        let (indexes, torn) = scan.end();
+        let (indexes, torn) = scan.finish();
         found.indexes = indexes;
         if let Some(from) = torn {
             let change = DiskWrite::Truncate { from };
             state.visible.apply(&change);
             state.durable.apply(&change);
         }
-        let life = state.life;
+        let incarnation = state.incarnation;
         drop(state);
         let disk = Arc::clone(self);
-        Ok((Arc::new(Handle { disk, life }), found))
+        Ok((Arc::new(Handle { disk, incarnation }), found))
     }
 
-    /// Power loss. Returns how many changes were lost.
+    /// Simulates a power loss. Returns the number of lost writes.
     pub(crate) fn crash(&self) -> usize {
         let mut guard = lock(&self.state);
         let state = &mut *guard;
         let mut random = lock(&self.random);
         let pending = std::mem::take(&mut state.pending);
-        let kept = random.gen_range(0..=pending.len());
-        for change in pending.iter().take(kept) {
+        let survived = random.gen_range(0..=pending.len());
+        for change in pending.iter().take(survived) {
             state.durable.apply(change);
         }
-        if let Some(DiskWrite::Append { index, record }) = pending.get(kept)
+        if let Some(DiskWrite::Append { index, record }) = pending.get(survived)
             && random.gen_bool(0.5)
         {
-            let mut torn = seal_record(*index, record);
+            let mut torn = encode_record(*index, record);
             let length = random.gen_range(0..torn.len());
             torn.truncate(length);
             state.durable.records.insert(*index, torn);
         }
         state.visible = state.durable.clone();
-        state.life += 1;
-        state.broken = false;
+        state.incarnation += 1;
+        state.failed = false;
         state.fail_next_sync = false;
-        pending.len() - kept
+        pending.len() - survived
     }
 
-    /// Flips a bit in a record below an index, if there is one. Whether there was.
-    pub(crate) fn rot(&self, below: u64) -> bool {
+    /// Flips a bit in a random record before index `below`. Returns `false` if there is no such
+    /// record.
+    pub(crate) fn flip_bit(&self, below: u64) -> bool {
         let mut state = lock(&self.state);
         let mut random = lock(&self.random);
         let count = state.durable.records.range(..below).count();
@@ -147,8 +148,8 @@ impl SimLog {
         }
         let chosen = random.gen_range(0..count);
         if let Some(record) = state.durable.records.values_mut().nth(chosen) {
-            let at = random.gen_range(0..record.len());
-            if let Some(byte) = record.get_mut(at) {
+            let offset = random.gen_range(0..record.len());
+            if let Some(byte) = record.get_mut(offset) {
                 *byte ^= 1 << random.gen_range(0..8);
             }
         }
@@ -156,31 +157,31 @@ impl SimLog {
         true
     }
 
-    /// Forgets everything: the folder was moved away.
+    /// Erases everything, as if the directory had been moved away.
     pub(crate) fn wipe(&self) {
         let mut state = lock(&self.state);
         state.visible = LogImage::default();
         state.durable = LogImage::default();
         state.pending.clear();
-        state.life += 1;
+        state.incarnation += 1;
     }
 
-    /// A copy of what would survive a power loss now.
+    /// Returns a copy of what would survive a power loss now.
     pub(crate) fn image(&self) -> LogImage {
         lock(&self.state).durable.clone()
     }
 
-    /// Puts a copy back, in the place of everything.
-    pub(crate) fn put_back(&self, image: &LogImage) {
+    /// Replaces the disk contents with `image`.
+    pub(crate) fn restore(&self, image: &LogImage) {
         let mut state = lock(&self.state);
         state.visible = image.clone();
         state.durable = image.clone();
         state.pending.clear();
-        state.life += 1;
+        state.incarnation += 1;
     }
 
-    pub(crate) fn set_slowness(&self, slowness: Duration) {
-        lock(&self.state).slowness = slowness;
+    pub(crate) fn set_max_latency(&self, max_latency: Duration) {
+        lock(&self.state).max_latency = max_latency;
     }
 
     pub(crate) fn set_full(&self, full: bool) {
@@ -199,36 +200,36 @@ impl SimLog {
         lock(&self.state).syncs
     }
 
-    /// The contents of the records that would survive a power loss now, from an index on.
+    /// Returns the contents of the durable records from index `from` on.
     pub(crate) fn durable_records(&self, from: u64) -> Vec<(u64, Vec<u8>)> {
         let state = lock(&self.state);
         let records = state.durable.records.range(from..);
         records
-            .filter_map(|(index, sealed)| {
-                let contents = open_record(*index, sealed).ok()?;
+            .filter_map(|(index, encoded)| {
+                let contents = decode_record(*index, encoded).ok()?;
                 Some((*index, contents.to_vec()))
             })
             .collect()
     }
 
-    /// A small value that would survive a power loss now.
+    /// Returns the durable value of a slot.
     pub(crate) fn durable_slot(&self, slot: Slot) -> Option<Vec<u8>> {
         let state = lock(&self.state);
         let number = slot as u64;
-        let sealed = state.durable.slots.get(&number)?;
-        open_record(number, sealed).ok().map(<[u8]>::to_vec)
+        let encoded = state.durable.slots.get(&number)?;
+        decode_record(number, encoded).ok().map(<[u8]>::to_vec)
     }
 }
 
 impl Handle {
-    /// The disk, for a process that still runs.
+    /// Locks the disk state. Fails if this process has crashed or the disk has failed.
     fn state(&self) -> io::Result<MutexGuard<'_, State>> {
         let state = lock(&self.disk.state);
-        if state.life != self.life {
-            return Err(io::Error::other("the machine has crashed"));
+        if state.incarnation != self.incarnation {
+            return Err(io::Error::other("the host has crashed"));
         }
-        if state.broken {
-            return Err(io::Error::other("the disk is broken"));
+        if state.failed {
+            return Err(io::Error::other("the disk has failed"));
         }
         Ok(state)
     }
@@ -244,7 +245,7 @@ impl Disk for Handle {
             if let DiskWrite::Append { index, .. } = change
                 && state.visible.records.contains_key(index)
             {
-                return Err(invalid(format!("record {index} is there already")));
+                return Err(invalid(format!("record {index} already exists")));
             }
             state.visible.apply(change);
             state.pending.push(change.clone());
@@ -256,13 +257,14 @@ impl Disk for Handle {
         let mut guard = self.state()?;
         let state = &mut *guard;
         if std::mem::take(&mut state.fail_next_sync) {
-            // As Linux does it: some of it is on the disk, the rest is gone, and a second sync would not tell.
+            // As on Linux, some writes are durable, the rest are lost, and a second sync would not
+            // report the loss.
             let pending = std::mem::take(&mut state.pending);
-            let kept = lock(&self.disk.random).gen_range(0..=pending.len());
-            for change in pending.iter().take(kept) {
+            let survived = lock(&self.disk.random).gen_range(0..=pending.len());
+            for change in pending.iter().take(survived) {
                 state.durable.apply(change);
             }
-            state.broken = true;
+            state.failed = true;
             return Err(io::Error::other("input/output error"));
         }
         for change in std::mem::take(&mut state.pending) {
@@ -274,19 +276,19 @@ impl Disk for Handle {
 
     fn read(&self, index: u64) -> io::Result<Option<Bytes>> {
         let state = self.state()?;
-        let Some(sealed) = state.visible.records.get(&index) else {
+        let Some(encoded) = state.visible.records.get(&index) else {
             return Ok(None);
         };
-        Ok(Some(Bytes::copy_from_slice(open_record(index, sealed)?)))
+        Ok(Some(Bytes::copy_from_slice(decode_record(index, encoded)?)))
     }
 
-    fn delay(&self) -> Duration {
-        let slowness = lock(&self.disk.state).slowness;
-        if slowness.is_zero() {
-            return slowness;
+    fn sync_delay(&self) -> Duration {
+        let max_latency = lock(&self.disk.state).max_latency;
+        if max_latency.is_zero() {
+            return max_latency;
         }
-        let longest = u64::try_from(slowness.as_micros()).unwrap_or(u64::MAX);
-        Duration::from_micros(lock(&self.disk.random).gen_range(0..=longest))
+        let max_micros = u64::try_from(max_latency.as_micros()).unwrap_or(u64::MAX);
+        Duration::from_micros(lock(&self.disk.random).gen_range(0..=max_micros))
     }
 }
 

@@ -1,12 +1,14 @@
-//! Log in sled 0.34.7, with what sled leaves open closed: real `fdatasync`, no blob files, checksums, one owner.
+//! Log storage in sled 0.34.7, with the guarantees that sled lacks: a real `fdatasync`, no blob
+//! files, checksums and exclusive access.
 //!
-//! sled's `flush` is `sync_file_range`, which does not reach the disk's cache nor the file's size. So a sync is sled's
-//! flush followed by our own `fdatasync` of its one database file, through a handle of our own (whose error state no
-//! other fsync of the process can consume).
+//! sled's `flush` calls `sync_file_range`, which flushes neither the disk's write cache nor the
+//! file size. A sync is therefore sled's flush followed by `fdatasync` on its database file. The
+//! sync uses a separate handle, so that no other fsync in the process can consume its error state.
 //!
-//! sled writes an item that is larger than a quarter of a segment (128 KiB) to a file of its own under `blobs/`, which
-//! it never syncs. An item is a whole leaf: up to 16 values before it splits, some more while it merges. Therefore
-//! records are cut into chunks of 4 KiB: 20 of them stay far below the bound. A test looks for blob files.
+//! sled writes any item larger than a quarter of a segment (128 KiB) to a separate file under
+//! `blobs/`, which it never syncs. An item is a whole leaf node, which holds up to 16 values before
+//! it splits and a few more during a merge. Records are therefore split into 4 KiB chunks, so that
+//! even 20 of them stay well below the limit. A test checks that no blob files appear.
 
 use std::fs::File;
 use std::io;
@@ -15,28 +17,28 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
-use crate::disk::frame::{HEADER, Scan, invalid, open_record, seal_record};
-use crate::disk::fs::{settle, sync_directory};
+use crate::disk::frame::{HEADER_BYTES, Scan, decode_record, encode_record, invalid};
+use crate::disk::fs::{sync_and_drop_cache, sync_directory};
 use crate::disk::{DiskWrite, LogScan, Slot};
 use crate::error::OpenError;
 
-/// Bytes of a record in one value.
-const CHUNK: usize = 4096;
-/// Bytes that sled may write for one portion, about, of much that it takes: less than a segment of 512 KiB. After a power
-/// loss in the middle of more, sled has come back without what it had synced before.
-const PORTION: usize = 384 << 10;
-/// sled's page cache. The log is read from memory nearly always.
-const CACHE: u64 = 16 << 20;
-/// Milliseconds between sled's garbage collections in its file. It collects only in its periodic flush.
-const COLLECT_MS: u64 = 10_000;
-/// Time for which a folder that somebody holds is asked for again. sled lets go of its lock on a thread of its own, a moment
-/// after the last handle is gone; and so does a process that is just ending.
-const LOCKED: Duration = Duration::from_secs(3);
+/// Maximum number of record bytes in one sled value.
+const CHUNK_BYTES: usize = 4096;
+/// Approximate limit on the bytes that sled writes between two syncs. Must be below sled's 512 KiB
+/// segment size: after a power loss during a larger write, sled has lost previously synced data.
+const MAX_BATCH_BYTES: usize = 384 << 10;
+/// Size of sled's page cache. Almost all log reads are served from memory.
+const CACHE_BYTES: u64 = 16 << 20;
+/// Interval between sled's periodic flushes, which is the only time it garbage-collects its file.
+const GC_INTERVAL_MS: u64 = 10_000;
+/// How long to retry opening a locked directory. sled releases its lock on a background thread
+/// shortly after the last handle is dropped, and an exiting process also holds it briefly.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A folder with one sled database.
+/// A sled database in a directory.
 pub(crate) struct SledDisk {
     tree: sled::Tree,
-    /// The last handle closes the database and lets go of its lock.
+    /// Dropping the last handle closes the database and releases its lock.
     db: sled::Db,
     /// sled's database file, opened a second time for `fdatasync`.
     file: File,
@@ -49,33 +51,34 @@ impl std::fmt::Debug for SledDisk {
 }
 
 impl SledDisk {
-    /// Opens or creates the database in `folder`.
+    /// Opens or creates the database in `dir`.
     ///
     /// # Errors
-    /// When the folder cannot be used, or is held by another process.
+    /// Returns an error if the directory is unusable or is locked by another process.
     ///
     /// # Panics
-    /// sled panics on some damage instead of reporting it; [`SledDisk::scan`] too.
-    pub(super) fn open(folder: &Path) -> Result<Self, OpenError> {
-        std::fs::create_dir_all(folder).map_err(|error| unusable(folder, &error))?;
-        let path = folder.join("db");
-        let db = database(folder, &path)?;
+    /// sled panics on some corruption instead of returning an error, here and in
+    /// [`SledDisk::scan`].
+    pub(super) fn open(dir: &Path) -> Result<Self, OpenError> {
+        std::fs::create_dir_all(dir).map_err(|error| io_open_error(dir, &error))?;
+        let path = dir.join("db");
+        let db = open_database(dir, &path)?;
         let tree = db
             .open_tree("raft")
-            .map_err(|error| opening(folder, &error))?;
-        let file = File::open(&path).map_err(|error| unusable(&path, &error))?;
+            .map_err(|error| sled_open_error(dir, &error))?;
+        let file = File::open(&path).map_err(|error| io_open_error(&path, &error))?;
         let disk = Self { tree, db, file };
-        disk.sync().map_err(|error| unusable(&path, &error))?;
-        for directory in [Some(folder), folder.parent()].into_iter().flatten() {
-            sync_directory(directory).map_err(|error| unusable(directory, &error))?;
+        disk.sync().map_err(|error| io_open_error(&path, &error))?;
+        for directory in [Some(dir), dir.parent()].into_iter().flatten() {
+            sync_directory(directory).map_err(|error| io_open_error(directory, &error))?;
         }
         Ok(disk)
     }
 
-    /// Reads every record once and verifies it. A last one that is not whole is cut.
+    /// Verifies every record and truncates a torn final record.
     ///
     /// # Errors
-    /// `InvalidData` when a record is damaged.
+    /// Returns `InvalidData` if a record is corrupt.
     pub(super) fn scan(&self) -> io::Result<LogScan> {
         let mut found = LogScan {
             vote: self.slot(Slot::Vote)?,
@@ -89,15 +92,15 @@ impl SledDisk {
         let mut record = Vec::new();
         let mut current: Option<u64> = None;
         for item in self.tree.scan_prefix(b"l") {
-            let (key, value) = item.map_err(other)?;
+            let (key, value) = item.map_err(to_io_error)?;
             let (index, chunk) = parse_key(&key)?;
             if current.is_none() && chunk > 0 {
-                // What a purge left that was interrupted.
+                // Leftover chunks from an interrupted purge.
                 continue;
             }
             if current != Some(index) {
-                if let Some(before) = current.replace(index) {
-                    scan.next(before, &record)?;
+                if let Some(previous) = current.replace(index) {
+                    scan.next(previous, &record)?;
                 }
                 record.clear();
             }
@@ -106,115 +109,120 @@ impl SledDisk {
         if let Some(index) = current {
             scan.next(index, &record)?;
         }
-        let (indexes, torn) = scan.end();
+        let (indexes, torn) = scan.finish();
         found.indexes = indexes;
         if let Some(from) = torn {
-            self.take(&[DiskWrite::Truncate { from }])?;
+            self.write_synced(&[DiskWrite::Truncate { from }])?;
         }
         Ok(found)
     }
 
-    /// A small value.
+    /// Reads a slot.
     ///
     /// # Errors
-    /// `InvalidData` when it is damaged.
+    /// Returns `InvalidData` if the value is corrupt.
     pub(super) fn slot(&self, slot: Slot) -> io::Result<Option<Vec<u8>>> {
-        let Some(value) = self.tree.get(slot_key(slot)).map_err(other)? else {
+        let Some(value) = self.tree.get(slot_key(slot)).map_err(to_io_error)? else {
             return Ok(None);
         };
-        let contents = open_record(slot as u64, &value)
+        let contents = decode_record(slot as u64, &value)
             .map_err(|error| invalid(format!("{slot:?}: {error}")))?;
         Ok(Some(contents.to_vec()))
     }
 
-    /// Writes and syncs changes portion by portion: sled writes over what it needs no more, and trusts that what it wrote
-    /// before has arrived. An interruption leaves the first of them, and maybe a record that is not whole at the end, or at
-    /// the start if it was being purged.
+    /// Writes `changes` in small batches and syncs after each, because sled overwrites obsolete
+    /// data on the assumption that its earlier writes are durable.
+    ///
+    /// A crash leaves a prefix of the batches. The last record may then be incomplete, as may the
+    /// first if it was being purged.
     ///
     /// # Errors
-    /// Nothing is known of what was written since the last sync: the database must not be used any more.
-    pub(super) fn take(&self, changes: &[DiskWrite]) -> io::Result<()> {
-        for portion in self.portions(changes)? {
-            self.tree.apply_batch(portion).map_err(other)?;
+    /// After an error, the state of writes since the last sync is unknown and the database must not
+    /// be used again.
+    pub(super) fn write_synced(&self, changes: &[DiskWrite]) -> io::Result<()> {
+        for batch in self.split_batches(changes)? {
+            self.tree.apply_batch(batch).map_err(to_io_error)?;
             self.sync()?;
         }
         Ok(())
     }
 
-    fn portions(&self, changes: &[DiskWrite]) -> io::Result<Vec<sled::Batch>> {
-        let mut portions = Portions::default();
+    fn split_batches(&self, changes: &[DiskWrite]) -> io::Result<Vec<sled::Batch>> {
+        let mut splitter = BatchSplitter::default();
         for change in changes {
             match change {
                 DiskWrite::Append { index, record } => {
-                    for (chunk, part) in (0_u32..).zip(seal_record(*index, record).chunks(CHUNK)) {
-                        let portion = portions.with_room(written(part.len()));
-                        portion.insert(&key(*index, chunk), part);
+                    for (chunk, part) in
+                        (0_u32..).zip(encode_record(*index, record).chunks(CHUNK_BYTES))
+                    {
+                        let batch = splitter.batch_for(write_cost(part.len()));
+                        batch.insert(&key(*index, chunk), part);
                     }
                 }
-                // What is left must have no hole.
+                // Delete from the end, so that a crash leaves no gap.
                 DiskWrite::Truncate { from } => {
                     for item in self
                         .tree
                         .range(key(*from, 0)..=key(u64::MAX, u32::MAX))
                         .rev()
                     {
-                        portions.remove(item)?;
+                        splitter.remove(item)?;
                     }
                 }
                 DiskWrite::Purge { to } => {
                     for item in self.tree.range(key(0, 0)..=key(*to, u32::MAX)) {
-                        portions.remove(item)?;
+                        splitter.remove(item)?;
                     }
                 }
                 DiskWrite::Set { slot, value } => {
-                    let portion = portions.with_room(written(value.len()));
-                    portion.insert(slot_key(*slot), seal_record(*slot as u64, value));
+                    let batch = splitter.batch_for(write_cost(value.len()));
+                    batch.insert(slot_key(*slot), encode_record(*slot as u64, value));
                 }
             }
         }
-        Ok(portions.all())
+        Ok(splitter.finish())
     }
 
-    /// Makes everything written so far survive a power loss.
+    /// Makes all previous writes survive a power loss.
     ///
     /// # Errors
-    /// As [`SledDisk::take`].
+    /// See [`SledDisk::write_synced`].
     pub(super) fn sync(&self) -> io::Result<()> {
-        self.db.flush().map_err(other)?;
+        self.db.flush().map_err(to_io_error)?;
         self.file.sync_data()
     }
 
-    /// Reads a record of the log; `None`: there is none.
+    /// Reads a log record. Returns `None` if it does not exist.
     ///
     /// # Errors
-    /// `InvalidData` when it is damaged.
+    /// Returns `InvalidData` if the record is corrupt.
     pub(super) fn read(&self, index: u64) -> io::Result<Option<Bytes>> {
         let mut record = Vec::new();
         for item in self.tree.scan_prefix(&key(index, 0)[..9]) {
-            let (_, value) = item.map_err(other)?;
+            let (_, value) = item.map_err(to_io_error)?;
             record.extend_from_slice(&value);
         }
         if record.is_empty() {
             return Ok(None);
         }
-        open_record(index, &record)?;
-        Ok(Some(Bytes::from(record).slice(HEADER..)))
+        decode_record(index, &record)?;
+        Ok(Some(Bytes::from(record).slice(HEADER_BYTES..)))
     }
 }
 
-/// Changes, cut into portions.
+/// Splits changes into size-limited sled batches.
 #[derive(Default)]
-struct Portions {
+struct BatchSplitter {
     full: Vec<sled::Batch>,
     last: sled::Batch,
-    /// Bytes that sled will write for the last one, about.
+    /// Estimated bytes that sled will write for the last batch.
     bytes: usize,
 }
 
-impl Portions {
-    /// The portion for a change that makes sled write so many bytes.
-    fn with_room(&mut self, bytes: usize) -> &mut sled::Batch {
-        if self.bytes + bytes > PORTION {
+impl BatchSplitter {
+    /// Returns the batch to use for a change that makes sled write `bytes` bytes.
+    fn batch_for(&mut self, bytes: usize) -> &mut sled::Batch {
+        if self.bytes + bytes > MAX_BATCH_BYTES {
             self.full.push(std::mem::take(&mut self.last));
             self.bytes = 0;
         }
@@ -223,56 +231,57 @@ impl Portions {
     }
 
     fn remove(&mut self, item: sled::Result<(sled::IVec, sled::IVec)>) -> io::Result<()> {
-        let (key, value) = item.map_err(other)?;
-        self.with_room(written(value.len())).remove(key);
+        let (key, value) = item.map_err(to_io_error)?;
+        self.batch_for(write_cost(value.len())).remove(key);
         Ok(())
     }
 
-    fn all(mut self) -> Vec<sled::Batch> {
+    fn finish(mut self) -> Vec<sled::Batch> {
         self.full.push(self.last);
         self.full
     }
 }
 
-/// Bytes that sled writes, about, for a value that comes or goes: it writes a leaf anew again and again meanwhile. Measured.
-fn written(length: usize) -> usize {
+/// Estimates the bytes that sled writes to insert or remove a value, including repeated rewrites of
+/// its leaf. Based on measurements.
+fn write_cost(length: usize) -> usize {
     5 * length + 400
 }
 
-/// The database, whose file has this path; waits a little for whoever still holds it.
-fn database(folder: &Path, file: &Path) -> Result<sled::Db, OpenError> {
+/// Opens the database whose data file is `file`. Retries briefly while it is locked.
+fn open_database(dir: &Path, file: &Path) -> Result<sled::Db, OpenError> {
     let config = sled::Config::new()
-        .path(folder)
-        .cache_capacity(CACHE)
-        .flush_every_ms(Some(COLLECT_MS));
-    let end = Instant::now() + LOCKED;
+        .path(dir)
+        .cache_capacity(CACHE_BYTES)
+        .flush_every_ms(Some(GC_INTERVAL_MS));
+    let deadline = Instant::now() + LOCK_TIMEOUT;
     loop {
         if file.exists() {
-            let settled = File::open(file).and_then(|file| settle(&file));
-            settled.map_err(|error| unusable(file, &error))?;
+            let synced = File::open(file).and_then(|file| sync_and_drop_cache(&file));
+            synced.map_err(|error| io_open_error(file, &error))?;
         }
         match config.open() {
-            Err(error) if locked(&error) && Instant::now() < end => {
+            Err(error) if is_locked(&error) && Instant::now() < deadline => {
                 std::thread::sleep(Duration::from_millis(10));
             }
-            Err(error) if locked(&error) => {
+            Err(error) if is_locked(&error) => {
                 return Err(OpenError::Io {
-                    path: folder.to_owned(),
-                    reason: "another process runs with it: stop that one, or choose another data folder for this one"
+                    path: dir.to_owned(),
+                    reason: "it is locked by another process. Stop that process or use a different data directory"
                         .to_owned(),
                 });
             }
-            opened => return opened.map_err(|error| opening(folder, &error)),
+            opened => return opened.map_err(|error| sled_open_error(dir, &error)),
         }
     }
 }
 
-/// Whether another handle holds the database. sled says so in words only.
-fn locked(error: &sled::Error) -> bool {
+/// Returns whether the database is locked. sled reports this only in the error message.
+fn is_locked(error: &sled::Error) -> bool {
     matches!(error, sled::Error::Io(error) if error.to_string().contains("could not acquire lock"))
 }
 
-/// `l`, index, chunk: in order of the log.
+/// Builds a key that sorts in log order: `l`, index, chunk number.
 fn key(index: u64, chunk: u32) -> [u8; 13] {
     let mut key = [b'l'; 13];
     key[1..9].copy_from_slice(&index.to_be_bytes());
@@ -280,12 +289,13 @@ fn key(index: u64, chunk: u32) -> [u8; 13] {
     key
 }
 
-/// Index and chunk in a key. A missing chunk shows in the length of the record.
+/// Parses the index and chunk number from a key. A missing chunk is detected by the record's
+/// length.
 fn parse_key(key: &[u8]) -> io::Result<(u64, u32)> {
     let parts = key.get(1..).and_then(|key| key.split_first_chunk());
     match parts.map(|(index, chunk)| (index, chunk.try_into())) {
         Some((index, Ok(chunk))) => Ok((u64::from_be_bytes(*index), u32::from_be_bytes(chunk))),
-        _ => Err(invalid(format!("key {key:?} is not of the log"))),
+        _ => Err(invalid(format!("invalid log key {key:?}"))),
     }
 }
 
@@ -300,7 +310,7 @@ fn slot_key(slot: Slot) -> &'static [u8] {
     }
 }
 
-fn other(error: sled::Error) -> io::Error {
+fn to_io_error(error: sled::Error) -> io::Error {
     match error {
         sled::Error::Io(error) => error,
         error @ sled::Error::Corruption { .. } => invalid(error.to_string()),
@@ -308,20 +318,20 @@ fn other(error: sled::Error) -> io::Error {
     }
 }
 
-fn unusable(path: &Path, error: &dyn std::fmt::Display) -> OpenError {
+fn io_open_error(path: &Path, error: &dyn std::fmt::Display) -> OpenError {
     OpenError::Io {
         path: path.to_owned(),
         reason: error.to_string(),
     }
 }
 
-fn opening(path: &Path, error: &sled::Error) -> OpenError {
+fn sled_open_error(path: &Path, error: &sled::Error) -> OpenError {
     match error {
-        sled::Error::Corruption { .. } => OpenError::Damaged {
+        sled::Error::Corruption { .. } => OpenError::Corrupt {
             path: path.to_owned(),
             reason: error.to_string(),
         },
-        _ => unusable(path, error),
+        _ => io_open_error(path, error),
     }
 }
 

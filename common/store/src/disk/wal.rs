@@ -1,10 +1,12 @@
-//! A file that is written over, part by part: what has to reach the disk at once goes there.
+//! Preallocated write-ahead log (WAL) file, divided into reusable segments.
 //!
-//! To write where a file has been written before needs no news of the file system: one `fdatasync` costs half of what it
-//! costs at the end of a growing file. So the file grows by whole parts of zeros, before they are used.
+//! Overwriting existing blocks needs no file system metadata update, so `fdatasync` costs half as
+//! much as when appending. The file therefore grows by whole zero-filled segments before they are
+//! used.
 //!
-//! Knows numbered frames, not what is in them, nor which parts are needed. A frame is a record ([`frame`](super::frame))
-//! that begins at a sector, so that an interrupted write harms no frame before it.
+//! This module handles numbered frames. It does not interpret them or track which segments are
+//! still needed. A frame is a record ([`frame`](super::frame)) aligned to a sector, so a torn write
+//! cannot corrupt earlier frames.
 
 use std::fs::File;
 use std::io;
@@ -12,21 +14,24 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::disk::LARGEST;
-use crate::disk::frame::{Checksum, HEADER, invalid, open_record, seal_record};
-use crate::disk::fs::{settle, sync_directory};
+use crate::disk::MAX_WRITE_BYTES;
+use crate::disk::frame::{Checksum, HEADER_BYTES, decode_record, encode_record, invalid};
+use crate::disk::fs::{sync_and_drop_cache, sync_directory};
 
-/// Bytes that a disk writes whole or not at all.
-const SECTOR: usize = 512;
-/// Bytes of a part: any frame fits an empty one.
-pub(super) const PART: usize = LARGEST;
-/// Parts of a new file: one to write, one to go on with.
-const FIRST: usize = 2;
-/// Bytes that are read or written together where a whole part is: what a process takes once, it keeps for long.
-const WINDOW: usize = 256 << 10;
-const _: () = assert!(PART.is_multiple_of(WINDOW) && WINDOW.is_multiple_of(SECTOR));
+/// Unit that a disk writes atomically.
+const SECTOR_BYTES: usize = 512;
+/// Segment size. Any frame fits in an empty segment.
+pub(super) const SEGMENT_BYTES: usize = MAX_WRITE_BYTES;
+/// Segments in a new file: one active and one spare.
+const INITIAL_SEGMENTS: usize = 2;
+/// Buffer size for reading or writing a whole segment. Kept small because the allocator is slow to
+/// release memory.
+const IO_BUFFER_BYTES: usize = 256 << 10;
+const _: () = assert!(
+    SEGMENT_BYTES.is_multiple_of(IO_BUFFER_BYTES) && IO_BUFFER_BYTES.is_multiple_of(SECTOR_BYTES)
+);
 
-/// A frame, and where it begins in the file.
+/// Number and file offset of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct FrameLocation {
     pub(super) number: u64,
@@ -34,157 +39,169 @@ pub(super) struct FrameLocation {
 }
 
 impl FrameLocation {
-    /// The part that the frame is in.
-    pub(super) fn part(self) -> usize {
-        // A file has few parts.
-        usize::try_from(self.start / PART as u64).unwrap_or(usize::MAX)
+    /// Returns the segment that contains the frame.
+    pub(super) fn segment(self) -> usize {
+        // The segment count is small.
+        usize::try_from(self.start / SEGMENT_BYTES as u64).unwrap_or(usize::MAX)
     }
 }
 
 #[cfg(test)]
 impl FrameLocation {
-    /// For tests that know numbers only.
-    pub(super) fn of(number: u64) -> Self {
+    /// Creates a location without a real offset, for tests.
+    pub(super) fn with_number(number: u64) -> Self {
         Self { number, start: 0 }
     }
 }
 
-/// The file, open for writing.
+/// The WAL file, open for writing.
 #[derive(Debug)]
 pub(super) struct Wal {
     file: Arc<File>,
-    /// The part that is written, if any.
-    part: Option<usize>,
-    /// Offset of the next frame in the part.
-    at: usize,
+    /// Active segment, if any.
+    segment: Option<usize>,
+    /// Offset of the next frame in the active segment.
+    offset: usize,
     /// Number of the next frame.
-    next: u64,
+    next_frame: u64,
 }
 
 impl Wal {
-    /// Opens the file, or makes a new one. `kept` is the number of the last frame whose contents are safe elsewhere; all
-    /// later ones come back, in order. The next frame follows the last of them; if there is none, [`Wal::begin`] has to
-    /// say which part is written next.
+    /// Opens or creates the WAL.
+    ///
+    /// `flushed` is the number of the last frame whose contents are durable elsewhere. All later
+    /// frames are returned in order, and the next write follows the last of them. If there are
+    /// none, call [`Wal::begin_segment`] before writing.
     ///
     /// # Errors
-    /// `InvalidData` when a frame is damaged or missing that is not the last one. A last one that is not whole was
-    /// interrupted: nobody was told that it is durable.
-    pub(super) fn open(path: &Path, kept: Option<u64>) -> io::Result<(Self, Vec<FrameLocation>)> {
+    /// Returns `InvalidData` if any frame but the last is corrupt or missing. An incomplete last
+    /// frame is a torn write that was never acknowledged as durable.
+    pub(super) fn open(
+        path: &Path,
+        flushed: Option<u64>,
+    ) -> io::Result<(Self, Vec<FrameLocation>)> {
         if !path.try_exists()? {
-            if kept.is_some() {
-                return Err(invalid("the journal is missing".to_owned()));
+            if flushed.is_some() {
+                return Err(invalid("the WAL file is missing".to_owned()));
             }
             create(path)?;
         }
         let file = reopen(path)?;
-        settle(&file)?;
-        let kept = kept.unwrap_or(0);
-        let frames = later(&file, kept)?;
-        let mut journal = Self {
+        sync_and_drop_cache(&file)?;
+        let flushed = flushed.unwrap_or(0);
+        let frames = frames_after(&file, flushed)?;
+        let mut wal = Self {
             file: Arc::new(file),
-            part: None,
-            at: 0,
-            next: kept + frames.len() as u64 + 1,
+            segment: None,
+            offset: 0,
+            next_frame: flushed + frames.len() as u64 + 1,
         };
         if let Some(last) = frames.last() {
-            let length = read(&journal.file, *last)?.len();
-            journal.part = Some(last.part());
-            journal.at = after(last.start as usize % PART, length);
+            let length = read(&wal.file, *last)?.len();
+            wal.segment = Some(last.segment());
+            wal.offset = next_offset(last.start as usize % SEGMENT_BYTES, length);
         }
-        Ok((journal, frames))
+        Ok((wal, frames))
     }
 
-    /// The file, for reads that keep nobody from writing, and for the sync that follows a write.
+    /// Returns the file, so that reads and syncs do not block writers.
     pub(super) fn file(&self) -> Arc<File> {
         Arc::clone(&self.file)
     }
 
-    /// Number of the last frame.
-    pub(super) fn last(&self) -> u64 {
-        self.next - 1
+    /// Returns the number of the last frame.
+    pub(super) fn last_frame(&self) -> u64 {
+        self.next_frame - 1
     }
 
-    /// Whether contents of this length have room in this part.
-    pub(super) fn has_room(&self, length: usize) -> bool {
-        self.part.is_some() && self.at + HEADER + length <= PART
+    /// Returns whether `length` bytes of contents fit in the active segment.
+    pub(super) fn fits(&self, length: usize) -> bool {
+        self.segment.is_some() && self.offset + HEADER_BYTES + length <= SEGMENT_BYTES
     }
 
-    /// Ends the part that is written. Which one that was, if it holds anything.
-    pub(super) fn end(&mut self) -> Option<usize> {
-        self.part.take_if(|_| self.at > 0)
+    /// Closes the active segment and returns its index, unless it is empty.
+    pub(super) fn end_segment(&mut self) -> Option<usize> {
+        self.segment.take_if(|_| self.offset > 0)
     }
 
-    /// Goes on at the start of a part. What is there must be safe elsewhere.
-    pub(super) fn begin(&mut self, part: usize) {
-        self.part = Some(part);
-        self.at = 0;
+    /// Starts writing at the beginning of `segment`. Its previous contents must be durable
+    /// elsewhere.
+    pub(super) fn begin_segment(&mut self, segment: usize) {
+        self.segment = Some(segment);
+        self.offset = 0;
     }
 
-    /// Adds a frame, for which there must be room.
+    /// Appends a frame, which must fit in the active segment.
     ///
     /// # Errors
-    /// The file must not be used any more.
+    /// After an error, the file must not be used again.
     pub(super) fn write(&mut self, contents: &[u8]) -> io::Result<FrameLocation> {
-        let part = self.part.filter(|_| self.has_room(contents.len()));
-        let part = part.ok_or_else(|| {
+        let segment = self.segment.filter(|_| self.fits(contents.len()));
+        let segment = segment.ok_or_else(|| {
             let length = contents.len();
-            io::Error::other(format!("{length} bytes have no room in the journal"))
+            io::Error::other(format!(
+                "{length} bytes do not fit in the active WAL segment"
+            ))
         })?;
-        let frame = seal_record(self.next, contents);
-        let place = FrameLocation {
-            number: self.next,
-            start: (part * PART + self.at) as u64,
+        let frame = encode_record(self.next_frame, contents);
+        let location = FrameLocation {
+            number: self.next_frame,
+            start: (segment * SEGMENT_BYTES + self.offset) as u64,
         };
-        self.file.write_all_at(&frame, place.start)?;
-        self.at = after(self.at, contents.len());
-        self.next += 1;
-        Ok(place)
+        self.file.write_all_at(&frame, location.start)?;
+        self.offset = next_offset(self.offset, contents.len());
+        self.next_frame += 1;
+        Ok(location)
     }
 }
 
-/// Returns the offset for the next frame, after one at this offset with contents of this length.
-fn after(at: usize, length: usize) -> usize {
-    (at + HEADER + length).next_multiple_of(SECTOR)
+/// Returns the offset that follows a frame at `offset` with `length` bytes of contents.
+fn next_offset(offset: usize, length: usize) -> usize {
+    (offset + HEADER_BYTES + length).next_multiple_of(SECTOR_BYTES)
 }
 
-/// The file once more, with an error state of its own: a sync that fails tells only one of those who share an open file.
+/// Opens the file again to get a separate error state. A sync error is reported to only one user of
+/// a shared open file.
 pub(super) fn reopen(path: &Path) -> io::Result<File> {
     File::options().read(true).write(true).open(path)
 }
 
-/// Counts the whole parts of the file.
+/// Returns the number of complete segments in the file.
 ///
 /// # Errors
-/// `InvalidData` when there are fewer than a new one has.
-pub(super) fn parts(file: &File) -> io::Result<usize> {
+/// Returns `InvalidData` if there are fewer than in a new file.
+pub(super) fn segment_count(file: &File) -> io::Result<usize> {
     let length = file.metadata()?.len();
-    let parts = usize::try_from(length / PART as u64).map_err(io::Error::other)?;
-    if parts < FIRST {
-        return Err(invalid(format!("the journal has {length} bytes")));
+    let segments = usize::try_from(length / SEGMENT_BYTES as u64).map_err(io::Error::other)?;
+    if segments < INITIAL_SEGMENTS {
+        return Err(invalid(format!(
+            "the WAL file is truncated to {length} bytes"
+        )));
     }
-    Ok(parts)
+    Ok(segments)
 }
 
-/// Adds a part behind so many others. Whether there was room; if not, the file is as good as before.
+/// Appends a segment to a file with `segments` segments. Returns `false` if the disk is full, in
+/// which case the file remains usable.
 ///
 /// # Errors
-/// The file must not be used any more.
-pub(super) fn grow(file: &File, parts: usize) -> io::Result<bool> {
-    match zeros(file, parts) {
+/// After an error, the file must not be used again.
+pub(super) fn grow(file: &File, segments: usize) -> io::Result<bool> {
+    match zero_segment(file, segments) {
         Ok(()) => file.sync_all().map(|()| true),
         Err(error) if is_full(&error) => Ok(false),
         Err(error) => Err(error),
     }
 }
 
-/// Writes a part that nothing is in.
-fn zeros(file: &File, part: usize) -> io::Result<()> {
-    let window = vec![0; WINDOW];
-    let mut places = (part * PART..(part + 1) * PART).step_by(WINDOW);
-    places.try_for_each(|at| file.write_all_at(&window, at as u64))
+fn zero_segment(file: &File, segment: usize) -> io::Result<()> {
+    let buffer = vec![0; IO_BUFFER_BYTES];
+    let mut offsets =
+        (segment * SEGMENT_BYTES..(segment + 1) * SEGMENT_BYTES).step_by(IO_BUFFER_BYTES);
+    offsets.try_for_each(|offset| file.write_all_at(&buffer, offset as u64))
 }
 
-/// Whether a write failed because the disk, or what the process may have of it, is used up.
+/// Returns whether a write failed because the disk is full or the quota is exceeded.
 fn is_full(error: &io::Error) -> bool {
     matches!(
         error.kind(),
@@ -192,88 +209,93 @@ fn is_full(error: &io::Error) -> bool {
     )
 }
 
-/// The contents of a frame.
+/// Reads the contents of a frame.
 ///
 /// # Errors
-/// `InvalidData` when it is damaged, or another one is there.
-pub(super) fn read(file: &File, place: FrameLocation) -> io::Result<Vec<u8>> {
-    let mut header = [0; HEADER];
-    file.read_exact_at(&mut header, place.start)?;
-    let length = peek(&header).map_or(0, |(_, length)| length.min(PART));
-    let mut frame = vec![0; HEADER + length];
-    file.read_exact_at(&mut frame, place.start)?;
-    open_record(place.number, &frame)?;
-    frame.drain(..HEADER);
+/// Returns `InvalidData` if the frame is corrupt or has been overwritten.
+pub(super) fn read(file: &File, location: FrameLocation) -> io::Result<Vec<u8>> {
+    let mut header = [0; HEADER_BYTES];
+    file.read_exact_at(&mut header, location.start)?;
+    let length = peek_header(&header).map_or(0, |(_, length)| length.min(SEGMENT_BYTES));
+    let mut frame = vec![0; HEADER_BYTES + length];
+    file.read_exact_at(&mut frame, location.start)?;
+    decode_record(location.number, &frame)?;
+    frame.drain(..HEADER_BYTES);
     Ok(frame)
 }
 
-/// The frames of a part, from its start to the one with this number.
+/// Lists the frames of a segment, up to and including frame `last`.
 ///
 /// # Errors
-/// `InvalidData` when one of them is not there.
-pub(super) fn frames(file: &File, part: usize, last: u64) -> io::Result<Vec<FrameLocation>> {
-    let (mut at, end) = ((part * PART) as u64, ((part + 1) * PART) as u64);
+/// Returns `InvalidData` if one of them is missing.
+pub(super) fn frames(file: &File, segment: usize, last: u64) -> io::Result<Vec<FrameLocation>> {
+    let (mut offset, end) = (
+        (segment * SEGMENT_BYTES) as u64,
+        ((segment + 1) * SEGMENT_BYTES) as u64,
+    );
     let mut frames: Vec<FrameLocation> = Vec::new();
     while frames.last().is_none_or(|frame| frame.number < last) {
-        let mut header = [0; HEADER];
-        if at < end {
-            file.read_exact_at(&mut header, at)?;
+        let mut header = [0; HEADER_BYTES];
+        if offset < end {
+            file.read_exact_at(&mut header, offset)?;
         }
         let expected = frames.last().map(|frame| frame.number + 1);
-        let (number, length) = peek(&header)
+        let (number, length) = peek_header(&header)
             .filter(|(number, _)| {
                 *number > 0 && expected.is_none_or(|expected| expected == *number)
             })
-            .ok_or_else(|| {
-                invalid(format!(
-                    "frame {last} of the journal is not where it was written"
-                ))
-            })?;
-        frames.push(FrameLocation { number, start: at });
-        at += after(0, length) as u64;
+            .ok_or_else(|| invalid(format!("WAL frame {last} not found in its segment")))?;
+        frames.push(FrameLocation {
+            number,
+            start: offset,
+        });
+        offset += next_offset(0, length) as u64;
     }
     Ok(frames)
 }
 
-/// A file of zeros under its name, or nothing.
+/// Atomically creates a zero-filled WAL file.
 fn create(path: &Path) -> io::Result<()> {
     let new = path.with_extension("new");
     let file = File::create(&new)?;
-    (0..FIRST).try_for_each(|part| zeros(&file, part))?;
+    (0..INITIAL_SEGMENTS).try_for_each(|segment| zero_segment(&file, segment))?;
     file.sync_all()?;
     std::fs::rename(&new, path)?;
     path.parent().map_or(Ok(()), sync_directory)
 }
 
-/// All frames after number `kept`, in order.
-fn later(file: &File, kept: u64) -> io::Result<Vec<FrameLocation>> {
-    // Whatever a part held before it was written over has a smaller number.
+/// Returns all frames after number `flushed`, in order.
+fn frames_after(file: &File, flushed: u64) -> io::Result<Vec<FrameLocation>> {
+    // Stale frames in a reused segment have smaller numbers.
     let mut frames = Vec::new();
-    let mut window = vec![0; WINDOW];
-    for first in (0..parts(file)? * PART).step_by(WINDOW) {
-        file.read_exact_at(&mut window, first as u64)?;
-        for offset in (0..WINDOW).step_by(SECTOR) {
-            let at = &window[offset..];
-            let Some((number, length)) = peek(at).filter(|(number, _)| *number > kept) else {
+    let mut buffer = vec![0; IO_BUFFER_BYTES];
+    for first in (0..segment_count(file)? * SEGMENT_BYTES).step_by(IO_BUFFER_BYTES) {
+        file.read_exact_at(&mut buffer, first as u64)?;
+        for offset in (0..IO_BUFFER_BYTES).step_by(SECTOR_BYTES) {
+            let bytes = &buffer[offset..];
+            let Some((number, length)) = peek_header(bytes).filter(|(number, _)| *number > flushed)
+            else {
                 continue;
             };
             let start = first + offset;
-            let room = PART - start % PART;
-            let whole = match at.get(..HEADER + length) {
-                Some(frame) => open_record(number, frame).is_ok(),
-                None => HEADER + length <= room && is_whole(file, start as u64, length)?,
+            let remaining = SEGMENT_BYTES - start % SEGMENT_BYTES;
+            let intact = match bytes.get(..HEADER_BYTES + length) {
+                Some(frame) => decode_record(number, frame).is_ok(),
+                None => {
+                    HEADER_BYTES + length <= remaining && is_intact(file, start as u64, length)?
+                }
             };
-            if whole {
+            if intact {
                 let start = start as u64;
                 frames.push(FrameLocation { number, start });
             }
         }
     }
     frames.sort_unstable_by_key(|frame| frame.number);
-    for (frame, expected) in frames.iter().zip(kept + 1..) {
+    for (frame, expected) in frames.iter().zip(flushed + 1..) {
         if frame.number != expected {
             return Err(invalid(format!(
-                "frame {expected} of the journal is damaged, and frame {} follows it",
+                "WAL frame {expected} is corrupt but is followed by frame {}",
                 frame.number
             )));
         }
@@ -281,23 +303,23 @@ fn later(file: &File, kept: u64) -> io::Result<Vec<FrameLocation>> {
     Ok(frames)
 }
 
-/// Whether a frame of this length, longer than what is read together, is one.
-fn is_whole(file: &File, start: u64, length: usize) -> io::Result<bool> {
+/// Verifies the checksum of a frame that extends beyond the read buffer.
+fn is_intact(file: &File, start: u64, length: usize) -> io::Result<bool> {
     let mut checksum = Checksum::default();
-    let mut window = vec![0; WINDOW];
-    let mut at = 0;
-    while at < HEADER + length {
-        let next = WINDOW.min(HEADER + length - at);
-        file.read_exact_at(&mut window[..next], start + at as u64)?;
-        checksum.add(&window[..next]);
-        at += next;
+    let mut buffer = vec![0; IO_BUFFER_BYTES];
+    let mut offset = 0;
+    while offset < HEADER_BYTES + length {
+        let chunk_len = IO_BUFFER_BYTES.min(HEADER_BYTES + length - offset);
+        file.read_exact_at(&mut buffer[..chunk_len], start + offset as u64)?;
+        checksum.update(&buffer[..chunk_len]);
+        offset += chunk_len;
     }
-    Ok(checksum.fits())
+    Ok(checksum.is_valid())
 }
 
-/// Number and length that a frame would have that begins here.
-fn peek(at: &[u8]) -> Option<(u64, usize)> {
-    let (length, rest) = at.get(4..)?.split_first_chunk()?;
+/// Parses the frame number and length from a candidate header.
+fn peek_header(bytes: &[u8]) -> Option<(u64, usize)> {
+    let (length, rest) = bytes.get(4..)?.split_first_chunk()?;
     let (number, _) = rest.split_first_chunk()?;
     let length = usize::try_from(u32::from_le_bytes(*length)).ok()?;
     Some((u64::from_le_bytes(*number), length))

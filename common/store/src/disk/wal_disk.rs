@@ -1,9 +1,9 @@
-//! The disk that a store uses: sled behind a journal.
+//! The production [`Disk`]: a write-ahead log (WAL) in front of sled.
 //!
-//! A change goes to the journal, where it is durable after one `fdatasync`, and where most entries of a log end their
-//! life: a snapshot takes their place before the journal is full. sled gets what remains of a part of the journal when
-//! the part is needed again, from a thread of its own. The last batch says which frame it ends with: so a start knows which
-//! frames sled lacks.
+//! Changes go to the WAL and are durable after one `fdatasync`. Most log entries never leave the
+//! WAL, because a snapshot replaces them before it fills up. When a segment is needed for reuse, a
+//! background thread flushes its live contents to sled. The last batch of a flush records the last
+//! frame number, so startup knows which frames sled is missing.
 
 mod coalesce;
 mod index;
@@ -23,121 +23,127 @@ use crate::disk::codec;
 use crate::disk::frame::invalid;
 use crate::disk::fs::free_bytes;
 use crate::disk::sled::SledDisk;
-use crate::disk::wal::{self, FrameLocation, PART, Wal};
-use crate::disk::wal_disk::coalesce::up_to;
+use crate::disk::wal::{self, FrameLocation, SEGMENT_BYTES, Wal};
+use crate::disk::wal_disk::coalesce::flush_batch;
 use crate::disk::wal_disk::index::{RecordLocation, WalIndex};
 use crate::disk::{Disk, DiskWrite, LogScan, Slot};
 use crate::error::OpenError;
 
-/// Name of the journal in sled's folder.
-const JOURNAL: &str = "journal";
-/// Parts that a journal may have: 126 MiB.
-const MOST: usize = 14;
-/// Bytes that sled takes so quickly that it is not worth another part.
-const FEW: usize = 512 << 10;
-/// Free bytes on the disk without which sled gets nothing.
-const ROOM: u64 = 6 * PART as u64;
-/// Free bytes on the disk without which the journal does not grow.
-const PLENTY: u64 = 1 << 30;
-/// Between two looks at a full disk.
-const AGAIN: Duration = Duration::from_secs(1);
+/// File name of the WAL in sled's directory.
+const WAL_FILE: &str = "journal";
+/// Maximum number of WAL segments (126 MiB).
+const MAX_SEGMENTS: usize = 14;
+/// A segment with at most this many live bytes is cheap to flush, so the WAL does not grow to avoid
+/// it.
+const CHEAP_FLUSH_BYTES: usize = 512 << 10;
+/// Free disk space required to flush to sled.
+const MIN_FREE_BYTES_TO_FLUSH: u64 = 6 * SEGMENT_BYTES as u64;
+/// Free disk space required to grow the WAL.
+const MIN_FREE_BYTES_TO_GROW: u64 = 1 << 30;
+/// Interval between free space checks while the disk is full.
+const DISK_FULL_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A folder with a log.
+/// A log stored in a directory.
 #[derive(Debug)]
 pub(crate) struct WalDisk {
     sled: Arc<SledDisk>,
     file: Arc<File>,
     shared: Arc<Shared>,
-    /// `None` only while this is dropped.
-    mover: Option<JoinHandle<()>>,
+    /// `None` only during drop.
+    flusher: Option<JoinHandle<()>>,
 }
 
 #[derive(Debug)]
 struct Shared {
-    folder: PathBuf,
-    /// The journal, for the thread that moves parts. It must not learn first of an error that whoever writes has to see.
+    dir: PathBuf,
+    /// The flusher's own handle on the WAL, so that it cannot consume a sync error that the writer
+    /// must see.
     file: File,
     state: Mutex<State>,
-    /// Told of whatever the thread that moves parts, or somebody who waits for it, may want to know.
+    /// Notified on any change that the flusher, or a thread waiting for it, may be waiting for.
     changed: Condvar,
 }
 
 #[derive(Debug)]
 struct State {
-    journal: Wal,
-    contents: WalIndex,
-    /// Parts that hold something that sled lacks, oldest first, and the number of the last frame in each.
+    wal: Wal,
+    index: WalIndex,
+    /// Segments not yet flushed to sled, oldest first, each with the number of its last frame.
     full: VecDeque<(usize, u64)>,
-    /// Parts to go on with.
+    /// Segments available for reuse.
     free: Vec<usize>,
-    /// Number of parts that the journal has.
-    parts: usize,
-    /// Number of parts that the journal may have.
-    most: usize,
-    /// Free bytes on the disk without which sled gets nothing.
-    room: u64,
-    /// Parts are not moved: the disk has no room for what sled makes of one.
-    scarce: bool,
-    /// Nobody shall wait for that room.
-    hurried: bool,
-    /// The frame that was read last, and what it has behind that: entries are read one after another.
-    recent: Option<(FrameLocation, Vec<DiskWrite>)>,
-    ended: bool,
+    /// Current number of WAL segments.
+    segments: usize,
+    /// Maximum number of WAL segments.
+    max_segments: usize,
+    /// Free disk space in bytes required to flush to sled.
+    min_free_bytes: u64,
+    /// Flushing is paused because the disk has too little free space.
+    low_space: bool,
+    /// Writers must not wait for free space.
+    shutting_down: bool,
+    /// The most recently read frame and its remaining appends, cached because entries are read
+    /// sequentially.
+    cached: Option<(FrameLocation, Vec<DiskWrite>)>,
+    stopped: bool,
     failed: Option<String>,
 }
 
-/// Task for the thread that moves parts, behind the back of whoever writes.
+/// Background work for the flusher thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Chore {
-    /// Give the oldest part to sled.
-    Move,
-    /// Add a part to the journal.
+enum FlusherJob {
+    /// Flush the oldest segment to sled.
+    Flush,
+    /// Add a segment to the WAL.
     Grow,
 }
 
 impl WalDisk {
-    /// Opens or creates a log, reads every record once and verifies it.
+    /// Opens or creates a log and verifies every record.
     ///
     /// # Errors
-    /// When the folder cannot be used, is held by another process, or holds damaged data.
-    pub(crate) fn open(folder: &Path) -> Result<(Self, LogScan), OpenError> {
-        // sled panics on some damage instead of reporting it.
-        catch_unwind(AssertUnwindSafe(|| Self::open_whole(folder))).unwrap_or_else(|_| {
-            Err(OpenError::Damaged {
-                path: folder.to_owned(),
-                reason: "the database cannot be read (the log says more)".into(),
+    /// Returns an error if the directory is unusable, is locked by another process, or contains
+    /// corrupt data.
+    pub(crate) fn open(dir: &Path) -> Result<(Self, LogScan), OpenError> {
+        // sled panics on some corruption instead of returning an error.
+        catch_unwind(AssertUnwindSafe(|| Self::open_and_verify(dir))).unwrap_or_else(|_| {
+            Err(OpenError::Corrupt {
+                path: dir.to_owned(),
+                reason: "failed to read the database (see the log for details)".into(),
             })
         })
     }
 
-    fn open_whole(folder: &Path) -> Result<(Self, LogScan), OpenError> {
-        let sled = SledDisk::open(folder)?;
-        let mut found = sled.scan().map_err(|error| OpenError::of(folder, &error))?;
-        let path = folder.join(JOURNAL);
-        let state = State::open(&sled, &path, &mut found);
-        let state = state.map_err(|error| OpenError::of(&path, &error))?;
+    fn open_and_verify(dir: &Path) -> Result<(Self, LogScan), OpenError> {
+        let sled = SledDisk::open(dir)?;
+        let mut scan = sled
+            .scan()
+            .map_err(|error| OpenError::from_io(dir, &error))?;
+        let path = dir.join(WAL_FILE);
+        let state = State::open(&sled, &path, &mut scan);
+        let state = state.map_err(|error| OpenError::from_io(&path, &error))?;
         let sled = Arc::new(sled);
-        let file = state.journal.file();
-        let again = wal::reopen(&path).map_err(|error| OpenError::of(&path, &error))?;
+        let file = state.wal.file();
+        let flusher_file = wal::reopen(&path).map_err(|error| OpenError::from_io(&path, &error))?;
         let shared = Arc::new(Shared {
-            folder: folder.to_owned(),
-            file: again,
+            dir: dir.to_owned(),
+            file: flusher_file,
             state: Mutex::new(state),
             changed: Condvar::new(),
         });
-        let mover = {
+        let flusher = {
             let (sled, shared) = (Arc::clone(&sled), Arc::clone(&shared));
             std::thread::Builder::new()
-                .name("store-mover".into())
-                .spawn(move || shared.work(&sled))
+                .name("store-flusher".into())
+                .spawn(move || shared.run_flusher(&sled))
         };
         let disk = Self {
             sled,
             file,
             shared,
-            mover: Some(mover.map_err(|error| OpenError::of(folder, &error))?),
+            flusher: Some(flusher.map_err(|error| OpenError::from_io(dir, &error))?),
         };
-        Ok((disk, found))
+        Ok((disk, scan))
     }
 }
 
@@ -148,11 +154,11 @@ impl Disk for WalDisk {
         if let Some(reason) = &state.failed {
             return Err(io::Error::other(reason.clone()));
         }
-        if !state.journal.has_room(frame.len()) {
-            state = self.shared.turn(state)?;
+        if !state.wal.fits(frame.len()) {
+            state = self.shared.rotate_segment(state)?;
         }
-        let place = state.journal.write(&frame)?;
-        state.contents.note(place, changes);
+        let location = state.wal.write(&frame)?;
+        state.index.add_frame(location, changes);
         Ok(())
     }
 
@@ -162,10 +168,10 @@ impl Disk for WalDisk {
 
     fn read(&self, index: u64) -> io::Result<Option<Bytes>> {
         let mut state = self.shared.lock();
-        match state.contents.find(index) {
-            // Nobody writes over the frame while the lock is held.
-            RecordLocation::Frame(place) => state.read(place, index).map(Some),
-            RecordLocation::Gone => Ok(None),
+        match state.index.find(index) {
+            // The frame cannot be overwritten while the lock is held.
+            RecordLocation::Frame(location) => state.read(location, index).map(Some),
+            RecordLocation::Deleted => Ok(None),
             RecordLocation::Database => {
                 drop(state);
                 self.sled.read(index)
@@ -173,107 +179,115 @@ impl Disk for WalDisk {
         }
     }
 
-    fn hurry(&self) {
-        self.shared.lock().hurried = true;
+    fn begin_shutdown(&self) {
+        self.shared.lock().shutting_down = true;
         self.shared.changed.notify_all();
     }
 }
 
 impl Drop for WalDisk {
-    /// Waits until nothing is under way: then the folder is free for another handle.
+    /// Waits for the flusher to exit, so that the directory can be opened again.
     fn drop(&mut self) {
-        self.shared.lock().ended = true;
+        self.shared.lock().stopped = true;
         self.shared.changed.notify_all();
-        if let Some(mover) = self.mover.take() {
-            // A thread that panicked has said so.
-            let _ = mover.join();
+        if let Some(flusher) = self.flusher.take() {
+            // The panic hook has already reported any panic.
+            let _ = flusher.join();
         }
     }
 }
 
 impl State {
-    /// Opens the journal, and adds to what sled has what only the journal has.
-    fn open(sled: &SledDisk, path: &Path, found: &mut LogScan) -> io::Result<Self> {
-        let kept = sled.slot(Slot::Frame)?;
-        let kept = kept.map(|kept| codec::decode::<u64>(&kept)).transpose()?;
-        let (journal, frames) = Wal::open(path, kept)?;
-        if kept.is_none() {
-            // From now on a journal that is missing is damage.
-            sled.take(&up_to(&[], journal.last() - frames.len() as u64)?)?;
+    /// Opens the WAL and merges its unflushed changes into `scan`.
+    fn open(sled: &SledDisk, path: &Path, scan: &mut LogScan) -> io::Result<Self> {
+        let flushed = sled.slot(Slot::Frame)?;
+        let flushed = flushed
+            .map(|flushed| codec::decode::<u64>(&flushed))
+            .transpose()?;
+        let (wal, frames) = Wal::open(path, flushed)?;
+        if flushed.is_none() {
+            // From now on, a missing WAL counts as corruption.
+            sled.write_synced(&flush_batch(&[], wal.last_frame() - frames.len() as u64)?)?;
         }
-        let file = journal.file();
-        let mut contents = WalIndex::default();
+        let file = wal.file();
+        let mut index = WalIndex::default();
         let mut full: VecDeque<(usize, u64)> = VecDeque::new();
-        for place in frames {
-            let changes = changes_in(&file, place)?;
-            contents.note(place, &changes);
+        for location in frames {
+            let changes = read_changes(&file, location)?;
+            index.add_frame(location, &changes);
             for change in changes {
                 if let DiskWrite::Set { slot, value } = change {
-                    found.set(slot, value);
+                    scan.set(slot, value);
                 }
             }
             match full.back_mut() {
-                Some((part, last)) if *part == place.part() => *last = place.number,
-                _ => full.push_back((place.part(), place.number)),
+                Some((segment, last)) if *segment == location.segment() => *last = location.number,
+                _ => full.push_back((location.segment(), location.number)),
             }
         }
-        found.indexes = contents.indexes(found.indexes.take())?;
-        let parts = wal::parts(&file)?;
-        let free = (0..parts).rev();
-        let free = free.filter(|part| full.iter().all(|(full, _)| full != part));
+        scan.indexes = index.indexes(scan.indexes.take())?;
+        let segments = wal::segment_count(&file)?;
+        let free = (0..segments).rev();
+        let free = free.filter(|segment| full.iter().all(|(full, _)| full != segment));
         let free = free.collect();
-        // The last one is gone on with: a start needs no room.
+        // Keep writing to the last segment, so that startup needs no free segment.
         full.pop_back();
         Ok(Self {
-            journal,
-            contents,
+            wal,
+            index,
             full,
             free,
-            parts,
-            most: MOST,
-            room: ROOM,
-            scarce: false,
-            hurried: false,
-            recent: None,
-            ended: false,
+            segments,
+            max_segments: MAX_SEGMENTS,
+            min_free_bytes: MIN_FREE_BYTES_TO_FLUSH,
+            low_space: false,
+            shutting_down: false,
+            cached: None,
+            stopped: false,
             failed: None,
         })
     }
 
-    /// Ends the part that is written.
-    fn close(&mut self) {
-        if let Some(part) = self.journal.end() {
-            self.full.push_back((part, self.journal.last()));
+    /// Closes the active segment.
+    fn close_segment(&mut self) {
+        if let Some(segment) = self.wal.end_segment() {
+            self.full.push_back((segment, self.wal.last_frame()));
         }
     }
 
-    /// Returns the next chore; `None` as long as a part is free, or none is full.
-    fn chore(&self) -> Option<Chore> {
+    /// Returns the next job, or `None` while a segment is free or none is full.
+    fn next_job(&self) -> Option<FlusherJob> {
         let (oldest, _) = self.full.front()?;
         if !self.free.is_empty() {
             return None;
         }
-        let worth = self.parts < self.most && self.contents.live(*oldest) > FEW;
-        Some(if worth { Chore::Grow } else { Chore::Move })
+        let should_grow =
+            self.segments < self.max_segments && self.index.live_bytes(*oldest) > CHEAP_FLUSH_BYTES;
+        Some(if should_grow {
+            FlusherJob::Grow
+        } else {
+            FlusherJob::Flush
+        })
     }
 
-    /// A record that is in a frame.
-    fn read(&mut self, place: FrameLocation, index: u64) -> io::Result<Bytes> {
-        let has = |changes: &[DiskWrite]| record_in(changes, index).is_some();
-        let recent = self.recent.take();
-        let recent = recent.filter(|(recent, changes)| *recent == place && has(changes));
-        let mut changes = match recent {
+    /// Reads record `index` from a WAL frame.
+    fn read(&mut self, location: FrameLocation, index: u64) -> io::Result<Bytes> {
+        let has_record = |changes: &[DiskWrite]| find_record(changes, index).is_some();
+        let cached = self.cached.take();
+        let cached = cached.filter(|(cached, changes)| *cached == location && has_record(changes));
+        let mut changes = match cached {
             Some((_, changes)) => changes,
-            None => changes_in(&self.journal.file(), place)?,
+            None => read_changes(&self.wal.file(), location)?,
         };
-        let record = record_in(&changes, index);
-        // What was read may have megabytes, and would stay until something else is read.
+        let record = find_record(&changes, index);
+        // Drop consumed records. They can be megabytes in size and would otherwise stay cached
+        // until the next read.
         changes.retain(|change| match change {
             DiskWrite::Append { index: at, .. } => *at > index,
             _ => false,
         });
-        self.recent = (!changes.is_empty()).then_some((place, changes));
-        record.ok_or_else(|| invalid(format!("record {index} is not where it was written")))
+        self.cached = (!changes.is_empty()).then_some((location, changes));
+        record.ok_or_else(|| invalid(format!("record {index} not found in its WAL frame")))
     }
 }
 
@@ -282,15 +296,15 @@ impl Shared {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits while something is so.
-    fn wait<'a>(
+    /// Blocks while `condition` holds. Returns an error if the flusher has failed.
+    fn wait_while<'a>(
         &self,
         state: MutexGuard<'a, State>,
-        so: impl Fn(&State) -> bool,
+        condition: impl Fn(&State) -> bool,
     ) -> io::Result<MutexGuard<'a, State>> {
         let waited = self
             .changed
-            .wait_while(state, |state| so(state) && state.failed.is_none());
+            .wait_while(state, |state| condition(state) && state.failed.is_none());
         let state = waited.unwrap_or_else(PoisonError::into_inner);
         match &state.failed {
             Some(reason) => Err(io::Error::other(reason.clone())),
@@ -298,119 +312,125 @@ impl Shared {
         }
     }
 
-    /// Goes on in another part of the journal, as soon as one is free.
-    fn turn<'a>(&self, state: MutexGuard<'a, State>) -> io::Result<MutexGuard<'a, State>> {
-        let mut state = self.wait(state, |state| {
-            state.free.is_empty() && !(state.scarce && state.hurried)
+    /// Switches to another segment, waiting until one is free.
+    fn rotate_segment<'a>(
+        &self,
+        state: MutexGuard<'a, State>,
+    ) -> io::Result<MutexGuard<'a, State>> {
+        let mut state = self.wait_while(state, |state| {
+            state.free.is_empty() && !(state.low_space && state.shutting_down)
         })?;
-        let Some(part) = state.free.pop() else {
-            let reason = "the disk has no room for the log";
+        let Some(segment) = state.free.pop() else {
+            let reason = "no disk space left for the Raft log";
             return Err(io::Error::new(io::ErrorKind::StorageFull, reason));
         };
-        state.close();
-        state.journal.begin(part);
+        state.close_segment();
+        state.wal.begin_segment(segment);
         self.changed.notify_all();
         Ok(state)
     }
 
-    /// Does what is to do until the disk is dropped.
-    fn work(&self, sled: &SledDisk) {
+    /// Runs the flusher until the disk is dropped.
+    fn run_flusher(&self, sled: &SledDisk) {
         let mut state = self.lock();
-        while !state.ended && state.failed.is_none() {
-            let Some(chore) = state.chore() else {
+        while !state.stopped && state.failed.is_none() {
+            let Some(job) = state.next_job() else {
                 let woken = self.changed.wait(state);
                 state = woken.unwrap_or_else(PoisonError::into_inner);
                 continue;
             };
             drop(state);
-            let done = catch_unwind(AssertUnwindSafe(|| match chore {
-                Chore::Move => self.move_oldest(sled),
-                Chore::Grow => self.grow(),
+            let result = catch_unwind(AssertUnwindSafe(|| match job {
+                FlusherJob::Flush => self.flush_oldest(sled),
+                FlusherJob::Grow => self.grow(),
             }));
-            let done = done.unwrap_or_else(|_| Err(io::Error::other("sled panicked")));
+            let result = result.unwrap_or_else(|_| Err(io::Error::other("sled panicked")));
             state = self.lock();
-            if let Err(error) = done {
-                state.failed = Some(format!("the log's database: {error}"));
+            if let Err(error) = result {
+                state.failed = Some(format!("failed to flush the WAL to the database: {error}"));
             }
             self.changed.notify_all();
         }
     }
 
-    /// Gives sled what still matters of the oldest part. That part is free then.
-    fn move_oldest(&self, sled: &SledDisk) -> io::Result<()> {
-        self.await_room();
-        let Some((part, last)) = self.lock().full.front().copied() else {
+    /// Flushes the live contents of the oldest segment to sled and frees the segment.
+    fn flush_oldest(&self, sled: &SledDisk) -> io::Result<()> {
+        self.wait_for_disk_space();
+        let Some((segment, last)) = self.lock().full.front().copied() else {
             return Ok(());
         };
-        if self.lock().ended {
+        if self.lock().stopped {
             return Ok(());
         }
-        sled.take(&self.rest_of(part, last)?)?;
+        sled.write_synced(&self.live_changes(segment, last)?)?;
         let mut state = self.lock();
-        state.contents.taken(last);
+        state.index.mark_flushed(last);
         state.full.pop_front();
-        state.free.push(part);
+        state.free.push(segment);
         Ok(())
     }
 
-    /// Collects the changes that sled has to take of a part that ends with this frame.
-    fn rest_of(&self, part: usize, last: u64) -> io::Result<Vec<DiskWrite>> {
+    /// Returns the changes to flush from a segment that ends with frame `last`.
+    fn live_changes(&self, segment: usize, last: u64) -> io::Result<Vec<DiskWrite>> {
         let mut changes = Vec::new();
-        for place in wal::frames(&self.file, part, last)? {
-            let frame = changes_in(&self.file, place)?;
-            changes.extend(frame.into_iter().map(|change| (place.number, change)));
+        for location in wal::frames(&self.file, segment, last)? {
+            let frame = read_changes(&self.file, location)?;
+            changes.extend(frame.into_iter().map(|change| (location.number, change)));
         }
         let changes = {
             let state = self.lock();
-            changes.retain(|(number, change)| state.contents.matters(*number, change));
+            changes.retain(|(number, change)| state.index.is_live(*number, change));
             let changes = changes.into_iter().map(|(_, change)| change);
-            // Else sled's log could have a hole for a while.
-            let purge = state.contents.purged().map(|to| DiskWrite::Purge { to });
+            // Otherwise the log in sled could temporarily have a gap.
+            let purge = state.index.purged().map(|to| DiskWrite::Purge { to });
             changes.chain(purge).collect::<Vec<_>>()
         };
-        // What made other changes matter no more has to be durable first.
+        // Changes that superseded the skipped ones must be durable first.
         self.file.sync_data()?;
-        up_to(&changes, last)
+        flush_batch(&changes, last)
     }
 
-    /// Waits until the disk has room for what sled makes of a part: sled cannot be used any more after a write that found
-    /// none.
-    fn await_room(&self) {
+    /// Waits until there is enough disk space to flush a segment. sled is unusable after a write
+    /// fails on a full disk.
+    fn wait_for_disk_space(&self) {
         let mut state = self.lock();
-        while !state.ended && free_bytes(&self.folder).is_some_and(|free| free < state.room) {
-            if !std::mem::replace(&mut state.scarce, true) {
-                tracing::warn!("the log stays in its journal until there is room on the disk");
+        while !state.stopped
+            && free_bytes(&self.dir).is_some_and(|free| free < state.min_free_bytes)
+        {
+            if !std::mem::replace(&mut state.low_space, true) {
+                tracing::warn!("disk space is low; pausing WAL flushes");
                 self.changed.notify_all();
             }
-            let waited = self.changed.wait_timeout(state, AGAIN);
+            let waited = self.changed.wait_timeout(state, DISK_FULL_POLL_INTERVAL);
             state = waited.unwrap_or_else(PoisonError::into_inner).0;
         }
-        state.scarce = false;
+        state.low_space = false;
     }
 
-    /// Adds a part to the journal, if that leaves the disk plenty of room; else sled has to take more.
+    /// Adds a WAL segment if the disk has plenty of space. Otherwise caps the WAL size, so that
+    /// more is flushed to sled.
     fn grow(&self) -> io::Result<()> {
-        let parts = self.lock().parts;
-        let scarce = free_bytes(&self.folder).is_some_and(|free| free < PLENTY);
-        let grown = !scarce && wal::grow(&self.file, parts)?;
+        let segments = self.lock().segments;
+        let low_space = free_bytes(&self.dir).is_some_and(|free| free < MIN_FREE_BYTES_TO_GROW);
+        let grown = !low_space && wal::grow(&self.file, segments)?;
         let mut state = self.lock();
         if grown {
-            state.parts += 1;
-            state.free.push(parts);
+            state.segments += 1;
+            state.free.push(segments);
         } else {
-            state.most = parts;
+            state.max_segments = segments;
         }
         Ok(())
     }
 }
 
-/// The changes that a frame holds.
-fn changes_in(file: &File, place: FrameLocation) -> io::Result<Vec<DiskWrite>> {
-    Ok(codec::decode(&wal::read(file, place)?)?)
+/// Reads and decodes the changes in a frame.
+fn read_changes(file: &File, location: FrameLocation) -> io::Result<Vec<DiskWrite>> {
+    Ok(codec::decode(&wal::read(file, location)?)?)
 }
 
-/// The newest record with this index among the changes of a frame.
-fn record_in(changes: &[DiskWrite], index: u64) -> Option<Bytes> {
+/// Returns the last record with `index` among a frame's changes.
+fn find_record(changes: &[DiskWrite], index: u64) -> Option<Bytes> {
     changes.iter().rev().find_map(|change| match change {
         DiskWrite::Append { index: at, record } if *at == index => Some(record.clone()),
         _ => None,

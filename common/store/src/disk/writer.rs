@@ -1,7 +1,8 @@
-//! Disk thread: gathers what waits, writes it, syncs once, completes each with its result (group commit).
+//! Disk thread with group commit: it batches queued writes, syncs once, and then completes each of
+//! them.
 //!
-//! Nothing is completed before the sync. After the first failure nothing is written any more: what a failed fsync left
-//! on the disk is unknown.
+//! No write completes before its sync. After the first failure nothing more is written, because the
+//! disk state after a failed fsync is unknown.
 
 use std::io;
 use std::sync::{Arc, Weak};
@@ -10,30 +11,31 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use crate::disk::{Disk, DiskWrite, LARGEST};
-use crate::state::command::MAX_COMMAND;
+use crate::disk::{Disk, DiskWrite, MAX_WRITE_BYTES};
+use crate::state::command::MAX_COMMAND_BYTES;
 use crate::{metrics, sim::failpoint};
 
-/// Bytes of changes after which no more come along. With the largest command as the last of them, a disk can still take
-/// them.
-const MUCH: usize = (LARGEST - MAX_COMMAND) / 2;
+/// Size at which a group stops accepting jobs. Leaves enough headroom for the last job to be a
+/// command of the maximum size.
+const MAX_GROUP_BYTES: usize = (MAX_WRITE_BYTES - MAX_COMMAND_BYTES) / 2;
 
-/// Called on the disk thread once the changes are durable, or never will be.
-pub(crate) type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
+/// Callback invoked on the disk thread once the changes are durable or have failed.
+pub(crate) type WriteCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 struct Job {
     changes: Vec<DiskWrite>,
-    /// `None`: nobody waits.
-    done: Option<Done>,
+    /// `None` if no caller is waiting.
+    done: Option<WriteCallback>,
 }
 
-/// Hands changes to the disk thread. The thread ends when the last handle is gone and everything is written.
+/// Submits changes to the disk thread. The thread exits once the last handle is dropped and all
+/// changes are written.
 #[derive(Clone, Debug)]
 pub(crate) struct DiskWriter {
     jobs: UnboundedSender<Job>,
 }
 
-/// Thread or task that runs the disk.
+/// Thread or task that performs the disk writes.
 #[derive(Debug)]
 pub(crate) struct DiskTask {
     task: Task,
@@ -44,20 +46,20 @@ pub(crate) struct DiskTask {
 enum Task {
     /// A thread that may block.
     Thread(JoinHandle<()>),
-    /// A task in the time of a simulation.
+    /// A task in simulated time.
     Simulated(tokio::task::JoinHandle<()>),
 }
 
 impl DiskTask {
-    /// Lets no write wait for a full disk any more, which would keep Raft from ending.
-    pub(crate) fn hurry(&self) {
+    /// Makes writes fail instead of waiting on a full disk, which would block Raft's shutdown.
+    pub(crate) fn begin_shutdown(&self) {
         if let Some(disk) = self.disk.upgrade() {
-            disk.hurry();
+            disk.begin_shutdown();
         }
     }
 
-    /// Waits for its end.
-    pub(crate) async fn ended(self) {
+    /// Waits for the thread or task to exit.
+    pub(crate) async fn join(self) {
         match self.task {
             Task::Thread(thread) => drop(tokio::task::spawn_blocking(move || thread.join()).await),
             Task::Simulated(task) => drop(task.await),
@@ -66,13 +68,13 @@ impl DiskTask {
 }
 
 impl DiskWriter {
-    /// Starts the thread.
+    /// Starts the disk thread.
     ///
     /// # Errors
-    /// When the system gives no thread.
+    /// Returns an error if the thread cannot be spawned.
     pub(crate) fn start(disk: Arc<dyn Disk>) -> io::Result<(Self, DiskTask)> {
         let (jobs, queue) = unbounded_channel();
-        // Without clock and I/O: it only waits for jobs.
+        // No timer or I/O driver is needed, because the runtime only waits for jobs.
         let runtime = tokio::runtime::Builder::new_current_thread().build()?;
         let weak = Arc::downgrade(&disk);
         let thread = std::thread::Builder::new()
@@ -82,7 +84,8 @@ impl DiskWriter {
         Ok((Self { jobs }, DiskTask { task, disk: weak }))
     }
 
-    /// Starts a task of the present runtime instead: the disk is a simulated one, which never blocks.
+    /// Starts a task on the current runtime instead of a thread, for a simulated disk that never
+    /// blocks.
     pub(crate) fn start_simulated(disk: Arc<dyn Disk>) -> (Self, DiskTask) {
         let (jobs, queue) = unbounded_channel();
         let weak = Arc::downgrade(&disk);
@@ -90,22 +93,22 @@ impl DiskWriter {
         (Self { jobs }, DiskTask { task, disk: weak })
     }
 
-    /// Writes changes and calls back when they are durable. Order is that of the calls.
-    pub(crate) fn write(&self, changes: Vec<DiskWrite>, done: Done) {
+    /// Writes `changes` and calls `done` once they are durable. Writes are applied in call order.
+    pub(crate) fn write(&self, changes: Vec<DiskWrite>, done: WriteCallback) {
         let job = Job {
             changes,
             done: Some(done),
         };
-        if let Err(refused) = self.jobs.send(job)
-            && let Some(done) = refused.0.done
+        if let Err(unsent) = self.jobs.send(job)
+            && let Some(done) = unsent.0.done
         {
             done(Err(stopped()));
         }
     }
 
-    /// The same for changes that nobody waits for.
-    pub(crate) fn write_lazily(&self, changes: Vec<DiskWrite>) {
-        // A thread that is gone has told everyone who waited.
+    /// Writes `changes` without waiting for the result.
+    pub(crate) fn write_detached(&self, changes: Vec<DiskWrite>) {
+        // If the thread has exited, it has already reported its failure to all waiters.
         let _ = self.jobs.send(Job {
             changes,
             done: None,
@@ -115,53 +118,54 @@ impl DiskWriter {
 
 async fn run(disk: Arc<dyn Disk>, mut queue: UnboundedReceiver<Job>) {
     let mut failed: Option<io::Error> = None;
-    while let Some(group) = gather(&mut queue).await {
+    while let Some(group) = next_group(&mut queue).await {
         #[cfg(feature = "mutants")]
-        let group = too_early(group);
+        let group = maybe_ack_before_sync(group);
         let result = match &failed {
-            Some(error) => Err(copy(error)),
+            Some(error) => Err(clone_error(error)),
             None => commit(&*disk, &group.changes).await,
         };
         if let (Err(error), None) = (&result, &failed) {
-            tracing::error!(%error, "the disk failed; the store stops");
-            failed = Some(copy(error));
+            tracing::error!(%error, "disk write failed; stopping the store");
+            failed = Some(clone_error(error));
         }
-        failpoint::reach("after-log-sync");
-        for done in group.waiting {
+        failpoint::kill_if_enabled("after-log-sync");
+        for done in group.callbacks {
             done(match &result {
                 Ok(()) => Ok(()),
-                Err(error) => Err(copy(error)),
+                Err(error) => Err(clone_error(error)),
             });
         }
     }
     if failed.is_none()
         && let Err(error) = disk.sync()
     {
-        tracing::warn!(%error, "the last sync of the store failed");
+        tracing::warn!(%error, "final sync of the store failed");
     }
 }
 
-/// Changes that are written in one go.
+/// Changes that share one write and sync.
 #[derive(Default)]
 struct Group {
     changes: Vec<DiskWrite>,
     bytes: usize,
-    waiting: Vec<Done>,
+    callbacks: Vec<WriteCallback>,
 }
 
 impl Group {
     fn add(&mut self, job: Job) {
-        self.bytes += job.changes.iter().map(DiskWrite::bytes).sum::<usize>();
+        self.bytes += job.changes.iter().map(DiskWrite::max_size).sum::<usize>();
         self.changes.extend(job.changes);
-        self.waiting.extend(job.done);
+        self.callbacks.extend(job.done);
     }
 }
 
-/// Gathers what waits, in order. `None` when there will never be more.
-async fn gather(queue: &mut UnboundedReceiver<Job>) -> Option<Group> {
+/// Waits for a job and adds any other queued jobs, in order. Returns `None` once the queue is
+/// closed.
+async fn next_group(queue: &mut UnboundedReceiver<Job>) -> Option<Group> {
     let mut group = Group::default();
     group.add(queue.recv().await?);
-    while group.bytes < MUCH
+    while group.bytes < MAX_GROUP_BYTES
         && let Ok(job) = queue.try_recv()
     {
         group.add(job);
@@ -169,33 +173,33 @@ async fn gather(queue: &mut UnboundedReceiver<Job>) -> Option<Group> {
     Some(group)
 }
 
-/// The bug: everybody is told before anything is written.
+/// Mutant: completes the writes before they reach the disk.
 #[cfg(feature = "mutants")]
-fn too_early(mut group: Group) -> Group {
-    if crate::sim::mutants::is(crate::sim::mutants::Mutant::AcknowledgeBeforeSync) {
-        for done in std::mem::replace(&mut group.waiting, vec![Box::new(drop)]) {
+fn maybe_ack_before_sync(mut group: Group) -> Group {
+    if crate::sim::mutants::is_active(crate::sim::mutants::Mutant::AcknowledgeBeforeSync) {
+        for done in std::mem::replace(&mut group.callbacks, vec![Box::new(drop)]) {
             done(Ok(()));
         }
     }
     group
 }
 
-/// Writes and syncs, also what nobody waits for: after a power loss only the last write may be incomplete. A disk takes
-/// anything else for damage.
+/// Writes and syncs, even if no caller is waiting. Only the last write may be incomplete after a
+/// power loss, because the disk treats anything else as corruption.
 async fn commit(disk: &dyn Disk, changes: &[DiskWrite]) -> io::Result<()> {
     let start = Instant::now();
     disk.write(changes)?;
-    let delay = disk.delay();
+    let delay = disk.sync_delay();
     if delay > Duration::ZERO {
         tokio::time::sleep(delay).await;
     }
-    failpoint::reach("before-log-sync");
+    failpoint::kill_if_enabled("before-log-sync");
     disk.sync()?;
-    metrics::synced(start.elapsed());
+    metrics::record_fsync(start.elapsed());
     Ok(())
 }
 
-fn copy(error: &io::Error) -> io::Error {
+fn clone_error(error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), error.to_string())
 }
 

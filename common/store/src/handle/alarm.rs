@@ -1,4 +1,5 @@
-//! Alarms that the leader raises and any node can tell: nodes whose state differs, and voters that get nothing.
+//! Cluster alarms: inconsistent nodes and unreachable voters. The leader raises them, and any node
+//! can be queried for them.
 
 use std::time::Duration;
 
@@ -14,84 +15,87 @@ use crate::error::Error;
 use crate::handle::forward::peer;
 use crate::handle::{Inner, Store};
 
-/// Time limit for the answer of the leader.
-const PATIENCE: Duration = Duration::from_secs(1);
-/// Time for which a voter has been asked in vain before that is an alarm: longer than a restart takes.
-const IDLE: Duration = Duration::from_secs(5);
+/// Timeout for the leader's response.
+const LEADER_QUERY_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a voter must be unresponsive to raise an alarm. Longer than a restart takes.
+const UNREACHABLE_THRESHOLD: Duration = Duration::from_secs(5);
 
-/// A voter that the leader does not reach: it gets no entries, and at the next failure the majority may be missing.
+/// A voter that the leader cannot reach. It receives no entries, so the next failure may cost the
+/// quorum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnreachableVoter {
     /// Name of the node.
     pub name: String,
-    /// Address at which the leader looks for it.
+    /// Address at which the leader tries to reach the node.
     pub address: String,
 }
 
 impl Store {
-    /// At the leader: the nodes whose state differed from that of the others at the last comparison, at the same
-    /// revision. There should never be one; its data must be set aside. Empty elsewhere.
-    pub fn differing(&self) -> watch::Receiver<Vec<Node>> {
-        self.inner.differing.subscribe()
+    /// Watches the nodes that failed the last consistency check. Always empty on a follower. The
+    /// data directory of an inconsistent node must be quarantined.
+    pub fn watch_inconsistent_nodes(&self) -> watch::Receiver<Vec<Node>> {
+        self.inner.inconsistent.subscribe()
     }
 
-    /// The names of these nodes, from the leader: any node can be asked.
+    /// Queries the leader for the names of inconsistent nodes. May be called on any node.
     ///
     /// # Errors
-    /// [`Error::Retry`] when no leader says it: then nobody knows.
-    pub async fn who_differs(&self) -> Result<Vec<String>, Error> {
-        self.ask_leader(PeerRpc::Differing, Inner::who_differs)
+    /// Returns [`Error::Retry`] if there is no leader or it does not respond.
+    pub async fn inconsistent_nodes(&self) -> Result<Vec<String>, Error> {
+        self.query_leader(PeerRpc::InconsistentNodes, Inner::inconsistent_nodes)
             .await
     }
 
-    /// The voters that the leader does not reach: any node can be asked.
+    /// Queries the leader for the voters that it cannot reach. May be called on any node.
     ///
     /// # Errors
-    /// [`Error::Retry`] when no leader says it: then nobody knows.
-    pub async fn unreached(&self) -> Result<Vec<UnreachableVoter>, Error> {
-        self.ask_leader(PeerRpc::Unreached, Inner::unreached).await
+    /// Returns [`Error::Retry`] if there is no leader or it does not respond.
+    pub async fn unreachable_voters(&self) -> Result<Vec<UnreachableVoter>, Error> {
+        self.query_leader(PeerRpc::UnreachableVoters, Inner::unreachable_voters)
+            .await
     }
 
-    async fn ask_leader<T: DeserializeOwned>(
+    async fn query_leader<T: DeserializeOwned>(
         &self,
         call: PeerRpc,
-        own: impl FnOnce(&Inner) -> T,
+        local: impl FnOnce(&Inner) -> T,
     ) -> Result<T, Error> {
-        let unknown = |reason: &str| self.inner.stopped_or_retry(reason);
+        let unavailable = |reason: &str| self.inner.stopped_or_retry(reason);
         let members = self.inner.members.borrow().clone();
         let leader = members.leader_node();
-        let leader = leader.ok_or_else(|| unknown("there is no leader"))?;
+        let leader = leader.ok_or_else(|| unavailable("there is no leader"))?;
         if members.is_leader() {
-            return Ok(own(&self.inner));
+            return Ok(local(&self.inner));
         }
         let peer = peer(leader);
-        let answer = self.inner.peers.call(leader.id, &peer, call);
-        let answer = timeout(PATIENCE, answer).await;
-        let answer = answer.map_err(|_| unknown(&format!("{} does not answer", leader.name)))?;
-        let told = answer.and_then(|answer| decode(&peer, &answer));
-        told.map_err(|error| unknown(&error.to_string()))
+        let response = self.inner.peers.call(leader.id, &peer, call);
+        let response = timeout(LEADER_QUERY_TIMEOUT, response).await;
+        let response =
+            response.map_err(|_| unavailable(&format!("{} is not responding", leader.name)))?;
+        let decoded = response.and_then(|response| decode(&peer, &response));
+        decoded.map_err(|error| unavailable(&error.to_string()))
     }
 }
 
 impl Inner {
-    pub(super) fn who_differs(&self) -> Vec<String> {
-        let nodes = self.differing.borrow();
+    pub(super) fn inconsistent_nodes(&self) -> Vec<String> {
+        let nodes = self.inconsistent.borrow();
         nodes.iter().map(|node| node.name.clone()).collect()
     }
 
-    pub(super) fn unreached(&self) -> Vec<UnreachableVoter> {
-        let idleness = self.peers.idleness();
+    pub(super) fn unreachable_voters(&self) -> Vec<UnreachableVoter> {
+        let idleness = self.peers.failing_for();
         let members = self.members.borrow();
         let voters = members.nodes.iter().filter(|node| node.voter);
         let idle = voters.filter(|node| {
             let idleness = idleness.get(&node.id);
-            idleness.is_some_and(|idleness| *idleness >= IDLE)
+            idleness.is_some_and(|idleness| *idleness >= UNREACHABLE_THRESHOLD)
         });
-        let unreached = idle.map(|node| UnreachableVoter {
+        let unreachable = idle.map(|node| UnreachableVoter {
             name: node.name.clone(),
             address: node.address.clone(),
         });
-        unreached.collect()
+        unreachable.collect()
     }
 }
 
@@ -108,40 +112,40 @@ mod tests {
     use crate::config::StoreConfig;
     use crate::disk::encryption::StoreKeys;
 
-    /// Nodes in one process that ask each other directly.
+    /// In-process transport that calls peer services directly.
     #[derive(Clone, Default)]
-    struct Near(Arc<Mutex<BTreeMap<u64, PeerService>>>);
+    struct InProcessTransport(Arc<Mutex<BTreeMap<u64, PeerService>>>);
 
-    impl Messages for Near {
+    impl Messages for InProcessTransport {
         fn call(&self, peer: &Member, call: PeerRpc) -> CallFuture {
             let service = self.0.lock().unwrap().get(&peer.id).cloned();
             let failed = |peer: String, reason: String| RpcError::NotSent { peer, reason };
             let (target, peer) = (peer.id, peer.name.clone());
             Box::pin(async move {
                 let Some(service) = service else {
-                    return Err(failed(peer, "not there yet".into()));
+                    return Err(failed(peer, "not started yet".into()));
                 };
-                let answer = service.answer(target, call).await;
-                answer.map_err(|status| failed(peer, status.message().into()))
+                let response = service.handle(target, call).await;
+                response.map_err(|status| failed(peer, status.message().into()))
             })
         }
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn every_node_tells_what_the_leader_has_found() {
-        let (near, folder) = (Near::default(), tempfile::tempdir().unwrap());
+    async fn every_node_reports_inconsistent_nodes_found_by_leader() {
+        let (network, dir) = (InProcessTransport::default(), tempfile::tempdir().unwrap());
         let members = ["a", "b", "c"].map(|name| Member::new(name, name));
         let mut stores = Vec::new();
         for member in &members {
-            let data = folder.path().join(&member.name);
+            let data = dir.path().join(&member.name);
             let keys = StoreKeys::from_secret([7; 32]);
             let config = StoreConfig::replicated(member, members.to_vec(), data, keys);
-            let transport = PeerTransport::messages(near.clone());
+            let transport = PeerTransport::messages(network.clone());
             let store = Store::open(config, Some(transport)).await.unwrap();
-            near.0.lock().unwrap().insert(member.id, store.service());
+            network.0.lock().unwrap().insert(member.id, store.service());
             stores.push(store);
         }
-        let odd = Node {
+        let inconsistent = Node {
             id: members[2].id,
             name: "c".into(),
             address: "c".into(),
@@ -149,32 +153,35 @@ mod tests {
         };
         for store in &stores {
             let mut members = store.members();
-            let led = members.wait_for(|now| now.leader.is_some());
-            led.await.unwrap();
+            let has_leader = members.wait_for(|now| now.leader.is_some());
+            has_leader.await.unwrap();
         }
-        // Whoever leads by now, and only there.
-        let told = async || {
+        // Raise the alarm only on the current leader.
+        let all_report_alarm = async || {
             for store in &stores {
                 let found = if store.is_leader() {
-                    vec![odd.clone()]
+                    vec![inconsistent.clone()]
                 } else {
                     Vec::new()
                 };
-                store.inner.differing.send_replace(found);
+                store.inner.inconsistent.send_replace(found);
             }
             for store in &stores {
-                if store.who_differs().await.ok()? != ["c"] {
+                if store.inconsistent_nodes().await.ok()? != ["c"] {
                     return None;
                 }
             }
             Some(())
         };
         let start = std::time::Instant::now();
-        while told().await.is_none() {
-            assert!(start.elapsed() < Duration::from_secs(60), "in vain");
+        while all_report_alarm().await.is_none() {
+            assert!(
+                start.elapsed() < Duration::from_secs(60),
+                "timed out waiting for the alarm"
+            );
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        near.0.lock().unwrap().clear();
+        network.0.lock().unwrap().clear();
         for store in &stores {
             store.shutdown().await;
         }

@@ -1,25 +1,25 @@
-//! Brings writes and reads to whoever leads.
+//! Forwards writes and linearizable reads to the leader.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::cluster::leader::{self, Proposed};
+use crate::cluster::leader::{self, ProposeResult};
 use crate::cluster::members::Node;
 use crate::cluster::peer::rpc::RpcError;
 use crate::cluster::status::StopReason;
 use crate::error::Error;
 use crate::handle::Inner;
-use crate::raft::types::{Peer, Sealed};
+use crate::raft::types::{EncryptedCommand, Peer};
 use crate::state::command::Committed;
 
-/// Longest wait of a node that has been told "not the leader" for news, before it asks again.
-const NEWS: Duration = Duration::from_millis(50);
+/// Maximum wait for a leader change after a "not the leader" response, before retrying.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 impl Inner {
     pub(super) async fn propose(
         &self,
-        command: &Sealed,
+        command: &EncryptedCommand,
         deadline: Instant,
     ) -> Result<(u64, Result<Committed, Error>), Error> {
         loop {
@@ -27,44 +27,51 @@ impl Inner {
             let proposed = if leader.id == self.node
                 && let Some(reason) = self.transfer.reason()
             {
-                Proposed::NotLeader(reason)
+                ProposeResult::NotLeader(reason)
             } else if leader.id == self.node {
-                let patience = deadline - Instant::now();
-                self.gatherer.propose(command.clone(), patience).await
+                let remaining = deadline - Instant::now();
+                self.batcher.propose(command.clone(), remaining).await
             } else {
                 self.forward(&leader, command, deadline).await
             };
             match proposed {
-                Proposed::Done { index, answer } => return Ok((index, answer)),
-                Proposed::Unknown(reason) => return Err(Error::Unknown(reason)),
-                Proposed::Full(reason) => return Err(Error::Retry { reason }),
-                Proposed::Stopped(reason) if leader.id == self.node => {
+                ProposeResult::Done { index, result } => return Ok((index, result)),
+                ProposeResult::Unknown(reason) => return Err(Error::Unknown(reason)),
+                ProposeResult::DiskFull(reason) => return Err(Error::Retry { reason }),
+                ProposeResult::Stopped(reason) if leader.id == self.node => {
                     return Err(Error::Stopped(reason));
                 }
-                Proposed::NotLeader(reason) | Proposed::Stopped(reason) => {
-                    self.news(deadline, &reason).await?
+                ProposeResult::NotLeader(reason) | ProposeResult::Stopped(reason) => {
+                    self.wait_before_retry(deadline, &reason).await?
                 }
             }
         }
     }
 
-    async fn forward(&self, leader: &Node, command: &Sealed, deadline: Instant) -> Proposed {
+    async fn forward(
+        &self,
+        leader: &Node,
+        command: &EncryptedCommand,
+        deadline: Instant,
+    ) -> ProposeResult {
         let peer = peer(leader);
-        let answered = timeout_at(deadline, self.peers.forward(leader.id, &peer, command));
-        let answered = tokio::select! {
+        let response = timeout_at(deadline, self.peers.forward(leader.id, &peer, command));
+        let response = tokio::select! {
             biased;
-            answered = answered => answered,
-            () = self.replaced(leader.id) => {
-                return Proposed::Unknown(format!("{} did not answer, and leads no more", leader.name));
+            response = response => response,
+            () = self.wait_until_deposed(leader.id) => {
+                return ProposeResult::Unknown(format!("{} lost leadership before it responded", leader.name));
             }
         };
-        match answered {
+        match response {
             Ok(Ok(proposed)) => proposed,
-            Ok(Err(error @ (RpcError::NotSent { .. } | RpcError::Refused { .. }))) => {
-                Proposed::NotLeader(error.to_string())
+            Ok(Err(error @ (RpcError::NotSent { .. } | RpcError::Rejected { .. }))) => {
+                ProposeResult::NotLeader(error.to_string())
             }
-            Ok(Err(error @ RpcError::Lost { .. })) => Proposed::Unknown(error.to_string()),
-            Err(_) => Proposed::Unknown(format!("{} did not answer in time", leader.name)),
+            Ok(Err(error @ RpcError::NoResponse { .. })) => {
+                ProposeResult::Unknown(error.to_string())
+            }
+            Err(_) => ProposeResult::Unknown(format!("timed out waiting for {}", leader.name)),
         }
     }
 
@@ -72,7 +79,7 @@ impl Inner {
         loop {
             let leader = self.leader(deadline).await?;
             let peer = peer(&leader);
-            let asked = async {
+            let request = async {
                 if leader.id == self.node
                     && let Some(reason) = self.transfer.reason()
                 {
@@ -82,18 +89,18 @@ impl Inner {
                 } else {
                     tokio::select! {
                         biased;
-                        answer = self.peers.read_index(leader.id, &peer) => {
-                            answer.unwrap_or_else(|error| Err(error.to_string()))
+                        result = self.peers.read_index(leader.id, &peer) => {
+                            result.unwrap_or_else(|error| Err(error.to_string()))
                         }
-                        () = self.replaced(leader.id) => Err(format!("{} leads no more", leader.name)),
+                        () = self.wait_until_deposed(leader.id) => Err(format!("{} is no longer the leader", leader.name)),
                     }
                 }
             };
-            match timeout_at(deadline, asked).await {
+            match timeout_at(deadline, request).await {
                 Ok(Ok(next)) => return Ok(next),
-                // A read changes nothing: whatever went wrong, it can be asked again.
+                // A read has no side effects, so it can be retried after any failure.
                 Ok(Err(reason)) => {
-                    self.news(deadline, &reason).await?;
+                    self.wait_before_retry(deadline, &reason).await?;
                 }
                 Err(_) => {
                     return Err(
@@ -104,67 +111,73 @@ impl Inner {
         }
     }
 
-    /// Waits until another node leads, and the former leader has had the time to say what became of a request.
-    async fn replaced(&self, leader: u64) {
+    /// Waits until another node is the leader and the former leader has had time to respond to
+    /// pending requests.
+    async fn wait_until_deposed(&self, leader: u64) {
         let mut members = self.members.clone();
         let other = members.wait_for(|now| now.leader.is_some_and(|now| now != leader));
         if other.await.is_err() {
             return std::future::pending().await;
         }
-        sleep(self.timing.election_max).await;
+        sleep(self.timeouts.election_max).await;
     }
 
-    /// The leader, as soon as one is known.
+    /// Waits until a leader is known and returns it.
     pub(super) async fn leader(&self, deadline: Instant) -> Result<Node, Error> {
         let mut members = self.members.clone();
-        let known = timeout_at(
+        let elected = timeout_at(
             deadline,
             members.wait_for(|members| members.leader_node().is_some()),
         );
-        match known.await {
+        match elected.await {
             Ok(Ok(members)) => {
                 let leader = members.leader_node().cloned();
                 leader.ok_or_else(|| self.stopped_or_retry("there is no leader"))
             }
             Ok(Err(_)) | Err(_) => {
-                Err(self.stopped_or_retry("there is no leader; a majority of nodes may be missing"))
+                Err(self
+                    .stopped_or_retry("there is no leader; the cluster may have lost its quorum"))
             }
         }
     }
 
-    /// Waits for a change of leader, or a moment.
-    async fn news(&self, deadline: Instant, reason: &str) -> Result<(), Error> {
-        tracing::debug!(%reason, "asking the leader again");
-        if Instant::now() + NEWS >= deadline || *self.end.borrow() != StopReason::Running {
+    /// Waits for a leader change or for the retry delay, whichever comes first.
+    async fn wait_before_retry(&self, deadline: Instant, reason: &str) -> Result<(), Error> {
+        tracing::debug!(%reason, "retrying request to the leader");
+        if Instant::now() + RETRY_DELAY >= deadline
+            || *self.stop_reason.borrow() != StopReason::Running
+        {
             return Err(self.stopped_or_retry(reason));
         }
         let mut members = self.members.clone();
-        // A clone has seen what the original has, which is nothing: without this it would never wait.
+        // The clone inherits the original's seen version, which never advances. Without this,
+        // `changed` would never wait.
         members.mark_unchanged();
-        let _ = timeout(NEWS, members.changed()).await;
+        let _ = timeout(RETRY_DELAY, members.changed()).await;
         Ok(())
     }
 
-    /// Whether this node had applied that many entries before the deadline.
-    pub(super) async fn applied_up_to(&self, entries: u64, deadline: Instant) -> bool {
+    /// Waits until this node has applied `entries` log entries. Returns `false` if the deadline
+    /// passes first.
+    pub(super) async fn wait_until_applied(&self, entries: u64, deadline: Instant) -> bool {
         let mut applied = self.applied.clone();
         let reached = timeout_at(deadline, applied.wait_for(|applied| *applied >= entries));
         matches!(reached.await, Ok(Ok(_)))
     }
 
     pub(super) fn stopped_or_retry(&self, reason: &str) -> Error {
-        match &*self.end.borrow() {
+        match &*self.stop_reason.borrow() {
             StopReason::Running => Error::Retry {
                 reason: reason.into(),
             },
-            StopReason::Asked => Error::Stopped("it was shut down".into()),
+            StopReason::Shutdown => Error::Stopped("it was shut down".into()),
             StopReason::Failed(reason) => Error::Stopped(reason.clone()),
             StopReason::Outdated(reason) => Error::Outdated(reason.clone()),
         }
     }
 }
 
-/// Name and address of a node, as calls to it need them.
+/// Converts a node to the name and address used for RPCs.
 pub(super) fn peer(node: &Node) -> Peer {
     Peer {
         name: node.name.clone(),

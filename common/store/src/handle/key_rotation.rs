@@ -1,7 +1,7 @@
-//! A new key for everything that is written from now on.
+//! Rotates the encryption key used for new data.
 //!
-//! The leader does it, and holds off changes of members meanwhile: so it knows of every node that must have the key, and
-//! of none too few. Nobody uses a key before all have it.
+//! The leader runs the rotation and blocks membership changes meanwhile, so it knows every node
+//! that needs the key. No node uses a key until all nodes have it.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -20,188 +20,208 @@ use crate::handle::forward::peer;
 use crate::handle::{Inner, Store};
 use crate::raft::types::{Peer, Vote};
 
-/// Time limit for a node to learn a key, or to change to it.
-const ANSWER: Duration = Duration::from_secs(3);
+/// Timeout for a node to add or activate a key.
+const KEY_RPC_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Why the store goes on with the key that it has.
+/// Failure to rotate the encryption key.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum KeyRotationError {
-    /// Nodes that cannot take a key now, and why. Asking again changes nothing until somebody has seen to them.
+    /// Lists the nodes that cannot accept a key, with the cause. Retrying does not help until an
+    /// operator fixes or removes them.
     #[error(
-        "the key is not changed: every node has to take the new one, and {0}; start that node, or remove it with `torii global members remove NAME`, then rotate again"
+        "failed to rotate the key because every node must receive the new one: {0}; start that node or remove it with `torii global members remove NAME`, then rotate again"
     )]
-    Missing(String),
-    /// No leader did it; see [`Error`].
+    NodesUnavailable(String),
+    /// No leader could run the rotation. See [`Error`].
     #[error(transparent)]
     Store(#[from] Error),
 }
 
-/// Order to a node about its keys.
-enum Order {
-    /// Learn this key, but go on with the one in use.
-    Learn(StoreKeys),
+/// Key operation that the leader requests from a node.
+enum KeyOp {
+    /// Add these keys, but keep using the active key.
+    Add(StoreKeys),
     /// Encrypt with this key from now on.
-    Use(u64),
+    Activate(u64),
 }
 
-impl Order {
-    fn call(&self) -> PeerRpc {
+impl KeyOp {
+    fn to_rpc(&self) -> PeerRpc {
         match self {
-            Self::Learn(keys) => PeerRpc::LearnKeys(keys.to_text()),
-            Self::Use(number) => PeerRpc::PreferKey(*number),
+            Self::Add(keys) => PeerRpc::AddKeys(keys.to_text()),
+            Self::Activate(id) => PeerRpc::ActivateKey(*id),
         }
     }
 
-    /// Carries out the order here, as a peer does it.
-    fn follow(&self, own: &StoreKeys) -> Result<(), String> {
+    /// Applies the operation to the local keys, as a peer would.
+    fn apply(&self, local: &StoreKeys) -> Result<(), String> {
         match self {
-            Self::Learn(keys) => own.take_over(&keys.to_text()),
-            Self::Use(number) => own.use_from_now_on(*number),
+            Self::Add(keys) => local.import_and_persist(&keys.to_text()),
+            Self::Activate(id) => local.activate_and_persist(*id),
         }
     }
 }
 
-/// Vote of the leader, and the members. A rotation is for one reign.
+/// The leader's vote and the members. A rotation is valid only while both are unchanged.
 #[derive(Clone, Debug, PartialEq)]
-struct Reign {
+struct Leadership {
     vote: Vote,
     nodes: BTreeMap<u64, Peer>,
 }
 
-/// The key that was handed out by a rotation that did not come to its end: the next one takes it, and makes no other. One
-/// for other members, or in place of another key, is a new one: somebody may know the old one who should not.
+/// Key distributed by an unfinished rotation, which the next rotation reuses.
+///
+/// If the members or the active key have changed, a new key is generated instead, because a party
+/// that should no longer have access may know the pending one.
 #[derive(Debug, Default)]
-pub(super) struct PendingKeyRotation(Mutex<Option<(Occasion, StoreKeys)>>);
+pub(super) struct PendingKeyRotation(Mutex<Option<(RotationContext, StoreKeys)>>);
 
-/// The key in use, and the members.
-type Occasion = (u64, Vec<u64>);
+/// Active key ID and member IDs.
+type RotationContext = (u64, Vec<u64>);
 
 impl PendingKeyRotation {
-    fn key(&self, occasion: Occasion) -> StoreKeys {
-        let mut begun = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        match &*begun {
-            Some((then, key)) if *then == occasion => key.clone(),
-            _ => begun.insert((occasion, StoreKeys::generate())).1.clone(),
+    fn key(&self, context: RotationContext) -> StoreKeys {
+        let mut pending = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        match &*pending {
+            Some((pending_context, key)) if *pending_context == context => key.clone(),
+            _ => pending.insert((context, StoreKeys::generate())).1.clone(),
         }
     }
 }
 
 impl Store {
-    /// Makes a key, gives it to every node, and then has every node encrypt with it. What is on the disks goes over to it
-    /// as snapshots and log are replaced. The old keys stay known: older backups may need them. Any node can be asked.
+    /// Generates a key, distributes it to all nodes, and then activates it on all nodes. Returns
+    /// the new key's ID. May be called on any node.
+    ///
+    /// Data on disk is re-encrypted as snapshots and log entries are replaced. Old keys are
+    /// retained because older backups may need them.
     ///
     /// # Errors
-    /// See [`KeyRotationError`]. No key was made then; or all nodes know the new one, some use it already, and the next rotation
-    /// goes on with it.
+    /// See [`KeyRotationError`]. Either no key was generated, or all nodes have the new key, some
+    /// may already use it, and the next rotation resumes with it.
     pub async fn rotate_keys(&self) -> Result<u64, KeyRotationError> {
         let inner = &self.inner;
-        let deadline = tokio::time::Instant::now() + inner.patience;
+        let deadline = tokio::time::Instant::now() + inner.request_timeout;
         let leader = inner.leader(deadline).await?;
         if leader.id == inner.node {
             return self.rotate().await;
         }
         let peer = peer(&leader);
-        let answer = inner.peers.call(leader.id, &peer, PeerRpc::RotateKeys);
-        let answer = timeout_at(deadline, answer)
+        let response = inner.peers.call(leader.id, &peer, PeerRpc::RotateKeys);
+        let response = timeout_at(deadline, response)
             .await
-            .map_err(|_| Error::Unknown(format!("{} did not answer in time", leader.name)))?;
-        match answer.and_then(|answer| decode(&peer, &answer)) {
+            .map_err(|_| Error::Unknown(format!("timed out waiting for {}", leader.name)))?;
+        match response.and_then(|response| decode(&peer, &response)) {
             Ok(rotated) => rotated,
-            Err(error @ (RpcError::NotSent { .. } | RpcError::Refused { .. })) => {
+            Err(error @ (RpcError::NotSent { .. } | RpcError::Rejected { .. })) => {
                 Err(inner.stopped_or_retry(&error.to_string()).into())
             }
-            Err(error @ RpcError::Lost { .. }) => Err(Error::Unknown(error.to_string()).into()),
+            Err(error @ RpcError::NoResponse { .. }) => {
+                Err(Error::Unknown(error.to_string()).into())
+            }
         }
     }
 
-    /// The numbers of the keys that this node knows; the first is in use.
-    pub fn keys(&self) -> Vec<u64> {
-        self.inner.keys.numbers()
+    /// Returns the IDs of this node's keys, with the active key first.
+    pub fn key_ids(&self) -> Vec<u64> {
+        self.inner.keys.ids()
     }
 
-    /// Rotates the keys as [`Store::rotate_keys`] does, at the leader.
+    /// Runs [`Store::rotate_keys`] on the leader.
     pub(super) async fn rotate(&self) -> Result<u64, KeyRotationError> {
-        let _alone = self.alone().await?;
-        let reign = self.reign().await?;
-        let in_use = self.in_use();
-        // Whoever can note again which key is in use can take a new one.
-        self.tell_all(&reign, &Order::Use(in_use)).await?;
-        let nodes = reign.nodes.keys().copied().collect();
-        let fresh = self.inner.begun.key((in_use, nodes));
-        let number = fresh.numbers().first().copied().unwrap_or_default();
-        self.tell_all(&reign, &Order::Learn(fresh)).await?;
-        // Another leader could have taken in a node that does not have the key. One that comes after this has it.
-        if self.reign().await? != reign {
-            return Err(self.inner.stopped_or_retry("another node leads now").into());
+        let _guard = self.lock_reconfig().await?;
+        let leadership = self.leadership().await?;
+        let active_key = self.active_key();
+        // Dry run: a node that can persist the current active key can also accept a new one.
+        self.apply_on_all(&leadership, &KeyOp::Activate(active_key))
+            .await?;
+        let nodes = leadership.nodes.keys().copied().collect();
+        let fresh = self.inner.pending_rotation.key((active_key, nodes));
+        let id = fresh.ids().first().copied().unwrap_or_default();
+        self.apply_on_all(&leadership, &KeyOp::Add(fresh)).await?;
+        // Another leader could have added a node that lacks the key. Any later leader has the key.
+        if self.leadership().await? != leadership {
+            return Err(self.inner.stopped_or_retry("the leader changed").into());
         }
-        self.tell_all(&reign, &Order::Use(number)).await?;
-        Ok(number)
+        self.apply_on_all(&leadership, &KeyOp::Activate(id)).await?;
+        Ok(id)
     }
 
-    /// Gives a node that is to become a member all keys: it gets entries next, which it has to read.
-    pub(super) async fn give_keys(&self, member: &Member) -> Result<(), Error> {
+    /// Sends all keys to a joining node, which needs them to decrypt log entries.
+    pub(super) async fn send_keys(&self, member: &Member) -> Result<(), Error> {
         let keys = self.inner.keys.clone();
         let nodes = BTreeMap::from([(member.id, Peer::from(member))]);
-        for order in [Order::Learn(keys), Order::Use(self.in_use())] {
-            if let Some(reason) = self.not_done(&nodes, &order).await {
+        for op in [KeyOp::Add(keys), KeyOp::Activate(self.active_key())] {
+            if let Some(reason) = self.try_apply(&nodes, &op).await {
                 return Err(self.inner.stopped_or_retry(&format!(
-                    "{reason}, and needs the keys of the store before it can be a member"
+                    "{reason}; it must receive the store's encryption keys before it can join"
                 )));
             }
         }
         Ok(())
     }
 
-    /// Number of the key in use. There is always one.
-    fn in_use(&self) -> u64 {
-        self.keys().first().copied().unwrap_or_default()
+    /// Returns the ID of the active key, which always exists.
+    fn active_key(&self) -> u64 {
+        self.key_ids().first().copied().unwrap_or_default()
     }
 
-    /// Reads the reign of this node; asks a majority first whether it still leads.
-    async fn reign(&self) -> Result<Reign, Error> {
-        let confirmed = timeout(self.inner.patience, leader::read_index(&self.inner.raft)).await;
+    /// Confirms leadership with a quorum, then returns the current vote and members.
+    async fn leadership(&self) -> Result<Leadership, Error> {
+        let confirmed = timeout(
+            self.inner.request_timeout,
+            leader::read_index(&self.inner.raft),
+        )
+        .await;
         let failed = |reason: &str| self.inner.stopped_or_retry(reason);
         confirmed
-            .map_err(|_| failed("a majority of nodes may be missing"))?
+            .map_err(|_| failed("the cluster may have lost its quorum"))?
             .map_err(|reason| failed(&reason))?;
-        let reign = self.inner.raft.with_raft_state(|state| {
+        let leadership = self.inner.raft.with_raft_state(|state| {
             let membership = state.membership_state.effective().membership();
             let nodes = membership.nodes().map(|(id, peer)| (*id, peer.clone()));
-            Reign {
+            Leadership {
                 vote: *state.vote_ref(),
                 nodes: nodes.collect(),
             }
         });
-        reign
+        leadership
             .await
             .map_err(|fatal| Error::Stopped(fatal.to_string()))
     }
 
-    async fn tell_all(&self, reign: &Reign, order: &Order) -> Result<(), KeyRotationError> {
-        match self.not_done(&reign.nodes, order).await {
+    async fn apply_on_all(
+        &self,
+        leadership: &Leadership,
+        op: &KeyOp,
+    ) -> Result<(), KeyRotationError> {
+        match self.try_apply(&leadership.nodes, op).await {
             None => Ok(()),
-            Some(reason) => Err(KeyRotationError::Missing(reason)),
+            Some(reason) => Err(KeyRotationError::NodesUnavailable(reason)),
         }
     }
 
-    /// Gives the nodes an order, and returns which have not done it, and why; `None`: all have. This node does it last, and
-    /// only if all others have: until then the next rotation is a continuation of this one.
-    async fn not_done(&self, nodes: &BTreeMap<u64, Peer>, order: &Order) -> Option<String> {
+    /// Applies `op` on `nodes`. Returns a description of the failures, or `None` if all succeeded.
+    ///
+    /// This node goes last, and only if all others succeeded. Until then, the next rotation resumes
+    /// this one.
+    async fn try_apply(&self, nodes: &BTreeMap<u64, Peer>, op: &KeyOp) -> Option<String> {
         let Inner {
             node, peers, keys, ..
         } = &*self.inner;
         let others = || nodes.iter().filter(|(id, _)| *id != node);
-        let done: BTreeMap<u64, Result<(), String>> =
-            peers.ask(others(), &order.call(), ANSWER, |_| false).await;
-        let reasons = others().filter_map(|(id, peer)| match done.get(id) {
+        let results: BTreeMap<u64, Result<(), String>> = peers
+            .broadcast(others(), &op.to_rpc(), KEY_RPC_TIMEOUT, |_| false)
+            .await;
+        let reasons = others().filter_map(|(id, peer)| match results.get(id) {
             Some(Ok(())) => None,
             Some(Err(reason)) => Some(format!("{}: {reason}", peer.name)),
-            None => Some(format!("{} does not answer", peer.name)),
+            None => Some(format!("{} is not responding", peer.name)),
         });
         let mut reasons: Vec<String> = reasons.collect();
         if reasons.is_empty()
             && let Some(this) = nodes.get(node)
-            && let Err(reason) = order.follow(keys)
+            && let Err(reason) = op.apply(keys)
         {
             reasons.push(format!("{}: {reason}", this.name));
         }
@@ -214,18 +234,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_that_was_handed_out_in_vain_is_taken_again_for_the_same_members_only() {
-        let begun = PendingKeyRotation::default();
-        let key = |in_use, nodes: &[u64]| begun.key((in_use, nodes.to_vec())).numbers();
+    fn pending_key_is_reused_only_for_same_members_and_active_key() {
+        let pending = PendingKeyRotation::default();
+        let key = |active_key, nodes: &[u64]| pending.key((active_key, nodes.to_vec())).ids();
         let first = key(1, &[1, 2, 3]);
         assert_eq!(key(1, &[1, 2, 3]), first);
         let without_one = key(1, &[1, 2]);
         assert_ne!(without_one, first);
         assert_eq!(key(1, &[1, 2]), without_one);
-        assert_ne!(
-            key(2, &[1, 2]),
-            without_one,
-            "another rotation was finished"
-        );
+        assert_ne!(key(2, &[1, 2]), without_one, "the active key has changed");
     }
 }

@@ -1,7 +1,8 @@
-//! Leadership goes to a node that reaches more of the others.
+//! Transfers leadership to a voter that can reach more nodes.
 //!
-//! When the link between a leader and a follower is cut, and a third node reaches both, the follower gets nothing: no
-//! entries, and no answers for its clients. The cluster has a leader, so it elects no other by itself.
+//! If the link between the leader and a follower is down but a third node reaches both, the
+//! follower receives no entries and cannot serve its clients. The cluster still has a leader, so no
+//! election would fix this.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Weak;
@@ -13,71 +14,74 @@ use crate::cluster::status::StopReason;
 use crate::handle::forward::peer;
 use crate::handle::{Inner, Store};
 
-/// Longest election time-outs between two looks at who does not answer.
-const LOOK: u32 = 2;
-/// Longest election time-outs after which one that does not answer is missing.
-const MISSING: u32 = 3;
+/// Interval between connectivity checks, in maximum election timeouts.
+const CHECK_INTERVAL_TIMEOUTS: u32 = 2;
+/// Silence after which a voter counts as unreachable, in maximum election timeouts.
+const UNREACHABLE_TIMEOUTS: u32 = 3;
 
-/// Runs until the store has stopped.
-pub(super) async fn keep_reaching(inner: Weak<Inner>) {
+/// Runs until the store stops.
+pub(super) async fn run(inner: Weak<Inner>) {
     loop {
         let Some(store) = inner.upgrade().map(|inner| Store { inner }) else {
             return;
         };
-        if *store.inner.end.borrow() != StopReason::Running {
+        if *store.inner.stop_reason.borrow() != StopReason::Running {
             return;
         }
-        let pause = store.inner.timing.election_max * LOOK;
+        let interval = store.inner.timeouts.election_max * CHECK_INTERVAL_TIMEOUTS;
         if store.is_leader()
-            && let Some(heir) = store.reaches_more().await
-            && let Err(error) = store.hand_over(heir).await
+            && let Some(target) = store.find_better_connected_voter().await
+            && let Err(error) = store.transfer_leader(target).await
         {
-            tracing::debug!(%error, heir, "leadership stays here");
+            tracing::debug!(%error, target, "leadership transfer failed");
         }
         drop(store);
-        sleep(pause).await;
+        sleep(interval).await;
     }
 }
 
 impl Store {
-    /// A voter that reaches all that this leader reaches, and another one besides.
-    async fn reaches_more(&self) -> Option<u64> {
+    /// Returns a voter that reaches every node that this leader reaches, and at least one more.
+    async fn find_better_connected_voter(&self) -> Option<u64> {
         let Inner {
             node: this,
             peers,
-            timing,
+            timeouts: timing,
             ..
         } = &*self.inner;
-        let silence = peers.silence();
-        let missing = |id: &u64| {
+        let silence = peers.unresponsive_for();
+        let is_unreachable = |id: &u64| {
             let silence = silence.get(id);
-            silence.is_some_and(|silence| *silence >= timing.election_max * MISSING)
+            silence.is_some_and(|silence| *silence >= timing.election_max * UNREACHABLE_TIMEOUTS)
         };
         let members = self.inner.members.borrow().clone();
         let voters = members.nodes.iter().filter(|node| node.voter);
-        let (lost, mut there): (BTreeMap<_, _>, BTreeMap<_, _>) = voters
+        let (unreachable, mut reachable): (BTreeMap<_, _>, BTreeMap<_, _>) = voters
             .map(|node| (node.id, peer(node)))
-            .partition(|(id, _)| missing(id));
-        if lost.is_empty() {
+            .partition(|(id, _)| is_unreachable(id));
+        if unreachable.is_empty() {
             return None;
         }
-        let reached: BTreeSet<u64> = there.keys().copied().collect();
-        there.remove(this);
-        let patience = timing.election_max;
-        let all: BTreeMap<u64, BTreeSet<u64>> = peers
-            .ask(&there, &PeerRpc::Reach, patience, |_| false)
+        let reached: BTreeSet<u64> = reachable.keys().copied().collect();
+        reachable.remove(this);
+        let timeout = timing.election_max;
+        let peer_reach: BTreeMap<u64, BTreeSet<u64>> = peers
+            .broadcast(&reachable, &PeerRpc::ReachableVoters, timeout, |_| false)
             .await;
-        let more =
+        let reaches_more =
             |other: &BTreeSet<u64>| other.len() > reached.len() && other.is_superset(&reached);
-        let heir = all
+        let target = peer_reach
             .into_iter()
-            .find_map(|(id, other)| more(&other).then_some(id))?;
-        // One that has just been restarted may have met the others first.
-        let back: BTreeMap<u64, ()> = peers
-            .ask(&lost, &PeerRpc::Presence, timing.election_min, |back| {
-                !back.is_empty()
-            })
+            .find_map(|(id, other)| reaches_more(&other).then_some(id))?;
+        // A node that has just restarted may simply have connected to the others first.
+        let recovered: BTreeMap<u64, ()> = peers
+            .broadcast(
+                &unreachable,
+                &PeerRpc::Ping,
+                timing.election_min,
+                |recovered| !recovered.is_empty(),
+            )
             .await;
-        back.is_empty().then_some(heir)
+        recovered.is_empty().then_some(target)
     }
 }

@@ -1,4 +1,4 @@
-//! Changing who forms the cluster. Only the leader can; each change is an entry of the log.
+//! Cluster membership changes. Only the leader can make them, and each one is a log entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,61 +13,69 @@ use crate::error::Error;
 use crate::handle::Store;
 use crate::raft::types::Peer;
 
-type Failed = RaftError<u64, ClientWriteError<u64, Peer>>;
+type MembershipError = RaftError<u64, ClientWriteError<u64, Peer>>;
 
 impl Store {
-    /// Adds a node that gets everything and counts for no majority, and waits until it has caught up. Start it with
-    /// [`StoreConfig::join`](crate::StoreConfig) on an empty folder. It gets the store's keys first.
+    /// Adds a learner and waits until it has caught up. A learner replicates the log but does not
+    /// count toward the quorum.
+    ///
+    /// Start the node with [`StoreConfig::join`](crate::StoreConfig) and an empty data directory.
+    /// It receives the encryption keys first.
     ///
     /// # Errors
-    /// [`Error::Retry`]: this node does not lead, another change is under way, or the new one does not answer; nothing was
-    /// changed.
-    /// [`Error::Unknown`]: it may be done, or still become so; or the node has not caught up in time.
+    /// - [`Error::Retry`]: this node is not the leader, another change is in progress, or the new
+    ///   node is not responding. Nothing was changed.
+    /// - [`Error::Unknown`]: the change may have been committed or may still be, or the node did
+    ///   not catch up in time.
     pub async fn add_learner(&self, member: &Member) -> Result<(), Error> {
-        let _alone = self.alone().await?;
-        self.give_keys(member).await?;
+        let _guard = self.lock_reconfig().await?;
+        self.send_keys(member).await?;
         let added = self.inner.raft.add_learner(member.id, member.into(), true);
-        within(self.inner.patience, Box::pin(added)).await
+        await_change(self.inner.request_timeout, Box::pin(added)).await
     }
 
-    /// Tells the cluster where a member is now.
+    /// Updates a member's address.
     ///
     /// # Errors
-    /// As [`Store::add_learner`].
-    pub async fn relocate(&self, member: &Member) -> Result<(), Error> {
-        let _alone = self.alone().await?;
+    /// See [`Store::add_learner`].
+    pub async fn update_address(&self, member: &Member) -> Result<(), Error> {
+        let _guard = self.lock_reconfig().await?;
         let nodes = BTreeMap::from([(member.id, Peer::from(member))]);
         let changes = ChangeMembers::SetNodes(nodes);
         let changed = self.inner.raft.change_membership(changes, true);
-        within(self.inner.patience, Box::pin(changed)).await
+        await_change(self.inner.request_timeout, Box::pin(changed)).await
     }
 
-    /// Makes these nodes the voters. All must be members; a voter that is not named leaves the cluster.
+    /// Sets the voters, which must all be members. A current voter that is not listed is removed
+    /// from the cluster.
     ///
     /// # Errors
-    /// [`Error::Refused`] when one is not a member, or there is none; otherwise as [`Store::add_learner`].
+    /// Returns [`Error::Rejected`] if `voters` is empty or contains a non-member. Otherwise see
+    /// [`Store::add_learner`].
     pub async fn change_voters(&self, voters: BTreeSet<u64>) -> Result<(), Error> {
-        let _alone = self.alone().await?;
-        if let Some(begun) = self.half_changed().await?
-            && begun != voters
+        let _guard = self.lock_reconfig().await?;
+        if let Some(pending) = self.pending_voters().await?
+            && pending != voters
         {
-            self.vote(begun).await?;
-            if !self.may_change().await? {
-                return Err(not_leading());
+            self.set_voters(pending).await?;
+            if !self.can_reconfigure().await? {
+                return Err(not_leader());
             }
         }
-        self.vote(voters).await
+        self.set_voters(voters).await
     }
 
-    async fn vote(&self, voters: BTreeSet<u64>) -> Result<(), Error> {
+    async fn set_voters(&self, voters: BTreeSet<u64>) -> Result<(), Error> {
         let changed = self.inner.raft.change_membership(voters, false);
-        within(self.inner.patience, Box::pin(changed)).await
+        await_change(self.inner.request_timeout, Box::pin(changed)).await
     }
 
-    /// The voters of a change that was cut off half way. Another must not begin before it is finished: the old voters
-    /// would drop out at its first step, the leader perhaps among them, and a leader that is no member cannot take the
-    /// second.
-    async fn half_changed(&self) -> Result<Option<BTreeSet<u64>>, Error> {
+    /// Returns the target voters of a change that was interrupted during joint consensus.
+    ///
+    /// That change must finish before another starts. Otherwise the first step of the new change
+    /// would drop the old voters, possibly including the leader, and a leader that is not a member
+    /// cannot complete the second step.
+    async fn pending_voters(&self) -> Result<Option<BTreeSet<u64>>, Error> {
         let voters = self.inner.raft.with_raft_state(|state| {
             let membership = state.membership_state.effective().membership();
             match membership.get_joint_config().as_slice() {
@@ -80,52 +88,55 @@ impl Store {
             .map_err(|fatal| Error::Stopped(fatal.to_string()))
     }
 
-    /// Removes nodes that do not vote.
+    /// Removes learners from the cluster.
     ///
     /// # Errors
-    /// [`Error::Refused`] when one votes; otherwise as [`Store::add_learner`].
+    /// Returns [`Error::Rejected`] if one of the nodes is a voter. Otherwise see
+    /// [`Store::add_learner`].
     pub async fn remove_learners(&self, nodes: BTreeSet<u64>) -> Result<(), Error> {
-        let _alone = self.alone().await?;
+        let _guard = self.lock_reconfig().await?;
         let changes = ChangeMembers::RemoveNodes(nodes);
         let changed = self.inner.raft.change_membership(changes, false);
-        within(self.inner.patience, Box::pin(changed)).await
+        await_change(self.inner.request_timeout, Box::pin(changed)).await
     }
 
-    /// Holds off other changes from here, and sees that this node may make one: it leads, and votes. A leader that has
-    /// just been removed leads until that is committed, but must not change members any more.
-    pub(super) async fn alone(&self) -> Result<MutexGuard<'_, ()>, Error> {
-        let alone = self.inner.changing.lock().await;
-        if self.may_change().await? {
-            Ok(alone)
+    /// Takes the reconfiguration lock and checks that this node is the leader and a voter. A
+    /// removed leader stays leader until its removal commits, but must not make further changes.
+    pub(super) async fn lock_reconfig(&self) -> Result<MutexGuard<'_, ()>, Error> {
+        let guard = self.inner.reconfig_lock.lock().await;
+        if self.can_reconfigure().await? {
+            Ok(guard)
         } else {
-            Err(not_leading())
+            Err(not_leader())
         }
     }
 
-    async fn may_change(&self) -> Result<bool, Error> {
+    async fn can_reconfigure(&self) -> Result<bool, Error> {
         let this = self.inner.node;
-        let may = self.inner.raft.with_raft_state(move |state| {
+        let allowed = self.inner.raft.with_raft_state(move |state| {
             let membership = state.membership_state.effective().membership();
-            let votes = membership.voter_ids().any(|voter| voter == this);
-            votes && state.server_state == ServerState::Leader
+            let is_voter = membership.voter_ids().any(|voter| voter == this);
+            is_voter && state.server_state == ServerState::Leader
         });
-        may.await.map_err(|fatal| Error::Stopped(fatal.to_string()))
+        allowed
+            .await
+            .map_err(|fatal| Error::Stopped(fatal.to_string()))
     }
 }
 
-fn not_leading() -> Error {
+fn not_leader() -> Error {
     Error::Retry {
-        reason: "this node does not lead; ask the leader".into(),
+        reason: "this node is not the leader; send the request to the leader".into(),
     }
 }
 
-async fn within<T>(
-    patience: Duration,
-    change: impl Future<Output = Result<T, Failed>>,
+async fn await_change<T>(
+    time_limit: Duration,
+    change: impl Future<Output = Result<T, MembershipError>>,
 ) -> Result<(), Error> {
-    let Ok(changed) = timeout(patience, change).await else {
+    let Ok(changed) = timeout(time_limit, change).await else {
         return Err(Error::Unknown(format!(
-            "the change of members is not done within {patience:?}"
+            "the membership change did not complete within {time_limit:?}"
         )));
     };
     let Err(error) = changed else { return Ok(()) };
@@ -133,13 +144,13 @@ async fn within<T>(
     Err(match error {
         RaftError::Fatal(_) => Error::Stopped(reason),
         RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => {
-            // It led when it began: the change can be in other logs.
-            Error::Unknown(format!("this node does not lead: {reason}"))
+            // This node was the leader when the change started, so other logs may contain it.
+            Error::Unknown(format!("this node is no longer the leader: {reason}"))
         }
         RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => match error {
             ChangeMembershipError::InProgress(_) => Error::Retry { reason },
             ChangeMembershipError::EmptyMembership(_)
-            | ChangeMembershipError::LearnerNotFound(_) => Error::Refused(reason),
+            | ChangeMembershipError::LearnerNotFound(_) => Error::Rejected(reason),
         },
     })
 }

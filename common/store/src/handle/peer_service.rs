@@ -1,4 +1,5 @@
-//! Answers of a node to its peers. Mount the service on the peer port, behind mutual TLS: whoever reaches it is believed.
+//! Server side of the peer RPCs. The service trusts every caller, so mount it only on the peer
+//! port, behind mutual TLS.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -15,8 +16,8 @@ use torii_proto::torii::peer::v1 as pb;
 use torii_proto::torii::peer::v1::raft_peer_server::{RaftPeer, RaftPeerServer};
 
 use crate::cluster::election::{ElectionState, PreVoteResponse};
-use crate::cluster::leader::{self, Proposed, ReadIndex};
-use crate::cluster::peer::MAX_MESSAGE;
+use crate::cluster::leader::{self, ProposeResult, ReadIndex};
+use crate::cluster::peer::MAX_MESSAGE_BYTES;
 use crate::cluster::peer::rpc::PeerRpc;
 use crate::cluster::rollback_check::{
     self, NodePosition, RollbackCheckRequest, RollbackCheckResponse,
@@ -24,10 +25,10 @@ use crate::cluster::rollback_check::{
 use crate::cluster::status::StopReason;
 use crate::disk::codec;
 use crate::handle::{Inner, Store};
-use crate::raft::types::{LogId, Sealed, Types};
+use crate::raft::types::{EncryptedCommand, LogId, Types};
 use crate::supervisor;
 
-/// Service that answers the peers of one node, for as long as its store is there.
+/// gRPC service that handles peer RPCs for one node while its store is open.
 #[derive(Clone)]
 pub struct PeerService {
     this: u64,
@@ -52,8 +53,8 @@ impl PeerService {
 
     pub(super) fn server(self) -> RaftPeerServer<Self> {
         RaftPeerServer::new(self)
-            .max_decoding_message_size(MAX_MESSAGE)
-            .max_encoding_message_size(MAX_MESSAGE)
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }
 
     fn store(&self) -> Result<Store, Status> {
@@ -61,209 +62,229 @@ impl PeerService {
         Ok(Store { inner })
     }
 
-    /// Answers one question, if this is the node that is meant.
-    pub(super) async fn answer(&self, target: u64, call: PeerRpc) -> Result<Vec<u8>, Status> {
+    /// Handles one RPC, after checking that `target` is this node.
+    pub(super) async fn handle(&self, target: u64, call: PeerRpc) -> Result<Vec<u8>, Status> {
         if target != self.this {
-            return Err(refused(&format!(
-                "this is node {}, not node {target}: check the addresses of the members",
+            return Err(rejected(&format!(
+                "this is node {}, not node {target}: check the member addresses",
                 self.this
             )));
         }
-        self.store()?.answer_peer(call).await
+        self.store()?.handle_peer_rpc(call).await
     }
 }
 
 #[tonic::async_trait]
 impl RaftPeer for PeerService {
-    async fn ask(
+    async fn call(
         &self,
         request: Request<pb::RaftRequest>,
     ) -> Result<Response<pb::RaftReply>, Status> {
         let pb::RaftRequest { payload, target } = request.into_inner();
-        // A node of another version may ask what this one does not know.
+        // A node running another version may send an RPC that this one does not know.
         let call = PeerRpc::from_bytes(&payload)
-            .ok_or_else(|| Status::unimplemented("this node does not know the question"))?;
-        let result = self.answer(target, call).await?;
+            .ok_or_else(|| Status::unimplemented("unknown peer RPC"))?;
+        let result = self.handle(target, call).await?;
         Ok(Response::new(pb::RaftReply { result }))
     }
 
-    type FollowStream = BoxStream<'static, Result<pb::RaftReply, Status>>;
+    type AppendStreamStream = BoxStream<'static, Result<pb::RaftReply, Status>>;
 
-    async fn follow(
+    async fn append_stream(
         &self,
         request: Request<Streaming<pb::RaftRequest>>,
-    ) -> Result<Response<Self::FollowStream>, Status> {
-        let mut end = self.store()?.inner.asked_to_stop.subscribe();
+    ) -> Result<Response<Self::AppendStreamStream>, Status> {
+        let mut stop_rx = self.store()?.inner.stop_tx.subscribe();
         let this = Arc::new(self.clone());
-        let answers = request.into_inner().then(move |question| {
+        let responses = request.into_inner().then(move |request| {
             let this = Arc::clone(&this);
             async move {
-                let pb::RaftRequest { payload, target } = question?;
+                let pb::RaftRequest { payload, target } = request?;
                 let append = PeerRpc::Append(payload.into());
-                let result = this.answer(target, append).await?;
+                let result = this.handle(target, append).await?;
                 Ok(pb::RaftReply { result })
             }
         });
-        // Else the server could not end before the leader does.
-        let ended = async move {
-            // A store that is gone has ended too.
-            let _ = end.wait_for(|end| *end != StopReason::Running).await;
+        // Otherwise the server could not shut down until the leader closes the stream.
+        let stopped = async move {
+            // A dropped store counts as stopped.
+            let _ = stop_rx
+                .wait_for(|stop_rx| *stop_rx != StopReason::Running)
+                .await;
         };
-        Ok(Response::new(answers.take_until(Box::pin(ended)).boxed()))
+        Ok(Response::new(
+            responses.take_until(Box::pin(stopped)).boxed(),
+        ))
     }
 }
 
 impl Store {
-    async fn answer_peer(&self, call: PeerRpc) -> Result<Vec<u8>, Status> {
+    async fn handle_peer_rpc(&self, call: PeerRpc) -> Result<Vec<u8>, Status> {
         let Inner {
             raft,
             keys,
             transfer,
-            gatherer,
+            batcher: gatherer,
             ..
         } = &*self.inner;
         match call {
             PeerRpc::Append(payload) => {
-                self.follows()?;
+                self.check_can_follow()?;
                 let request: AppendEntriesRequest<Types> = decode(&payload)?;
                 if !request.entries.is_empty() {
-                    self.room()?;
+                    self.check_disk_space()?;
                 }
                 encode(&raft.append_entries(request).await)
             }
             PeerRpc::Vote(payload) => {
                 let request: VoteRequest<u64> = decode(&payload)?;
-                self.votes_for(request.last_log_id)?;
+                self.check_can_vote(request.last_log_id)?;
                 encode(&raft.vote(request).await)
             }
             PeerRpc::PreVote(last) => encode(&self.pre_vote(decode(&last)?).await?),
-            PeerRpc::Presence => encode(&()),
-            PeerRpc::Reach => encode(&self.reach().await?),
+            PeerRpc::Ping => encode(&()),
+            PeerRpc::ReachableVoters => encode(&self.reachable_voters().await?),
             PeerRpc::TimeoutNow => {
-                self.votes_for(self.inner.reader.end().1)?;
-                let stands = raft.trigger().elect().await;
-                stands.map_err(|error| Status::unavailable(error.to_string()))?;
+                self.check_can_vote(self.inner.reader.vote_and_last_log_id().1)?;
+                let triggered = raft.trigger().elect().await;
+                triggered.map_err(|error| Status::unavailable(error.to_string()))?;
                 encode(&())
             }
             PeerRpc::Snapshot { header, data } => {
-                self.follows()?;
-                self.room()?;
-                let taken = self.inner.arriving.take(raft, decode(&header)?, &data);
-                let arrived = Box::pin(taken).await;
-                encode(&arrived.map_err(|error| Status::unavailable(error.to_string()))?)
+                self.check_can_follow()?;
+                self.check_disk_space()?;
+                let receive = self
+                    .inner
+                    .snapshot_receiver
+                    .receive(raft, decode(&header)?, &data);
+                let ack = Box::pin(receive).await;
+                encode(&ack.map_err(|error| Status::unavailable(error.to_string()))?)
             }
             PeerRpc::Forward(command) => {
-                let command = Sealed::from_bytes(command);
-                // What the leader cannot read must not enter the log, where it would stop every node.
+                let command = EncryptedCommand::from_bytes(command);
+                // A command that the leader cannot decode must not enter the log, where it would
+                // stop every node.
                 command
-                    .open(keys)
-                    .map_err(|error| refused(&error.to_string()))?;
+                    .decrypt(keys)
+                    .map_err(|error| rejected(&error.to_string()))?;
                 if let Some(reason) = transfer.reason() {
-                    return encode(&Proposed::NotLeader(reason));
+                    return encode(&ProposeResult::NotLeader(reason));
                 }
-                encode(&gatherer.propose(command, self.inner.patience).await)
+                encode(&gatherer.propose(command, self.inner.request_timeout).await)
             }
             PeerRpc::ReadIndex => match transfer.reason() {
                 Some(reason) => encode::<ReadIndex>(&Err(reason)),
                 None => encode(&leader::read_index(raft).await),
             },
-            PeerRpc::LearnKeys(text) => encode(&keys.take_over(&text)),
-            PeerRpc::PreferKey(number) => encode(&keys.use_from_now_on(number)),
+            PeerRpc::AddKeys(text) => encode(&keys.import_and_persist(&text)),
+            PeerRpc::ActivateKey(number) => encode(&keys.activate_and_persist(number)),
             PeerRpc::RotateKeys => encode(&Box::pin(self.rotate()).await),
-            PeerRpc::Differing => encode(&self.inner.who_differs()),
-            PeerRpc::Unreached => encode(&self.inner.unreached()),
-            PeerRpc::Recall(question) => encode(&self.recall(&decode(&question)?).await?),
-            PeerRpc::Digest(revision) => encode(&self.inner.feed.digest_up_to(decode(&revision)?)),
+            PeerRpc::InconsistentNodes => encode(&self.inner.inconsistent_nodes()),
+            PeerRpc::UnreachableVoters => encode(&self.inner.unreachable_voters()),
+            PeerRpc::RollbackCheck(request) => {
+                encode(&self.rollback_check(&decode(&request)?).await?)
+            }
+            PeerRpc::Digest(revision) => {
+                encode(&self.inner.watch_hub.digest_up_to(decode(&revision)?))
+            }
         }
     }
 
-    /// Whether this node may take what a leader sends.
-    fn follows(&self) -> Result<(), Status> {
-        if self.inner.standing.follows() {
+    /// Checks that this node may accept entries and snapshots from a leader.
+    fn check_can_follow(&self) -> Result<(), Status> {
+        if self.inner.phase.can_follow() {
             return Ok(());
         }
-        Err(refused("it has started, and asks the others first"))
+        Err(rejected(
+            "the node is still running its startup rollback check",
+        ))
     }
 
-    /// Whether this node may vote for a candidate whose log ends there.
-    fn votes_for(&self, last: Option<LogId>) -> Result<(), Status> {
-        if self.inner.standing.votes_for(last) {
+    /// Checks that this node may vote for a candidate whose log ends at `last`.
+    fn check_can_vote(&self, last: Option<LogId>) -> Result<(), Status> {
+        if self.inner.phase.can_vote_for(last) {
             return Ok(());
         }
-        Err(refused("it has started, and may have promised more"))
+        Err(rejected(
+            "the node has just started and may have acknowledged a longer log",
+        ))
     }
 
-    /// Answers the pre-vote of a node whose log ends there.
+    /// Handles a pre-vote request from a node whose log ends at `last`.
     async fn pre_vote(&self, last: Option<LogId>) -> Result<PreVoteResponse, Status> {
-        self.votes_for(last)?;
-        let stance = self.stance().await?;
+        self.check_can_vote(last)?;
+        let election_state = self.election_state().await?;
         Ok(PreVoteResponse {
-            granted: stance.favours(last, self.inner.timing.election_max, Instant::now()),
-            vote: stance.vote(),
+            granted: election_state.grants_pre_vote(
+                last,
+                self.inner.timeouts.election_max,
+                Instant::now(),
+            ),
+            vote: election_state.vote(),
         })
     }
 
-    /// The voters that this node reaches, and that reach it. It is one of them.
-    async fn reach(&self) -> Result<BTreeSet<u64>, Status> {
+    /// Returns the voters that this node can exchange messages with, including itself.
+    async fn reachable_voters(&self) -> Result<BTreeSet<u64>, Status> {
         let Inner {
             node,
             peers,
-            timing,
+            timeouts: timing,
             ..
         } = &*self.inner;
-        let mut others = self.stance().await?.nodes();
+        let mut others = self.election_state().await?.nodes();
         others.remove(node);
-        let there: BTreeMap<u64, ()> = peers
-            .ask(&others, &PeerRpc::Presence, timing.election_max, |_| false)
+        let reachable: BTreeMap<u64, ()> = peers
+            .broadcast(&others, &PeerRpc::Ping, timing.election_max, |_| false)
             .await;
-        Ok(there.into_keys().chain([*node]).collect())
+        Ok(reachable.into_keys().chain([*node]).collect())
     }
 
-    async fn stance(&self) -> Result<ElectionState, Status> {
-        let stance = ElectionState::of(&self.inner.raft, &self.inner.reader).await;
-        stance.ok_or_else(stopped)
+    async fn election_state(&self) -> Result<ElectionState, Status> {
+        let election_state = ElectionState::read(&self.inner.raft, &self.inner.reader).await;
+        election_state.ok_or_else(stopped)
     }
 
-    /// Whether there is room for what a leader sends. A node whose disk is full goes on hearing from its leader, and takes
-    /// what it lacks when there is room again.
-    fn room(&self) -> Result<(), Status> {
+    /// Checks that there is disk space for a leader's entries. A node with a full disk still
+    /// accepts heartbeats, and catches up once space is freed.
+    fn check_disk_space(&self) -> Result<(), Status> {
         let checked = self.inner.reserve.check();
-        checked.map_err(|reason| refused(&reason))
+        checked.map_err(|reason| rejected(&reason))
     }
 
-    /// Says what this node remembers of the one that asks. When that one remembers more than this node's own data say,
-    /// this store ends.
-    async fn recall(
+    /// Returns what the requesting node has acknowledged to this node. Stops this store if the
+    /// request shows that this node's own data was rolled back.
+    async fn rollback_check(
         &self,
-        question: &RollbackCheckRequest,
+        request: &RollbackCheckRequest,
     ) -> Result<RollbackCheckResponse, Status> {
-        let position = NodePosition::of(&self.inner.raft, &self.inner.reader).await;
+        let position = NodePosition::read(&self.inner.raft, &self.inner.reader).await;
         let position = position.ok_or_else(stopped)?;
-        if let Some(promise) = question
-            .remembered
-            .filter(|promise| !promise.kept(&position))
+        if let Some(acked) = request
+            .acked
+            .filter(|acked| !acked.is_satisfied_by(&position))
         {
             let membership = position.membership.membership();
-            let witness = membership.get_node(&question.from);
+            let witness = membership.get_node(&request.from);
             let witness =
-                witness.map_or_else(|| question.from.to_string(), |peer| peer.name.clone());
-            let reason = rollback_check::outdated(&witness, &promise, &position);
-            let (raft, end) = (self.inner.raft.clone(), self.inner.asked_to_stop.clone());
-            // The one that asks need not wait for this node's end.
+                witness.map_or_else(|| request.from.to_string(), |peer| peer.name.clone());
+            let reason = rollback_check::outdated_reason(&witness, &acked, &position);
+            let (raft, stop_rx) = (self.inner.raft.clone(), self.inner.stop_tx.clone());
+            // Do not make the requester wait for this node to stop.
             tokio::spawn(async move {
-                supervisor::stop(&raft, &end, StopReason::Outdated(reason)).await
+                supervisor::stop(&raft, &stop_rx, StopReason::Outdated(reason)).await
             });
         }
         Ok(RollbackCheckResponse {
-            remembered: self.inner.promises.of(question.from),
-            silence: self.inner.peers.silence(),
+            acked: self.inner.peer_acks.get(request.from),
+            unresponsive_for: self.inner.peers.unresponsive_for(),
             position,
         })
     }
 }
 
-/// A refusal before anything was done.
-fn refused(reason: &str) -> Status {
+/// Builds the status for a request that was rejected without side effects.
+fn rejected(reason: &str) -> Status {
     Status::failed_precondition(reason)
 }
 
@@ -277,5 +298,5 @@ fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, Status> {
 
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Status> {
     codec::decode(bytes)
-        .map_err(|error| Status::failed_precondition(format!("the request is {error}")))
+        .map_err(|error| Status::failed_precondition(format!("invalid request: {error}")))
 }

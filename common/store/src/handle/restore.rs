@@ -1,4 +1,4 @@
-//! A backup takes the place of everything, on all nodes at once, while they run.
+//! Online restore: atomically replaces the state of all nodes with a backup.
 
 use jiff::Timestamp;
 use torii_resource::{Resource, ResourceKey, Revision};
@@ -7,28 +7,29 @@ use crate::error::Error;
 use crate::handle::Store;
 use crate::state::command::{Committed, RestoreStep, Task};
 
-/// Restore of a backup whose parts were laid aside.
+/// Request to install a staged backup.
 #[derive(Clone, Debug)]
 pub struct Restore {
-    /// Number that the parts were given with.
-    pub number: u64,
+    /// Restore ID that the parts were staged with.
+    pub id: u64,
     /// Number of parts.
     pub parts: u32,
     /// Revision of the backup.
     pub revision: Revision,
     /// Epoch of the backup.
     pub epoch: u64,
-    /// Resources that belong to these nodes and stay as they are.
+    /// Keys that keep their current state, because they are specific to the current nodes.
     pub keep: Vec<ResourceKey>,
-    /// Author of the restore, for the audit.
+    /// Actor recorded in the audit log.
     pub by: String,
 }
 
 impl Store {
-    /// Lays a part of a backup aside, where no reader sees it. Part 0 begins a restore anew; a part may be sent again.
+    /// Stages one part of a backup, invisible to readers. Part 0 starts a new restore. Resending a
+    /// part is safe.
     ///
     /// # Errors
-    /// As [`Store::propose`]; [`Error::Refused`] when parts before it are missing.
+    /// See [`Store::propose`]. Returns [`Error::Rejected`] if earlier parts are missing.
     pub async fn stage(
         &self,
         restore: u64,
@@ -43,20 +44,20 @@ impl Store {
         self.commit(Task::Restore(step), None).await.map(drop)
     }
 
-    /// Makes a staged backup the state, as one revision after all others, in a new epoch: so that zones take it as what
-    /// an operator wants, and not as a loss.
+    /// Installs a staged backup as one new revision in a new epoch. The new epoch signals to zones
+    /// that the change is intentional and not data loss.
     ///
-    /// The epoch is the time in seconds, or more: greater than that of any restore before, also of a cluster that is gone
-    /// and of which only its zones know.
+    /// The epoch is at least the current Unix time in seconds. It therefore exceeds that of any
+    /// earlier restore, even on a lost cluster that only the zones remember.
     ///
     /// # Errors
-    /// As [`Store::propose`]; [`Error::Refused`] when the backup is not there whole.
+    /// See [`Store::propose`]. Returns [`Error::Rejected`] if the backup is not fully staged.
     pub async fn restore(&self, restore: Restore) -> Result<Committed, Error> {
         let now: Timestamp = self.inner.reserve.now();
         let before = self.linearizable().await?.epoch().max(restore.epoch);
         let epoch = u64::try_from(now.as_second()).unwrap_or_default();
         let step = RestoreStep::Install {
-            restore: restore.number,
+            restore: restore.id,
             parts: restore.parts,
             epoch: epoch.max(before + 1),
             after: restore.revision,

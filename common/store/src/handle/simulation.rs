@@ -1,4 +1,5 @@
-//! Door for a simulation, beyond the public one: run a store on a simulated machine, look inside, pull levers.
+//! Simulation hooks: run a store on a simulated host, inspect its internals and trigger Raft
+//! actions.
 
 use openraft::{EntryPayload, Membership, RaftMetrics, ServerState};
 
@@ -12,124 +13,125 @@ use crate::raft::types::{Entry, LogId, Peer};
 use crate::sim::simulated::SimMachine;
 use crate::state::digest::Digest;
 
-/// A place in the log: the term that an entry was made in, its leader, and its index. A term may have several leaders,
-/// one after another, in the order of their numbers.
+/// A log id: term, leader and index. One term can have several successive leaders, in order of
+/// their node IDs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogPosition {
     /// Term.
     pub term: u64,
-    /// The leader that made the entry.
+    /// Leader that created the entry.
     pub leader: u64,
     /// Index.
     pub index: u64,
 }
 
-/// An entry without its contents.
+/// A log entry without its payload.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EntrySummary {
     /// Position in the log.
-    pub at: LogPosition,
-    /// Checksum of the contents.
+    pub position: LogPosition,
+    /// Checksum of the payload.
     pub digest: u32,
-    /// Voters from this entry on, if it changes the membership; several sets while the voters change.
+    /// New voter sets, if this is a membership entry. There are several during joint consensus.
     pub voters: Option<Vec<Vec<u64>>>,
 }
 
-/// State of a node at one moment: its Raft log and vote, and its store.
+/// Point-in-time state of a node's Raft log, vote and store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeProbe {
-    /// The node.
+    /// Node ID.
     pub node: u64,
-    /// Raft term of its vote.
+    /// Term of the node's vote.
     pub term: u64,
-    /// The candidate it voted for in that term.
+    /// Candidate that the node voted for in that term.
     pub voted_for: u64,
-    /// Whether it believes that this candidate leads.
+    /// Whether the node considers that candidate elected.
     pub vote_granted: bool,
-    /// Whether it leads in its own eyes.
-    pub leads: bool,
-    /// The end of its log.
+    /// Whether the node considers itself the leader.
+    pub is_leader: bool,
+    /// Last log entry.
     pub last: Option<LogPosition>,
-    /// Last entry that it knows to be committed.
+    /// Last entry known to be committed.
     pub committed: Option<LogPosition>,
-    /// Last entry that it has applied.
+    /// Last applied entry.
     pub applied: Option<LogPosition>,
-    /// Last entry in its newest snapshot.
+    /// Last entry in the newest snapshot.
     pub snapshot: Option<LogPosition>,
-    /// Last entry that it has purged from its log.
+    /// Last purged entry.
     pub purged: Option<LogPosition>,
-    /// Whether it takes part without reserve: it has heard what the others remember of it.
-    pub full: bool,
-    /// The revision that it has applied, and the fingerprint of its state.
+    /// Whether the node has completed its rollback check and participates without restriction.
+    pub active: bool,
+    /// Applied revision and state hash.
     pub state: (u64, Digest),
-    /// Voters of the newest membership that it knows; several sets while it changes. May be older than its log.
+    /// Voter sets of the newest known membership; several during joint consensus. May lag behind
+    /// the log.
     pub voters: Vec<Vec<u64>>,
 }
 
-/// Something that Raft would do at a time of its own choosing.
+/// An action that Raft normally schedules itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RaftTrigger {
     /// Campaign.
     Elect,
     /// Write a snapshot.
     Snapshot,
-    /// Forget the log up to this index, or as far as the snapshot allows.
+    /// Purge the log up to this index, or as far as the snapshot allows.
     Purge(u64),
 }
 
 impl Store {
-    /// Opens a store on a simulated machine.
+    /// Opens a store on a simulated host.
     ///
     /// # Errors
-    /// As [`Store::open`].
+    /// See [`Store::open`].
     pub async fn open_simulated(
         config: StoreConfig,
         transport: PeerTransport,
         machine: &SimMachine,
     ) -> Result<Self, OpenError> {
-        Self::open_on(config, Some(transport), machine.ground()).await
+        Self::open_with_env(config, Some(transport), machine.env()).await
     }
 
-    /// Answers a peer's call, if this is the node that is meant.
+    /// Handles a peer RPC addressed to node `target`.
     ///
     /// # Errors
-    /// [`RpcError::Refused`] when it was refused before anything was done.
-    pub async fn answer(&self, target: u64, call: PeerRpc) -> Result<Vec<u8>, RpcError> {
-        let answer = self.service().answer(target, call).await;
-        answer.map_err(|status| RpcError::Refused {
+    /// Returns [`RpcError::Rejected`] if the RPC was rejected without side effects.
+    pub async fn handle_rpc(&self, target: u64, call: PeerRpc) -> Result<Vec<u8>, RpcError> {
+        let response = self.service().handle(target, call).await;
+        response.map_err(|status| RpcError::Rejected {
             peer: self.inner.node.to_string(),
             reason: status.message().to_owned(),
         })
     }
 
-    /// Pulls a lever. Does not wait for what follows.
-    pub async fn pull(&self, lever: RaftTrigger) {
-        if lever == RaftTrigger::Elect && !self.inner.standing.is_full() {
+    /// Triggers a Raft action without waiting for it to complete.
+    pub async fn trigger(&self, action: RaftTrigger) {
+        if action == RaftTrigger::Elect && !self.inner.phase.is_active() {
             return;
         }
         let trigger = self.inner.raft.trigger();
-        let pulled = match lever {
+        let result = match action {
             RaftTrigger::Elect => trigger.elect().await,
             RaftTrigger::Snapshot => trigger.snapshot().await,
             RaftTrigger::Purge(index) => trigger.purge_log(index).await,
         };
-        if let Err(error) = pulled {
-            tracing::debug!(%error, ?lever, "Raft has stopped");
+        if let Err(error) = result {
+            tracing::debug!(%error, ?action, "Raft has stopped");
         }
     }
 
-    /// Looks at the node.
+    /// Returns the node's current state.
     pub fn probe(&self) -> NodeProbe {
         let metrics: RaftMetrics<u64, Peer> = self.inner.raft.metrics().borrow().clone();
-        let log = self.inner.reader.look();
+        let log = self.inner.reader.pointers();
         let vote = log.vote.unwrap_or(metrics.vote);
         NodeProbe {
             node: self.inner.node,
             term: vote.leader_id.term,
             voted_for: vote.leader_id.node_id,
             vote_granted: vote.committed,
-            // While Raft waits for its disk, its metrics are older than its vote.
-            leads: metrics.state == ServerState::Leader
+            // While Raft waits for the disk, its metrics lag behind its vote.
+            is_leader: metrics.state == ServerState::Leader
                 && metrics.vote == vote
                 && vote.committed
                 && vote.leader_id.node_id == self.inner.node,
@@ -138,7 +140,7 @@ impl Store {
             applied: metrics.last_applied.as_ref().map(position),
             snapshot: metrics.snapshot.as_ref().map(position),
             purged: log.purged.as_ref().map(position),
-            full: self.inner.standing.is_full(),
+            active: self.inner.phase.is_active(),
             state: {
                 let view = self.view();
                 (view.revision().0, view.digest())
@@ -147,10 +149,10 @@ impl Store {
         }
     }
 
-    /// The entries that the node's log has from an index on.
+    /// Returns the node's log entries from index `from` on.
     pub fn entries(&self, from: u64) -> Vec<EntrySummary> {
         let entries = self.inner.reader.entries_from(from);
-        entries.iter().map(mark).collect()
+        entries.iter().map(summarize).collect()
     }
 }
 
@@ -168,7 +170,7 @@ fn voters(membership: &Membership<u64, Peer>) -> Vec<Vec<u64>> {
         .collect()
 }
 
-pub(crate) fn mark(entry: &Entry) -> EntrySummary {
+pub(crate) fn summarize(entry: &Entry) -> EntrySummary {
     let digest = match &entry.payload {
         EntryPayload::Blank => 0,
         EntryPayload::Normal(payload) => {
@@ -183,7 +185,7 @@ pub(crate) fn mark(entry: &Entry) -> EntrySummary {
         }
     };
     EntrySummary {
-        at: position(&entry.log_id),
+        position: position(&entry.log_id),
         digest,
         voters: match &entry.payload {
             EntryPayload::Membership(membership) => Some(voters(membership)),

@@ -1,8 +1,9 @@
-//! Leadership transfer, to a node that somebody chose (Raft dissertation §3.10).
+//! Leadership transfer to a chosen node (Raft dissertation §3.10).
 //!
-//! openraft 0.9 cannot do this by itself. A follower votes for nobody while it has heard of its leader within the lease.
-//! So the leader falls silent once the chosen node has its whole log: it sends no signs of life, takes no writes and
-//! confirms no reads. When the lease is over the chosen node campaigns, before any other would by itself.
+//! openraft 0.9 does not support this, and a follower rejects votes while its leader's lease is
+//! valid. So once the target has the whole log, the leader pauses: it sends no heartbeats, accepts
+//! no writes and confirms no reads. When the lease expires, the target campaigns before any other
+//! node's election timeout fires.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,34 +17,34 @@ use crate::handle::Store;
 use crate::handle::forward::peer;
 use crate::raft::types::Raft;
 
-/// Whether this leader is silent because a transfer is in progress. A clone is another handle.
+/// Whether this leader is paused for a transfer. Clones share state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TransferInProgress(Arc<AtomicBool>);
 
-/// Lets the leader speak again when it goes, whatever happened.
-struct Silent {
+/// Resumes heartbeats and request handling when dropped.
+struct TransferGuard {
     transfer: TransferInProgress,
     raft: Raft,
 }
 
 impl TransferInProgress {
-    /// Why this node must not act as the leader that it may still be.
+    /// Returns the reason why this node must not act as the leader, if a transfer is in progress.
     pub(crate) fn reason(&self) -> Option<String> {
-        let silent = self.0.load(Ordering::Acquire);
-        silent.then(|| "leadership is moving to another node".into())
+        let paused = self.0.load(Ordering::Acquire);
+        paused.then(|| "a leadership transfer is in progress".into())
     }
 
-    fn begin(&self, raft: &Raft) -> Silent {
+    fn begin(&self, raft: &Raft) -> TransferGuard {
         self.0.store(true, Ordering::Release);
         raft.runtime_config().heartbeat(false);
-        Silent {
+        TransferGuard {
             transfer: self.clone(),
             raft: raft.clone(),
         }
     }
 }
 
-impl Drop for Silent {
+impl Drop for TransferGuard {
     fn drop(&mut self) {
         self.raft.runtime_config().heartbeat(true);
         self.transfer.0.store(false, Ordering::Release);
@@ -51,66 +52,72 @@ impl Drop for Silent {
 }
 
 impl Store {
-    /// Gives leadership to another voter. Writes and reads wait meanwhile, for about half a second.
+    /// Transfers leadership to the voter `target`. Writes and reads are delayed by about half a
+    /// second.
     ///
     /// # Errors
-    /// [`Error::Refused`]: the other one does not vote. [`Error::Retry`]: this node does not lead, the other one lags, or it
-    /// was not elected; then any node may lead.
-    pub async fn hand_over(&self, target: u64) -> Result<(), Error> {
-        let _alone = self.alone().await?;
-        let (this, timing) = (self.inner.node, self.inner.timing);
+    /// - [`Error::Rejected`]: the target is not a voter.
+    /// - [`Error::Retry`]: this node is not the leader, the target is lagging, or the target was
+    ///   not elected. In the last case, any node may be the leader.
+    pub async fn transfer_leader(&self, target: u64) -> Result<(), Error> {
+        let _guard = self.lock_reconfig().await?;
+        let (this, timeouts) = (self.inner.node, self.inner.timeouts);
         if target == this {
             return Ok(());
         }
         let mut members = self.inner.members.clone();
         let member = members.borrow().voter(target);
         let member =
-            member.ok_or_else(|| Error::Refused(format!("node {target} does not vote")))?;
-        // With writes going on, so that the silence is short.
-        self.has_the_log(target, self.inner.patience).await?;
-        let silent = self.inner.transfer.begin(&self.inner.raft);
-        self.has_the_log(target, timing.election_max).await?;
-        // Followers count from the last message that reached them; others campaign one election time-out later.
-        sleep(timing.election_max + timing.heartbeat / 4).await;
+            member.ok_or_else(|| Error::Rejected(format!("node {target} is not a voter")))?;
+        // Let the target catch up while writes continue, to keep the pause short.
+        self.wait_until_caught_up(target, self.inner.request_timeout)
+            .await?;
+        let paused = self.inner.transfer.begin(&self.inner.raft);
+        self.wait_until_caught_up(target, timeouts.election_max)
+            .await?;
+        // Followers time the lease from the last message they received. The other nodes campaign
+        // one election timeout later.
+        sleep(timeouts.election_max + timeouts.heartbeat / 4).await;
         let elected = async {
             let other = members.wait_for(|now| now.leader.is_some_and(|leader| leader != this));
             other.await.is_ok_and(|now| now.leader == Some(target))
         };
         let member = peer(&member);
-        let asked = self.inner.peers.call(target, &member, PeerRpc::TimeoutNow);
-        let patience = timing.election_max * 4;
-        // Only the election counts: the answer may be lost.
-        let (_, elected) = tokio::join!(timeout(patience, asked), timeout(patience, elected));
-        drop(silent);
+        let request = self.inner.peers.call(target, &member, PeerRpc::TimeoutNow);
+        let time_limit = timeouts.election_max * 4;
+        // Only the election result matters, because the response may be lost.
+        let (_, elected) = tokio::join!(timeout(time_limit, request), timeout(time_limit, elected));
+        drop(paused);
         let elected = elected.unwrap_or(false);
         if elected {
             return Ok(());
         }
         Err(Error::Retry {
-            reason: "the chosen node was not elected".into(),
+            reason: "the transfer target was not elected".into(),
         })
     }
 
-    /// Counts the log entries that this node has applied; waits until there are `entries`, for `patience` at most.
-    pub async fn applied(&self, entries: u64, patience: Duration) -> u64 {
+    /// Waits up to `time_limit` until this node has applied `entries` log entries. Returns the
+    /// number applied.
+    pub async fn wait_for_applied(&self, entries: u64, time_limit: Duration) -> u64 {
         self.inner
-            .applied_up_to(entries, Instant::now() + patience)
+            .wait_until_applied(entries, Instant::now() + time_limit)
             .await;
         *self.inner.applied.borrow()
     }
 
-    /// Waits until a node has every entry of this leader's log.
-    async fn has_the_log(&self, target: u64, patience: Duration) -> Result<(), Error> {
+    /// Waits until `target` has replicated this leader's whole log.
+    async fn wait_until_caught_up(&self, target: u64, time_limit: Duration) -> Result<(), Error> {
         let mut metrics = self.inner.raft.data_metrics();
-        let has_all = metrics.wait_for(|now| {
+        let caught_up = metrics.wait_for(|now| {
             let replicated = now.replication.as_ref();
             let matched = replicated.and_then(|nodes| nodes.get(&target).copied().flatten());
             matched.is_some() && matched.map(|id| id.index) >= now.last_log.map(|id| id.index)
         });
-        match timeout_at(Instant::now() + patience, has_all).await {
+        match timeout_at(Instant::now() + time_limit, caught_up).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) | Err(_) => Err(Error::Retry {
-                reason: "the chosen node has not caught up".into(),
+                reason: "the transfer target has not caught up".into(),
             }),
         }
     }

@@ -1,4 +1,4 @@
-//! Changes that are worked out from the state, and again when somebody was faster.
+//! Read-modify-write updates that retry on conflict.
 
 use torii_resource::Revision;
 
@@ -7,18 +7,19 @@ use crate::handle::Store;
 use crate::state::View;
 use crate::state::command::Proposal;
 
-/// Number of times that a change is worked out before a conflict is returned.
-const ATTEMPTS: usize = 8;
+/// Maximum number of attempts before a conflict is returned.
+const MAX_ATTEMPTS: usize = 8;
 
 impl Store {
-    /// Proposes what `plan` makes of this node's state, one after the other; and plans anew whenever a condition does not
-    /// hold any more. An empty proposal is passed over. `by` is for the audit.
+    /// Calls `plan` with this node's state and commits the resulting proposals in order. Replans
+    /// whenever a precondition fails. Empty proposals are skipped. `by` is the actor for the audit
+    /// log.
     ///
-    /// Returns the revision that has all of it, and what else the last plan came to.
+    /// Returns the revision that includes all proposals, and the output of the last `plan` call.
     ///
     /// # Errors
-    /// As [`Store::propose`]; [`Error::Conflict`] when others kept changing the same. Of several proposals the first ones
-    /// may be committed: the plan must find out by itself what is left to do.
+    /// See [`Store::propose`]. Returns [`Error::Conflict`] if every attempt conflicts. Earlier
+    /// proposals may have been committed, so `plan` must derive the remaining work from the state.
     pub async fn update<T>(
         &self,
         by: &str,
@@ -27,25 +28,26 @@ impl Store {
         let mut attempt = 1;
         loop {
             let view = self.view();
-            let (proposals, told) = plan(&view);
-            match self.one_by_one(by, view.revision(), proposals).await {
-                Ok(revision) => return Ok((revision, told)),
-                // This node has applied what the condition met: its view is new enough.
-                Err(Error::Conflict { .. }) if attempt < ATTEMPTS => attempt += 1,
+            let (proposals, output) = plan(&view);
+            match self.propose_in_order(by, view.revision(), proposals).await {
+                Ok(revision) => return Ok((revision, output)),
+                // This node has applied the conflicting write, so its view is recent enough to
+                // replan.
+                Err(Error::Conflict { .. }) if attempt < MAX_ATTEMPTS => attempt += 1,
                 Err(error) => return Err(error),
             }
         }
     }
 
-    async fn one_by_one(
+    async fn propose_in_order(
         &self,
         by: &str,
-        present: Revision,
+        current: Revision,
         proposals: Vec<Proposal>,
     ) -> Result<Revision, Error> {
-        let mut revision = present;
+        let mut revision = current;
         for proposal in proposals {
-            if proposal.changes.is_empty() && proposal.marks.is_empty() {
+            if proposal.changes.is_empty() && proposal.metadata.is_empty() {
                 continue;
             }
             let by = by.to_owned();

@@ -1,5 +1,8 @@
-//! Length of the log in bytes, and its limit. openraft counts entries; but one can hold hundreds of commands: a node that
-//! starts applies them all again, and the log's disk has room for so many only.
+//! Size-based snapshot and purge policy.
+//!
+//! openraft counts entries, but one entry can hold hundreds of commands. The log's size in bytes
+//! must also be bounded, because a starting node replays all of it and the WAL has limited
+//! capacity.
 
 use std::collections::VecDeque;
 
@@ -7,34 +10,34 @@ use tokio::sync::watch;
 
 use crate::raft::types::Raft;
 
-/// Bytes of commands after which a snapshot is made, however few entries they are.
-const LONGEST: usize = 64 << 20;
-/// Bytes of commands that stay below a snapshot, at most, for followers that are a little behind.
-const KEPT: usize = 32 << 20;
-/// Between two indexes whose place is known.
-const STEP: usize = 1 << 20;
+/// Bytes of commands after which a snapshot is taken, regardless of the entry count.
+const SNAPSHOT_THRESHOLD_BYTES: usize = 64 << 20;
+/// Maximum bytes of commands retained before a snapshot, for slightly lagging followers.
+const RETAINED_BYTES: usize = 32 << 20;
+/// Bytes between two sampled log positions.
+const SAMPLE_INTERVAL_BYTES: usize = 1 << 20;
 
-/// Counts what was applied.
+/// Tracks the size of applied entries.
 #[derive(Debug, Default)]
 pub(crate) struct LogSizeTracker {
-    /// Bytes since the start.
+    /// Bytes applied since startup.
     total: usize,
-    /// The same when the last snapshot began.
+    /// Value of `total` when the last snapshot started.
     covered: usize,
-    /// Some indexes, and the bytes before each.
-    steps: VecDeque<(u64, usize)>,
+    /// Sampled log indexes, each with the value of `total` before it.
+    samples: VecDeque<(u64, usize)>,
     due: watch::Sender<CompactionDue>,
 }
 
-/// Snapshots and purges that are due, to keep a log short.
+/// Snapshots and purges requested to bound the log size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct CompactionDue {
-    /// Number of snapshots that were due so far.
+    /// Number of snapshots requested so far.
     snapshots: u64,
     purge: Option<Purge>,
 }
 
-/// Entries that may go once there is a snapshot.
+/// A purge to perform once the snapshot exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Purge {
     /// Last entry that the snapshot covers.
@@ -44,25 +47,25 @@ struct Purge {
 }
 
 impl LogSizeTracker {
-    /// An entry with commands of so many bytes was applied.
+    /// Records an applied entry with `bytes` bytes of commands.
     pub(crate) fn add(&mut self, index: u64, bytes: usize) {
-        let newest = self.steps.back();
-        if newest.is_none_or(|(_, before)| self.total - before >= STEP) {
-            self.steps.push_back((index, self.total));
+        let newest = self.samples.back();
+        if newest.is_none_or(|(_, before)| self.total - before >= SAMPLE_INTERVAL_BYTES) {
+            self.samples.push_back((index, self.total));
         }
         self.total += bytes;
-        if self.total - self.covered > LONGEST {
+        if self.total - self.covered > SNAPSHOT_THRESHOLD_BYTES {
             self.covered = self.total;
             self.due.send_modify(|due| due.snapshots += 1);
         }
     }
 
-    /// A snapshot begins that covers everything up to this entry.
-    pub(crate) fn restart(&mut self, covered: u64) {
+    /// Records the start of a snapshot that covers all entries up to index `covered`.
+    pub(crate) fn on_snapshot(&mut self, covered: u64) {
         self.covered = self.total;
-        let old = |(_, before): &(u64, usize)| self.total - before >= KEPT;
+        let old = |(_, before): &(u64, usize)| self.total - before >= RETAINED_BYTES;
         let mut first = None;
-        while let Some((index, _)) = self.steps.pop_front_if(|step| old(step)) {
+        while let Some((index, _)) = self.samples.pop_front_if(|sample| old(sample)) {
             first = Some(index);
         }
         if let Some(to) = first.and_then(|first| first.checked_sub(1)) {
@@ -71,22 +74,22 @@ impl LogSizeTracker {
         }
     }
 
-    /// Follows what is to do.
-    pub(crate) fn due(&self) -> watch::Receiver<CompactionDue> {
+    /// Subscribes to compaction requests.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<CompactionDue> {
         self.due.subscribe()
     }
 }
 
-/// Makes snapshots and purges whenever they are due. Ends with the state machine.
-pub(crate) async fn keep_short(raft: Raft, mut due: watch::Receiver<CompactionDue>) {
+/// Triggers snapshots and purges as they are requested. Exits when the state machine is dropped.
+pub(crate) async fn run(raft: Raft, mut due: watch::Receiver<CompactionDue>) {
     let mut done = CompactionDue::default();
     while due.changed().await.is_ok() {
-        let now = *due.borrow_and_update();
-        // Each fails only when Raft has ended.
-        if now.snapshots != done.snapshots && raft.trigger().snapshot().await.is_err() {
+        let requested = *due.borrow_and_update();
+        // These calls fail only if Raft has stopped.
+        if requested.snapshots != done.snapshots && raft.trigger().snapshot().await.is_err() {
             return;
         }
-        if let Some(purge) = now.purge.filter(|_| now.purge != done.purge) {
+        if let Some(purge) = requested.purge.filter(|_| requested.purge != done.purge) {
             let mut metrics = raft.metrics();
             let covered = metrics.wait_for(|now| {
                 let snapshot = now.snapshot.map(|last| last.index);
@@ -96,7 +99,7 @@ pub(crate) async fn keep_short(raft: Raft, mut due: watch::Receiver<CompactionDu
                 return;
             }
         }
-        done = now;
+        done = requested;
     }
 }
 
@@ -105,28 +108,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_snapshot_is_due_after_so_many_bytes_since_the_last() {
-        let mut length = LogSizeTracker::default();
-        let due = length.due();
-        length.add(1, LONGEST);
-        length.restart(1);
-        length.add(2, LONGEST);
+    fn snapshot_is_due_after_byte_threshold() {
+        let mut tracker = LogSizeTracker::default();
+        let due = tracker.subscribe();
+        tracker.add(1, SNAPSHOT_THRESHOLD_BYTES);
+        tracker.on_snapshot(1);
+        tracker.add(2, SNAPSHOT_THRESHOLD_BYTES);
         assert_eq!(due.borrow().snapshots, 0);
-        length.add(3, 1);
+        tracker.add(3, 1);
         assert_eq!(due.borrow().snapshots, 1);
-        length.add(4, 1);
-        assert_eq!(due.borrow().snapshots, 1, "the one that is due covers it");
+        tracker.add(4, 1);
+        assert_eq!(
+            due.borrow().snapshots,
+            1,
+            "the pending snapshot covers this entry"
+        );
     }
 
     #[test]
-    fn what_is_far_below_a_snapshot_may_go() {
-        let mut length = LogSizeTracker::default();
-        let due = length.due();
-        (1..=20).for_each(|index| length.add(index, STEP));
-        length.restart(20);
-        assert_eq!(due.borrow().purge, None, "it is little");
-        (21..=50).for_each(|index| length.add(index, STEP));
-        length.restart(50);
+    fn entries_far_before_snapshot_are_purged() {
+        let mut tracker = LogSizeTracker::default();
+        let due = tracker.subscribe();
+        (1..=20).for_each(|index| tracker.add(index, SAMPLE_INTERVAL_BYTES));
+        tracker.on_snapshot(20);
+        assert_eq!(
+            due.borrow().purge,
+            None,
+            "the log is below the retention limit"
+        );
+        (21..=50).for_each(|index| tracker.add(index, SAMPLE_INTERVAL_BYTES));
+        tracker.on_snapshot(50);
         // Entries 19 to 50 are 32 MiB.
         let purge = Purge {
             covered: 50,

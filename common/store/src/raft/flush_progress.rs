@@ -1,14 +1,16 @@
-//! Durable end of this node's log: how far it is on its own disk. It lets a leader send entries to its peers while it writes
-//! them itself.
+//! Tracks how much of the local log is fsynced, so that a leader can replicate entries in parallel
+//! with its own disk write.
 //!
-//! openraft 0.9 sends an entry only after [`append`](openraft::storage::RaftLogStorage::append) has called back. So a
-//! leader's log calls back as soon as the entry is in memory, and the network keeps a peer's answer until the entry is
-//! on the leader's disk as well (Raft dissertation §10.2.1). An entry is committed when a majority holds it; when every
-//! majority has a peer in it, no entry is committed that is not durable on the leader and on enough peers.
+//! openraft 0.9 replicates an entry only after
+//! [`append`](openraft::storage::RaftLogStorage::append) has invoked its callback. A leader's log
+//! therefore invokes the callback as soon as the entry is in memory (an early ack), and the network
+//! layer holds back each follower's response until the entry is also on the leader's disk (Raft
+//! dissertation §10.2.1). As long as every quorum includes a follower, an entry commits only once
+//! it is durable on the leader and on enough followers.
 //!
-//! Two things must hold for that, and [`LogStore`](crate::raft::log::LogStore) sees to them: the leader alone is not a
-//! majority, and a leader that ends does not go on as leader of the same term, where it could give another entry the
-//! number of one that it lost.
+//! [`LogStore`](crate::raft::log::LogStore) enforces the two conditions that make this safe. The
+//! leader alone must not be a quorum. A restarted leader must not resume its term, because it could
+//! reuse the log id of an entry that it lost.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -18,99 +20,100 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// Progress of the log on its disk, which log and network share. A clone is another handle.
+/// Flush progress of the log, shared by the log store and the network layer. Clones share state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FlushProgress {
     progress: watch::Sender<Progress>,
-    /// Whether every majority has more than one voter.
-    peers: Arc<AtomicBool>,
+    /// Whether every quorum has more than one voter.
+    has_peers: Arc<AtomicBool>,
 }
 
 #[derive(Debug, Default)]
 struct Progress {
     /// First index that is not durable.
     next: u64,
-    /// Appends that were called back before they were durable: the index after each, and since when.
-    waiting: VecDeque<(u64, Instant)>,
+    /// Early-acked appends that are not yet durable, as (exclusive end index, time of the ack).
+    pending: VecDeque<(u64, Instant)>,
     failed: bool,
 }
 
 impl FlushProgress {
-    /// For a log that is on the disk up to an index, exclusive.
+    /// Creates a tracker for a log that is durable below index `next`.
     pub(crate) fn new(next: u64) -> Self {
-        let durable = Self::default();
-        durable.replace(next);
-        durable
+        let progress = Self::default();
+        progress.reset(next);
+        progress
     }
 
-    /// First index that is not durable.
-    pub(crate) fn next(&self) -> u64 {
+    /// Returns the first index that is not durable.
+    pub(crate) fn next_index(&self) -> u64 {
         self.progress.borrow().next
     }
 
-    /// Everything below `next` is durable.
-    pub(crate) fn reached(&self, next: u64) {
+    /// Records that all entries below `next` are durable.
+    pub(crate) fn advance(&self, next: u64) {
         self.progress.send_if_modified(|progress| {
             while progress
-                .waiting
+                .pending
                 .front()
                 .is_some_and(|(end, _)| *end <= next)
             {
-                progress.waiting.pop_front();
+                progress.pending.pop_front();
             }
-            let further = progress.next < next;
+            let advanced = progress.next < next;
             progress.next = progress.next.max(next);
-            further
+            advanced
         });
     }
 
-    /// The log ends at `next` now, which is durable.
-    pub(crate) fn replace(&self, next: u64) {
+    /// Sets the durable end of the log to `next`, which may move it backward.
+    pub(crate) fn reset(&self, next: u64) {
         self.progress.send_modify(|progress| progress.next = next);
     }
 
-    /// The disk failed: what is not durable never will be.
+    /// Records a disk failure. Pending entries will never become durable.
     pub(crate) fn fail(&self) {
         self.progress.send_modify(|progress| progress.failed = true);
     }
 
-    /// Whether the disk has failed.
-    pub(crate) fn failed(&self) -> bool {
+    /// Returns whether the disk has failed.
+    pub(crate) fn has_failed(&self) -> bool {
         self.progress.borrow().failed
     }
 
-    /// Allows early appends if every majority of these voters (of a joint membership: of each set) has more than one.
-    pub(crate) fn vote_by(&self, sets: &[BTreeSet<u64>]) {
-        let peers = !sets.is_empty() && sets.iter().all(|voters| voters.len() > 1);
-        self.peers.store(peers, Ordering::Release);
+    /// Updates the voter sets. Early acks are allowed only if every set has more than one voter.
+    pub(crate) fn set_voters(&self, sets: &[BTreeSet<u64>]) {
+        let has_peers = !sets.is_empty() && sets.iter().all(|voters| voters.len() > 1);
+        self.has_peers.store(has_peers, Ordering::Release);
     }
 
-    /// Whether no majority is known in which this node would be alone.
+    /// Returns whether every quorum is known to include another node.
     pub(crate) fn has_peers(&self) -> bool {
-        self.peers.load(Ordering::Acquire)
+        self.has_peers.load(Ordering::Acquire)
     }
 
-    /// Whether a leader may call back before its entries are durable.
-    pub(crate) fn may_be_early(&self) -> bool {
-        self.has_peers() && !self.failed()
+    /// Returns whether a leader may acknowledge entries before they are durable.
+    pub(crate) fn can_ack_early(&self) -> bool {
+        self.has_peers() && !self.has_failed()
     }
 
-    /// Entries below `next` are called back before they are durable.
-    pub(crate) fn note_early(&self, next: u64) {
+    /// Records an early ack for the entries below `next`.
+    pub(crate) fn record_early_ack(&self, next: u64) {
         self.progress.send_if_modified(|progress| {
-            progress.waiting.push_back((next, Instant::now()));
+            progress.pending.push_back((next, Instant::now()));
             false
         });
     }
 
-    /// Whether the disk has kept an early append waiting for longer than that. Such a leader must not look alive.
-    pub(crate) fn stalled(&self, longest: Duration) -> bool {
+    /// Returns whether an early-acked append has waited for the disk for longer than `limit`. A
+    /// stalled leader must stop sending heartbeats.
+    pub(crate) fn is_stalled(&self, limit: Duration) -> bool {
         let progress = self.progress.borrow();
-        let oldest = progress.waiting.front();
-        oldest.is_some_and(|(_, since)| since.elapsed() > longest)
+        let oldest = progress.pending.front();
+        oldest.is_some_and(|(_, since)| since.elapsed() > limit)
     }
 
-    /// Waits until the entry with this index is durable; `false` when it never will be.
+    /// Waits until the entry at `index` is durable. Returns `false` if the disk fails first.
     pub(crate) async fn wait(&self, index: u64) -> bool {
         let mut progress = self.progress.subscribe();
         let done = progress.wait_for(|progress| progress.next > index || progress.failed);
@@ -123,47 +126,47 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_entry_is_waited_for_until_it_is_durable_or_the_disk_has_failed() {
-        let durable = FlushProgress::new(5);
-        assert!(durable.wait(4).await);
-        let (waiter, later) = (durable.clone(), durable.clone());
+    async fn wait_resolves_when_entry_is_durable_or_disk_fails() {
+        let progress = FlushProgress::new(5);
+        assert!(progress.wait(4).await);
+        let (waiter, later) = (progress.clone(), progress.clone());
         let seven = tokio::spawn(async move { waiter.wait(7).await });
         let nine = tokio::spawn(async move { later.wait(9).await });
-        durable.reached(8);
+        progress.advance(8);
         assert!(seven.await.unwrap());
-        durable.fail();
+        progress.fail();
         assert!(!nine.await.unwrap());
-        assert!(durable.wait(7).await, "what is durable stays so");
+        assert!(progress.wait(7).await, "durable entries must stay durable");
     }
 
     #[test]
-    fn a_leader_is_stalled_while_its_oldest_early_append_waits() {
-        let durable = FlushProgress::new(5);
-        assert!(!durable.stalled(Duration::ZERO));
-        durable.note_early(7);
-        durable.note_early(8);
+    fn is_stalled_while_oldest_early_append_is_pending() {
+        let progress = FlushProgress::new(5);
+        assert!(!progress.is_stalled(Duration::ZERO));
+        progress.record_early_ack(7);
+        progress.record_early_ack(8);
         std::thread::yield_now();
-        assert!(durable.stalled(Duration::ZERO));
-        assert!(!durable.stalled(Duration::from_secs(3600)));
-        durable.reached(7);
-        assert!(durable.stalled(Duration::ZERO));
-        durable.reached(8);
-        assert!(!durable.stalled(Duration::ZERO));
+        assert!(progress.is_stalled(Duration::ZERO));
+        assert!(!progress.is_stalled(Duration::from_secs(3600)));
+        progress.advance(7);
+        assert!(progress.is_stalled(Duration::ZERO));
+        progress.advance(8);
+        assert!(!progress.is_stalled(Duration::ZERO));
     }
 
     #[test]
-    fn nothing_is_early_for_a_voter_that_is_a_majority_alone_or_after_a_failure() {
+    fn early_ack_is_disabled_for_sole_voter_or_after_failure() {
         let three = [[1, 2, 3].into()];
-        let durable = FlushProgress::new(0);
-        assert!(!durable.may_be_early());
-        durable.vote_by(&three);
-        assert!(durable.may_be_early());
-        durable.vote_by(&[[1, 2, 3].into(), [1].into()]);
-        assert!(!durable.may_be_early());
-        durable.vote_by(&[]);
-        assert!(!durable.may_be_early());
-        durable.vote_by(&three);
-        durable.fail();
-        assert!(!durable.may_be_early());
+        let progress = FlushProgress::new(0);
+        assert!(!progress.can_ack_early());
+        progress.set_voters(&three);
+        assert!(progress.can_ack_early());
+        progress.set_voters(&[[1, 2, 3].into(), [1].into()]);
+        assert!(!progress.can_ack_early());
+        progress.set_voters(&[]);
+        assert!(!progress.can_ack_early());
+        progress.set_voters(&three);
+        progress.fail();
+        assert!(!progress.can_ack_early());
     }
 }

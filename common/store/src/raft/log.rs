@@ -1,4 +1,5 @@
-//! openraft's log on a [`Disk`]: the newest entries in memory as well, everything written by the disk thread.
+//! openraft log storage on a [`Disk`]. The newest entries are also cached in memory, and the disk
+//! thread performs all writes.
 #![expect(clippy::result_large_err, reason = "openraft's error types")]
 
 mod pointers;
@@ -16,19 +17,20 @@ use tokio::sync::oneshot;
 use crate::disk::codec;
 use crate::disk::writer::DiskWriter;
 use crate::disk::{Disk, DiskWrite, LogScan, Slot};
-use crate::env::blocking;
+use crate::env::run_blocking;
 use crate::raft::flush_progress::FlushProgress;
 use crate::raft::log::tail::{Tail, lock};
 use crate::raft::snapshot::SnapshotStore;
 use crate::raft::types::{Entry, LogId, StorageError, Types, Vote, storage_error};
 use crate::sim::failpoint;
 
-/// Bytes of entries that travel in one append, about; a single larger entry travels alone.
-const APPEND_BYTES: usize = 1 << 20;
-/// Indexes that are purged in one write, so that appends do not wait behind a long one.
-const PURGE_STEP: u64 = 128;
+/// Approximate maximum size of the entries in one `AppendEntries` RPC. A single larger entry is
+/// sent alone.
+const MAX_APPEND_BYTES: usize = 1 << 20;
+/// Number of entries purged per write, so that a long purge does not delay appends.
+const PURGE_BATCH_ENTRIES: u64 = 128;
 
-/// The log of one node. A clone is another handle on it.
+/// The Raft log of one node. Clones share state.
 #[derive(Clone, Debug)]
 pub(crate) struct LogStore {
     node: u64,
@@ -36,11 +38,11 @@ pub(crate) struct LogStore {
     disk: Arc<dyn Disk>,
     snapshots: Arc<SnapshotStore>,
     tail: Arc<Mutex<Tail>>,
-    /// See [`StoreEnv::simulated`](crate::ground::Ground::simulated).
+    /// See `StoreEnv::is_simulated`.
     simulated: bool,
 }
 
-/// Reads a log; does not keep its disk open.
+/// Read-only handle on a log. Does not keep the disk open.
 #[derive(Clone, Debug)]
 pub(crate) struct LogReader {
     disk: Weak<dyn Disk>,
@@ -48,22 +50,22 @@ pub(crate) struct LogReader {
 }
 
 impl LogStore {
-    /// The log of `node`, on a disk that was opened and found in order.
+    /// Creates the log of `node` on a disk that has been opened and scanned.
     ///
     /// # Errors
-    /// `InvalidData` when what was found does not fit together.
+    /// Returns `InvalidData` if the scanned state is inconsistent.
     pub(crate) fn new(
         node: u64,
         disk: Arc<dyn Disk>,
-        found: &LogScan,
+        scan: &LogScan,
         writer: DiskWriter,
         snapshots: Arc<SnapshotStore>,
         simulated: bool,
     ) -> io::Result<Self> {
-        let purged = purged(found)?;
+        let purged = last_purged(scan)?;
         let next = purged.map_or(0, |id| id.index + 1);
         let mut last = purged;
-        if let Some(range) = &found.indexes {
+        if let Some(range) = &scan.indexes {
             if *range.start() > next {
                 return Err(invalid(format!(
                     "the log starts at {} instead of {next}",
@@ -75,24 +77,25 @@ impl LogStore {
                 last = entry.map(|entry| entry.log_id).or(last);
             }
             if *range.start() < next {
-                // A purge that was interrupted.
-                writer.write_lazily(vec![DiskWrite::Purge { to: next - 1 }]);
+                // Finish an interrupted purge.
+                writer.write_detached(vec![DiskWrite::Purge { to: next - 1 }]);
             }
         }
         let end = last.map_or(0, |id| id.index + 1);
-        let synced = value(found.synced.as_ref(), "synced")?.unwrap_or(0);
+        let synced = decode_slot(scan.synced.as_ref(), "synced")?.unwrap_or(0);
         if end < synced {
             return Err(invalid(format!(
                 "the log ends before entry {end}, but entries before {synced} were acknowledged"
             )));
         }
         let tail = Tail {
-            vote: value(found.vote.as_ref(), "vote")?.map(|vote| retired(vote, node)),
-            committed: value(found.committed.as_ref(), "committed")?,
+            vote: decode_slot(scan.vote.as_ref(), "vote")?
+                .map(|vote| uncommit_own_vote(vote, node)),
+            committed: decode_slot(scan.committed.as_ref(), "committed")?,
             purged,
             last,
             first: next,
-            durable: FlushProgress::new(end),
+            flush_progress: FlushProgress::new(end),
             synced,
             ..Tail::default()
         };
@@ -106,12 +109,12 @@ impl LogStore {
         })
     }
 
-    /// Progress of this log on its disk.
-    pub(crate) fn durable(&self) -> FlushProgress {
-        lock(&self.tail).durable.clone()
+    /// Returns the log's flush progress.
+    pub(crate) fn flush_progress(&self) -> FlushProgress {
+        lock(&self.tail).flush_progress.clone()
     }
 
-    /// Reads this log; what it has read does not keep the disk open.
+    /// Returns a reader that does not keep the disk open.
     pub(crate) fn log_reader(&self) -> LogReader {
         LogReader {
             disk: Arc::downgrade(&self.disk),
@@ -119,13 +122,13 @@ impl LogStore {
         }
     }
 
-    /// Writes and waits until it is durable.
+    /// Writes `changes` and waits until they are durable.
     async fn write(&self, changes: Vec<DiskWrite>) -> io::Result<()> {
         let (sender, done) = oneshot::channel();
         self.writer.write(
             changes,
             Box::new(move |result| {
-                // Nobody waits any more when the node shuts down.
+                // The receiver is gone if the node is shutting down.
                 let _ = sender.send(result);
             }),
         );
@@ -138,15 +141,16 @@ impl Drop for LogStore {
     fn drop(&mut self) {
         let mut tail = lock(&self.tail);
         if let Some(change) = tail.committed_change() {
-            self.writer.write_lazily(vec![change]);
+            self.writer.write_detached(vec![change]);
         }
     }
 }
 
 impl LogReader {
     fn read(&self, start: u64, end: u64, max_bytes: usize) -> Result<Vec<Entry>, StorageError> {
-        if lock(&self.tail).durable.failed() {
-            // A leader that was early learns of it here, when it sends again what no peer's answer has confirmed.
+        if lock(&self.tail).flush_progress.has_failed() {
+            // A leader that acked early learns of the failure here, when it rereads unconfirmed
+            // entries to resend them.
             let error = "the disk failed";
             return Err(storage_error(ErrorSubject::Logs, ErrorVerb::Read, &error));
         }
@@ -164,7 +168,7 @@ impl LogReader {
                 Some(entry) => entry,
                 None => self.read_disk(index)?,
             };
-            bytes += size(&entry);
+            bytes += entry_size(&entry);
             if bytes > max_bytes && !entries.is_empty() {
                 break;
             }
@@ -191,7 +195,7 @@ impl RaftLogReader<Types> for LogReader {
         &mut self,
         range: RB,
     ) -> Result<Vec<Entry>, StorageError> {
-        let known = lock(&self.tail).indexes();
+        let indexes = lock(&self.tail).indexes();
         let start = match range.start_bound() {
             Bound::Included(&start) => start,
             Bound::Excluded(&start) => start + 1,
@@ -202,7 +206,7 @@ impl RaftLogReader<Types> for LogReader {
             Bound::Excluded(&end) => end,
             Bound::Unbounded => u64::MAX,
         };
-        self.read(start.max(known.start), end.min(known.end), usize::MAX)
+        self.read(start.max(indexes.start), end.min(indexes.end), usize::MAX)
     }
 
     async fn limited_get_log_entries(
@@ -210,7 +214,7 @@ impl RaftLogReader<Types> for LogReader {
         start: u64,
         end: u64,
     ) -> Result<Vec<Entry>, StorageError> {
-        self.read(start, end, APPEND_BYTES)
+        self.read(start, end, MAX_APPEND_BYTES)
     }
 }
 
@@ -251,7 +255,7 @@ impl RaftLogStorage<Types> for LogStore {
             storage_error(ErrorSubject::Vote, ErrorVerb::Write, error)
         };
         #[cfg(feature = "mutants")]
-        if crate::sim::mutants::is(crate::sim::mutants::Mutant::VoteNotPersisted) {
+        if crate::sim::mutants::is_active(crate::sim::mutants::Mutant::VoteNotPersisted) {
             lock(&self.tail).vote = Some(*vote);
             return Ok(());
         }
@@ -271,7 +275,7 @@ impl RaftLogStorage<Types> for LogStore {
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
         let mut tail = lock(&self.tail);
         tail.committed = committed;
-        tail.committed_is_new = true;
+        tail.committed_dirty = true;
         Ok(())
     }
 
@@ -294,10 +298,11 @@ impl RaftLogStorage<Types> for LogStore {
             let mut tail = lock(&self.tail);
             for entry in &entries {
                 if let EntryPayload::Membership(membership) = &entry.payload {
-                    tail.durable.vote_by(membership.get_joint_config());
+                    tail.flush_progress
+                        .set_voters(membership.get_joint_config());
                 }
             }
-            let early = tail.may_be_early(self.node, &entries);
+            let early = tail.can_ack_early(self.node, &entries);
             for entry in entries {
                 let index = entry.log_id.index;
                 let record = codec::encode(&entry).map_err(|error| {
@@ -316,11 +321,11 @@ impl RaftLogStorage<Types> for LogStore {
             changes.extend(tail.synced_change());
             let next = tail.indexes().end;
             if early {
-                tail.durable.note_early(next);
+                tail.flush_progress.record_early_ack(next);
             }
             (next, early)
         };
-        let (at_once, later) = if early {
+        let (early_callback, durable_callback) = if early {
             (Some(callback), None)
         } else {
             (None, Some(callback))
@@ -331,16 +336,16 @@ impl RaftLogStorage<Types> for LogStore {
             Box::new(move |result| {
                 let mut tail = lock(&tail);
                 match result {
-                    Ok(()) => tail.durable_up_to(next),
-                    Err(_) => tail.durable.fail(),
+                    Ok(()) => tail.mark_durable(next),
+                    Err(_) => tail.flush_progress.fail(),
                 }
                 drop(tail);
-                if let Some(callback) = later {
+                if let Some(callback) = durable_callback {
                     callback.log_io_completed(result);
                 }
             }),
         );
-        if let Some(callback) = at_once {
+        if let Some(callback) = early_callback {
             callback.log_io_completed(Ok(()));
         }
         Ok(())
@@ -360,18 +365,20 @@ impl RaftLogStorage<Types> for LogStore {
         };
         let synced = {
             let mut tail = lock(&self.tail);
-            // Who votes again is not looked up: nothing is early until the next start.
-            let cut_membership = tail
+            // The previous voters are not looked up, so early acks stay disabled until the next
+            // start.
+            let truncates_membership = tail
                 .cached
                 .range(log_id.index..)
                 .any(|(_, entry)| matches!(entry.payload, EntryPayload::Membership(_)));
             for index in log_id.index..tail.indexes().end {
-                tail.forget(index);
+                tail.evict(index);
             }
             tail.last = before.map(|entry| entry.log_id).or(tail.purged);
-            tail.durable.replace(tail.durable.next().min(log_id.index));
-            if cut_membership {
-                tail.durable.vote_by(&[]);
+            tail.flush_progress
+                .reset(tail.flush_progress.next_index().min(log_id.index));
+            if truncates_membership {
+                tail.flush_progress.set_voters(&[]);
             }
             tail.synced_change()
         };
@@ -387,28 +394,29 @@ impl RaftLogStorage<Types> for LogStore {
         };
         let slot = Slot::Purged;
         let value = codec::encode(&log_id).map_err(|error| failed(&error))?;
-        let (known, everything) = {
+        let (indexes, purges_all) = {
             let mut tail = lock(&self.tail);
-            let known = tail.indexes();
-            for index in known.start..=log_id.index.min(known.end) {
-                tail.forget(index);
+            let indexes = tail.indexes();
+            for index in indexes.start..=log_id.index.min(indexes.end) {
+                tail.evict(index);
             }
             tail.purged = Some(log_id);
-            let everything = tail.last <= Some(log_id);
-            if everything {
+            let purges_all = tail.last <= Some(log_id);
+            if purges_all {
                 tail.last = Some(log_id);
                 tail.first = log_id.index + 1;
-                tail.durable.replace(log_id.index + 1);
+                tail.flush_progress.reset(log_id.index + 1);
             }
-            (known, everything)
+            (indexes, purges_all)
         };
-        if everything {
+        if purges_all {
             let snapshots = Arc::clone(&self.snapshots);
-            blocking(self.simulated, move || snapshots.secure_arrived(log_id))
+            run_blocking(self.simulated, move || snapshots.persist_received(log_id))
                 .await
                 .map_err(|error| failed(&error))?
                 .map_err(|error| failed(&error))?;
-            // What comes next does not continue what is on the disk: never leave both.
+            // The next entry will not follow the entries on disk, so purge them atomically to avoid
+            // a gap.
             let to = log_id.index;
             return self
                 .write(vec![
@@ -419,43 +427,45 @@ impl RaftLogStorage<Types> for LogStore {
                 .map_err(|error| failed(&error));
         }
         self.writer
-            .write_lazily(vec![DiskWrite::Set { slot, value }]);
-        failpoint::reach("purge");
-        let mut to = known.start;
+            .write_detached(vec![DiskWrite::Set { slot, value }]);
+        failpoint::kill_if_enabled("purge");
+        let mut to = indexes.start;
         while to < log_id.index {
-            to = log_id.index.min(to + PURGE_STEP);
-            self.writer.write_lazily(vec![DiskWrite::Purge { to }]);
+            to = log_id.index.min(to + PURGE_BATCH_ENTRIES);
+            self.writer.write_detached(vec![DiskWrite::Purge { to }]);
         }
         Ok(())
     }
 }
 
-/// Reads the last entry that was purged from the log on a disk.
+/// Returns the last purged log id from a scan.
 ///
 /// # Errors
-/// `InvalidData` when the record cannot be read.
-pub(crate) fn purged(found: &LogScan) -> io::Result<Option<LogId>> {
-    value(found.purged.as_ref(), "purged")
+/// Returns `InvalidData` if the value cannot be decoded.
+pub(crate) fn last_purged(scan: &LogScan) -> io::Result<Option<LogId>> {
+    decode_slot(scan.purged.as_ref(), "purged")
 }
 
-/// A node's vote as it starts with it. openraft makes a node that led go on as leader of the same term; but it may have
-/// sent entries that it lost, and would give their numbers to others. With its vote not known to be granted it has to
-/// ask for a new term first. Nobody else goes by that mark of a vote for this node.
-fn retired(mut vote: Vote, node: u64) -> Vote {
+/// Clears the committed flag of a vote for this node at startup.
+///
+/// openraft would otherwise resume leadership in the same term. The node may have replicated
+/// entries that it then lost, and would reuse their log ids. With an uncommitted vote, it must win
+/// a new term first. No other node depends on this flag.
+fn uncommit_own_vote(mut vote: Vote, node: u64) -> Vote {
     #[cfg(feature = "mutants")]
-    if crate::sim::mutants::is(crate::sim::mutants::Mutant::LeaderSurvivesRestart) {
+    if crate::sim::mutants::is_active(crate::sim::mutants::Mutant::LeaderSurvivesRestart) {
         return vote;
     }
     vote.committed &= vote.leader_id.node_id != node;
     vote
 }
 
-/// Bytes that an entry takes in memory and on the wire, about.
-pub(crate) fn size(entry: &Entry) -> usize {
-    const AROUND: usize = 128;
+/// Estimates the size of an entry in memory and on the wire, in bytes.
+pub(crate) fn entry_size(entry: &Entry) -> usize {
+    const OVERHEAD_BYTES: usize = 128;
     match &entry.payload {
-        EntryPayload::Normal(payload) => AROUND + payload.size(),
-        EntryPayload::Blank | EntryPayload::Membership(_) => AROUND,
+        EntryPayload::Normal(payload) => OVERHEAD_BYTES + payload.size(),
+        EntryPayload::Blank | EntryPayload::Membership(_) => OVERHEAD_BYTES,
     }
 }
 
@@ -464,18 +474,18 @@ fn read_entry(disk: &dyn Disk, index: u64) -> io::Result<Option<Entry>> {
         return Ok(None);
     };
     let entry: Entry = codec::decode(&record)
-        .map_err(|error| invalid(format!("record {index} is not an entry: {error}")))?;
+        .map_err(|error| invalid(format!("record {index} is not a valid log entry: {error}")))?;
     if entry.log_id.index == index {
         Ok(Some(entry))
     } else {
         Err(invalid(format!(
-            "record {index} holds the entry {}",
+            "record {index} contains entry {}",
             entry.log_id
         )))
     }
 }
 
-fn value<T: serde::de::DeserializeOwned>(
+fn decode_slot<T: serde::de::DeserializeOwned>(
     bytes: Option<&Vec<u8>>,
     name: &str,
 ) -> io::Result<Option<T>> {

@@ -1,4 +1,4 @@
-//! openraft's network over the peer service.
+//! openraft network layer on top of the peer service.
 #![expect(clippy::result_large_err, reason = "openraft's error types")]
 
 mod snapshot_sender;
@@ -27,31 +27,34 @@ use crate::cluster::rollback_check::{AckedState, PeerAcks, RollbackCheckRequest}
 use crate::disk::codec;
 use crate::metrics;
 use crate::raft::flush_progress::FlushProgress;
-use crate::raft::log::size;
+use crate::raft::log::entry_size;
 use crate::raft::network::snapshot_sender::SendOutcome;
 use crate::raft::types::{LogId, Peer, Snapshot, Types, Vote, any_error};
 
-/// openraft gives an append the time of one heartbeat, then sends it again. An append of more bytes than this goes on
-/// in the background instead, and the repetition picks up its answer: else a large command could never get through.
-const SLOW_BYTES: usize = 128 << 10;
-/// Pause before a peer that is not reachable is tried again.
-const PAUSE: Duration = Duration::from_millis(100);
+/// Appends larger than this run in the background.
+///
+/// openraft times out an append after one heartbeat interval and resends it. The retry picks up the
+/// response of the background append. Otherwise a large command could never be replicated.
+const LARGE_APPEND_BYTES: usize = 128 << 10;
+/// Delay before retrying an unreachable peer.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 type AppendResult = Result<AppendEntriesResponse<u64>, RPCError<u64, Peer, RaftError<u64>>>;
 
-/// Makes one [`PeerNetwork`] for each task of openraft that talks to a peer.
+/// Creates one [`PeerNetwork`] for each openraft task that communicates with a peer.
 #[derive(Clone, Debug)]
 pub(crate) struct Network {
-    /// Number of this node.
+    /// ID of this node.
     pub(crate) this: u64,
     pub(crate) peers: Arc<Peers>,
-    /// Promises that peers have made to this node.
-    pub(crate) promises: Arc<PeerAcks>,
-    /// Progress of this node's own log on its disk.
-    pub(crate) durable: FlushProgress,
-    /// A leader whose disk takes longer falls silent, so that another is elected.
-    pub(crate) longest_stall: Duration,
-    /// Last index that each peer has ever acknowledged: for a bug only.
+    /// Votes and log ids that peers have acknowledged to this node.
+    pub(crate) peer_acks: Arc<PeerAcks>,
+    /// Flush progress of the local log.
+    pub(crate) flush_progress: FlushProgress,
+    /// A leader whose disk stalls for longer stops sending heartbeats, so that another node is
+    /// elected.
+    pub(crate) max_stall: Duration,
+    /// Highest index that each peer has ever acknowledged. Used only by a mutant.
     #[cfg(feature = "mutants")]
     pub(crate) acknowledged: Arc<std::sync::Mutex<std::collections::BTreeMap<u64, u64>>>,
 }
@@ -66,40 +69,40 @@ impl RaftNetworkFactory<Types> for Network {
                 target,
                 peer: node.clone(),
             },
-            line: None,
+            stream: None,
             this: self.this,
-            promises: Arc::clone(&self.promises),
-            slow: None,
-            durable: self.durable.clone(),
-            longest_stall: self.longest_stall,
+            peer_acks: Arc::clone(&self.peer_acks),
+            background: None,
+            flush_progress: self.flush_progress.clone(),
+            max_stall: self.max_stall,
             #[cfg(feature = "mutants")]
             acknowledged: Arc::clone(&self.acknowledged),
         }
     }
 }
 
-/// Connection of one of openraft's tasks to one peer.
+/// Connection from one openraft task to one peer.
 #[derive(Debug)]
 pub(crate) struct PeerNetwork {
     link: Link,
-    /// For everything but large appends.
-    line: Option<AppendStream>,
+    /// Stream for all appends except large ones.
+    stream: Option<AppendStream>,
     this: u64,
-    promises: Arc<PeerAcks>,
-    slow: Option<Slow>,
-    durable: FlushProgress,
-    longest_stall: Duration,
+    peer_acks: Arc<PeerAcks>,
+    background: Option<BackgroundAppend>,
+    flush_progress: FlushProgress,
+    max_stall: Duration,
     #[cfg(feature = "mutants")]
     acknowledged: Arc<std::sync::Mutex<std::collections::BTreeMap<u64, u64>>>,
 }
 
-/// A large append under way.
+/// A large append in flight.
 #[derive(Debug)]
-struct Slow {
+struct BackgroundAppend {
     vote: Vote,
     previous: Option<LogId>,
     last: LogId,
-    /// Single task; it ends with this value.
+    /// Holds a single task, which is aborted on drop.
     task: JoinSet<AppendResult>,
 }
 
@@ -112,41 +115,42 @@ struct Link {
 
 impl PeerNetwork {
     #[cfg(feature = "mutants")]
-    fn stale(&self, last: Option<LogId>) -> Option<AppendEntriesResponse<u64>> {
-        let bug = crate::sim::mutants::is(crate::sim::mutants::Mutant::StaleAcknowledgement);
+    fn stale_ack(&self, last: Option<LogId>) -> Option<AppendEntriesResponse<u64>> {
+        let bug = crate::sim::mutants::is_active(crate::sim::mutants::Mutant::StaleAcknowledgement);
         let acknowledged = self.acknowledged.lock().ok()?;
-        let held = acknowledged.get(&self.link.target)?;
-        (bug && last?.index <= *held).then_some(AppendEntriesResponse::Success)
+        let highest = acknowledged.get(&self.link.target)?;
+        (bug && last?.index <= *highest).then_some(AppendEntriesResponse::Success)
     }
 
     #[cfg(feature = "mutants")]
-    fn remember(&self, last: Option<LogId>, answer: &AppendEntriesResponse<u64>) {
+    fn record_ack(&self, last: Option<LogId>, response: &AppendEntriesResponse<u64>) {
         if let (AppendEntriesResponse::Success, Some(last), Ok(mut acknowledged)) =
-            (answer, last, self.acknowledged.lock())
+            (response, last, self.acknowledged.lock())
         {
-            let held = acknowledged.entry(self.link.target).or_default();
-            *held = last.index.max(*held);
+            let highest = acknowledged.entry(self.link.target).or_default();
+            *highest = last.index.max(*highest);
         }
     }
 
-    /// Notes what the peer has promised with an answer. An answer that takes a promise back is no answer: openraft counts
-    /// on it that what a follower has acknowledged stays there.
-    async fn believe(
+    /// Records what the peer acknowledged in `response`. Rejects a response that contradicts an
+    /// earlier acknowledgment, because openraft assumes that a follower's acknowledged log never
+    /// shrinks.
+    async fn check_and_record_ack(
         &self,
         vote: Vote,
         previous: Option<LogId>,
         last: Option<LogId>,
-        answer: &AppendEntriesResponse<u64>,
+        response: &AppendEntriesResponse<u64>,
     ) -> Result<(), RPCError<u64, Peer, RaftError<u64>>> {
         let target = self.link.target;
-        match answer {
-            AppendEntriesResponse::Success => self.promises.note(target, vote, last),
+        match response {
+            AppendEntriesResponse::Success => self.peer_acks.record(target, vote, last),
             AppendEntriesResponse::PartialSuccess(last) => {
-                self.promises.note(target, vote, *last);
+                self.peer_acks.record(target, vote, *last);
             }
             AppendEntriesResponse::Conflict => {
-                if let Some(promise) = self.promises.denied(target, vote, previous) {
-                    return Err(self.denied(promise).await);
+                if let Some(acked) = self.peer_acks.contradicted(target, vote, previous) {
+                    return Err(self.report_log_reversion(acked).await);
                 }
             }
             AppendEntriesResponse::HigherVote(_) => {}
@@ -154,78 +158,79 @@ impl PeerNetwork {
         Ok(())
     }
 
-    /// Tells a peer that it lacks what it has acknowledged: it stops then.
-    async fn denied(&self, promise: AckedState) -> RPCError<u64, Peer, RaftError<u64>> {
+    /// Notifies a peer that it has lost acknowledged entries, which makes it stop.
+    async fn report_log_reversion(&self, acked: AckedState) -> RPCError<u64, Peer, RaftError<u64>> {
         let Link {
             peers,
             target,
             peer,
         } = &self.link;
-        metrics::entries_denied();
-        let last = promise.last.map(|last| last.index);
-        tracing::error!(peer = %peer.name, ?last, "a peer does not have what it acknowledged; it is not believed");
-        let question = RollbackCheckRequest {
+        metrics::record_log_reversion();
+        let last = acked.last.map(|last| last.index);
+        tracing::error!(peer = %peer.name, ?last, "peer has lost entries that it acknowledged; ignoring its response");
+        let request = RollbackCheckRequest {
             from: self.this,
-            remembered: Some(promise),
+            acked: Some(acked),
         };
-        // When it cannot be told now, it is at its next answer.
-        let _ = peers.recall(*target, peer, &question).await;
-        let error = format!("{} does not have what it acknowledged", peer.name);
+        // If this fails, the peer's next response triggers another attempt.
+        let _ = peers.rollback_check(*target, peer, &request).await;
+        let error = format!("{} has lost entries that it acknowledged", peer.name);
         RPCError::Unreachable(Unreachable::new(&any_error(&error)))
     }
 
-    /// Waits for the large append that a repeated request was about. What it brought may be less than what is asked now.
-    async fn join_slow(&mut self, last: LogId) -> AppendResult {
-        let Some(slow) = &mut self.slow else {
-            return Err(network(&"no append is under way"));
+    /// Waits for the background append that a retried request refers to. It may cover fewer entries
+    /// than the retry does.
+    async fn join_background(&mut self, last: LogId) -> AppendResult {
+        let Some(background) = &mut self.background else {
+            return Err(network_error(&"no append is in flight"));
         };
-        let answer = slow.task.join_next().await;
-        let sent = slow.last;
-        self.slow = None;
-        match answer {
+        let response = background.task.join_next().await;
+        let sent = background.last;
+        self.background = None;
+        match response {
             Some(Ok(Ok(AppendEntriesResponse::Success))) if sent != last => {
                 Ok(AppendEntriesResponse::PartialSuccess(Some(sent)))
             }
-            Some(Ok(answer)) => answer,
-            Some(Err(error)) => Err(network(&error)),
-            None => Err(network(&"the append was given up")),
+            Some(Ok(response)) => response,
+            Some(Err(error)) => Err(network_error(&error)),
+            None => Err(network_error(&"the append was canceled")),
         }
     }
 
     async fn append(&mut self, rpc: &AppendEntriesRequest<Types>) -> AppendResult {
         let (rpc, link) = (encode(rpc)?, &self.link);
-        let answer = link
+        let response = link
             .peers
-            .append(&mut self.line, link.target, &link.peer, rpc);
-        link.understand(answer.await)
+            .append(&mut self.stream, link.target, &link.peer, rpc);
+        link.decode_reply(response.await)
     }
 
     async fn send(&mut self, rpc: AppendEntriesRequest<Types>) -> AppendResult {
         let Some(last) = rpc.entries.last().map(|entry| entry.log_id) else {
             return self.append(&rpc).await;
         };
-        let same = |slow: &Slow| {
-            slow.vote == rpc.vote
-                && slow.previous == rpc.prev_log_id
-                && slow.last.index <= last.index
+        let is_retry = |background: &BackgroundAppend| {
+            background.vote == rpc.vote
+                && background.previous == rpc.prev_log_id
+                && background.last.index <= last.index
         };
-        if self.slow.as_ref().is_some_and(same) {
-            return self.join_slow(last).await;
+        if self.background.as_ref().is_some_and(is_retry) {
+            return self.join_background(last).await;
         }
-        self.slow = None;
-        if rpc.entries.iter().map(size).sum::<usize>() <= SLOW_BYTES {
+        self.background = None;
+        if rpc.entries.iter().map(entry_size).sum::<usize>() <= LARGE_APPEND_BYTES {
             return self.append(&rpc).await;
         }
         let (vote, previous, link) = (rpc.vote, rpc.prev_log_id, self.link.clone());
         let mut task = JoinSet::new();
         task.spawn(async move { link.append(rpc).await });
-        self.slow = Some(Slow {
+        self.background = Some(BackgroundAppend {
             vote,
             previous,
             last,
             task,
         });
-        self.join_slow(last).await
+        self.join_background(last).await
     }
 }
 
@@ -235,35 +240,37 @@ impl RaftNetwork<Types> for PeerNetwork {
         rpc: AppendEntriesRequest<Types>,
         _option: RPCOption,
     ) -> AppendResult {
-        if self.durable.stalled(self.longest_stall) {
-            let error = any_error(&"this node's own disk takes too long");
+        if self.flush_progress.is_stalled(self.max_stall) {
+            let error = any_error(&"the local disk is stalled");
             return Err(RPCError::Unreachable(Unreachable::new(&error)));
         }
         let last = rpc.entries.last().map(|entry| entry.log_id);
         let last = last.or(rpc.prev_log_id);
         let (vote, previous) = (rpc.vote, rpc.prev_log_id);
         #[cfg(feature = "mutants")]
-        if let Some(answer) = self.stale(last) {
-            return Ok(answer);
+        if let Some(response) = self.stale_ack(last) {
+            return Ok(response);
         }
-        let answer = self.send(rpc).await?;
-        self.believe(vote, previous, last, &answer).await?;
+        let response = self.send(rpc).await?;
+        self.check_and_record_ack(vote, previous, last, &response)
+            .await?;
         #[cfg(feature = "mutants")]
-        self.remember(last, &answer);
+        self.record_ack(last, &response);
         #[cfg(feature = "mutants")]
-        if crate::sim::mutants::is(crate::sim::mutants::Mutant::LeaderDoesNotWaitForItself) {
-            return Ok(answer);
+        if crate::sim::mutants::is_active(crate::sim::mutants::Mutant::LeaderDoesNotWaitForItself) {
+            return Ok(response);
         }
-        // With this answer openraft may count this node and the peer: the entries must be on both disks.
+        // On this response openraft may count both this node and the peer, so the entries must be
+        // on both disks.
         match last {
-            Some(last) if !self.durable.wait(last.index).await => {
-                Err(network(&"this node's own disk failed"))
+            Some(last) if !self.flush_progress.wait(last.index).await => {
+                Err(network_error(&"the local disk failed"))
             }
-            _ => Ok(answer),
+            _ => Ok(response),
         }
     }
 
-    /// Never called: [`RaftNetwork::full_snapshot`] would, by default.
+    /// Never called, because only the default [`RaftNetwork::full_snapshot`] uses it.
     async fn install_snapshot(
         &mut self,
         _rpc: InstallSnapshotRequest<Types>,
@@ -272,7 +279,7 @@ impl RaftNetwork<Types> for PeerNetwork {
         InstallSnapshotResponse<u64>,
         RPCError<u64, Peer, RaftError<u64, InstallSnapshotError>>,
     > {
-        Err(network(&"snapshots travel as a whole"))
+        Err(network_error(&"snapshots must be sent with full_snapshot"))
     }
 
     async fn full_snapshot(
@@ -293,15 +300,16 @@ impl RaftNetwork<Types> for PeerNetwork {
         rpc: VoteRequest<u64>,
         _option: RPCOption,
     ) -> Result<VoteResponse<u64>, RPCError<u64, Peer, RaftError<u64>>> {
-        let answer: VoteResponse<u64> = self.link.ask(PeerRpc::Vote(encode(&rpc)?.into())).await?;
-        if answer.vote_granted {
-            self.promises.note(self.link.target, rpc.vote, None);
+        let response: VoteResponse<u64> =
+            self.link.call(PeerRpc::Vote(encode(&rpc)?.into())).await?;
+        if response.vote_granted {
+            self.peer_acks.record(self.link.target, rpc.vote, None);
         }
-        Ok(answer)
+        Ok(response)
     }
 
     fn backoff(&self) -> Backoff {
-        Backoff::new(std::iter::repeat(PAUSE))
+        Backoff::new(std::iter::repeat(RETRY_DELAY))
     }
 }
 
@@ -309,18 +317,19 @@ impl Link {
     async fn append(&self, rpc: AppendEntriesRequest<Types>) -> AppendResult {
         let call = PeerRpc::Append(encode(&rpc)?.into());
         drop(rpc);
-        self.ask(call).await
+        self.call(call).await
     }
 
-    async fn ask<T: DeserializeOwned, E: std::error::Error + DeserializeOwned>(
+    async fn call<T: DeserializeOwned, E: std::error::Error + DeserializeOwned>(
         &self,
         call: PeerRpc,
     ) -> Result<T, RPCError<u64, Peer, E>> {
-        self.understand(self.peers.call(self.target, &self.peer, call).await)
+        self.decode_reply(self.peers.call(self.target, &self.peer, call).await)
     }
 
-    /// The peer's answer, or openraft's error from there, or ours from here.
-    fn understand<T: DeserializeOwned, E: std::error::Error + DeserializeOwned>(
+    /// Decodes a reply into the peer's response, a remote openraft error or a local transport
+    /// error.
+    fn decode_reply<T: DeserializeOwned, E: std::error::Error + DeserializeOwned>(
         &self,
         reply: Result<Vec<u8>, RpcError>,
     ) -> Result<T, RPCError<u64, Peer, E>> {
@@ -332,19 +341,19 @@ impl Link {
 }
 
 fn encode<T: Serialize, E: std::error::Error>(rpc: &T) -> Result<Vec<u8>, RPCError<u64, Peer, E>> {
-    codec::encode(rpc).map_err(|error| network(&error))
+    codec::encode(rpc).map_err(|error| network_error(&error))
 }
 
-fn network<E: std::error::Error>(error: &dyn std::fmt::Display) -> RPCError<u64, Peer, E> {
+fn network_error<E: std::error::Error>(error: &dyn std::fmt::Display) -> RPCError<u64, Peer, E> {
     RPCError::Network(NetworkError::new(&any_error(error)))
 }
 
 fn call_error<E: std::error::Error>(error: &RpcError) -> RPCError<u64, Peer, E> {
     match error {
-        RpcError::NotSent { .. } | RpcError::Refused { .. } => {
+        RpcError::NotSent { .. } | RpcError::Rejected { .. } => {
             RPCError::Unreachable(Unreachable::new(&any_error(error)))
         }
-        RpcError::Lost { .. } => network(error),
+        RpcError::NoResponse { .. } => network_error(error),
     }
 }
 

@@ -1,12 +1,13 @@
-//! Majority of voters. While voters change there are several sets, and each needs one.
+//! Quorum calculation. During joint consensus, each voter set needs its own majority.
 
 use std::collections::BTreeSet;
 
-/// Whether in each of these sets more than half are such voters. Of nobody that is true.
-pub(crate) fn majority(sets: &[BTreeSet<u64>], is: impl Fn(u64) -> bool) -> bool {
+/// Returns whether more than half of each voter set satisfies `predicate`. An empty set always
+/// does.
+pub(crate) fn majority(sets: &[BTreeSet<u64>], predicate: impl Fn(u64) -> bool) -> bool {
     sets.iter().all(|voters| {
-        let such = voters.iter().filter(|id| is(**id));
-        voters.is_empty() || such.count() * 2 > voters.len()
+        let matching = voters.iter().filter(|id| predicate(**id));
+        voters.is_empty() || matching.count() * 2 > voters.len()
     })
 }
 
@@ -15,7 +16,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn while_voters_change_each_set_needs_its_own_majority() {
+    fn joint_consensus_needs_majority_of_each_set() {
         let (old, new) = (BTreeSet::from([1, 2, 3]), BTreeSet::from([3, 4, 5]));
         let sets = [old, new];
         assert!(majority(&sets, |id| id != 1 && id != 5));

@@ -1,7 +1,7 @@
-//! openraft's runtime: tokio, with random numbers that a simulation can replay.
+//! openraft async runtime: tokio, with a random number generator that simulations can seed.
 //!
-//! openraft draws its election time-outs from a generator of the thread. Here that is the system's, unless
-//! [`seed`] was called on this thread.
+//! openraft draws election timeouts from a thread-local generator. This is the system-seeded
+//! generator unless [`seed`] was called on the thread.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -14,14 +14,14 @@ thread_local! {
     static SEEDED: RefCell<Option<SmallRng>> = const { RefCell::new(None) };
 }
 
-/// From now on, this thread's random numbers follow from a seed.
+/// Makes this thread's random numbers deterministic.
 #[cfg(feature = "simulation")]
 pub(crate) fn seed(seed: u64) {
     use rand08::SeedableRng as _;
     SEEDED.with_borrow_mut(|seeded| *seeded = Some(SmallRng::seed_from_u64(seed)));
 }
 
-/// Random numbers of this thread.
+/// This thread's random number generator.
 #[derive(Debug)]
 pub(crate) struct Random(ThreadRng);
 
@@ -49,14 +49,14 @@ impl RngCore for Random {
     }
 }
 
-/// Random bytes, good enough for keys unless this thread is seeded.
+/// Returns random bytes. They are suitable for keys unless this thread is seeded.
 pub(crate) fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     Random(rand08::thread_rng()).fill_bytes(&mut bytes);
     bytes
 }
 
-/// tokio, with [`Random`].
+/// The tokio runtime with [`Random`] as its generator.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Runtime;
 

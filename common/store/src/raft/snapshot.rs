@@ -1,4 +1,5 @@
-//! Snapshots on disk: written beside, synced, renamed, directory synced; verified before they are believed.
+//! Snapshot storage. A snapshot is written to a temporary file, synced and renamed, and then the
+//! directory is synced. Snapshots are verified when loaded.
 
 pub(crate) mod encrypted;
 mod file;
@@ -18,132 +19,135 @@ use crate::raft::types::{LogId, SnapshotMeta};
 use crate::sim::failpoint;
 
 pub(crate) use crate::raft::snapshot::file::SnapshotFile;
-pub(crate) use crate::raft::snapshot::format::Saved;
+pub(crate) use crate::raft::snapshot::format::SnapshotContents;
 pub(crate) use crate::raft::snapshot::receiver::{
     Chunk, ChunkAck, SnapshotIdentity, SnapshotReceiver,
 };
 
-const CURRENT: &str = "current.snapshot";
-/// A second name of a snapshot that has arrived and that the log was purged for, before it is installed.
-const ARRIVED: &str = "arrived.snapshot";
-/// Suffix of files that are not whole.
-const TEMPORARY: &str = ".tmp";
+const CURRENT_FILE: &str = "current.snapshot";
+/// Hard link to a received snapshot for which the log has been purged, but which is not installed
+/// yet.
+const RECEIVED_FILE: &str = "arrived.snapshot";
+/// Suffix of incomplete files.
+const TEMP_SUFFIX: &str = ".tmp";
 
-/// The folder with the one current snapshot of a node.
+/// Directory that holds a node's current snapshot.
 #[derive(Debug)]
 pub(crate) struct SnapshotStore {
-    folder: Arc<dyn StoreDir>,
+    dir: Arc<dyn StoreDir>,
     keys: StoreKeys,
     current: Mutex<Option<SnapshotMeta>>,
-    /// The file that the newest snapshot from a peer arrives in.
-    arriving: Mutex<Option<String>>,
-    /// Numbers temporary files.
-    next: AtomicU64,
+    /// Name of the file that receives the latest snapshot from a peer.
+    receiving: Mutex<Option<String>>,
+    /// Counter for temporary file names.
+    next_temp: AtomicU64,
 }
 
 impl SnapshotStore {
-    /// Opens the folder, removes what an interrupted writer left, and loads the current snapshot. `purged` is how far
-    /// the log was purged: what is purged must be in the snapshot.
+    /// Opens the directory, removes leftover temporary files and loads the current snapshot.
+    /// `purged` is the last purged log id, which the snapshot must cover.
     ///
     /// # Errors
-    /// `InvalidData` when the snapshot is damaged.
+    /// Returns `InvalidData` if the snapshot is corrupt.
     pub(crate) fn open(
-        folder: Arc<dyn StoreDir>,
+        dir: Arc<dyn StoreDir>,
         purged: Option<LogId>,
         keys: StoreKeys,
-    ) -> io::Result<(Self, Option<(SnapshotMeta, Saved)>)> {
-        folder.prepare()?;
-        let mut names = folder.names()?;
-        for name in names.iter().filter(|name| name.ends_with(TEMPORARY)) {
-            folder.remove(name)?;
+    ) -> io::Result<(Self, Option<(SnapshotMeta, SnapshotContents)>)> {
+        dir.ensure_exists()?;
+        let mut names = dir.list()?;
+        for name in names.iter().filter(|name| name.ends_with(TEMP_SUFFIX)) {
+            dir.remove(name)?;
         }
-        names.retain(|name| !name.ends_with(TEMPORARY));
-        let there = |name: &str| names.iter().any(|there| there == name);
-        let mut loaded = if there(CURRENT) {
-            Some(load(&*folder, CURRENT, &keys)?)
+        names.retain(|name| !name.ends_with(TEMP_SUFFIX));
+        let exists = |name: &str| names.iter().any(|exists| exists == name);
+        let mut loaded = if exists(CURRENT_FILE) {
+            Some(load(&*dir, CURRENT_FILE, &keys)?)
         } else {
             None
         };
-        if there(ARRIVED) {
-            if last(loaded.as_ref()) < purged {
-                loaded = Some(load(&*folder, ARRIVED, &keys)?);
-                folder.rename(ARRIVED, CURRENT)?;
+        if exists(RECEIVED_FILE) {
+            if last_log_id(loaded.as_ref()) < purged {
+                loaded = Some(load(&*dir, RECEIVED_FILE, &keys)?);
+                dir.rename(RECEIVED_FILE, CURRENT_FILE)?;
             } else {
-                folder.remove(ARRIVED)?;
+                dir.remove(RECEIVED_FILE)?;
             }
-            folder.sync()?;
+            dir.sync()?;
         }
         let opened = Self {
-            folder,
+            dir,
             keys,
             current: Mutex::new(loaded.as_ref().map(|(meta, _)| meta.clone())),
-            arriving: Mutex::new(None),
-            next: AtomicU64::new(0),
+            receiving: Mutex::new(None),
+            next_temp: AtomicU64::new(0),
         };
         Ok((opened, loaded))
     }
 
-    /// Writes a state as the current snapshot, unless a newer one is there already. Blocks.
+    /// Saves `data` as the current snapshot, unless a newer one exists. Blocks.
     ///
     /// # Errors
-    /// When the disk refuses.
-    pub(crate) fn save(&self, meta: &SnapshotMeta, saved: &Saved) -> io::Result<()> {
-        let name = self.temporary();
-        let result = write(&*self.folder, &name, meta, saved, &self.keys)
+    /// Returns any file system error.
+    pub(crate) fn save(&self, meta: &SnapshotMeta, data: &SnapshotContents) -> io::Result<()> {
+        let name = self.temp_name();
+        let result = write(&*self.dir, &name, meta, data, &self.keys)
             .and_then(|()| self.publish(&name, meta));
         if result.is_err() {
-            let _ = self.folder.remove(&name);
+            let _ = self.dir.remove(&name);
         }
         result
     }
 
-    /// Makes a snapshot that came from another node the current one, and returns its state. Blocks.
+    /// Makes a snapshot received from another node the current one, and returns its contents.
+    /// Blocks.
     ///
     /// # Errors
-    /// `InvalidData` when it is damaged or is not the one announced.
+    /// Returns `InvalidData` if the snapshot is corrupt or does not match `meta`.
     pub(crate) fn install(
         &self,
         meta: &SnapshotMeta,
         received: &SnapshotFile,
-    ) -> io::Result<Saved> {
-        let name = if Arc::ptr_eq(&received.folder, &self.folder) {
+    ) -> io::Result<SnapshotContents> {
+        let name = if Arc::ptr_eq(&received.dir, &self.dir) {
             received.name.clone()
         } else {
-            let name = self.temporary();
-            let mut copy = self.folder.create(&name)?;
-            io::copy(&mut received.folder.open(&received.name)?, &mut copy)?;
+            let name = self.temp_name();
+            let mut copy = self.dir.create(&name)?;
+            io::copy(&mut received.dir.open(&received.name)?, &mut copy)?;
             name
         };
-        let (found, saved) = load(&*self.folder, &name, &self.keys)?;
-        if found.last_log_id != meta.last_log_id {
-            return Err(invalid("the snapshot is not the one that was announced"));
+        let (actual, data) = load(&*self.dir, &name, &self.keys)?;
+        if actual.last_log_id != meta.last_log_id {
+            return Err(invalid("the snapshot does not match its metadata"));
         }
-        self.folder.open(&name)?.sync()?;
+        self.dir.open(&name)?.sync()?;
         self.publish(&name, meta)?;
-        Ok(saved)
+        Ok(data)
     }
 
-    /// A file for a snapshot that is about to arrive.
+    /// Creates a file for an incoming snapshot.
     ///
     /// # Errors
-    /// When the disk refuses.
-    pub(crate) fn receive(&self) -> io::Result<SnapshotFile> {
-        let name = self.temporary();
-        let file = self.folder.create(&name)?.into();
-        *lock(&self.arriving) = Some(name.clone());
+    /// Returns any file system error.
+    pub(crate) fn begin_receive(&self) -> io::Result<SnapshotFile> {
+        let name = self.temp_name();
+        let file = self.dir.create(&name)?.into();
+        *lock(&self.receiving) = Some(name.clone());
         Ok(SnapshotFile {
             file,
             name,
-            folder: Arc::clone(&self.folder),
+            dir: Arc::clone(&self.dir),
         })
     }
 
-    /// Makes sure that the snapshot up to `end`, which has arrived, survives a crash, although it is not installed yet:
-    /// openraft purges the log while the state machine is still busy with it. Blocks.
+    /// Makes the received snapshot that ends at `end` durable before it is installed. This is
+    /// needed because openraft purges the log while the state machine is still installing the
+    /// snapshot. Blocks.
     ///
     /// # Errors
-    /// When the disk refuses.
-    pub(crate) fn secure_arrived(&self, end: LogId) -> io::Result<()> {
+    /// Returns any file system error.
+    pub(crate) fn persist_received(&self, end: LogId) -> io::Result<()> {
         let current = lock(&self.current);
         if current
             .as_ref()
@@ -151,35 +155,35 @@ impl SnapshotStore {
         {
             return Ok(());
         }
-        let names = self.folder.names()?;
-        let arriving = lock(&self.arriving).clone();
-        let Some(name) = arriving.filter(|name| names.contains(name)) else {
+        let names = self.dir.list()?;
+        let receiving = lock(&self.receiving).clone();
+        let Some(name) = receiving.filter(|name| names.contains(name)) else {
             return Ok(());
         };
-        self.folder.open(&name)?.sync()?;
-        if names.iter().any(|name| name == ARRIVED) {
-            self.folder.remove(ARRIVED)?;
+        self.dir.open(&name)?.sync()?;
+        if names.iter().any(|name| name == RECEIVED_FILE) {
+            self.dir.remove(RECEIVED_FILE)?;
         }
-        self.folder.link(&name, ARRIVED)?;
-        self.folder.sync()
+        self.dir.link(&name, RECEIVED_FILE)?;
+        self.dir.sync()
     }
 
-    /// The current snapshot, opened: it stays readable when a newer one replaces it.
+    /// Opens the current snapshot. The file stays readable even if a newer snapshot replaces it.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// Returns any file system error.
     pub(crate) fn current(&self) -> io::Result<Option<(SnapshotMeta, SnapshotFile)>> {
         let current = lock(&self.current);
         let Some(meta) = current.clone() else {
             return Ok(None);
         };
-        let file = self.folder.open(CURRENT)?.into();
+        let file = self.dir.open(CURRENT_FILE)?.into();
         Ok(Some((
             meta,
             SnapshotFile {
                 file,
-                name: CURRENT.into(),
-                folder: Arc::clone(&self.folder),
+                name: CURRENT_FILE.into(),
+                dir: Arc::clone(&self.dir),
             },
         )))
     }
@@ -190,38 +194,41 @@ impl SnapshotStore {
             .as_ref()
             .is_some_and(|current| current.last_log_id > meta.last_log_id)
         {
-            return self.folder.remove(name);
+            return self.dir.remove(name);
         }
-        failpoint::reach("snapshot-rename");
-        self.folder.rename(name, CURRENT)?;
-        self.folder.sync()?;
+        failpoint::kill_if_enabled("snapshot-rename");
+        self.dir.rename(name, CURRENT_FILE)?;
+        self.dir.sync()?;
         *current = Some(meta.clone());
         Ok(())
     }
 
-    fn temporary(&self) -> String {
-        format!("{}{TEMPORARY}", self.next.fetch_add(1, Ordering::Relaxed))
+    fn temp_name(&self) -> String {
+        format!(
+            "{}{TEMP_SUFFIX}",
+            self.next_temp.fetch_add(1, Ordering::Relaxed)
+        )
     }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Only whole values are put in.
+    // Ignoring lock poisoning is safe because values are only ever replaced whole.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The last entry that a loaded snapshot contains.
-fn last(loaded: Option<&(SnapshotMeta, Saved)>) -> Option<LogId> {
+/// Returns the last log id in a loaded snapshot.
+fn last_log_id(loaded: Option<&(SnapshotMeta, SnapshotContents)>) -> Option<LogId> {
     loaded.and_then(|(meta, _)| meta.last_log_id)
 }
 
-/// Finds the last entry in the newest good snapshot of a folder.
+/// Returns the last log id in the newest valid snapshot in `dir`.
 #[cfg(feature = "simulation")]
-pub(crate) fn reach(folder: &dyn StoreDir) -> Option<LogId> {
-    let snapshots = [CURRENT, ARRIVED].map(|name| format::open(folder, name).ok());
-    let reached = snapshots
+pub(crate) fn last_snapshot_log_id(dir: &dyn StoreDir) -> Option<LogId> {
+    let snapshots = [CURRENT_FILE, RECEIVED_FILE].map(|name| format::open(dir, name).ok());
+    let log_ids = snapshots
         .into_iter()
         .map(|opened| opened.and_then(|(meta, _)| meta.last_log_id));
-    reached.max().flatten()
+    log_ids.max().flatten()
 }
 
 #[cfg(test)]

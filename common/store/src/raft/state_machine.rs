@@ -1,4 +1,5 @@
-//! openraft's state machine: the state in memory, rebuilt at start from the snapshot and the log after it.
+//! openraft state machine. The state is held in memory and rebuilt at startup from the snapshot and
+//! the subsequent log.
 
 use std::io;
 use std::sync::Arc;
@@ -11,12 +12,12 @@ use tokio::time::sleep;
 use torii_resource::Revision;
 
 use crate::disk::encryption::StoreKeys;
-use crate::env::blocking;
+use crate::env::run_blocking;
 use crate::error::Error;
 use crate::metrics;
 use crate::raft::compaction::{CompactionDue, LogSizeTracker};
 use crate::raft::flush_progress::FlushProgress;
-use crate::raft::snapshot::{Saved, SnapshotFile, SnapshotStore};
+use crate::raft::snapshot::{SnapshotContents, SnapshotFile, SnapshotStore};
 use crate::raft::types::{
     Entry, LogId, LogReply, Snapshot, SnapshotMeta, StorageError, StoredMembership, Types,
     storage_error,
@@ -27,45 +28,45 @@ use crate::state::command::{Committed, LogCommand};
 use crate::state::{State, View};
 use crate::watch::{Batch, RetainedBatches, WatchHub};
 
-/// Between two attempts to write a snapshot to a full disk.
-const ROOM: Duration = Duration::from_secs(1);
+/// Delay between attempts to write a snapshot to a full disk.
+const DISK_FULL_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// News for watchers from the entries that are applied together.
+/// Watch updates accumulated from one batch of applied entries.
 #[derive(Default)]
-struct News {
-    /// Whether the batches do not continue what watchers know.
+struct WatchUpdates {
+    /// Whether the state was replaced, so that `batches` do not continue the watchers' history.
     replaced: bool,
     batches: Vec<Arc<Batch>>,
-    /// Forget what was before this revision.
+    /// Discard history before this revision.
     compact: Revision,
 }
 
-/// Applies committed entries and publishes what they lead to.
+/// Applies committed entries and publishes the resulting state.
 #[derive(Debug)]
 pub(crate) struct StateMachine {
-    /// Changed in place; what was published shares with it what has not changed since.
+    /// Modified in place. Published views share its unchanged parts.
     state: State,
     last_applied: Option<LogId>,
     membership: StoredMembership,
-    folder: Arc<SnapshotStore>,
-    feed: WatchHub,
-    /// Has to know who votes, which a snapshot may change.
-    durable: FlushProgress,
-    /// Index of the last applied entry, plus one; 0 = none.
+    snapshots: Arc<SnapshotStore>,
+    watch_hub: WatchHub,
+    /// Must be updated when a snapshot changes the voters.
+    flush_progress: FlushProgress,
+    /// Index of the last applied entry plus one, or 0 if there is none.
     applied: watch::Sender<u64>,
     keys: StoreKeys,
-    length: LogSizeTracker,
-    /// See [`StoreEnv::simulated`](crate::ground::Ground::simulated).
+    log_size: LogSizeTracker,
+    /// See `StoreEnv::is_simulated`.
     simulated: bool,
 }
 
 impl StateMachine {
-    /// Starts from a snapshot, or from nothing.
+    /// Creates a state machine from a loaded snapshot, or an empty one.
     pub(crate) fn new(
-        folder: Arc<SnapshotStore>,
-        loaded: Option<(SnapshotMeta, Saved)>,
-        feed: WatchHub,
-        durable: FlushProgress,
+        snapshots: Arc<SnapshotStore>,
+        loaded: Option<(SnapshotMeta, SnapshotContents)>,
+        watch_hub: WatchHub,
+        flush_progress: FlushProgress,
         keys: StoreKeys,
         simulated: bool,
     ) -> Self {
@@ -73,53 +74,57 @@ impl StateMachine {
             state: State::default(),
             last_applied: None,
             membership: StoredMembership::default(),
-            folder,
-            feed,
-            durable,
+            snapshots,
+            watch_hub,
+            flush_progress,
             applied: watch::Sender::new(0),
             keys,
-            length: LogSizeTracker::default(),
+            log_size: LogSizeTracker::default(),
             simulated,
         };
-        if let Some((meta, saved)) = loaded {
-            machine.replace(&meta, saved);
+        if let Some((meta, data)) = loaded {
+            machine.replace(&meta, data);
         }
         machine
     }
 
-    /// Follows the number of applied entries.
-    pub(crate) fn applied(&self) -> watch::Receiver<u64> {
+    /// Subscribes to the number of applied entries.
+    pub(crate) fn subscribe_applied(&self) -> watch::Receiver<u64> {
         self.applied.subscribe()
     }
 
-    /// Follows the snapshots and purges that are due to keep the log short; see [`LogSizeTracker`].
-    pub(crate) fn due(&self) -> watch::Receiver<CompactionDue> {
-        self.length.due()
+    /// Subscribes to compaction requests. See [`LogSizeTracker`].
+    pub(crate) fn subscribe_compaction(&self) -> watch::Receiver<CompactionDue> {
+        self.log_size.subscribe()
     }
 
-    fn replace(&mut self, meta: &SnapshotMeta, saved: Saved) {
-        self.state = saved.state;
+    fn replace(&mut self, meta: &SnapshotMeta, data: SnapshotContents) {
+        self.state = data.state;
         self.last_applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
-        self.feed.replace(self.view(), saved.history);
-        self.announce();
+        self.watch_hub.replace(self.view(), data.history);
+        self.publish_applied();
     }
 
-    fn run(&mut self, command: &LogCommand, news: &mut News) -> Result<Committed, Error> {
+    fn apply_command(
+        &mut self,
+        command: &LogCommand,
+        updates: &mut WatchUpdates,
+    ) -> Result<Committed, Error> {
         let AppliedCommand { effect, committed } = apply(&mut self.state, command)?;
         #[cfg(feature = "mutants")]
-        crate::sim::mutants::differently(&mut self.state);
+        crate::sim::mutants::maybe_diverge(&mut self.state);
         match effect {
             Effect::None => {}
-            Effect::Batch(batch) => news.batches.push(Arc::new(*batch)),
+            Effect::Batch(batch) => updates.batches.push(Arc::new(*batch)),
             Effect::Compact(before, batch) => {
-                news.compact = news.compact.max(before);
-                news.batches.extend(batch.map(|batch| Arc::new(*batch)));
+                updates.compact = updates.compact.max(before);
+                updates.batches.extend(batch.map(|batch| Arc::new(*batch)));
             }
             Effect::Replaced => {
-                *news = News {
+                *updates = WatchUpdates {
                     replaced: true,
-                    ..News::default()
+                    ..WatchUpdates::default()
                 }
             }
         }
@@ -130,8 +135,8 @@ impl StateMachine {
         View::new(self.state.clone())
     }
 
-    fn announce(&self) {
-        metrics::applied(self.state.revision);
+    fn publish_applied(&self) {
+        metrics::set_applied_revision(self.state.revision);
         self.applied
             .send_replace(self.last_applied.map_or(0, |id| id.index + 1));
     }
@@ -149,70 +154,70 @@ impl RaftStateMachine<Types> for StateMachine {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        failpoint::reach("before-apply");
+        failpoint::kill_if_enabled("before-apply");
         let mut replies = Vec::new();
-        let mut news = News::default();
+        let mut updates = WatchUpdates::default();
         for entry in entries {
-            let mut answers = Vec::new();
+            let mut results = Vec::new();
             match entry.payload {
                 EntryPayload::Blank => {}
                 EntryPayload::Membership(membership) => {
                     self.membership = StoredMembership::new(Some(entry.log_id), membership);
                 }
                 EntryPayload::Normal(payload) => {
-                    self.length.add(entry.log_id.index, payload.size());
+                    self.log_size.add(entry.log_id.index, payload.size());
                     for command in payload.commands() {
-                        // Another build could read it, or a node with all keys: to skip it would make this node differ.
-                        // It must stop instead.
-                        let command = command.open(&self.keys).map_err(|error| {
+                        // Another build, or a node with all keys, could read this command. Skipping
+                        // it would make this node diverge, so the node must stop.
+                        let command = command.decrypt(&self.keys).map_err(|error| {
                             let subject = ErrorSubject::Apply(entry.log_id);
                             storage_error(subject, ErrorVerb::Read, &error)
                         })?;
-                        answers.push(self.run(&command, &mut news));
+                        results.push(self.apply_command(&command, &mut updates));
                     }
                 }
             }
             self.last_applied = Some(entry.log_id);
-            replies.push(LogReply(answers));
+            replies.push(LogReply(results));
         }
-        if news.replaced {
+        if updates.replaced {
             let history = RetainedBatches {
-                recent: news.batches,
+                recent: updates.batches,
                 ..RetainedBatches::default()
             };
-            self.feed.replace(self.view(), history);
+            self.watch_hub.replace(self.view(), history);
         } else {
-            self.feed.publish(self.view(), news.batches);
+            self.watch_hub.publish(self.view(), updates.batches);
         }
-        if news.compact > Revision::ZERO {
-            self.feed.compact(news.compact);
+        if updates.compact > Revision::ZERO {
+            self.watch_hub.compact(updates.compact);
         }
-        self.announce();
+        self.publish_applied();
         Ok(replies)
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        self.length
-            .restart(self.last_applied.map_or(0, |id| id.index));
+        self.log_size
+            .on_snapshot(self.last_applied.map_or(0, |id| id.index));
         let last = self
             .last_applied
             .map_or_else(|| "none".to_owned(), |id| id.to_string());
         SnapshotBuilder {
             state: self.state.clone(),
-            history: self.feed.history(),
+            history: self.watch_hub.history(),
             meta: SnapshotMeta {
                 last_log_id: self.last_applied,
                 last_membership: self.membership.clone(),
                 snapshot_id: last,
             },
-            folder: Arc::clone(&self.folder),
-            applied: self.applied(),
+            snapshots: Arc::clone(&self.snapshots),
+            applied: self.subscribe_applied(),
             simulated: self.simulated,
         }
     }
 
     async fn begin_receiving_snapshot(&mut self) -> Result<Box<SnapshotFile>, StorageError> {
-        let file = self.folder.receive();
+        let file = self.snapshots.begin_receive();
         file.map(Box::new)
             .map_err(|error| snapshot_error(ErrorVerb::Write, &error))
     }
@@ -224,25 +229,28 @@ impl RaftStateMachine<Types> for StateMachine {
     ) -> Result<(), StorageError> {
         let mut snapshot = snapshot;
         let failed = |error: &dyn std::fmt::Display| snapshot_error(ErrorVerb::Write, error);
-        snapshot.settle().await.map_err(|error| failed(&error))?;
-        let (folder, announced) = (Arc::clone(&self.folder), meta.clone());
-        let saved = blocking(self.simulated, move || {
-            folder.install(&announced, &snapshot)
+        snapshot
+            .flush_writes()
+            .await
+            .map_err(|error| failed(&error))?;
+        let (snapshots, expected) = (Arc::clone(&self.snapshots), meta.clone());
+        let data = run_blocking(self.simulated, move || {
+            snapshots.install(&expected, &snapshot)
         })
         .await
         .map_err(|error| failed(&error))?
         .map_err(|error| failed(&error))?;
-        failpoint::reach("snapshot-install");
-        // Without this a node that is the only voter now could call its entries durable too early.
+        failpoint::kill_if_enabled("snapshot-install");
+        // Otherwise a node that is now the sole voter could keep acking entries early.
         let voters = meta.last_membership.membership().get_joint_config();
-        self.durable.vote_by(voters);
-        self.replace(meta, saved);
+        self.flush_progress.set_voters(voters);
+        self.replace(meta, data);
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, StorageError> {
         let current = self
-            .folder
+            .snapshots
             .current()
             .map_err(|error| snapshot_error(ErrorVerb::Read, &error))?;
         Ok(current.map(|(meta, file)| Snapshot {
@@ -252,36 +260,36 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 }
 
-/// Writes one immutable view as a snapshot, beside everything else.
+/// Writes an immutable view as a snapshot in the background.
 #[derive(Debug)]
 pub(crate) struct SnapshotBuilder {
     state: State,
     history: RetainedBatches,
     meta: SnapshotMeta,
-    folder: Arc<SnapshotStore>,
-    /// Closed when the state machine is gone.
+    snapshots: Arc<SnapshotStore>,
+    /// Closed when the state machine is dropped.
     applied: watch::Receiver<u64>,
     simulated: bool,
 }
 
 impl SnapshotBuilder {
-    /// Waits for room when the disk is full: a snapshot holds nothing that the log does not have, so a node need not end
-    /// for one.
-    async fn save(&self, saved: Saved) -> io::Result<()> {
-        let saved = Arc::new(saved);
+    /// Saves the snapshot, retrying while the disk is full. The log still has all the data, so a
+    /// full disk need not stop the node.
+    async fn save(&self, data: SnapshotContents) -> io::Result<()> {
+        let data = Arc::new(data);
         loop {
-            let (folder, meta) = (Arc::clone(&self.folder), self.meta.clone());
-            let saved = Arc::clone(&saved);
-            let tried = blocking(self.simulated, move || folder.save(&meta, &saved)).await?;
-            match tried {
+            let (snapshots, meta) = (Arc::clone(&self.snapshots), self.meta.clone());
+            let data = Arc::clone(&data);
+            let result = run_blocking(self.simulated, move || snapshots.save(&meta, &data)).await?;
+            match result {
                 Err(error) if error.kind() == io::ErrorKind::StorageFull => {
-                    tracing::warn!(%error, "no snapshot until there is room on the disk");
-                    sleep(ROOM).await;
+                    tracing::warn!(%error, "disk is full; delaying snapshot");
+                    sleep(DISK_FULL_RETRY_DELAY).await;
                     if self.applied.has_changed().is_err() {
                         return Err(error);
                     }
                 }
-                tried => return tried,
+                result => return result,
             }
         }
     }
@@ -290,13 +298,14 @@ impl SnapshotBuilder {
 impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
         let failed = |error: &dyn std::fmt::Display| snapshot_error(ErrorVerb::Write, error);
-        let saved = Saved {
+        let data = SnapshotContents {
             state: self.state.clone(),
             history: std::mem::take(&mut self.history),
         };
-        self.save(saved).await.map_err(|error| failed(&error))?;
-        let current = self.folder.current().map_err(|error| failed(&error))?;
-        let (meta, file) = current.ok_or_else(|| failed(&"it vanished"))?;
+        self.save(data).await.map_err(|error| failed(&error))?;
+        let current = self.snapshots.current().map_err(|error| failed(&error))?;
+        let (meta, file) =
+            current.ok_or_else(|| failed(&"the snapshot that was just saved is missing"))?;
         Ok(Snapshot {
             meta,
             snapshot: Box::new(file),

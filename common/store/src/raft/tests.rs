@@ -1,4 +1,4 @@
-//! openraft's own conformance suite on our log and state machine.
+//! Runs openraft's storage conformance suite against the log and state machine.
 
 use std::sync::Arc;
 
@@ -20,18 +20,18 @@ struct Builder;
 
 impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
     async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError> {
-        let folder = tempfile::tempdir().unwrap();
-        let (disk, found) = WalDisk::open(&folder.path().join("log")).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let (disk, scan) = WalDisk::open(&dir.path().join("log")).unwrap();
         let disk: Arc<dyn Disk> = Arc::new(disk);
         let (writer, _thread) = DiskWriter::start(Arc::clone(&disk)).unwrap();
         let (snapshots, loaded) = SnapshotStore::open(
-            Arc::new(OsDir::new(folder.path().join("snapshots"))),
+            Arc::new(OsDir::new(dir.path().join("snapshots"))),
             None,
             StoreKeys::from_secret([7; 32]),
         )
         .unwrap();
         let snapshots = Arc::new(snapshots);
-        let log = LogStore::new(0, disk, &found, writer, Arc::clone(&snapshots), false).unwrap();
+        let log = LogStore::new(0, disk, &scan, writer, Arc::clone(&snapshots), false).unwrap();
         let machine = StateMachine::new(
             snapshots,
             loaded,
@@ -40,18 +40,18 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
                 bytes: 1 << 20,
                 age: None,
             }),
-            log.durable(),
+            log.flush_progress(),
             StoreKeys::from_secret([7; 32]),
             false,
         );
-        Ok((folder, log, machine))
+        Ok((dir, log, machine))
     }
 }
 
-/// The machine's snapshots are in a simulated folder.
+/// Uses a simulated directory for the snapshots.
 #[cfg(feature = "simulation")]
 #[tokio::test(start_paused = true)]
-async fn a_snapshot_waits_for_room_on_a_full_disk_as_long_as_the_store_runs() {
+async fn snapshot_waits_for_disk_space_until_store_stops() {
     use std::time::Duration;
 
     use openraft::RaftSnapshotBuilder as _;
@@ -61,23 +61,23 @@ async fn a_snapshot_waits_for_room_on_a_full_disk_as_long_as_the_store_runs() {
     let random = rand08::rngs::SmallRng::seed_from_u64(1);
     let disk = crate::disk::fs::sim::SimDir::new(Arc::new(std::sync::Mutex::new(random)));
     let keys = StoreKeys::from_secret([7; 32]);
-    let (folder, _) = SnapshotStore::open(Arc::new(disk.clone()), None, keys.clone()).unwrap();
-    let bounds = RetentionLimits {
+    let (snapshots, _) = SnapshotStore::open(Arc::new(disk.clone()), None, keys.clone()).unwrap();
+    let limits = RetentionLimits {
         batches: 1,
         bytes: 1,
         age: None,
     };
-    let (feed, durable) = (
-        WatchHub::new(bounds),
+    let (watch_hub, progress) = (
+        WatchHub::new(limits),
         crate::raft::flush_progress::FlushProgress::default(),
     );
-    let mut machine = StateMachine::new(Arc::new(folder), None, feed, durable, keys, true);
+    let mut machine = StateMachine::new(Arc::new(snapshots), None, watch_hub, progress, keys, true);
     let mut tasks = tokio::task::JoinSet::new();
     disk.set_full(true);
     let mut builder = machine.get_snapshot_builder().await;
     tasks.spawn(async move { builder.build_snapshot().await.is_ok() });
-    let ended = tokio::time::timeout(Duration::from_secs(60), tasks.join_next());
-    assert!(ended.await.is_err());
+    let joined = tokio::time::timeout(Duration::from_secs(60), tasks.join_next());
+    assert!(joined.await.is_err());
     disk.set_full(false);
     assert!(tasks.join_next().await.unwrap().unwrap());
     disk.set_full(true);
@@ -87,6 +87,6 @@ async fn a_snapshot_waits_for_room_on_a_full_disk_as_long_as_the_store_runs() {
 }
 
 #[test]
-fn log_and_state_machine_keep_openrafts_contract() {
+fn passes_openraft_storage_suite() {
     Suite::test_all(Builder).unwrap();
 }

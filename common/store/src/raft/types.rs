@@ -1,4 +1,4 @@
-//! openraft's types, filled in.
+//! openraft type configuration and aliases.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,8 +16,8 @@ use crate::raft::runtime::Runtime;
 use crate::raft::snapshot::SnapshotFile;
 use crate::state::command::{Committed, LogCommand};
 
-/// Context that a command is sealed in.
-const COMMAND: &[u8] = b"command";
+/// Associated data for encrypting commands.
+const COMMAND_CONTEXT: &[u8] = b"command";
 
 openraft::declare_raft_types!(
     pub(crate) Types:
@@ -54,30 +54,33 @@ impl From<&Member> for Peer {
     }
 }
 
-/// A command, encoded and encrypted once by the node that proposes it.
+/// A command, encoded and encrypted once by the proposing node.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Sealed(Bytes);
+pub(crate) struct EncryptedCommand(Bytes);
 
-/// Why a command could not be sealed or read.
+/// Failure to encrypt, decrypt or decode a command.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum SealError {
+pub(crate) enum CommandCodecError {
     #[error(transparent)]
     Key(#[from] StoreKeyError),
-    #[error("the command is {0}")]
+    #[error("invalid command: {0}")]
     Codec(#[from] CodecError),
 }
 
-impl Sealed {
-    pub(crate) fn new(command: &LogCommand, keys: &StoreKeys) -> Result<Self, SealError> {
-        Ok(Self(keys.seal(COMMAND, &codec::encode(command)?)?.into()))
+impl EncryptedCommand {
+    pub(crate) fn new(command: &LogCommand, keys: &StoreKeys) -> Result<Self, CommandCodecError> {
+        Ok(Self(
+            keys.encrypt(COMMAND_CONTEXT, &codec::encode(command)?)?
+                .into(),
+        ))
     }
 
     pub(crate) fn from_bytes(bytes: Bytes) -> Self {
         Self(bytes)
     }
 
-    pub(crate) fn open(&self, keys: &StoreKeys) -> Result<LogCommand, SealError> {
-        Ok(codec::decode(&keys.unseal(COMMAND, &self.0)?)?)
+    pub(crate) fn decrypt(&self, keys: &StoreKeys) -> Result<LogCommand, CommandCodecError> {
+        Ok(codec::decode(&keys.decrypt(COMMAND_CONTEXT, &self.0)?)?)
     }
 
     pub(crate) fn bytes(&self) -> &Bytes {
@@ -85,35 +88,35 @@ impl Sealed {
     }
 }
 
-/// Contents of a log entry: commands, applied one after another.
+/// Payload of a log entry: commands that are applied in order.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Payload {
-    commands: Vec<Sealed>,
-    /// Set when the entry reaches the log of the node that proposes it, which is how that node can tell "not the
-    /// leader, nothing happened" from "was the leader, the entry may survive elsewhere".
+    commands: Vec<EncryptedCommand>,
+    /// Set when the entry is appended to the proposer's log. This distinguishes "not the leader,
+    /// nothing happened" from "lost leadership, the entry may still commit".
     #[serde(skip)]
     logged: Option<Arc<AtomicBool>>,
 }
 
 impl Payload {
-    pub(crate) fn new(commands: Vec<Sealed>) -> Self {
+    pub(crate) fn new(commands: Vec<EncryptedCommand>) -> Self {
         Self {
             commands,
             logged: None,
         }
     }
 
-    pub(crate) fn commands(&self) -> &[Sealed] {
+    pub(crate) fn commands(&self) -> &[EncryptedCommand] {
         &self.commands
     }
 
-    /// Bytes of all commands.
+    /// Returns the total size of the commands in bytes.
     pub(crate) fn size(&self) -> usize {
         self.commands.iter().map(|command| command.0.len()).sum()
     }
 
-    /// The same, with a flag that tells whether it has reached the log.
-    pub(crate) fn observed(mut self) -> (Self, Arc<AtomicBool>) {
+    /// Attaches and returns a flag that is set once the entry is appended to the log.
+    pub(crate) fn with_logged_flag(mut self) -> (Self, Arc<AtomicBool>) {
         let logged = Arc::new(AtomicBool::new(false));
         self.logged = Some(Arc::clone(&logged));
         (self, logged)
@@ -133,17 +136,17 @@ impl PartialEq for Payload {
 }
 
 impl fmt::Debug for Payload {
-    // A command may carry secrets.
+    // Commands are omitted because they may contain secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Payload({} bytes)", self.size())
     }
 }
 
-/// Reply of the state machine to an entry: one answer a command.
+/// The state machine's response to an entry: one result per command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LogReply(pub(crate) Vec<Result<Committed, Error>>);
 
-/// A failure of disk or data, in openraft's words. Fatal to the node.
+/// Converts a disk or data failure to an openraft error, which is fatal to the node.
 pub(crate) fn storage_error(
     subject: ErrorSubject<u64>,
     verb: ErrorVerb,
@@ -152,7 +155,7 @@ pub(crate) fn storage_error(
     StorageError::from_io_error(subject, verb, std::io::Error::other(error.to_string()))
 }
 
-/// A text as the error that openraft carries.
+/// Wraps a message in openraft's error type.
 pub(crate) fn any_error(error: &dyn fmt::Display) -> AnyError {
     AnyError::error(error)
 }

@@ -1,53 +1,56 @@
-//! Named places at which a test kills this process as SIGKILL does: nothing is unwound, nothing is flushed.
+//! Failpoints: named locations where a test can kill the process as SIGKILL would, without
+//! unwinding or flushing.
 //!
-//! Only with the feature `failpoints`, which no release has: without it these functions do nothing. The variable
-//! `FAILPOINTS` says what happens where, in the language of the crate `fail`: `before-log-sync=100*off->return` lets a
-//! hundred syncs pass and kills at the next.
+//! These functions do nothing without the `failpoints` feature, which release builds never enable.
+//! The `FAILPOINTS` environment variable configures them in the syntax of the `fail` crate. For
+//! example, `before-log-sync=100*off->return` lets 100 syncs pass and kills the process at the
+//! next.
 
-/// A known bug, in two parts: a node of the global answers zones from what it has, however old that is, and zones take it.
+/// Injected bug with two parts: a global node serves zones from its local state however stale it
+/// is, and zones accept that state.
 pub const LAGGING_REPLICA: &str = "kds-from-a-lagging-replica";
 
-/// Whether a test has put a known bug back into this process.
+/// Returns whether a test has injected the known bug `bug` into this process.
 #[inline]
-pub fn has(bug: &str) -> bool {
+pub fn is_enabled(bug: &str) -> bool {
     argument(bug).is_some()
 }
 
-/// Returns the address to connect to for a peer: its own, or that of the proxy that a test has put in front of it for this
-/// process.
+/// Returns the address to dial for a peer: its own, or that of a proxy that a test has configured
+/// for this process.
 #[inline]
-pub fn detour(address: &str) -> String {
+pub fn dial_address(address: &str) -> String {
     argument(address).unwrap_or_else(|| address.to_owned())
 }
 
-/// Kills the process, if the environment says so for this place.
+/// Kills the process if the failpoint `name` is active.
 #[cfg_attr(
     not(feature = "failpoints"),
-    expect(unused_variables, reason = "nothing is done")
+    expect(unused_variables, reason = "no-op without the failpoints feature")
 )]
 #[inline]
-pub(crate) fn reach(place: &str) {
+pub(crate) fn kill_if_enabled(name: &str) {
     #[cfg(feature = "failpoints")]
-    if argument(place).is_some() {
+    if argument(name).is_some() {
         kill();
     }
 }
 
-/// A setting of a test: `17` for `name=return(17)`.
+/// Returns a failpoint's argument, such as `17` for `name=return(17)`.
 #[cfg(not(feature = "failpoints"))]
 #[inline]
 pub(crate) fn argument(_name: &str) -> Option<String> {
     None
 }
 
-/// A setting of a test: `17` for `name=return(17)`.
+/// Returns a failpoint's argument, such as `17` for `name=return(17)`.
 #[cfg(feature = "failpoints")]
 pub(crate) fn argument(name: &str) -> Option<String> {
     use std::sync::Once;
 
-    static READ: Once = Once::new();
-    // Never torn down: it holds for the life of the process.
-    READ.call_once(|| std::mem::forget(fail::FailScenario::setup()));
+    static INIT: Once = Once::new();
+    // Never torn down, because the configuration applies for the whole process lifetime.
+    INIT.call_once(|| std::mem::forget(fail::FailScenario::setup()));
     fail::fail_point!(name, |argument| Some(argument.unwrap_or_default()));
     None
 }
@@ -56,7 +59,7 @@ pub(crate) fn argument(name: &str) -> Option<String> {
 fn kill() -> ! {
     use rustix::process::{Signal, getpid, kill_process};
 
-    // An error is not possible; and if it were, this ends without unwinding too.
+    // Cannot fail. If it did, `abort` also exits without unwinding.
     let _ = kill_process(getpid(), Signal::KILL);
     std::process::abort()
 }

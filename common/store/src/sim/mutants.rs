@@ -1,6 +1,7 @@
-//! Known bugs, put back one at a time: the simulation in `chaos` has to find each of them.
+//! Known bugs that can be injected one at a time. The simulation in `chaos` must detect each of
+//! them.
 //!
-//! Only with the feature `mutants`. Without it none of this is compiled.
+//! Compiled only with the `mutants` feature.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -8,26 +9,26 @@ use std::sync::Arc;
 use crate::raft::runtime::random;
 use crate::state::State;
 
-/// A bug.
+/// An injectable bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mutant {
-    /// A write is called durable before the sync.
+    /// A write is reported as durable before it is synced.
     AcknowledgeBeforeSync,
-    /// A leader counts a peer's answer before its own disk has the entry.
+    /// The leader counts a follower's acknowledgment before the entry is on its own disk.
     LeaderDoesNotWaitForItself,
-    /// A peer's answer counts although its log may have been cut since.
+    /// A follower's acknowledgment counts even though its log may have been truncated since.
     StaleAcknowledgement,
-    /// A vote is not written.
+    /// A vote is not persisted.
     VoteNotPersisted,
-    /// A node that led goes on as the leader of the same term after a restart.
+    /// A leader resumes leadership in the same term after a restart.
     LeaderSurvivesRestart,
-    /// A watcher misses a revision now and then.
+    /// A watcher occasionally skips a revision.
     WatcherSkips,
-    /// A read does not ask whether this node still leads.
+    /// A read does not confirm that this node is still the leader.
     ReadWithoutLeadership,
-    /// A node takes part with whatever is on its disk, without asking what the others remember.
+    /// A node skips the startup rollback check and participates with whatever is on its disk.
     OldDataServe,
-    /// Now and then a replica applies something else than the others.
+    /// A replica occasionally applies an entry differently from the others.
     AppliesDifferently,
 }
 
@@ -35,20 +36,20 @@ thread_local! {
     static PRESENT: Cell<Option<Mutant>> = const { Cell::new(None) };
 }
 
-/// Puts a bug into everything that runs on this thread, or takes it out.
-pub fn put(mutant: Option<Mutant>) {
+/// Injects a bug into all code on the current thread. `None` removes it.
+pub fn inject(mutant: Option<Mutant>) {
     PRESENT.set(mutant);
 }
 
-/// Whether this bug is in.
-pub(crate) fn is(mutant: Mutant) -> bool {
+/// Returns whether `mutant` is injected.
+pub(crate) fn is_active(mutant: Mutant) -> bool {
     PRESENT.get() == Some(mutant)
 }
 
-/// The bug [`Mutant::AppliesDifferently`]: one resource is forgotten.
-pub(crate) fn differently(state: &mut State) {
+/// Implements [`Mutant::AppliesDifferently`] by occasionally dropping a resource.
+pub(crate) fn maybe_diverge(state: &mut State) {
     let first = state.resources.iter().next().map(Arc::clone);
-    if is(Mutant::AppliesDifferently)
+    if is_active(Mutant::AppliesDifferently)
         && random::<1>() == [0]
         && let Some(first) = first
     {

@@ -1,6 +1,6 @@
-//! A machine in memory for the simulation in `chaos`: its disks forget what was not synced when the power goes.
+//! In-memory host for the simulation in `chaos`. Its disks lose unsynced data on power loss.
 //!
-//! Only with the feature `simulation`; no product code uses it.
+//! Compiled only with the `simulation` feature, which production code does not use.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -20,109 +20,111 @@ use crate::error::OpenError;
 use crate::raft::types::{Entry, LogId, Vote};
 use crate::raft::{runtime, snapshot};
 
-pub(crate) use crate::handle::simulation::mark;
+pub(crate) use crate::handle::simulation::summarize;
 pub use crate::handle::simulation::{EntrySummary, LogPosition, NodeProbe, RaftTrigger};
 
-/// Makes the random numbers that Raft draws on this thread follow from a seed.
+/// Seeds the random numbers that Raft draws on this thread.
 pub fn seed(seed: u64) {
     runtime::seed(seed);
 }
 
-/// Simulated machine: log disk, snapshot folder, wall clock. A clone is another handle. It outlives the stores opened on it.
+/// A simulated host with a log disk, a snapshot directory and a wall clock. Outlives the stores
+/// opened on it. Clones share state.
 #[derive(Clone, Debug)]
-pub struct SimMachine(Arc<Parts>);
+pub struct SimMachine(Arc<SimMachineState>);
 
 #[derive(Debug)]
-struct Parts {
+struct SimMachineState {
     log: Arc<SimLog>,
-    folder: SimDir,
+    dir: SimDir,
     clock: AtomicI64,
-    /// Whether only the reserve is left.
-    scarce: AtomicBool,
+    /// Whether only the reserved disk space is left.
+    low_space: AtomicBool,
 }
 
-/// A copy of a machine's disks, as a power loss would have left them.
+/// A copy of a host's disks as they would be after a power loss.
 #[derive(Clone, Debug)]
 pub struct MachineImage {
     log: LogImage,
-    folder: SimDir,
+    dir: SimDir,
 }
 
 impl SimMachine {
-    /// An empty machine. What it loses in a crash follows from the seed.
+    /// Creates an empty host. `seed` determines what it loses in a crash.
     pub fn new(seed: u64) -> Self {
         let random = Arc::new(Mutex::new(SmallRng::seed_from_u64(seed)));
-        Self(Arc::new(Parts {
+        Self(Arc::new(SimMachineState {
             log: Arc::new(SimLog::new(Arc::clone(&random))),
-            folder: SimDir::new(random),
+            dir: SimDir::new(random),
             clock: AtomicI64::new(0),
-            scarce: AtomicBool::new(false),
+            low_space: AtomicBool::new(false),
         }))
     }
 
-    pub(crate) fn ground(&self) -> Arc<dyn StoreEnv> {
+    pub(crate) fn env(&self) -> Arc<dyn StoreEnv> {
         Arc::new(self.clone())
     }
 
-    /// Power loss: everything that was not synced is gone, or torn, or by chance there. Stop the processes first.
-    /// Returns how many changes of the log were lost.
+    /// Simulates a power loss, in which unsynced data may be lost, torn or kept. Stop the store
+    /// first. Returns the number of lost log writes.
     pub fn crash(&self) -> usize {
-        self.0.folder.crash();
+        self.0.dir.crash();
         self.0.log.crash()
     }
 
-    /// Every sync of the log takes up to that long.
-    pub fn set_slowness(&self, slowness: Duration) {
-        self.0.log.set_slowness(slowness);
+    /// Makes each log sync take a random time of up to `latency`.
+    pub fn set_sync_latency(&self, latency: Duration) {
+        self.0.log.set_max_latency(latency);
     }
 
-    /// Whether the disk takes nothing any more.
+    /// Sets whether all writes fail because the disk is full.
     pub fn set_full(&self, full: bool) {
         self.0.log.set_full(full);
-        self.0.folder.set_full(full);
+        self.0.dir.set_full(full);
     }
 
-    /// Whether there is little room: enough for what is under way, but not for more.
-    pub fn set_scarce(&self, scarce: bool) {
-        self.0.scarce.store(scarce, Ordering::Relaxed);
+    /// Sets whether only the reserve is left: in-flight work succeeds, but new writes are rejected.
+    pub fn set_low_space(&self, low_space: bool) {
+        self.0.low_space.store(low_space, Ordering::Relaxed);
     }
 
-    /// The next sync of the log fails, and nothing is known of what was written before it.
+    /// Makes the next log sync fail, leaving the unsynced writes in an unknown state.
     pub fn fail_next_sync(&self) {
         self.0.log.fail_next_sync();
     }
 
-    /// Flips a bit of a record of the log that is known to be durable: of the very last one nothing can tell rot from
-    /// an interrupted write. Stop the process first. Whether there was one.
-    pub fn rot(&self) -> bool {
-        let mark = self.0.log.durable_slot(Slot::Synced);
-        let synced = mark.and_then(|mark| codec::decode(&mark).ok());
-        self.0.log.rot(synced.unwrap_or(0))
+    /// Flips a bit in a log record that is known to be durable, since corruption of the last record
+    /// is indistinguishable from a torn write. Stop the store first. Returns `false` if there is no
+    /// such record.
+    pub fn corrupt_record(&self) -> bool {
+        let slot = self.0.log.durable_slot(Slot::Synced);
+        let synced = slot.and_then(|slot| codec::decode(&slot).ok());
+        self.0.log.flip_bit(synced.unwrap_or(0))
     }
 
-    /// Whether the disk takes nothing any more.
-    pub fn full(&self) -> bool {
+    /// Returns whether the disk is full.
+    pub fn is_full(&self) -> bool {
         self.0.log.full()
     }
 
-    /// A copy of the disks.
+    /// Returns a copy of the disks.
     pub fn image(&self) -> MachineImage {
         MachineImage {
             log: self.0.log.image(),
-            folder: self.0.folder.after_power_loss(),
+            dir: self.0.dir.after_power_loss(),
         }
     }
 
-    /// Puts a copy back, in the place of everything. Stop the process first.
-    pub fn put_back(&self, image: &MachineImage) {
-        self.0.log.put_back(&image.log);
-        self.0.folder.put_back(&image.folder);
+    /// Replaces the disks with `image`. Stop the store first.
+    pub fn restore(&self, image: &MachineImage) {
+        self.0.log.restore(&image.log);
+        self.0.dir.restore(&image.dir);
     }
 
-    /// Loses everything.
+    /// Erases the disks.
     pub fn wipe(&self) {
         self.0.log.wipe();
-        self.0.folder.wipe();
+        self.0.dir.wipe();
     }
 
     /// Sets the wall clock.
@@ -130,34 +132,34 @@ impl SimMachine {
         self.0.clock.store(time.as_microsecond(), Ordering::Relaxed);
     }
 
-    /// Syncs of the log so far.
+    /// Returns the number of log syncs so far.
     pub fn syncs(&self) -> u64 {
         self.0.log.syncs()
     }
 
-    /// The entries that would survive a power loss now, from an index on.
+    /// Returns the durable entries from index `from` on.
     pub fn durable_entries(&self, from: u64) -> Vec<EntrySummary> {
         let records = self.0.log.durable_records(from);
         let entries = records.into_iter().filter_map(|(_, record)| {
             let entry: Entry = codec::decode(&record).ok()?;
-            Some(mark(&entry))
+            Some(summarize(&entry))
         });
         entries.collect()
     }
 
-    /// Index up to which the log was purged, for good: what lies before is in a snapshot.
+    /// Returns the index up to which the log is durably purged. Earlier entries are in a snapshot.
     pub fn durable_purged(&self) -> Option<u64> {
         let bytes = self.0.log.durable_slot(Slot::Purged)?;
         let id: LogId = codec::decode(&bytes).ok()?;
         Some(id.index)
     }
 
-    /// Index of the last entry in the newest snapshot that would survive a power loss now. Reads it whole.
+    /// Returns the last index in the newest durable snapshot. Reads the whole snapshot.
     pub fn durable_snapshot(&self) -> Option<u64> {
-        snapshot::reach(&self.0.folder.after_power_loss()).map(|id| id.index)
+        snapshot::last_snapshot_log_id(&self.0.dir.after_power_loss()).map(|id| id.index)
     }
 
-    /// Term and candidate of the vote that would survive a power loss now.
+    /// Returns the term and candidate of the durable vote.
     pub fn durable_vote(&self) -> Option<(u64, u64)> {
         let bytes = self.0.log.durable_slot(Slot::Vote)?;
         let vote: Vote = codec::decode(&bytes).ok()?;
@@ -167,14 +169,14 @@ impl SimMachine {
 
 impl StoreEnv for SimMachine {
     fn open_log(&self) -> Result<(Arc<dyn Disk>, LogScan), OpenError> {
-        self.0.log.open().map_err(|error| OpenError::Damaged {
+        self.0.log.open().map_err(|error| OpenError::Corrupt {
             path: "log".into(),
             reason: error.to_string(),
         })
     }
 
     fn snapshots(&self) -> Arc<dyn StoreDir> {
-        Arc::new(self.0.folder.clone())
+        Arc::new(self.0.dir.clone())
     }
 
     fn now(&self) -> Timestamp {
@@ -182,11 +184,11 @@ impl StoreEnv for SimMachine {
     }
 
     fn free_bytes(&self) -> Option<u64> {
-        let full = self.0.log.full() || self.0.scarce.load(Ordering::Relaxed);
+        let full = self.0.log.full() || self.0.low_space.load(Ordering::Relaxed);
         Some(if full { 0 } else { u64::MAX })
     }
 
-    fn simulated(&self) -> bool {
+    fn is_simulated(&self) -> bool {
         true
     }
 }

@@ -1,5 +1,7 @@
-//! PURE: (state, command) → (state, batch, answer), in place. Every node computes the same from the same log: no clock, no
-//! randomness, no unordered map, and no failure that depends on the node.
+//! Applies a log command to the state in place, and returns the resulting batch and response.
+//!
+//! Every node must compute the same result from the same log, so this module uses no clock,
+//! randomness or unordered map, and has no node-dependent failures.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,53 +21,59 @@ use crate::watch::{Batch, ResourceChange};
 
 mod restore;
 
-/// Result of a command that was not refused.
+/// Result of a successfully applied command.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct AppliedCommand {
     pub(crate) effect: Effect,
     pub(crate) committed: Committed,
 }
 
-/// Effect of a command, as watchers of the change feed see it.
+/// Effect of a command, as seen by watchers.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Effect {
-    /// Nothing: no resource changed.
+    /// No resource changed.
     None,
     /// A new revision.
     Batch(Box<Batch>),
-    /// Everything may be different, as a new revision.
+    /// The whole state was replaced, as a new revision.
     Replaced,
-    /// Revisions before this one are not kept any more. With a new revision, unless an earlier build asked for it.
+    /// History before this revision was discarded. The batch is absent if an earlier build wrote
+    /// the command.
     Compact(Revision, Option<Box<Batch>>),
 }
 
-/// Applies a command whole or not at all.
+/// Applies a command atomically.
 ///
 /// # Errors
-/// [`Error::Conflict`] when a condition does not hold, [`Error::Refused`] when the command contradicts itself. The
-/// state stays as it was.
+/// Returns [`Error::Conflict`] if a precondition fails and [`Error::Rejected`] if the command is
+/// invalid. The state is then unchanged.
 pub(crate) fn apply(state: &mut State, command: &LogCommand) -> Result<AppliedCommand, Error> {
     match &command.task {
         Task::Propose(proposal) => propose(state, command, proposal),
         Task::Restore(step) => restore::apply(state, command, step),
-        // Most likely a slip of the finger, which would cost all of the past.
-        Task::Forget(before, _) if *before > state.revision => Err(Error::Refused(format!(
-            "there is no revision {before} yet, the newest is {}: name one that is there",
-            state.revision
-        ))),
-        Task::Compact(before) => Ok(done(state, Effect::Compact(*before, None))),
-        Task::Note(deed) => {
-            let batch = note(state, command, deed);
-            Ok(done(state, Effect::Batch(batch)))
+        // Probably a typo, and it would discard all history.
+        Task::AuditedCompact(before, _) if *before > state.revision => {
+            Err(Error::Rejected(format!(
+                "revision {before} does not exist yet: specify a revision up to the latest, {}",
+                state.revision
+            )))
         }
-        Task::Forget(before, deed) => {
-            let batch = note(state, command, deed);
-            Ok(done(state, Effect::Compact(*before, Some(batch))))
+        Task::Compact(before) => Ok(applied_command(state, Effect::Compact(*before, None))),
+        Task::Audit(operation) => {
+            let batch = record_admin_operation(state, command, operation);
+            Ok(applied_command(state, Effect::Batch(batch)))
+        }
+        Task::AuditedCompact(before, operation) => {
+            let batch = record_admin_operation(state, command, operation);
+            Ok(applied_command(
+                state,
+                Effect::Compact(*before, Some(batch)),
+            ))
         }
     }
 }
 
-fn done(state: &State, effect: Effect) -> AppliedCommand {
+fn applied_command(state: &State, effect: Effect) -> AppliedCommand {
     let committed = Committed {
         revision: state.revision,
         outcomes: Vec::new(),
@@ -73,38 +81,47 @@ fn done(state: &State, effect: Effect) -> AppliedCommand {
     AppliedCommand { effect, committed }
 }
 
-/// A revision that changes nothing but the audit. It needs a number of its own: nodes that are at the same revision are
-/// compared, and must hold the same.
-fn note(state: &mut State, command: &LogCommand, deed: &AdminOperation) -> Box<Batch> {
+/// Creates a revision that changes only the audit log. It needs its own number because the
+/// consistency check requires nodes at the same revision to have identical state.
+fn record_admin_operation(
+    state: &mut State,
+    command: &LogCommand,
+    operation: &AdminOperation,
+) -> Box<Batch> {
     let entry = AuditEntry {
-        key: deed.what.clone(),
-        outcome: deed.outcome,
+        key: operation.target.clone(),
+        outcome: operation.outcome,
         content: None,
     };
-    let news = News {
+    let contents = RevisionContents {
         entries: vec![entry],
-        ..News::default()
+        ..RevisionContents::default()
     };
-    publish(state, command, &deed.by, news)
+    publish(state, command, &operation.by, contents)
 }
 
 /// Contents of a new revision.
 #[derive(Default)]
-struct News {
+struct RevisionContents {
     entries: Vec<AuditEntry>,
     changes: Vec<ResourceChange>,
-    marks: BTreeMap<String, Option<Bytes>>,
+    metadata: BTreeMap<String, Option<Bytes>>,
 }
 
-/// Gives what was changed a revision and a record.
-fn publish(state: &mut State, command: &LogCommand, by: &str, news: News) -> Box<Batch> {
+/// Assigns the next revision to `contents` and appends its audit record.
+fn publish(
+    state: &mut State,
+    command: &LogCommand,
+    by: &str,
+    contents: RevisionContents,
+) -> Box<Batch> {
     state.revision = state.revision.next();
-    state.trail.append(AuditRecord {
+    state.audit_log.append(AuditRecord {
         revision: state.revision,
         time: command.time,
         by: by.to_owned(),
         node: command.node,
-        changes: news.entries,
+        changes: contents.entries,
         note: String::new(),
         chain: Digest::default(),
     });
@@ -112,8 +129,8 @@ fn publish(state: &mut State, command: &LogCommand, by: &str, news: News) -> Box
         revision: state.revision,
         epoch: state.epoch,
         time: command.time,
-        changes: news.changes,
-        marks: news.marks,
+        changes: contents.changes,
+        metadata: contents.metadata,
         digest: state.digest(),
     })
 }
@@ -123,16 +140,16 @@ fn propose(
     command: &LogCommand,
     proposal: &Proposal,
 ) -> Result<AppliedCommand, Error> {
-    if let Some(once) = &command.once
-        && let Some(committed) = state.answered.find(once)?
+    if let Some(idempotency_key) = &command.idempotency_key
+        && let Some(committed) = state.idempotency_cache.find(idempotency_key)?
     {
         return Ok(AppliedCommand {
             effect: Effect::None,
             committed,
         });
     }
-    let found = check(state, proposal)?;
-    // From here on nothing is refused.
+    let found = check_preconditions(state, proposal)?;
+    // Nothing below can fail.
     let stamp = Stamp {
         revision: state.revision.next(),
         time: command.time,
@@ -141,7 +158,7 @@ fn propose(
     let mut outcomes = Vec::with_capacity(proposal.changes.len());
     let mut entries = Vec::new();
     for ((position, change), before) in (0..).zip(&proposal.changes).zip(found) {
-        let (outcome, after) = effect(before.as_ref(), change, stamp, position);
+        let (outcome, after) = evaluate_change(before.as_ref(), change, stamp, position);
         outcomes.push(outcome);
         if outcome == Outcome::Unchanged {
             continue;
@@ -164,61 +181,67 @@ fn propose(
             after,
         });
     }
-    let marks = set_marks(state, &proposal.marks);
+    let metadata = update_metadata(state, &proposal.metadata);
     let effect = if changes.is_empty() {
         Effect::None
     } else {
-        let news = News {
+        let contents = RevisionContents {
             entries,
             changes,
-            marks,
+            metadata,
         };
-        Effect::Batch(publish(state, command, &proposal.by, news))
+        Effect::Batch(publish(state, command, &proposal.by, contents))
     };
     let committed = Committed {
         revision: state.revision,
         outcomes,
     };
-    if let Some(once) = &command.once {
-        state.answered.remember(once, &committed);
+    if let Some(idempotency_key) = &command.idempotency_key {
+        state.idempotency_cache.insert(idempotency_key, &committed);
     }
     Ok(AppliedCommand { effect, committed })
 }
 
-/// All conditions are on the state before the command. Returns what is there of each change's resource.
-fn check(state: &State, proposal: &Proposal) -> Result<Vec<Option<Arc<Resource>>>, Error> {
+/// Checks all preconditions against the state before the command. Returns the current resource, if
+/// any, for each change.
+fn check_preconditions(
+    state: &State,
+    proposal: &Proposal,
+) -> Result<Vec<Option<Arc<Resource>>>, Error> {
     let mut keys = BTreeSet::new();
     for change in &proposal.changes {
         if !keys.insert(&change.key) {
-            return Err(Error::Refused(format!(
-                "{} is changed twice in one write",
+            return Err(Error::Rejected(format!(
+                "{} appears twice in one write",
                 change.key
             )));
         }
     }
-    let mut all = Vec::with_capacity(proposal.changes.len());
+    let mut existing = Vec::with_capacity(proposal.changes.len());
     for change in &proposal.changes {
         let before = state.resources.get(&change.key);
         let found = before.map(|resource| resource.modified.revision);
-        let holds = match change.expect {
+        let satisfied = match change.expect {
             KeyPrecondition::Any => true,
             KeyPrecondition::Absent => found.is_none(),
             KeyPrecondition::Modified(revision) => found == Some(revision),
         };
-        if !holds {
+        if !satisfied {
             return Err(Error::Conflict {
                 key: change.key.clone(),
                 found: found.unwrap_or(Revision::ZERO),
             });
         }
-        all.push(before.cloned());
+        existing.push(before.cloned());
     }
-    Ok(all)
+    Ok(existing)
 }
 
-/// Applies a change to one resource: returns its outcome, and the resource afterwards. A resource that is created after others
-/// of its proposal is newer by a nanosecond each: of equal policies in one file the last counts, as if each was written alone.
-fn effect(
+/// Returns the outcome of one change and the resulting resource.
+///
+/// Creation times within a proposal increase by one nanosecond per position. Among equally specific
+/// policies in one file, the last one therefore wins, as if each had been written separately.
+fn evaluate_change(
     before: Option<&Arc<Resource>>,
     change: &Change,
     stamp: Stamp,
@@ -235,7 +258,7 @@ fn effect(
             None => (Outcome::Unchanged, None),
         };
     };
-    let make = |key: &ResourceKey, created: Stamp| {
+    let build = |key: &ResourceKey, created: Stamp| {
         Arc::new(Resource {
             key: key.clone(),
             labels: labels.clone(),
@@ -247,9 +270,9 @@ fn effect(
     match before {
         None => (
             Outcome::Created,
-            Some(make(
+            Some(build(
                 &change.key,
-                created.unwrap_or_else(|| later(stamp, position)),
+                created.unwrap_or_else(|| advance_stamp(stamp, position)),
             )),
         ),
         Some(old) => {
@@ -257,14 +280,14 @@ fn effect(
             if old.labels == *labels && old.spec == *spec && old.created == created {
                 (Outcome::Unchanged, None)
             } else {
-                (Outcome::Updated, Some(make(&change.key, created)))
+                (Outcome::Updated, Some(build(&change.key, created)))
             }
         }
     }
 }
 
-/// The stamp so many nanoseconds later.
-fn later(stamp: Stamp, nanoseconds: i64) -> Stamp {
+/// Returns `stamp` advanced by `nanoseconds`.
+fn advance_stamp(stamp: Stamp, nanoseconds: i64) -> Stamp {
     let time = stamp
         .time
         .checked_add(SignedDuration::from_nanos(nanoseconds));
@@ -274,19 +297,19 @@ fn later(stamp: Stamp, nanoseconds: i64) -> Stamp {
     }
 }
 
-/// Sets marks and returns those that changed.
-fn set_marks(
+/// Applies metadata updates and returns those that changed a value.
+fn update_metadata(
     state: &mut State,
-    marks: &BTreeMap<String, Option<Bytes>>,
+    metadata: &BTreeMap<String, Option<Bytes>>,
 ) -> BTreeMap<String, Option<Bytes>> {
     let mut changed = BTreeMap::new();
-    for (name, value) in marks {
-        if state.marks.get(name) == value.as_ref() {
+    for (name, value) in metadata {
+        if state.metadata.get(name) == value.as_ref() {
             continue;
         }
         match value {
-            Some(value) => state.marks.insert(name.clone(), value.clone()),
-            None => state.marks.remove(name),
+            Some(value) => state.metadata.insert(name.clone(), value.clone()),
+            None => state.metadata.remove(name),
         };
         changed.insert(name.clone(), value.clone());
     }

@@ -1,8 +1,8 @@
-//! PURE: who changed what, when: a trail of records, each of which contains a fingerprint of all before it.
+//! Hash-chained audit log of who changed what and when.
 //!
-//! Part of the replicated state, written by the very log entry that makes the change: there is no change without a
-//! record and no record without a change. Whoever keeps one record, or its [`AuditRecord::chain`], can later prove that
-//! nothing before it was altered.
+//! The audit log is part of the replicated state. Each record is written by the log entry that
+//! makes the change, so every change has a record and every record has a change. Anyone who saves a
+//! record, or its [`AuditRecord::chain`], can later verify that no earlier record was altered.
 
 use std::sync::Arc;
 
@@ -14,56 +14,57 @@ use torii_resource::{ResourceKey, Revision};
 use crate::state::command::Outcome;
 use crate::state::digest::Digest;
 
-/// Changes that the trail remembers, about; the oldest records go first. A number, not an age: every node must forget
-/// the same.
-pub(crate) const KEPT: usize = 50_000;
+/// Approximate number of changes retained; the oldest records are dropped first. The limit is a
+/// count rather than an age because all nodes must drop the same records.
+pub(crate) const MAX_RETAINED_CHANGES: usize = 50_000;
 
-/// Room for most records, encoded, in bytes.
-const USUAL: usize = 256;
+/// Initial buffer size in bytes, enough for most encoded records.
+const TYPICAL_RECORD_BYTES: usize = 256;
 
 /// Audit record of one committed revision.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditRecord {
-    /// The revision that the change made.
+    /// Revision created by the change.
     pub revision: Revision,
-    /// Time of the change, by the clock of the node that proposed it (UTC).
+    /// Time of the change (UTC), from the clock of the proposing node.
     pub time: Timestamp,
-    /// Author of the change. Empty: the control plane itself.
+    /// Actor that made the change. Empty for the control plane itself.
     pub by: String,
-    /// Number of the node that proposed it.
+    /// ID of the proposing node.
     pub node: u64,
-    /// Changes in order: of resources, or by operators to the store itself. Empty when a backup took the place of everything.
+    /// Resource changes or admin operations, in order. Empty for a restore from a backup.
     pub changes: Vec<AuditEntry>,
-    /// Remark, e.g. on a restored backup; mostly empty.
+    /// Optional remark, such as a description of the restored backup.
     pub note: String,
-    /// Fingerprint of this record and, through its predecessor's, of all before it.
+    /// Hash of this record and the previous record's chain hash, so it covers all earlier records.
     pub chain: Digest,
 }
 
-/// Single change in a [`AuditRecord`].
+/// One change in an [`AuditRecord`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditEntry {
-    /// The resource, or what else it was.
+    /// Key of the resource, or of the target of an admin operation.
     pub key: ResourceKey,
-    /// Effect on the resource, or on what else it was.
+    /// What happened to the key.
     pub outcome: Outcome,
-    /// Fingerprint of labels and spec afterwards; absent when it is gone.
+    /// Hash of the labels and spec after the change. `None` after a deletion.
     pub content: Option<Digest>,
 }
 
 impl AuditRecord {
-    /// Whether it is about something of these: a restored backup is about every resource.
-    pub fn concerns(&self, wanted: impl Fn(&ResourceKey) -> bool) -> bool {
-        self.changes.is_empty() || self.changes.iter().any(|change| wanted(&change.key))
+    /// Returns whether the record affects a key that matches `matches`. A restore affects every
+    /// key.
+    pub fn affects(&self, matches: impl Fn(&ResourceKey) -> bool) -> bool {
+        self.changes.is_empty() || self.changes.iter().any(|change| matches(&change.key))
     }
 
-    /// Computes [`AuditRecord::chain`] from the predecessor's.
-    fn seal(mut self, before: &Digest) -> Self {
-        self.chain = self.chained(before);
+    /// Sets [`AuditRecord::chain`] from the previous record's chain hash.
+    fn with_chain_hash(mut self, before: &Digest) -> Self {
+        self.chain = self.chain_hash(before);
         self
     }
 
-    fn chained(&self, before: &Digest) -> Digest {
+    fn chain_hash(&self, before: &Digest) -> Digest {
         let contents = (
             self.revision,
             self.time,
@@ -72,31 +73,32 @@ impl AuditRecord {
             &self.changes,
             &self.note,
         );
-        // None of these can fail to encode; nothing but itself would fit such a record.
-        let encoded = postcard::to_extend(&contents, Vec::with_capacity(USUAL)).unwrap_or_default();
-        Digest::of(&[before.as_bytes(), &encoded])
+        // These types always encode. If encoding did fail, the hash would match no valid record.
+        let encoded = postcard::to_extend(&contents, Vec::with_capacity(TYPICAL_RECORD_BYTES))
+            .unwrap_or_default();
+        Digest::from_parts(&[before.as_bytes(), &encoded])
     }
 }
 
-/// A record that does not continue the one before it: something was altered, removed or put in.
+/// An audit record does not chain to its predecessor, so a record was altered, removed or inserted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the record of revision {revision} does not continue the one before it")]
+#[error("audit hash chain is broken at revision {revision}")]
 pub struct BrokenChain {
-    /// Revision of the first record that does not continue its predecessor.
+    /// Revision of the first record that fails verification.
     pub revision: Revision,
 }
 
-/// Checks that each record continues its predecessor; `before` is the chain value in front of the first.
+/// Verifies the hash chain of `records`. `before` is the chain hash that precedes the first record.
 ///
 /// # Errors
-/// [`BrokenChain`] names the first record that does not.
+/// Returns [`BrokenChain`] with the first record that fails verification.
 pub fn verify<'a>(
     before: Digest,
     records: impl IntoIterator<Item = &'a AuditRecord>,
 ) -> Result<(), BrokenChain> {
     let mut chain = before;
     for record in records {
-        if record.chained(&chain) != record.chain {
+        if record.chain_hash(&chain) != record.chain {
             return Err(BrokenChain {
                 revision: record.revision,
             });
@@ -106,17 +108,17 @@ pub fn verify<'a>(
     Ok(())
 }
 
-/// The newest records. A clone shares structure.
+/// The most recent audit records. Cloning is cheap because clones share structure.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AuditLog {
     records: Vector<Arc<AuditRecord>>,
-    /// Chain value in front of the oldest record.
+    /// Chain hash that precedes the oldest record.
     before: Digest,
     changes: usize,
 }
 
 impl AuditLog {
-    /// From a snapshot.
+    /// Creates an empty log that continues from the chain hash `before`, for loading a snapshot.
     pub(crate) fn starting_at(before: Digest) -> Self {
         Self {
             before,
@@ -124,17 +126,17 @@ impl AuditLog {
         }
     }
 
-    /// Adds a record whose chain value is not known yet.
+    /// Computes the record's chain hash and appends it.
     pub(crate) fn append(&mut self, record: AuditRecord) {
         let before = self.head();
-        self.push(Arc::new(record.seal(&before)));
+        self.push(Arc::new(record.with_chain_hash(&before)));
     }
 
-    /// Adds a whole record.
+    /// Appends a record that already has its chain hash.
     pub(crate) fn push(&mut self, record: Arc<AuditRecord>) {
         self.changes += weight(&record);
         self.records.push_back(record);
-        while self.changes > KEPT && self.records.len() > 1 {
+        while self.changes > MAX_RETAINED_CHANGES && self.records.len() > 1 {
             let Some(oldest) = self.records.pop_front() else {
                 break;
             };
@@ -143,19 +145,19 @@ impl AuditLog {
         }
     }
 
-    /// Chain value of the newest record.
+    /// Returns the chain hash of the newest record.
     pub fn head(&self) -> Digest {
         self.records
             .last()
             .map_or(self.before, |record| record.chain)
     }
 
-    /// Chain value in front of the oldest record that is kept.
+    /// Returns the chain hash that precedes the oldest retained record.
     pub fn before(&self) -> Digest {
         self.before
     }
 
-    /// All records that are kept, the oldest first.
+    /// Returns all retained records, oldest first.
     pub fn records(
         &self,
     ) -> impl DoubleEndedIterator<Item = &Arc<AuditRecord>> + ExactSizeIterator {
@@ -188,18 +190,18 @@ mod tests {
         }
     }
 
-    fn trail(count: u64, changes: usize) -> AuditLog {
-        let mut trail = AuditLog::default();
-        (1..=count).for_each(|revision| trail.append(record(revision, changes)));
-        trail
+    fn audit_log(count: u64, changes: usize) -> AuditLog {
+        let mut log = AuditLog::default();
+        (1..=count).for_each(|revision| log.append(record(revision, changes)));
+        log
     }
 
     #[test]
-    fn whatever_is_altered_breaks_the_chain_there() {
-        let trail = trail(5, 2);
-        let good: Vec<AuditRecord> = trail.records().map(|record| (**record).clone()).collect();
-        assert_eq!(verify(trail.before(), &good), Ok(()));
-        assert_eq!(good.last().unwrap().chain, trail.head());
+    fn tampering_breaks_chain_at_altered_record() {
+        let log = audit_log(5, 2);
+        let good: Vec<AuditRecord> = log.records().map(|record| (**record).clone()).collect();
+        assert_eq!(verify(log.before(), &good), Ok(()));
+        assert_eq!(good.last().unwrap().chain, log.head());
         type Alter = fn(&mut Vec<AuditRecord>);
         let alterations: [Alter; 5] = [
             |records| records[2].by = "eve".into(),
@@ -211,28 +213,25 @@ mod tests {
         for alter in alterations {
             let mut bad = good.clone();
             alter(&mut bad);
-            let broken = verify(trail.before(), &bad).unwrap_err();
+            let broken = verify(log.before(), &bad).unwrap_err();
             assert!((3..=4).contains(&broken.revision.0), "{broken:?}");
         }
     }
 
     #[test]
-    fn a_restore_concerns_every_resource() {
+    fn restore_record_affects_every_resource() {
         let mesh = |key: &ResourceKey| key.kind.as_str() == "Mesh";
-        assert!(record(1, 1).concerns(mesh));
-        assert!(!record(1, 1).concerns(|key| !mesh(key)));
-        assert!(record(1, 0).concerns(|key| !mesh(key)));
+        assert!(record(1, 1).affects(mesh));
+        assert!(!record(1, 1).affects(|key| !mesh(key)));
+        assert!(record(1, 0).affects(|key| !mesh(key)));
     }
 
     #[test]
-    fn the_oldest_records_go_and_the_rest_still_verifies() {
-        let trail = trail(60, KEPT / 20);
-        assert_eq!(trail.records().count(), 20);
-        assert_ne!(trail.before(), Digest::default());
-        assert_eq!(
-            verify(trail.before(), trail.records().map(Arc::as_ref)),
-            Ok(())
-        );
-        assert!(verify(Digest::default(), trail.records().map(Arc::as_ref)).is_err());
+    fn log_still_verifies_after_dropping_oldest_records() {
+        let log = audit_log(60, MAX_RETAINED_CHANGES / 20);
+        assert_eq!(log.records().count(), 20);
+        assert_ne!(log.before(), Digest::default());
+        assert_eq!(verify(log.before(), log.records().map(Arc::as_ref)), Ok(()));
+        assert!(verify(Digest::default(), log.records().map(Arc::as_ref)).is_err());
     }
 }

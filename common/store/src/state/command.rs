@@ -1,4 +1,4 @@
-//! Proposals of writers with their answers, and the commands that enter the log.
+//! Write proposals, their results, and the commands stored in the Raft log.
 
 use std::collections::BTreeMap;
 
@@ -10,113 +10,116 @@ use torii_resource::{CompactMap, Resource, ResourceKey, Revision, Stamp};
 
 use crate::state::idempotency::IdempotencyKey;
 
-/// Condition on the present state of a key; when it does not hold, the whole proposal is refused.
+/// Precondition on the current state of a key. If it fails, the whole proposal is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyPrecondition {
     /// No condition.
     Any,
     /// The key must not exist.
     Absent,
-    /// The key must exist and its last change must be this revision.
+    /// The key must exist and must have been last modified at this revision.
     Modified(Revision),
 }
 
 /// Operation on a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Op {
-    /// Create or replace labels and spec. Equal content is no change.
+    /// Creates or replaces the labels and spec. A no-op if the content is identical.
     Put {
         /// All labels.
         labels: CompactMap,
         /// Encoded spec.
         spec: Bytes,
-        /// Creation at the origin, for a synced resource; otherwise the store stamps it.
+        /// Creation stamp from the origin of a synced resource. If `None`, the store assigns one.
         created: Option<Stamp>,
     },
-    /// Remove. Absent is no change.
+    /// Deletes the key. A no-op if it does not exist.
     Delete,
 }
 
-/// Change of one key, as a part of a proposal.
+/// Change to one key within a proposal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
-    /// The key; at most once in a proposal.
+    /// Key to change. May appear only once in a proposal.
     pub key: ResourceKey,
-    /// Condition.
+    /// Precondition for the change.
     pub expect: KeyPrecondition,
-    /// Effect.
+    /// Operation to apply.
     pub op: Op,
 }
 
-/// A batch that is committed whole, as one revision, or not at all.
+/// A batch of changes that is committed atomically as one revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposal {
-    /// Changes of resources.
+    /// Resource changes.
     pub changes: Vec<Change>,
-    /// Small named values that must change together with the resources, e.g. how far a zone has followed its
-    /// global. `None` removes. A proposal of marks alone does not make a revision.
-    pub marks: BTreeMap<String, Option<Bytes>>,
-    /// Author of the write, for the audit. Empty: the control plane itself.
+    /// Small named values that are updated atomically with the resources, such as a zone's KDS
+    /// checkpoint. `None` deletes the key. A proposal with only metadata does not create a
+    /// revision.
+    pub metadata: BTreeMap<String, Option<Bytes>>,
+    /// Actor recorded in the audit log. Empty for the control plane itself.
     pub by: String,
 }
 
-/// Answer to a committed proposal: durable on a majority, applied on the node that answers.
+/// Result of a committed proposal, which is durable on a quorum and applied on the responding node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Committed {
-    /// Revision of the batch; the present revision when nothing changed.
+    /// Revision of the batch, or the current revision if nothing changed.
     pub revision: Revision,
-    /// Outcomes of the changes, one each, in order.
+    /// One outcome per change, in proposal order.
     pub outcomes: Vec<Outcome>,
 }
 
-/// Largest encoded command, in bytes.
-pub const MAX_COMMAND: usize = 8 << 20;
+/// Maximum size of an encoded command, in bytes.
+pub const MAX_COMMAND_BYTES: usize = 8 << 20;
 
-/// Command in the log: a task with everything that its effect depends on and that nodes could see differently.
+/// A command in the Raft log: a task plus all nondeterministic inputs that its effect depends on.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct LogCommand {
-    /// Clock of the node that proposes.
+    /// Wall-clock time on the proposing node.
     pub(crate) time: Timestamp,
-    /// The node that proposes.
+    /// ID of the proposing node.
     pub(crate) node: u64,
-    /// Task that every node carries out when it applies the command.
+    /// Operation that every node applies.
     pub(crate) task: Task,
-    /// Idempotency key: with one that was answered before, this is not done again.
-    pub(crate) once: Option<IdempotencyKey>,
+    /// If this key has already been used, the command is not applied again.
+    pub(crate) idempotency_key: Option<IdempotencyKey>,
 }
 
-/// Task of a command.
+/// Operation carried by a [`LogCommand`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Task {
-    /// Changes resources and marks.
+    /// Changes resources and metadata.
     Propose(Proposal),
-    /// Replaces everything by a backup, in steps that fit into the log.
+    /// One step of a restore, which is split into steps that fit in log entries.
     Restore(RestoreStep),
-    /// Forgets how everything was before a revision: as earlier builds wrote it, which did not say who asked.
+    /// Discards history before a revision, without an audit record. Only earlier builds write this
+    /// variant.
     Compact(Revision),
-    /// Notes in the audit what an operator did to the store.
-    Note(AdminOperation),
-    /// Forgets how everything was before a revision, and notes that.
-    Forget(Revision, AdminOperation),
+    /// Records an admin operation in the audit log.
+    Audit(AdminOperation),
+    /// Discards history before a revision and records this in the audit log.
+    AuditedCompact(Revision, AdminOperation),
 }
 
-/// Operation on the store itself and not on a resource, for the audit.
+/// Audited operation on the store itself rather than on a resource.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AdminOperation {
-    /// Author of the operation.
+    /// Actor that performed the operation.
     pub by: String,
-    /// Object of the operation, e.g. `StoreKey 00ff…`: named like a resource, but of no kind.
-    pub what: ResourceKey,
-    /// Outcome, in the terms for resources.
+    /// Target of the operation, such as `StoreKey 00ff…`. Has the form of a resource key, but its
+    /// kind is not a resource kind.
+    pub target: ResourceKey,
+    /// What happened to the target.
     pub outcome: Outcome,
 }
 
 impl AdminOperation {
-    /// Something that is one of a kind in the whole cluster.
+    /// Creates an operation on a cluster-scoped target.
     pub fn new(by: impl Into<String>, kind: &str, name: &str, outcome: Outcome) -> Self {
         Self {
             by: by.into(),
-            what: ResourceKey::new(kind, "", name),
+            target: ResourceKey::new(kind, "", name),
             outcome,
         }
     }
@@ -125,30 +128,31 @@ impl AdminOperation {
 /// A step of a restore.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum RestoreStep {
-    /// Lays a part of the backup aside, where nobody sees it. Part 0 begins anew.
+    /// Stages one part of the backup, invisible to readers. Part 0 starts a new restore.
     Stage {
-        /// Number that all steps of one restore share.
+        /// ID shared by all steps of one restore.
         restore: u64,
-        /// Number of the part, from 0.
+        /// Zero-based part number.
         part: u32,
-        /// The resources, with their stamps.
+        /// Resources, with their original stamps.
         resources: Vec<Resource>,
     },
-    /// Makes what was laid aside the state, as one revision.
+    /// Replaces the state with the staged parts, as one revision.
     Install {
-        /// Number of the restore, as in its parts.
+        /// ID of the restore.
         restore: u64,
         /// Number of parts.
         parts: u32,
-        /// The new epoch; must be greater than the present one.
+        /// New epoch. Must be greater than the current epoch.
         epoch: u64,
-        /// A revision that the new one must be greater than: that of the backup.
+        /// Revision of the backup. The new revision is greater than this.
         after: Revision,
-        /// Resources that stay as they are now, or absent, whatever the backup says: they belong to these nodes.
+        /// Keys whose current state (including absence) overrides the backup, because they are
+        /// specific to the current nodes.
         keep: Vec<ResourceKey>,
-        /// Author of the restore, for the audit.
+        /// Actor recorded in the audit log.
         by: String,
-        /// For the audit.
+        /// Remark recorded in the audit log.
         note: String,
     },
 }

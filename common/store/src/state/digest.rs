@@ -1,17 +1,18 @@
-//! PURE: fingerprints of what the store holds (BLAKE3), so that replicas and audits can be compared.
+//! BLAKE3 hashes of store contents, used to compare replicas and to chain audit records.
 
 use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use torii_resource::{Resource, ResourceKey};
 
-/// 256 bits of BLAKE3. In text: 64 hexadecimal digits.
+/// A 256-bit BLAKE3 hash, displayed as 64 hexadecimal digits.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Digest([u8; 32]);
 
 impl Digest {
-    /// Of several parts, one after another. The caller sees to it that they cannot run into each other.
-    pub(crate) fn of(parts: &[&[u8]]) -> Self {
+    /// Hashes the concatenation of `parts`. The caller must ensure that the boundaries between
+    /// parts are unambiguous.
+    pub(crate) fn from_parts(parts: &[&[u8]]) -> Self {
         let mut hasher = blake3::Hasher::new();
         for part in parts {
             hasher.update(part);
@@ -19,18 +20,18 @@ impl Digest {
         Self(hasher.finalize().into())
     }
 
-    /// Of what a user wrote: labels and spec.
-    pub(crate) fn of_content(resource: &Resource) -> Self {
+    /// Hashes the user-supplied content of a resource: its labels and spec.
+    pub(crate) fn from_content(resource: &Resource) -> Self {
         let labels = resource.labels.iter().flat_map(|(key, value)| {
-            // A length in front keeps neighbours apart.
+            // The length prefix keeps adjacent strings unambiguous.
             [key, value].map(|text| [&text.len().to_le_bytes(), text.as_bytes()].concat())
         });
         let labels: Vec<u8> = labels.flatten().collect();
         let length = labels.len().to_le_bytes();
-        Self::of(&[&length, &labels, &resource.spec])
+        Self::from_parts(&[&length, &labels, &resource.spec])
     }
 
-    /// The bytes.
+    /// Returns the raw hash.
     pub fn as_bytes(&self) -> &[u8; 32] {
         &self.0
     }
@@ -83,45 +84,46 @@ impl<'de> Deserialize<'de> for Digest {
     }
 }
 
-/// Of one resource, as a number that can be summed.
+/// Hash of one resource, as a number that can be summed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Fingerprint(u128);
+pub(crate) struct ResourceHash(u128);
 
-impl Fingerprint {
-    /// `content` is [`Digest::of_content`] of the same resource: it is long, and needed elsewhere too.
+impl ResourceHash {
+    /// Hashes `resource`. `content` must be its [`Digest::from_content`], which is passed in
+    /// because it is expensive and also needed elsewhere.
     pub(crate) fn new(resource: &Resource, content: &Digest) -> Self {
         let ResourceKey { kind, mesh, name } = &resource.key;
-        // A length in front keeps neighbours apart.
-        let texts = [kind.as_str(), mesh, name].map(|text| (text.len().to_le_bytes(), text));
+        // The length prefix keeps adjacent strings unambiguous.
+        let strings = [kind.as_str(), mesh, name].map(|text| (text.len().to_le_bytes(), text));
         let stamps = [resource.created, resource.modified].map(|stamp| {
             let revision = stamp.revision.0.to_le_bytes();
             (revision, stamp.time.as_nanosecond().to_le_bytes())
         });
         let mut parts: Vec<&[u8]> = vec![content.as_bytes()];
-        for (length, text) in &texts {
+        for (length, text) in &strings {
             parts.extend([&length[..], text.as_bytes()]);
         }
         for (revision, time) in &stamps {
             parts.extend([&revision[..], &time[..]]);
         }
-        let digest = Digest::of(&parts);
+        let digest = Digest::from_parts(&parts);
         let (half, _) = digest.0.split_first_chunk().unwrap_or((&[0; 16], &[]));
         Self(u128::from_le_bytes(*half))
     }
 }
 
-/// The sum of the fingerprints of a set of resources: a change costs what it changes, whatever else there is, and the
-/// order of changes leaves no trace.
+/// Sum of the hashes of a set of resources. Can be updated incrementally and does not depend on the
+/// order of updates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Sum(u128);
+pub(crate) struct ResourceHashSum(u128);
 
-impl Sum {
-    pub(crate) fn add(&mut self, one: Fingerprint) {
-        self.0 = self.0.wrapping_add(one.0);
+impl ResourceHashSum {
+    pub(crate) fn add(&mut self, hash: ResourceHash) {
+        self.0 = self.0.wrapping_add(hash.0);
     }
 
-    pub(crate) fn subtract(&mut self, one: Fingerprint) {
-        self.0 = self.0.wrapping_sub(one.0);
+    pub(crate) fn subtract(&mut self, hash: ResourceHash) {
+        self.0 = self.0.wrapping_sub(hash.0);
     }
 
     pub(crate) fn to_bytes(self) -> [u8; 16] {
@@ -135,8 +137,8 @@ mod tests {
     use crate::disk::codec;
 
     #[test]
-    fn a_digest_is_hexadecimal_in_text_and_short_in_the_log() {
-        let digest = Digest::of(&[b"x"]);
+    fn digest_serializes_as_hex_in_json_and_raw_bytes_in_postcard() {
+        let digest = Digest::from_parts(&[b"x"]);
         let text = serde_json::to_string(&digest).unwrap();
         assert_eq!(text.len(), 66);
         assert_eq!(serde_json::from_str::<Digest>(&text).unwrap(), digest);

@@ -1,7 +1,7 @@
-//! PURE: which idempotency keys were answered, and how; so that a write that is sent again is not done again.
+//! Caches write results by idempotency key, so that a retried write is not applied twice.
 //!
-//! Part of the replicated state: every node forgets the same keys at the same entry of the log, so the bound is a number
-//! of keys, not an age.
+//! The cache is part of the replicated state. All nodes must evict the same keys at the same log
+//! entry, so it is bounded by count rather than age.
 
 use std::sync::Arc;
 
@@ -12,13 +12,12 @@ use crate::error::Error;
 use crate::state::command::Committed;
 use crate::state::digest::Digest;
 
-/// Keys that are remembered; the oldest goes first.
-pub(crate) const KEPT: usize = 4096;
-/// Longest key, in bytes.
-pub(crate) const LONGEST: usize = 128;
+/// Number of keys retained. The oldest is evicted first.
+pub(crate) const MAX_KEYS: usize = 4096;
+/// Maximum key length in bytes.
+pub(crate) const MAX_KEY_BYTES: usize = 128;
 
-/// Idempotency key, which makes a write safe to send again: the writer's own key for it, and a fingerprint of what was asked
-/// for.
+/// Makes a write safe to retry. Consists of a client-chosen key and a hash of the request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IdempotencyKey {
     pub(crate) key: String,
@@ -26,91 +25,94 @@ pub struct IdempotencyKey {
 }
 
 impl IdempotencyKey {
-    /// A key of 1 to 128 bytes that the writer uses for this request only. `request` is everything that makes it this
-    /// request, in parts.
+    /// Creates an idempotency key. `key` must be 1 to 128 bytes long and unique to this request.
+    /// `request` lists all parts that identify the request.
     ///
     /// # Errors
-    /// [`Error::Refused`] for a key of another length.
+    /// Returns [`Error::Rejected`] if the length of `key` is invalid.
     pub fn new(key: &str, request: &[&[u8]]) -> Result<Self, Error> {
-        if key.is_empty() || key.len() > LONGEST {
-            return Err(Error::Refused(format!(
-                "an idempotency key has 1 to {LONGEST} bytes, this one has {}",
+        if key.is_empty() || key.len() > MAX_KEY_BYTES {
+            return Err(Error::Rejected(format!(
+                "invalid idempotency key: must be 1 to {MAX_KEY_BYTES} bytes long, got {}",
                 key.len()
             )));
         }
-        let parts = request.iter().map(|part| Digest::of(&[part]));
+        let parts = request.iter().map(|part| Digest::from_parts(&[part]));
         let parts: Vec<u8> = parts.flat_map(|part| *part.as_bytes()).collect();
         Ok(Self {
             key: key.to_owned(),
-            request: Digest::of(&[&parts]),
+            request: Digest::from_parts(&[&parts]),
         })
     }
 }
 
-/// Answer to the write with an idempotency key.
+/// Result of a write that had an idempotency key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CachedResult {
     pub(crate) key: Arc<str>,
-    /// A key is for one request only.
+    /// Hash of the request, to detect reuse of the key for a different request.
     request: Digest,
     pub(crate) committed: Committed,
 }
 
-/// The newest keys. A clone shares structure.
+/// The most recent keys and their results. Cloning is cheap because clones share structure.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct IdempotencyKeys {
-    answers: OrdMap<Arc<str>, (u64, CachedResult)>,
+    results: OrdMap<Arc<str>, (u64, CachedResult)>,
     order: OrdMap<u64, Arc<str>>,
 }
 
 impl IdempotencyKeys {
-    /// The answer to a write that was done before with this key.
+    /// Returns the result of an earlier write with this key.
     ///
     /// # Errors
-    /// [`Error::Refused`] when the key was used for another write.
-    pub(crate) fn find(&self, once: &IdempotencyKey) -> Result<Option<Committed>, Error> {
-        let Some((_, answer)) = self.answers.get(once.key.as_str()) else {
+    /// Returns [`Error::Rejected`] if the key was used for a different write.
+    pub(crate) fn find(
+        &self,
+        idempotency_key: &IdempotencyKey,
+    ) -> Result<Option<Committed>, Error> {
+        let Some((_, result)) = self.results.get(idempotency_key.key.as_str()) else {
             return Ok(None);
         };
-        if answer.request == once.request {
-            return Ok(Some(answer.committed.clone()));
+        if result.request == idempotency_key.request {
+            return Ok(Some(result.committed.clone()));
         }
-        Err(Error::Refused(format!(
-            "the idempotency key {:?} was used for another write: take a new key",
-            once.key
+        Err(Error::Rejected(format!(
+            "idempotency key {:?} was already used for a different write: use a new key",
+            idempotency_key.key
         )))
     }
 
-    /// Remembers an answer.
-    pub(crate) fn remember(&mut self, once: &IdempotencyKey, committed: &Committed) {
+    /// Caches the result of a write.
+    pub(crate) fn insert(&mut self, idempotency_key: &IdempotencyKey, committed: &Committed) {
         self.push(CachedResult {
-            key: once.key.as_str().into(),
-            request: once.request,
+            key: idempotency_key.key.as_str().into(),
+            request: idempotency_key.request,
             committed: committed.clone(),
         });
     }
 
-    /// Adds the newest answer.
-    pub(crate) fn push(&mut self, answer: CachedResult) {
-        let number = self.order.get_max().map_or(0, |(number, _)| number + 1);
-        let key = Arc::clone(&answer.key);
-        if let Some((old, _)) = self.answers.insert(Arc::clone(&key), (number, answer)) {
+    /// Adds `result` as the newest entry and evicts the oldest entries beyond the limit.
+    pub(crate) fn push(&mut self, result: CachedResult) {
+        let sequence = self.order.get_max().map_or(0, |(sequence, _)| sequence + 1);
+        let key = Arc::clone(&result.key);
+        if let Some((old, _)) = self.results.insert(Arc::clone(&key), (sequence, result)) {
             self.order.remove(&old);
         }
-        self.order.insert(number, key);
-        while self.order.len() > KEPT {
+        self.order.insert(sequence, key);
+        while self.order.len() > MAX_KEYS {
             let Some((oldest, key)) = self.order.get_min().cloned() else {
                 break;
             };
             self.order.remove(&oldest);
-            self.answers.remove(&key);
+            self.results.remove(&key);
         }
     }
 
-    /// All answers, oldest first.
+    /// Returns all cached results, oldest first.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &CachedResult> {
-        let answers = self.order.values().filter_map(|key| self.answers.get(key));
-        answers.map(|(_, answer)| answer)
+        let results = self.order.values().filter_map(|key| self.results.get(key));
+        results.map(|(_, result)| result)
     }
 }
 
@@ -120,7 +122,7 @@ mod tests {
 
     use super::*;
 
-    fn once(key: &str, request: &str) -> IdempotencyKey {
+    fn idempotency_key(key: &str, request: &str) -> IdempotencyKey {
         IdempotencyKey::new(key, &[request.as_bytes()]).unwrap()
     }
 
@@ -132,13 +134,16 @@ mod tests {
     }
 
     #[test]
-    fn a_key_gives_its_first_answer_and_is_for_one_write_only() {
-        let mut answered = IdempotencyKeys::default();
-        answered.remember(&once("a", "one"), &committed(7));
-        assert_eq!(answered.find(&once("a", "one")), Ok(Some(committed(7))));
-        assert_eq!(answered.find(&once("b", "one")), Ok(None));
-        let other = answered.find(&once("a", "other"));
-        assert!(matches!(other, Err(Error::Refused(_))), "{other:?}");
+    fn key_returns_first_result_and_rejects_different_request() {
+        let mut cache = IdempotencyKeys::default();
+        cache.insert(&idempotency_key("a", "one"), &committed(7));
+        assert_eq!(
+            cache.find(&idempotency_key("a", "one")),
+            Ok(Some(committed(7)))
+        );
+        assert_eq!(cache.find(&idempotency_key("b", "one")), Ok(None));
+        let other = cache.find(&idempotency_key("a", "other"));
+        assert!(matches!(other, Err(Error::Rejected(_))), "{other:?}");
         assert_ne!(
             IdempotencyKey::new("a", &[b"ab", b"c"]),
             IdempotencyKey::new("a", &[b"a", b"bc"])
@@ -150,22 +155,25 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_key_is_forgotten_first() {
-        let mut answered = IdempotencyKeys::default();
-        for number in 0..=KEPT {
-            answered.remember(&once(&format!("k{number}"), "one"), &committed(1));
+    fn oldest_key_is_evicted_first() {
+        let mut cache = IdempotencyKeys::default();
+        for number in 0..=MAX_KEYS {
+            cache.insert(
+                &idempotency_key(&format!("k{number}"), "one"),
+                &committed(1),
+            );
         }
-        assert_eq!(answered.find(&once("k0", "one")), Ok(None));
-        assert_eq!(answered.find(&once("k1", "one")), Ok(Some(committed(1))));
-        assert_eq!(answered.iter().count(), KEPT);
+        assert_eq!(cache.find(&idempotency_key("k0", "one")), Ok(None));
+        assert_eq!(
+            cache.find(&idempotency_key("k1", "one")),
+            Ok(Some(committed(1)))
+        );
+        assert_eq!(cache.iter().count(), MAX_KEYS);
         let mut copy = IdempotencyKeys::default();
-        answered
-            .iter()
-            .cloned()
-            .for_each(|answer| copy.push(answer));
+        cache.iter().cloned().for_each(|result| copy.push(result));
         assert_eq!(
             copy.iter().collect::<Vec<_>>(),
-            answered.iter().collect::<Vec<_>>()
+            cache.iter().collect::<Vec<_>>()
         );
     }
 }

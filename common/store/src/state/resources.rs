@@ -1,4 +1,4 @@
-//! PURE: the resources of a state, in order of their keys, and the sum of their fingerprints.
+//! Ordered set of resources with an incrementally maintained hash.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -8,97 +8,92 @@ use std::sync::Arc;
 use imbl::OrdSet;
 use torii_resource::{Resource, ResourceKey};
 
-use crate::state::digest::{Digest, Fingerprint, Sum};
+use crate::state::digest::{Digest, ResourceHash, ResourceHashSum};
 
-/// A clone shares structure.
+/// Resources ordered by key. Cloning is cheap because clones share structure.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ResourceSet {
-    held: OrdSet<Held>,
-    sum: Sum,
+    entries: OrdSet<HashedResource>,
+    sum: ResourceHashSum,
 }
 
-/// A resource in its place, by which alone it is compared: what is in it counts in the sum.
+/// A resource and its hash. Compared by key only; the contents are covered by the hash sum.
 #[derive(Clone, Debug)]
-struct Held {
+struct HashedResource {
     resource: Arc<Resource>,
-    fingerprint: Fingerprint,
+    hash: ResourceHash,
 }
 
 impl ResourceSet {
-    /// Adds or replaces a resource. Returns the fingerprint of what a user wrote of it.
+    /// Inserts or replaces a resource. Returns the hash of its labels and spec.
     pub(crate) fn put(&mut self, resource: Arc<Resource>) -> Digest {
-        let content = Digest::of_content(&resource);
-        let fingerprint = Fingerprint::new(&resource, &content);
-        self.sum.add(fingerprint);
-        let held = Held {
-            resource,
-            fingerprint,
-        };
-        if let Some(before) = self.held.insert(held) {
-            self.sum.subtract(before.fingerprint);
+        let content = Digest::from_content(&resource);
+        let hash = ResourceHash::new(&resource, &content);
+        self.sum.add(hash);
+        let entry = HashedResource { resource, hash };
+        if let Some(before) = self.entries.insert(entry) {
+            self.sum.subtract(before.hash);
         }
         content
     }
 
-    /// Removes a resource.
     pub(crate) fn remove(&mut self, key: &ResourceKey) {
-        if let Some(before) = self.held.remove(key) {
-            self.sum.subtract(before.fingerprint);
+        if let Some(before) = self.entries.remove(key) {
+            self.sum.subtract(before.hash);
         }
     }
 
-    /// The resource with this key.
     pub(crate) fn get(&self, key: &ResourceKey) -> Option<&Arc<Resource>> {
-        self.held.get(key).map(|held| &held.resource)
+        self.entries.get(key).map(|entry| &entry.resource)
     }
 
-    /// Iterates over the resources from a key on, in order.
+    /// Iterates in key order, starting at the given key.
     pub(crate) fn range(
         &self,
         keys: RangeFrom<ResourceKey>,
     ) -> impl Iterator<Item = &Arc<Resource>> {
-        self.held.range(keys).map(|held| &held.resource)
+        self.entries.range(keys).map(|entry| &entry.resource)
     }
 
-    /// All, in order.
+    /// Iterates in key order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<Resource>> {
-        self.held.iter().map(|held| &held.resource)
+        self.entries.iter().map(|entry| &entry.resource)
     }
 
-    /// Number of resources.
     pub(crate) fn len(&self) -> usize {
-        self.held.len()
+        self.entries.len()
     }
 
-    /// The same for the same resources, whatever came and went before.
-    pub(crate) fn sum(&self) -> Sum {
+    /// Returns the combined hash, which depends only on the current resources and not on their
+    /// history.
+    pub(crate) fn sum(&self) -> ResourceHashSum {
         self.sum
     }
 }
 
-impl Borrow<ResourceKey> for Held {
+impl Borrow<ResourceKey> for HashedResource {
     fn borrow(&self) -> &ResourceKey {
         &self.resource.key
     }
 }
 
-impl PartialEq for Held {
-    fn eq(&self, other: &Self) -> bool {
-        self.resource.key == other.resource.key
+impl PartialEq for HashedResource {
+    fn eq(&self, second: &Self) -> bool {
+        self.resource.key == second.resource.key
     }
 }
 
-impl Eq for Held {}
+impl Eq for HashedResource {}
 
-impl PartialOrd for Held {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
+impl PartialOrd for HashedResource {
+    fn partial_cmp(&self, second: &Self) -> Option<Ordering> {
+        Some(self.cmp(second))
     }
 }
 
-impl Ord for Held {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.resource.key.cmp(&other.resource.key)
+impl Ord for HashedResource {
+    fn cmp(&self, second: &Self) -> Ordering {
+        self.resource.key.cmp(&second.resource.key)
     }
 }
 
@@ -120,25 +115,25 @@ mod tests {
     }
 
     #[test]
-    fn a_sum_depends_on_what_is_there_and_not_on_how_it_came() {
+    fn sum_is_independent_of_update_order() {
         let (a, b) = (resource("a", "1"), resource("b", "1"));
-        let (mut one, mut other) = (ResourceSet::default(), ResourceSet::default());
-        one.put(Arc::clone(&a));
-        one.put(Arc::clone(&b));
-        other.put(b);
-        assert_ne!(one.sum(), other.sum());
-        other.put(resource("a", "2"));
-        assert_eq!(one.len(), other.len());
-        assert_ne!(one, other, "only a spec differs");
-        other.put(a);
-        assert_eq!(one, other);
-        one.remove(&ResourceKey::new("Mesh", "", "b"));
-        one.remove(&ResourceKey::new("Mesh", "", "a"));
-        assert_eq!(one.sum(), Sum::default());
+        let (mut first, mut second) = (ResourceSet::default(), ResourceSet::default());
+        first.put(Arc::clone(&a));
+        first.put(Arc::clone(&b));
+        second.put(b);
+        assert_ne!(first.sum(), second.sum());
+        second.put(resource("a", "2"));
+        assert_eq!(first.len(), second.len());
+        assert_ne!(first, second, "only a spec differs");
+        second.put(a);
+        assert_eq!(first, second);
+        first.remove(&ResourceKey::new("Mesh", "", "b"));
+        first.remove(&ResourceKey::new("Mesh", "", "a"));
+        assert_eq!(first.sum(), ResourceHashSum::default());
     }
 
     #[test]
-    fn everything_of_a_resource_counts() {
+    fn sum_covers_every_resource_field() {
         let sum = |resource: Resource| {
             let mut resources = ResourceSet::default();
             resources.put(Arc::new(resource));
@@ -151,8 +146,8 @@ mod tests {
         others[2].spec = "2".into();
         others[3].created.revision.0 = 1;
         others[4].modified.time += jiff::SignedDuration::from_nanos(1);
-        for other in others {
-            assert_ne!(sum(plain.clone()), sum(other.clone()), "{other:?}");
+        for second in others {
+            assert_ne!(sum(plain.clone()), sum(second.clone()), "{second:?}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The window of recent revisions that a node keeps: for watchers that are behind, and to read the past.
+//! Ring buffer of recent revisions, retained for lagging watchers and historical reads.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,48 +12,48 @@ use crate::state::{State, View};
 use crate::watch::Batch;
 use crate::watch::user_history::UserHistory;
 
-/// Limits of the batches that are kept. The first that is exceeded counts.
+/// Limits on retained batches. Batches are evicted as soon as any limit is exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RetentionLimits {
-    /// Batches; at least 1.
+    /// Maximum number of batches. At least 1.
     pub(crate) batches: usize,
-    /// Bytes of resources, about.
+    /// Approximate maximum size of the resources, in bytes.
     pub(crate) bytes: usize,
-    /// Time between the newest batch and the oldest, by the clocks of those who proposed them.
+    /// Maximum time between the oldest and the newest batch, by the proposers' clocks.
     pub(crate) age: Option<Duration>,
 }
 
-/// The batches that a node keeps, as it saves them.
+/// Retained batches, in the form that is saved in snapshots.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct RetainedBatches {
-    /// Without a gap up to the present state, the newest last.
+    /// Contiguous batches up to the current state, oldest first.
     pub(crate) recent: Vec<Arc<Batch>>,
-    /// Older ones, of what operators wrote only.
-    pub(crate) written: Vec<Arc<Batch>>,
-    /// From when on these are all; `None`: nobody has kept them.
-    pub(crate) written_since: Option<Revision>,
+    /// Older batches that contain operator writes.
+    pub(crate) user_batches: Vec<Arc<Batch>>,
+    /// Revision after which `user_batches` is complete, or `None` if they were not retained.
+    pub(crate) user_batches_since: Option<Revision>,
 }
 
-/// Consecutive batches, the newest last.
+/// Contiguous batches, oldest first.
 #[derive(Debug)]
 pub(super) struct Ring {
     batches: VecDeque<Arc<Batch>>,
-    /// [`size`] of each: whoever forgets a batch need not look at all that is in it.
+    /// Cached [`size`] of each batch, so that eviction does not have to traverse the batch.
     sizes: VecDeque<usize>,
     bytes: usize,
-    bounds: RetentionLimits,
-    /// From before these batches.
-    written: UserHistory,
+    limits: RetentionLimits,
+    /// Operator writes that precede `batches`.
+    user_history: UserHistory,
 }
 
 impl Ring {
-    pub(super) fn new(bounds: RetentionLimits) -> Self {
+    pub(super) fn new(limits: RetentionLimits) -> Self {
         Self {
             batches: VecDeque::new(),
             sizes: VecDeque::new(),
             bytes: 0,
-            bounds,
-            written: UserHistory::default(),
+            limits,
+            user_history: UserHistory::default(),
         }
     }
 
@@ -61,22 +61,22 @@ impl Ring {
         let newest = batch.time;
         if self.batches.is_empty() {
             let before = Revision(batch.revision.0.saturating_sub(1));
-            self.written = UserHistory::since(before);
+            self.user_history = UserHistory::since(before);
         }
         let size = size(&batch);
         self.bytes += size;
         self.sizes.push_back(size);
         self.batches.push_back(batch);
-        while self.batches.len() > 1 && self.exceeds(newest) {
+        while self.batches.len() > 1 && self.exceeds_limits(newest) {
             if let Some((batch, size)) = self.pop() {
-                self.written.push(batch, size, self.bounds, newest);
+                self.user_history.push(batch, size, self.limits, newest);
             }
         }
     }
 
-    /// Replaces all.
+    /// Replaces the contents of the ring.
     pub(super) fn replace(&mut self, history: RetainedBatches) {
-        *self = Self::new(self.bounds);
+        *self = Self::new(self.limits);
         let (Some(first), Some(newest)) = (history.recent.first(), history.recent.last()) else {
             return;
         };
@@ -85,20 +85,24 @@ impl Ring {
             .recent
             .into_iter()
             .for_each(|batch| self.push(batch));
-        // With less room than before there may be a gap between the older ones and the window.
-        if let Some(since) = history.written_since
-            && self.written.oldest().next() == first
+        // If the limits have shrunk, there may be a gap between the older batches and the window.
+        if let Some(since) = history.user_batches_since
+            && self.user_history.oldest().next() == first
         {
-            let mut written = UserHistory::since(since);
-            for batch in history.written.into_iter().chain(self.written.all()) {
+            let mut user_history = UserHistory::since(since);
+            for batch in history
+                .user_batches
+                .into_iter()
+                .chain(self.user_history.to_vec())
+            {
                 let size = size(&batch);
-                written.push(batch, size, self.bounds, now);
+                user_history.push(batch, size, self.limits, now);
             }
-            self.written = written;
+            self.user_history = user_history;
         }
     }
 
-    /// Forgets everything up to a revision, inclusive.
+    /// Discards all batches up to and including revision `to`.
     pub(super) fn compact(&mut self, to: Revision) {
         while self
             .batches
@@ -107,30 +111,30 @@ impl Ring {
         {
             self.pop();
         }
-        self.written.compact(to);
+        self.user_history.compact(to);
     }
 
-    pub(super) fn all(&self) -> RetainedBatches {
+    pub(super) fn export(&self) -> RetainedBatches {
         RetainedBatches {
             recent: self.batches.iter().cloned().collect(),
-            written: self.written.all(),
-            written_since: Some(self.written.oldest()),
+            user_batches: self.user_history.to_vec(),
+            user_batches_since: Some(self.user_history.oldest()),
         }
     }
 
-    /// The batch after a revision, if it is kept.
+    /// Returns the batch that follows `revision`, if it is retained.
     pub(super) fn after(&self, revision: Revision) -> Option<&Arc<Batch>> {
         self.batches.get(self.offset(revision)?)
     }
 
-    /// The oldest revision that can be read, when the newest is that of `view`.
+    /// Returns the oldest readable revision, given the newest `view`.
     pub(super) fn oldest(&self, view: &View) -> Revision {
         let first = self.batches.front();
         first.map_or_else(|| view.revision(), |batch| Revision(batch.revision.0 - 1))
     }
 
-    /// Rebuilds the state at an older revision from `view`, which is the newest: its batches are undone. Marks and idempotency
-    /// keys have no history.
+    /// Rebuilds the state at an older revision by undoing batches from the newest `view`. Metadata
+    /// and idempotency keys have no history.
     pub(super) fn view_at(&self, view: &View, revision: Revision) -> Option<View> {
         if revision == view.revision() {
             return Some(view.clone());
@@ -139,47 +143,47 @@ impl Ring {
         Some(undo(view, revision, self.batches.range(from..).rev()))
     }
 
-    /// Does the same as [`view_at`](Self::view_at), and from further back for the kinds that operators write: no others are
-    /// right there.
-    pub(super) fn written_at(&self, view: &View, revision: Revision) -> Option<View> {
+    /// Like [`view_at`](Self::view_at), but reaches further back. Before the window, only
+    /// operator-written kinds are accurate.
+    pub(super) fn user_view_at(&self, view: &View, revision: Revision) -> Option<View> {
         self.view_at(view, revision).or_else(|| {
             let first = self.batches.front()?;
             let oldest = self.view_at(view, self.oldest(view))?;
             let older = revision < first.revision;
-            older.then(|| self.written.view_at(&oldest, revision))?
+            older.then(|| self.user_history.view_at(&oldest, revision))?
         })
     }
 
-    /// The batches after a revision, up to another, as far as they are kept.
+    /// Returns the retained batches in the revision range (`after`, `to`].
     pub(super) fn between(
         &self,
         after: Revision,
         to: Revision,
     ) -> impl Iterator<Item = &Arc<Batch>> {
-        let batches = self.written.iter().chain(&self.batches);
+        let batches = self.user_history.iter().chain(&self.batches);
         batches.filter(move |batch| batch.revision > after && batch.revision <= to)
     }
 
-    /// The oldest revision for [`written_at`](Self::written_at).
-    pub(super) fn oldest_written(&self, view: &View) -> Revision {
+    /// Returns the oldest revision that [`user_view_at`](Self::user_view_at) can read.
+    pub(super) fn oldest_user_revision(&self, view: &View) -> Revision {
         match self.batches.is_empty() {
             true => view.revision(),
-            false => self.written.oldest(),
+            false => self.user_history.oldest(),
         }
     }
 
-    /// Finds the position of the batch after a revision.
+    /// Returns the position of the batch that follows `revision`.
     fn offset(&self, revision: Revision) -> Option<usize> {
         let first = self.batches.front()?.revision;
         let offset = usize::try_from(revision.next().0.checked_sub(first.0)?).ok()?;
         (offset < self.batches.len()).then_some(offset)
     }
 
-    fn exceeds(&self, newest: Timestamp) -> bool {
+    fn exceeds_limits(&self, newest: Timestamp) -> bool {
         let oldest = self.batches.front();
-        self.batches.len() > self.bounds.batches.max(1)
-            || self.bytes + self.written.bytes() > self.bounds.bytes
-            || oldest.is_some_and(|oldest| is_old(oldest, newest, self.bounds.age))
+        self.batches.len() > self.limits.batches.max(1)
+            || self.bytes + self.user_history.bytes() > self.limits.bytes
+            || oldest.is_some_and(|oldest| is_expired(oldest, newest, self.limits.age))
     }
 
     fn pop(&mut self) -> Option<(Arc<Batch>, usize)> {
@@ -189,15 +193,16 @@ impl Ring {
     }
 }
 
-/// Whether a batch is older than this at a time.
-pub(super) fn is_old(batch: &Batch, now: Timestamp, age: Option<Duration>) -> bool {
+/// Returns whether `batch` is older than `age` at time `now`.
+pub(super) fn is_expired(batch: &Batch, now: Timestamp, age: Option<Duration>) -> bool {
     age.is_some_and(|age| {
         let age = SignedDuration::try_from(age).unwrap_or(SignedDuration::MAX);
         now.duration_since(batch.time) > age
     })
 }
 
-/// The resources of a view as they were at an older revision, before these batches, the newest of which comes first.
+/// Returns the resources of `view` as of `revision`, by undoing `batches`, which must be ordered
+/// newest first.
 pub(super) fn undo<'a>(
     view: &View,
     revision: Revision,
@@ -221,9 +226,10 @@ pub(super) fn undo<'a>(
     View::new(state)
 }
 
-/// Bytes that a batch keeps alive, about: contents, and a flat rate for the structures around them.
+/// Estimates the memory that a batch retains, in bytes: its contents plus a fixed overhead per
+/// structure.
 pub(super) fn size(batch: &Batch) -> usize {
-    const AROUND: usize = 256;
+    const OVERHEAD_BYTES: usize = 256;
     let resource = |resource: &Option<Arc<Resource>>| {
         resource.as_ref().map_or(0, |resource| {
             let labels: usize = resource
@@ -231,18 +237,18 @@ pub(super) fn size(batch: &Batch) -> usize {
                 .iter()
                 .map(|(key, value)| key.len() + value.len() + 48)
                 .sum();
-            AROUND + resource.spec.len() + labels
+            OVERHEAD_BYTES + resource.spec.len() + labels
         })
     };
     let changes: usize = batch
         .changes
         .iter()
-        .map(|change| AROUND + resource(&change.before) + resource(&change.after))
+        .map(|change| OVERHEAD_BYTES + resource(&change.before) + resource(&change.after))
         .sum();
-    let marks: usize = batch
-        .marks
+    let metadata: usize = batch
+        .metadata
         .iter()
         .map(|(name, value)| 64 + name.len() + value.as_ref().map_or(0, Bytes::len))
         .sum();
-    AROUND + changes + marks
+    OVERHEAD_BYTES + changes + metadata
 }

@@ -3,7 +3,7 @@ use std::time::Duration;
 use super::*;
 use crate::state::State;
 
-fn feed(batches: usize, bytes: usize) -> WatchHub {
+fn hub(batches: usize, bytes: usize) -> WatchHub {
     let age = None;
     WatchHub::new(RetentionLimits {
         batches,
@@ -12,7 +12,7 @@ fn feed(batches: usize, bytes: usize) -> WatchHub {
     })
 }
 
-/// Makes a batch of what a proxy registers.
+/// Builds a batch like one from a proxy registration.
 fn batch(revision: u64) -> Arc<Batch> {
     change(
         revision,
@@ -31,7 +31,7 @@ fn change(revision: u64, key: ResourceKey, before: Option<Arc<Resource>>) -> Arc
             before,
             after: None,
         }],
-        marks: BTreeMap::new(),
+        metadata: BTreeMap::new(),
         digest: Digest::default(),
     })
 }
@@ -43,8 +43,8 @@ fn view(revision: u64) -> View {
     })
 }
 
-fn publish(feed: &WatchHub, revision: u64) {
-    feed.publish(view(revision), vec![batch(revision)]);
+fn publish(hub: &WatchHub, revision: u64) {
+    hub.publish(view(revision), vec![batch(revision)]);
 }
 
 fn drain(watch: &mut Watch) -> Vec<(char, u64)> {
@@ -57,92 +57,92 @@ fn drain(watch: &mut Watch) -> Vec<(char, u64)> {
 }
 
 #[test]
-fn a_watcher_in_the_ring_gets_every_batch_once_in_order() {
-    let feed = feed(8, usize::MAX);
-    let mut watch = feed.watch(Revision::ZERO);
-    publish(&feed, 1);
-    publish(&feed, 2);
+fn watcher_within_ring_gets_each_batch_once_in_order() {
+    let hub = hub(8, usize::MAX);
+    let mut watch = hub.watch(Revision::ZERO);
+    publish(&hub, 1);
+    publish(&hub, 2);
     assert_eq!(drain(&mut watch), [('b', 1), ('b', 2)]);
-    publish(&feed, 3);
+    publish(&hub, 3);
     assert_eq!(drain(&mut watch), [('b', 3)]);
-    assert_eq!(drain(&mut feed.watch(Revision(2))), [('b', 3)]);
+    assert_eq!(drain(&mut hub.watch(Revision(2))), [('b', 3)]);
 }
 
 #[test]
-fn a_watcher_behind_the_ring_gets_a_snapshot_and_then_batches() {
-    let feed = feed(3, usize::MAX);
-    let mut watch = feed.watch(Revision(1));
-    (1..=10).for_each(|revision| publish(&feed, revision));
+fn watcher_behind_ring_gets_snapshot_then_batches() {
+    let hub = hub(3, usize::MAX);
+    let mut watch = hub.watch(Revision(1));
+    (1..=10).for_each(|revision| publish(&hub, revision));
     assert_eq!(drain(&mut watch), [('s', 10)]);
-    publish(&feed, 11);
+    publish(&hub, 11);
     assert_eq!(drain(&mut watch), [('b', 11)]);
-    // The oldest batch that is still there is the first that a watcher can get.
+    // A watcher can start at the oldest retained batch, but no earlier.
     assert_eq!(
-        drain(&mut feed.watch(Revision(8))),
+        drain(&mut hub.watch(Revision(8))),
         [('b', 9), ('b', 10), ('b', 11)]
     );
-    assert_eq!(drain(&mut feed.watch(Revision(7))), [('s', 11)]);
+    assert_eq!(drain(&mut hub.watch(Revision(7))), [('s', 11)]);
 }
 
 #[test]
-fn the_ring_is_bounded_by_bytes_too() {
-    let feed = feed(1000, ring::size(&batch(1)) * 2);
-    (1..=10).for_each(|revision| publish(&feed, revision));
-    assert_eq!(feed.history().recent.len(), 2);
-    assert_eq!(drain(&mut feed.watch(Revision(8))), [('b', 9), ('b', 10)]);
+fn ring_is_bounded_by_bytes() {
+    let hub = hub(1000, ring::size(&batch(1)) * 2);
+    (1..=10).for_each(|revision| publish(&hub, revision));
+    assert_eq!(hub.history().recent.len(), 2);
+    assert_eq!(drain(&mut hub.watch(Revision(8))), [('b', 9), ('b', 10)]);
 }
 
 #[test]
-fn a_replaced_state_makes_every_watcher_start_over() {
-    let feed = feed(8, usize::MAX);
-    publish(&feed, 1);
-    let mut watch = feed.watch(Revision(1));
-    feed.replace(view(7), RetainedBatches::default());
+fn replaced_state_sends_snapshot_to_watchers() {
+    let hub = hub(8, usize::MAX);
+    publish(&hub, 1);
+    let mut watch = hub.watch(Revision(1));
+    hub.replace(view(7), RetainedBatches::default());
     assert_eq!(drain(&mut watch), [('s', 7)]);
-    publish(&feed, 8);
+    publish(&hub, 8);
     assert_eq!(drain(&mut watch), [('b', 8)]);
 }
 
 #[tokio::test]
-async fn a_cancelled_wait_loses_nothing_and_a_closed_feed_ends() {
-    let feed = feed(8, usize::MAX);
-    let mut watch = feed.watch(Revision::ZERO);
+async fn watch_is_cancel_safe_and_ends_on_close() {
+    let hub = hub(8, usize::MAX);
+    let mut watch = hub.watch(Revision::ZERO);
     let cancelled = tokio::time::timeout(Duration::from_millis(1), watch.next()).await;
     assert!(cancelled.is_err());
-    publish(&feed, 1);
+    publish(&hub, 1);
     assert!(
         matches!(watch.next().await, Some(StoreEvent::Batch(batch)) if batch.revision == Revision(1))
     );
-    feed.close();
-    publish(&feed, 2);
+    hub.close();
+    publish(&hub, 2);
     assert!(watch.next().await.is_none());
 }
 
 #[tokio::test]
-async fn a_waiting_watcher_is_woken() {
-    let feed = feed(8, usize::MAX);
-    let mut watch = feed.watch(Revision::ZERO);
+async fn publish_wakes_waiting_watcher() {
+    let hub = hub(8, usize::MAX);
+    let mut watch = hub.watch(Revision::ZERO);
     let woken = tokio::spawn(async move { watch.next().await.is_some() });
     tokio::task::yield_now().await;
-    publish(&feed, 1);
+    publish(&hub, 1);
     assert!(woken.await.unwrap());
 }
 
 #[test]
-fn a_watcher_goes_on_over_a_replacement_that_brings_its_history() {
-    let feed = feed(8, usize::MAX);
-    let mut watch = feed.watch(Revision(3));
+fn watcher_continues_across_replacement_with_history() {
+    let hub = hub(8, usize::MAX);
+    let mut watch = hub.watch(Revision(3));
     let history = RetainedBatches {
         recent: vec![batch(4), batch(5)],
         ..RetainedBatches::default()
     };
-    feed.replace(view(5), history);
+    hub.replace(view(5), history);
     assert_eq!(drain(&mut watch), [('b', 4), ('b', 5)]);
 }
 
 #[test]
-fn batches_leave_the_window_by_age() {
-    let feed = WatchHub::new(RetentionLimits {
+fn batches_are_evicted_by_age() {
+    let hub = WatchHub::new(RetentionLimits {
         batches: 100,
         bytes: usize::MAX,
         age: Some(Duration::from_secs(10)),
@@ -150,27 +150,27 @@ fn batches_leave_the_window_by_age() {
     for (revision, second) in [(1, 0), (2, 8), (3, 15), (4, 18)] {
         let mut batch = batch(revision);
         Arc::make_mut(&mut batch).time = Timestamp::from_second(second).unwrap();
-        feed.publish(view(revision), vec![batch]);
+        hub.publish(view(revision), vec![batch]);
     }
-    assert_eq!(feed.kept(), (Revision(1), Revision(4)));
-    feed.compact(Revision(3));
-    assert_eq!(feed.kept(), (Revision(3), Revision(4)));
-    let gone = feed.view_at(Revision(2)).unwrap_err();
-    assert_eq!((gone.oldest, gone.newest), (Revision(3), Revision(4)));
-    assert!(feed.view_at(Revision(5)).is_err());
-    assert_eq!(drain(&mut feed.watch(Revision(1))), [('s', 4)]);
+    assert_eq!(hub.retained_range(), (Revision(1), Revision(4)));
+    hub.compact(Revision(3));
+    assert_eq!(hub.retained_range(), (Revision(3), Revision(4)));
+    let error = hub.view_at(Revision(2)).unwrap_err();
+    assert_eq!((error.oldest, error.newest), (Revision(3), Revision(4)));
+    assert!(hub.view_at(Revision(5)).is_err());
+    assert_eq!(drain(&mut hub.watch(Revision(1))), [('s', 4)]);
 }
 
-/// The label of the Mesh `default` at a revision, among the kinds that operators write.
-fn label_at(feed: &WatchHub, revision: u64) -> Option<String> {
-    let view = feed.written_at(Revision(revision)).ok()?;
+/// Returns the label of Mesh `default` at `revision`, read from the user history.
+fn label_at(hub: &WatchHub, revision: u64) -> Option<String> {
+    let view = hub.user_view_at(Revision(revision)).ok()?;
     let mesh = view.get(&ResourceKey::new("Mesh", "", "default"))?;
     mesh.labels.get("was").map(str::to_owned)
 }
 
 #[test]
-fn registrations_do_not_push_out_what_operators_wrote() {
-    let feed = feed(3, usize::MAX);
+fn registrations_do_not_evict_operator_writes() {
+    let hub = hub(3, usize::MAX);
     let mesh = |was: &str| {
         let key = ResourceKey::new("Mesh", "", "default");
         Arc::new(Resource {
@@ -185,7 +185,7 @@ fn registrations_do_not_push_out_what_operators_wrote() {
     state.resources.put(mesh("new"));
     let mut publish = |batch: Arc<Batch>| {
         state.revision = batch.revision;
-        feed.publish(View::new(state.clone()), vec![batch]);
+        hub.publish(View::new(state.clone()), vec![batch]);
     };
     let key = || ResourceKey::new("Mesh", "", "default");
     publish(change(1, key(), None));
@@ -194,24 +194,24 @@ fn registrations_do_not_push_out_what_operators_wrote() {
     publish(change(50, key(), Some(mesh("second"))));
     (51..100).for_each(|revision| publish(batch(revision)));
 
-    let check = |feed: &WatchHub| {
-        let was = [1, 2, 30, 49, 50, 99].map(|revision| label_at(feed, revision));
+    let check = |hub: &WatchHub| {
+        let was = [1, 2, 30, 49, 50, 99].map(|revision| label_at(hub, revision));
         let expected = ["first", "second", "second", "second", "new", "new"];
         assert_eq!(was, expected.map(|label| Some(label.to_owned())));
-        assert_eq!(feed.kept(), (Revision(96), Revision(99)));
-        assert!(feed.written_at(Revision(100)).is_err());
+        assert_eq!(hub.retained_range(), (Revision(96), Revision(99)));
+        assert!(hub.user_view_at(Revision(100)).is_err());
     };
-    check(&feed);
-    // As after a restart.
-    let again = self::feed(3, usize::MAX);
-    again.replace(feed.view(), feed.history());
-    check(&again);
+    check(&hub);
+    // Simulate a restart.
+    let restarted = self::hub(3, usize::MAX);
+    restarted.replace(hub.view(), hub.history());
+    check(&restarted);
 
-    // Their number is bounded too, and what is not complete is not shown.
+    // The user history is bounded too, and revisions with incomplete history are unavailable.
     (100..110).for_each(|revision| publish(change(revision, key(), Some(mesh("third")))));
-    let gone = feed.written_at(Revision(50)).unwrap_err();
-    assert_eq!(gone.oldest, Revision(103));
-    assert!(feed.written_at(Revision(103)).is_ok());
-    feed.compact(Revision(105));
-    assert!(feed.written_at(Revision(104)).is_err());
+    let error = hub.user_view_at(Revision(50)).unwrap_err();
+    assert_eq!(error.oldest, Revision(103));
+    assert!(hub.user_view_at(Revision(103)).is_ok());
+    hub.compact(Revision(105));
+    assert!(hub.user_view_at(Revision(104)).is_err());
 }

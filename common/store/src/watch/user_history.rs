@@ -1,7 +1,8 @@
-//! Batches that operators wrote before the window of recent revisions.
+//! Retains operator writes for longer than the window of recent revisions.
 //!
-//! Proxies come and go, and each writes its Dataplane: on a busy site thousands a day. They must not push out what somebody
-//! wants to read or undo tomorrow.
+//! Every proxy that connects or disconnects writes its Dataplane, which can mean thousands of
+//! revisions a day in a busy zone. These must not evict operator changes that may need to be
+//! inspected or undone later.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,19 +12,19 @@ use torii_resource::{Revision, registry};
 
 use crate::state::View;
 use crate::watch::Batch;
-use crate::watch::ring::{RetentionLimits, is_old, undo};
+use crate::watch::ring::{RetentionLimits, is_expired, undo};
 
-/// Whole batches with gaps between them, the newest last.
+/// Complete but non-contiguous batches, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct UserHistory {
     batches: VecDeque<(Arc<Batch>, usize)>,
     bytes: usize,
-    /// Revision after which everything that operators wrote is known.
+    /// All operator writes after this revision are retained.
     since: Revision,
 }
 
 impl UserHistory {
-    /// Nothing yet, of all that comes after a revision.
+    /// Creates an empty history that covers the revisions after `since`.
     pub(super) fn since(since: Revision) -> Self {
         Self {
             since,
@@ -31,7 +32,7 @@ impl UserHistory {
         }
     }
 
-    /// The revision from which on it is complete.
+    /// Returns the revision after which the history is complete.
     pub(super) fn oldest(&self) -> Revision {
         self.since
     }
@@ -44,32 +45,33 @@ impl UserHistory {
         self.batches.iter().map(|(batch, _)| batch)
     }
 
-    pub(super) fn all(&self) -> Vec<Arc<Batch>> {
+    pub(super) fn to_vec(&self) -> Vec<Arc<Batch>> {
         self.iter().cloned().collect()
     }
 
-    /// Takes a batch of this size that has left the window; only what operators wrote is kept. Half of the room is for it.
+    /// Accepts a batch of `size` bytes that was evicted from the window, and retains it if it
+    /// contains operator writes. The history may use half of the byte limit.
     pub(super) fn push(
         &mut self,
         batch: Arc<Batch>,
         size: usize,
-        bounds: RetentionLimits,
+        limits: RetentionLimits,
         now: Timestamp,
     ) {
-        if is_written(&batch) {
+        if has_operator_write(&batch) {
             self.bytes += size;
             self.batches.push_back((batch, size));
         }
         while self.batches.front().is_some_and(|(oldest, _)| {
-            self.batches.len() > bounds.batches
-                || self.bytes > bounds.bytes / 2
-                || is_old(oldest, now, bounds.age)
+            self.batches.len() > limits.batches
+                || self.bytes > limits.bytes / 2
+                || is_expired(oldest, now, limits.age)
         }) {
             self.pop();
         }
     }
 
-    /// Forgets everything up to a revision, inclusive.
+    /// Discards all batches up to and including revision `to`.
     pub(super) fn compact(&mut self, to: Revision) {
         while self
             .batches
@@ -81,7 +83,7 @@ impl UserHistory {
         self.since = self.since.max(to);
     }
 
-    /// Rebuilds the state at an older revision than that of `view`, with which the window begins.
+    /// Rebuilds the state at `revision` from `view`, which is the state at the start of the window.
     pub(super) fn view_at(&self, view: &View, revision: Revision) -> Option<View> {
         let newer = self.iter().rev();
         let newer = newer.take_while(|batch| batch.revision > revision);
@@ -96,10 +98,10 @@ impl UserHistory {
     }
 }
 
-/// Whether a batch has anything of a kind that operators write.
-fn is_written(batch: &Batch) -> bool {
+/// Returns whether a batch changes any kind that operators write.
+fn has_operator_write(batch: &Batch) -> bool {
     batch.changes.iter().any(|change| {
         registry::by_name(change.key.kind.as_str())
-            .is_some_and(|kind| !kind.descriptor.sync.is_of_zones())
+            .is_some_and(|kind| !kind.descriptor.sync.is_zone_owned())
     })
 }

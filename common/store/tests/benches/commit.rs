@@ -1,21 +1,24 @@
-//! Serial commit latency and failover: one node, and three nodes on loopback without TLS. Prints medians and p99.
+//! Measures serial commit latency and failover time, for one node and for three nodes on loopback
+//! without TLS. Prints the median and p99.
 #![allow(
     clippy::expect_used,
-    reason = "a benchmark that cannot run must say so"
+    reason = "a benchmark should panic if it cannot run"
 )]
 
 use std::time::{Duration, Instant};
 
 use torii_store::Store;
-use torii_store_tests::{Cluster, put, single};
+use torii_store_tests::{Cluster, open_single, put};
 
 const WRITES: usize = 500;
 
 fn main() {
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let runtime = tokio::runtime::Runtime::new().expect("failed to create runtime");
     runtime.block_on(async {
-        let folder = tempfile::tempdir().expect("a folder");
-        let store = single(folder.path(), |_| {}).await.expect("a store");
+        let dir = tempfile::tempdir().expect("failed to create temp directory");
+        let store = open_single(dir.path(), |_| {})
+            .await
+            .expect("failed to open store");
         measure("one node", &store).await;
         store.shutdown().await;
         let mut cluster = Cluster::start(3, |_| {}).await;
@@ -36,7 +39,7 @@ fn main() {
                 .store(cluster.follower().await)
                 .linearizable()
                 .await
-                .expect("a read");
+                .expect("linearizable read failed");
         }
         println!(
             "linearizable read at a follower: mean {:.2} ms",
@@ -46,9 +49,9 @@ fn main() {
     });
 }
 
-/// From the end of a leader to the next acknowledged write.
+/// Measures the time from a leader crash to the next acknowledged write.
 async fn failover(cluster: &mut Cluster) {
-    let mut took = Vec::new();
+    let mut latencies = Vec::new();
     for round in 0..8 {
         let leader = cluster.leader().await;
         let survivor = cluster.store(cluster.follower().await);
@@ -59,17 +62,22 @@ async fn failover(cluster: &mut Cluster) {
             .await
             .is_err()
         {}
-        took.push(start.elapsed());
-        cluster.run(leader).await;
-        // A node that has not caught up yet cannot win, and the next election would take two rounds.
-        cluster.store(leader).linearizable().await.expect("a read");
+        latencies.push(start.elapsed());
+        cluster.start_node(leader).await;
+        // Wait for the node to catch up. Otherwise it cannot win, and the next election takes two
+        // rounds.
+        cluster
+            .store(leader)
+            .linearizable()
+            .await
+            .expect("linearizable read failed");
     }
-    took.sort_unstable();
-    println!("failover: {took:.0?}");
+    latencies.sort_unstable();
+    println!("failover: {latencies:.0?}");
 }
 
 async fn measure(name: &str, store: &Store) {
-    let mut took: Vec<Duration> = Vec::with_capacity(WRITES);
+    let mut latencies: Vec<Duration> = Vec::with_capacity(WRITES);
     for number in 0..WRITES {
         let start = Instant::now();
         store
@@ -78,10 +86,14 @@ async fn measure(name: &str, store: &Store) {
                 vec![u8::try_from(number % 251).unwrap_or(0); 1024],
             ))
             .await
-            .expect("a commit");
-        took.push(start.elapsed());
+            .expect("commit failed");
+        latencies.push(start.elapsed());
     }
-    took.sort_unstable();
-    let at = |share: usize| took[(WRITES - 1) * share / 100].as_secs_f64() * 1e3;
-    println!("{name}: p50 {:.2} ms, p99 {:.2} ms", at(50), at(99));
+    latencies.sort_unstable();
+    let percentile = |percent: usize| latencies[(WRITES - 1) * percent / 100].as_secs_f64() * 1e3;
+    println!(
+        "{name}: p50 {:.2} ms, p99 {:.2} ms",
+        percentile(50),
+        percentile(99)
+    );
 }

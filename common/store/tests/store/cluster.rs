@@ -1,4 +1,5 @@
-//! Three nodes: writes and reads through any, loss of the leader, snapshot to a node that lags.
+//! Tests of a three-node cluster: reads and writes through any node, leader failure, and snapshots
+//! for lagging nodes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,13 +11,13 @@ use torii_resource::Revision;
 use torii_store::{
     Error, IdempotencyKey, KeyPrecondition, Member, OpenError, PeerTransport, Store, StoreEvent,
 };
-use torii_store_tests::{Cluster, copy_folder, eventually, expecting, key, put, written};
+use torii_store_tests::{Cluster, copy_dir, eventually, key, put, put_if, write_with_retry};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_node_takes_writes_and_reads_its_own() {
+async fn every_node_accepts_writes_and_reads_its_own() {
     let cluster = Cluster::start(3, |_| {}).await;
     for (number, store) in (1..).zip(cluster.stores()) {
-        let committed = written(&store, put(&format!("r{number}"), "1")).await;
+        let committed = write_with_retry(&store, put(&format!("r{number}"), "1")).await;
         assert_eq!(committed.revision, Revision(number));
         assert_eq!(store.view().revision(), Revision(number));
         for other in cluster.stores() {
@@ -27,7 +28,7 @@ async fn every_node_takes_writes_and_reads_its_own() {
     let follower = cluster.store(cluster.follower().await);
     let found = Revision(1);
     let conflict = follower
-        .propose(expecting("r1", "2", KeyPrecondition::Absent))
+        .propose(put_if("r1", "2", KeyPrecondition::Absent))
         .await;
     assert_eq!(
         conflict,
@@ -43,10 +44,10 @@ async fn every_node_takes_writes_and_reads_its_own() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_large_write_through_a_follower_reaches_everyone() {
+async fn large_write_through_follower_is_replicated() {
     let cluster = Cluster::start(3, |_| {}).await;
     let follower = cluster.store(cluster.follower().await);
-    written(&follower, put("large", vec![7; 7 << 20])).await;
+    write_with_retry(&follower, put("large", vec![7; 7 << 20])).await;
     for store in cluster.stores() {
         let view = store.linearizable().await.unwrap();
         assert_eq!(view.get(&key("large")).unwrap().spec.len(), 7 << 20);
@@ -54,7 +55,7 @@ async fn a_large_write_through_a_follower_reaches_everyone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_acknowledged_is_missing_after_the_leader_is_gone() {
+async fn acknowledged_writes_survive_leader_crash() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let leader = cluster.leader().await;
     let done = Arc::new(AtomicBool::new(false));
@@ -86,14 +87,14 @@ async fn nothing_acknowledged_is_missing_after_the_leader_is_gone() {
     .await;
     let crashed = Instant::now();
     cluster.crash(leader);
-    let next = eventually("another leader", async || {
+    let next = eventually("a new leader", async || {
         let members = survivor.members().borrow().clone();
         members
             .leader
             .filter(|id| *id != cluster.members[leader].id)
     })
     .await;
-    println!("another leader, {next}, after {:?}", crashed.elapsed());
+    println!("new leader {next} after {:?}", crashed.elapsed());
     let at = survivor.linearizable().await.unwrap().revision();
     eventually("more writes", async || {
         (survivor.view().revision() > Revision(at.0 + 30)).then_some(())
@@ -104,7 +105,7 @@ async fn nothing_acknowledged_is_missing_after_the_leader_is_gone() {
     for writer in writers {
         acknowledged.extend(writer.await.unwrap());
     }
-    cluster.run(leader).await;
+    cluster.start_node(leader).await;
     for store in cluster.stores() {
         let view = store.linearizable().await.unwrap();
         let missing: Vec<_> = acknowledged
@@ -116,7 +117,7 @@ async fn nothing_acknowledged_is_missing_after_the_leader_is_gone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_lags_behind_the_log_gets_the_snapshot() {
+async fn lagging_node_receives_snapshot() {
     let mut cluster = Cluster::start(3, |config| {
         config.snapshot_every = 20;
         config.snapshot_keep = 2;
@@ -124,13 +125,13 @@ async fn a_node_that_lags_behind_the_log_gets_the_snapshot() {
     })
     .await;
     let lagging = cluster.follower().await;
-    written(&cluster.store(lagging), put("first", "1")).await;
+    write_with_retry(&cluster.store(lagging), put("first", "1")).await;
     cluster.stop(lagging).await;
     let other = cluster.store(cluster.follower().await);
     for number in 0..150 {
-        written(&other, put(&format!("r{number}"), vec![1; 1000])).await;
+        write_with_retry(&other, put(&format!("r{number}"), vec![1; 1000])).await;
     }
-    cluster.run(lagging).await;
+    cluster.start_node(lagging).await;
     let store = cluster.store(lagging);
     let mut watch = store.watch(store.view().revision());
     let view = store.linearizable().await.unwrap();
@@ -141,12 +142,12 @@ async fn a_node_that_lags_behind_the_log_gets_the_snapshot() {
         matches!(snapshot, Some(StoreEvent::Snapshot(_))),
         "{snapshot:?}"
     );
-    // And it is a full member again: it survives a restart, and a majority can be formed with it.
+    // The node is a full member again: it survives a restart and counts toward a quorum.
     cluster.crash(lagging);
-    cluster.run(lagging).await;
+    cluster.start_node(lagging).await;
     cluster.crash(cluster.leader().await);
     let store = cluster.store(lagging);
-    written(&store, put("last", "1")).await;
+    write_with_retry(&store, put("last", "1")).await;
     assert_eq!(
         store
             .linearizable()
@@ -159,10 +160,11 @@ async fn a_node_that_lags_behind_the_log_gets_the_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_majority_a_write_is_never_reported_as_done_or_failed() {
-    let mut cluster = Cluster::start(3, |config| config.patience = Duration::from_secs(2)).await;
+async fn write_without_quorum_is_unknown_or_retryable() {
+    let mut cluster =
+        Cluster::start(3, |config| config.request_timeout = Duration::from_secs(2)).await;
     let leader = cluster.leader().await;
-    written(&cluster.store(leader), put("a", "1")).await;
+    write_with_retry(&cluster.store(leader), put("a", "1")).await;
     for node in (0..3).filter(|node| *node != leader) {
         cluster.crash(node);
     }
@@ -178,32 +180,32 @@ async fn without_a_majority_a_write_is_never_reported_as_done_or_failed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_whole_cluster_restarts_with_what_it_had() {
+async fn cluster_restart_preserves_data() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     for number in 0..20 {
-        written(&cluster.store(number % 3), put(&format!("r{number}"), "1")).await;
+        write_with_retry(&cluster.store(number % 3), put(&format!("r{number}"), "1")).await;
     }
     for node in 0..3 {
         cluster.crash(node);
     }
     for node in 0..3 {
-        cluster.run(node).await;
+        cluster.start_node(node).await;
     }
     for store in cluster.stores() {
         assert_eq!(store.linearizable().await.unwrap().revision(), Revision(20));
     }
 }
 
-/// Way back of a node with damaged data: it comes back with nothing, under another number, and is added again.
+/// A node with corrupt data recovers by restarting empty with a new ID and being added again.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_data_are_damaged_joins_anew() {
+async fn node_with_corrupt_data_rejoins_with_new_id() {
     let mut cluster = Cluster::start(3, |config| config.snapshot_every = 20).await;
     for number in 0..50 {
-        written(&cluster.store(0), put(&format!("r{number}"), "1")).await;
+        write_with_retry(&cluster.store(0), put(&format!("r{number}"), "1")).await;
     }
-    let lost = cluster.follower().await;
-    cluster.stop(lost).await;
-    let config = cluster.config(lost);
+    let corrupted = cluster.follower().await;
+    cluster.stop(corrupted).await;
+    let config = cluster.config(corrupted);
     let snapshot = config.data_dir.join("snapshots/current.snapshot");
     let mut bytes = std::fs::read(&snapshot).unwrap();
     let middle = bytes.len() / 2;
@@ -211,30 +213,30 @@ async fn a_node_whose_data_are_damaged_joins_anew() {
     std::fs::write(&snapshot, bytes).unwrap();
     let opened = Store::open(config.clone(), Some(PeerTransport::plaintext())).await;
     assert!(
-        matches!(opened, Err(OpenError::Damaged { .. })),
+        matches!(opened, Err(OpenError::Corrupt { .. })),
         "{opened:?}"
     );
 
-    torii_store::disk::quarantine::set_aside(&config).unwrap();
-    cluster.run(lost).await;
-    let fresh = cluster.store(lost);
+    torii_store::disk::quarantine::quarantine_data(&config).unwrap();
+    cluster.start_node(corrupted).await;
+    let fresh = cluster.store(corrupted);
     let id = fresh.members().borrow().this;
     assert_ne!(id, config.node);
     assert_eq!(fresh.view().revision(), Revision::ZERO);
     let member = Member {
         id,
-        ..cluster.members[lost].clone()
+        ..cluster.members[corrupted].clone()
     };
     let voters: BTreeSet<u64> = (0..3)
         .map(|node| {
-            if node == lost {
+            if node == corrupted {
                 id
             } else {
                 cluster.members[node].id
             }
         })
         .collect();
-    eventually("the new member votes", async || {
+    eventually("the new member is a voter", async || {
         let leader = cluster.stores().into_iter().find(Store::is_leader)?;
         leader.add_learner(&member).await.ok()?;
         leader.change_voters(voters.clone()).await.ok()
@@ -242,61 +244,63 @@ async fn a_node_whose_data_are_damaged_joins_anew() {
     .await;
     let view = fresh.linearizable().await.unwrap();
     assert_eq!(view.list("MeshGateway").count(), 50);
-    cluster.crash((lost + 1) % 3);
-    written(&fresh, put("last", "1")).await;
+    cluster.crash((corrupted + 1) % 3);
+    write_with_retry(&fresh, put("last", "1")).await;
 }
 
-/// Restored backup of one machine, in a cluster that has gone on.
+/// Simulates restoring one host from a backup after the cluster has moved on.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_old_copy_of_a_nodes_data_is_refused() {
+async fn rolled_back_data_dir_is_rejected() {
     let mut cluster = Cluster::start(3, |_| {}).await;
-    written(&cluster.store(0), put("a", "1")).await;
+    write_with_retry(&cluster.store(0), put("a", "1")).await;
     let node = cluster.follower().await;
     cluster.stop(node).await;
     let data = cluster.data_dir(node);
     let copy = data.with_file_name("copy");
-    copy_folder(&data, &copy);
-    cluster.run(node).await;
-    // Only a follower makes promises, and a busy machine may have elected this one.
-    let heir = cluster.members[(node + 1) % 3].id;
-    eventually("another node leads", async || {
+    copy_dir(&data, &copy);
+    cluster.start_node(node).await;
+    // Only a follower's ACKs are recorded by a peer, and on a busy host this node may have been
+    // elected.
+    let target = cluster.members[(node + 1) % 3].id;
+    eventually("another node is leader", async || {
         let store = cluster.store(node);
         if store.is_leader() {
-            let _ = store.hand_over(heir).await;
+            let _ = store.transfer_leader(target).await;
         }
         (!store.is_leader()).then_some(())
     })
     .await;
-    written(&cluster.store(node), put("b", "1")).await;
+    write_with_retry(&cluster.store(node), put("b", "1")).await;
     cluster.stop(node).await;
 
     std::fs::remove_dir_all(&data).unwrap();
     std::fs::rename(&copy, &data).unwrap();
-    cluster.run(node).await;
-    let ended = cluster.store(node).stopped().await;
-    assert!(matches!(ended, Some(Error::Outdated(_))), "{ended:?}");
+    cluster.start_node(node).await;
+    let reason = cluster.store(node).stopped().await;
+    assert!(matches!(reason, Some(Error::Outdated(_))), "{reason:?}");
     cluster.stop(node).await;
-    // The others go on, and the node can join anew.
-    written(&cluster.stores()[0], put("c", "1")).await;
-    torii_store::disk::quarantine::set_aside(&cluster.config(node)).unwrap();
+    // The other nodes keep working, and this node can rejoin.
+    write_with_retry(&cluster.stores()[0], put("c", "1")).await;
+    torii_store::disk::quarantine::quarantine_data(&cluster.config(node)).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_that_was_down_comes_up_without_one_of_its_nodes() {
+async fn cluster_restarts_with_one_node_down() {
     let mut cluster = Cluster::start(3, |_| {}).await;
-    written(&cluster.store(0), put("a", "1")).await;
+    write_with_retry(&cluster.store(0), put("a", "1")).await;
     for node in 0..3 {
         cluster.crash(node);
     }
     for node in 0..2 {
-        cluster.run(node).await;
+        cluster.start_node(node).await;
     }
-    written(&cluster.store(0), put("b", "1")).await;
+    write_with_retry(&cluster.store(0), put("b", "1")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_of_members_that_was_cut_off_half_way_is_finished_before_the_next() {
-    let mut cluster = Cluster::start(3, |config| config.patience = Duration::from_secs(1)).await;
+async fn interrupted_membership_change_completes_before_next() {
+    let mut cluster =
+        Cluster::start(3, |config| config.request_timeout = Duration::from_secs(1)).await;
     let leader = cluster.leader().await;
     let others: Vec<usize> = (0..3).filter(|node| *node != leader).collect();
     let ids: Vec<u64> = others
@@ -310,19 +314,19 @@ async fn a_change_of_members_that_was_cut_off_half_way_is_finished_before_the_ne
     let without_leader = store.change_voters(ids.iter().copied().collect()).await;
     assert!(matches!(without_leader, Err(Error::Unknown(_))));
     for &node in &others {
-        cluster.run(node).await;
+        cluster.start_node(node).await;
     }
-    eventually("another change", async || {
+    eventually("the next membership change", async || {
         assert!(timeout(Duration::ZERO, store.stopped()).await.is_err());
         let leader = cluster.stores().into_iter().find(Store::is_leader)?;
         leader.change_voters(BTreeSet::from([ids[0]])).await.ok()
     })
     .await;
-    written(&cluster.store(others[0]), put("a", "1")).await;
+    write_with_retry(&cluster.store(others[0]), put("a", "1")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leadership_moves_to_the_chosen_node_while_writes_go_on() {
+async fn leadership_transfers_to_target_during_writes() {
     let cluster = Cluster::start(3, |_| {}).await;
     let done = Arc::new(AtomicBool::new(false));
     let writers: Vec<_> = (0..3)
@@ -333,7 +337,8 @@ async fn leadership_moves_to_the_chosen_node_while_writes_go_on() {
                 while !done.load(Ordering::Relaxed) {
                     match store.propose(put(&format!("w{node}"), "x")).await {
                         Ok(_) => count += 1,
-                        // The patience is longer than the silence: only an unplanned election fails a write.
+                        // The request timeout outlasts the transfer, so only an unplanned election
+                        // fails a write.
                         Err(Error::Unknown(_) | Error::Retry { .. }) => {}
                         Err(error) => panic!("{error}"),
                     }
@@ -345,9 +350,9 @@ async fn leadership_moves_to_the_chosen_node_while_writes_go_on() {
     for _ in 0..3 {
         let chosen = cluster.follower().await;
         let (id, target) = (cluster.members[chosen].id, cluster.store(chosen));
-        eventually("the chosen node leads", async || {
+        eventually("the target is leader", async || {
             let leader = cluster.stores().into_iter().find(Store::is_leader)?;
-            let _ = leader.hand_over(id).await;
+            let _ = leader.transfer_leader(id).await;
             target.is_leader().then_some(())
         })
         .await;
@@ -359,34 +364,34 @@ async fn leadership_moves_to_the_chosen_node_while_writes_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_write_that_is_sent_again_with_its_key_is_done_once() {
+async fn retried_write_with_idempotency_key_is_applied_once() {
     let cluster = Cluster::start(3, |_| {}).await;
-    let once = async |node: usize| {
+    let propose_once = async |node: usize| {
         let store = cluster.store(node);
         eventually("a write", async || {
             let key = IdempotencyKey::new("key-1", &[b"a=1"]).unwrap();
-            store.propose_once(&key, put("a", "1")).await.ok()
+            store.propose_idempotent(&key, put("a", "1")).await.ok()
         })
         .await
     };
-    let first = once(0).await;
-    written(&cluster.store(1), put("a", "2")).await;
-    assert_eq!(once(2).await, first);
+    let first = propose_once(0).await;
+    write_with_retry(&cluster.store(1), put("a", "2")).await;
+    assert_eq!(propose_once(2).await, first);
     let view = cluster.store(2).linearizable().await.unwrap();
     assert_eq!(view.get(&key("a")).unwrap().spec.as_ref(), b"2");
 }
 
-/// People go on writing while a node comes back: it has what it may have promised all the same, and a cluster that loses
-/// another node goes on with it.
+/// A restarted node must pass its rollback check while writes continue, so that the cluster can
+/// tolerate losing another node.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_comes_back_takes_part_however_much_is_written() {
+async fn restarted_node_becomes_active_under_write_load() {
     let mut cluster = Cluster::start(3, |_| {}).await;
-    let back = cluster.follower().await;
+    let restarted = cluster.follower().await;
     let done = Arc::new(AtomicBool::new(false));
     let writers: Vec<_> = (0..30)
         .map(|writer| {
             let (store, done) = (
-                cluster.store((back + 1 + writer % 2) % 3),
+                cluster.store((restarted + 1 + writer % 2) % 3),
                 Arc::clone(&done),
             );
             tokio::spawn(async move {
@@ -397,11 +402,15 @@ async fn a_node_that_comes_back_takes_part_however_much_is_written() {
         })
         .collect();
     for _ in 0..10 {
-        cluster.crash(back);
-        cluster.run(back).await;
+        cluster.crash(restarted);
+        cluster.start_node(restarted).await;
         let start = Instant::now();
-        let taken = timeout(Duration::from_secs(20), cluster.store(back).takes_part()).await;
-        println!("takes part: {taken:?} after {:?}", start.elapsed());
+        let result = timeout(
+            Duration::from_secs(20),
+            cluster.store(restarted).wait_until_active(),
+        )
+        .await;
+        println!("active: {result:?} after {:?}", start.elapsed());
     }
     done.store(true, Ordering::Relaxed);
     for writer in writers {

@@ -1,6 +1,6 @@
-//! Stores as others use them: one node, and three.
+//! Integration tests of the store's public API, with one node and with three.
 
 mod cluster;
-mod harmless;
+mod log_filter;
 mod rotation;
 mod single;

@@ -1,24 +1,24 @@
-//! A new key is used only when every node that could have to read with it has it.
+//! Tests that a new encryption key is used only after every node that may need it has received it.
 
 use std::time::Duration;
 
 use tokio::time::timeout;
 use torii_resource::Revision;
 use torii_store::{Error, KeyRotationError, Member, Store, StoreConfig};
-use torii_store_tests::{Cluster, eventually, put, written};
+use torii_store_tests::{Cluster, eventually, put, write_with_retry};
 
-/// The fourth node joins later. It starts with the key that the cluster began with.
-fn joining(config: &mut StoreConfig) {
+/// Configures the fourth node to join later. It starts with the cluster's initial key.
+fn configure_joiner(config: &mut StoreConfig) {
     if config.name == "global-4" {
         config.join = true;
         config.peers.clear();
     }
 }
 
-/// The others have a wrong address of the third node: it hears nothing from them, and they hear everything from it.
-fn unheard(config: &mut StoreConfig) {
-    joining(config);
-    config.patience = Duration::from_secs(3);
+/// Gives the other nodes a wrong address for the third node, so that it can send but not receive.
+fn configure_unreachable_third(config: &mut StoreConfig) {
+    configure_joiner(config);
+    config.request_timeout = Duration::from_secs(3);
     if config.name != "global-3" {
         let third = config.peers.iter_mut().find(|peer| peer.name == "global-3");
         if let Some(third) = third {
@@ -28,12 +28,12 @@ fn unheard(config: &mut StoreConfig) {
 }
 
 /// Starts the fourth node, which is not a member yet.
-async fn fourth(cluster: &mut Cluster) -> (Store, Member) {
-    let member = cluster.extend().await;
+async fn start_fourth(cluster: &mut Cluster) -> (Store, Member) {
+    let member = cluster.start_extra_node().await;
     (cluster.store(3), member)
 }
 
-async fn added(cluster: &Cluster, member: &Member) {
+async fn add_learner(cluster: &Cluster, member: &Member) {
     eventually("the fourth node is a member", async || {
         let leader = cluster.stores().into_iter().find(Store::is_leader)?;
         leader.add_learner(member).await.ok()
@@ -41,78 +41,84 @@ async fn added(cluster: &Cluster, member: &Member) {
     .await;
 }
 
-async fn rotated(store: &Store) -> u64 {
+async fn rotate(store: &Store) -> u64 {
     eventually("a new key", async || store.rotate_keys().await.ok()).await
 }
 
-async fn has_all(store: &Store, revision: Revision) {
-    eventually("the fourth node has everything", async || {
-        let ended = timeout(Duration::ZERO, store.stopped()).await;
-        assert!(ended.is_err(), "it ended: {ended:?}");
+async fn wait_for_revision(store: &Store, revision: Revision) {
+    eventually("the fourth node catches up", async || {
+        let stopped = timeout(Duration::ZERO, store.stopped()).await;
+        assert!(stopped.is_err(), "store stopped: {stopped:?}");
         (store.view().revision() >= revision).then_some(())
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_joins_after_a_rotation_gets_the_keys_before_any_entry() {
-    let mut cluster = Cluster::start(3, joining).await;
-    let key = rotated(&cluster.store(cluster.follower().await)).await;
+async fn joining_node_receives_rotated_keys_before_entries() {
+    let mut cluster = Cluster::start(3, configure_joiner).await;
+    let key = rotate(&cluster.store(cluster.follower().await)).await;
     for store in cluster.stores() {
-        assert_eq!(store.keys()[0], key);
+        assert_eq!(store.key_ids()[0], key);
     }
-    let written = written(&cluster.store(0), put("a", "1")).await;
-    let (joined, member) = fourth(&mut cluster).await;
-    assert!(!joined.keys().contains(&key));
-    added(&cluster, &member).await;
-    has_all(&joined, written.revision).await;
-    assert_eq!(joined.keys()[0], key);
+    let written = write_with_retry(&cluster.store(0), put("a", "1")).await;
+    let (joined, member) = start_fourth(&mut cluster).await;
+    assert!(!joined.key_ids().contains(&key));
+    add_learner(&cluster, &member).await;
+    wait_for_revision(&joined, written.revision).await;
+    assert_eq!(joined.key_ids()[0], key);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn while_a_node_is_missing_no_key_is_made_and_the_answer_names_it() {
+async fn rotation_fails_and_names_unavailable_node() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let missing = cluster.follower().await;
     cluster.crash(missing);
     cluster.leader().await;
     for store in cluster.stores() {
-        let refused = eventually("a definite answer", async || {
+        let error = eventually("a definite result", async || {
             match store.rotate_keys().await {
                 Err(KeyRotationError::Store(Error::Retry { .. })) => None,
-                answer => Some(answer.unwrap_err()),
+                result => Some(result.unwrap_err()),
             }
         })
         .await;
-        let words = refused.to_string();
-        assert!(matches!(refused, KeyRotationError::Missing(_)), "{words}");
-        assert!(words.contains(&cluster.members[missing].name), "{words}");
-        assert!(words.contains("torii global members remove"), "{words}");
+        let message = error.to_string();
+        assert!(
+            matches!(error, KeyRotationError::NodesUnavailable(_)),
+            "{message}"
+        );
+        assert!(
+            message.contains(&cluster.members[missing].name),
+            "{message}"
+        );
+        assert!(message.contains("torii global members remove"), "{message}");
     }
     for store in cluster.stores() {
-        assert_eq!(store.keys().len(), 1);
+        assert_eq!(store.key_ids().len(), 1);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_knows_old_members_only_cannot_start_the_use_of_a_key() {
-    let mut cluster = Cluster::start(3, unheard).await;
+async fn node_with_stale_membership_cannot_activate_key() {
+    let mut cluster = Cluster::start(3, configure_unreachable_third).await;
     let stale = cluster.store(2);
-    // As the leader it would hear the others: they answer.
-    eventually("one of the others leads", async || {
+    // As leader it would still receive the other nodes' responses.
+    eventually("another node is leader", async || {
         if stale.is_leader() {
-            let _ = stale.hand_over(cluster.members[0].id).await;
+            let _ = stale.transfer_leader(cluster.members[0].id).await;
         }
         [0, 1]
             .into_iter()
             .find(|node| cluster.store(*node).is_leader())
     })
     .await;
-    written(&cluster.store(0), put("a", "1")).await;
-    let (joined, member) = fourth(&mut cluster).await;
-    added(&cluster, &member).await;
+    write_with_retry(&cluster.store(0), put("a", "1")).await;
+    let (joined, member) = start_fourth(&mut cluster).await;
+    add_learner(&cluster, &member).await;
     assert_eq!(stale.members().borrow().nodes.len(), 3);
-    let refused = stale.rotate_keys().await;
-    assert!(refused.is_err(), "{refused:?}");
-    let written = written(&cluster.store(0), put("b", "1")).await;
-    has_all(&joined, written.revision).await;
+    let result = stale.rotate_keys().await;
+    assert!(result.is_err(), "{result:?}");
+    let written = write_with_retry(&cluster.store(0), put("b", "1")).await;
+    wait_for_revision(&joined, written.revision).await;
 }

@@ -1,4 +1,4 @@
-//! Single node: durable, watchable, restarted.
+//! Tests of a single node: durability, watches and restarts.
 
 use std::collections::BTreeMap;
 
@@ -7,15 +7,15 @@ use torii_resource::Revision;
 use torii_store::{
     Error, KeyPrecondition, KeyRotationError, OpenError, Outcome, Proposal, StoreEvent,
 };
-use torii_store_tests::{eventually, expecting, key, put, single};
+use torii_store_tests::{eventually, key, open_single, put, put_if};
 
 #[tokio::test]
-async fn what_was_acknowledged_is_there_after_a_restart() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = single(folder.path(), |_| {}).await.unwrap();
+async fn acknowledged_writes_survive_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open_single(dir.path(), |_| {}).await.unwrap();
     assert!(store.is_leader());
     let mut proposal = put("a", "1");
-    proposal.marks = BTreeMap::from([("cursor".to_owned(), Some(Bytes::from_static(b"7")))]);
+    proposal.metadata = BTreeMap::from([("cursor".to_owned(), Some(Bytes::from_static(b"7")))]);
     assert_eq!(store.propose(proposal).await.unwrap().revision, Revision(1));
     for number in 0..50 {
         store
@@ -25,9 +25,12 @@ async fn what_was_acknowledged_is_there_after_a_restart() {
     }
     let before = store.view();
     store.shutdown().await;
-    let store = single(folder.path(), |_| {}).await.unwrap();
+    let store = open_single(dir.path(), |_| {}).await.unwrap();
     assert_eq!(store.view(), before);
-    assert_eq!(store.view().mark("cursor").unwrap().as_ref(), b"7");
+    assert_eq!(
+        store.view().metadata_value("cursor").unwrap().as_ref(),
+        b"7"
+    );
     assert_eq!(
         store.propose(put("b", "1")).await.unwrap().revision,
         Revision(52)
@@ -37,14 +40,14 @@ async fn what_was_acknowledged_is_there_after_a_restart() {
 }
 
 #[tokio::test]
-async fn a_restart_from_snapshot_and_log_gives_the_same_state() {
-    let folder = tempfile::tempdir().unwrap();
+async fn restart_from_snapshot_restores_state_and_detects_corruption() {
+    let dir = tempfile::tempdir().unwrap();
     let small = |config: &mut torii_store::StoreConfig| {
         config.snapshot_every = 20;
         config.snapshot_keep = 3;
     };
-    let snapshot = folder.path().join("snapshots/current.snapshot");
-    let store = single(folder.path(), small).await.unwrap();
+    let snapshot = dir.path().join("snapshots/current.snapshot");
+    let store = open_single(dir.path(), small).await.unwrap();
     for number in 0..95 {
         store
             .propose(put(&format!("r{}", number % 40), format!("{number}")))
@@ -54,7 +57,7 @@ async fn a_restart_from_snapshot_and_log_gives_the_same_state() {
     eventually("a snapshot", async || snapshot.exists().then_some(())).await;
     let before = store.view();
     store.shutdown().await;
-    let store = single(folder.path(), small).await.unwrap();
+    let store = open_single(dir.path(), small).await.unwrap();
     assert_eq!(store.view(), before);
     assert_eq!(before.list("MeshGateway").count(), 40);
     assert_eq!(before.list_in("MeshGateway", "other").count(), 0);
@@ -64,27 +67,27 @@ async fn a_restart_from_snapshot_and_log_gives_the_same_state() {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     std::fs::write(&snapshot, bytes).unwrap();
-    let error = single(folder.path(), small).await.unwrap_err();
-    assert!(matches!(error, OpenError::Damaged { .. }), "{error}");
+    let error = open_single(dir.path(), small).await.unwrap_err();
+    assert!(matches!(error, OpenError::Corrupt { .. }), "{error}");
     std::fs::remove_file(&snapshot).unwrap();
-    let error = eventually("the lock is free", async || {
-        match single(folder.path(), small).await {
+    let error = eventually("the lock is released", async || {
+        match open_single(dir.path(), small).await {
             Err(OpenError::Io { .. }) => None,
             other => other.err(),
         }
     })
     .await;
-    assert!(matches!(error, OpenError::Damaged { .. }), "{error}");
+    assert!(matches!(error, OpenError::Corrupt { .. }), "{error}");
 }
 
 #[tokio::test]
-async fn a_folder_has_one_owner() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = single(folder.path(), |_| {}).await.unwrap();
-    let held = single(folder.path(), |_| {}).await.unwrap_err();
-    assert!(matches!(held, OpenError::Io { .. }), "{held}");
+async fn open_fails_when_data_dir_is_locked_or_owned_by_another_node() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open_single(dir.path(), |_| {}).await.unwrap();
+    let locked = open_single(dir.path(), |_| {}).await.unwrap_err();
+    assert!(matches!(locked, OpenError::Io { .. }), "{locked}");
     store.shutdown().await;
-    let other = single(folder.path(), |config| config.name = "other".into())
+    let other = open_single(dir.path(), |config| config.name = "other".into())
         .await
         .unwrap_err();
     assert!(
@@ -94,12 +97,12 @@ async fn a_folder_has_one_owner() {
 }
 
 #[tokio::test]
-async fn conflicts_refusals_and_writes_without_effect_change_nothing() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = single(folder.path(), |_| {}).await.unwrap();
+async fn conflicts_rejections_and_noop_writes_keep_revision() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open_single(dir.path(), |_| {}).await.unwrap();
     store.propose(put("a", "1")).await.unwrap();
     let conflict = store
-        .propose(expecting("a", "2", KeyPrecondition::Absent))
+        .propose(put_if("a", "2", KeyPrecondition::Absent))
         .await
         .unwrap_err();
     let found = Revision(1);
@@ -111,7 +114,7 @@ async fn conflicts_refusals_and_writes_without_effect_change_nothing() {
         }
     );
     let huge = store.propose(put("a", vec![0; 9 << 20])).await.unwrap_err();
-    assert!(matches!(huge, Error::Refused(_)), "{huge}");
+    assert!(matches!(huge, Error::Rejected(_)), "{huge}");
     let again = store.propose(put("a", "1")).await.unwrap();
     assert_eq!(again.outcomes, [Outcome::Unchanged]);
     assert_eq!(store.view().revision(), Revision(1));
@@ -123,13 +126,13 @@ async fn conflicts_refusals_and_writes_without_effect_change_nothing() {
 }
 
 #[tokio::test]
-async fn every_watcher_sees_every_revision_once_and_a_slow_one_a_snapshot() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = single(folder.path(), |config| config.ring = 16)
+async fn watchers_see_each_revision_once_and_slow_watcher_gets_snapshot() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open_single(dir.path(), |config| config.ring = 16)
         .await
         .unwrap();
     let mut slow = store.watch(Revision::ZERO);
-    let quick: Vec<_> = (0..20)
+    let fast: Vec<_> = (0..20)
         .map(|_| {
             let mut watch = store.watch(Revision::ZERO);
             tokio::spawn(async move {
@@ -152,11 +155,11 @@ async fn every_watcher_sees_every_revision_once_and_a_slow_one_a_snapshot() {
     for number in 0..100 {
         store.propose(put("a", format!("{number}"))).await.unwrap();
     }
-    for watcher in quick {
+    for watcher in fast {
         watcher.await.unwrap();
     }
     let Some(StoreEvent::Snapshot(view)) = slow.next().await else {
-        panic!("a batch that the ring cannot hold any more")
+        panic!("expected a snapshot, because the ring no longer has the batch")
     };
     assert_eq!(view.revision(), Revision(100));
     store.propose(put("a", "last")).await.unwrap();
@@ -173,75 +176,75 @@ async fn every_watcher_sees_every_revision_once_and_a_slow_one_a_snapshot() {
 }
 
 #[tokio::test]
-async fn the_past_can_be_read_within_the_window_also_after_a_restart() {
-    let folder = tempfile::tempdir().unwrap();
+async fn retained_revisions_are_readable_after_restart() {
+    let dir = tempfile::tempdir().unwrap();
     let small = |config: &mut torii_store::StoreConfig| {
         config.ring = 30;
         config.snapshot_every = 20;
         config.snapshot_keep = 3;
     };
-    let store = single(folder.path(), small).await.unwrap();
+    let store = open_single(dir.path(), small).await.unwrap();
     for number in 1..=95 {
         store.propose(put("a", format!("{number}"))).await.unwrap();
     }
-    let past = |store: &torii_store::Store, revision: u64| {
+    let spec_at = |store: &torii_store::Store, revision: u64| {
         let view = store.view_at(Revision(revision)).unwrap();
         assert_eq!(view.revision(), Revision(revision));
         view.get(&key("a")).map(|resource| resource.spec.clone())
     };
-    assert_eq!(past(&store, 70).unwrap(), "70");
+    assert_eq!(spec_at(&store, 70).unwrap(), "70");
     store.shutdown().await;
-    let store = single(folder.path(), small).await.unwrap();
-    let (oldest, newest) = store.kept();
+    let store = open_single(dir.path(), small).await.unwrap();
+    let (oldest, newest) = store.retained_range();
     assert_eq!(newest, Revision(95));
     assert!(oldest <= Revision(70), "{oldest}");
     for revision in oldest.0..=95 {
-        assert_eq!(past(&store, revision).unwrap(), revision.to_string());
+        assert_eq!(spec_at(&store, revision).unwrap(), revision.to_string());
     }
     let error = store.view_at(Revision(10)).unwrap_err();
     assert_eq!((error.oldest, error.newest), (oldest, newest));
     store.compact(Revision(90), "ann").await.unwrap();
-    assert_eq!(store.kept().0, Revision(90));
+    assert_eq!(store.retained_range().0, Revision(90));
     store.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_write_is_refused_while_the_disk_is_nearly_full() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = single(folder.path(), |config| config.reserve = u64::MAX)
+async fn write_is_rejected_when_disk_is_nearly_full() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open_single(dir.path(), |config| config.reserve_bytes = u64::MAX)
         .await
         .unwrap();
-    let refused = store.propose(put("a", "1")).await;
-    match refused {
+    let result = store.propose(put("a", "1")).await;
+    match result {
         Err(Error::Retry { reason }) => assert!(reason.contains("disk is full"), "{reason}"),
         other => panic!("{other:?}"),
     }
     store.shutdown().await;
-    let store = single(folder.path(), |_| {}).await.unwrap();
+    let store = open_single(dir.path(), |_| {}).await.unwrap();
     store.propose(put("a", "1")).await.unwrap();
     store.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_new_key_that_cannot_be_kept_is_not_used() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = single(folder.path(), |_| {}).await.unwrap();
-    let key = store.keys()[0];
-    // In the way of the new key file.
-    let obstacle = folder.path().join("store.new");
-    std::fs::create_dir(&obstacle).unwrap();
-    let refused = store.rotate_keys().await;
+async fn new_key_is_not_used_if_it_cannot_be_persisted() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open_single(dir.path(), |_| {}).await.unwrap();
+    let key = store.key_ids()[0];
+    // A directory at this path makes writing the new key file fail.
+    let blocker = dir.path().join("store.new");
+    std::fs::create_dir(&blocker).unwrap();
+    let result = store.rotate_keys().await;
     assert!(
-        matches!(refused, Err(KeyRotationError::Missing(_))),
-        "{refused:?}"
+        matches!(result, Err(KeyRotationError::NodesUnavailable(_))),
+        "{result:?}"
     );
-    assert_eq!(store.keys(), [key]);
-    std::fs::remove_dir(&obstacle).unwrap();
-    let fresh = store.rotate_keys().await.unwrap();
+    assert_eq!(store.key_ids(), [key]);
+    std::fs::remove_dir(&blocker).unwrap();
+    let new_key = store.rotate_keys().await.unwrap();
     store.propose(put("a", "1")).await.unwrap();
     store.shutdown().await;
-    let store = single(folder.path(), |_| {}).await.unwrap();
-    assert_eq!(store.keys()[0], fresh);
+    let store = open_single(dir.path(), |_| {}).await.unwrap();
+    assert_eq!(store.key_ids()[0], new_key);
     assert_eq!(store.view().len(), 1);
     store.shutdown().await;
 }

@@ -1,6 +1,7 @@
-//! Holds a reader against inputs of one, two and four times a length: what they cost may grow with that and nothing else.
+//! Checks that a parser's cost is linear in its input size, using inputs of 1, 2 and 4 times a base
+//! length.
 //!
-//! Tests of other crates have this file too, by its path.
+//! Tests of other crates include this file by path.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "test helpers")]
 
@@ -8,128 +9,130 @@ use std::time::Duration;
 
 use allocation_counter::{AllocationInfo, measure};
 
-/// Growth of the cost that is allowed when the input is twice as long: twice, and what vectors that double their room make of
-/// it.
-const GROWTH: f64 = 3.0;
-/// Growth of the time that is allowed when the input is four times as long: a reader that goes over all of it for each part
-/// takes 16 times as long.
-const SLOWER: u32 = 10;
-/// Times that are taken of each input.
-const TRIES: usize = 5;
+/// Allowed growth of allocations when the input doubles: a factor of two, plus slack for vectors
+/// that double their capacity.
+const MAX_ALLOCATION_GROWTH: f64 = 3.0;
+/// Allowed growth of CPU time when the input quadruples. A quadratic parser takes 16 times as long.
+const MAX_TIME_GROWTH: u32 = 10;
+/// Number of timing samples per input.
+const SAMPLES: usize = 5;
 
-/// A name, and how an input of about this length is made: one that costs more than it is long where a reader is careless.
+/// A name and a generator for a worst-case input of about the given length.
 pub type Shape<T> = (&'static str, fn(usize) -> T);
 
-/// Cost that a reader may have.
+/// Limits on a parser's cost.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
-    /// Length of the shortest inputs in bytes.
+    /// Length of the shortest inputs, in bytes.
     pub length: usize,
-    /// Most bytes held at a time for each byte of input.
-    pub held: u64,
-    /// Most bytes allocated in all for each byte of input.
+    /// Maximum peak memory per input byte, in bytes.
+    pub peak: u64,
+    /// Maximum total allocation per input byte, in bytes.
     pub allocated: u64,
-    /// Most bytes of an error.
-    pub words: usize,
-    /// Whether time is measured too, for what counted bytes do not show.
+    /// Maximum length of an error message, in bytes.
+    pub error_bytes: usize,
+    /// Whether to also measure CPU time, which catches costs that allocations do not show.
     pub time: bool,
 }
 
 impl Bounds {
-    /// Tells all shapes that cost too much. `read` gives the length of the error.
+    /// Asserts that every shape stays within the bounds. `read` parses an input and returns the
+    /// length of its error message.
     ///
     /// # Panics
-    /// When there are some.
-    pub fn hold<T: AsRef<[u8]>>(
+    /// Panics with a list of all shapes that exceed the bounds.
+    pub fn assert_linear<T: AsRef<[u8]>>(
         &self,
-        reader: &str,
+        parser: &str,
         shapes: &[Shape<T>],
         read: impl Fn(&T) -> usize,
     ) {
-        let mut wrong = Vec::new();
+        let mut failures = Vec::new();
         for (shape, make) in shapes {
-            let inputs = [1, 2, 4].map(|times| make(times * self.length));
-            // What is made once for all.
+            let inputs = [1, 2, 4].map(|factor| make(factor * self.length));
+            // Warm up, so that one-time initialization is not measured.
             read(&inputs[0]);
-            let mut before = None;
+            let mut previous = None;
             for input in &inputs {
-                let mut words = 0;
-                let info = measure(|| words = read(input));
+                let mut error_bytes = 0;
+                let info = measure(|| error_bytes = read(input));
                 let length = input.as_ref().len() as u64;
-                if let Some(words) = self.exceeded(length, &info, before, words) {
-                    wrong.push(format!("{shape}: {length} bytes: {words}"));
+                if let Some(failure) = self.exceeded(length, &info, previous, error_bytes) {
+                    failures.push(format!("{shape}: {length} bytes: {failure}"));
                 }
-                before = Some(info.bytes_total);
+                previous = Some(info.bytes_total);
             }
             if self.time {
-                let [short, _, long] = inputs.each_ref().map(|input| times(|| read(input)));
-                // A time may be too short as well as too long: one of them alone must not make a reader look slow.
+                let [short, _, long] = inputs.each_ref().map(|input| cpu_times(|| read(input)));
+                // A sample can be too short or too long. Compare the median short time with the
+                // minimum long time, so that one outlier cannot fail the test.
                 if let Some((&short, &long)) = short.get(short.len() / 2).zip(long.first())
-                    && long > short * SLOWER + Duration::from_micros(50)
+                    && long > short * MAX_TIME_GROWTH + Duration::from_micros(50)
                 {
-                    wrong.push(format!(
-                        "{shape}: {short:?}, and {long:?} for four times as much"
+                    failures.push(format!(
+                        "{shape}: {short:?}, but {long:?} for four times the input"
                     ));
                 }
             }
         }
-        assert!(wrong.is_empty(), "{reader}:\n{}", wrong.join("\n"));
+        assert!(failures.is_empty(), "{parser}:\n{}", failures.join("\n"));
     }
 
     fn exceeded(
         &self,
         length: u64,
         info: &AllocationInfo,
-        before: Option<u64>,
-        words: usize,
+        previous: Option<u64>,
+        error_bytes: usize,
     ) -> Option<String> {
-        let grown = before.map_or(u64::MAX, |before| {
-            (before as f64 * GROWTH) as u64 + 64 * 1024
+        let growth_limit = previous.map_or(u64::MAX, |previous| {
+            (previous as f64 * MAX_ALLOCATION_GROWTH) as u64 + 64 * 1024
         });
-        let most = grown.min(self.allocated * length + 4096);
-        let within = info.bytes_total <= most
-            && info.bytes_max <= self.held * length + 4096
-            && words <= self.words;
+        let limit = growth_limit.min(self.allocated * length + 4096);
+        let within = info.bytes_total <= limit
+            && info.bytes_max <= self.peak * length + 4096
+            && error_bytes <= self.error_bytes;
         (!within).then(|| {
             format!(
-                "{} allocated (at most {most}), {} held, {words} bytes of errors",
+                "{} bytes allocated (limit {limit}), {} bytes peak, {error_bytes} bytes of errors",
                 info.bytes_total, info.bytes_max
             )
         })
     }
 }
 
-/// Processor times, whatever else the machine does; the shortest first. A try for which the account has not moved tells nothing.
-fn times(read: impl Fn() -> usize) -> Vec<Duration> {
-    let one = || {
-        let before = used();
+/// Returns CPU time samples in ascending order. CPU time does not depend on other load. Samples in
+/// which the counter did not advance are dropped.
+fn cpu_times(read: impl Fn() -> usize) -> Vec<Duration> {
+    let sample = || {
+        let previous = thread_cpu_time();
         std::hint::black_box(read());
-        used().saturating_sub(before)
+        thread_cpu_time().saturating_sub(previous)
     };
-    let tries = (0..TRIES).map(|_| one());
-    let mut times: Vec<_> = tries.filter(|time| !time.is_zero()).collect();
+    let samples = (0..SAMPLES).map(|_| sample());
+    let mut times: Vec<_> = samples.filter(|time| !time.is_zero()).collect();
     times.sort_unstable();
     times
 }
 
-/// Processor time of this thread, as Linux tells it; nothing elsewhere.
-fn used() -> Duration {
-    // The account is brought up to date when the thread is stopped.
+/// Returns this thread's CPU time on Linux, and zero elsewhere.
+fn thread_cpu_time() -> Duration {
+    // The kernel updates the counter when the thread is descheduled.
     std::thread::sleep(Duration::from_nanos(1));
-    let account = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
-    let nanos = account
+    let schedstat = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
+    let nanos = schedstat
         .split(' ')
         .next()
         .and_then(|nanos| nanos.parse().ok());
     Duration::from_nanos(nanos.unwrap_or_default())
 }
 
-/// Repeats a text until it is at least this long.
+/// Repeats `text` until it is at least `length` bytes long.
 pub fn filled(text: &str, length: usize) -> String {
     text.repeat(length.div_ceil(text.len()))
 }
 
-/// Numbered texts of this length together.
+/// Concatenates `text(0)`, `text(1)` and so on until the result is at least `length` bytes long.
 pub fn numbered(length: usize, text: impl Fn(usize) -> String) -> String {
     let mut all = String::with_capacity(length + 1024);
     for number in 0.. {

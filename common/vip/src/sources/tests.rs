@@ -3,16 +3,16 @@ use torii_resource::format::universal;
 use super::*;
 use crate::hostname_table::ConflictReason;
 
-/// Targets of a mesh's names, a line each.
+/// Returns one line per target in the hostname table of `mesh`.
 fn lines(sources: &HostnameSources, mesh: &str) -> Vec<String> {
-    let directory = sources.directory(mesh);
-    let names = directory.names().iter();
-    let lines = names.flat_map(|(name, known)| {
-        known.ports.iter().map(move |(port, lead)| {
-            let aliases = known.aliases.iter().map(|alias| format!(" = {alias}"));
+    let table = sources.hostname_table(mesh);
+    let names = table.names().iter();
+    let lines = names.flat_map(|(name, hostname)| {
+        hostname.ports.iter().map(move |(port, target)| {
+            let aliases = hostname.aliases.iter().map(|alias| format!(" = {alias}"));
             format!(
                 "{name}:{port} {}{}",
-                lead.provider,
+                target.provider,
                 aliases.collect::<String>()
             )
         })
@@ -32,11 +32,11 @@ fn resources(documents: &str) -> Vec<Resource> {
     resources.collect()
 }
 
-fn of(documents: &str) -> HostnameSources {
-    HostnameSources::of(&resources(documents))
+fn parse_sources(documents: &str) -> HostnameSources {
+    HostnameSources::from_resources(&resources(documents))
 }
 
-const SITE: &str = "
+const RESOURCES: &str = "
 type: Dataplane
 mesh: default
 name: web-1
@@ -72,8 +72,8 @@ conf:
 ";
 
 #[test]
-fn every_kind_of_name_is_there_with_its_ports() {
-    let sources = of(SITE);
+fn table_lists_all_hostname_kinds_with_ports() {
+    let sources = parse_sources(RESOURCES);
     assert_eq!(
         lines(&sources, "default"),
         [
@@ -87,7 +87,7 @@ fn every_kind_of_name_is_there_with_its_ports() {
             "web_a.mesh:80 service Web_a = web.a.mesh",
         ]
     );
-    // A mesh without anything has the names that are open to all.
+    // An empty mesh has only the cross-mesh hostnames.
     assert_eq!(lines(&sources, "empty").len(), 2);
     let names = sources.names();
     assert_eq!(names.len(), 6);
@@ -95,60 +95,66 @@ fn every_kind_of_name_is_there_with_its_ports() {
 }
 
 #[test]
-fn an_inbound_that_is_ignored_gives_no_name() {
+fn ignored_inbound_defines_no_hostname() {
     let names = |state: &str| {
         let document = format!(
             "{{type: Dataplane, mesh: default, name: a, networking: {{address: 10.0.0.1, \
              inbound: [{{port: 80, state: {state}, tags: {{kuma.io/service: web}}}}]}}}}"
         );
-        of(&document).names().len()
+        parse_sources(&document).names().len()
     };
     assert_eq!((names("NotReady"), names("Ignored")), (1, 0));
 }
 
 #[test]
-fn no_mesh_takes_the_name_of_anothers_service() {
-    let thief = SITE
+fn cross_mesh_gateway_cannot_take_service_hostname() {
+    let hijacked = RESOURCES
         .replace("Default.Mesh", "web_a.mesh")
         .replace("port: 8080, protocol", "port: 80, protocol");
-    let sources = of(&thief);
-    let directory = sources.directory("default");
-    let lead = &directory.names()["web_a.mesh"].ports[&80];
-    assert_eq!(lead.provider, HostnameProvider::Service(Arc::from("Web_a")));
-    let [loss] = directory.losses() else {
-        panic!("{:?}", directory.losses())
+    let sources = parse_sources(&hijacked);
+    let table = sources.hostname_table("default");
+    let target = &table.names()["web_a.mesh"].ports[&80];
+    assert_eq!(
+        target.provider,
+        HostnameProvider::Service(Arc::from("Web_a"))
+    );
+    let [conflict] = table.conflicts() else {
+        panic!("{:?}", table.conflicts())
     };
-    assert_eq!(loss.reason, ConflictReason::Taken(lead.provider.clone()));
-    assert_eq!(loss.provider.to_string(), "MeshGateway other/xgw");
-    // Whoever has no such service gets there.
-    let elsewhere = sources.directory("empty");
-    let lead = &elsewhere.names()["web_a.mesh"].ports[&80];
-    assert_eq!(lead.provider, loss.provider);
+    assert_eq!(
+        conflict.reason,
+        ConflictReason::Taken(target.provider.clone())
+    );
+    assert_eq!(conflict.provider.to_string(), "MeshGateway other/xgw");
+    // In a mesh without that service, the hostname resolves to the gateway.
+    let other_table = sources.hostname_table("empty");
+    let target = &other_table.names()["web_a.mesh"].ports[&80];
+    assert_eq!(target.provider, conflict.provider);
 }
 
 #[test]
-fn no_mesh_takes_the_alias_of_anothers_service() {
-    let sources = of(&SITE.replace("Default.Mesh", "web.a.mesh"));
-    let directory = sources.directory("default");
-    assert!(!directory.names().contains_key("web.a.mesh"));
-    assert_eq!(*directory.names()["web_a.mesh"].aliases[0], *"web.a.mesh");
-    let [loss] = directory.losses() else {
-        panic!("{:?}", directory.losses())
+fn cross_mesh_gateway_cannot_take_service_alias() {
+    let sources = parse_sources(&RESOURCES.replace("Default.Mesh", "web.a.mesh"));
+    let table = sources.hostname_table("default");
+    assert!(!table.names().contains_key("web.a.mesh"));
+    assert_eq!(*table.names()["web_a.mesh"].aliases[0], *"web.a.mesh");
+    let [conflict] = table.conflicts() else {
+        panic!("{:?}", table.conflicts())
     };
-    assert_eq!(loss.provider.to_string(), "MeshGateway other/xgw");
+    assert_eq!(conflict.provider.to_string(), "MeshGateway other/xgw");
     assert!(
         sources
-            .directory("empty")
+            .hostname_table("empty")
             .names()
             .contains_key("web.a.mesh")
     );
 }
 
 #[test]
-fn of_services_that_are_spelt_alike_the_exact_one_has_the_name_and_the_others_are_told() {
+fn exact_service_name_wins_and_collisions_are_reported() {
     let mut sources = HostnameSources::default();
     for service in ["Backend", "backend", "a_b", "a.b"] {
-        sources.instance("default", &of_service(service), 80);
+        sources.add_instance("default", &service_tags(service), 80);
     }
     assert_eq!(
         lines(&sources, "default"),
@@ -158,75 +164,82 @@ fn of_services_that_are_spelt_alike_the_exact_one_has_the_name_and_the_others_ar
             "backend.mesh:80 service backend"
         ]
     );
-    let directory = sources.directory("default");
-    let losers = directory.losses().iter();
-    let losers: Vec<_> = losers.map(|loss| loss.provider.to_string()).collect();
+    let table = sources.hostname_table("default");
+    let losers = table.conflicts().iter();
+    let losers: Vec<_> = losers
+        .map(|conflict| conflict.provider.to_string())
+        .collect();
     assert_eq!(losers, ["service Backend", "service a_b"]);
 }
 
 #[test]
-fn whoever_gives_one_name_to_two_services_is_told_so() {
-    let constant = SITE.replace("{{.version}}.{{.service}}.virtual", "all.virtual");
-    let mut sources = of(&constant);
-    let mut other = of_service("other");
+fn hostname_generated_for_two_services_is_reported() {
+    let constant = RESOURCES.replace("{{.version}}.{{.service}}.virtual", "all.virtual");
+    let mut sources = parse_sources(&constant);
+    let mut other = service_tags("other");
     other.insert("version".to_owned(), "v1".to_owned());
-    sources.instance("default", &other, 80);
-    let directory = sources.directory("default");
-    assert!(!directory.losses().is_empty());
-    for loss in directory.losses() {
-        assert_eq!(loss.reason, ConflictReason::Shared);
-        assert_eq!(loss.provider.to_string(), "VirtualOutbound by-version");
+    sources.add_instance("default", &other, 80);
+    let table = sources.hostname_table("default");
+    assert!(!table.conflicts().is_empty());
+    for conflict in table.conflicts() {
+        assert_eq!(conflict.reason, ConflictReason::Ambiguous);
+        assert_eq!(conflict.provider.to_string(), "VirtualOutbound by-version");
     }
 }
 
 #[test]
-fn what_dns_cannot_carry_is_told_and_costs_nothing_else() {
-    let mut sources = of(SITE);
+fn invalid_dns_name_is_reported_without_affecting_others() {
+    let mut sources = parse_sources(RESOURCES);
     let long = "x".repeat(64);
-    sources.instance("default", &of_service(&long), 80);
-    let directory = sources.directory("default");
-    assert_eq!(directory.names().len(), 6);
-    assert_eq!(directory.losses()[0].reason, ConflictReason::NoName);
+    sources.add_instance("default", &service_tags(&long), 80);
+    let table = sources.hostname_table("default");
+    assert_eq!(table.names().len(), 6);
+    assert_eq!(table.conflicts()[0].reason, ConflictReason::InvalidDnsName);
     assert!(!sources.names().iter().any(|name| name.contains(&long)));
 }
 
 #[test]
-fn the_order_of_resources_makes_no_difference() {
-    let mut documents = resources(SITE);
-    let one = HostnameSources::of(&documents);
+fn sources_are_independent_of_resource_order() {
+    let mut documents = resources(RESOURCES);
+    let forward = HostnameSources::from_resources(&documents);
     documents.reverse();
-    assert_eq!(one, HostnameSources::of(&documents));
+    assert_eq!(forward, HostnameSources::from_resources(&documents));
 }
 
 #[test]
-fn a_virtual_outbound_without_any_name_is_told() {
-    let lost = |document: &str| -> Vec<String> {
-        let directory = of(document).directory("default");
-        let losses = directory.losses().iter();
-        losses
-            .map(|loss| format!("{}: {}", loss.provider, loss.reason))
+fn virtual_outbound_without_hostnames_is_reported() {
+    let conflict_messages = |document: &str| -> Vec<String> {
+        let table = parse_sources(document).hostname_table("default");
+        let conflicts = table.conflicts().iter();
+        conflicts
+            .map(|conflict| format!("{}: {}", conflict.provider, conflict.reason))
             .collect()
     };
-    assert!(lost(SITE).is_empty(), "one service has the tag");
-    let other = SITE.replace("{name: version}", "{name: version, tagKey: release}");
-    let [told] = &lost(&other)[..] else { panic!() };
     assert!(
-        told.starts_with("VirtualOutbound by-version: it gives no name to anything, as to "),
-        "{told}"
+        conflict_messages(RESOURCES).is_empty(),
+        "one service has the tag"
     );
-    assert!(told.contains("no tag release"), "{told}");
-    let other = SITE.replace("{{.version}}", "{{.version | lower}}");
-    assert!(lost(&other)[0].contains("names of parameters"));
+    let other = RESOURCES.replace("{name: version}", "{name: version, tagKey: release}");
+    let [message] = &conflict_messages(&other)[..] else {
+        panic!()
+    };
+    assert!(
+        message.starts_with("VirtualOutbound by-version: generates no hostname for any selected service, for example "),
+        "{message}"
+    );
+    assert!(message.contains("no tag release"), "{message}");
+    let other = RESOURCES.replace("{{.version}}", "{{.version | lower}}");
+    assert!(conflict_messages(&other)[0].contains("use only plain parameters"));
 }
 
-/// Applications that ask while a service is replaced are to be refused, not to learn that there is no such name.
+/// While a service is being replaced, clients should get a connection error rather than NXDOMAIN.
 #[test]
-fn the_name_of_a_virtual_outbound_leads_to_nobody_after_its_last_instance() {
-    let by_service = SITE.replace("{{.version}}.{{.service}}", "{{.service}}");
+fn virtual_outbound_hostname_lingers_after_last_instance() {
+    let by_service = RESOURCES.replace("{{.version}}.{{.service}}", "{{.service}}");
     let rules = by_service
         .split("---")
-        .filter(|one| !one.contains("Dataplane"));
-    let mut sources = of(&rules.collect::<Vec<_>>().join("---"));
+        .filter(|document| !document.contains("Dataplane"));
+    let mut sources = parse_sources(&rules.collect::<Vec<_>>().join("---"));
     let before = lines(&sources, "default");
     let lease = |name: &str| crate::VipLease {
         name: Arc::from(name),
@@ -237,48 +250,44 @@ fn the_name_of_a_virtual_outbound_leads_to_nobody_after_its_last_instance() {
     let mut leases = VipLeases::default();
     for (host, name) in [(2, "web_a.virtual"), (3, "elsewhere.example.com")] {
         leases.put([240, 1, 1, host].into(), Some(lease(name)));
-        sources.departed(&Arc::from(name), &leases);
+        sources.add_lingering(&Arc::from(name), &leases);
     }
-    let told = lines(&sources, "default");
-    let new: Vec<_> = told.iter().filter(|line| !before.contains(line)).collect();
-    assert_eq!(
-        new,
-        ["web_a.virtual:81 service web_a, which nobody has any more"]
-    );
+    let after = lines(&sources, "default");
+    let new: Vec<_> = after.iter().filter(|line| !before.contains(line)).collect();
+    assert_eq!(new, ["web_a.virtual:81 service web_a (removed)"]);
     assert!(
         !lines(&sources, "other")
             .iter()
             .any(|line| line.contains("virtual")),
-        "it is another mesh's"
+        "the hostname belongs to another mesh"
     );
-    // Nobody has said yet that it is not used any more.
+    // This lease is not marked as unused yet.
     leases.put([240, 1, 1, 1].into(), Some(lease("web_b.virtual")));
     for service in ["web_b", "web_c"] {
-        sources.just_departed(&Arc::from(service), &leases);
+        sources.add_removed_service(&Arc::from(service), &leases);
     }
     let now = lines(&sources, "default");
-    let new: Vec<_> = now.iter().filter(|line| !told.contains(line)).collect();
-    assert_eq!(
-        new,
-        ["web_b.virtual:81 service web_b, which nobody has any more"]
-    );
+    let new: Vec<_> = now.iter().filter(|line| !after.contains(line)).collect();
+    assert_eq!(new, ["web_b.virtual:81 service web_b (removed)"]);
 }
 
 #[test]
-fn localhost_is_never_a_name_of_the_mesh() {
-    let site = SITE
+fn localhost_is_never_mesh_hostname() {
+    let documents = RESOURCES
         .replace("pay.example.com", "localhost")
         .replace("Default.Mesh", "LocalHost")
         .replace(".virtual", ".localhost");
-    let sources = of(&site);
-    let (names, told) = (sources.names(), lines(&sources, "default"));
-    let all = format!("{names:?} {told:?}");
+    let sources = parse_sources(&documents);
+    let (names, after) = (sources.names(), lines(&sources, "default"));
+    let all = format!("{names:?} {after:?}");
     assert!(!all.contains("localhost"), "{all}");
     assert!(names.contains("payments.mesh"));
-    // An ExternalService has only said where it is.
-    let directory = sources.directory("default");
-    let losers = directory.losses().iter();
-    let losers: Vec<_> = losers.map(|loss| loss.provider.to_string()).collect();
+    // For an ExternalService, localhost is only its address, so no conflict is reported.
+    let table = sources.hostname_table("default");
+    let losers = table.conflicts().iter();
+    let losers: Vec<_> = losers
+        .map(|conflict| conflict.provider.to_string())
+        .collect();
     assert_eq!(
         losers,
         ["VirtualOutbound by-version", "MeshGateway other/xgw"]

@@ -1,4 +1,5 @@
-# For `torii dp run --dataplane-file`: the gateway of the mesh `shops`.
+# The gateway proxy of the mesh `shops`.
+# Pass this file to `torii dp run --dataplane-file`.
 type: Dataplane
 mesh: shops
 name: shops-gateway-1

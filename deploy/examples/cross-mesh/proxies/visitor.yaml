@@ -1,5 +1,5 @@
-# For `torii dp run --dataplane-file`: the proxy of an application in the mesh `visitors`. The tag `kuma.io/mesh` says in
-# which mesh the service is.
+# The sidecar of a client in the mesh `visitors`. The `kuma.io/mesh` tag names the mesh of the destination service.
+# Pass this file to `torii dp run --dataplane-file`.
 type: Dataplane
 mesh: visitors
 name: visitor-1

@@ -1,4 +1,4 @@
-# At Torii: what the gateway serves.
+# The gateway's listeners and routes. Apply this file to Torii.
 type: MeshGateway
 mesh: default
 name: kuma-edge
@@ -27,7 +27,7 @@ conf:
           - destination:
               kuma.io/service: kuma-orders
 ---
-# The name and port that the service has in Kuma's mesh.
+# The service's hostname and port in the Kuma mesh.
 type: ExternalService
 mesh: default
 name: kuma-orders

@@ -1,4 +1,5 @@
-# For `torii dp run --dataplane-file`: the way out of the zone.
+# The zone egress.
+# Pass this file to `torii dp run --dataplane-file`.
 type: ZoneEgress
 name: east-egress
 networking:

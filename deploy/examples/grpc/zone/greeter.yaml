@@ -1,4 +1,4 @@
-# Applied to a zone: a service that speaks gRPC.
+# A gRPC service. Apply this file to a zone.
 type: Dataplane
 mesh: default
 name: greeter-1

@@ -1,4 +1,4 @@
-# Applied to a zone: the service that gets the copies.
+# The service that receives the mirrored requests. Apply this file to a zone.
 type: Dataplane
 mesh: default
 name: shadow-1

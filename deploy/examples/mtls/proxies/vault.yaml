@@ -1,4 +1,5 @@
-# For `torii dp run --dataplane-file`: the proxy beside the service. It listens on 5111, the service itself on 5112.
+# The sidecar of the `vault` service. It listens on port 5111 and forwards to the application on port 5112.
+# Pass this file to `torii dp run --dataplane-file`.
 type: Dataplane
 mesh: secure
 name: vault-1

@@ -1,4 +1,4 @@
-# Applied to a zone: a service that speaks TLS itself.
+# A service that terminates TLS itself. Apply this file to a zone.
 type: Dataplane
 mesh: default
 name: secure-1

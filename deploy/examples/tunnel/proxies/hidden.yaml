@@ -1,9 +1,10 @@
-# For `torii dp run --dataplane-file`: the way into the zone hidden, through the zone west. Every ingress has an address and a port;
-# with this label nobody listens there.
+# The tunnel initiator: the ingress of zone `hidden`, reachable through zone `west`. Every ZoneIngress requires an
+# address and a port, but an initiator does not listen on them.
+# Pass this file to `torii dp run --dataplane-file`.
 type: ZoneIngress
 name: hidden-ingress
 labels:
-  torii.io/tunnel-to: west
+  torii.io/tunnel-target-zone: west
 networking:
   address: 127.0.0.23
   port: 10011

@@ -1,9 +1,10 @@
-# For `torii dp run --dataplane-file`: the way into the zone west, which takes tunnels as well. Other zones must reach the port of the
-# label and the 99 after it, at the advertised address.
+# The tunnel acceptor: the ingress of zone `west`. Other zones must be able to reach the port in the label and the next
+# 99 ports at the advertised address.
+# Pass this file to `torii dp run --dataplane-file`.
 type: ZoneIngress
 name: west-hub
 labels:
-  torii.io/tunnels-at: "9000"
+  torii.io/tunnel-port: "9000"
 networking:
   address: 127.0.0.22
   port: 10011

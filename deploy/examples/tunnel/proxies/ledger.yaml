@@ -1,4 +1,5 @@
-# For `torii dp run --dataplane-file`: the proxy beside the service. It listens on 5151, the service itself on 5152.
+# The sidecar of the `ledger` service. It listens on port 5151 and forwards to the application on port 5152.
+# Pass this file to `torii dp run --dataplane-file`.
 type: Dataplane
 mesh: books
 name: ledger-hidden

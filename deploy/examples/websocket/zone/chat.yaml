@@ -1,4 +1,4 @@
-# Applied to a zone: two services that speak WebSocket.
+# Two WebSocket services. Apply this file to a zone.
 type: Dataplane
 mesh: default
 name: chat-1

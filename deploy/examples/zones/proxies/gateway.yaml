@@ -1,4 +1,5 @@
-# For `torii dp run --dataplane-file`: the gateway of the zone east.
+# The gateway proxy in zone `east`.
+# Pass this file to `torii dp run --dataplane-file`.
 type: Dataplane
 mesh: stock
 name: stock-gateway-east

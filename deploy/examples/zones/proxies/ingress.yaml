@@ -1,5 +1,5 @@
-# For `torii dp run --dataplane-file`: the way into the zone west for all others. They connect to the advertised address; here
-# it is the one that the ingress listens on.
+# The ingress of zone `west`. Other zones connect to the advertised address, which is the same as the listen address here.
+# Pass this file to `torii dp run --dataplane-file`.
 type: ZoneIngress
 name: west-ingress
 networking:

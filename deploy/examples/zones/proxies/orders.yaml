@@ -1,4 +1,5 @@
-# For `torii dp run --dataplane-file`: the proxy beside the service. It listens on 5141, the service itself on 5142.
+# The sidecar of the `orders` service. It listens on port 5141 and forwards to the application on port 5142.
+# Pass this file to `torii dp run --dataplane-file`.
 type: Dataplane
 mesh: stock
 name: orders-west

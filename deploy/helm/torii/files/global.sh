@@ -1,22 +1,22 @@
-# A node of the global. Pods get other addresses when they are made anew; the Services of the nodes keep theirs.
+# Starts a global control plane node. The node advertises the IP of its own Service, because pod IPs are not stable.
 set -eu
-first=$1
-address() {
-    # With its namespace: by its short name a pod finds itself in its own /etc/hosts, at an address that does not stay.
-    until found=$(getent hosts "$1.$POD_NAMESPACE.svc"); do sleep 1; done
-    echo "${found%% *}"
+first_node=$1
+service_ip() {
+    # Use the qualified name. The short name resolves to the pod's own IP through /etc/hosts.
+    until entry=$(getent hosts "$1.$POD_NAMESPACE.svc"); do sleep 1; done
+    echo "${entry%% *}"
 }
-set -- --address "$(address "$POD_NAME")" --listen-address "$EVERYWHERE" --diagnostics-address "$EVERYWHERE" --san "$SAN,$POD_NAME"
-data=$HOME/.local/share/torii/global
-if [ ! -e "$data/node/cluster.yaml" ]; then
-    if [ "$POD_NAME" = "$first" ]; then
-        [ -n "$(ls /invitations)" ] || exec torii global run "$@"
-        # A new cluster beside the old one would be the end of both.
-        echo "$POD_NAME has lost its data, and the others go on without it. They invite it again after a minute or two." \
-            "If there are no others any more: delete the Secret torii-invitations, then this pod" >&2
+set -- --address "$(service_ip "$POD_NAME")" --listen-address "$LISTEN_ADDRESS" --diagnostics-address "$LISTEN_ADDRESS" --san "$SAN,$POD_NAME"
+data_dir=$HOME/.local/share/torii/global
+if [ ! -e "$data_dir/node/cluster.yaml" ]; then
+    if [ "$POD_NAME" = "$first_node" ]; then
+        [ -n "$(ls /join-tokens)" ] || exec torii global run "$@"
+        # Join tokens exist, so a cluster exists. Bootstrapping a second one would cause a split brain.
+        echo "$POD_NAME has lost its data. Waiting for a join token from the other nodes, which takes a minute or two." \
+            "If no other nodes are left, delete the Secret torii-join-tokens and then delete this pod." >&2
     fi
-    until [ -s "/invitations/$POD_NAME" ]; do sleep 1; done
-    # By the Service of all nodes, which leads to those that are ready: any single one may be lost too.
-    set -- "$@" --join "${first%-0}.$POD_NAMESPACE.svc" --token-file "/invitations/$POD_NAME"
+    until [ -s "/join-tokens/$POD_NAME" ]; do sleep 1; done
+    # Join through the shared Service, which routes to ready nodes, because any single node may be down.
+    set -- "$@" --join "${first_node%-0}.$POD_NAMESPACE.svc" --token-file "/join-tokens/$POD_NAME"
 fi
 exec torii global run "$@"

@@ -1,23 +1,24 @@
-# Between the cluster and the node of the global in the same pod, by a token that this node makes. The operator's own would not do:
-# the global notes for each token whether its holder has learnt a new authority.
+# Starts `torii-kube` against the global control plane node in the same pod. It gets its own token instead of the
+# operator's, because the global control plane tracks per token whether the client trusts a new CA.
 set -eu
-data=$HOME/.local/share/torii/global
-node=$data/node
-# Until its first start is done a node has no keys of its own to sign with.
-until [ -e "$node/cluster.yaml" ] && [ ! -e "$node/seed.yaml" ]; do sleep 0.5; done
+data_dir=$HOME/.local/share/torii/global
+node_dir=$data_dir/node
+# The node has no signing keys until cluster bootstrap has finished.
+until [ -e "$node_dir/cluster.yaml" ] && [ ! -e "$node_dir/seed.yaml" ]; do sleep 0.5; done
 umask 077
-# Beside the data: there `torii-kube` gets another token when this one is worthless. It is good for ten years, and for all starts.
-context=$data/kube.yaml
+# Keep the context in the data directory, where `torii-kube` can issue a new token if this one becomes invalid.
+# The token is valid for ten years and is reused across restarts.
+context=$data_dir/kube.yaml
 token=$(sed -n 's/^    token: //p' "$context" 2> /dev/null || true)
 while [ -z "$token" ]; do token=$(torii global admin-token --valid-for 87600h) || sleep 1; done
 {
     echo "current: node"
     echo "contexts:"
     echo "  node:"
-    # The pod itself, by its /etc/hosts, unless its global listens for nobody else.
+    # The pod name resolves through /etc/hosts. GLOBAL_HOST is set if the node listens on loopback only.
     echo "    address: https://${GLOBAL_HOST:-$POD_NAME}:5682"
     echo "    token: $token"
     echo "    ca: |"
-    sed 's/^/      /' "$node/ca.crt"
+    sed 's/^/      /' "$node_dir/ca.crt"
 } > "$context"
-exec torii-kube run --plane-context "$context" "$@"
+exec torii-kube run --control-plane-context "$context" "$@"

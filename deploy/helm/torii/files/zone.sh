@@ -1,21 +1,22 @@
-# A zone beside its global, which gives it a token for as long as it can.
+# Starts the zone control plane in standalone mode, with a ten-year token from the global control plane in the same pod.
 set -eu
-global=$HOME/.local/share/torii/global
-token=$HOME/.local/share/torii/zone.token
-renew() (
+global_dir=$HOME/.local/share/torii/global
+token_file=$HOME/.local/share/torii/zone.token
+renew_token() (
     umask 077
-    # `torii-kube` keeps the token of its context good. That has the authority of its start, the node's folder that of today.
-    until [ -s "$global/kube.yaml" ]; do sleep 0.2; done
-    until torii generate zone-token --config-file "$global/kube.yaml" --ca-file "$global/node/ca.crt" \
-        --zone "$TORII_ZONE_NAME" --valid-for 87600h > "$token.new"; do
+    # `torii-kube` keeps the token in kube.yaml valid. The CA in that file dates from startup, so use the node's current one.
+    until [ -s "$global_dir/kube.yaml" ]; do sleep 0.2; done
+    until torii generate zone-token --config-file "$global_dir/kube.yaml" --ca-file "$global_dir/node/ca.crt" \
+        --zone "$TORII_ZONE_NAME" --valid-for 87600h > "$token_file.new"; do
         sleep 1
     done
-    mv "$token.new" "$token"
+    mv "$token_file.new" "$token_file"
 )
-# A zone never needs its global to serve: it starts with the token of the last time, and takes the new one when that is there.
-if [ -s "$token" ]; then
-    renew &
+# The zone must be able to start without the global control plane. If a previous token exists, start with it and renew it
+# in the background.
+if [ -s "$token_file" ]; then
+    renew_token &
 else
-    renew
+    renew_token
 fi
-exec torii zone run --token-file "$token" "$@"
+exec torii zone run --token-file "$token_file" "$@"

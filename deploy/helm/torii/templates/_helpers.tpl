@@ -2,16 +2,16 @@
 {{ .Values.nameOverride | default .Chart.Name | trunc 40 | trimSuffix "-" }}
 {{- end }}
 
-{{/* Kuma's charts say it below controlPlane. */}}
+{{/* The validated mode. controlPlane.mode takes precedence, for compatibility with Kuma's chart. */}}
 {{- define "torii.mode" -}}
 {{- $mode := .Values.controlPlane.mode | default .Values.mode -}}
 {{- if not (has $mode (list "standalone" "global" "zone")) -}}
-{{- fail (printf "mode is %q: it must be standalone, global or zone" $mode) -}}
+{{- fail (printf "mode is %q, but must be standalone, global or zone" $mode) -}}
 {{- end -}}
 {{ $mode }}
 {{- end }}
 
-{{- define "torii.plane" -}}
+{{- define "torii.controlPlaneName" -}}
 {{ include "torii.name" . }}-control-plane
 {{- end }}
 
@@ -19,12 +19,12 @@
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
-{{- define "torii.proxyImage" -}}
+{{- define "torii.dataPlaneImage" -}}
 {{ .Values.dataPlane.image.repository }}:{{ .Values.dataPlane.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
-{{- define "torii.selector" -}}
-app: {{ include "torii.plane" . }}
+{{- define "torii.selectorLabels" -}}
+app: {{ include "torii.controlPlaneName" . }}
 app.kubernetes.io/name: {{ include "torii.name" . }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
@@ -35,21 +35,21 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
-{{/* All addresses of a pod: where the cluster has IPv6 alone, those of IPv4 are none. */}}
-{{- define "torii.everywhere" -}}
+{{/* The wildcard address to listen on. Pods in an IPv6-only cluster are not reachable on 0.0.0.0. */}}
+{{- define "torii.listenAddress" -}}
 {{- $api := lookup "v1" "Service" "default" "kubernetes" | default dict -}}
-{{- $found := ternary "::" "0.0.0.0" (contains ":" (dig "spec" "clusterIP" "" $api)) -}}
-{{ .Values.controlPlane.listenAddress | default $found }}
+{{- $detected := ternary "::" "0.0.0.0" (contains ":" (dig "spec" "clusterIP" "" $api)) -}}
+{{ .Values.controlPlane.listenAddress | default $detected }}
 {{- end }}
 
-{{- define "torii.containerSecurity" -}}
+{{- define "torii.containerSecurityContext" -}}
 allowPrivilegeEscalation: false
 readOnlyRootFilesystem: true
 capabilities:
   drop: [ALL]
 {{- end }}
 
-{{- define "torii.podSecurity" -}}
+{{- define "torii.podSecurityContext" -}}
 runAsNonRoot: true
 runAsUser: 5678
 runAsGroup: 5678
@@ -59,7 +59,7 @@ seccompProfile:
   type: RuntimeDefault
 {{- end }}
 
-{{/* "healthy" restarts a container, "ready" sends requests to it. A plane reads all that it has before it answers. */}}
+{{/* Probes for the given diagnostics port. The startup probe allows 5 minutes because a control plane loads its state first. */}}
 {{- define "torii.probes" -}}
 startupProbe:
   httpGet: { path: /healthy, port: {{ . }} }
@@ -76,12 +76,17 @@ readinessProbe:
   timeoutSeconds: 5
 {{- end }}
 
-{{/* The whole seconds of a length of time such as 1m30s. */}}
-{{- define "torii.seconds" -}}
+{{/* Converts a duration such as 1m30s to seconds. */}}
+{{- define "torii.durationSeconds" -}}
 {{- $hours := regexFind "[0-9]+h" . | trimSuffix "h" | int -}}
 {{- $minutes := regexFind "[0-9]+m([0-9]|$)" . | regexFind "[0-9]+" | int -}}
 {{- $seconds := regexFind "[0-9]+s" . | trimSuffix "s" | int -}}
 {{ add (mul 3600 $hours) (mul 60 $minutes) $seconds }}
+{{- end }}
+
+{{/* The zone's VIP CIDR, or an empty string. vipRange is the deprecated name of vipCidr. */}}
+{{- define "torii.vipCidr" -}}
+{{ .Values.controlPlane.vipCidr | default .Values.controlPlane.vipRange | default "" }}
 {{- end }}
 
 {{- define "torii.env" -}}
@@ -89,11 +94,11 @@ readinessProbe:
   valueFrom: { fieldRef: { fieldPath: metadata.name } }
 - name: POD_NAMESPACE
   valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
-# Data, and the contexts that `kubectl exec … -- torii status` reads.
+# Holds the data directories and the CLI contexts that `kubectl exec ... -- torii status` uses.
 - name: HOME
   value: /data
-{{- with .Values.controlPlane.vipRange }}
-- name: TORII_ZONE_VIP_RANGE
+{{- with include "torii.vipCidr" . }}
+- name: TORII_ZONE_VIP_CIDR
   value: {{ . | quote }}
 {{- end }}
 {{- range $name, $value := .Values.controlPlane.envVars }}
@@ -102,9 +107,9 @@ readinessProbe:
 {{- end }}
 {{- end }}
 
-{{/* By what others reach the plane. */}}
+{{/* Comma-separated subject alternative names for the control plane's certificate. */}}
 {{- define "torii.san" -}}
-{{- $service := include "torii.plane" . -}}
+{{- $service := include "torii.controlPlaneName" . -}}
 {{- $names := list $service (printf "%s.%s" $service .Release.Namespace) (printf "%s.%s.svc" $service .Release.Namespace) -}}
 {{- $sync := printf "%s-global-zone-sync" (include "torii.name" .) -}}
 {{- if eq (include "torii.mode" .) "global" -}}

@@ -1,33 +1,33 @@
-{{- $name := include "torii.plane" . }}
+{{- $name := include "torii.controlPlaneName" . }}
 {{- $mode := include "torii.mode" . }}
-{{- $plane := .Values.controlPlane }}
-{{- $nodes := int $plane.replicas }}
-{{- if and (eq $mode "standalone") (gt $nodes 1) }}
-{{- fail (printf "controlPlane.replicas is %d: mode standalone is one pod; a global with three nodes and a zone with two pods are installed each by itself (mode=global, mode=zone)" $nodes) }}
+{{- $controlPlane := .Values.controlPlane }}
+{{- $replicas := int $controlPlane.replicas }}
+{{- if and (eq $mode "standalone") (gt $replicas 1) }}
+{{- fail (printf "controlPlane.replicas is %d, but must be 1 in standalone mode. For high availability, install separate releases with mode=global and mode=zone" $replicas) }}
 {{- end }}
-{{- if and (eq $mode "global") (not (has $nodes (list 1 3 5))) }}
-{{- fail (printf "controlPlane.replicas is %d: a global has 1, 3 or 5 nodes" $nodes) }}
+{{- if and (eq $mode "global") (not (has $replicas (list 1 3 5))) }}
+{{- fail (printf "controlPlane.replicas is %d, but must be 1, 3 or 5 in global mode" $replicas) }}
 {{- end }}
-{{- if and $plane.vipRange (eq $mode "global") }}
-{{- fail "controlPlane.vipRange: names have an address for all zones at the global; give a zone a network of its own" }}
+{{- if and (include "torii.vipCidr" .) (eq $mode "global") }}
+{{- fail "controlPlane.vipCidr is not allowed in global mode, because the global control plane allocates VIPs for all zones. Set it on the release of each zone that needs its own CIDR" }}
 {{- end }}
-{{- if lt $nodes 1 }}
-{{- fail (printf "controlPlane.replicas is %d: a zone has one that leads, at least" $nodes) }}
+{{- if lt $replicas 1 }}
+{{- fail (printf "controlPlane.replicas is %d, but must be at least 1" $replicas) }}
 {{- end }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
-{{- if and (eq $mode "global") (lt $nodes (int .spec.replicas)) (not $plane.nodesRemoved) }}
-{{- fail (printf "controlPlane.replicas: %d of %d nodes would be left, and without a majority nothing can be written any more. Have each that goes leave first, the last one first (`torii global members remove %s-%d`), then set controlPlane.nodesRemoved=true" $nodes (int .spec.replicas) $name (sub (int .spec.replicas) 1)) }}
+{{- if and (eq $mode "global") (lt $replicas (int .spec.replicas)) (not $controlPlane.nodesRemoved) }}
+{{- fail (printf "controlPlane.replicas: keeping only %d of %d nodes can lose quorum and block all writes. Remove the extra nodes first, starting with the highest ordinal (`torii global members remove %s-%d`), then set controlPlane.nodesRemoved=true" $replicas (int .spec.replicas) $name (sub (int .spec.replicas) 1)) }}
 {{- end }}
 {{- end }}
 {{- if eq $mode "zone" }}
-{{- $_ := required "controlPlane.kdsGlobalAddress: mode zone needs the address of its global, e.g. grpcs://global.example.com:5685" $plane.kdsGlobalAddress }}
-{{- $_ := required "controlPlane.zoneToken.secretName: mode zone needs a Secret with the zone's token under the key token" $plane.zoneToken.secretName }}
-{{- $_ := required "controlPlane.tls.kdsZoneClient.secretName: mode zone needs a Secret with the global's CA certificate under the key ca.crt" $plane.tls.kdsZoneClient.secretName }}
+{{- $_ := required "controlPlane.kdsGlobalAddress is required in zone mode. Set it to the KDS address of the global control plane, for example grpcs://global.example.com:5685" $controlPlane.kdsGlobalAddress }}
+{{- $_ := required "controlPlane.zoneToken.secretName is required in zone mode. Set it to the name of a Secret with the zone token in the key `token`" $controlPlane.zoneToken.secretName }}
+{{- $_ := required "controlPlane.tls.kdsZoneClient.secretName is required in zone mode. Set it to the name of a Secret with the global control plane's CA certificate in the key `ca.crt`" $controlPlane.tls.kdsZoneClient.secretName }}
 {{- end }}
-{{- $everywhere := include "torii.everywhere" . }}
-{{- $socket := contains ":" $everywhere | ternary (printf "[%s]" $everywhere) $everywhere }}
-{{- $data := printf "/data/.local/share/torii/zone-%v" $plane.zone }}
-{{- $container := printf "image: %s\nimagePullPolicy: %s\nsecurityContext:\n%s\nenv:\n%s" (include "torii.image" .) .Values.image.pullPolicy (include "torii.containerSecurity" . | indent 2) (include "torii.env" . | indent 2) }}
+{{- $listenAddress := include "torii.listenAddress" . }}
+{{- $listenHost := contains ":" $listenAddress | ternary (printf "[%s]" $listenAddress) $listenAddress }}
+{{- $dataDir := printf "/data/.local/share/torii/zone-%v" $controlPlane.zone }}
+{{- $container := printf "image: %s\nimagePullPolicy: %s\nsecurityContext:\n%s\nenv:\n%s" (include "torii.image" .) .Values.image.pullPolicy (include "torii.containerSecurityContext" . | indent 2) (include "torii.env" . | indent 2) }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -59,47 +59,47 @@ metadata:
     {{- include "torii.labels" . | nindent 4 }}
 spec:
   serviceName: {{ $name }}
-  replicas: {{ $nodes }}
-  # Nodes need each other to begin; they are still renewed one at a time.
+  replicas: {{ $replicas }}
+  # Global nodes need each other to become ready. Rolling updates still replace one pod at a time.
   podManagementPolicy: Parallel
   selector:
-    matchLabels: {{- include "torii.selector" . | nindent 6 }}
+    matchLabels: {{- include "torii.selectorLabels" . | nindent 6 }}
   template:
     metadata:
       labels:
-        {{- include "torii.selector" . | nindent 8 }}
+        {{- include "torii.selectorLabels" . | nindent 8 }}
         {{- include "torii.labels" . | nindent 8 }}
         kuma.io/sidecar-injection: disabled
       annotations:
         torii.io/scripts: {{ print (.Files.Get "files/global.sh") (.Files.Get "files/kube.sh") (.Files.Get "files/zone.sh") | sha256sum | trunc 16 }}
-        {{- with $plane.podAnnotations }}
+        {{- with $controlPlane.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
       serviceAccountName: {{ $name }}
-      # Their variables have the names of ours.
+      # Service link variables (TORII_*) would collide with Torii's own environment variables.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
-      securityContext: {{- include "torii.podSecurity" . | nindent 8 }}
+      securityContext: {{- include "torii.podSecurityContext" . | nindent 8 }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with $plane.nodeSelector }}
+      {{- with $controlPlane.nodeSelector }}
       nodeSelector: {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with $plane.tolerations }}
+      {{- with $controlPlane.tolerations }}
       tolerations: {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with $plane.priorityClassName }}
+      {{- with $controlPlane.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
-      {{- with $plane.topologySpreadConstraints }}
+      {{- with $controlPlane.topologySpreadConstraints }}
       topologySpreadConstraints: {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- if $plane.affinity }}
-      affinity: {{- toYaml $plane.affinity | nindent 8 }}
-      {{- else if gt $nodes 1 }}
-      # A machine that is lost costs one node, if there are others.
+      {{- if $controlPlane.affinity }}
+      affinity: {{- toYaml $controlPlane.affinity | nindent 8 }}
+      {{- else if gt $replicas 1 }}
+      # Spread the replicas, so that a Kubernetes node failure takes down only one of them.
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -117,8 +117,8 @@ spec:
           {{- if eq $mode "global" }}
             - name: SAN
               value: {{ include "torii.san" . }}
-            - name: EVERYWHERE
-              value: {{ $everywhere | quote }}
+            - name: LISTEN_ADDRESS
+              value: {{ $listenAddress | quote }}
           command: [sh, /scripts/global.sh, {{ $name }}-0]
           ports:
             - { name: api, containerPort: 5682 }
@@ -126,39 +126,39 @@ spec:
             - { name: peers, containerPort: 5686 }
             - { name: diagnostics, containerPort: 5680 }
           {{- else }}
-          # For this pod alone: people come in with `kubectl exec` and `kubectl port-forward`.
-          command: [torii, global, run, --diagnostics-address, {{ $everywhere | quote }}]
+          # The API listens on loopback only. Use `kubectl exec` or `kubectl port-forward` to reach it.
+          command: [torii, global, run, --diagnostics-address, {{ $listenAddress | quote }}]
           ports:
             - { name: diagnostics, containerPort: 5680 }
           {{- end }}
           {{- include "torii.probes" 5680 | nindent 10 }}
-          resources: {{- toYaml $plane.resources | nindent 12 }}
+          resources: {{- toYaml $controlPlane.resources | nindent 12 }}
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: tmp, mountPath: /tmp }
             {{- if eq $mode "global" }}
             - { name: scripts, mountPath: /scripts, readOnly: true }
-            - { name: invitations, mountPath: /invitations, readOnly: true }
+            - { name: join-tokens, mountPath: /join-tokens, readOnly: true }
             {{- end }}
       {{- end }}
       {{- if ne $mode "global" }}
         - name: zone
           {{- $container | nindent 10 }}
             - name: TORII_ZONE_NAME
-              value: {{ $plane.zone | quote }}
+              value: {{ $controlPlane.zone | quote }}
             - name: TORII_ZONE_SAN
               value: {{ include "torii.san" . }}
           {{- if eq $mode "zone" }}
             - name: TORII_ZONE_GLOBAL_ADDRESS
-              value: {{ $plane.kdsGlobalAddress }}
-          # One of the pods runs it; the others stand by.
-          command: [torii-kube, lead]
+              value: {{ $controlPlane.kdsGlobalAddress }}
+          # Only the leader runs the zone control plane. The other pods are standbys.
+          command: [torii-kube, failover]
           args:
-            - --first={{ $name }}-0
+            - --initial-leader={{ $name }}-0
             - --app={{ $name }}
-            - --data-dir={{ $data }}
+            - --data-dir={{ $dataDir }}
             - --leader-address=https://{{ $name }}.{{ .Release.Namespace }}:5692
-            - "--diagnostics-address={{ $socket }}:5670"
+            - "--diagnostics-address={{ $listenHost }}:5670"
             - --
             - torii
             - zone
@@ -169,15 +169,15 @@ spec:
           command: [sh, /scripts/zone.sh]
           args:
           {{- end }}
-            - "--address={{ $everywhere }}"
+            - "--address={{ $listenAddress }}"
             - --api-port=5692
-            - "--diagnostics-address={{ $everywhere }}"
+            - "--diagnostics-address={{ $listenAddress }}"
             - --diagnostics-port=5670
           ports:
             - { name: proxies, containerPort: 5678 }
             - { name: zone-diag, containerPort: 5670 }
           {{- include "torii.probes" 5670 | nindent 10 }}
-          resources: {{- toYaml $plane.resources | nindent 12 }}
+          resources: {{- toYaml $controlPlane.resources | nindent 12 }}
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: tmp, mountPath: /tmp }
@@ -193,33 +193,33 @@ spec:
           {{- if eq $mode "global" }}
           command: [sh, /scripts/kube.sh]
           args:
-            {{- if gt $nodes 1 }}
-            {{- $all := list }}
-            {{- range $node := until $nodes }}
-            {{- $all = append $all (printf "%s-%d" $name $node) }}
+            {{- if gt $replicas 1 }}
+            {{- $nodeNames := list }}
+            {{- range $node := until $replicas }}
+            {{- $nodeNames = append $nodeNames (printf "%s-%d" $name $node) }}
             {{- end }}
-            - --global-nodes={{ join "," $all }}
+            - --global-nodes={{ join "," $nodeNames }}
             {{- end }}
           {{- else }}
           {{- if eq $mode "zone" }}
           command: [torii-kube, run]
           args:
-            - --plane-context={{ $data }}/lead.yaml
-            - --stands-by
+            - --control-plane-context={{ $dataDir }}/lead.yaml
+            - --standby
           {{- else }}
             - name: GLOBAL_HOST
               value: 127.0.0.1
           command: [sh, /scripts/kube.sh]
           args:
-            - --zone-context={{ $data }}/context.yaml
+            - --zone-context={{ $dataDir }}/context.yaml
           {{- end }}
-            - --proxy-address=https://{{ $name }}.{{ .Release.Namespace }}:5678
-            - --proxy-image={{ include "torii.proxyImage" . }}
+            - --xds-address=https://{{ $name }}.{{ .Release.Namespace }}:5678
+            - --proxy-image={{ include "torii.dataPlaneImage" . }}
           {{- end }}
             - --webhook-service={{ $name }}
             - --webhook-configuration={{ $name }}-{{ .Release.Namespace }}
-            - "--diagnostics-address={{ $socket }}:5690"
-            - "--webhook-address={{ $socket }}:5443"
+            - "--diagnostics-address={{ $listenHost }}:5690"
+            - "--webhook-address={{ $listenHost }}:5443"
           ports:
             - { name: webhook, containerPort: 5443 }
             - { name: kube-diag, containerPort: 5690 }
@@ -240,26 +240,26 @@ spec:
           configMap: { name: {{ $name }} }
         {{- else }}
         - name: zone-token
-          secret: { secretName: {{ $plane.zoneToken.secretName }} }
+          secret: { secretName: {{ $controlPlane.zoneToken.secretName }} }
         - name: global-ca
-          secret: { secretName: {{ $plane.tls.kdsZoneClient.secretName }} }
+          secret: { secretName: {{ $controlPlane.tls.kdsZoneClient.secretName }} }
         {{- end }}
         {{- if eq $mode "global" }}
-        # Made by `torii-kube` for those that are no members yet.
-        - name: invitations
-          secret: { secretName: torii-invitations, optional: true }
+        # `torii-kube` creates this Secret with join tokens for nodes that are not members yet.
+        - name: join-tokens
+          secret: { secretName: torii-join-tokens, optional: true }
         {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with $plane.storage.storageClassName }}
+        {{- with $controlPlane.storage.storageClassName }}
         storageClassName: {{ . }}
         {{- end }}
         resources:
           requests:
-            storage: {{ $plane.storage.size }}
+            storage: {{ $controlPlane.storage.size }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -268,7 +268,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "torii.labels" . | nindent 4 }}
 spec:
-  # Proxies serve on without their control plane: work on machines need not wait for it.
+  # Proxies keep serving without a control plane, so even a single replica must not block a node drain.
   maxUnavailable: 1
   selector:
-    matchLabels: {{- include "torii.selector" . | nindent 6 }}
+    matchLabels: {{- include "torii.selectorLabels" . | nindent 6 }}

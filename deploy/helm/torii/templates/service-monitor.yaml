@@ -1,6 +1,6 @@
 {{- with .Values.metrics.serviceMonitor }}
 {{- if .enabled }}
-{{- $name := include "torii.plane" $ }}
+{{- $name := include "torii.controlPlaneName" $ }}
 {{- $ports := get (dict "standalone" (list "diagnostics" "zone-diag" "kube-diag") "global" (list "diagnostics" "kube-diag") "zone" (list "zone-diag" "kube-diag")) (include "torii.mode" $) }}
 apiVersion: v1
 kind: Service
@@ -12,9 +12,9 @@ metadata:
     {{- include "torii.labels" $ | nindent 4 }}
 spec:
   clusterIP: None
-  # Also what is not ready has something to tell.
+  # Also scrape pods that are not ready.
   publishNotReadyAddresses: true
-  selector: {{- include "torii.selector" $ | nindent 4 }}
+  selector: {{- include "torii.selectorLabels" $ | nindent 4 }}
   ports:
   {{- range $ports }}
     - name: {{ . }}

@@ -1,4 +1,4 @@
-{{- $name := include "torii.plane" . }}
+{{- $name := include "torii.controlPlaneName" . }}
 {{- $mode := include "torii.mode" . }}
 apiVersion: v1
 kind: Service
@@ -10,13 +10,14 @@ metadata:
     {{- include "torii.labels" . | nindent 4 }}
 spec:
   selector:
-    {{- include "torii.selector" . | nindent 4 }}
+    {{- include "torii.selectorLabels" . | nindent 4 }}
     {{- if eq $mode "zone" }}
-    # `torii-kube lead` says who it is.
-    torii.io/leads: "yes"
+    # `torii-kube failover` sets this label on the active pod.
+    torii.io/active: "yes"
     {{- end }}
   {{- if eq $mode "standalone" }}
-  # The pod is not ready while its global is away. Its zone serves on, and proxies have no other to go to.
+  # The pod is not ready while its global container is down, but the zone container still serves xDS and proxies have
+  # no other control plane.
   publishNotReadyAddresses: true
   {{- end }}
   ports:
@@ -27,13 +28,13 @@ spec:
     - { name: proxies, port: 5678 }
 {{- end }}
 {{- if eq $mode "zone" }}
-    # Whoever stands by keeps a copy of what the leader has.
+    # Standby pods replicate the leader's state through this port.
     - { name: api, port: 5692 }
 {{- end }}
 {{- if eq $mode "global" }}
 {{- range $node := until (int .Values.controlPlane.replicas) }}
 ---
-# A node's address: it stays when the pod gets another one.
+# Gives the node a stable address, because the pod IP changes when the pod is recreated.
 apiVersion: v1
 kind: Service
 metadata:
@@ -43,7 +44,7 @@ metadata:
 spec:
   selector:
     statefulset.kubernetes.io/pod-name: {{ $name }}-{{ $node }}
-  # Nodes need each other to become ready.
+  # Nodes must reach each other before they can become ready.
   publishNotReadyAddresses: true
   ports:
     - { name: api, port: 5682 }
@@ -67,7 +68,7 @@ spec:
   {{- with .loadBalancerIP }}
   loadBalancerIP: {{ . }}
   {{- end }}
-  selector: {{- include "torii.selector" $ | nindent 4 }}
+  selector: {{- include "torii.selectorLabels" $ | nindent 4 }}
   ports:
     - name: kds
       port: {{ .port }}

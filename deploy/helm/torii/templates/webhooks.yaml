@@ -1,8 +1,8 @@
-{{- $name := include "torii.plane" . }}
+{{- $name := include "torii.controlPlaneName" . }}
 {{- $service := dict "name" $name "namespace" .Release.Namespace }}
-# `torii-kube` writes into both whom the API server has to trust.
+# `torii-kube` sets the caBundle of both webhook configurations.
 #
-# While nobody answers here, objects are stored, and what is wrong with them is said on them.
+# While the validating webhook is unavailable, objects are admitted and validation errors appear in their status.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
 metadata:
@@ -29,18 +29,18 @@ metadata:
   name: {{ $name }}-{{ .Release.Namespace }}
   labels: {{- include "torii.labels" . | nindent 4 }}
 webhooks:
-{{- $others := dict "key" "kubernetes.io/metadata.name" "operator" "NotIn" "values" (list .Release.Namespace "kube-system") }}
-{{- $pod := dict "key" "kuma.io/sidecar-injection" }}
-{{- $yes := list "enabled" "true" "yes" }}
-{{- range $by, $selectors := dict
+{{- $excludeSystemNamespaces := dict "key" "kubernetes.io/metadata.name" "operator" "NotIn" "values" (list .Release.Namespace "kube-system") }}
+{{- $injectionLabel := dict "key" "kuma.io/sidecar-injection" }}
+{{- $enabledValues := list "enabled" "true" "yes" }}
+{{- range $scope, $selectors := dict
   "namespace" (dict
-    "namespaceSelector" (dict "matchExpressions" (list $others (merge (dict "operator" "In" "values" $yes) $pod)))
-    "objectSelector" (dict "matchExpressions" (list (merge (dict "operator" "DoesNotExist") $pod))))
+    "namespaceSelector" (dict "matchExpressions" (list $excludeSystemNamespaces (merge (dict "operator" "In" "values" $enabledValues) $injectionLabel)))
+    "objectSelector" (dict "matchExpressions" (list (merge (dict "operator" "DoesNotExist") $injectionLabel))))
   "pod" (dict
-    "namespaceSelector" (dict "matchExpressions" (list $others))
-    "objectSelector" (dict "matchExpressions" (list (merge (dict "operator" "NotIn" "values" (list "disabled" "false" "no")) $pod) (merge (dict "operator" "Exists") $pod))))
+    "namespaceSelector" (dict "matchExpressions" (list $excludeSystemNamespaces))
+    "objectSelector" (dict "matchExpressions" (list (merge (dict "operator" "NotIn" "values" (list "disabled" "false" "no")) $injectionLabel) (merge (dict "operator" "Exists") $injectionLabel))))
 }}
-  - name: {{ $by }}.inject.torii.io
+  - name: {{ $scope }}.inject.torii.io
     admissionReviewVersions: [v1]
     sideEffects: None
     failurePolicy: {{ $.Values.controlPlane.injectorFailurePolicy }}

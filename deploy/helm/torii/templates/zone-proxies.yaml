@@ -1,23 +1,23 @@
 {{- $name := include "torii.name" . }}
-{{- $plane := include "torii.plane" . }}
+{{- $controlPlaneName := include "torii.controlPlaneName" . }}
 {{- $mode := include "torii.mode" . }}
 {{- if and .Values.ingress.enabled (ne $mode "zone") }}
-{{- fail (printf "ingress.enabled: other zones come only to a cluster in mode zone, and this one's is %s" $mode) }}
+{{- fail (printf "ingress.enabled requires zone mode, but mode is %s" $mode) }}
 {{- end }}
 {{- if and .Values.egress.enabled (eq $mode "global") }}
-{{- fail "egress.enabled: a global has no proxies" }}
+{{- fail "egress.enabled requires zone or standalone mode, because a global control plane has no proxies" }}
 {{- end }}
 {{- range $kind, $proxy := dict "ingress" .Values.ingress "egress" .Values.egress }}
 {{- if $proxy.enabled }}
-{{- $token := required (printf "%s.tokenSecretName: a Secret with a token of `torii generate zone-token --scope %s`, under the key token" $kind $kind) $proxy.tokenSecretName }}
+{{- $token := required (printf "%s.tokenSecretName is required. Set it to the name of a Secret with the output of `torii generate zone-token --zone NAME --scope %s` in the key `token`" $kind $kind) $proxy.tokenSecretName }}
 {{- $port := ternary 10001 10002 (eq $kind "ingress") }}
 {{- $networking := dict "address" "$(INSTANCE_IP)" "port" $port }}
 {{- if eq $kind "ingress" }}
-{{- $address := required "ingress.advertisedAddress: where other zones connect to" $proxy.advertisedAddress }}
+{{- $address := required "ingress.advertisedAddress is required. Set it to the address that other zones connect to" $proxy.advertisedAddress }}
 {{- $networking = merge (dict "advertisedAddress" $address "advertisedPort" (int $proxy.advertisedPort)) $networking }}
 {{- end }}
-{{- /* `torii-kube` takes it away when its pod was lost: the zone alone cannot tell that from one that is cut off. */}}
-{{- $labels := dict "torii.io/pod-of" (printf "%v.%s" $.Values.controlPlane.zone $.Release.Namespace | trunc 63 | trimAll "-.") }}
+{{- /* This label lets `torii-kube` delete the resource once its pod is gone. The zone cannot distinguish that from a partition. */}}
+{{- $labels := dict "torii.io/zone-namespace" (printf "%v.%s" $.Values.controlPlane.zone $.Release.Namespace | trunc 63 | trimAll "-.") }}
 {{- $resource := dict "type" (ternary "ZoneIngress" "ZoneEgress" (eq $kind "ingress")) "name" "$(POD_NAME)" "labels" $labels "networking" $networking }}
 {{- $selector := dict "app" (printf "%s-%s" $name $kind) "app.kubernetes.io/instance" $.Release.Name }}
 ---
@@ -44,19 +44,19 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Its farewell, what it drains, and the end of Envoy.
-      terminationGracePeriodSeconds: {{ include "torii.seconds" $proxy.drainTime | int | add 20 }}
-      securityContext: {{- include "torii.podSecurity" $ | nindent 8 }}
+      # The drain time, plus 20 seconds for deregistration and Envoy shutdown.
+      terminationGracePeriodSeconds: {{ include "torii.durationSeconds" $proxy.drainTime | int | add 20 }}
+      securityContext: {{- include "torii.podSecurityContext" $ | nindent 8 }}
       {{- with $.Values.imagePullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}
       containers:
         - name: {{ $kind }}
-          image: {{ include "torii.proxyImage" $ }}
+          image: {{ include "torii.dataPlaneImage" $ }}
           imagePullPolicy: {{ $.Values.image.pullPolicy }}
           command: [torii, dp, run]
           args:
-            - --cp-address=https://{{ $plane }}.{{ $.Release.Namespace }}:5678
+            - --cp-address=https://{{ $controlPlaneName }}.{{ $.Release.Namespace }}:5678
             - --ca-cert-file=/var/run/secrets/torii.io/zone/ca.crt
             - --dataplane-token-file=/var/run/secrets/torii.io/token/token
             - {{ printf "--dataplane=%s" (toJson $resource) | quote }}
@@ -69,8 +69,8 @@ spec:
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
           ports:
             - { name: {{ $kind }}, containerPort: {{ $port }} }
-          securityContext: {{- include "torii.containerSecurity" $ | nindent 12 }}
-          # Every node has to hear first that no more is to be sent to it.
+          securityContext: {{- include "torii.containerSecurityContext" $ | nindent 12 }}
+          # Wait until every Kubernetes node has stopped routing new connections to this pod.
           lifecycle:
             preStop: { sleep: { seconds: 5 } }
           startupProbe:
@@ -93,7 +93,7 @@ spec:
           emptyDir: {}
         - name: token
           secret: { secretName: {{ $token }} }
-        # `torii-kube` writes it.
+        # `torii-kube` creates this Secret.
         - name: zone
           secret: { secretName: torii-zone-authority }
 ---

@@ -1,4 +1,4 @@
-//! Labels that say for which zones something is, and what becomes of them where proxies run.
+//! Tests admission of the `torii.io/zones` label when proxies are running.
 
 use prost::Message as _;
 use tokio_util::sync::CancellationToken;
@@ -12,12 +12,12 @@ use torii_resource::meta::label;
 use torii_resource::{Mode, Resource, ResourceKey, Stamp, admit};
 use torii_store::{Change, Op, Proposal, Store, StoreConfig};
 
-use super::taken_back;
+use super::withdraw_out_of_scope;
 use crate::admission::GlobalAdmissionHooks;
 use crate::status::aggregate::Connection;
 use crate::status::gossip::SharedStatus;
 
-const SITE: &str = "
+const RESOURCES: &str = "
 {type: Mesh, name: m, skipCreatingInitialPolicies: ['*'], mtls: {backends: [{name: a, type: builtin}]}}
 ---
 {type: Zone, name: east}
@@ -38,11 +38,12 @@ HTTPS, tls: {mode: TERMINATE, certificates: [{secret: site}]}}]}}
 {type: Dataplane, mesh: m, name: web-1, networking: {address: 10.0.0.2, inbound: [{port: 80, tags: {kuma.io/service: web}}]}}
 ";
 
-/// A state with `edge-1` in east and `web-1` in west; north is connected and has nothing.
-struct Scene {
+/// A store with `edge-1` in zone east and `web-1` in zone west. Zone north is connected and has no
+/// proxies.
+struct Fixture {
     store: Store,
     shared: SharedStatus,
-    _folder: tempfile::TempDir,
+    _dir: tempfile::TempDir,
 }
 
 fn resources(yaml: &str) -> impl Iterator<Item = Resource> {
@@ -66,26 +67,26 @@ fn resources(yaml: &str) -> impl Iterator<Item = Resource> {
     })
 }
 
-impl Scene {
+impl Fixture {
     async fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let config = StoreConfig::single("n1", folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        let config = StoreConfig::single("n1", dir.path());
         let store = Store::open(config, None).await.unwrap();
         let proposal = Proposal {
-            changes: resources(SITE).map(create).collect(),
+            changes: resources(RESOURCES).map(create).collect(),
             ..Proposal::default()
         };
         store.propose(proposal).await.unwrap();
         let shared = SharedStatus::new("n1", CancellationToken::new());
-        let scene = Self {
+        let fixture = Self {
             store,
             shared,
-            _folder: folder,
+            _dir: dir,
         };
         for zone in ["east", "west", "north"] {
-            scene.connect(zone);
+            fixture.connect(zone);
         }
-        scene
+        fixture
     }
 
     fn connect(&self, zone: &str) {
@@ -96,11 +97,12 @@ impl Scene {
         self.shared.connected(zone, connection);
     }
 
-    /// Returns what is written along when a Mesh or Secret is to be for these zones alone.
-    fn written(&self, kind: &str, name: &str, zones: &str) -> Result<Vec<Change>, Problem> {
+    /// Returns the dependent changes of restricting a Mesh or Secret to `zones`.
+    fn restrict(&self, kind: &str, name: &str, zones: &str) -> Result<Vec<Change>, Problem> {
         let view = self.store.view();
         let mut all = view.iter();
-        let stored = all.find(|one| one.key.kind.as_str() == kind && one.key.name == name);
+        let stored =
+            all.find(|resource| resource.key.kind.as_str() == kind && resource.key.name == name);
         let stored: &Resource = stored.unwrap();
         let mut resource = stored.clone();
         let zones = (label::ZONES.to_owned(), zones.to_owned());
@@ -111,52 +113,64 @@ impl Scene {
             stored: Some(stored),
             after: &after,
         };
-        GlobalAdmissionHooks::new(self.shared.clone(), self.store.members()).companions(&write)
+        GlobalAdmissionHooks::new(self.shared.clone(), self.store.members())
+            .dependent_changes(&write)
     }
 
-    /// Why a Mesh or Secret cannot be for these zones alone.
-    fn refused(&self, kind: &str, name: &str, zones: &str) -> Vec<String> {
-        let written = self.written(kind, name, zones);
-        let problem = written.err().unwrap_or_else(|| Problem::conflict(""));
+    /// Returns the reasons for rejecting the restriction of a Mesh or Secret to `zones`.
+    fn rejection_reasons(&self, kind: &str, name: &str, zones: &str) -> Vec<String> {
+        let result = self.restrict(kind, name, zones);
+        let problem = result.err().unwrap_or_else(|| Problem::conflict(""));
         let reasons = problem.parameters.into_iter();
         reasons.map(|parameter| parameter.reason).collect()
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_mesh_is_not_taken_from_zones_with_its_proxies_nor_from_one_that_nobody_hears_of() {
-    let scene = Scene::new().await;
-    assert!(scene.refused("Mesh", "m", "east,west").is_empty());
-    let [reason] = &scene.refused("Mesh", "m", "east,north")[..] else {
-        panic!("one reason is expected")
+async fn mesh_cannot_be_removed_from_zone_with_proxies_or_disconnected_zone() {
+    let fixture = Fixture::new().await;
+    assert!(
+        fixture
+            .rejection_reasons("Mesh", "m", "east,west")
+            .is_empty()
+    );
+    let [reason] = &fixture.rejection_reasons("Mesh", "m", "east,north")[..] else {
+        panic!("expected exactly one reason")
     };
     assert!(
         reason.contains("zone west") && reason.contains("web-1"),
         "{reason}"
     );
-    scene.shared.disconnected("north", 1, "gone");
-    let [reason] = &scene.refused("Mesh", "m", "east,west")[..] else {
-        panic!("one reason is expected")
+    fixture.shared.disconnected("north", 1, "gone");
+    let [reason] = &fixture.rejection_reasons("Mesh", "m", "east,west")[..] else {
+        panic!("expected exactly one reason")
     };
     assert!(
         reason.contains("zone north") && reason.contains("not connected"),
         "{reason}"
     );
-    scene.store.shutdown().await;
+    fixture.store.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_secret_stays_where_a_gateway_shows_it_and_one_that_every_proxy_needs_goes_with_its_mesh()
-{
-    let scene = Scene::new().await;
-    assert!(scene.refused("Secret", "site", "east").is_empty());
-    let [reason] = &scene.refused("Secret", "site", "west")[..] else {
-        panic!("one reason is expected")
+async fn secret_cannot_be_removed_from_zones_that_need_it() {
+    let fixture = Fixture::new().await;
+    assert!(
+        fixture
+            .rejection_reasons("Secret", "site", "east")
+            .is_empty()
+    );
+    let [reason] = &fixture.rejection_reasons("Secret", "site", "west")[..] else {
+        panic!("expected exactly one reason")
     };
     assert!(reason.contains("edge-1"), "{reason}");
-    scene.shared.disconnected("west", 1, "gone");
-    assert_eq!(scene.refused("Secret", "site", "east").len(), 1);
-    assert!(scene.refused("Secret", "unused", "east").is_empty());
+    fixture.shared.disconnected("west", 1, "gone");
+    assert_eq!(fixture.rejection_reasons("Secret", "site", "east").len(), 1);
+    assert!(
+        fixture
+            .rejection_reasons("Secret", "unused", "east")
+            .is_empty()
+    );
 
     for name in ["m.ca-builtin-key-a", "dataplane-token-revocations-m"] {
         let secret = format!("{{type: Secret, mesh: m, name: {name}, data: eA==}}");
@@ -164,40 +178,41 @@ async fn a_secret_stays_where_a_gateway_shows_it_and_one_that_every_proxy_needs_
             changes: resources(&secret).map(create).collect(),
             ..Proposal::default()
         };
-        scene.store.propose(proposal).await.unwrap();
-        let [reason] = &scene.refused("Secret", name, "east")[..] else {
-            panic!("one reason is expected")
+        fixture.store.propose(proposal).await.unwrap();
+        let [reason] = &fixture.rejection_reasons("Secret", name, "east")[..] else {
+            panic!("expected exactly one reason")
         };
-        assert!(reason.contains("label the Mesh"), "{reason}");
+        assert!(reason.contains("Label the Mesh"), "{reason}");
     }
-    scene.store.shutdown().await;
+    fixture.store.shutdown().await;
 }
 
-/// A stolen zone may have told of a mesh before there was one, or before it was closed to that zone.
+/// A compromised zone may advertise services of a mesh before the mesh exists, or before the zone
+/// is excluded from it.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_zone_offers_of_a_mesh_goes_when_the_mesh_is_not_for_it() {
-    let scene = Scene::new().await;
-    let offers = "
+async fn excluding_zone_withdraws_its_advertised_services() {
+    let fixture = Fixture::new().await;
+    let advertised = "
 {type: ZoneIngress, name: early, labels: {kuma.io/origin: zone}, zone: north, networking: {address: 10.0.0.9, port: 10001, advertisedAddress: 10.0.0.9, \
 advertisedPort: 10001}, availableServices: [{mesh: m, tags: {kuma.io/service: web}}, {mesh: n, tags: {kuma.io/service: web}}]}
 ---
 {type: MeshService, mesh: m, name: early, labels: {kuma.io/origin: zone}, spec: {selector: {}, ports: []}}
 ";
     let proposal = Proposal {
-        changes: resources(offers).map(create).collect(),
+        changes: resources(advertised).map(create).collect(),
         ..Proposal::default()
     };
-    scene.store.propose(proposal).await.unwrap();
-    let taken = |zones: &str| {
-        let mut changes = scene.written("Mesh", "m", zones).unwrap();
-        // The mesh's own authority is made as well.
+    fixture.store.propose(proposal).await.unwrap();
+    let withdrawn = |zones: &str| {
+        let mut changes = fixture.restrict("Mesh", "m", zones).unwrap();
+        // Ignore the Secrets of the mesh's builtin CA, which are created too.
         changes.retain(|change| change.key.kind.as_str() != "Secret");
         changes
     };
-    assert_eq!(taken("east,west,north"), []);
-    let taken = taken("east,west");
-    let [ingress, service] = &taken[..] else {
-        panic!("{taken:?}")
+    assert_eq!(withdrawn("east,west,north"), []);
+    let withdrawn = withdrawn("east,west");
+    let [ingress, service] = &withdrawn[..] else {
+        panic!("{withdrawn:?}")
     };
     assert_eq!(service.key.to_string(), "MeshService m/early");
     assert_eq!(service.op, Op::Delete);
@@ -207,13 +222,13 @@ advertisedPort: 10001}, availableServices: [{mesh: m, tags: {kuma.io/service: we
     let spec = kuma::ZoneIngress::decode(spec.clone()).unwrap();
     let meshes: Vec<_> = spec.available_services.iter().map(|it| &it.mesh).collect();
     assert_eq!(meshes, ["n"]);
-    scene.store.shutdown().await;
+    fixture.store.shutdown().await;
 }
 
-/// A request has one change of an ingress, whichever of its meshes asks for it.
+/// A request can change an ingress only once, so every Mesh in it must compute the same change.
 #[tokio::test(flavor = "multi_thread")]
-async fn meshes_that_are_closed_at_once_are_all_taken_back_and_no_other() {
-    let scene = Scene::new().await;
+async fn batch_withdraws_services_of_all_restricted_meshes_only() {
+    let fixture = Fixture::new().await;
     let more = "
 {type: Mesh, name: n}
 ---
@@ -227,8 +242,8 @@ advertisedPort: 10001}, availableServices: [{mesh: m, tags: {kuma.io/service: we
         changes: resources(more).map(create).collect(),
         ..Proposal::default()
     };
-    scene.store.propose(proposal).await.unwrap();
-    let view = scene.store.view();
+    fixture.store.propose(proposal).await.unwrap();
+    let view = fixture.store.view();
     let written = [("m", "east,west"), ("n", "east,west"), ("open", "north")];
     let written = written.map(|(name, zones)| {
         let stored = view.get(&ResourceKey::of::<Mesh>("", name)).unwrap();
@@ -241,7 +256,7 @@ advertisedPort: 10001}, availableServices: [{mesh: m, tags: {kuma.io/service: we
     let labels = written.iter().map(|mesh| (&mesh.key, &mesh.labels));
     let after = ProjectedState::new(&view, specs).with_labels(labels);
     for mesh in &written[..2] {
-        let changes = taken_back(&PlannedWrite {
+        let changes = withdraw_out_of_scope(&PlannedWrite {
             resource: mesh,
             stored: after.stored(&mesh.key),
             after: &after,
@@ -253,8 +268,8 @@ advertisedPort: 10001}, availableServices: [{mesh: m, tags: {kuma.io/service: we
             panic!("{change:?}")
         };
         let spec = kuma::ZoneIngress::decode(spec.clone()).unwrap();
-        let left: Vec<_> = spec.available_services.iter().map(|it| &it.mesh).collect();
-        assert_eq!(left, ["open"], "by {}", mesh.key);
+        let remaining: Vec<_> = spec.available_services.iter().map(|it| &it.mesh).collect();
+        assert_eq!(remaining, ["open"], "by {}", mesh.key);
     }
-    scene.store.shutdown().await;
+    fixture.store.shutdown().await;
 }

@@ -8,18 +8,18 @@ fn now() -> Timestamp {
     Timestamp::from_second(1_800_000_000).unwrap()
 }
 
-/// The names of the members that are waited for.
-fn late(view: &View) -> Vec<String> {
-    let taken = ca_state::of(view).unwrap().taken();
-    nodes(view, &taken, MEMBERS.into_iter())
+/// Returns the members that the rotation is waiting for.
+fn unready_members(view: &View) -> Vec<String> {
+    let applied = ca_state::load(view).unwrap().into_applied();
+    pending_nodes(view, &applied, MEMBERS.into_iter())
 }
 
-/// A node notes that it has taken over what the state says, and shows a certificate of this authority.
-async fn note(store: &Store, node: &str, shown: &str) {
-    let taken = ca_state::of(&store.view()).unwrap().taken();
-    let (mark, value) = node_mark(node, &taken, shown);
+/// Records that `node` applied the current bundle and presents a certificate from `issuer`.
+async fn acknowledge(store: &Store, node: &str, issuer: &str) {
+    let applied = ca_state::load(&store.view()).unwrap().into_applied();
+    let (metadata_key, value) = node_ack(node, &applied, issuer);
     let proposal = Proposal {
-        marks: [(mark, Some(value))].into(),
+        metadata: [(metadata_key, Some(value))].into(),
         ..Proposal::default()
     };
     store.propose(proposal).await.unwrap();
@@ -31,56 +31,69 @@ fn secret(view: &View, name: &str) -> Option<Vec<u8>> {
 }
 
 #[tokio::test]
-async fn each_step_waits_for_every_node_and_the_last_forgets_the_old_key() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = Store::open(StoreConfig::single("a", folder.path()), None);
+async fn each_phase_waits_for_all_nodes_and_rotation_discards_old_key() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(StoreConfig::single("a", dir.path()), None);
     let store = store.await.unwrap();
     let old = Ca::generate(crate::init::CA_NAME, now()).unwrap();
-    let new = Ca::generate(&name(now()), now()).unwrap();
-    let (old_name, new_name) = (crate::init::CA_NAME, name(now()));
+    let new = Ca::generate(&next_ca_name(now()), now()).unwrap();
+    let (old_name, new_name) = (crate::init::CA_NAME, next_ca_name(now()));
 
-    let begun = begin(&store.view(), old.certificate_pem(), &new);
-    store.propose(begun.clone()).await.unwrap();
-    assert!(store.propose(begun).await.is_err(), "two begin at once");
-    assert_eq!(late(&store.view()), MEMBERS);
+    let start = start_trust_phase(&store.view(), old.certificate_pem(), &new);
+    store.propose(start.clone()).await.unwrap();
+    assert!(
+        store.propose(start).await.is_err(),
+        "a concurrent start must conflict"
+    );
+    assert_eq!(unready_members(&store.view()), MEMBERS);
     for node in MEMBERS {
-        note(&store, node, old_name).await;
+        acknowledge(&store, node, old_name).await;
     }
-    assert!(late(&store.view()).is_empty());
-    let learning = ca_state::of(&store.view()).unwrap();
-    assert_eq!(learning.clone().taken().issuer, old_name);
+    assert!(unready_members(&store.view()).is_empty());
+    let trust_phase = ca_state::load(&store.view()).unwrap();
+    assert_eq!(trust_phase.clone().into_applied().issuer, old_name);
 
-    let issuing = issue(&store.view(), learning.clone()).unwrap();
-    store.propose(issuing.clone()).await.unwrap();
-    assert!(store.propose(issuing).await.is_err(), "it is done");
+    let reissue = start_reissue_phase(&store.view(), trust_phase.clone()).unwrap();
+    store.propose(reissue.clone()).await.unwrap();
+    assert!(
+        store.propose(reissue).await.is_err(),
+        "a repeated transition must conflict"
+    );
     let view = store.view();
     assert_eq!(secret(&view, CA_KEY), Some(new.key_pem().into_bytes()));
     assert_eq!(secret(&view, NEXT_KEY), None);
-    let issuing = ca_state::of(&view).unwrap();
-    assert_eq!(issuing.clone().taken().issuer, new_name);
-    assert_eq!(late(&view), MEMBERS, "they show what they have");
-    note(&store, "a", &new_name).await;
-    assert_eq!(late(&store.view()), ["b", "c"]);
+    let reissue = ca_state::load(&view).unwrap();
+    assert_eq!(reissue.clone().into_applied().issuer, new_name);
+    assert_eq!(
+        unready_members(&view),
+        MEMBERS,
+        "nodes must acknowledge the new phase"
+    );
+    acknowledge(&store, "a", &new_name).await;
+    assert_eq!(unready_members(&store.view()), ["b", "c"]);
 
     store
-        .propose(end(&store.view(), issuing).unwrap())
+        .propose(complete_rotation(&store.view(), reissue).unwrap())
         .await
         .unwrap();
     let view = store.view();
-    let over = ca_state::of(&view).unwrap();
-    assert_eq!(over.authorities.trusted, [new.certificate_pem()]);
-    assert_eq!(over.authorities.ended, [fingerprint(old.certificate())]);
-    assert_eq!(view.marks().count(), 0);
+    let completed = ca_state::load(&view).unwrap();
+    assert_eq!(completed.trust_bundle.trusted, [new.certificate_pem()]);
+    assert_eq!(
+        completed.trust_bundle.retired,
+        [fingerprint(old.certificate())]
+    );
+    assert_eq!(view.metadata().count(), 0);
     store.shutdown().await;
 }
 
 #[test]
-fn who_would_be_cut_off_is_named_with_what_to_do() {
-    let zone = |name: &str, kind: &str, connected: bool, authorities: &str| ReportedZone {
+fn pending_clients_lists_zones_and_users_that_would_lose_access() {
+    let zone = |name: &str, kind: &str, connected: bool, digest: &str| ReportedZone {
         name: name.to_owned(),
         kind: kind.to_owned(),
         connected: Some(connected),
-        authorities: authorities.to_owned(),
+        trust_bundle_digest: digest.to_owned(),
         ..ReportedZone::default()
     };
     let zones = [
@@ -105,21 +118,21 @@ fn who_would_be_cut_off_is_named_with_what_to_do() {
         token("thief", "user", true),
         token("east", "zone", false),
     ];
-    let told = others(&View::default(), "digest", &zones, &tokens);
-    let begin = [
+    let lines = pending_clients(&View::default(), "digest", &zones, &tokens);
+    let prefix = [
         "zone old has not",
         "zone away is not",
-        "zone kuma is Kuma's",
+        "zone kuma runs Kuma",
         "user jo",
     ];
-    assert_eq!(told.len(), begin.len(), "{told:?}");
-    for (line, begin) in told.iter().zip(begin) {
-        assert!(line.starts_with(begin), "{line}");
+    assert_eq!(lines.len(), prefix.len(), "{lines:?}");
+    for (line, prefix) in lines.iter().zip(prefix) {
+        assert!(line.starts_with(prefix), "{line}");
     }
-    let said = |names: &[&str]| {
+    let assume = |names: &[&str]| {
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
-        informed("digest", &names, &zones, &tokens)
+        assume_trusted("digest", &names, &zones, &tokens)
     };
-    assert_eq!(said(&["kuma", "nobody"]).unwrap_err(), "nobody");
-    assert_eq!(said(&["kuma", "jo"]).unwrap().len(), 2);
+    assert_eq!(assume(&["kuma", "unknown"]).unwrap_err(), "unknown");
+    assert_eq!(assume(&["kuma", "jo"]).unwrap().len(), 2);
 }

@@ -1,33 +1,34 @@
-//! Cost of the head of a call: it grows with its length only, for strangers send it.
+//! Checks that authentication cost is linear in the size of the headers, which unauthenticated
+//! clients control.
 
 use tonic::metadata::{AsciiMetadataKey, MetadataMap};
 
-use super::tests::{named, now, ring};
-use super::{accept, formerly};
+use super::tests::{allowlist, key_ring, now};
+use super::{authenticate_zone, zone_of_lapsed_token};
 use torii_complexity::{Bounds, Shape, filled, numbered};
 
-/// Heads as lines.
-const HEADS: &[Shape<String>] = &[
-    ("a long name", |length| {
+/// Header sets, one header per line.
+const HEADER_SHAPES: &[Shape<String>] = &[
+    ("long name", |length| {
         format!("client-id: {}", "z".repeat(length))
     }),
-    ("a long token", |length| {
+    ("long token", |length| {
         format!("client-id: a\nauthorization: Bearer {}", "e".repeat(length))
     }),
     ("many tokens", |length| {
         format!("client-id: a\n{}", filled("authorization: a.b.c\n", length))
     }),
-    ("a token of dots", |length| {
+    ("token of dots", |length| {
         format!("client-id: a\nauthorization: {}", ".".repeat(length))
     }),
     ("many names", |length| filled("client-id: a\n", length)),
     ("features", |length| {
         format!("client-id: a\n{}", filled("features: a\n", length))
     }),
-    ("features in one", |length| {
+    ("features in one header", |length| {
         format!("client-id: a\nfeatures: {}", ",".repeat(length))
     }),
-    ("a process of many words", |length| {
+    ("instance ID with many fields", |length| {
         format!("client-id: a\ntorii-process: {}", filled("a ", length))
     }),
     ("other fields", |length| {
@@ -37,28 +38,28 @@ const HEADS: &[Shape<String>] = &[
 ];
 
 #[test]
-fn heads_cost_what_they_are_long() {
+fn authentication_cost_is_linear_in_header_size() {
     let bounds = Bounds {
-        // HTTP/1.1 has four times as much, HTTP/2 this.
+        // The header size limit for HTTP/2. The limit for HTTP/1.1 is four times as large.
         length: 16 * 1024,
-        held: 64,
+        peak: 64,
         allocated: 128,
-        words: 1024,
+        error_bytes: 1024,
         time: true,
     };
-    let (keys, named) = (ring(), named());
+    let (keys, allowed) = (key_ring(), allowlist());
     let from = Some([127, 0, 0, 1].into());
-    bounds.hold("heads", HEADS, |text| {
-        let mut head = MetadataMap::new();
+    bounds.assert_linear("heads", HEADER_SHAPES, |text| {
+        let mut headers = MetadataMap::new();
         for line in text.lines() {
             let (name, value) = line.split_once(": ").unwrap();
             let name = AsciiMetadataKey::from_bytes(name.as_bytes()).unwrap();
-            head.append(name, value.parse().unwrap());
+            headers.append(name, value.parse().unwrap());
         }
-        let Err(refused) = accept(&head, from, &named, &keys, now()) else {
+        let Err(rejection) = authenticate_zone(&headers, from, &allowed, &keys, now()) else {
             return 0;
         };
-        std::hint::black_box(formerly(&head, &refused));
-        refused.to_string().len() + refused.status().message().len()
+        std::hint::black_box(zone_of_lapsed_token(&headers, &rejection));
+        rejection.to_string().len() + rejection.status().message().len()
     });
 }

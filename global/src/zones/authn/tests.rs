@@ -12,16 +12,16 @@ use torii_auth::token::{ZoneClaims, issue};
 use torii_proto::kuma::system::v1alpha1::Secret;
 use torii_resource::{Resource, Stamp};
 
-use super::{AuthenticatedZone, ZoneAllowlist, accept};
+use super::{AuthenticatedZone, ZoneAllowlist, authenticate_zone};
 
 static KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
-static OTHER: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
+static OTHER_KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
 
 pub(super) fn now() -> Timestamp {
     Timestamp::from_second(1_800_000_000).unwrap()
 }
 
-pub(super) fn ring() -> KeyRing {
+pub(super) fn key_ring() -> KeyRing {
     let secret = Secret {
         data: Some(KEY.to_pem().unwrap().into_bytes()),
     };
@@ -44,14 +44,14 @@ fn token(key: &SigningKey, zone: &str, scope: &str, valid: Duration) -> String {
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-pub(super) fn named() -> ZoneAllowlist {
+pub(super) fn allowlist() -> ZoneAllowlist {
     ZoneAllowlist::parse(&["kuma-zone".to_owned()]).unwrap()
 }
 
-fn call(
+fn authenticate(
     zone: Option<&str>,
     authorization: &[&str],
-    later: Duration,
+    elapsed: Duration,
 ) -> Result<AuthenticatedZone, Code> {
     let mut metadata = MetadataMap::new();
     if let Some(zone) = zone {
@@ -61,18 +61,18 @@ fn call(
         metadata.append("authorization", value.parse().unwrap());
     }
     let from = Some([127, 0, 0, 1].into());
-    accept(&metadata, from, &named(), &ring(), now() + later)
-        .map_err(|refused| refused.status().code())
+    authenticate_zone(&metadata, from, &allowlist(), &key_ring(), now() + elapsed)
+        .map_err(|rejection| rejection.status().code())
 }
 
 /// kds §3.4, §11.3 G6.
 #[test]
-fn the_matrix_of_zone_tokens() {
-    let good = token(&KEY, "east", "cp", HOUR);
-    let raw = good.as_str();
-    let bearer = format!("Bearer {good}");
-    let lower = format!("bearer {good}");
-    let forged = token(&OTHER, "east", "cp", HOUR);
+fn zone_token_validation_matrix() {
+    let valid_token = token(&KEY, "east", "cp", HOUR);
+    let raw = valid_token.as_str();
+    let bearer = format!("Bearer {valid_token}");
+    let lower = format!("bearer {valid_token}");
+    let forged = token(&OTHER_KEY, "east", "cp", HOUR);
     let west = token(&KEY, "west", "cp", HOUR);
     let ingress = token(&KEY, "east", "ingress", HOUR);
     let none = Duration::ZERO;
@@ -144,48 +144,58 @@ fn the_matrix_of_zone_tokens() {
             Some(Code::Unauthenticated),
         ),
     ];
-    for (what, zone, authorization, later, expected) in rows {
-        assert_eq!(call(zone, authorization, later).err(), expected, "{what}");
+    for (case, zone, authorization, elapsed, expected) in rows {
+        assert_eq!(
+            authenticate(zone, authorization, elapsed).err(),
+            expected,
+            "{case}"
+        );
     }
 }
 
 #[test]
-fn a_named_zone_comes_in_without_a_token_and_is_not_authenticated() {
+fn allowlisted_zone_connects_without_token_as_unauthenticated() {
     assert!(
-        !call(Some("kuma-zone"), &[], Duration::ZERO)
+        !authenticate(Some("kuma-zone"), &[], Duration::ZERO)
             .unwrap()
             .authenticated()
     );
 }
 
 #[test]
-fn a_named_zone_with_a_bad_token_is_refused_all_the_same() {
+fn allowlisted_zone_with_invalid_token_is_rejected() {
     assert_eq!(
-        call(Some("kuma-zone"), &["x"], Duration::ZERO).err(),
+        authenticate(Some("kuma-zone"), &["x"], Duration::ZERO).err(),
         Some(Code::Unauthenticated)
     );
 }
 
 #[test]
-fn who_has_no_genuine_token_hears_the_same_whatever_zone_he_names() {
-    let forged = token(&OTHER, "east", "cp", HOUR);
-    let told = |zone: &str, authorization: Option<&str>| {
+fn error_for_invalid_token_does_not_depend_on_zone_name() {
+    let forged = token(&OTHER_KEY, "east", "cp", HOUR);
+    let error_message = |zone: &str, authorization: Option<&str>| {
         let mut metadata = MetadataMap::new();
         metadata.insert("client-id", zone.parse().unwrap());
         if let Some(value) = authorization {
             metadata.insert("authorization", value.parse().unwrap());
         }
-        let refused =
-            accept(&metadata, None, &ZoneAllowlist::default(), &ring(), now()).unwrap_err();
-        refused.status().message().to_owned()
+        let rejection = authenticate_zone(
+            &metadata,
+            None,
+            &ZoneAllowlist::default(),
+            &key_ring(),
+            now(),
+        )
+        .unwrap_err();
+        rejection.status().message().to_owned()
     };
-    let expected = told("east", None);
+    let expected = error_message("east", None);
     assert!(!expected.contains("east"));
     for (zone, authorization) in [
         ("nowhere", None),
         ("east", Some("x")),
         ("x", Some(&*forged)),
     ] {
-        assert_eq!(told(zone, authorization), expected);
+        assert_eq!(error_message(zone, authorization), expected);
     }
 }

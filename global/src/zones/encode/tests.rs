@@ -14,9 +14,9 @@ fn mesh(name: &str) -> Resource {
 }
 
 #[tokio::test]
-async fn zones_share_one_form_of_a_state_and_of_a_batch() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = Store::open(StoreConfig::single("test", folder.path()), None)
+async fn zones_share_encoded_snapshots_and_batches() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(StoreConfig::single("test", dir.path()), None)
         .await
         .unwrap();
     let mut watch = store.watch(Revision::ZERO);
@@ -28,8 +28,8 @@ async fn zones_share_one_form_of_a_state_and_of_a_batch() {
     store.propose(proposal).await.unwrap();
     let encoder = Encoder::default();
     let first = |variant| {
-        let loaded = encoder.loaded(variant, "c", &store.view());
-        loaded.types.into_values().next().unwrap().remove(0)
+        let snapshot = encoder.snapshot(variant, "c", &store.view());
+        snapshot.types.into_values().next().unwrap().remove(0)
     };
     assert!(Arc::ptr_eq(&first(Variant::Torii), &first(Variant::Torii)));
     assert!(!Arc::ptr_eq(&first(Variant::Torii), &first(Variant::Plain)));
@@ -38,8 +38,8 @@ async fn zones_share_one_form_of_a_state_and_of_a_batch() {
         panic!()
     };
     let changed = || {
-        let changed = encoder.changed(Variant::Torii, "c", &batch);
-        assert_eq!(changed.mark.to_string(), "c/1/1");
+        let changed = encoder.changes(Variant::Torii, "c", &batch);
+        assert_eq!(changed.checkpoint.to_string(), "c/1/1");
         changed
             .types
             .into_values()
@@ -53,9 +53,9 @@ async fn zones_share_one_form_of_a_state_and_of_a_batch() {
 }
 
 #[tokio::test]
-async fn a_private_key_of_zone_tokens_stays_here_and_a_key_of_users_is_not_sent_at_all() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = Store::open(StoreConfig::single("test", folder.path()), None)
+async fn zones_receive_only_public_zone_token_key_and_no_user_token_key() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(StoreConfig::single("test", dir.path()), None)
         .await
         .unwrap();
     let key = SigningKey::generate().unwrap().to_pem().unwrap();
@@ -69,8 +69,8 @@ async fn a_private_key_of_zone_tokens_stays_here_and_a_key_of_users_is_not_sent_
         ..Proposal::default()
     };
     store.propose(proposal).await.unwrap();
-    let loaded = Encoder::default().loaded(Variant::Torii, "c", &store.view());
-    let entries: Vec<_> = loaded.types.into_values().flatten().collect();
+    let snapshot = Encoder::default().snapshot(Variant::Torii, "c", &store.view());
+    let entries: Vec<_> = snapshot.types.into_values().flatten().collect();
     assert_eq!(entries.len(), 1, "{entries:?}");
     assert_eq!(&*entries[0].key.name, "zone-token-signing-public-key-1");
     let body = entries[0].body();

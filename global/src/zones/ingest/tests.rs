@@ -12,7 +12,7 @@ use torii_resource::name::hashed;
 use torii_resource::{Kind, KindName, Resource, ResourceKey};
 use torii_store::{KeyPrecondition, Op, Proposal, Store, StoreConfig, View};
 
-use super::{IngestPlan, keeps_to_its_meshes};
+use super::{IngestPlan, enforce_mesh_scope};
 
 fn plan(view: &View, zone: &str, origin: &SyncOrigin, transaction: &Transaction) -> IngestPlan {
     super::plan(view, zone, origin, transaction, None)
@@ -29,7 +29,7 @@ fn gateway(name: &str) -> Resource {
     Resource::new::<MeshGateway>("default", name, &<MeshGateway as Kind>::Spec::default())
 }
 
-fn of_zone(zone: &str, name: &str) -> Resource {
+fn zone_gateway(zone: &str, name: &str) -> Resource {
     let mut gateway = gateway(name);
     let labels = [(label::ORIGIN, "zone"), (label::ZONE, zone)];
     let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned()));
@@ -71,16 +71,16 @@ fn removals(names: &[&str]) -> Transaction {
     }
 }
 
-/// A state with these resources.
-struct World {
+/// A store with initial resources.
+struct Fixture {
     store: Store,
-    _folder: tempfile::TempDir,
+    _dir: tempfile::TempDir,
 }
 
-impl World {
+impl Fixture {
     async fn with(resources: &[Resource]) -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let store = Store::open(StoreConfig::single("test", folder.path()), None)
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(StoreConfig::single("test", dir.path()), None)
             .await
             .unwrap();
         let changes = resources
@@ -93,22 +93,20 @@ impl World {
             ..Proposal::default()
         };
         store.propose(proposal).await.unwrap();
-        Self {
-            store,
-            _folder: folder,
-        }
+        Self { store, _dir: dir }
     }
 
     fn view(&self) -> View {
         self.store.view()
     }
 
-    async fn end(self) {
+    async fn shutdown(self) {
         self.store.shutdown().await;
     }
 }
 
-/// Key, whether it must be absent, and whether it is removed, of every change.
+/// Returns the name of each change, whether it requires the key to be absent, and whether it is a
+/// deletion.
 fn summary(plan: &IngestPlan) -> Vec<(String, bool, bool)> {
     let changes = plan.proposals.iter().flat_map(|proposal| &proposal.changes);
     changes
@@ -120,22 +118,22 @@ fn summary(plan: &IngestPlan) -> Vec<(String, bool, bool)> {
 }
 
 #[tokio::test]
-async fn a_resource_of_a_zone_belongs_to_the_zone_and_has_its_own_name_if_users_cannot_want_it() {
-    let world = World::with(&[]).await;
+async fn zone_resource_is_labeled_and_keeps_plain_name_only_for_zone_only_kinds() {
+    let fixture = Fixture::with(&[]).await;
     let mut dataplane = gateway("a");
     dataplane.key.kind = KindName::new("Dataplane");
     let mut sent = upserts(&[dataplane]);
     let change = sent.types.remove(&kind()).unwrap();
     sent.types.insert(KindName::new("Dataplane"), change);
-    let plain = plan(&world.view(), "east", &east(false), &sent);
+    let plain = plan(&fixture.view(), "east", &east(false), &sent);
     assert_eq!(summary(&plain), [("a".to_owned(), true, false)]);
     let hash = hashed("default", "a", &["east"]);
     for name in ["a", &hash] {
-        // As a Torii zone sends it, and as a Kuma zone does.
+        // A Torii zone sends the plain name, and a Kuma zone sends the hashed name.
         let mut gateway = gateway(name);
         let display = (label::DISPLAY_NAME.to_owned(), "a".to_owned());
         gateway.labels.extend([display]);
-        let hashed = plan(&world.view(), "east", &east(false), &upserts(&[gateway]));
+        let hashed = plan(&fixture.view(), "east", &east(false), &upserts(&[gateway]));
         assert_eq!(summary(&hashed), [(hash.clone(), true, false)]);
     }
     let plan = plain;
@@ -143,15 +141,15 @@ async fn a_resource_of_a_zone_belongs_to_the_zone_and_has_its_own_name_if_users_
         panic!()
     };
     assert_eq!(labels.get(label::ZONE), Some("east"));
-    world.end().await;
+    fixture.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_name_that_another_has_falls_back_to_kumas_hashed_one() {
-    for taken in [of_zone("west", "a"), gateway("a")] {
-        let world = World::with(&[taken]).await;
+async fn taken_name_falls_back_to_hashed_name() {
+    for taken in [zone_gateway("west", "a"), gateway("a")] {
+        let fixture = Fixture::with(&[taken]).await;
         let plan = plan(
-            &world.view(),
+            &fixture.view(),
             "east",
             &east(false),
             &upserts(&[gateway("a")]),
@@ -160,86 +158,87 @@ async fn a_name_that_another_has_falls_back_to_kumas_hashed_one() {
             summary(&plan),
             [(hashed("default", "a", &["east"]), true, false)]
         );
-        world.end().await;
+        fixture.shutdown().await;
     }
 }
 
 #[tokio::test]
-async fn a_resource_whose_both_names_are_taken_is_refused_alone() {
+async fn resource_with_both_names_taken_is_rejected_individually() {
     let hash = hashed("default", "a", &["east"]);
-    let world = World::with(&[gateway("a"), gateway(&hash)]).await;
+    let fixture = Fixture::with(&[gateway("a"), gateway(&hash)]).await;
     let sent = upserts(&[gateway("a"), gateway("b")]);
-    let plan = plan(&world.view(), "east", &east(false), &sent);
+    let plan = plan(&fixture.view(), "east", &east(false), &sent);
     let other = hashed("default", "b", &["east"]);
     assert_eq!(summary(&plan), [(other, true, false)]);
-    assert!(plan.refused[0].contains(&hash), "{:?}", plan.refused);
-    world.end().await;
+    assert!(plan.rejected[0].contains(&hash), "{:?}", plan.rejected);
+    fixture.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_zone_removes_only_its_own() {
+async fn zone_deletes_only_its_own_resources() {
     let hash = hashed("default", "c", &["east"]);
     let stored = [
-        of_zone("east", "a"),
-        of_zone("west", "b"),
-        of_zone("west", "c"),
-        of_zone("east", &hash),
+        zone_gateway("east", "a"),
+        zone_gateway("west", "b"),
+        zone_gateway("west", "c"),
+        zone_gateway("east", &hash),
         gateway("d"),
     ];
-    let world = World::with(&stored).await;
+    let fixture = Fixture::with(&stored).await;
     let plan = plan(
-        &world.view(),
+        &fixture.view(),
         "east",
         &east(false),
         &removals(&["a", "b", "c", "d", "e"]),
     );
     let expected = [("a".to_owned(), false, true), (hash, false, true)];
     assert_eq!(summary(&plan), expected);
-    world.end().await;
+    fixture.shutdown().await;
 }
 
 #[tokio::test]
-async fn what_is_stored_alike_is_not_written_again() {
-    let world = World::with(&[of_zone("east", "a")]).await;
+async fn unchanged_resource_is_not_rewritten() {
+    let fixture = Fixture::with(&[zone_gateway("east", "a")]).await;
     let sent = upserts(&[gateway("a")]);
     assert_eq!(
-        plan(&world.view(), "east", &east(false), &sent),
+        plan(&fixture.view(), "east", &east(false), &sent),
         IngestPlan::default()
     );
-    world.end().await;
+    fixture.shutdown().await;
 }
 
 #[tokio::test]
-async fn names_of_a_kuma_zone_that_are_not_unique_bear_the_zones_name() {
-    let world = World::with(&[of_zone("east", "east.b")]).await;
+async fn non_unique_names_from_kuma_zone_get_zone_prefix() {
+    let fixture = Fixture::with(&[zone_gateway("east", "east.b")]).await;
     let sent = upserts(&[gateway("a")]);
-    let put = plan(&world.view(), "east", &east(true), &sent);
+    let put = plan(&fixture.view(), "east", &east(true), &sent);
     assert_eq!(summary(&put), [("east.a".to_owned(), true, false)]);
-    let removed = plan(&world.view(), "east", &east(true), &removals(&["b"]));
+    let removed = plan(&fixture.view(), "east", &east(true), &removals(&["b"]));
     assert_eq!(summary(&removed), [("east.b".to_owned(), false, true)]);
-    world.end().await;
+    fixture.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_kind_that_zones_do_not_send_is_refused() {
-    let world = World::with(&[]).await;
+async fn kind_that_zones_do_not_provide_is_rejected() {
+    let fixture = Fixture::with(&[]).await;
     let mut mesh = gateway("a");
     mesh.key = ResourceKey::new("Mesh", "", "a");
-    let plan = plan(&world.view(), "east", &east(false), &upserts(&[mesh]));
+    let plan = plan(&fixture.view(), "east", &east(false), &upserts(&[mesh]));
     assert!(
-        plan.proposals.is_empty() && plan.refused.len() == 1,
+        plan.proposals.is_empty() && plan.rejected.len() == 1,
         "{plan:?}"
     );
-    world.end().await;
+    fixture.shutdown().await;
 }
 
-/// A thief of a zone's token could draw the requests of a mesh to himself that is not for the zone.
+/// Otherwise an attacker with a zone token could attract the traffic of a mesh that excludes the
+/// zone.
 #[tokio::test]
-async fn an_ingress_offers_nothing_of_meshes_that_are_not_for_its_zone() {
+async fn ingress_services_of_out_of_scope_meshes_are_removed() {
     let mut closed = Resource::new::<Mesh>("", "closed", &kuma::Mesh::default());
     let label = (label::ZONES.to_owned(), "west".to_owned());
     closed.labels.extend([label]);
-    let world = World::with(&[closed]).await;
+    let fixture = Fixture::with(&[closed]).await;
     let service = |mesh: &str| AvailableService {
         mesh: mesh.to_owned(),
         ..AvailableService::default()
@@ -248,13 +247,13 @@ async fn an_ingress_offers_nothing_of_meshes_that_are_not_for_its_zone() {
         available_services: vec![service("closed"), service("open")],
         ..kuma::ZoneIngress::default()
     };
-    let offered = |zone: &str| {
+    let advertised = |zone: &str| {
         let mut ingress = Resource::new::<ZoneIngress>("", "i", &spec);
-        assert!(keeps_to_its_meshes(&world.view(), zone, &mut ingress));
+        assert!(enforce_mesh_scope(&fixture.view(), zone, &mut ingress));
         let services = ingress.decode::<ZoneIngress>().unwrap().available_services;
         services.into_iter().map(|it| it.mesh).collect::<Vec<_>>()
     };
-    assert_eq!(offered("west"), ["closed", "open"]);
-    assert_eq!(offered("east"), ["open"]);
-    world.end().await;
+    assert_eq!(advertised("west"), ["closed", "open"]);
+    assert_eq!(advertised("east"), ["open"]);
+    fixture.shutdown().await;
 }

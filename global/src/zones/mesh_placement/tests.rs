@@ -7,21 +7,21 @@ use torii_store::{Proposal, Store, StoreConfig};
 use super::*;
 use crate::cluster::CLUSTER_ID;
 
-struct World {
+struct Fixture {
     store: Store,
-    _folder: tempfile::TempDir,
+    _dir: tempfile::TempDir,
 }
 
-impl World {
-    async fn new(first: Vec<Change>) -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let config = StoreConfig::single("test", folder.path());
-        let world = Self {
+impl Fixture {
+    async fn new(initial: Vec<Change>) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let config = StoreConfig::single("test", dir.path());
+        let fixture = Self {
             store: Store::open(config, None).await.unwrap(),
-            _folder: folder,
+            _dir: dir,
         };
-        world.commit(first).await;
-        world
+        fixture.commit(initial).await;
+        fixture
     }
 
     async fn commit(&self, changes: Vec<Change>) {
@@ -32,18 +32,18 @@ impl World {
         self.store.propose(proposal).await.unwrap();
     }
 
-    fn is_home(&self, mesh: &str, zone: &str) -> bool {
-        is_home(&self.store.view(), mesh, zone)
+    fn is_placed(&self, mesh: &str, zone: &str) -> bool {
+        is_placed(&self.store.view(), mesh, zone)
     }
 
-    /// Writes what goes with a zone's Dataplanes of this mesh.
+    /// Writes the placement records that accompany a zone's Dataplanes of `mesh`.
     async fn register(&self, mesh: &str, zone: &str) {
-        let changes = settled(&self.store.view(), [mesh.to_owned()].into(), zone);
+        let changes = place_for_dataplanes(&self.store.view(), [mesh.to_owned()].into(), zone);
         self.commit(changes).await;
     }
 
-    async fn vouch(&self, mesh: &str, zone: &str) -> Result<(), String> {
-        let change = vouched(&self.store.view(), mesh, zone)?;
+    async fn attest(&self, mesh: &str, zone: &str) -> Result<(), String> {
+        let change = attest(&self.store.view(), mesh, zone)?;
         self.commit(change.into_iter().collect()).await;
         Ok(())
     }
@@ -64,97 +64,108 @@ fn proxy(mesh: &str, name: &str, zone: &str) -> Change {
 }
 
 #[tokio::test]
-async fn a_zones_word_alone_brings_no_mesh_to_it_but_the_only_one() {
-    let world = World::new(vec![founded(), mesh("a"), zone("east")]).await;
-    world.commit(vec![proxy("a", "one", "east")]).await;
-    world.register("a", "east").await;
-    assert!(world.is_home("a", "east"), "there is no other");
+async fn dataplanes_alone_do_not_place_mesh_unless_it_is_only_mesh_or_names_zone() {
+    let fixture = Fixture::new(vec![create_marker(), mesh("a"), zone("east")]).await;
+    fixture.commit(vec![proxy("a", "one", "east")]).await;
+    fixture.register("a", "east").await;
+    assert!(fixture.is_placed("a", "east"), "it is the only mesh");
 
-    world
+    fixture
         .commit(vec![mesh("b"), proxy("b", "two", "east")])
         .await;
-    world.register("b", "east").await;
-    world.register("a", "east").await;
-    assert!(world.is_home("a", "east") && !world.is_home("b", "east"));
-    assert_eq!(strangers(&world.store.view()), [("b", "east")].into());
+    fixture.register("b", "east").await;
+    fixture.register("a", "east").await;
+    assert!(fixture.is_placed("a", "east") && !fixture.is_placed("b", "east"));
+    assert_eq!(unplaced(&fixture.store.view()), [("b", "east")].into());
 
-    let mut named = Resource::new::<Mesh>("", "n", &kuma::Mesh::default());
-    named.labels.insert(label::ZONES, "east");
-    world.commit(vec![create(named)]).await;
-    world.register("n", "east").await;
-    world.register("n", "west").await;
-    assert!(world.is_home("n", "east") && !world.is_home("n", "west"));
+    let mut scoped = Resource::new::<Mesh>("", "n", &kuma::Mesh::default());
+    scoped.labels.insert(label::ZONES, "east");
+    fixture.commit(vec![create(scoped)]).await;
+    fixture.register("n", "east").await;
+    fixture.register("n", "west").await;
+    assert!(fixture.is_placed("n", "east") && !fixture.is_placed("n", "west"));
 
-    world.vouch("b", "east").await.unwrap();
-    assert!(world.is_home("b", "east") && !world.is_home("b", "west"));
-    assert!(strangers(&world.store.view()).is_empty());
-    assert!(world.vouch("c", "east").await.is_err());
-    world.store.shutdown().await;
+    fixture.attest("b", "east").await.unwrap();
+    assert!(fixture.is_placed("b", "east") && !fixture.is_placed("b", "west"));
+    assert!(unplaced(&fixture.store.view()).is_empty());
+    assert!(fixture.attest("c", "east").await.is_err());
+    fixture.store.shutdown().await;
 }
 
 #[tokio::test]
-async fn what_was_at_home_for_an_earlier_build_stays_so_and_nothing_else_comes_that_way() {
+async fn migration_keeps_existing_placements_and_adds_no_new_ones() {
     let config = system::Config {
         config: "cluster".to_owned(),
     };
     let config = create(Resource::new::<Config>("", CLUSTER_ID, &config));
-    let first = vec![
+    let initial = vec![
         config,
         mesh("a"),
         mesh("b"),
         zone("east"),
         proxy("a", "one", "east"),
     ];
-    let world = World::new(first).await;
-    assert!(world.is_home("a", "east"), "before the keeper has looked");
-    let (changes, _) = upkeep(&world.store.view(), Timestamp::UNIX_EPOCH);
-    world.commit(changes).await;
-    world.commit(vec![proxy("b", "two", "east")]).await;
-    assert!(world.is_home("a", "east") && !world.is_home("b", "east"));
-    let (changes, _) = upkeep(&world.store.view(), Timestamp::UNIX_EPOCH);
+    let fixture = Fixture::new(initial).await;
+    assert!(fixture.is_placed("a", "east"), "before the reconciler runs");
+    let (changes, _) = reconcile_placements(&fixture.store.view(), Timestamp::UNIX_EPOCH);
+    fixture.commit(changes).await;
+    fixture.commit(vec![proxy("b", "two", "east")]).await;
+    assert!(fixture.is_placed("a", "east") && !fixture.is_placed("b", "east"));
+    let (changes, _) = reconcile_placements(&fixture.store.view(), Timestamp::UNIX_EPOCH);
     assert_eq!(changes, []);
-    world.store.shutdown().await;
+    fixture.store.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_mesh_stays_at_home_for_a_day_after_its_last_proxy() {
-    let first = vec![founded(), mesh("m"), zone("east"), proxy("m", "p", "east")];
-    let world = World::new(first).await;
-    world.register("m", "east").await;
+async fn placement_expires_one_day_after_last_proxy() {
+    let initial = vec![
+        create_marker(),
+        mesh("m"),
+        zone("east"),
+        proxy("m", "p", "east"),
+    ];
+    let fixture = Fixture::new(initial).await;
+    fixture.register("m", "east").await;
     let now = Timestamp::from_second(1_800_000_000).unwrap();
-    assert_eq!(upkeep(&world.store.view(), now), (vec![], None));
+    assert_eq!(
+        reconcile_placements(&fixture.store.view(), now),
+        (vec![], None)
+    );
 
     let key = ResourceKey::of::<Dataplane>("m", "p");
-    let proxy = world.store.view().get(&key).cloned().unwrap();
-    world.commit(vec![remove(&proxy)]).await;
-    let (changes, _) = upkeep(&world.store.view(), now);
-    world.commit(changes).await;
-    let end = now + KEPT;
-    assert_eq!(upkeep(&world.store.view(), now), (vec![], Some(end)));
-    assert!(
-        world.is_home("m", "east"),
-        "it may come back while the global is away"
+    let proxy = fixture.store.view().get(&key).cloned().unwrap();
+    fixture.commit(vec![remove(&proxy)]).await;
+    let (changes, _) = reconcile_placements(&fixture.store.view(), now);
+    fixture.commit(changes).await;
+    let expires = now + PLACEMENT_TTL;
+    assert_eq!(
+        reconcile_placements(&fixture.store.view(), now),
+        (vec![], Some(expires))
     );
-    let again = vouched(&world.store.view(), "m", "east").unwrap();
-    assert!(again.is_some(), "it is back");
-    let (after_a_day, _) = upkeep(&world.store.view(), end);
+    assert!(
+        fixture.is_placed("m", "east"),
+        "a proxy may return while the global control plane is unreachable"
+    );
+    let renewal = attest(&fixture.store.view(), "m", "east").unwrap();
+    assert!(renewal.is_some(), "an attestation renews the placement");
+    let (after_a_day, _) = reconcile_placements(&fixture.store.view(), expires);
 
     let zone = ResourceKey::of::<Zone>("", "east");
-    let zone = world.store.view().get(&zone).cloned().unwrap();
-    world.commit(vec![remove(&zone)]).await;
-    let (changes, _) = upkeep(&world.store.view(), now);
+    let zone = fixture.store.view().get(&zone).cloned().unwrap();
+    fixture.commit(vec![remove(&zone)]).await;
+    let (changes, _) = reconcile_placements(&fixture.store.view(), now);
     assert_eq!(
         changes, after_a_day,
-        "a zone that is deleted is gone at once"
+        "deleting the zone ends the placement immediately"
     );
-    world.commit(changes).await;
-    assert!(!world.is_home("m", "east"));
-    world.store.shutdown().await;
+    fixture.commit(changes).await;
+    assert!(!fixture.is_placed("m", "east"));
+    fixture.store.shutdown().await;
 }
 
-/// An egress is a proxy of each mesh that leaves through it, and needs a certificate there.
+/// An egress acts as a proxy of each mesh that uses it, so it needs that mesh's certificate.
 #[tokio::test]
-async fn a_mesh_is_at_home_where_somebody_wants_its_way_out_to_be() {
+async fn external_service_places_mesh_in_its_egress_zone() {
     let document = |text: &str| {
         let parsed = torii_resource::format::universal::parse(text, "test");
         let parsed = parsed.unwrap().remove(0).resource;
@@ -168,26 +179,29 @@ async fn a_mesh_is_at_home_where_somebody_wants_its_way_out_to_be() {
     };
     let weather = "{type: ExternalService, mesh: a, name: weather, tags: {kuma.io/service: weather, kuma.io/zone: west}, networking: \
                    {address: 'a.com:80'}}";
-    let mut told = document(weather);
-    told.key.name = "told-by-a-zone".to_owned();
-    told.labels.insert(label::ORIGIN, "zone");
-    let world = World::new(vec![
-        founded(),
+    let mut from_zone = document(weather);
+    from_zone.key.name = "from-zone".to_owned();
+    from_zone.labels.insert(label::ORIGIN, "zone");
+    let fixture = Fixture::new(vec![
+        create_marker(),
         mesh("a"),
         mesh("b"),
         zone("east"),
         zone("west"),
-        create(told),
+        create(from_zone),
     ])
     .await;
-    assert!(!world.is_home("a", "west"));
-    world.commit(vec![create(document(weather))]).await;
-    assert!(!world.is_home("a", "west"), "the mesh has no way out");
-    let view = world.store.view();
-    let known = view.get(&ResourceKey::of::<Mesh>("", "a")).unwrap();
-    let open = document("{type: Mesh, name: a, routing: {zoneEgress: true}}");
-    let changed = torii_api::resources::system_change::copy(open, Some(known));
-    world.commit(changed.into_iter().collect()).await;
-    assert!(world.is_home("a", "west"));
-    assert!(!world.is_home("a", "east") && !world.is_home("b", "west"));
+    assert!(!fixture.is_placed("a", "west"));
+    fixture.commit(vec![create(document(weather))]).await;
+    assert!(
+        !fixture.is_placed("a", "west"),
+        "the mesh does not use zone egress"
+    );
+    let view = fixture.store.view();
+    let stored = view.get(&ResourceKey::of::<Mesh>("", "a")).unwrap();
+    let with_egress = document("{type: Mesh, name: a, routing: {zoneEgress: true}}");
+    let changed = torii_api::resources::system_change::copy(with_egress, Some(stored));
+    fixture.commit(changed.into_iter().collect()).await;
+    assert!(fixture.is_placed("a", "west"));
+    assert!(!fixture.is_placed("a", "east") && !fixture.is_placed("b", "west"));
 }

@@ -10,42 +10,42 @@ use torii_store::{Change, Proposal, Store, StoreConfig, StoreEvent};
 
 use super::*;
 
-/// A store, and what its newest batch was.
-struct World {
+/// A store whose commits return the resulting batch.
+struct Fixture {
     store: Store,
-    _folder: tempfile::TempDir,
+    _dir: tempfile::TempDir,
 }
 
-impl World {
+impl Fixture {
     async fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let config = StoreConfig::single("test", folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        let config = StoreConfig::single("test", dir.path());
         Self {
             store: Store::open(config, None).await.unwrap(),
-            _folder: folder,
+            _dir: dir,
         }
     }
 
     async fn commit(&self, changes: Vec<Change>) -> Arc<Batch> {
-        let mut feed = self.store.watch(self.store.view().revision());
+        let mut events = self.store.watch(self.store.view().revision());
         let proposal = Proposal {
             changes,
             ..Proposal::default()
         };
         self.store.propose(proposal).await.unwrap();
-        match feed.next().await {
+        match events.next().await {
             Some(StoreEvent::Batch(batch)) => batch,
             other => panic!("{other:?}"),
         }
     }
 
-    /// Names of the stored Secrets that the zone can do without.
-    fn without(&self, zone: &str) -> Vec<String> {
+    /// Returns the names of the stored Secrets that `zone` does not need.
+    fn excluded(&self, zone: &str) -> Vec<String> {
         let view = self.store.view();
-        let needs = RequiredSecrets::of(zone, &view);
+        let required = RequiredSecrets::for_zone(zone, &view);
         let secrets = view.list(Secret::DESCRIPTOR.name);
-        let without = secrets.filter(|secret| needs.lack(&wire_key(secret)));
-        without.map(|secret| secret.key.name.clone()).collect()
+        let excluded = secrets.filter(|secret| required.excludes(&wire_key(secret)));
+        excluded.map(|secret| secret.key.name.clone()).collect()
     }
 }
 
@@ -62,12 +62,13 @@ fn resource(yaml: &str, labels: &[(&str, &str)]) -> Resource {
     }
 }
 
-/// A gateway that is served in this zone, or anywhere, with this certificate.
+/// Returns a gateway that selects `zone` (or `*` for all zones) and uses the certificate in
+/// `secret`.
 fn gateway(name: &str, zone: &str, secret: &str) -> Resource {
-    gateway_of(name, zone, secret, &[])
+    labeled_gateway(name, zone, secret, &[])
 }
 
-fn gateway_of(name: &str, zone: &str, secret: &str, labels: &[(&str, &str)]) -> Resource {
+fn labeled_gateway(name: &str, zone: &str, secret: &str, labels: &[(&str, &str)]) -> Resource {
     let yaml = format!(
         "{{type: MeshGateway, mesh: m, name: {name}, selectors: [{{match: {{kuma.io/service: {name}, kuma.io/zone: '{zone}'}}}}], \
          conf: {{listeners: [{{port: 443, protocol: HTTPS, tls: {{mode: TERMINATE, certificates: [{{secret: {secret}}}]}}}}]}}}}"
@@ -85,17 +86,17 @@ fn proxy(name: &str, zone: &str) -> Resource {
     proxy
 }
 
-const AUTHORITY: &str =
+const MESH_WITH_CA: &str =
     "{type: Mesh, name: m, mtls: {enabledBackend: a, backends: [{name: a, type: builtin}]}}";
 
 #[tokio::test]
-async fn a_zone_gets_the_keys_that_its_proxies_need_and_no_others() {
-    let world = World::new().await;
+async fn zone_receives_only_secrets_that_its_proxies_need() {
+    let fixture = Fixture::new().await;
     let external = "{type: ExternalService, mesh: m, name: e, tags: {kuma.io/service: e}, networking: {address: 'a.com:443', tls: \
                     {enabled: true, clientKey: {secret: also-outside}}}}";
-    let mut by_word = secret("by-word");
-    by_word.labels.insert(label::ZONES, "west");
-    let of_west = [(label::ORIGIN, "zone"), (label::ZONE, "west")];
+    let mut labeled = secret("labeled");
+    labeled.labels.insert(label::ZONES, "west");
+    let from_west = [(label::ORIGIN, "zone"), (label::ZONE, "west")];
     let names = [
         "also-outside",
         "anywhere",
@@ -103,72 +104,84 @@ async fn a_zone_gets_the_keys_that_its_proxies_need_and_no_others() {
         "dataplane-token-signing-key-m-1",
         "m.ca-builtin-cert-a",
         "m.ca-builtin-key-a",
-        "nobodys",
+        "no-references",
         "only-east",
         "stolen",
     ];
-    let first = [
-        resource(AUTHORITY, &[]),
+    let initial = [
+        resource(MESH_WITH_CA, &[]),
         gateway("a", "east", "only-east"),
         gateway("b", "east", "both"),
         gateway("c", "west", "both"),
         gateway("d", "*", "anywhere"),
         gateway("e", "east", "also-outside"),
-        gateway("f", "east", "by-word"),
+        gateway("f", "east", "labeled"),
         gateway("g", "east", "stolen"),
-        // Whoever has a zone's token can write one there.
-        gateway_of("h", "*", "stolen", &of_west),
-        gateway_of("i", "*", "m.ca-builtin-key-a", &of_west),
+        // Anyone with a zone token can create a gateway in that zone.
+        labeled_gateway("h", "*", "stolen", &from_west),
+        labeled_gateway("i", "*", "m.ca-builtin-key-a", &from_west),
         resource(external, &[]),
-        by_word,
+        labeled,
         proxy("p", "east"),
     ];
-    let all = first.into_iter().chain(names.map(secret));
-    world.commit(all.map(create).collect()).await;
-    assert!(world.without("east").is_empty());
-    let of_the_mesh = ["also-outside", "m.ca-builtin-key-a", "nobodys"];
-    let of_others = ["only-east", "stolen"];
+    let all = initial.into_iter().chain(names.map(secret));
+    fixture.commit(all.map(create).collect()).await;
+    assert!(fixture.excluded("east").is_empty());
+    let mesh_secrets = ["also-outside", "m.ca-builtin-key-a", "no-references"];
+    let east_secrets = ["only-east", "stolen"];
     assert_eq!(
-        world.without("west"),
-        [&of_the_mesh[..], &of_others].concat()
+        fixture.excluded("west"),
+        [&mesh_secrets[..], &east_secrets].concat()
     );
-    let north = ["also-outside", "both", "m.ca-builtin-key-a", "nobodys"];
-    assert_eq!(world.without("north"), [&north[..], &of_others].concat());
+    let north = [
+        "also-outside",
+        "both",
+        "m.ca-builtin-key-a",
+        "no-references",
+    ];
+    assert_eq!(
+        fixture.excluded("north"),
+        [&north[..], &east_secrets].concat()
+    );
 
-    world.commit(vec![create(proxy("q", "west"))]).await;
-    assert_eq!(world.without("west"), of_others, "the first proxy is there");
-    world.store.shutdown().await;
+    fixture.commit(vec![create(proxy("q", "west"))]).await;
+    assert_eq!(
+        fixture.excluded("west"),
+        east_secrets,
+        "the zone now has a proxy"
+    );
+    fixture.store.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_zone_that_a_mesh_names_has_its_keys_before_the_first_proxy() {
-    let world = World::new().await;
-    let mut mesh = resource(AUTHORITY, &[]);
+async fn zone_in_mesh_label_receives_keys_before_first_proxy() {
+    let fixture = Fixture::new().await;
+    let mut mesh = resource(MESH_WITH_CA, &[]);
     mesh.labels.insert(label::ZONES, "east");
     let key = secret("m.ca-builtin-key-a");
-    world.commit(vec![create(mesh), create(key)]).await;
-    assert!(world.without("east").is_empty());
-    assert_eq!(world.without("west"), ["m.ca-builtin-key-a"]);
-    world.store.shutdown().await;
+    fixture.commit(vec![create(mesh), create(key)]).await;
+    assert!(fixture.excluded("east").is_empty());
+    assert_eq!(fixture.excluded("west"), ["m.ca-builtin-key-a"]);
+    fixture.store.shutdown().await;
 }
 
 #[tokio::test]
-async fn only_what_can_change_the_needs_makes_them_anew() {
-    let world = World::new().await;
+async fn set_is_recomputed_only_for_relevant_changes() {
+    let fixture = Fixture::new().await;
     let change = async |changes: Vec<Change>| {
-        let before = RequiredSecrets::of("west", &world.store.view());
-        let batch = world.commit(changes).await;
-        let view = world.store.view();
-        let now = RequiredSecrets::of("west", &view);
-        let after = before.after(&batch, &view);
-        assert_eq!(after.as_ref().unwrap_or(&before), &now);
+        let before = RequiredSecrets::for_zone("west", &fixture.store.view());
+        let batch = fixture.commit(changes).await;
+        let view = fixture.store.view();
+        let expected = RequiredSecrets::for_zone("west", &view);
+        let after = before.after_batch(&batch, &view);
+        assert_eq!(after.as_ref().unwrap_or(&before), &expected);
         after.is_some()
     };
     let stored = |name: &str| {
         let key = ResourceKey::of::<MeshGateway>("m", name);
-        world.store.view().get(&key).cloned().unwrap()
+        fixture.store.view().get(&key).cloned().unwrap()
     };
-    assert!(change(vec![create(resource(AUTHORITY, &[]))]).await);
+    assert!(change(vec![create(resource(MESH_WITH_CA, &[]))]).await);
     assert!(change(vec![create(gateway("a", "east", "site"))]).await);
     let mut other = gateway("a", "east", "site");
     other.labels.insert("team", "a");
@@ -181,5 +194,5 @@ async fn only_what_can_change_the_needs_makes_them_anew() {
     assert!(change(vec![remove(&stored("b"))]).await);
     let anywhere = copy(gateway("a", "*", "site"), Some(&stored("a"))).unwrap();
     assert!(change(vec![anywhere]).await);
-    world.store.shutdown().await;
+    fixture.store.shutdown().await;
 }

@@ -1,8 +1,9 @@
-//! The service over a real connection: what a zone is sent, and what ends its streams.
+//! Tests the KDS services over a real connection: what a zone receives, and what closes its
+//! streams.
 
 mod backups;
-mod questions;
-mod world;
+mod fixture;
+mod queries;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,24 +13,24 @@ use tonic::Code;
 use torii_api::resources::system_change::{copy, create, create_secret, remove};
 use torii_auth::token::issue;
 use torii_auth::{DataplaneClaims, TokenFamily};
-use torii_kds::kuma::{MESSAGE_LIMIT, ZoneInstanceId};
+use torii_kds::kuma::{MAX_MESSAGE_BYTES, ZoneInstanceId};
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryResponse;
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_proto::kuma::system::v1alpha1::Zone as ZoneSpec;
-use torii_proto::torii::status::v1::Voucher;
+use torii_proto::torii::status::v1::AttestRequest;
 use torii_proto::torii::status::v1::zone_status_client::ZoneStatusClient;
 use torii_resource::kinds::{Dataplane, Mesh, Secret, Timeout, Zone};
 use torii_resource::meta::label;
 use torii_resource::{Resource, ResourceKey};
 use torii_runtime::clock;
 
-use crate::zones::{accept_kuma, founded, holdings};
-use world::{Down, KEY, Reporting, Up, World, call};
+use crate::zones::{accept_kuma, create_marker, secret_placements};
+use fixture::{Downstream, Fixture, KEY, StatusStream, Upstream, zone_request};
 
 #[tokio::test]
-async fn a_zone_is_sent_what_it_subscribes_to_with_the_mark_of_the_state() {
-    let world = World::new().await;
-    let mut down = Down::open(&world).await.unwrap();
+async fn zone_receives_subscribed_type_with_checkpoint() {
+    let fixture = Fixture::new().await;
+    let mut down = Downstream::open(&fixture).await.unwrap();
     let first = down.next().await.unwrap();
     assert_eq!(first.type_url, "Config");
     assert!(
@@ -37,146 +38,156 @@ async fn a_zone_is_sent_what_it_subscribes_to_with_the_mark_of_the_state() {
         "{first:?}"
     );
     assert_eq!(first.resources[0].name, "kuma-cluster-id.");
-    let shown = &world.zones.shared.zones(["east"].into_iter())[0];
-    assert_eq!((shown.connected, shown.authenticated), (Some(true), true));
+    let reported = &fixture.zones.shared.zones(["east"].into_iter())[0];
+    assert_eq!(
+        (reported.connected, reported.authenticated),
+        (Some(true), true)
+    );
     drop(down);
-    let mut changes = world.zones.shared.changes();
-    let shared = world.zones.shared.clone();
-    let gone =
+    let mut changes = fixture.zones.shared.changes();
+    let shared = fixture.zones.shared.clone();
+    let disconnected =
         changes.wait_for(|()| shared.zones(["east"].into_iter())[0].connected == Some(false));
-    let gone = tokio::time::timeout(Duration::from_secs(30), gone);
-    gone.await.expect("the zone is seen to go").unwrap();
-    world.end().await;
+    let disconnected = tokio::time::timeout(Duration::from_secs(30), disconnected);
+    disconnected
+        .await
+        .expect("the zone should be reported as disconnected")
+        .unwrap();
+    fixture.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_token_that_is_not_valid_any_more_ends_every_stream_of_its_zone() {
-    let world = World::new().await;
-    let mut down = Down::open(&world).await.unwrap();
+async fn invalidated_token_closes_all_streams_of_zone() {
+    let fixture = Fixture::new().await;
+    let mut down = Downstream::open(&fixture).await.unwrap();
     down.next().await.unwrap();
-    let mut reporting = Reporting::open(&world).await;
+    let mut status_stream = StatusStream::open(&fixture).await;
     let key = TokenFamily::Zone.signing_key(1);
-    let view = world.zones.store.view();
+    let view = fixture.zones.store.view();
     let removal = remove(view.get(&key).unwrap());
-    world.commit(vec![removal]).await;
-    assert_eq!(down.ended().await.code(), Code::Unauthenticated);
-    let status = reporting.acks.message().await.unwrap_err();
+    fixture.commit(vec![removal]).await;
+    assert_eq!(down.closed().await.code(), Code::Unauthenticated);
+    let status = status_stream.acks.message().await.unwrap_err();
     assert_eq!(status.code(), Code::Unauthenticated);
-    // The shared ring, which lags, lets it in again; the state that is watched does not.
-    let ended = match Down::open(&world).await {
-        Ok(mut down) => down.ended().await,
+    // The shared key ring may lag and accept the token again, but re-authentication against the
+    // store then closes the stream.
+    let ended = match Downstream::open(&fixture).await {
+        Ok(mut down) => down.closed().await,
         Err(status) => status,
     };
     assert_eq!(ended.code(), Code::Unauthenticated);
-    world.end().await;
+    fixture.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_newer_stream_of_a_zone_ends_the_older_one() {
-    let world = World::new().await;
-    let mut older = Down::open(&world).await.unwrap();
+async fn newer_stream_closes_older_stream() {
+    let fixture = Fixture::new().await;
+    let mut older = Downstream::open(&fixture).await.unwrap();
     older.next().await.unwrap();
-    let mut newer = Down::open(&world).await.unwrap();
+    let mut newer = Downstream::open(&fixture).await.unwrap();
     newer.next().await.unwrap();
-    let status = older.ended().await;
+    let status = older.closed().await;
     assert_eq!(status.code(), Code::Unavailable);
     assert!(status.message().contains("newer"), "{status}");
-    let shown = &world.zones.shared.zones(["east"].into_iter())[0];
-    assert_eq!(shown.connected, Some(true));
-    world.end().await;
+    let reported = &fixture.zones.shared.zones(["east"].into_iter())[0];
+    assert_eq!(reported.connected, Some(true));
+    fixture.shutdown().await;
 }
 
 #[tokio::test]
-async fn the_end_of_the_process_ends_every_stream_as_unavailable() {
-    let world = World::new().await;
-    let mut down = Down::open(&world).await.unwrap();
+async fn shutdown_closes_all_streams_as_unavailable() {
+    let fixture = Fixture::new().await;
+    let mut down = Downstream::open(&fixture).await.unwrap();
     down.next().await.unwrap();
-    let mut reporting = Reporting::open(&world).await;
-    world.zones.stop.cancel();
-    assert_eq!(down.ended().await.code(), Code::Unavailable);
-    let status = reporting.acks.message().await.unwrap_err();
+    let mut status_stream = StatusStream::open(&fixture).await;
+    fixture.zones.stop.cancel();
+    assert_eq!(down.closed().await.code(), Code::Unavailable);
+    let status = status_stream.acks.message().await.unwrap_err();
     assert_eq!(status.code(), Code::Unavailable);
-    world.end().await;
+    fixture.shutdown().await;
 }
 
-/// With its Zone goes all that a zone has told and been given. One that is there would not know.
+/// Deleting a Zone deletes its synced resources and placements, and a connected zone would not
+/// notice.
 #[tokio::test]
-async fn a_connected_zone_whose_zone_resource_is_deleted_begins_anew() {
-    let world = World::new().await;
-    let mut down = Down::open_as_kuma(&world).await.unwrap();
+async fn deleting_zone_resource_forces_resync() {
+    let fixture = Fixture::new().await;
+    let mut down = Downstream::open_as_kuma(&fixture).await.unwrap();
     down.next().await.unwrap();
-    let mut up = Up::open(&world).await;
+    let mut up = Upstream::open(&fixture).await;
     let east = ResourceKey::of::<Zone>("", "east");
-    let stored = || world.zones.store.view().get(&east).cloned();
-    world.commit(vec![remove(&stored().unwrap())]).await;
-    for status in [down.ended().await, up.ended().await] {
+    let stored = || fixture.zones.store.view().get(&east).cloned();
+    fixture.commit(vec![remove(&stored().unwrap())]).await;
+    for status in [down.closed().await, up.closed().await] {
         assert_eq!(status.code(), Code::Unavailable);
         assert!(status.message().contains("deleted"), "{status}");
     }
-    Up::open(&world).await;
+    Upstream::open(&fixture).await;
     assert!(stored().is_some());
-    world.end().await;
+    fixture.shutdown().await;
 }
 
-/// 9 MiB of certificates kept every new site from starting.
+/// Regression test: 9 MiB of certificates prevented new zones from starting.
 #[tokio::test]
-async fn a_kind_of_more_than_a_message_reaches_a_zone_as_one_set_in_parts() {
+async fn type_larger_than_message_limit_is_sent_in_parts() {
     const SECRETS: usize = 28;
-    let world = World::new().await;
+    let fixture = Fixture::new().await;
     let mut mesh = Resource::new::<Mesh>("", "big", &kuma::Mesh::default());
     mesh.labels.insert(label::ZONES, "east");
-    world.commit(vec![create(mesh)]).await;
+    fixture.commit(vec![create(mesh)]).await;
     for number in 0..SECRETS {
         let key = ResourceKey::new("Secret", "big", &format!("s{number}"));
         let secret = create_secret(key, &"x".repeat(500 << 10));
-        world.commit(vec![secret]).await;
+        fixture.commit(vec![secret]).await;
     }
-    let mut down = Down::open_as(&world, "Secret", None).await.unwrap();
+    let mut down = Downstream::open_as(&fixture, "Secret", None).await.unwrap();
     let (mut names, mut parts) = (BTreeSet::new(), 0);
     loop {
         let part = down.next().await.unwrap();
-        assert!(prost::Message::encoded_len(&part) < MESSAGE_LIMIT);
+        assert!(prost::Message::encoded_len(&part) < MAX_MESSAGE_BYTES);
         names.extend(part.resources.into_iter().map(|resource| resource.name));
         parts += 1;
-        if !part.nonce.ends_with(torii_kds::MORE) {
+        if !part.nonce.ends_with(torii_kds::CHUNK_NONCE_SUFFIX) {
             break;
         }
     }
     assert_eq!((names.len(), parts), (SECRETS, 2));
-    world.end().await;
+    fixture.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_second_zone_of_a_name_is_refused_while_the_first_is_there_and_both_are_named() {
+async fn second_zone_with_same_name_is_rejected_and_status_lists_both() {
     let process = |text: &str| text.parse::<ZoneInstanceId>().unwrap();
     let (first, second) = (process("a f1 127.0.0.21"), process("b f2 127.0.0.22"));
-    let world = World::new().await;
-    let mut down = Down::open_as(&world, "Config", Some(&first)).await.unwrap();
+    let fixture = Fixture::new().await;
+    let mut down = Downstream::open_as(&fixture, "Config", Some(&first))
+        .await
+        .unwrap();
     down.next().await.unwrap();
     for _ in 0..3 {
-        let refused = Down::open_as(&world, "Config", Some(&second)).await;
-        let status = refused.err().expect("refused");
+        let rejected = Downstream::open_as(&fixture, "Config", Some(&second)).await;
+        let status = rejected.err().expect("the second zone should be rejected");
         assert!(status.message().contains("127.0.0.21"), "{status}");
     }
-    let shown = &world.zones.shared.zones(["east"].into_iter())[0];
-    let reason = &shown.problems[0].reason;
+    let reported = &fixture.zones.shared.zones(["east"].into_iter())[0];
+    let reason = &reported.problems[0].reason;
     assert!(
         reason.contains("127.0.0.21") && reason.contains("127.0.0.22"),
         "{reason}"
     );
-    // The first comes back at once, also after a restart.
+    // The first zone can reconnect immediately, even after a restart.
     let restarted = process("c f1 127.0.0.21");
-    let mut again = Down::open_as(&world, "Config", Some(&restarted))
+    let mut reconnected = Downstream::open_as(&fixture, "Config", Some(&restarted))
         .await
         .unwrap();
-    again.next().await.unwrap();
-    assert!(down.ended().await.message().contains("newer"));
-    world.end().await;
+    reconnected.next().await.unwrap();
+    assert!(down.closed().await.message().contains("newer"));
+    fixture.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_mesh_or_secret_for_other_zones_comes_when_the_zone_is_named() {
-    let world = World::new().await;
+async fn scoped_mesh_and_secrets_are_sent_once_zone_is_in_scope() {
+    let fixture = Fixture::new().await;
     let label = |zones: &str| [(label::ZONES.to_owned(), zones.to_owned())];
     let mesh = |name: &str, zones: &str| {
         let mut mesh = Resource::new::<Mesh>("", name, &kuma::Mesh::default());
@@ -187,100 +198,111 @@ async fn a_mesh_or_secret_for_other_zones_comes_when_the_zone_is_named() {
         let secret = torii_proto::kuma::system::v1alpha1::Secret::default();
         Resource::new::<Secret>(mesh, name, &secret)
     };
-    let mut alone = secret("open", "alone");
-    alone.labels.extend(label("west"));
+    let mut west_only = secret("open", "alone");
+    west_only.labels.extend(label("west"));
     let first = [
         mesh("closed", "west"),
         mesh("open", "east"),
         secret("closed", "key"),
         secret("open", "key"),
-        alone,
+        west_only,
     ];
-    world.commit(first.map(create).into()).await;
-    let mut down = Down::open_as(&world, "Secret", None).await.unwrap();
+    fixture.commit(first.map(create).into()).await;
+    let mut down = Downstream::open_as(&fixture, "Secret", None).await.unwrap();
     let names = |response: DeltaDiscoveryResponse| -> Vec<String> {
         let resources = response.resources.into_iter();
         resources.map(|resource| resource.name).collect()
     };
     assert_eq!(names(down.next().await.unwrap()), ["key.open"]);
 
-    let view = world.zones.store.view();
+    let view = fixture.zones.store.view();
     let stored = view.get(&mesh("closed", "").key).unwrap();
     let widened = copy(mesh("closed", "west,east"), Some(stored)).unwrap();
-    world.commit(vec![widened]).await;
-    // Everything again, for nothing was acknowledged.
-    let mut down = Down::open_as(&world, "Secret", None).await.unwrap();
+    fixture.commit(vec![widened]).await;
+    // A new stream receives everything, because nothing was acknowledged.
+    let mut down = Downstream::open_as(&fixture, "Secret", None).await.unwrap();
     assert_eq!(
         names(down.next().await.unwrap()),
         ["key.closed", "key.open"]
     );
-    world.end().await;
+    fixture.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_zone_that_was_toriis_gets_nothing_as_kumas_until_an_operator_says_so() {
-    let world = World::new().await;
-    // Kuma's zone moves to Torii in one step.
-    let mut kuma = Down::open_as_kuma(&world).await.unwrap();
+async fn torii_zone_cannot_connect_as_kuma_until_operator_approves() {
+    let fixture = Fixture::new().await;
+    // Migrating from Kuma to Torii needs no approval.
+    let mut kuma = Downstream::open_as_kuma(&fixture).await.unwrap();
     kuma.next().await.unwrap();
-    let mut torii = Down::open(&world).await.unwrap();
+    let mut torii = Downstream::open(&fixture).await.unwrap();
     torii.next().await.unwrap();
     drop(torii);
-    let mut changes = world.zones.shared.changes();
-    let shared = world.zones.shared.clone();
-    let shown = || shared.zones(["east"].into_iter()).remove(0);
-    let gone = changes.wait_for(|()| shown().connected == Some(false));
-    let gone = tokio::time::timeout(Duration::from_secs(30), gone);
-    gone.await.expect("the zone is seen to go").unwrap();
+    let mut changes = fixture.zones.shared.changes();
+    let shared = fixture.zones.shared.clone();
+    let reported = || shared.zones(["east"].into_iter()).remove(0);
+    let disconnected = changes.wait_for(|()| reported().connected == Some(false));
+    let disconnected = tokio::time::timeout(Duration::from_secs(30), disconnected);
+    disconnected
+        .await
+        .expect("the zone should be reported as disconnected")
+        .unwrap();
 
-    let mut thief = Down::open_as_kuma(&world).await.unwrap();
-    let status = thief.next().await.expect_err("nothing is sent");
+    let mut attacker = Downstream::open_as_kuma(&fixture).await.unwrap();
+    let status = attacker.next().await.expect_err("nothing should be sent");
     assert_eq!(status.code(), Code::FailedPrecondition);
     assert!(status.message().contains("accept-kuma-zone"), "{status}");
-    assert!(shown().ended.contains("accept-kuma-zone"), "{:?}", shown());
+    assert!(
+        reported().disconnect_reason.contains("accept-kuma-zone"),
+        "{:?}",
+        reported()
+    );
 
-    accept_kuma(&world.zones.store, "east", "user:admin")
+    accept_kuma(&fixture.zones.store, "east", "user:admin")
         .await
         .unwrap();
-    let mut kuma = Down::open_as_kuma(&world).await.unwrap();
+    let mut kuma = Downstream::open_as_kuma(&fixture).await.unwrap();
     kuma.next().await.unwrap();
 
-    // What the global writes for a zone or an operator is under their names; the first record is this test's.
-    let view = world.zones.store.view();
+    // Writes on behalf of a zone or an operator are attributed to them. The first record is from
+    // the test setup.
+    let view = fixture.zones.store.view();
     let records = view.audit().records().skip(1);
     let writers: BTreeSet<&str> = records.map(|record| record.by.as_str()).collect();
     assert_eq!(Vec::from_iter(writers), ["user:admin", "zone east"]);
-    world.end().await;
+    fixture.shutdown().await;
 }
 
-/// A thief of a zone's token can tell anything of its proxies.
+/// An attacker with a zone token can report arbitrary proxies.
 #[tokio::test]
-async fn a_zone_gets_the_keys_of_a_mesh_when_it_shows_a_token_of_its_proxies() {
-    let world = World::new().await;
+async fn zone_receives_mesh_keys_only_after_attestation() {
+    let fixture = Fixture::new().await;
     let family = |mesh: &str| TokenFamily::Dataplane {
         mesh: mesh.to_owned(),
     };
     let pem = KEY.to_pem().unwrap();
     let mesh = |name| create(Resource::new::<Mesh>("", name, &kuma::Mesh::default()));
-    let secret = ResourceKey::of::<Secret>("vault", "of-nobody");
+    let secret = ResourceKey::of::<Secret>("vault", "unreferenced");
     let changes = vec![
-        founded(),
+        create_marker(),
         mesh("default"),
         mesh("vault"),
         create_secret(family("vault").signing_key(1), &pem),
         create_secret(secret.clone(), "private"),
     ];
-    world.commit(changes).await;
-    let lacks = || {
-        let held = holdings(&world.zones.store.view());
-        let mut held = held.into_iter().filter(|it| it.name == secret.name);
-        held.all(|it| it.zones.is_empty())
+    fixture.commit(changes).await;
+    let is_withheld = || {
+        let placements = secret_placements(&fixture.zones.store.view());
+        let mut placements = placements.into_iter().filter(|it| it.name == secret.name);
+        placements.all(|it| it.zones.is_empty())
     };
     let mut proxy = Resource::new::<Dataplane>("vault", "thief", &kuma::Dataplane::default());
     proxy.labels.insert(label::ZONE, "east");
     let east = Resource::new::<Zone>("", "east", &ZoneSpec::default());
-    world.commit(vec![create(east), create(proxy)]).await;
-    assert!(Down::open(&world).await.is_ok(), "it is known as Torii's");
+    fixture.commit(vec![create(east), create(proxy)]).await;
+    assert!(
+        Downstream::open(&fixture).await.is_ok(),
+        "the zone should connect as a Torii zone"
+    );
     let token = |tags: &[(&str, &str)], serial| {
         let tags = tags.iter();
         let claims = DataplaneClaims {
@@ -292,43 +314,51 @@ async fn a_zone_gets_the_keys_of_a_mesh_when_it_shows_a_token_of_its_proxies() {
         };
         issue(&claims, &KEY, serial, clock::now(), Duration::from_secs(60)).unwrap()
     };
-    let show = async |token: String| {
-        let mut client = ZoneStatusClient::new(world.channel.clone());
-        let shown = client.vouch(call(Voucher { token })).await;
-        shown.map_err(|status| status.code()).map(drop)
+    let attest = async |token: String| {
+        let mut client = ZoneStatusClient::new(fixture.channel.clone());
+        let result = client.attest(zone_request(AttestRequest { token })).await;
+        result.map_err(|status| status.code()).map(drop)
     };
-    let refused = Err(Code::InvalidArgument);
-    assert_eq!(show("nothing".to_owned()).await, refused);
-    assert_eq!(show(token(&[("kuma.io/zone", "west")], 1)).await, refused);
-    assert_eq!(show(token(&[], 2)).await, refused, "no such key");
-    assert!(lacks());
-    assert_eq!(show(token(&[("kuma.io/service", "a")], 1)).await, Ok(()));
-    assert!(!lacks());
-    world.end().await;
+    let rejected = Err(Code::InvalidArgument);
+    assert_eq!(attest("nothing".to_owned()).await, rejected);
+    assert_eq!(
+        attest(token(&[("kuma.io/zone", "west")], 1)).await,
+        rejected
+    );
+    assert_eq!(attest(token(&[], 2)).await, rejected, "unknown signing key");
+    assert!(is_withheld());
+    assert_eq!(attest(token(&[("kuma.io/service", "a")], 1)).await, Ok(()));
+    assert!(!is_withheld());
+    fixture.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_refusal_is_shown_until_the_zone_takes_what_it_has_refused() {
-    let world = World::new().await;
+async fn nack_stays_in_status_while_rejected_resource_is_not_accepted() {
+    let fixture = Fixture::new().await;
     let timeout = |name| {
         let spec = kuma::Timeout::default();
         create(Resource::new::<Timeout>("default", name, &spec))
     };
-    let mut down = Down::open_as(&world, "Timeout", None).await.unwrap();
+    let mut down = Downstream::open_as(&fixture, "Timeout", None)
+        .await
+        .unwrap();
     let all = down.next().await.unwrap();
-    down.judge(&all, None).await;
-    world.commit(vec![timeout("a")]).await;
-    let refused = down.next().await.unwrap();
-    down.judge(&refused, Some("no room")).await;
-    // The last one comes when the one before is acknowledged.
+    down.reply(&all, None).await;
+    fixture.commit(vec![timeout("a")]).await;
+    let rejected = down.next().await.unwrap();
+    down.reply(&rejected, Some("disk full")).await;
+    // The second response is sent only after the first ACK has been processed.
     for name in ["b", "c"] {
-        world.commit(vec![timeout(name)]).await;
-        let taken = down.next().await.unwrap();
-        assert_eq!(taken.resources[0].name, format!("{name}.default"));
-        down.judge(&taken, None).await;
+        fixture.commit(vec![timeout(name)]).await;
+        let accepted = down.next().await.unwrap();
+        assert_eq!(accepted.resources[0].name, format!("{name}.default"));
+        down.reply(&accepted, None).await;
     }
-    let shown = &world.zones.shared.zones(["east"].into_iter())[0];
-    let problem = shown.problems.first().expect("it lacks a Timeout");
-    assert!(problem.reason.contains("no room"), "{problem:?}");
-    world.end().await;
+    let shown = &fixture.zones.shared.zones(["east"].into_iter())[0];
+    let problem = shown
+        .problems
+        .first()
+        .expect("the rejected Timeout should be reported");
+    assert!(problem.reason.contains("disk full"), "{problem:?}");
+    fixture.shutdown().await;
 }

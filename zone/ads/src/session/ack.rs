@@ -1,9 +1,12 @@
-//! Verdict of an answer of Envoy: accepted, or rejected, and then whose fault it is.
+//! Handles ACKs and NACKs, and finds the resource that caused a NACK.
 //!
-//! A rejected response with one resource puts that version into quarantine. One with several does not say which of them
-//! Envoy took: it takes all but the named ones of a CDS or LDS response, and none when one of them does not even parse.
-//! So each is sent again alone; the innocent are accepted, also if Envoy had them already. What is rejected as it is may do without
-//! its logs: a file that cannot be opened is no reason to serve nobody.
+//! A NACK of a single resource quarantines that version. A NACK of several resources does not show
+//! which ones Envoy applied: for CDS and LDS it applies all except those named in the error, and it
+//! applies none if one fails to parse. Each resource is therefore resent on its own, and Envoy ACKs
+//! the valid ones even if it already has them.
+//!
+//! A rejected resource is then tried without its logs, because a log file that cannot be opened
+//! should not stop traffic.
 
 use std::sync::Arc;
 
@@ -12,75 +15,78 @@ use torii_render::{TypeUrl, without_logs};
 use crate::message::{Acknowledgement, ProxyEvent, SessionAction};
 
 use super::type_state::{InFlightResponse, Quarantined};
-use super::{Session, XdsVariant, is_whole, warming};
+use super::{Session, XdsVariant, is_wildcard_type, warming};
 
 impl Session {
-    /// Takes an ACK or NACK in. One with a nonce that is not under way is stale and means nothing.
-    pub(super) fn on_answer(
+    /// Handles an ACK or NACK. Ignores stale nonces, which match no in-flight response.
+    pub(super) fn on_ack_or_nack(
         &mut self,
-        of: TypeUrl,
-        answer: &Acknowledgement,
+        type_url: TypeUrl,
+        ack: &Acknowledgement,
         out: &mut Vec<SessionAction>,
     ) {
-        let Some(flight) = self.books[of as usize].take(answer.nonce) else {
+        let Some(response) = self.types[type_url as usize].take_in_flight(ack.nonce) else {
             return;
         };
-        self.wake.heard();
-        let error = answer
+        self.timers.on_response();
+        let error = ack
             .error
             .as_ref()
-            .map(|message| envoys_words(of, message));
-        out.push(SessionAction::Report(ProxyEvent::Answered {
-            of,
-            nonce: answer.nonce,
+            .map(|message| sanitize_error_detail(type_url, message));
+        out.push(SessionAction::Report(ProxyEvent::Responded {
+            type_url,
+            nonce: ack.nonce,
             error: error.clone(),
         }));
         match &error {
             None => {
-                self.land_older(of, answer.nonce);
-                self.on_accepted(of, &flight);
+                self.accept_older(type_url, ack.nonce);
+                self.on_accepted(type_url, &response);
             }
-            Some(message) => self.on_rejected(of, flight, message),
+            Some(message) => self.on_rejected(type_url, response, message),
         }
     }
 
-    /// State of the world: an answer speaks for everything of the type before it (Envoy folds its answers while CDS is paused).
-    fn land_older(&mut self, of: TypeUrl, nonce: u64) {
-        if self.dialect == XdsVariant::Delta {
+    /// With state of the world, an ACK also covers all earlier responses of the type, because Envoy
+    /// coalesces ACKs while CDS is paused.
+    fn accept_older(&mut self, type_url: TypeUrl, nonce: u64) {
+        if self.variant == XdsVariant::Delta {
             return;
         }
-        while self.books[of as usize]
-            .flights
+        while self.types[type_url as usize]
+            .in_flight
             .front()
-            .is_some_and(|flight| flight.nonce < nonce)
+            .is_some_and(|response| response.nonce < nonce)
         {
-            if let Some(flight) = self.books[of as usize].flights.pop_front() {
-                self.on_accepted(of, &flight);
+            if let Some(response) = self.types[type_url as usize].in_flight.pop_front() {
+                self.on_accepted(type_url, &response);
             }
         }
     }
 
-    fn on_accepted(&mut self, of: TypeUrl, flight: &InFlightResponse) {
+    fn on_accepted(&mut self, type_url: TypeUrl, response: &InFlightResponse) {
         let had_scopes = self.has_scopes();
-        self.books[of as usize].land(of, flight);
-        match of {
+        self.types[type_url as usize].on_ack(type_url, response);
+        match type_url {
             TypeUrl::Cluster => {
-                for part in &flight.upserts {
-                    // When it is to be removed and added again meanwhile, this one's warmth means nothing.
-                    if !self.books[of as usize].is_leaving(&part.name) {
-                        let version = part.version.shared();
-                        self.warmth.set(part.shared_name(), version);
+                for resource in &response.upserts {
+                    // If a removal is in flight, a cluster that is added again must warm again.
+                    if !self.types[type_url as usize].is_removal_in_flight(&resource.name) {
+                        let version = resource.version.shared();
+                        self.warming.mark_warm(resource.shared_name(), version);
                     }
                 }
             }
-            TypeUrl::Endpoint => self.warm_by_endpoints(flight),
+            TypeUrl::Endpoint => self.warm_by_endpoints(response),
             TypeUrl::Listener => {
-                let scopes = &mut self.books[TypeUrl::ScopedRoute as usize];
-                let comes_first = !had_scopes && flight.upserts.iter().any(|part| part.scoped);
-                // Envoy asks for scopes only once. It drops them with the last listener that uses them, and the next one
-                // waits for them in silence (seen with 1.40, delta).
-                if comes_first && scopes.asked_after < flight.nonce {
-                    scopes.send_again();
+                let scopes = &mut self.types[TypeUrl::ScopedRoute as usize];
+                let is_first_scoped =
+                    !had_scopes && response.upserts.iter().any(|resource| resource.scoped);
+                // Envoy subscribes to scopes only once. It drops them with the last scoped
+                // listener, and the next one waits for them without a new request (observed with
+                // Envoy 1.40, delta xDS).
+                if is_first_scoped && scopes.subscribed_at_nonce < response.nonce {
+                    scopes.resend_all();
                 }
             }
             TypeUrl::Route
@@ -91,105 +97,110 @@ impl Session {
         }
     }
 
-    /// Envoy has endpoints that were sent after their cluster: a plain EDS cluster is warm, whatever else of its batch is not.
-    fn warm_by_endpoints(&mut self, flight: &InFlightResponse) {
-        let names = flight
+    /// Marks plain EDS clusters as warm when Envoy ACKs endpoints that were sent after them, even
+    /// if other clusters in their response are still warming.
+    fn warm_by_endpoints(&mut self, response: &InFlightResponse) {
+        let names = response
             .upserts
             .iter()
-            .map(|part| part.name.as_str())
-            .chain(flight.removals.iter().map(AsRef::as_ref));
+            .map(|resource| resource.name.as_str())
+            .chain(response.removals.iter().map(AsRef::as_ref));
         for name in names {
-            let clusters = &self.books[TypeUrl::Cluster as usize];
-            let Some((nonce, part)) = clusters.arriving(name, warming::warm_with_endpoints) else {
+            let clusters = &self.types[TypeUrl::Cluster as usize];
+            let Some((nonce, resource)) =
+                clusters.newest_in_flight(name, warming::warms_on_endpoints)
+            else {
                 continue;
             };
-            if nonce < flight.nonce {
-                let (name, version) = (part.shared_name(), part.version.shared());
-                self.warmth.set(name, version);
+            if nonce < response.nonce {
+                let (name, version) = (resource.shared_name(), resource.version.shared());
+                self.warming.mark_warm(name, version);
             }
         }
     }
 
-    fn on_rejected(&mut self, of: TypeUrl, flight: InFlightResponse, message: &str) {
-        self.progress.on_rejected(flight.nonce);
-        let mut suspects = vec![flight];
-        if self.dialect == XdsVariant::Sotw && is_whole(of) {
-            // Every later set has the same resource in it, and every earlier one may have: they are all in doubt.
-            suspects.extend(std::mem::take(&mut self.books[of as usize].flights));
+    fn on_rejected(&mut self, type_url: TypeUrl, response: InFlightResponse, message: &str) {
+        self.tracker.on_rejected(response.nonce);
+        let mut suspects = vec![response];
+        if self.variant == XdsVariant::Sotw && is_wildcard_type(type_url) {
+            // Every later response contains the same resource and any earlier one may, so all are
+            // suspect.
+            suspects.extend(std::mem::take(&mut self.types[type_url as usize].in_flight));
         }
-        let book = &mut self.books[of as usize];
-        let count: usize = suspects.iter().map(|flight| flight.size).sum();
-        for flight in &suspects {
+        let state = &mut self.types[type_url as usize];
+        let count: usize = suspects.iter().map(|response| response.upsert_count).sum();
+        for response in &suspects {
             if count == 0 {
-                // Nothing in it that Envoy could dislike: sending it again would go on for ever.
-                book.land(of, flight);
+                // The response had no resources to reject, so resending it would loop forever.
+                state.on_ack(type_url, response);
                 continue;
             }
-            for part in &flight.upserts {
-                let name = part.shared_name();
-                let version = part.version.shared();
+            for resource in &response.upserts {
+                let name = resource.shared_name();
+                let version = resource.version.shared();
                 if count > 1 {
-                    book.alone.insert(name, version);
+                    state.isolated.insert(name, version);
                     continue;
                 }
-                book.alone.remove(&name);
-                book.again.remove(&name);
-                self.warmth.give_up(&name, &version);
+                state.isolated.remove(&name);
+                state.retrying.remove(&name);
+                self.warming.cancel_wait(&name, &version);
                 let rejected = Quarantined {
                     version,
                     message: message.to_owned(),
-                    revision: flight.revision,
-                    instead: without_logs(of, part).map(Arc::new),
+                    revision: response.revision,
+                    fallback: without_logs(type_url, resource).map(Arc::new),
                 };
-                book.reject(name, rejected);
+                state.reject(name, rejected);
             }
         }
-        for flight in &suspects {
-            book.roll_back(flight, count > 1);
+        for response in &suspects {
+            state.roll_back(response, count > 1);
         }
         if let Some(desired) = &self.desired {
-            book.forget_verdicts(of, &desired.parts);
+            state.prune_rejections(type_url, &desired.snapshot);
         }
-        if of == TypeUrl::Cluster {
-            // The version before stays, and is as warm as it was.
-            for part in suspects.iter().flat_map(|flight| &flight.upserts) {
-                match book.landed.get(part.name.as_str()) {
-                    Some(copy) if !book.is_leaving(&part.name) => {
-                        let version = copy.version.clone();
-                        self.warmth.set(part.shared_name(), version);
+        if type_url == TypeUrl::Cluster {
+            // Envoy keeps the previous version, which is still warm.
+            for resource in suspects.iter().flat_map(|response| &response.upserts) {
+                match state.acked.get(resource.name.as_str()) {
+                    Some(entry) if !state.is_removal_in_flight(&resource.name) => {
+                        let version = entry.version.clone();
+                        self.warming.mark_warm(resource.shared_name(), version);
                     }
-                    _ => self.warmth.unset(&part.name),
+                    _ => self.warming.mark_cold(&resource.name),
                 }
             }
         }
     }
 }
 
-/// Most bytes of a message that are kept.
-const MAX_WORDS: usize = 2_048;
+/// Maximum length in bytes of a stored error detail.
+const MAX_ERROR_DETAIL_BYTES: usize = 2_048;
 
-/// Returns what Envoy says, fit to be shown: without the resources that it prints, which may have keys in them, and never what it says
-/// about a secret, which may be the secret.
-fn envoys_words(of: TypeUrl, message: &str) -> String {
-    if of == TypeUrl::Secret {
-        return "Envoy does not take this secret (what it says is left out: it may show the key)"
+/// Returns Envoy's error detail in a form that is safe to display. Removes resource dumps, which
+/// may contain keys, and replaces the entire detail for secrets.
+fn sanitize_error_detail(type_url: TypeUrl, message: &str) -> String {
+    if type_url == TypeUrl::Secret {
+        return "Envoy rejected this secret (error detail redacted because it may contain the key)"
             .to_owned();
     }
-    let mut reason = without_resources(message);
-    reason.truncate(reason.floor_char_boundary(MAX_WORDS));
+    let mut reason = strip_resource_dumps(message);
+    reason.truncate(reason.floor_char_boundary(MAX_ERROR_DETAIL_BYTES));
     reason
 }
 
-/// The message without what Envoy prints of resources: in front of a reason or at the end, where there is none, or it was too long.
-fn without_resources(message: &str) -> String {
-    let mut words = String::new();
+/// Removes resource dumps from an error detail. A dump precedes the reason, or runs to the end if
+/// the reason is missing or was truncated.
+fn strip_resource_dumps(message: &str) -> String {
+    let mut stripped = String::new();
     let mut rest = message;
-    while let Some((before, printed)) = rest.split_once("goo.gle/debug") {
-        words += before;
-        rest = match printed.split_once("\n: ") {
+    while let Some((before, dump)) = rest.split_once("goo.gle/debug") {
+        stripped += before;
+        rest = match dump.split_once("\n: ") {
             Some((_, reason)) => reason,
-            None => "(what Envoy prints here is left out: it may show a key)",
+            None => "(resource dump redacted because it may contain a key)",
         };
     }
-    words + rest
+    stripped + rest
 }

@@ -1,98 +1,103 @@
-//! Listeners that take nobody's place: what lets them open sooner, and what waits until they have.
+//! Ordering around new listeners, which do not replace an existing listener.
 //!
-//! Such a listener opens when it has its routes. The names that applications ask for lead to listeners, so the table of names goes
-//! after those: an application that gets an address is not refused there, unless a cluster takes longer than a hold to get warm.
+//! A new listener starts accepting connections once it has its routes. Hostnames resolve to
+//! listeners, so the DNS table is sent after them. An application that resolves a hostname can then
+//! connect, unless a cluster exceeds the warming timeout.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use torii_render::{NAMES_TABLE, TypeUrl, XdsResource};
+use torii_render::{DNS_TABLE_ROUTE_CONFIG, TypeUrl, XdsResource};
 
 use super::{Session, warming};
 
-/// Wait of a new table of names for listeners.
+/// Delays a DNS table update until new listeners are up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum DnsTableBarrier {
-    /// No table waits.
+    /// No update is waiting.
     #[default]
-    No,
-    /// Until the hold of this number or a later one is over, however many listeners keep coming.
+    Idle,
+    /// Waiting until the warming timer with this ID or a later one expires, even if more listeners
+    /// are added.
     Until(u64),
-    /// The time is up.
-    Over,
+    /// The wait timed out.
+    Expired,
 }
 
 impl DnsTableBarrier {
-    /// The hold of this number is over.
-    pub(super) fn expire(&mut self, hold: u64) {
-        if matches!(*self, Self::Until(first) if first <= hold) {
-            *self = Self::Over;
+    /// Handles the expiry of a warming timer.
+    pub(super) fn expire(&mut self, timer_id: u64) {
+        if matches!(*self, Self::Until(first) if first <= timer_id) {
+            *self = Self::Expired;
         }
     }
 }
 
 impl Session {
-    /// Adds the table of names to the routes that do not go now, if it has to wait.
-    pub(super) fn gate_names(&mut self, gated: &mut BTreeSet<Arc<str>>) {
-        let routes = &self.books[TypeUrl::Route as usize];
-        let mut due = routes.todo.iter().flat_map(|todo| &todo.upserts);
-        let waits = due.any(|name| &**name == NAMES_TABLE)
-            // Envoy does not start without the first one.
-            && !self.lacks(TypeUrl::Route, NAMES_TABLE)
-            && self.has_listeners_to_open(gated);
-        self.names = match self.names {
-            _ if !waits => DnsTableBarrier::No,
-            DnsTableBarrier::No => DnsTableBarrier::Until(self.warmth.next_timer()),
-            known => known,
+    /// Adds the DNS table to the blocked routes if it has to wait for listeners.
+    pub(super) fn gate_dns_table(&mut self, blocked: &mut BTreeSet<Arc<str>>) {
+        let routes = &self.types[TypeUrl::Route as usize];
+        let mut upserts = routes.pending.iter().flat_map(|pending| &pending.upserts);
+        let must_wait = upserts.any(|name| &**name == DNS_TABLE_ROUTE_CONFIG)
+            // Never delay the first table, because Envoy does not start without it.
+            && !self.lacks(TypeUrl::Route, DNS_TABLE_ROUTE_CONFIG)
+            && self.has_pending_listeners(blocked);
+        self.dns_barrier = match self.dns_barrier {
+            _ if !must_wait => DnsTableBarrier::Idle,
+            DnsTableBarrier::Idle => DnsTableBarrier::Until(self.warming.next_timer()),
+            current => current,
         };
-        if matches!(self.names, DnsTableBarrier::Until(_)) {
-            gated.insert(Arc::from(NAMES_TABLE));
+        if matches!(self.dns_barrier, DnsTableBarrier::Until(_)) {
+            blocked.insert(Arc::from(DNS_TABLE_ROUTE_CONFIG));
         }
     }
 
-    /// Whether Envoy has none of this name, as far as it has told: with the older protocol it does not tell what it brings along.
-    pub(super) fn lacks(&self, of: TypeUrl, name: &str) -> bool {
-        let book = &self.books[of as usize];
-        !book.landed.contains_key(name) && !book.doubtful.contains_key(name)
+    /// Returns whether Envoy is not known to have any version of this resource. With state of the
+    /// world, Envoy does not report what it has from earlier streams.
+    pub(super) fn lacks(&self, type_url: TypeUrl, name: &str) -> bool {
+        let state = &self.types[type_url as usize];
+        !state.acked.contains_key(name) && !state.uncertain.contains_key(name)
     }
 
-    /// Whether a cluster is warm by the time that Envoy reads what is sent now: its endpoints are ahead on the stream, and it waits
-    /// for nothing else. Envoy's word for it would take a round trip.
-    pub(super) fn is_warming_ahead(&self, cluster: &str) -> bool {
+    /// Returns whether a cluster will be warm when Envoy reads the next response: its endpoints are
+    /// earlier in the stream and it needs nothing else. This saves the round trip of waiting for
+    /// the ACK.
+    pub(super) fn will_be_warm(&self, cluster: &str) -> bool {
         let [clusters, endpoints, secrets] = [TypeUrl::Cluster, TypeUrl::Endpoint, TypeUrl::Secret]
-            .map(|of| &self.books[of as usize]);
-        let Some((filled, _)) = endpoints.arriving(cluster, |_| true) else {
+            .map(|type_url| &self.types[type_url as usize]);
+        let Some((endpoints_nonce, _)) = endpoints.newest_in_flight(cluster, |_| true) else {
             return false;
         };
-        let needs_no_more = |part: &XdsResource| {
-            let mut needed = part.secrets.iter();
-            needed.all(|name| secrets.landed.contains_key(name)) && warming::is_plain_eds(part)
+        let needs_only_endpoints = |resource: &XdsResource| {
+            let mut needed = resource.secrets.iter();
+            needed.all(|name| secrets.acked.contains_key(name)) && warming::is_plain_eds(resource)
         };
-        let arriving = clusters.arriving(cluster, needs_no_more);
-        arriving.is_some_and(|(sent, _)| sent < filled)
+        let in_flight = clusters.newest_in_flight(cluster, needs_only_endpoints);
+        in_flight.is_some_and(|(cluster_nonce, _)| cluster_nonce < endpoints_nonce)
     }
 
-    /// Whether a listener has yet to open. `gated` are the routes that do not go now; extensions and listeners have had their turn.
-    fn has_listeners_to_open(&self, gated: &BTreeSet<Arc<str>>) -> bool {
-        let waiting = |of: TypeUrl| {
-            let mut names = self.books[of as usize]
-                .todo
+    /// Returns whether any listener is not up yet. `blocked` contains the routes that cannot be
+    /// sent now. Extension configs and listeners must already have been flushed.
+    fn has_pending_listeners(&self, blocked: &BTreeSet<Arc<str>>) -> bool {
+        let has_unsent = |type_url: TypeUrl| {
+            let mut names = self.types[type_url as usize]
+                .pending
                 .iter()
-                .flat_map(|todo| &todo.upserts);
-            names.any(|name| self.lacks(of, name))
+                .flat_map(|pending| &pending.upserts);
+            names.any(|name| self.lacks(type_url, name))
         };
-        let unasked = |of: TypeUrl, names: &[Arc<str>]| {
-            let held = &self.books[of as usize].held;
-            names.iter().any(|name| !held.wants(name))
+        let any_unsubscribed = |type_url: TypeUrl, names: &[Arc<str>]| {
+            let subscription = &self.types[type_url as usize].subscription;
+            names.iter().any(|name| !subscription.is_subscribed(name))
         };
-        // Envoy asks for what a listener needs before it answers.
-        let flights = self.books[TypeUrl::Listener as usize].flights.iter();
-        let mut unanswered = flights.flat_map(|flight| &flight.upserts);
-        unanswered.any(|part| {
-            unasked(TypeUrl::Route, &part.routes)
-                || unasked(TypeUrl::ExtensionConfig, &part.extensions)
-        }) || waiting(TypeUrl::Listener)
-            || waiting(TypeUrl::ExtensionConfig)
-            || gated.iter().any(|name| self.lacks(TypeUrl::Route, name))
+        // Envoy subscribes to a listener's dependencies before it ACKs the listener.
+        let responses = self.types[TypeUrl::Listener as usize].in_flight.iter();
+        let mut unacked = responses.flat_map(|response| &response.upserts);
+        unacked.any(|resource| {
+            any_unsubscribed(TypeUrl::Route, &resource.routes)
+                || any_unsubscribed(TypeUrl::ExtensionConfig, &resource.extensions)
+        }) || has_unsent(TypeUrl::Listener)
+            || has_unsent(TypeUrl::ExtensionConfig)
+            || blocked.iter().any(|name| self.lacks(TypeUrl::Route, name))
     }
 }

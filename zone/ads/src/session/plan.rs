@@ -1,7 +1,8 @@
-//! Plan of what goes now, and in which order: the comparison after every event.
+//! Decides after every event which responses to send, and in which order.
 //!
-//! Runtime at once; secrets before what uses them; clusters, their endpoints; then extensions, scopes, listeners and
-//! routes whose clusters are warm ([`super::gate`]); then what nothing uses any more ([`super::leave`]).
+//! The order is: runtime, secrets, clusters and endpoints; then the extension configs, scoped
+//! routes, listeners and routes whose clusters are warm ([`super::warming`]); then removals of
+//! unused resources ([`super::removal`]).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,298 +12,330 @@ use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::message::{DesiredConfig, SessionAction, SessionResponse, Timer};
 
 use super::type_state::{InFlightResponse, TypeState};
-use super::{Session, XdsVariant, is_whole};
+use super::{Session, XdsVariant, is_wildcard_type};
 
-/// CDS responses under way at most: Envoy holds their ACKs back while a cluster warms, and a slow one must not fill memory.
-const MAX_CLUSTER_FLIGHTS: usize = 64;
+/// Maximum number of in-flight CDS responses. Envoy delays their ACKs while a cluster warms, so a
+/// slow cluster could otherwise exhaust memory.
+const MAX_IN_FLIGHT_CDS: usize = 64;
 
 type Blockers = BTreeSet<(Arc<str>, Arc<str>)>;
 
-/// Parts of a type by how they may go: together, each alone, or later.
+/// Pending upserts of one type, split into those sent together, sent individually and deferred.
 #[derive(Default)]
-struct Share {
-    together: Vec<Arc<XdsResource>>,
-    alone: Vec<Arc<XdsResource>>,
-    later: Vec<Arc<str>>,
+struct UpsertPlan {
+    batched: Vec<Arc<XdsResource>>,
+    isolated: Vec<Arc<XdsResource>>,
+    deferred: Vec<Arc<str>>,
 }
 
 impl Session {
-    /// Sends whatever may go now.
+    /// Sends everything that is safe to send now.
     pub(super) fn flush(&mut self, out: &mut Vec<SessionAction>) {
         let Some(desired) = self.desired.clone() else {
             return;
         };
-        let parts = &*desired.parts;
+        let snapshot = &*desired.snapshot;
         let none = BTreeSet::new();
-        for of in [
+        for type_url in [
             TypeUrl::Runtime,
             TypeUrl::Secret,
             TypeUrl::Cluster,
             TypeUrl::Endpoint,
         ] {
-            self.books[of as usize].refresh(of, parts);
-            let removals = self.answers_only(of);
-            self.push(of, &desired, &none, removals, out);
+            self.types[type_url as usize].refresh_pending(type_url, snapshot);
+            let removals = self.take_immediate_removals(type_url);
+            self.push(type_url, &desired, &none, removals, out);
         }
         let mut blockers = Blockers::new();
-        for of in [
+        for type_url in [
             TypeUrl::ExtensionConfig,
             TypeUrl::ScopedRoute,
             TypeUrl::Listener,
             TypeUrl::Route,
         ] {
-            self.books[of as usize].refresh(of, parts);
-            let mut gated = self.gated(of, parts, &mut blockers);
-            if of == TypeUrl::Route {
-                self.gate_names(&mut gated);
+            self.types[type_url as usize].refresh_pending(type_url, snapshot);
+            let mut blocked = self.blocked_names(type_url, snapshot, &mut blockers);
+            if type_url == TypeUrl::Route {
+                self.gate_dns_table(&mut blocked);
             }
-            let removals = match of {
-                TypeUrl::ExtensionConfig => self.answers_only(of),
+            let removals = match type_url {
+                TypeUrl::ExtensionConfig => self.take_immediate_removals(type_url),
                 TypeUrl::ScopedRoute => Vec::new(),
-                // A listener that takes over an address comes in the same response in which the old one goes.
-                TypeUrl::Listener if !gated.is_empty() => Vec::new(),
-                TypeUrl::Listener => self.take_removals(of, |_| true),
-                _ => self.unused_routes(parts),
+                // A listener that takes over an address must be in the same response as the removal
+                // of the old one.
+                TypeUrl::Listener if !blocked.is_empty() => Vec::new(),
+                TypeUrl::Listener => self.take_removals(type_url, |_| true),
+                _ => self.unused_routes(snapshot),
             };
-            self.push(of, &desired, &gated, removals, out);
+            self.push(type_url, &desired, &blocked, removals, out);
         }
-        let removals = self.unused_scopes(parts);
+        let removals = self.unused_scopes(snapshot);
         if !removals.is_empty() {
             self.emit(TypeUrl::ScopedRoute, &desired, Vec::new(), removals, out);
         }
-        let removals = self.unused_clusters(parts);
+        let removals = self.unused_clusters(snapshot);
         self.push(TypeUrl::Cluster, &desired, &none, removals, out);
-        self.answer_the_rest(&desired, out);
-        if let Some(id) = self.warmth.wait_for(blockers) {
-            out.push(SessionAction::SetTimer(Timer::Hold(id)));
+        self.send_empty_responses(&desired, out);
+        if let Some(id) = self.warming.wait_for(blockers) {
+            out.push(SessionAction::SetTimer(Timer::Warming(id)));
         }
     }
 
-    /// Sends the upserts of a type that may go, `removals`, and what Envoy is to have in the place of what it rejected.
+    /// Sends the unblocked upserts of a type, `removals`, and the fallbacks for rejected resources.
     fn push(
         &mut self,
-        of: TypeUrl,
+        type_url: TypeUrl,
         desired: &DesiredConfig,
-        gated: &BTreeSet<Arc<str>>,
+        blocked: &BTreeSet<Arc<str>>,
         removals: Vec<Arc<str>>,
         out: &mut Vec<SessionAction>,
     ) {
-        let share = self.share(of, &desired.parts, gated);
-        if let Some(todo) = &mut self.books[of as usize].todo {
-            todo.upserts = share.later;
+        let plan = self.plan_upserts(type_url, &desired.snapshot, blocked);
+        if let Some(pending) = &mut self.types[type_url as usize].pending {
+            pending.upserts = plan.deferred;
         }
-        if !share.together.is_empty() || !removals.is_empty() {
-            self.emit(of, desired, share.together, removals, out);
+        if !plan.batched.is_empty() || !removals.is_empty() {
+            self.emit(type_url, desired, plan.batched, removals, out);
         }
-        for part in share.alone {
-            self.emit(of, desired, vec![part], Vec::new(), out);
+        for resource in plan.isolated {
+            self.emit(type_url, desired, vec![resource], Vec::new(), out);
         }
-        for part in self.books[of as usize].substitutes(self.dialect) {
-            self.emit(of, desired, vec![part], Vec::new(), out);
+        for resource in self.types[type_url as usize].unsent_fallbacks(self.variant) {
+            self.emit(type_url, desired, vec![resource], Vec::new(), out);
         }
     }
 
-    fn share(&self, of: TypeUrl, parts: &XdsSnapshot, gated: &BTreeSet<Arc<str>>) -> Share {
-        let book = &self.books[of as usize];
-        let names = book
-            .todo
+    fn plan_upserts(
+        &self,
+        type_url: TypeUrl,
+        snapshot: &XdsSnapshot,
+        gated: &BTreeSet<Arc<str>>,
+    ) -> UpsertPlan {
+        let state = &self.types[type_url as usize];
+        let names = state
+            .pending
             .as_ref()
-            .map(|todo| todo.upserts.as_slice())
+            .map(|pending| pending.upserts.as_slice())
             .unwrap_or_default();
-        let mut share = Share::default();
+        let mut plan = UpsertPlan::default();
         if names.is_empty() {
-            return share;
+            return plan;
         }
-        let flying = book.flying();
-        let one_by_one = self.dialect == XdsVariant::Sotw && is_whole(of) && !book.alone.is_empty();
-        let full = of == TypeUrl::Cluster && book.flights.len() >= MAX_CLUSTER_FLIGHTS;
+        let in_flight = state.in_flight_names();
+        let one_by_one = self.variant == XdsVariant::Sotw
+            && is_wildcard_type(type_url)
+            && !state.isolated.is_empty();
+        let full = type_url == TypeUrl::Cluster && state.in_flight.len() >= MAX_IN_FLIGHT_CDS;
         for name in names {
-            let Some(part) = parts.get(of, name) else {
+            let Some(resource) = snapshot.get(type_url, name) else {
                 continue;
             };
-            let alone = book
-                .alone
+            let isolated = state
+                .isolated
                 .get(name)
-                .is_some_and(|version| version.as_ref() == part.version.as_str());
-            // One version of a name under way at a time, so that a busy zone sends the newest only. Not for clusters: their
-            // ACK may be held back for long by another cluster.
-            let busy =
-                of != TypeUrl::Cluster && flying.contains(name.as_ref()) && !book.held.owes(name);
-            let queued =
-                one_by_one && (!alone || !book.flights.is_empty() || !share.alone.is_empty());
+                .is_some_and(|version| version.as_ref() == resource.version.as_str());
+            // Keep one version of a resource in flight, so that a busy zone sends only the newest.
+            // Clusters are exempt, because another cluster can delay their ACK for a long time.
+            let busy = type_url != TypeUrl::Cluster
+                && in_flight.contains(name.as_ref())
+                && !state.subscription.is_pending(name);
+            let queued = one_by_one
+                && (!isolated || !state.in_flight.is_empty() || !plan.isolated.is_empty());
             if gated.contains(name) || busy || full || queued {
-                share.later.push(Arc::clone(name));
-            } else if alone {
-                share.alone.push(Arc::clone(part));
+                plan.deferred.push(Arc::clone(name));
+            } else if isolated {
+                plan.isolated.push(Arc::clone(resource));
             } else {
-                share.together.push(Arc::clone(part));
+                plan.batched.push(Arc::clone(resource));
             }
         }
-        share
+        plan
     }
 
     fn emit(
         &mut self,
-        of: TypeUrl,
+        type_url: TypeUrl,
         desired: &DesiredConfig,
         upserts: Vec<Arc<XdsResource>>,
         removals: Vec<Arc<str>>,
         out: &mut Vec<SessionAction>,
     ) {
-        let flight = InFlightResponse {
+        let response = InFlightResponse {
             nonce: self.nonce + 1,
             revision: desired.revision,
-            size: upserts.len(),
+            upsert_count: upserts.len(),
             upserts,
             removals,
         };
-        if of == TypeUrl::Cluster {
-            self.on_clusters_sent(&flight);
+        if type_url == TypeUrl::Cluster {
+            self.on_clusters_sent(&response);
         }
-        let book = &mut self.books[of as usize];
-        if self.dialect == XdsVariant::Sotw
-            && !is_whole(of)
-            && flight.upserts.is_empty()
-            && !book.held.answer_due()
+        let state = &mut self.types[type_url as usize];
+        if self.variant == XdsVariant::Sotw
+            && !is_wildcard_type(type_url)
+            && response.upserts.is_empty()
+            && !state.subscription.response_due()
         {
-            // This protocol has no word for it.
-            book.land(of, &flight);
-            for name in &flight.removals {
-                book.held.unset(name);
+            // State of the world cannot express a removal for this type, so only record it.
+            state.on_ack(type_url, &response);
+            for name in &response.removals {
+                state.subscription.unset(name);
             }
             return;
         }
-        self.nonce = flight.nonce;
-        book.send(flight.clone());
+        self.nonce = response.nonce;
+        state.on_sent(response.clone());
         out.push(SessionAction::Send(SessionResponse {
-            of,
-            nonce: flight.nonce,
-            set: (self.dialect == XdsVariant::Sotw).then(|| book.set_ahead()),
-            upserts: flight.upserts,
-            removals: flight.removals,
+            type_url,
+            nonce: response.nonce,
+            full_set: (self.variant == XdsVariant::Sotw).then(|| state.projected_set()),
+            upserts: response.upserts,
+            removals: response.removals,
         }));
     }
 
-    /// A cluster that is changed waits for endpoints again, under a name that Envoy holds already and does not ask for
-    /// again (control-plane-api §12.4): they are sent after it.
-    fn on_clusters_sent(&mut self, flight: &InFlightResponse) {
-        for name in &flight.removals {
-            self.warmth.unset(name);
+    /// Schedules endpoints to be resent after their cluster. A changed cluster waits for endpoints
+    /// again, but Envoy does not request them because it is already subscribed
+    /// (control-plane-api §12.4).
+    fn on_clusters_sent(&mut self, response: &InFlightResponse) {
+        for name in &response.removals {
+            self.warming.mark_cold(name);
         }
-        let endpoints = &mut self.books[TypeUrl::Endpoint as usize];
-        for part in flight
+        let endpoints = &mut self.types[TypeUrl::Endpoint as usize];
+        for resource in response
             .upserts
             .iter()
-            .filter(|part| endpoints.held.wants(&part.name))
+            .filter(|resource| endpoints.subscription.is_subscribed(&resource.name))
             .collect::<Vec<_>>()
         {
-            endpoints.held.forget(&part.name);
-            endpoints.todo = None;
+            endpoints.subscription.invalidate(&resource.name);
+            endpoints.pending = None;
         }
     }
 
-    /// Names of parts that have to wait for a cluster; the clusters are added to `blockers`.
-    fn gated(
+    /// Returns the names of resources that must wait for a cluster, and adds those clusters to
+    /// `blockers`.
+    fn blocked_names(
         &self,
-        of: TypeUrl,
-        parts: &XdsSnapshot,
+        type_url: TypeUrl,
+        snapshot: &XdsSnapshot,
         blockers: &mut Blockers,
     ) -> BTreeSet<Arc<str>> {
-        let clusters = &self.books[TypeUrl::Cluster as usize];
-        let book = &self.books[of as usize];
-        // What takes nobody's place has nothing to keep up: it gets warm in Envoy while its clusters do. What an Envoy has that
-        // comes back with the older protocol, it does not tell.
-        let known = self.dialect == XdsVariant::Delta || !book.landed.is_empty();
-        let adds_only = of == TypeUrl::Listener
-            && known
-            && (book.todo.as_ref()).is_none_or(|todo| todo.removals.is_empty());
-        let mut gated = BTreeSet::new();
-        for name in book.todo.iter().flat_map(|todo| &todo.upserts) {
-            let Some(part) = parts.get(of, name) else {
+        let clusters = &self.types[TypeUrl::Cluster as usize];
+        let state = &self.types[type_url as usize];
+        // A new listener has no traffic to protect, so it can warm in Envoy together with its
+        // clusters. After a state-of-the-world reconnect, it is unknown which listeners are new.
+        let listeners_known = self.variant == XdsVariant::Delta || !state.acked.is_empty();
+        let adds_only = type_url == TypeUrl::Listener
+            && listeners_known
+            && (state.pending.as_ref()).is_none_or(|pending| pending.removals.is_empty());
+        let mut blocked = BTreeSet::new();
+        for name in state.pending.iter().flat_map(|pending| &pending.upserts) {
+            let Some(resource) = snapshot.get(type_url, name) else {
                 continue;
             };
-            let waits_for = if adds_only && book.held.version(name).is_none() {
-                part.clusters.iter().collect()
+            let waits_for = if adds_only && state.subscription.version(name).is_none() {
+                resource.clusters.iter().collect()
             } else {
-                self.served_by(part, parts)
+                self.required_clusters(resource, snapshot)
             };
-            let is_first = self.dialect == XdsVariant::Delta
-                && matches!(of, TypeUrl::Route | TypeUrl::ExtensionConfig)
-                && self.lacks(of, name);
+            let is_first = self.variant == XdsVariant::Delta
+                && matches!(type_url, TypeUrl::Route | TypeUrl::ExtensionConfig)
+                && self.lacks(type_url, name);
             for cluster in waits_for {
-                if let Some(blocker) = self.warmth.blocker(cluster, clusters, parts)
-                    && !(is_first && self.is_warming_ahead(cluster))
+                if let Some(blocker) = self.warming.blocker(cluster, clusters, snapshot)
+                    && !(is_first && self.will_be_warm(cluster))
                 {
                     blockers.insert(blocker);
-                    gated.insert(Arc::clone(name));
+                    blocked.insert(Arc::clone(name));
                 }
             }
-            if part.scoped && self.comes_before_its_tables(part, parts) {
-                gated.insert(Arc::clone(name));
+            if resource.scoped && self.would_start_without_routes(resource, snapshot) {
+                blocked.insert(Arc::clone(name));
             }
         }
-        gated
+        blocked
     }
 
-    /// Clusters that a part sends to, be it through what it brings along: a listener that replaces another one serves only when
-    /// Envoy has its new route configuration too, and that needs its clusters.
-    fn served_by<'p>(
+    /// Returns the clusters that a resource routes to, directly or through dependencies that Envoy
+    /// does not have yet. A replacement listener only serves once Envoy has its new route
+    /// configuration, which needs its clusters.
+    fn required_clusters<'p>(
         &self,
-        part: &'p XdsResource,
-        parts: &'p XdsSnapshot,
+        resource: &'p XdsResource,
+        snapshot: &'p XdsSnapshot,
     ) -> BTreeSet<&'p Arc<str>> {
-        let lacks = |of: TypeUrl, name: &str| self.books[of as usize].held.version(name).is_none();
+        let lacks = |type_url: TypeUrl, name: &str| {
+            self.types[type_url as usize]
+                .subscription
+                .version(name)
+                .is_none()
+        };
         let scopes =
-            (part.scoped && !self.has_scopes()).then(|| parts.of_type(TypeUrl::ScopedRoute));
-        let tables = scopes.into_iter().flatten().flat_map(|scope| &scope.routes);
-        let brought = tables
-            .chain(&part.routes)
+            (resource.scoped && !self.has_scopes()).then(|| snapshot.of_type(TypeUrl::ScopedRoute));
+        let route_configs = scopes.into_iter().flatten().flat_map(|scope| &scope.routes);
+        let missing_routes = route_configs
+            .chain(&resource.routes)
             .filter(|name| lacks(TypeUrl::Route, name))
-            .filter_map(|name| parts.get(TypeUrl::Route, name));
+            .filter_map(|name| snapshot.get(TypeUrl::Route, name));
         let mut clusters = BTreeSet::new();
-        for user in brought.map(AsRef::as_ref).chain([part]) {
+        for user in missing_routes.map(AsRef::as_ref).chain([resource]) {
             clusters.extend(&user.clusters);
             let extensions = user
                 .extensions
                 .iter()
                 .filter(|name| lacks(TypeUrl::ExtensionConfig, name))
-                .filter_map(|name| parts.get(TypeUrl::ExtensionConfig, name));
+                .filter_map(|name| snapshot.get(TypeUrl::ExtensionConfig, name));
             clusters.extend(extensions.flat_map(|extension| &extension.clusters));
         }
         clusters
     }
 
-    /// Whether Envoy has a listener that finds its tables by scopes: only then does it keep any.
+    /// Returns whether Envoy has a listener that uses scoped routes. Envoy keeps scopes only while
+    /// it has one.
     pub(super) fn has_scopes(&self) -> bool {
-        let listeners = self.books[TypeUrl::Listener as usize].landed.values();
-        let mut listeners = listeners.filter_map(|copy| copy.part.as_ref());
+        let listeners = self.types[TypeUrl::Listener as usize].acked.values();
+        let mut listeners = listeners.filter_map(|entry| entry.resource.as_ref());
         listeners.any(|listener| listener.scoped)
     }
 
-    /// Whether Envoy would serve a new listener without all of its route configurations. It waits for those of the first
-    /// listener with scopes; the next one finds the scopes there, and whatever has come of their tables.
-    fn comes_before_its_tables(&self, listener: &XdsResource, parts: &XdsSnapshot) -> bool {
-        let [listeners, scopes, tables] = [TypeUrl::Listener, TypeUrl::ScopedRoute, TypeUrl::Route]
-            .map(|of| &self.books[of as usize]);
-        let arrived = |book: &TypeState, part: &Arc<XdsResource>| {
-            book.landed.contains_key(part.name.as_str())
-                || book.is_quarantined(&part.name, Some(part))
+    /// Returns whether Envoy would start a new listener without all of its route configurations.
+    /// Envoy waits for them only for the first scoped listener. A later one uses the existing
+    /// scopes with whichever route configurations have arrived.
+    fn would_start_without_routes(&self, listener: &XdsResource, snapshot: &XdsSnapshot) -> bool {
+        let [listeners, scopes, route_configs] =
+            [TypeUrl::Listener, TypeUrl::ScopedRoute, TypeUrl::Route]
+                .map(|type_url| &self.types[type_url as usize]);
+        let arrived = |state: &TypeState, resource: &Arc<XdsResource>| {
+            state.acked.contains_key(resource.name.as_str())
+                || state.is_quarantined(&resource.name, Some(resource))
         };
         self.has_scopes()
-            && listeners.held.version(&listener.name).is_none()
-            && !parts.of_type(TypeUrl::ScopedRoute).all(|scope| {
-                let asked = scope.routes.iter().filter(|name| tables.held.wants(name));
-                let mut asked = asked.filter_map(|name| parts.get(TypeUrl::Route, name));
-                arrived(scopes, scope) && asked.all(|table| arrived(tables, table))
+            && listeners.subscription.version(&listener.name).is_none()
+            && !snapshot.of_type(TypeUrl::ScopedRoute).all(|scope| {
+                let subscribed = scope
+                    .routes
+                    .iter()
+                    .filter(|name| route_configs.subscription.is_subscribed(name));
+                let mut subscribed =
+                    subscribed.filter_map(|name| snapshot.get(TypeUrl::Route, name));
+                arrived(scopes, scope)
+                    && subscribed.all(|route_config| arrived(route_configs, route_config))
             })
     }
 
-    /// Subscriptions to what Envoy holds already get an empty answer, because Envoy waits for one.
-    fn answer_the_rest(&mut self, desired: &DesiredConfig, out: &mut Vec<SessionAction>) {
-        for of in TypeUrl::ALL {
-            let book = &self.books[of as usize];
-            if book.held.answer_due() && book.todo.as_ref().is_none_or(|todo| todo.is_empty()) {
-                self.emit(of, desired, Vec::new(), Vec::new(), out);
+    /// Sends an empty response for subscriptions that Envoy is already up to date on, because it
+    /// waits for a response.
+    fn send_empty_responses(&mut self, desired: &DesiredConfig, out: &mut Vec<SessionAction>) {
+        for type_url in TypeUrl::ALL {
+            let state = &self.types[type_url as usize];
+            if state.subscription.response_due()
+                && state
+                    .pending
+                    .as_ref()
+                    .is_none_or(|pending| pending.is_empty())
+            {
+                self.emit(type_url, desired, Vec::new(), Vec::new(), out);
             }
         }
     }

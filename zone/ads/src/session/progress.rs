@@ -1,7 +1,7 @@
-//! Progress of the proxy: which revision has been sent, which is acknowledged.
+//! Tracks which revision was sent to the proxy and which it has acknowledged.
 //!
-//! "Acknowledged up to R" is said only when everything of R was sent, and every response up to the last of them was
-//! accepted; a state that changes nothing is acknowledged at once.
+//! A revision is acknowledged once all of it was sent and Envoy has ACKed every response up to the
+//! last one for that revision. A revision that changes nothing is acknowledged immediately.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,91 +13,95 @@ use crate::message::{ProxyEvent, ProxyProgress, Rejection, SessionAction};
 
 use super::Session;
 
-/// Everything of `revision` was sent when `nonce` was the last.
+/// Records that `revision` was fully sent as of response `nonce`.
 #[derive(Clone, Copy, Debug)]
-struct SentMark {
+struct SentRevision {
     revision: Revision,
     nonce: u64,
 }
 
-/// Revisions on their way.
+/// Sent and acknowledged revisions, and those in between.
 #[derive(Debug, Default)]
-pub(super) struct Progress {
-    marks: VecDeque<SentMark>,
+pub(super) struct ProgressTracker {
+    unacked: VecDeque<SentRevision>,
     sent: Revision,
     acknowledged: Revision,
 }
 
-impl Progress {
-    fn sent(&mut self, revision: Revision, nonce: u64, clean: bool) {
+impl ProgressTracker {
+    fn on_sent(&mut self, revision: Revision, nonce: u64, no_rejections: bool) {
         self.sent = revision;
-        if !clean {
+        if !no_rejections {
             return;
         }
-        match self.marks.back_mut() {
+        match self.unacked.back_mut() {
             Some(last) if last.nonce == nonce => last.revision = revision,
-            _ => self.marks.push_back(SentMark { revision, nonce }),
+            _ => self.unacked.push_back(SentRevision { revision, nonce }),
         }
     }
 
-    /// A response was rejected: nothing that was sent with or after it counts until it is sent anew.
+    /// Handles a NACK. Revisions sent with or after that response cannot be acknowledged until they
+    /// are resent.
     pub(super) fn on_rejected(&mut self, nonce: u64) {
-        self.marks.retain(|mark| mark.nonce < nonce);
+        self.unacked.retain(|entry| entry.nonce < nonce);
     }
 
-    /// Everything before `oldest`, the first response that has not been answered, was accepted.
-    fn settle(&mut self, oldest: Option<u64>) {
-        while let Some(mark) = self
-            .marks
+    /// Acknowledges the revisions that were fully sent before `oldest`, the oldest in-flight
+    /// response.
+    fn advance_acknowledged(&mut self, oldest: Option<u64>) {
+        while let Some(entry) = self
+            .unacked
             .front()
-            .filter(|mark| oldest.is_none_or(|oldest| mark.nonce < oldest))
+            .filter(|entry| oldest.is_none_or(|oldest| entry.nonce < oldest))
         {
-            self.acknowledged = self.acknowledged.max(mark.revision);
-            self.marks.pop_front();
+            self.acknowledged = self.acknowledged.max(entry.revision);
+            self.unacked.pop_front();
         }
     }
 }
 
 impl Session {
-    /// Works out how far the proxy is, and tells when that has changed.
-    pub(super) fn report_standing(&mut self, out: &mut Vec<SessionAction>) {
+    /// Recomputes the proxy's progress and reports it if it changed.
+    pub(super) fn report_progress(&mut self, out: &mut Vec<SessionAction>) {
         let rejections = self.rejections();
-        let complete = self.complete();
+        let complete = self.is_fully_sent();
         if complete && let Some(desired) = &self.desired {
-            self.progress
-                .sent(desired.revision, self.nonce, rejections.is_empty());
+            self.tracker
+                .on_sent(desired.revision, self.nonce, rejections.is_empty());
         }
         let oldest = self
-            .books
+            .types
             .iter()
-            .filter_map(|book| book.flights.front())
-            .map(|flight| flight.nonce)
+            .filter_map(|state| state.in_flight.front())
+            .map(|response| response.nonce)
             .min();
-        self.progress.settle(oldest);
-        let standing = ProxyProgress {
-            sent: self.progress.sent,
-            acknowledged: self.progress.acknowledged,
+        self.tracker.advance_acknowledged(oldest);
+        let progress = ProxyProgress {
+            sent: self.tracker.sent,
+            acknowledged: self.tracker.acknowledged,
             pending: !complete || oldest.is_some(),
             rejections,
-            waiting: self.warmth.waiting().map(|name| name.to_string()),
-            silent: self.wake.is_silent(),
+            warming_cluster: self.warming.warming_cluster().map(|name| name.to_string()),
+            unresponsive: self.timers.is_unresponsive(),
         };
-        if standing != self.standing {
-            self.standing = standing.clone();
-            out.push(SessionAction::Report(ProxyEvent::Standing(standing)));
+        if progress != self.progress {
+            self.progress = progress.clone();
+            out.push(SessionAction::Report(ProxyEvent::Progress(progress)));
         }
     }
 
     fn rejections(&self) -> Vec<Rejection> {
-        let entries = TypeUrl::ALL.into_iter().flat_map(|of| {
-            let book = &self.books[of as usize];
-            let entries = book.quarantine.iter().chain(&book.again);
+        let entries = TypeUrl::ALL.into_iter().flat_map(|type_url| {
+            let state = &self.types[type_url as usize];
+            let entries = state.quarantine.iter().chain(&state.retrying);
             entries.map(move |(name, entry)| Rejection {
-                of,
+                type_url,
                 resource: name.to_string(),
-                message: if book.has_substitute(name) {
+                message: if state.has_fallback(name) {
                     let message = entry.message.trim_end();
-                    format!("{message} (meanwhile it serves without logs and traces)")
+                    format!(
+                        "{message} (serving without access logs and traces until this is fixed)"
+                    )
                 } else {
                     entry.message.clone()
                 },
@@ -107,63 +111,70 @@ impl Session {
         entries.collect()
     }
 
-    /// Whether everything of the desired state that Envoy can have been sent was sent, rejected parts apart.
-    fn complete(&self) -> bool {
+    /// Returns whether every resource that can be sent has been sent, apart from rejected ones.
+    fn is_fully_sent(&self) -> bool {
         let Some(desired) = &self.desired else {
             return false;
         };
-        let parts = &desired.parts;
-        let todo = self.books.iter().map(|book| book.todo.as_ref());
-        let flying = self.books.iter().any(|book| !book.flights.is_empty());
-        let rejected = self.books.iter().any(|book| !book.quarantine.is_empty());
-        // What the last good version of something rejected uses stays for as long as that does: nothing to wait for.
-        let stuck = rejected && !flying;
-        let mut todo = todo.map(|todo| {
-            todo.is_some_and(|todo| todo.upserts.is_empty() && (stuck || todo.removals.is_empty()))
+        let snapshot = &desired.snapshot;
+        let pending = self.types.iter().map(|state| state.pending.as_ref());
+        let in_flight = self.types.iter().any(|state| !state.in_flight.is_empty());
+        let rejected = self.types.iter().any(|state| !state.quarantine.is_empty());
+        // Dependencies of a rejected resource's last known good version cannot be removed, so do
+        // not wait for them.
+        let stuck = rejected && !in_flight;
+        let mut pending = pending.map(|pending| {
+            pending.is_some_and(|pending| {
+                pending.upserts.is_empty() && (stuck || pending.removals.is_empty())
+            })
         });
-        let idle = todo.all(|done| done);
-        let asked = [TypeUrl::Cluster, TypeUrl::Listener]
+        let idle = pending.all(|done| done);
+        let subscribed = [TypeUrl::Cluster, TypeUrl::Listener]
             .into_iter()
-            .all(|of| self.books[of as usize].held.asked() || parts.of_type(of).len() == 0);
-        if !idle || !asked {
+            .all(|type_url| {
+                self.types[type_url as usize].subscription.has_requested()
+                    || snapshot.of_type(type_url).len() == 0
+            });
+        if !idle || !subscribed {
             return false;
         }
-        self.listeners_have_theirs(parts)
+        self.listener_dependencies_sent(snapshot)
     }
 
-    /// Whether Envoy was sent what its listeners need. It asks for that only when it has accepted the listener, and serves
-    /// the one before until it has it.
-    pub(super) fn listeners_have_theirs(&self, parts: &XdsSnapshot) -> bool {
-        let book = &self.books[TypeUrl::Listener as usize];
+    /// Returns whether all dependencies of the listeners were sent. Envoy requests them only after
+    /// accepting a listener, and serves the previous listener until they arrive.
+    pub(super) fn listener_dependencies_sent(&self, snapshot: &XdsSnapshot) -> bool {
+        let state = &self.types[TypeUrl::Listener as usize];
         let mut scoped = false;
-        let served = parts
+        let direct_sent = snapshot
             .of_type(TypeUrl::Listener)
-            .filter(|listener| !book.is_quarantined(&listener.name, Some(listener)))
+            .filter(|listener| !state.is_quarantined(&listener.name, Some(listener)))
             .inspect(|listener| scoped |= listener.scoped)
             .all(|listener| {
-                self.were_sent(TypeUrl::Route, &listener.routes, parts)
-                    && self.were_sent(TypeUrl::ExtensionConfig, &listener.extensions, parts)
-                    && self.were_sent(TypeUrl::Secret, &listener.secrets, parts)
+                self.were_sent(TypeUrl::Route, &listener.routes, snapshot)
+                    && self.were_sent(TypeUrl::ExtensionConfig, &listener.extensions, snapshot)
+                    && self.were_sent(TypeUrl::Secret, &listener.secrets, snapshot)
             });
-        let mut scopes = parts.of_type(TypeUrl::ScopedRoute);
-        served
+        let mut scopes = snapshot.of_type(TypeUrl::ScopedRoute);
+        direct_sent
             && (!scoped
                 || scopes.all(|scope| {
                     self.was_sent(TypeUrl::ScopedRoute, scope)
-                        && self.were_sent(TypeUrl::Route, &scope.routes, parts)
+                        && self.were_sent(TypeUrl::Route, &scope.routes, snapshot)
                 }))
     }
 
-    /// Whether the newest version of each was sent, or is rejected already. What does not exist cannot be sent.
-    fn were_sent(&self, of: TypeUrl, names: &[Arc<str>], parts: &XdsSnapshot) -> bool {
-        let mut parts = names.iter().filter_map(|name| parts.get(of, name));
-        parts.all(|part| self.was_sent(of, part))
+    /// Returns whether the newest version of each resource was sent or rejected. Ignores names that
+    /// do not exist.
+    fn were_sent(&self, type_url: TypeUrl, names: &[Arc<str>], snapshot: &XdsSnapshot) -> bool {
+        let mut resources = names.iter().filter_map(|name| snapshot.get(type_url, name));
+        resources.all(|resource| self.was_sent(type_url, resource))
     }
 
-    fn was_sent(&self, of: TypeUrl, part: &Arc<XdsResource>) -> bool {
-        let book = &self.books[of as usize];
-        let held = book.held.version(&part.name);
-        held.is_some_and(|held| held.as_ref() == part.version.as_str())
-            || book.is_quarantined(&part.name, Some(part))
+    fn was_sent(&self, type_url: TypeUrl, resource: &Arc<XdsResource>) -> bool {
+        let state = &self.types[type_url as usize];
+        let version = state.subscription.version(&resource.name);
+        version.is_some_and(|version| version.as_ref() == resource.version.as_str())
+            || state.is_quarantined(&resource.name, Some(resource))
     }
 }

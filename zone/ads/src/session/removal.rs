@@ -1,8 +1,11 @@
-//! Removals, and when they may go: listeners first; scopes when everything that is served in their place has arrived; route
-//! configurations and clusters when whatever used them has left, and that is acknowledged.
+//! Decides when resources can be removed.
 //!
-//! Endpoints, secrets and extensions are never taken away: Envoy lets go of them with their last user, which may go on for
-//! as long as its connections do.
+//! Listeners are removed first. Scoped routes are removed once their replacements have arrived.
+//! Route configurations and clusters are removed once Envoy has ACKed the removal of everything
+//! that used them.
+//!
+//! Endpoints, secrets and extension configs are never removed. Envoy drops them with their last
+//! user, which may live as long as its connections.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,183 +14,204 @@ use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
 
 use super::Session;
 
-/// Types whose parts ask for route configurations.
-const ASK_FOR_ROUTES: [TypeUrl; 2] = [TypeUrl::Listener, TypeUrl::ScopedRoute];
-/// Types whose parts ask for extensions.
-const ASK_FOR_EXTENSIONS: [TypeUrl; 2] = [TypeUrl::Listener, TypeUrl::Route];
-/// Types whose parts send to clusters.
-const SEND: [TypeUrl; 3] = [TypeUrl::Listener, TypeUrl::Route, TypeUrl::ExtensionConfig];
-/// Types that decide what a request gets.
-const ROUTING: [TypeUrl; 3] = [TypeUrl::Listener, TypeUrl::ScopedRoute, TypeUrl::Route];
+/// Types that reference route configurations.
+const ROUTE_USERS: [TypeUrl; 2] = [TypeUrl::Listener, TypeUrl::ScopedRoute];
+/// Types that reference extension configs.
+const EXTENSION_USERS: [TypeUrl; 2] = [TypeUrl::Listener, TypeUrl::Route];
+/// Types that reference clusters.
+const CLUSTER_USERS: [TypeUrl; 3] = [TypeUrl::Listener, TypeUrl::Route, TypeUrl::ExtensionConfig];
+/// Types that determine how a request is routed.
+const ROUTING_TYPES: [TypeUrl; 3] = [TypeUrl::Listener, TypeUrl::ScopedRoute, TypeUrl::Route];
 
-/// Scopes to be removed, each with the last response that it has to outlive.
+/// Scoped routes to remove, each with the nonce of the last response that Envoy must ACK or NACK
+/// first.
 pub(super) type PendingRemovals = BTreeMap<Arc<str>, u64>;
 
 impl Session {
-    /// Names of a type to be removed now, taken out of what is to be done.
+    /// Takes the pending removals of a type for which `can_remove` returns `true`.
     pub(super) fn take_removals(
         &mut self,
-        of: TypeUrl,
-        may_go: impl Fn(&str) -> bool,
+        type_url: TypeUrl,
+        can_remove: impl Fn(&str) -> bool,
     ) -> Vec<Arc<str>> {
-        let Some(todo) = &mut self.books[of as usize].todo else {
+        let Some(pending) = &mut self.types[type_url as usize].pending else {
             return Vec::new();
         };
-        let (go, stay) = std::mem::take(&mut todo.removals)
+        let (removals, deferred) = std::mem::take(&mut pending.removals)
             .into_iter()
-            .partition(|name| may_go(name));
-        todo.removals = stay;
-        go
+            .partition(|name| can_remove(name));
+        pending.removals = deferred;
+        removals
     }
 
-    /// Removals that go before anything else: answers to names that do not exist. Endpoints and secrets have no other;
-    /// clusters have none of these, because one that is in doubt may be in use.
-    pub(super) fn answers_only(&mut self, of: TypeUrl) -> Vec<Arc<str>> {
-        if of == TypeUrl::Cluster {
+    /// Takes the removals that can be sent immediately: those that report a requested name as
+    /// nonexistent.
+    ///
+    /// Endpoints and secrets have no other removals. Clusters have none of this kind, because a
+    /// cluster in an uncertain state may be in use.
+    pub(super) fn take_immediate_removals(&mut self, type_url: TypeUrl) -> Vec<Arc<str>> {
+        if type_url == TypeUrl::Cluster {
             return Vec::new();
         }
-        let owed = self.books[of as usize].held.owed();
-        let go = self.take_removals(of, |name| of == TypeUrl::Runtime || owed.contains(name));
-        if let Some(todo) = &mut self.books[of as usize].todo {
-            todo.removals.clear();
+        let requested = self.types[type_url as usize].subscription.pending_names();
+        let removals = self.take_removals(type_url, |name| {
+            type_url == TypeUrl::Runtime || requested.contains(name)
+        });
+        if let Some(pending) = &mut self.types[type_url as usize].pending {
+            pending.removals.clear();
         }
-        go
+        removals
     }
 
-    /// Scopes that have been replaced: whatever was sent with or before their removal has been answered. A host that gets
-    /// into another table would have none in between.
-    pub(super) fn unused_scopes(&mut self, parts: &XdsSnapshot) -> Vec<Arc<str>> {
-        let todo = self.books[TypeUrl::ScopedRoute as usize].todo.as_ref();
-        let removals = todo.map_or(&[][..], |todo| &todo.removals);
-        self.leaving.retain(|name, _| removals.contains(name));
+    /// Takes the removals of scoped routes whose replacements are in place, meaning that Envoy has
+    /// responded to everything sent up to the removal. Removing earlier would leave a host that
+    /// moves to another route configuration without routes.
+    pub(super) fn unused_scopes(&mut self, snapshot: &XdsSnapshot) -> Vec<Arc<str>> {
+        let pending = self.types[TypeUrl::ScopedRoute as usize].pending.as_ref();
+        let removals = pending.map_or(&[][..], |pending| &pending.removals);
+        self.pending_removals
+            .retain(|name, _| removals.contains(name));
         if removals.is_empty() {
             return Vec::new();
         }
-        let books = ROUTING.map(|of| &self.books[of as usize]);
-        let all_sent = books.iter().all(|book| {
-            book.todo
+        let states = ROUTING_TYPES.map(|type_url| &self.types[type_url as usize]);
+        let all_sent = states.iter().all(|state| {
+            state
+                .pending
                 .as_ref()
-                .is_none_or(|todo| todo.upserts.is_empty())
+                .is_none_or(|pending| pending.upserts.is_empty())
         });
-        if all_sent && self.listeners_have_theirs(parts) {
+        if all_sent && self.listener_dependencies_sent(snapshot) {
             for name in removals {
-                self.leaving.entry(Arc::clone(name)).or_insert(self.nonce);
+                self.pending_removals
+                    .entry(Arc::clone(name))
+                    .or_insert(self.nonce);
             }
         }
-        let unanswered = books.iter().filter_map(|book| book.flights.front());
-        let oldest = unanswered.map(|flight| flight.nonce).min();
-        let leaving = std::mem::take(&mut self.leaving);
-        let gone = self.take_removals(TypeUrl::ScopedRoute, |name| {
-            leaving
+        let unacked = states.iter().filter_map(|state| state.in_flight.front());
+        let oldest = unacked.map(|response| response.nonce).min();
+        let barriers = std::mem::take(&mut self.pending_removals);
+        let removed = self.take_removals(TypeUrl::ScopedRoute, |name| {
+            barriers
                 .get(name)
                 .is_some_and(|last| oldest.is_none_or(|oldest| oldest > *last))
         });
-        self.leaving = leaving;
-        gone
+        self.pending_removals = barriers;
+        removed
     }
 
-    /// Route configurations that no listener and no scope of Envoy's uses any more.
-    pub(super) fn unused_routes(&mut self, parts: &XdsSnapshot) -> Vec<Arc<str>> {
-        if self.books[TypeUrl::Route as usize]
-            .todo
+    /// Takes the removals of route configurations that no listener or scoped route in Envoy still
+    /// uses.
+    pub(super) fn unused_routes(&mut self, snapshot: &XdsSnapshot) -> Vec<Arc<str>> {
+        if self.types[TypeUrl::Route as usize]
+            .pending
             .as_ref()
-            .is_none_or(|todo| todo.removals.is_empty())
+            .is_none_or(|pending| pending.removals.is_empty())
         {
             return Vec::new();
         }
-        let owed = self.books[TypeUrl::Route as usize].held.owed();
-        let used = self.used_by(&ASK_FOR_ROUTES, parts, |part| &part.routes);
+        let requested = self.types[TypeUrl::Route as usize]
+            .subscription
+            .pending_names();
+        let used = self.used_by_obsolete(&ROUTE_USERS, snapshot, |resource| &resource.routes);
         self.take_removals(TypeUrl::Route, |name| {
-            owed.contains(name) || used.as_ref().is_some_and(|used| !used.contains(name))
+            requested.contains(name) || used.as_ref().is_some_and(|used| !used.contains(name))
         })
     }
 
-    /// Clusters that no listener, route or extension of Envoy's uses any more.
-    pub(super) fn unused_clusters(&mut self, parts: &XdsSnapshot) -> Vec<Arc<str>> {
-        let todo = self.books[TypeUrl::Cluster as usize].todo.as_ref();
-        if todo.is_none_or(|todo| todo.removals.is_empty()) || !self.users_known() {
+    /// Takes the removals of clusters that no listener, route or extension config in Envoy still
+    /// uses.
+    pub(super) fn unused_clusters(&mut self, snapshot: &XdsSnapshot) -> Vec<Arc<str>> {
+        let pending = self.types[TypeUrl::Cluster as usize].pending.as_ref();
+        if pending.is_none_or(|pending| pending.removals.is_empty()) || !self.users_known() {
             return Vec::new();
         }
-        self.forget_unreachable(parts);
-        let used = self.used_by(&SEND, parts, |part| &part.clusters);
+        self.forget_unreachable(snapshot);
+        let used = self.used_by_obsolete(&CLUSTER_USERS, snapshot, |resource| &resource.clusters);
         self.take_removals(TypeUrl::Cluster, |name| {
             used.as_ref().is_some_and(|used| !used.contains(name))
         })
     }
 
-    /// A route configuration or extension that nothing can ask for any more is gone, whatever was in doubt about it.
-    fn forget_unreachable(&mut self, parts: &XdsSnapshot) {
-        if let Some(used) = self.possibly_asked(&ASK_FOR_ROUTES, |part| &part.routes) {
-            let routes = &mut self.books[TypeUrl::Route as usize];
-            routes.doubtful.retain(|name, _| used.contains(name));
+    /// Forgets route configurations and extension configs that nothing can reference, including
+    /// their uncertain versions.
+    fn forget_unreachable(&mut self, snapshot: &XdsSnapshot) {
+        if let Some(used) = self.possibly_referenced(&ROUTE_USERS, |resource| &resource.routes) {
+            let routes = &mut self.types[TypeUrl::Route as usize];
+            routes.uncertain.retain(|name, _| used.contains(name));
         }
-        if let Some(used) = self.possibly_asked(&ASK_FOR_EXTENSIONS, |part| &part.extensions) {
-            let stays = |name: &Arc<str>| {
-                used.contains(name) || parts.get(TypeUrl::ExtensionConfig, name).is_some()
+        if let Some(used) =
+            self.possibly_referenced(&EXTENSION_USERS, |resource| &resource.extensions)
+        {
+            let keep = |name: &Arc<str>| {
+                used.contains(name) || snapshot.get(TypeUrl::ExtensionConfig, name).is_some()
             };
-            let extensions = &mut self.books[TypeUrl::ExtensionConfig as usize];
-            extensions.doubtful.retain(|name, _| stays(name));
-            let held = &mut extensions.held;
-            extensions.landed.retain(|name, _| {
-                let stays = stays(name);
-                if !stays {
-                    // It is sent again should it come back: what Envoy has then is not known.
-                    held.unset(name);
+            let extensions = &mut self.types[TypeUrl::ExtensionConfig as usize];
+            extensions.uncertain.retain(|name, _| keep(name));
+            let subscription = &mut extensions.subscription;
+            extensions.acked.retain(|name, _| {
+                let keep = keep(name);
+                if !keep {
+                    // Resend it if it is needed again, because Envoy's version will be unknown by
+                    // then.
+                    subscription.unset(name);
                 }
-                stays
+                keep
             });
         }
     }
 
-    /// Whatever Envoy's versions of these types, certain or not, ask for. None when one of them is not known.
-    fn possibly_asked(
+    /// Returns the names referenced by any version of these types that Envoy may have, or `None` if
+    /// the content of one version is unknown.
+    fn possibly_referenced(
         &self,
         users: &[TypeUrl],
         names: impl Fn(&XdsResource) -> &[Arc<str>],
     ) -> Option<BTreeSet<Arc<str>>> {
         let mut used = BTreeSet::new();
-        for of in users {
-            for part in self.books[*of as usize].possible() {
-                used.extend(names(part?).iter().cloned());
+        for type_url in users {
+            for resource in self.types[*type_url as usize].possible_versions() {
+                used.extend(names(resource?).iter().cloned());
             }
         }
         Some(used)
     }
 
-    /// Whether Envoy has said which listeners, routes and extensions it has. After a reconnect it names its clusters first:
-    /// until it has named the rest, any of them may be in use.
+    /// Returns whether Envoy has reported its listeners, routes and extension configs. After a
+    /// reconnect it reports clusters first, and any cluster may be in use until it reports the
+    /// rest.
     fn users_known(&self) -> bool {
-        let known = |of: TypeUrl| {
-            let copies = self.books[of as usize].landed.values();
-            copies.filter_map(|copy| copy.part.as_ref())
+        let acked = |type_url: TypeUrl| {
+            let versions = self.types[type_url as usize].acked.values();
+            versions.filter_map(|entry| entry.resource.as_ref())
         };
-        let held = |of: TypeUrl| &self.books[of as usize].held;
+        let subscription = |type_url: TypeUrl| &self.types[type_url as usize].subscription;
         let scoped = self.has_scopes();
-        let scopes = scoped.then(|| known(TypeUrl::ScopedRoute));
-        let routes = known(TypeUrl::Listener).chain(scopes.into_iter().flatten());
-        let extensions = ASK_FOR_EXTENSIONS.into_iter().flat_map(known);
-        held(TypeUrl::Listener).asked()
-            && (!scoped || held(TypeUrl::ScopedRoute).asked())
+        let scopes = scoped.then(|| acked(TypeUrl::ScopedRoute));
+        let routes = acked(TypeUrl::Listener).chain(scopes.into_iter().flatten());
+        let extensions = EXTENSION_USERS.into_iter().flat_map(acked);
+        subscription(TypeUrl::Listener).has_requested()
+            && (!scoped || subscription(TypeUrl::ScopedRoute).has_requested())
             && routes
-                .flat_map(|part| &part.routes)
-                .all(|name| held(TypeUrl::Route).wants(name))
+                .flat_map(|resource| &resource.routes)
+                .all(|name| subscription(TypeUrl::Route).is_subscribed(name))
             && extensions
-                .flat_map(|part| &part.extensions)
-                .all(|name| held(TypeUrl::ExtensionConfig).wants(name))
+                .flat_map(|resource| &resource.extensions)
+                .all(|name| subscription(TypeUrl::ExtensionConfig).is_subscribed(name))
     }
 
-    /// Names that are used by the versions that Envoy still has, and shall not have any more. None when one of them is not
-    /// known.
-    fn used_by(
+    /// Returns the names referenced by obsolete versions that Envoy still has, or `None` if the
+    /// content of one version is unknown.
+    fn used_by_obsolete(
         &self,
         users: &[TypeUrl],
-        parts: &XdsSnapshot,
+        snapshot: &XdsSnapshot,
         names: impl Fn(&XdsResource) -> &[Arc<str>],
     ) -> Option<BTreeSet<Arc<str>>> {
         let mut used = BTreeSet::new();
-        for of in users {
-            for part in self.books[*of as usize].outgoing(*of, parts) {
-                used.extend(names(part?).iter().cloned());
+        for type_url in users {
+            for resource in self.types[*type_url as usize].obsolete_versions(*type_url, snapshot) {
+                used.extend(names(resource?).iter().cloned());
             }
         }
         Some(used)

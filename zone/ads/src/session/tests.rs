@@ -1,15 +1,15 @@
-//! A scripted Envoy, and what every test of the session needs.
+//! A scripted Envoy and helpers for session tests.
 
 mod extensions;
-mod hold;
 mod model;
-mod opening;
+mod new_listeners;
 mod order;
 mod reject;
 mod scopes;
 mod status;
 mod subscribe;
-mod wake;
+mod timers;
+mod warming_timeout;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,10 +37,10 @@ pub(super) use TypeUrl::{
     ScopedRoute as H, Secret as S,
 };
 
-/// A part as the tests write it: type and part.
-pub(super) type One = (TypeUrl, XdsResource);
+/// An xDS resource with its type.
+pub(super) type TypedResource = (TypeUrl, XdsResource);
 
-fn one<M: XdsMessage>(name: &str, message: &M) -> One {
+fn typed<M: XdsMessage>(name: &str, message: &M) -> TypedResource {
     (M::TYPE, XdsResource::new(name, message))
 }
 
@@ -48,14 +48,14 @@ fn arcs<'a>(names: &'a [&'a str]) -> impl Iterator<Item = Arc<str>> + 'a {
     names.iter().map(|name| Arc::from(*name))
 }
 
-/// An EDS cluster; `content` tells versions apart.
-pub(super) fn cluster(name: &str, content: &str) -> One {
+/// Builds an EDS cluster. Different `content` gives a different version.
+pub(super) fn cluster(name: &str, content: &str) -> TypedResource {
     let kind = Some(ClusterDiscoveryType::Type(DiscoveryType::Eds.into()));
-    let (name_of, alt) = (name.to_owned(), content.to_owned());
-    one(
+    let (owned_name, alt) = (name.to_owned(), content.to_owned());
+    typed(
         name,
         &Cluster {
-            name: name_of,
+            name: owned_name,
             alt_stat_name: alt,
             cluster_discovery_type: kind,
             ..Cluster::default()
@@ -63,14 +63,14 @@ pub(super) fn cluster(name: &str, content: &str) -> One {
     )
 }
 
-/// A cluster that is not warm before Envoy says so.
-pub(super) fn slow(name: &str, content: &str) -> One {
+/// Builds a cluster that is only warm once Envoy ACKs it.
+pub(super) fn slow_cluster(name: &str, content: &str) -> TypedResource {
     let kind = Some(ClusterDiscoveryType::Type(DiscoveryType::StrictDns.into()));
-    let (name_of, alt) = (name.to_owned(), content.to_owned());
-    one(
+    let (owned_name, alt) = (name.to_owned(), content.to_owned());
+    typed(
         name,
         &Cluster {
-            name: name_of,
+            name: owned_name,
             alt_stat_name: alt,
             cluster_discovery_type: kind,
             ..Cluster::default()
@@ -78,8 +78,8 @@ pub(super) fn slow(name: &str, content: &str) -> One {
     )
 }
 
-pub(super) fn endpoints(name: &str) -> One {
-    one(
+pub(super) fn endpoints(name: &str) -> TypedResource {
+    typed(
         name,
         &ClusterLoadAssignment {
             cluster_name: name.to_owned(),
@@ -88,25 +88,25 @@ pub(super) fn endpoints(name: &str) -> One {
     )
 }
 
-pub(super) fn listener(name: &str, content: &str, routes: &[&str]) -> One {
-    let (name_of, prefix) = (name.to_owned(), content.to_owned());
-    let (of, part) = one(
+pub(super) fn listener(name: &str, content: &str, routes: &[&str]) -> TypedResource {
+    let (owned_name, prefix) = (name.to_owned(), content.to_owned());
+    let (type_url, resource) = typed(
         name,
         &Listener {
-            name: name_of,
+            name: owned_name,
             stat_prefix: prefix,
             ..Listener::default()
         },
     );
-    (of, part.with_routes(arcs(routes)))
+    (type_url, resource.with_routes(arcs(routes)))
 }
 
-pub(super) fn route(name: &str, content: &str, clusters: &[&str]) -> One {
+pub(super) fn route(name: &str, content: &str, clusters: &[&str]) -> TypedResource {
     let internal_only_headers = std::iter::once(content)
         .chain(clusters.iter().copied())
         .map(ToOwned::to_owned)
         .collect();
-    let (of, part) = one(
+    let (type_url, resource) = typed(
         name,
         &RouteConfiguration {
             name: name.to_owned(),
@@ -114,49 +114,52 @@ pub(super) fn route(name: &str, content: &str, clusters: &[&str]) -> One {
             ..RouteConfiguration::default()
         },
     );
-    (of, part.with_clusters(arcs(clusters)))
+    (type_url, resource.with_clusters(arcs(clusters)))
 }
 
-/// A listener that finds its tables by scopes.
-pub(super) fn scoped(name: &str, content: &str) -> One {
-    let (of, part) = listener(name, content, &[]);
-    (of, part.with_scopes(true))
+/// Builds a listener that uses scoped routes.
+pub(super) fn scoped_listener(name: &str, content: &str) -> TypedResource {
+    let (type_url, resource) = listener(name, content, &[]);
+    (type_url, resource.with_scopes(true))
 }
 
-/// A scope with this table.
-pub(super) fn scope(name: &str, table: &str) -> One {
+/// Builds a scope that points to `route_config`.
+pub(super) fn scope(name: &str, route_config: &str) -> TypedResource {
     let message = ScopedRouteConfiguration {
         name: name.to_owned(),
-        route_configuration_name: table.to_owned(),
+        route_configuration_name: route_config.to_owned(),
         ..ScopedRouteConfiguration::default()
     };
-    let (of, part) = one(name, &message);
-    (of, part.with_routes(arcs(&[table])))
+    let (type_url, resource) = typed(name, &message);
+    (type_url, resource.with_routes(arcs(&[route_config])))
 }
 
-/// The same listener or route, which asks for these extensions.
-pub(super) fn extended((of, part): One, extensions: &[&str]) -> One {
-    (of, part.with_extensions(arcs(extensions)))
+/// Adds references to these extension configs to a listener or route.
+pub(super) fn with_extensions(
+    (type_url, resource): TypedResource,
+    extensions: &[&str],
+) -> TypedResource {
+    (type_url, resource.with_extensions(arcs(extensions)))
 }
 
-/// An extension that sends to these clusters.
-pub(super) fn extension(name: &str, content: &str, clusters: &[&str]) -> One {
+/// Builds an extension config that routes to these clusters.
+pub(super) fn extension(name: &str, content: &str, clusters: &[&str]) -> TypedResource {
     let any = Any {
         type_url: content.to_owned(),
         value: clusters.concat().into_bytes(),
     };
-    let (of, part) = one(
+    let (type_url, resource) = typed(
         name,
         &TypedExtensionConfig {
             name: name.to_owned(),
             typed_config: Some(any),
         },
     );
-    (of, part.with_clusters(arcs(clusters)))
+    (type_url, resource.with_clusters(arcs(clusters)))
 }
 
-pub(super) fn secret(name: &str) -> One {
-    one(
+pub(super) fn secret(name: &str) -> TypedResource {
+    typed(
         name,
         &Secret {
             name: name.to_owned(),
@@ -165,8 +168,8 @@ pub(super) fn secret(name: &str) -> One {
     )
 }
 
-pub(super) fn runtime() -> One {
-    one(
+pub(super) fn runtime() -> TypedResource {
+    typed(
         "gateway.listeners",
         &Runtime {
             name: "gateway.listeners".to_owned(),
@@ -175,50 +178,50 @@ pub(super) fn runtime() -> One {
     )
 }
 
-pub(super) fn state(revision: u64, parts: &[One]) -> Arc<DesiredConfig> {
-    let mut all = XdsSnapshot::new();
-    for (of, part) in parts {
-        all.insert(*of, part.clone());
+pub(super) fn config(revision: u64, resources: &[TypedResource]) -> Arc<DesiredConfig> {
+    let mut snapshot = XdsSnapshot::new();
+    for (type_url, resource) in resources {
+        snapshot.insert(*type_url, resource.clone());
     }
     Arc::new(DesiredConfig {
         revision: Revision(revision),
-        parts: Arc::new(all),
+        snapshot: Arc::new(snapshot),
     })
 }
 
-/// A listener with one route to `backend`, with the clusters named.
+/// Builds a configuration with one listener, one route to `backend`, and the given clusters.
 pub(super) fn gateway(
     revision: u64,
     header: &str,
     backend: &str,
     clusters: &[&str],
 ) -> Arc<DesiredConfig> {
-    let mut parts = vec![listener("l", "", &["r"]), route("r", header, &[backend])];
-    parts.extend(
+    let mut resources = vec![listener("l", "", &["r"]), route("r", header, &[backend])];
+    resources.extend(
         clusters
             .iter()
             .flat_map(|name| [cluster(name, ""), endpoints(name)]),
     );
-    state(revision, &parts)
+    config(revision, &resources)
 }
 
-/// A session and everything that it has done since it was last asked.
-pub(super) struct Script {
+/// Drives a session as Envoy would and collects its actions.
+pub(super) struct ScriptedEnvoy {
     session: Session,
     responses: Vec<SessionResponse>,
-    /// Waits for clusters.
-    pub(super) timers: Vec<u64>,
-    /// Other timers that the session has set.
-    pub(super) wake: Vec<Timer>,
+    /// IDs of the warming timers that the session has set.
+    pub(super) warming_timers: Vec<u64>,
+    /// All other timers that the session has set.
+    pub(super) other_timers: Vec<Timer>,
 }
 
-impl Script {
-    pub(super) fn new(dialect: XdsVariant) -> Self {
+impl ScriptedEnvoy {
+    pub(super) fn new(variant: XdsVariant) -> Self {
         Self {
-            session: Session::new(dialect),
+            session: Session::new(variant),
             responses: Vec::new(),
-            timers: Vec::new(),
-            wake: Vec::new(),
+            warming_timers: Vec::new(),
+            other_timers: Vec::new(),
         }
     }
 
@@ -226,9 +229,9 @@ impl Script {
         for action in self.session.handle(event) {
             match action {
                 SessionAction::Send(response) => self.responses.push(response),
-                SessionAction::SetTimer(Timer::Hold(id)) => self.timers.push(id),
-                SessionAction::SetTimer(timer) => self.wake.push(timer),
-                SessionAction::Report(ProxyEvent::Standing(_) | ProxyEvent::Answered { .. }) => {}
+                SessionAction::SetTimer(Timer::Warming(id)) => self.warming_timers.push(id),
+                SessionAction::SetTimer(timer) => self.other_timers.push(timer),
+                SessionAction::Report(ProxyEvent::Progress(_) | ProxyEvent::Responded { .. }) => {}
             }
         }
     }
@@ -237,30 +240,35 @@ impl Script {
         self.event(SessionEvent::Desired(Arc::clone(desired)));
     }
 
-    pub(super) fn subscribe(&mut self, of: TypeUrl, names: &[&str]) {
-        self.reconnect(of, names, &[]);
+    pub(super) fn subscribe(&mut self, type_url: TypeUrl, names: &[&str]) {
+        self.reconnect(type_url, names, &[]);
     }
 
-    /// A first request that states what Envoy holds.
-    pub(super) fn reconnect(&mut self, of: TypeUrl, names: &[&str], held: &[&XdsResource]) {
-        let mut request = SessionRequest::new(of);
+    /// Sends an initial request that reports the resources that Envoy already has.
+    pub(super) fn reconnect(
+        &mut self,
+        type_url: TypeUrl,
+        names: &[&str],
+        initial: &[&XdsResource],
+    ) {
+        let mut request = SessionRequest::new(type_url);
         request.subscribe = names.iter().map(ToString::to_string).collect();
-        request.initial = held
+        request.initial_versions = initial
             .iter()
-            .map(|part| (part.name.clone(), part.version.to_string()))
+            .map(|resource| (resource.name.clone(), resource.version.to_string()))
             .collect();
         self.event(SessionEvent::Request(request));
     }
 
-    pub(super) fn unsubscribe(&mut self, of: TypeUrl, names: &[&str]) {
-        let mut request = SessionRequest::new(of);
+    pub(super) fn unsubscribe(&mut self, type_url: TypeUrl, names: &[&str]) {
+        let mut request = SessionRequest::new(type_url);
         request.unsubscribe = names.iter().map(ToString::to_string).collect();
         self.event(SessionEvent::Request(request));
     }
 
-    pub(super) fn answer(&mut self, response: &SessionResponse, error: Option<&str>) {
-        let mut request = SessionRequest::new(response.of);
-        request.answer = Some(Acknowledgement {
+    pub(super) fn respond(&mut self, response: &SessionResponse, error: Option<&str>) {
+        let mut request = SessionRequest::new(response.type_url);
+        request.ack = Some(Acknowledgement {
             nonce: response.nonce,
             error: error.map(ToOwned::to_owned),
         });
@@ -268,73 +276,78 @@ impl Script {
     }
 
     pub(super) fn ack(&mut self, response: &SessionResponse) {
-        self.answer(response, None);
+        self.respond(response, None);
     }
 
     pub(super) fn nack(&mut self, response: &SessionResponse) {
-        self.answer(response, Some("no, said Envoy"));
+        self.respond(response, Some("rejected by Envoy"));
     }
 
-    /// Responses that were sent since the last call.
+    /// Takes the responses sent since the last call.
     pub(super) fn sent(&mut self) -> Vec<SessionResponse> {
         std::mem::take(&mut self.responses)
     }
 
-    /// The same in short, e.g. `C+blue-green`.
-    pub(super) fn words(&mut self) -> Vec<String> {
-        self.sent().iter().map(words).collect()
+    /// Takes the responses sent since the last call as summaries such as `C+blue-green`.
+    pub(super) fn summaries(&mut self) -> Vec<String> {
+        self.sent().iter().map(summary).collect()
     }
 
-    /// The only response sent since the last call, which has to read as given.
+    /// Asserts that exactly one response with this summary was sent since the last call, and
+    /// returns it.
     #[track_caller]
-    pub(super) fn only(&mut self, expected: &str) -> SessionResponse {
+    pub(super) fn expect_one(&mut self, expected: &str) -> SessionResponse {
         let mut sent = self.sent();
-        assert_eq!(sent.iter().map(words).collect::<Vec<_>>(), [expected]);
+        assert_eq!(sent.iter().map(summary).collect::<Vec<_>>(), [expected]);
         sent.remove(0)
     }
 
-    /// The responses sent since the last call, which have to read as given.
+    /// Asserts that the responses sent since the last call have these summaries, and returns them.
     #[track_caller]
-    pub(super) fn all<const N: usize>(&mut self, expected: [&str; N]) -> [SessionResponse; N] {
+    pub(super) fn expect_all<const N: usize>(
+        &mut self,
+        expected: [&str; N],
+    ) -> [SessionResponse; N] {
         let sent = self.sent();
-        assert_eq!(sent.iter().map(words).collect::<Vec<_>>(), expected);
-        sent.try_into().expect("counted above")
+        assert_eq!(sent.iter().map(summary).collect::<Vec<_>>(), expected);
+        sent.try_into().expect("length was checked above")
     }
 
     #[track_caller]
-    pub(super) fn nothing(&mut self) {
-        assert_eq!(self.words(), Vec::<String>::new());
+    pub(super) fn expect_none(&mut self) {
+        assert_eq!(self.summaries(), Vec::<String>::new());
     }
 
-    pub(super) fn standing(&self) -> &ProxyProgress {
-        self.session.standing()
+    pub(super) fn progress(&self) -> &ProxyProgress {
+        self.session.progress()
     }
 
-    /// Starts an Envoy as the recordings show it and brings it to the state of `gateway(_, "", "blue", ["blue"])` in `desired`.
+    /// Replays Envoy's recorded startup sequence. `desired` must be
+    /// `gateway(_, "", "blue", &["blue"])`.
     pub(super) fn started(desired: &Arc<DesiredConfig>) -> Self {
-        let mut script = Self::new(XdsVariant::Delta);
-        script.desired(desired);
-        script.subscribe(C, &[]);
-        let clusters = script.only("C+blue");
-        script.subscribe(E, &["blue"]);
-        script.ack(&clusters);
-        let endpoints = script.only("E+blue");
-        script.subscribe(L, &[]);
-        script.ack(&endpoints);
-        let listeners = script.only("L+l");
-        script.subscribe(R, &["r"]);
-        script.ack(&listeners);
-        let routes = script.only("R+r");
-        script.ack(&routes);
-        script.nothing();
-        assert_eq!(script.standing().acknowledged, desired.revision);
-        assert!(!script.standing().pending);
-        script
+        let mut envoy = Self::new(XdsVariant::Delta);
+        envoy.desired(desired);
+        envoy.subscribe(C, &[]);
+        let clusters = envoy.expect_one("C+blue");
+        envoy.subscribe(E, &["blue"]);
+        envoy.ack(&clusters);
+        let endpoints = envoy.expect_one("E+blue");
+        envoy.subscribe(L, &[]);
+        envoy.ack(&endpoints);
+        let listeners = envoy.expect_one("L+l");
+        envoy.subscribe(R, &["r"]);
+        envoy.ack(&listeners);
+        let routes = envoy.expect_one("R+r");
+        envoy.ack(&routes);
+        envoy.expect_none();
+        assert_eq!(envoy.progress().acknowledged, desired.revision);
+        assert!(!envoy.progress().pending);
+        envoy
     }
 }
 
-fn words(response: &SessionResponse) -> String {
-    let mut text = match response.of {
+fn summary(response: &SessionResponse) -> String {
+    let mut text = match response.type_url {
         C => "C",
         E => "E",
         L => "L",
@@ -345,9 +358,9 @@ fn words(response: &SessionResponse) -> String {
         X => "X",
     }
     .to_owned();
-    for part in &response.upserts {
+    for resource in &response.upserts {
         text.push('+');
-        text.push_str(&part.name);
+        text.push_str(&resource.name);
     }
     for name in &response.removals {
         text.push('-');

@@ -1,8 +1,9 @@
-//! Timeouts and retries: only time can tell that Envoy does not answer, and that what it rejected may have become good.
+//! ACK timeouts, and retries of rejected resources.
 //!
-//! A port that was taken is free again, a file is there: Envoy does not say so. What it rejected is offered again with
-//! growing pauses, and at once when anything of the proxy's configuration changes, though not with every one of many
-//! changes: once until the next pause is over.
+//! Envoy does not report when the cause of a NACK goes away, for example when a port becomes free
+//! or a file appears. Rejected resources are therefore retried with exponential backoff. A change
+//! to the proxy's configuration also triggers an immediate retry, at most once until the next retry
+//! timer fires.
 
 use torii_render::TypeUrl;
 
@@ -10,100 +11,101 @@ use crate::message::{SessionAction, Timer};
 
 use super::Session;
 
-/// The timers of a session, apart from those of [`super::gate`].
+/// Timer state of a session, except for the timers of [`super::warming`].
 #[derive(Debug, Default)]
 pub(super) struct SessionTimers {
-    /// Whether a timer for answers runs.
-    expects: bool,
-    silent: bool,
-    /// The timer for the next offer, if one runs.
-    retry: Option<u64>,
-    timers: u64,
-    /// Offers in vain, one after the other.
-    tries: u32,
-    /// Whether a change has led to an offer since the last pause ended.
-    offered: bool,
+    /// Whether an ACK timer is running.
+    ack_timer_running: bool,
+    unresponsive: bool,
+    /// ID of the running retry timer, if any.
+    retry_timer: Option<u64>,
+    last_timer: u64,
+    /// Number of consecutive failed retries.
+    attempts: u32,
+    /// Whether a configuration change has triggered a retry since the last retry timer fired.
+    retried_on_change: bool,
 }
 
 impl SessionTimers {
-    /// Envoy has answered something.
-    pub(super) fn heard(&mut self) {
-        self.silent = false;
+    /// Records that Envoy sent an ACK or NACK.
+    pub(super) fn on_response(&mut self) {
+        self.unresponsive = false;
     }
 
-    /// Whether Envoy has not answered in time, and not since.
-    pub(super) fn is_silent(&self) -> bool {
-        self.silent
+    /// Returns whether an ACK timed out and Envoy has not responded since.
+    pub(super) fn is_unresponsive(&self) -> bool {
+        self.unresponsive
     }
 }
 
 impl Session {
-    /// The time for answers up to this nonce is over.
-    pub(super) fn on_answer_due(&mut self, nonce: u64) {
-        self.wake.expects = false;
-        self.wake.silent = self.unanswered().is_some_and(|oldest| oldest <= nonce);
+    /// Handles the ACK deadline for the responses up to `nonce`.
+    pub(super) fn on_ack_timeout(&mut self, nonce: u64) {
+        self.timers.ack_timer_running = false;
+        self.timers.unresponsive = self.oldest_unacked().is_some_and(|oldest| oldest <= nonce);
     }
 
-    /// A pause is over.
+    /// Handles the expiry of a retry timer.
     pub(super) fn on_retry(&mut self, number: u64) {
-        if self.wake.retry != Some(number) {
+        if self.timers.retry_timer != Some(number) {
             return;
         }
-        self.wake.retry = None;
-        self.wake.offered = false;
-        self.wake.tries = self.wake.tries.saturating_add(1);
-        self.offer_again();
+        self.timers.retry_timer = None;
+        self.timers.retried_on_change = false;
+        self.timers.attempts = self.timers.attempts.saturating_add(1);
+        self.retry_rejected();
     }
 
-    /// Something of the proxy's configuration is other than before.
-    pub(super) fn on_change(&mut self) {
-        if self.wake.offered || !self.has_rejected() {
+    /// Handles a change to the proxy's configuration.
+    pub(super) fn on_config_change(&mut self) {
+        if self.timers.retried_on_change || !self.has_rejected() {
             return;
         }
-        self.offer_again();
-        // The pauses begin anew, and the timer that runs means nothing any more.
-        self.wake.offered = true;
-        self.wake.retry = None;
-        self.wake.tries = 0;
+        self.retry_rejected();
+        // Reset the backoff and invalidate the running timer.
+        self.timers.retried_on_change = true;
+        self.timers.retry_timer = None;
+        self.timers.attempts = 0;
     }
 
-    /// Sets the timers that are needed and do not run.
+    /// Starts the timers that are needed and not already running.
     pub(super) fn set_timers(&mut self, out: &mut Vec<SessionAction>) {
-        let expects = self.unanswered().is_some();
-        self.wake.silent &= expects;
-        if expects && !self.wake.expects && !self.wake.silent {
-            self.wake.expects = true;
-            out.push(SessionAction::SetTimer(Timer::Answer(self.nonce)));
+        let awaiting_ack = self.oldest_unacked().is_some();
+        self.timers.unresponsive &= awaiting_ack;
+        if awaiting_ack && !self.timers.ack_timer_running && !self.timers.unresponsive {
+            self.timers.ack_timer_running = true;
+            out.push(SessionAction::SetTimer(Timer::Ack(self.nonce)));
         }
-        if !self.has_rejected() && self.books.iter().all(|book| book.again.is_empty()) {
-            self.wake.retry = None;
-            self.wake.tries = 0;
-            self.wake.offered = false;
-        } else if self.wake.retry.is_none() {
-            self.wake.timers += 1;
-            let (number, tries) = (self.wake.timers, self.wake.tries);
-            self.wake.retry = Some(number);
-            out.push(SessionAction::SetTimer(Timer::Retry { number, tries }));
+        if !self.has_rejected() && self.types.iter().all(|state| state.retrying.is_empty()) {
+            self.timers.retry_timer = None;
+            self.timers.attempts = 0;
+            self.timers.retried_on_change = false;
+        } else if self.timers.retry_timer.is_none() {
+            self.timers.last_timer += 1;
+            let (number, attempts) = (self.timers.last_timer, self.timers.attempts);
+            self.timers.retry_timer = Some(number);
+            out.push(SessionAction::SetTimer(Timer::Retry { number, attempts }));
         }
     }
 
-    fn offer_again(&mut self) {
-        for book in &mut self.books {
-            book.offer_again();
+    fn retry_rejected(&mut self) {
+        for state in &mut self.types {
+            state.retry_rejected();
         }
     }
 
     fn has_rejected(&self) -> bool {
-        self.books.iter().any(|book| !book.quarantine.is_empty())
+        self.types.iter().any(|state| !state.quarantine.is_empty())
     }
 
-    /// Nonce of the oldest response that Envoy should have answered at once. Answers about clusters may take as long as
-    /// those need to get warm.
-    fn unanswered(&self) -> Option<u64> {
+    /// Returns the nonce of the oldest response that Envoy should ACK promptly. Excludes CDS, whose
+    /// ACKs wait for warming.
+    fn oldest_unacked(&self) -> Option<u64> {
         let prompt = TypeUrl::ALL
             .into_iter()
-            .filter(|of| *of != TypeUrl::Cluster);
-        let flights = prompt.filter_map(|of| self.books[of as usize].flights.front());
-        flights.map(|flight| flight.nonce).min()
+            .filter(|type_url| *type_url != TypeUrl::Cluster);
+        let responses =
+            prompt.filter_map(|type_url| self.types[type_url as usize].in_flight.front());
+        responses.map(|response| response.nonce).min()
     }
 }

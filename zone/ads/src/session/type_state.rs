@@ -1,6 +1,7 @@
-//! Bookkeeping for one type on one stream: subscriptions, what Envoy accepted, what is under way, what it rejected.
+//! State of one resource type on one stream: subscriptions, and ACKed, in-flight and rejected
+//! versions.
 //!
-//! Bookkeeping only; the order between types is not here.
+//! Ordering between types is handled elsewhere.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -13,29 +14,31 @@ use crate::message::SessionRequest;
 
 use super::XdsVariant;
 
-/// Bytes of names that one stream may have the zone keep of a type: an Envoy asks for what its configuration names, and that is
-/// a fraction of this with a hundred thousand hosts. Whoever has taken over one application must not fill the memory of all.
-const MOST: usize = 64 << 20;
-/// Bytes that a name takes beside its text, about.
-const AROUND: usize = 64;
+/// Maximum bytes of resource names kept per type and stream. Envoy subscribes only to names in its
+/// configuration, which is a fraction of this even with 100,000 hosts. The limit stops one
+/// compromised workload from exhausting the zone's memory.
+const MAX_NAME_BYTES: usize = 64 << 20;
+/// Approximate memory overhead per name, in bytes.
+const NAME_OVERHEAD_BYTES: usize = 64;
 
-/// A version that Envoy has accepted.
+/// A version that Envoy has ACKed.
 #[derive(Clone, Debug)]
 pub(super) struct AckedVersion {
     pub(super) version: Arc<str>,
-    /// None when Envoy brought it along and the content is not known.
-    pub(super) part: Option<Arc<XdsResource>>,
+    /// `None` if Envoy reported this as an initial version and its content is unknown.
+    pub(super) resource: Option<Arc<XdsResource>>,
 }
 
-/// A response that has not been answered.
+/// A response that Envoy has not ACKed or NACKed yet.
 #[derive(Clone, Debug)]
 pub(super) struct InFlightResponse {
     pub(super) nonce: u64,
     pub(super) revision: Revision,
     pub(super) upserts: Vec<Arc<XdsResource>>,
     pub(super) removals: Vec<Arc<str>>,
-    /// Upserts when it was sent; Envoy may have let go of some since.
-    pub(super) size: usize,
+    /// Number of upserts when the response was sent. Envoy may have unsubscribed from some since
+    /// then.
+    pub(super) upsert_count: usize,
 }
 
 /// A version that Envoy rejected.
@@ -44,360 +47,393 @@ pub(super) struct Quarantined {
     pub(super) version: Arc<str>,
     pub(super) message: String,
     pub(super) revision: Revision,
-    /// Substitute that Envoy gets; none when there is nothing, or that was rejected too.
-    pub(super) instead: Option<Arc<XdsResource>>,
+    /// Fallback to send instead. `None` if there is no fallback or Envoy rejected it too.
+    pub(super) fallback: Option<Arc<XdsResource>>,
 }
 
-/// The book of one type.
+/// State of one resource type.
 #[derive(Debug, Default)]
 pub(super) struct TypeState {
-    /// Subscriptions, and what Envoy holds once everything under way has arrived.
-    pub(super) held: SubscriptionState,
-    /// Versions that Envoy accepted, by name.
-    pub(super) landed: BTreeMap<Arc<str>, AckedVersion>,
-    /// Nonce of the newest response, of any type, when Envoy subscribed last.
-    pub(super) asked_after: u64,
-    /// Responses under way, in the order of sending.
-    pub(super) flights: VecDeque<InFlightResponse>,
-    /// Versions that Envoy rejected, as far as they are still desired.
+    /// Subscriptions, and the versions that Envoy will have once it accepts all in-flight
+    /// responses.
+    pub(super) subscription: SubscriptionState,
+    /// Versions that Envoy has ACKed, by name.
+    pub(super) acked: BTreeMap<Arc<str>, AckedVersion>,
+    /// Nonce of the newest response of any type at the time of Envoy's last subscription request.
+    pub(super) subscribed_at_nonce: u64,
+    /// In-flight responses, oldest first.
+    pub(super) in_flight: VecDeque<InFlightResponse>,
+    /// Rejected versions that are still desired.
     pub(super) quarantine: BTreeMap<Arc<str>, Quarantined>,
-    /// Names and versions that were in a rejected batch: to be sent one by one, to find the guilty.
-    pub(super) alone: BTreeMap<Arc<str>, Arc<str>>,
-    /// Versions that Envoy rejected and is offered again. Until it has answered nobody may take them for served.
-    pub(super) again: BTreeMap<Arc<str>, Quarantined>,
-    /// Versions that Envoy may have, though it is not certain; none is one whose content is not known.
-    pub(super) doubtful: BTreeMap<Arc<str>, Vec<Option<Arc<XdsResource>>>>,
-    /// Difference that is still to be sent; none when it has to be worked out again.
-    pub(super) todo: Option<Diff>,
-    /// Bytes of names that have come since all were counted.
-    come: usize,
+    /// Names and versions from a rejected batch. They are resent one at a time to find the invalid
+    /// one.
+    pub(super) isolated: BTreeMap<Arc<str>, Arc<str>>,
+    /// Rejected versions that are being retried. They must not count as served until Envoy ACKs
+    /// them.
+    pub(super) retrying: BTreeMap<Arc<str>, Quarantined>,
+    /// Versions that Envoy may or may not have. `None` stands for a version with unknown content.
+    pub(super) uncertain: BTreeMap<Arc<str>, Vec<Option<Arc<XdsResource>>>>,
+    /// Changes that remain to be sent. `None` if they must be recomputed.
+    pub(super) pending: Option<Diff>,
+    /// Bytes of names received since the last full count.
+    uncounted_bytes: usize,
 }
 
 impl TypeState {
-    /// Takes the subscription part of a request in.
+    /// Applies the subscription changes of a request.
     pub(super) fn subscribe(&mut self, request: &SessionRequest) {
-        self.held.request(
+        self.subscription.on_request(
             &request.subscribe,
             &request.unsubscribe,
-            request.initial.iter().cloned(),
+            request.initial_versions.iter().cloned(),
         );
-        for (name, version) in &request.initial {
-            let copy = AckedVersion {
+        for (name, version) in &request.initial_versions {
+            let entry = AckedVersion {
                 version: Arc::from(version.as_str()),
-                part: None,
+                resource: None,
             };
-            self.landed.insert(Arc::from(name.as_str()), copy);
+            self.acked.insert(Arc::from(name.as_str()), entry);
         }
         for name in &request.unsubscribe {
-            if !self.held.wants(name) {
-                self.drop_name(request.of, name);
+            if !self.subscription.is_subscribed(name) {
+                self.on_unsubscribe(request.type_url, name);
             }
         }
-        self.todo = None;
+        self.pending = None;
     }
 
-    /// Whether the names that are kept are too many for one stream, with those of this request.
-    pub(super) fn is_overfull(&mut self, request: &SessionRequest) -> bool {
-        let size = |name: &str| name.len() + AROUND;
+    /// Returns whether the stored names exceed the per-stream limit after this request.
+    pub(super) fn exceeds_limit(&mut self, request: &SessionRequest) -> bool {
+        let size = |name: &str| name.len() + NAME_OVERHEAD_BYTES;
         let names = request.subscribe.iter().chain(&request.unsubscribe);
-        let stated = request.initial.iter();
-        let stated = stated.map(|(name, version)| size(name) + version.len());
-        self.come += names.map(|name| size(name)).chain(stated).sum::<usize>();
-        if self.come < MOST / 4 {
+        let initial = request.initial_versions.iter();
+        let initial = initial.map(|(name, version)| size(name) + version.len());
+        self.uncounted_bytes += names.map(|name| size(name)).chain(initial).sum::<usize>();
+        if self.uncounted_bytes < MAX_NAME_BYTES / 4 {
             return false;
         }
-        // Most of them may be known, or let go of.
-        self.come = 0;
-        let landed = self.landed.iter();
-        let landed = landed.map(|(name, copy)| size(name) + copy.version.len());
-        let gone = self.flights.iter().flat_map(|flight| &flight.removals);
-        let asked = self.held.names().chain(gone).map(|name| size(name));
-        landed.chain(asked).sum::<usize>() > MOST
+        // Count the stored names, because most of those received may be duplicates or already
+        // unsubscribed.
+        self.uncounted_bytes = 0;
+        let acked = self.acked.iter();
+        let acked = acked.map(|(name, entry)| size(name) + entry.version.len());
+        let removed = self
+            .in_flight
+            .iter()
+            .flat_map(|response| &response.removals);
+        let subscribed = self
+            .subscription
+            .names()
+            .chain(removed)
+            .map(|name| size(name));
+        acked.chain(subscribed).sum::<usize>() > MAX_NAME_BYTES
     }
 
-    /// Envoy let go of it by itself. What it had, or gets because it was under way, is in doubt: it may have asked again.
-    fn drop_name(&mut self, of: TypeUrl, name: &str) {
-        self.alone.remove(name);
-        self.again.remove(name);
-        let mut doubtful: Vec<_> = self
-            .landed
+    /// Handles an unsubscribe. The ACKed and in-flight versions become uncertain, because Envoy may
+    /// have resubscribed.
+    fn on_unsubscribe(&mut self, type_url: TypeUrl, name: &str) {
+        self.isolated.remove(name);
+        self.retrying.remove(name);
+        let mut uncertain: Vec<_> = self
+            .acked
             .remove(name)
             .into_iter()
-            .map(|copy| copy.part)
+            .map(|entry| entry.resource)
             .collect();
-        for flight in &mut self.flights {
-            let dropped = flight.upserts.extract_if(.., |part| part.name == name);
-            doubtful.extend(dropped.map(Some));
-            flight.removals.retain(|removed| removed.as_ref() != name);
+        for response in &mut self.in_flight {
+            let dropped = response
+                .upserts
+                .extract_if(.., |resource| resource.name == name);
+            uncertain.extend(dropped.map(Some));
+            response.removals.retain(|removed| removed.as_ref() != name);
         }
-        // Of the other types that have names nothing depends on what they hold.
-        if matches!(of, TypeUrl::Route | TypeUrl::ExtensionConfig) && !doubtful.is_empty() {
-            self.doubtful
+        // For the other named types, nothing depends on the content that Envoy has.
+        if matches!(type_url, TypeUrl::Route | TypeUrl::ExtensionConfig) && !uncertain.is_empty() {
+            self.uncertain
                 .entry(Arc::from(name))
                 .or_default()
-                .extend(doubtful);
+                .extend(uncertain);
         }
     }
 
-    /// Takes the desired parts of the type in.
-    pub(super) fn on_desired(&mut self, of: TypeUrl, parts: &XdsSnapshot) {
-        self.todo = None;
-        self.forget_verdicts(of, parts);
-        self.resolve(of, parts);
+    /// Updates the state for a new desired snapshot.
+    pub(super) fn on_desired(&mut self, type_url: TypeUrl, snapshot: &XdsSnapshot) {
+        self.pending = None;
+        self.prune_rejections(type_url, snapshot);
+        self.resolve_initial_versions(type_url, snapshot);
     }
 
-    /// Verdicts on versions that are not desired (any more) mean nothing.
-    pub(super) fn forget_verdicts(&mut self, of: TypeUrl, parts: &XdsSnapshot) {
+    /// Drops the rejection state of versions that are no longer desired.
+    pub(super) fn prune_rejections(&mut self, type_url: TypeUrl, snapshot: &XdsSnapshot) {
         let current = |name: &str, version: &str| {
-            let part = parts.get(of, name);
-            part.is_some_and(|part| part.version.as_str() == version)
+            let resource = snapshot.get(type_url, name);
+            resource.is_some_and(|resource| resource.version.as_str() == version)
         };
         self.quarantine
             .retain(|name, entry| current(name, &entry.version));
-        self.alone.retain(|name, version| current(name, version));
-        self.again
+        self.isolated.retain(|name, version| current(name, version));
+        self.retrying
             .retain(|name, entry| current(name, &entry.version));
     }
 
-    /// Offers what Envoy rejected once more, each alone: the reason may have gone.
-    pub(super) fn offer_again(&mut self) {
+    /// Retries each rejected version in its own response, because the cause may have been fixed.
+    pub(super) fn retry_rejected(&mut self) {
         for (name, entry) in std::mem::take(&mut self.quarantine) {
-            self.alone.insert(name.clone(), entry.version.clone());
-            self.again.insert(name, entry);
-            self.todo = None;
+            self.isolated.insert(name.clone(), entry.version.clone());
+            self.retrying.insert(name, entry);
+            self.pending = None;
         }
     }
 
-    /// Everything of the type goes once more: Envoy may have dropped it and not say so.
-    pub(super) fn send_again(&mut self) {
-        let names: Vec<_> = self.held.versions().keys().cloned().collect();
+    /// Resends all resources of this type, because Envoy may have dropped them silently.
+    pub(super) fn resend_all(&mut self) {
+        let names: Vec<_> = self.subscription.versions().keys().cloned().collect();
         for name in names {
-            self.held.forget(&name);
+            self.subscription.invalidate(&name);
         }
-        self.todo = None;
+        self.pending = None;
     }
 
-    /// The version that Envoy is to have of a part: the part's own, or that of its substitute once it has rejected the part. None
-    /// when it takes neither.
-    pub(super) fn coming<'a>(&'a self, part: &'a XdsResource) -> Option<&'a XdsResourceVersion> {
-        let name = part.name.as_str();
-        let entries = [&self.quarantine, &self.again].map(|entries| entries.get(name));
+    /// Returns the version of `resource` that Envoy should end up with: its own, or that of the
+    /// fallback if Envoy rejected it. Returns `None` if Envoy accepts neither.
+    pub(super) fn expected_version<'a>(
+        &'a self,
+        resource: &'a XdsResource,
+    ) -> Option<&'a XdsResourceVersion> {
+        let name = resource.name.as_str();
+        let entries = [&self.quarantine, &self.retrying].map(|entries| entries.get(name));
         let mut entries = entries.into_iter().flatten();
-        match entries.find(|entry| entry.version.as_ref() == part.version.as_str()) {
-            Some(rejected) => Some(&rejected.instead.as_ref()?.version),
-            None => Some(&part.version),
+        match entries.find(|entry| entry.version.as_ref() == resource.version.as_str()) {
+            Some(rejected) => Some(&rejected.fallback.as_ref()?.version),
+            None => Some(&resource.version),
         }
     }
 
-    /// Learns the content of versions that Envoy brought along.
-    pub(super) fn resolve(&mut self, of: TypeUrl, parts: &XdsSnapshot) {
-        for (name, copy) in self
-            .landed
+    /// Looks up the content of the initial versions that Envoy reported.
+    pub(super) fn resolve_initial_versions(&mut self, type_url: TypeUrl, snapshot: &XdsSnapshot) {
+        for (name, entry) in self
+            .acked
             .iter_mut()
-            .filter(|(_, copy)| copy.part.is_none())
+            .filter(|(_, entry)| entry.resource.is_none())
         {
-            copy.part = parts
-                .get(of, name)
-                .filter(|part| part.version.as_str() == copy.version.as_ref())
+            entry.resource = snapshot
+                .get(type_url, name)
+                .filter(|resource| resource.version.as_str() == entry.version.as_ref())
                 .cloned();
         }
     }
 
-    /// Works out what is to be sent, if need be. Quarantined versions are not part of it.
-    pub(super) fn refresh(&mut self, of: TypeUrl, parts: &XdsSnapshot) {
-        if self.todo.is_some() {
+    /// Recomputes the pending changes if needed. Quarantined versions are excluded.
+    pub(super) fn refresh_pending(&mut self, type_url: TypeUrl, snapshot: &XdsSnapshot) {
+        if self.pending.is_some() {
             return;
         }
-        let mut diff = if self.held.asked() {
-            self.held.diff(
-                parts
-                    .of_type(of)
-                    .map(|part| (part.name.as_str(), part.version.as_str())),
+        let mut diff = if self.subscription.has_requested() {
+            self.subscription.diff(
+                snapshot
+                    .of_type(type_url)
+                    .map(|resource| (resource.name.as_str(), resource.version.as_str())),
             )
         } else {
             Diff::default()
         };
         diff.upserts
-            .retain(|name| !self.is_quarantined(name, parts.get(of, name)));
-        self.todo = Some(diff);
+            .retain(|name| !self.is_quarantined(name, snapshot.get(type_url, name)));
+        self.pending = Some(diff);
     }
 
-    /// Notes that Envoy rejected a version.
+    /// Records that Envoy rejected a version.
     pub(super) fn reject(&mut self, name: Arc<str>, rejected: Quarantined) {
-        let before = self.quarantine.get_mut(&name);
-        let substitute = before.filter(|before| {
-            let instead = before.instead.as_ref();
-            instead.is_some_and(|instead| instead.version.as_str() == &*rejected.version)
+        let previous = self.quarantine.get_mut(&name);
+        let rejected_fallback = previous.filter(|previous| {
+            let fallback = previous.fallback.as_ref();
+            fallback.is_some_and(|fallback| fallback.version.as_str() == &*rejected.version)
         });
-        if let Some(before) = substitute {
-            before.instead = None;
+        if let Some(previous) = rejected_fallback {
+            previous.fallback = None;
             return;
         }
-        if let (Some(copy), Some(instead)) = (self.landed.get_mut(&name), &rejected.instead)
-            && copy.version.as_ref() == instead.version.as_str()
+        if let (Some(entry), Some(fallback)) = (self.acked.get_mut(&name), &rejected.fallback)
+            && entry.version.as_ref() == fallback.version.as_str()
         {
-            // Envoy brought it along from another stream.
-            copy.part = Some(Arc::clone(instead));
+            // Envoy already has the fallback from an earlier stream.
+            entry.resource = Some(Arc::clone(fallback));
         }
         self.quarantine.insert(name, rejected);
     }
 
-    /// Substitutes that Envoy is to have in the place of what it rejected, and has not. Where each response has everything in it,
-    /// none while one has not been answered.
-    pub(super) fn substitutes(&self, dialect: XdsVariant) -> Vec<Arc<XdsResource>> {
-        if dialect == XdsVariant::Sotw && !self.flights.is_empty() {
+    /// Returns the fallbacks for rejected resources that Envoy does not have yet. With state of the
+    /// world, returns none while a response is in flight.
+    pub(super) fn unsent_fallbacks(&self, variant: XdsVariant) -> Vec<Arc<XdsResource>> {
+        if variant == XdsVariant::Sotw && !self.in_flight.is_empty() {
             return Vec::new();
         }
-        let instead = self.quarantine.values();
-        instead
-            .filter_map(|rejected| rejected.instead.as_ref())
-            .filter(|part| {
-                let held = self.held.version(&part.name);
-                held.is_none_or(|held| held.as_ref() != part.version.as_str())
+        let fallback = self.quarantine.values();
+        fallback
+            .filter_map(|rejected| rejected.fallback.as_ref())
+            .filter(|resource| {
+                let current = self.subscription.version(&resource.name);
+                current.is_none_or(|current| current.as_ref() != resource.version.as_str())
             })
             .cloned()
             .collect()
     }
 
-    /// Whether Envoy has something in the place of what it rejected.
-    pub(super) fn has_substitute(&self, name: &str) -> bool {
-        let instead = self.quarantine.get(name).or_else(|| self.again.get(name));
-        let instead = instead.and_then(|rejected| rejected.instead.as_ref());
-        instead.is_some_and(|instead| {
-            let copy = self.landed.get(name);
-            copy.is_some_and(|copy| copy.version.as_ref() == instead.version.as_str())
+    /// Returns whether Envoy has ACKed a fallback for the rejected resource `name`.
+    pub(super) fn has_fallback(&self, name: &str) -> bool {
+        let fallback = self
+            .quarantine
+            .get(name)
+            .or_else(|| self.retrying.get(name));
+        let fallback = fallback.and_then(|rejected| rejected.fallback.as_ref());
+        fallback.is_some_and(|fallback| {
+            let entry = self.acked.get(name);
+            entry.is_some_and(|entry| entry.version.as_ref() == fallback.version.as_str())
         })
     }
 
-    /// Whether Envoy rejected exactly this.
-    pub(super) fn is_quarantined(&self, name: &str, part: Option<&Arc<XdsResource>>) -> bool {
+    /// Returns whether Envoy rejected exactly this version.
+    pub(super) fn is_quarantined(&self, name: &str, resource: Option<&Arc<XdsResource>>) -> bool {
         self.quarantine.get(name).is_some_and(|entry| {
-            part.is_some_and(|part| part.version.as_str() == entry.version.as_ref())
+            resource.is_some_and(|resource| resource.version.as_str() == entry.version.as_ref())
         })
     }
 
-    /// Names with a version under way.
-    pub(super) fn flying(&self) -> BTreeSet<&str> {
-        let upserts = self
-            .flights
-            .iter()
-            .flat_map(|flight| flight.upserts.iter().map(|part| part.name.as_str()));
+    /// Returns the names with an update or removal in flight.
+    pub(super) fn in_flight_names(&self) -> BTreeSet<&str> {
+        let upserts = self.in_flight.iter().flat_map(|response| {
+            response
+                .upserts
+                .iter()
+                .map(|resource| resource.name.as_str())
+        });
         upserts
             .chain(
-                self.flights
+                self.in_flight
                     .iter()
-                    .flat_map(|flight| flight.removals.iter().map(AsRef::as_ref)),
+                    .flat_map(|response| response.removals.iter().map(AsRef::as_ref)),
             )
             .collect()
     }
 
-    /// Notes that a response is under way.
-    pub(super) fn send(&mut self, flight: InFlightResponse) {
-        for part in &flight.upserts {
-            self.held.set(part.shared_name(), part.version.shared());
+    /// Records that a response was sent.
+    pub(super) fn on_sent(&mut self, response: InFlightResponse) {
+        for resource in &response.upserts {
+            self.subscription
+                .set(resource.shared_name(), resource.version.shared());
         }
-        for name in &flight.removals {
-            self.held.unset(name);
+        for name in &response.removals {
+            self.subscription.unset(name);
         }
-        self.held.answered();
-        self.flights.push_back(flight);
+        self.subscription.on_response_sent();
+        self.in_flight.push_back(response);
     }
 
-    /// Whether a removal of `name` is under way.
-    pub(super) fn is_leaving(&self, name: &str) -> bool {
-        let mut removals = self.flights.iter().flat_map(|flight| &flight.removals);
+    /// Returns whether a removal of `name` is in flight.
+    pub(super) fn is_removal_in_flight(&self, name: &str) -> bool {
+        let mut removals = self
+            .in_flight
+            .iter()
+            .flat_map(|response| &response.removals);
         removals.any(|removed| removed.as_ref() == name)
     }
 
-    /// Takes the flight with this nonce out.
-    pub(super) fn take(&mut self, nonce: u64) -> Option<InFlightResponse> {
+    /// Removes and returns the in-flight response with this nonce.
+    pub(super) fn take_in_flight(&mut self, nonce: u64) -> Option<InFlightResponse> {
         let at = self
-            .flights
+            .in_flight
             .iter()
-            .position(|flight| flight.nonce == nonce)?;
-        let flight = self.flights.remove(at);
-        if self.flights.is_empty() {
-            // Nothing is kept for a stream on which nothing goes.
-            self.flights = VecDeque::new();
+            .position(|response| response.nonce == nonce)?;
+        let response = self.in_flight.remove(at);
+        if self.in_flight.is_empty() {
+            // Idle streams should not hold a buffer.
+            self.in_flight = VecDeque::new();
         }
-        flight
+        response
     }
 
-    /// Envoy accepted a response.
-    pub(super) fn land(&mut self, of: TypeUrl, flight: &InFlightResponse) {
-        for name in &flight.removals {
-            let copy = self.landed.remove(name);
-            if of == TypeUrl::Route {
-                // Envoy acknowledges these and does nothing: a listener that is still there goes on with what it has.
-                let doubtful = self.doubtful.entry(Arc::clone(name)).or_default();
-                doubtful.extend(copy.map(|copy| copy.part));
+    /// Applies a response that Envoy ACKed.
+    pub(super) fn on_ack(&mut self, type_url: TypeUrl, response: &InFlightResponse) {
+        for name in &response.removals {
+            let entry = self.acked.remove(name);
+            if type_url == TypeUrl::Route {
+                // Envoy ACKs route removals but ignores them. An existing listener keeps its route
+                // configuration.
+                let uncertain = self.uncertain.entry(Arc::clone(name)).or_default();
+                uncertain.extend(entry.map(|entry| entry.resource));
             } else {
-                self.doubtful.remove(name);
+                self.uncertain.remove(name);
             }
         }
-        let mut landed = Vec::with_capacity(flight.upserts.len());
-        for part in &flight.upserts {
-            let name = part.shared_name();
-            let version = part.version.shared();
-            self.doubtful.remove(&name);
-            if self.alone.get(&name) == Some(&version) {
-                self.alone.remove(&name);
+        let mut acked = Vec::with_capacity(response.upserts.len());
+        for resource in &response.upserts {
+            let name = resource.shared_name();
+            let version = resource.version.shared();
+            self.uncertain.remove(&name);
+            if self.isolated.get(&name) == Some(&version) {
+                self.isolated.remove(&name);
             }
-            if let Some(entry) = self.again.get(&name)
+            if let Some(entry) = self.retrying.get(&name)
                 && entry.version == version
             {
-                self.again.remove(&name);
+                self.retrying.remove(&name);
             }
-            let copy = AckedVersion {
+            let entry = AckedVersion {
                 version,
-                part: Some(Arc::clone(part)),
+                resource: Some(Arc::clone(resource)),
             };
-            landed.push((name, copy));
+            acked.push((name, entry));
         }
-        if self.landed.is_empty() {
-            // Built at once: a map that grows is half empty.
-            self.landed = landed.into_iter().collect();
+        if self.acked.is_empty() {
+            // Bulk construction is more compact. A map built by insertion is half empty.
+            self.acked = acked.into_iter().collect();
         } else {
-            self.landed.extend(landed);
+            self.acked.extend(acked);
         }
     }
 
-    /// Envoy rejected a response, already taken out of the flights. Of one with a single resource it took nothing, and
-    /// holds what it held before; of a batch it may have taken any part, so each has to be sent again.
-    pub(super) fn roll_back(&mut self, flight: &InFlightResponse, batch: bool) {
-        for part in &flight.upserts {
+    /// Reverts a NACKed response that was already removed from the in-flight queue.
+    ///
+    /// If the response had a single resource, Envoy kept its previous version. If it was a batch,
+    /// Envoy may have applied any subset, so every resource must be resent.
+    pub(super) fn roll_back(&mut self, response: &InFlightResponse, batch: bool) {
+        for resource in &response.upserts {
             if batch {
-                let doubtful = self
-                    .doubtful
-                    .entry(Arc::from(part.name.as_str()))
+                let uncertain = self
+                    .uncertain
+                    .entry(Arc::from(resource.name.as_str()))
                     .or_default();
-                doubtful.push(Some(Arc::clone(part)));
+                uncertain.push(Some(Arc::clone(resource)));
             }
-            self.roll_back_name(&part.name);
+            self.roll_back_name(&resource.name);
         }
-        for name in &flight.removals {
+        for name in &response.removals {
             self.roll_back_name(name);
         }
-        self.todo = None;
+        self.pending = None;
     }
 
     fn roll_back_name(&mut self, name: &str) {
-        match self.version_ahead(name) {
-            Some(version) => self.held.set(name, version),
-            None => self.held.unset(name),
+        match self.projected_version(name) {
+            Some(version) => self.subscription.set(name, version),
+            None => self.subscription.unset(name),
         }
-        if self.doubtful.contains_key(name) && !self.flying().contains(name) {
-            self.held.forget(name);
+        if self.uncertain.contains_key(name) && !self.in_flight_names().contains(name) {
+            self.subscription.invalidate(name);
         }
     }
 
-    /// The version that Envoy holds once everything under way has arrived.
-    fn version_ahead(&self, name: &str) -> Option<Arc<str>> {
-        for flight in self.flights.iter().rev() {
-            if let Some(part) = flight.upserts.iter().find(|part| part.name == name) {
-                return Some(part.version.shared());
+    /// Returns the version that Envoy will have once it accepts all in-flight responses.
+    fn projected_version(&self, name: &str) -> Option<Arc<str>> {
+        for response in self.in_flight.iter().rev() {
+            if let Some(resource) = response
+                .upserts
+                .iter()
+                .find(|resource| resource.name == name)
+            {
+                return Some(resource.version.shared());
             }
-            if flight
+            if response
                 .removals
                 .iter()
                 .any(|removed| removed.as_ref() == name)
@@ -405,84 +441,94 @@ impl TypeState {
                 return None;
             }
         }
-        self.landed.get(name).map(|copy| Arc::clone(&copy.version))
+        self.acked.get(name).map(|entry| Arc::clone(&entry.version))
     }
 
-    /// Parts that Envoy holds once everything under way has arrived, by name, as far as their content is known.
-    pub(super) fn set_ahead(&self) -> Vec<Arc<XdsResource>> {
+    /// Returns the resources that Envoy will have once it accepts all in-flight responses, ordered
+    /// by name. Omits those with unknown content.
+    pub(super) fn projected_set(&self) -> Vec<Arc<XdsResource>> {
         let mut set: BTreeMap<&str, &Arc<XdsResource>> = BTreeMap::new();
-        for (name, copy) in &self.landed {
-            if let Some(part) = &copy.part {
-                set.insert(name, part);
+        for (name, entry) in &self.acked {
+            if let Some(resource) = &entry.resource {
+                set.insert(name, resource);
             }
         }
-        for flight in &self.flights {
-            for name in &flight.removals {
+        for response in &self.in_flight {
+            for name in &response.removals {
                 set.remove(name.as_ref());
             }
-            for part in &flight.upserts {
-                set.insert(&part.name, part);
+            for resource in &response.upserts {
+                set.insert(&resource.name, resource);
             }
         }
         set.into_values().map(Arc::clone).collect()
     }
 
-    /// Every version that Envoy has, or may have when it answers, and that is not the desired one. A part that is none
-    /// is one whose content is not known.
-    pub(super) fn outgoing<'a>(
+    /// Iterates over the versions that Envoy has or may have and that differ from the desired ones.
+    /// `None` stands for a version with unknown content.
+    pub(super) fn obsolete_versions<'a>(
         &'a self,
-        of: TypeUrl,
-        parts: &'a XdsSnapshot,
+        type_url: TypeUrl,
+        snapshot: &'a XdsSnapshot,
     ) -> impl Iterator<Item = Option<&'a Arc<XdsResource>>> {
         let differs = move |name: &str, version: &str| {
-            parts
-                .get(of, name)
-                .is_none_or(|part| part.version.as_str() != version)
+            snapshot
+                .get(type_url, name)
+                .is_none_or(|resource| resource.version.as_str() != version)
         };
-        let landed = self
-            .landed
+        let acked = self
+            .acked
             .iter()
-            .filter(move |(name, copy)| differs(name, &copy.version))
-            .map(|(_, copy)| copy.part.as_ref());
-        let flying = self.flights.iter().flat_map(|flight| &flight.upserts);
-        let flying = flying
+            .filter(move |(name, entry)| differs(name, &entry.version))
+            .map(|(_, entry)| entry.resource.as_ref());
+        let unacked = self.in_flight.iter().flat_map(|response| &response.upserts);
+        let unacked = unacked
             .map(Some)
-            .chain(self.doubtful.values().flatten().map(Option::as_ref));
-        landed.chain(
-            flying.filter(move |part| {
-                part.is_none_or(|part| differs(&part.name, part.version.as_str()))
-            }),
-        )
+            .chain(self.uncertain.values().flatten().map(Option::as_ref));
+        acked.chain(unacked.filter(move |resource| {
+            resource.is_none_or(|resource| differs(&resource.name, resource.version.as_str()))
+        }))
     }
 
-    /// Every version that Envoy has or may have; none is one whose content is not known.
-    pub(super) fn possible(&self) -> impl Iterator<Item = Option<&Arc<XdsResource>>> {
-        let landed = self.landed.values().map(|copy| copy.part.as_ref());
-        let flying = self.flights.iter().flat_map(|flight| &flight.upserts);
-        let doubtful = self.doubtful.values().flatten().map(Option::as_ref);
-        landed.chain(flying.map(Some)).chain(doubtful)
+    /// Iterates over all versions that Envoy has or may have. `None` stands for a version with
+    /// unknown content.
+    pub(super) fn possible_versions(&self) -> impl Iterator<Item = Option<&Arc<XdsResource>>> {
+        let acked = self.acked.values().map(|entry| entry.resource.as_ref());
+        let unacked = self.in_flight.iter().flat_map(|response| &response.upserts);
+        let uncertain = self.uncertain.values().flatten().map(Option::as_ref);
+        acked.chain(unacked.map(Some)).chain(uncertain)
     }
 
-    /// Nonce of the newest response under way that brings `name`, and what it brings. None when that cannot be told to be
-    /// what Envoy has next: a removal is under way too (the newest may be rejected), or not every version that Envoy may
-    /// have instead is `alike`.
-    pub(super) fn arriving(
+    /// Returns the nonce and resource of the newest in-flight response that contains `name`.
+    ///
+    /// Returns `None` unless Envoy is certain to end up with an equivalent version. That is not
+    /// certain if a removal is also in flight (the newest response may be rejected), or if any
+    /// version that Envoy may have instead fails `is_equivalent`.
+    pub(super) fn newest_in_flight(
         &self,
         name: &str,
-        alike: impl Fn(&XdsResource) -> bool,
+        is_equivalent: impl Fn(&XdsResource) -> bool,
     ) -> Option<(u64, &Arc<XdsResource>)> {
-        let doubtful = self.doubtful.get(name).into_iter().flatten();
-        let sure = |part: &Option<Arc<XdsResource>>| part.as_ref().is_some_and(|part| alike(part));
-        if self.is_leaving(name) || !doubtful.into_iter().all(sure) {
+        let uncertain = self.uncertain.get(name).into_iter().flatten();
+        let known_equivalent = |resource: &Option<Arc<XdsResource>>| {
+            resource
+                .as_ref()
+                .is_some_and(|resource| is_equivalent(resource))
+        };
+        if self.is_removal_in_flight(name) || !uncertain.into_iter().all(known_equivalent) {
             return None;
         }
         let mut newest = None;
-        for flight in &self.flights {
-            for part in flight.upserts.iter().filter(|part| part.name == name) {
-                if !alike(part) {
+        for response in &self.in_flight {
+            for resource in response
+                .upserts
+                .iter()
+                .filter(|resource| resource.name == name)
+            {
+                if !is_equivalent(resource) {
                     return None;
                 }
-                newest = Some((flight.nonce, part));
+                newest = Some((response.nonce, resource));
             }
         }
         newest

@@ -1,8 +1,10 @@
-//! Make before break: which clusters are warm, and how long a route or listener waits for one that is not.
+//! Make-before-break: tracks which clusters are warm and how long routes and listeners wait for the
+//! others.
 //!
-//! Envoy's warm signals: it holds the ACK of a CDS response back until the clusters in it are warm (after its start-up),
-//! and a plain EDS cluster is warm as soon as it has taken an EDS response that was sent after the cluster. The second
-//! keeps one slow cluster from delaying the others that were sent with it.
+//! There are two signals that a cluster is warm. After startup, Envoy delays the ACK of a CDS
+//! response until all its clusters are warm. A plain EDS cluster is also warm once Envoy accepts an
+//! EDS response that was sent after the cluster. The second signal keeps one slow cluster from
+//! delaying the others in its response.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,102 +17,103 @@ use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
 
 use super::type_state::TypeState;
 
-/// A version of a cluster.
+/// Name and version of a cluster that is being waited for.
 type Blocker = (Arc<str>, Arc<str>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Hold {
-    /// The timer of this number runs.
+enum Wait {
+    /// The timer with this ID is running.
     Running(u64),
-    /// The time is up: all that waited has been sent; the cluster is still not warm.
+    /// The wait timed out and the dependent resources were sent, but the cluster is still not warm.
     Expired,
 }
 
-/// Clusters that are warm, and those that are waited for.
+/// Clusters that are warm and clusters that are being waited for.
 #[derive(Debug, Default)]
 pub(super) struct WarmingState {
     warm: BTreeMap<Arc<str>, Arc<str>>,
-    holds: BTreeMap<Blocker, Hold>,
-    timers: u64,
+    waits: BTreeMap<Blocker, Wait>,
+    last_timer: u64,
 }
 
 impl WarmingState {
-    /// Envoy has warmed this version.
-    pub(super) fn set(&mut self, name: Arc<str>, version: Arc<str>) {
+    /// Records that Envoy has warmed this version.
+    pub(super) fn mark_warm(&mut self, name: Arc<str>, version: Arc<str>) {
         let blocker = (name, version);
-        if !self.holds.is_empty() {
-            self.holds.remove(&blocker);
+        if !self.waits.is_empty() {
+            self.waits.remove(&blocker);
         }
         self.warm.extend([blocker]);
     }
 
-    /// Envoy does not have the cluster any more, or rejected it.
-    pub(super) fn unset(&mut self, name: &str) {
+    /// Records that Envoy removed or rejected the cluster.
+    pub(super) fn mark_cold(&mut self, name: &str) {
         self.warm.remove(name);
     }
 
-    /// Forgets holds for versions that nobody wants any more.
-    pub(super) fn on_desired(&mut self, clusters: &TypeState, parts: &XdsSnapshot) {
-        self.holds.retain(|(name, version), _| {
-            let part = parts.get(TypeUrl::Cluster, name);
-            let coming = part.and_then(|part| clusters.coming(part));
-            coming.is_some_and(|coming| coming.as_str() == version.as_ref())
+    /// Stops waiting for versions that are no longer desired.
+    pub(super) fn on_desired(&mut self, clusters: &TypeState, snapshot: &XdsSnapshot) {
+        self.waits.retain(|(name, version), _| {
+            let resource = snapshot.get(TypeUrl::Cluster, name);
+            let expected = resource.and_then(|resource| clusters.expected_version(resource));
+            expected.is_some_and(|expected| expected.as_str() == version.as_ref())
         });
     }
 
-    /// The time of a timer is up: what waits for its clusters goes now.
+    /// Expires the waits of timer `id`, which unblocks their dependent resources.
     pub(super) fn expire(&mut self, id: u64) {
-        for hold in self
-            .holds
+        for wait in self
+            .waits
             .values_mut()
-            .filter(|hold| **hold == Hold::Running(id))
+            .filter(|wait| **wait == Wait::Running(id))
         {
-            *hold = Hold::Expired;
+            *wait = Wait::Expired;
         }
     }
 
-    /// Number of the next timer that is set.
+    /// Returns the ID of the next timer.
     pub(super) fn next_timer(&self) -> u64 {
-        self.timers + 1
+        self.last_timer + 1
     }
 
-    /// Waits for these clusters; returns the number of a timer to be set if one of them was not waited for before.
+    /// Starts waiting for these clusters. Returns the ID of a timer to set if any of them is new.
     pub(super) fn wait_for(&mut self, blockers: BTreeSet<Blocker>) -> Option<u64> {
         let id = self.next_timer();
-        let mut fresh = false;
+        let mut added = false;
         for blocker in blockers {
-            self.holds.entry(blocker).or_insert_with(|| {
-                fresh = true;
-                Hold::Running(id)
+            self.waits.entry(blocker).or_insert_with(|| {
+                added = true;
+                Wait::Running(id)
             });
         }
-        fresh.then(|| {
-            self.timers = id;
+        added.then(|| {
+            self.last_timer = id;
             id
         })
     }
 
-    /// A rejected version is not waited for.
-    pub(super) fn give_up(&mut self, name: &str, version: &str) {
-        self.holds.remove(&(Arc::from(name), Arc::from(version)));
+    /// Stops waiting for a rejected version.
+    pub(super) fn cancel_wait(&mut self, name: &str, version: &str) {
+        self.waits.remove(&(Arc::from(name), Arc::from(version)));
     }
 
-    /// A cluster that is waited for, or was in vain and is still not warm.
-    pub(super) fn waiting(&self) -> Option<&Arc<str>> {
-        self.holds.keys().next().map(|(name, _)| name)
+    /// Returns a cluster that is being waited for, or that timed out and is still not warm.
+    pub(super) fn warming_cluster(&self) -> Option<&Arc<str>> {
+        self.waits.keys().next().map(|(name, _)| name)
     }
 
-    /// The version to wait for before something that uses the cluster may go; none when it may.
+    /// Returns the cluster version that dependent resources must wait for, or `None` if they can be
+    /// sent.
     pub(super) fn blocker(
         &self,
         name: &str,
         clusters: &TypeState,
-        parts: &XdsSnapshot,
+        snapshot: &XdsSnapshot,
     ) -> Option<Blocker> {
-        // A cluster that does not exist is the generator's or the user's matter: nothing to wait for.
-        let part = parts.get(TypeUrl::Cluster, name)?;
-        // Neither is one of which Envoy takes nothing.
-        let version = clusters.coming(part)?.as_str();
+        // A missing cluster is a renderer or user error. Waiting would not help.
+        let resource = snapshot.get(TypeUrl::Cluster, name)?;
+        // The same applies if Envoy rejected the cluster and has no fallback.
+        let version = clusters.expected_version(resource)?.as_str();
         if self
             .warm
             .get(name)
@@ -119,18 +122,19 @@ impl WarmingState {
             return None;
         }
         let blocker = (Arc::from(name), Arc::from(version));
-        (self.holds.get(&blocker) != Some(&Hold::Expired)).then_some(blocker)
+        (self.waits.get(&blocker) != Some(&Wait::Expired)).then_some(blocker)
     }
 }
 
-/// Whether a cluster is warm as soon as it has its endpoints: EDS, no health check, no secret to wait for.
-pub(super) fn warm_with_endpoints(part: &XdsResource) -> bool {
-    part.secrets.is_empty() && is_plain_eds(part)
+/// Returns whether a cluster is warm once it has endpoints: it uses EDS and needs no health checks
+/// or secrets.
+pub(super) fn warms_on_endpoints(resource: &XdsResource) -> bool {
+    resource.secrets.is_empty() && is_plain_eds(resource)
 }
 
-/// Whether a cluster asks for its endpoints, and checks none of them before it is warm.
-pub(super) fn is_plain_eds(part: &XdsResource) -> bool {
-    Cluster::decode(part.body.clone()).is_ok_and(|cluster| {
+/// Returns whether a cluster uses EDS and has no health checks that delay warming.
+pub(super) fn is_plain_eds(resource: &XdsResource) -> bool {
+    Cluster::decode(resource.body.clone()).is_ok_and(|cluster| {
         cluster.cluster_discovery_type
             == Some(ClusterDiscoveryType::Type(DiscoveryType::Eds.into()))
             && cluster.health_checks.is_empty()

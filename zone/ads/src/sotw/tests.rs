@@ -1,4 +1,5 @@
-//! The requests of a real Envoy (recordings of Kuma 2.13.9) against the session, and what this protocol says differently.
+//! Tests of state-of-the-world xDS, including replays of Envoy requests recorded against Kuma
+//! 2.13.9.
 
 use std::sync::Arc;
 
@@ -20,7 +21,7 @@ use crate::session::Session;
 
 const ROUTE: &str = "edge-gateway-x7d7z4729b7688d4:HTTP:8080:*";
 
-/// A session behind this protocol.
+/// A session behind the state-of-the-world wire format.
 struct Server {
     session: Session,
     wire: Sotw,
@@ -36,44 +37,44 @@ impl Server {
         }
     }
 
-    /// Takes an event in and gives what is sent then.
+    /// Handles an event and returns the resulting responses.
     fn event(&mut self, event: SessionEvent) -> Vec<DiscoveryResponse> {
         let mut sent = Vec::new();
         for action in self.session.handle(event) {
             if let SessionAction::Send(response) = action {
-                sent.push(self.wire.message(response, "zone"));
+                sent.push(self.wire.build_response(response, "zone"));
             }
         }
         self.sent.extend(sent.iter().cloned());
         sent
     }
 
-    fn desired(&mut self, revision: u64, parts: &XdsSnapshot) -> Vec<String> {
-        let parts = Arc::new(parts.clone());
+    fn desired(&mut self, revision: u64, snapshot: &XdsSnapshot) -> Vec<String> {
+        let snapshot = Arc::new(snapshot.clone());
         let sent = self.event(SessionEvent::Desired(Arc::new(DesiredConfig {
             revision: Revision(revision),
-            parts,
+            snapshot,
         })));
-        sent.iter().map(words).collect()
+        sent.iter().map(summary).collect()
     }
 
     fn request(&mut self, request: DiscoveryRequest) -> Vec<String> {
-        let of = TypeUrl::parse(&request.type_url).expect("a known type");
-        let request = self.wire.request(of, request);
+        let type_url = TypeUrl::parse(&request.type_url).expect("a known type");
+        let request = self.wire.request(type_url, request);
         self.event(SessionEvent::Request(request))
             .iter()
-            .map(words)
+            .map(summary)
             .collect()
     }
 
-    /// Answers the newest response of a type as Envoy does.
-    fn answer(&mut self, of: TypeUrl, names: &[&str], error: Option<&str>) -> Vec<String> {
+    /// ACKs or NACKs the newest response of a type, as Envoy does.
+    fn respond(&mut self, type_url: TypeUrl, names: &[&str], error: Option<&str>) -> Vec<String> {
         let newest = self
             .sent
             .iter()
             .rev()
-            .find(|response| response.type_url == of.as_str())
-            .expect("one was sent");
+            .find(|response| response.type_url == type_url.as_str())
+            .expect("a response of this type was sent");
         let request = DiscoveryRequest {
             version_info: newest.version_info.clone(),
             response_nonce: newest.nonce.clone(),
@@ -81,27 +82,27 @@ impl Server {
                 message: message.to_owned(),
                 ..Status::default()
             }),
-            ..ask(of, names)
+            ..subscribe_request(type_url, names)
         };
         self.request(request)
     }
 
-    fn ack(&mut self, of: TypeUrl, names: &[&str]) -> Vec<String> {
-        self.answer(of, names, None)
+    fn ack(&mut self, type_url: TypeUrl, names: &[&str]) -> Vec<String> {
+        self.respond(type_url, names, None)
     }
 }
 
-fn ask(of: TypeUrl, names: &[&str]) -> DiscoveryRequest {
+fn subscribe_request(type_url: TypeUrl, names: &[&str]) -> DiscoveryRequest {
     DiscoveryRequest {
-        type_url: of.as_str().to_owned(),
+        type_url: type_url.as_str().to_owned(),
         resource_names: names.iter().map(ToString::to_string).collect(),
         ..DiscoveryRequest::default()
     }
 }
 
-/// The name of a resource of a type.
-fn name_of(of: TypeUrl, body: &[u8]) -> String {
-    match of {
+/// Decodes a resource and returns its name.
+fn resource_name(type_url: TypeUrl, body: &[u8]) -> String {
+    match type_url {
         TypeUrl::Cluster => Cluster::decode(body).expect("a cluster").name,
         TypeUrl::Endpoint => {
             ClusterLoadAssignment::decode(body)
@@ -116,23 +117,23 @@ fn name_of(of: TypeUrl, body: &[u8]) -> String {
         }
         TypeUrl::Runtime => Runtime::decode(body).expect("a runtime").name,
         TypeUrl::Secret | TypeUrl::ScopedRoute | TypeUrl::ExtensionConfig => {
-            panic!("not used here")
+            panic!("unexpected resource type")
         }
     }
 }
 
-/// A response in short: type and the names in it.
-fn words(response: &DiscoveryResponse) -> String {
-    let of = TypeUrl::parse(&response.type_url).expect("a known type");
-    let mut text = format!("{of:?}");
+/// Summarizes a response as its type and resource names.
+fn summary(response: &DiscoveryResponse) -> String {
+    let type_url = TypeUrl::parse(&response.type_url).expect("a known type");
+    let mut text = format!("{type_url:?}");
     for any in &response.resources {
         text.push('+');
-        text.push_str(&name_of(of, &any.value));
+        text.push_str(&resource_name(type_url, &any.value));
     }
     text
 }
 
-/// A message of a recording.
+/// One recorded message.
 struct Recorded {
     from_client: bool,
     raw: Vec<u8>,
@@ -140,7 +141,7 @@ struct Recorded {
 
 fn recording(name: &str, stream: u64) -> Option<Vec<Recorded>> {
     let path = torii_testing::shared()?.join("recordings/dp").join(name);
-    let text = std::fs::read_to_string(&path).expect("the recording is there");
+    let text = std::fs::read_to_string(&path).expect("recording exists");
     let lines = text
         .lines()
         .map(|line| serde_json::from_str::<serde_json::Value>(line).expect("a JSON line"));
@@ -154,66 +155,69 @@ fn recording(name: &str, stream: u64) -> Option<Vec<Recorded>> {
     Some(recorded.collect())
 }
 
-/// Requests and responses of a recorded stream.
+/// Splits a recorded stream into requests and responses.
 fn split(recorded: &[Recorded]) -> (Vec<DiscoveryRequest>, Vec<DiscoveryResponse>) {
-    let requests = recorded.iter().filter(|one| one.from_client);
-    let responses = recorded.iter().filter(|one| !one.from_client);
+    let requests = recorded.iter().filter(|entry| entry.from_client);
+    let responses = recorded.iter().filter(|entry| !entry.from_client);
     (
         requests
-            .map(|one| DiscoveryRequest::decode(&*one.raw).expect("a request"))
+            .map(|entry| DiscoveryRequest::decode(&*entry.raw).expect("a request"))
             .collect(),
         responses
-            .map(|one| DiscoveryResponse::decode(&*one.raw).expect("a response"))
+            .map(|entry| DiscoveryResponse::decode(&*entry.raw).expect("a response"))
             .collect(),
     )
 }
 
-/// Takes recorded responses as what is desired.
-fn learn(parts: &mut XdsSnapshot, responses: &[DiscoveryResponse]) {
+/// Updates `snapshot` with the resources of recorded responses.
+fn apply_responses(snapshot: &mut XdsSnapshot, responses: &[DiscoveryResponse]) {
     for response in responses {
-        let of = TypeUrl::parse(&response.type_url).expect("a known type");
-        if matches!(of, TypeUrl::Cluster) {
-            let old: Vec<String> = parts.of_type(of).map(|part| part.name.clone()).collect();
+        let type_url = TypeUrl::parse(&response.type_url).expect("a known type");
+        if matches!(type_url, TypeUrl::Cluster) {
+            let old: Vec<String> = snapshot
+                .of_type(type_url)
+                .map(|resource| resource.name.clone())
+                .collect();
             for name in old {
-                parts.remove(of, &name);
+                snapshot.remove(type_url, &name);
             }
         }
         for any in &response.resources {
-            let name = name_of(of, &any.value);
-            let part = XdsResource::from_body(name.clone(), any.value.clone().into());
-            let part = match of {
-                TypeUrl::Listener => part.with_routes([Arc::from(ROUTE)]),
+            let name = resource_name(type_url, &any.value);
+            let resource = XdsResource::from_body(name.clone(), any.value.clone().into());
+            let resource = match type_url {
+                TypeUrl::Listener => resource.with_routes([Arc::from(ROUTE)]),
                 TypeUrl::Route => {
                     let text = String::from_utf8_lossy(&any.value).into_owned();
                     let used = ["blue-8f8e5d52988752a6", "green-57b00a7db3c90576"]
                         .into_iter()
                         .filter(|name| text.contains(name));
-                    part.with_clusters(used.map(Arc::from))
+                    resource.with_clusters(used.map(Arc::from))
                 }
-                _ => part,
+                _ => resource,
             };
-            parts.insert(of, part);
+            snapshot.insert(type_url, resource);
         }
     }
 }
 
 #[test]
-fn a_recorded_envoy_starts_and_follows_every_change() {
+fn recorded_envoy_starts_and_applies_changes() {
     let Some(recorded) = recording("gateway-start-and-changes.jsonl", 3) else {
         return;
     };
     let (requests, responses) = split(&recorded);
     let (mut requests, blue) = (requests.into_iter(), ["blue-8f8e5d52988752a6"]);
-    let mut next = || requests.next().expect("as many as recorded");
-    let mut parts = XdsSnapshot::new();
-    learn(&mut parts, &responses[..5]);
+    let mut next = || requests.next().expect("recording has another request");
+    let mut snapshot = XdsSnapshot::new();
+    apply_responses(&mut snapshot, &responses[..5]);
     let mut server = Server::new();
-    server.desired(1, &parts);
+    server.desired(1, &snapshot);
 
     assert_eq!(
         server.request(next()),
         ["Runtime+gateway.listeners"],
-        "alone, and at once"
+        "runtime is sent immediately and on its own"
     );
     let clusters = server.request(next());
     assert_eq!(clusters.len(), 1);
@@ -233,20 +237,21 @@ fn a_recorded_envoy_starts_and_follows_every_change() {
     assert_eq!(server.request(next()), [format!("Route+{ROUTE}")]);
     assert!(server.request(next()).is_empty(), "LDS ACK");
     assert!(server.request(next()).is_empty(), "RDS ACK");
-    assert_eq!(server.session.standing().acknowledged, Revision(1));
+    assert_eq!(server.session.progress().acknowledged, Revision(1));
 
-    learn(&mut parts, &responses[5..6]);
+    apply_responses(&mut snapshot, &responses[5..6]);
     assert_eq!(
-        server.desired(2, &parts),
+        server.desired(2, &snapshot),
         [format!("Route+{ROUTE}")],
-        "a header is a route configuration and nothing else"
+        "a header change only affects the route configuration"
     );
     assert!(server.request(next()).is_empty(), "RDS ACK");
-    assert_eq!(server.session.standing().acknowledged, Revision(2));
+    assert_eq!(server.session.progress().acknowledged, Revision(2));
 
-    // To another backend. The recorded server sent the route at once; ours waits for the cluster.
-    learn(&mut parts, &responses[6..9]);
-    let clusters = server.desired(3, &parts);
+    // Switch to another backend. The recorded server sent the route immediately, but Torii waits
+    // for the cluster.
+    apply_responses(&mut snapshot, &responses[6..9]);
+    let clusters = server.desired(3, &snapshot);
     assert_eq!(clusters.len(), 1);
     assert!(
         clusters[0].starts_with("Cluster+") && clusters[0].contains("+green-57b00a7db3c90576"),
@@ -256,28 +261,28 @@ fn a_recorded_envoy_starts_and_follows_every_change() {
     assert_eq!(
         endpoints,
         ["Endpoint+green-57b00a7db3c90576"],
-        "with the nonce of the last endpoints, while CDS is not acknowledged"
+        "the request has the previous EDS nonce and precedes the CDS ACK"
     );
     let _too_early = next();
-    let mut acknowledgement = next();
-    acknowledgement.response_nonce = server.sent[server.sent.len() - 2].nonce.clone();
+    let mut ack = next();
+    ack.response_nonce = server.sent[server.sent.len() - 2].nonce.clone();
     assert_eq!(
-        server.request(acknowledgement),
+        server.request(ack),
         [format!("Route+{ROUTE}")],
-        "the CDS ACK is the warm signal"
+        "the CDS ACK marks the cluster as warm"
     );
-    let mut acknowledgement = next();
-    acknowledgement.response_nonce = server.sent[server.sent.len() - 2].nonce.clone();
-    assert!(server.request(acknowledgement).is_empty(), "EDS ACK");
+    let mut ack = next();
+    ack.response_nonce = server.sent[server.sent.len() - 2].nonce.clone();
+    assert!(server.request(ack).is_empty(), "EDS ACK");
     assert!(server.ack(TypeUrl::Route, &[ROUTE]).is_empty());
-    assert_eq!(server.session.standing().acknowledged, Revision(3));
+    assert_eq!(server.session.progress().acknowledged, Revision(3));
 
-    // And back: the old cluster goes when the route has left it.
-    learn(&mut parts, &responses[9..12]);
-    let sent = server.desired(4, &parts);
+    // Switch back. The old cluster is removed once the route no longer uses it.
+    apply_responses(&mut snapshot, &responses[9..12]);
+    let sent = server.desired(4, &snapshot);
     assert_eq!(sent.last(), Some(&format!("Route+{ROUTE}")));
     assert!(
-        !sent.iter().any(|one| one.starts_with("Cluster")),
+        !sent.iter().any(|entry| entry.starts_with("Cluster")),
         "{sent:?}"
     );
     let clusters = server.ack(TypeUrl::Route, &[ROUTE]);
@@ -290,27 +295,27 @@ fn a_recorded_envoy_starts_and_follows_every_change() {
         server
             .request(DiscoveryRequest {
                 response_nonce: "3".to_owned(),
-                ..ask(TypeUrl::Endpoint, &blue)
+                ..subscribe_request(TypeUrl::Endpoint, &blue)
             })
             .is_empty()
     );
     server.ack(TypeUrl::Cluster, &[]);
     server.ack(TypeUrl::Endpoint, &blue);
-    assert_eq!(server.session.standing().acknowledged, Revision(4));
+    assert_eq!(server.session.progress().acknowledged, Revision(4));
 }
 
 #[test]
-fn a_recorded_envoy_that_reconnects_is_answered_in_every_type() {
+fn recorded_reconnect_gets_response_for_every_type() {
     let Some(recorded) = recording("zone-restart.jsonl", 35) else {
         return;
     };
     let (requests, responses) = split(&recorded);
-    let mut parts = XdsSnapshot::new();
-    learn(&mut parts, &responses);
+    let mut snapshot = XdsSnapshot::new();
+    apply_responses(&mut snapshot, &responses);
     let mut server = Server::new();
-    server.desired(9, &parts);
+    server.desired(9, &snapshot);
     let [runtime, clusters, endpoints, listeners, routes] = &requests[..5] else {
-        panic!("five")
+        panic!("expected five requests")
     };
     assert_eq!(
         server.request(runtime.clone()),
@@ -321,15 +326,16 @@ fn a_recorded_envoy_that_reconnects_is_answered_in_every_type() {
         server.request(endpoints.clone()),
         ["Endpoint+blue-8f8e5d52988752a6"]
     );
-    // This protocol does not tell what Envoy holds: what uses clusters waits for their ACK, which comes at once.
+    // This variant does not report what Envoy has, so listeners and routes wait for the CDS ACK,
+    // which comes immediately.
     assert!(server.request(listeners.clone()).is_empty());
     assert!(server.request(routes.clone()).is_empty());
-    let again = &requests[5];
-    assert!(again.response_nonce.is_empty());
+    let resubscription = &requests[5];
+    assert!(resubscription.response_nonce.is_empty());
     assert_eq!(
-        server.request(again.clone()),
+        server.request(resubscription.clone()),
         ["Endpoint+blue-8f8e5d52988752a6"],
-        "asked again without a nonce"
+        "a request without a nonce is a resubscription"
     );
     let sent = server.ack(TypeUrl::Cluster, &[]);
     assert_eq!(sent.len(), 2, "{sent:?}");
@@ -337,19 +343,19 @@ fn a_recorded_envoy_that_reconnects_is_answered_in_every_type() {
         sent[0].starts_with("Listener+edge-gateway") && sent[1].starts_with("Route+edge-gateway"),
         "{sent:?}"
     );
-    for (of, name) in [
+    for (type_url, name) in [
         (TypeUrl::Endpoint, "blue-8f8e5d52988752a6"),
         (TypeUrl::Route, ROUTE),
         (TypeUrl::Runtime, "gateway.listeners"),
     ] {
-        server.ack(of, &[name]);
+        server.ack(type_url, &[name]);
     }
     server.ack(TypeUrl::Listener, &[]);
-    assert_eq!(server.session.standing().acknowledged, Revision(9));
+    assert_eq!(server.session.progress().acknowledged, Revision(9));
 }
 
-fn named(of: TypeUrl, name: &str, content: &str) -> (TypeUrl, XdsResource) {
-    let body = match of {
+fn typed_resource(type_url: TypeUrl, name: &str, content: &str) -> (TypeUrl, XdsResource) {
+    let body = match type_url {
         TypeUrl::Cluster => Cluster {
             name: name.to_owned(),
             alt_stat_name: content.to_owned(),
@@ -362,75 +368,78 @@ fn named(of: TypeUrl, name: &str, content: &str) -> (TypeUrl, XdsResource) {
         }
         .encode_to_vec(),
     };
-    (of, XdsResource::from_body(name, body.into()))
+    (type_url, XdsResource::from_body(name, body.into()))
 }
 
-fn parts(list: &[(TypeUrl, XdsResource)]) -> XdsSnapshot {
-    let mut parts = XdsSnapshot::new();
-    for (of, part) in list {
-        parts.insert(*of, part.clone());
+fn snapshot_of(list: &[(TypeUrl, XdsResource)]) -> XdsSnapshot {
+    let mut snapshot = XdsSnapshot::new();
+    for (type_url, resource) in list {
+        snapshot.insert(*type_url, resource.clone());
     }
-    parts
+    snapshot
 }
 
 #[test]
-fn a_rejected_set_is_sent_again_with_one_suspect_at_a_time() {
-    let good = named(TypeUrl::Cluster, "good", "");
+fn rejected_set_is_resent_with_one_suspect_at_a_time() {
+    let good = typed_resource(TypeUrl::Cluster, "good", "");
     let mut server = Server::new();
-    server.desired(1, &parts(std::slice::from_ref(&good)));
-    server.request(ask(TypeUrl::Cluster, &[]));
+    server.desired(1, &snapshot_of(std::slice::from_ref(&good)));
+    server.request(subscribe_request(TypeUrl::Cluster, &[]));
     server.ack(TypeUrl::Cluster, &[]);
     let (bad, fine) = (
-        named(TypeUrl::Cluster, "bad", ""),
-        named(TypeUrl::Cluster, "fine", ""),
+        typed_resource(TypeUrl::Cluster, "bad", ""),
+        typed_resource(TypeUrl::Cluster, "fine", ""),
     );
     assert_eq!(
-        server.desired(2, &parts(&[good.clone(), bad, fine.clone()])),
+        server.desired(2, &snapshot_of(&[good.clone(), bad, fine.clone()])),
         ["Cluster+bad+fine+good"]
     );
     assert_eq!(
-        server.answer(TypeUrl::Cluster, &[], Some("bad")),
+        server.respond(TypeUrl::Cluster, &[], Some("bad")),
         ["Cluster+bad+good"]
     );
     assert_eq!(
-        server.answer(TypeUrl::Cluster, &[], Some("bad")),
+        server.respond(TypeUrl::Cluster, &[], Some("bad")),
         ["Cluster+fine+good"]
     );
     assert!(server.ack(TypeUrl::Cluster, &[]).is_empty());
-    assert_eq!(server.session.standing().rejections.len(), 1);
-    assert!(!server.session.standing().pending);
-    let mended = named(TypeUrl::Cluster, "bad", "mended");
+    assert_eq!(server.session.progress().rejections.len(), 1);
+    assert!(!server.session.progress().pending);
+    let fixed = typed_resource(TypeUrl::Cluster, "bad", "fixed");
     assert_eq!(
-        server.desired(3, &parts(&[good, mended, fine])),
+        server.desired(3, &snapshot_of(&[good, fixed, fine])),
         ["Cluster+bad+fine+good"]
     );
 }
 
 #[test]
-fn the_version_tells_sets_apart_and_not_moments() {
-    let list = [named(TypeUrl::Cluster, "one", "")];
+fn version_info_depends_only_on_content() {
+    let list = [typed_resource(TypeUrl::Cluster, "one", "")];
     let versions: Vec<String> = (0..2)
         .map(|_| {
             let mut server = Server::new();
-            server.desired(1, &parts(&list));
-            server.request(ask(TypeUrl::Cluster, &[]));
+            server.desired(1, &snapshot_of(&list));
+            server.request(subscribe_request(TypeUrl::Cluster, &[]));
             server.sent[0].version_info.clone()
         })
         .collect();
     assert_eq!(versions[0], versions[1]);
     let mut server = Server::new();
-    server.desired(1, &parts(&[named(TypeUrl::Cluster, "one", "other")]));
-    server.request(ask(TypeUrl::Cluster, &[]));
+    server.desired(
+        1,
+        &snapshot_of(&[typed_resource(TypeUrl::Cluster, "one", "other")]),
+    );
+    server.request(subscribe_request(TypeUrl::Cluster, &[]));
     assert_ne!(server.sent[0].version_info, versions[0]);
 }
 
 #[test]
-fn the_same_question_after_its_answer_is_a_new_question() {
-    let list = [named(TypeUrl::Endpoint, "blue", "")];
+fn repeated_ack_is_treated_as_resubscription() {
+    let list = [typed_resource(TypeUrl::Endpoint, "blue", "")];
     let mut server = Server::new();
-    server.desired(1, &parts(&list));
+    server.desired(1, &snapshot_of(&list));
     assert_eq!(
-        server.request(ask(TypeUrl::Endpoint, &["blue"])),
+        server.request(subscribe_request(TypeUrl::Endpoint, &["blue"])),
         ["Endpoint+blue"]
     );
     assert!(server.ack(TypeUrl::Endpoint, &["blue"]).is_empty());

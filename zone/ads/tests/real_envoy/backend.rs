@@ -1,4 +1,4 @@
-//! HTTP servers that answer with their name, and a client that keeps its connection.
+//! HTTP backends that respond with their name, and a keep-alive client.
 
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -12,12 +12,12 @@ use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use tokio::net::{TcpListener, TcpStream};
 
-/// Starts a server on a free port of this address; it runs as long as the test.
+/// Starts a backend on a free port of `address`. It runs until the test ends.
 pub(crate) async fn serve(address: Ipv4Addr, name: &'static str) -> SocketAddr {
     let listener = TcpListener::bind((address, 0))
         .await
-        .expect("the address is local");
-    let at = listener.local_addr().expect("it is bound");
+        .expect("failed to bind");
+    let at = listener.local_addr().expect("listener has an address");
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             tokio::spawn(async move {
@@ -35,15 +35,15 @@ pub(crate) async fn serve(address: Ipv4Addr, name: &'static str) -> SocketAddr {
     at
 }
 
-/// Answer of a backend.
+/// An HTTP response received through Envoy.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Answer {
+pub(crate) struct HttpResponse {
     pub(crate) status: u16,
     pub(crate) version: String,
     pub(crate) body: String,
 }
 
-/// A kept-alive connection.
+/// A keep-alive connection.
 pub(crate) struct Client {
     sender: SendRequest<Empty<Bytes>>,
 }
@@ -58,28 +58,28 @@ impl Client {
         Some(Self { sender })
     }
 
-    pub(crate) async fn get(&mut self) -> Result<Answer, hyper::Error> {
-        self.get_of("gateway").await
+    pub(crate) async fn get(&mut self) -> Result<HttpResponse, hyper::Error> {
+        self.get_host("gateway").await
     }
 
-    pub(crate) async fn get_of(&mut self, host: &str) -> Result<Answer, hyper::Error> {
+    pub(crate) async fn get_host(&mut self, host: &str) -> Result<HttpResponse, hyper::Error> {
         let request = Request::get("/").header("host", host);
         self.send(request).await
     }
 
-    /// Asks as a balancer does for a client with this address.
-    pub(crate) async fn get_for(
+    /// Sends a request as a load balancer would on behalf of the client address `client`.
+    pub(crate) async fn get_forwarded(
         &mut self,
         client: &str,
         host: &str,
-    ) -> Result<Answer, hyper::Error> {
+    ) -> Result<HttpResponse, hyper::Error> {
         let request = Request::get("/").header("host", host);
         self.send(request.header("x-forwarded-for", client)).await
     }
 
-    async fn send(&mut self, request: Builder) -> Result<Answer, hyper::Error> {
+    async fn send(&mut self, request: Builder) -> Result<HttpResponse, hyper::Error> {
         self.sender.ready().await?;
-        let request = request.body(Empty::new()).expect("a request");
+        let request = request.body(Empty::new()).expect("valid request");
         let response = self.sender.send_request(request).await?;
         let status = response.status().as_u16();
         let version = response
@@ -89,7 +89,7 @@ impl Client {
             .unwrap_or_default()
             .to_owned();
         let body = response.into_body().collect().await?.to_bytes();
-        Ok(Answer {
+        Ok(HttpResponse {
             status,
             version,
             body: String::from_utf8_lossy(&body).into_owned(),

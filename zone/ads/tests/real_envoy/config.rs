@@ -1,4 +1,4 @@
-//! Envoy resources by hand.
+//! Builders of Envoy resources for tests.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -52,9 +52,9 @@ use torii_proto::envoy::service::runtime::v3::Runtime;
 use torii_render::{XdsResource, XdsSnapshot, TypeUrl, XdsMessage};
 use torii_resource::Revision;
 
-pub(crate) type One = (TypeUrl, XdsResource);
+pub(crate) type TypedResource = (TypeUrl, XdsResource);
 
-fn one<M: XdsMessage>(name: &str, message: &M) -> One {
+fn typed<M: XdsMessage>(name: &str, message: &M) -> TypedResource {
     (M::TYPE, XdsResource::new(name, message))
 }
 
@@ -75,17 +75,17 @@ fn ads() -> ConfigSource {
     }
 }
 
-fn address(of: SocketAddr) -> Address {
+fn address(addr: SocketAddr) -> Address {
     Address {
         address: Some(AddressKind::SocketAddress(SocketAddress {
-            address: of.ip().to_string(),
-            port_specifier: Some(PortSpecifier::PortValue(of.port().into())),
+            address: addr.ip().to_string(),
+            port_specifier: Some(PortSpecifier::PortValue(addr.port().into())),
             ..SocketAddress::default()
         })),
     }
 }
 
-fn cluster_of(name: &str, kind: DiscoveryType, connect_timeout: i64) -> Cluster {
+fn base_cluster(name: &str, kind: DiscoveryType, connect_timeout: i64) -> Cluster {
     Cluster {
         name: name.to_owned(),
         cluster_discovery_type: Some(ClusterDiscoveryType::Type(kind.into())),
@@ -97,18 +97,19 @@ fn cluster_of(name: &str, kind: DiscoveryType, connect_timeout: i64) -> Cluster 
     }
 }
 
-/// An EDS cluster; the connect timeout tells versions apart. 0 is one that Envoy refuses.
-pub(crate) fn cluster(name: &str, connect_timeout: i64) -> One {
-    let mut cluster = cluster_of(name, DiscoveryType::Eds, connect_timeout);
+/// Builds an EDS cluster. A different connect timeout gives a different version. Envoy rejects a
+/// timeout of 0.
+pub(crate) fn cluster(name: &str, connect_timeout: i64) -> TypedResource {
+    let mut cluster = base_cluster(name, DiscoveryType::Eds, connect_timeout);
     cluster.eds_cluster_config = Some(EdsClusterConfig {
         eds_config: Some(ads()),
         ..EdsClusterConfig::default()
     });
-    one(name, &cluster)
+    typed(name, &cluster)
 }
 
-/// The same with health checks that write what they find to this file.
-pub(crate) fn checked_cluster(name: &str, log: &str) -> One {
+/// Builds an EDS cluster with health checks that log events to the file `log`.
+pub(crate) fn health_checked_cluster(name: &str, log: &str) -> TypedResource {
     let second = Some(Duration {
         seconds: 1,
         nanos: 0,
@@ -128,33 +129,33 @@ pub(crate) fn checked_cluster(name: &str, log: &str) -> One {
         }],
         ..HealthCheck::default()
     };
-    let (_, part) = cluster(name, 5);
-    let mut cluster = Cluster::decode(part.body).expect("a cluster");
+    let (_, resource) = cluster(name, 5);
+    let mut cluster = Cluster::decode(resource.body).expect("a cluster");
     cluster.health_checks.push(check);
-    one(name, &cluster)
+    typed(name, &cluster)
 }
 
-/// An EDS cluster that says nothing about where its endpoints come from: Envoy reads it, and refuses it by name.
-pub(crate) fn cluster_without_source(name: &str) -> One {
-    one(name, &cluster_of(name, DiscoveryType::Eds, 1))
+/// Builds an EDS cluster without a config source. Envoy parses it and rejects it by name.
+pub(crate) fn cluster_without_source(name: &str) -> TypedResource {
+    typed(name, &base_cluster(name, DiscoveryType::Eds, 1))
 }
 
-/// A cluster that is warm when DNS has answered, whatever it said.
-pub(crate) fn dns_cluster(name: &str, host: &str) -> One {
-    let mut cluster = cluster_of(name, DiscoveryType::StrictDns, 1);
-    let mut endpoint = endpoint_of(SocketAddr::from(([127, 0, 0, 1], 1)));
-    if let Some(HostIdentifier::Endpoint(one)) = &mut endpoint.host_identifier
+/// Builds a cluster that is warm once DNS resolution finishes, even if it fails.
+pub(crate) fn dns_cluster(name: &str, host: &str) -> TypedResource {
+    let mut cluster = base_cluster(name, DiscoveryType::StrictDns, 1);
+    let mut endpoint = lb_endpoint(SocketAddr::from(([127, 0, 0, 1], 1)));
+    if let Some(HostIdentifier::Endpoint(inner)) = &mut endpoint.host_identifier
         && let Some(Address {
             address: Some(AddressKind::SocketAddress(socket)),
-        }) = &mut one.address
+        }) = &mut inner.address
     {
         host.clone_into(&mut socket.address);
     }
     cluster.load_assignment = Some(assignment(name, vec![endpoint]));
-    one(name, &cluster)
+    typed(name, &cluster)
 }
 
-fn endpoint_of(at: SocketAddr) -> LbEndpoint {
+fn lb_endpoint(at: SocketAddr) -> LbEndpoint {
     let endpoint = Endpoint {
         address: Some(address(at)),
         ..Endpoint::default()
@@ -176,13 +177,13 @@ fn assignment(name: &str, lb_endpoints: Vec<LbEndpoint>) -> ClusterLoadAssignmen
     }
 }
 
-pub(crate) fn endpoints(name: &str, at: SocketAddr) -> One {
-    one(name, &assignment(name, vec![endpoint_of(at)]))
+pub(crate) fn endpoints(name: &str, at: SocketAddr) -> TypedResource {
+    typed(name, &assignment(name, vec![lb_endpoint(at)]))
 }
 
-pub(crate) fn listener(name: &str, at: SocketAddr, route: &str) -> One {
-    let (of, part) = listener_with(name, at, rds(route), Vec::new());
-    (of, part.with_routes([Arc::from(route)]))
+pub(crate) fn listener(name: &str, at: SocketAddr, route: &str) -> TypedResource {
+    let (type_url, resource) = listener_with(name, at, rds(route), Vec::new());
+    (type_url, resource.with_routes([Arc::from(route)]))
 }
 
 fn rds(route: &str) -> RouteSpecifier {
@@ -192,8 +193,8 @@ fn rds(route: &str) -> RouteSpecifier {
     })
 }
 
-/// A listener whose tables are found by the name of the host.
-pub(crate) fn scoped_listener(name: &str, at: SocketAddr) -> One {
+/// Builds a listener that selects its route configuration by hostname.
+pub(crate) fn scoped_listener(name: &str, at: SocketAddr) -> TypedResource {
     let host = HeaderValueExtractor {
         name: ":authority".to_owned(),
         element_separator: ":".to_owned(),
@@ -213,12 +214,13 @@ pub(crate) fn scoped_listener(name: &str, at: SocketAddr) -> One {
             ..ScopedRds::default()
         })),
     };
-    let (of, part) = listener_with(name, at, RouteSpecifier::ScopedRoutes(scoped), Vec::new());
-    (of, part.with_scopes(true))
+    let (type_url, resource) =
+        listener_with(name, at, RouteSpecifier::ScopedRoutes(scoped), Vec::new());
+    (type_url, resource.with_scopes(true))
 }
 
-/// The host `name` has the table of the same name.
-pub(crate) fn scope(name: &str) -> One {
+/// Builds a scope that maps the host `name` to the route configuration of the same name.
+pub(crate) fn scope(name: &str) -> TypedResource {
     let key = Fragment {
         r#type: Some(KeyFragment::StringKey(name.to_owned())),
     };
@@ -230,17 +232,17 @@ pub(crate) fn scope(name: &str) -> One {
         }),
         ..ScopedRouteConfiguration::default()
     };
-    let (of, part) = one(name, &message);
-    (of, part.with_routes([Arc::from(name)]))
+    let (type_url, resource) = typed(name, &message);
+    (type_url, resource.with_routes([Arc::from(name)]))
 }
 
-/// A listener with a filter whose configuration comes by itself.
+/// Builds a listener with a filter that is configured through ECDS.
 pub(crate) fn listener_with_extension(
     name: &str,
     at: SocketAddr,
     route: &str,
     extension: &str,
-) -> One {
+) -> TypedResource {
     let source = ExtensionConfigSource {
         config_source: Some(ads()),
         type_urls: vec![HttpFault::type_url()],
@@ -251,19 +253,19 @@ pub(crate) fn listener_with_extension(
         config_type: Some(HttpFilterConfig::ConfigDiscovery(source)),
         ..HttpFilter::default()
     };
-    let (of, part) = listener_with(name, at, rds(route), vec![filter]);
-    let part = part.with_routes([Arc::from(route)]);
-    (of, part.with_extensions([Arc::from(extension)]))
+    let (type_url, resource) = listener_with(name, at, rds(route), vec![filter]);
+    let resource = resource.with_routes([Arc::from(route)]);
+    (type_url, resource.with_extensions([Arc::from(extension)]))
 }
 
-/// A filter that answers every request with this status.
-pub(crate) fn extension(name: &str, status: u32) -> One {
-    let all = FractionalPercent {
+/// Builds a fault filter configuration that responds to every request with `status`.
+pub(crate) fn extension(name: &str, status: u32) -> TypedResource {
+    let always = FractionalPercent {
         numerator: 100,
         ..FractionalPercent::default()
     };
     let abort = FaultAbort {
-        percentage: Some(all),
+        percentage: Some(always),
         error_type: Some(ErrorType::HttpStatus(status)),
         ..FaultAbort::default()
     };
@@ -271,7 +273,7 @@ pub(crate) fn extension(name: &str, status: u32) -> One {
         abort: Some(abort),
         ..HttpFault::default()
     };
-    one(
+    typed(
         name,
         &TypedExtensionConfig {
             name: name.to_owned(),
@@ -285,7 +287,7 @@ fn listener_with(
     at: SocketAddr,
     routes: RouteSpecifier,
     mut filters: Vec<HttpFilter>,
-) -> One {
+) -> TypedResource {
     filters.push(HttpFilter {
         name: "envoy.filters.http.router".to_owned(),
         config_type: Some(HttpFilterConfig::TypedConfig(any(&Router::default()))),
@@ -311,7 +313,7 @@ fn listener_with(
         filter_chains: vec![chain],
         ..Listener::default()
     };
-    one(name, &message)
+    typed(name, &message)
 }
 
 fn route_with(name: &str, header: &str, action: Action) -> RouteConfiguration {
@@ -322,23 +324,23 @@ fn route_with(name: &str, header: &str, action: Action) -> RouteConfiguration {
     }
 }
 
-/// A table of several hosts: domain, `x-version`, cluster.
-pub(crate) fn hosts(name: &str, hosts: &[(&str, &str, &str)]) -> One {
+/// Builds a route configuration from `(domain, x-version, cluster)` entries.
+pub(crate) fn hosts(name: &str, hosts: &[(&str, &str, &str)]) -> TypedResource {
     let virtual_hosts = hosts
         .iter()
-        .map(|(domain, header, cluster)| host_with(domain, header, to(cluster)));
+        .map(|(domain, header, cluster)| host_with(domain, header, route_to(cluster)));
     let message = RouteConfiguration {
         name: name.to_owned(),
         virtual_hosts: virtual_hosts.collect(),
         ignore_port_in_host_matching: true,
         ..RouteConfiguration::default()
     };
-    let (of, part) = one(name, &message);
+    let (type_url, resource) = typed(name, &message);
     let clusters = hosts.iter().map(|(_, _, cluster)| Arc::from(*cluster));
-    (of, part.with_clusters(clusters))
+    (type_url, resource.with_clusters(clusters))
 }
 
-fn to(cluster: &str) -> Action {
+fn route_to(cluster: &str) -> Action {
     Action::Route(RouteAction {
         cluster_specifier: Some(ClusterSpecifier::Cluster(cluster.to_owned())),
         ..RouteAction::default()
@@ -371,26 +373,27 @@ fn host_with(domain: &str, header: &str, action: Action) -> VirtualHost {
     }
 }
 
-/// Everything to `cluster`, with the response header `x-version`.
-pub(crate) fn route(name: &str, header: &str, cluster: &str) -> One {
-    let (of, part) = one(name, &route_with(name, header, to(cluster)));
-    (of, part.with_clusters([Arc::from(cluster)]))
+/// Builds a route configuration that sends everything to `cluster` and sets the response header
+/// `x-version`.
+pub(crate) fn route(name: &str, header: &str, cluster: &str) -> TypedResource {
+    let (type_url, resource) = typed(name, &route_with(name, header, route_to(cluster)));
+    (type_url, resource.with_clusters([Arc::from(cluster)]))
 }
 
-/// A route configuration that Envoy refuses: there is no such status.
-pub(crate) fn bad_route(name: &str) -> One {
+/// Builds a route configuration that Envoy rejects because of an invalid status code.
+pub(crate) fn bad_route(name: &str) -> TypedResource {
     let respond = DirectResponseAction {
         status: 10,
         ..DirectResponseAction::default()
     };
-    one(
+    typed(
         name,
         &route_with(name, "bad", Action::DirectResponse(respond)),
     )
 }
 
-pub(crate) fn runtime() -> One {
-    one(
+pub(crate) fn runtime() -> TypedResource {
+    typed(
         "gateway.listeners",
         &Runtime {
             name: "gateway.listeners".to_owned(),
@@ -399,13 +402,13 @@ pub(crate) fn runtime() -> One {
     )
 }
 
-pub(crate) fn state(revision: u64, parts: &[One]) -> Arc<DesiredConfig> {
-    let mut all = XdsSnapshot::new();
-    for (of, part) in parts {
-        all.insert(*of, part.clone());
+pub(crate) fn desired_config(revision: u64, resources: &[TypedResource]) -> Arc<DesiredConfig> {
+    let mut snapshot = XdsSnapshot::new();
+    for (type_url, resource) in resources {
+        snapshot.insert(*type_url, resource.clone());
     }
     Arc::new(DesiredConfig {
         revision: Revision(revision),
-        parts: Arc::new(all),
+        snapshot: Arc::new(snapshot),
     })
 }

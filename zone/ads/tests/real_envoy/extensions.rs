@@ -1,57 +1,59 @@
-//! Filters whose configuration comes by itself: a change of one disturbs no listener.
+//! Tests that updating an extension config (ECDS) does not replace its listener.
 
 use std::net::Ipv4Addr;
 
 use crate::backend::Client;
 use crate::config::{extension, listener_with_extension, route, runtime};
-use crate::world::World;
+use crate::fixture::Fixture;
 
-async fn an_extension_changes(address: Ipv4Addr, api: &str) {
-    let Some(mut world) = World::start(address, api).await else {
+async fn check_extension_update(address: Ipv4Addr, api: &str) {
+    let Some(mut fixture) = Fixture::start(address, api).await else {
         return;
     };
     let mut fixed = vec![
         runtime(),
-        listener_with_extension("first", world.gateway, "first", "limit"),
+        listener_with_extension("first", fixture.gateway, "first", "limit"),
         route("first", "0", "blue"),
     ];
-    fixed.extend(world.backend("blue"));
-    // A listener that is there changes: it serves as before until it has its extension.
-    world.apply(&[&fixed[..], &[extension("limit", 418)]].concat());
-    world
-        .answers(world.gateway, |answer| {
-            assert!([200, 418].contains(&answer.status), "{api}: {answer:?}");
-            answer.status == 418
+    fixed.extend(fixture.backend("blue"));
+    // The existing listener keeps serving until its replacement has the extension config.
+    fixture.apply(&[&fixed[..], &[extension("limit", 418)]].concat());
+    fixture
+        .wait_for_response(fixture.gateway, |response| {
+            assert!([200, 418].contains(&response.status), "{api}: {response:?}");
+            response.status == 418
         })
         .await;
-    world.acknowledged().await;
-    let mut client = Client::connect(world.gateway).await.expect("it listens");
+    fixture.wait_for_ack().await;
+    let mut client = Client::connect(fixture.gateway)
+        .await
+        .expect("failed to connect");
     for status in [429, 503, 418] {
-        world.apply(&[&fixed[..], &[extension("limit", status)]].concat());
-        world.acknowledged().await;
-        // On the same connection: no listener was replaced.
-        let answer = client.get().await.expect("it answers");
-        assert_eq!(u32::from(answer.status), status, "{api}");
+        fixture.apply(&[&fixed[..], &[extension("limit", status)]].concat());
+        fixture.wait_for_ack().await;
+        // Reusing the connection proves that the listener was not replaced.
+        let response = client.get().await.expect("request failed");
+        assert_eq!(u32::from(response.status), status, "{api}");
     }
-    world.apply(&[
+    fixture.apply(&[
         runtime(),
-        crate::config::listener("first", world.gateway, "first"),
+        crate::config::listener("first", fixture.gateway, "first"),
         route("first", "0", "blue"),
-        world.backend("blue")[0].clone(),
-        world.backend("blue")[1].clone(),
+        fixture.backend("blue")[0].clone(),
+        fixture.backend("blue")[1].clone(),
     ]);
-    world
-        .answers(world.gateway, |answer| answer.status == 200)
+    fixture
+        .wait_for_response(fixture.gateway, |response| response.status == 200)
         .await;
-    world.acknowledged().await;
+    fixture.wait_for_ack().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn e2e_an_extension_changes_without_its_listener() {
-    an_extension_changes(Ipv4Addr::new(127, 0, 0, 74), "DELTA_GRPC").await;
+async fn e2e_extension_update_keeps_listener_delta() {
+    check_extension_update(Ipv4Addr::new(127, 0, 0, 74), "DELTA_GRPC").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn e2e_an_extension_changes_in_the_state_of_the_world_protocol() {
-    an_extension_changes(Ipv4Addr::new(127, 0, 0, 75), "GRPC").await;
+async fn e2e_extension_update_keeps_listener_sotw() {
+    check_extension_update(Ipv4Addr::new(127, 0, 0, 75), "GRPC").await;
 }

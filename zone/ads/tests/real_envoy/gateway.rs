@@ -1,4 +1,4 @@
-//! Start, changes under load, and rejections.
+//! Tests of gateway startup, changes under load and NACKs.
 
 use std::net::Ipv4Addr;
 
@@ -9,78 +9,86 @@ use torii_ads::ProxyStatus;
 use torii_render::TypeUrl;
 use torii_resource::Revision;
 
-use crate::backend::{Answer, Client};
+use crate::backend::{Client, HttpResponse};
 use crate::config::{
-    One, bad_route, checked_cluster, cluster, cluster_without_source, dns_cluster, route,
+    TypedResource, bad_route, cluster, cluster_without_source, dns_cluster, health_checked_cluster,
+    route,
 };
-use crate::world::{Load, World, key};
+use crate::fixture::{Fixture, Load, key};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn e2e_a_gateway_starts_and_a_header_change_arrives() {
-    let Some(mut world) = World::start(Ipv4Addr::new(127, 0, 0, 61), "DELTA_GRPC").await else {
+async fn e2e_gateway_starts_and_applies_header_change() {
+    let Some(mut fixture) = Fixture::start(Ipv4Addr::new(127, 0, 0, 61), "DELTA_GRPC").await else {
         return;
     };
-    world
-        .answers(world.gateway, |answer| {
-            answer.status == 200 && answer.body == "blue" && answer.version == "0"
+    fixture
+        .wait_for_response(fixture.gateway, |response| {
+            response.status == 200 && response.body == "blue" && response.version == "0"
         })
         .await;
-    let status = world.reports.get(&key()).expect("it is known");
+    let status = fixture
+        .status_table
+        .get(&key())
+        .expect("proxy has a status");
     assert!(status.connected);
     assert!(
         status.envoy_version.starts_with("1."),
         "{:?}",
         status.envoy_version
     );
-    world.apply(&world.two_routes("blue", "1", "blue"));
-    let status = world.acknowledged().await;
+    fixture.apply(&fixture.two_routes("blue", "1", "blue"));
+    let status = fixture.wait_for_ack().await;
     assert_eq!(status.rejections, []);
-    let mut client = Client::connect(world.gateway).await.expect("it listens");
-    let answer = client.get().await.expect("it answers");
+    let mut client = Client::connect(fixture.gateway)
+        .await
+        .expect("failed to connect");
+    let response = client.get().await.expect("request failed");
     assert_eq!(
-        (answer.status, answer.version.as_str()),
+        (response.status, response.version.as_str()),
         (200, "1"),
-        "acknowledged means served"
+        "an acknowledged revision must be served"
     );
 }
 
-/// The folder may be missing on one machine.
+/// The log directory may be missing on some hosts.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn e2e_a_service_is_reached_where_its_checks_cannot_write_their_log() {
-    let Some(mut world) = World::start(Ipv4Addr::new(127, 0, 0, 79), "DELTA_GRPC").await else {
+async fn e2e_service_is_reachable_when_health_check_log_is_unwritable() {
+    let Some(mut fixture) = Fixture::start(Ipv4Addr::new(127, 0, 0, 79), "DELTA_GRPC").await else {
         return;
     };
-    let mut parts = world.two_routes("green", "1", "blue");
-    let [_, endpoints] = world.backend("green");
-    parts.extend([checked_cluster("green", "/nowhere/log"), endpoints]);
-    world.apply(&parts);
-    world
-        .answers(world.gateway, |answer| answer.body == "green")
+    let mut resources = fixture.two_routes("green", "1", "blue");
+    let [_, endpoints] = fixture.backend("green");
+    resources.extend([health_checked_cluster("green", "/nowhere/log"), endpoints]);
+    fixture.apply(&resources);
+    fixture
+        .wait_for_response(fixture.gateway, |response| response.body == "green")
         .await;
     let rejected = |status: &ProxyStatus| status.rejections.len() == 1;
-    let status = world.status(rejected).await;
+    let status = fixture.wait_for_status(rejected).await;
     let message = &status.rejections[0].message;
     assert!(message.contains("unable to open file"), "{message}");
 }
 
-/// All answers are good, and the header and the body belong together and never go back.
-fn check(answers: &[Answer]) {
-    let wrong: Vec<_> = answers
+/// Asserts that all responses are 200, that header and body come from the same change, and that
+/// changes never go backward.
+fn assert_consistent(responses: &[HttpResponse]) {
+    let wrong: Vec<_> = responses
         .iter()
-        .filter(|answer| answer.status != 200)
+        .filter(|response| response.status != 200)
         .collect();
-    assert_eq!(wrong, Vec::<&Answer>::new());
+    assert_eq!(wrong, Vec::<&HttpResponse>::new());
     let mut last = 0;
-    for answer in answers {
-        let change: u32 = answer.version.parse().expect("a number");
-        assert_eq!(answer.body, backend_of(change), "change {change}");
-        assert!(change >= last, "back from {last} to {change}");
+    for response in responses {
+        let change: u32 = response.version.parse().expect("x-version is a number");
+        assert_eq!(response.body, backend_for(change), "change {change}");
+        assert!(change >= last, "went back from change {last} to {change}");
         last = change;
     }
 }
 
-/// Backend to which change number `change` sends: another one each time, which no other route uses.
-fn backend_of(change: u32) -> &'static str {
+/// Returns the backend of a change. It alternates, so each change adds one cluster and removes the
+/// other.
+fn backend_for(change: u32) -> &'static str {
     if change.is_multiple_of(2) {
         "blue"
     } else {
@@ -88,105 +96,107 @@ fn backend_of(change: u32) -> &'static str {
     }
 }
 
-impl World {
-    fn change(&self, change: u32) -> Vec<One> {
-        let name = backend_of(change);
-        let mut parts = self.listeners();
-        parts.extend([
-            route("first", &change.to_string(), name),
+impl Fixture {
+    fn resources_for(&self, gateway: u32) -> Vec<TypedResource> {
+        let name = backend_for(gateway);
+        let mut resources = self.listeners();
+        resources.extend([
+            route("first", &gateway.to_string(), name),
             route("second", "0", name),
         ]);
-        parts.extend(self.backend(name));
-        parts
+        resources.extend(self.backend(name));
+        resources
     }
 }
 
 async fn backend_changes_under_load(address: Ipv4Addr, api: &str) {
-    let Some(mut world) = World::start(address, api).await else {
+    let Some(mut fixture) = Fixture::start(address, api).await else {
         return;
     };
-    world
-        .answers(world.gateway, |answer| answer.body == "blue")
+    fixture
+        .wait_for_response(fixture.gateway, |response| response.body == "blue")
         .await;
-    let load = Load::start(world.gateway);
-    let mut took = Vec::new();
+    let load = Load::start(fixture.gateway);
+    let mut latencies = Vec::new();
     for change in 1..=40 {
         let since = Instant::now();
-        world.apply(&world.change(change));
-        world
-            .status(|status| status.sent == Revision(world.revision))
+        fixture.apply(&fixture.resources_for(change));
+        fixture
+            .wait_for_status(|status| status.sent == Revision(fixture.revision))
             .await;
-        took.push(since.elapsed());
-        load.more(if change % 4 == 0 { 25 } else { 3 }).await;
+        latencies.push(since.elapsed());
+        load.wait_for_more(if change % 4 == 0 { 25 } else { 3 })
+            .await;
     }
-    world.acknowledged().await;
-    load.more(25).await;
-    let answers = load.end().await;
-    took.sort();
+    fixture.wait_for_ack().await;
+    load.wait_for_more(25).await;
+    let responses = load.finish().await;
+    latencies.sort();
     println!(
-        "{api}: {} answers during 40 changes; applied to all sent: median {:?}, longest {:?}",
-        answers.len(),
-        took[20],
-        took[39]
+        "{api}: {} responses during 40 changes; time until fully sent: median {:?}, max {:?}",
+        responses.len(),
+        latencies[20],
+        latencies[39]
     );
-    check(&answers);
+    assert_consistent(&responses);
     assert_eq!(
-        answers.last().map(|answer| answer.version.as_str()),
+        responses.last().map(|response| response.version.as_str()),
         Some("40")
     );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn e2e_backend_changes_under_load_give_old_or_new_answers_only() {
+async fn e2e_backend_changes_under_load_are_hitless_delta() {
     backend_changes_under_load(Ipv4Addr::new(127, 0, 0, 62), "DELTA_GRPC").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn e2e_the_same_in_the_state_of_the_world_protocol() {
+async fn e2e_backend_changes_under_load_are_hitless_sotw() {
     backend_changes_under_load(Ipv4Addr::new(127, 0, 0, 68), "GRPC").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn e2e_a_change_while_the_stream_is_gone_arrives_with_the_next_one() {
-    let Some(mut world) = World::start(Ipv4Addr::new(127, 0, 0, 69), "DELTA_GRPC").await else {
+async fn e2e_change_while_disconnected_is_applied_after_reconnect() {
+    let Some(mut fixture) = Fixture::start(Ipv4Addr::new(127, 0, 0, 69), "DELTA_GRPC").await else {
         return;
     };
-    let load = Load::start(world.gateway);
+    let load = Load::start(fixture.gateway);
     for change in 1..=3 {
-        // The old sender is dropped, which ends the stream; the next one begins with another state.
-        *world.proxy.sender() = watch::Sender::new(None);
-        world
-            .status(|status| !status.connected || status.acknowledged == Revision::ZERO)
+        // Dropping the old sender closes the stream, so the next stream starts with a different
+        // configuration.
+        *fixture.proxy.sender() = watch::Sender::new(None);
+        fixture
+            .wait_for_status(|status| !status.connected || status.acknowledged == Revision::ZERO)
             .await;
-        world.apply(&world.change(change));
-        world.acknowledged().await;
-        load.more(20).await;
+        fixture.apply(&fixture.resources_for(change));
+        fixture.wait_for_ack().await;
+        load.wait_for_more(20).await;
     }
-    let answers = load.end().await;
-    check(&answers);
+    let responses = load.finish().await;
+    assert_consistent(&responses);
     assert_eq!(
-        answers.last().map(|answer| answer.version.as_str()),
+        responses.last().map(|response| response.version.as_str()),
         Some("3")
     );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn e2e_a_rejected_route_is_reported_with_envoys_words_and_the_rest_moves() {
-    let Some(mut world) = World::start(Ipv4Addr::new(127, 0, 0, 63), "DELTA_GRPC").await else {
+async fn e2e_rejected_route_is_reported_and_does_not_block_others() {
+    let Some(mut fixture) = Fixture::start(Ipv4Addr::new(127, 0, 0, 63), "DELTA_GRPC").await else {
         return;
     };
-    let mut parts = world.listeners();
-    parts.extend([bad_route("first"), route("second", "moved", "blue")]);
-    parts.extend(world.backend("blue"));
-    world.apply(&parts);
-    let status = world
-        .status(|status| !status.pending && !status.rejections.is_empty())
+    let mut resources = fixture.listeners();
+    resources.extend([bad_route("first"), route("second", "moved", "blue")]);
+    resources.extend(fixture.backend("blue"));
+    fixture.apply(&resources);
+    let status = fixture
+        .wait_for_status(|status| !status.pending && !status.rejections.is_empty())
         .await;
-    println!("Envoy says: {}", status.rejections[0].message);
+    println!("Envoy's error detail: {}", status.rejections[0].message);
     assert_eq!(status.rejections.len(), 1);
     assert_eq!(
         (
-            status.rejections[0].of,
+            status.rejections[0].type_url,
             status.rejections[0].resource.as_str()
         ),
         (TypeUrl::Route, "first")
@@ -203,80 +213,81 @@ async fn e2e_a_rejected_route_is_reported_with_envoys_words_and_the_rest_moves()
         (status.sent, status.acknowledged),
         (Revision(2), Revision(1))
     );
-    world
-        .answers(world.second, |answer| answer.version == "moved")
+    fixture
+        .wait_for_response(fixture.second, |response| response.version == "moved")
         .await;
-    world
-        .answers(world.gateway, |answer| {
-            answer.version == "0" && answer.body == "blue"
+    fixture
+        .wait_for_response(fixture.gateway, |response| {
+            response.version == "0" && response.body == "blue"
         })
         .await;
-    world.apply(&world.two_routes("blue", "mended", "blue"));
-    assert_eq!(world.acknowledged().await.rejections, []);
-    world
-        .answers(world.gateway, |answer| answer.version == "mended")
+    fixture.apply(&fixture.two_routes("blue", "fixed", "blue"));
+    assert_eq!(fixture.wait_for_ack().await.rejections, []);
+    fixture
+        .wait_for_response(fixture.gateway, |response| response.version == "fixed")
         .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn e2e_refused_clusters_cost_their_own_backend_only() {
-    let Some(mut world) = World::start(Ipv4Addr::new(127, 0, 0, 64), "DELTA_GRPC").await else {
+async fn e2e_rejected_clusters_affect_only_their_own_routes() {
+    let Some(mut fixture) = Fixture::start(Ipv4Addr::new(127, 0, 0, 64), "DELTA_GRPC").await else {
         return;
     };
-    // One that Envoy cannot even read (so that it takes nothing of the response), one that it refuses by name.
-    let mut parts = world.two_routes("green", "1", "unreadable");
-    parts.extend(world.backend("green"));
-    parts.extend([cluster("unreadable", 0), cluster_without_source("nameless")]);
-    world.apply(&parts);
-    let status = world
-        .status(|status| !status.pending && !status.rejections.is_empty())
+    // Envoy fails to parse one cluster, which rejects the whole response, and rejects the other by
+    // name.
+    let mut resources = fixture.two_routes("green", "1", "unreadable");
+    resources.extend(fixture.backend("green"));
+    resources.extend([cluster("unreadable", 0), cluster_without_source("nameless")]);
+    fixture.apply(&resources);
+    let status = fixture
+        .wait_for_status(|status| !status.pending && !status.rejections.is_empty())
         .await;
-    let refused: Vec<_> = status
+    let rejected: Vec<_> = status
         .rejections
         .iter()
-        .map(|one| (one.of, one.resource.as_str()))
+        .map(|rejection| (rejection.type_url, rejection.resource.as_str()))
         .collect();
     println!(
-        "Envoy says: {:?}",
+        "Envoy's error details: {:?}",
         status
             .rejections
             .iter()
-            .map(|one| &one.message)
+            .map(|rejection| &rejection.message)
             .collect::<Vec<_>>()
     );
     assert_eq!(
-        refused,
+        rejected,
         [
             (TypeUrl::Cluster, "nameless"),
             (TypeUrl::Cluster, "unreadable")
         ]
     );
-    world
-        .answers(world.gateway, |answer| {
-            answer.body == "green" && answer.version == "1"
+    fixture
+        .wait_for_response(fixture.gateway, |response| {
+            response.body == "green" && response.version == "1"
         })
         .await;
-    world
-        .answers(world.second, |answer| answer.status == 503)
+    fixture
+        .wait_for_response(fixture.second, |response| response.status == 503)
         .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn e2e_a_cluster_that_waits_for_a_name_does_not_delay_another() {
-    let Some(mut world) = World::start(Ipv4Addr::new(127, 0, 0, 65), "DELTA_GRPC").await else {
+async fn e2e_cluster_waiting_for_dns_does_not_delay_others() {
+    let Some(mut fixture) = Fixture::start(Ipv4Addr::new(127, 0, 0, 65), "DELTA_GRPC").await else {
         return;
     };
-    let mut parts = world.two_routes("green", "1", "slow");
-    parts.extend(world.backend("green"));
-    parts.push(dns_cluster("slow", "no-such-host.invalid"));
-    world.apply(&parts);
-    world
-        .answers(world.gateway, |answer| {
-            answer.body == "green" && answer.version == "1"
+    let mut resources = fixture.two_routes("green", "1", "slow");
+    resources.extend(fixture.backend("green"));
+    resources.push(dns_cluster("slow", "no-such-host.invalid"));
+    fixture.apply(&resources);
+    fixture
+        .wait_for_response(fixture.gateway, |response| {
+            response.body == "green" && response.version == "1"
         })
         .await;
-    world
-        .answers(world.second, |answer| answer.status == 503)
+    fixture
+        .wait_for_response(fixture.second, |response| response.status == 503)
         .await;
-    world.acknowledged().await;
+    fixture.wait_for_ack().await;
 }

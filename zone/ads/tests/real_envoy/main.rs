@@ -1,18 +1,14 @@
-//! A real Envoy against the ADS server: start, changes under load, rejections; and what Envoy itself does with the delta
-//! protocol while clusters warm, which the session relies on.
+//! Tests the ADS server with a real Envoy: startup, changes under load and NACKs. Also verifies the
+//! delta xDS warming behavior that the session relies on.
 
-#![expect(
-    clippy::expect_used,
-    clippy::panic,
-    reason = "a test fails by panicking"
-)]
+#![expect(clippy::expect_used, clippy::panic, reason = "tests fail by panicking")]
 
 mod backend;
 mod config;
 mod extensions;
+mod fixture;
 mod gateway;
 mod process;
 mod scopes;
 mod sidecar;
 mod warming;
-mod world;

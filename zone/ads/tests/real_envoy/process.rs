@@ -1,4 +1,4 @@
-//! Starts and ends an Envoy.
+//! Starts and stops an Envoy process.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
@@ -6,19 +6,20 @@ use std::process::{Child, Command, Stdio};
 
 use tempfile::TempDir;
 
-/// A running Envoy; it ends when this is dropped.
+/// A running Envoy. Dropping it kills the process.
 pub(crate) struct Envoy {
     child: Child,
-    folder: TempDir,
+    dir: TempDir,
 }
 
 impl Envoy {
-    /// Starts one that gets everything from the ADS server at `server`, in the protocol `api` (`DELTA_GRPC`, `GRPC`).
+    /// Starts an Envoy that gets its configuration from the ADS server at `server`. `api` is
+    /// `DELTA_GRPC` or `GRPC`.
     pub(crate) fn start(binary: &Path, server: SocketAddr, api: &str) -> Self {
-        let folder = tempfile::tempdir().expect("a folder");
-        let bootstrap = folder.path().join("bootstrap.yaml");
-        std::fs::write(&bootstrap, bootstrap_yaml(server, api)).expect("it can be written");
-        let log = std::fs::File::create(folder.path().join("log")).expect("it can be written");
+        let dir = tempfile::tempdir().expect("failed to create temp directory");
+        let bootstrap = dir.path().join("bootstrap.yaml");
+        std::fs::write(&bootstrap, bootstrap_yaml(server, api)).expect("failed to write bootstrap");
+        let log = std::fs::File::create(dir.path().join("log")).expect("failed to create log file");
         let child = Command::new(binary)
             .args([
                 "--disable-hot-restart",
@@ -34,13 +35,13 @@ impl Envoy {
             .stdout(Stdio::null())
             .stderr(log)
             .spawn()
-            .expect("Envoy starts");
-        Self { child, folder }
+            .expect("failed to start Envoy");
+        Self { child, dir }
     }
 
-    /// Log of this Envoy, for a failed test.
+    /// Returns Envoy's log, for failure messages.
     pub(crate) fn log(&self) -> String {
-        std::fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
+        std::fs::read_to_string(self.dir.path().join("log")).unwrap_or_default()
     }
 }
 
@@ -54,10 +55,13 @@ impl Drop for Envoy {
     }
 }
 
-/// A port of this address that was free a moment ago.
+/// Returns a port of `address` that was free at the time of the call.
 pub(crate) fn free_port(address: Ipv4Addr) -> u16 {
-    let listener = TcpListener::bind((address, 0)).expect("the address is local");
-    listener.local_addr().expect("it is bound").port()
+    let listener = TcpListener::bind((address, 0)).expect("failed to bind");
+    listener
+        .local_addr()
+        .expect("listener has an address")
+        .port()
 }
 
 fn bootstrap_yaml(server: SocketAddr, api: &str) -> String {

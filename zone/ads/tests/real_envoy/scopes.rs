@@ -1,180 +1,200 @@
-//! A table for each host: hosts come and go, and nobody else notices.
+//! Tests that adding and removing hosts with scoped routes does not affect other hosts.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
 use torii_render::{ScopedListeners, ScopedRouteTables, XdsResource, XdsSnapshot};
 
-use crate::backend::{Answer, Client};
-use crate::config::{One, hosts, listener, route, runtime, scope, scoped_listener};
-use crate::world::{Load, World};
+use crate::backend::{Client, HttpResponse};
+use crate::config::{TypedResource, hosts, listener, route, runtime, scope, scoped_listener};
+use crate::fixture::{Fixture, Load};
 
-/// A host with its own table, which sends to `backend` and marks answers with `header`.
-fn host(name: &str, header: &str, backend: &str) -> [One; 2] {
+/// Builds a host with its own route configuration, which routes to `backend` and sets `x-version`
+/// to `header`.
+fn host(name: &str, header: &str, backend: &str) -> [TypedResource; 2] {
     [scope(name), route(name, header, backend)]
 }
 
-async fn ask(at: SocketAddr, host: &str) -> Answer {
-    let mut client = Client::connect(at).await.expect("the gateway listens");
-    client.get_of(host).await.expect("it answers")
+async fn get(at: SocketAddr, host: &str) -> HttpResponse {
+    let mut client = Client::connect(at).await.expect("failed to connect");
+    client.get_host(host).await.expect("request failed")
 }
 
-async fn hosts_come_and_go(address: Ipv4Addr, api: &str) {
-    let Some(mut world) = World::start(address, api).await else {
+async fn check_host_churn(address: Ipv4Addr, api: &str) {
+    let Some(mut fixture) = Fixture::start(address, api).await else {
         return;
     };
-    let mut fixed = vec![runtime(), scoped_listener("scoped", world.gateway)];
-    fixed.extend(world.backend("blue"));
-    let green = world.backend("green");
-    world.apply(&[&fixed[..], &host("one", "0", "blue")].concat());
-    world.acknowledged().await;
-    let load = Load::of_host(world.gateway, "one");
+    let mut fixed = vec![runtime(), scoped_listener("scoped", fixture.gateway)];
+    fixed.extend(fixture.backend("blue"));
+    let green = fixture.backend("green");
+    fixture.apply(&[&fixed[..], &host("one", "0", "blue")].concat());
+    fixture.wait_for_ack().await;
+    let load = Load::for_host(fixture.gateway, "one");
     for change in 1..=10 {
         let header = change.to_string();
         let one = host("one", &header, "blue");
-        // With a cluster that only it uses.
+        // This host has a cluster that no other host uses.
         let two = host("two", &header, "green");
-        world.apply(&[&fixed[..], &one, &two, &green].concat());
-        world.acknowledged().await;
-        let answer = ask(world.gateway, "two:80").await;
-        assert_eq!((answer.status, answer.version), (200, header), "{api}");
-        world.apply(&[&fixed[..], &one].concat());
-        world.acknowledged().await;
-        assert_eq!(ask(world.gateway, "two").await.status, 404, "{api}");
-        load.more(3).await;
+        fixture.apply(&[&fixed[..], &one, &two, &green].concat());
+        fixture.wait_for_ack().await;
+        let response = get(fixture.gateway, "two:80").await;
+        assert_eq!((response.status, response.version), (200, header), "{api}");
+        fixture.apply(&[&fixed[..], &one].concat());
+        fixture.wait_for_ack().await;
+        assert_eq!(get(fixture.gateway, "two").await.status, 404, "{api}");
+        load.wait_for_more(3).await;
     }
-    let answers = load.end().await;
-    assert!(answers.iter().all(|answer| answer.status == 200));
-    assert_eq!(answers.last().expect("some").version, "10");
+    let responses = load.finish().await;
+    assert!(responses.iter().all(|response| response.status == 200));
+    assert_eq!(
+        responses.last().expect("at least one response").version,
+        "10"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn e2e_hosts_with_their_own_tables_come_and_go() {
-    hosts_come_and_go(Ipv4Addr::new(127, 0, 0, 70), "DELTA_GRPC").await;
+async fn e2e_scoped_hosts_are_added_and_removed_delta() {
+    check_host_churn(Ipv4Addr::new(127, 0, 0, 70), "DELTA_GRPC").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn e2e_hosts_with_their_own_tables_come_and_go_in_the_state_of_the_world_protocol() {
-    hosts_come_and_go(Ipv4Addr::new(127, 0, 0, 71), "GRPC").await;
+async fn e2e_scoped_hosts_are_added_and_removed_sotw() {
+    check_host_churn(Ipv4Addr::new(127, 0, 0, 71), "GRPC").await;
 }
 
-async fn listeners_with_scopes_come_and_go(address: Ipv4Addr, api: &str) {
-    let Some(mut world) = World::start(address, api).await else {
+async fn check_listener_churn(address: Ipv4Addr, api: &str) {
+    let Some(mut fixture) = Fixture::start(address, api).await else {
         return;
     };
-    let blue = world.backend("blue");
-    let first = [runtime(), scoped_listener("scoped", world.gateway)];
-    let second = [scoped_listener("other", world.second)];
+    let blue = fixture.backend("blue");
+    let first = [runtime(), scoped_listener("scoped", fixture.gateway)];
+    let second = [scoped_listener("other", fixture.second)];
     for round in 0..5 {
         let one = host("one", &round.to_string(), "blue");
-        world.apply(&[&first[..], &one, &blue].concat());
-        world.acknowledged().await;
-        assert_eq!(ask(world.gateway, "one").await.status, 200, "{api} {round}");
-        // Envoy closes the sockets of a listener a moment after it has acknowledged that it goes.
-        while Client::connect(world.second).await.is_some() {
+        fixture.apply(&[&first[..], &one, &blue].concat());
+        fixture.wait_for_ack().await;
+        assert_eq!(
+            get(fixture.gateway, "one").await.status,
+            200,
+            "{api} {round}"
+        );
+        // Envoy closes a listener's sockets shortly after it ACKs the removal.
+        while Client::connect(fixture.second).await.is_some() {
             tokio::task::yield_now().await;
         }
-        // Its first answer is one: it does not listen before it has its table.
+        // The first response must succeed, because the listener must not accept connections before
+        // it has its routes.
         let two = host("two", "0", "blue");
-        world.apply(&[&first[..], &second, &one, &two, &blue].concat());
-        let answer = loop {
-            if let Some(mut client) = Client::connect(world.second).await {
-                break client.get_of("two").await.expect("it answers");
+        fixture.apply(&[&first[..], &second, &one, &two, &blue].concat());
+        let response = loop {
+            if let Some(mut client) = Client::connect(fixture.second).await {
+                break client.get_host("two").await.expect("request failed");
             }
             tokio::task::yield_now().await;
         };
-        assert_eq!(answer.status, 200, "{api} {round}");
-        world.apply(&[&[runtime()][..], &blue].concat());
-        world.acknowledged().await;
+        assert_eq!(response.status, 200, "{api} {round}");
+        fixture.apply(&[&[runtime()][..], &blue].concat());
+        fixture.wait_for_ack().await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn e2e_listeners_with_scopes_come_and_go() {
-    listeners_with_scopes_come_and_go(Ipv4Addr::new(127, 0, 0, 72), "DELTA_GRPC").await;
+async fn e2e_scoped_listeners_are_added_and_removed_delta() {
+    check_listener_churn(Ipv4Addr::new(127, 0, 0, 72), "DELTA_GRPC").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn e2e_listeners_with_scopes_come_and_go_in_the_state_of_the_world_protocol() {
-    listeners_with_scopes_come_and_go(Ipv4Addr::new(127, 0, 0, 73), "GRPC").await;
+async fn e2e_scoped_listeners_are_added_and_removed_sotw() {
+    check_listener_churn(Ipv4Addr::new(127, 0, 0, 73), "GRPC").await;
 }
 
-/// The same with a table for each host, as gateways get them.
-fn divided(
-    whole: &[One],
+/// Converts resources to scoped routes with one route configuration per host, as the zone does for
+/// gateways.
+fn to_scoped(
+    resources: &[TypedResource],
     tables: &mut ScopedRouteTables,
     listeners: &mut ScopedListeners,
-) -> Vec<One> {
-    let mut parts = XdsSnapshot::new();
-    for (of, part) in whole {
-        parts.insert(*of, part.clone());
+) -> Vec<TypedResource> {
+    let mut snapshot = XdsSnapshot::new();
+    for (type_url, resource) in resources {
+        snapshot.insert(*type_url, resource.clone());
     }
-    let parts = tables.divide(&parts, listeners);
-    let parts = parts
+    let snapshot = tables.convert(&snapshot, listeners);
+    let snapshot = snapshot
         .iter()
-        .map(|(of, part)| (of, XdsResource::clone(part)));
-    parts.collect()
+        .map(|(type_url, resource)| (type_url, XdsResource::clone(resource)));
+    snapshot.collect()
 }
 
-async fn a_host_leaves_the_common_table_and_comes_back(address: Ipv4Addr, api: &str) {
-    let Some(mut world) = World::start(address, api).await else {
+async fn check_host_moves(address: Ipv4Addr, api: &str) {
+    let Some(mut fixture) = Fixture::start(address, api).await else {
         return;
     };
     let (mut tables, mut listeners) = (ScopedRouteTables::default(), ScopedListeners::default());
-    let mut fixed = vec![runtime(), listener("edge", world.gateway, "edge:*")];
-    fixed.extend(world.backend("blue"));
+    let mut fixed = vec![runtime(), listener("edge", fixture.gateway, "edge:*")];
+    fixed.extend(fixture.backend("blue"));
     let common = ("*.example.com", "0", "blue");
     let one = ("one.example.com", "1", "green");
     let alone = [&fixed[..], &[hosts("edge:*", &[common])]].concat();
     let both = [
         &fixed[..],
-        &world.backend("green"),
+        &fixture.backend("green"),
         &[hosts("edge:*", &[common, one])],
     ]
     .concat();
-    world.apply(&divided(&alone, &mut tables, &mut listeners));
-    world.acknowledged().await;
-    let load = Load::of_host(world.gateway, "one.example.com");
+    fixture.apply(&to_scoped(&alone, &mut tables, &mut listeners));
+    fixture.wait_for_ack().await;
+    let load = Load::for_host(fixture.gateway, "one.example.com");
     for _ in 0..10 {
-        world.apply(&divided(&both, &mut tables, &mut listeners));
-        world.acknowledged().await;
+        fixture.apply(&to_scoped(&both, &mut tables, &mut listeners));
+        fixture.wait_for_ack().await;
         for host in ["one.example.com", "One.Example.com:80"] {
-            let answer = ask(world.gateway, host).await;
+            let response = get(fixture.gateway, host).await;
             assert_eq!(
-                (answer.status, &*answer.body),
+                (response.status, &*response.body),
                 (200, "green"),
                 "{api} {host}"
             );
         }
         for host in ["two.example.com", "TWO.example.com", "two.example.com:8080"] {
-            let answer = ask(world.gateway, host).await;
+            let response = get(fixture.gateway, host).await;
             assert_eq!(
-                (answer.status, &*answer.body),
+                (response.status, &*response.body),
                 (200, "blue"),
                 "{api} {host}"
             );
         }
-        assert_eq!(ask(world.gateway, "example.org").await.status, 404, "{api}");
-        // The gateway listens on IPv4, and a balancer in front of it on IPv6 too.
-        let mut balancer = Client::connect(world.gateway).await.expect("it listens");
+        assert_eq!(
+            get(fixture.gateway, "example.org").await.status,
+            404,
+            "{api}"
+        );
+        // The gateway listens on IPv4, but a load balancer in front of it may have IPv6 clients.
+        let mut balancer = Client::connect(fixture.gateway)
+            .await
+            .expect("failed to connect");
         for (host, body) in [("one.example.com", "green"), ("two.example.com", "blue")] {
-            let answer = balancer.get_for("2001:db8::1", host).await;
-            assert_eq!(answer.expect("it answers").body, body, "{api} {host}");
+            let response = balancer.get_forwarded("2001:db8::1", host).await;
+            assert_eq!(response.expect("request failed").body, body, "{api} {host}");
         }
-        world.apply(&divided(&alone, &mut tables, &mut listeners));
-        world.acknowledged().await;
-        load.more(3).await;
+        fixture.apply(&to_scoped(&alone, &mut tables, &mut listeners));
+        fixture.wait_for_ack().await;
+        load.wait_for_more(3).await;
     }
-    let answers = load.end().await;
-    let wrong = answers.iter().filter(|answer| answer.status != 200);
-    assert_eq!(wrong.collect::<Vec<_>>(), Vec::<&Answer>::new(), "{api}");
+    let responses = load.finish().await;
+    let wrong = responses.iter().filter(|response| response.status != 200);
+    assert_eq!(
+        wrong.collect::<Vec<_>>(),
+        Vec::<&HttpResponse>::new(),
+        "{api}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn e2e_a_host_gets_a_table_of_its_own_while_it_is_served() {
-    a_host_leaves_the_common_table_and_comes_back(Ipv4Addr::new(127, 0, 0, 76), "DELTA_GRPC").await;
+async fn e2e_host_moves_to_own_route_config_without_errors_delta() {
+    check_host_moves(Ipv4Addr::new(127, 0, 0, 76), "DELTA_GRPC").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn e2e_a_host_gets_a_table_of_its_own_in_the_state_of_the_world_protocol() {
-    a_host_leaves_the_common_table_and_comes_back(Ipv4Addr::new(127, 0, 0, 77), "GRPC").await;
+async fn e2e_host_moves_to_own_route_config_without_errors_sotw() {
+    check_host_moves(Ipv4Addr::new(127, 0, 0, 77), "GRPC").await;
 }

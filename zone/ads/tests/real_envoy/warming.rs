@@ -1,5 +1,7 @@
-//! Facts about Envoy in the delta protocol while a cluster warms, on which the session is built. A hand-made server speaks;
-//! nothing here is timed: an answer that may not have come yet is compared with one that was asked for later.
+//! Verifies the delta xDS behavior of Envoy during cluster warming that the session relies on.
+//!
+//! A scripted server sends the responses. The tests do not depend on timing: to show that a message
+//! was not sent, they wait for the ACK of a later response.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -19,21 +21,21 @@ use torii_proto::envoy::service::discovery::v3::{
 use torii_render::TypeUrl;
 
 use crate::backend;
-use crate::config::{One, cluster, endpoints, listener, route, runtime};
+use crate::config::{TypedResource, cluster, endpoints, listener, route, runtime};
 use crate::process::{self, Envoy};
 
-const DEADLINE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-type Halves = (
+type StreamHalves = (
     Streaming<DeltaDiscoveryRequest>,
     mpsc::Sender<Result<DeltaDiscoveryResponse, Status>>,
 );
 
-/// Hands each stream to the test.
-struct Bare(mpsc::Sender<Halves>);
+/// ADS service that passes each stream to the test.
+struct RawAdsService(mpsc::Sender<StreamHalves>);
 
 #[tonic::async_trait]
-impl AggregatedDiscoveryService for Bare {
+impl AggregatedDiscoveryService for RawAdsService {
     type StreamAggregatedResourcesStream = ReceiverStream<Result<DiscoveryResponse, Status>>;
 
     async fn stream_aggregated_resources(
@@ -53,13 +55,13 @@ impl AggregatedDiscoveryService for Bare {
         self.0
             .send((request.into_inner(), sender))
             .await
-            .map_err(|_| Status::unavailable("over"))?;
+            .map_err(|_| Status::unavailable("test finished"))?;
         Ok(Response::new(ReceiverStream::new(receiver)))
     }
 }
 
-/// A conversation with an Envoy that has started.
-struct Talk {
+/// A delta stream to a started Envoy.
+struct ScriptedStream {
     inbound: Streaming<DeltaDiscoveryRequest>,
     outbound: mpsc::Sender<Result<DeltaDiscoveryResponse, Status>>,
     nonce: u64,
@@ -68,57 +70,61 @@ struct Talk {
     _envoy: Envoy,
 }
 
-/// A request in short: `ACK cds 3`, `NACK …`, `+blue` for subscriptions.
-fn words(request: &DeltaDiscoveryRequest) -> Vec<String> {
-    let of = TypeUrl::parse(&request.type_url).expect("a known type");
-    let mut words = Vec::new();
+/// Summarizes a request, for example as `ACK Cluster 3`, or `Endpoint+blue` for a subscription.
+fn summarize(request: &DeltaDiscoveryRequest) -> Vec<String> {
+    let type_url = TypeUrl::parse(&request.type_url).expect("a known type");
+    let mut summaries = Vec::new();
     if !request.response_nonce.is_empty() {
-        let word = if request.error_detail.is_some() {
+        let summary = if request.error_detail.is_some() {
             "NACK"
         } else {
             "ACK"
         };
-        words.push(format!("{word} {of:?} {}", request.response_nonce));
+        summaries.push(format!("{summary} {type_url:?} {}", request.response_nonce));
     }
-    words.extend(
+    summaries.extend(
         request
             .resource_names_subscribe
             .iter()
-            .map(|name| format!("{of:?}+{name}")),
+            .map(|name| format!("{type_url:?}+{name}")),
     );
-    words.extend(
+    summaries.extend(
         request
             .resource_names_unsubscribe
             .iter()
-            .map(|name| format!("{of:?}-{name}")),
+            .map(|name| format!("{type_url:?}-{name}")),
     );
-    if words.is_empty() {
-        words.push(format!("{of:?}"));
+    if summaries.is_empty() {
+        summaries.push(format!("{type_url:?}"));
     }
-    words
+    summaries
 }
 
-impl Talk {
+impl ScriptedStream {
     async fn start(address: Ipv4Addr) -> Option<Self> {
         let binary = torii_testing::envoy()?;
         let listener_socket = tokio::net::TcpListener::bind((address, 0))
             .await
-            .expect("the address is local");
-        let server = listener_socket.local_addr().expect("it is bound");
+            .expect("failed to bind");
+        let server = listener_socket
+            .local_addr()
+            .expect("listener has an address");
         let (streams, mut accepted) = mpsc::channel(4);
         tokio::spawn(
             Server::builder()
-                .add_service(AggregatedDiscoveryServiceServer::new(Bare(streams)))
+                .add_service(AggregatedDiscoveryServiceServer::new(RawAdsService(
+                    streams,
+                )))
                 .serve_with_incoming(TcpListenerStream::new(listener_socket)),
         );
         let envoy = Envoy::start(&binary, server, "DELTA_GRPC");
-        let (inbound, outbound) = timeout(DEADLINE, accepted.recv())
+        let (inbound, outbound) = timeout(TIMEOUT, accepted.recv())
             .await
-            .expect("Envoy connects")
-            .expect("the server lives");
+            .expect("timed out waiting for Envoy to connect")
+            .expect("server is running");
         let blue = backend::serve(address, "blue").await;
         let gateway = SocketAddr::from((address, process::free_port(address)));
-        let mut talk = Self {
+        let mut stream = Self {
             inbound,
             outbound,
             nonce: 0,
@@ -126,16 +132,16 @@ impl Talk {
             gateway,
             _envoy: envoy,
         };
-        talk.begin().await;
-        Some(talk)
+        stream.handle_startup().await;
+        Some(stream)
     }
 
-    /// Answers everything that Envoy asks at its start.
-    async fn begin(&mut self) {
+    /// Responds to all of Envoy's startup requests.
+    async fn handle_startup(&mut self) {
         let mut seen = Vec::new();
         while !seen.contains(&"ACK Route 5".to_owned()) {
-            for word in self.next().await {
-                match word.as_str() {
+            for summary in self.next().await {
+                match summary.as_str() {
                     "Runtime+gateway.listeners" => self.send(&[runtime()]).await,
                     "Cluster" | "Cluster+*" => self.send(&[cluster("blue", 5)]).await,
                     "Endpoint+blue" => self.send(&[endpoints("blue", self.blue)]).await,
@@ -145,118 +151,123 @@ impl Talk {
                     "Route+first" => self.send(&[route("first", "0", "blue")]).await,
                     _ => 0,
                 };
-                seen.push(word);
+                seen.push(summary);
             }
         }
         println!("start: {seen:?}");
     }
 
-    async fn send(&mut self, parts: &[One]) -> u64 {
+    async fn send(&mut self, resources: &[TypedResource]) -> u64 {
         self.nonce += 1;
-        let of = parts[0].0;
-        let resource = |(of, part): &One| Resource {
-            name: part.name.clone(),
-            version: part.version.to_string(),
-            resource: Some(part.to_any(*of)),
+        let type_url = resources[0].0;
+        let resource = |(type_url, item): &TypedResource| Resource {
+            name: item.name.clone(),
+            version: item.version.to_string(),
+            resource: Some(item.to_any(*type_url)),
             ..Resource::default()
         };
         let response = DeltaDiscoveryResponse {
-            resources: parts.iter().map(resource).collect(),
-            type_url: of.as_str().to_owned(),
+            resources: resources.iter().map(resource).collect(),
+            type_url: type_url.as_str().to_owned(),
             nonce: self.nonce.to_string(),
             ..DeltaDiscoveryResponse::default()
         };
         self.outbound
             .send(Ok(response))
             .await
-            .expect("Envoy is there");
+            .expect("stream is open");
         self.nonce
     }
 
     async fn next(&mut self) -> Vec<String> {
-        let message = timeout(DEADLINE, self.inbound.message())
+        let message = timeout(TIMEOUT, self.inbound.message())
             .await
-            .expect("Envoy says something");
-        words(&message.expect("no error").expect("the stream goes on"))
+            .expect("timed out waiting for a request");
+        summarize(&message.expect("stream failed").expect("stream closed"))
     }
 
-    /// Collects everything that Envoy says up to the given word.
-    async fn until(&mut self, wanted: &str) -> Vec<String> {
+    /// Collects request summaries up to and including `expected`.
+    async fn read_until(&mut self, expected: &str) -> Vec<String> {
         let mut seen = Vec::new();
-        while !seen.iter().any(|word| word == wanted) {
+        while !seen.iter().any(|summary| summary == expected) {
             seen.extend(self.next().await);
         }
         seen
     }
 
-    /// Collects everything that Envoy says up to the acknowledgement of a route that is sent now: it has taken in all that was
-    /// sent before.
+    /// Sends a route and collects request summaries until its ACK, at which point Envoy has
+    /// processed all earlier responses.
     async fn barrier(&mut self) -> Vec<String> {
         let nonce = self
             .send(&[route("first", &format!("barrier {}", self.nonce), "blue")])
             .await;
-        self.until(&format!("ACK Route {nonce}")).await
+        self.read_until(&format!("ACK Route {nonce}")).await
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn envoy_holds_the_acknowledgement_of_clusters_back_until_they_are_warm() {
-    let Some(mut talk) = Talk::start(Ipv4Addr::new(127, 0, 0, 66)).await else {
+async fn envoy_delays_cds_ack_until_clusters_are_warm() {
+    let Some(mut stream) = ScriptedStream::start(Ipv4Addr::new(127, 0, 0, 66)).await else {
         return;
     };
-    let clusters = talk.send(&[cluster("green", 5)]).await;
-    let acknowledgement = format!("ACK Cluster {clusters}");
-    let mut seen = talk.barrier().await;
+    let clusters = stream.send(&[cluster("green", 5)]).await;
+    let ack = format!("ACK Cluster {clusters}");
+    let mut seen = stream.barrier().await;
     if !seen.contains(&"Endpoint+green".to_owned()) {
-        seen.extend(talk.until("Endpoint+green").await);
-        seen.extend(talk.barrier().await);
+        seen.extend(stream.read_until("Endpoint+green").await);
+        seen.extend(stream.barrier().await);
     }
     println!("new cluster, no endpoints yet: {seen:?}");
-    assert!(!seen.contains(&acknowledgement), "the cluster is not warm");
+    assert!(!seen.contains(&ack), "the cluster is not warm");
 
-    // Another cluster meanwhile: Envoy takes it in, and asks for its endpoints, though CDS is held back.
-    let second = talk.send(&[cluster("red", 5)]).await;
-    let seen = talk.until("Endpoint+red").await;
-    println!("another one meanwhile: {seen:?}");
-    let endpoints_of_red = talk.send(&[endpoints("red", talk.blue)]).await;
-    let mut seen = talk
-        .until(&format!("ACK Endpoint {endpoints_of_red}"))
+    // Envoy processes another cluster and requests its endpoints while the CDS ACK is still
+    // delayed.
+    let second = stream.send(&[cluster("red", 5)]).await;
+    let seen = stream.read_until("Endpoint+red").await;
+    println!("second cluster: {seen:?}");
+    let red_nonce = stream.send(&[endpoints("red", stream.blue)]).await;
+    let mut seen = stream
+        .read_until(&format!("ACK Endpoint {red_nonce}"))
         .await;
-    seen.extend(talk.barrier().await);
-    println!("endpoints of the other: {seen:?}");
+    seen.extend(stream.barrier().await);
+    println!("endpoints of the second cluster: {seen:?}");
     assert!(
         !seen.contains(&format!("ACK Cluster {second}")),
-        "one that is not warm holds back both acknowledgements"
+        "one warming cluster delays both ACKs"
     );
 
-    let endpoints_of_green = talk.send(&[endpoints("green", talk.blue)]).await;
-    let mut seen = talk.until(&format!("ACK Cluster {second}")).await;
+    let green_nonce = stream.send(&[endpoints("green", stream.blue)]).await;
+    let mut seen = stream.read_until(&format!("ACK Cluster {second}")).await;
     println!("endpoints: {seen:?}");
-    if !seen.contains(&format!("ACK Endpoint {endpoints_of_green}")) {
+    if !seen.contains(&format!("ACK Endpoint {green_nonce}")) {
         seen.extend(
-            talk.until(&format!("ACK Endpoint {endpoints_of_green}"))
+            stream
+                .read_until(&format!("ACK Endpoint {green_nonce}"))
                 .await,
         );
     }
-    assert!(seen.contains(&acknowledgement));
+    assert!(seen.contains(&ack));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn envoy_does_not_ask_again_for_the_endpoints_of_a_changed_cluster_and_waits_for_them() {
-    let Some(mut talk) = Talk::start(Ipv4Addr::new(127, 0, 0, 67)).await else {
+async fn envoy_waits_for_endpoints_of_changed_cluster_without_requesting_them() {
+    let Some(mut stream) = ScriptedStream::start(Ipv4Addr::new(127, 0, 0, 67)).await else {
         return;
     };
-    let clusters = talk.send(&[cluster("blue", 6)]).await;
-    let acknowledgement = format!("ACK Cluster {clusters}");
-    let mut seen = talk.barrier().await;
-    seen.extend(talk.barrier().await);
+    let clusters = stream.send(&[cluster("blue", 6)]).await;
+    let ack = format!("ACK Cluster {clusters}");
+    let mut seen = stream.barrier().await;
+    seen.extend(stream.barrier().await);
     println!("changed cluster: {seen:?}");
-    let asked = seen.contains(&"Endpoint+blue".to_owned());
-    let acknowledged = seen.contains(&acknowledgement);
-    println!("asks again for its endpoints: {asked}; acknowledged without them: {acknowledged}");
-    assert!(!acknowledged, "it is not warm without endpoints");
-    assert!(!asked, "it waits in silence");
-    talk.send(&[endpoints("blue", talk.blue)]).await;
-    let seen = talk.until(&acknowledgement).await;
-    println!("endpoints sent unasked: {seen:?}");
+    let requested = seen.contains(&"Endpoint+blue".to_owned());
+    let acknowledged = seen.contains(&ack);
+    println!("requested endpoints again: {requested}; ACKed without them: {acknowledged}");
+    assert!(
+        !acknowledged,
+        "the cluster must not be warm without endpoints"
+    );
+    assert!(!requested, "Envoy must not request the endpoints again");
+    stream.send(&[endpoints("blue", stream.blue)]).await;
+    let seen = stream.read_until(&ack).await;
+    println!("unsolicited endpoints: {seen:?}");
 }

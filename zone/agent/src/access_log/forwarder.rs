@@ -1,4 +1,5 @@
-//! Connections for log lines, one for each address. While there is none, lines are dropped: they are counted, with one warning.
+//! Sends access log lines over one TCP connection per destination. While a destination is down, its
+//! lines are dropped and counted, with one warning per outage.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,197 +15,201 @@ use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use super::line::{DropReason, Line};
 
-/// Lines that may wait for one destination.
-const QUEUE: usize = 1024;
-/// Lines that are written at once.
-const BATCH: usize = 64;
-/// Destinations at once; a mesh has a few backends. Those that changed their address are forgotten when others come.
-const DESTINATIONS: usize = 64;
-const CONNECT: Duration = Duration::from_secs(5);
-/// Backoff before a destination that is down is tried again.
-const PAUSE: Duration = Duration::from_secs(1);
+/// Maximum number of queued lines per destination.
+const QUEUE_CAPACITY: usize = 1024;
+/// Maximum number of lines per write.
+const MAX_BATCH_SIZE: usize = 64;
+/// Maximum number of destinations. A mesh has only a few backends, but their addresses change, so
+/// the least recently used is evicted.
+const MAX_DESTINATIONS: usize = 64;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Delay before reconnecting to a destination.
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
-/// All destinations.
+/// The forwarders of all destinations.
 #[derive(Debug, Default)]
 pub(super) struct LogForwarders {
-    by_address: BTreeMap<String, Courier>,
-    /// Number of lines so far.
+    by_address: BTreeMap<String, Forwarder>,
+    /// Number of lines received so far.
     lines: u64,
-    running: JoinSet<()>,
-    /// Lines that are for nobody.
-    nobody: Losses,
+    tasks: JoinSet<()>,
+    /// Dropped lines that have no valid destination.
+    unroutable: DropCounter,
 }
 
-/// The way to one destination.
+/// The queue of one destination.
 #[derive(Debug)]
-struct Courier {
+struct Forwarder {
     queue: mpsc::Sender<Vec<u8>>,
-    losses: Arc<Losses>,
-    /// Number of its last line.
-    last: u64,
+    drops: Arc<DropCounter>,
+    /// Sequence number of its most recent line.
+    last_used: u64,
 }
 
-/// Lines that were dropped since a warning.
+/// Counts the lines dropped during an outage.
 #[derive(Debug, Default)]
-struct Losses {
+struct DropCounter {
     count: AtomicU64,
     warned: AtomicBool,
 }
 
-impl Losses {
-    /// Lines are dropped; only the first of an outage is worth a word.
-    fn lose(&self, address: &str, lines: usize, reason: &str) {
+impl DropCounter {
+    /// Records dropped lines, warning only once per outage.
+    fn record(&self, address: &str, lines: usize, reason: &str) {
         self.count.fetch_add(lines as u64, Ordering::Relaxed);
         if !self.warned.swap(true, Ordering::Relaxed) {
-            tracing::warn!(address, reason, "access log: lines are dropped");
+            tracing::warn!(address, reason, "dropping access log lines");
         }
     }
 
-    /// An outage is over.
-    fn over(&self, address: &str) {
+    /// Records the end of an outage.
+    fn reset(&self, address: &str) {
         let dropped = self.count.swap(0, Ordering::Relaxed);
         if self.warned.swap(false, Ordering::Relaxed) {
-            tracing::info!(address, dropped, "access log: lines are sent again");
+            tracing::info!(address, dropped, "access log forwarding resumed");
         }
     }
 }
 
 impl LogForwarders {
-    /// Takes a line on its way. Never waits.
-    pub(super) fn take(&mut self, line: Result<Line<'_>, DropReason>) {
+    /// Queues a line for its destination without blocking.
+    pub(super) fn enqueue(&mut self, line: Result<Line<'_>, DropReason>) {
         let line = match line {
             Ok(line) => line,
             Err(DropReason::NoAddress) => {
-                return self.nobody.lose("", 1, "a line names no address");
+                return self
+                    .unroutable
+                    .record("", 1, "line has no destination address");
             }
-            Err(DropReason::TooLong) => return self.nobody.lose("", 1, "a line is too long"),
+            Err(DropReason::TooLong) => return self.unroutable.record("", 1, "line is too long"),
         };
         self.lines += 1;
-        if let Some(courier) = self.by_address.get_mut(line.address) {
-            courier.last = self.lines;
-            return courier.take(line);
+        if let Some(forwarder) = self.by_address.get_mut(line.address) {
+            forwarder.last_used = self.lines;
+            return forwarder.enqueue(line);
         }
-        if self.by_address.len() >= DESTINATIONS {
-            self.forget_one();
+        if self.by_address.len() >= MAX_DESTINATIONS {
+            self.evict_oldest();
         }
-        let (queue, waiting) = mpsc::channel(QUEUE);
-        let losses = Arc::new(Losses::default());
+        let (queue, receiver) = mpsc::channel(QUEUE_CAPACITY);
+        let drops = Arc::new(DropCounter::default());
         let address = line.address.to_owned();
-        self.running
-            .spawn(deliver(address.clone(), waiting, losses.clone()));
-        let courier = Courier {
+        self.tasks
+            .spawn(deliver(address.clone(), receiver, drops.clone()));
+        let forwarder = Forwarder {
             queue,
-            losses,
-            last: self.lines,
+            drops,
+            last_used: self.lines,
         };
-        courier.take(line);
-        self.by_address.insert(address, courier);
+        forwarder.enqueue(line);
+        self.by_address.insert(address, forwarder);
     }
 
-    /// Lets go of the destination that has had no line for longest. What waits for it is still sent.
-    fn forget_one(&mut self) {
+    /// Evicts the least recently used destination. Its queued lines are still sent.
+    fn evict_oldest(&mut self) {
         let all = self.by_address.iter();
-        let oldest = all.min_by_key(|(_, courier)| courier.last);
+        let oldest = all.min_by_key(|(_, forwarder)| forwarder.last_used);
         if let Some(address) = oldest.map(|(address, _)| address.clone()) {
             self.by_address.remove(&address);
         }
-        // Those that have ended are of no interest any more.
-        while self.running.try_join_next().is_some() {}
+        // Reap finished tasks.
+        while self.tasks.try_join_next().is_some() {}
     }
 
-    /// Waits until every line that was taken is sent or dropped.
+    /// Waits until every queued line has been sent or dropped.
     pub(super) async fn finish(mut self) {
         self.by_address.clear();
-        while self.running.join_next().await.is_some() {}
+        while self.tasks.join_next().await.is_some() {}
     }
 }
 
-impl Courier {
-    fn take(&self, line: Line<'_>) {
+impl Forwarder {
+    fn enqueue(&self, line: Line<'_>) {
         if self.queue.try_send(line.text.to_vec()).is_err() {
-            self.losses
-                .lose(line.address, 1, "the other side takes them too slowly");
+            self.drops
+                .record(line.address, 1, "the destination is too slow");
         }
     }
 }
 
-/// Sends what comes to one address, until nothing comes any more.
-async fn deliver(address: String, mut lines: mpsc::Receiver<Vec<u8>>, losses: Arc<Losses>) {
+/// Sends queued lines to one address until the queue closes.
+async fn deliver(address: String, mut lines: mpsc::Receiver<Vec<u8>>, drops: Arc<DropCounter>) {
     let mut batch = Vec::new();
-    while !batch.is_empty() || lines.recv_many(&mut batch, BATCH).await > 0 {
+    while !batch.is_empty() || lines.recv_many(&mut batch, MAX_BATCH_SIZE).await > 0 {
         let stream = match connect(&address).await {
             Ok(stream) => stream,
             Err(error) => {
                 let reason = error.to_string();
-                losses.lose(&address, batch.len(), &reason);
+                drops.record(&address, batch.len(), &reason);
                 batch.clear();
-                discard(&address, &reason, &mut lines, &losses).await;
+                discard(&address, &reason, &mut lines, &drops).await;
                 continue;
             }
         };
-        losses.over(&address);
+        drops.reset(&address);
         let connected = Instant::now();
         match send(stream, &mut batch, &mut lines).await {
             Ok(()) => return,
-            Err(error) => tracing::debug!(address, %error, "access log: the connection has ended"),
+            Err(error) => tracing::debug!(address, %error, "access log connection closed"),
         }
-        // Collectors close what is idle, which is no outage: lines wait in the queue until the next connection. There is one in this
-        // time at most.
-        sleep_until(connected + PAUSE).await;
+        // Collectors close idle connections. That is not an outage, so lines stay queued. The delay
+        // limits the reconnection rate.
+        sleep_until(connected + RECONNECT_DELAY).await;
     }
 }
 
 async fn connect(address: &str) -> io::Result<TcpStream> {
-    timeout(CONNECT, TcpStream::connect(address))
+    timeout(CONNECT_TIMEOUT, TcpStream::connect(address))
         .await
         .unwrap_or_else(|_| {
             Err(io::Error::new(
                 io::ErrorKind::TimedOut,
-                "no connection within 5 s",
+                "connection timed out after 5 s",
             ))
         })
 }
 
-/// Sends the batch and what comes after it; ends well when nothing comes any more. After an error the batch is what was
-/// not sent.
+/// Sends `batch` and all later lines, returning `Ok` when the queue closes. After an error, `batch`
+/// holds the unsent lines.
 async fn send(
     mut stream: TcpStream,
     batch: &mut Vec<Vec<u8>>,
     lines: &mut mpsc::Receiver<Vec<u8>>,
 ) -> io::Result<()> {
-    let (mut from, mut to) = stream.split();
-    let mut answer = [0; 256];
+    let (mut reader, mut writer) = stream.split();
+    let mut scratch = [0; 256];
     loop {
         if !batch.is_empty() {
-            to.write_all(&batch.concat()).await?;
+            writer.write_all(&batch.concat()).await?;
             batch.clear();
         }
         tokio::select! {
-            count = lines.recv_many(batch, BATCH) => if count == 0 {
-                return to.shutdown().await;
+            count = lines.recv_many(batch, MAX_BATCH_SIZE) => if count == 0 {
+                return writer.shutdown().await;
             },
-            // Nobody answers to log lines; the end is seen here before a line is lost on it.
-            count = from.read(&mut answer) => if count? == 0 {
-                return Err(io::Error::new(io::ErrorKind::ConnectionReset, "the other side closed the connection"));
+            // Collectors send nothing. Reading detects a closed connection before a line is lost on
+            // it.
+            count = reader.read(&mut scratch) => if count? == 0 {
+                return Err(io::Error::new(io::ErrorKind::ConnectionReset, "connection closed by peer"));
             },
         }
     }
 }
 
-/// Drops what comes in a pause, or until nothing comes any more.
+/// Drops lines until the reconnect delay has elapsed or the queue closes.
 async fn discard(
     address: &str,
     reason: &str,
     lines: &mut mpsc::Receiver<Vec<u8>>,
-    losses: &Losses,
+    drops: &DropCounter,
 ) {
-    let until = Instant::now() + PAUSE;
+    let until = Instant::now() + RECONNECT_DELAY;
     let mut dropped = Vec::new();
-    while let Ok(count) = timeout_at(until, lines.recv_many(&mut dropped, BATCH)).await {
+    while let Ok(count) = timeout_at(until, lines.recv_many(&mut dropped, MAX_BATCH_SIZE)).await {
         if count == 0 {
             return;
         }
-        losses.lose(address, count, reason);
+        drops.record(address, count, reason);
         dropped.clear();
     }
 }

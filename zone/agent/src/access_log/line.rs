@@ -1,65 +1,65 @@
-//! Bytes of a pipe as lines `<address>;<text>`. No I/O.
+//! Splits a byte stream into `<address>;<text>` lines.
 
-/// Longest line: what is longer is not one of Envoy's.
-const LONGEST: usize = 64 * 1024;
+/// Maximum line length in bytes. Envoy does not write longer lines.
+const MAX_LINE_BYTES: usize = 64 * 1024;
 
-/// A line for a destination.
+/// A log line and its destination.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Line<'a> {
     /// `host:port`.
     pub(super) address: &'a str,
-    /// Text to send, with its newline.
+    /// Text to send, including its newline.
     pub(super) text: &'a [u8],
 }
 
-/// Why a line goes nowhere.
+/// Why a line is dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DropReason {
-    /// Line that does not begin with an address and a semicolon.
+    /// The line does not start with an address and a semicolon.
     NoAddress,
-    /// Line that is longer than any that Envoy writes.
+    /// The line exceeds the maximum length.
     TooLong,
 }
 
-/// Puts lines together.
+/// Reassembles lines from chunks of bytes.
 #[derive(Debug, Default)]
 pub(super) struct LineSplitter {
-    /// The beginning of a line whose end has not come yet.
-    begun: Vec<u8>,
-    /// Whether the line is too long: the rest of it is skipped.
+    /// The incomplete line read so far.
+    partial: Vec<u8>,
+    /// Whether the rest of an oversized line is being skipped.
     skipping: bool,
 }
 
 impl LineSplitter {
-    /// Takes the next bytes; `each` gets every line that ends in them.
+    /// Consumes `bytes` and calls `on_line` for each completed line.
     pub(super) fn push(
         &mut self,
         bytes: &[u8],
-        mut each: impl FnMut(Result<Line<'_>, DropReason>),
+        mut on_line: impl FnMut(Result<Line<'_>, DropReason>),
     ) {
-        for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
-            let ends = piece.ends_with(b"\n");
-            if !self.skipping && self.begun.len() + piece.len() > LONGEST {
+        for chunk in bytes.split_inclusive(|byte| *byte == b'\n') {
+            let is_complete = chunk.ends_with(b"\n");
+            if !self.skipping && self.partial.len() + chunk.len() > MAX_LINE_BYTES {
                 self.skipping = true;
-                self.begun = Vec::new();
-                each(Err(DropReason::TooLong));
+                self.partial = Vec::new();
+                on_line(Err(DropReason::TooLong));
             }
             if self.skipping {
-                self.skipping = !ends;
-            } else if !ends {
-                self.begun.extend_from_slice(piece);
-            } else if self.begun.is_empty() {
-                each(parse(piece));
+                self.skipping = !is_complete;
+            } else if !is_complete {
+                self.partial.extend_from_slice(chunk);
+            } else if self.partial.is_empty() {
+                on_line(parse(chunk));
             } else {
-                self.begun.extend_from_slice(piece);
-                each(parse(&self.begun));
-                self.begun.clear();
+                self.partial.extend_from_slice(chunk);
+                on_line(parse(&self.partial));
+                self.partial.clear();
             }
         }
     }
 }
 
-/// `<address>;<text>`
+/// Parses `<address>;<text>`.
 fn parse(line: &[u8]) -> Result<Line<'_>, DropReason> {
     let end = line
         .iter()
@@ -80,12 +80,12 @@ fn parse(line: &[u8]) -> Result<Line<'_>, DropReason> {
 mod tests {
     use super::*;
 
-    /// Reads the lines of these pieces.
-    fn read(pieces: &[&[u8]]) -> Vec<Result<(String, String), DropReason>> {
+    /// Returns the lines parsed from the given chunks.
+    fn read(chunks: &[&[u8]]) -> Vec<Result<(String, String), DropReason>> {
         let mut lines = LineSplitter::default();
         let mut read = Vec::new();
-        for piece in pieces {
-            lines.push(piece, |line| {
+        for chunk in chunks {
+            lines.push(chunk, |line| {
                 read.push(line.map(|line| {
                     let text = String::from_utf8_lossy(line.text).into_owned();
                     (line.address.to_owned(), text)
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn the_address_ends_at_the_first_semicolon() {
+    fn address_ends_at_first_semicolon() {
         assert_eq!(
             read(&[b"logs:5000;a;b\n[::1]:80;\n"]),
             [line("logs:5000", "a;b\n"), line("[::1]:80", "\n")]
@@ -108,18 +108,18 @@ mod tests {
     }
 
     #[test]
-    fn pieces_of_a_line_are_put_together_however_they_come() {
-        let whole = b"a:1;one\nb:2;two\n";
-        for at in 0..whole.len() {
-            let (first, second) = whole.split_at(at);
-            let wanted = [line("a:1", "one\n"), line("b:2", "two\n")];
-            assert_eq!(read(&[first, second]), wanted, "{at}");
+    fn lines_are_reassembled_at_any_split() {
+        let input = b"a:1;one\nb:2;two\n";
+        for at in 0..input.len() {
+            let (first, second) = input.split_at(at);
+            let expected = [line("a:1", "one\n"), line("b:2", "two\n")];
+            assert_eq!(read(&[first, second]), expected, "{at}");
         }
         assert_eq!(read(&[b"a:1;no end"]), []);
     }
 
     #[test]
-    fn lines_without_an_address_are_bad() {
+    fn line_without_address_is_dropped() {
         for bad in [
             "\n",
             "text\n",
@@ -139,15 +139,15 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_never_ends_takes_no_memory_and_the_next_is_read() {
-        let piece = [b'x'; LONGEST];
+    fn oversized_line_is_skipped_with_bounded_memory() {
+        let chunk = [b'x'; MAX_LINE_BYTES];
         let mut lines = LineSplitter::default();
         let mut read = Vec::new();
         for _ in 0..100 {
-            lines.push(&piece, |line| {
+            lines.push(&chunk, |line| {
                 read.push(line.map(|line| line.text.to_vec()))
             });
-            assert!(lines.begun.len() <= LONGEST);
+            assert!(lines.partial.len() <= MAX_LINE_BYTES);
         }
         lines.push(b"end\na:1;next\n", |line| {
             read.push(line.map(|line| line.text.to_vec()))

@@ -1,4 +1,4 @@
-//! A real pipe, and destinations that come and go.
+//! Tests log forwarding with a real pipe and TCP destinations.
 
 use std::os::unix::fs::PermissionsExt as _;
 
@@ -30,9 +30,9 @@ async fn next(lines: &mut TextLines<BufReader<TcpStream>>) -> Option<String> {
 }
 
 #[tokio::test]
-async fn lines_go_to_the_address_at_their_beginning_in_order() {
-    let folder = tempfile::tempdir().unwrap();
-    let logs = AccessLogs::start(folder.path(), &proxy()).unwrap();
+async fn lines_are_forwarded_in_order_by_address() {
+    let dir = tempfile::tempdir().unwrap();
+    let logs = AccessLogs::start(dir.path(), &proxy()).unwrap();
     let mode = fs::metadata(logs.path()).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
     let [one, two] = [
@@ -50,9 +50,9 @@ async fn lines_go_to_the_address_at_their_beginning_in_order() {
 }
 
 #[tokio::test]
-async fn what_envoy_writes_last_is_sent_and_the_pipe_goes() {
-    let folder = tempfile::tempdir().unwrap();
-    let logs = AccessLogs::start(folder.path(), &proxy()).unwrap();
+async fn finish_flushes_lines_and_removes_pipe() {
+    let dir = tempfile::tempdir().unwrap();
+    let logs = AccessLogs::start(dir.path(), &proxy()).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let mut envoy = envoy(&logs);
@@ -69,9 +69,9 @@ async fn what_envoy_writes_last_is_sent_and_the_pipe_goes() {
 }
 
 #[tokio::test]
-async fn an_envoy_that_opens_the_pipe_again_is_read_again() {
-    let folder = tempfile::tempdir().unwrap();
-    let logs = AccessLogs::start(folder.path(), &proxy()).unwrap();
+async fn pipe_survives_reopening() {
+    let dir = tempfile::tempdir().unwrap();
+    let logs = AccessLogs::start(dir.path(), &proxy()).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     for text in ["first", "second"] {
@@ -84,9 +84,9 @@ async fn an_envoy_that_opens_the_pipe_again_is_read_again() {
 }
 
 #[tokio::test]
-async fn a_destination_that_comes_back_gets_lines_again() {
-    let folder = tempfile::tempdir().unwrap();
-    let logs = AccessLogs::start(folder.path(), &proxy()).unwrap();
+async fn forwarding_resumes_after_reconnect() {
+    let dir = tempfile::tempdir().unwrap();
+    let logs = AccessLogs::start(dir.path(), &proxy()).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let mut envoy = envoy(&logs);
@@ -95,8 +95,8 @@ async fn a_destination_that_comes_back_gets_lines_again() {
     let mut lines = accept(&listener).await;
     assert_eq!(next(&mut lines).await.as_deref(), Some("text"));
     drop(lines);
-    // Lines are dropped until it is connected again.
-    let again = async {
+    // Lines are dropped until the forwarder reconnects.
+    let keep_writing = async {
         loop {
             envoy.write_all(line.as_bytes()).await.unwrap();
             tokio::task::yield_now().await;
@@ -104,15 +104,15 @@ async fn a_destination_that_comes_back_gets_lines_again() {
     };
     let mut lines = tokio::select! {
         lines = accept(&listener) => lines,
-        () = again => panic!("never ends"),
+        () = keep_writing => panic!("the writer loop never returns"),
     };
     assert_eq!(next(&mut lines).await.as_deref(), Some("text"));
 }
 
 #[tokio::test]
-async fn no_line_is_lost_on_a_connection_that_a_collector_closes_while_it_is_idle() {
-    let folder = tempfile::tempdir().unwrap();
-    let logs = AccessLogs::start(folder.path(), &proxy()).unwrap();
+async fn idle_connection_close_loses_no_lines() {
+    let dir = tempfile::tempdir().unwrap();
+    let logs = AccessLogs::start(dir.path(), &proxy()).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let mut envoy = envoy(&logs);
@@ -123,60 +123,61 @@ async fn no_line_is_lost_on_a_connection_that_a_collector_closes_while_it_is_idl
         let mut lines = accepted.await.expect("a new connection");
         assert_eq!(next(&mut lines).await.as_deref(), Some(text));
         lines.get_mut().get_mut().shutdown().await.unwrap();
-        // The other end has seen it.
+        // Wait until the forwarder has noticed the close.
         assert_eq!(next(&mut lines).await, None);
     }
 }
 
 #[tokio::test]
-async fn a_destination_that_does_not_read_never_stops_the_pipe() {
-    let folder = tempfile::tempdir().unwrap();
-    let logs = AccessLogs::start(folder.path(), &proxy()).unwrap();
-    let deaf = TcpListener::bind("127.0.0.1:0").await.unwrap();
+async fn stalled_destination_does_not_block_pipe() {
+    let dir = tempfile::tempdir().unwrap();
+    let logs = AccessLogs::start(dir.path(), &proxy()).unwrap();
+    let stalled = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let [to_deaf, to_other] = [&deaf, &listener].map(|listener| listener.local_addr().unwrap());
+    let [stalled_address, other_address] =
+        [&stalled, &listener].map(|listener| listener.local_addr().unwrap());
     let mut envoy = envoy(&logs);
-    let line = format!("{to_deaf};{}\n", "x".repeat(32 * 1024));
-    // More than sockets and queue hold.
+    let line = format!("{stalled_address};{}\n", "x".repeat(32 * 1024));
+    // Write more than the socket buffers and the queue can hold.
     for _ in 0..2_000 {
         envoy.write_all(line.as_bytes()).await.unwrap();
     }
-    let line = format!("{to_other};through\n");
+    let line = format!("{other_address};through\n");
     envoy.write_all(line.as_bytes()).await.unwrap();
     let mut lines = accept(&listener).await;
     assert_eq!(next(&mut lines).await.as_deref(), Some("through"));
 }
 
-/// A collector that is named by an address gets another one whenever it is started anew.
+/// A collector that is configured by IP address may get a new one on every restart.
 #[tokio::test]
-async fn however_many_destinations_there_were_a_new_one_gets_its_lines() {
-    let folder = tempfile::tempdir().unwrap();
-    let logs = AccessLogs::start(folder.path(), &proxy()).unwrap();
+async fn new_destination_evicts_oldest() {
+    let dir = tempfile::tempdir().unwrap();
+    let logs = AccessLogs::start(dir.path(), &proxy()).unwrap();
     let mut envoy = envoy(&logs);
-    let mut former = Vec::new();
+    let mut previous = Vec::new();
     for n in 0..200 {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let line = format!("{};{n}\n", listener.local_addr().unwrap());
         envoy.write_all(line.as_bytes()).await.unwrap();
         let accepted = tokio::time::timeout(Duration::from_secs(60), accept(&listener)).await;
-        let mut lines = accepted.expect("its line comes");
+        let mut lines = accepted.expect("the forwarder connects");
         assert_eq!(next(&mut lines).await, Some(n.to_string()));
-        former.push((listener, lines));
+        previous.push((listener, lines));
     }
-    // Nothing is kept open for those that nobody names any more.
-    let (_, first) = &mut former[0];
+    // Connections to evicted destinations are closed.
+    let (_, first) = &mut previous[0];
     assert_eq!(next(first).await, None);
 }
 
 #[test]
-fn the_name_is_cut_and_stays_in_the_folder() {
+fn pipe_name_is_truncated_within_dir() {
     let long = StartingProxy {
         name: "n".repeat(200),
         ..proxy()
     };
-    let cut = path(Path::new("/w"), &long).unwrap();
-    assert_eq!(cut.as_os_str().len(), 98 + ".sock".len());
-    assert_eq!(cut.parent(), Some(Path::new("/w")));
+    let truncated = path(Path::new("/w"), &long).unwrap();
+    assert_eq!(truncated.as_os_str().len(), 98 + ".sock".len());
+    assert_eq!(truncated.parent(), Some(Path::new("/w")));
     let deep = PathBuf::from(format!("/{}", "d".repeat(97)));
     assert!(path(&deep, &proxy()).is_err());
 }

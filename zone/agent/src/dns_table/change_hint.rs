@@ -1,6 +1,7 @@
-//! Signs that the page of names is about to change, from what the zone and Envoy say to each other through this process.
+//! Detects likely DNS table changes in the xDS traffic that passes through the agent.
 //!
-//! The streams are not taken apart: a look for a word is enough, for a wrong guess costs one question, and a missed one some time.
+//! The streams are searched for a substring instead of being decoded. A false positive costs one
+//! extra poll, and a miss only delays the update.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -9,75 +10,80 @@ use memchr::memmem;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
-/// Part of the name of the page's listener and routes, in both of Kuma's namings (names §2.1).
-const PAGE: &[u8] = b"dynamicconfig";
-/// Types that the page comes in: a Torii zone sends routes, Kuma a listener.
-const CARRIERS: [&[u8]; 2] = [b"v3.RouteConfiguration", b"v3.Listener"];
-/// Time for which Envoy's answers are taken to be about a page that it was sent.
-const EXPECTED: Duration = Duration::from_secs(1);
+/// Substring of the names of the table's listener and routes, in both of Kuma's naming schemes
+/// (names §2.1).
+const TABLE_MARKER: &[u8] = b"dynamicconfig";
+/// xDS types that carry the table: route configurations from Torii zones and listeners from Kuma.
+const TABLE_TYPES: [&[u8]; 2] = [b"v3.RouteConfiguration", b"v3.Listener"];
+/// How long after a table was sent Envoy's ACKs are assumed to refer to it.
+const ACK_WINDOW: Duration = Duration::from_secs(1);
 
-/// Signs from the streams of one Envoy.
+/// Change hints from one Envoy's xDS streams.
 #[derive(Debug, Default)]
 pub(crate) struct DnsTableHint {
-    /// Pieces of the zone's stream that had the page, and that nobody has counted yet.
-    pages: AtomicUsize,
-    answered: Notify,
+    /// Number of chunks from the zone that contained a table and have not been counted yet.
+    tables: AtomicUsize,
+    acked: Notify,
 }
 
 impl DnsTableHint {
-    /// Takes a piece of what the zone says.
-    pub(crate) fn zone_said(&self, piece: &[u8]) {
-        if memmem::find(piece, PAGE).is_some() {
-            self.pages.fetch_add(1, Ordering::Relaxed);
+    /// Inspects a chunk sent by the zone.
+    pub(crate) fn on_zone_data(&self, chunk: &[u8]) {
+        if memmem::find(chunk, TABLE_MARKER).is_some() {
+            self.tables.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    /// Takes a piece of what Envoy says. Envoy answers when its workers have been given what it was sent.
-    pub(crate) fn envoy_said(&self, piece: &[u8]) {
-        let mut carriers = CARRIERS.iter();
-        if carriers.any(|carrier| memmem::find(piece, carrier).is_some()) {
-            self.answered.notify_one();
+    /// Inspects a chunk sent by Envoy. Envoy ACKs an update after passing it to its workers.
+    pub(crate) fn on_envoy_data(&self, chunk: &[u8]) {
+        let mut types = TABLE_TYPES.iter();
+        if types.any(|type_name| memmem::find(chunk, type_name).is_some()) {
+            self.acked.notify_one();
         }
     }
 }
 
-/// Pages that Envoy was sent and has not shown yet. Some never come: one may overtake the other, and many are as before.
+/// Tables that were sent to Envoy but not yet fetched. Some never appear because they are
+/// superseded or unchanged.
 #[derive(Debug)]
 pub(super) struct PendingDnsTables<'a> {
-    news: &'a DnsTableHint,
-    pages: usize,
-    until: Instant,
+    hint: &'a DnsTableHint,
+    tables: usize,
+    expires: Instant,
 }
 
 impl<'a> PendingDnsTables<'a> {
-    /// None yet.
-    pub(super) fn new(news: &'a DnsTableHint) -> Self {
+    /// Creates a tracker with no pending tables.
+    pub(super) fn new(hint: &'a DnsTableHint) -> Self {
         Self {
-            news,
-            pages: 0,
-            until: Instant::now(),
+            hint,
+            tables: 0,
+            expires: Instant::now(),
         }
     }
 
-    /// Notes that Envoy has shown another page.
-    pub(super) fn seen(&mut self) {
-        self.pages = self.pages.saturating_sub(1);
+    /// Records that a new table was fetched.
+    pub(super) fn record_fetched(&mut self) {
+        self.tables = self.tables.saturating_sub(1);
     }
 
-    /// Waits until Envoy may have another page, or the pause is over.
-    pub(super) async fn wait(&mut self, pause: Duration) {
-        let end = Instant::now() + pause;
-        while timeout_at(end, self.news.answered.notified()).await.is_ok() {
+    /// Waits until Envoy may have a new table, or at most `interval`.
+    pub(super) async fn wait(&mut self, interval: Duration) {
+        let deadline = Instant::now() + interval;
+        while timeout_at(deadline, self.hint.acked.notified())
+            .await
+            .is_ok()
+        {
             let now = Instant::now();
-            if now > self.until {
-                self.pages = 0;
+            if now > self.expires {
+                self.tables = 0;
             }
-            let sent = self.news.pages.swap(0, Ordering::Relaxed);
+            let sent = self.hint.tables.swap(0, Ordering::Relaxed);
             if sent > 0 {
-                self.pages += sent;
-                self.until = now + EXPECTED;
+                self.tables += sent;
+                self.expires = now + ACK_WINDOW;
             }
-            if self.pages > 0 {
+            if self.tables > 0 {
                 return;
             }
         }
@@ -88,45 +94,51 @@ impl<'a> PendingDnsTables<'a> {
 mod tests {
     use super::*;
 
-    const PAUSE: Duration = Duration::from_secs(5);
+    const INTERVAL: Duration = Duration::from_secs(5);
     const ROUTES: &[u8] = b"type.googleapis.com/envoy.config.route.v3.RouteConfiguration";
     const ENDPOINTS: &[u8] = b"type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment";
 
-    async fn at_once(expected: &mut PendingDnsTables<'_>) -> bool {
-        let began = Instant::now();
-        expected.wait(PAUSE).await;
-        began.elapsed().is_zero()
+    async fn returns_immediately(pending: &mut PendingDnsTables<'_>) -> bool {
+        let started = Instant::now();
+        pending.wait(INTERVAL).await;
+        started.elapsed().is_zero()
     }
 
     #[tokio::test(start_paused = true)]
-    async fn envoy_is_asked_when_it_has_answered_to_a_page_and_not_for_other_changes() {
-        let news = DnsTableHint::default();
-        let mut expected = PendingDnsTables::new(&news);
-        news.zone_said(b"outbound:240.0.0.1:80");
-        news.envoy_said(ROUTES);
-        assert!(!at_once(&mut expected).await, "another route");
+    async fn wait_returns_early_only_after_table_ack() {
+        let hint = DnsTableHint::default();
+        let mut pending = PendingDnsTables::new(&hint);
+        hint.on_zone_data(b"outbound:240.0.0.1:80");
+        hint.on_envoy_data(ROUTES);
+        assert!(!returns_immediately(&mut pending).await, "unrelated route");
 
-        news.zone_said(b"_kuma:dynamicconfig");
-        news.envoy_said(ENDPOINTS);
-        assert!(!at_once(&mut expected).await, "it has not come so far");
+        hint.on_zone_data(b"_kuma:dynamicconfig");
+        hint.on_envoy_data(ENDPOINTS);
+        assert!(
+            !returns_immediately(&mut pending).await,
+            "the table is not acknowledged yet"
+        );
         for _ in 0..2 {
-            news.envoy_said(ROUTES);
-            assert!(at_once(&mut expected).await);
+            hint.on_envoy_data(ROUTES);
+            assert!(returns_immediately(&mut pending).await);
         }
-        expected.seen();
-        news.envoy_said(ROUTES);
-        assert!(!at_once(&mut expected).await, "the page is known");
+        pending.record_fetched();
+        hint.on_envoy_data(ROUTES);
+        assert!(
+            !returns_immediately(&mut pending).await,
+            "the table was already fetched"
+        );
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_page_that_never_shows_is_given_up() {
-        let news = DnsTableHint::default();
-        let mut expected = PendingDnsTables::new(&news);
-        news.zone_said(b"system_dynamicconfig");
-        news.envoy_said(b"envoy.config.listener.v3.Listener");
-        assert!(at_once(&mut expected).await);
-        tokio::time::advance(EXPECTED * 2).await;
-        news.envoy_said(ROUTES);
-        assert!(!at_once(&mut expected).await);
+    async fn pending_table_expires() {
+        let hint = DnsTableHint::default();
+        let mut pending = PendingDnsTables::new(&hint);
+        hint.on_zone_data(b"system_dynamicconfig");
+        hint.on_envoy_data(b"envoy.config.listener.v3.Listener");
+        assert!(returns_immediately(&mut pending).await);
+        tokio::time::advance(ACK_WINDOW * 2).await;
+        hint.on_envoy_data(ROUTES);
+        assert!(!returns_immediately(&mut pending).await);
     }
 }

@@ -2,13 +2,14 @@ use torii_proto::envoy::config::endpoint::v3::ClusterStats;
 
 use super::*;
 
-/// Hosts by their last octet: connections that failed, and whether checks fail.
+/// Builds a `/clusters` response. Each host is (last octet, failed connections, health check
+/// failing).
 fn page(cluster: &str, hosts: &[(u8, u64, bool)]) -> ClustersPage {
-    let hosts = hosts.iter().map(|(host, failed, held_back)| {
+    let hosts = hosts.iter().map(|(host, failed, unhealthy)| {
         serde_json::json!({
             "address": { "socket_address": { "address": format!("10.0.0.{host}"), "port_value": 6379 } },
             "stats": [{ "name": "cx_total", "value": "9" }, { "name": "cx_connect_fail", "value": failed.to_string() }],
-            "health_status": { "failed_active_health_check": held_back, "eds_health_status": "HEALTHY" },
+            "health_status": { "failed_active_health_check": unhealthy, "eds_health_status": "HEALTHY" },
         })
     });
     let hosts: Vec<_> = hosts.collect();
@@ -21,90 +22,98 @@ fn page(cluster: &str, hosts: &[(u8, u64, bool)]) -> ClustersPage {
     serde_json::from_value(page).unwrap()
 }
 
-/// Takes the contents of the next report: last octet, failures, whether it is held back.
-fn told(known: &mut FailureCounts) -> Vec<(u8, u64, bool)> {
-    let told = known.unreported.iter();
-    let told = told.map(|((_, address), told)| {
+/// Takes the next report as (last octet, failures, health check failing) entries.
+fn take_report(counts: &mut FailureCounts) -> Vec<(u8, u64, bool)> {
+    let entries = counts.unreported.iter();
+    let entries = entries.map(|((_, address), entries)| {
         let last = address.to_string();
         let last = last.trim_start_matches("10.0.0.").split(':').next();
         let last = last.unwrap().parse().unwrap();
-        (last, told.failed, told.held_back)
+        (last, entries.connect_failures, entries.failed_health_check)
     });
-    let told = told.collect();
-    known.supplement();
-    told
+    let entries = entries.collect();
+    counts.supplement();
+    entries
 }
 
 const DB: &str = "db_5432-0123456789abcdef";
 
 #[test]
-fn only_clusters_with_news_are_asked_for() {
-    let first = counters(
+fn only_changed_clusters_are_fetched() {
+    let first = parse_counters(
         "cluster.db_5432.upstream_cx_connect_fail: 2\ncluster.db_5432.health_check.failure: 1\n\
          cluster.shop.upstream_cx_connect_fail: 1\nhttp.x.upstream_cx_connect_fail: 1\n",
     );
-    let mut known = FailureCounts::default();
+    let mut counts = FailureCounts::default();
     let all = "&filter=^(db.5432|shop)(-[0-9a-f]{16})?$";
-    assert_eq!(known.news(&first).as_deref(), Some(all));
-    known.keep(first.clone());
-    assert_eq!(known.news(&first), None);
-    let next = counters("cluster.db_5432.upstream_cx_connect_fail: 4\n");
-    let one = "&filter=^(db.5432)(-[0-9a-f]{16})?$";
-    assert_eq!(known.news(&next).as_deref(), Some(one));
-    let many = (0..=NAMED).map(|number| (number.to_string(), 1)).collect();
-    assert_eq!(known.news(&many).as_deref(), Some(""), "all of them");
+    assert_eq!(counts.changed_filter(&first).as_deref(), Some(all));
+    counts.set_counters(first.clone());
+    assert_eq!(counts.changed_filter(&first), None);
+    let next = parse_counters("cluster.db_5432.upstream_cx_connect_fail: 4\n");
+    let single = "&filter=^(db.5432)(-[0-9a-f]{16})?$";
+    assert_eq!(counts.changed_filter(&next).as_deref(), Some(single));
+    let many = (0..=MAX_FILTERED_CLUSTERS)
+        .map(|number| (number.to_string(), 1))
+        .collect();
+    assert_eq!(
+        counts.changed_filter(&many).as_deref(),
+        Some(""),
+        "no filter"
+    );
 }
 
 #[test]
-fn the_zone_hears_once_of_each_connection_that_failed() {
-    let mut known = FailureCounts::default();
-    known.read(
+fn each_connection_failure_is_reported_once() {
+    let mut counts = FailureCounts::default();
+    counts.record_clusters(
         &page(DB, &[(1, 3, false), (2, 0, false)]),
         &[DB.to_owned()].into(),
     );
-    assert_eq!(told(&mut known), [(1, 3, false)]);
-    assert_eq!(told(&mut known), []);
-    known.read(
+    assert_eq!(take_report(&mut counts), [(1, 3, false)]);
+    assert_eq!(take_report(&mut counts), []);
+    counts.record_clusters(
         &page(DB, &[(1, 5, false), (2, 1, false)]),
         &[DB.to_owned()].into(),
     );
-    // The report could not be sent.
-    known.read(
+    // The previous report was not sent.
+    counts.record_clusters(
         &page(DB, &[(1, 6, false), (2, 1, false)]),
         &[DB.to_owned()].into(),
     );
-    assert_eq!(told(&mut known), [(1, 3, false), (2, 1, false)]);
-    // It was away, and Envoy counts from the beginning.
-    known.read(&page(DB, &[(1, 2, false)]), &[DB.to_owned()].into());
-    assert_eq!(told(&mut known), [(1, 2, false)]);
-    known.keep(counters("cluster.db_5432.upstream_cx_connect_fail: 9\n"));
-    assert!(!known.failed.is_empty());
-    known.keep(BTreeMap::new());
-    assert!(known.failed.is_empty(), "what is gone is forgotten");
+    assert_eq!(take_report(&mut counts), [(1, 3, false), (2, 1, false)]);
+    // The endpoint was removed and added again, so its counter restarted.
+    counts.record_clusters(&page(DB, &[(1, 2, false)]), &[DB.to_owned()].into());
+    assert_eq!(take_report(&mut counts), [(1, 2, false)]);
+    counts.set_counters(parse_counters(
+        "cluster.db_5432.upstream_cx_connect_fail: 9\n",
+    ));
+    assert!(!counts.failed.is_empty());
+    counts.set_counters(BTreeMap::new());
+    assert!(counts.failed.is_empty(), "removed clusters are forgotten");
 }
 
 #[test]
-fn whoever_is_held_back_is_told_until_he_is_not() {
-    let mut known = FailureCounts::default();
-    known.read(
+fn failing_health_check_is_reported_until_recovery() {
+    let mut counts = FailureCounts::default();
+    counts.record_clusters(
         &page(DB, &[(1, 0, true), (2, 0, false)]),
         &[DB.to_owned()].into(),
     );
-    assert_eq!(told(&mut known), [(1, 0, true)]);
-    assert_eq!(told(&mut known), [(1, 0, true)]);
-    // Nothing new is counted when it is well again.
-    assert!(known.news(&BTreeMap::new()).is_some());
-    known.read(
+    assert_eq!(take_report(&mut counts), [(1, 0, true)]);
+    assert_eq!(take_report(&mut counts), [(1, 0, true)]);
+    // No counter changes on recovery.
+    assert!(counts.changed_filter(&BTreeMap::new()).is_some());
+    counts.record_clusters(
         &page(DB, &[(1, 0, false), (2, 0, false)]),
         &[DB.to_owned()].into(),
     );
-    assert_eq!(told(&mut known), []);
-    assert_eq!(known.news(&BTreeMap::new()), None);
+    assert_eq!(take_report(&mut counts), []);
+    assert_eq!(counts.changed_filter(&BTreeMap::new()), None);
 }
 
 #[test]
-fn failures_of_a_new_cluster_are_not_told_where_its_answers_are_lost() {
-    // The first of two endpoints has taken a request.
+fn new_cluster_failures_are_skipped_when_successes_are_unreported() {
+    // The first of the two endpoints has served a request.
     let page = |failed| {
         let mut page = page(DB, &[(1, failed, false), (2, failed, false)]);
         let (name, value) = ("rq_total".to_owned(), "1".to_owned());
@@ -120,11 +129,11 @@ fn failures_of_a_new_cluster_are_not_told_where_its_answers_are_lost() {
             }],
             ..LoadStatsRequest::default()
         };
-        reported(&report.encode_to_vec())
+        reported_clusters(&report.encode_to_vec())
     };
-    let mut known = FailureCounts::default();
-    known.read(&page(6), &report_of("older"));
-    assert_eq!(told(&mut known), [(2, 6, false)]);
-    known.read(&page(8), &report_of(DB));
-    assert_eq!(told(&mut known), [(1, 2, false), (2, 2, false)]);
+    let mut counts = FailureCounts::default();
+    counts.record_clusters(&page(6), &report_of("older"));
+    assert_eq!(take_report(&mut counts), [(2, 6, false)]);
+    counts.record_clusters(&page(8), &report_of(DB));
+    assert_eq!(take_report(&mut counts), [(1, 2, false), (2, 2, false)]);
 }

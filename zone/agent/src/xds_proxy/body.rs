@@ -1,4 +1,4 @@
-//! The two directions of a stream on its way through this process.
+//! Request and response bodies of a proxied gRPC stream.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -8,23 +8,29 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
-use super::note_refusal;
+use super::log_grpc_error;
 use crate::dns_table::DnsTableHint;
 
-/// Body of a stream to the zone. Ends in good order when the proxy leaves, or Envoy itself has ended the stream so; when it is gone or
-/// hangs, the zone is told that the stream has broken, and misses the proxy.
+/// Body of a stream to the zone.
+///
+/// It ends cleanly when the proxy shuts down or Envoy ends the stream cleanly. If Envoy crashes or
+/// hangs, the stream is aborted, so that the zone reports the proxy as disconnected.
 pub(super) struct RequestStream {
     body: Incoming,
-    left: Pin<Box<WaitForCancellationFutureOwned>>,
-    news: Arc<DnsTableHint>,
+    shutdown: Pin<Box<WaitForCancellationFutureOwned>>,
+    table_hint: Arc<DnsTableHint>,
 }
 
 impl RequestStream {
-    pub(super) fn new(body: Incoming, leaving: CancellationToken, news: Arc<DnsTableHint>) -> Self {
+    pub(super) fn new(
+        body: Incoming,
+        shutdown: CancellationToken,
+        table_hint: Arc<DnsTableHint>,
+    ) -> Self {
         Self {
             body,
-            left: Box::pin(leaving.cancelled_owned()),
-            news,
+            shutdown: Box::pin(shutdown.cancelled_owned()),
+            table_hint,
         }
     }
 }
@@ -37,37 +43,46 @@ impl Body for RequestStream {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, StreamAborted>>> {
-        if self.left.as_mut().poll(context).is_ready() {
+        if self.shutdown.as_mut().poll(context).is_ready() {
             return Poll::Ready(None);
         }
         match ready!(Pin::new(&mut self.body).poll_frame(context)) {
             Some(Ok(frame)) => {
-                self.news
-                    .envoy_said(frame.data_ref().map_or(&[], |data| data));
+                self.table_hint
+                    .on_envoy_data(frame.data_ref().map_or(&[], |data| data));
                 Poll::Ready(Some(Ok(frame)))
             }
-            // hyper takes a cancelled stream, and a connection that is closed, for an end as well.
+            // hyper also reports a cancelled stream or a closed connection as the end of the body.
             None if self.body.is_end_stream() => Poll::Ready(None),
             None | Some(Err(_)) => Poll::Ready(Some(Err(StreamAborted))),
         }
     }
 }
 
-/// Envoy has not ended the stream, and says no more. Has no source: the stream to the zone is reset as broken, not as cancelled.
+/// Envoy stopped without ending the stream. This error has no source, so the stream to the zone is
+/// reset as failed rather than cancelled.
 #[derive(Debug, thiserror::Error)]
-#[error("Envoy is gone, or does not answer")]
+#[error("Envoy exited or is unresponsive")]
 pub(super) struct StreamAborted;
 
-/// Body of a stream to Envoy. The zone's last words are noted.
+/// Body of a stream to Envoy. Logs errors in the zone's trailers.
 pub(super) struct ResponseStream {
     body: Incoming,
-    told: Arc<Mutex<String>>,
-    news: Arc<DnsTableHint>,
+    last_error: Arc<Mutex<String>>,
+    table_hint: Arc<DnsTableHint>,
 }
 
 impl ResponseStream {
-    pub(super) fn new(body: Incoming, told: Arc<Mutex<String>>, news: Arc<DnsTableHint>) -> Self {
-        Self { body, told, news }
+    pub(super) fn new(
+        body: Incoming,
+        last_error: Arc<Mutex<String>>,
+        table_hint: Arc<DnsTableHint>,
+    ) -> Self {
+        Self {
+            body,
+            last_error,
+            table_hint,
+        }
     }
 }
 
@@ -83,11 +98,11 @@ impl Body for ResponseStream {
         if let Poll::Ready(Some(Ok(frame))) = &polled {
             match frame.trailers_ref() {
                 Some(trailers) => {
-                    note_refusal(&self.told, trailers);
+                    log_grpc_error(&self.last_error, trailers);
                 }
                 None => self
-                    .news
-                    .zone_said(frame.data_ref().map_or(&[], |data| data)),
+                    .table_hint
+                    .on_zone_data(frame.data_ref().map_or(&[], |data| data)),
             }
         }
         polled

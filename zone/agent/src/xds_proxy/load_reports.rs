@@ -1,4 +1,4 @@
-//! Envoy's load reports on their way to the zone, with what Envoy leaves out of them.
+//! Appends endpoint failures to Envoy's load reports as they are forwarded to the zone.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,28 +13,28 @@ use crate::EndpointFailures;
 
 use super::body::{RequestStream, StreamAborted};
 
-/// Path of the stream that has them.
+/// gRPC path of the load report stream.
 pub(super) const PATH: &str = "/envoy.service.load_stats.v3.LoadReportingService/StreamLoadStats";
-/// Of a message of gRPC: whether it is compressed, and its length.
-const HEAD: usize = 5;
+/// Length of a gRPC message prefix: the compression flag and the message length.
+const PREFIX_LEN: usize = 5;
 
-type Sent = Option<Result<Frame<Bytes>, StreamAborted>>;
-/// The next message, and whatever comes after it.
-type Next = Pin<Box<dyn Future<Output = (Sent, Reports)> + Send>>;
+type FrameResult = Option<Result<Frame<Bytes>, StreamAborted>>;
+/// Resolves to the next frame and the reader for the frames after it.
+type NextFrame = Pin<Box<dyn Future<Output = (FrameResult, ReportReader)> + Send>>;
 
-/// Body of the stream of load reports, with what Envoy leaves out of them.
+/// Body of the load report stream, with endpoint failures appended to each report.
 pub(super) struct EnrichedLoadReports {
-    /// None when everything is said.
-    next: Option<Next>,
+    /// `None` once the stream has ended.
+    next: Option<NextFrame>,
 }
 
 impl EnrichedLoadReports {
     pub(super) fn new(body: RequestStream, failures: Arc<Mutex<EndpointFailures>>) -> Self {
-        let reports = Reports {
+        let reports = ReportReader {
             body,
             failures,
-            read: BytesMut::new(),
-            begun: false,
+            buffer: BytesMut::new(),
+            started: false,
         };
         Self {
             next: Some(Box::pin(reports.next())),
@@ -46,72 +46,74 @@ impl Body for EnrichedLoadReports {
     type Data = Bytes;
     type Error = StreamAborted;
 
-    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Sent> {
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<FrameResult> {
         let Some(next) = &mut self.next else {
             return Poll::Ready(None);
         };
-        let (sent, reports) = ready!(next.as_mut().poll(context));
-        self.next = sent.is_some().then(|| Box::pin(reports.next()) as Next);
-        Poll::Ready(sent)
+        let (frame, reports) = ready!(next.as_mut().poll(context));
+        self.next = frame
+            .is_some()
+            .then(|| Box::pin(reports.next()) as NextFrame);
+        Poll::Ready(frame)
     }
 }
 
-struct Reports {
+struct ReportReader {
     body: RequestStream,
     failures: Arc<Mutex<EndpointFailures>>,
-    /// Bytes of the next message that have come already.
-    read: BytesMut,
-    /// Whether the first message has passed: it only says who reports.
-    begun: bool,
+    /// Buffered bytes of the next message.
+    buffer: BytesMut,
+    /// Whether the first message, which only identifies the node, has been forwarded.
+    started: bool,
 }
 
-impl Reports {
-    async fn next(mut self) -> (Sent, Self) {
+impl ReportReader {
+    async fn next(mut self) -> (FrameResult, Self) {
         (self.frame().await, self)
     }
 
-    async fn frame(&mut self) -> Sent {
+    async fn frame(&mut self) -> FrameResult {
         loop {
             if let Some(mut message) = self.message() {
-                if self.begun && message.first() == Some(&0) {
-                    let report = &message[HEAD..];
+                if self.started && message.first() == Some(&0) {
+                    let report = &message[PREFIX_LEN..];
                     let supplement = self.failures.lock().await.supplement(report).await;
                     append(&mut message, &supplement);
                 }
-                self.begun = true;
+                self.started = true;
                 return Some(Ok(Frame::data(message.freeze())));
             }
             match self.body.frame().await? {
                 Ok(frame) => match frame.into_data() {
-                    Ok(data) => self.read.extend_from_slice(&data),
+                    Ok(data) => self.buffer.extend_from_slice(&data),
                     Err(trailers) => return Some(Ok(trailers)),
                 },
-                Err(broken) => return Some(Err(broken)),
+                Err(error) => return Some(Err(error)),
             }
         }
     }
 
-    /// The next message with its head, once it is there.
+    /// Returns the next message, including its prefix, once it is complete.
     fn message(&mut self) -> Option<BytesMut> {
-        let length = length(&self.read)?;
-        (self.read.len() >= length).then(|| self.read.split_to(length))
+        let length = length(&self.buffer)?;
+        (self.buffer.len() >= length).then(|| self.buffer.split_to(length))
     }
 }
 
-/// Length of the message that begins here, with its head.
-fn length(read: &[u8]) -> Option<usize> {
-    let length = read.get(1..HEAD)?.try_into().ok()?;
+/// Returns the length of the message at the start of `buffer`, including its prefix.
+fn length(buffer: &[u8]) -> Option<usize> {
+    let length = buffer.get(1..PREFIX_LEN)?.try_into().ok()?;
     usize::try_from(u32::from_be_bytes(length))
         .ok()
-        .map(|length| HEAD + length)
+        .map(|length| PREFIX_LEN + length)
 }
 
-/// Makes a message longer.
-fn append(message: &mut BytesMut, more: &[u8]) {
-    let length = u32::try_from(message.len() - HEAD + more.len());
+/// Appends bytes to a message and updates its length prefix.
+fn append(message: &mut BytesMut, extra: &[u8]) {
+    let length = u32::try_from(message.len() - PREFIX_LEN + extra.len());
     if let Ok(length) = length {
-        message[1..HEAD].copy_from_slice(&length.to_be_bytes());
-        message.extend_from_slice(more);
+        message[1..PREFIX_LEN].copy_from_slice(&length.to_be_bytes());
+        message.extend_from_slice(extra);
     }
 }
 
@@ -120,10 +122,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_that_gets_longer_says_so() {
+    fn append_updates_length_prefix() {
         let mut message = BytesMut::from(&[0, 0, 0, 0, 2, 7, 8][..]);
         append(&mut message, &[9; 300]);
-        assert_eq!(message[..HEAD], [0, 0, 0, 1, 46]);
+        assert_eq!(message[..PREFIX_LEN], [0, 0, 0, 1, 46]);
         assert_eq!(length(&message), Some(message.len()));
         assert_eq!(length(&message[..4]), None);
     }

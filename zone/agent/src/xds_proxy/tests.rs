@@ -1,99 +1,101 @@
-//! An Envoy that is not real, between it and a zone that is not real.
+//! Tests the xDS proxy between a fake Envoy and a stub zone.
 
 use http_body_util::{BodyExt as _, Full};
 use hyper::client::conn::http2 as client;
 
-use torii_testing::stub_server::{Fake, StubReply};
+use torii_testing::stub_server::{StubReply, StubServer};
 
 use super::*;
 
-/// Nobody is there.
-fn admin(folder: &tempfile::TempDir) -> Admin {
-    Admin::at(&folder.path().join("admin"))
+/// Returns an admin client for a socket that does not exist.
+fn admin(dir: &tempfile::TempDir) -> EnvoyAdmin {
+    EnvoyAdmin::new(&dir.path().join("admin"))
 }
 
-async fn ask(socket: &Path) -> Response<Incoming> {
+async fn open_stream(socket: &Path) -> Response<Incoming> {
     let stream = UnixStream::connect(socket).await.unwrap();
     let (mut sender, connection) = client::handshake(TokioExecutor::new(), TokioIo::new(stream))
         .await
         .unwrap();
     tokio::spawn(connection);
     let request = Request::post("http://ads_cluster/envoy.Service/Method?a=b")
-        .header(AUTHORIZATION, "of somebody else")
+        .header(AUTHORIZATION, "ignored token")
         .body(Full::new(Bytes::from_static(b"hello")))
         .unwrap();
     sender.send_request(request).await.unwrap()
 }
 
 #[tokio::test]
-async fn each_stream_has_the_token_that_the_file_has_then() {
-    let zone = Fake::https(&[StubReply::say(200, "welcome")]).await;
-    let folder = tempfile::tempdir().unwrap();
-    let (socket, token) = (folder.path().join("s"), folder.path().join("t"));
+async fn each_stream_uses_current_token() {
+    let zone = StubServer::https(&[StubReply::respond(200, "welcome")]).await;
+    let dir = tempfile::tempdir().unwrap();
+    let (socket, token) = (dir.path().join("s"), dir.path().join("t"));
     let uri = zone.url().parse().unwrap();
-    let uplink =
-        XdsProxy::open(&socket, &uri, &zone.ca, Some(&token), None, admin(&folder)).unwrap();
+    let proxy = XdsProxy::open(&socket, &uri, &zone.ca, Some(&token), None, admin(&dir)).unwrap();
 
-    let refused = ask(&socket).await;
-    assert_eq!(refused.headers()["grpc-status"], UNAVAILABLE);
-    // Whoever writes a new token begins with an empty file, and has it half written then.
+    let rejected = open_stream(&socket).await;
+    assert_eq!(rejected.headers()["grpc-status"], UNAVAILABLE);
+    // While a token is being rewritten, the file is first empty and then incomplete.
     for text in ["aa.bb.cc\n", "", "dd.e", "dd.ee.ff\n"] {
         std::fs::write(&token, text).unwrap();
-        let answer = ask(&socket).await;
-        let body = answer.into_body().collect().await.unwrap().to_bytes();
+        let response = open_stream(&socket).await;
+        let body = response.into_body().collect().await.unwrap().to_bytes();
         assert_eq!(body, "welcome");
     }
-    let seen = zone.seen();
-    let tokens: Vec<_> = seen
+    let requests = zone.requests();
+    let tokens: Vec<_> = requests
         .iter()
-        .map(|seen| seen.headers[AUTHORIZATION].to_str().unwrap())
+        .map(|request| request.headers[AUTHORIZATION].to_str().unwrap())
         .collect();
     assert_eq!(tokens, ["aa.bb.cc", "aa.bb.cc", "aa.bb.cc", "dd.ee.ff"]);
-    assert!(seen[0].path.ends_with("/envoy.Service/Method?a=b"));
-    assert_eq!(seen[0].body, "hello");
+    assert!(requests[0].path.ends_with("/envoy.Service/Method?a=b"));
+    assert_eq!(requests[0].body, "hello");
 
-    uplink.leave();
-    assert_eq!(ask(&socket).await.headers()["grpc-status"], UNAVAILABLE);
-    assert_eq!(zone.seen().len(), 4);
+    proxy.shut_down();
+    assert_eq!(
+        open_stream(&socket).await.headers()["grpc-status"],
+        UNAVAILABLE
+    );
+    assert_eq!(zone.requests().len(), 4);
 }
 
-/// `--dataplane-token-file <(…)`, or standard input.
+/// As with `--dataplane-token-file <(…)` or standard input.
 #[tokio::test]
-async fn a_token_that_could_be_read_once_stays_good() {
-    let zone = Fake::https(&[StubReply::say(200, "welcome")]).await;
-    let folder = tempfile::tempdir().unwrap();
-    let (socket, empty) = (folder.path().join("s"), folder.path().join("t"));
+async fn token_from_pipe_is_reused() {
+    let zone = StubServer::https(&[StubReply::respond(200, "welcome")]).await;
+    let dir = tempfile::tempdir().unwrap();
+    let (socket, empty) = (dir.path().join("s"), dir.path().join("t"));
     std::fs::write(&empty, "").unwrap();
     let uri = zone.url().parse().unwrap();
     let token = Some(RedactedString::new("aa.bb.cc"));
-    let admin = admin(&folder);
-    let _uplink = XdsProxy::open(&socket, &uri, &zone.ca, Some(&empty), token, admin).unwrap();
-    ask(&socket).await;
-    assert_eq!(zone.seen()[0].headers[AUTHORIZATION], "aa.bb.cc");
+    let admin = admin(&dir);
+    let _proxy = XdsProxy::open(&socket, &uri, &zone.ca, Some(&empty), token, admin).unwrap();
+    open_stream(&socket).await;
+    assert_eq!(zone.requests()[0].headers[AUTHORIZATION], "aa.bb.cc");
 }
 
 #[tokio::test]
-async fn a_zone_that_is_away_is_an_answer_that_lets_envoy_try_again() {
-    let folder = tempfile::tempdir().unwrap();
-    let socket = folder.path().join("s");
-    let nobody = torii_testing::stub_server::nobody()
+async fn unreachable_zone_returns_unavailable() {
+    let dir = tempfile::tempdir().unwrap();
+    let socket = dir.path().join("s");
+    let unreachable = torii_testing::stub_server::unreachable_url()
         .await
         .replace("http://", "https://");
-    let _uplink = XdsProxy::open(
+    let _proxy = XdsProxy::open(
         &socket,
-        &nobody.parse().unwrap(),
+        &unreachable.parse().unwrap(),
         "",
         None,
         None,
-        admin(&folder),
+        admin(&dir),
     )
     .unwrap();
-    let answer = ask(&socket).await;
-    assert_eq!(answer.headers()["grpc-status"], UNAVAILABLE);
+    let response = open_stream(&socket).await;
+    assert_eq!(response.headers()["grpc-status"], UNAVAILABLE);
 }
 
 #[test]
-fn messages_of_grpc_are_read_and_cannot_forge_lines_of_a_log() {
+fn grpc_message_is_decoded_and_escaped() {
     assert_eq!(
         decode(b"Dataplane a/b%3A 100%25 %zz"),
         "Dataplane a/b: 100% %zz"

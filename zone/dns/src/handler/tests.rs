@@ -1,41 +1,42 @@
-//! Questions and answers as another implementation writes and reads them.
+//! Tests the query handler with packets that an independent DNS library encodes and decodes.
 
 use proptest::prelude::*;
 use simple_dns::rdata::{A, OPT, RData};
-use simple_dns::{
-    CLASS, Name, Packet, PacketFlag, QTYPE, Question as Asked, RCODE, ResourceRecord, TYPE,
-};
+use simple_dns::{CLASS, Name, Packet, PacketFlag, QTYPE, Question, RCODE, ResourceRecord, TYPE};
 
 use super::*;
-use crate::wire::failure;
+use crate::wire::servfail;
 
-/// Applications get to every address.
-const EVERYWHERE: fn(Ipv6Addr) -> bool = |_| true;
+/// Treats every address as reachable.
+const ALWAYS_REACHABLE: fn(Ipv6Addr) -> bool = |_| true;
 
-fn names() -> DnsTable {
+fn table() -> DnsTable {
     DnsTable::parse(
         br#"{"records":[{"name":"backend.mesh","ips":["240.0.0.2"]},{"name":"six.mesh","ips":["fd00::6"]}],"ttl":30}"#,
     )
     .unwrap()
 }
 
-fn question(name: &str, kind: TYPE) -> Packet<'_> {
+fn query_packet(name: &str, kind: TYPE) -> Packet<'_> {
     let mut packet = Packet::new_query(4711);
     packet.set_flags(PacketFlag::RECURSION_DESIRED);
     let name = Name::new(name).unwrap();
-    packet
-        .questions
-        .push(Asked::new(name, QTYPE::TYPE(kind), CLASS::IN.into(), false));
+    packet.questions.push(Question::new(
+        name,
+        QTYPE::TYPE(kind),
+        CLASS::IN.into(),
+        false,
+    ));
     packet
 }
 
-/// The packet that comes back; `None`: others are asked.
-fn answer(asked: &Packet<'_>, names: Option<&DnsTable>, suffix: &Suffix) -> Option<Vec<u8>> {
-    match decide(
-        &asked.build_bytes_vec().unwrap(),
-        names,
+/// Returns the response, or `None` if the query is forwarded.
+fn answer(query: &Packet<'_>, table: Option<&DnsTable>, suffix: &Suffix) -> Option<Vec<u8>> {
+    match handle_query(
+        &query.build_bytes_vec().unwrap(),
+        table,
         suffix,
-        EVERYWHERE,
+        ALWAYS_REACHABLE,
         DnsTransport::Udp,
     ) {
         QueryAction::Answer(bytes) => Some(bytes),
@@ -46,15 +47,15 @@ fn answer(asked: &Packet<'_>, names: Option<&DnsTable>, suffix: &Suffix) -> Opti
 
 fn addresses(packet: &Packet<'_>) -> Vec<String> {
     let addresses = packet.answers.iter().map(|record| match &record.rdata {
-        RData::A(found) => IpAddr::V4(found.address.into()).to_string(),
-        RData::AAAA(found) => IpAddr::V6(found.address.into()).to_string(),
+        RData::A(record_data) => IpAddr::V4(record_data.address.into()).to_string(),
+        RData::AAAA(record_data) => IpAddr::V6(record_data.address.into()).to_string(),
         other => panic!("{other:?}"),
     });
     addresses.collect()
 }
 
-/// Returns the zone of a negative answer and its TTL, in seconds.
-fn nothing(packet: &Packet<'_>) -> (String, u32) {
+/// Returns the zone and the TTL (in seconds) of a negative answer.
+fn negative_answer(packet: &Packet<'_>) -> (String, u32) {
     match packet.name_servers.as_slice() {
         [record] => match &record.rdata {
             RData::SOA(soa) => (record.name.to_string(), soa.minimum.min(record.ttl)),
@@ -65,12 +66,12 @@ fn nothing(packet: &Packet<'_>) -> (String, u32) {
 }
 
 #[test]
-fn a_known_name_has_its_address_however_it_is_written() {
+fn known_hostname_resolves_case_insensitively() {
     for name in ["backend.mesh", "BackEnd.Mesh"] {
-        let asked = question(name, TYPE::A);
-        let sent = asked.build_bytes_vec().unwrap();
-        let bytes = answer(&asked, Some(&names()), &Suffix::default()).unwrap();
-        // Some resolvers look whether their own spelling comes back.
+        let query = query_packet(name, TYPE::A);
+        let sent = query.build_bytes_vec().unwrap();
+        let bytes = answer(&query, Some(&table()), &Suffix::default()).unwrap();
+        // Some resolvers check that the response preserves the case of the query name.
         assert_eq!(bytes[12..sent.len()], sent[12..]);
         let answer = Packet::parse(&bytes).unwrap();
         assert_eq!((answer.id(), answer.rcode()), (4711, RCODE::NoError));
@@ -87,8 +88,8 @@ fn a_known_name_has_its_address_however_it_is_written() {
 }
 
 #[test]
-fn other_questions_about_a_known_name_get_nothing_and_never_that_it_does_not_exist() {
-    let names = names();
+fn other_record_types_of_known_hostname_return_nodata() {
+    let table = table();
     for (name, kind) in [
         ("backend.mesh", 28),
         ("backend.mesh", 65),
@@ -96,70 +97,87 @@ fn other_questions_about_a_known_name_get_nothing_and_never_that_it_does_not_exi
         ("backend.mesh", 65_280),
         ("six.mesh", 1),
     ] {
-        let mut packet = question(name, TYPE::A).build_bytes_vec().unwrap();
+        let mut packet = query_packet(name, TYPE::A).build_bytes_vec().unwrap();
         let at = packet.len() - 4;
         packet[at..at + 2].copy_from_slice(&u16::to_be_bytes(kind));
-        let QueryAction::Answer(mut bytes) = decide(
+        let QueryAction::Answer(mut bytes) = handle_query(
             &packet,
-            Some(&names),
+            Some(&table),
             &Suffix::default(),
-            EVERYWHERE,
+            ALWAYS_REACHABLE,
             DnsTransport::Udp,
         ) else {
             panic!("{name} {kind}");
         };
-        // The judge does not know every type.
+        // The test's DNS library does not support every record type.
         bytes[at + 1] = 1;
         bytes[at] = 0;
         let answer = Packet::parse(&bytes).unwrap();
         assert_eq!((answer.rcode(), answer.answers.len()), (RCODE::NoError, 0));
-        // Without it the answer is not remembered at all.
-        assert_eq!(nothing(&answer), (name.to_owned(), 5));
+        // Clients do not cache a negative answer without an SOA record.
+        assert_eq!(negative_answer(&answer), (name.to_owned(), 5));
     }
-    let six = answer(
-        &question("six.mesh", TYPE::AAAA),
-        Some(&names),
+    let ipv6 = answer(
+        &query_packet("six.mesh", TYPE::AAAA),
+        Some(&table),
         &Suffix::default(),
     )
     .unwrap();
-    assert_eq!(addresses(&Packet::parse(&six).unwrap()), ["fd00::6"]);
+    assert_eq!(addresses(&Packet::parse(&ipv6).unwrap()), ["fd00::6"]);
 }
 
 #[test]
-fn what_the_table_does_not_know_is_for_others() {
-    let names = names();
-    let own = Suffix::own(".mesh").unwrap();
+fn unknown_name_is_forwarded_unless_suffix_is_authoritative() {
+    let table = table();
+    let authoritative = Suffix::authoritative(".mesh").unwrap();
     let shared = Suffix::default();
     for (name, suffix) in [
-        ("example.com", &own),
+        ("example.com", &authoritative),
         ("x.backend.mesh", &shared),
-        (".", &own),
-        ("notmesh", &own),
-        ("a.xmesh", &own),
+        (".", &authoritative),
+        ("notmesh", &authoritative),
+        ("a.xmesh", &authoritative),
     ] {
         assert!(
-            answer(&question(name, TYPE::A), Some(&names), suffix).is_none(),
+            answer(&query_packet(name, TYPE::A), Some(&table), suffix).is_none(),
             "{name}"
         );
     }
-    let none = answer(&question("no.ne.mesh", TYPE::A), Some(&names), &own).unwrap();
-    let none = Packet::parse(&none).unwrap();
-    assert_eq!(none.rcode(), RCODE::NameError);
-    assert_eq!(nothing(&none), ("mesh".to_owned(), 5));
+    let response = answer(
+        &query_packet("no.ne.mesh", TYPE::A),
+        Some(&table),
+        &authoritative,
+    )
+    .unwrap();
+    let response = Packet::parse(&response).unwrap();
+    assert_eq!(response.rcode(), RCODE::NameError);
+    assert_eq!(negative_answer(&response), ("mesh".to_owned(), 5));
 }
 
 #[test]
-fn until_there_are_names_those_of_the_mesh_fail_and_others_do_not() {
-    let early = answer(&question("backend.mesh", TYPE::A), None, &Suffix::default()).unwrap();
+fn only_mesh_hostnames_fail_before_first_table() {
+    let early = answer(
+        &query_packet("backend.mesh", TYPE::A),
+        None,
+        &Suffix::default(),
+    )
+    .unwrap();
     assert_eq!(Packet::parse(&early).unwrap().rcode(), RCODE::ServerFailure);
-    assert!(answer(&question("example.com", TYPE::A), None, &Suffix::default()).is_none());
+    assert!(
+        answer(
+            &query_packet("example.com", TYPE::A),
+            None,
+            &Suffix::default()
+        )
+        .is_none()
+    );
 }
 
-/// Builds another server's answer about a name: the ones that it stands for (CNAME), and the last one's address.
-fn aliases(asked: &Packet<'_>, chain: &[&str], address: Option<u32>) -> Vec<u8> {
-    let mut packet = Packet::new_reply(asked.id());
-    packet.questions = asked.questions.clone();
-    let mut name = asked.questions[0].qname.clone();
+/// Builds an upstream response with a CNAME chain and, optionally, the address of the last name.
+fn cname_response(query: &Packet<'_>, chain: &[&str], address: Option<u32>) -> Vec<u8> {
+    let mut packet = Packet::new_reply(query.id());
+    packet.questions = query.questions.clone();
+    let mut name = query.questions[0].qname.clone();
     for next in chain {
         let next = Name::new(next).unwrap().into_owned();
         let data = RData::CNAME(next.clone().into());
@@ -174,27 +192,33 @@ fn aliases(asked: &Packet<'_>, chain: &[&str], address: Option<u32>) -> Vec<u8> 
 }
 
 #[test]
-fn a_name_that_stands_for_one_of_the_mesh_has_its_address() {
-    let names = names();
-    let led = |kind, chain: &[&str], address| {
-        let asked = question("shop.default.svc", kind);
-        let answer = aliases(&asked, chain, address);
-        let packet = asked.build_bytes_vec().unwrap();
-        led_into_mesh(&packet, &answer, &names, EVERYWHERE, DnsTransport::Udp)
+fn cname_to_mesh_hostname_resolves_to_vip() {
+    let table = table();
+    let resolve = |kind, chain: &[&str], address| {
+        let query = query_packet("shop.default.svc", kind);
+        let answer = cname_response(&query, chain, address);
+        let packet = query.build_bytes_vec().unwrap();
+        resolve_mesh_cname(
+            &packet,
+            &answer,
+            &table,
+            ALWAYS_REACHABLE,
+            DnsTransport::Udp,
+        )
     };
     for chain in [
         &["Backend.mesh"][..],
         &["other.default.svc", "backend.mesh"],
     ] {
-        let bytes = led(TYPE::A, chain, None).unwrap();
+        let bytes = resolve(TYPE::A, chain, None).unwrap();
         let answer = Packet::parse(&bytes).unwrap();
         assert_eq!(answer.answers[0].name.to_string(), "shop.default.svc");
         assert_eq!(addresses(&answer), ["240.0.0.2"]);
     }
-    // It exists, so nobody may be told otherwise.
-    let six = led(TYPE::AAAA, &["backend.mesh"], None).unwrap();
-    let six = Packet::parse(&six).unwrap();
-    assert_eq!((six.rcode(), six.answers.len()), (RCODE::NoError, 0));
+    // The name exists, so the response must be NODATA, not NXDOMAIN.
+    let ipv6 = resolve(TYPE::AAAA, &["backend.mesh"], None).unwrap();
+    let ipv6 = Packet::parse(&ipv6).unwrap();
+    assert_eq!((ipv6.rcode(), ipv6.answers.len()), (RCODE::NoError, 0));
     for (kind, chain, address) in [
         (TYPE::A, &["example.com"][..], None),
         (TYPE::A, &["backend.mesh"], Some(1)),
@@ -202,26 +226,34 @@ fn a_name_that_stands_for_one_of_the_mesh_has_its_address() {
         (TYPE::A, &[], None),
         (TYPE::CNAME, &["backend.mesh"], None),
     ] {
-        assert_eq!(led(kind, chain, address), None, "{chain:?}");
+        assert_eq!(resolve(kind, chain, address), None, "{chain:?}");
     }
 }
 
 #[test]
-fn nobody_is_told_an_ipv6_address_that_leads_nowhere() {
-    let both = DnsTable::parse(
+fn unreachable_ipv6_address_is_omitted() {
+    let dual_stack = DnsTable::parse(
         br#"{"records":[{"name":"backend.mesh","ips":["240.0.0.2","fd00:240::f000:2"]}]}"#,
     );
-    let both = both.unwrap();
-    let nowhere: fn(Ipv6Addr) -> bool = |address| address.segments()[0] != 0xfd00;
-    for (kind, leads, expected) in [
-        (TYPE::A, EVERYWHERE, "240.0.0.2"),
-        (TYPE::A, nowhere, "240.0.0.2"),
-        (TYPE::AAAA, EVERYWHERE, "fd00:240::f000:2"),
-        (TYPE::AAAA, nowhere, ""),
+    let dual_stack = dual_stack.unwrap();
+    let ula_unreachable: fn(Ipv6Addr) -> bool = |address| address.segments()[0] != 0xfd00;
+    for (kind, is_reachable, expected) in [
+        (TYPE::A, ALWAYS_REACHABLE, "240.0.0.2"),
+        (TYPE::A, ula_unreachable, "240.0.0.2"),
+        (TYPE::AAAA, ALWAYS_REACHABLE, "fd00:240::f000:2"),
+        (TYPE::AAAA, ula_unreachable, ""),
     ] {
-        let packet = question("backend.mesh", kind).build_bytes_vec().unwrap();
+        let packet = query_packet("backend.mesh", kind)
+            .build_bytes_vec()
+            .unwrap();
         let suffix = Suffix::default();
-        let decision = decide(&packet, Some(&both), &suffix, leads, DnsTransport::Udp);
+        let decision = handle_query(
+            &packet,
+            Some(&dual_stack),
+            &suffix,
+            is_reachable,
+            DnsTransport::Udp,
+        );
         let QueryAction::Answer(bytes) = decision else {
             panic!("{decision:?}");
         };
@@ -232,14 +264,16 @@ fn nobody_is_told_an_ipv6_address_that_leads_nowhere() {
 }
 
 #[test]
-fn edns_is_answered_in_kind_and_long_answers_are_for_tcp() {
-    let many: Vec<String> = (0..100).map(|one| format!("\"240.0.1.{one}\"")).collect();
+fn response_size_follows_edns_and_transport() {
+    let many: Vec<String> = (0..100)
+        .map(|octet| format!("\"240.0.1.{octet}\""))
+        .collect();
     let json = format!(
         "{{\"records\":[{{\"name\":\"big.mesh\",\"ips\":[{}]}}]}}",
         many.join(",")
     );
-    let names = DnsTable::parse(json.as_bytes()).unwrap();
-    let plain = question("big.mesh", TYPE::A);
+    let table = DnsTable::parse(json.as_bytes()).unwrap();
+    let plain = query_packet("big.mesh", TYPE::A);
     let mut extended = plain.clone();
     *extended.opt_mut() = Some(OPT {
         opt_codes: Vec::new(),
@@ -247,24 +281,24 @@ fn edns_is_answered_in_kind_and_long_answers_are_for_tcp() {
         version: 0,
     });
 
-    let short = answer(&plain, Some(&names), &Suffix::default()).unwrap();
+    let short = answer(&plain, Some(&table), &Suffix::default()).unwrap();
     let short = Packet::parse(&short).unwrap();
     assert!(
         short.has_flags(PacketFlag::TRUNCATION)
             && short.answers.is_empty()
             && short.opt().is_none()
     );
-    let long = answer(&extended, Some(&names), &Suffix::default()).unwrap();
+    let long = answer(&extended, Some(&table), &Suffix::default()).unwrap();
     let long = Packet::parse(&long).unwrap();
     assert_eq!(
         (long.answers.len(), long.opt().unwrap().udp_packet_size),
         (100, 1232)
     );
-    let over_tcp = decide(
+    let over_tcp = handle_query(
         &plain.build_bytes_vec().unwrap(),
-        Some(&names),
+        Some(&table),
         &Suffix::default(),
-        EVERYWHERE,
+        ALWAYS_REACHABLE,
         DnsTransport::Tcp,
     );
     let QueryAction::Answer(bytes) = over_tcp else {
@@ -274,14 +308,16 @@ fn edns_is_answered_in_kind_and_long_answers_are_for_tcp() {
 }
 
 #[test]
-fn only_questions_are_dealt_with() {
-    let packet = question("backend.mesh", TYPE::A).build_bytes_vec().unwrap();
+fn non_queries_are_ignored_and_unusual_queries_are_forwarded() {
+    let packet = query_packet("backend.mesh", TYPE::A)
+        .build_bytes_vec()
+        .unwrap();
     let decide = |packet: &[u8]| {
-        decide(
+        handle_query(
             packet,
-            Some(&names()),
+            Some(&table()),
             &Suffix::default(),
-            EVERYWHERE,
+            ALWAYS_REACHABLE,
             DnsTransport::Udp,
         )
     };
@@ -290,34 +326,35 @@ fn only_questions_are_dealt_with() {
     for packet in [answer.as_slice(), b"", b"?", &[0; 11]] {
         assert_eq!(decide(packet), QueryAction::Ignore, "{packet:?}");
     }
-    // The machine's server may know what these are: an update, two questions, another class, a name that never ends.
+    // Upstream resolvers may handle these: an update, two questions, another class, a name
+    // compression loop.
     for (at, byte) in [(2, 0x28), (5, 2), (packet.len() - 1, 3), (12, 0xc0)] {
-        let mut odd = packet.clone();
-        odd[at] = byte;
-        assert_eq!(decide(&odd), QueryAction::Forward, "{at}");
-        let failed = failure(&odd);
+        let mut unusual = packet.clone();
+        unusual[at] = byte;
+        assert_eq!(decide(&unusual), QueryAction::Forward, "{at}");
+        let failed = servfail(&unusual);
         assert_eq!((&failed[..2], failed[3] & 0x0f), (&packet[..2], 2));
     }
 }
 
 proptest! {
     #[test]
-    fn no_packet_is_too_strange(packet in proptest::collection::vec(any::<u8>(), 0..600)) {
-        decide(&packet, Some(&names()), &Suffix::default(), EVERYWHERE, DnsTransport::Udp);
-        failure(&packet);
+    fn arbitrary_packet_does_not_panic(packet in proptest::collection::vec(any::<u8>(), 0..600)) {
+        handle_query(&packet, Some(&table()), &Suffix::default(), ALWAYS_REACHABLE, DnsTransport::Udp);
+        servfail(&packet);
     }
 
     #[test]
-    fn whatever_is_broken_in_a_question_the_answer_is_none_or_whole(at in 0_usize..60, byte: u8, cut in 0_usize..60) {
-        let mut asked = question("backend.mesh", TYPE::A);
-        *asked.opt_mut() = Some(OPT { opt_codes: Vec::new(), udp_packet_size: 1232, version: 0 });
-        let mut packet = asked.build_bytes_vec().unwrap();
+    fn corrupted_query_never_yields_malformed_response(at in 0_usize..60, byte: u8, cut in 0_usize..60) {
+        let mut query = query_packet("backend.mesh", TYPE::A);
+        *query.opt_mut() = Some(OPT { opt_codes: Vec::new(), udp_packet_size: 1232, version: 0 });
+        let mut packet = query.build_bytes_vec().unwrap();
         let at = at.min(packet.len() - 1);
         packet[at] = byte;
         packet.truncate(packet.len().saturating_sub(cut).max(1));
-        if let QueryAction::Answer(bytes) = decide(&packet, Some(&names()), &Suffix::default(), EVERYWHERE, DnsTransport::Udp) {
+        if let QueryAction::Answer(bytes) = handle_query(&packet, Some(&table()), &Suffix::default(), ALWAYS_REACHABLE, DnsTransport::Udp) {
             prop_assert!(bytes.len() <= 512);
-            // The judge refuses types that it does not know.
+            // The test's DNS library rejects unknown record types.
             if packet.get(26..28) == Some(&[0, 1]) {
                 prop_assert!(Packet::parse(&bytes).is_ok());
             }

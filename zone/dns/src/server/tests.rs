@@ -1,4 +1,5 @@
-//! A server with real sockets, and servers of the machine that answer, refuse, or say nothing.
+//! Tests the server over real sockets, with fake upstream resolvers that answer, return REFUSED or
+//! time out.
 
 use simple_dns::rdata::{A, RData};
 use simple_dns::{CLASS, Name, Packet, PacketFlag, QTYPE, Question, RCODE, ResourceRecord, TYPE};
@@ -6,19 +7,19 @@ use tokio::sync::mpsc;
 
 use super::*;
 
-const HERE: &str = "127.0.0.1";
+const LOOPBACK: &str = "127.0.0.1";
 
-/// A server for `names`, with these others.
-struct Setup {
+/// A running server and the senders that control its inputs.
+struct Fixture {
     port: u16,
-    names: watch::Sender<Option<Arc<DnsTable>>>,
+    table_tx: watch::Sender<Option<Arc<DnsTable>>>,
     servers: watch::Sender<Vec<SocketAddr>>,
     _task: JoinSet<()>,
 }
 
-async fn setup(servers: Vec<SocketAddr>) -> Setup {
+async fn start_server(servers: Vec<SocketAddr>) -> Fixture {
     let server = loop {
-        // The port of one protocol may be taken for another.
+        // A free TCP port may be in use for UDP.
         if let Ok(server) = DnsServer::bind(0).await {
             break server;
         }
@@ -26,24 +27,24 @@ async fn setup(servers: Vec<SocketAddr>) -> Setup {
     let port = server.port().unwrap();
     let table =
         DnsTable::parse(br#"{"records":[{"name":"backend.mesh","ips":["240.0.0.2"]}]}"#).unwrap();
-    let (names, names_of) = watch::channel(Some(Arc::new(table)));
-    let (servers, servers_of) = watch::channel(servers);
+    let (table_tx, table_rx) = watch::channel(Some(Arc::new(table)));
+    let (servers, servers_rx) = watch::channel(servers);
     let mut task = JoinSet::new();
     task.spawn(server.serve(DnsSources {
-        names: names_of,
-        servers: servers_of,
+        table: table_rx,
+        servers: servers_rx,
         suffix: Suffix::default(),
-        leads: |_| true,
+        is_reachable: |_| true,
     }));
-    Setup {
+    Fixture {
         port,
-        names,
+        table_tx,
         servers,
         _task: task,
     }
 }
 
-fn question(name: &str) -> Vec<u8> {
+fn build_query(name: &str) -> Vec<u8> {
     let mut packet = Packet::new_query(rand::random());
     let name = Name::new(name).unwrap();
     packet.questions.push(Question::new(
@@ -55,47 +56,50 @@ fn question(name: &str) -> Vec<u8> {
     packet.build_bytes_vec().unwrap()
 }
 
-/// The address in an answer, else its code.
-fn read(question: &[u8], answer: &[u8]) -> String {
+/// Returns the address in a response, or the response code if there is no address.
+fn summarize(query: &[u8], answer: &[u8]) -> String {
     let packet = Packet::parse(answer).unwrap();
-    assert_eq!(answer[..2], question[..2]);
+    assert_eq!(answer[..2], query[..2]);
     match packet.answers.first().map(|record| &record.rdata) {
-        Some(RData::A(found)) => Ipv4Addr::from(found.address).to_string(),
+        Some(RData::A(record)) => Ipv4Addr::from(record.address).to_string(),
         _ => format!("{:?}", packet.rcode()),
     }
 }
 
-async fn ask(host: &str, port: u16, question: &[u8]) -> String {
+async fn query_udp(host: &str, port: u16, query: &[u8]) -> String {
     let socket = UdpSocket::bind((host, 0)).await.unwrap();
     socket.connect((host, port)).await.unwrap();
-    socket.send(question).await.unwrap();
+    socket.send(query).await.unwrap();
     let mut buffer = [0; 4096];
     let length = socket.recv(&mut buffer).await.unwrap();
-    read(question, &buffer[..length])
+    summarize(query, &buffer[..length])
 }
 
-async fn ask_tcp(port: u16, question: &[u8]) -> String {
-    let mut stream = TcpStream::connect((HERE, port)).await.unwrap();
-    write_message(&mut stream, question).await.unwrap();
-    read(question, &read_message(&mut stream).await.unwrap())
+async fn query_tcp(port: u16, query: &[u8]) -> String {
+    let mut stream = TcpStream::connect((LOOPBACK, port)).await.unwrap();
+    write_message(&mut stream, query).await.unwrap();
+    summarize(query, &read_message(&mut stream).await.unwrap())
 }
 
-/// Behaviour of a server of the machine when it is asked.
+/// Behavior of a fake upstream resolver.
 #[derive(Clone, Copy)]
-enum Manner {
-    Says([u8; 4]),
-    Refuses,
-    SaysNothing,
-    /// Says nothing when it is asked for `slow.example`.
-    SaysUnlessSlow([u8; 4]),
-    KnowsNoName,
+enum Behavior {
+    Answer([u8; 4]),
+    Refused,
+    Silent,
+    /// Answers every query except for `slow.example`.
+    AnswerUnlessSlow([u8; 4]),
+    NxDomain,
 }
 
-/// Such a server, over UDP and TCP; whoever asks it is told to `asked` with the question's id.
-async fn other(manner: Manner) -> (SocketAddr, mpsc::UnboundedReceiver<(SocketAddr, u16)>) {
-    let (tell, asked) = mpsc::unbounded_channel();
+/// Starts a fake upstream resolver on UDP and TCP. The returned channel receives the source address
+/// and ID of each UDP query.
+async fn fake_upstream(
+    behavior: Behavior,
+) -> (SocketAddr, mpsc::UnboundedReceiver<(SocketAddr, u16)>) {
+    let (queries_tx, queries) = mpsc::unbounded_channel();
     let (udp, tcp) = loop {
-        let udp = UdpSocket::bind((HERE, 0)).await.unwrap();
+        let udp = UdpSocket::bind((LOOPBACK, 0)).await.unwrap();
         if let Ok(tcp) = TcpListener::bind(udp.local_addr().unwrap()).await {
             break (udp, tcp);
         }
@@ -105,9 +109,9 @@ async fn other(manner: Manner) -> (SocketAddr, mpsc::UnboundedReceiver<(SocketAd
         let mut packet = Packet::parse(packet).unwrap();
         packet.set_flags(PacketFlag::RESPONSE);
         let slow = packet.questions[0].qname.to_string() == "slow.example";
-        match manner {
-            Manner::SaysUnlessSlow(_) if slow => return None,
-            Manner::Says(address) | Manner::SaysUnlessSlow(address) => {
+        match behavior {
+            Behavior::AnswerUnlessSlow(_) if slow => return None,
+            Behavior::Answer(address) | Behavior::AnswerUnlessSlow(address) => {
                 let data = RData::A(A {
                     address: Ipv4Addr::from(address).into(),
                 });
@@ -116,16 +120,16 @@ async fn other(manner: Manner) -> (SocketAddr, mpsc::UnboundedReceiver<(SocketAd
                     .answers
                     .push(ResourceRecord::new(name, CLASS::IN, 60, data));
             }
-            Manner::Refuses => *packet.rcode_mut() = RCODE::Refused,
-            Manner::KnowsNoName => *packet.rcode_mut() = RCODE::NameError,
-            Manner::SaysNothing => return None,
+            Behavior::Refused => *packet.rcode_mut() = RCODE::Refused,
+            Behavior::NxDomain => *packet.rcode_mut() = RCODE::NameError,
+            Behavior::Silent => return None,
         }
         Some(packet.build_bytes_vec().unwrap())
     };
     tokio::spawn(async move {
         let mut buffer = [0; 4096];
         while let Ok((length, from)) = udp.recv_from(&mut buffer).await {
-            let _ = tell.send((from, u16::from_be_bytes([buffer[0], buffer[1]])));
+            let _ = queries_tx.send((from, u16::from_be_bytes([buffer[0], buffer[1]])));
             if let Some(answer) = answer(&buffer[..length]) {
                 udp.send_to(&answer, from).await.unwrap();
             }
@@ -139,116 +143,125 @@ async fn other(manner: Manner) -> (SocketAddr, mpsc::UnboundedReceiver<(SocketAd
             }
         }
     });
-    (address, asked)
+    (address, queries)
 }
 
 #[tokio::test]
-async fn names_of_the_mesh_and_of_the_world_are_answered_however_they_are_asked() {
-    let (world, _asked) = other(Manner::Says([192, 0, 2, 1])).await;
-    let setup = setup(vec![world]).await;
+async fn resolves_mesh_and_upstream_names_over_udp_and_tcp() {
+    let (public, _queries) = fake_upstream(Behavior::Answer([192, 0, 2, 1])).await;
+    let fixture = start_server(vec![public]).await;
     for (name, expected) in [
         ("backend.mesh.", "240.0.0.2"),
         ("example.com.", "192.0.2.1"),
     ] {
-        let question = question(name);
-        assert_eq!(ask(HERE, setup.port, &question).await, expected);
-        assert_eq!(ask_tcp(setup.port, &question).await, expected);
+        let query = build_query(name);
+        assert_eq!(query_udp(LOOPBACK, fixture.port, &query).await, expected);
+        assert_eq!(query_tcp(fixture.port, &query).await, expected);
         if UdpSocket::bind("[::1]:0").await.is_ok() {
-            assert_eq!(ask("::1", setup.port, &question).await, expected);
+            assert_eq!(query_udp("::1", fixture.port, &query).await, expected);
         }
     }
 }
 
 #[tokio::test]
-async fn a_server_that_refuses_or_is_silent_is_passed_over() {
-    let (refusing, _refused) = other(Manner::Refuses).await;
-    let (silent, mut asked) = other(Manner::SaysNothing).await;
-    let (world, _asked) = other(Manner::Says([192, 0, 2, 1])).await;
-    // Where nobody listens at all.
-    let dead = UdpSocket::bind((HERE, 0))
+async fn failing_upstream_is_skipped() {
+    let (refusing, _queries) = fake_upstream(Behavior::Refused).await;
+    let (silent, mut queries) = fake_upstream(Behavior::Silent).await;
+    let (public, _queries) = fake_upstream(Behavior::Answer([192, 0, 2, 1])).await;
+    // No server listens on this address.
+    let dead = UdpSocket::bind((LOOPBACK, 0))
         .await
         .unwrap()
         .local_addr()
         .unwrap();
-    let setup = setup(vec![dead, refusing, silent, world]).await;
+    let fixture = start_server(vec![dead, refusing, silent, public]).await;
     assert_eq!(
-        ask(HERE, setup.port, &question("a.example.")).await,
+        query_udp(LOOPBACK, fixture.port, &build_query("a.example.")).await,
         "192.0.2.1"
     );
-    assert!(asked.try_recv().is_ok());
+    assert!(queries.try_recv().is_ok());
 
-    setup.servers.send_replace(vec![refusing]);
-    let refused = ask(HERE, setup.port, &question("example.com.")).await;
-    assert_eq!(refused, "Refused");
-    setup.servers.send_replace(vec![dead]);
-    let failed = ask(HERE, setup.port, &question("example.com.")).await;
+    fixture.servers.send_replace(vec![refusing]);
+    let response = query_udp(LOOPBACK, fixture.port, &build_query("example.com.")).await;
+    assert_eq!(response, "Refused");
+    fixture.servers.send_replace(vec![dead]);
+    let failed = query_udp(LOOPBACK, fixture.port, &build_query("example.com.")).await;
     assert_eq!(failed, "ServerFailure");
-    // Whatever becomes of the others.
+    // Mesh hostnames resolve even if all upstream resolvers fail.
     assert_eq!(
-        ask(HERE, setup.port, &question("backend.mesh.")).await,
+        query_udp(LOOPBACK, fixture.port, &build_query("backend.mesh.")).await,
         "240.0.0.2"
     );
 }
 
-/// Only the first one may know the names of the house: that the second one does not is no answer while the first one lives.
+/// Internal names may be known only to the first resolver, so the second resolver's NXDOMAIN must
+/// not be used while the first is up.
 #[tokio::test]
-async fn a_server_that_was_slow_once_is_still_the_first() {
-    let (house, _asked) = other(Manner::SaysUnlessSlow([10, 0, 0, 1])).await;
-    let (world, _asked) = other(Manner::KnowsNoName).await;
-    let setup = setup(vec![house, world]).await;
+async fn upstream_keeps_priority_after_one_timeout() {
+    let (internal, _queries) = fake_upstream(Behavior::AnswerUnlessSlow([10, 0, 0, 1])).await;
+    let (public, _queries) = fake_upstream(Behavior::NxDomain).await;
+    let fixture = start_server(vec![internal, public]).await;
     for (name, expected) in [
         ("slow.example.", "NameError"),
         ("printer.house.", "10.0.0.1"),
     ] {
-        assert_eq!(ask(HERE, setup.port, &question(name)).await, expected);
+        assert_eq!(
+            query_udp(LOOPBACK, fixture.port, &build_query(name)).await,
+            expected
+        );
     }
 }
 
 #[tokio::test]
-async fn a_server_that_is_one_of_the_machines_own_does_not_ask_itself() {
-    let (world, mut asked) = other(Manner::Says([192, 0, 2, 1])).await;
-    let setup = setup(Vec::new()).await;
-    let itself = SocketAddr::from(([127, 0, 0, 1], setup.port));
-    setup.servers.send_replace(vec![itself, world]);
-    let answer = ask(HERE, setup.port, &question("example.com.")).await;
+async fn server_does_not_forward_to_itself() {
+    let (public, mut queries) = fake_upstream(Behavior::Answer([192, 0, 2, 1])).await;
+    let fixture = start_server(Vec::new()).await;
+    let own_address = SocketAddr::from(([127, 0, 0, 1], fixture.port));
+    fixture.servers.send_replace(vec![own_address, public]);
+    let answer = query_udp(LOOPBACK, fixture.port, &build_query("example.com.")).await;
     assert_eq!(answer, "192.0.2.1");
-    assert!(asked.recv().await.is_some());
-    assert!(asked.try_recv().is_err(), "it was asked once");
+    assert!(queries.recv().await.is_some());
+    assert!(
+        queries.try_recv().is_err(),
+        "expected exactly one upstream query"
+    );
 }
 
 #[tokio::test]
-async fn names_change_while_it_runs() {
-    let (world, _asked) = other(Manner::Says([192, 0, 2, 1])).await;
-    let setup = setup(vec![world]).await;
-    setup.names.send_replace(None);
-    let early = ask(HERE, setup.port, &question("backend.mesh.")).await;
+async fn table_updates_apply_while_running() {
+    let (public, _queries) = fake_upstream(Behavior::Answer([192, 0, 2, 1])).await;
+    let fixture = start_server(vec![public]).await;
+    fixture.table_tx.send_replace(None);
+    let early = query_udp(LOOPBACK, fixture.port, &build_query("backend.mesh.")).await;
     assert_eq!(early, "ServerFailure");
     let table = DnsTable::parse(br#"{"records":[{"name":"backend.mesh","ips":["240.0.0.9"]}]}"#);
-    setup.names.send_replace(Some(Arc::new(table.unwrap())));
+    fixture
+        .table_tx
+        .send_replace(Some(Arc::new(table.unwrap())));
     assert_eq!(
-        ask(HERE, setup.port, &question("backend.mesh.")).await,
+        query_udp(LOOPBACK, fixture.port, &build_query("backend.mesh.")).await,
         "240.0.0.9"
     );
 }
 
 #[tokio::test]
-async fn neither_ids_nor_ports_towards_a_server_can_be_guessed() {
-    let (world, mut asked) = other(Manner::Says([192, 0, 2, 1])).await;
-    let setup = setup(vec![world]).await;
-    let same = question("example.com");
+async fn upstream_query_ids_and_ports_are_random() {
+    let (public, mut queries) = fake_upstream(Behavior::Answer([192, 0, 2, 1])).await;
+    let fixture = start_server(vec![public]).await;
+    let same = build_query("example.com");
     let mut seen = Vec::new();
     for _ in 0..20 {
-        ask(HERE, setup.port, &same).await;
-        seen.push(asked.recv().await.unwrap());
+        query_udp(LOOPBACK, fixture.port, &same).await;
+        seen.push(queries.recv().await.unwrap());
     }
     let mut ids: Vec<u16> = seen.iter().map(|(_, id)| *id).collect();
     let mut ports: Vec<u16> = seen.iter().map(|(from, _)| from.port()).collect();
     for numbers in [&mut ids, &mut ports] {
-        let follow = numbers
+        let sequential = numbers
             .windows(2)
-            .filter(|two| two[0].abs_diff(two[1]) <= 2)
+            .filter(|pair| pair[0].abs_diff(pair[1]) <= 2)
             .count();
-        assert!(follow < 5, "{numbers:?}");
+        assert!(sequential < 5, "{numbers:?}");
         numbers.sort_unstable();
         numbers.dedup();
         assert!(numbers.len() > 15, "{numbers:?}");
@@ -256,31 +269,31 @@ async fn neither_ids_nor_ports_towards_a_server_can_be_guessed() {
 }
 
 #[tokio::test]
-async fn a_flood_of_questions_has_a_bounded_number_of_sockets_and_names_go_on() {
-    let (silent, mut asked) = other(Manner::SaysNothing).await;
-    let setup = setup(vec![silent]).await;
-    let flood = UdpSocket::bind((HERE, 0)).await.unwrap();
-    flood.connect((HERE, setup.port)).await.unwrap();
-    let packet = question("example.com");
+async fn query_flood_uses_bounded_sockets_and_mesh_hostnames_still_resolve() {
+    let (silent, mut queries) = fake_upstream(Behavior::Silent).await;
+    let fixture = start_server(vec![silent]).await;
+    let flood = UdpSocket::bind((LOOPBACK, 0)).await.unwrap();
+    flood.connect((LOOPBACK, fixture.port)).await.unwrap();
+    let packet = build_query("example.com");
     let mut buffer = [0; 512];
-    // Until one is told that there are too many.
+    // Send queries until the server rejects one as over the limit.
     let mut sent = 0;
-    let refused = loop {
+    let response = loop {
         flood.send(&packet).await.unwrap();
         sent += 1;
         match flood.try_recv(&mut buffer) {
-            Ok(length) => break read(&packet, &buffer[..length]),
+            Ok(length) => break summarize(&packet, &buffer[..length]),
             Err(_) => tokio::task::yield_now().await,
         }
         assert!(sent < 1_000_000);
     };
-    assert_eq!(refused, "ServerFailure");
+    assert_eq!(response, "ServerFailure");
     assert_eq!(
-        ask(HERE, setup.port, &question("backend.mesh.")).await,
+        query_udp(LOOPBACK, fixture.port, &build_query("backend.mesh.")).await,
         "240.0.0.2"
     );
     let mut sockets = std::collections::HashSet::new();
-    while let Ok((from, _)) = asked.try_recv() {
+    while let Ok((from, _)) = queries.try_recv() {
         sockets.insert(from);
     }
     assert!(sockets.len() <= 1024, "{}", sockets.len());

@@ -1,33 +1,33 @@
-//! Answers that come line by line.
+//! Splits a newline-delimited JSON stream into lines.
 
-/// Longest line, in bytes: an object has 1.5 MiB at most, and JSON may double that.
-const LONGEST: usize = 16 << 20;
+/// Maximum line length in bytes. An object is at most 1.5 MiB, and JSON encoding can double that.
+const MAX_LINE_BYTES: usize = 16 << 20;
 
-/// Bytes into lines.
+/// Buffers response frames and yields complete lines.
 #[derive(Debug, Default)]
 pub(crate) struct WatchDecoder {
-    rest: Vec<u8>,
+    buffer: Vec<u8>,
 }
 
 impl WatchDecoder {
-    /// The lines that are whole now.
+    /// Appends `bytes` and returns the non-blank lines that are now complete.
     ///
     /// # Errors
-    /// When one has no end.
+    /// Fails if an unterminated line exceeds `MAX_LINE_BYTES`.
     pub(crate) fn push(&mut self, bytes: &[u8]) -> Result<Vec<Vec<u8>>, &'static str> {
         let mut lines = Vec::new();
         let mut pieces = bytes.split(|byte| *byte == b'\n').peekable();
         while let Some(piece) = pieces.next() {
-            self.rest.extend_from_slice(piece);
+            self.buffer.extend_from_slice(piece);
             if pieces.peek().is_some() {
-                let line = std::mem::take(&mut self.rest);
+                let line = std::mem::take(&mut self.buffer);
                 if !line.iter().all(u8::is_ascii_whitespace) {
                     lines.push(line);
                 }
             }
         }
-        if self.rest.len() > LONGEST {
-            return Err("a line without an end");
+        if self.buffer.len() > MAX_LINE_BYTES {
+            return Err("watch event exceeds the maximum line length");
         }
         Ok(lines)
     }
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_put_together_across_frames() {
+    fn decoder_joins_lines_across_frames() {
         let mut lines = WatchDecoder::default();
         assert_eq!(lines.push(b"{\"a\""), Ok(vec![]));
         assert_eq!(
@@ -46,6 +46,6 @@ mod tests {
             Ok(vec![b"{\"a\":1}".to_vec(), b"{}".to_vec()])
         );
         assert_eq!(lines.push(b"}\n"), Ok(vec![b"{}".to_vec()]));
-        assert!(lines.push(&vec![b'x'; LONGEST + 1]).is_err());
+        assert!(lines.push(&vec![b'x'; MAX_LINE_BYTES + 1]).is_err());
     }
 }

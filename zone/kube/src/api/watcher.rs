@@ -1,4 +1,4 @@
-//! A kind's objects as they are, and as they change: a list, then a watch, for as long as somebody listens.
+//! Watches a collection: lists it, then streams changes until the consumer stops.
 
 use std::time::Duration;
 
@@ -12,25 +12,26 @@ use tokio::time::Instant;
 use torii_runtime::Backoff;
 
 use super::ndjson::WatchDecoder;
-use super::{ApiError, ClusterApi, Collection, good, read};
+use super::{ApiError, ClusterApi, Collection, check_status, decode};
 
-/// Objects of a page. One may have 10 KB, most of which nobody here reads: a page of them is what a list takes at a time.
-const PAGE: u32 = 100;
-/// After so long the API server ends a watch, and it is begun again where it was.
-const WATCH_SECONDS: u32 = 290;
-/// A watch that ends sooner is not begun again without a pause.
-const SHORTEST: Duration = Duration::from_secs(1);
-/// Interval at which a kind that the cluster does not have is asked for again: its definition may come later.
-const UNKNOWN_KIND: Duration = Duration::from_secs(15);
+/// Objects per list page. An object can be 10 KB, mostly unused fields, so paging bounds the memory
+/// that a list needs.
+const PAGE_SIZE: u32 = 100;
+/// Server-side watch timeout in seconds. The watch then resumes from the last resource version.
+const WATCH_TIMEOUT_SECS: u32 = 290;
+/// A watch that ends sooner than this is restarted with backoff.
+const MIN_WATCH_DURATION: Duration = Duration::from_secs(1);
+/// Retry interval for a kind that the cluster does not have. Its CRD may be installed later.
+const MISSING_CRD_RETRY_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Objects to follow: a collection, perhaps narrowed by selectors.
+/// A collection to watch, with optional selectors.
 #[derive(Clone, Debug)]
 pub(crate) struct WatchTarget {
-    /// Collection that is listed and watched.
+    /// Collection to list and watch.
     pub(crate) collection: Collection,
-    /// Only what has these labels, e.g. `app=x`; empty: all.
+    /// Label selector, e.g. `app=x`. Empty matches everything.
     pub(crate) labels: String,
-    /// Only what has these fields, e.g. `type=x`; empty: all.
+    /// Field selector, e.g. `type=x`. Empty matches everything.
     pub(crate) fields: String,
 }
 
@@ -44,15 +45,15 @@ impl WatchTarget {
     }
 }
 
-/// Event about the objects of a kind, from a list or a watch.
+/// Event from a list or a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum WatcherEvent<K> {
-    /// Complete list: there are no others.
-    All(Vec<K>),
-    /// Object that is new, or has changed.
-    Now(K),
-    /// Object that is gone, in its last state.
-    Gone(K),
+    /// A complete list, which replaces all previously seen objects.
+    Listed(Vec<K>),
+    /// An object was added or modified.
+    Applied(K),
+    /// An object was deleted. Contains its last state.
+    Deleted(K),
 }
 
 #[derive(Deserialize)]
@@ -69,16 +70,16 @@ struct PageMeta {
     r#continue: String,
 }
 
-/// Why a watch has ended.
-enum Ended {
-    /// Regular end: the next watch goes on from where this one was.
-    InTime,
-    /// Expired version (410 Gone): what came since is not known any more, and everything is listed again.
-    TooOld,
+/// Reason why a watch request ended.
+enum WatchEnd {
+    /// The watch ended normally and can resume from the last resource version.
+    Completed,
+    /// The resource version expired (410 Gone), so the collection must be listed again.
+    Expired,
 }
 
-/// Follows objects until `tell` says that nobody listens any more.
-pub(crate) async fn follow<K, F, T>(api: ClusterApi, followed: WatchTarget, mut tell: T)
+/// Lists and watches `target`, retrying on errors, until `on_event` returns `false`.
+pub(crate) async fn watch_objects<K, F, T>(api: ClusterApi, target: WatchTarget, mut on_event: T)
 where
     K: DeserializeOwned + Send,
     F: Future<Output = bool> + Send,
@@ -87,43 +88,43 @@ where
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(10));
     let mut version: Option<String> = None;
     loop {
-        let began = Instant::now();
-        let ended = match &mut version {
-            None => match list(&api, &followed).await {
-                Ok((objects, at)) => {
-                    version = Some(at);
-                    if !tell(WatcherEvent::All(objects)).await {
+        let started = Instant::now();
+        let outcome = match &mut version {
+            None => match list(&api, &target).await {
+                Ok((objects, list_version)) => {
+                    version = Some(list_version);
+                    if !on_event(WatcherEvent::Listed(objects)).await {
                         return;
                     }
                     continue;
                 }
                 Err(error) => Err(error),
             },
-            Some(version) => match watch(&api, &followed, version, &mut tell).await {
+            Some(version) => match watch(&api, &target, version, &mut on_event).await {
                 Ok(None) => return,
-                Ok(Some(ended)) => Ok(ended),
+                Ok(Some(outcome)) => Ok(outcome),
                 Err(error) => Err(error),
             },
         };
-        match ended {
-            Ok(ended) => {
-                if matches!(ended, Ended::TooOld) {
+        match outcome {
+            Ok(outcome) => {
+                if matches!(outcome, WatchEnd::Expired) {
                     version = None;
                 }
-                if began.elapsed() < SHORTEST {
+                if started.elapsed() < MIN_WATCH_DURATION {
                     backoff.wait().await;
                 } else {
                     backoff.reset();
                 }
             }
-            // The definition may come later.
-            Err(error) if error.is_absent() => {
+            // The CRD may be installed later.
+            Err(error) if error.is_not_found() => {
                 version = None;
-                tokio::time::sleep(UNKNOWN_KIND).await;
+                tokio::time::sleep(MISSING_CRD_RETRY_INTERVAL).await;
             }
             Err(error) => {
                 if backoff.failures() == 3 {
-                    tracing::warn!(collection = ?followed.collection, %error, "cannot follow objects: trying again");
+                    tracing::warn!(collection = ?target.collection, %error, "failed to watch objects; retrying");
                 }
                 backoff.wait().await;
             }
@@ -131,18 +132,18 @@ where
     }
 }
 
-/// All objects, and the version at which they are that.
+/// Lists all matching objects and returns them with the list's resource version.
 pub(crate) async fn list<K: DeserializeOwned>(
     api: &ClusterApi,
-    followed: &WatchTarget,
+    target: &WatchTarget,
 ) -> Result<(Vec<K>, String), ApiError> {
     let mut params = ListParams::default()
-        .limit(PAGE)
-        .labels(&followed.labels)
-        .fields(&followed.fields);
+        .limit(PAGE_SIZE)
+        .labels(&target.labels)
+        .fields(&target.fields);
     let mut objects = Vec::new();
     loop {
-        let page: Page<K> = read(&api.list(&followed.collection, &params).await?)?;
+        let page: Page<K> = decode(&api.list(&target.collection, &params).await?)?;
         objects.extend(page.items);
         if page.metadata.r#continue.is_empty() {
             return Ok((objects, page.metadata.resource_version));
@@ -151,81 +152,84 @@ pub(crate) async fn list<K: DeserializeOwned>(
     }
 }
 
-/// Tells of every change after `version`, which moves on. `None`: nobody listens any more.
+/// Passes each change after `version` to `on_event` and advances `version`. Returns `None` if
+/// `on_event` returns `false`.
 async fn watch<K, F, T>(
     api: &ClusterApi,
-    followed: &WatchTarget,
+    target: &WatchTarget,
     version: &mut String,
-    tell: &mut T,
-) -> Result<Option<Ended>, ApiError>
+    on_event: &mut T,
+) -> Result<Option<WatchEnd>, ApiError>
 where
     K: DeserializeOwned,
     F: Future<Output = bool>,
     T: FnMut(WatcherEvent<K>) -> F,
 {
     let params = WatchParams::default()
-        .timeout(WATCH_SECONDS)
-        .labels(&followed.labels)
-        .fields(&followed.fields);
-    let answer = api
-        .peer
-        .open(followed.collection.request().watch(&params, version)?)
+        .timeout(WATCH_TIMEOUT_SECS)
+        .labels(&target.labels)
+        .fields(&target.fields);
+    let response = api
+        .http
+        .send_streaming(target.collection.request().watch(&params, version)?)
         .await?;
-    if answer.status() == http::StatusCode::GONE {
-        return Ok(Some(Ended::TooOld));
+    if response.status() == http::StatusCode::GONE {
+        return Ok(Some(WatchEnd::Expired));
     }
-    if !answer.status().is_success() {
-        let (head, body) = answer.into_parts();
+    if !response.status().is_success() {
+        let (head, body) = response.into_parts();
         let body = body
             .collect()
             .await
             .map(|body| body.to_bytes())
             .unwrap_or_default();
-        return good(http::Response::from_parts(head, body)).map(|_| Some(Ended::InTime));
+        return check_status(http::Response::from_parts(head, body))
+            .map(|_| Some(WatchEnd::Completed));
     }
-    let (mut body, mut lines) = (answer.into_body(), WatchDecoder::default());
+    let (mut body, mut decoder) = (response.into_body(), WatchDecoder::default());
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| api.peer.unreachable(error.to_string()))?;
+        let frame = frame.map_err(|error| api.http.unreachable(error.to_string()))?;
         let Some(bytes) = frame.data_ref() else {
             continue;
         };
-        for line in lines
+        for line in decoder
             .push(bytes)
-            .map_err(|error| ApiError::Strange(error.to_owned()))?
+            .map_err(|error| ApiError::Codec(error.to_owned()))?
         {
-            let event: WatchLine = read(&line)?;
+            let event: WatchLine = decode(&line)?;
             let object = event.object.get().as_bytes();
-            let seen = match event.r#type.as_str() {
+            let change = match event.r#type.as_str() {
                 "BOOKMARK" => None,
-                "DELETED" => Some(WatcherEvent::Gone(read(object)?)),
+                "DELETED" => Some(WatcherEvent::Deleted(decode(object)?)),
                 "ERROR" => {
-                    let status: Box<Status> = read(object)?;
+                    let status: Box<Status> = decode(object)?;
                     return match status.code {
-                        410 => Ok(Some(Ended::TooOld)),
-                        _ => Err(ApiError::Refused(status)),
+                        410 => Ok(Some(WatchEnd::Expired)),
+                        _ => Err(ApiError::Status(status)),
                     };
                 }
-                _ => Some(WatcherEvent::Now(read(object)?)),
+                _ => Some(WatcherEvent::Applied(decode(object)?)),
             };
-            if let Some(seen) = seen
-                && !tell(seen).await
+            if let Some(change) = change
+                && !on_event(change).await
             {
                 return Ok(None);
             }
-            *version = read::<Versioned>(object)?.metadata.resource_version;
+            *version = decode::<Versioned>(object)?.metadata.resource_version;
         }
     }
-    Ok(Some(Ended::InTime))
+    Ok(Some(WatchEnd::Completed))
 }
 
-/// Event of a watch, one a line. The object is read as the type that it is, and never as a whole.
+/// One line of a watch response. The object stays raw JSON so that it can be decoded directly into
+/// its target type.
 #[derive(Deserialize)]
 struct WatchLine {
     r#type: String,
     object: Box<RawValue>,
 }
 
-/// The version of any object.
+/// Extracts the resource version of any object.
 #[derive(Deserialize)]
 struct Versioned {
     metadata: PageMeta,
@@ -241,26 +245,30 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
-    use crate::fakes::open;
+    use crate::fakes::serve;
 
     #[tokio::test]
-    async fn a_server_that_ends_each_watch_at_once_is_left_alone_for_a_moment() {
-        let asked = Arc::new(AtomicU64::new(0));
-        let counted = Arc::clone(&asked);
-        let answer = move |uri: Uri| {
+    async fn watcher_backs_off_when_watches_end_immediately() {
+        let watch_requests = Arc::new(AtomicU64::new(0));
+        let counter = Arc::clone(&watch_requests);
+        let handler = move |uri: Uri| {
             let is_watch = uri
                 .query()
                 .is_some_and(|query| query.contains("watch=true"));
-            counted.fetch_add(u64::from(is_watch), Ordering::Relaxed);
+            counter.fetch_add(u64::from(is_watch), Ordering::Relaxed);
             let list = r#"{ "metadata": { "resourceVersion": "1" }, "items": [] }"#;
             std::future::ready(if is_watch { "" } else { list })
         };
-        let api = ClusterApi::of(open(Router::new().fallback(answer)).await);
-        let followed = WatchTarget::all(Collection::ours("meshes", None));
-        let heard = |_: WatcherEvent<Value>| std::future::ready(true);
-        let followed = tokio::time::timeout(SHORTEST, follow(api, followed, heard)).await;
-        assert!(followed.is_err(), "it does not end");
-        let asked = asked.load(Ordering::Relaxed);
-        assert!((1..20).contains(&asked), "{asked} times");
+        let api = ClusterApi::new(serve(Router::new().fallback(handler)).await);
+        let target = WatchTarget::all(Collection::custom("meshes", None));
+        let on_event = |_: WatcherEvent<Value>| std::future::ready(true);
+        let result =
+            tokio::time::timeout(MIN_WATCH_DURATION, watch_objects(api, target, on_event)).await;
+        assert!(result.is_err(), "the watcher should keep running");
+        let watch_requests = watch_requests.load(Ordering::Relaxed);
+        assert!(
+            (1..20).contains(&watch_requests),
+            "{watch_requests} watch requests"
+        );
     }
 }

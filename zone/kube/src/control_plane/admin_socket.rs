@@ -1,5 +1,6 @@
-//! The socket in a plane's data folder, at which whoever owns the machine gets a token of the operator, also when every other token is worthless. (Its other
-//! end is in `torii-api`, of which this program needs nothing else.)
+//! Client for the admin socket in the control plane's data directory. It issues an admin token to a
+//! local user, even if all other tokens are
+//! invalid. The server is in `torii-api`, which this crate does not otherwise need.
 
 use std::fs::File;
 use std::io;
@@ -10,35 +11,37 @@ use serde::Deserialize;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
-pub(super) const SOCKET: &str = "admin.sock";
+pub(super) const SOCKET_FILE: &str = "admin.sock";
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Answer {
+struct TokenResponse {
     token: String,
     error: String,
 }
 
-/// Asks the plane whose data are in `folder` for a token that is good for so long.
+/// Requests an admin token with lifetime `valid_for` from the control plane whose data directory is
+/// `dir`.
 ///
 /// # Errors
-/// When it does not run, or gives none.
-pub(super) async fn token(folder: &Path, valid_for: &str) -> io::Result<String> {
-    // By way of the open folder: a socket's path may be 100 bytes long, and a zone's name 253.
-    let open = File::open(if folder.as_os_str().is_empty() {
+/// Fails if the control plane is not running or does not issue a token.
+pub(super) async fn request_token(dir: &Path, valid_for: &str) -> io::Result<String> {
+    // Connect through the directory's descriptor, because a socket path is limited to about 100
+    // bytes and a zone name can have 253.
+    let dir_handle = File::open(if dir.as_os_str().is_empty() {
         Path::new(".")
     } else {
-        folder
+        dir
     })?;
-    let path = format!("/proc/self/fd/{}/{SOCKET}", open.as_raw_fd());
+    let path = format!("/proc/self/fd/{}/{SOCKET_FILE}", dir_handle.as_raw_fd());
     let mut stream = UnixStream::connect(path).await?;
-    let question = format!("{valid_for}\n");
-    stream.write_all(question.as_bytes()).await?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await?;
-    let answer: Answer = serde_json::from_str(&answer)?;
-    if answer.token.is_empty() {
-        return Err(io::Error::other(answer.error));
+    let request = format!("{valid_for}\n");
+    stream.write_all(request.as_bytes()).await?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await?;
+    let response: TokenResponse = serde_json::from_str(&response)?;
+    if response.token.is_empty() {
+        return Err(io::Error::other(response.error));
     }
-    Ok(answer.token)
+    Ok(response.token)
 }

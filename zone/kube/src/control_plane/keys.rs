@@ -1,4 +1,5 @@
-//! Keys with which a zone signs the tokens of its proxies: who has a token of an older one needs another before that key is deleted.
+//! Tracks the zone's dataplane token signing keys, so that tokens are reissued before an old key is
+//! deleted.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,10 +16,12 @@ use torii_runtime::Backoff;
 
 use super::{ControlPlaneClient, ControlPlaneError};
 
-/// Time by which a key may come into force later than it says that it was made: it has to be stored, and clocks differ.
-const SLACK: SignedDuration = SignedDuration::from_mins(1);
+/// Maximum delay between a key's creation time and its first use, allowing for the commit and for
+/// clock skew.
+const KEY_ACTIVATION_MARGIN: SignedDuration = SignedDuration::from_mins(1);
 
-/// A key. Its serial alone would not tell it from that of a mesh that had the same name before.
+/// Identifies a signing key. The creation time distinguishes it from a key with the same serial in
+/// an earlier mesh of the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ProxyKey {
     serial: u64,
@@ -26,9 +29,9 @@ pub(crate) struct ProxyKey {
 }
 
 impl ProxyKey {
-    /// Reads what [`Display`](fmt::Display) writes.
-    pub(crate) fn read(word: &str) -> Option<Self> {
-        let (serial, created) = word.split_once('@')?;
+    /// Parses the [`Display`](fmt::Display) format.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let (serial, created) = text.split_once('@')?;
         Some(Self {
             serial: serial.parse().ok()?,
             created: created.parse().ok()?,
@@ -37,35 +40,39 @@ impl ProxyKey {
 }
 
 impl fmt::Display for ProxyKey {
-    /// Writes one word.
+    /// Formats the key as `serial@created`, without spaces.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}@{}", self.serial, self.created)
     }
 }
 
-/// The newest keys, by mesh. Cheap to clone.
+/// The newest signing key of each mesh. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ProxyKeys(Option<Arc<BTreeMap<String, ProxyKey>>>);
 
 impl ProxyKeys {
-    /// The newest key of a mesh. A token that is asked for afterwards is of this one, or of one that is told later: no clock is needed for that.
+    /// Returns the newest key of a mesh. A token issued afterward is signed with this key or a
+    /// later one, so no clock comparison is needed.
     pub(crate) fn newest(&self, mesh: &str) -> Option<ProxyKey> {
         self.0.as_ref()?.get(mesh).copied()
     }
 
-    /// Whether a token is signed with the newest key, if `key` was the newest before it was asked for. While nobody knows the keys it is.
-    pub(crate) fn still_sign_with(&self, mesh: &str, key: Option<ProxyKey>) -> bool {
+    /// Returns `true` if `key`, the newest key before a token was issued, is still the newest. Also
+    /// `true` until the keys are loaded.
+    pub(crate) fn is_newest(&self, mesh: &str, key: Option<ProxyKey>) -> bool {
         self.0.is_none() || self.newest(mesh) == key
     }
 
-    /// The same of a token of which one only knows that it was made after some time. In doubt it is not: another token costs little.
-    pub(crate) fn have_signed_since(&self, mesh: &str, time: Timestamp) -> bool {
-        let is_older = |key: ProxyKey| time.duration_since(key.created) > SLACK;
+    /// Returns `true` if the newest key was already in use at `time`, or the keys are not loaded
+    /// yet. A close call returns `false`, because
+    /// reissuing a token is cheap.
+    pub(crate) fn is_unchanged_since(&self, mesh: &str, time: Timestamp) -> bool {
+        let is_older = |key: ProxyKey| time.duration_since(key.created) > KEY_ACTIVATION_MARGIN;
         self.0.is_none() || self.newest(mesh).is_some_and(is_older)
     }
 
-    /// From the zone's Secrets. PURE.
-    pub(crate) fn among(secrets: &[Value]) -> Self {
+    /// Finds the newest signing key of each mesh in the zone's Secrets.
+    pub(crate) fn from_secrets(secrets: &[Value]) -> Self {
         let mut newest: BTreeMap<String, ProxyKey> = BTreeMap::new();
         for secret in secrets {
             let text = |field: &str| secret[field].as_str().unwrap_or_default();
@@ -73,37 +80,41 @@ impl ProxyKeys {
             let (
                 Some((TokenFamily::Dataplane { mesh }, KeySecretRole::Signing(serial))),
                 Ok(created),
-            ) = (TokenFamily::of_resource(&key), text("creationTime").parse())
+            ) = (
+                TokenFamily::from_resource_key(&key),
+                text("creationTime").parse(),
+            )
             else {
                 continue;
             };
             let key = ProxyKey { serial, created };
-            let known = newest.entry(mesh).or_insert(key);
-            *known = key.max(*known);
+            let current = newest.entry(mesh).or_insert(key);
+            *current = key.max(*current);
         }
         Self(Some(Arc::new(newest)))
     }
 }
 
 impl ControlPlaneClient {
-    /// Tells the keys of a zone, and again when they are others, until `tell` says that nobody listens any more.
-    pub(crate) async fn follow_keys<F, T>(self, mut tell: T)
+    /// Passes the zone's keys to `on_change`, initially and after each change, until it returns
+    /// `false`.
+    pub(crate) async fn watch_keys<F, T>(self, mut on_change: T)
     where
         F: Future<Output = bool> + Send,
         T: FnMut(ProxyKeys) -> F + Send,
     {
         let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
-        let mut told = ProxyKeys::default();
+        let mut last_keys = ProxyKeys::default();
         loop {
             let listed = async {
                 let (secrets, revision) = self.list(&Secret::DESCRIPTOR).await?;
-                Ok::<_, ControlPlaneError>((ProxyKeys::among(&secrets), revision))
+                Ok::<_, ControlPlaneError>((ProxyKeys::from_secrets(&secrets), revision))
             };
             let changed = match listed.await {
                 Ok((keys, revision)) => {
-                    if keys != told {
-                        told = keys.clone();
-                        if !tell(keys).await {
+                    if keys != last_keys {
+                        last_keys = keys.clone();
+                        if !on_change(keys).await {
                             return;
                         }
                     }
@@ -114,7 +125,7 @@ impl ControlPlaneClient {
             match changed {
                 Ok(_) => backoff.reset(),
                 Err(error) => {
-                    tracing::debug!(%error, "the zone does not tell its keys: asking again");
+                    tracing::debug!(%error, "failed to watch signing keys in the zone; retrying");
                     backoff.wait().await;
                 }
             }
@@ -129,32 +140,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tokens_are_as_good_as_the_newest_key_of_their_mesh() {
+    fn token_is_current_only_if_signed_with_newest_mesh_key() {
         let key = |name: &str, day: u8| {
             let created = format!("2026-12-{day:02}T12:00:00.7Z");
             json!({ "type": "Secret", "mesh": "shop", "name": name, "creationTime": created })
         };
         let at = |day: u8| format!("2026-12-{day:02}T12:00:00Z").parse().unwrap();
-        let keys = ProxyKeys::among(&[
+        let keys = ProxyKeys::from_secrets(&[
             key("dataplane-token-signing-key-shop-1000001", 9),
             key("dataplane-token-signing-key-shop-1000000", 5),
-            // The global's own, and anything else.
+            // The global control plane's public key and unrelated Secrets are ignored.
             key("dataplane-token-signing-public-key-shop-1", 20),
             key("site", 20),
         ]);
-        assert!(keys.have_signed_since("shop", at(10)));
-        assert!(!keys.have_signed_since("shop", at(9)), "a moment before");
+        assert!(keys.is_unchanged_since("shop", at(10)));
         assert!(
-            !keys.have_signed_since("other", at(10)),
-            "its keys are gone"
+            !keys.is_unchanged_since("shop", at(9)),
+            "the token predates the key"
+        );
+        assert!(
+            !keys.is_unchanged_since("other", at(10)),
+            "the mesh has no keys"
         );
 
-        let new = ProxyKey::read("1000001@2026-12-09T12:00:00.7Z");
-        assert!(new.is_some() && keys.still_sign_with("shop", new));
-        let old = ProxyKey::read("1000000@2026-12-05T12:00:00.7Z");
-        assert!(!keys.still_sign_with("shop", old) && !keys.still_sign_with("other", old));
+        let new = ProxyKey::parse("1000001@2026-12-09T12:00:00.7Z");
+        assert!(new.is_some() && keys.is_newest("shop", new));
+        let old = ProxyKey::parse("1000000@2026-12-05T12:00:00.7Z");
+        assert!(!keys.is_newest("shop", old) && !keys.is_newest("other", old));
 
-        let untold = ProxyKeys::default();
-        assert!(untold.have_signed_since("shop", at(9)) && untold.still_sign_with("shop", old));
+        let not_loaded = ProxyKeys::default();
+        assert!(not_loaded.is_unchanged_since("shop", at(9)) && not_loaded.is_newest("shop", old));
     }
 }

@@ -1,40 +1,40 @@
-//! Problem document, by which the plane refuses.
+//! Error responses of the control plane's REST API.
 
 use std::fmt;
 
 use http::StatusCode;
 use serde::Deserialize;
 
-/// The document of a refusal.
+/// Problem document in an error response.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub(crate) struct ErrorResponse {
-    /// HTTP status.
+    /// HTTP status code.
     pub(crate) status: u16,
-    /// Action that could not be done.
+    /// Summary of the failed action.
     pub(crate) title: String,
-    /// Why.
+    /// Cause of the failure.
     pub(crate) detail: String,
-    /// The fields that are wrong.
+    /// The invalid fields.
     pub(crate) invalid_parameters: Vec<InvalidField>,
 }
 
-/// Field that is wrong.
+/// An invalid field in a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub(crate) struct InvalidField {
-    /// Path of the field; empty: the whole document.
+    /// Field path. Empty for the whole document.
     pub(crate) field: String,
-    /// Why, and what to do.
+    /// Cause and fix.
     pub(crate) reason: String,
 }
 
 impl ErrorResponse {
-    pub(super) fn read(status: StatusCode, body: &[u8]) -> Self {
-        let read: Option<Self> = serde_json::from_slice(body).ok();
+    pub(super) fn parse(status: StatusCode, body: &[u8]) -> Self {
+        let parsed: Option<Self> = serde_json::from_slice(body).ok();
         Self {
             status: status.as_u16(),
-            ..read.unwrap_or_else(|| Self {
+            ..parsed.unwrap_or_else(|| Self {
                 title: status.to_string(),
                 ..Self::default()
             })
@@ -43,7 +43,7 @@ impl ErrorResponse {
 }
 
 impl fmt::Display for ErrorResponse {
-    /// Every wrong field with its reason; else why it was refused.
+    /// Lists each invalid field with its reason, or else shows the detail or the title.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.invalid_parameters.is_empty() {
             let text = if self.detail.is_empty() {
@@ -53,10 +53,10 @@ impl fmt::Display for ErrorResponse {
             };
             return f.write_str(text.trim());
         }
-        for (index, wrong) in self.invalid_parameters.iter().enumerate() {
+        for (index, invalid) in self.invalid_parameters.iter().enumerate() {
             let separator = if index == 0 { "" } else { "; " };
-            let colon = if wrong.field.is_empty() { "" } else { ": " };
-            write!(f, "{separator}{}{colon}{}", wrong.field, wrong.reason)?;
+            let colon = if invalid.field.is_empty() { "" } else { ": " };
+            write!(f, "{separator}{}{colon}{}", invalid.field, invalid.reason)?;
         }
         Ok(())
     }
@@ -67,12 +67,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_wrong_field_is_named() {
+    fn error_response_lists_all_invalid_fields() {
         let body = br#"{"status":400,"title":"Could not","detail":"not valid","invalid_parameters":[
             {"field":"spec.conf","reason":"cannot be empty","document":0},{"field":"","reason":"too large"}]}"#;
-        let problem = ErrorResponse::read(StatusCode::BAD_REQUEST, body);
+        let problem = ErrorResponse::parse(StatusCode::BAD_REQUEST, body);
         assert_eq!(problem.to_string(), "spec.conf: cannot be empty; too large");
-        let plain = ErrorResponse::read(StatusCode::BAD_GATEWAY, b"<html>");
+        let plain = ErrorResponse::parse(StatusCode::BAD_GATEWAY, b"<html>");
         assert_eq!(
             (plain.status, plain.to_string()),
             (502, "502 Bad Gateway".to_owned())

@@ -1,5 +1,8 @@
-//! Authorities (CAs) of a global, which `torii global authority --rotate` changes (decision 025). The context file has those of the first start;
-//! the node's folder beside it has those of today, also when they have changed while this program did not run.
+//! Follows CA rotation of the global control plane (`torii global ca --rotate`, decision 004).
+//!
+//! The context file has only the initial CA. The node directory next to it has the current trust
+//! bundle, including rotations that happened
+//! while this process was not running.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,41 +13,46 @@ use torii_auth::local_ca::CA_CERTIFICATE;
 
 use super::{ConnectedControlPlane, ControlPlaneClient, ControlPlaneError};
 
-/// Header with the digest of the global's authorities, in answers once there is more than the first one.
-const HEADER: &str = "torii-authorities";
+/// Response header with the digest of the global trust bundle. Only sent once the bundle has
+/// changed from the initial CA.
+const TRUST_BUNDLE_HEADER: &str = "torii-trust-bundle";
 
-/// Returns the file in which the node beside a context keeps its authorities, and what it has (PEM); `None`: there is no node, as in a zone.
-pub(super) fn beside(context: &Path) -> Option<(PathBuf, String)> {
+/// Returns the path and PEM contents of the trust bundle of the global node next to a context file.
+/// `None` if there is no node, as in a zone.
+pub(super) fn node_trust_bundle(context: &Path) -> Option<(PathBuf, String)> {
     let file = context.with_file_name("node").join(CA_CERTIFICATE);
     let pem = fs::read_to_string(&file).ok()?;
     Some((file, pem))
 }
 
 impl ControlPlaneClient {
-    /// Asks for nothing but an answer. Returns the digest of the authorities that it names.
-    pub(crate) async fn greet(&self) -> Result<Option<String>, ControlPlaneError> {
-        let answer = self.answer(Method::GET, "/", None).await?;
-        let digest = answer.headers().get(HEADER);
+    /// Checks that the control plane responds. Returns the trust bundle digest from the response,
+    /// if any.
+    pub(crate) async fn ping(&self) -> Result<Option<String>, ControlPlaneError> {
+        let response = self.send(Method::GET, "/", None).await?;
+        let digest = response.headers().get(TRUST_BUNDLE_HEADER);
         Ok(digest.and_then(|digest| Some(digest.to_str().ok()?.to_owned())))
     }
 }
 
 impl ConnectedControlPlane {
-    /// Whether its node has other authorities than when it was reached.
-    pub(crate) fn has_other_authorities(&self) -> bool {
-        let now = self.ca_file.as_ref().map(fs::read_to_string);
-        matches!(now, Some(Ok(now)) if now != self.ca)
+    /// Returns `true` if the node's trust bundle has changed since the connection was made.
+    pub(crate) fn trust_bundle_changed(&self) -> bool {
+        let current = self.ca_file.as_ref().map(fs::read_to_string);
+        matches!(current, Some(Ok(current)) if current != self.ca)
     }
 
-    /// Tells the global that our token's holder trusts these authorities: it waits for that before it proves itself by a new one. Without a node's
-    /// folder nothing is learnt, so nothing is told, and the operator hears who would be cut off.
-    pub(crate) async fn tell_learnt(&self, digest: &str) -> Result<(), ControlPlaneError> {
+    /// Reports that this client trusts the bundle with `digest`. The global control plane waits for
+    /// this before it presents a certificate from a
+    /// new CA. Without a node directory the client cannot load new CAs, so it reports nothing and
+    /// the operator is warned that it would be cut off.
+    pub(crate) async fn ack_trust_bundle(&self, digest: &str) -> Result<(), ControlPlaneError> {
         if self.ca_file.is_none() {
             return Ok(());
         }
-        let (path, learnt) = ("/torii/authorities/learnt", json!({ "digest": digest }));
-        let answer = self.plane.answer(Method::POST, path, Some(&learnt)).await;
-        answer.map(drop)
+        let (path, body) = ("/torii/ca/ack", json!({ "digest": digest }));
+        let response = self.client.send(Method::POST, path, Some(&body)).await;
+        response.map(drop)
     }
 }
 
@@ -56,7 +64,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_authorities_of_the_node_take_the_place_of_those_in_its_context() {
+    async fn node_trust_bundle_overrides_context_ca() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://{}", listener.local_addr().unwrap());
         let router = Router::new().fallback(async || Json(json!({ "role": "global" })));
@@ -65,20 +73,20 @@ mod tests {
             let ca = Ca::generate(name, jiff::Timestamp::now()).unwrap();
             ca.certificate_pem().to_owned()
         });
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("context.yaml");
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("context.yaml");
         let context = json!({ "address": address, "ca": old, "token": "first" });
         fs::write(&file, json!({ "contexts": { "a": context } }).to_string()).unwrap();
-        assert_eq!(ConnectedControlPlane::at(&file).await.unwrap().ca, old);
+        assert_eq!(ConnectedControlPlane::connect(&file).await.unwrap().ca, old);
 
-        let of_node = folder.path().join("node/ca.crt");
-        fs::create_dir(folder.path().join("node")).unwrap();
-        fs::write(&of_node, &old).unwrap();
-        let reached = ConnectedControlPlane::at(&file).await.unwrap();
-        assert!(!reached.has_other_authorities());
-        fs::write(&of_node, &new).unwrap();
-        assert!(reached.has_other_authorities());
-        let reached = ConnectedControlPlane::at(&file).await.unwrap();
-        assert_eq!(reached.ca, new, "the old one is over");
+        let node_ca_file = dir.path().join("node/ca.crt");
+        fs::create_dir(dir.path().join("node")).unwrap();
+        fs::write(&node_ca_file, &old).unwrap();
+        let connected = ConnectedControlPlane::connect(&file).await.unwrap();
+        assert!(!connected.trust_bundle_changed());
+        fs::write(&node_ca_file, &new).unwrap();
+        assert!(connected.trust_bundle_changed());
+        let connected = ConnectedControlPlane::connect(&file).await.unwrap();
+        assert_eq!(connected.ca, new, "the old CA has been retired");
     }
 }

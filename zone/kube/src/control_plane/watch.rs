@@ -1,4 +1,4 @@
-//! Feed of a plane's changes, for as long as somebody listens.
+//! Watches the control plane for resource changes.
 
 use std::time::Duration;
 
@@ -9,8 +9,9 @@ use torii_runtime::Backoff;
 use super::{ChangeBatch, ControlPlaneClient, ControlPlaneError};
 
 impl ControlPlaneClient {
-    /// Tells what changes of these kinds (none: of all), whoever has done it, until `tell` says that nobody listens any more.
-    pub(crate) async fn follow<F, T>(self, kinds: &'static [&'static str], mut tell: T)
+    /// Passes all changes to `kinds` to `on_change` until it returns `false`. An empty `kinds`
+    /// matches all kinds.
+    pub(crate) async fn watch<F, T>(self, kinds: &'static [&'static str], mut on_change: T)
     where
         F: Future<Output = bool> + Send,
         T: FnMut(ChangeBatch) -> F + Send,
@@ -20,26 +21,27 @@ impl ControlPlaneClient {
         loop {
             let changes = match after {
                 Some(after) => self.changes(kinds, after).await,
-                // From now on: after a start everything is written once anyway.
-                None => self.now().await,
+                // Start at the current revision, because all objects are written once after startup
+                // anyway.
+                None => self.current_revision().await,
             };
             match changes {
                 Ok(changes) => {
                     backoff.reset();
                     after = Some(changes.revision);
-                    if !tell(changes).await {
+                    if !on_change(changes).await {
                         return;
                     }
                 }
                 Err(error) => {
-                    tracing::debug!(%error, "the control plane does not tell its changes: asking again");
+                    tracing::debug!(%error, "failed to watch control plane changes; retrying");
                     backoff.wait().await;
                 }
             }
         }
     }
 
-    async fn now(&self) -> Result<ChangeBatch, ControlPlaneError> {
+    async fn current_revision(&self) -> Result<ChangeBatch, ControlPlaneError> {
         let (_, revision) = self.list(&Mesh::DESCRIPTOR).await?;
         Ok(ChangeBatch {
             revision,

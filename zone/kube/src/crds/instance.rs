@@ -1,11 +1,11 @@
-//! The definition of MeshGatewayInstance (kubernetes §1.2), the one kind that only clusters have.
+//! CRD of MeshGatewayInstance (kubernetes §1.2), the only kind that exists solely on Kubernetes.
 
 use serde_json::{Value, json};
 
-use super::{VERSION, column, condition, conditions, resource};
+use super::{VERSION, build_crd, column, condition_path, conditions_schema};
 
-/// Pattern of a quantity, as the API server accepts it.
-const QUANTITY: &str = r"^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$";
+/// Pattern of a Kubernetes resource quantity.
+const QUANTITY_PATTERN: &str = r"^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$";
 
 pub(super) fn definition() -> Value {
     let version = json!({
@@ -14,7 +14,7 @@ pub(super) fn definition() -> Value {
         "storage": true,
         "schema": { "openAPIV3Schema": {
             "type": "object",
-            "description": "Pods that serve a MeshGateway, behind a Service.",
+            "description": "MeshGatewayInstance manages a Deployment and a Service that serve a MeshGateway.",
             "properties": { "spec": spec(), "status": status() },
         } },
         "subresources": {
@@ -29,12 +29,12 @@ pub(super) fn definition() -> Value {
             column("Gateway", "string", ".status.gateway"),
             column("Address", "string", ".status.address"),
             column("Serving", "string", ".status.serving"),
-            column("Ready", "string", &condition("Ready", "status")),
-            column("Reason", "string", &condition("Ready", "reason")),
+            column("Ready", "string", &condition_path("Ready", "status")),
+            column("Reason", "string", &condition_path("Ready", "reason")),
             column("Age", "date", ".metadata.creationTimestamp"),
         ],
     });
-    resource(
+    build_crd(
         "MeshGatewayInstance",
         "meshgatewayinstances",
         &["mgi"],
@@ -50,25 +50,26 @@ fn spec() -> Value {
             "tags": {
                 "type": "object",
                 "additionalProperties": { "type": "string" },
-                "description": "Tags of the gateway's proxies, by which a MeshGateway selects them. Without `kuma.io/service` it is `NAME_NAMESPACE_svc`.",
+                "description": "Tags of the gateway proxies, which a MeshGateway uses to select them. `kuma.io/service` defaults to `NAME_NAMESPACE_svc`.",
             },
-            // Without a default: who leaves it out lets an autoscaler have it.
+            // No default, so that an autoscaler can own the replica count when the field is
+            // omitted.
             "replicas": {
                 "type": "integer",
                 "format": "int32",
                 "minimum": 1,
-                "description": "How many pods; 1 when absent and nobody else scales them.",
+                "description": "Number of gateway pods. If unset, one pod runs unless an autoscaler changes the count.",
             },
             "serviceType": {
                 "type": "string",
                 "enum": ["LoadBalancer", "ClusterIP", "NodePort"],
                 "default": "LoadBalancer",
-                "description": "Type of the Service in front of the pods.",
+                "description": "Type of the Service that exposes the gateway pods.",
             },
             "resources": resources(),
             "serviceTemplate": {
                 "type": "object",
-                "description": "What the Service has beside.",
+                "description": "Additional settings for the Service.",
                 "properties": {
                     "metadata": metadata(),
                     "spec": {
@@ -85,7 +86,7 @@ fn spec() -> Value {
             },
             "podTemplate": {
                 "type": "object",
-                "description": "What the pods have beside.",
+                "description": "Additional settings for the gateway pods.",
                 "properties": { "metadata": metadata(), "spec": pod() },
             },
         },
@@ -115,10 +116,10 @@ fn pod() -> Value {
 }
 
 fn metadata() -> Value {
-    let texts = json!({ "type": "object", "additionalProperties": { "type": "string" } });
+    let string_map = json!({ "type": "object", "additionalProperties": { "type": "string" } });
     json!({
         "type": "object",
-        "properties": { "annotations": texts, "labels": texts },
+        "properties": { "annotations": string_map, "labels": string_map },
     })
 }
 
@@ -127,13 +128,13 @@ fn resources() -> Value {
         "type": "object",
         "additionalProperties": {
             "anyOf": [{ "type": "integer" }, { "type": "string" }],
-            "pattern": QUANTITY,
+            "pattern": QUANTITY_PATTERN,
             "x-kubernetes-int-or-string": true,
         },
     });
     json!({
         "type": "object",
-        "description": "What a pod's container needs and may have, in the place of the defaults.",
+        "description": "Resource requests and limits of the gateway container. Replaces the defaults.",
         "properties": {
             "claims": {
                 "type": "array",
@@ -155,17 +156,17 @@ fn status() -> Value {
     json!({
         "type": "object",
         "properties": {
-            "conditions": conditions(),
+            "conditions": conditions_schema(),
             "loadBalancer": {
                 "type": "object",
                 "x-kubernetes-preserve-unknown-fields": true,
-                "description": "As the Service has it.",
+                "description": "Load balancer status, copied from the Service.",
             },
-            "gateway": { "type": "string", "description": "The MeshGateway that it serves." },
-            "address": { "type": "string", "description": "Where clients reach it." },
-            "serving": { "type": "string", "description": "Pods that are ready, of those that should be, e.g. `2/3`." },
-            "replicas": { "type": "integer", "format": "int32", "description": "How many pods there are." },
-            "selector": { "type": "string", "description": "Which pods, for autoscalers." },
+            "gateway": { "type": "string", "description": "Name of the MeshGateway that this instance serves." },
+            "address": { "type": "string", "description": "Address at which clients reach the gateway." },
+            "serving": { "type": "string", "description": "Number of ready pods out of the desired number, e.g. `2/3`." },
+            "replicas": { "type": "integer", "format": "int32", "description": "Current number of pods." },
+            "selector": { "type": "string", "description": "Label selector of the pods, used by autoscalers." },
         },
     })
 }

@@ -3,40 +3,41 @@ use std::collections::BTreeSet;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use serde_json::Value;
 
-use super::{definitions, documents};
+use super::{definitions, to_yaml};
 
-fn of(kind: &str) -> Value {
+fn crd_for(kind: &str) -> Value {
     let name = |definition: &Value| definition["spec"]["names"]["kind"] == kind;
     definitions().into_iter().find(name).unwrap()
 }
 
 #[test]
-fn the_api_servers_own_type_knows_every_field() {
+fn crds_round_trip_through_kubernetes_type() {
     for definition in definitions() {
-        let read: CustomResourceDefinition = serde_json::from_value(definition.clone()).unwrap();
-        let written = serde_json::to_value(read).unwrap();
-        assert_eq!(without_fractions(written), definition);
+        let parsed: CustomResourceDefinition = serde_json::from_value(definition.clone()).unwrap();
+        let written = serde_json::to_value(parsed).unwrap();
+        assert_eq!(floats_to_integers(written), definition);
     }
 }
 
-/// Turns whole numbers back into integers: the API server's own type has every number of a schema as a float.
-fn without_fractions(value: Value) -> Value {
+/// Converts whole floats back to integers. The Kubernetes CRD type stores all schema numbers as
+/// floats.
+fn floats_to_integers(value: Value) -> Value {
     match value {
         Value::Number(number) => number
             .as_f64()
             .filter(|float| float.fract() == 0.0)
             .map_or(Value::Null, |float| Value::from(float as i64)),
-        Value::Array(items) => items.into_iter().map(without_fractions).collect(),
+        Value::Array(items) => items.into_iter().map(floats_to_integers).collect(),
         Value::Object(fields) => fields
             .into_iter()
-            .map(|(key, value)| (key, without_fractions(value)))
+            .map(|(key, value)| (key, floats_to_integers(value)))
             .collect(),
         other => other,
     }
 }
 
 #[test]
-fn no_name_is_taken_twice() {
+fn crd_names_are_unique() {
     let mut seen = BTreeSet::new();
     for definition in definitions() {
         let names = &definition["spec"]["names"];
@@ -47,7 +48,7 @@ fn no_name_is_taken_twice() {
         {
             assert!(
                 seen.insert(name.to_string()),
-                "{name} of {} is taken",
+                "duplicate name {name} in {}",
                 names["kind"]
             );
         }
@@ -56,9 +57,9 @@ fn no_name_is_taken_twice() {
 }
 
 #[test]
-fn a_mesh_stands_where_its_kind_has_it() {
+fn crd_scope_and_mesh_field_match_kind() {
     let mesh = |kind: &str| {
-        let version = &of(kind)["spec"]["versions"][0];
+        let version = &crd_for(kind)["spec"]["versions"][0];
         let field = &version["schema"]["openAPIV3Schema"]["properties"]["mesh"];
         (
             !field.is_null(),
@@ -71,26 +72,26 @@ fn a_mesh_stands_where_its_kind_has_it() {
         (false, r".metadata.labels.kuma\.io/mesh".into())
     );
     assert!(!mesh("Zone").0);
-    assert_eq!(of("MeshGateway")["spec"]["scope"], "Cluster");
-    assert_eq!(of("Dataplane")["spec"]["scope"], "Namespaced");
+    assert_eq!(crd_for("MeshGateway")["spec"]["scope"], "Cluster");
+    assert_eq!(crd_for("Dataplane")["spec"]["scope"], "Namespaced");
     assert_eq!(
-        of("CircuitBreaker")["metadata"]["name"],
+        crd_for("CircuitBreaker")["metadata"]["name"],
         "circuitbreakers.kuma.io"
     );
 }
 
 #[test]
-fn what_is_printed_reads_as_the_same_definitions() {
-    let read: Vec<Value> = serde_saphyr::from_multiple(&documents()).unwrap();
-    assert_eq!(read, definitions());
+fn yaml_output_parses_to_same_crds() {
+    let parsed: Vec<Value> = serde_saphyr::from_multiple(&to_yaml()).unwrap();
+    assert_eq!(parsed, definitions());
 }
 
-/// Make it again: `torii-kube crds > deploy/helm/torii/files/crds.yaml`.
+/// To regenerate the file, run `torii-kube crds > deploy/helm/torii/files/crds.yaml`.
 #[test]
-fn the_chart_has_these_definitions() {
+fn chart_crds_are_up_to_date() {
     let chart = include_str!("../../../../deploy/helm/torii/files/crds.yaml");
     assert!(
-        chart == documents(),
-        "write what `torii-kube crds` prints into deploy/helm/torii/files/crds.yaml"
+        chart == to_yaml(),
+        "the chart's CRDs are out of date. Run `torii-kube crds > deploy/helm/torii/files/crds.yaml`"
     );
 }

@@ -1,4 +1,4 @@
-//! Files that come into a folder, change there or go, told by the kernel.
+//! Watches a directory for file changes with inotify.
 
 use std::io;
 use std::path::Path;
@@ -8,42 +8,41 @@ use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::unix::pipe::Receiver;
 
-/// Interval at which one looks where the kernel does not tell.
-const LOOK: Duration = Duration::from_secs(1);
+/// Polling interval if inotify is unavailable.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Tells when a folder has other files than before: one that was written whole gets its name there, people write into one that is there,
-/// or take it away.
+/// Signals when a file in a directory is renamed into place, written or deleted.
 pub(super) struct DirWatcher(Option<Receiver>);
 
 impl DirWatcher {
-    /// Watches a folder for files that come from now on.
-    pub(super) fn of(folder: &Path) -> Self {
-        // A machine has so many of these for all pods of a user.
-        let told = told(folder).inspect_err(|error| {
-            tracing::info!(%error, "the system does not tell of new files: looking each second");
+    /// Starts watching `dir`.
+    pub(super) fn new(dir: &Path) -> Self {
+        // This can fail because all pods of a user on a node share the inotify instance limit.
+        let receiver = open_inotify(dir).inspect_err(|error| {
+            tracing::info!(%error, "inotify is unavailable; polling every second");
         });
-        Self(told.ok())
+        Self(receiver.ok())
     }
 
-    /// Returns when there may be a new one since the last call. Cancel-safe.
-    pub(super) async fn next(&mut self) {
-        // Which ones is not asked.
+    /// Waits until the directory may have changed since the last call. Cancel safe.
+    pub(super) async fn changed(&mut self) {
+        // The event contents are not needed.
         let mut events = [0; 4096];
-        if let Some(told) = &mut self.0
-            && let Ok(1..) = told.read(&mut events).await
+        if let Some(receiver) = &mut self.0
+            && let Ok(1..) = receiver.read(&mut events).await
         {
             return;
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// No pipe, and read like one.
-fn told(folder: &Path) -> io::Result<Receiver> {
-    let told = inotify::init(CreateFlags::NONBLOCK | CreateFlags::CLOEXEC)?;
+/// Opens an inotify descriptor. It is not a pipe, but can be read like one.
+fn open_inotify(dir: &Path) -> io::Result<Receiver> {
+    let fd = inotify::init(CreateFlags::NONBLOCK | CreateFlags::CLOEXEC)?;
     let changes = WatchFlags::MOVE | WatchFlags::CLOSE_WRITE | WatchFlags::DELETE;
-    inotify::add_watch(&told, folder, changes)?;
-    Receiver::from_owned_fd_unchecked(told)
+    inotify::add_watch(&fd, dir, changes)?;
+    Receiver::from_owned_fd_unchecked(fd)
 }
 
 #[cfg(test)]
@@ -53,16 +52,16 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_people_write_or_take_away_is_told_too() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("admin-token");
-        let mut new_files = DirWatcher::of(folder.path());
+    async fn watcher_signals_writes_and_deletions() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("admin-token");
+        let mut watcher = DirWatcher::new(dir.path());
         let limit = Duration::from_secs(60);
         fs::write(&file, "by hand").unwrap();
-        let told = tokio::time::timeout(limit, new_files.next()).await;
-        told.expect("it was written");
+        let result = tokio::time::timeout(limit, watcher.changed()).await;
+        result.expect("no event after the write");
         fs::remove_file(&file).unwrap();
-        let told = tokio::time::timeout(limit, new_files.next()).await;
-        told.expect("it is gone");
+        let result = tokio::time::timeout(limit, watcher.changed()).await;
+        result.expect("no event after the deletion");
     }
 }

@@ -1,5 +1,9 @@
-//! End of the pod that led before, when it lives on. Cut off from the API server it does not know that its Lease is another one's: proxies that it
-//! keeps would have the cluster as it was. So it is told directly; it ends, and leaves what it has.
+//! Fences the previous leader if it is still running.
+//!
+//! A leader that is cut off from the API server does not know that it has lost the Lease, and would
+//! keep serving stale cluster state to its
+//! proxies. The new leader therefore contacts it directly. The old control plane returns a final
+//! snapshot and exits.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -13,42 +17,51 @@ use torii_auth::tls::write_private;
 use torii_runtime::Backoff;
 
 use super::identity_secret::ZoneIdentitySecret;
-use super::standby_snapshot::FILE;
+use super::standby_snapshot::SNAPSHOT_FILE;
 use crate::api::{ClusterApi, Collection};
 use crate::config::FailoverFlags;
 
-/// Time for which the pod is looked for. Most often it is gone, and another one of its name stands by.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// How long to keep trying to reach the previous leader. Usually it is gone, and a new pod with the
+/// same name is a standby.
+const FENCING_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Tells the pod `before` that this one leads, until it has heard or was not found for long. `led` is there as soon as what this pod has is newer
-/// than what the other one leaves.
-pub(super) async fn relieve(api: &ClusterApi, flags: &FailoverFlags, led: &Path, before: &str) {
+/// Asks the pod `previous` to step down, retrying until it responds, is not found, or the timeout
+/// expires. Its final snapshot is saved unless
+/// `leader_file` exists, which means that this pod already has newer state.
+pub(super) async fn fence_previous_leader(
+    api: &ClusterApi,
+    flags: &FailoverFlags,
+    leader_file: &Path,
+    previous: &str,
+) {
     let Some(address) = &flags.leader_address else {
         return;
     };
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(10));
-    let began = Instant::now();
-    while began.elapsed() < PATIENCE {
-        match ask(api, flags, address, before).await {
+    let started = Instant::now();
+    while started.elapsed() < FENCING_TIMEOUT {
+        match request_step_down(api, flags, address, previous).await {
             Ok(None) => return,
-            Ok(Some(copy)) => {
+            Ok(Some(snapshot)) => {
                 tracing::warn!(
-                    pod = before,
-                    "the pod that led before was still there: it has ended its work"
+                    pod = previous,
+                    "previous leader was still running and has stepped down"
                 );
-                // Without a pause after this look: nobody is between them who takes old copies away.
-                if !led.exists()
-                    && let Err(error) = write_private(&flags.data_dir.join(FILE), &copy)
+                // There is no await between the check and the write, so the task that removes old
+                // snapshots cannot run in between.
+                if !leader_file.exists()
+                    && let Err(error) =
+                        write_private(&flags.data_dir.join(SNAPSHOT_FILE), &snapshot)
                 {
-                    tracing::warn!(%error, "what it had is not kept: what this pod has may be a second older");
+                    tracing::warn!(%error, "failed to save the previous leader's final snapshot; local state may be a second behind");
                 }
                 return;
             }
             Err(reason) => {
                 tracing::debug!(
                     reason,
-                    pod = before,
-                    "the pod that led before does not answer"
+                    pod = previous,
+                    "failed to reach the previous leader"
                 );
             }
         }
@@ -56,26 +69,32 @@ pub(super) async fn relieve(api: &ClusterApi, flags: &FailoverFlags, led: &Path,
     }
 }
 
-/// Asks the pod to end its work, and returns what it leaves; `None`: there is no such pod.
-async fn ask(
+/// Asks the pod to step down and returns its final snapshot, or `None` if the pod does not exist.
+async fn request_step_down(
     api: &ClusterApi,
     flags: &FailoverFlags,
     address: &Uri,
     pod: &str,
 ) -> Result<Option<bytes::Bytes>, String> {
-    let pods = Collection::of::<Pod>(Some(&flags.namespace));
-    let found: Option<Value> = api
+    let pods = Collection::builtin::<Pod>(Some(&flags.namespace));
+    let object: Option<Value> = api
         .get(&pods, pod)
         .await
         .map_err(|error| error.to_string())?;
-    let Some(found) = found else { return Ok(None) };
-    let ip = found["status"]["podIP"].as_str().unwrap_or_default();
-    let ip: IpAddr = ip.parse().map_err(|_| "it has no address".to_owned())?;
-    let zone = ZoneIdentitySecret::find(api, &flags.namespace).await;
+    let Some(object) = object else {
+        return Ok(None);
+    };
+    let ip = object["status"]["podIP"].as_str().unwrap_or_default();
+    let ip: IpAddr = ip
+        .parse()
+        .map_err(|_| "the pod has no IP address".to_owned())?;
+    let zone = ZoneIdentitySecret::fetch(api, &flags.namespace).await;
     let zone = zone.map_err(|error| error.to_string())?;
-    let zone = zone.ok_or("no pod has led yet")?.plane_in(ip, address)?;
-    let left = zone.succeed(&flags.identity).await;
-    left.map(Some).map_err(|error| error.to_string())
+    let zone = zone
+        .ok_or("no leader has been elected yet")?
+        .pod_client(ip, address)?;
+    let snapshot = zone.step_down(&flags.identity).await;
+    snapshot.map(Some).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]
@@ -93,11 +112,11 @@ mod tests {
     use torii_runtime::{ServeOptions, Shutdown};
 
     use super::*;
-    use crate::failover::first_pod;
+    use crate::failover::initial_leader_flags;
     use crate::fakes::FakeApiServer;
 
-    /// Control plane in a pod of its own. Its certificate has the name of the Service.
-    async fn control_plane(ca: &Ca, router: Router) -> u16 {
+    /// Starts a fake control plane. Its certificate has the Service name, not the pod IP.
+    async fn start_control_plane(ca: &Ca, router: Router) -> u16 {
         let hour = Duration::from_secs(3600);
         let issued = ca.issue("control plane", ["torii.system"], hour, Timestamp::now());
         let issued = issued.unwrap();
@@ -114,15 +133,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_pod_that_led_before_ends_and_leaves_what_it_has() {
+    async fn previous_leader_steps_down_and_hands_over_snapshot() {
         torii_auth::tls::install_provider();
         let ca = Ca::generate("zone", Timestamp::now()).unwrap();
-        let succeed = |Query(asked): Query<Vec<(String, String)>>| async move {
-            format!("left for {}", asked[0].1)
+        let step_down = |Query(query): Query<Vec<(String, String)>>| async move {
+            format!("left for {}", query[0].1)
         };
-        let router = Router::new().route("/torii/standby", post(succeed));
-        let port = control_plane(&ca, router).await;
-        let (cluster, api) = FakeApiServer::open().await;
+        let router = Router::new().route("/torii/standby", post(step_down));
+        let port = start_control_plane(&ca, router).await;
+        let (cluster, api) = FakeApiServer::start().await;
         let meta = json!({ "name": "pod-1", "namespace": "system" });
         let status = json!({ "podIP": "127.0.0.1" });
         cluster.put("pods", json!({ "metadata": meta, "status": status }));
@@ -137,23 +156,24 @@ mod tests {
         let meta = json!({ "name": "torii-zone", "namespace": "system" });
         cluster.put("secrets", json!({ "metadata": meta, "data": data }));
 
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let address = format!("https://torii.system:{port}").parse().unwrap();
         let flags = FailoverFlags {
             leader_address: Some(address),
-            ..first_pod(folder.path())
+            ..initial_leader_flags(dir.path())
         };
-        let (led, copy) = (folder.path().join("lead.yaml"), folder.path().join(FILE));
-        // Pods that are gone are not looked for.
-        relieve(&api, &flags, &led, "pod-2").await;
-        assert!(!copy.exists());
-        relieve(&api, &flags, &led, "pod-1").await;
-        assert_eq!(fs::read_to_string(&copy).unwrap(), "left for pod-0");
+        let (leader_file, snapshot) =
+            (dir.path().join("lead.yaml"), dir.path().join(SNAPSHOT_FILE));
+        // A pod that does not exist is not retried.
+        fence_previous_leader(&api, &flags, &leader_file, "pod-2").await;
+        assert!(!snapshot.exists());
+        fence_previous_leader(&api, &flags, &leader_file, "pod-1").await;
+        assert_eq!(fs::read_to_string(&snapshot).unwrap(), "left for pod-0");
 
-        // What this pod has is newer by then.
-        fs::remove_file(&copy).unwrap();
-        fs::write(&led, "").unwrap();
-        relieve(&api, &flags, &led, "pod-1").await;
-        assert!(!copy.exists());
+        // Once the leader file exists, local state is newer than the snapshot.
+        fs::remove_file(&snapshot).unwrap();
+        fs::write(&leader_file, "").unwrap();
+        fence_previous_leader(&api, &flags, &leader_file, "pod-1").await;
+        assert!(!snapshot.exists());
     }
 }

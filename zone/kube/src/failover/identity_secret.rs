@@ -1,4 +1,5 @@
-//! Files that make a control plane this zone and no other: some of its data folder. A Secret has them for the next pod.
+//! Stores the files that identify a zone (its CA, keys and Secrets) in a Kubernetes Secret, so that
+//! another pod can take over.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,84 +14,87 @@ use k8s_openapi::api::core::v1::Secret;
 use serde_json::{Value, json};
 use torii_auth::tls::write_private;
 
-use crate::api::{ApiError, ClusterApi, Collection, MANAGER, WatchTarget, WatcherEvent};
+use crate::api::{ApiError, ClusterApi, Collection, FIELD_MANAGER, WatchTarget, WatcherEvent};
 use crate::control_plane::ControlPlaneClient;
 
-/// The Secret.
-const NAME: &str = "torii-zone";
-/// Says which pod had them last: it alone has a store that is not behind.
-const LEADER: &str = "torii.io/leader";
-/// Names of the files: the zone's CA, the key of its tunnels, the operator's token, and its own Secrets.
-const FILES: [&str; 5] = [
+/// Name of the Secret.
+const SECRET_NAME: &str = "torii-zone";
+/// Annotation with the name of the last leader, the only pod whose store is up to date.
+const LAST_LEADER_ANNOTATION: &str = "torii.io/last-leader";
+/// The identity files: the zone's CA, its tunnel key, the admin token and the zone's own Secrets.
+const IDENTITY_FILES: [&str; 5] = [
     "ca.crt",
     "ca.key",
     "tunnel.pem",
     "admin-token",
     "own.backup",
 ];
-/// The folder of the store, which is no part of it.
-const STORE: &str = "store";
+/// Store directory, which is not saved in the Secret.
+const STORE_DIR: &str = "store";
 
-/// Contents of these files, by their names.
+/// Contents of the identity files, by file name.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(super) struct ZoneIdentityFiles(BTreeMap<String, Vec<u8>>);
 
-/// The files as the cluster has them.
+/// The identity files as stored in the Secret.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct ZoneIdentitySecret {
-    /// The pod that led last.
+    /// Name of the last leader pod.
     pub(super) leader: String,
     files: ZoneIdentityFiles,
 }
 
-/// The Secret, whatever becomes of it.
-pub(super) fn followed(namespace: &str) -> WatchTarget {
+/// Returns a watch target for the Secret.
+pub(super) fn watch_target(namespace: &str) -> WatchTarget {
     WatchTarget {
-        fields: format!("metadata.name={NAME}"),
-        ..WatchTarget::all(Collection::of::<Secret>(Some(namespace)))
+        fields: format!("metadata.name={SECRET_NAME}"),
+        ..WatchTarget::all(Collection::builtin::<Secret>(Some(namespace)))
     }
 }
 
-/// Whether the cluster does not have this pod's zone any more: deleted, or changed by hand. Whoever comes next would be the zone that it was
-/// long ago, or another one.
-pub(super) fn is_lost(seen: &WatcherEvent<Value>, folder: &Path, pod: &str) -> bool {
-    let kept = match seen {
-        WatcherEvent::All(secrets) => secrets.first(),
-        WatcherEvent::Now(secret) => Some(secret),
-        WatcherEvent::Gone(_) => None,
+/// Returns `true` if the Secret was deleted or modified and must be saved again. Otherwise the next
+/// leader would start with an outdated or a
+/// new identity.
+pub(super) fn needs_save(event: &WatcherEvent<Value>, dir: &Path, pod: &str) -> bool {
+    let stored = match event {
+        WatcherEvent::Listed(secrets) => secrets.first(),
+        WatcherEvent::Applied(secret) => Some(secret),
+        WatcherEvent::Deleted(_) => None,
     };
-    let Some(Ok(kept)) = kept.map(ZoneIdentitySecret::read) else {
+    let Some(Ok(stored)) = stored.map(ZoneIdentitySecret::parse) else {
         return true;
     };
-    // Whoever leads after this pod has written its own, under its name.
-    kept.leader == pod
-        && ZoneIdentityFiles::of(folder).is_ok_and(|own| own.is_whole() && own != kept.files)
+    // A successor writes the Secret under its own name, and that must not be overwritten.
+    stored.leader == pod
+        && ZoneIdentityFiles::load(dir)
+            .is_ok_and(|local| local.is_complete() && local != stored.files)
 }
 
-/// Says who leads although the cluster has not taken its files: what others have stored is behind from now on.
-pub(super) async fn name_leader(
+/// Records the leader when its files could not be saved, so that other pods treat their stores as
+/// stale.
+pub(super) async fn record_leader(
     api: &ClusterApi,
     namespace: &str,
     leader: &str,
 ) -> Result<(), ApiError> {
-    let secrets = Collection::of::<Secret>(Some(namespace));
-    let leader = BTreeMap::from([(LEADER.to_owned(), leader.to_owned())]);
-    match api.annotate(&secrets, NAME, &leader).await {
-        // Then only the first pod begins, and has its own store.
-        Err(error) if error.is_absent() => Ok(()),
-        named => named,
+    let secrets = Collection::builtin::<Secret>(Some(namespace));
+    let leader = BTreeMap::from([(LAST_LEADER_ANNOTATION.to_owned(), leader.to_owned())]);
+    match api.annotate(&secrets, SECRET_NAME, &leader).await {
+        // Without the Secret only the initial leader can start, and it has its own store.
+        Err(error) if error.is_not_found() => Ok(()),
+        result => result,
     }
 }
 
 impl ZoneIdentityFiles {
-    /// Reads the files of a folder; one that is missing is left out.
+    /// Reads the identity files from a data directory, skipping missing ones.
     ///
     /// # Errors
-    /// What the file system says.
-    pub(super) fn of(folder: &Path) -> io::Result<Self> {
+    /// Fails if an existing file cannot be read.
+    pub(super) fn load(dir: &Path) -> io::Result<Self> {
         let mut files = BTreeMap::new();
-        for name in FILES {
-            match fs::read(folder.join(name)) {
+        for name in IDENTITY_FILES {
+            match fs::read(dir.join(name)) {
                 Ok(content) => {
                     files.insert(name.to_owned(), content);
                 }
@@ -101,14 +105,14 @@ impl ZoneIdentityFiles {
         Ok(Self(files))
     }
 
-    /// Whether a zone has begun to be one: its CA is there, and what it has of its own.
-    pub(super) fn is_whole(&self) -> bool {
+    /// Returns `true` if the required files exist: the CA certificate, the CA key and `own.backup`.
+    pub(super) fn is_complete(&self) -> bool {
         ["ca.crt", "ca.key", "own.backup"]
             .iter()
             .all(|name| self.0.contains_key(*name))
     }
 
-    /// Writes them into the cluster.
+    /// Writes the files to the Secret.
     pub(super) async fn save(
         &self,
         api: &ClusterApi,
@@ -123,97 +127,106 @@ impl ZoneIdentityFiles {
             "apiVersion": "v1",
             "kind": "Secret",
             "metadata": {
-                "name": NAME,
+                "name": SECRET_NAME,
                 "namespace": namespace,
-                "labels": { "app.kubernetes.io/managed-by": MANAGER },
-                "annotations": { LEADER: leader },
+                "labels": { "app.kubernetes.io/managed-by": FIELD_MANAGER },
+                "annotations": { LAST_LEADER_ANNOTATION: leader },
             },
             "data": data,
         });
-        let secrets = Collection::of::<Secret>(Some(namespace));
-        api.apply::<Value>(&secrets, NAME, &secret).await.map(drop)
+        let secrets = Collection::builtin::<Secret>(Some(namespace));
+        api.apply::<Value>(&secrets, SECRET_NAME, &secret)
+            .await
+            .map(drop)
     }
 }
 
 impl ZoneIdentitySecret {
-    /// Reads what the cluster has of the zone; `None`: no pod has led yet.
-    pub(super) async fn find(api: &ClusterApi, namespace: &str) -> Result<Option<Self>, ApiError> {
-        let secrets = Collection::of::<Secret>(Some(namespace));
-        let found: Option<Value> = api.get(&secrets, NAME).await?;
-        found.map(|secret| Self::read(&secret)).transpose()
+    /// Reads the Secret. Returns `None` if there has never been a leader.
+    pub(super) async fn fetch(api: &ClusterApi, namespace: &str) -> Result<Option<Self>, ApiError> {
+        let secrets = Collection::builtin::<Secret>(Some(namespace));
+        let secret: Option<Value> = api.get(&secrets, SECRET_NAME).await?;
+        secret.map(|secret| Self::parse(&secret)).transpose()
     }
 
-    /// Returns the zone's control plane, in whichever pod that runs.
+    /// Returns a client for the zone control plane at `address`, whichever pod it runs in.
     ///
     /// # Errors
-    /// A sentence that says what is missing.
-    pub(super) fn plane(&self, address: &Uri) -> Result<ControlPlaneClient, String> {
-        let (ca, token) = self.way_in()?;
-        ControlPlaneClient::at(&address.to_string(), ca, token)
+    /// Returns a message if the Secret lacks valid credentials.
+    pub(super) fn client(&self, address: &Uri) -> Result<ControlPlaneClient, String> {
+        let (ca, token) = self.credentials()?;
+        ControlPlaneClient::from_url(&address.to_string(), ca, token)
     }
 
-    /// The same in one pod; `address` is that of whichever leads.
+    /// Returns a client for the control plane in a specific pod. `address` is the URL of the
+    /// leader's Service.
     ///
     /// # Errors
-    /// A sentence that says what is missing.
-    pub(super) fn plane_in(
+    /// Returns a message if the Secret lacks valid credentials.
+    pub(super) fn pod_client(
         &self,
         pod: IpAddr,
         address: &Uri,
     ) -> Result<ControlPlaneClient, String> {
-        let (ca, token) = self.way_in()?;
-        ControlPlaneClient::in_pod(pod, address, ca, token)
+        let (ca, token) = self.credentials()?;
+        ControlPlaneClient::for_pod(pod, address, ca, token)
     }
 
-    /// The CA certificate of its ports, and the admin's token.
-    fn way_in(&self) -> Result<(&[u8], String), String> {
+    /// Returns the CA certificate and the admin token.
+    fn credentials(&self) -> Result<(&[u8], String), String> {
         let file = |name: &str| self.files.0.get(name).map(Vec::as_slice);
         let token = file("admin-token").and_then(|token| str::from_utf8(token).ok());
-        let token = token.ok_or_else(|| format!("the Secret {NAME} has no admin-token"))?;
+        let token =
+            token.ok_or_else(|| format!("admin-token not found in Secret {SECRET_NAME}"))?;
         let ca = file("ca.crt").unwrap_or_default();
         Ok((ca, token.trim().to_owned()))
     }
 
-    fn read(secret: &Value) -> Result<Self, ApiError> {
-        let strange =
-            |name: &str| ApiError::Strange(format!("the Secret {NAME} has no good {name}"));
+    fn parse(secret: &Value) -> Result<Self, ApiError> {
+        let invalid = |name: &str| {
+            ApiError::Codec(format!(
+                "Secret {SECRET_NAME} has invalid or missing {name}"
+            ))
+        };
         let mut files = BTreeMap::new();
-        for name in FILES {
+        for name in IDENTITY_FILES {
             if let Some(data) = secret["data"][name].as_str() {
-                let content = BASE64.decode(data).map_err(|_| strange(name))?;
+                let content = BASE64.decode(data).map_err(|_| invalid(name))?;
                 files.insert(name.to_owned(), content);
             }
         }
         let files = ZoneIdentityFiles(files);
-        if !files.is_whole() {
-            // Somebody has been at it: with half of it the zone would be another one for its proxies.
-            return Err(strange("ca.crt, ca.key and own.backup"));
+        if !files.is_complete() {
+            // The Secret was modified. With only some of the files, proxies would see a different
+            // zone.
+            return Err(invalid("ca.crt, ca.key and own.backup"));
         }
-        let leader = secret["metadata"]["annotations"][LEADER].as_str();
+        let leader = secret["metadata"]["annotations"][LAST_LEADER_ANNOTATION].as_str();
         Ok(Self {
             leader: leader.unwrap_or_default().to_owned(),
             files,
         })
     }
 
-    /// Makes a folder that of this zone. Only the store of whoever led last stays: others are behind, and what they have would come
-    /// back.
+    /// Restores the identity files into a data directory. The store is deleted unless `pod` was the
+    /// last leader, because a stale store would
+    /// resurrect old resources.
     ///
     /// # Errors
-    /// What the file system says.
-    pub(super) fn settle(&self, folder: &Path, pod: &str) -> io::Result<()> {
-        let store = folder.join(STORE);
+    /// Fails if the directory cannot be modified.
+    pub(super) fn restore(&self, dir: &Path, pod: &str) -> io::Result<()> {
+        let store = dir.join(STORE_DIR);
         if self.leader == pod && store.exists() {
             return Ok(());
         }
         if store.exists() {
             fs::remove_dir_all(&store)?;
         }
-        fs::create_dir_all(folder)?;
-        for name in FILES {
+        fs::create_dir_all(dir)?;
+        for name in IDENTITY_FILES {
             match self.files.0.get(name) {
-                Some(content) => write_private(&folder.join(name), content)?,
-                None if folder.join(name).exists() => fs::remove_file(folder.join(name))?,
+                Some(content) => write_private(&dir.join(name), content)?,
+                None if dir.join(name).exists() => fs::remove_file(dir.join(name))?,
                 None => {}
             }
         }
@@ -225,56 +238,56 @@ impl ZoneIdentitySecret {
 mod tests {
     use super::*;
 
-    fn write(folder: &Path, files: &[&str], text: &str) {
-        fs::create_dir_all(folder.join(STORE)).unwrap();
+    fn write(dir: &Path, files: &[&str], text: &str) {
+        fs::create_dir_all(dir.join(STORE_DIR)).unwrap();
         for name in files {
-            fs::write(folder.join(name), text).unwrap();
+            fs::write(dir.join(name), text).unwrap();
         }
     }
 
     #[test]
-    fn another_pod_becomes_the_same_zone_and_forgets_what_it_had_before() {
-        let folder = tempfile::tempdir().unwrap();
-        let (first, second) = (folder.path().join("0"), folder.path().join("1"));
+    fn restore_writes_identity_and_deletes_stale_store() {
+        let dir = tempfile::tempdir().unwrap();
+        let (first, second) = (dir.path().join("0"), dir.path().join("1"));
         write(&first, &["ca.crt", "ca.key"], "first");
-        assert!(!ZoneIdentityFiles::of(&first).unwrap().is_whole());
+        assert!(!ZoneIdentityFiles::load(&first).unwrap().is_complete());
         write(&first, &["own.backup", "admin-token"], "first");
-        let kept = ZoneIdentitySecret {
+        let stored = ZoneIdentitySecret {
             leader: "pod-0".to_owned(),
-            files: ZoneIdentityFiles::of(&first).unwrap(),
+            files: ZoneIdentityFiles::load(&first).unwrap(),
         };
-        write(&second, &FILES, "old");
-        kept.settle(&second, "pod-1").unwrap();
-        assert!(ZoneIdentityFiles::of(&second).unwrap() == kept.files);
-        assert!(!second.join(STORE).exists() && !second.join("tunnel.pem").exists());
+        write(&second, &IDENTITY_FILES, "old");
+        stored.restore(&second, "pod-1").unwrap();
+        assert!(ZoneIdentityFiles::load(&second).unwrap() == stored.files);
+        assert!(!second.join(STORE_DIR).exists() && !second.join("tunnel.pem").exists());
 
         fs::write(first.join("admin-token"), "newer").unwrap();
-        kept.settle(&first, "pod-0").unwrap();
+        stored.restore(&first, "pod-0").unwrap();
         assert_eq!(fs::read(first.join("admin-token")).unwrap(), b"newer");
-        assert!(first.join(STORE).exists());
-        // Its volume is a new one.
+        assert!(first.join(STORE_DIR).exists());
+        // The last leader restarts with an empty volume.
         fs::remove_dir_all(&first).unwrap();
-        kept.settle(&first, "pod-0").unwrap();
-        assert!(ZoneIdentityFiles::of(&first).unwrap() == kept.files);
+        stored.restore(&first, "pod-0").unwrap();
+        assert!(ZoneIdentityFiles::load(&first).unwrap() == stored.files);
     }
 
     #[test]
-    fn half_a_zone_is_none() {
-        let secret = |data: Value| json!({ "metadata": { "annotations": { LEADER: "pod-0" } }, "data": data });
-        let whole = json!({ "ca.crt": "QQ==", "ca.key": "QQ==", "own.backup": "QQ==" });
+    fn incomplete_secret_is_rejected() {
+        let secret = |data: Value| json!({ "metadata": { "annotations": { LAST_LEADER_ANNOTATION: "pod-0" } }, "data": data });
+        let complete = json!({ "ca.crt": "QQ==", "ca.key": "QQ==", "own.backup": "QQ==" });
         assert_eq!(
-            ZoneIdentitySecret::read(&secret(whole))
+            ZoneIdentitySecret::parse(&secret(complete))
                 .ok()
                 .unwrap()
                 .leader,
             "pod-0"
         );
-        for half in [
+        for incomplete in [
             json!({ "ca.crt": "QQ==" }),
             json!({ "ca.crt": "QQ==", "ca.key": "?", "own.backup": "QQ==" }),
             Value::Null,
         ] {
-            assert!(ZoneIdentitySecret::read(&secret(half)).is_err());
+            assert!(ZoneIdentitySecret::parse(&secret(incomplete)).is_err());
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Duties of the pod that leads: proxies find it by its label, and the next one finds what makes the zone.
+//! Tasks of the leader pod: labeling itself so that proxies reach it, and saving the zone's
+//! identity for the next leader.
 
 use std::fs;
 use std::path::PathBuf;
@@ -12,193 +13,206 @@ use torii_auth::tls::write_private;
 
 use super::dir_watch::DirWatcher;
 use super::identity_secret::{self, ZoneIdentityFiles};
-use super::standby_snapshot::forget_copy;
-use crate::api::{ApiError, ClusterApi, Collection, WatchTarget, follow, list};
+use super::standby_snapshot::remove_snapshot;
+use crate::api::{ApiError, ClusterApi, Collection, WatchTarget, list, watch_objects};
 use crate::config::FailoverFlags;
 use crate::control_plane::ConnectedControlPlane;
-use crate::http::{Bearer, HttpsClient, tls};
+use crate::http::{Bearer, HttpsClient, tls_config};
 use crate::pods::{self, PodOrigin};
-use crate::run::cluster;
+use crate::run::cluster_id;
 
-/// The label by which the Service knows whom to lead to.
-const LEADS: &str = "torii.io/leads";
-/// File in which the control plane writes how it is reached.
-const CONTEXT: &str = "context.yaml";
-/// Interval at which the control plane is asked whether it serves.
-const LOOK: Duration = Duration::from_millis(250);
-/// The pause after the cluster has not taken something.
-const PAUSE: Duration = Duration::from_secs(1);
-/// A global lets the next one of a zone in when it knows that the last one is gone: half a minute after a machine was lost. Whoever has
-/// nothing to serve from much later does not reach it.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// Pod label that the zone's Service selects on.
+const ACTIVE_LABEL: &str = "torii.io/active";
+/// Context file that the control plane writes, with its address and credentials.
+const CONTEXT_FILE: &str = "context.yaml";
+/// Interval for polling the control plane's readiness.
+const READY_POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Delay before retrying a failed Kubernetes write.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Time that a new leader gets to become ready. The global control plane accepts it once it detects
+/// that the old leader is gone, which takes
+/// 30 seconds after a node failure. A pod that is still not ready much later cannot reach the
+/// global control plane.
+const READY_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct LeaderTasks<'a> {
     pub(super) api: &'a ClusterApi,
     pub(super) flags: &'a FailoverFlags,
-    /// The file that is there from now on.
-    pub(super) led: PathBuf,
-    /// Name of the pod that led before; `None`: there was none.
-    pub(super) before: Option<String>,
+    /// Path of the file that marks this pod as the last leader.
+    pub(super) leader_file: PathBuf,
+    /// Name of the previous leader, if there was one.
+    pub(super) previous: Option<String>,
 }
 
 impl LeaderTasks<'_> {
-    /// Returns when there is nothing to serve from, though another pod may have something.
+    /// Waits for the control plane and then publishes this pod as the leader. Returns only if a new
+    /// leader does not become ready in time, so that
+    /// another pod can try.
     pub(super) async fn serve(self) {
-        let is_new = (self.before.as_ref()).is_some_and(|before| *before != self.flags.identity);
-        let ready = self.ready();
-        if is_new {
-            if tokio::time::timeout(PATIENCE, ready).await.is_err() {
+        let is_takeover =
+            (self.previous.as_ref()).is_some_and(|previous| *previous != self.flags.identity);
+        let ready = self.wait_until_ready();
+        if is_takeover {
+            if tokio::time::timeout(READY_TIMEOUT, ready).await.is_err() {
                 return;
             }
         } else {
             ready.await;
         }
-        if is_new && let Err(reason) = self.sweep().await {
+        if is_takeover && let Err(reason) = self.gc_dataplanes().await {
             tracing::warn!(
                 reason,
-                "Dataplanes may have lost their pods: `torii-kube run` will see to it"
+                "failed to delete Dataplanes of deleted pods; `torii-kube run` will retry"
             );
         }
-        tracing::info!("the zone serves from this pod");
-        self.share().await;
+        tracing::info!("zone is serving from this pod");
+        self.publish().await;
     }
 
-    /// Deletes Dataplanes whose pods are gone. What the zone has may be as old as the last word of the one that led before:
-    /// proxies come when the pods of today have been seen.
-    async fn sweep(&self) -> Result<(), String> {
-        let zone = ConnectedControlPlane::at(&self.flags.data_dir.join(CONTEXT)).await?;
+    /// Deletes Dataplanes whose pods no longer exist. The zone's state can be as old as the
+    /// previous leader's last write, so this runs before
+    /// proxies are routed to this pod.
+    async fn gc_dataplanes(&self) -> Result<(), String> {
+        let zone = ConnectedControlPlane::connect(&self.flags.data_dir.join(CONTEXT_FILE)).await?;
         let namespace = &self.flags.namespace;
         let origin = PodOrigin {
-            cluster: cluster(self.api, namespace).await,
+            cluster: cluster_id(self.api, namespace).await,
             zone: zone.status.name.clone(),
             namespace: namespace.clone(),
         };
-        pods::sweep(self.api, &zone.plane, &origin).await
+        pods::delete_orphans(self.api, &zone.client, &origin).await
     }
 
-    /// Gives others what they need, and again when it is new, or the cluster has lost it. Does not end.
-    async fn share(&self) {
-        let lost = Notify::new();
-        let look = |seen| {
-            if identity_secret::is_lost(&seen, &self.flags.data_dir, &self.flags.identity) {
-                lost.notify_one();
+    /// Publishes the leader label and the identity Secret, and saves the Secret again when the
+    /// files or the Secret change. Never returns.
+    async fn publish(&self) {
+        let secret_changed = Notify::new();
+        let on_event = |event| {
+            if identity_secret::needs_save(&event, &self.flags.data_dir, &self.flags.identity) {
+                secret_changed.notify_one();
             }
             std::future::ready(true)
         };
-        let followed = identity_secret::followed(&self.flags.namespace);
+        let target = identity_secret::watch_target(&self.flags.namespace);
         tokio::select! {
-            () = follow(self.api.clone(), followed, look) => {}
-            () = self.keep_telling(&lost) => {}
+            () = watch_objects(self.api.clone(), target, on_event) => {}
+            () = self.publish_loop(&secret_changed) => {}
         }
     }
 
-    async fn keep_telling(&self, lost: &Notify) {
-        let mut new_files = DirWatcher::of(&self.flags.data_dir);
-        let (mut announced, mut saved, mut told) = (false, None, String::new());
+    async fn publish_loop(&self, secret_changed: &Notify) {
+        let mut watcher = DirWatcher::new(&self.flags.data_dir);
+        let (mut announced, mut saved, mut last_reason) = (false, None, String::new());
         loop {
-            let failed = self.tell(&mut announced, &mut saved).await.err();
+            let failed = self.publish_once(&mut announced, &mut saved).await.err();
             let must_retry = failed.is_some();
-            if let Some(reason) = failed.filter(|reason| *reason != told) {
-                tracing::warn!(
-                    reason,
-                    "others do not know yet what this pod has: trying again"
-                );
-                told = reason;
+            if let Some(reason) = failed.filter(|reason| *reason != last_reason) {
+                tracing::warn!(reason, "failed to publish leader state; retrying");
+                last_reason = reason;
             }
             if must_retry {
-                // Whatever is new: one of the files there is written by each attempt.
-                tokio::time::sleep(PAUSE).await;
+                // Always sleep, because each attempt writes to the data directory and so wakes the
+                // watcher.
+                tokio::time::sleep(RETRY_DELAY).await;
             }
             tokio::select! {
                 biased;
-                () = lost.notified() => saved = None,
-                () = new_files.next() => {}
+                () = secret_changed.notified() => saved = None,
+                () = watcher.changed() => {}
                 () = std::future::ready(()), if must_retry => {}
             }
         }
     }
 
-    /// Returns when the control plane serves.
-    async fn ready(&self) {
+    /// Waits until the control plane is ready.
+    async fn wait_until_ready(&self) {
         let port = self.flags.diagnostics_address.port();
         let base = format!("http://127.0.0.1:{port}").parse();
-        let (Ok(base), Ok(tls)) = (base, tls(Vec::new(), None)) else {
+        let (Ok(base), Ok(tls)) = (base, tls_config(Vec::new(), None)) else {
             return;
         };
-        let here = HttpsClient::new(base, tls, Bearer::None);
+        let client = HttpsClient::new(base, tls, Bearer::None);
         loop {
             let request = Request::get("/ready").body(Vec::new());
             if let Ok(request) = request
-                && let Ok(answer) = here.ask(request).await
-                && answer.status().is_success()
+                && let Ok(response) = client.send(request).await
+                && response.status().is_success()
             {
                 return;
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(READY_POLL_INTERVAL).await;
         }
     }
 
-    async fn tell(
+    async fn publish_once(
         &self,
         announced: &mut bool,
         saved: &mut Option<ZoneIdentityFiles>,
     ) -> Result<(), String> {
-        let refused = |error: ApiError| error.to_string();
-        let kept = self.save(saved).await;
+        let to_message = |error: ApiError| error.to_string();
+        let result = self.save(saved).await;
         if !*announced {
-            if kept.is_err() {
-                // Proxies need whoever leads, also when nobody could go on in its place.
-                identity_secret::name_leader(self.api, &self.flags.namespace, &self.flags.identity)
-                    .await
-                    .map_err(refused)?;
+            if result.is_err() {
+                // Proxies need a leader even if no other pod could take over from it.
+                identity_secret::record_leader(
+                    self.api,
+                    &self.flags.namespace,
+                    &self.flags.identity,
+                )
+                .await
+                .map_err(to_message)?;
             }
-            let context = fs::read(self.flags.data_dir.join(CONTEXT));
-            let led = context.and_then(|context| write_private(&self.led, &context));
-            led.map_err(|error| error.to_string())?;
-            self.announce().await.map_err(refused)?;
-            // From here on what this pod has is newer than all copies.
-            forget_copy(&self.flags.data_dir).map_err(|error| error.to_string())?;
+            let context = fs::read(self.flags.data_dir.join(CONTEXT_FILE));
+            let written = context.and_then(|context| write_private(&self.leader_file, &context));
+            written.map_err(|error| error.to_string())?;
+            self.claim_label().await.map_err(to_message)?;
+            // From now on the local store is newer than any standby snapshot.
+            remove_snapshot(&self.flags.data_dir).map_err(|error| error.to_string())?;
             *announced = true;
         }
-        kept
+        result
     }
 
-    /// Gives the next one what makes the zone, when that has changed.
+    /// Saves the identity files to the Secret if they have changed.
     async fn save(&self, saved: &mut Option<ZoneIdentityFiles>) -> Result<(), String> {
         let files =
-            ZoneIdentityFiles::of(&self.flags.data_dir).map_err(|error| error.to_string())?;
-        if !files.is_whole() || saved.as_ref() == Some(&files) {
+            ZoneIdentityFiles::load(&self.flags.data_dir).map_err(|error| error.to_string())?;
+        if !files.is_complete() || saved.as_ref() == Some(&files) {
             return Ok(());
         }
         let (namespace, pod) = (&self.flags.namespace, &self.flags.identity);
-        let kept = files.save(self.api, namespace, pod).await;
-        // Too much for a Secret, for one: it stays that until the files are others.
-        if kept.as_ref().err().is_none_or(ApiError::is_invalid) {
+        let result = files.save(self.api, namespace, pod).await;
+        // An invalid Secret, e.g. one that is too large, is not retried until the files change.
+        if result.as_ref().err().is_none_or(ApiError::is_invalid) {
             *saved = Some(files);
         }
-        kept.map_err(|error| format!("no other pod can go on as this zone: {error}"))
+        result.map_err(|error| {
+            format!("failed to save zone identity, so no other pod can take over: {error}")
+        })
     }
 
-    /// Takes the label from whoever has it, and has it itself.
-    async fn announce(&self) -> Result<(), ApiError> {
-        let pods = Collection::of::<Pod>(Some(&self.flags.namespace));
-        let labelled = WatchTarget {
-            labels: format!("{LEADS}=yes,app={}", self.flags.app),
+    /// Moves the leader label from any other pod to this one.
+    async fn claim_label(&self) -> Result<(), ApiError> {
+        let pods = Collection::builtin::<Pod>(Some(&self.flags.namespace));
+        let labeled = WatchTarget {
+            labels: format!("{ACTIVE_LABEL}=yes,app={}", self.flags.app),
             ..WatchTarget::all(pods.clone())
         };
-        let (labelled, _) = list::<Value>(self.api, &labelled).await?;
-        for other in &labelled {
+        let (labeled, _) = list::<Value>(self.api, &labeled).await?;
+        for other in &labeled {
             let name = other["metadata"]["name"].as_str().unwrap_or_default();
             if name == self.flags.identity {
                 continue;
             }
-            match self.api.label(&pods, name, LEADS, None).await {
-                Err(error) if !error.is_absent() => return Err(error),
+            match self.api.set_label(&pods, name, ACTIVE_LABEL, None).await {
+                Err(error) if !error.is_not_found() => return Err(error),
                 _ => {}
             }
         }
-        let own = &self.flags.identity;
-        self.api.label(&pods, own, LEADS, Some("yes")).await
+        let pod = &self.flags.identity;
+        self.api
+            .set_label(&pods, pod, ACTIVE_LABEL, Some("yes"))
+            .await
     }
 }
 
@@ -215,76 +229,80 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::failover::first_pod;
-    use crate::fakes::{FakeApiServer, open};
+    use crate::failover::initial_leader_flags;
+    use crate::fakes::{FakeApiServer, serve};
 
-    /// A zone's files, all with this content.
-    fn fill(folder: &Path, content: &str) {
-        for file in ["ca.crt", "ca.key", "own.backup", CONTEXT] {
-            fs::write(folder.join(file), content).unwrap();
+    /// Writes the zone's files, all with the same content.
+    fn write_files(dir: &Path, content: &str) {
+        for file in ["ca.crt", "ca.key", "own.backup", CONTEXT_FILE] {
+            fs::write(dir.join(file), content).unwrap();
         }
     }
 
-    fn term<'a>(api: &'a ClusterApi, flags: &'a FailoverFlags, folder: &Path) -> LeaderTasks<'a> {
+    fn leader_tasks<'a>(
+        api: &'a ClusterApi,
+        flags: &'a FailoverFlags,
+        dir: &Path,
+    ) -> LeaderTasks<'a> {
         LeaderTasks {
             api,
             flags,
-            led: folder.join("lead.yaml"),
-            before: None,
+            leader_file: dir.join("lead.yaml"),
+            previous: None,
         }
     }
 
     #[tokio::test]
-    async fn the_next_pod_gets_what_is_new_and_the_cluster_gets_back_what_it_has_lost() {
-        let (cluster, api) = FakeApiServer::open().await;
-        let folder = tempfile::tempdir().unwrap();
-        fill(folder.path(), "first");
-        let flags = first_pod(folder.path());
-        let term = term(&api, &flags, folder.path());
+    async fn identity_secret_follows_files_and_is_restored() {
+        let (cluster, api) = FakeApiServer::start().await;
+        let dir = tempfile::tempdir().unwrap();
+        write_files(dir.path(), "first");
+        let flags = initial_leader_flags(dir.path());
+        let tasks = leader_tasks(&api, &flags, dir.path());
         let secret = ("secrets", "system", "torii-zone");
-        let has = |text: &str| {
+        let wait_for = |text: &str| {
             let content = STANDARD.encode(text);
-            cluster.until(secret, move |secret| {
+            cluster.wait_for(secret, move |secret| {
                 secret["data"]["own.backup"] == *content
             })
         };
         let changes = async {
-            has("first").await;
-            write_private(&folder.path().join("own.backup"), b"second").unwrap();
-            has("second").await;
+            wait_for("first").await;
+            write_private(&dir.path().join("own.backup"), b"second").unwrap();
+            wait_for("second").await;
             cluster.delete(secret.0, secret.1, secret.2);
-            has("second").await;
-            let half =
+            wait_for("second").await;
+            let empty =
                 json!({ "metadata": { "name": secret.2, "namespace": secret.1 }, "data": {} });
-            cluster.put(secret.0, half);
-            has("second").await;
+            cluster.put(secret.0, empty);
+            wait_for("second").await;
             let old = STANDARD.encode("first");
-            // Somebody has kept a copy of it.
-            let copy = json!({
+            // An old copy of the Secret is restored.
+            let old_secret = json!({
                 "metadata": {
                     "name": secret.2,
                     "namespace": secret.1,
-                    "annotations": { "torii.io/leader": "pod-0" },
+                    "annotations": { "torii.io/last-leader": "pod-0" },
                 },
                 "data": { "ca.crt": old, "ca.key": old, "own.backup": old },
             });
-            cluster.put(secret.0, copy);
-            has("second").await;
+            cluster.put(secret.0, old_secret);
+            wait_for("second").await;
         };
         let limit = tokio::time::timeout(Duration::from_secs(60), changes);
         tokio::select! {
-            () = term.share() => unreachable!(),
+            () = tasks.publish() => unreachable!(),
             changed = limit => changed.unwrap(),
         }
     }
 
     #[tokio::test]
-    async fn whoever_cannot_be_named_asks_again_after_a_pause() {
-        let asked = Arc::new(Mutex::new(0_u64));
-        let counted = Arc::clone(&asked);
-        let answer = move |method: Method, uri: Uri| {
+    async fn failed_label_update_is_retried_with_delay() {
+        let attempts = Arc::new(Mutex::new(0_u64));
+        let counter = Arc::clone(&attempts);
+        let handler = move |method: Method, uri: Uri| {
             let is_label = method == Method::PATCH && uri.path().contains("/pods/");
-            *counted.lock().unwrap() += u64::from(is_label);
+            *counter.lock().unwrap() += u64::from(is_label);
             async move {
                 if is_label {
                     return StatusCode::FORBIDDEN.into_response();
@@ -292,58 +310,69 @@ mod tests {
                 Json(json!({ "metadata": {}, "items": [] })).into_response()
             }
         };
-        let api = ClusterApi::of(open(Router::new().fallback(answer)).await);
+        let api = ClusterApi::new(serve(Router::new().fallback(handler)).await);
 
-        let folder = tempfile::tempdir().unwrap();
-        fill(folder.path(), "content");
-        let flags = first_pod(folder.path());
-        let term = term(&api, &flags, folder.path());
-        let (lost, began) = (Notify::new(), tokio::time::Instant::now());
-        let told = tokio::time::timeout(PAUSE, term.keep_telling(&lost)).await;
-        assert!(told.is_err(), "it does not end");
-        let asked = *asked.lock().unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        write_files(dir.path(), "content");
+        let flags = initial_leader_flags(dir.path());
+        let tasks = leader_tasks(&api, &flags, dir.path());
+        let (secret_changed, started) = (Notify::new(), tokio::time::Instant::now());
+        let result = tokio::time::timeout(RETRY_DELAY, tasks.publish_loop(&secret_changed)).await;
+        assert!(result.is_err(), "the publish loop should keep running");
+        let attempts = *attempts.lock().unwrap();
         assert!(
-            (1..=1 + began.elapsed().as_secs()).contains(&asked),
-            "{asked} times"
+            (1..=1 + started.elapsed().as_secs()).contains(&attempts),
+            "{attempts} label requests"
         );
     }
 
     #[tokio::test]
-    async fn whoever_leads_is_found_also_when_the_cluster_does_not_take_its_files() {
-        // More than a Secret may have, and more than the API server reads.
-        for refusal in [
+    async fn leader_is_labeled_when_identity_secret_is_rejected() {
+        // Too large for a Secret, and too large for an API request.
+        for code in [
             StatusCode::UNPROCESSABLE_ENTITY,
             StatusCode::PAYLOAD_TOO_LARGE,
         ] {
-            announced_without_files(refusal).await;
+            assert_labeled_without_secret(code).await;
         }
     }
 
-    async fn announced_without_files(refusal: StatusCode) {
-        let told = Arc::new(Mutex::new(Vec::new()));
-        let heard = Arc::clone(&told);
-        let answer = move |method: Method, uri: Uri, body: String| {
-            let asked = format!("{method} {}", uri.path());
-            heard.lock().unwrap().push(asked);
+    async fn assert_labeled_without_secret(code: StatusCode) {
+        let requests = Arc::new(Mutex::new(Vec::new()));
+        let recorded = Arc::clone(&requests);
+        let handler = move |method: Method, uri: Uri, body: String| {
+            let request = format!("{method} {}", uri.path());
+            recorded.lock().unwrap().push(request);
             async move {
                 if body.contains("own.backup") {
-                    return refusal.into_response();
+                    return code.into_response();
                 }
                 Json(json!({ "metadata": {}, "items": [] })).into_response()
             }
         };
-        let api = ClusterApi::of(open(Router::new().fallback(answer)).await);
+        let api = ClusterApi::new(serve(Router::new().fallback(handler)).await);
 
-        let folder = tempfile::tempdir().unwrap();
-        fill(folder.path(), "content");
-        let flags = first_pod(folder.path());
-        let term = term(&api, &flags, folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        write_files(dir.path(), "content");
+        let flags = initial_leader_flags(dir.path());
+        let tasks = leader_tasks(&api, &flags, dir.path());
         let (mut announced, mut saved) = (false, None);
-        assert!(term.tell(&mut announced, &mut saved).await.is_err());
-        assert!(announced && term.led.exists());
+        assert!(
+            tasks
+                .publish_once(&mut announced, &mut saved)
+                .await
+                .is_err()
+        );
+        assert!(announced && tasks.leader_file.exists());
         let label = "PATCH /api/v1/namespaces/system/pods/pod-0";
-        assert!(told.lock().unwrap().iter().any(|told| told == label));
-        // The same files are not sent each second.
-        assert!(term.tell(&mut announced, &mut saved).await.is_ok());
+        assert!(
+            requests
+                .lock()
+                .unwrap()
+                .iter()
+                .any(|request| request == label)
+        );
+        // Unchanged files are not sent again.
+        assert!(tasks.publish_once(&mut announced, &mut saved).await.is_ok());
     }
 }

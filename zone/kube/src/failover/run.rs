@@ -1,4 +1,4 @@
-//! Waits for its turn, runs the control plane, and waits again.
+//! Failover loop: waits for leadership, runs the control plane, and returns to standby.
 
 use std::io;
 use std::process::ExitStatus;
@@ -8,198 +8,215 @@ use torii_runtime::{Readiness, ServeOptions, Shutdown};
 use torii_telemetry::{Metrics, diagnostics};
 
 use super::child::ChildProcess;
-use super::fencing::relieve;
+use super::fencing::fence_previous_leader;
 use super::identity_secret::{ZoneIdentityFiles, ZoneIdentitySecret};
 use super::leader_tasks::LeaderTasks;
-use super::standby_snapshot::{StandbySnapshot, forget};
+use super::standby_snapshot::{StandbySnapshot, remove_if_exists};
 use crate::api::{self, ApiError, ClusterApi};
 use crate::config::FailoverFlags;
-use crate::leader_election::{EVERY, LeaderElector};
+use crate::leader_election::{LeaderElector, RETRY_PERIOD};
 use crate::run::RunError;
 
-/// Name of the Lease of whoever runs the zone.
-const LEASE: &str = "torii-zone";
-/// File in the data folder that tells `torii-kube run` how to reach the control plane. It is there while this pod was the last
-/// that led: when nobody can be asked, it need not ask.
-const LED: &str = "lead.yaml";
-/// After so long without an API server whoever led last goes on.
-const ALONE: Duration = Duration::from_secs(10);
+/// Name of the Lease that the zone's leader holds.
+const LEASE_NAME: &str = "torii-zone";
+/// File in the data directory from which `torii-kube run` reads the control plane's context. It
+/// exists only if this pod was the last leader,
+/// so the pod can resume while the API server is unavailable.
+const LEADER_FILE: &str = "lead.yaml";
+/// If the API server is unavailable for this long, the last leader resumes without the Lease.
+const API_OUTAGE_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
-/// Runs a zone's control plane whenever no other pod does, until it is asked to stop, or that one ends by itself.
-pub(crate) async fn lead(flags: FailoverFlags) -> Result<(), RunError> {
+/// Runs the zone control plane whenever this pod is the leader. Returns on shutdown or when the
+/// control plane fails.
+pub(crate) async fn run_failover(flags: FailoverFlags) -> Result<(), RunError> {
     torii_telemetry::log::init(None, None)?;
-    torii_runtime::core_dumps::forbid();
+    torii_runtime::core_dumps::disable();
     let metrics = Metrics::install(&[])?;
     let shutdown = Shutdown::new();
     shutdown.listen_for_signals()?;
     let api = api::connect().await?;
     let mut candidate = Candidate {
-        leadership: LeaderElector::new(api.clone(), LEASE, &flags.namespace, &flags.identity),
+        elector: LeaderElector::new(api.clone(), LEASE_NAME, &flags.namespace, &flags.identity),
         api,
         flags,
-        has_begun: false,
+        zone_initialized: false,
     };
     loop {
         let listener = tokio::net::TcpListener::bind(candidate.flags.diagnostics_address).await?;
         let router = diagnostics::router(Readiness::new(), metrics.clone());
-        let options = ServeOptions::for_anybody("diagnostics");
-        // Its port is the control plane's when this one's turn has come.
-        let standing_by = torii_runtime::serve_plain(listener, router, shutdown.forced(), options);
-        let copy = StandbySnapshot::new(candidate.api.clone(), &candidate.flags);
-        let before = tokio::select! {
-            before = candidate.turn(&copy) => before?,
-            never = copy.keep() => match never {},
-            ended = standing_by => return Ok(ended?),
+        let options = ServeOptions::for_unauthenticated("diagnostics");
+        // Serve diagnostics only while on standby. The control plane takes over the port.
+        let diagnostics_server =
+            torii_runtime::serve_plain(listener, router, shutdown.forced(), options);
+        let snapshot = StandbySnapshot::new(candidate.api.clone(), &candidate.flags);
+        let previous = tokio::select! {
+            previous = candidate.wait_for_leadership(&snapshot) => previous?,
+            never = snapshot.run() => match never {},
+            result = diagnostics_server => return Ok(result?),
             _ = shutdown.stopping() => return Ok(()),
         };
-        let mut program = ChildProcess::start(&candidate.flags.command)?;
-        let end = tokio::select! {
-            status = program.wait() => Some(status?),
-            () = candidate.term(before) => None,
+        let mut child = ChildProcess::start(&candidate.flags.command)?;
+        let exit = tokio::select! {
+            status = child.wait() => Some(status?),
+            () = candidate.lead(previous) => None,
             _ = shutdown.stopping() => {
-                program.stop().await;
-                candidate.leave().await;
+                child.stop().await;
+                candidate.resign().await;
                 return Ok(());
             }
         };
-        match end {
-            // Without having been asked by this process: by another pod, which leads now.
+        match exit {
+            // A clean exit that this process did not request means that a new leader fenced the
+            // control plane.
             Some(status) if status.success() && !shutdown.is_stopping() => {
-                tracing::warn!("another pod has this one's place: it stands by");
-                forget(&candidate.flags.data_dir.join(LED))?;
-                // The Lease is another one's, or ends by itself.
-                let _ = tokio::time::timeout(EVERY, candidate.leadership.release()).await;
+                tracing::warn!("another pod took over as leader; returning to standby");
+                remove_if_exists(&candidate.flags.data_dir.join(LEADER_FILE))?;
+                // Best effort: the Lease already has another holder, or it will expire.
+                let _ = tokio::time::timeout(RETRY_PERIOD, candidate.elector.release()).await;
             }
-            // It is started again in the same pod, whose Lease it still is.
-            Some(status) => return ended(status),
+            // Keep the Lease, because the container restarts in the same pod.
+            Some(status) => return exit_result(status),
             None => {
-                program.stop().await;
-                candidate.leadership.release().await;
-                // Whoever has more to begin with comes first.
-                tokio::time::sleep(2 * EVERY).await;
+                child.stop().await;
+                candidate.elector.release().await;
+                // Give pods with better state a chance to acquire the Lease first.
+                tokio::time::sleep(2 * RETRY_PERIOD).await;
             }
         }
     }
 }
 
-fn ended(status: ExitStatus) -> Result<(), RunError> {
-    let failed = || RunError::Failed(format!("the control plane has ended: {status}"));
+fn exit_result(status: ExitStatus) -> Result<(), RunError> {
+    let failed = || RunError::Failed(format!("control plane exited: {status}"));
     status.success().then_some(()).ok_or_else(failed)
 }
 
 struct Candidate {
     api: ClusterApi,
     flags: FailoverFlags,
-    leadership: LeaderElector,
-    /// Whether some pod has led before.
-    has_begun: bool,
+    elector: LeaderElector,
+    /// Whether any pod has been the leader before.
+    zone_initialized: bool,
 }
 
 impl Candidate {
-    /// Returns when the control plane is this pod's to run, and its folder that of the zone; with who led before.
-    async fn turn(&mut self, copy: &StandbySnapshot) -> io::Result<Option<String>> {
-        let led = self.flags.data_dir.join(LED);
-        let began = tokio::time::Instant::now();
-        let mut told = String::new();
+    /// Waits until this pod is the leader and prepares its data directory. Returns the name of the
+    /// previous leader.
+    async fn wait_for_leadership(
+        &mut self,
+        snapshot: &StandbySnapshot,
+    ) -> io::Result<Option<String>> {
+        let leader_file = self.flags.data_dir.join(LEADER_FILE);
+        let started = tokio::time::Instant::now();
+        let mut last_reason = String::new();
         loop {
-            let reason = match self.ask().await {
-                Ok(Some(kept)) => {
-                    let before = kept.as_ref().map(|kept| kept.leader.clone());
-                    if before.as_ref() != Some(&self.flags.identity) {
-                        forget(&led)?;
-                        // It may have let go of the Lease before this pod ever looked.
-                        copy.another_leads(self.leadership.renewed_elsewhere())?;
-                        copy.forget_if_old()?;
+            let reason = match self.try_acquire().await {
+                Ok(Some(identity)) => {
+                    let previous = identity.as_ref().map(|identity| identity.leader.clone());
+                    if previous.as_ref() != Some(&self.flags.identity) {
+                        remove_if_exists(&leader_file)?;
+                        // The previous leader may have released the Lease before this pod ever saw
+                        // it held.
+                        snapshot.on_leader_renewal(self.elector.renewed_elsewhere())?;
+                        snapshot.remove_if_stale()?;
                     }
-                    if let Some(kept) = kept {
-                        kept.settle(&self.flags.data_dir, &self.flags.identity)?;
+                    if let Some(identity) = identity {
+                        identity.restore(&self.flags.data_dir, &self.flags.identity)?;
                     }
-                    tracing::info!("this pod leads the zone");
-                    return Ok(before);
+                    tracing::info!("became zone leader");
+                    return Ok(previous);
                 }
                 Ok(None) => {
-                    forget(&led)?;
-                    copy.another_leads(self.leadership.renewed_elsewhere())?;
-                    let first = &self.flags.first;
-                    if self.has_begun || self.flags.identity == *first {
-                        "another pod leads the zone".to_owned()
+                    remove_if_exists(&leader_file)?;
+                    snapshot.on_leader_renewal(self.elector.renewed_elsewhere())?;
+                    let initial_leader = &self.flags.initial_leader;
+                    if self.zone_initialized || self.flags.identity == *initial_leader {
+                        "another pod is the zone leader".to_owned()
                     } else {
-                        format!("no pod has led the zone yet, and {first} begins")
+                        format!("waiting for the initial leader {initial_leader} to start the zone")
                     }
                 }
-                Err(error) if error.is_away() && led.exists() && began.elapsed() > ALONE => {
-                    tracing::warn!(%error, "nobody can be asked, and this pod led last: it goes on");
+                Err(error)
+                    if error.is_unavailable()
+                        && leader_file.exists()
+                        && started.elapsed() > API_OUTAGE_GRACE_PERIOD =>
+                {
+                    tracing::warn!(%error, "API server is unavailable; resuming as the last known leader");
                     return Ok(Some(self.flags.identity.clone()));
                 }
                 Err(error) => error.to_string(),
             };
-            if reason != told {
+            if reason != last_reason {
                 tracing::info!(reason, "standing by");
-                told = reason;
+                last_reason = reason;
             }
-            tokio::time::sleep(EVERY).await;
+            tokio::time::sleep(RETRY_PERIOD).await;
         }
     }
 
-    /// Whether it is this pod's turn, and then what the cluster has of the zone.
-    async fn ask(&mut self) -> Result<Option<Option<ZoneIdentitySecret>>, ApiError> {
+    /// Tries to become the leader. Returns `None` if this pod cannot lead yet, and otherwise the
+    /// identity Secret, if it exists.
+    async fn try_acquire(&mut self) -> Result<Option<Option<ZoneIdentitySecret>>, ApiError> {
         let namespace = &self.flags.namespace;
-        // Two that begin would be two zones for their proxies; the first one may have been there alone for long.
-        if !self.has_begun && self.flags.identity != self.flags.first {
-            self.has_begun = ZoneIdentitySecret::find(&self.api, namespace)
+        // Only the initial leader may create the zone's identity, or proxies would see two zones.
+        // It may already have run alone for a long time.
+        if !self.zone_initialized && self.flags.identity != self.flags.initial_leader {
+            self.zone_initialized = ZoneIdentitySecret::fetch(&self.api, namespace)
                 .await?
                 .is_some();
-            if !self.has_begun {
+            if !self.zone_initialized {
                 return Ok(None);
             }
         }
-        if !self.leadership.ask().await? {
+        if !self.elector.try_acquire_or_renew().await? {
             return Ok(None);
         }
-        // Who led until now may have written it since.
-        ZoneIdentitySecret::find(&self.api, namespace)
+        // Read the Secret after acquiring the Lease, because the previous leader may have just
+        // updated it.
+        ZoneIdentitySecret::fetch(&self.api, namespace)
             .await
             .map(Some)
     }
 
-    /// Lets another pod have its turn, with the files as they are at the end: keys and revocations of the last moment count as well.
-    async fn leave(&mut self) {
+    /// Saves the identity files one last time, to include recent keys and revocations, and releases
+    /// the Lease.
+    async fn resign(&mut self) {
         let flags = &self.flags;
-        if flags.data_dir.join(LED).exists()
-            && let Ok(files) = ZoneIdentityFiles::of(&flags.data_dir)
-            && files.is_whole()
-            // Else they are those of somebody else by now.
-            && matches!(self.leadership.ask().await, Ok(true))
+        if flags.data_dir.join(LEADER_FILE).exists()
+            && let Ok(files) = ZoneIdentityFiles::load(&flags.data_dir)
+            && files.is_complete()
+            // Without the Lease, the Secret belongs to another leader.
+            && matches!(self.elector.try_acquire_or_renew().await, Ok(true))
             && let Err(error) = files
                 .save(&self.api, &flags.namespace, &flags.identity)
                 .await
         {
-            tracing::warn!(%error, "the next pod does not get what has changed last");
+            tracing::warn!(%error, "failed to save zone identity before shutdown; the next leader will miss recent changes");
         }
-        self.leadership.release().await;
+        self.elector.release().await;
     }
 
-    /// Returns when another pod is to run the control plane.
-    async fn term(&mut self, before: Option<String>) {
+    /// Runs the leader's tasks. Returns when this pod must step down.
+    async fn lead(&mut self, previous: Option<String>) {
         let (api, flags) = (&self.api, &self.flags);
-        let led = flags.data_dir.join(LED);
-        let predecessor = before.clone().filter(|pod| *pod != flags.identity);
-        let relieved = async {
+        let leader_file = flags.data_dir.join(LEADER_FILE);
+        let predecessor = previous.clone().filter(|pod| *pod != flags.identity);
+        let fencing = async {
             if let Some(pod) = &predecessor {
-                relieve(api, flags, &led, pod).await;
+                fence_previous_leader(api, flags, &leader_file, pod).await;
             }
             std::future::pending::<()>().await;
         };
-        let term = LeaderTasks {
+        let tasks = LeaderTasks {
             api,
             flags,
-            led: led.clone(),
-            before,
+            leader_file: leader_file.clone(),
+            previous,
         };
         tokio::select! {
-            () = self.leadership.keep() => tracing::warn!("another pod leads the zone: this one stops"),
-            () = term.serve() => tracing::warn!("this pod has nothing to serve from: another one may have"),
-            () = relieved => {}
+            () = self.elector.hold_until_lost() => tracing::warn!("lost the Lease to another pod; stopping the control plane"),
+            () = tasks.serve() => tracing::warn!("control plane has no state to serve; yielding to another pod"),
+            () = fencing => {}
         }
     }
 }
@@ -214,48 +231,57 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::failover::first_pod;
-    use crate::fakes::{FakeApiServer, open};
+    use crate::failover::initial_leader_flags;
+    use crate::fakes::{FakeApiServer, serve};
 
     #[tokio::test]
-    async fn whoever_stops_leaves_the_files_as_they_are_at_the_end() {
-        let told = Arc::new(Mutex::new(Vec::new()));
-        let heard = Arc::clone(&told);
-        let answer = move |method: Method, uri: Uri| {
-            let asked = format!("{method} {}", uri.path());
-            heard.lock().unwrap().push(asked);
-            // The Lease is ours.
+    async fn shutdown_saves_identity_files_only_after_serving() {
+        let requests = Arc::new(Mutex::new(Vec::new()));
+        let recorded = Arc::clone(&requests);
+        let handler = move |method: Method, uri: Uri| {
+            let request = format!("{method} {}", uri.path());
+            recorded.lock().unwrap().push(request);
+            // This pod holds the Lease.
             async { Json(json!({ "metadata": {}, "spec": { "holderIdentity": "pod-0" } })) }
         };
-        let api = ClusterApi::of(open(Router::new().fallback(answer)).await);
+        let api = ClusterApi::new(serve(Router::new().fallback(handler)).await);
 
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         for file in ["ca.crt", "ca.key", "own.backup"] {
-            fs::write(folder.path().join(file), "content").unwrap();
+            fs::write(dir.path().join(file), "content").unwrap();
         }
         let mut candidate = Candidate {
-            leadership: LeaderElector::new(api.clone(), LEASE, "system", "pod-0"),
+            elector: LeaderElector::new(api.clone(), LEASE_NAME, "system", "pod-0"),
             api,
-            flags: first_pod(folder.path()),
-            has_begun: true,
+            flags: initial_leader_flags(dir.path()),
+            zone_initialized: true,
         };
         let secret = "PATCH /api/v1/namespaces/system/secrets/torii-zone";
-        let was_saved = || told.lock().unwrap().iter().any(|told| told == secret);
-        candidate.leave().await;
-        assert!(!was_saved(), "it has never served");
-        fs::write(folder.path().join(LED), "").unwrap();
-        candidate.leave().await;
+        let was_saved = || {
+            requests
+                .lock()
+                .unwrap()
+                .iter()
+                .any(|request| request == secret)
+        };
+        candidate.resign().await;
+        assert!(
+            !was_saved(),
+            "a pod that never served must not save its files"
+        );
+        fs::write(dir.path().join(LEADER_FILE), "").unwrap();
+        candidate.resign().await;
         assert!(was_saved());
     }
 
     #[tokio::test]
-    async fn what_a_pod_had_long_before_the_leader_let_go_is_not_served() {
-        let (cluster, api) = FakeApiServer::open().await;
+    async fn stale_snapshot_is_discarded_when_lease_was_released() {
+        let (cluster, api) = FakeApiServer::start().await;
         let data = json!({ "ca.crt": "QQ==", "ca.key": "QQ==", "own.backup": "QQ==" });
         let meta = json!({
             "name": "torii-zone",
             "namespace": "system",
-            "annotations": { "torii.io/leader": "pod-1" },
+            "annotations": { "torii.io/last-leader": "pod-1" },
         });
         cluster.put("secrets", json!({ "metadata": meta, "data": data }));
         let lease = json!({
@@ -264,27 +290,27 @@ mod tests {
             "acquireTime": "2026-01-01T00:00:00.000000Z",
             "renewTime": "2026-01-08T00:00:00.000000Z",
         });
-        let meta = json!({ "name": LEASE, "namespace": "system" });
+        let meta = json!({ "name": LEASE_NAME, "namespace": "system" });
         cluster.put("leases", json!({ "metadata": meta, "spec": lease }));
 
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("standby.backup");
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("standby.backup");
         fs::write(&file, "copy").unwrap();
-        let heard: jiff::Timestamp = "2026-01-01T00:00:00Z".parse().unwrap();
+        let snapshot_time: jiff::Timestamp = "2026-01-01T00:00:00Z".parse().unwrap();
         let written = fs::File::open(&file).unwrap();
-        written.set_modified(heard.into()).unwrap();
+        written.set_modified(snapshot_time.into()).unwrap();
 
-        let flags = first_pod(folder.path());
-        let copy = StandbySnapshot::new(api.clone(), &flags);
+        let flags = initial_leader_flags(dir.path());
+        let snapshot = StandbySnapshot::new(api.clone(), &flags);
         let mut candidate = Candidate {
-            leadership: LeaderElector::new(api.clone(), LEASE, "system", "pod-0"),
+            elector: LeaderElector::new(api.clone(), LEASE_NAME, "system", "pod-0"),
             api,
             flags,
-            has_begun: true,
+            zone_initialized: true,
         };
-        // This pod comes back, and the Lease is free at once.
-        let before = candidate.turn(&copy).await.unwrap();
-        assert_eq!(before.as_deref(), Some("pod-1"));
+        // This pod restarts and finds the Lease already released.
+        let previous = candidate.wait_for_leadership(&snapshot).await.unwrap();
+        assert_eq!(previous.as_deref(), Some("pod-1"));
         assert!(!file.exists());
     }
 }

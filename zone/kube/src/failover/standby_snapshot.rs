@@ -1,4 +1,6 @@
-//! The copy of the zone that a pod keeps while it stands by: when the leader is lost while the global is away, it goes on with that.
+//! Snapshot of the leader's store that a standby pod keeps. The standby starts from it if the
+//! leader is lost while the global control plane
+//! is unreachable.
 
 use std::convert::Infallible;
 use std::fs::{self, File};
@@ -16,50 +18,57 @@ use super::identity_secret::ZoneIdentitySecret;
 use crate::api::ClusterApi;
 use crate::config::FailoverFlags;
 
-/// Name of the file, where the control plane looks for it. It holds private keys.
-pub(super) const FILE: &str = "standby.backup";
-/// Rest of the leader after each copy, in multiples of the time that it took, and the bounds of it.
-const REST: u32 = 20;
-const SHORTEST_REST: Duration = Duration::from_secs(1);
-const LONGEST_REST: Duration = Duration::from_secs(60);
-/// For so long a leader may have gone on without giving a copy. One that has nothing itself lets others try after two minutes: what they have is
-/// needed then.
-const MISSED: Duration = Duration::from_secs(180);
+/// File name that the control plane reads the snapshot from. The file contains private keys.
+pub(super) const SNAPSHOT_FILE: &str = "standby.backup";
+/// Interval between snapshots, as a multiple of the time that the last one took, and its bounds.
+/// This limits the load on the leader.
+const INTERVAL_FACTOR: u32 = 20;
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_INTERVAL: Duration = Duration::from_secs(60);
+/// Maximum time that the leader may have run since the last snapshot. It exceeds the two minutes
+/// after which a leader without any state yields
+/// to other pods, because their snapshots are needed then.
+const MAX_STALENESS: Duration = Duration::from_secs(180);
 
-/// The file, and how it comes by what it has.
+/// Replicates the leader's state to the snapshot file.
 pub(super) struct StandbySnapshot {
     api: ClusterApi,
     namespace: String,
     leader: Option<Uri>,
-    folder: PathBuf,
+    dir: PathBuf,
     contact: Mutex<LeaderContact>,
 }
 
-/// Signs of life of the leader.
+/// What this standby knows about the leader.
 #[derive(Debug, Default)]
 struct LeaderContact {
-    /// Whether it tells what changes.
-    is_followed: bool,
-    /// Last renewal of the leader's Lease, by its own clock.
+    /// Whether the snapshot is being replicated from the leader.
+    is_replicating: bool,
+    /// Last renewal of the Lease, by the leader's clock.
     renewed: Option<SystemTime>,
 }
 
-/// Deletes a file that may not be there.
-pub(super) fn forget(file: &Path) -> io::Result<()> {
+/// Removes a file if it exists.
+pub(super) fn remove_if_exists(file: &Path) -> io::Result<()> {
     match fs::remove_file(file) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
 }
 
-/// Takes the file away: this pod, or another one, has what is newer. Also what was written of one when this process was killed.
-pub(super) fn forget_copy(folder: &Path) -> io::Result<()> {
-    forget(&folder.join(FILE))?;
-    // Named by `write_private`.
-    let part = format!(".{FILE}.");
-    for found in fs::read_dir(folder).into_iter().flatten().flatten() {
-        if found.file_name().to_string_lossy().starts_with(&part) {
-            forget(&found.path())?;
+/// Removes a snapshot that has been superseded, and any temporary files left by an interrupted
+/// write.
+pub(super) fn remove_snapshot(dir: &Path) -> io::Result<()> {
+    remove_if_exists(&dir.join(SNAPSHOT_FILE))?;
+    // `write_private` names its temporary files with this prefix.
+    let temp_prefix = format!(".{SNAPSHOT_FILE}.");
+    for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
+        if entry
+            .file_name()
+            .to_string_lossy()
+            .starts_with(&temp_prefix)
+        {
+            remove_if_exists(&entry.path())?;
         }
     }
     Ok(())
@@ -71,103 +80,111 @@ impl StandbySnapshot {
             api,
             namespace: flags.namespace.clone(),
             leader: flags.leader_address.clone(),
-            folder: flags.data_dir.clone(),
+            dir: flags.data_dir.clone(),
             contact: Mutex::default(),
         }
     }
 
-    /// Keeps it as the leader is, who tells when something has changed. Does not end.
-    pub(super) async fn keep(&self) -> Infallible {
+    /// Keeps the snapshot in sync with the leader. Never returns.
+    pub(super) async fn run(&self) -> Infallible {
         let Some(leader) = &self.leader else {
             return std::future::pending().await;
         };
         let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
-        let (mut told, mut since, mut warned) = (String::new(), Instant::now(), false);
+        let (mut last_reason, mut since, mut warned) = (String::new(), Instant::now(), false);
         loop {
-            let Err(reason) = self.follow(leader).await;
-            if std::mem::take(&mut self.contact().is_followed) {
+            let Err(reason) = self.replicate(leader).await;
+            if std::mem::take(&mut self.contact().is_replicating) {
                 backoff.reset();
                 (since, warned) = (Instant::now(), false);
             }
-            // A leader that was lost has a successor by then.
-            if !warned && since.elapsed() > LONGEST_REST {
+            // A lost leader would have been replaced by now.
+            if !warned && since.elapsed() > MAX_INTERVAL {
                 tracing::warn!(
                     reason,
-                    "this pod has no copy of what the leader has, and cannot go on while the global is away: trying again"
+                    "standby snapshot is not being replicated; this pod cannot take over while the global control plane is unreachable"
                 );
                 warned = true;
             }
-            if reason != told {
-                tracing::info!(reason, "no copy of what the leader has: trying again");
-                told = reason;
+            if reason != last_reason {
+                tracing::info!(reason, "failed to replicate standby snapshot; retrying");
+                last_reason = reason;
             }
             backoff.wait().await;
         }
     }
 
-    async fn follow(&self, leader: &Uri) -> Result<Infallible, String> {
-        let zone = ZoneIdentitySecret::find(&self.api, &self.namespace).await;
+    async fn replicate(&self, leader: &Uri) -> Result<Infallible, String> {
+        let zone = ZoneIdentitySecret::fetch(&self.api, &self.namespace).await;
         let zone = zone.map_err(|error| error.to_string())?;
-        let zone = zone.ok_or("no pod has led yet")?.plane(leader)?;
+        let zone = zone
+            .ok_or("no leader has been elected yet")?
+            .client(leader)?;
         loop {
-            let asked = Instant::now();
-            let copy = zone.for_standby().await;
-            let (copy, revision) = copy.map_err(|error| error.to_string())?;
-            let rest = (asked.elapsed() * REST).clamp(SHORTEST_REST, LONGEST_REST);
-            let (folder, renewed) = (self.folder.clone(), self.contact().renewed);
+            let started = Instant::now();
+            let snapshot = zone.standby_snapshot().await;
+            let (snapshot, revision) = snapshot.map_err(|error| error.to_string())?;
+            let interval = (started.elapsed() * INTERVAL_FACTOR).clamp(MIN_INTERVAL, MAX_INTERVAL);
+            let (dir, renewed) = (self.dir.clone(), self.contact().renewed);
             let written = tokio::task::spawn_blocking(move || {
-                // A pod that has never led has none.
-                fs::create_dir_all(&folder)?;
-                let file = folder.join(FILE);
-                write_private(&file, &copy)?;
+                // The directory does not exist on a pod that has never been the leader.
+                fs::create_dir_all(&dir)?;
+                let file = dir.join(SNAPSHOT_FILE);
+                write_private(&file, &snapshot)?;
                 renewed.map_or(Ok(()), |renewed| File::open(&file)?.set_modified(renewed))
             });
             let written = written.await.map_err(io::Error::other).flatten();
-            written.map_err(|error| format!("{FILE} is not kept: {error}"))?;
-            self.contact().is_followed = true;
-            // Whoever has written something there may wait for it. A leader of an older version does not know what that is.
-            if let Err(error) = zone.standby_has(revision).await
-                && error.refusal().is_none()
+            written.map_err(|error| format!("failed to write {SNAPSHOT_FILE}: {error}"))?;
+            self.contact().is_replicating = true;
+            // Writes on the leader may be waiting for this acknowledgment. An older leader rejects
+            // it as an unknown request.
+            if let Err(error) = zone.ack_standby_snapshot(revision).await
+                && error.rejection().is_none()
             {
                 return Err(error.to_string());
             }
-            let newer = zone.moves_beyond(revision).await;
+            let newer = zone.wait_for_revision_after(revision).await;
             newer.map_err(|error| error.to_string())?;
-            tokio::time::sleep_until(asked + rest).await;
+            tokio::time::sleep_until(started + interval).await;
         }
     }
 
-    /// Another pod leads, or did until now, and said so last at this time, by its clock. That is the date of the copy for as long as it is
-    /// what the leader has: so its age is known also after this pod was away.
-    pub(super) fn another_leads(&self, renewed: Option<SystemTime>) -> io::Result<()> {
+    /// Records another pod's last Lease renewal, by that pod's clock. While replication works, this
+    /// time becomes the snapshot's mtime, so the
+    /// snapshot's age is known even after this pod restarts.
+    pub(super) fn on_leader_renewal(&self, renewed: Option<SystemTime>) -> io::Result<()> {
         let mut contact = self.contact();
         contact.renewed = renewed.or(contact.renewed);
-        if contact.is_followed
+        if contact.is_replicating
             && let Some(renewed) = renewed
-            && let Ok(copy) = File::open(self.folder.join(FILE))
+            && let Ok(snapshot) = File::open(self.dir.join(SNAPSHOT_FILE))
         {
-            copy.set_modified(renewed)?;
+            snapshot.set_modified(renewed)?;
         }
         Ok(())
     }
 
-    /// Deletes the copy if the last leader had not given one for long when it was heard last. Called when this pod is to lead.
-    pub(super) fn forget_if_old(&self) -> io::Result<()> {
-        let dated = fs::metadata(self.folder.join(FILE)).and_then(|copy| copy.modified());
+    /// Deletes the snapshot if the last leader kept running long after it was taken. Called before
+    /// this pod becomes the leader.
+    pub(super) fn remove_if_stale(&self) -> io::Result<()> {
+        let modified =
+            fs::metadata(self.dir.join(SNAPSHOT_FILE)).and_then(|snapshot| snapshot.modified());
         let renewed = self.contact().renewed;
-        if let (Some(renewed), Ok(dated)) = (renewed, dated)
+        if let (Some(renewed), Ok(modified)) = (renewed, modified)
             && renewed
-                .duration_since(dated)
-                .is_ok_and(|missed| missed > MISSED)
+                .duration_since(modified)
+                .is_ok_and(|staleness| staleness > MAX_STALENESS)
         {
-            tracing::warn!("the copy is much older than the last leader's end: it is not used");
-            forget_copy(&self.folder)?;
+            tracing::warn!(
+                "discarding standby snapshot that is much older than the last leader's final Lease renewal"
+            );
+            remove_snapshot(&self.dir)?;
         }
         Ok(())
     }
 
     fn contact(&self) -> MutexGuard<'_, LeaderContact> {
-        // Whole after every statement, so a panic elsewhere does not matter.
+        // The state is consistent after every statement, so poisoning can be ignored.
         self.contact.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,4 +1,5 @@
-//! The part of an API server that the loops use: lists, watches, apply, status.
+//! Fake API server with the operations that the controllers use: list, watch, apply and status
+//! updates.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -16,34 +17,34 @@ use tokio::sync::watch;
 use crate::api::ClusterApi;
 
 /// Plural, namespace and name.
-type Place = (String, String, String);
+type ObjectKey = (String, String, String);
 
 #[derive(Default)]
-struct Stock {
+struct Storage {
     version: u64,
-    objects: BTreeMap<Place, Value>,
-    /// Events of all watches, each with its version and the plural of its kind.
+    objects: BTreeMap<ObjectKey, Value>,
+    /// All watch events, each with its resource version and the plural of its kind.
     history: Vec<(u64, String, Value)>,
 }
 
-/// A cluster. Cheap to clone.
+/// Fake API server. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct FakeApiServer {
-    stock: Arc<Mutex<Stock>>,
-    news: watch::Sender<u64>,
+    storage: Arc<Mutex<Storage>>,
+    changes: watch::Sender<u64>,
 }
 
 impl FakeApiServer {
-    pub(crate) async fn open() -> (Self, ClusterApi) {
+    pub(crate) async fn start() -> (Self, ClusterApi) {
         let cluster = Self {
-            stock: Arc::default(),
-            news: watch::Sender::new(0),
+            storage: Arc::default(),
+            changes: watch::Sender::new(0),
         };
-        let router = Router::new().fallback(answer).with_state(cluster.clone());
-        (cluster, ClusterApi::of(super::open(router).await))
+        let router = Router::new().fallback(handle).with_state(cluster.clone());
+        (cluster, ClusterApi::new(super::serve(router).await))
     }
 
-    /// Somebody writes an object.
+    /// Creates or replaces an object, as another client would.
     pub(crate) fn put(&self, plural: &str, object: Value) {
         let text = |field: &str| {
             object["metadata"][field]
@@ -51,148 +52,157 @@ impl FakeApiServer {
                 .unwrap_or_default()
                 .to_owned()
         };
-        let place = (plural.to_owned(), text("namespace"), text("name"));
-        self.change(&place, |_| object.clone());
+        let key = (plural.to_owned(), text("namespace"), text("name"));
+        self.change(&key, |_| object.clone());
     }
 
     pub(crate) fn delete(&self, plural: &str, namespace: &str, name: &str) {
-        let mut stock = self.stock.lock().unwrap();
-        let gone =
-            stock
+        let mut storage = self.storage.lock().unwrap();
+        let deleted =
+            storage
                 .objects
                 .remove(&(plural.to_owned(), namespace.to_owned(), name.to_owned()));
-        stock.version += 1;
-        let version = stock.version;
-        let mut gone = gone.unwrap();
-        gone["metadata"]["resourceVersion"] = version.to_string().into();
-        stock.history.push((
+        storage.version += 1;
+        let version = storage.version;
+        let mut deleted = deleted.unwrap();
+        deleted["metadata"]["resourceVersion"] = version.to_string().into();
+        storage.history.push((
             version,
             plural.to_owned(),
-            json!({ "type": "DELETED", "object": gone }),
+            json!({ "type": "DELETED", "object": deleted }),
         ));
-        self.news.send_replace(version);
+        self.changes.send_replace(version);
     }
 
-    /// Waits until an object is as it shall be.
-    pub(crate) async fn until(
+    /// Waits until an object matches `predicate`, and returns it.
+    pub(crate) async fn wait_for(
         &self,
         (plural, namespace, name): (&str, &str, &str),
-        good: impl Fn(&Value) -> bool,
+        predicate: impl Fn(&Value) -> bool,
     ) -> Value {
-        let place = (plural.to_owned(), namespace.to_owned(), name.to_owned());
-        let mut news = self.news.subscribe();
+        let key = (plural.to_owned(), namespace.to_owned(), name.to_owned());
+        let mut changes = self.changes.subscribe();
         loop {
-            news.borrow_and_update();
+            changes.borrow_and_update();
             let object = self
-                .stock
+                .storage
                 .lock()
                 .unwrap()
                 .objects
-                .get(&place)
+                .get(&key)
                 .cloned()
                 .unwrap_or_default();
-            if good(&object) {
+            if predicate(&object) {
                 return object;
             }
-            news.changed().await.unwrap();
+            changes.changed().await.unwrap();
         }
     }
 
-    /// Waits until the objects of a kind are as they shall be.
-    pub(crate) async fn until_all(&self, plural: &str, good: impl Fn(&[Value]) -> bool) {
-        let mut news = self.news.subscribe();
+    /// Waits until the objects of a kind match `predicate`.
+    pub(crate) async fn wait_for_all(&self, plural: &str, predicate: impl Fn(&[Value]) -> bool) {
+        let mut changes = self.changes.subscribe();
         loop {
-            news.borrow_and_update();
-            if good(&self.all(plural)) {
+            changes.borrow_and_update();
+            if predicate(&self.all(plural)) {
                 return;
             }
-            news.changed().await.unwrap();
+            changes.changed().await.unwrap();
         }
     }
 
     fn all(&self, plural: &str) -> Vec<Value> {
-        let stock = self.stock.lock().unwrap();
-        let all = stock.objects.iter();
-        let all = all.filter(|(place, _)| place.0 == plural);
+        let storage = self.storage.lock().unwrap();
+        let all = storage.objects.iter();
+        let all = all.filter(|(key, _)| key.0 == plural);
         all.map(|(_, object)| object.clone()).collect()
     }
 
-    fn change(&self, place: &Place, change: impl FnOnce(Value) -> Value) -> Value {
-        let mut stock = self.stock.lock().unwrap();
-        let before = stock.objects.get(place).cloned().unwrap_or_default();
+    fn change(&self, key: &ObjectKey, change: impl FnOnce(Value) -> Value) -> Value {
+        let mut storage = self.storage.lock().unwrap();
+        let before = storage.objects.get(key).cloned().unwrap_or_default();
         let mut after = change(before.clone());
         if after == before {
             return before;
         }
-        stock.version += 1;
-        let version = stock.version;
+        storage.version += 1;
+        let version = storage.version;
         let generation = before["metadata"]["generation"]
             .as_u64()
             .unwrap_or_default();
-        let renewed = u64::from(before["spec"] != after["spec"]);
+        let spec_changed = u64::from(before["spec"] != after["spec"]);
         let meta = &mut after["metadata"];
         meta["resourceVersion"] = version.to_string().into();
-        meta["uid"] = format!("{}-{}", place.0, place.2).into();
-        meta["generation"] = (generation + renewed).into();
+        meta["uid"] = format!("{}-{}", key.0, key.2).into();
+        meta["generation"] = (generation + spec_changed).into();
         let event = if before.is_null() {
             "ADDED"
         } else {
             "MODIFIED"
         };
-        stock.history.push((
+        storage.history.push((
             version,
-            place.0.clone(),
+            key.0.clone(),
             json!({ "type": event, "object": after }),
         ));
-        stock.objects.insert(place.clone(), after.clone());
-        self.news.send_replace(version);
+        storage.objects.insert(key.clone(), after.clone());
+        self.changes.send_replace(version);
         after
     }
 
     fn list(&self, plural: &str) -> Response {
-        // Whatever comes between the two is told by the watch.
-        let version = self.stock.lock().unwrap().version.to_string();
-        json_answer(
+        // Read the version first, so that a watch replays any change made before the items are
+        // read.
+        let version = self.storage.lock().unwrap().version.to_string();
+        json_response(
             json!({ "metadata": { "resourceVersion": version }, "items": self.all(plural) }),
         )
     }
 
     fn watch(&self, plural: String, after: u64) -> Response {
-        let (cluster, news) = (self.clone(), self.news.subscribe());
-        let lines = stream::unfold((cluster, news, after), move |(cluster, mut news, after)| {
-            let plural = plural.clone();
-            async move {
-                loop {
-                    let upto = *news.borrow_and_update();
-                    let lines: String = {
-                        let stock = cluster.stock.lock().unwrap();
-                        let new = stock.history.iter().filter(|(version, of, _)| {
-                            *version > after && *version <= upto && *of == plural
-                        });
-                        new.map(|(_, _, event)| format!("{event}\n")).collect()
-                    };
-                    if !lines.is_empty() {
-                        return Some((Ok::<_, std::io::Error>(lines), (cluster, news, upto)));
+        let (cluster, changes) = (self.clone(), self.changes.subscribe());
+        let lines = stream::unfold(
+            (cluster, changes, after),
+            move |(cluster, mut changes, after)| {
+                let plural = plural.clone();
+                async move {
+                    loop {
+                        let upto = *changes.borrow_and_update();
+                        let lines: String = {
+                            let storage = cluster.storage.lock().unwrap();
+                            let new = storage.history.iter().filter(|(version, kind, _)| {
+                                *version > after && *version <= upto && *kind == plural
+                            });
+                            new.map(|(_, _, event)| format!("{event}\n")).collect()
+                        };
+                        if !lines.is_empty() {
+                            return Some((
+                                Ok::<_, std::io::Error>(lines),
+                                (cluster, changes, upto),
+                            ));
+                        }
+                        changes.changed().await.ok()?;
                     }
-                    news.changed().await.ok()?;
                 }
-            }
-        });
+            },
+        );
         Response::new(Body::from_stream(lines))
     }
 }
 
-fn json_answer(value: Value) -> Response {
+fn json_response(value: Value) -> Response {
     Response::new(Body::from(value.to_string()))
 }
 
-/// Whether nobody may change an object through the API, whose label says so.
-fn is_sealed(object: &Value) -> bool {
+/// Returns `true` if the object has the label that makes the fake reject all updates to it.
+fn is_read_only(object: &Value) -> bool {
     object["metadata"]["labels"]["sealed"] == "yes"
 }
 
-/// Whether a port of somebody else's has the name of one that is applied: by their numbers they are two.
-fn is_taken(before: &Value, patch: &Value) -> bool {
+/// Returns `true` if an existing port has the same name as an applied port but a different number.
+/// Ports are merged by number, so the result
+/// would have a duplicate name.
+fn has_port_conflict(before: &Value, patch: &Value) -> bool {
     let ports = |object: &Value| {
         object["spec"]["ports"]
             .as_array()
@@ -201,14 +211,14 @@ fn is_taken(before: &Value, patch: &Value) -> bool {
     };
     let applied = ports(patch);
     let clashes = |port: &Value| {
-        applied
-            .iter()
-            .any(|ours| ours["name"] == port["name"] && ours["port"] != port["port"])
+        applied.iter().any(|applied_port| {
+            applied_port["name"] == port["name"] && applied_port["port"] != port["port"]
+        })
     };
     ports(before).iter().any(clashes)
 }
 
-async fn answer(
+async fn handle(
     State(cluster): State<FakeApiServer>,
     method: Method,
     uri: Uri,
@@ -232,14 +242,14 @@ async fn answer(
             .find(|(key, _)| *key == name)
             .map(|(_, value)| value)
     };
-    let [plural, named @ ..] = rest else {
+    let [plural, name_parts @ ..] = rest else {
         return StatusCode::NOT_FOUND.into_response();
     };
-    let Some(name) = named.first() else {
+    let Some(name) = name_parts.first() else {
         if method == Method::POST && parameter("dryRun").is_none() {
             let object: Value = serde_json::from_slice(&body).unwrap();
             cluster.put(plural, object.clone());
-            return json_answer(object);
+            return json_response(object);
         }
         return match parameter("watch") {
             Some(_) => cluster.watch(
@@ -249,30 +259,42 @@ async fn answer(
             None => cluster.list(plural),
         };
     };
-    let place = (
+    let object_key = (
         (*plural).to_owned(),
         namespace.to_owned(),
         (*name).to_owned(),
     );
     if method == Method::GET {
-        let found = cluster.stock.lock().unwrap().objects.get(&place).cloned();
-        return found.map_or_else(|| StatusCode::NOT_FOUND.into_response(), json_answer);
+        let found = cluster
+            .storage
+            .lock()
+            .unwrap()
+            .objects
+            .get(&object_key)
+            .cloned();
+        return found.map_or_else(|| StatusCode::NOT_FOUND.into_response(), json_response);
     }
     let patch: Value = serde_json::from_slice(&body).unwrap();
-    let before = cluster.stock.lock().unwrap().objects.get(&place).cloned();
-    if before.as_ref().is_some_and(is_sealed) {
+    let before = cluster
+        .storage
+        .lock()
+        .unwrap()
+        .objects
+        .get(&object_key)
+        .cloned();
+    if before.as_ref().is_some_and(is_read_only) {
         return StatusCode::FORBIDDEN.into_response();
     }
     if headers[CONTENT_TYPE] == "application/apply-patch+yaml"
-        && before.is_some_and(|before| is_taken(&before, &patch))
+        && before.is_some_and(|before| has_port_conflict(&before, &patch))
     {
         return StatusCode::UNPROCESSABLE_ENTITY.into_response();
     }
-    json_answer(cluster.change(&place, |object| merged(object, patch)))
+    json_response(cluster.change(&object_key, |object| merge_patch(object, patch)))
 }
 
-/// Merges as JSON merge patches do; lists are replaced.
-fn merged(before: Value, patch: Value) -> Value {
+/// Applies a JSON merge patch. Lists are replaced.
+fn merge_patch(before: Value, patch: Value) -> Value {
     match (before, patch) {
         (before, Value::Object(patch)) => {
             let mut fields = match before {
@@ -282,7 +304,7 @@ fn merged(before: Value, patch: Value) -> Value {
             for (key, value) in patch {
                 let old = fields.remove(&key).unwrap_or_default();
                 if !value.is_null() {
-                    fields.insert(key, merged(old, value));
+                    fields.insert(key, merge_patch(old, value));
                 }
             }
             Value::Object(fields)

@@ -15,9 +15,9 @@ use crate::gateway_instance::{self, GatewaySettings, InstanceContext};
 use crate::pods::{self, PodContext, PodOrigin};
 use crate::resource_sync::{self, ClusterOrigin, ResourceSyncContext};
 
-fn keep_pods(api: ClusterApi, zone: ControlPlaneClient) -> impl Future<Output = ()> {
-    pods::keep(PodContext {
-        events: EventRecorder::open(api.clone()).0,
+fn run_pod_controller(api: ClusterApi, zone: ControlPlaneClient) -> impl Future<Output = ()> {
+    pods::run(PodContext {
+        events: EventRecorder::new(api.clone()).0,
         api,
         zone,
         ca: "pem".to_owned(),
@@ -46,13 +46,13 @@ fn condition<'a>(object: &'a Value, kind: &str) -> (&'a str, &'a str) {
 }
 
 #[tokio::test]
-async fn an_instance_gets_its_objects_and_gets_them_back() {
+async fn instance_objects_are_created_and_restored() {
     let gateway = json!({
         "type": "MeshGateway", "mesh": "default", "name": "edge", "creationTime": "2026-01-01T00:00:00Z",
         "selectors": [{ "match": { "kuma.io/service": "edge" } }], "conf": { "listeners": [{ "port": 8080 }] },
     });
-    let (cluster, api) = FakeApiServer::open().await;
-    let (_plane, zone) = FakeControlPlane::open(json!([gateway])).await;
+    let (cluster, api) = FakeApiServer::start().await;
+    let (_fake, zone) = FakeControlPlane::start(json!([gateway])).await;
     cluster.put("namespaces", json!({ "metadata": { "name": "shop" } }));
     let instance = |replicas: u32| {
         let spec = json!({ "replicas": replicas, "tags": { "kuma.io/service": "edge" } });
@@ -63,48 +63,50 @@ async fn an_instance_gets_its_objects_and_gets_them_back() {
         image: "torii-dp".to_owned(),
         ..GatewaySettings::default()
     };
-    let kept = gateway_instance::keep(InstanceContext {
-        events: EventRecorder::open(api.clone()).0,
+    let controller = gateway_instance::run(InstanceContext {
+        events: EventRecorder::new(api.clone()).0,
         api,
         zone,
         ca: "pem".to_owned(),
         settings,
     });
-    let scene = async {
+    let scenario = async {
         let service = ("services", "shop", "edge");
         cluster
-            .until(service, |service| {
+            .wait_for(service, |service| {
                 service["spec"]["ports"][0]["port"] == 8080
             })
             .await;
         let secret = cluster
-            .until(("secrets", "shop", "edge-torii-proxy"), |secret| {
+            .wait_for(("secrets", "shop", "edge-torii-proxy"), |secret| {
                 !secret.is_null()
             })
             .await;
         assert_eq!(secret["data"]["token"], "YWEuYmIuY2M=");
-        let of_instance = ("meshgatewayinstances", "shop", "edge");
+        let instance_key = ("meshgatewayinstances", "shop", "edge");
         cluster
-            .until(("deployments", "shop", "edge"), |deployment| {
+            .wait_for(("deployments", "shop", "edge"), |deployment| {
                 deployment["spec"]["replicas"] == 1
             })
             .await;
         cluster
-            .until(of_instance, |instance| {
+            .wait_for(instance_key, |instance| {
                 condition(instance, "Ready").1 == "DeploymentNotAvailable"
             })
             .await;
-        let mut changed = cluster.until(service, |_| true).await;
+        let mut changed = cluster.wait_for(service, |_| true).await;
         changed["spec"]["ports"][0]["port"] = 99.into();
         cluster.put("services", changed);
         cluster
-            .until(service, |service| {
+            .wait_for(service, |service| {
                 service["spec"]["ports"] == json!([{ "name": "8080", "port": 8080, "protocol": "TCP", "targetPort": 8080 }])
             })
             .await;
         cluster.delete("services", "shop", "edge");
-        cluster.until(service, |service| !service.is_null()).await;
-        // Somebody else has the name.
+        cluster
+            .wait_for(service, |service| !service.is_null())
+            .await;
+        // A Service with the instance's name already exists and has another owner.
         let mut other = instance(1);
         other["metadata"]["name"] = "taken".into();
         cluster.put(
@@ -112,48 +114,51 @@ async fn an_instance_gets_its_objects_and_gets_them_back() {
             json!({ "metadata": { "name": "taken", "namespace": "shop" }, "spec": {} }),
         );
         cluster.put("meshgatewayinstances", other);
-        let refused = ("meshgatewayinstances", "shop", "taken");
+        let conflicting = ("meshgatewayinstances", "shop", "taken");
         cluster
-            .until(refused, |instance| {
-                condition(instance, "Ready") == ("False", "NameTaken")
+            .wait_for(conflicting, |instance| {
+                condition(instance, "Ready") == ("False", "NameConflict")
             })
             .await;
     };
     tokio::select! {
-        () = kept => panic!("the loop has ended"),
-        () = scene => {}
+        () = controller => panic!("the controller exited"),
+        () = scenario => {}
     }
 }
 
 #[tokio::test]
-async fn what_the_zone_has_of_a_pod_with_a_wrong_word_goes_with_the_pod() {
-    let (cluster, api) = FakeApiServer::open().await;
-    let (door, zone) = FakeControlPlane::open(json!([])).await;
-    let pod = |name: &str, word: &str| {
-        let annotations = json!({ "kuma.io/sidecar-injected": word });
+async fn invalid_pod_keeps_dataplane_until_pod_is_deleted() {
+    let (cluster, api) = FakeApiServer::start().await;
+    let (fake, zone) = FakeControlPlane::start(json!([])).await;
+    let pod = |name: &str, value: &str| {
+        let annotations = json!({ "kuma.io/sidecar-injected": value });
         let metadata = json!({ "name": name, "namespace": "sales", "annotations": annotations });
         json!({ "metadata": metadata, "status": { "podIP": "10.1.0.7" } })
     };
     cluster.put("pods", pod("a", "on"));
     cluster.put("pods", pod("b", "true"));
-    let kept = keep_pods(api, zone);
-    let scene = async {
-        door.until_told(r#"write "Dataplane" "b""#).await;
-        let gone = "DELETE /meshes/default/dataplanes/a.sales";
-        assert!(!door.was_told(gone), "it may serve");
+    let controller = run_pod_controller(api, zone);
+    let scenario = async {
+        fake.wait_for_request(r#"write "Dataplane" "b""#).await;
+        let delete_request = "DELETE /meshes/default/dataplanes/a.sales";
+        assert!(
+            !fake.has_request(delete_request),
+            "the pod may still be serving"
+        );
         cluster.delete("pods", "sales", "a");
-        door.until_told(gone).await;
+        fake.wait_for_request(delete_request).await;
     };
     tokio::select! {
-        () = kept => panic!("the loop has ended"),
-        () = scene => {}
+        () = controller => panic!("the controller exited"),
+        () = scenario => {}
     }
 }
 
 #[tokio::test]
-async fn an_egress_whose_pod_was_lost_is_missed_by_nobody() {
-    let (cluster, api) = FakeApiServer::open().await;
-    let (door, zone) = FakeControlPlane::open(json!([])).await;
+async fn zone_egress_of_deleted_pod_is_garbage_collected() {
+    let (cluster, api) = FakeApiServer::start().await;
+    let (fake, zone) = FakeControlPlane::start(json!([])).await;
     let pod = |name: &str, namespace: &str| {
         let annotations = json!({ "kuma.io/egress": "enabled" });
         let metadata = json!({ "name": name, "namespace": namespace, "annotations": annotations });
@@ -162,44 +167,44 @@ async fn an_egress_whose_pod_was_lost_is_missed_by_nobody() {
     };
     cluster.put("pods", pod("foreign", "sales"));
     cluster.put("pods", pod("last", "torii-system"));
-    let kept = keep_pods(api, zone);
-    let scene = async {
-        // Nobody looked when this one went.
-        door.until_told("DELETE /zoneegresses/before").await;
+    let controller = run_pod_controller(api, zone);
+    let scenario = async {
+        // This pod was deleted before the controller started.
+        fake.wait_for_request("DELETE /zoneegresses/before").await;
         cluster.delete("pods", "sales", "foreign");
         cluster.delete("pods", "torii-system", "last");
-        door.until_told("DELETE /zoneegresses/last").await;
-        // Whoever may create pods in any namespace does not take away an egress of that name.
-        assert!(!door.was_told("DELETE /zoneegresses/foreign"));
+        fake.wait_for_request("DELETE /zoneegresses/last").await;
+        // A pod in another namespace must not cause the deletion of an egress with the same name.
+        assert!(!fake.has_request("DELETE /zoneegresses/foreign"));
     };
     tokio::select! {
-        () = kept => panic!("the loop has ended"),
-        () = scene => {}
+        () = controller => panic!("the controller exited"),
+        () = scenario => {}
     }
 }
 
 #[tokio::test]
-async fn objects_go_through_the_door_and_hear_of_it() {
-    let (cluster, api) = FakeApiServer::open().await;
-    let (door, plane) = FakeControlPlane::open(json!([])).await;
-    let gateway = |name: &str, wrong: bool| json!({ "metadata": { "name": name }, "mesh": "default", "spec": { "wrong": wrong } });
+async fn objects_are_synced_and_get_status() {
+    let (cluster, api) = FakeApiServer::start().await;
+    let (fake, control_plane) = FakeControlPlane::start(json!([])).await;
+    let gateway = |name: &str, invalid: bool| json!({ "metadata": { "name": name }, "mesh": "default", "spec": { "wrong": invalid } });
     cluster.put("meshgateways", gateway("good", false));
     cluster.put("meshgateways", gateway("bad", true));
-    let home = ClusterOrigin {
+    let origin = ClusterOrigin {
         namespace: "torii-system".to_owned(),
         cluster: "c-1".to_owned(),
     };
-    let kept = resource_sync::keep(ResourceSyncContext {
-        events: EventRecorder::open(api.clone()).0,
+    let controller = resource_sync::run(ResourceSyncContext {
+        events: EventRecorder::new(api.clone()).0,
         api,
-        plane,
+        control_plane,
         kinds: resource_sync::kinds().collect(),
-        home,
+        origin,
     });
-    let scene = async {
-        door.until_told(r#"write "MeshGateway" "good""#).await;
+    let scenario = async {
+        fake.wait_for_request(r#"write "MeshGateway" "good""#).await;
         let good = cluster
-            .until(("meshgateways", "", "good"), |object| {
+            .wait_for(("meshgateways", "", "good"), |object| {
                 condition(object, "Served").0 == "True"
             })
             .await;
@@ -209,7 +214,7 @@ async fn objects_go_through_the_door_and_hear_of_it() {
             (&"1/1".into(), &7.into())
         );
         let bad = cluster
-            .until(("meshgateways", "", "bad"), |object| {
+            .wait_for(("meshgateways", "", "bad"), |object| {
                 condition(object, "Accepted").0 == "False"
             })
             .await;
@@ -220,26 +225,29 @@ async fn objects_go_through_the_door_and_hear_of_it() {
         assert_eq!(condition(&bad, "Served"), ("False", "Invalid"));
         cluster.delete("meshgateways", "", "bad");
         cluster.delete("meshgateways", "", "good");
-        door.until_told("DELETE /meshes/default/meshgateways/good")
+        fake.wait_for_request("DELETE /meshes/default/meshgateways/good")
             .await;
         let foreign = "DELETE /meshes/default/meshgateways/bad";
-        assert!(!door.was_told(foreign), "that one is somebody else's");
+        assert!(
+            !fake.has_request(foreign),
+            "a rejected object must not delete another owner's resource"
+        );
     };
     tokio::select! {
-        () = kept => panic!("the loop has ended"),
-        () = scene => {}
+        () = controller => panic!("the controller exited"),
+        () = scenario => {}
     }
 }
 
 #[tokio::test]
-async fn what_nobody_may_change_keeps_no_other_waiting() {
-    let (cluster, api) = FakeApiServer::open().await;
-    let (_door, plane) = FakeControlPlane::open(json!([])).await;
+async fn forbidden_updates_do_not_block_other_objects() {
+    let (cluster, api) = FakeApiServer::start().await;
+    let (_fake, control_plane) = FakeControlPlane::start(json!([])).await;
     let namespace =
         json!({ "name": "sales", "labels": { "kuma.io/sidecar-injection": "enabled" } });
     cluster.put("namespaces", json!({ "metadata": namespace }));
-    let put = |name: &str, seal: &str| {
-        let labels = json!({ "sealed": seal });
+    let put = |name: &str, read_only: &str| {
+        let labels = json!({ "sealed": read_only });
         let gateway = json!({ "name": name, "labels": labels });
         cluster.put(
             "meshgateways",
@@ -252,94 +260,94 @@ async fn what_nobody_may_change_keeps_no_other_waiting() {
         put(&format!("a-{number}"), "yes");
     }
     put("b", "no");
-    let kept = resource_sync::keep(ResourceSyncContext {
-        events: EventRecorder::open(api.clone()).0,
+    let controller = resource_sync::run(ResourceSyncContext {
+        events: EventRecorder::new(api.clone()).0,
         api: api.clone(),
-        plane: plane.clone(),
+        control_plane: control_plane.clone(),
         kinds: resource_sync::kinds().collect(),
-        home: ClusterOrigin::default(),
+        origin: ClusterOrigin::default(),
     });
-    let scene = async {
+    let scenario = async {
         let gateway = ("meshgateways", "", "b");
-        let is_told = |object: &Value| condition(object, "Accepted").0 == "True";
-        cluster.until(gateway, is_told).await;
+        let is_accepted = |object: &Value| condition(object, "Accepted").0 == "True";
+        cluster.wait_for(gateway, is_accepted).await;
         let service = ("services", "sales", "b");
-        let is_marked = |object: &Value| object["metadata"]["annotations"].is_object();
-        cluster.until(service, is_marked).await;
+        let is_annotated = |object: &Value| object["metadata"]["annotations"].is_object();
+        cluster.wait_for(service, is_annotated).await;
     };
     tokio::select! {
-        () = kept => panic!("the loop has ended"),
-        () = keep_pods(api, plane) => panic!("the loop has ended"),
-        told = tokio::time::timeout(Duration::from_secs(60), scene) => told.unwrap(),
+        () = controller => panic!("the resource sync controller exited"),
+        () = run_pod_controller(api, control_plane) => panic!("the pod controller exited"),
+        result = tokio::time::timeout(Duration::from_secs(60), scenario) => result.unwrap(),
     }
 }
 
 #[tokio::test]
-async fn an_event_is_told_when_the_status_says_it_and_once() {
-    let (cluster, api) = FakeApiServer::open().await;
-    let (_door, plane) = FakeControlPlane::open(json!([])).await;
-    let put = |name: &str, seal: &str| {
-        let meta = json!({ "name": name, "labels": { "sealed": seal } });
+async fn event_is_recorded_once_after_status_is_written() {
+    let (cluster, api) = FakeApiServer::start().await;
+    let (_fake, control_plane) = FakeControlPlane::start(json!([])).await;
+    let put = |name: &str, read_only: &str| {
+        let meta = json!({ "name": name, "labels": { "sealed": read_only } });
         let object = json!({ "metadata": meta, "mesh": "default" });
         cluster.put("meshgateways", object);
     };
     put("a", "yes");
     put("b", "no");
-    let (events, told) = EventRecorder::open(api.clone());
-    let kept = resource_sync::keep(ResourceSyncContext {
+    let (events, event_writer) = EventRecorder::new(api.clone());
+    let controller = resource_sync::run(ResourceSyncContext {
         events,
         api,
-        plane,
+        control_plane,
         kinds: resource_sync::kinds().collect(),
-        home: ClusterOrigin::default(),
+        origin: ClusterOrigin::default(),
     });
-    let told_of = |events: &[Value], name: &str| {
-        let of = events.iter();
-        let of = of.filter(|event| event["involvedObject"]["name"] == name);
-        of.count()
+    let count_for = |events: &[Value], name: &str| {
+        let matching = events.iter();
+        let matching = matching.filter(|event| event["involvedObject"]["name"] == name);
+        matching.count()
     };
-    let scene = async {
-        // One each for `Accepted` and `Served`.
-        let until = |a: usize, b: usize| {
-            cluster.until_all("events", move |all| {
-                assert!(told_of(all, "a") <= a, "{all:?}");
-                (told_of(all, "a"), told_of(all, "b")) == (a, b)
+    let scenario = async {
+        // One Event each for `Accepted` and `Served`.
+        let wait_for_counts = |a: usize, b: usize| {
+            cluster.wait_for_all("events", move |all| {
+                assert!(count_for(all, "a") <= a, "{all:?}");
+                (count_for(all, "a"), count_for(all, "b")) == (a, b)
             })
         };
-        until(0, 2).await;
+        wait_for_counts(0, 2).await;
         put("a", "no");
-        until(2, 2).await;
+        wait_for_counts(2, 2).await;
     };
     tokio::select! {
-        () = kept => panic!("the loop has ended"),
-        () = told => panic!("the book is closed"),
-        told = tokio::time::timeout(Duration::from_secs(60), scene) => told.unwrap(),
+        () = controller => panic!("the controller exited"),
+        () = event_writer => panic!("the Event writer exited"),
+        result = tokio::time::timeout(Duration::from_secs(60), scenario) => result.unwrap(),
     }
 }
 
 #[tokio::test]
-async fn why_a_secret_is_refused_is_told_by_an_event() {
-    let (cluster, api) = FakeApiServer::open().await;
-    let (_door, plane) = FakeControlPlane::open(json!([])).await;
-    let secret = |name: &str, wrong: bool| {
+async fn rejected_secret_is_reported_as_event() {
+    let (cluster, api) = FakeApiServer::start().await;
+    let (_fake, control_plane) = FakeControlPlane::start(json!([])).await;
+    let secret = |name: &str, invalid: bool| {
         let metadata = json!({ "name": name, "namespace": "torii-system" });
-        json!({ "metadata": metadata, "type": "system.kuma.io/secret", "data": { "value": "QQ==" }, "spec": { "wrong": wrong } })
+        json!({ "metadata": metadata, "type": "system.kuma.io/secret", "data": { "value": "QQ==" }, "spec": { "wrong": invalid } })
     };
     cluster.put("secrets", secret("good", false));
     cluster.put("secrets", secret("site", true));
-    let (events, told) = EventRecorder::open(api.clone());
-    let kept = resource_sync::keep(ResourceSyncContext {
+    let (events, event_writer) = EventRecorder::new(api.clone());
+    let controller = resource_sync::run(ResourceSyncContext {
         events,
         api,
-        plane,
+        control_plane,
         kinds: vec![&Secret::DESCRIPTOR],
-        home: ClusterOrigin::default(),
+        origin: ClusterOrigin::default(),
     });
-    let scene = cluster.until_all("events", |all| {
+    let scenario = cluster.wait_for_all("events", |all| {
         let [event] = all else { return false };
-        let about = &event["involvedObject"];
+        let object = &event["involvedObject"];
         assert_eq!(
-            (&about["apiVersion"], &about["kind"], &about["name"]),
+            (&object["apiVersion"], &object["kind"], &object["name"]),
             (&"v1".into(), &"Secret".into(), &"site".into())
         );
         assert_eq!(
@@ -349,16 +357,16 @@ async fn why_a_secret_is_refused_is_told_by_an_event() {
         true
     });
     tokio::select! {
-        () = kept => panic!("the loop has ended"),
-        () = told => panic!("the book is closed"),
-        () = scene => {}
+        () = controller => panic!("the controller exited"),
+        () = event_writer => panic!("the Event writer exited"),
+        () = scenario => {}
     }
 }
 
 #[tokio::test]
-async fn pods_that_get_no_token_keep_no_other_waiting() {
-    let (cluster, api) = FakeApiServer::open().await;
-    let (_plane, zone) = FakeControlPlane::open(json!([])).await;
+async fn token_failures_do_not_block_other_pods() {
+    let (cluster, api) = FakeApiServer::start().await;
+    let (_fake, zone) = FakeControlPlane::start(json!([])).await;
     let pod = |name: &str, mesh: &str| {
         let annotations = json!({
             "kuma.io/sidecar-injected": "true",
@@ -371,18 +379,18 @@ async fn pods_that_get_no_token_keep_no_other_waiting() {
         cluster.put("pods", pod(&format!("a-{number}"), "missing"));
     }
     cluster.put("pods", pod("b", "default"));
-    let kept = keep_pods(api, zone);
+    let controller = run_pod_controller(api, zone);
     let secret = ("secrets", "sales", "torii-proxy-b");
     tokio::select! {
-        () = kept => panic!("the loop has ended"),
-        _ = cluster.until(secret, |secret| secret["data"]["token"].is_string()) => {}
+        () = controller => panic!("the controller exited"),
+        _ = cluster.wait_for(secret, |secret| secret["data"]["token"].is_string()) => {}
     }
 }
 
 #[tokio::test]
-async fn a_pod_gets_a_token_of_the_new_key_however_new_its_last_one_is() {
-    let (cluster, api) = FakeApiServer::open().await;
-    let (plane, zone) = FakeControlPlane::open(json!([])).await;
+async fn key_rotation_reissues_recent_pod_token() {
+    let (cluster, api) = FakeApiServer::start().await;
+    let (fake, zone) = FakeControlPlane::start(json!([])).await;
     let annotations = json!({
         "kuma.io/sidecar-injected": "true",
         "kuma.io/mesh": "keyed",
@@ -390,19 +398,19 @@ async fn a_pod_gets_a_token_of_the_new_key_however_new_its_last_one_is() {
     });
     let metadata = json!({ "name": "a", "namespace": "sales", "annotations": annotations });
     cluster.put("pods", json!({ "metadata": metadata }));
-    let has = |token: &'static str| {
+    let wait_for_token = |token: &'static str| {
         let secret = ("secrets", "sales", "torii-proxy-a");
-        cluster.until(secret, move |secret| {
+        cluster.wait_for(secret, move |secret| {
             secret["data"]["token"] == BASE64.encode(token)
         })
     };
-    let scene = async {
-        has("key.1.cc").await;
-        plane.rotate();
-        has("key.2.cc").await;
+    let scenario = async {
+        wait_for_token("key.1.cc").await;
+        fake.rotate();
+        wait_for_token("key.2.cc").await;
     };
     tokio::select! {
-        () = keep_pods(api, zone) => panic!("the loop has ended"),
-        told = tokio::time::timeout(Duration::from_secs(60), scene) => told.unwrap(),
+        () = run_pod_controller(api, zone) => panic!("the controller exited"),
+        result = tokio::time::timeout(Duration::from_secs(60), scenario) => result.unwrap(),
     }
 }

@@ -1,4 +1,4 @@
-//! PURE: what the loop knows, and which instances something concerns.
+//! Cache of watched objects, and the mapping from watch events to the instances to reconcile.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,15 +13,15 @@ use super::spec::{GatewayInstance, NamespaceMeta};
 use crate::api::WatcherEvent;
 use crate::control_plane::ProxyKeys;
 
-/// The kinds of objects that an instance has.
+/// Kinds of the objects that an instance owns.
 pub(super) const SERVICE: &str = "Service";
 pub(super) const DEPLOYMENT: &str = "Deployment";
 
 /// Namespace and name.
 pub(super) type Id = (String, String);
 
-/// Something that wishes are made from is known, or has changed.
-#[expect(clippy::large_enum_variant, reason = "each is taken apart at once")]
+/// A change to one of the inputs of the desired state.
+#[expect(clippy::large_enum_variant, reason = "events are consumed immediately")]
 pub(super) enum CacheEvent {
     Instance(WatcherEvent<GatewayInstance>),
     Service(WatcherEvent<ObservedService>),
@@ -31,8 +31,8 @@ pub(super) enum CacheEvent {
     Keys(ProxyKeys),
 }
 
-/// State of the cluster and of the zone's gateways. `None`: nobody has told yet, and nothing is done before everything is
-/// known.
+/// Cached cluster objects and MeshGateways. A field is `None` until its initial list, and nothing
+/// is reconciled before all are set.
 #[derive(Default)]
 pub(super) struct InstanceCache {
     pub(super) instances: Option<BTreeMap<Id, GatewayInstance>>,
@@ -41,135 +41,139 @@ pub(super) struct InstanceCache {
     pub(super) namespaces: Option<BTreeMap<Id, NamespaceMeta>>,
     pub(super) gateways: Option<Arc<[GatewayPorts]>>,
     keys: ProxyKeys,
-    /// Objects that somebody has deleted, by kind: whatever was done about them before, they are to be made again.
-    lost: BTreeSet<(Id, &'static str)>,
-    company: InstancesByGateway,
+    /// Owned objects that were deleted, by instance and kind. They are recreated even if the
+    /// desired state has not changed.
+    deleted: BTreeSet<(Id, &'static str)>,
+    duplicates: InstancesByGateway,
 }
 
-/// Result of the work on an instance so far.
+/// State carried from one reconcile of an instance to the next.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ReconcileResult {
-    /// The objects as they were written last, by kind.
-    pub(super) written: BTreeMap<&'static str, AppliedManifest>,
-    /// Obstacle that the last try met.
-    pub(super) trouble: Option<InstanceError>,
-    /// Tries that have failed since one has not.
+    /// Last applied manifest of each kind.
+    pub(super) applied: BTreeMap<&'static str, AppliedManifest>,
+    /// Error from the last reconcile.
+    pub(super) error: Option<InstanceError>,
+    /// Number of consecutive failed reconciles.
     pub(super) failures: u32,
-    /// Whether its pods were not there yet at the last look.
-    pub(super) waits: bool,
+    /// Whether the Deployment was unavailable at the last reconcile.
+    pub(super) pods_unavailable: bool,
 }
 
-/// An object as it was written.
+/// Record of an applied object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct AppliedManifest {
-    /// Digest of what we said.
-    pub(super) said: u64,
-    /// Version that it had then: a later one is somebody else's.
+    /// Digest of the applied manifest.
+    pub(super) digest: u64,
+    /// Version of the object after the apply. A later version means that another writer changed it.
     pub(super) version: u64,
 }
 
-/// Instance with all that its wish is made from.
+/// An instance and all inputs of its desired state.
 pub(super) struct ReconcileInput {
     pub(super) id: Id,
     pub(super) instance: GatewayInstance,
     pub(super) namespace: Option<NamespaceMeta>,
     pub(super) gateways: Arc<[GatewayPorts]>,
-    pub(super) live: ObservedInstance,
-    pub(super) done: ReconcileResult,
+    pub(super) observed: ObservedInstance,
+    pub(super) state: ReconcileResult,
 }
 
-fn live(meta: &ObservedMeta) -> Id {
+fn observed_id(meta: &ObservedMeta) -> Id {
     (meta.namespace.clone(), meta.name.clone())
 }
 
-fn id(meta: &ObjectMeta) -> Id {
+fn object_id(meta: &ObjectMeta) -> Id {
     (
         meta.namespace.clone().unwrap_or_default(),
         meta.name.clone().unwrap_or_default(),
     )
 }
 
-/// Takes what is seen into what is known, and returns which objects that concerns.
-fn take<K>(
-    known: &mut Option<BTreeMap<Id, K>>,
-    seen: WatcherEvent<K>,
+/// Applies a watch event to `store`. Returns the IDs of the updated and of the deleted objects.
+fn apply_event<K>(
+    store: &mut Option<BTreeMap<Id, K>>,
+    change: WatcherEvent<K>,
     id: fn(&K) -> Id,
 ) -> (BTreeSet<Id>, BTreeSet<Id>) {
-    let mut gone = BTreeSet::new();
-    let now: BTreeSet<Id> = match seen {
-        WatcherEvent::All(objects) => {
+    let mut removed = BTreeSet::new();
+    let updated: BTreeSet<Id> = match change {
+        WatcherEvent::Listed(objects) => {
             let objects: BTreeMap<Id, K> = objects
                 .into_iter()
                 .map(|object| (id(&object), object))
                 .collect();
-            let before = known.replace(objects).unwrap_or_default();
-            let objects = known.iter().flat_map(BTreeMap::keys).cloned().collect();
-            gone = before
+            let before = store.replace(objects).unwrap_or_default();
+            let objects = store.iter().flat_map(BTreeMap::keys).cloned().collect();
+            removed = before
                 .into_keys()
                 .filter(|id| !BTreeSet::contains(&objects, id))
                 .collect();
             objects
         }
-        WatcherEvent::Now(object) => {
+        WatcherEvent::Applied(object) => {
             let id = id(&object);
-            known.get_or_insert_default().insert(id.clone(), object);
+            store.get_or_insert_default().insert(id.clone(), object);
             BTreeSet::from([id])
         }
-        WatcherEvent::Gone(object) => {
+        WatcherEvent::Deleted(object) => {
             let id = id(&object);
-            known.get_or_insert_default().remove(&id);
-            gone.insert(id);
+            store.get_or_insert_default().remove(&id);
+            removed.insert(id);
             BTreeSet::new()
         }
     };
-    (now, gone)
+    (updated, removed)
 }
 
 impl InstanceCache {
-    /// Returns the instances that the news may concern.
-    pub(super) fn take(
+    /// Applies an event to the cache and returns the instances to reconcile.
+    pub(super) fn update(
         &mut self,
-        news: CacheEvent,
-        done: &mut BTreeMap<Id, ReconcileResult>,
+        event: CacheEvent,
+        results: &mut BTreeMap<Id, ReconcileResult>,
     ) -> BTreeSet<Id> {
-        let (lost, instances) = (&mut self.lost, self.instances.as_ref());
-        let mut lose = |gone: BTreeSet<Id>, kind| {
-            let of_instances = gone
+        let (deleted, instances) = (&mut self.deleted, self.instances.as_ref());
+        let mut mark_deleted = |removed: BTreeSet<Id>, kind| {
+            let owned = removed
                 .iter()
                 .filter(|id| instances.is_some_and(|all| all.contains_key(*id)));
-            lost.extend(of_instances.map(|id| (id.clone(), kind)));
-            gone
+            deleted.extend(owned.map(|id| (id.clone(), kind)));
+            removed
         };
-        let touched = match news {
-            CacheEvent::Instance(seen) => {
-                let (now, gone) =
-                    take(&mut self.instances, seen, |instance| id(&instance.metadata));
-                done.retain(|id, _| !gone.contains(id));
-                let served = |id| self.instances.as_ref()?.get(id)?.status["gateway"].as_str();
-                let mut touched = now.clone();
-                for id in now.iter().chain(&gone) {
-                    touched.append(&mut self.company.take(id, served(id)));
+        let affected = match event {
+            CacheEvent::Instance(change) => {
+                let (updated, removed) = apply_event(&mut self.instances, change, |instance| {
+                    object_id(&instance.metadata)
+                });
+                results.retain(|id, _| !removed.contains(id));
+                let gateway_of = |id| self.instances.as_ref()?.get(id)?.status["gateway"].as_str();
+                let mut affected = updated.clone();
+                for id in updated.iter().chain(&removed) {
+                    affected.append(&mut self.duplicates.update(id, gateway_of(id)));
                 }
-                touched
+                affected
             }
-            CacheEvent::Service(seen) => {
-                let (now, gone) = take(&mut self.services, seen, |service| live(&service.metadata));
-                &now | &lose(gone, SERVICE)
-            }
-            CacheEvent::Deployment(seen) => {
-                let (now, gone) = take(&mut self.deployments, seen, |deployment| {
-                    live(&deployment.metadata)
+            CacheEvent::Service(change) => {
+                let (updated, removed) = apply_event(&mut self.services, change, |service| {
+                    observed_id(&service.metadata)
                 });
-                &now | &lose(gone, DEPLOYMENT)
+                &updated | &mark_deleted(removed, SERVICE)
             }
-            CacheEvent::Namespace(seen) => {
-                let (now, _) = take(&mut self.namespaces, seen, |namespace| {
-                    id(&namespace.metadata)
+            CacheEvent::Deployment(change) => {
+                let (updated, removed) = apply_event(&mut self.deployments, change, |deployment| {
+                    observed_id(&deployment.metadata)
                 });
-                let named: BTreeSet<String> = now.into_iter().map(|(_, name)| name).collect();
-                self.all()
+                &updated | &mark_deleted(removed, DEPLOYMENT)
+            }
+            CacheEvent::Namespace(change) => {
+                let (updated, _) = apply_event(&mut self.namespaces, change, |namespace| {
+                    object_id(&namespace.metadata)
+                });
+                let names: BTreeSet<String> = updated.into_iter().map(|(_, name)| name).collect();
+                self.instance_ids()
                     .into_iter()
-                    .filter(|(namespace, _)| named.contains(namespace))
+                    .filter(|(namespace, _)| names.contains(namespace))
                     .collect()
             }
             CacheEvent::Gateways(gateways) => {
@@ -178,21 +182,21 @@ impl InstanceCache {
                     return BTreeSet::new();
                 }
                 self.gateways = Some(gateways);
-                self.all()
+                self.instance_ids()
             }
             CacheEvent::Keys(keys) => {
                 self.keys = keys;
-                self.all()
+                self.instance_ids()
             }
         };
         let instances = self.instances.as_ref();
-        touched
+        affected
             .into_iter()
             .filter(|id| instances.is_some_and(|all| all.contains_key(id)))
             .collect()
     }
 
-    fn all(&self) -> BTreeSet<Id> {
+    fn instance_ids(&self) -> BTreeSet<Id> {
         self.instances
             .iter()
             .flat_map(BTreeMap::keys)
@@ -200,7 +204,7 @@ impl InstanceCache {
             .collect()
     }
 
-    pub(super) fn is_complete(&self) -> bool {
+    pub(super) fn has_synced(&self) -> bool {
         self.instances.is_some()
             && self.services.is_some()
             && self.deployments.is_some()
@@ -208,46 +212,48 @@ impl InstanceCache {
             && self.gateways.is_some()
     }
 
-    /// `None`: there is no such instance any more, it is being deleted, or not everything is known.
-    pub(super) fn job(
+    /// Returns the reconcile input, or `None` if the instance is gone or terminating, or the cache
+    /// has not synced.
+    pub(super) fn reconcile_input(
         &mut self,
         id: &Id,
-        done: Option<&ReconcileResult>,
+        state: Option<&ReconcileResult>,
     ) -> Option<ReconcileInput> {
-        let mut done = done.cloned().unwrap_or_default();
+        let mut state = state.cloned().unwrap_or_default();
         for kind in [SERVICE, DEPLOYMENT] {
-            if self.lost.remove(&(id.clone(), kind)) {
-                done.written.remove(kind);
+            if self.deleted.remove(&(id.clone(), kind)) {
+                state.applied.remove(kind);
             }
         }
         let instance = self.instances.as_ref()?.get(id)?.clone();
         if instance.metadata.deletion_timestamp.is_some() {
-            // It may go after what it has: that would come back, and be in its way.
+            // With foreground deletion the owned objects go first. Recreating them would block the
+            // deletion.
             return None;
         }
         let (services, deployments) = (self.services.as_ref()?, self.deployments.as_ref()?);
         let namespaces = self.namespaces.as_ref()?;
-        let own = |meta: &ObservedMeta| instance.owns(&meta.owner_references);
-        let live = ObservedInstance {
+        let is_owned = |meta: &ObservedMeta| instance.owns(&meta.owner_references);
+        let observed = ObservedInstance {
             service: services
                 .get(id)
-                .filter(|service| own(&service.metadata))
+                .filter(|service| is_owned(&service.metadata))
                 .cloned(),
             deployment: deployments
                 .get(id)
-                .filter(|deployment| own(&deployment.metadata))
+                .filter(|deployment| is_owned(&deployment.metadata))
                 .cloned(),
-            beside: self.company.beside(id).cloned(),
-            hindrance: None,
+            duplicate: self.duplicates.next_duplicate(id).cloned(),
+            pod_failure: None,
             keys: self.keys.clone(),
         };
         Some(ReconcileInput {
             namespace: namespaces.get(&(String::new(), id.0.clone())).cloned(),
             gateways: Arc::clone(self.gateways.as_ref()?),
-            done,
+            state,
             id: id.clone(),
             instance,
-            live,
+            observed,
         })
     }
 }
@@ -259,29 +265,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_is_made_for_an_instance_that_is_being_deleted() {
-        let instance = |leaves: Value| {
-            let meta = json!({ "name": "edge", "namespace": "shop", "deletionTimestamp": leaves });
+    fn terminating_instance_is_not_reconciled() {
+        let instance = |deletion_timestamp: Value| {
+            let meta = json!({ "name": "edge", "namespace": "shop", "deletionTimestamp": deletion_timestamp });
             serde_json::from_value(json!({ "metadata": meta })).unwrap()
         };
-        let (mut known, mut done) = (InstanceCache::default(), BTreeMap::new());
+        let (mut cache, mut results) = (InstanceCache::default(), BTreeMap::new());
         let others = [
-            CacheEvent::Service(WatcherEvent::All(Vec::new())),
-            CacheEvent::Deployment(WatcherEvent::All(Vec::new())),
-            CacheEvent::Namespace(WatcherEvent::All(Vec::new())),
+            CacheEvent::Service(WatcherEvent::Listed(Vec::new())),
+            CacheEvent::Deployment(WatcherEvent::Listed(Vec::new())),
+            CacheEvent::Namespace(WatcherEvent::Listed(Vec::new())),
             CacheEvent::Gateways(Vec::new()),
         ];
-        for news in others {
-            known.take(news, &mut done);
+        for event in others {
+            cache.update(event, &mut results);
         }
         let id = ("shop".to_owned(), "edge".to_owned());
-        known.take(
-            CacheEvent::Instance(WatcherEvent::Now(instance(Value::Null))),
-            &mut done,
+        cache.update(
+            CacheEvent::Instance(WatcherEvent::Applied(instance(Value::Null))),
+            &mut results,
         );
-        assert!(known.job(&id, None).is_some());
-        let leaves = instance("2026-12-20T12:00:00Z".into());
-        known.take(CacheEvent::Instance(WatcherEvent::Now(leaves)), &mut done);
-        assert!(known.job(&id, None).is_none());
+        assert!(cache.reconcile_input(&id, None).is_some());
+        let terminating = instance("2026-12-20T12:00:00Z".into());
+        cache.update(
+            CacheEvent::Instance(WatcherEvent::Applied(terminating)),
+            &mut results,
+        );
+        assert!(cache.reconcile_input(&id, None).is_none());
     }
 }

@@ -1,4 +1,5 @@
-//! The loop that makes wishes true: follows what they are made from, and acts where something differs.
+//! Controller loop that watches MeshGatewayInstances and their inputs, and applies the desired
+//! state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -26,134 +27,139 @@ use super::cache::{
     AppliedManifest, CacheEvent, DEPLOYMENT, Id, InstanceCache, ReconcileInput, ReconcileResult,
     SERVICE,
 };
-use super::desired::{DesiredInstance, GatewaySettings, InstanceError, wish};
+use super::desired::{DesiredInstance, GatewaySettings, InstanceError, desired_state};
 use super::gateway::GatewayPorts;
 use super::pod_failures;
 use super::spec::{GatewayInstance, NamespaceMeta};
-use super::token::{LIFE, MARK, secret};
-use crate::api::{ApiError, ClusterApi, Collection, MANAGER, WatchTarget, WatcherEvent, follow};
+use super::token::{TOKEN_ANNOTATION, TOKEN_TTL, secret};
+use crate::api::{
+    ApiError, ClusterApi, Collection, FIELD_MANAGER, WatchTarget, WatcherEvent, watch_objects,
+};
 use crate::control_plane::ControlPlaneClient;
 use crate::events::{EventRecorder, InvolvedObject};
 
 const PLURAL: &str = "meshgatewayinstances";
-/// Instances that are worked on at a time.
-const AT_ONCE: usize = 16;
-/// Interval at which tokens are looked at: a new one is made when half of the old one's time is over.
-const LOOK: Duration = Duration::from_secs(3600);
-/// Interval at which one looks what is in the way of pods that do not come: nobody tells when that is something else.
-const PODS: Duration = Duration::from_secs(30);
-/// Longest pause after something went wrong.
-const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+/// Maximum number of instances reconciled concurrently.
+const MAX_CONCURRENT_RECONCILES: usize = 16;
+/// Interval for reconciling all instances, which renews tokens past half of their lifetime.
+const RESYNC_INTERVAL: Duration = Duration::from_secs(3600);
+/// Requeue interval while an instance's pods are unavailable. Pods are not watched, so the cause
+/// has to be polled.
+const POD_POLL_INTERVAL: Duration = Duration::from_secs(30);
+/// Maximum backoff after a failed reconcile.
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
-/// Connections and settings of the loop that [`keep`] runs.
+/// Clients and settings of the MeshGatewayInstance controller.
 #[derive(Clone, Debug)]
 pub(crate) struct InstanceContext {
-    /// The cluster.
+    /// Kubernetes API client.
     pub(crate) api: ClusterApi,
-    /// The zone whose gateways these are.
+    /// Zone control plane that the gateways connect to.
     pub(crate) zone: ControlPlaneClient,
-    /// CA certificate of the zone (PEM).
+    /// PEM-encoded CA certificate of the zone.
     pub(crate) ca: String,
-    /// Settings that are the same for all instances.
+    /// Settings shared by all instances.
     pub(crate) settings: GatewaySettings,
-    /// Recorder of what has happened to instances.
+    /// Recorder of Kubernetes Events.
     pub(crate) events: EventRecorder,
 }
 
-/// Keeps what belongs to instances as it shall be. Does not end.
-pub(crate) async fn keep(keeping: InstanceContext) {
-    let (tell, mut told) = mpsc::channel(256);
+/// Reconciles the Service, Deployment and Secret of each instance. Returns only if one of its tasks
+/// fails.
+pub(crate) async fn run(context: InstanceContext) {
+    let (tx, mut rx) = mpsc::channel(256);
     let mut sources = JoinSet::new();
-    let api = &keeping.api;
-    let ours = format!("app.kubernetes.io/managed-by={MANAGER}");
-    let made = |collection| WatchTarget {
-        labels: ours.clone(),
+    let api = &context.api;
+    let selector = format!("app.kubernetes.io/managed-by={FIELD_MANAGER}");
+    let managed = |collection| WatchTarget {
+        labels: selector.clone(),
         ..WatchTarget::all(collection)
     };
-    sources.spawn(source(
+    sources.spawn(watch_source(
         api,
-        WatchTarget::all(Collection::ours(PLURAL, None)),
-        &tell,
+        WatchTarget::all(Collection::custom(PLURAL, None)),
+        &tx,
         CacheEvent::Instance,
     ));
-    sources.spawn(source(
+    sources.spawn(watch_source(
         api,
-        made(Collection::of::<Service>(None)),
-        &tell,
+        managed(Collection::builtin::<Service>(None)),
+        &tx,
         CacheEvent::Service,
     ));
-    sources.spawn(source(
+    sources.spawn(watch_source(
         api,
-        made(Collection::of::<Deployment>(None)),
-        &tell,
+        managed(Collection::builtin::<Deployment>(None)),
+        &tx,
         CacheEvent::Deployment,
     ));
-    sources.spawn(source(
+    sources.spawn(watch_source(
         api,
-        WatchTarget::all(Collection::of::<Namespace>(None)),
-        &tell,
+        WatchTarget::all(Collection::builtin::<Namespace>(None)),
+        &tx,
         CacheEvent::Namespace,
     ));
-    sources.spawn(gateways(keeping.zone.clone(), tell.clone()));
-    sources.spawn(keeping.zone.clone().follow_keys(move |keys| {
-        let tell = tell.clone();
-        async move { tell.send(CacheEvent::Keys(keys)).await.is_ok() }
+    sources.spawn(watch_gateways(context.zone.clone(), tx.clone()));
+    sources.spawn(context.zone.clone().watch_keys(move |keys| {
+        let tx = tx.clone();
+        async move { tx.send(CacheEvent::Keys(keys)).await.is_ok() }
     }));
-    let keeping = Arc::new(keeping);
-    let mut known = InstanceCache::default();
-    let mut done: BTreeMap<Id, ReconcileResult> = BTreeMap::new();
-    let (mut due, mut busy) = (BTreeMap::<Id, Instant>::new(), BTreeSet::new());
-    let mut work = JoinSet::new();
-    let mut look = tokio::time::interval(LOOK);
+    let context = Arc::new(context);
+    let mut cache = InstanceCache::default();
+    let mut results: BTreeMap<Id, ReconcileResult> = BTreeMap::new();
+    let (mut due, mut in_flight) = (BTreeMap::<Id, Instant>::new(), BTreeSet::new());
+    let mut reconciles = JoinSet::new();
+    let mut resync = tokio::time::interval(RESYNC_INTERVAL);
     loop {
         let now = Instant::now();
-        if known.is_complete() {
+        if cache.has_synced() {
             let ready = due
                 .iter()
-                .filter(|(id, at)| **at <= now && !busy.contains(*id));
+                .filter(|(id, at)| **at <= now && !in_flight.contains(*id));
             let ready: Vec<Id> = ready
                 .map(|(id, _)| id.clone())
-                .take(AT_ONCE.saturating_sub(busy.len()))
+                .take(MAX_CONCURRENT_RECONCILES.saturating_sub(in_flight.len()))
                 .collect();
             for id in ready {
                 due.remove(&id);
-                if let Some(job) = known.job(&id, done.get(&id)) {
-                    let before = job.done.clone();
-                    let tried = carry_out(Arc::clone(&keeping), job);
-                    busy.insert(id.clone());
-                    work.spawn(attempt(id, before, tried));
+                if let Some(input) = cache.reconcile_input(&id, results.get(&id)) {
+                    let previous = input.state.clone();
+                    let task = reconcile(Arc::clone(&context), input);
+                    in_flight.insert(id.clone());
+                    reconciles.spawn(catch_panic(id, previous, task));
                 }
             }
         }
         let next = due
             .iter()
-            .filter(|(id, at)| **at > now && !busy.contains(*id))
+            .filter(|(id, at)| **at > now && !in_flight.contains(*id))
             .map(|(_, at)| *at)
             .min();
         tokio::select! {
-            news = told.recv() => {
-                let Some(news) = news else { return };
-                for id in known.take(news, &mut done) {
+            event = rx.recv() => {
+                let Some(event) = event else { return };
+                for id in cache.update(event, &mut results) {
                     due.insert(id, Instant::now());
                 }
             }
-            // It ends only by a fault of ours: whoever watches over the loop begins again.
+            // Watch tasks only exit because of a bug. Return so that the supervisor restarts the
+            // controller.
             _ = sources.join_next() => return,
-            Some(ended) = work.join_next() => {
-                let Ok((id, after)) = ended else { return };
-                busy.remove(&id);
-                let pause = match after.failures {
-                    0 => after.waits.then_some(PODS),
-                    failures => Some(pause(failures)),
+            Some(finished) = reconciles.join_next() => {
+                let Ok((id, result)) = finished else { return };
+                in_flight.remove(&id);
+                let delay = match result.failures {
+                    0 => result.pods_unavailable.then_some(POD_POLL_INTERVAL),
+                    failures => Some(backoff_delay(failures)),
                 };
-                if let Some(pause) = pause {
-                    due.entry(id.clone()).or_insert_with(|| Instant::now() + pause);
+                if let Some(delay) = delay {
+                    due.entry(id.clone()).or_insert_with(|| Instant::now() + delay);
                 }
-                done.insert(id, after);
+                results.insert(id, result);
             }
             () = sleep_until(next) => {}
-            _ = look.tick() => {
-                let all = known.instances.iter().flat_map(BTreeMap::keys);
+            _ = resync.tick() => {
+                let all = cache.instances.iter().flat_map(BTreeMap::keys);
                 due.extend(all.map(|id| (id.clone(), Instant::now())));
             }
         }
@@ -167,43 +173,43 @@ async fn sleep_until(next: Option<Instant>) {
     }
 }
 
-fn pause(failures: u32) -> Duration {
+fn backoff_delay(failures: u32) -> Duration {
     let doubled = 1_u32
         .checked_shl(failures.saturating_sub(1))
         .unwrap_or(u32::MAX);
     Duration::from_secs(1)
         .saturating_mul(doubled)
-        .min(LONGEST_PAUSE)
+        .min(MAX_BACKOFF)
 }
 
-/// Follows the objects of a kind for the loop.
-fn source<K>(
+/// Watches a kind and forwards its events to the controller loop.
+fn watch_source<K>(
     api: &ClusterApi,
-    followed: WatchTarget,
-    tell: &mpsc::Sender<CacheEvent>,
-    news: fn(WatcherEvent<K>) -> CacheEvent,
+    target: WatchTarget,
+    tx: &mpsc::Sender<CacheEvent>,
+    to_event: fn(WatcherEvent<K>) -> CacheEvent,
 ) -> impl Future<Output = ()> + Send + use<K>
 where
     K: DeserializeOwned + Send + 'static,
 {
-    let tell = tell.clone();
-    follow(api.clone(), followed, move |seen| {
-        let tell = tell.clone();
-        async move { tell.send(news(seen)).await.is_ok() }
+    let tx = tx.clone();
+    watch_objects(api.clone(), target, move |event| {
+        let tx = tx.clone();
+        async move { tx.send(to_event(event)).await.is_ok() }
     })
 }
 
-/// Follows the zone's MeshGateways: all of them again when one has changed, for there are few.
-async fn gateways(zone: ControlPlaneClient, tell: mpsc::Sender<CacheEvent>) {
+/// Watches the zone's MeshGateways. There are few, so every change lists all of them again.
+async fn watch_gateways(zone: ControlPlaneClient, tx: mpsc::Sender<CacheEvent>) {
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
     loop {
         let listed = async {
             let (gateways, revision) = zone.list(&MeshGateway::DESCRIPTOR).await?;
             let gateways = gateways
                 .into_iter()
-                .filter_map(GatewayPorts::read)
+                .filter_map(GatewayPorts::from_json)
                 .collect();
-            if tell.send(CacheEvent::Gateways(gateways)).await.is_err() {
+            if tx.send(CacheEvent::Gateways(gateways)).await.is_err() {
                 return Ok(false);
             }
             zone.changes(&[MeshGateway::DESCRIPTOR.name], revision)
@@ -214,158 +220,188 @@ async fn gateways(zone: ControlPlaneClient, tell: mpsc::Sender<CacheEvent>) {
             Ok(true) => backoff.reset(),
             Ok(false) => return,
             Err(error) => {
-                tracing::debug!(%error, "the zone does not tell its gateways: asking again");
+                tracing::debug!(%error, "failed to watch MeshGateways in the zone; retrying");
                 backoff.wait().await;
             }
         }
     }
 }
 
-/// Works on an instance. A panic is a fault of ours that concerns this one alone: a try that has failed.
-async fn attempt(
+/// Runs one reconcile and counts a panic as a failed attempt, so that a bug affects only this
+/// instance.
+async fn catch_panic(
     id: Id,
-    before: ReconcileResult,
-    tried: impl Future<Output = (Id, ReconcileResult)>,
+    previous: ReconcileResult,
+    task: impl Future<Output = (Id, ReconcileResult)>,
 ) -> (Id, ReconcileResult) {
-    if let Ok(ended) = AssertUnwindSafe(tried).catch_unwind().await {
-        return ended;
+    if let Ok(finished) = AssertUnwindSafe(task).catch_unwind().await {
+        return finished;
     }
     let (namespace, name) = &id;
     tracing::error!(
         namespace,
         name,
-        "a fault of torii-kube itself ends the work on a MeshGatewayInstance: trying again"
+        "MeshGatewayInstance reconcile panicked; retrying"
     );
-    let failures = before.failures.saturating_add(1);
-    (id, ReconcileResult { failures, ..before })
+    let failures = previous.failures.saturating_add(1);
+    (
+        id,
+        ReconcileResult {
+            failures,
+            ..previous
+        },
+    )
 }
 
-async fn carry_out(
-    keeping: Arc<InstanceContext>,
-    mut job: ReconcileInput,
+async fn reconcile(
+    context: Arc<InstanceContext>,
+    mut input: ReconcileInput,
 ) -> (Id, ReconcileResult) {
     let now = clock::now();
-    let tried = establish(&keeping, &mut job, now).await;
-    match tried {
-        Ok(()) => (job.done.trouble, job.done.failures) = (None, 0),
-        Err(trouble) => {
-            job.done.failures = job.done.failures.saturating_add(1);
-            if let Some(trouble) = trouble {
-                let (namespace, name) = &job.id;
-                if job.done.trouble.as_ref() != Some(&trouble) {
+    let outcome = apply_desired(&context, &mut input, now).await;
+    match outcome {
+        Ok(()) => (input.state.error, input.state.failures) = (None, 0),
+        Err(error) => {
+            input.state.failures = input.state.failures.saturating_add(1);
+            if let Some(error) = error {
+                let (namespace, name) = &input.id;
+                if input.state.error.as_ref() != Some(&error) {
                     tracing::warn!(
                         namespace,
                         name,
-                        ?trouble,
-                        "a MeshGatewayInstance cannot be made so"
+                        ?error,
+                        "failed to reconcile MeshGatewayInstance"
                     );
                 }
-                job.done.trouble = Some(trouble);
+                input.state.error = Some(error);
             }
         }
     }
-    if let Some(deployment) = &job.live.deployment {
+    if let Some(deployment) = &input.observed.deployment {
         if pod_failures::is_stuck(deployment, now) {
-            job.live.hindrance = pod_failures::find(&keeping.api, &job.instance).await;
+            input.observed.pod_failure =
+                pod_failures::diagnose(&context.api, &input.instance).await;
         }
-        job.done.waits = pod_failures::waits(deployment);
+        input.state.pods_unavailable = pod_failures::is_unavailable(deployment);
     }
-    let status = wished(&keeping, &job, now).status;
-    if status != job.instance.status {
-        let collection = Collection::ours(PLURAL, Some(&job.id.0));
-        let uid = job.instance.metadata.uid.as_deref().unwrap_or_default();
-        let about = InvolvedObject::ours(GatewayInstance::KIND, (&job.id.0, &job.id.1, uid));
-        match keeping.api.report(&collection, &job.id.1, &status).await {
-            // Now, and once: each is an object of the cluster.
-            Ok(()) => (keeping.events).tell_turns(&about, &job.instance.status, &status),
-            Err(error) if error.is_absent() => {}
+    let status = desired_for(&context, &input, now).status;
+    if status != input.instance.status {
+        let collection = Collection::custom(PLURAL, Some(&input.id.0));
+        let uid = input.instance.metadata.uid.as_deref().unwrap_or_default();
+        let object = InvolvedObject::custom(GatewayInstance::KIND, (&input.id.0, &input.id.1, uid));
+        match context
+            .api
+            .patch_status(&collection, &input.id.1, &status)
+            .await
+        {
+            // Emit Events only after the status is written, so that retries do not create
+            // duplicates.
+            Ok(()) => (context.events).record_transitions(&object, &input.instance.status, &status),
+            Err(error) if error.is_not_found() => {}
             Err(error) => {
-                tracing::debug!(%error, instance = job.id.1, "its status is not written: trying again");
-                job.done.failures = job.done.failures.max(1);
+                tracing::debug!(%error, instance = input.id.1, "failed to update MeshGatewayInstance status; retrying");
+                input.state.failures = input.state.failures.max(1);
             }
         }
     }
-    (job.id, job.done)
+    (input.id, input.state)
 }
 
-fn wished(keeping: &InstanceContext, job: &ReconcileInput, now: Timestamp) -> DesiredInstance {
-    let subject = (&job.instance, job.namespace.as_ref());
-    wish(
+fn desired_for(
+    context: &InstanceContext,
+    input: &ReconcileInput,
+    now: Timestamp,
+) -> DesiredInstance {
+    let subject = (&input.instance, input.namespace.as_ref());
+    desired_state(
         subject,
-        &job.gateways,
-        &keeping.settings,
-        &job.live,
-        job.done.trouble.as_ref(),
+        &input.gateways,
+        &context.settings,
+        &input.observed,
+        input.state.error.as_ref(),
         now,
     )
 }
 
-/// Whether pods wait for a Secret that somebody has deleted.
-async fn has_lost_secret(keeping: &InstanceContext, job: &ReconcileInput) -> bool {
-    let status = job.live.deployment.as_ref().map(|live| &live.status);
+/// Returns `true` if pods are unavailable and the token Secret has been deleted.
+async fn is_secret_missing(context: &InstanceContext, input: &ReconcileInput) -> bool {
+    let status = input
+        .observed
+        .deployment
+        .as_ref()
+        .map(|observed| &observed.status);
     if status.is_none_or(|status| status.unavailable_replicas.unwrap_or_default() == 0) {
         return false;
     }
-    let collection = Collection::of::<Secret>(Some(&job.id.0));
-    // Nobody has to let us read the Secrets of all namespaces.
-    let secret = secret(&job.instance, "", "");
-    let missing = keeping.api.could_create(&collection, &secret).await;
+    let collection = Collection::builtin::<Secret>(Some(&input.id.0));
+    // A dry-run create avoids the need for permission to read Secrets in all namespaces.
+    let secret = secret(&input.instance, "", "");
+    let missing = context.api.is_name_available(&collection, &secret).await;
     missing.unwrap_or_default()
 }
 
-/// Writes what differs. The error is what people are told; `None`: it will be better soon.
-async fn establish(
-    keeping: &InstanceContext,
-    job: &mut ReconcileInput,
+/// Applies the objects that differ from the desired state. `Err(Some(_))` is reported in the
+/// status; `Err(None)` is a transient error.
+async fn apply_desired(
+    context: &InstanceContext,
+    input: &mut ReconcileInput,
     now: Timestamp,
 ) -> Result<(), Option<InstanceError>> {
-    let lost = has_lost_secret(keeping, job).await;
-    if lost && let Some(live) = &mut job.live.deployment {
-        // What it says is not so: a new token is made.
-        live.metadata.annotations.remove(MARK);
+    let secret_missing = is_secret_missing(context, input).await;
+    if secret_missing && let Some(observed) = &mut input.observed.deployment {
+        // The annotation describes a token that no longer exists. Remove it so that a new token is
+        // issued.
+        observed.metadata.annotations.remove(TOKEN_ANNOTATION);
     }
-    let wish = wished(keeping, job, now);
-    if let Some(service) = &wish.service {
-        let live = job.live.service.as_ref();
-        let live = live.map(|live| live.metadata.resource_version.parse().unwrap_or_default());
-        write(
-            keeping,
-            job.id.clone(),
-            &job.instance,
-            &mut job.done,
+    let desired = desired_for(context, input, now);
+    if let Some(service) = &desired.service {
+        let observed = input.observed.service.as_ref();
+        let observed = observed.map(|observed| {
+            observed
+                .metadata
+                .resource_version
+                .parse()
+                .unwrap_or_default()
+        });
+        apply_if_changed(
+            context,
+            input.id.clone(),
+            &input.instance,
+            &mut input.state,
             SERVICE,
             service,
-            live,
-            version,
+            observed,
+            resource_version,
         )
         .await?;
     }
-    if let Some(claims) = &wish.token {
-        let token = keeping
+    if let Some(claims) = &desired.token {
+        let token = context
             .zone
-            .dataplane_token(&claims.mesh, &claims.service, LIFE)
+            .dataplane_token(&claims.mesh, &claims.service, TOKEN_TTL)
             .await;
-        let token = token.map_err(|error| Some(InstanceError::NoToken(error.to_string())))?;
-        let secret = secret(&job.instance, &token, &keeping.ca);
+        let token =
+            token.map_err(|error| Some(InstanceError::TokenIssueFailed(error.to_string())))?;
+        let secret = secret(&input.instance, &token, &context.ca);
         let name = secret.metadata.name.clone().unwrap_or_default();
-        let collection = Collection::of::<Secret>(Some(&job.id.0));
-        let written = keeping
+        let collection = Collection::builtin::<Secret>(Some(&input.id.0));
+        let stored = context
             .api
             .apply::<Value>(&collection, &name, &secret)
             .await;
-        written.map_err(|error| refused("Secret", &error))?;
+        stored.map_err(|error| permanent_error("Secret", &error))?;
     }
-    if let Some(deployment) = &wish.deployment {
-        let live = job.live.deployment.as_ref();
-        let live = live.map(|live| live.metadata.generation);
-        write(
-            keeping,
-            job.id.clone(),
-            &job.instance,
-            &mut job.done,
+    if let Some(deployment) = &desired.deployment {
+        let observed = input.observed.deployment.as_ref();
+        let observed = observed.map(|observed| observed.metadata.generation);
+        apply_if_changed(
+            context,
+            input.id.clone(),
+            &input.instance,
+            &mut input.state,
             DEPLOYMENT,
             deployment,
-            live,
+            observed,
             generation,
         )
         .await?;
@@ -373,14 +409,14 @@ async fn establish(
     Ok(())
 }
 
-fn refused(kind: &'static str, error: &ApiError) -> Option<InstanceError> {
+fn permanent_error(kind: &'static str, error: &ApiError) -> Option<InstanceError> {
     error
-        .is_final()
-        .then(|| InstanceError::Refused(kind, error.to_string()))
+        .is_permanent()
+        .then(|| InstanceError::ApplyFailed(kind, error.to_string()))
 }
 
-/// A Service has no generation: any change of it counts.
-fn version(meta: &ObjectMeta) -> u64 {
+/// Returns the resource version. A Service has no generation, so every change counts.
+fn resource_version(meta: &ObjectMeta) -> u64 {
     meta.resource_version
         .as_deref()
         .and_then(|version| version.parse().ok())
@@ -393,62 +429,67 @@ fn generation(meta: &ObjectMeta) -> u64 {
         .unwrap_or_default()
 }
 
-#[expect(clippy::too_many_arguments, reason = "one place for both kinds")]
-async fn write<K>(
-    keeping: &InstanceContext,
+#[expect(
+    clippy::too_many_arguments,
+    reason = "shared by the Service and the Deployment"
+)]
+async fn apply_if_changed<K>(
+    context: &InstanceContext,
     (namespace, name): Id,
     instance: &GatewayInstance,
-    done: &mut ReconcileResult,
+    state: &mut ReconcileResult,
     kind: &'static str,
     object: &K,
-    live: Option<u64>,
+    observed: Option<u64>,
     version: fn(&ObjectMeta) -> u64,
 ) -> Result<(), Option<InstanceError>>
 where
     K: Resource<DynamicType = ()> + Serialize + DeserializeOwned,
 {
-    let said = digest(object);
-    let known = done.written.get(kind);
-    let is_so = |known: &AppliedManifest| {
-        known.said == said && live.is_none_or(|live| live <= known.version)
+    let manifest_digest = digest(object);
+    let applied = state.applied.get(kind);
+    let is_current = |applied: &AppliedManifest| {
+        applied.digest == manifest_digest
+            && observed.is_none_or(|observed| observed <= applied.version)
     };
-    if known.is_some_and(is_so) {
+    if applied.is_some_and(is_current) {
         return Ok(());
     }
-    let collection = Collection::of::<K>(Some(&namespace));
-    if live.is_none() {
-        // Applied, an object of somebody else's would be ours without a word.
-        let there: Option<NamespaceMeta> = keeping
+    let collection = Collection::builtin::<K>(Some(&namespace));
+    if observed.is_none() {
+        // Server-side apply would silently take over an object that has another owner.
+        let existing: Option<NamespaceMeta> = context
             .api
             .get(&collection, &name)
             .await
-            .map_err(|error| refused(kind, &error))?;
-        if there.is_some_and(|there| {
+            .map_err(|error| permanent_error(kind, &error))?;
+        if existing.is_some_and(|existing| {
             !instance.owns(
-                there
+                existing
                     .metadata
                     .owner_references
                     .as_deref()
                     .unwrap_or_default(),
             )
         }) {
-            return Err(Some(InstanceError::NameTaken(kind)));
+            return Err(Some(InstanceError::NameConflict(kind)));
         }
     }
-    let mut written = keeping.api.apply::<K>(&collection, &name, object).await;
-    if live.is_some() && written.as_ref().is_err_and(ApiError::is_invalid) {
-        // What others have changed may be why: their port has the name of ours.
-        written = match keeping.api.reclaim(&collection, &name, object).await {
-            Ok(()) => keeping.api.apply(&collection, &name, object).await,
+    let mut stored = context.api.apply::<K>(&collection, &name, object).await;
+    if observed.is_some() && stored.as_ref().is_err_and(ApiError::is_invalid) {
+        // Another manager's change can make the merged object invalid, e.g. by adding a port with a
+        // duplicate name.
+        stored = match context.api.overwrite_spec(&collection, &name, object).await {
+            Ok(()) => context.api.apply(&collection, &name, object).await,
             Err(error) => Err(error),
         };
     }
-    let written = written.map_err(|error| refused(kind, &error))?;
-    done.written.insert(
+    let stored = stored.map_err(|error| permanent_error(kind, &error))?;
+    state.applied.insert(
         kind,
         AppliedManifest {
-            said,
-            version: version(written.meta()),
+            digest: manifest_digest,
+            version: version(stored.meta()),
         },
     );
     Ok(())
@@ -467,10 +508,11 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_fault_concerns_one_instance_alone() {
+    async fn reconcile_panic_counts_as_failure_of_that_instance() {
         let id = ("shop".to_owned(), "edge".to_owned());
-        let fault = async { panic!("a fault") };
-        let (of, done) = attempt(id.clone(), ReconcileResult::default(), fault).await;
-        assert_eq!((of, done.failures), (id, 1));
+        let panicking = async { panic!("test panic") };
+        let (returned_id, state) =
+            catch_panic(id.clone(), ReconcileResult::default(), panicking).await;
+        assert_eq!((returned_id, state.failures), (id, 1));
     }
 }

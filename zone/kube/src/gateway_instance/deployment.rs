@@ -1,4 +1,4 @@
-//! The Deployment of an instance (kubernetes §1.7, §1.8).
+//! Builds the Deployment of a MeshGatewayInstance (kubernetes §1.7, §1.8).
 
 use std::collections::BTreeMap;
 
@@ -19,52 +19,56 @@ use super::desired::GatewaySettings;
 use super::observed::ObservedDeployment;
 use super::spec::GatewayInstance;
 use super::token::{self, TokenAnnotation};
-use crate::api::MANAGER;
-use crate::proxy::{IDENTITY, ProxyAnnotations, ProxyContainer, STOP, field, mount};
-use crate::resource_sync::ORIGIN;
+use crate::api::FIELD_MANAGER;
+use crate::proxy::{
+    IDENTITY_DIR, ProxyAnnotations, ProxyContainer, STOP_TIMEOUT_SECS, field_env_var, mount,
+};
+use crate::resource_sync::CLUSTER_LABEL;
 
-/// Variable with the addresses at which a gateway listens.
-const ADDRESSES: &str = "TORII_DP_ALSO_AT";
-/// Annotation with the number of pods that the instance asked for last.
-const REPLICAS: &str = "torii.io/replicas";
-/// Seconds that a pod serves on as if nothing were: every node has to hear first that no more is to be sent to it.
-const FAREWELL: i64 = 5;
+/// Environment variable with the additional addresses that a gateway listens on.
+const LISTEN_ADDRESSES_ENV: &str = "TORII_DP_ALSO_AT";
+/// Annotation with the replica count that the instance last requested.
+const REPLICAS_ANNOTATION: &str = "torii.io/replicas";
+/// Seconds that a terminating pod keeps serving normally, so that every node can remove it from the
+/// Service's endpoints first.
+const PRE_STOP_DELAY_SECS: i64 = 5;
 
-/// Inputs of an instance's Deployment.
+/// Inputs for building an instance's Deployment.
 pub(super) struct DeploymentInput<'a> {
     pub(super) instance: &'a GatewayInstance,
     pub(super) mesh: &'a str,
     pub(super) tags: &'a Tags,
-    pub(super) words: &'a ProxyAnnotations,
+    pub(super) proxy_annotations: &'a ProxyAnnotations,
     pub(super) settings: &'a GatewaySettings,
-    pub(super) identity: &'a TokenAnnotation,
-    /// Deployment as it is now; `None`: there is none.
-    pub(super) live: Option<&'a ObservedDeployment>,
+    pub(super) token: &'a TokenAnnotation,
+    /// The existing Deployment, if any.
+    pub(super) observed: Option<&'a ObservedDeployment>,
 }
 
 impl DeploymentInput<'_> {
     pub(super) fn deployment(&self) -> Deployment {
         let instance = self.instance;
-        let mut annotations = BTreeMap::from([(token::MARK.to_owned(), self.identity.to_string())]);
+        let mut annotations =
+            BTreeMap::from([(token::TOKEN_ANNOTATION.to_owned(), self.token.to_string())]);
         if let Some(replicas) = instance.spec.replicas {
-            annotations.insert(REPLICAS.to_owned(), replicas.to_string());
+            annotations.insert(REPLICAS_ANNOTATION.to_owned(), replicas.to_string());
         }
         Deployment {
             metadata: ObjectMeta {
                 name: Some(instance.name().to_owned()),
                 namespace: Some(instance.namespace().to_owned()),
-                labels: Some(managed()),
+                labels: Some(managed_by_labels()),
                 annotations: Some(annotations),
-                owner_references: Some(vec![instance.owner()]),
+                owner_references: Some(vec![instance.owner_reference()]),
                 ..ObjectMeta::default()
             },
             spec: DeploymentSpec {
-                replicas: replicas(instance.spec.replicas, self.live),
+                replicas: replicas(instance.spec.replicas, self.observed),
                 selector: LabelSelector {
                     match_labels: Some(selector(instance)),
                     ..LabelSelector::default()
                 },
-                // A new pod serves before an old one goes.
+                // A new pod must be ready before an old one terminates.
                 strategy: Some(DeploymentStrategy {
                     type_: Some("RollingUpdate".to_owned()),
                     rolling_update: Some(RollingUpdateDeployment {
@@ -79,7 +83,8 @@ impl DeploymentInput<'_> {
         }
     }
 
-    /// Our keys are written each time; the user's win over them; those of others stay, for they are not ours.
+    /// Builds the pod template. The user's labels and annotations override the defaults. Keys owned
+    /// by other field managers are preserved.
     fn template(&self) -> PodTemplateSpec {
         let template = &self.instance.spec.pod_template;
         let mut labels = BTreeMap::from([
@@ -90,7 +95,7 @@ impl DeploymentInput<'_> {
             (label::MESH.to_owned(), self.mesh.to_owned()),
         ]);
         labels.extend(template.metadata.labels.clone());
-        // By this the Service and the Deployment know their pods.
+        // Added last, because the Service and the Deployment select pods by these labels.
         labels.extend(selector(self.instance));
         let mut annotations = BTreeMap::from([
             ("kuma.io/gateway".to_owned(), "builtin".to_owned()),
@@ -114,12 +119,14 @@ impl DeploymentInput<'_> {
             containers: vec![self.container()],
             service_account_name: Some(template.service_account_name.clone())
                 .filter(|name| !name.is_empty()),
-            // It has a token of its own, which is good for nothing but being this gateway.
+            // The gateway authenticates with its own narrowly scoped token.
             automount_service_account_token: Some(false),
             enable_service_links: Some(false),
-            termination_grace_period_seconds: i64::try_from(self.words.drain + STOP + 5)
-                .ok()
-                .map(|seconds| seconds + FAREWELL),
+            termination_grace_period_seconds: i64::try_from(
+                self.proxy_annotations.drain_secs + STOP_TIMEOUT_SECS + 5,
+            )
+            .ok()
+            .map(|seconds| seconds + PRE_STOP_DELAY_SECS),
             security_context: Some(PodSecurityContext {
                 fs_group: template.security_context.fs_group,
                 run_as_non_root: Some(true),
@@ -127,7 +134,7 @@ impl DeploymentInput<'_> {
                     type_: "RuntimeDefault".to_owned(),
                     ..SeccompProfile::default()
                 }),
-                // Listeners on ports 80 and 443, without being root.
+                // Allows listeners on ports 80 and 443 without root.
                 sysctls: Some(vec![Sysctl {
                     name: "net.ipv4.ip_unprivileged_port_start".to_owned(),
                     value: "0".to_owned(),
@@ -160,7 +167,7 @@ impl DeploymentInput<'_> {
             "type": "Dataplane",
             "mesh": self.mesh,
             "name": "$(POD_NAME).$(POD_NAMESPACE)",
-            "labels": { ORIGIN: gateways_of(&self.settings.cluster) },
+            "labels": { CLUSTER_LABEL: gateway_origin(&self.settings.cluster) },
             "networking": {
                 "address": "$(INSTANCE_IP)",
                 "gateway": { "type": "BUILTIN", "tags": self.tags },
@@ -168,19 +175,19 @@ impl DeploymentInput<'_> {
         });
         let common = ProxyContainer {
             image: &self.settings.image,
-            zone: &self.settings.proxy_address,
-            words: self.words,
+            xds_address: &self.settings.xds_address,
+            annotations: self.proxy_annotations,
         };
         let mounts = [
-            mount("identity", IDENTITY, true),
+            mount("identity", IDENTITY_DIR, true),
             mount("tmp", "/tmp", false),
         ];
-        let who = vec![format!("--dataplane={dataplane}")];
-        let mut container = common.make("kuma-gateway", who, mounts);
-        // A pod has one of each family where the cluster has both.
+        let args = vec![format!("--dataplane={dataplane}")];
+        let mut container = common.build("kuma-gateway", args, mounts);
+        // In a dual-stack cluster, a pod has one address per IP family.
         let variables = container.env.get_or_insert_default();
-        variables.retain(|variable| variable.name != ADDRESSES);
-        variables.push(field(ADDRESSES, "status.podIPs"));
+        variables.retain(|variable| variable.name != LISTEN_ADDRESSES_ENV);
+        variables.push(field_env_var(LISTEN_ADDRESSES_ENV, "status.podIPs"));
         if let Some(resources) = &spec.resources {
             container.resources = Some(resources.clone());
         }
@@ -191,7 +198,9 @@ impl DeploymentInput<'_> {
         }
         container.lifecycle = Some(Lifecycle {
             pre_stop: Some(LifecycleHandler {
-                sleep: Some(SleepAction { seconds: FAREWELL }),
+                sleep: Some(SleepAction {
+                    seconds: PRE_STOP_DELAY_SECS,
+                }),
                 ..LifecycleHandler::default()
             }),
             ..Lifecycle::default()
@@ -200,40 +209,45 @@ impl DeploymentInput<'_> {
     }
 }
 
-/// By this label we know the Dataplanes of gateways when their pods are gone.
-pub(crate) fn gateways_of(cluster: &str) -> String {
+/// Returns the cluster label value of gateway Dataplanes, which is used to garbage-collect them
+/// after their pods are deleted.
+pub(crate) fn gateway_origin(cluster: &str) -> String {
     format!("{cluster}.gateways")
 }
 
-/// The labels by which a Deployment and a Service know the pods.
+/// Returns the pod selector of the Deployment and the Service.
 pub(super) fn selector(instance: &GatewayInstance) -> BTreeMap<String, String> {
     BTreeMap::from([("app".to_owned(), instance.name().to_owned())])
 }
 
-/// The label by which we find what we have made, among everybody's.
-pub(super) fn managed() -> BTreeMap<String, String> {
+/// Returns the label that identifies objects managed by this controller.
+pub(super) fn managed_by_labels() -> BTreeMap<String, String> {
     BTreeMap::from([(
         "app.kubernetes.io/managed-by".to_owned(),
-        MANAGER.to_owned(),
+        FIELD_MANAGER.to_owned(),
     )])
 }
 
-/// Returns the number of pods that we ask for; `None`: somebody else says it, an autoscaler or a person.
+/// Returns the replica count to apply, or `None` to leave it to an autoscaler or a user.
 ///
-/// What the instance says anew counts. Whoever changes the number in the Deployment itself has it from then on. And what
-/// nobody else has taken is not let go: it would fall to one.
-fn replicas(wanted: Option<i32>, live: Option<&ObservedDeployment>) -> Option<i32> {
-    let Some(live) = live else {
-        return wanted;
+/// A changed count in the instance always wins. Otherwise, a manager that scales the Deployment
+/// directly owns the count from then on. If no
+/// other manager owns the field, the current count is kept, because releasing the field would reset
+/// it to 1.
+fn replicas(desired: Option<i32>, observed: Option<&ObservedDeployment>) -> Option<i32> {
+    let Some(observed) = observed else {
+        return desired;
     };
-    let meta = &live.metadata;
-    let said = meta.annotations.get(REPLICAS);
-    let said = said.and_then(|replicas| replicas.parse().ok());
-    let is_ours = |manager: &String| manager == MANAGER;
-    let ours = meta.scaled_by.iter().any(is_ours);
-    match wanted {
-        Some(_) if said != wanted || ours => wanted,
-        None if ours && meta.scaled_by.iter().all(is_ours) => live.spec.replicas,
+    let meta = &observed.metadata;
+    let last_requested = meta.annotations.get(REPLICAS_ANNOTATION);
+    let last_requested = last_requested.and_then(|replicas| replicas.parse().ok());
+    let is_this_controller = |manager: &String| manager == FIELD_MANAGER;
+    let owns_replicas = meta.replica_managers.iter().any(is_this_controller);
+    match desired {
+        Some(_) if last_requested != desired || owns_replicas => desired,
+        None if owns_replicas && meta.replica_managers.iter().all(is_this_controller) => {
+            observed.spec.replicas
+        }
         _ => None,
     }
 }

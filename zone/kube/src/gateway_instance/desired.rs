@@ -1,4 +1,4 @@
-//! Desired state of an instance.
+//! Computes the desired state of a MeshGatewayInstance.
 
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
@@ -7,116 +7,124 @@ use serde_json::Value;
 use torii_resource::tags::SERVICE;
 
 use super::deployment::DeploymentInput;
-use super::gateway::{GatewayPorts, choose};
+use super::gateway::{GatewayPorts, select_gateway};
 use super::observed::{ObservedDeployment, ObservedService};
 use super::service::service;
 use super::spec::{GatewayInstance, NamespaceMeta};
-use super::status::status;
+use super::status::build_status;
 use super::token::TokenAnnotation;
 use crate::control_plane::ProxyKeys;
 
-/// Settings that are the same for all instances of a cluster.
+/// Settings shared by all instances in a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct GatewaySettings {
-    /// Image with `torii` and Envoy.
+    /// Container image with `torii` and Envoy.
     pub(crate) image: String,
-    /// Id that tells this cluster from others.
+    /// Unique cluster ID.
     pub(crate) cluster: String,
     /// Name of the zone.
     pub(crate) zone: String,
-    /// Address of the zone's port for proxies, e.g. `https://torii-zone.torii-system:5678`.
-    pub(crate) proxy_address: String,
-    /// Digest of its CA certificate.
-    pub(crate) authority: String,
+    /// URL of the zone's xDS port, e.g. `https://torii-zone.torii-system:5678`.
+    pub(crate) xds_address: String,
+    /// Digest of the zone's CA certificate.
+    pub(crate) ca_digest: String,
 }
 
-/// Objects that an instance has now.
+/// Observed state of an instance.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ObservedInstance {
     pub(crate) service: Option<ObservedService>,
     pub(crate) deployment: Option<ObservedDeployment>,
     /// Namespace and name of another instance that serves the same gateway.
-    pub(crate) beside: Option<(String, String)>,
-    /// Obstacle that keeps its pods from serving, if somebody has asked.
-    pub(crate) hindrance: Option<String>,
-    /// Keys by which the zone knows the tokens of proxies.
+    pub(crate) duplicate: Option<(String, String)>,
+    /// Why the pods are not ready, if they have been inspected.
+    pub(crate) pod_failure: Option<String>,
+    /// The zone's signing keys for dataplane tokens.
     pub(crate) keys: ProxyKeys,
 }
 
-/// Obstacle that keeps an instance from being as it shall be.
+/// Error that prevents an instance from reaching its desired state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum InstanceError {
-    /// An object of this kind has its name and is somebody else's.
-    NameTaken(&'static str),
-    /// Setting that asks for something that cannot be.
-    Wrong(String),
-    /// The API server does not take an object of this kind, in its words.
-    Refused(&'static str, String),
-    /// Missing token for its proxies, in the words of the zone.
-    NoToken(String),
+    /// An object of this kind has the instance's name but another owner.
+    NameConflict(&'static str),
+    /// The instance or its MeshGateway is invalid.
+    Invalid(String),
+    /// The API server rejected an object of this kind with this message.
+    ApplyFailed(&'static str, String),
+    /// The zone failed to issue a dataplane token, with this message.
+    TokenIssueFailed(String),
 }
 
-/// Desired state of an instance. An object that is absent here is left as it is.
+/// Desired state of an instance. An object that is `None` is left unchanged.
 #[derive(Clone, Debug)]
 pub(crate) struct DesiredInstance {
     pub(crate) service: Option<Service>,
     pub(crate) deployment: Option<Deployment>,
-    /// A new token is needed first, for this.
+    /// Claims of a new token that must be issued before the Deployment is applied.
     pub(crate) token: Option<TokenAnnotation>,
-    /// Status to write on the instance.
+    /// Status to write to the instance.
     pub(crate) status: Value,
 }
 
-/// Works out what shall be there for an instance. `trouble` is what the last try met.
+/// Computes the desired state of an instance. `last_error` is the error from the previous
+/// reconcile.
 ///
-/// Without a MeshGateway that fits nothing is taken away: a gateway that blinks must not cost a public address.
-pub(crate) fn wish(
+/// If no MeshGateway matches, the existing objects are kept, so that a briefly missing gateway does
+/// not release a public address.
+pub(crate) fn desired_state(
     (instance, namespace): (&GatewayInstance, Option<&NamespaceMeta>),
     gateways: &[GatewayPorts],
     settings: &GatewaySettings,
-    live: &ObservedInstance,
-    trouble: Option<&InstanceError>,
+    observed: &ObservedInstance,
+    last_error: Option<&InstanceError>,
     now: Timestamp,
 ) -> DesiredInstance {
     let mesh = instance.mesh(namespace);
-    // The zone adds its own tag to what proxies bring.
-    let gateway = choose(gateways, mesh, &instance.tags(&settings.zone));
+    // The zone adds its zone tag to the tags that a proxy registers with.
+    let gateway = select_gateway(gateways, mesh, &instance.tags(&settings.zone));
     let tags = instance.tags("");
-    let words = instance.words();
-    let wrong = words.as_ref().err().cloned().map(InstanceError::Wrong);
+    let annotations = instance.proxy_annotations();
+    let invalid = annotations
+        .as_ref()
+        .err()
+        .cloned()
+        .map(InstanceError::Invalid);
     let no_port = gateway
         .filter(|gateway| gateway.ports.is_empty())
         .map(|gateway| {
-            InstanceError::Wrong(format!(
-                "MeshGateway {}/{} has no listener",
+            InstanceError::Invalid(format!(
+                "MeshGateway {}/{} has no listeners",
                 gateway.mesh, gateway.name
             ))
         });
-    let trouble = wrong.or(no_port).or_else(|| trouble.cloned());
-    let mut wish = DesiredInstance {
+    let error = invalid.or(no_port).or_else(|| last_error.cloned());
+    let mut desired = DesiredInstance {
         service: None,
         deployment: None,
         token: None,
-        status: status(instance, (mesh, gateway), live, trouble.as_ref(), now),
+        status: build_status(instance, (mesh, gateway), observed, error.as_ref(), now),
     };
-    let (Some(gateway), Ok(words)) = (gateway.filter(|gateway| !gateway.ports.is_empty()), &words)
-    else {
-        return wish;
+    let (Some(gateway), Ok(annotations)) = (
+        gateway.filter(|gateway| !gateway.ports.is_empty()),
+        &annotations,
+    ) else {
+        return desired;
     };
     let service_tag = tags.get(SERVICE).map(String::as_str).unwrap_or_default();
-    let claims = (mesh, service_tag, settings.authority.as_str());
-    let (identity, new) = TokenAnnotation::wanted(claims, live, now);
-    let pods = DeploymentInput {
+    let claims = (mesh, service_tag, settings.ca_digest.as_str());
+    let (token, is_new) = TokenAnnotation::desired(claims, observed, now);
+    let input = DeploymentInput {
         instance,
         mesh,
         tags: &tags,
-        words,
+        proxy_annotations: annotations,
         settings,
-        identity: &identity,
-        live: live.deployment.as_ref(),
+        token: &token,
+        observed: observed.deployment.as_ref(),
     };
-    wish.deployment = Some(pods.deployment());
-    wish.service = Some(service(instance, gateway));
-    wish.token = new.then_some(identity);
-    wish
+    desired.deployment = Some(input.deployment());
+    desired.service = Some(service(instance, gateway));
+    desired.token = is_new.then_some(token);
+    desired
 }

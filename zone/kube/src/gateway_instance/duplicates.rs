@@ -1,24 +1,25 @@
-//! PURE: which instances serve the same MeshGateway. That may be meant, and it may be a copy that somebody has forgotten.
+//! Detects instances that serve the same MeshGateway. This can be intentional, or a forgotten copy.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cache::Id;
 
-/// Instances by the gateway that they serve, as it stands in their status.
+/// Index of instances by the gateway in their status.
 #[derive(Default)]
 pub(super) struct InstancesByGateway {
-    served: BTreeMap<Id, String>,
+    gateways: BTreeMap<Id, String>,
     instances: BTreeMap<String, BTreeSet<Id>>,
 }
 
 impl InstancesByGateway {
-    /// Takes which gateway an instance serves now; returns those that may have another instance beside them than before.
-    pub(super) fn take(&mut self, id: &Id, gateway: Option<&str>) -> BTreeSet<Id> {
-        if self.served.get(id).map(String::as_str) == gateway {
+    /// Records which gateway an instance serves. Returns the instances whose `next_duplicate` may
+    /// have changed.
+    pub(super) fn update(&mut self, id: &Id, gateway: Option<&str>) -> BTreeSet<Id> {
+        if self.gateways.get(id).map(String::as_str) == gateway {
             return BTreeSet::new();
         }
-        let mut touched = BTreeSet::from_iter(self.before(id).cloned());
-        if let Some(old) = self.served.remove(id)
+        let mut affected = BTreeSet::from_iter(self.previous_duplicate(id).cloned());
+        if let Some(old) = self.gateways.remove(id)
             && let Some(instances) = self.instances.get_mut(&old)
             && instances.remove(id)
             && instances.is_empty()
@@ -26,28 +27,29 @@ impl InstancesByGateway {
             self.instances.remove(&old);
         }
         if let Some(new) = gateway {
-            self.served.insert(id.clone(), new.to_owned());
+            self.gateways.insert(id.clone(), new.to_owned());
             let instances = self.instances.entry(new.to_owned()).or_default();
             instances.insert(id.clone());
-            touched.insert(id.clone());
-            touched.extend(self.before(id).cloned());
+            affected.insert(id.clone());
+            affected.extend(self.previous_duplicate(id).cloned());
         }
-        touched
+        affected
     }
 
-    /// Another instance that serves the same gateway: the next by name, and for the last one the first. So only one is told of each, and
-    /// has its status written anew when that goes.
-    pub(super) fn beside(&self, id: &Id) -> Option<&Id> {
-        let instances = self.instances.get(self.served.get(id)?)?;
-        let mut around = instances.range(id..).chain(instances.range(..id));
-        around.find(|other| *other != id)
+    /// Returns the next instance by name that serves the same gateway, wrapping around. Each
+    /// instance is named in only one other status, so
+    /// deleting it causes a single status update.
+    pub(super) fn next_duplicate(&self, id: &Id) -> Option<&Id> {
+        let instances = self.instances.get(self.gateways.get(id)?)?;
+        let mut ring = instances.range(id..).chain(instances.range(..id));
+        ring.find(|other| *other != id)
     }
 
-    /// The instance that has this one beside it.
-    fn before(&self, id: &Id) -> Option<&Id> {
-        let instances = self.instances.get(self.served.get(id)?)?;
-        let mut around = instances.range(id..).chain(instances.range(..id));
-        around.rfind(|other| *other != id)
+    /// Returns the instance whose `next_duplicate` is `id`.
+    fn previous_duplicate(&self, id: &Id) -> Option<&Id> {
+        let instances = self.instances.get(self.gateways.get(id)?)?;
+        let mut ring = instances.range(id..).chain(instances.range(..id));
+        ring.rfind(|other| *other != id)
     }
 }
 
@@ -56,35 +58,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_knows_of_one_other_and_hears_when_that_is_another_one() {
+    fn duplicates_form_ring_and_updates_return_affected_instances() {
         let id = |name: &str| ("shop".to_owned(), name.to_owned());
-        let names = |touched: BTreeSet<Id>| -> Vec<String> {
-            touched.into_iter().map(|(_, name)| name).collect()
+        let names = |affected: BTreeSet<Id>| -> Vec<String> {
+            affected.into_iter().map(|(_, name)| name).collect()
         };
-        let mut company = InstancesByGateway::default();
-        assert_eq!(names(company.take(&id("a"), Some("m/edge"))), ["a"]);
-        assert_eq!(names(company.take(&id("b"), Some("m/other"))), ["b"]);
-        assert_eq!(company.beside(&id("a")), None);
-        assert_eq!(names(company.take(&id("b"), Some("m/edge"))), ["a", "b"]);
-        assert_eq!(company.beside(&id("a")), Some(&id("b")));
-        assert_eq!(company.beside(&id("b")), Some(&id("a")));
-        assert_eq!(names(company.take(&id("c"), Some("m/edge"))), ["b", "c"]);
-        assert_eq!(company.beside(&id("b")), Some(&id("c")));
-        assert_eq!(company.beside(&id("c")), Some(&id("a")));
-        assert_eq!(names(company.take(&id("a"), None)), ["c"]);
-        assert_eq!(company.beside(&id("c")), Some(&id("b")));
-        assert_eq!(company.beside(&id("a")), None);
+        let mut index = InstancesByGateway::default();
+        assert_eq!(names(index.update(&id("a"), Some("m/edge"))), ["a"]);
+        assert_eq!(names(index.update(&id("b"), Some("m/other"))), ["b"]);
+        assert_eq!(index.next_duplicate(&id("a")), None);
+        assert_eq!(names(index.update(&id("b"), Some("m/edge"))), ["a", "b"]);
+        assert_eq!(index.next_duplicate(&id("a")), Some(&id("b")));
+        assert_eq!(index.next_duplicate(&id("b")), Some(&id("a")));
+        assert_eq!(names(index.update(&id("c"), Some("m/edge"))), ["b", "c"]);
+        assert_eq!(index.next_duplicate(&id("b")), Some(&id("c")));
+        assert_eq!(index.next_duplicate(&id("c")), Some(&id("a")));
+        assert_eq!(names(index.update(&id("a"), None)), ["c"]);
+        assert_eq!(index.next_duplicate(&id("c")), Some(&id("b")));
+        assert_eq!(index.next_duplicate(&id("a")), None);
     }
 
-    /// A namespace is emptied in this order.
+    /// Kubernetes deletes the objects of a namespace in name order.
     #[test]
-    fn many_that_go_by_name_cost_one_status_each() {
+    fn deleting_in_name_order_updates_one_status_each() {
         let ids = (0..100).map(|number| ("shop".to_owned(), format!("{number:03}")));
-        let mut company = InstancesByGateway::default();
+        let mut index = InstancesByGateway::default();
         for id in ids.clone() {
-            assert!(company.take(&id, Some("m/edge")).len() <= 2);
+            assert!(index.update(&id, Some("m/edge")).len() <= 2);
         }
-        let written: usize = ids.map(|id| company.take(&id, None).len()).sum();
-        assert_eq!(written, 99);
+        let updates: usize = ids.map(|id| index.update(&id, None).len()).sum();
+        assert_eq!(updates, 99);
     }
 }

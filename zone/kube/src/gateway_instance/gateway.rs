@@ -1,4 +1,5 @@
-//! Choice of the MeshGateway that an instance serves (kubernetes §1.5): the rule of the zone for its proxies.
+//! Selects the MeshGateway that an instance serves, with the same rule that the zone uses for its
+//! proxies (kubernetes §1.5).
 
 use std::cmp::Reverse;
 
@@ -7,16 +8,16 @@ use serde::Deserialize;
 use serde_json::Value;
 use torii_resource::tags::{Tags, match_rank};
 
-/// Part of a MeshGateway that counts for who serves it, and at which ports.
+/// The fields of a MeshGateway that determine which proxies serve it and on which ports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct GatewayPorts {
     pub(crate) mesh: String,
     pub(crate) name: String,
-    /// Creation: of gateways that are written together some nanoseconds apart.
+    /// Creation time. Gateways written in one batch differ by a few nanoseconds.
     pub(crate) created: Timestamp,
-    /// Any of these chooses proxies; none chooses all.
+    /// A proxy is selected if any selector matches. An empty list selects all proxies.
     pub(crate) selectors: Vec<Tags>,
-    /// Of its listeners, each once, in their order.
+    /// Listener ports, deduplicated, in listener order.
     pub(crate) ports: Vec<i32>,
 }
 
@@ -52,8 +53,8 @@ struct Listener {
 }
 
 impl GatewayPorts {
-    /// From what REST shows; `None`: it is no MeshGateway that can be read.
-    pub(crate) fn read(document: Value) -> Option<Self> {
+    /// Parses a MeshGateway from its REST representation. Returns `None` if it is malformed.
+    pub(crate) fn from_json(document: Value) -> Option<Self> {
         let document: Document = serde_json::from_value(document).ok()?;
         let mut ports = Vec::new();
         for listener in document.conf.listeners {
@@ -75,16 +76,17 @@ impl GatewayPorts {
     }
 }
 
-/// The gateway that proxies with these tags get: of those that choose them the most exact, of equals the youngest.
-pub(crate) fn choose<'a>(
+/// Returns the gateway for proxies with these tags. The most specific selector wins, then the
+/// newest gateway.
+pub(crate) fn select_gateway<'a>(
     gateways: &'a [GatewayPorts],
     mesh: &str,
     tags: &Tags,
 ) -> Option<&'a GatewayPorts> {
-    let everything = [Tags::new()];
+    let match_all = [Tags::new()];
     let rank = |gateway: &'a GatewayPorts| {
         let selectors = if gateway.selectors.is_empty() {
-            &everything[..]
+            &match_all[..]
         } else {
             &gateway.selectors
         };
@@ -93,8 +95,8 @@ pub(crate) fn choose<'a>(
             .filter_map(|selector| match_rank(selector, tags))
             .max()
     };
-    let own = gateways.iter().filter(|gateway| gateway.mesh == mesh);
-    let ranked = own.filter_map(|gateway| {
+    let in_mesh = gateways.iter().filter(|gateway| gateway.mesh == mesh);
+    let ranked = in_mesh.filter_map(|gateway| {
         Some((
             (rank(gateway)?, gateway.created, Reverse(&gateway.name)),
             gateway,

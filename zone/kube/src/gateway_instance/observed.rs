@@ -1,4 +1,5 @@
-//! Relevant part of the objects that instances have: there may be thousands, and most of what they say is for others.
+//! Trimmed Service and Deployment types. The cache can hold thousands of objects, so it keeps only
+//! the fields that the controller reads.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference}
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 
-/// Metadata of an object: which one it is, whose, and what we have noted on it.
+/// Identity, owners and Torii annotations of an object.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct ObservedMeta {
@@ -17,15 +18,15 @@ pub(crate) struct ObservedMeta {
     pub(crate) resource_version: String,
     pub(crate) generation: u64,
     pub(crate) owner_references: Vec<OwnerReference>,
-    /// Our own alone.
-    #[serde(deserialize_with = "our_notes")]
+    /// Only the `torii.io/` annotations.
+    #[serde(deserialize_with = "torii_annotations")]
     pub(crate) annotations: BTreeMap<String, String>,
-    /// Field managers of `spec.replicas`: those who have said how many pods there shall be.
-    #[serde(rename = "managedFields", deserialize_with = "scalers")]
-    pub(crate) scaled_by: Vec<String>,
+    /// Field managers that own `spec.replicas`.
+    #[serde(rename = "managedFields", deserialize_with = "replica_managers")]
+    pub(crate) replica_managers: Vec<String>,
 }
 
-/// The Service of an instance.
+/// Observed Service of an instance.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub(crate) struct ObservedService {
@@ -34,7 +35,7 @@ pub(crate) struct ObservedService {
     pub(crate) status: ServiceStatus,
 }
 
-/// Addresses of a Service inside of the cluster.
+/// Cluster IPs of a Service.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub(crate) struct ObservedClusterIps {
@@ -44,7 +45,7 @@ pub(crate) struct ObservedClusterIps {
     pub(crate) cluster_ips: Vec<String>,
 }
 
-/// The Deployment of an instance.
+/// Observed Deployment of an instance.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub(crate) struct ObservedDeployment {
@@ -53,26 +54,27 @@ pub(crate) struct ObservedDeployment {
     pub(crate) status: DeploymentStatus,
 }
 
-/// Number of pods that a Deployment shall have.
+/// Desired replica count of a Deployment.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub(crate) struct ObservedScale {
     pub(crate) replicas: Option<i32>,
 }
 
-fn our_notes<'de, D: Deserializer<'de>>(
+fn torii_annotations<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<BTreeMap<String, String>, D::Error> {
-    let mut notes = BTreeMap::deserialize(deserializer)?;
-    notes.retain(|key: &String, _| key.starts_with("torii.io/"));
-    Ok(notes)
+    let mut annotations = BTreeMap::deserialize(deserializer)?;
+    annotations.retain(|key: &String, _| key.starts_with("torii.io/"));
+    Ok(annotations)
 }
 
-/// Of the record of who has written each field, which is longer than all the rest.
-fn scalers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
+/// Extracts the managers of `spec.replicas` from `managedFields`, which is larger than the rest of
+/// the object.
+fn replica_managers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
     #[derive(Default, Deserialize)]
     #[serde(default)]
-    struct Writer {
+    struct ManagedFieldsEntry {
         manager: String,
         #[serde(rename = "fieldsV1")]
         fields: Fields,
@@ -89,13 +91,16 @@ fn scalers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D:
         #[serde(rename = "f:replicas")]
         replicas: Option<IgnoredAny>,
     }
-    let writers = Vec::<Writer>::deserialize(deserializer)?.into_iter();
-    let scalers = writers.filter(|writer| writer.fields.spec.replicas.is_some());
+    let entries = Vec::<ManagedFieldsEntry>::deserialize(deserializer)?.into_iter();
+    let scalers = entries.filter(|writer| writer.fields.spec.replicas.is_some());
     Ok(scalers.map(|writer| writer.manager).collect())
 }
 
-/// The same of what people write: without the record, and without the copy that `kubectl apply` makes of it.
-pub(super) fn said<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ObjectMeta, D::Error> {
+/// Deserializes metadata without `managedFields` and without the annotations that `kubectl apply`
+/// adds.
+pub(super) fn trimmed_metadata<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<ObjectMeta, D::Error> {
     let mut meta = ObjectMeta::deserialize(deserializer)?;
     meta.managed_fields = None;
     if let Some(annotations) = &mut meta.annotations {
@@ -111,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_an_object_only_what_wishes_are_made_from_is_kept() {
+    fn observed_deployment_keeps_only_needed_fields() {
         let writer = |manager: &str, fields| json!({ "manager": manager, "operation": "Update", "fieldsV1": fields });
         let object = json!({
             "metadata": {
@@ -126,11 +131,11 @@ mod tests {
             "spec": { "replicas": 4, "template": { "spec": { "containers": [] } } },
             "status": { "replicas": 4 },
         });
-        let live: ObservedDeployment = serde_json::from_value(object).unwrap();
-        let meta = &live.metadata;
-        assert_eq!(meta.scaled_by, ["kube-controller-manager"]);
+        let observed: ObservedDeployment = serde_json::from_value(object).unwrap();
+        let meta = &observed.metadata;
+        assert_eq!(meta.replica_managers, ["kube-controller-manager"]);
         assert_eq!(meta.annotations.len(), 1);
-        assert_eq!((meta.generation, live.spec.replicas), (7, Some(4)));
-        assert_eq!(live.status.replicas, Some(4));
+        assert_eq!((meta.generation, observed.spec.replicas), (7, Some(4)));
+        assert_eq!(observed.status.replicas, Some(4));
     }
 }

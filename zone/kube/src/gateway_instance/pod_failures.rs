@@ -1,4 +1,5 @@
-//! Causes that keep the pods of an instance from serving, in the cluster's words: a Deployment says no more than that it has too few.
+//! Finds out why an instance's pods are not ready. The Deployment's status only reports that too
+//! few are available.
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
@@ -10,26 +11,26 @@ use super::spec::GatewayInstance;
 use super::status::condition;
 use crate::api::{ClusterApi, Collection, WatchTarget, list};
 
-/// Seconds that pods may take to come before somebody asks what is in their way.
-const PATIENCE: i64 = 10;
+/// Seconds that a Deployment can be unavailable before its pods are inspected.
+const STARTUP_GRACE_SECS: i64 = 10;
 
-/// Relevant part of a pod.
+/// The pod fields needed for diagnosis.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct HinderedPod {
+struct PodWithStatus {
     status: PodState,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct PodState {
-    conditions: Vec<PodFinding>,
+    conditions: Vec<PodCondition>,
     container_statuses: Vec<ContainerState>,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct PodFinding {
+struct PodCondition {
     r#type: String,
     status: String,
     message: String,
@@ -54,51 +55,54 @@ struct Waiting {
     message: String,
 }
 
-/// Whether a Deployment waits for its pods.
-pub(super) fn waits(deployment: &ObservedDeployment) -> bool {
+/// Returns `true` if the Deployment's `Available` condition is false.
+pub(super) fn is_unavailable(deployment: &ObservedDeployment) -> bool {
     let available = condition(deployment, "Available");
     available.is_some_and(|available| available.status.as_deref() == Some("False"))
 }
 
-/// Whether it has waited for longer than they need to come.
+/// Returns `true` if the Deployment has been unavailable for longer than `STARTUP_GRACE_SECS`.
 pub(super) fn is_stuck(deployment: &ObservedDeployment, now: Timestamp) -> bool {
     let available = condition(deployment, "Available");
     let since = available.and_then(|available| available.last_transition_time.as_ref());
-    let waited = since.is_none_or(|since| now.as_second() - since.0.as_second() >= PATIENCE);
-    waits(deployment) && waited
+    let waited =
+        since.is_none_or(|since| now.as_second() - since.0.as_second() >= STARTUP_GRACE_SECS);
+    is_unavailable(deployment) && waited
 }
 
-/// Asks the cluster; `None`: it does not say.
-pub(super) async fn find(api: &ClusterApi, instance: &GatewayInstance) -> Option<String> {
+/// Lists the instance's pods and returns the first failure that they report, if any.
+pub(super) async fn diagnose(api: &ClusterApi, instance: &GatewayInstance) -> Option<String> {
     let labels = selector(instance).into_iter();
     let labels: Vec<String> = labels
         .map(|(key, value)| format!("{key}={value}"))
         .collect();
     let pods = WatchTarget {
         labels: labels.join(","),
-        ..WatchTarget::all(Collection::of::<Pod>(Some(instance.namespace())))
+        ..WatchTarget::all(Collection::builtin::<Pod>(Some(instance.namespace())))
     };
-    let (pods, _) = list::<HinderedPod>(api, &pods).await.ok()?;
-    named(&pods)
+    let (pods, _) = list::<PodWithStatus>(api, &pods).await.ok()?;
+    first_failure(&pods)
 }
 
-/// The first thing that is said: no place for a pod, or a container that does not start. PURE.
-fn named(pods: &[HinderedPod]) -> Option<String> {
-    let homeless = |pod: &HinderedPod| {
-        let mut findings = pod.status.conditions.iter();
-        let finding = findings.find(|one| one.r#type == "PodScheduled" && one.status == "False")?;
-        Some(finding.message.clone()).filter(|message| !message.is_empty())
+/// Returns the message of the first pod that is unschedulable or has a container that does not
+/// start.
+fn first_failure(pods: &[PodWithStatus]) -> Option<String> {
+    let unschedulable = |pod: &PodWithStatus| {
+        let mut conditions = pod.status.conditions.iter();
+        let scheduled = conditions
+            .find(|condition| condition.r#type == "PodScheduled" && condition.status == "False")?;
+        Some(scheduled.message.clone()).filter(|message| !message.is_empty())
     };
-    let waiting = |pod: &HinderedPod| {
+    let waiting = |pod: &PodWithStatus| {
         let mut waiting = (pod.status.container_statuses.iter())
             .filter_map(|container| container.state.waiting.as_ref());
-        // That is how each begins.
+        // Every container starts in this state.
         let waiting = waiting.find(|waiting| waiting.reason != "ContainerCreating")?;
         let colon = if waiting.message.is_empty() { "" } else { ": " };
         Some(format!("{}{colon}{}", waiting.reason, waiting.message))
     };
     pods.iter()
-        .find_map(|pod| homeless(pod).or_else(|| waiting(pod)))
+        .find_map(|pod| unschedulable(pod).or_else(|| waiting(pod)))
 }
 
 #[cfg(test)]
@@ -108,25 +112,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_in_the_way_of_a_pod_is_told_in_the_clusters_words() {
-        let said = |status: Value| {
+    fn first_failure_reports_kubernetes_message() {
+        let failure = |status: Value| {
             let fine =
                 json!({ "status": { "containerStatuses": [{ "state": { "running": {} } }] } });
             let pods = json!([fine, { "status": status }]);
-            named(&serde_json::from_value::<Vec<HinderedPod>>(pods).unwrap())
+            first_failure(&serde_json::from_value::<Vec<PodWithStatus>>(pods).unwrap())
         };
         let waiting = |reason: &str, message: &str| {
             let waiting = json!({ "reason": reason, "message": message });
             json!({ "containerStatuses": [{ "state": { "waiting": waiting } }] })
         };
         assert_eq!(
-            said(waiting("ImagePullBackOff", "no such image")).unwrap(),
+            failure(waiting("ImagePullBackOff", "no such image")).unwrap(),
             "ImagePullBackOff: no such image"
         );
-        assert_eq!(said(waiting("ContainerCreating", "")), None);
+        assert_eq!(failure(waiting("ContainerCreating", "")), None);
         let scheduled = json!({ "type": "PodScheduled", "status": "False", "message": "0/3 nodes are available" });
         assert_eq!(
-            said(json!({ "conditions": [scheduled] })).unwrap(),
+            failure(json!({ "conditions": [scheduled] })).unwrap(),
             "0/3 nodes are available"
         );
     }

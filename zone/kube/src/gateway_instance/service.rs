@@ -1,4 +1,4 @@
-//! The Service of an instance (kubernetes §1.6).
+//! Builds the Service of a MeshGatewayInstance (kubernetes §1.6).
 
 use std::collections::BTreeMap;
 
@@ -6,24 +6,25 @@ use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
-use super::deployment::{managed, selector};
+use super::deployment::{managed_by_labels, selector};
 use super::gateway::GatewayPorts;
 use super::spec::{GatewayInstance, ServiceType};
 
-/// Names the fields that the instance has a word about, and no others: addresses and ports of nodes are the cluster's.
+/// Builds the Service with only the fields that the instance controls. Kubernetes allocates the
+/// addresses and any other node ports.
 pub(super) fn service(instance: &GatewayInstance, gateway: &GatewayPorts) -> Service {
     let template = &instance.spec.service_template;
     let mut annotations = BTreeMap::from([("kuma.io/gateway".to_owned(), "builtin".to_owned())]);
     annotations.extend(template.metadata.annotations.clone());
     let mut labels = template.metadata.labels.clone();
-    labels.extend(managed());
+    labels.extend(managed_by_labels());
     let service_type = instance.spec.service_type;
     let port = |port: &i32| ServicePort {
         name: Some(port.to_string()),
         port: *port,
         protocol: Some("TCP".to_owned()),
         target_port: Some(IntOrString::Int(*port)),
-        // The nodes have the port that the gateway has: nobody has to look one up.
+        // Use the listener port as the node port, so that clients do not have to look it up.
         node_port: Some(*port).filter(|_| service_type == ServiceType::NodePort),
         ..ServicePort::default()
     };
@@ -33,7 +34,7 @@ pub(super) fn service(instance: &GatewayInstance, gateway: &GatewayPorts) -> Ser
             namespace: Some(instance.namespace().to_owned()),
             annotations: Some(annotations),
             labels: Some(labels),
-            owner_references: Some(vec![instance.owner()]),
+            owner_references: Some(vec![instance.owner_reference()]),
             ..ObjectMeta::default()
         },
         spec: Some(ServiceSpec {

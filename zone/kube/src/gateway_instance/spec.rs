@@ -1,4 +1,4 @@
-//! MeshGatewayInstance, as people write it and the API server has it (kubernetes §1.2).
+//! The MeshGatewayInstance custom resource (kubernetes §1.2).
 
 use std::collections::BTreeMap;
 
@@ -9,29 +9,30 @@ use serde_json::Value;
 use torii_resource::meta::label;
 use torii_resource::tags::{SERVICE, Tags, ZONE};
 
-use super::observed::said;
+use super::observed::trimmed_metadata;
 use crate::crds::{GROUP, VERSION};
 use crate::proxy::ProxyAnnotations;
 
-/// An instance.
+/// A MeshGatewayInstance object.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(from = "StoredInstance")]
 pub(crate) struct GatewayInstance {
-    /// Name, namespace, annotations and the like.
+    /// Standard object metadata.
     pub(crate) metadata: ObjectMeta,
-    /// Spec that people have written; the default when it cannot be read.
+    /// Parsed spec, or the default if parsing failed.
     pub(crate) spec: InstanceSpec,
-    /// Why nobody can tell what is wanted.
-    unreadable: Option<String>,
-    /// Status that was written last.
+    /// Error from parsing the spec.
+    parse_error: Option<String>,
+    /// Last written status.
     pub(crate) status: Value,
 }
 
-/// Instance as it is stored: what an older definition let in may be anything, and must not keep all others from being read.
+/// An instance with an unparsed spec. An object admitted by an older CRD can have any shape, and
+/// must not fail the whole list.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct StoredInstance {
-    #[serde(deserialize_with = "said")]
+    #[serde(deserialize_with = "trimmed_metadata")]
     metadata: ObjectMeta,
     spec: Value,
     status: Value,
@@ -39,7 +40,7 @@ struct StoredInstance {
 
 impl From<StoredInstance> for GatewayInstance {
     fn from(stored: StoredInstance) -> Self {
-        let (spec, unreadable) = match stored.spec {
+        let (spec, parse_error) = match stored.spec {
             Value::Null => (InstanceSpec::default(), None),
             spec => match serde_path_to_error::deserialize(spec) {
                 Ok(spec) => (spec, None),
@@ -49,45 +50,45 @@ impl From<StoredInstance> for GatewayInstance {
         Self {
             metadata: stored.metadata,
             spec,
-            unreadable,
+            parse_error,
             status: stored.status,
         }
     }
 }
 
-/// Spec of an instance: its pods, and the Service in front of them.
+/// Desired pods and Service of an instance.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct InstanceSpec {
-    /// Tags of its proxies.
+    /// Tags of the gateway proxies.
     pub(crate) tags: Tags,
-    /// Number of pods; `None` leaves it to others.
+    /// Number of pods. `None` leaves the count to an autoscaler or a user.
     pub(crate) replicas: Option<i32>,
     /// Type of the Service.
     pub(crate) service_type: ServiceType,
-    /// In the place of the defaults.
+    /// Container resources, which replace the defaults.
     pub(crate) resources: Option<ResourceRequirements>,
-    /// For the Service.
+    /// Additional Service settings.
     pub(crate) service_template: ServiceTemplate,
-    /// For the pods.
+    /// Additional pod settings.
     pub(crate) pod_template: PodTemplate,
 }
 
-/// Type of the Service: the way in for clients outside of the cluster.
+/// Service type, which determines how clients outside the cluster reach the gateway.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub(crate) enum ServiceType {
-    /// By an address that the cluster's cloud gives.
+    /// Exposed through the cloud provider's load balancer.
     #[default]
     LoadBalancer,
-    /// Not at all.
+    /// Not exposed outside the cluster.
     #[serde(rename = "ClusterIP")]
     ClusterIp,
-    /// By a port of every node.
+    /// Exposed on a port of every node.
     NodePort,
 }
 
 impl ServiceType {
-    /// Returns the type as Kubernetes writes it.
+    /// Returns the Kubernetes name of the type.
     pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::LoadBalancer => "LoadBalancer",
@@ -105,7 +106,7 @@ pub(crate) struct TemplateMeta {
     pub(crate) labels: BTreeMap<String, String>,
 }
 
-/// Additions to the Service.
+/// Additional Service settings.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct ServiceTemplate {
@@ -113,18 +114,19 @@ pub(crate) struct ServiceTemplate {
     pub(crate) spec: ServiceTemplateSpec,
 }
 
-/// The part of it that is for the Service's own spec.
+/// Spec fields of a [`ServiceTemplate`].
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct ServiceTemplateSpec {
     #[serde(rename = "loadBalancerIP")]
     pub(crate) load_balancer_ip: String,
-    /// `SingleStack`, `PreferDualStack` or `RequireDualStack`; empty: the cluster's choice, or somebody else's.
+    /// `SingleStack`, `PreferDualStack` or `RequireDualStack`. If empty, the field is left to
+    /// Kubernetes or another manager.
     #[serde(rename = "ipFamilyPolicy")]
     pub(crate) ip_family_policy: String,
 }
 
-/// Additions to the pods.
+/// Additional pod settings.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct PodTemplate {
@@ -132,7 +134,7 @@ pub(crate) struct PodTemplate {
     pub(crate) spec: PodTemplateSpec,
 }
 
-/// The part of it that is for the pods' own spec.
+/// Spec fields of a [`PodTemplate`].
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct PodTemplateSpec {
@@ -148,7 +150,7 @@ pub(crate) struct PodTemplateSecurity {
     pub(crate) fs_group: Option<i64>,
 }
 
-/// Additions to the pods' container.
+/// Additional container settings.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct PodTemplateContainer {
@@ -162,34 +164,34 @@ pub(crate) struct ContainerTemplateSecurity {
     pub(crate) read_only_root_filesystem: Option<bool>,
 }
 
-/// Metadata of a Namespace, whose labels and annotations count for what is in it.
+/// Metadata of a Namespace. Its labels and annotations provide defaults for the objects in it.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub(crate) struct NamespaceMeta {
-    #[serde(deserialize_with = "said")]
+    #[serde(deserialize_with = "trimmed_metadata")]
     pub(crate) metadata: ObjectMeta,
 }
 
 impl GatewayInstance {
-    /// Name of the kind.
+    /// Kubernetes kind name.
     pub(crate) const KIND: &'static str = "MeshGatewayInstance";
 
-    /// Checks the instance by itself, without the cluster.
+    /// Validates the instance without consulting the cluster.
     ///
     /// # Errors
-    /// A sentence that names the field.
-    pub(crate) fn check(&self) -> Result<(), String> {
-        self.words().map(drop)
+    /// Returns a message that names the invalid field or annotation.
+    pub(crate) fn validate(&self) -> Result<(), String> {
+        self.proxy_annotations().map(drop)
     }
 
-    /// Reads the annotations about its proxies.
+    /// Parses the annotations that configure the gateway proxies.
     ///
     /// # Errors
-    /// The same.
-    pub(super) fn words(&self) -> Result<ProxyAnnotations, String> {
-        match &self.unreadable {
+    /// Returns a message that names the invalid field or annotation.
+    pub(super) fn proxy_annotations(&self) -> Result<ProxyAnnotations, String> {
+        match &self.parse_error {
             Some(reason) => Err(reason.clone()),
-            None => ProxyAnnotations::read(|key| self.annotation(key)),
+            None => ProxyAnnotations::parse(|key| self.annotation(key)),
         }
     }
 
@@ -201,18 +203,20 @@ impl GatewayInstance {
         self.metadata.namespace.as_deref().unwrap_or_default()
     }
 
-    /// An annotation of its own, with a value.
+    /// Returns the value of an annotation, if it is set and not empty.
     pub(crate) fn annotation(&self, key: &str) -> Option<&str> {
-        filled(self.metadata.annotations.as_ref(), key)
+        non_empty(self.metadata.annotations.as_ref(), key)
     }
 
-    /// Returns the mesh: what the instance says itself, else its namespace, else `default` (kubernetes §1.4).
+    /// Returns the mesh set on the instance, or else on its namespace, or else `default`
+    /// (kubernetes §1.4).
     pub(crate) fn mesh<'a>(&'a self, namespace: Option<&'a NamespaceMeta>) -> &'a str {
         let meta = &self.metadata;
-        mesh_of((meta.labels.as_ref(), meta.annotations.as_ref()), namespace)
+        resolve_mesh((meta.labels.as_ref(), meta.annotations.as_ref()), namespace)
     }
 
-    /// The tags of its proxies: a service of its own unless it names one, and its zone.
+    /// Returns the proxy tags, with a generated `kuma.io/service` if none is set and with the zone
+    /// tag if `zone` is not empty.
     pub(crate) fn tags(&self, zone: &str) -> Tags {
         let mut tags = self.spec.tags.clone();
         tags.entry(SERVICE.to_owned())
@@ -223,8 +227,9 @@ impl GatewayInstance {
         tags
     }
 
-    /// Returns the owner reference that makes an object the instance's own: it goes with it.
-    pub(crate) fn owner(&self) -> OwnerReference {
+    /// Returns the controller owner reference, which makes Kubernetes garbage-collect an object
+    /// together with the instance.
+    pub(crate) fn owner_reference(&self) -> OwnerReference {
         OwnerReference {
             api_version: format!("{GROUP}/{VERSION}"),
             kind: Self::KIND.to_owned(),
@@ -235,36 +240,38 @@ impl GatewayInstance {
         }
     }
 
-    /// Whether an object with these owners is its own.
+    /// Returns `true` if `owners` names this instance as the controller.
     pub(crate) fn owns(&self, owners: &[OwnerReference]) -> bool {
-        let own = self.owner();
+        let expected = self.owner_reference();
         owners.iter().any(|owner| {
-            owner.controller == Some(true) && owner.uid == own.uid && owner.kind == own.kind
+            owner.controller == Some(true)
+                && owner.uid == expected.uid
+                && owner.kind == expected.kind
         })
     }
 }
 
-/// Labels or annotations, if there are any.
-type Said<'a> = Option<&'a BTreeMap<String, String>>;
+/// Optional labels or annotations.
+type OptionalMap<'a> = Option<&'a BTreeMap<String, String>>;
 
-/// The mesh of what has these labels and annotations: what they say, else those of its namespace, else `default`.
-pub(crate) fn mesh_of<'a>(
-    (labels, annotations): (Said<'a>, Said<'a>),
+/// Returns the mesh from an object's labels or annotations, or else from those of its namespace, or
+/// else `default`.
+pub(crate) fn resolve_mesh<'a>(
+    (labels, annotations): (OptionalMap<'a>, OptionalMap<'a>),
     namespace: Option<&'a NamespaceMeta>,
 ) -> &'a str {
-    let above = namespace.map(|namespace| &namespace.metadata);
-    let above = above.map(|meta| [meta.labels.as_ref(), meta.annotations.as_ref()]);
-    let places = [labels, annotations]
+    let inherited = namespace.map(|namespace| &namespace.metadata);
+    let inherited = inherited.map(|meta| [meta.labels.as_ref(), meta.annotations.as_ref()]);
+    let maps = [labels, annotations]
         .into_iter()
-        .chain(above.into_iter().flatten());
-    let mut said = places.filter_map(|place| filled(place, label::MESH));
-    said.next().unwrap_or("default")
+        .chain(inherited.into_iter().flatten());
+    let mut meshes = maps.filter_map(|map| non_empty(map, label::MESH));
+    meshes.next().unwrap_or("default")
 }
 
-/// A value that is there and says something.
-fn filled<'a>(texts: Option<&'a BTreeMap<String, String>>, key: &str) -> Option<&'a str> {
-    texts?
-        .get(key)
+/// Returns the value of `key` if it is set and not empty.
+fn non_empty<'a>(map: Option<&'a BTreeMap<String, String>>, key: &str) -> Option<&'a str> {
+    map?.get(key)
         .map(String::as_str)
         .filter(|value| !value.is_empty())
 }

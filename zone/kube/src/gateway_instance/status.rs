@@ -1,4 +1,5 @@
-//! Status of an instance (kubernetes §1.3): Kuma's condition `Ready` with Kuma's reasons, and more words.
+//! Builds the status of a MeshGatewayInstance (kubernetes §1.3): Kuma's `Ready` condition and
+//! reasons, plus additional fields.
 
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::DeploymentCondition;
@@ -8,56 +9,63 @@ use super::desired::{InstanceError, ObservedInstance};
 use super::gateway::GatewayPorts;
 use super::observed::{ObservedDeployment, ObservedService};
 use super::spec::{GatewayInstance, ServiceType};
-use crate::conditions::{ConditionStatus, StatusCondition, settled};
+use crate::conditions::{ConditionStatus, StatusCondition, merge_conditions};
 
 const READY: &str = "Ready";
-const SHARED: &str = "Shared";
+const SHARED: &str = "GatewayShared";
 
-/// The whole status. What is not known any more stays as it was said last.
-pub(super) fn status(
+/// Returns the complete status. Fields that cannot be determined now keep their last value.
+pub(super) fn build_status(
     instance: &GatewayInstance,
     (mesh, gateway): (&str, Option<&GatewayPorts>),
-    live: &ObservedInstance,
-    trouble: Option<&InstanceError>,
+    observed: &ObservedInstance,
+    error: Option<&InstanceError>,
     now: Timestamp,
 ) -> Value {
     let mut status = match &instance.status {
         Value::Object(status) => status.clone(),
         _ => Map::new(),
     };
-    let mut say = |key: &str, value: Value| status.insert(key.to_owned(), value);
+    let mut set = |key: &str, value: Value| status.insert(key.to_owned(), value);
     if let Some(gateway) = gateway {
-        say(
+        set(
             "gateway",
             format!("{}/{}", gateway.mesh, gateway.name).into(),
         );
     }
-    if let Some(service) = &live.service {
+    if let Some(service) = &observed.service {
         let balancer = service.status.load_balancer.clone();
-        say("loadBalancer", json!(balancer.unwrap_or_default()));
+        set("loadBalancer", json!(balancer.unwrap_or_default()));
         if let Some(address) = address(instance.spec.service_type, service) {
-            say("address", address.into());
+            set("address", address.into());
         }
     }
-    if let Some(deployment) = &live.deployment {
-        let seen = &deployment.status;
-        let wanted = deployment.spec.replicas.unwrap_or(1);
-        say(
+    if let Some(deployment) = &observed.deployment {
+        let deployment_status = &deployment.status;
+        let desired = deployment.spec.replicas.unwrap_or(1);
+        set(
             "serving",
-            format!("{}/{wanted}", seen.ready_replicas.unwrap_or_default()).into(),
+            format!(
+                "{}/{desired}",
+                deployment_status.ready_replicas.unwrap_or_default()
+            )
+            .into(),
         );
-        say("replicas", seen.replicas.unwrap_or_default().into());
-        say("selector", format!("app={}", instance.name()).into());
+        set(
+            "replicas",
+            deployment_status.replicas.unwrap_or_default().into(),
+        );
+        set("selector", format!("app={}", instance.name()).into());
     }
-    let ready = trouble
-        .map(told)
-        .unwrap_or_else(|| ready(instance, (mesh, gateway), live));
+    let ready = error
+        .map(error_condition)
+        .unwrap_or_else(|| ready_condition(instance, (mesh, gateway), observed));
     let generation = instance.metadata.generation.unwrap_or_default();
-    let mut findings = vec![ready];
-    findings.extend(live.beside.as_ref().map(shared));
-    let mut conditions = settled(&instance.status, &findings, generation, now);
+    let mut updates = vec![ready];
+    updates.extend(observed.duplicate.as_ref().map(shared_condition));
+    let mut conditions = merge_conditions(&instance.status, &updates, generation, now);
     if let Some(conditions) = conditions.as_array_mut()
-        && live.beside.is_none()
+        && observed.duplicate.is_none()
     {
         conditions.retain(|condition| condition["type"] != SHARED);
     }
@@ -65,62 +73,72 @@ pub(super) fn status(
     Value::Object(status)
 }
 
-fn shared((namespace, name): &(String, String)) -> StatusCondition {
+fn shared_condition((namespace, name): &(String, String)) -> StatusCondition {
     let message = format!(
-        "MeshGatewayInstance {namespace}/{name} serves the same MeshGateway, with pods and an address of its own: delete one of them if that is not meant"
+        "MeshGatewayInstance {namespace}/{name} serves the same MeshGateway with its own pods and address. Delete one of the instances if this is unintended"
     );
-    StatusCondition::new(SHARED, ConditionStatus::True, "SameGateway", message)
+    StatusCondition::new(SHARED, ConditionStatus::True, "MultipleInstances", message)
 }
 
-fn told(trouble: &InstanceError) -> StatusCondition {
-    let (reason, message) = match trouble {
-        InstanceError::NameTaken(kind) => (
-            "NameTaken",
+fn error_condition(error: &InstanceError) -> StatusCondition {
+    let (reason, message) = match error {
+        InstanceError::NameConflict(kind) => (
+            "NameConflict",
             format!(
-                "a {kind} of this name is there already and is not ours: delete it, or give the instance another name"
+                "a {kind} with this name already exists and is not owned by this instance. Delete it or rename the instance"
             ),
         ),
-        InstanceError::Wrong(reason) => ("Invalid", reason.clone()),
-        InstanceError::Refused(kind, words) => (
-            "Refused",
-            format!("the API server does not take the {kind}: {words}"),
+        InstanceError::Invalid(reason) => ("Invalid", reason.clone()),
+        InstanceError::ApplyFailed(kind, cause) => (
+            "ApplyFailed",
+            format!("the API server rejected the {kind}: {cause}"),
         ),
-        InstanceError::NoToken(words) => (
-            "NoToken",
-            format!("the zone gives no token for the proxies: {words}"),
+        InstanceError::TokenIssueFailed(cause) => (
+            "TokenIssueFailed",
+            format!("failed to get a dataplane token from the zone: {cause}"),
         ),
     };
     StatusCondition::new(READY, ConditionStatus::False, reason, message)
 }
 
-fn ready(
+fn ready_condition(
     instance: &GatewayInstance,
     (mesh, gateway): (&str, Option<&GatewayPorts>),
-    live: &ObservedInstance,
+    observed: &ObservedInstance,
 ) -> StatusCondition {
     if gateway.is_none() {
         let message = format!("No Gateway matched by tags in mesh: '{mesh}'");
         return StatusCondition::new(READY, ConditionStatus::False, "NoGatewayMatched", message);
     }
     const DEPLOYMENT: &str = "DeploymentNotAvailable";
-    let available = live
+    let available = observed
         .deployment
         .as_ref()
         .and_then(|deployment| condition(deployment, "Available"));
     match available.and_then(|available| available.status.as_deref()) {
         Some("True") => {}
         Some("False") => {
-            return StatusCondition::new(READY, ConditionStatus::False, DEPLOYMENT, why_not(live));
+            return StatusCondition::new(
+                READY,
+                ConditionStatus::False,
+                DEPLOYMENT,
+                unavailable_message(observed),
+            );
         }
         _ => {
-            return StatusCondition::new(READY, ConditionStatus::Unknown, DEPLOYMENT, why_not(live));
+            return StatusCondition::new(
+                READY,
+                ConditionStatus::Unknown,
+                DEPLOYMENT,
+                unavailable_message(observed),
+            );
         }
     }
-    let service = live.service.as_ref();
+    let service = observed.service.as_ref();
     match service.and_then(|service| address(instance.spec.service_type, service)) {
         Some(_) => StatusCondition::new(READY, ConditionStatus::True, READY, ""),
         None => {
-            let message = "the cluster has given the Service no address yet";
+            let message = "the Service has no address yet";
             StatusCondition::new(
                 READY,
                 ConditionStatus::False,
@@ -131,18 +149,19 @@ fn ready(
     }
 }
 
-/// Returns what the cluster says about pods that do not come.
-fn why_not(live: &ObservedInstance) -> String {
-    let said = |kind| condition(live.deployment.as_ref()?, kind);
-    let failure =
-        said("ReplicaFailure").filter(|failure| failure.status.as_deref() == Some("True"));
-    let stuck = said("Progressing").filter(|progress| progress.status.as_deref() == Some("False"));
-    let words = failure
+/// Returns the most specific message about why the pods are unavailable.
+fn unavailable_message(observed: &ObservedInstance) -> String {
+    let find_condition = |kind| condition(observed.deployment.as_ref()?, kind);
+    let failure = find_condition("ReplicaFailure")
+        .filter(|failure| failure.status.as_deref() == Some("True"));
+    let stuck = find_condition("Progressing")
+        .filter(|progress| progress.status.as_deref() == Some("False"));
+    let message = failure
         .or(stuck)
-        .or_else(|| said("Available"))
+        .or_else(|| find_condition("Available"))
         .and_then(|condition| condition.message.clone());
-    let words = live.hindrance.clone().or(words);
-    words.unwrap_or_else(|| "its pods are being started".to_owned())
+    let message = observed.pod_failure.clone().or(message);
+    message.unwrap_or_else(|| "pods are starting".to_owned())
 }
 
 pub(super) fn condition<'a>(
@@ -155,7 +174,7 @@ pub(super) fn condition<'a>(
         .find(|condition| condition.type_.as_deref() == Some(kind))
 }
 
-/// Returns the address at which clients reach the Service; `None`: it has none yet.
+/// Returns the address at which clients reach the Service, or `None` if it has none yet.
 fn address(service_type: ServiceType, service: &ObservedService) -> Option<String> {
     if service_type == ServiceType::LoadBalancer {
         let balancer = service.status.load_balancer.as_ref()?;
@@ -163,7 +182,8 @@ fn address(service_type: ServiceType, service: &ObservedService) -> Option<Strin
         return first.ip.clone().or_else(|| first.hostname.clone());
     }
     let spec = &service.spec;
-    let mut own = spec.cluster_ips.iter().chain([&spec.cluster_ip]);
-    own.find(|address| !address.is_empty() && *address != "None")
+    let mut cluster_ips = spec.cluster_ips.iter().chain([&spec.cluster_ip]);
+    cluster_ips
+        .find(|address| !address.is_empty() && *address != "None")
         .cloned()
 }

@@ -1,12 +1,12 @@
-//! Every row and trap of kubernetes §1 and §C that an instance has a part in.
+//! Tests the MeshGatewayInstance rules and edge cases in kubernetes §1 and §C.
 
 mod status;
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::desired::{DesiredInstance, GatewaySettings, ObservedInstance, wish};
-use super::gateway::{GatewayPorts, choose};
+use super::desired::{DesiredInstance, GatewaySettings, ObservedInstance, desired_state};
+use super::gateway::{GatewayPorts, select_gateway};
 use super::observed::ObservedService;
 use super::spec::{GatewayInstance, NamespaceMeta};
 use crate::control_plane::ProxyKeys;
@@ -20,12 +20,12 @@ fn settings() -> GatewaySettings {
         image: "torii-dp:1".to_owned(),
         cluster: "c-1".to_owned(),
         zone: "east".to_owned(),
-        proxy_address: "https://torii-zone.torii-system:5678".to_owned(),
-        authority: "abc".to_owned(),
+        xds_address: "https://torii-zone.torii-system:5678".to_owned(),
+        ca_digest: "abc".to_owned(),
     }
 }
 
-/// Builds the instance of the mission's example, with these fields beside.
+/// Builds the example instance with additional spec fields and annotations.
 fn instance(spec: Value, annotations: Value) -> GatewayInstance {
     let mut object = json!({
         "apiVersion": "kuma.io/v1alpha1",
@@ -52,7 +52,7 @@ fn gateway(name: &str, created: &str, selector: Value, ports: &[u16]) -> Gateway
         "type": "MeshGateway", "mesh": "default", "name": name, "creationTime": created,
         "selectors": [{ "match": selector }], "conf": { "listeners": listeners },
     });
-    GatewayPorts::read(document).unwrap()
+    GatewayPorts::from_json(document).unwrap()
 }
 
 fn edge(ports: &[u16]) -> GatewayPorts {
@@ -64,35 +64,35 @@ fn edge(ports: &[u16]) -> GatewayPorts {
     )
 }
 
-fn wished(instance: &GatewayInstance, live: &ObservedInstance) -> DesiredInstance {
-    wish(
+fn desired_for(instance: &GatewayInstance, observed: &ObservedInstance) -> DesiredInstance {
+    desired_state(
         (instance, None),
         &[edge(&[8080])],
         &settings(),
-        live,
+        observed,
         None,
         now(),
     )
 }
 
-/// Returns the live objects that the API server makes of a wish.
-fn applied(wish: &DesiredInstance, status: Value) -> ObservedInstance {
-    let mut deployment = json!(wish.deployment);
+/// Returns the objects that the API server would store for a desired state.
+fn applied(desired: &DesiredInstance, status: Value) -> ObservedInstance {
+    let mut deployment = json!(desired.deployment);
     deployment["status"] = status;
-    deployment["metadata"]["managedFields"] = owned("torii-kube");
+    deployment["metadata"]["managedFields"] = replicas_owned_by("torii-kube");
     ObservedInstance {
-        service: serde_json::from_value(json!(wish.service)).unwrap(),
+        service: serde_json::from_value(json!(desired.service)).unwrap(),
         deployment: serde_json::from_value(deployment).unwrap(),
         ..ObservedInstance::default()
     }
 }
 
-fn owned(manager: &str) -> Value {
+fn replicas_owned_by(manager: &str) -> Value {
     json!([{ "manager": manager, "operation": "Apply", "fieldsV1": { "f:spec": { "f:replicas": {} } } }])
 }
 
-fn replicas(wish: &DesiredInstance) -> Option<i32> {
-    wish.deployment.as_ref().unwrap().spec.replicas
+fn replicas(desired: &DesiredInstance) -> Option<i32> {
+    desired.deployment.as_ref().unwrap().spec.replicas
 }
 
 fn ready(status: &Value) -> (&str, &str, &str) {
@@ -102,54 +102,57 @@ fn ready(status: &Value) -> (&str, &str, &str) {
 }
 
 #[test]
-fn the_example_becomes_a_deployment_and_a_service() {
-    let wish = wished(&plain(), &ObservedInstance::default());
-    insta::assert_yaml_snapshot!("deployment", wish.deployment);
-    insta::assert_yaml_snapshot!("service", wish.service);
+fn example_instance_renders_deployment_and_service() {
+    let desired = desired_for(&plain(), &ObservedInstance::default());
+    insta::assert_yaml_snapshot!("deployment", desired.deployment);
+    insta::assert_yaml_snapshot!("service", desired.service);
 }
 
 #[test]
-fn the_same_wish_is_the_same_text() {
+fn deployment_does_not_depend_on_annotation_order() {
     let annotations =
         json!({ "kuma.io/sidecar-env-vars": "B=2;A=1", "kuma.io/sidecar-proxy-concurrency": "3" });
-    let one = wished(
+    let first = desired_for(
         &instance(json!({}), annotations),
         &ObservedInstance::default(),
     );
-    let turned =
+    let reordered =
         json!({ "kuma.io/sidecar-proxy-concurrency": "3", "kuma.io/sidecar-env-vars": "A=1;B=2" });
-    let other = wished(&instance(json!({}), turned), &ObservedInstance::default());
+    let second = desired_for(
+        &instance(json!({}), reordered),
+        &ObservedInstance::default(),
+    );
     assert_eq!(
-        json!(one.deployment).to_string(),
-        json!(other.deployment).to_string()
+        json!(first.deployment).to_string(),
+        json!(second.deployment).to_string()
     );
 }
 
 #[test]
-fn another_instance_of_the_same_gateway_is_named_as_long_as_there_is_one() {
-    let mut live = ObservedInstance {
-        beside: Some(("shop".to_owned(), "copy".to_owned())),
+fn shared_condition_is_present_only_while_duplicate_exists() {
+    let mut observed = ObservedInstance {
+        duplicate: Some(("shop".to_owned(), "copy".to_owned())),
         ..ObservedInstance::default()
     };
-    let mut twice = plain();
-    twice.status = wished(&twice, &live).status;
-    let condition = &twice.status["conditions"][1];
+    let mut duplicated = plain();
+    duplicated.status = desired_for(&duplicated, &observed).status;
+    let condition = &duplicated.status["conditions"][1];
     assert_eq!(
         (&condition["type"], &condition["status"]),
-        (&"Shared".into(), &"True".into())
+        (&"GatewayShared".into(), &"True".into())
     );
     assert!(condition["message"].as_str().unwrap().contains("shop/copy"));
-    live.beside = None;
-    let conditions = wished(&twice, &live).status["conditions"].take();
+    observed.duplicate = None;
+    let conditions = desired_for(&duplicated, &observed).status["conditions"].take();
     assert_eq!(conditions.as_array().unwrap().len(), 1);
 }
 
 #[test]
-fn ports_are_those_of_the_listeners_each_once() {
+fn service_ports_are_deduplicated_listener_ports() {
     let spec = |service_type: &str| {
         let instance = instance(json!({ "serviceType": service_type }), json!({}));
         let gateways = [edge(&[443, 80, 443, 30080])];
-        let wish = wish(
+        let desired = desired_state(
             (&instance, None),
             &gateways,
             &settings(),
@@ -157,7 +160,7 @@ fn ports_are_those_of_the_listeners_each_once() {
             None,
             now(),
         );
-        json!(wish.service.unwrap().spec.unwrap())
+        json!(desired.service.unwrap().spec.unwrap())
     };
     let ports = |spec: &Value, field: &str| -> Vec<Value> {
         spec["ports"]
@@ -179,7 +182,7 @@ fn ports_are_those_of_the_listeners_each_once() {
 }
 
 #[test]
-fn templates_add_and_win_but_never_break_the_selector() {
+fn templates_override_defaults_except_selector() {
     let spec = json!({
         "serviceTemplate": {
             "metadata": { "annotations": { "cloud/x": "1", "kuma.io/gateway": "mine" }, "labels": { "team": "a" } },
@@ -195,8 +198,8 @@ fn templates_add_and_win_but_never_break_the_selector() {
         },
         "resources": { "limits": { "cpu": "2" } },
     });
-    let wish = wished(&instance(spec, json!({})), &ObservedInstance::default());
-    let (service, deployment) = (json!(wish.service), json!(wish.deployment));
+    let desired = desired_for(&instance(spec, json!({})), &ObservedInstance::default());
+    let (service, deployment) = (json!(desired.service), json!(desired.deployment));
     assert_eq!(
         service["metadata"]["annotations"],
         json!({ "cloud/x": "1", "kuma.io/gateway": "mine" })
@@ -216,7 +219,7 @@ fn templates_add_and_win_but_never_break_the_selector() {
         (&"edge".into(), &7.into())
     );
     let container = &pod["containers"][0];
-    // Hardening that the template does not speak of stays.
+    // Security settings that the template does not mention keep their defaults.
     assert_eq!(
         container["securityContext"]["readOnlyRootFilesystem"],
         false
@@ -229,21 +232,21 @@ fn templates_add_and_win_but_never_break_the_selector() {
 }
 
 #[test]
-fn annotations_of_the_instance_set_the_proxy() {
+fn instance_annotations_configure_proxy() {
     let annotations = json!({
         "kuma.io/sidecar-proxy-concurrency": "3",
         "kuma.io/sidecar-drain-time": "1m30s",
         "kuma.io/envoy-log-level": "debug",
         "kuma.io/sidecar-env-vars": "A=1;POD_NAME=x",
     });
-    let wish = json!(
-        wished(
+    let desired = json!(
+        desired_for(
             &instance(json!({}), annotations),
             &ObservedInstance::default()
         )
         .deployment
     );
-    let pod = &wish["spec"]["template"]["spec"];
+    let pod = &desired["spec"]["template"]["spec"];
     let arguments = pod["containers"][0]["args"].to_string();
     for argument in [
         "--concurrency=3",
@@ -267,13 +270,13 @@ fn annotations_of_the_instance_set_the_proxy() {
         ("kuma.io/sidecar-drain-time", "-1s"),
         ("kuma.io/sidecar-env-vars", "A=1=2"),
     ] {
-        let wrong = wished(
+        let invalid = desired_for(
             &instance(json!({}), json!({ key: value })),
             &ObservedInstance::default(),
         );
-        assert!(wrong.deployment.is_none() && wrong.service.is_none());
-        let (truth, reason, message) = ready(&wrong.status);
-        assert_eq!((truth, reason), ("False", "Invalid"));
+        assert!(invalid.deployment.is_none() && invalid.service.is_none());
+        let (status, reason, message) = ready(&invalid.status);
+        assert_eq!((status, reason), ("False", "Invalid"));
         assert!(
             message.contains(key) && message.contains(value),
             "{message}"
@@ -282,9 +285,12 @@ fn annotations_of_the_instance_set_the_proxy() {
 }
 
 #[test]
-fn an_instance_that_an_older_definition_let_in_is_told_what_is_wrong_and_stops_no_other() {
-    let live = applied(&wished(&plain(), &ObservedInstance::default()), json!({}));
-    let wrong = [
+fn unparsable_spec_is_reported_in_status() {
+    let observed = applied(
+        &desired_for(&plain(), &ObservedInstance::default()),
+        json!({}),
+    );
+    let invalid = [
         (json!({ "replicas": "two" }), "spec.replicas"),
         (json!({ "serviceType": "balancer" }), "spec.serviceType"),
         (
@@ -292,16 +298,16 @@ fn an_instance_that_an_older_definition_let_in_is_told_what_is_wrong_and_stops_n
             "spec.podTemplate.metadata.labels",
         ),
     ];
-    for (spec, field) in wrong {
-        let wish = wished(&instance(spec, json!({})), &live);
-        assert!(wish.service.is_none() && wish.deployment.is_none());
-        let (_, reason, message) = ready(&wish.status);
+    for (spec, field) in invalid {
+        let desired = desired_for(&instance(spec, json!({})), &observed);
+        assert!(desired.service.is_none() && desired.deployment.is_none());
+        let (_, reason, message) = ready(&desired.status);
         assert!(reason == "Invalid" && message.contains(field), "{message}");
     }
 }
 
 #[test]
-fn the_mesh_is_said_by_label_annotation_or_namespace() {
+fn mesh_comes_from_label_then_annotation_then_namespace() {
     let namespace = |labels: Value, annotations: Value| -> NamespaceMeta {
         serde_json::from_value(
             json!({ "metadata": { "labels": labels, "annotations": annotations } }),
@@ -309,12 +315,12 @@ fn the_mesh_is_said_by_label_annotation_or_namespace() {
         .unwrap()
     };
     let mesh = "kuma.io/mesh";
-    let mut labelled = instance(json!({}), json!({ mesh: "b" }));
-    let around = namespace(json!({ mesh: "c" }), json!({ mesh: "d" }));
-    assert_eq!(labelled.mesh(Some(&around)), "b");
-    labelled.metadata.labels = Some([(mesh.to_owned(), "a".to_owned())].into());
-    assert_eq!(labelled.mesh(Some(&around)), "a");
-    assert_eq!(plain().mesh(Some(&around)), "c");
+    let mut labeled = instance(json!({}), json!({ mesh: "b" }));
+    let parent = namespace(json!({ mesh: "c" }), json!({ mesh: "d" }));
+    assert_eq!(labeled.mesh(Some(&parent)), "b");
+    labeled.metadata.labels = Some([(mesh.to_owned(), "a".to_owned())].into());
+    assert_eq!(labeled.mesh(Some(&parent)), "a");
+    assert_eq!(plain().mesh(Some(&parent)), "c");
     assert_eq!(
         plain().mesh(Some(&namespace(json!({ mesh: "" }), json!({ mesh: "d" })))),
         "d"
@@ -323,105 +329,129 @@ fn the_mesh_is_said_by_label_annotation_or_namespace() {
 }
 
 #[test]
-fn the_gateway_is_the_most_exact_then_the_youngest() {
+fn gateway_selection_prefers_most_specific_then_newest() {
     let service = json!({ "kuma.io/service": "edge-gateway" });
     let tags = plain().tags("east");
-    let (old, young) = ("2026-01-01T00:00:00Z", "2026-02-01T00:00:00Z");
+    let (old, new) = ("2026-01-01T00:00:00Z", "2026-02-01T00:00:00Z");
     let chosen = |gateways: &[GatewayPorts]| {
-        choose(gateways, "default", &tags).map(|gateway| gateway.name.clone())
+        select_gateway(gateways, "default", &tags).map(|gateway| gateway.name.clone())
     };
-    let of = |name, created, selector: &Value| gateway(name, created, selector.clone(), &[80]);
+    let gateway_with =
+        |name, created, selector: &Value| gateway(name, created, selector.clone(), &[80]);
     assert_eq!(
-        chosen(&[of("a", old, &service), of("b", young, &json!({}))]).unwrap(),
+        chosen(&[
+            gateway_with("a", old, &service),
+            gateway_with("b", new, &json!({}))
+        ])
+        .unwrap(),
         "a"
     );
     assert_eq!(
-        chosen(&[of("a", old, &service), of("b", young, &service)]).unwrap(),
+        chosen(&[
+            gateway_with("a", old, &service),
+            gateway_with("b", new, &service)
+        ])
+        .unwrap(),
         "b"
     );
     assert_eq!(
-        chosen(&[of("b", old, &service), of("a", old, &service)]).unwrap(),
+        chosen(&[
+            gateway_with("b", old, &service),
+            gateway_with("a", old, &service)
+        ])
+        .unwrap(),
         "a"
     );
-    // Of one file: the second one comes a nanosecond later.
+    // Gateways from the same file are created one nanosecond apart.
     let (first, second) = (
         "2026-01-01T00:00:00.12345678Z",
         "2026-01-01T00:00:00.123456781Z",
     );
     assert_eq!(
-        chosen(&[of("a", first, &service), of("b", second, &service)]).unwrap(),
+        chosen(&[
+            gateway_with("a", first, &service),
+            gateway_with("b", second, &service)
+        ])
+        .unwrap(),
         "b"
     );
     let in_zone = json!({ "kuma.io/service": "edge-gateway", "kuma.io/zone": "east" });
     assert_eq!(
-        chosen(&[of("a", young, &service), of("b", old, &in_zone)]).unwrap(),
+        chosen(&[
+            gateway_with("a", new, &service),
+            gateway_with("b", old, &in_zone)
+        ])
+        .unwrap(),
         "b"
     );
     assert_eq!(
-        chosen(&[of("a", old, &json!({ "kuma.io/service": "x" }))]),
+        chosen(&[gateway_with("a", old, &json!({ "kuma.io/service": "x" }))]),
         None
     );
-    assert_eq!(choose(&[of("a", old, &service)], "other", &tags), None);
+    assert_eq!(
+        select_gateway(&[gateway_with("a", old, &service)], "other", &tags),
+        None
+    );
     let unnamed: GatewayInstance =
         serde_json::from_value(json!({ "metadata": { "name": "a", "namespace": "b" } })).unwrap();
     assert_eq!(unnamed.tags("")["kuma.io/service"], "a_b_svc");
 }
 
 #[test]
-fn an_autoscaler_keeps_what_it_has_taken() {
+fn replicas_owned_by_autoscaler_are_not_overwritten() {
     let three = instance(json!({ "replicas": 3 }), json!({}));
-    let first = wished(&three, &ObservedInstance::default());
+    let first = desired_for(&three, &ObservedInstance::default());
     assert_eq!(replicas(&first), Some(3));
     let ours = applied(&first, json!({}));
-    assert_eq!(replicas(&wished(&three, &ours)), Some(3));
+    assert_eq!(replicas(&desired_for(&three, &ours)), Some(3));
     let mut theirs = ours.clone();
     scaled(&mut theirs, "kube-controller-manager", 9);
     assert_eq!(
-        replicas(&wished(&three, &theirs)),
+        replicas(&desired_for(&three, &theirs)),
         None,
-        "who has scaled it goes on"
+        "the autoscaler should keep ownership"
     );
     let four = instance(json!({ "replicas": 4 }), json!({}));
     assert_eq!(
-        replicas(&wished(&four, &theirs)),
+        replicas(&desired_for(&four, &theirs)),
         Some(4),
-        "a new word of the instance counts"
+        "a changed count in the instance should win"
     );
-    let silent = instance(json!({ "replicas": null }), json!({}));
+    let unset = instance(json!({ "replicas": null }), json!({}));
     assert_eq!(
-        replicas(&wished(&silent, &ObservedInstance::default())),
+        replicas(&desired_for(&unset, &ObservedInstance::default())),
         None
     );
     assert_eq!(
-        replicas(&wished(&silent, &ours)),
+        replicas(&desired_for(&unset, &ours)),
         Some(3),
-        "it would fall to one"
+        "releasing the field would reset the count to 1"
     );
-    assert_eq!(replicas(&wished(&silent, &theirs)), None);
+    assert_eq!(replicas(&desired_for(&unset, &theirs)), None);
 }
 
-fn scaled(live: &mut ObservedInstance, manager: &str, replicas: i32) {
-    let deployment = live.deployment.as_mut().unwrap();
-    deployment.metadata.scaled_by = vec![manager.to_owned()];
+fn scaled(observed: &mut ObservedInstance, manager: &str, replicas: i32) {
+    let deployment = observed.deployment.as_mut().unwrap();
+    deployment.metadata.replica_managers = vec![manager.to_owned()];
     deployment.spec.replicas = Some(replicas);
 }
 
 #[test]
-fn a_token_is_renewed_at_half_its_time_and_when_it_is_for_something_else() {
-    let first = wished(&plain(), &ObservedInstance::default());
-    let mark = first.token.as_ref().unwrap();
+fn token_is_renewed_at_half_life_or_when_claims_change() {
+    let first = desired_for(&plain(), &ObservedInstance::default());
+    let token = first.token.as_ref().unwrap();
     assert_eq!(
-        (mark.mesh.as_str(), mark.service.as_str()),
+        (token.mesh.as_str(), token.service.as_str()),
         ("default", "edge-gateway")
     );
-    let live = applied(&first, json!({}));
+    let observed = applied(&first, json!({}));
     let later = |days: i64, settings: &GatewaySettings, instance: &GatewayInstance| {
         let now = Timestamp::from_second(now().as_second() + days * 86_400).unwrap();
-        wish(
+        desired_state(
             (instance, None),
             &[gateway("all", "", json!({}), &[80])],
             settings,
-            &live,
+            &observed,
             None,
             now,
         )
@@ -430,11 +460,11 @@ fn a_token_is_renewed_at_half_its_time_and_when_it_is_for_something_else() {
     assert!(same.token.is_none());
     assert_eq!(
         same.deployment, first.deployment,
-        "and the Deployment does not change by that"
+        "the Deployment should not change"
     );
     assert!(later(16, &settings(), &plain()).token.is_some());
     let moved = GatewaySettings {
-        authority: "def".to_owned(),
+        ca_digest: "def".to_owned(),
         ..settings()
     };
     assert!(later(0, &moved, &plain()).token.is_some());
@@ -443,22 +473,22 @@ fn a_token_is_renewed_at_half_its_time_and_when_it_is_for_something_else() {
 }
 
 #[test]
-fn a_token_is_renewed_when_the_zone_has_a_new_key_in_the_very_second_of_it() {
-    let with_key = |serial: u64, live: ObservedInstance| {
+fn token_is_renewed_after_key_rotation_in_same_second() {
+    let with_key = |serial: u64, observed: ObservedInstance| {
         let name = format!("dataplane-token-signing-key-default-{serial}");
         let key = json!({ "mesh": "default", "name": name, "creationTime": now() });
-        let keys = ProxyKeys::among(&[key]);
-        wished(&plain(), &ObservedInstance { keys, ..live })
+        let keys = ProxyKeys::from_secrets(&[key]);
+        desired_for(&plain(), &ObservedInstance { keys, ..observed })
     };
-    let live = applied(&with_key(1_000_000, ObservedInstance::default()), json!({}));
-    assert!(with_key(1_000_000, live.clone()).token.is_none());
-    assert!(with_key(1_000_001, live).token.is_some());
+    let observed = applied(&with_key(1_000_000, ObservedInstance::default()), json!({}));
+    assert!(with_key(1_000_000, observed.clone()).token.is_none());
+    assert!(with_key(1_000_001, observed).token.is_some());
 }
 
 #[test]
-fn only_what_the_instance_controls_is_its_own() {
+fn instance_owns_only_objects_that_it_controls() {
     let owner = |change: fn(&mut Value)| {
-        let mut owner = json!(plain().owner());
+        let mut owner = json!(plain().owner_reference());
         change(&mut owner);
         let service: ObservedService =
             serde_json::from_value(json!({ "metadata": { "ownerReferences": [owner] } })).unwrap();
@@ -467,7 +497,7 @@ fn only_what_the_instance_controls_is_its_own() {
     assert!(owner(|_| {}));
     assert!(
         !owner(|owner| owner["uid"] = "u-2".into()),
-        "of an instance that had the name before"
+        "the object belongs to an earlier instance with the same name"
     );
     assert!(!owner(|owner| owner["controller"] = false.into()));
     assert!(!plain().owns(&[]));

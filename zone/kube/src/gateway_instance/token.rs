@@ -1,4 +1,4 @@
-//! Identity of a gateway's pods: a token for their service, in a Secret that is renewed in time.
+//! Dataplane token for a gateway's pods. It is stored in a Secret and renewed before it expires.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,112 +9,119 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::deployment::managed;
+use super::deployment::managed_by_labels;
 use super::desired::ObservedInstance;
 use super::spec::GatewayInstance;
 use crate::control_plane::ProxyKey;
-use crate::proxy::{CA, TOKEN};
+use crate::proxy::{CA_FILE, TOKEN_FILE};
 
-/// Validity of a token; a new one is made after half of that.
-pub(crate) const LIFE: Duration = Duration::from_secs(30 * 24 * 3600);
-/// The annotation of the Deployment that says what the Secret has: so that nobody has to read it.
-pub(super) const MARK: &str = "torii.io/proxy-token";
+/// Token lifetime. A token is renewed after half of it.
+pub(crate) const TOKEN_TTL: Duration = Duration::from_secs(30 * 24 * 3600);
+/// Deployment annotation that describes the token in the Secret, so the controller needs no
+/// permission to read Secrets.
+pub(super) const TOKEN_ANNOTATION: &str = "torii.io/proxy-token";
 
-/// Claims and expiry of the token that an instance's Secret has.
+/// Claims and expiry of the token in an instance's Secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TokenAnnotation {
-    /// Mesh of the proxies.
+    /// Mesh of the gateway proxies.
     pub(crate) mesh: String,
-    /// Their `kuma.io/service`.
+    /// `kuma.io/service` tag of the gateway proxies.
     pub(crate) service: String,
-    /// Digest of the zone's CA certificate, which is beside the token.
-    pub(crate) authority: String,
-    /// Expiry of the token.
-    pub(crate) until: Timestamp,
-    /// The zone's newest key before the token was asked for, if one was known.
+    /// Digest of the zone's CA certificate, which is stored in the same Secret.
+    pub(crate) ca_digest: String,
+    /// Expiry time of the token.
+    pub(crate) expires_at: Timestamp,
+    /// The zone's newest signing key before the token was issued, if known.
     pub(crate) key: Option<ProxyKey>,
 }
 
 impl TokenAnnotation {
-    /// The one that is there if it is good for a while, and of a key that the zone will not delete soon; else a new one. And whether it is new.
-    pub(super) fn wanted(
-        (mesh, service, authority): (&str, &str, &str),
-        live: &ObservedInstance,
+    /// Returns the annotation that the Deployment should have, and whether a new token must be
+    /// issued.
+    ///
+    /// The current token is kept if its claims match, more than half of its lifetime remains, and
+    /// its signing key is not being retired.
+    pub(super) fn desired(
+        (mesh, service, ca_digest): (&str, &str, &str),
+        observed: &ObservedInstance,
         now: Timestamp,
     ) -> (Self, bool) {
-        let deployment = live.deployment.as_ref();
-        let mark = deployment.and_then(|live| live.metadata.annotations.get(MARK));
-        let known = mark.and_then(|mark| Self::read(mark));
-        let good = known.filter(|known| {
+        let deployment = observed.deployment.as_ref();
+        let annotation =
+            deployment.and_then(|deployment| deployment.metadata.annotations.get(TOKEN_ANNOTATION));
+        let current = annotation.and_then(|annotation| Self::parse(annotation));
+        let reusable = current.filter(|current| {
             (
-                known.mesh.as_str(),
-                known.service.as_str(),
-                known.authority.as_str(),
-            ) == (mesh, service, authority)
+                current.mesh.as_str(),
+                current.service.as_str(),
+                current.ca_digest.as_str(),
+            ) == (mesh, service, ca_digest)
                 && now
-                    .saturating_add(LIFE / 2)
-                    .is_ok_and(|soon| soon < known.until)
-                && live.keys.still_sign_with(mesh, known.key)
+                    .saturating_add(TOKEN_TTL / 2)
+                    .is_ok_and(|renewal_horizon| renewal_horizon < current.expires_at)
+                && observed.keys.is_newest(mesh, current.key)
         });
-        match good {
-            Some(known) => (known, false),
+        match reusable {
+            Some(current) => (current, false),
             None => {
-                let until = now.saturating_add(LIFE).unwrap_or(Timestamp::MAX);
+                let expires_at = now.saturating_add(TOKEN_TTL).unwrap_or(Timestamp::MAX);
                 let new = Self {
                     mesh: mesh.to_owned(),
                     service: service.to_owned(),
-                    authority: authority.to_owned(),
-                    // As it is written: without fractions.
-                    until: Timestamp::from_second(until.as_second()).unwrap_or(until),
-                    key: live.keys.newest(mesh),
+                    ca_digest: ca_digest.to_owned(),
+                    // Truncate to whole seconds, as in the annotation.
+                    expires_at: Timestamp::from_second(expires_at.as_second())
+                        .unwrap_or(expires_at),
+                    key: observed.keys.newest(mesh),
                 };
                 (new, true)
             }
         }
     }
 
-    fn read(mark: &str) -> Option<Self> {
-        let mut words = mark.split(' ');
+    fn parse(annotation: &str) -> Option<Self> {
+        let mut fields = annotation.split(' ');
         Some(Self {
-            mesh: words.next()?.to_owned(),
-            service: words.next()?.to_owned(),
-            authority: words.next()?.to_owned(),
-            until: words.next()?.parse().ok()?,
-            key: words.next().and_then(ProxyKey::read),
+            mesh: fields.next()?.to_owned(),
+            service: fields.next()?.to_owned(),
+            ca_digest: fields.next()?.to_owned(),
+            expires_at: fields.next()?.parse().ok()?,
+            key: fields.next().and_then(ProxyKey::parse),
         })
     }
 }
 
 impl fmt::Display for TokenAnnotation {
-    /// Writes the value of the annotation.
+    /// Formats the annotation value.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
             mesh,
             service,
-            authority,
-            until,
+            ca_digest,
+            expires_at,
             key,
         } = self;
-        write!(f, "{mesh} {service} {authority} {until}")?;
+        write!(f, "{mesh} {service} {ca_digest} {expires_at}")?;
         key.map_or(Ok(()), |key| write!(f, " {key}"))
     }
 }
 
-/// The name of an instance's Secret.
+/// Returns the name of an instance's token Secret.
 pub(super) fn secret_name(instance: &GatewayInstance) -> String {
     format!("{}-torii-proxy", instance.name())
 }
 
-/// The Secret that the pods have in a volume.
+/// Builds the Secret that the gateway pods mount.
 pub(crate) fn secret(instance: &GatewayInstance, token: &str, ca: &str) -> Secret {
-    let data = [(TOKEN, token), (CA, ca)]
+    let data = [(TOKEN_FILE, token), (CA_FILE, ca)]
         .map(|(key, text)| (key.to_owned(), ByteString(text.as_bytes().to_vec())));
     Secret {
         metadata: ObjectMeta {
             name: Some(secret_name(instance)),
             namespace: Some(instance.namespace().to_owned()),
-            labels: Some(managed()),
-            owner_references: Some(vec![instance.owner()]),
+            labels: Some(managed_by_labels()),
+            owner_references: Some(vec![instance.owner_reference()]),
             ..ObjectMeta::default()
         },
         data: Some(BTreeMap::from(data)),

@@ -1,118 +1,131 @@
-//! Whether somebody wants a proxy in a pod, and what is in the way.
+//! Determines whether sidecar injection is enabled and possible for a pod.
 
 use serde_json::Value;
 
 use crate::gateway_instance::NamespaceMeta;
-use crate::pods::{SIDECAR, StringMap, switch};
-use crate::proxy::USER;
+use crate::pods::{SIDECAR, StringMap, parse_bool};
+use crate::proxy::PROXY_UID;
 
-const KEY: &str = "kuma.io/sidecar-injection";
-/// Pods that build and deploy for OpenShift.
-const NEVER: [&str; 2] = [
+const INJECTION_LABEL: &str = "kuma.io/sidecar-injection";
+/// Labels of OpenShift build and deployer pods, which are never injected.
+const OPENSHIFT_EXEMPT_LABELS: [&str; 2] = [
     "openshift.io/build.name",
     "openshift.io/deployer-pod-for.name",
 ];
 
-/// Origin of the wish for a proxy.
+/// Where sidecar injection was enabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum InjectionSource {
-    /// None: the pod gets no proxy.
-    Not,
-    /// Label of the pod itself.
-    ByPod,
-    /// Label of its namespace: it is for all pods that can have one.
-    ByNamespace,
+    /// Injection is not enabled for the pod.
+    Disabled,
+    /// Enabled by a label on the pod.
+    PodLabel,
+    /// Enabled by a label on the namespace, which applies only to pods that support a sidecar.
+    NamespaceLabel,
 }
 
-/// The pod's own label wins over that of its namespace.
-pub(super) fn asked(
+/// Returns where injection is enabled. The pod's label overrides the namespace's label.
+pub(super) fn injection_source(
     pod: &Value,
     labels: &StringMap,
     namespace: Option<&NamespaceMeta>,
 ) -> Result<InjectionSource, String> {
     let has_proxy = containers(pod).any(|container| container["name"] == SIDECAR);
-    if has_proxy || NEVER.iter().any(|label| labels.contains_key(*label)) {
-        return Ok(InjectionSource::Not);
+    if has_proxy
+        || OPENSHIFT_EXEMPT_LABELS
+            .iter()
+            .any(|label| labels.contains_key(*label))
+    {
+        return Ok(InjectionSource::Disabled);
     }
-    if let Some(wanted) = switch(KEY, labels)? {
-        return Ok(if wanted {
-            InjectionSource::ByPod
+    if let Some(enabled) = parse_bool(INJECTION_LABEL, labels)? {
+        return Ok(if enabled {
+            InjectionSource::PodLabel
         } else {
-            InjectionSource::Not
+            InjectionSource::Disabled
         });
     }
-    let above = namespace.and_then(|namespace| namespace.metadata.labels.as_ref());
-    let above = above.map(|labels| switch(KEY, labels)).transpose();
-    let above = above.map_err(|reason| format!("the label of the namespace: {reason}"))?;
-    Ok(if above.flatten() == Some(true) {
-        InjectionSource::ByNamespace
+    let inherited = namespace.and_then(|namespace| namespace.metadata.labels.as_ref());
+    let inherited = inherited
+        .map(|labels| parse_bool(INJECTION_LABEL, labels))
+        .transpose();
+    let inherited = inherited.map_err(|reason| format!("invalid namespace label: {reason}"))?;
+    Ok(if inherited.flatten() == Some(true) {
+        InjectionSource::NamespaceLabel
     } else {
-        InjectionSource::Not
+        InjectionSource::Disabled
     })
 }
 
-/// Why a pod cannot have a proxy by what it is.
-pub(super) fn impossible(pod: &Value) -> Option<&'static str> {
+/// Returns the reason why this kind of pod cannot have a sidecar, if any.
+pub(super) fn unsupported_reason(pod: &Value) -> Option<&'static str> {
     let spec = &pod["spec"];
     if spec["hostNetwork"] == true {
-        Some(
-            "it uses the network of its node (hostNetwork), whose traffic is not its own to redirect",
-        )
+        Some("the pod uses hostNetwork, so redirecting its traffic would affect the whole node")
     } else if spec["os"]["name"] == "windows" {
-        Some("it runs Windows")
+        Some("Windows pods are not supported")
     } else {
         None
     }
 }
 
-/// Returns what is wrong with a pod that shall have a proxy; `None`: nothing.
-pub(super) fn obstacle(pod: &Value, annotations: &StringMap) -> Option<String> {
-    if let Some(container) = like_proxy(pod).find(|container| !ends(container, pod)) {
+/// Returns the reason to reject a pod that should get a sidecar, or `None` if it is valid.
+pub(super) fn rejection_reason(pod: &Value, annotations: &StringMap) -> Option<String> {
+    if let Some(container) =
+        proxy_user_containers(pod).find(|container| !is_run_once(container, pod))
+    {
         return Some(format!(
-            "container {} runs as user {USER}, which is the proxy's: what it opens would go past the proxy; give it another user",
+            "container {} runs as user {PROXY_UID}, which is reserved for the sidecar, so its connections would bypass the sidecar. Use another user ID",
             container["name"]
         ));
     }
     if annotations.contains_key("kuma.io/container-patches") {
         return Some(
-            "kuma.io/container-patches: ContainerPatches are not applied here; leave the annotation out".to_owned(),
+            "kuma.io/container-patches: ContainerPatches are not supported. Remove the annotation"
+                .to_owned(),
         );
     }
     match annotations.get("kuma.io/gateway").map(String::as_str) {
         None | Some("enabled" | "true" | "disabled" | "false") => None,
         Some(other) => Some(format!(
-            "kuma.io/gateway is {other:?}: it must be enabled, for an API gateway of one's own"
+            "invalid kuma.io/gateway value {other:?}: use \"enabled\" for a delegated gateway"
         )),
     }
 }
 
-/// Returns a warning about an init container that goes past the proxy. Some are made so, to reach what is no part of the mesh.
-pub(super) fn goes_past(pod: &Value) -> Option<String> {
-    let container = like_proxy(pod).find(|container| ends(container, pod))?;
+/// Returns a warning if an init container bypasses the sidecar. This is allowed because some do it
+/// to reach services outside the mesh.
+pub(super) fn bypass_warning(pod: &Value) -> Option<String> {
+    let container = proxy_user_containers(pod).find(|container| is_run_once(container, pod))?;
     Some(format!(
-        "init container {} runs as user {USER}, which is the proxy's: what it opens goes past the proxy",
+        "init container {} runs as user {PROXY_UID}, which is reserved for the sidecar, so its connections bypass the sidecar",
         container["name"]
     ))
 }
 
-/// The containers that run as the proxy's user.
-fn like_proxy(pod: &Value) -> impl Iterator<Item = &Value> {
-    let of_pod = &pod["spec"]["securityContext"]["runAsUser"];
+/// Returns the containers that run as the sidecar's user.
+fn proxy_user_containers(pod: &Value) -> impl Iterator<Item = &Value> {
+    let pod_user = &pod["spec"]["securityContext"]["runAsUser"];
     containers(pod).filter(move |container| {
-        let own = &container["securityContext"]["runAsUser"];
-        let user = if own.is_null() { of_pod } else { own };
-        user.as_i64() == Some(USER)
+        let container_user = &container["securityContext"]["runAsUser"];
+        let user = if container_user.is_null() {
+            pod_user
+        } else {
+            container_user
+        };
+        user.as_i64() == Some(PROXY_UID)
     })
 }
 
-/// Whether a container ends before the pod's others begin.
-fn ends(container: &Value, pod: &Value) -> bool {
-    let before = pod["spec"]["initContainers"].as_array();
-    let is_before = before.is_some_and(|before| before.contains(container));
-    is_before && container["restartPolicy"] != "Always"
+/// Returns `true` for a regular init container, which exits before the main containers start.
+fn is_run_once(container: &Value, pod: &Value) -> bool {
+    let init_containers = pod["spec"]["initContainers"].as_array();
+    let is_init =
+        init_containers.is_some_and(|init_containers| init_containers.contains(container));
+    is_init && container["restartPolicy"] != "Always"
 }
 
-/// All containers of a pod.
+/// Returns all containers of a pod, including init containers.
 fn containers(pod: &Value) -> impl Iterator<Item = &Value> {
     let lists = ["containers", "initContainers"].map(|list| pod["spec"][list].as_array());
     lists.into_iter().flatten().flatten()

@@ -1,165 +1,172 @@
-//! Patch by which a new pod gets its proxy.
+//! Builds the JSON patch that injects the sidecar into a new pod.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::exclusions::spared;
-use super::opt_in::{InjectionSource, asked, goes_past, impossible, obstacle};
-use super::probes::{RewrittenProbes, lead};
-use crate::gateway_instance::{NamespaceMeta, mesh_of};
-use crate::pods::{SIDECAR, StringMap, switch};
-use crate::proxy::{IDENTITY, ProxyAnnotations, ProxyContainer, USER, mount};
+use super::exclusions::exclusion_flags;
+use super::opt_in::{
+    InjectionSource, bypass_warning, injection_source, rejection_reason, unsupported_reason,
+};
+use super::probes::{RewrittenProbes, rewrite_probes};
+use crate::gateway_instance::{NamespaceMeta, resolve_mesh};
+use crate::pods::{SIDECAR, StringMap, parse_bool};
+use crate::proxy::{IDENTITY_DIR, PROXY_UID, ProxyAnnotations, ProxyContainer, mount};
 
-/// The annotation that says in which Secret the proxy's token is to be.
+/// Annotation with the name of the Secret that holds the sidecar's token.
 pub(crate) const SECRET_ANNOTATION: &str = "torii.io/proxy-secret";
-/// Prefix of the names of all these Secrets: others are never written, whatever a pod says.
+/// Name prefix of sidecar token Secrets. Other Secrets are never written, regardless of the pod's
+/// annotation.
 pub(crate) const SECRET_PREFIX: &str = "torii-proxy-";
 
-/// The proxy's ports for what is redirected.
-const INBOUND: u16 = 15006;
-const OUTBOUND: u16 = 15001;
+/// Sidecar ports that receive redirected traffic.
+const INBOUND_PORT: u16 = 15006;
+const OUTBOUND_PORT: u16 = 15001;
 const IDENTITY_VOLUME: &str = "kuma-sidecar-identity";
 const TMP_VOLUME: &str = "kuma-sidecar-tmp";
 
-/// Settings that are the same for all pods of a cluster.
+/// Cluster-wide injection settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct InjectionSettings {
-    /// Image with `torii` and Envoy.
+    /// Container image with `torii` and Envoy.
     pub(crate) image: String,
-    /// Address of the zone's port for proxies.
-    pub(crate) proxy_address: String,
-    /// Whether an init container can run as long as its pod.
-    pub(crate) has_sidecars: bool,
-    /// Network of the addresses that names have; `None`: the one of all zones.
-    pub(crate) vip_range: Option<String>,
+    /// URL of the zone's xDS port.
+    pub(crate) xds_address: String,
+    /// Whether the cluster supports native sidecars (init containers with `restartPolicy: Always`).
+    pub(crate) native_sidecars: bool,
+    /// CIDR of the zone's VIPs. `None` uses the default that all zones share.
+    pub(crate) vip_cidr: Option<String>,
 }
 
-/// Decision about a new pod.
+/// Admission decision for a new pod.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum InjectionResult {
-    /// Pod that stays as it is, perhaps with a warning.
-    Left(Option<String>),
-    /// Pod that is changed so (RFC 6902), with warnings.
+    /// Admit the pod unchanged, with an optional warning.
+    Skipped(Option<String>),
+    /// Admit the pod with this JSON patch (RFC 6902) and these warnings.
     Patched(Vec<Value>, Vec<String>),
-    /// Pod that is not created, for this reason.
-    Refused(String),
+    /// Reject the pod for this reason.
+    Rejected(String),
 }
 
-/// Adds a proxy to a new pod if it is to have one. `id`: unique among all pods.
+/// Injects a sidecar into a new pod if injection is enabled for it. `id` must be unique among all
+/// pods.
 pub(crate) fn inject(
     pod: &Value,
     namespace: Option<&NamespaceMeta>,
     settings: &InjectionSettings,
     id: &str,
 ) -> InjectionResult {
-    let texts = |field: &str| -> StringMap {
-        let texts = serde_json::from_value(pod["metadata"][field].clone());
-        texts.unwrap_or_default()
+    let string_map = |field: &str| -> StringMap {
+        let string_map = serde_json::from_value(pod["metadata"][field].clone());
+        string_map.unwrap_or_default()
     };
-    let (labels, annotations) = (texts("labels"), texts("annotations"));
-    let asked = match asked(pod, &labels, namespace) {
-        Ok(InjectionSource::Not) => return InjectionResult::Left(None),
-        Ok(asked) => asked,
-        Err(reason) => return InjectionResult::Refused(reason),
+    let (labels, annotations) = (string_map("labels"), string_map("annotations"));
+    let source = match injection_source(pod, &labels, namespace) {
+        Ok(InjectionSource::Disabled) => return InjectionResult::Skipped(None),
+        Ok(source) => source,
+        Err(reason) => return InjectionResult::Rejected(reason),
     };
-    if let Some(reason) = impossible(pod) {
-        let reason = format!("the pod gets no proxy: {reason}");
-        return match asked {
-            InjectionSource::ByNamespace => InjectionResult::Left(Some(reason)),
-            _ => InjectionResult::Refused(reason),
+    if let Some(reason) = unsupported_reason(pod) {
+        let reason = format!("cannot inject a sidecar: {reason}");
+        return match source {
+            InjectionSource::NamespaceLabel => InjectionResult::Skipped(Some(reason)),
+            _ => InjectionResult::Rejected(reason),
         };
     }
-    if !settings.has_sidecars {
-        return InjectionResult::Refused(
-            "this cluster cannot run a proxy beside a pod's containers: it needs Kubernetes 1.29 or later".to_owned(),
+    if !settings.native_sidecars {
+        return InjectionResult::Rejected(
+            "sidecar injection requires native sidecar containers, available in Kubernetes 1.29 or later".to_owned(),
         );
     }
-    if let Some(reason) = obstacle(pod, &annotations) {
-        return InjectionResult::Refused(reason);
+    if let Some(reason) = rejection_reason(pod, &annotations) {
+        return InjectionResult::Rejected(reason);
     }
-    let mesh = mesh_of((Some(&labels), Some(&annotations)), namespace).to_owned();
-    let added = Addition {
+    let mesh = resolve_mesh((Some(&labels), Some(&annotations)), namespace).to_owned();
+    let injector = SidecarInjector {
         mesh,
         settings,
         secret: format!("{SECRET_PREFIX}{id}"),
     };
-    match added.patch(pod, annotations) {
+    match injector.patch(pod, annotations) {
         Ok((patch, warnings)) => InjectionResult::Patched(patch, warnings),
-        Err(reason) => InjectionResult::Refused(reason),
+        Err(reason) => InjectionResult::Rejected(reason),
     }
 }
 
-struct Addition<'a> {
+struct SidecarInjector<'a> {
     mesh: String,
     settings: &'a InjectionSettings,
     secret: String,
 }
 
-impl Addition<'_> {
+impl SidecarInjector<'_> {
     fn patch(
         &self,
         pod: &Value,
         mut annotations: StringMap,
     ) -> Result<(Vec<Value>, Vec<String>), String> {
-        let words = ProxyAnnotations::read(|key| annotations.get(key).map(String::as_str))?;
-        let is_gateway = switch("kuma.io/gateway", &annotations)?.unwrap_or_default();
-        let leads_probes = switch("kuma.io/virtual-probes", &annotations)?.unwrap_or(true);
+        let proxy_annotations =
+            ProxyAnnotations::parse(|key| annotations.get(key).map(String::as_str))?;
+        let is_gateway = parse_bool("kuma.io/gateway", &annotations)?.unwrap_or_default();
+        let should_rewrite_probes =
+            parse_bool("kuma.io/virtual-probes", &annotations)?.unwrap_or(true);
         let mut containers = pod["spec"]["containers"].clone();
-        let mut before = pod["spec"]["initContainers"].clone();
-        // What comes to a gateway does not go through its proxy.
-        let probes = if is_gateway || !leads_probes {
+        let mut init_containers = pod["spec"]["initContainers"].clone();
+        // Inbound traffic to a gateway is not redirected, so its probes need no rewrite.
+        let probes = if is_gateway || !should_rewrite_probes {
             RewrittenProbes::default()
         } else {
-            lead([&mut containers, &mut before])
+            rewrite_probes([&mut containers, &mut init_containers])
         };
-        let mut first = vec![
-            self.redirection(&annotations, !is_gateway)?,
-            self.proxy(&words, &probes.allowed)?,
+        let mut all_init_containers = vec![
+            self.init_container(&annotations, !is_gateway)?,
+            self.sidecar_container(&proxy_annotations, &probes.allowed)?,
         ];
-        first.extend(before.as_array().into_iter().flatten().cloned());
+        all_init_containers.extend(init_containers.as_array().into_iter().flatten().cloned());
         let mut volumes = pod["spec"]["volumes"]
             .as_array()
             .cloned()
             .unwrap_or_default();
         volumes.push(json!({ "name": IDENTITY_VOLUME, "secret": { "secretName": self.secret } }));
         volumes.push(json!({ "name": TMP_VOLUME, "emptyDir": {} }));
-        annotations.extend(self.marks());
+        annotations.extend(self.sidecar_annotations());
         if let Some([only]) = containers.as_array().map(Vec::as_slice) {
-            // For `kubectl logs` and `exec` without a name, unless somebody has said it.
+            // Default container for `kubectl logs` and `kubectl exec`, unless the user has set one.
             let key = "kubectl.kubernetes.io/default-container".to_owned();
             let name = only["name"].as_str().unwrap_or_default();
             annotations.entry(key).or_insert_with(|| name.to_owned());
         }
-        let change =
+        let add_op =
             |path: &str, value: Value| json!({ "op": "add", "path": path, "value": value });
         let patch = vec![
-            change("/metadata/annotations", json!(annotations)),
-            change("/spec/volumes", volumes.into()),
-            change("/spec/initContainers", first.into()),
-            change("/spec/containers", containers),
+            add_op("/metadata/annotations", json!(annotations)),
+            add_op("/spec/volumes", volumes.into()),
+            add_op("/spec/initContainers", all_init_containers.into()),
+            add_op("/spec/containers", containers),
         ];
         let mut warnings = probes.warnings;
-        warnings.extend(goes_past(pod));
+        warnings.extend(bypass_warning(pod));
         Ok((patch, warnings))
     }
 
-    /// Returns the annotations that others read: Kuma's tools, and the part that makes the Dataplane.
-    fn marks(&self) -> BTreeMap<String, String> {
+    /// Returns the annotations that Kuma's tools and the pod controller read.
+    fn sidecar_annotations(&self) -> BTreeMap<String, String> {
         BTreeMap::from(
             [
                 ("kuma.io/sidecar-injected", "true".to_owned()),
-                ("kuma.io/sidecar-uid", USER.to_string()),
-                // Also when the namespace says another one later: the token is for this.
+                ("kuma.io/sidecar-uid", PROXY_UID.to_string()),
+                // Pin the mesh, because the token is issued for it and the namespace's mesh can
+                // change later.
                 ("kuma.io/mesh", self.mesh.clone()),
                 ("kuma.io/transparent-proxying", "enabled".to_owned()),
                 (
                     "kuma.io/transparent-proxying-inbound-port",
-                    INBOUND.to_string(),
+                    INBOUND_PORT.to_string(),
                 ),
                 (
                     "kuma.io/transparent-proxying-outbound-port",
-                    OUTBOUND.to_string(),
+                    OUTBOUND_PORT.to_string(),
                 ),
                 (SECRET_ANNOTATION, self.secret.clone()),
             ]
@@ -167,48 +174,52 @@ impl Addition<'_> {
         )
     }
 
-    fn proxy(&self, words: &ProxyAnnotations, probes: &[String]) -> Result<Value, String> {
+    fn sidecar_container(
+        &self,
+        proxy_annotations: &ProxyAnnotations,
+        probes: &[String],
+    ) -> Result<Value, String> {
         let common = ProxyContainer {
             image: &self.settings.image,
-            zone: &self.settings.proxy_address,
-            words,
+            xds_address: &self.settings.xds_address,
+            annotations: proxy_annotations,
         };
-        let mut who = vec![
+        let mut args = vec![
             "--name=$(POD_NAME).$(POD_NAMESPACE)".to_owned(),
             format!("--mesh={}", self.mesh),
-            format!("--redirect-outbound-port={OUTBOUND}"),
+            format!("--redirect-outbound-port={OUTBOUND_PORT}"),
         ];
-        who.extend(
+        args.extend(
             probes
                 .iter()
                 .map(|probe| format!("--application-probe={probe}")),
         );
         let mounts = [
-            mount(IDENTITY_VOLUME, IDENTITY, true),
+            mount(IDENTITY_VOLUME, IDENTITY_DIR, true),
             mount(TMP_VOLUME, "/tmp", false),
         ];
-        let container = common.make(SIDECAR, who, mounts);
+        let container = common.build(SIDECAR, args, mounts);
         let mut container = serde_json::to_value(container).map_err(|error| error.to_string())?;
-        // It starts before the others, and ends after them.
+        // A native sidecar starts before the application containers and stops after them.
         container["restartPolicy"] = "Always".into();
         Ok(container)
     }
 
-    /// The container that leads the pod's traffic through the proxy, and ends.
-    fn redirection(&self, annotations: &StringMap, inbound: bool) -> Result<Value, String> {
+    /// Builds the init container that redirects the pod's traffic to the sidecar.
+    fn init_container(&self, annotations: &StringMap, inbound: bool) -> Result<Value, String> {
         let mut arguments = vec![
-            format!("--user={USER}"),
+            format!("--user={PROXY_UID}"),
             format!("--redirect-inbound={inbound}"),
-            // No port of a pod is a machine's own.
-            "--all-inbound-ports".to_owned(),
-            format!("--redirect-inbound-port={INBOUND}"),
-            format!("--redirect-outbound-port={OUTBOUND}"),
+            // The default exclusions are for host services, which do not run in a pod.
+            "--no-default-exclusions".to_owned(),
+            format!("--redirect-inbound-port={INBOUND_PORT}"),
+            format!("--redirect-outbound-port={OUTBOUND_PORT}"),
         ];
-        let range = self.settings.vip_range.as_ref();
-        // A zone takes blanks behind commas, and `torii install` takes none.
-        let range = range.map(|range| range.replace(' ', ""));
-        arguments.extend(range.map(|range| format!("--vip-range={range}")));
-        arguments.extend(spared(annotations)?);
+        let cidr = self.settings.vip_cidr.as_ref();
+        // The zone accepts spaces after commas, but `torii install` does not.
+        let cidr = cidr.map(|cidr| cidr.replace(' ', ""));
+        arguments.extend(cidr.map(|cidr| format!("--vip-cidr={cidr}")));
+        arguments.extend(exclusion_flags(annotations)?);
         Ok(json!({
             "name": "kuma-init",
             "image": self.settings.image,

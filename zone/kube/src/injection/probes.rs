@@ -1,12 +1,13 @@
-//! The node asks applications whether they serve, without a certificate of the mesh: their proxies would refuse it. So it asks
-//! `torii dp run`, which asks them.
+//! Rewrites kubelet probes to go through `torii dp run`, which forwards them to the application.
+//!
+//! The kubelet has no mesh certificate, so a sidecar that requires mTLS would reject its probes.
 
 use serde_json::{Value, json};
 
 use crate::proxy::READINESS_PORT;
 
-/// Places in a container of its probes and lifecycle hooks, by which the node asks it.
-const PLACES: [&str; 5] = [
+/// JSON pointers to a container's probes and lifecycle hooks.
+const PROBE_POINTERS: [&str; 5] = [
     "/livenessProbe",
     "/readinessProbe",
     "/startupProbe",
@@ -14,40 +15,41 @@ const PLACES: [&str; 5] = [
     "/lifecycle/preStop",
 ];
 
-/// Probes that are led past the proxy, and warnings about those that go through it all the same.
+/// Rewritten probes, and warnings about probes that still go through the sidecar.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct RewrittenProbes {
-    /// `PORT/PATH` of each question; `PORT` when a connection is the answer.
+    /// `PORT/PATH` of each HTTP probe, or `PORT` for a TCP probe.
     pub(super) allowed: Vec<String>,
     pub(super) warnings: Vec<String>,
 }
 
-/// Leads the node's questions to containers past their proxy. Those of a pod are in two lists.
-pub(super) fn lead(lists: [&mut Value; 2]) -> RewrittenProbes {
-    let mut led = RewrittenProbes::default();
+/// Rewrites the probes in a pod's `containers` and `initContainers` to bypass the sidecar.
+pub(super) fn rewrite_probes(lists: [&mut Value; 2]) -> RewrittenProbes {
+    let mut rewritten = RewrittenProbes::default();
     let containers = lists.into_iter().filter_map(Value::as_array_mut).flatten();
     for container in containers {
         let (name, ports) = (container["name"].clone(), container["ports"].clone());
-        for place in PLACES {
-            let Some(probe) = container.pointer_mut(place) else {
+        for pointer in PROBE_POINTERS {
+            let Some(probe) = container.pointer_mut(pointer) else {
                 continue;
             };
-            let port = |asked: &Value| match asked.as_str() {
-                None => asked.as_u64(),
+            let port = |port_ref: &Value| match port_ref.as_str() {
+                None => port_ref.as_u64(),
                 Some(name) => {
                     let mut ports = ports.as_array().into_iter().flatten();
                     ports.find(|port| port["name"] == name)?["containerPort"].as_u64()
                 }
             };
-            let (asked, connected) = (&probe["httpGet"], &probe["tcpSocket"]);
-            let is_plain = asked["host"].is_null() && asked["scheme"] != "HTTPS";
-            let allowed = if let Some(port) = port(&asked["port"]).filter(|_| is_plain) {
-                let path = asked["path"].as_str().unwrap_or("/");
+            let (http_get, tcp_socket) = (&probe["httpGet"], &probe["tcpSocket"]);
+            let is_plain = http_get["host"].is_null() && http_get["scheme"] != "HTTPS";
+            let allowed = if let Some(port) = port(&http_get["port"]).filter(|_| is_plain) {
+                let path = http_get["path"].as_str().unwrap_or("/");
                 let slash = if path.starts_with('/') { "" } else { "/" };
                 Some(format!("{port}{slash}{path}"))
             } else {
-                // The proxy takes every connection, whether somebody listens behind it or not.
-                let port = port(&connected["port"]).filter(|_| connected["host"].is_null());
+                // TCP probes need a rewrite too, because the sidecar accepts connections even if
+                // the application is not listening.
+                let port = port(&tcp_socket["port"]).filter(|_| tcp_socket["host"].is_null());
                 port.map(|port| port.to_string())
             };
             if let Some(allowed) = allowed {
@@ -56,16 +58,16 @@ pub(super) fn lead(lists: [&mut Value; 2]) -> RewrittenProbes {
                 }
                 probe["httpGet"]["path"] = format!("/{allowed}").into();
                 probe["httpGet"]["port"] = json!(READINESS_PORT);
-                if !led.allowed.contains(&allowed) {
-                    led.allowed.push(allowed);
+                if !rewritten.allowed.contains(&allowed) {
+                    rewritten.allowed.push(allowed);
                 }
-            } else if !probe["grpc"].is_null() || asked["scheme"] == "HTTPS" {
-                let what = place.rsplit('/').next().unwrap_or_default();
-                led.warnings.push(format!(
-                    "{what} of container {name} goes through the proxy: in a mesh with mTLS it fails; ask by httpGet without TLS, or by exec"
+            } else if !probe["grpc"].is_null() || http_get["scheme"] == "HTTPS" {
+                let field = pointer.rsplit('/').next().unwrap_or_default();
+                rewritten.warnings.push(format!(
+                    "{field} of container {name} goes through the sidecar and fails in a mesh with mTLS. Use httpGet without TLS, or exec"
                 ));
             }
         }
     }
-    led
+    rewritten
 }

@@ -6,9 +6,9 @@ use crate::gateway_instance::NamespaceMeta;
 fn settings() -> InjectionSettings {
     InjectionSettings {
         image: "torii-dp".to_owned(),
-        proxy_address: "https://torii-zone.torii-system:5678".to_owned(),
-        has_sidecars: true,
-        vip_range: None,
+        xds_address: "https://torii-zone.torii-system:5678".to_owned(),
+        native_sidecars: true,
+        vip_cidr: None,
     }
 }
 
@@ -38,7 +38,7 @@ fn injected(pod: &Value, namespace: &NamespaceMeta) -> InjectionResult {
     inject(pod, Some(namespace), &settings(), "7f")
 }
 
-/// The pod as it is then, and the warnings.
+/// Returns the patched pod and the warnings.
 fn patched(pod: &Value) -> (Value, Vec<String>) {
     let InjectionResult::Patched(patch, warnings) = injected(pod, &namespace("enabled")) else {
         panic!("{:?}", injected(pod, &namespace("enabled")));
@@ -52,69 +52,69 @@ fn patched(pod: &Value) -> (Value, Vec<String>) {
     (pod, warnings)
 }
 
-fn refusal(pod: &Value) -> String {
+fn rejection(pod: &Value) -> String {
     match injected(pod, &namespace("enabled")) {
-        InjectionResult::Refused(reason) => reason,
+        InjectionResult::Rejected(reason) => reason,
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
-fn the_pod_wins_over_its_namespace_and_a_wrong_word_is_refused() {
-    let labelled = |word: &str| {
-        let word = word.to_owned();
-        pod(move |pod| pod["metadata"]["labels"]["kuma.io/sidecar-injection"] = word.into())
+fn pod_label_overrides_namespace_and_invalid_value_is_rejected() {
+    let labeled = |value: &str| {
+        let value = value.to_owned();
+        pod(move |pod| pod["metadata"]["labels"]["kuma.io/sidecar-injection"] = value.into())
     };
-    let is_patched = |pod: &Value, word| {
+    let is_patched = |pod: &Value, value| {
         matches!(
-            injected(pod, &namespace(word)),
+            injected(pod, &namespace(value)),
             InjectionResult::Patched(..)
         )
     };
     assert!(is_patched(&pod(|_| {}), "enabled"));
     assert!(!is_patched(&pod(|_| {}), "disabled"));
-    assert!(is_patched(&labelled("true"), "disabled"));
+    assert!(is_patched(&labeled("true"), "disabled"));
     assert_eq!(
-        injected(&labelled("disabled"), &namespace("enabled")),
-        InjectionResult::Left(None)
+        injected(&labeled("disabled"), &namespace("enabled")),
+        InjectionResult::Skipped(None)
     );
-    assert!(refusal(&labelled("on")).contains("\"on\""));
+    assert!(rejection(&labeled("on")).contains("\"on\""));
     let again = patched(&pod(|_| {})).0;
     assert_eq!(
         injected(&again, &namespace("enabled")),
-        InjectionResult::Left(None)
+        InjectionResult::Skipped(None)
     );
 }
 
 #[test]
-fn redirection_and_proxy_come_first_and_the_rest_of_the_pod_stays() {
+fn injection_prepends_init_container_and_sidecar() {
     let (pod, warnings) = patched(&pod(|_| {}));
     assert!(warnings.is_empty());
     insta::assert_json_snapshot!(pod);
 }
 
 #[test]
-fn networks_that_are_good_for_the_zone_are_good_for_pods() {
+fn spaces_are_removed_from_vip_cidr() {
     let spaced = InjectionSettings {
-        vip_range: Some("10.240.0.0/16, fd00:240::/64".to_owned()),
+        vip_cidr: Some("10.240.0.0/16, fd00:240::/64".to_owned()),
         ..settings()
     };
     let injected = inject(&pod(|_| {}), Some(&namespace("enabled")), &spaced, "7f");
     let injected = format!("{injected:?}");
     assert!(
-        injected.contains("--vip-range=10.240.0.0/16,fd00:240::/64"),
+        injected.contains("--vip-cidr=10.240.0.0/16,fd00:240::/64"),
         "{injected}"
     );
 }
 
 #[test]
-fn the_node_asks_applications_past_the_proxy_as_far_as_it_can() {
-    let asks = |pod: &mut Value| {
+fn http_probes_are_rewritten_and_grpc_probes_warn() {
+    let add_probes = |pod: &mut Value| {
         let web = &mut pod["spec"]["containers"][0];
         web["startupProbe"] = json!({ "grpc": { "port": 9000 } });
         web["lifecycle"] = json!({ "preStop": { "httpGet": { "port": 8080, "path": "leave" } } });
     };
-    let (with_proxy, warnings) = patched(&pod(asks));
+    let (with_proxy, warnings) = patched(&pod(add_probes));
     let web = &with_proxy["spec"]["containers"][0];
     assert_eq!(
         web["lifecycle"]["preStop"]["httpGet"],
@@ -124,9 +124,9 @@ fn the_node_asks_applications_past_the_proxy_as_far_as_it_can() {
         warnings.len() == 1 && warnings[0].starts_with("startupProbe of container \"web\""),
         "{warnings:?}"
     );
-    // What comes to an API gateway does not go through its proxy.
+    // Inbound traffic to a delegated gateway is not redirected.
     let (gateway, warnings) = patched(&pod(|pod| {
-        asks(pod);
+        add_probes(pod);
         pod["metadata"]["annotations"] = json!({ "kuma.io/gateway": "enabled" });
     }));
     assert_eq!(
@@ -134,15 +134,15 @@ fn the_node_asks_applications_past_the_proxy_as_far_as_it_can() {
         8080
     );
     assert!(warnings.is_empty());
-    let redirection = gateway["spec"]["initContainers"][0]["args"].to_string();
+    let init_args = gateway["spec"]["initContainers"][0]["args"].to_string();
     assert!(
-        redirection.contains("--redirect-inbound=false"),
-        "{redirection}"
+        init_args.contains("--redirect-inbound=false"),
+        "{init_args}"
     );
 }
 
 #[test]
-fn whether_a_port_takes_connections_is_asked_past_the_proxy_which_takes_all() {
+fn tcp_probes_are_rewritten() {
     let (pod, warnings) = patched(&pod(|pod| {
         let web = &mut pod["spec"]["containers"][0];
         web["readinessProbe"] = json!({ "tcpSocket": { "port": "http" }, "periodSeconds": 2 });
@@ -157,15 +157,15 @@ fn whether_a_port_takes_connections_is_asked_past_the_proxy_which_takes_all() {
 }
 
 #[test]
-fn sidecars_of_a_pod_are_asked_past_the_proxy_too() {
+fn probes_of_native_sidecars_are_rewritten() {
     let (pod, _) = patched(&pod(|pod| {
         let probe = json!({ "httpGet": { "port": 9000, "path": "/started" } });
         let sidecar = json!({ "name": "logs", "restartPolicy": "Always", "startupProbe": probe });
         pod["spec"]["initContainers"] = json!([sidecar]);
     }));
     let first = &pod["spec"]["initContainers"];
-    let asked = &first[2]["startupProbe"]["httpGet"];
-    assert_eq!(asked, &json!({ "port": 9902, "path": "/9000/started" }));
+    let http_get = &first[2]["startupProbe"]["httpGet"];
+    assert_eq!(http_get, &json!({ "port": 9902, "path": "/9000/started" }));
     let proxy = first[1]["args"].to_string();
     assert!(
         proxy.contains("--application-probe=9000/started"),
@@ -174,7 +174,7 @@ fn sidecars_of_a_pod_are_asked_past_the_proxy_too() {
 }
 
 #[test]
-fn what_a_pod_wants_to_reach_directly_is_said_where_its_traffic_is_led() {
+fn exclusion_annotations_become_init_container_flags() {
     let (pod, _) = patched(&pod(|pod| {
         pod["metadata"]["annotations"] = json!({
             "traffic.kuma.io/exclude-inbound-ports": "9100, 9200",
@@ -187,7 +187,7 @@ fn what_a_pod_wants_to_reach_directly_is_said_where_its_traffic_is_led() {
     let excluded = arguments
         .iter()
         .filter_map(|argument| argument.as_str()?.strip_prefix("--exclude-"));
-    let wanted = [
+    let expected = [
         "inbound-ports=9902",
         "inbound-ports=9100,9200",
         "outbound-ips=169.254.169.254,fd00::/8",
@@ -196,28 +196,28 @@ fn what_a_pod_wants_to_reach_directly_is_said_where_its_traffic_is_led() {
         "outbound-ports-for-uids=tcp:22,8000-8100:103",
         "outbound-ports-for-uids=tcp:22,8000-8100:106-108",
     ];
-    assert_eq!(excluded.collect::<Vec<_>>(), wanted);
+    assert_eq!(excluded.collect::<Vec<_>>(), expected);
 }
 
 #[test]
-fn an_init_container_may_go_past_the_proxy() {
-    let like_proxy = json!({ "runAsUser": 5678 });
+fn only_run_once_init_containers_may_use_sidecar_user() {
+    let proxy_user = json!({ "runAsUser": 5678 });
     let (_, warnings) = patched(&pod(|pod| {
-        pod["spec"]["initContainers"][0]["securityContext"] = like_proxy.clone();
+        pod["spec"]["initContainers"][0]["securityContext"] = proxy_user.clone();
     }));
     assert!(
         warnings.len() == 1 && warnings[0].contains("\"migrate\""),
         "{warnings:?}"
     );
-    let lasting = pod(|pod| {
-        pod["spec"]["initContainers"][0]["securityContext"] = like_proxy.clone();
+    let native_sidecar = pod(|pod| {
+        pod["spec"]["initContainers"][0]["securityContext"] = proxy_user.clone();
         pod["spec"]["initContainers"][0]["restartPolicy"] = "Always".into();
     });
-    assert!(refusal(&lasting).contains("user 5678"));
+    assert!(rejection(&native_sidecar).contains("user 5678"));
 }
 
 #[test]
-fn the_container_that_somebody_wants_to_look_at_stays_that() {
+fn existing_default_container_annotation_is_preserved() {
     let key = "kubectl.kubernetes.io/default-container";
     let (pod, _) = patched(&pod(|pod| {
         pod["metadata"]["annotations"] = json!({ key: "kuma-sidecar" });
@@ -226,23 +226,23 @@ fn the_container_that_somebody_wants_to_look_at_stays_that() {
 }
 
 #[test]
-fn what_cannot_be_is_refused_with_the_reason() {
+fn unsupported_pods_are_rejected_with_reason() {
     let host = pod(|pod| pod["spec"]["hostNetwork"] = true.into());
     assert!(
         matches!(
             injected(&host, &namespace("enabled")),
-            InjectionResult::Left(Some(_))
+            InjectionResult::Skipped(Some(_))
         ),
-        "not asked for by itself"
+        "the pod should be skipped if only its namespace enables injection"
     );
-    let mut asked = host;
-    asked["metadata"]["labels"]["kuma.io/sidecar-injection"] = "enabled".into();
-    assert!(refusal(&asked).contains("hostNetwork"));
+    let mut opted_in = host;
+    opted_in["metadata"]["labels"]["kuma.io/sidecar-injection"] = "enabled".into();
+    assert!(rejection(&opted_in).contains("hostNetwork"));
     let user = pod(|pod| pod["spec"]["securityContext"] = json!({ "runAsUser": 5678 }));
-    assert!(refusal(&user).contains("user 5678"));
+    assert!(rejection(&user).contains("user 5678"));
     let annotated = |key: &str, value: &str| {
         let annotations = json!({ key: value });
-        refusal(&pod(move |pod| {
+        rejection(&pod(move |pod| {
             pod["metadata"]["annotations"] = annotations
         }))
     };
@@ -251,7 +251,7 @@ fn what_cannot_be_is_refused_with_the_reason() {
         ("kuma.io/container-patches", "a"),
         ("kuma.io/sidecar-drain-time", "soon"),
         ("traffic.kuma.io/exclude-inbound-ports", "http"),
-        // Of each the container that leads the traffic would fail, time and again.
+        // Each of these would make the init container crash-loop.
         ("traffic.kuma.io/exclude-inbound-ports", "443,"),
         ("traffic.kuma.io/exclude-outbound-ports", "70000"),
         ("traffic.kuma.io/exclude-inbound-ips", "10.0.0"),
@@ -265,12 +265,12 @@ fn what_cannot_be_is_refused_with_the_reason() {
         assert!(annotated(key, value).contains(key), "{key}");
     }
     let old = InjectionSettings {
-        has_sidecars: false,
+        native_sidecars: false,
         ..settings()
     };
-    let refused = inject(&pod(|_| {}), Some(&namespace("enabled")), &old, "7f");
+    let result = inject(&pod(|_| {}), Some(&namespace("enabled")), &old, "7f");
     assert!(
-        matches!(&refused, InjectionResult::Refused(reason) if reason.contains("1.29")),
-        "{refused:?}"
+        matches!(&result, InjectionResult::Rejected(reason) if reason.contains("1.29")),
+        "{result:?}"
     );
 }

@@ -1,4 +1,5 @@
-//! PURE: what the loop knows, and which pods and Services something concerns.
+//! Cache of watched Pods, Services and Namespaces, and the mapping from watch events to affected
+//! objects.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,69 +15,70 @@ use crate::gateway_instance::NamespaceMeta;
 /// Namespace and name.
 pub(super) type Id = (String, String);
 
-/// Something is known, or has changed.
+/// Watch event for one of the cached kinds.
 pub(super) enum CacheEvent {
     Pod(WatcherEvent<SlimPod>),
     Service(WatcherEvent<SlimService>),
     Namespace(WatcherEvent<NamespaceMeta>),
 }
 
-/// State of the cluster. `None`: nobody has told yet.
+/// Cached cluster objects. A field is `None` until its initial list.
 #[derive(Default)]
 pub(super) struct PodCache {
     /// Namespace of the control plane.
-    home: String,
+    system_namespace: String,
     pods: Option<BTreeMap<Id, SlimPod>>,
     services: Option<BTreeMap<Id, SlimService>>,
     namespaces: Option<BTreeMap<Id, NamespaceMeta>>,
 }
 
-/// Objects that a change concerns: something about them may have to be otherwise.
+/// Objects that must be reconciled after a change.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct AffectedObjects {
     pub(super) pods: BTreeSet<Id>,
     pub(super) services: BTreeSet<Id>,
-    /// Resources of proxies whose pods are gone. A zone cannot tell those from proxies that are cut off.
-    pub(super) left: BTreeMap<ResourceKey, &'static Descriptor>,
+    /// Resources of self-registered proxies whose pods are gone. The zone cannot distinguish these
+    /// from disconnected proxies.
+    pub(super) orphaned: BTreeMap<ResourceKey, &'static Descriptor>,
 }
 
-fn id(meta: &SlimMeta) -> Id {
+fn object_id(meta: &SlimMeta) -> Id {
     (meta.namespace.clone(), meta.name.clone())
 }
 
-/// Takes what is seen into what is known. Returns what has changed, with what it was before.
-fn take<K: PartialEq>(
-    known: &mut Option<BTreeMap<Id, K>>,
-    seen: WatcherEvent<K>,
+/// Applies a watch event to `store`. Returns the ID and the previous state of each changed object.
+fn apply_event<K: PartialEq>(
+    store: &mut Option<BTreeMap<Id, K>>,
+    event: WatcherEvent<K>,
     id: impl Fn(&K) -> Id,
 ) -> Vec<(Id, Option<K>)> {
-    let objects = match seen {
-        WatcherEvent::All(objects) => {
-            let now: BTreeMap<Id, K> = objects
+    let objects = match event {
+        WatcherEvent::Listed(objects) => {
+            let listed: BTreeMap<Id, K> = objects
                 .into_iter()
                 .map(|object| (id(&object), object))
                 .collect();
-            let mut before = known.take().unwrap_or_default();
+            let mut before = store.take().unwrap_or_default();
             let mut changed = Vec::new();
-            for (id, object) in &now {
+            for (id, object) in &listed {
                 match before.remove(id) {
                     Some(old) if old == *object => {}
                     old => changed.push((id.clone(), old)),
                 }
             }
             changed.extend(before.into_iter().map(|(id, old)| (id, Some(old))));
-            *known = Some(now);
+            *store = Some(listed);
             return changed;
         }
-        WatcherEvent::Now(object) => {
-            let known = known.get_or_insert_default();
+        WatcherEvent::Applied(object) => {
+            let store = store.get_or_insert_default();
             let id = id(&object);
-            let is_news = known.get(&id) != Some(&object);
-            is_news.then(|| (id.clone(), known.insert(id, object)))
+            let is_changed = store.get(&id) != Some(&object);
+            is_changed.then(|| (id.clone(), store.insert(id, object)))
         }
-        WatcherEvent::Gone(object) => {
+        WatcherEvent::Deleted(object) => {
             let id = id(&object);
-            let old = known.get_or_insert_default().remove(&id);
+            let old = store.get_or_insert_default().remove(&id);
             old.map(|old| (id, Some(old)))
         }
     };
@@ -84,17 +86,18 @@ fn take<K: PartialEq>(
 }
 
 impl PodCache {
-    /// `home`: the namespace of the control plane.
-    pub(super) fn new(home: &str) -> Self {
+    /// Creates an empty cache. `system_namespace` is the namespace of the control plane.
+    pub(super) fn new(system_namespace: &str) -> Self {
         Self {
-            home: home.to_owned(),
+            system_namespace: system_namespace.to_owned(),
             ..Self::default()
         }
     }
 
-    /// Returns what the proxy of a pod has brought. Ingresses and egresses have the names of their pods alone: one of another namespace would be
-    /// somebody else's.
-    fn brought(
+    /// Returns the resource that a pod's proxy registers. Zone ingresses and egresses are named
+    /// after the pod without its namespace, so a pod
+    /// outside the system namespace does not own the resource with its name.
+    fn registered_resource(
         &self,
         pod: &SlimPod,
         (namespace, name): &Id,
@@ -105,62 +108,66 @@ impl PodCache {
             return Some((key, &Dataplane::DESCRIPTOR));
         };
         let key = ResourceKey::new(kind.name, "", name);
-        (*namespace == self.home).then_some((key, kind))
+        (*namespace == self.system_namespace).then_some((key, kind))
     }
 
-    pub(super) fn take(&mut self, seen: CacheEvent) -> AffectedObjects {
-        let mut touched = AffectedObjects::default();
-        match seen {
-            CacheEvent::Pod(seen) => {
-                let concerning = match seen {
-                    WatcherEvent::All(mut pods) => {
-                        pods.retain(SlimPod::concerns_us);
-                        WatcherEvent::All(pods)
+    pub(super) fn update(&mut self, event: CacheEvent) -> AffectedObjects {
+        let mut affected = AffectedObjects::default();
+        match event {
+            CacheEvent::Pod(event) => {
+                let filtered = match event {
+                    WatcherEvent::Listed(mut pods) => {
+                        pods.retain(SlimPod::may_have_proxy);
+                        WatcherEvent::Listed(pods)
                     }
-                    WatcherEvent::Now(pod) if !pod.concerns_us() => WatcherEvent::Gone(pod),
+                    WatcherEvent::Applied(pod) if !pod.may_have_proxy() => {
+                        WatcherEvent::Deleted(pod)
+                    }
                     other => other,
                 };
-                let changed = take(&mut self.pods, concerning, |pod| id(&pod.metadata));
+                let changed = apply_event(&mut self.pods, filtered, |pod| object_id(&pod.metadata));
                 for (id, before) in changed {
-                    let is_here = self.pod(&id).is_some_and(|pod| !pod.has_ended());
-                    let before = before.filter(|pod| !is_here && pod.brings_its_own());
-                    let left = before.and_then(|pod| self.brought(&pod, &id));
-                    touched.left.extend(left);
-                    touched.pods.insert(id);
+                    let is_active = self.pod(&id).is_some_and(|pod| !pod.has_terminated());
+                    let before = before.filter(|pod| !is_active && pod.self_registers());
+                    let orphaned = before.and_then(|pod| self.registered_resource(&pod, &id));
+                    affected.orphaned.extend(orphaned);
+                    affected.pods.insert(id);
                 }
             }
-            CacheEvent::Service(seen) => {
-                let changed = take(&mut self.services, seen, |service| id(&service.metadata));
+            CacheEvent::Service(event) => {
+                let changed = apply_event(&mut self.services, event, |service| {
+                    object_id(&service.metadata)
+                });
                 for (id, before) in changed {
-                    let now = self.services.as_ref().and_then(|all| all.get(&id));
-                    let versions: Vec<_> = before.iter().chain(now).collect();
+                    let current = self.services.as_ref().and_then(|all| all.get(&id));
+                    let versions: Vec<_> = before.iter().chain(current).collect();
                     let selected = |(_, pod): &(&Id, &SlimPod)| {
                         let labels = &pod.metadata.labels;
                         versions.iter().any(|service| service.selects(labels))
                     };
                     let pods = in_namespace(self.pods.as_ref(), &id.0).filter(selected);
-                    touched.pods.extend(pods.map(|(id, _)| id.clone()));
-                    touched.services.insert(id);
+                    affected.pods.extend(pods.map(|(id, _)| id.clone()));
+                    affected.services.insert(id);
                 }
             }
-            CacheEvent::Namespace(seen) => {
+            CacheEvent::Namespace(event) => {
                 let name = |namespace: &NamespaceMeta| {
                     let name = namespace.metadata.name.clone();
                     (String::new(), name.unwrap_or_default())
                 };
-                for ((_, name), _) in take(&mut self.namespaces, seen, name) {
+                for ((_, name), _) in apply_event(&mut self.namespaces, event, name) {
                     let pods = in_namespace(self.pods.as_ref(), &name);
-                    touched.pods.extend(pods.map(|(id, _)| id.clone()));
+                    affected.pods.extend(pods.map(|(id, _)| id.clone()));
                     let services = in_namespace(self.services.as_ref(), &name);
-                    touched.services.extend(services.map(|(id, _)| id.clone()));
+                    affected.services.extend(services.map(|(id, _)| id.clone()));
                 }
             }
         }
-        touched
+        affected
     }
 
-    /// Whether everything has been told that a pod's part depends on.
-    pub(super) fn is_complete(&self) -> bool {
+    /// Returns `true` once all three kinds have been listed.
+    pub(super) fn has_synced(&self) -> bool {
         self.pods.is_some() && self.services.is_some() && self.namespaces.is_some()
     }
 
@@ -172,7 +179,7 @@ impl PodCache {
         self.pods.as_ref()?.get(id)
     }
 
-    /// Decides the role of a pod; `None`: there is no such pod any more.
+    /// Returns a pod and the result of converting it, or `None` if it does not exist.
     pub(super) fn role(&self, id: &Id) -> Option<(&SlimPod, PodRole)> {
         let pod = self.pod(id)?;
         let services = in_namespace(self.services.as_ref(), &id.0);
@@ -184,8 +191,8 @@ impl PodCache {
         pod.mesh(self.namespace(&pod.metadata.namespace))
     }
 
-    /// The annotations that a Service needs and does not have.
-    pub(super) fn unmarked(&self, id: &Id) -> StringMap {
+    /// Returns the `service-upstream` annotations that a Service is missing.
+    pub(super) fn missing_annotations(&self, id: &Id) -> StringMap {
         let service = self.services.as_ref().and_then(|all| all.get(id));
         let missing =
             service.map(|service| service_upstream::missing(service, self.namespace(&id.0)));
@@ -199,7 +206,7 @@ impl PodCache {
     }
 }
 
-/// The objects of a namespace, in order of their names.
+/// Returns the objects in a namespace, sorted by name.
 fn in_namespace<'a, K>(
     all: Option<&'a BTreeMap<Id, K>>,
     namespace: &'a str,

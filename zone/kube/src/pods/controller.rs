@@ -1,4 +1,4 @@
-//! The loop between the cluster's pods and the zone's door.
+//! Controller loop that syncs pods to Dataplanes in the zone.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,96 +15,101 @@ use torii_resource::{Kind as _, ResourceKey};
 
 use super::cache::{AffectedObjects, CacheEvent, Id, PodCache};
 use super::dataplane::PodRole;
-use super::gc::key;
+use super::gc::resource_key;
 use super::observed::SlimPod;
-use super::ownership::{BROUGHT, PodOrigin};
+use super::ownership::{PodOrigin, SELF_REGISTERED_KINDS};
 use super::token_issuer::PodTokenIssuer;
-use crate::api::{ClusterApi, Collection, WatchTarget, WatcherEvent, follow};
+use crate::api::{ClusterApi, Collection, WatchTarget, WatcherEvent, watch_objects};
 use crate::control_plane::{ChangeBatch, ControlPlaneClient, ProxyKeys};
 use crate::events::{EventRecorder, InvolvedObject};
 use crate::resource_sync::{ClusterOrigin, SyncState};
 use crate::work_queue::WorkQueue;
 
-/// Objects that are written at a time, and in a round.
-pub(super) const AT_ONCE: usize = 8;
-pub(super) const ROUND: usize = 64;
-/// Interval at which one looks whose token is to be renewed.
-const LOOK: Duration = Duration::from_secs(3600);
+/// Maximum number of concurrent Kubernetes writes, and of writes per round.
+pub(super) const MAX_CONCURRENT_WRITES: usize = 8;
+pub(super) const MAX_WRITES_PER_ROUND: usize = 64;
+/// Interval for checking which tokens need renewal.
+const TOKEN_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// Connections and settings of the loop that [`keep`] runs.
+/// Clients and settings of the pod controller.
 #[derive(Clone, Debug)]
 pub(crate) struct PodContext {
-    /// The cluster.
+    /// Kubernetes API client.
     pub(crate) api: ClusterApi,
-    /// The zone whose proxies the pods have.
+    /// Zone control plane that the sidecars connect to.
     pub(crate) zone: ControlPlaneClient,
-    /// CA certificate of the zone (PEM).
+    /// PEM-encoded CA certificate of the zone.
     pub(crate) ca: String,
-    /// Marks that tell this cluster and its zone from others.
+    /// Identifies the resources that belong to this cluster's pods.
     pub(crate) origin: PodOrigin,
-    /// Recorder of what has happened to pods.
+    /// Recorder of Kubernetes Events.
     pub(crate) events: EventRecorder,
 }
 
-enum News {
-    Seen(Box<CacheEvent>),
-    Plane(ChangeBatch),
+enum ControllerEvent {
+    Cluster(Box<CacheEvent>),
+    ControlPlane(ChangeBatch),
     Keys(ProxyKeys),
 }
 
-/// Keeps the Dataplanes of pods as the pods are. Does not end.
-pub(crate) async fn keep(pods: PodContext) {
-    let (tell, mut told) = mpsc::channel(256);
+/// Keeps the zone's Dataplanes in sync with the pods. Returns only if a watch task fails.
+pub(crate) async fn run(context: PodContext) {
+    let (tx, mut rx) = mpsc::channel(256);
     let mut sources = JoinSet::new();
-    let api = &pods.api;
-    sources.spawn(source(
+    let api = &context.api;
+    sources.spawn(watch_source(
         api,
-        Collection::of::<Pod>(None),
-        &tell,
+        Collection::builtin::<Pod>(None),
+        &tx,
         CacheEvent::Pod,
     ));
-    sources.spawn(source(
+    sources.spawn(watch_source(
         api,
-        Collection::of::<Service>(None),
-        &tell,
+        Collection::builtin::<Service>(None),
+        &tx,
         CacheEvent::Service,
     ));
-    sources.spawn(source(
+    sources.spawn(watch_source(
         api,
-        Collection::of::<Namespace>(None),
-        &tell,
+        Collection::builtin::<Namespace>(None),
+        &tx,
         CacheEvent::Namespace,
     ));
-    let keys = tell.clone();
-    sources.spawn(pods.zone.clone().follow_keys(move |news| {
-        let keys = keys.clone();
-        async move { keys.send(News::Keys(news)).await.is_ok() }
+    let keys_tx = tx.clone();
+    sources.spawn(context.zone.clone().watch_keys(move |keys| {
+        let keys_tx = keys_tx.clone();
+        async move { keys_tx.send(ControllerEvent::Keys(keys)).await.is_ok() }
     }));
-    // Whoever waits for his mesh hears of that too.
+    // Watch Meshes too, so that pods waiting for their mesh are retried.
     const KINDS: &[&str] = &[Dataplane::DESCRIPTOR.name, Mesh::DESCRIPTOR.name];
-    sources.spawn(pods.zone.clone().follow(KINDS, move |changes| {
-        let tell = tell.clone();
-        async move { tell.send(News::Plane(changes)).await.is_ok() }
+    sources.spawn(context.zone.clone().watch(KINDS, move |changes| {
+        let tx = tx.clone();
+        async move {
+            tx.send(ControllerEvent::ControlPlane(changes))
+                .await
+                .is_ok()
+        }
     }));
-    let mut book = Book::new(&pods);
-    let mut look = tokio::time::interval(LOOK);
+    let mut state = PodController::new(&context);
+    let mut token_check = tokio::time::interval(TOKEN_CHECK_INTERVAL);
     loop {
-        let next = book.next_try();
+        let next = state.next_deadline();
         tokio::select! {
-            news = told.recv() => {
-                let Some(news) = news else { return };
-                book.take(news);
-                // What comes together is written together.
-                while let Ok(news) = told.try_recv() {
-                    book.take(news);
+            event = rx.recv() => {
+                let Some(event) = event else { return };
+                state.handle_event(event);
+                // Drain queued events so that they are written in one batch.
+                while let Ok(event) = rx.try_recv() {
+                    state.handle_event(event);
                 }
             }
-            // It ends only by a fault of ours: whoever watches over the loop begins again.
+            // Watch tasks only exit because of a bug. Return so that the supervisor restarts the
+            // controller.
             _ = sources.join_next() => return,
             () = sleep_until(next) => {}
-            _ = look.tick() => book.proofs.look_at(book.known.pods().cloned()),
+            _ = token_check.tick() => state.tokens.enqueue(state.cache.pods().cloned()),
         }
-        book.write(&pods).await;
+        state.reconcile(&context).await;
     }
 }
 
@@ -115,225 +120,234 @@ async fn sleep_until(next: Option<Instant>) {
     }
 }
 
-fn source<K: DeserializeOwned + Send + 'static>(
+fn watch_source<K: DeserializeOwned + Send + 'static>(
     api: &ClusterApi,
     collection: Collection,
-    tell: &mpsc::Sender<News>,
-    seen: fn(WatcherEvent<K>) -> CacheEvent,
+    tx: &mpsc::Sender<ControllerEvent>,
+    to_event: fn(WatcherEvent<K>) -> CacheEvent,
 ) -> impl Future<Output = ()> + Send + use<K> {
-    let tell = tell.clone();
-    follow(api.clone(), WatchTarget::all(collection), move |sighting| {
-        let tell = tell.clone();
+    let tx = tx.clone();
+    watch_objects(api.clone(), WatchTarget::all(collection), move |change| {
+        let tx = tx.clone();
         async move {
-            tell.send(News::Seen(Box::new(seen(sighting))))
+            tx.send(ControllerEvent::Cluster(Box::new(to_event(change))))
                 .await
                 .is_ok()
         }
     })
 }
 
-/// The pods, and what the zone has of them.
-struct Book {
-    known: PodCache,
-    desk: SyncState,
-    /// Whether everything was known once, and the desk has it.
-    begun: bool,
-    /// Whether it was looked for proxies whose pods have gone while nobody looked.
-    swept: bool,
-    /// Last complaint about each pod that something is wrong with.
-    complaints: BTreeMap<Id, String>,
-    /// Services that may need annotations.
-    unmarked: WorkQueue<Id>,
-    proofs: PodTokenIssuer,
+/// Cached pods and the sync state of their Dataplanes.
+struct PodController {
+    cache: PodCache,
+    sync: SyncState,
+    /// Whether the cache has synced and the initial list was passed to `sync`.
+    synced: bool,
+    /// Whether the startup scan for orphaned self-registered proxies has completed.
+    startup_gc_done: bool,
+    /// Last reported problem of each pod.
+    problems: BTreeMap<Id, String>,
+    /// Services that may need `service-upstream` annotations.
+    service_queue: WorkQueue<Id>,
+    tokens: PodTokenIssuer,
     events: EventRecorder,
 }
 
-impl Book {
-    fn new(pods: &PodContext) -> Self {
-        let home = ClusterOrigin {
-            // Every pod's proxy has the name of its namespace behind its own, in whichever it is.
+impl PodController {
+    fn new(context: &PodContext) -> Self {
+        let origin = ClusterOrigin {
+            // No system namespace: a pod's Dataplane name always has the namespace suffix.
             namespace: String::new(),
-            // Not those Dataplanes that are objects of the cluster: they are somebody else's to keep.
-            cluster: pods.origin.pods(),
+            // Use a distinct label value, because Dataplane custom resources belong to the resource
+            // sync controller.
+            cluster: context.origin.pod_label_value(),
         };
         Self {
-            known: PodCache::new(&pods.origin.namespace),
-            desk: SyncState::new(home),
-            begun: false,
-            swept: false,
-            complaints: BTreeMap::new(),
-            unmarked: WorkQueue::default(),
-            proofs: PodTokenIssuer::default(),
-            events: pods.events.clone(),
+            cache: PodCache::new(&context.origin.namespace),
+            sync: SyncState::new(origin),
+            synced: false,
+            startup_gc_done: false,
+            problems: BTreeMap::new(),
+            service_queue: WorkQueue::default(),
+            tokens: PodTokenIssuer::default(),
+            events: context.events.clone(),
         }
     }
 
-    fn next_try(&self) -> Option<Instant> {
-        let marks = (self.unmarked.next_try(Instant::now())).filter(|_| self.begun);
-        let tokens = self.proofs.next_try().filter(|_| self.begun);
-        let written = self.desk.next_try().filter(|_| self.begun);
-        marks.into_iter().chain(tokens).chain(written).min()
+    fn next_deadline(&self) -> Option<Instant> {
+        let annotations =
+            (self.service_queue.next_deadline(Instant::now())).filter(|_| self.synced);
+        let tokens = self.tokens.next_deadline().filter(|_| self.synced);
+        let writes = self.sync.next_deadline().filter(|_| self.synced);
+        annotations.into_iter().chain(tokens).chain(writes).min()
     }
 
-    fn take(&mut self, news: News) {
+    fn handle_event(&mut self, event: ControllerEvent) {
         let AffectedObjects {
             pods,
             services,
-            left,
-        } = match news {
-            News::Plane(changes) => {
+            orphaned,
+        } = match event {
+            ControllerEvent::ControlPlane(changes) => {
                 let mut changed = changes.changes.iter();
                 if changed.any(|change| change.kind == Mesh::DESCRIPTOR.name) {
-                    self.proofs.look_again();
+                    self.tokens.retry_failed();
                 }
-                return self.desk.hear(&changes);
+                return self.sync.on_control_plane_changes(&changes);
             }
-            News::Keys(keys) => {
-                return self.proofs.take_keys(keys, self.known.pods().cloned());
+            ControllerEvent::Keys(keys) => {
+                return self.tokens.update_keys(keys, self.cache.pods().cloned());
             }
-            News::Seen(seen) => self.known.take(*seen),
+            ControllerEvent::Cluster(cache_event) => self.cache.update(*cache_event),
         };
-        for (key, kind) in left {
-            self.desk.forget(kind, key);
+        for (key, kind) in orphaned {
+            self.sync.schedule_delete(kind, key);
         }
-        self.unmarked.extend(services);
-        self.proofs.look_at(pods.iter().cloned());
-        if !self.known.is_complete() {
+        self.service_queue.extend(services);
+        self.tokens.enqueue(pods.iter().cloned());
+        if !self.cache.has_synced() {
             return;
         }
-        if self.begun {
+        if self.synced {
             for id in pods {
-                let sighting = match self.look(&id) {
-                    Looked::Is(object) => WatcherEvent::Now(object),
-                    Looked::Stays => continue,
-                    Looked::Goes => WatcherEvent::Gone(named(&id)),
+                let change = match self.evaluate(&id) {
+                    DataplaneAction::Apply(object) => WatcherEvent::Applied(object),
+                    DataplaneAction::Keep => continue,
+                    DataplaneAction::Delete => WatcherEvent::Deleted(object_stub(&id)),
                 };
-                self.desk.see(&Dataplane::DESCRIPTOR, sighting);
+                self.sync.on_object_event(&Dataplane::DESCRIPTOR, change);
             }
             return;
         }
-        self.begun = true;
-        let all: Vec<Id> = self.known.pods().cloned().collect();
-        let objects = all.iter().filter_map(|id| match self.look(id) {
-            Looked::Is(object) => Some(object),
-            Looked::Stays | Looked::Goes => None,
+        self.synced = true;
+        let all: Vec<Id> = self.cache.pods().cloned().collect();
+        let objects = all.iter().filter_map(|id| match self.evaluate(id) {
+            DataplaneAction::Apply(object) => Some(object),
+            DataplaneAction::Keep | DataplaneAction::Delete => None,
         });
-        let objects = WatcherEvent::All(objects.collect());
-        self.desk.see(&Dataplane::DESCRIPTOR, objects);
+        let objects = WatcherEvent::Listed(objects.collect());
+        self.sync.on_object_event(&Dataplane::DESCRIPTOR, objects);
     }
 
-    /// Decides what the zone shall have of a pod. What is wrong with it is told once.
-    fn look(&mut self, id: &Id) -> Looked {
-        let Some((pod, role)) = self.known.role(id) else {
-            self.proofs.forget(id);
-            if self.complaints.remove(id).is_some() {
-                self.desk.sweep_again(&Dataplane::DESCRIPTOR);
+    /// Decides what to do with a pod's Dataplane, and records an Event for each new problem.
+    fn evaluate(&mut self, id: &Id) -> DataplaneAction {
+        let Some((pod, role)) = self.cache.role(id) else {
+            self.tokens.forget(id);
+            if self.problems.remove(id).is_some() {
+                self.sync.schedule_gc(&Dataplane::DESCRIPTOR);
             }
-            return Looked::Goes;
+            return DataplaneAction::Delete;
         };
-        let (looked, complaint) = match role {
-            PodRole::Stranger => (Looked::Goes, None),
-            PodRole::Proxy(object, complaint) => (Looked::Is(object), complaint),
-            // What it was stays until that is mended: a wrong word must not cut off a pod that serves.
-            PodRole::Wrong(reason) if pod.is_leaving() => (Looked::Goes, Some(reason)),
-            PodRole::Wrong(reason) => (Looked::Stays, Some(reason)),
+        let (action, problem) = match role {
+            PodRole::Unmanaged => (DataplaneAction::Delete, None),
+            PodRole::Proxy(object, problem) => (DataplaneAction::Apply(object), problem),
+            // Keep the last valid Dataplane until the pod is fixed, so that a bad annotation does
+            // not cut off a serving pod.
+            PodRole::Invalid(reason) if pod.is_terminating() => {
+                (DataplaneAction::Delete, Some(reason))
+            }
+            PodRole::Invalid(reason) => (DataplaneAction::Keep, Some(reason)),
         };
-        match complaint {
+        match problem {
             None => {
-                let was_wrong = self.complaints.remove(id).is_some();
-                if was_wrong && matches!(looked, Looked::Goes) {
-                    self.desk.sweep_again(&Dataplane::DESCRIPTOR);
+                let had_problem = self.problems.remove(id).is_some();
+                if had_problem && matches!(action, DataplaneAction::Delete) {
+                    self.sync.schedule_gc(&Dataplane::DESCRIPTOR);
                 }
             }
-            Some(complaint) => {
-                if self.complaints.get(id) != Some(&complaint) {
-                    let about = subject(pod);
-                    (self.events).tell(&about, true, "FailedToGenerateKumaDataplane", &complaint);
-                    self.complaints.insert(id.clone(), complaint);
+            Some(problem) => {
+                if self.problems.get(id) != Some(&problem) {
+                    let object = involved_object(pod);
+                    (self.events).record(&object, true, "FailedToGenerateKumaDataplane", &problem);
+                    self.problems.insert(id.clone(), problem);
                 }
             }
         }
-        looked
+        action
     }
 
-    async fn write(&mut self, pods: &PodContext) {
-        if !self.begun {
+    async fn reconcile(&mut self, context: &PodContext) {
+        if !self.synced {
             return;
         }
-        let complaints = &self.complaints;
-        let stays = |key: &ResourceKey| {
+        let problems = &self.problems;
+        let retain = |key: &ResourceKey| {
             let id = key.name.rsplit_once('.');
             id.is_some_and(|(name, namespace)| {
-                complaints.contains_key(&(namespace.to_owned(), name.to_owned()))
+                problems.contains_key(&(namespace.to_owned(), name.to_owned()))
             })
         };
-        self.desk.sweep(&pods.zone, stays).await;
-        self.swept = self.swept || self.sweep_brought(pods).await.is_some();
-        // First of all: pods wait for it.
-        self.proofs.prove(&self.known, pods).await;
-        self.desk.delete(&pods.zone).await;
-        self.desk.write(&pods.zone).await;
-        for outcome in self.desk.outcomes() {
+        self.sync.find_orphans(&context.zone, retain).await;
+        self.startup_gc_done =
+            self.startup_gc_done || self.gc_self_registered(context).await.is_some();
+        // Issue tokens first, because pods cannot start without them.
+        self.tokens.issue_pending(&self.cache, context).await;
+        self.sync.delete(&context.zone).await;
+        self.sync.write(&context.zone).await;
+        for outcome in self.sync.take_results() {
             let id = (outcome.namespace, outcome.name);
-            let Some((pod, _)) = self.known.role(&id) else {
+            let Some((pod, _)) = self.cache.role(&id) else {
                 continue;
             };
-            let about = subject(pod);
-            if let Some(reason) = outcome.refused {
-                (self.events).tell(&about, true, "FailedToGenerateKumaDataplane", &reason);
+            let object = involved_object(pod);
+            if let Some(reason) = outcome.rejection {
+                (self.events).record(&object, true, "FailedToGenerateKumaDataplane", &reason);
             } else if outcome.is_new {
-                let message = "the zone knows its proxy";
-                (self.events).tell(&about, false, "CreatedKumaDataplane", message);
+                let message = "Created a Dataplane for this pod";
+                (self.events).record(&object, false, "CreatedKumaDataplane", message);
             }
         }
-        self.mark(&pods.api).await;
+        self.annotate_services(&context.api).await;
     }
 
-    /// Finds what gateways, ingresses and egresses have brought whose pods are gone. `None`: somebody did not answer.
-    async fn sweep_brought(&mut self, pods: &PodContext) -> Option<()> {
-        for kind in BROUGHT {
-            let (resources, _) = pods.zone.list(kind).await.ok()?;
+    /// Schedules the deletion of self-registered gateways, zone ingresses and zone egresses whose
+    /// pods are gone. Returns `None` if a request failed.
+    async fn gc_self_registered(&mut self, context: &PodContext) -> Option<()> {
+        for kind in SELF_REGISTERED_KINDS {
+            let (resources, _) = context.zone.list(kind).await.ok()?;
             for resource in resources {
-                let Some(id) = pods.origin.brought_by(kind, &resource) else {
+                let Some(id) = context.origin.registered_by(kind, &resource) else {
                     continue;
                 };
-                if self.known.pod(&id).is_some_and(|pod| !pod.has_ended()) {
-                    // When it goes that is told. There may be thousands, and new pods wait for the end of this.
+                if self.cache.pod(&id).is_some_and(|pod| !pod.has_terminated()) {
+                    // The watch will report its deletion. Skip the request, because there can be
+                    // thousands of pods and new pods wait for this scan.
                     continue;
                 }
-                // It may be newer than what is known.
-                let collection = Collection::of::<Pod>(Some(&id.0));
-                let pod: Option<SlimPod> = pods.api.get(&collection, &id.1).await.ok()?;
-                if pod.is_none_or(|pod| pod.has_ended()) {
-                    self.desk.forget(kind, key(kind, &resource));
+                // The pod may be newer than the cache.
+                let collection = Collection::builtin::<Pod>(Some(&id.0));
+                let pod: Option<SlimPod> = context.api.get(&collection, &id.1).await.ok()?;
+                if pod.is_none_or(|pod| pod.has_terminated()) {
+                    self.sync
+                        .schedule_delete(kind, resource_key(kind, &resource));
                 }
             }
         }
         Some(())
     }
 
-    /// Tells ingress controllers to send to Services that are in the mesh.
-    async fn mark(&mut self, api: &ClusterApi) {
-        let mut marks = Vec::new();
-        while marks.len() < ROUND
-            && let Some(id) = self.unmarked.next(Instant::now())
+    /// Annotates Services in the mesh so that ingress controllers send to the Service IP.
+    async fn annotate_services(&mut self, api: &ClusterApi) {
+        let mut patches = Vec::new();
+        while patches.len() < MAX_WRITES_PER_ROUND
+            && let Some(id) = self.service_queue.pop(Instant::now())
         {
-            let missing = self.known.unmarked(&id);
+            let missing = self.cache.missing_annotations(&id);
             if !missing.is_empty() {
-                marks.push((id, missing));
+                patches.push((id, missing));
             }
         }
-        let marked = marks.into_iter().map(|(id, missing)| async move {
-            let collection = Collection::of::<Service>(Some(&id.0));
-            let marked = api.annotate(&collection, &id.1, &missing).await;
-            (id, marked)
+        let requests = patches.into_iter().map(|(id, missing)| async move {
+            let collection = Collection::builtin::<Service>(Some(&id.0));
+            let result = api.annotate(&collection, &id.1, &missing).await;
+            (id, result)
         });
-        let mut marked = futures::stream::iter(marked).buffer_unordered(AT_ONCE);
-        while let Some((id, marked)) = marked.next().await {
-            match marked {
-                Err(error) if !error.is_absent() => {
-                    tracing::warn!(%error, service = id.1, "a Service is not marked for ingress controllers: trying again");
-                    self.unmarked.fail(id, &error, Instant::now());
+        let mut results = futures::stream::iter(requests).buffer_unordered(MAX_CONCURRENT_WRITES);
+        while let Some((id, result)) = results.next().await {
+            match result {
+                Err(error) if !error.is_not_found() => {
+                    tracing::warn!(%error, service = id.1, "failed to add service-upstream annotations to Service; retrying");
+                    self.service_queue.requeue(id, &error, Instant::now());
                 }
                 _ => {}
             }
@@ -341,21 +355,21 @@ impl Book {
     }
 }
 
-/// Decision about the Dataplane of a pod.
-enum Looked {
-    /// Dataplane that the zone shall have.
-    Is(Value),
-    /// Dataplane that stays as the zone has it.
-    Stays,
-    /// Dataplane that the zone shall not have.
-    Goes,
+/// What to do with a pod's Dataplane.
+enum DataplaneAction {
+    /// Write this Dataplane.
+    Apply(Value),
+    /// Leave the existing Dataplane unchanged.
+    Keep,
+    /// Delete the Dataplane.
+    Delete,
 }
 
-fn named((namespace, name): &Id) -> Value {
+fn object_stub((namespace, name): &Id) -> Value {
     json!({ "metadata": { "name": name, "namespace": namespace } })
 }
 
-pub(super) fn subject(pod: &SlimPod) -> InvolvedObject {
+pub(super) fn involved_object(pod: &SlimPod) -> InvolvedObject {
     InvolvedObject {
         api_version: "v1".to_owned(),
         kind: "Pod".to_owned(),

@@ -1,4 +1,4 @@
-//! Role of a pod in its zone (kubernetes §2.1).
+//! Converts a pod to a Dataplane (kubernetes §2.1).
 
 use serde_json::{Value, json};
 use torii_resource::kinds::{ZoneEgress, ZoneIngress};
@@ -6,25 +6,26 @@ use torii_resource::tags::{PROTOCOL, SERVICE};
 use torii_resource::{Descriptor, Kind as _};
 
 use super::inbound::{PodInbound, inbounds};
-use super::observed::{SlimPod, SlimService, StringMap, switch};
-use crate::gateway_instance::{NamespaceMeta, mesh_of};
+use super::observed::{SlimPod, SlimService, StringMap, parse_bool};
+use crate::gateway_instance::{NamespaceMeta, resolve_mesh};
 
 const GATEWAY: &str = "kuma.io/gateway";
 
-/// Role of a pod in its zone.
+/// Result of converting a pod.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum PodRole {
-    /// Nothing that the zone knows: it has no proxy, it has ended, or its proxy brings its Dataplane itself.
-    Stranger,
-    /// A proxy: the object that the door takes, and what is wrong all the same.
+    /// The pod needs no Dataplane from this controller: it has no proxy, it is not running, or its
+    /// proxy self-registers.
+    Unmanaged,
+    /// The pod's Dataplane object, with an optional warning.
     Proxy(Value, Option<String>),
-    /// Pod that should be a proxy and cannot, for this reason.
-    Wrong(String),
+    /// The pod should have a Dataplane but is invalid for this reason.
+    Invalid(String),
 }
 
 impl SlimPod {
-    /// Whether it may be one: most pods of a cluster never are, and are forgotten at once.
-    pub(super) fn concerns_us(&self) -> bool {
+    /// Returns `true` if the pod may run a proxy. Most pods do not, and are not cached.
+    pub(super) fn may_have_proxy(&self) -> bool {
         let annotations = &self.metadata.annotations;
         annotations.contains_key("kuma.io/sidecar-injected")
             || annotations
@@ -33,44 +34,48 @@ impl SlimPod {
             || self.zone_proxy().is_some()
     }
 
-    /// The kind of proxy between zones that it is, if it is one: the chart says so, as Kuma's does.
+    /// Returns the kind if the pod is a zone ingress or egress. The chart marks these with the same
+    /// annotations as Kuma's chart.
     pub(super) fn zone_proxy(&self) -> Option<&'static Descriptor> {
-        let is = |word: &str| {
-            let key = format!("kuma.io/{word}");
-            matches!(switch(&key, &self.metadata.annotations), Ok(Some(true)))
+        let is_enabled = |name: &str| {
+            let key = format!("kuma.io/{name}");
+            matches!(parse_bool(&key, &self.metadata.annotations), Ok(Some(true)))
         };
-        if is("ingress") {
+        if is_enabled("ingress") {
             return Some(&ZoneIngress::DESCRIPTOR);
         }
-        is("egress").then_some(&ZoneEgress::DESCRIPTOR)
+        is_enabled("egress").then_some(&ZoneEgress::DESCRIPTOR)
     }
 
-    /// Whether its proxy brings its Dataplane itself, as those of a MeshGatewayInstance do.
-    pub(super) fn brings_its_own(&self) -> bool {
-        let mut arguments = self.lasting().flat_map(|container| &container.args);
+    /// Returns `true` if the pod's proxy registers its own Dataplane, as MeshGatewayInstance pods
+    /// do.
+    pub(super) fn self_registers(&self) -> bool {
+        let mut arguments = self
+            .long_running_containers()
+            .flat_map(|container| &container.args);
         arguments.any(|argument| argument.starts_with("--dataplane="))
     }
 
     /// Returns the pod's mesh (kubernetes §2.2).
     pub(super) fn mesh<'a>(&'a self, namespace: Option<&'a NamespaceMeta>) -> &'a str {
         let meta = &self.metadata;
-        mesh_of((Some(&meta.labels), Some(&meta.annotations)), namespace)
+        resolve_mesh((Some(&meta.labels), Some(&meta.annotations)), namespace)
     }
 }
 
-/// Decides the role of a pod. `services`: those of its namespace, in order of their names.
+/// Converts a pod. `services` are the Services in its namespace, sorted by name.
 pub(super) fn role<'a>(
     pod: &SlimPod,
     namespace: Option<&NamespaceMeta>,
     services: impl Iterator<Item = &'a SlimService>,
 ) -> PodRole {
-    if pod.is_away() {
-        return PodRole::Stranger;
+    if pod.is_not_running() {
+        return PodRole::Unmanaged;
     }
-    let (spec, complaint) = match spec(pod, services) {
-        Ok(None) => return PodRole::Stranger,
+    let (spec, warning) = match dataplane_spec(pod, services) {
+        Ok(None) => return PodRole::Unmanaged,
         Ok(Some(spec)) => spec,
-        Err(reason) => return PodRole::Wrong(reason),
+        Err(reason) => return PodRole::Invalid(reason),
     };
     let meta = &pod.metadata;
     let object = json!({
@@ -78,25 +83,25 @@ pub(super) fn role<'a>(
         "mesh": pod.mesh(namespace),
         "spec": spec,
     });
-    PodRole::Proxy(object, complaint)
+    PodRole::Proxy(object, warning)
 }
 
-fn spec<'a>(
+fn dataplane_spec<'a>(
     pod: &SlimPod,
     services: impl Iterator<Item = &'a SlimService>,
 ) -> Result<Option<(Value, Option<String>)>, String> {
     let annotations = &pod.metadata.annotations;
     let gateway = annotations.get(GATEWAY).map(String::as_str);
     if gateway == Some("builtin") {
-        if pod.brings_its_own() {
+        if pod.self_registers() {
             return Ok(None);
         }
-        return builtin(pod).map(|spec| Some((spec, None)));
+        return builtin_gateway_spec(pod).map(|spec| Some((spec, None)));
     }
-    if !switch("kuma.io/sidecar-injected", annotations)?.unwrap_or_default() {
+    if !parse_bool("kuma.io/sidecar-injected", annotations)?.unwrap_or_default() {
         return Ok(None);
     }
-    let (inbounds, complaint) = inbounds(pod, services)?;
+    let (inbounds, warning) = inbounds(pod, services)?;
     let mut networking = json!({ "address": pod.status.pod_ip });
     match gateway {
         None | Some("disabled" | "false") => {
@@ -106,38 +111,41 @@ fn spec<'a>(
         Some("enabled" | "true") => {
             let first = inbounds.into_iter().next();
             let mut tags = first.map(|first| first.tags).unwrap_or_default();
-            // What clients say to it is its own business.
+            // A delegated gateway handles the inbound protocol itself.
             tags.retain(|tag, value| tag != PROTOCOL || value == "tcp");
             networking["gateway"] = json!({ "tags": tags });
         }
         Some(other) => {
             return Err(format!(
-                "{GATEWAY} is {other:?}: it must be enabled, for an API gateway of one's own, or builtin"
+                "invalid {GATEWAY} value {other:?}: use \"enabled\" for a delegated gateway, or \"builtin\""
             ));
         }
     }
-    if let Some(mut redirected) = redirected(annotations)? {
+    if let Some(mut config) = transparent_proxying(annotations)? {
         if pod.has_ipv6() {
-            // Else its proxy is not there for what comes so, which is redirected as well.
-            redirected["ipFamilyMode"] = "DualStack".into();
+            // IPv6 traffic is redirected too, so the proxy must listen on both families.
+            config["ipFamilyMode"] = "DualStack".into();
         }
-        networking["transparentProxying"] = redirected;
+        networking["transparentProxying"] = config;
     }
-    Ok(Some((json!({ "networking": networking }), complaint)))
+    Ok(Some((json!({ "networking": networking }), warning)))
 }
 
-fn builtin(pod: &SlimPod) -> Result<Value, String> {
+fn builtin_gateway_spec(pod: &SlimPod) -> Result<Value, String> {
     const TAGS: &str = "kuma.io/tags";
-    let form =
-        || format!("{TAGS} must be an object of texts, e.g. {{\"kuma.io/service\":\"edge\"}}");
+    let format_hint = || {
+        format!(
+            "{TAGS} must be a JSON object with string values, e.g. {{\"kuma.io/service\":\"edge\"}}"
+        )
+    };
     let tags = pod.metadata.annotations.get(TAGS);
-    let tags = tags.ok_or_else(|| format!("a builtin gateway needs its tags: {}", form()))?;
-    let tags: StringMap = serde_json::from_str(tags).map_err(|_| form())?;
+    let tags = tags.ok_or_else(|| format!("a builtin gateway requires tags: {}", format_hint()))?;
+    let tags: StringMap = serde_json::from_str(tags).map_err(|_| format_hint())?;
     let namespace = &pod.metadata.namespace;
     match tags.get(SERVICE) {
-        Some(service) if !is_of_namespace(service, namespace) => Err(format!(
-            "{TAGS} says {SERVICE} {service:?}, which would have what clients and certificates of that service have: a pod of \
-             this namespace can be NAME_{namespace}_svc; for another service create a MeshGatewayInstance"
+        Some(service) if !belongs_to_namespace(service, namespace) => Err(format!(
+            "{TAGS}: {SERVICE} {service:?} is not allowed, because the pod would receive the traffic and certificates of that service. \
+Pods in this namespace can use NAME_{namespace}_svc. For another service, create a MeshGatewayInstance"
         )),
         _ => Ok(json!({ "networking": {
         "address": pod.status.pod_ip,
@@ -146,28 +154,30 @@ fn builtin(pod: &SlimPod) -> Result<Value, String> {
     }
 }
 
-/// Whether a service has the name of one in this namespace: `NAME_NAMESPACE_svc`, perhaps with a port. Whoever may create pods
-/// in one namespace is nobody in the others.
-fn is_of_namespace(service: &str, namespace: &str) -> bool {
-    let end = format!("_{namespace}_svc");
-    let port = service.rsplit_once(&end).map(|(_, port)| port);
+/// Returns `true` if `service` is `NAME_NAMESPACE_svc` for this namespace, with an optional port
+/// suffix. Permission to create pods in one
+/// namespace must not allow impersonating services in another.
+fn belongs_to_namespace(service: &str, namespace: &str) -> bool {
+    let suffix = format!("_{namespace}_svc");
+    let port = service.rsplit_once(&suffix).map(|(_, port)| port);
     port.is_some_and(|port| {
         let number = port.strip_prefix('_').unwrap_or("0");
         port.is_empty() || number.parse::<u16>().is_ok() && port.starts_with('_')
     })
 }
 
-/// Reads how traffic comes to the proxy, as whoever has redirected it says; `None`: it is not redirected.
-fn redirected(annotations: &StringMap) -> Result<Option<Value>, String> {
+/// Builds `transparentProxying` from the annotations that the injector set. Returns `None` if
+/// traffic is not redirected.
+fn transparent_proxying(annotations: &StringMap) -> Result<Option<Value>, String> {
     const KEY: &str = "kuma.io/transparent-proxying";
-    if !switch(KEY, annotations)?.unwrap_or_default() {
+    if !parse_bool(KEY, annotations)?.unwrap_or_default() {
         return Ok(None);
     }
-    let port = |way: &str| {
-        let key = format!("{KEY}-{way}-port");
+    let port = |direction: &str| {
+        let key = format!("{KEY}-{direction}-port");
         let port: Option<u16> = annotations.get(&key).and_then(|port| port.parse().ok());
         port.filter(|port| *port > 0)
-            .ok_or_else(|| format!("{key} must be a port, because {KEY} is enabled"))
+            .ok_or_else(|| format!("{key} must be a port number when {KEY} is enabled"))
     };
     let mut document = json!({
         "redirectPortInbound": port("inbound")?,

@@ -1,4 +1,5 @@
-//! Resources that proxies in pods had at the zone, when their pods went while no control plane led: nobody is to be sent there.
+//! Garbage-collects the proxy resources of pods that were deleted while the zone had no leader, so
+//! that no traffic is sent to them.
 
 use std::collections::BTreeSet;
 
@@ -8,59 +9,62 @@ use torii_resource::{Descriptor, ResourceKey};
 
 use super::cache::Id;
 use super::observed::SlimPod;
-use super::ownership::{BROUGHT, PodOrigin};
+use super::ownership::{PodOrigin, SELF_REGISTERED_KINDS};
 use crate::api::{ClusterApi, Collection, WatchTarget, list};
 use crate::control_plane::ControlPlaneClient;
 
-/// Deletes it.
+/// Deletes the Dataplanes, ZoneIngresses and ZoneEgresses of this cluster's pods that no longer
+/// exist.
 ///
 /// # Errors
-/// A sentence that says who did not answer, or refused.
-pub(crate) async fn sweep(
+/// Returns a message if a request to the zone or the API server fails.
+pub(crate) async fn delete_orphans(
     api: &ClusterApi,
     zone: &ControlPlaneClient,
     origin: &PodOrigin,
 ) -> Result<(), String> {
     let mut all = Vec::new();
-    for kind in BROUGHT {
+    for kind in SELF_REGISTERED_KINDS {
         let resources = zone.list(kind).await;
         all.push((kind, resources.map_err(|error| error.to_string())?.0));
     }
-    // After them: whoever has no pod now has lost it.
-    let pods = WatchTarget::all(Collection::of::<Pod>(None));
+    // List pods after the resources, so that a resource without a pod is certainly orphaned.
+    let pods = WatchTarget::all(Collection::builtin::<Pod>(None));
     let pods = list(api, &pods).await;
     let (pods, _) = pods.map_err(|error| error.to_string())?;
     for (kind, resources) in all {
-        for key in deserted(kind, &resources, &pods, origin) {
+        for key in orphans(kind, &resources, &pods, origin) {
             let deleted = zone.delete(kind, &key).await;
             deleted.map_err(|error| error.to_string())?;
-            tracing::info!(resource = %key, "deleted: its pod went while nobody led");
+            tracing::info!(resource = %key, "deleted resource of a pod that was removed during failover");
         }
     }
     Ok(())
 }
 
-/// The resources of this cluster's pods without such a pod. PURE.
-fn deserted(
+/// Returns the resources that belong to this cluster's pods and whose pod is not running.
+fn orphans(
     kind: &Descriptor,
     resources: &[Value],
     pods: &[SlimPod],
     origin: &PodOrigin,
 ) -> Vec<ResourceKey> {
-    let present = pods.iter().filter(|pod| !pod.has_ended());
+    let present = pods.iter().filter(|pod| !pod.has_terminated());
     let present: BTreeSet<Id> = present
         .map(|pod| (pod.metadata.namespace.clone(), pod.metadata.name.clone()))
         .collect();
-    let lost = resources.iter().filter(|resource| {
-        let pod = origin.brought_by(kind, resource);
-        let pod = pod.or_else(|| origin.made_for(kind, resource));
+    let orphaned = resources.iter().filter(|resource| {
+        let pod = origin.registered_by(kind, resource);
+        let pod = pod.or_else(|| origin.created_for(kind, resource));
         pod.is_some_and(|pod| !present.contains(&pod))
     });
-    lost.map(|resource| key(kind, resource)).collect()
+    orphaned
+        .map(|resource| resource_key(kind, resource))
+        .collect()
 }
 
-/// The key of a resource as REST shows it.
-pub(super) fn key(kind: &Descriptor, resource: &Value) -> ResourceKey {
+/// Returns the key of a resource in its REST representation.
+pub(super) fn resource_key(kind: &Descriptor, resource: &Value) -> ResourceKey {
     let text = |field: &str| resource[field].as_str().unwrap_or_default();
     ResourceKey::new(kind.name, text("mesh"), text("name"))
 }
@@ -72,10 +76,10 @@ mod tests {
     use torii_resource::kinds::{Dataplane, ZoneEgress};
 
     use super::*;
-    use crate::resource_sync::ORIGIN;
+    use crate::resource_sync::CLUSTER_LABEL;
 
     #[test]
-    fn only_what_a_pod_of_this_cluster_has_left_goes() {
+    fn only_resources_of_missing_cluster_pods_are_orphans() {
         let pods = json!([
             { "metadata": { "name": "here", "namespace": "sales" }, "status": { "phase": "Running" } },
             { "metadata": { "name": "ended", "namespace": "sales" }, "status": { "phase": "Failed" } },
@@ -88,28 +92,28 @@ mod tests {
             namespace: "system".to_owned(),
         };
         let names = |kind, resources: &[Value]| -> Vec<String> {
-            let deserted = deserted(kind, resources, &pods, &origin).into_iter();
-            deserted.map(|key| key.name).collect()
+            let keys = orphans(kind, resources, &pods, &origin).into_iter();
+            keys.map(|key| key.name).collect()
         };
-        let dataplane = |name: &str, origin: &str| json!({ "mesh": "default", "name": name, "labels": { ORIGIN: origin } });
+        let dataplane = |name: &str, origin: &str| json!({ "mesh": "default", "name": name, "labels": { CLUSTER_LABEL: origin } });
         let dataplanes = [
             dataplane("here.sales", "c.pods"),
             dataplane("gone.sales", "c.pods"),
             dataplane("ended.sales", "c.pods"),
             dataplane("gone-gateway.sales", "c.gateways"),
-            // An object of the cluster, a machine's, and another cluster's.
+            // A custom resource, a Universal proxy, and a pod of another cluster.
             dataplane("written.sales", "c"),
             json!({ "mesh": "default", "name": "machine" }),
             dataplane("gone.sales", "d.pods"),
         ];
-        let wanted = ["gone.sales", "ended.sales", "gone-gateway.sales"];
-        assert_eq!(names(&Dataplane::DESCRIPTOR, &dataplanes), wanted);
+        let expected = ["gone.sales", "ended.sales", "gone-gateway.sales"];
+        assert_eq!(names(&Dataplane::DESCRIPTOR, &dataplanes), expected);
 
-        let egress = |name: &str, place: &str| json!({ "name": name, "labels": { "torii.io/pod-of": place } });
+        let egress = |name: &str, zone_namespace: &str| json!({ "name": name, "labels": { "torii.io/zone-namespace": zone_namespace } });
         let egresses = [
             egress("out", "east.system"),
             egress("gone", "east.system"),
-            // That of another zone, which every zone knows, and a machine's.
+            // An egress synced from another zone, and a Universal egress.
             egress("other", "west.system"),
             json!({ "name": "machine" }),
         ];

@@ -1,4 +1,4 @@
-//! Inbounds of a pod: the services that it serves, by the Services that lead to it (kubernetes §2.4).
+//! Derives a pod's Dataplane inbounds from the Services that select it (kubernetes §2.4).
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::{Value, json};
@@ -10,21 +10,21 @@ use super::workload::workload;
 
 const INSTANCE: &str = "kuma.io/instance";
 const NAMESPACE: &str = "k8s.kuma.io/namespace";
-/// Protocols that Kuma knows, and the one of a port that names none.
+/// Protocols that Kuma supports, and the default protocol.
 const PROTOCOLS: [&str; 5] = ["http", "http2", "grpc", "kafka", TCP];
 const TCP: &str = "tcp";
 
-/// Inbound of a pod: a port, with the tags of its service.
+/// An inbound of a pod: a port and the tags of its service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PodInbound {
     port: u32,
     pub(super) tags: Tags,
-    /// `None`: nobody knows yet.
+    /// `None` if readiness is not known yet.
     ready: Option<bool>,
 }
 
 impl PodInbound {
-    /// Returns the inbound as it stands in a Dataplane.
+    /// Returns the inbound in Dataplane format.
     pub(super) fn to_document(&self) -> Value {
         let mut document = json!({ "port": self.port, "tags": self.tags });
         if let Some(ready) = self.ready {
@@ -34,16 +34,17 @@ impl PodInbound {
     }
 }
 
-/// The services of a pod, one at least, and what is wrong with the Services that should lead to it. `services`: those of its
-/// namespace, in order of their names.
+/// Returns the pod's inbounds, at least one, and an optional warning about its Services. `services`
+/// are the Services in its namespace, sorted
+/// by name.
 ///
 /// # Errors
-/// When an annotation of a Service has a word that is none.
+/// Fails if a Service's ignore annotation has an invalid value.
 pub(super) fn inbounds<'a>(
     pod: &SlimPod,
     services: impl Iterator<Item = &'a SlimService>,
 ) -> Result<(Vec<PodInbound>, Option<String>), String> {
-    let (mut inbounds, mut matching, mut unknown) = (Vec::new(), Vec::new(), None);
+    let (mut inbounds, mut matching, mut protocol_warning) = (Vec::new(), Vec::new(), None);
     for service in services {
         if service.is_external_name()
             || !service.selects(&pod.metadata.labels)
@@ -56,9 +57,9 @@ pub(super) fn inbounds<'a>(
         matching.push(service.metadata.name.as_str());
         let ports = service.spec.ports.iter();
         for port in ports.filter(|port| is_tcp(&port.protocol)) {
-            if let Some((number, container)) = target(pod, port) {
+            if let Some((number, container)) = target_port(pod, port) {
                 let protocol = protocol(service, port).unwrap_or_else(|reason| {
-                    unknown.get_or_insert(reason);
+                    protocol_warning.get_or_insert(reason);
                     TCP.to_owned()
                 });
                 inbounds.push(PodInbound {
@@ -70,33 +71,33 @@ pub(super) fn inbounds<'a>(
         }
     }
     if !inbounds.is_empty() {
-        return Ok((inbounds, unknown));
+        return Ok((inbounds, protocol_warning));
     }
-    let unreached = (!matching.is_empty()).then(|| {
+    let port_warning = (!matching.is_empty()).then(|| {
         format!(
-            "Services select it ({}), and none leads to a TCP port of it: targetPort must be a number, or the name of a port that a container has",
+            "no Service that selects this pod ({}) targets one of its TCP ports: targetPort must be a number or the name of a container port",
             matching.join(", ")
         )
     });
-    let mut tags = own_tags(pod);
+    let mut tags = pod_tags(pod);
     let service = format!("{}_{}_svc", workload(&pod.metadata), pod.metadata.namespace);
     tags.insert(SERVICE.to_owned(), service);
     tags.insert(PROTOCOL.to_owned(), TCP.to_owned());
     tags.insert(INSTANCE.to_owned(), pod.metadata.name.clone());
-    let alone = PodInbound {
-        port: Dataplane::NO_PORT,
+    let serviceless = PodInbound {
+        port: Dataplane::SERVICELESS_PORT,
         tags,
         ready: readiness(pod, None),
     };
-    Ok((vec![alone], unreached))
+    Ok((vec![serviceless], port_warning))
 }
 
-/// The port of the pod that a port of a Service leads to, and who says that he has it.
-fn target<'a>(
+/// Returns the pod port that a Service port targets, and the container that declares it, if any.
+fn target_port<'a>(
     pod: &'a SlimPod,
     port: &SlimServicePort,
 ) -> Option<(u32, Option<&'a SlimContainer>)> {
-    let mut declared = pod.lasting().flat_map(|container| {
+    let mut declared = pod.long_running_containers().flat_map(|container| {
         let ports = container.ports.iter().filter(|port| is_tcp(&port.protocol));
         ports.map(move |port| (container, port))
     });
@@ -112,21 +113,23 @@ fn target<'a>(
     Some((number, container.map(|(container, _)| container)))
 }
 
-/// Whether a service of the pod answers: its container does, and the proxy before it. When no container says that it has the
-/// port, all have to.
+/// Returns whether an inbound is ready, which requires its container and the sidecar to be ready.
+/// If no container declares the port, all
+/// containers must be ready.
 fn readiness(pod: &SlimPod, container: Option<&SlimContainer>) -> Option<bool> {
-    if pod.is_leaving() || pod.is_kept_out() {
+    if pod.is_terminating() || pod.is_marked_unready() {
         return Some(false);
     }
-    let concerned = pod.lasting().filter(|other| {
+    let relevant = pod.long_running_containers().filter(|other| {
         other.name == SIDECAR || container.is_none_or(|container| container.name == other.name)
     });
-    let known = concerned.filter_map(|container| pod.is_ready(&container.name));
-    known.reduce(|one, other| one && other)
+    let states = relevant.filter_map(|container| pod.is_ready(&container.name));
+    states.reduce(|all_ready, ready| all_ready && ready)
 }
 
-/// Returns the tags that the pod has by its labels and namespace. Kuma's own words are not for its labels to say.
-fn own_tags(pod: &SlimPod) -> Tags {
+/// Returns the tags from the pod's labels and namespace. Labels cannot set the reserved `kuma.io/`
+/// tags.
+fn pod_tags(pod: &SlimPod) -> Tags {
     let labels = pod.metadata.labels.iter();
     let mut tags: Tags = labels
         .filter(|(key, value)| !value.is_empty() && !key.contains("kuma.io/"))
@@ -138,8 +141,8 @@ fn own_tags(pod: &SlimPod) -> Tags {
 
 fn tags(pod: &SlimPod, service: &SlimService, (number, protocol): (u32, String)) -> Tags {
     let name = &service.metadata.name;
-    let mut tags = own_tags(pod);
-    let own = [
+    let mut tags = pod_tags(pod);
+    let service_tags = [
         ("k8s.kuma.io/service-name", name.clone()),
         ("k8s.kuma.io/service-port", number.to_string()),
         (
@@ -148,32 +151,34 @@ fn tags(pod: &SlimPod, service: &SlimService, (number, protocol): (u32, String))
         ),
         (PROTOCOL, protocol),
     ];
-    tags.extend(own.map(|(key, value)| (key.to_owned(), value)));
+    tags.extend(service_tags.map(|(key, value)| (key.to_owned(), value)));
     if service.is_headless() {
         tags.insert(INSTANCE.to_owned(), pod.metadata.name.clone());
     }
     tags
 }
 
-/// Returns the protocol that the port itself names, else an annotation of its Service, else `tcp`.
+/// Returns the port's `appProtocol`, or else the protocol from the Service's annotation, or else
+/// `tcp`.
 ///
 /// # Errors
-/// When the annotation has a word that is none: the door would take nothing of the pod.
+/// Fails if the annotation names an unknown protocol, which would make the control plane reject the
+/// whole Dataplane.
 fn protocol(service: &SlimService, port: &SlimServicePort) -> Result<String, String> {
-    let known = |said: &str| {
-        let said = said.to_lowercase();
-        PROTOCOLS.contains(&said.as_str()).then_some(said)
+    let supported = |name: &str| {
+        let name = name.to_lowercase();
+        PROTOCOLS.contains(&name.as_str()).then_some(name)
     };
-    if let Some(said) = known(&port.app_protocol) {
-        return Ok(said);
+    if let Some(name) = supported(&port.app_protocol) {
+        return Ok(name);
     }
     let key = format!("{}.service.kuma.io/protocol", port.port);
-    let Some(noted) = service.metadata.annotations.get(&key) else {
+    let Some(annotated) = service.metadata.annotations.get(&key) else {
         return Ok(TCP.to_owned());
     };
-    known(noted).ok_or_else(|| {
+    supported(annotated).ok_or_else(|| {
         format!(
-            "Service {}: {key} is {noted:?}, and counts as {TCP}: it must be one of {}",
+            "Service {}: invalid {key} value {annotated:?}, using {TCP} instead. Valid values: {}",
             service.metadata.name,
             PROTOCOLS.join(", ")
         )

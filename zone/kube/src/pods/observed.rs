@@ -1,4 +1,5 @@
-//! Relevant part of Pods and Services: there are many of them, and most of what they say is for others.
+//! Trimmed Pod and Service types. A cluster has many of them, so the cache keeps only the fields
+//! that the controller reads.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +9,10 @@ use serde::{Deserialize, Deserializer};
 /// Labels or annotations.
 pub(crate) type StringMap = BTreeMap<String, String>;
 
-/// The proxy beside an application, by the name that Kuma gives its container.
+/// Name of the sidecar container, as in Kuma.
 pub(crate) const SIDECAR: &str = "kuma-sidecar";
 
-/// Metadata of an object.
+/// Object metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct SlimMeta {
@@ -19,15 +20,15 @@ pub(super) struct SlimMeta {
     pub(super) namespace: String,
     pub(super) uid: String,
     pub(super) labels: StringMap,
-    /// Of these only what is for the mesh, or for what stands before it.
-    #[serde(deserialize_with = "for_us")]
+    /// Only the Kuma, Torii and ingress controller annotations.
+    #[serde(deserialize_with = "relevant_annotations")]
     pub(super) annotations: StringMap,
     pub(super) creation_timestamp: Option<String>,
     pub(super) deletion_timestamp: Option<String>,
     pub(super) owner_references: Vec<SlimOwner>,
 }
 
-/// Owner of an object.
+/// Owner reference of an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub(super) struct SlimOwner {
@@ -59,11 +60,11 @@ pub(super) struct SlimContainer {
     pub(super) name: String,
     pub(super) args: Vec<String>,
     pub(super) ports: Vec<SlimPort>,
-    /// `Always` of an init container: it runs as long as the pod.
+    /// `Always` on an init container makes it a native sidecar.
     pub(super) restart_policy: String,
 }
 
-/// A port that a container says it has.
+/// A declared container port.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct SlimPort {
@@ -79,7 +80,7 @@ pub(super) struct SlimPodStatus {
     pub(super) phase: String,
     #[serde(rename = "podIP")]
     pub(super) pod_ip: String,
-    /// Addresses of both families, if it has both; `pod_ip` is among them.
+    /// One address per IP family, including `pod_ip`.
     #[serde(rename = "podIPs")]
     pub(super) pod_ips: Vec<SlimPodIp>,
     pub(super) container_statuses: Vec<SlimContainerStatus>,
@@ -94,7 +95,7 @@ pub(super) struct SlimPodIp {
     pub(super) ip: String,
 }
 
-/// Condition of a whole pod, such as `Ready`.
+/// A pod condition, such as `Ready`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub(super) struct SlimPodCondition {
@@ -118,7 +119,7 @@ pub(super) struct SlimService {
     pub(super) spec: SlimServiceSpec,
 }
 
-/// Spec of a Service: the pods and ports that it leads to.
+/// Selector and ports of a Service.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct SlimServiceSpec {
@@ -139,42 +140,43 @@ pub(super) struct SlimServicePort {
     pub(super) target_port: Option<IntOrString>,
 }
 
-fn for_us<'de, D: Deserializer<'de>>(deserializer: D) -> Result<StringMap, D::Error> {
+fn relevant_annotations<'de, D: Deserializer<'de>>(deserializer: D) -> Result<StringMap, D::Error> {
     let mut annotations = StringMap::deserialize(deserializer)?;
-    let ends = ["kuma.io", "torii.io", "ingress.kubernetes.io"];
+    let domains = ["kuma.io", "torii.io", "ingress.kubernetes.io"];
     annotations.retain(|key, _| {
         let domain = key.split('/').next().unwrap_or_default();
-        ends.iter().any(|end| domain.ends_with(end))
+        domains.iter().any(|suffix| domain.ends_with(suffix))
     });
     Ok(annotations)
 }
 
-/// Kuma's words for yes and no; any other is an error of the user's, and no no.
-pub(crate) fn switch(key: &str, texts: &StringMap) -> Result<Option<bool>, String> {
-    match texts.get(key).map(String::as_str) {
+/// Parses a boolean label or annotation with the values that Kuma accepts. Any other value is an
+/// error, not `false`.
+pub(crate) fn parse_bool(key: &str, map: &StringMap) -> Result<Option<bool>, String> {
+    match map.get(key).map(String::as_str) {
         None => Ok(None),
         Some("enabled" | "true" | "yes") => Ok(Some(true)),
         Some("disabled" | "false" | "no") => Ok(Some(false)),
         Some(other) => Err(format!(
-            "{key} is {other:?}: it must be enabled or disabled"
+            "invalid {key} value {other:?}: expected enabled or disabled"
         )),
     }
 }
 
-/// Whether a protocol of Kubernetes is TCP, which it is when nobody says.
+/// Returns `true` if a Kubernetes port protocol is TCP, which is the default.
 pub(super) fn is_tcp(protocol: &str) -> bool {
     matches!(protocol, "" | "TCP")
 }
 
 impl SlimPod {
-    /// The containers that run as long as the pod: those, and native sidecars.
-    pub(super) fn lasting(&self) -> impl Iterator<Item = &SlimContainer> {
+    /// Returns the regular containers and the native sidecars.
+    pub(super) fn long_running_containers(&self) -> impl Iterator<Item = &SlimContainer> {
         let sidecars = self.spec.init_containers.iter();
         let sidecars = sidecars.filter(|container| container.restart_policy == "Always");
         self.spec.containers.iter().chain(sidecars)
     }
 
-    /// Whether a container serves; `None`: nobody has looked yet.
+    /// Returns whether a container is ready, or `None` if it has no status yet.
     pub(super) fn is_ready(&self, container: &str) -> Option<bool> {
         let statuses = &self.status;
         let mut all = (statuses.container_statuses.iter()).chain(&statuses.init_container_statuses);
@@ -182,61 +184,63 @@ impl SlimPod {
             .map(|status| status.ready)
     }
 
-    /// Whether it is being deleted: it answers what it has, and gets no more.
-    pub(super) fn is_leaving(&self) -> bool {
+    /// Returns `true` if the pod is terminating. It finishes its current requests but must not get
+    /// new ones.
+    pub(super) fn is_terminating(&self) -> bool {
         self.metadata.deletion_timestamp.is_some()
     }
 
-    /// Whether nobody is to come although all containers have served when they were last seen: the pod's node is lost, or
-    /// somebody else's condition (`readinessGates`) is not met.
-    pub(super) fn is_kept_out(&self) -> bool {
-        let is = |kind: &str, status: &str| {
+    /// Returns `true` if the pod is not ready although its containers are: its node is lost, or a
+    /// readiness gate is not met.
+    pub(super) fn is_marked_unready(&self) -> bool {
+        let has_condition = |kind: &str, status: &str| {
             let mut conditions = self.status.conditions.iter();
-            conditions.any(|one| one.r#type == kind && one.status == status)
+            conditions.any(|entry| entry.r#type == kind && entry.status == status)
         };
-        is("ContainersReady", "True") && is("Ready", "False")
+        has_condition("ContainersReady", "True") && has_condition("Ready", "False")
     }
 
-    /// Whether it is reached over IPv6.
+    /// Returns `true` if the pod has an IPv6 address.
     pub(super) fn has_ipv6(&self) -> bool {
-        let mut all = self.status.pod_ips.iter().map(|one| &one.ip);
+        let mut all = self.status.pod_ips.iter().map(|entry| &entry.ip);
         all.any(|ip| ip.contains(':')) || self.status.pod_ip.contains(':')
     }
 
-    /// Whether all of it has ended: a Job's pod, or one that was evicted.
-    pub(super) fn has_ended(&self) -> bool {
+    /// Returns `true` if the pod has terminated, e.g. a finished Job's pod or an evicted pod.
+    pub(super) fn has_terminated(&self) -> bool {
         matches!(self.status.phase.as_str(), "Succeeded" | "Failed")
     }
 
-    /// Whether nothing of it runs. An ended pod keeps its address while another may get it.
-    pub(super) fn is_away(&self) -> bool {
-        self.status.pod_ip.is_empty() || self.has_ended()
+    /// Returns `true` if the pod has not started or has terminated. A terminated pod still reports
+    /// its IP, which another pod may be using.
+    pub(super) fn is_not_running(&self) -> bool {
+        self.status.pod_ip.is_empty() || self.has_terminated()
     }
 }
 
 impl SlimService {
-    /// Whether it leads to pods with these labels.
+    /// Returns `true` if the Service selects pods with these labels.
     pub(super) fn selects(&self, labels: &StringMap) -> bool {
         let selector = &self.spec.selector;
         !selector.is_empty() && (selector.iter()).all(|(key, value)| labels.get(key) == Some(value))
     }
 
-    /// Whether it only gives a name to something else.
+    /// Returns `true` for an `ExternalName` Service, which is only a DNS alias.
     pub(super) fn is_external_name(&self) -> bool {
         self.spec.r#type == "ExternalName"
     }
 
-    /// Whether its clients find its pods themselves.
+    /// Returns `true` for a headless Service, whose clients connect to the pods directly.
     pub(super) fn is_headless(&self) -> bool {
         self.spec.cluster_ip == "None"
     }
 
-    /// Whether somebody has taken it out of the mesh.
+    /// Returns `true` if the `kuma.io/ignore` annotation excludes the Service from the mesh.
     ///
     /// # Errors
-    /// When the annotation has a word that is none.
+    /// Fails if the annotation has an invalid value.
     pub(super) fn is_ignored(&self) -> Result<bool, String> {
-        let ignored = switch("kuma.io/ignore", &self.metadata.annotations);
+        let ignored = parse_bool("kuma.io/ignore", &self.metadata.annotations);
         Ok(ignored?.unwrap_or_default())
     }
 }

@@ -1,65 +1,69 @@
-//! PURE: whose the zone's resources are that belong to pods of this cluster.
+//! Determines which resources in the zone belong to pods of this cluster.
 
 use serde_json::Value;
 use torii_resource::kinds::{Dataplane, ZoneEgress, ZoneIngress};
 use torii_resource::{Descriptor, Kind as _};
 
 use super::cache::Id;
-use crate::gateway_instance::gateways_of;
-use crate::resource_sync::ORIGIN;
+use crate::gateway_instance::gateway_origin;
+use crate::resource_sync::CLUSTER_LABEL;
 
-/// The kinds that proxies in pods bring themselves.
-pub(super) const BROUGHT: [&Descriptor; 3] = [
+/// Kinds that proxies in pods register themselves.
+pub(super) const SELF_REGISTERED_KINDS: [&Descriptor; 3] = [
     &Dataplane::DESCRIPTOR,
     &ZoneIngress::DESCRIPTOR,
     &ZoneEgress::DESCRIPTOR,
 ];
-/// The label by which the chart says of an ingress or egress in which zone and namespace its pod is: `east.torii-system`.
-const POD_OF: &str = "torii.io/pod-of";
+/// Label that the chart sets on a zone ingress or egress to record the zone and namespace of its
+/// pod, e.g. `east.torii-system`.
+const ZONE_NAMESPACE_LABEL: &str = "torii.io/zone-namespace";
 
-/// A cluster and the zone whose proxies its pods have.
+/// A cluster and the zone that its proxies connect to.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PodOrigin {
-    /// Id that tells this cluster from others.
+    /// Unique cluster ID.
     pub(crate) cluster: String,
     /// Name of the zone.
     pub(crate) zone: String,
-    /// Namespace of its control plane, in which its ingresses and egresses are.
+    /// Namespace of the control plane, which also contains the zone ingresses and egresses.
     pub(crate) namespace: String,
 }
 
 impl PodOrigin {
-    /// By this label we know the Dataplanes that we have made for pods when those are gone.
-    pub(super) fn pods(&self) -> String {
+    /// Returns the cluster label value of pod Dataplanes, which is used to garbage-collect them
+    /// after their pods are deleted.
+    pub(super) fn pod_label_value(&self) -> String {
         format!("{}.pods", self.cluster)
     }
 
-    /// The value of [`POD_OF`] for this one, no longer than a label may be. The chart makes the same.
-    fn place(&self) -> String {
-        const LONGEST: usize = 63;
-        let mut place = format!("{}.{}", self.zone, self.namespace);
-        place.truncate(place.floor_char_boundary(LONGEST));
-        place.trim_end_matches(['-', '.']).to_owned()
+    /// Returns the value of [`ZONE_NAMESPACE_LABEL`], truncated to the label length limit. Must
+    /// match the value that the chart computes.
+    fn zone_namespace(&self) -> String {
+        const MAX_LABEL_LEN: usize = 63;
+        let mut value = format!("{}.{}", self.zone, self.namespace);
+        value.truncate(value.floor_char_boundary(MAX_LABEL_LEN));
+        value.trim_end_matches(['-', '.']).to_owned()
     }
 
-    /// Returns namespace and name of the pod whose proxy has brought a resource; `None`: no pod of this cluster.
-    pub(super) fn brought_by(&self, kind: &Descriptor, resource: &Value) -> Option<Id> {
+    /// Returns the namespace and name of the pod whose proxy registered a resource, or `None` if it
+    /// is not a pod of this cluster.
+    pub(super) fn registered_by(&self, kind: &Descriptor, resource: &Value) -> Option<Id> {
         let (name, labels) = (resource["name"].as_str()?, &resource["labels"]);
         if kind.name == Dataplane::DESCRIPTOR.name {
             let (name, namespace) = name.rsplit_once('.')?;
-            let is_ours = labels[ORIGIN] == gateways_of(&self.cluster);
-            return is_ours.then(|| (namespace.to_owned(), name.to_owned()));
+            let is_owned = labels[CLUSTER_LABEL] == gateway_origin(&self.cluster);
+            return is_owned.then(|| (namespace.to_owned(), name.to_owned()));
         }
-        let is_ours = labels[POD_OF] == self.place();
-        is_ours.then(|| (self.namespace.clone(), name.to_owned()))
+        let is_owned = labels[ZONE_NAMESPACE_LABEL] == self.zone_namespace();
+        is_owned.then(|| (self.namespace.clone(), name.to_owned()))
     }
 
-    /// The same of a Dataplane that we have made.
-    pub(super) fn made_for(&self, kind: &Descriptor, resource: &Value) -> Option<Id> {
-        let is_ours =
-            kind.name == Dataplane::DESCRIPTOR.name && resource["labels"][ORIGIN] == self.pods();
+    /// Returns the namespace and name of the pod for which this controller created a Dataplane.
+    pub(super) fn created_for(&self, kind: &Descriptor, resource: &Value) -> Option<Id> {
+        let is_owned = kind.name == Dataplane::DESCRIPTOR.name
+            && resource["labels"][CLUSTER_LABEL] == self.pod_label_value();
         let (name, namespace) = resource["name"].as_str()?.rsplit_once('.')?;
-        is_ours.then(|| (namespace.to_owned(), name.to_owned()))
+        is_owned.then(|| (namespace.to_owned(), name.to_owned()))
     }
 }
 
@@ -69,26 +73,27 @@ mod tests {
 
     use super::*;
 
-    /// Guards an ingress of a zone with a long name: one whose label is too long is refused, and never starts.
+    /// With a long zone name, an untruncated label would be rejected and the zone ingress would
+    /// never start.
     #[test]
-    fn the_place_of_a_pod_is_a_label() {
-        let place = |zone: String| {
+    fn zone_namespace_is_truncated_to_valid_label() {
+        let label_for = |zone: String| {
             let origin = PodOrigin {
                 zone,
                 namespace: "torii-system".to_owned(),
                 ..PodOrigin::default()
             };
-            let place = origin.place();
-            let egress = json!({ "name": "a", "labels": { POD_OF: place } });
+            let value = origin.zone_namespace();
+            let egress = json!({ "name": "a", "labels": { ZONE_NAMESPACE_LABEL: value } });
             assert!(
                 origin
-                    .brought_by(&ZoneEgress::DESCRIPTOR, &egress)
+                    .registered_by(&ZoneEgress::DESCRIPTOR, &egress)
                     .is_some()
             );
-            place
+            value
         };
-        assert_eq!(place("east".to_owned()), "east.torii-system");
-        assert_eq!(place("e".repeat(60)), format!("{}.to", "e".repeat(60)));
-        assert_eq!(place("e".repeat(62)), "e".repeat(62));
+        assert_eq!(label_for("east".to_owned()), "east.torii-system");
+        assert_eq!(label_for("e".repeat(60)), format!("{}.to", "e".repeat(60)));
+        assert_eq!(label_for("e".repeat(62)), "e".repeat(62));
     }
 }

@@ -1,33 +1,36 @@
-//! Annotations for ingress controllers (kubernetes §2.7): they are to send to the Service, which leads into the mesh, and not
-//! past it to its pods.
+//! `service-upstream` annotations for ingress controllers (kubernetes §2.7). They make a controller
+//! send to the Service IP, and so through the
+//! mesh, instead of directly to pod IPs.
 
-use super::observed::{SlimService, StringMap, switch};
+use super::observed::{SlimService, StringMap, parse_bool};
 use crate::gateway_instance::NamespaceMeta;
 
-const MARKS: [&str; 2] = [
+const SERVICE_UPSTREAM_ANNOTATIONS: [&str; 2] = [
     "ingress.kubernetes.io/service-upstream",
     "nginx.ingress.kubernetes.io/service-upstream",
 ];
 
-/// The annotations that a Service still needs. What somebody says himself stays.
+/// Returns the annotations that a Service is missing. Values that the user has set are kept.
 pub(super) fn missing(service: &SlimService, namespace: Option<&NamespaceMeta>) -> StringMap {
     let labels = namespace.and_then(|namespace| namespace.metadata.labels.as_ref());
     let in_mesh = labels.is_some_and(|labels| {
-        matches!(switch("kuma.io/sidecar-injection", labels), Ok(Some(true)))
+        matches!(
+            parse_bool("kuma.io/sidecar-injection", labels),
+            Ok(Some(true))
+        )
     });
     let annotations = &service.metadata.annotations;
     let is_gateway = annotations
         .get("kuma.io/gateway")
         .is_some_and(|kind| kind == "builtin");
-    // A wrong word is no yes here: whoever reads the pods of the Service says what is wrong with it.
-    let stays_out = service.is_external_name() || service.is_ignored().unwrap_or(true);
-    if !in_mesh || is_gateway || stays_out || service.metadata.deletion_timestamp.is_some() {
+    // Treat an invalid value as ignored. It is reported when the Service's pods are converted.
+    let is_excluded = service.is_external_name() || service.is_ignored().unwrap_or(true);
+    if !in_mesh || is_gateway || is_excluded || service.metadata.deletion_timestamp.is_some() {
         return StringMap::new();
     }
-    let marks = MARKS
+    let keys = SERVICE_UPSTREAM_ANNOTATIONS
         .iter()
-        .filter(|mark| !annotations.contains_key(**mark));
-    marks
-        .map(|mark| ((*mark).to_owned(), "true".to_owned()))
+        .filter(|key| !annotations.contains_key(**key));
+    keys.map(|key| ((*key).to_owned(), "true".to_owned()))
         .collect()
 }

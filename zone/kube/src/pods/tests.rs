@@ -9,7 +9,7 @@ use super::service_upstream::missing;
 use crate::api::WatcherEvent;
 use crate::gateway_instance::NamespaceMeta;
 
-/// A pod of a Deployment with a web server, something that counts, and a proxy that is a native sidecar.
+/// Builds a Deployment's pod with a web server, a metrics container and a native sidecar.
 fn pod(change: impl FnOnce(&mut Value)) -> SlimPod {
     let mut pod = json!({
         "metadata": {
@@ -51,22 +51,23 @@ fn role_of(pod: &SlimPod, services: &[SlimService]) -> PodRole {
     role(pod, None, services.iter())
 }
 
-/// The networking of the pod's Dataplane, which the door takes.
+/// Returns the `networking` of the pod's Dataplane, after checking that the Dataplane passes
+/// admission.
 fn networking(pod: &SlimPod, services: &[SlimService]) -> Value {
-    let PodRole::Proxy(mut object, complaint) = role_of(pod, services) else {
+    let PodRole::Proxy(mut object, warning) = role_of(pod, services) else {
         panic!("{:?}", role_of(pod, services));
     };
-    assert_eq!(complaint, None);
+    assert_eq!(warning, None);
     object["apiVersion"] = "kuma.io/v1alpha1".into();
     object["kind"] = "Dataplane".into();
     let text = object.to_string();
-    let read = format::from_json(text.as_bytes(), "object", &ReadOptions::default()).unwrap();
-    admit(&read.resource, None, &Mode::Zone("z".to_owned())).unwrap();
+    let parsed = format::from_json(text.as_bytes(), "object", &ReadOptions::default()).unwrap();
+    admit(&parsed.resource, None, &Mode::Zone("z".to_owned())).unwrap();
     object["spec"]["networking"].take()
 }
 
 #[test]
-fn each_tcp_port_of_each_service_is_an_inbound_with_the_readiness_of_its_container() {
+fn each_service_tcp_port_becomes_inbound_with_container_readiness() {
     let ports = json!([
         { "port": 80, "targetPort": "http", "appProtocol": "HTTP" },
         { "port": 81, "targetPort": "metrics" },
@@ -88,7 +89,7 @@ fn each_tcp_port_of_each_service_is_an_inbound_with_the_readiness_of_its_contain
     ];
     let networking = networking(&pod(|_| {}), &others);
     let inbounds = networking["inbound"].as_array().unwrap();
-    let said: Vec<_> = inbounds
+    let actual: Vec<_> = inbounds
         .iter()
         .map(|inbound| {
             let tags = &inbound["tags"];
@@ -101,11 +102,11 @@ fn each_tcp_port_of_each_service_is_an_inbound_with_the_readiness_of_its_contain
         })
         .collect();
     assert_eq!(
-        said,
+        actual,
         [
             (8080, "shop_sales_svc_80", "http", Some(true)),
             (9102, "shop_sales_svc_81", "tcp", Some(false)),
-            // No container says that it has this port: all have to be ready.
+            // No container declares this port, so all containers must be ready.
             (7000, "shop_sales_svc_83", "tcp", Some(false)),
         ]
     );
@@ -119,30 +120,31 @@ fn each_tcp_port_of_each_service_is_an_inbound_with_the_readiness_of_its_contain
 }
 
 #[test]
-fn a_pod_that_leaves_gets_nothing_new_and_one_that_has_ended_is_no_proxy() {
+fn terminating_pod_is_unready_and_terminated_pod_has_no_dataplane() {
     let services = [shop(json!([{ "port": 80, "targetPort": "http" }]))];
     let ready = |pod: &SlimPod| networking(pod, &services)["inbound"][0]["health"]["ready"].clone();
-    let leaving = pod(|pod| pod["metadata"]["deletionTimestamp"] = "2026-12-20T12:00:00Z".into());
-    assert_eq!(ready(&leaving), false);
+    let terminating =
+        pod(|pod| pod["metadata"]["deletionTimestamp"] = "2026-12-20T12:00:00Z".into());
+    assert_eq!(ready(&terminating), false);
     let unready = pod(|pod| pod["status"]["initContainerStatuses"][0]["ready"] = false.into());
-    assert_eq!(ready(&unready), false, "its proxy does not serve yet");
+    assert_eq!(ready(&unready), false, "the sidecar is not ready");
     let conditions = |ready: &str| json!([{ "type": "ContainersReady", "status": "True" }, { "type": "Ready", "status": ready }]);
-    let lost = pod(|pod| pod["status"]["conditions"] = conditions("False"));
-    assert_eq!(ready(&lost), false, "nobody has heard of its node");
-    let back = pod(|pod| pod["status"]["conditions"] = conditions("True"));
-    assert_eq!(ready(&back), true);
-    let unseen = pod(|pod| pod["status"] = json!({ "phase": "Pending", "podIP": "10.1.0.7" }));
-    assert_eq!(ready(&unseen), Value::Null);
+    let node_lost = pod(|pod| pod["status"]["conditions"] = conditions("False"));
+    assert_eq!(ready(&node_lost), false, "the node is lost");
+    let node_back = pod(|pod| pod["status"]["conditions"] = conditions("True"));
+    assert_eq!(ready(&node_back), true);
+    let no_status = pod(|pod| pod["status"] = json!({ "phase": "Pending", "podIP": "10.1.0.7" }));
+    assert_eq!(ready(&no_status), Value::Null);
     for phase in ["Succeeded", "Failed"] {
-        let ended = pod(|pod| pod["status"]["phase"] = phase.into());
-        assert_eq!(role_of(&ended, &services), PodRole::Stranger);
+        let terminated = pod(|pod| pod["status"]["phase"] = phase.into());
+        assert_eq!(role_of(&terminated, &services), PodRole::Unmanaged);
     }
-    let homeless = pod(|pod| pod["status"] = json!({ "phase": "Pending" }));
-    assert_eq!(role_of(&homeless, &services), PodRole::Stranger);
+    let unscheduled = pod(|pod| pod["status"] = json!({ "phase": "Pending" }));
+    assert_eq!(role_of(&unscheduled, &services), PodRole::Unmanaged);
 }
 
 #[test]
-fn a_pod_without_services_is_known_by_what_it_belongs_to() {
+fn pod_without_service_is_named_after_workload() {
     let service = |change: fn(&mut Value)| {
         let networking = networking(&pod(change), &[]);
         assert_eq!(networking["inbound"][0]["port"], 49151);
@@ -162,7 +164,7 @@ fn a_pod_without_services_is_known_by_what_it_belongs_to() {
             json!([{ "kind": "StatefulSet", "name": "db" }])),
         "db_sales_svc"
     );
-    let of_job = |name: &str| {
+    let service_of_job = |name: &str| {
         let owners = job(name);
         let pod = pod(|pod| {
             pod["metadata"]["ownerReferences"] = owners;
@@ -170,13 +172,16 @@ fn a_pod_without_services_is_known_by_what_it_belongs_to() {
         });
         networking(&pod, &[])["inbound"][0]["tags"]["kuma.io/service"].clone()
     };
-    // 12:00 of that day, as the controller of CronJobs writes it.
-    assert_eq!(of_job("backup-29962800"), "backup_sales_svc");
-    assert_eq!(of_job("import-20261220"), "import-20261220_sales_svc");
+    // 12:00 on that day in minutes since the epoch, as the CronJob controller formats it.
+    assert_eq!(service_of_job("backup-29962800"), "backup_sales_svc");
+    assert_eq!(
+        service_of_job("import-20261220"),
+        "import-20261220_sales_svc"
+    );
 }
 
 #[test]
-fn an_api_gateway_has_the_tags_of_its_first_service() {
+fn delegated_gateway_uses_tags_of_first_service() {
     let gateway = |kind: &str| {
         let kind = kind.to_owned();
         pod(move |pod| {
@@ -204,15 +209,15 @@ fn an_api_gateway_has_the_tags_of_its_first_service() {
         networking["transparentProxying"],
         json!({ "redirectPortInbound": 15006, "redirectPortOutbound": 15001 })
     );
-    let PodRole::Wrong(reason) = role_of(&gateway("provided"), &services) else {
-        panic!("it cannot be done");
+    let PodRole::Invalid(reason) = role_of(&gateway("provided"), &services) else {
+        panic!("expected an invalid pod");
     };
     assert!(reason.contains("provided"), "{reason}");
 }
 
 #[test]
-fn the_proxy_of_a_pod_with_an_ipv6_address_takes_what_comes_over_ipv6() {
-    let redirected = |ips: Value| {
+fn pod_with_ipv6_address_uses_dual_stack_mode() {
+    let ip_family_mode = |ips: Value| {
         let pod = pod(move |pod| {
             let annotations = &mut pod["metadata"]["annotations"];
             annotations["kuma.io/transparent-proxying"] = "enabled".into();
@@ -223,15 +228,15 @@ fn the_proxy_of_a_pod_with_an_ipv6_address_takes_what_comes_over_ipv6() {
         });
         networking(&pod, &[])["transparentProxying"]["ipFamilyMode"].clone()
     };
-    let (four, six) = (json!({ "ip": "10.0.0.7" }), json!({ "ip": "fd00::7" }));
-    assert_eq!(redirected(json!([four])), Value::Null);
-    for ips in [json!([six]), json!([four, six])] {
-        assert_eq!(redirected(ips), "DualStack");
+    let (v4, v6) = (json!({ "ip": "10.0.0.7" }), json!({ "ip": "fd00::7" }));
+    assert_eq!(ip_family_mode(json!([v4])), Value::Null);
+    for ips in [json!([v6]), json!([v4, v6])] {
+        assert_eq!(ip_family_mode(ips), "DualStack");
     }
 }
 
 #[test]
-fn a_builtin_gateway_says_its_tags_unless_its_proxy_does() {
+fn builtin_gateway_requires_tags_unless_self_registered() {
     let gateway = |tags: Option<&str>, argument: &str| {
         let (tags, argument) = (tags.map(str::to_owned), argument.to_owned());
         pod(move |pod| {
@@ -242,29 +247,29 @@ fn a_builtin_gateway_says_its_tags_unless_its_proxy_does() {
             pod["spec"]["containers"][0]["args"] = json!([argument]);
         })
     };
-    let own = gateway(Some(r#"{"kuma.io/service":"edge_sales_svc"}"#), "--name=x");
+    let tagged = gateway(Some(r#"{"kuma.io/service":"edge_sales_svc"}"#), "--name=x");
     assert_eq!(
-        networking(&own, &[]),
+        networking(&tagged, &[]),
         json!({ "address": "10.1.0.7", "gateway": { "type": "BUILTIN", "tags": { "kuma.io/service": "edge_sales_svc" } } })
     );
     assert_eq!(
         role_of(&gateway(None, "--dataplane={}"), &[]),
-        PodRole::Stranger
+        PodRole::Unmanaged
     );
     for tags in [None, Some("edge")] {
-        let wrong = role_of(&gateway(tags, ""), &[]);
+        let invalid = role_of(&gateway(tags, ""), &[]);
         assert!(
-            matches!(&wrong, PodRole::Wrong(reason) if reason.contains("kuma.io/tags")),
-            "{wrong:?}"
+            matches!(&invalid, PodRole::Invalid(reason) if reason.contains("kuma.io/tags")),
+            "{invalid:?}"
         );
     }
 }
 
-/// Guards the private keys of gateways: the proxy of any pod has a token, and as a builtin gateway it gets the keys of its
-/// listeners.
+/// Protects gateway private keys. Every pod's proxy has a token, and a builtin gateway receives the
+/// keys of its listeners.
 #[test]
-fn whoever_may_create_pods_does_not_become_the_gateway_of_others_by_an_annotation() {
-    for (service, may) in [
+fn builtin_gateway_annotation_cannot_claim_other_namespace() {
+    for (service, allowed) in [
         ("shop_sales_svc", true),
         ("shop_sales_svc_8080", true),
         ("edge", false),
@@ -280,46 +285,50 @@ fn whoever_may_create_pods_does_not_become_the_gateway_of_others_by_an_annotatio
                 json!({ "kuma.io/gateway": "builtin", "kuma.io/tags": tags });
         });
         match role_of(&pod, &[]) {
-            PodRole::Proxy(..) => assert!(may, "{service}"),
-            PodRole::Wrong(reason) => {
-                assert!(!may && reason.contains("MeshGatewayInstance"), "{reason}");
+            PodRole::Proxy(..) => assert!(allowed, "{service}"),
+            PodRole::Invalid(reason) => {
+                assert!(
+                    !allowed && reason.contains("MeshGatewayInstance"),
+                    "{reason}"
+                );
             }
-            PodRole::Stranger => panic!("{service}"),
+            PodRole::Unmanaged => panic!("{service}"),
         }
     }
 }
 
 #[test]
-fn what_is_wrong_is_said_with_the_name_of_what_says_it() {
+fn pod_problems_name_their_source() {
     let services = [shop(json!([{ "port": 80, "targetPort": "nothing" }]))];
-    let PodRole::Proxy(_, Some(complaint)) = role_of(&pod(|_| {}), &services) else {
-        panic!("it has a proxy, and a Service that leads nowhere");
+    let PodRole::Proxy(_, Some(warning)) = role_of(&pod(|_| {}), &services) else {
+        panic!("expected a Dataplane with a warning about the target port");
     };
-    assert!(complaint.contains("(shop)"), "{complaint}");
-    let mut wrong = shop(json!([{ "port": 80, "targetPort": "http" }]));
+    assert!(warning.contains("(shop)"), "{warning}");
+    let mut invalid = shop(json!([{ "port": 80, "targetPort": "http" }]));
     let key = "80.service.kuma.io/protocol".to_owned();
-    wrong
+    invalid
         .metadata
         .annotations
         .insert(key, "websocket".to_owned());
-    let PodRole::Proxy(object, Some(complaint)) = role_of(&pod(|_| {}), &[wrong]) else {
-        panic!("it has a proxy, and a Service with a protocol that nobody knows");
+    let PodRole::Proxy(object, Some(warning)) = role_of(&pod(|_| {}), &[invalid]) else {
+        panic!("expected a Dataplane with a warning about the protocol");
     };
     let tags = &object["spec"]["networking"]["inbound"][0]["tags"];
     assert_eq!(tags["kuma.io/protocol"], "tcp");
-    assert!(complaint.contains("Service shop"), "{complaint}");
-    let word = pod(|pod| pod["metadata"]["annotations"]["kuma.io/sidecar-injected"] = "on".into());
-    let PodRole::Wrong(reason) = role_of(&word, &services) else {
-        panic!("on is no word of Kuma's");
+    assert!(warning.contains("Service shop"), "{warning}");
+    let bad_bool =
+        pod(|pod| pod["metadata"]["annotations"]["kuma.io/sidecar-injected"] = "on".into());
+    let PodRole::Invalid(reason) = role_of(&bad_bool, &services) else {
+        panic!("expected `on` to be rejected as a boolean");
     };
     assert!(
-        reason.starts_with("kuma.io/sidecar-injected is \"on\""),
+        reason.starts_with("invalid kuma.io/sidecar-injected value \"on\""),
         "{reason}"
     );
 }
 
 #[test]
-fn a_change_of_a_service_concerns_the_pods_that_it_selects_or_did() {
+fn service_change_affects_pods_matching_old_or_new_selector() {
     let named = |name: &str, app: &str| {
         let (name, app) = (name.to_owned(), app.to_owned());
         pod(move |pod| {
@@ -327,68 +336,72 @@ fn a_change_of_a_service_concerns_the_pods_that_it_selects_or_did() {
             pod["metadata"]["labels"]["app"] = app.into();
         })
     };
-    let mut known = PodCache::default();
-    let stranger = pod(|pod| pod["metadata"]["annotations"] = json!({}));
+    let mut cache = PodCache::default();
+    let plain_pod = pod(|pod| pod["metadata"]["annotations"] = json!({}));
     let pods = vec![
         named("a", "shop"),
         named("b", "cart"),
         named("c", "other"),
-        stranger,
+        plain_pod,
     ];
     assert_eq!(
-        known
-            .take(CacheEvent::Pod(WatcherEvent::All(pods)))
+        cache
+            .update(CacheEvent::Pod(WatcherEvent::Listed(pods)))
             .pods
             .len(),
         3
     );
-    known.take(CacheEvent::Service(WatcherEvent::All(vec![shop(
+    cache.update(CacheEvent::Service(WatcherEvent::Listed(vec![shop(
         json!([]),
     )])));
     let moved = service("shop", json!({ "selector": { "app": "cart" } }));
-    let touched = known.take(CacheEvent::Service(WatcherEvent::Now(moved.clone())));
-    let names: Vec<_> = touched.pods.iter().map(|(_, name)| name.as_str()).collect();
+    let affected = cache.update(CacheEvent::Service(WatcherEvent::Applied(moved.clone())));
+    let names: Vec<_> = affected
+        .pods
+        .iter()
+        .map(|(_, name)| name.as_str())
+        .collect();
     assert_eq!(names, ["a", "b"]);
-    let again = known.take(CacheEvent::Service(WatcherEvent::Now(moved)));
+    let again = cache.update(CacheEvent::Service(WatcherEvent::Applied(moved)));
     assert!(again.pods.is_empty() && again.services.is_empty());
-    // One whose annotations are taken away is no proxy any more.
-    let mut left = named("a", "shop");
-    left.metadata.annotations.clear();
+    // A pod that loses its annotations no longer has a proxy.
+    let mut unannotated = named("a", "shop");
+    unannotated.metadata.annotations.clear();
     assert_eq!(
-        known
-            .take(CacheEvent::Pod(WatcherEvent::Now(left)))
+        cache
+            .update(CacheEvent::Pod(WatcherEvent::Applied(unannotated)))
             .pods
             .len(),
         1
     );
-    assert!(known.role(&("sales".to_owned(), "a".to_owned())).is_none());
+    assert!(cache.role(&("sales".to_owned(), "a".to_owned())).is_none());
 }
 
 #[test]
-fn services_in_the_mesh_are_marked_for_ingress_controllers_unless_somebody_says_otherwise() {
+fn mesh_services_get_upstream_annotations_unless_overridden() {
     let namespace = |value: &str| -> NamespaceMeta {
         let labels = json!({ "kuma.io/sidecar-injection": value });
         serde_json::from_value(json!({ "metadata": { "name": "sales", "labels": labels } }))
             .unwrap()
     };
-    let marks = |spec: Value, annotations: Value, injection: &str| {
+    let missing_count = |spec: Value, annotations: Value, injection: &str| {
         let service =
             json!({ "metadata": { "name": "a", "annotations": annotations }, "spec": spec });
         let service: SlimService = serde_json::from_value(service).unwrap();
         missing(&service, Some(&namespace(injection))).len()
     };
-    assert_eq!(marks(json!({}), json!({}), "enabled"), 2);
+    assert_eq!(missing_count(json!({}), json!({}), "enabled"), 2);
     assert_eq!(
-        marks(
+        missing_count(
             json!({}),
             json!({ "ingress.kubernetes.io/service-upstream": "false" }),
             "enabled"
         ),
         1
     );
-    assert_eq!(marks(json!({}), json!({}), "disabled"), 0);
+    assert_eq!(missing_count(json!({}), json!({}), "disabled"), 0);
     assert_eq!(
-        marks(
+        missing_count(
             json!({}),
             json!({ "kuma.io/gateway": "builtin" }),
             "enabled"
@@ -396,11 +409,11 @@ fn services_in_the_mesh_are_marked_for_ingress_controllers_unless_somebody_says_
         0
     );
     assert_eq!(
-        marks(json!({}), json!({ "kuma.io/ignore": "true" }), "enabled"),
+        missing_count(json!({}), json!({ "kuma.io/ignore": "true" }), "enabled"),
         0
     );
     assert_eq!(
-        marks(json!({ "type": "ExternalName" }), json!({}), "enabled"),
+        missing_count(json!({ "type": "ExternalName" }), json!({}), "enabled"),
         0
     );
 }

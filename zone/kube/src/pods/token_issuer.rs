@@ -1,4 +1,4 @@
-//! Tokens of pods' proxies: who needs one, who has one, and who got none.
+//! Issues and renews the dataplane tokens of pods, and retries failures.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,145 +10,158 @@ use tokio::time::Instant;
 use torii_runtime::clock;
 
 use super::cache::{Id, PodCache};
-use super::controller::{AT_ONCE, PodContext, ROUND, subject};
+use super::controller::{MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND, PodContext, involved_object};
 use super::observed::SlimPod;
-use super::token::{IssuedPodToken, LIFE};
+use super::token::{IssuedPodToken, TOKEN_TTL};
 use crate::api::Collection;
 use crate::control_plane::ProxyKeys;
 
-/// Pause before a token's Secret is written again, for which a pod waits; it doubles up to the longest: each try is a token, and the zone has a
-/// record of each.
-const SOON: Duration = Duration::from_secs(2);
-const LATER: Duration = Duration::from_secs(120);
+/// Initial and maximum backoff for writing a pod's token Secret. Every attempt issues a token that
+/// the zone records, so retries slow down even
+/// though the pod is waiting.
+const INITIAL_BACKOFF: Duration = Duration::from_secs(2);
+const MAX_BACKOFF: Duration = Duration::from_secs(120);
 
-/// All of them.
+/// Token state of all pods.
 #[derive(Default)]
 pub(super) struct PodTokenIssuer {
-    /// Pods that may need a token, and the last one that each has got.
-    unproven: BTreeSet<Id>,
-    proven: BTreeMap<Id, IssuedPodToken>,
-    /// Pods that got none. They are looked at again after all others, who must not wait for them.
-    denied: BTreeMap<Id, Denial>,
+    /// Pods that may need a token, and the last token issued to each pod.
+    pending: BTreeSet<Id>,
+    issued: BTreeMap<Id, IssuedPodToken>,
+    /// Pods whose last attempt failed. They are retried only when no other pod is pending, so that
+    /// they do not delay the others.
+    failed: BTreeMap<Id, IssueFailure>,
     keys: ProxyKeys,
 }
 
-/// Why a pod got no token, and the time of the next try.
+/// Why a pod did not get a token, and when to retry.
 #[derive(Debug)]
-struct Denial {
+struct IssueFailure {
     reason: String,
-    tries: u32,
-    again: Instant,
+    attempts: u32,
+    retry_at: Instant,
 }
 
-impl Denial {
-    /// `before`: the pod's last one.
-    fn new(reason: String, before: Option<&Self>, now: Instant) -> Self {
-        let tries = before.map_or(0, |before| before.tries.saturating_add(1));
-        let doubled = 1_u32.checked_shl(tries).unwrap_or(u32::MAX);
+impl IssueFailure {
+    /// Records a failure. `previous` is the pod's last failure, if any.
+    fn new(reason: String, previous: Option<&Self>, now: Instant) -> Self {
+        let attempts = previous.map_or(0, |previous| previous.attempts.saturating_add(1));
+        let doubled = 1_u32.checked_shl(attempts).unwrap_or(u32::MAX);
         Self {
             reason,
-            tries,
-            again: now + SOON.saturating_mul(doubled).min(LATER),
+            attempts,
+            retry_at: now + INITIAL_BACKOFF.saturating_mul(doubled).min(MAX_BACKOFF),
         }
     }
 }
 
 impl PodTokenIssuer {
-    /// Notes pods that may need a token.
-    pub(super) fn look_at(&mut self, pods: impl IntoIterator<Item = Id>) {
-        self.unproven.extend(pods);
+    /// Queues pods that may need a token.
+    pub(super) fn enqueue(&mut self, pods: impl IntoIterator<Item = Id>) {
+        self.pending.extend(pods);
     }
 
-    /// The zone signs with other keys than before: who has a token of an older one needs another.
-    pub(super) fn take_keys(&mut self, keys: ProxyKeys, pods: impl IntoIterator<Item = Id>) {
+    /// Records new signing keys and queues `pods`, because tokens signed with an older key must be
+    /// replaced.
+    pub(super) fn update_keys(&mut self, keys: ProxyKeys, pods: impl IntoIterator<Item = Id>) {
         self.keys = keys;
-        self.look_at(pods);
+        self.enqueue(pods);
     }
 
-    /// Something has come that pods may have waited for, such as their mesh.
-    pub(super) fn look_again(&mut self) {
-        self.unproven.extend(self.denied.keys().cloned());
+    /// Queues all failed pods again. Call this when something that they may be waiting for, such as
+    /// their mesh, has changed.
+    pub(super) fn retry_failed(&mut self) {
+        self.pending.extend(self.failed.keys().cloned());
     }
 
-    /// Forgets a pod that is gone.
+    /// Forgets the token of a deleted pod.
     pub(super) fn forget(&mut self, pod: &Id) {
-        self.proven.remove(pod);
+        self.issued.remove(pod);
     }
 
-    /// Returns the time at which somebody needs a token without any news; `None`: never.
-    pub(super) fn next_try(&self) -> Option<Instant> {
-        if self.unproven.is_empty() {
-            self.denied.values().map(|denial| denial.again).min()
+    /// Returns the time of the next scheduled work, or `None` if there is none until the next
+    /// event.
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
+        if self.pending.is_empty() {
+            self.failed.values().map(|failure| failure.retry_at).min()
         } else {
             Some(Instant::now())
         }
     }
 
-    /// Makes tokens for pods that need one.
-    pub(super) async fn prove(&mut self, known: &PodCache, pods: &PodContext) {
+    /// Issues tokens for one round of queued pods.
+    pub(super) async fn issue_pending(&mut self, cache: &PodCache, context: &PodContext) {
         let now = Instant::now();
-        if self.unproven.is_empty() {
-            let due = self.denied.iter().filter(|(_, denial)| denial.again <= now);
-            self.unproven.extend(due.map(|(id, _)| id.clone()));
+        if self.pending.is_empty() {
+            let due = self
+                .failed
+                .iter()
+                .filter(|(_, failure)| failure.retry_at <= now);
+            self.pending.extend(due.map(|(id, _)| id.clone()));
         }
-        let today = clock::now();
-        let mut needy = Vec::new();
-        while needy.len() < ROUND
-            && let Some(id) = self.unproven.pop_first()
+        let wall_time = clock::now();
+        let mut batch = Vec::new();
+        while batch.len() < MAX_WRITES_PER_ROUND
+            && let Some(id) = self.pending.pop_first()
         {
-            let given = self.proven.get(&id).copied();
-            let pod = known.pod(&id).map(|pod| (pod, known.mesh(pod)));
-            let needs =
-                |(pod, mesh): &(&SlimPod, &str)| pod.needs_token(given, today, (&self.keys, mesh));
+            let issued = self.issued.get(&id).copied();
+            let pod = cache.pod(&id).map(|pod| (pod, cache.mesh(pod)));
+            let needs = |(pod, mesh): &(&SlimPod, &str)| {
+                pod.needs_token(issued, wall_time, (&self.keys, mesh))
+            };
             match pod.filter(needs) {
-                Some((pod, mesh)) => needy.push((id, pod, mesh, self.keys.newest(mesh))),
+                Some((pod, mesh)) => batch.push((id, pod, mesh, self.keys.newest(mesh))),
                 None => {
-                    self.denied.remove(&id);
+                    self.failed.remove(&id);
                 }
             }
         }
-        let proven = needy.into_iter().map(|(id, pod, mesh, key)| async move {
-            let made = prove(pods, pod, mesh).await;
-            (id, key, made.map_err(|reason| (subject(pod), reason)))
+        let results = batch.into_iter().map(|(id, pod, mesh, key)| async move {
+            let result = issue_token(context, pod, mesh).await;
+            (
+                id,
+                key,
+                result.map_err(|reason| (involved_object(pod), reason)),
+            )
         });
-        let mut proven = futures::stream::iter(proven).buffer_unordered(AT_ONCE);
-        while let Some((id, key, made)) = proven.next().await {
-            let (about, reason) = match made {
+        let mut results = futures::stream::iter(results).buffer_unordered(MAX_CONCURRENT_WRITES);
+        while let Some((id, key, result)) = results.next().await {
+            let (object, reason) = match result {
                 Ok(()) => {
-                    self.denied.remove(&id);
-                    let made = clock::now();
-                    self.proven.insert(id, IssuedPodToken { made, key });
+                    self.failed.remove(&id);
+                    let issued_at = clock::now();
+                    self.issued.insert(id, IssuedPodToken { issued_at, key });
                     continue;
                 }
-                Err(denied) => denied,
+                Err(failed) => failed,
             };
-            let before = self.denied.get(&id);
-            // Once: each event is an object of the cluster.
-            if before.is_none_or(|before| before.reason != reason) {
+            let previous = self.failed.get(&id);
+            // Report each distinct reason once, so that retries do not each create an Event.
+            if previous.is_none_or(|previous| previous.reason != reason) {
                 tracing::warn!(
                     pod = id.1,
                     reason,
-                    "a pod's proxy gets no token: trying again"
+                    "failed to issue dataplane token for pod; retrying"
                 );
-                (pods.events).tell(&about, true, "NoProxyToken", &reason);
+                (context.events).record(&object, true, "FailedToIssueToken", &reason);
             }
-            let denial = Denial::new(reason, before, Instant::now());
-            self.denied.insert(id, denial);
+            let failure = IssueFailure::new(reason, previous, Instant::now());
+            self.failed.insert(id, failure);
         }
     }
 }
 
-async fn prove(pods: &PodContext, pod: &SlimPod, mesh: &str) -> Result<(), String> {
+async fn issue_token(context: &PodContext, pod: &SlimPod, mesh: &str) -> Result<(), String> {
     let meta = &pod.metadata;
     let name = format!("{}.{}", meta.name, meta.namespace);
-    let token = pods.zone.proxy_token(mesh, &name, LIFE).await;
-    let secret = pod.identity(&token.map_err(|error| error.to_string())?, &pods.ca);
-    let collection = Collection::of::<Secret>(Some(&meta.namespace));
-    let name = pod.secret().unwrap_or_default();
-    let written = pods.api.apply::<Value>(&collection, name, &secret).await;
+    let token = context.zone.proxy_token(mesh, &name, TOKEN_TTL).await;
+    let secret = pod.token_secret(&token.map_err(|error| error.to_string())?, &context.ca);
+    let collection = Collection::builtin::<Secret>(Some(&meta.namespace));
+    let name = pod.token_secret_name().unwrap_or_default();
+    let written = context.api.apply::<Value>(&collection, name, &secret).await;
     match written {
-        // Its namespace goes, and the pod with it.
-        Err(error) if error.is_absent() => Ok(()),
+        // The namespace is being deleted, and the pod with it.
+        Err(error) if error.is_not_found() => Ok(()),
         written => written.map(drop).map_err(|error| error.to_string()),
     }
 }
@@ -158,13 +171,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_is_denied_a_token_asks_less_and_less_often() {
+    fn token_retries_back_off_exponentially() {
         let now = Instant::now();
-        let mut denial: Option<Denial> = None;
-        let pauses = [(); 9].map(|()| {
-            let next = Denial::new("no Secret more".to_owned(), denial.as_ref(), now);
-            (denial.insert(next).again - now).as_secs()
+        let mut failure: Option<IssueFailure> = None;
+        let delays = [(); 9].map(|()| {
+            let next = IssueFailure::new("Secret quota exceeded".to_owned(), failure.as_ref(), now);
+            (failure.insert(next).retry_at - now).as_secs()
         });
-        assert_eq!(pauses, [2, 4, 8, 16, 32, 64, 120, 120, 120]);
+        assert_eq!(delays, [2, 4, 8, 16, 32, 64, 120, 120, 120]);
     }
 }

@@ -1,33 +1,36 @@
-//! Workload that a pod belongs to: the name of its service when no Service leads to it (kubernetes §2.4).
+//! Finds the workload of a pod, which names its service if no Service selects it (kubernetes §2.4).
 
 use jiff::Timestamp;
 
 use super::observed::{SlimMeta, SlimOwner};
 
-/// The Deployment, CronJob or other owner of a pod; without one the pod itself.
+/// Returns the name of the pod's Deployment, CronJob or other owner, or the pod's own name if it
+/// has no owner.
 ///
-/// Whoever owns the owner is told by its name, which the controllers of Kubernetes make: nobody has to be asked.
+/// The owner's owner is derived from the names that Kubernetes controllers generate, so no API
+/// request is needed.
 pub(super) fn workload(pod: &SlimMeta) -> &str {
     let Some(SlimOwner { kind, name }) = pod.owner_references.first() else {
         return &pod.name;
     };
-    let of_owner = match kind.as_str() {
+    let parent = match kind.as_str() {
         "ReplicaSet" => pod
             .labels
             .get("pod-template-hash")
             .and_then(|hash| name.strip_suffix(hash.as_str())?.strip_suffix('-')),
-        "Job" => of_cron_job(name, pod.creation_timestamp.as_deref()),
+        "Job" => cron_job_name(name, pod.creation_timestamp.as_deref()),
         _ => None,
     };
-    of_owner.unwrap_or(name)
+    parent.unwrap_or(name)
 }
 
-/// A CronJob names its Jobs after the minute for which they were planned: a day before the pod at most.
-fn of_cron_job<'a>(job: &'a str, created: Option<&str>) -> Option<&'a str> {
-    const DAY: i64 = 24 * 60;
+/// Returns the name of a Job's CronJob. Such a Job's name ends in its scheduled minute, which must
+/// be at most a day before the pod's creation.
+fn cron_job_name<'a>(job: &'a str, created: Option<&str>) -> Option<&'a str> {
+    const MINUTES_PER_DAY: i64 = 24 * 60;
     let (name, minute) = job.rsplit_once('-')?;
     let minute: i64 = minute.parse().ok()?;
     let created: Timestamp = created?.parse().ok()?;
     let age = created.as_second() / 60 - minute;
-    (0..=DAY).contains(&age).then_some(name)
+    (0..=MINUTES_PER_DAY).contains(&age).then_some(name)
 }

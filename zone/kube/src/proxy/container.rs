@@ -1,4 +1,4 @@
-//! Container of a proxy, as far as it is the same for all in a cluster (kubernetes §1.8).
+//! Container spec shared by gateways and sidecars (kubernetes §1.8).
 
 use k8s_openapi::api::core::v1::{
     Capabilities, Container, EnvVar, EnvVarSource, HTTPGetAction, ObjectFieldSelector, Probe,
@@ -9,31 +9,37 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::annotations::ProxyAnnotations;
 
-/// `torii dp run` says there whether its Envoy serves.
+/// Port on which `torii dp run` reports Envoy's readiness.
 pub(crate) const READINESS_PORT: i32 = 9902;
-/// User and group of the proxy, as everybody's rules for pods know it.
-pub(crate) const USER: i64 = 5678;
-/// Seconds that Envoy may take to end after it has drained.
-pub(crate) const STOP: u64 = 10;
-/// Folder with its token and the zone's CA, which are files of these names.
-pub(crate) const IDENTITY: &str = "/var/run/secrets/torii.io";
-pub(crate) const TOKEN: &str = "token";
-pub(crate) const CA: &str = "ca.crt";
+/// UID and GID of the proxy. Existing pod policies expect this value.
+pub(crate) const PROXY_UID: i64 = 5678;
+/// Seconds that Envoy gets to exit after draining.
+pub(crate) const STOP_TIMEOUT_SECS: u64 = 10;
+/// Directory with the dataplane token and the zone's CA certificate, and the names of those files.
+pub(crate) const IDENTITY_DIR: &str = "/var/run/secrets/torii.io";
+pub(crate) const TOKEN_FILE: &str = "token";
+pub(crate) const CA_FILE: &str = "ca.crt";
 
-/// Inputs of a proxy's container.
+/// Inputs for building a proxy container.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ProxyContainer<'a> {
-    /// Image with `torii` and Envoy.
+    /// Container image with `torii` and Envoy.
     pub(crate) image: &'a str,
-    /// Address of the zone's port for proxies.
-    pub(crate) zone: &'a str,
+    /// URL of the zone's xDS port.
+    pub(crate) xds_address: &'a str,
     /// Settings from annotations.
-    pub(crate) words: &'a ProxyAnnotations,
+    pub(crate) annotations: &'a ProxyAnnotations,
 }
 
 impl ProxyContainer<'_> {
-    /// The container; `who` are the arguments that say which proxy it is, `mounts` its token and a place to write.
-    pub(crate) fn make(&self, name: &str, who: Vec<String>, mounts: [VolumeMount; 2]) -> Container {
+    /// Builds the container. `identity_args` identify the proxy, and `mounts` are its token volume
+    /// and a writable directory.
+    pub(crate) fn build(
+        &self,
+        name: &str,
+        identity_args: Vec<String>,
+        mounts: [VolumeMount; 2],
+    ) -> Container {
         let probe = |path: &str, failures| Probe {
             http_get: Some(HTTPGetAction {
                 path: Some(path.to_owned()),
@@ -49,9 +55,9 @@ impl ProxyContainer<'_> {
             name: name.to_owned(),
             image: Some(self.image.to_owned()),
             command: Some(["torii", "dp", "run"].map(str::to_owned).into()),
-            args: Some(self.arguments(who)),
+            args: Some(self.arguments(identity_args)),
             env: Some(self.environment()),
-            resources: Some(resources()),
+            resources: Some(default_resources()),
             security_context: Some(SecurityContext {
                 allow_privilege_escalation: Some(false),
                 capabilities: Some(Capabilities {
@@ -59,11 +65,12 @@ impl ProxyContainer<'_> {
                     add: None,
                 }),
                 read_only_root_filesystem: Some(true),
-                run_as_user: Some(USER),
-                run_as_group: Some(USER),
+                run_as_user: Some(PROXY_UID),
+                run_as_group: Some(PROXY_UID),
                 ..SecurityContext::default()
             }),
-            // It serves from its first listener on: looked at each second until then.
+            // Probe every second until the first listener is up, so that the pod becomes ready
+            // quickly.
             startup_probe: Some(Probe {
                 period_seconds: Some(1),
                 ..probe("/ready", 300)
@@ -75,36 +82,36 @@ impl ProxyContainer<'_> {
         }
     }
 
-    fn arguments(&self, who: Vec<String>) -> Vec<String> {
-        let words = self.words;
+    fn arguments(&self, identity_args: Vec<String>) -> Vec<String> {
+        let annotations = self.annotations;
         let mut arguments = vec![
-            format!("--cp-address={}", self.zone),
-            format!("--ca-cert-file={IDENTITY}/{CA}"),
-            format!("--dataplane-token-file={IDENTITY}/{TOKEN}"),
+            format!("--cp-address={}", self.xds_address),
+            format!("--ca-cert-file={IDENTITY_DIR}/{CA_FILE}"),
+            format!("--dataplane-token-file={IDENTITY_DIR}/{TOKEN_FILE}"),
         ];
-        arguments.extend(who);
+        arguments.extend(identity_args);
         arguments.extend([
             format!("--readiness-address=$(INSTANCE_IP):{READINESS_PORT}"),
-            format!("--drain-time={}s", words.drain),
-            format!("--stop-time={STOP}s"),
+            format!("--drain-time={}s", annotations.drain_secs),
+            format!("--stop-timeout={STOP_TIMEOUT_SECS}s"),
         ]);
-        let threads = words.concurrency.iter();
+        let threads = annotations.concurrency.iter();
         arguments.extend(threads.map(|threads| format!("--concurrency={threads}")));
-        let level = words.log_level.iter();
+        let level = annotations.log_level.iter();
         arguments.extend(level.map(|level| format!("--envoy-log-level={level}")));
         arguments
     }
 
-    /// In one order: another would be a new generation, and a rollout.
+    /// Returns the variables in a stable order, because a different order would trigger a rollout.
     fn environment(&self) -> Vec<EnvVar> {
         let mut environment = vec![
-            field("POD_NAME", "metadata.name"),
-            field("POD_NAMESPACE", "metadata.namespace"),
-            field("INSTANCE_IP", "status.podIP"),
+            field_env_var("POD_NAME", "metadata.name"),
+            field_env_var("POD_NAMESPACE", "metadata.namespace"),
+            field_env_var("INSTANCE_IP", "status.podIP"),
         ];
-        let known = ["POD_NAME", "POD_NAMESPACE", "INSTANCE_IP"];
-        let others =
-            (self.words.variables.iter()).filter(|(name, _)| !known.contains(&name.as_str()));
+        let reserved = ["POD_NAME", "POD_NAMESPACE", "INSTANCE_IP"];
+        let others = (self.annotations.variables.iter())
+            .filter(|(name, _)| !reserved.contains(&name.as_str()));
         environment.extend(others.map(|(name, value)| EnvVar {
             name: name.clone(),
             value: Some(value.clone()),
@@ -114,8 +121,8 @@ impl ProxyContainer<'_> {
     }
 }
 
-/// A variable with what the cluster says of the pod.
-pub(crate) fn field(name: &str, path: &str) -> EnvVar {
+/// Returns an environment variable set from a pod field with the downward API.
+pub(crate) fn field_env_var(name: &str, path: &str) -> EnvVar {
     EnvVar {
         name: name.to_owned(),
         value_from: Some(EnvVarSource {
@@ -129,7 +136,7 @@ pub(crate) fn field(name: &str, path: &str) -> EnvVar {
     }
 }
 
-/// A volume at a path.
+/// Returns a volume mount.
 pub(crate) fn mount(name: &str, path: &str, read_only: bool) -> VolumeMount {
     VolumeMount {
         name: name.to_owned(),
@@ -139,8 +146,9 @@ pub(crate) fn mount(name: &str, path: &str, read_only: bool) -> VolumeMount {
     }
 }
 
-/// Without a limit for the CPU: a gateway that is held back makes all wait who come through it.
-fn resources() -> ResourceRequirements {
+/// Returns the default resources. There is no CPU limit, because throttling a gateway delays all of
+/// its requests.
+fn default_resources() -> ResourceRequirements {
     let quantities = |pairs: &[(&str, &str)]| {
         let pairs = pairs
             .iter()

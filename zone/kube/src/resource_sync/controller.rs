@@ -1,4 +1,4 @@
-//! The loop between the cluster's objects and the door.
+//! Controller loop that syncs Kubernetes objects to the control plane.
 
 use k8s_openapi::api::core::v1::Secret as CoreSecret;
 use serde_json::Value;
@@ -13,120 +13,130 @@ use super::convert::ClusterOrigin;
 use super::secret_type;
 use super::state::SyncState;
 use super::status_poll::PollSchedule;
-use crate::api::{ClusterApi, Collection, WatchTarget, WatcherEvent, follow};
+use crate::api::{ClusterApi, Collection, WatchTarget, WatcherEvent, watch_objects};
 use crate::control_plane::{ChangeBatch, ControlPlaneClient, ControlPlaneStatus};
 use crate::crds;
 use crate::events::EventRecorder;
 
-/// Connections and settings of the loop that [`keep`] runs.
+/// Clients and settings of the resource sync controller.
 #[derive(Clone, Debug)]
 pub(crate) struct ResourceSyncContext {
-    /// The cluster.
+    /// Kubernetes API client.
     pub(crate) api: ClusterApi,
-    /// Control plane that takes what is written.
-    pub(crate) plane: ControlPlaneClient,
-    /// Kinds that it takes.
+    /// Control plane that the objects are written to.
+    pub(crate) control_plane: ControlPlaneClient,
+    /// Kinds to sync.
     pub(crate) kinds: Vec<&'static Descriptor>,
-    /// Origin of the objects.
-    pub(crate) home: ClusterOrigin,
-    /// Recorder of what has happened to objects.
+    /// Cluster that the objects come from.
+    pub(crate) origin: ClusterOrigin,
+    /// Recorder of Kubernetes Events.
     pub(crate) events: EventRecorder,
 }
 
-/// Something is known, or has changed.
-enum News {
+/// Event from the API server or the control plane.
+enum SyncEvent {
     Objects(&'static Descriptor, WatcherEvent<Value>),
-    Plane(ChangeBatch),
+    ControlPlane(ChangeBatch),
 }
 
-/// Writes objects through the door, and says on them what has become of them. Does not end.
-pub(crate) async fn keep(documents: ResourceSyncContext) {
-    let (tell, mut told) = mpsc::channel(256);
+/// Syncs objects to the control plane and updates their status. Returns only if a watch task fails.
+pub(crate) async fn run(context: ResourceSyncContext) {
+    let (tx, mut rx) = mpsc::channel(256);
     let mut sources = JoinSet::new();
-    for kind in documents.kinds.clone() {
-        let followed = followed(kind, &documents.home.namespace);
-        let tell = tell.clone();
-        sources.spawn(follow(documents.api.clone(), followed, move |seen| {
-            let tell = tell.clone();
-            async move { tell.send(News::Objects(kind, seen)).await.is_ok() }
+    for kind in context.kinds.clone() {
+        let target = watch_target(kind, &context.origin.namespace);
+        let tx = tx.clone();
+        sources.spawn(watch_objects(context.api.clone(), target, move |event| {
+            let tx = tx.clone();
+            async move { tx.send(SyncEvent::Objects(kind, event)).await.is_ok() }
         }));
     }
-    sources.spawn(documents.plane.clone().follow(&[], move |changes| {
-        let tell = tell.clone();
-        async move { tell.send(News::Plane(changes)).await.is_ok() }
+    sources.spawn(context.control_plane.clone().watch(&[], move |changes| {
+        let tx = tx.clone();
+        async move { tx.send(SyncEvent::ControlPlane(changes)).await.is_ok() }
     }));
-    let mut desk = SyncState::new(documents.home.clone());
-    let mut plane = ControlPlaneStatus::default();
-    let mut asking = PollSchedule::new(Instant::now());
+    let mut state = SyncState::new(context.origin.clone());
+    let mut cp_status = ControlPlaneStatus::default();
+    let mut schedule = PollSchedule::new(Instant::now());
     loop {
-        let ask = asking.due();
-        let next = desk.next_try().map_or(ask, |next| next.min(ask));
+        let next_poll = schedule.due();
+        let next = state
+            .next_deadline()
+            .map_or(next_poll, |next| next.min(next_poll));
         tokio::select! {
-            news = told.recv() => {
-                let Some(news) = news else { return };
-                take(&mut desk, news);
-                // What comes together is written together.
-                while let Ok(news) = told.try_recv() {
-                    take(&mut desk, news);
+            event = rx.recv() => {
+                let Some(event) = event else { return };
+                handle_event(&mut state, event);
+                // Drain queued events so that they are written in one batch.
+                while let Ok(event) = rx.try_recv() {
+                    handle_event(&mut state, event);
                 }
             }
-            // It ends only by a fault of ours: whoever watches over the loop begins again.
+            // Watch tasks only exit because of a bug. Return so that the supervisor restarts the
+            // controller.
             _ = sources.join_next() => return,
             () = tokio::time::sleep_until(next) => {}
         }
-        desk.sweep(&documents.plane, |_| false).await;
-        desk.delete(&documents.plane).await;
-        desk.compare(&documents.plane).await;
-        if desk.write(&documents.plane).await {
-            asking.begin(Instant::now());
+        state.find_orphans(&context.control_plane, |_| false).await;
+        state.delete(&context.control_plane).await;
+        state.check_ingresses(&context.control_plane).await;
+        if state.write(&context.control_plane).await {
+            schedule.on_write(Instant::now());
         }
-        if asking.due() <= Instant::now() {
-            desk.settle();
-            let status = documents.plane.status().await;
-            let news = status.ok().filter(|status| *status != plane);
-            asking.answered(Instant::now(), news.is_some());
-            if let Some(status) = news {
-                plane = status;
-                desk.look_again();
+        if schedule.due() <= Instant::now() {
+            state.queue_new_results();
+            let status = context.control_plane.status().await;
+            let changed_status = status.ok().filter(|status| *status != cp_status);
+            schedule.on_response(Instant::now(), changed_status.is_some());
+            if let Some(status) = changed_status {
+                cp_status = status;
+                state.on_status_change();
             }
         }
-        let cluster = (&documents.api, &documents.events);
-        let moving = desk.say(cluster, &plane, clock::now()).await;
-        asking.awaits(moving);
+        let cluster = (&context.api, &context.events);
+        let pending = state
+            .update_statuses(cluster, &cp_status, clock::now())
+            .await;
+        schedule.mark_pending(pending);
     }
 }
 
-fn take(desk: &mut SyncState, news: News) {
-    match news {
-        News::Objects(kind, seen) => desk.see(kind, seen),
-        News::Plane(changes) => desk.hear(&changes),
+fn handle_event(state: &mut SyncState, event: SyncEvent) {
+    match event {
+        SyncEvent::Objects(kind, event) => state.on_object_event(kind, event),
+        SyncEvent::ControlPlane(changes) => state.on_control_plane_changes(&changes),
     }
 }
 
-/// All kinds of ours, and the Secrets that are resources.
+/// Returns all custom resource kinds, plus the kinds that are backed by core Secrets.
 pub(crate) fn kinds() -> impl Iterator<Item = &'static Descriptor> {
     crds::kinds().chain([&Secret::DESCRIPTOR, &GlobalSecret::DESCRIPTOR])
 }
 
-/// Returns the mode of the plane that takes objects of a kind: of this one, unless only the zone beside it does.
-pub(crate) fn taker<'a>(kind: &Descriptor, plane: &'a Mode, beside: Option<&'a Mode>) -> &'a Mode {
-    let takes = |mode: &Mode| kind.sync.writable_in(mode);
-    beside
-        .filter(|zone| !takes(plane) && takes(zone))
-        .unwrap_or(plane)
+/// Returns the mode of the control plane that a kind is written to: `primary`, unless only the
+/// colocated zone accepts the kind.
+pub(crate) fn target_mode<'a>(
+    kind: &Descriptor,
+    primary: &'a Mode,
+    colocated: Option<&'a Mode>,
+) -> &'a Mode {
+    let accepts = |mode: &Mode| kind.sync.writable_in(mode);
+    colocated
+        .filter(|zone| !accepts(primary) && accepts(zone))
+        .unwrap_or(primary)
 }
 
-fn followed(kind: &Descriptor, namespace: &str) -> WatchTarget {
-    let sort = if kind.name == Secret::DESCRIPTOR.name {
-        secret_type::RESOURCE
+fn watch_target(kind: &Descriptor, namespace: &str) -> WatchTarget {
+    let secret_kind = if kind.name == Secret::DESCRIPTOR.name {
+        secret_type::MESH_SECRET_TYPE
     } else if kind.name == GlobalSecret::DESCRIPTOR.name {
         "system.kuma.io/global-secret"
     } else {
-        return WatchTarget::all(Collection::ours(&crds::plural(kind), None));
+        return WatchTarget::all(Collection::custom(&crds::plural(kind), None));
     };
     WatchTarget {
-        fields: format!("type={sort}"),
-        ..WatchTarget::all(Collection::of::<CoreSecret>(Some(namespace)))
+        fields: format!("type={secret_kind}"),
+        ..WatchTarget::all(Collection::builtin::<CoreSecret>(Some(namespace)))
     }
 }
 
@@ -137,12 +147,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_zone_beside_its_global_takes_what_that_one_does_not() {
+    fn colocated_zone_receives_kinds_that_global_rejects() {
         let (global, zone) = (Mode::Global, Mode::Zone("east".to_owned()));
         let (gateway, dataplane) = (&MeshGateway::DESCRIPTOR, &Dataplane::DESCRIPTOR);
-        assert_eq!(taker(gateway, &global, Some(&zone)), &global);
-        assert_eq!(taker(dataplane, &global, Some(&zone)), &zone);
-        assert_eq!(taker(dataplane, &global, None), &global);
-        assert_eq!(taker(gateway, &zone, None), &zone, "which says why not");
+        assert_eq!(target_mode(gateway, &global, Some(&zone)), &global);
+        assert_eq!(target_mode(dataplane, &global, Some(&zone)), &zone);
+        assert_eq!(target_mode(dataplane, &global, None), &global);
+        assert_eq!(
+            target_mode(gateway, &zone, None),
+            &zone,
+            "the zone should receive the object and report the rejection"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! PURE: from an object of the API server to the document that the door takes.
+//! Converts Kubernetes objects to documents for the control plane's REST API.
 
 use std::collections::BTreeMap;
 
@@ -10,56 +10,60 @@ use torii_resource::{Descriptor, Kind as _, ResourceKey};
 
 use crate::crds;
 
-/// The label by which we know, after a restart, what came from this cluster and is gone there.
-pub(crate) const ORIGIN: &str = "torii.io/cluster";
+/// Label that records which cluster a resource came from. Used to find orphaned resources after a
+/// restart.
+pub(crate) const CLUSTER_LABEL: &str = "torii.io/cluster";
 
-/// Origin of objects: a cluster, and the namespace of its control plane.
+/// The cluster that objects come from, and its control plane namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ClusterOrigin {
     /// Namespace of the control plane.
     pub(crate) namespace: String,
-    /// Id that tells this cluster from others, and from what it was before it was made anew.
+    /// Unique cluster ID. It changes when the cluster is recreated.
     pub(crate) cluster: String,
 }
 
-/// An object as a document, with what is said about it.
+/// A Kubernetes object converted to a REST document, with its status.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ConvertedObject {
-    /// Document that the door takes.
+    /// Document to write to the control plane.
     pub(crate) document: Value,
-    /// The object's status.
+    /// Last known status of the object.
     pub(crate) status: Value,
-    /// Generation of the object's spec.
+    /// `metadata.generation` of the object.
     pub(crate) generation: i64,
-    /// Unique id, which tells the object from earlier ones of its name.
+    /// `metadata.uid`, which distinguishes the object from earlier ones with the same name.
     pub(crate) uid: String,
 }
 
-/// Whether this is a Dataplane that Kuma's control plane has made for a pod, and left when it went. The pod itself says what it is: of two who say it,
-/// each would take back what the other one has written.
-pub(super) fn is_of_pod(kind: &Descriptor, object: &Value) -> bool {
+/// Returns `true` for a pod-owned Dataplane left behind by a Kuma control plane. The pod controller
+/// writes Dataplanes for pods, so syncing
+/// these too would make the two controllers overwrite each other.
+pub(super) fn is_pod_dataplane(kind: &Descriptor, object: &Value) -> bool {
     let owners = object["metadata"]["ownerReferences"].as_array();
     kind.name == Dataplane::DESCRIPTOR.name
         && owners.is_some_and(|owners| owners.iter().any(|owner| owner["kind"] == "Pod"))
 }
 
 impl ConvertedObject {
-    /// Makes the document from what the door needs of an object: nothing in it changes by itself.
-    pub(crate) fn new(mut object: Value, kind: &Descriptor, home: &ClusterOrigin) -> Self {
+    /// Converts an object. Only user-controlled fields are copied, so server-side metadata and
+    /// status changes do not change the document.
+    pub(crate) fn new(mut object: Value, kind: &Descriptor, origin: &ClusterOrigin) -> Self {
         let meta = object["metadata"].take();
-        let mut kept = Map::new();
-        kept.insert("name".to_owned(), meta["name"].clone());
+        let mut metadata = Map::new();
+        metadata.insert("name".to_owned(), meta["name"].clone());
         match meta["namespace"].as_str() {
-            // Its name is no part of a resource's: the door knows it by Kuma's word for it.
-            Some(namespace) if namespace == home.namespace => {
-                kept.insert("namespace".to_owned(), SYSTEM_NAMESPACE.into());
+            // Resource names omit the control plane's namespace, which the REST API recognizes by
+            // Kuma's name for it.
+            Some(namespace) if namespace == origin.namespace => {
+                metadata.insert("namespace".to_owned(), SYSTEM_NAMESPACE.into());
             }
             Some(namespace) => {
-                kept.insert("namespace".to_owned(), namespace.into());
+                metadata.insert("namespace".to_owned(), namespace.into());
             }
             None => {}
         }
-        let texts = |value: &Value| -> BTreeMap<String, Value> {
+        let to_map = |value: &Value| -> BTreeMap<String, Value> {
             value
                 .as_object()
                 .into_iter()
@@ -67,20 +71,20 @@ impl ConvertedObject {
                 .map(|(key, value)| (key.clone(), value.clone()))
                 .collect()
         };
-        let mut labels = texts(&meta["labels"]);
-        labels.insert(ORIGIN.to_owned(), home.cluster.clone().into());
-        kept.insert("labels".to_owned(), json!(labels));
-        let mut annotations = texts(&meta["annotations"]);
+        let mut labels = to_map(&meta["labels"]);
+        labels.insert(CLUSTER_LABEL.to_owned(), origin.cluster.clone().into());
+        metadata.insert("labels".to_owned(), json!(labels));
+        let mut annotations = to_map(&meta["annotations"]);
         annotations.retain(|key, _| key.contains("kuma.io/"));
-        kept.insert("annotations".to_owned(), json!(annotations));
-        // Of a list, the items of Kubernetes' own kinds do not say what they are.
-        let is_ours = crds::kinds().any(|ours| ours.name == kind.name);
-        let mut document = if is_ours {
+        metadata.insert("annotations".to_owned(), json!(annotations));
+        // List items of built-in kinds have no `apiVersion` or `kind`.
+        let is_custom = crds::kinds().any(|custom| custom.name == kind.name);
+        let mut document = if is_custom {
             json!({ "apiVersion": format!("{}/{}", crds::GROUP, crds::VERSION), "kind": kind.name })
         } else {
             json!({ "apiVersion": "v1", "kind": "Secret" })
         };
-        document["metadata"] = kept.into();
+        document["metadata"] = metadata.into();
         for field in ["mesh", "spec", "type", "data"] {
             let value = object[field].take();
             if !value.is_null() {
@@ -95,20 +99,21 @@ impl ConvertedObject {
         }
     }
 
-    /// Takes fields of the status that was written: the cluster tells it a little later.
-    pub(super) fn say(&mut self, status: Value) {
+    /// Merges a status patch into the cached status, ahead of the watch event that confirms it.
+    pub(super) fn merge_status(&mut self, status: Value) {
         match (&mut self.status, status) {
-            (Value::Object(known), Value::Object(said)) => known.extend(said),
-            (known, said) => *known = said,
+            (Value::Object(cached), Value::Object(patch)) => cached.extend(patch),
+            (cached, patch) => *cached = patch,
         }
     }
 
-    /// Whether the plane has another ingress than this: what the zone itself writes into it does not count.
+    /// Returns `true` if the stored ZoneIngress differs from this one, ignoring the
+    /// `availableServices` that the zone writes.
     pub(super) fn differs_from_ingress(&self, stored: &Value) -> bool {
         const SERVICES: &str = "availableServices";
         let spec = |mut document: Value| {
-            for holder in ["", "/spec"] {
-                if let Some(fields) = document.pointer_mut(holder).and_then(Value::as_object_mut) {
+            for parent in ["", "/spec"] {
+                if let Some(fields) = document.pointer_mut(parent).and_then(Value::as_object_mut) {
                     fields.remove(SERVICES);
                 }
             }
@@ -116,23 +121,24 @@ impl ConvertedObject {
                 strictness: Strictness::Lenient,
                 ..ReadOptions::default()
             };
-            let read = format::from_json(document.to_string().as_bytes(), "object", &options);
-            read.ok().map(|read| read.resource.spec)
+            let parsed = format::from_json(document.to_string().as_bytes(), "object", &options);
+            parsed.ok().map(|parsed| parsed.resource.spec)
         };
         spec(self.document.clone()) != spec(stored.clone())
     }
 
-    /// Key of the resource that it is, whatever is wrong with its content; `None`: nobody can tell, and the door says why.
+    /// Returns the resource key, even if the spec is invalid. Returns `None` if the metadata is
+    /// invalid; the control plane then reports why.
     pub(crate) fn key(&self) -> Option<ResourceKey> {
         let options = ReadOptions {
             strictness: Strictness::Lenient,
             ..ReadOptions::default()
         };
-        let mut named = self.document.clone();
-        named["spec"] = json!({});
-        named["data"] = json!({ "value": "QQ==" });
-        let read = format::from_json(named.to_string().as_bytes(), "object", &options).ok()?;
-        Some(read.resource.key)
+        let mut stub = self.document.clone();
+        stub["spec"] = json!({});
+        stub["data"] = json!({ "value": "QQ==" });
+        let parsed = format::from_json(stub.to_string().as_bytes(), "object", &options).ok()?;
+        Some(parsed.resource.key)
     }
 }
 
@@ -142,20 +148,20 @@ mod tests {
 
     use super::*;
 
-    fn held(kind: &Descriptor, object: Value) -> ConvertedObject {
-        let home = ClusterOrigin {
+    fn convert(kind: &Descriptor, object: Value) -> ConvertedObject {
+        let origin = ClusterOrigin {
             namespace: "torii-system".to_owned(),
             cluster: "c-1".to_owned(),
         };
-        ConvertedObject::new(object, kind, &home)
+        ConvertedObject::new(object, kind, &origin)
     }
 
     fn key(kind: &Descriptor, object: Value) -> String {
-        held(kind, object).key().unwrap().to_string()
+        convert(kind, object).key().unwrap().to_string()
     }
 
     #[test]
-    fn what_changes_by_itself_is_no_change() {
+    fn server_managed_fields_do_not_change_document() {
         let object = |version: &str, annotation: &str, ready: bool| {
             json!({
                 "metadata": {
@@ -166,30 +172,30 @@ mod tests {
                 "mesh": "default", "spec": { "conf": {} }, "status": { "ready": ready },
             })
         };
-        let (one, other) = (object("1", "a", false), object("2", "b", true));
-        let (one, other) = (
-            held(&MeshGateway::DESCRIPTOR, one),
-            held(&MeshGateway::DESCRIPTOR, other),
+        let (first, second) = (object("1", "a", false), object("2", "b", true));
+        let (first, second) = (
+            convert(&MeshGateway::DESCRIPTOR, first),
+            convert(&MeshGateway::DESCRIPTOR, second),
         );
-        assert_eq!(one.document, other.document);
+        assert_eq!(first.document, second.document);
         assert_eq!(
-            (other.generation, &other.status["ready"]),
+            (second.generation, &second.status["ready"]),
             (2, &true.into())
         );
         assert_eq!(
-            one.document["metadata"]["labels"],
-            json!({ "team": "a", ORIGIN: "c-1" })
+            first.document["metadata"]["labels"],
+            json!({ "team": "a", CLUSTER_LABEL: "c-1" })
         );
         assert_eq!(
-            (&one.document["kind"], &one.document["apiVersion"]),
+            (&first.document["kind"], &first.document["apiVersion"]),
             (&"MeshGateway".into(), &"kuma.io/v1alpha1".into())
         );
     }
 
     #[test]
-    fn of_an_ingress_only_what_its_zone_does_not_write_counts() {
+    fn ingress_comparison_ignores_available_services() {
         let object = json!({ "metadata": { "name": "in" }, "spec": { "networking": { "address": "10.0.0.1", "port": 10001 } } });
-        let ours = held(&ZoneIngress::DESCRIPTOR, object);
+        let converted = convert(&ZoneIngress::DESCRIPTOR, object);
         let stored = |port: u32| {
             json!({
                 "type": "ZoneIngress", "name": "in", "creationTime": "2026-12-20T12:00:00Z",
@@ -197,18 +203,18 @@ mod tests {
                 "availableServices": [{ "tags": { "kuma.io/service": "a" }, "instances": 1, "mesh": "default" }],
             })
         };
-        assert!(!ours.differs_from_ingress(&stored(10001)));
-        assert!(ours.differs_from_ingress(&stored(10002)));
+        assert!(!converted.differs_from_ingress(&stored(10001)));
+        assert!(converted.differs_from_ingress(&stored(10002)));
     }
 
     #[test]
-    fn wrong_content_does_not_make_another_resource() {
+    fn invalid_spec_does_not_change_resource_key() {
         let wrong = json!({ "metadata": { "name": "edge" }, "mesh": "m", "spec": { "conf": { "listeners": 1 } } });
         assert_eq!(key(&MeshGateway::DESCRIPTOR, wrong), "MeshGateway m/edge");
     }
 
     #[test]
-    fn names_have_their_namespace_unless_it_is_the_control_planes() {
+    fn resource_name_includes_namespace_except_system_namespace() {
         let object = |namespace: &str| json!({ "metadata": { "name": "a", "namespace": namespace }, "mesh": "m", "spec": {} });
         assert_eq!(
             key(&Dataplane::DESCRIPTOR, object("shop")),

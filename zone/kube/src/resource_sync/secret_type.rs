@@ -1,27 +1,29 @@
-//! A Secret that a resource lacks although there is one of its name: its type says that it is something else.
+//! Detects that a missing Secret resource exists as a Kubernetes Secret of the wrong type.
 
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::Value;
 
 use crate::api::{ClusterApi, Collection};
 
-/// The type of Secrets that are resources of a mesh.
-pub(super) const RESOURCE: &str = "system.kuma.io/secret";
+/// Type of the Kubernetes Secrets that are synced as mesh Secrets.
+pub(super) const MESH_SECRET_TYPE: &str = "system.kuma.io/secret";
 
-/// The Secret that is named at a field of a spec, e.g. at `conf.listeners[1].tls.certificates[0]`. PURE.
-pub(super) fn named<'a>(spec: &'a Value, field: &str) -> Option<&'a str> {
+/// Returns the name of the Secret that `spec` references at `field`, e.g. at
+/// `conf.listeners[1].tls.certificates[0]`.
+pub(super) fn referenced_secret<'a>(spec: &'a Value, field: &str) -> Option<&'a str> {
     let path = field.replace('[', ".").replace(']', "");
-    let place = spec.pointer(&format!("/{}", path.replace('.', "/")))?;
-    place["secret"].as_str()
+    let source = spec.pointer(&format!("/{}", path.replace('.', "/")))?;
+    source["secret"].as_str()
 }
 
-/// Returns what to do about a Secret of another type; empty when that is not what is wrong.
-pub(super) async fn advice(api: &ClusterApi, namespace: &str, name: &str) -> String {
-    let secrets = Collection::of::<Secret>(Some(namespace));
-    let found: Option<Value> = api.get(&secrets, name).await.ok().flatten();
-    match found.as_ref().map(|found| &found["type"]) {
-        Some(Value::String(other)) if other != RESOURCE => format!(
-            "; the Secret {name} in the namespace {namespace} is of type {other}: make it anew with the type {RESOURCE}, and in `value` the private key and after it the certificates (PEM)"
+/// Returns a message suffix with the fix if the Secret has the wrong type, and an empty string
+/// otherwise.
+pub(super) async fn wrong_type_hint(api: &ClusterApi, namespace: &str, name: &str) -> String {
+    let secrets = Collection::builtin::<Secret>(Some(namespace));
+    let secret: Option<Value> = api.get(&secrets, name).await.ok().flatten();
+    match secret.as_ref().map(|secret| &secret["type"]) {
+        Some(Value::String(other)) if other != MESH_SECRET_TYPE => format!(
+            "; Secret {name} in namespace {namespace} has type {other}. Recreate it with type {MESH_SECRET_TYPE}, and put the PEM private key followed by the certificates in `value`"
         ),
         _ => String::new(),
     }
@@ -34,12 +36,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_secret_of_a_field_is_found_by_its_path() {
+    fn secret_reference_is_found_by_field_path() {
         let spec = json!({ "conf": { "listeners": [{}, { "tls": { "certificates": [{ "secret": "site" }] } }] } });
-        let named = |field| named(&spec, field);
-        assert_eq!(named("conf.listeners[1].tls.certificates[0]"), Some("site"));
-        assert_eq!(named("conf.listeners[0].tls.certificates[0]"), None);
-        assert_eq!(named("conf.listeners[1]"), None);
-        assert_eq!(named(""), None);
+        let secret_at = |field| referenced_secret(&spec, field);
+        assert_eq!(
+            secret_at("conf.listeners[1].tls.certificates[0]"),
+            Some("site")
+        );
+        assert_eq!(secret_at("conf.listeners[0].tls.certificates[0]"), None);
+        assert_eq!(secret_at("conf.listeners[1]"), None);
+        assert_eq!(secret_at(""), None);
     }
 }

@@ -1,4 +1,4 @@
-//! PURE: who serves a resource, from what the plane tells of its proxies.
+//! Computes the `Served` condition from the control plane's proxy status.
 
 use std::collections::BTreeSet;
 
@@ -8,92 +8,105 @@ use crate::conditions::{ConditionStatus, StatusCondition};
 use crate::control_plane::{ControlPlaneStatus, ProblemInfo, ProxyInfo};
 
 pub(super) const SERVED: &str = "Served";
-/// Proxies and problems that are named in a message.
-const NAMED: usize = 5;
+/// Maximum number of proxies or problems listed in a message.
+const MAX_LISTED: usize = 5;
 
-/// Returns the condition `Served` of an object that the door refuses: what proxies have is not this.
+/// Returns the `Served` condition of an object that the control plane rejected.
 pub(super) fn unserved(reason: &'static str) -> StatusCondition {
-    let message = "it is not accepted; proxies have what was accepted before, if anything";
+    let message = "the object is not accepted; proxies keep the last accepted version, if any";
     StatusCondition::new(SERVED, ConditionStatus::False, reason, message)
 }
 
-/// Returns the problems that keep a resource from being served, wholly or in part.
+/// Returns the problems that prevent a resource from being served, fully or in part.
 pub(super) fn problems<'a>(
-    plane: &'a ControlPlaneStatus,
+    cp_status: &'a ControlPlaneStatus,
     key: &ResourceKey,
 ) -> impl Iterator<Item = &'a ProblemInfo> {
     let name = key.to_string();
-    let problems = plane.zones.iter().flat_map(|zone| &zone.problems);
+    let problems = cp_status.zones.iter().flat_map(|zone| &zone.problems);
     problems.filter(move |problem| problem.resource == name && problem.severity != "notice")
 }
 
-/// Counts the proxies of the mesh that have the resource at this revision, e.g. `2/3`, and says what is in the way of the
-/// others.
+/// Returns how many of the mesh's proxies have ACKed `revision`, e.g. `2/3`, and a `Served`
+/// condition that explains the rest.
 pub(super) fn served(
-    plane: &ControlPlaneStatus,
+    cp_status: &ControlPlaneStatus,
     key: &ResourceKey,
     revision: u64,
 ) -> (String, StatusCondition) {
-    let say = |truth, reason, message: String| StatusCondition::new(SERVED, truth, reason, message);
+    let new_condition =
+        |status, reason, message: String| StatusCondition::new(SERVED, status, reason, message);
     let prefix = format!("{}/", key.mesh);
-    let proxies = plane.zones.iter().flat_map(|zone| &zone.proxies);
+    let proxies = cp_status.zones.iter().flat_map(|zone| &zone.proxies);
     let proxies: Vec<_> = proxies
         .filter(|proxy| proxy.id.starts_with(&prefix))
         .collect();
-    // What a zone tells of its proxies are revisions of its global, not those of its own store: there the state says it.
-    let least = if plane.role == "zone" { 0 } else { revision };
-    let (have, others): (Vec<&ProxyInfo>, Vec<&ProxyInfo>) = proxies
+    // A zone reports proxy revisions from the global control plane, not from its own store, so only
+    // the proxy state can be used.
+    let min_revision = if cp_status.role == "zone" {
+        0
+    } else {
+        revision
+    };
+    let (acked, others): (Vec<&ProxyInfo>, Vec<&ProxyInfo>) = proxies
         .iter()
         .copied()
-        .partition(|proxy| proxy.state == "acknowledged" && proxy.acknowledged >= least);
-    let count = format!("{}/{}", have.len(), proxies.len());
-    let refused = others
+        .partition(|proxy| proxy.state == "acknowledged" && proxy.acknowledged >= min_revision);
+    let count = format!("{}/{}", acked.len(), proxies.len());
+    let nacked = others
         .iter()
         .find_map(|proxy| Some((&proxy.id, proxy.rejections.first()?)));
-    let said = |problem: &ProblemInfo| {
+    let describe = |problem: &ProblemInfo| {
         let colon = if problem.field.is_empty() { "" } else { ": " };
         format!("{}{colon}{}", problem.field, problem.reason)
     };
-    let problems: BTreeSet<String> = problems(plane, key).map(said).collect();
-    let finding = if let Some((proxy, refusal)) = refused {
-        say(
+    let problems: BTreeSet<String> = problems(cp_status, key).map(describe).collect();
+    let condition = if let Some((proxy, nack)) = nacked {
+        new_condition(
             ConditionStatus::False,
-            "Rejected",
-            format!("{proxy}: Envoy says: {}", refusal.message),
+            "RejectedByEnvoy",
+            format!(
+                "{proxy}: Envoy rejected the configuration: {}",
+                nack.message
+            ),
         )
     } else if !problems.is_empty() {
-        let first: Vec<String> = problems.into_iter().take(NAMED).collect();
-        say(ConditionStatus::False, "NotServed", first.join("; "))
+        let first: Vec<String> = problems.into_iter().take(MAX_LISTED).collect();
+        new_condition(
+            ConditionStatus::False,
+            "ConfigurationError",
+            first.join("; "),
+        )
     } else if proxies.is_empty() {
-        say(
+        new_condition(
             ConditionStatus::Unknown,
             "NoProxies",
-            format!("mesh {} has no proxy", key.mesh),
+            format!("mesh {} has no proxies", key.mesh),
         )
     } else if others.is_empty() {
-        say(
+        new_condition(
             ConditionStatus::True,
             SERVED,
-            format!("every proxy has revision {revision}"),
+            format!("all proxies have acknowledged revision {revision}"),
         )
     } else {
-        let missing = others.iter().any(|proxy| proxy.state == "missing");
-        let (truth, reason) = if missing {
-            (ConditionStatus::False, "Missing")
+        let missing = others.iter().any(|proxy| proxy.state == "disconnected");
+        let (status, reason) = if missing {
+            (ConditionStatus::False, "ProxyDisconnected")
         } else {
             (ConditionStatus::Unknown, "Pending")
         };
         let mut names: Vec<_> = others
             .iter()
-            .take(NAMED)
+            .take(MAX_LISTED)
             .map(|proxy| proxy.id.as_str())
             .collect();
-        if others.len() > NAMED {
+        if others.len() > MAX_LISTED {
             names.push("others");
         }
-        say(truth, reason, format!("not yet: {}", names.join(", ")))
+        new_condition(status, reason, format!("waiting for {}", names.join(", ")))
     };
-    (count, finding)
+    (count, condition)
 }
 
 #[cfg(test)]
@@ -102,21 +115,22 @@ mod tests {
 
     use super::*;
 
-    fn said(
+    fn evaluate(
         proxies: serde_json::Value,
         problems: serde_json::Value,
     ) -> (String, &'static str, String) {
         let zones = json!([{ "name": "east", "proxies": proxies, "problems": problems }]);
-        let plane = serde_json::from_value(json!({ "role": "global", "zones": zones })).unwrap();
+        let cp_status =
+            serde_json::from_value(json!({ "role": "global", "zones": zones })).unwrap();
         let key = ResourceKey::new("MeshGateway", "default", "edge");
-        let (count, finding) = served(&plane, &key, 7);
-        (count, finding.reason, finding.message)
+        let (count, condition) = served(&cp_status, &key, 7);
+        (count, condition.reason, condition.message)
     }
 
     #[test]
-    fn served_is_said_when_every_proxy_of_the_mesh_has_the_revision() {
+    fn served_is_true_when_all_mesh_proxies_ack_revision() {
         let proxy = |id: &str, state: &str, revision| json!({ "id": id, "state": state, "acknowledged": revision });
-        let other = proxy("other/a", "missing", 0);
+        let other = proxy("other/a", "disconnected", 0);
         let rows = [
             (json!([other]), ("0/0", "NoProxies")),
             (
@@ -131,24 +145,24 @@ mod tests {
                 ("1/2", "Pending"),
             ),
             (
-                json!([proxy("default/a", "missing", 7)]),
-                ("0/1", "Missing"),
+                json!([proxy("default/a", "disconnected", 7)]),
+                ("0/1", "ProxyDisconnected"),
             ),
         ];
         for (proxies, expected) in rows {
-            let (count, reason, message) = said(proxies, json!([]));
+            let (count, reason, message) = evaluate(proxies, json!([]));
             assert_eq!((count.as_str(), reason), expected, "{message}");
         }
     }
 
     #[test]
-    fn envoys_own_words_come_first() {
+    fn envoy_nack_takes_precedence_over_problems() {
         let rejected = json!([{ "id": "default/a", "state": "rejected", "rejections": [{ "message": "bad regex" }] }]);
         let problem = json!([{ "severity": "outage", "resource": "MeshGateway default/edge", "field": "conf", "reason": "no" }]);
         assert_eq!(
-            said(rejected, problem.clone()).2,
-            "default/a: Envoy says: bad regex"
+            evaluate(rejected, problem.clone()).2,
+            "default/a: Envoy rejected the configuration: bad regex"
         );
-        assert_eq!(said(json!([]), problem).2, "conf: no");
+        assert_eq!(evaluate(json!([]), problem).2, "conf: no");
     }
 }

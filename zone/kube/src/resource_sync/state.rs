@@ -1,4 +1,4 @@
-//! State between the cluster and the door: each object with its resource, and what has become of it.
+//! Sync state of each Kubernetes object and its control plane resource.
 
 mod entry;
 mod status;
@@ -11,112 +11,121 @@ use tokio::time::Instant;
 use torii_resource::kinds::{Mesh, ZoneIngress};
 use torii_resource::{Descriptor, Kind as _, ResourceKey};
 
-use super::convert::{ClusterOrigin, ConvertedObject, ORIGIN, is_of_pod};
+use super::convert::{CLUSTER_LABEL, ClusterOrigin, ConvertedObject, is_pod_dataplane};
 use crate::api::WatcherEvent;
 use crate::control_plane::{ChangeBatch, ControlPlaneClient, ControlPlaneError};
 use crate::work_queue::WorkQueue;
 
-use entry::{Entry, LONGEST_PAUSE, pause};
+use entry::{Entry, MAX_BACKOFF, backoff_delay};
 
-/// Documents that are written at once.
-const BATCH: usize = 200;
-/// Pause before the plane is asked again, and the longest when it did not answer, or could not: that is over for all objects at once.
-const PAUSE: Duration = Duration::from_secs(1);
-const ABSENCE: Duration = Duration::from_secs(5);
-/// Pause before something is deleted again that the plane has kept.
-const KEPT: Duration = Duration::from_secs(10);
+/// Maximum number of documents per write request.
+const MAX_BATCH_SIZE: usize = 200;
+/// Retry interval for control plane requests, and the backoff limit while the control plane is
+/// unavailable. That limit is low because an
+/// outage ends for all objects at the same time.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_UNAVAILABLE_BACKOFF: Duration = Duration::from_secs(5);
+/// Delay before retrying a deletion that the control plane rejected.
+const DELETE_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Kind, namespace and name of an object.
 type Id = (&'static str, String, String);
 
-/// Outcome of an object at the door.
+/// Result of writing an object to the control plane.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ApplyResult {
     pub(crate) namespace: String,
     pub(crate) name: String,
-    /// Whether the plane did not have it before.
+    /// Whether the write created the resource.
     pub(crate) is_new: bool,
-    /// Why the door does not take it.
-    pub(crate) refused: Option<String>,
+    /// Reason why the control plane rejected the object.
+    pub(crate) rejection: Option<String>,
 }
 
-/// All of them.
+/// Sync state of all objects.
 pub(crate) struct SyncState {
-    home: ClusterOrigin,
+    origin: ClusterOrigin,
     entries: BTreeMap<Id, Entry>,
-    /// Resources that the plane is to delete.
-    gone: BTreeMap<ResourceKey, &'static Descriptor>,
-    /// Kinds of which it is not known yet what the plane has and the cluster has not any more.
-    unswept: BTreeMap<&'static str, &'static Descriptor>,
-    swept: BTreeSet<&'static str>,
-    /// Kinds of which the plane did not let something go: it may when something else has changed, and then at this time.
-    kept: BTreeMap<&'static str, &'static Descriptor>,
-    kept_until: Option<Instant>,
-    /// Resources that it did not let go: that is said once.
-    stays: BTreeSet<ResourceKey>,
-    /// Ingresses that have changed at the plane, perhaps by their zone alone.
-    doubted: BTreeSet<Id>,
-    /// Objects of which the door has said something since the plane was asked who serves.
-    news: BTreeSet<Id>,
-    /// Objects on which something may have to be said.
-    unsaid: WorkQueue<Id>,
-    /// Time from which that is so of all others.
-    all_unsaid: Option<Instant>,
+    /// Resources to delete from the control plane.
+    pending_deletes: BTreeMap<ResourceKey, &'static Descriptor>,
+    /// Kinds that must be scanned for orphans: resources whose object no longer exists.
+    gc_pending: BTreeMap<&'static str, &'static Descriptor>,
+    listed_kinds: BTreeSet<&'static str>,
+    /// Kinds with a rejected deletion, and the time to scan them again. The retry is scheduled when
+    /// another resource changes.
+    gc_blocked: BTreeMap<&'static str, &'static Descriptor>,
+    gc_retry_at: Option<Instant>,
+    /// Resources whose deletion was rejected. Used to log the rejection only once.
+    undeletable: BTreeSet<ResourceKey>,
+    /// ZoneIngresses that changed in the control plane, possibly only in fields that their zone
+    /// writes.
+    changed_ingresses: BTreeSet<Id>,
+    /// Objects with a new write result since the last status poll.
+    new_results: BTreeSet<Id>,
+    /// Objects whose status may need an update.
+    status_queue: WorkQueue<Id>,
+    /// Time at which all other objects are added to `status_queue`.
+    refresh_all_at: Option<Instant>,
 }
 
 impl SyncState {
-    pub(crate) fn new(home: ClusterOrigin) -> Self {
+    pub(crate) fn new(origin: ClusterOrigin) -> Self {
         Self {
-            home,
+            origin,
             entries: BTreeMap::new(),
-            gone: BTreeMap::new(),
-            unswept: BTreeMap::new(),
-            swept: BTreeSet::new(),
-            kept: BTreeMap::new(),
-            kept_until: None,
-            stays: BTreeSet::new(),
-            doubted: BTreeSet::new(),
-            news: BTreeSet::new(),
-            unsaid: WorkQueue::default(),
-            all_unsaid: None,
+            pending_deletes: BTreeMap::new(),
+            gc_pending: BTreeMap::new(),
+            listed_kinds: BTreeSet::new(),
+            gc_blocked: BTreeMap::new(),
+            gc_retry_at: None,
+            undeletable: BTreeSet::new(),
+            changed_ingresses: BTreeSet::new(),
+            new_results: BTreeSet::new(),
+            status_queue: WorkQueue::default(),
+            refresh_all_at: None,
         }
     }
 
-    /// Takes what the cluster says.
-    pub(crate) fn see(&mut self, kind: &'static Descriptor, seen: WatcherEvent<Value>) {
-        match seen {
-            WatcherEvent::All(objects) => {
+    /// Handles a watch event from the API server.
+    pub(crate) fn on_object_event(
+        &mut self,
+        kind: &'static Descriptor,
+        event: WatcherEvent<Value>,
+    ) {
+        match event {
+            WatcherEvent::Listed(objects) => {
                 let objects = objects.into_iter();
-                let now: BTreeSet<Id> = objects
-                    .filter(|object| !is_of_pod(kind, object))
-                    .map(|object| self.put(kind, object))
+                let listed: BTreeSet<Id> = objects
+                    .filter(|object| !is_pod_dataplane(kind, object))
+                    .map(|object| self.upsert(kind, object))
                     .collect();
                 let of_kind = self
                     .entries
                     .keys()
-                    .filter(|id| id.0 == kind.name && !now.contains(*id));
+                    .filter(|id| id.0 == kind.name && !listed.contains(*id));
                 for id in of_kind.cloned().collect::<Vec<_>>() {
                     self.remove(&id);
                 }
-                if self.swept.insert(kind.name) {
-                    self.unswept.insert(kind.name, kind);
+                if self.listed_kinds.insert(kind.name) {
+                    self.gc_pending.insert(kind.name, kind);
                 }
             }
-            WatcherEvent::Now(object) if is_of_pod(kind, &object) => {
-                self.remove(&id(kind, &object))
+            WatcherEvent::Applied(object) if is_pod_dataplane(kind, &object) => {
+                self.remove(&object_id(kind, &object))
             }
-            WatcherEvent::Now(object) => {
-                self.put(kind, object);
+            WatcherEvent::Applied(object) => {
+                self.upsert(kind, object);
             }
-            WatcherEvent::Gone(object) => self.remove(&id(kind, &object)),
+            WatcherEvent::Deleted(object) => self.remove(&object_id(kind, &object)),
         }
     }
 
-    /// Takes what has changed at the plane: an object is written again when somebody else has changed its resource.
-    pub(crate) fn hear(&mut self, changes: &ChangeBatch) {
+    /// Handles control plane changes. Schedules a rewrite of each object whose resource was changed
+    /// by another writer.
+    pub(crate) fn on_control_plane_changes(&mut self, changes: &ChangeBatch) {
         let now = Instant::now();
-        if !self.kept.is_empty() {
-            self.kept_until.get_or_insert(now + KEPT);
+        if !self.gc_blocked.is_empty() {
+            self.gc_retry_at.get_or_insert(now + DELETE_RETRY_DELAY);
         }
         let changed: BTreeSet<_> = changes
             .changes
@@ -124,82 +133,91 @@ impl SyncState {
             .map(|change| ResourceKey::new(&change.kind, &change.mesh, &change.name))
             .collect();
         for (id, entry) in &mut self.entries {
-            // What we have written since came after it.
-            let is_past = (entry.revision).is_some_and(|written| written >= changes.revision);
-            if !changes.resync && (is_past || !entry.is_concerned(&changed)) {
+            // Ignore changes that precede this controller's last write.
+            let is_stale = (entry.revision).is_some_and(|written| written >= changes.revision);
+            if !changes.resync && (is_stale || !entry.is_affected_by(&changed)) {
                 continue;
             }
             if entry.kind.name == ZoneIngress::DESCRIPTOR.name {
-                // Most often its zone has written what it has for others: taken out again, that would go on for ever.
-                self.doubted.insert(id.clone());
+                // Usually the zone has only updated `availableServices`. Reverting that would cause
+                // an endless write loop.
+                self.changed_ingresses.insert(id.clone());
             } else if changes.resync {
                 entry.due = Some(now);
             } else {
-                entry.put_back(now);
+                entry.schedule_revert(now);
             }
         }
     }
 
-    /// Something has gone that could not be written, and so never was here: the plane may have it from before our start.
-    pub(crate) fn sweep_again(&mut self, kind: &'static Descriptor) {
-        self.unswept.insert(kind.name, kind);
+    /// Schedules an orphan scan of `kind`. Call this when an object that was never tracked is
+    /// deleted, because its resource may predate this
+    /// process.
+    pub(crate) fn schedule_gc(&mut self, kind: &'static Descriptor) {
+        self.gc_pending.insert(kind.name, kind);
     }
 
-    /// Something that was never here is gone too.
-    pub(crate) fn forget(&mut self, kind: &'static Descriptor, key: ResourceKey) {
-        self.gone.insert(key, kind);
+    /// Schedules the deletion of a resource whose object was never tracked.
+    pub(crate) fn schedule_delete(&mut self, kind: &'static Descriptor, key: ResourceKey) {
+        self.pending_deletes.insert(key, kind);
     }
 
-    /// Returns the time at which there is something to do without any news; `None`: never.
-    pub(crate) fn next_try(&self) -> Option<Instant> {
+    /// Returns the time of the next scheduled work, or `None` if there is none until the next
+    /// event.
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
         let now = Instant::now();
-        let waits = !self.gone.is_empty() || !self.unswept.is_empty() || !self.doubted.is_empty();
-        let soon = waits.then(|| now + PAUSE);
+        let has_work = !self.pending_deletes.is_empty()
+            || !self.gc_pending.is_empty()
+            || !self.changed_ingresses.is_empty();
+        let soon = has_work.then(|| now + RETRY_INTERVAL);
         let due = self.entries.values().filter_map(|entry| entry.due);
-        let others = [soon, self.kept_until, self.all_unsaid]
+        let others = [soon, self.gc_retry_at, self.refresh_all_at]
             .into_iter()
             .flatten();
-        due.chain(others).chain(self.unsaid.next_try(now)).min()
+        due.chain(others)
+            .chain(self.status_queue.next_deadline(now))
+            .min()
     }
 
-    fn put(&mut self, kind: &'static Descriptor, object: Value) -> Id {
-        let id = id(kind, &object);
-        let held = ConvertedObject::new(object, kind, &self.home);
+    fn upsert(&mut self, kind: &'static Descriptor, object: Value) -> Id {
+        let id = object_id(kind, &object);
+        let converted = ConvertedObject::new(object, kind, &self.origin);
         if let Some(entry) = self.entries.get_mut(&id)
-            && entry.held.document == held.document
+            && entry.converted.document == converted.document
         {
-            // What we have said ourselves, for the most part. Of a Secret nobody else knows it.
-            let said = std::mem::replace(&mut entry.held, held).status;
+            // Usually this is the echo of a status update. Secrets have no status subresource, so
+            // keep the status from memory.
+            let status = std::mem::replace(&mut entry.converted, converted).status;
             if entry.is_secret() {
-                entry.held.status = said;
+                entry.converted.status = status;
             }
             return id;
         }
         let before = self.entries.remove(&id);
-        let was_taken = before.as_ref().is_some_and(|before| before.taken);
+        let was_stored = before.as_ref().is_some_and(|before| before.stored);
         let old = before.and_then(|before| before.key);
-        // One that cannot be read any more is still the resource that it was.
-        let key = held.key().or_else(|| old.clone());
+        // An object that no longer parses still owns its previous resource.
+        let key = converted.key().or_else(|| old.clone());
         if let Some(key) = &key {
-            self.gone.remove(key);
-            self.stays.remove(key);
+            self.pending_deletes.remove(key);
+            self.undeletable.remove(key);
         }
         if let Some(old) = old.filter(|old| Some(old) != key.as_ref()) {
-            // Its mesh is another one now.
-            self.leave(old, kind, was_taken);
+            // The object moved to another mesh.
+            self.release(old, kind, was_stored);
         }
         let entry = Entry {
             kind,
-            taken: was_taken || !held.status["revision"].is_null(),
-            held,
+            stored: was_stored || !converted.status["revision"].is_null(),
+            converted,
             key,
             revision: None,
             is_new: false,
-            refused: None,
+            rejection: None,
             due: Some(Instant::now()),
             failures: 0,
-            written: None,
-            put_back: None,
+            written_at: None,
+            reverts: None,
         };
         self.entries.insert(id.clone(), entry);
         id
@@ -209,46 +227,48 @@ impl SyncState {
         let Some(entry) = self.entries.remove(id) else {
             return;
         };
-        self.news.remove(id);
-        self.unsaid.remove(id);
+        self.new_results.remove(id);
+        self.status_queue.remove(id);
         if let Some(key) = entry.key {
-            self.leave(key, entry.kind, entry.taken);
+            self.release(key, entry.kind, entry.stored);
         }
     }
 
-    /// No object has this resource any more.
-    fn leave(&mut self, key: ResourceKey, kind: &'static Descriptor, was_taken: bool) {
-        if was_taken {
-            self.gone.insert(key, kind);
+    /// Schedules the cleanup of a resource that no object maps to.
+    fn release(&mut self, key: ResourceKey, kind: &'static Descriptor, was_stored: bool) {
+        if was_stored {
+            self.pending_deletes.insert(key, kind);
         } else {
-            // The plane may have taken it all the same, and died before it said so.
-            self.unswept.insert(kind.name, kind);
+            // The control plane may have stored the resource and crashed before responding.
+            self.gc_pending.insert(kind.name, kind);
         }
     }
 
-    /// Finds what has gone from the cluster while nobody looked; `stays` says what is there and cannot be written now.
-    pub(crate) async fn sweep(
+    /// Finds resources whose object was deleted while it was not being watched, and schedules their
+    /// deletion. `retain` selects resources whose
+    /// object exists but cannot be written at the moment.
+    pub(crate) async fn find_orphans(
         &mut self,
-        plane: &ControlPlaneClient,
-        stays: impl Fn(&ResourceKey) -> bool,
+        control_plane: &ControlPlaneClient,
+        retain: impl Fn(&ResourceKey) -> bool,
     ) {
         if self
-            .kept_until
+            .gc_retry_at
             .take_if(|until| *until <= Instant::now())
             .is_some()
         {
-            self.unswept.append(&mut self.kept);
+            self.gc_pending.append(&mut self.gc_blocked);
         }
-        for (name, kind) in self.unswept.clone() {
-            let resources = match plane.list(kind).await {
+        for (name, kind) in self.gc_pending.clone() {
+            let resources = match control_plane.list(kind).await {
                 Ok((resources, _)) => resources,
                 Err(error) => {
-                    tracing::debug!(%error, kind = name, "the control plane does not tell what it has: asking again");
+                    tracing::debug!(%error, kind = name, "failed to list control plane resources; retrying");
                     return;
                 }
             };
-            self.unswept.remove(name);
-            let known: BTreeSet<_> = self
+            self.gc_pending.remove(name);
+            let tracked: BTreeSet<_> = self
                 .entries
                 .values()
                 .filter_map(|entry| entry.key.clone())
@@ -256,84 +276,90 @@ impl SyncState {
             for resource in resources {
                 let text = |field: &str| resource[field].as_str().unwrap_or_default();
                 let key = ResourceKey::new(kind.name, text("mesh"), text("name"));
-                let is_ours = resource["labels"][ORIGIN] == self.home.cluster.as_str();
-                if is_ours && !known.contains(&key) && !stays(&key) {
-                    self.gone.insert(key, kind);
+                let is_owned = resource["labels"][CLUSTER_LABEL] == self.origin.cluster.as_str();
+                if is_owned && !tracked.contains(&key) && !retain(&key) {
+                    self.pending_deletes.insert(key, kind);
                 }
             }
         }
     }
 
-    /// Looks at ingresses that have changed: what somebody else than their zone has done is written again.
-    pub(crate) async fn compare(&mut self, plane: &ControlPlaneClient) {
-        for id in std::mem::take(&mut self.doubted) {
+    /// Fetches changed ZoneIngresses and schedules a rewrite if they differ in fields that their
+    /// zone does not write.
+    pub(crate) async fn check_ingresses(&mut self, control_plane: &ControlPlaneClient) {
+        for id in std::mem::take(&mut self.changed_ingresses) {
             let Some(entry) = self.entries.get_mut(&id) else {
                 continue;
             };
             let Some(key) = &entry.key else { continue };
-            match plane.get(entry.kind, key).await {
+            match control_plane.get(entry.kind, key).await {
                 Ok(stored) => {
-                    let differs = |stored: &Value| entry.held.differs_from_ingress(stored);
+                    let differs = |stored: &Value| entry.converted.differs_from_ingress(stored);
                     if stored.as_ref().is_none_or(differs) {
                         entry.due.get_or_insert_with(Instant::now);
                     }
                 }
                 Err(error) => {
-                    tracing::debug!(%error, ingress = id.2, "the control plane does not tell it: asking again");
-                    self.doubted.insert(id);
+                    tracing::debug!(%error, ingress = id.2, "failed to get ZoneIngress from the control plane; retrying");
+                    self.changed_ingresses.insert(id);
                 }
             }
         }
     }
 
-    /// Deletes at the plane what has gone from the cluster.
-    pub(crate) async fn delete(&mut self, plane: &ControlPlaneClient) {
-        let mut gone: Vec<_> = std::mem::take(&mut self.gone).into_iter().collect();
-        // A mesh goes last: what is in it would go with it, without a word.
-        gone.sort_by_key(|(_, kind)| kind.name == Mesh::DESCRIPTOR.name);
-        for (key, kind) in gone {
-            match plane.delete(kind, &key).await {
+    /// Deletes the control plane resources of deleted objects.
+    pub(crate) async fn delete(&mut self, control_plane: &ControlPlaneClient) {
+        let mut pending_deletes: Vec<_> = std::mem::take(&mut self.pending_deletes)
+            .into_iter()
+            .collect();
+        // Delete meshes last, because deleting a mesh silently deletes its resources.
+        pending_deletes.sort_by_key(|(_, kind)| kind.name == Mesh::DESCRIPTOR.name);
+        for (key, kind) in pending_deletes {
+            match control_plane.delete(kind, &key).await {
                 Ok(()) => {
-                    self.stays.remove(&key);
-                    tracing::info!(resource = %key, "deleted: its object is gone");
+                    self.undeletable.remove(&key);
+                    tracing::info!(resource = %key, "deleted resource of deleted object");
                 }
-                Err(error) if error.refusal().is_some() => {
-                    self.kept.insert(kind.name, kind);
-                    if self.stays.insert(key.clone()) {
-                        tracing::warn!(resource = %key, %error, "stays, though its object is gone: it is deleted when that can be");
+                Err(error) if error.rejection().is_some() => {
+                    self.gc_blocked.insert(kind.name, kind);
+                    if self.undeletable.insert(key.clone()) {
+                        tracing::warn!(resource = %key, %error, "control plane rejected deletion of orphaned resource; will retry");
                     }
                 }
                 Err(_) => {
-                    self.gone.insert(key, kind);
+                    self.pending_deletes.insert(key, kind);
                 }
             }
         }
     }
 
-    /// Writes what is due. Returns whether there was anything.
-    pub(crate) async fn write(&mut self, plane: &ControlPlaneClient) -> bool {
+    /// Writes all objects that are due. Returns `true` if there were any.
+    pub(crate) async fn write(&mut self, control_plane: &ControlPlaneClient) -> bool {
         let now = Instant::now();
         let due = self
             .entries
             .iter()
             .filter(|(_, entry)| entry.due.is_some_and(|due| due <= now));
         let mut due: Vec<Id> = due.map(|(id, _)| id.clone()).collect();
-        // Everything else needs its mesh.
+        // Write meshes first, because all other resources depend on them.
         due.sort_by_key(|id| id.0 != Mesh::DESCRIPTOR.name);
-        for batch in due.chunks(BATCH) {
-            if let Err(error) = self.write_batch(plane, batch).await {
-                if error.refusal().is_none() {
+        for batch in due.chunks(MAX_BATCH_SIZE) {
+            if let Err(error) = self.write_batch(control_plane, batch).await {
+                if error.rejection().is_none() {
                     let mut entries = batch.iter().filter_map(|id| self.entries.get(id));
                     if entries.any(|entry| entry.failures == 0) {
-                        tracing::warn!(%error, "the control plane takes no objects: trying again");
+                        tracing::warn!(%error, "failed to write objects to the control plane; retrying");
                     }
-                    self.postpone(batch, &error);
+                    self.schedule_retry(batch, &error);
                     continue;
                 }
-                // One that is wrong stops all: each for itself.
+                // One invalid object fails the whole batch, so retry them individually.
                 for id in batch {
-                    if let Err(error) = self.write_batch(plane, std::slice::from_ref(id)).await {
-                        self.postpone(std::slice::from_ref(id), &error);
+                    if let Err(error) = self
+                        .write_batch(control_plane, std::slice::from_ref(id))
+                        .await
+                    {
+                        self.schedule_retry(std::slice::from_ref(id), &error);
                     }
                 }
             }
@@ -343,68 +369,74 @@ impl SyncState {
 
     async fn write_batch(
         &mut self,
-        plane: &ControlPlaneClient,
+        control_plane: &ControlPlaneClient,
         batch: &[Id],
     ) -> Result<(), ControlPlaneError> {
         let documents = batch
             .iter()
             .filter_map(|id| self.entries.get(id))
-            .map(|entry| entry.held.document.clone());
-        let applied = plane.write(&documents.collect::<Vec<_>>()).await?;
-        for (id, done) in batch.iter().zip(applied.documents) {
+            .map(|entry| entry.converted.document.clone());
+        let applied = control_plane.write(&documents.collect::<Vec<_>>()).await?;
+        for (id, result) in batch.iter().zip(applied.documents) {
             if let Some(entry) = self.entries.get_mut(id) {
-                let known = entry
+                let previous = entry
                     .revision
-                    .or_else(|| entry.held.status["revision"].as_u64());
-                // One that the plane has not reached is of another store: a backup, or a new one.
-                let revision = known
-                    .filter(|known| done.outcome == "Unchanged" && *known <= applied.revision)
+                    .or_else(|| entry.converted.status["revision"].as_u64());
+                // A revision newer than the control plane's came from another store, e.g. before a
+                // restore or a reinstall.
+                let revision = previous
+                    .filter(|previous| {
+                        result.outcome == "Unchanged" && *previous <= applied.revision
+                    })
                     .unwrap_or(applied.revision);
-                (entry.revision, entry.refused, entry.due, entry.failures) =
+                (entry.revision, entry.rejection, entry.due, entry.failures) =
                     (Some(revision), None, None, 0);
-                entry.taken = true;
-                entry.written = Some(Instant::now());
-                entry.is_new = done.outcome == "Created";
-                self.news.insert(id.clone());
+                entry.stored = true;
+                entry.written_at = Some(Instant::now());
+                entry.is_new = result.outcome == "Created";
+                self.new_results.insert(id.clone());
             }
         }
         Ok(())
     }
 
-    fn postpone(&mut self, batch: &[Id], error: &ControlPlaneError) {
-        let longest = error.refusal().map_or(ABSENCE, |_| LONGEST_PAUSE);
+    fn schedule_retry(&mut self, batch: &[Id], error: &ControlPlaneError) {
+        let max_delay = error
+            .rejection()
+            .map_or(MAX_UNAVAILABLE_BACKOFF, |_| MAX_BACKOFF);
         for id in batch {
             if let Some(entry) = self.entries.get_mut(id) {
-                entry.due = Some(Instant::now() + pause(entry.failures).min(longest));
+                entry.due = Some(Instant::now() + backoff_delay(entry.failures).min(max_delay));
                 entry.failures = entry.failures.saturating_add(1);
-                // Once: whoever makes an event of it would make one of each try.
-                if let Some(problem) = error.refusal()
-                    && entry.refused.as_ref() != Some(problem)
+                // Report each distinct rejection once, so that retries do not each create an Event.
+                if let Some(problem) = error.rejection()
+                    && entry.rejection.as_ref() != Some(problem)
                 {
-                    entry.refused = Some(problem.clone());
-                    self.news.insert(id.clone());
+                    entry.rejection = Some(problem.clone());
+                    self.new_results.insert(id.clone());
                 }
             }
         }
     }
 
-    /// Takes the outcomes since the last call: for objects that the cluster does not have as such.
-    pub(crate) fn outcomes(&mut self) -> Vec<ApplyResult> {
-        let outcome = |id: Id| {
+    /// Returns the write results since the last call. Used for derived objects, which have no
+    /// status in the cluster.
+    pub(crate) fn take_results(&mut self) -> Vec<ApplyResult> {
+        let to_result = |id: Id| {
             let entry = self.entries.get(&id)?;
             Some(ApplyResult {
                 is_new: entry.is_new,
-                refused: entry.refused.as_ref().map(ToString::to_string),
+                rejection: entry.rejection.as_ref().map(ToString::to_string),
                 namespace: id.1,
                 name: id.2,
             })
         };
-        let news = std::mem::take(&mut self.news);
-        news.into_iter().filter_map(outcome).collect()
+        let new_results = std::mem::take(&mut self.new_results);
+        new_results.into_iter().filter_map(to_result).collect()
     }
 }
 
-fn id(kind: &Descriptor, object: &Value) -> Id {
+fn object_id(kind: &Descriptor, object: &Value) -> Id {
     let text = |field: &str| {
         object["metadata"][field]
             .as_str()

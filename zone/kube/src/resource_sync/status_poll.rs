@@ -1,62 +1,70 @@
-//! PURE: times at which the plane is asked who serves.
+//! Schedules polls of the control plane's propagation status.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Intervals between two questions: the first while something is on its way, which doubles with every answer that says nothing new, and
-/// the longest.
-const SOON: Duration = Duration::from_secs(1);
-const LATER: Duration = Duration::from_secs(10);
+/// Minimum and maximum poll intervals. While a change is propagating, the interval doubles after
+/// each unchanged response.
+const MIN_POLL_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Time for proxies to take a change before the plane is asked who has it: most often there is only one thing to say then, and
-/// the change does not share the processors with what is said about it.
-const SETTLE: Duration = Duration::from_millis(100);
+/// Delay between a write and the next poll. Proxies usually ACK within it, so one status update is
+/// enough, and the poll does not compete
+/// with the change for CPU.
+const POLL_DELAY_AFTER_WRITE: Duration = Duration::from_millis(100);
 
-/// Pace of the questions: an answer is late by no more than what it tells has taken.
+/// Poll schedule with exponential backoff. A result is reported with a delay of at most the time
+/// that it took to occur.
 #[derive(Debug)]
 pub(super) struct PollSchedule {
-    asked: Instant,
-    pause: Duration,
-    /// Whether something is on its way.
-    moving: bool,
+    last_poll: Instant,
+    interval: Duration,
+    /// Whether a change is still propagating.
+    propagating: bool,
 }
 
 impl PollSchedule {
-    /// The first question is due at once.
+    /// Creates a schedule whose first poll is due immediately.
     pub(super) fn new(now: Instant) -> Self {
         Self {
-            asked: now,
-            pause: Duration::ZERO,
-            moving: true,
+            last_poll: now,
+            interval: Duration::ZERO,
+            propagating: true,
         }
     }
 
-    /// Returns the time of the next question.
+    /// Returns the time of the next poll.
     pub(super) fn due(&self) -> Instant {
-        self.asked + if self.moving { self.pause } else { LATER }
+        self.last_poll
+            + if self.propagating {
+                self.interval
+            } else {
+                MAX_POLL_INTERVAL
+            }
     }
 
-    /// Something was written, and proxies are to have it soon: the plane is asked then at the latest.
-    pub(super) fn begin(&mut self, now: Instant) {
-        let due = self.due().min(now + SETTLE);
-        self.asked = due.checked_sub(SETTLE).unwrap_or(due);
-        (self.moving, self.pause) = (true, due - self.asked);
+    /// Records a write, and moves the next poll to at most `POLL_DELAY_AFTER_WRITE` from now.
+    pub(super) fn on_write(&mut self, now: Instant) {
+        let due = self.due().min(now + POLL_DELAY_AFTER_WRITE);
+        self.last_poll = due.checked_sub(POLL_DELAY_AFTER_WRITE).unwrap_or(due);
+        (self.propagating, self.interval) = (true, due - self.last_poll);
     }
 
-    /// The plane has answered. After news it is looked again what is on its way.
-    pub(super) fn answered(&mut self, now: Instant, is_news: bool) {
-        self.asked = now;
-        if is_news {
-            (self.moving, self.pause) = (false, SOON);
+    /// Records a poll response. If it changed, the caller must report pending changes again with
+    /// `mark_pending`.
+    pub(super) fn on_response(&mut self, now: Instant, changed: bool) {
+        self.last_poll = now;
+        if changed {
+            (self.propagating, self.interval) = (false, MIN_POLL_INTERVAL);
         } else {
-            self.pause = (self.pause * 2).clamp(SOON, LATER);
+            self.interval = (self.interval * 2).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL);
         }
     }
 
-    /// Something is on its way.
-    pub(super) fn awaits(&mut self, something: bool) {
-        self.moving |= something;
+    /// Keeps polling at the short interval if `pending` is set.
+    pub(super) fn mark_pending(&mut self, pending: bool) {
+        self.propagating |= pending;
     }
 }
 
@@ -65,28 +73,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_plane_is_asked_again_until_nothing_is_on_its_way() {
+    fn polling_backs_off_while_changes_are_pending() {
         let mut now = Instant::now();
-        let mut asking = PollSchedule::new(now);
-        assert_eq!(asking.due(), now);
-        let pause = |now: &mut Instant, asking: &mut PollSchedule, is_news: bool, awaits: bool| {
-            asking.answered(*now, is_news);
-            asking.awaits(awaits);
-            let pause = asking.due() - *now;
-            *now += pause;
-            pause.as_secs()
-        };
-        assert_eq!(pause(&mut now, &mut asking, true, true), 1);
-        let unchanged = [(); 5].map(|()| pause(&mut now, &mut asking, false, false));
+        let mut schedule = PollSchedule::new(now);
+        assert_eq!(schedule.due(), now);
+        let poll =
+            |now: &mut Instant, schedule: &mut PollSchedule, changed: bool, pending: bool| {
+                schedule.on_response(*now, changed);
+                schedule.mark_pending(pending);
+                let interval = schedule.due() - *now;
+                *now += interval;
+                interval.as_secs()
+            };
+        assert_eq!(poll(&mut now, &mut schedule, true, true), 1);
+        let unchanged = [(); 5].map(|()| poll(&mut now, &mut schedule, false, false));
         assert_eq!(unchanged, [2, 4, 8, 10, 10]);
-        asking.begin(now);
-        assert!(asking.due() <= now);
-        assert_eq!(pause(&mut now, &mut asking, false, false), 1);
-        assert_eq!(pause(&mut now, &mut asking, true, false), 10);
-        now -= LATER;
-        asking.begin(now);
-        // Whoever writes all the time does not put it off.
-        asking.begin(now + SETTLE / 2);
-        assert_eq!(asking.due(), now + SETTLE);
+        schedule.on_write(now);
+        assert!(schedule.due() <= now);
+        assert_eq!(poll(&mut now, &mut schedule, false, false), 1);
+        assert_eq!(poll(&mut now, &mut schedule, true, false), 10);
+        now -= MAX_POLL_INTERVAL;
+        schedule.on_write(now);
+        // Continuous writes must not postpone the poll.
+        schedule.on_write(now + POLL_DELAY_AFTER_WRITE / 2);
+        assert_eq!(schedule.due(), now + POLL_DELAY_AFTER_WRITE);
     }
 }

@@ -1,4 +1,5 @@
-//! By what the API server knows the webhook: an authority of its own, which all replicas share.
+//! Webhook CA and serving certificate. All replicas share the CA, which the API server trusts
+//! through `caBundle`.
 
 use std::sync::Arc;
 
@@ -17,71 +18,78 @@ use torii_runtime::clock;
 
 use crate::api::{ApiError, ClusterApi, Collection};
 
-/// The Secret with the authority, in the namespace of the control plane.
-const SECRET: &str = "torii-kube-webhook";
-const CERTIFICATE: &str = "ca.crt";
-const KEY: &str = "ca.key";
+/// Secret with the webhook CA, in the control plane's namespace.
+const SECRET_NAME: &str = "torii-kube-webhook";
+const CA_CERT_KEY: &str = "ca.crt";
+const CA_PRIVATE_KEY: &str = "ca.key";
 
-/// Why there is no certificate.
+/// Error from setting up the webhook's certificate.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WebhookCertError {
-    /// The Secret.
-    #[error("the Secret {SECRET} of the webhook's authority: {0}")]
+    /// The CA Secret cannot be read or created.
+    #[error("failed to get or create webhook CA Secret {SECRET_NAME}: {0}")]
     Secret(#[from] ApiError),
-    /// Authority that cannot be read from it, or certificate that cannot be made with it.
-    #[error("the webhook's authority: {0}; delete the Secret {SECRET} for a new one")]
+    /// The CA is invalid, or cannot issue a certificate.
+    #[error("invalid webhook CA: {0}. Delete Secret {SECRET_NAME} to generate a new one")]
     Tls(#[from] TlsError),
-    /// Entry that the Secret does not have.
-    #[error("the Secret {SECRET} has no {0}: delete it, and a new one is made")]
-    Half(&'static str),
+    /// The Secret lacks this key.
+    #[error("{0} not found in Secret {SECRET_NAME}. Delete the Secret to generate a new one")]
+    MissingKey(&'static str),
 }
 
 impl WebhookCertError {
-    /// Whether another try may go better.
-    pub(crate) fn may_pass(&self) -> bool {
+    /// Returns `true` if a retry may succeed.
+    pub(crate) fn is_retryable(&self) -> bool {
         match self {
-            Self::Secret(error @ (ApiError::Refused(_) | ApiError::Peer(_))) => !error.is_final(),
+            Self::Secret(error @ (ApiError::Status(_) | ApiError::Transport(_))) => {
+                !error.is_permanent()
+            }
             _ => false,
         }
     }
 }
 
-/// The authority, and a certificate of this replica's.
+/// The webhook CA certificate and this replica's serving certificate.
 pub(crate) struct WebhookCerts {
-    /// PEM of the authority's certificate.
-    pub(crate) authority: String,
-    /// TLS of the port.
+    /// PEM-encoded CA certificate.
+    pub(crate) ca_pem: String,
+    /// TLS configuration of the webhook server.
     pub(crate) tls: Arc<ServerConfig>,
 }
 
 impl WebhookCerts {
-    /// Reads the authority of the cluster; the first replica makes it.
-    pub(crate) async fn establish(
+    /// Loads the CA from its Secret, creating it if necessary, and issues a serving certificate.
+    pub(crate) async fn load_or_create(
         api: &ClusterApi,
         namespace: &str,
         service: &str,
     ) -> Result<Self, WebhookCertError> {
-        let secrets = Collection::of::<Secret>(Some(namespace));
-        let secret = match api.get::<Secret>(&secrets, SECRET).await? {
+        let secrets = Collection::builtin::<Secret>(Some(namespace));
+        let secret = match api.get::<Secret>(&secrets, SECRET_NAME).await? {
             Some(secret) => secret,
             None => match api
-                .put::<Secret>(&secrets, SECRET, &made(namespace)?, false)
+                .put::<Secret>(
+                    &secrets,
+                    SECRET_NAME,
+                    &generate_ca_secret(namespace)?,
+                    false,
+                )
                 .await
             {
-                // Another replica was faster.
+                // Another replica created it first.
                 Err(error) if error.is_conflict() => api
-                    .get(&secrets, SECRET)
+                    .get(&secrets, SECRET_NAME)
                     .await?
-                    .ok_or(WebhookCertError::Half(CERTIFICATE))?,
-                made => made?,
+                    .ok_or(WebhookCertError::MissingKey(CA_CERT_KEY))?,
+                created => created?,
             },
         };
         let text = |key: &'static str| {
             let data = secret.data.as_ref().and_then(|data| data.get(key));
             let text = data.and_then(|data| String::from_utf8(data.0.clone()).ok());
-            text.ok_or(WebhookCertError::Half(key))
+            text.ok_or(WebhookCertError::MissingKey(key))
         };
-        let ca = Ca::from_pem(&text(CERTIFICATE)?, &text(KEY)?)?;
+        let ca = Ca::from_pem(&text(CA_CERT_KEY)?, &text(CA_PRIVATE_KEY)?)?;
         let names = [
             format!("{service}.{namespace}.svc"),
             format!("{service}.{namespace}"),
@@ -96,17 +104,17 @@ impl WebhookCerts {
         let identity =
             TlsIdentity::from_pem(issued.certificate_pem.as_bytes(), issued.key_pem.as_bytes())?;
         Ok(Self {
-            authority: ca.certificate_pem().to_owned(),
+            ca_pem: ca.certificate_pem().to_owned(),
             tls: server_config(identity, ClientAuth::None)?,
         })
     }
 }
 
-fn made(namespace: &str) -> Result<Secret, TlsError> {
+fn generate_ca_secret(namespace: &str) -> Result<Secret, TlsError> {
     let ca = Ca::generate("Torii webhook CA", clock::now())?;
     let data = [
-        (CERTIFICATE, ca.certificate_pem().to_owned()),
-        (KEY, ca.key_pem()),
+        (CA_CERT_KEY, ca.certificate_pem().to_owned()),
+        (CA_PRIVATE_KEY, ca.key_pem()),
     ];
     let mut secret = Secret {
         data: Some(
@@ -115,45 +123,46 @@ fn made(namespace: &str) -> Result<Secret, TlsError> {
         ),
         ..Secret::default()
     };
-    secret.metadata.name = Some(SECRET.to_owned());
+    secret.metadata.name = Some(SECRET_NAME.to_owned());
     secret.metadata.namespace = Some(namespace.to_owned());
     Ok(secret)
 }
 
-/// Tells the API server whom to trust as the webhook, if it does not know yet: in both sorts of configurations of this name.
-pub(crate) async fn announce(
+/// Sets `caBundle` in the validating and mutating webhook configurations called `name`, if it
+/// differs.
+pub(crate) async fn update_ca_bundle(
     api: &ClusterApi,
     name: &str,
-    authority: &str,
+    ca_pem: &str,
 ) -> Result<(), ApiError> {
-    let judging = Collection::of::<ValidatingWebhookConfiguration>(None);
-    let changing = Collection::of::<MutatingWebhookConfiguration>(None);
-    for collection in [judging, changing] {
+    let validating = Collection::builtin::<ValidatingWebhookConfiguration>(None);
+    let mutating = Collection::builtin::<MutatingWebhookConfiguration>(None);
+    for collection in [validating, mutating] {
         let Some(configuration) = api.get::<Value>(&collection, name).await? else {
             tracing::debug!(
                 ?collection,
                 name,
-                "there is no such configuration: nobody asks the webhook for it"
+                "webhook configuration not found; skipping"
             );
             continue;
         };
-        if let Some(news) = trusting(&configuration, authority) {
-            api.put::<Value>(&collection, name, &news, true).await?;
-            tracing::info!(?collection, name, "the API server knows the webhook");
+        if let Some(updated) = with_ca_bundle(&configuration, ca_pem) {
+            api.put::<Value>(&collection, name, &updated, true).await?;
+            tracing::info!(?collection, name, "updated webhook caBundle");
         }
     }
     Ok(())
 }
 
-/// The configuration with this authority in each of its webhooks; `None`: it is there.
-fn trusting(configuration: &Value, authority: &str) -> Option<Value> {
-    let mut news = configuration.clone();
-    let bundle = Value::from(BASE64.encode(authority));
-    let webhooks = news.get_mut("webhooks").and_then(Value::as_array_mut);
+/// Returns the configuration with this CA in all of its webhooks, or `None` if nothing changes.
+fn with_ca_bundle(configuration: &Value, ca_pem: &str) -> Option<Value> {
+    let mut updated = configuration.clone();
+    let bundle = Value::from(BASE64.encode(ca_pem));
+    let webhooks = updated.get_mut("webhooks").and_then(Value::as_array_mut);
     for webhook in webhooks.into_iter().flatten() {
         webhook["clientConfig"]["caBundle"] = bundle.clone();
     }
-    (news != *configuration).then_some(news)
+    (updated != *configuration).then_some(updated)
 }
 
 #[cfg(test)]
@@ -164,22 +173,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_api_server_that_fails_for_a_moment_is_asked_again() {
-        let refused = |code| {
+    fn only_transient_api_errors_are_retryable() {
+        let api_error = |code| {
             let status = Status::failure("no", "").with_code(code);
-            WebhookCertError::Secret(ApiError::Refused(Box::new(status)))
+            WebhookCertError::Secret(ApiError::Status(Box::new(status)))
         };
-        assert!(refused(500).may_pass());
-        assert!(!refused(403).may_pass(), "who has no right gets none so");
-        assert!(!WebhookCertError::Half(KEY).may_pass());
+        assert!(api_error(500).is_retryable());
+        assert!(
+            !api_error(403).is_retryable(),
+            "retrying cannot fix missing permissions"
+        );
+        assert!(!WebhookCertError::MissingKey(CA_PRIVATE_KEY).is_retryable());
     }
 
     #[test]
-    fn a_configuration_is_written_only_when_it_trusts_somebody_else() {
+    fn ca_bundle_is_updated_only_when_different() {
         let webhooks = |bundle: &str| json!({ "webhooks": [{ "name": "a", "clientConfig": { "caBundle": bundle, "url": "x" } }] });
-        let news = trusting(&webhooks(""), "pem").unwrap();
-        assert_eq!(news, webhooks("cGVt"));
-        assert_eq!(trusting(&news, "pem"), None);
-        assert_eq!(trusting(&json!({}), "pem"), None);
+        let updated = with_ca_bundle(&webhooks(""), "pem").unwrap();
+        assert_eq!(updated, webhooks("cGVt"));
+        assert_eq!(with_ca_bundle(&updated, "pem"), None);
+        assert_eq!(with_ca_bundle(&json!({}), "pem"), None);
     }
 }

@@ -1,4 +1,5 @@
-//! The port that the API server asks. Everybody in the cluster can: what is asked is read as that of a stranger.
+//! HTTP handlers of the admission webhooks. Any client in the cluster can reach them, so request
+//! bodies are treated as untrusted.
 
 use std::sync::Arc;
 
@@ -18,13 +19,15 @@ use crate::api::{ClusterApi, Collection};
 use crate::gateway_instance::NamespaceMeta;
 use crate::injection::{InjectionResult, InjectionSettings, inject};
 
-/// Longest question: an object of 1.5 MiB as it was and as it shall be, and what JSON makes of it.
-const LONGEST: usize = 8 << 20;
-/// Questions up to this length are judged where they arrive: an object as people write it, before and after, with what the API server notes of it.
-/// Somebody waits for the answer, and two changes of threads take longer than that.
-const SHORT: usize = 32 << 10;
-/// Questions that are read at a time: 128 MiB of them.
-const AT_A_TIME: usize = 16;
+/// Maximum request size in bytes. It fits the old and the new version of a 1.5 MiB object, with
+/// JSON overhead.
+const MAX_BODY_BYTES: usize = 8 << 20;
+/// Requests up to this many bytes are validated inline. That covers the old and the new version of
+/// a typical object with its server metadata.
+/// A client is waiting, and two thread handoffs would take longer than the validation.
+const MAX_INLINE_BYTES: usize = 32 << 10;
+/// Maximum number of request bodies read concurrently, 128 MiB in total.
+const MAX_CONCURRENT_BODIES: usize = 16;
 
 #[derive(Deserialize)]
 struct Review {
@@ -32,63 +35,63 @@ struct Review {
     request: AdmissionRequest,
 }
 
-/// Injector of proxies into new pods.
+/// Injects sidecars into new pods.
 #[derive(Clone, Debug)]
 pub(crate) struct Injector {
-    /// Knows the pods' namespaces.
+    /// Client for looking up a pod's namespace.
     pub(crate) api: ClusterApi,
-    /// Settings that are the same for all of them.
+    /// Cluster-wide injection settings.
     pub(crate) settings: InjectionSettings,
 }
 
-/// `POST /validate`, and `POST /inject` where proxies run.
-pub(crate) fn router(judge: AdmissionValidator, injector: Option<Injector>) -> Router {
-    let bodies = PreauthBodyReader::new(AT_A_TIME, LONGEST);
-    let judged = Router::new()
+/// Returns the router for `POST /validate` and, if `injector` is set, `POST /inject`.
+pub(crate) fn router(validator: AdmissionValidator, injector: Option<Injector>) -> Router {
+    let bodies = PreauthBodyReader::new(MAX_CONCURRENT_BODIES, MAX_BODY_BYTES);
+    let validating = Router::new()
         .route("/validate", post(validate))
-        .with_state((Arc::new(judge), bodies.clone()));
-    let injected = injector.map(|injector| {
+        .with_state((Arc::new(validator), bodies.clone()));
+    let mutating = injector.map(|injector| {
         Router::new()
-            .route("/inject", post(add_proxy))
+            .route("/inject", post(inject_sidecar))
             .with_state((Arc::new(injector), bodies))
     });
-    judged.merge(injected.unwrap_or_default())
+    validating.merge(mutating.unwrap_or_default())
 }
 
 async fn validate(
-    State((judge, bodies)): State<(Arc<AdmissionValidator>, PreauthBodyReader)>,
+    State((validator, bodies)): State<(Arc<AdmissionValidator>, PreauthBodyReader)>,
     request: Request,
 ) -> Response {
     let (head, body) = request.into_parts();
-    let (body, place) = match bodies.read(&head, body).await {
+    let (body, permit) = match bodies.read(&head, body).await {
         Ok(read) => read,
-        Err(unread) => return unread.into_response(),
+        Err(error) => return error.into_response(),
     };
-    let size = Some(body.len()).filter(|size| *size > SHORT);
-    let judged = move || {
-        let _kept = place;
+    let size = Some(body.len()).filter(|size| *size > MAX_INLINE_BYTES);
+    let task = move || {
+        let _permit = permit;
         let review: Review = serde_json::from_slice(&body).ok()?;
-        Some(answer(&judge.judge(review.request)))
+        Some(admission_review(&validator.validate(review.request)))
     };
-    match blocking_pool::run(size.unwrap_or_default(), judged).await {
+    match blocking_pool::run(size.unwrap_or_default(), task).await {
         Ok(Some(review)) => Json(review).into_response(),
         Ok(None) => StatusCode::BAD_REQUEST.into_response(),
         Err(_) => StatusCode::SERVICE_UNAVAILABLE.into_response(),
     }
 }
 
-async fn add_proxy(
+async fn inject_sidecar(
     State((injector, bodies)): State<(Arc<Injector>, PreauthBodyReader)>,
     request: Request,
 ) -> Response {
     let (head, body) = request.into_parts();
-    let (body, _place) = match bodies.read(&head, body).await {
+    let (body, _permit) = match bodies.read(&head, body).await {
         Ok(read) => read,
-        Err(unread) => return unread.into_response(),
+        Err(error) => return error.into_response(),
     };
     let size = body.len();
     let read = move || serde_json::from_slice::<Review>(&body).ok();
-    let question = match blocking_pool::run(size, read).await {
+    let admission = match blocking_pool::run(size, read).await {
         Ok(Some(review)) => review.request,
         Ok(None) => return StatusCode::BAD_REQUEST.into_response(),
         Err(_) => return StatusCode::SERVICE_UNAVAILABLE.into_response(),
@@ -98,26 +101,30 @@ async fn add_proxy(
         namespace,
         object,
         ..
-    } = question;
-    let collection = Collection::of::<Namespace>(None);
+    } = admission;
+    let collection = Collection::builtin::<Namespace>(None);
     let found: Result<Option<NamespaceMeta>, _> = injector.api.get(&collection, &namespace).await;
-    let is_known = found.is_ok();
-    let injected = match found {
+    let lookup_ok = found.is_ok();
+    let result = match found {
         Ok(found) => inject(&object, found.as_ref(), &injector.settings, &uid),
-        Err(error) => InjectionResult::Refused(format!(
-            "whether the pod is to have a proxy cannot be told, for its namespace is not known: {error}; try again"
+        Err(error) => InjectionResult::Rejected(format!(
+            "failed to get the pod's namespace to determine sidecar injection: {error}. Try again"
         )),
     };
-    let mut response = Json(answer(&AdmissionResponse::injected(uid, injected))).into_response();
-    if !is_known {
-        // This pod may be cut off, and another one lead: the next question is to find that one.
+    let mut response = Json(admission_review(&AdmissionResponse::from_injection(
+        uid, result,
+    )))
+    .into_response();
+    if !lookup_ok {
+        // This pod may be partitioned and no longer the leader. Close the connection so that the
+        // next request can reach another pod.
         let close = HeaderValue::from_static("close");
         response.headers_mut().insert(CONNECTION, close);
     }
     response
 }
 
-fn answer(response: &AdmissionResponse) -> Value {
+fn admission_review(response: &AdmissionResponse) -> Value {
     json!({
         "apiVersion": "admission.k8s.io/v1",
         "kind": "AdmissionReview",
@@ -136,34 +143,39 @@ mod tests {
     use crate::resource_sync::ClusterOrigin;
 
     #[tokio::test(start_paused = true)]
-    async fn half_sent_questions_are_few_and_short() {
-        let judge = AdmissionValidator {
+    async fn request_bodies_are_limited_in_size_and_concurrency() {
+        let validator = AdmissionValidator {
             mode: Mode::Global,
-            beside: None,
-            gateways: false,
-            home: ClusterOrigin::default(),
+            colocated_zone: None,
+            runs_gateways: false,
+            origin: ClusterOrigin::default(),
         };
-        let state = (Arc::new(judge), PreauthBodyReader::new(AT_A_TIME, LONGEST));
-        let ask = |body: Body| {
-            let asked = validate(State(state.clone()), Request::new(body));
-            async { asked.await.status() }
+        let state = (
+            Arc::new(validator),
+            PreauthBodyReader::new(MAX_CONCURRENT_BODIES, MAX_BODY_BYTES),
+        );
+        let send = |body: Body| {
+            let response = validate(State(state.clone()), Request::new(body));
+            async { response.await.status() }
         };
-        let whole = || Body::from(r#"{"request": {"uid": "1", "operation": "DELETE"}}"#);
-        assert_eq!(ask(whole()).await, StatusCode::OK);
-        assert_eq!(ask("{".into()).await, StatusCode::BAD_REQUEST);
-        let long = vec![b' '; LONGEST + 1];
-        assert_eq!(ask(long.into()).await, StatusCode::BAD_REQUEST);
+        let complete = || Body::from(r#"{"request": {"uid": "1", "operation": "DELETE"}}"#);
+        assert_eq!(send(complete()).await, StatusCode::OK);
+        assert_eq!(send("{".into()).await, StatusCode::BAD_REQUEST);
+        let long = vec![b' '; MAX_BODY_BYTES + 1];
+        assert_eq!(send(long.into()).await, StatusCode::BAD_REQUEST);
 
-        let half = || {
-            let begun = stream::iter([Ok::<_, std::io::Error>("{")]);
-            Body::from_stream(begun.chain(stream::pending()))
+        let incomplete = || {
+            let prefix = stream::iter([Ok::<_, std::io::Error>("{")]);
+            Body::from_stream(prefix.chain(stream::pending()))
         };
-        let slow: Vec<_> = (0..AT_A_TIME).map(|_| tokio::spawn(ask(half()))).collect();
+        let slow: Vec<_> = (0..MAX_CONCURRENT_BODIES)
+            .map(|_| tokio::spawn(send(incomplete())))
+            .collect();
         tokio::task::yield_now().await;
-        assert_eq!(ask(whole()).await, StatusCode::SERVICE_UNAVAILABLE);
-        for one in slow {
-            assert_eq!(one.await.unwrap(), StatusCode::BAD_REQUEST);
+        assert_eq!(send(complete()).await, StatusCode::SERVICE_UNAVAILABLE);
+        for task in slow {
+            assert_eq!(task.await.unwrap(), StatusCode::BAD_REQUEST);
         }
-        assert_eq!(ask(whole()).await, StatusCode::OK);
+        assert_eq!(send(complete()).await, StatusCode::OK);
     }
 }

@@ -1,4 +1,4 @@
-//! PURE: whether an object may be stored, in the very words of the door.
+//! Validates custom resources with the same rules and messages as the control plane's REST API.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -12,12 +12,12 @@ use crate::gateway_instance::GatewayInstance;
 use crate::injection::InjectionResult;
 use crate::resource_sync::{self, ClusterOrigin, ConvertedObject};
 
-/// Request of an AdmissionReview: the API server's question.
+/// The `request` of an AdmissionReview.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct AdmissionRequest {
     pub(crate) uid: String,
-    kind: QuestionKind,
+    kind: GroupKind,
     operation: String,
     pub(crate) namespace: String,
     pub(crate) object: Value,
@@ -25,12 +25,12 @@ pub(crate) struct AdmissionRequest {
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct QuestionKind {
+struct GroupKind {
     group: String,
     kind: String,
 }
 
-/// Response of an AdmissionReview.
+/// The `response` of an AdmissionReview.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct AdmissionResponse {
     uid: String,
@@ -39,59 +39,60 @@ pub(crate) struct AdmissionResponse {
     status: Option<Value>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
-    /// Patch by which the object is changed first, in base64.
+    /// Base64-encoded patch to apply to the object.
     #[serde(flatten)]
-    change: Option<AdmissionChange>,
+    change: Option<AdmissionPatch>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct AdmissionChange {
+struct AdmissionPatch {
     patch_type: &'static str,
     patch: String,
 }
 
 impl AdmissionResponse {
-    /// Answers for a new pod, by the decision about its proxy.
-    pub(crate) fn injected(uid: String, injected: InjectionResult) -> Self {
-        let mut answer = Self {
+    /// Builds the response for a new pod from the injection result.
+    pub(crate) fn from_injection(uid: String, injection: InjectionResult) -> Self {
+        let mut response = Self {
             uid,
             allowed: true,
             ..Self::default()
         };
-        match injected {
-            InjectionResult::Left(warning) => answer.warnings = warning.into_iter().collect(),
+        match injection {
+            InjectionResult::Skipped(warning) => response.warnings = warning.into_iter().collect(),
             InjectionResult::Patched(patch, warnings) => {
-                answer.warnings = warnings;
-                answer.change = Some(AdmissionChange {
+                response.warnings = warnings;
+                response.change = Some(AdmissionPatch {
                     patch_type: "JSONPatch",
                     patch: BASE64.encode(Value::from(patch).to_string()),
                 });
             }
-            InjectionResult::Refused(message) => {
-                answer.allowed = false;
+            InjectionResult::Rejected(message) => {
+                response.allowed = false;
                 let status = json!({ "code": 422, "reason": "Invalid", "message": message });
-                answer.status = Some(status);
+                response.status = Some(status);
             }
         }
-        answer
+        response
     }
 }
 
-/// Judge of what may be stored: what a plane takes depends on whether it is the global or a zone.
+/// Validates objects. The accepted kinds depend on whether the control plane is global or a zone.
 #[derive(Clone, Debug)]
 pub(crate) struct AdmissionValidator {
-    /// Mode of the plane that takes what is written here.
+    /// Mode of the control plane that objects are synced to.
     pub(crate) mode: Mode,
-    /// Mode of a zone in the same pod, which takes what that one does not.
-    pub(crate) beside: Option<Mode>,
+    /// Mode of a colocated zone, which receives the kinds that the primary control plane does not
+    /// accept.
+    pub(crate) colocated_zone: Option<Mode>,
     /// Whether gateways run in this cluster.
-    pub(crate) gateways: bool,
-    pub(crate) home: ClusterOrigin,
+    pub(crate) runs_gateways: bool,
+    pub(crate) origin: ClusterOrigin,
 }
 
-/// Why not.
-struct Refusal {
+/// Reason for denying a request.
+struct Denial {
     code: u16,
     reason: &'static str,
     message: String,
@@ -99,24 +100,26 @@ struct Refusal {
 }
 
 impl AdmissionValidator {
-    /// Whether an object may be stored.
-    pub(crate) fn judge(&self, question: AdmissionRequest) -> AdmissionResponse {
+    /// Decides whether to admit an object.
+    pub(crate) fn validate(&self, request: AdmissionRequest) -> AdmissionResponse {
         let mut warnings = Vec::new();
-        let verdict = match question.operation.as_str() {
-            "CREATE" | "UPDATE" => self.look(&question.kind, question.object, &mut warnings),
-            // Whoever deletes is asked at the door.
+        let result = match request.operation.as_str() {
+            "CREATE" | "UPDATE" => {
+                self.validate_object(&request.kind, request.object, &mut warnings)
+            }
+            // Deletions are validated by the control plane.
             _ => Ok(()),
         };
-        let status = verdict.err().map(|refusal| {
+        let status = result.err().map(|denial| {
             json!({
-                "code": refusal.code,
-                "reason": refusal.reason,
-                "message": refusal.message,
-                "details": { "causes": refusal.causes },
+                "code": denial.code,
+                "reason": denial.reason,
+                "message": denial.message,
+                "details": { "causes": denial.causes },
             })
         });
         AdmissionResponse {
-            uid: question.uid,
+            uid: request.uid,
             allowed: status.is_none(),
             status,
             warnings,
@@ -124,62 +127,69 @@ impl AdmissionValidator {
         }
     }
 
-    fn look(
+    fn validate_object(
         &self,
-        kind: &QuestionKind,
+        kind: &GroupKind,
         object: Value,
         warnings: &mut Vec<String>,
-    ) -> Result<(), Refusal> {
-        // What is being deleted only loses its finalizers: nobody may be held up by rules that are newer than it.
+    ) -> Result<(), Denial> {
+        // A terminating object is only updated to remove finalizers, and newer validation rules
+        // must not block that.
         if !object["metadata"]["deletionTimestamp"].is_null() {
             return Ok(());
         }
         if kind.kind == GatewayInstance::KIND {
-            return self.look_at_instance(object);
+            return self.validate_instance(object);
         }
-        let known = registry::by_name(&kind.kind).filter(|_| kind.group == crate::crds::GROUP);
-        let Some(known) = known else {
+        let registered = registry::by_name(&kind.kind).filter(|_| kind.group == crate::crds::GROUP);
+        let Some(registered) = registered else {
             return Ok(());
         };
-        let mode = resource_sync::taker(&known.descriptor, &self.mode, self.beside.as_ref());
+        let mode = resource_sync::target_mode(
+            &registered.descriptor,
+            &self.mode,
+            self.colocated_zone.as_ref(),
+        );
         if let Mode::Zone(zone) = mode
-            && !known.descriptor.sync.writable_in(mode)
+            && !registered.descriptor.sync.writable_in(mode)
         {
-            return Err(Refusal::forbidden(format!(
-                "{} is written at the global control plane, and this is zone {zone}: apply it there, and it comes here by itself",
+            return Err(Denial::forbidden(format!(
+                "{} cannot be written in zone {zone}. Apply it to the global control plane, which syncs it to the zones",
                 kind.kind
             )));
         }
-        let document = ConvertedObject::new(object, &known.descriptor, &self.home)
+        let document = ConvertedObject::new(object, &registered.descriptor, &self.origin)
             .document
             .to_string();
-        let read = format::from_json(document.as_bytes(), "object", &ReadOptions::default());
-        let read = read.map_err(|error| match &error {
-            FormatError::Invalid(refused) => {
-                Refusal::invalid(refused.iter().flat_map(|one| one.violations.iter()))
-            }
-            FormatError::Syntax { .. } => Refusal::text(error.to_string()),
+        let parsed = format::from_json(document.as_bytes(), "object", &ReadOptions::default());
+        let parsed = parsed.map_err(|error| match &error {
+            FormatError::Invalid(documents) => Denial::invalid(
+                documents
+                    .iter()
+                    .flat_map(|invalid| invalid.violations.iter()),
+            ),
+            FormatError::Syntax { .. } => Denial::invalid_message(error.to_string()),
         })?;
-        warnings.extend(read.warnings.iter().map(ToString::to_string));
-        match admit(&read.resource, None, mode) {
+        warnings.extend(parsed.warnings.iter().map(ToString::to_string));
+        match admit(&parsed.resource, None, mode) {
             Ok(_) => Ok(()),
-            Err(violations) => Err(Refusal::of(&violations)),
+            Err(violations) => Err(Denial::from_violations(&violations)),
         }
     }
 
-    fn look_at_instance(&self, object: Value) -> Result<(), Refusal> {
-        if !self.gateways {
-            return Err(Refusal::forbidden(
-                "a MeshGatewayInstance is created in the cluster of a zone, where its pods run: this is the global's".to_owned(),
+    fn validate_instance(&self, object: Value) -> Result<(), Denial> {
+        if !self.runs_gateways {
+            return Err(Denial::forbidden(
+                "cannot create a MeshGatewayInstance in the global control plane's cluster. Create it in the zone cluster where its pods should run".to_owned(),
             ));
         }
-        let instance: GatewayInstance =
-            serde_json::from_value(object).map_err(|error| Refusal::text(error.to_string()))?;
-        instance.check().map_err(Refusal::text)
+        let instance: GatewayInstance = serde_json::from_value(object)
+            .map_err(|error| Denial::invalid_message(error.to_string()))?;
+        instance.validate().map_err(Denial::invalid_message)
     }
 }
 
-impl Refusal {
+impl Denial {
     fn forbidden(message: String) -> Self {
         Self {
             code: 403,
@@ -189,7 +199,7 @@ impl Refusal {
         }
     }
 
-    fn text(message: String) -> Self {
+    fn invalid_message(message: String) -> Self {
         Self {
             code: 422,
             reason: "Invalid",
@@ -198,19 +208,19 @@ impl Refusal {
         }
     }
 
-    fn of(violations: &Violations) -> Self {
+    fn from_violations(violations: &Violations) -> Self {
         Self::invalid(violations.iter())
     }
 
     fn invalid<'a>(violations: impl Iterator<Item = &'a torii_resource::Violation>) -> Self {
-        let (mut words, mut causes) = (Vec::new(), Vec::new());
+        let (mut messages, mut causes) = (Vec::new(), Vec::new());
         for violation in violations {
-            words.push(violation.to_string());
+            messages.push(violation.to_string());
             causes.push(json!({ "reason": "FieldValueInvalid", "field": violation.field, "message": violation.reason }));
         }
         Self {
             causes,
-            ..Self::text(words.join("; "))
+            ..Self::invalid_message(messages.join("; "))
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Application of one changed resource: it takes its place in the index, and whoever it concerns is touched.
+//! Applies one resource change to the index and records the affected proxies.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,8 +7,8 @@ use torii_resource::{Kind, Resource, ResourceKey, kinds};
 
 use crate::model::{Egress, IndexedEgress, Ingress, SecretData};
 
-use super::hostnames::NameChanges;
-use super::ingress::{self, IngressRoutes, Ingresses, has_open_gateways, have_other_tags};
+use super::hostnames::HostnameChanges;
+use super::ingress::{self, IngressRoutes, Ingresses, has_cross_mesh_gateways, tag_sets_differ};
 use super::mesh::MeshIndex;
 use super::{AffectedProxies, Index, opaque};
 
@@ -17,32 +17,34 @@ impl Index {
         &mut self,
         key: &ResourceKey,
         resource: Option<&Resource>,
-        touched: &mut AffectedProxies,
+        affected: &mut AffectedProxies,
     ) {
         if opaque::is_policy(key) {
-            touched.problems |= self.carried.put(key, resource);
+            affected.problems |= self.opaque_policies.put(key, resource);
             return;
         }
-        if self.names.apply(key, resource) {
+        if self.hostnames.apply(key, resource) {
             return;
         }
         let kind = key.kind.as_str();
-        let read = if kind == kinds::ZoneEgress::DESCRIPTOR.name {
-            Some(self.put_egress(key, resource, touched))
+        let result = if kind == kinds::ZoneEgress::DESCRIPTOR.name {
+            Some(self.put_egress(key, resource, affected))
         } else if kind == kinds::ZoneIngress::DESCRIPTOR.name {
-            Some(self.put_ingress(key, resource, touched))
+            Some(self.put_ingress(key, resource, affected))
         } else {
-            self.apply_to_mesh(key, resource, touched)
+            self.apply_to_mesh(key, resource, affected)
         };
-        match read {
+        match result {
             None => {}
             Some(Ok(())) => {
-                touched.problems |= self.problems.remove(key).is_some();
+                affected.problems |= self.problems.remove(key).is_some();
             }
             Some(Err(error)) => {
-                let reason = format!("not readable, treated as absent: {error}; write it again");
+                let reason = format!(
+                    "failed to decode the resource, so it is ignored: {error}. Apply it again"
+                );
                 let before = self.problems.insert(key.clone(), reason);
-                touched.problems |= before.as_ref() != self.problems.get(key);
+                affected.problems |= before.as_ref() != self.problems.get(key);
             }
         }
     }
@@ -51,7 +53,7 @@ impl Index {
         &mut self,
         key: &ResourceKey,
         resource: Option<&Resource>,
-        touched: &mut AffectedProxies,
+        affected: &mut AffectedProxies,
     ) -> Option<Result<(), prost::DecodeError>> {
         let is_mesh = key.kind.as_str() == kinds::Mesh::DESCRIPTOR.name;
         let name = if is_mesh { &key.name } else { &key.mesh };
@@ -62,68 +64,70 @@ impl Index {
             .meshes
             .entry(name.clone())
             .or_insert_with(|| MeshIndex::new(name));
-        let (open_changes, had_proxies) = (mesh.open_changes(), mesh.has_proxies());
-        let stand_in = resource
-            .zip(self.stand_ins.get(key))
+        let (cross_mesh_version, had_proxies) = (mesh.cross_mesh_version(), mesh.has_proxies());
+        let last_known_good = resource
+            .zip(self.last_known_good.get(key))
             .map(|(now, spec)| Resource {
                 spec: spec.clone(),
                 ..now.clone()
             });
-        let read = mesh.apply(key, resource, stand_in.as_ref(), touched);
-        let opened = mesh.open_changes() != open_changes;
-        let first_or_last = mesh.has_proxies() != had_proxies && mesh.tables().settings().egress();
-        let mut named = mesh.take_name_changes();
+        let result = mesh.apply(key, resource, last_known_good.as_ref(), affected);
+        let cross_mesh_changed = mesh.cross_mesh_version() != cross_mesh_version;
+        let egress_usage_changed =
+            mesh.has_proxies() != had_proxies && mesh.tables().settings().uses_zone_egress();
+        let mut hostname_changes = mesh.take_hostname_changes();
         let ca = mesh.ca();
-        for moved in mesh.take_moves() {
-            self.places.put(name, moved);
+        for change in mesh.take_address_changes() {
+            self.gateway_addresses.put(name, change);
         }
         if mesh.is_empty() {
             self.meshes.remove(name);
-            // With it goes what it remembered of services that have gone.
-            named.add(NameChanges::all());
+            // Removing the mesh also drops its record of removed services.
+            hostname_changes.add(HostnameChanges::all());
         }
         let is_secret = key.kind.as_str() == kinds::Secret::DESCRIPTOR.name;
         if is_mesh || is_secret {
-            self.put_ca(name, ca, touched);
+            self.put_ca(name, ca, affected);
         }
         if !is_secret {
-            self.offers.stale(name);
+            self.available_services.invalidate(name);
         }
-        if !named.is_empty() {
-            self.names.stale(named);
-            let given = |mesh: &MeshIndex| {
-                let mut outbounds = mesh.tables().policies.of::<kinds::VirtualOutbound>();
+        if !hostname_changes.is_empty() {
+            self.hostnames.invalidate(hostname_changes);
+            let has_virtual_outbounds = |mesh: &MeshIndex| {
+                let mut outbounds = mesh.tables().policies.of_kind::<kinds::VirtualOutbound>();
                 outbounds.next().is_some()
             };
-            if self.meshes.get(name).is_some_and(given) {
-                // Clients ask them for what is elsewhere by the tags that names are made of, whoever has those.
-                self.touch_egresses(touched);
+            if self.meshes.get(name).is_some_and(has_virtual_outbounds) {
+                // Clients address egresses with the tags that hostnames are generated from,
+                // regardless of which proxy has those tags.
+                self.invalidate_egresses(affected);
             }
         }
-        if first_or_last {
-            self.touch_egresses(touched);
+        if egress_usage_changed {
+            self.invalidate_egresses(affected);
         }
-        if opened {
+        if cross_mesh_changed {
             for index in self.meshes.values() {
-                index.touch_clients_of(name, touched);
+                index.invalidate_cross_mesh_clients(name, affected);
             }
         }
-        read
+        result
     }
 
-    fn put_ca(&mut self, mesh: &str, ca: Option<Arc<SecretData>>, touched: &mut AffectedProxies) {
-        let before = self.around.cas.remove(mesh);
+    fn put_ca(&mut self, mesh: &str, ca: Option<Arc<SecretData>>, affected: &mut AffectedProxies) {
+        let before = self.context.cas.remove(mesh);
         if let Some(ca) = &ca {
-            self.around.cas.insert(mesh.to_owned(), ca.clone());
+            self.context.cas.insert(mesh.to_owned(), ca.clone());
         }
         if before == ca {
             return;
         }
-        if let Some(own) = self.meshes.get_mut(mesh) {
-            own.ca_changed(touched);
+        if let Some(index) = self.meshes.get_mut(mesh) {
+            index.ca_changed(affected);
         }
         for index in self.meshes.values_mut() {
-            index.surroundings_changed(false, touched);
+            index.context_changed(false, affected);
         }
     }
 
@@ -131,29 +135,29 @@ impl Index {
         &mut self,
         key: &ResourceKey,
         resource: Option<&Resource>,
-        touched: &mut AffectedProxies,
+        affected: &mut AffectedProxies,
     ) -> Result<(), prost::DecodeError> {
         let (new, result) = split(resource.map(IndexedEgress::decode));
         let before = self.egresses.remove(&key.name);
-        // One of another zone is of no use here, and one without a port is not there yet.
-        let zone = &*self.around.zone;
+        // Ignore egresses of other zones, and egresses that have no port yet.
+        let zone = &*self.context.zone;
         if let Some(egress) = new
             && (egress.zone.is_empty() || zone.is_empty() || egress.zone == zone)
-            && egress.place.port > 0
+            && egress.listener.port > 0
         {
-            touched.gone.remove(&egress.proxy.id);
+            affected.removed.remove(&egress.proxy.id);
             self.egresses.insert(key.name.clone(), egress);
         } else if let Some(before) = before {
-            touched.removed(before.proxy.id.clone());
+            affected.mark_removed(before.proxy.id.clone());
         }
-        let places = self.egresses.values().map(|egress| egress.place.clone());
-        let egresses: BTreeSet<Egress> = places.collect();
-        if !egresses.iter().eq(self.around.egresses.iter()) {
-            self.around.egresses = egresses.into_iter().collect();
+        let addresses = self.egresses.values().map(|egress| egress.listener.clone());
+        let egresses: BTreeSet<Egress> = addresses.collect();
+        if !egresses.iter().eq(self.context.egresses.iter()) {
+            self.context.egresses = egresses.into_iter().collect();
             for index in self.meshes.values_mut() {
-                index.surroundings_changed(true, touched);
+                index.context_changed(true, affected);
             }
-            self.touch_ingresses(touched);
+            self.invalidate_ingresses(affected);
         }
         result
     }
@@ -162,70 +166,79 @@ impl Index {
         &mut self,
         key: &ResourceKey,
         resource: Option<&Resource>,
-        touched: &mut AffectedProxies,
+        affected: &mut AffectedProxies,
     ) -> Result<(), prost::DecodeError> {
         let (new, result) = split(resource.map(Ingress::decode));
-        let zone = self.around.zone.clone();
-        let own = |ingresses: &Ingresses| {
-            let proxy = ingresses.own(&key.name, &zone)?.clone();
+        let zone = self.context.zone.clone();
+        let local = |ingresses: &Ingresses| {
+            let proxy = ingresses.local(&key.name, &zone)?.clone();
             Some((proxy, ingresses.is_advertised(&key.name)))
         };
-        let before = own(&self.ingresses);
+        let before = local(&self.ingresses);
         if !self.ingresses.put(&key.name, new) {
             return result;
         }
-        match (before, own(&self.ingresses)) {
+        match (before, local(&self.ingresses)) {
             (before, Some(now)) if before.as_ref() != Some(&now) => {
-                touched.gone.remove(&now.0.id);
-                touched.sidecars.insert(now.0.id.clone());
+                affected.removed.remove(&now.0.id);
+                affected.sidecars.insert(now.0.id.clone());
             }
-            (Some((before, _)), None) => touched.removed(before.id.clone()),
+            (Some((before, _)), None) => affected.mark_removed(before.id.clone()),
             _ => {}
         }
-        touched
+        affected
             .sidecars
-            .extend(self.ingresses.settle_tunnels(&zone));
-        let around = &mut self.around;
-        let ways = self.ingresses.ways(&around.zone, &around.ways);
-        let before = std::mem::replace(&mut around.ways, ways);
-        let now = &around.ways;
+            .extend(self.ingresses.refresh_tunnels(&zone));
+        let context = &mut self.context;
+        let routes = self
+            .ingresses
+            .routes(&context.zone, &context.ingress_routes);
+        let before = std::mem::replace(&mut context.ingress_routes, routes);
+        let now = &context.ingress_routes;
         if before.addresses != now.addresses {
-            // The weight of the own zone's instances is another one.
+            // The weight of local instances depends on the ingress addresses.
             for index in self.meshes.values_mut() {
-                index.ways_changed(touched);
+                index.ingress_routes_changed(affected);
             }
         }
         let differs = before != *now;
-        for (mesh, service) in ingress::difference(&before.remotes, &now.remotes) {
-            let of = |ways: &'_ IngressRoutes| ways.remotes.get(mesh)?.get(service).cloned();
-            let (last, next) = (of(&before), of(now));
-            if have_other_tags(last.as_deref(), next.as_deref()) {
-                self.names.stale(NameChanges::of_service(service));
-                // Clients ask the own ingresses, too, by the tags that these names are made of.
-                self.offers.stale(mesh);
+        for (mesh, service) in ingress::changed_services(&before.remotes, &now.remotes) {
+            let remote_service =
+                |routes: &'_ IngressRoutes| routes.remotes.get(mesh)?.get(service).cloned();
+            let (last, next) = (remote_service(&before), remote_service(now));
+            if tag_sets_differ(last.as_deref(), next.as_deref()) {
+                self.hostnames
+                    .invalidate(HostnameChanges::for_service(service));
+                // Clients also address the local ingresses with the tags that these hostnames are
+                // generated from.
+                self.available_services.invalidate(mesh);
             }
-            if last.iter().chain(&next).any(|one| has_open_gateways(one)) {
-                // Their clients are in other meshes, too.
+            if last
+                .iter()
+                .chain(&next)
+                .any(|remote| has_cross_mesh_gateways(remote))
+            {
+                // Cross-mesh gateways also have clients in other meshes.
                 for index in self.meshes.values() {
-                    index.touch_clients_of(mesh, touched);
+                    index.invalidate_cross_mesh_clients(mesh, affected);
                 }
             }
             if let Some(index) = self.meshes.get_mut(mesh) {
                 if let (Some(last), None) = (last, next) {
-                    index.departed(&Arc::from(service), last.protocol());
-                    self.names.stale(index.take_name_changes());
+                    index.record_removed_service(&Arc::from(service), last.protocol());
+                    self.hostnames.invalidate(index.take_hostname_changes());
                 }
-                index.touch_users(service, touched);
+                index.invalidate_service_users(service, affected);
             }
         }
         if differs {
-            self.touch_egresses(touched);
+            self.invalidate_egresses(affected);
         }
         result
     }
 }
 
-/// A decoded value if there is one, and the error if there is one.
+/// Splits an optional result into the value and the error.
 pub(super) fn split<T, E>(decoded: Option<Result<T, E>>) -> (Option<T>, Result<(), E>) {
     match decoded {
         None => (None, Ok(())),

@@ -1,5 +1,5 @@
-//! Services that the zone offers to others, mesh by mesh. Found only while there is an ingress, and again only for what has
-//! changed.
+//! The services that the zone exports to other zones, per mesh. Computed only while the zone has an
+//! ingress, and recomputed only for meshes that changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,22 +15,24 @@ use crate::index::mesh::MeshIndex;
 use crate::index::tables::CrossMeshContext;
 use crate::model::{Endpoint, ExportedMesh, ExportedService};
 
-/// Tags beside the service by which clients ask for instances, by service; `*` is any.
+/// The tag subsets that clients may request, by service and without the service tag. The key `*`
+/// applies to all services.
 pub(super) type RequestedTags = BTreeMap<String, BTreeSet<Tags>>;
 
-/// The tags by which clients may ask for instances of a service, as far as any exist: no tags first.
-pub(super) fn of_service(
-    asked: &RequestedTags,
+/// Returns the tag subsets of `service` that clients may request and for which `exists` returns
+/// true. The empty subset is always included and sorts first.
+pub(super) fn requested_subsets(
+    requested: &RequestedTags,
     service: &str,
     exists: impl Fn(&Tags) -> bool,
 ) -> BTreeSet<Tags> {
-    let by_name = asked.get(service).into_iter().flatten();
-    let by_name = by_name.chain(asked.get(ANY).into_iter().flatten());
-    let some = by_name.filter(|tags| exists(tags)).cloned();
-    some.chain([Tags::new()]).collect()
+    let by_name = requested.get(service).into_iter().flatten();
+    let by_name = by_name.chain(requested.get(ANY).into_iter().flatten());
+    let existing = by_name.filter(|tags| exists(tags)).cloned();
+    existing.chain([Tags::new()]).collect()
 }
 
-/// The offers of all meshes.
+/// The exported services of all meshes.
 #[derive(Debug, Default)]
 pub(super) struct AvailableServices {
     by_mesh: BTreeMap<String, Arc<ExportedMesh>>,
@@ -38,31 +40,31 @@ pub(super) struct AvailableServices {
 }
 
 impl AvailableServices {
-    /// Something in a mesh has changed.
-    pub(super) fn stale(&mut self, mesh: &str) {
+    /// Marks a mesh for recomputation.
+    pub(super) fn invalidate(&mut self, mesh: &str) {
         if self.by_mesh.contains_key(mesh) {
             self.stale.insert(mesh.to_owned());
         }
     }
 
-    /// Finds what is not known; whether anything is another than before.
-    pub(super) fn settle(
+    /// Recomputes new and stale meshes. Returns whether anything changed.
+    pub(super) fn refresh(
         &mut self,
         meshes: &BTreeMap<String, MeshIndex>,
-        around: &CrossMeshContext,
+        context: &CrossMeshContext,
     ) -> bool {
-        let known = self.by_mesh.len();
+        let previous_len = self.by_mesh.len();
         self.by_mesh.retain(|mesh, _| meshes.contains_key(mesh));
-        let mut changed = self.by_mesh.len() != known;
+        let mut changed = self.by_mesh.len() != previous_len;
         let stale = std::mem::take(&mut self.stale);
         for (name, mesh) in meshes {
             let before = self.by_mesh.get(name);
             if before.is_some() && !stale.contains(name) {
                 continue;
             }
-            let offer = mesh.offer(around);
-            if before.is_none_or(|before| **before != offer) {
-                self.by_mesh.insert(name.clone(), Arc::new(offer));
+            let exported = mesh.export(context);
+            if before.is_none_or(|before| **before != exported) {
+                self.by_mesh.insert(name.clone(), Arc::new(exported));
                 changed = true;
             }
         }
@@ -80,46 +82,50 @@ impl AvailableServices {
 }
 
 impl MeshIndex {
-    /// Finds the services that this mesh has in the zone for other zones.
-    fn offer(&self, around: &CrossMeshContext) -> ExportedMesh {
+    /// Computes the services that this mesh exports from the zone.
+    fn export(&self, context: &CrossMeshContext) -> ExportedMesh {
         let tables = self.tables();
-        let asked = self.asked(around);
-        let mut outside: BTreeMap<Arc<str>, Vec<Tags>> = BTreeMap::new();
+        let requested = self.requested_tags(context);
+        let mut external_tags: BTreeMap<Arc<str>, Vec<Tags>> = BTreeMap::new();
         let pinned = tables.externals.iter().filter(|external| {
             let zone = external.tags.get(ZONE);
-            tables.settings().egress() && zone.is_some_and(|zone| *zone == *around.zone)
+            tables.settings().uses_zone_egress() && zone.is_some_and(|zone| *zone == *context.zone)
         });
         for external in pinned {
             let tags = Tags::from(&external.tags);
-            outside
+            external_tags
                 .entry(external.service.clone())
                 .or_default()
                 .push(tags);
         }
         let names: BTreeSet<&Arc<str>> = tables.services.names().collect();
-        let open: BTreeSet<Arc<str>> = self.open_services().map(Arc::from).collect();
-        let names = names.into_iter().chain(&open).chain(outside.keys());
+        let cross_mesh: BTreeSet<Arc<str>> = self.cross_mesh_services().map(Arc::from).collect();
+        let names = names
+            .into_iter()
+            .chain(&cross_mesh)
+            .chain(external_tags.keys());
         let names: BTreeSet<_> = names.collect();
         let services = names.into_iter().map(|name| {
-            let gateways = if open.contains(name) {
-                self.open_gateways(name).endpoints
+            let gateways = if cross_mesh.contains(name) {
+                self.cross_mesh_gateways(name).endpoints
             } else {
                 Vec::new()
             };
             let exists = |tags: &Tags| {
-                tables.services.has(name, tags)
+                tables.services.has_matching(name, tags)
                     || gateways
                         .iter()
                         .any(|gateway: &Arc<Endpoint>| match_rank(tags, &gateway.tags).is_some())
-                    || outside
-                        .get(name)
-                        .is_some_and(|all| all.iter().any(|one| match_rank(tags, one).is_some()))
+                    || external_tags.get(name).is_some_and(|all| {
+                        all.iter()
+                            .any(|candidate| match_rank(tags, candidate).is_some())
+                    })
             };
             ExportedService {
                 name: name.clone(),
-                inside: tables.services.get(name).cloned(),
-                asked: of_service(&asked, name, exists),
-                outside: outside.get(name).cloned().unwrap_or_default(),
+                internal: tables.services.get(name).cloned(),
+                subsets: requested_subsets(&requested, name, exists),
+                external: external_tags.get(name).cloned().unwrap_or_default(),
                 gateways,
             }
         });
@@ -127,43 +133,47 @@ impl MeshIndex {
             name: tables.mesh.clone(),
             mtls: self.has_mtls(),
             services: services.collect(),
-            ports: tables.declared.offered(tables),
+            ports: tables.mesh_services.exported_ports(tables),
         }
     }
 
-    /// The tags beside the service by which clients of any zone ask for instances, by service: a client's server name has
-    /// them, and an ingress must know each (mesh-traffic §4.3).
-    pub(super) fn asked(&self, around: &CrossMeshContext) -> RequestedTags {
+    /// Returns the tag subsets that clients in any zone may request, by service. The tags are part
+    /// of the client's SNI, so an ingress must know every subset (mesh-traffic §4.3).
+    pub(super) fn requested_tags(&self, context: &CrossMeshContext) -> RequestedTags {
         let tables = self.tables();
         let mut sources = HostnameSources::default();
         for gateway in tables.gateways.iter() {
             let listeners = gateway.listeners.iter().map(|listener| &**listener);
             let tags = (&gateway.tags, gateway.selectors.first());
-            sources.gateway(&tables.mesh, &gateway.key.name, tags, listeners);
+            sources.add_gateway(&tables.mesh, &gateway.key.name, tags, listeners);
         }
-        let mut virtual_outbounds = tables.policies.of::<VirtualOutbound>().peekable();
+        let mut virtual_outbounds = tables.policies.of_kind::<VirtualOutbound>().peekable();
         if virtual_outbounds.peek().is_some() {
             for (tags, port) in tables.services.instances() {
-                sources.instance(&tables.mesh, &tags.into(), port);
+                sources.add_instance(&tables.mesh, &tags.into(), port);
             }
-            let remotes = around.ways.remotes.get(&*tables.mesh).into_iter();
+            let remotes = context
+                .ingress_routes
+                .remotes
+                .get(&*tables.mesh)
+                .into_iter();
             for remote in remotes
                 .flat_map(OrdMap::values)
-                .flat_map(|one| &one.remotes)
+                .flat_map(|candidate| &candidate.remotes)
             {
-                sources.elsewhere(&tables.mesh, &(&remote.tags).into());
+                sources.add_remote_service(&tables.mesh, &(&remote.tags).into());
             }
-            virtual_outbounds.for_each(|policy| sources.virtual_outbound(policy));
+            virtual_outbounds.for_each(|policy| sources.add_virtual_outbound(policy));
         }
-        let names = sources.directory(&tables.mesh);
+        let names = sources.hostname_table(&tables.mesh);
         let by_name = names
             .names()
             .values()
-            .flat_map(|known| known.ports.values());
-        let by_name = by_name.map(|lead| &*lead.tags);
+            .flat_map(|hostname| hostname.ports.values());
+        let by_name = by_name.map(|target| &*target.tags);
         let by_route = tables.routes.iter().flat_map(|route| route.destinations());
-        let mut asked = RequestedTags::new();
-        for tags in by_name.chain(by_route).chain(self.split_to()) {
+        let mut requested = RequestedTags::new();
+        for tags in by_name.chain(by_route).chain(self.route_destinations()) {
             let Some(service) = tags.get(SERVICE) else {
                 continue;
             };
@@ -174,9 +184,9 @@ impl MeshIndex {
                 .map(|(key, value)| (key.clone(), value.clone()))
                 .collect();
             if !others.is_empty() {
-                asked.entry(service.clone()).or_default().insert(others);
+                requested.entry(service.clone()).or_default().insert(others);
             }
         }
-        asked
+        requested
     }
 }

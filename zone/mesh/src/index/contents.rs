@@ -1,5 +1,5 @@
-//! Contents of the index, as they were last given: for those whose view is of nearly everything, and who need to know only
-//! whether anything differs.
+//! The latest version of each resource. Used to detect changes for proxies that depend on almost
+//! every resource.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -8,60 +8,58 @@ use std::sync::Arc;
 
 use torii_resource::{Resource, ResourceKey};
 
-/// The resources themselves, which the store has in any case.
+/// A set of resources. They are shared with the store, so this costs little memory.
 #[derive(Debug, Default)]
-pub(super) struct Contents(BTreeSet<Given>);
+pub(super) struct Contents(BTreeSet<ByKey>);
 
 impl Contents {
-    /// Puts a resource in, or takes it out. Tells whether that is a difference.
+    /// Adds, replaces or removes a resource. Returns whether anything changed.
     pub(super) fn put(&mut self, key: &ResourceKey, resource: Option<&Arc<Resource>>) -> bool {
         let Some(resource) = resource else {
             return self.0.remove(key);
         };
-        let before = self.0.replace(Given(Arc::clone(resource)));
-        before.is_none_or(|Given(before)| {
-            // Of two policies the older one may win.
+        let before = self.0.replace(ByKey(Arc::clone(resource)));
+        before.is_none_or(|ByKey(before)| {
+            // The creation revision matters because age can decide between two policies.
             (&before.labels, &before.spec, before.created.revision)
                 != (&resource.labels, &resource.spec, resource.created.revision)
         })
     }
 
-    /// The resource with this key.
     pub(super) fn get(&self, key: &ResourceKey) -> Option<&Arc<Resource>> {
-        self.0.get(key).map(|Given(resource)| resource)
+        self.0.get(key).map(|ByKey(resource)| resource)
     }
 
-    /// The keys of all of them.
     pub(super) fn keys(&self) -> impl Iterator<Item = &ResourceKey> {
-        self.0.iter().map(|Given(resource)| &resource.key)
+        self.0.iter().map(|ByKey(resource)| &resource.key)
     }
 }
 
-/// A resource in the place of its key.
+/// A resource that is compared and ordered by its key only.
 #[derive(Debug)]
-struct Given(Arc<Resource>);
+struct ByKey(Arc<Resource>);
 
-impl Borrow<ResourceKey> for Given {
+impl Borrow<ResourceKey> for ByKey {
     fn borrow(&self) -> &ResourceKey {
         &self.0.key
     }
 }
 
-impl PartialEq for Given {
+impl PartialEq for ByKey {
     fn eq(&self, other: &Self) -> bool {
         self.0.key == other.0.key
     }
 }
 
-impl Eq for Given {}
+impl Eq for ByKey {}
 
-impl PartialOrd for Given {
+impl PartialOrd for ByKey {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Given {
+impl Ord for ByKey {
     fn cmp(&self, other: &Self) -> Ordering {
         self.0.key.cmp(&other.0.key)
     }

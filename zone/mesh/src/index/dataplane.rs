@@ -12,7 +12,7 @@ pub(super) struct Dataplanes {
 }
 
 impl Dataplanes {
-    /// Puts one in, or takes it out; the former value.
+    /// Adds, replaces or removes a Dataplane and returns the previous one.
     pub(super) fn put(
         &mut self,
         name: &str,
@@ -24,12 +24,12 @@ impl Dataplanes {
         }
     }
 
-    /// A proxy that is no builtin gateway.
+    /// Returns the proxy with this name, unless it is a builtin gateway.
     pub(super) fn sidecar(&self, name: &str) -> Option<&PackedSidecar> {
         self.by_name.get(name)?.sidecar.as_ref()
     }
 
-    /// All of them, in order.
+    /// Returns all proxies except builtin gateways, sorted by name.
     pub(super) fn sidecars(&self) -> impl Iterator<Item = (&Arc<str>, &PackedSidecar)> {
         let all = self.by_name.iter();
         all.filter_map(|(name, dataplane)| Some((name, dataplane.sidecar.as_ref()?)))

@@ -1,5 +1,6 @@
-//! Gateways that were lost. Those that are open to all meshes would go on getting requests of others: they have no inbounds to take out
-//! of use.
+//! Tracks gateways that disconnected without deregistering. A gateway has no inbounds that could be
+//! marked as not ready, so a disconnected cross-mesh gateway would otherwise keep receiving
+//! requests.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,48 +10,53 @@ use crate::index::{AffectedProxies, Index};
 use crate::model::ProxyId;
 
 impl Index {
-    /// Takes proxies for lost, or for back. Returns those whose view may be another.
-    pub fn lose(
+    /// Marks each proxy as disconnected (`true`) or reconnected (`false`). Returns the proxies
+    /// whose view may have changed.
+    pub fn set_disconnected(
         &mut self,
         proxies: impl IntoIterator<Item = (ProxyId, bool)>,
     ) -> BTreeSet<ProxyId> {
-        let mut touched = AffectedProxies::default();
-        let mut open = BTreeSet::new();
-        for (id, is_lost) in proxies {
+        let mut affected = AffectedProxies::default();
+        let mut changed_meshes = BTreeSet::new();
+        for (id, disconnected) in proxies {
             let mesh = self.meshes.get_mut(&id.mesh);
-            if mesh.is_some_and(|mesh| mesh.lose(&id.name, is_lost)) {
-                open.insert(id.mesh);
+            if mesh.is_some_and(|mesh| mesh.set_disconnected(&id.name, disconnected)) {
+                changed_meshes.insert(id.mesh);
             }
         }
-        for mesh in &open {
-            self.offers.stale(mesh);
+        for mesh in &changed_meshes {
+            self.available_services.invalidate(mesh);
             for index in self.meshes.values() {
-                index.touch_clients_of(mesh, &mut touched);
+                index.invalidate_cross_mesh_clients(mesh, &mut affected);
             }
         }
-        if !open.is_empty() {
-            self.settle_offers(&mut touched);
+        if !changed_meshes.is_empty() {
+            self.refresh_available_services(&mut affected);
         }
-        touched.sidecars
+        affected.sidecars
     }
 
-    /// The proxies that are lost.
-    pub fn lost(&self) -> Vec<ProxyId> {
-        self.meshes.values().flat_map(MeshIndex::lost).collect()
+    /// Returns the disconnected proxies.
+    pub fn disconnected(&self) -> Vec<ProxyId> {
+        self.meshes
+            .values()
+            .flat_map(MeshIndex::disconnected)
+            .collect()
     }
 }
 
 impl MeshIndex {
-    /// Takes a proxy for lost, or for back; whether it is a gateway that is open to all meshes and was not.
-    fn lose(&mut self, name: &str, is_lost: bool) -> bool {
-        let is_new = match is_lost {
-            true => self.lost.insert(Arc::from(name)),
-            false => self.lost.remove(name),
+    /// Marks a proxy as disconnected or reconnected. Returns whether this changed the state of a
+    /// cross-mesh gateway.
+    fn set_disconnected(&mut self, name: &str, disconnected: bool) -> bool {
+        let changed = match disconnected {
+            true => self.disconnected.insert(Arc::from(name)),
+            false => self.disconnected.remove(name),
         };
-        is_new && self.is_open(name)
+        changed && self.is_cross_mesh_gateway(name)
     }
 
-    fn lost(&self) -> impl Iterator<Item = ProxyId> {
-        self.lost.iter().map(|name| self.id(name))
+    fn disconnected(&self) -> impl Iterator<Item = ProxyId> {
+        self.disconnected.iter().map(|name| self.id(name))
     }
 }

@@ -1,4 +1,5 @@
-//! Destinations of the zone's egresses, for meshes that want it so: services of other zones, and ExternalServices.
+//! Computes the destinations of the zone egresses for meshes that enable zone egress: services in
+//! other zones, and ExternalServices.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,7 +9,7 @@ use imbl::OrdMap;
 use torii_proto::kuma::mesh::v1alpha1::Dataplane;
 use torii_resource::tags::{ZONE, match_rank};
 
-use crate::index::available_services::of_service;
+use crate::index::available_services::requested_subsets;
 use crate::index::mesh::MeshIndex;
 use crate::index::tables::{CrossMeshContext, ReferencedNames};
 use crate::model::{MeshSettings, PolicySet, ProxyId, SidecarProxy, ZoneProxy};
@@ -17,55 +18,64 @@ use crate::view::{
 };
 
 impl MeshIndex {
-    /// View of this mesh for an egress; none when the mesh wants no egress.
+    /// Returns the egress's view of this mesh, or `None` if the mesh does not use zone egress.
     pub(super) fn egress(
         &self,
         proxy: &ZoneProxy,
-        around: &CrossMeshContext,
+        context: &CrossMeshContext,
     ) -> Option<EgressMesh> {
         let tables = self.tables();
         let settings = tables.settings();
-        if !settings.egress() {
+        if !settings.uses_zone_egress() {
             return None;
         }
         let mesh = &*settings.name;
         let externals = tables.externals.iter().map(|external| &external.service);
-        let elsewhere = [&around.ways.remotes, &around.ways.outside];
-        let elsewhere = elsewhere.into_iter().filter_map(|all| all.get(mesh));
-        let names = externals.chain(elsewhere.flat_map(OrdMap::keys));
+        let remote_services = [
+            &context.ingress_routes.remotes,
+            &context.ingress_routes.external,
+        ];
+        let remote_services = remote_services.into_iter().filter_map(|all| all.get(mesh));
+        let names = externals.chain(remote_services.flat_map(OrdMap::keys));
         let names: BTreeSet<Arc<str>> = names.cloned().collect();
-        let reach = self.beyond(&names, proxy, around);
-        let asked = self.asked(around);
+        let upstreams = self.egress_upstreams(&names, proxy, context);
+        let requested = self.requested_tags(context);
         let services = names.into_iter().filter_map(|name| {
-            let remotes = reach.elsewhere.get(&name).map(|one| &one.remotes);
-            let externals = reach.externals.get(&name).map(|one| &one.services);
+            let remotes = upstreams
+                .remote_services
+                .get(&name)
+                .map(|entry| &entry.remotes);
+            let externals = upstreams.externals.get(&name).map(|entry| &entry.services);
             if remotes.is_none() && externals.is_none() {
                 return None;
             }
-            let asked = of_service(&asked, &name, |tags| {
+            let requested = requested_subsets(&requested, &name, |tags| {
                 let mut remotes = remotes.into_iter().flatten();
                 let mut externals = externals.into_iter().flatten();
-                remotes.any(|one| match_rank(tags, &one.tags).is_some())
-                    || externals.any(|one| match_rank(tags, &one.tags).is_some())
+                remotes.any(|entry| match_rank(tags, &entry.tags).is_some())
+                    || externals.any(|entry| match_rank(tags, &entry.tags).is_some())
             });
-            Some(EgressService { name, asked })
+            Some(EgressService {
+                name,
+                subsets: requested,
+            })
         });
         Some(EgressMesh {
             has_proxies: self.has_proxies(),
             services: services.collect(),
-            own: SidecarView {
+            sidecar: SidecarView {
                 proxy: Arc::new(SidecarProxy {
                     id: ProxyId::egresses_in(mesh),
                     spec: Dataplane::default(),
                 }),
-                ca: around.cas.get(mesh).cloned(),
-                absent: around.absent,
-                ranges: around.ranges.clone(),
-                client: Some(OutboundView {
-                    reach,
-                    names: OrdMap::new(),
-                    across: BTreeMap::new(),
-                    // Those of whoever sends have had their say at his own proxy.
+                ca: context.cas.get(mesh).cloned(),
+                missing_secrets: context.missing_secrets,
+                vip_cidrs: context.vip_cidrs.clone(),
+                outbound: Some(OutboundView {
+                    upstreams,
+                    hostnames: OrdMap::new(),
+                    cross_mesh: BTreeMap::new(),
+                    // Client policies were already applied by the client's own proxy.
                     policies: PolicySet::default(),
                 }),
                 mesh: settings,
@@ -74,40 +84,41 @@ impl MeshIndex {
         })
     }
 
-    /// Reach of an egress: services that are not in this zone, and the straight way there. Instances in other zones come first,
-    /// then ExternalServices that may be reached from here, then those that only other zones may reach.
-    fn beyond(
+    /// Returns the upstreams of an egress: services outside this zone, reached directly. Instances
+    /// in other zones take precedence, then ExternalServices reachable from this zone, then those
+    /// reachable only through other zones.
+    fn egress_upstreams(
         &self,
         names: &BTreeSet<Arc<str>>,
         proxy: &ZoneProxy,
-        around: &CrossMeshContext,
+        context: &CrossMeshContext,
     ) -> UpstreamView {
         let tables = self.tables();
-        let named = ReferencedNames {
+        let referenced = ReferencedNames {
             services: names.iter(),
             secrets: names
                 .iter()
                 .flat_map(|name| tables.externals.secrets(name).cloned())
                 .collect(),
         };
-        let place = (proxy.home(), proxy.address.contains(':'));
-        let mut reach = tables.reach(named, &[], place, around);
-        let mut spec = reach.mesh.spec.clone();
+        let local = (proxy.local_addresses(), proxy.address.contains(':'));
+        let mut upstreams = tables.upstreams(referenced, &[], local, context);
+        let mut spec = upstreams.mesh.spec.clone();
         if let Some(routing) = &mut spec.routing {
             routing.zone_egress = false;
         }
-        reach.mesh = Arc::new(MeshSettings {
-            name: reach.mesh.name.clone(),
+        upstreams.mesh = Arc::new(MeshSettings {
+            name: upstreams.mesh.name.clone(),
             spec,
         });
-        reach.services.clear();
-        let externals = std::mem::take(&mut reach.externals).into_iter();
-        reach.externals = externals
-            .filter(|(name, _)| !reach.elsewhere.contains_key(name))
+        upstreams.services.clear();
+        let externals = std::mem::take(&mut upstreams.externals).into_iter();
+        upstreams.externals = externals
+            .filter(|(name, _)| !upstreams.remote_services.contains_key(name))
             .filter_map(|(name, external)| {
-                let services = external.services.iter().filter(|one| {
-                    let zone = one.tags.get(ZONE);
-                    zone.is_none_or(|zone| *zone == *around.zone)
+                let services = external.services.iter().filter(|entry| {
+                    let zone = entry.tags.get(ZONE);
+                    zone.is_none_or(|zone| *zone == *context.zone)
                 });
                 let services: Vec<_> = services.cloned().collect();
                 let external = ExternalServiceView {
@@ -117,13 +128,17 @@ impl MeshIndex {
                 (!external.services.is_empty()).then(|| (name, Arc::new(external)))
             })
             .collect();
-        if let Some(outside) = around.ways.outside.get(&*tables.mesh) {
-            for (name, remotes) in outside {
-                if !reach.elsewhere.contains_key(name) && !reach.externals.contains_key(name) {
-                    reach.elsewhere.insert(name.clone(), remotes.clone());
+        if let Some(remote_externals) = context.ingress_routes.external.get(&*tables.mesh) {
+            for (name, remotes) in remote_externals {
+                if !upstreams.remote_services.contains_key(name)
+                    && !upstreams.externals.contains_key(name)
+                {
+                    upstreams
+                        .remote_services
+                        .insert(name.clone(), remotes.clone());
                 }
             }
         }
-        reach
+        upstreams
     }
 }

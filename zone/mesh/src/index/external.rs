@@ -18,7 +18,7 @@ pub(super) struct ExternalServices {
 }
 
 impl ExternalServices {
-    /// Puts one in, or takes it out; the former value.
+    /// Adds, replaces or removes an ExternalService and returns the previous one.
     pub(super) fn put(
         &mut self,
         name: &str,
@@ -26,10 +26,10 @@ impl ExternalServices {
     ) -> Option<Arc<IndexedExternalService>> {
         let before = self.by_name.remove(name);
         if let Some(before) = &before
-            && let Some(same) = self.by_service.get_mut(&before.service)
+            && let Some(siblings) = self.by_service.get_mut(&before.service)
         {
-            same.remove(name);
-            if same.is_empty() {
+            siblings.remove(name);
+            if siblings.is_empty() {
                 self.by_service.remove(&before.service);
             }
         }
@@ -44,8 +44,9 @@ impl ExternalServices {
         before
     }
 
-    /// ExternalServices under the name of this service, for proxies with these tag sets; none when there are none.
-    pub(super) fn of_service(
+    /// Returns the ExternalServices of `service` as seen by a proxy with these tag sets, or `None`
+    /// if there are none.
+    pub(super) fn view(
         &self,
         service: &str,
         policies: &PolicySet,
@@ -61,8 +62,8 @@ impl ExternalServices {
         })
     }
 
-    /// The external services of this name.
-    pub(super) fn named(
+    /// Returns the ExternalServices of `service`.
+    pub(super) fn for_service(
         &self,
         service: &str,
     ) -> impl Iterator<Item = &Arc<IndexedExternalService>> {
@@ -70,41 +71,42 @@ impl ExternalServices {
         externals.flat_map(BTreeMap::values)
     }
 
-    /// Host and port of the external services of this name.
-    pub(super) fn places(&self, service: &str) -> impl Iterator<Item = (&str, u32)> {
-        self.named(service).filter_map(|one| one.host_and_port())
+    /// Returns the host and port of each ExternalService of `service`.
+    pub(super) fn addresses(&self, service: &str) -> impl Iterator<Item = (&str, u32)> {
+        self.for_service(service)
+            .filter_map(|external| external.host_and_port())
     }
 
-    /// Whether the service is an external one.
-    pub(super) fn has(&self, service: &str) -> bool {
+    /// Returns whether `service` has an ExternalService.
+    pub(super) fn contains(&self, service: &str) -> bool {
         self.by_service.contains_key(service)
     }
 
-    /// Secrets that the external services of this name want.
+    /// Returns the secrets that the ExternalServices of `service` reference.
     pub(super) fn secrets(&self, service: &str) -> impl Iterator<Item = &Arc<str>> {
         let externals = self.by_service.get(service).into_iter();
         externals
             .flat_map(BTreeMap::values)
-            .flat_map(|one| &one.secrets)
+            .flat_map(|external| &external.secrets)
     }
 
-    /// The services that are outside, in order.
+    /// Returns the service names, sorted.
     pub(super) fn services(&self) -> impl Iterator<Item = &Arc<str>> + Clone {
         self.by_service.keys()
     }
 
-    /// Secrets that any external service wants.
+    /// Returns the secrets that any ExternalService references.
     pub(super) fn all_secrets(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.by_name.values().flat_map(|one| &one.secrets)
+        self.by_name.values().flat_map(|external| &external.secrets)
     }
 
-    /// Whether any external service wants this secret.
-    pub(super) fn use_secret(&self, name: &str) -> bool {
+    /// Returns whether any ExternalService references the secret.
+    pub(super) fn uses_secret(&self, name: &str) -> bool {
         let mut externals = self.by_name.values();
         externals.any(|external| external.secrets.contains(name))
     }
 
-    /// All of them, in order of name.
+    /// Returns all ExternalServices, sorted by name.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<IndexedExternalService>> {
         self.by_name.values()
     }
@@ -118,10 +120,11 @@ impl ExternalServices {
     }
 }
 
-/// Whether proxies with these tag sets may reach an external service with those (policies §4.2). Without any
-/// TrafficPermission everybody may (gateway-xds §4.3).
+/// Returns whether a proxy with these tag sets may reach an ExternalService with the tags
+/// `external` (policies §4.2). If the mesh has no TrafficPermission, all proxies may
+/// (gateway-xds §4.3).
 fn permits(policies: &PolicySet, proxy: &[&Tags], external: &CompactMap) -> bool {
-    let permissions = policies.of::<TrafficPermission>();
+    let permissions = policies.of_kind::<TrafficPermission>();
     permissions.clone().next().is_none()
         || policy::for_inbound(permissions, external)
             .is_some_and(|permission| policy::has_source(permission, proxy))

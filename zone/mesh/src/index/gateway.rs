@@ -1,4 +1,4 @@
-//! The table of MeshGateways, and who of them may select a proxy.
+//! The table of MeshGateways, indexed by selector.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,11 +13,11 @@ use crate::select;
 #[derive(Debug, Default)]
 pub(super) struct Gateways {
     by_name: BTreeMap<Arc<str>, Arc<Gateway>>,
-    selecting: SelectorIndex,
+    by_selector: SelectorIndex,
 }
 
 impl Gateways {
-    /// Puts one in, or takes it out; the former value.
+    /// Adds, replaces or removes a MeshGateway and returns the previous one.
     pub(super) fn put(
         &mut self,
         name: &str,
@@ -25,31 +25,31 @@ impl Gateways {
     ) -> Option<Arc<Gateway>> {
         let before = self.by_name.remove(name);
         if let Some(before) = &before {
-            self.selecting.remove(name, &before.selectors);
+            self.by_selector.remove(name, &before.selectors);
         }
         if let Some(gateway) = gateway {
             let name: Arc<str> = Arc::from(name);
-            self.selecting.insert(&name, &gateway.selectors);
+            self.by_selector.insert(&name, &gateway.selectors);
             self.by_name.insert(name, gateway);
         }
         before
     }
 
-    /// The one that a proxy with these tags uses.
+    /// Returns the MeshGateway that a proxy with these tags uses.
     pub(super) fn select(&self, tags: &Tags) -> Option<&Arc<Gateway>> {
-        let candidates = self.selecting.candidates(tags);
+        let candidates = self.by_selector.candidates(tags);
         select::gateway(candidates.filter_map(|name| self.by_name.get(name)), tags)
     }
 
-    /// MeshGateways that select a proxy with these tags too, and that it does not use; with each whether it selects it as
-    /// specifically as the one that it uses.
-    pub(super) fn overshadowed(&self, tags: &Tags, winner: &Gateway) -> Vec<(&Arc<Gateway>, bool)> {
-        let candidates = self.selecting.candidates(tags);
+    /// Returns the MeshGateways that also select these tags but lose to `winner`, each with whether
+    /// its selector is equally specific.
+    pub(super) fn shadowed(&self, tags: &Tags, winner: &Gateway) -> Vec<(&Arc<Gateway>, bool)> {
+        let candidates = self.by_selector.candidates(tags);
         let candidates = candidates.filter_map(|name| self.by_name.get(name));
-        select::overshadowed(candidates, tags, winner)
+        select::shadowed(candidates, tags, winner)
     }
 
-    /// All of them, in order of name.
+    /// Returns all MeshGateways, sorted by name.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<Gateway>> {
         self.by_name.values()
     }

@@ -1,5 +1,6 @@
-//! A class of gateway proxies: those of one mesh with the same tags, the same version of IP, and all or none of them on loopback. They select the same MeshGateway and serve the same
-//! routes to the same services, so all of it is found once for all of them.
+//! Gateway groups. A group is the set of gateway proxies in a mesh that have the same tags and IP
+//! version, and are either all on loopback or all not. They select the same MeshGateway and serve
+//! the same routes, so these are resolved once per group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -12,7 +13,7 @@ use crate::index::route::Routes;
 use crate::index::tables::{CrossMeshContext, ReferencedNames, Tables};
 use crate::model::{
     ChangedPolicy, Gateway, GatewayProxy, IndexedRoute, ListenerPolicies, LocalAddresses,
-    PolicySet, address_of, admin, certificates, secret,
+    PolicySet, admin_endpoint, certificates, parse_ip, secret_name,
 };
 use crate::select;
 use crate::view::{GatewayGroupView, GatewayView, ListenerView};
@@ -23,7 +24,7 @@ struct BoundListener {
     routes: BTreeMap<Arc<str>, Arc<IndexedRoute>>,
 }
 
-/// Proxies with the same tags, and everything found for them.
+/// Gateway proxies that share a configuration, with their MeshGateway, routes and policies.
 #[derive(Debug)]
 pub(super) struct GatewayGroup {
     name: Arc<str>,
@@ -32,57 +33,57 @@ pub(super) struct GatewayGroup {
     loopback: bool,
     members: BTreeMap<Arc<str>, Arc<GatewayProxy>>,
     /// Number of members by address and admin port.
-    places: BTreeMap<(IpAddr, u32), usize>,
+    member_addresses: BTreeMap<(IpAddr, u32), usize>,
     gateway: Option<Arc<Gateway>>,
     listeners: Vec<BoundListener>,
-    /// By merged tags: listeners with the same tags have the same.
+    /// Policies by merged listener tags. Listeners with the same tags share them.
     policies: BTreeMap<Arc<Tags>, Arc<ListenerPolicies>>,
-    /// Number of attachments that name a service.
+    /// Number of route attachments that reference each service.
     services: BTreeMap<Arc<str>, usize>,
-    /// Made when somebody looks, and for as long as nothing in it changes.
-    shape: OnceLock<Arc<GatewayGroupView>>,
+    /// Built lazily and cached until the group changes.
+    cached_view: OnceLock<Arc<GatewayGroupView>>,
 }
 
 impl GatewayGroup {
-    /// A class without members, bound to nothing.
+    /// Creates an empty, unbound group for proxies like `proxy`.
     pub(super) fn new(proxy: &GatewayProxy) -> Self {
         Self {
-            name: Self::name_of(proxy),
+            name: Self::name_for(proxy),
             tags: Arc::new(proxy.tags.clone()),
             ipv6: proxy.is_ipv6(),
             loopback: proxy.is_loopback(),
             members: BTreeMap::new(),
-            places: BTreeMap::new(),
+            member_addresses: BTreeMap::new(),
             gateway: None,
             listeners: Vec::new(),
             policies: BTreeMap::new(),
             services: BTreeMap::new(),
-            shape: OnceLock::new(),
+            cached_view: OnceLock::new(),
         }
     }
 
-    /// The name of the class that a proxy is in.
-    pub(super) fn name_of(proxy: &GatewayProxy) -> Arc<str> {
+    /// Returns the name of the group that `proxy` belongs to.
+    pub(super) fn name_for(proxy: &GatewayProxy) -> Arc<str> {
         let mut name = String::from(if proxy.is_ipv6() { "6" } else { "4" });
         name.push_str(if proxy.is_loopback() { "l\n" } else { "\n" });
         for (key, value) in &proxy.tags {
             name.push_str(key);
             name.push('=');
             name.push_str(value);
-            // No tag has it.
+            // Tags cannot contain a newline.
             name.push('\n');
         }
         Arc::from(name)
     }
 
-    /// Binds the class from scratch.
+    /// Binds the group to `gateway` and recomputes its routes and policies.
     pub(super) fn bind(
         &mut self,
         gateway: Option<Arc<Gateway>>,
         routes: &Routes,
         policies: &PolicySet,
     ) {
-        self.stale();
+        self.invalidate_view();
         self.services.clear();
         self.policies.clear();
         self.listeners = gateway
@@ -100,7 +101,7 @@ impl GatewayGroup {
                 let attached = routes
                     .candidates(&tags)
                     .filter(|route| {
-                        route.fits(listener.protocol()) && select::attaches(route, &tags)
+                        route.supports(listener.protocol()) && select::attaches(route, &tags)
                     })
                     .map(|route| (route.name.clone(), route.clone()))
                     .collect();
@@ -113,7 +114,7 @@ impl GatewayGroup {
         for listener in &self.listeners {
             self.policies
                 .entry(listener.tags.clone())
-                .or_insert_with(|| Arc::new(policies.of_listener(&listener.tags)));
+                .or_insert_with(|| Arc::new(policies.for_listener(&listener.tags)));
             for service in listener.routes.values().flat_map(|route| &route.services) {
                 *self.services.entry(service.clone()).or_default() += 1;
             }
@@ -133,33 +134,36 @@ impl GatewayGroup {
         self.members.values()
     }
 
-    /// Whether this member is the one that stands for all.
+    /// Returns whether `name` is the first member, which represents the group.
     pub(super) fn is_first(&self, name: &str) -> bool {
         let first = self.members.keys().next();
         first.is_some_and(|first| **first == *name)
     }
 
-    /// Takes a member in; whether it is the first one at its place.
+    /// Adds a member. Returns whether it is the first with its address and admin port.
     pub(super) fn add(&mut self, name: Arc<str>, proxy: Arc<GatewayProxy>) -> bool {
-        let place = place(&proxy);
+        let address = admin_address(&proxy);
         self.members.insert(name, proxy);
-        let Some(place) = place else { return false };
-        let count = self.places.entry(place).or_default();
+        let Some(address) = address else { return false };
+        let count = self.member_addresses.entry(address).or_default();
         *count += 1;
         *count == 1
     }
 
-    /// Takes a member out; whether it was the last one at its place.
+    /// Removes a member. Returns whether it was the last with its address and admin port.
     pub(super) fn remove(&mut self, name: &str) -> bool {
-        let place = self.members.remove(name).and_then(|proxy| place(&proxy));
-        let Some(place) = place else { return false };
-        let Some(count) = self.places.get_mut(&place) else {
+        let address = self
+            .members
+            .remove(name)
+            .and_then(|proxy| admin_address(&proxy));
+        let Some(address) = address else { return false };
+        let Some(count) = self.member_addresses.get_mut(&address) else {
             return false;
         };
         *count -= 1;
         let last = *count == 0;
         if last {
-            self.places.remove(&place);
+            self.member_addresses.remove(&address);
         }
         last
     }
@@ -168,43 +172,50 @@ impl GatewayGroup {
         self.members.is_empty()
     }
 
-    /// Home of the members: their own addresses and ports, as far as anything that they use leads there. So most members come
-    /// and go without a difference for the others.
-    fn home(&self, tables: &Tables, around: &CrossMeshContext) -> LocalAddresses {
+    /// Returns the members' own addresses and ports, but only those that an upstream of the group
+    /// points to. Adding or removing a member therefore rarely changes the shared view.
+    fn local_addresses(&self, tables: &Tables, context: &CrossMeshContext) -> LocalAddresses {
         let specs = self.gateway.iter().flat_map(|gateway| &gateway.listeners);
         let listeners: BTreeSet<u32> = specs.map(|spec| spec.port).collect();
         let mesh = &*tables.mesh;
-        let outside: BTreeSet<(IpAddr, u32)> = self
+        let non_local: BTreeSet<(IpAddr, u32)> = self
             .services
             .keys()
             .flat_map(|service| {
-                let elsewhere = around.elsewhere(mesh, service).into_iter();
-                let remotes = elsewhere.flat_map(|elsewhere| &elsewhere.remotes);
+                let remote_service = context.remote_service(mesh, service).into_iter();
+                let remotes = remote_service.flat_map(|remote_service| &remote_service.remotes);
                 let remotes = remotes.map(|remote| (&*remote.address, remote.port));
-                tables.externals.places(service).chain(remotes)
+                tables.externals.addresses(service).chain(remotes)
             })
             .filter_map(|(host, port)| {
-                let host = around.hosts.get(host).map_or(host, |address| address);
-                Some((address_of(host)?, port))
+                let host = context.hosts.get(host).map_or(host, |address| address);
+                Some((parse_ip(host)?, port))
             })
             .collect();
-        let led_to = |ip: IpAddr, port: u32| {
-            let own = ip.to_string();
-            let names = around.hosts.iter().filter(|(_, at)| ***at == *own);
-            let named = names.flat_map(|(name, _)| tables.services.at_name(name));
-            let mut inside = tables.services.at(ip).chain(named);
-            outside.contains(&(ip, port))
-                || inside.any(|(at, service)| at == port && self.services.contains_key(service))
+        let is_upstream = |ip: IpAddr, port: u32| {
+            let ip_text = ip.to_string();
+            let names = context
+                .hosts
+                .iter()
+                .filter(|(_, host_ip)| ***host_ip == *ip_text);
+            let by_hostname = names.flat_map(|(name, _)| tables.services.at_name(name));
+            let mut local = tables.services.at_ip(ip).chain(by_hostname);
+            non_local.contains(&(ip, port))
+                || local.any(|(endpoint_port, service)| {
+                    endpoint_port == port && self.services.contains_key(service)
+                })
         };
-        let members = self.places.keys().flat_map(|&(ip, admin_port)| {
-            // Others than those on loopback addresses connect to none of those anyway.
-            let admin = admin(admin_port).filter(|_| self.loopback);
+        let members = self.member_addresses.keys().flat_map(|&(ip, admin_port)| {
+            // Gateways that are not on loopback never connect to loopback addresses anyway.
+            let admin = admin_endpoint(admin_port).filter(|_| self.loopback);
             listeners.iter().map(move |port| (ip, *port)).chain(admin)
         });
-        let places = members.filter(|&(ip, port)| led_to(ip, port)).collect();
+        let addresses = members
+            .filter(|&(ip, port)| is_upstream(ip, port))
+            .collect();
         LocalAddresses {
             loopback: self.loopback,
-            places,
+            listeners: addresses,
         }
     }
 
@@ -212,24 +223,24 @@ impl GatewayGroup {
         self.listeners.iter().map(|listener| &*listener.tags)
     }
 
-    /// Names of the services that attached routes name.
+    /// Returns the services that the attached routes reference.
     pub(super) fn services(&self) -> impl Iterator<Item = &Arc<str>> {
         self.services.keys()
     }
 
-    /// Whether an attached route names this service.
+    /// Returns whether an attached route references `service`.
     pub(super) fn uses(&self, service: &str) -> bool {
         self.services.contains_key(service)
     }
 
-    /// Whether a listener is open to other meshes.
-    pub(super) fn crosses_meshes(&self) -> bool {
+    /// Returns whether the group has a cross-mesh listener.
+    pub(super) fn is_cross_mesh(&self) -> bool {
         let listeners = self.gateway.iter().flat_map(|gateway| &gateway.listeners);
         listeners.into_iter().any(|listener| listener.cross_mesh)
     }
 
-    /// Port and merged tags of the listeners that are open to other meshes.
-    pub(super) fn open_listeners(&self) -> impl Iterator<Item = (u32, &Tags)> {
+    /// Returns the port and merged tags of each cross-mesh listener.
+    pub(super) fn cross_mesh_listeners(&self) -> impl Iterator<Item = (u32, &Tags)> {
         let specs = self.gateway.iter().flat_map(|gateway| &gateway.listeners);
         let listeners = specs.zip(&self.listeners);
         listeners
@@ -237,18 +248,18 @@ impl GatewayGroup {
             .map(|(spec, bound)| (spec.port, &*bound.tags))
     }
 
-    /// Whether a listener, or an external service that is used, names this secret.
+    /// Returns whether a listener or a referenced ExternalService uses the secret.
     pub(super) fn uses_secret(&self, name: &str, tables: &Tables) -> bool {
         self.secrets(tables).contains(name)
     }
 
-    /// Forgets the shape: something in it has changed.
-    pub(super) fn stale(&mut self) {
-        self.shape.take();
+    /// Drops the cached view.
+    pub(super) fn invalidate_view(&mut self) {
+        self.cached_view.take();
     }
 
-    /// Puts the new value of a route in the place of the old one; whether these proxies may see a difference, and the
-    /// services whose use may have begun or ended.
+    /// Replaces or removes a route. Returns whether the group is affected, and the services that it
+    /// may have started or stopped using.
     pub(super) fn put_route(
         &mut self,
         name: &Arc<str>,
@@ -261,9 +272,9 @@ impl GatewayGroup {
         for (listener, spec) in self.listeners.iter_mut().zip(&gateway.listeners) {
             let before = listener.routes.remove(name);
             let after = route.filter(|route| {
-                route.fits(spec.protocol()) && select::attaches(route, &listener.tags)
+                route.supports(spec.protocol()) && select::attaches(route, &listener.tags)
             });
-            change.touched |= before.as_ref() != after;
+            change.affected |= before.as_ref() != after;
             if let Some(after) = after {
                 listener.routes.insert(name.clone(), after.clone());
                 for service in &after.services {
@@ -281,62 +292,63 @@ impl GatewayGroup {
                 }
             }
         }
-        if change.touched {
-            self.stale();
+        if change.affected {
+            self.invalidate_view();
         }
         change
     }
 
-    /// Brings the policies of one kind up to date, where the changed one selects a listener; whether it does any.
+    /// Recomputes the policies of `kind` for the listeners that `changed` selects. Returns whether
+    /// it selects any.
     pub(super) fn put_policy(
         &mut self,
         kind: &'static str,
         changed: &ChangedPolicy,
         policies: &PolicySet,
     ) -> bool {
-        let mut any = false;
-        for (tags, of_listener) in &mut self.policies {
+        let mut selected = false;
+        for (tags, listener_policies) in &mut self.policies {
             if changed.selects(tags) {
-                Arc::make_mut(of_listener).update(kind, tags, policies);
-                any = true;
+                Arc::make_mut(listener_policies).update(kind, tags, policies);
+                selected = true;
             }
         }
-        if any {
-            self.stale();
+        if selected {
+            self.invalidate_view();
         }
-        any
+        selected
     }
 
     pub(super) fn view(
         &self,
         proxy: &Arc<GatewayProxy>,
         tables: &Tables,
-        around: &CrossMeshContext,
+        context: &CrossMeshContext,
     ) -> GatewayView {
-        let shape = self
-            .shape
-            .get_or_init(|| Arc::new(self.make_shape(tables, around)));
+        let shared = self
+            .cached_view
+            .get_or_init(|| Arc::new(self.build_view(tables, context)));
         GatewayView {
             proxy: proxy.clone(),
-            shape: shape.clone(),
+            group: shared.clone(),
         }
     }
 
-    fn make_shape(&self, tables: &Tables, around: &CrossMeshContext) -> GatewayGroupView {
+    fn build_view(&self, tables: &Tables, context: &CrossMeshContext) -> GatewayGroupView {
         let specs = self.gateway.iter().flat_map(|gateway| &gateway.listeners);
         let mesh = tables.settings();
-        let named = ReferencedNames {
+        let referenced = ReferencedNames {
             services: self.services.keys(),
             secrets: self.secrets(tables),
         };
         GatewayGroupView {
             name: self.name.clone(),
             tags: self.tags.clone(),
-            reach: tables.reach(
-                named,
+            upstreams: tables.upstreams(
+                referenced,
                 &[&self.tags],
-                (self.home(tables, around), self.ipv6),
-                around,
+                (self.local_addresses(tables, context), self.ipv6),
+                context,
             ),
             gateway: self.gateway.clone(),
             listeners: specs
@@ -353,20 +365,20 @@ impl GatewayGroup {
             policies: tables
                 .policies
                 .selecting(AttachmentPoint::Gateway, &self.tags),
-            ca: around.cas.get(&*mesh.name).cloned(),
-            all_cas: if self.crosses_meshes() {
-                around.all_cas(&mesh.name)
+            ca: context.cas.get(&*mesh.name).cloned(),
+            all_cas: if self.is_cross_mesh() {
+                context.all_cas(&mesh.name)
             } else {
                 Vec::new()
             },
         }
     }
 
-    /// Names of the secrets that are needed.
+    /// Returns the names of the secrets that the group needs.
     fn secrets(&self, tables: &Tables) -> BTreeSet<Arc<str>> {
         let listeners = self.gateway.iter().flat_map(|gateway| &gateway.listeners);
         let sources = listeners.flat_map(|listener| certificates(listener));
-        let mut names: BTreeSet<Arc<str>> = sources.filter_map(secret).collect();
+        let mut names: BTreeSet<Arc<str>> = sources.filter_map(secret_name).collect();
         for service in self.services.keys() {
             names.extend(tables.externals.secrets(service).cloned());
         }
@@ -374,15 +386,15 @@ impl GatewayGroup {
     }
 }
 
-/// Address and admin port of a gateway.
-fn place(proxy: &GatewayProxy) -> Option<(IpAddr, u32)> {
-    Some((address_of(&proxy.address)?, proxy.admin_port))
+/// Returns the IP address and admin port of a gateway.
+fn admin_address(proxy: &GatewayProxy) -> Option<(IpAddr, u32)> {
+    Some((parse_ip(&proxy.address)?, proxy.admin_port))
 }
 
-/// Effect of a changed route on one class.
+/// The effect of a route change on one group.
 #[derive(Debug, Default)]
 pub(super) struct RouteChange {
-    pub(super) touched: bool,
-    /// Services whose use may have begun or ended.
+    pub(super) affected: bool,
+    /// Services that the group may have started or stopped using.
     pub(super) services: BTreeSet<Arc<str>>,
 }

@@ -1,6 +1,6 @@
-//! Names that applications ask for: what leads where in each mesh, and by which virtual addresses (names §4.3).
+//! The hostnames of each mesh, with their targets and VIPs (names §4.3).
 //!
-//! Others give the addresses away; a name without one is not there yet.
+//! VIPs are allocated elsewhere. A hostname does not resolve until it has one.
 
 mod invalidation;
 
@@ -23,52 +23,57 @@ use crate::index::tables::{CrossMeshContext, Tables};
 use crate::model::{RemoteService, SidecarProxy};
 use crate::view::{MissingSecretPolicy, VipOutbound, VipOutbounds, VipTarget};
 
-pub(super) use invalidation::NameChanges;
+pub(super) use invalidation::HostnameChanges;
 use invalidation::{HostnameGroup, HostnameVariants};
 
-/// Why a proxy does not know a name that somebody wants in its mesh.
+/// Why a proxy cannot resolve a hostname that is claimed in its mesh.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UnresolvedReason {
-    /// The name has no address yet.
-    NoAddress(HostnameProvider),
-    /// The name leads to what the proxy may not reach.
+    /// The hostname has no VIP yet.
+    NoVip(HostnameProvider),
+    /// The proxy is not allowed to reach the target.
     NotReachable(HostnameProvider),
-    /// The name is wanted by somebody who does not get it.
-    Lost(HostnameConflict),
+    /// The claim to the hostname was rejected.
+    Conflict(HostnameConflict),
 }
 
 impl fmt::Display for UnresolvedReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NoAddress(provider) => {
+            Self::NoVip(provider) => {
                 write!(
                     f,
-                    "{provider} gives this name, which has no address yet: that takes seconds, unless the network of the zone's --vip-range is full"
+                    "{provider} defines this hostname, but it has no VIP yet; allocation takes a few seconds unless the zone's --vip-cidr is full"
                 )
             }
             Self::NotReachable(provider) => write!(
                 f,
-                "it is that of {provider}, which the proxy's transparentProxying.reachableServices leave out"
+                "it belongs to {provider}, which is not in the proxy's transparentProxying.reachableServices"
             ),
-            Self::Lost(loss) => write!(f, "{} wants this name: {}", loss.provider, loss.reason),
+            Self::Conflict(conflict) => write!(
+                f,
+                "{} claims this hostname: {}",
+                conflict.provider, conflict.reason
+            ),
         }
     }
 }
 
-/// The addresses that were given away, and what leads to names in the meshes that need them.
+/// The VIP leases, and the hostname targets of the meshes that use VIPs.
 #[derive(Debug, Default)]
 pub(super) struct MeshHostnames {
     leases: VipLeases,
-    /// Changes since names were looked at.
-    stale: NameChanges,
-    /// Of names that were looked at.
-    spellings: HostnameVariants,
-    /// Of meshes in which applications use virtual addresses.
+    /// Changes since the last refresh.
+    stale: HostnameChanges,
+    /// Spelling variants of the known hostnames.
+    variants: HostnameVariants,
+    /// Only for meshes in which applications use VIPs.
     by_mesh: BTreeMap<String, AllocatedHostnames>,
 }
 
 impl MeshHostnames {
-    /// Takes a change of a virtual address; whether it is one, and says something new.
+    /// Applies a change of a lease or of the VIP CIDRs. Returns `false` for other resources and if
+    /// nothing changed.
     pub(super) fn apply(&mut self, key: &ResourceKey, resource: Option<&Resource>) -> bool {
         let before = self.leases.name(key).cloned();
         let changed = self.leases.apply(key, resource);
@@ -76,15 +81,15 @@ impl MeshHostnames {
             let names = before.iter().chain(self.leases.name(key));
             let names: Vec<_> = names.cloned().collect();
             if names.is_empty() {
-                // It says where addresses are.
-                self.stale.add(NameChanges::all());
+                // The CIDRs changed, which affects every hostname.
+                self.stale.add(HostnameChanges::all());
             }
-            names.iter().for_each(|name| self.stale.host(name));
+            names.iter().for_each(|name| self.stale.add_host(name));
         }
         changed
     }
 
-    /// The keys of all virtual addresses, and of what says where they are.
+    /// Returns the keys of all leases and of the VIP CIDRs.
     pub(super) fn keys(&self) -> impl Iterator<Item = ResourceKey> {
         let leases = self.leases.iter();
         leases
@@ -92,247 +97,265 @@ impl MeshHostnames {
             .chain([ActiveVipCidrs::key()])
     }
 
-    /// Networks of the virtual addresses.
-    pub(super) fn ranges(&self) -> &ActiveVipCidrs {
-        self.leases.ranges()
+    /// Returns the active VIP CIDRs.
+    pub(super) fn cidrs(&self) -> &ActiveVipCidrs {
+        self.leases.cidrs()
     }
 
-    /// Something that gives names has changed.
-    pub(super) fn stale(&mut self, changes: NameChanges) {
+    /// Marks hostnames for recomputation.
+    pub(super) fn invalidate(&mut self, changes: HostnameChanges) {
         self.stale.add(changes);
     }
 
-    /// Brings the names up to date; the services by mesh to which other names lead than before, or other addresses.
-    pub(super) fn settle(
+    /// Recomputes the stale hostnames. Returns, by mesh, the services whose hostnames or VIPs
+    /// changed.
+    pub(super) fn refresh(
         &mut self,
         meshes: &BTreeMap<String, MeshIndex>,
-        around: &CrossMeshContext,
+        context: &CrossMeshContext,
     ) -> BTreeMap<String, BTreeSet<Arc<str>>> {
-        let named = |mesh: &str| meshes.get(mesh).is_some_and(MeshIndex::uses_names);
-        self.by_mesh.retain(|mesh, _| named(mesh));
-        let named: Vec<&String> = meshes.keys().filter(|mesh| named(mesh)).collect();
+        let uses_vips = |mesh: &str| meshes.get(mesh).is_some_and(MeshIndex::uses_vips);
+        self.by_mesh.retain(|mesh, _| uses_vips(mesh));
+        let vip_meshes: Vec<&String> = meshes.keys().filter(|mesh| uses_vips(mesh)).collect();
         let mut stale = std::mem::take(&mut self.stale);
-        // A mesh that is not known yet is looked at as a whole, and nothing is kept for it.
-        if named.is_empty() {
+        // Pending changes can be dropped, because a mesh is computed in full when it starts using
+        // VIPs.
+        if vip_meshes.is_empty() {
             return BTreeMap::new();
         }
-        let known = |mesh: &&String| self.by_mesh.contains_key(*mesh);
-        if !named.iter().all(known) || !stale.is_empty() && gives_any(meshes, around) {
-            stale = NameChanges::all();
+        let is_known = |mesh: &&String| self.by_mesh.contains_key(*mesh);
+        if !vip_meshes.iter().all(is_known)
+            || !stale.is_empty() && needs_full_refresh(meshes, context)
+        {
+            stale = HostnameChanges::all();
         }
         if stale.is_empty() {
             return BTreeMap::new();
         }
-        let alike = self.alike(&stale, meshes, around);
-        let (sources, leases) = given(&self.leases, meshes, around, alike.as_ref());
-        let some = alike.as_ref().map(|alike| &alike.names);
+        let group = self.group_to_refresh(&stale, meshes, context);
+        let (sources, leases) = sources_and_leases(&self.leases, meshes, context, group.as_ref());
+        let scope = group.as_ref().map(|group| &group.names);
         let mut changed = BTreeMap::new();
-        for mesh in named {
-            let directory = sources.directory(mesh);
-            let known = self.by_mesh.entry(mesh.clone()).or_default();
-            let services = known.settle(outbounds(&directory, &leases), some);
+        for mesh in vip_meshes {
+            let table = sources.hostname_table(mesh);
+            let allocated = self.by_mesh.entry(mesh.clone()).or_default();
+            let services = allocated.replace(vip_outbounds(&table, &leases), scope);
             changed.insert(mesh.clone(), services);
         }
         changed
     }
 
-    /// The names to look at for these changes; none: all of them.
-    fn alike(
+    /// Returns the hostnames to recompute for `changes`, or `None` for all.
+    fn group_to_refresh(
         &mut self,
-        changes: &NameChanges,
+        changes: &HostnameChanges,
         meshes: &BTreeMap<String, MeshIndex>,
-        around: &CrossMeshContext,
+        context: &CrossMeshContext,
     ) -> Option<HostnameGroup> {
         let Some(hosts) = changes.hosts() else {
-            self.spellings = HostnameVariants::default();
+            self.variants = HostnameVariants::default();
             let names = self.leases.names();
-            names.for_each(|name| self.spellings.add(name));
+            names.for_each(|name| self.variants.add(name));
             for (mesh, index) in meshes {
                 let tables = index.tables();
-                let elsewhere = around.ways.remotes.get(mesh).into_iter();
-                let elsewhere = elsewhere.flat_map(|services| services.keys());
-                let services = tables.services.names().chain(elsewhere);
-                for service in services.chain(tables.departed.all().keys()) {
-                    self.spellings.add(&validation::of_service(service));
+                let remote_services = context.ingress_routes.remotes.get(mesh).into_iter();
+                let remote_services = remote_services.flat_map(|services| services.keys());
+                let services = tables.services.names().chain(remote_services);
+                for service in services.chain(tables.last_protocols.all().keys()) {
+                    self.variants.add(&validation::service_hostname(service));
                 }
             }
             return None;
         };
-        hosts.iter().for_each(|host| self.spellings.add(host));
-        let alike = self.spellings.alike(hosts);
+        hosts.iter().for_each(|host| self.variants.add(host));
+        let group = self.variants.colliding_with(hosts);
         for host in hosts {
-            let has_address = self.leases.addresses(host).next().is_some();
+            let has_vip = self.leases.addresses(host).next().is_some();
             let is_known = |service: &str| {
                 meshes.iter().any(|(mesh, index)| {
                     let tables = index.tables();
                     tables.services.contains(service)
-                        || tables.departed.all().contains_key(service)
-                        || around.elsewhere(mesh, service).is_some()
+                        || tables.last_protocols.all().contains_key(service)
+                        || context.remote_service(mesh, service).is_some()
                 })
             };
-            if !has_address && !validation::service(host).is_some_and(is_known) {
-                self.spellings.remove(host);
+            if !has_vip && !validation::service_name(host).is_some_and(is_known) {
+                self.variants.remove(host);
             }
         }
-        Some(alike)
+        Some(group)
     }
 
-    /// Names of a mesh that have addresses, and where they lead; none when nobody needs them.
-    pub(super) fn of(&self, mesh: &str) -> Option<&AllocatedHostnames> {
+    /// Returns the hostnames of `mesh` that have a VIP, or `None` if the mesh does not use VIPs.
+    pub(super) fn for_mesh(&self, mesh: &str) -> Option<&AllocatedHostnames> {
         self.by_mesh.get(mesh)
     }
 
-    /// Why a proxy of a mesh does not know this name, which is in lower case; none: nobody wants it.
-    pub(super) fn absence(
+    /// Explains why a proxy in `mesh` cannot resolve the lowercase hostname `name`. Returns `None`
+    /// if nothing claims it.
+    pub(super) fn unresolved_reason(
         &self,
         mesh: &str,
         name: &str,
         meshes: &BTreeMap<String, MeshIndex>,
-        around: &CrossMeshContext,
+        context: &CrossMeshContext,
     ) -> Option<UnresolvedReason> {
-        let (sources, leases) = given(&self.leases, meshes, around, None);
-        let directory = sources.directory(mesh);
-        let known = directory.names().iter().find(|(own, known)| {
-            let mut all = [*own].into_iter().chain(&known.aliases);
-            all.any(|one| **one == *name)
+        let (sources, leases) = sources_and_leases(&self.leases, meshes, context, None);
+        let table = sources.hostname_table(mesh);
+        let entry = table.names().iter().find(|(primary, entry)| {
+            let mut all = [*primary].into_iter().chain(&entry.aliases);
+            all.any(|spelling| **spelling == *name)
         });
-        if let Some((own, known)) = known {
-            let provider = known.ports.values().next()?.provider.clone();
-            let has_address = leases.addresses(own).next().is_some();
-            return Some(match has_address {
+        if let Some((primary, entry)) = entry {
+            let provider = entry.ports.values().next()?.provider.clone();
+            let has_vip = leases.addresses(primary).next().is_some();
+            return Some(match has_vip {
                 true => UnresolvedReason::NotReachable(provider),
-                false => UnresolvedReason::NoAddress(provider),
+                false => UnresolvedReason::NoVip(provider),
             });
         }
-        let mut losses = directory.losses().iter();
-        let lost = losses.find(|loss| loss.name.eq_ignore_ascii_case(name));
-        lost.cloned().map(UnresolvedReason::Lost)
+        let mut conflicts = table.conflicts().iter();
+        let matching = conflicts.find(|conflict| conflict.name.eq_ignore_ascii_case(name));
+        matching.cloned().map(UnresolvedReason::Conflict)
     }
 }
 
-/// Whether names come from anything but what has them: VirtualOutbounds make them of all tags, and offline each has an address.
-fn gives_any(meshes: &BTreeMap<String, MeshIndex>, around: &CrossMeshContext) -> bool {
+/// Returns whether every change requires a full recomputation. VirtualOutbounds can generate
+/// hostnames from any tag, and offline rendering allocates VIPs on the fly.
+fn needs_full_refresh(meshes: &BTreeMap<String, MeshIndex>, context: &CrossMeshContext) -> bool {
     let mut tables = meshes.values().map(MeshIndex::tables);
-    let has_rules = |tables: &Tables| tables.policies.of::<VirtualOutbound>().next().is_some();
-    around.absent == MissingSecretPolicy::Placeholder || tables.any(has_rules)
+    let has_virtual_outbounds = |tables: &Tables| {
+        tables
+            .policies
+            .of_kind::<VirtualOutbound>()
+            .next()
+            .is_some()
+    };
+    context.missing_secrets == MissingSecretPolicy::Placeholder || tables.any(has_virtual_outbounds)
 }
 
-/// Collects what gives names, and the addresses that they have. Offline nobody gives any away: each name has the one that it
-/// would be tried with first. Of services only `some`, if there are any.
-fn given<'a>(
+/// Collects the hostname sources and their leases. Offline there is no allocator, so each hostname
+/// gets its first free candidate VIP. If `scope` is set, only its services are included.
+fn sources_and_leases<'a>(
     leases: &'a VipLeases,
     meshes: &BTreeMap<String, MeshIndex>,
-    around: &CrossMeshContext,
-    some: Option<&HostnameGroup>,
+    context: &CrossMeshContext,
+    scope: Option<&HostnameGroup>,
 ) -> (HostnameSources, Cow<'a, VipLeases>) {
-    let mut sources = sources(meshes, around, some);
+    let mut sources = collect_sources(meshes, context, scope);
     let mut leases = Cow::Borrowed(leases);
-    if around.absent == MissingSecretPolicy::Placeholder {
-        let of = VipAllocator::Global;
-        let missing = leases.settle(of, &sources.names(), Timestamp::UNIX_EPOCH);
+    if context.missing_secrets == MissingSecretPolicy::Placeholder {
+        let allocator = VipAllocator::Global;
+        let missing = leases.plan(allocator, &sources.names(), Timestamp::UNIX_EPOCH);
         for (address, lease) in missing.changes {
             leases.to_mut().put(address, lease);
         }
     }
-    match some {
-        Some(some) => {
-            let lingering = some.names.iter().filter(|name| leases.lingers(name));
-            lingering.for_each(|name| sources.departed(name, &leases));
+    match scope {
+        Some(scope) => {
+            let lingering = scope.names.iter().filter(|name| leases.lingers(name));
+            lingering.for_each(|name| sources.add_lingering(name, &leases));
         }
         None => leases
             .lingering()
-            .for_each(|name| sources.departed(name, &leases)),
+            .for_each(|name| sources.add_lingering(name, &leases)),
     }
     for (mesh, index) in meshes {
         let tables = index.tables();
-        let departed = tables.departed.all();
-        let mut just_departed = |service: &Arc<str>| {
-            let is_there = tables.services.contains(service) || tables.externals.has(service);
-            if !is_there && around.elsewhere(mesh, service).is_none() {
-                sources.just_departed(service, &leases);
+        let removed = tables.last_protocols.all();
+        let mut add_removed = |service: &Arc<str>| {
+            let exists = tables.services.contains(service) || tables.externals.contains(service);
+            if !exists && context.remote_service(mesh, service).is_none() {
+                sources.add_removed_service(service, &leases);
             }
         };
-        match some {
-            Some(some) => {
-                let services = some.services.iter();
-                let departed = services.filter(|service| departed.contains_key(*service));
-                departed.for_each(&mut just_departed);
+        match scope {
+            Some(scope) => {
+                let services = scope.services.iter();
+                let removed = services.filter(|service| removed.contains_key(*service));
+                removed.for_each(&mut add_removed);
             }
-            None => departed.keys().for_each(&mut just_departed),
+            None => removed.keys().for_each(&mut add_removed),
         }
     }
-    sources.just_ungiven(&leases);
+    sources.add_removed_tag_hostnames(&leases);
     (sources, leases)
 }
 
-/// The names of one mesh that have addresses.
+/// The hostnames of one mesh that have a VIP.
 #[derive(Debug, Default)]
 pub(super) struct AllocatedHostnames {
     all: VipOutbounds,
-    /// Each service with each name that leads to it.
-    leading: BTreeSet<(Arc<str>, Arc<str>)>,
-    /// Names that lead to gateways which are open to all meshes.
-    crossing: BTreeSet<Arc<str>>,
+    /// Pairs of a service and a hostname that routes to it.
+    by_service: BTreeSet<(Arc<str>, Arc<str>)>,
+    /// Hostnames that route to cross-mesh gateways.
+    cross_mesh: BTreeSet<Arc<str>>,
 }
 
 impl AllocatedHostnames {
-    /// Names that applications beside a proxy may ask for.
+    /// Returns the hostnames that the proxy's application may resolve.
     pub(super) fn reachable(&self, proxy: &SidecarProxy) -> VipOutbounds {
-        let Some(services) = proxy.reachable() else {
+        let Some(services) = proxy.reachable_services() else {
             return self.all.clone();
         };
         let names: BTreeSet<&Arc<str>> = services
             .iter()
-            .flat_map(|service| self.leading_to(service))
+            .flat_map(|service| self.hostnames_of(service))
             .collect();
-        let left = names.into_iter().filter_map(|name| {
-            let known = self.all.get(name)?;
-            let may = |target: &VipTarget| {
-                let named = target.named();
-                named.is_some_and(|(service, _)| services.iter().any(|one| one == service))
+        let filtered = names.into_iter().filter_map(|name| {
+            let outbound = self.all.get(name)?;
+            let is_allowed = |target: &VipTarget| {
+                let destination = target.service_and_mesh();
+                destination
+                    .is_some_and(|(service, _)| services.iter().any(|allowed| allowed == service))
             };
-            if known.ports.iter().all(|(_, target)| may(target)) {
-                return Some((name.clone(), known.clone()));
+            if outbound.ports.iter().all(|(_, target)| is_allowed(target)) {
+                return Some((name.clone(), outbound.clone()));
             }
-            let mut part = VipOutbound::clone(known);
-            part.ports.retain(|(_, target)| may(target));
-            Some((name.clone(), Arc::new(part)))
+            let mut subset = VipOutbound::clone(outbound);
+            subset.ports.retain(|(_, target)| is_allowed(target));
+            Some((name.clone(), Arc::new(subset)))
         });
-        left.collect()
+        filtered.collect()
     }
 
-    /// Names that lead to gateways which are open to all meshes.
-    pub(super) fn crossing(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.crossing.iter()
+    /// Returns the hostnames that route to cross-mesh gateways.
+    pub(super) fn cross_mesh(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.cross_mesh.iter()
     }
 
-    fn leading_to(&self, service: &str) -> impl Iterator<Item = &Arc<str>> {
+    fn hostnames_of(&self, service: &str) -> impl Iterator<Item = &Arc<str>> {
         let first = (Arc::from(service), Arc::from(""));
-        let names = self.leading.range(first..);
+        let names = self.by_service.range(first..);
         let names = names.take_while(move |(other, _)| **other == *service);
         names.map(|(_, name)| name)
     }
 
-    /// Takes these for all, or for all of `some`; the services to which other names lead than before. What is the same stays the same
-    /// `Arc`.
-    fn settle(
+    /// Replaces all hostnames, or only those in `scope`. Returns the services whose hostnames
+    /// changed. Unchanged entries keep their `Arc`.
+    fn replace(
         &mut self,
         now: impl Iterator<Item = (Arc<str>, VipOutbound)>,
-        some: Option<&BTreeSet<Arc<str>>>,
+        scope: Option<&BTreeSet<Arc<str>>>,
     ) -> BTreeSet<Arc<str>> {
-        let mut gone: BTreeSet<Arc<str>> = match some {
-            Some(some) => some.clone(),
+        let mut removed: BTreeSet<Arc<str>> = match scope {
+            Some(scope) => scope.clone(),
             None => self.all.keys().cloned().collect(),
         };
         let mut services = BTreeSet::new();
-        for (name, outbound) in now.filter(|(name, _)| some.is_none_or(|some| some.contains(name)))
+        for (name, outbound) in
+            now.filter(|(name, _)| scope.is_none_or(|scope| scope.contains(name)))
         {
-            gone.remove(&name);
-            if self.all.get(&name).is_none_or(|known| **known != outbound) {
+            removed.remove(&name);
+            if self
+                .all
+                .get(&name)
+                .is_none_or(|current| **current != outbound)
+            {
                 self.put(name, Some(outbound), &mut services);
             }
         }
-        for name in gone {
+        for name in removed {
             self.put(name, None, &mut services);
         }
         services
@@ -345,90 +368,104 @@ impl AllocatedHostnames {
         services: &mut BTreeSet<Arc<str>>,
     ) {
         let before = self.all.remove(&name);
-        self.crossing.remove(&name);
-        for (service, _) in before.iter().flat_map(|before| before.leads()) {
+        self.cross_mesh.remove(&name);
+        for (service, _) in before.iter().flat_map(|before| before.target_services()) {
             let service = Arc::from(service);
-            self.leading.remove(&(Arc::clone(&service), name.clone()));
+            self.by_service
+                .remove(&(Arc::clone(&service), name.clone()));
             services.insert(service);
         }
         let Some(outbound) = outbound else { return };
-        for (service, _) in outbound.leads() {
+        for (service, _) in outbound.target_services() {
             let service = Arc::from(service);
-            self.leading.insert((Arc::clone(&service), name.clone()));
+            self.by_service.insert((Arc::clone(&service), name.clone()));
             services.insert(service);
         }
-        if outbound.leads().any(|(_, mesh)| mesh.is_some()) {
-            self.crossing.insert(name.clone());
+        if outbound.target_services().any(|(_, mesh)| mesh.is_some()) {
+            self.cross_mesh.insert(name.clone());
         }
         self.all.insert(name, Arc::new(outbound));
     }
 }
 
-/// Collects all that gives names, of all meshes; of services only `some`, if there are any.
-fn sources(
+/// Collects the hostname sources of all meshes. If `scope` is set, only its services are included.
+fn collect_sources(
     meshes: &BTreeMap<String, MeshIndex>,
-    around: &CrossMeshContext,
-    some: Option<&HostnameGroup>,
+    context: &CrossMeshContext,
+    scope: Option<&HostnameGroup>,
 ) -> HostnameSources {
     let mut sources = HostnameSources::default();
     for (mesh, index) in meshes {
         let tables = index.tables();
         let mut instance =
-            |(tags, port): (&CompactMap, u32)| sources.instance(mesh, &tags.into(), port);
-        match some {
-            Some(some) => {
-                let services = some.services.iter();
-                let instances = services.flat_map(|one| tables.services.instances_of(one));
+            |(tags, port): (&CompactMap, u32)| sources.add_instance(mesh, &tags.into(), port);
+        match scope {
+            Some(scope) => {
+                let services = scope.services.iter();
+                let instances = services.flat_map(|service| tables.services.instances_of(service));
                 instances.for_each(&mut instance);
             }
             None => tables.services.instances().for_each(&mut instance),
         }
         for external in tables.externals.iter() {
             if let Some((host, port)) = external.host_and_port() {
-                let host = external.is_named.then_some(host);
-                sources.external(mesh, &external.key.name, &external.service, port, host);
+                let host = external.has_host_dns_entry.then_some(host);
+                sources.add_external_service(
+                    mesh,
+                    &external.key.name,
+                    &external.service,
+                    port,
+                    host,
+                );
             }
         }
         for gateway in tables.gateways.iter() {
             let listeners = gateway.listeners.iter().map(|listener| &**listener);
             let tags = (&gateway.tags, gateway.selectors.first());
-            sources.gateway(mesh, &gateway.key.name, tags, listeners);
+            sources.add_gateway(mesh, &gateway.key.name, tags, listeners);
         }
-        for policy in tables.policies.of::<VirtualOutbound>() {
-            sources.virtual_outbound(policy);
+        for policy in tables.policies.of_kind::<VirtualOutbound>() {
+            sources.add_virtual_outbound(policy);
         }
     }
-    for (mesh, services) in &around.ways.remotes {
-        let mut elsewhere = |elsewhere: &Arc<RemoteService>| {
-            let remotes = elsewhere.remotes.iter();
-            remotes.for_each(|remote| sources.elsewhere(mesh, &(&remote.tags).into()));
+    for (mesh, services) in &context.ingress_routes.remotes {
+        let mut add_remote = |add_remote: &Arc<RemoteService>| {
+            let remotes = add_remote.remotes.iter();
+            remotes.for_each(|remote| sources.add_remote_service(mesh, &(&remote.tags).into()));
         };
-        match some {
-            Some(some) => {
-                let known = some.services.iter().filter_map(|one| services.get(one));
-                known.for_each(&mut elsewhere);
+        match scope {
+            Some(scope) => {
+                let in_scope = scope
+                    .services
+                    .iter()
+                    .filter_map(|service| services.get(service));
+                in_scope.for_each(&mut add_remote);
             }
-            None => services.values().for_each(&mut elsewhere),
+            None => services.values().for_each(&mut add_remote),
         }
     }
     sources
 }
 
-/// The names that have addresses, and where they lead.
-fn outbounds(
-    directory: &HostnameTable,
+/// Returns the hostnames that have a VIP, with their targets.
+fn vip_outbounds(
+    table: &HostnameTable,
     leases: &VipLeases,
 ) -> impl Iterator<Item = (Arc<str>, VipOutbound)> {
-    let names = directory.names().iter().map(|(name, known)| {
-        let ports = known.ports.iter();
+    let names = table.names().iter().map(|(name, hostname)| {
+        let ports = hostname.ports.iter();
         let mut outbound = VipOutbound {
-            names: [name].into_iter().chain(&known.aliases).cloned().collect(),
+            names: [name]
+                .into_iter()
+                .chain(&hostname.aliases)
+                .cloned()
+                .collect(),
             addresses: leases.addresses(name).collect(),
             ports: ports
-                .map(|(port, lead)| (*port, VipTarget::from(&lead.tags)))
+                .map(|(port, target)| (*port, VipTarget::from(&target.tags)))
                 .collect(),
         };
-        // There may be thousands, most with one of each.
+        // There may be thousands of hostnames, and most have one element in each vector.
         outbound.names.shrink_to_fit();
         outbound.addresses.shrink_to_fit();
         outbound.ports.shrink_to_fit();

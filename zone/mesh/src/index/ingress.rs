@@ -1,4 +1,5 @@
-//! The table of ZoneIngresses, and what of other zones can be reached through them (mesh-traffic §3.1, §3.2).
+//! The table of ZoneIngresses, and the services in other zones that are reachable through them
+//! (mesh-traffic §3.1, §3.2).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,29 +14,29 @@ use crate::model::{
     Ingress, IngressTunnels, ProxyId, RemoteEndpoint, RemoteService, ZoneProxy, ingress,
 };
 
-/// Instances in other zones, by mesh and service.
+/// Endpoints in other zones, by mesh and service.
 pub(super) type RemoteEndpoints = BTreeMap<String, OrdMap<Arc<str>, Arc<RemoteService>>>;
 
 /// ZoneIngresses by name.
 #[derive(Debug, Default)]
 pub(super) struct Ingresses {
     by_name: BTreeMap<Arc<str>, Ingress>,
-    /// Reverse tunnels of the own zone's ingresses.
+    /// Reverse tunnels of this zone's ingresses.
     tunnels: Tunnels,
 }
 
-/// The ways into other zones.
+/// The endpoints reachable through the ingresses of other zones.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct IngressRoutes {
     pub(super) remotes: RemoteEndpoints,
-    /// ExternalServices to be reached from other zones alone: those have egresses that lead to them.
-    pub(super) outside: RemoteEndpoints,
-    /// Number of different addresses.
+    /// ExternalServices that are reachable only through the egress of another zone.
+    pub(super) external: RemoteEndpoints,
+    /// Number of distinct ingress addresses.
     pub(super) addresses: u32,
 }
 
 impl Ingresses {
-    /// Puts one in, or takes it out; whether it is another one now.
+    /// Adds, replaces or removes an ingress. Returns whether it changed.
     pub(super) fn put(&mut self, name: &str, ingress: Option<Ingress>) -> bool {
         let before = self.by_name.remove(name);
         let changed = before != ingress;
@@ -44,67 +45,72 @@ impl Ingresses {
         changed
     }
 
-    /// An ingress of the own zone.
-    pub(super) fn own(&self, name: &str, zone: &str) -> Option<&Arc<ZoneProxy>> {
+    /// Returns the ingress with this name if it belongs to `zone`.
+    pub(super) fn local(&self, name: &str, zone: &str) -> Option<&Arc<ZoneProxy>> {
         let ingress = self.by_name.get(name)?;
-        ingress.is_of(zone).then_some(&ingress.proxy)
+        ingress.is_in_zone(zone).then_some(&ingress.proxy)
     }
 
-    /// All of the own zone.
-    pub(super) fn all_own(&self, zone: &str) -> impl Iterator<Item = &Arc<ZoneProxy>> {
-        let own = self.by_name.values().filter(move |one| one.is_of(zone));
-        own.map(|ingress| &ingress.proxy)
+    /// Returns all ingresses of `zone`.
+    pub(super) fn all_local(&self, zone: &str) -> impl Iterator<Item = &Arc<ZoneProxy>> {
+        let local = self
+            .by_name
+            .values()
+            .filter(move |ingress| ingress.is_in_zone(zone));
+        local.map(|ingress| &ingress.proxy)
     }
 
-    /// Whether an ingress says where other zones reach it.
+    /// Returns whether the ingress has an advertised address.
     pub(super) fn is_advertised(&self, name: &str) -> bool {
         let ingress = self.by_name.get(name);
         ingress.is_some_and(|ingress| !ingress.address.is_empty())
     }
 
-    /// Reverse tunnels of an ingress of the own zone; none when it has no part in any.
+    /// Returns the reverse tunnels of a local ingress, or `None` if it has none.
     pub(super) fn tunnels(&self, name: &str) -> Option<&IngressTunnels> {
         self.tunnels.get(name)
     }
 
-    /// Looks again which tunnels there are; the ingresses of the own zone for which something is different.
-    pub(super) fn settle_tunnels(&mut self, zone: &str) -> Vec<ProxyId> {
+    /// Recomputes the tunnels and returns the local ingresses whose tunnels changed.
+    pub(super) fn refresh_tunnels(&mut self, zone: &str) -> Vec<ProxyId> {
         let before = std::mem::replace(&mut self.tunnels, tunnels(&self.by_name, zone));
-        let own = self.all_own(zone).map(|proxy| &proxy.id);
+        let local = self.all_local(zone).map(|proxy| &proxy.id);
         let differs = |id: &&ProxyId| before.get(&*id.name) != self.tunnels.get(&*id.name);
-        own.filter(differs).cloned().collect()
+        local.filter(differs).cloned().collect()
     }
 
     pub(super) fn names(&self) -> impl Iterator<Item = &Arc<str>> {
         self.by_name.keys()
     }
 
-    /// The ways out of this zone into others. What `known` has alike stays the same `Arc`.
+    /// Computes the routes from `zone` into other zones. Services that are unchanged from
+    /// `previous` keep their `Arc`.
     ///
-    /// Ingresses behind one address are instances of one: each counts all that its zone has, so the first by name that
-    /// has anything speaks for all of them.
-    pub(super) fn ways(&self, zone: &str, known: &IngressRoutes) -> IngressRoutes {
+    /// Ingresses with the same address are replicas, and each reports all instances of its zone.
+    /// Only the first by name that has any services is used.
+    pub(super) fn routes(&self, zone: &str, previous: &IngressRoutes) -> IngressRoutes {
         let mut claimed = BTreeSet::new();
-        let (mut inside, mut outside) = (Found::new(), Found::new());
-        for (name, one) in &self.by_name {
-            let remote = !one.is_of(zone);
-            let reachable = !one.address.is_empty() && one.port > 0 && !one.services.is_empty();
-            if !remote || !reachable || !claimed.insert((&one.address, one.port)) {
+        let (mut internal, mut external) = (EndpointsByService::new(), EndpointsByService::new());
+        for (name, ingress) in &self.by_name {
+            let remote = !ingress.is_in_zone(zone);
+            let reachable =
+                !ingress.address.is_empty() && ingress.port > 0 && !ingress.services.is_empty();
+            if !remote || !reachable || !claimed.insert((&ingress.address, ingress.port)) {
                 continue;
             }
-            for available in &one.services {
-                let Some(service) = ingress::service(available) else {
+            for available in &ingress.services {
+                let Some(service) = ingress::service_name(available) else {
                     continue;
                 };
-                let found = if available.external_service {
-                    &mut outside
+                let endpoints = if available.external_service {
+                    &mut external
                 } else {
-                    &mut inside
+                    &mut internal
                 };
-                let of_mesh = found.entry(&available.mesh).or_default();
-                of_mesh.entry(service).or_default().push(RemoteEndpoint {
-                    address: one.address.clone(),
-                    port: one.port,
+                let services = endpoints.entry(&available.mesh).or_default();
+                services.entry(service).or_default().push(RemoteEndpoint {
+                    address: ingress.address.clone(),
+                    port: ingress.port,
                     tags: (&available.tags).into(),
                     instances: available.instances.max(1),
                     ingress: name.clone(),
@@ -112,32 +118,39 @@ impl Ingresses {
             }
         }
         IngressRoutes {
-            remotes: shared(inside, &known.remotes),
-            outside: shared(outside, &known.outside),
+            remotes: share_unchanged(internal, &previous.remotes),
+            external: share_unchanged(external, &previous.external),
             addresses: u32::try_from(claimed.len()).unwrap_or(u32::MAX),
         }
     }
 }
 
-/// Instances by mesh and service.
-type Found<'a> = BTreeMap<&'a str, BTreeMap<&'a str, Vec<RemoteEndpoint>>>;
+/// Endpoints by mesh and service.
+type EndpointsByService<'a> = BTreeMap<&'a str, BTreeMap<&'a str, Vec<RemoteEndpoint>>>;
 
-/// Collects what was found, by mesh and service. What `known` has alike stays the same `Arc`.
-fn shared(found: Found<'_>, known: &RemoteEndpoints) -> RemoteEndpoints {
-    let remotes = found.into_iter().map(|(mesh, services)| {
-        let mut all = known.get(mesh).cloned().unwrap_or_default();
-        let gone = all
+/// Converts `endpoints` to shared form. Services that are unchanged from `previous` keep their
+/// `Arc`.
+fn share_unchanged(
+    endpoints: EndpointsByService<'_>,
+    previous: &RemoteEndpoints,
+) -> RemoteEndpoints {
+    let remotes = endpoints.into_iter().map(|(mesh, services)| {
+        let mut all = previous.get(mesh).cloned().unwrap_or_default();
+        let removed = all
             .keys()
             .filter(|service| !services.contains_key(&***service));
-        let gone: Vec<Arc<str>> = gone.cloned().collect();
-        for service in gone {
+        let removed: Vec<Arc<str>> = removed.cloned().collect();
+        for service in removed {
             all.remove(&service);
         }
         for (service, mut remotes) in services {
             remotes.sort_unstable();
-            let elsewhere = RemoteService { remotes };
-            if all.get(service).is_none_or(|known| **known != elsewhere) {
-                all.insert(Arc::from(service), Arc::new(elsewhere));
+            let remote_service = RemoteService { remotes };
+            if all
+                .get(service)
+                .is_none_or(|previous| **previous != remote_service)
+            {
+                all.insert(Arc::from(service), Arc::new(remote_service));
             }
         }
         (mesh.to_owned(), all)
@@ -145,28 +158,28 @@ fn shared(found: Found<'_>, known: &RemoteEndpoints) -> RemoteEndpoints {
     remotes.collect()
 }
 
-/// Whether instances elsewhere have tags that none had before, or the other way round.
-pub(super) fn have_other_tags(before: Option<&RemoteService>, now: Option<&RemoteService>) -> bool {
-    let tags = |one: Option<&RemoteService>| -> BTreeSet<CompactMap> {
-        let remotes = one.into_iter().flat_map(|one| &one.remotes);
+/// Returns whether a tag set was added to or removed from a remote service.
+pub(super) fn tag_sets_differ(before: Option<&RemoteService>, now: Option<&RemoteService>) -> bool {
+    let tags = |service: Option<&RemoteService>| -> BTreeSet<CompactMap> {
+        let remotes = service.into_iter().flat_map(|service| &service.remotes);
         remotes.map(|remote| remote.tags.clone()).collect()
     };
     tags(before) != tags(now)
 }
 
-/// Whether gateways that are open to all meshes are among these instances.
-pub(super) fn has_open_gateways(elsewhere: &RemoteService) -> bool {
-    let mut remotes = elsewhere.remotes.iter();
+/// Returns whether any endpoint is a cross-mesh gateway.
+pub(super) fn has_cross_mesh_gateways(remote_service: &RemoteService) -> bool {
+    let mut remotes = remote_service.remotes.iter();
     remotes.any(|remote| remote.tags.contains_key(MESH))
 }
 
-/// The services of which two states of other zones differ, by mesh.
-pub(super) fn difference<'a>(
+/// Returns the mesh and name of each service that differs between the two maps.
+pub(super) fn changed_services<'a>(
     before: &'a RemoteEndpoints,
     after: &'a RemoteEndpoints,
 ) -> BTreeSet<(&'a str, &'a str)> {
-    let differs = |one: &'a RemoteEndpoints, other: &'a RemoteEndpoints| {
-        one.iter().flat_map(move |(mesh, services)| {
+    let differs = |left: &'a RemoteEndpoints, other: &'a RemoteEndpoints| {
+        left.iter().flat_map(move |(mesh, services)| {
             let others = other.get(mesh);
             services
                 .iter()

@@ -1,4 +1,4 @@
-//! Owners of the addresses that proxies send requests for a service to.
+//! Maps the address of a service endpoint back to the resource that defines it.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -9,87 +9,90 @@ use torii_resource::{ResourceKey, kinds};
 use crate::index::Index;
 use crate::index::mesh::MeshIndex;
 use crate::index::tables::Tables;
-use crate::model::{ProxyId, address_of, is_ready};
+use crate::model::{ProxyId, is_ready, parse_ip};
 
 /// An instance of a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Instance {
-    /// The service.
+    /// The service name.
     pub service: Arc<str>,
-    /// Owner of the address: a Dataplane, an ExternalService, or the ZoneIngress that leads to instances elsewhere.
+    /// The resource that defines the address: a Dataplane, an ExternalService, or the ZoneIngress
+    /// of remote instances.
     pub resource: ResourceKey,
-    /// The port under which others know it.
+    /// The port that clients connect to.
     pub port: u32,
-    /// Number of addresses that the service has; this is one of them.
-    pub of: usize,
+    /// Total number of endpoints of the service, including this one.
+    pub endpoint_count: usize,
 }
 
 impl Index {
-    /// Finds the instance that has this address and is ready to serve the service of this mesh; none: there is none, or none
-    /// any more.
+    /// Returns the ready instance of `service` at `address`, if there is one.
     pub fn instance(&self, mesh: &str, service: &str, address: SocketAddr) -> Option<Instance> {
         let tables = self.meshes.get(mesh)?.tables();
-        let remotes = self.around.ways.remotes.get(mesh);
+        let remotes = self.context.ingress_routes.remotes.get(mesh);
         let remotes = remotes.and_then(|services| services.get(service));
-        let remotes = remotes.map_or(&[][..], |elsewhere| &elsewhere.remotes);
-        let ready = || {
-            let dataplane = self.ready(tables, service, address)?;
+        let remotes = remotes.map_or(&[][..], |remote| &remote.remotes);
+        let local = || {
+            let dataplane = self.ready_dataplane(tables, service, address)?;
             Some(ResourceKey::of::<kinds::Dataplane>(mesh, dataplane))
         };
-        let elsewhere = || {
+        let remote = || {
             let mut remotes = remotes.iter();
-            let way = remotes.find(|way| self.is_at(&way.address, way.port, address))?;
-            Some(ResourceKey::of::<kinds::ZoneIngress>("", &way.ingress))
+            let endpoint = remotes
+                .find(|endpoint| self.matches_address(&endpoint.address, endpoint.port, address))?;
+            Some(ResourceKey::of::<kinds::ZoneIngress>("", &endpoint.ingress))
         };
-        let outside = || {
-            let mut externals = tables.externals.named(service);
+        let external_key = || {
+            let mut externals = tables.externals.for_service(service);
             let external = externals.find(|external| {
-                let place = external.host_and_port();
-                place.is_some_and(|(host, port)| self.is_at(host, port, address))
+                let host_port = external.host_and_port();
+                host_port.is_some_and(|(host, port)| self.matches_address(host, port, address))
             })?;
             Some(external.key.clone())
         };
         Some(Instance {
             service: Arc::from(service),
-            resource: ready().or_else(elsewhere).or_else(outside)?,
+            resource: local().or_else(remote).or_else(external_key)?,
             port: address.port().into(),
-            of: self.size(mesh, service),
+            endpoint_count: self.endpoint_count(mesh, service),
         })
     }
 
-    /// Finds the service that a proxy's own application serves on this port; none when no inbound that is ready leads there.
+    /// Returns the instance that a proxy's local application serves on `port`, or `None` if no
+    /// ready inbound forwards to that port.
     pub fn application(&self, proxy: &ProxyId, port: u32) -> Option<Instance> {
         let mesh = self.meshes.get(&proxy.mesh)?;
         let networking = mesh.dataplane(&proxy.name)?.spec.networking?;
         let inbound = networking.inbound.iter().find(|inbound| {
-            let leads_to = match inbound.service_port {
+            let target_port = match inbound.service_port {
                 0 => inbound.port,
                 port => port,
             };
-            port == leads_to && is_ready(inbound)
+            port == target_port && is_ready(inbound)
         })?;
         let service = inbound.tags.get(SERVICE)?;
         Some(Instance {
             service: Arc::from(service.as_str()),
             resource: ResourceKey::of::<kinds::Dataplane>(&proxy.mesh, &proxy.name),
             port: inbound.port,
-            of: self.size(&proxy.mesh, service),
+            endpoint_count: self.endpoint_count(&proxy.mesh, service),
         })
     }
 
-    /// Counts the addresses that a service has for this zone.
-    fn size(&self, mesh: &str, service: &str) -> usize {
+    /// Counts the endpoints of a service as seen from this zone.
+    fn endpoint_count(&self, mesh: &str, service: &str) -> usize {
         let tables = self.meshes.get(mesh).map(MeshIndex::tables);
-        let here = tables.and_then(|tables| tables.services.get(service));
-        let outside = tables.map_or(0, |tables| tables.externals.named(service).count());
-        let remotes = self.around.ways.remotes.get(mesh);
+        let local = tables.and_then(|tables| tables.services.get(service));
+        let external_count =
+            tables.map_or(0, |tables| tables.externals.for_service(service).count());
+        let remotes = self.context.ingress_routes.remotes.get(mesh);
         let remotes = remotes.and_then(|services| services.get(service));
-        here.map_or(0, |service| service.endpoints.len())
-            + outside
-            + remotes.map_or(0, |elsewhere| elsewhere.remotes.len())
+        local.map_or(0, |service| service.endpoints.len())
+            + external_count
+            + remotes.map_or(0, |remote| remote.remotes.len())
     }
 
-    fn ready<'a>(
+    fn ready_dataplane<'a>(
         &self,
         tables: &'a Tables,
         service: &str,
@@ -99,19 +102,24 @@ impl Index {
         let services = &tables.services;
         let by_ip = services.ready_at(service, address.ip(), port);
         by_ip.or_else(|| {
-            let mut names = self.names_of(address.ip());
+            let mut names = self.hostnames_for(address.ip());
             names.find_map(|name| services.ready_at_name(service, name, port))
         })
     }
 
-    fn names_of(&self, ip: IpAddr) -> impl Iterator<Item = &Arc<str>> {
-        let hosts = self.around.hosts.iter();
-        hosts.filter_map(move |(name, known)| (address_of(known) == Some(ip)).then_some(name))
+    fn hostnames_for(&self, ip: IpAddr) -> impl Iterator<Item = &Arc<str>> {
+        let hosts = self.context.hosts.iter();
+        hosts.filter_map(move |(name, resolved)| (parse_ip(resolved) == Some(ip)).then_some(name))
     }
 
-    /// Whether a host and port that a resource names are this address. Names that only Envoy resolves may be any.
-    fn is_at(&self, host: &str, port: u32, address: SocketAddr) -> bool {
-        let known = self.around.hosts.get(host).map_or(host, |known| known);
-        port == u32::from(address.port()) && address_of(known).is_none_or(|ip| ip == address.ip())
+    /// Returns whether `host` and `port` match `address`. A hostname that only Envoy resolves
+    /// matches any IP address.
+    fn matches_address(&self, host: &str, port: u32, address: SocketAddr) -> bool {
+        let resolved = self
+            .context
+            .hosts
+            .get(host)
+            .map_or(host, |resolved| resolved);
+        port == u32::from(address.port()) && parse_ip(resolved).is_none_or(|ip| ip == address.ip())
     }
 }

@@ -1,6 +1,6 @@
-//! Reverse look-ups by the one tag that nearly every selector has, `kuma.io/service`.
+//! Reverse indexes keyed by `kuma.io/service`, the one tag that almost every selector has.
 //!
-//! They give candidates, never an answer: a caller still matches.
+//! Lookups return candidates only. The caller must still match the full selector.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use torii_resource::tags::{ANY, SERVICE, Tags};
 
 type Names = BTreeSet<Arc<str>>;
 
-fn add(map: &mut BTreeMap<String, Names>, value: &str, name: &Arc<str>) {
+fn insert_name(map: &mut BTreeMap<String, Names>, value: &str, name: &Arc<str>) {
     if let Some(names) = map.get_mut(value) {
         names.insert(name.clone());
     } else {
@@ -17,7 +17,7 @@ fn add(map: &mut BTreeMap<String, Names>, value: &str, name: &Arc<str>) {
     }
 }
 
-fn take(map: &mut BTreeMap<String, Names>, value: &str, name: &str) {
+fn remove_name(map: &mut BTreeMap<String, Names>, value: &str, name: &str) {
     if let Some(names) = map.get_mut(value) {
         names.remove(name);
         if names.is_empty() {
@@ -26,15 +26,15 @@ fn take(map: &mut BTreeMap<String, Names>, value: &str, name: &str) {
     }
 }
 
-/// The exact service that a selector wants.
-fn wanted(selector: &Tags) -> Option<&str> {
+/// Returns the service that a selector requires, unless it is a wildcard.
+fn exact_service(selector: &Tags) -> Option<&str> {
     selector
         .get(SERVICE)
         .map(String::as_str)
         .filter(|value| *value != ANY)
 }
 
-/// Things that select: from tags to those whose selectors may match them.
+/// Indexes resources by their selectors, to find those that may match a tag set.
 #[derive(Debug, Default)]
 pub(super) struct SelectorIndex {
     by_service: BTreeMap<String, Names>,
@@ -47,8 +47,8 @@ impl SelectorIndex {
             self.any.insert(name.clone());
         }
         for selector in selectors {
-            match wanted(selector) {
-                Some(service) => add(&mut self.by_service, service, name),
+            match exact_service(selector) {
+                Some(service) => insert_name(&mut self.by_service, service, name),
                 None => {
                     self.any.insert(name.clone());
                 }
@@ -59,13 +59,13 @@ impl SelectorIndex {
     pub(super) fn remove(&mut self, name: &str, selectors: &[Tags]) {
         self.any.remove(name);
         for selector in selectors {
-            if let Some(service) = wanted(selector) {
-                take(&mut self.by_service, service, name);
+            if let Some(service) = exact_service(selector) {
+                remove_name(&mut self.by_service, service, name);
             }
         }
     }
 
-    /// Each at most twice.
+    /// Returns the resources that may match `tags`. Each appears at most twice.
     pub(super) fn candidates(&self, tags: &Tags) -> impl Iterator<Item = &Arc<str>> {
         let exact = tags
             .get(SERVICE)
@@ -74,7 +74,7 @@ impl SelectorIndex {
     }
 }
 
-/// Things that have tags: from selectors to those that they may match.
+/// Indexes items by their tags, to find those that a selector may match.
 #[derive(Debug, Default)]
 pub(super) struct TagIndex {
     by_service: BTreeMap<String, Names>,
@@ -90,7 +90,7 @@ impl TagIndex {
         self.all.insert(name.clone());
         for tags in tag_sets {
             if let Some(service) = tags.get(SERVICE) {
-                add(&mut self.by_service, service, name);
+                insert_name(&mut self.by_service, service, name);
             }
         }
     }
@@ -99,18 +99,19 @@ impl TagIndex {
         self.all.remove(name);
         for tags in tag_sets {
             if let Some(service) = tags.get(SERVICE) {
-                take(&mut self.by_service, service, name);
+                remove_name(&mut self.by_service, service, name);
             }
         }
     }
 
-    /// Adds those that one of the selectors may match; no selectors at all may match everything.
+    /// Adds the items that any of the selectors may match. An empty selector list may match
+    /// everything.
     pub(super) fn candidates(&self, selectors: &[Tags], found: &mut Names) {
         if selectors.is_empty() {
             found.extend(self.all.iter().cloned());
         }
         for selector in selectors {
-            match wanted(selector) {
+            match exact_service(selector) {
                 Some(service) => {
                     found.extend(self.by_service.get(service).into_iter().flatten().cloned())
                 }

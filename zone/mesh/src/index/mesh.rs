@@ -1,6 +1,7 @@
-//! Index of one mesh: its tables, the classes of its gateways, and the reverse look-ups between them.
+//! The index of one mesh: its tables, its gateway groups, and the reverse indexes between them.
 //!
-//! What a change does is in `change` and `policies`, who is in which class in `members`.
+//! The modules `change` and `policies` apply resource changes, and `members` maintains group
+//! membership.
 
 mod change;
 mod dependents;
@@ -17,7 +18,7 @@ use torii_resource::{Kind, ResourceKey, kinds};
 use crate::index::AffectedProxies;
 use crate::index::ShadowedGateway;
 use crate::index::group::GatewayGroup;
-use crate::index::hostnames::{AllocatedHostnames, NameChanges};
+use crate::index::hostnames::{AllocatedHostnames, HostnameChanges};
 use crate::index::lookup::TagIndex;
 use crate::index::port_conflicts::GatewayAddressChange;
 use crate::index::tables::{CrossMeshContext, Tables};
@@ -26,36 +27,36 @@ use crate::protocol::Protocol;
 use crate::view::{GatewayView, SidecarView};
 
 use dependents::ServiceDependents;
-use members::touch_where;
-pub(super) use outbounds::OpenGateways;
+use members::invalidate_groups;
+pub(super) use outbounds::CrossMeshLookup;
 
 type Decoded = Result<(), prost::DecodeError>;
 
-/// Everything of one mesh.
+/// The index of one mesh.
 #[derive(Debug)]
 pub(super) struct MeshIndex {
     tables: Tables,
-    /// Gateway proxies, each with the name of its class.
+    /// Gateway proxies, each with the name of its group.
     proxies: BTreeMap<Arc<str>, (Arc<GatewayProxy>, Arc<str>)>,
-    classes: BTreeMap<Arc<str>, GatewayGroup>,
-    /// Proxies that were lost.
-    pub(super) lost: BTreeSet<Arc<str>>,
-    /// Classes by their own tags: for changed MeshGateways.
+    groups: BTreeMap<Arc<str>, GatewayGroup>,
+    /// Proxies that disconnected without deregistering.
+    pub(super) disconnected: BTreeSet<Arc<str>>,
+    /// Groups by proxy tags, for MeshGateway changes.
     by_proxy_tags: TagIndex,
-    /// Classes by the merged tags of their listeners: for changed routes.
+    /// Groups by merged listener tags, for route changes.
     by_listener_tags: TagIndex,
-    /// Classes by the services that they use: for changed endpoints.
-    users: BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
-    /// Proxies beside applications by the services that they may send to.
-    audience: ServiceDependents,
-    /// Number of changes of gateways that are open to other meshes.
-    open_changes: u64,
-    /// Changes of names, and of what gives them, since somebody asked.
-    name_changes: NameChanges,
-    /// Found when somebody looks, and for as long as MeshGateways, classes and the first member of each stay the same.
-    overshadowed: OnceLock<Vec<ShadowedGateway>>,
-    /// Gateways that came and went since somebody asked.
-    moves: Vec<GatewayAddressChange>,
+    /// Groups by the services that they use, for endpoint changes.
+    groups_by_service: BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
+    /// Sidecars by the services that they may send to.
+    dependents: ServiceDependents,
+    /// Incremented whenever a cross-mesh gateway changes.
+    cross_mesh_version: u64,
+    /// Hostname changes that have not been taken yet.
+    hostname_changes: HostnameChanges,
+    /// Computed lazily. Reset when a MeshGateway, a group or the first member of a group changes.
+    shadowed: OnceLock<Vec<ShadowedGateway>>,
+    /// Gateway address changes that have not been taken yet.
+    address_changes: Vec<GatewayAddressChange>,
 }
 
 impl MeshIndex {
@@ -63,68 +64,67 @@ impl MeshIndex {
         Self {
             tables: Tables::new(mesh),
             proxies: BTreeMap::new(),
-            classes: BTreeMap::new(),
-            lost: BTreeSet::new(),
+            groups: BTreeMap::new(),
+            disconnected: BTreeSet::new(),
             by_proxy_tags: TagIndex::default(),
             by_listener_tags: TagIndex::default(),
-            users: BTreeMap::new(),
-            audience: ServiceDependents::default(),
-            open_changes: 0,
-            name_changes: NameChanges::default(),
-            overshadowed: OnceLock::new(),
-            moves: Vec::new(),
+            groups_by_service: BTreeMap::new(),
+            dependents: ServiceDependents::default(),
+            cross_mesh_version: 0,
+            hostname_changes: HostnameChanges::default(),
+            shadowed: OnceLock::new(),
+            address_changes: Vec::new(),
         }
     }
 
-    pub(super) fn class(&self, name: &str) -> Option<&GatewayGroup> {
-        self.classes.get(name)
+    pub(super) fn group(&self, name: &str) -> Option<&GatewayGroup> {
+        self.groups.get(name)
     }
 
-    pub(super) fn take_moves(&mut self) -> Vec<GatewayAddressChange> {
-        std::mem::take(&mut self.moves)
+    pub(super) fn take_address_changes(&mut self) -> Vec<GatewayAddressChange> {
+        std::mem::take(&mut self.address_changes)
     }
 
-    /// Tables of the mesh.
     pub(super) fn tables(&self) -> &Tables {
         &self.tables
     }
 
-    /// All builtin gateway proxies, in order.
+    /// Returns all builtin gateway proxies, sorted.
     pub(super) fn proxies(&self) -> impl Iterator<Item = &ProxyId> {
         self.proxies.values().map(|(proxy, _)| &proxy.id)
     }
 
-    pub(super) fn view(&self, name: &str, around: &CrossMeshContext) -> Option<GatewayView> {
-        let (proxy, class) = self.proxies.get(name)?;
-        Some(self.classes.get(class)?.view(proxy, &self.tables, around))
+    pub(super) fn view(&self, name: &str, context: &CrossMeshContext) -> Option<GatewayView> {
+        let (proxy, group) = self.proxies.get(name)?;
+        Some(self.groups.get(group)?.view(proxy, &self.tables, context))
     }
 
     pub(super) fn sidecar(
         &self,
         name: &str,
-        around: &CrossMeshContext,
-        open_gateways: &OpenGateways<'_>,
-        names: Option<&AllocatedHostnames>,
+        context: &CrossMeshContext,
+        cross_mesh_gateways: &CrossMeshLookup<'_>,
+        hostnames: Option<&AllocatedHostnames>,
     ) -> Option<SidecarView> {
         let mesh = self.tables.settings();
         let proxy = Arc::new(self.dataplane(name)?);
         Some(SidecarView {
-            client: self.client(&proxy, around, open_gateways, names),
+            outbound: self.outbound_view(&proxy, context, cross_mesh_gateways, hostnames),
             proxy,
-            ca: around.cas.get(&*mesh.name).cloned(),
-            absent: around.absent,
-            ranges: around.ranges.clone(),
+            ca: context.cas.get(&*mesh.name).cloned(),
+            missing_secrets: context.missing_secrets,
+            vip_cidrs: context.vip_cidrs.clone(),
             mesh,
             policies: self.tables.policies.clone(),
         })
     }
 
-    /// A proxy that is no builtin gateway.
+    /// Returns the proxy with this name, unless it is a builtin gateway.
     pub(super) fn dataplane(&self, name: &str) -> Option<SidecarProxy> {
         Some(self.tables.dataplanes.sidecar(name)?.unpack(self.id(name)))
     }
 
-    /// The id of a proxy of this mesh.
+    /// Returns the id of the proxy `name` in this mesh.
     pub(super) fn id(&self, name: &str) -> ProxyId {
         ProxyId {
             mesh: self.tables.mesh.to_string(),
@@ -140,19 +140,19 @@ impl MeshIndex {
         !self.tables.dataplanes.is_empty()
     }
 
-    /// Whether it is a gateway that is open to all meshes.
-    pub(super) fn is_open(&self, name: &str) -> bool {
-        let class = self.proxies.get(name).map(|(_, class)| class);
-        let class = class.and_then(|class| self.classes.get(class));
-        class.is_some_and(GatewayGroup::crosses_meshes)
+    /// Returns whether the proxy is a cross-mesh gateway.
+    pub(super) fn is_cross_mesh_gateway(&self, name: &str) -> bool {
+        let group = self.proxies.get(name).map(|(_, group)| group);
+        let group = group.and_then(|group| self.groups.get(group));
+        group.is_some_and(GatewayGroup::is_cross_mesh)
     }
 
-    pub(super) fn has_class(&self, name: &str) -> bool {
-        self.classes.contains_key(name)
+    pub(super) fn has_group(&self, name: &str) -> bool {
+        self.groups.contains_key(name)
     }
 
-    /// Whether there is the Mesh itself, and not only what belongs to it.
-    pub(super) fn is_there(&self) -> bool {
+    /// Returns whether the Mesh resource itself exists, not just resources in that mesh.
+    pub(super) fn exists(&self) -> bool {
         self.tables.settings.is_some()
     }
 
@@ -161,93 +161,104 @@ impl MeshIndex {
         settings.is_some_and(|settings| settings.mtls().is_some())
     }
 
-    /// Another number whenever gateways that are open to other meshes have changed.
-    pub(super) fn open_changes(&self) -> u64 {
-        self.open_changes
+    /// Returns a counter that changes whenever a cross-mesh gateway changes.
+    pub(super) fn cross_mesh_version(&self) -> u64 {
+        self.cross_mesh_version
     }
 
-    /// Takes the names of this mesh, and of those that it gives to all meshes, that may have changed since this was called
-    /// last.
-    pub(super) fn take_name_changes(&mut self) -> NameChanges {
-        std::mem::take(&mut self.name_changes)
+    /// Takes the hostnames that may have changed since the last call, including cross-mesh
+    /// hostnames.
+    pub(super) fn take_hostname_changes(&mut self) -> HostnameChanges {
+        std::mem::take(&mut self.hostname_changes)
     }
 
-    /// The certificates of the mesh's CA.
+    /// Returns the certificates of the mesh's CA.
     pub(super) fn ca(&self) -> Option<Arc<SecretData>> {
         self.tables.ca()
     }
 
-    /// Touches everybody who reads what is around the mesh: `egress`, the ways out of the zone; else other meshes' CAs.
-    pub(super) fn surroundings_changed(&mut self, egress: bool, touched: &mut AffectedProxies) {
+    /// Invalidates the proxies that depend on state outside the mesh: the zone egresses if `egress`
+    /// is true, otherwise the CAs of other meshes.
+    pub(super) fn context_changed(&mut self, egress: bool, affected: &mut AffectedProxies) {
         if !egress {
-            self.touch_clients(touched);
-            touch_where(&mut self.classes, GatewayGroup::crosses_meshes, touched);
-        } else if self.tables.settings().egress() {
-            self.touch_clients(touched);
-            touch_where(&mut self.classes, |_| true, touched);
+            self.invalidate_clients(affected);
+            invalidate_groups(&mut self.groups, GatewayGroup::is_cross_mesh, affected);
+        } else if self.tables.settings().uses_zone_egress() {
+            self.invalidate_clients(affected);
+            invalidate_groups(&mut self.groups, |_| true, affected);
         }
     }
 
-    /// Touches everybody who connects to anything: host names have other addresses.
-    pub(super) fn hosts_changed(&mut self, touched: &mut AffectedProxies) {
-        self.touch_clients(touched);
-        touch_where(&mut self.classes, |_| true, touched);
+    /// Invalidates all clients and gateways after resolved host addresses changed.
+    pub(super) fn hosts_changed(&mut self, affected: &mut AffectedProxies) {
+        self.invalidate_clients(affected);
+        invalidate_groups(&mut self.groups, |_| true, affected);
     }
 
-    /// Nobody has a service any more: in the zone, or in others.
-    pub(super) fn departed(&mut self, service: &Arc<str>, spoke: Option<Protocol>) {
-        let forgotten = self.tables.departed.put(service, spoke);
-        self.name_changes.services(&forgotten);
+    /// Records that a service lost its last instance, in this zone or in other zones.
+    pub(super) fn record_removed_service(
+        &mut self,
+        service: &Arc<str>,
+        protocol: Option<Protocol>,
+    ) {
+        let evicted = self.tables.last_protocols.put(service, protocol);
+        self.hostname_changes.add_services(&evicted);
     }
 
-    /// Touches everybody who may reach other zones: there are more or fewer ways into them.
-    pub(super) fn ways_changed(&mut self, touched: &mut AffectedProxies) {
+    /// Invalidates the proxies that can reach other zones, after the number of remote ingress
+    /// addresses changed.
+    pub(super) fn ingress_routes_changed(&mut self, affected: &mut AffectedProxies) {
         if self.has_mtls() {
-            self.hosts_changed(touched);
+            self.hosts_changed(affected);
         }
     }
 
-    /// Whether applications use virtual addresses.
-    pub(super) fn uses_names(&self) -> bool {
-        self.audience.uses_names()
+    /// Returns whether any application in the mesh uses VIPs.
+    pub(super) fn uses_vips(&self) -> bool {
+        self.dependents.uses_vips()
     }
 
-    /// Other names or addresses lead to these services: everybody who may use them.
-    pub(super) fn names_changed(
+    /// Invalidates the sidecars that may use `services`, after their hostnames or VIPs changed.
+    pub(super) fn hostnames_changed(
         &self,
         services: &BTreeSet<Arc<str>>,
-        touched: &mut AffectedProxies,
+        affected: &mut AffectedProxies,
     ) {
-        let of_all = self.audience.of_all().filter(|_| !services.is_empty());
-        let some = services.iter();
-        let some = some.flat_map(|service| self.audience.naming(service));
-        let named = of_all.chain(some).filter(|name| {
+        let unrestricted = self
+            .dependents
+            .unrestricted()
+            .filter(|_| !services.is_empty());
+        let explicit = services.iter();
+        let explicit = explicit.flat_map(|service| self.dependents.explicit(service));
+        let vip_users = unrestricted.chain(explicit).filter(|name| {
             let sidecar = self.tables.dataplanes.sidecar(name);
-            sidecar.is_some_and(|sidecar| sidecar.has_names)
+            sidecar.is_some_and(|sidecar| sidecar.uses_vips)
         });
-        touched.sidecars.extend(named.map(|name| self.id(name)));
+        affected
+            .sidecars
+            .extend(vip_users.map(|name| self.id(name)));
     }
 
-    /// All changes of a batch are there.
-    pub(super) fn settle(&mut self) {
-        self.tables.services.settle();
+    /// Finishes a batch of changes.
+    pub(super) fn finish_batch(&mut self) {
+        self.tables.services.update_snapshot();
     }
 
-    /// Touches everybody who has the mesh's own CA.
-    pub(super) fn ca_changed(&mut self, touched: &mut AffectedProxies) {
-        self.touch_sidecars(touched);
-        touch_where(&mut self.classes, |_| true, touched);
+    /// Invalidates the proxies that use the mesh's own CA.
+    pub(super) fn ca_changed(&mut self, affected: &mut AffectedProxies) {
+        self.invalidate_sidecars(affected);
+        invalidate_groups(&mut self.groups, |_| true, affected);
     }
 
-    /// Adds the keys of all that the tables hold.
+    /// Adds the keys of all resources in the tables.
     pub(super) fn keys(&self, mesh: &str, keys: &mut BTreeSet<ResourceKey>) {
         let tables = &self.tables;
-        add::<kinds::Dataplane>(mesh, tables.dataplanes.names(), keys);
-        add::<kinds::MeshGateway>(mesh, tables.gateways.names(), keys);
-        add::<kinds::MeshGatewayRoute>(mesh, tables.routes.names(), keys);
-        add::<kinds::ExternalService>(mesh, tables.externals.names(), keys);
-        add::<kinds::Secret>(mesh, tables.secrets.keys(), keys);
-        keys.extend(tables.declared.keys().cloned());
+        add_keys::<kinds::Dataplane>(mesh, tables.dataplanes.names(), keys);
+        add_keys::<kinds::MeshGateway>(mesh, tables.gateways.names(), keys);
+        add_keys::<kinds::MeshGatewayRoute>(mesh, tables.routes.names(), keys);
+        add_keys::<kinds::ExternalService>(mesh, tables.externals.names(), keys);
+        add_keys::<kinds::Secret>(mesh, tables.secrets.keys(), keys);
+        keys.extend(tables.mesh_services.keys().cloned());
         keys.extend(tables.policies.iter().map(|policy| policy.key().clone()));
         if tables.settings.is_some() {
             keys.insert(ResourceKey::of::<kinds::Mesh>("", mesh));
@@ -259,11 +270,11 @@ impl MeshIndex {
     }
 }
 
-fn is<K: Kind>(kind: &str) -> bool {
+fn is_kind<K: Kind>(kind: &str) -> bool {
     kind == K::DESCRIPTOR.name
 }
 
-fn add<'a, K: Kind>(
+fn add_keys<'a, K: Kind>(
     mesh: &str,
     names: impl Iterator<Item = &'a Arc<str>>,
     keys: &mut BTreeSet<ResourceKey>,

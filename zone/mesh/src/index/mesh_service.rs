@@ -1,4 +1,4 @@
-//! The table of MeshServices and MeshMultiZoneServices, and what instances this zone has of them.
+//! The table of MeshServices and MeshMultiZoneServices, and their endpoints in this zone.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ pub(super) struct MeshServices {
 }
 
 impl MeshServices {
-    /// Puts one in, or takes it out.
+    /// Adds, replaces or removes a service.
     pub(super) fn put(&mut self, key: &ResourceKey, resource: Option<&Resource>) {
         self.by_key.remove(key);
         if let Some(resource) = resource {
@@ -33,52 +33,67 @@ impl MeshServices {
         self.by_key.is_empty()
     }
 
-    /// Every port of which this zone may have instances.
-    pub(super) fn offered(&self, tables: &Tables) -> Vec<ExportedPort> {
-        let own = |multi_zone| {
+    /// Returns every port for which this zone may have endpoints.
+    pub(super) fn exported_ports(&self, tables: &Tables) -> Vec<ExportedPort> {
+        let local_services = |multi_zone| {
             let all = self.by_key.iter();
             all.filter(move |(key, service)| {
                 IndexedMeshService::is_multi_zone(key) == Some(multi_zone)
-                    && (multi_zone || service.is_own)
+                    && (multi_zone || service.is_local)
             })
         };
-        let mut offered = Vec::new();
-        for (_, service) in own(false) {
+        let mut ports = Vec::new();
+        for (_, service) in local_services(false) {
             for port in &service.spec.ports {
-                let endpoints = instances(service, port.port, tables);
-                offered.push(of_port(service, false, (port.port, port.name()), endpoints));
+                let endpoints = port_endpoints(service, port.port, tables);
+                ports.push(exported_port(
+                    service,
+                    false,
+                    (port.port, port.name()),
+                    endpoints,
+                ));
             }
         }
-        for (_, service) in own(true) {
-            let wanted = service.spec.selector.mesh_service.as_ref();
-            let wanted = wanted.map(|wanted| &wanted.match_labels);
-            let members = own(false).filter(|(_, member)| {
-                // No labels select nothing.
-                wanted.is_some_and(|wanted| {
-                    !wanted.is_empty() && match_rank(wanted, &member.labels).is_some()
+        for (_, service) in local_services(true) {
+            let selector = service.spec.selector.mesh_service.as_ref();
+            let selector = selector.map(|selector| &selector.match_labels);
+            let members = local_services(false).filter(|(_, member)| {
+                // An empty label selector matches nothing.
+                selector.is_some_and(|selector| {
+                    !selector.is_empty() && match_rank(selector, &member.labels).is_some()
                 })
             });
             let members: Vec<_> = members.map(|(_, member)| member).collect();
             for port in &service.spec.ports {
                 let members = members.iter();
-                let endpoints = members.flat_map(|member| instances(member, port.port, tables));
+                let endpoints =
+                    members.flat_map(|member| port_endpoints(member, port.port, tables));
                 let endpoints = endpoints.collect();
-                offered.push(of_port(service, true, (port.port, port.name()), endpoints));
+                ports.push(exported_port(
+                    service,
+                    true,
+                    (port.port, port.name()),
+                    endpoints,
+                ));
             }
         }
-        offered
+        ports
     }
 }
 
-/// The instances behind a port of a MeshService.
-fn instances(service: &IndexedMeshService, port: u32, tables: &Tables) -> BTreeSet<Arc<Endpoint>> {
+/// Returns the endpoints of one port of a MeshService.
+fn port_endpoints(
+    service: &IndexedMeshService,
+    port: u32,
+    tables: &Tables,
+) -> BTreeSet<Arc<Endpoint>> {
     let selector = &service.spec.selector;
     let mut ports = service.spec.ports.iter();
     let target = ports
-        .find(|one| one.port == port)
-        .and_then(|one| one.target());
-    let named = selector.dataplane_tags.get(SERVICE);
-    let services: Vec<_> = match named {
+        .find(|candidate| candidate.port == port)
+        .and_then(|candidate| candidate.target());
+    let service_name = selector.dataplane_tags.get(SERVICE);
+    let services: Vec<_> = match service_name {
         Some(name) => tables.services.get(name).into_iter().collect(),
         None => tables
             .services
@@ -94,11 +109,12 @@ fn instances(service: &IndexedMeshService, port: u32, tables: &Tables) -> BTreeS
         }
     };
     let endpoints = services.into_iter().flat_map(|service| &service.endpoints);
-    let selected = endpoints.filter(|one| Some(one.port) == target && selects(one));
+    let selected =
+        endpoints.filter(|candidate| Some(candidate.port) == target && selects(candidate));
     selected.cloned().collect()
 }
 
-fn of_port(
+fn exported_port(
     service: &IndexedMeshService,
     multi_zone: bool,
     (port, port_name): (u32, String),

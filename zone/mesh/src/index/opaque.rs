@@ -1,4 +1,5 @@
-//! Policies of kinds that Torii does not render: known by name, so that nobody believes that they have an effect here.
+//! Tracks policies of kinds that Torii does not render, so that the zone can report that they have
+//! no effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,53 +8,53 @@ use torii_resource::{KindEntry, KindName, Resource, ResourceKey, registry};
 
 use super::UnusedResource;
 
-/// Number of policies of a kind that are named; more only fill a line.
-const NAMED: usize = 3;
+/// Maximum number of policy names listed per kind, to keep the message short.
+const MAX_LISTED_POLICIES: usize = 3;
 
-/// The names of such policies, by kind and mesh. A name is the one that its writer gave.
+/// Opaque policies by kind and mesh, with their display names.
 #[derive(Default)]
 pub(super) struct OpaquePolicies {
-    groups: BTreeMap<(KindName, String), BTreeMap<String, Named>>,
+    groups: BTreeMap<(KindName, String), BTreeMap<String, OpaquePolicy>>,
 }
 
 #[derive(PartialEq, Eq)]
-struct Named {
-    shown: String,
-    of_global: bool,
+struct OpaquePolicy {
+    display_name: String,
+    from_global: bool,
 }
 
-/// Whether this kind configures proxies, but not Torii's.
+/// Returns whether `key` is of a policy kind that Kuma applies but Torii does not.
 pub(super) fn is_policy(key: &ResourceKey) -> bool {
-    registry::by_name(key.kind.as_str()).is_some_and(KindEntry::is_carried_policy)
+    registry::by_name(key.kind.as_str()).is_some_and(KindEntry::is_opaque_policy)
 }
 
 impl OpaquePolicies {
-    /// Takes a policy, or its removal. Returns whether anything is another than before.
+    /// Adds or removes a policy. Returns whether anything changed.
     pub(super) fn put(&mut self, key: &ResourceKey, resource: Option<&Resource>) -> bool {
-        let place = (key.kind.clone(), key.mesh.clone());
+        let group = (key.kind.clone(), key.mesh.clone());
         let Some(resource) = resource else {
-            let Some(names) = self.groups.get_mut(&place) else {
+            let Some(names) = self.groups.get_mut(&group) else {
                 return false;
             };
-            let gone = names.remove(&key.name).is_some();
+            let removed = names.remove(&key.name).is_some();
             if names.is_empty() {
-                self.groups.remove(&place);
+                self.groups.remove(&group);
             }
-            return gone;
+            return removed;
         };
-        let named = Named {
-            shown: resource.display_name().to_owned(),
-            of_global: resource.label(label::ORIGIN) == Some("global"),
+        let policy = OpaquePolicy {
+            display_name: resource.display_name().to_owned(),
+            from_global: resource.label(label::ORIGIN) == Some("global"),
         };
-        let names = self.groups.entry(place).or_default();
-        if names.get(&key.name) == Some(&named) {
+        let names = self.groups.entry(group).or_default();
+        if names.get(&key.name) == Some(&policy) {
             return false;
         }
-        names.insert(key.name.clone(), named);
+        names.insert(key.name.clone(), policy);
         true
     }
 
-    /// The keys of all of them.
+    /// Adds the keys of all opaque policies to `into`.
     pub(super) fn keys(&self, into: &mut BTreeSet<ResourceKey>) {
         for ((kind, mesh), names) in &self.groups {
             into.extend(names.keys().map(|name| ResourceKey {
@@ -64,32 +65,32 @@ impl OpaquePolicies {
         }
     }
 
-    /// Yields one line for each kind of a mesh.
+    /// Returns one problem per kind and mesh.
     pub(super) fn problems(&self) -> impl Iterator<Item = UnusedResource> {
         self.groups.iter().map(|((kind, mesh), names)| {
-            let shown: Vec<&str> = names
+            let listed: Vec<&str> = names
                 .values()
-                .take(NAMED)
-                .map(|named| named.shown.as_str())
+                .take(MAX_LISTED_POLICIES)
+                .map(|policy| policy.display_name.as_str())
                 .collect();
-            let more = match names.len().saturating_sub(NAMED) {
+            let more = match names.len().saturating_sub(MAX_LISTED_POLICIES) {
                 0 => String::new(),
                 more => format!(" and {more} more"),
             };
-            let owner = if names.values().any(|named| named.of_global) {
-                "the global has"
+            let origin = if names.values().any(|policy| policy.from_global) {
+                " (from the global control plane)"
             } else {
-                "there is"
+                ""
             };
             UnusedResource {
                 key: ResourceKey {
                     kind: kind.clone(),
                     mesh: mesh.clone(),
-                    name: shown.first().copied().unwrap_or_default().to_owned(),
+                    name: listed.first().copied().unwrap_or_default().to_owned(),
                 },
                 reason: format!(
-                    "{owner} {kind} {}{more}, which this zone does not apply: only proxies of Kuma zones follow it",
-                    shown.join(", ")
+                    "this zone does not apply {kind} {}{more}{origin}; only proxies in Kuma zones apply this kind",
+                    listed.join(", ")
                 ),
                 readable: true,
             }
@@ -121,27 +122,30 @@ mod tests {
     }
 
     #[test]
-    fn policies_are_named_by_kind_until_they_are_gone() {
-        let mut carried = OpaquePolicies::default();
+    fn policies_are_reported_by_kind_until_removed() {
+        let mut opaque = OpaquePolicies::default();
         let names = ["a-hash", "b", "c", "d", "e"];
         for policy in names.map(policy) {
             assert!(is_policy(&policy.key));
-            assert!(carried.put(&policy.key, Some(&policy)));
-            assert!(!carried.put(&policy.key, Some(&policy)), "the same again");
+            assert!(opaque.put(&policy.key, Some(&policy)));
+            assert!(
+                !opaque.put(&policy.key, Some(&policy)),
+                "an identical policy is not a change"
+            );
         }
-        let problems: Vec<_> = carried.problems().collect();
+        let problems: Vec<_> = opaque.problems().collect();
         assert_eq!(problems.len(), 1);
         assert!(
             problems[0].reason.starts_with(
-                "the global has MeshTrafficPermission a, b, c and 2 more, which this zone does not apply"
+                "this zone does not apply MeshTrafficPermission a, b, c and 2 more (from the global control plane)"
             ),
             "{problems:?}"
         );
         for policy in names.map(policy) {
-            assert!(carried.put(&policy.key, None));
-            assert!(!carried.put(&policy.key, None));
+            assert!(opaque.put(&policy.key, None));
+            assert!(!opaque.put(&policy.key, None));
         }
-        assert_eq!(carried.problems().count(), 0);
+        assert_eq!(opaque.problems().count(), 0);
         assert!(!is_policy(&ResourceKey::new("MeshService", "default", "s")));
     }
 }

@@ -1,5 +1,6 @@
-//! Gateways of different sorts whose listeners have the same port of one address. Each Envoy has a socket of its own there, which the
-//! kernel allows, and shares the visitors out: each site gets a part of the other one's.
+//! Detects different MeshGateways that listen on the same address and port. The kernel lets each
+//! Envoy bind its own socket and distributes connections between them, so each gateway receives
+//! some of the other's clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -11,106 +12,114 @@ use crate::index::Index;
 use crate::index::group::GatewayGroup;
 use crate::model::{Gateway, ProxyId};
 
-/// A port that visitors of two MeshGateways come to.
+/// An address and port on which two MeshGateways listen.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PortConflict {
-    /// Address that the proxies share.
+    /// The shared address.
     pub address: IpAddr,
-    /// The port.
+    /// The shared port.
     pub port: u32,
-    /// The proxies that listen there, each with what it serves.
-    pub sides: [(ProxyId, ResourceKey); 2],
+    /// The two proxies, each with the MeshGateway that it serves.
+    pub proxies: [(ProxyId, ResourceKey); 2],
 }
 
-/// A gateway has come to an address, or gone.
+/// A gateway proxy was added at an address or removed from it.
 #[derive(Debug)]
 pub(super) struct GatewayAddressChange {
     pub(super) address: IpAddr,
-    pub(super) class: Arc<str>,
-    pub(super) came: bool,
+    pub(super) group: Arc<str>,
+    pub(super) added: bool,
 }
 
-/// The classes of gateways at each address, by mesh and name.
+/// The gateway groups at each address, by mesh and group name.
 #[derive(Debug, Default)]
 pub(super) struct GatewaysByAddress {
-    /// With the number of gateways.
-    all: BTreeMap<IpAddr, BTreeMap<(String, Arc<str>), usize>>,
-    /// Addresses with several classes: most zones have none.
+    /// Number of proxies per address and group.
+    by_address: BTreeMap<IpAddr, BTreeMap<(String, Arc<str>), usize>>,
+    /// Addresses with more than one group. Most zones have none.
     shared: BTreeSet<IpAddr>,
 }
 
 impl GatewaysByAddress {
-    pub(super) fn put(&mut self, mesh: &str, moved: GatewayAddressChange) {
+    pub(super) fn put(&mut self, mesh: &str, change: GatewayAddressChange) {
         let GatewayAddressChange {
             address,
-            class,
-            came,
-        } = moved;
-        let here = self.all.entry(address).or_default();
-        let class = (mesh.to_owned(), class);
-        let count = here.remove(&class).unwrap_or_default();
-        let count = if came {
+            group,
+            added,
+        } = change;
+        let groups = self.by_address.entry(address).or_default();
+        let group = (mesh.to_owned(), group);
+        let count = groups.remove(&group).unwrap_or_default();
+        let count = if added {
             count + 1
         } else {
             count.saturating_sub(1)
         };
         if count > 0 {
-            here.insert(class, count);
+            groups.insert(group, count);
         }
-        if here.len() > 1 {
+        if groups.len() > 1 {
             self.shared.insert(address);
         } else {
             self.shared.remove(&address);
         }
-        if here.is_empty() {
-            self.all.remove(&address);
+        if groups.is_empty() {
+            self.by_address.remove(&address);
         }
     }
 }
 
 impl Index {
-    /// The first port of each two MeshGateways that proxies at one address serve. Only those count that are there.
-    pub fn contested(&self, is_there: impl Fn(&ProxyId) -> bool) -> Vec<PortConflict> {
-        let mut found = Vec::new();
-        for address in &self.places.shared {
-            let classes = self.places.all.get(address).into_iter().flatten();
-            let here = classes.filter_map(|((mesh, class), _)| {
-                let class = self.meshes.get(mesh)?.class(class)?;
-                let proxy = class.members_at(*address).find(|id| is_there(id))?;
-                Some((proxy, class.gateway()?))
+    /// Returns the first conflicting port for each pair of MeshGateways that are served at the same
+    /// address. Only proxies for which `is_connected` returns true count.
+    pub fn port_conflicts(&self, is_connected: impl Fn(&ProxyId) -> bool) -> Vec<PortConflict> {
+        let mut conflicts = Vec::new();
+        for address in &self.gateway_addresses.shared {
+            let groups = self
+                .gateway_addresses
+                .by_address
+                .get(address)
+                .into_iter()
+                .flatten();
+            let gateways = groups.filter_map(|((mesh, group), _)| {
+                let group = self.meshes.get(mesh)?.group(group)?;
+                let proxy = group.members_at(*address).find(|id| is_connected(id))?;
+                Some((proxy, group.gateway()?))
             });
-            let here: Vec<(&ProxyId, &Arc<Gateway>)> = here.collect();
-            for (number, (proxy, gateway)) in here.iter().enumerate() {
-                let before = here[..number].iter();
+            let gateways: Vec<(&ProxyId, &Arc<Gateway>)> = gateways.collect();
+            for (number, (proxy, gateway)) in gateways.iter().enumerate() {
+                let before = gateways[..number].iter();
                 let others = before.filter(|(_, other)| other.key != gateway.key);
-                found.extend(others.filter_map(|(other, others)| {
+                conflicts.extend(others.filter_map(|(other, others)| {
                     Some(PortConflict {
                         address: *address,
                         port: common_port(gateway, others)?,
-                        sides: [(other, others), (proxy, gateway)]
+                        proxies: [(other, others), (proxy, gateway)]
                             .map(|(proxy, gateway)| ((*proxy).clone(), gateway.key.clone())),
                     })
                 }));
             }
         }
-        found
+        conflicts
     }
 }
 
-fn common_port(one: &Gateway, other: &Gateway) -> Option<u32> {
+fn common_port(gateway: &Gateway, other: &Gateway) -> Option<u32> {
     let ports: BTreeSet<u32> = other
         .listeners
         .iter()
         .map(|listener| listener.port)
         .collect();
-    let mut own = one.listeners.iter().map(|listener| listener.port);
-    own.find(|port| ports.contains(port))
+    let mut gateway_ports = gateway.listeners.iter().map(|listener| listener.port);
+    gateway_ports.find(|port| ports.contains(port))
 }
 
 impl GatewayGroup {
     fn members_at(&self, address: IpAddr) -> impl Iterator<Item = &ProxyId> {
-        let here = move |host: &str| crate::model::address_of(host) == Some(address);
-        let members = self.members().filter(move |member| here(&member.address));
+        let is_at_address = move |host: &str| crate::model::parse_ip(host) == Some(address);
+        let members = self
+            .members()
+            .filter(move |member| is_at_address(&member.address));
         members.map(|member| &member.id)
     }
 }

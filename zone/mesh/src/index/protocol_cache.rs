@@ -1,7 +1,8 @@
-//! Protocols of services that nobody has any more.
+//! Remembers the protocol of services that have no instances left.
 //!
-//! A proxy treats requests otherwise than bytes. When the last instance of a service goes, its clients' proxies go on as before, until
-//! one comes back: limits, modifications and counters stay, and open connections of the application too.
+//! Proxies handle HTTP differently from TCP. Keeping the protocol when the last instance is removed
+//! leaves the configuration of clients unchanged until an instance returns. This preserves rate
+//! limits, request modifications, counters and open connections.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,34 +11,39 @@ use imbl::OrdMap;
 
 use crate::protocol::Protocol;
 
-/// Services that are remembered in a mesh, at most.
-const MOST: usize = 1_000;
+/// Maximum number of services remembered per mesh.
+const MAX_SERVICES: usize = 1_000;
 
-/// Services of one mesh whose instances have gone.
+/// The last protocol of each service in a mesh that lost all its instances.
 #[derive(Debug, Default)]
 pub(super) struct LastKnownProtocols {
-    /// None: it was not known.
-    spoke: OrdMap<Arc<str>, Option<Protocol>>,
-    /// In order of their first departure.
+    /// `None` if the protocol was unknown.
+    protocols: OrdMap<Arc<str>, Option<Protocol>>,
+    /// Services in order of first removal.
     order: VecDeque<Arc<str>>,
 }
 
 impl LastKnownProtocols {
-    /// Remembers what a service spoke, in the place of the one that has been remembered for longest, which it gives.
-    pub(super) fn put(&mut self, service: &Arc<str>, spoke: Option<Protocol>) -> Option<Arc<str>> {
-        if self.spoke.insert(service.clone(), spoke).is_some() {
+    /// Records the protocol of `service`. If the cache is full, evicts the oldest service and
+    /// returns it.
+    pub(super) fn put(
+        &mut self,
+        service: &Arc<str>,
+        protocol: Option<Protocol>,
+    ) -> Option<Arc<str>> {
+        if self.protocols.insert(service.clone(), protocol).is_some() {
             return None;
         }
         self.order.push_back(service.clone());
-        let full = self.order.len() > MOST;
-        let first = full.then(|| self.order.pop_front()).flatten()?;
-        self.spoke.remove(&first);
-        Some(first)
+        let full = self.order.len() > MAX_SERVICES;
+        let oldest = full.then(|| self.order.pop_front()).flatten()?;
+        self.protocols.remove(&oldest);
+        Some(oldest)
     }
 
-    /// Protocol of each service when it was last there; none: that was not known.
+    /// Returns the last protocol of each service, or `None` where it was unknown.
     pub(super) fn all(&self) -> &OrdMap<Arc<str>, Option<Protocol>> {
-        &self.spoke
+        &self.protocols
     }
 }
 
@@ -46,22 +52,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_word_counts_and_the_oldest_service_is_forgotten_first() {
-        let mut departed = LastKnownProtocols::default();
+    fn latest_protocol_wins_and_oldest_service_is_evicted() {
+        let mut cache = LastKnownProtocols::default();
         let name = |number: usize| Arc::from(format!("s-{number}"));
-        for number in 0..MOST {
-            departed.put(&name(number), Some(Protocol::Http));
+        for number in 0..MAX_SERVICES {
+            cache.put(&name(number), Some(Protocol::Http));
         }
-        departed.put(&name(1), Some(Protocol::Grpc));
-        departed.put(&name(2), None);
-        let known = |departed: &LastKnownProtocols| {
-            [0, 1, 2].map(|number| departed.all().get(&name(number)).copied().flatten())
+        cache.put(&name(1), Some(Protocol::Grpc));
+        cache.put(&name(2), None);
+        let protocols = |cache: &LastKnownProtocols| {
+            [0, 1, 2].map(|number| cache.all().get(&name(number)).copied().flatten())
         };
         let (http, grpc) = (Some(Protocol::Http), Some(Protocol::Grpc));
-        assert_eq!(known(&departed), [http, grpc, None]);
-        let forgotten = departed.put(&name(MOST), http);
-        assert_eq!(forgotten, Some(name(0)));
-        assert_eq!(known(&departed), [None, grpc, None]);
-        assert_eq!(departed.spoke.len(), MOST);
+        assert_eq!(protocols(&cache), [http, grpc, None]);
+        let evicted = cache.put(&name(MAX_SERVICES), http);
+        assert_eq!(evicted, Some(name(0)));
+        assert_eq!(protocols(&cache), [None, grpc, None]);
+        assert_eq!(cache.protocols.len(), MAX_SERVICES);
     }
 }

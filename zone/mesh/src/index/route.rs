@@ -1,4 +1,4 @@
-//! The table of MeshGatewayRoutes, and which of them may attach to a listener.
+//! The table of MeshGatewayRoutes, indexed by selector.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,11 +12,11 @@ use crate::model::IndexedRoute;
 #[derive(Debug, Default)]
 pub(super) struct Routes {
     by_name: BTreeMap<Arc<str>, Arc<IndexedRoute>>,
-    selecting: SelectorIndex,
+    by_selector: SelectorIndex,
 }
 
 impl Routes {
-    /// Puts one in, or takes it out; the former value.
+    /// Adds, replaces or removes a route and returns the previous one.
     pub(super) fn put(
         &mut self,
         name: &str,
@@ -24,22 +24,22 @@ impl Routes {
     ) -> Option<Arc<IndexedRoute>> {
         let before = self.by_name.remove(name);
         if let Some(before) = &before {
-            self.selecting.remove(name, &before.selectors);
+            self.by_selector.remove(name, &before.selectors);
         }
         if let Some(route) = route {
-            self.selecting.insert(&route.name, &route.selectors);
+            self.by_selector.insert(&route.name, &route.selectors);
             self.by_name.insert(route.name.clone(), route);
         }
         before
     }
 
-    /// Routes that may attach to a listener with these tags; some twice.
+    /// Returns the routes that may attach to a listener with these tags, possibly with duplicates.
     pub(super) fn candidates(&self, tags: &Tags) -> impl Iterator<Item = &Arc<IndexedRoute>> {
-        let names = self.selecting.candidates(tags);
+        let names = self.by_selector.candidates(tags);
         names.filter_map(|name| self.by_name.get(name))
     }
 
-    /// All of them, in order of name.
+    /// Returns all routes, sorted by name.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<IndexedRoute>> {
         self.by_name.values()
     }

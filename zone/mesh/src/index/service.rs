@@ -1,4 +1,4 @@
-//! The table of services: from inbounds of Dataplanes to endpoints by service.
+//! The table of services, which groups Dataplane inbounds into endpoints by service.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -10,69 +10,72 @@ use torii_resource::CompactMap;
 use torii_resource::kinds::Dataplane;
 use torii_resource::tags::{Tags, match_rank};
 
-use crate::model::{IndexedInbound, Service, address_of};
+use crate::model::{IndexedInbound, Service, parse_ip};
 use crate::protocol::Protocol;
 
-/// An inbound: its service, its Dataplane, and its position there.
+/// Key of an inbound: service, Dataplane, and index in the Dataplane.
 type Member = (Arc<str>, Arc<str>, usize);
 
-/// A host as a Dataplane names it. Names come last.
+/// The address of a Dataplane. DNS names sort after IP addresses.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Host {
     Ip(IpAddr),
     Name(Arc<str>),
 }
 
-/// Address of an inbound as its Dataplane says, and its owner: host, port, service, Dataplane, position.
-type Claim = (Host, u32, Arc<str>, Arc<str>, usize);
+/// Key of an inbound by address: host, port, service, Dataplane, and index in the Dataplane.
+type AddressKey = (Host, u32, Arc<str>, Arc<str>, usize);
 
-/// Inbounds in order of their services. One table of all: most services have a few, and tables of their own would be nearly empty.
+/// All inbounds, sorted by service. A single map is used because most services have few inbounds,
+/// so per-service maps would be nearly empty.
 #[derive(Debug, Default)]
 struct Members(BTreeMap<Member, IndexedInbound>);
 
 impl Members {
-    fn of(&self, service: &Arc<str>) -> impl Iterator<Item = &IndexedInbound> + Clone {
+    fn for_service(&self, service: &Arc<str>) -> impl Iterator<Item = &IndexedInbound> + Clone {
         let first = (service.clone(), Arc::default(), 0);
         let members = self.0.range(first..);
         let service = service.clone();
         members
-            .take_while(move |((of, ..), _)| *of == service)
+            .take_while(move |((member_service, ..), _)| *member_service == service)
             .map(|(_, inbound)| inbound)
     }
 
-    /// Whether any instance has the tags of this one, which may stand for no service at all.
+    /// Returns whether an instance of the service has the same tags as `inbound`. Always true for a
+    /// serviceless inbound.
     fn has_tags_of(&self, inbound: &IndexedInbound) -> bool {
-        let counts = |one: &IndexedInbound| one.endpoint.port != Dataplane::NO_PORT;
-        let same = |one: &IndexedInbound| one.endpoint.tags == inbound.endpoint.tags;
-        let mut all = self.of(&inbound.service);
-        !counts(inbound) || all.any(|one| counts(one) && same(one))
+        let has_service =
+            |member: &IndexedInbound| member.endpoint.port != Dataplane::SERVICELESS_PORT;
+        let same = |member: &IndexedInbound| member.endpoint.tags == inbound.endpoint.tags;
+        let mut all = self.for_service(&inbound.service);
+        !has_service(inbound) || all.any(|member| has_service(member) && same(member))
     }
 }
 
 /// Services of one mesh by name.
 #[derive(Debug, Default)]
 pub(super) struct Services {
-    /// Each is made when somebody looks: of many changes in one batch only the last is worth it.
+    /// Services are built lazily, because only the last of many changes in a batch matters.
     by_name: BTreeMap<Arc<str>, OnceLock<Arc<Service>>>,
     members: Members,
-    claims: BTreeSet<Claim>,
-    /// Services as they were when [`Self::settle`] looked.
-    settled: OrdMap<Arc<str>, Arc<Service>>,
-    /// Services that have changed since.
-    unsettled: BTreeSet<Arc<str>>,
+    by_address: BTreeSet<AddressKey>,
+    /// The services as of the last [`Self::update_snapshot`].
+    snapshot: OrdMap<Arc<str>, Arc<Service>>,
+    /// Services that changed since the last snapshot.
+    dirty: BTreeSet<Arc<str>>,
 }
 
-/// Effects of a Dataplane's new inbounds on services.
+/// The effect of a Dataplane change on services.
 #[derive(Debug, Default)]
 pub(super) struct ServiceChanges {
-    /// The services of which any inbound is not what it was.
+    /// The services with a changed inbound.
     pub(super) services: BTreeSet<Arc<str>>,
-    /// Whether an instance has tags that no other one had, or the last one with its tags has gone.
-    pub(super) tags: bool,
+    /// Whether a new tag set appeared, or the last instance with some tag set was removed.
+    pub(super) tag_sets_changed: bool,
 }
 
 impl Services {
-    /// Puts a Dataplane's inbounds in the place of its former ones.
+    /// Replaces the inbounds of a Dataplane.
     pub(super) fn put(
         &mut self,
         dataplane: &Arc<str>,
@@ -84,113 +87,116 @@ impl Services {
             return changes;
         }
         for (index, inbound) in before.iter().enumerate() {
-            self.claims.remove(&claim(dataplane, index, inbound));
+            self.by_address
+                .remove(&address_key(dataplane, index, inbound));
         }
-        let claims = after.iter().enumerate();
-        self.claims
-            .extend(claims.map(|(index, inbound)| claim(dataplane, index, inbound)));
+        let entries = after.iter().enumerate();
+        self.by_address
+            .extend(entries.map(|(index, inbound)| address_key(dataplane, index, inbound)));
         let names: BTreeSet<Arc<str>> = before
             .iter()
             .chain(after)
-            .map(|one| one.service.clone())
+            .map(|inbound| inbound.service.clone())
             .collect();
         for name in names {
-            let of_service = |inbounds: &[IndexedInbound]| -> Vec<(usize, IndexedInbound)> {
+            let service_inbounds = |inbounds: &[IndexedInbound]| -> Vec<(usize, IndexedInbound)> {
                 let all = inbounds.iter().cloned().enumerate();
-                all.filter(|(_, one)| one.service == name).collect()
+                all.filter(|(_, inbound)| inbound.service == name).collect()
             };
-            let (was, is) = (of_service(before), of_service(after));
-            if was == is {
+            let (old, new) = (service_inbounds(before), service_inbounds(after));
+            if old == new {
                 continue;
             }
             let members = &mut self.members;
-            changes.tags |= is.iter().any(|(_, inbound)| !members.has_tags_of(inbound));
+            changes.tag_sets_changed |=
+                new.iter().any(|(_, inbound)| !members.has_tags_of(inbound));
             let member = |index| (name.clone(), dataplane.clone(), index);
-            for (i, _) in &was {
+            for (i, _) in &old {
                 members.0.remove(&member(*i));
             }
-            for (i, inbound) in is {
+            for (i, inbound) in new {
                 members.0.insert(member(i), inbound);
             }
-            changes.tags |= was.iter().any(|(_, inbound)| !members.has_tags_of(inbound));
-            if members.of(&name).next().is_none() {
+            changes.tag_sets_changed |=
+                old.iter().any(|(_, inbound)| !members.has_tags_of(inbound));
+            if members.for_service(&name).next().is_none() {
                 self.by_name.remove(&name);
             } else if let Some(built) = self.by_name.get_mut(&name) {
                 built.take();
             } else {
                 self.by_name.insert(name.clone(), OnceLock::new());
             }
-            self.unsettled.insert(name.clone());
+            self.dirty.insert(name.clone());
             changes.services.insert(name);
         }
         changes
     }
 
-    /// Brings [`Self::settled`] up to date.
-    pub(super) fn settle(&mut self) {
-        for name in std::mem::take(&mut self.unsettled) {
+    /// Brings [`Self::snapshot`] up to date.
+    pub(super) fn update_snapshot(&mut self) {
+        for name in std::mem::take(&mut self.dirty) {
             match self.get(&name).cloned() {
-                Some(service) => self.settled.insert(name, service),
-                None => self.settled.remove(&name),
+                Some(service) => self.snapshot.insert(name, service),
+                None => self.snapshot.remove(&name),
             };
         }
     }
 
-    /// All services as they were after the last batch. Whoever keeps them shares what does not change.
-    pub(super) fn settled(&self) -> &OrdMap<Arc<str>, Arc<Service>> {
-        &self.settled
+    /// Returns all services as of the last batch. Clones of the map share the unchanged entries.
+    pub(super) fn snapshot(&self) -> &OrdMap<Arc<str>, Arc<Service>> {
+        &self.snapshot
     }
 
     pub(super) fn get(&self, name: &str) -> Option<&Arc<Service>> {
         let (name, built) = self.by_name.get_key_value(name)?;
-        Some(built.get_or_init(|| Arc::new(build(name, self.members.of(name)))))
+        Some(built.get_or_init(|| Arc::new(build(name, self.members.for_service(name)))))
     }
 
-    /// Whether any Dataplane has this service.
+    /// Returns whether any Dataplane has an inbound of this service.
     pub(super) fn contains(&self, name: &str) -> bool {
         self.by_name.contains_key(name)
     }
 
-    /// All services, in order.
+    /// Returns the service names, sorted.
     pub(super) fn names(&self) -> impl Iterator<Item = &Arc<str>> {
         self.by_name.keys()
     }
 
-    /// Whether any inbound of a service has these tags, ready or not.
-    pub(super) fn has(&self, service: &str, tags: &Tags) -> bool {
-        let known = self.by_name.get_key_value(service).into_iter();
-        let mut inbounds = known.flat_map(|(service, _)| self.members.of(service));
+    /// Returns whether any inbound of `service`, ready or not, matches `tags`.
+    pub(super) fn has_matching(&self, service: &str, tags: &Tags) -> bool {
+        let entry = self.by_name.get_key_value(service).into_iter();
+        let mut inbounds = entry.flat_map(|(service, _)| self.members.for_service(service));
         inbounds.any(|inbound| match_rank(tags, &inbound.endpoint.tags).is_some())
     }
 
-    /// Tags and port of each inbound, ready or not.
+    /// Returns the tags and port of each inbound, ready or not.
     pub(super) fn instances(&self) -> impl Iterator<Item = (&CompactMap, u32)> {
         self.members.0.values().map(tags_and_port)
     }
 
-    /// The same of one service.
+    /// Like [`Self::instances`], for one service.
     pub(super) fn instances_of(&self, service: &str) -> impl Iterator<Item = (&CompactMap, u32)> {
-        let known = self.by_name.get_key_value(service).into_iter();
-        let inbounds = known.flat_map(|(service, _)| self.members.of(service));
+        let entry = self.by_name.get_key_value(service).into_iter();
+        let inbounds = entry.flat_map(|(service, _)| self.members.for_service(service));
         inbounds.map(tags_and_port)
     }
 
-    /// The services that have an inbound at this address, each with its port.
-    pub(super) fn at(&self, ip: IpAddr) -> impl Iterator<Item = (u32, &Arc<str>)> {
-        self.claimed(Host::Ip(ip))
+    /// Returns the port and service of each inbound at this IP address.
+    pub(super) fn at_ip(&self, ip: IpAddr) -> impl Iterator<Item = (u32, &Arc<str>)> {
+        self.at_host(Host::Ip(ip))
     }
 
-    /// The services that have an inbound at this host name, each with its port.
+    /// Returns the port and service of each inbound at this DNS name.
     pub(super) fn at_name(&self, name: &Arc<str>) -> impl Iterator<Item = (u32, &Arc<str>)> {
-        self.claimed(Host::Name(name.clone()))
+        self.at_host(Host::Name(name.clone()))
     }
 
-    /// The Dataplane that has a service at this address, if its inbound is ready.
+    /// Returns the Dataplane that has a ready inbound of `service` at this address.
     pub(super) fn ready_at(&self, service: &str, ip: IpAddr, port: u32) -> Option<&Arc<str>> {
         self.ready(service, Host::Ip(ip), port)
     }
 
-    /// The same at a host name.
+    /// Like [`Self::ready_at`], for a DNS name.
     pub(super) fn ready_at_name(
         &self,
         service: &str,
@@ -202,10 +208,10 @@ impl Services {
 
     fn ready(&self, service: &str, host: Host, port: u32) -> Option<&Arc<str>> {
         let (service, _) = self.by_name.get_key_value(service)?;
-        let first: Claim = (host, port, service.clone(), Arc::from(""), 0);
-        let same = |claim: &&Claim| (&claim.0, claim.1, &claim.2) == (&first.0, port, service);
-        let mut claims = self.claims.range(first.clone()..).take_while(same);
-        let ready = claims.find(|(.., dataplane, index)| {
+        let first: AddressKey = (host, port, service.clone(), Arc::from(""), 0);
+        let same = |key: &&AddressKey| (&key.0, key.1, &key.2) == (&first.0, port, service);
+        let mut entries = self.by_address.range(first.clone()..).take_while(same);
+        let ready = entries.find(|(.., dataplane, index)| {
             let member = (service.clone(), dataplane.clone(), *index);
             let inbound = self.members.0.get(&member);
             inbound.is_some_and(|inbound| inbound.ready)
@@ -213,17 +219,17 @@ impl Services {
         ready.map(|(.., dataplane, _)| dataplane)
     }
 
-    /// Whether any inbound is at a host name.
-    pub(super) fn are_named(&self) -> bool {
-        let last = self.claims.last();
+    /// Returns whether any inbound is addressed by DNS name.
+    pub(super) fn has_dns_addresses(&self) -> bool {
+        let last = self.by_address.last();
         last.is_some_and(|(host, ..)| matches!(host, Host::Name(_)))
     }
 
-    fn claimed(&self, host: Host) -> impl Iterator<Item = (u32, &Arc<str>)> {
-        let first: Claim = (host.clone(), 0, Arc::from(""), Arc::from(""), 0);
-        let claims = self.claims.range(first..);
-        claims
-            .take_while(move |claim| claim.0 == host)
+    fn at_host(&self, host: Host) -> impl Iterator<Item = (u32, &Arc<str>)> {
+        let first: AddressKey = (host.clone(), 0, Arc::from(""), Arc::from(""), 0);
+        let entries = self.by_address.range(first..);
+        entries
+            .take_while(move |key| key.0 == host)
             .map(|(_, port, service, ..)| (*port, service))
     }
 
@@ -236,9 +242,9 @@ fn tags_and_port(inbound: &IndexedInbound) -> (&CompactMap, u32) {
     (&inbound.endpoint.tags, inbound.endpoint.port)
 }
 
-fn claim(dataplane: &Arc<str>, index: usize, inbound: &IndexedInbound) -> Claim {
+fn address_key(dataplane: &Arc<str>, index: usize, inbound: &IndexedInbound) -> AddressKey {
     let endpoint = &inbound.endpoint;
-    let ip = address_of(&endpoint.address).map(Host::Ip);
+    let ip = parse_ip(&endpoint.address).map(Host::Ip);
     (
         ip.unwrap_or_else(|| Host::Name(Arc::from(endpoint.address.as_str()))),
         endpoint.port,
@@ -262,7 +268,7 @@ fn build<'a>(
     Service {
         name: name.clone(),
         endpoints,
-        inbounds: members.clone().count(),
+        inbound_count: members.clone().count(),
         protocol: Protocol::common(members.map(|inbound| inbound.protocol)),
     }
 }

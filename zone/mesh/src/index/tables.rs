@@ -1,4 +1,4 @@
-//! All tables of one mesh, and what a mesh sees from around it.
+//! The tables of one mesh, and the zone-wide state that all meshes depend on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::index::route::Routes;
 use crate::index::service::Services;
 use crate::model::{
     CaSource, Egress, GatewayProxy, LocalAddresses, MeshSettings, PolicySet, RemoteService,
-    SecretData, address_of, admin,
+    SecretData, admin_endpoint, parse_ip,
 };
 use crate::view::{HostAddresses, MissingSecretPolicy, UpstreamView};
 
@@ -30,9 +30,9 @@ pub(super) struct Tables {
     pub(super) gateways: Gateways,
     pub(super) routes: Routes,
     pub(super) services: Services,
-    pub(super) departed: LastKnownProtocols,
+    pub(super) last_protocols: LastKnownProtocols,
     pub(super) externals: ExternalServices,
-    pub(super) declared: MeshServices,
+    pub(super) mesh_services: MeshServices,
     pub(super) policies: PolicySet,
     pub(super) secrets: BTreeMap<Arc<str>, Arc<SecretData>>,
 }
@@ -46,21 +46,21 @@ impl Tables {
             gateways: Gateways::default(),
             routes: Routes::default(),
             services: Services::default(),
-            departed: LastKnownProtocols::default(),
+            last_protocols: LastKnownProtocols::default(),
             externals: ExternalServices::default(),
-            declared: MeshServices::default(),
+            mesh_services: MeshServices::default(),
             policies: PolicySet::default(),
             secrets: BTreeMap::new(),
         }
     }
 
-    /// Settings of the mesh; nothing is set when the Mesh is not there.
+    /// Returns the mesh settings, or empty settings if the Mesh does not exist.
     pub(super) fn settings(&self) -> Arc<MeshSettings> {
-        let absent = || Arc::new(MeshSettings::absent(&self.mesh));
-        self.settings.clone().unwrap_or_else(absent)
+        let empty = || Arc::new(MeshSettings::empty(&self.mesh));
+        self.settings.clone().unwrap_or_else(empty)
     }
 
-    /// The certificates of the mesh's CA.
+    /// Returns the certificates of the mesh's CA.
     pub(super) fn ca(&self) -> Option<Arc<SecretData>> {
         match self.settings.as_ref()?.ca()? {
             CaSource::Secret(name) => self.secrets.get(name.as_str()).cloned(),
@@ -68,52 +68,53 @@ impl Tables {
         }
     }
 
-    /// Whether anything may lead to where a gateway listens: what its class has behind services may be different then.
-    pub(super) fn leads_to(&self, proxy: &GatewayProxy) -> bool {
-        let listeners = address_of(&proxy.address);
-        let admin = admin(proxy.admin_port).map(|(ip, _)| ip);
-        let mut own = listeners.into_iter().chain(admin);
-        own.any(|ip| self.services.at(ip).next().is_some())
-            || self.services.are_named()
+    /// Returns whether any endpoint may point to this gateway's address. If so, adding or removing
+    /// the gateway can change the upstreams of its group.
+    pub(super) fn may_target(&self, proxy: &GatewayProxy) -> bool {
+        let listeners = parse_ip(&proxy.address);
+        let admin = admin_endpoint(proxy.admin_port).map(|(ip, _)| ip);
+        let mut addresses = listeners.into_iter().chain(admin);
+        addresses.any(|ip| self.services.at_ip(ip).next().is_some())
+            || self.services.has_dns_addresses()
             || !self.externals.is_empty()
     }
 
-    /// Reach of proxies with these tag sets: all that is behind these names.
-    pub(super) fn reach<'a>(
+    /// Builds the upstream view of the referenced services for a proxy with these tag sets.
+    pub(super) fn upstreams<'a>(
         &self,
-        named: ReferencedNames<impl Iterator<Item = &'a Arc<str>> + Clone>,
+        referenced: ReferencedNames<impl Iterator<Item = &'a Arc<str>> + Clone>,
         proxy: &[&Tags],
-        (home, ipv6): (LocalAddresses, bool),
-        around: &CrossMeshContext,
+        (local_addresses, ipv6): (LocalAddresses, bool),
+        context: &CrossMeshContext,
     ) -> UpstreamView {
         let mesh = self.settings();
-        let services = || named.services.clone();
+        let services = || referenced.services.clone();
         UpstreamView {
-            zone: around.zone.clone(),
+            zone: context.zone.clone(),
             ipv6,
-            home,
+            local_addresses,
             services: services()
                 .filter_map(|name| Some((name.clone(), self.services.get(name)?.clone())))
                 .collect(),
-            departed: services()
-                .filter_map(|name| Some((name.clone(), *self.departed.all().get(name)?)))
+            last_protocols: services()
+                .filter_map(|name| Some((name.clone(), *self.last_protocols.all().get(name)?)))
                 .collect(),
             externals: services()
                 .filter_map(|name| {
-                    let external = self.externals.of_service(name, &self.policies, proxy)?;
+                    let external = self.externals.view(name, &self.policies, proxy)?;
                     Some((name.clone(), Arc::new(external)))
                 })
                 .collect(),
-            elsewhere: services()
+            remote_services: services()
                 .filter_map(|name| {
-                    let elsewhere = around.elsewhere(&mesh.name, name)?;
-                    Some((name.clone(), elsewhere.clone()))
+                    let remote_service = context.remote_service(&mesh.name, name)?;
+                    Some((name.clone(), remote_service.clone()))
                 })
                 .collect(),
-            ways: around.ways.addresses,
-            egresses: around.egresses.clone(),
-            hosts: around.hosts.clone(),
-            secrets: named
+            remote_ingress_count: context.ingress_routes.addresses,
+            egresses: context.egresses.clone(),
+            hosts: context.hosts.clone(),
+            secrets: referenced
                 .secrets
                 .into_iter()
                 .filter_map(|name| {
@@ -121,30 +122,30 @@ impl Tables {
                     Some((name, data))
                 })
                 .collect(),
-            absent: around.absent,
+            missing_secrets: context.missing_secrets,
             own_mesh: mesh.name.clone(),
             mesh,
         }
     }
 
-    /// Reach of proxies that may use nearly all services: all that is behind every one. That is made in no time, and two of
-    /// these are compared quickly, because they share what is the same.
-    pub(super) fn reach_all(
+    /// Builds the upstream view of all services, for proxies that may use almost all of them. Such
+    /// views are cheap to build and to compare, because they share unchanged data.
+    pub(super) fn all_upstreams(
         &self,
         proxy: &[&Tags],
-        place: (LocalAddresses, bool),
-        around: &CrossMeshContext,
+        local: (LocalAddresses, bool),
+        context: &CrossMeshContext,
     ) -> UpstreamView {
-        let outside = ReferencedNames {
+        let external = ReferencedNames {
             services: self.externals.services(),
             secrets: self.externals.all_secrets().cloned().collect(),
         };
-        let elsewhere = around.ways.remotes.get(&*self.mesh);
+        let remote_services = context.ingress_routes.remotes.get(&*self.mesh);
         UpstreamView {
-            services: self.services.settled().clone(),
-            departed: self.departed.all().clone(),
-            elsewhere: elsewhere.cloned().unwrap_or_default(),
-            ..self.reach(outside, proxy, place, around)
+            services: self.services.snapshot().clone(),
+            last_protocols: self.last_protocols.all().clone(),
+            remote_services: remote_services.cloned().unwrap_or_default(),
+            ..self.upstreams(external, proxy, local, context)
         }
     }
 
@@ -155,48 +156,49 @@ impl Tables {
             && self.routes.is_empty()
             && self.services.is_empty()
             && self.externals.is_empty()
-            && self.declared.is_empty()
+            && self.mesh_services.is_empty()
             && self.policies.is_empty()
             && self.secrets.is_empty()
     }
 }
 
-/// Services and secrets that proxies name.
+/// The services and secrets that a proxy references.
 #[derive(Debug)]
 pub(super) struct ReferencedNames<S> {
     pub(super) services: S,
     pub(super) secrets: BTreeSet<Arc<str>>,
 }
 
-/// Surroundings of a mesh: all that it sees and that is not its own.
+/// State outside a mesh that its proxies depend on.
 #[derive(Debug)]
 pub(super) struct CrossMeshContext {
-    /// The zone; empty when there are no zones.
+    /// The zone name, or empty if there are no zones.
     pub(super) zone: Arc<str>,
     /// ZoneEgresses of the zone.
     pub(super) egresses: Arc<[Egress]>,
-    /// Addresses of host names.
+    /// Resolved IP addresses of DNS names.
     pub(super) hosts: Arc<HostAddresses>,
-    /// Ways into other zones.
-    pub(super) ways: IngressRoutes,
-    /// Certificates of the CAs of meshes with mTLS, by mesh.
+    /// Routes into other zones.
+    pub(super) ingress_routes: IngressRoutes,
+    /// CA certificates of the meshes with mTLS, by mesh.
     pub(super) cas: BTreeMap<String, Arc<SecretData>>,
-    /// Substitute for secrets that are not there.
-    pub(super) absent: MissingSecretPolicy,
-    /// Networks of the virtual addresses.
-    pub(super) ranges: Arc<ActiveVipCidrs>,
+    /// How to handle missing secrets.
+    pub(super) missing_secrets: MissingSecretPolicy,
+    /// The active VIP CIDRs.
+    pub(super) vip_cidrs: Arc<ActiveVipCidrs>,
 }
 
 impl CrossMeshContext {
-    /// Instances of a service in other zones.
-    pub(super) fn elsewhere(&self, mesh: &str, service: &str) -> Option<&Arc<RemoteService>> {
-        self.ways.remotes.get(mesh)?.get(service)
+    /// Returns the endpoints of a service in other zones.
+    pub(super) fn remote_service(&self, mesh: &str, service: &str) -> Option<&Arc<RemoteService>> {
+        self.ingress_routes.remotes.get(mesh)?.get(service)
     }
 
-    /// The certificates of all CAs: other meshes' in order of name, then this one's (mesh-traffic §1.6).
-    pub(super) fn all_cas(&self, own: &str) -> Vec<Arc<SecretData>> {
-        let others = self.cas.iter().filter(|(mesh, _)| *mesh != own);
+    /// Returns the certificates of all CAs: those of other meshes sorted by name, then that of
+    /// `own_mesh` (mesh-traffic §1.6).
+    pub(super) fn all_cas(&self, own_mesh: &str) -> Vec<Arc<SecretData>> {
+        let others = self.cas.iter().filter(|(mesh, _)| *mesh != own_mesh);
         let others = others.map(|(_, ca)| ca);
-        others.chain(self.cas.get(own)).cloned().collect()
+        others.chain(self.cas.get(own_mesh)).cloned().collect()
     }
 }

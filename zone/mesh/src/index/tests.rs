@@ -1,6 +1,6 @@
-mod around;
+mod dependencies;
 mod gateways;
-mod names;
+mod hostnames;
 mod tunnel;
 
 use std::collections::BTreeSet;
@@ -40,7 +40,7 @@ fn selector(pairs: &[(&str, &str)]) -> Vec<Selector> {
     }]
 }
 
-/// A gateway proxy of service `service`.
+/// Returns a builtin gateway Dataplane of `service`.
 fn proxy(name: &str, service: &str) -> Resource {
     let spec = Dataplane {
         networking: Some(Networking {
@@ -73,7 +73,7 @@ fn backend(name: &str, service: &str, port: u32, ready: bool) -> Resource {
     Resource::new::<kinds::Dataplane>("default", name, &spec)
 }
 
-/// A MeshGateway with one HTTP listener that is tagged `port: <service>`.
+/// Returns a MeshGateway with one HTTP listener tagged `port: <service>`.
 fn mesh_gateway(name: &str, service: &str, created: u64) -> Resource {
     let spec = MeshGateway {
         selectors: selector(&[("kuma.io/service", service)]),
@@ -125,7 +125,7 @@ fn id(name: &str) -> ProxyId {
     }
 }
 
-/// Puts a resource into the index; of who is touched only gateways are returned.
+/// Applies a resource and returns only the affected gateways.
 fn put(index: &mut Index, resource: Resource) -> AffectedProxies {
     AffectedProxies {
         sidecars: BTreeSet::new(),
@@ -153,7 +153,8 @@ fn only(names: &[&str]) -> AffectedProxies {
     }
 }
 
-/// Proxies `a` and `b` with a MeshGateway each; a route of `a` goes to service `blue`.
+/// Returns an index with proxies `a` and `b`, each with a MeshGateway, and a route from `a` to
+/// service `blue`.
 fn two_gateways() -> Index {
     let mut index = Index::new("east");
     for name in ["a", "b"] {
@@ -169,28 +170,28 @@ fn two_gateways() -> Index {
 }
 
 #[test]
-fn a_route_touches_only_gateways_whose_listener_tags_it_matches() {
+fn route_affects_only_gateways_with_matching_listener_tags() {
     let mut index = two_gateways();
-    let of_b = route("new", &[("kuma.io/service", "b"), ("port", "b")], "blue");
-    assert_eq!(put(&mut index, of_b), only(&["b"]));
-    let of_all = route("new", &[("kuma.io/service", "*")], "blue");
-    assert_eq!(put(&mut index, of_all), only(&["a", "b"]));
-    let of_none = route(
+    let route_b = route("new", &[("kuma.io/service", "b"), ("port", "b")], "blue");
+    assert_eq!(put(&mut index, route_b), only(&["b"]));
+    let route_all = route("new", &[("kuma.io/service", "*")], "blue");
+    assert_eq!(put(&mut index, route_all), only(&["a", "b"]));
+    let route_none = route(
         "new",
         &[("kuma.io/service", "a"), ("port", "other")],
         "blue",
     );
     assert_eq!(
-        put(&mut index, of_none.clone()),
+        put(&mut index, route_none.clone()),
         only(&["a", "b"]),
-        "it leaves both"
+        "the route is detached from both"
     );
-    assert!(delete(&mut index, &of_none).is_empty());
-    assert_eq!(view(&index, "a").shape.listeners[0].routes.len(), 1);
+    assert!(delete(&mut index, &route_none).is_empty());
+    assert_eq!(view(&index, "a").group.listeners[0].routes.len(), 1);
 }
 
 #[test]
-fn an_endpoint_touches_only_gateways_with_a_route_to_its_service() {
+fn endpoint_affects_only_gateways_routing_to_its_service() {
     let mut index = two_gateways();
     assert_eq!(
         put(&mut index, backend("blue-2", "blue", 81, true)),
@@ -201,19 +202,19 @@ fn an_endpoint_touches_only_gateways_with_a_route_to_its_service() {
         put(&mut index, backend("blue-2", "green", 81, true)),
         only(&["a"])
     );
-    let service = &view(&index, "a").shape.reach.services["blue"];
-    assert_eq!((service.endpoints.len(), service.inbounds), (1, 1));
+    let service = &view(&index, "a").group.upstreams.services["blue"];
+    assert_eq!((service.endpoints.len(), service.inbound_count), (1, 1));
 }
 
 #[test]
-fn an_endpoint_that_is_not_ready_is_counted_and_not_used() {
+fn unready_endpoint_is_counted_but_not_used() {
     let mut index = two_gateways();
     assert_eq!(
         put(&mut index, backend("blue-1", "blue", 80, false)),
         only(&["a"])
     );
-    let service = &view(&index, "a").shape.reach.services["blue"];
-    assert_eq!((service.endpoints.len(), service.inbounds), (0, 1));
+    let service = &view(&index, "a").group.upstreams.services["blue"];
+    assert_eq!((service.endpoints.len(), service.inbound_count), (0, 1));
     assert!(
         service.protocol.is_some(),
         "the protocol does not flap with health"
@@ -221,7 +222,7 @@ fn an_endpoint_that_is_not_ready_is_counted_and_not_used() {
 }
 
 #[test]
-fn a_service_that_is_used_no_longer_touches_nobody() {
+fn unreferenced_service_affects_no_gateway() {
     let mut index = two_gateways();
     assert_eq!(
         put(
@@ -238,7 +239,7 @@ fn a_service_that_is_used_no_longer_touches_nobody() {
 }
 
 #[test]
-fn writing_the_same_again_touches_nobody() {
+fn identical_write_affects_no_gateway() {
     let mut index = two_gateways();
     for mut same in [
         proxy("a", "a"),
@@ -252,47 +253,57 @@ fn writing_the_same_again_touches_nobody() {
 }
 
 #[test]
-fn the_proxy_that_a_mesh_gateway_has_lost_is_one_that_is_there() {
+fn shadowed_gateway_reports_existing_proxy() {
     let mut index = two_gateways();
     put(&mut index, mesh_gateway("newer", "a", 2));
     put(&mut index, proxy("a-2", "a"));
-    let named = |index: &Index| {
-        let mut lost = index.overshadowed();
-        lost.next().map(|one| one.proxy.name.clone()).unwrap()
+    let reported_proxy = |index: &Index| {
+        let mut shadowed = index.shadowed_gateways();
+        shadowed
+            .next()
+            .map(|entry| entry.proxy.name.clone())
+            .unwrap()
     };
-    assert_eq!(named(&index), "a");
+    assert_eq!(reported_proxy(&index), "a");
     delete(&mut index, &proxy("a", "a"));
-    assert_eq!(named(&index), "a-2");
+    assert_eq!(reported_proxy(&index), "a-2");
     put(&mut index, proxy("a", "a"));
-    assert_eq!(named(&index), "a", "the same as after a start");
+    assert_eq!(
+        reported_proxy(&index),
+        "a",
+        "the result matches a freshly built index"
+    );
 }
 
 #[test]
-fn a_proxy_that_is_deleted_or_no_gateway_any_more_is_gone() {
+fn deleted_or_converted_gateway_is_reported_removed() {
     let mut index = two_gateways();
-    let gone = |name: &str| AffectedProxies {
-        gone: BTreeSet::from([id(name)]),
+    let removed = |name: &str| AffectedProxies {
+        removed: BTreeSet::from([id(name)]),
         ..AffectedProxies::default()
     };
-    assert_eq!(delete(&mut index, &proxy("a", "a")), gone("a"));
-    assert_eq!(put(&mut index, backend("b", "other", 80, true)), gone("b"));
+    assert_eq!(delete(&mut index, &proxy("a", "a")), removed("a"));
+    assert_eq!(
+        put(&mut index, backend("b", "other", 80, true)),
+        removed("b")
+    );
     assert_eq!(index.proxies().count(), 0);
     assert!(index.view(&id("a")).is_none());
 }
 
 #[test]
-fn a_proxy_that_is_removed_and_added_in_one_batch_is_touched_and_not_gone() {
+fn proxy_removed_and_added_in_one_batch_is_reported_changed() {
     let mut index = two_gateways();
-    let back = proxy("a", "a");
-    let touched = index.apply([
-        (back.key.clone(), None),
-        (back.key.clone(), Some(Arc::new(back))),
+    let restored = proxy("a", "a");
+    let affected = index.apply([
+        (restored.key.clone(), None),
+        (restored.key.clone(), Some(Arc::new(restored))),
     ]);
-    assert_eq!(touched, only(&["a"]));
+    assert_eq!(affected, only(&["a"]));
 }
 
 #[test]
-fn a_proxy_may_come_after_everything_that_it_needs() {
+fn proxy_can_be_added_after_its_dependencies() {
     let mut index = Index::new("east");
     put(&mut index, backend("blue-1", "blue", 80, true));
     put(
@@ -302,13 +313,13 @@ fn a_proxy_may_come_after_everything_that_it_needs() {
     put(&mut index, mesh_gateway("mg-a", "a", 1));
     assert_eq!(put(&mut index, proxy("a", "a")), only(&["a"]));
     let view = view(&index, "a");
-    assert_eq!(view.shape.listeners[0].routes.len(), 1);
-    assert_eq!(view.shape.reach.services["blue"].endpoints.len(), 1);
-    assert_eq!(view.shape.listeners[0].tags["port"], "a");
+    assert_eq!(view.group.listeners[0].routes.len(), 1);
+    assert_eq!(view.group.upstreams.services["blue"].endpoints.len(), 1);
+    assert_eq!(view.group.listeners[0].tags["port"], "a");
 }
 
 #[test]
-fn a_tcp_route_does_not_attach_to_an_http_listener() {
+fn tcp_route_does_not_attach_to_http_listener() {
     let mut index = two_gateways();
     let spec = MeshGatewayRoute {
         selectors: selector(&[("kuma.io/service", "a")]),
@@ -318,54 +329,54 @@ fn a_tcp_route_does_not_attach_to_an_http_listener() {
     };
     let tcp = Resource::new::<kinds::MeshGatewayRoute>("default", "tcp", &spec);
     assert!(put(&mut index, tcp).is_empty());
-    assert_eq!(view(&index, "a").shape.listeners[0].routes.len(), 1);
+    assert_eq!(view(&index, "a").group.listeners[0].routes.len(), 1);
 }
 
 #[test]
-fn a_resource_that_is_not_readable_is_reported_and_counts_as_absent() {
+fn undecodable_resource_is_reported_and_ignored() {
     let mut index = two_gateways();
     let mut broken = route("of-a", &[("kuma.io/service", "a")], "blue");
     broken.spec = vec![0xff; 3].into();
     assert_eq!(put(&mut index, broken.clone()), only(&["a"]));
     let problems: Vec<_> = index.problems().map(|problem| problem.key).collect();
     assert_eq!(problems, [broken.key]);
-    assert!(view(&index, "a").shape.listeners[0].routes.is_empty());
+    assert!(view(&index, "a").group.listeners[0].routes.is_empty());
 
     put(
         &mut index,
         route("of-a", &[("kuma.io/service", "a")], "blue"),
     );
     assert_eq!(index.problems().count(), 0);
-    assert_eq!(view(&index, "a").shape.listeners[0].routes.len(), 1);
+    assert_eq!(view(&index, "a").group.listeners[0].routes.len(), 1);
 }
 
 #[test]
-fn meshes_do_not_see_each_other() {
+fn meshes_are_isolated() {
     let mut index = two_gateways();
-    let mut elsewhere = route("elsewhere", &[("kuma.io/service", "a")], "blue");
-    elsewhere.key.mesh = "other".to_owned();
-    assert!(put(&mut index, elsewhere).is_empty());
+    let mut other_route = route("elsewhere", &[("kuma.io/service", "a")], "blue");
+    other_route.key.mesh = "other".to_owned();
+    assert!(put(&mut index, other_route).is_empty());
     let mut backend = backend("blue-9", "blue", 80, true);
     backend.key.mesh = "other".to_owned();
     assert!(put(&mut index, backend).is_empty());
 }
 
 #[test]
-fn kinds_that_are_not_read_are_passed_over() {
+fn unused_kinds_are_ignored() {
     let mut index = Index::new("east");
-    let touched = index.apply([(ResourceKey::new("ServiceInsight", "default", "x"), None)]);
-    assert!(touched.is_empty());
+    let affected = index.apply([(ResourceKey::new("ServiceInsight", "default", "x"), None)]);
+    assert!(affected.is_empty());
 }
 
 #[test]
-fn a_policy_of_whole_gateways_is_known_to_those_that_it_selects() {
-    let whole = |index: &Index, name: &str| -> Vec<ResourceKey> {
-        let shape = view(index, name).shape;
-        let keys = shape.policies.iter().map(|policy| policy.key().clone());
+fn gateway_level_policy_applies_to_selected_gateways() {
+    let gateway_policies = |index: &Index, name: &str| -> Vec<ResourceKey> {
+        let shared = view(index, name).group;
+        let keys = shared.policies.iter().map(|policy| policy.key().clone());
         keys.collect()
     };
     let mut index = two_gateways();
-    assert!(whole(&index, "a").is_empty());
+    assert!(gateway_policies(&index, "a").is_empty());
     let route = TrafficRoute {
         sources: selector(&[("kuma.io/service", "a")]),
         destinations: selector(&[("kuma.io/service", "*")]),
@@ -380,39 +391,39 @@ fn a_policy_of_whole_gateways_is_known_to_those_that_it_selects() {
     let outbound = Resource::new::<kinds::VirtualOutbound>("default", "names", &outbound);
     assert_eq!(put(&mut index, outbound.clone()), only(&["a", "b"]));
     assert_eq!(
-        whole(&index, "a"),
+        gateway_policies(&index, "a"),
         [route.key.clone(), outbound.key.clone()]
     );
-    assert_eq!(whole(&index, "b"), [outbound.key]);
+    assert_eq!(gateway_policies(&index, "b"), [outbound.key]);
     assert_eq!(delete(&mut index, &route), only(&["a"]));
 }
 
 #[test]
-fn replacing_everything_touches_whoever_differs() {
+fn replace_affects_only_changed_proxies() {
     let mut index = two_gateways();
-    let kept = [proxy("a", "a"), mesh_gateway("mg-a", "a", 1)];
-    let touched = index.replace(kept.map(Arc::new));
+    let retained = [proxy("a", "a"), mesh_gateway("mg-a", "a", 1)];
+    let affected = index.replace(retained.map(Arc::new));
     assert_eq!(
-        touched.proxies,
+        affected.proxies,
         BTreeSet::from([id("a")]),
-        "its route and endpoints left"
+        "its route and endpoints were removed"
     );
-    assert_eq!(touched.gone, BTreeSet::from([id("b"), id("blue-1")]));
-    assert!(view(&index, "a").shape.reach.services.is_empty());
+    assert_eq!(affected.removed, BTreeSet::from([id("b"), id("blue-1")]));
+    assert!(view(&index, "a").group.upstreams.services.is_empty());
 }
 
 #[test]
-fn replacing_everything_keeps_nothing_that_is_gone() {
+fn replace_drops_removed_resources() {
     let mut index = Index::new("");
     let secret = Resource::new::<kinds::GlobalSecret>("", "key", &Secret::default());
     index.replace([Arc::new(secret)]);
-    assert_eq!(index.beyond.keys().count(), 1);
+    assert_eq!(index.egress_inputs.keys().count(), 1);
     index.replace([]);
-    assert_eq!(index.beyond.keys().count(), 0);
+    assert_eq!(index.egress_inputs.keys().count(), 0);
 }
 
 #[test]
-fn a_pattern_that_envoy_refuses_is_found_when_the_route_is_read() {
+fn invalid_regex_is_detected_when_route_is_decoded() {
     use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::Match;
     use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::r#match::Path;
 
@@ -440,10 +451,10 @@ fn a_pattern_that_envoy_refuses_is_found_when_the_route_is_read() {
         &mut index,
         Resource::new::<kinds::MeshGatewayRoute>("default", "bad", &spec),
     );
-    let refused = &view(&index, "a").shape.listeners[0].routes[0].refused_patterns;
-    let found: Vec<_> = refused
+    let rejected = &view(&index, "a").group.listeners[0].routes[0].invalid_patterns;
+    let found: Vec<_> = rejected
         .iter()
-        .map(|(at, violation)| (*at, violation.field.as_str()))
+        .map(|(position, violation)| (*position, violation.field.as_str()))
         .collect();
     assert_eq!(
         found,

@@ -1,48 +1,58 @@
-//! Pairs of ingresses that are two ends of a reverse tunnel. The hidden one has chosen an address and port of the other one for
-//! itself, and says so in its resource; here it is only read.
+//! Pairs the ingresses at the two ends of a reverse tunnel. The initiator chooses an address and
+//! port of the acceptor and advertises it in its ZoneIngress. This module only reads that choice.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torii_resource::tunnel::{TunnelRole, ports_behind};
+use torii_resource::tunnel::{TunnelRole, initiator_ports};
 
 use crate::model::{AcceptorIngress, Ingress, IngressTunnels, InitiatorIngress};
 
-/// Reverse tunnels of the own zone's ingresses, by name of the ingress.
+/// Reverse tunnels of the local ingresses, by ingress name.
 pub(super) type Tunnels = BTreeMap<Arc<str>, IngressTunnels>;
 
-/// Of all ingresses, those of the zone and of others.
+/// Computes the tunnels of the ingresses in `zone`, given the ingresses of all zones.
 pub(super) fn tunnels(ingresses: &BTreeMap<Arc<str>, Ingress>, zone: &str) -> Tunnels {
-    let own = ingresses.iter().filter(|(_, one)| one.is_of(zone));
-    let remote = || ingresses.values().filter(|one| !one.is_of(zone));
-    let tunnels = own.filter_map(|(name, own)| {
-        let end = own.tunnel.as_ref()?;
+    let local = ingresses
+        .iter()
+        .filter(|(_, ingress)| ingress.is_in_zone(zone));
+    let remote = || {
+        ingresses
+            .values()
+            .filter(|ingress| !ingress.is_in_zone(zone))
+    };
+    let tunnels = local.filter_map(|(name, local)| {
+        let end = local.tunnel.as_ref()?;
         let tunnels = match &end.role {
-            TunnelRole::Hub { port } => {
-                let mut hidden: BTreeMap<u32, (&str, InitiatorIngress)> = BTreeMap::new();
-                for one in remote() {
-                    let Some(found) = behind(own, *port, one, zone) else {
+            TunnelRole::Acceptor { port } => {
+                let mut initiators: BTreeMap<u32, (&str, InitiatorIngress)> = BTreeMap::new();
+                for ingress in remote() {
+                    let Some(found) = matching_initiator(local, *port, ingress, zone) else {
                         continue;
                     };
-                    // Two that have chosen one port at the same time: the second in this order is about to choose again.
-                    let first = hidden.get(&found.port);
-                    if first
-                        .is_none_or(|(zone, first)| (&*one.zone, &found.id) < (*zone, &first.id))
-                    {
-                        hidden.insert(found.port, (&one.zone, found));
+                    // If two initiators chose the same port concurrently, the one that sorts later
+                    // will choose again.
+                    let first = initiators.get(&found.port);
+                    if first.is_none_or(|(zone, first)| {
+                        (&*ingress.zone, &found.id) < (*zone, &first.id)
+                    }) {
+                        initiators.insert(found.port, (&ingress.zone, found));
                     }
                 }
-                IngressTunnels::Hub {
+                IngressTunnels::Acceptor {
                     port: *port,
-                    hidden: hidden.into_values().map(|(_, one)| one).collect(),
+                    initiators: initiators
+                        .into_values()
+                        .map(|(_, ingress)| ingress)
+                        .collect(),
                 }
             }
-            TunnelRole::Hidden { through } => IngressTunnels::Hidden {
+            TunnelRole::Initiator { target_zone } => IngressTunnels::Initiator {
                 id: end.id(zone),
-                through: through.clone(),
-                hub: remote()
-                    .filter(|one| one.zone == *through)
-                    .find_map(|hub| hub_of(own, hub)),
+                target_zone: target_zone.clone(),
+                acceptor: remote()
+                    .filter(|ingress| ingress.zone == *target_zone)
+                    .find_map(|acceptor| matching_acceptor(local, acceptor)),
             },
         };
         Some((name.clone(), tunnels))
@@ -50,27 +60,35 @@ pub(super) fn tunnels(ingresses: &BTreeMap<Arc<str>, Ingress>, zone: &str) -> Tu
     tunnels.collect()
 }
 
-/// A hidden ingress, if it is behind this one of the zone, which takes tunnels at `port`.
-fn behind(hub: &Ingress, port: u32, hidden: &Ingress, zone: &str) -> Option<InitiatorIngress> {
-    let end = hidden.tunnel.as_ref()?;
-    let chosen = hidden.address == hub.address && ports_behind(port).contains(&hidden.port);
-    let comes = matches!(&end.role, TunnelRole::Hidden { through } if through == zone);
-    (comes && chosen).then_some(InitiatorIngress {
-        id: end.id(&hidden.zone),
-        port: hidden.port,
+/// Returns `initiator` if it tunnels to the local `acceptor`, which accepts tunnels on `port`.
+fn matching_initiator(
+    acceptor: &Ingress,
+    port: u32,
+    initiator: &Ingress,
+    zone: &str,
+) -> Option<InitiatorIngress> {
+    let end = initiator.tunnel.as_ref()?;
+    let address_matches =
+        initiator.address == acceptor.address && initiator_ports(port).contains(&initiator.port);
+    let targets_zone =
+        matches!(&end.role, TunnelRole::Initiator { target_zone } if target_zone == zone);
+    (targets_zone && address_matches).then_some(InitiatorIngress {
+        id: end.id(&initiator.zone),
+        port: initiator.port,
         key: end.key.clone()?,
     })
 }
 
-/// The end that takes the tunnels of a hidden ingress, if this is it.
-fn hub_of(hidden: &Ingress, hub: &Ingress) -> Option<AcceptorIngress> {
-    let end = hub.tunnel.as_ref()?;
-    let TunnelRole::Hub { port } = end.role else {
+/// Returns `acceptor` if it accepts the tunnels of `initiator`.
+fn matching_acceptor(initiator: &Ingress, acceptor: &Ingress) -> Option<AcceptorIngress> {
+    let end = acceptor.tunnel.as_ref()?;
+    let TunnelRole::Acceptor { port } = end.role else {
         return None;
     };
-    let chosen = hidden.address == hub.address && ports_behind(port).contains(&hidden.port);
-    chosen.then_some(AcceptorIngress {
-        address: hub.address.clone(),
+    let address_matches =
+        initiator.address == acceptor.address && initiator_ports(port).contains(&initiator.port);
+    address_matches.then_some(AcceptorIngress {
+        address: acceptor.address.clone(),
         port,
         key: end.key.clone()?,
     })

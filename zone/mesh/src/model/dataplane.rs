@@ -1,4 +1,4 @@
-//! Dataplanes: what they serve, and whether they are gateways of ours.
+//! Decoded Dataplanes: builtin gateways, sidecars and their inbounds.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -17,55 +17,56 @@ use torii_resource::Resource;
 use torii_resource::kinds;
 use torii_resource::tags::{self, Tags};
 
-use crate::model::{Endpoint, LocalAddresses, ProxyId, address_of};
+use crate::model::{Endpoint, LocalAddresses, ProxyId, parse_ip};
 use crate::protocol::Protocol;
 
-/// A builtin gateway's Dataplane.
+/// The Dataplane of a builtin gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GatewayProxy {
     /// Key of the Dataplane.
     pub id: ProxyId,
-    /// `networking.address`: what its listeners bind to.
+    /// `networking.address`, which the listeners bind to.
     pub address: String,
     /// `networking.gateway.tags`.
     pub tags: Tags,
-    /// Port of its Envoy's admin interface on 127.0.0.1; 0: there is none.
+    /// Port of Envoy's admin interface on 127.0.0.1, or 0 if it is disabled.
     pub admin_port: u32,
 }
 
 impl GatewayProxy {
-    /// Value of its tag `kuma.io/service`; empty when the tag is missing.
+    /// Returns the `kuma.io/service` tag, or an empty string if it is missing.
     pub fn service(&self) -> &str {
         self.tags.get(tags::SERVICE).map_or("", String::as_str)
     }
 
-    /// Whether it listens on IPv6.
+    /// Returns whether the proxy has an IPv6 address.
     pub fn is_ipv6(&self) -> bool {
         self.address.contains(':')
     }
 
-    /// Whether everything that it knows is on one machine.
+    /// Returns whether the proxy has a loopback address, which implies a single-host deployment.
     pub(crate) fn is_loopback(&self) -> bool {
         is_loopback(&self.address)
     }
 
-    /// Home of the proxy, when its MeshGateway has listeners on these ports.
-    pub fn home(&self, ports: impl IntoIterator<Item = u32>) -> LocalAddresses {
-        let own = address_of(&self.address);
-        let listeners = ports.into_iter().filter_map(|port| Some((own?, port)));
+    /// Returns the addresses that the proxy listens on, given the listener ports of its
+    /// MeshGateway.
+    pub fn local_addresses(&self, ports: impl IntoIterator<Item = u32>) -> LocalAddresses {
+        let ip = parse_ip(&self.address);
+        let listeners = ports.into_iter().filter_map(|port| Some((ip?, port)));
         LocalAddresses {
             loopback: self.is_loopback(),
-            places: listeners.chain(admin(self.admin_port)).collect(),
+            listeners: listeners.chain(admin_endpoint(self.admin_port)).collect(),
         }
     }
 }
 
 fn is_loopback(address: &str) -> bool {
-    address_of(address).is_some_and(|ip| ip.is_loopback())
+    parse_ip(address).is_some_and(|ip| ip.is_loopback())
 }
 
-/// Address of an admin interface with this port; none when the port is 0.
-pub(crate) fn admin(port: u32) -> Option<(IpAddr, u32)> {
+/// Returns the address of the admin interface on `port`, or `None` if `port` is 0.
+pub(crate) fn admin_endpoint(port: u32) -> Option<(IpAddr, u32)> {
     (port > 0).then_some((IpAddr::V4(Ipv4Addr::LOCALHOST), port))
 }
 
@@ -74,7 +75,7 @@ fn admin_port(networking: &Networking) -> u32 {
     admin.map_or(kinds::Dataplane::ADMIN_PORT, |admin| admin.port)
 }
 
-/// A Dataplane beside an application: a service, or a gateway that is not ours.
+/// A Dataplane that runs next to an application: a service or a delegated gateway.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SidecarProxy {
     /// Key of the Dataplane.
@@ -84,7 +85,7 @@ pub struct SidecarProxy {
 }
 
 impl SidecarProxy {
-    /// The tags of its inbounds and of its gateway: any of these sets may be selected.
+    /// Returns the tag sets of the inbounds and of the gateway. A selector may match any of them.
     pub fn tag_sets(&self) -> Vec<&Tags> {
         let networking = self.spec.networking.iter();
         let sets = networking.flat_map(|networking| {
@@ -94,64 +95,65 @@ impl SidecarProxy {
         sets.collect()
     }
 
-    /// Outbounds of the proxy, in order of the document.
+    /// Returns the outbounds in document order.
     pub fn outbounds(&self) -> &[Outbound] {
         let networking = self.spec.networking.as_ref();
         networking.map_or(&[], |networking| &networking.outbound)
     }
 
-    /// The services that its outbounds name, each with the mesh that it is looked for in if that is said. What it may reach by
-    /// virtual addresses is not among them.
-    pub(crate) fn named(&self) -> impl Iterator<Item = (&str, Option<&str>)> {
+    /// Returns the service of each outbound, with its mesh if one is specified. Does not include
+    /// services that are reachable through VIPs.
+    pub(crate) fn outbound_services(&self) -> impl Iterator<Item = (&str, Option<&str>)> {
         self.outbounds()
             .iter()
-            .filter_map(|outbound| named(&outbound.tags))
+            .filter_map(|outbound| service_and_mesh(&outbound.tags))
     }
 
-    /// Transparent proxying: how the kernel of its machine leads connections to the proxy; none when it does not.
-    pub fn redirection(&self) -> Option<&TransparentProxying> {
+    /// Returns the transparent proxy settings, if any.
+    pub fn transparent_proxying(&self) -> Option<&TransparentProxying> {
         let networking = self.spec.networking.as_ref()?;
         networking.transparent_proxying.as_ref()
     }
 
-    /// Whether applications beside it reach services by virtual addresses.
-    pub(crate) fn has_names(&self) -> bool {
-        self.spec.networking.as_ref().is_some_and(has_names)
+    /// Returns whether the application reaches services through VIPs.
+    pub(crate) fn uses_vips(&self) -> bool {
+        self.spec.networking.as_ref().is_some_and(uses_vips)
     }
 
-    /// The services that it may reach by virtual addresses; none: all of them.
-    pub(crate) fn reachable(&self) -> Option<&[String]> {
-        if !self.has_names() {
+    /// Returns the services that are reachable through VIPs, or `None` if all are.
+    pub(crate) fn reachable_services(&self) -> Option<&[String]> {
+        if !self.uses_vips() {
             return Some(&[]);
         }
-        let reachable = &self.redirection()?.reachable_services;
-        (!reachable.is_empty()).then_some(reachable)
+        let reachable_services = &self.transparent_proxying()?.reachable_services;
+        (!reachable_services.is_empty()).then_some(reachable_services)
     }
 
-    /// Home of the proxy. Its inbounds lead to the application beside it, and so not back.
-    pub fn home(&self) -> LocalAddresses {
+    /// Returns the addresses that the proxy listens on. Inbounds are excluded, because they forward
+    /// to the application and cannot cause a loop.
+    pub fn local_addresses(&self) -> LocalAddresses {
         let networking = self.spec.networking.as_ref();
         let outbounds = self.outbounds().iter().filter_map(|outbound| {
             let address = Some(outbound.address.as_str()).filter(|address| !address.is_empty());
-            Some((address_of(address.unwrap_or("127.0.0.1"))?, outbound.port))
+            Some((parse_ip(address.unwrap_or("127.0.0.1"))?, outbound.port))
         });
         LocalAddresses {
             loopback: networking.is_some_and(|networking| is_loopback(&networking.address)),
-            places: outbounds
-                .chain(networking.and_then(|networking| admin(admin_port(networking))))
+            listeners: outbounds
+                .chain(networking.and_then(|networking| admin_endpoint(admin_port(networking))))
                 .collect(),
         }
     }
 
-    /// Whether it is at an IPv6 address.
+    /// Returns whether the proxy has an IPv6 address.
     pub(crate) fn is_ipv6(&self) -> bool {
         let networking = self.spec.networking.as_ref();
         networking.is_some_and(|networking| networking.address.contains(':'))
     }
 }
 
-/// The service that tags name, and the mesh that it is looked for in if that is said.
-pub(crate) fn named(tags: &Tags) -> Option<(&str, Option<&str>)> {
+/// Returns the service tag and, if present, the mesh tag.
+pub(crate) fn service_and_mesh(tags: &Tags) -> Option<(&str, Option<&str>)> {
     let mesh = tags.get(tags::MESH).map(String::as_str);
     Some((tags.get(tags::SERVICE)?.as_str(), mesh))
 }
@@ -165,43 +167,45 @@ pub(crate) struct IndexedInbound {
     pub(crate) protocol: Option<Protocol>,
 }
 
-/// A [`SidecarProxy`] as the index keeps it: few of them are read at a time, and decoded it takes ten times as much. The bytes are those
-/// that the store has.
+/// An encoded [`SidecarProxy`]. The decoded form is ten times larger, and only a few are needed at
+/// a time. The bytes are shared with the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PackedSidecar {
     spec: Bytes,
-    /// Whether anything leads from it to services.
+    /// Whether the proxy has outbounds or uses VIPs.
     pub(crate) is_client: bool,
-    /// Whether applications beside it reach services by virtual addresses.
-    pub(crate) has_names: bool,
+    /// Whether the application reaches services through VIPs.
+    pub(crate) uses_vips: bool,
 }
 
 impl PackedSidecar {
-    /// The proxy, whose key this is.
+    /// Decodes the proxy and gives it the id `id`.
     pub(crate) fn unpack(&self, id: ProxyId) -> SidecarProxy {
         SidecarProxy {
             id,
-            // It could be read when it was packed.
+            // The spec was decoded successfully before it was packed.
             spec: DataplaneSpec::decode(self.spec.clone()).unwrap_or_default(),
         }
     }
 }
 
-/// A Dataplane, as the index keeps it.
+/// A Dataplane as stored in the index.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct IndexedDataplane {
     pub(crate) name: Arc<str>,
-    /// Set when it is a builtin gateway.
+    /// Set for a builtin gateway.
     pub(crate) gateway: Option<Arc<GatewayProxy>>,
-    /// Set when it is not.
+    /// Set for any other proxy.
     pub(crate) sidecar: Option<PackedSidecar>,
-    /// In order of the document; those without a service, and those that are ignored, are left out.
+    /// Inbounds in document order, except those that are ignored or have no service tag.
     pub(crate) inbounds: Box<[IndexedInbound]>,
 }
 
 impl IndexedDataplane {
+    /// Decodes a Dataplane.
+    ///
     /// # Errors
-    /// When the bytes are not a Dataplane.
+    /// Fails if the spec is not a valid Dataplane.
     pub(crate) fn decode(resource: &Resource) -> Result<Self, prost::DecodeError> {
         let spec = resource.decode::<kinds::Dataplane>()?;
         let networking = spec.networking.unwrap_or_default();
@@ -213,20 +217,20 @@ impl IndexedDataplane {
         let gateway = networking
             .gateway
             .as_ref()
-            .filter(|one| is_builtin(one))
-            .map(|one| {
+            .filter(|builtin| is_builtin(builtin))
+            .map(|builtin| {
                 Arc::new(GatewayProxy {
                     id,
                     address: networking.address.clone(),
-                    tags: one.tags.clone(),
+                    tags: builtin.tags.clone(),
                     admin_port: admin_port(&networking),
                 })
             });
-        let has_names = has_names(&networking);
+        let uses_vips = uses_vips(&networking);
         let sidecar = gateway.is_none().then(|| PackedSidecar {
             spec: resource.spec.clone(),
-            is_client: has_names || !networking.outbound.is_empty(),
-            has_names,
+            is_client: uses_vips || !networking.outbound.is_empty(),
+            uses_vips,
         });
         let Networking {
             address,
@@ -235,7 +239,7 @@ impl IndexedDataplane {
             ..
         } = networking;
         let inbounds = inbound.into_iter().filter_map(|inbound| {
-            IndexedInbound::of(&name, (&address, &advertised_address), inbound)
+            IndexedInbound::from_spec(&name, (&address, &advertised_address), inbound)
         });
         Ok(Self {
             inbounds: inbounds.collect(),
@@ -246,9 +250,10 @@ impl IndexedDataplane {
     }
 }
 
-fn has_names(networking: &Networking) -> bool {
-    let redirection = networking.transparent_proxying.as_ref();
-    redirection.is_some_and(|redirection| redirection.redirect_port_outbound != 0)
+fn uses_vips(networking: &Networking) -> bool {
+    let transparent_proxying = networking.transparent_proxying.as_ref();
+    transparent_proxying
+        .is_some_and(|transparent_proxying| transparent_proxying.redirect_port_outbound != 0)
 }
 
 fn is_builtin(gateway: &Gateway) -> bool {
@@ -256,19 +261,20 @@ fn is_builtin(gateway: &Gateway) -> bool {
 }
 
 impl IndexedInbound {
-    /// An inbound of a Dataplane with this address, and this one for others; none when nobody is to know of it.
-    fn of(
+    /// Converts an inbound, given the Dataplane's address and advertised address. Returns `None` if
+    /// the inbound is ignored or has no service tag.
+    fn from_spec(
         dataplane: &Arc<str>,
-        (own, advertised): (&String, &String),
+        (dataplane_address, advertised): (&String, &String),
         inbound: InboundSpec,
     ) -> Option<Self> {
         if inbound.state() == State::Ignored {
             return None;
         }
         let service = inbound.tags.get(tags::SERVICE)?;
-        let addresses = [advertised, &inbound.address, own];
-        let given = addresses.into_iter().find(|address| !address.is_empty());
-        let address = given.unwrap_or(own);
+        let addresses = [advertised, &inbound.address, dataplane_address];
+        let configured = addresses.into_iter().find(|address| !address.is_empty());
+        let address = configured.unwrap_or(dataplane_address);
         let protocol = inbound
             .tags
             .get(tags::PROTOCOL)
@@ -287,7 +293,8 @@ impl IndexedInbound {
     }
 }
 
-/// Whether an inbound is in use: its health absent or ready, and the later field `state` not saying otherwise.
+/// Returns whether an inbound is ready: `health` is absent or ready, and the newer `state` field is
+/// `Ready`.
 pub fn is_ready(inbound: &InboundSpec) -> bool {
     inbound.state == State::Ready as i32
         && inbound.health.as_ref().is_none_or(|health| health.ready)

@@ -1,4 +1,4 @@
-//! ZoneEgresses: the way out of a zone, where a mesh wants one.
+//! Decoded ZoneEgresses.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use torii_resource::{Resource, kinds};
 
 use crate::model::{ProxyId, ZoneProxy};
 
-/// Address of a ZoneEgress's listener. Ordered by address, then port.
+/// The listener address of a ZoneEgress. Ordered by address, then port.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Egress {
     /// IP address.
@@ -15,20 +15,21 @@ pub struct Egress {
     pub port: u32,
 }
 
-/// A ZoneEgress, decoded.
+/// A decoded ZoneEgress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct IndexedEgress {
-    /// Zone of the egress; empty for one of the own zone.
+    /// Zone of the egress. Empty for a local one.
     pub(crate) zone: String,
-    /// Address at which clients reach it.
-    pub(crate) place: Egress,
-    /// The proxy itself.
+    /// The address that clients connect to.
+    pub(crate) listener: Egress,
     pub(crate) proxy: Arc<ZoneProxy>,
 }
 
 impl IndexedEgress {
+    /// Decodes a ZoneEgress.
+    ///
     /// # Errors
-    /// When the bytes are not a ZoneEgress.
+    /// Fails if the spec is not a valid ZoneEgress.
     pub(crate) fn decode(resource: &Resource) -> Result<Self, prost::DecodeError> {
         let spec = resource.decode::<kinds::ZoneEgress>()?;
         let networking = spec.networking.unwrap_or_default();
@@ -39,7 +40,7 @@ impl IndexedEgress {
         );
         Ok(Self {
             zone: spec.zone,
-            place: Egress {
+            listener: Egress {
                 address: networking.address,
                 port: networking.port,
             },

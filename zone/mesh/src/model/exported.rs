@@ -1,4 +1,4 @@
-//! Services that a zone offers to others, as its ingress leads to them (mesh-traffic §4.2, §4.3).
+//! The services that a zone exports to other zones through its ingress (mesh-traffic §4.2, §4.3).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,62 +8,66 @@ use torii_resource::tags::{MESH, Tags};
 
 use crate::model::{Endpoint, ExportedPort, Service};
 
-/// Services that a mesh has in this zone, for other zones.
+/// The services that one mesh exports from this zone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExportedMesh {
-    /// The mesh.
+    /// Name of the mesh.
     pub name: Arc<str>,
-    /// Whether its proxies prove themselves: without that nobody comes from other zones.
+    /// Whether mTLS is enabled. Cross-zone traffic requires it.
     pub mtls: bool,
-    /// In order of name.
+    /// Services sorted by name.
     pub services: Vec<ExportedService>,
-    /// The same instances as clients in newer zones of Kuma name them.
+    /// The same instances by MeshService port, as clients in newer Kuma zones address them.
     pub ports: Vec<ExportedPort>,
 }
 
-/// A service of this zone.
+/// A service that this zone exports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExportedService {
     /// Name of the service.
     pub name: Arc<str>,
-    /// Instances beside their proxies; none when only gateways have the service.
-    pub inside: Option<Arc<Service>>,
-    /// Gateways of the service that are open to all meshes.
+    /// The instances with sidecars, or `None` if the service has none.
+    pub internal: Option<Arc<Service>>,
+    /// The service's cross-mesh gateways.
     pub gateways: Vec<Arc<Endpoint>>,
-    /// Tags of the ExternalServices of this name that are to be reached from this zone alone: its egresses lead to them.
-    pub outside: Vec<Tags>,
-    /// Tags beside the service by which clients ask for some of the instances. No tags, all instances, come first.
-    pub asked: BTreeSet<Tags>,
+    /// Tags of the service's ExternalServices that are reachable only through this zone's egresses.
+    pub external: Vec<Tags>,
+    /// The tag subsets that clients may request, without the service tag. The empty subset, which
+    /// matches all instances, is first.
+    pub subsets: BTreeSet<Tags>,
 }
 
 impl ExportedService {
-    /// Endpoints that take connections now.
+    /// Returns the ready endpoints.
     pub fn endpoints(&self) -> impl Iterator<Item = &Arc<Endpoint>> {
-        let inside = self.inside.iter().flat_map(|service| &service.endpoints);
-        inside.chain(&self.gateways)
+        let internal = self.internal.iter().flat_map(|service| &service.endpoints);
+        internal.chain(&self.gateways)
     }
 }
 
 impl ExportedMesh {
-    /// Entries that other zones are told of: instances by their tags. Gateways that are open to all meshes say so by the tag of
-    /// their mesh.
+    /// Returns the `availableServices` entries, which count instances by tag set. Cross-mesh
+    /// gateways are marked with the mesh tag.
     pub(crate) fn available(&self) -> impl Iterator<Item = AvailableService> {
         let services = self.services.iter();
         services.flat_map(|service| {
             let mut counts: BTreeMap<Tags, u32> = BTreeMap::new();
-            let inside = service.inside.iter().flat_map(|one| &one.endpoints);
-            let inside = inside.map(|endpoint| Tags::from(&endpoint.tags));
+            let internal = service
+                .internal
+                .iter()
+                .flat_map(|internal_service| &internal_service.endpoints);
+            let internal = internal.map(|endpoint| Tags::from(&endpoint.tags));
             let gateways = service.gateways.iter().map(|endpoint| {
                 let mut tags = Tags::from(&endpoint.tags);
                 tags.insert(MESH.to_owned(), self.name.as_ref().to_owned());
                 tags
             });
-            for tags in inside.chain(gateways) {
+            for tags in internal.chain(gateways) {
                 *counts.entry(tags).or_default() += 1;
             }
-            let inside = counts.into_iter().map(|(tags, count)| (tags, count, false));
-            let outside = service.outside.iter().map(|tags| (tags.clone(), 1, true));
-            let all = inside.chain(outside);
+            let internal = counts.into_iter().map(|(tags, count)| (tags, count, false));
+            let external = service.external.iter().map(|tags| (tags.clone(), 1, true));
+            let all = internal.chain(external);
             all.map(|(tags, instances, external_service)| AvailableService {
                 tags,
                 instances,

@@ -1,4 +1,4 @@
-//! ExternalServices: what is outside of every mesh, under the name of a service.
+//! Decoded ExternalServices, which give a service name to a destination outside the mesh.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,30 +9,33 @@ use torii_proto::kuma::system::v1alpha1::data_source::Type;
 use torii_resource::tags::SERVICE;
 use torii_resource::{CompactMap, Resource, ResourceKey, kinds};
 
-/// An ExternalService, decoded.
+/// A decoded ExternalService.
 #[derive(Clone, Debug, PartialEq)]
 pub struct IndexedExternalService {
     /// Key of the ExternalService.
     pub key: ResourceKey,
-    /// Value of its tag `kuma.io/service`; empty when it has none.
+    /// The `kuma.io/service` tag, or empty if it is missing.
     pub service: Arc<str>,
-    /// Tags of the ExternalService, `kuma.io/service` among them.
+    /// Tags of the ExternalService, including `kuma.io/service`.
     pub tags: CompactMap,
-    /// `networking.address`: host and port as they were written.
+    /// `networking.address`, an unparsed `host:port`.
     pub address: String,
-    /// Whether applications reach it by its own host name too.
-    pub(crate) is_named: bool,
-    /// Settings of TLS origination; none: there is no TLS.
+    /// Whether applications can also reach the service by its external hostname.
+    pub(crate) has_host_dns_entry: bool,
+    /// TLS origination settings, or `None` if TLS is disabled.
     pub tls: Option<Tls>,
-    /// Secrets that its TLS names.
+    /// Secrets that the TLS settings reference.
     pub secrets: BTreeSet<Arc<str>>,
-    /// Last version whose own certificates were good, while this one's are not.
-    pub stand_in: Option<Arc<Self>>,
+    /// The last version with valid inline certificates. Set only while those of this version are
+    /// invalid.
+    pub last_known_good: Option<Arc<Self>>,
 }
 
 impl IndexedExternalService {
+    /// Decodes an ExternalService.
+    ///
     /// # Errors
-    /// When the bytes are not an ExternalService.
+    /// Fails if the spec is not a valid ExternalService.
     pub fn decode(resource: &Resource) -> Result<Self, prost::DecodeError> {
         let spec = resource.decode::<kinds::ExternalService>()?;
         let networking = spec.networking.unwrap_or_default();
@@ -44,20 +47,21 @@ impl IndexedExternalService {
             key: resource.key.clone(),
             service: Arc::from(spec.tags.get(SERVICE).map_or("", String::as_str)),
             address: networking.address,
-            is_named: !networking.disable_host_dns_entry,
-            secrets: sources.flatten().filter_map(secret).collect(),
+            has_host_dns_entry: !networking.disable_host_dns_entry,
+            secrets: sources.flatten().filter_map(secret_name).collect(),
             tags: (&spec.tags).into(),
             tls,
-            stand_in: None,
+            last_known_good: None,
         })
     }
 
-    /// Adds the last version whose own certificates were good.
-    pub(crate) fn set_stand_in(&mut self, former: &Resource) {
-        self.stand_in = Self::decode(former).ok().map(Arc::new);
+    /// Attaches the last version with valid inline certificates.
+    pub(crate) fn set_last_known_good(&mut self, previous: &Resource) {
+        self.last_known_good = Self::decode(previous).ok().map(Arc::new);
     }
 
-    /// Host and port of the address, an IPv6 host without its brackets; none when it is not `host:port`.
+    /// Splits the address into host and port, removing the brackets of an IPv6 host. Returns `None`
+    /// if it is not a valid `host:port`.
     pub fn host_and_port(&self) -> Option<(&str, u32)> {
         let (host, port) = self.address.rsplit_once(':')?;
         let port = port
@@ -72,8 +76,8 @@ impl IndexedExternalService {
     }
 }
 
-/// The secret that a data source names.
-pub(crate) fn secret(source: &DataSource) -> Option<Arc<str>> {
+/// Returns the name of the secret that a data source references, if any.
+pub(crate) fn secret_name(source: &DataSource) -> Option<Arc<str>> {
     match &source.r#type {
         Some(Type::Secret(name)) => Some(Arc::from(name.as_str())),
         _ => None,
@@ -88,7 +92,7 @@ mod tests {
 
     use super::IndexedExternalService;
 
-    fn at(address: &str) -> Option<(String, u32)> {
+    fn parse_address(address: &str) -> Option<(String, u32)> {
         let spec = kuma::ExternalService {
             networking: Some(Networking {
                 address: address.to_owned(),
@@ -103,10 +107,13 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_a_host_and_a_port() {
-        assert_eq!(at("httpbin.org:443"), Some(("httpbin.org".to_owned(), 443)));
-        assert_eq!(at("[::1]:80"), Some(("::1".to_owned(), 80)));
-        for bad in [
+    fn host_and_port_parses_only_valid_addresses() {
+        assert_eq!(
+            parse_address("httpbin.org:443"),
+            Some(("httpbin.org".to_owned(), 443))
+        );
+        assert_eq!(parse_address("[::1]:80"), Some(("::1".to_owned(), 80)));
+        for invalid in [
             "httpbin.org",
             "httpbin.org:",
             ":80",
@@ -114,7 +121,7 @@ mod tests {
             "a:65536",
             "a:http",
         ] {
-            assert_eq!(at(bad), None, "{bad}");
+            assert_eq!(parse_address(invalid), None, "{invalid}");
         }
     }
 }

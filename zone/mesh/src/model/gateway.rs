@@ -1,4 +1,4 @@
-//! MeshGateways.
+//! Decoded MeshGateways.
 
 use std::sync::Arc;
 
@@ -7,26 +7,30 @@ use torii_resource::kinds;
 use torii_resource::tags::Tags;
 use torii_resource::{Resource, ResourceKey, Stamp};
 
-/// A MeshGateway, decoded. Shared by all proxies that select it: nothing is ever merged into it (gateway-xds §1.4).
+/// A decoded MeshGateway. It is shared by all proxies that it selects, so their tags are never
+/// merged into it (gateway-xds §1.4).
 #[derive(Clone, Debug, PartialEq)]
 pub struct Gateway {
     /// Key of the MeshGateway.
     pub key: ResourceKey,
-    /// Creation.
+    /// Creation revision and time.
     pub created: Stamp,
-    /// Selectors over the tags of gateway proxies.
+    /// Selectors that match the tags of gateway proxies.
     pub selectors: Vec<Tags>,
-    /// Tags for all listeners.
+    /// Tags common to all listeners.
     pub tags: Tags,
-    /// Listeners in order of the document.
+    /// Listeners in document order.
     pub listeners: Vec<Arc<Listener>>,
-    /// Last version whose own certificates were good, while some of this one's are not.
-    pub(crate) stand_in: Option<Arc<Self>>,
+    /// The last version with valid inline certificates. Set only while this version has an invalid
+    /// one.
+    pub(crate) last_known_good: Option<Arc<Self>>,
 }
 
 impl Gateway {
+    /// Decodes a MeshGateway.
+    ///
     /// # Errors
-    /// When the bytes are not a MeshGateway.
+    /// Fails if the spec is not a valid MeshGateway.
     pub(crate) fn decode(resource: &Resource) -> Result<Self, prost::DecodeError> {
         let spec = resource.decode::<kinds::MeshGateway>()?;
         let listeners = spec.conf.unwrap_or_default().listeners;
@@ -40,20 +44,24 @@ impl Gateway {
                 .collect(),
             tags: spec.tags,
             listeners: listeners.into_iter().map(Arc::new).collect(),
-            stand_in: None,
+            last_known_good: None,
         })
     }
 
-    /// Adds the last version whose own certificates were good.
-    pub(crate) fn set_stand_in(&mut self, former: &Resource) {
-        self.stand_in = Self::decode(former).ok().map(Arc::new);
+    /// Attaches the last version with valid inline certificates.
+    pub(crate) fn set_last_known_good(&mut self, previous: &Resource) {
+        self.last_known_good = Self::decode(previous).ok().map(Arc::new);
     }
 
-    /// The listener at the same place in the last version whose own certificates were good; none: this version has no fault.
-    pub fn last_good(&self, listener: &Listener) -> Option<&Listener> {
-        let place = |one: &Listener| (one.port, one.hostname.clone());
-        let mut former = self.stand_in.iter().flat_map(|former| &former.listeners);
-        let same = former.find(|one| place(one) == place(listener));
-        same.map(|one| &**one)
+    /// Returns the listener with the same port and hostname in the last known good version. Returns
+    /// `None` if there is no such listener or this version is valid.
+    pub fn last_known_good_listener(&self, listener: &Listener) -> Option<&Listener> {
+        let identity = |candidate: &Listener| (candidate.port, candidate.hostname.clone());
+        let mut previous = self
+            .last_known_good
+            .iter()
+            .flat_map(|previous| &previous.listeners);
+        let matching = previous.find(|candidate| identity(candidate) == identity(listener));
+        matching.map(|candidate| &**candidate)
     }
 }

@@ -1,4 +1,4 @@
-//! ZoneIngresses: the ways into other zones and what is behind them (mesh-traffic §3.2), and the own way in.
+//! Decoded ZoneIngresses, and the services of other zones that they expose (mesh-traffic §3.2).
 
 use std::sync::Arc;
 
@@ -9,26 +9,28 @@ use torii_resource::{CompactMap, Resource, kinds};
 use crate::model::{ProxyId, TunnelEnd, ZoneProxy};
 use crate::protocol::Protocol;
 
-/// A ZoneIngress, decoded.
+/// A decoded ZoneIngress.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Ingress {
-    /// Zone of the ingress; empty for one of the own zone.
+    /// Zone of the ingress. Empty for a local one.
     pub(crate) zone: String,
-    /// Advertised address, at which other zones reach it: IP address or host name; empty when there is none.
+    /// The IP address or hostname advertised to other zones, or empty if there is none.
     pub(crate) address: Arc<str>,
-    /// Port of that address; 0 when there is none.
+    /// The advertised port, or 0 if there is none.
     pub(crate) port: u32,
-    /// Services that the zone has, in order of the document.
+    /// The zone's available services, in document order.
     pub(crate) services: Vec<AvailableService>,
-    /// End of reverse tunnels that the ingress is; none: it has no part in any.
+    /// The role of the ingress in reverse tunnels, if any.
     pub(crate) tunnel: Option<TunnelEnd>,
-    /// The proxy itself, which is of use in its own zone.
+    /// The proxy, which is used only in the ingress's own zone.
     pub(crate) proxy: Arc<ZoneProxy>,
 }
 
 impl Ingress {
+    /// Decodes a ZoneIngress.
+    ///
     /// # Errors
-    /// When the bytes are not a ZoneIngress.
+    /// Fails if the spec is not a valid ZoneIngress.
     pub(crate) fn decode(resource: &Resource) -> Result<Self, prost::DecodeError> {
         let spec = resource.decode::<kinds::ZoneIngress>()?;
         let networking = spec.networking.unwrap_or_default();
@@ -39,7 +41,7 @@ impl Ingress {
         );
         Ok(Self {
             proxy: Arc::new(proxy),
-            tunnel: TunnelEnd::of(resource),
+            tunnel: TunnelEnd::from_resource(resource),
             zone: spec.zone,
             address: Arc::from(networking.advertised_address),
             port: networking.advertised_port,
@@ -47,20 +49,21 @@ impl Ingress {
         })
     }
 
-    /// Whether it is one of this zone.
-    pub(crate) fn is_of(&self, zone: &str) -> bool {
+    /// Returns whether the ingress belongs to `zone`, the local zone.
+    pub(crate) fn is_in_zone(&self, zone: &str) -> bool {
         self.zone.is_empty() || self.zone == zone
     }
 }
 
-/// Instances of one service in another zone that have the same tags, and the way to them. Ordered by address, then port.
+/// The instances of a service in another zone that have the same tags, and the ingress that exposes
+/// them. Ordered by address, then port.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RemoteEndpoint {
-    /// Address of the zone's ingress: IP address or host name.
+    /// IP address or hostname of the zone's ingress.
     pub address: Arc<str>,
-    /// Port of that address, 1..=65535 in valid resources.
+    /// Port of the ingress. In `1..=65535` for valid resources.
     pub port: u32,
-    /// Tags that the instances have.
+    /// Tags of the instances.
     pub tags: CompactMap,
     /// Number of instances, at least 1.
     pub instances: u32,
@@ -68,15 +71,15 @@ pub struct RemoteEndpoint {
     pub ingress: Arc<str>,
 }
 
-/// Instances of one service in other zones, never empty.
+/// The endpoints of one service in other zones. Never empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RemoteService {
-    /// In order of address, port and tags.
+    /// Endpoints sorted by address, port and tags.
     pub remotes: Vec<RemoteEndpoint>,
 }
 
 impl RemoteService {
-    /// The protocol that all instances have in common.
+    /// Returns the protocol that all instances have in common.
     pub fn protocol(&self) -> Option<Protocol> {
         Protocol::common(self.remotes.iter().map(|remote| {
             let name = remote.tags.get(PROTOCOL)?;
@@ -85,8 +88,8 @@ impl RemoteService {
     }
 }
 
-/// The service that an entry of an ingress is about; none when it names none.
-pub(crate) fn service(available: &AvailableService) -> Option<&str> {
+/// Returns the service name of an available service, or `None` if it is missing or empty.
+pub(crate) fn service_name(available: &AvailableService) -> Option<&str> {
     let name = available.tags.get(SERVICE)?;
     (!name.is_empty()).then_some(name)
 }

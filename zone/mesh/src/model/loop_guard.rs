@@ -1,95 +1,97 @@
-//! Homes of proxies: their own machines and listeners, to which no endpoint may lead them back.
+//! Detects endpoints that would route a proxy back to its own host or listeners.
 //!
-//! Whoever registers a Dataplane chooses its address. `127.0.0.1` there is not his own machine for the gateway that dials
-//! it, but the gateway's: what listens there for its own machine alone, such as Envoy's admin interface, would be open to
-//! every visitor.
+//! A Dataplane's address is chosen by the client that registers it. To a gateway, `127.0.0.1` means
+//! the gateway's own host, so such an endpoint would expose loopback-only services, such as Envoy's
+//! admin interface, to all downstream clients.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Metadata services, by which clouds tell each machine its own secrets, besides link-local addresses: EC2 and Google's cloud
-/// by IPv6, Azure, Alibaba's.
-const METADATA: [IpAddr; 4] = [
+/// Cloud metadata services outside the link-local ranges, which serve the host's credentials: EC2
+/// (IPv6), Google Cloud (IPv6), Azure and Alibaba Cloud.
+const METADATA_ADDRESSES: [IpAddr; 4] = [
     IpAddr::V6(Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254)),
     IpAddr::V6(Ipv6Addr::new(0xfd20, 0xce, 0, 0, 0, 0, 0, 0x254)),
     IpAddr::V4(Ipv4Addr::new(168, 63, 129, 16)),
     IpAddr::V4(Ipv4Addr::new(100, 100, 100, 200)),
 ];
 
-/// The machines of proxies that share their configuration, and what they listen on themselves.
+/// The addresses that a proxy, or a group of proxies with shared configuration, listens on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LocalAddresses {
-    /// Whether the proxies are at loopback addresses: then everything that they know is on one machine.
+    /// Whether the proxies have loopback addresses, which implies a single-host deployment.
     pub loopback: bool,
-    /// Addresses and ports that the proxies listen on themselves, as far as anything leads there.
-    pub places: BTreeSet<(IpAddr, u32)>,
+    /// Addresses and ports that the proxies listen on. May omit those that no endpoint points to.
+    pub listeners: BTreeSet<(IpAddr, u32)>,
 }
 
 /// Why a proxy must not connect to an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LoopReason {
-    /// The address means whichever machine dials it.
-    Machine,
-    /// The proxy listens there.
-    Proxy,
+    /// The address refers to the host of the connecting proxy.
+    OwnHost,
+    /// The proxy itself listens on the address.
+    OwnListener,
 }
 
 impl LoopReason {
-    /// In words, for whoever wrote the address.
+    /// Returns an explanation for the user, phrased to follow the address.
     pub fn reason(self) -> &'static str {
         match self {
-            Self::Machine => {
-                "leads to the machine of the proxy that dials it: give the address by which others reach the service"
+            Self::OwnHost => {
+                "refers to the connecting proxy's own host; use an address at which other hosts can reach the service"
             }
-            Self::Proxy => "is where the proxy that would dial it listens itself",
+            Self::OwnListener => "is an address that the connecting proxy itself listens on",
         }
     }
 }
 
 impl LocalAddresses {
-    /// Whether a connection to this address and port would lead back. `host` is an IP address or a name; one that only DNS
-    /// knows leads nowhere here.
-    pub fn leads_back(&self, host: &str, port: u32) -> Option<LoopReason> {
-        let ip = address_of(host)?;
+    /// Returns why a connection to `host` and `port` would loop back, if it would. `host` is an IP
+    /// address or a hostname. Hostnames that need a DNS lookup are not checked.
+    pub fn loop_reason(&self, host: &str, port: u32) -> Option<LoopReason> {
+        let ip = parse_ip(host)?;
         if ip.is_unspecified() || ip.is_loopback() && !self.loopback {
-            return Some(LoopReason::Machine);
+            return Some(LoopReason::OwnHost);
         }
-        self.is_own(ip, port).then_some(LoopReason::Proxy)
+        self.listens_on(ip, port).then_some(LoopReason::OwnListener)
     }
 
-    /// The same for an address that a proxy has registered. Whoever runs one application chooses it, so it may not be one at which
-    /// the machine that dials it is told its own secrets. (Who owns the mesh may lead applications there, by an ExternalService.)
-    pub fn registered_leads_back(&self, host: &str, port: u32) -> Option<LoopReason> {
-        self.leads_back(host, port).or_else(|| {
-            let ip = address_of(host)?;
+    /// Like [`Self::loop_reason`] for an address that a Dataplane registered, but also rejects
+    /// link-local and cloud metadata addresses. The owner of a single application chooses that
+    /// address and must not gain access to the credentials of other hosts. A mesh operator can
+    /// still route there with an ExternalService.
+    pub fn registered_loop_reason(&self, host: &str, port: u32) -> Option<LoopReason> {
+        self.loop_reason(host, port).or_else(|| {
+            let ip = parse_ip(host)?;
             let link_local = match ip {
                 IpAddr::V4(ip) => ip.is_link_local(),
                 IpAddr::V6(ip) => ip.is_unicast_link_local(),
             };
-            (link_local || METADATA.contains(&ip)).then_some(LoopReason::Machine)
+            (link_local || METADATA_ADDRESSES.contains(&ip)).then_some(LoopReason::OwnHost)
         })
     }
 
-    /// Whether the proxies themselves listen there. For what is meant to be beside each proxy, as an agent that collects
-    /// traces: there a loopback address is right.
-    pub fn is_own_place(&self, host: &str, port: u32) -> bool {
-        address_of(host).is_some_and(|ip| self.is_own(ip, port))
+    /// Returns whether the proxies themselves listen on `host` and `port`. Use this for
+    /// destinations where a loopback address is valid, such as a local tracing agent.
+    pub fn is_own_listener(&self, host: &str, port: u32) -> bool {
+        parse_ip(host).is_some_and(|ip| self.listens_on(ip, port))
     }
 
-    fn is_own(&self, ip: IpAddr, port: u32) -> bool {
-        // What is not bound to one address answers at all of them, and an unspecified one is dialled as loopback.
-        let dialled = if ip.is_unspecified() {
+    fn listens_on(&self, ip: IpAddr, port: u32) -> bool {
+        // A connection to the unspecified address goes to loopback.
+        let effective = if ip.is_unspecified() {
             IpAddr::V4(Ipv4Addr::LOCALHOST)
         } else {
             ip
         };
-        self.places.contains(&(dialled, port))
+        self.listeners.contains(&(effective, port))
     }
 }
 
-/// The address that a host is, without asking DNS: an IP address in any form that resolvers take, or a name that means the
-/// own machine everywhere (RFC 6761, and what systems write into `/etc/hosts`).
-pub fn address_of(host: &str) -> Option<IpAddr> {
+/// Resolves `host` without DNS. Accepts an IP address in any form that resolvers accept, and the
+/// names that always mean localhost (RFC 6761 and common `/etc/hosts` entries).
+pub fn parse_ip(host: &str) -> Option<IpAddr> {
     let host = host.strip_prefix('[').unwrap_or(host);
     let host = host.strip_suffix(']').unwrap_or(host);
     if let Ok(ip) = host.parse::<IpAddr>() {
@@ -110,14 +112,15 @@ pub fn address_of(host: &str) -> Option<IpAddr> {
     if local || name.ends_with(".localhost") {
         return Some(IpAddr::V4(Ipv4Addr::LOCALHOST));
     }
-    old_form(&name).map(IpAddr::V4)
+    parse_inet_aton(&name).map(IpAddr::V4)
 }
 
-/// IPv4 in the place of the IPv6 addresses that stand for it.
+/// Converts IPv4-mapped and IPv4-compatible IPv6 addresses to IPv4.
 fn canonical(ip: IpAddr) -> IpAddr {
     match ip.to_canonical() {
         IpAddr::V6(v6) => match v6.segments() {
-            // `::a.b.c.d`, deprecated and still dialled; `::` and `::1` are IPv6's own.
+            // `::a.b.c.d` is deprecated but still connects. `::` and `::1` are native IPv6
+            // addresses.
             [0, 0, 0, 0, 0, 0, high, low] if high != 0 => {
                 let [a, b] = high.to_be_bytes();
                 let [c, d] = low.to_be_bytes();
@@ -129,15 +132,16 @@ fn canonical(ip: IpAddr) -> IpAddr {
     }
 }
 
-/// `127.1`, `0x7f000001`, `2130706433`: numbers that C libraries take for IPv4 addresses (`inet_aton`).
-fn old_form(name: &str) -> Option<Ipv4Addr> {
-    let parts: Option<Vec<u32>> = name.split('.').map(number).collect();
+/// Parses the legacy IPv4 forms that `inet_aton` accepts, such as `127.1`, `0x7f000001` and
+/// `2130706433`.
+fn parse_inet_aton(name: &str) -> Option<Ipv4Addr> {
+    let parts: Option<Vec<u32>> = name.split('.').map(parse_number).collect();
     let parts = parts?;
     let (last, first) = parts.split_last()?;
     if first.len() > 3 || first.iter().any(|part| *part > 255) {
         return None;
     }
-    // The last number fills what the others leave.
+    // The last number fills all remaining bits.
     let bits = 32 - 8 * u32::try_from(first.len()).ok()?;
     if u64::from(*last) >= 1 << bits {
         return None;
@@ -150,7 +154,7 @@ fn old_form(name: &str) -> Option<Ipv4Addr> {
         .map(Ipv4Addr::from)
 }
 
-fn number(text: &str) -> Option<u32> {
+fn parse_number(text: &str) -> Option<u32> {
     let (digits, radix) = match text.strip_prefix("0x") {
         Some(digits) => (digits, 16),
         None if text.len() > 1 && text.starts_with('0') => (&text[1..], 8),
@@ -166,10 +170,10 @@ fn number(text: &str) -> Option<u32> {
 mod tests {
     use super::*;
 
-    fn home(loopback: bool) -> LocalAddresses {
+    fn local_addresses(loopback: bool) -> LocalAddresses {
         LocalAddresses {
             loopback,
-            places: BTreeSet::from([
+            listeners: BTreeSet::from([
                 (IpAddr::V4(Ipv4Addr::LOCALHOST), 9901),
                 ("10.0.0.1".parse().unwrap(), 8080),
             ]),
@@ -177,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn every_form_of_the_own_machine_leads_a_proxy_on_the_network_back() {
+    fn all_forms_of_localhost_are_loops_for_non_loopback_proxy() {
         for host in [
             "127.0.0.1",
             "127.9.9.9",
@@ -199,8 +203,8 @@ mod tests {
             "2130706433",
             "0",
         ] {
-            let found = home(false).leads_back(host, 80);
-            assert_eq!(found, Some(LoopReason::Machine), "{host}");
+            let reason = local_addresses(false).loop_reason(host, 80);
+            assert_eq!(reason, Some(LoopReason::OwnHost), "{host}");
         }
         for host in [
             "10.0.0.1",
@@ -211,39 +215,45 @@ mod tests {
             "256.1.1.1",
             "localhost.de",
         ] {
-            assert_eq!(home(false).leads_back(host, 80), None, "{host}");
+            assert_eq!(local_addresses(false).loop_reason(host, 80), None, "{host}");
         }
     }
 
     #[test]
-    fn a_site_on_loopback_addresses_reaches_itself_but_not_its_proxys_own_ports() {
-        let site = home(true);
-        assert_eq!(site.leads_back("127.0.0.21", 5000), None);
-        assert_eq!(site.leads_back("127.0.0.1", 9902), None);
+    fn loopback_proxy_reaches_loopback_except_own_ports() {
+        let addresses = local_addresses(true);
+        assert_eq!(addresses.loop_reason("127.0.0.21", 5000), None);
+        assert_eq!(addresses.loop_reason("127.0.0.1", 9902), None);
         for host in ["127.0.0.1", "localhost", "::ffff:127.0.0.1", "127.1"] {
             assert_eq!(
-                site.leads_back(host, 9901),
-                Some(LoopReason::Proxy),
+                addresses.loop_reason(host, 9901),
+                Some(LoopReason::OwnListener),
                 "{host}"
             );
         }
-        assert_eq!(site.leads_back("0.0.0.0", 5000), Some(LoopReason::Machine));
-    }
-
-    #[test]
-    fn the_own_listeners_are_no_backends_and_an_agent_beside_the_proxy_is_one() {
-        let home = home(false);
         assert_eq!(
-            home.leads_back("::ffff:10.0.0.1", 8080),
-            Some(LoopReason::Proxy)
+            addresses.loop_reason("0.0.0.0", 5000),
+            Some(LoopReason::OwnHost)
         );
-        assert!(home.is_own_place("localhost", 9901) && home.is_own_place("0.0.0.0", 9901));
-        assert!(!home.is_own_place("127.0.0.1", 8126));
     }
 
     #[test]
-    fn nobody_registers_the_place_where_a_cloud_tells_a_machine_its_secrets() {
-        for site in [home(false), home(true)] {
+    fn own_listeners_are_rejected_and_local_agent_is_allowed() {
+        let addresses = local_addresses(false);
+        assert_eq!(
+            addresses.loop_reason("::ffff:10.0.0.1", 8080),
+            Some(LoopReason::OwnListener)
+        );
+        assert!(
+            addresses.is_own_listener("localhost", 9901)
+                && addresses.is_own_listener("0.0.0.0", 9901)
+        );
+        assert!(!addresses.is_own_listener("127.0.0.1", 8126));
+    }
+
+    #[test]
+    fn metadata_addresses_are_rejected_for_dataplanes_only() {
+        for addresses in [local_addresses(false), local_addresses(true)] {
             for host in [
                 "169.254.169.254",
                 "::ffff:169.254.169.254",
@@ -254,11 +264,15 @@ mod tests {
                 "168.63.129.16",
                 "100.100.100.200",
             ] {
-                let found = site.registered_leads_back(host, 80);
-                assert_eq!(found, Some(LoopReason::Machine), "{host}");
-                assert_eq!(site.leads_back(host, 80), None, "by an ExternalService");
+                let reason = addresses.registered_loop_reason(host, 80);
+                assert_eq!(reason, Some(LoopReason::OwnHost), "{host}");
+                assert_eq!(
+                    addresses.loop_reason(host, 80),
+                    None,
+                    "an ExternalService may use this address"
+                );
             }
-            assert_eq!(site.registered_leads_back("10.0.0.2", 80), None);
+            assert_eq!(addresses.registered_loop_reason("10.0.0.2", 80), None);
         }
     }
 }

@@ -13,7 +13,7 @@ use torii_proto::kuma::mesh::v1alpha1::{
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_resource::{Resource, kinds, mesh_ca};
 
-/// A Mesh, decoded. One that is not there is as one with nothing set.
+/// A decoded Mesh. A missing Mesh is treated as one with an empty spec.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct MeshSettings {
     /// Name of the mesh.
@@ -23,16 +23,18 @@ pub struct MeshSettings {
 }
 
 impl MeshSettings {
-    /// The settings of a mesh that nobody has written.
-    pub(crate) fn absent(name: &str) -> Self {
+    /// Returns the settings of a Mesh that does not exist.
+    pub(crate) fn empty(name: &str) -> Self {
         Self {
             name: Arc::from(name),
             spec: Mesh::default(),
         }
     }
 
+    /// Decodes a Mesh.
+    ///
     /// # Errors
-    /// When the bytes are not a Mesh.
+    /// Fails if the spec is not a valid Mesh.
     pub(crate) fn decode(resource: &Resource) -> Result<Self, prost::DecodeError> {
         Ok(Self {
             name: Arc::from(resource.key.name.as_str()),
@@ -40,7 +42,7 @@ impl MeshSettings {
         })
     }
 
-    /// The CA that is in use; none: no mTLS.
+    /// Returns the enabled CA backend, or `None` if mTLS is disabled.
     pub fn mtls(&self) -> Option<&CertificateAuthorityBackend> {
         let mtls = self.spec.mtls.as_ref()?;
         mtls.backends
@@ -48,8 +50,8 @@ impl MeshSettings {
             .find(|backend| backend.name == mtls.enabled_backend && !backend.name.is_empty())
     }
 
-    /// Whether the CA that is in use is made of a secret of this name: with its certificate, or with its key.
-    pub(crate) fn signs_with(&self, secret: &str) -> bool {
+    /// Returns whether `secret` holds the certificate or the key of the enabled CA.
+    pub(crate) fn is_ca_secret(&self, secret: &str) -> bool {
         let secrets = self
             .mtls()
             .map(|backend| mesh_ca::secrets(&self.name, backend));
@@ -57,8 +59,8 @@ impl MeshSettings {
         secrets.any(|key| key.name == secret)
     }
 
-    /// Whether traffic to what is outside of the zone goes through its ZoneEgress.
-    pub fn egress(&self) -> bool {
+    /// Returns whether traffic that leaves the zone goes through the ZoneEgress.
+    pub fn uses_zone_egress(&self) -> bool {
         self.mtls().is_some()
             && self
                 .spec
@@ -67,15 +69,15 @@ impl MeshSettings {
                 .is_some_and(|routing| routing.zone_egress)
     }
 
-    /// Whether endpoints in the own zone are preferred.
-    pub fn prefers_own_zone(&self) -> bool {
+    /// Returns whether endpoints in the local zone are preferred.
+    pub fn prefers_local_zone(&self) -> bool {
         self.spec
             .routing
             .as_ref()
             .is_some_and(|routing| routing.locality_aware_load_balancing)
     }
 
-    /// The logging backend of this name; an empty name: the default one.
+    /// Returns the logging backend `name`, or the default backend if `name` is empty.
     pub fn logging(&self, name: &str) -> Option<&LoggingBackend> {
         let logging = self.spec.logging.as_ref()?;
         let name = if name.is_empty() {
@@ -86,7 +88,7 @@ impl MeshSettings {
         logging.backends.iter().find(|backend| backend.name == name)
     }
 
-    /// The tracing backend of this name; an empty name: the default one.
+    /// Returns the tracing backend `name`, or the default backend if `name` is empty.
     pub fn tracing(&self, name: &str) -> Option<&TracingBackend> {
         let tracing = self.spec.tracing.as_ref()?;
         let name = if name.is_empty() {
@@ -97,8 +99,8 @@ impl MeshSettings {
         tracing.backends.iter().find(|backend| backend.name == name)
     }
 
-    /// Source of the certificates of the CA that is in use (mesh-traffic §1.2, §1.3); none when there is no mTLS, or when
-    /// nobody can say.
+    /// Returns the source of the enabled CA's certificates (mesh-traffic §1.2, §1.3), or `None` if
+    /// mTLS is disabled or the backend specifies no usable source.
     pub(crate) fn ca(&self) -> Option<CaSource> {
         let backend = self.mtls()?;
         if backend.r#type == "builtin" {
@@ -124,16 +126,16 @@ impl MeshSettings {
     }
 }
 
-/// Source of a CA's certificates.
+/// Where a CA's certificates are stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum CaSource {
-    /// In the secret of this name.
+    /// In the Secret with this name.
     Secret(String),
-    /// In the Mesh itself, in PEM.
+    /// Inline in the Mesh, as PEM.
     Inline(Vec<u8>),
 }
 
-/// The data sources of a listener's certificates.
+/// Returns the data sources of a listener's certificates.
 pub(crate) fn certificates(listener: &Listener) -> &[DataSource] {
     listener.tls.as_ref().map_or(&[], |tls| &tls.certificates)
 }

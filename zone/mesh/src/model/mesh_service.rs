@@ -1,6 +1,8 @@
-//! MeshService and MeshMultiZoneService: how clients in newer zones of Kuma name services and their ports (targetref §5.1, §5.3).
+//! MeshService and MeshMultiZoneService, which clients in newer Kuma zones use to address services
+//! and ports (targetref §5.1, §5.3).
 //!
-//! Torii's own proxies do not use them. But whoever does comes through the zone's ingress by names that are made of them.
+//! Torii's own proxies do not use these kinds, but Kuma clients connect to the zone ingress with
+//! SNIs derived from them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,35 +15,35 @@ use torii_resource::{CompactMap, Resource, ResourceKey};
 
 use crate::model::Endpoint;
 
-/// A port of such a service, and the instances that this zone has of it.
+/// A port of a MeshService or MeshMultiZoneService, with its endpoints in this zone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExportedPort {
-    /// Whether it is one for the whole mesh (MeshMultiZoneService), else of this zone.
+    /// True for a MeshMultiZoneService, false for a MeshService of this zone.
     pub multi_zone: bool,
-    /// The service's name as people know it.
+    /// Display name of the service.
     pub name: String,
-    /// Namespace of the service, on Kubernetes.
+    /// Kubernetes namespace of the service, if any.
     pub namespace: Option<String>,
-    /// The port by which clients know it.
+    /// The port that clients use.
     pub port: u32,
-    /// Name of the port; the number when it has none.
+    /// Name of the port, or its number if it is unnamed.
     pub port_name: String,
-    /// Instances that take connections now, in order.
+    /// The ready endpoints, sorted.
     pub endpoints: Vec<Arc<Endpoint>>,
 }
 
-/// Such a service, decoded.
+/// A decoded MeshService or MeshMultiZoneService.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct IndexedMeshService {
     pub(crate) name: String,
     pub(crate) namespace: Option<String>,
     pub(crate) labels: CompactMap,
-    /// Whether it is one of this zone, and not a copy of another's.
-    pub(crate) is_own: bool,
+    /// Whether the service belongs to this zone rather than being synced from another.
+    pub(crate) is_local: bool,
     pub(crate) spec: MeshServiceSpec,
 }
 
-/// Spec of such a service, as far as it is read.
+/// The fields of the spec that the index uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct MeshServiceSpec {
@@ -49,7 +51,7 @@ pub(crate) struct MeshServiceSpec {
     pub(crate) ports: Vec<MeshServicePort>,
 }
 
-/// Selector of the instances, or of the MeshServices, that belong to a service.
+/// Selects the Dataplanes or MeshServices that belong to a service.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Selector {
@@ -58,7 +60,7 @@ pub(crate) struct Selector {
     pub(crate) mesh_service: Option<MatchLabels>,
 }
 
-/// A Dataplane by name.
+/// A reference to a Dataplane by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub(crate) struct DataplaneRef {
@@ -72,7 +74,7 @@ pub(crate) struct MatchLabels {
     pub(crate) match_labels: BTreeMap<String, String>,
 }
 
-/// A port. A target that is a name is none that is known here.
+/// A service port. Named target ports are not supported.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct MeshServicePort {
@@ -82,12 +84,12 @@ pub(crate) struct MeshServicePort {
 }
 
 impl MeshServicePort {
-    /// The port of the instances' inbounds.
+    /// Returns the inbound port of the instances, if it is numeric.
     pub(crate) fn target(&self) -> Option<u32> {
         self.target_port.as_ref()?.as_u64()?.try_into().ok()
     }
 
-    /// Name of the port; the number when it has none.
+    /// Returns the name of the port, or its number if it is unnamed.
     pub(crate) fn name(&self) -> String {
         if self.name.is_empty() {
             self.port.to_string()
@@ -98,7 +100,8 @@ impl MeshServicePort {
 }
 
 impl IndexedMeshService {
-    /// Whether this kind is one of the two; then whether it is the one for several zones.
+    /// Returns `Some(true)` for a MeshMultiZoneService, `Some(false)` for a MeshService, and `None`
+    /// for other kinds.
     pub(crate) fn is_multi_zone(key: &ResourceKey) -> Option<bool> {
         match key.kind.as_str() {
             "MeshService" => Some(false),
@@ -107,13 +110,13 @@ impl IndexedMeshService {
         }
     }
 
-    /// Decodes such a service. One that cannot be read selects nothing.
+    /// Decodes a service. A service with an invalid spec selects nothing.
     pub(crate) fn decode(resource: &Resource) -> Self {
         Self {
             name: resource.display_name().to_owned(),
             namespace: resource.label(label::NAMESPACE).map(str::to_owned),
             labels: resource.labels.clone(),
-            is_own: resource.label(label::ORIGIN) != Some("global"),
+            is_local: resource.label(label::ORIGIN) != Some("global"),
             spec: serde_json::from_slice(&resource.spec).unwrap_or_default(),
         }
     }

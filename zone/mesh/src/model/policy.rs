@@ -1,46 +1,49 @@
-//! Policies of all kinds, found by kind.
+//! Policies of all kinds, indexed by kind.
 //!
-//! Whoever reads them reads as one [`AttachmentPoint`], and the compiler refuses kinds that do not say that they govern it: the index
-//! would not tell that side when one of them changes.
+//! Every reader accesses policies as one [`AttachmentPoint`]. Reading a kind that does not declare
+//! that attachment point is a compile error, because the index would not invalidate the reader when
+//! such a policy changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_resource::policy::{
-    AnyPolicy, AttachmentPoint, Candidate, ConnectionPolicy, Policy, PolicyKind, governs,
+    AnyPolicy, AttachmentPoint, Candidate, ConnectionPolicy, Policy, PolicyKind, applies_to,
 };
 use torii_resource::tags::{TagRank, Tags};
 
 type ByName = BTreeMap<Arc<str>, Arc<dyn AnyPolicy>>;
 
-/// Policies of one mesh. Cheap to clone: every proxy's view has them.
+/// The policies of one mesh. Cheap to clone, because the view of every proxy contains them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PolicySet {
-    /// None is empty.
+    /// Contains no empty tables.
     by_kind: Arc<BTreeMap<&'static str, Arc<ByName>>>,
 }
 
-/// The former and the new value of a policy that has changed.
+/// The old and new versions of a changed policy.
 #[derive(Debug)]
 pub(crate) struct ChangedPolicy {
     values: Vec<Arc<dyn AnyPolicy>>,
 }
 
 impl ChangedPolicy {
-    /// Whether either selects who has these tags.
+    /// Returns whether either version selects these tags.
     pub(crate) fn selects(&self, tags: &Tags) -> bool {
-        self.values.iter().any(|one| one.selects(tags).is_some())
+        self.values
+            .iter()
+            .any(|policy| policy.selects(tags).is_some())
     }
 }
 
 impl PolicySet {
-    /// Policies of a kind, in order of name.
-    pub(crate) fn of<K: PolicyKind>(&self) -> impl Iterator<Item = &Policy<K>> + Clone {
-        self.named(K::DESCRIPTOR.name)
-            .filter_map(|policy| policy.of_kind())
+    /// Returns the policies of kind `K`, sorted by name.
+    pub(crate) fn of_kind<K: PolicyKind>(&self) -> impl Iterator<Item = &Policy<K>> + Clone {
+        self.by_kind_name(K::DESCRIPTOR.name)
+            .filter_map(|policy| policy.downcast())
     }
 
-    /// Puts one in, or takes it out; none when that changes nothing.
+    /// Adds, replaces or removes a policy. Returns `None` if nothing changed.
     pub(crate) fn put(
         &mut self,
         kind: &'static str,
@@ -48,9 +51,9 @@ impl PolicySet {
         new: Option<Arc<dyn AnyPolicy>>,
     ) -> Option<ChangedPolicy> {
         let before = self.by_kind.get(kind).and_then(|table| table.get(name));
-        // The former value stays then: whoever holds it sees that it is the same.
+        // Keep the old value if it is equivalent, so that pointer comparisons see no change.
         let same = match (before, &new) {
-            (Some(before), Some(new)) => before.is_like(&**new),
+            (Some(before), Some(new)) => before.is_equivalent(&**new),
             (before, new) => before.is_none() && new.is_none(),
         };
         if same {
@@ -69,17 +72,19 @@ impl PolicySet {
         Some(ChangedPolicy { values })
     }
 
-    /// All of them.
+    /// Returns the policies of all kinds.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<dyn AnyPolicy>> {
         self.by_kind.values().flat_map(|table| table.values())
     }
 
-    /// Policies that govern a side and select who has these tags.
-    pub(crate) fn selecting(&self, side: AttachmentPoint, tags: &Tags) -> Self {
-        let by_kind = self.governing(side).filter_map(|(kind, table)| {
-            let selecting = table.iter().filter(|(_, one)| one.selects(tags).is_some());
+    /// Returns the policies that apply to `point` and select these tags.
+    pub(crate) fn selecting(&self, point: AttachmentPoint, tags: &Tags) -> Self {
+        let by_kind = self.applying_to(point).filter_map(|(kind, table)| {
+            let selecting = table
+                .iter()
+                .filter(|(_, policy)| policy.selects(tags).is_some());
             let selecting: ByName = selecting
-                .map(|(name, one)| (name.clone(), one.clone()))
+                .map(|(name, policy)| (name.clone(), policy.clone()))
                 .collect();
             (!selecting.is_empty()).then(|| (kind, Arc::new(selecting)))
         });
@@ -88,40 +93,41 @@ impl PolicySet {
         }
     }
 
-    /// Policies for a listener with these merged tags.
-    pub(crate) fn of_listener(&self, tags: &Tags) -> ListenerPolicies {
-        let mut found = ListenerPolicies::default();
-        for (kind, _) in self.governing(AttachmentPoint::Listener) {
-            found.update(kind, tags, self);
+    /// Returns the policies for a listener with these merged tags.
+    pub(crate) fn for_listener(&self, tags: &Tags) -> ListenerPolicies {
+        let mut policies = ListenerPolicies::default();
+        for (kind, _) in self.applying_to(AttachmentPoint::Listener) {
+            policies.update(kind, tags, self);
         }
-        found
+        policies
     }
 
     pub(crate) fn is_empty(&self) -> bool {
         self.by_kind.is_empty()
     }
 
-    /// Whether both have the very same tables; false when that cannot be told without looking at them.
-    pub(crate) fn shares(&self, other: &Self) -> bool {
+    /// Returns whether both sets share the same tables. Compares pointers only, so equal sets may
+    /// return `false`.
+    pub(crate) fn ptr_eq(&self, other: &Self) -> bool {
         let mut tables = self.by_kind.iter().zip(&*other.by_kind);
         Arc::ptr_eq(&self.by_kind, &other.by_kind)
             || self.by_kind.len() == other.by_kind.len()
-                && tables.all(|((kind, one), (other_kind, other))| {
-                    kind == other_kind && Arc::ptr_eq(one, other)
+                && tables.all(|((kind, policy), (other_kind, other))| {
+                    kind == other_kind && Arc::ptr_eq(policy, other)
                 })
     }
 
-    fn governing(&self, side: AttachmentPoint) -> impl Iterator<Item = (&'static str, &ByName)> {
+    fn applying_to(&self, point: AttachmentPoint) -> impl Iterator<Item = (&'static str, &ByName)> {
         let tables = self.by_kind.iter().map(|(kind, table)| (*kind, &**table));
         tables.filter(move |(_, table)| {
             let mut policies = table.values();
             policies
                 .next()
-                .is_some_and(|one| one.governs().contains(&side))
+                .is_some_and(|policy| policy.attachment_points().contains(&point))
         })
     }
 
-    fn named(&self, kind: &str) -> impl Iterator<Item = &Arc<dyn AnyPolicy>> + Clone {
+    fn by_kind_name(&self, kind: &str) -> impl Iterator<Item = &Arc<dyn AnyPolicy>> + Clone {
         let table = self.by_kind.get(kind).into_iter();
         table.flat_map(|table| table.values())
     }
@@ -130,11 +136,11 @@ impl PolicySet {
 /// The policies whose sources match the merged tags of a listener (policies §3.2).
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListenerPolicies {
-    /// In order of name; none is empty.
+    /// Sorted by name. Contains no empty lists.
     by_kind: BTreeMap<&'static str, Vec<Ranked>>,
 }
 
-/// A policy whose sources match, and how specifically they do.
+/// A policy whose sources match, with the specificity of the match.
 #[derive(Clone, Debug)]
 struct Ranked {
     policy: Arc<dyn AnyPolicy>,
@@ -142,29 +148,29 @@ struct Ranked {
 }
 
 impl PartialEq for Ranked {
-    /// The same stored policy, in the same way.
+    /// Compares the policy by identity and the rank by value.
     fn eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.policy, &other.policy) && self.rank == other.rank
     }
 }
 
 impl ListenerPolicies {
-    /// Policies of a kind, in order of name.
-    pub fn of<K: ConnectionPolicy>(&self) -> Vec<Candidate<'_, K>> {
-        const { assert_governs::<K>(AttachmentPoint::Listener) };
+    /// Returns the policies of kind `K`, sorted by name.
+    pub fn of_kind<K: ConnectionPolicy>(&self) -> Vec<Candidate<'_, K>> {
+        const { assert_applies_to::<K>(AttachmentPoint::Listener) };
         let ranked = self.by_kind.get(K::DESCRIPTOR.name).into_iter().flatten();
-        let candidates = ranked.filter_map(|one| {
+        let candidates = ranked.filter_map(|entry| {
             Some(Candidate {
-                policy: one.policy.of_kind()?,
-                rank: one.rank,
+                policy: entry.policy.downcast()?,
+                rank: entry.rank,
             })
         });
         candidates.collect()
     }
 
-    /// Brings those of one kind up to date.
+    /// Recomputes the policies of one kind.
     pub(crate) fn update(&mut self, kind: &'static str, tags: &Tags, all: &PolicySet) {
-        let ranked = all.named(kind).filter_map(|policy| {
+        let ranked = all.by_kind_name(kind).filter_map(|policy| {
             let rank = policy.selects(tags)?;
             Some(Ranked {
                 policy: policy.clone(),
@@ -180,10 +186,10 @@ impl ListenerPolicies {
     }
 }
 
-/// Refuses to compile what would read policies of a kind that do not govern it.
-pub(crate) const fn assert_governs<K: PolicyKind>(side: AttachmentPoint) {
+/// Fails compilation if policies of kind `K` do not apply to `point`.
+pub(crate) const fn assert_applies_to<K: PolicyKind>(point: AttachmentPoint) {
     assert!(
-        governs::<K>(side),
-        "this kind of policies does not say that it governs what reads it here: add that to what its file says"
+        applies_to::<K>(point),
+        "this policy kind does not declare the attachment point that reads it; add it to the kind's attachment points"
     );
 }

@@ -1,4 +1,4 @@
-//! MeshGatewayRoutes.
+//! Decoded MeshGatewayRoutes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,31 +14,34 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::{HttpRoute, TcpRoute}
 use torii_resource::tags::{SERVICE, Tags};
 use torii_resource::{Resource, ResourceKey, Stamp, Violation, kinds, re2};
 
-/// A MeshGatewayRoute, decoded.
+/// A decoded MeshGatewayRoute.
 #[derive(Clone, Debug, PartialEq)]
 pub struct IndexedRoute {
     /// Key of the MeshGatewayRoute.
     pub key: ResourceKey,
     /// Name of the route, as in the key.
     pub name: Arc<str>,
-    /// Creation: the older of two equal rules wins.
+    /// Creation revision and time. Of two equal rules, the older one wins.
     pub created: Stamp,
-    /// Selectors over listener tags.
+    /// Selectors that match listener tags.
     pub selectors: Vec<Tags>,
-    /// The route itself; none when the kind of route is not known.
+    /// The route configuration, or `None` if its type is unknown.
     pub conf: Option<RouteConf>,
-    /// Services that its backends and mirrors name.
+    /// Services that the backends and mirrors reference.
     pub services: BTreeSet<Arc<str>>,
-    /// Regular expressions that Envoy would refuse, by rule and match: checked here because it is slow, and because a
-    /// route that came over KDS was not refused for it at the door (choices §1).
-    pub refused_patterns: BTreeMap<(usize, usize), Violation>,
-    /// Last version without a fault, which is served while this one has any.
-    pub stand_in: Option<Arc<Self>>,
+    /// Regular expressions that Envoy would reject, by rule and match index. They are checked once
+    /// here because the check is slow, and because routes received over KDS were not validated for
+    /// this on admission (choices §1).
+    pub invalid_patterns: BTreeMap<(usize, usize), Violation>,
+    /// The last valid version, which is served while this one is invalid.
+    pub last_known_good: Option<Arc<Self>>,
 }
 
 impl IndexedRoute {
+    /// Decodes a MeshGatewayRoute.
+    ///
     /// # Errors
-    /// When the bytes are not a MeshGatewayRoute.
+    /// Fails if the spec is not a valid MeshGatewayRoute.
     pub fn decode(resource: &Resource) -> Result<Self, prost::DecodeError> {
         let spec = resource.decode::<kinds::MeshGatewayRoute>()?;
         let conf = spec.conf.and_then(|conf| conf.route);
@@ -52,35 +55,41 @@ impl IndexedRoute {
                 .map(|selector| selector.r#match)
                 .collect(),
             services: conf.as_ref().map(services).unwrap_or_default(),
-            refused_patterns: match &conf {
-                Some(RouteConf::Http(http)) => refused_patterns(http),
+            invalid_patterns: match &conf {
+                Some(RouteConf::Http(http)) => invalid_patterns(http),
                 _ => BTreeMap::new(),
             },
             conf,
-            stand_in: None,
+            last_known_good: None,
         })
     }
 
-    /// Tags of all that it sends to, or would without a fault.
+    /// Returns the destination tags of this version and of the last known good one.
     pub(crate) fn destinations(&self) -> impl Iterator<Item = &Tags> {
-        let stand_in = self.stand_in.iter().filter_map(|route| route.conf.as_ref());
-        self.conf.iter().chain(stand_in).flat_map(destinations)
+        let last_known_good = self
+            .last_known_good
+            .iter()
+            .filter_map(|route| route.conf.as_ref());
+        self.conf
+            .iter()
+            .chain(last_known_good)
+            .flat_map(destinations)
     }
 
-    /// The version that is served: this one, or the last without a fault.
+    /// Returns the version to serve: the last known good one if it is set, otherwise this one.
     pub fn served(&self) -> &Self {
-        self.stand_in.as_deref().unwrap_or(self)
+        self.last_known_good.as_deref().unwrap_or(self)
     }
 
-    /// Adds the last version without a fault.
-    pub(crate) fn set_stand_in(&mut self, former: &Resource) {
-        if let Ok(former) = Self::decode(former) {
-            self.services.extend(former.services.iter().cloned());
-            self.stand_in = Some(Arc::new(former));
+    /// Attaches the last valid version.
+    pub(crate) fn set_last_known_good(&mut self, previous: &Resource) {
+        if let Ok(previous) = Self::decode(previous) {
+            self.services.extend(previous.services.iter().cloned());
+            self.last_known_good = Some(Arc::new(previous));
         }
     }
 
-    /// The HTTP route, when it is one.
+    /// Returns the configuration if this is an HTTP route.
     pub fn http(&self) -> Option<&HttpRoute> {
         match &self.conf {
             Some(RouteConf::Http(http)) => Some(http),
@@ -88,7 +97,7 @@ impl IndexedRoute {
         }
     }
 
-    /// The TCP route, when it is one.
+    /// Returns the configuration if this is a TCP route.
     pub fn tcp(&self) -> Option<&TcpRoute> {
         match &self.conf {
             Some(RouteConf::Tcp(tcp)) => Some(tcp),
@@ -96,8 +105,9 @@ impl IndexedRoute {
         }
     }
 
-    /// Whether listeners of this protocol take this kind of route (gateway-xds §1.5); others ignore it.
-    pub fn fits(&self, protocol: ListenerProtocol) -> bool {
+    /// Returns whether the route can attach to listeners of this protocol (gateway-xds §1.5). Other
+    /// listeners ignore it.
+    pub fn supports(&self, protocol: ListenerProtocol) -> bool {
         match protocol {
             ListenerProtocol::Http | ListenerProtocol::Https => self.http().is_some(),
             ListenerProtocol::Tcp | ListenerProtocol::Tls => self.tcp().is_some(),
@@ -106,7 +116,7 @@ impl IndexedRoute {
     }
 }
 
-/// Tags of all backends and mirrors, in order of the document.
+/// Returns the tags of all backends and mirrors, in document order.
 fn destinations(conf: &RouteConf) -> Vec<&Tags> {
     let mut destinations = Vec::new();
     match conf {
@@ -139,36 +149,34 @@ fn services(conf: &RouteConf) -> BTreeSet<Arc<str>> {
         .collect()
 }
 
-fn refused_patterns(http: &HttpRoute) -> BTreeMap<(usize, usize), Violation> {
-    let mut refused = BTreeMap::new();
+fn invalid_patterns(http: &HttpRoute) -> BTreeMap<(usize, usize), Violation> {
+    let mut invalid = BTreeMap::new();
     for (i, rule) in http.rules.iter().enumerate() {
-        for (j, one) in rule.matches.iter().enumerate() {
-            if let Some((field, reason)) = refused_pattern(one) {
+        for (j, matcher) in rule.matches.iter().enumerate() {
+            if let Some((field, reason)) = first_invalid_pattern(matcher) {
                 let violation = Violation {
                     field: format!("conf.http.rules[{i}].matches[{j}].{field}"),
-                    reason: format!(
-                        "must be a regular expression of RE2, Envoy's engine: {reason}"
-                    ),
+                    reason: format!("must be a valid RE2 regular expression: {reason}"),
                 };
-                refused.insert((i, j), violation);
+                invalid.insert((i, j), violation);
             }
         }
     }
-    refused
+    invalid
 }
 
-/// The first pattern of a match that RE2 would refuse: field and reason.
-fn refused_pattern(one: &Match) -> Option<(String, String)> {
-    let path = one
+/// Returns the field and the error of the first pattern in a match that RE2 would reject.
+fn first_invalid_pattern(matcher: &Match) -> Option<(String, String)> {
+    let path = matcher
         .path
         .iter()
         .filter(|path| path.r#match() == PathType::Regex);
     let paths = path.map(|path| ("path.value".to_owned(), &path.value));
-    let headers = one.headers.iter().enumerate();
+    let headers = matcher.headers.iter().enumerate();
     let headers = headers
         .filter(|(_, header)| header.r#match() == HeaderType::Regex)
         .map(|(k, header)| (format!("headers[{k}].value"), &header.value));
-    let queries = one.query_parameters.iter().enumerate();
+    let queries = matcher.query_parameters.iter().enumerate();
     let queries = queries
         .filter(|(_, query)| query.r#match() == QueryType::Regex)
         .map(|(k, query)| (format!("query_parameters[{k}].value"), &query.value));

@@ -1,51 +1,54 @@
-//! Secrets of a mesh.
+//! Decoded Secrets.
 
 use std::fmt;
 
 use bytes::Bytes;
 use torii_resource::{Resource, kinds};
 
-/// Contents of a secret, or something made of one. Never printed.
+/// The contents of a secret, or data derived from one. The `Debug` output shows only the length.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SecretData {
     bytes: Bytes,
-    stand_in: Option<Bytes>,
+    last_known_good: Option<Bytes>,
 }
 
 impl SecretData {
-    /// Wraps these contents.
+    /// Wraps `bytes`.
     pub fn new(bytes: impl Into<Bytes>) -> Self {
         Self {
             bytes: bytes.into(),
-            stand_in: None,
+            last_known_good: None,
         }
     }
 
-    /// The contents as they were written last.
+    /// Returns the current contents.
     pub fn bytes(&self) -> &Bytes {
         &self.bytes
     }
 
-    /// The last good version, of use where the present one is at fault; none: no proxy needs one.
-    pub fn stand_in(&self) -> Option<&Bytes> {
-        self.stand_in.as_ref()
+    /// Returns the last known good contents, for use when the current ones are invalid. Returns
+    /// `None` if no proxy needs them.
+    pub fn last_known_good(&self) -> Option<&Bytes> {
+        self.last_known_good.as_ref()
     }
 
-    /// The last good version: the contents themselves where nothing stands in for them.
-    pub fn last_good(&self) -> &Bytes {
-        self.stand_in.as_ref().unwrap_or(&self.bytes)
+    /// Returns the last known good contents if they are set, otherwise the current contents.
+    pub fn last_valid_bytes(&self) -> &Bytes {
+        self.last_known_good.as_ref().unwrap_or(&self.bytes)
     }
 
+    /// Decodes a Secret.
+    ///
     /// # Errors
-    /// When the bytes are not a Secret.
+    /// Fails if the spec is not a valid Secret.
     pub(crate) fn decode(resource: &Resource) -> Result<Self, prost::DecodeError> {
         let spec = resource.decode::<kinds::Secret>()?;
         Ok(Self::new(spec.data.unwrap_or_default()))
     }
 
-    /// Adds the last good version.
-    pub(crate) fn set_stand_in(&mut self, former: &Resource) {
-        self.stand_in = Self::decode(former).ok().map(|former| former.bytes);
+    /// Attaches the last known good version.
+    pub(crate) fn set_last_known_good(&mut self, previous: &Resource) {
+        self.last_known_good = Self::decode(previous).ok().map(|previous| previous.bytes);
     }
 }
 

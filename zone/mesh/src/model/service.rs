@@ -1,4 +1,4 @@
-//! A service and its endpoints, as a proxy of this zone may reach them.
+//! Services and their endpoints in this zone.
 
 use std::sync::Arc;
 
@@ -6,35 +6,35 @@ use torii_resource::{CompactMap, tags};
 
 use crate::protocol::Protocol;
 
-/// An address that serves a service. Ordered by address, then port.
+/// An endpoint of a service. Ordered by address, then port.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Endpoint {
-    /// IP address (or host name) to connect to.
+    /// IP address or hostname to connect to.
     pub address: String,
-    /// Port, 1..=65535 in valid resources.
+    /// Port. In `1..=65535` for valid resources.
     pub port: u32,
     /// Tags of the inbound.
     pub tags: CompactMap,
-    /// Name of the Dataplane, in the mesh of the service.
+    /// Name of the Dataplane, which is in the same mesh as the service.
     pub dataplane: Arc<str>,
 }
 
 impl Endpoint {
-    /// The zone that it says it is in.
+    /// Returns the zone tag.
     pub fn zone(&self) -> Option<&str> {
         self.tags.get(tags::ZONE)
     }
 }
 
-/// Everything known of one service in one mesh.
+/// A service in one mesh.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Service {
     /// Value of the tag `kuma.io/service`.
     pub name: Arc<str>,
-    /// Endpoints that are ready, in their order.
+    /// The ready endpoints, sorted.
     pub endpoints: Vec<Arc<Endpoint>>,
     /// Number of inbounds, ready or not.
-    pub inbounds: usize,
-    /// Protocol that all inbounds (ready or not) have in common.
+    pub inbound_count: usize,
+    /// The protocol that all inbounds, ready or not, have in common.
     pub protocol: Option<Protocol>,
 }

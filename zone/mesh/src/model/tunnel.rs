@@ -1,73 +1,76 @@
-//! Reverse tunnels: both ends of them, as the labels of ZoneIngresses say (names §9).
+//! The two ends of a reverse tunnel, as declared by ZoneIngress labels (names §9).
 
 use std::sync::Arc;
 
 use torii_resource::tunnel::{TunnelRole, key_hash};
 use torii_resource::{Resource, meta::label, name};
 
-/// Part that an ingress of the own zone has in reverse tunnels.
+/// The role of a local ingress in reverse tunnels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum IngressTunnels {
-    /// The ingress takes tunnels of others.
-    Hub {
-        /// Port that the tunnels come to.
+    /// The ingress accepts tunnels from other zones.
+    Acceptor {
+        /// The port on which tunnels are accepted.
         port: u32,
-        /// Ingresses at the other ends, in order of port.
-        hidden: Vec<InitiatorIngress>,
+        /// The ingresses that open tunnels to this one, sorted by port.
+        initiators: Vec<InitiatorIngress>,
     },
-    /// The ingress opens tunnels, for nobody connects to it; what comes through them is its own.
-    Hidden {
-        /// Id by which the other end knows it.
+    /// The ingress cannot be reached directly, so it opens tunnels and receives its traffic through
+    /// them.
+    Initiator {
+        /// The id under which the acceptor knows this ingress.
         id: String,
-        /// The zone that the tunnels go to.
-        through: String,
-        /// The other end; none: no ingress of that zone takes tunnels, or it has not been chosen yet.
-        hub: Option<AcceptorIngress>,
+        /// The zone of the acceptor.
+        target_zone: String,
+        /// The acceptor, or `None` if no ingress in that zone accepts tunnels or none has been
+        /// chosen yet.
+        acceptor: Option<AcceptorIngress>,
     },
 }
 
-/// An ingress of another zone that nobody can connect to.
+/// An ingress in another zone that is reachable only through its tunnels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitiatorIngress {
-    /// Server name of its tunnels, by which it calls itself.
+    /// The id of the ingress, which it sends as the SNI of its tunnels.
     pub id: String,
-    /// The port that leads to it.
+    /// The acceptor's port that forwards to this ingress.
     pub port: u32,
-    /// SHA-256 of its key, in base64.
+    /// Base64-encoded SHA-256 hash of its key.
     pub key: String,
 }
 
-/// An ingress of another zone that takes tunnels.
+/// An ingress in another zone that accepts tunnels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AcceptorIngress {
-    /// IP address or host name.
+    /// IP address or hostname.
     pub address: Arc<str>,
-    /// Port that tunnels come to.
+    /// The port on which tunnels are accepted.
     pub port: u32,
-    /// SHA-256 of its key, in base64.
+    /// Base64-encoded SHA-256 hash of its key.
     pub key: String,
 }
 
-/// End of reverse tunnels, as any ingress says of itself.
+/// The tunnel settings that an ingress declares in its labels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TunnelEnd {
     pub(crate) role: TunnelRole,
-    /// The name that its writer gave: that of the resource is another one in each zone.
+    /// The display name. The resource name differs between zones.
     name: String,
-    /// None until its zone has said it.
+    /// `None` until the ingress's zone has published the key hash.
     pub(crate) key: Option<String>,
 }
 
 impl TunnelEnd {
-    pub(crate) fn of(resource: &Resource) -> Option<Self> {
+    pub(crate) fn from_resource(resource: &Resource) -> Option<Self> {
         Some(Self {
-            role: TunnelRole::of(&resource.labels)?,
+            role: TunnelRole::from_labels(&resource.labels)?,
             name: resource.display_name().to_owned(),
             key: resource.label(label::TUNNEL_KEY).and_then(key_hash),
         })
     }
 
-    /// Id of an ingress of this zone, by which both ends know it: they may have resources of one name.
+    /// Returns the id that both ends use for this ingress. It includes `zone`, because ingresses in
+    /// different zones can have the same name.
     pub(crate) fn id(&self, zone: &str) -> String {
         name::hashed("", &self.name, &[zone])
     }

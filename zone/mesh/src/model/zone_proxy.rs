@@ -1,20 +1,20 @@
-//! Proxies that belong to a zone and to no mesh.
+//! Zone ingress and egress proxies, which belong to a zone but to no mesh.
 
 use torii_proto::kuma::mesh::v1alpha1::EnvoyAdmin;
 use torii_resource::kinds::Dataplane;
 
-use crate::model::{LocalAddresses, ProxyId, address_of, admin};
+use crate::model::{LocalAddresses, ProxyId, admin_endpoint, parse_ip};
 
-/// An ingress or egress of the own zone.
+/// An ingress or egress of the local zone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZoneProxy {
     /// Key of the ZoneIngress or ZoneEgress.
     pub id: ProxyId,
-    /// `networking.address`: what its listener binds to.
+    /// `networking.address`, which the listener binds to.
     pub address: String,
     /// `networking.port`.
     pub port: u32,
-    /// Port of its Envoy's admin interface on 127.0.0.1; 0: there is none.
+    /// Port of Envoy's admin interface on 127.0.0.1, or 0 if it is disabled.
     pub admin_port: u32,
 }
 
@@ -32,13 +32,16 @@ impl ZoneProxy {
         }
     }
 
-    /// Home of the proxy: its listener and its admin interface.
-    pub fn home(&self) -> LocalAddresses {
-        let own = address_of(&self.address);
-        let listener = own.map(|ip| (ip, self.port));
+    /// Returns the addresses of the proxy's listener and admin interface.
+    pub fn local_addresses(&self) -> LocalAddresses {
+        let listen_ip = parse_ip(&self.address);
+        let listener = listen_ip.map(|ip| (ip, self.port));
         LocalAddresses {
-            loopback: own.is_some_and(|ip| ip.is_loopback()),
-            places: listener.into_iter().chain(admin(self.admin_port)).collect(),
+            loopback: listen_ip.is_some_and(|ip| ip.is_loopback()),
+            listeners: listener
+                .into_iter()
+                .chain(admin_endpoint(self.admin_port))
+                .collect(),
         }
     }
 }

@@ -1,7 +1,8 @@
-//! A listener some of whose filters get their configurations by themselves: those that count, and those that send bytes on.
+//! Converts a listener so that its rate limit filters and TCP proxies get their configuration over
+//! ECDS.
 //!
-//! Envoy replaces a listener that differs in anything, and ends its connections after a while. What comes by itself is for new
-//! connections, and the others keep what they have.
+//! Envoy replaces a listener on any change and drains its connections. An ECDS update applies only
+//! to new connections and leaves existing ones open.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,74 +28,80 @@ use crate::resource::{XdsResource, XdsResourceVersion};
 use crate::upstream::name;
 use crate::wire;
 
-/// `Listener.filter_chains` and `Listener.default_filter_chain`
-const CHAINS: [u32; 2] = [3, 25];
-/// `FilterChain.filter_chain_match`
-const MATCH: u32 = 1;
-/// `FilterChain.filters`
-const FILTERS: u32 = 3;
-/// `HttpConnectionManager.http_filters`
-const HTTP_FILTERS: u32 = 5;
+/// Field numbers of `Listener.filter_chains` and `Listener.default_filter_chain`.
+const CHAIN_FIELDS: [u32; 2] = [3, 25];
+/// Field number of `FilterChain.filter_chain_match`.
+const CHAIN_MATCH_FIELD: u32 = 1;
+/// Field number of `FilterChain.filters`.
+const FILTERS_FIELD: u32 = 3;
+/// Field number of `HttpConnectionManager.http_filters`.
+const HTTP_FILTERS_FIELD: u32 = 5;
 
-/// A listener with what its filters ask for.
+/// A converted listener and the ECDS resources that it references.
 #[derive(Debug)]
 pub(super) struct EcdsListener {
     pub(super) listener: Arc<XdsResource>,
-    /// Configurations of the filters that send bytes on: they say where the connections of its chains go.
-    pub(super) targets: Vec<Arc<XdsResource>>,
-    /// Whether it has filters that count.
-    pub(super) counts: bool,
+    /// TCP proxy configurations, which name the upstream clusters of the filter chains.
+    pub(super) tcp_proxies: Vec<Arc<XdsResource>>,
+    /// Whether the listener has ECDS rate limit filters.
+    pub(super) has_rate_limits: bool,
 }
 
 impl EcdsListener {
-    /// The same listener.
-    pub(super) fn new(whole: &Arc<XdsResource>) -> Self {
-        let mut targets: Vec<Arc<XdsResource>> = Vec::new();
-        let mut counts = false;
-        let body = filters_changed(whole, |target, config| {
+    /// Converts a listener that has inline filter configuration.
+    pub(super) fn new(original: &Arc<XdsResource>) -> Self {
+        let mut tcp_proxies: Vec<Arc<XdsResource>> = Vec::new();
+        let mut has_rate_limits = false;
+        let body = rewrite_filters(original, |target, config| {
             if config.type_url == HttpConnectionManager::type_url() {
-                let config = counting(config)?;
-                counts = true;
+                let config = with_rate_limit_filters(config)?;
+                has_rate_limits = true;
                 return Some(ConfigType::TypedConfig(config));
             }
-            // Chains that only a template can tell apart stay as they are.
-            let known = targets.iter().any(|known| known.name == target);
-            if config.type_url != TcpProxy::type_url() || known {
+            // Chains that differ only by a ProxyTemplate's changes would get the same name, so the
+            // later ones stay inline.
+            let seen = tcp_proxies.iter().any(|seen| seen.name == target);
+            if config.type_url != TcpProxy::type_url() || seen {
                 return None;
             }
-            targets.push(Arc::new(sending(target, config, &whole.clusters)));
-            let source = by_itself(TcpProxy::type_url());
+            tcp_proxies.push(Arc::new(tcp_proxy_resource(
+                target,
+                config,
+                &original.clusters,
+            )));
+            let source = ecds_source(TcpProxy::type_url());
             Some(ConfigType::ConfigDiscovery(source))
         });
         let listener = match body {
-            None => whole.clone(),
+            None => original.clone(),
             Some(body) => {
-                let counters = rate_limit::filter_names().filter(|_| counts);
-                let extensions = whole.extensions.iter().cloned();
+                let rate_limit_filters = rate_limit::filter_names().filter(|_| has_rate_limits);
+                let extensions = original.extensions.iter().cloned();
                 let extensions = extensions
-                    .chain(counters.map(Arc::from))
-                    .chain(targets.iter().map(|target| Arc::from(&*target.name)));
-                let listener = rest(whole, body, &targets);
+                    .chain(rate_limit_filters.map(Arc::from))
+                    .chain(tcp_proxies.iter().map(|target| Arc::from(&*target.name)));
+                let listener = with_body(original, body, &tcp_proxies);
                 Arc::new(listener.with_extensions(extensions))
             }
         };
         Self {
             listener,
-            targets,
-            counts,
+            tcp_proxies,
+            has_rate_limits,
         }
     }
 }
 
-/// A listener with other configurations for those of its filters for which `change` has one; none when it has none. It is told
-/// a name that only chains for the same hosts have in common.
-pub(super) fn filters_changed(
-    whole: &XdsResource,
+/// Returns the listener's body with each network filter configuration replaced by the result of
+/// `change`, or `None` if nothing was replaced. `change` receives a name that is unique to the
+/// listener and the chain's server names.
+pub(super) fn rewrite_filters(
+    original: &XdsResource,
     mut change: impl FnMut(&str, Any) -> Option<ConfigType>,
 ) -> Option<Bytes> {
-    let body = wire::edited(&whole.body, &CHAINS, |chain| {
-        let name = format!("{}:{}", whole.name, hostname(chain));
-        wire::edited(chain, &[FILTERS], |filter| {
+    let body = wire::rewrite_fields(&original.body, &CHAIN_FIELDS, |chain| {
+        let name = format!("{}:{}", original.name, hostname(chain));
+        wire::rewrite_fields(chain, &[FILTERS_FIELD], |filter| {
             let mut filter = Filter::decode(filter.clone()).ok()?;
             let Some(ConfigType::TypedConfig(config)) = filter.config_type.take() else {
                 return None;
@@ -110,26 +117,30 @@ pub(super) fn filters_changed(
     body.map(Bytes::from)
 }
 
-/// The listener with this body: others send to the clusters that these parts name.
-pub(super) fn rest(
-    whole: &XdsResource,
+/// Returns the listener with a new body and without the cluster references that `extracted` now
+/// holds.
+pub(super) fn with_body(
+    original: &XdsResource,
     body: Bytes,
-    elsewhere: &[Arc<XdsResource>],
+    extracted: &[Arc<XdsResource>],
 ) -> XdsResource {
-    let elsewhere: BTreeSet<&Arc<str>> = elsewhere.iter().flat_map(|part| &part.clusters).collect();
-    let clusters = whole.clusters.iter();
-    let clusters = clusters.filter(|cluster| !elsewhere.contains(cluster));
+    let extracted: BTreeSet<&Arc<str>> = extracted
+        .iter()
+        .flat_map(|resource| &resource.clusters)
+        .collect();
+    let clusters = original.clusters.iter();
+    let clusters = clusters.filter(|cluster| !extracted.contains(cluster));
     let listener = XdsResource {
-        version: XdsResourceVersion::of(&body),
+        version: XdsResourceVersion::from_body(&body),
         body,
-        ..whole.clone()
+        ..original.clone()
     };
     listener.with_clusters(clusters.cloned())
 }
 
-/// The server names that choose a chain, or `*`.
+/// Returns the server names that a filter chain matches, or `*`.
 fn hostname(chain: &Bytes) -> String {
-    let matching = wire::fields(chain).find(|field| field.tag == MATCH);
+    let matching = wire::fields(chain).find(|field| field.tag == CHAIN_MATCH_FIELD);
     let matching = matching.and_then(|field| FilterChainMatch::decode(field.content).ok());
     match matching.map(|matching| matching.server_names) {
         Some(names) if !names.is_empty() => names.join(","),
@@ -137,50 +148,51 @@ fn hostname(chain: &Bytes) -> String {
     }
 }
 
-/// A connection manager with the filters that count, each switched off until a route wants it; none when a template has taken
-/// away the one after which they come.
-fn counting(config: Any) -> Option<Any> {
+/// Inserts the ECDS rate limit filters into an HTTP connection manager. Each is disabled until a
+/// route enables it. Returns `None` if a ProxyTemplate removed the inline rate limit filter that
+/// they follow.
+fn with_rate_limit_filters(config: Any) -> Option<Any> {
     let mut value = Vec::with_capacity(config.value.len());
-    let mut counts = false;
+    let mut inserted = false;
     for field in wire::fields(&Bytes::from(config.value)) {
-        value.extend_from_slice(&field.whole);
-        if counts
-            || field.tag != HTTP_FILTERS
+        value.extend_from_slice(&field.raw);
+        if inserted
+            || field.tag != HTTP_FILTERS_FIELD
             || HttpFilter::decode(field.content).ok()?.name != FILTER
         {
             continue;
         }
-        counts = true;
+        inserted = true;
         for name in rate_limit::filter_names() {
-            let source = by_itself(LocalRateLimit::type_url());
+            let source = ecds_source(LocalRateLimit::type_url());
             let filter = HttpFilter {
                 name,
                 disabled: true,
                 config_type: Some(HttpConfigType::ConfigDiscovery(source)),
                 ..HttpFilter::default()
             };
-            wire::append(&mut value, HTTP_FILTERS, &filter.encode_to_vec());
+            wire::append(&mut value, HTTP_FILTERS_FIELD, &filter.encode_to_vec());
         }
     }
-    counts.then_some(Any {
+    inserted.then_some(Any {
         type_url: config.type_url,
         value,
     })
 }
 
-/// The configuration of a filter that sends bytes to some of these clusters.
-pub(super) fn sending(name: &str, config: Any, clusters: &[Arc<str>]) -> XdsResource {
+/// Builds the ECDS resource of a TCP proxy, with references to those of `clusters` that it uses.
+pub(super) fn tcp_proxy_resource(name: &str, config: Any, clusters: &[Arc<str>]) -> XdsResource {
     let proxy = TcpProxy::decode(&*config.value).unwrap_or_default();
-    let named: BTreeSet<String> = match proxy.cluster_specifier {
+    let used: BTreeSet<String> = match proxy.cluster_specifier {
         Some(ClusterSpecifier::Cluster(name)) => [name].into(),
-        Some(ClusterSpecifier::WeightedClusters(all)) => {
-            all.clusters.into_iter().map(|one| one.name).collect()
-        }
+        Some(ClusterSpecifier::WeightedClusters(weighted)) => weighted
+            .clusters
+            .into_iter()
+            .map(|cluster| cluster.name)
+            .collect(),
         None => BTreeSet::new(),
     };
-    let clusters = clusters
-        .iter()
-        .filter(|cluster| named.contains(&***cluster));
+    let clusters = clusters.iter().filter(|cluster| used.contains(&***cluster));
     let target = TypedExtensionConfig {
         name: name.to_owned(),
         typed_config: Some(config),
@@ -188,8 +200,8 @@ pub(super) fn sending(name: &str, config: Any, clusters: &[Arc<str>]) -> XdsReso
     XdsResource::new(name, &target).with_clusters(clusters.cloned())
 }
 
-/// A filter's configuration of this type comes over the same ADS stream.
-pub(super) fn by_itself(type_url: String) -> ExtensionConfigSource {
+/// Returns a config source for ECDS resources of this type on the ADS stream.
+pub(super) fn ecds_source(type_url: String) -> ExtensionConfigSource {
     ExtensionConfigSource {
         config_source: Some(wire::ads()),
         type_urls: vec![type_url],

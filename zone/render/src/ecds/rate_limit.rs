@@ -1,4 +1,5 @@
-//! Counters of each RateLimit's requests: filters of the listener, a few of them, whose configurations come by themselves.
+//! Assigns RateLimit policies to a fixed set of HTTP filters whose configurations are delivered
+//! over ECDS.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use torii_mesh::GatewayGroupView;
 use torii_proto::envoy::config::core::v3::TypedExtensionConfig;
-use torii_proto::envoy::config::route::v3::RateLimit as Question;
+use torii_proto::envoy::config::route::v3::RateLimit as RateLimitActions;
 use torii_proto::envoy::config::route::v3::rate_limit::Action;
 use torii_proto::envoy::config::route::v3::rate_limit::action::meta_data::Source;
 use torii_proto::envoy::config::route::v3::rate_limit::action::{ActionSpecifier, MetaData};
@@ -26,92 +27,96 @@ use crate::policy::rate_limit::{self, FILTER, POLICY};
 use crate::resource::XdsResource;
 use crate::wire;
 
-/// Filters of each listener that count. Another number would replace every listener. When Envoy refuses a listener it prints
-/// all of it before the reason, and ends after 4 KiB: with eight filters nobody is told the reason.
-const FILTERS: usize = 4;
-/// Key in a route's metadata, beside that of its policy, for the name of its bucket.
-pub(super) const BUCKET: &str = "bucket";
-/// Buckets of one RateLimit: more routes than Envoy could hold. Envoy makes them as they are asked for.
-const MOST_BUCKETS: u32 = 1_000_000;
+/// Number of rate limit filters per listener. Changing it replaces every listener. Envoy's NACK
+/// prints the whole listener before the reason and is truncated at 4 KiB, so with eight filters the
+/// reason would be cut off.
+const FILTER_COUNT: usize = 4;
+/// Route metadata key for the bucket name, next to the key for the policy name.
+pub(super) const BUCKET_KEY: &str = "bucket";
+/// Maximum number of buckets per RateLimit, which is more routes than Envoy can hold. Envoy creates
+/// buckets on demand.
+const MAX_BUCKETS: u32 = 1_000_000;
 
-/// The RateLimits of a class of gateways, each with the filter that counts for it.
+/// The RateLimits of a gateway group, each assigned to a filter.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct RateLimitFilters {
-    /// By name of the policy.
-    counted: BTreeMap<String, Counted>,
-    /// The configurations of all filters.
-    parts: Vec<Arc<XdsResource>>,
+    /// Filter assignments by policy name.
+    assignments: BTreeMap<String, FilterAssignment>,
+    /// ECDS resources of all filters.
+    resources: Vec<Arc<XdsResource>>,
 }
 
-/// A policy for which a filter counts.
+/// The assignment of a policy to a filter.
 #[derive(Debug, PartialEq)]
-struct Counted {
+struct FilterAssignment {
     filter: usize,
-    /// Configuration that its routes have for the filter: without this they are somebody else's.
+    /// The per-route configuration that the policy renders to. Routes with any other configuration
+    /// are not converted.
     per_route: Any,
 }
 
 impl RateLimitFilters {
-    /// For the policies that limit listeners of these gateways, whether a route is limited by them or not: a new route
-    /// changes nothing here.
-    pub(crate) fn new(shape: &GatewayGroupView) -> Self {
+    /// Assigns every RateLimit that selects a listener of the group, whether or not a route uses
+    /// it, so that adding a route changes nothing here.
+    pub(crate) fn new(group: &GatewayGroupView) -> Self {
         let mut policies: BTreeMap<&str, &Policy<RateLimit>> = BTreeMap::new();
-        for listener in &shape.listeners {
-            let candidates = listener.policies.of::<RateLimit>();
+        for listener in &group.listeners {
+            let candidates = listener.policies.of_kind::<RateLimit>();
             policies.extend(
                 candidates
                     .iter()
-                    .map(|one| (&*one.policy.key.name, one.policy)),
+                    .map(|candidate| (&*candidate.policy.key.name, candidate.policy)),
             );
         }
         let mut policies: Vec<_> = policies.into_iter().collect();
-        // A new one takes no other's place.
+        // Oldest first, so that a new policy does not displace an existing one.
         policies.sort_by_key(|(name, policy)| (policy.created, *name));
-        let mut filters = [const { Vec::new() }; FILTERS];
-        let mut counted = BTreeMap::new();
+        let mut filters = [const { Vec::new() }; FILTER_COUNT];
+        let mut assignments = BTreeMap::new();
         for (name, policy) in policies {
             let Ok(Some(limit)) = rate_limit::limit(&policy.spec) else {
                 continue;
             };
-            let Some(filter) = choose(&filters, name, &limit) else {
+            let Some(filter) = choose_filter(&filters, name, &limit) else {
                 continue;
             };
             let per_route = wire::any(&limit);
-            counted.insert(name.to_owned(), Counted { filter, per_route });
+            assignments.insert(name.to_owned(), FilterAssignment { filter, per_route });
             filters[filter].push((name, limit));
         }
-        let parts = filters.iter().enumerate();
-        let parts = parts.map(|(filter, limits)| Arc::new(part(filter, limits)));
+        let resources = filters.iter().enumerate();
+        let resources = resources.map(|(filter, limits)| Arc::new(filter_resource(filter, limits)));
         Self {
-            counted,
-            parts: parts.collect(),
+            assignments,
+            resources: resources.collect(),
         }
     }
 
-    /// Whether no route can be limited.
+    /// Returns `true` if no policy is assigned to a filter.
     pub(super) fn is_empty(&self) -> bool {
-        self.counted.is_empty()
+        self.assignments.is_empty()
     }
 
-    /// The configurations of all filters.
-    pub(super) fn parts(&self) -> &[Arc<XdsResource>] {
-        &self.parts
+    /// Returns the ECDS resources of all filters.
+    pub(super) fn resources(&self) -> &[Arc<XdsResource>] {
+        &self.resources
     }
 
-    /// The filter that counts for a route with this policy and configuration; none: the route does it itself.
+    /// Returns the name of the filter that limits a route with this policy and configuration, or
+    /// `None` if the route keeps its own bucket.
     pub(super) fn filter(&self, policy: &str, per_route: &Any) -> Option<String> {
-        let counted = self.counted.get(policy)?;
-        (counted.per_route == *per_route).then(|| filter_name(counted.filter))
+        let assignment = self.assignments.get(policy)?;
+        (assignment.per_route == *per_route).then(|| filter_name(assignment.filter))
     }
 }
 
-/// Names of all filters that count, in their order.
+/// Returns the names of all rate limit filters in order.
 pub(super) fn filter_names() -> impl Iterator<Item = String> {
-    (0..FILTERS).map(filter_name)
+    (0..FILTER_COUNT).map(filter_name)
 }
 
-/// Whether an HTTP filter is one of them.
-pub(crate) fn is_counter(filter: &str) -> bool {
+/// Returns whether `filter` names one of the ECDS rate limit filters.
+pub(crate) fn is_rate_limit_filter(filter: &str) -> bool {
     filter_names().any(|name| name == filter)
 }
 
@@ -119,19 +124,22 @@ fn filter_name(filter: usize) -> String {
     format!("rate-limit-{}", filter + 1)
 }
 
-/// A filter for a policy. One of its own, so that no change of another one empties its buckets. When there are more policies
-/// than filters, one with the same answer: a filter has only one.
-fn choose(
-    filters: &[Vec<(&str, LocalRateLimit)>; FILTERS],
+/// Chooses a filter for a policy. Prefers an unused filter, so that changes to other policies do
+/// not reset its buckets. If all are in use, shares one with the same over-limit response, because
+/// a filter has only one such response.
+fn choose_filter(
+    filters: &[Vec<(&str, LocalRateLimit)>; FILTER_COUNT],
     name: &str,
     limit: &LocalRateLimit,
 ) -> Option<usize> {
-    // The name alone says where the search begins: who leaves frees a place, and the others mostly stay.
-    let first = usize::try_from(xxh3_64(name.as_bytes()) % FILTERS as u64).unwrap_or_default();
-    let mut all = (0..FILTERS).map(|n| (first + n) % FILTERS);
-    let own = all.clone().find(|filter| filters[*filter].is_empty());
-    own.or_else(|| {
-        all.find(|filter| {
+    // The starting point depends only on the name, so removing a policy rarely moves the others.
+    let first = usize::try_from(xxh3_64(name.as_bytes()) % FILTER_COUNT as u64).unwrap_or_default();
+    let mut candidates = (0..FILTER_COUNT).map(|n| (first + n) % FILTER_COUNT);
+    let unused = candidates
+        .clone()
+        .find(|filter| filters[*filter].is_empty());
+    unused.or_else(|| {
+        candidates.find(|filter| {
             let (_, other) = &filters[*filter][0];
             let other = LocalRateLimit {
                 token_bucket: limit.token_bucket,
@@ -142,27 +150,30 @@ fn choose(
     })
 }
 
-/// The configuration of a filter: for each policy a bucket of each name that a route has.
-fn part(filter: usize, limits: &[(&str, LocalRateLimit)]) -> XdsResource {
+/// Builds the ECDS resource of a filter, with one bucket per policy and bucket name.
+fn filter_resource(filter: usize, limits: &[(&str, LocalRateLimit)]) -> XdsResource {
     let descriptors = limits.iter().map(|(name, limit)| LocalRateLimitDescriptor {
-        entries: vec![entry(POLICY, name), entry(BUCKET, "")],
+        entries: vec![entry(POLICY, name), entry(BUCKET_KEY, "")],
         token_bucket: limit.token_bucket,
         ..LocalRateLimitDescriptor::default()
     });
     let config = match limits.first() {
         Some((_, limit)) => LocalRateLimit {
             descriptors: descriptors.collect(),
-            // For requests that nobody limits.
+            // The default bucket is for requests that no policy limits.
             token_bucket: Some(TokenBucket {
                 max_tokens: u32::MAX,
                 tokens_per_fill: wire::number(u32::MAX),
                 fill_interval: wire::millis(1_000),
             }),
             always_consume_default_token_bucket: Some(BoolValue { value: false }),
-            max_dynamic_descriptors: wire::number(MOST_BUCKETS),
-            rate_limits: vec![Question {
-                actions: vec![of_route(POLICY), of_route(BUCKET)],
-                ..Question::default()
+            max_dynamic_descriptors: wire::number(MAX_BUCKETS),
+            rate_limits: vec![RateLimitActions {
+                actions: vec![
+                    route_metadata_action(POLICY),
+                    route_metadata_action(BUCKET_KEY),
+                ],
+                ..RateLimitActions::default()
             }],
             ..limit.clone()
         },
@@ -179,7 +190,7 @@ fn part(filter: usize, limits: &[(&str, LocalRateLimit)]) -> XdsResource {
     XdsResource::new(name, &config)
 }
 
-/// An empty value is any.
+/// Builds a descriptor entry. An empty value is a wildcard.
 fn entry(key: &str, value: &str) -> Entry {
     Entry {
         key: key.to_owned(),
@@ -187,8 +198,8 @@ fn entry(key: &str, value: &str) -> Entry {
     }
 }
 
-/// Action that takes what the metadata of a request's route says under this key.
-fn of_route(key: &str) -> Action {
+/// Builds a rate limit action that reads `key` from the metadata of the request's route.
+fn route_metadata_action(key: &str) -> Action {
     let segment = PathSegment {
         segment: Some(Segment::Key(key.to_owned())),
     };

@@ -1,7 +1,9 @@
-//! Listeners of a proxy beside an application whose routes and destinations come by themselves (RDS, ECDS).
+//! Converts sidecar listeners so that their routes and TCP proxy configurations are delivered over
+//! RDS and ECDS.
 //!
-//! Envoy ends the connections of a filter chain that is changed, and with them downloads, WebSockets and sessions with databases.
-//! With these, new weights are for new connections and requests.
+//! Envoy drains the connections of a filter chain that changes, which interrupts downloads,
+//! WebSockets and database sessions. After the conversion, a change such as new weights affects
+//! only new connections and requests.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,113 +21,128 @@ use torii_proto::envoy::extensions::filters::network::http_connection_manager::v
 use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use torii_proto::envoy::google::protobuf::Any;
 
-use crate::ecds::listener::{by_itself, filters_changed, rest, sending};
+use crate::ecds::listener::{ecds_source, rewrite_filters, tcp_proxy_resource, with_body};
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::wire;
 
-/// `HttpConnectionManager.rds`
-const RDS: u32 = 3;
-/// `HttpConnectionManager.route_config`
-const ROUTE_CONFIG: u32 = 4;
-/// `RouteConfiguration.name`
-const NAME: u32 = 1;
+/// Field number of `HttpConnectionManager.rds`.
+const RDS_FIELD: u32 = 3;
+/// Field number of `HttpConnectionManager.route_config`.
+const ROUTE_CONFIG_FIELD: u32 = 4;
+/// Field number of `RouteConfiguration.name`.
+const NAME_FIELD: u32 = 1;
 
-/// The parts of a proxy beside an application, in a form that keeps connections when only their destinations change.
-pub fn lasting_sidecar(parts: &XdsSnapshot) -> XdsSnapshot {
-    let mut all = parts.clone();
-    for whole in parts.of_type(TypeUrl::Listener) {
-        for (of, part) in divided(whole).into_iter().flatten() {
-            all.insert(of, part);
+/// Converts a sidecar's snapshot to a form in which a change of destinations does not drain
+/// connections.
+pub fn split_sidecar_listeners(snapshot: &XdsSnapshot) -> XdsSnapshot {
+    let mut output = snapshot.clone();
+    for original in snapshot.of_type(TypeUrl::Listener) {
+        for (type_url, resource) in split_listener(original).into_iter().flatten() {
+            output.insert(type_url, resource);
         }
     }
-    all
+    output
 }
 
-/// A listener in that form, and what comes by itself for it: their names begin with the listener's. None when nothing does.
-pub(crate) fn divided(whole: &XdsResource) -> Option<Vec<(TypeUrl, Arc<XdsResource>)>> {
-    let (mut targets, mut tables) = (Vec::new(), Vec::new());
-    let body = filters_changed(whole, |name, config| {
+/// Splits a listener into the converted listener and its RDS and ECDS resources, whose names start
+/// with the listener's name. Returns `None` if there is nothing to extract.
+pub(crate) fn split_listener(original: &XdsResource) -> Option<Vec<(TypeUrl, Arc<XdsResource>)>> {
+    let (mut tcp_proxies, mut route_configs) = (Vec::new(), Vec::new());
+    let body = rewrite_filters(original, |name, config| {
         if config.type_url == TcpProxy::type_url() {
-            let target = sending(name, config, &whole.clusters);
-            put(&mut targets, target)?;
-            let source = by_itself(TcpProxy::type_url());
+            let tcp_proxy = tcp_proxy_resource(name, config, &original.clusters);
+            insert_unique(&mut tcp_proxies, tcp_proxy)?;
+            let source = ecds_source(TcpProxy::type_url());
             Some(ConfigType::ConfigDiscovery(source))
         } else if config.type_url == HttpConnectionManager::type_url() {
-            let (config, table) = apart(name, config)?;
-            put(&mut tables, table)?;
+            let (config, route_config) = extract_routes(name, config)?;
+            insert_unique(&mut route_configs, route_config)?;
             Some(ConfigType::TypedConfig(config))
         } else {
             None
         }
     });
-    let listener = rest(whole, body?, &[&*targets, &*tables].concat());
-    let names = |parts: &[Arc<XdsResource>]| -> Vec<Arc<str>> {
-        parts.iter().map(|part| Arc::from(&*part.name)).collect()
+    let listener = with_body(original, body?, &[&*tcp_proxies, &*route_configs].concat());
+    let names = |resources: &[Arc<XdsResource>]| -> Vec<Arc<str>> {
+        resources
+            .iter()
+            .map(|resource| Arc::from(&*resource.name))
+            .collect()
     };
-    let extensions = whole.extensions.iter().cloned().chain(names(&targets));
-    let routes = whole.routes.iter().cloned().chain(names(&tables));
+    let extensions = original
+        .extensions
+        .iter()
+        .cloned()
+        .chain(names(&tcp_proxies));
+    let routes = original.routes.iter().cloned().chain(names(&route_configs));
     let listener = listener.with_extensions(extensions).with_routes(routes);
-    let targets = targets
+    let tcp_proxies = tcp_proxies
         .into_iter()
-        .map(|part| (TypeUrl::ExtensionConfig, part));
-    let tables = tables.into_iter().map(|part| (TypeUrl::Route, part));
+        .map(|resource| (TypeUrl::ExtensionConfig, resource));
+    let route_configs = route_configs
+        .into_iter()
+        .map(|resource| (TypeUrl::Route, resource));
     let listener = (TypeUrl::Listener, Arc::new(listener));
     Some(
         [listener]
             .into_iter()
-            .chain(targets)
-            .chain(tables)
+            .chain(tcp_proxies)
+            .chain(route_configs)
             .collect(),
     )
 }
 
-/// Puts a part beside the others of its listener. Chains for clients with and without TLS have the same one; none when this is
-/// another one with its name.
-fn put(parts: &mut Vec<Arc<XdsResource>>, part: XdsResource) -> Option<()> {
-    match parts.iter().find(|known| known.name == part.name) {
-        Some(known) => (**known == part).then_some(()),
+/// Adds a resource to those of its listener. The TLS and plaintext chains yield identical
+/// resources, which are added once. Returns `None` if a different resource has the same name.
+fn insert_unique(resources: &mut Vec<Arc<XdsResource>>, resource: XdsResource) -> Option<()> {
+    match resources
+        .iter()
+        .find(|existing| existing.name == resource.name)
+    {
+        Some(existing) => (**existing == resource).then_some(()),
         None => {
-            parts.push(Arc::new(part));
+            resources.push(Arc::new(resource));
             Some(())
         }
     }
 }
 
-/// A connection manager that asks for its routes, and these; none when they are not in it.
-fn apart(name: &str, config: Any) -> Option<(Any, XdsResource)> {
+/// Replaces the inline routes of an HTTP connection manager with an RDS reference and returns both.
+/// Returns `None` if it has no inline routes.
+fn extract_routes(name: &str, config: Any) -> Option<(Any, XdsResource)> {
     let mut value = Vec::with_capacity(config.value.len());
-    let mut table = None;
+    let mut route_config = None;
     for field in wire::fields(&Bytes::from(config.value)) {
-        if field.tag != ROUTE_CONFIG {
-            value.extend_from_slice(&field.whole);
+        if field.tag != ROUTE_CONFIG_FIELD {
+            value.extend_from_slice(&field.raw);
             continue;
         }
-        table = Some(named(name, &field.content)?);
-        let asked = Rds {
+        route_config = Some(route_resource(name, &field.content)?);
+        let rds = Rds {
             config_source: Some(wire::ads()),
             route_config_name: name.to_owned(),
         };
-        wire::append(&mut value, RDS, &asked.encode_to_vec());
+        wire::append(&mut value, RDS_FIELD, &rds.encode_to_vec());
     }
     let config = Any {
         type_url: config.type_url,
         value,
     };
-    Some((config, table?))
+    Some((config, route_config?))
 }
 
-/// A route configuration under this name.
-fn named(name: &str, routes: &Bytes) -> Option<XdsResource> {
+/// Builds an RDS resource from an encoded route configuration, renamed to `name`.
+fn route_resource(name: &str, routes: &Bytes) -> Option<XdsResource> {
     let mut body = Vec::with_capacity(routes.len() + name.len());
-    wire::append(&mut body, NAME, name.as_bytes());
-    for field in wire::fields(routes).filter(|field| field.tag != NAME) {
-        body.extend_from_slice(&field.whole);
+    wire::append(&mut body, NAME_FIELD, name.as_bytes());
+    for field in wire::fields(routes).filter(|field| field.tag != NAME_FIELD) {
+        body.extend_from_slice(&field.raw);
     }
     let clusters = clusters(&RouteConfiguration::decode(routes.clone()).ok()?);
     Some(XdsResource::from_body(name, Bytes::from(body)).with_clusters(clusters))
 }
 
-/// The clusters that routes send to.
+/// Returns the clusters that the routes refer to.
 fn clusters(routes: &RouteConfiguration) -> BTreeSet<Arc<str>> {
     let hosts = routes.virtual_hosts.iter();
     let actions = hosts
@@ -134,11 +151,13 @@ fn clusters(routes: &RouteConfiguration) -> BTreeSet<Arc<str>> {
             Some(Action::Route(action)) => action.cluster_specifier.as_ref(),
             _ => None,
         });
-    let names = actions.flat_map(|to| match to {
+    let names = actions.flat_map(|specifier| match specifier {
         ClusterSpecifier::Cluster(name) => vec![name],
-        ClusterSpecifier::WeightedClusters(all) => {
-            all.clusters.iter().map(|one| &one.name).collect()
-        }
+        ClusterSpecifier::WeightedClusters(weighted) => weighted
+            .clusters
+            .iter()
+            .map(|cluster| &cluster.name)
+            .collect(),
         _ => Vec::new(),
     });
     names.map(|name| Arc::from(&**name)).collect()

@@ -1,4 +1,4 @@
-//! A route configuration whose limits are counted by filters of the listener.
+//! Rewrites a route configuration so that the listener's ECDS filters enforce its rate limits.
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -7,83 +7,90 @@ use torii_proto::envoy::config::core::v3::Metadata;
 use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::google::protobuf::value::Kind;
 
-use crate::ecds::rate_limit::{BUCKET, RateLimitFilters};
+use crate::ecds::rate_limit::{BUCKET_KEY, RateLimitFilters};
 use crate::gateway::route::{ROUTES, TYPED_PER_FILTER_CONFIG, VIRTUAL_HOSTS};
 use crate::policy::rate_limit::{FILTER, POLICY};
 use crate::resource::{XdsResource, XdsResourceVersion};
 use crate::{filter_config, wire};
 
-/// `VirtualHost.name`
-const NAME: u32 = 1;
-/// `Route.match`
-const MATCH: u32 = 1;
-/// `Route.metadata`
-const METADATA: u32 = 4;
-/// `Metadata.filter_metadata`
-const FILTER_METADATA: u32 = 1;
+/// Field number of `VirtualHost.name`.
+const NAME_FIELD: u32 = 1;
+/// Field number of `Route.match`.
+const MATCH_FIELD: u32 = 1;
+/// Field number of `Route.metadata`.
+const METADATA_FIELD: u32 = 4;
+/// Field number of `Metadata.filter_metadata`.
+const FILTER_METADATA_FIELD: u32 = 1;
 
-/// The same route configuration; none when nothing differs.
-pub(super) fn counted(part: &XdsResource, counters: &RateLimitFilters) -> Option<XdsResource> {
-    if counters.is_empty() {
+/// Returns the converted route configuration, or `None` if nothing changes.
+pub(super) fn convert(
+    resource: &XdsResource,
+    rate_limits: &RateLimitFilters,
+) -> Option<XdsResource> {
+    if rate_limits.is_empty() {
         return None;
     }
-    let body = wire::edited(&part.body, &[VIRTUAL_HOSTS], |host| {
+    let body = wire::rewrite_fields(&resource.body, &[VIRTUAL_HOSTS], |host| {
         let mut fields = wire::fields(host);
-        let name = fields.find(|field| field.tag == NAME)?.content;
-        wire::edited(host, &[ROUTES], |route| limited(&name, route, counters))
+        let name = fields.find(|field| field.tag == NAME_FIELD)?.content;
+        wire::rewrite_fields(host, &[ROUTES], |route| {
+            convert_route(&name, route, rate_limits)
+        })
     })?;
     let body = Bytes::from(body);
     Some(XdsResource {
-        version: XdsResourceVersion::of(&body),
+        version: XdsResourceVersion::from_body(&body),
         body,
-        ..part.clone()
+        ..resource.clone()
     })
 }
 
-/// A route that names its bucket; none when it has no limit, or one that nobody else counts.
-fn limited(host: &[u8], route: &Bytes, counters: &RateLimitFilters) -> Option<Vec<u8>> {
+/// Replaces a route's inline token bucket with a reference to a named bucket. Returns `None` if the
+/// route has no rate limit or no filter is assigned to it.
+fn convert_route(host: &[u8], route: &Bytes, rate_limits: &RateLimitFilters) -> Option<Vec<u8>> {
     let mut matching = Bytes::new();
     let mut metadata = Metadata::default();
-    let mut own = None;
-    let mut written = Vec::with_capacity(route.len());
+    let mut inline_limit = None;
+    let mut encoded = Vec::with_capacity(route.len());
     for field in wire::fields(route) {
         match field.tag {
-            MATCH => matching = field.content,
-            METADATA => metadata = Metadata::decode(field.content).ok()?,
+            MATCH_FIELD => matching = field.content,
+            METADATA_FIELD => metadata = Metadata::decode(field.content).ok()?,
             TYPED_PER_FILTER_CONFIG => {
                 let (name, config) = entry(&field.content);
                 if *name == *FILTER.as_bytes() {
-                    own = Some(Any::decode(config).ok()?);
+                    inline_limit = Some(Any::decode(config).ok()?);
                     continue;
                 }
             }
             _ => {}
         }
-        written.extend_from_slice(&field.whole);
+        encoded.extend_from_slice(&field.raw);
     }
-    let said = metadata.filter_metadata.get(FILTER)?.fields.get(POLICY)?;
-    let Some(Kind::StringValue(policy)) = &said.kind else {
+    let policy_value = metadata.filter_metadata.get(FILTER)?.fields.get(POLICY)?;
+    let Some(Kind::StringValue(policy)) = &policy_value.kind else {
         return None;
     };
-    let filter = counters.filter(policy, &own?)?;
-    // Where requests go and what is done to them changes; which ones they are is what they are counted by.
+    let filter = rate_limits.filter(policy, &inline_limit?)?;
+    // The bucket name depends only on the host and the match, so the bucket survives changes to the
+    // route's destination and actions.
     let host = String::from_utf8_lossy(host);
-    let bucket = format!("{host} {}", XdsResourceVersion::of(&matching));
-    let names = [(BUCKET, bucket), (POLICY, policy.clone())];
+    let bucket = format!("{host} {}", XdsResourceVersion::from_body(&matching));
+    let names = [(BUCKET_KEY, bucket), (POLICY, policy.clone())];
     let names = names.map(|(key, value)| (key, Kind::StringValue(value)));
-    let names = wire::structure(&names.into());
-    // Comes after what is there, and so in its place.
-    let names = wire::map(FILTER_METADATA, [(FILTER, names)]);
-    wire::append(&mut written, METADATA, &names);
-    let switches = [
-        (FILTER, filter_config::off().encode_to_vec()),
-        (&*filter, filter_config::on().encode_to_vec()),
+    let names = wire::encode_struct(&names.into());
+    // Protobuf keeps the last map entry for a key, so this replaces the existing one.
+    let names = wire::map(FILTER_METADATA_FIELD, [(FILTER, names)]);
+    wire::append(&mut encoded, METADATA_FIELD, &names);
+    let overrides = [
+        (FILTER, filter_config::disabled().encode_to_vec()),
+        (&*filter, filter_config::enabled().encode_to_vec()),
     ];
-    written.extend(wire::map(TYPED_PER_FILTER_CONFIG, switches));
-    Some(written)
+    encoded.extend(wire::map(TYPED_PER_FILTER_CONFIG, overrides));
+    Some(encoded)
 }
 
-/// Key and value of a map's encoded entry.
+/// Returns the key and value of an encoded map entry.
 fn entry(entry: &Bytes) -> (Bytes, Bytes) {
     let (mut key, mut value) = (Bytes::new(), Bytes::new());
     for field in wire::fields(entry) {

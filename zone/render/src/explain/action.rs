@@ -1,5 +1,5 @@
-//! Effect of a chosen entry: the actions are asked of the generator, and carried out here as Envoy would
-//! (gateway-xds §3.5-§3.7).
+//! Evaluates the action of a matched route. Gets the action from the renderer and applies it as
+//! Envoy would (gateway-xds §3.5-§3.7).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use torii_proto::envoy::config::route::v3::route_action::HostRewriteSpecifier;
 use torii_proto::envoy::r#type::v3::fractional_percent::DenominatorType;
 use torii_resource::tags::{SERVICE, Tags};
 
-use crate::explain::header_mutation::{self, Level};
+use crate::explain::header_mutation::{self, MutationLevel};
 use crate::explain::headers::Headers;
 use crate::explain::limits;
 use crate::explain::model::{Model, TcpCluster};
@@ -26,39 +26,42 @@ use crate::gateway::redirect::{RedirectPort, RedirectTarget};
 use crate::gateway::tags;
 use crate::gateway::virtual_hosts::Host;
 
-/// A chosen entry, and where it was found.
+/// A matched route entry and its virtual host.
 pub(super) struct MatchedRoute<'m, 'a> {
     pub(super) model: &'m Model<'a>,
     pub(super) host: &'m Host<'a>,
     pub(super) entry: &'m RouteEntry<'a>,
-    /// Whether clients speak TLS with the listener.
+    /// Whether the listener terminates TLS.
     pub(super) secure: bool,
-    /// Headers of the virtual host for every answer.
-    pub(super) of_host: &'m [HeaderValueOption],
+    /// Headers that the virtual host adds to every response.
+    pub(super) host_headers: &'m [HeaderValueOption],
 }
 
-/// The answer of a virtual host without any route.
-pub(super) fn no_routes(of_host: &[HeaderValueOption], headers: &Headers) -> LocalReply {
+/// Returns the response of a virtual host without routes.
+pub(super) fn no_routes(host_headers: &[HeaderValueOption], headers: &Headers) -> LocalReply {
     LocalReply {
         by: ResponseSource::Gateway,
-        response_edits: Level::of_message(&[], of_host).of_response(headers),
-        ..LocalReply::by_envoy(404, "the virtual host has no routes at all")
+        response_edits: MutationLevel::from_envoy(&[], host_headers).evaluate_response(headers),
+        ..LocalReply::by_envoy(404, "the virtual host has no routes")
     }
 }
 
-/// Finds where the connection of a TCP or TLS listener goes.
+/// Returns the backends of a connection to a TCP or TLS listener.
 pub(super) fn connected(model: &Model<'_>, clusters: &[TcpCluster<'_>]) -> RequestOutcome {
-    let total: f64 = clusters.iter().map(|one| f64::from(one.weight)).sum();
-    let backends = clusters.iter().map(|one| {
-        let weight = (one.weight, total);
-        let backend = backend(&one.cluster, weight);
+    let total: f64 = clusters
+        .iter()
+        .map(|tcp_cluster| f64::from(tcp_cluster.weight))
+        .sum();
+    let backends = clusters.iter().map(|tcp_cluster| {
+        let weight = (tcp_cluster.weight, total);
+        let backend = backend(&tcp_cluster.cluster, weight);
         let problem = |reason: &str| BackendProblem {
             status: None,
             reason: reason.to_owned(),
             response_edits: Vec::new(),
         };
-        match one.destination {
-            Some(destination) => of_service(model, destination, backend, problem),
+        match tcp_cluster.destination {
+            Some(destination) => with_destination(model, destination, backend, problem),
             None => backend,
         }
     });
@@ -67,7 +70,7 @@ pub(super) fn connected(model: &Model<'_>, clusters: &[TcpCluster<'_>]) -> Reque
     }
 }
 
-/// A backend of which only the cluster is known: its weight, of all weights.
+/// Creates a backend trace with only the cluster and its share of the total weight.
 pub(super) fn backend(cluster: &str, (weight, total): (u32, f64)) -> BackendTrace {
     BackendTrace {
         cluster: cluster.to_owned(),
@@ -77,28 +80,33 @@ pub(super) fn backend(cluster: &str, (weight, total): (u32, f64)) -> BackendTrac
     }
 }
 
-/// The same with what is known of its destination.
-fn of_service(
+/// Adds the destination's service, tags and endpoints to a backend trace.
+fn with_destination(
     model: &Model<'_>,
     destination: &Tags,
     backend: BackendTrace,
     problem: impl Fn(&str) -> BackendProblem,
 ) -> BackendTrace {
     let tags = destination.iter().filter(|(key, _)| *key != SERVICE);
-    let (addresses, nobody) = model.reach(&backend.cluster, destination);
+    let (addresses, empty_reason) = model.endpoints(&backend.cluster, destination);
     BackendTrace {
         service: destination.get(SERVICE).cloned().unwrap_or_default(),
         tags: tags.map(|(key, value)| format!("{key}={value}")).collect(),
         endpoints: addresses.len(),
         addresses,
-        problem: nobody.map(problem),
+        problem: empty_reason.map(problem),
         ..backend
     }
 }
 
 impl MatchedRoute<'_, '_> {
-    /// Does what the entry says with a request with these headers; they become those of the backend.
-    pub(super) fn of(&self, headers: &mut Headers, notes: &mut Vec<String>) -> RequestOutcome {
+    /// Applies the entry's action to a request. Afterward, `headers` holds the headers sent
+    /// upstream.
+    pub(super) fn evaluate(
+        &self,
+        headers: &mut Headers,
+        notes: &mut Vec<String>,
+    ) -> RequestOutcome {
         match &self.entry.rule.action {
             RuleAction::Redirect(redirect) => {
                 RequestOutcome::Answered(self.redirect(redirect, headers))
@@ -110,23 +118,26 @@ impl MatchedRoute<'_, '_> {
     }
 
     fn redirect(&self, redirect: &Redirect<'_>, headers: &mut Headers) -> LocalReply {
-        headers.path = rewritten(self.entry, &headers.path);
+        headers.path = rewrite_path(self.entry, &headers.path);
         LocalReply {
             status: status(redirect.code),
             by: ResponseSource::Route,
             reason: "the rule redirects".to_owned(),
             location: Some(location(
-                RedirectTarget::of(redirect.spec, self.secure),
+                RedirectTarget::new(redirect.spec, self.secure),
                 headers,
             )),
             response_edits: self.response_edits(headers),
         }
     }
 
-    /// Edits of the response; `headers` are the request's, as they are when it is answered.
+    /// Returns the response header mutations. `headers` are the request headers at the time of the
+    /// response.
     fn response_edits(&self, headers: &Headers) -> Vec<EditTrace> {
-        let mut edits = Level::of_message(&[], self.of_host).of_response(headers);
-        edits.extend(Level::of_rule(&self.entry.rule.response).of_response(headers));
+        let mut edits =
+            MutationLevel::from_envoy(&[], self.host_headers).evaluate_response(headers);
+        edits
+            .extend(MutationLevel::from_rule(&self.entry.rule.response).evaluate_response(headers));
         edits
     }
 
@@ -137,33 +148,43 @@ impl MatchedRoute<'_, '_> {
         notes: &mut Vec<String>,
     ) -> Forwarded {
         let mut forwarding = self.model.forwarding();
-        let scene = self.model.scene(self.host, self.secure);
-        let Routed { action, shares } = forwarding.forward(self.entry, forward, scene);
-        let governed = forwarding.governed(forward);
-        let effects = forwarding.effects(self.entry, forward, scene);
-        let limits = limits::of(effects, &headers.method, scene.policies, &governed);
-        let given = headers.clone();
-        // Before those of the rule. What goes outside of the mesh has it no more; of several backends the first is told.
-        let outside = shares.values().next().is_some_and(|(_, outside)| *outside);
-        let (remove, set) = if outside {
+        let route_host = self.model.route_host(self.host, self.secure);
+        let Routed { action, weights } = forwarding.forward(self.entry, forward, route_host);
+        let targets = forwarding.policy_targets(forward);
+        let effects = forwarding.route_policies(self.entry, forward, route_host);
+        let limits = limits::for_request(effects, &headers.method, route_host.policies, &targets);
+        let original = headers.clone();
+        // The tags header is handled before the rule's mutations and is removed for external
+        // services. With several backends, the explanation uses the first.
+        let is_external = weights
+            .values()
+            .next()
+            .is_some_and(|(_, is_external)| *is_external);
+        let (remove, set) = if is_external {
             (vec![tags::HEADER.to_owned()], Vec::new())
         } else {
             (Vec::new(), vec![self.model.tags()])
         };
-        let mut request_edits = Level::of_message(&remove, &set).of_request(headers);
+        let mut request_edits = MutationLevel::from_envoy(&remove, &set).evaluate_request(headers);
         header_mutation::apply(&request_edits, headers);
-        let of_rule = Level::of_rule(&self.entry.rule.request).of_request(headers);
-        header_mutation::apply(&of_rule, headers);
-        notes.extend(of_rule.iter().filter_map(skipped));
-        request_edits.extend(of_rule);
-        let first = shares.keys().next();
-        let mut uses = forwarding.uses.iter();
-        let first = first.and_then(|first| uses.find(|one| one.cluster == *first));
-        self.rewrite(&action, first.map(|one| one.destination), headers);
+        let rule_edits =
+            MutationLevel::from_rule(&self.entry.rule.request).evaluate_request(headers);
+        header_mutation::apply(&rule_edits, headers);
+        notes.extend(rule_edits.iter().filter_map(skipped_edit_note));
+        request_edits.extend(rule_edits);
+        let first = weights.keys().next();
+        let mut cluster_refs = forwarding.cluster_refs.iter();
+        let first =
+            first.and_then(|first| cluster_refs.find(|cluster_ref| cluster_ref.cluster == *first));
+        self.rewrite(
+            &action,
+            first.map(|cluster_ref| cluster_ref.destination),
+            headers,
+        );
         Forwarded {
             limits: Box::new(limits),
-            backends: self.backends(&shares, &forwarding.uses, &given, headers),
-            mirror: mirror(&action, &forwarding.uses),
+            backends: self.backends(&weights, &forwarding.cluster_refs, &original, headers),
+            mirror: mirror(&action, &forwarding.cluster_refs),
             host: headers.authority.clone(),
             path: headers.path.clone(),
             response_edits: self.response_edits(headers),
@@ -172,48 +193,55 @@ impl MatchedRoute<'_, '_> {
         }
     }
 
-    /// Host and path, after the headers. Of several backends the first is told.
+    /// Rewrites the host and path, which happens after header mutation. With several backends, uses
+    /// the first.
     fn rewrite(&self, action: &RouteAction, first: Option<&Tags>, headers: &mut Headers) {
         let specifier = action.host_rewrite_specifier.as_ref();
         if let Some(HostRewriteSpecifier::HostRewriteLiteral(host)) = specifier {
             headers.authority.clone_from(host);
         }
         let by_backend = matches!(specifier, Some(HostRewriteSpecifier::AutoHostRewrite(_)));
-        let own = first.and_then(|destination| self.model.own_host(destination, by_backend));
-        if let Some(host) = own {
+        let backend_host =
+            first.and_then(|destination| self.model.external_host(destination, by_backend));
+        if let Some(host) = backend_host {
             host.clone_into(&mut headers.authority);
         }
-        headers.path = rewritten(self.entry, &headers.path);
+        headers.path = rewrite_path(self.entry, &headers.path);
     }
 
-    /// `given` are the headers before and `sent` those after all edits.
+    /// Traces the backends. `original` and `sent` are the request headers before and after all
+    /// mutations.
     fn backends(
         &self,
-        shares: &BTreeMap<Arc<str>, (u32, bool)>,
-        uses: &[ClusterRef<'_>],
-        given: &Headers,
+        weights: &BTreeMap<Arc<str>, (u32, bool)>,
+        cluster_refs: &[ClusterRef<'_>],
+        original: &Headers,
         sent: &Headers,
     ) -> Vec<BackendTrace> {
-        let uses: BTreeMap<&str, &ClusterRef<'_>> =
-            uses.iter().map(|one| (&*one.cluster, one)).collect();
-        let total: f64 = shares.values().map(|(weight, _)| f64::from(*weight)).sum();
-        let backends = shares.iter().map(|(cluster, (weight, _))| {
+        let cluster_refs: BTreeMap<&str, &ClusterRef<'_>> = cluster_refs
+            .iter()
+            .map(|cluster_ref| (&*cluster_ref.cluster, cluster_ref))
+            .collect();
+        let total: f64 = weights.values().map(|(weight, _)| f64::from(*weight)).sum();
+        let backends = weights.iter().map(|(cluster, (weight, _))| {
             let backend = backend(cluster, (*weight, total));
             let problem = |status: u16, reason: &str, headers: &Headers| BackendProblem {
                 status: Some(status),
                 reason: reason.to_owned(),
                 response_edits: self.response_edits(headers),
             };
-            match uses.get(&**cluster) {
-                Some(one) => of_service(self.model, one.destination, backend, |reason| {
-                    problem(503, reason, sent)
-                }),
-                // Envoy gives this answer before it edits the request.
+            match cluster_refs.get(&**cluster) {
+                Some(cluster_ref) => {
+                    with_destination(self.model, cluster_ref.destination, backend, |reason| {
+                        problem(503, reason, sent)
+                    })
+                }
+                // Envoy sends this response before it mutates the request.
                 None => BackendTrace {
                     problem: Some(problem(
                         500,
-                        "the backend cannot be resolved: it names no service",
-                        given,
+                        "the backend cannot be resolved because it has no service tag",
+                        original,
                     )),
                     ..backend
                 },
@@ -223,10 +251,10 @@ impl MatchedRoute<'_, '_> {
     }
 }
 
-fn skipped(edit: &EditTrace) -> Option<String> {
+fn skipped_edit_note(edit: &EditTrace) -> Option<String> {
     (edit.kind == EditKind::Skip).then(|| {
         format!(
-            "header {} is left alone: its value would be empty for this request",
+            "header {} is not modified because its value would be empty for this request",
             edit.name
         )
     })
@@ -239,12 +267,14 @@ fn line((name, value): (&str, &str)) -> HeaderLine {
     }
 }
 
-fn mirror(action: &RouteAction, uses: &[ClusterRef<'_>]) -> Option<MirrorTrace> {
+fn mirror(action: &RouteAction, cluster_refs: &[ClusterRef<'_>]) -> Option<MirrorTrace> {
     let policy = action.request_mirror_policies.first()?;
-    let one = uses.iter().find(|one| *one.cluster == *policy.cluster);
-    let service = one.and_then(|one| one.destination.get(SERVICE));
+    let cluster_ref = cluster_refs
+        .iter()
+        .find(|cluster_ref| *cluster_ref.cluster == *policy.cluster);
+    let service = cluster_ref.and_then(|cluster_ref| cluster_ref.destination.get(SERVICE));
     let share = policy.runtime_fraction.as_ref()?.default_value?;
-    let whole = match share.denominator() {
+    let denominator = match share.denominator() {
         DenominatorType::Hundred => 100.0,
         DenominatorType::TenThousand => 10_000.0,
         DenominatorType::Million => 1_000_000.0,
@@ -252,21 +282,21 @@ fn mirror(action: &RouteAction, uses: &[ClusterRef<'_>]) -> Option<MirrorTrace> 
     Some(MirrorTrace {
         cluster: policy.cluster.clone(),
         service: service.cloned().unwrap_or_default(),
-        percentage: 100.0 * f64::from(share.numerator) / whole,
+        percentage: 100.0 * f64::from(share.numerator) / denominator,
     })
 }
 
-/// The path after the entry's rewrite; the query stays.
-fn rewritten(entry: &RouteEntry<'_>, path: &str) -> String {
-    let (alone, query) = path.split_at(path.find('?').unwrap_or(path.len()));
+/// Returns the path after the entry's rewrite. The query string is preserved.
+fn rewrite_path(entry: &RouteEntry<'_>, path: &str) -> String {
+    let (without_query, query) = path.split_at(path.find('?').unwrap_or(path.len()));
     let new = match (&entry.rewrite, &entry.path) {
         (None, _) => return path.to_owned(),
         (Some(PathRewrite::Prefix(new)), PathMatch::Prefix(root)) => {
-            let below = alone.get(root.len()..).unwrap_or_default();
-            let below = if alone == "/" { "" } else { below };
-            format!("{new}{below}")
+            let suffix = without_query.get(root.len()..).unwrap_or_default();
+            let suffix = if without_query == "/" { "" } else { suffix };
+            format!("{new}{suffix}")
         }
-        // Nothing to write is nothing to do for Envoy.
+        // Envoy treats an empty rewrite as no rewrite.
         (Some(PathRewrite::Prefix(new)), _) if new.is_empty() => return path.to_owned(),
         (Some(PathRewrite::Prefix(new) | PathRewrite::Full(new)), _) => new.clone(),
     };
@@ -274,14 +304,14 @@ fn rewritten(entry: &RouteEntry<'_>, path: &str) -> String {
     format!("{new}{query}")
 }
 
-/// The Location of a redirect: what it does not say comes from the request.
+/// Builds the Location header of a redirect. Unspecified parts come from the request.
 fn location(target: RedirectTarget<'_>, headers: &Headers) -> String {
-    let (asked, port) = host_and_port(&headers.authority);
-    let host = target.host.unwrap_or(asked);
+    let (request_host, port) = host_and_port(&headers.authority);
+    let host = target.host.unwrap_or(request_host);
     let port = match (target.port, port) {
         (RedirectPort::Number(port), _) => format!(":{port}"),
-        (RedirectPort::Asked, Some(port)) => format!(":{port}"),
-        (RedirectPort::Asked, None) | (RedirectPort::Usual, _) => String::new(),
+        (RedirectPort::FromRequest, Some(port)) => format!(":{port}"),
+        (RedirectPort::FromRequest, None) | (RedirectPort::SchemeDefault, _) => String::new(),
     };
     format!("{}://{host}{port}{}", target.scheme, headers.path)
 }

@@ -1,5 +1,5 @@
-//! Edits of headers in Envoy's order: first all removals, then values are worked out from what is left, then headers
-//! are set, then added. A header with an empty value is neither set nor added.
+//! Models header mutation in Envoy's order: remove headers, evaluate values against the remaining
+//! headers, set headers, then add headers. A header with an empty value is neither set nor added.
 
 use torii_proto::envoy::config::core::v3::HeaderValueOption;
 use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
@@ -9,17 +9,17 @@ use crate::explain::headers::Headers;
 use crate::explain::trace::{EditKind, EditTrace};
 use crate::gateway::filter::{HeaderEdit, HeaderMutations};
 
-/// The edits of one level of configuration.
+/// The header mutations of one configuration level, such as a route or a virtual host.
 #[derive(Debug, Default)]
-pub(super) struct Level<'a> {
+pub(super) struct MutationLevel<'a> {
     remove: Vec<&'a str>,
-    /// Name, format string, and what is done when there is one.
+    /// Header name, format string and append action.
     values: Vec<(&'a str, &'a str, HeaderAppendAction)>,
 }
 
-impl<'a> Level<'a> {
-    /// The edits of a rule.
-    pub(super) fn of_rule(edits: &'a HeaderMutations) -> Self {
+impl<'a> MutationLevel<'a> {
+    /// Collects the mutations of a route rule.
+    pub(super) fn from_rule(edits: &'a HeaderMutations) -> Self {
         let value = |edit: &'a HeaderEdit| (edit.name.as_str(), edit.value.as_str(), edit.action);
         Self {
             remove: edits.remove.iter().map(String::as_str).collect(),
@@ -27,8 +27,8 @@ impl<'a> Level<'a> {
         }
     }
 
-    /// The edits of a message.
-    pub(super) fn of_message(remove: &'a [String], options: &'a [HeaderValueOption]) -> Self {
+    /// Collects the mutations from the fields of an Envoy message.
+    pub(super) fn from_envoy(remove: &'a [String], options: &'a [HeaderValueOption]) -> Self {
         let values = options.iter().filter_map(|option| {
             let header = option.header.as_ref()?;
             Some((
@@ -43,17 +43,17 @@ impl<'a> Level<'a> {
         }
     }
 
-    /// Works the edits out for the request that they are done to.
-    pub(super) fn of_request(&self, headers: &Headers) -> Vec<EditTrace> {
-        let mut left = headers.clone();
+    /// Evaluates the mutations for the request that they modify.
+    pub(super) fn evaluate_request(&self, headers: &Headers) -> Vec<EditTrace> {
+        let mut remaining = headers.clone();
         for name in &self.remove {
-            left.remove(name);
+            remaining.remove(name);
         }
-        self.evaluate(&left)
+        self.evaluate(&remaining)
     }
 
-    /// Works the edits out for the response to a request.
-    pub(super) fn of_response(&self, request: &Headers) -> Vec<EditTrace> {
+    /// Evaluates the mutations for the response to `request`.
+    pub(super) fn evaluate_response(&self, request: &Headers) -> Vec<EditTrace> {
         self.evaluate(request)
     }
 
@@ -64,7 +64,7 @@ impl<'a> Level<'a> {
         let (set, added): (Vec<_>, Vec<_>) = self
             .values
             .iter()
-            .partition(|one| kind(one.2) == EditKind::Set);
+            .partition(|mutation| kind(mutation.2) == EditKind::Set);
         for (name, template, action) in set.into_iter().chain(added) {
             let value = header_value::format(template, headers);
             let kind = if value.is_empty() {
@@ -78,7 +78,7 @@ impl<'a> Level<'a> {
     }
 }
 
-/// Does to a request's headers what the edits say.
+/// Applies evaluated mutations to request headers.
 pub(super) fn apply(edits: &[EditTrace], headers: &mut Headers) {
     for edit in edits {
         match (edit.kind, &edit.value) {

@@ -1,9 +1,9 @@
-//! Header values are format strings: what they give for a request.
+//! Evaluates Envoy format strings in header values.
 
 use crate::explain::headers::Headers;
 
-/// The text of a format string. Operators that only a connection or a response answers stay as they are written; those
-/// of absent headers give nothing.
+/// Expands a format string for a request. Operators that depend on the connection or the response
+/// are left as written. Operators for absent headers expand to an empty string.
 pub(super) fn format(template: &str, headers: &Headers) -> String {
     let mut out = String::with_capacity(template.len());
     let mut rest = template;
@@ -14,7 +14,7 @@ pub(super) fn format(template: &str, headers: &Headers) -> String {
         let (operator, after) = rest.split_at(end);
         match operator {
             "%%" => out.push('%'),
-            operator => match of_request(operator, headers) {
+            operator => match expand_req_operator(operator, headers) {
                 Some(value) => out.push_str(&value),
                 None => out.push_str(operator),
             },
@@ -25,8 +25,8 @@ pub(super) fn format(template: &str, headers: &Headers) -> String {
     out
 }
 
-/// The value of `%REQ(name)%` or `%REQ(name?alternative):length%`.
-fn of_request(operator: &str, headers: &Headers) -> Option<String> {
+/// Expands `%REQ(name)%` or `%REQ(name?alternative):length%`.
+fn expand_req_operator(operator: &str, headers: &Headers) -> Option<String> {
     let inside = operator.strip_prefix("%REQ(")?.strip_suffix('%')?;
     let (name, after) = inside.split_once(')')?;
     let mut lines = name.split('?').flat_map(|name| headers.values(name));
@@ -36,7 +36,7 @@ fn of_request(operator: &str, headers: &Headers) -> Option<String> {
         Some(length) => {
             let length: usize = length.parse().ok()?;
             let bytes = value.as_bytes();
-            // Envoy counts bytes, and may leave half a character.
+            // Envoy truncates by bytes and can split a character.
             let start = &bytes[..length.min(bytes.len())];
             Some(String::from_utf8_lossy(start).into_owned())
         }
@@ -50,12 +50,12 @@ mod tests {
     use crate::explain::request::GatewayRequest;
 
     #[test]
-    fn operators_of_the_request_are_answered_and_others_stay() {
+    fn only_request_operators_are_expanded() {
         let request = GatewayRequest::get("http://h/a?b").unwrap();
-        let mut headers = Headers::of(&request, request.target.clone());
+        let mut headers = Headers::from_request(&request, request.target.clone());
         headers.add("x-a", "12345");
         headers.add("x-a", "6");
-        for (template, wanted) in [
+        for (template, expected) in [
             ("100%%", "100%"),
             ("<%REQ(X-A)%>", "<12345>"),
             ("%REQ(x-a):2%%REQ(:path)%", "12/a?b"),
@@ -64,7 +64,7 @@ mod tests {
             ("%START_TIME(%s.%3f)%", "%START_TIME(%s.%3f)%"),
             ("%PROTOCOL% %RESP(x)%", "%PROTOCOL% %RESP(x)%"),
         ] {
-            assert_eq!(format(template, &headers), wanted, "{template}");
+            assert_eq!(format(template, &headers), expected, "{template}");
         }
     }
 }

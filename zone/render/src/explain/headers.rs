@@ -1,11 +1,12 @@
-//! The headers of a request inside of Envoy: what matchers and formatters look at.
+//! Models Envoy's request header map, which matchers and formatters read.
 
 use std::borrow::Cow;
 
 use crate::explain::request::GatewayRequest;
 
-/// Headers whose lines Envoy joins by comma when they arrive; every other header keeps its lines (seen with 1.40).
-const JOINED: [&str; 22] = [
+/// Headers whose repeated values Envoy joins with commas. All other headers keep separate lines
+/// (observed with Envoy 1.40).
+const COALESCED_HEADERS: [&str; 22] = [
     "accept",
     "accept-encoding",
     "access-control-request-headers",
@@ -30,20 +31,20 @@ const JOINED: [&str; 22] = [
     "x-forwarded-port",
 ];
 
-/// A request's headers. Names are lower case.
+/// Request headers with lowercase names.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Headers {
     pub(super) scheme: &'static str,
     pub(super) authority: String,
     pub(super) method: String,
-    /// Canonical, with its query.
+    /// Normalized path, including the query string.
     pub(super) path: String,
     fields: Vec<(String, String)>,
 }
 
 impl Headers {
-    /// The pseudo headers of a request, and nothing else yet.
-    pub(super) fn of(request: &GatewayRequest, path: String) -> Self {
+    /// Creates a header map with only the pseudo-headers of `request`.
+    pub(super) fn from_request(request: &GatewayRequest, path: String) -> Self {
         Self {
             scheme: request.scheme(),
             authority: request.authority.clone(),
@@ -53,7 +54,7 @@ impl Headers {
         }
     }
 
-    /// The lines of a header, in their order; `host` is the pseudo header.
+    /// Returns the values of a header in order. `host` is an alias of `:authority`.
     pub(super) fn values<'a>(&'a self, name: &str) -> Vec<&'a str> {
         match &*lower(name) {
             ":method" => vec![&self.method],
@@ -61,18 +62,21 @@ impl Headers {
             ":scheme" => vec![self.scheme],
             ":authority" | "host" => vec![&self.authority],
             name => {
-                let lines = self.fields.iter().filter(|(own, _)| own == name);
+                let lines = self.fields.iter().filter(|(existing, _)| existing == name);
                 lines.map(|(_, value)| value.as_str()).collect()
             }
         }
     }
 
-    /// Adds a line, or appends to the one that there is.
+    /// Adds a value. It is appended to the existing line if Envoy joins this header.
     pub(super) fn add(&mut self, name: &str, value: &str) {
         let name = lower(name);
-        let own = self.fields.iter_mut().find(|(own, _)| *own == name);
-        match own {
-            Some((_, line)) if JOINED.contains(&&*name) => {
+        let existing = self
+            .fields
+            .iter_mut()
+            .find(|(existing, _)| *existing == name);
+        match existing {
+            Some((_, line)) if COALESCED_HEADERS.contains(&&*name) => {
                 line.push(',');
                 line.push_str(value);
             }
@@ -80,19 +84,19 @@ impl Headers {
         }
     }
 
-    /// Replaces all lines of a header by one.
+    /// Replaces all values of a header.
     pub(super) fn set(&mut self, name: &str, value: &str) {
         self.remove(name);
         self.add(name, value);
     }
 
-    /// Takes all lines of a header away.
+    /// Removes all values of a header.
     pub(super) fn remove(&mut self, name: &str) {
         let name = lower(name);
-        self.fields.retain(|(own, _)| *own != name);
+        self.fields.retain(|(existing, _)| *existing != name);
     }
 
-    /// All lines, without pseudo headers.
+    /// Returns all header lines except the pseudo-headers.
     pub(super) fn lines(&self) -> impl Iterator<Item = (&str, &str)> {
         let lines = self.fields.iter();
         lines.map(|(name, value)| (name.as_str(), value.as_str()))
@@ -109,10 +113,10 @@ fn lower(name: &str) -> Cow<'_, str> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Headers, JOINED};
+    use super::{COALESCED_HEADERS, Headers};
 
     #[test]
-    fn lines_stay_apart_save_for_headers_that_envoy_joins() {
+    fn repeated_headers_stay_separate_unless_coalesced() {
         let mut headers = Headers::default();
         for name in ["X-A", "Accept"] {
             headers.add(name, "1");
@@ -125,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn the_joined_headers_are_sorted() {
-        assert!(JOINED.is_sorted());
+    fn coalesced_headers_are_sorted() {
+        assert!(COALESCED_HEADERS.is_sorted());
     }
 }

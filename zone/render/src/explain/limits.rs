@@ -1,4 +1,5 @@
-//! Limits of a request on its way: times, retries, a rate, injected faults. As policies say it, and the defaults below them.
+//! Describes the timeouts, retries, rate limit and fault injection that apply to a request, from
+//! policies or their defaults.
 
 use torii_mesh::ListenerPolicies;
 use torii_proto::envoy::google::protobuf::Duration;
@@ -7,70 +8,74 @@ use torii_proto::kuma::mesh::v1alpha1::rate_limit::conf::Http as Rate;
 
 use crate::explain::trace::RequestLimits;
 use crate::gateway::policies::{self, PolicyTarget, RoutePolicies};
-use crate::policy::retry::{FOR_SAFE_METHODS, Retries, SAFE_METHODS};
+use crate::policy::retry::{RETRY_ON_SAFE_METHODS, Retries, SAFE_METHODS};
 use crate::upstream::policies::PolicySource;
 
-/// The limits of a request with this method on a route with these effects and backends.
-pub(super) fn of(
-    effects: &RoutePolicies,
+/// Returns the limits for a request with `method` on a route with these policies and backends.
+pub(super) fn for_request(
+    route_policies: &RoutePolicies,
     method: &str,
     policies: &ListenerPolicies,
     backends: &[PolicyTarget<'_>],
 ) -> RequestLimits {
-    let times = effects.times;
-    let connecting = backends.iter().map(|one| {
-        let times = PolicySource::Listener(policies).times(one.destination, one.protocol);
-        (times.connect.seconds, times.connect.nanos)
+    let timeouts = route_policies.timeouts;
+    let connect_timeouts = backends.iter().map(|item| {
+        let timeouts = PolicySource::Listener(policies).timeouts(item.destination, item.protocol);
+        (timeouts.connect.seconds, timeouts.connect.nanos)
     });
-    let connecting = connecting.max();
+    let connect_timeouts = connect_timeouts.max();
     let rate = policies::rate_limit(policies, backends);
-    let faults = policies::faults(policies, backends);
+    let faults = policies::fault_injection_policy(policies, backends);
     let mut limits = RequestLimits {
-        request_timeout: times.and_then(|times| written(times.request)),
-        stream_idle_timeout: times.and_then(|times| written(times.stream_idle)),
-        connect_timeout: connecting
-            .and_then(|(seconds, nanos)| written(Duration { seconds, nanos })),
+        request_timeout: timeouts.and_then(|timeouts| format_duration(timeouts.request)),
+        stream_idle_timeout: timeouts.and_then(|timeouts| format_duration(timeouts.stream_idle)),
+        connect_timeout: connect_timeouts
+            .and_then(|(seconds, nanos)| format_duration(Duration { seconds, nanos })),
         rate: rate.and_then(|policy| {
             let http = policy.spec.conf.as_ref()?.http.as_ref()?;
-            Some(format!("{} ({})", rated(http)?, policy.key))
+            Some(format!("{} ({})", describe_rate_limit(http)?, policy.key))
         }),
         faults: faults.and_then(|policy| {
-            let faults = injected(policy.spec.conf.as_ref()?);
+            let faults = describe_faults(policy.spec.conf.as_ref()?);
             Some(format!("{faults} ({})", policy.key))
         }),
         ..RequestLimits::default()
     };
-    if let Some(retries) = effects.retries.as_ref().filter(|one| repeats(one, method)) {
+    if let Some(retries) = route_policies
+        .retries
+        .as_ref()
+        .filter(|item| is_retriable(item, method))
+    {
         let policy = &retries.policy;
         limits.retries = policy.num_retries.map_or(1, |number| number.value);
         limits.retry_on = policy.retry_on.split(',').map(str::to_owned).collect();
         if retries.by_method && SAFE_METHODS.contains(&method) {
-            limits.retry_on.push(FOR_SAFE_METHODS.to_owned());
+            limits.retry_on.push(RETRY_ON_SAFE_METHODS.to_owned());
         }
-        limits.per_try_timeout = policy.per_try_timeout.and_then(written);
+        limits.per_try_timeout = policy.per_try_timeout.and_then(format_duration);
     }
     limits
 }
 
-/// Whether requests with this method are repeated at all.
-fn repeats(retries: &Retries, method: &str) -> bool {
+/// Returns whether requests with `method` can be retried.
+fn is_retriable(retries: &Retries, method: &str) -> bool {
     use torii_proto::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
     use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 
     let methods = &retries.policy.retriable_request_headers;
-    let is_named = methods.iter().any(|header| {
+    let is_listed = methods.iter().any(|header| {
         let Some(HeaderMatchSpecifier::StringMatch(matcher)) = &header.header_match_specifier
         else {
             return false;
         };
         matches!(&matcher.match_pattern, Some(MatchPattern::Exact(name)) if name == method)
     });
-    methods.is_empty() || is_named
+    methods.is_empty() || is_listed
 }
 
-/// Time as in a policy; none: no limit.
-fn written(time: Duration) -> Option<String> {
-    let Duration { seconds, nanos } = time;
+/// Formats a duration in policy syntax. Returns `None` for zero, which means no limit.
+fn format_duration(duration: Duration) -> Option<String> {
+    let Duration { seconds, nanos } = duration;
     match (seconds, nanos) {
         (0, 0) => None,
         (_, 0) => Some(format!("{seconds}s")),
@@ -81,39 +86,43 @@ fn written(time: Duration) -> Option<String> {
     }
 }
 
-fn rated(http: &Rate) -> Option<String> {
+fn describe_rate_limit(http: &Rate) -> Option<String> {
     let interval = http.interval?;
-    let interval = written(Duration {
+    let interval = format_duration(Duration {
         seconds: interval.seconds,
         nanos: interval.nanos,
     });
     let status = http.on_rate_limit.as_ref().and_then(|on| on.status);
     Some(format!(
-        "{} requests in {}, all clients together; then {}",
+        "{} requests per {} across all clients, then status {}",
         http.requests,
         interval?,
         status.unwrap_or(429)
     ))
 }
 
-fn injected(faults: &Faults) -> String {
+fn describe_faults(faults: &Faults) -> String {
     let percent = |share: Option<f64>| share.unwrap_or_default();
     let delay = faults.delay.as_ref().and_then(|delay| {
-        let time = delay.value?;
-        let time = written(Duration {
-            seconds: time.seconds,
-            nanos: time.nanos,
+        let duration = delay.value?;
+        let duration = format_duration(Duration {
+            seconds: duration.seconds,
+            nanos: duration.nanos,
         });
-        Some(format!("{} % wait {}", percent(delay.percentage), time?))
+        Some(format!(
+            "delay {} % by {}",
+            percent(delay.percentage),
+            duration?
+        ))
     });
     let abort = faults.abort.as_ref().map(|abort| {
         let status = abort.http_status.unwrap_or_default();
-        format!("{} % are answered {status}", percent(abort.percentage))
+        format!("abort {} % with status {status}", percent(abort.percentage))
     });
-    let slow = faults.response_bandwidth.as_ref().map(|slow| {
-        let limit = slow.limit.as_deref().unwrap_or_default();
-        format!("{} % are answered with {limit}", percent(slow.percentage))
+    let bandwidth = faults.response_bandwidth.as_ref().map(|bandwidth| {
+        let limit = bandwidth.limit.as_deref().unwrap_or_default();
+        format!("throttle {} % to {limit}", percent(bandwidth.percentage))
     });
-    let all: Vec<String> = delay.into_iter().chain(abort).chain(slow).collect();
-    all.join(", ")
+    let parts: Vec<String> = delay.into_iter().chain(abort).chain(bandwidth).collect();
+    parts.join(", ")
 }

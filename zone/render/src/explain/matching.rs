@@ -1,5 +1,5 @@
-//! Whether an entry matches a request, and what it asks for in words (gateway-xds §3.5; `gateway::criteria` writes the
-//! same as Envoy's message).
+//! Matches a request against a route entry and describes the entry's conditions (gateway-xds §3.5).
+//! The gateway renderer expresses the same logic as Envoy configuration.
 
 use torii_proto::kuma::mesh::v1alpha1::HttpMethod;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::r#match::header::MatchType as HeaderType;
@@ -7,11 +7,11 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::r#match::
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::r#match::{Header, Query};
 
 use crate::explain::headers::Headers;
-use crate::explain::request::quoted;
+use crate::explain::request::truncated;
 use crate::explain::{pattern, query};
 use crate::gateway::entry::{PathMatch, RouteEntry};
 
-/// Why an entry does not match.
+/// Checks whether an entry matches the request. The error says why it does not.
 pub(super) fn check(entry: &RouteEntry<'_>, headers: &Headers) -> Result<(), String> {
     check_path(entry, &headers.path)?;
     let method = entry.criteria.method();
@@ -34,27 +34,29 @@ pub(super) fn check(entry: &RouteEntry<'_>, headers: &Headers) -> Result<(), Str
 fn check_path(entry: &RouteEntry<'_>, path: &str) -> Result<(), String> {
     let path = path.split_once('?').map_or(path, |(path, _)| path);
     let (matches, reason) = match &entry.path {
-        PathMatch::Exact(own) => (path == own, "is not"),
-        PathMatch::Prefix(own) => (is_below(path, own), "is not"),
-        PathMatch::Regex(own) => (regex(own, path)?, "does not match"),
+        PathMatch::Exact(expected) => (path == expected, "is not"),
+        PathMatch::Prefix(expected) => (has_path_prefix(path, expected), "does not match prefix"),
+        PathMatch::Regex(expected) => (regex(expected, path)?, "does not match"),
     };
     if matches {
         return Ok(());
     }
-    let path = quoted(path);
+    let path = truncated(path);
     Err(match &entry.path {
-        PathMatch::Prefix(own) => format!("the path {path} {reason} {own} or below it"),
-        PathMatch::Exact(own) | PathMatch::Regex(own) => format!("the path {path} {reason} {own}"),
+        PathMatch::Prefix(expected) => format!("the path {path} {reason} {expected}"),
+        PathMatch::Exact(expected) | PathMatch::Regex(expected) => {
+            format!("the path {path} {reason} {expected}")
+        }
     })
 }
 
-/// Whether a path is this one or below it.
-fn is_below(path: &str, root: &str) -> bool {
+/// Returns whether `path` equals `root` or is a path under it.
+fn has_path_prefix(path: &str, root: &str) -> bool {
     path.strip_prefix(root)
         .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// Envoy compares each line of a header by itself.
+/// Checks a header condition. Envoy matches each line of a header separately.
 fn check_header(header: &Header, headers: &Headers) -> Result<(), String> {
     let lines = headers.values(&header.name);
     let name = &header.name;
@@ -94,24 +96,24 @@ fn check_query(query: &Query, path: &str) -> Result<(), String> {
 
 fn regex(pattern: &str, text: &str) -> Result<bool, String> {
     pattern::matches(pattern, text)
-        .map_err(|reason| format!("{pattern} cannot be tried here: {reason}"))
+        .map_err(|reason| format!("failed to evaluate regex {pattern}: {reason}"))
 }
 
-/// The condition of an entry in words.
+/// Describes the match conditions of an entry.
 pub(super) fn condition(entry: &RouteEntry<'_>) -> String {
-    let mut words = Vec::new();
+    let mut parts = Vec::new();
     match &entry.path {
         _ if entry.criteria.path.is_none() => {}
-        PathMatch::Exact(path) => words.push(format!("path = {path}")),
-        PathMatch::Prefix(path) if path.is_empty() => words.push("path / or below".to_owned()),
-        PathMatch::Prefix(path) => words.push(format!("path {path} or below")),
-        PathMatch::Regex(pattern) => words.push(format!("path ~ {pattern}")),
+        PathMatch::Exact(path) => parts.push(format!("path = {path}")),
+        PathMatch::Prefix(path) if path.is_empty() => parts.push("prefix /".to_owned()),
+        PathMatch::Prefix(path) => parts.push(format!("prefix {path}")),
+        PathMatch::Regex(pattern) => parts.push(format!("path ~ {pattern}")),
     }
     let method = entry.criteria.method();
     if method != HttpMethod::None {
-        words.push(format!("method {}", method.as_str_name()));
+        parts.push(format!("method {}", method.as_str_name()));
     }
-    words.extend(entry.criteria.headers.iter().map(|header| {
+    parts.extend(entry.criteria.headers.iter().map(|header| {
         let name = &header.name;
         match header.r#match() {
             HeaderType::Exact => format!("header {name} = {}", header.value),
@@ -120,21 +122,22 @@ pub(super) fn condition(entry: &RouteEntry<'_>) -> String {
             HeaderType::Absent => format!("header {name} absent"),
         }
     }));
-    words.extend(entry.criteria.query_parameters.iter().map(|query| {
-        let sign = match query.r#match() {
+    parts.extend(entry.criteria.query_parameters.iter().map(|query| {
+        let operator = match query.r#match() {
             QueryType::Exact => '=',
             QueryType::Regex => '~',
         };
-        format!("query {} {sign} {}", query.name, query.value)
+        format!("query {} {operator} {}", query.name, query.value)
     }));
-    if words.is_empty() {
-        "everything".to_owned()
+    if parts.is_empty() {
+        "any request".to_owned()
     } else {
-        words.join(", ")
+        parts.join(", ")
     }
 }
 
-/// Headers of the entry that Envoy itself writes, from what only it knows.
+/// Returns the headers in the entry's conditions that Envoy sets itself, so that their values are
+/// unknown here.
 pub(super) fn unknown_headers<'a>(entry: &RouteEntry<'a>) -> impl Iterator<Item = &'a str> {
     let names = entry
         .criteria

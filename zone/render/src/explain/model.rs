@@ -1,5 +1,5 @@
-//! The gateway's model as the engine walks it: the one place here that knows how the generator arranges ports, groups of
-//! hosts, entries and clusters.
+//! The gateway model that the explainer walks. This is the only explainer module that depends on
+//! how the renderer organizes ports, host groups, route entries and clusters.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -31,14 +31,14 @@ pub(super) struct Listener<'a> {
     pub(super) name: String,
     pub(super) number: u32,
     pub(super) protocol: Protocol,
-    /// Whether it is open to other meshes, and to them alone.
+    /// Whether this is a cross-mesh listener, which accepts only mesh mTLS.
     pub(super) cross_mesh: bool,
-    /// At least one.
+    /// Never empty.
     pub(super) chains: Vec<Chain<'a>>,
 }
 
 impl Listener<'_> {
-    /// Whether clients speak TLS that ends here.
+    /// Returns whether the listener terminates TLS.
     pub(super) fn is_secure(&self) -> bool {
         self.protocol == Protocol::Https || self.cross_mesh
     }
@@ -47,23 +47,23 @@ impl Listener<'_> {
 /// A filter chain of a listener.
 #[derive(Debug)]
 pub(super) struct Chain<'a> {
-    /// Server name of TLS that it wants; `*`: anything, or nothing at all.
+    /// SNI that the chain matches. `*` matches any SNI, or none.
     pub(super) server_name: String,
     /// Name of the route configuration.
     pub(super) routes: String,
-    pub(super) way: ChainDestination<'a>,
+    pub(super) destination: ChainDestination<'a>,
 }
 
 /// Destination of a filter chain.
 #[derive(Debug)]
 pub(super) enum ChainDestination<'a> {
-    /// HTTP: to the virtual hosts of its route configuration.
+    /// HTTP: the virtual hosts of the chain's route configuration.
     Hosts(Vec<Host<'a>>),
-    /// Anything: to clusters, by weight.
+    /// TCP or TLS: weighted clusters.
     Clusters(Vec<TcpCluster<'a>>),
 }
 
-/// A cluster that connections go to.
+/// An upstream cluster of a TCP or TLS listener.
 #[derive(Debug)]
 pub(super) struct TcpCluster<'a> {
     pub(super) cluster: Arc<str>,
@@ -71,7 +71,7 @@ pub(super) struct TcpCluster<'a> {
     pub(super) destination: Option<&'a Tags>,
 }
 
-/// The model of one view, and what is at fault in what was read of it.
+/// The model of one gateway view, with the configuration errors found while reading it.
 #[derive(Debug)]
 pub(super) struct Model<'a> {
     view: &'a GatewayView,
@@ -80,7 +80,7 @@ pub(super) struct Model<'a> {
 }
 
 impl<'a> Model<'a> {
-    pub(super) fn of(view: &'a GatewayView) -> Self {
+    pub(super) fn new(view: &'a GatewayView) -> Self {
         Self {
             view,
             no_policies: ListenerPolicies::default(),
@@ -88,31 +88,38 @@ impl<'a> Model<'a> {
         }
     }
 
-    /// The listeners, in order of port. Those that cannot be served are not among them.
+    /// Returns the listeners in port order, without those that cannot be served.
     pub(super) fn listeners(&self) -> Vec<Listener<'a>> {
         let mut report = self.report.borrow_mut();
-        let ports = listener::ports(&self.view.shape, &mut report);
-        // Filter chains of HTTP are always served; all others need certificates or a destination, which the plan knows.
+        let ports = listener::ports(&self.view.group, &mut report);
+        // HTTP filter chains are always served. All others need certificates or a destination, so
+        // the rendered plan determines whether they exist.
         let shared = ports
             .iter()
             .any(|port| port.protocol != Protocol::Http)
-            .then(|| GroupRenderer::default().render(&self.view.shape));
+            .then(|| GroupRenderer::default().render(&self.view.group));
         if let Some(shared) = &shared {
-            let (errors, notes) = shared.faults();
-            let left_out =
-                |note: &&XdsResourceError| ports.iter().any(|port| port.name == note.part);
-            report.repeat(errors);
-            report.repeat(&notes.iter().filter(left_out).cloned().collect::<Vec<_>>());
+            let (errors, notes) = shared.diagnostics();
+            let is_for_port =
+                |note: &&XdsResourceError| ports.iter().any(|port| port.name == note.xds_name);
+            report.extend_errors(errors);
+            report.extend_errors(
+                &notes
+                    .iter()
+                    .filter(is_for_port)
+                    .cloned()
+                    .collect::<Vec<_>>(),
+            );
         }
         let mut listeners = Vec::new();
         for port in ports {
             let mut chains = Vec::new();
             for group in &port.groups {
-                let way = way(&port, group, shared.as_deref(), &mut report);
-                chains.extend(way.map(|way| Chain {
+                let destination = chain_destination(&port, group, shared.as_deref(), &mut report);
+                chains.extend(destination.map(|destination| Chain {
                     server_name: group.hostname.clone(),
                     routes: group.routes.clone(),
-                    way,
+                    destination,
                 }));
             }
             if !chains.is_empty() {
@@ -128,78 +135,86 @@ impl<'a> Model<'a> {
         listeners
     }
 
-    /// Headers that every answer of a route of this virtual host gets.
+    /// Returns the headers that a virtual host adds to the responses of all its routes.
     pub(super) fn host_headers(listener: &Listener<'_>, host: &Host<'_>) -> Vec<HeaderValueOption> {
-        let head = route::host_head(&host.hostname, listener.is_secure(), None);
+        let head = route::encode_host_head(&host.hostname, listener.is_secure(), None);
         VirtualHost::decode(&*head).map_or_else(|_| Vec::new(), |host| host.response_headers_to_add)
     }
 
-    /// The entries of a virtual host, in the order in which Envoy looks at them.
+    /// Returns the route entries of a virtual host in Envoy's matching order.
     pub(super) fn entries(&self, chain: &Chain<'a>, host: &Host<'a>) -> Vec<RouteEntry<'a>> {
         let mut report = self.report.borrow_mut();
         let entries = host.routes.iter().flat_map(|route| {
-            let place = DiagnosticLocation {
-                part: &chain.routes,
+            let location = DiagnosticLocation {
+                xds_name: &chain.routes,
                 resource: &route.key,
             };
-            entry::served(route, place, &mut report)
+            entry::served_entries(route, location, &mut report)
         });
         let mut entries: Vec<RouteEntry<'a>> = entries.collect();
         entries.sort_unstable_by(precedence::compare);
         entries
     }
 
-    /// Context for writing the actions of routes.
+    /// Returns a context for rendering route actions.
     pub(super) fn forwarding(&self) -> RouteContext<'a> {
-        RouteContext::new(&self.view.shape)
+        RouteContext::new(&self.view.group)
     }
 
-    /// The header that tells services who the gateway is.
+    /// Returns the header that identifies the gateway to upstream services.
     pub(super) fn tags(&self) -> HeaderValueOption {
-        tags::header(&self.view.shape.tags)
+        tags::header(&self.view.group.tags)
     }
 
-    /// Host for which the actions of its routes are written.
-    pub(super) fn scene<'s>(&'s self, host: &Host<'s>, secure: bool) -> RouteHost<'s> {
-        let listeners = &self.view.shape.listeners;
-        let of_host = listeners
+    /// Returns the per-host inputs for rendering route actions.
+    pub(super) fn route_host<'s>(&'s self, host: &Host<'s>, secure: bool) -> RouteHost<'s> {
+        let listeners = &self.view.group.listeners;
+        let host_listener = listeners
             .iter()
             .find(|listener| listener.tags == *host.tags);
         RouteHost {
             tags: host.tags,
-            policies: of_host.map_or(&self.no_policies, |listener| &listener.policies),
+            policies: host_listener.map_or(&self.no_policies, |listener| &listener.policies),
             retry: None,
             secure,
         }
     }
 
-    /// The addresses behind a cluster that an action names, and why there are none.
-    pub(super) fn reach(
+    /// Returns the endpoints of a cluster and, if there are none, the reason.
+    pub(super) fn endpoints(
         &self,
         cluster: &str,
         destination: &Tags,
     ) -> (Vec<EndpointTrace>, Option<&'static str>) {
         let mut report = self.report.borrow_mut();
-        let reach = &self.view.shape.reach;
-        let (stops, nobody) = cluster::addresses(reach, cluster, destination, &mut report);
-        let traces = stops.into_iter().map(|stop| EndpointTrace::of(stop, reach));
-        (traces.collect(), nobody.map(|nobody| nobody.reason))
+        let upstreams = &self.view.group.upstreams;
+        let (endpoints, no_endpoints) =
+            cluster::addresses(upstreams, cluster, destination, &mut report);
+        let traces = endpoints
+            .into_iter()
+            .map(|endpoint| EndpointTrace::new(endpoint, upstreams));
+        (
+            traces.collect(),
+            no_endpoints.map(|no_endpoints| no_endpoints.reason),
+        )
     }
 
-    /// The Host that the backend behind a destination has for itself, if it gets that: `wanted` by the route.
-    pub(super) fn own_host(&self, destination: &Tags, wanted: bool) -> Option<&str> {
-        backend::own_host(&self.view.shape.reach, destination, wanted)
+    /// Returns the external service's own hostname if it replaces the Host header. `requested` is
+    /// true if the route asks for that rewrite.
+    pub(super) fn external_host(&self, destination: &Tags, requested: bool) -> Option<&str> {
+        backend::external_host(&self.view.group.upstreams, destination, requested)
     }
 
-    /// Errors: all that is left out of the configuration, as far as it was read.
-    pub(super) fn faults(self) -> Vec<String> {
+    /// Returns the errors for everything omitted from the configuration, in the parts of the model
+    /// that were read.
+    pub(super) fn errors(self) -> Vec<String> {
         let (errors, _) = self.report.into_inner().finish();
         errors.iter().map(ToString::to_string).collect()
     }
 }
 
-/// Destination of the filter chain of a group; none: it is not served.
-fn way<'a>(
+/// Returns the destination of a host group's filter chain, or `None` if the chain is not served.
+fn chain_destination<'a>(
     port: &ListenerPort<'a>,
     group: &Group<'a>,
     shared: Option<&SharedResources>,
@@ -227,16 +242,16 @@ fn way<'a>(
                 .map(|(cluster, weight)| TcpCluster {
                     cluster: cluster.clone(),
                     weight: *weight,
-                    destination: destination(group, cluster),
+                    destination: cluster_destination(group, cluster),
                 })
                 .collect(),
         )),
     }
 }
 
-/// The destination of a cluster that the TCP routes of a group name.
-fn destination<'a>(group: &Group<'a>, cluster: &str) -> Option<&'a Tags> {
-    let of_listeners = group.listeners.iter().flat_map(|(_, listener)| {
+/// Returns the destination tags of a cluster that the group's TCP routes refer to.
+fn cluster_destination<'a>(group: &Group<'a>, cluster: &str) -> Option<&'a Tags> {
+    let backend_destinations = group.listeners.iter().flat_map(|(_, listener)| {
         let rules = listener
             .routes
             .iter()
@@ -245,7 +260,7 @@ fn destination<'a>(group: &Group<'a>, cluster: &str) -> Option<&'a Tags> {
         let backends = rules.flat_map(|rule| &rule.backends);
         backends.map(move |backend| (&backend.destination, &listener.tags))
     });
-    let mut destinations = of_listeners.filter(|(destination, tags)| {
+    let mut destinations = backend_destinations.filter(|(destination, tags)| {
         name::service(destination)
             .is_some_and(|service| name::cluster(service, destination, tags) == cluster)
     });

@@ -1,5 +1,5 @@
-//! Work of Envoy's connection manager on a request before it looks for a route (gateway-xds §2.2, as configured in
-//! `gateway::chain`).
+//! Models how Envoy's HTTP connection manager validates and normalizes a request before routing
+//! (gateway-xds §2.2, as configured in `gateway::chain`).
 
 use torii_resource::http_path;
 
@@ -7,101 +7,107 @@ use crate::explain::headers::Headers;
 use crate::explain::request::{GatewayRequest, host_and_port};
 use crate::explain::trace::LocalReply;
 
-/// Methods that Envoy's HTTP/1 parser knows; others are 400 (HTTP/2 takes any).
+/// Methods that Envoy's HTTP/1 parser accepts. Others get a 400 response (HTTP/2 accepts any
+/// method).
 const METHODS: &str = "ACL BIND CHECKOUT CONNECT COPY DELETE GET HEAD LINK LOCK MERGE MKACTIVITY MKCALENDAR MKCOL MOVE \
     MSEARCH NOTIFY OPTIONS PATCH POST PROPFIND PROPPATCH PURGE PUT REBIND REPORT SEARCH SOURCE \
     SUBSCRIBE TRACE UNBIND UNLINK UNLOCK UNSUBSCRIBE";
 
-/// Headers of one connection: they end here.
-const OF_CONNECTION: [&str; 4] = [
+/// Hop-by-hop headers, which are not forwarded.
+const HOP_BY_HOP_HEADERS: [&str; 4] = [
     "connection",
     "keep-alive",
     "proxy-connection",
     "transfer-encoding",
 ];
 
-/// The request's headers as routes see them, or the answer that Envoy gives at once.
-pub(super) fn arrive(request: &GatewayRequest) -> Result<Headers, LocalReply> {
-    let refuse = |reason: &str| Err(LocalReply::by_envoy(400, reason));
+/// Returns the headers that route matching sees, or the local reply with which Envoy rejects or
+/// redirects the request.
+pub(super) fn normalize_request(request: &GatewayRequest) -> Result<Headers, LocalReply> {
+    let reject = |reason: &str| Err(LocalReply::by_envoy(400, reason));
     if !METHODS.split(' ').any(|method| method == request.method) {
-        return refuse("the method is not one of HTTP/1.1");
+        return reject("unknown HTTP/1.1 method");
     }
     for (name, value) in &request.headers {
-        if let Some(reason) = wrong_header(name, value) {
-            return refuse(&format!("header {name}: {reason}"));
+        if let Some(reason) = header_error(name, value) {
+            return reject(&format!("header {name}: {reason}"));
         }
     }
-    if !request.authority.bytes().all(in_authority) {
-        return refuse("the Host header has a character that no host name has");
+    if !request.authority.bytes().all(is_authority_char) {
+        return reject("the Host header contains an invalid character");
     }
     if request.method == "CONNECT" && request.target.starts_with('/') {
-        return refuse("a CONNECT request names a host and a port, not a path");
+        return reject("the target of a CONNECT request must be a host and port, not a path");
     }
     if request.method == "CONNECT" || request.method == "OPTIONS" && request.target == "*" {
-        let reason = "no route of a gateway takes requests without a path";
+        let reason = "gateway routes do not match requests without a path";
         return Err(LocalReply::by_envoy(404, reason));
     }
-    let canonical = match http_path::canonical(&request.target) {
+    let canonical = match http_path::normalize(&request.target) {
         Ok(canonical) => canonical,
-        Err(reason) => return refuse(reason),
+        Err(reason) => return reject(reason),
     };
     if canonical.redirect {
-        let mut answer = LocalReply::by_envoy(
+        let mut reply = LocalReply::by_envoy(
             307,
-            "the path has escaped slashes: come again with slashes (path_with_escaped_slashes_action)",
+            "the path contains escaped slashes, so Envoy redirects to the unescaped path (path_with_escaped_slashes_action)",
         );
-        answer.location = Some(canonical.path);
-        return Err(answer);
+        reply.location = Some(canonical.path);
+        return Err(reply);
     }
     let upgrade = upgrade(request);
     if upgrade.is_some_and(|kind| !kind.eq_ignore_ascii_case("websocket")) {
         let reason = "upgrades other than websocket are not enabled";
         return Err(LocalReply::by_envoy(403, reason));
     }
-    let mut headers = Headers::of(request, canonical.path);
+    let mut headers = Headers::from_request(request, canonical.path);
     for (name, value) in &request.headers {
-        if passes(name, value, upgrade.is_some()) {
+        if is_forwarded(name, value, upgrade.is_some()) {
             headers.add(name, value.trim_matches([' ', '\t']));
         }
     }
     headers.set("x-forwarded-proto", request.scheme());
-    headers.authority = without_dot(&request.authority);
+    headers.authority = strip_trailing_dot(&request.authority);
     Ok(headers)
 }
 
-/// `example.com.` is `example.com` (strip_trailing_host_dot).
-fn without_dot(authority: &str) -> String {
+/// Strips the trailing dot from the host, so that `example.com.` becomes `example.com`
+/// (`strip_trailing_host_dot`).
+fn strip_trailing_dot(authority: &str) -> String {
     let (host, port) = host_and_port(authority);
     let host = host.strip_suffix('.').unwrap_or(host);
     port.map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"))
 }
 
-/// Why Envoy refuses a header line.
-fn wrong_header(name: &str, value: &str) -> Option<&'static str> {
-    let of_token = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
-    if name.is_empty() || !name.bytes().all(of_token) {
-        return Some("it is no name of a header");
+/// Returns the reason why Envoy rejects a header, if any.
+fn header_error(name: &str, value: &str) -> Option<&'static str> {
+    let is_token_char = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
+    if name.is_empty() || !name.bytes().all(is_token_char) {
+        return Some("invalid header name");
     }
     if name.contains('_') {
-        return Some("names with an underscore are refused (headers_with_underscores_action)");
+        return Some(
+            "header names with underscores are rejected (headers_with_underscores_action)",
+        );
     }
     let control = |b: u8| b < b' ' && b != b'\t' || b == 0x7f;
     value
         .bytes()
         .any(control)
-        .then_some("its value has a control character")
+        .then_some("the value contains a control character")
 }
 
-/// RFC 3986 §3.2, as Envoy checks it: what may stand in an authority.
-fn in_authority(b: u8) -> bool {
+/// Returns whether Envoy allows a byte in an authority (RFC 3986 §3.2).
+fn is_authority_char(b: u8) -> bool {
     b.is_ascii_alphanumeric() || b"-._~%!$&'()*+,;=:@[]".contains(&b)
 }
 
-/// The protocol that the client wants to change to. `h2c` is passed over by Envoy, `TLS/…` by our configuration.
+/// Returns the requested upgrade protocol. Envoy ignores `h2c`, and the rendered configuration
+/// ignores `TLS/…`.
 fn upgrade(request: &GatewayRequest) -> Option<&str> {
-    let value = |wanted: &str| {
+    let value = |header: &str| {
         let mut headers = request.headers.iter();
-        headers.find_map(|(name, value)| name.eq_ignore_ascii_case(wanted).then_some(value.trim()))
+        headers.find_map(|(name, value)| name.eq_ignore_ascii_case(header).then_some(value.trim()))
     };
     let mut tokens = value("connection")?.split(',');
     tokens
@@ -111,14 +117,14 @@ fn upgrade(request: &GatewayRequest) -> Option<&str> {
         .filter(|kind| !kind.eq_ignore_ascii_case("h2c") && !kind.starts_with("TLS/"))
 }
 
-/// Whether a header goes on to the routes.
-fn passes(name: &str, value: &str, upgrades: bool) -> bool {
+/// Returns whether a header is kept for route matching.
+fn is_forwarded(name: &str, value: &str, is_upgrade: bool) -> bool {
     let is = |other: &str| name.eq_ignore_ascii_case(other);
-    if is("upgrade") || is("connection") && upgrades {
-        return upgrades;
+    if is("upgrade") || is("connection") && is_upgrade {
+        return is_upgrade;
     }
     if is("te") {
         return value.trim().eq_ignore_ascii_case("trailers");
     }
-    !OF_CONNECTION.into_iter().any(is)
+    !HOP_BY_HOP_HEADERS.into_iter().any(is)
 }

@@ -1,7 +1,8 @@
-//! The way of a request from an application: the name, its address, the proxy's listener, and the services behind it.
+//! Explains the path of an application's outbound request: hostname, VIP, sidecar listener and
+//! upstream services.
 //!
-//! It asks what the proxy's generator asks: `outbound::model` which listeners there are, `proxy::client` where each leads,
-//! `reach` what is behind that. Permissions are those that the services' own proxies get.
+//! Uses the same code as the sidecar renderer to determine the listeners, their destinations and
+//! the endpoints. Permissions are those that the destination's sidecars enforce.
 
 mod rule;
 #[cfg(test)]
@@ -32,86 +33,86 @@ pub use types::{
     OutboundContext, OutboundExplanation, OutboundOutcome, OutboundQuery, OutboundQueryError,
 };
 
-/// Explains what becomes of a request that an application beside this proxy makes.
-pub fn explain_client(scene: &OutboundContext, question: &OutboundQuery) -> OutboundExplanation {
-    let view = &scene.view;
+/// Explains how a sidecar handles an outbound request from its application.
+pub fn explain_outbound(context: &OutboundContext, query: &OutboundQuery) -> OutboundExplanation {
+    let view = &context.view;
     let mut report = RenderDiagnostics::default();
     let mut explanation = OutboundExplanation {
         proxy: view.proxy.id.to_string(),
-        request: NormalizedRequest::of(&question.request),
+        request: NormalizedRequest::from_request(&query.request),
         ..OutboundExplanation::default()
     };
-    explanation.outcome = outcome(scene, question, &mut explanation, &mut report);
+    explanation.outcome = outcome(context, query, &mut explanation, &mut report);
     let (errors, _) = report.finish();
     let errors = errors.iter().map(ToString::to_string);
     explanation.notes.extend(errors);
     explanation
 }
 
-/// Goes through the steps until one is the last.
+/// Runs the steps in order until one determines the outcome.
 fn outcome(
-    scene: &OutboundContext,
-    question: &OutboundQuery,
+    context: &OutboundContext,
+    query: &OutboundQuery,
     explanation: &mut OutboundExplanation,
     report: &mut RenderDiagnostics,
 ) -> OutboundOutcome {
-    let view = &scene.view;
-    let request = &question.request;
+    let view = &context.view;
+    let request = &query.request;
     let port = request.port.unwrap_or_else(|| default_port(request.tls));
     let redirected = view
         .proxy
-        .redirection()
-        .is_some_and(|one| one.redirect_port_outbound != 0);
-    let name = question.name();
-    let named = named(view, &name);
-    let address = match (named, address(&name)) {
-        (Some(named), _) => named.addresses.first().copied().map(IpAddr::V4),
+        .transparent_proxying()
+        .is_some_and(|item| item.redirect_port_outbound != 0);
+    let name = query.hostname();
+    let hostname = find_hostname(view, &name);
+    let address = match (hostname, literal_address(&name)) {
+        (Some(hostname), _) => hostname.addresses.first().copied().map(IpAddr::V4),
         (None, address) => address,
     };
-    explanation.name = named
-        .and_then(|one| one.names.first())
+    explanation.name = hostname
+        .and_then(|item| item.names.first())
         .map(ToString::to_string);
     let Some(address) = address else {
-        return unknown(scene, redirected, explanation);
+        return unresolved_outcome(context, redirected, explanation);
     };
     explanation.address = Some(SocketAddr::new(address, port).to_string());
 
     let dataplane = ResourceKey::of::<kinds::Dataplane>(&view.proxy.id.mesh, &view.proxy.id.name);
-    let own = model::outbounds(&view.proxy, &dataplane, report);
-    let own = own.into_iter().find(|one| {
-        one.port == u32::from(port) && one.address.parse::<IpAddr>().is_ok_and(|ip| ip == address)
+    let configured = model::outbounds(&view.proxy, &dataplane, report);
+    let configured = configured.into_iter().find(|item| {
+        item.port == u32::from(port) && item.address.parse::<IpAddr>().is_ok_and(|ip| ip == address)
     });
     let text = address.to_string();
-    let all = view.client.iter();
-    let mut all = all.flat_map(|client| client.names.values());
+    let entries = view.outbound.iter();
+    let mut entries = entries.flat_map(|client| client.hostnames.values());
     let v4 = match address {
         IpAddr::V4(v4) => Some(v4),
-        IpAddr::V6(v6) => view.ranges.v4_of(v6),
+        IpAddr::V6(v6) => view.vip_cidrs.to_v4(v6),
     };
-    let of_address = all.find(|one| one.addresses.iter().any(|ip| Some(*ip) == v4));
-    let tags = of_address.and_then(|one| Some(one.target(port)?.tags()));
-    let virtual_one = tags
+    let by_address = entries.find(|item| item.addresses.iter().any(|ip| Some(*ip) == v4));
+    let tags = by_address.and_then(|item| Some(item.target(port)?.tags()));
+    let vip_outbound = tags
         .as_ref()
-        .map(|tags| ServedOutbound::named(&text, port, tags));
-    let Some(outbound) = own.or(virtual_one) else {
-        return no_listener(view, redirected, named, (address, port));
+        .map(|tags| ServedOutbound::for_vip(&text, port, tags));
+    let Some(outbound) = configured.or(vip_outbound) else {
+        return no_listener(view, redirected, hostname, (address, port));
     };
     explanation.listener = Some(outbound.listener());
-    follow(view, outbound, question, explanation, report)
+    route_outcome(view, outbound, query, explanation, report)
 }
 
-/// The mesh's name of this, among those that the proxy tells its application.
-fn named<'a>(view: &'a SidecarView, name: &str) -> Option<&'a VipOutbound> {
-    let client = view.client.as_ref()?;
-    let known = client.names.get(name).or_else(|| {
-        let mut names = client.names.values();
-        names.find(|one| one.names.iter().any(|own| **own == *name))
+/// Looks up a mesh hostname among those that the sidecar resolves for its application.
+fn find_hostname<'a>(view: &'a SidecarView, name: &str) -> Option<&'a VipOutbound> {
+    let client = view.outbound.as_ref()?;
+    let entry = client.hostnames.get(name).or_else(|| {
+        let mut names = client.hostnames.values();
+        names.find(|item| item.names.iter().any(|alias| **alias == *name))
     });
-    known.map(Arc::as_ref)
+    entry.map(Arc::as_ref)
 }
 
-/// The address that a host is without anybody being asked.
-fn address(host: &str) -> Option<IpAddr> {
+/// Returns the address of a host that needs no DNS lookup: `localhost` or an IP literal.
+fn literal_address(host: &str) -> Option<IpAddr> {
     if host == "localhost" {
         return Some(IpAddr::V4(Ipv4Addr::LOCALHOST));
     }
@@ -122,34 +123,34 @@ fn address(host: &str) -> Option<IpAddr> {
     host.parse().ok()
 }
 
-/// For a name that the proxy does not tell anybody.
-fn unknown(
-    scene: &OutboundContext,
+/// Returns the outcome for a hostname that the sidecar does not resolve.
+fn unresolved_outcome(
+    context: &OutboundContext,
     redirected: bool,
     explanation: &mut OutboundExplanation,
 ) -> OutboundOutcome {
-    let view = &scene.view;
-    let reason = match &scene.absence {
+    let view = &context.view;
+    let reason = match &context.unresolved {
         Some(_) if !redirected => {
-            explanation.notes.extend(instead(view));
-            "the mesh has this name, but the proxy's Dataplane has no transparentProxying, so nobody tells the application: \
-             add that to its networking, on a machine with `torii install transparent-proxy`, or ask a port of the proxy"
+            explanation.notes.extend(outbound_port_notes(view));
+            "this is a mesh hostname, but the sidecar does not resolve it because its Dataplane has no transparentProxying; add networking.transparentProxying and run `torii install transparent-proxy` on the host, or connect to an outbound port of the sidecar"
                 .to_owned()
         }
-        Some(absence) => absence.to_string(),
-        None => format!("nothing in mesh {} gives this name", view.mesh.name),
+        Some(unresolved) => unresolved.to_string(),
+        None => format!("mesh {} has no such hostname", view.mesh.name),
     };
-    let refused = scene.absence.is_some() || redirected && !passthrough::is_open(&view.mesh);
+    let refused =
+        context.unresolved.is_some() || redirected && !passthrough::is_enabled(&view.mesh);
     if refused {
         return OutboundOutcome::Refused { reason };
     }
-    OutboundOutcome::Past {
-        reason: format!("{reason}: the machine's own DNS servers are asked"),
+    OutboundOutcome::Passthrough {
+        reason: format!("{reason}; the DNS query is forwarded to the upstream resolvers"),
     }
 }
 
-/// The ports of the proxy that an application can ask in the place of names.
-fn instead(view: &SidecarView) -> impl Iterator<Item = String> {
+/// Returns a note for each outbound port that the application can use instead of a hostname.
+fn outbound_port_notes(view: &SidecarView) -> impl Iterator<Item = String> {
     let outbounds = view.proxy.outbounds().iter();
     outbounds.map(|outbound| {
         let address = match outbound.address.as_str() {
@@ -157,86 +158,91 @@ fn instead(view: &SidecarView) -> impl Iterator<Item = String> {
             address => address,
         };
         let service = outbound.tags.get(SERVICE).map_or("?", String::as_str);
-        format!("{address}:{} leads to service {service}", outbound.port)
+        format!("{address}:{} routes to service {service}", outbound.port)
     })
 }
 
-/// For an address and a port that no listener of the proxy is for.
+/// Returns the outcome for an address and port that match no listener of the sidecar.
 fn no_listener(
     view: &SidecarView,
     redirected: bool,
-    named: Option<&VipOutbound>,
+    hostname: Option<&VipOutbound>,
     (address, port): (IpAddr, u16),
 ) -> OutboundOutcome {
     let refused = |reason: String| OutboundOutcome::Refused { reason };
-    if let Some(named) = named {
-        let ports = named.ports.iter();
+    if let Some(hostname) = hostname {
+        let ports = hostname.ports.iter();
         let ports: Vec<_> = ports.map(|(port, _)| port.to_string()).collect();
         return refused(format!(
-            "the name has no port {port}: ask port {}",
+            "the hostname has no port {port}; use port {}",
             ports.join(" or ")
         ));
     }
-    if redirected && view.ranges.contain(address) {
-        return refused("no name has this address with this port".to_owned());
+    if redirected && view.vip_cidrs.contains(address) {
+        return refused("no mesh hostname uses this VIP and port".to_owned());
     }
-    if redirected && !address.is_loopback() && !passthrough::is_open(&view.mesh) {
+    if redirected && !address.is_loopback() && !passthrough::is_enabled(&view.mesh) {
         let mesh = &view.mesh.name;
         return refused(format!(
-            "Mesh {mesh} has networking.outbound.passthrough: false, and this address is not of the mesh"
+            "Mesh {mesh} has networking.outbound.passthrough: false, and this address is outside the mesh"
         ));
     }
-    OutboundOutcome::Past {
-        reason: "no listener of the proxy is for this address and port".to_owned(),
+    OutboundOutcome::Passthrough {
+        reason: "no sidecar listener matches this address and port".to_owned(),
     }
 }
 
-/// For a connection that a listener takes.
-fn follow(
+/// Returns the outcome for a connection that an outbound listener accepts.
+fn route_outcome(
     view: &SidecarView,
     outbound: ServedOutbound<'_>,
-    question: &OutboundQuery,
+    query: &OutboundQuery,
     explanation: &mut OutboundExplanation,
     report: &mut RenderDiagnostics,
 ) -> OutboundOutcome {
     let refused = |reason: &str| OutboundOutcome::Refused {
         reason: reason.to_owned(),
     };
-    let (tag_sets, program) = (view.proxy.tag_sets(), DataplaneFeatures::default());
+    let (tag_sets, features) = (view.proxy.tag_sets(), DataplaneFeatures::default());
     let dataplane = ResourceKey::of::<kinds::Dataplane>(&view.proxy.id.mesh, &view.proxy.id.name);
-    let Some(client) = OutboundParams::of(view, &tag_sets, (None, &program), &dataplane) else {
+    let Some(client) = OutboundParams::new(view, &tag_sets, (None, &features), &dataplane) else {
         return refused("the proxy has no outbounds");
     };
     let Some(target) = client.target(outbound, report) else {
-        return refused("the TrafficRoute for it leads nowhere");
+        return refused("the matching TrafficRoute has no usable destination");
     };
     let protocol = client.protocol(&target);
     explanation.protocol = Some(protocol.as_str().to_owned());
-    if question.request.tls && protocol.is_http() {
+    if query.request.tls && protocol.is_http() {
         return refused(
-            "the proxy reads HTTP here, not TLS: ask with http://, it encrypts what it sends by itself",
+            "this outbound expects plain HTTP, not TLS; use http://, because the sidecar encrypts the traffic itself",
         );
     }
     let mut rules = target.rules.iter().filter(|_| protocol.is_http());
-    let rule = rules.find(|(_, rule, _)| rule::matches(rule, &question.request));
+    let rule = rules.find(|(_, rule, _)| rule::matches(rule, &query.request));
     let route = client.route(outbound.service);
     explanation.route = route.map(|route| match rule {
         Some((index, ..)) => format!("{}, conf.http[{index}]", route.key),
         None => route.key.to_string(),
     });
-    let shares = rule.map_or(&target.rest, |(_, _, shares)| shares);
-    let total: f64 = shares.iter().map(|share| f64::from(share.weight)).sum();
-    let backends = shares.iter().map(|share| {
+    let destinations = rule.map_or(&target.default_destinations, |(_, _, destinations)| {
+        destinations
+    });
+    let total: f64 = destinations
+        .iter()
+        .map(|share| f64::from(share.weight))
+        .sum();
+    let backends = destinations.iter().map(|share| {
         let trace = action::backend(&share.cluster, (share.weight, total));
-        behind(view, &client, share, trace, protocol.is_http(), report)
+        trace_endpoints(view, &client, share, trace, protocol.is_http(), report)
     });
     OutboundOutcome::Sent {
         backends: backends.collect(),
     }
 }
 
-/// Adds to the trace of a destination the endpoints behind it, and why nobody answers there.
-fn behind(
+/// Adds a destination's endpoints to its trace, and the reason if the request would fail.
+fn trace_endpoints(
     view: &SidecarView,
     client: &OutboundParams<'_>,
     share: &WeightedDestination,
@@ -244,8 +250,8 @@ fn behind(
     http: bool,
     report: &mut RenderDiagnostics,
 ) -> BackendTrace {
-    let others = share.destination.iter().filter(|(key, _)| *key != SERVICE);
-    let tags = others.map(|(key, value)| format!("{key}={value}"));
+    let other_tags = share.destination.iter().filter(|(key, _)| *key != SERVICE);
+    let tags = other_tags.map(|(key, value)| format!("{key}={value}"));
     let mesh = share.mesh.iter().map(|mesh| format!("kuma.io/mesh={mesh}"));
     let problem = |reason: String| BackendProblem {
         status: http.then_some(503),
@@ -257,50 +263,58 @@ fn behind(
         tags: tags.chain(mesh).collect(),
         ..trace
     };
-    let Some((reach, facts)) = client.facts(share) else {
-        let reason = "no outbound names that mesh, so its gateways are not known".to_owned();
+    let Some((upstreams, info)) = client.destination_info(share) else {
+        let reason = "no outbound refers to that mesh, so its gateways are unknown".to_owned();
         return BackendTrace {
             problem: Some(problem(reason)),
             ..trace
         };
     };
-    let (stops, nobody) = cluster::addresses(reach, &share.cluster, &share.destination, report);
-    let reason = match (nobody, &share.mesh) {
+    let (endpoints, empty_reason) =
+        cluster::addresses(upstreams, &share.cluster, &share.destination, report);
+    let reason = match (empty_reason, &share.mesh) {
         (Some(_), Some(mesh)) => Some(format!(
-            "no gateway of mesh {mesh} with this service is ready and has a crossMesh listener with these tags"
+            "mesh {mesh} has no ready gateway with this service and a crossMesh listener with these tags"
         )),
-        (Some(nobody), None) => Some(nobody.to_string()),
-        // Gateways that are open to other meshes let everybody in, and what is outside has no proxy that would ask.
+        (Some(empty_reason), None) => Some(empty_reason.to_string()),
+        // Cross-mesh gateways accept all clients, and external services have no sidecar to enforce
+        // permissions.
         (None, Some(_)) => None,
-        (None, None) if facts.way == UpstreamKind::External => None,
-        (None, None) => forbidden(view, &stops),
+        (None, None) if info.kind == UpstreamKind::External => None,
+        (None, None) => denial_reason(view, &endpoints),
     };
     BackendTrace {
-        endpoints: stops.len(),
-        addresses: stops
+        endpoints: endpoints.len(),
+        addresses: endpoints
             .into_iter()
-            .map(|stop| EndpointTrace::of(stop, reach))
+            .map(|endpoint| EndpointTrace::new(endpoint, upstreams))
             .collect(),
         problem: reason.map(problem),
         ..trace
     }
 }
 
-/// Why the proxies of all these instances turn the own one away; none: one of them lets it in.
-fn forbidden(view: &SidecarView, stops: &[ClusterEndpoint<'_>]) -> Option<String> {
+/// Returns why the sidecars of all `endpoints` deny this proxy, or `None` if at least one allows
+/// it.
+fn denial_reason(view: &SidecarView, endpoints: &[ClusterEndpoint<'_>]) -> Option<String> {
     view.mesh.mtls()?;
-    let own = view.proxy.tag_sets();
-    let refusal = |tags: &CompactMap| {
+    let own_tags = view.proxy.tag_sets();
+    let denial = |tags: &CompactMap| {
         let permission = policy::for_inbound(view.policies::<TrafficPermission>(), tags);
         match permission {
-            None => Some("no TrafficPermission lets anybody connect to it".to_owned()),
-            Some(one) if policy::has_source(one, &own) => None,
-            Some(one) => Some(format!(
-                "{} decides who may connect to it, and has no source that is this proxy",
-                one.key
+            None => {
+                Some("denied because no TrafficPermission applies to the destination".to_owned())
+            }
+            Some(item) if policy::has_source(item, &own_tags) => None,
+            Some(item) => Some(format!(
+                "denied by {}, which applies to the destination and does not list this proxy as a source",
+                item.key
             )),
         }
     };
-    let refusals: Option<Vec<_>> = stops.iter().map(|stop| refusal(stop.tags)).collect();
-    refusals?.pop()
+    let denials: Option<Vec<_>> = endpoints
+        .iter()
+        .map(|endpoint| denial(endpoint.tags))
+        .collect();
+    denials?.pop()
 }

@@ -1,19 +1,20 @@
-//! Regular expressions, matched as Envoy matches them: the whole text, byte by byte.
+//! Matches regular expressions as Envoy does: against the entire string, byte by byte.
 
 use regex::bytes::RegexBuilder;
 
 use torii_resource::re2;
 
-/// Memory that a compiled pattern may take: what RE2 takes must not be too large here.
+/// Memory limit of a compiled pattern in bytes. Large enough for any pattern that RE2 accepts.
 const SIZE_LIMIT: usize = 64 << 20;
 
-/// Whether the whole text is of the pattern.
+/// Returns whether `pattern` matches all of `text`.
 ///
 /// # Errors
-/// When the pattern cannot be compiled; the door refuses those of Envoy.
+/// Returns an error if the pattern does not compile. Admission rejects the patterns that Envoy
+/// cannot compile.
 pub(super) fn matches(pattern: &str, text: &str) -> Result<bool, String> {
-    let whole = re2::whole_text(pattern)?;
-    let compiled = RegexBuilder::new(&whole)
+    let anchored = re2::to_anchored_regex(pattern)?;
+    let compiled = RegexBuilder::new(&anchored)
         .size_limit(SIZE_LIMIT)
         .build()
         .map_err(|error| error.to_string())?;
@@ -25,22 +26,22 @@ mod tests {
     use super::matches;
 
     #[test]
-    fn a_pattern_has_to_match_the_whole_text() {
-        for (pattern, text, wanted) in [
+    fn pattern_must_match_entire_text() {
+        for (pattern, text, expected) in [
             ("/a.*", "/abc", true),
             ("/a", "/abc", false),
             ("^a$|b", "b", true),
             ("^a$|b", "ab", false),
             (".", "\n", false),
             ("(?s).", "\n", true),
-            // Two bytes, and RE2's classes are ASCII's.
+            // `é` is two bytes, and RE2's character classes are ASCII-only.
             ("..", "é", true),
             (r"\w+", "é", false),
             (r"\pL", "é", false),
             ("é", "é", true),
             ("(?i)ABC", "abc", true),
         ] {
-            assert_eq!(matches(pattern, text), Ok(wanted), "{pattern} {text}");
+            assert_eq!(matches(pattern, text), Ok(expected), "{pattern} {text}");
         }
     }
 }

@@ -1,12 +1,14 @@
-//! Query parameters as Envoy compares them: by their first value, and nothing is decoded.
+//! Reads query parameters as Envoy does: only the first value counts, and it is not
+//! percent-decoded.
 
-/// The value of the parameter's first occurrence; empty when it has none.
+/// Returns the value of the parameter's first occurrence. A parameter without `=` has an empty
+/// value.
 pub(super) fn first<'a>(path: &'a str, name: &str) -> Option<&'a str> {
     let (_, query) = path.split_once('?')?;
     query
         .split('&')
-        .map(|one| one.split_once('=').unwrap_or((one, "")))
-        .find(|(own, _)| *own == name)
+        .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
+        .find(|(key, _)| *key == name)
         .map(|(_, value)| value)
 }
 
@@ -15,7 +17,7 @@ mod tests {
     use super::first;
 
     #[test]
-    fn the_first_value_counts_and_is_not_decoded() {
+    fn first_value_is_returned_undecoded() {
         for (path, value) in [
             ("/?a=1&a=2", Some("1")),
             ("/?x&a=x%20y", Some("x%20y")),

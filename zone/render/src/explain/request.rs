@@ -1,32 +1,33 @@
-//! A request as a client sends it, and how a URL becomes one.
+//! The client request to explain, and its construction from a URL.
 
 use std::borrow::Cow;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A request to a gateway, before Envoy has touched it. HTTP/1.1.
+/// An HTTP/1.1 request to a gateway, as the client sends it.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct GatewayRequest {
-    /// Whether the client speaks TLS.
+    /// Whether the client uses TLS.
     pub tls: bool,
-    /// The port that it connects to; none: the one that the scheme means, or the only one of its kind.
+    /// Destination port. `None` selects the scheme's default port, or else the only listener for
+    /// the scheme.
     pub port: Option<u16>,
-    /// Server name of the TLS handshake.
+    /// SNI of the TLS handshake.
     pub server_name: Option<String>,
     /// Value of the Host header.
     pub authority: String,
-    /// Method.
+    /// HTTP method.
     pub method: String,
-    /// Path and query, as they stand in the request line.
+    /// Path and query, as in the request line.
     pub target: String,
-    /// All other headers, in their order.
+    /// All other headers, in order.
     pub headers: Vec<(String, String)>,
 }
 
 impl fmt::Debug for GatewayRequest {
-    /// Without the values of headers: some are credentials.
+    /// Omits header values, which can be credentials.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names: Vec<&str> = self.headers.iter().map(|(name, _)| name.as_str()).collect();
         f.debug_struct("GatewayRequest")
@@ -41,63 +42,69 @@ impl fmt::Debug for GatewayRequest {
     }
 }
 
-/// Why a text is no URL of a request.
+/// Error returned for an invalid request URL.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("'{url}' is not a URL: {reason}")]
+#[error("invalid URL '{url}': {reason}")]
 pub struct UrlError {
-    /// The text.
+    /// The rejected input.
     pub url: String,
-    /// Why, and what to do.
+    /// What is wrong and how to fix it.
     pub reason: &'static str,
 }
 
 impl GatewayRequest {
-    /// A GET of this URL. As every client, it keeps the fragment to itself and names the host in the TLS handshake.
+    /// Creates a GET request for `url`. Like a typical client, drops the fragment and uses the host
+    /// as the SNI.
     ///
     /// # Errors
-    /// When the text is not an `http` or `https` URL.
+    /// Returns an error if `url` is not a valid `http` or `https` URL.
     pub fn get(url: &str) -> Result<Self, UrlError> {
-        let wrong = |reason| UrlError {
+        let invalid = |reason| UrlError {
             url: url.to_owned(),
             reason,
         };
         let (scheme, rest) = url
             .split_once("://")
-            .ok_or_else(|| wrong("begin with http:// or https://"))?;
+            .ok_or_else(|| invalid("must start with http:// or https://"))?;
         let tls = match scheme.to_ascii_lowercase().as_str() {
             "http" => false,
             "https" => true,
-            _ => return Err(wrong("begin with http:// or https://")),
+            _ => return Err(invalid("must start with http:// or https://")),
         };
         let rest = rest.split_once('#').map_or(rest, |(before, _)| before);
         let end = rest.find(['/', '?']).unwrap_or(rest.len());
         let (authority, target) = rest.split_at(end);
         if authority.contains('@') {
-            return Err(wrong("leave out the user: give an authorization header"));
+            return Err(invalid(
+                "must not contain user information; use an authorization header",
+            ));
         }
         let (host, port) = host_and_port(authority);
         if host.is_empty() || host == "[]" {
-            return Err(wrong("name a host"));
+            return Err(invalid("missing host"));
         }
         if url.contains(|c: char| c.is_whitespace() || c.is_control()) {
-            return Err(wrong("write spaces as %20"));
+            return Err(invalid(
+                "must not contain whitespace or control characters; encode spaces as %20",
+            ));
         }
         let port = match port {
             None | Some("") => None,
             Some(digits) => match digits.parse::<u16>() {
                 Ok(port) if port > 0 => Some(port),
-                _ => return Err(wrong("a port is a number from 1 to 65535")),
+                _ => return Err(invalid("the port must be a number from 1 to 65535")),
             },
         };
-        let by_name = !host.starts_with('[') && host.parse::<std::net::IpAddr>().is_err();
-        // Clients leave the port of the scheme out.
-        let said = port.filter(|port| *port != default_port(tls));
+        let is_hostname = !host.starts_with('[') && host.parse::<std::net::IpAddr>().is_err();
+        // Clients omit the scheme's default port from the Host header.
+        let explicit_port = port.filter(|port| *port != default_port(tls));
         Ok(Self {
             tls,
             port,
-            // RFC 6066 §3: without the dot of an absolute name.
-            server_name: (tls && by_name).then(|| host.trim_end_matches('.').to_owned()),
-            authority: said.map_or_else(|| host.to_owned(), |port| format!("{host}:{port}")),
+            // RFC 6066 §3: the SNI has no trailing dot.
+            server_name: (tls && is_hostname).then(|| host.trim_end_matches('.').to_owned()),
+            authority: explicit_port
+                .map_or_else(|| host.to_owned(), |port| format!("{host}:{port}")),
             method: "GET".to_owned(),
             target: match target.strip_prefix('?') {
                 Some(_) => format!("/{target}"),
@@ -108,33 +115,33 @@ impl GatewayRequest {
         })
     }
 
-    /// The host of its Host header: without the port.
+    /// Returns the Host header without the port.
     pub fn host(&self) -> &str {
         host_and_port(&self.authority).0
     }
 
-    /// `http` or `https`.
+    /// Returns `http` or `https`.
     pub fn scheme(&self) -> &'static str {
         if self.tls { "https" } else { "http" }
     }
 }
 
-/// Cuts what a request says for the reasons that repeat it: each of thousands of routes may have one.
-pub(super) fn quoted(text: &str) -> Cow<'_, str> {
-    const LONGEST: usize = 256;
-    if text.len() <= LONGEST {
+/// Truncates request data for use in a reason, because each of thousands of routes may repeat it.
+pub(super) fn truncated(text: &str) -> Cow<'_, str> {
+    const MAX_BYTES: usize = 256;
+    if text.len() <= MAX_BYTES {
         return Cow::Borrowed(text);
     }
-    let begins = &text[..text.floor_char_boundary(LONGEST)];
-    Cow::Owned(format!("{begins}…"))
+    let prefix = &text[..text.floor_char_boundary(MAX_BYTES)];
+    Cow::Owned(format!("{prefix}…"))
 }
 
-/// The port of a scheme.
+/// Returns the default port of the scheme.
 pub(super) fn default_port(tls: bool) -> u16 {
     if tls { 443 } else { 80 }
 }
 
-/// A Host header in its two halves, as Envoy cuts it: at the last colon, unless that is inside of an IPv6 address.
+/// Splits a Host header as Envoy does: at the last colon, unless that is inside an IPv6 address.
 pub(super) fn host_and_port(authority: &str) -> (&str, Option<&str>) {
     match authority.rfind(':') {
         Some(at) if authority.rfind(']').is_none_or(|end| end < at) => {

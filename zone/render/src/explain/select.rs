@@ -1,4 +1,5 @@
-//! Choice of the listener, filter chain, virtual host and entry for a request, and why not the others.
+//! Selects the listener, filter chain, virtual host and route for a request, and records why the
+//! alternatives were not selected.
 
 use std::cmp::Reverse;
 
@@ -7,43 +8,47 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use crate::explain::headers::Headers;
 use crate::explain::matching;
 use crate::explain::model::{Chain, Listener};
-use crate::explain::request::{GatewayRequest, default_port, host_and_port, quoted};
+use crate::explain::request::{GatewayRequest, default_port, host_and_port, truncated};
 use crate::explain::trace::{Choice, RequestOutcome, RouteChoice, RouteStep, TraceStep};
 use crate::gateway::entry::RouteEntry;
 use crate::gateway::precedence;
 use crate::gateway::virtual_hosts::Host;
 
-/// A step, and what was chosen in it.
+/// The trace of a selection step and the selected item.
 pub(super) struct Selected<'m, T> {
     pub(super) step: TraceStep,
     pub(super) found: Option<&'m T>,
 }
 
-/// The listener of the port that the client connects to. A client that says none means the scheme's, or the only one
-/// that speaks as it does: in front of a gateway ports are often mapped.
+/// Selects the listener by port. If the request has no port, uses the scheme's default port or else
+/// the only listener for that scheme, because ports are often remapped in front of a gateway.
 pub(super) fn listener<'m, 'a>(
     request: &GatewayRequest,
     listeners: &'m [Listener<'a>],
 ) -> Selected<'m, Listener<'a>> {
-    let at = |number: u32| listeners.iter().find(|one| one.number == number);
+    let on_port = |number: u32| {
+        listeners
+            .iter()
+            .find(|candidate| candidate.number == number)
+    };
     let default = u32::from(default_port(request.tls));
     let (found, reason) = match request.port {
         Some(port) => (
-            at(u32::from(port)),
+            on_port(u32::from(port)),
             format!("the client connects to port {port}"),
         ),
-        None => match at(default) {
+        None => match on_port(default) {
             Some(found) => (
                 Some(found),
-                format!("port {default} is the one of {}", request.scheme()),
+                format!("port {default} is the default for {}", request.scheme()),
             ),
             None => {
-                let mut fitting = listeners
+                let mut same_scheme = listeners
                     .iter()
-                    .filter(|one| speaks_tls(one) == request.tls);
-                let only = fitting.next().filter(|_| fitting.next().is_none());
+                    .filter(|candidate| uses_tls(candidate) == request.tls);
+                let only = same_scheme.next().filter(|_| same_scheme.next().is_none());
                 let reason = format!(
-                    "no port is given, and it is the only one for {}",
+                    "no port was given, and this is the only {} listener",
                     request.scheme()
                 );
                 (only, reason)
@@ -52,46 +57,56 @@ pub(super) fn listener<'m, 'a>(
     };
     let others = listeners
         .iter()
-        .filter(|one| found.is_none_or(|found| found.number != one.number))
-        .map(|one| choice(&one.name, format!("it is port {}", one.number)));
+        .filter(|candidate| found.is_none_or(|found| found.number != candidate.number))
+        .map(|candidate| {
+            choice(
+                &candidate.name,
+                format!("listens on port {}", candidate.number),
+            )
+        });
     Selected {
         step: TraceStep {
-            chosen: found.map(|one| choice(&one.name, reason)),
+            chosen: found.map(|candidate| choice(&candidate.name, reason)),
             others: others.collect(),
         },
         found,
     }
 }
 
-/// Nobody listens.
+/// Returns the outcome for a request that matches no listener.
 pub(super) fn no_listener(request: &GatewayRequest, step: &TraceStep) -> RequestOutcome {
-    let names: Vec<&str> = step.others.iter().map(|one| one.name.as_str()).collect();
+    let names: Vec<&str> = step
+        .others
+        .iter()
+        .map(|candidate| candidate.name.as_str())
+        .collect();
     let reason = match request.port {
         _ if names.is_empty() => "the gateway has no listeners".to_owned(),
-        Some(port) => format!("nobody listens on port {port}: connection refused"),
+        Some(port) => format!("no listener on port {port}: connection refused"),
         None => format!(
-            "the URL has no port, and several listeners could be meant: name one of {}",
+            "the URL has no port and the listener is ambiguous; specify the port of one of {}",
             names.join(", ")
         ),
     };
     RequestOutcome::Closed { reason }
 }
 
-fn speaks_tls(listener: &Listener<'_>) -> bool {
+fn uses_tls(listener: &Listener<'_>) -> bool {
     matches!(listener.protocol, Protocol::Https | Protocol::Tls)
 }
 
-/// The connection of a client that speaks TLS where the listener does not, or the other way round.
-pub(super) fn speaks_otherwise(
+/// Returns a closed connection if the client and the listener disagree on TLS, or if the listener
+/// requires mesh mTLS.
+pub(super) fn tls_mismatch(
     request: &GatewayRequest,
     listener: &Listener<'_>,
 ) -> Option<RequestOutcome> {
-    let reason = match (request.tls, speaks_tls(listener)) {
-        _ if listener.cross_mesh => "the listener is open to proxies of other meshes alone",
-        // Whatever is said on it.
+    let reason = match (request.tls, uses_tls(listener)) {
+        _ if listener.cross_mesh => "cross-mesh listener: accepts mesh mTLS only",
+        // A TCP listener accepts any payload.
         _ if listener.protocol == Protocol::Tcp => return None,
-        (true, false) => "the client speaks TLS, and the listener does not",
-        (false, true) => "the client does not speak TLS, and no filter chain is for that",
+        (true, false) => "the client uses TLS, but the listener does not",
+        (false, true) => "the listener requires TLS, but the client does not use it",
         _ => return None,
     };
     Some(RequestOutcome::Closed {
@@ -99,7 +114,7 @@ pub(super) fn speaks_otherwise(
     })
 }
 
-/// The filter chain: by the server name of TLS, in lower case. Clients leave a dot at its end out.
+/// Selects the filter chain by the lowercase SNI. Clients omit a trailing dot from the SNI.
 pub(super) fn chain<'m, 'a>(
     request: &GatewayRequest,
     chains: &'m [Chain<'a>],
@@ -110,26 +125,27 @@ pub(super) fn chain<'m, 'a>(
         .unwrap_or_default()
         .trim_end_matches('.')
         .to_ascii_lowercase();
-    let said = if request.tls && !name.is_empty() {
-        format!("the server name {}", quoted(&name))
+    let subject = if request.tls && !name.is_empty() {
+        format!("server name {}", truncated(&name))
     } else if request.tls {
-        "the client, which names no server,".to_owned()
+        "a connection without SNI".to_owned()
     } else {
         "the connection".to_owned()
     };
-    domain(&name, &said, chains, |chain| &chain.server_name)
+    select_by_domain(&name, &subject, chains, |chain| &chain.server_name)
 }
 
-/// The virtual host: by the Host header, without its port and in lower case.
+/// Selects the virtual host by the Host header, lowercased and without the port.
 pub(super) fn host<'m, 'a>(authority: &str, hosts: &'m [Host<'a>]) -> Selected<'m, Host<'a>> {
     let name = host_and_port(authority).0.to_ascii_lowercase();
-    let said = format!("host {}", quoted(&name));
-    domain(&name, &said, hosts, |host| &host.hostname)
+    let subject = format!("host {}", truncated(&name));
+    select_by_domain(&name, &subject, hosts, |host| &host.hostname)
 }
 
-/// Rates how well a pattern fits a name: an exact name, then the longest wildcard, then `*`; none when it does not.
-fn fit(pattern: &str, name: &str) -> Option<Reverse<usize>> {
-    let fits = match pattern.strip_prefix('*') {
+/// Ranks how specifically a pattern matches a name: an exact match first, then the longest
+/// wildcard, then `*`. Returns `None` if it does not match.
+fn match_rank(pattern: &str, name: &str) -> Option<Reverse<usize>> {
+    let is_match = match pattern.strip_prefix('*') {
         Some(suffix) => suffix.is_empty() || name.len() > suffix.len() && name.ends_with(suffix),
         None => pattern == name,
     };
@@ -138,40 +154,40 @@ fn fit(pattern: &str, name: &str) -> Option<Reverse<usize>> {
     } else {
         usize::MAX
     };
-    fits.then_some(Reverse(length))
+    is_match.then_some(Reverse(length))
 }
 
-fn domain<'m, T>(
+fn select_by_domain<'m, T>(
     name: &str,
-    said: &str,
-    all: &'m [T],
+    subject: &str,
+    candidates: &'m [T],
     pattern: impl Fn(&T) -> &str,
 ) -> Selected<'m, T> {
-    let best = all
+    let best = candidates
         .iter()
-        .filter_map(|one| Some((fit(pattern(one), name)?, one)))
-        .min_by_key(|(fit, _)| *fit)
-        .map(|(_, one)| one);
-    let chosen = best.map(|one| {
-        let own = pattern(one);
-        let reason = match own.strip_prefix('*') {
-            Some("") if all.len() == 1 => "it takes everything".to_owned(),
-            Some("") => format!("{said} fits no other"),
-            Some(suffix) => format!("{said} ends with {suffix}"),
-            None => format!("{said} is its name"),
+        .filter_map(|candidate| Some((match_rank(pattern(candidate), name)?, candidate)))
+        .min_by_key(|(rank, _)| *rank)
+        .map(|(_, candidate)| candidate);
+    let chosen = best.map(|candidate| {
+        let domain = pattern(candidate);
+        let reason = match domain.strip_prefix('*') {
+            Some("") if candidates.len() == 1 => "wildcard".to_owned(),
+            Some("") => format!("{subject} has no more specific match"),
+            Some(suffix) => format!("{subject} ends with {suffix}"),
+            None => format!("{subject} matches exactly"),
         };
-        choice(own, reason)
+        choice(domain, reason)
     });
-    let others = all
+    let others = candidates
         .iter()
         .map(&pattern)
-        .filter(|own| chosen.as_ref().is_none_or(|chosen| chosen.name != *own))
-        .map(|own| {
-            let reason = match fit(own, name) {
-                Some(_) => format!("{said} fits, but the other is more specific"),
-                None => format!("{said} does not fit"),
+        .filter(|domain| chosen.as_ref().is_none_or(|chosen| chosen.name != *domain))
+        .map(|domain| {
+            let reason = match match_rank(domain, name) {
+                Some(_) => format!("{subject} matches, but the selected one is more specific"),
+                None => format!("{subject} does not match"),
             };
-            choice(own, reason)
+            choice(domain, reason)
         });
     Selected {
         step: TraceStep {
@@ -182,7 +198,7 @@ fn domain<'m, T>(
     }
 }
 
-/// The first entry that matches.
+/// Selects the first route entry that matches.
 pub(super) fn route<'m, 'a>(
     entries: &'m [RouteEntry<'a>],
     headers: &Headers,
@@ -192,7 +208,7 @@ pub(super) fn route<'m, 'a>(
     let mut found: Option<&RouteEntry<'a>> = None;
     for entry in entries {
         for name in matching::unknown_headers(entry) {
-            let note = format!("header {name}: Envoy writes it, so its value is not known here");
+            let note = format!("header {name} is set by Envoy, so its value is unknown here");
             if !notes.contains(&note) {
                 notes.push(note);
             }
@@ -200,16 +216,13 @@ pub(super) fn route<'m, 'a>(
         let reason = match (matching::check(entry, headers), found) {
             (Ok(()), None) => {
                 found = Some(entry);
-                step.chosen = Some(route_choice(
-                    entry,
-                    "it is the first that matches".to_owned(),
-                ));
+                step.chosen = Some(route_choice(entry, "first match".to_owned()));
                 continue;
             }
             (Ok(()), Some(winner)) => {
                 format!(
-                    "it matches too, but comes later: {}",
-                    precedence::key(entry).why_after(&precedence::key(winner))
+                    "also matches, but has lower precedence: {}",
+                    precedence::key(entry).explain_order(&precedence::key(winner))
                 )
             }
             (Err(reason), _) => reason,

@@ -1,4 +1,5 @@
-//! Gateway that a question is about: a proxy by its name, or any proxy of a MeshGateway, for they serve alike.
+//! Selects the gateway to explain: a proxy by name, or any proxy of a MeshGateway, because they all
+//! route alike.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,7 +10,7 @@ use torii_mesh::{GatewayView, Index, ProxyId};
 
 use crate::explain::request::GatewayRequest;
 
-/// Facts that are known of the proxy; nothing: there is only one MeshGateway.
+/// Identifies a gateway proxy. All fields can be omitted if there is only one MeshGateway.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct GatewaySelector {
@@ -17,43 +18,44 @@ pub struct GatewaySelector {
     pub mesh: Option<String>,
     /// MeshGateway of the proxy.
     pub gateway: Option<String>,
-    /// Name of its Dataplane.
+    /// Name of the proxy's Dataplane.
     pub proxy: Option<String>,
 }
 
-/// A question to whoever has an index, as it goes over REST.
+/// REST request to explain a gateway request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ExplainRequest {
-    /// Gateway that the request goes to.
+    /// The gateway that receives the request.
     #[serde(default)]
-    pub which: GatewaySelector,
-    /// The request to it.
+    #[serde(rename = "which")]
+    pub selector: GatewaySelector,
+    /// The request to explain.
     pub request: GatewayRequest,
 }
 
-/// Why no proxy was chosen.
+/// Error returned when a selector does not identify exactly one gateway.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GatewaySelectorError {
-    /// Nothing fits.
+    /// No gateway matches.
     #[error(
-        "there is no builtin gateway{0}; a Dataplane with networking.gateway of type BUILTIN has to select it"
+        "builtin gateway not found{0}; a MeshGateway must select a Dataplane with networking.gateway.type BUILTIN"
     )]
-    Nobody(GatewaySelector),
-    /// Several MeshGateways fit.
-    #[error("several gateways could be meant: name one of {} with --gateway and --mesh", .0.join(", "))]
-    Several(Vec<String>),
+    NotFound(GatewaySelector),
+    /// Several MeshGateways match.
+    #[error("multiple gateways match; select one of {} with --gateway and --mesh", .0.join(", "))]
+    Ambiguous(Vec<String>),
 }
 
 impl fmt::Display for GatewaySelector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (what, value) in [
+        for (label, value) in [
             ("proxy", &self.proxy),
             ("MeshGateway", &self.gateway),
             ("mesh", &self.mesh),
         ] {
             if let Some(value) = value {
-                write!(f, ", {what} {value}")?;
+                write!(f, ", {label} {value}")?;
             }
         }
         Ok(())
@@ -61,35 +63,38 @@ impl fmt::Display for GatewaySelector {
 }
 
 impl GatewaySelector {
-    /// The view of the proxy, of several the first by mesh and name.
+    /// Returns the view of the selected proxy. If several proxies of one MeshGateway match, returns
+    /// the first by mesh and name.
     ///
     /// # Errors
-    /// When nothing fits, or proxies of several MeshGateways do.
+    /// Returns an error if no proxy matches, or if proxies of several MeshGateways match.
     pub fn view(&self, index: &Index) -> Result<GatewayView, GatewaySelectorError> {
         let mut found: BTreeMap<String, GatewayView> = BTreeMap::new();
-        for id in index.proxies().filter(|id| self.fits(id)) {
+        for id in index.proxies().filter(|id| self.matches_id(id)) {
             let Some(view) = index.view(id) else { continue };
-            let gateway = view.shape.gateway.as_ref().map(|gateway| &gateway.key);
-            let wanted = self.gateway.as_ref();
-            if wanted.is_some_and(|name| gateway.is_none_or(|key| key.name != *name)) {
+            let gateway = view.group.gateway.as_ref().map(|gateway| &gateway.key);
+            let expected = self.gateway.as_ref();
+            if expected.is_some_and(|name| gateway.is_none_or(|key| key.name != *name)) {
                 continue;
             }
             let name = gateway.map(|key| format!("{}/{}", key.mesh, key.name));
-            // A proxy that selects no MeshGateway is an answer only where it is named.
+            // A proxy without a MeshGateway matches only if it is selected by name.
             if let Some(name) = name.or_else(|| self.proxy.clone()) {
                 found.entry(name).or_insert(view);
             }
         }
         if found.len() > 1 {
-            return Err(GatewaySelectorError::Several(found.into_keys().collect()));
+            return Err(GatewaySelectorError::Ambiguous(found.into_keys().collect()));
         }
         let view = found.into_values().next();
-        view.ok_or_else(|| GatewaySelectorError::Nobody(self.clone()))
+        view.ok_or_else(|| GatewaySelectorError::NotFound(self.clone()))
     }
 
-    fn fits(&self, id: &ProxyId) -> bool {
-        let is = |wanted: &Option<String>, own: &str| wanted.as_ref().is_none_or(|one| one == own);
-        is(&self.mesh, &id.mesh) && is(&self.proxy, &id.name)
+    fn matches_id(&self, id: &ProxyId) -> bool {
+        let field_matches = |expected: &Option<String>, actual: &str| {
+            expected.as_ref().is_none_or(|item| item == actual)
+        };
+        field_matches(&self.mesh, &id.mesh) && field_matches(&self.proxy, &id.name)
     }
 }
 
@@ -120,42 +125,47 @@ mod tests {
             ))
         });
         let mut index = Index::new("");
-        let all = proxies.into_iter().chain(gateways);
-        index.apply(all.map(|one| (one.key.clone(), Some(one))));
+        let resources = proxies.into_iter().chain(gateways);
+        index.apply(resources.map(|item| (item.key.clone(), Some(item))));
         index
     }
 
-    fn chosen(
+    fn select(
         mesh: Option<&str>,
         gateway: Option<&str>,
         proxy: Option<&str>,
     ) -> Result<String, GatewaySelectorError> {
-        let which = GatewaySelector {
+        let selector = GatewaySelector {
             mesh: mesh.map(str::to_owned),
             gateway: gateway.map(str::to_owned),
             proxy: proxy.map(str::to_owned),
         };
-        which.view(&index()).map(|view| view.proxy.id.name.clone())
+        selector
+            .view(&index())
+            .map(|view| view.proxy.id.name.clone())
     }
 
     #[test]
-    fn a_gateway_is_meant_by_its_name_and_a_proxy_by_its_own() {
-        assert_eq!(chosen(None, Some("one"), None).as_deref(), Ok("proxy-a"));
-        assert_eq!(chosen(None, None, Some("other")).as_deref(), Ok("other"));
-        assert_eq!(chosen(None, None, Some("alone")).as_deref(), Ok("alone"));
+    fn selects_by_gateway_or_proxy_name() {
+        assert_eq!(select(None, Some("one"), None).as_deref(), Ok("proxy-a"));
+        assert_eq!(select(None, None, Some("other")).as_deref(), Ok("other"));
+        assert_eq!(select(None, None, Some("alone")).as_deref(), Ok("alone"));
     }
 
     #[test]
-    fn nobody_and_several_are_errors_that_say_what_to_do() {
-        let several = chosen(None, None, None).unwrap_err().to_string();
-        assert!(several.contains("default/one, default/two"), "{several}");
+    fn no_match_and_ambiguous_match_are_errors() {
+        let ambiguous = select(None, None, None).unwrap_err().to_string();
+        assert!(
+            ambiguous.contains("default/one, default/two"),
+            "{ambiguous}"
+        );
         for error in [
-            chosen(Some("other"), None, None),
-            chosen(None, Some("three"), None),
-            chosen(None, Some("two"), Some("proxy-a")),
+            select(Some("other"), None, None),
+            select(None, Some("three"), None),
+            select(None, Some("two"), Some("proxy-a")),
         ] {
             assert!(
-                matches!(error, Err(GatewaySelectorError::Nobody(_))),
+                matches!(error, Err(GatewaySelectorError::NotFound(_))),
                 "{error:?}"
             );
         }

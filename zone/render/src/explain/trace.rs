@@ -1,6 +1,7 @@
-//! The answer: each step with what was chosen and why the others were not, and what is done in the end.
+//! Result types of an explanation: what each step selected, why the alternatives were not selected,
+//! and the outcome.
 //!
-//! For people and, written down by serde, for programs. Decides nothing.
+//! These types are shown to users and serialized as JSON.
 
 use std::fmt;
 
@@ -12,48 +13,48 @@ use torii_resource::tags::ZONE;
 use crate::explain::request::GatewayRequest;
 use crate::upstream::cluster::ClusterEndpoint;
 
-/// Explanation of what a gateway does with a request, step by step.
+/// Step-by-step explanation of how a gateway handles a request.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Explanation {
-    /// The proxy, `MESH/NAME`.
+    /// The proxy, as `MESH/NAME`.
     pub proxy: String,
-    /// MeshGateway of the proxy; none: it has no listeners.
+    /// The proxy's MeshGateway. `None` means that the proxy has no listeners.
     pub gateway: Option<String>,
-    /// The request, as routes see it.
+    /// The request as route matching sees it.
     pub request: NormalizedRequest,
-    /// The Envoy listener, a port.
+    /// Selection of the Envoy listener, by port.
     pub listener: TraceStep,
-    /// The filter chain, by the server name of TLS.
+    /// Selection of the filter chain, by SNI.
     pub filter_chain: TraceStep,
-    /// The virtual host, by the Host header.
+    /// Selection of the virtual host, by the Host header.
     pub virtual_host: TraceStep,
-    /// The match of a rule of a route.
+    /// Selection of the route, rule and match.
     pub route: RouteStep,
     /// Outcome of the request.
     pub outcome: RequestOutcome,
-    /// Notes on whatever else is worth knowing: resources that are left out, headers that Envoy writes itself.
+    /// Additional notes, such as omitted resources and headers that Envoy sets itself.
     pub notes: Vec<String>,
 }
 
-/// A request as routes see it.
+/// A request as route matching sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NormalizedRequest {
     /// `http` or `https`.
     pub scheme: String,
-    /// Server name of TLS.
+    /// SNI of the TLS handshake.
     pub server_name: Option<String>,
-    /// Method.
+    /// HTTP method.
     pub method: String,
     /// Host header.
     pub host: String,
-    /// Path and query in canonical form; as given, when the request does not come that far.
+    /// Normalized path and query. Unmodified if the request fails before normalization.
     pub path: String,
 }
 
 impl NormalizedRequest {
-    pub(super) fn of(request: &GatewayRequest) -> Self {
+    pub(super) fn from_request(request: &GatewayRequest) -> Self {
         Self {
             scheme: request.scheme().to_owned(),
             server_name: request.server_name.clone(),
@@ -64,45 +65,45 @@ impl NormalizedRequest {
     }
 }
 
-/// A candidate that was or was not chosen.
+/// A candidate of a selection step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Choice {
     /// Name of the candidate.
     pub name: String,
-    /// Why, or why not.
+    /// Why the candidate was or was not selected.
     pub reason: String,
 }
 
-/// A step: what was chosen, and the others in their order. Both empty: the request did not come that far.
+/// The result of a selection step. Both fields are empty if the request did not reach the step.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TraceStep {
-    /// Candidate that was chosen.
+    /// The selected candidate.
     pub chosen: Option<Choice>,
-    /// All others.
+    /// The other candidates, in order.
     pub others: Vec<Choice>,
 }
 
-/// A match of a rule of a route.
+/// One match of a route rule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RouteChoice {
-    /// The resource.
+    /// The route resource.
     pub route: String,
-    /// Position of the rule in it.
+    /// Index of the rule in the route.
     pub rule: usize,
-    /// Position of the match in the rule.
+    /// Index of the match in the rule.
     pub r#match: usize,
-    /// Condition of the match, in words.
+    /// Human-readable match conditions.
     pub condition: String,
-    /// Why it was chosen, or why not.
+    /// Why the match was or was not selected.
     pub reason: String,
 }
 
-/// The step that chooses a route.
+/// The result of route selection.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RouteStep {
-    /// Match that was chosen.
+    /// The selected match.
     pub chosen: Option<RouteChoice>,
-    /// All others, in the order in which Envoy looks at them.
+    /// The other matches, in Envoy's matching order.
     pub others: Vec<RouteChoice>,
 }
 
@@ -110,18 +111,18 @@ pub struct RouteStep {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "camelCase")]
 pub enum RequestOutcome {
-    /// No connection is made, or it is closed.
+    /// The connection is refused or closed.
     Closed {
-        /// Why.
+        /// Why the connection fails.
         reason: String,
     },
-    /// The gateway answers by itself.
+    /// The gateway responds without contacting a backend.
     Answered(LocalReply),
-    /// A backend answers.
+    /// The request is forwarded to a backend.
     Forwarded(Forwarded),
-    /// The connection goes to a backend as it is, whatever is said on it: a TCP or TLS listener.
+    /// A TCP or TLS listener proxies the connection to a backend without inspecting it.
     Connected {
-        /// Backends that connections go to, each with its share; by name of the cluster.
+        /// The backends with their traffic shares, ordered by cluster name.
         backends: Vec<BackendTrace>,
     },
 }
@@ -134,31 +135,31 @@ impl Default for RequestOutcome {
     }
 }
 
-/// Author of an answer.
+/// The origin of a local reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ResponseSource {
-    /// A route says so.
+    /// A route, such as a redirect.
     Route,
-    /// The page of a virtual host that has no routes.
+    /// The default page of a virtual host without routes.
     Gateway,
-    /// Envoy, by itself.
+    /// Envoy's built-in behavior.
     Envoy,
 }
 
-/// An answer of the gateway itself.
+/// A response that the gateway generates itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LocalReply {
-    /// Status code.
+    /// HTTP status code.
     pub status: u16,
-    /// Author of the answer.
+    /// Origin of the response.
     pub by: ResponseSource,
-    /// Why.
+    /// Why this response is sent.
     pub reason: String,
     /// The Location header.
     pub location: Option<String>,
-    /// Edits of the answer's headers.
+    /// Mutations of the response headers.
     pub response_edits: Vec<EditTrace>,
 }
 
@@ -174,48 +175,50 @@ impl LocalReply {
     }
 }
 
-/// A request that goes to a backend.
+/// A request that is forwarded to a backend.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Forwarded {
-    /// Backends that the request may go to, each with its share; by name of the cluster.
+    /// The backends with their traffic shares, ordered by cluster name.
     pub backends: Vec<BackendTrace>,
-    /// Destination of a copy of the request.
+    /// Where the request is mirrored to, if anywhere.
     pub mirror: Option<MirrorTrace>,
-    /// Host header that the backend gets.
+    /// Host header that the backend receives.
     pub host: String,
-    /// Path and query that the backend gets.
+    /// Path and query that the backend receives.
     pub path: String,
-    /// Headers that the backend gets, beside those that Envoy adds by itself. Names in lower case.
+    /// Headers that the backend receives, with lowercase names. Excludes those that Envoy adds
+    /// itself.
     pub headers: Vec<HeaderLine>,
-    /// Limits of the request: how long it may take, and what else.
+    /// Timeouts, retries, rate limit and fault injection.
     #[serde(default)]
     pub limits: Box<RequestLimits>,
-    /// Edits that led to them.
+    /// Mutations of the request headers.
     pub request_edits: Vec<EditTrace>,
-    /// Edits of the headers of a backend's answer.
+    /// Mutations of the response headers.
     pub response_edits: Vec<EditTrace>,
 }
 
-/// Limits of a request: how long it may take, and what else. Times are written as in policies; none: no limit.
+/// Timeouts, retries, rate limit and fault injection of a request. Durations use policy syntax, and
+/// `None` means no limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestLimits {
-    /// From the end of the request to the end of the answer.
+    /// Maximum time from the end of the request to the end of the response.
     pub request_timeout: Option<String>,
-    /// Without any byte, in either direction.
+    /// Maximum time without data in either direction.
     pub stream_idle_timeout: Option<String>,
-    /// Until there is a connection to an endpoint.
+    /// Maximum time to connect to an endpoint.
     pub connect_timeout: Option<String>,
-    /// Number of times that the request is made again when it fails.
+    /// Maximum number of retries.
     pub retries: u32,
-    /// For what, in Envoy's words.
+    /// Envoy's `retry_on` conditions.
     pub retry_on: Vec<String>,
-    /// The same as for the request, for each try.
+    /// Timeout of each attempt.
     pub per_try_timeout: Option<String>,
-    /// Rate limit: how many requests there may be, and the policy that says so.
+    /// Description of the rate limit and the policy that sets it.
     pub rate: Option<String>,
-    /// Faults that are injected, and the policy that says so.
+    /// Description of the injected faults and the policy that sets them.
     pub faults: Option<String>,
 }
 
@@ -223,22 +226,22 @@ pub struct RequestLimits {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BackendTrace {
-    /// Envoy's cluster.
+    /// Name of the Envoy cluster.
     pub cluster: String,
-    /// The service; empty: none is named.
+    /// Name of the service. Empty if the destination has no service tag.
     pub service: String,
     /// Tags of the destination, as `key=value`.
     pub tags: Vec<String>,
-    /// Weight.
+    /// Relative weight among the route's backends.
     pub weight: u32,
     /// Share of the requests, in percent.
     pub percentage: f64,
     /// Number of endpoints.
     pub endpoints: usize,
-    /// The endpoints.
+    /// Address and health of each endpoint.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<EndpointTrace>,
-    /// Problem because of which nobody can answer, with the answer in their place; none: somebody can.
+    /// Why requests to this backend fail, or `None` if it can serve them.
     pub problem: Option<BackendProblem>,
 }
 
@@ -248,23 +251,28 @@ pub struct BackendTrace {
 pub struct EndpointTrace {
     /// Host and port.
     pub address: String,
-    /// The other zone whose instances are behind it; empty: the own zone, or none.
+    /// The remote zone that this endpoint forwards to. Empty for the local zone or if there is no
+    /// zone.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub zone: String,
-    /// Whether it takes connections; `None`: nobody can tell.
+    /// Whether the endpoint accepts connections. `None` if unknown.
     pub answers: Option<bool>,
-    /// Health of the endpoint, as the gateway's Envoy has told it; empty when nobody asked.
+    /// Health as reported by the gateway's Envoy. Empty if it was not queried.
     pub health: String,
 }
 
 impl EndpointTrace {
-    /// Trace of a backend that nobody has told anything of, for proxies that reach this.
-    pub(super) fn of(stop: ClusterEndpoint<'_>, reach: &UpstreamView) -> Self {
-        let zone = stop.tags.get(ZONE).filter(|zone| **zone != *reach.zone);
+    /// Creates a trace without health information. The zone is set only if it differs from that of
+    /// `upstreams`.
+    pub(super) fn new(endpoint: ClusterEndpoint<'_>, upstreams: &UpstreamView) -> Self {
+        let zone = endpoint
+            .tags
+            .get(ZONE)
+            .filter(|zone| **zone != *upstreams.zone);
         Self {
-            address: stop.address,
+            address: endpoint.address,
             zone: zone
-                .filter(|_| !reach.zone.is_empty())
+                .filter(|_| !upstreams.zone.is_empty())
                 .unwrap_or_default()
                 .to_owned(),
             ..Self::default()
@@ -272,75 +280,76 @@ impl EndpointTrace {
     }
 }
 
-/// Why a backend cannot answer, and what Envoy answers in its place.
+/// Why a backend cannot serve a request, and how Envoy responds instead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BackendProblem {
-    /// The status; none where there are no requests: the connection is closed.
+    /// HTTP status code. `None` for TCP, where the connection is closed.
     pub status: Option<u16>,
-    /// Why.
+    /// Cause of the failure.
     pub reason: String,
-    /// Edits of the answer's headers.
+    /// Mutations of the response headers.
     pub response_edits: Vec<EditTrace>,
 }
 
-/// Destination of copies of requests.
+/// Destination of mirrored requests.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MirrorTrace {
-    /// Envoy's cluster.
+    /// Name of the Envoy cluster.
     pub cluster: String,
-    /// The service.
+    /// Name of the service.
     pub service: String,
-    /// Share of the requests that are copied.
+    /// Share of the requests that are mirrored, in percent.
     pub percentage: f64,
 }
 
-/// Kind of a header's edit.
+/// Kind of header mutation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum EditKind {
-    /// Taken away.
+    /// Removes the header.
     Remove,
-    /// Set: whatever was there is replaced.
+    /// Replaces any existing values.
     Set,
-    /// Added to what is there.
+    /// Appends to any existing values.
     Add,
-    /// Added where there is none.
+    /// Adds the header only if it is absent.
     Default,
-    /// Left alone: the value would be empty.
+    /// Does nothing, because the value would be empty.
     Skip,
 }
 
-/// An edit of a header.
+/// An evaluated header mutation.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EditTrace {
-    /// Kind of the edit.
+    /// Kind of mutation.
     pub kind: EditKind,
-    /// Name.
+    /// Header name.
     pub name: String,
-    /// Value for this request; Envoy's operators stand where only the response or the connection knows the value.
+    /// Value for this request. Format operators that depend on the response or the connection are
+    /// left unexpanded.
     pub value: Option<String>,
 }
 
 impl fmt::Debug for EditTrace {
-    /// Without the value: it may come from a credential.
+    /// Omits the value, which can be derived from a credential.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?} {}", self.kind, self.name)
     }
 }
 
-/// A line of headers.
+/// A header name and value.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeaderLine {
-    /// Name.
+    /// Header name.
     pub name: String,
-    /// Value.
+    /// Header value.
     pub value: String,
 }
 
 impl fmt::Debug for HeaderLine {
-    /// Without the value: it may be a credential.
+    /// Omits the value, which can be a credential.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.name)
     }

@@ -1,4 +1,4 @@
-//! Forwarding of a request, as Envoy's message (gateway-xds §3.6).
+//! Builds the Envoy `RouteAction` that forwards a request (gateway-xds §3.6).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,64 +29,68 @@ use crate::upstream::name;
 use crate::upstream::resolve::NoEndpointsReason;
 use crate::wire;
 
-/// The host that a route is written for: merged tags of its listener, and the policies whose sources match them.
+/// The virtual host that a route is rendered for: the merged tags of its listener and the policies
+/// whose sources match them.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RouteHost<'a> {
     pub(crate) tags: &'a Tags,
     pub(crate) policies: &'a ListenerPolicies,
-    /// Retry policy of the host: only routes that want something else have their own.
+    /// Retry policy of the virtual host. A route carries its own policy only if it differs.
     pub(crate) retry: Option<&'a RetryPolicy>,
-    /// Whether clients speak TLS with the listener.
+    /// Whether the listener terminates TLS.
     pub(crate) secure: bool,
 }
 
-/// Forwarding of an entry, as it is written.
+/// The rendered forwarding action of a route entry.
 #[derive(Debug)]
 pub(crate) struct EncodedRouteAction {
     pub(crate) action: RouteAction,
-    /// By cluster, with its weight and whether it is outside of the mesh.
-    pub(crate) shares: BTreeMap<Arc<str>, (u32, bool)>,
+    /// Maps each cluster name to its weight and whether the cluster is outside the mesh.
+    pub(crate) weights: BTreeMap<Arc<str>, (u32, bool)>,
 }
 
-/// Context for writing the routes of one route configuration, and the destinations that it comes across.
+/// State for rendering the routes of one route configuration. Collects the destinations that the
+/// routes reference.
 #[derive(Debug)]
 pub(crate) struct RouteContext<'a> {
-    shape: &'a GatewayGroupView,
-    /// Effects of policies on the rule that was written last, with its position.
-    effects: Option<(usize, RoutePolicies)>,
-    /// Every destination of what was written, in order, some more than once; whoever writes takes them.
-    pub(crate) uses: Vec<ClusterRef<'a>>,
-    /// Policies that cannot be served on what was written, and why.
-    pub(crate) faults: Vec<(ResourceKey, String)>,
+    view: &'a GatewayGroupView,
+    /// Index and policies of the most recently rendered rule.
+    last_policies: Option<(usize, RoutePolicies)>,
+    /// Every destination referenced so far, in order and with duplicates. The caller drains this
+    /// list.
+    pub(crate) cluster_refs: Vec<ClusterRef<'a>>,
+    /// Policies that could not be applied to the rendered routes, each with the reason.
+    pub(crate) policy_errors: Vec<(ResourceKey, String)>,
 }
 
-/// A destination that a written route sends to, and where the route names it.
+/// A reference from a rendered route to a destination.
 #[derive(Debug)]
 pub(crate) struct ClusterRef<'a> {
-    /// The cluster that the written route names.
+    /// Name of the referenced cluster.
     pub(crate) cluster: Arc<str>,
     pub(crate) destination: &'a Tags,
-    pub(crate) spot: ClusterRefSite,
+    pub(crate) site: ClusterRefSite,
 }
 
-/// Place in a route where a destination is named.
+/// The position of a destination in a MeshGatewayRoute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ClusterRefSite {
-    /// Rule and backend.
+    /// Rule index and backend index.
     Backend(usize, usize),
-    /// Rule and filter.
+    /// Rule index and filter index.
     Mirror(usize, usize),
-    /// Rule and backend of a TCP route.
+    /// Rule index and backend index in a TCP route.
     Tcp(usize, usize),
 }
 
 impl ClusterRefSite {
-    /// Reports that nobody serves this destination; `place` is the route configuration and the route.
-    pub(crate) fn note(
+    /// Reports that this destination has no endpoints. `location` identifies the route
+    /// configuration and the route.
+    pub(crate) fn report_no_endpoints(
         self,
-        place: DiagnosticLocation<'_>,
+        location: DiagnosticLocation<'_>,
         service: &str,
-        nobody: NoEndpointsReason,
+        no_endpoints: NoEndpointsReason,
         report: &mut RenderDiagnostics,
     ) {
         let field = match self {
@@ -99,101 +103,114 @@ impl ClusterRefSite {
             Self::Tcp(rule, n) => format!("conf.tcp.rules[{rule}].backends[{n}].destination"),
         };
         let outcome = match self {
-            Self::Tcp(..) => "its share of connections is closed",
-            Self::Mirror(..) => "copies of requests are lost, and nothing else",
-            Self::Backend(..) => "its share of requests is answered with 503",
+            Self::Tcp(..) => "connections sent to it are closed",
+            Self::Mirror(..) => {
+                "mirrored requests are dropped, but the original requests are not affected"
+            }
+            Self::Backend(..) => "requests sent to it fail with 503",
         };
-        let reason = format!("service '{service}': {nobody}; {outcome}");
+        let reason = format!("service '{service}': {no_endpoints}; {outcome}");
         let severity = match self {
             Self::Mirror(..) => Severity::Notice,
-            // As when the gateways find out that none takes connections (docs/decisions/018).
-            _ if nobody.down => Severity::Outage,
+            // Same severity as when gateways report that all endpoints are unreachable (decision
+            // 008).
+            _ if no_endpoints.down => Severity::Outage,
             Self::Backend(..) | Self::Tcp(..) => Severity::Degraded,
         };
-        report.note_as(severity, place, field, reason);
+        report.note_as(severity, location, field, reason);
     }
 }
 
 impl<'a> RouteContext<'a> {
-    /// For the routes of a listener.
-    pub(crate) fn new(shape: &'a GatewayGroupView) -> Self {
+    /// Creates a context for the routes of one listener.
+    pub(crate) fn new(view: &'a GatewayGroupView) -> Self {
         Self {
-            shape,
-            effects: None,
-            uses: Vec::new(),
-            faults: Vec::new(),
+            view,
+            last_policies: None,
+            cluster_refs: Vec::new(),
+            policy_errors: Vec::new(),
         }
     }
 
-    /// The backends of a rule, as policies look at them.
-    pub(crate) fn governed(&self, forward: &Forward<'a>) -> Vec<PolicyTarget<'a>> {
-        let backends = forward.backends.iter().filter_map(|one| one.destination);
+    /// Returns the backends of a rule in the form used for policy matching.
+    pub(crate) fn policy_targets(&self, forward: &Forward<'a>) -> Vec<PolicyTarget<'a>> {
+        let backends = forward
+            .backends
+            .iter()
+            .filter_map(|backend_ref| backend_ref.destination);
         backends
             .map(|destination| PolicyTarget {
                 destination,
-                protocol: backend::facts(&self.shape.reach, destination).protocol,
+                protocol: backend::destination_info(&self.view.upstreams, destination).protocol,
             })
             .collect()
     }
 
-    /// Works out the effects of the host's policies on the rule of an entry.
-    pub(crate) fn effects(
+    /// Returns the virtual host's policies that apply to the entry's rule.
+    pub(crate) fn route_policies(
         &mut self,
         entry: &RouteEntry<'a>,
         forward: &Forward<'a>,
-        scene: RouteHost<'_>,
+        host: RouteHost<'_>,
     ) -> &RoutePolicies {
         let rule = entry.origin.rule;
-        let known = self.effects.take().filter(|(known, _)| *known == rule);
-        let (_, effects) = self.effects.insert(match known {
-            Some(known) => known,
+        let cached = self
+            .last_policies
+            .take()
+            .filter(|(cached, _)| *cached == rule);
+        let (_, applied) = self.last_policies.insert(match cached {
+            Some(cached) => cached,
             None => {
-                let effects = policies::route(scene.policies, &self.governed(forward));
-                self.faults.extend(effects.faults.iter().cloned());
-                (rule, effects)
+                let applied = policies::route(host.policies, &self.policy_targets(forward));
+                self.policy_errors.extend(applied.errors.iter().cloned());
+                (rule, applied)
             }
         });
-        effects
+        applied
     }
 
-    /// The action that forwards, for a host of a listener with these merged tags.
+    /// Builds the forwarding action of an entry on the given virtual host.
     pub(crate) fn forward(
         &mut self,
         entry: &RouteEntry<'a>,
         forward: &Forward<'a>,
-        scene: RouteHost<'_>,
+        route_host: RouteHost<'_>,
     ) -> EncodedRouteAction {
         let rule = entry.origin.rule;
-        // Two backends that are one cluster have one weight, the sum (choices §1).
-        let mut shares: BTreeMap<Arc<str>, (u32, bool)> = BTreeMap::new();
-        for (n, one) in forward.backends.iter().enumerate() {
-            let (cluster, outside) = match one.destination {
+        // Backends that resolve to the same cluster are merged and their weights are summed
+        // (choices §1).
+        let mut weights: BTreeMap<Arc<str>, (u32, bool)> = BTreeMap::new();
+        for (n, backend_ref) in forward.backends.iter().enumerate() {
+            let (cluster, external) = match backend_ref.destination {
                 None => (Arc::from(UNRESOLVED), false),
                 Some(destination) => {
-                    let way = backend::facts(&self.shape.reach, destination).way;
-                    let cluster =
-                        self.cluster(destination, scene.tags, ClusterRefSite::Backend(rule, n));
-                    (cluster, way == UpstreamKind::External)
+                    let kind = backend::destination_info(&self.view.upstreams, destination).kind;
+                    let cluster = self.cluster(
+                        destination,
+                        route_host.tags,
+                        ClusterRefSite::Backend(rule, n),
+                    );
+                    (cluster, kind == UpstreamKind::External)
                 }
             };
-            let (weight, _) = shares.entry(cluster).or_insert((0, outside));
-            *weight = weight.saturating_add(one.weight);
+            let (weight, _) = weights.entry(cluster).or_insert((0, external));
+            *weight = weight.saturating_add(backend_ref.weight);
         }
-        let effects = self.effects(entry, forward, scene);
-        let own = effects.retries.as_ref().map(|retries| &retries.policy);
-        let retry_policy = match (own, scene.retry) {
-            (own, of_host) if own == of_host => None,
-            // It says that there are none.
+        let applied = self.route_policies(entry, forward, route_host);
+        let route_retry = applied.retries.as_ref().map(|retries| &retries.policy);
+        let retry_policy = match (route_retry, route_host.retry) {
+            (route_retry, host_retry) if route_retry == host_retry => None,
+            // An empty policy overrides the virtual host's policy and disables retries.
             (None, _) => Some(RetryPolicy::default()),
-            (own, _) => own.cloned(),
+            (route_retry, _) => route_retry.cloned(),
         };
-        let times = effects.times;
-        let leaves = shares.values().any(|(_, outside)| *outside);
+        let timeouts = applied.timeouts;
+        let leaves_mesh = weights.values().any(|(_, external)| *external);
         let mut action = RouteAction {
             cluster_not_found_response_code: ClusterNotFoundResponseCode::InternalServerError
                 as i32,
-            idle_timeout: times.map(|times| times.stream_idle),
-            timeout: times.map(|times| times.request),
+            idle_timeout: timeouts.map(|timeouts| timeouts.stream_idle),
+            timeout: timeouts.map(|timeouts| timeouts.request),
             retry_policy,
             host_rewrite_specifier: match &forward.host {
                 HostRewrite::Keep => None,
@@ -204,83 +221,87 @@ impl<'a> RouteContext<'a> {
                     value: true,
                 })),
             },
-            cluster_specifier: Some(specifier(&shares)),
+            cluster_specifier: Some(specifier(&weights)),
             ..RouteAction::default()
         };
         if let Some(mirror) = &forward.mirror {
             let cluster = self.cluster(
                 mirror.destination,
-                scene.tags,
+                route_host.tags,
                 ClusterRefSite::Mirror(rule, mirror.index),
             );
             action.request_mirror_policies.push(RequestMirrorPolicy {
                 cluster: cluster.to_string(),
                 runtime_fraction: Some(RuntimeFractionalPercent {
-                    default_value: Some(mirror.share),
+                    default_value: Some(mirror.fraction),
                     ..RuntimeFractionalPercent::default()
                 }),
-                // Services that know their names refuse `shop.example.com-shadow`.
+                // Services that check the Host header would reject `shop.example.com-shadow`.
                 disable_shadow_host_suffix_append: true,
-                request_headers_mutations: self.mirrored_tags(mirror, leaves),
+                request_headers_mutations: self.mirror_tags_header(mirror, leaves_mesh),
                 ..RequestMirrorPolicy::default()
             });
         }
-        EncodedRouteAction { action, shares }
+        EncodedRouteAction { action, weights }
     }
 
-    /// Takes the header with the gateway's tags away from what leaves the mesh.
-    pub(crate) fn hide_tags(&self, forwarded: &EncodedRouteAction, route: &mut Route) {
-        let outside = forwarded.shares.iter().filter(|(_, share)| share.1);
-        let outside: Vec<&str> = outside.map(|(cluster, _)| &**cluster).collect();
-        if outside.is_empty() {
+    /// Removes the gateway's tags header from requests that leave the mesh.
+    pub(crate) fn strip_tags_header(&self, forwarded: &EncodedRouteAction, route: &mut Route) {
+        let external = forwarded.weights.iter().filter(|(_, share)| share.1);
+        let external: Vec<&str> = external.map(|(cluster, _)| &**cluster).collect();
+        if external.is_empty() {
             return;
         }
         route
             .request_headers_to_remove
             .push(tags::HEADER.to_owned());
-        if outside.len() < forwarded.shares.len() {
-            let header = tags::of_some(&self.shape.tags, &outside);
+        if external.len() < forwarded.weights.len() {
+            let header = tags::conditional_header(&self.view.tags, &external);
             route.request_headers_to_add.insert(0, header);
         }
     }
 
-    /// The header with the gateway's tags in a copy, which has what the request gets: a service outside is not told them, and one
-    /// inside is, also where the request itself `leaves` the mesh.
-    fn mirrored_tags(&self, mirror: &Mirror<'_>, leaves: bool) -> Vec<HeaderMutation> {
-        let change = match backend::facts(&self.shape.reach, mirror.destination).way {
-            UpstreamKind::External => MutationAction::Remove(tags::HEADER.to_owned()),
-            UpstreamKind::Mesh | UpstreamKind::Egress if leaves => {
-                MutationAction::Append(tags::header(&self.shape.tags))
-            }
-            UpstreamKind::Mesh | UpstreamKind::Egress => return Vec::new(),
-        };
+    /// Returns the mutations of the tags header for a mirrored request, which inherits the headers
+    /// of the original.
+    ///
+    /// An external mirror must not receive the header. A mirror inside the mesh must receive it,
+    /// even if the original request is sent outside the mesh (`leaves_mesh`).
+    fn mirror_tags_header(&self, mirror: &Mirror<'_>, leaves_mesh: bool) -> Vec<HeaderMutation> {
+        let mutation =
+            match backend::destination_info(&self.view.upstreams, mirror.destination).kind {
+                UpstreamKind::External => MutationAction::Remove(tags::HEADER.to_owned()),
+                UpstreamKind::Mesh | UpstreamKind::Egress if leaves_mesh => {
+                    MutationAction::Append(tags::header(&self.view.tags))
+                }
+                UpstreamKind::Mesh | UpstreamKind::Egress => return Vec::new(),
+            };
         vec![HeaderMutation {
-            action: Some(change),
+            action: Some(mutation),
         }]
     }
 
-    /// Name of the cluster of a destination; its use is noted.
-    fn cluster(&mut self, destination: &'a Tags, host: &Tags, spot: ClusterRefSite) -> Arc<str> {
+    /// Returns the cluster name of a destination and records the reference.
+    fn cluster(&mut self, destination: &'a Tags, host: &Tags, site: ClusterRefSite) -> Arc<str> {
         let service = match name::service(destination) {
             Some(service) if service != UNRESOLVED => service,
             _ => return Arc::from(UNRESOLVED),
         };
         let cluster: Arc<str> = Arc::from(name::cluster(service, destination, host));
-        self.uses.push(ClusterRef {
+        self.cluster_refs.push(ClusterRef {
             cluster: cluster.clone(),
             destination,
-            spot,
+            site,
         });
         cluster
     }
 }
 
-/// Requests go to the only cluster, or to each by its weight.
-fn specifier(shares: &BTreeMap<Arc<str>, (u32, bool)>) -> ClusterSpecifier {
-    if let Some((only, _)) = shares.first_key_value().filter(|_| shares.len() == 1) {
+/// Returns a single cluster if there is only one, and weighted clusters otherwise.
+fn specifier(weights: &BTreeMap<Arc<str>, (u32, bool)>) -> ClusterSpecifier {
+    if let Some((only, _)) = weights.first_key_value().filter(|_| weights.len() == 1) {
         return ClusterSpecifier::Cluster(only.to_string());
     }
-    let clusters = shares.iter().map(|(name, (weight, _))| ClusterWeight {
+    let clusters = weights.iter().map(|(name, (weight, _))| ClusterWeight {
         name: name.to_string(),
         weight: wire::number(*weight),
         ..ClusterWeight::default()
@@ -291,17 +312,18 @@ fn specifier(shares: &BTreeMap<Arc<str>, (u32, bool)>) -> ClusterSpecifier {
     })
 }
 
-/// Writes what becomes of the path; an empty replacement is none.
-pub(crate) fn rewrite(rewrite: Option<&PathRewrite>, action: &mut RouteAction) {
+/// Sets the path rewrite of `action`. An empty prefix replacement means no rewrite.
+pub(crate) fn set_path_rewrite(rewrite: Option<&PathRewrite>, action: &mut RouteAction) {
     (action.regex_rewrite, action.prefix_rewrite) = match rewrite {
-        Some(PathRewrite::Full(path)) => (Some(whole_path(path)), String::new()),
+        Some(PathRewrite::Full(path)) => (Some(full_path_rewrite(path)), String::new()),
         Some(PathRewrite::Prefix(path)) => (None, path.clone()),
         None => (None, String::new()),
     };
 }
 
-/// Replaces the path and keeps the query. A backslash would be a reference to a group.
-pub(crate) fn whole_path(path: &str) -> RegexMatchAndSubstitute {
+/// Returns a rewrite that replaces the whole path and keeps the query. Backslashes are escaped
+/// because they would refer to capture groups.
+pub(crate) fn full_path_rewrite(path: &str) -> RegexMatchAndSubstitute {
     RegexMatchAndSubstitute {
         pattern: Some(route_match::regex(".*")),
         substitution: path.replace('\\', "\\\\"),

@@ -1,4 +1,4 @@
-//! Certificates of listeners: found and read (gateway-xds §7.1).
+//! Resolves, parses and caches listener certificates (gateway-xds §7.1).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,22 +15,23 @@ use crate::resource::XdsResource;
 use crate::tls::secret;
 use crate::tls::{CertificateSource, SecretName, ServerCertificate};
 
-/// A certificate that Envoy takes.
+/// A certificate that Envoy accepts.
 #[derive(Clone, Debug)]
 pub(crate) struct Certificate {
     pub(crate) name: SecretName,
-    pub(crate) part: Arc<XdsResource>,
-    /// The hosts that it is for.
+    pub(crate) resource: Arc<XdsResource>,
+    /// Hostnames that the certificate is valid for.
     pub(crate) hosts: Arc<[String]>,
 }
 
-/// Certificates that were read, so that each is read once.
+/// Caches parsed certificates so that each is parsed only once.
 #[derive(Debug, Default)]
 pub(crate) struct CertificateCache {
-    known: BTreeMap<Origin, CachedCertificate>,
+    entries: BTreeMap<Origin, CachedCertificate>,
 }
 
-/// Origin of a certificate: a secret, or the listener of a group at a position; and whether it is the last good version.
+/// Cache key: a Secret name, or a listener group and the index of an inline certificate. The flag
+/// marks the last known good version.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Origin {
     Secret(String, bool),
@@ -40,60 +41,67 @@ enum Origin {
 #[derive(Debug)]
 struct CachedCertificate {
     data: SecretData,
-    read: Result<Certificate, String>,
+    parsed: Result<Certificate, String>,
     used: bool,
 }
 
-/// Result of reading a certificate: one that can be served, and what is wrong.
+/// The certificate to serve, if any, and the error to report, if any.
 pub(crate) type CheckedCertificate = (Option<Certificate>, Option<String>);
 
 impl CertificateCache {
-    /// Forgets what is not used from here to [`Self::sweep`].
-    pub(crate) fn begin(&mut self) {
-        self.known.values_mut().for_each(|known| known.used = false);
+    /// Marks all entries as unused. [`Self::evict_unused`] removes those that are not used before
+    /// it is called.
+    pub(crate) fn mark_unused(&mut self) {
+        self.entries
+            .values_mut()
+            .for_each(|cached| cached.used = false);
     }
 
-    /// Ends what [`Self::begin`] began.
-    pub(crate) fn sweep(&mut self) {
-        self.known.retain(|_, known| known.used);
+    /// Removes the entries that have not been used since [`Self::mark_unused`].
+    pub(crate) fn evict_unused(&mut self) {
+        self.entries.retain(|_, cached| cached.used);
     }
 
-    /// Finds a certificate of a listener. `group` is the name of the listener's group, `hostname` what it is served for, `former` the
-    /// data source at its place when what is inline was good.
-    pub(crate) fn find(
+    /// Resolves one certificate of a listener.
+    ///
+    /// `group` is the name of the listener group and `hostname` is the hostname that it serves.
+    /// `previous` is the data source at the same position in the last version whose inline
+    /// certificates were valid.
+    pub(crate) fn resolve(
         &mut self,
-        shape: &GatewayGroupView,
+        view: &GatewayGroupView,
         (group, hostname): (&str, &str),
-        (position, source, former): (usize, &DataSource, Option<&DataSource>),
+        (position, source, previous): (usize, &DataSource, Option<&DataSource>),
     ) -> CheckedCertificate {
-        let fault = |reason: String| (None, Some(reason));
+        let fail = |reason: String| (None, Some(reason));
         match &source.r#type {
-            Some(Type::Secret(name)) => match shape.reach.secrets.get(name.as_str()) {
-                Some(data) => self.secret(name, data),
-                None if shape.reach.absent == MissingSecretPolicy::Placeholder => {
+            Some(Type::Secret(name)) => match view.upstreams.secrets.get(name.as_str()) {
+                Some(data) => self.read_secret(name, data),
+                None if view.upstreams.missing_secrets == MissingSecretPolicy::Placeholder => {
                     (Some(placeholder(name)), None)
                 }
-                None => fault(format!(
-                    "Secret {}/{name} is not there: write it",
-                    shape.reach.mesh.name
+                None => fail(format!(
+                    "Secret {}/{name} not found: create it",
+                    view.upstreams.mesh.name
                 )),
             },
             Some(Type::Inline(_) | Type::InlineString(_)) => {
-                let versions = [Some(source), former];
-                last_known_good::of_versions(versions.into_iter().flatten(), |source| {
-                    let is_former = former.is_some_and(|former| std::ptr::eq(former, source));
-                    let origin = Origin::Inline(group.to_owned(), position, is_former);
-                    self.inline(origin, hostname, source)
+                let versions = [Some(source), previous];
+                last_known_good::parse_first_valid(versions.into_iter().flatten(), |source| {
+                    let is_previous =
+                        previous.is_some_and(|previous| std::ptr::eq(previous, source));
+                    let origin = Origin::Inline(group.to_owned(), position, is_previous);
+                    self.read_inline(origin, hostname, source)
                 })
             }
-            Some(Type::File(path)) => fault(format!(
-                "the file '{path}' would be read where the zone runs, which is not supported: use 'secret'"
+            Some(Type::File(path)) => fail(format!(
+                "file data source '{path}' is not supported because it would be read on the zone control plane's host: use 'secret'"
             )),
-            None => fault("data source has to be chosen: use 'secret'".to_owned()),
+            None => fail("data source has to be chosen: use 'secret'".to_owned()),
         }
     }
 
-    fn inline(
+    fn read_inline(
         &mut self,
         origin: Origin,
         hostname: &str,
@@ -105,56 +113,64 @@ impl CertificateCache {
             Some(Type::InlineString(text)) => {
                 (text.as_bytes(), CertificateSource::InlineString(&hostnames))
             }
-            _ => return Err("it is not inline".to_owned()),
+            _ => return Err("data source is not inline".to_owned()),
         };
-        self.read(origin, &Bytes::copy_from_slice(text), source)
+        self.parse_cached(origin, &Bytes::copy_from_slice(text), source)
     }
 
-    fn secret(&mut self, name: &str, data: &SecretData) -> CheckedCertificate {
-        last_known_good::read(data, |text| {
+    fn read_secret(&mut self, name: &str, data: &SecretData) -> CheckedCertificate {
+        last_known_good::parse_secret(data, |text| {
             let origin = Origin::Secret(name.to_owned(), text != data.bytes());
-            self.read(origin, text, CertificateSource::Secret(name))
+            self.parse_cached(origin, text, CertificateSource::Secret(name))
         })
     }
 
-    fn read(
+    fn parse_cached(
         &mut self,
         origin: Origin,
         text: &Bytes,
         source: CertificateSource<'_>,
     ) -> Result<Certificate, String> {
-        if let Some(known) = self.known.get_mut(&origin)
-            && known.data.bytes() == text
+        if let Some(cached) = self.entries.get_mut(&origin)
+            && cached.data.bytes() == text
         {
-            known.used = true;
-            return known.read.clone();
+            cached.used = true;
+            return cached.parsed.clone();
         }
-        let read = ServerCertificate::parse(text).map(|certificate| {
+        let parsed = ServerCertificate::parse(text).map(|certificate| {
             let name = SecretName::server(&source, &certificate);
-            let part = Arc::new(secret::server(&name, &certificate));
+            let resource = Arc::new(secret::server(&name, &certificate));
             let hosts = certificate.hosts.into();
-            Certificate { name, part, hosts }
+            Certificate {
+                name,
+                resource,
+                hosts,
+            }
         });
-        let known = CachedCertificate {
+        let cached = CachedCertificate {
             data: SecretData::new(text.clone()),
-            read: read.clone(),
+            parsed: parsed.clone(),
             used: true,
         };
-        self.known.insert(origin, known);
-        read
+        self.entries.insert(origin, cached);
+        parsed
     }
 }
 
-/// Placeholder for a secret that is not given (choices §2).
+/// Returns a placeholder for a Secret that was not provided (choices §2).
 fn placeholder(name: &str) -> Certificate {
     let certificate = ServerCertificate::placeholder(&format!("of Secret {name}"));
     let name = SecretName::server(&CertificateSource::Secret(name), &certificate);
-    let part = Arc::new(secret::server(&name, &certificate));
+    let resource = Arc::new(secret::server(&name, &certificate));
     let hosts = certificate.hosts.into();
-    Certificate { name, part, hosts }
+    Certificate {
+        name,
+        resource,
+        hosts,
+    }
 }
 
-/// The certificates that a listener names.
+/// Returns the certificate data sources of a listener.
 pub(crate) fn sources(listener: &Listener) -> &[DataSource] {
     listener.tls.as_ref().map_or(&[], |tls| &tls.certificates)
 }

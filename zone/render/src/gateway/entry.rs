@@ -1,6 +1,7 @@
-//! The model of the route table: one entry is one match with what is done about it (gateway-xds §3.3).
+//! The route table model. An entry is one match together with its action (gateway-xds §3.3).
 //!
-//! Entries know no clusters and no Envoy messages: `route` writes those, and `explain` reads them.
+//! Entries do not refer to clusters or Envoy messages. `route` turns them into Envoy routes, and
+//! `explain` evaluates them.
 
 use std::rc::Rc;
 
@@ -19,24 +20,26 @@ use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 use crate::gateway::filter::{self, FieldError, Filters, HeaderMutations, Mirror};
 use crate::upstream::name;
 
-/// Paths that an entry matches.
+/// The path condition of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PathMatch {
     Exact(String),
-    /// A path and everything below it. Without a slash at its end: the root is empty.
+    /// Matches a path and everything below it. Has no trailing slash, so the root is the empty
+    /// string.
     Prefix(String),
     Regex(String),
 }
 
-/// Change of the path.
+/// A path rewrite.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PathRewrite {
     Full(String),
-    /// Replaces what a prefix names, and has no slash at its end; the whole path of any other match.
+    /// For a prefix match, replaces the matched prefix and has no trailing slash. For other
+    /// matches, replaces the whole path.
     Prefix(String),
 }
 
-/// Origin of an entry.
+/// The route, rule and match that an entry was created from.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EntryOrigin<'a> {
     pub(crate) route: &'a IndexedRoute,
@@ -44,18 +47,18 @@ pub(crate) struct EntryOrigin<'a> {
     pub(crate) r#match: usize,
 }
 
-/// A match, and what is done about it.
+/// One match and the action for the requests that it matches.
 #[derive(Clone, Debug)]
 pub(crate) struct RouteEntry<'a> {
     pub(crate) path: PathMatch,
     pub(crate) rewrite: Option<PathRewrite>,
-    /// Method, headers and query of the match.
+    /// The method, header and query conditions.
     pub(crate) criteria: &'a Match,
     pub(crate) rule: Rc<EntryRule<'a>>,
     pub(crate) origin: EntryOrigin<'a>,
 }
 
-/// Facts that all entries of one rule have in common.
+/// Settings shared by all entries of one rule.
 #[derive(Debug)]
 pub(crate) struct EntryRule<'a> {
     pub(crate) request: HeaderMutations,
@@ -69,7 +72,7 @@ pub(crate) enum RuleAction<'a> {
     Redirect(Redirect<'a>),
 }
 
-/// A share of the requests goes to each backend.
+/// Splits requests between backends by weight.
 #[derive(Debug)]
 pub(crate) struct Forward<'a> {
     pub(crate) backends: Vec<Backend<'a>>,
@@ -79,7 +82,7 @@ pub(crate) struct Forward<'a> {
 
 #[derive(Debug)]
 pub(crate) struct Backend<'a> {
-    /// None: it names no service, and its share is answered with 500.
+    /// `None` if the backend has no service tag. Requests sent to it fail with 500.
     pub(crate) destination: Option<&'a Tags>,
     pub(crate) weight: u32,
 }
@@ -97,66 +100,72 @@ pub(crate) struct Redirect<'a> {
     pub(crate) code: RedirectResponseCode,
 }
 
-/// Whether all of a route can be served as it is written.
-pub(crate) fn is_sound(route: &IndexedRoute) -> bool {
+/// Returns whether the whole route can be served without errors.
+pub(crate) fn is_valid(route: &IndexedRoute) -> bool {
     let mut report = RenderDiagnostics::default();
-    let place = DiagnosticLocation {
-        part: "",
+    let location = DiagnosticLocation {
+        xds_name: "",
         resource: &route.key,
     };
-    entries(route, place, &mut report);
+    entries(route, location, &mut report);
     report.is_clean()
 }
 
-/// The entries of the version of a route that is served, and what is wrong with the newest.
-pub(crate) fn served<'a>(
+/// Returns the entries of the route version that is being served, and reports the errors of the
+/// latest version.
+pub(crate) fn served_entries<'a>(
     route: &'a IndexedRoute,
-    place: DiagnosticLocation<'_>,
+    location: DiagnosticLocation<'_>,
     report: &mut RenderDiagnostics,
 ) -> Vec<RouteEntry<'a>> {
-    let newest = entries(route, place, report);
-    let Some(served) = &route.stand_in else {
-        return newest;
+    let latest = entries(route, location, report);
+    let Some(last_good) = &route.last_known_good else {
+        return latest;
     };
-    let reason = "the version before it is still served";
-    report.error(place, "conf.http", reason);
-    entries(served, place, &mut RenderDiagnostics::default())
+    let reason = "the last known good version is still being served";
+    report.error(location, "conf.http", reason);
+    entries(last_good, location, &mut RenderDiagnostics::default())
 }
 
-/// All entries of one version of an HTTP route, in order of rule and match. What is at fault is reported and left out.
+/// Returns the entries of one version of an HTTP route, ordered by rule and match. Invalid rules
+/// and matches are reported and skipped.
 fn entries<'a>(
     route: &'a IndexedRoute,
-    place: DiagnosticLocation<'_>,
+    location: DiagnosticLocation<'_>,
     report: &mut RenderDiagnostics,
 ) -> Vec<RouteEntry<'a>> {
     let mut entries = Vec::new();
     let rules = route.http().map_or(&[][..], |http| &http.rules);
     for (i, spec) in rules.iter().enumerate() {
-        let mut faults = Vec::new();
-        let read = EntryRule::read(spec, &mut faults);
-        for (field, reason) in faults {
-            report.error(place, format!("conf.http.rules[{i}].{field}"), reason);
+        let mut errors = Vec::new();
+        let parsed = EntryRule::parse(spec, &mut errors);
+        for (field, reason) in errors {
+            report.error(location, format!("conf.http.rules[{i}].{field}"), reason);
         }
-        let Some((rule, rewrite)) = read else {
+        let Some((rule, rewrite)) = parsed else {
             continue;
         };
         let rule = Rc::new(rule);
         for (j, criteria) in spec.matches.iter().enumerate() {
-            if let Some(refused) = route.refused_patterns.get(&(i, j)) {
-                report.error(place, refused.field.clone(), refused.reason.clone());
+            if let Some(invalid_pattern) = route.invalid_patterns.get(&(i, j)) {
+                report.error(
+                    location,
+                    invalid_pattern.field.clone(),
+                    invalid_pattern.reason.clone(),
+                );
                 continue;
             }
-            if let Err((field, reason)) = check(criteria) {
+            if let Err((field, reason)) = validate_match(criteria) {
                 report.error(
-                    place,
+                    location,
                     format!("conf.http.rules[{i}].matches[{j}]{field}"),
                     reason,
                 );
                 continue;
             }
-            if let Some(reason) = http_match::impossible(criteria) {
+            if let Some(reason) = http_match::unsatisfiable_reason(criteria) {
                 let field = format!("conf.http.rules[{i}].matches[{j}]");
-                report.note(place, field, format!("can never match: {reason}"));
+                report.note(location, field, format!("can never match: {reason}"));
             }
             let origin = EntryOrigin {
                 route,
@@ -170,45 +179,45 @@ fn entries<'a>(
 }
 
 impl<'a> EntryRule<'a> {
-    /// The rule and its path rewrite; none when it cannot be served at all.
-    fn read(
+    /// Parses a rule and its path rewrite. Returns `None` if no part of the rule can be served.
+    fn parse(
         spec: &'a RuleSpec,
-        faults: &mut Vec<FieldError>,
+        errors: &mut Vec<FieldError>,
     ) -> Option<(Self, Option<&'a RewriteSpec>)> {
-        let filters = Filters::read(&spec.filters, faults);
+        let filters = Filters::parse(&spec.filters, errors);
         let rewrite = match (filters.redirect, filters.rewrite) {
             (Some((_, redirect)), _) => redirect.path.as_ref().and_then(|path| path.path.as_ref()),
             (None, rewrite) => rewrite.and_then(|rewrite| rewrite.path.as_ref()),
         };
         if let Some(RewriteSpec::ReplaceFull(path) | RewriteSpec::ReplacePrefixMatch(path)) =
             rewrite
-            && let Err(reason) = filter::text(path)
+            && let Err(reason) = filter::validate_text(path)
         {
-            faults.push((
+            errors.push((
                 "filters".to_owned(),
-                format!("replacement of the path: {reason}"),
+                format!("invalid path replacement: {reason}"),
             ));
         }
         let action = match filters.redirect {
             Some((i, redirect)) => {
                 if filters.mirror.is_some() || filters.rewrite.is_some() {
                     let reason = "redirects cannot be used with other filters";
-                    faults.push(("filters".to_owned(), reason.to_owned()));
+                    errors.push(("filters".to_owned(), reason.to_owned()));
                 }
-                read_redirect(i, redirect, faults).map(RuleAction::Redirect)
+                parse_redirect(i, redirect, errors).map(RuleAction::Redirect)
             }
             None => Some(RuleAction::Forward(Forward {
-                host: read_host(&filters, faults),
+                host: parse_host_rewrite(&filters, errors),
                 mirror: filters.mirror,
                 backends: Vec::new(),
             })),
         };
-        if !faults.is_empty() {
+        if !errors.is_empty() {
             return None;
         }
         let mut action = action?;
         if let RuleAction::Forward(forward) = &mut action {
-            forward.backends = read_backends(spec, faults)?;
+            forward.backends = parse_backends(spec, errors)?;
         }
         let rule = Self {
             request: filters.request,
@@ -219,18 +228,18 @@ impl<'a> EntryRule<'a> {
     }
 }
 
-fn read_redirect<'a>(
+fn parse_redirect<'a>(
     i: usize,
     spec: &'a RedirectSpec,
-    faults: &mut Vec<FieldError>,
+    errors: &mut Vec<FieldError>,
 ) -> Option<Redirect<'a>> {
     if spec.port > 65_535 {
         let reason = "port must be in the range [1, 65535]";
-        faults.push((format!("filters[{i}].redirect.port"), reason.to_owned()));
+        errors.push((format!("filters[{i}].redirect.port"), reason.to_owned()));
     }
     for (field, value) in [("scheme", &spec.scheme), ("hostname", &spec.hostname)] {
-        if let Err(reason) = filter::text(value) {
-            faults.push((format!("filters[{i}].redirect.{field}"), reason));
+        if let Err(reason) = filter::validate_text(value) {
+            errors.push((format!("filters[{i}].redirect.{field}"), reason));
         }
     }
     let code = match spec.status_code {
@@ -241,16 +250,16 @@ fn read_redirect<'a>(
         308 => RedirectResponseCode::PermanentRedirect,
         other => {
             let reason = format!(
-                "{other} is not a redirect that Envoy makes: use 301, 302, 303, 307 or 308"
+                "redirect status code {other} is not supported by Envoy: use 301, 302, 303, 307 or 308"
             );
-            faults.push((format!("filters[{i}].redirect.status_code"), reason));
+            errors.push((format!("filters[{i}].redirect.status_code"), reason));
             return None;
         }
     };
     Some(Redirect { spec, code })
 }
 
-fn read_host(filters: &Filters<'_>, faults: &mut Vec<FieldError>) -> HostRewrite {
+fn parse_host_rewrite(filters: &Filters<'_>, errors: &mut Vec<FieldError>) -> HostRewrite {
     let to_backend = filters
         .rewrite
         .is_some_and(|rewrite| rewrite.host_to_backend_hostname);
@@ -260,15 +269,18 @@ fn read_host(filters: &Filters<'_>, faults: &mut Vec<FieldError>) -> HostRewrite
         (Some(host), false) => HostRewrite::Literal(host.clone()),
         (Some(_), true) => {
             let reason = "cannot modify 'Host' header, when route has set 'rewrite.host_to_backend_hostname' option";
-            faults.push(("filters".to_owned(), reason.to_owned()));
+            errors.push(("filters".to_owned(), reason.to_owned()));
             HostRewrite::Keep
         }
     }
 }
 
-/// The backends with their weights: absent everywhere = 1 each (choices §1). A backend without a service is a fault
-/// that costs its own share only.
-fn read_backends<'a>(spec: &'a RuleSpec, faults: &mut Vec<FieldError>) -> Option<Vec<Backend<'a>>> {
+/// Parses the backends of a rule. If no backend has a weight, each gets weight 1 (choices §1). A
+/// backend without a service is an error that affects only its share of the traffic.
+fn parse_backends<'a>(
+    spec: &'a RuleSpec,
+    errors: &mut Vec<FieldError>,
+) -> Option<Vec<Backend<'a>>> {
     let total: u64 = spec
         .backends
         .iter()
@@ -280,14 +292,14 @@ fn read_backends<'a>(spec: &'a RuleSpec, faults: &mut Vec<FieldError>) -> Option
         } else {
             "the sum of all weights must be below 4294967296"
         };
-        faults.push(("backends".to_owned(), reason.to_owned()));
+        errors.push(("backends".to_owned(), reason.to_owned()));
         return None;
     }
     let backends = spec.backends.iter().enumerate().map(|(n, backend)| {
         let destination = name::service(&backend.destination).map(|_| &backend.destination);
         if destination.is_none() {
-            let reason = "mandatory tag \"kuma.io/service\" is missing: its share of requests is answered with 500";
-            faults.push((format!("backends[{n}]"), reason.to_owned()));
+            let reason = "mandatory tag \"kuma.io/service\" is missing: requests sent to this backend fail with 500";
+            errors.push((format!("backends[{n}]"), reason.to_owned()));
         }
         Backend {
             destination,
@@ -297,58 +309,62 @@ fn read_backends<'a>(spec: &'a RuleSpec, faults: &mut Vec<FieldError>) -> Option
     Some(backends.collect())
 }
 
-/// Checks a match for what Envoy would refuse; regular expressions were checked when the route was decoded.
-fn check(criteria: &Match) -> Result<(), FieldError> {
-    let fault = |field: String, reason: &str| Err((field, reason.to_owned()));
+/// Checks a match for values that Envoy would reject. Regular expressions were already checked when
+/// the route was decoded.
+fn validate_match(criteria: &Match) -> Result<(), FieldError> {
+    let invalid = |field: String, reason: &str| Err((field, reason.to_owned()));
     if let Some(path) = &criteria.path {
         match PathType::try_from(path.r#match) {
             Ok(PathType::Regex) if path.value.is_empty() => {
-                return fault(".value".to_owned(), "cannot be empty");
+                return invalid(".value".to_owned(), "cannot be empty");
             }
             Ok(PathType::Exact | PathType::Prefix) if !path.value.starts_with('/') => {
-                return fault(".value".to_owned(), "must be an absolute path");
+                return invalid(".value".to_owned(), "must be an absolute path");
             }
             Ok(_) => {}
-            Err(_) => return fault(".path.match".to_owned(), "is not a known kind of match"),
+            Err(_) => return invalid(".path.match".to_owned(), "unknown match type"),
         }
     }
     if HttpMethod::try_from(criteria.method).is_err() {
-        return fault(".method".to_owned(), "is not a known method");
+        return invalid(".method".to_owned(), "unknown HTTP method");
     }
     for (k, header) in criteria.headers.iter().enumerate() {
         let field = format!(".headers[{k}]");
         let has_value = !header.value.is_empty();
         if header.name.is_empty() {
-            return fault(field + ".name", "cannot be empty");
+            return invalid(field + ".name", "cannot be empty");
         }
-        if let Err(reason) = filter::text(&header.name) {
+        if let Err(reason) = filter::validate_text(&header.name) {
             return Err((field + ".name", reason));
         }
         match HeaderMatch::try_from(header.r#match) {
             Ok(HeaderMatch::Exact | HeaderMatch::Regex) if !has_value => {
-                return fault(field + ".value", "cannot be empty");
+                return invalid(field + ".value", "cannot be empty");
             }
             Ok(_) => {}
-            Err(_) => return fault(field + ".match", "is not a known kind of match"),
+            Err(_) => return invalid(field + ".match", "unknown match type"),
         }
     }
     for (k, query) in criteria.query_parameters.iter().enumerate() {
         let field = format!(".query_parameters[{k}]");
         if query.name.is_empty() || query.name.len() > 1024 {
-            return fault(field + ".name", "must have 1 to 1024 bytes");
+            return invalid(field + ".name", "must be 1 to 1024 bytes long");
         }
         if query.value.is_empty() {
-            return fault(field + ".value", "cannot be empty");
+            return invalid(field + ".value", "cannot be empty");
         }
         if !(0..=1).contains(&query.r#match) {
-            return fault(field + ".match", "is not a known kind of match");
+            return invalid(field + ".match", "unknown match type");
         }
     }
     Ok(())
 }
 
-/// Makes an entry of one match. A prefix has path-segment semantics: everything below it, and it alone (gateway-xds §3.3). A
-/// match that says nothing about paths is one of the prefix `/`, so that its other conditions give it its place.
+/// Creates the entry for one match. A prefix matches whole path segments: the path itself and
+/// everything below it (gateway-xds §3.3).
+///
+/// A match without a path is treated as the prefix `/`, so its other conditions determine its
+/// precedence.
 fn entry<'a>(
     criteria: &'a Match,
     rule: &Rc<EntryRule<'a>>,
@@ -361,14 +377,16 @@ fn entry<'a>(
     }) {
         (PathType::Exact, path) => PathMatch::Exact(path.to_owned()),
         (PathType::Regex, path) => PathMatch::Regex(path.to_owned()),
-        (PathType::Prefix, path) => PathMatch::Prefix(trimmed(path).to_owned()),
+        (PathType::Prefix, path) => PathMatch::Prefix(trim_trailing_slashes(path).to_owned()),
     };
     let rewrite = rewrite.map(|rewrite| match (rewrite, &path) {
-        (RewriteSpec::ReplaceFull(new), _) => PathRewrite::Full(rooted(new)),
-        (RewriteSpec::ReplacePrefixMatch(new), PathMatch::Prefix(_)) => {
-            PathRewrite::Prefix(trimmed(new).to_owned())
+        (RewriteSpec::ReplaceFull(replacement), _) => PathRewrite::Full(root_if_empty(replacement)),
+        (RewriteSpec::ReplacePrefixMatch(replacement), PathMatch::Prefix(_)) => {
+            PathRewrite::Prefix(trim_trailing_slashes(replacement).to_owned())
         }
-        (RewriteSpec::ReplacePrefixMatch(new), _) => PathRewrite::Prefix(new.clone()),
+        (RewriteSpec::ReplacePrefixMatch(replacement), _) => {
+            PathRewrite::Prefix(replacement.clone())
+        }
     });
     RouteEntry {
         path,
@@ -379,12 +397,12 @@ fn entry<'a>(
     }
 }
 
-fn trimmed(path: &str) -> &str {
+fn trim_trailing_slashes(path: &str) -> &str {
     path.trim_end_matches('/')
 }
 
-/// A path is never empty.
-fn rooted(path: &str) -> String {
+/// Replaces an empty path with `/`.
+fn root_if_empty(path: &str) -> String {
     if path.is_empty() { "/" } else { path }.to_owned()
 }
 

@@ -1,7 +1,8 @@
-//! The filters of one rule, checked and reduced (gateway-xds §3.5, resources §6.2).
+//! Validates and merges the filters of one route rule (gateway-xds §3.5, resources §6.2).
 //!
-//! Header filters accumulate; of several mirrors, redirects or rewrites the last one wins. What Envoy would refuse is a
-//! fault here, with the field's path below the rule.
+//! Header filters accumulate. If there are several mirrors, redirects or rewrites, the last one
+//! wins. Values that Envoy would reject are reported as errors, with a field path relative to the
+//! rule.
 
 use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use torii_proto::envoy::r#type::v3::FractionalPercent;
@@ -14,13 +15,14 @@ use torii_resource::tags::Tags;
 use crate::fractional_percent;
 use crate::upstream::{format, name};
 
-/// Longest header name or value that Envoy takes, in bytes (`HeaderValue` in its base.proto).
-const HEADER_MAX: usize = 16_384;
+/// Maximum length of a header name or value that Envoy accepts, in bytes (`HeaderValue` in Envoy's
+/// base.proto).
+const MAX_HEADER_BYTES: usize = 16_384;
 
-/// A fault: field below the rule, and reason.
+/// A field path relative to the rule, and the reason why the field is invalid.
 pub(crate) type FieldError = (String, String);
 
-/// A header to set or add; the value is ready to be a format string.
+/// A header to set or add. The value is already escaped for use as an Envoy format string.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct HeaderEdit {
     pub(crate) name: String,
@@ -28,7 +30,7 @@ pub(crate) struct HeaderEdit {
     pub(crate) action: HeaderAppendAction,
 }
 
-/// Edits of the headers of a request or a response.
+/// Header mutations of a request or a response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HeaderMutations {
     set: Vec<HeaderEdit>,
@@ -37,27 +39,27 @@ pub(crate) struct HeaderMutations {
 }
 
 impl HeaderMutations {
-    /// All sets, then all adds.
+    /// Returns the headers to set, followed by the headers to add.
     pub(crate) fn values(&self) -> impl Iterator<Item = &HeaderEdit> {
         self.set.iter().chain(&self.add)
     }
 }
 
-/// A copy of requests to another destination.
+/// Mirrors requests to another destination.
 #[derive(Clone, Debug)]
 pub(crate) struct Mirror<'a> {
     pub(crate) destination: &'a Tags,
-    /// Position in the rule's filters.
+    /// Index in the rule's filter list.
     pub(crate) index: usize,
-    pub(crate) share: FractionalPercent,
+    pub(crate) fraction: FractionalPercent,
 }
 
-/// All filters of a rule.
+/// The merged filters of a rule.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Filters<'a> {
     pub(crate) request: HeaderMutations,
     pub(crate) response: HeaderMutations,
-    /// The `Host` that a request header filter sets.
+    /// The `Host` value set by a request header filter.
     pub(crate) host: Option<String>,
     pub(crate) mirror: Option<Mirror<'a>>,
     pub(crate) rewrite: Option<&'a Rewrite>,
@@ -65,75 +67,80 @@ pub(crate) struct Filters<'a> {
 }
 
 impl<'a> Filters<'a> {
-    /// Reads the filters of a rule; what is wrong goes to `faults`.
-    pub(crate) fn read(filters: &'a [Filter], faults: &mut Vec<FieldError>) -> Self {
-        let mut read = Self::default();
+    /// Parses the filters of a rule and appends any errors to `errors`.
+    pub(crate) fn parse(filters: &'a [Filter], errors: &mut Vec<FieldError>) -> Self {
+        let mut parsed = Self::default();
         for (i, filter) in filters.iter().enumerate() {
             match &filter.filter {
                 Some(Kind::RequestHeader(headers)) => {
                     let path = format!("filters[{i}].request_header");
-                    edits(
+                    parse_header_filter(
                         headers,
                         &path,
-                        &mut read.request,
-                        Some(&mut read.host),
-                        faults,
+                        &mut parsed.request,
+                        Some(&mut parsed.host),
+                        errors,
                     );
                 }
                 Some(Kind::ResponseHeader(headers)) => {
                     let path = format!("filters[{i}].response_header");
-                    edits(headers, &path, &mut read.response, None, faults);
+                    parse_header_filter(headers, &path, &mut parsed.response, None, errors);
                 }
-                Some(Kind::Mirror(mirror)) => read.mirror = read_mirror(i, mirror, faults),
-                Some(Kind::Redirect(redirect)) => read.redirect = Some((i, redirect)),
-                Some(Kind::Rewrite(rewrite)) => read.rewrite = Some(rewrite),
+                Some(Kind::Mirror(mirror)) => parsed.mirror = parse_mirror(i, mirror, errors),
+                Some(Kind::Redirect(redirect)) => parsed.redirect = Some((i, redirect)),
+                Some(Kind::Rewrite(rewrite)) => parsed.rewrite = Some(rewrite),
                 None => {}
             }
         }
-        read
+        parsed
     }
 }
 
-fn edits(
+fn parse_header_filter(
     spec: &HeaderFilter,
     path: &str,
-    into: &mut HeaderMutations,
+    mutations: &mut HeaderMutations,
     mut host: Option<&mut Option<String>>,
-    faults: &mut Vec<FieldError>,
+    errors: &mut Vec<FieldError>,
 ) {
     for (list, action) in [
         (&spec.set, HeaderAppendAction::OverwriteIfExistsOrAdd),
         (&spec.add, HeaderAppendAction::AppendIfExistsOrAdd),
     ] {
         let is_set = action == HeaderAppendAction::OverwriteIfExistsOrAdd;
-        let word = if is_set { "set" } else { "add" };
+        let operation = if is_set { "set" } else { "add" };
         for (n, header) in list.iter().enumerate() {
-            let mut fault = |part: &str, reason: String| {
-                faults.push((format!("{path}.{word}[{n}].{part}"), reason))
+            let mut add_error = |field: &str, reason: String| {
+                errors.push((format!("{path}.{operation}[{n}].{field}"), reason))
             };
-            if let Err(reason) = text(&header.value) {
-                fault("value", reason);
+            if let Err(reason) = validate_text(&header.value) {
+                add_error("value", reason);
             } else if is_host(&header.name) {
                 match host.as_deref_mut() {
                     Some(host) if is_set => *host = Some(header.value.clone()),
-                    Some(_) => fault(
+                    Some(_) => add_error(
                         "name",
                         "cannot add to the Host header: use 'set'".to_owned(),
                     ),
-                    None => fault(
+                    None => add_error(
                         "name",
                         "responses have no Host header: remove it".to_owned(),
                     ),
                 }
-            } else if let Err(reason) = header_name(&header.name) {
-                fault("name", reason);
+            } else if let Err(reason) = validate_header_name(&header.name) {
+                add_error("name", reason);
             } else {
                 let edit = HeaderEdit {
                     name: canonical(&header.name),
                     value: format::value(&header.value),
                     action,
                 };
-                if is_set { &mut into.set } else { &mut into.add }.push(edit);
+                if is_set {
+                    &mut mutations.set
+                } else {
+                    &mut mutations.add
+                }
+                .push(edit);
             }
         }
     }
@@ -141,25 +148,25 @@ fn edits(
         let checked = if name.eq_ignore_ascii_case("host") {
             Err("cannot remove the Host header".to_owned())
         } else {
-            header_name(name)
+            validate_header_name(name)
         };
         match checked {
-            Ok(()) => into.remove.push(name.clone()),
-            Err(reason) => faults.push((format!("{path}.remove[{n}]"), reason)),
+            Ok(()) => mutations.remove.push(name.clone()),
+            Err(reason) => errors.push((format!("{path}.remove[{n}]"), reason)),
         }
     }
 }
 
-fn read_mirror<'a>(
+fn parse_mirror<'a>(
     i: usize,
     mirror: &'a MirrorSpec,
-    faults: &mut Vec<FieldError>,
+    errors: &mut Vec<FieldError>,
 ) -> Option<Mirror<'a>> {
     let destination = mirror.backend.as_ref().map(|backend| &backend.destination);
     let Some(destination) = destination.filter(|destination| name::service(destination).is_some())
     else {
         let field = format!("filters[{i}].mirror.backend");
-        faults.push((
+        errors.push((
             field,
             "mandatory tag \"kuma.io/service\" is missing".to_owned(),
         ));
@@ -168,40 +175,41 @@ fn read_mirror<'a>(
     Some(Mirror {
         destination,
         index: i,
-        share: fractional_percent::of(mirror.percentage.unwrap_or_default())?,
+        fraction: fractional_percent::from_percentage(mirror.percentage.unwrap_or_default())?,
     })
 }
 
-/// Whether a header filter that names this means the host of the request.
+/// Returns whether a header name refers to the request's host.
 pub(crate) fn is_host(name: &str) -> bool {
     name.eq_ignore_ascii_case("host") || name == ":authority"
 }
 
-/// Checks a header name for what Envoy refuses.
-pub(crate) fn header_name(name: &str) -> Result<(), String> {
+/// Checks that Envoy allows a header with this name to be modified.
+pub(crate) fn validate_header_name(name: &str) -> Result<(), String> {
     if name.is_empty() {
         return Err("cannot be empty".to_owned());
     }
     if name.starts_with(':') {
         return Err(format!(
-            "cannot modify '{name}': Envoy allows no change of its own headers"
+            "cannot modify '{name}': Envoy does not allow changes to pseudo-headers"
         ));
     }
-    text(name)
+    validate_text(name)
 }
 
-/// Checks a text that goes into a header or a path for what Envoy refuses.
-pub(crate) fn text(value: &str) -> Result<(), String> {
+/// Checks that Envoy accepts a string in a header or a path.
+pub(crate) fn validate_text(value: &str) -> Result<(), String> {
     if value.contains(['\0', '\r', '\n']) {
-        return Err("cannot contain a line break or a zero byte".to_owned());
+        return Err("cannot contain a line break or a NUL byte".to_owned());
     }
-    if value.len() > HEADER_MAX {
-        return Err(format!("must be at most {HEADER_MAX} bytes"));
+    if value.len() > MAX_HEADER_BYTES {
+        return Err(format!("must be at most {MAX_HEADER_BYTES} bytes"));
     }
     Ok(())
 }
 
-/// A header name in canonical MIME case; one with an invalid character is left as it is.
+/// Converts a header name to canonical MIME case. A name with an invalid character is returned
+/// unchanged.
 fn canonical(name: &str) -> String {
     let valid = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
     if !name.bytes().all(valid) {
@@ -226,7 +234,7 @@ mod tests {
     use super::canonical;
 
     #[test]
-    fn set_names_become_canonical_and_odd_ones_stay() {
+    fn canonical_capitalizes_valid_names_and_keeps_invalid_ones() {
         assert_eq!(canonical("set-header-one"), "Set-Header-One");
         assert_eq!(canonical("X-KUMA"), "X-Kuma");
         assert_eq!(canonical("a b"), "a b");

@@ -1,7 +1,9 @@
-//! The filters of chains: the HTTP connection manager and the TCP proxy (gateway-xds §2.2, §5.2).
+//! Builds the network filters of a filter chain: the HTTP connection manager and the TCP proxy
+//! (gateway-xds §2.2, §5.2).
 //!
-//! Constants are those of 2.13.9 as recorded, without fields that Envoy 1.40 deprecates; every one has its reason in
-//! the reference. Those that are our own have it in `docs/defaults.md`.
+//! The constants match configuration recorded from Kuma 2.13.9, without the fields that Envoy 1.40
+//! deprecates. The Kuma spec explains each of them. Torii's own values are explained in
+//! `docs/reference/defaults.md`.
 
 use std::sync::Arc;
 
@@ -37,51 +39,56 @@ use crate::upstream::cluster::STREAM_WINDOW;
 use crate::upstream::name;
 use crate::{http, wire};
 
-/// Networks whose clients count as internal (choices §1: the list of 2.13, `ipam.knownInternalCIDRs`).
+/// IPv4 networks whose clients are treated as internal (choices §1: `ipam.knownInternalCIDRs` of
+/// Kuma 2.13).
 const INTERNAL_V4: [(&str, u32); 4] = [
     ("10.0.0.0", 8),
     ("192.168.0.0", 16),
     ("172.16.0.0", 12),
     ("127.0.0.1", 32),
 ];
-/// Entries of IPv6: only where the listener is IPv6, for an Envoy on a host without IPv6 refuses them.
+/// Internal IPv6 networks. Used only for IPv6 listeners, because Envoy rejects them on a host
+/// without IPv6.
 const INTERNAL_V6: [(&str, u32); 3] = [("fc00::", 7), ("fd00::", 8), ("::1", 128)];
 
-/// Clients that speak HTTP to a chain.
+/// The kind of HTTP clients that connect to a filter chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DownstreamKind {
-    /// Browsers among them.
+    /// Any client, including browsers.
     Any,
-    /// The Envoys of other proxies alone.
+    /// Only other Envoy proxies.
     Envoys,
 }
 
-/// From the first byte of a request to the last of its headers. One lost packet on a bad line takes a second or more.
+/// Maximum time from the first byte of a request to the end of its headers. On a poor network, one
+/// lost packet adds a second or more.
 const HEADERS_TIMEOUT_MILLIS: u32 = 10_000;
-/// A client's connection without requests. Balancers in front use theirs again for up to 15 minutes (Google's 10, Cloudflare's
-/// 15): whoever closes first answers some of their requests with a reset.
+/// Idle timeout of a downstream connection. Load balancers in front of the gateway reuse idle
+/// connections for up to 15 minutes (Google 10, Cloudflare 15). If the gateway closed first, some
+/// of their requests would be reset.
 const IDLE_TIMEOUT_MILLIS: u32 = 960_000;
-/// Bytes of one client's HTTP/2 connection that may be on their way: an upload that stands still leaves room for others.
+/// HTTP/2 flow control window of a downstream connection, in bytes. Larger than the stream window
+/// so that a stalled upload does not block other streams.
 const CONNECTION_WINDOW: u32 = 4 * STREAM_WINDOW;
 
-/// Facts that a filter has from around its chain.
+/// Proxy-level settings needed to build the filters of a chain.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChainContext<'a> {
     pub(crate) mesh: &'a str,
-    /// The proxy's own service.
+    /// The proxy's service name.
     pub(crate) service: &'a str,
-    /// Address that is listened on.
+    /// The listen address.
     pub(crate) address: &'a str,
-    /// Whether it, or another one that is, is of IPv6.
+    /// Whether this or any additional listen address is IPv6.
     pub(crate) has_v6: bool,
     pub(crate) log: Option<&'a LoggingBackend>,
-    /// Path of the pipe from which the data plane reads access logs.
+    /// Path of the pipe from which the data plane agent reads access logs.
     pub(crate) log_pipe: Option<&'a str>,
     pub(crate) trace: Option<&'a TracingBackend>,
 }
 
 impl<'a> ChainContext<'a> {
-    /// Origin of the traffic, as access logs have it.
+    /// Returns the traffic origin that is written to access logs.
     pub(crate) fn log_origin(&self) -> access_log::LogOrigin<'a> {
         access_log::LogOrigin {
             mesh: self.mesh,
@@ -94,30 +101,34 @@ impl<'a> ChainContext<'a> {
     }
 }
 
-/// The filter that serves HTTP by a route configuration, to clients that asked for this hostname (`*`: any) by server name.
+/// Builds the HTTP connection manager filter for the route configuration `routes`. `hostname` is
+/// the SNI that selects the chain, or `*` for any.
 pub(crate) fn http(
     routes: &str,
     hostname: &str,
-    clients: DownstreamKind,
-    around: ChainContext<'_>,
+    downstream: DownstreamKind,
+    context: ChainContext<'_>,
 ) -> Filter {
-    let manager = manager(routes, hostname, clients, around);
+    let manager = connection_manager(routes, hostname, downstream, context);
     Filter {
         name: "envoy.filters.network.http_connection_manager".to_owned(),
         config_type: Some(FilterConfig::TypedConfig(wire::any(&manager))),
     }
 }
 
-/// The filter that sends bytes on.
-pub(crate) fn tcp(target: &TcpTarget, around: ChainContext<'_>) -> Filter {
-    let log = around
+/// Builds the TCP proxy filter.
+pub(crate) fn tcp(target: &TcpTarget, context: ChainContext<'_>) -> Filter {
+    let log = context
         .log
-        .and_then(|backend| access_log::tcp(backend, &around.log_origin()).ok());
+        .and_then(|backend| access_log::tcp(backend, &context.log_origin()).ok());
     let proxy = TcpProxy {
-        stat_prefix: name::statistics(around.service),
-        cluster_specifier: Some(clusters(&target.weights)),
-        max_connect_attempts: target.connections.attempts.and_then(wire::number),
-        idle_timeout: Some(target.connections.idle),
+        stat_prefix: name::stats_name(context.service),
+        cluster_specifier: Some(cluster_specifier(&target.weights)),
+        max_connect_attempts: target
+            .connections
+            .max_connect_attempts
+            .and_then(wire::number),
+        idle_timeout: Some(target.connections.idle_timeout),
         access_log: log.into_iter().collect(),
         ..TcpProxy::default()
     };
@@ -127,8 +138,8 @@ pub(crate) fn tcp(target: &TcpTarget, around: ChainContext<'_>) -> Filter {
     }
 }
 
-/// Destination of bytes: clusters by weight, none of which is zero.
-pub(crate) fn clusters(weights: &[(Arc<str>, u32)]) -> ClusterSpecifier {
+/// Returns the TCP proxy's cluster specifier. All weights must be nonzero.
+pub(crate) fn cluster_specifier(weights: &[(Arc<str>, u32)]) -> ClusterSpecifier {
     match weights {
         [(only, _)] => ClusterSpecifier::Cluster(only.to_string()),
         several => ClusterSpecifier::WeightedClusters(WeightedCluster {
@@ -144,35 +155,35 @@ pub(crate) fn clusters(weights: &[(Arc<str>, u32)]) -> ClusterSpecifier {
     }
 }
 
-fn manager(
+fn connection_manager(
     routes: &str,
     hostname: &str,
-    clients: DownstreamKind,
-    around: ChainContext<'_>,
+    downstream: DownstreamKind,
+    context: ChainContext<'_>,
 ) -> HttpConnectionManager {
-    let on = || Some(BoolValue { value: true });
-    let log = around
+    let enabled = || Some(BoolValue { value: true });
+    let log = context
         .log
-        .and_then(|backend| access_log::http(backend, &around.log_origin()).ok());
+        .and_then(|backend| access_log::http(backend, &context.log_origin()).ok());
     HttpConnectionManager {
-        stat_prefix: name::statistics(around.service),
+        stat_prefix: name::stats_name(context.service),
         access_log: log.into_iter().collect(),
-        tracing: around
+        tracing: context
             .trace
-            .and_then(|backend| tracing::tracing(backend, around.service).ok()),
+            .and_then(|backend| tracing::tracing(backend, context.service).ok()),
         server_name: "Kuma Gateway".to_owned(),
         route_specifier: Some(RouteSpecifier::Rds(Rds {
             config_source: Some(wire::ads()),
             route_config_name: routes.to_owned(),
         })),
-        http_filters: filters(),
-        normalize_path: on(),
+        http_filters: http_filters(),
+        normalize_path: enabled(),
         merge_slashes: true,
         path_with_escaped_slashes_action: PathWithEscapedSlashesAction::UnescapeAndRedirect as i32,
-        use_remote_address: on(),
+        use_remote_address: enabled(),
         request_headers_timeout: wire::millis(HEADERS_TIMEOUT_MILLIS),
         strip_trailing_host_dot: true,
-        http_protocol_options: Some(http::of_every_age(spoken_to(hostname, around.address))),
+        http_protocol_options: Some(http::http1_options(default_host(hostname, context.address))),
         stream_idle_timeout: wire::millis(5_000),
         common_http_protocol_options: Some(HttpProtocolOptions {
             idle_timeout: wire::millis(IDLE_TIMEOUT_MILLIS),
@@ -183,12 +194,13 @@ fn manager(
             max_concurrent_streams: wire::number(100),
             initial_stream_window_size: wire::number(STREAM_WINDOW),
             initial_connection_window_size: wire::number(CONNECTION_WINDOW),
-            // Announces WebSockets over HTTP/2. Browsers then open them without a key, as RFC 8441 has it, which services
-            // that speak HTTP/1.1 refuse (envoyproxy/envoy#8547). Envoys send one.
-            allow_connect: clients == DownstreamKind::Envoys,
+            // Advertises WebSockets over HTTP/2. Browsers then omit `Sec-WebSocket-Key`, as RFC
+            // 8441 specifies, and HTTP/1.1 services reject the upgrade (envoyproxy/envoy#8547).
+            // Envoy clients do send the key.
+            allow_connect: downstream == DownstreamKind::Envoys,
             ..Http2ProtocolOptions::default()
         }),
-        internal_address_config: Some(internal(around.has_v6)),
+        internal_address_config: Some(internal_addresses(context.has_v6)),
         upgrade_configs: vec![UpgradeConfig {
             upgrade_type: "websocket".to_owned(),
             ..UpgradeConfig::default()
@@ -197,9 +209,9 @@ fn manager(
     }
 }
 
-/// The host of a request of HTTP/1.0 that names none, as probes of balancers are: the server name that the client gave, else
-/// the address, as for any client that knows no name.
-fn spoken_to(hostname: &str, address: &str) -> String {
+/// Returns the host for HTTP/1.0 requests without a Host header, such as load balancer probes: the
+/// SNI hostname if the chain has an exact one, and the listen address otherwise.
+fn default_host(hostname: &str, address: &str) -> String {
     if hostname.starts_with('*') {
         http::address_as_host(address)
     } else {
@@ -207,7 +219,7 @@ fn spoken_to(hostname: &str, address: &str) -> String {
     }
 }
 
-fn internal(has_v6: bool) -> InternalAddressConfig {
+fn internal_addresses(has_v6: bool) -> InternalAddressConfig {
     let v6: &[_] = if has_v6 { &INTERNAL_V6 } else { &[] };
     let ranges = INTERNAL_V4
         .iter()
@@ -222,15 +234,17 @@ fn internal(has_v6: bool) -> InternalAddressConfig {
     }
 }
 
-/// The HTTP filters, in their order: policies put theirs before the router. They are the same whatever policies there are:
-/// one that comes or goes would end the connections of the whole port.
-fn filters() -> Vec<HttpFilter> {
+/// Returns the HTTP filters in order, with the policy filters before the router.
+///
+/// The list does not depend on which policies exist, because adding or removing a filter would
+/// drain all connections on the port.
+fn http_filters() -> Vec<HttpFilter> {
     let filter = |name: &str, config: Any| HttpFilter {
         name: name.to_owned(),
         config_type: Some(ConfigType::TypedConfig(config)),
         ..HttpFilter::default()
     };
-    // Inert unless a route has a bucket of its own.
+    // Has no effect unless a route configures a token bucket.
     let rate_limit = LocalRateLimit {
         stat_prefix: "rate_limit".to_owned(),
         ..LocalRateLimit::default()
@@ -242,7 +256,8 @@ fn filters() -> Vec<HttpFilter> {
         }),
         response_direction_config: Some(ResponseDirectionConfig {
             disable_on_etag_header: true,
-            // A part of a file: its Content-Range counts the bytes before compression.
+            // Partial content must not be compressed, because Content-Range refers to the
+            // uncompressed bytes.
             uncompressible_response_codes: vec![206],
             ..ResponseDirectionConfig::default()
         }),

@@ -1,4 +1,5 @@
-//! Policies and routes that select a gateway and do nothing, and a word about each (policies §4.9, §4.13, §4.10, §4.11).
+//! Reports policies and routes that select a gateway but have no effect
+//! (policies §4.9, §4.13, §4.10, §4.11).
 
 use std::collections::BTreeMap;
 
@@ -13,134 +14,140 @@ use crate::gateway::policies;
 use crate::policy::{access_log, tracing};
 use crate::upstream::name;
 
-/// Notes, in order of kind and name, each policy that does nothing: of kinds that have no effect on builtin gateways, and
-/// those that govern but name a backend that the mesh does not have. The TrafficRoute that every mesh comes with is nobody's
-/// mistake.
-pub(crate) fn report(shape: &GatewayGroupView, report: &mut RenderDiagnostics) {
-    let mesh = &shape.reach.mesh;
+/// Reports each policy that has no effect, ordered by kind and name. These are policies whose kind
+/// does not apply to builtin gateways, and policies that refer to a backend that the mesh does not
+/// define.
+///
+/// The default TrafficRoute is not reported because every mesh has one.
+pub(crate) fn report(view: &GatewayGroupView, report: &mut RenderDiagnostics) {
+    let mesh = &view.upstreams.mesh;
     let mut note = |resource: &ResourceKey, field: &str, reason: &str| {
-        let place = DiagnosticLocation {
-            part: "all parts",
+        let location = DiagnosticLocation {
+            xds_name: "all resources",
             resource,
         };
-        report.note(place, field, reason);
+        report.note(location, field, reason);
     };
-    let log = policies::log(shape);
+    let log = policies::log(view);
     if let Some(log) = log.filter(|log| access_log::backend(&log.spec, mesh).is_none()) {
-        let reason = "the Mesh has no such backend, so nothing is logged: add it to logging.backends, or name one that is there";
+        let reason = "logging backend not found in the Mesh, so nothing is logged: add it to logging.backends or use an existing backend";
         note(&log.key, "conf.backend", reason);
     }
-    for route in shape.policies::<TrafficRoute>() {
+    for route in view.policies::<TrafficRoute>() {
         if !defaults::is_default_route(&route.key, &route.spec) {
-            let reason = "has no effect on builtin gateways: their routes are MeshGatewayRoutes";
+            let reason = "has no effect on builtin gateways: use a MeshGatewayRoute instead";
             note(&route.key, "sources", reason);
         }
     }
-    let trace = policies::trace(shape);
-    if let Some(trace) = trace.filter(|one| tracing::backend(&one.spec, mesh).is_none()) {
-        let reason = "the Mesh has no such backend, so nothing is traced: add it to tracing.backends, or name one that is there";
+    let trace = policies::trace(view);
+    if let Some(trace) = trace.filter(|policy| tracing::backend(&policy.spec, mesh).is_none()) {
+        let reason = "tracing backend not found in the Mesh, so nothing is traced: add it to tracing.backends or use an existing backend";
         note(&trace.key, "conf.backend", reason);
     }
-    for outbound in shape.policies::<VirtualOutbound>() {
+    for outbound in view.policies::<VirtualOutbound>() {
         let reason = "has no effect on builtin gateways: they have no outbounds";
         note(&outbound.key, "selectors", reason);
     }
     report_mesh(mesh, report);
-    report_routes(shape, report);
+    report_routes(view, report);
 }
 
-/// Notes routes whose selectors choose listeners of this gateway, none of which has anything to do for them.
-fn report_routes(shape: &GatewayGroupView, report: &mut RenderDiagnostics) {
+/// Reports routes that select listeners of this gateway but match none of them by protocol or
+/// hostname.
+fn report_routes(view: &GatewayGroupView, report: &mut RenderDiagnostics) {
     let mut routes: BTreeMap<&str, Attachment<'_>> = BTreeMap::new();
-    for listener in &shape.listeners {
+    for listener in &view.listeners {
         let http = matches!(listener.spec.protocol(), Protocol::Http | Protocol::Https);
-        let hostname = name::host(&listener.spec.hostname);
+        let hostname = name::normalize_host(&listener.spec.hostname);
         for route in &listener.routes {
-            let known = routes.entry(&route.name);
-            let known = known.or_insert_with(|| Attachment::new(route));
+            let attachment = routes.entry(&route.name);
+            let attachment = attachment.or_insert_with(|| Attachment::new(route));
             if http == route.http().is_some() {
-                known.speaks = true;
-                known.unmet.retain(|(_, own)| {
-                    let other = |hostname: &String| {
-                        !name::covers(own, hostname) && !name::covers(hostname, own)
+                attachment.protocol_matches = true;
+                attachment.unmatched.retain(|(_, route_hostname)| {
+                    let is_disjoint = |hostname: &String| {
+                        !name::covers(route_hostname, hostname)
+                            && !name::covers(hostname, route_hostname)
                     };
-                    hostname.as_ref().is_some_and(other)
+                    hostname.as_ref().is_some_and(is_disjoint)
                 });
             }
         }
     }
     for Attachment {
         route,
-        speaks,
-        names,
-        unmet,
+        protocol_matches,
+        hostname_count,
+        unmatched,
     } in routes.into_values()
     {
-        let place = DiagnosticLocation {
-            part: "all listeners",
+        let location = DiagnosticLocation {
+            xds_name: "all listeners",
             resource: &route.key,
         };
-        if !speaks {
-            let reason = "serves nothing: http is for HTTP and HTTPS listeners, tcp for TCP and TLS, and it selects none of them";
-            report.note(place, "selectors", reason);
-        } else if unmet.len() == names && names > 0 {
-            let reason = "serves nothing: no listener that it selects has one of these names";
-            report.note(place, "conf.http.hostnames", reason);
-        } else if !unmet.is_empty() && !selects_others(route, shape) {
-            for (i, own) in unmet {
-                let reason =
-                    format!("{own} is not served: no listener that it selects has this name");
-                report.note(place, format!("conf.http.hostnames[{i}]"), reason);
+        if !protocol_matches {
+            let reason = "has no effect: no selected listener has a matching protocol (http needs HTTP or HTTPS, tcp needs TCP or TLS)";
+            report.note(location, "selectors", reason);
+        } else if unmatched.len() == hostname_count && hostname_count > 0 {
+            let reason = "has no effect: no selected listener matches any of these hostnames";
+            report.note(location, "conf.http.hostnames", reason);
+        } else if !unmatched.is_empty() && !selects_other_gateway(route, view) {
+            for (i, route_hostname) in unmatched {
+                let reason = format!(
+                    "{route_hostname} is not served: no selected listener matches this hostname"
+                );
+                report.note(location, format!("conf.http.hostnames[{i}]"), reason);
             }
         }
     }
 }
 
-/// Whether a selector chooses no listener of this gateway: it is for another one, which may have the names missing here.
-fn selects_others(route: &IndexedRoute, shape: &GatewayGroupView) -> bool {
+/// Returns whether one of the route's selectors matches no listener of this gateway. Such a
+/// selector targets another gateway, which may serve the hostnames that are unmatched here.
+fn selects_other_gateway(route: &IndexedRoute, view: &GatewayGroupView) -> bool {
     route.selectors.iter().any(|selector| {
-        let mut listeners = shape.listeners.iter();
+        let mut listeners = view.listeners.iter();
         !listeners.any(|listener| match_rank(selector, &*listener.tags).is_some())
     })
 }
 
-/// Attachment of a route to the listeners that its selectors choose: what it finds there.
+/// How a route matches the listeners that it selects.
 struct Attachment<'a> {
     route: &'a IndexedRoute,
-    /// A listener has its protocol.
-    speaks: bool,
-    /// Number of its hostnames.
-    names: usize,
-    /// Hostnames for which no listener has requests, with their places.
-    unmet: Vec<(usize, String)>,
+    /// Whether any selected listener has the route's protocol.
+    protocol_matches: bool,
+    /// Number of valid hostnames in the route.
+    hostname_count: usize,
+    /// Hostnames that match no listener, with their indexes.
+    unmatched: Vec<(usize, String)>,
 }
 
 impl<'a> Attachment<'a> {
     fn new(route: &'a IndexedRoute) -> Self {
-        let own = route.http().map_or(&[][..], |http| &http.hostnames);
-        let own = own.iter().enumerate();
-        let unmet: Vec<_> = own
-            .filter_map(|(i, own)| Some((i, name::host(own)?)))
+        let hostnames = route.http().map_or(&[][..], |http| &http.hostnames);
+        let hostnames = hostnames.iter().enumerate();
+        let unmatched: Vec<_> = hostnames
+            .filter_map(|(i, hostname)| Some((i, name::normalize_host(hostname)?)))
             .collect();
         Self {
             route,
-            speaks: false,
-            names: unmet.len(),
-            unmet,
+            protocol_matches: false,
+            hostname_count: unmatched.len(),
+            unmatched,
         }
     }
 }
 
-/// Notes what a Mesh is set to and that has no effect.
+/// Reports Mesh settings that have no effect.
 fn report_mesh(mesh: &MeshSettings, report: &mut RenderDiagnostics) {
     let metrics = mesh.spec.metrics.as_ref();
     if metrics.is_none_or(|metrics| metrics.backends.is_empty()) {
         return;
     }
-    let place = DiagnosticLocation {
-        part: "all parts",
+    let location = DiagnosticLocation {
+        xds_name: "all resources",
         resource: &ResourceKey::of::<kinds::Mesh>("", &mesh.name),
     };
-    let reason = "has no effect: no proxy offers its metrics on a port of its own";
-    report.note(place, "metrics.backends", reason);
+    let reason = "has no effect: proxies do not expose a separate metrics port";
+    report.note(location, "metrics.backends", reason);
 }

@@ -1,7 +1,7 @@
-//! Listeners of a gateway: collapsed by port, checked, and arranged in the groups that share a route table
-//! (gateway-xds §1.5, §1.6).
+//! Merges a gateway's listeners by port, validates them, and groups those that share a route
+//! configuration (gateway-xds §1.5, §1.6).
 //!
-//! Decides only; the messages are written by `plan`.
+//! The Envoy messages are built in `plan`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,85 +13,87 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::tls::Mode;
 use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 use crate::upstream::name;
 
-/// All served listeners of one port.
+/// The valid listeners of one port.
 #[derive(Debug)]
 pub(crate) struct ListenerPort<'a> {
     pub(crate) number: u32,
     /// Name of the Envoy listener: `<gateway>:<PROTOCOL>:<port>`.
     pub(crate) name: String,
     pub(crate) protocol: Protocol,
-    /// Whether it is open to other meshes, and to them alone (gateway-xds §2.6).
+    /// Whether this is a cross-mesh listener, which accepts only mesh mTLS (gateway-xds §2.6).
     pub(crate) cross_mesh: bool,
-    /// Greatest number of connections; 0: no limit of its own.
+    /// Maximum number of connections, or 0 for no listener-specific limit.
     pub(crate) connection_limit: u32,
-    /// In the order of their filter chains.
+    /// Listener groups in filter chain order.
     pub(crate) groups: Vec<Group<'a>>,
 }
 
-/// Listeners of a port that clients cannot tell apart before they send a request: one filter chain, and one route table.
-/// For HTTP and TCP all of a port, for HTTPS and TLS each hostname by itself.
+/// Listeners of a port that share one filter chain and one route configuration, because the
+/// connection alone does not distinguish them.
+///
+/// An HTTP or TCP port has a single group. An HTTPS or TLS port has one group per hostname.
 #[derive(Debug)]
 pub(crate) struct Group<'a> {
-    /// `*`, or the hostname of the one listener.
+    /// `*`, or the hostname of the group's only listener.
     pub(crate) hostname: String,
-    /// Name of the route configuration; for TCP and TLS a name only.
+    /// Name of the route configuration. For TCP and TLS it only identifies the group.
     pub(crate) routes: String,
-    /// The listeners with their hostnames; valid and different.
+    /// The listeners with their hostnames, which are valid and unique.
     pub(crate) listeners: Vec<(String, &'a ListenerView)>,
 }
 
 impl ListenerPort<'_> {
-    /// Whether its routes are HTTP routes.
+    /// Returns whether the port serves HTTP routes.
     pub(crate) fn is_http(&self) -> bool {
         matches!(self.protocol, Protocol::Http | Protocol::Https)
     }
 
-    /// Whether clients speak TLS that ends here.
+    /// Returns whether the port serves HTTP over TLS that the gateway terminates.
     pub(crate) fn is_secure(&self) -> bool {
         self.protocol == Protocol::Https || self.cross_mesh
     }
 }
 
-/// The ports of the gateway in ascending order. Listeners that cannot be served are reported and left out.
+/// Returns the gateway's ports in ascending order. Invalid listeners are reported and skipped.
 pub(crate) fn ports<'a>(
-    shape: &'a GatewayGroupView,
+    view: &'a GatewayGroupView,
     report: &mut RenderDiagnostics,
 ) -> Vec<ListenerPort<'a>> {
-    let Some(gateway) = &shape.gateway else {
+    let Some(gateway) = &view.gateway else {
         return Vec::new();
     };
-    let mut of_port: BTreeMap<u32, Vec<&ListenerView>> = BTreeMap::new();
-    for listener in &shape.listeners {
-        of_port
+    let mut by_port: BTreeMap<u32, Vec<&ListenerView>> = BTreeMap::new();
+    for listener in &view.listeners {
+        by_port
             .entry(listener.spec.port)
             .or_default()
             .push(listener);
     }
-    let ports = of_port
+    let ports = by_port
         .into_iter()
-        .filter_map(|(number, listeners)| port(shape, gateway, number, &listeners, report));
+        .filter_map(|(number, listeners)| port(view, gateway, number, &listeners, report));
     ports.collect()
 }
 
-/// Whether a port needs the clients' server name to choose a group.
-fn by_server_name(protocol: Protocol) -> bool {
+/// Returns whether the protocol selects a listener group by SNI.
+fn uses_sni(protocol: Protocol) -> bool {
     matches!(protocol, Protocol::Https | Protocol::Tls)
 }
 
 fn port<'a>(
-    shape: &GatewayGroupView,
+    view: &GatewayGroupView,
     gateway: &Gateway,
     number: u32,
-    all: &[&'a ListenerView],
+    candidates: &[&'a ListenerView],
     report: &mut RenderDiagnostics,
 ) -> Option<ListenerPort<'a>> {
-    let first = all.first()?;
+    let first = candidates.first()?;
     let protocol = first.spec.protocol();
     let name = format!("{}:{}:{number}", gateway.key.name, protocol.as_str_name());
     let mut hostnames = BTreeSet::new();
     let mut listeners = Vec::new();
-    for listener in all {
-        let checked = check(listener, first, shape).and_then(|hostname| {
+    for listener in candidates {
+        let checked = validate(listener, first, view).and_then(|hostname| {
             if hostnames.insert(hostname.clone()) {
                 Ok(hostname)
             } else {
@@ -101,28 +103,29 @@ fn port<'a>(
         });
         match checked {
             Ok(hostname) => {
-                note_plain_text(shape, gateway, listener, &name, report);
+                warn_if_permissive(view, gateway, listener, &name, report);
                 listeners.push((hostname, *listener));
             }
             Err((field, reason)) => {
-                let place = DiagnosticLocation {
-                    part: &name,
+                let location = DiagnosticLocation {
+                    xds_name: &name,
                     resource: &gateway.key,
                 };
                 let field = format!("conf.listeners[{}].{field}", listener.index);
-                report.left_out(place, field, reason);
+                report.outage(location, field, reason);
             }
         }
     }
     if listeners.is_empty() {
         return None;
     }
-    // The limit of whichever listener has one: validation refuses two different ones (gateway-xds §10.5).
+    // Use the limit of any listener that sets one. Validation rejects conflicting limits
+    // (gateway-xds §10.5).
     let limits = listeners
         .iter()
         .filter_map(|(_, listener)| listener.spec.resources);
     let connection_limit = limits
-        .map(|one| one.connection_limit)
+        .map(|resources| resources.connection_limit)
         .max()
         .unwrap_or_default();
     Some(ListenerPort {
@@ -140,14 +143,15 @@ fn groups<'a>(
     protocol: Protocol,
     mut listeners: Vec<(String, &'a ListenerView)>,
 ) -> Vec<Group<'a>> {
-    if !by_server_name(protocol) {
+    if !uses_sni(protocol) {
         return vec![Group {
             hostname: name::ANY_HOST.to_owned(),
             routes: format!("{port}:*"),
             listeners,
         }];
     }
-    listeners.sort_by(|(one, _), (other, _)| name::exactness(one).cmp(&name::exactness(other)));
+    listeners
+        .sort_by(|(left, _), (right, _)| name::specificity(left).cmp(&name::specificity(right)));
     let groups = listeners.into_iter().map(|(hostname, listener)| Group {
         routes: format!("{port}:{hostname}"),
         listeners: vec![(hostname.clone(), listener)],
@@ -156,40 +160,40 @@ fn groups<'a>(
     groups.collect()
 }
 
-/// The hostname of a listener that can be served, else field and reason.
-fn check(
+/// Validates a listener. Returns its normalized hostname, or the invalid field and the reason.
+fn validate(
     listener: &ListenerView,
     first: &ListenerView,
-    shape: &GatewayGroupView,
+    view: &GatewayGroupView,
 ) -> Result<String, (&'static str, String)> {
     let spec = &listener.spec;
-    let fault = |field, reason: &str| Err((field, reason.to_owned()));
+    let invalid = |field, reason: &str| Err((field, reason.to_owned()));
     if !(1..=65_535).contains(&spec.port) {
-        return fault("port", "port must be in the range [1, 65535]");
+        return invalid("port", "port must be in the range [1, 65535]");
     }
     if spec.protocol() != first.spec.protocol() {
-        return fault(
+        return invalid(
             "protocol",
             "protocol conflicts with other listeners on this port",
         );
     }
     if spec.cross_mesh != first.spec.cross_mesh {
-        return fault(
+        return invalid(
             "crossMesh",
-            "listeners on one port are all crossMesh or none is: use another port",
+            "cannot mix crossMesh and other listeners on one port: use a different port",
         );
     }
     let mode = spec.tls.as_ref().map_or(Mode::None, |tls| tls.mode());
     match (spec.protocol(), mode) {
         (Protocol::None, _) => {
-            return fault(
+            return invalid(
                 "protocol",
-                "is missing or not known: use HTTP, HTTPS, TCP or TLS",
+                "missing or unknown protocol: use HTTP, HTTPS, TCP or TLS",
             );
         }
-        (Protocol::Http, _) if spec.cross_mesh => check_cross_mesh(shape)?,
+        (Protocol::Http, _) if spec.cross_mesh => validate_cross_mesh(view)?,
         (_, _) if spec.cross_mesh => {
-            return fault(
+            return invalid(
                 "protocol",
                 "protocol is not supported with crossMesh: use HTTP",
             );
@@ -197,59 +201,59 @@ fn check(
         (Protocol::Https | Protocol::Tls, Mode::Terminate) | (Protocol::Tls, Mode::Passthrough) => {
         }
         (Protocol::Https, Mode::Passthrough) => {
-            return fault(
+            return invalid(
                 "tls.mode",
                 "mode is not supported on HTTPS listeners: use TERMINATE",
             );
         }
         (Protocol::Https | Protocol::Tls, Mode::None) => {
-            return fault(
+            return invalid(
                 "tls.mode",
                 "cannot be empty: use TERMINATE, or PASSTHROUGH with TLS",
             );
         }
         (Protocol::Http | Protocol::Tcp, _) => {}
     }
-    name::host(&spec.hostname).ok_or_else(|| {
+    name::normalize_host(&spec.hostname).ok_or_else(|| {
         let reason = format!(
-            "'{}' is neither a DNS name nor '*.' and a DNS name",
+            "'{}' must be a DNS name, optionally prefixed with '*.'",
             spec.hostname
         );
         ("hostname", reason)
     })
 }
 
-/// Other control planes let their proxies send plain text to a mesh that takes it, and no listener for all meshes does
-/// (mesh-traffic §1.9).
-fn note_plain_text(
-    shape: &GatewayGroupView,
+/// Warns about a cross-mesh listener in a PERMISSIVE mesh. Kuma proxies may send plaintext to such
+/// a mesh, but a cross-mesh listener never accepts it (mesh-traffic §1.9).
+fn warn_if_permissive(
+    view: &GatewayGroupView,
     gateway: &Gateway,
     listener: &ListenerView,
-    part: &str,
+    listener_name: &str,
     report: &mut RenderDiagnostics,
 ) {
-    let mesh = &shape.reach.mesh;
+    let mesh = &view.upstreams.mesh;
     let permissive = mesh
         .mtls()
         .is_some_and(|ca| ca.mode() == CaMode::Permissive);
     if !listener.spec.cross_mesh || !permissive {
         return;
     }
-    let place = DiagnosticLocation {
-        part,
+    let location = DiagnosticLocation {
+        xds_name: listener_name,
         resource: &gateway.key,
     };
     let field = format!("conf.listeners[{}].crossMesh", listener.index);
     let reason = format!(
-        "the mode of Mesh {} is PERMISSIVE: proxies of Kuma may send plain text, which is refused here; use STRICT",
+        "Mesh {} uses PERMISSIVE mTLS, so Kuma proxies may send plaintext, which this listener rejects: use STRICT",
         mesh.name
     );
-    report.note(place, field, reason);
+    report.note(location, field, reason);
 }
 
-fn check_cross_mesh(shape: &GatewayGroupView) -> Result<(), (&'static str, String)> {
-    let mesh = &shape.reach.mesh.name;
-    if shape.reach.mesh.mtls().is_none() {
+fn validate_cross_mesh(view: &GatewayGroupView) -> Result<(), (&'static str, String)> {
+    let mesh = &view.upstreams.mesh.name;
+    if view.upstreams.mesh.mtls().is_none() {
         let reason = format!(
             "mTLS must be enabled for crossMesh-enabled MeshGateways: enable it in Mesh {mesh}"
         );

@@ -1,5 +1,5 @@
-//! The Envoy listeners of a class of gateways, decided, and written for each proxy: all but addresses is the same for
-//! all of them.
+//! Plans the Envoy listeners of a gateway group and renders them for each proxy. The listeners of a
+//! group's proxies differ only in their addresses.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -24,33 +24,35 @@ use crate::upstream::cluster::BUFFER_LIMIT;
 use crate::upstream::name;
 use crate::wire;
 
-/// All listeners of a class.
+/// The planned listeners of a gateway group.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct GatewayPlan {
     /// The mesh of the proxies.
     pub(crate) mesh: Arc<str>,
-    /// Their own service.
+    /// The service name of the proxies.
     pub(crate) service: String,
     pub(crate) log: Option<Arc<LoggingBackend>>,
     pub(crate) trace: Option<Arc<TracingBackend>>,
     pub(crate) ports: Vec<PortPlan>,
-    /// Greatest numbers of connections, by name of the listener; also of those that are left out.
+    /// Connection limits by listener name, including listeners that are not served.
     pub(crate) limits: Vec<(String, u32)>,
 }
 
-/// An Envoy listener.
+/// The plan of one Envoy listener.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct PortPlan {
     pub(crate) name: String,
     pub(crate) number: u32,
-    /// At least one.
+    /// Never empty.
     pub(crate) chains: Vec<Chain>,
 }
 
 impl PortPlan {
-    /// Finds the server name that chooses a chain. It waits for the client's first bytes: where nothing is chosen, a
-    /// client may wait for the service's, as those of MySQL and SMTP do.
-    fn inspector(&self) -> Option<ListenerFilter> {
+    /// Returns the TLS inspector if any chain is selected by SNI.
+    ///
+    /// The inspector waits for the client's first bytes, so plaintext ports must not have it. It
+    /// would stall server-first protocols such as MySQL and SMTP.
+    fn listener_filter(&self) -> Option<ListenerFilter> {
         let secure = |chain: &Chain| chain.transport != ChainTransport::Plain;
         self.chains.iter().any(secure).then(tls_inspector)
     }
@@ -59,62 +61,63 @@ impl PortPlan {
 /// A filter chain.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Chain {
-    /// `*`, or the server name that chooses it.
+    /// The SNI that selects the chain, or `*` for any.
     pub(crate) hostname: String,
     pub(crate) transport: ChainTransport,
     pub(crate) target: ChainTarget,
 }
 
-/// Transport that clients speak below the chain's own protocol.
+/// The downstream transport of a filter chain.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum ChainTransport {
-    /// Nothing, or what the chain does not look into.
+    /// Plaintext, or bytes that the chain does not inspect.
     Plain,
-    /// TLS that goes on to the service; the server name chooses the chain.
+    /// TLS that is passed through to the service. SNI selects the chain.
     Passthrough,
-    /// TLS that ends here, with these certificates.
+    /// TLS that is terminated with these certificates.
     Terminate(Vec<SecretName>),
-    /// TLS of the proxies of all meshes (gateway-xds §2.6).
+    /// mTLS from the proxies of any mesh (gateway-xds §2.6).
     CrossMesh,
 }
 
-/// Target of the chain.
+/// Where a filter chain sends its traffic.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum ChainTarget {
-    /// HTTP, by this route configuration.
+    /// HTTP, routed by the named route configuration.
     Routes(String),
-    /// Bytes, to these clusters by weight.
+    /// TCP, proxied to weighted clusters.
     Clusters(TcpTarget),
 }
 
-/// Target of bytes.
+/// The upstream clusters and connection settings of a TCP proxy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TcpTarget {
-    /// In order of name; at least one, no weight is zero.
+    /// Clusters and their nonzero weights, sorted by name. Never empty.
     pub(crate) weights: Vec<(Arc<str>, u32)>,
     pub(crate) connections: TcpPolicies,
 }
 
-/// Facts of one proxy that are in its listeners.
+/// The proxy-specific inputs of a listener.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ListenerOwner<'a> {
     pub(crate) proxy: &'a GatewayProxy,
-    /// Path of the pipe from which its data plane reads access logs.
+    /// Path of the pipe from which the data plane agent reads access logs.
     pub(crate) log_pipe: Option<&'a str>,
-    /// More addresses at which it listens.
-    pub(crate) also_at: &'a [IpAddr],
+    /// Additional listen addresses.
+    pub(crate) extra_addresses: &'a [IpAddr],
 }
 
 impl ListenerOwner<'_> {
-    /// Returns the addresses at which it listens, its Dataplane's first.
+    /// Returns all listen addresses, starting with the Dataplane's address.
     fn addresses(self) -> impl Iterator<Item = IpAddr> {
-        let own = self.proxy.address.parse().ok();
-        let others = self.also_at.iter().copied();
-        own.into_iter()
-            .chain(others.filter(move |other| Some(*other) != own))
+        let primary = self.proxy.address.parse().ok();
+        let others = self.extra_addresses.iter().copied();
+        primary
+            .into_iter()
+            .chain(others.filter(move |other| Some(*other) != primary))
     }
 
-    fn more_addresses(self, port: u32) -> Vec<AdditionalAddress> {
+    fn additional_addresses(self, port: u32) -> Vec<AdditionalAddress> {
         let others = self.addresses().skip(1);
         let address = |other: IpAddr| AdditionalAddress {
             address: Some(wire::address(&other.to_string(), port)),
@@ -125,42 +128,44 @@ impl ListenerOwner<'_> {
 }
 
 impl GatewayPlan {
-    /// Whether a listener is open to other meshes.
-    pub(crate) fn crosses_meshes(&self) -> bool {
+    /// Returns whether any listener is a cross-mesh listener.
+    pub(crate) fn has_cross_mesh_listener(&self) -> bool {
         let chains = self.ports.iter().flat_map(|port| &port.chains);
         chains
             .into_iter()
             .any(|chain| chain.transport == ChainTransport::CrossMesh)
     }
 
-    /// The listeners of a proxy. One that cannot be listened on is reported and left out; logs that cannot be
-    /// written are reported, and the listeners are without.
+    /// Renders the listeners of one proxy.
+    ///
+    /// A listener with an invalid address is reported and skipped. An unusable logging or tracing
+    /// backend is reported, and the listeners are rendered without it.
     pub(crate) fn listeners(
         &self,
         owner: ListenerOwner<'_>,
         report: &mut RenderDiagnostics,
     ) -> Vec<XdsResource> {
         let mesh = ResourceKey::of::<kinds::Mesh>("", &self.mesh);
-        let place = DiagnosticLocation {
-            part: "all listeners",
+        let location = DiagnosticLocation {
+            xds_name: "all listeners",
             resource: &mesh,
         };
-        let around = self.around(owner);
+        let chain_context = self.chain_context(owner);
         if let Some(backend) = &self.log {
-            let made = match around.log {
-                Some(backend) => access_log::http(backend, &around.log_origin()).map(drop),
-                None => Err(access_log::led_back()),
+            let result = match chain_context.log {
+                Some(backend) => access_log::http(backend, &chain_context.log_origin()).map(drop),
+                None => Err(access_log::loop_error()),
             };
-            if let Err(reason) = made {
+            if let Err(reason) = result {
                 let field = format!("logging.backends[{}]", backend.name);
-                report.error(place, field, reason);
+                report.error(location, field, reason);
             }
         }
         if let Some(backend) = &self.trace
-            && around.trace.is_none()
+            && chain_context.trace.is_none()
         {
             let field = format!("tracing.backends[{}]", backend.name);
-            report.error(place, field, tracing::led_back());
+            report.error(location, field, tracing::loop_error());
         }
         let ports = self.ports.iter();
         ports
@@ -168,19 +173,22 @@ impl GatewayPlan {
             .collect()
     }
 
-    /// Surroundings of the filters of a proxy. Backends that would be the proxy itself are left out.
-    fn around<'a>(&'a self, owner: ListenerOwner<'a>) -> ChainContext<'a> {
-        let home = owner.proxy.home(self.ports.iter().map(|port| port.number));
+    /// Returns the filter chain context of a proxy. Omits logging and tracing backends that point
+    /// to the proxy itself.
+    fn chain_context<'a>(&'a self, owner: ListenerOwner<'a>) -> ChainContext<'a> {
+        let local_addresses = owner
+            .proxy
+            .local_addresses(self.ports.iter().map(|port| port.number));
         let log = self.log.as_deref();
         let trace = self.trace.as_deref();
         ChainContext {
             mesh: &self.mesh,
             service: &self.service,
             address: &owner.proxy.address,
-            log: log.filter(|backend| !access_log::leads_back(backend, &home)),
+            log: log.filter(|backend| !access_log::points_to_proxy(backend, &local_addresses)),
             log_pipe: owner.log_pipe,
             has_v6: owner.addresses().any(|address| address.is_ipv6()),
-            trace: trace.filter(|backend| !tracing::leads_back(backend, &home)),
+            trace: trace.filter(|backend| !tracing::points_to_proxy(backend, &local_addresses)),
         }
     }
 
@@ -193,43 +201,45 @@ impl GatewayPlan {
         let proxy = owner.proxy;
         if let Err(error) = proxy.address.parse::<IpAddr>() {
             let dataplane = ResourceKey::of::<kinds::Dataplane>(&proxy.id.mesh, &proxy.id.name);
-            let place = DiagnosticLocation {
-                part: &port.name,
+            let location = DiagnosticLocation {
+                xds_name: &port.name,
                 resource: &dataplane,
             };
             let reason = format!(
-                "'{}' cannot be listened on: {error}; give an IP address",
+                "cannot listen on '{}': {error}; use an IP address",
                 proxy.address
             );
-            report.left_out(place, "networking.address", reason);
+            report.outage(location, "networking.address", reason);
             return None;
         }
-        let around = self.around(owner);
+        let chain_context = self.chain_context(owner);
         let listener = Listener {
             name: port.name.clone(),
             address: Some(wire::address(&proxy.address, port.number)),
-            additional_addresses: owner.more_addresses(port.number),
+            additional_addresses: owner.additional_addresses(port.number),
             traffic_direction: TrafficDirection::Inbound as i32,
             per_connection_buffer_limit_bytes: wire::number(BUFFER_LIMIT),
             enable_reuse_port: Some(BoolValue { value: true }),
-            listener_filters: port.inspector().into_iter().collect(),
+            listener_filters: port.listener_filter().into_iter().collect(),
             filter_chains: port
                 .chains
                 .iter()
-                .map(|chain| self.chain(chain, around))
+                .map(|chain| self.chain(chain, chain_context))
                 .collect(),
             ..Listener::default()
         };
-        let mut part = XdsResource::new(port.name.clone(), &listener);
-        part = part.with_routes(port.chains.iter().filter_map(|chain| match &chain.target {
-            ChainTarget::Routes(name) => Some(Arc::from(name.as_str())),
-            ChainTarget::Clusters(_) => None,
-        }));
-        part = part.with_clusters(port.chains.iter().flat_map(|chain| self.clusters(chain)));
-        Some(part.with_secrets(port.chains.iter().flat_map(|chain| self.secrets(chain))))
+        let mut xds_resource = XdsResource::new(port.name.clone(), &listener);
+        xds_resource =
+            xds_resource.with_routes(port.chains.iter().filter_map(|chain| match &chain.target {
+                ChainTarget::Routes(name) => Some(Arc::from(name.as_str())),
+                ChainTarget::Clusters(_) => None,
+            }));
+        xds_resource =
+            xds_resource.with_clusters(port.chains.iter().flat_map(|chain| self.clusters(chain)));
+        Some(xds_resource.with_secrets(port.chains.iter().flat_map(|chain| self.secrets(chain))))
     }
 
-    fn chain(&self, chain: &Chain, around: ChainContext<'_>) -> FilterChain {
+    fn chain(&self, chain: &Chain, chain_context: ChainContext<'_>) -> FilterChain {
         let server_names: Vec<String> = Some(&chain.hostname)
             .filter(|hostname| *hostname != name::ANY_HOST)
             .cloned()
@@ -241,45 +251,49 @@ impl GatewayPlan {
             ..FilterChainMatch::default()
         };
         let http = matches!(chain.target, ChainTarget::Routes(_));
-        let (matching, socket) = match &chain.transport {
+        let (chain_match, socket) = match &chain.transport {
             ChainTransport::Plain => (None, None),
             ChainTransport::Passthrough => (Some(tls(server_names)), None),
             ChainTransport::Terminate(certificates) => (
                 Some(tls(server_names)),
-                // There is at least one certificate.
+                // Cannot fail because there is at least one certificate.
                 context::downstream(certificates, http)
                     .ok()
                     .map(|tls| tls.socket),
             ),
             ChainTransport::CrossMesh => {
-                let mut matching = tls(Vec::new());
-                matching.application_protocols = vec!["kuma".to_owned()];
-                (Some(matching), Some(context::cross_mesh(&self.mesh).socket))
+                let mut chain_match = tls(Vec::new());
+                chain_match.application_protocols = vec!["kuma".to_owned()];
+                (
+                    Some(chain_match),
+                    Some(context::cross_mesh(&self.mesh).socket),
+                )
             }
         };
         let filter = match &chain.target {
             ChainTarget::Routes(routes) => {
-                let clients = if chain.transport == ChainTransport::CrossMesh {
+                let downstream = if chain.transport == ChainTransport::CrossMesh {
                     DownstreamKind::Envoys
                 } else {
                     DownstreamKind::Any
                 };
-                filter_chain::http(routes, &chain.hostname, clients, around)
+                filter_chain::http(routes, &chain.hostname, downstream, chain_context)
             }
-            ChainTarget::Clusters(target) => filter_chain::tcp(target, around),
+            ChainTarget::Clusters(target) => filter_chain::tcp(target, chain_context),
         };
         FilterChain {
-            filter_chain_match: matching,
+            filter_chain_match: chain_match,
             transport_socket_connect_timeout: socket
                 .as_ref()
-                .and_then(|_| wire::millis(context::HANDSHAKE_MILLIS)),
+                .and_then(|_| wire::millis(context::HANDSHAKE_TIMEOUT_MILLIS)),
             transport_socket: socket,
             filters: vec![filter],
             ..FilterChain::default()
         }
     }
 
-    /// Clusters that the chain sends to by itself: bytes to services, and spans.
+    /// Returns the clusters that the chain references directly: TCP upstreams or the tracing
+    /// collector.
     fn clusters(&self, chain: &Chain) -> Vec<Arc<str>> {
         match (&chain.target, &self.trace) {
             (ChainTarget::Clusters(target), _) => {

@@ -1,5 +1,7 @@
-//! Policies that govern a destination and a route (policies §3.3-§3.5): the candidates of a listener, asked for
-//! backends; and which a gateway as a whole.
+//! Selects the policies that apply to a gateway's routes and destinations (policies §3.3-§3.5).
+//!
+//! Connection policies are selected from a listener's candidates by backend. Logging, tracing and
+//! proxy templates apply to the gateway as a whole.
 
 use torii_mesh::{GatewayGroupView, ListenerPolicies, Protocol};
 use torii_proto::envoy::config::route::v3::RetryPolicy;
@@ -15,179 +17,200 @@ use crate::policy::retry::{self, Retries};
 use crate::policy::timeout::Timeouts;
 use crate::policy::{fault_injection, rate_limit as limiting};
 
-/// Effects of policies on a route.
+/// The route settings that result from policies.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RoutePolicies {
     pub(crate) retries: Option<Retries>,
-    /// None without backends.
-    pub(crate) times: Option<Timeouts>,
-    /// By name of the filter, in order.
+    /// `None` if the route has no backends.
+    pub(crate) timeouts: Option<Timeouts>,
+    /// Per-route filter configuration, sorted by filter name.
     pub(crate) filters: Vec<(&'static str, Any)>,
-    /// Name of the RateLimit among them.
-    pub(crate) limited_by: Option<String>,
-    /// Policies that cannot be served, and why.
-    pub(crate) faults: Vec<(ResourceKey, String)>,
+    /// Name of the RateLimit policy that is included in `filters`.
+    pub(crate) rate_limit_name: Option<String>,
+    /// Policies that could not be applied, each with the reason.
+    pub(crate) errors: Vec<(ResourceKey, String)>,
 }
 
-/// A backend of a route, as policies look at it.
+/// A route backend in the form used for policy matching.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PolicyTarget<'a> {
     pub(crate) destination: &'a Tags,
     pub(crate) protocol: Protocol,
 }
 
-/// Works out the effects of a listener's policies on an HTTP route with these backends, mirrors not among them.
+/// Applies a listener's policies to an HTTP route. `backends` does not include mirrors.
 pub(crate) fn route(policies: &ListenerPolicies, backends: &[PolicyTarget<'_>]) -> RoutePolicies {
-    let mut effects = RoutePolicies::default();
+    let mut applied = RoutePolicies::default();
     if backends.is_empty() {
-        return effects;
+        return applied;
     }
-    let some_grpc = backends.iter().any(|one| one.protocol == Protocol::Grpc);
-    let protocol = if some_grpc {
+    let any_grpc = backends
+        .iter()
+        .any(|backend| backend.protocol == Protocol::Grpc);
+    let protocol = if any_grpc {
         Protocol::Grpc
     } else {
         Protocol::Http
     };
     let timeouts = layers::<Timeout>(policies, backends);
-    effects.times = Some(Timeouts::at_gateway(&timeouts, protocol));
-    effects.retries = retried(backends).and_then(|protocol| {
+    applied.timeouts = Some(Timeouts::for_gateway(&timeouts, protocol));
+    applied.retries = retry_protocol(backends).and_then(|protocol| {
         let retries = layers::<Retry>(policies, backends);
-        retry::of_route(&retries, protocol)
+        retry::for_route(&retries, protocol)
     });
     if let Some(policy) = rate_limit(policies, backends) {
         match limiting::per_route(&policy.spec) {
             Ok(Some(config)) => {
-                effects.filters.push((limiting::FILTER, config));
-                effects.limited_by = Some(policy.key.name.clone());
+                applied.filters.push((limiting::FILTER, config));
+                applied.rate_limit_name = Some(policy.key.name.clone());
             }
             Ok(None) => {}
-            Err(reason) => effects.faults.push((policy.key.clone(), reason)),
+            Err(reason) => applied.errors.push((policy.key.clone(), reason)),
         }
     }
-    if let Some(policy) = faults(policies, backends) {
+    if let Some(policy) = fault_injection_policy(policies, backends) {
         match fault_injection::per_route(&policy.spec) {
-            Ok(config) => effects
+            Ok(config) => applied
                 .filters
                 .extend(config.map(|config| (fault_injection::FILTER, config))),
-            Err(reason) => effects.faults.push((policy.key.clone(), reason)),
+            Err(reason) => applied.errors.push((policy.key.clone(), reason)),
         }
     }
-    effects.filters.sort_unstable_by_key(|(name, _)| *name);
-    effects
+    applied.filters.sort_unstable_by_key(|(name, _)| *name);
+    applied
 }
 
-/// Retry policy of a host: the one that holds for a service that no policy names, and so for most routes.
-pub(crate) fn retries_of_host(policies: &ListenerPolicies) -> Option<RetryPolicy> {
+/// Returns the retry policy of a virtual host. This is the policy for services that no policy names
+/// explicitly, so it covers most routes.
+pub(crate) fn host_retry_policy(policies: &ListenerPolicies) -> Option<RetryPolicy> {
     let any = Tags::from([(SERVICE.to_owned(), ANY.to_owned())]);
-    let layers = policy::layers_for_destination(&policies.of::<Retry>(), &any);
+    let layers = policy::layers_for_destination(&policies.of_kind::<Retry>(), &any);
     let specs: Vec<_> = layers.into_iter().map(|policy| &policy.spec).collect();
-    retry::of_route(&specs, Protocol::Http).map(|retries| retries.policy)
+    retry::for_route(&specs, Protocol::Http).map(|retries| retries.policy)
 }
 
-/// Protocol whose retries an HTTP route has: gRPC where all backends speak it, else HTTP, for that is what comes in, whatever
-/// else their services speak. None when the route itself says of all backends that they speak something else.
-fn retried(backends: &[PolicyTarget<'_>]) -> Option<Protocol> {
-    let of_route = |backend: &PolicyTarget<'_>| Protocol::parse(backend.destination.get(PROTOCOL)?);
-    let no_http = |protocol| matches!(protocol, Some(Protocol::Tcp | Protocol::Kafka));
-    if backends.iter().all(|one| one.protocol == Protocol::Grpc) {
+/// Returns the protocol whose retry settings apply to an HTTP route.
+///
+/// This is gRPC if all backends use gRPC. Otherwise it is HTTP, regardless of the services'
+/// protocols, because the incoming traffic is HTTP. Returns `None` if the route itself tags all
+/// backends as TCP or Kafka.
+fn retry_protocol(backends: &[PolicyTarget<'_>]) -> Option<Protocol> {
+    let tagged_protocol =
+        |backend: &PolicyTarget<'_>| Protocol::parse(backend.destination.get(PROTOCOL)?);
+    let is_non_http = |protocol| matches!(protocol, Some(Protocol::Tcp | Protocol::Kafka));
+    if backends
+        .iter()
+        .all(|backend| backend.protocol == Protocol::Grpc)
+    {
         Some(Protocol::Grpc)
-    } else if backends.iter().all(|one| no_http(of_route(one))) {
+    } else if backends
+        .iter()
+        .all(|backend| is_non_http(tagged_protocol(backend)))
+    {
         None
     } else {
         Some(Protocol::Http)
     }
 }
 
-/// Effects of policies on the connections of a TCP or TLS listener.
+/// The connection settings of a TCP or TLS listener that result from policies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TcpPolicies {
-    /// Number of times that a connection is tried.
-    pub(crate) attempts: Option<u32>,
-    /// Time that a connection may be silent.
-    pub(crate) idle: Duration,
+    /// Maximum number of connection attempts.
+    pub(crate) max_connect_attempts: Option<u32>,
+    /// Idle timeout of a connection.
+    pub(crate) idle_timeout: Duration,
 }
 
-/// The same for all connections to these destinations, each with the policies of the listener that sends to it.
-pub(crate) fn connections<'a>(
+/// Returns the settings shared by all connections to these destinations. Each destination is paired
+/// with the policies of the listener that routes to it.
+pub(crate) fn tcp_policies<'a>(
     backends: impl Iterator<Item = (&'a Tags, &'a ListenerPolicies)> + Clone,
 ) -> TcpPolicies {
-    let retries = layers_of::<Retry>(backends.clone());
-    let timeouts = layers_of::<Timeout>(backends);
+    let retries = layers_for_backends::<Retry>(backends.clone());
+    let timeouts = layers_for_backends::<Timeout>(backends);
     TcpPolicies {
-        attempts: retry::max_connect_attempts(&retries),
-        idle: Timeouts::at_gateway(&timeouts, Protocol::Tcp).tcp_idle,
+        max_connect_attempts: retry::max_connect_attempts(&retries),
+        idle_timeout: Timeouts::for_gateway(&timeouts, Protocol::Tcp).tcp_idle,
     }
 }
 
-/// TrafficLog that says where the access logs of a gateway go (policies §4.10).
-pub(crate) fn log(shape: &GatewayGroupView) -> Option<&Policy<TrafficLog>> {
-    policy::for_outbound(shape.policies(), &[&shape.tags], PASS_THROUGH)
+/// Returns the TrafficLog that selects the gateway's access log backend (policies §4.10).
+pub(crate) fn log(view: &GatewayGroupView) -> Option<&Policy<TrafficLog>> {
+    policy::for_outbound(view.policies(), &[&view.tags], PASS_THROUGH)
 }
 
-/// TrafficTrace that says where the traces of a gateway go (policies §4.11).
-pub(crate) fn trace(shape: &GatewayGroupView) -> Option<&Policy<TrafficTrace>> {
-    policy::for_proxy(shape.policies(), &[&shape.tags])
+/// Returns the TrafficTrace that selects the gateway's tracing backend (policies §4.11).
+pub(crate) fn trace(view: &GatewayGroupView) -> Option<&Policy<TrafficTrace>> {
+    policy::for_proxy(view.policies(), &[&view.tags])
 }
 
-/// ProxyTemplate that changes all that a gateway gets (policies §4.5).
-pub(crate) fn template(shape: &GatewayGroupView) -> Option<&Policy<ProxyTemplate>> {
-    policy::for_proxy(shape.policies(), &[&shape.tags])
+/// Returns the ProxyTemplate that modifies the gateway's resources (policies §4.5).
+pub(crate) fn template(view: &GatewayGroupView) -> Option<&Policy<ProxyTemplate>> {
+    policy::for_proxy(view.policies(), &[&view.tags])
 }
 
-/// The policy that governs a route, and below it those that are more general for the same backend: what one leaves out, the
-/// next says.
+/// Returns the policy that applies to a route, followed by the less specific policies for the same
+/// backend. A field that one layer leaves unset is taken from the next.
 fn layers<'a, K: ConnectionPolicy>(
     policies: &'a ListenerPolicies,
     backends: &[PolicyTarget<'_>],
 ) -> Vec<&'a K::Spec> {
-    layers_of::<K>(backends.iter().map(|one| (one.destination, policies)))
+    layers_for_backends::<K>(
+        backends
+            .iter()
+            .map(|backend| (backend.destination, policies)),
+    )
 }
 
-fn layers_of<'a, 'b, K: ConnectionPolicy>(
+fn layers_for_backends<'a, 'b, K: ConnectionPolicy>(
     backends: impl Iterator<Item = (&'b Tags, &'a ListenerPolicies)>,
 ) -> Vec<&'a K::Spec> {
     let layers: Vec<_> = backends
         .map(|(destination, policies)| {
-            let layers = policy::layers_for_destination(&policies.of::<K>(), destination);
+            let layers = policy::layers_for_destination(&policies.of_kind::<K>(), destination);
             (destination, layers)
         })
         .collect();
-    let firsts = layers
+    let top_layers = layers
         .iter()
         .map(|(destination, layers)| (*destination, layers.first().copied()));
-    let Some(winner) = policy::for_route(firsts) else {
+    let Some(winner) = policy::for_route(top_layers) else {
         return Vec::new();
     };
-    let governed = layers.into_iter().map(|(_, layers)| layers).find(|layers| {
+    let winner_layers = layers.into_iter().map(|(_, layers)| layers).find(|layers| {
         let first = layers.first();
         first.is_some_and(|first| first.key == winner.key)
     });
-    let governed = governed.into_iter().flatten();
-    governed.map(|policy| &policy.spec).collect()
+    let winner_layers = winner_layers.into_iter().flatten();
+    winner_layers.map(|policy| &policy.spec).collect()
 }
 
-/// The policy that limits how many requests go to a route.
+/// Returns the RateLimit that applies to a route.
 pub(crate) fn rate_limit<'a>(
     policies: &'a ListenerPolicies,
     backends: &[PolicyTarget<'_>],
 ) -> Option<&'a Policy<RateLimit>> {
-    let candidates = policies.of::<RateLimit>();
+    let candidates = policies.of_kind::<RateLimit>();
     policy::for_route(backends.iter().map(|backend| {
         let policy = policy::for_destination(&candidates, backend.destination);
         (backend.destination, policy)
     }))
 }
 
-/// The policy that injects faults into a route. It wants the protocol of what it injects into, which routes seldom name (policies §4.3).
-pub(crate) fn faults<'a>(
+/// Returns the FaultInjection that applies to a route.
+///
+/// Its destination selector must include the protocol tag, which routes rarely set, so the
+/// backend's protocol is added before matching (policies §4.3).
+pub(crate) fn fault_injection_policy<'a>(
     policies: &'a ListenerPolicies,
     backends: &[PolicyTarget<'_>],
 ) -> Option<&'a Policy<FaultInjection>> {
-    let candidates = policies.of::<FaultInjection>();
+    let candidates = policies.of_kind::<FaultInjection>();
     if candidates.is_empty() {
         return None;
     }
-    let named: Vec<Tags> = backends
+    let destinations: Vec<Tags> = backends
         .iter()
         .map(|backend| {
             let mut tags = backend.destination.clone();
@@ -197,7 +220,7 @@ pub(crate) fn faults<'a>(
         })
         .collect();
     policy::for_route(
-        named
+        destinations
             .iter()
             .map(|tags| (tags, policy::for_destination(&candidates, tags))),
     )

@@ -1,6 +1,7 @@
-//! The order of entries in a virtual host: Envoy takes the first match (gateway-xds §3.4 with its DO lines).
+//! Orders the route entries of a virtual host, where Envoy uses the first match (gateway-xds §3.4,
+//! including its DO lines).
 //!
-//! A total order: two different entries of a host never compare equal.
+//! The order is total: two different entries of a host never compare equal.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use torii_resource::http_match::MatchRank;
 
 use crate::gateway::entry::RouteEntry;
 
-/// An entry's place in the order of its host. The order of the fields is the order of the rules.
+/// The precedence of an entry within its virtual host. Fields are compared in declaration order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SortKey {
     pub(crate) rank: MatchRank,
@@ -24,12 +25,12 @@ pub(crate) struct SortKey {
 }
 
 impl SortKey {
-    /// Path of the match in its route.
+    /// Returns the field path of the match in its route.
     pub(crate) fn field(&self) -> String {
         format!("conf.http.rules[{}].matches[{}]", self.rule, self.r#match)
     }
 
-    /// The match, in the rules of its route.
+    /// Looks up the match in `route`.
     pub(crate) fn find<'a>(&self, route: &'a IndexedRoute) -> Option<&'a Match> {
         route
             .http()?
@@ -39,30 +40,30 @@ impl SortKey {
             .get(self.r#match)
     }
 
-    /// Why this entry stands after the other, in words.
-    pub(crate) fn why_after(&self, earlier: &Self) -> &'static str {
-        if let Some(why) = self.rank.why_after(&earlier.rank) {
-            why
+    /// Explains why this entry has lower precedence than `earlier`.
+    pub(crate) fn explain_order(&self, earlier: &Self) -> &'static str {
+        if let Some(reason) = self.rank.explain_order(&earlier.rank) {
+            reason
         } else if self.created != earlier.created {
             "the older route comes first"
         } else if self.name != earlier.name {
-            "of equals the route that is first by name comes first"
+            "equal matches are ordered by route name"
         } else {
-            "of equals in one route the first in the document comes first"
+            "equal matches in one route keep their document order"
         }
     }
 }
 
-/// Compares two entries of one host.
-pub(crate) fn compare(one: &RouteEntry<'_>, other: &RouteEntry<'_>) -> Ordering {
-    key(one).cmp(&key(other))
+/// Compares two entries of one virtual host by precedence.
+pub(crate) fn compare(left: &RouteEntry<'_>, right: &RouteEntry<'_>) -> Ordering {
+    key(left).cmp(&key(right))
 }
 
-/// The place of an entry, without the entry.
+/// Returns the sort key of an entry.
 pub(crate) fn key(entry: &RouteEntry<'_>) -> SortKey {
     let origin = &entry.origin;
     SortKey {
-        rank: MatchRank::of(entry.criteria),
+        rank: MatchRank::new(entry.criteria),
         created: origin.route.created,
         name: origin.route.name.clone(),
         rule: origin.rule,

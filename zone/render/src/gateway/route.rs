@@ -1,6 +1,8 @@
-//! Route configurations, virtual hosts and routes as Envoy's messages (gateway-xds §3.1, §3.2, §3.5-§3.7).
+//! Encodes Envoy route configurations, virtual hosts and routes
+//! (gateway-xds §3.1, §3.2, §3.5-§3.7).
 //!
-//! Each route is encoded once and appended to its virtual host. What matches and in which order was decided before.
+//! Each route is encoded once and appended to its encoded virtual host. The caller decides which
+//! routes exist and in which order.
 
 use prost::Message as _;
 
@@ -24,49 +26,58 @@ use crate::gateway::{redirect, route_match, tags};
 use crate::policy::{rate_limit, retry};
 use crate::wire;
 
-/// `RouteConfiguration.virtual_hosts`
+/// Field number of `RouteConfiguration.virtual_hosts`.
 pub(crate) const VIRTUAL_HOSTS: u32 = 2;
-/// `VirtualHost.routes`
+/// Field number of `VirtualHost.routes`.
 pub(crate) const ROUTES: u32 = 3;
-/// `Route.typed_per_filter_config`
+/// Field number of `Route.typed_per_filter_config`.
 pub(crate) const TYPED_PER_FILTER_CONFIG: u32 = 13;
 
-/// Bytes of a request that are kept for a retry. With those that a connection buffers (32 KiB), an upload fails where the first
-/// endpoint is dead.
-const BODY_LIMIT: u64 = 1_048_576;
+/// Maximum size of a request body that is buffered for retries, in bytes. With only the connection
+/// buffer (32 KiB), a larger upload would fail if the first endpoint is unreachable.
+const MAX_BUFFERED_BODY_BYTES: u64 = 1_048_576;
 
-/// The status after which a client connects again for the host that it asked for (RFC 9110 §15.5.20).
+/// Misdirected Request: makes the client retry on a new connection (RFC 9110 §15.5.20).
 pub(crate) const MISDIRECTED: u32 = 421;
-/// Answer of a host without any route, with status 404.
-const NO_ROUTES: &str = "This is a Kuma MeshGateway. No routes match this MeshGateway!\n";
+/// Body of the 404 response of a virtual host without routes.
+const NO_ROUTES_BODY: &str = "This is a Kuma MeshGateway. No routes match this MeshGateway!\n";
 
-/// A route configuration without its virtual hosts.
-pub(crate) fn head(name: &str, tags: &Tags) -> Vec<u8> {
+/// Encodes a route configuration without its virtual hosts.
+pub(crate) fn encode_config_head(name: &str, tags: &Tags) -> Vec<u8> {
     RouteConfiguration {
         name: name.to_owned(),
         ignore_port_in_host_matching: true,
-        // What a route says of a header wins over what its host says.
+        // Header mutations of a route take precedence over those of its virtual host.
         most_specific_header_mutations_wins: true,
-        request_headers_to_add: vec![tags::header(tags), retry::by_method()],
-        // Routes may name a cluster that does not exist: 500 for its share, not a refused table.
+        request_headers_to_add: vec![tags::header(tags), retry::safe_method_header()],
+        // A route may reference a missing cluster. Its requests then fail with 500, instead of
+        // Envoy rejecting the whole route configuration.
         validate_clusters: Some(BoolValue { value: false }),
         ..RouteConfiguration::default()
     }
     .encode_to_vec()
 }
 
-/// A virtual host without its routes. `secure`: clients speak TLS with the listener (gateway-xds §3.2).
-pub(crate) fn host_head(hostname: &str, secure: bool, retry: Option<&RetryPolicy>) -> Vec<u8> {
+/// Encodes a virtual host without its routes. `secure` is whether the listener terminates TLS
+/// (gateway-xds §3.2).
+pub(crate) fn encode_host_head(
+    hostname: &str,
+    secure: bool,
+    retry: Option<&RetryPolicy>,
+) -> Vec<u8> {
     let mut host = VirtualHost {
         name: hostname.to_owned(),
         domains: vec![hostname.to_owned()],
         retry_policy: retry.cloned(),
-        request_body_buffer_limit: Some(UInt64Value { value: BODY_LIMIT }),
+        request_body_buffer_limit: Some(UInt64Value {
+            value: MAX_BUFFERED_BODY_BYTES,
+        }),
         ..VirtualHost::default()
     };
     if secure {
         host.require_tls = TlsRequirementType::All as i32;
-        // A year in browsers: never for names that nobody spoke of, and never against the service's own word.
+        // Browsers cache this for a year, so it does not include subdomains and does not override
+        // the service's own header.
         host.response_headers_to_add = vec![header(
             "Strict-Transport-Security",
             "max-age=31536000",
@@ -76,32 +87,36 @@ pub(crate) fn host_head(hostname: &str, secure: bool, retry: Option<&RetryPolicy
     host.encode_to_vec()
 }
 
-/// Appends an entry to the virtual host of a listener. What is written depends on the entry, the scene, the facts of its
-/// destinations and what `forwarding` was made of, and on nothing else: it can be kept.
+/// Encodes an entry and appends it to a virtual host.
+///
+/// The output depends only on the entry, `route_host`, the properties of the entry's destinations
+/// and the view in `context`, so it can be cached.
 pub(crate) fn write<'a>(
     entry: &RouteEntry<'a>,
-    scene: RouteHost<'_>,
-    forwarding: &mut RouteContext<'a>,
+    route_host: RouteHost<'_>,
+    context: &mut RouteContext<'a>,
     virtual_host: &mut Vec<u8>,
 ) {
-    let mut route = route(entry, scene, forwarding);
+    let mut route = route(entry, route_host, context);
     let mut filters = Vec::new();
     if let RuleAction::Forward(forward) = &entry.rule.action {
-        let effects = forwarding.effects(entry, forward, scene);
-        let retries = effects.retries.as_ref();
+        let policies = context.route_policies(entry, forward, route_host);
+        let retries = policies.retries.as_ref();
         if retries.is_none_or(|retries| !retries.by_method) {
-            route.request_headers_to_add.push(retry::as_written());
+            route.request_headers_to_add.push(retry::override_header());
         }
-        let own = effects.filters.iter();
-        let own = own.map(|(name, any)| (*name, any.encode_to_vec()));
-        filters = wire::map(TYPED_PER_FILTER_CONFIG, own);
-        route.metadata = effects.limited_by.as_deref().map(limited_by);
+        let configs = policies.filters.iter();
+        let configs = configs.map(|(name, any)| (*name, any.encode_to_vec()));
+        filters = wire::map(TYPED_PER_FILTER_CONFIG, configs);
+        route.metadata = policies.rate_limit_name.as_deref().map(rate_limit_metadata);
     }
     for (path, rewrite) in route_match::paths(entry) {
         route.r#match = Some(route_match::route_match(entry, path));
         match &mut route.action {
-            Some(EnvoyAction::Route(action)) => action::rewrite(rewrite.as_ref(), action),
-            Some(EnvoyAction::Redirect(action)) => redirect::rewrite(rewrite.as_ref(), action),
+            Some(EnvoyAction::Route(action)) => action::set_path_rewrite(rewrite.as_ref(), action),
+            Some(EnvoyAction::Redirect(action)) => {
+                redirect::set_path_rewrite(rewrite.as_ref(), action)
+            }
             _ => {}
         }
         let mut route = route.encode_to_vec();
@@ -110,8 +125,9 @@ pub(crate) fn write<'a>(
     }
 }
 
-/// Names the RateLimit of a route, for those who read the table and for `lasting`.
-fn limited_by(policy: &str) -> Metadata {
+/// Returns route metadata with the name of the RateLimit policy, for the `ecds` module and for
+/// readers of a config dump.
+fn rate_limit_metadata(policy: &str) -> Metadata {
     let name = Value {
         kind: Some(Kind::StringValue(policy.to_owned())),
     };
@@ -124,24 +140,25 @@ fn limited_by(policy: &str) -> Metadata {
     }
 }
 
-/// Appends what a host without routes has instead of them.
+/// Appends the 404 route of a virtual host that has no routes.
 pub(crate) fn write_no_routes(virtual_host: &mut Vec<u8>) {
     let page = DataSource {
-        specifier: Some(Specifier::InlineString(NO_ROUTES.to_owned())),
+        specifier: Some(Specifier::InlineString(NO_ROUTES_BODY.to_owned())),
         ..DataSource::default()
     };
-    write_answer(404, Some(page), virtual_host);
+    write_direct_response(404, Some(page), virtual_host);
 }
 
-/// A virtual host whose clients belong to another listener of the port.
-pub(crate) fn misdirected(hostname: &str) -> Vec<u8> {
-    let mut host = host_head(hostname, false, None);
-    write_answer(MISDIRECTED, None, &mut host);
+/// Encodes a virtual host that responds with 421 because its hostname belongs to another listener
+/// on the port.
+pub(crate) fn encode_misdirected_host(hostname: &str) -> Vec<u8> {
+    let mut host = encode_host_head(hostname, false, None);
+    write_direct_response(MISDIRECTED, None, &mut host);
     host
 }
 
-/// Appends a route that answers everything by itself.
-fn write_answer(status: u32, body: Option<DataSource>, virtual_host: &mut Vec<u8>) {
+/// Appends a catch-all route with a direct response.
+fn write_direct_response(status: u32, body: Option<DataSource>, virtual_host: &mut Vec<u8>) {
     let route = Route {
         r#match: Some(RouteMatch {
             path_specifier: Some(PathSpecifier::Prefix("/".to_owned())),
@@ -157,43 +174,44 @@ fn write_answer(status: u32, body: Option<DataSource>, virtual_host: &mut Vec<u8
     wire::append(virtual_host, ROUTES, &route.encode_to_vec());
 }
 
-/// The route of an entry but for its match and what becomes of the path.
+/// Builds the route of an entry, without its match and path rewrite.
 fn route<'a>(
     entry: &RouteEntry<'a>,
-    scene: RouteHost<'_>,
-    forwarding: &mut RouteContext<'a>,
+    route_host: RouteHost<'_>,
+    context: &mut RouteContext<'a>,
 ) -> Route {
     let mut route = Route {
-        request_headers_to_add: edits(&entry.rule.request),
+        request_headers_to_add: header_options(&entry.rule.request),
         request_headers_to_remove: entry.rule.request.remove.clone(),
-        response_headers_to_add: edits(&entry.rule.response),
+        response_headers_to_add: header_options(&entry.rule.response),
         response_headers_to_remove: entry.rule.response.remove.clone(),
         ..Route::default()
     };
     match &entry.rule.action {
         RuleAction::Forward(forward) => {
-            let forwarded = forwarding.forward(entry, forward, scene);
-            forwarding.hide_tags(&forwarded, &mut route);
+            let forwarded = context.forward(entry, forward, route_host);
+            context.strip_tags_header(&forwarded, &mut route);
             route.action = Some(EnvoyAction::Route(forwarded.action));
         }
         RuleAction::Redirect(spec) => {
-            let location = redirect::RedirectTarget::of(spec.spec, scene.secure).header();
+            let location =
+                redirect::RedirectTarget::new(spec.spec, route_host.secure).location_header();
             route.response_headers_to_add.splice(..0, location);
-            let action = redirect::action(spec, scene.secure);
+            let action = redirect::action(spec, route_host.secure);
             route.action = Some(EnvoyAction::Redirect(action));
         }
     }
     route
 }
 
-fn edits(edits: &HeaderMutations) -> Vec<HeaderValueOption> {
-    let values = edits
+fn header_options(mutations: &HeaderMutations) -> Vec<HeaderValueOption> {
+    let values = mutations
         .values()
         .map(|edit| header(&edit.name, &edit.value, edit.action));
     values.collect()
 }
 
-/// A header to set or add.
+/// Builds a header to set or add.
 pub(crate) fn header(key: &str, value: &str, action: HeaderAppendAction) -> HeaderValueOption {
     HeaderValueOption {
         header: Some(HeaderValue {

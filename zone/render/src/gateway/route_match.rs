@@ -1,4 +1,4 @@
-//! Conditions of an entry, as Envoy's message (gateway-xds §3.5, steps 1, 2, 7 and 8).
+//! Builds the Envoy `RouteMatch` of a route entry (gateway-xds §3.5, steps 1, 2, 7 and 8).
 
 use torii_proto::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use torii_proto::envoy::config::route::v3::query_parameter_matcher::QueryParameterMatchSpecifier;
@@ -13,8 +13,10 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::r#match::
 
 use crate::gateway::entry::{PathMatch, PathRewrite, RouteEntry};
 
-/// The paths of an entry, each with what becomes of it. Envoy has one form for a prefix and everything below it; a
-/// replacement that ends where a segment does wants two.
+/// Returns the path specifiers of an entry, each with its rewrite.
+///
+/// One `path_separated_prefix` normally matches a prefix and everything below it. Replacing the
+/// root prefix, or replacing a prefix with the root, needs two routes to get the slashes right.
 pub(crate) fn paths(entry: &RouteEntry<'_>) -> Vec<(PathSpecifier, Option<PathRewrite>)> {
     let rewrite = entry.rewrite.clone();
     let root = match &entry.path {
@@ -25,27 +27,28 @@ pub(crate) fn paths(entry: &RouteEntry<'_>) -> Vec<(PathSpecifier, Option<PathRe
         PathMatch::Prefix(root) => root,
     };
     let below = PathSpecifier::Prefix(format!("{root}/"));
-    let alone = PathSpecifier::Path(if root.is_empty() { "/" } else { root }.to_owned());
+    let exact = PathSpecifier::Path(if root.is_empty() { "/" } else { root }.to_owned());
     let replaced = |path: &str| Some(PathRewrite::Prefix(path.to_owned()));
     match &rewrite {
         Some(PathRewrite::Prefix(new)) if root.is_empty() && new.is_empty() => vec![(below, None)],
         Some(PathRewrite::Prefix(new)) if new.is_empty() => {
-            vec![(alone, replaced("/")), (below, replaced("/"))]
+            vec![(exact, replaced("/")), (below, replaced("/"))]
         }
         Some(PathRewrite::Prefix(new)) if root.is_empty() => {
             vec![
-                (alone, replaced(new)),
+                (exact, replaced(new)),
                 (below, replaced(&format!("{new}/"))),
             ]
         }
         _ if root.is_empty() => vec![(below, rewrite)],
-        // Envoy refuses them in this form, and no path has them.
+        // Envoy rejects `?` and `#` in `path_separated_prefix`. No request path contains them
+        // anyway.
         _ if root.contains(['?', '#']) => vec![(below, rewrite)],
         _ => vec![(PathSpecifier::PathSeparatedPrefix(root.clone()), rewrite)],
     }
 }
 
-/// The match of an entry, with one of its paths.
+/// Builds the match of an entry for one of its path specifiers.
 pub(crate) fn route_match(entry: &RouteEntry<'_>, path: PathSpecifier) -> RouteMatch {
     RouteMatch {
         path_specifier: Some(path),
@@ -55,7 +58,8 @@ pub(crate) fn route_match(entry: &RouteEntry<'_>, path: PathSpecifier) -> RouteM
     }
 }
 
-/// The method first, then exact, regex, present, absent, each in order of the document.
+/// Returns the header matchers in this order: method, exact, regex, present, absent. Each group
+/// keeps its document order.
 fn headers(entry: &RouteEntry<'_>) -> Vec<HeaderMatcher> {
     let mut matchers = Vec::with_capacity(entry.criteria.headers.len() + 1);
     let method = entry.criteria.method();
@@ -103,7 +107,7 @@ fn string(pattern: MatchPattern) -> HeaderMatchSpecifier {
     })
 }
 
-/// Exact, then regex, each in order of the document.
+/// Returns the query matchers, exact before regex. Each group keeps its document order.
 fn queries(entry: &RouteEntry<'_>) -> Vec<QueryParameterMatcher> {
     let mut matchers = Vec::with_capacity(entry.criteria.query_parameters.len());
     for group in [QueryType::Exact, QueryType::Regex] {
@@ -131,7 +135,8 @@ fn queries(entry: &RouteEntry<'_>) -> Vec<QueryParameterMatcher> {
     matchers
 }
 
-/// Without an engine: Envoy has one only, and the field is deprecated.
+/// Builds a regex matcher. The engine field is omitted because it is deprecated and Envoy has only
+/// one engine.
 pub(crate) fn regex(pattern: &str) -> RegexMatcher {
     RegexMatcher {
         regex: pattern.to_owned(),

@@ -1,6 +1,8 @@
-//! The one RTDS resource of a gateway: connection limits of its listeners (gateway-xds §2.1).
+//! Builds a gateway's only RTDS resource, which holds the connection limits of its listeners
+//! (gateway-xds §2.1).
 //!
-//! It is always there, if need be empty: Envoy's start waits for it (gateway-xds §0.4).
+//! The resource is sent even if it is empty, because Envoy waits for it at startup
+//! (gateway-xds §0.4).
 
 use std::collections::BTreeMap;
 
@@ -14,11 +16,11 @@ use crate::resource::XdsResource;
 use crate::wire;
 
 const NAME: &str = "gateway.listeners";
-/// `Runtime.layer`
+/// Field number of `Runtime.layer`.
 const LAYER: u32 = 2;
 
-/// The limits of these listeners, in one layer.
-pub(crate) fn part(limits: &[(String, u32)]) -> XdsResource {
+/// Builds the runtime layer from connection limits by listener name.
+pub(crate) fn render(limits: &[(String, u32)]) -> XdsResource {
     let limits: BTreeMap<String, u32> = limits
         .iter()
         .map(|(listener, limit)| {
@@ -35,6 +37,6 @@ pub(crate) fn part(limits: &[(String, u32)]) -> XdsResource {
         ..Runtime::default()
     }
     .encode_to_vec();
-    wire::append(&mut body, LAYER, &wire::structure(&layer));
+    wire::append(&mut body, LAYER, &wire::encode_struct(&layer));
     XdsResource::from_body(NAME, Bytes::from(body))
 }

@@ -1,7 +1,9 @@
-//! The header that tells services of the mesh who the gateway is. Their own policies go by it; nobody outside of the mesh
-//! gets it, and what a client says in it never arrives (gateway-xds §3.1, §3.6).
+//! Builds the `x-kuma-tags` header, which identifies the gateway to mesh services
+//! (gateway-xds §3.1, §3.6).
 //!
-//! It is written once for a whole route configuration. The routes that leave the mesh take it away again.
+//! Sidecars match their policies against this header. It is never sent outside the mesh, and any
+//! value from the client is overwritten. It is set once per route configuration, and routes that
+//! leave the mesh remove it.
 
 use std::fmt::Write as _;
 
@@ -15,28 +17,29 @@ use crate::upstream::format;
 /// Name of the header.
 pub(crate) const HEADER: &str = "x-kuma-tags";
 
-/// The header with the tags of the gateway's proxies.
+/// Returns the header with the gateway's tags.
 pub(crate) fn header(tags: &Tags) -> HeaderValueOption {
-    with(&format::literal(&serialised(tags)))
+    header_with_value(&format::literal(&serialize(tags)))
 }
 
-/// The header of a rule that sends to these clusters outside of the mesh and to others inside: by an expression of
-/// Envoy's (CEL), for which of them it is. An empty value is no header.
-pub(crate) fn of_some(tags: &Tags, outside: &[&str]) -> HeaderValueOption {
-    let outside: Vec<String> = outside.iter().map(|cluster| quoted(cluster)).collect();
-    let outside = outside.join(", ");
-    let tags = quoted(&serialised(tags));
-    with(&format!(
-        "%CEL(xds.cluster_name in [{outside}] ? '' : {tags})%"
+/// Returns the header for a rule that has both mesh backends and `external` clusters. A CEL
+/// expression yields an empty value for the external clusters, which makes Envoy omit the header.
+pub(crate) fn conditional_header(tags: &Tags, external: &[&str]) -> HeaderValueOption {
+    let external: Vec<String> = external.iter().map(|cluster| quote(cluster)).collect();
+    let external = external.join(", ");
+    let tags = quote(&serialize(tags));
+    header_with_value(&format!(
+        "%CEL(xds.cluster_name in [{external}] ? '' : {tags})%"
     ))
 }
 
-fn with(value: &str) -> HeaderValueOption {
+fn header_with_value(value: &str) -> HeaderValueOption {
     route::header(HEADER, value, HeaderAppendAction::OverwriteIfExistsOrAdd)
 }
 
-/// A text in an expression that stands in a format string: whatever could end either is written as a number.
-fn quoted(text: &str) -> String {
+/// Quotes a CEL string literal for use inside an Envoy format string. Characters that could
+/// terminate either one are written as Unicode escapes.
+fn quote(text: &str) -> String {
     let mut quoted = "'".to_owned();
     for c in text.chars() {
         if c.is_ascii_alphanumeric() || "&=.:/_-".contains(c) {
@@ -49,8 +52,8 @@ fn quoted(text: &str) -> String {
     quoted + "'"
 }
 
-/// A proxy's tags as sidecars read them: `&key=value&` one after the other, keys ascending.
-fn serialised(tags: &Tags) -> String {
+/// Serializes tags in the format that sidecars parse: `&key=value&` for each tag, sorted by key.
+fn serialize(tags: &Tags) -> String {
     let mut text = String::new();
     for (key, value) in tags {
         let _ = write!(text, "&{key}={value}&");
@@ -60,11 +63,11 @@ fn serialised(tags: &Tags) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::quoted;
+    use super::quote;
 
     #[test]
-    fn what_could_end_an_expression_is_a_number_in_it() {
-        assert_eq!(quoted("&a=b/c-1&"), "'&a=b/c-1&'");
-        assert_eq!(quoted("a')%"), r"'a\U00000027\U00000029\U00000025'");
+    fn quote_escapes_characters_that_could_end_expression() {
+        assert_eq!(quote("&a=b/c-1&"), "'&a=b/c-1&'");
+        assert_eq!(quote("a')%"), r"'a\U00000027\U00000029\U00000025'");
     }
 }

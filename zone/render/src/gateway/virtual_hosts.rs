@@ -1,10 +1,12 @@
-//! Virtual hosts of one listener port, and which routes each has (gateway-xds §1.5-§1.7 with its DO lines).
+//! Computes the virtual hosts of a listener port and assigns routes to them (gateway-xds §1.5-§1.7,
+//! including its DO lines).
 //!
-//! Independent of the order of listeners and routes.
+//! The result does not depend on the order of listeners and routes.
 //!
-//! Browsers send requests for one host on a connection that they opened for another, when its certificate is good for both
-//! (RFC 9113 §9.1.1). A table has a host for every such name that is another listener's: it answers 421, and they connect
-//! again.
+//! Browsers reuse a connection for a different host if its certificate is valid for both (RFC
+//! 9113 §9.1.1). A route configuration therefore has a virtual host for each such hostname that
+//! belongs to another listener. That virtual host responds with 421, which makes the browser open a
+//! new connection.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +18,7 @@ use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 use crate::gateway::listener::Group;
 use crate::upstream::name::{self, ANY_HOST as ANY};
 
-/// A route with its hostnames in the form in which hosts are compared; none given: it takes every host.
+/// A route with its normalized hostnames. An empty list matches every host.
 #[derive(Debug)]
 struct Candidate<'a> {
     route: &'a Arc<IndexedRoute>,
@@ -27,35 +29,35 @@ struct Candidate<'a> {
 #[derive(Debug)]
 pub(crate) struct Host<'a> {
     pub(crate) hostname: String,
-    /// Merged tags of the listener that it comes from.
+    /// Merged tags of the listener that the virtual host belongs to.
     pub(crate) tags: &'a Arc<Tags>,
-    /// In order of name, each once.
+    /// Sorted by name, without duplicates.
     pub(crate) routes: Vec<&'a Arc<IndexedRoute>>,
-    /// Whether it is another listener's, which clients find by server name.
+    /// Whether the hostname belongs to another listener, which clients select by SNI.
     pub(crate) misdirected: bool,
 }
 
-/// Hosts under construction: a listener's tags, and its routes, which may be there twice.
+/// A virtual host under construction. `routes` may contain duplicates.
 struct Draft<'a> {
     tags: &'a Arc<Tags>,
     routes: Vec<&'a Arc<IndexedRoute>>,
 }
 
-/// The virtual hosts of the listeners of one group, hostnames descending (so `*` is last). `served` are the hostnames of
-/// all groups of the port that are served.
+/// Returns the virtual hosts of one listener group in descending hostname order, so `*` is last.
+/// `served` contains the hostnames of all served groups on the port.
 pub(crate) fn hosts<'a>(
     group: &Group<'a>,
     served: &BTreeSet<&str>,
     report: &mut RenderDiagnostics,
 ) -> Vec<Host<'a>> {
-    let (listeners, part) = (&group.listeners, &*group.routes);
+    let (listeners, resource_name) = (&group.listeners, &*group.routes);
     let mut drafts: BTreeMap<String, Draft<'a>> = BTreeMap::new();
     let mut wildcard = None;
     for (hostname, listener) in listeners {
         let candidates = listener
             .routes
             .iter()
-            .filter_map(|route| candidate(route, part, report));
+            .filter_map(|route| candidate(route, resource_name, report));
         if hostname == ANY {
             wildcard = Some((&listener.tags, candidates.collect::<Vec<_>>()));
         }
@@ -67,7 +69,7 @@ pub(crate) fn hosts<'a>(
             },
         );
     }
-    // Two passes, so that every host exists before a wildcard hostname looks for the hosts that it covers.
+    // Use two passes, so that all hosts exist before wildcard hostnames are matched against them.
     if let Some((tags, candidates)) = &wildcard {
         for hostname in candidates.iter().flat_map(|candidate| &candidate.hostnames) {
             drafts.entry(hostname.clone()).or_insert_with(|| Draft {
@@ -75,23 +77,25 @@ pub(crate) fn hosts<'a>(
                 routes: Vec::new(),
             });
         }
-        distribute(candidates, &mut drafts);
+        attach_wildcard_routes(candidates, &mut drafts);
     }
     for (hostname, listener) in listeners.iter().filter(|(hostname, _)| hostname != ANY) {
         let Some(draft) = drafts.get_mut(hostname) else {
             continue;
         };
         for route in &listener.routes {
-            if candidate(route, part, report).is_some_and(|candidate| candidate.meets(hostname)) {
+            if candidate(route, resource_name, report)
+                .is_some_and(|candidate| candidate.matches_host(hostname))
+            {
                 draft.routes.push(route);
             }
         }
     }
     if let Some((_, listener)) = listeners.first() {
-        let everything = (group.hostname != ANY).then_some(ANY);
+        let catch_all = (group.hostname != ANY).then_some(ANY);
         let narrower = served.iter().copied();
         let narrower = narrower.filter(|other| name::covers(&group.hostname, other));
-        for hostname in narrower.filter(|other| *other != ANY).chain(everything) {
+        for hostname in narrower.filter(|other| *other != ANY).chain(catch_all) {
             drafts.entry(hostname.to_owned()).or_insert_with(|| Draft {
                 tags: &listener.tags,
                 routes: Vec::new(),
@@ -99,15 +103,17 @@ pub(crate) fn hosts<'a>(
         }
     }
     let hosts = drafts.into_iter().rev().map(|(hostname, mut draft)| {
-        let misdirected = chosen(&hostname, served) != Some(&*group.hostname);
+        let misdirected = match_sni(&hostname, served) != Some(&*group.hostname);
         if misdirected {
             draft.routes.clear();
         }
-        // Linear when all are of one listener, which has them in order.
-        draft.routes.sort_by(|one, other| one.name.cmp(&other.name));
+        // Takes linear time if all routes come from one listener, because they are already sorted.
         draft
             .routes
-            .dedup_by(|one, other| Arc::ptr_eq(one, other) || one.name == other.name);
+            .sort_by(|left, right| left.name.cmp(&right.name));
+        draft
+            .routes
+            .dedup_by(|left, right| Arc::ptr_eq(left, right) || left.name == right.name);
         Host {
             hostname,
             tags: draft.tags,
@@ -118,8 +124,9 @@ pub(crate) fn hosts<'a>(
     hosts.collect()
 }
 
-/// Hostname that takes clients which ask for this one: itself, or the narrowest wildcard around it.
-fn chosen<'s>(hostname: &str, served: &BTreeSet<&'s str>) -> Option<&'s str> {
+/// Returns the served hostname that SNI matching selects for `hostname`: an exact match, or else
+/// the most specific wildcard.
+fn match_sni<'s>(hostname: &str, served: &BTreeSet<&'s str>) -> Option<&'s str> {
     let mut rest = hostname.strip_prefix("*.").unwrap_or(hostname);
     let mut found = served.get(hostname);
     while found.is_none()
@@ -131,9 +138,12 @@ fn chosen<'s>(hostname: &str, served: &BTreeSet<&'s str>) -> Option<&'s str> {
     found.or_else(|| served.get(ANY)).copied()
 }
 
-/// Gives the routes of the `*` listener to the hosts that their hostnames name or cover.
-fn distribute<'a>(candidates: &[Candidate<'a>], drafts: &mut BTreeMap<String, Draft<'a>>) {
-    // Hostnames read from the end: those that a wildcard covers are neighbours.
+/// Attaches the routes of the `*` listener to the hosts that their hostnames match.
+fn attach_wildcard_routes<'a>(
+    candidates: &[Candidate<'a>],
+    drafts: &mut BTreeMap<String, Draft<'a>>,
+) {
+    // Sort by reversed hostname, so that the hosts covered by a wildcard are adjacent.
     let mut reversed: Vec<(String, String)> = drafts
         .keys()
         .map(|hostname| (hostname.chars().rev().collect(), hostname.clone()))
@@ -153,11 +163,11 @@ fn distribute<'a>(candidates: &[Candidate<'a>], drafts: &mut BTreeMap<String, Dr
             let Some(suffix) = hostname.strip_prefix("*.") else {
                 continue;
             };
-            let ending: String = suffix.chars().rev().chain(['.']).collect();
-            let first = reversed.partition_point(|(name, _)| *name < ending);
+            let reversed_suffix: String = suffix.chars().rev().chain(['.']).collect();
+            let first = reversed.partition_point(|(name, _)| *name < reversed_suffix);
             let covered = reversed[first..]
                 .iter()
-                .take_while(|(name, _)| name.starts_with(&ending));
+                .take_while(|(name, _)| name.starts_with(&reversed_suffix));
             for (_, covered) in covered {
                 attach(covered, candidate.route);
             }
@@ -166,41 +176,41 @@ fn distribute<'a>(candidates: &[Candidate<'a>], drafts: &mut BTreeMap<String, Dr
 }
 
 impl Candidate<'_> {
-    /// Whether the route has anything for a host of this name.
-    fn meets(&self, hostname: &str) -> bool {
+    /// Returns whether the route applies to any request for this hostname.
+    fn matches_host(&self, hostname: &str) -> bool {
         self.hostnames.is_empty()
-            || self
-                .hostnames
-                .iter()
-                .any(|own| name::covers(own, hostname) || name::covers(hostname, own))
+            || self.hostnames.iter().any(|route_hostname| {
+                name::covers(route_hostname, hostname) || name::covers(hostname, route_hostname)
+            })
     }
 }
 
-/// A route with its usable hostnames; none when it names hosts and none of them is usable.
+/// Pairs a route with its valid hostnames. Returns `None` if the route lists hostnames and none of
+/// them is valid.
 fn candidate<'a>(
     route: &'a Arc<IndexedRoute>,
-    part: &str,
+    resource_name: &str,
     report: &mut RenderDiagnostics,
 ) -> Option<Candidate<'a>> {
-    let given = &route.http()?.hostnames;
-    let place = DiagnosticLocation {
-        part,
+    let configured = &route.http()?.hostnames;
+    let location = DiagnosticLocation {
+        xds_name: resource_name,
         resource: &route.key,
     };
-    let mut hostnames = Vec::with_capacity(given.len());
-    for (i, hostname) in given.iter().enumerate() {
-        match name::host(hostname) {
+    let mut hostnames = Vec::with_capacity(configured.len());
+    for (i, hostname) in configured.iter().enumerate() {
+        match name::normalize_host(hostname) {
             Some(hostname) => hostnames.push(hostname),
             None => report.error(
-                place,
+                location,
                 format!("conf.http.hostnames[{i}]"),
                 format!(
-                    "'{hostname}' is neither a DNS name nor '*.' and a DNS name: it is left out"
+                    "'{hostname}' is ignored: must be a DNS name, optionally prefixed with '*.'"
                 ),
             ),
         }
     }
-    (given.is_empty() || !hostnames.is_empty()).then_some(Candidate { route, hostnames })
+    (configured.is_empty() || !hostnames.is_empty()).then_some(Candidate { route, hostnames })
 }
 
 #[cfg(test)]

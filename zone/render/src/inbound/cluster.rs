@@ -1,4 +1,4 @@
-//! The cluster of an inbound: the workload beside the proxy (mesh-traffic §2.1).
+//! Renders the cluster of an inbound, which points to the local application (mesh-traffic §2.1).
 
 use std::net::IpAddr;
 
@@ -25,17 +25,17 @@ use crate::resource::XdsResource;
 use crate::upstream::name;
 use crate::{http, wire};
 
-/// Built in: no policy changes them (policies §7.2).
+/// Fixed timeouts that no policy changes (policies §7.2).
 const CONNECT_TIMEOUT_MILLIS: u32 = 10_000;
 pub(crate) const IDLE_TIMEOUT_MILLIS: u32 = 7_200_000;
 
-/// The addresses from which the proxy connects to its own workload under transparent proxying: the kernel does not
-/// redirect them back to the proxy (mesh-traffic §0.1).
-const PASS_V4: &str = "127.0.0.6";
-const PASS_V6: &str = "::6";
+/// Source addresses of the sidecar's connections to its application under transparent proxying.
+/// Traffic from them is not redirected back to the sidecar (mesh-traffic §0.1).
+const PASSTHROUGH_SOURCE_V4: &str = "127.0.0.6";
+const PASSTHROUGH_SOURCE_V6: &str = "::6";
 
-/// The Envoy cluster.
-pub(crate) fn part(inbound: &ServedInbound<'_>) -> XdsResource {
+/// Builds the Envoy cluster for an inbound.
+pub(crate) fn build(inbound: &ServedInbound<'_>) -> XdsResource {
     let workload = inbound.workload;
     let ip = workload.address.parse::<IpAddr>();
     let discovery = if ip.is_ok() {
@@ -43,24 +43,25 @@ pub(crate) fn part(inbound: &ServedInbound<'_>) -> XdsResource {
     } else {
         DiscoveryType::StrictDns
     };
-    let statistics = name::statistics(&inbound.cluster);
+    let stats_name = name::stats_name(&inbound.cluster);
     let mut cluster = Cluster {
         name: inbound.cluster.clone(),
-        alt_stat_name: if statistics == inbound.cluster {
+        alt_stat_name: if stats_name == inbound.cluster {
             String::new()
         } else {
-            statistics
+            stats_name
         },
         cluster_discovery_type: Some(ClusterDiscoveryType::Type(discovery as i32)),
         connect_timeout: wire::millis(CONNECT_TIMEOUT_MILLIS),
-        // As much as clients send: their proxies have the limits that policies set.
+        // No limits here, because policies set them in the clients' proxies.
         circuit_breakers: Some(circuit_breaker::breakers(std::iter::empty())),
         load_assignment: Some(assignment(&inbound.cluster, workload)),
-        upstream_bind_config: source(inbound),
+        upstream_bind_config: bind_config(inbound),
         ..Cluster::default()
     };
     if let Some(options) = protocol_options(workload.protocol) {
-        // One key only: with a second one the map has to be written by `wire`.
+        // A single key encodes deterministically. With more keys, the map must be encoded by
+        // `wire`.
         cluster.typed_extension_protocol_options.insert(
             "envoy.extensions.upstreams.http.v3.HttpProtocolOptions".to_owned(),
             wire::any(&options),
@@ -87,15 +88,20 @@ fn assignment(cluster: &str, workload: Workload<'_>) -> ClusterLoadAssignment {
     }
 }
 
-/// From where the proxy connects to the workload; none: from anywhere.
-pub(crate) fn source(inbound: &ServedInbound<'_>) -> Option<BindConfig> {
+/// Returns the source address for connections to the application, or `None` if any address will do.
+pub(crate) fn bind_config(inbound: &ServedInbound<'_>) -> Option<BindConfig> {
     let ip: IpAddr = inbound.workload.address.parse().ok()?;
-    (inbound.transparent && !ip.is_loopback()).then(|| pass(ip))
+    (inbound.transparent && !ip.is_loopback()).then(|| passthrough_bind_config(ip))
 }
 
-/// The address from which the proxy connects to its own machine without being redirected to itself.
-pub(crate) fn pass(to: IpAddr) -> BindConfig {
-    let address = if to.is_ipv6() { PASS_V6 } else { PASS_V4 };
+/// Returns the source address from which the sidecar can connect to its own host without being
+/// redirected to itself.
+pub(crate) fn passthrough_bind_config(destination: IpAddr) -> BindConfig {
+    let address = if destination.is_ipv6() {
+        PASSTHROUGH_SOURCE_V6
+    } else {
+        PASSTHROUGH_SOURCE_V4
+    };
     BindConfig {
         source_address: Some(SocketAddress {
             address: address.to_owned(),
@@ -115,7 +121,9 @@ fn protocol_options(protocol: Protocol) -> Option<HttpProtocolOptions> {
         Protocol::Tcp | Protocol::Kafka => return None,
     };
     Some(HttpProtocolOptions {
-        common_http_protocol_options: Some(http::to_service(wire::millis(IDLE_TIMEOUT_MILLIS))),
+        common_http_protocol_options: Some(http::upstream_options(wire::millis(
+            IDLE_TIMEOUT_MILLIS,
+        ))),
         upstream_protocol_options: Some(UpstreamProtocolOptions::ExplicitHttpConfig(
             ExplicitHttpConfig {
                 protocol_config: Some(config),

@@ -1,4 +1,4 @@
-//! The HTTP connection manager of an inbound, with its routes inside (mesh-traffic §2.1).
+//! Renders the HTTP connection manager of an inbound, with inline routes (mesh-traffic §2.1).
 
 use torii_mesh::Protocol;
 use torii_proto::envoy::config::core::v3::HttpProtocolOptions;
@@ -20,7 +20,7 @@ use torii_proto::envoy::extensions::filters::network::http_connection_manager::v
 };
 use torii_proto::envoy::google::protobuf::{Any, BoolValue};
 
-use crate::http::{HEADER_LINES, HEADERS_KIB, address_as_host, of_every_age};
+use crate::http::{MAX_HEADER_COUNT, MAX_HEADERS_KIB, address_as_host, http1_options};
 use crate::inbound::cluster::IDLE_TIMEOUT_MILLIS;
 use crate::inbound::model::ServedInbound;
 use crate::inbound::rules::Rules;
@@ -29,34 +29,38 @@ use crate::policy::{fault_injection, rate_limit};
 use crate::upstream::name;
 use crate::wire;
 
-/// Built in (policies §7.2).
+/// Fixed timeout that no policy changes (policies §7.2).
 const STREAM_IDLE_TIMEOUT_MILLIS: u32 = 3_600_000;
 
-/// The manager. WebSocket is let through, as by gateways (choices §1): it would end here otherwise.
+/// Builds the HTTP connection manager. Enables WebSocket upgrades as gateways do (choices §1),
+/// because the sidecar would otherwise reject them.
 pub(crate) fn manager(inbound: &ServedInbound<'_>, rules: &Rules) -> HttpConnectionManager {
-    let client = if inbound.outside {
+    let client_cert_mode = if inbound.external {
         ForwardClientCertDetails::Sanitize
     } else {
         ForwardClientCertDetails::SanitizeSet
     };
     HttpConnectionManager {
-        stat_prefix: name::statistics(&inbound.cluster),
+        stat_prefix: name::stats_name(&inbound.cluster),
         common_http_protocol_options: Some(HttpProtocolOptions {
             idle_timeout: wire::millis(IDLE_TIMEOUT_MILLIS),
-            max_headers_count: wire::number(HEADER_LINES),
+            max_headers_count: wire::number(MAX_HEADER_COUNT),
             ..HttpProtocolOptions::default()
         }),
-        max_request_headers_kb: wire::number(HEADERS_KIB),
-        http_protocol_options: Some(of_every_age(address_as_host(inbound.address))),
+        max_request_headers_kb: wire::number(MAX_HEADERS_KIB),
+        http_protocol_options: Some(http1_options(address_as_host(inbound.address))),
         stream_idle_timeout: wire::millis(STREAM_IDLE_TIMEOUT_MILLIS),
-        forward_client_cert_details: client as i32,
-        set_current_client_cert_details: (!inbound.outside).then_some(
+        forward_client_cert_details: client_cert_mode as i32,
+        set_current_client_cert_details: (!inbound.external).then_some(
             SetCurrentClientCertDetails {
                 uri: true,
                 ..SetCurrentClientCertDetails::default()
             },
         ),
-        tracing: rules.traced.as_ref().map(|traced| traced.tracing.clone()),
+        tracing: rules
+            .tracing
+            .as_ref()
+            .map(|settings| settings.tracing.clone()),
         http_filters: filters(inbound.workload.protocol, rules),
         route_specifier: Some(RouteSpecifier::RouteConfig(routes(inbound, rules))),
         upgrade_configs: vec![UpgradeConfig {
@@ -67,8 +71,10 @@ pub(crate) fn manager(inbound: &ServedInbound<'_>, rules: &Rules) -> HttpConnect
     }
 }
 
-/// A policy that comes or goes leaves them as they are, for other filters would end the connections of the listener. Only of
-/// several FaultInjections all but the first have one of their own: a host has room for one.
+/// Returns the HTTP filters. The list stays the same when a policy is added or removed, because
+/// changing it would drain the listener's connections. The exception is a second or later
+/// FaultInjection, which needs its own filter because a virtual host can hold only one fault
+/// configuration.
 fn filters(protocol: Protocol, rules: &Rules) -> Vec<HttpFilter> {
     let mut filters = Vec::new();
     if protocol == Protocol::Grpc {
@@ -79,12 +85,12 @@ fn filters(protocol: Protocol, rules: &Rules) -> Vec<HttpFilter> {
         filters.push(filter("envoy.filters.http.grpc_stats", wire::any(&stats)));
     }
     filters.push(fault_injection::filter());
-    let others = rules.faults.iter().skip(1).enumerate();
-    filters.extend(others.map(|(n, faults)| {
+    let extra_faults = rules.faults.iter().skip(1).enumerate();
+    filters.extend(extra_faults.map(|(n, faults)| {
         let name = format!("{}.{}", fault_injection::FILTER, n + 2);
         filter(&name, wire::any(faults))
     }));
-    // Inert but for the routes that have a bucket.
+    // Has no effect except on routes that configure a token bucket.
     let limit = LocalRateLimit {
         stat_prefix: "rate_limit".to_owned(),
         ..LocalRateLimit::default()
@@ -105,15 +111,16 @@ fn filter(name: &str, config: Any) -> HttpFilter {
     }
 }
 
-/// A route for each limit, then one for everything. The workload does not see the header: it is removed after routes
-/// are matched.
+/// Builds one route per rate limit, followed by a catch-all route. The tags header is removed after
+/// route matching, so the application does not see it.
 fn routes(inbound: &ServedInbound<'_>, rules: &Rules) -> RouteConfiguration {
     let limited = rules.limits.iter().map(|limit| {
         let mut route = route(inbound);
         if let Some(matched) = &mut route.r#match {
             matched.headers = vec![limit.sources.clone()];
         }
-        // One key only: with a second one the map has to be written by `wire`.
+        // A single key encodes deterministically. With more keys, the map must be encoded by
+        // `wire`.
         route
             .typed_per_filter_config
             .insert(rate_limit::FILTER.to_owned(), limit.bucket.clone());
@@ -125,7 +132,7 @@ fn routes(inbound: &ServedInbound<'_>, rules: &Rules) -> RouteConfiguration {
         routes: limited.chain([route(inbound)]).collect(),
         ..VirtualHost::default()
     };
-    // One key only, as above.
+    // A single key, as above.
     let faults = rules.faults.first().map(wire::any);
     let faults = faults.map(|faults| (fault_injection::FILTER.to_owned(), faults));
     host.typed_per_filter_config.extend(faults);
@@ -139,7 +146,7 @@ fn routes(inbound: &ServedInbound<'_>, rules: &Rules) -> RouteConfiguration {
 }
 
 fn route(inbound: &ServedInbound<'_>) -> Route {
-    let by_name = HostRewriteSpecifier::AutoHostRewrite(BoolValue { value: true });
+    let auto_rewrite = HostRewriteSpecifier::AutoHostRewrite(BoolValue { value: true });
     Route {
         r#match: Some(RouteMatch {
             path_specifier: Some(PathSpecifier::Prefix("/".to_owned())),
@@ -147,8 +154,8 @@ fn route(inbound: &ServedInbound<'_>) -> Route {
         }),
         action: Some(Action::Route(RouteAction {
             cluster_specifier: Some(ClusterSpecifier::Cluster(inbound.cluster.clone())),
-            host_rewrite_specifier: inbound.outside.then_some(by_name),
-            // None: the client's proxy has one.
+            host_rewrite_specifier: inbound.external.then_some(auto_rewrite),
+            // No timeout here, because the client's proxy sets one.
             timeout: wire::millis(0),
             ..RouteAction::default()
         })),

@@ -1,4 +1,4 @@
-//! The listener of an inbound: its chains, and what tells them apart (mesh-traffic §1.9, §2.1).
+//! Renders the listener of an inbound and its filter chains (mesh-traffic §1.9, §2.1).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use torii_resource::kinds::TrafficPermission;
 use torii_resource::policy::Policy;
 
 use crate::inbound::cluster::IDLE_TIMEOUT_MILLIS;
-use crate::inbound::model::{Security, ServedInbound};
+use crate::inbound::model::{MtlsMode, ServedInbound};
 use crate::inbound::rules::Rules;
 use crate::inbound::{http, rbac};
 use crate::resource::XdsResource;
@@ -27,36 +27,37 @@ use crate::tls::inspector::tls_inspector;
 use crate::upstream::name;
 use crate::wire;
 
-/// Silence after which a connection counts as plain text: one lost packet of a proxy's hello is no silence.
-const SILENCE_MILLIS: u32 = 500;
-/// `Listener.metadata`
-const METADATA: u32 = 6;
-/// `Metadata.filter_metadata`
-const FILTER_METADATA: u32 = 1;
+/// Time after which a connection that has sent nothing is treated as plaintext. Long enough to
+/// survive one lost packet of a proxy's ClientHello.
+const TLS_INSPECTOR_TIMEOUT_MILLIS: u32 = 500;
+/// Field number of `Listener.metadata`.
+const METADATA_FIELD: u32 = 6;
+/// Field number of `Metadata.filter_metadata`.
+const FILTER_METADATA_FIELD: u32 = 1;
 
-/// Security of a listener.
+/// The mTLS mode and authorization of a listener.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct InboundSecurity<'a> {
     pub(crate) mesh: &'a str,
-    pub(crate) security: Security,
-    /// The permission in front of it.
+    pub(crate) security: MtlsMode,
+    /// The TrafficPermission that applies to the inbound.
     pub(crate) permission: Option<&'a Policy<TrafficPermission>>,
 }
 
-/// The Envoy listener.
-pub(crate) fn part(
+/// Builds the Envoy listener for an inbound.
+pub(crate) fn build(
     inbound: &ServedInbound<'_>,
-    guard: InboundSecurity<'_>,
+    access: InboundSecurity<'_>,
     rules: &Rules,
 ) -> XdsResource {
-    let (chains, secrets) = chains(inbound, guard, rules);
-    let inspectors = match guard.security {
-        Security::Permissive => vec![tls_inspector()],
-        Security::Off | Security::Strict => Vec::new(),
+    let (chains, secrets) = chains(inbound, access, rules);
+    let inspectors = match access.security {
+        MtlsMode::Permissive => vec![tls_inspector()],
+        MtlsMode::Off | MtlsMode::Strict => Vec::new(),
     };
-    // Proxies speak at once. Who is silent is no proxy, and may wait for the workload's first bytes, as the clients of
-    // MySQL and SMTP do.
-    let awaits_greeting = !inspectors.is_empty() && !inbound.workload.protocol.is_http();
+    // Proxies send a ClientHello immediately. A client that sends nothing is not a proxy and may be
+    // waiting for a server-first protocol such as MySQL or SMTP.
+    let may_be_server_first = !inspectors.is_empty() && !inbound.workload.protocol.is_http();
     let listener = Listener {
         name: inbound.listener.clone(),
         address: Some(wire::address(inbound.address, inbound.port)),
@@ -64,10 +65,10 @@ pub(crate) fn part(
         enable_reuse_port: Some(BoolValue { value: false }),
         bind_to_port: inbound.transparent.then_some(BoolValue { value: false }),
         listener_filters: inspectors,
-        listener_filters_timeout: awaits_greeting
-            .then(|| wire::millis(SILENCE_MILLIS))
+        listener_filters_timeout: may_be_server_first
+            .then(|| wire::millis(TLS_INSPECTOR_TIMEOUT_MILLIS))
             .flatten(),
-        continue_on_listener_filters_timeout: awaits_greeting,
+        continue_on_listener_filters_timeout: may_be_server_first,
         filter_chains: chains,
         ..Listener::default()
     };
@@ -76,10 +77,16 @@ pub(crate) fn part(
         .iter()
         .map(|(key, value)| (key.as_str(), Kind::StringValue(value.clone())))
         .collect();
-    let metadata = wire::map(FILTER_METADATA, [("io.kuma.tags", wire::structure(&tags))]);
+    let metadata = wire::map(
+        FILTER_METADATA_FIELD,
+        [("io.kuma.tags", wire::encode_struct(&tags))],
+    );
     let mut body = listener.encode_to_vec();
-    wire::append(&mut body, METADATA, &metadata);
-    let collector = rules.traced.iter().map(|traced| traced.collector.clone());
+    wire::append(&mut body, METADATA_FIELD, &metadata);
+    let collector = rules
+        .tracing
+        .iter()
+        .map(|settings| settings.collector.clone());
     XdsResource::from_body(inbound.listener.clone(), Bytes::from(body))
         .with_clusters(collector.chain([Arc::from(inbound.cluster.as_str())]))
         .with_secrets(secrets)
@@ -87,49 +94,50 @@ pub(crate) fn part(
 
 fn chains(
     inbound: &ServedInbound<'_>,
-    guard: InboundSecurity<'_>,
+    access: InboundSecurity<'_>,
     rules: &Rules,
 ) -> (Vec<FilterChain>, Vec<Arc<str>>) {
     let filter = filter(inbound, rules);
-    let open = |matched| FilterChain {
-        filter_chain_match: matched,
+    let plain_chain = |chain_match| FilterChain {
+        filter_chain_match: chain_match,
         filters: vec![filter.clone()],
         ..FilterChain::default()
     };
-    if guard.security == Security::Off {
-        return (vec![open(None)], Vec::new());
+    if access.security == MtlsMode::Off {
+        return (vec![plain_chain(None)], Vec::new());
     }
-    let tls = context::downstream_mesh(guard.mesh);
-    let permitted = rbac::filter(guard.mesh, &inbound.listener, guard.permission);
-    let closed = |matched| FilterChain {
-        filter_chain_match: matched,
-        filters: vec![permitted, filter.clone()],
+    let tls = context::downstream_mesh(access.mesh);
+    let rbac_filter = rbac::filter(access.mesh, &inbound.listener, access.permission);
+    let mtls_chain = |chain_match| FilterChain {
+        filter_chain_match: chain_match,
+        filters: vec![rbac_filter, filter.clone()],
         transport_socket: Some(tls.socket),
-        transport_socket_connect_timeout: wire::millis(context::HANDSHAKE_MILLIS),
+        transport_socket_connect_timeout: wire::millis(context::HANDSHAKE_TIMEOUT_MILLIS),
         ..FilterChain::default()
     };
-    let chains = match guard.security {
-        Security::Permissive => vec![
-            open(transport("raw_buffer", &[])),
-            // TLS of the workload's own.
-            open(transport("tls", &[])),
-            closed(transport("tls", &[context::MESH_PROTOCOL])),
+    let chains = match access.security {
+        MtlsMode::Permissive => vec![
+            plain_chain(transport("raw_buffer", &[])),
+            // TLS that the application terminates itself.
+            plain_chain(transport("tls", &[])),
+            mtls_chain(transport("tls", &[context::MESH_ALPN])),
         ],
-        Security::Off | Security::Strict => vec![closed(None)],
+        MtlsMode::Off | MtlsMode::Strict => vec![mtls_chain(None)],
     };
     (chains, tls.secrets)
 }
 
-fn transport(protocol: &str, applications: &[&str]) -> Option<FilterChainMatch> {
+fn transport(protocol: &str, alpn: &[&str]) -> Option<FilterChainMatch> {
     Some(FilterChainMatch {
         transport_protocol: protocol.to_owned(),
-        application_protocols: applications.iter().map(|name| (*name).to_owned()).collect(),
+        application_protocols: alpn.iter().map(|name| (*name).to_owned()).collect(),
         ..FilterChainMatch::default()
     })
 }
 
-/// Kafka is treated as bytes: its filter is not in Envoy but in its contributed extensions, without which Envoy refuses
-/// the listener (DEVIATE, mesh-traffic §2.1).
+/// Builds the network filter of an inbound. Kafka is proxied as plain TCP, because its filter
+/// exists only in Envoy's contrib builds and other builds would reject the listener (DEVIATE,
+/// mesh-traffic §2.1).
 pub(crate) fn filter(inbound: &ServedInbound<'_>, rules: &Rules) -> Filter {
     let (name, config) = match inbound.workload.protocol {
         Protocol::Http | Protocol::Http2 | Protocol::Grpc => (
@@ -138,7 +146,7 @@ pub(crate) fn filter(inbound: &ServedInbound<'_>, rules: &Rules) -> Filter {
         ),
         Protocol::Tcp | Protocol::Kafka => {
             let proxy = TcpProxy {
-                stat_prefix: name::statistics(&inbound.cluster),
+                stat_prefix: name::stats_name(&inbound.cluster),
                 cluster_specifier: Some(ClusterSpecifier::Cluster(inbound.cluster.clone())),
                 idle_timeout: wire::millis(IDLE_TIMEOUT_MILLIS),
                 ..TcpProxy::default()

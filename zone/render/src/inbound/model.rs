@@ -1,4 +1,5 @@
-//! Inbounds as they are served: addresses, names, protocol. What cannot be served is reported and left out.
+//! Resolves the inbounds of a Dataplane to addresses, names and protocols. Invalid inbounds are
+//! reported and omitted.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -15,19 +16,19 @@ use torii_resource::tags::{PROTOCOL, SERVICE, Tags};
 
 use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 
-/// Security of connections, and how they are told apart (mesh-traffic §1.9).
+/// The mTLS mode of inbound connections (mesh-traffic §1.9).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Security {
+pub(crate) enum MtlsMode {
     /// The mesh has no mTLS.
     Off,
-    /// Proxies of the mesh alone.
+    /// Accepts only mTLS from proxies of the mesh.
     Strict,
-    /// Proxies of the mesh, and anybody in plain text.
+    /// Accepts mTLS from proxies of the mesh and plaintext from any client.
     Permissive,
 }
 
-impl Security {
-    pub(crate) fn of(mesh: &Mesh) -> Self {
+impl MtlsMode {
+    pub(crate) fn for_mesh(mesh: &Mesh) -> Self {
         let enabled = mesh.mtls.as_ref().and_then(|mtls| {
             mtls.backends
                 .iter()
@@ -41,42 +42,43 @@ impl Security {
     }
 }
 
-/// An inbound that can be served.
+/// A validated inbound.
 #[derive(Debug)]
 pub(crate) struct ServedInbound<'a> {
     /// Name of the Envoy listener.
     pub(crate) listener: String,
-    /// Address that it listens on.
+    /// Address that the listener binds.
     pub(crate) address: &'a str,
     pub(crate) port: u32,
-    /// Connections are redirected to the proxy by the kernel.
+    /// Whether connections reach the listener through transparent proxy redirection.
     pub(crate) transparent: bool,
     /// Name of the Envoy cluster.
     pub(crate) cluster: String,
     pub(crate) workload: Workload<'a>,
-    /// The workload is outside of the mesh: it wants to be asked by its own name, and is not told who asks.
-    pub(crate) outside: bool,
+    /// Whether the upstream is an external service. If so, the Host header is rewritten to its
+    /// hostname and the client's identity is not forwarded.
+    pub(crate) external: bool,
     pub(crate) service: &'a str,
     pub(crate) tags: &'a Tags,
-    /// Probe that finds out whether the workload takes connections; none: nobody wants to know.
+    /// Health probe of the application, if configured.
     pub(crate) probe: Option<&'a ServiceProbe>,
 }
 
-/// Application that the inbound sends to.
+/// The application that an inbound forwards to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Workload<'a> {
     pub(crate) address: &'a str,
     pub(crate) port: u32,
-    /// Protocol; one that is not known is treated as bytes.
+    /// Unknown protocols are treated as TCP.
     pub(crate) protocol: Protocol,
 }
 
-/// Whether an inbound is served at all, ready or not.
+/// Returns whether an inbound gets a listener, regardless of its readiness.
 pub(crate) fn has_listener(spec: &Spec) -> bool {
-    spec.port != Dataplane::NO_PORT && spec.state() != State::Ignored
+    spec.port != Dataplane::SERVICELESS_PORT && spec.state() != State::Ignored
 }
 
-/// The inbounds of a Dataplane in order of the document.
+/// Returns the valid inbounds of a Dataplane in document order.
 pub(crate) fn inbounds<'a>(
     networking: &'a Networking,
     dataplane: &ResourceKey,
@@ -85,59 +87,65 @@ pub(crate) fn inbounds<'a>(
     let transparent = networking
         .transparent_proxying
         .as_ref()
-        .is_some_and(|one| one.redirect_port_inbound != 0 && one.redirect_port_outbound != 0);
+        .is_some_and(|proxying| {
+            proxying.redirect_port_inbound != 0 && proxying.redirect_port_outbound != 0
+        });
     let mut listeners: BTreeMap<String, (Workload<'a>, &'a str)> = BTreeMap::new();
     let mut clusters: BTreeMap<String, Workload<'a>> = BTreeMap::new();
-    let mut all = Vec::new();
+    let mut served = Vec::new();
     for (index, spec) in networking.inbound.iter().enumerate() {
         if !has_listener(spec) {
             continue;
         }
         let mut inbound = inbound(spec, networking, transparent);
         let first = listeners.get(&inbound.listener).copied();
-        let fault = check(&inbound).or_else(|| {
-            let reason = "an inbound before it has the same address and port: leave one";
+        let error = validate(&inbound).or_else(|| {
+            let reason = "an earlier inbound has the same address and port: remove one of them";
             let (workload, _) = first?;
             (workload != inbound.workload).then(|| ("port", reason.to_owned()))
         });
-        let place = DiagnosticLocation {
-            part: &inbound.listener,
+        let location = DiagnosticLocation {
+            xds_name: &inbound.listener,
             resource: dataplane,
         };
-        if let Some((field, reason)) = fault {
+        if let Some((field, reason)) = error {
             report.error(
-                place,
+                location,
                 format!("networking.inbound[{index}].{field}"),
                 reason,
             );
             continue;
         }
         if let Some((_, service)) = first {
-            // As when two Services of Kubernetes lead to one port of a pod.
+            // This happens when two Kubernetes Services target the same port of a pod.
             let reason = format!(
-                "an inbound before it serves the same: what comes here has the policies of service '{service}'"
+                "an earlier inbound has the same address, port and application, so the policies of service '{service}' apply to this traffic"
             );
-            report.note(place, format!("networking.inbound[{index}].port"), reason);
+            report.note(
+                location,
+                format!("networking.inbound[{index}].port"),
+                reason,
+            );
             continue;
         }
         listeners.insert(
             inbound.listener.clone(),
             (inbound.workload, inbound.service),
         );
-        let known = clusters
+        let existing = clusters
             .entry(inbound.cluster.clone())
             .or_insert(inbound.workload);
-        if *known != inbound.workload {
-            // The same port at another address or of another protocol: Kuma sends to one of them only.
+        if *existing != inbound.workload {
+            // Same port with a different address or protocol. Kuma would route to only one of them.
             inbound.cluster = format!("{}-{index}", inbound.cluster);
         }
-        all.push(inbound);
+        served.push(inbound);
     }
-    all
+    served
 }
 
 fn inbound<'a>(spec: &'a Spec, networking: &'a Networking, transparent: bool) -> ServedInbound<'a> {
-    let or = |given: &'a str, other: &'a str| if given.is_empty() { other } else { given };
+    let or = |value: &'a str, fallback: &'a str| if value.is_empty() { fallback } else { value };
     let address = or(&spec.address, &networking.address);
     let port = match spec.service_port {
         0 => spec.port,
@@ -155,7 +163,7 @@ fn inbound<'a>(spec: &'a Spec, networking: &'a Networking, transparent: bool) ->
             port,
             protocol: Protocol::parse(protocol).unwrap_or(Protocol::Tcp),
         },
-        outside: false,
+        external: false,
         service: spec.tags.get(SERVICE).map_or("", String::as_str),
         tags: &spec.tags,
         probe: spec.service_probe.as_ref(),
@@ -170,26 +178,18 @@ fn listener_name(address: &str, port: u32) -> String {
     }
 }
 
-/// Fault for which Envoy would refuse the inbound.
-fn check(inbound: &ServedInbound<'_>) -> Option<(&'static str, String)> {
+/// Returns the field and reason if Envoy would reject the inbound.
+fn validate(inbound: &ServedInbound<'_>) -> Option<(&'static str, String)> {
     let port = |field, port: u32| {
-        let good = (1..=65_535).contains(&port);
-        (!good).then(|| {
-            (
-                field,
-                format!("{port} is not a port: use one from 1 to 65535"),
-            )
-        })
+        let is_valid = (1..=65_535).contains(&port);
+        (!is_valid).then(|| (field, format!("{port} is not a valid port: use 1 to 65535")))
     };
     if inbound.service.is_empty() {
-        let reason = format!("the tag {SERVICE} is missing: add it");
+        let reason = format!("missing required tag {SERVICE}");
         return Some(("tags", reason));
     }
     if inbound.address.parse::<IpAddr>().is_err() {
-        let reason = format!(
-            "'{}' cannot be listened on: give an IP address",
-            inbound.address
-        );
+        let reason = format!("cannot listen on '{}': use an IP address", inbound.address);
         return Some(("address", reason));
     }
     port("port", inbound.port).or_else(|| port("servicePort", inbound.workload.port))

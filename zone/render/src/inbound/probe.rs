@@ -1,4 +1,5 @@
-//! Probes of applications, which their Envoys make on the zone's behalf (control-plane-api §13), and what follows from them.
+//! Builds the application health checks that Envoy runs for the zone control plane over HDS
+//! (control-plane-api §13), and applies their results.
 
 use torii_mesh::is_ready;
 use torii_proto::envoy::config::core::v3::health_check::{HealthChecker, TcpHealthCheck};
@@ -20,56 +21,59 @@ use crate::inbound::model::{self, ServedInbound};
 use crate::wire;
 
 /// Defaults of a `serviceProbe`.
-const INTERVAL: Duration = seconds(1);
-const TIMEOUT: Duration = seconds(2);
-const THRESHOLD: u32 = 1;
-/// Interval at which an Envoy tells what it found.
-const TOLD_EVERY: Duration = seconds(1);
+const DEFAULT_INTERVAL: Duration = seconds(1);
+const DEFAULT_TIMEOUT: Duration = seconds(2);
+const DEFAULT_THRESHOLD: u32 = 1;
+/// Interval at which Envoy reports the results.
+const REPORT_INTERVAL: Duration = seconds(1);
 
 const fn seconds(seconds: i64) -> Duration {
     Duration { seconds, nanos: 0 }
 }
 
-/// Returns the probes that the Envoy of a Dataplane is to make: whether the application takes connections, for each inbound
-/// that has a `serviceProbe`. The name of each is that of the inbound's listener.
+/// Returns a TCP health check for each inbound of the Dataplane that has a `serviceProbe`. Each
+/// check is named after the inbound's listener.
 pub fn service_probes(dataplane: &DataplaneSpec) -> HealthCheckSpecifier {
     HealthCheckSpecifier {
-        cluster_health_checks: probed(dataplane).iter().map(check).collect(),
-        interval: Some(TOLD_EVERY),
+        cluster_health_checks: probed_inbounds(dataplane)
+            .iter()
+            .map(cluster_health_check)
+            .collect(),
+        interval: Some(REPORT_INTERVAL),
     }
 }
 
-/// The inbounds with a `serviceProbe` that are served.
-fn probed(dataplane: &DataplaneSpec) -> Vec<ServedInbound<'_>> {
+/// Returns the valid inbounds that have a `serviceProbe`.
+fn probed_inbounds(dataplane: &DataplaneSpec) -> Vec<ServedInbound<'_>> {
     let Some(networking) = &dataplane.networking else {
         return Vec::new();
     };
-    // Whose generator reports what is wrong.
-    let nobody = ResourceKey::of::<kinds::Dataplane>("", "");
-    let mut all = model::inbounds(networking, &nobody, &mut RenderDiagnostics::default());
-    all.retain(|inbound| inbound.probe.is_some());
-    all
+    // Diagnostics are discarded here, because the sidecar renderer reports them.
+    let unused_key = ResourceKey::of::<kinds::Dataplane>("", "");
+    let mut inbounds = model::inbounds(networking, &unused_key, &mut RenderDiagnostics::default());
+    inbounds.retain(|inbound| inbound.probe.is_some());
+    inbounds
 }
 
-fn check(inbound: &ServedInbound<'_>) -> ClusterHealthCheck {
+fn cluster_health_check(inbound: &ServedInbound<'_>) -> ClusterHealthCheck {
     let probe = inbound.probe.cloned().unwrap_or_default();
     let ServiceProbe {
         interval, timeout, ..
     } = probe;
-    let time = |given: Option<prost_types::Duration>, default| {
-        given.map_or(default, |given| Duration {
-            seconds: given.seconds,
-            nanos: given.nanos,
+    let duration_or = |value: Option<prost_types::Duration>, default| {
+        value.map_or(default, |value| Duration {
+            seconds: value.seconds,
+            nanos: value.nanos,
         })
     };
-    let interval = time(interval, INTERVAL);
+    let interval = duration_or(interval, DEFAULT_INTERVAL);
     let health_check = HealthCheck {
-        timeout: Some(time(timeout, TIMEOUT)),
+        timeout: Some(duration_or(timeout, DEFAULT_TIMEOUT)),
         interval: Some(interval),
-        // Nobody sends anything through the cluster that Envoy makes for this.
+        // The cluster that Envoy creates for this check never carries traffic.
         no_traffic_interval: Some(interval),
-        healthy_threshold: wire::number(probe.healthy_threshold.unwrap_or(THRESHOLD)),
-        unhealthy_threshold: wire::number(probe.unhealthy_threshold.unwrap_or(THRESHOLD)),
+        healthy_threshold: wire::number(probe.healthy_threshold.unwrap_or(DEFAULT_THRESHOLD)),
+        unhealthy_threshold: wire::number(probe.unhealthy_threshold.unwrap_or(DEFAULT_THRESHOLD)),
         health_checker: Some(HealthChecker::TcpHealthCheck(TcpHealthCheck::default())),
         ..HealthCheck::default()
     };
@@ -85,49 +89,56 @@ fn check(inbound: &ServedInbound<'_>) -> ClusterHealthCheck {
             endpoints: vec![endpoint],
             ..LocalityEndpoints::default()
         }],
-        upstream_bind_config: cluster::source(inbound),
+        upstream_bind_config: cluster::bind_config(inbound),
         ..ClusterHealthCheck::default()
     }
 }
 
-/// Puts inbounds into use whose applications take connections, and takes the others out of it. Whether anything changes.
-pub fn follow_probes(dataplane: &mut DataplaneSpec, found: &EndpointHealthResponse) -> bool {
-    let dead = |inbound: &ServedInbound<'_>| {
-        let mut clusters = found.cluster_endpoints_health.iter();
-        let cluster = clusters.find(|one| one.cluster_name == inbound.listener)?;
+/// Marks the probed inbounds as ready or not ready according to an HDS report. Returns whether the
+/// Dataplane changed.
+pub fn apply_probe_results(dataplane: &mut DataplaneSpec, report: &EndpointHealthResponse) -> bool {
+    let is_unhealthy = |inbound: &ServedInbound<'_>| {
+        let mut clusters = report.cluster_endpoints_health.iter();
+        let cluster = clusters.find(|health| health.cluster_name == inbound.listener)?;
         let endpoints = cluster.locality_endpoints_health.iter();
         let mut endpoints = endpoints.flat_map(|locality| &locality.endpoints_health);
         let endpoint = endpoints.next()?;
-        let alive = [HealthStatus::Unknown, HealthStatus::Healthy];
-        Some(!alive.contains(&endpoint.health_status()))
+        let healthy = [HealthStatus::Unknown, HealthStatus::Healthy];
+        Some(!healthy.contains(&endpoint.health_status()))
     };
-    let verdicts: Vec<_> = probed(dataplane)
+    let results: Vec<_> = probed_inbounds(dataplane)
         .iter()
-        .filter_map(|inbound| Some((inbound.address.to_owned(), inbound.port, dead(inbound)?)))
+        .filter_map(|inbound| {
+            Some((
+                inbound.address.to_owned(),
+                inbound.port,
+                is_unhealthy(inbound)?,
+            ))
+        })
         .collect();
     let Some(networking) = &mut dataplane.networking else {
         return false;
     };
     let mut changed = false;
     let inbounds = networking.inbound.iter_mut();
-    // One that is ignored may be at the place of one that is probed.
+    // An ignored inbound can have the same address and port as a probed one.
     for inbound in inbounds.filter(|inbound| inbound.state() != State::Ignored) {
         let address = match inbound.address.as_str() {
             "" => networking.address.as_str(),
-            own => own,
+            explicit => explicit,
         };
-        let mut verdicts = verdicts.iter();
-        let Some((.., dead)) =
-            verdicts.find(|(of, port, _)| of == address && *port == inbound.port)
+        let mut results = results.iter();
+        let Some((.., is_unhealthy)) = results
+            .find(|(probed_address, port, _)| probed_address == address && *port == inbound.port)
         else {
             continue;
         };
-        let (state, health) = match dead {
-            // What earlier versions of Kuma read.
+        let (state, health) = match is_unhealthy {
+            // Older Kuma versions read `health` instead of `state`.
             true => (State::NotReady, Some(Health { ready: false })),
             false => (State::Ready, None),
         };
-        if is_ready(inbound) == *dead {
+        if is_ready(inbound) == *is_unhealthy {
             inbound.set_state(state);
             inbound.health = health;
             changed = true;
@@ -153,7 +164,7 @@ mod tests {
         resource(&text).decode::<kinds::Dataplane>().unwrap()
     }
 
-    fn told(name: &str, status: HealthStatus) -> EndpointHealthResponse {
+    fn health_report(name: &str, status: HealthStatus) -> EndpointHealthResponse {
         let endpoint = EndpointHealth {
             health_status: status as i32,
             ..EndpointHealth::default()
@@ -171,64 +182,73 @@ mod tests {
     }
 
     #[test]
-    fn only_inbounds_with_a_probe_are_probed_as_they_say() {
+    fn only_inbounds_with_service_probe_are_checked() {
         let spec = dataplane(
             "{port: 80, servicePort: 8080, tags: {kuma.io/service: a}, serviceProbe: {interval: 3s, unhealthyThreshold: 4, \
              tcp: {}}}, {port: 81, tags: {kuma.io/service: b}}",
         );
-        let wanted = service_probes(&spec);
-        let [only] = &wanted.cluster_health_checks[..] else {
-            panic!("{wanted:?}")
+        let specifier = service_probes(&spec);
+        let [only] = &specifier.cluster_health_checks[..] else {
+            panic!("{specifier:?}")
         };
         assert_eq!(only.cluster_name, "inbound:10.0.0.1:80");
         let address = only.locality_endpoints[0].endpoints[0].address.clone();
         assert_eq!(address, Some(wire::address("10.0.0.1", 8080)));
         assert!(
             only.upstream_bind_config.is_some(),
-            "it is not led back to the proxy"
+            "the probe must not be redirected back to the sidecar"
         );
         let check = &only.health_checks[0];
         assert_eq!(check.interval, Some(seconds(3)));
-        assert_eq!(check.timeout, Some(TIMEOUT));
+        assert_eq!(check.timeout, Some(DEFAULT_TIMEOUT));
         assert_eq!(check.unhealthy_threshold, wire::number(4));
     }
 
     #[test]
-    fn an_inbound_is_in_use_as_long_as_its_application_answers() {
+    fn inbound_readiness_follows_probe_result() {
         let inbound = "{port: 80, tags: {kuma.io/service: a}, serviceProbe: {tcp: {}}}";
         let mut spec = dataplane(&format!(
             "{inbound}, {{port: 81, tags: {{kuma.io/service: b}}}}"
         ));
         let before = spec.clone();
-        let own = "inbound:10.0.0.1:80";
-        assert!(!follow_probes(&mut spec, &told(own, HealthStatus::Healthy)));
-        assert!(!follow_probes(
+        let listener = "inbound:10.0.0.1:80";
+        assert!(!apply_probe_results(
             &mut spec,
-            &told("inbound:10.0.0.1:81", HealthStatus::Unhealthy)
+            &health_report(listener, HealthStatus::Healthy)
+        ));
+        assert!(!apply_probe_results(
+            &mut spec,
+            &health_report("inbound:10.0.0.1:81", HealthStatus::Unhealthy)
         ));
         assert_eq!(spec, before);
-        assert!(follow_probes(&mut spec, &told(own, HealthStatus::Timeout)));
+        assert!(apply_probe_results(
+            &mut spec,
+            &health_report(listener, HealthStatus::Timeout)
+        ));
         let inbounds = &spec.networking.as_ref().unwrap().inbound;
         assert_eq!(inbounds[0].state(), State::NotReady);
         assert_eq!(inbounds[1].state(), State::Ready);
-        assert!(!follow_probes(
+        assert!(!apply_probe_results(
             &mut spec,
-            &told(own, HealthStatus::Unhealthy)
+            &health_report(listener, HealthStatus::Unhealthy)
         ));
-        assert!(follow_probes(&mut spec, &told(own, HealthStatus::Healthy)));
+        assert!(apply_probe_results(
+            &mut spec,
+            &health_report(listener, HealthStatus::Healthy)
+        ));
         assert_eq!(spec, before);
     }
 
     #[test]
-    fn an_inbound_that_is_ignored_stays_so_at_the_place_of_one_that_is_probed() {
+    fn ignored_inbound_on_probed_port_stays_ignored() {
         let mut spec = dataplane(
             "{port: 80, tags: {kuma.io/service: a}, serviceProbe: {tcp: {}}}, \
              {port: 80, state: Ignored, tags: {kuma.io/service: b}}",
         );
         for status in [HealthStatus::Unhealthy, HealthStatus::Healthy] {
-            assert!(follow_probes(
+            assert!(apply_probe_results(
                 &mut spec,
-                &told("inbound:10.0.0.1:80", status)
+                &health_report("inbound:10.0.0.1:80", status)
             ));
             let inbounds = &spec.networking.as_ref().unwrap().inbound;
             assert_eq!(inbounds[1].state(), State::Ignored);

@@ -1,4 +1,5 @@
-//! Permission to connect: the RBAC filter of a chain that ends mTLS (mesh-traffic §1.10, policies §4.8).
+//! Renders a TrafficPermission as the RBAC filter of a filter chain that terminates mTLS
+//! (mesh-traffic §1.10, policies §4.8).
 
 use torii_proto::envoy::config::listener::v3::Filter;
 use torii_proto::envoy::config::listener::v3::filter::ConfigType;
@@ -17,14 +18,15 @@ use torii_resource::tags::{ANY, SERVICE, Tags};
 use crate::upstream::name;
 use crate::wire;
 
-/// The filter of a listener. Without a permission, or with one that has no source, nobody may connect.
+/// Builds the RBAC filter of a listener. Denies all connections if there is no permission or it has
+/// no sources.
 pub(crate) fn filter(
     mesh: &str,
     listener: &str,
     permission: Option<&Policy<TrafficPermission>>,
 ) -> Filter {
     let mut rules = Rules::default();
-    if let Some(permission) = permission.filter(|one| !one.spec.sources.is_empty()) {
+    if let Some(permission) = permission.filter(|policy| !policy.spec.sources.is_empty()) {
         let sources = permission.spec.sources.iter();
         let allowed = Allowed {
             permissions: vec![Permission {
@@ -35,12 +37,13 @@ pub(crate) fn filter(
                 .collect(),
             ..Allowed::default()
         };
-        // One key only: with a second one the map has to be written by `wire`.
+        // A single key encodes deterministically. With more keys, the map must be encoded by
+        // `wire`.
         rules.policies.insert(permission.key.name.clone(), allowed);
     }
     let rbac = Rbac {
         rules: Some(rules),
-        stat_prefix: format!("{}.", name::statistics(listener)),
+        stat_prefix: format!("{}.", name::stats_name(listener)),
         ..Rbac::default()
     };
     Filter {
@@ -49,31 +52,31 @@ pub(crate) fn filter(
     }
 }
 
-/// Proxies whose certificate has every tag of the source: the service last, others in order. A tag with any value is
-/// not looked for.
+/// Builds a principal that requires every tag of the source in the peer's certificate. Tags are
+/// listed in order, with the service last. Wildcard tags are not checked.
 fn principal(mesh: &str, source: &Tags) -> Principal {
-    let named = source.iter().filter(|(_, value)| *value != ANY);
-    let (services, others): (Vec<_>, Vec<_>) = named.partition(|(key, _)| *key == SERVICE);
+    let specific = source.iter().filter(|(_, value)| *value != ANY);
+    let (services, others): (Vec<_>, Vec<_>) = specific.partition(|(key, _)| *key == SERVICE);
     let others = others
         .into_iter()
         .map(|(key, value)| format!("kuma://{key}/{value}"));
     let services = services
         .into_iter()
         .map(|(_, service)| format!("spiffe://{mesh}/{service}"));
-    let mut ids: Vec<_> = others.chain(services).map(certified).collect();
+    let mut ids: Vec<_> = others.chain(services).map(uri_principal).collect();
     match (ids.pop(), ids.is_empty()) {
-        (None, _) => of(Identifier::Any(true)),
+        (None, _) => from_identifier(Identifier::Any(true)),
         (Some(only), true) => only,
         (Some(last), false) => {
             ids.push(last);
-            of(Identifier::AndIds(Set { ids }))
+            from_identifier(Identifier::AndIds(Set { ids }))
         }
     }
 }
 
-/// A URI of the peer's certificate.
-fn certified(uri: String) -> Principal {
-    of(Identifier::Authenticated(Authenticated {
+/// Builds a principal that matches a URI SAN of the peer's certificate.
+fn uri_principal(uri: String) -> Principal {
+    from_identifier(Identifier::Authenticated(Authenticated {
         principal_name: Some(StringMatcher {
             match_pattern: Some(MatchPattern::Exact(uri)),
             ..StringMatcher::default()
@@ -81,7 +84,7 @@ fn certified(uri: String) -> Principal {
     }))
 }
 
-fn of(identifier: Identifier) -> Principal {
+fn from_identifier(identifier: Identifier) -> Principal {
     Principal {
         identifier: Some(identifier),
     }

@@ -1,4 +1,5 @@
-//! RateLimits and FaultInjections of an inbound, each for the requests of its sources (policies §4.3, §4.6).
+//! Collects the RateLimits and FaultInjections of an inbound. Each applies only to requests from
+//! its sources (policies §4.3, §4.6).
 
 use torii_mesh::SidecarView;
 use torii_proto::envoy::config::route::v3::HeaderMatcher;
@@ -14,26 +15,26 @@ use crate::inbound::source;
 use crate::policy::tracing::{Tracer, TracingSettings};
 use crate::policy::{fault_injection, rate_limit};
 
-/// Rules for the requests of an HTTP inbound.
+/// Per-request policies of an HTTP inbound.
 #[derive(Debug, Default)]
 pub(crate) struct Rules {
-    /// Faults to inject: all that match a request act on it.
+    /// Faults to inject. Every entry that matches a request applies.
     pub(crate) faults: Vec<HttpFault>,
-    /// A route each: the first that matches a request limits it.
+    /// Rate limits, one route each. The first entry that matches a request applies.
     pub(crate) limits: Vec<Limit>,
-    /// Tracing of the requests.
-    pub(crate) traced: Option<TracingSettings>,
+    /// Tracing settings, if tracing is enabled.
+    pub(crate) tracing: Option<TracingSettings>,
 }
 
-/// The limit of the requests of some sources.
+/// A rate limit for requests from a set of sources.
 #[derive(Debug)]
 pub(crate) struct Limit {
     pub(crate) sources: HeaderMatcher,
-    /// The typed configuration of the filter.
+    /// Per-route configuration of the rate limit filter.
     pub(crate) bucket: Any,
 }
 
-/// The rules of an inbound. A policy that Envoy would refuse is reported and left out.
+/// Collects the policies of an inbound. A policy that Envoy would reject is reported and omitted.
 pub(crate) fn rules(
     view: &SidecarView,
     tracer: Option<Tracer<'_>>,
@@ -42,7 +43,7 @@ pub(crate) fn rules(
 ) -> Rules {
     let tracer = tracer.filter(|_| inbound.workload.protocol.is_http());
     let mut rules = Rules {
-        traced: tracer.and_then(|tracer| tracer.traced(inbound.service, "INBOUND")),
+        tracing: tracer.and_then(|tracer| tracer.settings(inbound.service, "INBOUND")),
         ..Rules::default()
     };
     for policy in all_for_inbound::<FaultInjection>(view.policies(), inbound.tags) {
@@ -55,7 +56,7 @@ pub(crate) fn rules(
                 ..faults
             }),
             Ok(None) => {}
-            Err(reason) => left_out(policy, inbound, &reason, report),
+            Err(reason) => report_invalid(policy, inbound, &reason, report),
         }
     }
     for policy in all_for_inbound::<RateLimit>(view.policies(), inbound.tags) {
@@ -65,23 +66,23 @@ pub(crate) fn rules(
         match rate_limit::per_route(&policy.spec) {
             Ok(Some(bucket)) => rules.limits.push(Limit { sources, bucket }),
             Ok(None) => {}
-            Err(reason) => left_out(policy, inbound, &reason, report),
+            Err(reason) => report_invalid(policy, inbound, &reason, report),
         }
     }
     rules
 }
 
-/// The reason begins with the field.
-fn left_out<K: Kind>(
+/// Reports an invalid policy. `reason` has the form `FIELD: MESSAGE`.
+fn report_invalid<K: Kind>(
     policy: &Policy<K>,
     inbound: &ServedInbound<'_>,
     reason: &str,
     report: &mut RenderDiagnostics,
 ) {
     let (field, reason) = reason.split_once(": ").unwrap_or(("conf", reason));
-    let place = DiagnosticLocation {
-        part: &inbound.listener,
+    let location = DiagnosticLocation {
+        xds_name: &inbound.listener,
         resource: &policy.key,
     };
-    report.error(place, field, reason);
+    report.error(location, field, reason);
 }

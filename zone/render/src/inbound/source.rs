@@ -1,4 +1,4 @@
-//! The header `x-kuma-tags`, which says from whom a request comes (policies §6.4).
+//! Matches the `x-kuma-tags` header, which identifies the source of a request (policies §6.4).
 
 use torii_proto::envoy::config::route::v3::HeaderMatcher;
 use torii_proto::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
@@ -7,10 +7,11 @@ use torii_proto::envoy::r#type::matcher::v3::{RegexMatcher, StringMatcher};
 use torii_proto::kuma::mesh::v1alpha1::Selector;
 use torii_resource::tags::{ANY, Tags};
 
-/// The header in which proxies of a mesh say their tags.
+/// Header in which mesh proxies send their tags.
 pub(crate) const HEADER: &str = "x-kuma-tags";
 
-/// Requests of any of these sources. None when there is no source at all: then nothing matches.
+/// Builds a matcher for requests from any of `sources`. Returns `None` if there are no sources, in
+/// which case nothing matches.
 pub(crate) fn matcher(sources: &[Selector]) -> Option<HeaderMatcher> {
     let patterns: Vec<_> = sources
         .iter()
@@ -18,7 +19,7 @@ pub(crate) fn matcher(sources: &[Selector]) -> Option<HeaderMatcher> {
         .collect();
     let regex = match &patterns[..] {
         [] => return None,
-        [one] => one.clone(),
+        [only] => only.clone(),
         several => format!("({})", several.join("|")),
     };
     let pattern = MatchPattern::SafeRegex(RegexMatcher {
@@ -35,22 +36,23 @@ pub(crate) fn matcher(sources: &[Selector]) -> Option<HeaderMatcher> {
     })
 }
 
-/// The header is `&<key>=<value>,<value>&` for each key in order. A value is compared as a whole: Kuma's pattern also
-/// takes one that only ends alike, such as `web` for `b` (DEVIATE, policies §6.4).
+/// Builds the regex for one source. The header contains `&<key>=<value>,<value>&` for each key, in
+/// order. Values must match in full, whereas Kuma's pattern also matches a suffix, such as `web`
+/// for `b` (DEVIATE, policies §6.4).
 fn pattern(source: &Tags) -> String {
     let mut pattern = ".*".to_owned();
     for (key, value) in source {
-        pattern += &format!("&{}=", escaped(key));
+        pattern += &format!("&{}=", escape_regex(key));
         if value != ANY {
-            pattern += &format!("([^&]*,)?{}[,&]", escaped(value));
+            pattern += &format!("([^&]*,)?{}[,&]", escape_regex(value));
         }
         pattern += ".*";
     }
     pattern
 }
 
-/// Text in which nothing means anything to RE2.
-fn escaped(text: &str) -> String {
+/// Escapes RE2 metacharacters.
+fn escape_regex(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
         if r"\.+*?()|[]{}^$".contains(c) {

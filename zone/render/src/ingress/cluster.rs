@@ -1,4 +1,4 @@
-//! The cluster of a passage.
+//! Renders the cluster of an SNI route.
 
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::cluster::v3::cluster::{
@@ -8,18 +8,19 @@ use torii_proto::envoy::config::cluster::v3::cluster::{
 use crate::ingress::sni_route::SniRoute;
 use crate::policy::circuit_breaker;
 use crate::resource::XdsResource;
-use crate::upstream::cluster::{BUFFER_LIMIT, kept_alive};
+use crate::upstream::cluster::{BUFFER_LIMIT, tcp_keepalive};
 use crate::upstream::name;
 use crate::wire;
 
-/// Instances are near. Clients wait some 10 s for the end of their own handshake, in which more than one may have to be tried.
+/// Short, because the endpoints are in the same zone and several attempts must fit into the
+/// client's handshake timeout of about 10 s.
 const CONNECT_TIMEOUT_MILLIS: u32 = 3_000;
 
-/// The Envoy cluster.
-pub(crate) fn part(passage: &SniRoute<'_>) -> XdsResource {
+/// Builds the Envoy cluster for an SNI route.
+pub(crate) fn build(route: &SniRoute<'_>) -> XdsResource {
     let mut cluster = Cluster {
-        name: passage.cluster.clone(),
-        alt_stat_name: name::statistics(&passage.cluster),
+        name: route.cluster.clone(),
+        alt_stat_name: name::stats_name(&route.cluster),
         cluster_discovery_type: Some(ClusterDiscoveryType::Type(DiscoveryType::Eds as i32)),
         eds_cluster_config: Some(EdsClusterConfig {
             eds_config: Some(wire::ads()),
@@ -27,11 +28,12 @@ pub(crate) fn part(passage: &SniRoute<'_>) -> XdsResource {
         }),
         connect_timeout: wire::millis(CONNECT_TIMEOUT_MILLIS),
         per_connection_buffer_limit_bytes: wire::number(BUFFER_LIMIT),
-        // Each end of a passage has connections of its own: what clients do for theirs is not seen on the other side.
-        upstream_connection_options: Some(kept_alive()),
+        // The upstream connection is separate from the client's, so the client's keepalives do not
+        // cover it.
+        upstream_connection_options: Some(tcp_keepalive()),
         ..Cluster::default()
     };
-    // As much as clients send: their proxies have the limits that policies set.
+    // No limits here, because policies set them in the clients' proxies.
     circuit_breaker::apply(&[], &mut cluster);
-    XdsResource::new(passage.cluster.clone(), &cluster)
+    XdsResource::new(route.cluster.clone(), &cluster)
 }

@@ -1,4 +1,4 @@
-//! The listener of an ingress or egress: a chain for each server name.
+//! Renders the listener of a zone ingress or egress, with one filter chain per SNI route.
 
 use std::net::IpAddr;
 
@@ -21,10 +21,11 @@ use crate::upstream::cluster::BUFFER_LIMIT;
 use crate::upstream::name;
 use crate::wire;
 
-/// Number of instances that are tried for a connection: the client cannot know that the first one is gone.
-const ATTEMPTS: u32 = 3;
+/// Number of endpoints to try per connection, because the remote client cannot know that an
+/// endpoint is down.
+const MAX_CONNECT_ATTEMPTS: u32 = 3;
 
-/// Name of the Envoy listener.
+/// Returns the name of the Envoy listener.
 pub(crate) fn name(proxy: &ZoneProxy) -> String {
     if proxy.address.contains(':') {
         format!("inbound:[{}]:{}", proxy.address, proxy.port)
@@ -33,18 +34,17 @@ pub(crate) fn name(proxy: &ZoneProxy) -> String {
     }
 }
 
-/// The Envoy listener with these chains.
+/// Builds the Envoy listener with the given filter chains.
 ///
 /// # Errors
-/// Field and reason, when nothing can be listened on.
-pub(crate) fn part(
+/// Returns the field and the reason if the proxy's address is not an IP address.
+pub(crate) fn build(
     proxy: &ZoneProxy,
     chains: Vec<FilterChain>,
 ) -> Result<XdsResource, (&'static str, String)> {
     if proxy.address.parse::<IpAddr>().is_err() {
         let reason = format!(
-            "'{}' cannot be listened on: give an IP address of the machine; an ingress has the name by which others reach it as \
-             advertisedAddress",
+            "cannot listen on '{}': use a local IP address; for an ingress, put the public address in advertisedAddress",
             proxy.address
         );
         return Err(("networking.address", reason));
@@ -57,20 +57,21 @@ pub(crate) fn part(
         enable_reuse_port: Some(BoolValue { value: false }),
         per_connection_buffer_limit_bytes: wire::number(BUFFER_LIMIT),
         listener_filters: vec![tls_inspector()],
-        filter_chains: or_nobody(chains),
+        filter_chains: non_empty_chains(chains),
         ..Listener::default()
     };
     Ok(XdsResource::new(name, &listener))
 }
 
-/// The same for what comes through tunnels alone: nobody can connect to it.
-pub(crate) fn inside(name: &str, chains: Vec<FilterChain>) -> XdsResource {
+/// Builds an internal listener for connections that arrive through reverse tunnels. It binds no
+/// port.
+pub(crate) fn build_internal(name: &str, chains: Vec<FilterChain>) -> XdsResource {
     let listener = Listener {
         name: name.to_owned(),
         traffic_direction: TrafficDirection::Inbound as i32,
         per_connection_buffer_limit_bytes: wire::number(BUFFER_LIMIT),
         listener_filters: vec![tls_inspector()],
-        filter_chains: or_nobody(chains),
+        filter_chains: non_empty_chains(chains),
         listener_specifier: Some(ListenerSpecifier::InternalListener(
             InternalListenerConfig::default(),
         )),
@@ -79,16 +80,17 @@ pub(crate) fn inside(name: &str, chains: Vec<FilterChain>) -> XdsResource {
     XdsResource::new(name, &listener)
 }
 
-/// Envoy takes no listener without a chain. Whoever looks whether the port is open finds it so.
-fn or_nobody(mut chains: Vec<FilterChain>) -> Vec<FilterChain> {
+/// Adds an empty filter chain if there is none, because Envoy rejects a listener without chains.
+/// This keeps the port open for TCP health checks.
+fn non_empty_chains(mut chains: Vec<FilterChain>) -> Vec<FilterChain> {
     if chains.is_empty() {
         chains.push(FilterChain::default());
     }
     chains
 }
 
-/// Match of a filter chain for connections that ask for one of these server names.
-pub(crate) fn asks_for(server_names: &[String]) -> Option<FilterChainMatch> {
+/// Builds a filter chain match for TLS connections with one of these server names.
+pub(crate) fn sni_match(server_names: &[String]) -> Option<FilterChainMatch> {
     Some(FilterChainMatch {
         transport_protocol: "tls".to_owned(),
         server_names: server_names.to_vec(),
@@ -96,17 +98,17 @@ pub(crate) fn asks_for(server_names: &[String]) -> Option<FilterChainMatch> {
     })
 }
 
-/// The chain that passes connections on as they are.
-pub(crate) fn chain(passage: &SniRoute<'_>) -> FilterChain {
+/// Builds the filter chain that proxies an SNI route without terminating TLS.
+pub(crate) fn chain(route: &SniRoute<'_>) -> FilterChain {
     let proxy = TcpProxy {
-        stat_prefix: name::statistics(&passage.cluster),
-        cluster_specifier: Some(ClusterSpecifier::Cluster(passage.cluster.clone())),
+        stat_prefix: name::stats_name(&route.cluster),
+        cluster_specifier: Some(ClusterSpecifier::Cluster(route.cluster.clone())),
         idle_timeout: wire::millis(IDLE_TIMEOUT_MILLIS),
-        max_connect_attempts: wire::number(ATTEMPTS),
+        max_connect_attempts: wire::number(MAX_CONNECT_ATTEMPTS),
         ..TcpProxy::default()
     };
     FilterChain {
-        filter_chain_match: asks_for(&passage.server_names),
+        filter_chain_match: sni_match(&route.server_names),
         filters: vec![Filter {
             name: "envoy.filters.network.tcp_proxy".to_owned(),
             config_type: Some(ConfigType::TypedConfig(wire::any(&proxy))),

@@ -1,4 +1,4 @@
-//! Server names, and the instances that each leads to.
+//! Maps server names (SNI) to the endpoints that a zone ingress forwards to.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -8,84 +8,86 @@ use torii_resource::tags::{SERVICE, Tags, match_rank};
 use torii_resource::{CompactMap, ResourceKey, kinds};
 
 use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
-use crate::tls::sni::{of_port, sni};
+use crate::tls::sni::{port_server_names, sni};
 use crate::upstream::endpoint::Address;
 use crate::upstream::name;
 use crate::upstream::resolve::EndpointValidator;
 
-/// Instances that a server name leads to.
+/// A set of server names and the endpoints that they route to.
 #[derive(Debug)]
 pub(crate) struct SniRoute<'a> {
-    /// In lower case, as Envoy compares them.
+    /// Lowercase, as Envoy compares them.
     pub(crate) server_names: Vec<String>,
     /// Name of the cluster.
     pub(crate) cluster: String,
-    /// In order.
+    /// Sorted and deduplicated.
     pub(crate) addresses: Vec<Address<'a>>,
 }
 
-/// The server names of a listener, which must not have one twice: each with the cluster that it leads to.
+/// The server names in use on a listener, each with its cluster. A name can be used only once.
 #[derive(Debug)]
 pub(crate) struct ServerNames<'a> {
-    taken: BTreeMap<String, String>,
-    /// The listener, and the resource of its proxy.
-    place: DiagnosticLocation<'a>,
+    clusters_by_name: BTreeMap<String, String>,
+    /// The listener and the proxy's resource, for diagnostics.
+    location: DiagnosticLocation<'a>,
 }
 
 impl<'a> ServerNames<'a> {
-    pub(crate) fn new(place: DiagnosticLocation<'a>) -> Self {
+    pub(crate) fn new(location: DiagnosticLocation<'a>) -> Self {
         Self {
-            taken: BTreeMap::new(),
-            place,
+            clusters_by_name: BTreeMap::new(),
+            location,
         }
     }
 
-    /// The server name by which clients ask for instances of a service with these tags, in lower case as Envoy compares them, and
-    /// the name of the cluster. None when it cannot be served, which is reported.
-    pub(crate) fn take(
+    /// Registers the server name that clients use for a service's endpoints with `tags`. Returns
+    /// the lowercase server name and the cluster name, or reports an error and returns `None` if
+    /// the name is invalid or in use.
+    pub(crate) fn register(
         &mut self,
         mesh: &str,
         service: &str,
-        asked: &Tags,
+        tags: &Tags,
         report: &mut RenderDiagnostics,
     ) -> Option<(String, String)> {
-        let mut destination = asked.clone();
+        let mut destination = tags.clone();
         destination.insert(SERVICE.to_owned(), service.to_owned());
-        let of_service = name::cluster(service, &destination, &Tags::new());
-        let cluster = format!("{mesh}:{of_service}");
-        let name = sni(service, asked, mesh);
+        let service_cluster = name::cluster(service, &destination, &Tags::new());
+        let cluster = format!("{mesh}:{service_cluster}");
+        let name = sni(service, tags, mesh);
         let name = name.map_err(|reason| format!("{cluster}: {reason}"));
         let name = name.and_then(|name| self.claim(&name, &cluster));
         match name {
             Ok(name) => Some((name, cluster)),
             Err(reason) => {
-                report.error(self.place, "networking", reason);
+                report.error(self.location, "networking", reason);
                 None
             }
         }
     }
 
-    /// A server name as Envoy compares it, if no other cluster has it.
+    /// Registers and returns the lowercase server name, unless it is invalid or another cluster
+    /// uses it.
     fn claim(&mut self, name: &str, cluster: &str) -> Result<String, String> {
         if name.contains('*') {
-            // Envoy would refuse the listener.
+            // Envoy would reject the listener.
             return Err(format!(
-                "{cluster}: nobody can look for a server name with '*' in it: rename the service or its tags"
+                "{cluster}: a server name cannot contain '*'; rename the service or its tags"
             ));
         }
         let name = name.to_lowercase();
-        if let Some(known) = self.taken.get(&name) {
+        if let Some(existing) = self.clusters_by_name.get(&name) {
             return Err(format!(
-                "{known} and {cluster} cannot be told apart, for server names are the same in upper and lower case: rename one \
-                     of the services; only the first is reached this way"
+                "{existing} and {cluster} have the same server name, which is case-insensitive, so only the first is reachable; rename one of the services"
             ));
         }
-        self.taken.insert(name.clone(), cluster.to_owned());
+        self.clusters_by_name
+            .insert(name.clone(), cluster.to_owned());
         Ok(name)
     }
 
-    /// Server names that are made for a cluster; those that nothing else has.
-    pub(crate) fn take_all(&mut self, names: Vec<String>, cluster: &str) -> Vec<String> {
+    /// Registers generated server names for a cluster and returns those that were available.
+    pub(crate) fn register_all(&mut self, names: Vec<String>, cluster: &str) -> Vec<String> {
         let names = names.into_iter();
         names
             .filter_map(|name| self.claim(&name, cluster).ok())
@@ -93,27 +95,27 @@ impl<'a> ServerNames<'a> {
     }
 }
 
-/// The passages of an ingress.
-pub(crate) fn passages<'a>(
+/// Returns the SNI routes of an ingress.
+pub(crate) fn sni_routes<'a>(
     view: &'a IngressView,
     listener: &str,
     report: &mut RenderDiagnostics,
 ) -> Vec<SniRoute<'a>> {
     let key = view.proxy.id.key();
     let mut names = ServerNames::new(DiagnosticLocation {
-        part: listener,
+        xds_name: listener,
         resource: &key,
     });
-    let mut found = Vec::new();
+    let mut routes = Vec::new();
     for mesh in view.meshes.iter().filter(|mesh| mesh.mtls) {
         for service in &mesh.services {
-            for asked in &service.asked {
-                let taken = names.take(&mesh.name, &service.name, asked, report);
-                let Some((server_name, cluster)) = taken else {
+            for subset in &service.subsets {
+                let registered = names.register(&mesh.name, &service.name, subset, report);
+                let Some((server_name, cluster)) = registered else {
                     continue;
                 };
-                let addresses = addresses(view, mesh, (service, asked), &cluster, report);
-                found.push(SniRoute {
+                let addresses = addresses(view, mesh, (service, subset), &cluster, report);
+                routes.push(SniRoute {
                     server_names: vec![server_name],
                     cluster,
                     addresses,
@@ -127,59 +129,60 @@ pub(crate) fn passages<'a>(
                 None => port.name.clone(),
             };
             let cluster = format!("{}:{name}.{}.{kind}", mesh.name, port.port);
-            let server_names = names.take_all(of_port(&mesh.name, &view.zone, port), &cluster);
+            let server_names =
+                names.register_all(port_server_names(&mesh.name, &view.zone, port), &cluster);
             if server_names.is_empty() {
                 continue;
             }
-            let addresses = usable(view, mesh, port.endpoints.iter(), &cluster, report);
-            found.push(SniRoute {
+            let addresses = usable_addresses(view, mesh, port.endpoints.iter(), &cluster, report);
+            routes.push(SniRoute {
                 server_names,
                 cluster,
                 addresses: sorted(addresses),
             });
         }
     }
-    found
+    routes
 }
 
-/// Nobody beside the ingress has to know more of an instance than where it is.
+/// Ingress endpoints need only an address, so they carry no tags.
 static NO_TAGS: LazyLock<CompactMap> = LazyLock::new(CompactMap::default);
 
 fn addresses<'a>(
     view: &'a IngressView,
     mesh: &ExportedMesh,
-    (service, asked): (&'a ExportedService, &Tags),
+    (service, subset): (&'a ExportedService, &Tags),
     cluster: &str,
     report: &mut RenderDiagnostics,
 ) -> Vec<Address<'a>> {
     let endpoints = service.endpoints();
-    let wanted = endpoints.filter(|endpoint| match_rank(asked, &endpoint.tags).is_some());
-    let mut addresses = usable(view, mesh, wanted, cluster, report);
-    // TLS for what is outside ends at an egress.
-    let mut outside = service.outside.iter();
-    if outside.any(|tags| match_rank(asked, tags).is_some()) {
+    let matching = endpoints.filter(|endpoint| match_rank(subset, &endpoint.tags).is_some());
+    let mut addresses = usable_addresses(view, mesh, matching, cluster, report);
+    // External services are reached through an egress, which terminates mTLS.
+    let mut external = service.external.iter();
+    if external.any(|tags| match_rank(subset, tags).is_some()) {
         addresses.extend(view.egresses.iter().map(|egress| Address {
             host: &egress.address,
             port: egress.port,
             weight: 1,
             tags: &NO_TAGS,
-            mark: None,
+            extra_metadata: None,
         }));
     }
     sorted(addresses)
 }
 
-/// The addresses of instances, without those that cannot be used, which are reported.
-fn usable<'a>(
+/// Returns the addresses of `endpoints`. Unusable addresses are reported and omitted.
+fn usable_addresses<'a>(
     view: &'a IngressView,
     mesh: &ExportedMesh,
     endpoints: impl Iterator<Item = &'a Arc<Endpoint>>,
     cluster: &str,
     report: &mut RenderDiagnostics,
 ) -> Vec<Address<'a>> {
-    let usable = EndpointValidator {
-        home: &view.home,
-        part: cluster,
+    let validator = EndpointValidator {
+        local_addresses: &view.local_addresses,
+        cluster: cluster,
     };
     let addresses = endpoints.filter_map(|endpoint| {
         let host = view.hosts.get(endpoint.address.as_str());
@@ -188,11 +191,11 @@ fn usable<'a>(
             port: endpoint.port,
             weight: 1,
             tags: &NO_TAGS,
-            mark: None,
+            extra_metadata: None,
         };
         let fields = ("networking.address", "networking.inbound");
         let key = || ResourceKey::of::<kinds::Dataplane>(&mesh.name, &endpoint.dataplane);
-        usable
+        validator
             .check(&address, fields, key, report)
             .then_some(address)
     });

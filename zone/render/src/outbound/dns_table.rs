@@ -1,4 +1,5 @@
-//! The names of the mesh, for the program that answers the DNS questions of applications (names §1, §2.1).
+//! Renders the listener that publishes mesh hostnames to the data plane agent's DNS proxy
+//! (names §1, §2.1).
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -40,26 +41,27 @@ use crate::gateway::route;
 use crate::resource::{XdsResource, XdsResourceVersion};
 use crate::wire;
 
-/// Names by which data plane programs know the listeners.
-const CONFIGURATION: &str = "_kuma:dynamicconfig";
-/// Name of the route configuration that has the names, in the form in which a proxy is sent it.
-pub const NAMES_TABLE: &str = "_kuma:dynamicconfig:*";
-const DNS: &str = "kuma:dns";
-/// Seconds for which an answer may be remembered.
-const TTL: u32 = 30;
+/// Listener names that data plane agents expect.
+const DYNAMIC_CONFIG_LISTENER: &str = "_kuma:dynamicconfig";
+/// Name of the RDS resource that holds the hostnames, as it is sent to a proxy.
+pub const DNS_TABLE_ROUTE_CONFIG: &str = "_kuma:dynamicconfig:*";
+const DNS_LISTENER: &str = "kuma:dns";
+/// TTL of DNS answers, in seconds.
+const TTL_SECS: u32 = 30;
 const PATH: &str = "/dns";
-/// Envoy refuses longer answers than it was told to expect, and the listener with them.
-const LEAST_LIMIT: usize = 4_096;
+/// Minimum value of `max_direct_response_body_size_bytes`. Envoy rejects the listener if a direct
+/// response exceeds that limit.
+const MIN_BODY_LIMIT_BYTES: usize = 4_096;
 
-/// The virtual address of each name, and its IPv6 address where applications are redirected there too.
+/// Maps each hostname to its VIP, and to its IPv6 VIP if IPv6 is redirected.
 pub(crate) type Records<'a> = BTreeMap<&'a str, (Ipv4Addr, Option<Ipv6Addr>)>;
 
-/// The listener through which the program learns the names. Without any it says so: a program that hears nothing keeps what it
-/// has, and waits with its start.
-pub(crate) fn part(resolver: &DnsMode, records: &Records<'_>) -> XdsResource {
-    match resolver {
-        DnsMode::Socket(path) => configuration(path, &document(records)),
-        DnsMode::Port(port) => dns(*port, records),
+/// Builds the listener from which the agent gets the hostnames. It is built even for an empty
+/// table, because an agent that gets no response keeps its old table or delays its startup.
+pub(crate) fn build(mode: &DnsMode, records: &Records<'_>) -> XdsResource {
+    match mode {
+        DnsMode::Socket(path) => dynamic_config_listener(path, &document(records)),
+        DnsMode::Port(port) => dns_listener(*port, records),
     }
 }
 
@@ -78,32 +80,34 @@ struct Record<'a> {
 fn document(records: &Records<'_>) -> String {
     let records = records.iter().map(|(name, addresses)| Record {
         name,
-        ips: texts(*addresses),
+        ips: format_addresses(*addresses),
     });
     let document = Document {
         records: records.collect(),
-        ttl: TTL,
+        ttl: TTL_SECS,
     };
-    // Texts and numbers: that cannot fail.
+    // Serializing strings and numbers cannot fail.
     serde_json::to_string(&document).unwrap_or_default()
 }
 
-fn texts((v4, v6): (Ipv4Addr, Option<Ipv6Addr>)) -> Vec<String> {
+fn format_addresses((v4, v6): (Ipv4Addr, Option<Ipv6Addr>)) -> Vec<String> {
     let v6 = v6.map(|v6| match v6.segments() {
-        // In groups of hexadecimals: whoever looks for a dot takes the usual form for IPv4.
+        // Use hex groups, because consumers that look for a dot would mistake the usual dotted form
+        // for IPv4.
         [0, 0, 0, 0, 0, 0xffff, first, second] => format!("::ffff:{first:x}:{second:x}"),
         _ => v6.to_string(),
     });
     [v4.to_string()].into_iter().chain(v6).collect()
 }
 
-/// The names as a document at a Unix socket, for programs that ask again and again whether it is another.
-fn configuration(path: &str, document: &str) -> XdsResource {
-    let tag = XdsResourceVersion::of(document.as_bytes());
-    let known = HeaderMatcher {
+/// Builds a listener that serves the table as JSON on a Unix socket. It supports `ETag`, because
+/// agents poll it.
+fn dynamic_config_listener(path: &str, document: &str) -> XdsResource {
+    let etag = XdsResourceVersion::from_body(document.as_bytes());
+    let if_none_match = HeaderMatcher {
         name: "if-none-match".to_owned(),
         header_match_specifier: Some(HeaderMatchSpecifier::StringMatch(StringMatcher {
-            match_pattern: Some(MatchPattern::Exact(tag.to_string())),
+            match_pattern: Some(MatchPattern::Exact(etag.to_string())),
             ..StringMatcher::default()
         })),
         ..HeaderMatcher::default()
@@ -112,7 +116,7 @@ fn configuration(path: &str, document: &str) -> XdsResource {
         specifier: Some(Specifier::InlineString(document.to_owned())),
         ..DataSource::default()
     };
-    let answer = |headers, status, body| Route {
+    let direct_response = |headers, status, body| Route {
         r#match: Some(RouteMatch {
             path_specifier: Some(PathSpecifier::Path(PATH.to_owned())),
             headers,
@@ -126,20 +130,23 @@ fn configuration(path: &str, document: &str) -> XdsResource {
         ..Route::default()
     };
     let overwrite = HeaderAppendAction::OverwriteIfExistsOrAdd;
-    let whole = Route {
-        response_headers_to_add: vec![route::header("etag", tag.as_str(), overwrite)],
-        ..answer(Vec::new(), 200, Some(body))
+    let full_response = Route {
+        response_headers_to_add: vec![route::header("etag", etag.as_str(), overwrite)],
+        ..direct_response(Vec::new(), 200, Some(body))
     };
-    let longest = u32::try_from(document.len().max(LEAST_LIMIT)).unwrap_or(u32::MAX);
+    let body_limit = u32::try_from(document.len().max(MIN_BODY_LIMIT_BYTES)).unwrap_or(u32::MAX);
     let routes = RouteConfiguration {
-        name: CONFIGURATION.to_owned(),
+        name: DYNAMIC_CONFIG_LISTENER.to_owned(),
         virtual_hosts: vec![VirtualHost {
-            name: CONFIGURATION.to_owned(),
+            name: DYNAMIC_CONFIG_LISTENER.to_owned(),
             domains: vec!["*".to_owned()],
-            routes: vec![answer(vec![known], 304, None), whole],
+            routes: vec![
+                direct_response(vec![if_none_match], 304, None),
+                full_response,
+            ],
             ..VirtualHost::default()
         }],
-        max_direct_response_body_size_bytes: wire::number(longest),
+        max_direct_response_body_size_bytes: wire::number(body_limit),
         ..RouteConfiguration::default()
     };
     let manager = HttpConnectionManager {
@@ -153,7 +160,7 @@ fn configuration(path: &str, document: &str) -> XdsResource {
         ..HttpConnectionManager::default()
     };
     let listener = Listener {
-        name: CONFIGURATION.to_owned(),
+        name: DYNAMIC_CONFIG_LISTENER.to_owned(),
         address: Some(Address {
             address: Some(AddressKind::Pipe(Pipe {
                 path: path.to_owned(),
@@ -169,20 +176,21 @@ fn configuration(path: &str, document: &str) -> XdsResource {
         }],
         ..Listener::default()
     };
-    XdsResource::new(CONFIGURATION, &listener)
+    XdsResource::new(DYNAMIC_CONFIG_LISTENER, &listener)
 }
 
-/// The names as a DNS server, for programs that pass questions on. What it does not know they ask elsewhere.
-fn dns(port: u32, records: &Records<'_>) -> XdsResource {
+/// Builds a DNS listener for agents that forward queries to Envoy. The agent sends queries for
+/// unknown names upstream.
+fn dns_listener(port: u32, records: &Records<'_>) -> XdsResource {
     let domains = records.iter().map(|(name, addresses)| DnsVirtualDomain {
         name: (*name).to_owned(),
         endpoint: Some(DnsEndpoint {
             endpoint_config: Some(EndpointConfig::AddressList(AddressList {
-                address: texts(*addresses),
+                address: format_addresses(*addresses),
             })),
         }),
         answer_ttl: Some(Duration {
-            seconds: i64::from(TTL),
+            seconds: i64::from(TTL_SECS),
             nanos: 0,
         }),
     });
@@ -201,7 +209,7 @@ fn dns(port: u32, records: &Records<'_>) -> XdsResource {
         socket.protocol = Protocol::Udp as i32;
     }
     let listener = Listener {
-        name: DNS.to_owned(),
+        name: DNS_LISTENER.to_owned(),
         address: Some(address),
         traffic_direction: TrafficDirection::Inbound as i32,
         enable_reuse_port: Some(BoolValue { value: true }),
@@ -212,5 +220,5 @@ fn dns(port: u32, records: &Records<'_>) -> XdsResource {
         }],
         ..Listener::default()
     };
-    XdsResource::new(DNS, &listener)
+    XdsResource::new(DNS_LISTENER, &listener)
 }

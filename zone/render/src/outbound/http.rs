@@ -1,4 +1,5 @@
-//! The HTTP connection manager of an outbound, with its routes inside (mesh-traffic §2.3, policies §4.9).
+//! Renders the HTTP connection manager of an outbound, with inline routes (mesh-traffic §2.3,
+//! policies §4.9).
 
 use torii_mesh::Protocol;
 use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
@@ -34,32 +35,35 @@ use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::modify::{
 use torii_resource::re2;
 
 use crate::gateway::{filter as edits, route, route_match};
-use crate::http::{HEADER_LINES, HEADERS_KIB, address_as_host, of_every_age};
+use crate::http::{MAX_HEADER_COUNT, MAX_HEADERS_KIB, address_as_host, http1_options};
 use crate::inbound::source;
-use crate::outbound::listener::Traffic;
+use crate::outbound::listener::OutboundSettings;
 use crate::outbound::model::ServedOutbound;
 use crate::outbound::target::{OutboundTarget, WeightedDestination};
 use crate::policy::{rate_limit, retry};
 use crate::upstream::{format, name};
 use crate::wire;
 
-/// The manager. WebSocket is let through, as by gateways (choices §1).
+/// Builds the HTTP connection manager. Enables WebSocket upgrades as gateways do (choices §1).
 pub(crate) fn manager(
     outbound: ServedOutbound<'_>,
     target: &OutboundTarget<'_>,
-    traffic: &Traffic<'_>,
+    traffic: &OutboundSettings<'_>,
 ) -> HttpConnectionManager {
     HttpConnectionManager {
-        stat_prefix: name::statistics(outbound.service),
+        stat_prefix: name::stats_name(outbound.service),
         common_http_protocol_options: Some(HttpProtocolOptions {
-            idle_timeout: Some(traffic.times.idle),
-            max_headers_count: wire::number(HEADER_LINES),
+            idle_timeout: Some(traffic.timeouts.idle),
+            max_headers_count: wire::number(MAX_HEADER_COUNT),
             ..HttpProtocolOptions::default()
         }),
-        max_request_headers_kb: wire::number(HEADERS_KIB),
-        http_protocol_options: Some(of_every_age(address_as_host(outbound.address))),
+        max_request_headers_kb: wire::number(MAX_HEADERS_KIB),
+        http_protocol_options: Some(http1_options(address_as_host(outbound.address))),
         access_log: traffic.log.iter().cloned().collect(),
-        tracing: traffic.traced.as_ref().map(|traced| traced.tracing.clone()),
+        tracing: traffic
+            .tracing
+            .as_ref()
+            .map(|settings| settings.tracing.clone()),
         http_filters: filters(traffic),
         route_specifier: Some(RouteSpecifier::RouteConfig(routes(
             outbound, target, traffic,
@@ -72,7 +76,7 @@ pub(crate) fn manager(
     }
 }
 
-fn filters(traffic: &Traffic<'_>) -> Vec<HttpFilter> {
+fn filters(traffic: &OutboundSettings<'_>) -> Vec<HttpFilter> {
     let filter = |name: &str, config: Any| HttpFilter {
         name: name.to_owned(),
         config_type: Some(ConfigType::TypedConfig(config)),
@@ -85,9 +89,10 @@ fn filters(traffic: &Traffic<'_>) -> Vec<HttpFilter> {
         };
         filter("envoy.filters.http.grpc_stats", wire::any(&stats))
     });
-    // Always there where a RateLimit may come: another filter would end the connections of the listener.
+    // Present wherever a RateLimit could apply, because adding the filter later would drain the
+    // listener's connections.
     let limit = (traffic.external || traffic.limit.is_some()).then(|| {
-        // Inert but for the routes, which have a bucket.
+        // Has no effect except on routes that configure a token bucket.
         let limit = LocalRateLimit {
             stat_prefix: "rate_limit".to_owned(),
             ..LocalRateLimit::default()
@@ -98,31 +103,32 @@ fn filters(traffic: &Traffic<'_>) -> Vec<HttpFilter> {
     stats.into_iter().chain(limit).chain([router]).collect()
 }
 
-/// A route for each rule, then one for everything. What an application says of itself is taken away before the proxy
-/// adds who it is.
+/// Builds one route per rule, followed by a catch-all route. The proxy overwrites any tags header
+/// from the application with its own tags.
 fn routes(
     outbound: ServedOutbound<'_>,
     target: &OutboundTarget<'_>,
-    traffic: &Traffic<'_>,
+    traffic: &OutboundSettings<'_>,
 ) -> RouteConfiguration {
     let rules = target.rules.iter();
-    let rules = rules.map(|(_, rule, shares)| ruled(rule, action(shares, traffic)));
-    let rest = Route {
-        r#match: Some(everything()),
-        action: Some(Action::Route(action(&target.rest, traffic))),
+    let rules =
+        rules.map(|(_, rule, destinations)| rule_route(rule, action(destinations, traffic)));
+    let catch_all = Route {
+        r#match: Some(match_all()),
+        action: Some(Action::Route(action(&target.default_destinations, traffic))),
         ..Route::default()
     };
-    let mut routes: Vec<_> = rules.chain([rest]).collect();
+    let mut routes: Vec<_> = rules.chain([catch_all]).collect();
     for route in &mut routes {
         let limit = traffic.limit.clone();
         let limit = limit.map(|limit| (rate_limit::FILTER.to_owned(), limit));
         route.typed_per_filter_config.extend(limit);
     }
-    let retries = retry::of_route(&traffic.retries, traffic.protocol);
+    let retries = retry::for_route(&traffic.retries, traffic.protocol);
     let overwrite = HeaderAppendAction::OverwriteIfExistsOrAdd;
     let mut headers = vec![route::header(source::HEADER, traffic.tags, overwrite)];
     if retries.as_ref().is_some_and(|retries| retries.by_method) {
-        headers.push(retry::by_method());
+        headers.push(retry::safe_method_header());
     }
     let host = VirtualHost {
         name: outbound.service.to_owned(),
@@ -140,105 +146,105 @@ fn routes(
     }
 }
 
-fn everything() -> RouteMatch {
+fn match_all() -> RouteMatch {
     RouteMatch {
         path_specifier: Some(PathSpecifier::Prefix("/".to_owned())),
         ..RouteMatch::default()
     }
 }
 
-fn action(shares: &[WeightedDestination], traffic: &Traffic<'_>) -> RouteAction {
-    let clusters = match shares {
+fn action(destinations: &[WeightedDestination], traffic: &OutboundSettings<'_>) -> RouteAction {
+    let clusters = match destinations {
         [only] => ClusterSpecifier::Cluster(only.cluster.to_string()),
         several => ClusterSpecifier::WeightedClusters(WeightedCluster {
             clusters: several
                 .iter()
-                .map(|share| ClusterWeight {
-                    name: share.cluster.to_string(),
-                    weight: wire::number(share.weight),
+                .map(|destination| ClusterWeight {
+                    name: destination.cluster.to_string(),
+                    weight: wire::number(destination.weight),
                     ..ClusterWeight::default()
                 })
                 .collect(),
             ..WeightedCluster::default()
         }),
     };
-    let by_backend = HostRewriteSpecifier::AutoHostRewrite(BoolValue { value: true });
+    let auto_rewrite = HostRewriteSpecifier::AutoHostRewrite(BoolValue { value: true });
     RouteAction {
         cluster_specifier: Some(clusters),
-        timeout: Some(traffic.times.request),
-        // Not in the listener, whose connections would end when it changes.
-        idle_timeout: Some(traffic.times.stream_idle),
-        host_rewrite_specifier: traffic.external.then_some(by_backend),
+        timeout: Some(traffic.timeouts.request),
+        // Set on the route, because changing it on the listener would drain connections.
+        idle_timeout: Some(traffic.timeouts.stream_idle),
+        host_rewrite_specifier: traffic.external.then_some(auto_rewrite),
         ..RouteAction::default()
     }
 }
 
-/// Finds what Envoy would refuse of a rule: field below it, and reason.
-pub(crate) fn fault(rule: &Http) -> Option<(String, String)> {
-    let of_path = |one: &path::Type| match one {
+/// Returns the field, relative to the rule, and the reason if Envoy would reject the rule.
+pub(crate) fn validate_rule(rule: &Http) -> Option<(String, String)> {
+    let path_pattern = |item: &path::Type| match item {
         path::Type::Regex(regex) => Some(regex.pattern.clone()),
         path::Type::RewritePrefix(_) => None,
     };
-    let of_host = |one: &host::Type| match one {
+    let host_pattern = |item: &host::Type| match item {
         host::Type::FromPath(regex) => Some(regex.pattern.clone()),
         host::Type::Value(_) => None,
     };
-    let regex = |given: &Given| match &given.matcher_type {
+    let regex = |matcher: &Given| match &matcher.matcher_type {
         Some(MatcherType::Regex(pattern)) => Some(pattern.clone()),
         _ => None,
     };
-    let matched = rule.r#match.as_ref();
+    let criteria = rule.r#match.as_ref();
     let modify = rule.modify.as_ref();
     let field = |name: &'static str, pattern: Option<String>| Some((name.to_owned(), pattern?));
     let path = modify.and_then(|modify| modify.path.as_ref()?.r#type.as_ref());
     let host = modify.and_then(|modify| modify.host.as_ref()?.r#type.as_ref());
-    let headers = matched.into_iter().flat_map(|matched| &matched.headers);
+    let headers = criteria.into_iter().flat_map(|criteria| &criteria.headers);
     let headers = headers
         .filter_map(|(name, value)| Some((format!("match.headers[{name:?}]"), regex(value)?)));
     let mut patterns = [
         field(
             "match.path",
-            matched.and_then(|one| regex(one.path.as_ref()?)),
+            criteria.and_then(|item| regex(item.path.as_ref()?)),
         ),
         field(
             "match.method",
-            matched.and_then(|one| regex(one.method.as_ref()?)),
+            criteria.and_then(|item| regex(item.method.as_ref()?)),
         ),
-        field("modify.path.regex", path.and_then(of_path)),
-        field("modify.host.fromPath", host.and_then(of_host)),
+        field("modify.path.regex", path.and_then(path_pattern)),
+        field("modify.host.fromPath", host.and_then(host_pattern)),
     ]
     .into_iter()
     .flatten()
     .chain(headers);
     patterns.find_map(|(field, pattern)| {
         let reason = re2::check(&pattern).err()?;
-        let reason = format!("must be a regular expression of RE2, Envoy's engine: {reason}");
+        let reason = format!("must be a valid RE2 regular expression: {reason}");
         Some((field, reason))
     })
 }
 
-/// The route of a rule.
-fn ruled(rule: &Http, mut action: RouteAction) -> Route {
+/// Builds the Envoy route of a TrafficRoute rule.
+fn rule_route(rule: &Http, mut action: RouteAction) -> Route {
     let modify = rule.modify.clone().unwrap_or_default();
     rewrite(&modify, &mut action);
     let request = modify.request_headers.unwrap_or_default();
     let response = modify.response_headers.unwrap_or_default();
     Route {
-        r#match: Some(matching(rule)),
-        request_headers_to_add: added(&request),
-        request_headers_to_remove: removed(&request),
-        response_headers_to_add: added(&response),
-        response_headers_to_remove: removed(&response),
+        r#match: Some(rule_match(rule)),
+        request_headers_to_add: headers_to_add(&request),
+        request_headers_to_remove: headers_to_remove(&request),
+        response_headers_to_add: headers_to_add(&response),
+        response_headers_to_remove: headers_to_remove(&response),
         action: Some(Action::Route(action)),
         ..Route::default()
     }
 }
 
-fn matching(rule: &Http) -> RouteMatch {
-    let Some(given) = &rule.r#match else {
-        return everything();
+fn rule_match(rule: &Http) -> RouteMatch {
+    let Some(criteria) = &rule.r#match else {
+        return match_all();
     };
-    let path = given
+    let path = criteria
         .path
         .as_ref()
         .and_then(|path| path.matcher_type.as_ref());
@@ -248,8 +254,8 @@ fn matching(rule: &Http) -> RouteMatch {
         Some(MatcherType::Exact(path)) => PathSpecifier::Path(path.clone()),
         Some(MatcherType::Regex(pattern)) => PathSpecifier::SafeRegex(route_match::regex(pattern)),
     };
-    let method = given.method.iter().map(|method| (":method", method));
-    let headers = given.headers.iter();
+    let method = criteria.method.iter().map(|method| (":method", method));
+    let headers = criteria.headers.iter();
     let headers = headers.map(|(name, value)| (name.as_str(), value));
     RouteMatch {
         path_specifier: Some(path),
@@ -292,8 +298,8 @@ fn rewrite(modify: &Modify, action: &mut RouteAction) {
             action.host_rewrite_specifier = Some(literal);
         }
         Some(host::Type::FromPath(regex)) => {
-            let of_path = HostRewriteSpecifier::HostRewritePathRegex(replacement(regex));
-            action.host_rewrite_specifier = Some(of_path);
+            let from_path = HostRewriteSpecifier::HostRewritePathRegex(replacement(regex));
+            action.host_rewrite_specifier = Some(from_path);
         }
         None => {}
     }
@@ -306,25 +312,25 @@ fn replacement(regex: &RegexReplace) -> RegexMatchAndSubstitute {
     }
 }
 
-/// Without those that Envoy refuses.
-fn added(headers: &Headers) -> Vec<HeaderValueOption> {
-    let added = headers.add.iter().filter(|one| is_allowed(&one.name));
-    let added = added.map(|one| {
-        let action = if one.append {
+/// Returns the headers to add, without those that Envoy would reject.
+fn headers_to_add(headers: &Headers) -> Vec<HeaderValueOption> {
+    let added = headers.add.iter().filter(|item| is_allowed(&item.name));
+    let added = added.map(|item| {
+        let action = if item.append {
             HeaderAppendAction::AppendIfExistsOrAdd
         } else {
             HeaderAppendAction::OverwriteIfExistsOrAdd
         };
-        route::header(&one.name, &format::value(&one.value), action)
+        route::header(&item.name, &format::value(&item.value), action)
     });
     added.collect()
 }
 
-fn removed(headers: &Headers) -> Vec<String> {
-    let removed = headers.remove.iter().filter(|one| is_allowed(&one.name));
-    removed.map(|one| one.name.clone()).collect()
+fn headers_to_remove(headers: &Headers) -> Vec<String> {
+    let removed = headers.remove.iter().filter(|item| is_allowed(&item.name));
+    removed.map(|item| item.name.clone()).collect()
 }
 
 fn is_allowed(name: &str) -> bool {
-    !edits::is_host(name) && edits::header_name(name).is_ok()
+    !edits::is_host(name) && edits::validate_header_name(name).is_ok()
 }

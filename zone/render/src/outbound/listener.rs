@@ -1,4 +1,4 @@
-//! The listener of an outbound (mesh-traffic §2.3).
+//! Renders the listener of an outbound (mesh-traffic §2.3).
 
 use std::collections::BTreeMap;
 
@@ -27,34 +27,35 @@ use crate::resource::XdsResource;
 use crate::upstream::name;
 use crate::wire;
 
-/// `Listener.metadata`
-const METADATA: u32 = 6;
-/// `Metadata.filter_metadata`
-const FILTER_METADATA: u32 = 1;
+/// Field number of `Listener.metadata`.
+const METADATA_FIELD: u32 = 6;
+/// Field number of `Metadata.filter_metadata`.
+const FILTER_METADATA_FIELD: u32 = 1;
 
-/// Treatment of the traffic of an outbound.
+/// The protocol and policy settings of an outbound.
 #[derive(Clone, Debug)]
-pub(crate) struct Traffic<'a> {
-    /// Protocol that is spoken. One that is not known is bytes.
+pub(crate) struct OutboundSettings<'a> {
+    /// Unknown protocols are treated as TCP.
     pub(crate) protocol: Protocol,
-    pub(crate) times: Timeouts,
-    /// The most specific first.
+    pub(crate) timeouts: Timeouts,
+    /// Retry policies, most specific first.
     pub(crate) retries: Vec<&'a Retry>,
-    /// Configuration that each route has for the filter that limits requests.
+    /// Per-route configuration of the rate limit filter.
     pub(crate) limit: Option<Any>,
     pub(crate) log: Option<AccessLog>,
-    pub(crate) traced: Option<TracingSettings>,
-    /// Value of the header that says who the proxy is.
+    pub(crate) tracing: Option<TracingSettings>,
+    /// Value of the `x-kuma-tags` header, which identifies this proxy.
     pub(crate) tags: &'a str,
-    /// A destination is outside of the mesh, where the name of the host counts.
+    /// Whether a destination is an external service, which needs its own hostname in the Host
+    /// header.
     pub(crate) external: bool,
 }
 
-/// The Envoy listener.
-pub(crate) fn part(
+/// Builds the Envoy listener for an outbound.
+pub(crate) fn build(
     outbound: ServedOutbound<'_>,
     target: &OutboundTarget<'_>,
-    traffic: &Traffic<'_>,
+    traffic: &OutboundSettings<'_>,
 ) -> XdsResource {
     let (filter, config) = if traffic.protocol.is_http() {
         (
@@ -86,31 +87,39 @@ pub(crate) fn part(
     let tags: BTreeMap<&str, Kind> = tags
         .map(|(key, value)| (key.as_str(), Kind::StringValue(value.clone())))
         .collect();
-    let metadata = wire::map(FILTER_METADATA, [("io.kuma.tags", wire::structure(&tags))]);
+    let metadata = wire::map(
+        FILTER_METADATA_FIELD,
+        [("io.kuma.tags", wire::encode_struct(&tags))],
+    );
     let mut body = listener.encode_to_vec();
-    wire::append(&mut body, METADATA, &metadata);
-    let clusters = target.shares().map(|share| share.cluster.clone());
-    let collector = traffic.traced.iter().map(|traced| traced.collector.clone());
+    wire::append(&mut body, METADATA_FIELD, &metadata);
+    let clusters = target
+        .destinations()
+        .map(|destination| destination.cluster.clone());
+    let collector = traffic
+        .tracing
+        .iter()
+        .map(|tracing| tracing.collector.clone());
     XdsResource::from_body(outbound.listener(), Bytes::from(body))
         .with_clusters(clusters.chain(collector))
 }
 
-/// Rules for HTTP requests do not count here.
+/// Builds the TCP proxy. The HTTP rules of a TrafficRoute do not apply to it.
 fn tcp(
     outbound: ServedOutbound<'_>,
     target: &OutboundTarget<'_>,
-    traffic: &Traffic<'_>,
+    traffic: &OutboundSettings<'_>,
 ) -> TcpProxy {
     let weights: Vec<_> = target
-        .rest
+        .default_destinations
         .iter()
-        .map(|share| (share.cluster.clone(), share.weight))
+        .map(|destination| (destination.cluster.clone(), destination.weight))
         .collect();
     TcpProxy {
-        stat_prefix: name::statistics(outbound.service),
-        cluster_specifier: Some(filter_chain::clusters(&weights)),
+        stat_prefix: name::stats_name(outbound.service),
+        cluster_specifier: Some(filter_chain::cluster_specifier(&weights)),
         max_connect_attempts: retry::max_connect_attempts(&traffic.retries).and_then(wire::number),
-        idle_timeout: Some(traffic.times.tcp_idle),
+        idle_timeout: Some(traffic.timeouts.tcp_idle),
         access_log: traffic.log.iter().cloned().collect(),
         ..TcpProxy::default()
     }

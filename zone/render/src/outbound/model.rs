@@ -1,4 +1,4 @@
-//! Outbounds as they are served. What cannot be served is reported and left out.
+//! Resolves the outbounds of a Dataplane. Invalid outbounds are reported and omitted.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -12,43 +12,44 @@ use torii_resource::tags::{SERVICE, Tags};
 use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 use crate::inbound::model::has_listener;
 
-/// Address of an outbound that names none.
+/// Default address of an outbound.
 const LOOPBACK: &str = "127.0.0.1";
 
-/// An outbound that can be listened on.
+/// An outbound that gets a listener.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ServedOutbound<'a> {
-    /// Position in the document; none: applications reach it by a name of the mesh.
+    /// Index in the Dataplane's outbounds. `None` for an outbound that is generated for a mesh
+    /// hostname.
     pub(crate) index: Option<usize>,
     pub(crate) address: &'a str,
     pub(crate) port: u32,
-    /// Connections are redirected to the proxy by the kernel.
+    /// Whether connections reach the listener through transparent proxy redirection.
     pub(crate) transparent: bool,
     pub(crate) service: &'a str,
     pub(crate) tags: &'a Tags,
 }
 
 impl<'a> ServedOutbound<'a> {
-    /// Outbound of this position in a Dataplane, as it is written there.
-    pub(crate) fn written(proxy: &'a SidecarProxy, index: usize) -> Option<Self> {
+    /// Returns the outbound at `index` in the Dataplane, without validating it.
+    pub(crate) fn from_dataplane(proxy: &'a SidecarProxy, index: usize) -> Option<Self> {
         let spec = proxy.outbounds().get(index)?;
-        let redirection = proxy.redirection();
-        let redirected = redirection.is_some_and(|one| one.redirect_port_outbound != 0);
-        let address = or(&spec.address, LOOPBACK);
-        let own_machine = address.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
+        let redirection = proxy.transparent_proxying();
+        let redirected = redirection.is_some_and(|item| item.redirect_port_outbound != 0);
+        let address = or_default(&spec.address, LOOPBACK);
+        let is_loopback = address.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
         Some(Self {
             index: Some(index),
             address,
             port: spec.port,
-            // What applications send to their own machine is never redirected (names §5.2).
-            transparent: redirected && !own_machine,
+            // Connections to loopback addresses are never redirected (names §5.2).
+            transparent: redirected && !is_loopback,
             service: spec.tags.get(SERVICE).map_or("", String::as_str),
             tags: &spec.tags,
         })
     }
 
-    /// Outbound of a port of a name, whose virtual address this is.
-    pub(crate) fn named(address: &'a str, port: u16, tags: &'a Tags) -> Self {
+    /// Creates the outbound for one port of a mesh hostname whose VIP is `address`.
+    pub(crate) fn for_vip(address: &'a str, port: u16, tags: &'a Tags) -> Self {
         Self {
             index: None,
             address,
@@ -59,7 +60,7 @@ impl<'a> ServedOutbound<'a> {
         }
     }
 
-    /// Name of the Envoy listener.
+    /// Returns the name of the Envoy listener.
     pub(crate) fn listener(&self) -> String {
         let Self { address, port, .. } = self;
         if address.contains(':') {
@@ -70,66 +71,69 @@ impl<'a> ServedOutbound<'a> {
     }
 }
 
-/// The outbounds of a Dataplane in order of the document.
+/// Returns the valid outbounds of a Dataplane in document order.
 pub(crate) fn outbounds<'a>(
     proxy: &'a SidecarProxy,
     dataplane: &ResourceKey,
     report: &mut RenderDiagnostics,
 ) -> Vec<ServedOutbound<'a>> {
     let networking = proxy.spec.networking.as_ref();
-    let mut taken: BTreeSet<_> = networking.into_iter().flat_map(inbounds).collect();
-    let mut all = Vec::new();
+    let mut in_use: BTreeSet<_> = networking.into_iter().flat_map(inbound_addresses).collect();
+    let mut served = Vec::new();
     for (index, spec) in proxy.outbounds().iter().enumerate() {
-        let Some(outbound) = ServedOutbound::written(proxy, index) else {
+        let Some(outbound) = ServedOutbound::from_dataplane(proxy, index) else {
             continue;
         };
-        let fault = check(spec, &outbound).or_else(|| {
-            let again = !taken.insert((outbound.address, outbound.port));
-            let reason = "something before it listens on the same address and port: leave one";
-            again.then(|| ("port", reason.to_owned()))
+        let error = validate(spec, &outbound).or_else(|| {
+            let is_duplicate = !in_use.insert((outbound.address, outbound.port));
+            let reason = "an inbound or an earlier outbound has the same address and port: remove one of them";
+            is_duplicate.then(|| ("port", reason.to_owned()))
         });
-        if let Some((field, reason)) = fault {
-            let place = DiagnosticLocation {
-                part: &outbound.listener(),
+        if let Some((field, reason)) = error {
+            let location = DiagnosticLocation {
+                xds_name: &outbound.listener(),
                 resource: dataplane,
             };
             let field = format!("networking.outbound[{index}].{field}");
-            report.error(place, field, reason);
+            report.error(location, field, reason);
         } else {
-            all.push(outbound);
+            served.push(outbound);
         }
     }
-    all
+    served
 }
 
-/// Address and port of each inbound that has a listener: Envoy takes one for both.
-fn inbounds(networking: &Networking) -> impl Iterator<Item = (&str, u32)> {
-    let inbounds = networking.inbound.iter().filter(|one| has_listener(one));
-    inbounds.map(|inbound| (or(&inbound.address, &networking.address), inbound.port))
+/// Returns the address and port of each inbound that has a listener. Envoy allows only one listener
+/// per address and port.
+fn inbound_addresses(networking: &Networking) -> impl Iterator<Item = (&str, u32)> {
+    let inbounds = networking.inbound.iter().filter(|item| has_listener(item));
+    inbounds.map(|inbound| {
+        (
+            or_default(&inbound.address, &networking.address),
+            inbound.port,
+        )
+    })
 }
 
-fn or<'a>(given: &'a str, other: &'a str) -> &'a str {
-    if given.is_empty() { other } else { given }
+fn or_default<'a>(value: &'a str, fallback: &'a str) -> &'a str {
+    if value.is_empty() { fallback } else { value }
 }
 
-fn check(spec: &Spec, outbound: &ServedOutbound<'_>) -> Option<(&'static str, String)> {
+fn validate(spec: &Spec, outbound: &ServedOutbound<'_>) -> Option<(&'static str, String)> {
     if outbound.service.is_empty() {
         let reason = if spec.backend_ref.is_some() {
-            format!("a backendRef is not supported: name the service by the tag {SERVICE}")
+            format!("backendRef is not supported: use the {SERVICE} tag")
         } else {
-            format!("the tag {SERVICE} is missing: add it")
+            format!("missing required tag {SERVICE}")
         };
         return Some(("tags", reason));
     }
     if outbound.address.parse::<IpAddr>().is_err() {
-        let reason = format!(
-            "'{}' cannot be listened on: give an IP address",
-            outbound.address
-        );
+        let reason = format!("cannot listen on '{}': use an IP address", outbound.address);
         return Some(("address", reason));
     }
     (!(1..=65_535).contains(&outbound.port)).then(|| {
-        let reason = format!("{} is not a port: use one from 1 to 65535", outbound.port);
+        let reason = format!("{} is not a valid port: use 1 to 65535", outbound.port);
         ("port", reason)
     })
 }
@@ -143,7 +147,7 @@ mod tests {
     use crate::explain::tests::resource;
 
     #[test]
-    fn an_outbound_may_have_the_place_of_an_inbound_without_a_listener() {
+    fn outbound_may_reuse_port_of_ignored_inbound() {
         let served = |state: &str| {
             let text = format!(
                 "{{type: Dataplane, name: a, networking: {{address: 10.0.0.1, \
@@ -152,7 +156,7 @@ mod tests {
             );
             let resource = resource(&text);
             let proxy = SidecarProxy {
-                id: ProxyId::of(&resource.key).unwrap(),
+                id: ProxyId::from_key(&resource.key).unwrap(),
                 spec: resource.decode::<kinds::Dataplane>().unwrap(),
             };
             outbounds(&proxy, &resource.key, &mut RenderDiagnostics::default()).len()

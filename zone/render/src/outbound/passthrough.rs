@@ -1,4 +1,5 @@
-//! Passthrough: what the kernel redirects to the proxy and no other listener is for (mesh-traffic §2.5, names §7).
+//! Renders the passthrough listeners, which handle redirected connections that match no other
+//! listener (mesh-traffic §2.5, names §7).
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -22,27 +23,28 @@ use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::inbound::State;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::transparent_proxying::IpFamilyMode;
 use torii_vip::ActiveVipCidrs;
 
-use crate::inbound::cluster::pass;
-use crate::inbound::model::Security;
+use crate::inbound::cluster::passthrough_bind_config;
+use crate::inbound::model::MtlsMode;
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
-use crate::upstream::cluster::kept_alive;
+use crate::upstream::cluster::tcp_keepalive;
 use crate::upstream::name;
 use crate::wire;
 
-/// A cluster without endpoints: who is sent there is refused at once, instead of waiting for an address that nobody has.
-const NOWHERE: &str = "outbound:nowhere";
+/// A cluster without endpoints. Connections to it close immediately instead of timing out on an
+/// address that does not exist.
+const BLACKHOLE_CLUSTER: &str = "outbound:nowhere";
 const CONNECT_TIMEOUT_MILLIS: u32 = 5_000;
-/// Time as for any other connection that nothing is known of.
+/// The same idle timeout as for other TCP connections without a policy.
 const IDLE_TIMEOUT_MILLIS: u32 = 7_200_000;
 
-/// Whether connections over IPv6 are redirected too.
-pub(crate) fn is_dual(redirection: &TransparentProxying) -> bool {
-    let both = [IpFamilyMode::DualStack, IpFamilyMode::IPv6];
-    redirection.redirect_port_inbound_v6 != 0 || both.contains(&redirection.ip_family_mode())
+/// Returns whether IPv6 connections are redirected too.
+pub(crate) fn is_dual_stack(redirection: &TransparentProxying) -> bool {
+    let ipv6_modes = [IpFamilyMode::DualStack, IpFamilyMode::IPv6];
+    redirection.redirect_port_inbound_v6 != 0 || ipv6_modes.contains(&redirection.ip_family_mode())
 }
 
-/// Whether applications may connect to what the mesh does not know.
-pub(crate) fn is_open(mesh: &MeshSettings) -> bool {
+/// Returns whether applications may connect to destinations outside the mesh.
+pub(crate) fn is_enabled(mesh: &MeshSettings) -> bool {
     let networking = mesh.spec.networking.as_ref();
     let outbound = networking.and_then(|networking| networking.outbound.as_ref());
     outbound
@@ -50,107 +52,117 @@ pub(crate) fn is_open(mesh: &MeshSettings) -> bool {
         .unwrap_or(true)
 }
 
-/// Adds the listeners that redirected connections come to, and where they lead.
-pub(crate) fn put(view: &SidecarView, redirection: &TransparentProxying, parts: &mut XdsSnapshot) {
+/// Adds the passthrough listeners and their clusters to `snapshot`.
+pub(crate) fn add_listeners(
+    view: &SidecarView,
+    redirection: &TransparentProxying,
+    snapshot: &mut XdsSnapshot,
+) {
     let v4 = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
-    let v6 = is_dual(redirection).then_some(IpAddr::V6(Ipv6Addr::UNSPECIFIED));
-    let open = is_open(&view.mesh);
-    let guarded = guarded(view);
-    for any in [Some(v4), v6].into_iter().flatten() {
+    let v6 = is_dual_stack(redirection).then_some(IpAddr::V6(Ipv6Addr::UNSPECIFIED));
+    let enabled = is_enabled(&view.mesh);
+    let blocked_ports = strict_mtls_ports(view);
+    for bind_ip in [Some(v4), v6].into_iter().flatten() {
         let port = redirection.redirect_port_outbound;
         if port != 0 {
-            outbound((any, port), open, &view.ranges, parts);
+            add_outbound((bind_ip, port), enabled, &view.vip_cidrs, snapshot);
         }
         let port = match redirection.redirect_port_inbound_v6 {
-            port if port != 0 && any.is_ipv6() => port,
+            port if port != 0 && bind_ip.is_ipv6() => port,
             _ => redirection.redirect_port_inbound,
         };
         if port != 0 {
-            inbound(any, port, &guarded, parts);
+            add_inbound(bind_ip, port, &blocked_ports, snapshot);
         }
     }
 }
 
-fn family(any: IpAddr) -> &'static str {
-    if any.is_ipv6() { "ipv6" } else { "ipv4" }
+fn family(bind_ip: IpAddr) -> &'static str {
+    if bind_ip.is_ipv6() { "ipv6" } else { "ipv4" }
 }
 
-fn outbound(
-    (any, port): (IpAddr, u32),
-    open: bool,
+fn add_outbound(
+    (bind_ip, port): (IpAddr, u32),
+    enabled: bool,
     ranges: &ActiveVipCidrs,
-    parts: &mut XdsSnapshot,
+    snapshot: &mut XdsSnapshot,
 ) {
-    parts.insert(TypeUrl::Cluster, nowhere());
-    let name = format!("outbound:passthrough:{}", family(any));
-    let rest = if open {
-        parts.insert(TypeUrl::Cluster, original(&name, None));
+    snapshot.insert(TypeUrl::Cluster, blackhole_cluster());
+    let name = format!("outbound:passthrough:{}", family(bind_ip));
+    let default_cluster = if enabled {
+        snapshot.insert(TypeUrl::Cluster, original_dst_cluster(&name, None));
         name.as_str()
     } else {
-        NOWHERE
+        BLACKHOLE_CLUSTER
     };
-    // A name that was just removed, or a port that it does not have.
-    let names = ranges.networks();
-    let names = names.filter(|names| names.addr().is_ipv4() == any.is_ipv4());
-    let names: Vec<_> = names.map(range).collect();
-    let ours = (!names.is_empty()).then(|| FilterChain {
+    // A connection to a VIP gets here if the hostname was just removed or does not have this port.
+    let vip_cidrs = ranges.networks();
+    let vip_cidrs = vip_cidrs.filter(|vip_cidrs| vip_cidrs.addr().is_ipv4() == bind_ip.is_ipv4());
+    let vip_cidrs: Vec<_> = vip_cidrs.map(cidr_range).collect();
+    let vip_chain = (!vip_cidrs.is_empty()).then(|| FilterChain {
         filter_chain_match: Some(FilterChainMatch {
-            prefix_ranges: names,
+            prefix_ranges: vip_cidrs,
             ..FilterChainMatch::default()
         }),
-        ..chain(NOWHERE)
+        ..chain(BLACKHOLE_CLUSTER)
     });
-    let chains = ours.into_iter().chain([chain(rest)]);
+    let chains = vip_chain.into_iter().chain([chain(default_cluster)]);
     let listener = listener(
         &name,
-        (any, port),
+        (bind_ip, port),
         TrafficDirection::Outbound,
         chains.collect(),
     );
-    let clusters = [NOWHERE, rest].map(Arc::from);
-    let part = XdsResource::new(name.as_str(), &listener).with_clusters(clusters);
-    parts.insert(TypeUrl::Listener, part);
+    let clusters = [BLACKHOLE_CLUSTER, default_cluster].map(Arc::from);
+    let resource = XdsResource::new(name.as_str(), &listener).with_clusters(clusters);
+    snapshot.insert(TypeUrl::Listener, resource);
 }
 
-/// Ports where only proxies of the mesh may come in. Whoever comes by another address of the machine than the inbound's, or to the
-/// application's own port, finds no listener that asks who it is, and would find the application.
-fn guarded(view: &SidecarView) -> BTreeSet<u32> {
-    if Security::of(&view.mesh.spec) != Security::Strict {
+/// Returns the ports that inbound passthrough must block under strict mTLS. Otherwise a client
+/// could reach the application unauthenticated, through another address of the host or through the
+/// application's own port.
+fn strict_mtls_ports(view: &SidecarView) -> BTreeSet<u32> {
+    if MtlsMode::for_mesh(&view.mesh.spec) != MtlsMode::Strict {
         return BTreeSet::new();
     }
     let networking = view.proxy.spec.networking.as_ref();
     let inbounds = networking.map_or(&[][..], |networking| &networking.inbound);
-    let meant = inbounds
+    let active = inbounds
         .iter()
         .filter(|inbound| inbound.state() != State::Ignored);
-    meant
+    active
         .flat_map(|inbound| [inbound.port, inbound.service_port])
         .filter(|port| (1..=65_535).contains(port))
         .collect()
 }
 
-fn inbound(any: IpAddr, port: u32, guarded: &BTreeSet<u32>, parts: &mut XdsSnapshot) {
-    let name = format!("inbound:passthrough:{}", family(any));
-    parts.insert(TypeUrl::Cluster, original(&name, Some(any)));
+fn add_inbound(
+    bind_ip: IpAddr,
+    port: u32,
+    blocked_ports: &BTreeSet<u32>,
+    snapshot: &mut XdsSnapshot,
+) {
+    let name = format!("inbound:passthrough:{}", family(bind_ip));
+    snapshot.insert(TypeUrl::Cluster, original_dst_cluster(&name, Some(bind_ip)));
     let mut clusters: Vec<Arc<str>> = vec![Arc::from(name.as_str())];
-    if !guarded.is_empty() {
-        parts.insert(TypeUrl::Cluster, nowhere());
-        clusters.push(Arc::from(NOWHERE));
+    if !blocked_ports.is_empty() {
+        snapshot.insert(TypeUrl::Cluster, blackhole_cluster());
+        clusters.push(Arc::from(BLACKHOLE_CLUSTER));
     }
-    let closed = guarded.iter().map(|port| FilterChain {
+    let blocked_chains = blocked_ports.iter().map(|port| FilterChain {
         filter_chain_match: Some(FilterChainMatch {
             destination_port: wire::number(*port),
             ..FilterChainMatch::default()
         }),
-        ..chain(NOWHERE)
+        ..chain(BLACKHOLE_CLUSTER)
     });
-    let chains = closed.chain([chain(&name)]).collect();
-    let listener = listener(&name, (any, port), TrafficDirection::Inbound, chains);
-    let part = XdsResource::new(name.as_str(), &listener).with_clusters(clusters);
-    parts.insert(TypeUrl::Listener, part);
+    let chains = blocked_chains.chain([chain(&name)]).collect();
+    let listener = listener(&name, (bind_ip, port), TrafficDirection::Inbound, chains);
+    let resource = XdsResource::new(name.as_str(), &listener).with_clusters(clusters);
+    snapshot.insert(TypeUrl::Listener, resource);
 }
 
-fn range(network: IpNet) -> CidrRange {
+fn cidr_range(network: IpNet) -> CidrRange {
     CidrRange {
         address_prefix: network.network().to_string(),
         prefix_len: wire::number(network.prefix_len().into()),
@@ -159,15 +171,15 @@ fn range(network: IpNet) -> CidrRange {
 
 fn listener(
     name: &str,
-    (any, port): (IpAddr, u32),
+    (bind_ip, port): (IpAddr, u32),
     direction: TrafficDirection,
     chains: Vec<FilterChain>,
 ) -> Listener {
     Listener {
         name: name.to_owned(),
-        address: Some(wire::address(&any.to_string(), port)),
+        address: Some(wire::address(&bind_ip.to_string(), port)),
         traffic_direction: direction as i32,
-        // The listener of the address that the client meant takes the connection over, if there is one.
+        // Hands the connection to the listener for its original destination, if there is one.
         use_original_dst: Some(BoolValue { value: true }),
         enable_reuse_port: Some(BoolValue { value: false }),
         filter_chains: chains,
@@ -177,7 +189,7 @@ fn listener(
 
 fn chain(cluster: &str) -> FilterChain {
     let proxy = TcpProxy {
-        stat_prefix: name::statistics(cluster),
+        stat_prefix: name::stats_name(cluster),
         cluster_specifier: Some(ClusterSpecifier::Cluster(cluster.to_owned())),
         idle_timeout: wire::millis(IDLE_TIMEOUT_MILLIS),
         ..TcpProxy::default()
@@ -191,35 +203,36 @@ fn chain(cluster: &str) -> FilterChain {
     }
 }
 
-/// To wherever the client meant; from an address that the kernel does not redirect where that is the own machine.
-fn original(name: &str, inbound: Option<IpAddr>) -> XdsResource {
+/// Builds an original destination cluster. For inbound traffic, it connects from a source address
+/// that is not redirected again.
+fn original_dst_cluster(name: &str, inbound: Option<IpAddr>) -> XdsResource {
     let cluster = Cluster {
         name: name.to_owned(),
-        alt_stat_name: name::statistics(name),
+        alt_stat_name: name::stats_name(name),
         cluster_discovery_type: Some(ClusterDiscoveryType::Type(
             DiscoveryType::OriginalDst as i32,
         )),
         lb_policy: LbPolicy::ClusterProvided as i32,
         connect_timeout: wire::millis(CONNECT_TIMEOUT_MILLIS),
-        // What an application does for its connection ends at the proxy.
-        upstream_connection_options: inbound.is_none().then(kept_alive),
-        upstream_bind_config: inbound.map(pass),
+        // The application's own keepalives end at the sidecar.
+        upstream_connection_options: inbound.is_none().then(tcp_keepalive),
+        upstream_bind_config: inbound.map(passthrough_bind_config),
         ..Cluster::default()
     };
     XdsResource::new(name, &cluster)
 }
 
-fn nowhere() -> XdsResource {
+fn blackhole_cluster() -> XdsResource {
     let cluster = Cluster {
-        name: NOWHERE.to_owned(),
-        alt_stat_name: name::statistics(NOWHERE),
+        name: BLACKHOLE_CLUSTER.to_owned(),
+        alt_stat_name: name::stats_name(BLACKHOLE_CLUSTER),
         cluster_discovery_type: Some(ClusterDiscoveryType::Type(DiscoveryType::Static as i32)),
         connect_timeout: wire::millis(CONNECT_TIMEOUT_MILLIS),
         load_assignment: Some(ClusterLoadAssignment {
-            cluster_name: NOWHERE.to_owned(),
+            cluster_name: BLACKHOLE_CLUSTER.to_owned(),
             ..ClusterLoadAssignment::default()
         }),
         ..Cluster::default()
     };
-    XdsResource::new(NOWHERE, &cluster)
+    XdsResource::new(BLACKHOLE_CLUSTER, &cluster)
 }

@@ -1,4 +1,5 @@
-//! Target of an outbound: what it names, unless a TrafficRoute says otherwise (mesh-traffic §2.3, policies §4.9).
+//! Resolves the destinations of an outbound: its own service, unless a TrafficRoute overrides it
+//! (mesh-traffic §2.3, policies §4.9).
 
 use std::sync::Arc;
 
@@ -8,27 +9,27 @@ use torii_resource::tags::{ANY, MESH, SERVICE, Tags};
 
 use crate::upstream::name;
 
-/// Target of an outbound.
+/// The routing rules and destinations of an outbound.
 #[derive(Debug)]
 pub(crate) struct OutboundTarget<'a> {
-    /// For HTTP requests, in order: the first that matches decides. Each with its position in the TrafficRoute.
+    /// HTTP rules in order, each with its index in the TrafficRoute. The first match wins.
     pub(crate) rules: Vec<(usize, &'a Http, Vec<WeightedDestination>)>,
-    /// For everything else.
-    pub(crate) rest: Vec<WeightedDestination>,
-    /// Load balancing between instances; none: in turn.
+    /// Destinations of traffic that matches no rule.
+    pub(crate) default_destinations: Vec<WeightedDestination>,
+    /// Load balancing policy. `None` means round robin.
     pub(crate) balancer: Option<&'a LoadBalancer>,
 }
 
-/// A destination, and its weight among those beside it.
+/// A destination and its relative weight.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct WeightedDestination {
     /// Name of the Envoy cluster.
     pub(crate) cluster: Arc<str>,
-    /// Without the mesh.
+    /// Destination tags, without `kuma.io/mesh`.
     pub(crate) destination: Tags,
-    /// The mesh whose gateways are meant; none: services of the own.
+    /// The mesh of a cross-mesh gateway. `None` for a service in the proxy's own mesh.
     pub(crate) mesh: Option<String>,
-    /// Above zero.
+    /// Always greater than zero.
     pub(crate) weight: u32,
 }
 
@@ -39,12 +40,13 @@ impl WeightedDestination {
 }
 
 impl<'a> OutboundTarget<'a> {
-    /// Of an outbound with these tags. Without a TrafficRoute it leads to what it names, as since Kuma 2.6.
-    pub(crate) fn of(route: Option<&'a TrafficRoute>, outbound: &Tags) -> Self {
+    /// Resolves the target of an outbound with these tags. Without a TrafficRoute, traffic goes to
+    /// the outbound's own service, as in Kuma 2.6 and later.
+    pub(crate) fn resolve(route: Option<&'a TrafficRoute>, outbound: &Tags) -> Self {
         let Some(conf) = route.and_then(|route| route.conf.as_ref()) else {
             return Self {
                 rules: Vec::new(),
-                rest: vec![share(outbound.clone(), 1)],
+                default_destinations: vec![weighted_destination(outbound.clone(), 1)],
                 balancer: None,
             };
         };
@@ -55,42 +57,46 @@ impl<'a> OutboundTarget<'a> {
                     (
                         index,
                         rule,
-                        shares(&rule.split, &rule.destination, outbound),
+                        split_destinations(&rule.split, &rule.destination, outbound),
                     )
                 })
                 .collect(),
-            rest: shares(&conf.split, &conf.destination, outbound),
+            default_destinations: split_destinations(&conf.split, &conf.destination, outbound),
             balancer: conf.load_balancer.as_ref(),
         }
     }
 
-    /// Every destination, some more than once.
-    pub(crate) fn shares(&self) -> impl Iterator<Item = &WeightedDestination> {
-        let rules = self.rules.iter().flat_map(|(_, _, shares)| shares);
-        self.rest.iter().chain(rules)
+    /// Returns all destinations, possibly with duplicates.
+    pub(crate) fn destinations(&self) -> impl Iterator<Item = &WeightedDestination> {
+        let rules = self
+            .rules
+            .iter()
+            .flat_map(|(_, _, destinations)| destinations);
+        self.default_destinations.iter().chain(rules)
     }
 }
 
-fn shares(split: &[Split], only: &Tags, outbound: &Tags) -> Vec<WeightedDestination> {
+fn split_destinations(split: &[Split], single: &Tags, outbound: &Tags) -> Vec<WeightedDestination> {
     if split.is_empty() {
-        return vec![share(resolved(only, outbound), 1)];
+        return vec![weighted_destination(resolve_tags(single, outbound), 1)];
     }
-    let parts = split.iter().filter_map(|part| {
-        let weight = part.weight.unwrap_or_default();
-        (weight > 0).then(|| share(resolved(&part.destination, outbound), weight))
+    let entries = split.iter().filter_map(|entry| {
+        let weight = entry.weight.unwrap_or_default();
+        (weight > 0)
+            .then(|| weighted_destination(resolve_tags(&entry.destination, outbound), weight))
     });
-    parts.collect()
+    entries.collect()
 }
 
-/// Resolves the tags of a destination: where it leaves one open, that of the outbound counts.
-fn resolved(destination: &Tags, outbound: &Tags) -> Tags {
-    let said = destination.iter().filter(|(_, value)| *value != ANY);
+/// Resolves a destination's tags. Missing and wildcard tags take their values from the outbound.
+fn resolve_tags(destination: &Tags, outbound: &Tags) -> Tags {
+    let explicit = destination.iter().filter(|(_, value)| *value != ANY);
     let mut tags = outbound.clone();
-    tags.extend(said.map(|(key, value)| (key.clone(), value.clone())));
+    tags.extend(explicit.map(|(key, value)| (key.clone(), value.clone())));
     tags
 }
 
-fn share(mut tags: Tags, weight: u32) -> WeightedDestination {
+fn weighted_destination(mut tags: Tags, weight: u32) -> WeightedDestination {
     let service = tags.get(SERVICE).cloned().unwrap_or_default();
     let mut cluster = name::cluster(&service, &tags, &Tags::new());
     let mesh = tags.remove(MESH);
@@ -118,7 +124,7 @@ mod tests {
             .collect()
     }
 
-    fn to(conf: Conf) -> TrafficRoute {
+    fn traffic_route(conf: Conf) -> TrafficRoute {
         TrafficRoute {
             conf: Some(conf),
             ..TrafficRoute::default()
@@ -126,18 +132,18 @@ mod tests {
     }
 
     #[test]
-    fn a_route_to_anything_leads_to_what_the_outbound_names() {
+    fn wildcard_route_keeps_outbound_destination() {
         let outbound = tags(&[(SERVICE, "gw"), (MESH, "mesh-b")]);
-        let any = to(Conf {
+        let any = traffic_route(Conf {
             destination: tags(&[(SERVICE, "*")]),
             ..Conf::default()
         });
         for route in [None, Some(&any)] {
-            let target = OutboundTarget::of(route, &outbound);
-            let [only] = &target.rest[..] else {
+            let target = OutboundTarget::resolve(route, &outbound);
+            let [only] = &target.default_destinations[..] else {
                 panic!("{target:?}")
             };
-            // The reference's check value (mesh-traffic §2.4).
+            // Known value from the Kuma spec (mesh-traffic §2.4).
             assert_eq!(&*only.cluster, "gw-4f0cf0c27888ace4_mesh-b");
             assert_eq!(only.mesh.as_deref(), Some("mesh-b"));
             assert_eq!(only.destination, tags(&[(SERVICE, "gw")]));
@@ -145,20 +151,20 @@ mod tests {
     }
 
     #[test]
-    fn parts_without_weight_get_nothing_and_tags_of_the_outbound_stay() {
-        let part = |version: &str, weight| Split {
+    fn split_drops_zero_weights_and_keeps_outbound_tags() {
+        let entry = |version: &str, weight| Split {
             weight: Some(weight),
             destination: tags(&[(SERVICE, "*"), ("version", version)]),
         };
-        let route = to(Conf {
-            split: vec![part("v1", 90), part("v2", 10), part("v3", 0)],
+        let route = traffic_route(Conf {
+            split: vec![entry("v1", 90), entry("v2", 10), entry("v3", 0)],
             ..Conf::default()
         });
         let target =
-            OutboundTarget::of(Some(&route), &tags(&[(SERVICE, "backend"), ("team", "a")]));
+            OutboundTarget::resolve(Some(&route), &tags(&[(SERVICE, "backend"), ("team", "a")]));
         let found: Vec<_> = target
-            .shares()
-            .map(|share| (share.destination.clone(), share.weight))
+            .destinations()
+            .map(|destination| (destination.destination.clone(), destination.weight))
             .collect();
         let expected = |version| tags(&[(SERVICE, "backend"), ("team", "a"), ("version", version)]);
         assert_eq!(found, [(expected("v1"), 90), (expected("v2"), 10)]);

@@ -1,6 +1,7 @@
-//! Access logs: from a Mesh's logging backend to Envoy's logger (policies §4.10, §6.5, §6.6; gateway-xds §8.2).
+//! Translates a Mesh's logging backend into an Envoy access logger (policies §4.10, §6.5, §6.6;
+//! gateway-xds §8.2).
 //!
-//! Says how a logger looks, not which TrafficLog governs a proxy.
+//! The caller selects the TrafficLog that applies to a proxy.
 
 mod format;
 
@@ -29,56 +30,60 @@ const DEFAULT_TCP: &str = "[%START_TIME%] %RESPONSE_FLAGS% %KUMA_MESH% \
     %KUMA_SOURCE_ADDRESS_WITHOUT_PORT%(%KUMA_SOURCE_SERVICE%)->%UPSTREAM_HOST%(%KUMA_DESTINATION_SERVICE%) \
     took %DURATION%ms, sent %BYTES_SENT% bytes, received: %BYTES_RECEIVED% bytes";
 
-/// Origin of the logged traffic: what the `KUMA_…` placeholders stand for, and where a `tcp` backend's lines go.
+/// The values of the `KUMA_*` placeholders, and the pipe for `tcp` backends.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LogOrigin<'a> {
     /// Mesh of the proxy.
     pub(crate) mesh: &'a str,
-    /// Service that the traffic comes from: the gateway's own.
+    /// Source service. For a gateway, this is its own service.
     pub(crate) service: &'a str,
     /// The Dataplane's address.
     pub(crate) address: &'a str,
-    /// Service that the traffic goes to; `*` on gateways.
+    /// Destination service, or `*` on gateways.
     pub(crate) destination: &'a str,
-    /// `INBOUND` or `OUTBOUND`; `INBOUND` on gateways.
+    /// `INBOUND` or `OUTBOUND`. Always `INBOUND` on gateways.
     pub(crate) direction: &'a str,
-    /// Path of the pipe from which the data plane reads the lines for `tcp` backends, if it offers one.
+    /// Path of the pipe from which the data plane agent reads log lines for `tcp` backends, if it
+    /// has one.
     pub(crate) pipe: Option<&'a str>,
 }
 
-/// The backend that a TrafficLog names, or the default one; none when the mesh does not have it.
+/// Returns the backend that a TrafficLog names, or the mesh's default backend. Returns `None` if
+/// the mesh does not define it.
 pub(crate) fn backend<'m>(log: &TrafficLog, mesh: &'m MeshSettings) -> Option<&'m LoggingBackend> {
     mesh.logging(log.conf.as_ref().map_or("", |conf| &conf.backend))
 }
 
-/// The logger of HTTP requests.
+/// Builds the access logger for HTTP requests.
 ///
 /// # Errors
-/// The reason why there is none, below the backend, e.g. `format: …`.
+/// Returns a message that starts with the invalid field of the backend, for example `format: ...`.
 pub(crate) fn http(backend: &LoggingBackend, origin: &LogOrigin<'_>) -> Result<AccessLog, String> {
     logger(backend, DEFAULT_HTTP, origin)
 }
 
-/// The logger of TCP connections.
+/// Builds the access logger for TCP connections.
 ///
 /// # Errors
-/// The reason why there is none, below the backend, e.g. `format: …`.
+/// Returns a message that starts with the invalid field of the backend, for example `format: ...`.
 pub(crate) fn tcp(backend: &LoggingBackend, origin: &LogOrigin<'_>) -> Result<AccessLog, String> {
     logger(backend, DEFAULT_TCP, origin)
 }
 
-/// Whether the lines would go to the proxy itself. A collector beside the proxy, at a loopback address, is right.
-pub(crate) fn leads_back(backend: &LoggingBackend, home: &LocalAddresses) -> bool {
+/// Returns whether the backend points to the proxy itself. A separate collector on a loopback
+/// address is allowed.
+pub(crate) fn points_to_proxy(backend: &LoggingBackend, local_addresses: &LocalAddresses) -> bool {
     let address = proto_struct::text(backend.conf.as_ref(), "address").unwrap_or_default();
-    let place = address
+    let host_port = address
         .rsplit_once(':')
         .and_then(|(host, port)| Some((host, port.parse().ok()?)));
-    backend.r#type == "tcp" && place.is_some_and(|(host, port)| home.is_own_place(host, port))
+    backend.r#type == "tcp"
+        && host_port.is_some_and(|(host, port)| local_addresses.is_own_listener(host, port))
 }
 
-/// Why a backend that [leads back](leads_back) is not used.
-pub(crate) fn led_back() -> String {
-    format!("conf.address: {}", LoopReason::Proxy.reason())
+/// Returns the error message for a backend that points to the proxy itself.
+pub(crate) fn loop_error() -> String {
+    format!("conf.address: {}", LoopReason::OwnListener.reason())
 }
 
 fn logger(
@@ -86,45 +91,46 @@ fn logger(
     default_format: &str,
     origin: &LogOrigin<'_>,
 ) -> Result<AccessLog, String> {
-    let given = Some(backend.format.as_str()).filter(|format| !format.is_empty());
-    let text = format::text(given.unwrap_or(default_format), origin)
+    let configured = Some(backend.format.as_str()).filter(|format| !format.is_empty());
+    let text = format::render(configured.unwrap_or(default_format), origin)
         .map_err(|reason| format!("format: {reason}"))?;
     let conf = backend.conf.as_ref();
     let setting = |key: &str| {
         let value = proto_struct::text(conf, key).map_err(|reason| format!("conf.{reason}"))?;
         if value.is_empty() || value.contains(char::is_control) {
             return Err(format!(
-                "conf.{key}: must be text without control characters"
+                "conf.{key}: must be a non-empty string without control characters"
             ));
         }
         Ok(value)
     };
     match backend.r#type.as_str() {
-        "file" => Ok(file(setting("path")?, text)),
+        "file" => Ok(file_logger(setting("path")?, text)),
         "tcp" => {
             let address = setting("address")?;
             let pipe = origin.pipe.ok_or(
-                "type: the data plane offers no pipe for lines that go to a tcp backend: start it with torii dp run or \
-                 kuma-dp, or use a file backend",
+                "type: a tcp backend needs the access log pipe of a data plane agent: start the proxy with torii dp run or kuma-dp, or use a file backend",
             )?;
-            // The reader ends the address at the first semicolon.
+            // The agent treats the first semicolon as the end of the address.
             if address.contains(';') {
                 return Err("conf.address: must be HOST:PORT".to_owned());
             }
-            // The reader knows lines only, so each line of an entry names the address.
+            // The agent reads line by line, so every line of an entry needs the address prefix.
             let prefix = format!("{};", literal(address));
             let lines: Vec<String> = text
                 .split('\n')
                 .map(|line| format!("{prefix}{line}"))
                 .collect();
-            Ok(file(pipe, lines.join("\n")))
+            Ok(file_logger(pipe, lines.join("\n")))
         }
-        other => Err(format!("type: '{other}' is not known: use 'file' or 'tcp'")),
+        other => Err(format!(
+            "type: unknown backend type '{other}': use 'file' or 'tcp'"
+        )),
     }
 }
 
-/// Envoy opens the file itself, or the pipe; a newline ends each entry.
-fn file(path: &str, mut text: String) -> AccessLog {
+/// Builds a logger that writes newline-terminated entries to a file or pipe, which Envoy opens.
+fn file_logger(path: &str, mut text: String) -> AccessLog {
     text.push('\n');
     let format = SubstitutionFormatString {
         format: Some(Format::TextFormatSource(DataSource {

@@ -1,4 +1,5 @@
-//! CircuitBreaker: limits and outlier detection of a cluster (policies §4.1, gateway-xds §4.8).
+//! Applies CircuitBreaker policies to a cluster's thresholds and outlier detection (policies §4.1,
+//! gateway-xds §4.8).
 
 use torii_proto::envoy::config::cluster::v3::circuit_breakers::Thresholds;
 use torii_proto::envoy::config::cluster::v3::{CircuitBreakers, Cluster, OutlierDetection};
@@ -14,29 +15,33 @@ use torii_resource::defaults;
 use crate::policy::{duration, panic_threshold};
 use crate::wire;
 
-/// Hundred percent: whoever is detected is ejected.
+/// Enforcement percentage at which every detected outlier is ejected.
 const ALWAYS: u32 = 100;
-/// A detector that the policy does not have.
+/// Enforcement percentage of a detector that the policy does not enable.
 const NEVER: u32 = 0;
 
-/// Connections in a row that an endpoint does not take, after which others get its share: a machine that is gone costs the
-/// connect timeout each time it is asked, and an upload that is longer than what is kept for retries.
-const DEAD_AFTER: u32 = 3;
-/// Time for which a dead endpoint gets nothing; the second time twice as long, and so on. Also the interval at which Envoy looks
-/// whose time is up.
-const DEAD_FOR: Duration = Duration {
+/// Number of consecutive connection failures after which an endpoint is ejected by default. Each
+/// attempt to reach a dead host costs the connect timeout, and fails any upload that is larger than
+/// the retry buffer.
+const DEFAULT_CONSECUTIVE_FAILURES: u32 = 3;
+/// Duration of the first ejection. The second lasts twice as long, and so on. Also the interval at
+/// which Envoy checks for expired ejections.
+const DEFAULT_BASE_EJECTION_TIME: Duration = Duration {
     seconds: 5,
     nanos: 0,
 };
-/// The longest such time: an instance that is back is wanted.
-const DEAD_FOR_MOST: Duration = Duration {
+/// Maximum ejection time. Kept short so that a recovered endpoint returns to service soon.
+const DEFAULT_MAX_EJECTION_TIME: Duration = Duration {
     seconds: 30,
     nanos: 0,
 };
 
-/// Sets the limits and the outlier detection of a cluster. Each number comes from the first of the policies, the most specific
-/// first, that has it; limits that none of them has, from the defaults. The detectors are those of the first policy that has
-/// any; without one, endpoints that take no connections are found.
+/// Sets the thresholds and outlier detection of a cluster. `policies` must be ordered from most to
+/// least specific.
+///
+/// Each value comes from the first policy that sets it, and unset thresholds use the defaults. The
+/// detectors come from the first policy that has any. If none does, endpoints are ejected on
+/// connection failures.
 pub(crate) fn apply(policies: &[&CircuitBreaker], cluster: &mut Cluster) {
     let confs: Vec<&Conf> = policies
         .iter()
@@ -44,66 +49,67 @@ pub(crate) fn apply(policies: &[&CircuitBreaker], cluster: &mut Cluster) {
         .collect();
     let limits = confs.iter().filter_map(|conf| conf.thresholds);
     cluster.circuit_breakers = Some(breakers(limits));
-    cluster.outlier_detection = Some(outliers(&confs));
-    panic_threshold::only_without_anybody(cluster);
+    cluster.outlier_detection = Some(outlier_detection(&confs));
+    panic_threshold::set_default(cluster);
 }
 
-/// For the default priority, which is the only one that is used.
+/// Builds the thresholds for the default routing priority, which is the only one in use.
 pub(crate) fn breakers(limits: impl Iterator<Item = Limits> + Clone) -> CircuitBreakers {
-    let limits = limits.chain([defaults::LIMITS]);
-    let number = |of: fn(&Limits) -> Option<u32>| {
-        let mut numbers = limits.clone().filter_map(|one| of(&one));
+    let limits = limits.chain([defaults::THRESHOLDS]);
+    let number = |field: fn(&Limits) -> Option<u32>| {
+        let mut numbers = limits.clone().filter_map(|layer| field(&layer));
         numbers.next().and_then(wire::number)
     };
     CircuitBreakers {
         thresholds: vec![Thresholds {
-            max_connections: number(|one| one.max_connections),
-            max_pending_requests: number(|one| one.max_pending_requests),
-            max_requests: number(|one| one.max_requests),
-            max_retries: number(|one| one.max_retries),
+            max_connections: number(|layer| layer.max_connections),
+            max_pending_requests: number(|layer| layer.max_pending_requests),
+            max_requests: number(|layer| layer.max_requests),
+            max_retries: number(|layer| layer.max_retries),
             ..Thresholds::default()
         }],
         ..CircuitBreakers::default()
     }
 }
 
-fn outliers(confs: &[&Conf]) -> OutlierDetection {
+fn outlier_detection(confs: &[&Conf]) -> OutlierDetection {
     let detecting = confs
         .iter()
         .find_map(|conf| Some((conf.detectors?, conf.split_external_and_local_errors)));
     let mut out = match detecting {
-        Some((detectors, split)) => found_by(detectors, split),
-        None => takes_no_connections(),
+        Some((detectors, split)) => from_detectors(detectors, split),
+        None => default_outlier_detection(),
     };
-    let mut times = confs.iter();
-    if let Some(interval) = times.find_map(|conf| duration::positive(conf.interval)) {
+    let mut layers = confs.iter();
+    if let Some(interval) = layers.find_map(|conf| duration::positive(conf.interval)) {
         out.interval = Some(interval);
     }
-    let mut times = confs.iter();
-    if let Some(time) = times.find_map(|conf| duration::positive(conf.base_ejection_time)) {
+    let mut layers = confs.iter();
+    if let Some(time) = layers.find_map(|conf| duration::positive(conf.base_ejection_time)) {
         out.base_ejection_time = Some(time);
-        // Envoy refuses a cluster whose longest time is shorter than the first.
-        let longer = |most| {
-            [most, time]
+        // Envoy rejects a cluster whose maximum ejection time is below its base ejection time.
+        let at_least_base = |max| {
+            [max, time]
                 .into_iter()
-                .max_by_key(|one| (one.seconds, one.nanos))
+                .max_by_key(|candidate| (candidate.seconds, candidate.nanos))
         };
-        out.max_ejection_time = out.max_ejection_time.and_then(longer);
+        out.max_ejection_time = out.max_ejection_time.and_then(at_least_base);
     }
-    if let Some(most) = confs.iter().find_map(|conf| conf.max_ejection_percent) {
-        out.max_ejection_percent = percent(most);
+    if let Some(max) = confs.iter().find_map(|conf| conf.max_ejection_percent) {
+        out.max_ejection_percent = percent(max);
     }
     out
 }
 
-/// Outlier detection for when nobody says anything. Requests that are too late count as well, when several in a row are.
-fn takes_no_connections() -> OutlierDetection {
+/// Returns the default outlier detection, which ejects endpoints after consecutive connection
+/// failures or request timeouts.
+fn default_outlier_detection() -> OutlierDetection {
     OutlierDetection {
         split_external_local_origin_errors: true,
-        consecutive_local_origin_failure: wire::number(DEAD_AFTER),
-        interval: Some(DEAD_FOR),
-        base_ejection_time: Some(DEAD_FOR),
-        max_ejection_time: Some(DEAD_FOR_MOST),
+        consecutive_local_origin_failure: wire::number(DEFAULT_CONSECUTIVE_FAILURES),
+        interval: Some(DEFAULT_BASE_EJECTION_TIME),
+        base_ejection_time: Some(DEFAULT_BASE_EJECTION_TIME),
+        max_ejection_time: Some(DEFAULT_MAX_EJECTION_TIME),
         max_ejection_percent: wire::number(ALWAYS),
         enforcing_consecutive_5xx: wire::number(NEVER),
         enforcing_consecutive_gateway_failure: wire::number(NEVER),
@@ -113,9 +119,10 @@ fn takes_no_connections() -> OutlierDetection {
     }
 }
 
-fn found_by(detectors: Detectors, split: bool) -> OutlierDetection {
+fn from_detectors(detectors: Detectors, split: bool) -> OutlierDetection {
     let mut out = OutlierDetection {
-        // Envoy's 10 % would be nobody where there are fewer than ten.
+        // Envoy's default limit of 10% would eject nothing in a cluster with fewer than ten
+        // endpoints.
         always_eject_one_host: Some(BoolValue { value: true }),
         split_external_local_origin_errors: split,
         ..OutlierDetection::default()
@@ -129,21 +136,24 @@ fn found_by(detectors: Detectors, split: bool) -> OutlierDetection {
         out.consecutive_local_origin_failure,
         out.enforcing_consecutive_local_origin_failure,
     ) = consecutive(detectors.local_errors);
-    deviation(detectors.standard_deviation, &mut out);
-    failure(detectors.failure, &mut out);
+    apply_standard_deviation(detectors.standard_deviation, &mut out);
+    apply_failure_percentage(detectors.failure, &mut out);
     out
 }
 
-/// Converts a detector of errors in a row: their number, and whether that ejects.
+/// Converts a consecutive-errors detector to its threshold and enforcement percentage.
 fn consecutive(errors: Option<Errors>) -> (Option<UInt32Value>, Option<UInt32Value>) {
     let count = errors.and_then(|errors| errors.consecutive);
     let enforcing = if errors.is_some() { ALWAYS } else { NEVER };
     (count.and_then(wire::number), wire::number(enforcing))
 }
 
-/// Kuma's asymmetry, kept: without the detector, the enforcement for local errors stays unset, which is Envoy's 100 and
-/// takes effect when local errors are told apart. The same in [`failure`], where Envoy's default is 0.
-fn deviation(detector: Option<StandardDeviation>, out: &mut OutlierDetection) {
+/// Applies the standard deviation detector.
+///
+/// As in Kuma, enforcement for local errors stays unset when the detector is absent. Envoy then
+/// uses 100, which takes effect if local and external errors are split.
+/// [`apply_failure_percentage`] does the same, but there Envoy's default is 0.
+fn apply_standard_deviation(detector: Option<StandardDeviation>, out: &mut OutlierDetection) {
     let Some(detector) = detector else {
         out.enforcing_success_rate = wire::number(NEVER);
         return;
@@ -155,7 +165,7 @@ fn deviation(detector: Option<StandardDeviation>, out: &mut OutlierDetection) {
     out.enforcing_local_origin_success_rate = wire::number(ALWAYS);
 }
 
-fn failure(detector: Option<Failure>, out: &mut OutlierDetection) {
+fn apply_failure_percentage(detector: Option<Failure>, out: &mut OutlierDetection) {
     let Some(detector) = detector else {
         out.enforcing_failure_percentage = wire::number(NEVER);
         return;
@@ -167,16 +177,17 @@ fn failure(detector: Option<Failure>, out: &mut OutlierDetection) {
     out.enforcing_failure_percentage_local_origin = wire::number(ALWAYS);
 }
 
-/// Envoy refuses more than all of it.
+/// Clamps to 100 because Envoy rejects larger percentages.
 fn percent(value: u32) -> Option<UInt32Value> {
     wire::number(value.min(100))
 }
 
-/// The factor as Envoy has it, truncated; none for one that is no number of thousandths, so that Envoy takes its own.
+/// Converts a factor to thousandths, truncating. Returns `None` if the result is out of range, so
+/// that Envoy's default applies.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "in the range of 32 bits"
+    reason = "the value is checked to fit in a u32"
 )]
 fn thousandths(factor: f64) -> Option<UInt32Value> {
     let thousandths = factor * 1_000.0;

@@ -1,42 +1,42 @@
-//! Durations of Kuma's messages as Envoy's.
+//! Converts durations in Kuma policies to durations that Envoy accepts.
 
 use prost_types::Duration as Given;
 
 use torii_proto::envoy::google::protobuf::Duration;
 
-/// Envoy counts nanoseconds in 64 bits.
+/// Envoy stores durations as 64-bit nanoseconds.
 const MAX_SECONDS: i64 = i64::MAX / 1_000_000_000;
-/// Envoy counts in milliseconds, so that less than one would be none at all.
-const MILLISECOND: i32 = 1_000_000;
+/// One millisecond in nanoseconds. Envoy truncates shorter durations to zero.
+const NANOS_PER_MILLI: i32 = 1_000_000;
 
-/// No time; in most places it means "without a limit".
+/// The zero duration, which disables most timeouts.
 pub(super) const ZERO: Duration = Duration {
     seconds: 0,
     nanos: 0,
 };
 
-/// The duration, which may be zero. None for one that Envoy refuses or would take for zero: negative, longer than its
-/// 292 years, shorter than a millisecond.
-pub(super) fn envoy(given: Given) -> Option<Duration> {
-    let Given { seconds, nanos } = given;
-    let usable = (0..MAX_SECONDS).contains(&seconds) && (0..1_000_000_000).contains(&nanos);
-    let counted = seconds > 0 || nanos == 0 || nanos >= MILLISECOND;
-    (usable && counted).then_some(Duration { seconds, nanos })
+/// Converts a duration, which may be zero. Returns `None` if Envoy would reject it (negative or
+/// over 292 years) or truncate it to zero (under 1 ms).
+pub(super) fn to_envoy(value: Given) -> Option<Duration> {
+    let Given { seconds, nanos } = value;
+    let in_range = (0..MAX_SECONDS).contains(&seconds) && (0..1_000_000_000).contains(&nanos);
+    let representable = seconds > 0 || nanos == 0 || nanos >= NANOS_PER_MILLI;
+    (in_range && representable).then_some(Duration { seconds, nanos })
 }
 
-/// The duration where Envoy refuses zero.
-pub(super) fn positive(given: Option<Given>) -> Option<Duration> {
-    envoy(given?).filter(|duration| *duration != ZERO)
+/// Converts a duration for a field in which Envoy rejects zero.
+pub(super) fn positive(value: Option<Given>) -> Option<Duration> {
+    to_envoy(value?).filter(|duration| *duration != ZERO)
 }
 
 #[cfg(test)]
 mod tests {
     use prost_types::Duration as Given;
 
-    use super::{ZERO, envoy, positive};
+    use super::{ZERO, positive, to_envoy};
 
     #[test]
-    fn a_duration_that_envoy_refuses_or_reads_as_zero_is_left_out() {
+    fn out_of_range_and_submillisecond_durations_are_omitted() {
         for (seconds, nanos) in [
             (-1, 0),
             (0, -1),
@@ -46,24 +46,28 @@ mod tests {
             (i64::MAX, i32::MAX),
             (i64::MIN, i32::MIN),
         ] {
-            assert_eq!(envoy(Given { seconds, nanos }), None, "{seconds} {nanos}");
+            assert_eq!(
+                to_envoy(Given { seconds, nanos }),
+                None,
+                "{seconds} {nanos}"
+            );
         }
     }
 
     #[test]
-    fn every_other_duration_stays_as_it_is() {
+    fn valid_durations_are_unchanged() {
         for (seconds, nanos) in [(0, 1_000_000), (1, 1), (9_223_372_035, 999_999_999)] {
-            let given = Given { seconds, nanos };
-            let duration = envoy(given).unwrap();
+            let value = Given { seconds, nanos };
+            let duration = to_envoy(value).unwrap();
             assert_eq!((duration.seconds, duration.nanos), (seconds, nanos));
-            assert_eq!(positive(Some(given)), Some(duration));
+            assert_eq!(positive(Some(value)), Some(duration));
         }
     }
 
     #[test]
-    fn zero_is_a_duration_but_not_a_positive_one() {
+    fn zero_is_valid_but_not_positive() {
         let zero = Given::default();
-        assert_eq!(envoy(zero), Some(ZERO));
+        assert_eq!(to_envoy(zero), Some(ZERO));
         assert_eq!(positive(Some(zero)), None);
     }
 }

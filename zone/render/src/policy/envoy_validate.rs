@@ -1,4 +1,4 @@
-//! For the tests of policies that make whole messages: does the real Envoy take them?
+//! Test helpers that check rendered messages with `envoy --mode validate`.
 
 use std::process::Command;
 
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 pub(crate) use torii_testing::envoy;
 
-/// Envoy takes these listeners and clusters without a word about deprecated fields.
+/// Asserts that Envoy accepts these listeners and clusters without deprecation warnings.
 pub(crate) fn assert_accepted(listeners: &[Value], clusters: &[Value]) {
     let Some(envoy) = envoy() else { return };
     let bootstrap = json!({
@@ -18,15 +18,16 @@ pub(crate) fn assert_accepted(listeners: &[Value], clusters: &[Value]) {
         .args(["--config-yaml", &bootstrap.to_string()])
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(
         output.status.success(),
-        "Envoy refuses {bootstrap:#}: {said}"
+        "Envoy rejected {bootstrap:#}: {stderr}"
     );
-    assert!(!said.contains("deprecated"), "{said}");
+    assert!(!stderr.contains("deprecated"), "{stderr}");
 }
 
-/// A listener with an HTTP connection manager of these fields, and a direct answer to everything.
+/// Builds a listener whose HTTP connection manager has the given fields and returns 200 for every
+/// request.
 pub(crate) fn http_listener(mut manager: Value) -> Value {
     manager["@type"] = "type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager".into();
     manager["statPrefix"] = "edge".into();
@@ -40,7 +41,7 @@ pub(crate) fn http_listener(mut manager: Value) -> Value {
     listener("envoy.filters.network.http_connection_manager", &manager)
 }
 
-/// A listener with this network filter.
+/// Builds a listener with one network filter.
 pub(crate) fn listener(filter: &str, config: &Value) -> Value {
     json!({
         "name": "edge",

@@ -1,7 +1,9 @@
-//! FaultInjection: delays, errors and slow answers of a route (policies §4.3).
+//! Translates a FaultInjection policy into per-route delays, aborts and bandwidth limits
+//! (policies §4.3).
 //!
-//! Kuma renders nothing on gateways although its documentation says so; here a route has its own faults, without the
-//! header matcher of sidecars: the source was decided when the policy was chosen.
+//! Kuma renders nothing for this policy on gateways, although its documentation says that it does.
+//! Torii configures faults per route. Unlike on sidecars there is no header matcher, because the
+//! source was already matched during policy selection.
 
 use torii_proto::envoy::extensions::filters::common::fault::v3::fault_delay::FaultDelaySecifier;
 use torii_proto::envoy::extensions::filters::common::fault::v3::fault_rate_limit::{
@@ -21,13 +23,13 @@ use torii_resource::kinds;
 use crate::policy::duration;
 use crate::{fractional_percent, wire};
 
-/// The filter that reads the configuration of a route under this name.
+/// Name of the HTTP filter, and the key of its per-route configuration.
 pub(crate) const FILTER: &str = "envoy.filters.http.fault";
 
-/// Some 4 TiB a second. Envoy multiplies the limit by 1024 without looking for an overflow.
+/// About 4 TiB/s. Envoy multiplies the limit by 1024 without an overflow check.
 const MAX_KBPS: u64 = u32::MAX as u64;
 
-/// The filter of a connection manager, before the router: does nothing where a route has no faults.
+/// Builds the HTTP filter, which goes before the router. It has no effect on routes without faults.
 pub(crate) fn filter() -> HttpFilter {
     HttpFilter {
         name: FILTER.to_owned(),
@@ -36,19 +38,19 @@ pub(crate) fn filter() -> HttpFilter {
     }
 }
 
-/// Configuration that a route has for the filter; nothing when no fault ever happens.
+/// Builds the per-route filter configuration. Returns `None` if the policy never injects a fault.
 ///
 /// # Errors
-/// As [`faults`].
+/// See [`faults`].
 pub(crate) fn per_route(spec: &FaultInjection) -> Result<Option<Any>, String> {
     Ok(faults(spec)?.as_ref().map(wire::any))
 }
 
-/// The faults of a policy; nothing when none ever happens.
+/// Converts the faults of a policy. Returns `None` if the policy never injects a fault.
 ///
 /// # Errors
-/// For a fault that Envoy refuses: field and reason. The others of the policy are not injected either, so that nobody
-/// takes half of an experiment for the whole.
+/// Returns the field and reason if Envoy would reject a fault. The policy's other faults are then
+/// not injected either, because a partial experiment could be mistaken for the complete one.
 pub(crate) fn faults(spec: &FaultInjection) -> Result<Option<HttpFault>, String> {
     let Some(conf) = &spec.conf else {
         return Ok(None);
@@ -69,10 +71,10 @@ pub(crate) fn faults(spec: &FaultInjection) -> Result<Option<HttpFault>, String>
 
 fn delay(delay: &Delay) -> Result<Option<FaultDelay>, String> {
     let Some(value) = duration::positive(delay.value) else {
-        return Err("conf.delay.value: must be from 1ms to 292 years".to_owned());
+        return Err("conf.delay.value: must be between 1ms and 292 years".to_owned());
     };
-    Ok(portion(delay.percentage).map(|share| FaultDelay {
-        percentage: Some(share),
+    Ok(probability(delay.percentage).map(|fraction| FaultDelay {
+        percentage: Some(fraction),
         fault_delay_secifier: Some(FaultDelaySecifier::FixedDelay(value)),
     }))
 }
@@ -82,10 +84,10 @@ fn abort(abort: &Abort) -> Result<Option<FaultAbort>, String> {
         .http_status
         .filter(|status| (200..600).contains(status))
     else {
-        return Err("conf.abort.httpStatus: must be from 200 to 599".to_owned());
+        return Err("conf.abort.httpStatus: must be between 200 and 599".to_owned());
     };
-    Ok(portion(abort.percentage).map(|share| FaultAbort {
-        percentage: Some(share),
+    Ok(probability(abort.percentage).map(|fraction| FaultAbort {
+        percentage: Some(fraction),
         error_type: Some(ErrorType::HttpStatus(status)),
         ..FaultAbort::default()
     }))
@@ -95,22 +97,23 @@ fn bandwidth(bandwidth: &ResponseBandwidth) -> Result<Option<FaultRateLimit>, St
     let limit = bandwidth.limit.as_deref().unwrap_or_default();
     let Some(kbps) = kinds::FaultInjection::kbps(limit).filter(|kbps| *kbps > 0) else {
         return Err(
-            "conf.responseBandwidth.limit: must be a whole number above zero and one of kbps, mbps, gbps, \
-             e.g. 50 mbps"
+            "conf.responseBandwidth.limit: must be a positive integer followed by kbps, mbps or gbps, e.g. 50 mbps"
                 .to_owned(),
         );
     };
-    Ok(portion(bandwidth.percentage).map(|share| FaultRateLimit {
-        percentage: Some(share),
-        limit_type: Some(LimitType::FixedLimit(FixedLimit {
-            limit_kbps: kbps.min(MAX_KBPS),
-        })),
-    }))
+    Ok(
+        probability(bandwidth.percentage).map(|fraction| FaultRateLimit {
+            percentage: Some(fraction),
+            limit_type: Some(LimitType::FixedLimit(FixedLimit {
+                limit_kbps: kbps.min(MAX_KBPS),
+            })),
+        }),
+    )
 }
 
-/// None for a fault that never happens.
-fn portion(percentage: Option<f64>) -> Option<FractionalPercent> {
-    fractional_percent::of(percentage?)
+/// Converts a percentage. Returns `None` if the fault never occurs.
+fn probability(percentage: Option<f64>) -> Option<FractionalPercent> {
+    fractional_percent::from_percentage(percentage?)
 }
 
 #[cfg(test)]

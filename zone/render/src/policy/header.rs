@@ -1,4 +1,5 @@
-//! Headers that a policy adds, without those that Envoy refuses (gateway-xds §11.2).
+//! Converts the headers that a policy adds, skipping those that Envoy would reject
+//! (gateway-xds §11.2).
 
 use torii_proto::envoy::config::core::v3::HeaderValueOption;
 use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
@@ -6,24 +7,28 @@ use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendActio
 use crate::gateway::{filter, route};
 use crate::upstream::format;
 
-/// Name, value as the user wrote it, and whether it stands beside the values that are there or replaces them.
+/// Header name, unescaped value, and whether to append to existing values instead of replacing
+/// them.
 pub(super) type Header<'a> = (&'a str, &'a str, bool);
 
-/// Headers for Envoy, as many as it takes, in their order. Values are its format strings.
+/// Converts up to `max` valid headers, keeping their order. Values are converted to Envoy format
+/// strings.
 pub(super) fn options<'a>(
     headers: impl Iterator<Item = Header<'a>>,
-    most: usize,
+    max: usize,
 ) -> Vec<HeaderValueOption> {
-    headers.filter_map(option).take(most).collect()
+    headers.filter_map(option).take(max).collect()
 }
 
 fn option((name, value, append): Header<'_>) -> Option<HeaderValueOption> {
     let value = format::value(value);
-    if filter::is_host(name) || filter::header_name(name).is_err() || filter::text(&value).is_err()
+    if filter::is_host(name)
+        || filter::validate_header_name(name).is_err()
+        || filter::validate_text(&value).is_err()
     {
         return None;
     }
-    // The boolean `append` says the same and is deprecated.
+    // Use `append_action` because the equivalent `append` field is deprecated.
     let action = if append {
         HeaderAppendAction::AppendIfExistsOrAdd
     } else {
@@ -37,10 +42,10 @@ mod tests {
     use super::options;
 
     #[test]
-    fn headers_that_envoy_refuses_are_left_out_and_the_others_stay_in_order() {
-        // Fits before its percent signs are doubled.
+    fn invalid_headers_are_skipped_and_order_is_kept() {
+        // Exceeds the length limit only after its percent signs are escaped.
         let long = "% ".repeat(6_000);
-        let given = [
+        let headers = [
             ("a", "1", true),
             ("Host", "x", true),
             (":path", "x", true),
@@ -50,7 +55,7 @@ mod tests {
             ("d", long.as_str(), true),
             ("e", "", false),
         ];
-        let names: Vec<String> = options(given.into_iter(), 10)
+        let names: Vec<String> = options(headers.into_iter(), 10)
             .into_iter()
             .map(|option| option.header.unwrap().key)
             .collect();
@@ -58,13 +63,13 @@ mod tests {
     }
 
     #[test]
-    fn more_headers_than_envoy_takes_are_cut_off() {
-        let given = std::iter::repeat_n(("a", "1", true), 11);
-        assert_eq!(options(given, 10).len(), 10);
+    fn headers_beyond_limit_are_dropped() {
+        let headers = std::iter::repeat_n(("a", "1", true), 11);
+        assert_eq!(options(headers, 10).len(), 10);
     }
 
     #[test]
-    fn a_percent_sign_is_no_format_operator() {
+    fn percent_sign_is_escaped() {
         let options = options([("a", "100%", true)].into_iter(), 10);
         assert_eq!(options[0].header.as_ref().unwrap().value, "100%%");
     }

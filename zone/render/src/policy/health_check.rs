@@ -1,4 +1,5 @@
-//! HealthCheck: the active check of a cluster's endpoints (policies §4.4, gateway-xds §4.9).
+//! Translates a HealthCheck policy into active health checks of a cluster (policies §4.4,
+//! gateway-xds §4.9).
 
 use std::fmt::Write as _;
 
@@ -21,40 +22,44 @@ use torii_proto::kuma::mesh::v1alpha1::health_check::Conf;
 use torii_proto::kuma::mesh::v1alpha1::health_check::conf::{Http, Tcp};
 
 use crate::gateway::filter;
-use crate::policy::panic_threshold::{self, balancing};
+use crate::policy::panic_threshold::{self, common_lb_config};
 use crate::policy::{duration, header};
 use crate::wire;
 
-/// Envoy's sink that writes events to a file.
+/// Name of the Envoy event sink that writes to a file.
 const FILE_SINK: &str = "envoy.health_check.event_sinks.file";
-/// Most headers that Envoy adds to a probe.
+/// Maximum number of headers that Envoy adds to a health check request.
 const MAX_HEADERS: usize = 1_000;
 
-/// Adds the check to a cluster of this protocol, and says what happens when too many endpoints fail it. A check that
-/// Envoy refuses, without a usable interval, timeout or path, is left out: endpoints then count as healthy.
+/// Adds the health check and the panic settings to a cluster that uses `protocol`.
+///
+/// A check without a valid interval, timeout or path is omitted because Envoy would reject it. All
+/// endpoints then count as healthy.
 pub(crate) fn apply(spec: &HealthCheck, protocol: Protocol, cluster: &mut Cluster) {
     let Some(conf) = &spec.conf else {
         return;
     };
     cluster.health_checks.extend(check(conf, protocol));
-    // Envoy would keep an endpoint that is gone as long as it passes the check: whoever has its address now gets its requests.
+    // Otherwise Envoy keeps a removed endpoint for as long as it passes the check, and sends
+    // requests to whichever workload reuses its address.
     cluster.ignore_health_on_host_removal = true;
     if let Some(value) = conf
         .healthy_panic_threshold
         .filter(|percent| (0.0..=100.0).contains(percent))
     {
-        balancing(cluster).healthy_panic_threshold = Some(Percent {
+        common_lb_config(cluster).healthy_panic_threshold = Some(Percent {
             value: f64::from(value),
         });
     }
-    panic_threshold::only_without_anybody(cluster);
+    panic_threshold::set_default(cluster);
     if let Some(fail) = conf.fail_traffic_on_panic {
-        fail_on_panic(fail, balancing(cluster));
+        fail_on_panic(fail, common_lb_config(cluster));
     }
 }
 
-/// Makes probes ask for this host, unless the policy names one: others than those of the mesh know only their own.
-pub(crate) fn ask_for(host: &str, cluster: &mut Cluster) {
+/// Sets the Host header of HTTP health checks unless the policy sets one. External services
+/// recognize only their own hostnames.
+pub(crate) fn set_default_host(host: &str, cluster: &mut Cluster) {
     let checks = cluster.health_checks.iter_mut();
     for checker in checks.filter_map(|check| check.health_checker.as_mut()) {
         if let HealthChecker::HttpHealthCheck(http) = checker
@@ -69,7 +74,7 @@ fn check(conf: &Conf, protocol: Protocol) -> Option<Check> {
     Some(Check {
         interval: Some(duration::positive(conf.interval)?),
         timeout: Some(duration::positive(conf.timeout)?),
-        // With zero Envoy would count below it and never come to an end.
+        // With a threshold of zero, Envoy's counter would never match it.
         unhealthy_threshold: wire::number(conf.unhealthy_threshold.max(1)),
         healthy_threshold: wire::number(conf.healthy_threshold.max(1)),
         initial_jitter: duration::positive(conf.initial_jitter),
@@ -84,8 +89,8 @@ fn check(conf: &Conf, protocol: Protocol) -> Option<Check> {
     })
 }
 
-/// `tcp` before `http` when an unchecked policy has both; without either it is enough that an endpoint accepts
-/// connections.
+/// Selects the checker. `tcp` wins if an unvalidated policy also has `http`. With neither, the
+/// check only opens a connection.
 fn checker(conf: &Conf, protocol: Protocol) -> Option<HealthChecker> {
     Some(match (&conf.tcp, &conf.http) {
         (Some(tcp), _) => HealthChecker::TcpHealthCheck(tcp_check(tcp)),
@@ -94,7 +99,7 @@ fn checker(conf: &Conf, protocol: Protocol) -> Option<HealthChecker> {
     })
 }
 
-/// Envoy refuses empty payloads: nothing is sent or awaited for them.
+/// Builds a TCP check. Empty payloads are skipped because Envoy rejects them.
 fn tcp_check(tcp: &Tcp) -> TcpHealthCheck {
     TcpHealthCheck {
         send: tcp.send.as_deref().and_then(payload),
@@ -107,7 +112,7 @@ fn tcp_check(tcp: &Tcp) -> TcpHealthCheck {
     }
 }
 
-/// Envoy's `text` is lower hex.
+/// Encodes a payload as lowercase hex for Envoy's `text` field.
 fn payload(bytes: &[u8]) -> Option<Payload> {
     if bytes.is_empty() {
         return None;
@@ -122,10 +127,10 @@ fn payload(bytes: &[u8]) -> Option<Payload> {
     })
 }
 
-/// None for a path that Envoy refuses.
+/// Builds an HTTP check. Returns `None` if Envoy would reject the path.
 fn http_check(http: &Http, protocol: Protocol) -> Option<HttpHealthCheck> {
-    let refused = |b: u8| b.is_ascii_control() && b != b'\t';
-    if http.path.is_empty() || http.path.bytes().any(refused) {
+    let is_invalid = |b: u8| b.is_ascii_control() && b != b'\t';
+    if http.path.is_empty() || http.path.bytes().any(is_invalid) {
         return None;
     }
     let headers = http.request_headers_to_add.iter().filter_map(|entry| {
@@ -133,7 +138,7 @@ fn http_check(http: &Http, protocol: Protocol) -> Option<HttpHealthCheck> {
         let append = entry.append.unwrap_or(true);
         Some((header.key.as_str(), header.value.as_str(), append))
     });
-    // What the cluster speaks: gRPC is HTTP/2 too, unlike in Kuma (policies §9.1, 5).
+    // Use the cluster's protocol. Unlike Kuma, this uses HTTP/2 for gRPC too (policies §9.1, 5).
     let codec = match protocol {
         Protocol::Http2 | Protocol::Grpc => CodecClientType::Http2,
         Protocol::Http | Protocol::Tcp | Protocol::Kafka => CodecClientType::Http1,
@@ -142,9 +147,12 @@ fn http_check(http: &Http, protocol: Protocol) -> Option<HttpHealthCheck> {
         .request_headers_to_add
         .iter()
         .filter_map(|entry| entry.header.as_ref())
-        .filter(|header| filter::is_host(&header.key) && filter::text(&header.value).is_ok());
+        .filter(|header| {
+            filter::is_host(&header.key) && filter::validate_text(&header.value).is_ok()
+        });
     Some(HttpHealthCheck {
-        // Without it Envoy sends the cluster's name, which services that know their host names refuse.
+        // By default Envoy sends the cluster name, which services that check the Host header
+        // reject.
         host: hosts
             .next()
             .map_or_else(String::new, |header| header.value.clone()),
@@ -164,7 +172,7 @@ fn http_check(http: &Http, protocol: Protocol) -> Option<HttpHealthCheck> {
     })
 }
 
-/// The field `event_log_path` itself is deprecated (gateway-xds §11.1).
+/// Builds a file sink, which replaces the deprecated `event_log_path` field (gateway-xds §11.1).
 fn sink(path: &str) -> Option<TypedExtensionConfig> {
     if path.is_empty() {
         return None;
@@ -178,12 +186,12 @@ fn sink(path: &str) -> Option<TypedExtensionConfig> {
     })
 }
 
-/// A cluster that is balanced by weights of localities has no such setting.
-fn fail_on_panic(fail: bool, balancing: &mut CommonLbConfig) {
-    match &mut balancing.locality_config_specifier {
+/// Sets `fail_traffic_on_panic`. Clusters with locality-weighted load balancing do not support it.
+fn fail_on_panic(fail: bool, lb_config: &mut CommonLbConfig) {
+    match &mut lb_config.locality_config_specifier {
         Some(LocalityConfigSpecifier::LocalityWeightedLbConfig(_)) => {}
-        Some(LocalityConfigSpecifier::ZoneAwareLbConfig(aware)) => {
-            aware.fail_traffic_on_panic = fail;
+        Some(LocalityConfigSpecifier::ZoneAwareLbConfig(zone_aware)) => {
+            zone_aware.fail_traffic_on_panic = fail;
         }
         none => {
             *none = Some(LocalityConfigSpecifier::ZoneAwareLbConfig(

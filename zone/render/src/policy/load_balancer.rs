@@ -1,4 +1,5 @@
-//! Load balancing between the instances of a service: the `loadBalancer` of a TrafficRoute (policies §4.9). Gateways have none.
+//! Applies the `loadBalancer` setting of a TrafficRoute to a cluster (policies §4.9). Gateways do
+//! not use it.
 
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::cluster::v3::cluster::ring_hash_lb_config::HashFunction;
@@ -9,21 +10,24 @@ use torii_proto::envoy::google::protobuf::{UInt32Value, UInt64Value};
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::LoadBalancer;
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::load_balancer::{LbType, RingHash};
 
-/// Least that Envoy chooses among.
-const LEAST_CHOICES: u32 = 2;
-/// Least ring that Envoy makes where nobody says how many places it has. It refuses a cluster whose greatest one is smaller.
-const USUAL_RING: u64 = 1_024;
-/// Greatest ring that Envoy makes.
-const GREATEST_RING: u64 = 8_388_608;
+/// Smallest `choice_count` that Envoy accepts.
+const MIN_CHOICE_COUNT: u32 = 2;
+/// Envoy's default minimum ring size. Envoy rejects a cluster whose maximum ring size is below the
+/// minimum.
+const DEFAULT_MIN_RING_SIZE: u64 = 1_024;
+/// Largest ring size that Envoy accepts.
+const MAX_RING_SIZE: u64 = 8_388_608;
 
-/// Sets how a cluster chooses. What Envoy refuses is left to it.
+/// Sets the cluster's load balancing policy. Values that Envoy would reject are omitted, so its
+/// defaults apply.
 pub(crate) fn apply(balancer: &LoadBalancer, cluster: &mut Cluster) {
     let (policy, config) = match &balancer.lb_type {
         None | Some(LbType::RoundRobin(_)) => (LbPolicy::RoundRobin, None),
         Some(LbType::Random(_)) => (LbPolicy::Random, None),
         Some(LbType::Maglev(_)) => (LbPolicy::Maglev, None),
-        Some(LbType::LeastRequest(least)) => {
-            let choices = Some(least.choice_count).filter(|count| *count >= LEAST_CHOICES);
+        Some(LbType::LeastRequest(least_request)) => {
+            let choices =
+                Some(least_request.choice_count).filter(|count| *count >= MIN_CHOICE_COUNT);
             let config = LeastRequestLbConfig {
                 choice_count: choices.map(|value| UInt32Value { value }),
                 ..LeastRequestLbConfig::default()
@@ -44,23 +48,23 @@ pub(crate) fn apply(balancer: &LoadBalancer, cluster: &mut Cluster) {
 
 fn ring_hash(ring: &RingHash) -> RingHashLbConfig {
     let size = |size: u64| {
-        let given = Some(size).filter(|size| (1..=GREATEST_RING).contains(size));
-        given.map(|value| UInt64Value { value })
+        let valid = Some(size).filter(|size| (1..=MAX_RING_SIZE).contains(size));
+        valid.map(|value| UInt64Value { value })
     };
     let function = match ring.hash_function.as_str() {
         "MURMUR_HASH_2" => HashFunction::MurmurHash2,
         _ => HashFunction::XxHash,
     };
-    // Without a greatest size Envoy makes room for every instance.
-    let most = Some(ring.max_ring_size).filter(|most| *most > 0);
-    let least = match most {
-        Some(most) if ring.min_ring_size == 0 => most.min(USUAL_RING),
+    // Without a maximum size, Envoy grows the ring to fit every endpoint.
+    let max_size = Some(ring.max_ring_size).filter(|max_size| *max_size > 0);
+    let min_size = match max_size {
+        Some(max_size) if ring.min_ring_size == 0 => max_size.min(DEFAULT_MIN_RING_SIZE),
         _ => ring.min_ring_size,
     };
     RingHashLbConfig {
-        minimum_ring_size: size(least),
+        minimum_ring_size: size(min_size),
         hash_function: function as i32,
-        maximum_ring_size: most.and_then(|most| size(most.max(ring.min_ring_size))),
+        maximum_ring_size: max_size.and_then(|max_size| size(max_size.max(ring.min_ring_size))),
     }
 }
 
@@ -84,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_that_envoy_refuses_are_left_to_it() {
+    fn out_of_range_values_fall_back_to_envoy_defaults() {
         let choices =
             |choice_count| match applied(LbType::LeastRequest(LeastRequest { choice_count }))
                 .lb_config
@@ -102,16 +106,17 @@ mod tests {
         let cluster = applied(LbType::RingHash(ring));
         assert_eq!(cluster.lb_policy, LbPolicy::RingHash as i32);
         let Some(LbConfig::RingHashLbConfig(config)) = cluster.lb_config else {
-            panic!("no ring")
+            panic!("expected a ring hash config")
         };
         assert_eq!(config.hash_function, HashFunction::MurmurHash2 as i32);
         assert_eq!(config.minimum_ring_size, Some(UInt64Value { value: 64 }));
         assert_eq!(config.maximum_ring_size, None);
     }
 
-    /// Envoy would refuse the cluster: 1024 places are more than 500.
+    /// Envoy would reject the cluster if its default minimum of 1024 were combined with a maximum
+    /// of 500.
     #[test]
-    fn a_greatest_ring_alone_is_taken() {
+    fn envoy_accepts_max_ring_size_without_min() {
         let ring = RingHash {
             max_ring_size: 500,
             ..RingHash::default()
@@ -122,10 +127,10 @@ mod tests {
         envoy_validate::assert_accepted(&[], &[json.unwrap()]);
     }
 
-    /// With more instances than places some would have none.
+    /// If there were more endpoints than ring entries, some endpoints would get no traffic.
     #[test]
-    fn a_least_ring_is_not_the_greatest() {
-        let most = |max_ring_size| {
+    fn min_ring_size_does_not_imply_max() {
+        let max_size = |max_ring_size| {
             let ring = RingHash {
                 min_ring_size: 64,
                 max_ring_size,
@@ -136,8 +141,8 @@ mod tests {
                 other => panic!("{other:?}"),
             }
         };
-        assert_eq!(most(0), None);
-        assert_eq!(most(1), Some(UInt64Value { value: 64 }));
-        assert_eq!(most(65), Some(UInt64Value { value: 65 }));
+        assert_eq!(max_size(0), None);
+        assert_eq!(max_size(1), Some(UInt64Value { value: 64 }));
+        assert_eq!(max_size(65), Some(UInt64Value { value: 65 }));
     }
 }

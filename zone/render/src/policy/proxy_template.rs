@@ -1,8 +1,9 @@
-//! ProxyTemplate: a user's changes of what a proxy's Envoy gets, in Envoy's own terms (policies §4.5).
+//! Applies a ProxyTemplate, which patches a proxy's Envoy resources directly (policies §4.5).
 //!
-//! Raw resources first, then modifications in their order, each on the result of those before it. One that fails is
-//! reported and changes nothing. Knows Envoy's messages only as far as a modification names something in them; which
-//! template a proxy has is decided elsewhere.
+//! Raw resources are added first. Modifications then run in order, each on the result of the
+//! previous ones. A modification that fails is reported and changes nothing. Envoy messages are
+//! decoded only as far as a modification requires. The caller selects the template that applies to
+//! a proxy.
 
 mod edit;
 mod effect;
@@ -23,14 +24,14 @@ use crate::resource::XdsSnapshot;
 use edit::Edit;
 use effect::Effect;
 
-/// The profile of builtin gateways.
+/// The import profile for builtin gateways.
 const GATEWAY_PROFILE: &str = "gateway-proxy";
 
-/// A fault: path of the field, and reason.
-type Fault = (String, String);
+/// A field path in the template and a message about that field.
+type TemplateError = (String, String);
 
-/// Whether a gateway with this template gets listeners, routes and clusters, and what goes with them: tracing and
-/// secrets. A template without this import takes them away (policies §4.5).
+/// Returns whether the template imports the gateway profile. Without it, a gateway gets no
+/// generated listeners, routes, clusters, tracing or secrets (policies §4.5).
 pub(crate) fn imports_gateway(template: &ProxyTemplate) -> bool {
     template
         .conf
@@ -39,16 +40,17 @@ pub(crate) fn imports_gateway(template: &ProxyTemplate) -> bool {
         .any(|import| import == GATEWAY_PROFILE)
 }
 
-/// Parts that explain a request and that a gateway's template changes; empty: none.
-pub(crate) fn changes(template: &ProxyTemplate) -> Vec<&'static str> {
+/// Lists the kinds of resources that the template changes and that affect `explain`. Empty if there
+/// are none.
+pub(crate) fn changed_kinds(template: &ProxyTemplate) -> Vec<&'static str> {
     let mut changed = BTreeSet::new();
     if !imports_gateway(template) {
-        changed.insert("all listeners and routes, by leaving them out");
+        changed.insert("all listeners and routes (by omitting them)");
     }
     let conf = template.conf.iter();
     let modifications = conf.clone().flat_map(|conf| &conf.modifications);
-    changed.extend(modifications.filter_map(|one| {
-        Some(match one.r#type.as_ref()? {
+    changed.extend(modifications.filter_map(|modification| {
+        Some(match modification.r#type.as_ref()? {
             Type::Cluster(_) => "clusters",
             Type::Listener(_) => "listeners",
             Type::NetworkFilter(_) => "network filters",
@@ -57,40 +59,40 @@ pub(crate) fn changes(template: &ProxyTemplate) -> Vec<&'static str> {
         })
     }));
     if conf.clone().any(|conf| !conf.resources.is_empty()) {
-        changed.insert("whatever its own resources replace");
+        changed.insert("any resources that conf.resources replaces");
     }
     changed.into_iter().collect()
 }
 
-/// Outcome of a template: path of the field in it, and reason.
+/// The problems found while applying a template.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct TemplateOutcome {
-    /// Changes that could not be made.
-    pub(crate) faults: Vec<Fault>,
-    /// Changes that were made and had no effect.
-    pub(crate) idle: Vec<Fault>,
+    /// Changes that could not be applied.
+    pub(crate) errors: Vec<TemplateError>,
+    /// Changes that were applied but had no effect.
+    pub(crate) ineffective: Vec<TemplateError>,
 }
 
-/// Changes the parts as the template says.
-pub(crate) fn apply(parts: &mut XdsSnapshot, template: &ProxyTemplate) -> TemplateOutcome {
+/// Applies the template to `snapshot`.
+pub(crate) fn apply(snapshot: &mut XdsSnapshot, template: &ProxyTemplate) -> TemplateOutcome {
     let mut outcome = TemplateOutcome::default();
     let Some(conf) = &template.conf else {
         return outcome;
     };
-    let mut edit = Edit::new(parts);
+    let mut edit = Edit::new(snapshot);
     for (index, raw) in conf.resources.iter().enumerate() {
         if let Err(reason) = resource::add_raw(&mut edit, &raw.resource) {
             let field = format!("conf.resources[{index}].resource");
-            outcome.faults.push((field, reason));
+            outcome.errors.push((field, reason));
         }
     }
     for (index, modification) in conf.modifications.iter().enumerate() {
         let path = format!("conf.modifications[{index}]");
         match modify(&mut edit, modification) {
-            Err((field, reason)) => outcome.faults.push((format!("{path}{field}"), reason)),
-            Ok(effect) if !effect::is_for_others(modification) => {
-                let idle = effect.reason().map(|reason| (path, reason.to_owned()));
-                outcome.idle.extend(idle);
+            Err((field, reason)) => outcome.errors.push((format!("{path}{field}"), reason)),
+            Ok(effect) if !effect::targets_other_proxy_type(modification) => {
+                let ineffective = effect.reason().map(|reason| (path, reason.to_owned()));
+                outcome.ineffective.extend(ineffective);
             }
             Ok(_) => {}
         }
@@ -98,21 +100,21 @@ pub(crate) fn apply(parts: &mut XdsSnapshot, template: &ProxyTemplate) -> Templa
     outcome
 }
 
-fn modify(edit: &mut Edit<'_>, modification: &Modifications) -> Result<Effect, Fault> {
+fn modify(edit: &mut Edit<'_>, modification: &Modifications) -> Result<Effect, TemplateError> {
     macro_rules! change {
         ($member:literal, $function:path, $change:expr) => {{
             let change = $change;
-            let wanted = change.r#match.as_ref();
-            $function(edit, wanted, &change.operation, &change.value)
+            let matcher = change.r#match.as_ref();
+            $function(edit, matcher, &change.operation, &change.value)
                 .map_err(|(field, reason)| (format!(".{}.{field}", $member), reason))
         }};
     }
     match &modification.r#type {
-        Some(Type::Cluster(one)) => change!("cluster", resource::cluster, one),
-        Some(Type::Listener(one)) => change!("listener", resource::listener, one),
-        Some(Type::NetworkFilter(one)) => change!("networkFilter", filter::network, one),
-        Some(Type::HttpFilter(one)) => change!("httpFilter", filter::http, one),
-        Some(Type::VirtualHost(one)) => change!("virtualHost", virtual_host::change, one),
+        Some(Type::Cluster(patch)) => change!("cluster", resource::cluster, patch),
+        Some(Type::Listener(patch)) => change!("listener", resource::listener, patch),
+        Some(Type::NetworkFilter(patch)) => change!("networkFilter", filter::network, patch),
+        Some(Type::HttpFilter(patch)) => change!("httpFilter", filter::http, patch),
+        Some(Type::VirtualHost(patch)) => change!("virtualHost", virtual_host::change, patch),
         None => {
             let reason =
                 "must have one of cluster, listener, networkFilter, httpFilter, virtualHost";
@@ -121,14 +123,14 @@ fn modify(edit: &mut Edit<'_>, modification: &Modifications) -> Result<Effect, F
     }
 }
 
-/// A fault of the operation: its name is not known.
-fn unknown_operation(name: &str, known: &str) -> Fault {
-    let reason = format!("'{name}' is not known: use one of {known}");
+/// Returns the error for an unknown operation name.
+fn unknown_operation(name: &str, supported: &str) -> TemplateError {
+    let reason = format!("unknown operation '{name}': use one of {supported}");
     ("operation".to_owned(), reason)
 }
 
-/// A fault of the value: it is not a message, or does not fit.
-fn bad_value(reason: String) -> Fault {
+/// Returns the error for a value that cannot be parsed or applied.
+fn bad_value(reason: String) -> TemplateError {
     ("value".to_owned(), reason)
 }
 

@@ -1,8 +1,11 @@
-//! Retry: of a route's requests and of a chain's connections (policies §4.7, gateway-xds §6.3).
+//! Translates Retry policies into request retries for routes and connection attempts for TCP chains
+//! (policies §4.7, gateway-xds §6.3).
 //!
-//! Each field comes from the first of the policies, the most specific first, that has it. A request that was sent may have been
-//! carried out, whatever became of the answer. So without a word about conditions ([`Retries::by_method`]) it is made again only
-//! if its method is safe, and any other one as long as nothing was sent.
+//! Each field comes from the most specific policy that sets it.
+//!
+//! A request that reached the upstream may have been processed even if its response was lost. So if
+//! no policy sets retry conditions ([`Retries::by_method`]), such a request is retried only if its
+//! method is safe. Other requests are retried only if they were never sent.
 
 use torii_mesh::Protocol;
 use torii_proto::envoy::config::core::v3::HeaderValueOption;
@@ -22,44 +25,45 @@ use crate::gateway::route;
 use crate::policy::duration;
 use crate::wire;
 
-/// Conditions under which nothing was sent.
-const NOTHING_SENT: &str = "connect-failure,refused-stream";
-/// The conditions where the user says which methods may be repeated, but not when.
-const FOR_METHODS: &str = "gateway-error,connect-failure,refused-stream";
-/// The condition without which Envoy does not look at the list of statuses.
-const STATUSES: &str = "retriable-status-codes";
+/// Retry conditions under which the request was never sent.
+const RETRY_ON_UNSENT: &str = "connect-failure,refused-stream";
+/// Retry conditions for a policy that lists retriable methods but no conditions.
+const RETRY_ON_LISTED_METHODS: &str = "gateway-error,connect-failure,refused-stream";
+/// The retry condition that enables the list of retriable status codes.
+const RETRY_ON_STATUS_CODES: &str = "retriable-status-codes";
 
-/// Envoy's router adds the conditions in this header of a request to those of its route, and takes the header away.
-const CONDITIONS: &str = "x-envoy-retry-on";
-/// Methods of requests that only read.
+/// Envoy's router adds the conditions in this request header to those of the route, and then
+/// removes the header.
+const RETRY_ON_HEADER: &str = "x-envoy-retry-on";
+/// Read-only HTTP methods.
 pub(crate) const SAFE_METHODS: [&str; 3] = ["GET", "HEAD", "OPTIONS"];
-/// Condition under which requests with safe methods are repeated as well: broken connections, 502, 503 and 504.
-pub(crate) const FOR_SAFE_METHODS: &str = "gateway-error";
-/// A word that Envoy does not know.
-const NO_MORE: &str = "none";
+/// Additional retry condition for safe methods: connection resets, 502, 503 and 504.
+pub(crate) const RETRY_ON_SAFE_METHODS: &str = "gateway-error";
+/// A condition that Envoy does not recognize and therefore ignores.
+const RETRY_ON_NONE: &str = "none";
 
-/// Number of times that another endpoint is looked for.
-const HOST_ATTEMPTS: i64 = 5;
+/// Maximum number of attempts to select an endpoint that has not been tried yet.
+const MAX_HOST_SELECTION_ATTEMPTS: i64 = 5;
 
-/// Retries of a route's requests that fail.
+/// The retry settings of a route.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Retries {
     pub(crate) policy: RetryPolicy,
-    /// No policy says when: requests need [`by_method`].
+    /// Whether no policy sets retry conditions, so that the route relies on [`safe_method_header`].
     pub(crate) by_method: bool,
 }
 
-/// The retries of a route whose backends have this protocol in common; none when nothing is made again. HTTP/2 is HTTP,
-/// unlike in Kuma (policies §9.1, 5).
-pub(crate) fn of_route(policies: &[&Retry], protocol: Protocol) -> Option<Retries> {
+/// Returns the retry settings of a route whose backends all use `protocol`, or `None` if nothing is
+/// retried. Unlike in Kuma, HTTP/2 uses the HTTP settings (policies §9.1, 5).
+pub(crate) fn for_route(policies: &[&Retry], protocol: Protocol) -> Option<Retries> {
     let confs = policies.iter().filter_map(|spec| spec.conf.as_ref());
     match protocol {
-        Protocol::Http | Protocol::Http2 => of_http(
+        Protocol::Http | Protocol::Http2 => for_http(
             &confs
                 .filter_map(|conf| conf.http.as_ref())
                 .collect::<Vec<_>>(),
         ),
-        Protocol::Grpc => of_grpc(
+        Protocol::Grpc => for_grpc(
             &confs
                 .filter_map(|conf| conf.grpc.as_ref())
                 .collect::<Vec<_>>(),
@@ -68,58 +72,68 @@ pub(crate) fn of_route(policies: &[&Retry], protocol: Protocol) -> Option<Retrie
     }
 }
 
-/// The header that gives requests the conditions of their method, for all routes of a table.
-pub(crate) fn by_method() -> HeaderValueOption {
-    // Nothing for the others: an empty header is not added.
+/// Returns the header that adds retry conditions to requests with safe methods. It is set once per
+/// route configuration.
+pub(crate) fn safe_method_header() -> HeaderValueOption {
+    // Other methods get an empty value, which Envoy does not add.
     let conditions = format!(
-        "%CEL(request.method in ['{}'] ? '{FOR_SAFE_METHODS}' : '')%",
+        "%CEL(request.method in ['{}'] ? '{RETRY_ON_SAFE_METHODS}' : '')%",
         SAFE_METHODS.join("', '")
     );
-    route::header(CONDITIONS, &conditions, HeaderAppendAction::AddIfAbsent)
+    route::header(
+        RETRY_ON_HEADER,
+        &conditions,
+        HeaderAppendAction::AddIfAbsent,
+    )
 }
 
-/// The header that keeps [`by_method`] from a route whose policies say all of it.
-pub(crate) fn as_written() -> HeaderValueOption {
+/// Returns the header that overrides [`safe_method_header`] on a route whose policies fully specify
+/// its retries.
+pub(crate) fn override_header() -> HeaderValueOption {
     route::header(
-        CONDITIONS,
-        NO_MORE,
+        RETRY_ON_HEADER,
+        RETRY_ON_NONE,
         HeaderAppendAction::OverwriteIfExistsOrAdd,
     )
 }
 
-/// Number of times that a TCP proxy tries to connect, at least once.
+/// Returns the TCP proxy's maximum number of connection attempts, which is at least 1 if set.
 pub(crate) fn max_connect_attempts(policies: &[&Retry]) -> Option<u32> {
     let confs = policies.iter().filter_map(|spec| spec.conf.as_ref());
     let mut attempts = confs.filter_map(|conf| Some(conf.tcp.as_ref()?.max_connect_attempts));
     attempts.find(|attempts| *attempts > 0)
 }
 
-fn of_http(sections: &[&Http]) -> Option<Retries> {
+fn for_http(sections: &[&Http]) -> Option<Retries> {
     let methods = sections
         .iter()
         .map(|http| &http.retriable_methods)
         .find(|methods| !methods.is_empty());
-    let mut conditions = sections.iter().map(|http| when(http)).enumerate();
-    let said = conditions.find(|(_, conditions)| !conditions.is_empty());
-    let by_method = said.is_none() && methods.is_none();
-    // Statuses are a condition too: those of a more general policy go with its other conditions.
-    let last = said.as_ref().map_or(sections.len(), |(n, _)| n + 1);
-    let mut retry_on = match said {
+    let mut conditions = sections
+        .iter()
+        .map(|http| http_conditions(http))
+        .enumerate();
+    let explicit = conditions.find(|(_, conditions)| !conditions.is_empty());
+    let by_method = explicit.is_none() && methods.is_none();
+    // Status codes count as conditions, so ignore those of policies less specific than the one that
+    // sets the conditions.
+    let last = explicit.as_ref().map_or(sections.len(), |(n, _)| n + 1);
+    let mut retry_on = match explicit {
         Some((_, conditions)) => conditions.join(","),
-        None if by_method => NOTHING_SENT.to_owned(),
-        None => FOR_METHODS.to_owned(),
+        None if by_method => RETRY_ON_UNSENT.to_owned(),
+        None => RETRY_ON_LISTED_METHODS.to_owned(),
     };
     let statuses = sections
         .iter()
         .take(last)
         .map(|http| &http.retriable_status_codes)
         .find(|statuses| !statuses.is_empty());
-    if statuses.is_some() && !retry_on.split(',').any(|on| on == STATUSES) {
-        retry_on = format!("{retry_on},{STATUSES}");
+    if statuses.is_some() && !retry_on.split(',').any(|on| on == RETRY_ON_STATUS_CODES) {
+        retry_on = format!("{retry_on},{RETRY_ON_STATUS_CODES}");
     }
-    let tries = sections.iter().map(|http| Tries {
+    let tries = sections.iter().map(|http| RetrySettings {
         retries: http.num_retries,
-        each: http.per_try_timeout,
+        per_try_timeout: http.per_try_timeout,
         back_off: http.back_off,
     });
     Some(Retries {
@@ -129,20 +143,20 @@ fn of_http(sections: &[&Http]) -> Option<Retries> {
             retriable_request_headers: methods
                 .into_iter()
                 .flatten()
-                .map(|method| of_method(*method))
+                .map(|method| method_matcher(*method))
                 .collect(),
             ..policy(tries, retry_on)?
         },
     })
 }
 
-/// The conditions of a section in Envoy's spelling.
-fn when(http: &Http) -> Vec<String> {
-    let known = http
+/// Returns the retry conditions of an `http` section, using Envoy's names.
+fn http_conditions(http: &Http) -> Vec<String> {
+    let conditions = http
         .retry_on
         .iter()
         .filter_map(|on| HttpRetryOn::try_from(*on).ok());
-    known
+    conditions
         .map(|on| match on {
             HttpRetryOn::All5xx => "5xx".to_owned(),
             other => dashed(other.as_str_name()),
@@ -150,77 +164,87 @@ fn when(http: &Http) -> Vec<String> {
         .collect()
 }
 
-/// Every call of gRPC is a POST. Its conditions are statuses that services answer with, so that those for calls that were never
-/// sent come with them.
-fn of_grpc(sections: &[&Grpc]) -> Option<Retries> {
-    let when = |grpc: &&Grpc| {
-        let known = grpc
+/// Returns the retry settings for gRPC.
+///
+/// Every gRPC call is a POST. The gRPC conditions cover only statuses that the service returns, so
+/// the conditions for unsent requests are always added.
+fn for_grpc(sections: &[&Grpc]) -> Option<Retries> {
+    let grpc_conditions = |grpc: &&Grpc| {
+        let conditions = grpc
             .retry_on
             .iter()
             .filter_map(|on| grpc::RetryOn::try_from(*on).ok());
-        let known: Vec<_> = known.map(|on| dashed(on.as_str_name())).collect();
-        (!known.is_empty()).then(|| format!("{},{NOTHING_SENT}", known.join(",")))
+        let conditions: Vec<_> = conditions.map(|on| dashed(on.as_str_name())).collect();
+        (!conditions.is_empty()).then(|| format!("{},{RETRY_ON_UNSENT}", conditions.join(",")))
     };
-    let retry_on = sections.iter().find_map(when);
-    let tries = sections.iter().map(|grpc| Tries {
+    let retry_on = sections.iter().find_map(grpc_conditions);
+    let tries = sections.iter().map(|grpc| RetrySettings {
         retries: grpc.num_retries,
-        each: grpc.per_try_timeout,
+        per_try_timeout: grpc.per_try_timeout,
         back_off: grpc.back_off,
     });
     Some(Retries {
         by_method: retry_on.is_none(),
-        policy: policy(tries, retry_on.unwrap_or_else(|| NOTHING_SENT.to_owned()))?,
+        policy: policy(
+            tries,
+            retry_on.unwrap_or_else(|| RETRY_ON_UNSENT.to_owned()),
+        )?,
     })
 }
 
-/// Settings that the sections for HTTP and gRPC have in common.
-struct Tries {
+/// Settings shared by the `http` and `grpc` sections.
+struct RetrySettings {
     retries: Option<u32>,
-    each: Option<prost_types::Duration>,
+    per_try_timeout: Option<prost_types::Duration>,
     back_off: Option<BackOff>,
 }
 
-/// None without any section, and where the first one that says how often says "never".
-fn policy(sections: impl Iterator<Item = Tries>, retry_on: String) -> Option<RetryPolicy> {
-    let sections: Vec<Tries> = sections.collect();
-    let retries = sections.iter().find_map(|one| one.retries);
+/// Builds the retry policy. Returns `None` if there are no sections, or if the first section that
+/// sets the number of retries sets it to 0.
+fn policy(sections: impl Iterator<Item = RetrySettings>, retry_on: String) -> Option<RetryPolicy> {
+    let sections: Vec<RetrySettings> = sections.collect();
+    let retries = sections.iter().find_map(|section| section.retries);
     if sections.is_empty() || retries == Some(0) {
         return None;
     }
-    let each = sections.iter().find_map(|one| duration::envoy(one.each?));
+    let per_try_timeout = sections
+        .iter()
+        .find_map(|section| duration::to_envoy(section.per_try_timeout?));
     Some(RetryPolicy {
         retry_on,
         num_retries: retries.and_then(wire::number),
-        per_try_timeout: each.filter(|each| *each != duration::ZERO),
+        per_try_timeout: per_try_timeout
+            .filter(|per_try_timeout| *per_try_timeout != duration::ZERO),
         retry_back_off: sections
             .iter()
-            .find_map(|one| back_off(one.back_off.as_ref()?)),
-        // Else every second retry goes to the endpoint that has just failed, where there are two.
-        retry_host_predicate: vec![elsewhere()],
-        host_selection_retry_max_attempts: HOST_ATTEMPTS,
+            .find_map(|section| back_off(section.back_off.as_ref()?)),
+        // Otherwise, with two endpoints, half of the retries would go to the one that just failed.
+        retry_host_predicate: vec![previous_hosts_predicate()],
+        host_selection_retry_max_attempts: MAX_HOST_SELECTION_ATTEMPTS,
         ..RetryPolicy::default()
     })
 }
 
-/// Endpoints that the request has been at are passed over.
-fn elsewhere() -> RetryHostPredicate {
+/// Returns the predicate that skips endpoints that the request has already tried.
+fn previous_hosts_predicate() -> RetryHostPredicate {
     RetryHostPredicate {
         name: "envoy.retry_host_predicates.previous_hosts".to_owned(),
         config_type: Some(retry_host_predicate::ConfigType::TypedConfig(Any {
-            // It has no fields.
+            // The message has no fields.
             type_url: "type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate".to_owned(),
             value: Vec::new(),
         })),
     }
 }
 
-/// Envoy's spelling.
+/// Converts an enum name to Envoy's hyphenated form.
 fn dashed(name: &str) -> String {
     name.replace('_', "-")
 }
 
-/// A method that nobody knows stays in the list and matches nothing: without it, an empty list would mean all methods.
-fn of_method(method: i32) -> HeaderMatcher {
+/// Builds the matcher of a retriable method. An unknown method is kept and matches nothing, because
+/// an empty list would mean all methods.
+fn method_matcher(method: i32) -> HeaderMatcher {
     let name = HttpMethod::try_from(method).map_or_else(
         |_| method.to_string(),
         |method| method.as_str_name().to_owned(),
@@ -235,10 +259,11 @@ fn of_method(method: i32) -> HeaderMatcher {
     }
 }
 
-/// Nothing without a base interval, which Envoy demands; a greatest interval below the base is the base.
-fn back_off(given: &BackOff) -> Option<RetryBackOff> {
-    let base = duration::positive(given.base_interval)?;
-    let max = duration::positive(given.max_interval).map(|max: Duration| {
+/// Converts a backoff. Returns `None` without a base interval, which Envoy requires. A maximum
+/// below the base is raised to the base.
+fn back_off(spec: &BackOff) -> Option<RetryBackOff> {
+    let base = duration::positive(spec.base_interval)?;
+    let max = duration::positive(spec.max_interval).map(|max: Duration| {
         if (max.seconds, max.nanos) < (base.seconds, base.nanos) {
             base
         } else {

@@ -1,4 +1,5 @@
-//! For the tests of the policies: from YAML to a spec, and from messages to JSON. In `accepted`, what Envoy says.
+//! Test helpers that parse policy specs from YAML and convert messages to JSON. `accepted` checks
+//! the rendered messages with Envoy.
 
 mod accepted;
 
@@ -10,7 +11,7 @@ use torii_proto::envoy::google::protobuf::Any;
 use torii_resource::format::universal;
 use torii_resource::kind::Kind;
 
-/// The spec of a policy with this `conf`, not validated.
+/// Parses the spec of a policy with this `conf`, without validating it.
 pub(super) fn spec<K: Kind>(conf: &str) -> K::Spec {
     let selectors = "[{match: {kuma.io/service: '*'}}]";
     let yaml = format!(
@@ -21,12 +22,12 @@ pub(super) fn spec<K: Kind>(conf: &str) -> K::Spec {
     K::Spec::decode(documents[0].resource.spec.clone()).unwrap()
 }
 
-/// A message as JSON, without fields that have their default.
+/// Converts a message to JSON, omitting default values.
 pub(super) fn json<M: Message + Name>(message: &M) -> Value {
     descriptor::to_json(&M::type_url(), &message.encode_to_vec()).unwrap()
 }
 
-/// The message in an `Any` as JSON.
-pub(super) fn opened(any: &Any) -> Value {
+/// Converts the message in an `Any` to JSON.
+pub(super) fn any_to_json(any: &Any) -> Value {
     descriptor::to_json(&any.type_url, &any.value).unwrap()
 }

@@ -1,4 +1,4 @@
-//! Timeout: of connections, of requests, of silent streams (policies §4.12).
+//! Resolves Timeout policies into connection, request and stream timeouts (policies §4.12).
 
 use torii_mesh::Protocol;
 use torii_proto::envoy::google::protobuf::Duration;
@@ -8,61 +8,64 @@ use torii_resource::defaults;
 
 use crate::policy::duration::{self, ZERO};
 
-/// Longest times for what goes to a service. Zero: as long as it likes. All of it is always written, for what is absent
-/// is Envoy's own.
+/// Timeouts for traffic to a service. Zero disables a timeout. All values are always rendered,
+/// because Envoy would otherwise apply its own defaults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Timeouts {
-    /// Until a connection is made; never zero.
+    /// Timeout for establishing a connection. Never zero.
     pub(crate) connect: Duration,
-    /// A connection of bytes without any.
+    /// Idle timeout of a TCP connection.
     pub(crate) tcp_idle: Duration,
-    /// From the end of a request to the end of its answer.
+    /// Timeout from the end of a request to the end of its response.
     pub(crate) request: Duration,
-    /// A connection without any request.
+    /// Idle timeout of an HTTP connection without active requests.
     pub(crate) idle: Duration,
-    /// A request or stream without any byte.
+    /// Idle timeout of a request or stream.
     pub(crate) stream_idle: Duration,
-    /// A stream as a whole.
+    /// Maximum duration of a stream.
     pub(crate) max_stream: Duration,
 }
 
 impl Timeouts {
-    /// For a gateway. Each time comes from the first of the policies, the most specific first, that has it; what none of them
-    /// has, from the defaults.
-    pub(crate) fn at_gateway(policies: &[&Timeout], protocol: Protocol) -> Self {
-        Self::of(policies, defaults::TIMES, protocol)
+    /// Resolves the timeouts of a gateway. `policies` must be ordered from most to least specific.
+    /// Each value comes from the first policy that sets it, or else from the defaults.
+    pub(crate) fn for_gateway(policies: &[&Timeout], protocol: Protocol) -> Self {
+        Self::resolve(policies, defaults::TIMEOUTS, protocol)
     }
 
-    /// For a proxy beside an application, which sets no limits of its own but for connecting.
-    pub(crate) fn beside_application(policies: &[&Timeout], protocol: Protocol) -> Self {
-        let connecting = Conf {
-            connect_timeout: defaults::TIMES.connect_timeout,
+    /// Resolves the timeouts of a sidecar, where only the connect timeout has a default.
+    pub(crate) fn for_sidecar(policies: &[&Timeout], protocol: Protocol) -> Self {
+        let connect_only = Conf {
+            connect_timeout: defaults::TIMEOUTS.connect_timeout,
             ..Conf::default()
         };
-        Self::of(policies, connecting, protocol)
+        Self::resolve(policies, connect_only, protocol)
     }
 
-    fn of(policies: &[&Timeout], last: Conf, protocol: Protocol) -> Self {
-        let layers = policies.iter().filter_map(|spec| spec.conf).chain([last]);
-        // What the section for gRPC says counts for gRPC alone.
+    fn resolve(policies: &[&Timeout], fallback: Conf, protocol: Protocol) -> Self {
+        let layers = policies
+            .iter()
+            .filter_map(|spec| spec.conf)
+            .chain([fallback]);
+        // The `grpc` section applies only to gRPC.
         let layers = layers.map(|mut conf| {
             conf.grpc = conf.grpc.filter(|_| protocol == Protocol::Grpc);
             conf
         });
-        let time = |of: fn(&Conf) -> Option<prost_types::Duration>| {
-            let mut times = layers.clone().filter_map(|conf| of(&conf));
-            times.find_map(duration::envoy).unwrap_or(ZERO)
+        let lookup = |field: fn(&Conf) -> Option<prost_types::Duration>| {
+            let mut values = layers.clone().filter_map(|conf| field(&conf));
+            values.find_map(duration::to_envoy).unwrap_or(ZERO)
         };
         Self {
-            connect: time(|conf| conf.connect_timeout.filter(|time| !is_zero(time))),
-            tcp_idle: time(|conf| conf.tcp?.idle_timeout),
-            request: time(|conf| conf.http?.request_timeout),
-            idle: time(|conf| conf.http?.idle_timeout),
-            stream_idle: time(|conf| {
+            connect: lookup(|conf| conf.connect_timeout.filter(|time| !is_zero(time))),
+            tcp_idle: lookup(|conf| conf.tcp?.idle_timeout),
+            request: lookup(|conf| conf.http?.request_timeout),
+            idle: lookup(|conf| conf.http?.idle_timeout),
+            stream_idle: lookup(|conf| {
                 let http = conf.http.and_then(|http| http.stream_idle_timeout);
                 http.or_else(|| conf.grpc?.stream_idle_timeout)
             }),
-            max_stream: time(|conf| {
+            max_stream: lookup(|conf| {
                 let http = conf.http.and_then(|http| http.max_stream_duration);
                 let grpc = conf.grpc.and_then(|grpc| grpc.max_stream_duration);
                 http.filter(|time| !is_zero(time)).or(grpc).or(http)

@@ -1,7 +1,7 @@
-//! Tracing: from a Mesh's tracing backend to Envoy's tracer and the cluster of its collector (policies §4.11,
-//! gateway-xds §8.3).
+//! Translates a Mesh's tracing backend into an Envoy tracer and a collector cluster
+//! (policies §4.11, gateway-xds §8.3).
 //!
-//! Says how a tracer looks, not which TrafficTrace governs a gateway.
+//! The caller selects the TrafficTrace that applies to a proxy.
 
 mod sidecar;
 
@@ -32,17 +32,17 @@ use crate::wire;
 
 pub(crate) use sidecar::{Tracer, TracingSettings};
 
-/// Prefix of the names of clusters of collectors.
+/// Name prefix of collector clusters.
 pub(crate) const CLUSTER_PREFIX: &str = "tracing:";
 
 const CONNECT_TIMEOUT_MILLIS: u32 = 10_000;
 
-/// Why a backend that [leads back](leads_back) is not used.
-pub(crate) fn led_back() -> String {
-    format!("conf: the collector {}", LoopReason::Proxy.reason())
+/// Returns the error message for a backend that points to the proxy itself.
+pub(crate) fn loop_error() -> String {
+    format!("conf: the collector {}", LoopReason::OwnListener.reason())
 }
 
-/// A backend, checked.
+/// A validated tracing backend.
 enum Backend<'a> {
     Zipkin(Zipkin<'a>),
     Datadog(Host<'a>),
@@ -51,23 +51,24 @@ enum Backend<'a> {
 struct Zipkin<'a> {
     collector: Host<'a>,
     tls: bool,
-    /// Path of the URL, with its query.
+    /// URL path, including the query.
     path: &'a str,
     version: CollectorEndpointVersion,
-    long_ids: bool,
-    shared_spans: Option<bool>,
+    trace_id_128bit: bool,
+    shared_span_context: Option<bool>,
 }
 
 /// A collector's address.
 struct Host<'a> {
-    /// Without brackets.
+    /// Hostname or IP address, without IPv6 brackets.
     host: &'a str,
     port: u32,
-    /// Host and port as in a URL.
+    /// The URL authority, without user info.
     text: &'a str,
 }
 
-/// The backend that a TrafficTrace names, or the default one; none when the mesh does not have it.
+/// Returns the backend that a TrafficTrace names, or the mesh's default backend. Returns `None` if
+/// the mesh does not define it.
 pub(crate) fn backend<'m>(
     trace: &TrafficTrace,
     mesh: &'m MeshSettings,
@@ -75,14 +76,16 @@ pub(crate) fn backend<'m>(
     mesh.tracing(trace.conf.as_ref().map_or("", |conf| &conf.backend))
 }
 
-/// The tracing of an HTTP connection manager; `service` is the proxy's.
+/// Builds the tracing configuration of an HTTP connection manager. `service` is the proxy's service
+/// name.
 ///
 /// # Errors
-/// The reason why there is none, below the backend, e.g. `conf.url: …`.
+/// Returns a message that starts with the invalid field of the backend, for example
+/// `conf.url: ...`.
 pub(crate) fn tracing(backend: &TracingBackend, service: &str) -> Result<Tracing, String> {
-    let on = || Some(BoolValue { value: true });
+    let enabled = || Some(BoolValue { value: true });
     let collector_cluster = cluster_name(backend);
-    let (name, config) = match read(backend)? {
+    let (name, config) = match parse_backend(backend)? {
         Backend::Zipkin(zipkin) => (
             "envoy.tracers.zipkin",
             wire::any(&ZipkinConfig {
@@ -90,8 +93,8 @@ pub(crate) fn tracing(backend: &TracingBackend, service: &str) -> Result<Tracing
                 collector_endpoint: zipkin.path.to_owned(),
                 collector_hostname: zipkin.collector.text.to_owned(),
                 collector_endpoint_version: zipkin.version as i32,
-                trace_id_128bit: zipkin.long_ids,
-                shared_span_context: zipkin.shared_spans.map(|value| BoolValue { value }),
+                trace_id_128bit: zipkin.trace_id_128bit,
+                shared_span_context: zipkin.shared_span_context.map(|value| BoolValue { value }),
                 ..ZipkinConfig::default()
             }),
         ),
@@ -106,7 +109,7 @@ pub(crate) fn tracing(backend: &TracingBackend, service: &str) -> Result<Tracing
     };
     Ok(Tracing {
         overall_sampling: sampling(backend)?,
-        spawn_upstream_span: on(),
+        spawn_upstream_span: enabled(),
         provider: Some(Http {
             name: name.to_owned(),
             config_type: Some(ConfigType::TypedConfig(config)),
@@ -115,17 +118,18 @@ pub(crate) fn tracing(backend: &TracingBackend, service: &str) -> Result<Tracing
     })
 }
 
-/// The cluster of the backend's collector.
+/// Builds the cluster of the backend's collector.
 ///
 /// # Errors
-/// The reason why there is none, below the backend, e.g. `conf.url: …`.
+/// Returns a message that starts with the invalid field of the backend, for example
+/// `conf.url: ...`.
 pub(crate) fn cluster(backend: &TracingBackend) -> Result<Cluster, String> {
-    let (collector, tls) = match read(backend)? {
+    let (collector, tls) = match parse_backend(backend)? {
         Backend::Zipkin(zipkin) => (zipkin.collector, zipkin.tls),
         Backend::Datadog(collector) => (collector, false),
     };
-    let ip = collector.host.parse::<IpAddr>().is_ok();
-    let discovery = if ip {
+    let is_ip = collector.host.parse::<IpAddr>().is_ok();
+    let discovery = if is_ip {
         DiscoveryType::Static
     } else {
         DiscoveryType::StrictDns
@@ -134,32 +138,39 @@ pub(crate) fn cluster(backend: &TracingBackend) -> Result<Cluster, String> {
     let mut cluster = Cluster {
         cluster_discovery_type: Some(ClusterDiscoveryType::Type(discovery as i32)),
         connect_timeout: wire::millis(CONNECT_TIMEOUT_MILLIS),
-        alt_stat_name: name::statistics(&name),
+        alt_stat_name: name::stats_name(&name),
         load_assignment: Some(assignment(&name, &collector)),
-        transport_socket: tls.then(|| socket(&collector, ip)),
+        transport_socket: tls.then(|| socket(&collector, is_ip)),
         name,
         ..Cluster::default()
     };
-    if !ip {
-        // In a cluster of IPv6 its name has no other address.
+    if !is_ip {
+        // Fall back to IPv6, because the collector has no IPv4 address in an IPv6-only Kubernetes
+        // cluster.
         cluster.set_dns_lookup_family(DnsLookupFamily::V4Preferred);
     }
     Ok(cluster)
 }
 
-/// Whether the collector would be the proxy itself. One beside the proxy, at a loopback address, is right: agents are there.
-pub(crate) fn leads_back(backend: &TracingBackend, home: &LocalAddresses) -> bool {
-    let collector = match read(backend) {
+/// Returns whether the collector address points to the proxy itself. A separate tracing agent on a
+/// loopback address is allowed.
+pub(crate) fn points_to_proxy(backend: &TracingBackend, local_addresses: &LocalAddresses) -> bool {
+    let collector = match parse_backend(backend) {
         Ok(Backend::Zipkin(zipkin)) => zipkin.collector,
         Ok(Backend::Datadog(collector)) => collector,
         Err(_) => return false,
     };
-    home.is_own_place(collector.host, collector.port)
+    local_addresses.is_own_listener(collector.host, collector.port)
 }
 
-/// The name that a proxy's spans have for one direction of its traffic, e.g. `INBOUND`: its service, unless a `datadog`
-/// backend tells directions apart (policies §4.11). Gateways have none.
-pub(crate) fn service_in(backend: &TracingBackend, service: &str, direction: &str) -> String {
+/// Returns the service name of a sidecar's spans for one traffic direction, such as `INBOUND`. The
+/// direction is appended only if a `datadog` backend sets `splitService` (policies §4.11). Not used
+/// for gateways.
+pub(crate) fn span_service_name(
+    backend: &TracingBackend,
+    service: &str,
+    direction: &str,
+) -> String {
     let split = backend.r#type == "datadog"
         && proto_struct::boolean(backend.conf.as_ref(), "splitService")
             .is_ok_and(|split| split == Some(true));
@@ -170,12 +181,12 @@ pub(crate) fn service_in(backend: &TracingBackend, service: &str, direction: &st
     }
 }
 
-/// Name of the cluster of the backend's collector.
+/// Returns the name of the collector's cluster.
 pub(crate) fn cluster_name(backend: &TracingBackend) -> String {
     format!("{CLUSTER_PREFIX}{}", backend.name)
 }
 
-/// A share of requests; all of them when there is none.
+/// Returns the sampling percentage. `None` samples all requests.
 fn sampling(backend: &TracingBackend) -> Result<Option<Percent>, String> {
     match backend.sampling {
         Some(value) if !(0.0..=100.0).contains(&value) => {
@@ -185,21 +196,23 @@ fn sampling(backend: &TracingBackend) -> Result<Option<Percent>, String> {
     }
 }
 
-fn read(backend: &TracingBackend) -> Result<Backend<'_>, String> {
+fn parse_backend(backend: &TracingBackend) -> Result<Backend<'_>, String> {
     let in_conf = |reason: String| format!("conf.{reason}");
     match backend.r#type.as_str() {
-        "zipkin" => zipkin(backend).map(Backend::Zipkin).map_err(in_conf),
-        "datadog" => datadog(backend).map(Backend::Datadog).map_err(in_conf),
+        "zipkin" => parse_zipkin(backend).map(Backend::Zipkin).map_err(in_conf),
+        "datadog" => parse_datadog(backend)
+            .map(Backend::Datadog)
+            .map_err(in_conf),
         other => Err(format!(
-            "type: '{other}' is not known: use 'zipkin' or 'datadog'"
+            "type: unknown backend type '{other}': use 'zipkin' or 'datadog'"
         )),
     }
 }
 
-fn zipkin(backend: &TracingBackend) -> Result<Zipkin<'_>, String> {
+fn parse_zipkin(backend: &TracingBackend) -> Result<Zipkin<'_>, String> {
     let conf = backend.conf.as_ref();
     let url = proto_struct::text(conf, "url")?;
-    let fault = |reason: &str| {
+    let invalid = |reason: &str| {
         Err(format!(
             "url: {reason}, e.g. http://zipkin.example.com:9411/api/v2/spans"
         ))
@@ -207,19 +220,19 @@ fn zipkin(backend: &TracingBackend) -> Result<Zipkin<'_>, String> {
     let (tls, rest) = match url.split_once("://") {
         Some(("https", rest)) => (true, rest),
         Some(("http", rest)) => (false, rest),
-        _ => return fault("must begin with http:// or https://"),
+        _ => return invalid("must begin with http:// or https://"),
     };
     let rest = rest.split('#').next().unwrap_or_default();
     let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
     if path.is_empty() || path.contains(|c: char| c.is_control() || c == ' ') {
-        return fault("must have a path without spaces");
+        return invalid("must have a path without spaces");
     }
-    // Not what stands before an @: that may be a password, and Envoy would write it into a header.
+    // Drop the user info. It may contain a password, which Envoy would send in a header.
     let text = authority
         .rsplit_once('@')
         .map_or(authority, |(_, host)| host);
-    let Some(collector) = host(text) else {
-        return fault("must have a host and a port");
+    let Some(collector) = parse_host(text) else {
+        return invalid("must have a host and a port");
     };
     Ok(Zipkin {
         collector,
@@ -229,12 +242,12 @@ fn zipkin(backend: &TracingBackend) -> Result<Zipkin<'_>, String> {
             "httpProto" => CollectorEndpointVersion::HttpProto,
             _ => CollectorEndpointVersion::HttpJson,
         },
-        long_ids: proto_struct::boolean(conf, "traceId128bit")?.unwrap_or_default(),
-        shared_spans: proto_struct::boolean(conf, "sharedSpanContext")?,
+        trace_id_128bit: proto_struct::boolean(conf, "traceId128bit")?.unwrap_or_default(),
+        shared_span_context: proto_struct::boolean(conf, "sharedSpanContext")?,
     })
 }
 
-fn datadog(backend: &TracingBackend) -> Result<Host<'_>, String> {
+fn parse_datadog(backend: &TracingBackend) -> Result<Host<'_>, String> {
     let conf = backend.conf.as_ref();
     let address = proto_struct::text(conf, "address")?;
     let port = proto_struct::unsigned(conf, "port")?;
@@ -251,11 +264,11 @@ fn datadog(backend: &TracingBackend) -> Result<Host<'_>, String> {
     })
 }
 
-/// `host:port`, IPv6 in brackets.
-fn host(text: &str) -> Option<Host<'_>> {
+/// Parses `host:port`, where an IPv6 host is in brackets.
+fn parse_host(text: &str) -> Option<Host<'_>> {
     let (host, port) = text.rsplit_once(':')?;
     let host = match host.strip_prefix('[') {
-        Some(inner) => inner.strip_suffix(']').filter(|six| six.contains(':'))?,
+        Some(inner) => inner.strip_suffix(']').filter(|ipv6| ipv6.contains(':'))?,
         None => host,
     };
     let port: u32 = port.parse().ok()?;
@@ -264,7 +277,10 @@ fn host(text: &str) -> Option<Host<'_>> {
 
 fn is_host(host: &str) -> bool {
     host.parse::<IpAddr>().is_ok()
-        || host != "*" && !host.starts_with("*.") && name::host(host).is_some() && !host.is_empty()
+        || host != "*"
+            && !host.starts_with("*.")
+            && name::normalize_host(host).is_some()
+            && !host.is_empty()
 }
 
 fn assignment(cluster: &str, collector: &Host<'_>) -> ClusterLoadAssignment {
@@ -285,10 +301,11 @@ fn assignment(cluster: &str, collector: &Host<'_>) -> ClusterLoadAssignment {
     }
 }
 
-/// TLS to a collector: as in Kuma its certificate is not verified, for a backend names no CA.
-fn socket(collector: &Host<'_>, ip: bool) -> TransportSocket {
+/// Builds the TLS transport socket for a collector. As in Kuma, the certificate is not verified
+/// because a backend cannot specify a CA.
+fn socket(collector: &Host<'_>, is_ip: bool) -> TransportSocket {
     let context = UpstreamTlsContext {
-        sni: if ip {
+        sni: if is_ip {
             String::new()
         } else {
             collector.host.to_owned()

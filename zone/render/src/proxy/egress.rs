@@ -1,4 +1,4 @@
-//! The egress of a zone: which parts there are (mesh-traffic §4.4).
+//! Renders the xDS resources of a zone egress (mesh-traffic §4.4).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,128 +8,141 @@ use torii_resource::tags::{SERVICE, ZONE};
 use torii_resource::{ResourceKey, kinds};
 
 use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
-use crate::egress::way_out;
+use crate::egress::build_egress_route;
 use crate::ingress::sni_route::{ServerNames, SniRoute};
 use crate::ingress::{cluster, listener};
 use crate::proxy::renderer::ProxyIdentity;
-use crate::proxy::sidecar::put_secrets;
+use crate::proxy::sidecar::add_secrets;
 use crate::resource::{Rendered, TypeUrl, XdsSnapshot};
 use crate::upstream::backend::UpstreamKind;
 use crate::upstream::{endpoint, resolve};
 
-/// Renders everything that the Envoy of an egress gets: its listener, and for each server name a cluster of other zones'
-/// ingresses, to which connections are passed on as they are, or of ExternalServices. `identities` are the egress's own, by
-/// mesh.
+/// Renders the complete configuration of a zone egress: its listener and one cluster per SNI. A
+/// cluster contains either ExternalServices or the ingresses of other zones, to which connections
+/// are passed through. `identities` holds the egress's certificate for each mesh.
 ///
-/// What cannot be served is in [`Rendered::errors`], and the rest is served.
+/// Configuration that cannot be served is reported in [`Rendered::errors`]. The rest is still
+/// served.
 pub fn render_egress(
     view: &EgressView,
     identities: &BTreeMap<Arc<str>, Arc<ProxyIdentity>>,
 ) -> Rendered {
     let mut report = RenderDiagnostics::default();
-    let mut parts = XdsSnapshot::new();
+    let mut snapshot = XdsSnapshot::new();
     let name = listener::name(&view.proxy);
     let key = view.proxy.id.key();
-    let place = DiagnosticLocation {
-        part: &name,
+    let location = DiagnosticLocation {
+        xds_name: &name,
         resource: &key,
     };
-    let mut names = ServerNames::new(place);
+    let mut names = ServerNames::new(location);
     let (mut chains, mut clusters, mut secrets) = (Vec::new(), Vec::new(), Vec::new());
     for mesh in &view.meshes {
-        let Some(client) = &mesh.own.client else {
+        let Some(client) = &mesh.sidecar.outbound else {
             continue;
         };
-        let own = &mesh.own.mesh.name;
-        // A listener waits for every certificate that it asks for, and this one is for all meshes.
-        let proven = mesh.own.absent == MissingSecretPolicy::Placeholder
-            || identities.contains_key(own) && mesh.own.ca.is_some();
+        let mesh_name = &mesh.sidecar.mesh.name;
+        // A listener waits for all of its certificates, and this listener serves all meshes, so one
+        // missing certificate would block them all.
+        let has_certificate = mesh.sidecar.missing_secrets == MissingSecretPolicy::Placeholder
+            || identities.contains_key(mesh_name) && mesh.sidecar.ca.is_some();
         for service in &mesh.services {
-            for asked in &service.asked {
-                let taken = names.take(own, &service.name, asked, &mut report);
-                let Some((server_name, cluster)) = taken else {
+            for requested_tags in &service.subsets {
+                let assigned =
+                    names.register(mesh_name, &service.name, requested_tags, &mut report);
+                let Some((server_name, cluster)) = assigned else {
                     continue;
                 };
-                let mut destination = asked.clone();
+                let mut destination = requested_tags.clone();
                 destination.insert(SERVICE.to_owned(), service.name.as_ref().to_owned());
-                if client.reach.elsewhere.contains_key(&service.name) {
-                    let to = (cluster.as_str(), &destination);
-                    let addresses =
-                        resolve::addresses(&client.reach, to, UpstreamKind::Mesh, &mut report);
-                    parts.insert(
-                        TypeUrl::Endpoint,
-                        endpoint::part(&cluster, &addresses, None),
+                if client.upstreams.remote_services.contains_key(&service.name) {
+                    let cluster_ref = (cluster.as_str(), &destination);
+                    let addresses = resolve::addresses(
+                        &client.upstreams,
+                        cluster_ref,
+                        UpstreamKind::Mesh,
+                        &mut report,
                     );
-                    let passage = SniRoute {
+                    snapshot.insert(
+                        TypeUrl::Endpoint,
+                        endpoint::load_assignment(&cluster, &addresses, None),
+                    );
+                    let sni_route = SniRoute {
                         server_names: vec![server_name],
                         cluster,
                         addresses,
                     };
-                    parts.insert(TypeUrl::Cluster, cluster::part(&passage));
-                    chains.push(listener::chain(&passage));
-                    clusters.push(Arc::from(passage.cluster));
-                } else if !proven {
-                    let place = DiagnosticLocation {
-                        part: &name,
-                        resource: &ResourceKey::of::<kinds::Mesh>("", own),
+                    snapshot.insert(TypeUrl::Cluster, cluster::build(&sni_route));
+                    chains.push(listener::chain(&sni_route));
+                    clusters.push(Arc::from(sni_route.cluster));
+                } else if !has_certificate {
+                    let location = DiagnosticLocation {
+                        xds_name: &name,
+                        resource: &ResourceKey::of::<kinds::Mesh>("", mesh_name),
                     };
-                    if let Some(reason) = missed_certificate(mesh, &client.reach, &service.name) {
-                        report.error(place, "mtls.backends", reason);
+                    if let Some(reason) =
+                        missing_certificate_reason(mesh, &client.upstreams, &service.name)
+                    {
+                        report.error(location, "mtls.backends", reason);
                     }
-                } else if let Some(out) = way_out(
+                } else if let Some(route) = build_egress_route(
                     &view.proxy,
                     (mesh, client),
                     &destination,
                     (&server_name, &cluster),
                     &mut report,
                 ) {
-                    parts.insert(TypeUrl::Cluster, out.cluster);
-                    chains.push(out.chain);
+                    snapshot.insert(TypeUrl::Cluster, route.cluster);
+                    chains.push(route.chain);
                     clusters.push(Arc::from(cluster));
-                    secrets.extend(out.secrets);
+                    secrets.extend(route.secrets);
                 }
             }
         }
     }
-    match listener::part(&view.proxy, chains) {
-        Ok(part) => {
-            let part = part.with_clusters(clusters).with_secrets(secrets);
-            parts.insert(TypeUrl::Listener, part);
+    match listener::build(&view.proxy, chains) {
+        Ok(resource) => {
+            let resource = resource.with_clusters(clusters).with_secrets(secrets);
+            snapshot.insert(TypeUrl::Listener, resource);
         }
         Err((field, reason)) => {
-            parts = XdsSnapshot::new();
-            report.left_out(place, field, reason);
+            snapshot = XdsSnapshot::new();
+            report.outage(location, field, reason);
         }
     }
     for mesh in &view.meshes {
-        let identity = identities.get(&mesh.own.mesh.name);
-        put_secrets(
-            &mesh.own,
+        let identity = identities.get(&mesh.sidecar.mesh.name);
+        add_secrets(
+            &mesh.sidecar,
             identity.map(|identity| &**identity),
-            &mut parts,
+            &mut snapshot,
             &mut report,
         );
     }
     let (errors, notes) = report.finish();
     Rendered {
-        parts,
+        resources: snapshot,
         errors,
         notes,
     }
 }
 
-/// Reason why the certificate of a mesh is missed for a service outside; none: nobody would come here for it.
-fn missed_certificate(mesh: &EgressMesh, reach: &UpstreamView, service: &str) -> Option<String> {
+/// Returns the diagnostic for an ExternalService that is unreachable because the egress has no
+/// certificate for the mesh. Returns `None` if no traffic for the service would use this egress.
+fn missing_certificate_reason(
+    mesh: &EgressMesh,
+    upstream: &UpstreamView,
+    service: &str,
+) -> Option<String> {
     if mesh.has_proxies {
-        let reason = "the egress has no certificate of the mesh yet: nobody reaches what is outside until it has";
+        let reason = "the ZoneEgress has no certificate for this mesh yet, so ExternalServices are unreachable until one is issued";
         return Some(reason.to_owned());
     }
-    // Other zones come for what is tagged with this one.
-    let mut externals = reach.externals.get(service)?.services.iter();
-    let tagged = externals.find(|one| one.tags.get(ZONE).is_some())?;
+    // Other zones use this egress for ExternalServices that are tagged with this zone.
+    let mut externals = upstream.externals.get(service)?.services.iter();
+    let tagged = externals.find(|external| external.tags.get(ZONE).is_some())?;
     Some(format!(
-        "nobody reaches {}, which is tagged with this zone: the egress has no certificate of the mesh, whose key goes only where its \
-         proxies are; run one here, or name this and all other zones of the mesh in its label torii.io/zones",
+        "{} is tagged with this zone but is unreachable: the ZoneEgress has no certificate for the mesh, because the mesh's CA key is sent only to zones that run its proxies. Run a proxy of the mesh in this zone, or list this zone and all other zones of the mesh in its torii.io/zones label",
         tagged.key
     ))
 }

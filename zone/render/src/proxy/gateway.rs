@@ -1,15 +1,16 @@
-//! The builtin gateway, from nothing.
+//! Renders a builtin gateway from scratch, without cached state.
 
 use torii_mesh::GatewayView;
 
 use crate::proxy::renderer::Renderer;
 use crate::resource::Rendered;
 
-/// Renders everything that a builtin gateway's Envoy gets: for each port a listener and its route configurations, for each
-/// destination a cluster and its endpoints, the secrets that they name, and one runtime layer, which is there even without a
-/// MeshGateway.
+/// Renders the complete configuration of a builtin gateway: a listener and route configurations per
+/// port, a cluster and endpoints per destination, the secrets that they reference, and one runtime
+/// layer. The runtime layer exists even without a MeshGateway.
 ///
-/// What cannot be served is in [`Rendered::errors`], and the rest is served.
+/// Configuration that cannot be served is reported in [`Rendered::errors`]. The rest is still
+/// served.
 pub fn render_gateway(view: &GatewayView) -> Rendered {
     Renderer::default().render(view)
 }

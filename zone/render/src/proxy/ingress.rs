@@ -1,4 +1,4 @@
-//! The ingress of a zone: which parts there are (mesh-traffic §4.3).
+//! Renders the xDS resources of a zone ingress (mesh-traffic §4.3).
 
 use std::sync::Arc;
 
@@ -12,34 +12,35 @@ use crate::resource::{Rendered, TypeUrl, XdsSnapshot};
 use crate::tunnel;
 use crate::upstream::endpoint;
 
-/// Renders everything that the Envoy of an ingress gets: its listener, a cluster with its endpoints for each server name, and
-/// its tunnels. `identity` is what it shows at the other end of those.
+/// Renders the complete configuration of a zone ingress: its listener, a cluster with endpoints per
+/// SNI, and its reverse tunnels. `identity` is the certificate that it presents to tunnel peers.
 ///
-/// What cannot be served is in [`Rendered::errors`], and the rest is served.
+/// Configuration that cannot be served is reported in [`Rendered::errors`]. The rest is still
+/// served.
 pub fn render_ingress(view: &IngressView, identity: Option<&ProxyIdentity>) -> Rendered {
     let mut report = RenderDiagnostics::default();
-    let mut parts = XdsSnapshot::new();
-    let hidden = matches!(view.tunnels, Some(IngressTunnels::Hidden { .. }));
-    let name = if hidden {
+    let mut snapshot = XdsSnapshot::new();
+    let is_tunnel_initiator = matches!(view.tunnels, Some(IngressTunnels::Initiator { .. }));
+    let name = if is_tunnel_initiator {
         "inbound:tunnels".to_owned()
     } else {
         listener::name(&view.proxy)
     };
-    let passages = sni_route::passages(view, &name, &mut report);
-    let chains = passages.iter().map(listener::chain).collect();
-    let listener = if hidden {
-        Ok(listener::inside(&name, chains))
+    let routes = sni_route::sni_routes(view, &name, &mut report);
+    let chains = routes.iter().map(listener::chain).collect();
+    let listener = if is_tunnel_initiator {
+        Ok(listener::build_internal(&name, chains))
     } else {
-        listener::part(&view.proxy, chains)
+        listener::build(&view.proxy, chains)
     };
     match listener {
-        Ok(part) => {
-            let clusters = passages.iter().map(|one| Arc::from(one.cluster.as_str()));
-            parts.insert(TypeUrl::Listener, part.with_clusters(clusters));
-            for passage in &passages {
-                let endpoints = endpoint::part(&passage.cluster, &passage.addresses, None);
-                parts.insert(TypeUrl::Cluster, cluster::part(passage));
-                parts.insert(TypeUrl::Endpoint, endpoints);
+        Ok(resource) => {
+            let clusters = routes.iter().map(|route| Arc::from(route.cluster.as_str()));
+            snapshot.insert(TypeUrl::Listener, resource.with_clusters(clusters));
+            for route in &routes {
+                let endpoints = endpoint::load_assignment(&route.cluster, &route.addresses, None);
+                snapshot.insert(TypeUrl::Cluster, cluster::build(route));
+                snapshot.insert(TypeUrl::Endpoint, endpoints);
             }
             if let Some(tunnels) = &view.tunnels {
                 tunnel::add(
@@ -47,36 +48,36 @@ pub fn render_ingress(view: &IngressView, identity: Option<&ProxyIdentity>) -> R
                     tunnels,
                     identity,
                     &name,
-                    &mut parts,
+                    &mut snapshot,
                     &mut report,
                 );
             }
         }
         Err((field, reason)) => {
-            let place = DiagnosticLocation {
-                part: &name,
+            let location = DiagnosticLocation {
+                xds_name: &name,
                 resource: &view.proxy.id.key(),
             };
-            report.left_out(place, field, reason);
+            report.outage(location, field, reason);
         }
     }
-    if !hidden && !view.advertised {
-        let place = DiagnosticLocation {
-            part: &name,
+    if !is_tunnel_initiator && !view.advertised {
+        let location = DiagnosticLocation {
+            xds_name: &name,
             resource: &view.proxy.id.key(),
         };
-        let reason = "other zones do not know where to connect, so nobody comes: give the address by which they reach this ingress, and \
-                      advertisedPort";
+        let reason =
+            "ZoneIngress is unreachable from other zones: set advertisedAddress and advertisedPort";
         report.note_as(
             Severity::Degraded,
-            place,
+            location,
             "networking.advertisedAddress",
             reason,
         );
     }
     let (errors, notes) = report.finish();
     Rendered {
-        parts,
+        resources: snapshot,
         errors,
         notes,
     }

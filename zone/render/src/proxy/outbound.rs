@@ -1,4 +1,4 @@
-//! The proxy beside an application as a client: which parts its outbounds have.
+//! Renders the outbound listeners, clusters and endpoints of a sidecar.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -16,7 +16,7 @@ use torii_resource::{ResourceKey, kinds};
 use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 use crate::dp_features::DataplaneFeatures;
 use crate::outbound::dns_table::Records;
-use crate::outbound::listener::Traffic;
+use crate::outbound::listener::OutboundSettings;
 use crate::outbound::model::ServedOutbound;
 use crate::outbound::target::{OutboundTarget, WeightedDestination};
 use crate::outbound::{dns_table, http, listener, model, passthrough};
@@ -30,95 +30,105 @@ use crate::upstream::cluster::{self, ClusterResources, ClusterSpec};
 use crate::upstream::format;
 use crate::upstream::policies::{PolicySource, SidecarPolicies};
 
-/// Facts that all outbounds of a proxy have in common.
+/// Inputs shared by all outbounds of a proxy.
 pub(crate) struct OutboundParams<'a> {
     view: &'a SidecarView,
     client: &'a OutboundView,
     policies: SidecarPolicies<'a>,
-    /// The proxy's own service.
+    /// The proxy's service name.
     service: &'a str,
-    /// Value of the header that says who the proxy is.
+    /// Value of the tags header that identifies the proxy.
     tags: String,
     tracer: Option<Tracer<'a>>,
-    program: &'a DataplaneFeatures,
+    features: &'a DataplaneFeatures,
     dataplane: &'a ResourceKey,
 }
 
-/// Adds a listener for each outbound, and the clusters of its destinations. What is wrong with one is in the answer, with what
-/// else there is to be known of them.
-pub(super) fn put(
+/// Adds a listener for each outbound, and the clusters of its destinations, to `snapshot`. The
+/// returned cache holds the diagnostics of the outbounds and the state needed for incremental
+/// updates.
+pub(super) fn render_all(
     view: &SidecarView,
-    (tracer, program): (Option<Tracer<'_>>, &DataplaneFeatures),
+    (tracer, features): (Option<Tracer<'_>>, &DataplaneFeatures),
     dataplane: &ResourceKey,
-    parts: &mut XdsSnapshot,
+    snapshot: &mut XdsSnapshot,
     report: &mut RenderDiagnostics,
 ) -> OutboundCache {
-    let mut all = OutboundCache::default();
+    let mut cache = OutboundCache::default();
     let tag_sets = view.proxy.tag_sets();
-    let Some(client) = OutboundParams::of(view, &tag_sets, (tracer, program), dataplane) else {
-        return all;
+    let Some(client) = OutboundParams::new(view, &tag_sets, (tracer, features), dataplane) else {
+        return cache;
     };
-    let written = model::outbounds(&view.proxy, dataplane, report).into_iter();
-    let written = written.filter_map(|outbound| Some(OutboundKey::Written(outbound.index?)));
-    for place in written.chain(client.named()) {
-        let made = client.made_at(&place);
-        all.put(place, made, parts);
+    let declared = model::outbounds(&view.proxy, dataplane, report).into_iter();
+    let declared = declared.filter_map(|outbound| Some(OutboundKey::Declared(outbound.index?)));
+    for key in declared.chain(client.vip_keys()) {
+        let rendered = client.render_outbound(&key);
+        cache.insert(key, rendered, snapshot);
     }
-    all.finish();
-    all
+    cache.finish();
+    cache
 }
 
-/// Makes what some of the outbounds add, in their order.
-pub(super) fn made(
+/// Renders the outbounds with these keys, in key order.
+pub(super) fn render_keys(
     view: &SidecarView,
-    program: &DataplaneFeatures,
-    places: &BTreeSet<OutboundKey>,
+    features: &DataplaneFeatures,
+    keys: &BTreeSet<OutboundKey>,
 ) -> Vec<RenderedOutbound> {
     let dataplane = dataplane(view);
     let tag_sets = view.proxy.tag_sets();
-    let client = OutboundParams::of(view, &tag_sets, (Tracer::of(view), program), &dataplane);
+    let client = OutboundParams::new(
+        view,
+        &tag_sets,
+        (Tracer::for_sidecar(view), features),
+        &dataplane,
+    );
     let client = client.iter();
     client
-        .flat_map(|client| places.iter().map(|place| client.made_at(place)))
+        .flat_map(|client| keys.iter().map(|key| client.render_outbound(key)))
         .collect()
 }
 
-/// The assignments of some of the outbounds, each with the place of its outbound; none when there is more to say of any of them.
+/// Renders only the load assignments of these outbounds, each paired with its key. Returns `None`
+/// if any of them has a diagnostic to report.
 pub(super) fn assignments<'a>(
     view: &SidecarView,
-    program: &DataplaneFeatures,
-    places: &'a BTreeSet<OutboundKey>,
+    features: &DataplaneFeatures,
+    keys: &'a BTreeSet<OutboundKey>,
 ) -> Option<Vec<(&'a OutboundKey, XdsResource)>> {
     let dataplane = dataplane(view);
     let tag_sets = view.proxy.tag_sets();
-    let client = OutboundParams::of(view, &tag_sets, (None, program), &dataplane)?;
-    let mut all = Vec::new();
-    for place in places {
-        let parts = client.assignments_at(place)?.into_iter();
-        all.extend(parts.map(|part| (place, part)));
+    let client = OutboundParams::new(view, &tag_sets, (None, features), &dataplane)?;
+    let mut assignments_by_key = Vec::new();
+    for key in keys {
+        let resources = client.outbound_assignments(key)?.into_iter();
+        assignments_by_key.extend(resources.map(|resource| (key, resource)));
     }
-    Some(all)
+    Some(assignments_by_key)
 }
 
-/// The outbounds that the proxy has for these names of the mesh.
-pub(super) fn places(view: &SidecarView, names: &BTreeSet<Arc<str>>) -> BTreeSet<OutboundKey> {
-    let client = view.client.as_ref();
-    let Some(client) = client.filter(|_| view.proxy.redirection().is_some()) else {
+/// Returns the keys of the proxy's outbounds for these mesh hostnames.
+pub(super) fn keys_for_hostnames(
+    view: &SidecarView,
+    names: &BTreeSet<Arc<str>>,
+) -> BTreeSet<OutboundKey> {
+    let client = view.outbound.as_ref();
+    let Some(client) = client.filter(|_| view.proxy.transparent_proxying().is_some()) else {
         return BTreeSet::new();
     };
-    let known = names
+    let found = names
         .iter()
-        .filter_map(|name| client.names.get_key_value(name));
-    known
-        .flat_map(|(name, named)| places_of(name, named))
+        .filter_map(|name| client.hostnames.get_key_value(name));
+    found
+        .flat_map(|(name, vip)| keys_for_vip(name, vip))
         .collect()
 }
 
-/// An outbound for each port of each address.
-fn places_of(name: &Arc<str>, named: &VipOutbound) -> impl Iterator<Item = OutboundKey> {
-    (0..named.addresses.len()).flat_map(move |address| {
-        let ports = named.ports.iter();
-        ports.map(move |(port, _)| OutboundKey::Named {
+/// Returns one outbound key per VIP and port of a hostname.
+fn keys_for_vip(name: &Arc<str>, vip: &VipOutbound) -> impl Iterator<Item = OutboundKey> {
+    (0..vip.addresses.len()).flat_map(move |address| {
+        let ports = vip.ports.iter();
+        ports.map(move |(port, _)| OutboundKey::Vip {
             name: name.clone(),
             address,
             port: *port,
@@ -126,40 +136,44 @@ fn places_of(name: &Arc<str>, named: &VipOutbound) -> impl Iterator<Item = Outbo
     })
 }
 
-/// The part that tells whoever answers questions which name has which address.
-pub(super) fn resolver(view: &SidecarView, program: &DataplaneFeatures) -> Option<XdsResource> {
-    let redirection = view.proxy.redirection()?;
-    let client = view.client.as_ref()?;
-    let resolver = program.resolver.as_ref()?;
-    let ipv6 = passthrough::is_dual(redirection);
+/// Builds the resource that delivers the hostname-to-VIP table to the DNS resolver.
+pub(super) fn dns_table_resource(
+    view: &SidecarView,
+    features: &DataplaneFeatures,
+) -> Option<XdsResource> {
+    let redirection = view.proxy.transparent_proxying()?;
+    let client = view.outbound.as_ref()?;
+    let resolver = features.dns.as_ref()?;
+    let ipv6 = passthrough::is_dual_stack(redirection);
     let mut records = Records::new();
-    for named in client.names.values() {
-        let Some(v4) = named.addresses.first() else {
+    for vip in client.hostnames.values() {
+        let Some(v4) = vip.addresses.first() else {
             continue;
         };
-        // Without one of its own a name has its IPv4 address in another form.
-        let own = view.ranges.told_v6_of(*v4);
-        let v6 = ipv6.then(|| own.unwrap_or_else(|| v4.to_ipv6_mapped()));
-        let names = named.names.iter().map(|name| &**name);
+        // A hostname without an IPv6 VIP gets its IPv4-mapped address.
+        let vip_v6 = view.vip_cidrs.advertised_v6(*v4);
+        let v6 = ipv6.then(|| vip_v6.unwrap_or_else(|| v4.to_ipv6_mapped()));
+        let names = vip.names.iter().map(|name| &**name);
         records.extend(names.map(|name| (name, (*v4, v6))));
     }
-    Some(dns_table::part(resolver, &records))
+    Some(dns_table::build(resolver, &records))
 }
 
-/// The Dataplane of a proxy.
+/// Returns the key of the proxy's Dataplane.
 pub(super) fn dataplane(view: &SidecarView) -> ResourceKey {
     ResourceKey::of::<kinds::Dataplane>(&view.proxy.id.mesh, &view.proxy.id.name)
 }
 
 impl<'a> OutboundParams<'a> {
-    /// Of a proxy with these tag sets; none when nothing of it leads anywhere.
-    pub(crate) fn of(
+    /// Creates the parameters for a proxy with these tag sets. Returns `None` if the proxy has no
+    /// outbounds.
+    pub(crate) fn new(
         view: &'a SidecarView,
         tag_sets: &'a [&'a Tags],
-        (tracer, program): (Option<Tracer<'a>>, &'a DataplaneFeatures),
+        (tracer, features): (Option<Tracer<'a>>, &'a DataplaneFeatures),
         dataplane: &'a ResourceKey,
     ) -> Option<Self> {
-        let client = view.client.as_ref()?;
+        let client = view.outbound.as_ref()?;
         let services = tag_sets.iter().filter_map(|tags| tags.get(SERVICE));
         Some(Self {
             policies: SidecarPolicies {
@@ -167,245 +181,273 @@ impl<'a> OutboundParams<'a> {
                 proxy: tag_sets,
             },
             service: services.min().map_or("", String::as_str),
-            tags: header(tag_sets),
+            tags: tags_header(tag_sets),
             view,
             client,
             tracer,
-            program,
+            features,
             dataplane,
         })
     }
 
-    /// An outbound for each port of each virtual address.
-    fn named(&self) -> impl Iterator<Item = OutboundKey> {
-        let redirected = self.view.proxy.redirection().is_some();
-        let names = self.client.names.iter().filter(move |_| redirected);
-        names.flat_map(|(name, named)| places_of(name, named))
+    /// Returns one outbound key per VIP and port of all mesh hostnames.
+    fn vip_keys(&self) -> impl Iterator<Item = OutboundKey> {
+        let redirected = self.view.proxy.transparent_proxying().is_some();
+        let names = self.client.hostnames.iter().filter(move |_| redirected);
+        names.flat_map(|(name, vip)| keys_for_vip(name, vip))
     }
 
-    /// Makes what the outbound of a place adds. Of all that is behind services, it depends on what is behind those that it
-    /// leads to.
-    fn made_at(&self, place: &OutboundKey) -> RenderedOutbound {
-        let mut made = RenderedOutbound::default();
-        self.each_at(place, |outbound| self.make(outbound, &mut made));
-        made
+    /// Renders one outbound. The result depends on the endpoints of its own destinations only.
+    fn render_outbound(&self, key: &OutboundKey) -> RenderedOutbound {
+        let mut rendered = RenderedOutbound::default();
+        self.for_each_listener(key, |outbound| {
+            self.render_listener(outbound, &mut rendered)
+        });
+        rendered
     }
 
-    /// The assignments of the clusters that the outbound of a place has; none when anything is wrong with it, or nobody behind it.
-    fn assignments_at(&self, place: &OutboundKey) -> Option<Vec<XdsResource>> {
-        let (mut parts, mut report, mut all_there) =
+    /// Renders the load assignments of one outbound's clusters. Returns `None` if the outbound has
+    /// a diagnostic or a destination without endpoints.
+    fn outbound_assignments(&self, key: &OutboundKey) -> Option<Vec<XdsResource>> {
+        let (mut resources, mut report, mut has_endpoints) =
             (Vec::new(), RenderDiagnostics::default(), true);
-        self.each_at(place, |outbound| {
+        self.for_each_listener(key, |outbound| {
             let target = self.target(outbound, &mut report);
-            for share in target.iter().flat_map(OutboundTarget::shares) {
-                let Some((reach, facts)) = self.facts(share) else {
+            for weighted in target.iter().flat_map(OutboundTarget::destinations) {
+                let Some((upstream, info)) = self.destination_info(weighted) else {
                     continue;
                 };
-                // What is outside is in the cluster itself.
-                if facts.way != UpstreamKind::External {
-                    let place = (&*share.cluster, &share.destination);
-                    let (part, nobody) = cluster::assignment(reach, place, facts.way, &mut report);
-                    all_there &= nobody.is_none();
-                    parts.push(part);
+                // External endpoints are inlined in the cluster.
+                if info.kind != UpstreamKind::External {
+                    let cluster_ref = (&*weighted.cluster, &weighted.destination);
+                    let (resource, no_endpoints) =
+                        cluster::assignment(upstream, cluster_ref, info.kind, &mut report);
+                    has_endpoints &= no_endpoints.is_none();
+                    resources.push(resource);
                 }
             }
         });
-        (all_there && report.is_empty()).then_some(parts)
+        (has_endpoints && report.is_empty()).then_some(resources)
     }
 
-    /// Passes on what the outbound of a place is to Envoy: one for each family of addresses.
-    fn each_at(&self, place: &OutboundKey, mut served: impl FnMut(ServedOutbound<'_>)) {
-        match place {
-            OutboundKey::Written(index) => {
-                if let Some(outbound) = ServedOutbound::written(&self.view.proxy, *index) {
-                    served(outbound);
+    /// Calls `visit` for each listener of an outbound: one per IP family.
+    fn for_each_listener(&self, key: &OutboundKey, mut visit: impl FnMut(ServedOutbound<'_>)) {
+        match key {
+            OutboundKey::Declared(index) => {
+                if let Some(outbound) = ServedOutbound::from_dataplane(&self.view.proxy, *index) {
+                    visit(outbound);
                 }
             }
-            OutboundKey::Named {
+            OutboundKey::Vip {
                 name,
                 address,
                 port,
             } => {
-                let named = self.client.names.get(name);
-                let found = named.and_then(|named| {
-                    let address = named.addresses.get(*address)?;
-                    Some((*address, named.target(*port)?.tags()))
+                let vip = self.client.hostnames.get(name);
+                let found = vip.and_then(|vip| {
+                    let address = vip.addresses.get(*address)?;
+                    Some((*address, vip.target(*port)?.tags()))
                 });
                 if let Some((address, tags)) = found {
-                    let redirection = self.view.proxy.redirection();
-                    let ipv6 = redirection.is_some_and(passthrough::is_dual);
-                    let v6 = self.view.ranges.v6_of(address).filter(|_| ipv6);
-                    // Envoy refuses to give an address to a listener that is there: each has its own.
+                    let redirection = self.view.proxy.transparent_proxying();
+                    let ipv6 = redirection.is_some_and(passthrough::is_dual_stack);
+                    let v6 = self.view.vip_cidrs.to_v6(address).filter(|_| ipv6);
+                    // Envoy rejects adding an address to an existing listener, so each address gets
+                    // its own listener.
                     for address in [IpAddr::V4(address)].into_iter().chain(v6.map(IpAddr::V6)) {
                         let address = address.to_string();
-                        served(ServedOutbound::named(&address, *port, &tags));
+                        visit(ServedOutbound::for_vip(&address, *port, &tags));
                     }
                 }
             }
         }
     }
 
-    /// The TrafficRoute that says where connections for a service go.
+    /// Returns the TrafficRoute that applies to connections to a service.
     pub(crate) fn route(&self, service: &str) -> Option<&'a Policy<TrafficRoute>> {
-        self.policies.by(service)
+        self.policies.select(service)
     }
 
-    /// Finds where an outbound leads; none when its TrafficRoute leads nowhere. What is wrong with that is reported.
+    /// Resolves the destinations of an outbound and reports invalid rules. Returns `None` if its
+    /// TrafficRoute has no default destination.
     pub(crate) fn target(
         &self,
         outbound: ServedOutbound<'_>,
         report: &mut RenderDiagnostics,
     ) -> Option<OutboundTarget<'a>> {
         let route = self.route(outbound.service);
-        let mut target = OutboundTarget::of(route.map(|route| &route.spec), outbound.tags);
+        let mut target = OutboundTarget::resolve(route.map(|route| &route.spec), outbound.tags);
         let name = outbound.listener();
         if let Some(route) = route {
-            let place = DiagnosticLocation {
-                part: &name,
+            let location = DiagnosticLocation {
+                xds_name: &name,
                 resource: &route.key,
             };
-            target.rules.retain(|(index, rule, shares)| {
+            target.rules.retain(|(index, rule, destinations)| {
                 let empty = || {
                     (
                         "split".to_owned(),
-                        "no destination has any weight".to_owned(),
+                        "at least one destination must have a weight greater than 0".to_owned(),
                     )
                 };
-                let fault = http::fault(rule).or_else(|| shares.is_empty().then(empty));
-                let Some((field, reason)) = fault else {
+                let error =
+                    http::validate_rule(rule).or_else(|| destinations.is_empty().then(empty));
+                let Some((field, reason)) = error else {
                     return true;
                 };
-                report.error(place, format!("conf.http[{index}].{field}"), reason);
+                report.error(location, format!("conf.http[{index}].{field}"), reason);
                 false
             });
-            if target.rest.is_empty() {
-                report.error(place, "conf.split", "no destination has any weight");
+            if target.default_destinations.is_empty() {
+                report.error(
+                    location,
+                    "conf.split",
+                    "at least one destination must have a weight greater than 0",
+                );
                 return None;
             }
         }
         Some(target)
     }
 
-    fn make(&self, outbound: ServedOutbound<'_>, made: &mut RenderedOutbound) {
-        let Some(target) = self.target(outbound, &mut made.report) else {
+    fn render_listener(&self, outbound: ServedOutbound<'_>, rendered: &mut RenderedOutbound) {
+        let Some(target) = self.target(outbound, &mut rendered.report) else {
             return;
         };
-        let services = target.shares().map(WeightedDestination::service);
-        made.services = services.map(Arc::from).collect();
+        let services = target.destinations().map(WeightedDestination::service);
+        rendered.services = services.map(Arc::from).collect();
         let protocol = self.protocol(&target);
         let mut external = false;
-        for share in target.shares() {
-            let Some((reach, facts)) = self.facts(share) else {
+        for weighted in target.destinations() {
+            let Some((upstream, info)) = self.destination_info(weighted) else {
                 continue;
             };
-            external |= facts.way == UpstreamKind::External;
-            let governing = PolicySource::Outbound {
+            external |= info.kind == UpstreamKind::External;
+            let policy_source = PolicySource::Outbound {
                 policies: self.policies,
                 service: outbound.service,
                 balancer: target.balancer,
             };
-            let wanted = ClusterSpec {
-                name: &share.cluster,
-                destination: &share.destination,
-                facts,
+            let spec = ClusterSpec {
+                name: &weighted.cluster,
+                destination: &weighted.destination,
+                info,
                 http: protocol.is_http(),
-                governing,
+                policy_source,
             };
-            if let Some(built) = cluster::build(reach, wanted, &mut made.report) {
-                self.put_cluster(built, share, outbound, made);
+            if let Some(built) = cluster::build(upstream, spec, &mut rendered.report) {
+                self.add_cluster(built, weighted, outbound, rendered);
             }
         }
         let limited = external && protocol.is_http();
         let timeouts = self.policies.layers::<Timeout>(outbound.service);
-        let traffic = Traffic {
+        let traffic = OutboundSettings {
             protocol,
-            times: Timeouts::beside_application(&timeouts, protocol),
+            timeouts: Timeouts::for_sidecar(&timeouts, protocol),
             retries: self.policies.layers::<Retry>(outbound.service),
             limit: limited
-                .then(|| self.limit(outbound, &mut made.report))
+                .then(|| self.external_rate_limit(outbound, &mut rendered.report))
                 .flatten(),
-            log: self.log(outbound, protocol, &mut made.report),
-            traced: protocol.is_http().then(|| self.traced(outbound)).flatten(),
+            log: self.log(outbound, protocol, &mut rendered.report),
+            tracing: protocol
+                .is_http()
+                .then(|| self.tracing_settings(outbound))
+                .flatten(),
             tags: &self.tags,
             external,
         };
-        let part = listener::part(outbound, &target, &traffic);
-        made.parts.push((TypeUrl::Listener, part));
+        let resource = listener::build(outbound, &target, &traffic);
+        rendered.resources.push((TypeUrl::Listener, resource));
     }
 
-    fn put_cluster(
+    fn add_cluster(
         &self,
         built: ClusterResources,
-        share: &WeightedDestination,
+        weighted: &WeightedDestination,
         outbound: ServedOutbound<'_>,
-        made: &mut RenderedOutbound,
+        rendered: &mut RenderedOutbound,
     ) {
-        made.parts.push((TypeUrl::Cluster, built.cluster));
+        rendered.resources.push((TypeUrl::Cluster, built.cluster));
         let endpoints = built.endpoints.into_iter();
-        made.parts
-            .extend(endpoints.map(|part| (TypeUrl::Endpoint, part)));
-        // Nobody asked for all the names of a mesh: one that leads nowhere says so to who calls it.
-        let (Some(nobody), Some(index)) = (built.nobody, outbound.index) else {
+        rendered
+            .resources
+            .extend(endpoints.map(|resource| (TypeUrl::Endpoint, resource)));
+        // VIP outbounds are generated for every mesh hostname, so only declared outbounds are
+        // reported. Callers of the others see the failure when they connect.
+        let (Some(no_endpoints), Some(index)) = (built.no_endpoints, outbound.index) else {
             return;
         };
-        let place = DiagnosticLocation {
-            part: &outbound.listener(),
+        let location = DiagnosticLocation {
+            xds_name: &outbound.listener(),
             resource: self.dataplane,
         };
-        let service = share.service();
-        let reason = match &share.mesh {
+        let service = weighted.service();
+        let reason = match &weighted.mesh {
             Some(mesh) => format!(
-                "no gateway '{service}' of mesh {mesh} has a crossMesh listener with these tags: nobody answers"
+                "gateway '{service}' in mesh {mesh} has no crossMesh listener with these tags, so requests to it fail"
             ),
-            None => format!("service '{service}': {nobody}; nobody answers"),
+            None => format!("service '{service}': {no_endpoints}; requests to it fail"),
         };
         let field = format!("networking.outbound[{index}].tags");
-        made.report.note(place, field, reason);
+        rendered.report.note(location, field, reason);
     }
 
-    /// Reach of a destination, and the facts that are to be known of it; none for a mesh that no outbound names.
-    pub(crate) fn facts(
+    /// Returns the upstream view and the properties of a destination. Returns `None` for a mesh
+    /// that no outbound references.
+    pub(crate) fn destination_info(
         &self,
-        share: &WeightedDestination,
+        weighted: &WeightedDestination,
     ) -> Option<(&'a UpstreamView, DestinationInfo)> {
-        let reach = match &share.mesh {
-            None => &self.client.reach,
-            // A TrafficRoute may name a mesh that no outbound does; nobody knows its gateways then.
-            Some(mesh) => &self.client.across.get(mesh.as_str())?.reach,
+        let upstream = match &weighted.mesh {
+            None => &self.client.upstreams,
+            // A TrafficRoute may reference a mesh that no outbound does. That mesh's gateways are
+            // then not in the view.
+            Some(mesh) => &self.client.cross_mesh.get(mesh.as_str())?.upstreams,
         };
-        Some((reach, backend::facts(reach, &share.destination)))
+        Some((
+            upstream,
+            backend::destination_info(upstream, &weighted.destination),
+        ))
     }
 
-    /// Protocol that all destinations have in common: bytes when anything is not known. One that has no instances yet changes
-    /// nothing for the others, and one that has none any more speaks as it did. What gateways of other meshes speak is not
-    /// known here, and the client's TLS hides it from nobody but the proxy (mesh-traffic §2.3, §5.5).
+    /// Returns the common protocol of all destinations, or TCP if any is unknown.
+    ///
+    /// A destination that never had endpoints is ignored, and one that lost its endpoints keeps its
+    /// last known protocol. The protocol of a cross-mesh gateway is unknown here, and the proxy
+    /// cannot see into TLS that the client originates (mesh-traffic §2.3, §5.5).
     pub(crate) fn protocol(&self, target: &OutboundTarget<'_>) -> Protocol {
-        let protocols = target.shares().flat_map(|share| match share.mesh {
-            Some(_) => vec![None],
-            None => {
-                ServiceInfo::of(&self.client.reach, &share.destination).spoken(&share.destination)
-            }
-        });
+        let protocols = target
+            .destinations()
+            .flat_map(|weighted| match weighted.mesh {
+                Some(_) => vec![None],
+                None => ServiceInfo::lookup(&self.client.upstreams, &weighted.destination)
+                    .protocols(&weighted.destination),
+            });
         Protocol::common(protocols).unwrap_or(Protocol::Tcp)
     }
 
-    /// Requests that leave the mesh are counted here, others where they arrive (policies §4.6).
-    fn limit(&self, outbound: ServedOutbound<'_>, report: &mut RenderDiagnostics) -> Option<Any> {
-        let policy = self.policies.by::<RateLimit>(outbound.service)?;
+    /// Returns the rate limit for requests that leave the mesh. Other requests are limited at their
+    /// destination (policies §4.6).
+    fn external_rate_limit(
+        &self,
+        outbound: ServedOutbound<'_>,
+        report: &mut RenderDiagnostics,
+    ) -> Option<Any> {
+        let policy = self.policies.select::<RateLimit>(outbound.service)?;
         let limit = rate_limit::per_route(&policy.spec);
         limit.unwrap_or_else(|reason| {
-            let place = DiagnosticLocation {
-                part: &outbound.listener(),
+            let location = DiagnosticLocation {
+                xds_name: &outbound.listener(),
                 resource: &policy.key,
             };
-            report.error(place, "conf", reason);
+            report.error(location, "conf", reason);
             None
         })
     }
 
-    fn traced(&self, outbound: ServedOutbound<'_>) -> Option<TracingSettings> {
+    fn tracing_settings(&self, outbound: ServedOutbound<'_>) -> Option<TracingSettings> {
         let direction = format!("OUTBOUND_{}", outbound.service);
-        self.tracer?.traced(self.service, &direction)
+        self.tracer?.settings(self.service, &direction)
     }
 
     fn log(
@@ -415,7 +457,7 @@ impl<'a> OutboundParams<'a> {
         report: &mut RenderDiagnostics,
     ) -> Option<AccessLog> {
         let mesh = &self.view.mesh;
-        let log = self.policies.by::<TrafficLog>(outbound.service)?;
+        let log = self.policies.select::<TrafficLog>(outbound.service)?;
         let backend = access_log::backend(&log.spec, mesh)?;
         let networking = self.view.proxy.spec.networking.as_ref();
         let origin = access_log::LogOrigin {
@@ -424,35 +466,37 @@ impl<'a> OutboundParams<'a> {
             address: networking.map_or("", |networking| &networking.address),
             destination: outbound.service,
             direction: "OUTBOUND",
-            pipe: self.program.log_pipe.as_deref(),
+            pipe: self.features.log_pipe.as_deref(),
         };
-        let made = if access_log::leads_back(backend, &self.view.proxy.home()) {
-            Err(access_log::led_back())
+        let result = if access_log::points_to_proxy(backend, &self.view.proxy.local_addresses()) {
+            Err(access_log::loop_error())
         } else if protocol.is_http() {
             access_log::http(backend, &origin)
         } else {
             access_log::tcp(backend, &origin)
         };
-        made.inspect_err(|reason| {
-            let place = DiagnosticLocation {
-                part: "all outbounds",
-                resource: &ResourceKey::of::<kinds::Mesh>("", &mesh.name),
-            };
-            let field = format!("logging.backends[{}]", backend.name);
-            report.error(place, field, reason.as_str());
-        })
-        .ok()
+        result
+            .inspect_err(|reason| {
+                let location = DiagnosticLocation {
+                    xds_name: "all outbounds",
+                    resource: &ResourceKey::of::<kinds::Mesh>("", &mesh.name),
+                };
+                let field = format!("logging.backends[{}]", backend.name);
+                report.error(location, field, reason.as_str());
+            })
+            .ok()
     }
 }
 
-/// All values of each tag as other proxies read them: `&key=value,value&` one after the other, keys ascending.
-fn header(tag_sets: &[&Tags]) -> String {
-    let mut all: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+/// Serializes all values of each tag in the format that other proxies parse: `&key=value,value&`
+/// for each key, sorted by key.
+fn tags_header(tag_sets: &[&Tags]) -> String {
+    let mut values_by_key: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (key, value) in tag_sets.iter().copied().flatten() {
-        all.entry(key).or_default().insert(value);
+        values_by_key.entry(key).or_default().insert(value);
     }
     let mut text = String::new();
-    for (key, values) in all {
+    for (key, values) in values_by_key {
         let values: Vec<_> = values.into_iter().collect();
         // Writing to a string cannot fail.
         let _ = write!(text, "&{key}={}&", values.join(","));

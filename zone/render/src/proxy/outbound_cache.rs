@@ -1,4 +1,4 @@
-//! Memory of the outbounds of a proxy, to make a few of them anew.
+//! Tracks the rendered outbounds of a sidecar so that individual outbounds can be rendered again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,210 +6,224 @@ use std::sync::Arc;
 use crate::diagnostics::RenderDiagnostics;
 use crate::resource::{TypeUrl, XdsResource, XdsResourceError, XdsSnapshot};
 
-/// An outbound of a proxy. In the order in which they are rendered: of parts with the same name the last one counts.
+/// Identifies an outbound of a proxy. Outbounds are rendered in key order, and the last of several
+/// resources with the same name wins.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum OutboundKey {
-    /// The outbound of this position in the document.
-    Written(usize),
-    /// The outbound of a name of the mesh.
-    Named {
-        /// The first of its names.
+    /// The outbound at this index in the Dataplane.
+    Declared(usize),
+    /// The outbound for a VIP and port of a mesh hostname.
+    Vip {
+        /// The first hostname of the VIP.
         name: Arc<str>,
-        /// Position among the addresses of the name.
+        /// Index into the hostname's VIPs.
         address: usize,
         port: u16,
     },
 }
 
-/// Parts that one outbound adds to what its proxy gets.
+/// The resources that one outbound adds to its proxy's snapshot.
 #[derive(Debug, Default)]
 pub(crate) struct RenderedOutbound {
-    /// The clusters with their endpoints, then the listener; a cluster may be there more than once.
-    pub(crate) parts: Vec<(TypeUrl, XdsResource)>,
-    /// The services that it leads to.
+    /// The clusters with their endpoints, followed by the listener. A cluster may appear more than
+    /// once.
+    pub(crate) resources: Vec<(TypeUrl, XdsResource)>,
+    /// The services that the outbound routes to.
     pub(crate) services: BTreeSet<Arc<str>>,
     pub(crate) report: RenderDiagnostics,
 }
 
 impl RenderedOutbound {
-    /// Whether the same parts are there, and need the same others: then nothing around them changes.
-    pub(crate) fn has_places_of(&self, other: &Self) -> bool {
-        fn needs(part: &XdsResource) -> [&[Arc<str>]; 4] {
+    /// Returns whether both have the same resource names and dependencies, so that replacing one
+    /// with the other affects nothing else.
+    pub(crate) fn has_same_layout(&self, other: &Self) -> bool {
+        fn references(resource: &XdsResource) -> [&[Arc<str>]; 4] {
             [
-                &part.clusters,
-                &part.routes,
-                &part.extensions,
-                &part.secrets,
+                &resource.clusters,
+                &resource.routes,
+                &resource.extensions,
+                &resource.secrets,
             ]
         }
-        let mut both = self.parts.iter().zip(&other.parts);
-        self.parts.len() == other.parts.len()
-            && both.all(|((of, one), (other_of, other))| {
-                (of, &one.name, needs(one)) == (other_of, &other.name, needs(other))
+        let mut pairs = self.resources.iter().zip(&other.resources);
+        self.resources.len() == other.resources.len()
+            && pairs.all(|((type_url, resource), (other_type, other))| {
+                (type_url, &resource.name, references(resource))
+                    == (other_type, &other.name, references(other))
             })
     }
 }
 
 impl RenderedOutbound {
-    /// Secrets and clusters that its parts ask for and do not bring along. Each is there only because somebody asks for it.
-    fn needs(&self) -> BTreeSet<Need> {
-        let own = |name: &str| {
-            let mut parts = self.parts.iter();
-            parts.any(|(of, part)| *of == TypeUrl::Cluster && part.name == name)
+    /// Returns the secrets and clusters that the outbound references but does not define. These are
+    /// in the snapshot only while something references them.
+    fn dependencies(&self) -> BTreeSet<Dependency> {
+        let is_defined = |name: &str| {
+            let mut resources = self.resources.iter();
+            resources
+                .any(|(type_url, resource)| *type_url == TypeUrl::Cluster && resource.name == name)
         };
-        let parts = self.parts.iter().map(|(_, part)| part);
-        let needs = parts.flat_map(|part| {
-            let secrets = part.secrets.iter().map(|name| (TypeUrl::Secret, name));
-            let clusters = part.clusters.iter().filter(|name| !own(name));
+        let resources = self.resources.iter().map(|(_, resource)| resource);
+        let referenced = resources.flat_map(|resource| {
+            let secrets = resource.secrets.iter().map(|name| (TypeUrl::Secret, name));
+            let clusters = resource.clusters.iter().filter(|name| !is_defined(name));
             secrets.chain(clusters.map(|name| (TypeUrl::Cluster, name)))
         });
-        needs.map(|(of, name)| (of, name.clone())).collect()
+        referenced
+            .map(|(type_url, name)| (type_url, name.clone()))
+            .collect()
     }
 }
 
-/// A secret or a cluster that is not an outbound's own.
-type Need = (TypeUrl, Arc<str>);
+/// A secret or cluster that an outbound references but does not define.
+type Dependency = (TypeUrl, Arc<str>);
 
-/// Errors and notes.
-type Faults = (Vec<XdsResourceError>, Vec<XdsResourceError>);
+/// Errors and warnings.
+type OutboundDiagnostics = (Vec<XdsResourceError>, Vec<XdsResourceError>);
 
-/// All outbounds of a proxy.
+/// Tracks all outbounds of a proxy.
 #[derive(Debug, Default)]
 pub(crate) struct OutboundCache {
-    many: usize,
-    /// Outbounds by the service that they lead to; sorted when all are there.
-    leading: Vec<(Arc<str>, OutboundKey)>,
-    /// Owners of the parts that several outbounds have, or had.
+    len: usize,
+    /// `(service, outbound)` pairs for each service that an outbound routes to. Sorted by
+    /// [`Self::finish`].
+    by_service: Vec<(Arc<str>, OutboundKey)>,
+    /// The owner of each resource that is or was defined by several outbounds.
     shared: BTreeMap<(TypeUrl, String), OutboundKey>,
-    /// Number of outbounds that need the same.
-    needs: BTreeMap<Need, usize>,
-    /// Of those with whom anything is wrong.
-    faults: BTreeMap<OutboundKey, Faults>,
+    /// Reference count of each dependency.
+    dependency_counts: BTreeMap<Dependency, usize>,
+    /// Diagnostics of the outbounds that have any.
+    diagnostics: BTreeMap<OutboundKey, OutboundDiagnostics>,
 }
 
 impl OutboundCache {
-    /// Adds what one of them adds. They come in order.
-    pub(crate) fn put(
+    /// Records an outbound and adds its resources to `snapshot`. Must be called in key order.
+    pub(crate) fn insert(
         &mut self,
-        place: OutboundKey,
-        made: RenderedOutbound,
-        parts: &mut XdsSnapshot,
+        key: OutboundKey,
+        rendered: RenderedOutbound,
+        snapshot: &mut XdsSnapshot,
     ) {
-        self.many += 1;
-        for need in made.needs() {
-            *self.needs.entry(need).or_default() += 1;
+        self.len += 1;
+        for dependency in rendered.dependencies() {
+            *self.dependency_counts.entry(dependency).or_default() += 1;
         }
-        self.note(&place, made.report);
-        let services = made.services.into_iter();
-        self.leading
-            .extend(services.map(|service| (service, place.clone())));
-        for (of, part) in made.parts {
-            if let Some(before) = parts.insert(of, part) {
-                self.shared.insert((of, before.name.clone()), place.clone());
+        self.set_diagnostics(&key, rendered.report);
+        let services = rendered.services.into_iter();
+        self.by_service
+            .extend(services.map(|service| (service, key.clone())));
+        for (type_url, resource) in rendered.resources {
+            if let Some(before) = snapshot.insert(type_url, resource) {
+                self.shared
+                    .insert((type_url, before.name.clone()), key.clone());
             }
         }
     }
 
-    /// Counts one more outbound, whose parts are not in [`Self::shared`] yet. False when something has to be there because of
-    /// it that is not there for anybody else.
-    pub(crate) fn join(&mut self, place: &OutboundKey, made: &RenderedOutbound) -> bool {
-        self.many += 1;
-        for service in &made.services {
-            let entry = (service.clone(), place.clone());
-            if let Err(at) = self.leading.binary_search(&entry) {
-                self.leading.insert(at, entry);
+    /// Records a new outbound without updating [`Self::shared`]. Returns `false` if it has a
+    /// dependency that no other outbound has.
+    pub(crate) fn track(&mut self, key: &OutboundKey, rendered: &RenderedOutbound) -> bool {
+        self.len += 1;
+        for service in &rendered.services {
+            let entry = (service.clone(), key.clone());
+            if let Err(at) = self.by_service.binary_search(&entry) {
+                self.by_service.insert(at, entry);
             }
         }
-        made.needs().into_iter().all(|need| {
-            let many = self.needs.entry(need).or_default();
-            *many += 1;
-            *many > 1
+        rendered.dependencies().into_iter().all(|dependency| {
+            let count = self.dependency_counts.entry(dependency).or_default();
+            *count += 1;
+            *count > 1
         })
     }
 
-    /// Forgets an outbound that is gone, whose parts may still be in [`Self::shared`]. False when something was there
-    /// because of it alone.
-    pub(crate) fn leave(&mut self, place: &OutboundKey, made: &RenderedOutbound) -> bool {
-        self.many -= 1;
-        self.faults.remove(place);
-        for service in &made.services {
-            let entry = (service.clone(), place.clone());
-            if let Ok(at) = self.leading.binary_search(&entry) {
-                self.leading.remove(at);
+    /// Removes an outbound without updating [`Self::shared`]. Returns `false` if it was the last
+    /// user of a dependency.
+    pub(crate) fn untrack(&mut self, key: &OutboundKey, rendered: &RenderedOutbound) -> bool {
+        self.len -= 1;
+        self.diagnostics.remove(key);
+        for service in &rendered.services {
+            let entry = (service.clone(), key.clone());
+            if let Ok(at) = self.by_service.binary_search(&entry) {
+                self.by_service.remove(at);
             }
         }
-        made.needs().into_iter().all(|need| {
-            let many = self.needs.entry(need).or_default();
-            *many = many.saturating_sub(1);
-            *many > 0
+        rendered.dependencies().into_iter().all(|dependency| {
+            let count = self.dependency_counts.entry(dependency).or_default();
+            *count = count.saturating_sub(1);
+            *count > 0
         })
     }
 
-    /// Owner of a part that several have, or had; none: only one ever had it, or nobody has.
-    pub(crate) fn owner(&self, of: TypeUrl, name: &str) -> Option<&OutboundKey> {
-        self.shared.get(&(of, name.to_owned()))
+    /// Returns the owner of a resource that several outbounds define or defined. Returns `None` if
+    /// at most one outbound ever defined it, or none does now.
+    pub(crate) fn owner(&self, type_url: TypeUrl, name: &str) -> Option<&OutboundKey> {
+        self.shared.get(&(type_url, name.to_owned()))
     }
 
-    /// Says whose a part is; none: nobody has it any more.
-    pub(crate) fn own(&mut self, of: TypeUrl, name: &str, owner: Option<OutboundKey>) {
-        let key = (of, name.to_owned());
+    /// Sets the owner of a resource. `None` means that no outbound defines it now.
+    pub(crate) fn set_owner(&mut self, type_url: TypeUrl, name: &str, owner: Option<OutboundKey>) {
+        let key = (type_url, name.to_owned());
         match owner {
             Some(owner) => self.shared.insert(key, owner),
             None => self.shared.remove(&key),
         };
     }
 
-    /// All are there.
+    /// Sorts the service index. Call this after the last [`Self::insert`].
     pub(crate) fn finish(&mut self) {
-        self.leading.sort_unstable();
-        self.leading.shrink_to_fit();
+        self.by_service.sort_unstable();
+        self.by_service.shrink_to_fit();
     }
 
-    /// Takes what is wrong with an outbound.
-    pub(crate) fn note(&mut self, place: &OutboundKey, report: RenderDiagnostics) {
-        let faults = report.finish();
-        if faults == Faults::default() {
-            self.faults.remove(place);
+    /// Replaces the diagnostics of an outbound.
+    pub(crate) fn set_diagnostics(&mut self, key: &OutboundKey, report: RenderDiagnostics) {
+        let diagnostics = report.finish();
+        if diagnostics == OutboundDiagnostics::default() {
+            self.diagnostics.remove(key);
         } else {
-            self.faults.insert(place.clone(), faults);
+            self.diagnostics.insert(key.clone(), diagnostics);
         }
     }
 
-    /// Whether anything is to be told of one of them.
-    pub(crate) fn has_faults(&self, place: &OutboundKey) -> bool {
-        self.faults.contains_key(place)
+    /// Returns whether an outbound has diagnostics.
+    pub(crate) fn has_diagnostics(&self, key: &OutboundKey) -> bool {
+        self.diagnostics.contains_key(key)
     }
 
-    /// Tells what is wrong with them.
-    pub(crate) fn repeat(&self, report: &mut RenderDiagnostics) {
-        for (errors, notes) in self.faults.values() {
-            report.repeat(errors);
-            report.repeat_notes(notes);
+    /// Copies the diagnostics of all outbounds into `report`.
+    pub(crate) fn replay_diagnostics(&self, report: &mut RenderDiagnostics) {
+        for (errors, notes) in self.diagnostics.values() {
+            report.extend_errors(errors);
+            report.extend_notes(notes);
         }
     }
 
-    /// Outbounds that lead to any of these services; none when they are so many that making all anew is less work.
-    pub(crate) fn leading_to(
+    /// Returns the outbounds that route to any of these services, or `None` if there are so many
+    /// that a full render is cheaper.
+    pub(crate) fn keys_for_services(
         &self,
         services: &BTreeSet<Arc<str>>,
     ) -> Option<BTreeSet<OutboundKey>> {
-        let places = services.iter().flat_map(|service| {
-            let first = self.leading.partition_point(|(other, _)| other < service);
-            let others = self.leading[first..].iter();
+        let keys = services.iter().flat_map(|service| {
+            let first = self
+                .by_service
+                .partition_point(|(other, _)| other < service);
+            let others = self.by_service[first..].iter();
             others.take_while(move |(other, _)| other == service)
         });
-        let places: BTreeSet<_> = places.map(|(_, place)| place.clone()).collect();
-        self.are_few(places.len()).then_some(places)
+        let keys: BTreeSet<_> = keys.map(|(_, key)| key.clone()).collect();
+        self.prefers_incremental(keys.len()).then_some(keys)
     }
 
-    /// Whether making so many anew is less work than making all.
-    pub(crate) fn are_few(&self, places: usize) -> bool {
-        places <= self.many.div_ceil(2)
+    /// Returns whether rendering `count` outbounds again is cheaper than a full render.
+    pub(crate) fn prefers_incremental(&self, count: usize) -> bool {
+        count <= self.len.div_ceil(2)
     }
 
-    /// Whether a part that an outbound has is the one that the proxy gets.
-    pub(crate) fn is_of(&self, place: &OutboundKey, of: TypeUrl, name: &str) -> bool {
-        let owner = self.owner(of, name);
-        owner.is_none_or(|owner| owner == place)
+    /// Returns whether the snapshot holds this outbound's version of a resource.
+    pub(crate) fn is_owned_by(&self, key: &OutboundKey, type_url: TypeUrl, name: &str) -> bool {
+        let owner = self.owner(type_url, name);
+        owner.is_none_or(|owner| owner == key)
     }
 }

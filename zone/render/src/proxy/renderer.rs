@@ -1,9 +1,14 @@
-//! The gateway's generator, with a memory: what it gives depends on the view alone, what it costs on what changed.
+//! Renders gateways incrementally. The output depends only on the view, and the cost is
+//! proportional to what changed.
 //!
-//! What a written route depends on is in one place, `route::write`: the route, the merged tags of its host with the
-//! policies that match them, the facts of its destinations, and the proxies' tags and the port. The memory is arranged
-//! by these: other tags of proxies empty it, another port, host or tags of a host have their own, and routes, policies,
-//! services are known by their `Arc`, which the memory holds.
+//! An encoded route depends only on the inputs of `route::write`: the route, the merged tags of its
+//! virtual host and the policies that match them, the properties of its destinations, the proxies'
+//! tags, and the port. The cache is organized by these inputs:
+//!
+//! - A change of the proxies' tags clears it.
+//! - Each port, virtual host and set of host tags has its own entry.
+//! - Routes, policies and services are compared by `Arc` identity. The cache holds those `Arc`s, so
+//!   their addresses cannot be reused.
 
 mod clusters;
 mod diff;
@@ -40,111 +45,115 @@ use tcp::CachedTcpTarget;
 
 pub use per_proxy::{PerProxyInput, PerProxyRenderer, ProxyIdentity};
 
-/// Parts that all proxies of a class get: everything but listeners, limits and identities.
+/// The resources shared by all proxies of a gateway group: everything except listeners, connection
+/// limits and identity certificates.
 #[derive(Clone, Debug)]
 pub struct SharedResources {
-    shape: Arc<GatewayGroupView>,
-    parts: XdsSnapshot,
+    view: Arc<GatewayGroupView>,
+    snapshot: XdsSnapshot,
     plan: Arc<GatewayPlan>,
-    /// Counters of the requests that their RateLimits limit.
-    counters: Arc<RateLimitFilters>,
-    /// Whether something asks for the proxies' identities.
-    identity: bool,
+    /// The rate limit filters for the group's RateLimit policies.
+    rate_limits: Arc<RateLimitFilters>,
+    /// Whether any resource references the proxy's identity certificate.
+    needs_identity: bool,
     errors: Vec<XdsResourceError>,
     notes: Vec<XdsResourceError>,
 }
 
 impl SharedResources {
-    /// Plan of the listeners and filter chains.
+    /// Returns the plan of the listeners and filter chains.
     pub(crate) fn plan(&self) -> &GatewayPlan {
         &self.plan
     }
 
-    /// Errors and notes: what is left out, and what may surprise.
-    pub(crate) fn faults(&self) -> (&[XdsResourceError], &[XdsResourceError]) {
+    /// Returns the errors and the warnings.
+    pub(crate) fn diagnostics(&self) -> (&[XdsResourceError], &[XdsResourceError]) {
         (&self.errors, &self.notes)
     }
 }
 
-/// Generates for one class of gateways again and again, and writes only what differs from the last time. Parts that
-/// stay as they are stay the same `Arc`.
+/// Incrementally renders the shared resources of one gateway group. Unchanged resources keep their
+/// `Arc`.
 ///
-/// It remembers, it does not decide: any sequence of shapes gives for each what a new one gives for it. In a shape there is one
-/// route of a name and mesh, as in every one that an index makes.
+/// The cache never affects the output: after any sequence of views, the result equals that of a new
+/// renderer. A view must not contain two routes with the same name and mesh, which the index
+/// guarantees.
 #[derive(Debug, Default)]
 pub struct GroupRenderer {
-    shape: Option<Arc<GatewayGroupView>>,
-    /// By name of the route configuration, which has the gateway's name and the port in it.
+    view: Option<Arc<GatewayGroupView>>,
+    /// Keyed by route configuration name, which includes the gateway name and the port.
     tables: BTreeMap<String, CachedRouteTable>,
-    /// By name of the group of listeners.
+    /// Keyed by listener group name.
     targets: BTreeMap<String, CachedTcpTarget>,
     clusters: ClusterCache,
     certificates: CertificateCache,
-    parts: XdsSnapshot,
+    snapshot: XdsSnapshot,
     last: Option<Arc<SharedResources>>,
 }
 
-/// Generates for one gateway proxy again and again: both memories, for when its class is of no interest.
+/// Incrementally renders a single gateway proxy. Combines the group and per-proxy renderers for
+/// callers that do not share a group between proxies.
 #[derive(Debug, Default)]
 pub struct Renderer {
-    shape: GroupRenderer,
-    own: PerProxyRenderer,
+    group: GroupRenderer,
+    per_proxy: PerProxyRenderer,
 }
 
 impl Renderer {
-    /// Renders the same as [`render_gateway`](crate::render_gateway) for this view.
+    /// Returns the same result as [`render_gateway`](crate::render_gateway).
     pub fn render(&mut self, view: &GatewayView) -> Rendered {
-        let shared = self.shape.render(&view.shape);
-        self.own
+        let shared = self.group.render(&view.group);
+        self.per_proxy
             .render(&shared, &PerProxyInput::new(view.proxy.clone()))
     }
 }
 
-/// Differences from the last time, apart from hosts and routes.
-struct Differences {
-    told: BTreeSet<Arc<str>>,
+/// Changes since the previous render, other than those to virtual hosts and routes.
+struct ViewChanges {
+    changed_clusters: BTreeSet<Arc<str>>,
     policies: BTreeMap<Arc<Tags>, Arc<ListenerPolicies>>,
 }
 
 impl GroupRenderer {
-    /// Renders what the proxies of this shape have in common.
-    pub fn render(&mut self, shape: &Arc<GatewayGroupView>) -> Arc<SharedResources> {
-        if let (Some(known), Some(last)) = (&self.shape, &self.last)
-            && Arc::ptr_eq(known, shape)
+    /// Renders the resources shared by the proxies of a group.
+    pub fn render(&mut self, view: &Arc<GatewayGroupView>) -> Arc<SharedResources> {
+        if let (Some(previous), Some(last)) = (&self.view, &self.last)
+            && Arc::ptr_eq(previous, view)
         {
             return last.clone();
         }
         if self
-            .shape
+            .view
             .as_ref()
-            .is_some_and(|known| !is_like(known, shape))
+            .is_some_and(|previous| !can_reuse_cache(previous, view))
         {
             *self = Self::default();
         }
-        let mut shared = self.update(shape);
-        if self.clusters.are_ambiguous() {
-            // Two destinations with one cluster name: a new memory meets them in an order that depends on nothing else.
+        let mut shared = self.update(view);
+        if self.clusters.has_name_conflict() {
+            // Two destinations have the same cluster name. Render again with an empty cache, so
+            // that the winner does not depend on earlier views.
             *self = Self::default();
-            shared = self.update(shape);
+            shared = self.update(view);
         }
         let shared = Arc::new(shared);
-        self.shape = Some(shape.clone());
+        self.view = Some(view.clone());
         self.last = Some(shared.clone());
         shared
     }
 
-    fn update(&mut self, shape: &Arc<GatewayGroupView>) -> SharedResources {
+    fn update(&mut self, view: &Arc<GatewayGroupView>) -> SharedResources {
         let mut report = RenderDiagnostics::default();
-        let differences = self.differences(shape);
-        let ports = listener::ports(shape, &mut report);
-        self.forget_groups_but(&ports);
-        self.certificates.begin();
-        let mesh = &shape.reach.mesh;
-        let log = policies::log(shape).and_then(|log| access_log::backend(&log.spec, mesh));
-        let trace = policies::trace(shape).and_then(|trace| tracing::backend(&trace.spec, mesh));
+        let changes = self.diff_view(view);
+        let ports = listener::ports(view, &mut report);
+        self.remove_stale_groups(&ports);
+        self.certificates.mark_unused();
+        let mesh = &view.upstreams.mesh;
+        let log = policies::log(view).and_then(|log| access_log::backend(&log.spec, mesh));
+        let trace = policies::trace(view).and_then(|trace| tracing::backend(&trace.spec, mesh));
         let mut plan = GatewayPlan {
             mesh: mesh.name.clone(),
-            service: service(shape).to_owned(),
+            service: service(view).to_owned(),
             log: log.cloned().map(Arc::new),
             trace: trace.cloned().map(Arc::new),
             ..GatewayPlan::default()
@@ -154,89 +163,101 @@ impl GroupRenderer {
             let limit = port.connection_limit;
             plan.limits
                 .extend((limit > 0).then(|| (port.name.clone(), limit)));
-            let planned = self.port(shape, port, &differences, &mut secrets, &mut report);
+            let planned = self.plan_port(view, port, &changes, &mut secrets, &mut report);
             plan.ports.extend(planned);
         }
-        self.certificates.sweep();
+        self.certificates.evict_unused();
         self.clusters
-            .settle(shape, &differences.policies, &mut self.parts);
-        let asked = ReferencedCas {
-            own_mesh: shape.reach.mesh.mtls().is_some() && self.clusters.any_in_mesh(),
-            all_meshes: plan.crosses_meshes(),
+            .flush(view, &changes.policies, &mut self.snapshot);
+        let referenced_cas = ReferencedCas {
+            own_mesh: view.upstreams.mesh.mtls().is_some() && self.clusters.any_in_mesh(),
+            all_meshes: plan.has_cross_mesh_listener(),
         };
-        secret::put(shape, asked, secrets, &mut self.parts, &mut report);
-        self.put_trace(shape, trace, &mut report);
-        ineffective::report(shape, &mut report);
+        secret::update(
+            view,
+            referenced_cas,
+            secrets,
+            &mut self.snapshot,
+            &mut report,
+        );
+        self.update_tracing_cluster(view, trace, &mut report);
+        ineffective::report(view, &mut report);
         self.report(&ports, &mut report);
         let (errors, notes) = report.finish();
-        let counters = RateLimitFilters::new(shape);
-        let (last, known) = self
+        let rate_limits = RateLimitFilters::new(view);
+        let (last, last_rate_limits) = self
             .last
             .as_ref()
-            .map(|last| (&last.plan, &last.counters))
+            .map(|last| (&last.plan, &last.rate_limits))
             .unzip();
         SharedResources {
-            shape: shape.clone(),
-            parts: self.parts.clone(),
+            view: view.clone(),
+            snapshot: self.snapshot.clone(),
             plan: last
                 .filter(|last| ***last == plan)
                 .cloned()
                 .unwrap_or_else(|| Arc::new(plan)),
-            counters: known
-                .filter(|known| ***known == counters)
+            rate_limits: last_rate_limits
+                .filter(|last_rate_limits| ***last_rate_limits == rate_limits)
                 .cloned()
-                .unwrap_or_else(|| Arc::new(counters)),
-            identity: asked.own_mesh || asked.all_meshes,
+                .unwrap_or_else(|| Arc::new(rate_limits)),
+            needs_identity: referenced_cas.own_mesh || referenced_cas.all_meshes,
             errors,
             notes,
         }
     }
 
-    /// Finds what differs from the last shape, and tells the clusters.
-    fn differences(&mut self, shape: &GatewayGroupView) -> Differences {
-        let policies: BTreeMap<_, _> = shape
+    /// Compares `view` with the previous view and marks the affected clusters as dirty.
+    fn diff_view(&mut self, view: &GatewayGroupView) -> ViewChanges {
+        let policies: BTreeMap<_, _> = view
             .listeners
             .iter()
             .map(|listener| (listener.tags.clone(), listener.policies.clone()))
             .collect();
-        let Some(known) = &self.shape else {
-            return Differences {
-                told: BTreeSet::new(),
+        let Some(previous) = &self.view else {
+            return ViewChanges {
+                changed_clusters: BTreeSet::new(),
                 policies,
             };
         };
-        for listener in &known.listeners {
-            let now = policies.get(&listener.tags);
-            if now.is_some_and(|now| !Arc::ptr_eq(now, &listener.policies)) {
-                self.clusters.governed_otherwise(&listener.tags);
+        for listener in &previous.listeners {
+            let current = policies.get(&listener.tags);
+            if current.is_some_and(|current| !Arc::ptr_eq(current, &listener.policies)) {
+                self.clusters.invalidate_policies(&listener.tags);
             }
         }
-        let everything = known.reach.mesh != shape.reach.mesh
-            || known.reach.egresses != shape.reach.egresses
-            || known.reach.ways != shape.reach.ways
-            || known.reach.home != shape.reach.home
-            || known.reach.hosts != shape.reach.hosts
-            || known.reach.secrets != shape.reach.secrets
-            || known.reach.externals != shape.reach.externals;
-        let here = difference(&known.reach.services, &shape.reach.services);
-        let elsewhere = difference(&known.reach.elsewhere, &shape.reach.elsewhere);
-        let services: BTreeSet<Arc<str>> = here
+        let all_changed = previous.upstreams.mesh != view.upstreams.mesh
+            || previous.upstreams.egresses != view.upstreams.egresses
+            || previous.upstreams.remote_ingress_count != view.upstreams.remote_ingress_count
+            || previous.upstreams.local_addresses != view.upstreams.local_addresses
+            || previous.upstreams.hosts != view.upstreams.hosts
+            || previous.upstreams.secrets != view.upstreams.secrets
+            || previous.upstreams.externals != view.upstreams.externals;
+        let local = difference(&previous.upstreams.services, &view.upstreams.services);
+        let remote = difference(
+            &previous.upstreams.remote_services,
+            &view.upstreams.remote_services,
+        );
+        let services: BTreeSet<Arc<str>> = local
             .into_iter()
             .map(|(service, _)| service)
-            .chain(elsewhere.into_iter().map(|(service, _)| service))
+            .chain(remote.into_iter().map(|(service, _)| service))
             .collect();
-        let told = if everything {
-            self.clusters.changed(None, shape)
+        let changed_clusters = if all_changed {
+            self.clusters.invalidate_services(None, view)
         } else if services.is_empty() {
             BTreeSet::new()
         } else {
-            self.clusters.changed(Some(&services), shape)
+            self.clusters.invalidate_services(Some(&services), view)
         };
-        Differences { told, policies }
+        ViewChanges {
+            changed_clusters,
+            policies,
+        }
     }
 
-    fn forget_groups_but(&mut self, ports: &[ListenerPort<'_>]) {
-        let named: BTreeSet<(&str, bool)> = ports
+    fn remove_stale_groups(&mut self, ports: &[ListenerPort<'_>]) {
+        let active: BTreeSet<(&str, bool)> = ports
             .iter()
             .flat_map(|port| {
                 port.groups
@@ -246,31 +267,31 @@ impl GroupRenderer {
             .collect();
         let tables = self.tables.keys().map(|name| (&**name, true));
         let targets = self.targets.keys().map(|name| (&**name, false));
-        let gone: Vec<String> = tables
+        let stale: Vec<String> = tables
             .chain(targets)
-            .filter(|group| !named.contains(group))
+            .filter(|group| !active.contains(group))
             .map(|(name, _)| name.to_owned())
             .collect();
-        for name in gone {
-            self.forget(&name);
+        for name in stale {
+            self.remove_group(&name);
         }
     }
 
-    /// Forgets all that is known of a group of listeners.
-    fn forget(&mut self, group: &str) {
+    /// Removes all cached state of a listener group.
+    fn remove_group(&mut self, group: &str) {
         if let Some(table) = self.tables.remove(group) {
-            self.parts.remove(TypeUrl::Route, group);
-            table.forget(&mut self.clusters);
+            self.snapshot.remove(TypeUrl::Route, group);
+            table.release_clusters(&mut self.clusters);
         }
         if let Some(target) = self.targets.remove(group) {
-            target.forget(&mut self.clusters);
+            target.release_clusters(&mut self.clusters);
         }
     }
 
-    /// Makes the cluster of the tracing backend the one that is wanted.
-    fn put_trace(
+    /// Adds, updates or removes the cluster of the tracing backend.
+    fn update_tracing_cluster(
         &mut self,
-        shape: &GatewayGroupView,
+        view: &GatewayGroupView,
         backend: Option<&TracingBackend>,
         report: &mut RenderDiagnostics,
     ) {
@@ -279,26 +300,26 @@ impl GroupRenderer {
             && backend != Some(&**before)
         {
             let name = tracing::cluster_name(before);
-            self.parts.remove(TypeUrl::Cluster, &name);
+            self.snapshot.remove(TypeUrl::Cluster, &name);
         }
         let Some(backend) = backend else {
             return;
         };
-        let resource = ResourceKey::of::<kinds::Mesh>("", &shape.reach.mesh.name);
+        let resource = ResourceKey::of::<kinds::Mesh>("", &view.upstreams.mesh.name);
         let name = tracing::cluster_name(backend);
-        let place = DiagnosticLocation {
-            part: &name,
+        let location = DiagnosticLocation {
+            xds_name: &name,
             resource: &resource,
         };
-        let made =
-            tracing::tracing(backend, service(shape)).and_then(|_| tracing::cluster(backend));
-        match made {
-            Ok(cluster) => put(
-                &mut self.parts,
+        let result =
+            tracing::tracing(backend, service(view)).and_then(|_| tracing::cluster(backend));
+        match result {
+            Ok(cluster) => upsert(
+                &mut self.snapshot,
                 TypeUrl::Cluster,
                 XdsResource::new(&*name, &cluster),
             ),
-            Err(reason) => report.error(place, "tracing.backends", reason),
+            Err(reason) => report.error(location, "tracing.backends", reason),
         }
     }
 
@@ -307,37 +328,37 @@ impl GroupRenderer {
         for (name, table) in &self.tables {
             table.report(name, &self.clusters, report);
         }
-        if self.clusters.some_have_nobody() {
+        if self.clusters.any_without_endpoints() {
             for port in ports.iter().filter(|port| !port.is_http()) {
                 for group in &port.groups {
-                    CachedTcpTarget::report_nobody(group, &self.clusters, report);
+                    CachedTcpTarget::report_no_endpoints(group, &self.clusters, report);
                 }
             }
         }
     }
 }
 
-/// Whether the memory of one shape is of use for another.
-fn is_like(known: &GatewayGroupView, shape: &GatewayGroupView) -> bool {
-    known.tags == shape.tags
-        && known.reach.mesh.name == shape.reach.mesh.name
-        && known.reach.zone == shape.reach.zone
-        && known.reach.ipv6 == shape.reach.ipv6
+/// Returns whether the cache built for `previous` is valid for `view`.
+fn can_reuse_cache(previous: &GatewayGroupView, view: &GatewayGroupView) -> bool {
+    previous.tags == view.tags
+        && previous.upstreams.mesh.name == view.upstreams.mesh.name
+        && previous.upstreams.zone == view.upstreams.zone
+        && previous.upstreams.ipv6 == view.upstreams.ipv6
 }
 
-/// The proxies' own service.
-fn service(shape: &GatewayGroupView) -> &str {
-    name::service(&shape.tags).unwrap_or_default()
+/// Returns the service name of the group's proxies.
+fn service(view: &GatewayGroupView) -> &str {
+    name::service(&view.tags).unwrap_or_default()
 }
 
-fn put(parts: &mut XdsSnapshot, of: TypeUrl, part: XdsResource) {
-    put_shared(parts, of, Arc::new(part));
+fn upsert(snapshot: &mut XdsSnapshot, type_url: TypeUrl, resource: XdsResource) {
+    upsert_shared(snapshot, type_url, Arc::new(resource));
 }
 
-/// Puts a part in, unless it is there.
-fn put_shared(parts: &mut XdsSnapshot, of: TypeUrl, part: Arc<XdsResource>) {
-    let known = parts.get(of, &part.name);
-    if known.is_none_or(|known| **known != *part) {
-        parts.insert(of, part);
+/// Inserts a resource unless an equal one is already present.
+fn upsert_shared(snapshot: &mut XdsSnapshot, type_url: TypeUrl, resource: Arc<XdsResource>) {
+    let existing = snapshot.get(type_url, &resource.name);
+    if existing.is_none_or(|existing| **existing != *resource) {
+        snapshot.insert(type_url, resource);
     }
 }

@@ -1,4 +1,4 @@
-//! The proxy beside an application: which parts there are (mesh-traffic §2.1-§2.4).
+//! Renders the xDS resources of a sidecar (mesh-traffic §2.1-§2.4).
 
 mod renderer;
 
@@ -12,7 +12,7 @@ use torii_resource::{ResourceKey, policy};
 use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 use crate::dp_features::DataplaneFeatures;
 use crate::inbound::listener::InboundSecurity;
-use crate::inbound::model::Security;
+use crate::inbound::model::MtlsMode;
 use crate::inbound::{cluster, listener, model, rules};
 use crate::last_known_good;
 use crate::outbound::passthrough;
@@ -25,89 +25,96 @@ use crate::tls::{CaBundle, SecretName, secret};
 
 pub use renderer::SidecarRenderer;
 
-/// Renders everything that the Envoy beside an application gets: for each inbound a listener and the cluster of its workload,
-/// for each outbound a listener and the clusters of its destinations, and the secrets that they ask for. `identity` is the
-/// proxy's own, if it has one (yet); `program` what its data plane program does itself.
+/// Renders the complete configuration of a sidecar: a listener and a workload cluster per inbound,
+/// a listener and destination clusters per outbound, and the secrets that they reference.
 ///
-/// What cannot be served is in [`Rendered::errors`], and the rest is served.
+/// `identity` is the proxy's certificate, if one has been issued. `features` describes what its
+/// data plane agent supports.
+///
+/// Configuration that cannot be served is reported in [`Rendered::errors`]. The rest is still
+/// served.
 pub fn render_sidecar(
     view: &SidecarView,
     identity: Option<&ProxyIdentity>,
-    program: &DataplaneFeatures,
+    features: &DataplaneFeatures,
 ) -> Rendered {
-    let whole = WholeSidecar::new(view, identity, program);
-    let (errors, notes) = whole.faults();
+    let sidecar = RenderedSidecar::new(view, identity, features);
+    let (errors, notes) = sidecar.diagnostics();
     Rendered {
-        parts: whole.parts,
+        resources: sidecar.snapshot,
         errors,
         notes,
     }
 }
 
-/// Configuration of a proxy, and what is to be known to make a few of its outbounds anew.
+/// A sidecar's complete configuration, with the state needed to render individual outbounds again.
 #[derive(Debug)]
-struct WholeSidecar {
-    parts: XdsSnapshot,
+struct RenderedSidecar {
+    snapshot: XdsSnapshot,
     outbounds: OutboundCache,
-    /// Errors of all but the outbounds.
+    /// Errors other than those of the outbounds.
     errors: Vec<XdsResourceError>,
     notes: Vec<XdsResourceError>,
-    /// Whether no part of an outbound had to give way to another one of its name.
-    complete: bool,
+    /// Whether no outbound resource was replaced by another resource with the same name.
+    /// Incremental updates require this.
+    conflict_free: bool,
 }
 
-impl WholeSidecar {
+impl RenderedSidecar {
     fn new(
         view: &SidecarView,
         identity: Option<&ProxyIdentity>,
-        program: &DataplaneFeatures,
+        features: &DataplaneFeatures,
     ) -> Self {
         let mut report = RenderDiagnostics::default();
-        let mut parts = XdsSnapshot::new();
+        let mut snapshot = XdsSnapshot::new();
         let key = outbound::dataplane(view);
-        let tracer = Tracer::of(view);
-        put_inbounds(view, tracer, &key, &mut parts, &mut report);
-        let outbounds = outbound::put(view, (tracer, program), &key, &mut parts, &mut report);
+        let tracer = Tracer::for_sidecar(view);
+        add_inbounds(view, tracer, &key, &mut snapshot, &mut report);
+        let outbounds =
+            outbound::render_all(view, (tracer, features), &key, &mut snapshot, &mut report);
         let mut others = XdsSnapshot::new();
-        if let Some(part) = outbound::resolver(view, program) {
-            others.insert(TypeUrl::Listener, part);
+        if let Some(resource) = outbound::dns_table_resource(view, features) {
+            others.insert(TypeUrl::Listener, resource);
         }
-        if let Some(redirection) = view.proxy.redirection() {
-            passthrough::put(view, redirection, &mut others);
+        if let Some(redirection) = view.proxy.transparent_proxying() {
+            passthrough::add_listeners(view, redirection, &mut others);
         }
-        if let Some(part) = tracer.and_then(|tracer| trace(view, tracer, &parts, &mut report)) {
-            others.insert(TypeUrl::Cluster, part);
+        if let Some(resource) =
+            tracer.and_then(|tracer| tracing_cluster(view, tracer, &snapshot, &mut report))
+        {
+            others.insert(TypeUrl::Cluster, resource);
         }
-        let mut complete = true;
-        for (of, part) in others.iter() {
-            complete &= parts.insert(of, part.clone()).is_none();
+        let mut conflict_free = true;
+        for (type_url, resource) in others.iter() {
+            conflict_free &= snapshot.insert(type_url, resource.clone()).is_none();
         }
-        put_secrets(view, identity, &mut parts, &mut report);
+        add_secrets(view, identity, &mut snapshot, &mut report);
         let (errors, notes) = report.finish();
         Self {
-            parts,
+            snapshot,
             outbounds,
             errors,
             notes,
-            complete,
+            conflict_free,
         }
     }
 
-    /// All errors and notes.
-    fn faults(&self) -> (Vec<XdsResourceError>, Vec<XdsResourceError>) {
+    /// Returns all errors and warnings.
+    fn diagnostics(&self) -> (Vec<XdsResourceError>, Vec<XdsResourceError>) {
         let mut report = RenderDiagnostics::default();
-        report.repeat(&self.errors);
-        report.repeat_notes(&self.notes);
-        self.outbounds.repeat(&mut report);
+        report.extend_errors(&self.errors);
+        report.extend_notes(&self.notes);
+        self.outbounds.replay_diagnostics(&mut report);
         report.finish()
     }
 }
 
-fn put_inbounds(
+fn add_inbounds(
     view: &SidecarView,
     tracer: Option<Tracer<'_>>,
     key: &ResourceKey,
-    parts: &mut XdsSnapshot,
+    snapshot: &mut XdsSnapshot,
     report: &mut RenderDiagnostics,
 ) {
     let networking = view.proxy.spec.networking.as_ref();
@@ -115,96 +122,102 @@ fn put_inbounds(
         .map(|networking| model::inbounds(networking, key, report))
         .unwrap_or_default();
     for inbound in &inbounds {
-        let guard = InboundSecurity {
+        let security = InboundSecurity {
             mesh: &view.mesh.name,
-            security: Security::of(&view.mesh.spec),
+            security: MtlsMode::for_mesh(&view.mesh.spec),
             permission: policy::for_inbound(view.policies(), inbound.tags),
         };
         let rules = rules::rules(view, tracer, inbound, report);
-        parts.insert(TypeUrl::Cluster, cluster::part(inbound));
-        parts.insert(TypeUrl::Listener, listener::part(inbound, guard, &rules));
+        snapshot.insert(TypeUrl::Cluster, cluster::build(inbound));
+        snapshot.insert(
+            TypeUrl::Listener,
+            listener::build(inbound, security, &rules),
+        );
     }
 }
 
-/// The cluster of the collector, where anything is traced.
-fn trace(
+/// Returns the tracing collector's cluster if any listener references it.
+fn tracing_cluster(
     view: &SidecarView,
     tracer: Tracer<'_>,
-    parts: &XdsSnapshot,
+    snapshot: &XdsSnapshot,
     report: &mut RenderDiagnostics,
 ) -> Option<XdsResource> {
     let name = tracer.collector();
     match tracer.cluster() {
         Err(reason) => {
-            let place = DiagnosticLocation {
-                part: &name,
+            let location = DiagnosticLocation {
+                xds_name: &name,
                 resource: &ResourceKey::of::<kinds::Mesh>("", &view.mesh.name),
             };
-            report.error(place, "tracing.backends", reason);
+            report.error(location, "tracing.backends", reason);
             None
         }
         Ok(cluster) => {
-            let traced =
-                |listener: &Arc<XdsResource>| listener.clusters.iter().any(|one| **one == *name);
-            let any = parts.of_type(TypeUrl::Listener).any(traced);
+            let traced = |listener: &Arc<XdsResource>| {
+                listener
+                    .clusters
+                    .iter()
+                    .any(|referenced| **referenced == *name)
+            };
+            let any = snapshot.of_type(TypeUrl::Listener).any(traced);
             any.then(|| XdsResource::new(name.as_str(), &cluster))
         }
     }
 }
 
-/// The secrets of the mesh that the parts ask for.
-pub(super) fn put_secrets(
+/// Adds the identity and CA secrets that the snapshot's resources reference.
+pub(super) fn add_secrets(
     view: &SidecarView,
     identity: Option<&ProxyIdentity>,
-    parts: &mut XdsSnapshot,
+    snapshot: &mut XdsSnapshot,
     report: &mut RenderDiagnostics,
 ) {
-    let asked: BTreeSet<Arc<str>> = parts
+    let referenced: BTreeSet<Arc<str>> = snapshot
         .iter()
-        .flat_map(|(_, part)| part.secrets.iter().cloned())
+        .flat_map(|(_, resource)| resource.secrets.iter().cloned())
         .collect();
-    let own = &view.mesh.name;
-    let placeholders = view.absent == MissingSecretPolicy::Placeholder;
-    if asked.contains(SecretName::identity(own).as_str()) {
+    let own_mesh = &view.mesh.name;
+    let placeholders = view.missing_secrets == MissingSecretPolicy::Placeholder;
+    if referenced.contains(SecretName::identity(own_mesh).as_str()) {
         let placeholder = placeholders.then(ProxyIdentity::placeholder);
         if let Some(identity) = identity.or(placeholder.as_ref()) {
-            let part = secret::identity(own, &identity.chain, &identity.key);
-            parts.insert(TypeUrl::Secret, part);
+            let resource = secret::identity(own_mesh, &identity.chain, &identity.key);
+            snapshot.insert(TypeUrl::Secret, resource);
         }
     }
-    let across = view.client.iter().flat_map(|client| &client.across);
-    let across = across.map(|(mesh, across)| (mesh, across.ca.as_ref()));
-    for (mesh, ca) in across.chain([(own, view.ca.as_ref())]) {
+    let cross_mesh = view.outbound.iter().flat_map(|client| &client.cross_mesh);
+    let cross_mesh = cross_mesh.map(|(mesh, cross_mesh)| (mesh, cross_mesh.ca.as_ref()));
+    for (mesh, ca) in cross_mesh.chain([(own_mesh, view.ca.as_ref())]) {
         let name = SecretName::ca(mesh);
-        if !asked.contains(name.as_str()) {
+        if !referenced.contains(name.as_str()) {
             continue;
         }
-        let (bundle, fault) = authority(ca, placeholders);
+        let (bundle, error) = parse_ca(ca, placeholders);
         if let Some(bundle) = bundle {
-            parts.insert(TypeUrl::Secret, secret::ca(mesh, &bundle));
+            snapshot.insert(TypeUrl::Secret, secret::ca(mesh, &bundle));
         }
-        if let Some(reason) = fault {
+        if let Some(reason) = error {
             let mesh = ResourceKey::of::<kinds::Mesh>("", mesh);
-            let place = DiagnosticLocation {
-                part: name.as_str(),
+            let location = DiagnosticLocation {
+                xds_name: name.as_str(),
                 resource: &mesh,
             };
-            report.error(place, "mtls.backends", reason);
+            report.error(location, "mtls.backends", reason);
         }
     }
 }
 
-/// Certificates of an authority, and what is wrong with them.
-fn authority(
+/// Returns the CA bundle to serve, if any, and the error to report, if any.
+fn parse_ca(
     ca: Option<&Arc<SecretData>>,
     placeholders: bool,
 ) -> (Option<CaBundle>, Option<String>) {
     match ca {
-        Some(ca) => last_known_good::read(ca, |pem| CaBundle::parse(pem)),
+        Some(ca) => last_known_good::parse_secret(ca, |pem| CaBundle::parse(pem)),
         None if placeholders => (Some(CaBundle::placeholder()), None),
         None => {
-            let reason =
-                "the certificates of the CA are not there yet: nobody is trusted until they are";
+            let reason = "the CA certificates are not available yet, so no peer is trusted until they arrive";
             (None, Some(reason.to_owned()))
         }
     }

@@ -17,17 +17,20 @@ fn cluster(name: &str) -> XdsResource {
 }
 
 #[test]
-fn version_is_sixteen_hex_digits_of_the_body() {
-    let part = cluster("echo");
-    assert_eq!(part.version.as_str().len(), 16);
-    assert_eq!(part.version, XdsResourceVersion::of(&part.body));
-    assert_ne!(part.version, cluster("other").version);
+fn version_is_sixteen_digit_hash_of_body() {
+    let resource = cluster("echo");
+    assert_eq!(resource.version.as_str().len(), 16);
+    assert_eq!(
+        resource.version,
+        XdsResourceVersion::from_body(&resource.body)
+    );
+    assert_ne!(resource.version, cluster("other").version);
 }
 
 #[test]
-fn every_type_url_parses_to_itself() {
-    for of in TypeUrl::ALL {
-        assert_eq!(TypeUrl::parse(of.as_str()), Some(of));
+fn type_urls_round_trip() {
+    for type_url in TypeUrl::ALL {
+        assert_eq!(TypeUrl::parse(type_url.as_str()), Some(type_url));
     }
     assert_eq!(
         TypeUrl::parse("type.googleapis.com/envoy.api.v2.Cluster"),
@@ -36,33 +39,37 @@ fn every_type_url_parses_to_itself() {
 }
 
 #[test]
-fn parts_of_one_name_and_another_type_do_not_meet() {
-    let mut parts = XdsSnapshot::new();
-    assert!(parts.insert(TypeUrl::Cluster, cluster("echo")).is_none());
-    assert!(parts.insert(TypeUrl::Endpoint, cluster("echo")).is_none());
-    assert!(parts.insert(TypeUrl::Cluster, cluster("echo")).is_some());
-    assert_eq!(parts.len(), 2);
-    assert!(parts.get(TypeUrl::Route, "echo").is_none());
+fn same_name_in_different_types_does_not_collide() {
+    let mut snapshot = XdsSnapshot::new();
+    assert!(snapshot.insert(TypeUrl::Cluster, cluster("echo")).is_none());
+    assert!(
+        snapshot
+            .insert(TypeUrl::Endpoint, cluster("echo"))
+            .is_none()
+    );
+    assert!(snapshot.insert(TypeUrl::Cluster, cluster("echo")).is_some());
+    assert_eq!(snapshot.len(), 2);
+    assert!(snapshot.get(TypeUrl::Route, "echo").is_none());
 }
 
 #[test]
 fn dependencies_are_sorted_and_unique() {
-    let part = cluster("x").with_clusters(["b", "a", "b"].map(Arc::from));
-    assert_eq!(part.clusters, ["a", "b"].map(Arc::from));
+    let resource = cluster("x").with_clusters(["b", "a", "b"].map(Arc::from));
+    assert_eq!(resource.clusters, ["a", "b"].map(Arc::from));
 }
 
 #[test]
-fn parts_are_equal_by_names_and_versions() {
-    let mut one = XdsSnapshot::new();
-    one.insert(TypeUrl::Cluster, cluster("echo"));
-    let mut other = one.clone();
-    assert_eq!(one, other);
-    other.insert(TypeUrl::Cluster, cluster("more"));
-    assert_ne!(one, other);
+fn snapshots_compare_by_names_and_versions() {
+    let mut original = XdsSnapshot::new();
+    original.insert(TypeUrl::Cluster, cluster("echo"));
+    let mut copy = original.clone();
+    assert_eq!(original, copy);
+    copy.insert(TypeUrl::Cluster, cluster("more"));
+    assert_ne!(original, copy);
 }
 
 #[test]
-fn debug_output_does_not_show_the_body() {
-    let part = XdsResource::from_body("secret", Bytes::from_static(b"PRIVATE"));
-    assert!(!format!("{part:?}").contains("PRIVATE"));
+fn debug_output_omits_body() {
+    let resource = XdsResource::from_body("secret", Bytes::from_static(b"PRIVATE"));
+    assert!(!format!("{resource:?}").contains("PRIVATE"));
 }

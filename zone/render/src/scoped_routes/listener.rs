@@ -1,11 +1,14 @@
-//! A listener that finds the table of a request by its host.
+//! Converts a listener to select its route configuration by the request's host.
 //!
-//! Envoy compares scopes byte by byte, and has none for hosts that it does not know. So:
-//! 1. Before the route is looked up, a header gets the place of the table: a word for the listener, and the host.
-//! 2. Without a scope there is no route, and [`COMMON`] is at work, which the routes of hosts with their own tables switch
-//!    off. It puts the common table's place into that header and has the route looked up again.
-//! 3. [`CASE`] is at work for hosts with capitals, and where [`COMMON`] knows nothing of the client's address, which then has taken
-//!    the header away. It looks for the host in small letters, and goes to the common table if there is none.
+//! Envoy compares scope keys byte by byte and has no default scope, so the lookup has three steps:
+//! 1. Before routing, an early header mutation writes the scope key (listener prefix and host) to a
+//!    header.
+//! 2. If no scope matches, there is no route and [`FALLBACK_FILTER`] runs; the per-host route
+//!    configurations disable it. It writes the key of the common route configuration to the header
+//!    and clears the route cache.
+//! 3. [`LOWERCASE_FILTER`] runs if the host has uppercase letters, or if the fallback filter
+//!    removed the header because it did not recognize the client's address. It tries the lowercase
+//!    host and then the common route configuration.
 
 use bytes::Bytes;
 use prost::{Message as _, Name as _};
@@ -57,14 +60,16 @@ use torii_proto::envoy::xds::r#type::matcher::v3::{Matcher, RegexMatcher, String
 
 use crate::gateway::route;
 use crate::resource::{XdsResource, XdsResourceVersion};
-use crate::scoped_routes::{ANY, CASE, COMMON, PLACE, is_divided, key};
+use crate::scoped_routes::{
+    ANY_HOST, FALLBACK_FILTER, LOWERCASE_FILTER, SCOPE_KEY_HEADER, scope_key, should_split,
+};
 use crate::upstream::format;
 use crate::{ecds, wire};
 
-/// The same listener, with scopes in the place of divided tables.
-pub(super) fn scoped(part: &XdsResource) -> XdsResource {
-    let Ok(mut listener) = Listener::decode(part.body.clone()) else {
-        return part.clone();
+/// Returns the listener with SRDS in place of each split route configuration.
+pub(super) fn to_scoped(resource: &XdsResource) -> XdsResource {
+    let Ok(mut listener) = Listener::decode(resource.body.clone()) else {
+        return resource.clone();
     };
     let ipv6 = listens_on_ipv6(&listener);
     let chains = listener.filter_chains.iter_mut();
@@ -80,21 +85,21 @@ pub(super) fn scoped(part: &XdsResource) -> XdsResource {
             continue;
         };
         if let Some(RouteSpecifier::Rds(rds)) = &manager.route_specifier
-            && is_divided(&rds.route_config_name)
+            && should_split(&rds.route_config_name)
         {
             let table = rds.route_config_name.clone();
-            find_by_scope(&mut manager, &table, ipv6);
+            use_scoped_routes(&mut manager, &table, ipv6);
             *config = wire::any(&manager);
         }
     }
     let body = Bytes::from(listener.encode_to_vec());
     let mut scoped = XdsResource {
-        version: XdsResourceVersion::of(&body),
+        version: XdsResourceVersion::from_body(&body),
         body,
         scoped: true,
-        ..part.clone()
+        ..resource.clone()
     };
-    scoped.routes.retain(|name| !is_divided(name));
+    scoped.routes.retain(|name| !should_split(name));
     scoped
 }
 
@@ -104,28 +109,28 @@ fn listens_on_ipv6(listener: &Listener) -> bool {
     matches!(address, Some(Address::SocketAddress(socket)) if socket.address.contains(':'))
 }
 
-fn find_by_scope(manager: &mut HttpConnectionManager, table: &str, ipv6: bool) {
-    let place = format!("{}%REQ(:AUTHORITY)%", format::value(&key(table, "")));
-    let note = HeaderMutation {
+fn use_scoped_routes(manager: &mut HttpConnectionManager, table: &str, ipv6: bool) {
+    let key_template = format!("{}%REQ(:AUTHORITY)%", format::value(&scope_key(table, "")));
+    let set_key = HeaderMutation {
         action: Some(MutationAction::Append(route::header(
-            PLACE,
-            &place,
+            SCOPE_KEY_HEADER,
+            &key_template,
             HeaderAppendAction::OverwriteIfExistsOrAdd,
         ))),
     };
-    let note = EarlyMutation {
-        mutations: vec![note],
+    let set_key = EarlyMutation {
+        mutations: vec![set_key],
     };
     manager
         .early_header_mutation_extensions
-        .push(extension(PLACE, wire::any(&note)));
+        .push(extension(SCOPE_KEY_HEADER, wire::any(&set_key)));
     let host = HeaderValueExtractor {
-        name: PLACE.to_owned(),
+        name: SCOPE_KEY_HEADER.to_owned(),
         element_separator: ":".to_owned(),
         extract_type: Some(ExtractType::Index(0)),
     };
     manager.route_specifier = Some(RouteSpecifier::ScopedRoutes(ScopedRoutes {
-        // The same for all listeners: they share what Envoy asks for.
+        // The same name on all listeners, so that they share one SRDS subscription.
         name: "hosts".to_owned(),
         scope_key_builder: Some(ScopeKeyBuilder {
             fragments: vec![FragmentBuilder {
@@ -138,14 +143,18 @@ fn find_by_scope(manager: &mut HttpConnectionManager, table: &str, ipv6: bool) {
             ..ScopedRds::default()
         })),
     }));
-    let common = key(table, ANY);
+    let common = scope_key(table, ANY_HOST);
     let filters = [
-        filter(COMMON, wire::any(&common_table(&common, ipv6))),
-        filter(CASE, wire::any(&small_letters(&key(table, ""), &common))),
+        filter(FALLBACK_FILTER, wire::any(&fallback_filter(&common, ipv6))),
+        filter(
+            LOWERCASE_FILTER,
+            wire::any(&lowercase_filter(&scope_key(table, ""), &common)),
+        ),
     ];
     for filter in &mut manager.http_filters {
-        // Envoy asks the first table that it finds whether a filter is switched on, and that is not yet the common one.
-        filter.disabled &= !ecds::is_counter(&filter.name);
+        // Envoy decides whether a filter is enabled from the first route lookup, which happens
+        // before the fallback to the common route configuration.
+        filter.disabled &= !ecds::is_rate_limit_filter(&filter.name);
     }
     manager.http_filters.splice(0..0, filters);
 }
@@ -165,38 +174,40 @@ fn extension(name: &str, config: Any) -> TypedExtensionConfig {
     }
 }
 
-/// A tag for every address: the one filter that sets a header and has the route looked up again.
-fn common_table(place: &str, ipv6: bool) -> IpTagging {
-    // An Envoy on a host without IPv6 refuses its addresses. Clients may have one all the same, where a balancer tells it.
-    let everywhere = ["0.0.0.0"].into_iter().chain(ipv6.then_some("::"));
-    let everywhere = everywhere.map(|prefix| CidrRange {
+/// Builds the fallback filter. IP tagging is the only filter that sets a header and clears the
+/// route cache, so it is configured with a tag that matches every address.
+fn fallback_filter(key: &str, ipv6: bool) -> IpTagging {
+    // Envoy rejects IPv6 ranges on a host without IPv6. A client can still have an IPv6 address
+    // there if a load balancer reports it.
+    let all_addresses = ["0.0.0.0"].into_iter().chain(ipv6.then_some("::"));
+    let all_addresses = all_addresses.map(|prefix| CidrRange {
         address_prefix: prefix.to_owned(),
         prefix_len: wire::number(0),
     });
     IpTagging {
         ip_tags: vec![IpTag {
-            ip_tag_name: place.to_owned(),
-            ip_list: everywhere.collect(),
+            ip_tag_name: key.to_owned(),
+            ip_list: all_addresses.collect(),
         }],
         ip_tag_header: Some(IpTagHeader {
-            header: PLACE.to_owned(),
+            header: SCOPE_KEY_HEADER.to_owned(),
             ..IpTagHeader::default()
         }),
         ..IpTagging::default()
     }
 }
 
-/// Looks for the table of a host in small letters. Its virtual host says that it is one; asking for metadata is what has
-/// the route looked up.
-fn small_letters(listener: &str, common: &str) -> ExtensionWithMatcher {
+/// Builds the Lua filter that looks up the lowercase host. Reading the metadata triggers the route
+/// lookup, and a marker on the virtual host shows that a per-host route configuration matched.
+fn lowercase_filter(listener: &str, common: &str) -> ExtensionWithMatcher {
     let script = format!(
         "function envoy_on_request(request)
   local headers = request:headers()
-  headers:replace(\"{PLACE}\", \"{listener}\" .. string.lower(headers:get(\":authority\") or \"\"))
+  headers:replace(\"{SCOPE_KEY_HEADER}\", \"{listener}\" .. string.lower(headers:get(\":authority\") or \"\"))
   request:clearRouteCache()
   request:metadata()
   if not request:virtualHost():metadata():get(\"found\") then
-    headers:replace(\"{PLACE}\", \"{common}\")
+    headers:replace(\"{SCOPE_KEY_HEADER}\", \"{common}\")
     request:clearRouteCache()
   end
 end"
@@ -209,25 +220,28 @@ end"
         ..Lua::default()
     };
     ExtensionWithMatcher {
-        extension_config: Some(extension(CASE, wire::any(&lua))),
-        xds_matcher: Some(skip_where_the_table_is_found()),
+        extension_config: Some(extension(LOWERCASE_FILTER, wire::any(&lua))),
+        xds_matcher: Some(skip_if_resolved()),
         ..ExtensionWithMatcher::default()
     }
 }
 
-fn skip_where_the_table_is_found() -> Matcher {
-    let has_capitals = header(":authority", ".*[A-Z].*");
-    let without_capitals = Predicate {
-        match_type: Some(MatchType::NotMatcher(Box::new(has_capitals))),
+fn skip_if_resolved() -> Matcher {
+    let has_uppercase = header_matches(":authority", ".*[A-Z].*");
+    let is_lowercase = Predicate {
+        match_type: Some(MatchType::NotMatcher(Box::new(has_uppercase))),
     };
     let skip = FieldMatcher {
         predicate: Some(Predicate {
             match_type: Some(MatchType::AndMatcher(PredicateList {
-                predicate: vec![without_capitals, header(PLACE, ".+")],
+                predicate: vec![is_lowercase, header_matches(SCOPE_KEY_HEADER, ".+")],
             })),
         }),
         on_match: Some(OnMatch {
-            on_match: Some(Outcome::Action(xds("skip", wire::any(&SkipFilter {})))),
+            on_match: Some(Outcome::Action(xds_extension(
+                "skip",
+                wire::any(&SkipFilter {}),
+            ))),
             ..OnMatch::default()
         }),
     };
@@ -239,8 +253,8 @@ fn skip_where_the_table_is_found() -> Matcher {
     }
 }
 
-/// Whether a request has this header, with a value that is so.
-fn header(name: &str, regex: &str) -> Predicate {
+/// Builds a predicate that matches a request header against a regex.
+fn header_matches(name: &str, regex: &str) -> Predicate {
     let input = HttpRequestHeaderMatchInput {
         header_name: name.to_owned(),
     };
@@ -253,13 +267,13 @@ fn header(name: &str, regex: &str) -> Predicate {
     };
     Predicate {
         match_type: Some(MatchType::SinglePredicate(SinglePredicate {
-            input: Some(xds(name, wire::any(&input))),
+            input: Some(xds_extension(name, wire::any(&input))),
             matcher: Some(ValueMatcher::ValueMatch(value)),
         })),
     }
 }
 
-fn xds(name: &str, config: Any) -> XdsConfig {
+fn xds_extension(name: &str, config: Any) -> XdsConfig {
     XdsConfig {
         name: name.to_owned(),
         typed_config: Some(config),

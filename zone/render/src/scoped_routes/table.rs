@@ -1,4 +1,4 @@
-//! A route configuration, divided by its virtual hosts without being decoded.
+//! Splits an encoded route configuration by virtual host without re-encoding the hosts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,40 +22,42 @@ use torii_proto::envoy::google::protobuf::{Struct, Value};
 
 use crate::gateway::route::VIRTUAL_HOSTS;
 use crate::resource::XdsResource;
-use crate::scoped_routes::{ANY, CASE, COMMON, PLACE, key};
+use crate::scoped_routes::{
+    ANY_HOST, FALLBACK_FILTER, LOWERCASE_FILTER, SCOPE_KEY_HEADER, scope_key,
+};
 use crate::{filter_config, wire};
 
-/// `RouteConfiguration.name`
-const NAME: u32 = 1;
-/// `VirtualHost.domains`
-const DOMAINS: u32 = 2;
+/// Field number of `RouteConfiguration.name`.
+const NAME_FIELD: u32 = 1;
+/// Field number of `VirtualHost.domains`.
+const DOMAINS_FIELD: u32 = 2;
 
-/// Result of dividing a route configuration.
+/// The result of splitting a route configuration.
 #[derive(Debug, Default)]
 pub(super) struct SplitRouteTable {
-    /// Everything but its name and hosts.
+    /// All encoded fields except the name and the virtual hosts.
     head: Bytes,
-    /// By the first of their domains; those of all others together by `*`.
+    /// Per-host route configurations by first domain, and the common one under `*`.
     tables: BTreeMap<String, Table>,
 }
 
-/// A route configuration with the scopes that lead there.
+/// A route configuration and the scopes that select it.
 #[derive(Debug)]
 struct Table {
-    /// The virtual hosts as they were given.
+    /// The encoded virtual hosts as they were in the input.
     hosts: Vec<Bytes>,
     scopes: Vec<Arc<XdsResource>>,
-    part: Arc<XdsResource>,
+    resource: Arc<XdsResource>,
 }
 
 impl SplitRouteTable {
-    /// Makes the tables those of a route configuration.
-    pub(super) fn update(&mut self, whole: &XdsResource) {
-        let (head, hosts) = split(&whole.body);
+    /// Splits `original`, reusing the route configurations whose input has not changed.
+    pub(super) fn update(&mut self, original: &XdsResource) {
+        let (head, hosts) = split(&original.body);
         let same_head = self.head == head;
-        let mut known = std::mem::take(&mut self.tables);
+        let mut previous = std::mem::take(&mut self.tables);
         let mut common = Vec::new();
-        let mut left: BTreeSet<&Arc<str>> = whole.clusters.iter().collect();
+        let mut unclaimed: BTreeSet<&Arc<str>> = original.clusters.iter().collect();
         for host in hosts {
             let domains = domains(&host);
             let [first, ..] = &domains[..] else {
@@ -66,95 +68,97 @@ impl SplitRouteTable {
                 common.push(host);
                 continue;
             }
-            let kept = known.remove(first);
-            let kept = kept.filter(|table| same_head && table.hosts == [host.clone()]);
+            let reused = previous.remove(first);
+            let reused = reused.filter(|table| same_head && table.hosts == [host.clone()]);
             let table =
-                kept.unwrap_or_else(|| Table::of_host(whole, &head, host, (first, &domains)));
-            left.retain(|cluster| table.part.clusters.binary_search(cluster).is_err());
+                reused.unwrap_or_else(|| Table::for_host(original, &head, host, (first, &domains)));
+            unclaimed.retain(|cluster| table.resource.clusters.binary_search(cluster).is_err());
             self.tables.insert(first.clone(), table);
         }
-        let clusters = common.iter().flat_map(|host| clusters(host, whole));
-        // What no host names is anybody's.
-        let clusters: BTreeSet<Arc<str>> = clusters.chain(left.into_iter().cloned()).collect();
-        let kept = known.remove(ANY).filter(|table| {
-            same_head && table.hosts == common && table.part.clusters.iter().eq(&clusters)
+        let clusters = common.iter().flat_map(|host| clusters(host, original));
+        // Clusters that no host refers to are attributed to the common route configuration.
+        let clusters: BTreeSet<Arc<str>> = clusters.chain(unclaimed.into_iter().cloned()).collect();
+        let reused = previous.remove(ANY_HOST).filter(|table| {
+            same_head && table.hosts == common && table.resource.clusters.iter().eq(&clusters)
         });
-        let table = kept.unwrap_or_else(|| Table::common(whole, &head, common, clusters));
-        self.tables.insert(ANY.to_owned(), table);
+        let table = reused.unwrap_or_else(|| Table::common(original, &head, common, clusters));
+        self.tables.insert(ANY_HOST.to_owned(), table);
         self.head = head;
     }
 
-    /// The route configurations, each with the scopes that lead there.
+    /// Returns each route configuration with the scopes that select it.
     pub(super) fn tables(&self) -> impl Iterator<Item = (&[Arc<XdsResource>], &Arc<XdsResource>)> {
         let tables = self.tables.values();
-        tables.map(|table| (&*table.scopes, &table.part))
+        tables.map(|table| (&*table.scopes, &table.resource))
     }
 }
 
 impl Table {
-    /// The table of one virtual host.
-    fn of_host(
-        whole: &XdsResource,
+    /// Builds the route configuration of a single virtual host.
+    fn for_host(
+        original: &XdsResource,
         head: &Bytes,
         host: Bytes,
         (first, domains): (&str, &[String]),
     ) -> Self {
-        let name = format!("{}:{first}", whole.name);
-        let end = end_of_host();
-        let rest = RouteConfiguration {
+        let name = format!("{}:{first}", original.name);
+        let suffix = virtual_host_suffix();
+        let extra_fields = RouteConfiguration {
             name: name.clone(),
-            request_headers_to_remove: vec![PLACE.to_owned()],
-            typed_per_filter_config: [(COMMON.to_owned(), filter_config::off())].into(),
+            request_headers_to_remove: vec![SCOPE_KEY_HEADER.to_owned()],
+            typed_per_filter_config: [(FALLBACK_FILTER.to_owned(), filter_config::disabled())]
+                .into(),
             ..RouteConfiguration::default()
         };
-        let mut body = Vec::with_capacity(head.len() + host.len() + end.len() + 256);
+        let mut body = Vec::with_capacity(head.len() + host.len() + suffix.len() + 256);
         body.extend_from_slice(head);
-        wire::open(&mut body, VIRTUAL_HOSTS, host.len() + end.len());
+        wire::append_header(&mut body, VIRTUAL_HOSTS, host.len() + suffix.len());
         body.extend_from_slice(&host);
-        body.extend_from_slice(&end);
-        body.extend_from_slice(&rest.encode_to_vec());
-        let part = XdsResource::from_body(name, Bytes::from(body))
-            .with_clusters(clusters(&host, whole))
-            .with_extensions(whole.extensions.iter().cloned());
+        body.extend_from_slice(&suffix);
+        body.extend_from_slice(&extra_fields.encode_to_vec());
+        let resource = XdsResource::from_body(name, Bytes::from(body))
+            .with_clusters(clusters(&host, original))
+            .with_extensions(original.extensions.iter().cloned());
         Self {
-            scopes: scopes(whole, &part.name, domains),
+            scopes: scopes(original, &resource.name, domains),
             hosts: vec![host],
-            part: Arc::new(part),
+            resource: Arc::new(resource),
         }
     }
 
-    /// The table of all hosts that have none of their own.
+    /// Builds the common route configuration for all hosts without their own.
     fn common(
-        whole: &XdsResource,
+        original: &XdsResource,
         head: &Bytes,
         hosts: Vec<Bytes>,
         clusters: BTreeSet<Arc<str>>,
     ) -> Self {
-        let rest = RouteConfiguration {
-            name: whole.name.clone(),
-            request_headers_to_remove: vec![PLACE.to_owned()],
+        let extra_fields = RouteConfiguration {
+            name: original.name.clone(),
+            request_headers_to_remove: vec![SCOPE_KEY_HEADER.to_owned()],
             ..RouteConfiguration::default()
         };
         let mut body = head.to_vec();
         for host in &hosts {
             wire::append(&mut body, VIRTUAL_HOSTS, host);
         }
-        body.extend_from_slice(&rest.encode_to_vec());
-        let part = XdsResource::from_body(whole.name.clone(), Bytes::from(body))
+        body.extend_from_slice(&extra_fields.encode_to_vec());
+        let resource = XdsResource::from_body(original.name.clone(), Bytes::from(body))
             .with_clusters(clusters)
-            .with_extensions(whole.extensions.iter().cloned());
+            .with_extensions(original.extensions.iter().cloned());
         Self {
-            scopes: scopes(whole, &part.name, &[ANY.to_owned()]),
+            scopes: scopes(original, &resource.name, &[ANY_HOST.to_owned()]),
             hosts,
-            part: Arc::new(part),
+            resource: Arc::new(resource),
         }
     }
 }
 
-/// End that is added to a virtual host with its own table. Without any route, the common table would be looked at; and the
-/// filter that writes hosts in small letters has to see that it found the table.
-fn end_of_host() -> Vec<u8> {
-    let nothing = Route {
+/// Returns the encoded fields to append to a virtual host that has its own route configuration. The
+/// catch-all 404 route prevents a fallback to the common route configuration, and the metadata
+/// marker shows the lowercase filter that its lookup succeeded.
+fn virtual_host_suffix() -> Vec<u8> {
+    let not_found = Route {
         r#match: Some(RouteMatch {
             path_specifier: Some(PathSpecifier::Prefix("/".to_owned())),
             ..RouteMatch::default()
@@ -163,7 +167,7 @@ fn end_of_host() -> Vec<u8> {
             status: 404,
             ..DirectResponseAction::default()
         })),
-        // As where no route is found.
+        // Matches Envoy's response when no route is found, which has no such header.
         response_headers_to_remove: vec!["Strict-Transport-Security".to_owned()],
         ..Route::default()
     };
@@ -174,9 +178,9 @@ fn end_of_host() -> Vec<u8> {
         fields: [("found".to_owned(), found)].into(),
     };
     VirtualHost {
-        routes: vec![nothing],
+        routes: vec![not_found],
         metadata: Some(Metadata {
-            filter_metadata: [(CASE.to_owned(), found)].into(),
+            filter_metadata: [(LOWERCASE_FILTER.to_owned(), found)].into(),
             ..Metadata::default()
         }),
         ..VirtualHost::default()
@@ -184,9 +188,9 @@ fn end_of_host() -> Vec<u8> {
     .encode_to_vec()
 }
 
-fn scopes(whole: &XdsResource, table: &str, hosts: &[String]) -> Vec<Arc<XdsResource>> {
+fn scopes(original: &XdsResource, table: &str, hosts: &[String]) -> Vec<Arc<XdsResource>> {
     let scopes = hosts.iter().map(|host| {
-        let key = key(&whole.name, &host.to_ascii_lowercase());
+        let key = scope_key(&original.name, &host.to_ascii_lowercase());
         let scope = ScopedRouteConfiguration {
             name: key.clone(),
             route_configuration_name: table.to_owned(),
@@ -202,57 +206,63 @@ fn scopes(whole: &XdsResource, table: &str, hosts: &[String]) -> Vec<Arc<XdsReso
     scopes.collect()
 }
 
-/// Whether a domain is the name of one host, as the header of a request has it without its port.
+/// Returns whether a domain is a single hostname without a wildcard or port.
 fn is_exact(domain: &str) -> bool {
     !domain.contains(['*', ':', '['])
 }
 
-/// Everything but its name and hosts, and the hosts.
+/// Splits an encoded route configuration into its virtual hosts and all other fields except the
+/// name.
 fn split(configuration: &Bytes) -> (Bytes, Vec<Bytes>) {
     let (mut head, mut hosts) = (Vec::new(), Vec::new());
     for field in wire::fields(configuration) {
         match field.tag {
-            NAME => {}
+            NAME_FIELD => {}
             VIRTUAL_HOSTS => hosts.push(field.content),
-            _ => head.extend_from_slice(&field.whole),
+            _ => head.extend_from_slice(&field.raw),
         }
     }
     (Bytes::from(head), hosts)
 }
 
 fn domains(host: &Bytes) -> Vec<String> {
-    let domains = wire::fields(host).filter(|field| field.tag == DOMAINS);
-    let texts = domains.map(|field| String::from_utf8_lossy(&field.content).into_owned());
-    texts.collect()
+    let domains = wire::fields(host).filter(|field| field.tag == DOMAINS_FIELD);
+    let decoded = domains.map(|field| String::from_utf8_lossy(&field.content).into_owned());
+    decoded.collect()
 }
 
-/// The clusters of the whole configuration that this host sends to.
-fn clusters(host: &Bytes, whole: &XdsResource) -> Vec<Arc<str>> {
+/// Returns the clusters of `original` that this virtual host refers to.
+fn clusters(host: &Bytes, original: &XdsResource) -> Vec<Arc<str>> {
     let Ok(host) = VirtualHost::decode(host.clone()) else {
-        return whole.clusters.clone();
+        return original.clusters.clone();
     };
-    let mut named: BTreeSet<&str> = BTreeSet::new();
+    let mut referenced: BTreeSet<&str> = BTreeSet::new();
     let mirrors = host.request_mirror_policies.iter();
-    named.extend(mirrors.map(|mirror| mirror.cluster.as_str()));
+    referenced.extend(mirrors.map(|mirror| mirror.cluster.as_str()));
     for route in &host.routes {
         let Some(Action::Route(action)) = &route.action else {
             continue;
         };
         let mirrors = action.request_mirror_policies.iter();
-        named.extend(mirrors.map(|mirror| mirror.cluster.as_str()));
+        referenced.extend(mirrors.map(|mirror| mirror.cluster.as_str()));
         match &action.cluster_specifier {
             Some(ClusterSpecifier::Cluster(name)) => {
-                named.insert(name);
+                referenced.insert(name);
             }
-            Some(ClusterSpecifier::WeightedClusters(all)) => {
-                named.extend(all.clusters.iter().map(|one| one.name.as_str()));
+            Some(ClusterSpecifier::WeightedClusters(weighted)) => {
+                referenced.extend(
+                    weighted
+                        .clusters
+                        .iter()
+                        .map(|cluster| cluster.name.as_str()),
+                );
             }
             _ => {}
         }
     }
-    let known = whole.clusters.iter();
-    known
-        .filter(|cluster| named.contains(cluster.as_ref()))
+    let candidates = original.clusters.iter();
+    candidates
+        .filter(|cluster| referenced.contains(cluster.as_ref()))
         .cloned()
         .collect()
 }

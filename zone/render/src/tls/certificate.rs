@@ -1,7 +1,8 @@
-//! Certificates as users and authorities give them, read as far as Envoy reads them (gateway-xds §7.1).
+//! Parses certificates and validates them as Envoy does (gateway-xds §7.1).
 //!
-//! Kuma only looks at the blocks and leaves the rest to Envoy; Envoy refuses the secret then, and the listener that
-//! waits for it warms for ever. So everything for which Envoy 1.40 refuses a certificate is looked for here (DEVIATE).
+//! Kuma checks only the PEM blocks and leaves the rest to Envoy. If Envoy then rejects the secret,
+//! the listener that waits for it stays warming forever. This module therefore checks every
+//! condition under which Envoy 1.40 rejects a certificate (DEVIATE).
 
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::{GeneralName, ParsedExtension};
@@ -13,10 +14,10 @@ use crate::tls::pem::{self, Block};
 use crate::tls::private_key::{self, PrivateKey, PublicKey};
 use crate::tls::secret_string::SecretString;
 
-/// The extension "TLS feature" (RFC 7633): the certificate must come with an OCSP answer.
-const TLS_FEATURE: &str = "1.3.6.1.5.5.7.1.24";
+/// OID of the TLS Feature extension (RFC 7633), which requires OCSP stapling.
+const TLS_FEATURE_OID: &str = "1.3.6.1.5.5.7.1.24";
 
-/// Key type of a certificate: Envoy picks between two by what a client can do.
+/// Key type of a certificate. Envoy chooses between the two based on what the client supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum KeyType {
     /// RSA.
@@ -26,7 +27,7 @@ pub enum KeyType {
 }
 
 impl KeyType {
-    /// Word in names of secrets.
+    /// Returns the key type as it appears in secret names.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Rsa => "rsa",
@@ -35,82 +36,85 @@ impl KeyType {
     }
 }
 
-/// A certificate with its chain and its private key, which belong together and which Envoy takes.
+/// A certificate chain and its matching private key, validated for use by Envoy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerCertificate {
-    /// Kind of the key.
+    /// Type of the private key.
     pub key_type: KeyType,
-    /// The certificates in the order given, the server's own first; each block ends with an empty line.
+    /// The PEM certificates in their original order, leaf first. Each block is followed by an empty
+    /// line.
     pub chain: String,
-    /// The private key, one block.
+    /// The private key as one PEM block.
     pub key: SecretString,
-    /// The hosts that it is for: its alternative names, for clients look at nothing else.
+    /// The DNS subject alternative names. Clients do not check any other name.
     pub hosts: Vec<String>,
 }
 
 impl ServerCertificate {
-    /// Reads certificates and one private key, PEM blocks in any order (gateway-xds §7.1).
+    /// Parses certificates and one private key from PEM blocks in any order (gateway-xds §7.1).
     ///
     /// # Errors
-    /// When a block is missing, damaged, too many or of a kind that has no place here, when key and first certificate do
-    /// not belong together, and when Envoy would refuse one of them. The reason names the block by position; no
-    /// contents are quoted.
+    /// Returns an error if a block is missing, malformed, duplicated or of an unsupported type, if
+    /// the key does not match the first certificate, or if Envoy would reject either. The error
+    /// identifies a block by its index and never quotes its contents.
     pub fn parse(pem: &[u8]) -> Result<Self, String> {
         let (mut chain, mut key) = (Vec::new(), None);
         for (i, block) in pem::blocks(pem)?.into_iter().enumerate() {
-            let at = |reason: String| format!("secret[{i}]: {reason}");
+            let with_index = |reason: String| format!("secret[{i}]: {reason}");
             if is_key(&block) {
                 if key.is_some() {
-                    return Err(at(
-                        "secret contains multiple private keys: leave one".to_owned()
+                    return Err(with_index(
+                        "secret contains multiple private keys: keep only one".to_owned(),
                     ));
                 }
-                key = Some(Key::read(block).map_err(at)?);
+                key = Some(Key::from_block(block).map_err(with_index)?);
             } else if is_certificate(&block) {
-                check_certificate(&block.der).map_err(at)?;
+                check_certificate(&block.der).map_err(with_index)?;
                 chain.push(block.der);
             } else {
-                return Err(at(format!(
-                    "unsupported PEM block \"{}\": only certificates and one private key belong here",
+                return Err(with_index(format!(
+                    "unsupported PEM block \"{}\": only certificates and one private key are allowed",
                     block.label
                 )));
             }
         }
         let key = key.ok_or("secret: missing private key: add its PEM block")?;
-        Self::pair(chain, key)
+        Self::from_chain_and_key(chain, key)
     }
 
-    /// Reads a client's certificates and its key from two texts. Blocks of other kinds are ignored, as by Envoy.
+    /// Parses a client certificate chain and its key from separate PEM inputs. Ignores blocks of
+    /// other types, as Envoy does.
     ///
     /// # Errors
-    /// As [`Self::parse`], with the field of the ExternalService's `networking.tls` that is at fault.
+    /// Fails like [`Self::parse`], and also returns the invalid field of the ExternalService's
+    /// `networking.tls`.
     pub fn parse_client(certificate: &[u8], key: &[u8]) -> Result<Self, (&'static str, String)> {
-        let (of_certificate, of_key) = (
+        let (cert_error, key_error) = (
             |reason| ("clientCert", reason),
             |reason| ("clientKey", reason),
         );
         let mut chain = Vec::new();
-        for block in pem::blocks(certificate).map_err(of_certificate)? {
+        for block in pem::blocks(certificate).map_err(cert_error)? {
             if is_certificate(&block) {
-                check_certificate(&block.der).map_err(of_certificate)?;
+                check_certificate(&block.der).map_err(cert_error)?;
                 chain.push(block.der);
             }
         }
         let block = pem::blocks(key)
-            .map_err(of_key)?
+            .map_err(key_error)?
             .into_iter()
             .find(is_key)
-            .ok_or_else(|| of_key("missing private key: give its PEM block".to_owned()))?;
-        let key = Key::read(block).map_err(of_key)?;
-        Self::pair(chain, key).map_err(of_certificate)
+            .ok_or_else(|| key_error("missing private key: add its PEM block".to_owned()))?;
+        let key = Key::from_block(block).map_err(key_error)?;
+        Self::from_chain_and_key(chain, key).map_err(cert_error)
     }
 
-    fn pair(chain: Vec<Vec<u8>>, key: Key) -> Result<Self, String> {
+    fn from_chain_and_key(chain: Vec<Vec<u8>>, key: Key) -> Result<Self, String> {
         let leaf = chain
             .first()
-            .ok_or("secret: missing server certificate: add its PEM block, and those of its chain after it")?;
-        let key_type = check_leaf(leaf, &key.read)?;
-        let hosts = hosts(leaf);
+            .ok_or("secret: missing server certificate: add its PEM block, followed by any intermediate certificates")?;
+        let key_type = check_leaf(leaf, &key.parsed)?;
+        let hosts = dns_sans(leaf);
         let mut text = String::new();
         for der in chain {
             text += &pem::encode("CERTIFICATE", der);
@@ -119,45 +123,46 @@ impl ServerCertificate {
         Ok(Self {
             key_type,
             chain: text,
-            key: SecretString::new(pem::encode(key.read.label, key.der)),
+            key: SecretString::new(pem::encode(key.parsed.label, key.der)),
             hosts,
         })
     }
 
-    /// Placeholder for a certificate that nobody has offline.
-    pub(crate) fn placeholder(of: &str) -> Self {
+    /// Returns a placeholder for a certificate that is not available in offline rendering.
+    pub(crate) fn placeholder(description: &str) -> Self {
         Self {
             key_type: KeyType::Rsa,
-            chain: format!("<certificates {of}>"),
-            key: SecretString::new(format!("<private key {of}>")),
+            chain: format!("<certificates {description}>"),
+            key: SecretString::new(format!("<private key {description}>")),
             hosts: vec!["*".to_owned()],
         }
     }
 }
 
-/// Whether certificates for these hosts are good for what a listener is for: of one with a wildcard, at least for a host below it.
-pub(crate) fn are_for(hosts: &[String], listener: &str) -> bool {
+/// Returns whether a certificate for `hosts` covers a listener's hostname. For a wildcard hostname,
+/// it must cover at least one subdomain.
+pub(crate) fn covers_hostname(hosts: &[String], listener: &str) -> bool {
     let listener = listener.to_ascii_lowercase();
-    let is_for = |host: &String| {
+    let covers = |host: &String| {
         let host = host.to_ascii_lowercase();
-        let below = |host: &str, parent: &str| {
+        let is_subdomain = |host: &str, parent: &str| {
             host.strip_suffix(parent)
                 .is_some_and(|rest| rest.ends_with('.'))
         };
         host == "*"
             || host == listener
             || match (host.strip_prefix("*."), listener.strip_prefix("*.")) {
-                (_, Some(parent)) => below(&host, parent),
+                (_, Some(parent)) => is_subdomain(&host, parent),
                 (Some(parent), None) => listener
                     .split_once('.')
                     .is_some_and(|(_, rest)| rest == parent),
                 (None, None) => false,
             }
     };
-    matches!(&*listener, "" | "*") || hosts.iter().any(is_for)
+    matches!(&*listener, "" | "*") || hosts.iter().any(covers)
 }
 
-fn hosts(leaf: &[u8]) -> Vec<String> {
+fn dns_sans(leaf: &[u8]) -> Vec<String> {
     let Ok((_, leaf)) = X509Certificate::from_der(leaf) else {
         return Vec::new();
     };
@@ -172,53 +177,57 @@ fn hosts(leaf: &[u8]) -> Vec<String> {
 
 struct Key {
     der: Vec<u8>,
-    read: PrivateKey,
+    parsed: PrivateKey,
 }
 
 impl Key {
-    fn read(block: Block) -> Result<Self, String> {
+    fn from_block(block: Block) -> Result<Self, String> {
         if block.encrypted {
             return Err(
-                "the private key is encrypted: give it without a password, it is kept as a secret"
+                "the private key is encrypted: provide it without a password (it is stored as a secret)"
                     .to_owned(),
             );
         }
-        let read = private_key::read(&block.der)?;
+        let parsed = private_key::parse(&block.der)?;
         Ok(Self {
             der: block.der,
-            read,
+            parsed,
         })
     }
 }
 
-/// Certificates of authorities, in PEM, that Envoy takes as trusted.
+/// A PEM bundle of CA certificates, validated for use as Envoy's trust store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CaBundle(String);
 
 impl CaBundle {
-    /// Reads certificates in PEM; what else is in the text stays where it is, as in Kuma.
+    /// Validates a PEM bundle. Any other content is left in place, as in Kuma.
     ///
     /// # Errors
-    /// When there is none, for Envoy refuses an empty bundle, and when one cannot be read.
+    /// Returns an error if a certificate is malformed, or if there is none, because Envoy rejects
+    /// an empty bundle.
     pub fn parse(pem: &[u8]) -> Result<Self, String> {
-        let text = std::str::from_utf8(pem).map_err(|_| "the CA is not text: give it as PEM")?;
+        let text = std::str::from_utf8(pem)
+            .map_err(|_| "the CA bundle is not text: provide it in PEM format")?;
         let mut count = 0;
         for block in pem::blocks(pem)?.into_iter().filter(is_certificate) {
             check_certificate(&block.der)?;
             count += 1;
         }
         if count == 0 {
-            return Err("there is no certificate in the CA: give it as PEM".to_owned());
+            return Err(
+                "no certificate found in the CA bundle: provide it in PEM format".to_owned(),
+            );
         }
         Ok(Self(text.to_owned()))
     }
 
-    /// Placeholder for a bundle that nobody has offline.
+    /// Returns a placeholder for a bundle that is not available in offline rendering.
     pub fn placeholder() -> Self {
         Self("<certificates of the authority>".to_owned())
     }
 
-    /// The text.
+    /// Returns the PEM text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -235,24 +244,24 @@ fn is_certificate(block: &Block) -> bool {
 fn check_certificate(der: &[u8]) -> Result<(), String> {
     match X509Certificate::from_der(der) {
         Ok(([], _)) => Ok(()),
-        Ok(_) => {
-            Err("the certificate has other data behind it: give the certificate alone".to_owned())
-        }
-        Err(_) => Err("the certificate cannot be read: give it as X.509 in PEM".to_owned()),
+        Ok(_) => Err("the certificate has trailing data: remove it".to_owned()),
+        Err(_) => Err(
+            "failed to parse certificate: provide an X.509 certificate in PEM format".to_owned(),
+        ),
     }
 }
 
-/// Checks a server's own certificate for what Envoy and its TLS library ask of it, beyond being one.
+/// Checks the additional requirements that Envoy and its TLS library place on a leaf certificate.
 fn check_leaf(der: &[u8], key: &PrivateKey) -> Result<KeyType, String> {
     let (_, leaf) = X509Certificate::from_der(der)
-        .map_err(|_| "the certificate cannot be read: give it as X.509 in PEM")?;
+        .map_err(|_| "failed to parse certificate: provide an X.509 certificate in PEM format")?;
     if leaf
         .extensions()
         .iter()
-        .any(|extension| extension.oid.to_id_string() == TLS_FEATURE)
+        .any(|extension| extension.oid.to_id_string() == TLS_FEATURE_OID)
     {
         return Err(
-            "the certificate must come with an OCSP answer (must-staple), which is not served: use one without"
+            "the certificate requires OCSP stapling (must-staple), which is not supported: use a certificate without this extension"
                 .to_owned(),
         );
     }
@@ -260,44 +269,52 @@ fn check_leaf(der: &[u8], key: &PrivateKey) -> Result<KeyType, String> {
         PublicKey::Rsa { .. } => KeyType::Rsa,
         PublicKey::Ec { .. } => KeyType::Ecdsa,
     };
-    if !belongs(&leaf, &key.public) {
+    if !key_matches(&leaf, &key.public) {
         return Err(
-            "the private key and the first certificate do not belong together: put the server's own certificate first"
+            "the private key does not match the first certificate: put the leaf certificate first"
                 .to_owned(),
         );
     }
-    if key_type == KeyType::Ecdsa && !may_sign(&leaf) {
+    if key_type == KeyType::Ecdsa && !allows_signing(&leaf) {
         return Err(
-            "the key usage of the certificate lacks digitalSignature, without which an ECDSA certificate is of no use"
+            "the certificate's key usage lacks digitalSignature, which an ECDSA certificate requires"
                 .to_owned(),
         );
     }
     Ok(key_type)
 }
 
-fn belongs(leaf: &X509Certificate<'_>, key: &PublicKey) -> bool {
+fn key_matches(leaf: &X509Certificate<'_>, key: &PublicKey) -> bool {
     let subject = leaf.public_key();
     match (subject.parsed(), key) {
         (Ok(LeafKey::RSA(leaf)), PublicKey::Rsa { modulus, exponent }) => {
-            let number = |bytes: &[u8]| bytes.iter().copied().skip_while(|b| *b == 0).collect();
-            let (of_leaf, exponent_of_leaf): (Vec<u8>, Vec<u8>) =
-                (number(leaf.modulus), number(leaf.exponent));
-            of_leaf == *modulus && exponent_of_leaf == *exponent
+            let strip_zeros =
+                |bytes: &[u8]| bytes.iter().copied().skip_while(|b| *b == 0).collect();
+            let (leaf_modulus, leaf_exponent): (Vec<u8>, Vec<u8>) =
+                (strip_zeros(leaf.modulus), strip_zeros(leaf.exponent));
+            leaf_modulus == *modulus && leaf_exponent == *exponent
         }
-        (Ok(LeafKey::EC(point)), PublicKey::Ec { curve, long, short }) => {
-            let of_leaf = subject
+        (
+            Ok(LeafKey::EC(point)),
+            PublicKey::Ec {
+                curve,
+                uncompressed: long,
+                compressed: short,
+            },
+        ) => {
+            let leaf_curve = subject
                 .algorithm
                 .parameters
                 .as_ref()
                 .and_then(|parameters| Oid::try_from(parameters).ok());
-            of_leaf.is_some_and(|oid| oid.to_id_string() == curve.to_string())
+            leaf_curve.is_some_and(|oid| oid.to_id_string() == curve.to_string())
                 && (point.data() == long.as_slice() || point.data() == short.as_slice())
         }
         _ => false,
     }
 }
 
-fn may_sign(leaf: &X509Certificate<'_>) -> bool {
+fn allows_signing(leaf: &X509Certificate<'_>) -> bool {
     leaf.extensions()
         .iter()
         .all(|extension| match extension.parsed_extension() {

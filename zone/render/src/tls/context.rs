@@ -1,8 +1,8 @@
-//! TLS contexts as transport sockets, each with the secrets that it asks for (gateway-xds §2.4, §2.6, §4.6, §4.7,
-//! mesh-traffic §1.7).
+//! Builds TLS transport sockets and lists the SDS secrets that each references
+//! (gateway-xds §2.4, §2.6, §4.6, §4.7, mesh-traffic §1.7).
 //!
-//! Towards clients of the mesh no protocol is ever negotiated: Envoy would believe a negotiated `kuma` and look for no
-//! HTTP/2 preface any more.
+//! Mesh listeners never negotiate ALPN. If they negotiated `kuma`, Envoy would rely on it and stop
+//! detecting the HTTP/2 preface.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -30,35 +30,38 @@ use torii_resource::tags::Tags;
 
 use crate::tls::certificate::{CaBundle, ServerCertificate};
 use crate::tls::secret::{self, SecretName};
-use crate::tls::sni::{LONGEST, sni};
+use crate::tls::sni::{MAX_SNI_BYTES, sni};
 use crate::wire;
 
-/// The protocol that clients of a mesh offer, and by which a server tells them from others.
-pub const MESH_PROTOCOL: &str = "kuma";
+/// ALPN protocol that mesh clients offer. Servers use it to tell mesh mTLS from other TLS.
+pub const MESH_ALPN: &str = "kuma";
 
-/// Time that a client may take for its handshake: as long as Envoy waits for its first bytes where a server name is looked for.
-/// Envoy has no limit of its own, and a chain that sends bytes on connects to the service meanwhile.
-pub(crate) const HANDSHAKE_MILLIS: u32 = 15_000;
+/// Timeout of a downstream TLS handshake, equal to the time that Envoy's TLS inspector waits for
+/// the first bytes. Envoy has no default limit, and a TCP proxy holds an upstream connection during
+/// the handshake.
+pub(crate) const HANDSHAKE_TIMEOUT_MILLIS: u32 = 15_000;
 
-/// The service as which a zone egress identifies itself.
+/// Service name in the identity of a zone egress.
 const ZONE_EGRESS: &str = "zone-egress";
 
-/// A transport socket, and the secrets that it asks for: dependencies of the part that it goes into.
+/// A transport socket and the SDS secrets that it references, which become dependencies of the
+/// resource that contains it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TlsSocket {
-    /// The socket.
+    /// The transport socket.
     pub socket: TransportSocket,
-    /// Sorted, each once.
+    /// Secret names, sorted and deduplicated.
     pub secrets: Vec<Arc<str>>,
 }
 
-/// TLS that ends at a gateway, for anybody (gateway-xds §2.4, §5.3). HTTPS negotiates HTTP's versions, TLS nothing.
+/// Builds the socket that terminates TLS at a gateway, without client authentication
+/// (gateway-xds §2.4, §5.3). If `http` is true, it negotiates HTTP/2 or HTTP/1.1 with ALPN.
 ///
 /// # Errors
-/// When there is no certificate: Envoy would refuse the listener.
+/// Returns an error if `certificates` is empty, because Envoy would reject the listener.
 pub fn downstream(certificates: &[SecretName], http: bool) -> Result<TlsSocket, String> {
     if certificates.is_empty() {
-        return Err("there is no certificate to serve: give one that can be used".to_owned());
+        return Err("no usable certificate: configure a valid one".to_owned());
     }
     let protocols: &[&str] = if http { &["h2", "http/1.1"] } else { &[] };
     let mut configs: Vec<SdsSecretConfig> = Vec::new();
@@ -83,43 +86,46 @@ pub fn downstream(certificates: &[SecretName], http: bool) -> Result<TlsSocket, 
     Ok(socket(&context, certificates.iter().cloned()))
 }
 
-/// A gateway's listener for proxies of every mesh (gateway-xds §2.6): any identity that any mesh has issued.
+/// Builds the socket of a cross-mesh gateway listener, which accepts an identity from any mesh
+/// (gateway-xds §2.6).
 pub fn cross_mesh(mesh: &str) -> TlsSocket {
-    of_mesh_server(mesh, SecretName::ca_of_all_meshes(), Vec::new())
+    mesh_server_socket(mesh, SecretName::ca_of_all_meshes(), Vec::new())
 }
 
-/// A sidecar's inbound (mesh-traffic §1.7): any identity of its mesh.
+/// Builds the socket of a sidecar inbound, which accepts any identity of its mesh
+/// (mesh-traffic §1.7).
 pub fn downstream_mesh(mesh: &str) -> TlsSocket {
     let prefix = MatchPattern::Prefix(format!("spiffe://{mesh}/"));
-    of_mesh_server(mesh, SecretName::ca(mesh), vec![san(SanType::Uri, prefix)])
+    mesh_server_socket(mesh, SecretName::ca(mesh), vec![san(SanType::Uri, prefix)])
 }
 
-fn of_mesh_server(mesh: &str, ca: SecretName, peers: Vec<SubjectAltNameMatcher>) -> TlsSocket {
+fn mesh_server_socket(mesh: &str, ca: SecretName, peers: Vec<SubjectAltNameMatcher>) -> TlsSocket {
     let identity = SecretName::identity(mesh);
     let context = DownstreamTlsContext {
-        common_tls_context: Some(of_mesh(&identity, &ca, peers)),
+        common_tls_context: Some(mesh_context(&identity, &ca, peers)),
         require_client_certificate: Some(BoolValue { value: true }),
         ..DownstreamTlsContext::default()
     };
     socket(&context, [identity, ca])
 }
 
-/// To a service of the mesh that is reached, or to anything through the zone egress (gateway-xds §4.6). That may be
-/// another mesh than the proxy's own, whose identity it shows (mesh-traffic §5.5).
+/// Builds the mTLS socket for connections to a service in `mesh`, directly or through the zone
+/// egress (gateway-xds §4.6). The proxy presents its identity from `own_mesh`, which can be a
+/// different mesh (mesh-traffic §5.5).
 ///
 /// # Errors
-/// When service and tags make a server name that Envoy does not take.
+/// Returns an error if the service and tags yield an SNI that is too long for Envoy.
 pub fn upstream_mesh(
-    (own, mesh): (&str, &str),
+    (own_mesh, mesh): (&str, &str),
     service: &str,
     destination: &Tags,
     through_egress: bool,
 ) -> Result<TlsSocket, String> {
     let peer = if through_egress { ZONE_EGRESS } else { service };
     let peer = MatchPattern::Exact(format!("spiffe://{mesh}/{peer}"));
-    let (identity, ca) = (SecretName::identity(own), SecretName::ca(mesh));
-    let mut common = of_mesh(&identity, &ca, vec![san(SanType::Uri, peer)]);
-    common.alpn_protocols = vec![MESH_PROTOCOL.to_owned()];
+    let (identity, ca) = (SecretName::identity(own_mesh), SecretName::ca(mesh));
+    let mut common = mesh_context(&identity, &ca, vec![san(SanType::Uri, peer)]);
+    common.alpn_protocols = vec![MESH_ALPN.to_owned()];
     let context = UpstreamTlsContext {
         common_tls_context: Some(common),
         sni: sni(service, destination, mesh)?,
@@ -128,28 +134,31 @@ pub fn upstream_mesh(
     Ok(socket(&context, [identity, ca]))
 }
 
-/// An end of a tunnel, which takes tunnels of whoever has this key, and of nobody else. `key` is its SHA-256 in base64.
+/// Builds the socket of a tunnel acceptor, which accepts only the peer with this public key. `key`
+/// is the base64 SHA-256 hash of the key's SPKI.
 pub fn tunnel_server(key: &str) -> TlsSocket {
     let context = DownstreamTlsContext {
-        common_tls_context: Some(of_tunnel(key)),
+        common_tls_context: Some(tunnel_context(key)),
         require_client_certificate: Some(BoolValue { value: true }),
         ..DownstreamTlsContext::default()
     };
     socket(&context, [SecretName::tunnel()])
 }
 
-/// The end that opens a tunnel, calling itself `id`, to whoever has this key.
+/// Builds the socket of a tunnel initiator, which sends `id` as the SNI and accepts only the peer
+/// with this public key.
 pub fn tunnel_client(key: &str, id: &str) -> TlsSocket {
     let context = UpstreamTlsContext {
-        common_tls_context: Some(of_tunnel(key)),
+        common_tls_context: Some(tunnel_context(key)),
         sni: id.to_owned(),
         ..UpstreamTlsContext::default()
     };
     socket(&context, [SecretName::tunnel()])
 }
 
-/// Zones have no authority in common. Each knows the keys of the others from their ZoneIngresses, which the global passes on.
-fn of_tunnel(key: &str) -> CommonTlsContext {
+/// Pins the peer's public key, because zones share no CA. The keys come from the ZoneIngresses that
+/// the global control plane syncs between zones.
+fn tunnel_context(key: &str) -> CommonTlsContext {
     let validation = CertificateValidationContext {
         verify_certificate_spki: vec![key.to_owned()],
         ..CertificateValidationContext::default()
@@ -166,8 +175,8 @@ fn of_tunnel(key: &str) -> CommonTlsContext {
     }
 }
 
-/// The own identity, and peers that the authorities `ca` vouch for.
-fn of_mesh(
+/// Builds a context that presents `identity` and validates peers against the bundle `ca`.
+fn mesh_context(
     identity: &SecretName,
     ca: &SecretName,
     peers: Vec<SubjectAltNameMatcher>,
@@ -187,34 +196,34 @@ fn of_mesh(
     }
 }
 
-/// TLS to an external service as it is wanted: `networking.tls` of an ExternalService, its data sources read.
+/// The `networking.tls` settings of an ExternalService, with data sources resolved.
 #[derive(Clone, Copy, Default)]
 pub struct ExternalTls<'a> {
-    /// The host that is connected to, a DNS name or an IP address.
+    /// The upstream host, as a DNS name or an IP address.
     pub host: &'a str,
-    /// `serverName`
+    /// The `serverName` field.
     pub server_name: Option<&'a str>,
-    /// `allowRenegotiation`
+    /// The `allowRenegotiation` field.
     pub allow_renegotiation: bool,
-    /// `caCert`; none: the server may be anybody.
+    /// The `caCert` field. If `None`, the server is not verified.
     pub ca: Option<Pem<'a>>,
-    /// `clientCert` and `clientKey`, of use together only.
+    /// The `clientCert` and `clientKey` fields, which are only used together.
     pub client: Option<(Pem<'a>, Pem<'a>)>,
-    /// `skipHostnameVerification`: the authority is asked for, the name is not.
+    /// The `skipHostnameVerification` field. If true, the CA is verified but the hostname is not.
     pub skip_hostname_verification: bool,
 }
 
-/// PEM that is given for a field.
+/// The PEM data of a TLS field.
 #[derive(Clone, Copy)]
 pub enum Pem<'a> {
-    /// The text of the field.
+    /// The resolved data.
     Given(&'a [u8]),
-    /// A secret that nobody has offline: a placeholder stands for it.
+    /// A secret that is not available in offline rendering and is replaced by a placeholder.
     Absent,
 }
 
 impl std::fmt::Debug for Pem<'_> {
-    /// Without the text: it may be a key.
+    /// Omits the data, which can be a private key.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             Self::Given(_) => "Given",
@@ -224,7 +233,7 @@ impl std::fmt::Debug for Pem<'_> {
 }
 
 impl std::fmt::Debug for ExternalTls<'_> {
-    /// Without the client's key.
+    /// Omits the client key.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ExternalTls")
             .field("host", &self.host)
@@ -233,23 +242,25 @@ impl std::fmt::Debug for ExternalTls<'_> {
     }
 }
 
-/// To an external service directly (gateway-xds §4.7): all inline, for none of it is the mesh's.
+/// Builds the socket for direct TLS to an external service (gateway-xds §4.7). All certificates are
+/// inline, because none belongs to the mesh.
 ///
 /// # Errors
-/// Field below `networking.tls`, and why Envoy would refuse it: then that cluster alone cannot be served.
+/// Returns the field under `networking.tls` and the reason if Envoy would reject it. Only that
+/// cluster is affected.
 pub fn upstream_external(tls: &ExternalTls<'_>) -> Result<TransportSocket, (&'static str, String)> {
-    let of_host = Some(tls.host).filter(|host| host.parse::<IpAddr>().is_err());
-    let server = tls.server_name.filter(|name| !name.is_empty()).or(of_host);
+    let dns_host = Some(tls.host).filter(|host| host.parse::<IpAddr>().is_err());
+    let server = tls.server_name.filter(|name| !name.is_empty()).or(dns_host);
     let name = server.unwrap_or_default();
-    if name.len() > LONGEST {
+    if name.len() > MAX_SNI_BYTES {
         let reason = format!(
-            "the server name (SNI) has {} bytes, and Envoy takes {}",
+            "the server name (SNI) is {} bytes long, but Envoy allows at most {}",
             name.len(),
-            LONGEST
+            MAX_SNI_BYTES
         );
         return Err(("serverName", reason));
     }
-    let validation = verification(tls, server.unwrap_or(tls.host))?;
+    let validation = validation_context(tls, server.unwrap_or(tls.host))?;
     let client = match tls.client {
         None => None,
         Some((Pem::Given(certificate), Pem::Given(key))) => {
@@ -271,8 +282,9 @@ pub fn upstream_external(tls: &ExternalTls<'_>) -> Result<TransportSocket, (&'st
     Ok(socket(&context, []).socket)
 }
 
-/// The server must have a certificate of the authority, for this name; without an authority nothing is verified.
-fn verification(
+/// Builds a validation context that requires a certificate for `name` from the configured CA.
+/// Returns `None` if there is no CA, in which case nothing is verified.
+fn validation_context(
     tls: &ExternalTls<'_>,
     name: &str,
 ) -> Result<Option<CertificateValidationContext>, (&'static str, String)> {
@@ -288,7 +300,7 @@ fn verification(
     };
     let names = types
         .iter()
-        .map(|of| san(*of, MatchPattern::Exact(name.to_owned())));
+        .map(|san_type| san(*san_type, MatchPattern::Exact(name.to_owned())));
     Ok(Some(CertificateValidationContext {
         trusted_ca: secret::source(Specifier::InlineString(ca.as_str().to_owned())),
         match_typed_subject_alt_names: names.collect(),
@@ -304,11 +316,13 @@ fn inline(certificate: &ServerCertificate) -> TlsCertificate {
     }
 }
 
-/// `Cluster.transport_socket_matches`: the field that [`socket_match`] is appended as.
-pub const SOCKET_MATCHES: u32 = 43;
+/// Field number of `Cluster.transport_socket_matches`, under which the result of [`socket_match`]
+/// is appended.
+pub const SOCKET_MATCHES_FIELD: u32 = 43;
 
-/// An encoded `Cluster.TransportSocketMatch`: the socket for those endpoints of a cluster whose metadata has these tags
-/// (gateway-xds §4.7). Encoded, because tags are a map that must have an order (see `wire`).
+/// Encodes a `Cluster.TransportSocketMatch` that uses `socket` for the endpoints whose metadata has
+/// these tags (gateway-xds §4.7). It is encoded by hand because the tag map needs a deterministic
+/// order (see `wire`).
 pub fn socket_match(host: &str, tags: &Tags, socket: &TransportSocket) -> Vec<u8> {
     let tags: BTreeMap<&str, Kind> = tags
         .iter()
@@ -316,14 +330,14 @@ pub fn socket_match(host: &str, tags: &Tags, socket: &TransportSocket) -> Vec<u8
         .collect();
     let mut body = Vec::new();
     wire::append(&mut body, 1, host.as_bytes());
-    wire::append(&mut body, 2, &wire::structure(&tags));
+    wire::append(&mut body, 2, &wire::encode_struct(&tags));
     wire::append(&mut body, 3, &socket.encode_to_vec());
     body
 }
 
-fn san(of: SanType, pattern: MatchPattern) -> SubjectAltNameMatcher {
+fn san(san_type: SanType, pattern: MatchPattern) -> SubjectAltNameMatcher {
     SubjectAltNameMatcher {
-        san_type: of as i32,
+        san_type: san_type as i32,
         matcher: Some(StringMatcher {
             match_pattern: Some(pattern),
             ..StringMatcher::default()

@@ -1,4 +1,4 @@
-//! The listener filter that looks whether a client speaks TLS, and for which host.
+//! The TLS inspector listener filter, which detects TLS and reads the SNI.
 
 use torii_proto::envoy::config::listener::v3::ListenerFilter;
 use torii_proto::envoy::config::listener::v3::listener_filter::ConfigType;
@@ -6,7 +6,7 @@ use torii_proto::envoy::extensions::filters::listener::tls_inspector::v3::TlsIns
 
 use crate::wire;
 
-/// The filter. It waits for the client's first bytes, and so must clients who wait for the service's.
+/// Builds the filter. It waits for the client's first bytes, which delays server-first protocols.
 pub(crate) fn tls_inspector() -> ListenerFilter {
     ListenerFilter {
         name: "envoy.filters.listener.tls_inspector".to_owned(),

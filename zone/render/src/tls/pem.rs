@@ -1,30 +1,32 @@
-//! PEM blocks: found in any text, written in one form. Knows nothing of what is in them.
+//! Extracts PEM blocks from text and writes them in canonical form, without interpreting their
+//! contents.
 
 use pem::{EncodeConfig, LineEnding, Pem};
 
 const BEGIN: &[u8] = b"-----BEGIN ";
 
-/// A block: its type, such as `CERTIFICATE`, and what it holds.
+/// A PEM block with its label, such as `CERTIFICATE`, and its decoded contents.
 pub(super) struct Block {
     pub(super) label: String,
     pub(super) der: Vec<u8>,
-    /// The block is locked with a password, in the way of old.
+    /// Whether the block is password-protected, by legacy PEM encryption or PKCS#8.
     pub(super) encrypted: bool,
 }
 
-/// The blocks of a text in order. What is outside of them is ignored (gateway-xds §7.1); a block that is damaged is
-/// not, for a chain without one of its certificates would go unnoticed.
+/// Returns the PEM blocks of `text` in order. Text outside of blocks is ignored (gateway-xds §7.1).
+/// A malformed block is an error, because a chain with a missing certificate would otherwise go
+/// unnoticed.
 pub(super) fn blocks(text: &[u8]) -> Result<Vec<Block>, String> {
-    // The library's own words may quote a part of what it read.
+    // Discard the library's error, which can quote the input.
     let blocks = pem::parse_many(text).map_err(|_| {
-        "a PEM block is damaged: look at its base64 text and at its first and last line".to_owned()
+        "malformed PEM block: check its base64 data and its BEGIN and END lines".to_owned()
     })?;
-    let begun = text
+    let begin_count = text
         .windows(BEGIN.len())
         .filter(|window| *window == BEGIN)
         .count();
-    if begun != blocks.len() {
-        return Err("a PEM block has no end: '-----END …-----' is missing".to_owned());
+    if begin_count != blocks.len() {
+        return Err("unterminated PEM block: '-----END …-----' is missing".to_owned());
     }
     let blocks = blocks.into_iter().map(|block| Block {
         label: block.tag().to_owned(),
@@ -35,7 +37,7 @@ pub(super) fn blocks(text: &[u8]) -> Result<Vec<Block>, String> {
     Ok(blocks.collect())
 }
 
-/// A block as text: lines of 64 characters that end with a line feed.
+/// Encodes a PEM block with 64-character lines and LF line endings.
 pub(super) fn encode(label: &str, der: Vec<u8>) -> String {
     let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
     pem::encode_config(&Pem::new(label, der), config)

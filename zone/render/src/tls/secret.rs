@@ -1,4 +1,4 @@
-//! Secrets (SDS): their names and their messages (gateway-xds §7, mesh-traffic §1.6).
+//! Names and builds SDS secrets (gateway-xds §7, mesh-traffic §1.6).
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,48 +16,49 @@ use crate::resource::XdsResource;
 use crate::tls::certificate::{CaBundle, ServerCertificate};
 use crate::tls::secret_string::SecretString;
 
-/// Name of a secret. Cheap to clone.
+/// Name of an SDS secret. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SecretName(Arc<str>);
 
 impl SecretName {
-    /// Of a listener's certificate: `cert.<rsa|ecdsa>:<kind>:<id>` (gateway-xds §7.1).
+    /// Returns the name of a listener certificate: `cert.<rsa|ecdsa>:<kind>:<id>`
+    /// (gateway-xds §7.1).
     pub fn server(source: &CertificateSource<'_>, certificate: &ServerCertificate) -> Self {
         let key_type = certificate.key_type.as_str();
         let name = match source {
             CertificateSource::Secret(name) => format!("cert.{key_type}:secret:{name}"),
             CertificateSource::File(path) => format!("cert.{key_type}:file:{path}"),
             CertificateSource::Inline(hostnames) => {
-                inline(key_type, "inline", hostnames, certificate)
+                inline_name(key_type, "inline", hostnames, certificate)
             }
             CertificateSource::InlineString(hostnames) => {
-                inline(key_type, "inlineString", hostnames, certificate)
+                inline_name(key_type, "inlineString", hostnames, certificate)
             }
         };
         Self(name.into())
     }
 
-    /// Of the proxy's own certificate in its mesh.
+    /// Returns the name of the proxy's identity certificate in `mesh`.
     pub fn identity(mesh: &str) -> Self {
         Self(format!("identity_cert:secret:{mesh}").into())
     }
 
-    /// Of the certificate that an ingress shows at the other end of a tunnel.
+    /// Returns the name of the certificate that an ingress presents to its tunnel peer.
     pub fn tunnel() -> Self {
         Self("tunnel_cert".into())
     }
 
-    /// Of the authorities of one mesh.
+    /// Returns the name of a mesh's CA bundle.
     pub fn ca(mesh: &str) -> Self {
         Self(format!("mesh_ca:secret:{mesh}").into())
     }
 
-    /// Of the authorities of every mesh that has any.
+    /// Returns the name of the combined CA bundle of all meshes.
     pub fn ca_of_all_meshes() -> Self {
         Self::ca("all")
     }
 
-    /// The name.
+    /// Returns the name as a string.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -75,22 +76,22 @@ impl From<SecretName> for Arc<str> {
     }
 }
 
-/// Source of a listener's certificate: the kind of its `DataSource`, and what identifies it.
+/// The `DataSource` kind of a listener certificate and the value that identifies it.
 #[derive(Clone, Copy, Debug)]
 pub enum CertificateSource<'a> {
-    /// Name of a Secret of the gateway's mesh.
+    /// Name of a Secret in the gateway's mesh.
     Secret(&'a str),
-    /// Path on the control plane.
+    /// Path of a file on the control plane.
     File(&'a str),
-    /// In the listener, as bytes: the hostnames that the certificate is served for.
+    /// Inline bytes, identified by the hostnames that the certificate is served for.
     Inline(&'a [&'a str]),
-    /// In the listener, as text: likewise.
+    /// An inline string, identified in the same way.
     InlineString(&'a [&'a str]),
 }
 
-/// Hostnames alone are not unique: two ports may have one hostname and different certificates. So the certificate
-/// itself is a part of the name (DO, gateway-xds §7.1).
-fn inline(
+/// Returns the name of an inline certificate. It includes a hash of the chain, because two ports
+/// can serve the same hostname with different certificates (DO, gateway-xds §7.1).
+fn inline_name(
     key_type: &str,
     kind: &str,
     hostnames: &[&str],
@@ -100,16 +101,16 @@ fn inline(
 
     let mut name = format!("cert.{key_type}:{kind}:{}:", hostnames.join(":"));
     for byte in &Sha256::digest(&certificate.chain)[..8] {
-        // Writing to a string cannot fail.
+        // Writing to a `String` cannot fail.
         let _ = write!(name, "{byte:02x}");
     }
     name
 }
 
-/// A listener's certificate.
+/// Builds the secret of a listener certificate.
 pub fn server(name: &SecretName, certificate: &ServerCertificate) -> XdsResource {
     let text = |text: &str| source(Specifier::InlineString(text.to_owned()));
-    part(
+    to_resource(
         name,
         Type::TlsCertificate(TlsCertificate {
             certificate_chain: text(&certificate.chain),
@@ -119,19 +120,19 @@ pub fn server(name: &SecretName, certificate: &ServerCertificate) -> XdsResource
     )
 }
 
-/// The proxy's own certificate in its mesh, with its chain.
+/// Builds the secret of the proxy's identity certificate and chain in `mesh`.
 pub fn identity(mesh: &str, chain: &str, key: &SecretString) -> XdsResource {
-    own(&SecretName::identity(mesh), chain, key)
+    certificate_secret(&SecretName::identity(mesh), chain, key)
 }
 
-/// The certificate that an ingress shows at the other end of a tunnel.
+/// Builds the secret of the certificate that an ingress presents to its tunnel peer.
 pub fn tunnel(chain: &str, key: &SecretString) -> XdsResource {
-    own(&SecretName::tunnel(), chain, key)
+    certificate_secret(&SecretName::tunnel(), chain, key)
 }
 
-fn own(name: &SecretName, chain: &str, key: &SecretString) -> XdsResource {
+fn certificate_secret(name: &SecretName, chain: &str, key: &SecretString) -> XdsResource {
     let bytes = |text: &str| source(Specifier::InlineBytes(text.as_bytes().to_vec()));
-    part(
+    to_resource(
         name,
         Type::TlsCertificate(TlsCertificate {
             certificate_chain: bytes(chain),
@@ -141,28 +142,29 @@ fn own(name: &SecretName, chain: &str, key: &SecretString) -> XdsResource {
     )
 }
 
-/// The authorities of one mesh.
+/// Builds the secret of a mesh's CA bundle.
 pub fn ca(mesh: &str, bundle: &CaBundle) -> XdsResource {
-    trusted(&SecretName::ca(mesh), [bundle])
+    trust_bundle(&SecretName::ca(mesh), [bundle])
 }
 
-/// The authorities of all meshes: those of the others in the order of their names, then the own (gateway-xds §7.2).
+/// Builds the secret of the combined CA bundle: the other meshes ordered by name, then the proxy's
+/// own mesh (gateway-xds §7.2).
 pub fn ca_of_all_meshes<'a>(
     others: impl IntoIterator<Item = &'a CaBundle>,
     own: &'a CaBundle,
 ) -> XdsResource {
-    trusted(
+    trust_bundle(
         &SecretName::ca_of_all_meshes(),
         others.into_iter().chain([own]),
     )
 }
 
-pub(crate) fn trusted<'a>(
+pub(crate) fn trust_bundle<'a>(
     name: &SecretName,
     bundles: impl IntoIterator<Item = &'a CaBundle>,
 ) -> XdsResource {
     let texts: Vec<_> = bundles.into_iter().map(CaBundle::as_str).collect();
-    part(
+    to_resource(
         name,
         Type::ValidationContext(CertificateValidationContext {
             trusted_ca: source(Specifier::InlineBytes(texts.join("\n").into_bytes())),
@@ -171,7 +173,7 @@ pub(crate) fn trusted<'a>(
     )
 }
 
-/// A data source that holds its data itself.
+/// Builds an inline data source.
 pub(super) fn source(specifier: Specifier) -> Option<DataSource> {
     Some(DataSource {
         specifier: Some(specifier),
@@ -179,7 +181,7 @@ pub(super) fn source(specifier: Specifier) -> Option<DataSource> {
     })
 }
 
-fn part(name: &SecretName, content: Type) -> XdsResource {
+fn to_resource(name: &SecretName, content: Type) -> XdsResource {
     let secret = Secret {
         name: name.as_str().to_owned(),
         r#type: Some(content),

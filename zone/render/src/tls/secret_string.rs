@@ -1,18 +1,19 @@
-//! Text that must not be seen: it is written to Envoy's messages and nowhere else.
+//! A string wrapper that keeps secrets out of debug output. The value is written only to Envoy
+//! configuration.
 
 use std::fmt;
 
-/// A private key in PEM.
+/// A private key in PEM format, redacted in debug output.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SecretString(String);
 
 impl SecretString {
-    /// From here on it does not show.
+    /// Wraps a secret value.
     pub fn new(text: impl Into<String>) -> Self {
         Self(text.into())
     }
 
-    /// The text, for a message that goes to Envoy.
+    /// Returns the secret value for use in Envoy configuration.
     pub fn expose(&self) -> &str {
         &self.0
     }
@@ -29,7 +30,7 @@ mod tests {
     use super::SecretString;
 
     #[test]
-    fn a_secret_text_does_not_show() {
+    fn debug_output_is_redacted() {
         let text = SecretString::new("key");
         assert_eq!(format!("{text:?}"), "<hidden>");
         assert_eq!(text.expose(), "key");

@@ -1,44 +1,46 @@
-//! Server names between proxies of meshes (mesh-traffic §1.8).
+//! Builds the server names (SNI) that mesh proxies use to address services (mesh-traffic §1.8).
 
 use torii_mesh::ExportedPort;
 use torii_resource::tags::{ANY, MESH, SERVICE, Tags};
 
-/// The key under which a server name holds its mesh: not that of the tag.
+/// Key of the mesh in a server name. It differs from the `kuma.io/mesh` tag.
 const MESH_KEY: &str = "mesh";
 
-/// Most bytes of a server name that Envoy 1.40 takes.
-pub(super) const LONGEST: usize = 255;
+/// Maximum SNI length in Envoy 1.40.
+pub(super) const MAX_SNI_BYTES: usize = 255;
 
-/// The server name for a service with a destination's tags in the mesh that it is in:
-/// `<service>{<key>=<value>,…}`, keys in order of their bytes, the mesh among them. A tag with any value says nothing, and no
-/// ingress could look for it.
+/// Returns the server name for a service in `mesh` with the destination's tags:
+/// `<service>{<key>=<value>,…}`. Keys are in byte order and include the mesh. Wildcard tags are
+/// omitted, because they select nothing and an ingress could not match them.
 ///
 /// # Errors
-/// When it is longer than Envoy takes: the cluster would be refused.
+/// Returns an error if the name is longer than Envoy allows, in which case it would reject the
+/// cluster.
 pub fn sni(service: &str, tags: &Tags, mesh: &str) -> Result<String, String> {
-    let mut all: Tags = tags
+    let mut sni_tags: Tags = tags
         .iter()
         .filter(|(key, value)| !matches!(key.as_str(), SERVICE | MESH) && *value != ANY)
         .map(|(key, value)| (key.clone(), value.clone()))
         .collect();
-    all.insert(MESH_KEY.to_owned(), mesh.to_owned());
-    let pairs: Vec<_> = all
+    sni_tags.insert(MESH_KEY.to_owned(), mesh.to_owned());
+    let pairs: Vec<_> = sni_tags
         .iter()
         .map(|(key, value)| format!("{key}={value}"))
         .collect();
     let name = format!("{service}{{{}}}", pairs.join(","));
-    if name.len() > LONGEST {
+    if name.len() > MAX_SNI_BYTES {
         return Err(format!(
-            "service and tags make a server name (SNI) of {} bytes, and Envoy takes {LONGEST}: use shorter or fewer tags",
+            "the service and tags yield a server name (SNI) of {} bytes, but Envoy allows at most {MAX_SNI_BYTES}: use shorter or fewer tags",
             name.len()
         ));
     }
     Ok(name)
 }
 
-/// The server names by which clients of newer Kuma zones ask for a port of a MeshService or MeshMultiZoneService that is in this
-/// zone (names §8.1): the one with a hash, and the one from 2.14 on, where all of its parts fit.
-pub(crate) fn of_port(mesh: &str, zone: &str, port: &ExportedPort) -> Vec<String> {
+/// Returns the server names that clients in newer Kuma zones use for a port of a MeshService or
+/// MeshMultiZoneService in this zone (names §8.1): the hashed name, and the name used since Kuma
+/// 2.14 if it is a valid DNS name.
+pub(crate) fn port_server_names(mesh: &str, zone: &str, port: &ExportedPort) -> Vec<String> {
     let ExportedPort {
         multi_zone,
         name,
@@ -47,16 +49,16 @@ pub(crate) fn of_port(mesh: &str, zone: &str, port: &ExportedPort) -> Vec<String
         port,
         ..
     } = port;
-    let elsewhere = match namespace {
+    let qualified_name = match namespace {
         Some(namespace) if !multi_zone => format!("{name}.{namespace}"),
         _ => name.clone(),
     };
     let kind = if *multi_zone { "mzms" } else { "ms" };
-    let hash = fnv1a(&format!("{elsewhere};{mesh};"));
+    let hash = fnv1a(&format!("{qualified_name};{mesh};"));
     let hashed = format!(
         "a{hash:016x}.{}.{port}.{}.{kind}",
-        cut(&elsewhere),
-        cut(mesh)
+        truncate_label(&qualified_name),
+        truncate_label(mesh)
     );
     let kind = if *multi_zone { "mzsvc" } else { "msvc" };
     let mut parts = vec!["sni", kind, mesh];
@@ -66,31 +68,31 @@ pub(crate) fn of_port(mesh: &str, zone: &str, port: &ExportedPort) -> Vec<String
     }
     parts.extend([name.as_str(), port_name]);
     let resource = parts.join(".");
-    let fits = resource.len() <= 253 && parts.iter().all(|part| is_label(part));
+    let is_valid = resource.len() <= 253 && parts.iter().all(|part| is_label(part));
     [hashed]
         .into_iter()
-        .chain(fits.then_some(resource))
+        .chain(is_valid.then_some(resource))
         .collect()
 }
 
-/// A part that is longer than a label may be loses its end (mesh-traffic §1.8).
-fn cut(part: &str) -> String {
+/// Truncates a part to the maximum length of a DNS label (mesh-traffic §1.8).
+fn truncate_label(part: &str) -> String {
     match part.char_indices().nth(62) {
         Some((end, _)) => format!("{}x", &part[..end]),
         None => part.to_owned(),
     }
 }
 
-/// RFC 1123.
+/// Returns whether `part` is a valid RFC 1123 label.
 fn is_label(part: &str) -> bool {
-    let good = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+    let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     (1..=63).contains(&part.len())
-        && part.bytes().all(good)
+        && part.bytes().all(is_allowed)
         && !part.starts_with('-')
         && !part.ends_with('-')
 }
 
-/// FNV-1a, 64 bits.
+/// Returns the 64-bit FNV-1a hash.
 fn fnv1a(text: &str) -> u64 {
     text.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
@@ -109,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_name_is_the_service_with_its_tags_and_mesh_in_order() {
+    fn sni_lists_tags_and_mesh_in_order() {
         for (pairs, expected) in [
             (&[][..], "backend{mesh=default}"),
             (&[(SERVICE, "backend")], "backend{mesh=default}"),
@@ -130,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn ports_of_services_have_the_names_of_the_reference() {
+    fn port_server_names_match_kuma_spec() {
         let port = |multi_zone, namespace: Option<&str>| ExportedPort {
             multi_zone,
             name: "backend".to_owned(),
@@ -140,28 +142,34 @@ mod tests {
             endpoints: Vec::new(),
         };
         assert_eq!(
-            of_port("demo", "east", &port(false, None)),
+            port_server_names("demo", "east", &port(false, None)),
             [
                 "ae10a8071b8a8eeb8.backend.8080.demo.ms",
                 "sni.msvc.demo.east.backend.http"
             ]
         );
-        let of_mesh = of_port("demo", "east", &port(true, None));
-        assert!(of_mesh[0].ends_with(".demo.mzms"), "{of_mesh:?}");
-        assert_eq!(of_mesh[1], "sni.mzsvc.demo.backend.http");
-        let namespaced = of_port("demo", "east", &port(false, Some("shop")));
+        let multi_zone_names = port_server_names("demo", "east", &port(true, None));
+        assert!(
+            multi_zone_names[0].ends_with(".demo.mzms"),
+            "{multi_zone_names:?}"
+        );
+        assert_eq!(multi_zone_names[1], "sni.mzsvc.demo.backend.http");
+        let namespaced = port_server_names("demo", "east", &port(false, Some("shop")));
         assert_eq!(namespaced[1], "sni.msvc.demo.east.shop.backend.http");
-        assert_eq!(of_port("De_mo", "east", &port(false, None)).len(), 1);
+        assert_eq!(
+            port_server_names("De_mo", "east", &port(false, None)).len(),
+            1
+        );
     }
 
     #[test]
-    fn a_server_name_that_envoy_would_refuse_is_an_error() {
+    fn sni_over_envoy_limit_is_rejected() {
         let rest = "{mesh=m}".len();
-        let longest = "a".repeat(LONGEST - rest);
-        assert_eq!(sni(&longest, &tags(&[]), "m").unwrap().len(), LONGEST);
+        let longest = "a".repeat(MAX_SNI_BYTES - rest);
+        assert_eq!(sni(&longest, &tags(&[]), "m").unwrap().len(), MAX_SNI_BYTES);
         let error = sni(&format!("{longest}a"), &tags(&[]), "m").unwrap_err();
         assert!(error.contains("256 bytes"), "{error}");
-        // Bytes count, not characters.
+        // The limit is in bytes, not characters.
         assert!(sni(&"ä".repeat(128), &tags(&[]), "m").is_err());
     }
 }

@@ -1,4 +1,5 @@
-//! The end that takes tunnels: one port for those that come, and one that leads to each hidden ingress.
+//! Renders the tunnel acceptor: one port that accepts tunnels, and one forwarding port for each
+//! initiator.
 
 use torii_mesh::{InitiatorIngress, ZoneProxy};
 use torii_proto::envoy::config::cluster::v3::cluster::{
@@ -18,45 +19,51 @@ use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::
 };
 
 use crate::inbound::cluster::IDLE_TIMEOUT_MILLIS;
-use crate::ingress::listener::asks_for;
+use crate::ingress::listener::sni_match;
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
-use crate::tls::context::{HANDSHAKE_MILLIS, tunnel_server};
+use crate::tls::context::{HANDSHAKE_TIMEOUT_MILLIS, tunnel_server};
 use crate::tls::inspector::tls_inspector;
 use crate::tunnel::message::{ReverseConnectionClusterConfig, ReverseTunnel, Validation};
-use crate::tunnel::{ASK_MILLIS, cluster, http2, lasting};
+use crate::tunnel::{PING_INTERVAL_MILLIS, base_cluster, http2, no_idle_timeout};
 use crate::upstream::cluster::BUFFER_LIMIT;
 use crate::upstream::name;
 use crate::wire;
 
-/// Adds the listeners and clusters for tunnels, of which there is one at least.
+/// Adds the listeners and clusters for `initiators`, which must not be empty.
 pub(super) fn add(
     proxy: &ZoneProxy,
     port: u32,
-    hidden: &[InitiatorIngress],
-    parts: &mut XdsSnapshot,
+    initiators: &[InitiatorIngress],
+    snapshot: &mut XdsSnapshot,
 ) {
     let mut chains = Vec::new();
     let mut secrets = Vec::new();
-    for one in hidden {
-        let to = format!("tunnel:{}", one.id);
-        parts.insert(TypeUrl::Cluster, behind(&to, &one.id));
-        parts.insert(TypeUrl::Listener, door(proxy, one.port, &to));
-        let (chain, asked) = taking(one);
+    for initiator in initiators {
+        let cluster_name = format!("tunnel:{}", initiator.id);
+        snapshot.insert(
+            TypeUrl::Cluster,
+            reverse_cluster(&cluster_name, &initiator.id),
+        );
+        snapshot.insert(
+            TypeUrl::Listener,
+            forwarding_listener(proxy, initiator.port, &cluster_name),
+        );
+        let (chain, chain_secrets) = tunnel_chain(initiator);
         chains.push(chain);
-        secrets.extend(asked);
+        secrets.extend(chain_secrets);
     }
     let listener = Listener {
         filter_chains: chains,
         listener_filters: vec![tls_inspector()],
-        ..listener(proxy, "tunnels", port)
+        ..base_listener(proxy, "tunnels", port)
     };
-    let part = XdsResource::new(listener.name.clone(), &listener);
-    parts.insert(TypeUrl::Listener, part.with_secrets(secrets));
+    let resource = XdsResource::new(listener.name.clone(), &listener);
+    snapshot.insert(TypeUrl::Listener, resource.with_secrets(secrets));
 }
 
-fn listener(proxy: &ZoneProxy, what: &str, port: u32) -> Listener {
+fn base_listener(proxy: &ZoneProxy, prefix: &str, port: u32) -> Listener {
     Listener {
-        name: format!("{what}:{}:{port}", proxy.address),
+        name: format!("{prefix}:{}:{port}", proxy.address),
         address: Some(wire::address(&proxy.address, port)),
         traffic_direction: TrafficDirection::Inbound as i32,
         per_connection_buffer_limit_bytes: wire::number(BUFFER_LIMIT),
@@ -64,42 +71,43 @@ fn listener(proxy: &ZoneProxy, what: &str, port: u32) -> Listener {
     }
 }
 
-/// Takes the tunnels of one hidden ingress. Its name is a claim; the key proves it, so each name has a chain of its own.
-fn taking(hidden: &InitiatorIngress) -> (FilterChain, Vec<std::sync::Arc<str>>) {
-    let tls = tunnel_server(&hidden.key);
+/// Builds the filter chain that accepts the tunnels of one initiator. The name that an initiator
+/// claims is authenticated only by its key, so each name has its own chain.
+fn tunnel_chain(initiator: &InitiatorIngress) -> (FilterChain, Vec<std::sync::Arc<str>>) {
+    let tls = tunnel_server(&initiator.key);
     let filter = ReverseTunnel {
-        ping_interval: wire::millis(ASK_MILLIS),
+        ping_interval: wire::millis(PING_INTERVAL_MILLIS),
         validation: Some(Validation {
-            cluster_id_format: hidden.id.clone(),
+            cluster_id_format: initiator.id.clone(),
         }),
     };
     let chain = FilterChain {
-        filter_chain_match: asks_for(std::slice::from_ref(&hidden.id)),
+        filter_chain_match: sni_match(std::slice::from_ref(&initiator.id)),
         filters: vec![Filter {
             name: "envoy.filters.network.reverse_tunnel".to_owned(),
             config_type: Some(ConfigType::TypedConfig(wire::any(&filter))),
         }],
         transport_socket: Some(tls.socket),
-        transport_socket_connect_timeout: wire::millis(HANDSHAKE_MILLIS),
+        transport_socket_connect_timeout: wire::millis(HANDSHAKE_TIMEOUT_MILLIS),
         ..FilterChain::default()
     };
     (chain, tls.secrets)
 }
 
-/// The cluster of whoever has opened tunnels under this name.
-fn behind(name: &str, id: &str) -> XdsResource {
-    let of = ReverseConnectionClusterConfig {
+/// Builds the cluster that connects through the tunnels opened under `id`.
+fn reverse_cluster(name: &str, id: &str) -> XdsResource {
+    let config = ReverseConnectionClusterConfig {
         host_id_format: id.to_owned(),
     };
-    let mut cluster = cluster(name);
-    cluster.alt_stat_name = name::statistics(name);
+    let mut cluster = base_cluster(name);
+    cluster.alt_stat_name = name::stats_name(name);
     cluster.lb_policy = LbPolicy::ClusterProvided as i32;
     cluster.cluster_discovery_type = Some(ClusterDiscoveryType::ClusterType(CustomClusterType {
         name: "envoy.clusters.reverse_connection".to_owned(),
-        typed_config: Some(wire::any(&of)),
+        typed_config: Some(wire::any(&config)),
     }));
     let options = HttpProtocolOptions {
-        common_http_protocol_options: lasting(),
+        common_http_protocol_options: no_idle_timeout(),
         upstream_protocol_options: Some(UpstreamProtocolOptions::ExplicitHttpConfig(
             ExplicitHttpConfig {
                 protocol_config: Some(ProtocolConfig::Http2ProtocolOptions(http2())),
@@ -107,7 +115,7 @@ fn behind(name: &str, id: &str) -> XdsResource {
         )),
         ..HttpProtocolOptions::default()
     };
-    // One key only: with a second one the map has to be written by `wire`.
+    // A single key encodes deterministically. With more keys, the map must be encoded by `wire`.
     cluster.typed_extension_protocol_options.insert(
         "envoy.extensions.upstreams.http.v3.HttpProtocolOptions".to_owned(),
         wire::any(&options),
@@ -115,13 +123,14 @@ fn behind(name: &str, id: &str) -> XdsResource {
     XdsResource::new(name, &cluster)
 }
 
-/// The port by which all zones reach a hidden ingress: what comes is sent through a tunnel as it is.
-fn door(proxy: &ZoneProxy, port: u32, to: &str) -> XdsResource {
-    let send = TcpProxy {
-        stat_prefix: name::statistics(to),
-        cluster_specifier: Some(ClusterSpecifier::Cluster(to.to_owned())),
+/// Builds the listener through which other zones reach an initiator. It forwards connections
+/// unchanged through a tunnel.
+fn forwarding_listener(proxy: &ZoneProxy, port: u32, cluster_name: &str) -> XdsResource {
+    let tcp_proxy = TcpProxy {
+        stat_prefix: name::stats_name(cluster_name),
+        cluster_specifier: Some(ClusterSpecifier::Cluster(cluster_name.to_owned())),
         idle_timeout: wire::millis(IDLE_TIMEOUT_MILLIS),
-        // The other end looks at no name: everything goes to its ingress.
+        // The initiator ignores the hostname and forwards everything to its ingress listener.
         tunneling_config: Some(TunnelingConfig {
             hostname: "ingress:1".to_owned(),
             ..TunnelingConfig::default()
@@ -132,11 +141,11 @@ fn door(proxy: &ZoneProxy, port: u32, to: &str) -> XdsResource {
         filter_chains: vec![FilterChain {
             filters: vec![Filter {
                 name: "envoy.filters.network.tcp_proxy".to_owned(),
-                config_type: Some(ConfigType::TypedConfig(wire::any(&send))),
+                config_type: Some(ConfigType::TypedConfig(wire::any(&tcp_proxy))),
             }],
             ..FilterChain::default()
         }],
-        ..listener(proxy, "hidden", port)
+        ..base_listener(proxy, "hidden", port)
     };
-    XdsResource::new(listener.name.clone(), &listener).with_clusters([to.into()])
+    XdsResource::new(listener.name.clone(), &listener).with_clusters([cluster_name.into()])
 }

@@ -1,4 +1,5 @@
-//! The end that opens tunnels: a listener to which nobody connects, for it makes its connections itself.
+//! Renders the tunnel initiator: a listener that opens outbound connections instead of accepting
+//! inbound ones.
 
 use std::net::IpAddr;
 
@@ -31,50 +32,69 @@ use torii_proto::envoy::google::protobuf::Duration;
 
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::tls::context::tunnel_client;
-use crate::tunnel::{cluster_of, http2, lasting};
+use crate::tunnel::{http2, no_idle_timeout, single_endpoint_cluster};
 use crate::wire;
 
-/// Tunnels that each worker opens. Each worker at the other end needs one of its own: it can use no other's.
-const TUNNELS: u32 = 4;
-const INSIDE: &str = "tunnel:inside";
+/// Number of tunnels that each Envoy worker opens. Every worker of the acceptor needs its own,
+/// because workers cannot share tunnels.
+const TUNNELS_PER_WORKER: u32 = 4;
+const INTERNAL_CLUSTER: &str = "tunnel:inside";
 const CONNECT: &str = "CONNECT";
 
-/// Adds the listener that opens tunnels to `hub` under the name `id`, and lets out at the listener `inside` what comes.
-pub(super) fn add(id: &str, hub: &AcceptorIngress, inside: &str, parts: &mut XdsSnapshot) {
-    // Other addresses are other tunnels: those to the old one end with the old listener. ':' has a meaning in what it is called.
-    let to = format!("tunnel-{}-{}", hub.address.replace(':', "-"), hub.port);
-    let of = match hub.address.parse::<IpAddr>() {
+/// Adds the listener that opens tunnels to `acceptor` under the name `id` and forwards the tunneled
+/// connections to `internal_listener`.
+pub(super) fn add(
+    id: &str,
+    acceptor: &AcceptorIngress,
+    internal_listener: &str,
+    snapshot: &mut XdsSnapshot,
+) {
+    // The name includes the address, so a new address replaces the listener and closes the old
+    // tunnels. ':' is a separator in the `rc://` address.
+    let name = format!(
+        "tunnel-{}-{}",
+        acceptor.address.replace(':', "-"),
+        acceptor.port
+    );
+    let discovery_type = match acceptor.address.parse::<IpAddr>() {
         Ok(_) => DiscoveryType::Static,
         Err(_) => DiscoveryType::StrictDns,
     };
-    let tls = tunnel_client(&hub.key, id);
-    let mut cluster = cluster_of(&to, of, wire::address(&hub.address, hub.port));
+    let tls = tunnel_client(&acceptor.key, id);
+    let mut cluster = single_endpoint_cluster(
+        &name,
+        discovery_type,
+        wire::address(&acceptor.address, acceptor.port),
+    );
     cluster.transport_socket = Some(tls.socket);
-    let part = XdsResource::new(to.clone(), &cluster).with_secrets(tls.secrets);
-    parts.insert(TypeUrl::Cluster, part);
+    let resource = XdsResource::new(name.clone(), &cluster).with_secrets(tls.secrets);
+    snapshot.insert(TypeUrl::Cluster, resource);
 
-    let own = Address {
+    let internal = Address {
         address: Some(AddressKind::EnvoyInternalAddress(EnvoyInternalAddress {
             address_name_specifier: Some(AddressNameSpecifier::ServerListenerName(
-                inside.to_owned(),
+                internal_listener.to_owned(),
             )),
             ..EnvoyInternalAddress::default()
         })),
     };
-    let own = cluster_of(INSIDE, DiscoveryType::Static, own);
-    parts.insert(TypeUrl::Cluster, XdsResource::new(INSIDE, &own));
+    let internal = single_endpoint_cluster(INTERNAL_CLUSTER, DiscoveryType::Static, internal);
+    snapshot.insert(
+        TypeUrl::Cluster,
+        XdsResource::new(INTERNAL_CLUSTER, &internal),
+    );
 
     let listener = Listener {
-        name: to.clone(),
+        name: name.clone(),
         address: Some(Address {
             address: Some(AddressKind::SocketAddress(SocketAddress {
-                address: format!("rc://{id}:{id}:torii@{to}:{TUNNELS}"),
+                address: format!("rc://{id}:{id}:torii@{name}:{TUNNELS_PER_WORKER}"),
                 port_specifier: Some(PortSpecifier::PortValue(0)),
                 resolver_name: "envoy.resolvers.reverse_connection".to_owned(),
                 ..SocketAddress::default()
             })),
         }),
-        // The other end speaks when somebody wants to come, not before.
+        // The acceptor sends nothing until a client connects.
         listener_filters_timeout: Some(Duration::default()),
         filter_chains: vec![FilterChain {
             filters: vec![Filter {
@@ -85,12 +105,13 @@ pub(super) fn add(id: &str, hub: &AcceptorIngress, inside: &str, parts: &mut Xds
         }],
         ..Listener::default()
     };
-    let part = XdsResource::new(to.clone(), &listener);
-    let clusters = [to.as_str().into(), INSIDE.into()];
-    parts.insert(TypeUrl::Listener, part.with_clusters(clusters));
+    let resource = XdsResource::new(name.clone(), &listener);
+    let clusters = [name.as_str().into(), INTERNAL_CLUSTER.into()];
+    snapshot.insert(TypeUrl::Listener, resource.with_clusters(clusters));
 }
 
-/// Takes a tunnel's streams, each a client's connection, and sends them all to the own ingress, whatever host they name.
+/// Builds the HTTP connection manager that terminates a tunnel's CONNECT streams and forwards all
+/// of them to the local ingress listener, regardless of their authority.
 fn manager() -> HttpConnectionManager {
     let route = Route {
         r#match: Some(RouteMatch {
@@ -98,7 +119,7 @@ fn manager() -> HttpConnectionManager {
             ..RouteMatch::default()
         }),
         action: Some(Action::Route(RouteAction {
-            cluster_specifier: Some(ClusterSpecifier::Cluster(INSIDE.to_owned())),
+            cluster_specifier: Some(ClusterSpecifier::Cluster(INTERNAL_CLUSTER.to_owned())),
             timeout: Some(Duration::default()),
             upgrade_configs: vec![RouteUpgrade {
                 upgrade_type: CONNECT.to_owned(),
@@ -112,7 +133,7 @@ fn manager() -> HttpConnectionManager {
     HttpConnectionManager {
         stat_prefix: "tunnel".to_owned(),
         codec_type: CodecType::Http2 as i32,
-        common_http_protocol_options: lasting(),
+        common_http_protocol_options: no_idle_timeout(),
         http2_protocol_options: Some(http2()),
         stream_idle_timeout: Some(Duration::default()),
         upgrade_configs: vec![UpgradeConfig {

@@ -1,4 +1,4 @@
-//! Backends of a destination: endpoints of the mesh, or external services; and what is spoken with them
+//! Classifies a destination as a mesh service or an external service, and determines its protocol
 //! (gateway-xds §4.3, §4.5).
 
 use std::net::IpAddr;
@@ -11,137 +11,148 @@ use torii_resource::tags::{PROTOCOL, SERVICE, Tags, match_rank};
 
 use crate::upstream::name;
 
-/// Facts of a destination that a route table has to know.
+/// The properties of a destination that affect its routes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct DestinationInfo {
-    /// Way of its requests.
-    pub(crate) way: UpstreamKind,
-    /// Protocol that HTTP routes speak with it.
+    /// How requests reach the destination.
+    pub(crate) kind: UpstreamKind,
+    /// The protocol that HTTP routes use for the destination.
     pub(crate) protocol: Protocol,
 }
 
-/// Way of requests to a destination.
+/// How requests reach a destination.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum UpstreamKind {
-    /// To endpoints of the mesh.
+    /// Sent to mesh endpoints.
     Mesh,
-    /// Out of the mesh, through the ZoneEgress.
+    /// Sent to an external service through the ZoneEgress.
     Egress,
-    /// Out of the mesh, straight.
+    /// Sent directly to an external service.
     External,
 }
 
-/// Facts that are known of one service.
+/// Everything that the upstream view contains about one service.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ServiceInfo<'a> {
     pub(crate) service: Option<&'a Service>,
     pub(crate) external: Option<&'a ExternalServiceView>,
-    /// Other zones.
-    pub(crate) elsewhere: Option<&'a RemoteService>,
-    /// Protocol that was spoken when there were instances.
-    departed: Option<Protocol>,
+    /// The service in other zones.
+    pub(crate) remote: Option<&'a RemoteService>,
+    /// The last known protocol, if the service has lost its endpoints.
+    last_protocol: Option<Protocol>,
 }
 
 impl<'a> ServiceInfo<'a> {
-    /// Gathers what the reach knows of the service that a destination names.
-    pub(crate) fn of(reach: &'a UpstreamView, destination: &Tags) -> Self {
+    /// Looks up the service that a destination names.
+    pub(crate) fn lookup(upstream: &'a UpstreamView, destination: &Tags) -> Self {
         let Some(name) = name::service(destination) else {
             return Self::default();
         };
         Self {
-            service: reach.services.get(name).map(Arc::as_ref),
-            external: reach.externals.get(name).map(Arc::as_ref),
-            elsewhere: reach.elsewhere.get(name).map(Arc::as_ref),
-            departed: reach.departed.get(name).copied().flatten(),
+            service: upstream.services.get(name).map(Arc::as_ref),
+            external: upstream.externals.get(name).map(Arc::as_ref),
+            remote: upstream.remote_services.get(name).map(Arc::as_ref),
+            last_protocol: upstream.last_protocols.get(name).copied().flatten(),
         }
     }
 
-    /// The protocol that the service's instances have in common, in this zone or else in others. One that carries no HTTP
-    /// requests says nothing: on Kubernetes every port without a known protocol is `tcp`, and the route knows better.
+    /// Returns the common HTTP protocol of the service's endpoints in this zone, or else in other
+    /// zones.
+    ///
+    /// Non-HTTP protocols are ignored. On Kubernetes every port without a known protocol is `tcp`,
+    /// so the route is the better indicator.
     fn protocol(&self) -> Option<Protocol> {
-        let here = self.service.and_then(|service| service.protocol);
-        let known = here.or_else(|| self.elsewhere?.protocol());
-        known.filter(|protocol| protocol.is_http())
+        let local = self.service.and_then(|service| service.protocol);
+        let common = local.or_else(|| self.remote?.protocol());
+        common.filter(|protocol| protocol.is_http())
     }
 
-    /// Protocols of everything behind a destination: none for one that is not known. Nothing when there never was anybody.
-    pub(crate) fn spoken(&self, destination: &Tags) -> Vec<Option<Protocol>> {
-        let here = self.service.filter(|service| service.inbounds > 0);
-        let here = here.map(|service| service.protocol);
-        let elsewhere = self.elsewhere.map(RemoteService::protocol);
-        let outside = self.matched(destination).into_iter();
-        let outside = outside.map(|one| Protocol::parse(one.tags.get(PROTOCOL)?));
-        let mut all: Vec<_> = here.into_iter().chain(elsewhere).chain(outside).collect();
+    /// Returns the protocols of all backends of a destination, with `None` for an unknown one.
+    /// Empty if the service never had endpoints.
+    pub(crate) fn protocols(&self, destination: &Tags) -> Vec<Option<Protocol>> {
+        let local = self.service.filter(|service| service.inbound_count > 0);
+        let local = local.map(|service| service.protocol);
+        let remote = self.remote.map(RemoteService::protocol);
+        let external = self.matched(destination).into_iter();
+        let external = external.map(|entry| Protocol::parse(entry.tags.get(PROTOCOL)?));
+        let mut all: Vec<_> = local.into_iter().chain(remote).chain(external).collect();
         if all.is_empty() {
-            all.extend(self.departed.map(Some));
+            all.extend(self.last_protocol.map(Some));
         }
         all
     }
 
-    /// The external services that have all tags of the destination.
+    /// Returns the ExternalServices that have all tags of the destination.
     pub(crate) fn matched(&self, destination: &Tags) -> Vec<&'a Arc<IndexedExternalService>> {
-        let all = self.external.into_iter().flat_map(|one| &one.services);
-        all.filter(|one| match_rank(destination, &one.tags).is_some())
+        let all = self.external.into_iter().flat_map(|entry| &entry.services);
+        all.filter(|entry| match_rank(destination, &entry.tags).is_some())
             .collect()
     }
 }
 
-/// The protocol that external services have in common; none when one of them names none that is known.
-pub(crate) fn spoken_outside(services: &[&Arc<IndexedExternalService>]) -> Option<Protocol> {
-    let protocols = services.iter().map(|one| one.tags.get(PROTOCOL));
+/// Returns the common protocol of the ExternalServices, or `None` if any of them has no known
+/// protocol.
+pub(crate) fn external_protocol(services: &[&Arc<IndexedExternalService>]) -> Option<Protocol> {
+    let protocols = services.iter().map(|entry| entry.tags.get(PROTOCOL));
     Protocol::common(protocols.map(|name| Protocol::parse(name?)))
 }
 
-/// The name of a service outside, where that is the Host which it gets: `wanted` by the route, or written by the egress. Addresses
-/// and endpoints of the mesh have none (gateway-xds §3.5).
-pub(crate) fn own_host<'a>(
-    reach: &'a UpstreamView,
+/// Returns an ExternalService's hostname if requests are sent with it as their Host header, either
+/// because the route requests that (`rewrite_host`) or because the egress rewrites it. Returns
+/// `None` for IP addresses and mesh endpoints (gateway-xds §3.5).
+pub(crate) fn external_host<'a>(
+    upstream: &'a UpstreamView,
     destination: &Tags,
-    wanted: bool,
+    rewrite_host: bool,
 ) -> Option<&'a str> {
-    let matched = ServiceInfo::of(reach, destination).matched(destination);
-    let written = match facts(reach, destination).way {
+    let matched = ServiceInfo::lookup(upstream, destination).matched(destination);
+    let rewritten = match destination_info(upstream, destination).kind {
         UpstreamKind::Mesh => false,
-        UpstreamKind::External => wanted,
-        UpstreamKind::Egress => spoken_outside(&matched).is_some_and(Protocol::is_http),
+        UpstreamKind::External => rewrite_host,
+        UpstreamKind::Egress => external_protocol(&matched).is_some_and(Protocol::is_http),
     };
-    let (host, _) = matched.first().filter(|_| written)?.host_and_port()?;
-    host.parse::<IpAddr>().is_err().then(|| name::told(host))
+    let (host, _) = matched.first().filter(|_| rewritten)?.host_and_port()?;
+    host.parse::<IpAddr>()
+        .is_err()
+        .then(|| name::trim_trailing_dot(host))
 }
 
-/// The facts of a destination.
-pub(crate) fn facts(reach: &UpstreamView, destination: &Tags) -> DestinationInfo {
-    let known = ServiceInfo::of(reach, destination);
-    let matched = known.matched(destination);
-    let way = way(reach, known, !matched.is_empty());
-    let of_tag = destination
+/// Returns how a destination is reached and which protocol it uses.
+pub(crate) fn destination_info(upstream: &UpstreamView, destination: &Tags) -> DestinationInfo {
+    let info = ServiceInfo::lookup(upstream, destination);
+    let matched = info.matched(destination);
+    let kind = upstream_kind(upstream, info, !matched.is_empty());
+    let tagged = destination
         .get(PROTOCOL)
         .and_then(|name| Protocol::parse(name));
-    let protocol = match way {
-        UpstreamKind::External => spoken_outside(&matched),
-        // Towards the egress the tag of the ExternalService says nothing (golden 25). But the end of a gRPC call is in trailers,
-        // which Envoy drops where HTTP/1.1 is spoken.
+    let protocol = match kind {
+        UpstreamKind::External => external_protocol(&matched),
+        // The ExternalService's protocol tag is ignored on the hop to the egress (golden 25). gRPC
+        // is the exception, because a call ends with trailers, which Envoy drops over HTTP/1.1.
         UpstreamKind::Egress => {
-            let grpc = || spoken_outside(&matched).filter(|one| *one == Protocol::Grpc);
-            of_tag.or_else(grpc)
+            let grpc = || external_protocol(&matched).filter(|entry| *entry == Protocol::Grpc);
+            tagged.or_else(grpc)
         }
-        UpstreamKind::Mesh => of_tag.or_else(|| known.protocol()),
+        UpstreamKind::Mesh => tagged.or_else(|| info.protocol()),
     };
     DestinationInfo {
-        way,
+        kind,
         protocol: protocol.unwrap_or(Protocol::Http),
     }
 }
 
-fn way(reach: &UpstreamView, known: ServiceInfo<'_>, matched: bool) -> UpstreamKind {
-    let Some(external) = known.external else {
+fn upstream_kind(upstream: &UpstreamView, info: ServiceInfo<'_>, matched: bool) -> UpstreamKind {
+    let Some(external) = info.external else {
         return UpstreamKind::Mesh;
     };
-    if reach.mesh.egress() {
-        // Dataplanes with the same service come first, and a service without any way out is as one that nobody has.
-        let inside =
-            known.service.is_some_and(|one| !one.endpoints.is_empty()) || known.elsewhere.is_some();
-        if inside || reach.egresses.is_empty() {
+    if upstream.mesh.uses_zone_egress() {
+        // Dataplanes of the same service take precedence. Without an egress, the service is treated
+        // as having no endpoints.
+        let in_mesh = info
+            .service
+            .is_some_and(|entry| !entry.endpoints.is_empty())
+            || info.remote.is_some();
+        if in_mesh || upstream.egresses.is_empty() {
             UpstreamKind::Mesh
         } else {
             UpstreamKind::Egress
@@ -153,7 +164,7 @@ fn way(reach: &UpstreamView, known: ServiceInfo<'_>, matched: bool) -> UpstreamK
     }
 }
 
-/// A destination's tags without its service.
+/// Returns a destination's tags without the service tag.
 pub(crate) fn other_tags(destination: &Tags) -> Tags {
     destination
         .iter()

@@ -1,4 +1,5 @@
-//! Clusters: one for each destination of each host's tags (gateway-xds §4.1-§4.9).
+//! Builds Envoy clusters. There is one per combination of destination and virtual host tags
+//! (gateway-xds §4.1-§4.9).
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -41,43 +42,46 @@ use crate::upstream::resolve::NoEndpointsReason;
 use crate::upstream::{name, resolve};
 use crate::{http, wire};
 
-/// Bytes that a connection may buffer, towards clients and towards services.
+/// Buffer limit of a downstream or upstream connection, in bytes.
 pub(crate) const BUFFER_LIMIT: u32 = 32_768;
 
-/// Bytes of a stream of HTTP/2 that may be on their way, towards clients and towards services: 10 MB/s over a line that takes
-/// 100 ms.
+/// HTTP/2 flow control window of a downstream or upstream stream, in bytes. Allows 10 MB/s at a
+/// round-trip time of 100 ms.
 pub(crate) const STREAM_WINDOW: u32 = 1_048_576;
-/// Requests on one HTTP/2 connection to a service; more open another one.
-const STREAMS: u32 = 100;
-/// The window of such a connection, which many clients share. Each that does not read its answer takes the window of a stream;
-/// when nothing is left, all others wait. So there is room for all of them.
-const CONNECTION_WINDOW: u32 = STREAMS * STREAM_WINDOW;
+/// Maximum concurrent requests on one upstream HTTP/2 connection. Additional requests open another
+/// connection.
+const MAX_CONCURRENT_STREAMS: u32 = 100;
+/// Flow control window of an upstream HTTP/2 connection, in bytes. Many clients share the
+/// connection, and each one that stops reading its response holds a full stream window. The
+/// connection window covers all streams so that slow clients cannot block the others.
+const CONNECTION_WINDOW: u32 = MAX_CONCURRENT_STREAMS * STREAM_WINDOW;
 
-/// Cluster that a route names when its backend cannot be resolved; there is no such cluster, so Envoy answers 500.
+/// Cluster name for a backend that cannot be resolved. No such cluster exists, so Envoy responds
+/// with 500.
 pub(crate) const UNRESOLVED: &str = "kuma.io/unresolved-backend";
 
-/// `Cluster.load_assignment`
+/// Field number of `Cluster.load_assignment`.
 const LOAD_ASSIGNMENT: u32 = 33;
 
-/// A cluster that some route sends to.
+/// The inputs for building a cluster that a route references.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ClusterSpec<'a> {
     pub(crate) name: &'a str,
     pub(crate) destination: &'a Tags,
-    pub(crate) facts: DestinationInfo,
-    /// Whether an HTTP route sends to it; else only TCP routes do.
+    pub(crate) info: DestinationInfo,
+    /// Whether any HTTP route references the cluster. If not, only TCP routes do.
     pub(crate) http: bool,
-    pub(crate) governing: PolicySource<'a>,
+    pub(crate) policy_source: PolicySource<'a>,
 }
 
-/// The parts of a cluster.
+/// The xDS resources of a cluster.
 #[derive(Debug)]
 pub(crate) struct ClusterResources {
     pub(crate) cluster: XdsResource,
-    /// None when its addresses are in the cluster.
+    /// The EDS resource, or `None` if the endpoints are inlined in the cluster.
     pub(crate) endpoints: Option<XdsResource>,
-    /// Why there are no endpoints.
-    pub(crate) nobody: Option<NoEndpointsReason>,
+    /// Why the cluster has no endpoints, if it has none.
+    pub(crate) no_endpoints: Option<NoEndpointsReason>,
 }
 
 impl ClusterSpec<'_> {
@@ -87,146 +91,154 @@ impl ClusterSpec<'_> {
 
     fn protocol(&self) -> Protocol {
         if self.http {
-            self.facts.protocol
+            self.info.protocol
         } else {
             Protocol::Tcp
         }
     }
 }
 
-/// The parts of a cluster; none when it cannot be served at all, which is reported.
+/// Builds the resources of a cluster. Reports an error and returns `None` if the cluster cannot be
+/// served.
 pub(crate) fn build(
-    reach: &UpstreamView,
-    wanted: ClusterSpec<'_>,
+    upstream: &UpstreamView,
+    spec: ClusterSpec<'_>,
     report: &mut RenderDiagnostics,
 ) -> Option<ClusterResources> {
-    match wanted.facts.way {
-        UpstreamKind::Mesh | UpstreamKind::Egress => of_mesh(reach, wanted, report),
-        UpstreamKind::External => external(reach, wanted, report),
+    match spec.info.kind {
+        UpstreamKind::Mesh | UpstreamKind::Egress => mesh_cluster(upstream, spec, report),
+        UpstreamKind::External => external_cluster(upstream, spec, report),
     }
 }
 
-/// An address behind a cluster.
+/// An endpoint of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClusterEndpoint<'a> {
     /// `HOST:PORT`.
     pub(crate) address: String,
-    /// Of the instances that are meant, which may be behind it.
+    /// Tags of the target instances. The address may be that of an ingress or egress in front of
+    /// them.
     pub(crate) tags: &'a CompactMap,
 }
 
-/// The addresses behind the cluster of this name, which is the destination's; and why there are none.
+/// Returns the endpoints of the destination's cluster, and the reason if there are none.
 pub(crate) fn addresses<'a>(
-    reach: &'a UpstreamView,
+    upstream: &'a UpstreamView,
     cluster: &str,
     destination: &Tags,
     report: &mut RenderDiagnostics,
 ) -> (Vec<ClusterEndpoint<'a>>, Option<NoEndpointsReason>) {
-    let known = ServiceInfo::of(reach, destination);
-    let way = backend::facts(reach, destination).way;
-    let addresses: Vec<_> = match way {
+    let service_info = ServiceInfo::lookup(upstream, destination);
+    let kind = backend::destination_info(upstream, destination).kind;
+    let addresses: Vec<_> = match kind {
         UpstreamKind::Mesh | UpstreamKind::Egress => {
-            let addresses = resolve::addresses(reach, (cluster, destination), way, report);
-            let stops = addresses.iter().map(|address| ClusterEndpoint {
+            let addresses = resolve::addresses(upstream, (cluster, destination), kind, report);
+            let endpoints = addresses.iter().map(|address| ClusterEndpoint {
                 address: address.to_string(),
                 tags: address.tags,
             });
-            stops.collect()
+            endpoints.collect()
         }
         UpstreamKind::External => {
-            let matched = known.matched(destination).into_iter();
-            let stops = matched.map(|external| ClusterEndpoint {
+            let matched = service_info.matched(destination).into_iter();
+            let endpoints = matched.map(|external| ClusterEndpoint {
                 address: external.address.clone(),
                 tags: &external.tags,
             });
-            stops.collect()
+            endpoints.collect()
         }
     };
-    let nobody = addresses.is_empty().then(|| resolve::nobody(reach, known));
-    (addresses, nobody)
+    let no_endpoints = addresses
+        .is_empty()
+        .then(|| resolve::no_endpoints_reason(upstream, service_info));
+    (addresses, no_endpoints)
 }
 
-fn of_mesh(
-    reach: &UpstreamView,
-    wanted: ClusterSpec<'_>,
+fn mesh_cluster(
+    upstream: &UpstreamView,
+    spec: ClusterSpec<'_>,
     report: &mut RenderDiagnostics,
 ) -> Option<ClusterResources> {
-    let mut cluster = common(wanted);
+    let mut cluster = base_cluster(spec);
     cluster.cluster_discovery_type = Some(ClusterDiscoveryType::Type(DiscoveryType::Eds as i32));
     cluster.eds_cluster_config = Some(EdsClusterConfig {
         eds_config: Some(wire::ads()),
         ..EdsClusterConfig::default()
     });
     let mut secrets = Vec::new();
-    if reach.mesh.mtls().is_some() {
-        let through_egress = wanted.facts.way == UpstreamKind::Egress;
-        let (service, destination) = (wanted.service(), wanted.destination);
-        let meshes = (&*reach.own_mesh, &*reach.mesh.name);
+    if upstream.mesh.mtls().is_some() {
+        let through_egress = spec.info.kind == UpstreamKind::Egress;
+        let (service, destination) = (spec.service(), spec.destination);
+        let meshes = (&*upstream.own_mesh, &*upstream.mesh.name);
         match context::upstream_mesh(meshes, service, destination, through_egress) {
             Ok(tls) => {
                 cluster.transport_socket = Some(tls.socket);
                 secrets = tls.secrets;
             }
             Err(reason) => {
-                let mesh = ResourceKey::of::<kinds::Mesh>("", &reach.mesh.name);
-                let place = DiagnosticLocation {
-                    part: wanted.name,
+                let mesh = ResourceKey::of::<kinds::Mesh>("", &upstream.mesh.name);
+                let location = DiagnosticLocation {
+                    xds_name: spec.name,
                     resource: &mesh,
                 };
-                report.error(place, "mtls", reason);
+                report.error(location, "mtls", reason);
                 return None;
             }
         }
     }
-    let place = (wanted.name, wanted.destination);
-    let (endpoints, nobody) = assignment(reach, place, wanted.facts.way, report);
+    let cluster_ref = (spec.name, spec.destination);
+    let (endpoints, no_endpoints) = assignment(upstream, cluster_ref, spec.info.kind, report);
     Some(ClusterResources {
-        cluster: XdsResource::new(wanted.name, &cluster).with_secrets(secrets),
+        cluster: XdsResource::new(spec.name, &cluster).with_secrets(secrets),
         endpoints: Some(endpoints),
-        nobody,
+        no_endpoints,
     })
 }
 
-/// The endpoints of the cluster of this name, which is the destination's and reached as a part of the mesh; and why there are none.
+/// Builds the load assignment of a destination that is reached through the mesh. Also returns the
+/// reason if it has no endpoints.
 pub(crate) fn assignment(
-    reach: &UpstreamView,
+    upstream: &UpstreamView,
     (cluster, destination): (&str, &Tags),
-    way: UpstreamKind,
+    kind: UpstreamKind,
     report: &mut RenderDiagnostics,
 ) -> (XdsResource, Option<NoEndpointsReason>) {
-    let addresses = resolve::addresses(reach, (cluster, destination), way, report);
-    let near = Some(&*reach.zone).filter(|zone| reach.mesh.prefers_own_zone() && !zone.is_empty());
-    let nobody = || resolve::nobody(reach, ServiceInfo::of(reach, destination));
+    let addresses = resolve::addresses(upstream, (cluster, destination), kind, report);
+    let preferred_zone =
+        Some(&*upstream.zone).filter(|zone| upstream.mesh.prefers_local_zone() && !zone.is_empty());
+    let no_endpoints =
+        || resolve::no_endpoints_reason(upstream, ServiceInfo::lookup(upstream, destination));
     (
-        endpoint::part(cluster, &addresses, near),
-        addresses.is_empty().then(nobody),
+        endpoint::load_assignment(cluster, &addresses, preferred_zone),
+        addresses.is_empty().then(no_endpoints),
     )
 }
 
-/// A cluster of external services. One that cannot be reached as it wants is reported and left out.
-fn external(
-    reach: &UpstreamView,
-    wanted: ClusterSpec<'_>,
+/// Builds a cluster of ExternalServices. An ExternalService with invalid address or TLS settings is
+/// reported and skipped.
+fn external_cluster(
+    upstream: &UpstreamView,
+    spec: ClusterSpec<'_>,
     report: &mut RenderDiagnostics,
 ) -> Option<ClusterResources> {
     let mut addresses = Vec::new();
     let mut sockets = Vec::new();
-    for service in ServiceInfo::of(reach, wanted.destination).matched(wanted.destination) {
-        let place = DiagnosticLocation {
-            part: wanted.name,
+    for service in ServiceInfo::lookup(upstream, spec.destination).matched(spec.destination) {
+        let location = DiagnosticLocation {
+            xds_name: spec.name,
             resource: &service.key,
         };
-        let mut at = None;
-        let (served, fault) =
-            last_known_good::of_versions(versions(service), |(service, secrets)| {
-                let read = read(reach, service, secrets);
-                read.map_err(|(field, reason)| {
-                    at.get_or_insert(field);
+        let mut error_field = None;
+        let (served, error) =
+            last_known_good::parse_first_valid(versions(service), |(service, secrets)| {
+                let resolved = resolve_external(upstream, service, secrets);
+                resolved.map_err(|(field, reason)| {
+                    error_field.get_or_insert(field);
                     reason
                 })
             });
-        if let (Some(field), Some(reason)) = (at, fault) {
-            report.error(place, field, reason);
+        if let (Some(field), Some(reason)) = (error_field, error) {
+            report.error(location, field, reason);
         }
         if let Some((address, socket)) = served {
             addresses.push(address);
@@ -239,9 +251,9 @@ fn external(
     addresses.sort_unstable();
     let all_ip = addresses
         .iter()
-        .all(|one| one.host.parse::<IpAddr>().is_ok());
-    let mut cluster = common(wanted);
-    // A name among addresses is resolved like any other: Envoy takes an address where a name is asked for.
+        .all(|endpoint| endpoint.host.parse::<IpAddr>().is_ok());
+    let mut cluster = base_cluster(spec);
+    // STRICT_DNS also accepts IP addresses, so it covers a mix of hostnames and addresses.
     let discovery = if all_ip {
         DiscoveryType::Static
     } else {
@@ -249,7 +261,7 @@ fn external(
     };
     cluster.cluster_discovery_type = Some(ClusterDiscoveryType::Type(discovery as i32));
     if !all_ip {
-        let family = if reach.ipv6 {
+        let family = if upstream.ipv6 {
             DnsLookupFamily::Auto
         } else {
             DnsLookupFamily::V4Only
@@ -257,58 +269,63 @@ fn external(
         cluster.dns_lookup_family = family as i32;
     }
     if let [first, others @ ..] = &addresses[..]
-        && others.iter().all(|one| one.host == first.host)
+        && others.iter().all(|endpoint| endpoint.host == first.host)
         && first.host.parse::<IpAddr>().is_err()
     {
-        health_check::ask_for(name::told(first.host), &mut cluster);
+        health_check::set_default_host(name::trim_trailing_dot(first.host), &mut cluster);
     }
     let mut body = cluster.encode_to_vec();
-    let assignment = endpoint::inline(wanted.service(), &addresses);
+    let assignment = endpoint::inline(spec.service(), &addresses);
     wire::append(&mut body, LOAD_ASSIGNMENT, &assignment);
     for socket in sockets {
-        wire::append(&mut body, context::SOCKET_MATCHES, &socket);
+        wire::append(&mut body, context::SOCKET_MATCHES_FIELD, &socket);
     }
     Some(ClusterResources {
-        cluster: XdsResource::from_body(wanted.name, Bytes::from(body)),
+        cluster: XdsResource::from_body(spec.name, Bytes::from(body)),
         endpoints: None,
-        nobody: None,
+        no_endpoints: None,
     })
 }
 
-type Fault = (String, String);
+type FieldError = (String, String);
 
-/// Contents of a data source; nothing: a secret that nobody has offline.
-type Loaded = Option<Bytes>;
+/// The contents of a data source, or `None` for a Secret that is unavailable in offline rendering.
+type SourceContents = Option<Bytes>;
 
-/// Choice of a secret's version.
+/// Selects the current or the last known good contents of a Secret.
 type SecretVersion = fn(&SecretData) -> &Bytes;
 
-/// An external service as it is written, then with what was last good: of its secrets, and of itself.
+/// Returns the versions of an ExternalService to try, in order: the current one, the current one
+/// with last known good Secrets, and its last known good version.
 fn versions(
     service: &Arc<IndexedExternalService>,
 ) -> impl Iterator<Item = (&Arc<IndexedExternalService>, SecretVersion)> {
-    let present: SecretVersion = SecretData::bytes;
-    let last_good: SecretVersion = SecretData::last_good;
-    let former = service.stand_in.iter().map(move |former| (former, present));
-    [(service, present), (service, last_good)]
+    let current: SecretVersion = SecretData::bytes;
+    let last_good: SecretVersion = SecretData::last_valid_bytes;
+    let previous = service
+        .last_known_good
+        .iter()
+        .map(move |previous| (previous, current));
+    [(service, current), (service, last_good)]
         .into_iter()
-        .chain(former)
+        .chain(previous)
 }
 
-/// The address of an external service and, when it wants TLS, the socket for it, made of this version of its secrets.
-fn read<'a>(
-    reach: &UpstreamView,
+/// Returns the endpoint of an ExternalService and, if it uses TLS, its encoded transport socket
+/// match. `version` selects the contents of its Secrets.
+fn resolve_external<'a>(
+    upstream: &UpstreamView,
     service: &'a Arc<IndexedExternalService>,
     version: SecretVersion,
-) -> Result<(Address<'a>, Option<Vec<u8>>), Fault> {
+) -> Result<(Address<'a>, Option<Vec<u8>>), FieldError> {
     let (host, port) = service.host_and_port().ok_or_else(|| {
-        let reason = format!("'{}' is not HOST:PORT", service.address);
+        let reason = format!("invalid address '{}': must be HOST:PORT", service.address);
         ("networking.address".to_owned(), reason)
     })?;
-    // A name that DNS tells to be of the proxy's own machine is in the list of hosts.
-    let known = reach.hosts.get(host).map_or(host, |address| address);
-    if let Some(back) = reach.home.leads_back(known, port) {
-        let reason = format!("'{}' {}", service.address, back.reason());
+    // `hosts` contains the hostnames that resolve to the proxy's own host.
+    let resolved = upstream.hosts.get(host).map_or(host, |address| address);
+    if let Some(loop_reason) = upstream.local_addresses.loop_reason(resolved, port) {
+        let reason = format!("'{}' {}", service.address, loop_reason.reason());
         return Err(("networking.address".to_owned(), reason));
     }
     let mut address = Address {
@@ -316,42 +333,44 @@ fn read<'a>(
         port,
         weight: 1,
         tags: &service.tags,
-        mark: None,
+        extra_metadata: None,
     };
     let Some(tls) = &service.tls else {
         return Ok((address, None));
     };
-    // Told apart by name: two with the same tags may want different TLS.
-    address.mark = Some((EXTERNAL_SERVICE, &service.key.name));
+    // Match by name, because two ExternalServices with the same tags may have different TLS
+    // settings.
+    address.extra_metadata = Some((EXTERNAL_SERVICE, &service.key.name));
     let mut tags = backend::other_tags(&(&service.tags).into());
     tags.insert(EXTERNAL_SERVICE.to_owned(), service.key.name.clone());
-    let secret = |name: &str| match reach.secrets.get(name) {
+    let secret = |name: &str| match upstream.secrets.get(name) {
         Some(data) => Ok(Some(version(data).clone())),
-        None if reach.absent == MissingSecretPolicy::Placeholder => Ok(None),
+        None if upstream.missing_secrets == MissingSecretPolicy::Placeholder => Ok(None),
         None => Err(format!(
-            "Secret {}/{name} is not there: write it",
-            reach.mesh.name
+            "Secret {}/{name} not found: create it",
+            upstream.mesh.name
         )),
     };
-    let socket = socket(host, tls, &secret)
+    let socket = tls_socket(host, tls, &secret)
         .map_err(|(field, reason)| (format!("networking.tls.{field}"), reason))?;
     Ok((address, Some(context::socket_match(host, &tags, &socket))))
 }
 
-/// Whether TLS with this host can be what is wanted, with these contents of secrets.
+/// Returns whether a valid TLS context can be built for this host. `contents` looks up a Secret by
+/// name.
 pub(crate) fn has_usable_tls(
     host: &str,
     tls: &Tls,
     contents: &dyn Fn(&str) -> Option<Bytes>,
 ) -> bool {
     let secret = |name: &str| contents(name).map(Some).ok_or_else(String::new);
-    socket(host, tls, &secret).is_ok()
+    tls_socket(host, tls, &secret).is_ok()
 }
 
-fn socket(
+fn tls_socket(
     host: &str,
     tls: &Tls,
-    secret: &dyn Fn(&str) -> Result<Loaded, String>,
+    secret: &dyn Fn(&str) -> Result<SourceContents, String>,
 ) -> Result<TransportSocket, (&'static str, String)> {
     let load = |field: &'static str, source: &Option<DataSource>| {
         let loaded = source.as_ref().map(|source| load(source, secret));
@@ -361,7 +380,7 @@ fn socket(
     let certificate = load("clientCert", &tls.client_cert)?;
     let key = load("clientKey", &tls.client_key)?;
     context::upstream_external(&ExternalTls {
-        host: name::told(host),
+        host: name::trim_trailing_dot(host),
         server_name: tls.server_name.as_deref(),
         allow_renegotiation: tls.allow_renegotiation.unwrap_or_default(),
         ca: ca.as_ref().map(pem),
@@ -373,37 +392,37 @@ fn socket(
     })
 }
 
-fn pem(loaded: &Loaded) -> Pem<'_> {
+fn pem(loaded: &SourceContents) -> Pem<'_> {
     loaded.as_deref().map_or(Pem::Absent, Pem::Given)
 }
 
 fn load(
     source: &DataSource,
-    secret: &dyn Fn(&str) -> Result<Loaded, String>,
-) -> Result<Loaded, String> {
+    secret: &dyn Fn(&str) -> Result<SourceContents, String>,
+) -> Result<SourceContents, String> {
     match &source.r#type {
         Some(Type::Secret(name)) => secret(name),
         Some(Type::Inline(bytes)) => Ok(Some(bytes.clone().into())),
         Some(Type::InlineString(text)) => Ok(Some(text.clone().into_bytes().into())),
         Some(Type::File(path)) => Err(format!(
-            "the file '{path}' would be read where the zone runs, which is not supported: use 'secret'"
+            "file data source '{path}' is not supported because it would be read on the zone control plane's host: use 'secret'"
         )),
         None => Err("data source has to be chosen: use 'secret'".to_owned()),
     }
 }
 
-/// Makes what clusters of all kinds have: statistics, protocol, and what policies make of them.
-fn common(wanted: ClusterSpec<'_>) -> Cluster {
-    let service = wanted.service();
-    let protocol = wanted.protocol();
-    let (governing, destination) = (wanted.governing, wanted.destination);
-    let times = governing.times(destination, protocol);
-    let statistics = name::statistics(service);
+/// Builds the settings that all clusters share: stats name, protocol options and policies.
+fn base_cluster(spec: ClusterSpec<'_>) -> Cluster {
+    let service = spec.service();
+    let protocol = spec.protocol();
+    let (policy_source, destination) = (spec.policy_source, spec.destination);
+    let timeouts = policy_source.timeouts(destination, protocol);
+    let statistics = name::stats_name(service);
     let mut cluster = Cluster {
-        name: wanted.name.to_owned(),
-        connect_timeout: Some(times.connect),
+        name: spec.name.to_owned(),
+        connect_timeout: Some(timeouts.connect),
         per_connection_buffer_limit_bytes: wire::number(BUFFER_LIMIT),
-        upstream_connection_options: Some(kept_alive()),
+        upstream_connection_options: Some(tcp_keepalive()),
         alt_stat_name: if statistics == service {
             String::new()
         } else {
@@ -411,27 +430,30 @@ fn common(wanted: ClusterSpec<'_>) -> Cluster {
         },
         ..Cluster::default()
     };
-    if let Some(options) = protocol_options(protocol, times) {
-        // One key only: with a second one the map has to be written by `wire`.
+    if let Some(options) = protocol_options(protocol, timeouts) {
+        // This map must have only one key. With more, `wire` would have to encode it to keep the
+        // order deterministic.
         cluster.typed_extension_protocol_options.insert(
             "envoy.extensions.upstreams.http.v3.HttpProtocolOptions".to_owned(),
             wire::any(&options),
         );
     }
-    let breakers = governing.layers::<CircuitBreaker>(destination);
+    let breakers = policy_source.layers::<CircuitBreaker>(destination);
     circuit_breaker::apply(&breakers, &mut cluster);
-    if let Some(policy) = governing.by::<HealthCheck>(destination) {
+    if let Some(policy) = policy_source.select::<HealthCheck>(destination) {
         health_check::apply(policy, protocol, &mut cluster);
     }
-    if let Some(balancer) = governing.balancer() {
+    if let Some(balancer) = policy_source.balancer() {
         load_balancer::apply(balancer, &mut cluster);
     }
     cluster
 }
 
-/// Firewalls and address translation between sites forget connections that are silent, mostly after 4 to 10 minutes, and tell
-/// neither end: the next request would wait in vain. So would one on a connection to a machine that has vanished meanwhile.
-pub(crate) fn kept_alive() -> UpstreamConnectionOptions {
+/// Returns the TCP keepalive options of upstream connections.
+///
+/// Firewalls and NAT gateways between zones silently drop idle connections, typically after 4 to 10
+/// minutes, and the next request would hang. The same happens if the upstream host has disappeared.
+pub(crate) fn tcp_keepalive() -> UpstreamConnectionOptions {
     UpstreamConnectionOptions {
         tcp_keepalive: Some(TcpKeepalive {
             keepalive_time: wire::number(60),
@@ -442,13 +464,14 @@ pub(crate) fn kept_alive() -> UpstreamConnectionOptions {
     }
 }
 
-/// HTTP options of a protocol of the HTTP family (gateway-xds §4.5).
-fn protocol_options(protocol: Protocol, times: Timeouts) -> Option<HttpProtocolOptions> {
+/// Returns the upstream HTTP options, or `None` if the protocol is not HTTP-based
+/// (gateway-xds §4.5).
+fn protocol_options(protocol: Protocol, timeouts: Timeouts) -> Option<HttpProtocolOptions> {
     let config = match protocol {
         Protocol::Http => ProtocolConfig::HttpProtocolOptions(Http1ProtocolOptions::default()),
         Protocol::Http2 | Protocol::Grpc => {
             ProtocolConfig::Http2ProtocolOptions(Http2ProtocolOptions {
-                max_concurrent_streams: wire::number(STREAMS),
+                max_concurrent_streams: wire::number(MAX_CONCURRENT_STREAMS),
                 initial_stream_window_size: wire::number(STREAM_WINDOW),
                 initial_connection_window_size: wire::number(CONNECTION_WINDOW),
                 ..Http2ProtocolOptions::default()
@@ -458,8 +481,9 @@ fn protocol_options(protocol: Protocol, times: Timeouts) -> Option<HttpProtocolO
     };
     Some(HttpProtocolOptions {
         common_http_protocol_options: Some(Common {
-            max_stream_duration: Some(times.max_stream).filter(|time| *time != Duration::default()),
-            ..http::to_service(Some(times.idle))
+            max_stream_duration: Some(timeouts.max_stream)
+                .filter(|time| *time != Duration::default()),
+            ..http::upstream_options(Some(timeouts.idle))
         }),
         upstream_protocol_options: Some(UpstreamProtocolOptions::ExplicitHttpConfig(
             ExplicitHttpConfig {

@@ -1,6 +1,7 @@
-//! Endpoint assignments (gateway-xds §4.7, §4.10).
+//! Encodes `ClusterLoadAssignment` messages (gateway-xds §4.7, §4.10).
 //!
-//! Written piece by piece: endpoint metadata is a map with two keys, which must have an order (see `wire`).
+//! They are encoded field by field because endpoint metadata is a map with two keys, whose order
+//! must be deterministic (see `wire`).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,25 +22,25 @@ use crate::resource::XdsResource;
 use crate::upstream::name;
 use crate::wire;
 
-/// `ClusterLoadAssignment.endpoints`
+/// Field number of `ClusterLoadAssignment.endpoints`.
 const ENDPOINTS: u32 = 2;
-/// `LocalityLbEndpoints.lb_endpoints`
+/// Field number of `LocalityLbEndpoints.lb_endpoints`.
 const LB_ENDPOINTS: u32 = 2;
-/// `LbEndpoint.metadata`
+/// Field number of `LbEndpoint.metadata`.
 const METADATA: u32 = 3;
-/// `Metadata.filter_metadata`
+/// Field number of `Metadata.filter_metadata`.
 const FILTER_METADATA: u32 = 1;
 
-/// An address that a cluster sends to. Ordered by address, then port.
+/// An endpoint of a cluster. Ordered by host, then port.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Address<'a> {
-    /// IP address or, where Envoy resolves names, a host name.
+    /// An IP address, or a hostname in clusters where Envoy resolves DNS.
     pub(crate) host: &'a str,
     pub(crate) port: u32,
     pub(crate) weight: u32,
     pub(crate) tags: &'a CompactMap,
-    /// Metadata beside the tags: key and value.
-    pub(crate) mark: Option<(&'a str, &'a str)>,
+    /// A metadata key and value in addition to the tags.
+    pub(crate) extra_metadata: Option<(&'a str, &'a str)>,
 }
 
 impl fmt::Display for Address<'_> {
@@ -58,26 +59,35 @@ impl<'a> Address<'a> {
         self.tags.get(ZONE)
     }
 
-    /// Metadata that Envoy is told: tags without the service, and the mark.
+    /// Encodes the endpoint's metadata: its tags without the service tag, plus `extra_metadata`.
     pub(crate) fn metadata(&self) -> Vec<u8> {
         let tags = self.tags.iter().filter(|(key, _)| *key != SERVICE);
         let fields: BTreeMap<&str, Kind> = tags
-            .chain(self.mark)
+            .chain(self.extra_metadata)
             .map(|(key, value)| (key, Kind::StringValue(value.to_owned())))
             .collect();
-        wire::structure(&fields)
+        wire::encode_struct(&fields)
     }
 }
 
-/// The assignment of a cluster: by priority and locality, then address and port. No addresses: only the name, and Envoy
-/// answers 503. `near` is the zone whose endpoints come first; none: all alike.
-pub(crate) fn part(cluster: &str, addresses: &[Address<'_>], near: Option<&str>) -> XdsResource {
+/// Builds the load assignment of a cluster, grouped by priority and locality and then ordered by
+/// address and port.
+///
+/// Without addresses, the assignment contains only the cluster name and Envoy responds with 503.
+/// Endpoints in `preferred_zone` get the highest priority. If it is `None`, all endpoints have the
+/// same priority.
+pub(crate) fn load_assignment(
+    cluster: &str,
+    addresses: &[Address<'_>],
+    preferred_zone: Option<&str>,
+) -> XdsResource {
     let mut groups: BTreeMap<(u32, Option<&str>), Vec<&Address<'_>>> = BTreeMap::new();
     for address in addresses {
         let zone = address.zone();
-        let far = near.is_some_and(|near| zone.is_some_and(|zone| zone != near));
+        let remote = preferred_zone
+            .is_some_and(|preferred_zone| zone.is_some_and(|zone| zone != preferred_zone));
         groups
-            .entry((u32::from(far), zone))
+            .entry((u32::from(remote), zone))
             .or_default()
             .push(address);
     }
@@ -87,7 +97,7 @@ pub(crate) fn part(cluster: &str, addresses: &[Address<'_>], near: Option<&str>)
     XdsResource::from_body(cluster, Bytes::from(assignment(cluster, groups)))
 }
 
-/// An assignment without localities, to be put into a cluster.
+/// Encodes a load assignment without localities, for inlining in a cluster.
 pub(crate) fn inline(name: &str, addresses: &[Address<'_>]) -> Vec<u8> {
     let addresses: Vec<_> = addresses.iter().collect();
     assignment(name, [group(0, None, &addresses)].into_iter())
@@ -122,8 +132,9 @@ fn group(priority: u32, zone: Option<&str>, addresses: &[&Address<'_>]) -> Vec<u
 }
 
 fn lb_endpoint(address: &Address<'_>) -> Vec<u8> {
-    // Where it is to be the Host of requests, Envoy takes the address itself, unless there is another one.
-    let hostname = Some(name::told(address.host)).filter(|told| *told != address.host);
+    // For automatic host rewrite, Envoy uses the address unless the endpoint has a hostname.
+    let hostname =
+        Some(name::trim_trailing_dot(address.host)).filter(|trimmed| *trimmed != address.host);
     let mut body = LbEndpoint {
         load_balancing_weight: wire::number(address.weight),
         host_identifier: Some(HostIdentifier::Endpoint(EnvoyEndpoint {

@@ -1,5 +1,7 @@
-//! Header values are format strings to Envoy: a `%` that is meant as a percent sign must be doubled, or Envoy refuses
-//! the whole route table (gateway-xds §3.5). Users may rely on operators, so those are left alone.
+//! Escapes header values, which Envoy treats as format strings (gateway-xds §3.5).
+//!
+//! A literal `%` must be doubled, or Envoy rejects the whole route configuration. Valid operators
+//! are kept because users may rely on them.
 
 mod names;
 mod operator;
@@ -8,48 +10,50 @@ mod operator;
 pub(crate) use names::PLAIN;
 pub(crate) use operator::Operator;
 
-/// Operators of headers that take any argument, and need one.
-const WITH_ARGUMENT: [&str; 3] = ["ENVIRONMENT", "QUERY_PARAM", UNCUT];
-/// The one of these that takes no length.
-const UNCUT: &str = "UPSTREAM_METADATA";
+/// Operators for header values that require an argument and accept any text in it.
+const WITH_ARGUMENT: [&str; 3] = ["ENVIRONMENT", "QUERY_PARAM", WITHOUT_LENGTH];
+/// The only such operator that does not accept a length.
+const WITHOUT_LENGTH: &str = "UPSTREAM_METADATA";
 
-/// The value as Envoy should read it: operators and doubled percent signs as they are, every other `%` doubled.
+/// Escapes a header value. Valid operators and `%%` are kept, and every other `%` is doubled.
 pub(crate) fn value(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(at) = rest.find('%') {
         out.push_str(&rest[..at]);
         rest = &rest[at..];
-        let taken = if rest.starts_with("%%") {
+        let verbatim_len = if rest.starts_with("%%") {
             2
         } else {
-            let operator = Operator::read(rest).filter(is_taken);
+            let operator = Operator::parse(rest).filter(is_valid);
             operator.map_or(0, |operator| operator.text.len())
         };
-        if taken == 0 {
+        if verbatim_len == 0 {
             out.push_str("%%");
             rest = &rest[1..];
         } else {
-            out.push_str(&rest[..taken]);
-            rest = &rest[taken..];
+            out.push_str(&rest[..verbatim_len]);
+            rest = &rest[verbatim_len..];
         }
     }
     out.push_str(rest);
     out
 }
 
-/// The value with every `%` meant literally.
+/// Escapes every `%`, so that Envoy treats the whole text as a literal.
 pub(crate) fn literal(text: &str) -> String {
     text.replace('%', "%%")
 }
 
-/// Whether Envoy takes an operator in the value of a header.
-fn is_taken(operator: &Operator<'_>) -> bool {
+/// Returns whether Envoy accepts the operator in a header value.
+fn is_valid(operator: &Operator<'_>) -> bool {
     if !WITH_ARGUMENT.contains(&operator.name) {
         return operator.check().is_ok();
     }
-    let can_be_cut = |digits: &str| operator.name != UNCUT && digits.parse::<u32>().is_ok();
-    operator.argument.is_some_and(|text| !text.is_empty()) && operator.length.is_none_or(can_be_cut)
+    let is_valid_length =
+        |digits: &str| operator.name != WITHOUT_LENGTH && digits.parse::<u32>().is_ok();
+    operator.argument.is_some_and(|text| !text.is_empty())
+        && operator.length.is_none_or(is_valid_length)
 }
 
 #[cfg(test)]
@@ -60,8 +64,9 @@ mod tests {
     use super::value;
     use crate::policy::envoy_validate;
 
-    /// Text that only looks like an operator: Envoy refuses a whole route table for any of these.
-    const TEXT: [&str; 16] = [
+    /// Strings that only look like operators. Any of them, unescaped, makes Envoy reject the whole
+    /// route configuration.
+    const INVALID_OPERATORS: [&str; 16] = [
         "%NOT_AN_OPERATOR%",
         "%req(x)%",
         "%REQ()%",
@@ -97,23 +102,23 @@ mod tests {
     ];
 
     #[test]
-    fn a_percent_sign_that_is_no_operator_is_doubled() {
-        for text in TEXT {
+    fn percent_sign_outside_operator_is_doubled() {
+        for text in INVALID_OPERATORS {
             assert_eq!(value(text), text.replace('%', "%%"));
         }
-        for (given, wanted) in [
+        for (input, expected) in [
             ("100%", "100%%"),
             ("50% of 3%", "50%% of 3%%"),
             ("ä%ö", "ä%%ö"),
-            // After a lone sign.
+            // An operator after a lone percent sign.
             ("5% %PROTOCOL%", "5%% %PROTOCOL%"),
         ] {
-            assert_eq!(value(given), wanted);
+            assert_eq!(value(input), expected);
         }
     }
 
     #[test]
-    fn operators_and_doubled_signs_are_left_alone() {
+    fn operators_and_doubled_signs_are_unchanged() {
         let plain = PLAIN.iter().map(|name| format!("%{name}%"));
         let others = WITH_ARGUMENTS.map(str::to_owned);
         for text in plain.chain(others) {
@@ -122,9 +127,12 @@ mod tests {
     }
 
     #[test]
-    fn envoy_takes_every_value() {
+    fn envoy_accepts_all_escaped_values() {
         let plain = PLAIN.iter().map(|name| format!("%{name}%"));
-        let others = WITH_ARGUMENTS.into_iter().chain(TEXT).map(str::to_owned);
+        let others = WITH_ARGUMENTS
+            .into_iter()
+            .chain(INVALID_OPERATORS)
+            .map(str::to_owned);
         let headers = plain.chain(others).map(|text| {
             json!({ "header": { "key": "x-a", "value": value(&text) }, "keepEmptyValue": true })
         });

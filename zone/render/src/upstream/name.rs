@@ -1,4 +1,4 @@
-//! Names: of clusters, of statistics, of hosts.
+//! Builds cluster and stats names, and normalizes and compares hostnames.
 
 use std::cmp::Reverse;
 
@@ -6,12 +6,12 @@ use sha2::{Digest, Sha256};
 
 use torii_resource::tags::{SERVICE, Tags};
 
-/// The hostname of the host for everything that no other host takes.
+/// Hostname of the catch-all virtual host.
 pub(crate) const ANY_HOST: &str = "*";
 
-/// Order of hostnames from the most to the least exact: exact ones by name, then wildcards, those with more labels
-/// first, then `*` (gateway-xds §1.6).
-pub(crate) fn exactness(hostname: &str) -> (bool, Reverse<usize>, &str) {
+/// Returns a sort key that orders hostnames from most to least specific: exact names
+/// alphabetically, then wildcards by descending label count, then `*` (gateway-xds §1.6).
+pub(crate) fn specificity(hostname: &str) -> (bool, Reverse<usize>, &str) {
     let wildcard = hostname.starts_with('*');
     let labels = if wildcard {
         hostname.split('.').count()
@@ -21,9 +21,9 @@ pub(crate) fn exactness(hostname: &str) -> (bool, Reverse<usize>, &str) {
     (wildcard, Reverse(labels), hostname)
 }
 
-/// Name of the cluster for a destination of a host with these tags (gateway-xds §4.2).
+/// Returns the cluster name for a destination on a virtual host with these tags (gateway-xds §4.2).
 pub(crate) fn cluster(service: &str, destination: &Tags, host: &Tags) -> String {
-    if host.is_empty() && destination.len() == 1 && !may_be_of_another(service) {
+    if host.is_empty() && destination.len() == 1 && !may_collide(service) {
         return service.to_owned();
     }
     let mut hash = Sha256::new();
@@ -43,13 +43,14 @@ pub(crate) fn cluster(service: &str, destination: &Tags, host: &Tags) -> String 
     name
 }
 
-/// Whether a service is called as a cluster that a proxy has for something else: those of its own application and of collectors have
-/// a colon, those of destinations with more tags a hash.
-fn may_be_of_another(service: &str) -> bool {
+/// Returns whether a service name could collide with another cluster's name. Local application and
+/// collector clusters contain a colon, and clusters of destinations with additional tags end in a
+/// hash.
+fn may_collide(service: &str) -> bool {
     service.contains(':') || service_of_cluster(service) != service
 }
 
-/// The service that a cluster is for: its name without the hash at its end.
+/// Returns the service of a cluster: the cluster name without its hash suffix.
 pub fn service_of_cluster(cluster: &str) -> &str {
     let digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
     match cluster.rsplit_once('-') {
@@ -58,7 +59,7 @@ pub fn service_of_cluster(cluster: &str) -> &str {
     }
 }
 
-/// The service that a destination names.
+/// Returns the service name of a destination.
 pub(crate) fn service(destination: &Tags) -> Option<&str> {
     destination
         .get(SERVICE)
@@ -66,8 +67,9 @@ pub(crate) fn service(destination: &Tags) -> Option<&str> {
         .filter(|name| !name.is_empty())
 }
 
-/// A name for statistics: what is not a letter, a digit, `_` or `-` becomes `_`.
-pub(crate) fn statistics(name: &str) -> String {
+/// Returns a name for use in stats, replacing everything except ASCII letters, digits, `_` and `-`
+/// with `_`.
+pub(crate) fn stats_name(name: &str) -> String {
     name.chars()
         .map(|c| {
             if c.is_ascii_alphanumeric() || c == '_' || c == '-' {
@@ -79,9 +81,9 @@ pub(crate) fn statistics(name: &str) -> String {
         .collect()
 }
 
-/// A hostname in the form in which hosts are compared: lower case, and `*` for none. None when Envoy could not take it
-/// as a domain: neither a DNS name nor `*.` and a DNS name.
-pub(crate) fn host(hostname: &str) -> Option<String> {
+/// Normalizes a hostname for comparison: lowercase, with `*` for an empty one. Returns `None`
+/// unless it is a valid Envoy domain, which is a DNS name optionally prefixed with `*.`.
+pub(crate) fn normalize_host(hostname: &str) -> Option<String> {
     if hostname.is_empty() || hostname == "*" {
         return Some("*".to_owned());
     }
@@ -97,12 +99,14 @@ pub(crate) fn host(hostname: &str) -> Option<String> {
     (name.len() <= 253 && rest.split('.').all(label)).then_some(name)
 }
 
-/// A host as servers are told it, in TLS and in requests: without the dot at its end, which keeps DNS from trying other names.
-pub(crate) fn told(host: &str) -> &str {
+/// Removes the trailing dot of a fully qualified hostname. The dot disables DNS search domains but
+/// must not appear in SNI or the Host header.
+pub(crate) fn trim_trailing_dot(host: &str) -> &str {
     host.strip_suffix('.').unwrap_or(host)
 }
 
-/// Whether every name of the pattern `inner` is one of the pattern `outer` (gateway-xds §1.7).
+/// Returns whether the pattern `outer` matches every hostname that `inner` matches
+/// (gateway-xds §1.7).
 pub(crate) fn covers(outer: &str, inner: &str) -> bool {
     outer == "*"
         || outer == inner
@@ -115,7 +119,7 @@ pub(crate) fn covers(outer: &str, inner: &str) -> bool {
 mod tests {
     use torii_resource::tags::Tags;
 
-    use super::{cluster, covers, host, service, service_of_cluster, statistics};
+    use super::{cluster, covers, normalize_host, service, service_of_cluster, stats_name};
 
     fn tags(pairs: &[(&str, &str)]) -> Tags {
         pairs
@@ -124,13 +128,13 @@ mod tests {
             .collect()
     }
 
-    fn named(host: &[(&str, &str)], destination: &[(&str, &str)]) -> String {
+    fn cluster_name(host: &[(&str, &str)], destination: &[(&str, &str)]) -> String {
         let destination = tags(destination);
         cluster(service(&destination).unwrap(), &destination, &tags(host))
     }
 
     #[test]
-    fn cluster_names_are_those_of_the_reference() {
+    fn cluster_names_match_kuma() {
         let host = [
             ("kuma.io/service", "gateway-default"),
             ("port", "http/8080"),
@@ -143,10 +147,10 @@ mod tests {
             ("exact-service", "exact-service-6c25eaca226749f3"),
             ("prefix-service", "prefix-service-bfa07e23a84b267b"),
         ] {
-            assert_eq!(named(&host, &[("kuma.io/service", service)]), name);
+            assert_eq!(cluster_name(&host, &[("kuma.io/service", service)]), name);
         }
         assert_eq!(
-            named(
+            cluster_name(
                 &host,
                 &[
                     ("kuma.io/service", "echo-mirror"),
@@ -158,34 +162,34 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_tells_its_service() {
-        let hashed = named(&[("port", "http/8080")], &[("kuma.io/service", "echo-svc")]);
+    fn service_of_cluster_strips_hash() {
+        let hashed = cluster_name(&[("port", "http/8080")], &[("kuma.io/service", "echo-svc")]);
         assert_eq!(service_of_cluster(&hashed), "echo-svc");
         assert_eq!(service_of_cluster("echo-svc"), "echo-svc");
         assert_eq!(service_of_cluster("localhost:8080"), "localhost:8080");
     }
 
     #[test]
-    fn cluster_name_without_any_other_tag_is_the_service() {
-        assert_eq!(named(&[], &[("kuma.io/service", "echo")]), "echo");
+    fn cluster_name_is_service_name_without_other_tags() {
+        assert_eq!(cluster_name(&[], &[("kuma.io/service", "echo")]), "echo");
     }
 
     #[test]
-    fn no_service_has_the_cluster_of_something_else() {
+    fn service_names_do_not_collide_with_other_clusters() {
         for service in ["localhost:8080", "tracing:z", "echo-9f149ed9e14091ca"] {
-            let cluster = named(&[], &[("kuma.io/service", service)]);
+            let cluster = cluster_name(&[], &[("kuma.io/service", service)]);
             assert_ne!(cluster, service);
             assert_eq!(service_of_cluster(&cluster), service);
         }
     }
 
     #[test]
-    fn statistics_names_have_no_dots_and_slashes() {
-        assert_eq!(statistics("echo_svc-1.default/x"), "echo_svc-1_default_x");
+    fn stats_name_replaces_dots_and_slashes() {
+        assert_eq!(stats_name("echo_svc-1.default/x"), "echo_svc-1_default_x");
     }
 
     #[test]
-    fn a_wildcard_covers_every_depth_below_it_and_not_itself() {
+    fn wildcard_covers_subdomains_at_any_depth_but_not_parent() {
         assert!(covers("*.com", "a.b.com"));
         assert!(covers("*.com", "*.example.com"));
         assert!(covers("*", "anything"));
@@ -195,10 +199,10 @@ mod tests {
     }
 
     #[test]
-    fn hosts_are_lower_case_and_only_what_envoy_takes() {
-        assert_eq!(host("FOO.com").as_deref(), Some("foo.com"));
-        assert_eq!(host("").as_deref(), Some("*"));
-        assert_eq!(host("localhost").as_deref(), Some("localhost"));
+    fn normalize_host_lowercases_and_rejects_invalid_domains() {
+        assert_eq!(normalize_host("FOO.com").as_deref(), Some("foo.com"));
+        assert_eq!(normalize_host("").as_deref(), Some("*"));
+        assert_eq!(normalize_host("localhost").as_deref(), Some("localhost"));
         for bad in [
             "a..b",
             "*foo.com",
@@ -208,7 +212,7 @@ mod tests {
             "*.",
             "ä.de",
         ] {
-            assert_eq!(host(bad), None, "{bad}");
+            assert_eq!(normalize_host(bad), None, "{bad}");
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Policies that govern what a proxy sends to a service, whoever the proxy is.
+//! Selects the policies that apply to a proxy's traffic to a service, for both gateways and
+//! sidecars.
 
 use torii_mesh::{ListenerPolicies, OutboundView, Protocol};
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::LoadBalancer;
@@ -9,8 +10,8 @@ use torii_resource::tags::Tags;
 use crate::policy::timeout::Timeouts;
 use crate::upstream::name;
 
-/// The policies of a proxy beside an application (policies §1.4, M2): all of them select it by any of its tag sets, and the
-/// destination by its service alone.
+/// The outbound policies of a sidecar (policies §1.4, M2). A policy matches the sidecar by any of
+/// its tag sets, and the destination by its service name only.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SidecarPolicies<'a> {
     pub(crate) client: &'a OutboundView,
@@ -18,13 +19,13 @@ pub(crate) struct SidecarPolicies<'a> {
 }
 
 impl<'a> SidecarPolicies<'a> {
-    /// The policy of a kind for connections to a service.
-    pub(crate) fn by<K: ConnectionPolicy>(&self, service: &str) -> Option<&'a Policy<K>> {
+    /// Returns the policy of kind `K` that applies to connections to a service.
+    pub(crate) fn select<K: ConnectionPolicy>(&self, service: &str) -> Option<&'a Policy<K>> {
         policy::for_outbound(self.client.policies(), self.proxy, service)
     }
 
-    /// All policies of a kind for connections to a service, the one that governs them first: what one leaves out, the next
-    /// says.
+    /// Returns all matching policies of kind `K`, from most to least specific. A field that one
+    /// leaves unset is taken from the next.
     pub(crate) fn layers<K: ConnectionPolicy>(&self, service: &str) -> Vec<&'a K::Spec> {
         let policies = self.client.policies::<K>();
         let layers = policy::layers_for_outbound(policies, self.proxy, service);
@@ -32,39 +33,39 @@ impl<'a> SidecarPolicies<'a> {
     }
 }
 
-/// Sender to a cluster, whose policies govern it.
+/// The source of a cluster's traffic, which determines its policies.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum PolicySource<'a> {
-    /// Listeners of a gateway.
+    /// The listeners of a gateway.
     Listener(&'a ListenerPolicies),
-    /// An outbound of a proxy beside an application.
+    /// An outbound of a sidecar.
     Outbound {
         policies: SidecarPolicies<'a>,
-        /// The service that it is for; a TrafficRoute may lead it to others.
+        /// The outbound's service. A TrafficRoute may redirect its traffic to other services.
         service: &'a str,
-        /// Load balancing between instances; none: in turn.
+        /// The load balancing policy. `None` means round robin.
         balancer: Option<&'a LoadBalancer>,
     },
 }
 
 impl<'a> PolicySource<'a> {
-    /// The policy of a kind for connections to a destination.
-    pub(crate) fn by<K: ConnectionPolicy>(&self, destination: &Tags) -> Option<&'a K::Spec> {
+    /// Returns the policy of kind `K` that applies to connections to a destination.
+    pub(crate) fn select<K: ConnectionPolicy>(&self, destination: &Tags) -> Option<&'a K::Spec> {
         let policy: Option<&Policy<K>> = match self {
-            Self::Listener(policies) => policy::for_destination(&policies.of(), destination),
+            Self::Listener(policies) => policy::for_destination(&policies.of_kind(), destination),
             Self::Outbound { policies, .. } => {
-                policies.by(name::service(destination).unwrap_or_default())
+                policies.select(name::service(destination).unwrap_or_default())
             }
         };
         policy.map(|policy| &policy.spec)
     }
 
-    /// All policies of a kind for connections to a destination, the one that governs them first: what one leaves out, the
-    /// next says.
+    /// Returns all matching policies of kind `K`, from most to least specific. A field that one
+    /// leaves unset is taken from the next.
     pub(crate) fn layers<K: ConnectionPolicy>(&self, destination: &Tags) -> Vec<&'a K::Spec> {
         match self {
             Self::Listener(policies) => {
-                let layers = policy::layers_for_destination(&policies.of::<K>(), destination);
+                let layers = policy::layers_for_destination(&policies.of_kind::<K>(), destination);
                 layers.into_iter().map(|policy| &policy.spec).collect()
             }
             Self::Outbound { policies, .. } => {
@@ -73,15 +74,16 @@ impl<'a> PolicySource<'a> {
         }
     }
 
-    /// Times that connections may take: those of an outbound are what the service that it is for says.
-    pub(crate) fn times(&self, destination: &Tags, protocol: Protocol) -> Timeouts {
+    /// Returns the timeouts for a destination. For an outbound they are selected by the outbound's
+    /// own service instead.
+    pub(crate) fn timeouts(&self, destination: &Tags, protocol: Protocol) -> Timeouts {
         match self {
             Self::Listener(_) => {
-                Timeouts::at_gateway(&self.layers::<Timeout>(destination), protocol)
+                Timeouts::for_gateway(&self.layers::<Timeout>(destination), protocol)
             }
             Self::Outbound {
                 policies, service, ..
-            } => Timeouts::beside_application(&policies.layers::<Timeout>(service), protocol),
+            } => Timeouts::for_sidecar(&policies.layers::<Timeout>(service), protocol),
         }
     }
 

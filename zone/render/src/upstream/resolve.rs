@@ -1,7 +1,8 @@
-//! The addresses behind a destination that is reached as a part of the mesh: instances in this zone, ways into other
-//! zones, ways out through the ZoneEgress (gateway-xds §4.10, mesh-traffic §3).
+//! Resolves a destination that is reached through the mesh to its endpoints: local Dataplanes,
+//! ingresses of other zones, or the ZoneEgress (gateway-xds §4.10, mesh-traffic §3).
 //!
-//! An address that Envoy would not take is reported and left out: it would refuse the whole assignment for it.
+//! An invalid address is reported and skipped, because Envoy would reject the whole load
+//! assignment.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -14,196 +15,208 @@ use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 use crate::upstream::backend::{self, ServiceInfo, UpstreamKind};
 use crate::upstream::endpoint::Address;
 
-/// Most that an address weighs: Envoy adds up all weights of a zone in 32 bits.
-const HEAVIEST: u32 = 1 << 20;
+/// Maximum weight of an endpoint. Envoy sums the weights of a locality in 32 bits.
+const MAX_WEIGHT: u32 = 1 << 20;
 
-/// The addresses behind the cluster of this name, which is the destination's, in order.
+/// Returns the sorted endpoints of the destination's cluster.
 pub(crate) fn addresses<'a>(
-    reach: &'a UpstreamView,
+    upstream: &'a UpstreamView,
     (cluster, destination): (&str, &Tags),
-    way: UpstreamKind,
+    kind: UpstreamKind,
     report: &mut RenderDiagnostics,
 ) -> Vec<Address<'a>> {
-    let known = ServiceInfo::of(reach, destination);
-    if way == UpstreamKind::Egress {
-        return one_each(through_egress(reach, destination, known));
+    let info = ServiceInfo::lookup(upstream, destination);
+    if kind == UpstreamKind::Egress {
+        return merge_duplicates(through_egress(upstream, destination, info));
     }
-    let others = backend::other_tags(destination);
-    let wanted = |tags: &CompactMap| match_rank(&others, tags).is_some();
-    let mut addresses = here(reach, cluster, known, wanted, report);
-    addresses.extend(one_each(elsewhere(reach, cluster, known, wanted, report)));
+    let selector = backend::other_tags(destination);
+    let matches_tags = |tags: &CompactMap| match_rank(&selector, tags).is_some();
+    let mut addresses = local_endpoints(upstream, cluster, info, matches_tags, report);
+    addresses.extend(merge_duplicates(remote_endpoints(
+        upstream,
+        cluster,
+        info,
+        matches_tags,
+        report,
+    )));
     addresses.sort_unstable();
     addresses
 }
 
-/// Instances of the own zone. Each address that leads elsewhere stands for all instances that are there, so as many times
-/// as there are such addresses one of these counts (mesh-traffic §3.1).
-fn here<'a>(
-    reach: &'a UpstreamView,
+/// Returns the endpoints in the local zone.
+///
+/// Each ingress address of a remote zone is weighted with all instances in that zone. To
+/// compensate, each local endpoint is weighted by the number of ingress addresses
+/// (mesh-traffic §3.1).
+fn local_endpoints<'a>(
+    upstream: &'a UpstreamView,
     cluster: &str,
-    known: ServiceInfo<'a>,
-    wanted: impl Fn(&CompactMap) -> bool,
+    info: ServiceInfo<'a>,
+    matches_tags: impl Fn(&CompactMap) -> bool,
     report: &mut RenderDiagnostics,
 ) -> Vec<Address<'a>> {
-    let ways = reach.mesh.mtls().map_or(0, |_| reach.ways);
-    let ready = known.service.map_or(&[][..], |service| &service.endpoints);
-    let ready = ready.iter().filter(|endpoint| wanted(&endpoint.tags));
-    let usable = EndpointValidator {
-        home: &reach.home,
-        part: cluster,
+    let ingress_count = upstream
+        .mesh
+        .mtls()
+        .map_or(0, |_| upstream.remote_ingress_count);
+    let ready = info.service.map_or(&[][..], |service| &service.endpoints);
+    let ready = ready.iter().filter(|endpoint| matches_tags(&endpoint.tags));
+    let validator = EndpointValidator {
+        local_addresses: &upstream.local_addresses,
+        cluster: cluster,
     };
     let found = ready.filter_map(|endpoint| {
         let address = Address {
-            host: address(reach, &endpoint.address),
+            host: resolve_host(upstream, &endpoint.address),
             port: endpoint.port,
-            weight: ways.clamp(1, HEAVIEST),
+            weight: ingress_count.clamp(1, MAX_WEIGHT),
             tags: &endpoint.tags,
-            mark: None,
+            extra_metadata: None,
         };
         let fields = ("networking.address", "networking.inbound");
-        let key = || ResourceKey::of::<kinds::Dataplane>(&reach.mesh.name, &endpoint.dataplane);
-        usable
+        let key = || ResourceKey::of::<kinds::Dataplane>(&upstream.mesh.name, &endpoint.dataplane);
+        validator
             .check(&address, fields, key, report)
             .then_some(address)
     });
     found.collect()
 }
 
-/// Ways to instances in other zones: their ingresses, or the own egress, which knows those. Without mTLS there are none:
-/// an ingress tells services apart by the server name.
-fn elsewhere<'a>(
-    reach: &'a UpstreamView,
+/// Returns the endpoints that lead to other zones: their ingresses, or the local egress, which
+/// forwards to them. Empty without mTLS, because an ingress routes by SNI.
+fn remote_endpoints<'a>(
+    upstream: &'a UpstreamView,
     cluster: &str,
-    known: ServiceInfo<'a>,
-    wanted: impl Fn(&CompactMap) -> bool,
+    info: ServiceInfo<'a>,
+    matches_tags: impl Fn(&CompactMap) -> bool,
     report: &mut RenderDiagnostics,
 ) -> Vec<Address<'a>> {
-    let elsewhere = known.elsewhere.filter(|_| reach.mesh.mtls().is_some());
-    let remotes = elsewhere.map_or(&[][..], |elsewhere| &elsewhere.remotes);
-    let remotes = remotes.iter().filter(|remote| wanted(&remote.tags));
-    if reach.mesh.egress() {
+    let remote_service = info.remote.filter(|_| upstream.mesh.mtls().is_some());
+    let remotes = remote_service.map_or(&[][..], |elsewhere| &elsewhere.remotes);
+    let remotes = remotes.iter().filter(|remote| matches_tags(&remote.tags));
+    if upstream.mesh.uses_zone_egress() {
         return remotes
-            .flat_map(|remote| egresses(reach, &remote.tags))
+            .flat_map(|remote| egresses(upstream, &remote.tags))
             .collect();
     }
-    let usable = EndpointValidator {
-        home: &reach.home,
-        part: cluster,
+    let validator = EndpointValidator {
+        local_addresses: &upstream.local_addresses,
+        cluster: cluster,
     };
     let found = remotes.filter_map(|remote| {
         let address = Address {
-            host: address(reach, &remote.address),
+            host: resolve_host(upstream, &remote.address),
             port: remote.port,
-            weight: remote.instances.min(HEAVIEST),
+            weight: remote.instances.min(MAX_WEIGHT),
             tags: &remote.tags,
-            mark: None,
+            extra_metadata: None,
         };
         let fields = ("networking.advertisedAddress", "networking.advertisedPort");
         let key = || ResourceKey::of::<kinds::ZoneIngress>("", &remote.ingress);
-        usable
+        validator
             .check(&address, fields, key, report)
             .then_some(address)
     });
     found.collect()
 }
 
-/// The ways out of the mesh, for each external service (gateway-xds §4.10).
+/// Returns the egress endpoints for each matching ExternalService (gateway-xds §4.10).
 fn through_egress<'a>(
-    reach: &'a UpstreamView,
+    upstream: &'a UpstreamView,
     destination: &Tags,
-    known: ServiceInfo<'a>,
+    info: ServiceInfo<'a>,
 ) -> Vec<Address<'a>> {
-    let externals = known.matched(destination).into_iter();
+    let externals = info.matched(destination).into_iter();
     externals
-        .flat_map(|external| egresses(reach, &external.tags))
+        .flat_map(|external| egresses(upstream, &external.tags))
         .collect()
 }
 
-/// Every egress of the zone, for something with these tags.
+/// Returns one endpoint with these tags for each egress of the zone.
 fn egresses<'a>(
-    reach: &'a UpstreamView,
+    upstream: &'a UpstreamView,
     tags: &'a CompactMap,
 ) -> impl Iterator<Item = Address<'a>> {
-    reach.egresses.iter().map(move |egress| Address {
+    upstream.egresses.iter().map(move |egress| Address {
         host: &egress.address,
         port: egress.port,
         weight: 1,
         tags,
-        mark: None,
+        extra_metadata: None,
     })
 }
 
-/// Keeps one of all that have the same address, with the weight of all: Envoy would keep the first with its own (mesh-traffic
-/// §3.4).
-fn one_each(mut addresses: Vec<Address<'_>>) -> Vec<Address<'_>> {
+/// Merges endpoints with the same address and sums their weights. Envoy would keep only the first,
+/// with its own weight (mesh-traffic §3.4).
+fn merge_duplicates(mut addresses: Vec<Address<'_>>) -> Vec<Address<'_>> {
     addresses.sort_unstable();
-    addresses.dedup_by(|next, kept| {
-        let same = (next.host, next.port) == (kept.host, kept.port);
+    addresses.dedup_by(|next, merged| {
+        let same = (next.host, next.port) == (merged.host, merged.port);
         if same {
-            kept.weight = kept.weight.saturating_add(next.weight).min(HEAVIEST);
+            merged.weight = merged.weight.saturating_add(next.weight).min(MAX_WEIGHT);
         }
         same
     });
     addresses
 }
 
-/// The address of a host name, if it is known.
-fn address<'a>(reach: &'a UpstreamView, given: &'a str) -> &'a str {
-    reach.hosts.get(given).map_or(given, |address| address)
+/// Returns the resolved IP address of a hostname, or `host` itself if there is none.
+fn resolve_host<'a>(upstream: &'a UpstreamView, host: &'a str) -> &'a str {
+    upstream.hosts.get(host).map_or(host, |address| address)
 }
 
-/// Judges the addresses of one part.
+/// Validates the endpoint addresses of one cluster.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EndpointValidator<'a> {
-    /// Home of the proxy.
-    pub(crate) home: &'a LocalAddresses,
+    /// The proxy's own addresses.
+    pub(crate) local_addresses: &'a LocalAddresses,
     /// Name of the cluster.
-    pub(crate) part: &'a str,
+    pub(crate) cluster: &'a str,
 }
 
 impl EndpointValidator<'_> {
-    /// Envoy refuses the whole assignment for one address that is no IP address or a port that is none. And none may lead the
-    /// proxy back to itself: whoever registered it would open what is there for the proxy's own machine alone. `fields` are
-    /// those of address and port in the resource.
+    /// Returns whether an endpoint is usable, and reports it if not. `host_field` and `port_field`
+    /// are the paths of the address and port in `resource`.
+    ///
+    /// Envoy rejects the whole load assignment if one address is not an IP address or one port is
+    /// invalid. An endpoint must also not point back to the proxy, because registering it would
+    /// expose services that are meant only for the proxy's host.
     pub(crate) fn check(
         self,
         &Address { host, port, .. }: &Address<'_>,
-        (of_host, of_port): (&str, &str),
+        (host_field, port_field): (&str, &str),
         resource: impl Fn() -> ResourceKey,
         report: &mut RenderDiagnostics,
     ) -> bool {
         let (field, reason) = if !(1..=65_535).contains(&port) {
-            (of_port, format!("{port} is not a port"))
+            (port_field, format!("{port} is not a valid port"))
         } else if host.parse::<IpAddr>().is_err() {
             let reason = format!(
-                "'{host}' is not an IP address, and none is known for it: the endpoint is left out"
+                "endpoint skipped: '{host}' is not an IP address and has not been resolved to one"
             );
-            (of_host, reason)
-        } else if let Some(back) = self.home.registered_leads_back(host, port) {
-            let reason = format!(
-                "'{host}:{port}' {}; the endpoint is left out",
-                back.reason()
-            );
-            (of_host, reason)
+            (host_field, reason)
+        } else if let Some(loop_reason) = self.local_addresses.registered_loop_reason(host, port) {
+            let reason = format!("endpoint skipped: '{host}:{port}' {}", loop_reason.reason());
+            (host_field, reason)
         } else {
             return true;
         };
         let resource = resource();
-        let place = DiagnosticLocation {
-            part: self.part,
+        let location = DiagnosticLocation {
+            xds_name: self.cluster,
             resource: &resource,
         };
-        report.error(place, field, reason);
+        report.error(location, field, reason);
         false
     }
 }
 
-/// Why there is no address behind a destination.
+/// The reason why a destination has no endpoints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct NoEndpointsReason {
     pub(crate) reason: &'static str,
-    /// Somebody has the service, and all who do are out of use: visitors find nobody where there was somebody, or should be.
-    /// What nobody has may still be on its way.
+    /// Whether the service has Dataplanes but none is ready, which is an outage. A service without
+    /// any Dataplane may simply not be deployed yet.
     pub(crate) down: bool,
 }
 
@@ -213,25 +226,30 @@ impl fmt::Display for NoEndpointsReason {
     }
 }
 
-/// Why there is no address behind a destination.
-pub(crate) fn nobody(reach: &UpstreamView, known: ServiceInfo<'_>) -> NoEndpointsReason {
-    let no_egress = reach.mesh.egress() && reach.egresses.is_empty();
-    let reason = match (known.service, known.external, known.elsewhere) {
-        (_, Some(_), _) if no_egress => "it is an external one, and this zone has no ZoneEgress",
-        (None, Some(external), _) if !external.permitted => {
-            "it is an external one, and no TrafficPermission lets the gateway reach it"
+/// Explains why a destination has no endpoints.
+pub(crate) fn no_endpoints_reason(
+    upstream: &UpstreamView,
+    info: ServiceInfo<'_>,
+) -> NoEndpointsReason {
+    let no_egress = upstream.mesh.uses_zone_egress() && upstream.egresses.is_empty();
+    let reason = match (info.service, info.external, info.remote) {
+        (_, Some(_), _) if no_egress => {
+            "ExternalService requires a ZoneEgress, but none is running in this zone"
         }
-        (None, Some(_), _) => "no ExternalService with this service has these tags",
-        (_, _, Some(_)) if reach.mesh.mtls().is_none() => {
-            "this zone has no ready instance, and other zones are reached with mTLS alone: enable it in the Mesh"
+        (None, Some(external), _) if !external.permitted => {
+            "no TrafficPermission allows the gateway to reach this ExternalService"
+        }
+        (None, Some(_), _) => "no ExternalService with this service name matches these tags",
+        (_, _, Some(_)) if upstream.mesh.mtls().is_none() => {
+            "no ready endpoint in this zone, and cross-zone traffic requires mTLS: enable it in the Mesh"
         }
         (_, _, Some(_)) if no_egress => {
-            "this zone has no ready instance, and no ZoneEgress that leads to other zones"
+            "no ready endpoint in this zone, and no ZoneEgress to reach other zones"
         }
-        (None, None, None) if reach.mesh.mtls().is_some() => {
-            "no Dataplane of this zone has this service, and no ingress of another zone leads to a ready one"
+        (None, None, None) if upstream.mesh.mtls().is_some() => {
+            "no Dataplane in this zone has this service, and no ZoneIngress of another zone has a ready endpoint for it"
         }
-        (None, None, None) => "no Dataplane of this zone has this service",
+        (None, None, None) => "no Dataplane in this zone has this service",
         (Some(service), _, None) if service.endpoints.is_empty() => {
             return NoEndpointsReason {
                 reason: "no Dataplane with this service is ready",

@@ -1,4 +1,5 @@
-//! Encoded messages field by field: what is not changed is neither decoded nor written anew, and so stays as it was.
+//! Reads and edits encoded protobuf messages field by field. Unchanged fields are copied byte for
+//! byte without being decoded.
 
 use bytes::{Buf as _, Bytes};
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
@@ -8,13 +9,13 @@ use super::append;
 /// A field of an encoded message.
 pub(crate) struct EncodedField {
     pub(crate) tag: u32,
-    /// With its tag.
-    pub(crate) whole: Bytes,
-    /// Without tag and length; of numbers nothing.
+    /// The complete field, including its key.
+    pub(crate) raw: Bytes,
+    /// The payload of a length-delimited field. Empty for other wire types.
     pub(crate) content: Bytes,
 }
 
-/// The fields of an encoded message, up to what is no field.
+/// Iterates over the fields of an encoded message. Stops at the first malformed field.
 pub(crate) fn fields(message: &Bytes) -> impl Iterator<Item = EncodedField> {
     let mut rest = message.clone();
     std::iter::from_fn(move || {
@@ -27,39 +28,36 @@ pub(crate) fn fields(message: &Bytes) -> impl Iterator<Item = EncodedField> {
             skip_field(kind, tag, &mut rest, DecodeContext::default()).ok()?;
             Bytes::new()
         };
-        let whole = start.slice(..start.len() - rest.len());
-        Some(EncodedField {
-            tag,
-            whole,
-            content,
-        })
+        let raw = start.slice(..start.len() - rest.len());
+        Some(EncodedField { tag, raw, content })
     })
 }
 
-/// The same message with other contents in those of the fields `tags` for which `change` has some; none when it has none.
-pub(crate) fn edited(
+/// Returns a copy of `message` in which each field in `tags` is replaced by the result of `change`,
+/// if it returns one. Returns `None` if nothing was replaced.
+pub(crate) fn rewrite_fields(
     message: &Bytes,
     tags: &[u32],
     mut change: impl FnMut(&Bytes) -> Option<Vec<u8>>,
 ) -> Option<Vec<u8>> {
-    let mut edited = Vec::new();
-    // Up to here it is copied.
+    let mut output = Vec::new();
+    // Offset up to which `message` has been copied.
     let mut copied = 0;
     let mut end = 0;
     for field in fields(message) {
         let start = end;
-        end += field.whole.len();
+        end += field.raw.len();
         if tags.contains(&field.tag)
             && let Some(content) = change(&field.content)
         {
-            edited.extend_from_slice(&message[copied..start]);
-            append(&mut edited, field.tag, &content);
+            output.extend_from_slice(&message[copied..start]);
+            append(&mut output, field.tag, &content);
             copied = end;
         }
     }
     (copied > 0).then(|| {
-        edited.extend_from_slice(&message[copied..]);
-        edited
+        output.extend_from_slice(&message[copied..]);
+        output
     })
 }
 
@@ -67,21 +65,21 @@ pub(crate) fn edited(
 mod tests {
     use bytes::Bytes;
 
-    use super::{append, edited, fields};
+    use super::{append, fields, rewrite_fields};
 
     #[test]
-    fn only_what_is_changed_differs() {
+    fn rewrite_replaces_only_changed_fields() {
         let mut message = Vec::new();
         for (tag, content) in [(1, "a"), (2, "b"), (1, "c"), (3, "d")] {
             append(&mut message, tag, content.as_bytes());
         }
         let message = Bytes::from(message);
-        let written = edited(&message, &[1, 3], |content| {
+        let rewritten = rewrite_fields(&message, &[1, 3], |content| {
             (**content != *b"a").then(|| [content, &b"!"[..]].concat())
         });
-        let written = Bytes::from(written.unwrap());
-        let contents: Vec<_> = fields(&written).map(|field| field.content).collect();
+        let rewritten = Bytes::from(rewritten.unwrap());
+        let contents: Vec<_> = fields(&rewritten).map(|field| field.content).collect();
         assert_eq!(contents, ["a", "b", "c!", "d!"]);
-        assert_eq!(edited(&message, &[1, 2, 3], |_| None), None);
+        assert_eq!(rewrite_fields(&message, &[1, 2, 3], |_| None), None);
     }
 }

@@ -1,4 +1,5 @@
-//! A client that sends requests as they are given, bytes and all, on one connection as long as that lasts.
+//! An HTTP/1.1 client that sends requests byte for byte, without normalization, and reuses
+//! connections.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,19 +16,19 @@ trait Stream: Read + Write + Send {}
 
 impl<T: Read + Write + Send> Stream for T {}
 
-/// Destination of a connection, whether it speaks TLS, and the server name of that.
+/// Connection key: address, whether TLS is used, and SNI.
 type Peer = (SocketAddr, bool, Option<String>);
 
-/// Response that came back.
+/// A parsed HTTP response.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Response {
     pub(crate) status: u16,
-    /// By name in lower case; several lines are joined by comma.
+    /// Headers by lowercase name. Repeated headers are joined with commas.
     pub(crate) headers: BTreeMap<String, String>,
     pub(crate) body: String,
 }
 
-/// Connections, kept alive.
+/// A client with a pool of keep-alive connections.
 #[derive(Default)]
 pub(crate) struct Client {
     connections: BTreeMap<Peer, BufReader<Box<dyn Stream>>>,
@@ -40,7 +41,7 @@ impl fmt::Debug for Client {
 }
 
 impl Client {
-    /// Sends a request; once more when a kept connection turns out to be closed.
+    /// Sends a request. Retries on a new connection if the pooled one was closed.
     pub(crate) fn send(
         &mut self,
         to: SocketAddr,
@@ -52,7 +53,8 @@ impl Client {
         {
             return Ok(response);
         }
-        let stream = TcpStream::connect(to).map_err(|error| format!("connect to {to}: {error}"))?;
+        let stream = TcpStream::connect(to)
+            .map_err(|error| format!("failed to connect to {to}: {error}"))?;
         stream.set_nodelay(true).unwrap();
         stream
             .set_read_timeout(Some(Duration::from_secs(10)))
@@ -67,7 +69,7 @@ impl Client {
             Box::new(stream)
         };
         self.exchange(&peer, BufReader::new(stream), request)
-            .ok_or_else(|| "the connection was closed".to_owned())
+            .ok_or_else(|| "connection closed".to_owned())
     }
 
     fn exchange(
@@ -76,7 +78,10 @@ impl Client {
         mut connection: BufReader<Box<dyn Stream>>,
         request: &GatewayRequest,
     ) -> Option<Response> {
-        connection.get_mut().write_all(&bytes(request)).ok()?;
+        connection
+            .get_mut()
+            .write_all(&encode_request(request))
+            .ok()?;
         let lines = echo::read_lines(&mut connection)?;
         let mut response = Response {
             status: lines.first()?.split(' ').nth(1)?.parse().ok()?,
@@ -113,7 +118,7 @@ impl Client {
     }
 }
 
-fn bytes(request: &GatewayRequest) -> Vec<u8> {
+fn encode_request(request: &GatewayRequest) -> Vec<u8> {
     let mut text = format!(
         "{} {} HTTP/1.1\r\nHost: {}\r\n",
         request.method, request.target, request.authority

@@ -1,4 +1,4 @@
-//! Comparison of what the engine says with what came back.
+//! Compares the route engine's explanation with Envoy's response.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,73 +9,87 @@ use torii_render::{
 
 use crate::client::Response;
 use crate::echo;
-use crate::world::Backends;
+use crate::fixture::Backends;
 
-/// Headers that Envoy writes by itself, and what carries the echo.
+/// Headers that Envoy sets itself, and the header that identifies the matched rule.
 const NOT_COMPARED: [&str; 3] = ["host", "x-forwarded-proto", "x-route"];
 
-/// All differences.
+/// Returns a description of each difference.
 pub(crate) fn differences(
     request: &GatewayRequest,
-    said: &Explanation,
-    got: &Response,
+    expected: &Explanation,
+    actual: &Response,
 ) -> Vec<String> {
-    let mut all = Vec::new();
-    match &said.outcome {
-        RequestOutcome::Closed { reason } => all.push(format!("closed: {reason}, and it answered")),
-        RequestOutcome::Connected { .. } => all.push("no listener is TCP".to_owned()),
-        RequestOutcome::Answered(answered) => compare_answer(answered, got, &mut all),
+    let mut diffs = Vec::new();
+    match &expected.outcome {
+        RequestOutcome::Closed { reason } => diffs.push(format!(
+            "expected a closed connection ({reason}), but Envoy responded"
+        )),
+        RequestOutcome::Connected { .. } => {
+            diffs.push("unexpected TCP outcome; no listener uses TCP".to_owned())
+        }
+        RequestOutcome::Answered(reply) => compare_local_reply(reply, actual, &mut diffs),
         RequestOutcome::Forwarded(forwarded) => {
-            compare_forwarded(request, forwarded, got, &mut all)
+            compare_forwarded(request, forwarded, actual, &mut diffs)
         }
     }
-    let route = said.route.chosen.as_ref().map(|chosen| {
+    let route = expected.route.chosen.as_ref().map(|chosen| {
         let name = chosen.route.rsplit('/').next().unwrap_or_default();
         format!("{name}/{}", chosen.rule)
     });
-    same(
+    compare_field(
         "route",
         route.as_ref(),
-        got.headers.get("x-route"),
-        &mut all,
+        actual.headers.get("x-route"),
+        &mut diffs,
     );
-    all
+    diffs
 }
 
-fn same<T: PartialEq + std::fmt::Debug>(what: &str, said: T, got: T, all: &mut Vec<String>) {
-    if said != got {
-        all.push(format!("{what}: the engine says {said:?}, Envoy {got:?}"));
+fn compare_field<T: PartialEq + std::fmt::Debug>(
+    field: &str,
+    expected: T,
+    actual: T,
+    diffs: &mut Vec<String>,
+) {
+    if expected != actual {
+        diffs.push(format!(
+            "{field}: engine expected {expected:?}, Envoy returned {actual:?}"
+        ));
     }
 }
 
-fn compare_answer(said: &LocalReply, got: &Response, all: &mut Vec<String>) {
-    same("status", said.status, got.status, all);
-    same(
+fn compare_local_reply(expected: &LocalReply, actual: &Response, diffs: &mut Vec<String>) {
+    compare_field("status", expected.status, actual.status, diffs);
+    compare_field(
         "location",
-        said.location.as_ref(),
-        got.headers.get("location"),
-        all,
+        expected.location.as_ref(),
+        actual.headers.get("location"),
+        diffs,
     );
-    let page = got.body.contains("This is a Kuma MeshGateway");
-    let head = got
+    let page = actual.body.contains("This is a Kuma MeshGateway");
+    let head = actual
         .headers
         .get("content-length")
         .is_some_and(|length| length != "0")
-        && got.body.is_empty();
+        && actual.body.is_empty();
     if !head {
-        same("page", said.by == ResponseSource::Gateway, page, all);
+        compare_field("page", expected.by == ResponseSource::Gateway, page, diffs);
     }
-    same("backend", None, got.headers.get("x-echo-backend"), all);
-    compare_response_edits(&said.response_edits, &BTreeMap::new(), got, all);
+    compare_field("backend", None, actual.headers.get("x-echo-backend"), diffs);
+    compare_response_edits(&expected.response_edits, &BTreeMap::new(), actual, diffs);
 }
 
 fn compare_forwarded(
     request: &GatewayRequest,
-    said: &Forwarded,
-    got: &Response,
-    all: &mut Vec<String>,
+    expected: &Forwarded,
+    actual: &Response,
+    diffs: &mut Vec<String>,
 ) {
-    let possible = said.backends.iter().filter(|backend| backend.weight > 0);
+    let possible = expected
+        .backends
+        .iter()
+        .filter(|backend| backend.weight > 0);
     let statuses: BTreeSet<u16> = possible
         .clone()
         .map(|backend| {
@@ -85,62 +99,63 @@ fn compare_forwarded(
                 .map_or(200, |problem| problem.status.unwrap())
         })
         .collect();
-    if !statuses.contains(&got.status) {
-        all.push(format!(
-            "status: the engine says one of {statuses:?}, Envoy {}",
-            got.status
+    if !statuses.contains(&actual.status) {
+        diffs.push(format!(
+            "status: engine expected one of {statuses:?}, Envoy returned {}",
+            actual.status
         ));
     }
-    let Some(backend) = got.headers.get("x-echo-backend") else {
+    let Some(backend) = actual.headers.get("x-echo-backend") else {
         let problems = possible.filter_map(|backend| backend.problem.as_ref());
         if let Some(problem) = problems
             .clone()
-            .find(|problem| problem.status == Some(got.status))
+            .find(|problem| problem.status == Some(actual.status))
         {
-            compare_response_edits(&problem.response_edits, &BTreeMap::new(), got, all);
+            compare_response_edits(&problem.response_edits, &BTreeMap::new(), actual, diffs);
         }
         return;
     };
     let names: BTreeSet<&str> = possible
-        .flat_map(|one| Backends::meant(&one.service, &one.tags))
+        .flat_map(|candidate| Backends::matching(&candidate.service, &candidate.tags))
         .collect();
     if !names.contains(backend.as_str()) {
-        all.push(format!(
-            "backend: the engine says one of {names:?}, Envoy {backend}"
+        diffs.push(format!(
+            "backend: engine expected one of {names:?}, Envoy chose {backend}"
         ));
     }
-    let path = echo::unescape(&got.headers["x-echo-path"]);
-    same("path", &said.path, &path, all);
-    let echoed = echo::unescape(&got.headers["x-echo-headers"]);
-    let mut seen: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    let path = echo::unescape(&actual.headers["x-echo-path"]);
+    compare_field("path", &expected.path, &path, diffs);
+    let echoed = echo::unescape(&actual.headers["x-echo-headers"]);
+    let mut received: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for (name, value) in echoed.lines().filter_map(|line| line.split_once(':')) {
-        seen.entry(name.to_ascii_lowercase())
+        received
+            .entry(name.to_ascii_lowercase())
             .or_default()
             .push(value.trim());
     }
-    same(
+    compare_field(
         "host",
-        Some(&vec![said.host.as_str()]),
-        seen.get("host"),
-        all,
+        Some(&vec![expected.host.as_str()]),
+        received.get("host"),
+        diffs,
     );
-    compare_request_headers(request, said, &seen, all);
-    let own = echo::own_headers(backend).into_iter().collect();
-    compare_response_edits(&said.response_edits, &own, got, all);
+    compare_request_headers(request, expected, &received, diffs);
+    let upstream_headers = echo::response_headers(backend).into_iter().collect();
+    compare_response_edits(&expected.response_edits, &upstream_headers, actual, diffs);
 }
 
-/// All headers that the client sent or the gateway edits.
+/// Compares every header that the client sent or the gateway modifies.
 fn compare_request_headers(
     request: &GatewayRequest,
-    said: &Forwarded,
-    seen: &BTreeMap<String, Vec<&str>>,
-    all: &mut Vec<String>,
+    expected: &Forwarded,
+    received: &BTreeMap<String, Vec<&str>>,
+    diffs: &mut Vec<String>,
 ) {
     let sent = request
         .headers
         .iter()
         .map(|(name, _)| name.to_ascii_lowercase());
-    let edited = said
+    let edited = expected
         .request_edits
         .iter()
         .map(|edit| edit.name.to_ascii_lowercase());
@@ -149,26 +164,34 @@ fn compare_request_headers(
         .iter()
         .filter(|name| !NOT_COMPARED.contains(&name.as_str()))
     {
-        let lines = said.headers.iter().filter(|line| line.name == *name);
-        let wanted: Vec<&str> = lines.map(|line| line.value.as_str()).collect();
-        let got = seen.get(name).cloned().unwrap_or_default();
-        same(&format!("header {name} at the backend"), wanted, got, all);
+        let lines = expected.headers.iter().filter(|line| line.name == *name);
+        let expected_lines: Vec<&str> = lines.map(|line| line.value.as_str()).collect();
+        let actual = received.get(name).cloned().unwrap_or_default();
+        compare_field(
+            &format!("upstream request header {name}"),
+            expected_lines,
+            actual,
+            diffs,
+        );
     }
 }
 
-/// All headers of the response that the gateway edits; `own` are those that the backend sent.
+/// Compares every response header that the gateway modifies. `upstream_headers` are those that the
+/// backend sent.
 fn compare_response_edits(
     edits: &[EditTrace],
-    own: &BTreeMap<&str, &str>,
-    got: &Response,
-    all: &mut Vec<String>,
+    upstream_headers: &BTreeMap<&str, &str>,
+    actual: &Response,
+    diffs: &mut Vec<String>,
 ) {
-    let mut wanted: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for (name, value) in own {
-        wanted.insert((*name).to_owned(), vec![(*value).to_owned()]);
+    let mut expected_lines: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (name, value) in upstream_headers {
+        expected_lines.insert((*name).to_owned(), vec![(*value).to_owned()]);
     }
     for edit in edits {
-        let lines = wanted.entry(edit.name.to_ascii_lowercase()).or_default();
+        let lines = expected_lines
+            .entry(edit.name.to_ascii_lowercase())
+            .or_default();
         if matches!(edit.kind, EditKind::Remove | EditKind::Set) {
             lines.clear();
         }
@@ -177,16 +200,21 @@ fn compare_response_edits(
             lines.extend(edit.value.clone());
         }
     }
-    for (name, lines) in wanted {
-        let wanted = (!lines.is_empty()).then(|| lines.join(","));
-        let got = got.headers.get(&name).map(|value| {
-            // Read byte by byte.
+    for (name, lines) in expected_lines {
+        let expected_lines = (!lines.is_empty()).then(|| lines.join(","));
+        let actual = actual.headers.get(&name).map(|value| {
+            // `read_lines` maps each byte to one character.
             let bytes: Vec<u8> = value
                 .chars()
                 .map(|c| u8::try_from(u32::from(c)).unwrap())
                 .collect();
             String::from_utf8_lossy(&bytes).into_owned()
         });
-        same(&format!("header {name} of the response"), wanted, got, all);
+        compare_field(
+            &format!("response header {name}"),
+            expected_lines,
+            actual,
+            diffs,
+        );
     }
 }

@@ -1,22 +1,23 @@
-//! The backends: one port each, in the test's own process. A backend answers with what it got, in headers.
+//! In-process echo backends, each on its own port. A backend returns the request that it received
+//! in response headers.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::thread;
 
-/// Headers of every answer, for the response filters to work on.
-const OWN_HEADERS: [(&str, &str); 2] = [("x-up-1", "one"), ("x-up-2", "two")];
+/// Headers in every response, for the response filters to modify.
+const RESPONSE_HEADERS: [(&str, &str); 2] = [("x-up-1", "one"), ("x-up-2", "two")];
 
-/// A service that has its own word on a header that gateways add.
-const STRICT: &str = "red-1";
+/// A backend that sets a header that gateways also add.
+const HSTS_BACKEND: &str = "red-1";
 
-/// Headers that this backend answers with.
-pub(crate) fn own_headers(backend: &str) -> Vec<(&'static str, &'static str)> {
-    let strict = (backend == STRICT).then_some(("strict-transport-security", "max-age=0"));
-    OWN_HEADERS.into_iter().chain(strict).collect()
+/// Returns the fixed response headers of `backend`.
+pub(crate) fn response_headers(backend: &str) -> Vec<(&'static str, &'static str)> {
+    let hsts = (backend == HSTS_BACKEND).then_some(("strict-transport-security", "max-age=0"));
+    RESPONSE_HEADERS.into_iter().chain(hsts).collect()
 }
 
-/// Starts a backend of this name; its port.
+/// Starts a backend and returns its port.
 pub(crate) fn start(name: &'static str) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -32,7 +33,7 @@ pub(crate) fn start(name: &'static str) -> u16 {
     port
 }
 
-/// Serves one connection, until it ends.
+/// Serves one connection until it is closed.
 fn serve(name: &str, stream: &TcpStream) -> Option<()> {
     stream.set_nodelay(true).ok()?;
     let mut reader = BufReader::new(stream);
@@ -46,27 +47,27 @@ fn serve(name: &str, stream: &TcpStream) -> Option<()> {
             &mut std::io::sink(),
         )
         .ok()?;
-        let mut answer = format!("HTTP/1.1 200 OK\r\nx-echo-backend: {name}\r\n");
-        answer += &format!("x-echo-path: {}\r\n", escape(path));
-        answer += &format!("x-echo-headers: {}\r\n", escape(&headers.join("\n")));
-        for (name, value) in own_headers(name) {
-            answer += &format!("{name}: {value}\r\n");
+        let mut response = format!("HTTP/1.1 200 OK\r\nx-echo-backend: {name}\r\n");
+        response += &format!("x-echo-path: {}\r\n", escape(path));
+        response += &format!("x-echo-headers: {}\r\n", escape(&headers.join("\n")));
+        for (name, value) in response_headers(name) {
+            response += &format!("{name}: {value}\r\n");
         }
-        answer += "content-length: 0\r\n\r\n";
+        response += "content-length: 0\r\n\r\n";
         let mut stream = stream;
-        stream.write_all(answer.as_bytes()).ok()?;
+        stream.write_all(response.as_bytes()).ok()?;
     }
 }
 
 fn header<'a>(headers: &'a [String], name: &str) -> Option<&'a str> {
     let values = headers.iter().filter_map(|line| line.split_once(": "));
     values
-        .filter(|(own, _)| *own == name)
+        .filter(|(key, _)| *key == name)
         .map(|(_, value)| value)
         .next()
 }
 
-/// Lines to the empty one, each byte as the character of its number.
+/// Reads lines up to the first empty one, decoding the bytes as Latin-1.
 pub(crate) fn read_lines(reader: &mut impl BufRead) -> Option<Vec<String>> {
     let mut lines = Vec::new();
     loop {
@@ -83,7 +84,7 @@ pub(crate) fn read_lines(reader: &mut impl BufRead) -> Option<Vec<String>> {
     }
 }
 
-/// A text for a header's value.
+/// Percent-encodes `text` for use as a header value.
 fn escape(text: &str) -> String {
     let mut out = String::new();
     for c in text.chars() {
@@ -96,7 +97,7 @@ fn escape(text: &str) -> String {
     out
 }
 
-/// The text of such a value, as bytes were read.
+/// Decodes a value written by [`escape`] and interprets the bytes as UTF-8.
 pub(crate) fn unescape(value: &str) -> String {
     let mut out = Vec::new();
     let mut rest = value.as_bytes();

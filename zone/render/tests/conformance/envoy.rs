@@ -1,4 +1,5 @@
-//! A real Envoy with the configuration of many gateways: every part as it was rendered, put into one bootstrap.
+//! Runs a real Envoy with the rendered xDS resources of many gateways inlined into one static
+//! bootstrap.
 
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
@@ -11,11 +12,11 @@ use serde_json::{Map, Value, json};
 use torii_proto::descriptor;
 use torii_render::{TypeUrl, XdsSnapshot};
 
-/// A running Envoy; it ends with this.
+/// A running Envoy process, which is killed on drop.
 #[derive(Debug)]
 pub(crate) struct Envoy {
     child: Child,
-    _folder: tempfile::TempDir,
+    _dir: tempfile::TempDir,
 }
 
 impl Drop for Envoy {
@@ -26,12 +27,12 @@ impl Drop for Envoy {
 }
 
 impl Envoy {
-    /// Starts one and waits until it listens on these addresses.
-    pub(crate) fn start(binary: &Path, gateways: &[XdsSnapshot], listens: &[SocketAddr]) -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("bootstrap.json");
+    /// Starts Envoy and waits until it listens on all `addresses`.
+    pub(crate) fn start(binary: &Path, gateways: &[XdsSnapshot], addresses: &[SocketAddr]) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("bootstrap.json");
         std::fs::write(&file, bootstrap(gateways).to_string()).unwrap();
-        let log = folder.path().join("log");
+        let log = dir.path().join("log");
         let child = Command::new(binary)
             .args([
                 "--disable-hot-restart",
@@ -46,15 +47,12 @@ impl Envoy {
             .stderr(std::fs::File::create(&log).unwrap())
             .spawn()
             .unwrap();
-        let mut envoy = Self {
-            child,
-            _folder: folder,
-        };
-        for address in listens {
+        let mut envoy = Self { child, _dir: dir };
+        for address in addresses {
             while TcpStream::connect(address).is_err() {
                 if let Some(status) = envoy.child.try_wait().unwrap() {
-                    let said = std::fs::read_to_string(&log).unwrap();
-                    panic!("Envoy ends with {status}: {said}");
+                    let output = std::fs::read_to_string(&log).unwrap();
+                    panic!("Envoy exited with {status}: {output}");
                 }
                 thread::sleep(Duration::from_millis(20));
             }
@@ -63,45 +61,43 @@ impl Envoy {
     }
 }
 
-/// A static bootstrap with all listeners, routes, clusters and endpoints.
+/// Builds a static bootstrap with all listeners, routes, clusters and endpoints.
 fn bootstrap(gateways: &[XdsSnapshot]) -> Value {
     let mut listeners = Vec::new();
     let mut clusters = Vec::new();
-    for parts in gateways {
-        let routes = of_type(parts, TypeUrl::Route);
-        let endpoints = of_type(parts, TypeUrl::Endpoint);
-        let secrets = of_type(parts, TypeUrl::Secret);
-        let scopes = of_type(parts, TypeUrl::ScopedRoute);
-        let extensions = of_type(parts, TypeUrl::ExtensionConfig);
+    for snapshot in gateways {
+        let routes = of_type(snapshot, TypeUrl::Route);
+        let endpoints = of_type(snapshot, TypeUrl::Endpoint);
+        let secrets = of_type(snapshot, TypeUrl::Secret);
+        let scopes = of_type(snapshot, TypeUrl::ScopedRoute);
+        let extensions = of_type(snapshot, TypeUrl::ExtensionConfig);
         listeners.extend(
-            of_type(parts, TypeUrl::Listener)
+            of_type(snapshot, TypeUrl::Listener)
                 .into_iter()
-                .map(|(_, one)| with_extensions(one, &extensions))
-                .map(|one| inline(one, &routes, &scopes, &secrets)),
+                .map(|(_, item)| with_extensions(item, &extensions))
+                .map(|item| inline(item, &routes, &scopes, &secrets)),
         );
-        clusters.extend(
-            of_type(parts, TypeUrl::Cluster)
-                .into_iter()
-                .map(|(name, mut cluster)| {
-                    let fields = cluster.as_object_mut().unwrap();
-                    fields.remove("edsClusterConfig").unwrap();
-                    fields.insert("type".to_owned(), json!("STATIC"));
-                    fields.insert("loadAssignment".to_owned(), endpoints[&name].clone());
-                    cluster
-                }),
-        );
+        clusters.extend(of_type(snapshot, TypeUrl::Cluster).into_iter().map(
+            |(name, mut cluster)| {
+                let fields = cluster.as_object_mut().unwrap();
+                fields.remove("edsClusterConfig").unwrap();
+                fields.insert("type".to_owned(), json!("STATIC"));
+                fields.insert("loadAssignment".to_owned(), endpoints[&name].clone());
+                cluster
+            },
+        ));
     }
     json!({
         "node": { "id": "test", "cluster": "test" },
         "staticResources": { "listeners": listeners, "clusters": clusters },
-        // As in the bootstrap of a data plane (gateway-xds §0.5).
+        // Same as in the data plane bootstrap (gateway-xds §0.5).
         "layeredRuntime": { "layers": [
             { "name": "kuma", "staticLayer": { "re2.max_program_size.error_level": 4_294_967_295_u32 } },
         ] },
     })
 }
 
-/// HTTP filters have the configurations that they would ask for.
+/// Inlines the ECDS configuration of the HTTP filters.
 fn with_extensions(mut listener: Value, extensions: &Map<String, Value>) -> Value {
     let chains = listener["filterChains"].as_array_mut().unwrap().iter_mut();
     let filters = chains.flat_map(|chain| chain["filters"].as_array_mut().unwrap());
@@ -119,7 +115,7 @@ fn with_extensions(mut listener: Value, extensions: &Map<String, Value>) -> Valu
     listener
 }
 
-/// Route configurations and certificates stand where they are asked for.
+/// Inlines route configurations and certificates where they are referenced.
 fn inline(
     mut listener: Value,
     routes: &Map<String, Value>,
@@ -131,11 +127,12 @@ fn inline(
             let context = socket["typedConfig"]["commonTlsContext"]
                 .as_object_mut()
                 .unwrap();
-            let wanted = context.remove("tlsCertificateSdsSecretConfigs").unwrap();
-            let wanted = wanted.as_array().unwrap().iter();
-            let found = wanted.map(|one| &secrets[one["name"].as_str().unwrap()]["tlsCertificate"]);
-            let found: Vec<&Value> = found.collect();
-            context.insert("tlsCertificates".to_owned(), json!(found));
+            let references = context.remove("tlsCertificateSdsSecretConfigs").unwrap();
+            let references = references.as_array().unwrap().iter();
+            let certificates =
+                references.map(|item| &secrets[item["name"].as_str().unwrap()]["tlsCertificate"]);
+            let certificates: Vec<&Value> = certificates.collect();
+            context.insert("tlsCertificates".to_owned(), json!(certificates));
         }
         for filter in chain["filters"].as_array_mut().unwrap() {
             let manager = filter["typedConfig"].as_object_mut().unwrap();
@@ -143,7 +140,10 @@ fn inline(
                 let scoped = scoped.as_object_mut().unwrap();
                 scoped.remove("scopedRds").unwrap();
                 scoped.remove("rdsConfigSource").unwrap();
-                let all: Vec<Value> = scopes.values().map(|one| with_table(one, routes)).collect();
+                let all: Vec<Value> = scopes
+                    .values()
+                    .map(|item| with_route_config(item, routes))
+                    .collect();
                 let all = json!({"scopedRouteConfigurations": all});
                 scoped.insert("scopedRouteConfigurationsList".to_owned(), all);
                 continue;
@@ -156,20 +156,20 @@ fn inline(
     listener
 }
 
-/// A scope that has its route configuration in it.
-fn with_table(scope: &Value, routes: &Map<String, Value>) -> Value {
+/// Returns `scope` with its route configuration inlined.
+fn with_route_config(scope: &Value, routes: &Map<String, Value>) -> Value {
     let mut scope = scope.clone();
     let fields = scope.as_object_mut().unwrap();
     let name = fields.remove("routeConfigurationName").unwrap();
-    let table = routes[name.as_str().unwrap()].clone();
-    fields.insert("routeConfiguration".to_owned(), table);
+    let route_config = routes[name.as_str().unwrap()].clone();
+    fields.insert("routeConfiguration".to_owned(), route_config);
     scope
 }
 
-fn of_type(parts: &XdsSnapshot, of: TypeUrl) -> Map<String, Value> {
-    let of_type = parts.of_type(of).map(|part| {
-        let json = descriptor::to_json(of.as_str(), &part.body).unwrap();
-        (part.name.clone(), json)
+fn of_type(snapshot: &XdsSnapshot, type_url: TypeUrl) -> Map<String, Value> {
+    let resources = snapshot.of_type(type_url).map(|resource| {
+        let json = descriptor::to_json(type_url.as_str(), &resource.body).unwrap();
+        (resource.name.clone(), json)
     });
-    of_type.collect()
+    resources.collect()
 }

@@ -1,24 +1,25 @@
-//! The route engine against the real Envoy: gateways, routes and requests are generated, both are asked, and have to
-//! give the same answer: status, redirect, route, backend, path and headers that the backend gets, headers of the
-//! response.
+//! Differential test of the route engine against a real Envoy. Generates gateways, routes and
+//! requests, and checks that both agree on the status, redirect, route, backend, upstream path,
+//! upstream request headers and response headers.
 //!
-//! `TORII_CONFORMANCE_GATEWAYS` and `TORII_CONFORMANCE_REQUESTS` say how many (`make test-conformance` takes many), and
-//! `TORII_CONFORMANCE_SEED` begins with another seed. A difference is printed with all that repeats it.
+//! `TORII_CONFORMANCE_GATEWAYS` and `TORII_CONFORMANCE_REQUESTS` set the size of the run
+//! (`make test-conformance` uses large values), and `TORII_CONFORMANCE_SEED` sets the first seed.
+//! Each difference is printed with everything needed to reproduce it.
 
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
-    reason = "tests; clippy's own setting covers #[test] functions only"
+    reason = "test helpers; clippy's test exemption covers only #[test] functions"
 )]
 
 mod client;
 mod compare;
 mod echo;
 mod envoy;
+mod fixture;
 mod requests;
 mod run;
 mod seed;
-mod shares;
 mod tls;
-mod world;
+mod weights;

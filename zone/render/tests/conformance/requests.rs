@@ -1,9 +1,9 @@
-//! Requests by chance, to hosts and paths that a gateway may know, in every spelling.
+//! Generates random requests for the hosts and paths that the gateways use, in many spellings.
 
 use torii_render::GatewayRequest;
 
+use crate::fixture::{Gateway, HEADERS, HTTPS_PORT, METHODS, PARAMETERS, PATHS, VALUES};
 use crate::seed::Seed;
-use crate::world::{Gateway, HEADERS, METHODS, PARAMETERS, PATHS, SECURE, VALUES};
 
 const HOSTS: [&str; 13] = [
     "a.com",
@@ -20,26 +20,26 @@ const HOSTS: [&str; 13] = [
     "a.com.",
     "x.a.com.",
 ];
-/// Pieces that are written into a path somewhere; all of them mean something to Envoy.
-const ODD: [&str; 14] = [
+/// Fragments inserted at a random position in a path. Each has a special meaning to Envoy.
+const SPECIAL_FRAGMENTS: [&str; 14] = [
     "/", "//", "/.", "/..", "/./", "/../", "%2F", "%5c", "\\", "%2e", "%41", "%20", "^", "%zz",
 ];
-/// Methods that few clients send, and some that Envoy does not know.
+/// Uncommon methods, including some that Envoy does not recognize.
 const RARE_METHODS: [&str; 12] = [
     "BREW", "get", "M-SEARCH", "MSEARCH", "UPDATE", "PURGE", "SOURCE", "TRACE", "QUERY", "CONNECT",
     "PROPFIND", "UNLINK",
 ];
-/// Pieces that Envoy does not take.
-const BAD: [&str; 4] = ["#", "%00", "/a\u{e9}", "\u{7f}"];
+/// Path fragments that Envoy rejects.
+const INVALID_FRAGMENTS: [&str; 4] = ["#", "%00", "/a\u{e9}", "\u{7f}"];
 
-/// A request to one of the gateway's ports.
+/// Returns a random request to one of the gateway's ports.
 pub(crate) fn request(seed: &mut Seed, gateway: &Gateway) -> GatewayRequest {
     let mut authority = (*seed.pick(&HOSTS)).to_owned();
     if seed.percent(10) {
         authority += *seed.pick(&[":80", ":8080", ":1", ":"]);
     }
     let port = *seed.pick(&gateway.ports);
-    let tls = port == SECURE;
+    let tls = port == HTTPS_PORT;
     let server_name = match seed.below(10) {
         0 => None,
         1..4 => Some((*seed.pick(&HOSTS)).to_owned()),
@@ -70,11 +70,11 @@ fn path(seed: &mut Seed) -> String {
         path += *seed.pick(&["/", "/x", "/b", "x", "/b/c"]);
     }
     if seed.percent(20) {
-        let at = seed.between(1, path.len());
-        path.insert_str(at, seed.pick::<&str>(&ODD));
+        let position = seed.between(1, path.len());
+        path.insert_str(position, seed.pick::<&str>(&SPECIAL_FRAGMENTS));
     }
     if seed.percent(1) {
-        path += *seed.pick(&BAD);
+        path += *seed.pick(&INVALID_FRAGMENTS);
     }
     path
 }

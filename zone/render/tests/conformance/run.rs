@@ -1,4 +1,4 @@
-//! The comparison itself.
+//! Runs the differential test.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -14,24 +14,29 @@ use torii_render::{
 use crate::client::Client;
 use crate::compare::differences;
 use crate::envoy::Envoy;
+use crate::fixture::{self, Backends, Gateway};
 use crate::requests::request;
 use crate::seed::Seed;
-use crate::world::{self, Backends, Gateway};
 
-/// Gateways of one Envoy process.
-const BATCH: usize = 100;
-/// Clients at a time.
-const CLIENTS: usize = 4;
-/// Differences that are printed.
-const PRINTED: usize = 5;
+/// Number of gateways per Envoy process.
+const GATEWAYS_PER_ENVOY: usize = 100;
+/// Number of concurrent clients.
+const CONCURRENT_CLIENTS: usize = 4;
+/// Maximum number of differences to print.
+const MAX_PRINTED_DIFFERENCES: usize = 5;
 
-#[expect(clippy::disallowed_methods, reason = "the test's own settings")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the test reads its settings from the environment"
+)]
 fn setting(name: &str, default: usize) -> usize {
     let text = std::env::var(name).ok();
-    text.map_or(default, |text| text.parse().expect("a number"))
+    text.map_or(default, |text| {
+        text.parse().expect("setting should be a number")
+    })
 }
 
-/// All differences, how many requests were sent, and what became of them.
+/// The results of a run: outcome counts, number of requests, and differences.
 #[derive(Debug, Default)]
 struct Tally {
     outcomes: Mutex<BTreeMap<String, usize>>,
@@ -39,59 +44,64 @@ struct Tally {
     differences: Mutex<Vec<String>>,
 }
 
-/// Asks both about so many requests to a gateway.
-fn ask(gateway: &Gateway, seed: u64, requests: usize, tally: &Tally) {
+/// Sends `requests` random requests to a gateway and compares each response with the engine's
+/// explanation.
+fn check_gateway(gateway: &Gateway, seed: u64, requests: usize, tally: &Tally) {
     let mut client = Client::default();
     let mut choices = Seed::new(seed ^ 0x5eed);
     for _ in 0..requests {
         let request = request(&mut choices, gateway);
-        let said = explain(&gateway.view, &request);
+        let explanation = explain(&gateway.view, &request);
         let to = (gateway.address, request.port.unwrap()).into();
-        let found = match client.send(to, &request) {
-            Ok(got) => differences(&request, &said, &got),
-            Err(_) if matches!(said.outcome, RequestOutcome::Closed { .. }) => Vec::new(),
+        let diffs = match client.send(to, &request) {
+            Ok(response) => differences(&request, &explanation, &response),
+            Err(_) if matches!(explanation.outcome, RequestOutcome::Closed { .. }) => Vec::new(),
             Err(error) => vec![error],
         };
         tally.requests.fetch_add(1, Ordering::Relaxed);
-        let kind = kind(&request, &said.outcome);
+        let kind = outcome_label(&request, &explanation.outcome);
         *tally.outcomes.lock().unwrap().entry(kind).or_default() += 1;
-        if !found.is_empty() {
+        if !diffs.is_empty() {
             let headers = &request.headers;
             let documents = serde_json::to_string(&gateway.documents).unwrap();
-            let said = serde_json::to_string_pretty(&said).unwrap();
+            let explanation = serde_json::to_string_pretty(&explanation).unwrap();
             tally.differences.lock().unwrap().push(format!(
-                "seed {seed}: {found:#?}\n{request:?} {headers:?}\n{said}\n{documents}"
+                "seed {seed}: {diffs:#?}\n{request:?} {headers:?}\n{explanation}\n{documents}"
             ));
         }
     }
 }
 
-/// Everything in the form in which a zone sends it, with a table for each host.
-fn sent(view: &GatewayView) -> XdsSnapshot {
-    let shared = GroupRenderer::default().render(&view.shape);
+/// Renders the resources as a zone sends them, with ECDS and scoped routes.
+fn render_snapshot(view: &GatewayView) -> XdsSnapshot {
+    let shared = GroupRenderer::default().render(&view.group);
     let mut renderer = PerProxyRenderer::default();
-    let whole = renderer.render(&shared, &PerProxyInput::new(view.proxy.clone()));
-    let lasting = renderer.lasting(&shared, &whole.parts, &mut EcdsRouteTables::default());
-    renderer.divide(&lasting, &mut ScopedRouteTables::default())
+    let rendered = renderer.render(&shared, &PerProxyInput::new(view.proxy.clone()));
+    let ecds = renderer.convert_to_ecds(
+        &shared,
+        &rendered.resources,
+        &mut EcdsRouteTables::default(),
+    );
+    renderer.convert_to_scoped_routes(&ecds, &mut ScopedRouteTables::default())
 }
 
-/// A word for the kind of question and answer.
-fn kind(request: &GatewayRequest, outcome: &RequestOutcome) -> String {
+/// Returns a label for the request's scheme and outcome.
+fn outcome_label(request: &GatewayRequest, outcome: &RequestOutcome) -> String {
     let outcome = match outcome {
         RequestOutcome::Closed { .. } => "closed",
         RequestOutcome::Connected { .. } => "connected",
         RequestOutcome::Forwarded(_) => "forwarded",
-        RequestOutcome::Answered(answered) => match answered.by {
+        RequestOutcome::Answered(reply) => match reply.by {
             ResponseSource::Route => "redirected",
             ResponseSource::Gateway => "page",
-            ResponseSource::Envoy => "refused",
+            ResponseSource::Envoy => "rejected",
         },
     };
     format!("{} {outcome}", request.scheme())
 }
 
 #[test]
-fn the_engine_and_envoy_answer_every_request_alike() {
+fn route_engine_matches_envoy() {
     let Some(binary) = torii_testing::envoy() else {
         return;
     };
@@ -101,42 +111,50 @@ fn the_engine_and_envoy_answer_every_request_alike() {
     println!("{gateways} gateways with seeds from {first}, {requests} requests each");
     let backends = Backends::start();
     let tally = Tally::default();
-    for start in (0..gateways).step_by(BATCH) {
-        let batch: Vec<(u64, Gateway)> = (start..gateways.min(start + BATCH))
+    for start in (0..gateways).step_by(GATEWAYS_PER_ENVOY) {
+        let batch: Vec<(u64, Gateway)> = (start..gateways.min(start + GATEWAYS_PER_ENVOY))
             .map(|n| {
                 let seed = (first + n) as u64;
                 (
                     seed,
-                    world::gateway(&mut Seed::new(seed), n - start, &backends),
+                    fixture::gateway(&mut Seed::new(seed), n - start, &backends),
                 )
             })
             .collect();
-        let parts: Vec<_> = batch.iter().map(|(_, one)| sent(&one.view)).collect();
-        let listens: Vec<_> = batch.iter().flat_map(|(_, one)| one.addresses()).collect();
-        let _envoy = Envoy::start(&binary, &parts, &listens);
+        let snapshots: Vec<_> = batch
+            .iter()
+            .map(|(_, gateway)| render_snapshot(&gateway.view))
+            .collect();
+        let addresses: Vec<_> = batch
+            .iter()
+            .flat_map(|(_, gateway)| gateway.addresses())
+            .collect();
+        let _envoy = Envoy::start(&binary, &snapshots, &addresses);
         let next = AtomicUsize::new(0);
         thread::scope(|scope| {
-            for _ in 0..CLIENTS {
+            for _ in 0..CONCURRENT_CLIENTS {
                 scope.spawn(|| {
-                    while let Some((seed, one)) = batch.get(next.fetch_add(1, Ordering::Relaxed)) {
-                        ask(one, *seed, requests, &tally);
+                    while let Some((seed, gateway)) =
+                        batch.get(next.fetch_add(1, Ordering::Relaxed))
+                    {
+                        check_gateway(gateway, *seed, requests, &tally);
                     }
                 });
             }
         });
     }
-    let asked = tally.requests.into_inner();
+    let total = tally.requests.into_inner();
     let differences = tally.differences.into_inner().unwrap();
     let outcomes = tally.outcomes.into_inner().unwrap();
     println!(
-        "{asked} requests, {} differences: {outcomes:?}",
+        "{total} requests, {} differences: {outcomes:?}",
         differences.len()
     );
-    // Otherwise the test would prove less than it says.
+    // Check that the generated requests cover all important outcomes.
     for kind in [
         "http forwarded",
         "http redirected",
-        "http refused",
+        "http rejected",
         "https forwarded",
         "https closed",
     ] {
@@ -144,12 +162,12 @@ fn the_engine_and_envoy_answer_every_request_alike() {
     }
     let printed: Vec<&str> = differences
         .iter()
-        .take(PRINTED)
+        .take(MAX_PRINTED_DIFFERENCES)
         .map(String::as_str)
         .collect();
     assert!(
         printed.is_empty(),
-        "{} of {asked} requests:\n{}",
+        "{} of {total} requests:\n{}",
         differences.len(),
         printed.join("\n\n")
     );

@@ -1,6 +1,6 @@
-//! Choices by chance that can be repeated: splitmix64.
+//! A reproducible random number generator (splitmix64).
 
-/// A source of choices.
+/// State of the generator.
 #[derive(Clone, Debug)]
 pub(crate) struct Seed(u64);
 
@@ -17,29 +17,29 @@ impl Seed {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below `end`.
+    /// Returns a number in `0..end`.
     pub(crate) fn below(&mut self, end: usize) -> usize {
         usize::try_from(self.next() % end as u64).unwrap()
     }
 
-    /// A number from `from` to `to`, both included.
+    /// Returns a number in `from..=to`.
     pub(crate) fn between(&mut self, from: usize, to: usize) -> usize {
         from + self.below(to - from + 1)
     }
 
-    /// True in so many of a hundred cases.
+    /// Returns true with the given probability in percent.
     pub(crate) fn percent(&mut self, percent: usize) -> bool {
         self.below(100) < percent
     }
 
-    /// Picks one of them.
-    pub(crate) fn pick<'a, T>(&mut self, all: &'a [T]) -> &'a T {
-        &all[self.below(all.len())]
+    /// Picks a random element.
+    pub(crate) fn pick<'a, T>(&mut self, items: &'a [T]) -> &'a T {
+        &items[self.below(items.len())]
     }
 
-    /// Several of them, in any order.
-    pub(crate) fn several<T: Clone>(&mut self, all: &[T], from: usize, to: usize) -> Vec<T> {
+    /// Picks between `from` and `to` elements, with replacement.
+    pub(crate) fn pick_many<T: Clone>(&mut self, items: &[T], from: usize, to: usize) -> Vec<T> {
         let count = self.between(from, to);
-        (0..count).map(|_| self.pick(all).clone()).collect()
+        (0..count).map(|_| self.pick(items).clone()).collect()
     }
 }

@@ -1,4 +1,4 @@
-//! TLS of the test: one certificate for all gateways, and a client that takes any.
+//! TLS for the test: one certificate for all gateways, and a client that accepts any certificate.
 
 use std::net::{IpAddr, TcpStream};
 use std::sync::{Arc, LazyLock};
@@ -10,10 +10,10 @@ use rustls::{
     ClientConfig, ClientConnection, DigitallySignedStruct, Error, SignatureScheme, StreamOwned,
 };
 
-/// Certificate and key of all listeners, one PEM after the other.
+/// The certificate and key of all listeners, as concatenated PEM.
 pub(crate) static PEM: LazyLock<String> = LazyLock::new(|| {
-    let made = rcgen::generate_simple_self_signed(["a.com".to_owned()]).unwrap();
-    made.cert.pem() + &made.signing_key.serialize_pem()
+    let generated = rcgen::generate_simple_self_signed(["a.com".to_owned()]).unwrap();
+    generated.cert.pem() + &generated.signing_key.serialize_pem()
 });
 
 static CLIENT: LazyLock<Arc<ClientConfig>> = LazyLock::new(|| {
@@ -21,12 +21,12 @@ static CLIENT: LazyLock<Arc<ClientConfig>> = LazyLock::new(|| {
         .with_safe_default_protocol_versions()
         .unwrap()
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Any))
+        .with_custom_certificate_verifier(Arc::new(AcceptAnyCert))
         .with_no_client_auth();
     Arc::new(config)
 });
 
-/// TLS on a connection; without a name the client says none.
+/// Wraps `stream` in TLS. If `name` is `None`, the client sends no SNI.
 pub(crate) fn connect(
     stream: TcpStream,
     name: Option<&str>,
@@ -40,11 +40,11 @@ pub(crate) fn connect(
     StreamOwned::new(connection, stream)
 }
 
-/// Takes every certificate: which one there is is another test's business.
+/// Accepts every certificate. Certificate selection is tested elsewhere.
 #[derive(Debug)]
-struct Any;
+struct AcceptAnyCert;
 
-impl ServerCertVerifier for Any {
+impl ServerCertVerifier for AcceptAnyCert {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,

@@ -1,4 +1,4 @@
-//! The outbound side of a proxy beside an application: messages as the reference has them, and the real Envoy.
+//! Tests the outbound configuration of a sidecar against the Kuma spec and a real Envoy.
 
 use serde_json::{Value, json};
 
@@ -8,7 +8,8 @@ use torii_render::{DataplaneFeatures, Rendered, TypeUrl, render_sidecar};
 use crate::sidecar::rendered;
 use crate::support::{self, changes, lines, of_type};
 
-/// A gateway that is not ours, with an outbound to a service of the mesh, one outside of it, and a gateway of another mesh.
+/// A delegated gateway with outbounds to a mesh service, an ExternalService and a cross-mesh
+/// gateway.
 const KONG: &str = "type: Dataplane
 name: kong
 networking:
@@ -35,7 +36,7 @@ const MTLS: &str = "type: Mesh
 name: default
 mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}
 ";
-/// Mesh `beta` with a gateway at two ports, one of which is open to other meshes.
+/// Mesh `beta` with a gateway on two ports, one of which is cross-mesh.
 const BETA: &str = "type: Mesh
 name: beta
 mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}
@@ -54,7 +55,7 @@ mesh: beta
 name: xgw-1
 networking: {address: 10.0.0.3, gateway: {type: BUILTIN, tags: {kuma.io/service: xgw}}}
 ";
-/// Services that zone `west` has.
+/// The ingress of zone `west`. Replace `SERVICES` with its available services.
 const INGRESS: &str = "type: ZoneIngress
 name: west
 zone: west
@@ -80,22 +81,22 @@ destinations: [{match: {kuma.io/service: backend}}]
 conf: {thresholds: {maxConnections: 8}}
 ";
 
-fn clean(documents: &[&str]) -> Rendered {
+fn render_without_errors(documents: &[&str]) -> Rendered {
     let rendered = rendered(documents);
     assert!(rendered.errors.is_empty(), "{:?}", rendered.errors);
     rendered
 }
 
-/// The only filter of a listener.
+/// Returns the configuration of a listener's only filter.
 fn filter(rendered: &Rendered, listener: &str) -> Value {
-    let mut listener = of_type(&rendered.parts, TypeUrl::Listener)[listener].take();
+    let mut listener = of_type(&rendered.resources, TypeUrl::Listener)[listener].take();
     listener["filterChains"][0]["filters"][0]["typedConfig"].take()
 }
 
 #[test]
-fn an_outbound_leads_to_the_instances_of_its_service() {
-    let rendered = clean(&[KONG, BACKEND, POLICIES]);
-    let listeners = of_type(&rendered.parts, TypeUrl::Listener);
+fn outbound_routes_to_service_endpoints() {
+    let rendered = render_without_errors(&[KONG, BACKEND, POLICIES]);
+    let listeners = of_type(&rendered.resources, TypeUrl::Listener);
     let names: Vec<_> = listeners.keys().collect();
     assert_eq!(
         names,
@@ -111,47 +112,50 @@ fn an_outbound_leads_to_the_instances_of_its_service() {
     );
     let manager = filter(&rendered, "outbound:127.0.0.1:33033");
     assert_eq!(manager["commonHttpProtocolOptions"]["idleTimeout"], "4s");
-    let table = &manager["routeConfig"];
+    let route_config = &manager["routeConfig"];
     assert_eq!(
-        table["requestHeadersToAdd"][0],
+        route_config["requestHeadersToAdd"][0],
         json!({
             "header": {"key": "x-kuma-tags", "value": "&kuma.io/service=kong&&team=a&"},
             "appendAction": "OVERWRITE_IF_EXISTS_OR_ADD",
         })
     );
     assert_eq!(
-        table["requestHeadersToAdd"][1]["header"]["key"],
+        route_config["requestHeadersToAdd"][1]["header"]["key"],
         "x-envoy-retry-on"
     );
-    let host = &table["virtualHosts"][0];
+    let host = &route_config["virtualHosts"][0];
     assert_eq!(host["retryPolicy"]["numRetries"], 6);
     assert_eq!(
         host["routes"],
         json!([{"match": {"prefix": "/"}, "route": {"cluster": "backend", "timeout": "3s", "idleTimeout": "5s"}}])
     );
-    let cluster = &of_type(&rendered.parts, TypeUrl::Cluster)["backend"];
+    let cluster = &of_type(&rendered.resources, TypeUrl::Cluster)["backend"];
     assert_eq!(cluster["connectTimeout"], "1s");
     assert_eq!(
         cluster["circuitBreakers"]["thresholds"][0]["maxConnections"],
         8
     );
-    let endpoints = &of_type(&rendered.parts, TypeUrl::Endpoint)["backend"];
+    let endpoints = &of_type(&rendered.resources, TypeUrl::Endpoint)["backend"];
     let address = "/endpoints/0/lbEndpoints/0/endpoint/address/socketAddress";
     assert_eq!(
         endpoints.pointer(address),
         Some(&json!({"address": "10.0.0.2", "portValue": 80}))
     );
     let notes = lines(&rendered.notes).join("\n");
-    assert!(notes.contains("no gateway 'xgw' of mesh beta"), "{notes}");
+    assert!(
+        notes.contains("gateway 'xgw' in mesh beta has no crossMesh listener"),
+        "{notes}"
+    );
 }
 
 #[test]
-fn an_external_service_gets_its_own_name_as_host() {
-    let rendered = clean(&[KONG, OUTSIDE]);
+fn external_service_rewrites_host_header() {
+    let rendered = render_without_errors(&[KONG, OUTSIDE]);
     let manager = filter(&rendered, "outbound:127.0.0.9:33034");
     let route = &manager["routeConfig"]["virtualHosts"][0]["routes"][0]["route"];
     assert_eq!(route["autoHostRewrite"], true);
-    let cluster = &of_type(&rendered.parts, TypeUrl::Cluster)["outside"];
+    let cluster = &of_type(&rendered.resources, TypeUrl::Cluster)["outside"];
     assert_eq!(cluster["type"], "STRICT_DNS");
     assert_eq!(
         cluster["transportSocketMatches"][0]["name"],
@@ -159,10 +163,10 @@ fn an_external_service_gets_its_own_name_as_host() {
     );
 }
 
-/// The end of a gRPC call is in its trailers, which Envoy drops on HTTP/1.1.
+/// A gRPC status is sent in trailers, which Envoy drops on HTTP/1.1.
 #[test]
-fn grpc_goes_through_the_egress_as_http2() {
-    const GUARDED: &str = "type: Mesh
+fn grpc_uses_http2_through_egress() {
+    const EGRESS_MESH: &str = "type: Mesh
 name: default
 mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}
 routing: {zoneEgress: true}
@@ -171,43 +175,43 @@ routing: {zoneEgress: true}
 name: out
 networking: {address: 10.0.0.9, port: 10001}
 ";
-    for (protocol, spoken) in [
+    for (protocol, options_field) in [
         ("http", "httpProtocolOptions"),
         ("grpc", "http2ProtocolOptions"),
     ] {
         let outside = OUTSIDE.replace("protocol: http", &format!("protocol: {protocol}"));
-        let rendered = clean(&[GUARDED, EGRESS, KONG, &outside]);
-        let cluster = &of_type(&rendered.parts, TypeUrl::Cluster)["outside"];
+        let rendered = render_without_errors(&[EGRESS_MESH, EGRESS, KONG, &outside]);
+        let cluster = &of_type(&rendered.resources, TypeUrl::Cluster)["outside"];
         assert_eq!(cluster["type"], "EDS");
         let key = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
         let options = &cluster["typedExtensionProtocolOptions"][key]["explicitHttpConfig"];
-        assert!(options[spoken].is_object(), "{protocol}: {options}");
+        assert!(options[options_field].is_object(), "{protocol}: {options}");
     }
 }
 
-/// Connections of applications to their own machine are not redirected.
+/// Connections to loopback addresses are not redirected.
 #[test]
-fn a_written_outbound_at_a_loopback_address_is_listened_on_beside_a_redirection() {
+fn loopback_outbound_binds_port_with_transparent_proxy() {
     let redirected = KONG.replace(
         "  outbound:",
         "  transparentProxying: {redirectPortInbound: 15006, redirectPortOutbound: 15001}
   outbound:
   - {port: 33036, address: 10.9.9.9, tags: {kuma.io/service: backend}}",
     );
-    let rendered = clean(&[&redirected, BACKEND]);
-    let listeners = of_type(&rendered.parts, TypeUrl::Listener);
+    let rendered = render_without_errors(&[&redirected, BACKEND]);
+    let listeners = of_type(&rendered.resources, TypeUrl::Listener);
     for (name, bound) in [
         ("outbound:127.0.0.1:33033", None),
         ("outbound:10.9.9.9:33036", Some(false)),
     ] {
-        let told = listeners[name].get("bindToPort").map(|one| one == true);
-        assert_eq!(told, bound, "{name}");
+        let bind_to_port = listeners[name].get("bindToPort").map(|value| value == true);
+        assert_eq!(bind_to_port, bound, "{name}");
     }
 }
 
-/// policies §4.6: services of the mesh limit requests themselves.
+/// Mesh services enforce rate limits on their inbounds (policies §4.6).
 #[test]
-fn requests_are_limited_on_the_way_out_of_the_mesh_only() {
+fn outbound_rate_limit_applies_only_to_external_services() {
     const LIMIT: &str = "type: RateLimit
 name: l
 sources: [{match: {kuma.io/service: kong}}]
@@ -215,7 +219,7 @@ destinations: [{match: {kuma.io/service: '*'}}]
 conf: {http: {requests: 5, interval: 10s}}
 ";
     const FILTER: &str = "envoy.filters.http.local_ratelimit";
-    let rendered = clean(&[KONG, BACKEND, OUTSIDE, LIMIT]);
+    let rendered = render_without_errors(&[KONG, BACKEND, OUTSIDE, LIMIT]);
     let out = filter(&rendered, "outbound:127.0.0.9:33034");
     assert_eq!(out["httpFilters"][0]["name"], FILTER);
     let route = &out["routeConfig"]["virtualHosts"][0]["routes"][0];
@@ -226,15 +230,15 @@ conf: {http: {requests: 5, interval: 10s}}
     let inside = filter(&rendered, "outbound:127.0.0.1:33033");
     assert!(!inside.to_string().contains(FILTER), "{inside}");
     if let Some(envoy) = support::envoy() {
-        let bootstrap = support::bootstrap(&rendered.parts);
+        let bootstrap = support::bootstrap(&rendered.resources);
         assert_eq!(support::refusal(&envoy, bootstrap), None);
     }
 }
 
-/// mesh-traffic §5.5.
+/// See mesh-traffic §5.5.
 #[test]
-fn a_gateway_of_another_mesh_is_reached_with_the_own_identity() {
-    let rendered = clean(&[MTLS, KONG, BETA, POLICIES]);
+fn cross_mesh_outbound_uses_client_mesh_identity() {
+    let rendered = render_without_errors(&[MTLS, KONG, BETA, POLICIES]);
     let proxy = filter(&rendered, "outbound:127.0.0.1:33035");
     let name = proxy["cluster"].as_str().unwrap();
     assert!(
@@ -242,7 +246,7 @@ fn a_gateway_of_another_mesh_is_reached_with_the_own_identity() {
         "{name}"
     );
     assert_eq!(proxy["maxConnectAttempts"], 7);
-    let cluster = &of_type(&rendered.parts, TypeUrl::Cluster)[name];
+    let cluster = &of_type(&rendered.resources, TypeUrl::Cluster)[name];
     let tls = &cluster["transportSocket"]["typedConfig"];
     assert_eq!(tls["sni"], "xgw{mesh=beta}");
     let common = &tls["commonTlsContext"];
@@ -260,13 +264,13 @@ fn a_gateway_of_another_mesh_is_reached_with_the_own_identity() {
         validation["defaultValidationContext"]["matchTypedSubjectAltNames"][0]["matcher"]["exact"],
         "spiffe://beta/xgw"
     );
-    let endpoints = &of_type(&rendered.parts, TypeUrl::Endpoint)[name]["endpoints"];
+    let endpoints = &of_type(&rendered.resources, TypeUrl::Endpoint)[name]["endpoints"];
     assert_eq!(
         endpoints.pointer("/0/lbEndpoints/0/endpoint/address/socketAddress"),
         Some(&json!({"address": "10.0.0.3", "portValue": 9080}))
     );
     assert_eq!(endpoints[0]["lbEndpoints"].as_array().unwrap().len(), 1);
-    let secrets = of_type(&rendered.parts, TypeUrl::Secret);
+    let secrets = of_type(&rendered.resources, TypeUrl::Secret);
     let names: Vec<_> = secrets.keys().collect();
     assert_eq!(
         names,
@@ -300,12 +304,12 @@ conf:
 ";
 
 #[test]
-fn a_traffic_route_leads_elsewhere_and_a_bad_rule_costs_itself() {
+fn traffic_route_is_applied_and_invalid_rule_is_skipped() {
     let rendered = rendered(&[KONG, BACKEND, &BACKEND.replace("backend", "other"), ROUTE]);
     let errors = lines(&rendered.errors);
     assert_eq!(errors.len(), 1, "{errors:?}");
     assert!(
-        errors[0].contains("conf.http[1].match.path: must be a regular"),
+        errors[0].contains("conf.http[1].match.path: must be a valid RE2"),
         "{errors:?}"
     );
     let manager = filter(&rendered, "outbound:127.0.0.1:33033");
@@ -324,14 +328,14 @@ fn a_traffic_route_leads_elsewhere_and_a_bad_rule_costs_itself() {
     let weighted = routes[1]["route"]["weightedClusters"]["clusters"]
         .as_array()
         .unwrap();
-    let weights: Vec<_> = weighted.iter().map(|one| &one["weight"]).collect();
+    let weights: Vec<_> = weighted.iter().map(|value| &value["weight"]).collect();
     assert_eq!(weights, [9, 1]);
-    let clusters = of_type(&rendered.parts, TypeUrl::Cluster);
+    let clusters = of_type(&rendered.resources, TypeUrl::Cluster);
     assert_eq!(clusters["other"]["leastRequestLbConfig"]["choiceCount"], 3);
 }
 
 #[test]
-fn a_bad_outbound_costs_itself_only() {
+fn invalid_outbound_does_not_affect_others() {
     let proxy = "type: Dataplane
 name: a
 networking:
@@ -347,20 +351,20 @@ networking:
     let rendered = rendered(&[proxy]);
     let errors = lines(&rendered.errors).join("\n");
     for part in [
-        "networking.outbound[0].port: something before it",
-        "networking.outbound[1].port: 0 is not a port",
-        "networking.outbound[2].address: 'here'",
-        "networking.outbound[3].tags: a backendRef",
+        "networking.outbound[0].port: an inbound or an earlier outbound",
+        "networking.outbound[1].port: 0 is not a valid port",
+        "networking.outbound[2].address: cannot listen on 'here'",
+        "networking.outbound[3].tags: backendRef is not supported",
     ] {
         assert!(errors.contains(part), "{part}: {errors}");
     }
-    let listeners = of_type(&rendered.parts, TypeUrl::Listener);
+    let listeners = of_type(&rendered.resources, TypeUrl::Listener);
     let names: Vec<_> = listeners.keys().collect();
     assert_eq!(names, ["inbound:127.0.0.1:80", "outbound:127.0.0.1:83"]);
 }
 
 #[test]
-fn envoy_takes_outbounds_of_every_kind() {
+fn envoy_accepts_all_outbound_kinds() {
     let Some(envoy) = support::envoy() else {
         return;
     };
@@ -373,30 +377,30 @@ fn envoy_takes_outbounds_of_every_kind() {
             let documents = [proxy, BACKEND, &other, OUTSIDE, BETA, POLICIES, ROUTE];
             let rendered = rendered(&[mesh, &documents].concat());
             assert_eq!(
-                support::refusal(&envoy, support::bootstrap(&rendered.parts)),
+                support::refusal(&envoy, support::bootstrap(&rendered.resources)),
                 None
             );
         }
     }
 }
 
-/// Names of the filter that the Envoy of `kong` has at the port to `backend`, after changes one after the other; those without
-/// a document delete.
+/// Applies each step and returns the name of the filter on `kong`'s outbound to `backend` after it.
+/// A step with `false` deletes its documents.
 fn filters_after(steps: &[(&str, bool)]) -> Vec<String> {
     let mut index = Index::new("").with_placeholders();
     let id = ProxyId {
         mesh: "default".to_owned(),
         name: "kong".to_owned(),
     };
-    let filters = steps.iter().map(|(documents, there)| {
+    let filters = steps.iter().map(|(documents, present)| {
         let (all, _) = support::resources(documents);
-        index.apply(changes(&all).map(|(key, one)| (key, one.filter(|_| *there))));
+        index.apply(changes(&all).map(|(key, value)| (key, value.filter(|_| *present))));
         let rendered = render_sidecar(
             &index.sidecar(&id).unwrap(),
             None,
             &DataplaneFeatures::default(),
         );
-        let listener = &of_type(&rendered.parts, TypeUrl::Listener)["outbound:127.0.0.1:33033"];
+        let listener = &of_type(&rendered.resources, TypeUrl::Listener)["outbound:127.0.0.1:33033"];
         let filter = &listener["filterChains"][0]["filters"][0]["name"];
         let name = filter.as_str().unwrap().rsplit_once('.');
         name.unwrap().1.to_owned()
@@ -404,10 +408,11 @@ fn filters_after(steps: &[(&str, bool)]) -> Vec<String> {
     filters.collect()
 }
 
-/// Limits, modifications and counters are for requests: they stay while a service restarts.
+/// Rate limits, request modifications and counters require HTTP, and must survive a service
+/// restart.
 #[test]
-fn what_a_service_spoke_is_spoken_until_it_is_back() {
-    let (http, bytes) = ("http_connection_manager", "tcp_proxy");
+fn service_keeps_last_protocol_without_instances() {
+    let (http, tcp) = ("http_connection_manager", "tcp_proxy");
     let database = BACKEND.replace("protocol: http", "protocol: tcp");
     let steps = [
         (KONG, true),
@@ -416,20 +421,24 @@ fn what_a_service_spoke_is_spoken_until_it_is_back() {
         (&database, true),
         (&database, false),
     ];
-    assert_eq!(filters_after(&steps), [bytes, http, http, bytes, bytes]);
+    assert_eq!(filters_after(&steps), [tcp, http, http, tcp, tcp]);
 
-    let there = INGRESS.replace(
+    let with_service = INGRESS.replace(
         "SERVICES",
         "{mesh: default, instances: 1, tags: {kuma.io/service: backend, kuma.io/protocol: http}}",
     );
-    let gone = INGRESS.replace("SERVICES", "");
-    let steps = [(KONG, true), (&there, true), (&gone, true)];
-    assert_eq!(filters_after(&steps), [bytes, http, http]);
+    let without_service = INGRESS.replace("SERVICES", "");
+    let steps = [
+        (KONG, true),
+        (&with_service, true),
+        (&without_service, true),
+    ];
+    assert_eq!(filters_after(&steps), [tcp, http, http]);
 }
 
-/// mesh-traffic §2.3: what has no instances says nothing.
+/// A destination without instances does not affect the protocol (mesh-traffic §2.3).
 #[test]
-fn a_destination_that_is_not_there_yet_does_not_change_what_others_speak() {
+fn missing_destination_does_not_change_protocol() {
     const CANARY: &str = "type: TrafficRoute
 name: canary
 sources: [{match: {kuma.io/service: '*'}}]

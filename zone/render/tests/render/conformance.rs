@@ -1,4 +1,5 @@
-//! Kuma's own cases (`shared/golden`): what is expected there, with what we do otherwise, is what we have.
+//! Runs Kuma's golden test cases (`shared/golden`). After the documented differences are applied,
+//! the expected configuration must equal Torii's.
 
 mod differences;
 
@@ -12,21 +13,22 @@ use torii_render::TypeUrl;
 use torii_resource::defaults::default_policies;
 use torii_resource::{Resource, Stamp};
 
-use crate::long::long;
+use crate::kuma_form::to_kuma_form;
 use crate::support::{of_type, rendered, resources};
 use differences::DIFFERENCES;
 
-/// Route configurations are named as since 2.6: `*` for all hosts of an HTTP listener (gateway-xds §1.6).
+/// Renames route configurations as in Kuma 2.6 and later, where `*` stands for all hosts of an HTTP
+/// listener (gateway-xds §1.6).
 fn rename_routes(expected: &mut Value) {
     let renamed = |name: &Value| format!("{}:*", name.as_str().unwrap());
     let routes = expected["routes"].as_object_mut().unwrap();
-    for (_, mut routes_of_one) in std::mem::take(routes) {
-        let name = renamed(&routes_of_one["name"]);
-        routes_of_one["name"] = json!(name);
-        routes.insert(name, routes_of_one);
+    for (_, mut route_config) in std::mem::take(routes) {
+        let name = renamed(&route_config["name"]);
+        route_config["name"] = json!(name);
+        routes.insert(name, route_config);
     }
     let listeners = expected["listeners"].as_object_mut().unwrap().values_mut();
-    for chain in listeners.flat_map(|one| one["filterChains"].as_array_mut().unwrap()) {
+    for chain in listeners.flat_map(|item| item["filterChains"].as_array_mut().unwrap()) {
         for filter in chain["filters"].as_array_mut().unwrap() {
             if let Some(rds) = filter["typedConfig"].get_mut("rds") {
                 rds["routeConfigName"] = json!(renamed(&rds["routeConfigName"]));
@@ -35,15 +37,18 @@ fn rename_routes(expected: &mut Value) {
     }
 }
 
-/// Nobody has the mesh's secrets here, and placeholders are ours.
+/// Masks secret contents. The mesh's secrets are not available here, and the placeholders are
+/// specific to Torii.
 fn hide_placeholders(all: &mut Value) {
     for secret in all["secrets"].as_object_mut().unwrap().values_mut() {
-        for (of, field) in [
+        for (parent, field) in [
             ("tlsCertificate", "certificateChain"),
             ("tlsCertificate", "privateKey"),
             ("validationContext", "trustedCa"),
         ] {
-            let source = secret.get_mut(of).and_then(|of| of.get_mut(field));
+            let source = secret
+                .get_mut(parent)
+                .and_then(|parent| parent.get_mut(field));
             if let Some(bytes) = source.and_then(|source| source.get_mut("inlineBytes")) {
                 *bytes = json!("…");
             }
@@ -64,7 +69,7 @@ fn expected(case: &Path) -> Value {
     })
 }
 
-/// The folders of all cases.
+/// Returns the directories of all cases.
 fn cases(shared: &Path) -> Vec<PathBuf> {
     let mut cases = Vec::new();
     for context in std::fs::read_dir(shared.join("golden/gateway")).unwrap() {
@@ -77,55 +82,59 @@ fn cases(shared: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn every_case_of_kuma_is_ours_but_for_differences_that_have_a_reason() {
+fn kuma_golden_cases_match_except_for_documented_differences() {
     let Some(shared) = torii_testing::shared() else {
         return;
     };
     let mut seen = 0;
-    let mut wrong = Vec::new();
-    let mut made = BTreeSet::new();
+    let mut failures = Vec::new();
+    let mut applied = BTreeSet::new();
     for case in cases(&shared) {
         let text = std::fs::read_to_string(case.join("inputs.yaml")).unwrap();
-        let about: Value =
+        let metadata: Value =
             serde_json::from_str(&std::fs::read_to_string(case.join("case.json")).unwrap())
                 .unwrap();
-        let rendered = rendered(&with_defaults(&text, &about["removed"]), "default");
+        let rendered = rendered(&with_defaults(&text, &metadata["removed"]), "default");
         let name = case.strip_prefix(&shared).unwrap().display().to_string();
         assert!(rendered.errors.is_empty(), "{name}: {:?}", rendered.errors);
-        let mut ours = json!({
-            "clusters": of_type(&rendered.parts, TypeUrl::Cluster),
-            "endpoints": of_type(&rendered.parts, TypeUrl::Endpoint),
-            "listeners": of_type(&rendered.parts, TypeUrl::Listener),
-            "routes": of_type(&rendered.parts, TypeUrl::Route),
-            "runtimes": of_type(&rendered.parts, TypeUrl::Runtime),
-            "secrets": of_type(&rendered.parts, TypeUrl::Secret),
+        let mut actual = json!({
+            "clusters": of_type(&rendered.resources, TypeUrl::Cluster),
+            "endpoints": of_type(&rendered.resources, TypeUrl::Endpoint),
+            "listeners": of_type(&rendered.resources, TypeUrl::Listener),
+            "routes": of_type(&rendered.resources, TypeUrl::Route),
+            "runtimes": of_type(&rendered.resources, TypeUrl::Runtime),
+            "secrets": of_type(&rendered.resources, TypeUrl::Secret),
         });
-        let mut theirs = expected(&case);
-        let here = DIFFERENCES
+        let mut kuma = expected(&case);
+        let applicable = DIFFERENCES
             .iter()
-            .filter(|one| one.make(&name, &mut theirs));
-        made.extend(here.map(|one| one.because));
-        rename_routes(&mut theirs);
-        hide_placeholders(&mut theirs);
-        hide_placeholders(&mut ours);
-        let tables = ours["routes"].as_object_mut().unwrap();
-        tables.values_mut().for_each(long);
-        wrong.extend(difference(&name, theirs, ours));
+            .filter(|item| item.apply(&name, &mut kuma));
+        applied.extend(applicable.map(|item| item.reason));
+        rename_routes(&mut kuma);
+        hide_placeholders(&mut kuma);
+        hide_placeholders(&mut actual);
+        let route_configs = actual["routes"].as_object_mut().unwrap();
+        route_configs.values_mut().for_each(to_kuma_form);
+        failures.extend(difference(&name, kuma, actual));
         seen += 1;
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert!(seen >= 20, "only {seen} cases were there");
-    for one in DIFFERENCES {
-        assert!(made.contains(one.because), "no case has: {}", one.because);
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    assert!(seen >= 20, "found only {seen} cases");
+    for item in DIFFERENCES {
+        assert!(
+            applied.contains(item.reason),
+            "difference matches no case: {}",
+            item.reason
+        );
     }
 }
 
-/// The resources of a case, with the default policies of their meshes, which are older.
+/// Returns the resources of a case, preceded by the older default policies of their meshes.
 fn with_defaults(text: &str, removed: &Value) -> Vec<Arc<Resource>> {
-    let (given, unknown) = resources(text);
+    let (inputs, unknown) = resources(text);
     assert!(unknown.is_empty(), "{unknown:?}");
     let removed = serde_json::to_string(removed).unwrap();
-    let meshes: BTreeSet<String> = given.iter().map(|one| one.key.mesh.clone()).collect();
+    let meshes: BTreeSet<String> = inputs.iter().map(|item| item.key.mesh.clone()).collect();
     let defaults = meshes
         .iter()
         .filter(|mesh| !mesh.is_empty())
@@ -140,16 +149,16 @@ fn with_defaults(text: &str, removed: &Value) -> Vec<Arc<Resource>> {
                 modified: Stamp::default(),
             })
         });
-    defaults.chain(given).collect()
+    defaults.chain(inputs).collect()
 }
 
-/// The same value with the fields of every object in order.
+/// Returns `value` with the keys of all objects sorted.
 fn sorted(value: Value) -> Value {
     match value {
         Value::Object(fields) => {
             let fields: BTreeMap<String, Value> = fields
                 .into_iter()
-                .map(|(key, one)| (key, sorted(one)))
+                .map(|(key, item)| (key, sorted(item)))
                 .collect();
             Value::Object(fields.into_iter().collect())
         }
@@ -158,28 +167,28 @@ fn sorted(value: Value) -> Value {
     }
 }
 
-/// The first lines that differ.
-fn difference(name: &str, theirs: Value, ours: Value) -> Option<String> {
-    let [theirs, ours] =
-        [theirs, ours].map(|one| serde_json::to_string_pretty(&sorted(one)).unwrap());
-    if theirs == ours {
+/// Returns an excerpt around the first differing line, or `None` if the values are equal.
+fn difference(name: &str, kuma: Value, actual: Value) -> Option<String> {
+    let [kuma, actual] =
+        [kuma, actual].map(|item| serde_json::to_string_pretty(&sorted(item)).unwrap());
+    if kuma == actual {
         return None;
     }
-    let at = theirs
+    let line = kuma
         .lines()
-        .zip(ours.lines())
-        .position(|(one, other)| one != other)
+        .zip(actual.lines())
+        .position(|(item, other)| item != other)
         .unwrap_or_default();
-    let part = |text: &str| {
+    let excerpt = |text: &str| {
         text.lines()
-            .skip(at.saturating_sub(12))
+            .skip(line.saturating_sub(12))
             .take(30)
             .collect::<Vec<_>>()
             .join("\n")
     };
     Some(format!(
-        "{name}: line {at} differs\n--- Kuma\n{}\n--- ours\n{}",
-        part(&theirs),
-        part(&ours)
+        "{name}: line {line} differs\n--- Kuma\n{}\n--- Torii\n{}",
+        excerpt(&kuma),
+        excerpt(&actual)
     ))
 }

@@ -1,4 +1,5 @@
-//! Changes of what a gateway is sent: one sends what it is about, and leaves counters and connections alone.
+//! Tests that a change resends only the affected xDS resources, so that rate limit counters and
+//! connections are preserved.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,14 +9,14 @@ use serde_json::Value;
 use torii_mesh::{Index, ProxyId};
 use torii_render::{
     EcdsRouteTables, GroupRenderer, PerProxyInput, PerProxyRenderer, TypeUrl, XdsSnapshot,
-    lasting_sidecar,
+    split_sidecar_listeners,
 };
 use torii_resource::{ResourceKey, Revision};
 
 use crate::sidecar;
 use crate::support::{changes, of_type, resources};
 
-const WORLD: &str = "type: Dataplane
+const RESOURCES: &str = "type: Dataplane
 name: gw
 networking: {address: 127.0.0.1, gateway: {type: BUILTIN, tags: {kuma.io/service: gw}}}
 ---
@@ -24,31 +25,31 @@ name: gw
 selectors: [{match: {kuma.io/service: gw}}]
 conf: {listeners: [{port: 80, protocol: HTTP}, {port: 90, protocol: TCP, tags: {port: tcp}}]}";
 
-/// Gateways of one class, as a zone sends them their parts.
-struct World {
+/// A gateway group, rendered the way a zone sends it.
+struct Fixture {
     index: Index,
     renderer: GroupRenderer,
-    own: PerProxyRenderer,
+    proxy_renderer: PerProxyRenderer,
     tables: EcdsRouteTables,
     created: BTreeMap<ResourceKey, Revision>,
 }
 
-impl World {
+impl Fixture {
     fn new() -> Self {
-        let mut world = Self {
+        let mut fixture = Self {
             index: Index::new(""),
             renderer: GroupRenderer::default(),
-            own: PerProxyRenderer::default(),
+            proxy_renderer: PerProxyRenderer::default(),
             tables: EcdsRouteTables::default(),
             created: BTreeMap::new(),
         };
-        world.put(WORLD);
-        world.put(&route("limited", "/limited", "a: 1"));
-        world.put(&tcp("a: 1"));
-        world
+        fixture.put(RESOURCES);
+        fixture.put(&route("limited", "/limited", "a: 1"));
+        fixture.put(&tcp("a: 1"));
+        fixture
     }
 
-    /// Writes resources; each is as old as its first version.
+    /// Applies resources. An updated resource keeps its original creation revision.
     fn put(&mut self, yaml: &str) {
         let mut all = resources(yaml).0;
         for resource in &mut all {
@@ -64,49 +65,57 @@ impl World {
         self.index.apply([(key, None)]);
     }
 
-    fn sent(&mut self) -> XdsSnapshot {
+    fn snapshot(&mut self) -> XdsSnapshot {
         let id = ProxyId {
             mesh: "default".to_owned(),
             name: "gw".to_owned(),
         };
         let view = self.index.view(&id).unwrap();
-        let shared = self.renderer.render(&view.shape);
+        let shared = self.renderer.render(&view.group);
         let rendered = self
-            .own
+            .proxy_renderer
             .render(&shared, &PerProxyInput::new(view.proxy.clone()));
         assert_eq!(rendered.errors, []);
-        let parts = self.own.lasting(&shared, &rendered.parts, &mut self.tables);
-        // What is remembered decides nothing.
-        let mut anew = (PerProxyRenderer::default(), EcdsRouteTables::default());
-        assert_eq!(anew.0.lasting(&shared, &rendered.parts, &mut anew.1), parts);
-        parts
+        let snapshot =
+            self.proxy_renderer
+                .convert_to_ecds(&shared, &rendered.resources, &mut self.tables);
+        // The cached result must equal an uncached one.
+        let mut fresh = (PerProxyRenderer::default(), EcdsRouteTables::default());
+        assert_eq!(
+            fresh
+                .0
+                .convert_to_ecds(&shared, &rendered.resources, &mut fresh.1),
+            snapshot
+        );
+        snapshot
     }
 
-    /// Names of the listeners, routes and extensions that a change sends.
-    fn sends(&mut self, change: impl FnOnce(&mut Self)) -> BTreeSet<String> {
-        let before = self.sent();
+    /// Returns the names of the listeners, route configurations and extensions that a change
+    /// resends.
+    fn resent_by(&mut self, change: impl FnOnce(&mut Self)) -> BTreeSet<String> {
+        let before = self.snapshot();
         change(self);
-        let after = self.sent();
+        let after = self.snapshot();
         let types = [TypeUrl::Listener, TypeUrl::Route, TypeUrl::ExtensionConfig];
-        let parts = types.into_iter().flat_map(|of| {
+        let changed = types.into_iter().flat_map(|type_url| {
             let before = &before;
-            after.of_type(of).filter_map(move |part| {
-                let known = before.get(of, &part.name);
-                let same = known.is_some_and(|known| known.version == part.version);
-                (!same).then(|| part.name.clone())
+            after.of_type(type_url).filter_map(move |resource| {
+                let previous = before.get(type_url, &resource.name);
+                let same = previous.is_some_and(|previous| previous.version == resource.version);
+                (!same).then(|| resource.name.clone())
             })
         });
-        parts.collect()
+        changed.collect()
     }
 }
 
-/// Weights are a flow mapping of services.
+/// Formats backends from weights written as `service: weight, ...`.
 fn backends(weights: &str) -> String {
-    let one = |pair: &str| {
+    let backend = |pair: &str| {
         let (service, weight) = pair.split_once(": ").unwrap();
         format!("{{weight: {weight}, destination: {{kuma.io/service: {service}}}}}")
     };
-    let all: Vec<_> = weights.split(", ").map(one).collect();
+    let all: Vec<_> = weights.split(", ").map(backend).collect();
     format!("backends: [{}]", all.join(", "))
 }
 
@@ -132,9 +141,9 @@ fn limit(name: &str, service: &str, http: &str) -> String {
     )
 }
 
-/// The limited route of a path, as it is sent.
-fn sent_route(parts: &XdsSnapshot, path: &str) -> Value {
-    let tables = of_type(parts, TypeUrl::Route);
+/// Returns the rendered route for `path`.
+fn rendered_route(snapshot: &XdsSnapshot, path: &str) -> Value {
+    let tables = of_type(snapshot, TypeUrl::Route);
     let hosts = tables["gw:HTTP:80:*"]["virtualHosts"].as_array().unwrap();
     let mut routes = hosts
         .iter()
@@ -143,23 +152,24 @@ fn sent_route(parts: &XdsSnapshot, path: &str) -> Value {
     found.unwrap().clone()
 }
 
-/// Name of the filter that counts for a route, and what it asks it for.
-fn counted(route: &Value) -> (String, Value) {
+/// Returns the name of the rate limit filter that is enabled for a route, and the route's rate
+/// limit metadata.
+fn rate_limit_filter(route: &Value) -> (String, Value) {
     let filters = route["typedPerFilterConfig"].as_object().unwrap();
-    let mut on = filters
+    let mut enabled = filters
         .iter()
         .filter(|(_, config)| config.get("config").is_some());
-    let (filter, _) = on.next().expect("a filter is switched on");
-    assert!(on.next().is_none());
+    let (filter, _) = enabled.next().expect("route should enable a filter");
+    assert!(enabled.next().is_none());
     let names = &route["metadata"]["filterMetadata"]["envoy.filters.http.local_ratelimit"];
     (filter.clone(), names.clone())
 }
 
 #[test]
-fn a_change_of_a_route_or_policy_touches_no_counter_of_others() {
-    let mut world = World::new();
-    world.put(&limit("first", "a", "requests: 5"));
-    let (filter, names) = counted(&sent_route(&world.sent(), "/limited"));
+fn route_or_policy_change_preserves_other_rate_limit_counters() {
+    let mut fixture = Fixture::new();
+    fixture.put(&limit("first", "a", "requests: 5"));
+    let (filter, names) = rate_limit_filter(&rendered_route(&fixture.snapshot(), "/limited"));
     assert_eq!(names["policy"], "first");
     let table = BTreeSet::from(["gw:HTTP:80:*".to_owned()]);
     let changes = [
@@ -170,49 +180,66 @@ fn a_change_of_a_route_or_policy_touches_no_counter_of_others() {
             .to_owned(),
     ];
     for change in changes {
-        assert_eq!(world.sends(|world| world.put(&change)), table, "{change}");
-        let now = counted(&sent_route(&world.sent(), "/limited"));
+        assert_eq!(
+            fixture.resent_by(|fixture| fixture.put(&change)),
+            table,
+            "{change}"
+        );
+        let now = rate_limit_filter(&rendered_route(&fixture.snapshot(), "/limited"));
         assert_eq!(now, (filter.clone(), names.clone()), "{change}");
     }
-    // Another policy has a filter of its own, and so has its change.
+    // A second policy gets its own filter, and changing that policy resends only this filter.
     let second = |requests| limit("second", "b", &format!("requests: {requests}"));
-    let sent = world.sends(|world| world.put(&second(1)));
+    let sent = fixture.resent_by(|fixture| fixture.put(&second(1)));
     assert_eq!(sent.len(), 1, "{sent:?}");
     assert!(!sent.contains(&filter), "{sent:?}");
-    assert_eq!(world.sends(|world| world.put(&second(2))), sent);
-    let own = world.sends(|world| world.put(&limit("first", "a", "requests: 6")));
-    assert!(own.contains(&filter) && own.is_disjoint(&sent), "{own:?}");
+    assert_eq!(fixture.resent_by(|fixture| fixture.put(&second(2))), sent);
+    let resent = fixture.resent_by(|fixture| fixture.put(&limit("first", "a", "requests: 6")));
+    assert!(
+        resent.contains(&filter) && resent.is_disjoint(&sent),
+        "{resent:?}"
+    );
 }
 
 #[test]
-fn new_weights_of_a_tcp_route_leave_the_listener_alone() {
-    let mut world = World::new();
+fn tcp_weight_change_does_not_resend_listener() {
+    let mut fixture = Fixture::new();
     let target = BTreeSet::from(["gw:TCP:90:*".to_owned()]);
-    let sent = world.sends(|world| world.put(&tcp("a: 1, b: 3")));
+    let sent = fixture.resent_by(|fixture| fixture.put(&tcp("a: 1, b: 3")));
     assert_eq!(sent, target);
-    let parts = world.sent();
-    let listener = parts.get(TypeUrl::Listener, "gw:TCP:90").unwrap();
+    let snapshot = fixture.snapshot();
+    let listener = snapshot.get(TypeUrl::Listener, "gw:TCP:90").unwrap();
     assert_eq!(listener.extensions, ["gw:TCP:90:*".into()]);
     assert_eq!(listener.clusters, Vec::<Arc<str>>::new());
-    let target = parts.get(TypeUrl::ExtensionConfig, "gw:TCP:90:*").unwrap();
+    let target = snapshot
+        .get(TypeUrl::ExtensionConfig, "gw:TCP:90:*")
+        .unwrap();
     assert_eq!(target.clusters.len(), 2);
 }
 
 #[test]
-fn each_of_many_policies_is_counted_and_those_with_one_answer_share_a_filter() {
-    let mut world = World::new();
+fn rate_limit_policies_with_same_response_share_filters() {
+    let mut fixture = Fixture::new();
     let names: Vec<String> = (0..20).map(|n| format!("limit-{n}")).collect();
     let mut before = BTreeMap::new();
     for (n, name) in names.iter().enumerate() {
         let service = format!("s{n}");
-        world.put(&limit(name, &service, "requests: 5"));
-        world.put(&route(&service, &format!("/{n}"), &format!("{service}: 1")));
-        let parts = world.sent();
+        fixture.put(&limit(name, &service, "requests: 5"));
+        fixture.put(&route(&service, &format!("/{n}"), &format!("{service}: 1")));
+        let snapshot = fixture.snapshot();
         let filters: BTreeMap<usize, _> = (0..=n)
-            .map(|n| (n, counted(&sent_route(&parts, &format!("/{n}")))))
+            .map(|n| {
+                (
+                    n,
+                    rate_limit_filter(&rendered_route(&snapshot, &format!("/{n}"))),
+                )
+            })
             .collect();
-        for (n, known) in &before {
-            assert_eq!(filters[n], *known, "a new policy moves none");
+        for (n, previous) in &before {
+            assert_eq!(
+                filters[n], *previous,
+                "a new policy must not move existing policies"
+            );
         }
         if n < 4 {
             let different: BTreeSet<_> = filters.values().map(|(filter, _)| filter).collect();
@@ -220,21 +247,24 @@ fn each_of_many_policies_is_counted_and_those_with_one_answer_share_a_filter() {
         }
         before = filters;
     }
-    // One with an answer of its own finds no filter: its route counts by itself.
-    let answer = "requests: 5, onRateLimit: {status: 503}";
-    world.put(&limit("answer", "other", answer));
-    world.put(&route("other", "/other", "other: 1"));
-    let own = sent_route(&world.sent(), "/other");
-    let own = &own["typedPerFilterConfig"]["envoy.filters.http.local_ratelimit"];
-    assert_eq!(own["tokenBucket"]["maxTokens"], 5);
-    world.delete_limit("limit-0");
-    let sent = world.sent();
-    let free = sent_route(&sent, "/0");
-    assert!(free.get("typedPerFilterConfig").is_none(), "{free}");
-    counted(&sent_route(&sent, "/19"));
+    // No filter is left for a policy with a custom response, so its route has its own token bucket.
+    let custom_response = "requests: 5, onRateLimit: {status: 503}";
+    fixture.put(&limit("answer", "other", custom_response));
+    fixture.put(&route("other", "/other", "other: 1"));
+    let local_limit = rendered_route(&fixture.snapshot(), "/other");
+    let local_limit = &local_limit["typedPerFilterConfig"]["envoy.filters.http.local_ratelimit"];
+    assert_eq!(local_limit["tokenBucket"]["maxTokens"], 5);
+    fixture.delete_limit("limit-0");
+    let sent = fixture.snapshot();
+    let unlimited = rendered_route(&sent, "/0");
+    assert!(
+        unlimited.get("typedPerFilterConfig").is_none(),
+        "{unlimited}"
+    );
+    rate_limit_filter(&rendered_route(&sent, "/19"));
 }
 
-/// A proxy beside an application, with an outbound for bytes, one for HTTP, and an inbound.
+/// A sidecar with a TCP outbound, an HTTP outbound and an inbound.
 const SIDECAR: &str = "type: Dataplane
 name: client
 networking:
@@ -258,7 +288,7 @@ mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin, mode: PERMISSIVE
 ";
 
 #[test]
-fn new_destinations_of_an_application_leave_its_listeners_alone() {
+fn sidecar_destination_change_does_not_resend_listeners() {
     let sent = |tags: &str| {
         let routes = ["bytes", "pages"].map(|service| {
             format!(
@@ -269,35 +299,38 @@ fn new_destinations_of_an_application_leave_its_listeners_alone() {
         });
         let rendered = sidecar::rendered(&[SIDECAR, &routes[0], &routes[1]]);
         assert_eq!(rendered.errors, []);
-        lasting_sidecar(&rendered.parts)
+        split_sidecar_listeners(&rendered.resources)
     };
     let (before, after) = (sent(""), sent(", version: v2"));
-    let differ = |of| -> Vec<_> {
-        let parts = before.of_type(of).filter(|part| {
-            let after = after.get(of, &part.name).unwrap();
-            after.version != part.version
+    let changed_names = |type_url| -> Vec<_> {
+        let changed = before.of_type(type_url).filter(|resource| {
+            let after = after.get(type_url, &resource.name).unwrap();
+            after.version != resource.version
         });
-        parts.map(|part| part.name.clone()).collect()
+        changed.map(|resource| resource.name.clone()).collect()
     };
-    assert_eq!(differ(TypeUrl::Listener), Vec::<String>::new());
+    assert_eq!(changed_names(TypeUrl::Listener), Vec::<String>::new());
     let moved = ["outbound:127.0.0.1:1:*", "outbound:127.0.0.1:2:*"];
-    let tables = differ(TypeUrl::Route);
-    assert_eq!([differ(TypeUrl::ExtensionConfig), tables].concat(), moved);
+    let tables = changed_names(TypeUrl::Route);
+    assert_eq!(
+        [changed_names(TypeUrl::ExtensionConfig), tables].concat(),
+        moved
+    );
 
-    // Everything is asked for by somebody, and sends where it says.
+    // Each resource is referenced by a listener and declares the clusters that it routes to.
     let listener = |name| before.get(TypeUrl::Listener, name).unwrap();
-    let bytes = listener("outbound:127.0.0.1:1");
-    assert_eq!(bytes.extensions, ["outbound:127.0.0.1:1:*".into()]);
+    let tcp_listener = listener("outbound:127.0.0.1:1");
+    assert_eq!(tcp_listener.extensions, ["outbound:127.0.0.1:1:*".into()]);
     let pages = listener("outbound:127.0.0.1:2");
     assert_eq!(pages.routes, ["outbound:127.0.0.1:2:*".into()]);
-    let places = [TypeUrl::ExtensionConfig, TypeUrl::Route];
-    for ((of, name), service) in places.into_iter().zip(moved).zip(["bytes", "pages"]) {
-        let clusters = |parts: &XdsSnapshot| parts.get(of, name).unwrap().clusters.clone();
+    let types = [TypeUrl::ExtensionConfig, TypeUrl::Route];
+    for ((type_url, name), service) in types.into_iter().zip(moved).zip(["bytes", "pages"]) {
+        let clusters = |parts: &XdsSnapshot| parts.get(type_url, name).unwrap().clusters.clone();
         assert_eq!(clusters(&before), [service.into()]);
         assert_eq!(clusters(&after).len(), 1);
         assert_ne!(clusters(&after), clusters(&before));
     }
-    // Its chains, with TLS and without, have one table.
+    // The inbound's TLS and plaintext filter chains share one route configuration.
     let inbound = listener("inbound:127.0.0.1:80");
     assert_eq!(inbound.routes, ["inbound:127.0.0.1:80:*".into()]);
     let tables = of_type(&before, TypeUrl::Route);
@@ -311,9 +344,9 @@ fn new_destinations_of_an_application_leave_its_listeners_alone() {
     }
 }
 
-/// Of those who ask the application, and of those whom it asks.
+/// Covers both inbound and outbound policies.
 #[test]
-fn policies_of_other_clients_and_new_times_leave_an_applications_listeners_alone() {
+fn sidecar_policy_changes_do_not_resend_listeners() {
     let policy = |kind: &str, source: &str, destination: &str, conf: &str| {
         format!(
             "type: {kind}\nname: new\nsources: [{{match: {{kuma.io/service: '{source}'}}}}]\n\
@@ -325,10 +358,10 @@ fn policies_of_other_clients_and_new_times_leave_an_applications_listeners_alone
     let listeners = |documents: &[&str]| {
         let rendered = sidecar::rendered(documents);
         assert_eq!(rendered.errors, []);
-        let sent = lasting_sidecar(&rendered.parts);
+        let sent = split_sidecar_listeners(&rendered.resources);
         let listeners = sent.of_type(TypeUrl::Listener);
         let versions: Vec<_> = listeners
-            .map(|part| (part.name.clone(), part.version.clone()))
+            .map(|resource| (resource.name.clone(), resource.version.clone()))
             .collect();
         assert_eq!(versions.len(), 3);
         (versions, sent)

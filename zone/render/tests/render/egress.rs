@@ -1,4 +1,5 @@
-//! Configuration of an egress: ways to other zones, which it only passes on, and ways out of the mesh, which it guards.
+//! Tests the zone egress configuration. Cross-zone traffic is passed through, and traffic to
+//! ExternalServices is subject to policies.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +9,10 @@ use torii_mesh::{Index, ProxyId};
 use torii_render::{Rendered, TypeUrl, render_egress, render_ingress};
 
 use crate::envoy::assert_accepted;
-use crate::ingress::ways;
+use crate::ingress::passthrough_routes;
 use crate::support::{changes, envoy, lines, of_type, resources};
 
-const SITE: &str = "type: ZoneEgress
+const RESOURCES: &str = "type: ZoneEgress
 name: out
 networking: {address: 10.0.0.9, port: 10001}
 ---
@@ -61,7 +62,7 @@ conf: {http: {requests: 5, interval: 10s}}
 ";
 
 fn index() -> Index {
-    let (resources, unknown) = resources(SITE);
+    let (resources, unknown) = resources(RESOURCES);
     assert!(unknown.is_empty(), "{unknown:?}");
     let mut index = Index::new("east").with_placeholders();
     index.apply(changes(&resources));
@@ -76,24 +77,24 @@ fn egress() -> Rendered {
 }
 
 #[test]
-fn services_of_other_zones_are_passed_on_to_their_ingresses() {
-    let ways = ways(&egress());
-    let ways: Vec<(&str, usize)> = ways
+fn remote_services_are_forwarded_to_their_ingresses() {
+    let routes = passthrough_routes(&egress());
+    let routes: Vec<(&str, usize)> = routes
         .iter()
-        .map(|(name, to)| (name.as_str(), to.len()))
+        .map(|(name, endpoints)| (name.as_str(), endpoints.len()))
         .collect();
     let expected = [
-        // What only another zone may reach.
+        // An ExternalService that is reachable only from another zone.
         ("archive{mesh=default}", 1),
         ("backend{mesh=default}", 1),
     ];
-    assert_eq!(ways, expected);
+    assert_eq!(routes, expected);
 }
 
-/// Clients keep their connections for long, and what is between the sites forgets silent ones.
+/// Client connections are long-lived, and middleboxes between zones drop idle ones.
 #[test]
-fn connections_to_other_zones_are_kept_alive() {
-    let clusters = of_type(&egress().parts, TypeUrl::Cluster);
+fn cross_zone_connections_use_tcp_keepalive() {
+    let clusters = of_type(&egress().resources, TypeUrl::Cluster);
     for name in ["default:backend", "default:weather"] {
         let options = &clusters[name]["upstreamConnectionOptions"];
         assert_eq!(options["tcpKeepalive"]["keepaliveTime"], 60, "{name}");
@@ -101,19 +102,19 @@ fn connections_to_other_zones_are_kept_alive() {
 }
 
 #[test]
-fn what_is_outside_is_for_those_who_may() {
+fn external_services_enforce_traffic_permissions() {
     let rendered = egress();
-    let listener = of_type(&rendered.parts, TypeUrl::Listener)["inbound:10.0.0.9:10001"].take();
+    let listener = of_type(&rendered.resources, TypeUrl::Listener)["inbound:10.0.0.9:10001"].take();
     let chains = listener["filterChains"].as_array().unwrap();
-    let of = |service: &str| {
+    let chain_for = |service: &str| {
         let mut chains = chains.iter();
         let name = format!("{service}{{mesh=default}}");
         let chain = chains.find(|chain| chain["filterChainMatch"]["serverNames"][0] == *name);
         chain.unwrap().clone()
     };
-    assert!(of("backend").get("transportSocket").is_none());
+    assert!(chain_for("backend").get("transportSocket").is_none());
     for (service, allowed) in [("weather", true), ("mail", false)] {
-        let chain = of(service);
+        let chain = chain_for(service);
         assert!(chain["transportSocket"].is_object());
         let rules: &Value = &chain["filters"][0]["typedConfig"]["rules"];
         assert_eq!(
@@ -122,19 +123,23 @@ fn what_is_outside_is_for_those_who_may() {
             "{service}: {rules}"
         );
     }
-    let manager = of("weather")["filters"][1]["typedConfig"].take();
+    let manager = chain_for("weather")["filters"][1]["typedConfig"].take();
     let routes = manager["routeConfig"]["virtualHosts"][0]["routes"]
         .as_array()
         .unwrap();
-    assert_eq!(routes.len(), 2, "one is limited: {routes:?}");
+    assert_eq!(
+        routes.len(),
+        2,
+        "one route should be rate limited: {routes:?}"
+    );
     for route in routes {
         assert_eq!(route["route"]["autoHostRewrite"], true, "{route}");
     }
-    // Strangers need not know who the client is.
+    // The client's identity is not disclosed to external servers.
     assert!(manager.get("forwardClientCertDetails").is_none());
-    let clusters = of_type(&rendered.parts, TypeUrl::Cluster);
+    let clusters = of_type(&rendered.resources, TypeUrl::Cluster);
     assert!(clusters["default:weather"]["transportSocketMatches"].is_array());
-    let secrets: Vec<_> = of_type(&rendered.parts, TypeUrl::Secret)
+    let secrets: Vec<_> = of_type(&rendered.resources, TypeUrl::Secret)
         .keys()
         .cloned()
         .collect();
@@ -144,10 +149,10 @@ fn what_is_outside_is_for_those_who_may() {
     );
 }
 
-/// Clients that ask by a name alone get any of those that have it.
+/// A client that requests only the service name may be sent to any of its ExternalServices.
 #[test]
-fn who_may_reach_one_of_two_is_not_led_to_the_other() {
-    let two = "type: ExternalService
+fn permission_for_one_external_service_does_not_grant_another() {
+    let documents = "type: ExternalService
 name: pay-live
 tags: {kuma.io/service: pay, env: live}
 networking: {address: '198.51.100.3:443'}
@@ -163,10 +168,10 @@ sources: [{match: {kuma.io/service: web}}]
 destinations: [{match: {kuma.io/service: pay, env: test}}]
 ";
     let mut index = index();
-    index.apply(changes(&resources(two).0));
+    index.apply(changes(&resources(documents).0));
     let view = index.egress(&ProxyId::egress("out")).unwrap();
-    let parts = render_egress(&view, &BTreeMap::new()).parts;
-    let listener = of_type(&parts, TypeUrl::Listener)["inbound:10.0.0.9:10001"].take();
+    let snapshot = render_egress(&view, &BTreeMap::new()).resources;
+    let listener = of_type(&snapshot, TypeUrl::Listener)["inbound:10.0.0.9:10001"].take();
     let mut chains = listener["filterChains"].as_array().unwrap().iter();
     let pay = |chain: &&Value| chain["filterChainMatch"]["serverNames"][0] == "pay{mesh=default}";
     let filters = chains.find(pay).unwrap()["filters"].as_array().unwrap();
@@ -177,15 +182,16 @@ destinations: [{match: {kuma.io/service: pay, env: test}}]
     assert_eq!(allows, [false, true, false], "{filters:?}");
 }
 
-/// The other way round: an ExternalService that only this zone may reach is offered to the others, by its ingress and egress.
+/// An ExternalService that is reachable only from this zone is exported to other zones through the
+/// ingress and egress.
 #[test]
-fn what_only_this_zone_may_reach_is_offered_to_others() {
+fn zone_pinned_external_service_is_exported() {
     let ingress = "type: ZoneIngress\nname: in\nnetworking: {address: 10.0.0.8, port: 10001}\n";
     let mut index = index();
     index.apply(changes(&resources(ingress).0));
     let view = index.ingress(&ProxyId::ingress("in")).unwrap();
-    let parts = render_ingress(&view, None).parts;
-    let endpoints = of_type(&parts, TypeUrl::Endpoint);
+    let snapshot = render_ingress(&view, None).resources;
+    let endpoints = of_type(&snapshot, TypeUrl::Endpoint);
     let to = &endpoints["default:mail"]["endpoints"][0]["lbEndpoints"][0]["endpoint"];
     assert_eq!(to["address"]["socketAddress"]["address"], "10.0.0.9");
     let available = index.available();
@@ -194,35 +200,38 @@ fn what_only_this_zone_may_reach_is_offered_to_others() {
 }
 
 #[test]
-fn envoy_takes_what_an_egress_gets() {
+fn envoy_accepts_egress_config() {
     let Some(envoy) = envoy() else { return };
-    assert_accepted(&envoy, "egress", &egress().parts);
+    assert_accepted(&envoy, "egress", &egress().resources);
 }
 
-/// The key of a mesh goes where its proxies are (decision 029).
+/// A mesh's CA key is sent only to zones that run its proxies (decision 007).
 #[test]
-fn a_certificate_is_missed_only_where_somebody_needs_the_way_out() {
+fn missing_certificate_is_reported_only_where_egress_is_needed() {
     let id = ProxyId::egress("out");
     let errors = |index: &Index| {
         let rendered = render_egress(&index.egress(&id).unwrap(), &BTreeMap::new());
         lines(&rendered.errors).concat()
     };
-    let of_zone = |zone: &str| {
+    let index_for = |zone: &str| {
         let mut index = Index::new(zone);
-        index.apply(changes(&resources(SITE).0));
+        index.apply(changes(&resources(RESOURCES).0));
         index
     };
-    let mut north = of_zone("north");
+    let mut north = index_for("north");
     assert_eq!(errors(&north), "");
     let web = "type: Dataplane\nname: web\nnetworking: {address: 10.0.0.1, inbound: [{port: 80, tags: {kuma.io/service: web}}]}";
     let web = resources(web).0;
     assert!(north.apply(changes(&web)).sidecars.contains(&id));
-    assert!(errors(&north).contains("no certificate of the mesh yet"));
-    let gone = web.iter().map(|one| (one.key.clone(), None));
-    assert!(north.apply(gone).sidecars.contains(&id));
+    assert!(errors(&north).contains("no certificate for this mesh yet"));
+    let removals = web.iter().map(|resource| (resource.key.clone(), None));
+    assert!(north.apply(removals).sidecars.contains(&id));
     assert_eq!(errors(&north), "");
-    // Other zones come here for it.
-    let told = errors(&of_zone("east"));
-    assert!(told.contains("ExternalService default/mail"), "{told}");
-    assert!(told.contains("torii.io/zones"), "{told}");
+    // Other zones reach this ExternalService through zone east.
+    let east_errors = errors(&index_for("east"));
+    assert!(
+        east_errors.contains("ExternalService default/mail"),
+        "{east_errors}"
+    );
+    assert!(east_errors.contains("torii.io/zones"), "{east_errors}");
 }

@@ -1,4 +1,4 @@
-//! The real Envoy takes what is rendered, without a word about deprecated fields.
+//! Checks that a real Envoy accepts the rendered configuration without deprecation warnings.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,36 +7,40 @@ use torii_render::XdsSnapshot;
 
 use crate::support::{bootstrap, envoy, golden_inputs, golden_resources, rendered, resources};
 
-/// Asks Envoy to validate a configuration.
-pub(crate) fn assert_accepted(envoy: &Path, what: &str, parts: &XdsSnapshot) {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("bootstrap.json");
-    std::fs::write(&file, bootstrap(parts).to_string()).unwrap();
+/// Asserts that Envoy validates `snapshot` without deprecation warnings.
+pub(crate) fn assert_accepted(envoy: &Path, label: &str, snapshot: &XdsSnapshot) {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("bootstrap.json");
+    std::fs::write(&file, bootstrap(snapshot).to_string()).unwrap();
     let output = Command::new(envoy)
         .args(["--mode", "validate", "--log-level", "warning", "-c"])
         .arg(&file)
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{what}: Envoy refuses it: {said}");
-    assert!(!said.contains("deprecated"), "{what}: {said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        output.status.success(),
+        "{label}: Envoy rejected the configuration: {stderr}"
+    );
+    assert!(!stderr.contains("deprecated"), "{label}: {stderr}");
 }
 
 #[test]
-fn every_golden_file_is_accepted_by_envoy() {
+fn envoy_accepts_all_golden_configs() {
     let Some(envoy) = envoy() else { return };
     for (name, input) in golden_inputs() {
         assert_accepted(
             &envoy,
             &name,
-            &rendered(&golden_resources(&input), "gw").parts,
+            &rendered(&golden_resources(&input), "gw").resources,
         );
     }
 }
 
-/// Envoy knows each operator that is left alone in header values, and nothing else in them upsets it.
+/// Envoy must know every operator that is passed through in header values, and must accept all
+/// other uses of `%`.
 #[test]
-fn header_values_with_operators_and_percent_signs_are_accepted_by_envoy() {
+fn envoy_accepts_header_values_with_operators_and_percent_signs() {
     let Some(envoy) = envoy() else { return };
     let plain = "BYTES_RECEIVED BYTES_SENT CONNECTION_ID CONNECTION_TERMINATION_DETAILS \
         DOWNSTREAM_DIRECT_LOCAL_ADDRESS DOWNSTREAM_DIRECT_LOCAL_ADDRESS_WITHOUT_PORT DOWNSTREAM_DIRECT_LOCAL_PORT \
@@ -50,12 +54,13 @@ fn header_values_with_operators_and_percent_signs_are_accepted_by_envoy() {
         STREAM_ID UPSTREAM_CLUSTER UPSTREAM_HOST UPSTREAM_LOCAL_ADDRESS UPSTREAM_PROTOCOL UPSTREAM_REMOTE_ADDRESS \
         UPSTREAM_REMOTE_ADDRESS_WITHOUT_PORT UPSTREAM_REMOTE_PORT UPSTREAM_TRANSPORT_FAILURE_REASON \
         VIRTUAL_CLUSTER_NAME";
-    let with = "DYNAMIC_METADATA ENVIRONMENT FILTER_STATE QUERY_PARAM REQ RESP TRAILER";
+    let with_argument = "DYNAMIC_METADATA ENVIRONMENT FILTER_STATE QUERY_PARAM REQ RESP TRAILER";
     let operators = plain
         .split_whitespace()
         .map(|name| format!("%{name}%"))
         .chain(
-            with.split_whitespace()
+            with_argument
+                .split_whitespace()
                 .flat_map(|name| [format!("%{name}(a)%"), format!("%{name}(a):3%")]),
         );
     let others = [
@@ -81,7 +86,7 @@ fn header_values_with_operators_and_percent_signs_are_accepted_by_envoy() {
     .replace("        - {name", "          - {name");
     let rendered = rendered(&golden_resources(&input), "gw");
     assert!(rendered.errors.is_empty(), "{:?}", rendered.errors);
-    assert_accepted(&envoy, "operators", &rendered.parts);
+    assert_accepted(&envoy, "operators", &rendered.resources);
 }
 
 pub(crate) const GATEWAY: &str = "type: MeshGateway
@@ -100,7 +105,7 @@ conf:
 ";
 
 #[test]
-fn a_gateway_on_ipv6_is_accepted_by_envoy() {
+fn envoy_accepts_ipv6_gateway() {
     let Some(envoy) = envoy() else { return };
     let dataplane = "type: Dataplane
 name: six
@@ -108,5 +113,5 @@ networking: {address: '::1', gateway: {type: BUILTIN, tags: {kuma.io/service: ed
 ";
     let (all, unknown) = resources(&format!("{GATEWAY}\n---\n{ROUTE}\n---\n{dataplane}"));
     assert!(unknown.is_empty());
-    assert_accepted(&envoy, "ipv6", &rendered(&all, "six").parts);
+    assert_accepted(&envoy, "ipv6", &rendered(&all, "six").resources);
 }

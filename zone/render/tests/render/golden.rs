@@ -1,6 +1,7 @@
-//! Golden files: `tests/golden/<what it shows>.yaml` and its snapshot beside it.
+//! Golden tests. Each `tests/golden/<case>.yaml` has its snapshot next to it.
 //!
-//! The first line of an input says which types the snapshot has: `# shows: routes notes`.
+//! The first line of an input lists the sections of the snapshot, for example
+//! `# shows: routes notes`.
 
 use std::fmt::Write as _;
 
@@ -10,11 +11,12 @@ use torii_render::{ConfigDocument, RedactionMode, Rendered};
 
 use crate::support::{golden_inputs, golden_resources, lines, rendered};
 
-fn shown(rendered: &Rendered, shows: &str) -> Value {
-    let document = ConfigDocument::of(&rendered.parts, RedactionMode::Masked).unwrap();
-    let mut shown = Map::new();
-    for word in shows.split_whitespace() {
-        let value = match word {
+fn snapshot_sections(rendered: &Rendered, shows: &str) -> Value {
+    let document =
+        ConfigDocument::from_snapshot(&rendered.resources, RedactionMode::Masked).unwrap();
+    let mut sections = Map::new();
+    for section in shows.split_whitespace() {
+        let value = match section {
             "clusters" => json!(document.clusters),
             "endpoints" => json!(document.endpoints),
             "listeners" => json!(document.listeners),
@@ -23,38 +25,38 @@ fn shown(rendered: &Rendered, shows: &str) -> Value {
             "runtimes" => json!(document.runtimes),
             "errors" => json!(lines(&rendered.errors)),
             "notes" => json!(lines(&rendered.notes)),
-            "uses" => uses(rendered),
-            other => panic!("nothing is called {other}"),
+            "uses" => dependencies(rendered),
+            other => panic!("unknown snapshot section {other}"),
         };
-        shown.insert(word.to_owned(), value);
+        sections.insert(section.to_owned(), value);
     }
-    Value::Object(shown)
+    Value::Object(sections)
 }
 
-/// Dependencies of each part.
-fn uses(rendered: &Rendered) -> Value {
-    let uses = rendered.parts.iter().filter_map(|(_, part)| {
+/// Returns the dependencies of each xDS resource.
+fn dependencies(rendered: &Rendered) -> Value {
+    let dependencies = rendered.resources.iter().filter_map(|(_, resource)| {
         let mut text = String::new();
-        for name in part
+        for name in resource
             .clusters
             .iter()
-            .chain(&part.routes)
-            .chain(&part.secrets)
+            .chain(&resource.routes)
+            .chain(&resource.secrets)
         {
             write!(text, "{name} ").unwrap();
         }
-        (!text.is_empty()).then(|| (part.name.clone(), json!(text.trim_end())))
+        (!text.is_empty()).then(|| (resource.name.clone(), json!(text.trim_end())))
     });
-    Value::Object(uses.collect())
+    Value::Object(dependencies.collect())
 }
 
 #[test]
-fn every_golden_file_is_what_is_rendered() {
+fn rendered_config_matches_golden_files() {
     let mut settings = insta::Settings::new();
     settings.set_snapshot_path("../golden");
     settings.set_prepend_module_to_snapshot(false);
     settings.set_omit_expression(true);
-    // Whether JSON objects keep their order is a feature that other crates of the workspace may turn on.
+    // Other crates in the workspace may enable the serde_json feature that preserves key order.
     settings.set_sort_maps(true);
     for (name, input) in golden_inputs() {
         let rendered = rendered(&golden_resources(&input), "gw");
@@ -63,6 +65,6 @@ fn every_golden_file_is_what_is_rendered() {
             .strip_prefix("# shows: ")
             .unwrap_or_else(|| panic!("{name}: '# shows: …' is missing"));
         settings.set_description(input.clone());
-        settings.bind(|| insta::assert_yaml_snapshot!(name, shown(&rendered, shows)));
+        settings.bind(|| insta::assert_yaml_snapshot!(name, snapshot_sections(&rendered, shows)));
     }
 }

@@ -1,4 +1,4 @@
-//! Configuration of an ingress: which server names lead to which instances.
+//! Tests the zone ingress configuration: which SNI is routed to which instances.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ const INGRESS: &str = "type: ZoneIngress
 name: in
 networking: {address: 10.0.0.9, port: 10001, advertisedAddress: 192.0.2.9, advertisedPort: 443}
 ";
-const SITE: &str = "type: Mesh
+const RESOURCES: &str = "type: Mesh
 name: default
 mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}
 ---
@@ -62,23 +62,24 @@ fn ingress(documents: &[&str]) -> (Rendered, Index) {
     (render_ingress(&view, None), index)
 }
 
-/// Addresses by server name, of an ingress or egress; without those at which TLS ends.
-pub(crate) fn ways(rendered: &Rendered) -> BTreeMap<String, Vec<String>> {
-    let listeners = of_type(&rendered.parts, TypeUrl::Listener);
-    let endpoints = of_type(&rendered.parts, TypeUrl::Endpoint);
+/// Returns the endpoint addresses by SNI of an ingress or egress. Skips filter chains that
+/// terminate TLS.
+pub(crate) fn passthrough_routes(rendered: &Rendered) -> BTreeMap<String, Vec<String>> {
+    let listeners = of_type(&rendered.resources, TypeUrl::Listener);
+    let endpoints = of_type(&rendered.resources, TypeUrl::Endpoint);
     let chains = listeners["inbound:10.0.0.9:10001"]["filterChains"]
         .as_array()
         .unwrap();
-    // Where TLS ends there is more than a way.
-    let named = chains.iter().filter(|chain| {
+    // Chains that terminate TLS do more than pass traffic through.
+    let passthrough = chains.iter().filter(|chain| {
         chain["filterChainMatch"].is_object() && chain["transportSocket"].is_null()
     });
     let text = |value: &Value| value.as_str().unwrap().to_owned();
-    let ways = named.map(|chain| {
+    let routes = passthrough.map(|chain| {
         let cluster = text(&chain["filters"][0]["typedConfig"]["cluster"]);
         let all = endpoints[&cluster]["endpoints"][0]["lbEndpoints"].as_array();
-        let addresses = all.into_iter().flatten().map(|one| {
-            let address = &one["endpoint"]["address"]["socketAddress"];
+        let addresses = all.into_iter().flatten().map(|entry| {
+            let address = &entry["endpoint"]["address"]["socketAddress"];
             format!("{}:{}", text(&address["address"]), address["portValue"])
         });
         (
@@ -86,17 +87,22 @@ pub(crate) fn ways(rendered: &Rendered) -> BTreeMap<String, Vec<String>> {
             addresses.collect(),
         )
     });
-    ways.collect()
+    routes.collect()
 }
 
 #[test]
-fn each_server_name_that_clients_may_send_leads_to_the_instances_that_it_means() {
-    let (rendered, index) = ingress(&[INGRESS, SITE]);
+fn each_sni_routes_to_matching_instances() {
+    let (rendered, index) = ingress(&[INGRESS, RESOURCES]);
     assert_eq!(lines(&rendered.errors), [""; 0]);
-    let ways = ways(&rendered);
-    let ways: Vec<(&str, Vec<&str>)> = ways
+    let routes = passthrough_routes(&rendered);
+    let routes: Vec<(&str, Vec<&str>)> = routes
         .iter()
-        .map(|(name, to)| (name.as_str(), to.iter().map(String::as_str).collect()))
+        .map(|(name, addresses)| {
+            (
+                name.as_str(),
+                addresses.iter().map(String::as_str).collect(),
+            )
+        })
         .collect();
     let backends = ["10.0.0.1:80", "10.0.0.2:80"];
     let expected: [(&str, &[&str]); 5] = [
@@ -106,18 +112,21 @@ fn each_server_name_that_clients_may_send_leads_to_the_instances_that_it_means()
         ("shop{door=back,mesh=default}", &["10.0.0.5:9080"]),
         ("shop{mesh=default}", &["10.0.0.5:9080"]),
     ];
-    assert_eq!(ways, expected.map(|(name, to)| (name, to.to_vec())));
+    assert_eq!(
+        routes,
+        expected.map(|(name, addresses)| (name, addresses.to_vec()))
+    );
 
-    let said = index.available().into_iter().map(|one| {
-        let tags: Vec<_> = one
+    let available = index.available().into_iter().map(|entry| {
+        let tags: Vec<_> = entry
             .tags
             .iter()
             .map(|(key, value)| format!("{key}={value}"))
             .collect();
-        format!("{} {} {}", one.mesh, one.instances, tags.join(","))
+        format!("{} {} {}", entry.mesh, entry.instances, tags.join(","))
     });
     assert_eq!(
-        said.collect::<Vec<_>>(),
+        available.collect::<Vec<_>>(),
         [
             "default 1 kuma.io/service=backend,version=v1",
             "default 1 kuma.io/service=backend,version=v2",
@@ -127,9 +136,9 @@ fn each_server_name_that_clients_may_send_leads_to_the_instances_that_it_means()
     );
 }
 
-/// Clients of newer Kuma zones ask by these (names §8.1).
+/// Clients in newer Kuma zones use these SNIs (names §8.1).
 #[test]
-fn services_with_ports_of_their_own_have_two_more_names() {
+fn mesh_service_ports_get_additional_snis() {
     let services = "type: MeshService
 name: api
 labels: {team: a}
@@ -139,13 +148,13 @@ type: MeshMultiZoneService
 name: everywhere
 spec: {selector: {meshService: {matchLabels: {team: a}}}, ports: [{port: 8080}]}
 ";
-    let (rendered, _) = ingress(&[INGRESS, SITE, services]);
+    let (rendered, _) = ingress(&[INGRESS, RESOURCES, services]);
     assert_eq!(lines(&rendered.errors), [""; 0]);
-    let listeners = of_type(&rendered.parts, TypeUrl::Listener);
+    let listeners = of_type(&rendered.resources, TypeUrl::Listener);
     let chains = listeners["inbound:10.0.0.9:10001"]["filterChains"]
         .as_array()
         .unwrap();
-    let endpoints = of_type(&rendered.parts, TypeUrl::Endpoint);
+    let endpoints = of_type(&rendered.resources, TypeUrl::Endpoint);
     for (name, cluster) in [
         ("sni.msvc.default.east.api.http", "default:api.8080.ms"),
         (
@@ -153,8 +162,8 @@ spec: {selector: {meshService: {matchLabels: {team: a}}}, ports: [{port: 8080}]}
             "default:everywhere.8080.mzms",
         ),
     ] {
-        let named = |chain: &&Value| chain["filterChainMatch"]["serverNames"][1] == name;
-        let chain = chains.iter().find(named).unwrap();
+        let has_sni = |chain: &&Value| chain["filterChainMatch"]["serverNames"][1] == name;
+        let chain = chains.iter().find(has_sni).unwrap();
         assert_eq!(chain["filters"][0]["typedConfig"]["cluster"], cluster);
         let instances = endpoints[cluster]["endpoints"][0]["lbEndpoints"].as_array();
         assert_eq!(instances.unwrap().len(), 1, "{cluster}");
@@ -162,7 +171,7 @@ spec: {selector: {meshService: {matchLabels: {team: a}}}, ports: [{port: 8080}]}
 }
 
 #[test]
-fn what_cannot_be_told_apart_or_leads_back_is_named_and_the_rest_is_served() {
+fn sni_conflicts_and_loops_are_reported_and_rest_is_served() {
     let twins = "type: Dataplane
 name: twin
 networking: {address: 10.0.0.6, inbound: [{port: 80, tags: {kuma.io/service: Backend}}]}
@@ -171,37 +180,40 @@ type: Dataplane
 name: thief
 networking: {address: 127.0.0.1, inbound: [{port: 9901, tags: {kuma.io/service: thief}}]}
 ";
-    let (rendered, _) = ingress(&[INGRESS, SITE, twins]);
+    let (rendered, _) = ingress(&[INGRESS, RESOURCES, twins]);
     let errors = lines(&rendered.errors);
     assert_eq!(errors.len(), 2, "{errors:#?}");
     assert!(
-        errors[0].contains("leads to the machine of the proxy"),
+        errors[0].contains("refers to the connecting proxy's own host"),
         "{errors:#?}"
     );
-    assert!(errors[1].contains("upper and lower case"), "{errors:#?}");
-    let ways = ways(&rendered);
-    assert_eq!(ways["backend{mesh=default}"].len(), 1);
-    assert!(ways["thief{mesh=default}"].is_empty());
+    assert!(errors[1].contains("case-insensitive"), "{errors:#?}");
+    let routes = passthrough_routes(&rendered);
+    assert_eq!(routes["backend{mesh=default}"].len(), 1);
+    assert!(routes["thief{mesh=default}"].is_empty());
 }
 
 #[test]
-fn an_ingress_without_services_is_open_and_one_without_an_address_is_named() {
+fn ingress_without_services_is_valid_and_bad_addresses_are_reported() {
     let (rendered, _) = ingress(&[INGRESS]);
-    assert!(rendered.errors.is_empty() && ways(&rendered).is_empty());
+    assert!(rendered.errors.is_empty() && passthrough_routes(&rendered).is_empty());
     assert!(rendered.notes.is_empty());
     let unknown = INGRESS.replace(", advertisedAddress: 192.0.2.9, advertisedPort: 443", "");
     let (rendered, _) = ingress(&[&unknown]);
-    assert!(lines(&rendered.notes)[0].contains("nobody comes"));
-    let named = INGRESS.replace("10.0.0.9", "ingress.example.com");
-    let (rendered, _) = ingress(&[&named]);
-    assert!(rendered.parts.is_empty());
-    assert!(lines(&rendered.errors)[0].contains("cannot be listened on"));
+    assert!(lines(&rendered.notes)[0].contains("unreachable from other zones"));
+    let with_hostname = INGRESS.replace("10.0.0.9", "ingress.example.com");
+    let (rendered, _) = ingress(&[&with_hostname]);
+    assert!(rendered.resources.is_empty());
+    assert!(lines(&rendered.errors)[0].contains("cannot listen on"));
 }
 
 #[test]
-fn envoy_takes_what_an_ingress_gets() {
+fn envoy_accepts_ingress_config() {
     let Some(envoy) = envoy() else { return };
-    for (what, site) in [("services", &[INGRESS, SITE][..]), ("nothing", &[INGRESS])] {
-        assert_accepted(&envoy, what, &ingress(site).0.parts);
+    for (label, documents) in [
+        ("services", &[INGRESS, RESOURCES][..]),
+        ("nothing", &[INGRESS]),
+    ] {
+        assert_accepted(&envoy, label, &ingress(documents).0.resources);
     }
 }

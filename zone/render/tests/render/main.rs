@@ -1,10 +1,11 @@
-//! Configuration of a gateway's Envoy, seen from outside: golden files, Kuma's own cases, the real Envoy, properties.
+//! Black-box tests of the rendered Envoy configuration: golden files, Kuma's test cases, validation
+//! by a real Envoy, and property tests.
 
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
-    reason = "tests; clippy's own setting covers #[test] functions only"
+    reason = "test helpers; clippy's test exemption covers only #[test] functions"
 )]
 
 mod client;
@@ -13,14 +14,14 @@ mod ecds;
 mod egress;
 mod envoy;
 mod golden;
-mod home;
-mod hostile;
+mod hostnames;
+mod incremental;
 mod ingress;
-mod long;
-mod names;
+mod invalid_routes;
+mod kuma_form;
+mod loop_guard;
 mod policies;
 mod properties;
-mod remembered;
 mod renderer;
 mod sidecar;
 mod support;

@@ -1,5 +1,6 @@
-//! Each kind of policies in the registry is rendered wherever it says that it governs something, or says why not: shown
-//! with its example in `deploy/examples/policies`. A new kind needs no line here.
+//! Checks that every policy kind in the registry is either rendered at each of its attachment
+//! points or reported as having no effect. Uses the examples in `deploy/examples/policies`, so a
+//! new kind needs no change here.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -15,8 +16,9 @@ use torii_resource::{Resource, ResourceKey, Stamp, defaults};
 
 use crate::support::{changes, lines, resources};
 
-/// Proxies of the service that examples are for, and what they need. Nobody may reach anything, unless a policy says so.
-const SITE: &str = "type: Mesh
+/// Proxies of the service that the examples select, and their dependencies. All traffic is denied
+/// unless a policy allows it.
+const RESOURCES: &str = "type: Mesh
 name: default
 mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}
 logging: {backends: [{name: file, type: file, conf: {path: /tmp/log}}]}
@@ -59,7 +61,8 @@ type: Dataplane
 name: server
 networking: {address: 127.0.0.3, inbound: [{port: 80, tags: {kuma.io/service: edge-gateway, version: v1, kuma.io/protocol: http}}]}";
 
-/// The service that they use: in the mesh, outside of it, and outside where everybody may reach it.
+/// Variants of the upstream service: a mesh service, an ExternalService, and an ExternalService
+/// that all proxies may reach.
 const BACKENDS: [&str; 3] = [
     "type: Dataplane
 name: backend
@@ -79,9 +82,9 @@ sources: [{match: {kuma.io/service: '*'}}]
 destinations: [{match: {kuma.io/service: '*'}}]",
 ];
 
-/// The proxies on which a policy that governs this shows.
-fn proxies(side: AttachmentPoint) -> &'static [&'static str] {
-    match side {
+/// Returns the proxies that a policy with this attachment point can affect.
+fn proxies(point: AttachmentPoint) -> &'static [&'static str] {
+    match point {
         AttachmentPoint::Listener | AttachmentPoint::Gateway => &["gateway"],
         AttachmentPoint::Sidecar => &["server", "backend"],
         AttachmentPoint::Client => &["client", "redirected"],
@@ -96,8 +99,8 @@ fn id(name: &str) -> ProxyId {
     }
 }
 
-fn site(backend: &str) -> Index {
-    let (all, unknown) = resources(&[SITE, backend].join("\n---\n"));
+fn base_index(backend: &str) -> Index {
+    let (all, unknown) = resources(&[RESOURCES, backend].join("\n---\n"));
     assert!(unknown.is_empty(), "{unknown:?}");
     let mut index = Index::new("").with_placeholders();
     index.apply(changes(&all));
@@ -116,61 +119,62 @@ fn rendered(index: &Index, name: &str) -> Option<Rendered> {
     gateway.or_else(sidecar)
 }
 
-/// Whether what is rendered says anything about a resource.
-fn speaks_of(rendered: &Rendered, key: &ResourceKey) -> bool {
-    let mut faults = rendered.errors.iter().chain(&rendered.notes);
-    faults.any(|fault: &XdsResourceError| fault.resource == *key)
+/// Returns whether an error or note refers to the resource.
+fn mentions(rendered: &Rendered, key: &ResourceKey) -> bool {
+    let mut problems = rendered.errors.iter().chain(&rendered.notes);
+    problems.any(|problem: &XdsResourceError| problem.resource == *key)
 }
 
-/// The names of the proxies that a policy changes, or that say why not.
-fn concerned(backend: &str, policy: &Arc<Resource>) -> BTreeSet<&'static str> {
-    let mut index = site(backend);
+/// Returns the proxies whose configuration a policy changes, or that report why it does not.
+fn affected_by(backend: &str, policy: &Arc<Resource>) -> BTreeSet<&'static str> {
+    let mut index = base_index(backend);
     let all = ["gateway", "client", "redirected", "server", "backend"];
     let before: BTreeMap<&str, XdsSnapshot> = all
         .into_iter()
-        .filter_map(|name| Some((name, rendered(&index, name)?.parts)))
+        .filter_map(|name| Some((name, rendered(&index, name)?.resources)))
         .collect();
-    let touched = index.apply([(policy.key.clone(), Some(policy.clone()))]);
-    let concerned = before.into_iter().filter(|(name, before)| {
+    let affected = index.apply([(policy.key.clone(), Some(policy.clone()))]);
+    let changed = before.into_iter().filter(|(name, before)| {
         let after = rendered(&index, name).unwrap();
-        let concerned = after.parts != *before || speaks_of(&after, &policy.key);
-        let told = touched.proxies.contains(&id(name)) || touched.sidecars.contains(&id(name));
+        let changed = after.resources != *before || mentions(&after, &policy.key);
+        let reported =
+            affected.proxies.contains(&id(name)) || affected.sidecars.contains(&id(name));
         assert!(
-            told || !concerned,
-            "{name} is not told of {}, which concerns it",
+            reported || !changed,
+            "{name} depends on {} but was not reported as affected",
             policy.key
         );
-        concerned
+        changed
     });
-    concerned.map(|(name, _)| name).collect()
+    changed.map(|(name, _)| name).collect()
 }
 
-/// The example of each kind.
+/// Returns the example of each kind.
 fn examples() -> BTreeMap<String, Arc<Resource>> {
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../deploy/examples/policies");
-    let files = std::fs::read_dir(folder).unwrap();
+    let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../deploy/examples/policies");
+    let files = std::fs::read_dir(dir).unwrap();
     let examples = files.flat_map(|file| {
         let text = std::fs::read_to_string(file.unwrap().path()).unwrap();
         resources(&text).0
     });
     examples
-        .map(|one| {
-            // The youngest: it wins against those that are there.
+        .map(|example| {
+            // Make the example the newest policy, so that it wins over existing ones.
             let created = Stamp {
                 revision: torii_resource::Revision(1000),
-                ..one.created
+                ..example.created
             };
-            let one = Resource {
+            let example = Resource {
                 created,
-                ..Resource::clone(&one)
+                ..Resource::clone(&example)
             };
-            (one.key.kind.to_string(), Arc::new(one))
+            (example.key.kind.to_string(), Arc::new(example))
         })
         .collect()
 }
 
 #[test]
-fn every_kind_of_policies_is_rendered_where_it_governs_or_says_why_not() {
+fn every_policy_kind_is_rendered_or_reported_at_its_attachment_points() {
     let examples = examples();
     for kind in KINDS {
         let name = kind.descriptor.name;
@@ -180,21 +184,24 @@ fn every_kind_of_policies_is_rendered_where_it_governs_or_says_why_not() {
             .unwrap_or_else(|| panic!("{name} has no example in deploy/examples/policies"));
         let mut found = BTreeSet::new();
         for backend in BACKENDS {
-            found.extend(concerned(backend, example));
+            found.extend(affected_by(backend, example));
         }
-        assert!(!policy.governs.is_empty(), "{name} governs nothing");
-        for side in policy.governs {
+        assert!(
+            !policy.attachment_points.is_empty(),
+            "{name} has no attachment points"
+        );
+        for point in policy.attachment_points {
             assert!(
-                proxies(*side).iter().any(|proxy| found.contains(proxy)),
-                "{name} says that it governs {side:?}, but no generator looks at it there: its example changes only {found:?}"
+                proxies(*point).iter().any(|proxy| found.contains(proxy)),
+                "{name} declares attachment point {point:?}, but no renderer uses it there; its example changes only {found:?}"
             );
         }
     }
 }
 
 #[test]
-fn every_kind_of_policies_that_is_only_carried_says_so() {
-    for kind in KINDS.iter().filter(|kind| kind.is_carried_policy()) {
+fn every_opaque_policy_kind_is_reported() {
+    for kind in KINDS.iter().filter(|kind| kind.is_opaque_policy()) {
         let policy = Resource {
             key: ResourceKey::new(kind.descriptor.name, "default", "one"),
             labels: [].into(),
@@ -202,7 +209,7 @@ fn every_kind_of_policies_that_is_only_carried_says_so() {
             created: Stamp::default(),
             modified: Stamp::default(),
         };
-        let mut index = site(BACKENDS[0]);
+        let mut index = base_index(BACKENDS[0]);
         index.apply([(policy.key.clone(), Some(Arc::new(policy)))]);
         let reasons: Vec<_> = index.problems().map(|problem| problem.reason).collect();
         assert_eq!(reasons.len(), 1, "{}", kind.descriptor.name);
@@ -211,24 +218,25 @@ fn every_kind_of_policies_that_is_only_carried_says_so() {
 }
 
 #[test]
-fn metrics_that_no_proxy_offers_are_noted() {
-    let mut index = site(BACKENDS[0]);
+fn unsupported_metrics_backend_is_reported() {
+    let mut index = base_index(BACKENDS[0]);
     let mesh = "type: Mesh\nname: default\nmetrics: {enabledBackend: p, backends: [{name: p, type: prometheus}]}";
     index.apply(changes(&resources(mesh).0));
-    let noted = lines(&rendered(&index, "gateway").unwrap().notes);
-    let is_it = |line: &String| line.contains("metrics.backends") && line.contains("no effect");
-    assert!(noted.iter().any(is_it), "{noted:#?}");
+    let note_lines = lines(&rendered(&index, "gateway").unwrap().notes);
+    let is_metrics_note =
+        |line: &String| line.contains("metrics.backends") && line.contains("no effect");
+    assert!(note_lines.iter().any(is_metrics_note), "{note_lines:#?}");
 }
 
 #[test]
-fn a_policy_that_does_nothing_on_gateways_is_noted_unless_the_mesh_came_with_it() {
-    let mut index = site(BACKENDS[0]);
+fn ineffective_gateway_policies_are_reported_except_defaults() {
+    let mut index = base_index(BACKENDS[0]);
     let put = |index: &mut Index, yaml: &str| {
         let (all, _) = resources(yaml);
         index.apply(changes(&all));
     };
     let notes = |index: &Index| lines(&rendered(index, "gateway").unwrap().notes);
-    let clean = notes(&index);
+    let baseline = notes(&index);
     for (key, spec) in defaults::default_policies("default", &[]) {
         let resource = Resource {
             key: key.clone(),
@@ -239,7 +247,7 @@ fn a_policy_that_does_nothing_on_gateways_is_noted_unless_the_mesh_came_with_it(
         };
         index.apply([(key, Some(Arc::new(resource)))]);
     }
-    assert_eq!(notes(&index), clean);
+    assert_eq!(notes(&index), baseline);
 
     let to_all = "sources: [{match: {kuma.io/service: '*'}}]\ndestinations: [{match: {kuma.io/service: '*'}}]";
     put(
@@ -254,7 +262,7 @@ fn a_policy_that_does_nothing_on_gateways_is_noted_unless_the_mesh_came_with_it(
         &mut index,
         "type: TrafficTrace\nname: trace\nselectors: [{match: {kuma.io/service: '*'}}]",
     );
-    let noted = notes(&index);
+    let note_lines = notes(&index);
     for (policy, reason) in [
         ("TrafficLog default/log", "nothing is logged"),
         (
@@ -263,18 +271,20 @@ fn a_policy_that_does_nothing_on_gateways_is_noted_unless_the_mesh_came_with_it(
         ),
         ("TrafficTrace default/trace", "nothing is traced"),
     ] {
-        let mut lines = noted.iter().filter(|line| line.contains(policy));
+        let mut lines = note_lines.iter().filter(|line| line.contains(policy));
         assert!(
             lines.any(|line| line.contains(reason)),
-            "{policy}: {noted:#?}"
+            "{policy}: {note_lines:#?}"
         );
     }
     let backends = "type: Mesh\nname: default\nlogging: {backends: [{name: none, type: file, conf: {path: /tmp/log}}]}\n\
                     tracing: {defaultBackend: zipkin, backends: [{name: zipkin, type: zipkin, conf: {url: 'http://192.0.2.9:9411/'}}]}";
     put(&mut index, backends);
-    let noted = notes(&index);
+    let note_lines = notes(&index);
     assert!(
-        !noted.iter().any(|line| line.contains("no such backend")),
-        "{noted:#?}"
+        !note_lines
+            .iter()
+            .any(|line| line.contains("backend not found")),
+        "{note_lines:#?}"
     );
 }

@@ -1,7 +1,7 @@
-//! Properties that hold for any resources: the same input gives the same bytes, changing an index is building it anew, and
-//! whoever's configuration changed was touched.
+//! Property tests for arbitrary resources: rendering is deterministic, an incrementally updated
+//! index equals a rebuilt one, and every proxy whose configuration changes is reported as affected.
 
-mod around;
+mod dependencies;
 mod sidecars;
 mod zone_proxies;
 
@@ -51,7 +51,7 @@ fn gateway_proxy() -> impl Strategy<Value = String> {
 }
 
 fn backend() -> impl Strategy<Value = String> {
-    // Now and then the name of a gateway proxy: it stops being one.
+    // Sometimes reuse the name of a gateway proxy, which then stops being a gateway.
     let address = prop_oneof![4 => Just("127.0.1.1"), 1 => Just("a.host")];
     let inbound = ("svc-[ab]", "http|grpc", any::<bool>(), 1..3u16, tag());
     ("back-[ab]|proxy-0", address, inbound).prop_map(
@@ -64,13 +64,13 @@ fn backend() -> impl Strategy<Value = String> {
     )
 }
 
-/// Another tag of an inbound or a destination. Written one after the other, without anything in between, as in the names
-/// of clusters, the last two are the same.
+/// Generates an extra tag for an inbound or destination. The last two are identical if key and
+/// value are concatenated without a separator, as in cluster names.
 fn tag() -> impl Strategy<Value = &'static str> {
     prop_oneof![4 => Just(""), 1 => Just(", a: bc"), 1 => Just(", ab: c")]
 }
 
-/// The filters of a rule; the last one is at fault.
+/// Generates the filters of a rule. The last variant is invalid.
 fn filters() -> impl Strategy<Value = &'static str> {
     prop_oneof![
         4 => Just(""),
@@ -143,14 +143,14 @@ fn route() -> impl Strategy<Value = String> {
     )
 }
 
-/// A document, the revision of its creation, and whether it is deleted right there.
+/// Generates a document, its creation revision, and whether to delete it instead of applying it.
 fn step() -> impl Strategy<Value = (String, u64, bool)> {
     let document = prop_oneof![
         2 => gateway_proxy(),
         2 => backend(),
         3 => mesh_gateway(),
         4 => route(),
-        8 => around::document(),
+        8 => dependencies::document(),
     ];
     (document, 1..4u64, prop::bool::weighted(0.25))
 }
@@ -162,7 +162,7 @@ fn all_rendered(index: &Index) -> BTreeMap<ProxyId, Rendered> {
         .collect()
 }
 
-fn built(resources: &BTreeMap<ResourceKey, Arc<Resource>>, backwards: bool) -> Index {
+fn build_index(resources: &BTreeMap<ResourceKey, Arc<Resource>>, backwards: bool) -> Index {
     let mut list: Vec<Arc<Resource>> = resources.values().cloned().collect();
     if backwards {
         list.reverse();
@@ -172,35 +172,36 @@ fn built(resources: &BTreeMap<ResourceKey, Arc<Resource>>, backwards: bool) -> I
     index
 }
 
-/// Proxies whose configuration differs, new and removed ones included.
-fn differing(
+/// Returns the proxies whose configuration differs, including added and removed ones.
+fn changed_proxies(
     before: &BTreeMap<ProxyId, Rendered>,
     after: &BTreeMap<ProxyId, Rendered>,
 ) -> BTreeSet<ProxyId> {
     let all: BTreeSet<&ProxyId> = before.keys().chain(after.keys()).collect();
-    let differ = all.into_iter().filter(|id| before.get(id) != after.get(id));
-    differ.cloned().collect()
+    let changed = all.into_iter().filter(|id| before.get(id) != after.get(id));
+    changed.cloned().collect()
 }
 
 fn assert_covers(
-    touched: &AffectedProxies,
+    affected: &AffectedProxies,
     before: &BTreeMap<ProxyId, Rendered>,
     after: &BTreeMap<ProxyId, Rendered>,
 ) {
-    for id in differing(before, after) {
+    for id in changed_proxies(before, after) {
         let set = if after.contains_key(&id) {
-            &touched.proxies
+            &affected.proxies
         } else {
-            &touched.gone
+            &affected.removed
         };
-        assert!(set.contains(&id), "{id} differs and is not in {touched:?}");
+        assert!(set.contains(&id), "{id} differs and is not in {affected:?}");
     }
-    assert!(touched.proxies.iter().all(|id| after.contains_key(id)));
-    assert!(touched.gone.iter().all(|id| !after.contains_key(id)));
+    assert!(affected.proxies.iter().all(|id| after.contains_key(id)));
+    assert!(affected.removed.iter().all(|id| !after.contains_key(id)));
 }
 
-/// Index with which the property of the renderer begins: enough for most steps to matter.
-fn beginning() -> Index {
+/// Returns the initial index for the renderer property. It has enough resources for most steps to
+/// have an effect.
+fn initial_index() -> Index {
     let documents = [
         "{type: Dataplane, name: proxy-0, networking: {address: 127.0.0.1, gateway: {type: BUILTIN, tags: \
          {kuma.io/service: gw-a}}}}",
@@ -217,54 +218,58 @@ fn beginning() -> Index {
     index
 }
 
-/// Everything about the parts, in order: `Parts` compare by version only.
-fn parts(rendered: &Rendered) -> Vec<(TypeUrl, &XdsResource)> {
-    let parts = rendered.parts.iter();
-    parts.map(|(of, part)| (of, &**part)).collect()
+/// Returns all xDS resources in order, for a full comparison. Snapshots are compared by version
+/// only.
+fn xds_resources(rendered: &Rendered) -> Vec<(TypeUrl, &XdsResource)> {
+    let resources = rendered.resources.iter();
+    resources
+        .map(|(type_url, resource)| (type_url, &**resource))
+        .collect()
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(192))]
 
     #[test]
-    fn applying_changes_is_building_anew_and_touches_whoever_differs(
+    fn incremental_index_matches_rebuild_and_reports_changed_proxies(
         steps in prop::collection::vec(step(), 1..24),
     ) {
         let mut index = Index::new("");
-        let mut held = BTreeMap::new();
+        let mut state = BTreeMap::new();
         let mut before = BTreeMap::new();
         for (document, revision, delete) in steps {
             let resource = resource(&document, revision);
             let key = resource.key.clone();
             let change = if delete {
-                held.remove(&key);
+                state.remove(&key);
                 None
             } else {
-                held.insert(key.clone(), resource.clone());
+                state.insert(key.clone(), resource.clone());
                 Some(resource)
             };
-            let touched = index.apply([(key, change)]);
+            let affected = index.apply([(key, change)]);
             let after = all_rendered(&index);
-            assert_covers(&touched, &before, &after);
-            prop_assert_eq!(&after, &all_rendered(&built(&held, false)));
+            assert_covers(&affected, &before, &after);
+            prop_assert_eq!(&after, &all_rendered(&build_index(&state, false)));
             before = after;
         }
-        prop_assert_eq!(&before, &all_rendered(&built(&held, true)));
+        prop_assert_eq!(&before, &all_rendered(&build_index(&state, true)));
 
-        // Replacing everything by the same touches nobody; by something else, whoever differs.
-        prop_assert!(index.replace(held.values().cloned()).is_empty());
-        let half: Vec<_> = held.values().step_by(2).cloned().collect();
-        let touched = index.replace(half);
-        assert_covers(&touched, &before, &all_rendered(&index));
+        // Replacing the contents with the same resources affects no proxy. Replacing them with
+        // others affects every proxy that changes.
+        prop_assert!(index.replace(state.values().cloned()).is_empty());
+        let half: Vec<_> = state.values().step_by(2).cloned().collect();
+        let affected = index.replace(half);
+        assert_covers(&affected, &before, &all_rendered(&index));
     }
 
     #[test]
-    fn a_renderer_gives_what_is_given_without_a_memory(
+    fn cached_render_matches_uncached_render(
         steps in prop::collection::vec((step(), prop::bool::weighted(0.7)), 1..24),
     ) {
-        let mut index = beginning();
+        let mut index = initial_index();
         let mut renderers: BTreeMap<ProxyId, Renderer> = BTreeMap::new();
-        // A renderer is any proxy's: this one is used for all in turn.
+        // A renderer is not tied to one proxy, so use this one for all of them in turn.
         let mut shared = Renderer::default();
         for ((document, revision, delete), render) in steps {
             let resource = resource(&document, revision);
@@ -276,10 +281,10 @@ proptest! {
             for id in index.proxies() {
                 let view = index.view(id).unwrap();
                 let expected = render_gateway(&view);
-                let own = renderers.entry(id.clone()).or_default();
-                for renderer in [own, &mut shared] {
+                let dedicated = renderers.entry(id.clone()).or_default();
+                for renderer in [dedicated, &mut shared] {
                     let rendered = renderer.render(&view);
-                    prop_assert_eq!(parts(&rendered), parts(&expected));
+                    prop_assert_eq!(xds_resources(&rendered), xds_resources(&expected));
                     prop_assert_eq!(&rendered.errors, &expected.errors);
                     prop_assert_eq!(&rendered.notes, &expected.notes);
                 }

@@ -1,4 +1,4 @@
-//! The inbound side of a proxy beside a service: messages as the reference has them, and the real Envoy.
+//! Tests the inbound configuration of a sidecar against the Kuma spec and a real Envoy.
 
 use serde_json::{Value, json};
 
@@ -43,7 +43,7 @@ destinations: [{match: {kuma.io/service: backend}}]
 conf: {http: {requests: 200, interval: 10s}}
 ";
 
-/// A Dataplane with these inbounds.
+/// Returns a Dataplane with these inbounds.
 fn dataplane(inbounds: &str) -> String {
     format!(
         "type: Dataplane\nname: backend-1\nnetworking: {{address: 127.0.0.2, inbound: [{inbounds}]}}\n"
@@ -56,20 +56,20 @@ fn inbound(protocol: &str) -> String {
     ))
 }
 
-/// Renders what the proxy of the first Dataplane gets.
+/// Renders the configuration of the first Dataplane in `documents`.
 pub(crate) fn rendered(documents: &[&str]) -> Rendered {
-    let program = DataplaneFeatures {
+    let features = DataplaneFeatures {
         log_pipe: Some("/tmp/log.sock".into()),
         ..DataplaneFeatures::default()
     };
-    rendered_for(&program, documents)
+    rendered_for(&features, documents)
 }
 
-/// Renders the same with this data plane program.
-pub(crate) fn rendered_for(program: &DataplaneFeatures, documents: &[&str]) -> Rendered {
+/// Like [`rendered`], with the given data plane features.
+pub(crate) fn rendered_for(features: &DataplaneFeatures, documents: &[&str]) -> Rendered {
     let (all, unknown) = resources(&documents.join("\n---\n"));
     assert!(unknown.is_empty(), "{unknown:?}");
-    let mut keys = all.iter().map(|one| &one.key);
+    let mut keys = all.iter().map(|resource| &resource.key);
     let dataplane = keys.find(|key| key.kind.as_str() == "Dataplane").unwrap();
     let id = ProxyId {
         mesh: dataplane.mesh.clone(),
@@ -77,20 +77,20 @@ pub(crate) fn rendered_for(program: &DataplaneFeatures, documents: &[&str]) -> R
     };
     let mut index = Index::new("").with_placeholders();
     index.apply(changes(&all));
-    render_sidecar(&index.sidecar(&id).unwrap(), None, program)
+    render_sidecar(&index.sidecar(&id).unwrap(), None, features)
 }
 
-/// The only listener.
+/// Returns the only listener.
 fn listener(documents: &[&str]) -> Value {
     let rendered = rendered(documents);
     assert!(rendered.errors.is_empty(), "{:?}", rendered.errors);
-    let mut listeners = of_type(&rendered.parts, TypeUrl::Listener);
+    let mut listeners = of_type(&rendered.resources, TypeUrl::Listener);
     assert_eq!(listeners.len(), 1);
     let name = listeners.keys().next().unwrap().clone();
     listeners.remove(&name).unwrap()
 }
 
-/// The manager of the first chain.
+/// Returns the HTTP connection manager of the first filter chain.
 fn manager(documents: &[&str]) -> Value {
     let mut listener = listener(documents);
     let filters = listener["filterChains"][0]["filters"]
@@ -125,8 +125,8 @@ fn rbac(rules: Value) -> Value {
     )
 }
 
-/// Filter for faults that is there without any policy.
-fn inert_fault() -> Value {
+/// Returns the no-op fault filter that is present without any policy.
+fn noop_fault_filter() -> Value {
     typed(
         "envoy.filters.http.fault",
         "envoy.extensions.filters.http.fault.v3.HTTPFault",
@@ -134,8 +134,8 @@ fn inert_fault() -> Value {
     )
 }
 
-/// The same.
-fn inert_limit() -> Value {
+/// Returns the no-op rate limit filter that is present without any policy.
+fn noop_rate_limit_filter() -> Value {
     typed(
         "envoy.filters.http.local_ratelimit",
         "envoy.extensions.filters.http.local_ratelimit.v3.LocalRateLimit",
@@ -143,22 +143,22 @@ fn inert_limit() -> Value {
     )
 }
 
-/// Requests for the application would go to the instances of that service.
+/// Otherwise requests for the application would go to the instances of that service.
 #[test]
-fn an_outbound_leaves_the_application_its_cluster() {
+fn outbound_cannot_replace_application_cluster() {
     let outbound =
         "networking: {outbound: [{port: 1, tags: {kuma.io/service: 'localhost:9090'}}], ";
     let dataplane = inbound("http").replace("networking: {", outbound);
-    let clusters = of_type(&rendered(&[&dataplane]).parts, TypeUrl::Cluster);
+    let clusters = of_type(&rendered(&[&dataplane]).resources, TypeUrl::Cluster);
     assert_eq!(clusters.len(), 2, "{clusters:#?}");
     assert!(clusters["localhost:9090"]["loadAssignment"].is_object());
 }
 
 #[test]
-fn without_mtls_an_inbound_is_a_plain_listener_and_its_workload() {
+fn inbound_without_mtls_has_plaintext_listener_and_local_cluster() {
     let rendered = rendered(&[OFF, &inbound("tcp"), ALLOW_WEB]);
     assert_eq!(
-        of_type(&rendered.parts, TypeUrl::Listener)["inbound:127.0.0.2:8080"],
+        of_type(&rendered.resources, TypeUrl::Listener)["inbound:127.0.0.2:8080"],
         json!({
             "name": "inbound:127.0.0.2:8080",
             "address": {"socketAddress": {"address": "127.0.0.2", "portValue": 8080}},
@@ -172,7 +172,7 @@ fn without_mtls_an_inbound_is_a_plain_listener_and_its_workload() {
         })
     );
     assert_eq!(
-        of_type(&rendered.parts, TypeUrl::Cluster)["localhost:9090"],
+        of_type(&rendered.resources, TypeUrl::Cluster)["localhost:9090"],
         json!({
             "name": "localhost:9090",
             "altStatName": "localhost_9090",
@@ -189,9 +189,9 @@ fn without_mtls_an_inbound_is_a_plain_listener_and_its_workload() {
             ]}]},
         })
     );
-    assert_eq!(rendered.parts.len(), 2);
+    assert_eq!(rendered.resources.len(), 2);
     let listener = rendered
-        .parts
+        .resources
         .get(TypeUrl::Listener, "inbound:127.0.0.2:8080");
     let listener = listener.unwrap();
     assert_eq!(&*listener.clusters[0], "localhost:9090");
@@ -199,7 +199,7 @@ fn without_mtls_an_inbound_is_a_plain_listener_and_its_workload() {
 }
 
 #[test]
-fn strict_is_one_chain_for_proxies_of_the_mesh_that_are_permitted() {
+fn strict_mtls_has_one_chain_with_rbac() {
     let listener = listener(&[STRICT, &inbound("tcp"), ALLOW_WEB]);
     assert_eq!(listener.get("listenerFilters"), None);
     let uri = |uri: &str| json!({"authenticated": {"principalName": {"exact": uri}}});
@@ -225,32 +225,36 @@ fn strict_is_one_chain_for_proxies_of_the_mesh_that_are_permitted() {
 }
 
 #[test]
-fn with_mtls_and_no_permission_nobody_may_connect() {
+fn mtls_without_permission_denies_all() {
     let other = ALLOW_WEB.replace("service: backend", "service: elsewhere");
-    let for_nobody = format!(
+    let no_sources = format!(
         "{}sources: []\n",
         &ALLOW_WEB[..ALLOW_WEB.find("sources").unwrap()]
     );
-    let for_nobody =
-        format!("{for_nobody}destinations: [{{match: {{kuma.io/service: backend}}}}]\n");
-    for permission in [&other, &for_nobody] {
+    let no_sources =
+        format!("{no_sources}destinations: [{{match: {{kuma.io/service: backend}}}}]\n");
+    for permission in [&other, &no_sources] {
         let listener = listener(&[STRICT, &inbound("tcp"), permission]);
         assert_eq!(listener["filterChains"][0]["filters"][0], rbac(json!({})));
     }
 }
 
 #[test]
-fn permissive_tells_the_mesh_from_others_by_the_protocol_it_offers() {
+fn permissive_mtls_detects_mesh_traffic_by_alpn() {
     let rendered = rendered(&[PERMISSIVE, &inbound("tcp"), ALLOW_WEB]);
-    let listener = &of_type(&rendered.parts, TypeUrl::Listener)["inbound:127.0.0.2:8080"];
+    let listener = &of_type(&rendered.resources, TypeUrl::Listener)["inbound:127.0.0.2:8080"];
     assert_eq!(
         listener["listenerFilters"][0]["name"],
         "envoy.filters.listener.tls_inspector"
     );
     let chains = listener["filterChains"].as_array().unwrap();
-    let open = |matched: Value| json!({"filterChainMatch": matched, "filters": [tcp_proxy()]});
-    assert_eq!(chains[0], open(json!({"transportProtocol": "raw_buffer"})));
-    assert_eq!(chains[1], open(json!({"transportProtocol": "tls"})));
+    let open_chain =
+        |matched: Value| json!({"filterChainMatch": matched, "filters": [tcp_proxy()]});
+    assert_eq!(
+        chains[0],
+        open_chain(json!({"transportProtocol": "raw_buffer"}))
+    );
+    assert_eq!(chains[1], open_chain(json!({"transportProtocol": "tls"})));
     assert_eq!(
         chains[2]["filterChainMatch"],
         json!({"transportProtocol": "tls", "applicationProtocols": ["kuma"]})
@@ -261,20 +265,25 @@ fn permissive_tells_the_mesh_from_others_by_the_protocol_it_offers() {
     );
     assert!(chains[2].get("transportSocket").is_some());
     assert_eq!(chains.len(), 3);
-    let part = rendered
-        .parts
+    let resource = rendered
+        .resources
         .get(TypeUrl::Listener, "inbound:127.0.0.2:8080");
-    let secrets: Vec<_> = part.unwrap().secrets.iter().map(|name| &**name).collect();
+    let secrets: Vec<_> = resource
+        .unwrap()
+        .secrets
+        .iter()
+        .map(|name| &**name)
+        .collect();
     assert_eq!(
         secrets,
         ["identity_cert:secret:default", "mesh_ca:secret:default"]
     );
 }
 
-/// The inspector waits for the client's first bytes, and a client of MySQL for the server's.
+/// The TLS inspector waits for the client's first bytes, but a MySQL client waits for the server's.
 #[test]
-fn permissive_lets_services_that_are_no_http_speak_first() {
-    for (protocol, timeout, goes_on) in [
+fn permissive_mtls_supports_server_first_protocols() {
+    for (protocol, timeout, should_continue) in [
         ("tcp", json!("0.500s"), json!(true)),
         ("kafka", json!("0.500s"), json!(true)),
         ("http", Value::Null, Value::Null),
@@ -283,12 +292,12 @@ fn permissive_lets_services_that_are_no_http_speak_first() {
         let listener = listener(&[PERMISSIVE, &inbound(protocol), ALLOW_WEB]);
         assert_eq!(listener["listenerFiltersTimeout"], timeout, "{protocol}");
         let continues = &listener["continueOnListenerFiltersTimeout"];
-        assert_eq!(*continues, goes_on, "{protocol}");
+        assert_eq!(*continues, should_continue, "{protocol}");
     }
 }
 
 #[test]
-fn a_protocol_that_is_not_http_is_bytes() {
+fn non_http_protocol_uses_tcp_proxy() {
     for protocol in ["kafka", "something"] {
         let listener = listener(&[OFF, &inbound(protocol), LIMIT, DELAY]);
         assert_eq!(listener["filterChains"][0]["filters"], json!([tcp_proxy()]));
@@ -296,7 +305,7 @@ fn a_protocol_that_is_not_http_is_bytes() {
 }
 
 #[test]
-fn addresses_of_inbound_and_workload_are_their_own() {
+fn inbound_and_service_addresses_are_independent() {
     let dataplane = "type: Dataplane
 name: backend-1
 networking:
@@ -310,7 +319,7 @@ networking:
   - {port: 49151, tags: {kuma.io/service: none}}
 ";
     let rendered = rendered(&[OFF, dataplane]);
-    let clusters = of_type(&rendered.parts, TypeUrl::Cluster);
+    let clusters = of_type(&rendered.resources, TypeUrl::Cluster);
     let from = |cluster: &str| {
         let bound = &clusters[cluster]["upstreamBindConfig"]["sourceAddress"]["address"];
         bound.as_str().map(ToOwned::to_owned)
@@ -320,7 +329,7 @@ networking:
     assert_eq!(from("localhost:8080"), None);
     assert_eq!(from("localhost:8082"), None);
     assert_eq!(clusters["localhost:8082"]["type"], "STRICT_DNS");
-    let listeners = of_type(&rendered.parts, TypeUrl::Listener);
+    let listeners = of_type(&rendered.resources, TypeUrl::Listener);
     let names = listeners.keys().map(String::as_str);
     let names: Vec<_> = names.filter(|name| name.starts_with("inbound:")).collect();
     assert_eq!(
@@ -334,14 +343,14 @@ networking:
         ]
     );
     for (name, listener) in &listeners {
-        // The kernel leads everything to the two that take what no other is for.
+        // All traffic is redirected to the two passthrough listeners, so only they bind a port.
         let bound = name.contains("passthrough");
         assert_eq!(listener["bindToPort"] == json!(false), !bound, "{name}");
     }
 }
 
 #[test]
-fn two_workloads_on_one_port_are_two_clusters() {
+fn two_workloads_on_same_port_get_separate_clusters() {
     let rendered = rendered(&[
         OFF,
         &dataplane(
@@ -350,17 +359,17 @@ fn two_workloads_on_one_port_are_two_clusters() {
              {port: 82, servicePort: 9090, serviceAddress: 127.0.0.9, tags: {kuma.io/service: c}}",
         ),
     ]);
-    let clusters = of_type(&rendered.parts, TypeUrl::Cluster);
+    let clusters = of_type(&rendered.resources, TypeUrl::Cluster);
     let names: Vec<_> = clusters.keys().map(String::as_str).collect();
     assert_eq!(names, ["localhost:9090", "localhost:9090-2"]);
     let third = rendered
-        .parts
+        .resources
         .get(TypeUrl::Listener, "inbound:127.0.0.2:82");
     assert_eq!(&*third.unwrap().clusters[0], "localhost:9090-2");
 }
 
 #[test]
-fn two_services_at_one_port_are_served_and_nothing_is_left_out() {
+fn two_services_on_same_port_are_served_with_note() {
     let all = rendered(&[
         OFF,
         &dataplane(
@@ -370,11 +379,11 @@ fn two_services_at_one_port_are_served_and_nothing_is_left_out() {
     ]);
     assert!(all.errors.is_empty(), "{:?}", all.errors);
     assert!(lines(&all.notes).join("\n").contains("service 'shop'"));
-    assert_eq!(all.parts.len(), 2);
+    assert_eq!(all.resources.len(), 2);
 }
 
 #[test]
-fn a_bad_inbound_or_policy_costs_itself_only() {
+fn invalid_inbound_or_policy_does_not_affect_others() {
     let limit = LIMIT.replace("10s", "10ms");
     let all = rendered(&[
         OFF,
@@ -389,18 +398,18 @@ fn a_bad_inbound_or_policy_costs_itself_only() {
         DELAY,
     ]);
     let errors = lines(&all.errors).join("\n");
-    for part in [
-        "networking.inbound[1].port: an inbound before it",
-        "networking.inbound[2].address: 'here.local'",
-        "networking.inbound[3].servicePort: 70000 is not a port",
-        "networking.inbound[4].tags: the tag kuma.io/service is missing",
-        "conf.http.interval: must be from 50ms",
+    for message in [
+        "networking.inbound[1].port: an earlier inbound",
+        "networking.inbound[2].address: cannot listen on 'here.local'",
+        "networking.inbound[3].servicePort: 70000 is not a valid port",
+        "networking.inbound[4].tags: missing required tag kuma.io/service",
+        "conf.http.interval: must be between 50ms",
     ] {
-        assert!(errors.contains(part), "{part}: {errors}");
+        assert!(errors.contains(message), "{message}: {errors}");
     }
     assert_eq!(all.errors.len(), 5, "{errors}");
-    assert_eq!(all.parts.len(), 2);
-    let listener = &of_type(&all.parts, TypeUrl::Listener)["inbound:127.0.0.2:8080"];
+    assert_eq!(all.resources.len(), 2);
+    let listener = &of_type(&all.resources, TypeUrl::Listener)["inbound:127.0.0.2:8080"];
     let manager = &listener["filterChains"][0]["filters"][0]["typedConfig"];
     assert_eq!(
         manager["httpFilters"][0]["name"],
@@ -416,16 +425,19 @@ fn a_bad_inbound_or_policy_costs_itself_only() {
 }
 
 #[test]
-fn a_dataplane_without_inbounds_has_nothing() {
+fn dataplane_without_inbounds_has_no_resources() {
     let delegated = "type: Dataplane
 name: gateway
 networking: {address: 127.0.0.2, gateway: {tags: {kuma.io/service: gw}}}
 ";
-    assert!(rendered(&[STRICT, delegated]).parts.is_empty());
+    assert!(rendered(&[STRICT, delegated]).resources.is_empty());
 }
 
 #[test]
-fn the_same_input_gives_the_same_bytes() {
+fn rendering_is_deterministic() {
     let documents = [PERMISSIVE, &inbound("http"), DELAY, LIMIT, ALLOW_WEB];
-    assert_eq!(rendered(&documents).parts, rendered(&documents).parts);
+    assert_eq!(
+        rendered(&documents).resources,
+        rendered(&documents).resources
+    );
 }

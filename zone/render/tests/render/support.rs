@@ -1,4 +1,4 @@
-//! From YAML to what is rendered, and from parts to JSON.
+//! Test helpers that render YAML documents and convert xDS resources to JSON.
 
 use torii_testing::static_envoy;
 
@@ -19,7 +19,8 @@ use static_envoy::Static;
 pub(crate) use static_envoy::refusal;
 pub(crate) use torii_testing::envoy;
 
-/// The resources of a YAML text in order; documents of kinds that this build does not know are left out and named.
+/// Parses the documents in `yaml` in order. Returns the resources, and the kinds of the documents
+/// that were skipped as unknown.
 pub(crate) fn resources(yaml: &str) -> (Vec<Arc<Resource>>, Vec<String>) {
     let mut known = Vec::new();
     let mut unknown = Vec::new();
@@ -49,7 +50,7 @@ pub(crate) fn resources(yaml: &str) -> (Vec<Arc<Resource>>, Vec<String>) {
     (known, unknown)
 }
 
-/// Changes that bring these resources in, in this order.
+/// Returns the changes that create these resources in order.
 pub(crate) fn changes(
     resources: &[Arc<Resource>],
 ) -> impl Iterator<Item = (ResourceKey, Option<Arc<Resource>>)> + use<'_> {
@@ -58,7 +59,7 @@ pub(crate) fn changes(
         .map(|one| (one.key.clone(), Some(one.clone())))
 }
 
-/// Renders what a gateway of mesh `default` gets.
+/// Renders the configuration of a gateway in mesh `default`.
 pub(crate) fn rendered(resources: &[Arc<Resource>], proxy: &str) -> Rendered {
     let mut index = Index::new("").with_placeholders();
     index.apply(changes(resources));
@@ -69,37 +70,38 @@ pub(crate) fn rendered(resources: &[Arc<Resource>], proxy: &str) -> Rendered {
     render_gateway(&index.view(&id).unwrap())
 }
 
-/// All resources of one type by name.
-pub(crate) fn of_type(parts: &XdsSnapshot, of: TypeUrl) -> Map<String, Value> {
-    let of_type = parts.of_type(of).map(|part| {
-        let json = descriptor::to_json(of.as_str(), &part.body).unwrap();
-        (part.name.clone(), json)
+/// Returns the resources of one type as JSON, by name.
+pub(crate) fn of_type(snapshot: &XdsSnapshot, type_url: TypeUrl) -> Map<String, Value> {
+    let entries = snapshot.of_type(type_url).map(|resource| {
+        let json = descriptor::to_json(type_url.as_str(), &resource.body).unwrap();
+        (resource.name.clone(), json)
     });
-    of_type.collect()
+    entries.collect()
 }
 
-/// Errors or notes, a line each.
+/// Formats each error or note as one line.
 pub(crate) fn lines(errors: &[XdsResourceError]) -> Vec<String> {
     errors.iter().map(ToString::to_string).collect()
 }
 
-/// A static bootstrap with the same listeners, routes, clusters, endpoints and secrets.
-pub(crate) fn bootstrap(parts: &XdsSnapshot) -> Value {
-    let mut secrets = of_type(parts, TypeUrl::Secret);
-    secrets.values_mut().for_each(readable);
+/// Builds a static bootstrap with the same listeners, routes, clusters, endpoints and secrets.
+pub(crate) fn bootstrap(snapshot: &XdsSnapshot) -> Value {
+    let mut secrets = of_type(snapshot, TypeUrl::Secret);
+    secrets.values_mut().for_each(replace_placeholders);
     let all = Static {
-        listeners: of_type(parts, TypeUrl::Listener),
-        routes: of_type(parts, TypeUrl::Route),
-        clusters: of_type(parts, TypeUrl::Cluster),
-        endpoints: of_type(parts, TypeUrl::Endpoint),
+        listeners: of_type(snapshot, TypeUrl::Listener),
+        routes: of_type(snapshot, TypeUrl::Route),
+        clusters: of_type(snapshot, TypeUrl::Cluster),
+        endpoints: of_type(snapshot, TypeUrl::Endpoint),
         secrets,
-        runtimes: of_type(parts, TypeUrl::Runtime),
+        runtimes: of_type(snapshot, TypeUrl::Runtime),
     };
     all.bootstrap()
 }
 
-/// Something that Envoy can read in the place of placeholders: there is no authority here, and not every secret.
-fn readable(secret: &mut Value) {
+/// Replaces placeholders with certificates that Envoy can load, because the tests have no CA and
+/// lack some secrets.
+fn replace_placeholders(secret: &mut Value) {
     const CERTIFICATE: &str = include_str!("../tls/rsa-2048.crt");
     const KEY: &str = include_str!("../tls/rsa-2048.key");
     let name = secret["name"].as_str().unwrap();
@@ -115,11 +117,11 @@ fn readable(secret: &mut Value) {
     }
 }
 
-/// The inputs of the golden files by name.
+/// Returns the golden inputs by name.
 pub(crate) fn golden_inputs() -> BTreeMap<String, String> {
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden");
+    let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden");
     let mut inputs = BTreeMap::new();
-    for entry in std::fs::read_dir(folder).unwrap() {
+    for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         if path
             .extension()
@@ -132,10 +134,10 @@ pub(crate) fn golden_inputs() -> BTreeMap<String, String> {
     inputs
 }
 
-/// The resources of a golden input, with those that all of them have in common.
+/// Returns the resources of a golden input, preceded by those common to all inputs.
 pub(crate) fn golden_resources(input: &str) -> Vec<Arc<Resource>> {
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden/common");
-    let common = std::fs::read_to_string(folder.join("dataplanes.yaml")).unwrap();
+    let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden/common");
+    let common = std::fs::read_to_string(dir.join("dataplanes.yaml")).unwrap();
     let (mut all, _) = resources(&common);
     all.extend(resources(input).0);
     all

@@ -1,4 +1,4 @@
-//! Certificates and contexts as the real Envoy sees them, and Kuma's own secret.
+//! Tests certificates and TLS contexts against a real Envoy and against Kuma's golden secret.
 
 use std::path::PathBuf;
 
@@ -18,17 +18,17 @@ use torii_resource::tags::Tags;
 use crate::support::{envoy, refusal, resources};
 
 #[test]
-fn kumas_own_secret_becomes_the_same_secret() {
+fn server_secret_matches_kuma_golden_file() {
     let Some(shared) = torii_testing::shared() else {
         return;
     };
-    let folder = shared.join("golden/gateway/tls/tcp-route");
-    let inputs = std::fs::read_to_string(folder.join("inputs.yaml")).unwrap();
+    let dir = shared.join("golden/gateway/tls/tcp-route");
+    let inputs = std::fs::read_to_string(dir.join("inputs.yaml")).unwrap();
     let (all, _) = resources(&inputs);
-    let given = all
+    let input = all
         .iter()
-        .find(|one| one.key.name == "echo-example-com-server-cert");
-    let data = given
+        .find(|item| item.key.name == "echo-example-com-server-cert");
+    let data = input
         .unwrap()
         .decode::<kinds::Secret>()
         .unwrap()
@@ -37,27 +37,30 @@ fn kumas_own_secret_becomes_the_same_secret() {
     let certificate = ServerCertificate::parse(&data).unwrap();
     assert_eq!(certificate.key_type, KeyType::Rsa);
     let source = CertificateSource::Secret("echo-example-com-server-cert");
-    let part = secret::server(&SecretName::server(&source, &certificate), &certificate);
+    let resource = secret::server(&SecretName::server(&source, &certificate), &certificate);
 
-    let expected = std::fs::read_to_string(folder.join("expected.yaml")).unwrap();
+    let expected = std::fs::read_to_string(dir.join("expected.yaml")).unwrap();
     let expected: Value = serde_saphyr::from_str(&expected).unwrap();
-    assert_eq!(written(&part), expected["Secrets"]["Resources"][&part.name]);
+    assert_eq!(
+        secret_json(&resource),
+        expected["Secrets"]["Resources"][&resource.name]
+    );
 }
 
-fn written(part: &XdsResource) -> Value {
-    descriptor::to_json(TypeUrl::Secret.as_str(), &part.body).unwrap()
+fn secret_json(resource: &XdsResource) -> Value {
+    descriptor::to_json(TypeUrl::Secret.as_str(), &resource.body).unwrap()
 }
 
 fn file(name: &str) -> Vec<u8> {
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/tls");
-    std::fs::read(folder.join(name)).unwrap()
+    let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/tls");
+    std::fs::read(dir.join(name)).unwrap()
 }
 
 fn text(name: &str) -> String {
     String::from_utf8(file(name)).unwrap()
 }
 
-/// Secrets, sockets of listeners and sockets of clusters, all static.
+/// Builds a static bootstrap from secrets and the transport sockets of listeners and clusters.
 fn bootstrap(secrets: &[Value], listeners: &[Value], clusters: &[Value]) -> Value {
     let listeners = listeners.iter().enumerate().map(|(i, socket)| {
         json!({
@@ -99,7 +102,7 @@ fn socket(socket: &TransportSocket) -> Value {
 }
 
 #[test]
-fn envoy_takes_every_certificate_that_is_taken() {
+fn envoy_accepts_every_valid_certificate() {
     let Some(envoy) = envoy() else { return };
     let (mut secrets, mut sockets) = (Vec::new(), Vec::new());
     for (certificate, key) in [
@@ -114,20 +117,20 @@ fn envoy_takes_every_certificate_that_is_taken() {
         ("secp521r1.crt", "secp521r1.key"),
     ] {
         let pem = [file(certificate), file(key)].concat();
-        let read = ServerCertificate::parse(&pem).unwrap();
+        let parsed = ServerCertificate::parse(&pem).unwrap();
         let name = SecretName::server(
             &CertificateSource::Secret(&format!("{certificate}-{key}")),
-            &read,
+            &parsed,
         );
-        secrets.push(written(&secret::server(&name, &read)));
+        secrets.push(secret_json(&secret::server(&name, &parsed)));
         sockets.push(socket(&context::downstream(&[name], true).unwrap().socket));
     }
     assert_eq!(refusal(&envoy, bootstrap(&secrets, &sockets, &[])), None);
 }
 
-/// The rules beyond Kuma's are Envoy's: it refuses what they refuse.
+/// The checks that go beyond Kuma's mirror Envoy's, so Envoy must reject whatever they reject.
 #[test]
-fn envoy_takes_no_certificate_that_is_refused_for_its_sake() {
+fn envoy_rejects_every_invalid_certificate() {
     let Some(envoy) = envoy() else { return };
     for (certificate, key) in [
         ("rsa-1024.crt", "rsa-1024.key"),
@@ -141,9 +144,9 @@ fn envoy_takes_no_certificate_that_is_refused_for_its_sake() {
         ("must-staple.crt", "rsa-2048.key"),
         ("ec-signs-certificates-only.crt", "prime256v1.key"),
     ] {
-        let what = format!("{certificate} {key}");
+        let label = format!("{certificate} {key}");
         let pem = [file(certificate), file(key)].concat();
-        assert!(ServerCertificate::parse(&pem).is_err(), "{what}");
+        assert!(ServerCertificate::parse(&pem).is_err(), "{label}");
         let secret = json!({
             "name": "cert",
             "tlsCertificate": {
@@ -160,13 +163,13 @@ fn envoy_takes_no_certificate_that_is_refused_for_its_sake() {
         });
         assert!(
             refusal(&envoy, bootstrap(&[secret], &[listener], &[])).is_some(),
-            "{what}"
+            "{label}"
         );
     }
 }
 
 #[test]
-fn envoy_takes_every_context() {
+fn envoy_accepts_every_tls_context() {
     let Some(envoy) = envoy() else { return };
     let (ca, certificate, key) = (
         file("secp384r1.crt"),
@@ -231,8 +234,8 @@ fn envoy_takes_every_context() {
         .unwrap(),
     ];
     let bootstrap = bootstrap(
-        &secrets.each_ref().map(written),
-        &listeners.each_ref().map(|one| socket(&one.socket)),
+        &secrets.each_ref().map(secret_json),
+        &listeners.each_ref().map(|item| socket(&item.socket)),
         &clusters.each_ref().map(socket),
     );
     assert_eq!(refusal(&envoy, bootstrap), None);

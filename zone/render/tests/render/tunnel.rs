@@ -1,4 +1,4 @@
-//! Reverse tunnels: what both ends get, from the same two resources.
+//! Tests the configuration of both ends of a reverse tunnel, rendered from the same two resources.
 
 use std::process::Command;
 
@@ -10,15 +10,15 @@ use torii_render::{ProxyIdentity, Rendered, TypeUrl, render_ingress};
 
 use crate::support::{bootstrap, changes, envoy, lines, of_type, resources};
 
-const HUB: &str = "type: ZoneIngress
+const ACCEPTOR: &str = "type: ZoneIngress
 name: hub
 zone: west
-labels: {torii.io/tunnels-at: '9000', torii.io/tunnel-key: sha256.qC_WFuzY5bzXV_8BZhmXLDVh4ybkCx6HWmp_jLY3fWs}
+labels: {torii.io/tunnel-port: '9000', torii.io/tunnel-key: sha256.qC_WFuzY5bzXV_8BZhmXLDVh4ybkCx6HWmp_jLY3fWs}
 networking: {address: 127.0.0.1, port: 10001, advertisedAddress: 192.0.2.1, advertisedPort: 443}";
-const HIDDEN: &str = "type: ZoneIngress
+const INITIATOR: &str = "type: ZoneIngress
 name: out
 zone: hidden
-labels: {torii.io/tunnel-to: west, torii.io/tunnel-key: sha256.OKYdqFgdWmjWlfyYI9JgWtvQKSQ5EDupp_lrswgxH8g}
+labels: {torii.io/tunnel-target-zone: west, torii.io/tunnel-key: sha256.OKYdqFgdWmjWlfyYI9JgWtvQKSQ5EDupp_lrswgxH8g}
 networking: {address: 127.0.0.1, port: 10001, advertisedAddress: 192.0.2.1, advertisedPort: 9007}";
 const SERVICE: &str = "type: Mesh
 name: default
@@ -28,7 +28,7 @@ type: Dataplane
 name: backend-1
 networking: {address: 10.0.0.1, inbound: [{port: 80, tags: {kuma.io/service: backend}}]}";
 
-/// Renders what an ingress gets in its zone, where these are known.
+/// Renders the configuration of ingress `name` in `zone`, given these documents.
 fn rendered(zone: &str, name: &str, documents: &[&str]) -> Rendered {
     let (resources, unknown) = resources(&documents.join("\n---\n"));
     assert!(unknown.is_empty(), "{unknown:?}");
@@ -42,17 +42,18 @@ fn rendered(zone: &str, name: &str, documents: &[&str]) -> Rendered {
     render_ingress(&view, Some(&identity))
 }
 
-fn names(rendered: &Rendered, of: TypeUrl) -> Vec<String> {
-    let parts = rendered.parts.of_type(of);
-    parts.map(|part| part.name.clone()).collect()
+fn names(rendered: &Rendered, type_url: TypeUrl) -> Vec<String> {
+    let resources = rendered.resources.of_type(type_url);
+    resources.map(|resource| resource.name.clone()).collect()
 }
 
 #[test]
-fn a_hidden_ingress_listens_nowhere_and_opens_tunnels_that_end_in_it() {
-    let rendered = rendered("hidden", "out", &[HUB, HIDDEN, SERVICE]);
+fn initiator_binds_no_port_and_routes_tunnels_to_internal_listener() {
+    let rendered = rendered("hidden", "out", &[ACCEPTOR, INITIATOR, SERVICE]);
     assert_eq!(lines(&rendered.errors), [""; 0]);
-    let listeners = of_type(&rendered.parts, TypeUrl::Listener);
-    let [inbound, tunnel] = ["inbound:tunnels", "tunnel-192.0.2.1-9000"].map(|it| &listeners[it]);
+    let listeners = of_type(&rendered.resources, TypeUrl::Listener);
+    let [inbound, tunnel] =
+        ["inbound:tunnels", "tunnel-192.0.2.1-9000"].map(|name| &listeners[name]);
     assert_eq!(listeners.len(), 2);
     assert!(inbound.get("address").is_none() && inbound["internalListener"].is_object());
     assert_eq!(
@@ -61,7 +62,7 @@ fn a_hidden_ingress_listens_nowhere_and_opens_tunnels_that_end_in_it() {
     );
     let address = tunnel["address"]["socketAddress"]["address"].as_str();
     assert!(address.unwrap().starts_with("rc://out-"), "{address:?}");
-    let clusters = of_type(&rendered.parts, TypeUrl::Cluster);
+    let clusters = of_type(&rendered.resources, TypeUrl::Cluster);
     let inside = &clusters["tunnel:inside"]["loadAssignment"]["endpoints"][0]["lbEndpoints"][0];
     assert_eq!(
         inside["endpoint"]["address"]["envoyInternalAddress"]["serverListenerName"],
@@ -72,10 +73,10 @@ fn a_hidden_ingress_listens_nowhere_and_opens_tunnels_that_end_in_it() {
         tls["commonTlsContext"]["validationContext"]["verifyCertificateSpki"],
         json!(["qC/WFuzY5bzXV/8BZhmXLDVh4ybkCx6HWmp/jLY3fWs="])
     );
-    // Both ends must call it the same.
-    let hub = self::rendered("west", "hub", &[HUB, HIDDEN]);
-    let taken = of_type(&hub.parts, TypeUrl::Listener);
-    let chain = &taken["tunnels:127.0.0.1:9000"]["filterChains"][0];
+    // Both ends must use the same id.
+    let acceptor = self::rendered("west", "hub", &[ACCEPTOR, INITIATOR]);
+    let acceptor_listeners = of_type(&acceptor.resources, TypeUrl::Listener);
+    let chain = &acceptor_listeners["tunnels:127.0.0.1:9000"]["filterChains"][0];
     assert_eq!(
         chain["filterChainMatch"]["serverNames"],
         json!([tls["sni"]])
@@ -87,13 +88,13 @@ fn a_hidden_ingress_listens_nowhere_and_opens_tunnels_that_end_in_it() {
 }
 
 #[test]
-fn an_ingress_that_takes_tunnels_listens_for_them_when_there_is_one_who_may_come() {
-    let nobody = rendered("west", "hub", &[HUB]);
+fn acceptor_listens_for_tunnels_only_with_initiator() {
+    let without_initiator = rendered("west", "hub", &[ACCEPTOR]);
     assert_eq!(
-        names(&nobody, TypeUrl::Listener),
+        names(&without_initiator, TypeUrl::Listener),
         ["inbound:127.0.0.1:10001"]
     );
-    let rendered = rendered("west", "hub", &[HUB, HIDDEN]);
+    let rendered = rendered("west", "hub", &[ACCEPTOR, INITIATOR]);
     assert_eq!(lines(&rendered.errors), [""; 0]);
     assert_eq!(
         names(&rendered, TypeUrl::Listener),
@@ -107,19 +108,19 @@ fn an_ingress_that_takes_tunnels_listens_for_them_when_there_is_one_who_may_come
 }
 
 #[test]
-fn a_hidden_ingress_without_another_end_says_what_is_missing() {
-    let rendered = rendered("hidden", "out", &[HIDDEN]);
+fn initiator_without_acceptor_reports_missing_label() {
+    let rendered = rendered("hidden", "out", &[INITIATOR]);
     let errors = lines(&rendered.errors);
     assert_eq!(errors.len(), 1);
-    assert!(errors[0].contains("torii.io/tunnels-at"), "{errors:?}");
+    assert!(errors[0].contains("torii.io/tunnel-port"), "{errors:?}");
 }
 
 #[test]
-fn envoy_takes_both_ends() {
+fn envoy_accepts_both_tunnel_ends() {
     let Some(envoy) = envoy() else { return };
     for (zone, name) in [("hidden", "out"), ("west", "hub")] {
-        let rendered = rendered(zone, name, &[HUB, HIDDEN, SERVICE]);
-        let mut document = bootstrap(&rendered.parts);
+        let rendered = rendered(zone, name, &[ACCEPTOR, INITIATOR, SERVICE]);
+        let mut document = bootstrap(&rendered.resources);
         let sockets = "type.googleapis.com/envoy.extensions.bootstrap.reverse_tunnel";
         document["bootstrapExtensions"] = json!([
             {
@@ -142,7 +143,7 @@ fn envoy_takes_both_ends() {
             .arg(file.path())
             .output()
             .unwrap();
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{name}: {said}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{name}: {stderr}");
     }
 }

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Makes the keys and certificates of this folder with OpenSSL: for tests only, valid for a hundred years.
-# What rcgen cannot make is here: RSA of several sizes, P-521, curves that Envoy does not take, odd encodings.
+# Generates the test-only keys and certificates in this directory with OpenSSL. They are valid for 100 years.
+# Covers what rcgen cannot generate: several RSA key sizes, P-521, curves that Envoy rejects, and unusual encodings.
 set -eu
 cd "$(dirname "$0")"
 

@@ -16,7 +16,7 @@ use torii_resource::format::universal;
 use torii_resource::{Mode, Resource, Stamp};
 use torii_runtime::Shutdown;
 
-use super::{ZoneRouteState, own};
+use super::{ZoneRouteState, zone_routes};
 use crate::api::proxy_query::ProxyQueryHandler;
 use crate::failover::replication::ReplicationTracker;
 use crate::kds_client::KdsClientStatus;
@@ -24,44 +24,44 @@ use crate::proxies::inventory::ProxyInventory;
 use crate::storage::replica;
 use crate::testing::TestZone;
 
-struct World {
+struct Fixture {
     zone: TestZone,
-    picture: Arc<ZoneRouteState>,
+    state: Arc<ZoneRouteState>,
     key: SigningKey,
 }
 
-impl World {
+impl Fixture {
     async fn new() -> Self {
-        let zone = TestZone::following().await;
+        let zone = TestZone::synced().await;
         let key = SigningKey::generate().unwrap();
         let secret = create_secret(TokenFamily::User.signing_key(1), &key.to_pem().unwrap());
         zone.commit(vec![secret], None).await;
-        zone.settled().await;
-        let door = &zone.door;
-        let picture = ZoneRouteState {
-            insight: ProxyQueryHandler {
+        zone.wait_for_engine().await;
+        let admission = &zone.admission;
+        let state = ZoneRouteState {
+            queries: ProxyQueryHandler {
                 zone: "east".into(),
-                engine: door.engine.clone(),
-                slots: door.slots.clone(),
-                backends: zone.backends.clone(),
+                engine: admission.engine.clone(),
+                snapshots: admission.snapshots.clone(),
+                endpoint_health: zone.endpoint_health.clone(),
             },
             store: zone.store.clone(),
-            census: ProxyInventory::new(
-                door.engine.picture(),
-                door.slots.clone(),
-                door.reports.clone(),
+            inventory: ProxyInventory::new(
+                admission.engine.status(),
+                admission.snapshots.clone(),
+                admission.reports.clone(),
             ),
-            standing: Arc::new(watch::Sender::new(KdsClientStatus::default())),
-            again: Arc::new(Notify::new()),
-            rivals: crate::proxies::name_conflicts::NameConflicts::default(),
-            board: torii_reconcile::ReconcileStatus::default(),
-            own_ends: Vec::new(),
+            kds_status: Arc::new(watch::Sender::new(KdsClientStatus::default())),
+            reconnect: Arc::new(Notify::new()),
+            name_conflicts: crate::proxies::name_conflicts::NameConflicts::default(),
+            reconcile_status: torii_reconcile::ReconcileStatus::default(),
+            ca_expiry: Vec::new(),
             certificates: watch::Sender::default().subscribe(),
-            second_copies: ReplicationTracker::default(),
+            replication: ReplicationTracker::default(),
             shutdown: Shutdown::new(),
         };
         Self {
-            picture: Arc::new(picture),
+            state: Arc::new(state),
             zone,
             key,
         }
@@ -82,13 +82,13 @@ impl World {
         user: Option<UserClaims>,
         body: Body,
     ) -> (StatusCode, Value) {
-        let keys = self.zone.door.keys.clone();
+        let keys = self.zone.admission.keys.clone();
         let mode = Mode::Zone("east".to_owned());
         let api = Api::new(
             self.zone.store.clone(),
             mode,
             keys,
-            ServerInfo::this_process("east"),
+            ServerInfo::for_current_process("east"),
         );
         let mut request = Request::builder()
             .method(method)
@@ -101,8 +101,8 @@ impl World {
             request = request.header("authorization", format!("Bearer {token}"));
         }
         let request = request.body(body).unwrap();
-        let routes = own().with(self.picture.insight.clone());
-        let router = router_with(api, routes.with(Arc::clone(&self.picture)));
+        let routes = zone_routes().with_extension(self.state.queries.clone());
+        let router = router_with(api, routes.with_extension(Arc::clone(&self.state)));
         let response = router.oneshot(request).await.unwrap();
         let status = response.status();
         let body = response.into_body().collect().await.unwrap().to_bytes();
@@ -111,13 +111,13 @@ impl World {
 }
 
 #[tokio::test]
-async fn status_says_how_far_the_zone_is_and_why_it_does_not_follow() {
-    let world = World::new().await;
-    world.picture.standing.send_modify(|standing| {
-        standing.guard = "another cluster".to_owned();
-        standing.error = "refused".to_owned();
+async fn status_reports_revision_and_sync_errors() {
+    let fixture = Fixture::new().await;
+    fixture.state.kds_status.send_modify(|status| {
+        status.fence_reason = "another cluster".to_owned();
+        status.error = "refused".to_owned();
     });
-    let (status, document) = world
+    let (status, document) = fixture
         .send("GET", "/torii/status", Some(UserClaims::admin()))
         .await;
     assert_eq!(status, 200);
@@ -132,55 +132,58 @@ async fn status_says_how_far_the_zone_is_and_why_it_does_not_follow() {
     );
     assert_eq!(zone["guard"], "another cluster");
     assert_eq!(zone["error"], "refused");
-    world.zone.end().await;
+    fixture.zone.shutdown().await;
 }
 
 #[tokio::test]
-async fn an_accepted_global_is_remembered_and_tried_at_once() {
-    let world = World::new().await;
+async fn accept_global_is_persisted_and_triggers_reconnect() {
+    let fixture = Fixture::new().await;
     let admin = || Some(UserClaims::admin());
     assert_eq!(
-        world.send("POST", "/torii/accept-global", admin()).await.0,
+        fixture
+            .send("POST", "/torii/accept-global", admin())
+            .await
+            .0,
         200
     );
-    let (_, audit) = world.send("GET", "/torii/audit", admin()).await;
+    let (_, audit) = fixture.send("GET", "/torii/audit", admin()).await;
     let audit: AuditPage = serde_json::from_value(audit).unwrap();
-    let noted = audit.records.iter().find(|record| {
+    let accepted = audit.records.iter().find(|record| {
         let mut changes = record.changes.iter();
         changes.any(|change| change.key.kind.as_str() == "Global")
     });
-    assert_eq!(noted.unwrap().by, "user mesh-system:admin");
+    assert_eq!(accepted.unwrap().by, "user mesh-system:admin");
     assert!(
-        replica::memory(&world.zone.store.view())
+        replica::fence_state(&fixture.zone.store.view())
             .unwrap()
             .accepted_once
     );
-    // Kept for whoever waits for it next.
-    world.picture.again.notified().await;
-    world.zone.end().await;
+    // The notification is stored for the next waiter.
+    fixture.state.reconnect.notified().await;
+    fixture.zone.shutdown().await;
 }
 
 #[tokio::test]
-async fn nobody_and_a_user_without_rights_do_not_decide_which_global_is_followed() {
-    let world = World::new().await;
+async fn accept_global_requires_admin() {
+    let fixture = Fixture::new().await;
     let user = UserClaims {
         name: "jo".to_owned(),
         groups: Vec::new(),
     };
     for (user, expected) in [(None, 401), (Some(user), 403)] {
-        let (status, _) = world.send("POST", "/torii/accept-global", user).await;
+        let (status, _) = fixture.send("POST", "/torii/accept-global", user).await;
         assert_eq!(status, expected);
     }
-    assert_eq!(world.send("GET", "/torii/status", None).await.0, 401);
+    assert_eq!(fixture.send("GET", "/torii/status", None).await.0, 401);
     assert!(
-        !replica::memory(&world.zone.store.view())
+        !replica::fence_state(&fixture.zone.store.view())
             .unwrap()
             .accepted_once
     );
-    world.zone.end().await;
+    fixture.zone.shutdown().await;
 }
 
-/// A gateway with a route to `/api`.
+/// Returns a gateway with a route to `/api`.
 fn gateway() -> Vec<torii_store::Change> {
     let documents = [
         "{type: Dataplane, mesh: default, name: gw, networking: {address: 127.0.0.1, gateway: {type: BUILTIN, tags: \
@@ -193,11 +196,11 @@ fn gateway() -> Vec<torii_store::Change> {
     ];
     let resources =
         documents.map(|text| universal::parse(text, "test").unwrap().remove(0).resource);
-    let changes = resources.into_iter().map(|one| {
+    let changes = resources.into_iter().map(|parsed| {
         create(Resource {
-            key: one.key,
-            labels: one.labels,
-            spec: one.spec,
+            key: parsed.key,
+            labels: parsed.labels,
+            spec: parsed.spec,
             created: Stamp::default(),
             modified: Stamp::default(),
         })
@@ -206,31 +209,34 @@ fn gateway() -> Vec<torii_store::Change> {
 }
 
 #[tokio::test]
-async fn a_request_is_explained_by_the_gateway_as_the_zone_has_it() {
-    let world = World::new().await;
-    world.zone.commit(gateway(), None).await;
-    world.zone.settled().await;
-    let question = |gateway: &str| {
-        let question = serde_json::json!({
+async fn explain_uses_current_gateway_config() {
+    let fixture = Fixture::new().await;
+    fixture.zone.commit(gateway(), None).await;
+    fixture.zone.wait_for_engine().await;
+    let query = |gateway: &str| {
+        let query = serde_json::json!({
             "which": { "gateway": gateway },
             "request": {
                 "tls": false, "port": 8080, "serverName": null, "authority": "a.com", "method": "GET",
                 "target": "/api/x", "headers": [["x-a", "1"]],
             },
         });
-        Body::from(question.to_string())
+        Body::from(query.to_string())
     };
-    let ask = |user, body| world.send_body(("POST", "/torii/explain"), user, body);
+    let post = |user, body| fixture.send_body(("POST", "/torii/explain"), user, body);
     let admin = || Some(UserClaims::admin());
-    let (status, said) = ask(admin(), question("edge")).await;
-    assert_eq!(status, 200, "{said}");
-    assert_eq!(said["proxy"], "default/gw");
+    let (status, explanation) = post(admin(), query("edge")).await;
+    assert_eq!(status, 200, "{explanation}");
+    assert_eq!(explanation["proxy"], "default/gw");
     assert_eq!(
-        said["route"]["chosen"]["route"],
+        explanation["route"]["chosen"]["route"],
         "MeshGatewayRoute default/api"
     );
-    assert_eq!(said["outcome"]["backends"][0]["problem"]["status"], 503);
-    let (status, problem) = ask(admin(), question("other")).await;
+    assert_eq!(
+        explanation["outcome"]["backends"][0]["problem"]["status"],
+        503
+    );
+    let (status, problem) = post(admin(), query("other")).await;
     assert_eq!(status, 404);
     assert!(
         problem["detail"]
@@ -239,34 +245,38 @@ async fn a_request_is_explained_by_the_gateway_as_the_zone_has_it() {
             .contains("MeshGateway other"),
         "{problem}"
     );
-    assert_eq!(ask(admin(), Body::from("{}")).await.0, 400);
-    let long = Body::from(" ".repeat(65 << 10));
-    assert_eq!(ask(admin(), long).await.0, 413, "no Envoy takes so much");
-    assert_eq!(ask(None, question("edge")).await.0, 401);
-    world.zone.end().await;
+    assert_eq!(post(admin(), Body::from("{}")).await.0, 400);
+    let oversized = Body::from(" ".repeat(65 << 10));
+    assert_eq!(
+        post(admin(), oversized).await.0,
+        413,
+        "the body exceeds the size limit"
+    );
+    assert_eq!(post(None, query("edge")).await.0, 401);
+    fixture.zone.shutdown().await;
 }
 
 #[tokio::test]
-async fn whoever_goes_on_as_the_zone_gets_what_it_has_and_this_process_ends() {
-    let world = World::new().await;
+async fn handover_returns_snapshot_and_shuts_down() {
+    let fixture = Fixture::new().await;
     let admin = || Some(UserClaims::admin());
-    let revision = world.zone.store.view().revision().0;
+    let revision = fixture.zone.store.view().revision().0;
     for (path, expected) in [
         ("/torii/standby".to_owned(), 400),
         (format!("/torii/standby?revision={}", revision + 100), 400),
         (format!("/torii/standby?revision={revision}"), 204),
     ] {
         assert_eq!(
-            world.send("PUT", &path, admin()).await.0,
+            fixture.send("PUT", &path, admin()).await.0,
             expected,
             "{path}"
         );
     }
-    assert_eq!(world.send("POST", "/torii/standby", admin()).await.0, 400);
-    assert!(!world.picture.shutdown.is_stopping());
+    assert_eq!(fixture.send("POST", "/torii/standby", admin()).await.0, 400);
+    assert!(!fixture.state.shutdown.is_stopping());
     let path = "/torii/standby?successor=pod-1";
-    assert_eq!(world.send("POST", path, admin()).await.0, 200);
-    let reason = world.picture.shutdown.reason().unwrap();
+    assert_eq!(fixture.send("POST", path, admin()).await.0, 200);
+    let reason = fixture.state.shutdown.reason().unwrap();
     assert!(!reason.is_failure() && reason.to_string().contains("pod-1"));
-    world.zone.end().await;
+    fixture.zone.shutdown().await;
 }

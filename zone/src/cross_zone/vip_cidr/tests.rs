@@ -14,10 +14,10 @@ use crate::config::ZoneFlags;
 use crate::reconcilers::vips::ZoneVipReconciler;
 use crate::testing::TestZone;
 
-fn machine() -> HostInfo {
+fn host() -> HostInfo {
     HostInfo {
         addresses: ["127.0.0.1", "10.1.3.4", "fd00::4"]
-            .map(|one| one.parse().unwrap())
+            .map(|address| address.parse().unwrap())
             .to_vec(),
         routes: vec![Route {
             network: "10.1.3.0/24".parse().unwrap(),
@@ -46,8 +46,8 @@ fn instance(number: usize) -> Resource {
     Resource::new::<Dataplane>("default", &name, &spec)
 }
 
-/// Proxies that others reach at other addresses than their own, and an egress.
-fn elsewhere() -> [Resource; 3] {
+/// Returns Dataplanes with advertised and inbound addresses, and an egress.
+fn other_proxies() -> [Resource; 3] {
     let dataplane = |name, networking| {
         let spec = Spec {
             networking: Some(networking),
@@ -86,29 +86,25 @@ fn elsewhere() -> [Resource; 3] {
 }
 
 #[test]
-fn where_somebody_has_addresses_names_get_none() {
-    let many = View::from_iter((0..300).map(instance).chain(elsewhere()));
-    let said = |range: &str, kubernetes: Option<&str>| {
+fn rejects_cidr_that_overlaps_addresses_in_use() {
+    let view = View::from_iter((0..300).map(instance).chain(other_proxies()));
+    let conflict = |range: &str, kubernetes: Option<&str>| {
         let kubernetes = kubernetes.map(|address| address.parse().unwrap());
-        let ranges = VipCidrs::read(range.split(',')).unwrap();
-        let known = VipCidrs::default();
-        obstacle(ranges, known, &machine(), kubernetes, &many).unwrap_or_default()
+        let cidrs = VipCidrs::parse(range.split(',')).unwrap();
+        let current = VipCidrs::default();
+        find_conflict(cidrs, current, &host(), kubernetes, &view).unwrap_or_default()
     };
-    assert_eq!(said("10.9.0.0/16", None), "");
-    assert_eq!(said("10.9.0.0/16", Some("192.168.0.1")), "");
+    assert_eq!(conflict("10.9.0.0/16", None), "");
+    assert_eq!(conflict("10.9.0.0/16", Some("192.168.0.1")), "");
     for (range, kubernetes, reason) in [
         ("10.1.0.0/16", None, "own address 10.1.3.4"),
         ("10.1.3.0/24", None, "own address 10.1.3.4"),
         (
             "10.100.0.0/16",
             Some("10.96.0.1"),
-            "services may have addresses in 10.96.0.0/12",
+            "Services may use 10.96.0.0/12",
         ),
-        (
-            "10.1.128.0/17",
-            Some("192.168.0.1"),
-            "pods have addresses in 10.1.0.0/16",
-        ),
+        ("10.1.128.0/17", Some("192.168.0.1"), "pods use 10.1.0.0/16"),
         (
             "172.16.0.0/16",
             None,
@@ -122,123 +118,124 @@ fn where_somebody_has_addresses_names_get_none() {
         (
             "fd00:0:0:80::/64",
             Some("192.168.0.1"),
-            "pods have addresses in fd00::/56",
+            "pods use fd00::/56",
         ),
         (
             "10.9.8.0/24",
             None,
-            "there are 300 names, and it is good for 127",
+            "300 hostnames need a VIP, but it holds only 127",
         ),
     ] {
         assert!(
-            said(range, kubernetes).contains(reason),
+            conflict(range, kubernetes).contains(reason),
             "{range}: {}",
-            said(range, kubernetes)
+            conflict(range, kubernetes)
         );
     }
-    // Whoever wants IPv6 addresses, too, or no more, is not asked about what has been good once.
+    // Adding or removing an IPv6 CIDR does not revalidate the IPv4 one.
     for v4 in ["10.1.0.0/16", "10.9.8.0/24"] {
-        let alone = VipCidrs::read([v4]).unwrap();
-        let both = VipCidrs::read([v4, "fd00:240::/64"]).unwrap();
-        for (known, ranges) in [(alone, both), (both, alone)] {
-            assert_eq!(obstacle(ranges, known, &machine(), None, &many), None);
+        let v4_only = VipCidrs::parse([v4]).unwrap();
+        let both = VipCidrs::parse([v4, "fd00:240::/64"]).unwrap();
+        for (current, cidrs) in [(v4_only, both), (both, v4_only)] {
+            assert_eq!(find_conflict(cidrs, current, &host(), None, &view), None);
         }
     }
 }
 
-/// A zone whose operator chooses a network, and later none.
+/// Sets a custom CIDR and later removes it.
 #[tokio::test]
-async fn names_move_to_the_network_that_the_operator_chooses() {
+async fn vips_migrate_to_configured_cidr() {
     let zone = TestZone::new().await;
     let config = |range: Option<&str>| {
         let flags = ZoneFlags {
             name: Some("east".to_owned()),
             data_dir: Some("data".into()),
-            vip_range: range.map(str::to_owned).into_iter().collect(),
+            vip_cidr: range.map(str::to_owned).into_iter().collect(),
             ..ZoneFlags::default()
         };
         flags.resolve().unwrap()
     };
-    // The global has given the name an address.
-    let used = |_: &_, _: &_| VipDemand::Yes;
+    // The global has allocated a VIP for the hostname.
+    let demand = |_: &_, _: &_| VipDemand::Needed;
     zone.commit(vec![create(instance(1))], Some("a/1/3")).await;
     let start = clock::now();
-    let (changes, _) = vip_changes::HostnameTracker::default().settle(
+    let (changes, _) = vip_changes::HostnameTracker::default().allocate(
         &zone.store.view(),
         VipAllocator::Global,
         start,
-        used,
+        demand,
     );
     zone.commit(changes, None).await;
-    let told = || -> Vec<String> {
+    let vips = || -> Vec<String> {
         let leases = vip_changes::leases(&zone.store.view());
         let addresses = leases.addresses("a-1.mesh");
-        addresses.map(|one| one.to_string()).collect()
+        addresses.map(|address| address.to_string()).collect()
     };
-    let shared = told();
+    let shared = vips();
 
-    // The choice is made before a zone's keepers begin.
-    let settle = async |now| {
-        let keeper = ZoneVipReconciler::default();
-        let wish = keeper.wish(&zone.store.view(), now);
-        if !wish.is_empty() {
-            zone.commit(wish.proposal.changes, None).await;
+    // The setting is applied before the reconcilers start.
+    let reconcile = async |now| {
+        let reconciler = ZoneVipReconciler::default();
+        let plan = reconciler.reconcile(&zone.store.view(), now);
+        if !plan.is_empty() {
+            zone.commit(plan.proposal.changes, None).await;
         }
-        assert!(keeper.wish(&zone.store.view(), now).is_empty());
-        wish.again
+        assert!(reconciler.reconcile(&zone.store.view(), now).is_empty());
+        plan.requeue_at
     };
-    assert_eq!(settle(start).await, None);
-    choose(
+    assert_eq!(reconcile(start).await, None);
+    apply(
         &config(Some("198.18.0.0/15")),
         &zone.store,
-        &machine(),
+        &host(),
         false,
         start,
     )
     .await
     .unwrap();
     let view = zone.store.view();
-    let chosen = view.audit().records().next_back().unwrap();
-    assert!(chosen.by.contains("--vip-range"), "{chosen:?}");
-    let end = settle(start).await.unwrap();
+    let record = view.audit().records().next_back().unwrap();
+    assert!(record.by.contains("--vip-cidr"), "{record:?}");
+    let end = reconcile(start).await.unwrap();
     assert_eq!(
         end.duration_since(start).unsigned_abs(),
         Duration::from_secs(3_630)
     );
-    let both = told();
+    let both = vips();
     assert!(
         both[0].starts_with("198.1") && both[1..] == shared,
         "{both:?}"
     );
-    settle(end).await;
-    assert_eq!(told(), both[..1]);
-    // A start as before changes nothing, and one without the flag gives the name its address of all zones back.
+    reconcile(end).await;
+    assert_eq!(vips(), both[..1]);
+    // A restart with the same flag changes nothing. A restart without it restores the VIP shared by
+    // all zones.
     let revision = zone.store.view().revision();
-    choose(
+    apply(
         &config(Some("198.18.0.0/15")),
         &zone.store,
-        &machine(),
+        &host(),
         false,
         end,
     )
     .await
     .unwrap();
     assert_eq!(zone.store.view().revision(), revision);
-    choose(&config(None), &zone.store, &machine(), false, end)
+    apply(&config(None), &zone.store, &host(), false, end)
         .await
         .unwrap();
-    settle(end).await;
-    assert_eq!(told(), [&shared[..], &both[..1]].concat());
+    reconcile(end).await;
+    assert_eq!(vips(), [&shared[..], &both[..1]].concat());
 
-    let refused = choose(
+    let error = apply(
         &config(Some("172.16.0.0/24")),
         &zone.store,
-        &machine(),
+        &host(),
         false,
         end,
     )
     .await;
-    let refused = refused.unwrap_err().to_string();
-    assert!(refused.contains("Dataplane default/a-1"), "{refused}");
-    zone.end().await;
+    let error = error.unwrap_err().to_string();
+    assert!(error.contains("Dataplane default/a-1"), "{error}");
+    zone.shutdown().await;
 }

@@ -24,28 +24,24 @@ conf:
   - {port: 80, protocol: HTTP}
   - {port: 443, protocol: HTTPS, hostname: a.com, tls: {mode: TERMINATE, certificates: [{secret: of-a}]}}";
 
-/// A zone's store, and an index that has followed it from its beginning.
-struct World {
-    folder: TempDir,
+/// A zone store and an index that has applied all of its changes incrementally.
+struct Fixture {
+    dir: TempDir,
     store: Store,
     index: Index,
 }
 
-impl World {
+impl Fixture {
     async fn new(documents: &str) -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let store = open(folder.path()).await;
+        let dir = tempfile::tempdir().unwrap();
+        let store = open(dir.path()).await;
         let index = Index::new("east");
-        let mut world = Self {
-            folder,
-            store,
-            index,
-        };
-        world.put(documents).await;
-        world
+        let mut fixture = Self { dir, store, index };
+        fixture.put(documents).await;
+        fixture
     }
 
-    /// Writes resources in one batch, as every door of the zone does.
+    /// Writes resources in one batch, like the zone's write paths.
     async fn put(&mut self, documents: &str) {
         let view = self.store.view();
         let documents = universal::parse(documents, "input").unwrap();
@@ -72,45 +68,46 @@ impl World {
     async fn commit(&mut self, changes: Vec<Change>) {
         let view = self.store.view();
         let proposal = Proposal {
-            marks: marks(&view, &changes),
+            metadata: metadata_updates(&view, &changes),
             changes,
             ..Proposal::default()
         };
-        let mut feed = self.store.watch(view.revision());
+        let mut watch = self.store.watch(view.revision());
         self.store.propose(proposal).await.unwrap();
-        let Some(StoreEvent::Batch(batch)) = feed.next().await else {
-            panic!("nothing has changed");
+        let Some(StoreEvent::Batch(batch)) = watch.next().await else {
+            panic!("expected a batch event");
         };
         let resources = batch.changes.iter();
         let resources = resources.map(|change| (change.key.clone(), change.after.clone()));
         self.index.apply_with(changed(&batch), resources);
     }
 
-    /// Renders the gateway. A zone that has only the state gives the same, in whatever order it reads it.
-    fn served(&self) -> Rendered {
+    /// Renders the gateway, and checks that an index rebuilt from the store gives the same result
+    /// in any read order.
+    fn render(&self) -> Rendered {
         let id = ProxyId {
             mesh: "default".to_owned(),
             name: "gw".to_owned(),
         };
-        let followed = render_gateway(&self.index.view(&id).unwrap());
+        let incremental = render_gateway(&self.index.view(&id).unwrap());
         let view = self.store.view();
-        let mut anew = Index::new("east");
+        let mut rebuilt = Index::new("east");
         let mut resources: Vec<_> = view.iter().cloned().collect();
         resources.reverse();
-        let backwards = resources
+        let reversed = resources
             .into_iter()
-            .map(|one| (one.key.clone(), Some(one)));
-        anew.apply(backwards);
-        anew.apply_with(all(&view).map(|(key, spec)| (key, Some(spec))), []);
-        assert_eq!(followed, render_gateway(&anew.view(&id).unwrap()));
-        let mut started = Index::new("east");
-        started.replace_with(all(&view), view.iter().cloned());
-        assert_eq!(followed, render_gateway(&started.view(&id).unwrap()));
-        followed
+            .map(|resource| (resource.key.clone(), Some(resource)));
+        rebuilt.apply(reversed);
+        rebuilt.apply_with(all(&view).map(|(key, spec)| (key, Some(spec))), []);
+        assert_eq!(incremental, render_gateway(&rebuilt.view(&id).unwrap()));
+        let mut restarted = Index::new("east");
+        restarted.replace_with(all(&view), view.iter().cloned());
+        assert_eq!(incremental, render_gateway(&restarted.view(&id).unwrap()));
+        incremental
     }
 
-    /// Names of the versions that are kept.
-    fn kept(&self) -> Vec<String> {
+    /// Returns the names of the saved last known good versions.
+    fn saved_versions(&self) -> Vec<String> {
         let view = self.store.view();
         all(&view).map(|(key, _)| key.name).collect()
     }
@@ -118,27 +115,27 @@ impl World {
     async fn restart(self) -> Self {
         self.store.shutdown().await;
         drop(self.store);
-        let store = open(self.folder.path()).await;
+        let store = open(self.dir.path()).await;
         let view = store.view();
         let mut index = Index::new("east");
         index.replace_with(all(&view), view.iter().cloned());
         Self {
             store,
             index,
-            folder: self.folder,
+            dir: self.dir,
         }
     }
 }
 
-async fn open(folder: &Path) -> Store {
-    let config = StoreConfig::single("east", folder);
+async fn open(dir: &Path) -> Store {
+    let config = StoreConfig::single("east", dir);
     Store::open(config, None).await.unwrap()
 }
 
 /// A certificate for this host, and its key.
 fn certificate(host: &str) -> (String, String) {
-    let made = rcgen::generate_simple_self_signed([host.to_owned()]).unwrap();
-    (made.cert.pem(), made.signing_key.serialize_pem())
+    let generated = rcgen::generate_simple_self_signed([host.to_owned()]).unwrap();
+    (generated.cert.pem(), generated.signing_key.serialize_pem())
 }
 
 fn secret(name: &str, contents: &str) -> String {
@@ -152,37 +149,40 @@ fn reasons(rendered: &Rendered) -> String {
 }
 
 #[tokio::test]
-async fn a_certificate_that_turns_bad_is_served_as_it_was_also_after_a_restart() {
-    let mut world = World::new(GATEWAY).await;
+async fn invalid_certificate_falls_back_to_last_known_good_across_restart() {
+    let mut fixture = Fixture::new(GATEWAY).await;
     let (chain, key) = certificate("a.com");
-    world.put(&secret("of-a", &(chain.clone() + &key))).await;
-    let good = world.served();
+    fixture.put(&secret("of-a", &(chain.clone() + &key))).await;
+    let good = fixture.render();
     assert_eq!(reasons(&good), "");
-    // Without its key, and then nothing at all.
+    // First without the private key, then without any PEM block.
     for bad in [&*chain, "nothing"] {
-        world.put(&secret("of-a", bad)).await;
-        let bad = world.served();
-        assert_eq!(bad.parts, good.parts);
+        fixture.put(&secret("of-a", bad)).await;
+        let bad = fixture.render();
+        assert_eq!(bad.resources, good.resources);
         assert!(
             reasons(&bad).contains("the last good one is still served"),
             "{bad:?}"
         );
     }
-    let mut world = world.restart().await;
-    assert_eq!(world.served().parts, good.parts);
+    let mut fixture = fixture.restart().await;
+    assert_eq!(fixture.render().resources, good.resources);
 
     let (chain, key) = certificate("a.com");
-    world.put(&secret("of-a", &(chain + &key))).await;
-    let new = world.served();
+    fixture.put(&secret("of-a", &(chain + &key))).await;
+    let new = fixture.render();
     assert_eq!(reasons(&new), "");
-    assert_ne!(new.parts, good.parts);
-    assert!(world.kept().is_empty(), "a key that nobody needs");
+    assert_ne!(new.resources, good.resources);
+    assert!(
+        fixture.saved_versions().is_empty(),
+        "an unused private key must not be retained"
+    );
 }
 
 #[tokio::test]
-async fn what_is_in_a_listener_or_an_external_service_itself_goes_on_as_well() {
-    let resources = |certificate: &str, authority: &str, path: &str| {
-        let (certificate, authority) = (BASE64.encode(certificate), BASE64.encode(authority));
+async fn invalid_inline_certificates_fall_back_to_last_known_good() {
+    let resources = |certificate: &str, ca: &str, path: &str| {
+        let (certificate, ca) = (BASE64.encode(certificate), BASE64.encode(ca));
         format!(
             "type: MeshGateway
 name: gw
@@ -197,60 +197,60 @@ conf: {{http: {{rules: [{{matches: [{{path: {{match: PREFIX, value: {path}}}}}],
 type: ExternalService
 name: out
 tags: {{kuma.io/service: out}}
-networking: {{address: 'example.com:443', tls: {{enabled: true, caCert: {{inline: {authority}}}}}}}"
+networking: {{address: 'example.com:443', tls: {{enabled: true, caCert: {{inline: {ca}}}}}}}"
         )
     };
-    let mut world = World::new(GATEWAY).await;
+    let mut fixture = Fixture::new(GATEWAY).await;
     let (chain, key) = certificate("a.com");
-    world
+    fixture
         .put(&resources(&(chain.clone() + &key), &chain, "/"))
         .await;
-    let good = world.served();
+    let good = fixture.render();
     assert_eq!(reasons(&good), "");
-    assert_eq!(good.parts.of_type(TypeUrl::Cluster).len(), 1);
-    world.put(&resources("nothing", "nothing", "/")).await;
-    assert_eq!(world.served().parts, good.parts);
-    assert_eq!(world.kept(), ["out", "gw"]);
-    // The rest of what is written counts.
-    world.put(&resources("nothing", "nothing", "/new")).await;
-    assert_ne!(world.served().parts, good.parts);
-    let mut world = world.restart().await;
-    world
+    assert_eq!(good.resources.of_type(TypeUrl::Cluster).len(), 1);
+    fixture.put(&resources("nothing", "nothing", "/")).await;
+    assert_eq!(fixture.render().resources, good.resources);
+    assert_eq!(fixture.saved_versions(), ["out", "gw"]);
+    // Other changes in the same write still take effect.
+    fixture.put(&resources("nothing", "nothing", "/new")).await;
+    assert_ne!(fixture.render().resources, good.resources);
+    let mut fixture = fixture.restart().await;
+    fixture
         .put(&resources(&(chain.clone() + &key), &chain, "/"))
         .await;
-    assert_eq!(world.served(), good);
-    assert!(world.kept().is_empty());
+    assert_eq!(fixture.render(), good);
+    assert!(fixture.saved_versions().is_empty());
 }
 
-/// A private key that is deleted has to be gone.
+/// A deleted private key must not be retained.
 #[tokio::test]
-async fn nothing_stays_of_a_secret_that_is_deleted_or_that_no_proxy_uses() {
-    let mut world = World::new(GATEWAY).await;
+async fn deleted_or_unused_secret_is_not_retained() {
+    let mut fixture = Fixture::new(GATEWAY).await;
     let (chain, key) = certificate("a.com");
-    for name in ["of-a", "of-nobody"] {
-        world.put(&secret(name, &(chain.clone() + &key))).await;
-        world.put(&secret(name, "nothing")).await;
+    for name in ["of-a", "unused"] {
+        fixture.put(&secret(name, &(chain.clone() + &key))).await;
+        fixture.put(&secret(name, "nothing")).await;
     }
-    assert_eq!(world.kept(), ["of-a"]);
-    world.delete::<Secret>("of-a").await;
-    assert!(world.kept().is_empty());
-    let without = world.served();
-    assert!(reasons(&without).contains("Secret default/of-a is not there"));
-    assert_eq!(without.parts.of_type(TypeUrl::Listener).len(), 1);
+    assert_eq!(fixture.saved_versions(), ["of-a"]);
+    fixture.delete::<Secret>("of-a").await;
+    assert!(fixture.saved_versions().is_empty());
+    let without = fixture.render();
+    assert!(reasons(&without).contains("Secret default/of-a not found"));
+    assert_eq!(without.resources.of_type(TypeUrl::Listener).len(), 1);
 
-    // And when its listener goes.
-    world.put(&secret("of-a", &(chain + &key))).await;
-    world.put(&secret("of-a", "nothing")).await;
-    assert_eq!(world.kept(), ["of-a"]);
-    world.delete::<MeshGateway>("gw").await;
-    assert!(world.kept().is_empty());
+    // The version is also dropped when its listener is deleted.
+    fixture.put(&secret("of-a", &(chain + &key))).await;
+    fixture.put(&secret("of-a", "nothing")).await;
+    assert_eq!(fixture.saved_versions(), ["of-a"]);
+    fixture.delete::<MeshGateway>("gw").await;
+    assert!(fixture.saved_versions().is_empty());
 }
 
-/// Between the two writes certificate and key do not belong together.
+/// The certificate and key do not match between the two writes.
 #[tokio::test]
-async fn a_client_certificate_in_two_secrets_is_replaced_without_a_gap() {
-    let mut world = World::new(GATEWAY).await;
-    world
+async fn client_certificate_in_two_secrets_rotates_without_gap() {
+    let mut fixture = Fixture::new(GATEWAY).await;
+    fixture
         .put(
             "type: MeshGatewayRoute
 name: out
@@ -267,22 +267,22 @@ networking:
         .await;
     let (old, new) = (certificate("client"), certificate("client"));
     let both = [secret("chain", &old.0), secret("key", &old.1)];
-    world.put(&both.join("\n---\n")).await;
-    let before = world.served();
-    assert_eq!(before.parts.of_type(TypeUrl::Cluster).len(), 1);
-    world.put(&secret("chain", &new.0)).await;
-    assert_eq!(world.served().parts, before.parts);
-    assert_eq!(world.kept(), ["chain"]);
-    world.put(&secret("key", &new.1)).await;
-    let after = world.served();
-    assert_ne!(after.parts, before.parts);
-    assert_eq!(after.parts.of_type(TypeUrl::Cluster).len(), 1);
-    assert!(world.kept().is_empty());
+    fixture.put(&both.join("\n---\n")).await;
+    let before = fixture.render();
+    assert_eq!(before.resources.of_type(TypeUrl::Cluster).len(), 1);
+    fixture.put(&secret("chain", &new.0)).await;
+    assert_eq!(fixture.render().resources, before.resources);
+    assert_eq!(fixture.saved_versions(), ["chain"]);
+    fixture.put(&secret("key", &new.1)).await;
+    let after = fixture.render();
+    assert_ne!(after.resources, before.resources);
+    assert_eq!(after.resources.of_type(TypeUrl::Cluster).len(), 1);
+    assert!(fixture.saved_versions().is_empty());
 }
 
-/// Such a route comes from a global that is not ours: our own door refuses it.
+/// Such a route can only come from a Kuma global, because Torii's admission rejects it.
 #[tokio::test]
-async fn a_route_that_turns_bad_is_served_as_it_was_also_after_a_restart() {
+async fn invalid_route_falls_back_to_last_known_good_across_restart() {
     let route = |path: &str| {
         format!(
             "type: MeshGatewayRoute
@@ -291,29 +291,29 @@ selectors: [{{match: {{kuma.io/service: gw}}}}]
 conf: {{http: {{rules: [{{matches: [{{path: {{match: PREFIX, value: {path}}}}}], backends: [{{destination: {{kuma.io/service: a}}}}]}}]}}}}"
         )
     };
-    let mut world = World::new(GATEWAY).await;
-    world.put(&route("/a")).await;
-    let good = world.served();
+    let mut fixture = Fixture::new(GATEWAY).await;
+    fixture.put(&route("/a")).await;
+    let good = fixture.render();
     for bad in ["no-path", "none-either"] {
-        world.put(&route(bad)).await;
-        assert_eq!(world.served().parts, good.parts);
+        fixture.put(&route(bad)).await;
+        assert_eq!(fixture.render().resources, good.resources);
     }
-    let mut world = world.restart().await;
-    assert_eq!(world.served().parts, good.parts);
-    world.delete::<MeshGatewayRoute>("r").await;
-    assert!(world.kept().is_empty());
-    assert_ne!(world.served().parts, good.parts);
+    let mut fixture = fixture.restart().await;
+    assert_eq!(fixture.render().resources, good.resources);
+    fixture.delete::<MeshGatewayRoute>("r").await;
+    assert!(fixture.saved_versions().is_empty());
+    assert_ne!(fixture.render().resources, good.resources);
 }
 
 #[tokio::test]
-async fn a_write_keeps_no_more_than_the_store_takes_with_it() {
-    let mut world = World::new(GATEWAY).await;
+async fn oversized_version_is_not_saved() {
+    let mut fixture = Fixture::new(GATEWAY).await;
     let (chain, key) = certificate("a.com");
-    // Other text between the blocks is no fault.
-    let large = format!("{}\n{chain}{key}", "x".repeat(MOST));
-    world.put(&secret("of-a", &large)).await;
-    assert_eq!(reasons(&world.served()), "");
-    world.put(&secret("of-a", "nothing")).await;
-    assert!(world.kept().is_empty());
-    assert!(reasons(&world.served()).contains("the listener is left out"));
+    // Text outside the PEM blocks is allowed.
+    let large = format!("{}\n{chain}{key}", "x".repeat(MAX_SAVED_BYTES));
+    fixture.put(&secret("of-a", &large)).await;
+    assert_eq!(reasons(&fixture.render()), "");
+    fixture.put(&secret("of-a", "nothing")).await;
+    assert!(fixture.saved_versions().is_empty());
+    assert!(reasons(&fixture.render()).contains("the listener is left out"));
 }

@@ -6,9 +6,9 @@ use torii_resource::ResourceKey;
 use super::{ConfigErrors, ProblemSources};
 use crate::testing::id;
 
-fn fault(part: &str, severity: Severity) -> XdsResourceError {
+fn error(xds_resource: &str, severity: Severity) -> XdsResourceError {
     XdsResourceError {
-        part: part.to_owned(),
+        xds_name: xds_resource.to_owned(),
         resource: ResourceKey::new("MeshGateway", "default", "edge"),
         field: "conf".to_owned(),
         reason: format!("{severity:?}"),
@@ -17,50 +17,53 @@ fn fault(part: &str, severity: Severity) -> XdsResourceError {
 }
 
 #[test]
-fn a_fault_that_many_proxies_have_is_one_problem() {
-    let mut faults = ConfigErrors::default();
-    let two_parts = vec![
-        fault("one", Severity::Degraded),
-        fault("two", Severity::Degraded),
+fn error_shared_by_proxies_is_one_problem() {
+    let mut errors = ConfigErrors::default();
+    let two_resources = vec![
+        error("one", Severity::Degraded),
+        error("two", Severity::Degraded),
     ];
     for name in ["a", "b", "c"] {
-        assert!(faults.put(&id(name), two_parts.clone()));
-        assert!(!faults.put(&id(name), two_parts.clone()));
+        assert!(errors.put(&id(name), two_resources.clone()));
+        assert!(!errors.put(&id(name), two_resources.clone()));
     }
-    let list = |faults: &ConfigErrors| ProblemSources::default().list(faults);
-    let problems = list(&faults);
+    let list = |errors: &ConfigErrors| ProblemSources::default().list(errors);
+    let problems = list(&errors);
     assert_eq!(problems.len(), 1);
-    assert_eq!((&*problems[0].proxy, problems[0].others), ("default/a", 2));
-
-    assert!(faults.put(&id("a"), Vec::new()));
-    assert!(faults.forget(&id("b")));
-    assert!(!faults.forget(&id("b")));
     assert_eq!(
-        (&*list(&faults)[0].proxy, list(&faults)[0].others),
+        (&*problems[0].proxy, problems[0].other_proxies),
+        ("default/a", 2)
+    );
+
+    assert!(errors.put(&id("a"), Vec::new()));
+    assert!(errors.remove(&id("b")));
+    assert!(!errors.remove(&id("b")));
+    assert_eq!(
+        (&*list(&errors)[0].proxy, list(&errors)[0].other_proxies),
         ("default/c", 0)
     );
-    assert!(faults.forget(&id("c")));
-    assert!(list(&faults).is_empty() && faults.concerned.is_empty());
+    assert!(errors.remove(&id("c")));
+    assert!(list(&errors).is_empty() && errors.affected.is_empty());
 }
 
 #[test]
-fn what_matters_most_comes_first() {
-    let mut faults = ConfigErrors::default();
-    let all = [Severity::Notice, Severity::Degraded].map(|severity| fault("one", severity));
-    faults.put(&id("a"), all.to_vec());
+fn problems_are_sorted_by_severity() {
+    let mut errors = ConfigErrors::default();
+    let all = [Severity::Notice, Severity::Degraded].map(|severity| error("one", severity));
+    errors.put(&id("a"), all.to_vec());
     let edge = |name: &str| ResourceKey::new("MeshGateway", "default", name);
     let sources = ProblemSources {
-        overshadowed: vec![ShadowedGateway {
+        shadowed: vec![ShadowedGateway {
             gateway: edge("edge"),
             by: edge("second"),
             proxy: id("a"),
-            by_chance: true,
+            is_tie: true,
         }],
         ..ProblemSources::default()
     };
-    let list = sources.list(&faults);
+    let list = sources.list(&errors);
     let severities: Vec<_> = list.iter().map(|problem| problem.severity()).collect();
     let expected = [Severity::Outage, Severity::Degraded, Severity::Notice];
     assert_eq!(severities, expected);
-    assert!(list[0].reason.starts_with("is not served: second wins"));
+    assert!(list[0].reason.starts_with("is shadowed by second"));
 }

@@ -7,7 +7,7 @@ use torii_resource::{Resource, Stamp};
 
 use super::SidecarJob;
 
-const SITE: &str = "type: Dataplane
+const DATAPLANE: &str = "type: Dataplane
 mesh: default
 name: client
 networking:
@@ -16,11 +16,11 @@ networking:
   outbound: [{port: 1, tags: {kuma.io/service: database}}]
 ";
 
-/// A listener with its destinations inside would cut its connections with each of their changes.
+/// A listener with inline destinations would drain its connections whenever they change.
 #[test]
-fn an_application_is_sent_where_its_connections_go_apart_from_its_listeners() {
+fn sidecar_outbound_destinations_are_sent_over_ecds() {
     let mut index = Index::new("");
-    let document = universal::parse(SITE, "site").unwrap().remove(0);
+    let document = universal::parse(DATAPLANE, "site").unwrap().remove(0);
     let resource = Resource {
         key: document.resource.key,
         labels: document.resource.labels,
@@ -36,13 +36,13 @@ fn an_application_is_sent_where_its_connections_go_apart_from_its_listeners() {
     let job = SidecarJob {
         view: index.sidecar(&id).unwrap(),
         identity: None,
-        program: DataplaneFeatures::default(),
+        features: DataplaneFeatures::default(),
         renderer: PerProxyRenderer::default(),
     };
-    let parts = job.run(&XdsInterner::default()).rendered.parts;
-    let listener = parts.get(TypeUrl::Listener, "outbound:127.0.0.1:1");
+    let snapshot = job.run(&XdsInterner::default()).rendered.resources;
+    let listener = snapshot.get(TypeUrl::Listener, "outbound:127.0.0.1:1");
     let [extension] = &listener.unwrap().extensions[..] else {
-        panic!("it asks for one: {parts:?}");
+        panic!("expected one ECDS reference: {snapshot:?}");
     };
-    assert!(parts.get(TypeUrl::ExtensionConfig, extension).is_some());
+    assert!(snapshot.get(TypeUrl::ExtensionConfig, extension).is_some());
 }

@@ -7,119 +7,119 @@ use torii_resource::Revision;
 use super::{SnapshotCache, SnapshotWatch, StreamAuthorization};
 use crate::proxies::authn::{AuthenticatedProxy, ProxyAuthError};
 use crate::proxies::instance_id::ProxyInstanceId;
-use crate::testing::{TestZone, gateway, id, proven, token, token_of_service};
+use crate::testing::{TestZone, authenticated_proxy, gateway, id, service_token, token};
 
 fn desired(revision: u64) -> DesiredConfig {
     DesiredConfig {
         revision: Revision(revision),
-        parts: Arc::new(XdsSnapshot::default()),
+        snapshot: Arc::new(XdsSnapshot::default()),
     }
 }
 
-fn open(slots: &SnapshotCache, name: &str) -> SnapshotWatch {
+fn open(cache: &SnapshotCache, name: &str) -> SnapshotWatch {
     open_as(
-        slots,
-        &proven(name, &token(name)),
+        cache,
+        &authenticated_proxy(name, &token(name)),
         DataplaneFeatures::default(),
     )
 }
 
 fn open_as(
-    slots: &SnapshotCache,
+    cache: &SnapshotCache,
     proxy: &AuthenticatedProxy,
-    program: DataplaneFeatures,
+    features: DataplaneFeatures,
 ) -> SnapshotWatch {
-    let process = ProxyInstanceId::default();
-    slots.open(proxy, program, &process).unwrap()
+    let instance = ProxyInstanceId::default();
+    cache.open(proxy, features, &instance).unwrap()
 }
 
-/// Why it has ended, if it has.
-fn ended(entitlement: &mut StreamAuthorization) -> Option<ProxyAuthError> {
-    futures::FutureExt::now_or_never(entitlement.ended())
+/// Returns why the authorization ended, if it has.
+fn ended(authorization: &mut StreamAuthorization) -> Option<ProxyAuthError> {
+    futures::FutureExt::now_or_never(authorization.ended())
 }
 
 #[test]
-fn a_slot_lives_as_long_as_a_stream_holds_it() {
-    let slots = SnapshotCache::default();
-    let first = open(&slots, "a").hold;
+fn entry_lives_until_last_stream_closes() {
+    let cache = SnapshotCache::default();
+    let first = open(&cache, "a").guard;
     let SnapshotWatch {
         desired: receiver,
-        hold: second,
+        guard: second,
         ..
-    } = open(&slots, "a");
-    slots.publish(&id("a"), desired(3), PerProxyRenderer::default());
+    } = open(&cache, "a");
+    cache.publish(&id("a"), desired(3), PerProxyRenderer::default());
     assert_eq!(receiver.borrow().as_ref().unwrap().revision, Revision(3));
     drop(first);
-    assert!(slots.wanted(&id("a")));
+    assert!(cache.is_connected(&id("a")));
     drop(second);
-    assert!(!slots.wanted(&id("a")));
-    slots.publish(&id("a"), desired(4), PerProxyRenderer::default());
-    assert_eq!(slots.published(&id("a")), None);
+    assert!(!cache.is_connected(&id("a")));
+    cache.publish(&id("a"), desired(4), PerProxyRenderer::default());
+    assert_eq!(cache.published_revision(&id("a")), None);
 }
 
 #[test]
-fn what_was_published_is_told_once() {
-    let slots = SnapshotCache::default();
-    let _opened = open(&slots, "a");
-    let other = open(&slots, "b");
+fn changed_proxies_are_returned_once() {
+    let cache = SnapshotCache::default();
+    let _opened = open(&cache, "a");
+    let other = open(&cache, "b");
     for revision in 1..3 {
-        slots.publish(&id("a"), desired(revision), PerProxyRenderer::default());
+        cache.publish(&id("a"), desired(revision), PerProxyRenderer::default());
     }
-    slots.publish(&id("b"), desired(1), PerProxyRenderer::default());
-    slots.publish(&id("nobody"), desired(1), PerProxyRenderer::default());
-    slots.note([&id("c")]);
+    cache.publish(&id("b"), desired(1), PerProxyRenderer::default());
+    cache.publish(&id("unknown"), desired(1), PerProxyRenderer::default());
+    cache.mark_changed([&id("c")]);
     drop(other);
-    assert_eq!(slots.take_news(), [id("a"), id("b"), id("c")].into());
-    assert_eq!(slots.take_news(), [].into());
+    assert_eq!(cache.take_changed(), [id("a"), id("b"), id("c")].into());
+    assert_eq!(cache.take_changed(), [].into());
 }
 
 #[test]
-fn a_second_stream_of_a_proxy_does_not_lead_the_logs_of_the_first_away() {
-    let slots = SnapshotCache::default();
+fn features_come_from_oldest_stream() {
+    let cache = SnapshotCache::default();
     let pipe = |path: &str| DataplaneFeatures {
         log_pipe: Some(Arc::from(path)),
         ..DataplaneFeatures::default()
     };
-    let there = || slots.take(&id("a")).unwrap().program;
-    let proxy = proven("a", &token("a"));
-    let first = open_as(&slots, &proxy, pipe("/1"));
-    let without = open_as(&slots, &proxy, DataplaneFeatures::default());
-    assert_eq!(there(), pipe("/1"));
-    assert!(!without.hold.leave());
-    let next = open_as(&slots, &proxy, pipe("/2"));
-    assert_eq!(there(), pipe("/1"));
+    let current = || cache.take_render_input(&id("a")).unwrap().features;
+    let proxy = authenticated_proxy("a", &token("a"));
+    let first = open_as(&cache, &proxy, pipe("/1"));
+    let without = open_as(&cache, &proxy, DataplaneFeatures::default());
+    assert_eq!(current(), pipe("/1"));
+    assert!(!without.guard.release());
+    let next = open_as(&cache, &proxy, pipe("/2"));
+    assert_eq!(current(), pipe("/1"));
     assert!(
-        first.hold.leave(),
-        "its successor needs another configuration"
+        first.guard.release(),
+        "the remaining stream needs a new snapshot"
     );
-    assert_eq!(there(), pipe("/2"));
-    assert!(!next.hold.leave() && !slots.wanted(&id("a")));
+    assert_eq!(current(), pipe("/2"));
+    assert!(!next.guard.release() && !cache.is_connected(&id("a")));
 }
 
 #[test]
-fn who_takes_anothers_place_gets_nothing_that_was_made_for_nobody() {
-    let slots = SnapshotCache::default();
-    let first = open(&slots, "a");
-    slots.give_way(&id("a"));
-    // The first stream has not ended yet, so what changes is still rendered.
-    slots.publish(&id("a"), desired(2), PerProxyRenderer::default());
-    let second = open(&slots, "a");
+fn new_stream_ignores_snapshot_rendered_after_eviction() {
+    let cache = SnapshotCache::default();
+    let first = open(&cache, "a");
+    cache.evict(&id("a"));
+    // The first stream has not closed yet, so changes are still rendered.
+    cache.publish(&id("a"), desired(2), PerProxyRenderer::default());
+    let second = open(&cache, "a");
     assert!(
         second.desired.borrow().is_none(),
-        "it asks for its own then"
+        "the new stream must wait for its own snapshot"
     );
     drop(first);
-    slots.publish(&id("a"), desired(3), PerProxyRenderer::default());
+    cache.publish(&id("a"), desired(3), PerProxyRenderer::default());
     assert!(second.desired.borrow().is_some());
 }
 
 #[test]
-fn a_stream_ends_when_its_proxys_dataplane_becomes_one_that_its_token_does_not_fit() {
-    let slots = SnapshotCache::default();
-    let mut named = open(&slots, "a");
-    let of_service = proven("a", &token_of_service("edge"));
-    let mut beside = slots.entitle(&of_service);
-    let mut of_service = open_as(&slots, &of_service, DataplaneFeatures::default());
+fn stream_ends_when_dataplane_no_longer_matches_token() {
+    let cache = SnapshotCache::default();
+    let mut by_name = open(&cache, "a");
+    let by_service = authenticated_proxy("a", &service_token("edge"));
+    let mut aux = cache.authorize_stream(&by_service);
+    let mut by_service = open_as(&cache, &by_service, DataplaneFeatures::default());
     let dataplane = |service: &str| {
         let parsed =
             crate::proxies::admission::parse_resource(&gateway("a", service), &id("a")).unwrap();
@@ -131,77 +131,82 @@ fn a_stream_ends_when_its_proxys_dataplane_becomes_one_that_its_token_does_not_f
             modified: torii_resource::Stamp::default(),
         }
     };
-    slots.rewritten(&id("a"), &dataplane("edge"));
-    for one in [
-        &mut named.entitlement,
-        &mut of_service.entitlement,
-        &mut beside,
+    cache.reauthorize(&id("a"), &dataplane("edge"));
+    for authorization in [
+        &mut by_name.authorization,
+        &mut by_service.authorization,
+        &mut aux,
     ] {
-        assert!(ended(one).is_none());
+        assert!(ended(authorization).is_none());
     }
-    slots.rewritten(&id("a"), &dataplane("payments"));
-    assert!(ended(&mut named.entitlement).is_none());
-    for one in [&mut of_service.entitlement, &mut beside] {
-        let why = ended(one).unwrap().to_string();
-        assert!(why.contains("payments"), "{why}");
+    cache.reauthorize(&id("a"), &dataplane("payments"));
+    assert!(ended(&mut by_name.authorization).is_none());
+    for authorization in [&mut by_service.authorization, &mut aux] {
+        let message = ended(authorization).unwrap().to_string();
+        assert!(message.contains("payments"), "{message}");
     }
-    slots.publish(&id("a"), desired(2), PerProxyRenderer::default());
+    cache.publish(&id("a"), desired(2), PerProxyRenderer::default());
     assert!(
-        of_service.desired.borrow().is_none(),
-        "it gets nothing of it"
+        by_service.desired.borrow().is_none(),
+        "the revoked stream must not receive the snapshot"
     );
 }
 
 #[tokio::test]
-async fn starting_over_ends_every_stream_and_serves_those_that_come_after() {
-    let slots = SnapshotCache::default();
+async fn close_all_streams_allows_lower_revisions() {
+    let cache = SnapshotCache::default();
     let SnapshotWatch {
         desired: mut before,
-        hold: held,
+        guard,
         ..
-    } = open(&slots, "a");
-    slots.publish(&id("a"), desired(9), PerProxyRenderer::default());
-    slots.start_over();
+    } = open(&cache, "a");
+    cache.publish(&id("a"), desired(9), PerProxyRenderer::default());
+    cache.close_all_streams();
     before.mark_unchanged();
-    assert!(before.changed().await.is_err(), "its sender is gone");
-    let after = open(&slots, "a");
-    drop(held);
-    slots.publish(&id("a"), desired(2), PerProxyRenderer::default());
+    assert!(
+        before.changed().await.is_err(),
+        "the sender must be dropped"
+    );
+    let after = open(&cache, "a");
+    drop(guard);
+    cache.publish(&id("a"), desired(2), PerProxyRenderer::default());
     assert_eq!(
         after.desired.borrow().as_ref().unwrap().revision,
         Revision(2)
     );
 }
 
-/// Whether a stream that was open before the zone got from one mark of a global to another is still open.
-async fn survives(before: &str, after: &str, with_a_change: bool) -> bool {
-    let zone = TestZone::following().await;
+/// Returns whether an open stream survives the zone moving from one checkpoint to another.
+async fn survives(before: &str, after: &str, with_change: bool) -> bool {
+    let zone = TestZone::synced().await;
     zone.commit(vec![change(1)], Some(before)).await;
-    zone.settled().await;
-    let opened = open(&zone.door.slots, "a");
-    let changes = if with_a_change {
+    zone.wait_for_engine().await;
+    let opened = open(&zone.admission.snapshots, "a");
+    let changes = if with_change {
         vec![change(2)]
     } else {
         Vec::new()
     };
     zone.commit(changes, Some(after)).await;
     let revision = zone.store.view().revision();
-    let mark: torii_kds::Checkpoint = after.parse().unwrap();
-    zone.door.engine.followed(crate::engine::IdleCheckpoint {
-        stored: mark.clone(),
-        mark,
-        local: revision,
-    });
-    let mut generated = zone.door.engine.generated();
-    let reached = generated.wait_for(|generated| {
-        generated
-            .mark
+    let checkpoint: torii_kds::Checkpoint = after.parse().unwrap();
+    zone.admission
+        .engine
+        .report_checkpoint(crate::engine::IdleCheckpoint {
+            stored: checkpoint.clone(),
+            checkpoint,
+            local: revision,
+        });
+    let mut progress = zone.admission.engine.progress();
+    let reached = progress.wait_for(|progress| {
+        progress
+            .checkpoint
             .as_ref()
-            .is_some_and(|mark| mark.to_string() == after)
+            .is_some_and(|checkpoint| checkpoint.to_string() == after)
     });
     reached.await.unwrap();
     let open = opened.desired.has_changed().is_ok();
-    zone.end().await;
+    zone.shutdown().await;
     open
 }
 
@@ -211,20 +216,20 @@ fn change(number: usize) -> torii_store::Change {
 }
 
 #[tokio::test]
-async fn streams_go_on_while_the_zone_follows_the_same_global() {
-    for with_a_change in [true, false] {
-        assert!(survives("a/1/7", "a/1/8", with_a_change).await);
+async fn streams_survive_newer_checkpoint_of_same_global() {
+    for with_change in [true, false] {
+        assert!(survives("a/1/7", "a/1/8", with_change).await);
     }
 }
 
 #[tokio::test]
-async fn streams_start_over_when_another_global_or_an_older_or_restored_one_is_accepted() {
+async fn streams_close_when_global_is_replaced_or_rolled_back() {
     for (before, after) in [("a/1/7", "b/1/9"), ("a/1/7", "a/1/3"), ("a/1/7", "a/2/9")] {
-        for with_a_change in [true, false] {
-            let survives = survives(before, after, with_a_change).await;
+        for with_change in [true, false] {
+            let survives = survives(before, after, with_change).await;
             assert!(
                 !survives,
-                "{before} to {after}, with a change: {with_a_change}"
+                "{before} to {after}, with a change: {with_change}"
             );
         }
     }

@@ -1,4 +1,4 @@
-//! Whether an endpoint takes connections. PURE: what an Envoy has counted in, a verdict out.
+//! Derives the health of one endpoint from Envoy's request counters.
 
 use std::fmt::{self, Write as _};
 
@@ -6,76 +6,79 @@ use jiff::Timestamp;
 
 use torii_ads::ExtraEndpointStats;
 
-/// Requests without a connection, one after the other, for which an endpoint counts as dead. A single one may be the moment
-/// of a restart.
-const ENOUGH: u64 = 2;
+/// Consecutive connection failures after which an endpoint is unhealthy. A single failure may just
+/// be a restart.
+const FAILURE_THRESHOLD: u64 = 2;
 
-/// Counts of an Envoy for an endpoint since its last report.
+/// Envoy's counters for one endpoint since its last report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counts {
-    /// Requests that ended with an answer that is no 5xx.
-    pub(crate) answered: u64,
-    /// Requests that ended with a 5xx, too late, cut off, or without ever having a connection.
+    /// Requests that completed with a non-5xx response.
+    pub(crate) succeeded: u64,
+    /// Requests that got a 5xx response, timed out, were reset, or failed to connect.
     pub(crate) failed: u64,
-    /// Requests that a connection took.
+    /// Requests sent on a connection.
     pub(crate) sent: u64,
-    /// Requests that are open now.
-    pub(crate) open: u64,
-    /// Counts that Envoy leaves out, if its data plane program tells.
-    pub(crate) unreported: ExtraEndpointStats,
+    /// Requests currently in flight.
+    pub(crate) in_flight: u64,
+    /// Data that Envoy omits, if the data plane agent adds it.
+    pub(crate) extra: ExtraEndpointStats,
 }
 
 impl Counts {
-    /// Adds what was counted for the same endpoint elsewhere.
+    /// Adds the counts of the same endpoint in another cluster.
     pub(crate) fn add(&mut self, other: Self) {
-        self.answered = self.answered.saturating_add(other.answered);
+        self.succeeded = self.succeeded.saturating_add(other.succeeded);
         self.failed = self.failed.saturating_add(other.failed);
         self.sent = self.sent.saturating_add(other.sent);
-        self.open = self.open.saturating_add(other.open);
-        let more = other.unreported;
-        self.unreported.failed = self.unreported.failed.saturating_add(more.failed);
-        self.unreported.held_back |= more.held_back;
+        self.in_flight = self.in_flight.saturating_add(other.in_flight);
+        let other_extra = other.extra;
+        self.extra.connect_failures = self
+            .extra
+            .connect_failures
+            .saturating_add(other_extra.connect_failures);
+        self.extra.failed_health_check |= other_extra.failed_health_check;
     }
 }
 
-/// Health of an endpoint, as far as it is known.
+/// The observed health of an endpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct EndpointHealth {
-    open: u64,
-    /// The last report that had any news of it.
+    in_flight: u64,
+    /// The last report with activity on this endpoint.
     last: Option<Report>,
-    /// Requests without a connection since it took one.
-    refused: u64,
-    /// Time at which the first of them was reported.
+    /// Connection failures since the last successful connection.
+    connect_failures: u64,
+    /// When the first of those failures was reported.
     since: Option<Timestamp>,
-    held_back: Option<HeldBack>,
+    failing_checks: Option<FailingChecks>,
 }
 
-/// Why an endpoint is as good as dead.
+/// Why an endpoint is unhealthy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct UnhealthyReason {
     pub(crate) since: Timestamp,
-    /// Whether Envoy's health checks say so, and not those who wanted to be served.
-    checked: bool,
+    /// Whether it fails active health checks, as opposed to connections for real traffic.
+    from_health_check: bool,
 }
 
 impl fmt::Display for UnhealthyReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what = if self.checked {
-            "fails its health checks"
+        let description = if self.from_health_check {
+            "failing health checks"
         } else {
-            "takes no connections"
+            "unreachable"
         };
-        write!(f, "{what} since {}", time(self.since))
+        write!(f, "{description} since {}", format_time(self.since))
     }
 }
 
-/// An endpoint whose health checks fail.
+/// State of an endpoint that fails its health checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct HeldBack {
+struct FailingChecks {
     since: Timestamp,
-    /// Whether it answers all the same: an Envoy that has too few others asks it.
-    answers: bool,
+    /// Whether it serves requests anyway. Envoy uses it if too few endpoints are healthy.
+    serving: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,110 +86,119 @@ struct Report {
     at: Timestamp,
     requests: u64,
     failed: u64,
-    refused: u64,
+    connect_failures: u64,
 }
 
 impl EndpointHealth {
-    /// Takes in what was counted until `now`.
-    pub(crate) fn count(&mut self, counts: Counts, now: Timestamp) {
-        let ended = counts.answered.saturating_add(counts.failed);
-        // Envoy does not tell connections that failed. But whatever ends or is open was open before, or was sent now, or
-        // never had a connection. That is so for requests: of connections without any, its data plane program tells.
-        let known = self.open.saturating_add(counts.sent);
-        let refused = ended.saturating_add(counts.open).saturating_sub(known);
-        let refused = refused.min(counts.failed).max(counts.unreported.failed);
-        let failed = counts.failed.max(refused);
-        self.open = counts.open;
-        let answers = counts.sent > 0 || counts.answered > 0;
-        self.held_back = counts.unreported.held_back.then(|| HeldBack {
-            since: self.held_back.map_or(now, |before| before.since),
-            answers: answers || self.held_back.is_some_and(|before| before.answers),
+    /// Records the counts of a report received at `now`.
+    pub(crate) fn record(&mut self, counts: Counts, now: Timestamp) {
+        let completed = counts.succeeded.saturating_add(counts.failed);
+        // Envoy does not report connection failures, but they can be inferred: every completed or
+        // in-flight request was already in flight, was sent in this interval, or never got a
+        // connection. That works for HTTP only. For TCP, the data plane agent reports the failures.
+        let accounted = self.in_flight.saturating_add(counts.sent);
+        let connect_failures = completed
+            .saturating_add(counts.in_flight)
+            .saturating_sub(accounted);
+        let connect_failures = connect_failures
+            .min(counts.failed)
+            .max(counts.extra.connect_failures);
+        let failed = counts.failed.max(connect_failures);
+        self.in_flight = counts.in_flight;
+        let serving = counts.sent > 0 || counts.succeeded > 0;
+        self.failing_checks = counts.extra.failed_health_check.then(|| FailingChecks {
+            since: self.failing_checks.map_or(now, |previous| previous.since),
+            serving: serving || self.failing_checks.is_some_and(|previous| previous.serving),
         });
-        if answers {
-            self.refused = 0;
+        if serving {
+            self.connect_failures = 0;
             self.since = None;
-        } else if refused > 0 {
-            self.refused = self.refused.saturating_add(refused);
+        } else if connect_failures > 0 {
+            self.connect_failures = self.connect_failures.saturating_add(connect_failures);
             self.since.get_or_insert(now);
         }
-        if ended > 0 || counts.sent > 0 || refused > 0 {
+        if completed > 0 || counts.sent > 0 || connect_failures > 0 {
             self.last = Some(Report {
                 at: now,
-                // Connections of TCP are sent and never said to end.
-                requests: ended.max(counts.sent.saturating_add(refused)),
+                // TCP connections count as sent but never as completed.
+                requests: completed.max(counts.sent.saturating_add(connect_failures)),
                 failed,
-                refused,
+                connect_failures,
             });
         }
     }
 
-    /// Why it is dead; none: it is not, or nobody can tell.
-    pub(crate) fn dead(&self) -> Option<UnhealthyReason> {
-        let refuses = self.since.filter(|_| self.refused >= ENOUGH);
-        let refuses = refuses.map(|since| UnhealthyReason {
+    /// Returns why the endpoint is unhealthy, or `None` if it is healthy or its health is unknown.
+    pub(crate) fn unhealthy_reason(&self) -> Option<UnhealthyReason> {
+        let unreachable = self
+            .since
+            .filter(|_| self.connect_failures >= FAILURE_THRESHOLD);
+        let unreachable = unreachable.map(|since| UnhealthyReason {
             since,
-            checked: false,
+            from_health_check: false,
         });
-        refuses.or_else(|| self.out_of_use())
+        unreachable.or_else(|| self.health_check_failure())
     }
 
-    /// Whether nobody asks it, for its health checks fail.
-    fn out_of_use(&self) -> Option<UnhealthyReason> {
-        let held_back = self.held_back.filter(|held_back| !held_back.answers)?;
+    /// Returns a reason if the endpoint gets no traffic because it fails its health checks.
+    fn health_check_failure(&self) -> Option<UnhealthyReason> {
+        let failing_checks = self
+            .failing_checks
+            .filter(|failing_checks| !failing_checks.serving)?;
         Some(UnhealthyReason {
-            since: held_back.since,
-            checked: true,
+            since: failing_checks.since,
+            from_health_check: true,
         })
     }
 
-    /// Time of the last report that had any news of it.
-    pub(crate) fn heard(&self) -> Option<Timestamp> {
+    /// Returns the time of the last report with activity on this endpoint.
+    pub(crate) fn last_activity(&self) -> Option<Timestamp> {
         self.last.map(|last| last.at)
     }
 
-    /// Whether it takes connections; none: nobody can tell.
-    pub(crate) fn answers(&self) -> Option<bool> {
-        if self.out_of_use().is_some() {
+    /// Returns whether the endpoint accepts connections, or `None` if unknown.
+    pub(crate) fn is_reachable(&self) -> Option<bool> {
+        if self.health_check_failure().is_some() {
             return Some(false);
         }
-        self.last.map(|_| self.refused == 0)
+        self.last.map(|_| self.connect_failures == 0)
     }
 
-    /// The same in words.
-    pub(crate) fn told(&self) -> String {
-        let refuses = self.since.map(|since| UnhealthyReason {
+    /// Describes the endpoint's health for `torii explain`.
+    pub(crate) fn describe(&self) -> String {
+        let unreachable = self.since.map(|since| UnhealthyReason {
             since,
-            checked: false,
+            from_health_check: false,
         });
-        let dead = refuses
-            .or_else(|| self.out_of_use())
-            .map(|dead| dead.to_string());
+        let unhealthy = unreachable
+            .or_else(|| self.health_check_failure())
+            .map(|unhealthy| unhealthy.to_string());
         let Some(last) = self.last else {
-            return dead.unwrap_or_else(|| "nothing heard of it yet".to_owned());
+            return unhealthy.unwrap_or_else(|| "health unknown".to_owned());
         };
-        let mut text = dead.unwrap_or_else(|| "takes connections".to_owned());
+        let mut text = unhealthy.unwrap_or_else(|| "reachable".to_owned());
         // Writing to a string cannot fail.
         let _ = write!(
             text,
             "; last report {}: {} requests, ",
-            time(last.at),
+            format_time(last.at),
             last.requests
         );
-        let _ = match (last.failed - last.refused, last.refused) {
+        let _ = match (last.failed - last.connect_failures, last.connect_failures) {
             (0, 0) => write!(text, "no errors"),
-            (errors, 0) => write!(text, "{errors} with errors (5xx, too late or cut off)"),
-            (0, refused) => write!(text, "{refused} without a connection"),
-            (errors, refused) => write!(
+            (errors, 0) => write!(text, "{errors} errors (5xx, timeout or reset)"),
+            (0, connect_failures) => write!(text, "{connect_failures} connection failures"),
+            (errors, connect_failures) => write!(
                 text,
-                "{errors} with errors (5xx, too late or cut off), {refused} without a connection"
+                "{errors} errors (5xx, timeout or reset), {connect_failures} connection failures"
             ),
         };
         text
     }
 }
 
-/// A time as people read it.
-fn time(at: Timestamp) -> String {
+/// Formats a timestamp for display.
+fn format_time(at: Timestamp) -> String {
     at.strftime("%Y-%m-%d %H:%M:%SZ").to_string()
 }
 
@@ -194,50 +206,55 @@ fn time(at: Timestamp) -> String {
 mod tests {
     use super::*;
 
-    /// Health after reports of a real Envoy 1.40, each with what it counted: answered, failed, sent, open.
-    fn after(reports: &[[u64; 4]]) -> EndpointHealth {
+    /// Returns the health after reports recorded from Envoy 1.40, each as
+    /// `[succeeded, failed, sent, in_flight]`.
+    fn health_after(reports: &[[u64; 4]]) -> EndpointHealth {
         let mut endpoint = EndpointHealth::default();
-        for (second, [answered, failed, sent, open]) in (1..).zip(reports) {
+        for (second, [succeeded, failed, sent, in_flight]) in (1..).zip(reports) {
             let counts = Counts {
-                answered: *answered,
+                succeeded: *succeeded,
                 failed: *failed,
                 sent: *sent,
-                open: *open,
-                unreported: ExtraEndpointStats::default(),
+                in_flight: *in_flight,
+                extra: ExtraEndpointStats::default(),
             };
-            endpoint.count(counts, Timestamp::from_second(second).unwrap());
+            endpoint.record(counts, Timestamp::from_second(second).unwrap());
         }
         endpoint
     }
 
-    /// Event, its reports, and since when the endpoint is dead.
+    /// Case name, reports, and the second since which the endpoint is unhealthy.
     type Row = (&'static str, &'static [[u64; 4]], Option<i64>);
 
     #[test]
-    fn only_one_that_takes_no_connection_in_whole_reports_is_dead() {
+    fn endpoint_is_unhealthy_only_after_consecutive_connection_failures() {
         let rows: [Row; 12] = [
-            ("nothing was asked", &[], None),
-            ("it answers", &[[4, 0, 4, 0]], None),
+            ("no requests", &[], None),
+            ("successful requests", &[[4, 0, 4, 0]], None),
             (
-                "connections are refused, or time out",
+                "connections are refused or time out",
                 &[[0, 4, 0, 0]],
                 Some(1),
             ),
-            ("one was refused", &[[0, 1, 0, 0]], None),
-            ("one, and one more", &[[0, 1, 0, 0], [0, 1, 0, 0]], Some(1)),
+            ("one connection failure", &[[0, 1, 0, 0]], None),
             (
-                "one, an answer, and one more",
+                "two consecutive connection failures",
+                &[[0, 1, 0, 0], [0, 1, 0, 0]],
+                Some(1),
+            ),
+            (
+                "success between two connection failures",
                 &[[0, 1, 0, 0], [1, 0, 1, 0], [0, 1, 0, 0]],
                 None,
             ),
             (
-                "nobody asks any more",
+                "no requests after connection failures",
                 &[[0, 4, 0, 0], [0; 4], [0; 4]],
                 Some(1),
             ),
-            ("the application answers 500", &[[0, 4, 4, 0]], None),
+            ("application returns 500", &[[0, 4, 4, 0]], None),
             (
-                "it hangs: sent in one report, too late in the next",
+                "application hangs: sent in one report, timed out in the next",
                 &[
                     [0, 1, 2, 1],
                     [0, 3, 2, 0],
@@ -249,94 +266,97 @@ mod tests {
             ),
             ("some connections fail", &[[3, 5, 3, 0]], None),
             (
-                "it was dead, and takes a connection",
+                "recovers after connection failures",
                 &[[0, 4, 0, 0], [0, 2, 1, 0]],
                 None,
             ),
             (
-                "what was open ends, the rest is refused",
+                "in-flight requests complete, new connections are refused",
                 &[[0, 0, 3, 3], [0, 5, 0, 0]],
                 Some(2),
             ),
         ];
-        for (what, reports, dead) in rows {
-            let since = after(reports).dead().map(|dead| dead.since.as_second());
-            assert_eq!(since, dead, "{what}");
+        for (description, reports, unhealthy) in rows {
+            let since = health_after(reports)
+                .unhealthy_reason()
+                .map(|unhealthy| unhealthy.since.as_second());
+            assert_eq!(since, unhealthy, "{description}");
         }
     }
 
     #[test]
-    fn numbers_that_cannot_be_are_no_reason_to_break() {
-        let most = u64::MAX;
-        after(&[
-            [most; 4],
-            [most, most, 0, 0],
-            [0, most, 0, 0],
-            [0, most, 0, 0],
-        ])
-        .told();
+    fn extreme_counts_do_not_panic() {
+        let max = u64::MAX;
+        health_after(&[[max; 4], [max, max, 0, 0], [0, max, 0, 0], [0, max, 0, 0]]).describe();
     }
 
     #[test]
-    fn people_are_told_what_was_counted() {
-        assert_eq!(EndpointHealth::default().told(), "nothing heard of it yet");
+    fn description_includes_last_report() {
+        assert_eq!(EndpointHealth::default().describe(), "health unknown");
         assert_eq!(
-            after(&[[9, 2, 10, 0]]).told(),
-            "takes connections; last report 1970-01-01 00:00:01Z: 11 requests, \
-             1 with errors (5xx, too late or cut off), 1 without a connection"
+            health_after(&[[9, 2, 10, 0]]).describe(),
+            "reachable; last report 1970-01-01 00:00:01Z: 11 requests, 1 errors (5xx, timeout or reset), 1 connection failures"
         );
         assert_eq!(
-            after(&[[0, 1, 0, 0], [0, 2, 0, 0]]).told(),
-            "takes no connections since 1970-01-01 00:00:01Z; last report 1970-01-01 00:00:02Z: 2 requests, 2 without a connection"
+            health_after(&[[0, 1, 0, 0], [0, 2, 0, 0]]).describe(),
+            "unreachable since 1970-01-01 00:00:01Z; last report 1970-01-01 00:00:02Z: 2 requests, 2 connection failures"
         );
     }
 
-    /// Reports of a real Envoy 1.40 about TCP, and of its program beside it: sent, open; connections that failed, whether it is
-    /// held back.
+    /// TCP reports recorded from Envoy 1.40 and its agent: sent, in flight, connection failures,
+    /// and whether health checks fail.
     #[test]
-    fn connections_without_requests_are_counted_by_their_failures() {
-        let after = |reports: &[(u64, u64, u64, bool)]| {
+    fn tcp_health_uses_failures_reported_by_agent() {
+        let health_after = |reports: &[(u64, u64, u64, bool)]| {
             let mut endpoint = EndpointHealth::default();
-            for (second, (sent, open, failed, held_back)) in (1..).zip(reports) {
-                let unreported = ExtraEndpointStats {
-                    failed: *failed,
-                    held_back: *held_back,
+            for (second, (sent, in_flight, failed, held_back)) in (1..).zip(reports) {
+                let extra = ExtraEndpointStats {
+                    connect_failures: *failed,
+                    failed_health_check: *held_back,
                 };
                 let counts = Counts {
                     sent: *sent,
-                    open: *open,
-                    unreported,
+                    in_flight: *in_flight,
+                    extra,
                     ..Counts::default()
                 };
-                endpoint.count(counts, Timestamp::from_second(second).unwrap());
+                endpoint.record(counts, Timestamp::from_second(second).unwrap());
             }
             endpoint
         };
         type Row = (&'static [(u64, u64, u64, bool)], Option<i64>, &'static str);
         let rows: [Row; 7] = [
-            (&[(0, 0, 3, false)], Some(1), "3 without a connection"),
+            (&[(0, 0, 3, false)], Some(1), "3 connection failures"),
             (&[(0, 0, 1, false), (0, 0, 0, false)], None, "1 requests"),
-            (&[(4, 1, 3, false)], None, "7 requests, 3 without"),
+            (
+                &[(4, 1, 3, false)],
+                None,
+                "7 requests, 3 connection failures",
+            ),
             (&[(0, 0, 3, false), (1, 1, 0, false)], None, "no errors"),
             (
                 &[(0, 0, 0, true), (0, 0, 0, true)],
                 Some(1),
-                "fails its health checks since 1970",
+                "failing health checks since 1970",
             ),
-            (&[(0, 0, 0, true), (0, 0, 0, false)], None, "nothing heard"),
-            // All of them fail their checks: then Envoy asks them all the same.
+            (&[(0, 0, 0, true), (0, 0, 0, false)], None, "health unknown"),
+            // Envoy uses the endpoints anyway when all of them fail their health checks.
             (
                 &[(0, 0, 0, true), (4, 0, 0, true), (0, 0, 0, true)],
                 None,
-                "takes connections",
+                "reachable; last report",
             ),
         ];
-        for (reports, dead, told) in rows {
-            let endpoint = after(reports);
-            let since = dead.map(|second| Timestamp::from_second(second).unwrap());
-            let dead = endpoint.dead().map(|dead| dead.since);
-            assert_eq!(dead, since, "{reports:?}");
-            assert!(endpoint.told().contains(told), "{}", endpoint.told());
+        for (reports, unhealthy, expected) in rows {
+            let endpoint = health_after(reports);
+            let since = unhealthy.map(|second| Timestamp::from_second(second).unwrap());
+            let unhealthy = endpoint.unhealthy_reason().map(|unhealthy| unhealthy.since);
+            assert_eq!(unhealthy, since, "{reports:?}");
+            assert!(
+                endpoint.describe().contains(expected),
+                "{}",
+                endpoint.describe()
+            );
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Health of the endpoints behind the backends of an explained request.
+//! Adds endpoint health to the output of `torii explain`.
 
 use torii_mesh::ProxyId;
 use torii_render::{
@@ -9,10 +9,10 @@ use torii_render::{
 use super::endpoint::EndpointHealth;
 use super::tracker::EndpointHealthTracker;
 
-/// Adds what the Envoy of this proxy has told. Nothing when it tells nothing.
-pub(crate) fn fill_in(
+/// Adds the endpoint health that `proxy` has reported, if any, to a gateway explanation.
+pub(crate) fn add_health(
     explanation: &mut Explanation,
-    backends: &EndpointHealthTracker,
+    tracker: &EndpointHealthTracker,
     proxy: &ProxyId,
 ) {
     let traces = match &mut explanation.outcome {
@@ -20,52 +20,54 @@ pub(crate) fn fill_in(
         RequestOutcome::Connected { backends } => backends,
         RequestOutcome::Closed { .. } | RequestOutcome::Answered(_) => return,
     };
-    add(traces, backends, proxy);
+    add_to_traces(traces, tracker, proxy);
 }
 
-/// The same for a request of an application.
-pub(crate) fn fill_in_client(
+/// Adds the endpoint health that `proxy` has reported, if any, to a sidecar's outbound explanation.
+pub(crate) fn add_outbound_health(
     explanation: &mut OutboundExplanation,
     backends: &EndpointHealthTracker,
     proxy: &ProxyId,
 ) {
     if let OutboundOutcome::Sent { backends: traces } = &mut explanation.outcome {
-        add(traces, backends, proxy);
+        add_to_traces(traces, backends, proxy);
     }
 }
 
-fn add(traces: &mut [BackendTrace], backends: &EndpointHealthTracker, proxy: &ProxyId) {
-    if backends.hears(proxy) {
+fn add_to_traces(traces: &mut [BackendTrace], tracker: &EndpointHealthTracker, proxy: &ProxyId) {
+    if tracker.is_reporting(proxy) {
         for trace in traces {
-            of_backend(trace, backends, proxy);
+            add_to_trace(trace, tracker, proxy);
         }
     }
 }
 
-fn of_backend(trace: &mut BackendTrace, backends: &EndpointHealthTracker, proxy: &ProxyId) {
-    let mut told = backends.of_service(proxy, service_of_cluster(&trace.cluster));
-    let mut has_names = false;
+fn add_to_trace(trace: &mut BackendTrace, tracker: &EndpointHealthTracker, proxy: &ProxyId) {
+    let mut reported = tracker.for_service(proxy, service_of_cluster(&trace.cluster));
+    let mut has_hostnames = false;
     for endpoint in &mut trace.addresses {
         let address = endpoint.address.parse().ok();
-        let Some(known) = address.map(|address| told.remove(&address).unwrap_or_default()) else {
-            // A name that Envoy resolves: what it found comes below.
-            has_names = true;
+        let Some(health) = address.map(|address| reported.remove(&address).unwrap_or_default())
+        else {
+            // A hostname that Envoy resolves. Its addresses are appended below.
+            has_hostnames = true;
             continue;
         };
-        endpoint.answers = known.answers();
-        endpoint.health = known.told();
+        endpoint.answers = health.is_reachable();
+        endpoint.health = health.describe();
     }
-    // Without a name the rest is of other destinations of the service, or no endpoint any more.
-    let found = told.iter().filter(|_| has_names);
-    let found = found.map(|(address, known)| of_endpoint(address.to_string(), known));
-    trace.addresses.extend(found);
+    // Without a hostname, the remaining addresses belong to other subsets of the service or no
+    // longer exist.
+    let resolved = reported.iter().filter(|_| has_hostnames);
+    let resolved = resolved.map(|(address, health)| endpoint_trace(address.to_string(), health));
+    trace.addresses.extend(resolved);
 }
 
-fn of_endpoint(address: String, known: &EndpointHealth) -> EndpointTrace {
+fn endpoint_trace(address: String, health: &EndpointHealth) -> EndpointTrace {
     EndpointTrace {
         address,
         zone: String::new(),
-        answers: known.answers(),
-        health: known.told(),
+        answers: health.is_reachable(),
+        health: health.describe(),
     }
 }

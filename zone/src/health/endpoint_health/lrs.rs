@@ -1,4 +1,4 @@
-//! Envoy's load reports, by which it tells which endpoints take no connections (docs/decisions/023). Decides nothing.
+//! Envoy's load reporting service (LRS), used to detect unreachable endpoints (decision 008).
 
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, Streaming};
@@ -13,11 +13,11 @@ use crate::engine;
 use crate::proxies::admission::ProxyAdmission;
 use crate::proxies::aux_stream::{AuxResponse, AuxSender, AuxStream};
 
-/// The load reporting service of a zone.
+/// The zone's load reporting service.
 #[derive(Clone, Debug)]
 pub(crate) struct LrsService {
-    pub(crate) door: ProxyAdmission,
-    pub(crate) backends: EndpointHealthTracker,
+    pub(crate) admission: ProxyAdmission,
+    pub(crate) endpoint_health: EndpointHealthTracker,
 }
 
 #[tonic::async_trait]
@@ -29,53 +29,53 @@ impl LoadReportingService for LrsService {
         request: Request<Streaming<LoadStatsRequest>>,
     ) -> Result<AuxResponse<LoadStatsResponse>, Status> {
         let node = |first: LoadStatsRequest| Ok(first.node.unwrap_or_default());
-        let reports = self.clone();
-        let follow = |stream, answers| async move { reports.follow(stream, &answers).await };
-        self.door
-            .serve_beside("load reports", request, node, follow)
+        let service = self.clone();
+        let handler = |stream, sender| async move { service.handle_stream(stream, &sender).await };
+        self.admission
+            .serve_aux_stream("load reports", request, node, handler)
     }
 }
 
 impl LrsService {
-    async fn follow(
+    async fn handle_stream(
         &self,
         mut stream: AuxStream<LoadStatsRequest>,
-        answers: &AuxSender<LoadStatsResponse>,
+        sender: &AuxSender<LoadStatsResponse>,
     ) -> Result<(), Status> {
-        let told = Told {
-            observer: self.backends.open(stream.id()),
-            engine: &self.door.engine,
+        let guard = ReportGuard {
+            observer: self.endpoint_health.open(stream.id()),
+            engine: &self.admission.engine,
         };
-        let wanted = LoadStatsResponse {
+        let response = LoadStatsResponse {
             send_all_clusters: true,
             report_endpoint_granularity: true,
             load_reporting_interval: Some(protobuf::Duration {
-                seconds: self.backends.interval().as_secs().cast_signed(),
+                seconds: self.endpoint_health.interval().as_secs().cast_signed(),
                 nanos: 0,
             }),
             ..LoadStatsResponse::default()
         };
-        // The queue is empty.
-        let _ = answers.try_send(Ok(wanted));
+        // Cannot fail, because the queue is empty.
+        let _ = sender.try_send(Ok(response));
         while let Some(report) = stream.next().await? {
-            if told.observer.report(&report.cluster_stats, clock::now()) {
-                told.engine.look_at_problems();
+            if guard.observer.report(&report.cluster_stats, clock::now()) {
+                guard.engine.refresh_problems();
             }
         }
         Ok(())
     }
 }
 
-/// Reports of one stream: forgotten with it, however it ends.
-struct Told<'a> {
+/// Discards a stream's reports and refreshes status when the stream ends for any reason.
+struct ReportGuard<'a> {
     observer: ReportObserver,
     engine: &'a engine::EngineHandle,
 }
 
-impl Drop for Told<'_> {
+impl Drop for ReportGuard<'_> {
     fn drop(&mut self) {
         if self.observer.close() {
-            self.engine.look_at_problems();
+            self.engine.refresh_problems();
         }
     }
 }

@@ -1,4 +1,4 @@
-//! From dead endpoints to what their services are worth. PURE.
+//! Aggregates unhealthy endpoints by service.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -12,118 +12,130 @@ use super::endpoint::UnhealthyReason;
 use super::tracker::UnhealthyEndpoint;
 use crate::engine::problems::problem;
 
-/// A service some of whose endpoints take no connections.
+/// A service with at least one unhealthy endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DegradedService {
     service: Arc<str>,
-    /// The endpoint that is dead for longest, whose it is, and why.
-    first: (UnhealthyReason, SocketAddr, ResourceKey),
-    /// Number of its endpoints that are dead, and of all that it has.
-    dead: usize,
-    of: usize,
-    /// Proxies that say so.
+    /// Reason, address and owning resource of the endpoint that has been unhealthy the longest.
+    oldest: (UnhealthyReason, SocketAddr, ResourceKey),
+    /// Number of unhealthy endpoints.
+    unhealthy: usize,
+    total: usize,
+    /// Proxies that report an unhealthy endpoint.
     proxies: BTreeSet<ProxyId>,
-    /// Whether a proxy has none left that takes connections.
-    whole: bool,
+    /// Whether some proxy has no healthy endpoint left.
+    outage: bool,
 }
 
-/// The services with dead endpoints, in order, and what is no endpoint any more.
-pub(crate) fn unreached(
-    dead: Vec<UnhealthyEndpoint>,
+/// Returns the services with unhealthy endpoints, sorted, and the reported endpoints that no longer
+/// exist.
+pub(crate) fn degraded_services(
+    unhealthy: Vec<UnhealthyEndpoint>,
     index: &Index,
 ) -> (Vec<DegradedService>, Vec<UnhealthyEndpoint>) {
     let mut services: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    let mut gone = Vec::new();
-    for one in dead {
-        match whose(&one, index) {
+    let mut stale = Vec::new();
+    for endpoint in unhealthy {
+        match find_instance(&endpoint, index) {
             Some(instance) => {
-                let mesh = mesh_and_service(&one)
+                let mesh = mesh_and_service(&endpoint)
                     .map_or("", |(mesh, _)| mesh)
                     .to_owned();
                 let service = (mesh, instance.service.clone());
-                services.entry(service).or_default().push((one, instance));
+                services
+                    .entry(service)
+                    .or_default()
+                    .push((endpoint, instance));
             }
-            None => gone.push(one),
+            None => stale.push(endpoint),
         }
     }
     let services = services.into_iter();
-    let unreached = services.filter_map(|((_, service), dead)| of_service(service, &dead));
-    (unreached.collect(), gone)
+    let degraded =
+        services.filter_map(|((_, service), unhealthy)| summarize_service(service, &unhealthy));
+    (degraded.collect(), stale)
 }
 
-fn whose(dead: &UnhealthyEndpoint, index: &Index) -> Option<Instance> {
-    let UnhealthyEndpoint { proxy, place, .. } = dead;
-    let (mesh, service) = mesh_and_service(dead)?;
+fn find_instance(unhealthy: &UnhealthyEndpoint, index: &Index) -> Option<Instance> {
+    let UnhealthyEndpoint {
+        proxy, key: place, ..
+    } = unhealthy;
+    let (mesh, service) = mesh_and_service(unhealthy)?;
     if place.service.starts_with("localhost:") {
         return index.application(proxy, place.address.port().into());
     }
     index.instance(mesh, service, place.address)
 }
 
-/// An ingress or egress sends to services of all meshes: the names of its clusters have them.
-fn mesh_and_service(dead: &UnhealthyEndpoint) -> Option<(&str, &str)> {
-    let UnhealthyEndpoint { proxy, place, .. } = dead;
-    if proxy.is_of_zone() {
+/// An ingress or egress serves all meshes, so its cluster names include the mesh.
+fn mesh_and_service(unhealthy: &UnhealthyEndpoint) -> Option<(&str, &str)> {
+    let UnhealthyEndpoint {
+        proxy, key: place, ..
+    } = unhealthy;
+    if proxy.is_zone_proxy() {
         place.service.split_once(':')
     } else {
         Some((&proxy.mesh, &place.service))
     }
 }
 
-fn of_service(service: Arc<str>, all: &[(UnhealthyEndpoint, Instance)]) -> Option<DegradedService> {
+fn summarize_service(
+    service: Arc<str>,
+    all: &[(UnhealthyEndpoint, Instance)],
+) -> Option<DegradedService> {
     let mut by_proxy: BTreeMap<&ProxyId, BTreeSet<(&ResourceKey, u32)>> = BTreeMap::new();
-    for (dead, instance) in all {
-        let of_proxy = by_proxy.entry(&dead.proxy).or_default();
-        of_proxy.insert((&instance.resource, instance.port));
+    for (unhealthy, instance) in all {
+        let endpoints = by_proxy.entry(&unhealthy.proxy).or_default();
+        endpoints.insert((&instance.resource, instance.port));
     }
-    let dead: BTreeSet<_> = by_proxy.values().flatten().collect();
-    // What only a part of the proxies cannot reach is there for the others.
-    let for_all = all
+    let unhealthy: BTreeSet<_> = by_proxy.values().flatten().collect();
+    // An endpoint is down for all proxies only if its own sidecar cannot reach it.
+    let down_for_all = all
         .iter()
-        .filter(|(dead, instance)| dead.proxy.name == instance.resource.name)
+        .filter(|(unhealthy, instance)| unhealthy.proxy.name == instance.resource.name)
         .map(|(_, instance)| (&instance.resource, instance.port));
-    let for_all: BTreeSet<_> = for_all.collect();
-    let (first, instance) = all
+    let down_for_all: BTreeSet<_> = down_for_all.collect();
+    let (oldest, instance) = all
         .iter()
-        .min_by_key(|(dead, _)| (dead.death, dead.place.address))?;
+        .min_by_key(|(unhealthy, _)| (unhealthy.reason, unhealthy.key.address))?;
     Some(DegradedService {
         service,
-        first: (first.death, first.place.address, instance.resource.clone()),
-        dead: dead.len(),
-        of: instance.of,
-        whole: by_proxy
+        oldest: (oldest.reason, oldest.key.address, instance.resource.clone()),
+        unhealthy: unhealthy.len(),
+        total: instance.endpoint_count,
+        outage: by_proxy
             .values()
-            .any(|dead| dead.union(&for_all).count() >= instance.of),
+            .any(|unhealthy| unhealthy.union(&down_for_all).count() >= instance.endpoint_count),
         proxies: by_proxy.into_keys().cloned().collect(),
     })
 }
 
 impl DegradedService {
-    /// Number of its endpoints that are dead.
-    pub(crate) fn dead(&self) -> usize {
-        self.dead
+    /// Returns the number of unhealthy endpoints.
+    pub(crate) fn unhealthy_count(&self) -> usize {
+        self.unhealthy
     }
 
-    /// Problem as status shows it, with the remedy.
+    /// Returns the problem to show in status, including the fix.
     pub(crate) fn problem(&self) -> Problem {
         let Self {
             service,
-            first: (death, address, resource),
-            dead,
-            of,
+            oldest: (death, address, resource),
+            unhealthy,
+            total,
             ..
         } = self;
-        let remedy = if resource.kind.as_str() == kinds::Dataplane::DESCRIPTOR.name {
-            "start it again, or delete its Dataplane if it is gone for good"
+        let fix = if resource.kind.as_str() == kinds::Dataplane::DESCRIPTOR.name {
+            "check that the application is running and listens on that address, or delete its Dataplane if it was removed permanently"
         } else {
-            "see whether it runs, and whether the gateway may connect to it"
+            "check that it is running and that the proxy is allowed to connect to it"
         };
-        let share = match of {
+        let share = match total {
             1 => "its only endpoint".to_owned(),
-            _ => format!("{dead} of {of} endpoints"),
+            _ => format!("{unhealthy} of {total} endpoints"),
         };
-        let reason = format!("{address} of service {service} {death} ({share}): {remedy}");
-        let severity = if self.whole {
+        let reason = format!("{address} of service {service} is {death} ({share}): {fix}");
+        let severity = if self.outage {
             Severity::Outage
         } else {
             Severity::Degraded
@@ -135,7 +147,7 @@ impl DegradedService {
                 .first()
                 .map(ToString::to_string)
                 .unwrap_or_default(),
-            others: u32::try_from(others).unwrap_or(u32::MAX),
+            other_proxies: u32::try_from(others).unwrap_or(u32::MAX),
             ..problem(resource, severity, "", reason)
         }
     }

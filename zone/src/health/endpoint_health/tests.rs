@@ -12,11 +12,11 @@ use torii_render::{BackendTrace, EndpointTrace, OutboundExplanation, OutboundOut
 use torii_resource::Resource;
 use torii_resource::format::universal;
 
-use super::{EndpointHealthTracker, fill_in_client, unreached};
+use super::{EndpointHealthTracker, add_outbound_health, degraded_services};
 use crate::testing::id;
 
-/// Two of `shop`, the second beside a proxy, and one of `cart`.
-const SITE: &str = "
+/// Two instances of `shop`, the second with a sidecar, and one of `cart`.
+const DATAPLANES: &str = "
 type: Dataplane
 mesh: default
 name: shop-1
@@ -33,13 +33,13 @@ name: cart-1
 networking: {address: 10.0.0.3, inbound: [{port: 80, tags: {kuma.io/service: cart}}]}
 ";
 
-fn site() -> Index {
-    index(SITE)
+fn default_index() -> Index {
+    index(DATAPLANES)
 }
 
-fn index(site: &str) -> Index {
+fn index(yaml: &str) -> Index {
     let mut index = Index::new("east");
-    for document in universal::parse(site, "site").unwrap() {
+    for document in universal::parse(yaml, "site").unwrap() {
         let parsed = document.resource;
         let resource = Resource {
             labels: parsed.labels,
@@ -55,17 +55,17 @@ fn index(site: &str) -> Index {
     index
 }
 
-/// A report of one cluster: of each address how many requests were sent to it, and how many failed.
+/// Builds a cluster report from `(address, port, sent, failed)` tuples.
 fn cluster(name: &str, endpoints: &[(&str, u32, u64, u64)]) -> ClusterStats {
     let endpoints = endpoints.iter().map(|(address, port, sent, failed)| {
-        let place = SocketAddress {
+        let socket = SocketAddress {
             address: (*address).to_owned(),
             port_specifier: Some(PortSpecifier::PortValue(*port)),
             ..SocketAddress::default()
         };
         UpstreamEndpointStats {
             address: Some(Address {
-                address: Some(Place::SocketAddress(place)),
+                address: Some(Place::SocketAddress(socket)),
             }),
             total_issued_requests: *sent,
             total_error_requests: *failed,
@@ -86,56 +86,55 @@ fn at(second: i64) -> Timestamp {
     Timestamp::from_second(second).unwrap()
 }
 
-fn problems(backends: &EndpointHealthTracker, index: &Index) -> Vec<Problem> {
-    let (unreached, gone) = unreached(backends.dead(), index);
-    for one in &gone {
-        backends.forget(one);
+fn problems(tracker: &EndpointHealthTracker, index: &Index) -> Vec<Problem> {
+    let (degraded, stale) = degraded_services(tracker.unhealthy(), index);
+    for entry in &stale {
+        tracker.remove(entry);
     }
-    unreached.iter().map(|one| one.problem()).collect()
+    degraded.iter().map(|entry| entry.problem()).collect()
 }
 
 const SHOP: &str = "shop-0123456789abcdef";
 
 #[test]
-fn a_dead_endpoint_is_one_problem_of_its_service_until_it_takes_a_connection() {
-    let (backends, index) = (EndpointHealthTracker::default(), site());
-    let (one, two) = (backends.open(&id("gw-1")), backends.open(&id("gw-2")));
+fn unhealthy_endpoint_is_one_problem_until_it_recovers() {
+    let (tracker, index) = (EndpointHealthTracker::default(), default_index());
+    let (first, second) = (tracker.open(&id("gw-1")), tracker.open(&id("gw-2")));
     let half = [cluster(
         SHOP,
         &[("10.0.0.1", 80, 0, 5), ("10.0.0.2", 80, 5, 0)],
     )];
-    assert!(one.report(&half, at(1)));
-    assert!(!one.report(&half, at(2)), "nothing is new");
-    assert!(two.report(&half, at(3)));
-    let told = problems(&backends, &index);
-    assert_eq!(told.len(), 1, "{told:?}");
-    let problem = &told[0];
+    assert!(first.report(&half, at(1)));
+    assert!(!first.report(&half, at(2)), "nothing changed");
+    assert!(second.report(&half, at(3)));
+    let reported = problems(&tracker, &index);
+    assert_eq!(reported.len(), 1, "{reported:?}");
+    let problem = &reported[0];
     assert_eq!(
         (
             &*problem.kind,
             &*problem.name,
             &*problem.proxy,
-            problem.others,
+            problem.other_proxies,
             problem.severity()
         ),
         ("Dataplane", "shop-1", "default/gw-1", 1, Severity::Degraded)
     );
     assert_eq!(
         problem.reason,
-        "10.0.0.1:80 of service shop takes no connections since 1970-01-01 00:00:01Z (1 of 2 endpoints): \
-         start it again, or delete its Dataplane if it is gone for good"
+        "10.0.0.1:80 of service shop is unreachable since 1970-01-01 00:00:01Z (1 of 2 endpoints): check that the application is running and listens on that address, or delete its Dataplane if it was removed permanently"
     );
 
-    let healed = [cluster(SHOP, &[("10.0.0.1", 80, 1, 0)])];
-    assert!(one.report(&healed, at(4)));
-    assert!(two.report(&healed, at(4)));
-    assert_eq!(problems(&backends, &index), []);
+    let recovered = [cluster(SHOP, &[("10.0.0.1", 80, 1, 0)])];
+    assert!(first.report(&recovered, at(4)));
+    assert!(second.report(&recovered, at(4)));
+    assert_eq!(problems(&tracker, &index), []);
 }
 
 #[test]
-fn an_endpoint_is_one_in_all_clusters() {
-    let (backends, index) = (EndpointHealthTracker::default(), site());
-    let gateway = backends.open(&id("gw-1"));
+fn endpoint_health_is_shared_across_clusters() {
+    let (tracker, index) = (EndpointHealthTracker::default(), default_index());
+    let gateway = tracker.open(&id("gw-1"));
     let other = "shop-fedcba9876543210";
     gateway.report(
         &[
@@ -144,32 +143,32 @@ fn an_endpoint_is_one_in_all_clusters() {
         ],
         at(1),
     );
-    assert_eq!(problems(&backends, &index).len(), 1);
-    let healed = [
+    assert_eq!(problems(&tracker, &index).len(), 1);
+    let recovered = [
         cluster(SHOP, &[]),
         cluster(other, &[("10.0.0.1", 80, 1, 0)]),
     ];
-    assert!(gateway.report(&healed, at(2)));
-    assert_eq!(problems(&backends, &index), []);
+    assert!(gateway.report(&recovered, at(2)));
+    assert_eq!(problems(&tracker, &index), []);
 }
 
 #[test]
-fn a_service_without_any_living_endpoint_is_an_outage() {
-    let (backends, index) = (EndpointHealthTracker::default(), site());
-    let gateway = backends.open(&id("gw-1"));
+fn service_without_healthy_endpoints_is_outage() {
+    let (tracker, index) = (EndpointHealthTracker::default(), default_index());
+    let gateway = tracker.open(&id("gw-1"));
     let all = [
         cluster(SHOP, &[("10.0.0.1", 80, 0, 5), ("10.0.0.2", 80, 5, 0)]),
         cluster("cart", &[("10.0.0.3", 80, 0, 5)]),
     ];
     gateway.report(&all, at(1));
     let severities = || {
-        let told = problems(&backends, &index);
-        told.iter().map(Problem::severity).collect::<Vec<_>>()
+        let reported = problems(&tracker, &index);
+        reported.iter().map(Problem::severity).collect::<Vec<_>>()
     };
     assert_eq!(severities(), [Severity::Outage, Severity::Degraded]);
-    // The other one of `shop` has a proxy, which takes connections for an application that does not.
-    let beside = backends.open(&id("shop-2"));
-    beside.report(
+    // The sidecar of the other `shop` instance accepts connections, but its application does not.
+    let sidecar = tracker.open(&id("shop-2"));
+    sidecar.report(
         &[cluster("localhost:8080", &[("10.0.0.2", 8080, 0, 5)])],
         at(2),
     );
@@ -177,47 +176,47 @@ fn a_service_without_any_living_endpoint_is_an_outage() {
 }
 
 #[test]
-fn an_application_that_is_out_of_use_is_nobodys_outage() {
-    let index = index(&SITE.replacen("{port: 80,", "{port: 80, state: NotReady,", 1));
-    let backends = EndpointHealthTracker::default();
-    let beside = backends.open(&id("shop-1"));
-    beside.report(&[cluster("localhost:80", &[("10.0.0.1", 80, 0, 5)])], at(1));
-    assert_eq!(problems(&backends, &index), []);
+fn not_ready_inbound_is_not_reported() {
+    let index = index(&DATAPLANES.replacen("{port: 80,", "{port: 80, state: NotReady,", 1));
+    let tracker = EndpointHealthTracker::default();
+    let sidecar = tracker.open(&id("shop-1"));
+    sidecar.report(&[cluster("localhost:80", &[("10.0.0.1", 80, 0, 5)])], at(1));
+    assert_eq!(problems(&tracker, &index), []);
 }
 
 #[test]
-fn what_is_gone_is_forgotten() {
-    let (backends, mut index) = (EndpointHealthTracker::default(), site());
-    let gateway = backends.open(&id("gw-1"));
-    let dead = [cluster("cart", &[("10.0.0.3", 80, 0, 5)])];
-    gateway.report(&dead, at(1));
-    assert_eq!(problems(&backends, &index).len(), 1);
+fn stale_endpoints_are_dropped() {
+    let (tracker, mut index) = (EndpointHealthTracker::default(), default_index());
+    let gateway = tracker.open(&id("gw-1"));
+    let failing = [cluster("cart", &[("10.0.0.3", 80, 0, 5)])];
+    gateway.report(&failing, at(1));
+    assert_eq!(problems(&tracker, &index).len(), 1);
 
-    // Its Dataplane.
+    // The Dataplane is deleted.
     let key = torii_resource::ResourceKey::new("Dataplane", "default", "cart-1");
     index.apply([(key, None)]);
-    assert_eq!(problems(&backends, &index), []);
-    assert!(backends.of_service(&id("gw-1"), "cart").is_empty());
+    assert_eq!(problems(&tracker, &index), []);
+    assert!(tracker.for_service(&id("gw-1"), "cart").is_empty());
 
-    // Its cluster.
-    gateway.report(&dead, at(2));
+    // The cluster is removed.
+    gateway.report(&failing, at(2));
     assert!(gateway.report(&[cluster("other", &[])], at(3)));
-    assert!(backends.dead().is_empty());
+    assert!(tracker.unhealthy().is_empty());
 
-    // Who told of it; an older stream of the same proxy does not count.
-    let newer = backends.open(&id("gw-1"));
-    assert!(!gateway.report(&dead, at(4)) && !gateway.close());
-    assert!(newer.report(&dead, at(4)));
+    // The reporting stream closes. An older stream of the same proxy is ignored.
+    let newer = tracker.open(&id("gw-1"));
+    assert!(!gateway.report(&failing, at(4)) && !gateway.close());
+    assert!(newer.report(&failing, at(4)));
     drop(newer);
-    assert!(backends.dead().is_empty() && !backends.hears(&id("gw-1")));
+    assert!(tracker.unhealthy().is_empty() && !tracker.is_reporting(&id("gw-1")));
 }
 
 #[test]
-fn a_destination_is_explained_with_its_own_endpoints_alone() {
-    let backends = EndpointHealthTracker::default();
-    let observer = backends.open(&id("web"));
-    let asked = [("10.0.0.1", 80, 1, 0), ("10.0.0.2", 80, 1, 0)];
-    observer.report(&[cluster(SHOP, &asked)], at(0));
+fn explain_lists_only_endpoints_of_destination() {
+    let tracker = EndpointHealthTracker::default();
+    let observer = tracker.open(&id("web"));
+    let requests = [("10.0.0.1", 80, 1, 0), ("10.0.0.2", 80, 1, 0)];
+    observer.report(&[cluster(SHOP, &requests)], at(0));
     let listed = |address: &str| {
         let backend = BackendTrace {
             cluster: SHOP.to_owned(),
@@ -233,14 +232,16 @@ fn a_destination_is_explained_with_its_own_endpoints_alone() {
             },
             ..OutboundExplanation::default()
         };
-        fill_in_client(&mut explanation, &backends, &id("web"));
+        add_outbound_health(&mut explanation, &tracker, &id("web"));
         let OutboundOutcome::Sent { mut backends } = explanation.outcome else {
-            panic!("not sent")
+            panic!("expected a Sent outcome")
         };
         let addresses = backends.remove(0).addresses.into_iter();
-        addresses.map(|one| one.address).collect::<Vec<_>>()
+        addresses
+            .map(|endpoint| endpoint.address)
+            .collect::<Vec<_>>()
     };
     assert_eq!(listed("10.0.0.2:80"), ["10.0.0.2:80"]);
-    // Only Envoy knows the addresses of a name.
+    // Only Envoy knows what a hostname resolves to.
     assert_eq!(listed("shop.example.com:80").len(), 3);
 }

@@ -1,4 +1,5 @@
-//! Reports of every connected Envoy about the endpoints that it sends to. Work and memory follow what they send to.
+//! Tracks endpoint health per connected proxy. Work and memory are proportional to the endpoints
+//! that receive traffic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -16,179 +17,189 @@ use torii_render::service_of_cluster;
 
 use super::endpoint::{Counts, EndpointHealth, UnhealthyReason};
 
-/// Endpoints of one proxy that are remembered.
-const MOST: usize = 10_000;
-/// Time after which an endpoint that nobody asks is forgotten, unless it is dead.
-const SILENCE: SignedDuration = SignedDuration::from_hours(1);
-/// Interval of an Envoy's reports when it is the only one.
-const INTERVAL: Duration = Duration::from_secs(10);
-/// Addition to the interval for each other Envoy: Envoy 1.40 puts 61 kB into every report, whatever it has to tell.
-const EACH: Duration = Duration::from_millis(50);
+/// Maximum number of endpoints tracked per proxy.
+const MAX_ENDPOINTS_PER_PROXY: usize = 10_000;
+/// Idle time after which an endpoint is dropped, unless it is unhealthy.
+const IDLE_TTL: SignedDuration = SignedDuration::from_hours(1);
+/// Reporting interval when a single Envoy is connected.
+const BASE_REPORT_INTERVAL: Duration = Duration::from_secs(10);
+/// Added to the interval for each additional Envoy, because every report of Envoy 1.40 is at least
+/// 61 kB.
+const INTERVAL_PER_PROXY: Duration = Duration::from_millis(50);
 
-/// An endpoint as an Envoy knows it, in whichever of its clusters.
+/// Identifies an endpoint across all clusters of one Envoy.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct EndpointKey {
-    /// The service that is asked for there: behind a ZoneIngress one may be dead while others are not.
+    /// The destination service. Behind a ZoneIngress, one service can be unhealthy while others at
+    /// the same address are not.
     pub(crate) service: String,
-    /// Address of the endpoint.
     pub(crate) address: SocketAddr,
 }
 
-/// An endpoint that takes no connections of a proxy.
+/// An endpoint that a proxy cannot connect to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct UnhealthyEndpoint {
     pub(crate) proxy: ProxyId,
-    pub(crate) place: EndpointKey,
-    pub(crate) death: UnhealthyReason,
+    pub(crate) key: EndpointKey,
+    pub(crate) reason: UnhealthyReason,
 }
 
-/// Whether backends answer. Cheap to clone: all clones share what is known.
+/// Endpoint health as reported by all proxies. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EndpointHealthTracker(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// Number of streams that there ever were.
-    streams: u64,
-    proxies: BTreeMap<ProxyId, Told>,
+    /// Id of the most recently opened stream.
+    last_stream_id: u64,
+    proxies: BTreeMap<ProxyId, ProxyEndpoints>,
 }
 
-/// Reports of the newest stream of a proxy.
+/// State reported on a proxy's newest stream.
 #[derive(Debug, Default)]
-struct Told {
+struct ProxyEndpoints {
     stream: u64,
     endpoints: BTreeMap<EndpointKey, EndpointHealth>,
-    /// Dead endpoints, and why.
-    dead: BTreeMap<EndpointKey, UnhealthyReason>,
+    unhealthy: BTreeMap<EndpointKey, UnhealthyReason>,
 }
 
-/// Takes the reports of one stream. What it told is forgotten with it.
+/// Records the reports of one stream. Dropping it discards them.
 #[derive(Debug)]
 pub(crate) struct ReportObserver {
-    backends: EndpointHealthTracker,
+    tracker: EndpointHealthTracker,
     id: ProxyId,
     stream: u64,
 }
 
 impl EndpointHealthTracker {
-    /// An Envoy begins to tell; of several streams of one proxy the newest counts.
+    /// Starts tracking a stream. It replaces any earlier stream of the same proxy.
     pub(crate) fn open(&self, id: &ProxyId) -> ReportObserver {
         let mut state = self.lock();
-        state.streams += 1;
-        let stream = state.streams;
-        let told = Told {
+        state.last_stream_id += 1;
+        let stream = state.last_stream_id;
+        let reported = ProxyEndpoints {
             stream,
-            ..Told::default()
+            ..ProxyEndpoints::default()
         };
-        state.proxies.insert(id.clone(), told);
+        state.proxies.insert(id.clone(), reported);
         ReportObserver {
-            backends: self.clone(),
+            tracker: self.clone(),
             id: id.clone(),
             stream,
         }
     }
 
-    /// Interval at which an Envoy that begins now is to report.
+    /// Returns the reporting interval for a newly connected Envoy.
     pub(crate) fn interval(&self) -> Duration {
         let others = self.lock().proxies.len().saturating_sub(1);
-        INTERVAL + EACH * u32::try_from(others).unwrap_or(u32::MAX)
+        BASE_REPORT_INTERVAL + INTERVAL_PER_PROXY * u32::try_from(others).unwrap_or(u32::MAX)
     }
 
-    /// All endpoints that are dead for anybody.
-    pub(crate) fn dead(&self) -> Vec<UnhealthyEndpoint> {
+    /// Returns all endpoints that any proxy reports as unhealthy.
+    pub(crate) fn unhealthy(&self) -> Vec<UnhealthyEndpoint> {
         let state = self.lock();
-        let all = state.proxies.iter().flat_map(|(proxy, told)| {
-            told.dead.iter().map(|(place, death)| UnhealthyEndpoint {
-                proxy: proxy.clone(),
-                place: place.clone(),
-                death: *death,
-            })
+        let all = state.proxies.iter().flat_map(|(proxy, reported)| {
+            reported
+                .unhealthy
+                .iter()
+                .map(|(key, reason)| UnhealthyEndpoint {
+                    proxy: proxy.clone(),
+                    key: key.clone(),
+                    reason: *reason,
+                })
         });
         all.collect()
     }
 
-    /// Forgets what is no endpoint any more.
-    pub(crate) fn forget(&self, gone: &UnhealthyEndpoint) {
-        if let Some(told) = self.lock().proxies.get_mut(&gone.proxy) {
-            told.endpoints.remove(&gone.place);
-            told.dead.remove(&gone.place);
+    /// Drops an endpoint that no longer exists.
+    pub(crate) fn remove(&self, endpoint: &UnhealthyEndpoint) {
+        if let Some(reported) = self.lock().proxies.get_mut(&endpoint.proxy) {
+            reported.endpoints.remove(&endpoint.key);
+            reported.unhealthy.remove(&endpoint.key);
         }
     }
 
-    /// Health of a service's endpoints as a proxy has told it, by address.
-    pub(crate) fn of_service(
+    /// Returns the health of a service's endpoints as reported by one proxy.
+    pub(crate) fn for_service(
         &self,
         id: &ProxyId,
         service: &str,
     ) -> BTreeMap<SocketAddr, EndpointHealth> {
         let state = self.lock();
-        let told = state.proxies.get(id).into_iter();
-        let endpoints = told.flat_map(|told| &told.endpoints);
+        let reported = state.proxies.get(id).into_iter();
+        let endpoints = reported.flat_map(|reported| &reported.endpoints);
         endpoints
-            .filter(|(place, _)| place.service == service)
-            .map(|(place, endpoint)| (place.address, endpoint.clone()))
+            .filter(|(key, _)| key.service == service)
+            .map(|(key, endpoint)| (key.address, endpoint.clone()))
             .collect()
     }
 
-    /// Whether a proxy tells anything.
-    pub(crate) fn hears(&self, id: &ProxyId) -> bool {
+    /// Returns whether a proxy has an open load reporting stream.
+    pub(crate) fn is_reporting(&self, id: &ProxyId) -> bool {
         self.lock().proxies.contains_key(id)
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // Whole after every statement, so a panic elsewhere does not matter.
+        // The state is consistent after every statement, so poisoning can be ignored.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl ReportObserver {
-    /// Takes a report in; whether others are dead now.
+    /// Records a report. Returns whether the set of unhealthy endpoints changed.
     pub(crate) fn report(&self, clusters: &[ClusterStats], now: Timestamp) -> bool {
-        let mut state = self.backends.lock();
-        let told = state.proxies.get_mut(&self.id);
-        let Some(told) = told.filter(|told| told.stream == self.stream) else {
+        let mut state = self.tracker.lock();
+        let reported = state.proxies.get_mut(&self.id);
+        let Some(reported) = reported.filter(|reported| reported.stream == self.stream) else {
             return false;
         };
-        // Envoy names every cluster that it has, and of their endpoints those that there is anything to tell of.
-        let there = clusters.iter();
-        let there: BTreeSet<&str> = there
-            .map(|one| service_of_cluster(&one.cluster_name))
+        // Envoy lists all of its clusters, but only the endpoints that had activity.
+        let services = clusters.iter();
+        let services: BTreeSet<&str> = services
+            .map(|cluster| service_of_cluster(&cluster.cluster_name))
             .collect();
-        told.endpoints.retain(|place, endpoint| {
-            let heard = endpoint.heard();
-            let heard = heard.is_some_and(|at| now.duration_since(at) < SILENCE);
-            there.contains(&*place.service) && (heard || endpoint.dead().is_some())
+        reported.endpoints.retain(|key, endpoint| {
+            let recent = endpoint.last_activity();
+            let recent = recent.is_some_and(|at| now.duration_since(at) < IDLE_TTL);
+            services.contains(&*key.service) && (recent || endpoint.unhealthy_reason().is_some())
         });
         let mut all: BTreeMap<EndpointKey, Counts> = BTreeMap::new();
-        for (place, counts) in clusters.iter().flat_map(counted) {
-            all.entry(place).or_default().add(counts);
+        for (key, counts) in clusters.iter().flat_map(endpoint_counts) {
+            all.entry(key).or_default().add(counts);
         }
-        // Envoy says nothing of those of which there is nothing to tell.
-        for (place, endpoint) in &mut told.endpoints {
-            if !all.contains_key(place) {
-                endpoint.count(Counts::default(), now);
+        // An endpoint that is not listed had no activity.
+        for (key, endpoint) in &mut reported.endpoints {
+            if !all.contains_key(key) {
+                endpoint.record(Counts::default(), now);
             }
         }
-        for (place, counts) in all {
-            if told.endpoints.len() < MOST || told.endpoints.contains_key(&place) {
-                told.endpoints.entry(place).or_default().count(counts, now);
+        for (key, counts) in all {
+            if reported.endpoints.len() < MAX_ENDPOINTS_PER_PROXY
+                || reported.endpoints.contains_key(&key)
+            {
+                reported
+                    .endpoints
+                    .entry(key)
+                    .or_default()
+                    .record(counts, now);
             }
         }
-        let dead = told.endpoints.iter();
-        let dead = dead.filter_map(|(place, one)| Some((place.clone(), one.dead()?)));
-        let dead: BTreeMap<_, _> = dead.collect();
-        let changed = dead != told.dead;
-        told.dead = dead;
+        let unhealthy = reported.endpoints.iter();
+        let unhealthy = unhealthy
+            .filter_map(|(key, endpoint)| Some((key.clone(), endpoint.unhealthy_reason()?)));
+        let unhealthy: BTreeMap<_, _> = unhealthy.collect();
+        let changed = unhealthy != reported.unhealthy;
+        reported.unhealthy = unhealthy;
         changed
     }
 
-    /// The stream ends; whether anybody was dead for it.
+    /// Discards the stream's state. Returns whether it had any unhealthy endpoints.
     pub(crate) fn close(&self) -> bool {
-        let mut state = self.backends.lock();
-        let told = state.proxies.get(&self.id);
-        let newest = told.is_some_and(|told| told.stream == self.stream);
-        let told = newest.then(|| state.proxies.remove(&self.id)).flatten();
-        told.is_some_and(|told| !told.dead.is_empty())
+        let mut state = self.tracker.lock();
+        let reported = state.proxies.get(&self.id);
+        let newest = reported.is_some_and(|reported| reported.stream == self.stream);
+        let reported = newest.then(|| state.proxies.remove(&self.id)).flatten();
+        reported.is_some_and(|reported| !reported.unhealthy.is_empty())
     }
 }
 
@@ -198,34 +209,34 @@ impl Drop for ReportObserver {
     }
 }
 
-/// Counts that a report has for the endpoints of a cluster.
-fn counted(cluster: &ClusterStats) -> impl Iterator<Item = (EndpointKey, Counts)> {
+/// Returns the counts of each endpoint in a cluster's report.
+fn endpoint_counts(cluster: &ClusterStats) -> impl Iterator<Item = (EndpointKey, Counts)> {
     let localities = cluster.upstream_locality_stats.iter();
     let endpoints = localities.flat_map(|locality| &locality.upstream_endpoint_stats);
     endpoints.filter_map(|endpoint| {
-        let place = EndpointKey {
+        let key = EndpointKey {
             service: service_of_cluster(&cluster.cluster_name).to_owned(),
             address: address(endpoint)?,
         };
         let counts = Counts {
-            answered: endpoint.total_successful_requests,
+            succeeded: endpoint.total_successful_requests,
             failed: endpoint.total_error_requests,
             sent: endpoint.total_issued_requests,
-            open: endpoint.total_requests_in_progress,
-            unreported: ExtraEndpointStats::of(endpoint),
+            in_flight: endpoint.total_requests_in_progress,
+            extra: ExtraEndpointStats::from_report(endpoint),
         };
-        Some((place, counts))
+        Some((key, counts))
     })
 }
 
-/// None: a socket file, as of access logs.
+/// Returns `None` for a Unix socket, such as the access log sink.
 fn address(endpoint: &UpstreamEndpointStats) -> Option<SocketAddr> {
-    let Some(Address::SocketAddress(at)) = endpoint.address.as_ref()?.address.as_ref() else {
+    let Some(Address::SocketAddress(socket)) = endpoint.address.as_ref()?.address.as_ref() else {
         return None;
     };
-    let Some(PortSpecifier::PortValue(port)) = at.port_specifier else {
+    let Some(PortSpecifier::PortValue(port)) = socket.port_specifier else {
         return None;
     };
     let port = u16::try_from(port).ok()?;
-    Some(SocketAddr::new(at.address.parse().ok()?, port))
+    Some(SocketAddr::new(socket.address.parse().ok()?, port))
 }

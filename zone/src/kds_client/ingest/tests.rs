@@ -2,7 +2,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use torii_kds::WireKey;
 use torii_kds::fencing::FenceState;
-use torii_kds::kuma::own_type;
+use torii_kds::kuma::restore_type;
 use torii_kds::receiver::{InvalidResource, Transaction, TypeChange};
 use torii_mesh::ProxyId;
 use torii_resource::kinds::{Dataplane, MeshGateway, ZoneEgress, ZoneIngress};
@@ -10,7 +10,7 @@ use torii_resource::meta::label;
 use torii_resource::{Kind, KindName, Resource};
 use torii_store::{Op, Store};
 
-use super::{IntakePlan, PendingFenceState, accept_global, conflicts, plan, settle};
+use super::{IngestPlan, PendingFenceState, accept_global, conflicts, flush_checkpoint, plan};
 use crate::storage::replica;
 use crate::testing::TestZone;
 
@@ -18,10 +18,10 @@ fn gateway(name: &str) -> Resource {
     Resource::new::<MeshGateway>("default", name, &<MeshGateway as Kind>::Spec::default())
 }
 
-fn copy(name: &str) -> Resource {
-    let mut copy = gateway(name);
-    copy.labels.insert("kuma.io/origin", "global");
-    copy
+fn from_global(name: &str) -> Resource {
+    let mut resource = gateway(name);
+    resource.labels.insert("kuma.io/origin", "global");
+    resource
 }
 
 fn kind() -> KindName {
@@ -40,15 +40,15 @@ fn transaction(upserts: &[&str], removals: &[&str]) -> Transaction {
     };
     Transaction {
         types: BTreeMap::from([(kind(), change)]),
-        memory: FenceState {
-            mark: Some("a/1/9".parse().unwrap()),
+        fence_state: FenceState {
+            checkpoint: Some("a/1/9".parse().unwrap()),
             accepted_once: false,
         },
         ..Transaction::default()
     }
 }
 
-async fn store(resources: Vec<Resource>) -> TestZone {
+async fn zone_with(resources: Vec<Resource>) -> TestZone {
     let zone = TestZone::new().await;
     let changes = resources
         .into_iter()
@@ -58,172 +58,191 @@ async fn store(resources: Vec<Resource>) -> TestZone {
     zone
 }
 
-/// Name, and whether it is removed, of every change.
-fn summary(plan: &IntakePlan) -> Vec<(&str, bool)> {
+/// Returns the name of each changed resource and whether it is deleted.
+fn summary(plan: &IngestPlan) -> Vec<(&str, bool)> {
     let changes = plan.proposals.iter().flat_map(|proposal| &proposal.changes);
     changes
         .map(|change| (change.key.name.as_str(), change.op == Op::Delete))
         .collect()
 }
 
-fn told(store: &Store, transaction: &Transaction) -> IntakePlan {
+fn plan_for(store: &Store, transaction: &Transaction) -> IngestPlan {
     plan(&store.view(), transaction)
 }
 
 #[tokio::test]
-async fn what_the_global_sends_becomes_copies_and_the_memory_goes_with_them() {
-    let zone = store(vec![copy("b")]).await;
-    let plan = told(&zone.store, &transaction(&["a"], &["b"]));
+async fn transaction_is_stored_with_fence_state() {
+    let zone = zone_with(vec![from_global("b")]).await;
+    let plan = plan_for(&zone.store, &transaction(&["a"], &["b"]));
     assert_eq!(summary(&plan), [("a", false), ("b", true)]);
     let [proposal] = &plan.proposals[..] else {
         panic!()
     };
-    assert!(proposal.marks.contains_key(replica::MEMORY));
+    assert!(proposal.metadata.contains_key(replica::FENCE_STATE_KEY));
     let Op::Put { labels, .. } = &proposal.changes[0].op else {
         panic!()
     };
     assert_eq!(labels.get("kuma.io/origin"), Some("global"));
-    zone.end().await;
+    zone.shutdown().await;
 }
 
 #[tokio::test]
-async fn what_the_zone_has_already_is_not_written_again_but_the_memory_is() {
-    let zone = store(vec![copy("a")]).await;
-    let plan = told(&zone.store, &transaction(&["a"], &[]));
+async fn unchanged_resource_writes_only_fence_state() {
+    let zone = zone_with(vec![from_global("a")]).await;
+    let plan = plan_for(&zone.store, &transaction(&["a"], &[]));
     assert_eq!(summary(&plan), []);
-    assert!(plan.proposals[0].marks.contains_key(replica::MEMORY));
-    zone.end().await;
+    assert!(
+        plan.proposals[0]
+            .metadata
+            .contains_key(replica::FENCE_STATE_KEY)
+    );
+    zone.shutdown().await;
 }
 
-/// Else it would count as written by people, and stay when its proxy is lost.
+/// Otherwise it would be treated as operator-created and kept when its proxy disconnects.
 #[tokio::test]
-async fn what_a_proxy_had_brought_is_known_as_such_when_the_global_gives_it_back() {
-    let mut brought = [
+async fn recovered_resource_keeps_self_registration() {
+    let mut registered = [
         Resource::new::<Dataplane>("default", "a", &<Dataplane as Kind>::Spec::default()),
         Resource::new::<ZoneIngress>("", "b", &<ZoneIngress as Kind>::Spec::default()),
         Resource::new::<ZoneEgress>("", "c", &<ZoneEgress as Kind>::Spec::default()),
     ];
     let mut transaction = Transaction::default();
-    for own in &mut brought {
-        own.labels.insert(label::REGISTERED, "1");
-        let key = WireKey::new(&own.key.mesh, &own.key.name);
+    for resource in &mut registered {
+        resource.labels.insert(label::REGISTERED, "1");
+        let key = WireKey::new(&resource.key.mesh, &resource.key.name);
         let change = TypeChange {
             full: true,
-            upserts: BTreeMap::from([(key, own.clone())]),
+            upserts: BTreeMap::from([(key, resource.clone())]),
             ..TypeChange::default()
         };
-        transaction.types.insert(own_type(&own.key.kind), change);
+        transaction
+            .types
+            .insert(restore_type(&resource.key.kind), change);
     }
     let zone = TestZone::new().await;
-    let plan = told(&zone.store, &transaction);
+    let plan = plan_for(&zone.store, &transaction);
     let marks: BTreeSet<_> = plan
         .proposals
         .iter()
-        .flat_map(|it| it.marks.keys())
+        .flat_map(|proposal| proposal.metadata.keys())
         .collect();
-    for own in &brought {
-        let mark = replica::registration(&ProxyId::of(&own.key).unwrap());
+    for resource in &registered {
+        let mark = replica::registration_key(&ProxyId::from_key(&resource.key).unwrap());
         assert!(marks.contains(&mark), "{mark} is not in {marks:?}");
     }
-    zone.end().await;
+    zone.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_mark_that_brings_nothing_waits_for_what_comes_next() {
-    let zone = TestZone::following().await;
-    let to = |mark: &str| Transaction {
-        memory: FenceState {
-            mark: Some(mark.parse().unwrap()),
+async fn empty_checkpoint_is_deferred() {
+    let zone = TestZone::synced().await;
+    let checkpoint_only = |mark: &str| Transaction {
+        fence_state: FenceState {
+            checkpoint: Some(mark.parse().unwrap()),
             accepted_once: false,
         },
         ..Transaction::default()
     };
-    let plan = told(&zone.store, &to("cluster/1/9"));
+    let plan = plan_for(&zone.store, &checkpoint_only("cluster/1/9"));
     assert!(plan.proposals.is_empty());
-    assert_eq!(plan.passed.unwrap().to_string(), "cluster/1/5");
-    // What it is compared with later must be certain: another global, a restored one, and one that lost data.
+    assert_eq!(plan.stored_checkpoint.unwrap().to_string(), "cluster/1/5");
+    // Checkpoints of a different, restored or rolled-back global must be persisted, because fencing
+    // compares against them.
     for mark in ["other/1/9", "cluster/2/9", "cluster/1/4"] {
-        let plan = told(&zone.store, &to(mark));
-        assert!(plan.passed.is_none(), "{mark}");
+        let plan = plan_for(&zone.store, &checkpoint_only(mark));
+        assert!(plan.stored_checkpoint.is_none(), "{mark}");
         assert!(
-            plan.proposals[0].marks.contains_key(replica::MEMORY),
+            plan.proposals[0]
+                .metadata
+                .contains_key(replica::FENCE_STATE_KEY),
             "{mark}"
         );
     }
-    let plan = told(
+    let plan = plan_for(
         &zone.store,
         &Transaction {
             types: transaction(&["a"], &[]).types,
-            ..to("cluster/1/9")
+            ..checkpoint_only("cluster/1/9")
         },
     );
     assert_eq!(summary(&plan), [("a", false)]);
-    assert!(plan.proposals[0].marks.contains_key(replica::MEMORY));
+    assert!(
+        plan.proposals[0]
+            .metadata
+            .contains_key(replica::FENCE_STATE_KEY)
+    );
     accept_global(&zone.store).await.unwrap();
-    assert!(told(&zone.store, &to("cluster/1/9")).passed.is_none());
-    zone.end().await;
+    assert!(
+        plan_for(&zone.store, &checkpoint_only("cluster/1/9"))
+            .stored_checkpoint
+            .is_none()
+    );
+    zone.shutdown().await;
 }
 
 #[tokio::test]
-async fn between_two_streams_the_store_knows_how_far_the_global_was_followed() {
-    let zone = TestZone::following().await;
-    let known = |mark: &str| {
+async fn flush_persists_deferred_checkpoint() {
+    let zone = TestZone::synced().await;
+    let pending_at = |mark: &str| {
         PendingFenceState::new(Some(FenceState {
-            mark: Some(mark.parse().unwrap()),
+            checkpoint: Some(mark.parse().unwrap()),
             accepted_once: false,
         }))
     };
-    let stored = || replica::memory(&zone.store.view()).unwrap();
-    let mark = || stored().mark.unwrap().to_string();
-    settle(&zone.store, &PendingFenceState::default())
+    let stored = || replica::fence_state(&zone.store.view()).unwrap();
+    let mark = || stored().checkpoint.unwrap().to_string();
+    flush_checkpoint(&zone.store, &PendingFenceState::default())
         .await
         .unwrap();
     assert_eq!(mark(), "cluster/1/5");
-    let unstored = known("cluster/1/9");
-    settle(&zone.store, &unstored).await.unwrap();
+    let pending = pending_at("cluster/1/9");
+    flush_checkpoint(&zone.store, &pending).await.unwrap();
     assert_eq!(mark(), "cluster/1/9");
-    assert!(unstored.borrow().is_none());
-    // An operator's word is not written over.
+    assert!(pending.borrow().is_none());
+    // An operator's approval is not overwritten.
     accept_global(&zone.store).await.unwrap();
-    settle(&zone.store, &known("cluster/1/10")).await.unwrap();
+    flush_checkpoint(&zone.store, &pending_at("cluster/1/10"))
+        .await
+        .unwrap();
     assert_eq!(mark(), "cluster/1/9");
     assert!(stored().accepted_once);
-    zone.end().await;
+    zone.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_resource_of_the_zone_is_neither_replaced_nor_removed() {
-    let zone = store(vec![gateway("mine")]).await;
-    let plan = told(&zone.store, &transaction(&["mine", "a"], &[]));
+async fn zone_resource_is_not_replaced_or_removed() {
+    let zone = zone_with(vec![gateway("mine")]).await;
+    let plan = plan_for(&zone.store, &transaction(&["mine", "a"], &[]));
     assert_eq!(summary(&plan), [("a", false)]);
     assert!(
-        plan.refused[0].to_string().contains("mine"),
+        plan.rejected[0].to_string().contains("mine"),
         "{:?}",
-        plan.refused
+        plan.rejected
     );
-    let plan = told(&zone.store, &transaction(&[], &["mine"]));
+    let plan = plan_for(&zone.store, &transaction(&[], &["mine"]));
     assert_eq!(summary(&plan), []);
-    zone.end().await;
+    zone.shutdown().await;
 }
 
-fn refused(name: &str) -> InvalidResource {
-    super::refusal(&kind(), &WireKey::new("default", name), "taken")
+fn conflict(name: &str) -> InvalidResource {
+    super::invalid_resource(&kind(), &WireKey::new("default", name), "taken")
 }
 
 #[test]
-fn a_conflict_is_shown_until_the_global_says_something_new_about_it() {
-    let known = BTreeSet::from([refused("a")]);
+fn conflict_is_kept_until_resource_is_updated() {
+    let previous = BTreeSet::from([conflict("a")]);
     let after = |transaction: &Transaction, new: &[&str]| {
         conflicts(
-            &known,
+            &previous,
             transaction,
-            new.iter().map(|name| refused(name)).collect(),
+            new.iter().map(|name| conflict(name)).collect(),
         )
     };
     let other = transaction(&["b"], &[]);
     assert_eq!(
         after(&other, &["b"]),
-        BTreeSet::from([refused("a"), refused("b")])
+        BTreeSet::from([conflict("a"), conflict("b")])
     );
     assert_eq!(after(&transaction(&["a"], &[]), &[]), BTreeSet::new());
     assert_eq!(after(&transaction(&[], &["a"]), &[]), BTreeSet::new());
@@ -233,11 +252,11 @@ fn a_conflict_is_shown_until_the_global_says_something_new_about_it() {
 }
 
 #[tokio::test]
-async fn an_operator_lets_the_next_global_through_whatever_the_memory_is() {
-    let zone = TestZone::following().await;
+async fn accept_global_sets_approval_and_keeps_checkpoint() {
+    let zone = TestZone::synced().await;
     accept_global(&zone.store).await.unwrap();
-    let memory = replica::memory(&zone.store.view()).unwrap();
-    assert!(memory.accepted_once);
-    assert_eq!(memory.mark.unwrap().to_string(), "cluster/1/5");
-    zone.end().await;
+    let fence = replica::fence_state(&zone.store.view()).unwrap();
+    assert!(fence.accepted_once);
+    assert_eq!(fence.checkpoint.unwrap().to_string(), "cluster/1/5");
+    zone.shutdown().await;
 }

@@ -1,6 +1,6 @@
 use torii_proto::torii::status::v1::{ProxyReport, ZoneReport};
 
-use super::Teller;
+use super::ReportBuilder;
 use crate::proxies::inventory::InventoryDelta;
 use crate::testing::id;
 
@@ -12,7 +12,7 @@ fn zone(revision: u64) -> ZoneReport {
     }
 }
 
-fn settled() -> ProxyReport {
+fn in_sync() -> ProxyReport {
     ProxyReport {
         id: "default/gw".to_owned(),
         connected: true,
@@ -21,29 +21,29 @@ fn settled() -> ProxyReport {
 }
 
 #[test]
-fn the_first_report_is_full_and_later_ones_name_only_what_changed() {
-    let mut teller = Teller::default();
+fn first_report_is_full_and_later_reports_are_deltas() {
+    let mut builder = ReportBuilder::default();
     let all = InventoryDelta {
         full: true,
-        reports: vec![settled()],
+        reports: vec![in_sync()],
         ..InventoryDelta::default()
     };
-    let first = teller.next(zone(4), all).unwrap();
+    let first = builder.next(zone(4), all).unwrap();
     assert!(first.full);
     assert_eq!(first.proxies[0].acknowledged, 4);
-    assert_eq!(teller.next(zone(4), InventoryDelta::default()), None);
+    assert_eq!(builder.next(zone(4), InventoryDelta::default()), None);
 
-    let second = teller.next(zone(5), InventoryDelta::default()).unwrap();
+    let second = builder.next(zone(5), InventoryDelta::default()).unwrap();
     assert!(
         !second.full && second.proxies.is_empty(),
-        "a settled proxy moves on with its zone"
+        "an in-sync proxy is implicitly at the zone's revision"
     );
 
-    let left = InventoryDelta {
-        gone: vec![id("gw")],
+    let removal = InventoryDelta {
+        removed: vec![id("gw")],
         ..InventoryDelta::default()
     };
-    let third = teller.next(zone(5), left).unwrap();
-    assert_eq!(third.gone, ["default/gw"]);
+    let third = builder.next(zone(5), removal).unwrap();
+    assert_eq!(third.removed, ["default/gw"]);
     assert_eq!((second.sequence, third.sequence), (2, 3));
 }

@@ -1,4 +1,4 @@
-//! PURE: which proxy has which certificate, and when it needs another (mesh-traffic §1.5).
+//! Caches issued certificates and schedules their renewal (mesh-traffic §1.5).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,111 +12,113 @@ use super::IssuedIdentity;
 use super::mesh_cas::Signer;
 use super::spec::CertificateSpec;
 
-/// After this a proxy that got nothing is tried again.
-const AGAIN: Duration = Duration::from_secs(30);
+/// Delay before a failed or skipped renewal is retried.
+const RETRY_DELAY: Duration = Duration::from_secs(30);
 
-/// Certificates that were issued, and when proxies need new ones.
+/// Issued certificates and their renewal times.
 #[derive(Default)]
 pub(super) struct CertificateTable {
-    issued: BTreeMap<ProxyId, Issued>,
-    /// Time at which each proxy needs a new certificate: each once.
+    issued: BTreeMap<ProxyId, CacheEntry>,
+    /// Next renewal time of each proxy.
     due: BTreeMap<ProxyId, Timestamp>,
-    order: BTreeSet<(Timestamp, ProxyId)>,
+    schedule: BTreeSet<(Timestamp, ProxyId)>,
 }
 
-struct Issued {
-    want: CertificateSpec,
+struct CacheEntry {
+    spec: CertificateSpec,
     signer: Signer,
     identity: Arc<IssuedIdentity>,
-    renew: Timestamp,
+    renew_at: Timestamp,
 }
 
 impl CertificateTable {
-    /// Certificate of a proxy, if it is what it is to have and not due for renewal.
-    pub(super) fn fitting(
+    /// Returns a proxy's certificate if it matches `spec` and `signer` and is not due for renewal.
+    pub(super) fn get_valid(
         &self,
         id: &ProxyId,
-        want: &CertificateSpec,
+        spec: &CertificateSpec,
         signer: &Signer,
         now: Timestamp,
     ) -> Option<Arc<IssuedIdentity>> {
         let issued = self.issued.get(id)?;
-        let fits = issued.want == *want && issued.signer.is(signer) && now < issued.renew;
-        fits.then(|| Arc::clone(&issued.identity))
+        let is_valid =
+            issued.spec == *spec && issued.signer.is_same(signer) && now < issued.renew_at;
+        is_valid.then(|| Arc::clone(&issued.identity))
     }
 
-    /// Certificate that a proxy was issued last.
+    /// Returns the certificate most recently issued to a proxy.
     pub(super) fn last(&self, id: &ProxyId) -> Option<Arc<IssuedIdentity>> {
         self.issued
             .get(id)
             .map(|issued| Arc::clone(&issued.identity))
     }
 
-    /// A proxy has got a certificate: the next is due after four fifths of its lifetime.
-    pub(super) fn issued(
+    /// Records a new certificate and schedules its renewal at 80% of its lifetime.
+    pub(super) fn record_issued(
         &mut self,
         id: &ProxyId,
-        want: CertificateSpec,
+        spec: CertificateSpec,
         signer: Signer,
         identity: Arc<IssuedIdentity>,
     ) {
-        let renew = after(identity.issued_at, want.lifetime / 5 * 4);
-        self.set_due(id, renew);
-        let issued = Issued {
-            want,
+        let renew_at = saturating_add(identity.issued_at, spec.lifetime / 5 * 4);
+        self.set_due(id, renew_at);
+        let issued = CacheEntry {
+            spec,
             signer,
             identity,
-            renew,
+            renew_at,
         };
         self.issued.insert(id.clone(), issued);
     }
 
-    /// A proxy has got none: it is tried again, also if nothing changes.
-    pub(super) fn failed(&mut self, id: &ProxyId, now: Timestamp) {
-        self.set_due(id, after(now, AGAIN));
+    /// Schedules a retry after issuing failed.
+    pub(super) fn record_failure(&mut self, id: &ProxyId, now: Timestamp) {
+        self.set_due(id, saturating_add(now, RETRY_DELAY));
     }
 
-    /// Nothing is known of a proxy any more.
+    /// Removes a proxy's certificate and renewal time.
     pub(super) fn forget(&mut self, id: &ProxyId) {
         self.issued.remove(id);
         if let Some(due) = self.due.remove(id) {
-            self.order.remove(&(due, id.clone()));
+            self.schedule.remove(&(due, id.clone()));
         }
     }
 
-    /// Time at which the next proxy needs a certificate.
+    /// Returns the earliest renewal time.
     pub(super) fn next_due(&self) -> Option<Timestamp> {
-        self.order.first().map(|(due, _)| *due)
+        self.schedule.first().map(|(due, _)| *due)
     }
 
-    /// The proxies that need a certificate now; each is told again after a while, unless it gets one.
+    /// Returns the proxies that are due for renewal, and schedules a retry in case they are not
+    /// renewed.
     pub(super) fn take_due(&mut self, now: Timestamp) -> Vec<ProxyId> {
         let due: Vec<ProxyId> = self
-            .order
+            .schedule
             .iter()
             .take_while(|(due, _)| *due <= now)
             .map(|(_, id)| id.clone())
             .collect();
         for id in &due {
-            self.set_due(id, after(now, AGAIN));
+            self.set_due(id, saturating_add(now, RETRY_DELAY));
         }
         due
     }
 
-    /// The proxies that have a certificate.
+    /// Returns the proxies that have a certificate.
     pub(super) fn proxies(&self) -> BTreeSet<ProxyId> {
         self.issued.keys().cloned().collect()
     }
 
     fn set_due(&mut self, id: &ProxyId, due: Timestamp) {
-        if let Some(before) = self.due.insert(id.clone(), due) {
-            self.order.remove(&(before, id.clone()));
+        if let Some(previous) = self.due.insert(id.clone(), due) {
+            self.schedule.remove(&(previous, id.clone()));
         }
-        self.order.insert((due, id.clone()));
+        self.schedule.insert((due, id.clone()));
     }
 }
 
-/// The end of time for what would be after it.
-fn after(time: Timestamp, duration: Duration) -> Timestamp {
+/// Adds `duration` to `time`, saturating at the maximum timestamp.
+fn saturating_add(time: Timestamp, duration: Duration) -> Timestamp {
     time.saturating_add(duration).unwrap_or(Timestamp::MAX)
 }

@@ -1,6 +1,4 @@
-//! The authorities of meshes, as the Secrets of a state have them. Read again only when their bytes differ.
-//!
-//! PURE but for a log line: a state in, authorities out.
+//! Loads mesh CAs from their Secrets and caches them until the Secret contents change.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,140 +13,142 @@ use torii_resource::kinds::Mesh;
 use torii_resource::mesh_ca::{self, CaBackend, CaDataSource};
 use torii_store::View;
 
-/// An authority that can sign.
+/// A mesh CA that can sign certificates.
 #[derive(Clone)]
 pub(super) struct Signer {
     pub(super) ca: Arc<MeshCa>,
 }
 
 impl Signer {
-    /// Whether both are the same authority, read once.
-    pub(super) fn is(&self, other: &Self) -> bool {
+    /// Returns whether both refer to the same loaded CA.
+    pub(super) fn is_same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.ca, &other.ca)
     }
 }
 
-/// Authorities of all meshes with mTLS, as far as they are known.
+/// Cached CAs of meshes with mTLS.
 #[derive(Default)]
 pub(super) struct MeshCaCache {
-    meshes: BTreeMap<String, ReadAuthority>,
+    meshes: BTreeMap<String, CachedCa>,
 }
 
-/// Certificate and key as they are stored; `None`: not there.
+/// The stored certificate and key. `None` if missing.
 type Material = (Option<Bytes>, Option<Bytes>);
 
-/// The authority of a mesh, read from the `material`.
-struct ReadAuthority {
+/// The result of loading a mesh CA from `material`.
+struct CachedCa {
     material: Material,
     signer: Option<Signer>,
-    fault: Option<String>,
+    error: Option<String>,
 }
 
 impl MeshCaCache {
-    /// The authority that signs for a mesh in this state.
+    /// Returns the signer of a mesh, if it has a usable CA.
     pub(super) fn signer(&mut self, view: &View, mesh: &str) -> Option<Signer> {
-        self.of(view, mesh)?.signer.clone()
+        self.refresh(view, mesh)?.signer.clone()
     }
 
-    /// Why authorities cannot sign in this state, by mesh. Those with a fault are read again: whoever would need them may be away,
-    /// or need them no more.
-    pub(super) fn faults(&mut self, view: &View) -> BTreeMap<String, String> {
-        let is_there = |mesh: &str| view.get(&ResourceKey::of::<Mesh>("", mesh)).is_some();
-        self.meshes.retain(|mesh, _| is_there(mesh));
-        let at_fault = self.meshes.iter().filter(|(_, one)| one.fault.is_some());
-        let at_fault: Vec<String> = at_fault.map(|(mesh, _)| mesh.clone()).collect();
-        for mesh in &at_fault {
-            self.of(view, mesh);
+    /// Returns the error of each unusable CA, by mesh. Failed CAs are reloaded first, because no
+    /// proxy may have requested them since they were fixed.
+    pub(super) fn errors(&mut self, view: &View) -> BTreeMap<String, String> {
+        let exists = |mesh: &str| view.get(&ResourceKey::of::<Mesh>("", mesh)).is_some();
+        self.meshes.retain(|mesh, _| exists(mesh));
+        let failed = self
+            .meshes
+            .iter()
+            .filter(|(_, entry)| entry.error.is_some());
+        let failed: Vec<String> = failed.map(|(mesh, _)| mesh.clone()).collect();
+        for mesh in &failed {
+            self.refresh(view, mesh);
         }
-        let faults = self.meshes.iter();
-        faults
-            .filter_map(|(mesh, known)| Some((mesh.clone(), known.fault.clone()?)))
+        let errors = self.meshes.iter();
+        errors
+            .filter_map(|(mesh, cached)| Some((mesh.clone(), cached.error.clone()?)))
             .collect()
     }
 
-    /// Authority of a mesh, brought up to this state; `None`: the mesh has no mTLS.
-    fn of(&mut self, view: &View, mesh: &str) -> Option<&ReadAuthority> {
+    /// Refreshes and returns a mesh's cache entry, or `None` if the mesh has no mTLS.
+    fn refresh(&mut self, view: &View, mesh: &str) -> Option<&CachedCa> {
         let stored = view.get(&ResourceKey::of::<Mesh>("", mesh));
         let spec = stored.and_then(|stored| stored.decode::<Mesh>().ok());
-        let Some(backend) = spec.as_ref().and_then(mesh_ca::enabled) else {
+        let Some(backend) = spec.as_ref().and_then(mesh_ca::enabled_backend) else {
             self.meshes.remove(mesh);
             return None;
         };
-        let known = self.meshes.remove(mesh);
-        let known = match mesh_ca::authority(mesh, 0, backend) {
-            Ok(authority) => bring_up(view, mesh, &authority, known),
-            Err(violations) => unusable(mesh, violations.to_string(), known),
+        let cached = self.meshes.remove(mesh);
+        let cached = match mesh_ca::parse_backend(mesh, 0, backend) {
+            Ok(ca_backend) => load(view, mesh, &ca_backend, cached),
+            Err(violations) => unusable(mesh, violations.to_string(), cached),
         };
-        Some(self.meshes.entry(mesh.to_owned()).or_insert(known))
+        Some(self.meshes.entry(mesh.to_owned()).or_insert(cached))
     }
 }
 
-/// The authority as the state has it: as known, if its bytes are the same.
-fn bring_up(
-    view: &View,
-    mesh: &str,
-    authority: &CaBackend,
-    known: Option<ReadAuthority>,
-) -> ReadAuthority {
+/// Loads a CA, reusing `cached` if the certificate and key are unchanged.
+fn load(view: &View, mesh: &str, ca_backend: &CaBackend, cached: Option<CachedCa>) -> CachedCa {
     let material = (
-        bytes(view, &authority.certificate),
-        bytes(view, &authority.key),
+        source_bytes(view, &ca_backend.certificate),
+        source_bytes(view, &ca_backend.key),
     );
-    if let Some(known) = known.filter(|known| known.material == material) {
-        return known;
+    if let Some(cached) = cached.filter(|cached| cached.material == material) {
+        return cached;
     }
-    let read = read(authority, &material);
-    if let Err(fault) = &read {
-        tracing::warn!(mesh, fault, "the mesh's proxies get no new certificates");
+    let result = parse_ca(ca_backend, &material);
+    if let Err(reason) = &result {
+        tracing::warn!(
+            mesh,
+            error = reason,
+            "mesh CA is unusable; cannot issue workload certificates"
+        );
     }
-    ReadAuthority {
-        fault: read.as_ref().err().cloned(),
-        signer: read.ok(),
+    CachedCa {
+        error: result.as_ref().err().cloned(),
+        signer: result.ok(),
         material,
     }
 }
 
-/// A Mesh that describes no authority: it came by KDS, or with `skipValidation`.
-fn unusable(mesh: &str, reason: String, known: Option<ReadAuthority>) -> ReadAuthority {
-    let told = known.is_some_and(|known| known.fault.as_ref() == Some(&reason));
-    if !told {
+/// Returns the entry for a Mesh with invalid CA settings, which can arrive over KDS or with
+/// `skipValidation`.
+fn unusable(mesh: &str, reason: String, cached: Option<CachedCa>) -> CachedCa {
+    let already_logged = cached.is_some_and(|cached| cached.error.as_ref() == Some(&reason));
+    if !already_logged {
         tracing::warn!(
             mesh,
-            fault = reason,
-            "the mesh's proxies get no new certificates"
+            error = reason,
+            "mesh CA is unusable; cannot issue workload certificates"
         );
     }
-    ReadAuthority {
+    CachedCa {
         material: (None, None),
         signer: None,
-        fault: Some(reason),
+        error: Some(reason),
     }
 }
 
-fn read(authority: &CaBackend, (certificate, key): &Material) -> Result<Signer, String> {
-    let missing = |source: &CaDataSource| format!("{source} is not there");
+fn parse_ca(ca_backend: &CaBackend, (certificate, key): &Material) -> Result<Signer, String> {
+    let missing = |source: &CaDataSource| format!("{source} not found");
     let certificate = certificate
         .as_ref()
-        .ok_or_else(|| missing(&authority.certificate))?;
+        .ok_or_else(|| missing(&ca_backend.certificate))?;
     let key = key.as_ref().ok_or_else(|| {
         format!(
-            "{} is not there yet: the global sends it when a proxy of the mesh is connected with a token that the global has made; \
-             is this zone connected?",
-            authority.key
+            "{} has not been synced yet. The global control plane sends it after a proxy of the mesh connects with a token that the global issued. Check that this zone is connected",
+            ca_backend.key
         )
     })?;
     let ca = MeshCa::from_pem(certificate, key).map_err(|error| {
         let source = match error {
-            MeshCaError::Key(_) => &authority.key,
-            _ => &authority.certificate,
+            MeshCaError::Key(_) => &ca_backend.key,
+            _ => &ca_backend.certificate,
         };
-        format!("{source} is no certificate authority: {error}")
+        format!("{source} is not a valid CA: {error}")
     })?;
     Ok(Signer { ca: Arc::new(ca) })
 }
 
-/// Bytes of a source; none for a Secret that is not there, is empty or cannot be read.
-fn bytes(view: &View, source: &CaDataSource) -> Option<Bytes> {
+/// Returns the contents of a data source, or `None` if its Secret is missing, empty or invalid.
+fn source_bytes(view: &View, source: &CaDataSource) -> Option<Bytes> {
     match source {
         CaDataSource::Inline(data) => Some(Bytes::from(data.clone())),
         CaDataSource::Secret(key) => {

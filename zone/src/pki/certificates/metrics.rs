@@ -1,26 +1,30 @@
-//! Names and units of the metrics of issuing, and the only places that record them.
+//! Metrics for workload certificate issuance.
 
 use torii_telemetry::metrics::{Description, Type};
 
 const ISSUED: &str = "torii_zone_certificates_issued_total";
 const FAILED: &str = "torii_zone_certificate_failures_total";
 
-/// Every metric of this module.
+/// Descriptions of this module's metrics.
 pub(crate) const DESCRIPTIONS: &[Description] = &[
-    Description::new(ISSUED, Type::Counter, "Certificates issued to proxies."),
+    Description::new(
+        ISSUED,
+        Type::Counter,
+        "Workload certificates issued to proxies.",
+    ),
     Description::new(
         FAILED,
         Type::Counter,
-        "Certificates that could not be issued; the log says to which proxy and why.",
+        "Failures to issue a workload certificate. The log names the proxy and the cause.",
     ),
 ];
 
-/// A certificate was issued.
+/// Counts an issued certificate.
 pub(super) fn issued() {
     metrics::counter!(ISSUED).increment(1);
 }
 
-/// A certificate could not be issued.
+/// Counts a failure to issue a certificate.
 pub(super) fn failed() {
     metrics::counter!(FAILED).increment(1);
 }
@@ -28,7 +32,7 @@ pub(super) fn failed() {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn names_follow_the_rules() {
+    fn metric_names_follow_conventions() {
         assert_eq!(
             torii_telemetry::metrics::name_problems(super::DESCRIPTIONS),
             Vec::<String>::new()

@@ -1,4 +1,4 @@
-//! PURE: what the certificate of a proxy is to prove (mesh-traffic §1.4).
+//! Computes the identity and lifetime of a proxy's certificate (mesh-traffic §1.4).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,29 +9,31 @@ use torii_resource::tags::SERVICE;
 use torii_resource::{ResourceKey, mesh_ca};
 use torii_store::View;
 
-/// The service that the egresses of a zone are, in each mesh.
-const EGRESS: &str = "zone-egress";
+/// The service name of zone egresses in every mesh.
+const EGRESS_SERVICE: &str = "zone-egress";
 
-/// Certificate that a proxy is to have.
+/// The desired certificate of a proxy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct CertificateSpec {
-    /// Mesh whose authority signs.
+    /// The mesh whose CA signs it.
     pub(super) mesh: String,
-    /// The backend of the mesh: another one is another authority, even with the same certificate.
+    /// The mesh's mTLS backend. A different backend counts as a different CA, even with the same
+    /// certificate.
     backend: String,
-    /// URIs that it proves, in order.
+    /// URI SANs, in order.
     pub(super) uris: Vec<String>,
-    /// Validity of the certificate.
+    /// Certificate lifetime.
     pub(super) lifetime: Duration,
 }
 
-/// Certificate that a proxy needs; `None`: there is no such Dataplane, or its mesh has no mTLS.
-pub(super) fn of(view: &View, id: &ProxyId) -> Option<CertificateSpec> {
+/// Returns the desired certificate of a proxy, or `None` if the Dataplane does not exist or its
+/// mesh has no mTLS.
+pub(super) fn for_proxy(view: &View, id: &ProxyId) -> Option<CertificateSpec> {
     let mesh = view.get(&ResourceKey::of::<Mesh>("", &id.mesh))?;
     let mesh = mesh.decode::<Mesh>().ok()?;
-    let backend = mesh_ca::enabled(&mesh)?;
+    let backend = mesh_ca::enabled_backend(&mesh)?;
     let uris = if *id == ProxyId::egresses_in(&id.mesh) {
-        let service = BTreeMap::from([(SERVICE, BTreeSet::from([EGRESS]))]);
+        let service = BTreeMap::from([(SERVICE, BTreeSet::from([EGRESS_SERVICE]))]);
         uris(&id.mesh, &service)
     } else {
         let dataplane = view.get(&ResourceKey::of::<Dataplane>(&id.mesh, &id.name))?;
@@ -48,8 +50,8 @@ pub(super) fn of(view: &View, id: &ProxyId) -> Option<CertificateSpec> {
     })
 }
 
-/// Each service as a SPIFFE id, then each value of each tag. Services with a colon, for which Kuma issues nothing, are
-/// no problem here: nobody takes the id apart.
+/// Returns a SPIFFE id for each service, followed by a URI for each tag value. Unlike in Kuma,
+/// service names may contain a colon, because the id is never parsed.
 fn uris(mesh: &str, tags: &BTreeMap<&str, BTreeSet<&str>>) -> Vec<String> {
     let services = tags
         .get(SERVICE)
@@ -73,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn services_come_first_then_every_value_of_every_tag_in_order() {
+    fn uris_list_services_then_sorted_tag_values() {
         let inbound = |service: &str, version: &str| Inbound {
             tags: [(SERVICE, service), ("version", version), ("a", "1")]
                 .map(|(key, value)| (key.to_owned(), value.to_owned()))

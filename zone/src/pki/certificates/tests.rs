@@ -1,4 +1,4 @@
-//! Issuing on states of a real store; time is tokio's, which tests let jump.
+//! Tests of certificate issuance against a real store, using Tokio's pausable clock.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -24,7 +24,7 @@ fn base() -> Timestamp {
     "2026-11-24T20:00:00Z".parse().unwrap()
 }
 
-/// A clock that goes as tokio's does.
+/// Creates a certificate cache that uses Tokio's clock.
 fn fresh_certificates() -> ProxyCertificates {
     let start = Instant::now();
     ProxyCertificates::new(move || base() + start.elapsed())
@@ -37,22 +37,19 @@ fn id(mesh: &str, name: &str) -> ProxyId {
     }
 }
 
-/// A zone's state that is changed by whole documents.
+/// A zone store that tests write resources to.
 struct State {
     store: Store,
-    _folder: tempfile::TempDir,
+    _dir: tempfile::TempDir,
 }
 
 impl State {
     async fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let store = Store::open(StoreConfig::single("east", folder.path()), None)
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(StoreConfig::single("east", dir.path()), None)
             .await
             .unwrap();
-        Self {
-            store,
-            _folder: folder,
-        }
+        Self { store, _dir: dir }
     }
 
     async fn put(&self, resource: Resource) {
@@ -92,15 +89,15 @@ impl State {
         self.put(Resource::new::<Secret>(mesh, name, &spec)).await;
     }
 
-    /// A mesh with a builtin authority of its own.
+    /// Writes a Mesh with a new builtin CA.
     async fn mesh(&self, name: &str, lifetime: &str) {
         self.write(&format!(
             "type: Mesh\nname: {name}\nmtls: {{enabledBackend: ca-1, backends: [{{name: ca-1, type: builtin, dpCert: \
              {{rotation: {{expiration: {lifetime}}}}}}}]}}"
         ))
         .await;
-        let pair = mesh_ca::make(name, 2048, DAY, base()).unwrap();
-        let secret = |what| format!("{name}.ca-builtin-{what}-ca-1");
+        let pair = mesh_ca::generate(name, 2048, DAY, base()).unwrap();
+        let secret = |part| format!("{name}.ca-builtin-{part}-ca-1");
         self.secret(name, &secret("cert"), &pair.certificate_pem)
             .await;
         self.secret(name, &secret("key"), &pair.key_pem).await;
@@ -120,38 +117,38 @@ impl State {
 }
 
 #[tokio::test]
-async fn a_proxy_keeps_its_certificate_until_its_tags_or_the_authority_change() {
+async fn certificate_is_cached_until_tags_or_ca_change() {
     let state = State::new().await;
     state.mesh("demo", "24h").await;
     state.dataplane("demo", "gw", "edge").await;
     let certificates = fresh_certificates();
     let id = id("demo", "gw");
-    let ask = || certificates.identity(&state.view(), &id);
-    let first = ask().unwrap();
+    let identity = || certificates.identity(&state.view(), &id);
+    let first = identity().unwrap();
     assert_eq!(
         first.not_after.duration_since(first.issued_at),
         DAY.try_into().unwrap()
     );
-    assert!(Arc::ptr_eq(&first, &ask().unwrap()));
+    assert!(Arc::ptr_eq(&first, &identity().unwrap()));
     assert!(!format!("{first:?} {certificates:?}").contains("PRIVATE"));
 
     state.dataplane("demo", "gw", "other").await;
-    let second = ask().unwrap();
+    let second = identity().unwrap();
     assert_ne!(second.chain_pem, first.chain_pem);
 
     state.mesh("demo", "24h").await;
-    let third = ask().unwrap();
+    let third = identity().unwrap();
     assert_ne!(third.chain_pem, second.chain_pem);
-    assert!(Arc::ptr_eq(&third, &ask().unwrap()));
+    assert!(Arc::ptr_eq(&third, &identity().unwrap()));
 
     state.write("type: Mesh\nname: demo").await;
-    assert!(ask().is_none(), "mTLS is off");
+    assert!(identity().is_none(), "mTLS is off");
     assert!(certificates.proxies().is_empty());
     state.store.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_broken_authority_is_told_with_its_secret_and_costs_no_proxy_its_certificate() {
+async fn invalid_ca_is_reported_and_existing_certificates_are_kept() {
     let state = State::new().await;
     state.mesh("demo", "24h").await;
     state.dataplane("demo", "gw", "edge").await;
@@ -159,7 +156,7 @@ async fn a_broken_authority_is_told_with_its_secret_and_costs_no_proxy_its_certi
     let old = id("demo", "gw");
     let new = id("demo", "gw-2");
     let first = certificates.identity(&state.view(), &old).unwrap();
-    assert!(certificates.faults(&state.view()).is_empty());
+    assert!(certificates.ca_errors(&state.view()).is_empty());
 
     state
         .secret("demo", "demo.ca-builtin-key-ca-1", "not a key")
@@ -169,20 +166,20 @@ async fn a_broken_authority_is_told_with_its_secret_and_costs_no_proxy_its_certi
     let view = state.view();
     assert_eq!(certificates.identity(&view, &old), Some(first));
     assert_eq!(certificates.identity(&view, &new), None);
-    let faults = certificates.faults(&view);
+    let errors = certificates.ca_errors(&view);
     assert!(
-        faults["demo"].starts_with("Secret demo/demo.ca-builtin-key-ca-1 is no"),
-        "{faults:?}"
+        errors["demo"].starts_with("Secret demo/demo.ca-builtin-key-ca-1 is not a valid CA"),
+        "{errors:?}"
     );
 
     state.mesh("demo", "24h").await;
     assert!(certificates.identity(&state.view(), &new).is_some());
-    assert!(certificates.faults(&state.view()).is_empty());
+    assert!(certificates.ca_errors(&state.view()).is_empty());
     state.store.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_secret_that_has_not_arrived_is_named() {
+async fn error_names_missing_secret() {
     let state = State::new().await;
     state
         .write("type: Mesh\nname: m\nmtls: {enabledBackend: c, backends: [{name: c, type: provided, conf: {cert: {secret: a}, key: {secret: b}}}]}")
@@ -194,18 +191,18 @@ async fn a_secret_that_has_not_arrived_is_named() {
             .identity(&state.view(), &id("m", "gw"))
             .is_none()
     );
-    let faults = || certificates.faults(&state.view());
-    assert_eq!(faults()["m"], "Secret m/a is not there");
-    // Nobody asks for a certificate any more.
+    let errors = || certificates.ca_errors(&state.view());
+    assert_eq!(errors()["m"], "Secret m/a not found");
+    // The error is refreshed even though no certificate is requested.
     state.secret("m", "a", "no certificate").await;
-    assert!(faults()["m"].starts_with("Secret m/b is not there yet"));
+    assert!(errors()["m"].starts_with("Secret m/b has not been synced yet"));
     state.write("type: Mesh\nname: m").await;
-    assert!(faults().is_empty(), "mTLS is off");
+    assert!(errors().is_empty(), "mTLS is off");
     state.store.shutdown().await;
 }
 
 #[tokio::test]
-async fn proxies_are_due_after_four_fifths_of_the_lifetime_and_again_until_somebody_asks() {
+async fn renewal_is_due_at_80_percent_of_lifetime_and_retried() {
     let state = State::new().await;
     state.mesh("demo", "10h").await;
     state.dataplane("demo", "gw", "edge").await;
@@ -223,7 +220,7 @@ async fn proxies_are_due_after_four_fifths_of_the_lifetime_and_again_until_someb
     assert_eq!(
         certificates.due().await,
         std::slice::from_ref(&id),
-        "told again"
+        "the proxy is returned again until it is renewed"
     );
     let second = certificates.identity(&view, &id).unwrap();
     assert_ne!(first, second);
@@ -234,9 +231,10 @@ async fn proxies_are_due_after_four_fifths_of_the_lifetime_and_again_until_someb
     assert!(certificates.proxies().is_empty());
 }
 
-/// Else the zone would look at it twice a minute for as long as the Dataplane stays, and keep its private key.
+/// Otherwise the zone would retry every 30 s and keep the private key for as long as the Dataplane
+/// exists.
 #[tokio::test]
-async fn a_certificate_that_is_due_while_its_proxy_is_away_is_forgotten() {
+async fn due_certificate_of_disconnected_proxy_is_dropped() {
     let state = State::new().await;
     state.mesh("demo", "10h").await;
     state.dataplane("demo", "gw", "edge").await;
@@ -249,41 +247,47 @@ async fn a_certificate_that_is_due_while_its_proxy_is_away_is_forgotten() {
     assert!(issued.is_some());
     hours.store(9, Ordering::Relaxed);
 
-    let (store, slots, backends) = (
+    let (store, snapshots, endpoint_health) = (
         state.store.clone(),
         SnapshotCache::default(),
         EndpointHealthTracker::default(),
     );
-    let (engine, _handle) = Engine::new("east", store, slots, certificates.clone(), backends);
+    let (engine, _handle) = Engine::new(
+        "east",
+        store,
+        snapshots,
+        certificates.clone(),
+        endpoint_health,
+    );
     let stop = CancellationToken::new();
     let engine = tokio::spawn(engine.run(stop.clone()));
-    let forgotten = async {
+    let dropped = async {
         while !certificates.proxies().is_empty() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    let forgotten = tokio::time::timeout(Duration::from_secs(30), forgotten).await;
-    assert!(forgotten.is_ok(), "it is kept");
+    let dropped = tokio::time::timeout(Duration::from_secs(30), dropped).await;
+    assert!(dropped.is_ok(), "the certificate was not dropped");
     stop.cancel();
     engine.await.unwrap();
     state.store.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn many_are_prepared_at_once() {
+async fn prepare_issues_certificates_for_existing_proxies() {
     let state = State::new().await;
     state.mesh("demo", "24h").await;
     let ids: Vec<ProxyId> = (0..9)
         .map(|number| id("demo", &format!("gw-{number}")))
         .collect();
-    for one in &ids {
-        state.dataplane("demo", &one.name, "edge").await;
+    for proxy in &ids {
+        state.dataplane("demo", &proxy.name, "edge").await;
     }
     let certificates = fresh_certificates();
     let view = state.view();
-    let gone = id("demo", "gone");
+    let unknown = id("demo", "gone");
     certificates
-        .prepare(&view, ids.iter().cloned().chain([gone]))
+        .prepare(&view, ids.iter().cloned().chain([unknown]))
         .await;
     assert_eq!(certificates.proxies(), ids.into_iter().collect());
     state.store.shutdown().await;

@@ -1,4 +1,4 @@
-//! Cost of a stream's first message: it grows with its length only.
+//! Checks that the cost of handling a stream's first message is linear in its length.
 
 use prost::Message as _;
 
@@ -19,7 +19,7 @@ fn list(values: Vec<Value>) -> Value {
     Value { kind }
 }
 
-fn first(id: &str, fields: impl IntoIterator<Item = (String, Value)>) -> Vec<u8> {
+fn first_request(id: &str, fields: impl IntoIterator<Item = (String, Value)>) -> Vec<u8> {
     let fields = fields.into_iter().collect();
     let node = Node {
         id: id.to_owned(),
@@ -34,48 +34,48 @@ fn first(id: &str, fields: impl IntoIterator<Item = (String, Value)>) -> Vec<u8>
     .encode_to_vec()
 }
 
-const FIRST: &[Shape<Vec<u8>>] = &[
+const FIRST_REQUESTS: &[Shape<Vec<u8>>] = &[
     ("metadata", |length| {
-        first(
+        first_request(
             "a.b",
             (0..length / 20).map(|number| (number.to_string(), text("a"))),
         )
     }),
     ("features", |length| {
-        first(
+        first_request(
             "a.b",
             [("features".to_owned(), list(vec![text("a"); length / 5]))],
         )
     }),
     ("empty features", |length| {
         let features = list(vec![Value::default(); length / 2]);
-        first("a.b", [("features".to_owned(), features)])
+        first_request("a.b", [("features".to_owned(), features)])
     }),
-    ("a long name", |length| first(&".".repeat(length), [])),
-    ("a long pipe", |length| {
+    ("long name", |length| first_request(&".".repeat(length), [])),
+    ("long pipe path", |length| {
         let feature = text("feature-tcp-accesslog-via-named-pipe");
         let fields = [
             ("features", list(vec![feature])),
             ("accessLogSocketPath", text(&"/..".repeat(length / 3))),
         ];
-        first("a.b", fields.map(|(name, value)| (name.to_owned(), value)))
+        first_request("a.b", fields.map(|(name, value)| (name.to_owned(), value)))
     }),
-    ("a Dataplane that is too long", |length| {
+    ("oversized Dataplane", |length| {
         let resource = text(&"a: 1\n".repeat(length / 5 + 64 * 1024 / 5));
-        first("a.b", [("dataplane.resource".to_owned(), resource)])
+        first_request("a.b", [("dataplane.resource".to_owned(), resource)])
     }),
 ];
 
 #[test]
-fn first_messages_cost_what_they_are_long() {
+fn first_message_cost_is_linear() {
     let bounds = Bounds {
         length: 64 * 1024,
-        held: 256,
+        peak: 256,
         allocated: 512,
-        words: 1024,
+        error_bytes: 1024,
         time: true,
     };
-    bounds.hold("first messages", FIRST, |bytes| {
+    bounds.assert_linear("first messages", FIRST_REQUESTS, |bytes| {
         let message = DeltaDiscoveryRequest::decode(bytes.as_slice()).unwrap();
         let node = message.node.unwrap();
         let first = FirstRequest {
@@ -83,13 +83,13 @@ fn first_messages_cost_what_they_are_long() {
             metadata: node.metadata,
             envoy_version: String::new(),
         };
-        std::hint::black_box(first.program());
-        std::hint::black_box(ProxyInstanceId::of(first.metadata.as_ref()));
-        let id = match who(&first.node_id, first.metadata.as_ref()) {
+        std::hint::black_box(first.dataplane_features());
+        std::hint::black_box(ProxyInstanceId::from_metadata(first.metadata.as_ref()));
+        let id = match parse_node_id(&first.node_id, first.metadata.as_ref()) {
             Ok(id) => id,
             Err(status) => return status.message().len(),
         };
-        match brought_text(first.metadata.as_ref()) {
+        match submitted_text(first.metadata.as_ref()) {
             Ok(Some(text)) => parse_resource(text, &id).map_or_else(|reason| reason.len(), |_| 0),
             Ok(None) => 0,
             Err(status) => status.message().len(),

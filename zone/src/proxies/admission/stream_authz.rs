@@ -1,64 +1,70 @@
-//! For how long a proxy may have what lasts: its name is its own, and its token fits. One rule for ADS and the streams beside it.
+//! Authorizes long-lived streams: the proxy must own its name and its token must stay valid.
+//! Applies to ADS, LRS and HDS.
 
 use std::pin::Pin;
 use std::time::Duration;
 
 use tonic::Status;
 
-use torii_api::ended;
+use torii_api::wait_until_invalid;
 use torii_mesh::ProxyId;
 
-use super::{ProxyAdmission, refused, told};
+use super::{ProxyAdmission, auth_error_status, reauth_status};
 use crate::engine::snapshot_cache::StreamAuthorization;
 use crate::proxies::authn::AuthenticatedProxy;
 use crate::proxies::instance_id::ProxyInstanceId;
 
-/// Time that a proxy waits for the end of another process that has its name: within it a zone notices that the other end of a
-/// connection is gone, as after a machine has lost its power.
-pub(crate) const UNTIL_FREE: Duration = Duration::from_secs(25);
+/// How long a proxy waits for another process to release its name. This is enough for the zone to
+/// detect a dead connection, for example after a host loses power.
+pub(crate) const NAME_RELEASE_TIMEOUT: Duration = Duration::from_secs(25);
 
 impl ProxyAdmission {
-    /// Resolves when a proxy may not have a stream any more, whichever it is, to what it is told then.
+    /// Returns a future that resolves to an error status when the proxy is no longer authorized to
+    /// hold a stream.
     ///
     /// # Errors
-    /// When it may not already.
-    pub(crate) fn lasting(
+    /// Fails if the proxy is already unauthorized.
+    pub(crate) fn watch_authorization(
         &self,
         proxy: &AuthenticatedProxy,
-        mut entitlement: StreamAuthorization,
+        mut authorization: StreamAuthorization,
     ) -> Result<Pin<Box<dyn Future<Output = Status> + Send>>, Status> {
-        // The Dataplane may have become another between the proof and the entitlement.
+        // The Dataplane may have changed between authentication and the creation of
+        // `authorization`.
         if let Some(stored) = self.store.view().get(&proxy.id().key()) {
-            let fits = proxy.fits(&stored.spec, &stored.labels);
-            fits.map_err(|why| refused(proxy.id(), &why))?;
+            let result = proxy.reauthorize(&stored.spec, &stored.labels);
+            result.map_err(|reason| auth_error_status(proxy.id(), &reason))?;
         }
-        let token_ended = ended(proxy.proof().clone(), self.keys.clone());
+        let token_invalidated = wait_until_invalid(proxy.principal().clone(), self.keys.clone());
         Ok(Box::pin(async move {
             tokio::select! {
-                ended = token_ended => told(ended),
-                why = entitlement.ended() => Status::unauthenticated(why.to_string()),
+                ended = token_invalidated => reauth_status(ended),
+                reason = authorization.ended() => Status::unauthenticated(reason.to_string()),
             }
         }))
     }
 
-    /// Waits for the end of another process that has the proxy's name. One that lives stays, and status names both.
-    pub(crate) async fn until_free(
+    /// Waits for another process to release the proxy's name. If it stays connected, it keeps the
+    /// name and the conflict is shown in status.
+    pub(crate) async fn wait_for_name(
         &self,
         proxy: &AuthenticatedProxy,
-        process: &ProxyInstanceId,
+        instance: &ProxyInstanceId,
     ) -> Result<(), Status> {
-        let free = self.slots.until_free(proxy.id(), process);
+        let released = self.snapshots.wait_for_name(proxy.id(), instance);
         tokio::select! {
-            ended = ended(proxy.proof().clone(), self.keys.clone()) => return Err(told(ended)),
-            _ = tokio::time::timeout(self.patience, free) => {}
+            ended = wait_until_invalid(proxy.principal().clone(), self.keys.clone()) => return Err(reauth_status(ended)),
+            _ = tokio::time::timeout(self.name_release_timeout, released) => {}
         }
-        let rival = self.slots.rival(proxy.id(), process);
-        rival.map_or(Ok(()), |why| Err(self.taken(proxy.id(), &why)))
+        let conflict = self.snapshots.conflict(proxy.id(), instance);
+        conflict.map_or(Ok(()), |reason| {
+            Err(self.reject_name_conflict(proxy.id(), &reason))
+        })
     }
 
-    /// Notes that another proxy has the name of this one. Returns the status that this one gets.
-    pub(super) fn taken(&self, id: &ProxyId, why: &str) -> Status {
-        self.rivals.note(id, why);
-        Status::already_exists(format!("{}: {why}", id.key()))
+    /// Records a name conflict and returns the status for the rejected proxy.
+    pub(super) fn reject_name_conflict(&self, id: &ProxyId, reason: &str) -> Status {
+        self.name_conflicts.record(id, reason);
+        Status::already_exists(format!("{}: {reason}", id.key()))
     }
 }

@@ -1,6 +1,6 @@
-//! Admission of proxies: which token lets them in, and with which Dataplane.
+//! Tests of proxy authentication and Dataplane registration.
 
-mod departure;
+mod deregistration;
 mod ingress;
 
 use std::sync::Arc;
@@ -17,12 +17,13 @@ use torii_resource::Resource;
 use torii_resource::format::universal;
 
 use super::parse_resource;
-use crate::proxies::attestation::ENOUGH;
+use crate::proxies::attestation::MAX_TOKENS_PER_MESH;
 use crate::testing::{
-    TestZone, expired, forged, gateway, id, resource, token, token_of_service, token_of_service_in,
+    TestZone, expired_token, forged_token, gateway, id, resource, service_token, token,
+    zone_service_token,
 };
 
-/// A call: its head, and the first message.
+/// The request headers and first message of an ADS stream.
 struct Call {
     head: Parts,
     first: FirstRequest,
@@ -53,16 +54,16 @@ fn call(name: &str, token: Option<&str>, brought: Option<&str>) -> Call {
 }
 
 async fn admit(zone: &TestZone, call: &Call) -> Result<ProxyStream, Code> {
-    let refused = |refusal: Box<AuthnRejection>| {
-        let status = Status::from_header_map(refusal.answer.headers());
+    let status_code = |rejection: Box<AuthnRejection>| {
+        let status = Status::from_header_map(rejection.response.headers());
         status.unwrap().code()
     };
-    let token = Authenticator::prove(&zone.door, &call.head).map_err(refused)?;
-    let admitted = zone.door.admit(token, &call.first).await;
+    let token = Authenticator::authenticate(&zone.admission, &call.head).map_err(status_code)?;
+    let admitted = zone.admission.admit(token, &call.first).await;
     admitted.map_err(|status| status.code())
 }
 
-async fn brings(
+async fn register(
     zone: &TestZone,
     name: &str,
     token: &str,
@@ -75,7 +76,7 @@ async fn brings(
     .await
 }
 
-/// An operator writes the Dataplane of a gateway.
+/// Applies a gateway Dataplane as an operator.
 async fn apply(zone: &TestZone, name: &str, service: &str) {
     apply_text(zone, &gateway(name, service)).await;
 }
@@ -92,145 +93,157 @@ fn stored(zone: &TestZone, name: &str) -> Option<Arc<Resource>> {
     zone.store.view().get(&id(name).key()).cloned()
 }
 
-/// control-plane-api §12.2.
+/// Covers the token rules of control-plane-api §12.2.
 #[tokio::test]
-async fn the_matrix_of_tokens() {
-    let zone = TestZone::following().await;
+async fn token_must_match_proxy_name_or_service() {
+    let zone = TestZone::synced().await;
     let rows: [(&str, Option<String>, Option<Code>); 7] = [
-        ("its own", Some(token("gw")), None),
-        ("its service's", Some(token_of_service("edge")), None),
+        ("token for this proxy", Some(token("gw")), None),
+        ("token for this service", Some(service_token("edge")), None),
         ("none", None, Some(Code::Unauthenticated)),
         (
-            "another proxy's",
+            "token for another proxy",
             Some(token("other")),
             Some(Code::Unauthenticated),
         ),
         (
-            "another service's",
-            Some(token_of_service("x")),
+            "token for another service",
+            Some(service_token("x")),
             Some(Code::Unauthenticated),
         ),
         (
-            "of another key",
-            Some(forged("gw")),
+            "token signed with another key",
+            Some(forged_token("gw")),
             Some(Code::Unauthenticated),
         ),
-        ("expired", Some(expired("gw")), Some(Code::Unauthenticated)),
+        (
+            "expired",
+            Some(expired_token("gw")),
+            Some(Code::Unauthenticated),
+        ),
     ];
-    for (what, token, expected) in rows {
+    for (case, token, expected) in rows {
         let call = call("gw", token.as_deref(), Some(&gateway("gw", "edge")));
-        assert_eq!(admit(&zone, &call).await.err(), expected, "{what}");
+        assert_eq!(admit(&zone, &call).await.err(), expected, "{case}");
     }
-    zone.end().await;
+    zone.shutdown().await;
 }
 
-/// Zones write `kuma.io/zone` into the Dataplane themselves, whatever the proxy says.
+/// The zone sets `kuma.io/zone` on the Dataplane, regardless of what the proxy submits.
 #[tokio::test]
-async fn a_token_for_proxies_of_one_zone_is_good_there_and_nowhere_else() {
-    let zone = TestZone::following().await;
-    let said = |name: &str, zone: &str| {
+async fn zone_tagged_token_is_valid_only_in_that_zone() {
+    let zone = TestZone::synced().await;
+    let with_zone_tag = |name: &str, zone: &str| {
         let tags = format!("\"kuma.io/zone\":\"{zone}\",\"kuma.io/service\"");
         gateway(name, "edge").replace("\"kuma.io/service\"", &tags)
     };
-    for (name, of, text, expected) in [
-        ("a", "west", said("a", "west"), Some(Code::Unauthenticated)),
+    for (name, token_zone, text, expected) in [
+        (
+            "a",
+            "west",
+            with_zone_tag("a", "west"),
+            Some(Code::Unauthenticated),
+        ),
         (
             "b",
             "west",
             gateway("b", "edge"),
             Some(Code::Unauthenticated),
         ),
-        ("c", "east", said("c", "east"), None),
+        ("c", "east", with_zone_tag("c", "east"), None),
         ("d", "east", gateway("d", "edge"), None),
     ] {
-        let token = token_of_service_in("edge", of);
+        let token = zone_service_token("edge", token_zone);
         let admitted = admit(&zone, &call(name, Some(&token), Some(&text))).await;
         assert_eq!(admitted.err(), expected, "{name}");
         assert_eq!(stored(&zone, name).is_some(), expected.is_none(), "{name}");
     }
-    zone.end().await;
+    zone.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_dataplane_that_is_not_the_nodes_is_refused() {
-    let zone = TestZone::following().await;
+async fn rejects_dataplane_that_does_not_match_node_id() {
+    let zone = TestZone::synced().await;
     let other = gateway("other", "edge");
     let call = call("gw", Some(&token("gw")), Some(&other));
     assert_eq!(admit(&zone, &call).await.err(), Some(Code::InvalidArgument));
     assert!(stored(&zone, "gw").is_none() && stored(&zone, "other").is_none());
-    zone.end().await;
+    zone.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_proxy_without_a_dataplane_needs_a_stored_one() {
-    let zone = TestZone::following().await;
+async fn proxy_without_submitted_dataplane_needs_stored_one() {
+    let zone = TestZone::synced().await;
     let call = call("gw", Some(&token("gw")), None);
     assert_eq!(admit(&zone, &call).await.err(), Some(Code::NotFound));
     assert!(
-        !zone.door.slots.wanted(&id("gw")),
-        "who is refused holds nothing"
+        !zone.admission.snapshots.is_connected(&id("gw")),
+        "a rejected proxy must not hold a cache entry"
     );
     apply(&zone, "gw", "edge").await;
     assert!(admit(&zone, &call).await.is_ok());
-    zone.end().await;
+    zone.shutdown().await;
 }
 
-/// control-plane-api §12.3: the intent of the override check.
+/// The purpose of the override check in control-plane-api §12.3.
 #[tokio::test]
-async fn who_replaces_a_stored_dataplane_must_be_allowed_to_be_that_one() {
-    let zone = TestZone::following().await;
+async fn replacing_dataplane_requires_token_for_stored_one() {
+    let zone = TestZone::synced().await;
     apply(&zone, "gw", "payments").await;
-    let taken = brings(&zone, "gw", &token_of_service("edge"), "edge").await;
-    assert_eq!(taken.err(), Some(Code::Unauthenticated));
-    assert!(brings(&zone, "gw", &token("gw"), "edge").await.is_ok());
-    zone.end().await;
+    let result = register(&zone, "gw", &service_token("edge"), "edge").await;
+    assert_eq!(result.err(), Some(Code::Unauthenticated));
+    assert!(register(&zone, "gw", &token("gw"), "edge").await.is_ok());
+    zone.shutdown().await;
 }
 
-/// An Envoy ends its stream as it does when it is told to stop.
-fn stops(zone: &TestZone, stream: ProxyStream) {
-    let reporter = zone.door.reports.open(stream.key.clone(), String::new());
-    reporter.ends(DisconnectReason::Stopped);
+/// Closes a stream the way Envoy does on a graceful shutdown.
+fn stop_gracefully(zone: &TestZone, stream: ProxyStream) {
+    let reporter = zone
+        .admission
+        .reports
+        .open(stream.key.clone(), String::new());
+    reporter.set_disconnect_reason(DisconnectReason::Stopped);
     drop((reporter, stream));
 }
 
 #[tokio::test]
-async fn whoever_shows_tokens_hears_when_a_mesh_has_none_any_more() {
-    let zone = TestZone::following().await;
-    let mut tokens = zone.door.vouchers.follow();
-    let stream = brings(&zone, "gw", &token("gw"), "edge").await.unwrap();
+async fn attestation_watcher_is_notified_when_mesh_has_no_tokens() {
+    let zone = TestZone::synced().await;
+    let mut tokens = zone.admission.attestation_tokens.subscribe();
+    let stream = register(&zone, "gw", &token("gw"), "edge").await.unwrap();
     assert!(tokens.has_changed().unwrap());
     assert!(tokens.borrow_and_update().contains_key("default"));
     drop(stream);
-    zone.until(|| tokens.has_changed().unwrap()).await;
+    zone.wait_until(|| tokens.has_changed().unwrap()).await;
     assert!(tokens.borrow_and_update().is_empty());
-    zone.end().await;
+    zone.shutdown().await;
 }
 
-/// The global may have refused all that it was shown, and has not seen the one that moves up.
+/// The global may have rejected every token so far and has not yet seen the replacement.
 #[tokio::test]
-async fn whoever_shows_tokens_hears_of_another_one_when_a_proxy_leaves() {
-    let zone = TestZone::following().await;
+async fn attestation_watcher_gets_replacement_token_when_proxy_disconnects() {
+    let zone = TestZone::synced().await;
     let mut streams = Vec::new();
-    for number in 0..=ENOUGH {
+    for number in 0..=MAX_TOKENS_PER_MESH {
         let name = format!("gw-{number}");
-        streams.push(brings(&zone, &name, &token(&name), "edge").await.unwrap());
+        streams.push(register(&zone, &name, &token(&name), "edge").await.unwrap());
     }
-    let tokens = zone.door.vouchers.follow();
+    let tokens = zone.admission.attestation_tokens.subscribe();
     drop(streams.remove(0));
-    zone.until(|| tokens.has_changed().unwrap()).await;
+    zone.wait_until(|| tokens.has_changed().unwrap()).await;
     drop(streams);
-    zone.end().await;
+    zone.shutdown().await;
 }
 
 const APPLICATION: &str = "{type: Dataplane, mesh: default, name: app, networking: {address: 127.0.0.1, inbound: [{port: \
     8080, servicePort: 80, tags: {kuma.io/service: app}}]}}";
 
 #[tokio::test]
-async fn a_stream_ends_with_its_token() {
-    let zone = TestZone::following().await;
+async fn stream_ends_when_token_is_revoked() {
+    let zone = TestZone::synced().await;
     let token = token("gw");
-    let stream = brings(&zone, "gw", &token, "edge").await.unwrap();
-    let other = brings(&zone, "gw", &crate::testing::token("gw"), "edge")
+    let stream = register(&zone, "gw", &token, "edge").await.unwrap();
+    let other = register(&zone, "gw", &crate::testing::token("gw"), "edge")
         .await
         .unwrap();
     let family = torii_auth::TokenFamily::Dataplane {
@@ -238,25 +251,25 @@ async fn a_stream_ends_with_its_token() {
     };
     let id = torii_auth::token::id(&token).unwrap();
     let list = torii_api::resources::system_change::create_secret(family.revocations(), &id);
-    let ended = tokio::spawn(stream.ended);
-    let mut stays = tokio::spawn(other.ended);
+    let ended = tokio::spawn(stream.revoked);
+    let mut other_ended = tokio::spawn(other.revoked);
     zone.commit(vec![list], None).await;
     let status = ended.await.unwrap();
     assert_eq!(status.code(), Code::Unauthenticated);
     assert!(status.message().contains("revoked"), "{}", status.message());
-    assert!(futures::poll!(&mut stays).is_pending());
-    stays.abort();
-    zone.end().await;
+    assert!(futures::poll!(&mut other_ended).is_pending());
+    other_ended.abort();
+    zone.shutdown().await;
 }
 
 proptest::proptest! {
     #[test]
-    fn no_text_of_a_proxy_breaks_the_reader(text in ".{0,400}") {
+    fn parse_resource_does_not_panic_on_arbitrary_text(text in ".{0,400}") {
         let _ = parse_resource(&text, &id("a"));
     }
 
     #[test]
-    fn no_changed_dataplane_breaks_the_reader(at in 0_usize..200, byte in 0_u8..128) {
+    fn parse_resource_does_not_panic_on_mutated_dataplane(at in 0_usize..200, byte in 0_u8..128) {
         let mut text = gateway("a", "edge").into_bytes();
         let at = at % text.len();
         text[at] = byte;
@@ -265,29 +278,29 @@ proptest::proptest! {
 }
 
 #[tokio::test]
-async fn a_name_alone_is_no_leave_to_be_any_service() {
-    let mut zone = TestZone::following().await;
-    zone.door.by_name = false;
-    let by_name = brings(&zone, "gw", &token("gw"), "edge").await;
+async fn name_only_token_cannot_self_register() {
+    let mut zone = TestZone::synced().await;
+    zone.admission.allow_name_only_tokens = false;
+    let by_name = register(&zone, "gw", &token("gw"), "edge").await;
     assert_eq!(by_name.err(), Some(Code::Unauthenticated));
     assert!(stored(&zone, "gw").is_none());
-    let of_service = brings(&zone, "gw", &token_of_service("edge"), "edge").await;
-    assert!(of_service.is_ok());
-    // An operator wrote this one: he said which service it is.
+    let by_service = register(&zone, "gw", &service_token("edge"), "edge").await;
+    assert!(by_service.is_ok());
+    // An operator created this Dataplane and thereby chose its service.
     apply(&zone, "written", "edge").await;
     let call = call("written", Some(&token("written")), None);
     assert!(admit(&zone, &call).await.is_ok());
-    zone.end().await;
+    zone.shutdown().await;
 }
 
 #[tokio::test]
-async fn the_first_of_two_proxies_with_one_name_stays_and_an_operators_later_word_too() {
-    let zone = TestZone::following().await;
+async fn duplicate_name_is_rejected_and_operator_edit_survives_reconnect() {
+    let zone = TestZone::synced().await;
     let first = gateway("gw", "edge");
-    let bring = async |text: &str| admit(&zone, &call("gw", Some(&token("gw")), Some(text))).await;
-    let stream = bring(&first).await.unwrap();
+    let submit = async |text: &str| admit(&zone, &call("gw", Some(&token("gw")), Some(text))).await;
+    let stream = submit(&first).await.unwrap();
     let second = first.replace("127.0.0.1", "127.0.0.2");
-    assert_eq!(bring(&second).await.err(), Some(Code::AlreadyExists));
+    assert_eq!(submit(&second).await.err(), Some(Code::AlreadyExists));
 
     let before = stored(&zone, "gw").unwrap();
     let edited = gateway("gw", "edge").replace("\"BUILTIN\",", "\"BUILTIN\", ");
@@ -306,93 +319,108 @@ async fn the_first_of_two_proxies_with_one_name_stays_and_an_operators_later_wor
         },
     };
     zone.commit(vec![change], None).await;
-    let again = bring(&first).await.unwrap();
+    let reconnected = submit(&first).await.unwrap();
     assert_eq!(stored(&zone, "gw").unwrap().spec, edited.spec);
 
     drop(stream);
-    stops(&zone, again);
-    zone.until(|| stored(&zone, "gw").is_none()).await;
-    assert!(bring(&second).await.is_ok());
-    zone.end().await;
+    stop_gracefully(&zone, reconnected);
+    zone.wait_until(|| stored(&zone, "gw").is_none()).await;
+    assert!(submit(&second).await.is_ok());
+    zone.shutdown().await;
 }
 
-/// The operator has started the proxy with the file, too, which it brings with every stream.
+/// The proxy was also started with the original file, which it submits on every stream.
 #[tokio::test]
-async fn an_operators_later_word_on_what_he_wrote_himself_stays() {
-    let zone = TestZone::following().await;
+async fn edit_of_operator_created_dataplane_survives_reconnect() {
+    let zone = TestZone::synced().await;
     apply(&zone, "gw", "edge").await;
-    let stream = brings(&zone, "gw", &token("gw"), "edge").await.unwrap();
+    let stream = register(&zone, "gw", &token("gw"), "edge").await.unwrap();
     let edited = gateway("gw", "edge").replace("\"edge\"", "\"edge\",\"site\":\"a\"");
     let edited = resource(&edited);
     let change =
         torii_api::resources::system_change::copy(edited.clone(), stored(&zone, "gw").as_deref());
     zone.commit(vec![change.unwrap()], None).await;
-    let again = brings(&zone, "gw", &token("gw"), "edge").await.unwrap();
+    let reconnected = register(&zone, "gw", &token("gw"), "edge").await.unwrap();
     assert_eq!(stored(&zone, "gw").unwrap().spec, edited.spec);
-    for stream in [stream, again] {
-        stops(&zone, stream);
+    for stream in [stream, reconnected] {
+        stop_gracefully(&zone, stream);
     }
-    zone.farewell("gw").await;
+    zone.wait_for_deregistration("gw").await;
     assert!(stored(&zone, "gw").is_some());
-    zone.end().await;
+    zone.shutdown().await;
 }
 
-/// Envoys of both would listen on the same ports: the kernel shares them out between the two.
+/// Both Envoys would listen on the same ports, and the kernel would split connections between them.
 #[tokio::test]
-async fn a_second_process_with_the_same_file_is_refused_while_the_first_one_runs() {
-    let zone = TestZone::following().await;
+async fn second_process_with_same_dataplane_is_rejected() {
+    let zone = TestZone::synced().await;
     let text = gateway("gw", "edge");
-    let started = async |process: &str, replace: &str| {
+    let start = async |instance: &str, replace: &str| {
         let mut call = call("gw", Some(&token("gw")), Some(&text));
-        let said = [("torii.process", process), ("torii.replace", replace)];
-        let said = said.into_iter().filter(|(_, text)| !text.is_empty());
-        let said = said.map(|(key, text)| (key.to_owned(), Kind::StringValue(text.to_owned())));
-        let said = said.map(|(key, kind)| (key, Value { kind: Some(kind) }));
-        let said = Kind::StructValue(Struct {
-            fields: said.collect(),
+        let metadata = [("torii.process", instance), ("torii.replace", replace)];
+        let metadata = metadata.into_iter().filter(|(_, text)| !text.is_empty());
+        let metadata =
+            metadata.map(|(key, text)| (key.to_owned(), Kind::StringValue(text.to_owned())));
+        let metadata = metadata.map(|(key, kind)| (key, Value { kind: Some(kind) }));
+        let metadata = Kind::StructValue(Struct {
+            fields: metadata.collect(),
         });
         let fields = &mut call.first.metadata.as_mut().unwrap().fields;
-        fields.insert("dynamicMetadata".to_owned(), Value { kind: Some(said) });
+        fields.insert(
+            "dynamicMetadata".to_owned(),
+            Value {
+                kind: Some(metadata),
+            },
+        );
         admit(&zone, &call).await
     };
-    let first = started("1 on a", "").await.unwrap();
-    let again = started("1 on a", "").await.unwrap();
-    assert_eq!(started("2 on a", "").await.err(), Some(Code::AlreadyExists));
-    let told = &zone.door.rivals.problems()[0].reason;
-    assert!(told.contains("1 on a") && told.contains("2 on a"), "{told}");
+    let first = start("1 on a", "").await.unwrap();
+    let reconnected = start("1 on a", "").await.unwrap();
+    assert_eq!(start("2 on a", "").await.err(), Some(Code::AlreadyExists));
+    let reason = &zone.admission.name_conflicts.problems()[0].reason;
+    assert!(
+        reason.contains("1 on a") && reason.contains("2 on a"),
+        "{reason}"
+    );
 
     drop(first);
-    assert_eq!(started("2 on a", "").await.err(), Some(Code::AlreadyExists));
-    let mut replaced = again.desired.clone();
-    let second = started("2 on a", "5").await.unwrap();
+    assert_eq!(start("2 on a", "").await.err(), Some(Code::AlreadyExists));
+    let mut replaced = reconnected.desired.clone();
+    let second = start("2 on a", "5").await.unwrap();
     replaced.mark_unchanged();
-    assert!(replaced.changed().await.is_err(), "its stream ends");
-    assert_eq!(started("1 on a", "").await.err(), Some(Code::AlreadyExists));
-    drop((again, second));
-    assert!(started("1 on a", "").await.is_ok());
-    zone.end().await;
+    assert!(
+        replaced.changed().await.is_err(),
+        "the replaced stream must close"
+    );
+    assert_eq!(start("1 on a", "").await.err(), Some(Code::AlreadyExists));
+    drop((reconnected, second));
+    assert!(start("1 on a", "").await.is_ok());
+    zone.shutdown().await;
 }
 
-/// Proxies would serve on with what they have, and nobody would know of them.
+/// Otherwise the proxy would keep serving stale configuration without appearing in status.
 #[tokio::test]
-async fn a_proxy_whose_dataplane_is_deleted_while_it_runs_brings_it_again() {
-    let zone = TestZone::following().await;
+async fn proxy_registers_again_after_dataplane_is_deleted() {
+    let zone = TestZone::synced().await;
     let text = gateway("gw", "edge");
-    let bring = async || admit(&zone, &call("gw", Some(&token("gw")), Some(&text))).await;
-    let mut stream = bring().await.unwrap();
+    let submit = async || admit(&zone, &call("gw", Some(&token("gw")), Some(&text))).await;
+    let mut stream = submit().await.unwrap();
     let deleted = torii_store::Change {
         key: id("gw").key(),
         expect: torii_store::KeyPrecondition::Any,
         op: torii_store::Op::Delete,
     };
     zone.commit(vec![deleted], None).await;
-    let ends = async { while stream.desired.changed().await.is_ok() {} };
-    let ended = tokio::time::timeout(Duration::from_secs(30), ends).await;
-    assert!(ended.is_ok(), "it goes on");
-    let again = bring().await.unwrap();
+    let closed = async { while stream.desired.changed().await.is_ok() {} };
+    let ended = tokio::time::timeout(Duration::from_secs(30), closed).await;
+    assert!(ended.is_ok(), "the stream did not close");
+    let reconnected = submit().await.unwrap();
     drop(stream);
-    zone.settled().await;
+    zone.wait_for_engine().await;
     assert!(stored(&zone, "gw").is_some());
-    assert!(again.desired.has_changed().is_ok(), "it is served");
-    zone.end().await;
+    assert!(
+        reconnected.desired.has_changed().is_ok(),
+        "the new stream must stay open"
+    );
+    zone.shutdown().await;
 }

@@ -30,9 +30,9 @@ use torii_store::{Change, KeyPrecondition, Op};
 use super::AuxResponse;
 use crate::health::endpoint_health::LrsService;
 use crate::health::hds::HdsService;
-use crate::testing::{TestZone, gateway, id, token, token_of_service};
+use crate::testing::{TestZone, gateway, id, service_token, token};
 
-/// A node that brings this Dataplane.
+/// Builds a node that submits this Dataplane.
 fn node(dataplane: &str) -> Node {
     let text = Value {
         kind: Some(Kind::StringValue(dataplane.to_owned())),
@@ -46,7 +46,7 @@ fn node(dataplane: &str) -> Node {
     }
 }
 
-/// A call with these messages, whose client stays and says no more.
+/// Builds a streaming request that sends these messages and then stays open.
 fn call<T: Message + Default + 'static>(messages: &[T]) -> Request<Streaming<T>> {
     let mut frames = BytesMut::new();
     for message in messages {
@@ -61,10 +61,10 @@ fn call<T: Message + Default + 'static>(messages: &[T]) -> Request<Streaming<T>>
     Request::new(Streaming::new_request(decoder, body, None, None))
 }
 
-/// The same through the door, with this token.
-fn proven<T>(zone: &TestZone, mut call: Request<T>, token: &str) -> Request<T> {
+/// Attaches a verified token to a request, as the authentication middleware does.
+fn authenticated<T>(zone: &TestZone, mut call: Request<T>, token: &str) -> Request<T> {
     call.extensions_mut()
-        .insert(zone.door.verify(token).unwrap());
+        .insert(zone.admission.verify(token).unwrap());
     call
 }
 
@@ -75,8 +75,8 @@ fn load_report(dataplane: &str) -> LoadStatsRequest {
     }
 }
 
-/// Five requests to a backend were answered.
-fn answered() -> LoadStatsRequest {
+/// Returns a report of five successful requests to one endpoint.
+fn successful_report() -> LoadStatsRequest {
     let address = SocketAddress {
         address: "10.0.0.1".to_owned(),
         port_specifier: Some(PortSpecifier::PortValue(80)),
@@ -114,104 +114,103 @@ fn probe(dataplane: &str) -> HealthCheckRequestOrEndpointHealthResponse {
     }
 }
 
-/// The ADS stream of a proxy that brings this Dataplane.
-async fn connects(zone: &TestZone, dataplane: &str, token: &str) -> ProxyStream {
+/// Opens the ADS stream of a proxy that submits this Dataplane.
+async fn connect(zone: &TestZone, dataplane: &str, token: &str) -> ProxyStream {
     let mut head = http::Request::new(());
     let value = token.parse().unwrap();
     head.headers_mut().insert("authorization", value);
-    let token = Authenticator::prove(&zone.door, &head.into_parts().0).unwrap();
+    let token = Authenticator::authenticate(&zone.admission, &head.into_parts().0).unwrap();
     let node = node(dataplane);
     let first = FirstRequest {
         node_id: node.id,
         metadata: node.metadata,
         envoy_version: String::new(),
     };
-    zone.door.admit(token, &first).await.unwrap()
+    zone.admission.admit(token, &first).await.unwrap()
 }
 
 fn services(zone: &TestZone) -> (LrsService, HdsService) {
-    let door = zone.door.clone();
-    let backends = zone.backends.clone();
+    let admission = zone.admission.clone();
+    let endpoint_health = zone.endpoint_health.clone();
     (
         LrsService {
-            door: door.clone(),
-            backends,
+            admission: admission.clone(),
+            endpoint_health,
         },
-        HdsService { door },
+        HdsService { admission },
     )
 }
 
 #[tokio::test]
-async fn whoever_comes_past_the_door_is_nobody_everywhere() {
-    let zone = TestZone::following().await;
-    let (loads, probes) = services(&zone);
+async fn all_services_reject_requests_that_bypass_authentication() {
+    let zone = TestZone::synced().await;
+    let (lrs, hds) = services(&zone);
     let gw = gateway("gw", "edge");
     let head = http::Request::new(()).into_parts().0;
-    let refused = [
-        loads
-            .stream_load_stats(call(&[load_report(&gw)]))
-            .await
-            .err(),
-        probes.stream_health_check(call(&[probe(&gw)])).await.err(),
-        probes
-            .fetch_health_check(Request::new(probe(&gw)))
-            .await
-            .err(),
-        Admission::prove(&zone.door, &head).err(),
+    let rejected = [
+        lrs.stream_load_stats(call(&[load_report(&gw)])).await.err(),
+        hds.stream_health_check(call(&[probe(&gw)])).await.err(),
+        hds.fetch_health_check(Request::new(probe(&gw))).await.err(),
+        Admission::authenticate(&zone.admission, &head).err(),
     ];
-    for status in refused {
+    for status in rejected {
         assert_eq!(status.unwrap().code(), Code::Unauthenticated);
     }
-    zone.end().await;
+    zone.shutdown().await;
 }
 
-/// The second proxy of a name is not served, so it sends to nobody; its reports took the place of the first one's, and dead
-/// backends were forgotten.
+/// Regression test. A duplicate proxy gets no configuration and sends no traffic. Its reports used
+/// to replace those of the first proxy, which cleared unhealthy endpoints.
 #[tokio::test]
-async fn a_second_proxy_of_a_name_says_nothing_of_the_backends_of_the_first() {
-    let zone = TestZone::following().await;
-    let (loads, _) = services(&zone);
-    let (here, own) = (gateway("gw", "edge"), token("gw"));
-    let _stream = connects(&zone, &here, &own).await;
-    let first = proven(&zone, call(&[load_report(&here), answered()]), &own);
-    let _first = loads.stream_load_stats(first).await.unwrap();
-    let heard = || zone.backends.of_service(&id("gw"), "shop").len() == 1;
-    zone.until(heard).await;
+async fn duplicate_proxy_does_not_replace_load_reports() {
+    let zone = TestZone::synced().await;
+    let (lrs, _) = services(&zone);
+    let (dataplane, proxy_token) = (gateway("gw", "edge"), token("gw"));
+    let _stream = connect(&zone, &dataplane, &proxy_token).await;
+    let first = authenticated(
+        &zone,
+        call(&[load_report(&dataplane), successful_report()]),
+        &proxy_token,
+    );
+    let _first = lrs.stream_load_stats(first).await.unwrap();
+    let is_tracked = || zone.endpoint_health.for_service(&id("gw"), "shop").len() == 1;
+    zone.wait_until(is_tracked).await;
 
-    let there = here.replace("127.0.0.1", "127.0.0.2");
-    let second = proven(&zone, call(&[load_report(&there)]), &own);
-    let mut second = loads.stream_load_stats(second).await.unwrap().into_inner();
-    let refused = second.next().await.unwrap().unwrap_err();
-    assert_eq!(refused.code(), Code::AlreadyExists, "{refused}");
-    assert!(heard(), "the first one's word counts");
-    zone.end().await;
+    let duplicate = dataplane.replace("127.0.0.1", "127.0.0.2");
+    let second = authenticated(&zone, call(&[load_report(&duplicate)]), &proxy_token);
+    let mut second = lrs.stream_load_stats(second).await.unwrap().into_inner();
+    let rejected = second.next().await.unwrap().unwrap_err();
+    assert_eq!(rejected.code(), Code::AlreadyExists, "{rejected}");
+    assert!(is_tracked(), "the first proxy's reports must be kept");
+    zone.shutdown().await;
 }
 
-/// Status that a stream gives a client that says no more, once it has ended.
-async fn end_of<T>(answers: AuxResponse<T>) -> Status {
-    let mut answers = answers.into_inner();
+/// Returns the status with which a stream ends.
+async fn final_status<T>(responses: AuxResponse<T>) -> Status {
+    let mut responses = responses.into_inner();
     loop {
-        match answers.next().await {
+        match responses.next().await {
             Some(Ok(_)) => {}
             Some(Err(status)) => return status,
-            None => return Status::ok("it ends without a word"),
+            None => return Status::ok("stream ended without a status"),
         }
     }
 }
 
-/// Change that ends the right of a proxy whose Dataplane and token are those of the service `edge`.
+/// A change that revokes the access of a proxy whose Dataplane and token are for the service
+/// `edge`.
 #[derive(Clone, Copy, Debug)]
-enum Deed {
-    /// Rewriting of its Dataplane as that of another service.
-    Rewrite,
-    /// The key that has signed its token is deleted.
-    Revoke,
+enum Revocation {
+    /// The Dataplane is changed to another service.
+    ChangeService,
+    /// The token's signing key is deleted.
+    DeleteKey,
 }
 
-impl Deed {
+impl Revocation {
     fn change(self) -> Change {
         let (key, op) = match self {
-            Self::Rewrite => {
+            Self::ChangeService => {
                 let written = gateway("gw", "payments");
                 let written =
                     crate::proxies::admission::parse_resource(&written, &id("gw")).unwrap();
@@ -222,7 +221,7 @@ impl Deed {
                 };
                 (written.key, op)
             }
-            Self::Revoke => {
+            Self::DeleteKey => {
                 let mesh = "default".to_owned();
                 (TokenFamily::Dataplane { mesh }.signing_key(1), Op::Delete)
             }
@@ -232,36 +231,41 @@ impl Deed {
     }
 }
 
-/// Whether the client says anything or not: an Envoy reports every ten seconds, or never.
+/// This must not depend on client messages, because Envoy sends one every 10 s or never.
 #[tokio::test]
-async fn every_stream_of_a_proxy_ends_at_once_when_it_may_not_have_it_any_more() {
-    for deed in [Deed::Rewrite, Deed::Revoke] {
-        let zone = TestZone::following().await;
-        let (loads, probes) = services(&zone);
-        let (here, token) = (gateway("gw", "edge"), token_of_service("edge"));
-        let ads = connects(&zone, &here, &token).await;
-        let reports = proven(&zone, call(&[load_report(&here), answered()]), &token);
-        let reports = loads.stream_load_stats(reports).await.unwrap();
-        let probed = proven(&zone, call(&[probe(&here)]), &token);
-        let probed = probes.stream_health_check(probed).await.unwrap();
-        let heard = || zone.backends.of_service(&id("gw"), "shop").len() == 1;
-        zone.until(heard).await;
+async fn all_streams_end_when_access_is_revoked() {
+    for revocation in [Revocation::ChangeService, Revocation::DeleteKey] {
+        let zone = TestZone::synced().await;
+        let (lrs, hds) = services(&zone);
+        let (dataplane, token) = (gateway("gw", "edge"), service_token("edge"));
+        let ads = connect(&zone, &dataplane, &token).await;
+        let reports = authenticated(
+            &zone,
+            call(&[load_report(&dataplane), successful_report()]),
+            &token,
+        );
+        let reports = lrs.stream_load_stats(reports).await.unwrap();
+        let hds_stream = authenticated(&zone, call(&[probe(&dataplane)]), &token);
+        let hds_stream = hds.stream_health_check(hds_stream).await.unwrap();
+        let is_tracked = || zone.endpoint_health.for_service(&id("gw"), "shop").len() == 1;
+        zone.wait_until(is_tracked).await;
         let mut all = [
-            ("ADS", ads.ended),
-            ("load reports", Box::pin(end_of(reports))),
-            ("probes", Box::pin(end_of(probed))),
+            ("ADS", ads.revoked),
+            ("load reports", Box::pin(final_status(reports))),
+            ("probes", Box::pin(final_status(hds_stream))),
         ];
-        for (what, end) in &mut all {
-            assert!(futures::poll!(end).is_pending(), "{what}");
+        for (name, end) in &mut all {
+            assert!(futures::poll!(end).is_pending(), "{name}");
         }
 
-        zone.commit(vec![deed.change()], None).await;
-        for (what, end) in all {
+        zone.commit(vec![revocation.change()], None).await;
+        for (name, end) in all {
             let ended = tokio::time::timeout(Duration::from_secs(30), end).await;
-            let ended = ended.unwrap_or_else(|_| panic!("{what} go on after {deed:?}"));
-            assert_eq!(ended.code(), Code::Unauthenticated, "{what}: {ended}");
+            let ended = ended
+                .unwrap_or_else(|_| panic!("{name} stream is still open after {revocation:?}"));
+            assert_eq!(ended.code(), Code::Unauthenticated, "{name}: {ended}");
         }
-        zone.until(|| !heard()).await;
-        zone.end().await;
+        zone.wait_until(|| !is_tracked()).await;
+        zone.shutdown().await;
     }
 }

@@ -1,24 +1,24 @@
-//! Cost of the body of a bootstrap request: it grows with its length only, since a part of it is read before its token is
-//! proven.
+//! Checks that the cost of parsing a bootstrap request is linear in its length, because part of it
+//! is parsed before authentication.
 
 use super::request::BootstrapCaller;
 use torii_complexity::{Bounds, Shape, filled, numbered};
 
 const BODIES: &[Shape<String>] = &[
-    ("fields that nobody knows", |length| {
+    ("unknown fields", |length| {
         let fields = numbered(length, |number| format!("\"a{number}\":0,"));
         format!("{{{fields}\"name\":\"a\"}}")
     }),
-    ("one field again and again", |length| {
+    ("repeated unknown field", |length| {
         format!("{{{}\"name\":\"a\"}}", filled("\"a\":0,", length))
     }),
-    ("a known field again and again", |length| {
+    ("repeated known field", |length| {
         format!("{{{}\"name\":\"a\"}}", filled("\"mesh\":\"a\",", length))
     }),
     ("lists", |length| {
         format!("{{\"a\":[{}0]}}", filled("[],", length))
     }),
-    ("lists in lists", |length| {
+    ("nested lists", |length| {
         format!("{{\"a\":{}", "[".repeat(length))
     }),
     ("a long token", |length| {
@@ -41,34 +41,34 @@ const BODIES: &[Shape<String>] = &[
     ("a long number", |length| {
         format!("{{\"dnsPort\":{}}}", "1".repeat(length))
     }),
-    ("blanks", |length| " ".repeat(length)),
+    ("blanks", |length| "whitespace".repeat(length)),
 ];
 
 const BOUNDS: Bounds = Bounds {
-    // Four times as much is the longest body that is read.
+    // A quarter of the maximum body size.
     length: 64 * 1024,
-    held: 256,
+    peak: 256,
     allocated: 1024,
-    words: 1024,
+    error_bytes: 1024,
     time: true,
 };
 
 #[test]
-fn bootstrap_requests_cost_what_they_are_long() {
-    BOUNDS.hold("bootstrap", BODIES, |text| {
+fn bootstrap_request_cost_is_linear() {
+    BOUNDS.assert_linear("bootstrap", BODIES, |text| {
         super::fuzz(text.as_bytes());
         0
     });
 }
 
 #[test]
-fn what_is_read_before_the_proof_is_not_kept() {
+fn preauth_parsing_retains_little_memory() {
     let bounds = Bounds {
-        held: 4,
+        peak: 4,
         allocated: 8,
         ..BOUNDS
     };
-    bounds.hold("callers", BODIES, |text| {
+    bounds.assert_linear("callers", BODIES, |text| {
         BootstrapCaller::parse(text.as_bytes()).map_or_else(|error| error.to_string().len(), |_| 0)
     });
 }

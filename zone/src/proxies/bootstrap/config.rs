@@ -1,7 +1,7 @@
-//! The bootstrap document. PURE: request and settings in, Envoy's bootstrap as protobuf JSON out.
+//! Builds the Envoy bootstrap configuration as protobuf JSON.
 //!
-//! Every extension in it is one that `kuma-dp` links as well: it decodes the document before Envoy does
-//! (control-plane-api §11.3).
+//! Only extensions that `kuma-dp` also links may be used, because it decodes the configuration
+//! before passing it to Envoy (control-plane-api §11.3).
 
 use std::net::IpAddr;
 
@@ -12,48 +12,49 @@ use torii_ads::access_log_path;
 use super::request::BootstrapRequest;
 use super::stats_tags;
 
-/// Settings that the document needs beside the request.
+/// Bootstrap inputs that do not come from the request.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings<'a> {
-    /// Host by which the proxy reaches the zone.
+    /// Host at which the proxy reaches the zone control plane.
     pub(crate) xds_host: &'a str,
-    /// Port of ADS.
+    /// ADS port.
     pub(crate) xds_port: u16,
-    /// Service of the proxy.
+    /// The proxy's service name.
     pub(crate) service: &'a str,
-    /// Sort of the proxy.
-    pub(crate) sort: BootstrapProxyType,
-    /// Envoy's admin port; 0 = no admin interface.
+    /// The proxy type.
+    pub(crate) proxy_type: BootstrapProxyType,
+    /// Envoy admin port. 0 disables the admin API.
     pub(crate) admin_port: u32,
     /// Whether an inbound has a `serviceProbe`.
-    pub(crate) probed: bool,
+    pub(crate) has_service_probe: bool,
     pub(crate) trusted_ca_base64: &'a str,
 }
 
-/// Purpose of an Envoy, as far as its bootstrap differs.
+/// The proxy types that need different bootstrap configurations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BootstrapProxyType {
-    /// Beside an application.
+    /// A sidecar.
     Sidecar,
     /// A builtin gateway.
     Gateway,
-    /// The way into its zone.
+    /// A ZoneIngress.
     Ingress,
-    /// The way out of it.
+    /// A ZoneEgress.
     Egress,
 }
 
-/// Most downstream connections of a gateway Envoy (gateway-xds §0.5).
+/// Maximum downstream connections of a gateway (gateway-xds §0.5).
 const MAX_DOWNSTREAM_CONNECTIONS: &str = "50000";
 const ADMIN_ADDRESS: &str = "127.0.0.1";
-/// The Envoy from which on `admin.allow_paths` is known for certain: an older one would not start with it.
-const ALLOWS_PATHS: (u32, u32) = (1, 38);
+/// Oldest Envoy version known to support `admin.allow_paths`. An older version would fail to start
+/// with it.
+const MIN_ALLOW_PATHS_VERSION: (u32, u32) = (1, 38);
 const HTTP_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 
-/// Builds the document (control-plane-api §11.5, gateway-xds §0.5).
+/// Builds the bootstrap configuration (control-plane-api §11.5, gateway-xds §0.5).
 pub(crate) fn document(request: &BootstrapRequest, settings: &Settings<'_>) -> Value {
-    // These belong to no mesh, whatever the request says.
-    let mesh = match settings.sort {
+    // Zone proxies belong to no mesh, regardless of the request.
+    let mesh = match settings.proxy_type {
         BootstrapProxyType::Ingress | BootstrapProxyType::Egress => "",
         BootstrapProxyType::Sidecar | BootstrapProxyType::Gateway => &request.mesh,
     };
@@ -63,10 +64,10 @@ pub(crate) fn document(request: &BootstrapRequest, settings: &Settings<'_>) -> V
             "cluster": settings.service,
             "metadata": metadata(request, settings),
         },
-        "layeredRuntime": { "layers": layers(settings.sort) },
+        "layeredRuntime": { "layers": layers(settings.proxy_type) },
         "dynamicResources": {
             "adsConfig": {
-                "apiType": if request.delta() { "DELTA_GRPC" } else { "GRPC" },
+                "apiType": if request.supports_delta() { "DELTA_GRPC" } else { "GRPC" },
                 "transportApiVersion": "V3",
                 "setNodeOnFirstMessageOnly": true,
                 "grpcServices": [ads_service(&request.dataplane_token)],
@@ -74,7 +75,7 @@ pub(crate) fn document(request: &BootstrapRequest, settings: &Settings<'_>) -> V
             "cdsConfig": { "ads": {}, "initialFetchTimeout": "0s", "resourceApiVersion": "V3" },
             "ldsConfig": { "ads": {}, "initialFetchTimeout": "0s", "resourceApiVersion": "V3" },
         },
-        // Which endpoints take no connections (docs/decisions/023-dead-backends.md).
+        // Load reports are used to detect unreachable endpoints (decision 008).
         "clusterManager": {
             "loadStatsConfig": {
                 "apiType": "GRPC",
@@ -94,25 +95,26 @@ pub(crate) fn document(request: &BootstrapRequest, settings: &Settings<'_>) -> V
     if settings.admin_port != 0 {
         document["admin"] = admin(settings.admin_port);
         if request
-            .envoy()
-            .is_some_and(|version| version >= ALLOWS_PATHS)
+            .envoy_version()
+            .is_some_and(|version| version >= MIN_ALLOW_PATHS_VERSION)
         {
             document["admin"]["allowPaths"] = allowed_paths();
         }
     }
-    let of_zone = matches!(
-        settings.sort,
+    let is_zone_proxy = matches!(
+        settings.proxy_type,
         BootstrapProxyType::Ingress | BootstrapProxyType::Egress
     );
-    if of_zone && request.tunnels() {
+    if is_zone_proxy && request.supports_tunnels() {
         document["bootstrapExtensions"] = tunnel_extensions();
     }
-    if settings.sort != BootstrapProxyType::Sidecar {
+    if settings.proxy_type != BootstrapProxyType::Sidecar {
         document["overloadManager"] = overload_manager(request.resources.max_heap_size_bytes);
     } else {
-        if settings.probed {
-            // Whether the application takes connections (control-plane-api §13). Only where somebody wants to know: an Envoy whose
-            // stream is refused opens it again twice a second, without growing pauses, and sends its whole node each time.
+        if settings.has_service_probe {
+            // Application health checks (control-plane-api §13). Enabled only when needed: if the
+            // stream is rejected, Envoy reopens it twice a second without backoff and sends its
+            // whole node each time.
             document["hdsConfig"] = json!({
                 "apiType": "GRPC",
                 "transportApiVersion": "V3",
@@ -120,7 +122,7 @@ pub(crate) fn document(request: &BootstrapRequest, settings: &Settings<'_>) -> V
                 "grpcServices": [ads_service(&request.dataplane_token)],
             });
         }
-        // Gateways have none (docs/decisions/004-no-stats-tags-on-gateways.md).
+        // Gateways have no stats tags (decision 012).
         document["statsConfig"] = json!({ "statsTags": stats_tags::all() });
     }
     document
@@ -139,9 +141,9 @@ fn admin(port: u32) -> Value {
     })
 }
 
-/// Paths of the admin port that `kuma-dp` asks for (control-plane-api §15.4). Everybody on the proxy's machine can ask for them
-/// as well: they must not give away the configuration, which has the token, nor end Envoy. (`torii dp run` has a socket of its
-/// own instead.)
+/// Returns the admin paths that `kuma-dp` needs (control-plane-api §15.4). Any local user can
+/// request them, so they must neither stop Envoy nor expose the configuration, which contains the
+/// token. `torii dp run` uses a private Unix socket instead.
 fn allowed_paths() -> Value {
     json!([
         { "exact": "/ready" },
@@ -159,7 +161,7 @@ fn ads_service(token: &str) -> Value {
     service
 }
 
-fn layers(sort: BootstrapProxyType) -> Value {
+fn layers(proxy_type: BootstrapProxyType) -> Value {
     let mut layers = vec![json!({
         "name": "kuma",
         "staticLayer": {
@@ -167,7 +169,7 @@ fn layers(sort: BootstrapProxyType) -> Value {
             "re2.max_program_size.warn_level": 1000,
         },
     })];
-    if sort == BootstrapProxyType::Gateway {
+    if proxy_type == BootstrapProxyType::Gateway {
         layers.push(json!({
             "name": "gateway.listeners",
             "rtdsLayer": {
@@ -247,8 +249,8 @@ fn ads_cluster(settings: &Settings<'_>) -> Value {
     cluster
 }
 
-/// Both ends of reverse tunnels, and the listener that only they lead to (names §9). They do nothing until there are tunnels, and
-/// cannot be added to an Envoy that runs.
+/// Returns the extensions for both ends of reverse tunnels and for their internal listener
+/// (names §9). They are idle without tunnels, but cannot be added to a running Envoy.
 fn tunnel_extensions() -> Value {
     const SOCKETS: &str = "envoy.extensions.bootstrap.reverse_tunnel";
     json!([
@@ -258,7 +260,8 @@ fn tunnel_extensions() -> Value {
                 "@type": format!("type.googleapis.com/{SOCKETS}.downstream_socket_interface.v3.DownstreamReverseConnectionSocketInterface"),
                 "statPrefix": "tunnels_opened",
                 "maxReconnectBackoff": "2s",
-                // Envoy looks for missing tunnels only this often, else every 10 s: an ingress that starts dials before the other end knows it.
+                // Envoy opens missing tunnels at this interval (default 10 s). Keep it short,
+                // because a new ingress dials before its peer knows about it.
                 "maintainInterval": "1s",
             },
         },
@@ -322,12 +325,12 @@ fn metadata(request: &BootstrapRequest, settings: &Settings<'_>) -> Value {
         );
         put("dataplane.admin.address", ADMIN_ADDRESS.into());
     }
-    let sort = match settings.sort {
+    let proxy_type = match settings.proxy_type {
         BootstrapProxyType::Ingress => "ingress",
         BootstrapProxyType::Egress => "egress",
         BootstrapProxyType::Sidecar | BootstrapProxyType::Gateway => "dataplane",
     };
-    put("dataplane.proxyType", sort.into());
+    put("dataplane.proxyType", proxy_type.into());
     if request.dns_port != 0 {
         put("dataplane.dns.port", request.dns_port.to_string().into());
     }

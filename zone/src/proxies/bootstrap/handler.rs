@@ -1,4 +1,5 @@
-//! The HTTP side: authenticate, check, answer (control-plane-api §11.2-§11.4).
+//! The HTTP handler: authenticates and validates a bootstrap request
+//! (control-plane-api §11.2-§11.4).
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -26,80 +27,84 @@ use torii_runtime::{
 };
 
 use super::config::{BootstrapProxyType, Settings, document};
-use super::request::{BootstrapCaller, BootstrapRequest, proxy};
+use super::request::{BootstrapCaller, BootstrapRequest, proxy_id};
 use crate::proxies::admission::{ProxyAdmission, parse_resource};
-use crate::proxies::authn::{AuthenticatedProxy, ProxyAuthError, may_be};
+use crate::proxies::authn::{AuthenticatedProxy, ProxyAuthError, check_token_subject};
 use crate::storage::replica;
 
-/// Bytes of a request.
-const LONGEST: usize = 256 << 10;
+/// Maximum size of a request body.
+const MAX_BODY_BYTES: usize = 256 << 10;
 
-/// State that the endpoint needs.
+/// State of the bootstrap endpoint.
 #[derive(Debug)]
 pub(crate) struct Bootstrap {
-    pub(crate) door: ProxyAdmission,
-    /// PEM of the zone's CA certificate.
+    pub(crate) admission: ProxyAdmission,
+    /// The zone's CA certificate as PEM.
     pub(crate) ca_pem: String,
-    /// Names in the zone's certificate.
-    pub(crate) names: Vec<String>,
-    /// Port of ADS: this very port.
+    /// SANs of the zone's serving certificate.
+    pub(crate) sans: Vec<String>,
+    /// ADS port, which is also the port of this endpoint.
     pub(crate) port: u16,
-    /// Requests whose bodies are being read: their callers have proved nothing yet.
-    pub(crate) bodies: PreauthBodyReader,
+    /// Limits the request bodies that are read before authentication.
+    pub(crate) body_reader: PreauthBodyReader,
 }
 
 impl Bootstrap {
-    /// For a new endpoint: 16 MiB of bodies at most.
-    pub(crate) fn bodies() -> PreauthBodyReader {
-        PreauthBodyReader::new(64, LONGEST)
+    /// Creates a body reader that buffers at most 16 MiB in total.
+    pub(crate) fn body_reader() -> PreauthBodyReader {
+        PreauthBodyReader::new(64, MAX_BODY_BYTES)
     }
 }
 
-/// The route; the method is not checked, as in Kuma.
-pub(crate) fn router(bootstrap: Arc<Bootstrap>, refusals: RejectionLog) -> Router {
+/// Returns the bootstrap route. As in Kuma, any HTTP method is accepted.
+pub(crate) fn router(bootstrap: Arc<Bootstrap>, rejections: RejectionLog) -> Router {
     Router::new()
-        .route("/bootstrap", any(answer))
-        .with_state((bootstrap, refusals))
+        .route("/bootstrap", any(handle))
+        .with_state((bootstrap, rejections))
 }
 
-/// Why there is no document, in the statuses that `kuma-dp` knows.
-enum BootstrapRefusal {
-    /// Token that is not genuine, or of another proxy: the client gives up.
-    Stranger(TokenError),
-    /// Request that cannot be served: the client gives up and prints the text.
+/// A failed bootstrap request. Each variant maps to a status code that `kuma-dp` understands.
+enum BootstrapRejection {
+    /// The token is invalid or belongs to another proxy. The client does not retry.
+    Unauthenticated(TokenError),
+    /// The request is invalid. The client prints the message and does not retry.
     Invalid(String),
-    /// Token that does not fit the Dataplane: the client gives up.
+    /// The token does not match the Dataplane. The client does not retry.
     Forbidden(String),
-    /// Dataplane or keys that are not there yet: the client asks again. The body is empty on purpose.
-    NotYet,
-    /// Too many other requests that are being read: the client asks again.
+    /// The Dataplane or the signing keys do not exist yet. The client retries. The response body is
+    /// intentionally empty.
+    NotReady,
+    /// Too many requests are in flight. The client retries.
     Busy,
-    /// The request is not JSON, or too long, or too slow.
+    /// The body is not JSON, is too large, or timed out.
     Malformed,
-    /// Host that the zone's certificate does not name, or trusted certificate that is no CA: the client gives up.
+    /// The host is not a SAN of the zone's certificate, or the client's trusted certificate is not
+    /// a CA. The client does not retry.
     BadRequest(String),
 }
 
-impl From<BodyReadError> for BootstrapRefusal {
-    fn from(unread: BodyReadError) -> Self {
-        match unread {
+impl From<BodyReadError> for BootstrapRejection {
+    fn from(error: BodyReadError) -> Self {
+        match error {
             BodyReadError::Busy => Self::Busy,
             BodyReadError::Malformed => Self::Malformed,
         }
     }
 }
 
-impl IntoResponse for BootstrapRefusal {
+impl IntoResponse for BootstrapRejection {
     fn into_response(self) -> Response {
         match self {
-            // No instruction helps a proxy that has a token but the wrong one more than this.
-            Self::Stranger(error @ TokenError::Missing { .. }) => {
-                (StatusCode::UNPROCESSABLE_ENTITY, error.told()).into_response()
+            // Only a missing token is a 422. An invalid token is a 403.
+            Self::Unauthenticated(error @ TokenError::Missing { .. }) => {
+                (StatusCode::UNPROCESSABLE_ENTITY, error.client_message()).into_response()
             }
-            Self::Stranger(error) => (StatusCode::FORBIDDEN, error.told()).into_response(),
+            Self::Unauthenticated(error) => {
+                (StatusCode::FORBIDDEN, error.client_message()).into_response()
+            }
             Self::Invalid(text) => (StatusCode::UNPROCESSABLE_ENTITY, text).into_response(),
             Self::Forbidden(text) => (StatusCode::FORBIDDEN, text).into_response(),
-            Self::NotYet => StatusCode::NOT_FOUND.into_response(),
+            Self::NotReady => StatusCode::NOT_FOUND.into_response(),
             Self::Busy => StatusCode::SERVICE_UNAVAILABLE.into_response(),
             Self::Malformed => StatusCode::BAD_REQUEST.into_response(),
             Self::BadRequest(text) => (StatusCode::BAD_REQUEST, text).into_response(),
@@ -107,37 +112,41 @@ impl IntoResponse for BootstrapRefusal {
     }
 }
 
-/// A caller proves itself by the token in the body: as little as possible is read and done before.
-async fn answer(
-    State((bootstrap, refusals)): State<(Arc<Bootstrap>, RejectionLog)>,
+/// Handles a bootstrap request. The token is in the body, so parsing before authentication is kept
+/// to a minimum.
+async fn handle(
+    State((bootstrap, rejections)): State<(Arc<Bootstrap>, RejectionLog)>,
     request: HttpRequest,
-) -> Result<Response, BootstrapRefusal> {
+) -> Result<Response, BootstrapRejection> {
     let (head, body) = request.into_parts();
     let peer = head.extensions.get::<PeerInfo>();
-    let (body, place) = bootstrap.bodies.read(&head, body).await?;
-    let caller = BootstrapCaller::parse(&body).map_err(|_| BootstrapRefusal::Malformed)?;
-    let token = bootstrap.prove(&caller).inspect_err(|refusal| {
-        if let BootstrapRefusal::Stranger(error) = refusal {
+    let (body, permit) = bootstrap.body_reader.read(&head, body).await?;
+    let caller = BootstrapCaller::parse(&body).map_err(|_| BootstrapRejection::Malformed)?;
+    let token = bootstrap.authenticate(&caller).inspect_err(|rejection| {
+        if let BootstrapRejection::Unauthenticated(error) = rejection {
             let remote = peer.map(|peer| peer.remote);
-            refusals.note(error.word(), remote, &error.to_string());
+            rejections.record(error.reason(), remote, &error.to_string());
         }
     })?;
-    drop(place);
+    drop(permit);
     if let Some(peer) = peer {
-        peer.proved();
+        peer.mark_authenticated();
     }
     let size = body.len();
-    let answered = blocking_pool::run(size, move || bootstrap.answer(&head, &body, &token)).await;
-    answered.unwrap_or(Err(BootstrapRefusal::Busy))
+    let result = blocking_pool::run(size, move || {
+        bootstrap.handle_authenticated(&head, &body, &token)
+    })
+    .await;
+    result.unwrap_or(Err(BootstrapRejection::Busy))
 }
 
-/// Checks the certificates that the client trusts: one may be the zone's own, but not one that is explicitly no CA.
-fn check_ca(pem: &str) -> Result<(), BootstrapRefusal> {
+/// Rejects trusted certificates that are explicitly not CAs.
+fn check_ca(pem: &str) -> Result<(), BootstrapRejection> {
     let certificates = certificates_from_pem(pem.as_bytes()).unwrap_or_default();
     for certificate in &certificates {
-        if CertificateInfo::read(certificate).is_ok_and(|info| !info.is_ca) {
-            return Err(BootstrapRefusal::BadRequest(
-                "the certificate of --ca-cert-file is not a CA: give the zone's ca.crt".to_owned(),
+        if CertificateInfo::parse(certificate).is_ok_and(|info| !info.is_ca) {
+            return Err(BootstrapRejection::BadRequest(
+                "the certificate in --ca-cert-file is not a CA. Use the zone's ca.crt".to_owned(),
             ));
         }
     }
@@ -145,40 +154,41 @@ fn check_ca(pem: &str) -> Result<(), BootstrapRefusal> {
 }
 
 impl Bootstrap {
-    /// Whether the caller has a genuine token that may be that of the proxy it names.
-    fn prove(&self, caller: &BootstrapCaller) -> Result<ProxyToken, BootstrapRefusal> {
+    /// Verifies the caller's token and checks that it is valid for the proxy named in the request.
+    fn authenticate(&self, caller: &BootstrapCaller) -> Result<ProxyToken, BootstrapRejection> {
         let BootstrapCaller {
             mesh,
             name,
             proxy_type,
             token,
         } = caller;
-        // A zone that has not followed its global yet has no keys: the proxy shall ask again.
-        if !replica::followed(&self.door.store.view()) {
-            return Err(BootstrapRefusal::NotYet);
+        // The zone has no signing keys before its initial sync, so the proxy should retry.
+        if !replica::has_synced(&self.admission.store.view()) {
+            return Err(BootstrapRejection::NotReady);
         }
-        let id = proxy(proxy_type, mesh, name);
-        let genuine = if id.is_of_zone() {
-            self.door.verify(token)
+        let id = proxy_id(proxy_type, mesh, name);
+        let verified = if id.is_zone_proxy() {
+            self.admission.verify(token)
         } else {
-            let keys = self.door.keys.load();
-            DataplaneToken::of_mesh(token, mesh, &keys, clock::now()).map(ProxyToken::Dataplane)
+            let keys = self.admission.keys.load();
+            DataplaneToken::verify_for_mesh(token, mesh, &keys, clock::now())
+                .map(ProxyToken::Dataplane)
         };
-        let genuine = genuine.map_err(BootstrapRefusal::Stranger)?;
-        may_be(&genuine, &id).map_err(BootstrapRefusal::Stranger)?;
-        Ok(genuine)
+        let verified = verified.map_err(BootstrapRejection::Unauthenticated)?;
+        check_token_subject(&verified, &id).map_err(BootstrapRejection::Unauthenticated)?;
+        Ok(verified)
     }
 
-    fn answer(
+    fn handle_authenticated(
         &self,
         head: &Parts,
         body: &[u8],
         token: &ProxyToken,
-    ) -> Result<Response, BootstrapRefusal> {
-        let request = BootstrapRequest::parse(body).map_err(|_| BootstrapRefusal::Malformed)?;
+    ) -> Result<Response, BootstrapRejection> {
+        let request = BootstrapRequest::parse(body).map_err(|_| BootstrapRejection::Malformed)?;
         let host = self.host(&head.uri, &head.headers)?;
         check_ca(&request.ca_cert)?;
-        let proxy = self.proxy(&request, token)?;
+        let proxy = self.resolve_proxy(&request, token)?;
         let accept = head.headers.get(ACCEPT);
         let accepts_json = accept.is_some_and(|accept| accept == "application/json");
         Ok(self.respond(&request, &proxy, &host, accepts_json))
@@ -187,7 +197,7 @@ impl Bootstrap {
     fn respond(
         &self,
         request: &BootstrapRequest,
-        proxy: &StartedProxy,
+        proxy: &ProxyProperties,
         host: &str,
         accepts_json: bool,
     ) -> Response {
@@ -200,15 +210,15 @@ impl Bootstrap {
             xds_host: host,
             xds_port: self.port,
             service: &proxy.service,
-            sort: proxy.sort,
+            proxy_type: proxy.proxy_type,
             admin_port: proxy.admin_port,
-            probed: proxy.probed,
+            has_service_probe: proxy.has_service_probe,
             trusted_ca_base64: &STANDARD.encode(ca),
         };
-        // JSON is YAML: one encoder less, and the same bytes for the same request.
+        // JSON is valid YAML. Using it avoids a second encoder and keeps the output deterministic.
         let text = document(request, &settings).to_string();
         if accepts_json {
-            let answer = json!({
+            let response = json!({
                 "bootstrap": STANDARD.encode(&text),
                 "kumaSidecarConfiguration": {
                     "networking": {
@@ -219,15 +229,15 @@ impl Bootstrap {
                     "metrics": { "aggregate": [] },
                 },
             });
-            return axum::Json(answer).into_response();
+            return axum::Json(response).into_response();
         }
         ([(CONTENT_TYPE, "text/x-yaml")], text).into_response()
     }
 
-    /// The host by which the proxy reached the zone, without its port; it must be in the certificate, or the proxy's
-    /// Envoy would refuse the connection later.
-    fn host(&self, uri: &Uri, headers: &HeaderMap) -> Result<String, BootstrapRefusal> {
-        // HTTP/2 has it in the URI.
+    /// Returns the host by which the proxy reached the zone, without the port. It must match a SAN
+    /// of the zone's certificate, or Envoy would later reject the connection.
+    fn host(&self, uri: &Uri, headers: &HeaderMap) -> Result<String, BootstrapRejection> {
+        // HTTP/2 carries the host in the URI.
         let host = match headers.get(HOST) {
             Some(host) => host.to_str().unwrap_or_default(),
             None => uri.authority().map_or("", |authority| authority.as_str()),
@@ -237,100 +247,108 @@ impl Bootstrap {
             _ => host,
         };
         let bare = bare.trim_start_matches('[').trim_end_matches(']');
-        if self.names.iter().any(|name| is_good_for(name, bare)) {
-            // Envoy compares an address with the certificate's as a text.
+        if self.sans.iter().any(|name| san_matches(name, bare)) {
+            // Envoy compares IP addresses with SANs as strings, so normalize them.
             let address = bare.parse::<IpAddr>();
             return Ok(address.map_or_else(|_| bare.to_owned(), |address| address.to_string()));
         }
-        Err(BootstrapRefusal::BadRequest(format!(
-            "the zone's certificate does not name {bare:?} but {}: use one of those, or start the zone with --san {bare}",
-            self.names.join(", ")
+        Err(BootstrapRejection::BadRequest(format!(
+            "the zone's certificate has no SAN for {bare:?}. Connect to one of {}, or restart the zone with --san {bare}",
+            self.sans.join(", ")
         )))
     }
 
-    /// The proxy that is asked for, from what it brings, or from what is stored; and its token fits.
-    fn proxy(
+    /// Resolves the requested proxy from the submitted or stored resource, and authorizes the token
+    /// against it.
+    fn resolve_proxy(
         &self,
         request: &BootstrapRequest,
         token: &ProxyToken,
-    ) -> Result<StartedProxy, BootstrapRefusal> {
+    ) -> Result<ProxyProperties, BootstrapRejection> {
         if !matches!(
             request.proxy_type.as_str(),
             "" | "dataplane" | "ingress" | "egress"
         ) {
-            return Err(BootstrapRefusal::Invalid(format!(
-                "proxy type {:?} is not served by this zone: \"dataplane\", \"ingress\" and \"egress\" are",
+            return Err(BootstrapRejection::Invalid(format!(
+                "unsupported proxy type {:?}: must be \"dataplane\", \"ingress\" or \"egress\"",
                 request.proxy_type
             )));
         }
-        let id = proxy(&request.proxy_type, &request.mesh, &request.name);
-        let view = self.door.store.view();
-        if !id.is_of_zone() && view.get(&ResourceKey::of::<Mesh>("", &id.mesh)).is_none() {
+        let id = proxy_id(&request.proxy_type, &request.mesh, &request.name);
+        let view = self.admission.store.view();
+        if !id.is_zone_proxy() && view.get(&ResourceKey::of::<Mesh>("", &id.mesh)).is_none() {
             let reason = format!("mesh: mesh {:?} does not exist", id.mesh);
-            return Err(BootstrapRefusal::Invalid(reason));
+            return Err(BootstrapRejection::Invalid(reason));
         }
-        let (spec, proven) = if request.dataplane_resource.is_empty() {
-            let stored = view.get(&id.key()).ok_or(BootstrapRefusal::NotYet)?;
-            let proven = AuthenticatedProxy::prove(token, &id, &stored.spec, &stored.labels);
-            (stored.spec.clone(), proven)
+        let (spec, authorized) = if request.dataplane_resource.is_empty() {
+            let stored = view.get(&id.key()).ok_or(BootstrapRejection::NotReady)?;
+            let authorized =
+                AuthenticatedProxy::authorize(token, &id, &stored.spec, &stored.labels);
+            (stored.spec.clone(), authorized)
         } else {
             let resource = parse_resource(&request.dataplane_resource, &id)
-                .map_err(BootstrapRefusal::Invalid)?;
-            // ADS would refuse it as well, where only Envoy hears it.
+                .map_err(BootstrapRejection::Invalid)?;
+            // ADS would reject it too, but that error would only appear in Envoy's log.
             admit(
                 &resource,
                 view.get(&resource.key).map(Arc::as_ref),
-                &self.door.api.mode,
+                &self.admission.api.mode,
             )
-            .map_err(|wrong| BootstrapRefusal::Invalid(format!("{}: {wrong}", id.key())))?;
-            let here = (&*self.door.api.mode, self.door.by_name);
-            let proven = AuthenticatedProxy::bring(token, &id, &resource, here);
-            (resource.spec, proven)
+            .map_err(|violations| {
+                BootstrapRejection::Invalid(format!("{}: {violations}", id.key()))
+            })?;
+            let context = (
+                &*self.admission.api.mode,
+                self.admission.allow_name_only_tokens,
+            );
+            let authorized =
+                AuthenticatedProxy::authorize_submitted(token, &id, &resource, context);
+            (resource.spec, authorized)
         };
-        proven.map_err(|why| {
-            self.door.refused(&id, &why.to_string());
-            match why {
+        authorized.map_err(|reason| {
+            self.admission.record_rejection(&id, &reason.to_string());
+            match reason {
                 ProxyAuthError::Token(_) | ProxyAuthError::Denied(_) => {
-                    BootstrapRefusal::Forbidden(format!("{}: {why}", id.key()))
+                    BootstrapRejection::Forbidden(format!("{}: {reason}", id.key()))
                 }
                 ProxyAuthError::Dataplane(_) => {
-                    BootstrapRefusal::Invalid(format!("{}: {why}", id.key()))
+                    BootstrapRejection::Invalid(format!("{}: {reason}", id.key()))
                 }
             }
         })?;
-        let started = if id.is_ingress() {
-            ZoneIngress::decode(spec).map(StartedProxy::from)
+        let info = if id.is_ingress() {
+            ZoneIngress::decode(spec).map(ProxyProperties::from)
         } else if id.is_egress() {
-            ZoneEgress::decode(spec).map(StartedProxy::from)
+            ZoneEgress::decode(spec).map(ProxyProperties::from)
         } else {
-            Dataplane::decode(spec).map(StartedProxy::from)
+            Dataplane::decode(spec).map(ProxyProperties::from)
         };
-        started.map_err(|error| BootstrapRefusal::Invalid(format!("{}: {error}", id.key())))
+        info.map_err(|error| BootstrapRejection::Invalid(format!("{}: {error}", id.key())))
     }
 }
 
-/// Whether a certificate's name is good for a host, as TLS has it: in letters of any case, with `*` for one label, and for an
-/// address however it is written (RFC 9525 §6.3).
-fn is_good_for(name: &str, host: &str) -> bool {
+/// Returns whether a SAN matches a host (RFC 9525 §6.3). DNS names are case-insensitive, `*`
+/// matches one label, and IP addresses are compared by value.
+fn san_matches(name: &str, host: &str) -> bool {
     if let (Ok(name), Ok(host)) = (name.parse::<IpAddr>(), host.parse::<IpAddr>()) {
         return name == host;
     }
-    let any = name.strip_prefix("*.").zip(host.split_once('.'));
-    let (name, host) = any.map_or((name, host), |(domain, (_, rest))| (domain, rest));
+    let wildcard = name.strip_prefix("*.").zip(host.split_once('.'));
+    let (name, host) = wildcard.map_or((name, host), |(domain, (_, rest))| (domain, rest));
     name.eq_ignore_ascii_case(host)
 }
 
-/// Facts of a proxy that a bootstrap document needs.
-struct StartedProxy {
-    sort: BootstrapProxyType,
+/// The properties of a proxy that its bootstrap configuration depends on.
+struct ProxyProperties {
+    proxy_type: BootstrapProxyType,
     service: String,
     address: String,
     admin_port: u32,
     /// Whether an inbound has a `serviceProbe`.
-    probed: bool,
+    has_service_probe: bool,
 }
 
-impl From<Dataplane> for StartedProxy {
+impl From<Dataplane> for ProxyProperties {
     fn from(dataplane: Dataplane) -> Self {
         let networking = dataplane.networking.unwrap_or_default();
         let gateway = networking.gateway.as_ref();
@@ -338,43 +356,43 @@ impl From<Dataplane> for StartedProxy {
         let tags = tags.or_else(|| networking.inbound.first().map(|inbound| &inbound.tags));
         let service = tags.and_then(|tags| tags.get(tags::SERVICE)).cloned();
         let mut inbounds = networking.inbound.iter();
-        let probed = inbounds.any(|inbound| inbound.service_probe.is_some());
+        let has_service_probe = inbounds.any(|inbound| inbound.service_probe.is_some());
         let builtin = gateway.is_some_and(|gateway| gateway.r#type() == GatewayType::Builtin);
         Self {
-            sort: if builtin {
+            proxy_type: if builtin {
                 BootstrapProxyType::Gateway
             } else {
                 BootstrapProxyType::Sidecar
             },
             service: service.unwrap_or_else(|| "unknown".to_owned()),
             admin_port: admin_port(networking.admin.as_ref()),
-            probed,
+            has_service_probe,
             address: networking.address,
         }
     }
 }
 
-impl From<ZoneIngress> for StartedProxy {
+impl From<ZoneIngress> for ProxyProperties {
     fn from(ingress: ZoneIngress) -> Self {
         let networking = ingress.networking.unwrap_or_default();
         Self {
-            sort: BootstrapProxyType::Ingress,
+            proxy_type: BootstrapProxyType::Ingress,
             service: "ingress".to_owned(),
             admin_port: admin_port(networking.admin.as_ref()),
-            probed: false,
+            has_service_probe: false,
             address: networking.address,
         }
     }
 }
 
-impl From<ZoneEgress> for StartedProxy {
+impl From<ZoneEgress> for ProxyProperties {
     fn from(egress: ZoneEgress) -> Self {
         let networking = egress.networking.unwrap_or_default();
         Self {
-            sort: BootstrapProxyType::Egress,
+            proxy_type: BootstrapProxyType::Egress,
             service: "egress".to_owned(),
             admin_port: admin_port(networking.admin.as_ref()),
-            probed: false,
+            has_service_probe: false,
             address: networking.address,
         }
     }

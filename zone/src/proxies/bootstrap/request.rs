@@ -1,4 +1,4 @@
-//! Requests of `kuma-dp` and `torii dp run` (control-plane-api §11.2). Data only.
+//! Bootstrap request types, as sent by `kuma-dp` and `torii dp run` (control-plane-api §11.2).
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use torii_mesh::ProxyId;
 
-/// Caller in the same body: all that is read before the token in it is proven.
+/// The fields of a bootstrap request that are parsed before authentication.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct BootstrapCaller {
@@ -22,19 +22,19 @@ pub(crate) struct BootstrapCaller {
 }
 
 impl BootstrapCaller {
-    /// Skips everything else: no value is built, whatever the body has.
+    /// Parses the caller's identity, skipping all other fields without building values for them.
     ///
     /// # Errors
-    /// When it is not JSON, or not an object.
+    /// Fails if the body is not a JSON object.
     pub(crate) fn parse(body: &[u8]) -> Result<Self, serde_json::Error> {
         if !body.trim_ascii_start().starts_with(b"{") {
-            return Err(serde::de::Error::custom("not an object"));
+            return Err(serde::de::Error::custom("expected a JSON object"));
         }
         serde_json::from_slice(body)
     }
 }
 
-/// The body of `POST /bootstrap`; unknown fields of newer clients are ignored.
+/// The body of `POST /bootstrap`. Unknown fields from newer clients are ignored.
 #[derive(Clone, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct BootstrapRequest {
@@ -43,10 +43,10 @@ pub(crate) struct BootstrapRequest {
     pub(crate) proxy_type: String,
     pub(crate) dataplane_token: String,
     pub(crate) dataplane_token_path: String,
-    /// The Dataplane as JSON text; empty when it was written to the zone before.
+    /// The Dataplane as JSON. Empty if it is already stored in the zone.
     pub(crate) dataplane_resource: String,
     pub(crate) version: Value,
-    /// PEM of the CA that the client trusts, from `--ca-cert-file`.
+    /// The CA that the client trusts (`--ca-cert-file`), as PEM.
     pub(crate) ca_cert: String,
     pub(crate) dynamic_metadata: Option<Map<String, Value>>,
     pub(crate) dns_port: u32,
@@ -60,14 +60,14 @@ pub(crate) struct BootstrapRequest {
     pub(crate) ipv6_enabled: bool,
 }
 
-/// Limits of the proxy's host.
+/// Resource limits of the proxy's host.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct HostLimits {
     pub(crate) max_heap_size_bytes: u64,
 }
 
-/// Files of the proxy's metrics endpoint.
+/// File paths of the proxy's metrics endpoint.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct MetricsResources {
@@ -76,8 +76,8 @@ pub(crate) struct MetricsResources {
     pub(crate) key_path: String,
 }
 
-/// The proxy that a caller says it is. One that belongs to no mesh may name one all the same.
-pub(crate) fn proxy(proxy_type: &str, mesh: &str, name: &str) -> ProxyId {
+/// Returns the proxy id that a request claims. The mesh is ignored for an ingress or egress.
+pub(crate) fn proxy_id(proxy_type: &str, mesh: &str, name: &str) -> ProxyId {
     match proxy_type {
         "ingress" => ProxyId::ingress(name),
         "egress" => ProxyId::egress(name),
@@ -89,30 +89,37 @@ pub(crate) fn proxy(proxy_type: &str, mesh: &str, name: &str) -> ProxyId {
 }
 
 impl BootstrapRequest {
-    /// Reads the body of a caller whose token is genuine.
+    /// Parses the body of an authenticated request.
     ///
     /// # Errors
-    /// When it is not a JSON object of this form. (An array of the values would do for serde.)
+    /// Fails if the body is not a JSON object of the expected shape. Arrays are rejected, although
+    /// serde would accept them.
     pub(crate) fn parse(body: &[u8]) -> Result<Self, serde_json::Error> {
         let body: Map<String, Value> = serde_json::from_slice(body)?;
         serde_json::from_value(Value::Object(body))
     }
 
-    /// First two numbers of the version of the client's Envoy.
-    pub(crate) fn envoy(&self) -> Option<(u32, u32)> {
+    /// Returns the major and minor version of the client's Envoy.
+    pub(crate) fn envoy_version(&self) -> Option<(u32, u32)> {
         let version = self.version.get("envoy")?.get("version")?.as_str()?;
         let mut numbers = version.split('.').map(str::parse);
         Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
     }
 
-    /// Whether the client reads a bootstrap with the extensions for reverse tunnels, and its Envoy has them as they are used here.
-    pub(crate) fn tunnels(&self) -> bool {
-        let announced = self.features.iter().any(|one| one == "torii-tunnels");
-        announced && self.envoy().is_some_and(|version| version >= (1, 40))
+    /// Returns whether both the agent and its Envoy support the reverse tunnel extensions.
+    pub(crate) fn supports_tunnels(&self) -> bool {
+        let announced = self
+            .features
+            .iter()
+            .any(|feature| feature == "torii-tunnels");
+        announced
+            && self
+                .envoy_version()
+                .is_some_and(|version| version >= (1, 40))
     }
 
-    /// Whether the client's Envoy should speak delta xDS.
-    pub(crate) fn delta(&self) -> bool {
+    /// Returns whether the client's Envoy should use delta xDS.
+    pub(crate) fn supports_delta(&self) -> bool {
         self.features
             .iter()
             .any(|feature| feature == "feature-delta-grpc")
@@ -120,7 +127,7 @@ impl BootstrapRequest {
 }
 
 impl fmt::Debug for BootstrapRequest {
-    /// Without the token.
+    /// Omits the token.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("BootstrapRequest")
             .field("mesh", &self.mesh)

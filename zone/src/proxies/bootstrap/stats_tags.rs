@@ -1,16 +1,19 @@
-//! Tags of a sidecar's statistics, the same as with Kuma (control-plane-api §11.5).
+//! Envoy stats tags for sidecars. They produce the same tags as Kuma's (control-plane-api §11.5).
 
 use serde_json::{Value, json};
 
-/// Name of each tag, and its regex: the first group is taken out of the statistic's name, the last one is the tag's value.
+/// Tag names and regexes. The first capture group is removed from the stat name, and the last one
+/// is the tag value.
 ///
-/// Envoy tries all of them, with `std::regex`, on every statistic that it makes, and a cluster has more than a hundred. As Kuma
-/// writes them, they take 20 ms of Envoy's main thread for each cluster, and so long does a new service wait. These find the same
-/// for next to nothing: one that begins with a whole word up to a dot is tried only on names that begin so. Envoy takes a name of a tag
-/// more than once since 1.24.
+/// Envoy runs every regex with `std::regex` on every stat that it creates, and a cluster has more
+/// than 100 stats. Kuma's regexes cost 20 ms of main thread time per cluster, which delays new
+/// services. These are equivalent but nearly free, because Envoy runs a regex that starts with a
+/// literal word and a dot only on names with that prefix. Envoy accepts duplicate tag names since
+/// 1.24.
 ///
-/// Statistics of permissions have no such word. A search that finds nothing is begun anew at every letter, `^` or not, which doubles what a
-/// cluster costs; so the last regex always finds something. Other statistics get `listener=""` by it, which to Prometheus is no label.
+/// RBAC stats have no such prefix. A failed search restarts at every character even with `^`, which
+/// doubles the cost per cluster, so the last regex always matches. Other stats get `listener=""`,
+/// which Prometheus treats as no label.
 const TAGS: [(&str, &str); 9] = [
     ("name", r"^grpc\.((.+)\.)"),
     ("status", r"^grpc\..*streams_closed(_([0-9]+))"),
@@ -26,12 +29,12 @@ const TAGS: [(&str, &str); 9] = [
     ("listener", r"^(?:(?!cluster\.)((.+?)\.)rbac\.)?"),
 ];
 
-/// Returns the tags as a bootstrap has them.
+/// Returns the tags in bootstrap format.
 pub(super) fn all() -> Value {
-    written(&TAGS)
+    to_json(&TAGS)
 }
 
-fn written(tags: &[(&str, &str)]) -> Value {
+fn to_json(tags: &[(&str, &str)]) -> Value {
     let tags = tags.iter();
     tags.map(|(name, regex)| json!({ "tagName": name, "regex": regex }))
         .collect()

@@ -5,19 +5,19 @@ use torii_proto::torii::status::v1::ProxyReport;
 use torii_render::TypeUrl;
 use torii_resource::Revision;
 
-use super::{ExpectedProxy, proxy};
+use super::{ExpectedProxy, build};
 
 fn report(status: Option<ProxyStatus>, published: Option<u64>) -> ProxyReport {
     let id = ProxyId {
         mesh: "default".to_owned(),
         name: "gw".to_owned(),
     };
-    let seen = ExpectedProxy {
+    let expected = ExpectedProxy {
         status,
         published: published.map(Revision),
         idle: false,
     };
-    proxy(&id, seen)
+    build(&id, expected)
 }
 
 fn status(acknowledged: u64, pending: bool) -> ProxyStatus {
@@ -31,24 +31,24 @@ fn status(acknowledged: u64, pending: bool) -> ProxyStatus {
 }
 
 #[test]
-fn a_settled_proxy_has_everything_that_its_zone_has() {
+fn in_sync_proxy_is_at_zone_revision() {
     let report = report(Some(status(4, false)), Some(4));
-    assert_eq!(ProxyState::of(&report), ProxyState::Acknowledged);
+    assert_eq!(ProxyState::from_report(&report), ProxyState::Acknowledged);
     assert_eq!(at_revision(report, 9).acknowledged, 9);
 }
 
 #[test]
-fn what_is_published_and_not_taken_up_is_pending() {
+fn published_but_unsent_snapshot_is_pending() {
     let report = report(Some(status(4, false)), Some(9));
     assert_eq!((report.acknowledged, report.pending), (4, true));
 }
 
 #[test]
-fn a_rejection_stands_only_for_what_the_stream_has_taken_up() {
+fn newer_snapshot_makes_rejected_proxy_pending() {
     let rejected = ProxyStatus {
         sent: Revision(6),
         rejections: vec![Rejection {
-            of: TypeUrl::Listener,
+            type_url: TypeUrl::Listener,
             resource: "edge".to_owned(),
             message: "no".to_owned(),
             revision: Revision(6),
@@ -57,33 +57,36 @@ fn a_rejection_stands_only_for_what_the_stream_has_taken_up() {
     };
     let pending = |published| report(Some(rejected.clone()), Some(published)).pending;
     assert!(!pending(6));
-    assert!(pending(7), "the next state may be without it");
+    assert!(pending(7), "the next revision may fix the rejection");
 }
 
 #[test]
-fn a_proxy_that_is_not_there_is_missing_with_its_reason() {
-    let away = |absence| ProxyStatus {
+fn disconnected_proxy_is_reported_with_reason() {
+    let disconnected = |reason| ProxyStatus {
         connected: false,
-        absence,
+        disconnect_reason: reason,
         ..status(4, false)
     };
     let rows = [
-        (None, "no Envoy has connected as it since the zone started"),
-        (Some(away(None)), "it is not connected"),
         (
-            Some(away(Some(DisconnectReason::Refused(
+            None,
+            "has not connected since the zone control plane started",
+        ),
+        (Some(disconnected(None)), "not connected"),
+        (
+            Some(disconnected(Some(DisconnectReason::Rejected(
                 "its token expired".to_owned(),
             )))),
             "it is refused: its token expired",
         ),
         (
-            Some(away(Some(DisconnectReason::Stopped))),
+            Some(disconnected(Some(DisconnectReason::Stopped))),
             "its Envoy was stopped",
         ),
     ];
     for (status, reason) in rows {
         let report = report(status, None);
-        assert_eq!(ProxyState::of(&report), ProxyState::Missing);
+        assert_eq!(ProxyState::from_report(&report), ProxyState::Disconnected);
         assert_eq!(report.reason, reason);
     }
 }

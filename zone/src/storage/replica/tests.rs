@@ -1,53 +1,58 @@
 use torii_resource::kinds::Mesh;
 use torii_resource::{Kind, Resource};
 
-use super::{MEMORY, followed, mark, memory};
+use super::{FENCE_STATE_KEY, checkpoint, fence_state, has_synced};
 use crate::testing::TestZone;
 
 #[tokio::test]
-async fn a_zone_has_followed_a_global_when_it_has_a_mark_or_a_copied_mesh() {
+async fn has_synced_with_checkpoint_or_mesh_from_global() {
     let zone = TestZone::new().await;
-    assert!(!followed(&zone.store.view()));
-    let own = Resource::new::<Mesh>("", "own", &<Mesh as Kind>::Spec::default());
+    assert!(!has_synced(&zone.store.view()));
+    let local = Resource::new::<Mesh>("", "own", &<Mesh as Kind>::Spec::default());
     zone.commit(
-        vec![torii_api::resources::system_change::create(own.clone())],
+        vec![torii_api::resources::system_change::create(local.clone())],
         None,
     )
     .await;
     assert!(
-        !followed(&zone.store.view()),
-        "a mesh of its own says nothing"
+        !has_synced(&zone.store.view()),
+        "a local mesh does not count as a sync"
     );
-    let mut copy = own;
-    copy.key.name = "copy".to_owned();
-    copy.labels.insert("kuma.io/origin", "global");
+    let mut synced = local;
+    synced.key.name = "copy".to_owned();
+    synced.labels.insert("kuma.io/origin", "global");
     zone.commit(
-        vec![torii_api::resources::system_change::create(copy)],
+        vec![torii_api::resources::system_change::create(synced)],
         None,
     )
     .await;
     assert!(
-        followed(&zone.store.view()),
-        "a foreign global says no marks"
+        has_synced(&zone.store.view()),
+        "a Kuma global sends no checkpoints"
     );
-    zone.end().await;
+    zone.shutdown().await;
 
     let zone = TestZone::new().await;
     zone.commit(Vec::new(), Some("a/1/3")).await;
-    assert!(followed(&zone.store.view()));
-    assert_eq!(mark(&zone.store.view()).unwrap().to_string(), "a/1/3");
-    zone.end().await;
+    assert!(has_synced(&zone.store.view()));
+    assert_eq!(checkpoint(&zone.store.view()).unwrap().to_string(), "a/1/3");
+    zone.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_damaged_memory_is_an_error_and_not_an_empty_one() {
+async fn corrupt_fence_state_is_error() {
     let zone = TestZone::new().await;
-    assert!(memory(&zone.store.view()).unwrap().mark.is_none());
+    assert!(
+        fence_state(&zone.store.view())
+            .unwrap()
+            .checkpoint
+            .is_none()
+    );
     let proposal = torii_store::Proposal {
-        marks: [(MEMORY.to_owned(), Some("nonsense".into()))].into(),
+        metadata: [(FENCE_STATE_KEY.to_owned(), Some("nonsense".into()))].into(),
         ..torii_store::Proposal::default()
     };
     zone.store.propose(proposal).await.unwrap();
-    assert!(memory(&zone.store.view()).is_err());
-    zone.end().await;
+    assert!(fence_state(&zone.store.view()).is_err());
+    zone.shutdown().await;
 }

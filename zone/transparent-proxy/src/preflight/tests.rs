@@ -8,7 +8,7 @@ fn route(network: &str, device: &str) -> Route {
     }
 }
 
-fn machine() -> HostInfo {
+fn test_host() -> HostInfo {
     HostInfo {
         routes: vec![route("10.0.0.0/8", "eth0"), route("0.0.0.0/0", "eth0")],
         ipv6: true,
@@ -16,219 +16,233 @@ fn machine() -> HostInfo {
     }
 }
 
-fn redirection() -> RedirectConfig {
+fn test_config() -> RedirectConfig {
     RedirectConfig {
-        proxy: 998,
-        inbound: Some(15006),
-        outbound: 15001,
-        dns: 15053,
-        questions: DnsRedirect::Own,
-        servers: vec!["127.0.0.53".parse().unwrap()],
-        open: true,
+        proxy_uid: 998,
+        inbound_port: Some(15006),
+        outbound_port: 15001,
+        dns_port: 15053,
+        dns_redirect: DnsRedirect::ResolvConf,
+        nameservers: vec!["127.0.0.53".parse().unwrap()],
+        fail_open: true,
         ipv6: true,
-        virtual_addresses: vec!["240.0.0.0/4".parse().unwrap()],
-        spared: Exclusions::default(),
+        vip_cidrs: vec!["240.0.0.0/4".parse().unwrap()],
+        exclusions: Exclusions::default(),
     }
 }
 
-/// The only concern, and whether it is an obstacle.
-fn concern(redirection: &RedirectConfig, machine: &HostInfo) -> (bool, String) {
-    match check(redirection, machine).as_slice() {
-        [PreflightWarning::Obstacle(reason)] => (true, reason.clone()),
-        [PreflightWarning::Advice(reason)] => (false, reason.clone()),
+/// Returns whether the only warning is fatal, and its message.
+fn only_warning(config: &RedirectConfig, host: &HostInfo) -> (bool, String) {
+    match check(config, host).as_slice() {
+        [PreflightWarning::Fatal(reason)] => (true, reason.clone()),
+        [PreflightWarning::Advisory(reason)] => (false, reason.clone()),
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
-fn a_usual_machine_raises_no_concern() {
-    assert_eq!(check(&redirection(), &machine()), []);
-    // The way out that the advice names is none either.
-    let mut routed = machine();
+fn typical_host_has_no_warnings() {
+    assert_eq!(check(&test_config(), &test_host()), []);
+    // The route that the warning recommends is accepted too.
+    let mut routed = test_host();
     routed.routes[1] = route("240.0.0.0/4", "eth0");
-    assert_eq!(check(&redirection(), &routed), []);
+    assert_eq!(check(&test_config(), &routed), []);
 }
 
 #[test]
-fn what_would_do_harm_is_an_obstacle() {
+fn harmful_configurations_are_fatal() {
     let root = RedirectConfig {
-        proxy: 0,
-        ..redirection()
+        proxy_uid: 0,
+        ..test_config()
     };
-    let mut spared = redirection();
+    let mut excluded = test_config();
     let everything = "0.0.0.0/0".parse().unwrap();
-    spared.spared.outbound_destinations.push(everything);
+    excluded.exclusions.outbound_destinations.push(everything);
     let all = RedirectConfig {
-        questions: DnsRedirect::All,
-        ..redirection()
+        dns_redirect: DnsRedirect::All,
+        ..test_config()
     };
-    let one_port = RedirectConfig {
-        dns: 15001,
-        ..redirection()
+    let same_port = RedirectConfig {
+        dns_port: 15001,
+        ..test_config()
     };
-    let mut overlapping = machine();
+    let mut overlapping = test_host();
     overlapping.routes.push(route("240.1.0.0/16", "pods0"));
-    let mut beside = machine();
-    beside.routes.push(route("250.1.0.0/16", "pods1"));
+    let mut adjacent = test_host();
+    adjacent.routes.push(route("250.1.0.0/16", "pods1"));
     let kuma = HostInfo {
-        kuma: true,
-        ..machine()
+        has_kuma_rules: true,
+        ..test_host()
     };
-    let far = HostInfo {
-        session: Some(2222),
-        ..machine()
+    let ssh_host = HostInfo {
+        ssh_port: Some(2222),
+        ..test_host()
     };
-    for (redirection, machine, word) in [
-        (&root, &machine(), "--user"),
-        (&redirection(), &far, "--exclude-inbound-ports 2222"),
-        (&spared, &machine(), "--exclude-outbound-ips"),
-        (&all, &machine(), "--exclude-outbound-ports-for-uids"),
-        (&one_port, &machine(), "differ"),
+    for (config, host, expected) in [
+        (&root, &test_host(), "--user"),
+        (&test_config(), &ssh_host, "--exclude-inbound-ports 2222"),
+        (&excluded, &test_host(), "--exclude-outbound-ips"),
+        (&all, &test_host(), "--exclude-outbound-ports-for-uids"),
+        (&same_port, &test_host(), "differ"),
         (
-            &redirection(),
+            &test_config(),
             &overlapping,
-            "(pods0) is there: have the zone give them others",
+            "(pods0); choose another range",
         ),
-        (&redirection(), &beside, "say --vip-range 240.0.0.0/5"),
-        (&redirection(), &kuma, "kumactl"),
+        (&test_config(), &adjacent, "use --vip-cidr 240.0.0.0/5"),
+        (&test_config(), &kuma, "kumactl"),
     ] {
-        let (obstacle, reason) = concern(redirection, machine);
-        assert!(obstacle && reason.contains(word), "{reason}");
+        let (is_fatal, reason) = only_warning(config, host);
+        assert!(is_fatal && reason.contains(expected), "{reason}");
     }
 }
 
 #[test]
-fn names_have_no_addresses_that_the_machine_uses() {
-    let mut machine = machine();
-    machine.addresses = vec!["10.9.0.1".parse().unwrap()];
-    machine.routes.push(route("192.168.7.0/24", "eth1"));
-    // Two halves of everything.
-    machine.routes.push(route("128.0.0.0/1", "tun0"));
-    // Everything but private networks.
-    machine.routes.push(route("224.0.0.0/3", "wg0"));
-    // What the advice for machines without a default route adds.
-    machine.routes.push(route("198.18.0.0/15", "eth0"));
-    let clash = |names: &str| {
-        let clash = machine.clash(names.parse().unwrap());
-        clash.map(|clash| clash.to_string()).unwrap_or_default()
+fn vip_cidr_conflicts_with_host_addresses_and_routes() {
+    let mut host = test_host();
+    host.addresses = vec!["10.9.0.1".parse().unwrap()];
+    host.routes.push(route("192.168.7.0/24", "eth1"));
+    // One of two /1 routes that together act as a default route.
+    host.routes.push(route("128.0.0.0/1", "tun0"));
+    // Part of a route set that covers everything except private networks.
+    host.routes.push(route("224.0.0.0/3", "wg0"));
+    // The route recommended for hosts without a default route.
+    host.routes.push(route("198.18.0.0/15", "eth0"));
+    let conflict = |vip_cidr: &str| {
+        let conflict = host.find_conflict(vip_cidr.parse().unwrap());
+        conflict
+            .map(|conflict| conflict.to_string())
+            .unwrap_or_default()
     };
     for free in ["240.0.0.0/4", "198.18.0.0/15", "172.16.0.0/12"] {
-        assert_eq!(clash(free), "", "{free}");
+        assert_eq!(conflict(free), "", "{free}");
     }
-    for (taken, by) in [
-        ("10.9.0.0/16", "own address 10.9.0.1"),
+    for (taken, expected) in [
+        ("10.9.0.0/16", "local address 10.9.0.1"),
         ("10.8.0.0/16", "network 10.0.0.0/8 (eth0)"),
         ("192.168.0.0/16", "network 192.168.7.0/24 (eth1)"),
     ] {
-        assert!(clash(taken).ends_with(by), "{taken}: {}", clash(taken));
+        assert!(
+            conflict(taken).ends_with(expected),
+            "{taken}: {}",
+            conflict(taken)
+        );
     }
 }
 
 #[test]
-fn a_network_beside_the_addresses_of_names_is_in_nobodys_way() {
-    let mut beside = machine();
-    beside.routes.push(route("250.1.0.0/16", "pods1"));
+fn route_outside_narrowed_vip_cidr_does_not_conflict() {
+    let mut adjacent = test_host();
+    adjacent.routes.push(route("250.1.0.0/16", "pods1"));
     let narrow = RedirectConfig {
-        virtual_addresses: vec![GIVEN.into()],
-        ..redirection()
+        vip_cidrs: vec![ALLOCATED_VIP_CIDR.into()],
+        ..test_config()
     };
-    assert_eq!(check(&narrow, &beside), []);
+    assert_eq!(check(&narrow, &adjacent), []);
 }
 
 #[test]
-fn a_forwarder_whose_user_is_spared_may_ask() {
-    let mut all = redirection();
-    all.questions = DnsRedirect::All;
-    all.spared.users.push("udp:53:101".parse().unwrap());
-    assert_eq!(check(&all, &machine()), []);
+fn redirect_all_dns_is_allowed_when_forwarder_user_is_excluded() {
+    let mut all = test_config();
+    all.dns_redirect = DnsRedirect::All;
+    all.exclusions.users.push("udp:53:101".parse().unwrap());
+    assert_eq!(check(&all, &test_host()), []);
 }
 
 #[test]
-fn servers_behind_a_forwarder_are_named() {
-    let mut forwarding = machine();
-    forwarding.servers = redirection().servers;
-    assert_eq!(check(&redirection(), &forwarding), []);
-    forwarding.servers.push("10.0.0.2".parse().unwrap());
-    let (obstacle, advice) = concern(&redirection(), &forwarding);
+fn warns_about_nameservers_after_forwarder() {
+    let mut forwarding = test_host();
+    forwarding.nameservers = test_config().nameservers;
+    assert_eq!(check(&test_config(), &forwarding), []);
+    forwarding.nameservers.push("10.0.0.2".parse().unwrap());
+    let (is_fatal, message) = only_warning(&test_config(), &forwarding);
     assert!(
-        !obstacle && advice.contains("has 10.0.0.2 behind") && advice.contains("rotate"),
-        "{advice}"
+        !is_fatal
+            && message.contains("nameserver 10.0.0.2 is listed after")
+            && message.contains("rotate"),
+        "{message}"
     );
-    // What the advice says, and whoever wants no names.
+    // No warning with the recommended flags, or with DNS redirection disabled.
     for questions in [DnsRedirect::All, DnsRedirect::None] {
-        let mut other = redirection();
-        other.questions = questions;
-        other.spared.users.push("udp:53:101".parse().unwrap());
+        let mut other = test_config();
+        other.dns_redirect = questions;
+        other.exclusions.users.push("udp:53:101".parse().unwrap());
         assert_eq!(check(&other, &forwarding), []);
     }
 }
 
 #[test]
-fn what_has_to_be_seen_to_is_an_advice() {
-    let mut alone = machine();
-    alone.routes.pop();
-    let mut both = redirection();
-    both.virtual_addresses
-        .push("fd00:240::/64".parse().unwrap());
-    let (obstacle, reason) = concern(&both, &machine());
+fn missing_route_and_systemd_resolved_are_advisory() {
+    let mut no_default_route = test_host();
+    no_default_route.routes.pop();
+    let mut dual_stack = test_config();
+    dual_stack.vip_cidrs.push("fd00:240::/64".parse().unwrap());
+    let (is_fatal, reason) = only_warning(&dual_stack, &test_host());
     assert!(
-        !obstacle && reason.contains("ip route add fd00:240::/64 dev eth0"),
+        !is_fatal && reason.contains("ip route add fd00:240::/64 dev eth0"),
         "{reason}"
     );
-    both.ipv6 = false;
-    assert_eq!(check(&both, &machine()), [], "nothing goes there");
+    dual_stack.ipv6 = false;
+    assert_eq!(
+        check(&dual_stack, &test_host()),
+        [],
+        "IPv6 is not redirected"
+    );
     let resolved = HostInfo {
-        resolved: true,
-        ..machine()
+        uses_systemd_resolved: true,
+        ..test_host()
     };
-    for (machine, word) in [
-        (&alone, "ip route add 240.0.0.0/4 dev eth0"),
+    for (host, expected) in [
+        (&no_default_route, "ip route add 240.0.0.0/4 dev eth0"),
         (&resolved, "nsswitch"),
     ] {
-        let (obstacle, reason) = concern(&redirection(), machine);
-        assert!(!obstacle && reason.contains(word), "{reason}");
+        let (is_fatal, reason) = only_warning(&test_config(), host);
+        assert!(!is_fatal && reason.contains(expected), "{reason}");
     }
 }
 
 #[test]
-fn whoever_came_by_a_port_that_stays_as_it_is_can_come_again() {
-    let far = HostInfo {
-        session: Some(2222),
-        ..machine()
+fn ssh_port_is_accepted_when_not_redirected() {
+    let ssh_host = HostInfo {
+        ssh_port: Some(2222),
+        ..test_host()
     };
-    let mut spared = redirection();
-    spared.spared.inbound_ports.push(2222.into());
+    let mut excluded = test_config();
+    excluded.exclusions.inbound_ports.push(2222.into());
     let gateway = RedirectConfig {
-        inbound: None,
-        ..redirection()
+        inbound_port: None,
+        ..test_config()
     };
-    for redirection in [spared, gateway] {
-        assert_eq!(check(&redirection, &far), []);
+    for config in [excluded, gateway] {
+        assert_eq!(check(&config, &ssh_host), []);
     }
 }
 
 #[test]
-fn a_firewall_has_to_let_the_proxys_port_in() {
-    let closed = HostInfo {
-        firewall: true,
-        ..machine()
+fn warns_that_firewall_must_allow_inbound_port() {
+    let firewalled = HostInfo {
+        has_firewall: true,
+        ..test_host()
     };
-    let (obstacle, advice) = concern(&redirection(), &closed);
-    assert!(!obstacle && advice.contains("ufw allow 15006"), "{advice}");
+    let (is_fatal, message) = only_warning(&test_config(), &firewalled);
+    assert!(
+        !is_fatal && message.contains("ufw allow 15006"),
+        "{message}"
+    );
     let gateway = RedirectConfig {
-        inbound: None,
-        ..redirection()
+        inbound_port: None,
+        ..test_config()
     };
     assert_eq!(
-        check(&gateway, &closed),
+        check(&gateway, &firewalled),
         [],
-        "its ports are those of before"
+        "inbound ports are not redirected"
     );
 }
 
 #[test]
-fn ports_of_other_proxies_are_named() {
-    let proxy = redirection().proxy;
+fn warns_about_ports_of_other_proxies() {
+    let proxy = test_config().proxy_uid;
     let listeners = [
         (proxy, 8080),
         (proxy, 10001),
@@ -238,31 +252,31 @@ fn ports_of_other_proxies_are_named() {
     ];
     let shared = HostInfo {
         listeners: listeners.into(),
-        ..machine()
+        ..test_host()
     };
-    let mut usual = redirection();
-    usual.spared.inbound_ports.push(22.into());
-    let (obstacle, advice) = concern(&usual, &shared);
+    let mut config = test_config();
+    config.exclusions.inbound_ports.push(22.into());
+    let (is_fatal, message) = only_warning(&config, &shared);
     assert!(
-        !obstacle && advice.ends_with("--exclude-inbound-ports 8080,10001"),
-        "{advice}"
+        !is_fatal && message.ends_with("--exclude-inbound-ports 8080,10001"),
+        "{message}"
     );
-    assert!(advice.contains("--redirect-outbound-port"), "{advice}");
-    usual.inbound = None;
-    assert_eq!(check(&usual, &shared), []);
+    assert!(message.contains("--redirect-outbound-port"), "{message}");
+    config.inbound_port = None;
+    assert_eq!(check(&config, &shared), []);
 }
 
 #[test]
-fn ports_of_containers_are_named() {
+fn warns_about_published_container_ports() {
     let host = HostInfo {
-        published: vec![8080, 8443],
-        ..machine()
+        published_ports: vec![8080, 8443],
+        ..test_host()
     };
-    let mut usual = redirection();
-    usual.spared.inbound_ports.push(8443.into());
-    let (obstacle, advice) = concern(&usual, &host);
+    let mut config = test_config();
+    config.exclusions.inbound_ports.push(8443.into());
+    let (is_fatal, message) = only_warning(&config, &host);
     assert!(
-        !obstacle && advice.ends_with("--exclude-inbound-ports 8080"),
-        "{advice}"
+        !is_fatal && message.ends_with("--exclude-inbound-ports 8080"),
+        "{message}"
     );
 }

@@ -1,8 +1,9 @@
-//! The rules in a kernel: a machine with applications and a stand-in for the proxy, and the world behind a cable.
+//! Tests the rules in a real kernel. One network namespace holds the applications and a fake
+//! sidecar, and a second one acts as a remote host.
 //!
-//! Only root can have such networks; without that, or without nftables, the tests are skipped.
+//! The tests need root and nftables, and are skipped otherwise.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
+#![allow(clippy::unwrap_used, reason = "test helpers")]
 
 mod network;
 
@@ -18,31 +19,31 @@ use torii_transparent_proxy::{
 };
 
 use network::{
-    APPLICATION, HERE, HERE_6, PROXY, WORLD, WORLD_6, as_user, ask, in_a_network, inside, outside,
-    question, serve,
+    APPLICATION, LOCAL_IP, LOCAL_IPV6, PROXY, REMOTE_IP, REMOTE_IPV6, as_user, in_netns,
+    on_remote_host, run_in_namespace, serve, tcp_request, udp_request,
 };
 
 const INBOUND: u16 = 15006;
 const OUTBOUND: u16 = 15001;
 const DNS: u16 = 15053;
-/// Stands for a name.
-const VIRTUAL: [&str; 2] = ["240.0.0.5:80", "[fd00:240::f000:5]:80"];
+/// VIPs of a mesh hostname.
+const VIPS: [&str; 2] = ["240.0.0.5:80", "[fd00:240::f000:5]:80"];
 
-fn redirection() -> RedirectConfig {
+fn test_config() -> RedirectConfig {
     RedirectConfig {
-        proxy: PROXY,
-        inbound: Some(INBOUND),
-        outbound: OUTBOUND,
-        dns: DNS,
-        questions: DnsRedirect::Own,
-        servers: vec![WORLD.parse().unwrap(), WORLD_6.parse().unwrap()],
-        open: true,
+        proxy_uid: PROXY,
+        inbound_port: Some(INBOUND),
+        outbound_port: OUTBOUND,
+        dns_port: DNS,
+        dns_redirect: DnsRedirect::ResolvConf,
+        nameservers: vec![REMOTE_IP.parse().unwrap(), REMOTE_IPV6.parse().unwrap()],
+        fail_open: true,
         ipv6: true,
-        virtual_addresses: vec![
+        vip_cidrs: vec![
             "240.0.0.0/4".parse().unwrap(),
             "fd00:240::/64".parse().unwrap(),
         ],
-        spared: Exclusions {
+        exclusions: Exclusions {
             inbound_ports: vec![22.into()],
             outbound_ports: vec![81.into()],
             users: vec!["tcp:80:1001".parse().unwrap()],
@@ -51,9 +52,9 @@ fn redirection() -> RedirectConfig {
     }
 }
 
-/// Starts whatever answers on the machine and in the world: each says its name.
-fn everybody() {
-    // Both families.
+/// Starts the fake servers on both hosts. Each responds with its own name.
+fn start_servers() {
+    // `[::]` accepts both IPv4 and IPv6.
     serve(&format!("[::]:{INBOUND}"), "inbound");
     serve(&format!("[::]:{OUTBOUND}"), "proxy");
     serve("[::]:8080", "application");
@@ -61,369 +62,407 @@ fn everybody() {
     for host in ["127.0.0.1", "[::1]"] {
         serve(&format!("{host}:{DNS}"), "proxy");
     }
-    outside(|| {
+    on_remote_host(|| {
         for port in [53, 80, 81] {
             serve(&format!("[::]:{port}"), "world");
         }
     });
 }
 
-fn application(address: &str) -> String {
+fn connect_as_app(address: &str) -> String {
     let address = address.to_owned();
-    as_user(APPLICATION, move || ask(&address))
+    as_user(APPLICATION, move || tcp_request(&address))
 }
 
-fn listing() -> String {
+fn list_ruleset() -> String {
     let output = std::process::Command::new("nft")
         .args(["list", "ruleset"])
         .output()
         .unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
-    // Times run.
+    // Remove the expiry timers, which change between listings.
     let words = text.split_inclusive(char::is_whitespace);
     words
         .filter(|word| !word.contains("ms") && !word.ends_with("s\n"))
         .collect()
 }
 
-fn servers() -> Vec<std::net::SocketAddr> {
+fn nameservers() -> Vec<std::net::SocketAddr> {
     vec![
-        format!("{WORLD}:53").parse().unwrap(),
-        format!("[{WORLD_6}]:53").parse().unwrap(),
+        format!("{REMOTE_IP}:53").parse().unwrap(),
+        format!("[{REMOTE_IPV6}]:53").parse().unwrap(),
     ]
 }
 
-/// A proxy that tells that it lives until it is dropped, which is as if it were killed: it says no goodbye.
-struct Living {
-    gone: Arc<AtomicBool>,
-    teller: Option<JoinHandle<()>>,
+/// A fake sidecar that sends heartbeats until it is dropped. Like a killed process, it sends no
+/// shutdown signal.
+struct FakeSidecar {
+    stopped: Arc<AtomicBool>,
+    thread: Option<JoinHandle<()>>,
 }
 
-impl Living {
+impl FakeSidecar {
     fn start() -> Self {
         assert_eq!(
-            as_user(PROXY, tell),
-            (RulesPresence::Yes, RulesPresence::Yes)
+            as_user(PROXY, send_heartbeat),
+            (RulesPresence::Installed, RulesPresence::Installed)
         );
-        let gone = Arc::new(AtomicBool::new(false));
-        let seen = gone.clone();
-        let teller = std::thread::spawn(move || {
+        let stopped = Arc::new(AtomicBool::new(false));
+        let stop_flag = stopped.clone();
+        let thread = std::thread::spawn(move || {
             as_user(PROXY, move || {
-                while !seen.load(Ordering::Relaxed) {
-                    tell();
+                while !stop_flag.load(Ordering::Relaxed) {
+                    send_heartbeat();
                     std::thread::sleep(Duration::from_millis(100));
                 }
             });
         });
         Self {
-            gone,
-            teller: Some(teller),
+            stopped,
+            thread: Some(thread),
         }
     }
 }
 
-impl Drop for Living {
+impl Drop for FakeSidecar {
     fn drop(&mut self) {
-        self.gone.store(true, Ordering::Relaxed);
-        let _ = self.teller.take().map(JoinHandle::join);
+        self.stopped.store(true, Ordering::Relaxed);
+        let _ = self.thread.take().map(JoinHandle::join);
     }
 }
 
-fn tell() -> (RulesPresence, RulesPresence) {
-    let beat = Heartbeat::new().unwrap();
-    (beat.takes_connections(), beat.answers_questions(&servers()))
+fn send_heartbeat() -> (RulesPresence, RulesPresence) {
+    let heartbeat = Heartbeat::new().unwrap();
+    (
+        heartbeat.signal_outbound_ready(),
+        heartbeat.signal_dns_ready(&nameservers()),
+    )
 }
 
-/// Whether applications get to the IPv6 address of a name.
-fn leads() -> bool {
-    let name = VIRTUAL[1].parse::<SocketAddrV6>().unwrap();
-    Heartbeat::new().unwrap().leads(*name.ip())
+/// Returns whether connections to the IPv6 VIP are redirected.
+fn is_ipv6_vip_redirected() -> bool {
+    let name = VIPS[1].parse::<SocketAddrV6>().unwrap();
+    Heartbeat::new().unwrap().is_redirected(*name.ip())
 }
 
 #[test]
-fn a_proxy_knows_that_ipv6_does_not_come_to_it() {
-    in_a_network("a_proxy_knows_that_ipv6_does_not_come_to_it", || {
-        assert!(as_user(PROXY, leads), "the rules may be somebody else's");
-        let spared = RedirectConfig {
+fn sidecar_detects_when_ipv6_is_not_redirected() {
+    run_in_namespace("sidecar_detects_when_ipv6_is_not_redirected", || {
+        assert!(
+            as_user(PROXY, is_ipv6_vip_redirected),
+            "redirection is assumed when other software may own the rules"
+        );
+        let without_ipv6 = RedirectConfig {
             ipv6: false,
-            ..redirection()
+            ..test_config()
         };
-        install(&spared).unwrap();
-        assert!(!as_user(PROXY, leads), "the rules spare IPv6");
-        install(&redirection()).unwrap();
-        assert!(as_user(PROXY, leads));
+        install(&without_ipv6).unwrap();
+        assert!(
+            !as_user(PROXY, is_ipv6_vip_redirected),
+            "the rules exclude IPv6"
+        );
+        install(&test_config()).unwrap();
+        assert!(as_user(PROXY, is_ipv6_vip_redirected));
         let mut flush = std::process::Command::new("ip");
         flush.args(["-6", "route", "delete", "default"]);
         assert!(flush.status().unwrap().success());
-        assert!(!as_user(PROXY, leads), "there is no way");
+        assert!(!as_user(PROXY, is_ipv6_vip_redirected), "no IPv6 route");
     });
 }
 
 #[test]
-fn a_proxy_knows_which_other_ports_the_rules_have() {
-    in_a_network("a_proxy_knows_which_other_ports_the_rules_have", || {
-        let others = || {
-            let beat = Heartbeat::new().unwrap();
+fn sidecar_detects_outbound_and_dns_port_mismatch() {
+    run_in_namespace("sidecar_detects_outbound_and_dns_port_mismatch", || {
+        let mismatches = || {
+            let heartbeat = Heartbeat::new().unwrap();
             (
-                beat.other_port_of_connections(OUTBOUND),
-                beat.other_port_of_questions(DNS),
+                heartbeat.mismatched_outbound_port(OUTBOUND),
+                heartbeat.mismatched_dns_port(DNS),
             )
         };
-        assert_eq!(as_user(PROXY, others), (None, None), "there are no rules");
-        for (outbound, dns, questions, open, found) in [
-            (OUTBOUND, DNS, DnsRedirect::Own, true, (None, None)),
-            (15002, DNS, DnsRedirect::Own, true, (Some(15002), None)),
+        assert_eq!(
+            as_user(PROXY, mismatches),
+            (None, None),
+            "no rules are installed"
+        );
+        for (outbound, dns, dns_redirect, fail_open, expected) in [
+            (OUTBOUND, DNS, DnsRedirect::ResolvConf, true, (None, None)),
+            (
+                15002,
+                DNS,
+                DnsRedirect::ResolvConf,
+                true,
+                (Some(15002), None),
+            ),
             (OUTBOUND, 15054, DnsRedirect::All, true, (None, Some(15054))),
             (OUTBOUND, 15054, DnsRedirect::None, true, (None, None)),
-            (65535, 1, DnsRedirect::Own, false, (Some(65535), Some(1))),
+            (
+                65535,
+                1,
+                DnsRedirect::ResolvConf,
+                false,
+                (Some(65535), Some(1)),
+            ),
         ] {
             install(&RedirectConfig {
-                outbound,
-                dns,
-                questions,
-                open,
-                ..redirection()
+                outbound_port: outbound,
+                dns_port: dns,
+                dns_redirect,
+                fail_open,
+                ..test_config()
             })
             .unwrap();
-            assert_eq!(as_user(PROXY, others), found);
-            assert_eq!(as_user(APPLICATION, others), (None, None));
+            assert_eq!(as_user(PROXY, mismatches), expected);
+            assert_eq!(as_user(APPLICATION, mismatches), (None, None));
         }
     });
 }
 
 #[test]
-fn a_proxy_knows_where_else_the_rules_lead_what_arrives() {
-    in_a_network(
-        "a_proxy_knows_where_else_the_rules_lead_what_arrives",
-        || {
-            let other = || Heartbeat::new().unwrap().other_port_of_arrivals(INBOUND);
-            for (inbound, found) in [
-                (Some(INBOUND), None),
-                (Some(15007), Some(15007)),
-                (None, None),
-            ] {
-                install(&RedirectConfig {
-                    inbound,
-                    ..redirection()
-                })
-                .unwrap();
-                assert_eq!(as_user(PROXY, other), found);
-            }
-        },
-    );
+fn sidecar_detects_inbound_port_mismatch() {
+    run_in_namespace("sidecar_detects_inbound_port_mismatch", || {
+        let mismatch = || Heartbeat::new().unwrap().mismatched_inbound_port(INBOUND);
+        for (inbound, expected) in [
+            (Some(INBOUND), None),
+            (Some(15007), Some(15007)),
+            (None, None),
+        ] {
+            install(&RedirectConfig {
+                inbound_port: inbound,
+                ..test_config()
+            })
+            .unwrap();
+            assert_eq!(as_user(PROXY, mismatch), expected);
+        }
+    });
 }
 
 #[test]
-fn a_port_that_is_spared_is_not_spared_for_names() {
-    in_a_network("a_port_that_is_spared_is_not_spared_for_names", || {
-        everybody();
-        install(&redirection()).unwrap();
-        let _proxy = Living::start();
-        assert_eq!(application(&format!("{WORLD}:81")), "world");
+fn outbound_port_exclusion_does_not_apply_to_vips() {
+    run_in_namespace("outbound_port_exclusion_does_not_apply_to_vips", || {
+        start_servers();
+        install(&test_config()).unwrap();
+        let _proxy = FakeSidecar::start();
+        assert_eq!(connect_as_app(&format!("{REMOTE_IP}:81")), "world");
         for name in ["240.0.0.2:81", "[fd00:240::2]:81"] {
-            assert_eq!(application(name), "proxy", "{name}");
+            assert_eq!(connect_as_app(name), "proxy", "{name}");
         }
     });
 }
 
 #[test]
-fn rules_with_another_port_forget_that_a_proxy_lives() {
-    in_a_network("rules_with_another_port_forget_that_a_proxy_lives", || {
-        everybody();
-        for (outbound, dns, answers) in [
+fn changing_redirect_port_discards_heartbeat() {
+    run_in_namespace("changing_redirect_port_discards_heartbeat", || {
+        start_servers();
+        for (outbound, dns, expected) in [
             (15002, DNS, ["world", "proxy"]),
             (OUTBOUND, 15054, ["proxy", "world"]),
         ] {
-            install(&redirection()).unwrap();
-            as_user(PROXY, tell);
+            install(&test_config()).unwrap();
+            as_user(PROXY, send_heartbeat);
             install(&RedirectConfig {
-                outbound,
-                dns,
-                ..redirection()
+                outbound_port: outbound,
+                dns_port: dns,
+                ..test_config()
             })
             .unwrap();
-            let connection = application(&format!("{WORLD}:80"));
-            let name = question(APPLICATION, &format!("{WORLD}:53"));
-            assert_eq!([connection, name], answers);
+            let connection = connect_as_app(&format!("{REMOTE_IP}:80"));
+            let name = udp_request(APPLICATION, &format!("{REMOTE_IP}:53"));
+            assert_eq!([connection, name], expected);
         }
     });
 }
 
 #[test]
-fn a_machine_is_led_to_a_proxy_as_long_as_it_lives() {
-    in_a_network("a_machine_is_led_to_a_proxy_as_long_as_it_lives", || {
-        everybody();
-        let before = listing();
-        install(&redirection()).unwrap();
-        let (world, world_6) = (format!("{WORLD}:80"), format!("[{WORLD_6}]:80"));
-        let (server, server_6) = (format!("{WORLD}:53"), format!("[{WORLD_6}]:53"));
+fn fail_open_redirects_only_while_sidecar_is_alive() {
+    run_in_namespace("fail_open_redirects_only_while_sidecar_is_alive", || {
+        start_servers();
+        let before = list_ruleset();
+        install(&test_config()).unwrap();
+        let (remote, remote_v6) = (format!("{REMOTE_IP}:80"), format!("[{REMOTE_IPV6}]:80"));
+        let (server, server_6) = (format!("{REMOTE_IP}:53"), format!("[{REMOTE_IPV6}]:53"));
 
-        // No proxy yet: the machine has a network all the same, and names that only a proxy knows fail at once.
-        assert_eq!(application(&world), "world");
-        assert_eq!(question(APPLICATION, &server), "world");
-        for name in VIRTUAL {
+        // Without a sidecar, the host keeps its connectivity and connections to VIPs fail
+        // immediately.
+        assert_eq!(connect_as_app(&remote), "world");
+        assert_eq!(udp_request(APPLICATION, &server), "world");
+        for name in VIPS {
             let started = Instant::now();
-            assert_eq!(application(name), "refused", "{name}");
+            assert_eq!(connect_as_app(name), "refused", "{name}");
             assert!(started.elapsed() < Duration::from_secs(1));
         }
 
-        // The last address of the names' network is everybody's.
-        let told = as_user(APPLICATION, || {
+        // The broadcast address is inside the VIP CIDR but must not be rejected.
+        let sent = as_user(APPLICATION, || {
             let socket = UdpSocket::bind("0.0.0.0:0").unwrap();
             socket.set_broadcast(true).unwrap();
-            socket.send_to(b"who is there?", "255.255.255.255:67")
+            socket.send_to(b"ping", "255.255.255.255:67")
         });
-        assert!(told.is_ok(), "{told:?}");
+        assert!(sent.is_ok(), "{sent:?}");
 
-        // Only the proxy's user is believed.
+        // Heartbeats from other users are ignored.
         assert_eq!(
-            as_user(APPLICATION, tell),
-            (RulesPresence::No, RulesPresence::No)
+            as_user(APPLICATION, send_heartbeat),
+            (RulesPresence::Missing, RulesPresence::Missing)
         );
-        assert_eq!(application(&world), "world");
-        let proxy = Living::start();
+        assert_eq!(connect_as_app(&remote), "world");
+        let proxy = FakeSidecar::start();
 
-        for address in [&world, &world_6, &server, &server_6] {
-            assert_eq!(application(address), "proxy", "{address}");
+        for address in [&remote, &remote_v6, &server, &server_6] {
+            assert_eq!(connect_as_app(address), "proxy", "{address}");
             let address = address.clone();
-            assert_eq!(as_user(PROXY, move || ask(&address)), "world");
+            assert_eq!(as_user(PROXY, move || tcp_request(&address)), "world");
         }
-        for name in VIRTUAL {
-            assert_eq!(application(name), "proxy", "{name}");
+        for name in VIPS {
+            assert_eq!(connect_as_app(name), "proxy", "{name}");
         }
         for server in [&server, &server_6] {
-            assert_eq!(question(APPLICATION, server), "proxy", "{server}");
-            assert_eq!(question(PROXY, server), "world", "{server}");
+            assert_eq!(udp_request(APPLICATION, server), "proxy", "{server}");
+            assert_eq!(udp_request(PROXY, server), "world", "{server}");
         }
-        assert_eq!(application(&format!("{WORLD}:81")), "world");
-        assert_eq!(as_user(1001, move || ask(&world)), "world");
+        assert_eq!(connect_as_app(&format!("{REMOTE_IP}:81")), "world");
+        assert_eq!(as_user(1001, move || tcp_request(&remote)), "world");
 
-        // It finds out which addresses they take for names'.
-        for (name, is_known) in [("240.0.0.5", true), ("198.18.0.5", false)] {
-            let asked = as_user(PROXY, move || {
-                Heartbeat::new().unwrap().refuses(name.parse().unwrap())
+        // The sidecar can detect which addresses the rules treat as VIPs.
+        for (name, is_vip) in [("240.0.0.5", true), ("198.18.0.5", false)] {
+            let is_covered = as_user(PROXY, move || {
+                Heartbeat::new()
+                    .unwrap()
+                    .is_vip_covered(name.parse().unwrap())
             });
-            assert_eq!(asked, is_known, "{name}");
+            assert_eq!(is_covered, is_vip, "{name}");
         }
-        assert!(as_user(PROXY, leads), "IPv6 comes to it");
+        assert!(as_user(PROXY, is_ipv6_vip_redirected), "IPv6 is redirected");
         drop(proxy);
 
-        // A second time changes nothing, and does not forget who lives.
-        let installed = listing();
-        install(&redirection()).unwrap();
-        assert_eq!(listing(), installed);
+        // Reinstalling changes nothing and keeps the recorded heartbeats.
+        let installed = list_ruleset();
+        install(&test_config()).unwrap();
+        assert_eq!(list_ruleset(), installed);
 
-        // One that is killed says no goodbye, and is forgotten after a while.
-        let gone = || {
+        // Redirection stops immediately after a shutdown signal, and after the heartbeat timeout if
+        // the sidecar is killed.
+        let wait_for_bypass = || {
             let started = Instant::now();
-            while application(&world_6) != "world" || question(APPLICATION, &server) != "world" {
+            while connect_as_app(&remote_v6) != "world"
+                || udp_request(APPLICATION, &server) != "world"
+            {
                 assert!(
                     started.elapsed() < Duration::from_secs(60),
-                    "still taken for alive"
+                    "traffic is still redirected"
                 );
                 std::thread::sleep(Duration::from_millis(50));
             }
             started.elapsed()
         };
-        as_user(PROXY, || Heartbeat::new().unwrap().leaves(&servers()));
-        assert!(gone() < Duration::from_secs(9));
-        let proxy = Living::start();
-        assert_eq!(application(&world_6), "proxy");
+        as_user(PROXY, || {
+            Heartbeat::new().unwrap().signal_shutdown(&nameservers())
+        });
+        assert!(wait_for_bypass() < Duration::from_secs(9));
+        let proxy = FakeSidecar::start();
+        assert_eq!(connect_as_app(&remote_v6), "proxy");
         drop(proxy);
-        assert!(gone() > Duration::from_secs(1));
+        assert!(wait_for_bypass() > Duration::from_secs(1));
 
         assert!(uninstall().unwrap());
-        assert_eq!(listing(), before);
+        assert_eq!(list_ruleset(), before);
         assert!(!uninstall().unwrap());
     });
 }
 
 #[test]
-fn what_comes_from_outside_goes_through_the_proxy_whatever_happens() {
-    in_a_network(
-        "what_comes_from_outside_goes_through_the_proxy_whatever_happens",
-        || {
-            everybody();
-            let visit = |address: String| outside(move || ask(&address));
-            assert_eq!(visit(format!("{HERE}:8080")), "application");
-            install(&redirection()).unwrap();
-            assert_eq!(visit(format!("{HERE}:8080")), "inbound");
-            assert_eq!(visit(format!("[{HERE_6}]:8080")), "inbound");
-            assert_eq!(visit(format!("{HERE}:22")), "application");
-            // A service that calls itself comes in as everybody does; an application that asks its neighbour does not.
-            assert_eq!(as_user(PROXY, || ask(&format!("{HERE}:8080"))), "inbound");
-            assert_eq!(as_user(PROXY, || ask("127.0.0.1:8080")), "application");
-            assert_eq!(application(&format!("{HERE}:8080")), "application");
+fn inbound_traffic_is_redirected_without_heartbeat() {
+    run_in_namespace("inbound_traffic_is_redirected_without_heartbeat", || {
+        start_servers();
+        let connect_inbound = |address: String| on_remote_host(move || tcp_request(&address));
+        assert_eq!(connect_inbound(format!("{LOCAL_IP}:8080")), "application");
+        install(&test_config()).unwrap();
+        assert_eq!(connect_inbound(format!("{LOCAL_IP}:8080")), "inbound");
+        assert_eq!(connect_inbound(format!("[{LOCAL_IPV6}]:8080")), "inbound");
+        assert_eq!(connect_inbound(format!("{LOCAL_IP}:22")), "application");
+        // The sidecar's connection to its own service is redirected like any inbound
+        // connection. An application's connection to the local host is not.
+        assert_eq!(
+            as_user(PROXY, || tcp_request(&format!("{LOCAL_IP}:8080"))),
+            "inbound"
+        );
+        assert_eq!(
+            as_user(PROXY, || tcp_request("127.0.0.1:8080")),
+            "application"
+        );
+        assert_eq!(connect_as_app(&format!("{LOCAL_IP}:8080")), "application");
 
-            // Gateways listen themselves.
-            let gateway = RedirectConfig {
-                inbound: None,
-                ..redirection()
-            };
-            install(&gateway).unwrap();
-            assert_eq!(visit(format!("{HERE}:8080")), "application");
-        },
-    );
+        // Gateways bind their ports directly.
+        let gateway = RedirectConfig {
+            inbound_port: None,
+            ..test_config()
+        };
+        install(&gateway).unwrap();
+        assert_eq!(connect_inbound(format!("{LOCAL_IP}:8080")), "application");
+    });
 }
 
 #[test]
-fn a_closed_machine_has_no_way_past_its_proxy() {
-    in_a_network("a_closed_machine_has_no_way_past_its_proxy", || {
-        everybody();
+fn fail_closed_redirects_without_heartbeat() {
+    run_in_namespace("fail_closed_redirects_without_heartbeat", || {
+        start_servers();
         let closed = RedirectConfig {
-            open: false,
-            ..redirection()
+            fail_open: false,
+            ..test_config()
         };
         install(&closed).unwrap();
-        assert_eq!(application(&format!("{WORLD}:80")), "proxy");
-        assert_eq!(question(APPLICATION, &format!("{WORLD}:53")), "proxy");
-        // Not every proxy answers over TCP: one that does says so.
-        assert_eq!(application(&format!("{WORLD}:53")), "world");
-        let _proxy = Living::start();
-        assert_eq!(application(&format!("{WORLD}:53")), "proxy");
+        assert_eq!(connect_as_app(&format!("{REMOTE_IP}:80")), "proxy");
+        assert_eq!(
+            udp_request(APPLICATION, &format!("{REMOTE_IP}:53")),
+            "proxy"
+        );
+        // Not every DNS proxy supports TCP, so TCP queries are redirected only after a heartbeat.
+        assert_eq!(connect_as_app(&format!("{REMOTE_IP}:53")), "world");
+        let _proxy = FakeSidecar::start();
+        assert_eq!(connect_as_app(&format!("{REMOTE_IP}:53")), "proxy");
     });
 }
 
 #[test]
-fn every_question_can_be_the_proxys() {
-    in_a_network("every_question_can_be_the_proxys", || {
-        everybody();
+fn redirect_all_dns_covers_any_nameserver() {
+    run_in_namespace("redirect_all_dns_covers_any_nameserver", || {
+        start_servers();
         let all = RedirectConfig {
-            questions: DnsRedirect::All,
-            ..redirection()
+            dns_redirect: DnsRedirect::All,
+            ..test_config()
         };
         install(&all).unwrap();
-        // A server that nobody told of.
-        assert_eq!(question(APPLICATION, "9.9.9.9:53"), "nothing");
-        let _proxy = Living::start();
-        assert_eq!(question(APPLICATION, "9.9.9.9:53"), "proxy");
+        // A nameserver that is neither configured nor in a heartbeat.
+        assert_eq!(udp_request(APPLICATION, "9.9.9.9:53"), "nothing");
+        let _proxy = FakeSidecar::start();
+        assert_eq!(udp_request(APPLICATION, "9.9.9.9:53"), "proxy");
     });
 }
 
 #[test]
-fn rules_that_the_kernel_does_not_take_change_nothing() {
-    in_a_network("rules_that_the_kernel_does_not_take_change_nothing", || {
-        // One part is refused, and none is taken: what was there stays.
-        install(&redirection()).unwrap();
-        let installed = listing();
-        let wrong = RedirectConfig {
-            open: false,
-            servers: (0..2000)
-                .map(|one| std::net::Ipv4Addr::from(one).into())
+fn rejected_rules_leave_table_unchanged() {
+    run_in_namespace("rejected_rules_leave_table_unchanged", || {
+        // One set is over its size limit, so the whole transaction fails and the old rules remain.
+        install(&test_config()).unwrap();
+        let installed = list_ruleset();
+        let oversized = RedirectConfig {
+            fail_open: false,
+            nameservers: (0..2000)
+                .map(|n| std::net::Ipv4Addr::from(n).into())
                 .collect(),
-            ..redirection()
+            ..test_config()
         };
-        let refused = install(&wrong);
+        let result = install(&oversized);
         assert!(
-            matches!(refused, Err(RedirectError::Refused(_))),
-            "{refused:?}"
+            matches!(result, Err(RedirectError::Rejected(_))),
+            "{result:?}"
         );
-        assert_eq!(listing(), installed);
+        assert_eq!(list_ruleset(), installed);
     });
 }
 
-/// A container behind the machine's own address, and a firewall that knows answers by their questions.
-const CONTAINER: &str = "\
+/// Sets up a masqueraded container and a stateful firewall that accepts only established traffic.
+const CONTAINER_SETUP: &str = "\
 ip netns add container
 ip link add c0 type veth peer name eth0 netns container
 ip address add 10.88.0.1/24 dev c0
@@ -440,30 +479,40 @@ table inet others {
 END";
 
 #[test]
-fn answers_reach_whoever_asks_past_the_proxy() {
-    in_a_network("answers_reach_whoever_asks_past_the_proxy", || {
-        everybody();
-        let mut lay = std::process::Command::new("sh");
-        assert!(lay.args(["-ec", CONTAINER]).status().unwrap().success());
-        let server = format!("{WORLD}:53");
-        let spared = 1001;
-        let asked = |who: u32| question(who, &server);
+fn dns_queries_that_bypass_sidecar_get_responses() {
+    run_in_namespace("dns_queries_that_bypass_sidecar_get_responses", || {
+        start_servers();
+        let mut setup = std::process::Command::new("sh");
+        assert!(
+            setup
+                .args(["-ec", CONTAINER_SETUP])
+                .status()
+                .unwrap()
+                .success()
+        );
+        let server = format!("{REMOTE_IP}:53");
+        let excluded_uid = 1001;
+        let query_as = |uid: u32| udp_request(uid, &server);
         let container = || {
-            let server = format!("{WORLD}:53");
-            inside("container", move || question(APPLICATION, &server))
+            let server = format!("{REMOTE_IP}:53");
+            in_netns("container", move || udp_request(APPLICATION, &server))
         };
         assert_eq!(container(), "world");
-        for questions in [DnsRedirect::Own, DnsRedirect::All] {
-            let mut redirection = redirection();
-            redirection.questions = questions;
-            redirection.spared.users = vec!["udp:53:1001".parse().unwrap()];
-            install(&redirection).unwrap();
-            assert_eq!(asked(APPLICATION), "world", "{questions:?}: no proxy yet");
-            let _proxy = Living::start();
-            assert_eq!(asked(APPLICATION), "proxy", "{questions:?}");
-            assert_eq!(container(), "world", "{questions:?}");
-            for who in [PROXY, spared] {
-                assert_eq!(asked(who), "world", "{questions:?}: {who}");
+        for dns_redirect in [DnsRedirect::ResolvConf, DnsRedirect::All] {
+            let mut config = test_config();
+            config.dns_redirect = dns_redirect;
+            config.exclusions.users = vec!["udp:53:1001".parse().unwrap()];
+            install(&config).unwrap();
+            assert_eq!(
+                query_as(APPLICATION),
+                "world",
+                "{dns_redirect:?}: no proxy yet"
+            );
+            let _proxy = FakeSidecar::start();
+            assert_eq!(query_as(APPLICATION), "proxy", "{dns_redirect:?}");
+            assert_eq!(container(), "world", "{dns_redirect:?}");
+            for uid in [PROXY, excluded_uid] {
+                assert_eq!(query_as(uid), "world", "{dns_redirect:?}: {uid}");
             }
             uninstall().unwrap();
         }

@@ -1,4 +1,4 @@
-//! Two machines in networks of their own, and what runs on them as which user.
+//! Sets up two hosts as network namespaces and runs test code on them as different users.
 
 use std::env;
 use std::fs::File;
@@ -13,13 +13,13 @@ use nix::unistd::{Uid, setfsuid};
 
 pub(crate) const APPLICATION: u32 = 1000;
 pub(crate) const PROXY: u32 = 998;
-pub(crate) const HERE: &str = "10.77.0.1";
-pub(crate) const WORLD: &str = "10.77.0.2";
-pub(crate) const HERE_6: &str = "fd77::1";
-pub(crate) const WORLD_6: &str = "fd77::2";
+pub(crate) const LOCAL_IP: &str = "10.77.0.1";
+pub(crate) const REMOTE_IP: &str = "10.77.0.2";
+pub(crate) const LOCAL_IPV6: &str = "fd77::1";
+pub(crate) const REMOTE_IPV6: &str = "fd77::2";
 
-const INSIDE: &str = "TORII_TEST_IN_A_NETWORK";
-const LAY: &str = "\
+const IN_NAMESPACE_ENV: &str = "TORII_TEST_IN_A_NETWORK";
+const SETUP_SCRIPT: &str = "\
 mount -t tmpfs tmpfs /run
 ip link set lo up
 ip netns add world
@@ -33,12 +33,13 @@ ip -n world link set eth0 up
 ip route add default via 10.77.0.2
 ip -6 route add default via fd77::2
 nft list ruleset";
-/// Nothing here takes as long, unless nobody answers.
-const PATIENCE: Duration = Duration::from_secs(3);
+/// Reached only if no server responds.
+const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Runs a test of this name again, in a process that has the machine for itself: everything in it ends with it.
-pub(crate) fn in_a_network(name: &str, test: impl FnOnce()) {
-    if env::var_os(INSIDE).is_some() {
+/// Re-executes the test `name` in new network, mount and PID namespaces, so that everything it
+/// creates is removed when it exits.
+pub(crate) fn run_in_namespace(name: &str, test: impl FnOnce()) {
+    if env::var_os(IN_NAMESPACE_ENV).is_some() {
         test();
         return;
     }
@@ -54,67 +55,64 @@ pub(crate) fn in_a_network(name: &str, test: impl FnOnce()) {
         ]);
         command
     };
-    let lay = format!("set -e\n{LAY} >/dev/null\n");
-    let tried = unshare().args(["sh", "-c", &lay]).output();
-    let tried = tried.map_err(|error| error.to_string()).and_then(|output| {
+    let setup = format!("set -e\n{SETUP_SCRIPT} >/dev/null\n");
+    let probe = unshare().args(["sh", "-c", &setup]).output();
+    let probe = probe.map_err(|error| error.to_string()).and_then(|output| {
         let reason = String::from_utf8_lossy(&output.stderr).trim().to_owned();
         output.status.success().then_some(()).ok_or(reason)
     });
-    if let Err(reason) = tried {
+    if let Err(reason) = probe {
         torii_testing::skip(
             "nftables",
-            format!("there can be no network with rules here: {reason}"),
+            format!("failed to set up a network namespace with nftables: {reason}"),
         );
         return;
     }
     let output = unshare()
-        .args(["sh", "-c", &format!("{lay}exec \"$@\"")])
+        .args(["sh", "-c", &format!("{setup}exec \"$@\"")])
         .arg("sh")
         .arg(env::current_exe().unwrap())
         .args([name, "--exact", "--nocapture"])
-        .env(INSIDE, "1")
+        .env(IN_NAMESPACE_ENV, "1")
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-    assert!(
-        output.status.success() && said.contains("1 passed"),
-        "{said}"
-    );
+    let log = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && log.contains("1 passed"), "{log}");
 }
 
-/// Does something as another user; what is opened then is his.
+/// Runs `action` as another user, who then owns any sockets that it opens.
 pub(crate) fn as_user<T: Send + 'static>(
     user: u32,
-    what: impl FnOnce() -> T + Send + 'static,
+    action: impl FnOnce() -> T + Send + 'static,
 ) -> T {
-    let done = thread::spawn(move || {
-        // Of this thread alone, and what the kernel notes of a socket.
+    let handle = thread::spawn(move || {
+        // The filesystem UID is per thread, and the kernel records it as a socket's owner.
         setfsuid(Uid::from_raw(user));
-        what()
+        action()
     });
-    done.join().unwrap()
+    handle.join().unwrap()
 }
 
-/// Does something on the other machine.
-pub(crate) fn outside<T: Send + 'static>(what: impl FnOnce() -> T + Send + 'static) -> T {
-    inside("world", what)
+/// Runs `action` on the remote host.
+pub(crate) fn on_remote_host<T: Send + 'static>(action: impl FnOnce() -> T + Send + 'static) -> T {
+    in_netns("world", action)
 }
 
-/// Does something in the network of this name.
-pub(crate) fn inside<T: Send + 'static>(
+/// Runs `action` in the named network namespace.
+pub(crate) fn in_netns<T: Send + 'static>(
     network: &str,
-    what: impl FnOnce() -> T + Send + 'static,
+    action: impl FnOnce() -> T + Send + 'static,
 ) -> T {
     let network = File::open(format!("/run/netns/{network}")).unwrap();
-    let done = thread::spawn(move || {
+    let handle = thread::spawn(move || {
         setns(network, CloneFlags::CLONE_NEWNET).unwrap();
-        what()
+        action()
     });
-    done.join().unwrap()
+    handle.join().unwrap()
 }
 
-/// Answers with a word whoever comes, over TCP and UDP, as the proxy's user where it is the proxy's port.
-pub(crate) fn serve(address: &str, word: &'static str) {
+/// Responds with `reply` over TCP and UDP. Ports of the sidecar are bound as the sidecar's user.
+pub(crate) fn serve(address: &str, reply: &'static str) {
     let address: SocketAddr = address.parse().unwrap();
     let open = move || (TcpListener::bind(address), UdpSocket::bind(address));
     let user = if address.port() > 15000 { PROXY } else { 0 };
@@ -125,33 +123,33 @@ pub(crate) fn serve(address: &str, word: &'static str) {
     let (tcp, udp) = (tcp.unwrap(), udp.unwrap());
     thread::spawn(move || {
         for mut stream in tcp.incoming().flatten() {
-            let _ = stream.write_all(word.as_bytes());
+            let _ = stream.write_all(reply.as_bytes());
         }
     });
     thread::spawn(move || {
-        let mut question = [0; 64];
-        while let Ok((_, from)) = udp.recv_from(&mut question) {
-            let _ = udp.send_to(word.as_bytes(), from);
+        let mut buffer = [0; 64];
+        while let Ok((_, from)) = udp.recv_from(&mut buffer) {
+            let _ = udp.send_to(reply.as_bytes(), from);
         }
     });
 }
 
-/// Opens a connection, and returns the name of whoever answers.
-pub(crate) fn ask(address: &str) -> String {
-    let stream = TcpStream::connect_timeout(&address.parse().unwrap(), PATIENCE);
+/// Opens a TCP connection and returns the name of the server that responds.
+pub(crate) fn tcp_request(address: &str) -> String {
+    let stream = TcpStream::connect_timeout(&address.parse().unwrap(), TIMEOUT);
     let mut stream = match stream {
         Ok(stream) => stream,
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => return "refused".to_owned(),
         Err(error) => return error.to_string(),
     };
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    let mut word = String::new();
-    stream.read_to_string(&mut word).unwrap();
-    word
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    let mut reply = String::new();
+    stream.read_to_string(&mut reply).unwrap();
+    reply
 }
 
-/// Sends a packet as this user, and returns the name of whoever answers.
-pub(crate) fn question(user: u32, address: &str) -> String {
+/// Sends a UDP packet as `user` and returns the name of the server that responds.
+pub(crate) fn udp_request(user: u32, address: &str) -> String {
     let address: SocketAddr = address.parse().unwrap();
     as_user(user, move || {
         let host = if address.is_ipv4() {
@@ -160,13 +158,13 @@ pub(crate) fn question(user: u32, address: &str) -> String {
             "[::]:0"
         };
         let socket = UdpSocket::bind(host).unwrap();
-        // Only who was asked may answer.
+        // A connected socket accepts responses only from the queried address.
         socket.connect(address).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         socket.send(b"?").unwrap();
-        let mut word = [0; 64];
-        match socket.recv(&mut word) {
-            Ok(length) => String::from_utf8_lossy(&word[..length]).into_owned(),
+        let mut reply = [0; 64];
+        match socket.recv(&mut reply) {
+            Ok(length) => String::from_utf8_lossy(&reply[..length]).into_owned(),
             Err(_) => "nothing".to_owned(),
         }
     })

@@ -1,36 +1,36 @@
-//! Faults between a write and the Envoys, one thing at a time. Changes are committed during each, and after it every Envoy gets
-//! to the newest.
+//! Injects one fault at a time between a write and the Envoys. Changes are committed during each
+//! fault, and every Envoy must reach the latest change afterward.
 
 use std::time::Duration;
 
 use torii_chaos::ConnectionFault as Network;
 use torii_local::{Playground, wait_until};
 
-use super::users::Users;
+use super::clients::Clients;
 use crate::DEADLINE;
 use crate::links::{Link, Links};
 use crate::run::Run;
 
-/// Fault somewhere on the way.
+/// A fault on the propagation path.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Fault {
-    /// A node of the global is killed.
+    /// Kills a global node.
     KillNode,
-    /// The control plane of a zone is killed.
+    /// Kills a zone control plane.
     KillZone,
-    /// A gateway is killed, its Envoy with it.
+    /// Kills a gateway, including its Envoy.
     KillGateway,
-    /// The links between a node of the global and the others.
+    /// Affects the links between one global node and its peers.
     Peers(Network),
-    /// The links between a zone and the global.
+    /// Affects the links between a zone and the global control plane.
     Global(Network),
-    /// The link between a gateway and its zone.
+    /// Affects the link between a gateway and its zone.
     Zone(Network),
-    /// A zone reaches only a node of the global that has heard nothing from the others for a while.
-    OnlyALaggingReplica,
+    /// Lets a zone reach only a global node that has been partitioned from its peers for a while.
+    LaggingReplica,
 }
 
-/// Faults of one round: every kind of link is cut, reset, slowed and stood still, besides others.
+/// The faults of one round. Among them, every kind of link is cut, reset, throttled and stalled.
 pub(super) const FAULTS: [Fault; 19] = [
     Fault::KillNode,
     Fault::KillZone,
@@ -50,89 +50,103 @@ pub(super) const FAULTS: [Fault; 19] = [
     Fault::Zone(Network::Stall),
     Fault::Zone(Network::CutAfter(10_000)),
     Fault::Zone(Network::Delay(Duration::from_millis(50))),
-    Fault::OnlyALaggingReplica,
+    Fault::LaggingReplica,
 ];
 
-/// Does it.
+/// Fault injector.
 pub(super) struct Nemesis<'a> {
-    pub(super) site: &'a Playground,
+    pub(super) playground: &'a Playground,
     pub(super) links: &'a Links,
-    pub(super) users: &'a Users,
+    pub(super) clients: &'a Clients,
     pub(super) run: &'a mut Run,
 }
 
 impl Nemesis<'_> {
-    /// Injects a fault, and returns when it is over and every Envoy serves what was newest then.
+    /// Injects a fault. Returns once it is healed and every Envoy serves the latest change at that
+    /// time.
     pub(super) async fn inject(&mut self, fault: Fault) {
-        let node = self.run.below(self.site.globals().len());
-        let zone = self.run.below(self.site.zones().len());
-        let place = &self.site.zones()[zone];
-        let (global, name) = (&self.site.globals()[node], place.control_plane.name());
-        self.run.note(&fault, &format!("{} {name}", global.name()));
+        let node = self.run.random_below(self.playground.globals().len());
+        let zone = self.run.random_below(self.playground.zones().len());
+        let target_zone = &self.playground.zones()[zone];
+        let (global, name) = (
+            &self.playground.globals()[node],
+            target_zone.control_plane.name(),
+        );
+        self.run
+            .record(&fault, &format!("{} {name}", global.name()));
         let killed = match fault {
             Fault::KillNode => Some(global),
-            Fault::KillZone => Some(&place.control_plane),
-            Fault::KillGateway => place.gateway.as_ref(),
+            Fault::KillZone => Some(&target_zone.control_plane),
+            Fault::KillGateway => target_zone.gateway.as_ref(),
             _ => None,
         };
         if let Some(server) = killed {
             server.kill9().await;
         }
         match fault {
-            Fault::Peers(network) => self.links.set(network, around(node)),
+            Fault::Peers(network) => self.links.set(network, peer_links(node)),
             Fault::Global(network) => self.links.set(
                 network,
-                |link| matches!(link, Link::Zone { zone: of, .. } if of == zone),
+                |link| matches!(link, Link::Zone { zone: link_zone, .. } if link_zone == zone),
             ),
             Fault::Zone(network) => self
                 .links
                 .set(network, |link| link == Link::Gateway { zone }),
             _ => {}
         }
-        self.users.progress().await;
-        if matches!(fault, Fault::OnlyALaggingReplica) {
+        self.clients.wait_for_progress().await;
+        if matches!(fault, Fault::LaggingReplica) {
             self.lagging_replica(node, zone).await;
         }
         if let Some(server) = killed {
             server.start().await.unwrap();
         }
         self.links.heal();
-        if self.users.wrong().is_none() {
-            self.users.served(self.users.committed()).await;
+        if self.clients.violation().is_none() {
+            self.clients
+                .wait_until_served(self.clients.committed())
+                .await;
         }
     }
 
-    /// The zone follows another node while this one hears nothing; then this one is the only one that it reaches.
+    /// Partitions `node` while the zone syncs from another node, then lets the zone reach only
+    /// `node`.
     async fn lagging_replica(&self, node: usize, zone: usize) {
         let to_node = Link::Zone { zone, node };
         self.links.set(Network::Cut, |link| link == to_node);
-        self.users.served(self.users.committed()).await;
-        self.links.set(Network::Cut, around(node));
-        // What the node has now is older than what the gateway will have served.
-        let old = self.users.committed() + 1;
-        wait_until("the zone goes on without the node", DEADLINE, || async {
-            let newest = self.users.newest(zone);
-            (newest > old + 2)
+        self.clients
+            .wait_until_served(self.clients.committed())
+            .await;
+        self.links.set(Network::Cut, peer_links(node));
+        // The node's state is now older than what the gateway is about to serve.
+        let old = self.clients.committed() + 1;
+        wait_until("the zone syncs from another node", DEADLINE, || async {
+            let latest = self.clients.latest(zone);
+            (latest > old + 2)
                 .then_some(())
-                .ok_or_else(|| newest.to_string())
+                .ok_or_else(|| latest.to_string())
         })
         .await
         .unwrap();
-        let to_others =
-            |link| matches!(link, Link::Zone { zone: of, node: to } if of == zone && to != node);
+        let to_others = |link| matches!(link, Link::Zone { zone: link_zone, node: to } if link_zone == zone && to != node);
         self.links.set(Network::Cut, to_others);
         self.links.set(Network::None, |link| link == to_node);
-        let asked = self.links.opened(to_node) + 2;
-        wait_until("the zone asks the node", DEADLINE, || async {
-            let seen = self.users.wrong().is_some() || self.links.opened(to_node) >= asked;
-            seen.then_some(()).ok_or_else(String::new)
-        })
+        let expected_opens = self.links.opened(to_node) + 2;
+        wait_until(
+            "the zone connects to the lagging node",
+            DEADLINE,
+            || async {
+                let seen = self.clients.violation().is_some()
+                    || self.links.opened(to_node) >= expected_opens;
+                seen.then_some(()).ok_or_else(String::new)
+            },
+        )
         .await
         .unwrap();
     }
 }
 
-/// Everything between a node of the global and the others.
-fn around(node: usize) -> impl Fn(Link) -> bool {
+/// Returns a predicate that matches all links between a global node and its peers.
+fn peer_links(node: usize) -> impl Fn(Link) -> bool {
     move |link| matches!(link, Link::Peer { from, to } if from == node || to == node)
 }

@@ -1,4 +1,4 @@
-//! Clients of the REST API that write down what they asked and what they were told, and the verdict on that.
+//! REST API clients that record their requests and responses, and the checks of that history.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -15,13 +15,13 @@ use torii_local::wait_until;
 use torii_resource::Revision;
 
 use crate::DEADLINE;
-use crate::rest::{Answer, Condition, Reply, Rest, carried, carrier};
+use crate::rest::{Condition, Reply, Rest, RestResponse, route_value, route_with_value};
 
 const CLIENTS: usize = 6;
-/// Keys that are written at a time.
+/// Number of keys in use at a time.
 const KEYS: usize = 5;
 
-/// Clients that run.
+/// The running clients.
 pub(super) struct Clients {
     shared: Arc<Shared>,
     tasks: JoinSet<()>,
@@ -32,41 +32,43 @@ struct Shared {
     round: usize,
     recorder: Recorder,
     acknowledged: AtomicUsize,
-    /// Writes that only show that a node takes one.
-    fresh: AtomicUsize,
-    /// The keys change with it, so that no key has many writes of unknown outcome.
-    season: AtomicUsize,
-    /// Each node's number of starts: what it has shown another life need not know.
-    lives: Vec<AtomicUsize>,
-    stale: Mutex<BTreeSet<(String, String)>>,
-    wrong: Mutex<Vec<String>>,
+    /// Number of probe writes, which only verify that a node accepts writes.
+    probe_writes: AtomicUsize,
+    /// Part of every key. Incrementing it switches to new keys, so that no key collects many writes
+    /// with unknown outcome.
+    key_epoch: AtomicUsize,
+    /// Number of restarts of each node. Stale reads need to be monotonic only within one
+    /// incarnation.
+    incarnations: Vec<AtomicUsize>,
+    stale_values: Mutex<BTreeSet<(String, String)>>,
+    violations: Mutex<Vec<String>>,
     stop: AtomicBool,
 }
 
-/// Client, and what it knows.
+/// A client and its cached state.
 struct Client {
     shared: Arc<Shared>,
     random: SmallRng,
     number: usize,
     written: usize,
-    /// The newest value and tag of a key.
-    known: BTreeMap<String, (String, String)>,
-    /// The life of a node, and the newest revision that it has shown in it.
-    seen: BTreeMap<usize, (usize, u64)>,
+    /// Last seen value and ETag of each key.
+    cache: BTreeMap<String, (String, String)>,
+    /// Per node, its incarnation and the highest revision that it returned in that incarnation.
+    revisions: BTreeMap<usize, (usize, u64)>,
 }
 
 impl Clients {
     pub(super) fn start(rest: Rest, round: usize, seed: usize) -> Self {
         let shared = Arc::new(Shared {
-            lives: (0..rest.nodes()).map(|_| AtomicUsize::new(0)).collect(),
+            incarnations: (0..rest.nodes()).map(|_| AtomicUsize::new(0)).collect(),
             rest,
             round,
             recorder: Recorder::default(),
             acknowledged: AtomicUsize::new(0),
-            fresh: AtomicUsize::new(0),
-            season: AtomicUsize::new(0),
-            stale: Mutex::default(),
-            wrong: Mutex::default(),
+            probe_writes: AtomicUsize::new(0),
+            key_epoch: AtomicUsize::new(0),
+            stale_values: Mutex::default(),
+            violations: Mutex::default(),
             stop: AtomicBool::new(false),
         });
         let mut tasks = JoinSet::new();
@@ -76,69 +78,73 @@ impl Clients {
                 random: SmallRng::seed_from_u64((seed ^ number) as u64),
                 number,
                 written: 0,
-                known: BTreeMap::new(),
-                seen: BTreeMap::new(),
+                cache: BTreeMap::new(),
+                revisions: BTreeMap::new(),
             };
             tasks.spawn(client.run());
         }
         Self { shared, tasks }
     }
 
-    /// Waits until so many more writes were acknowledged.
-    pub(super) async fn progress(&self, writes: usize) {
+    /// Waits until `writes` more writes are acknowledged.
+    pub(super) async fn wait_for_writes(&self, writes: usize) {
         let count = || self.shared.acknowledged.load(Ordering::Relaxed);
-        let enough = count() + writes;
+        let target = count() + writes;
         wait_until("writes are acknowledged", DEADLINE, || async {
             let now = count();
-            (now >= enough)
+            (now >= target)
                 .then_some(())
-                .ok_or_else(|| format!("{} are missing", enough - now))
+                .ok_or_else(|| format!("{} writes remaining", target - now))
         })
         .await
         .unwrap();
     }
 
-    /// Other keys from now on.
-    pub(super) fn next_season(&self) {
-        self.shared.season.fetch_add(1, Ordering::Relaxed);
+    /// Switches the clients to new keys.
+    pub(super) fn rotate_keys(&self) {
+        self.shared.key_epoch.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// A node is about to start.
-    pub(super) fn next_life(&self, node: usize) {
-        self.shared.lives[node].fetch_add(1, Ordering::Relaxed);
+    /// Records that a node is about to restart.
+    pub(super) fn record_restart(&self, node: usize) {
+        self.shared.incarnations[node].fetch_add(1, Ordering::Relaxed);
     }
 
-    /// The others take a write without this node, and after that it answers no linearizable read: it cannot know.
-    pub(super) async fn replaced(&self, node: usize) {
+    /// Asserts that the other nodes commit a write without `node`, and that `node` then serves no
+    /// linearizable read.
+    pub(super) async fn assert_deposed(&self, node: usize) {
         let shared = &*self.shared;
-        shared.fresh_write((node + 1) % shared.rest.nodes()).await;
-        let (seen, answer) = shared
-            .ask(node, &shared.fresh_key(), ClientOp::Read, "")
+        shared.probe_write((node + 1) % shared.rest.nodes()).await;
+        let (outcome, response) = shared
+            .execute(node, &shared.probe_key(), ClientOp::Read, "")
             .await;
-        let shown = matches!(seen, ClientResult::Value(_));
-        assert!(!shown, "node {node}, cut off, shows {answer:?}");
+        let served = matches!(outcome, ClientResult::Value(_));
+        assert!(
+            !served,
+            "partitioned node {node} served a read: {response:?}"
+        );
     }
 
-    /// The faults are over: every node takes a write and shows the same, and there is an order of all writes that
-    /// explains what everybody was told.
-    pub(super) async fn judge(mut self) {
+    /// Stops the clients after the faults are healed. Checks that every node accepts a write, that
+    /// all nodes have the same state, and that the history is linearizable.
+    pub(super) async fn verify(mut self) {
         self.shared.stop.store(true, Ordering::Relaxed);
-        while let Some(ended) = self.tasks.join_next().await {
-            ended.unwrap();
+        while let Some(result) = self.tasks.join_next().await {
+            result.unwrap();
         }
         let shared = &*self.shared;
         for node in 0..shared.rest.nodes() {
-            shared.fresh_write(node).await;
+            shared.probe_write(node).await;
         }
         let mut states = Vec::new();
         for node in 0..shared.rest.nodes() {
-            states.push(shared.everything(node).await);
+            states.push(shared.read_all(node).await);
         }
         for state in &states {
-            assert_eq!(state, &states[0], "the nodes differ");
+            assert_eq!(state, &states[0], "nodes have different states");
         }
-        let wrong = std::mem::take(&mut *shared.wrong.lock().unwrap());
-        assert!(wrong.is_empty(), "{wrong:#?}");
+        let violations = std::mem::take(&mut *shared.violations.lock().unwrap());
+        assert!(violations.is_empty(), "{violations:#?}");
 
         let history = shared.recorder.history().clone();
         let written: BTreeSet<(&str, &str)> = history
@@ -146,8 +152,8 @@ impl Clients {
             .iter()
             .filter(|operation| {
                 !matches!(
-                    operation.seen,
-                    ClientResult::Nothing | ClientResult::Conflict
+                    operation.result,
+                    ClientResult::NoEffect | ClientResult::Conflict
                 )
             })
             .filter_map(|operation| match &operation.action {
@@ -157,11 +163,11 @@ impl Clients {
                 ClientOp::Delete | ClientOp::Read => None,
             })
             .collect();
-        let stale = shared.stale.lock().unwrap();
+        let stale = shared.stale_values.lock().unwrap();
         for (key, value) in &*stale {
             assert!(
                 written.contains(&(key.as_str(), value.as_str())),
-                "a stale read of {key} showed {value}, which was never written"
+                "stale read of {key} returned {value}, which was never written"
             );
         }
         revisions::check(&history, &ObservedBatches::default()).unwrap();
@@ -169,94 +175,97 @@ impl Clients {
         let unknown = history.operations.iter();
         let unknown = unknown.filter(|operation| operation.end.is_none()).count();
         println!(
-            "round {}: {} writes acknowledged, {unknown} outcomes unknown, {} values of stale reads; {checked:?}",
+            "round {}: {} writes acknowledged, {unknown} unknown outcomes, {} distinct stale read values; {checked:?}",
             shared.round,
             history.acknowledged.len(),
             stale.len()
         );
-        assert_eq!(checked.undecided, 0, "nothing is known of some keys");
+        assert_eq!(
+            checked.undecided, 0,
+            "linearizability is undecided for some keys"
+        );
         assert!(
             history.acknowledged.len() > 100,
-            "hardly anything was written"
+            "too few writes were acknowledged"
         );
     }
 }
 
 impl Shared {
     fn key(&self, number: usize) -> String {
-        let season = self.season.load(Ordering::Relaxed);
-        format!("r{}-{season}-{number}", self.round)
+        let key_epoch = self.key_epoch.load(Ordering::Relaxed);
+        format!("r{}-{key_epoch}-{number}", self.round)
     }
 
-    /// Asks one node once, and writes down both sides.
-    async fn ask(
+    /// Sends one request to a node, and records its invocation and completion.
+    async fn execute(
         &self,
         node: usize,
         key: &str,
         action: ClientOp,
-        tag: &str,
-    ) -> (ClientResult, Option<Answer>) {
-        let asked = self.recorder.ask([(key.to_owned(), action.clone())]);
+        etag: &str,
+    ) -> (ClientResult, Option<RestResponse>) {
+        let in_flight = self.recorder.invoke([(key.to_owned(), action.clone())]);
         let reply = match &action {
             ClientOp::Put(value) => {
-                let body = carrier(key, value);
+                let body = route_with_value(key, value);
                 self.rest.put(node, key, Condition::None, &body).await
             }
             ClientOp::Swap { expected, value } => {
                 let condition = match expected {
-                    Some(_) => Condition::Tag(tag),
+                    Some(_) => Condition::Etag(etag),
                     None => Condition::Absent,
                 };
                 self.rest
-                    .put(node, key, condition, &carrier(key, value))
+                    .put(node, key, condition, &route_with_value(key, value))
                     .await
             }
             ClientOp::Delete => self.rest.delete(node, key).await,
             ClientOp::Read => self.rest.get(node, key).await,
         };
-        let seen = self.meaning(&action, &reply);
-        self.recorder.tell(&asked, [seen.clone()]);
-        let Reply::Answer(answer) = reply else {
-            return (seen, None);
+        let outcome = self.classify(&action, &reply);
+        self.recorder.complete(&in_flight, [outcome.clone()]);
+        let Reply::Response(response) = reply else {
+            return (outcome, None);
         };
-        self.number(&asked, key, action, &seen, answer.revision);
-        (seen, Some(answer))
+        self.record_revision(&in_flight, key, action, &outcome, response.revision);
+        (outcome, Some(response))
     }
 
-    /// Decides what an answer says about the write or read, as the API documents it.
-    fn meaning(&self, action: &ClientOp, reply: &Reply) -> ClientResult {
-        let answer = match reply {
-            Reply::Answer(answer) => answer,
-            Reply::NotSent => return ClientResult::Nothing,
+    /// Maps a reply to the operation's outcome, as the REST API documents it.
+    fn classify(&self, action: &ClientOp, reply: &Reply) -> ClientResult {
+        let response = match reply {
+            Reply::Response(response) => response,
+            Reply::NotSent => return ClientResult::NoEffect,
             Reply::Lost => return ClientResult::Unknown,
         };
-        match (answer.status, action) {
-            (200, ClientOp::Read) => ClientResult::Value(carried(&answer.body)),
+        match (response.status, action) {
+            (200, ClientOp::Read) => ClientResult::Value(route_value(&response.body)),
             (200 | 201, _) => ClientResult::Done,
             (404, ClientOp::Read | ClientOp::Delete) => ClientResult::Value(None),
             (412, ClientOp::Swap { .. }) => ClientResult::Conflict,
-            (409 | 503, _) => ClientResult::Nothing,
+            (409 | 503, _) => ClientResult::NoEffect,
             (504, _) => ClientResult::Unknown,
             _ => {
-                let mut wrong = self.wrong.lock().unwrap();
-                wrong.push(format!("{action:?} was answered {answer:?}"));
+                let mut violations = self.violations.lock().unwrap();
+                violations.push(format!("unexpected response to {action:?}: {response:?}"));
                 ClientResult::Unknown
             }
         }
     }
 
-    /// Writes down which revision an answer names.
-    fn number(
+    /// Records the revision of a response.
+    fn record_revision(
         &self,
-        asked: &InFlightOps,
+        in_flight: &InFlightOps,
         key: &str,
         action: ClientOp,
-        seen: &ClientResult,
+        outcome: &ClientResult,
         revision: u64,
     ) {
-        let value = match (action, seen) {
+        let value = match (action, outcome) {
             (ClientOp::Read, ClientResult::Value(Some(_))) => {
-                self.recorder.read(asked, Revision(revision));
+                self.recorder.record_read(in_flight, Revision(revision));
                 return;
             }
             (ClientOp::Put(value) | ClientOp::Swap { value, .. }, ClientResult::Done) => {
@@ -268,54 +277,58 @@ impl Shared {
         self.acknowledged.fetch_add(1, Ordering::Relaxed);
         let changes = vec![(key.to_owned(), value)];
         self.recorder
-            .acknowledge(asked, Revision(revision), changes);
+            .acknowledge(in_flight, Revision(revision), changes);
     }
 
-    /// The key of [`Self::fresh_write`].
-    fn fresh_key(&self) -> String {
+    /// Returns the key that [`Self::probe_write`] writes.
+    fn probe_key(&self) -> String {
         format!("r{}-fresh", self.round)
     }
 
-    async fn fresh_write(&self, node: usize) {
-        let what = format!("node {node} takes a write");
-        wait_until(&what, DEADLINE, || async {
-            let value = format!("fresh-{}", self.fresh.fetch_add(1, Ordering::Relaxed));
-            let (seen, answer) = self
-                .ask(node, &self.fresh_key(), ClientOp::Put(value), "")
+    async fn probe_write(&self, node: usize) {
+        let description = format!("node {node} accepts a write");
+        wait_until(&description, DEADLINE, || async {
+            let value = format!(
+                "fresh-{}",
+                self.probe_writes.fetch_add(1, Ordering::Relaxed)
+            );
+            let (outcome, response) = self
+                .execute(node, &self.probe_key(), ClientOp::Put(value), "")
                 .await;
-            (seen == ClientResult::Done)
+            (outcome == ClientResult::Done)
                 .then_some(())
-                .ok_or_else(|| format!("{answer:?}"))
+                .ok_or_else(|| format!("{response:?}"))
         })
         .await
         .unwrap();
     }
 
-    /// Reads all keys of the round at one node, linearizable: that belongs to the history too.
-    async fn everything(&self, node: usize) -> BTreeMap<String, String> {
+    /// Reads all keys of the round from one node. The read is linearizable, so it is added to the
+    /// history.
+    async fn read_all(&self, node: usize) -> BTreeMap<String, String> {
         let keys: BTreeSet<String> = {
             let history = self.recorder.history();
             let keys = history.operations.iter().map(|operation| &operation.key);
             keys.cloned().collect()
         };
-        wait_until("a node shows everything", DEADLINE, || async {
-            let asked = keys.iter().map(|key| (key.clone(), ClientOp::Read));
-            let asked = self.recorder.ask(asked);
+        wait_until("node lists all routes", DEADLINE, || async {
+            let in_flight = keys.iter().map(|key| (key.clone(), ClientOp::Read));
+            let in_flight = self.recorder.invoke(in_flight);
             let list = format!("?size=1000&name=r{}-", self.round);
-            let Reply::Answer(Answer {
+            let Reply::Response(RestResponse {
                 status: 200, body, ..
             }) = self.rest.get(node, &list).await
             else {
                 self.recorder
-                    .tell(&asked, keys.iter().map(|_| ClientResult::Nothing));
-                return Err("no list".to_owned());
+                    .complete(&in_flight, keys.iter().map(|_| ClientResult::NoEffect));
+                return Err("list request failed".to_owned());
             };
             let items = body["items"].as_array().cloned().unwrap_or_default();
             let state: BTreeMap<String, String> = items.iter().filter_map(entry).collect();
-            let seen = keys
+            let outcome = keys
                 .iter()
                 .map(|key| ClientResult::Value(state.get(key).cloned()));
-            self.recorder.tell(&asked, seen);
+            self.recorder.complete(&in_flight, outcome);
             Ok(state)
         })
         .await
@@ -324,7 +337,7 @@ impl Shared {
 }
 
 fn entry(route: &Value) -> Option<(String, String)> {
-    Some((route["name"].as_str()?.to_owned(), carried(route)?))
+    Some((route["name"].as_str()?.to_owned(), route_value(route)?))
 }
 
 impl Client {
@@ -335,17 +348,17 @@ impl Client {
             let action = match self.random.random_range(0..10) {
                 0..=2 => ClientOp::Put(self.value()),
                 3..=5 => ClientOp::Swap {
-                    expected: self.known.get(&key).map(|(value, _)| value.clone()),
+                    expected: self.cache.get(&key).map(|(value, _)| value.clone()),
                     value: self.value(),
                 },
                 6 => ClientOp::Delete,
                 7..=8 => ClientOp::Read,
                 _ => {
-                    self.stale(node, &key).await;
+                    self.stale_read(node, &key).await;
                     continue;
                 }
             };
-            self.ask(node, key, action).await;
+            self.execute(node, key, action).await;
         }
     }
 
@@ -354,53 +367,56 @@ impl Client {
         format!("v{}-{}", self.number, self.written)
     }
 
-    async fn ask(&mut self, node: usize, key: String, action: ClientOp) {
-        let tag = self.known.get(&key).map(|(_, tag)| tag.clone());
-        let tag = tag.unwrap_or_default();
-        let (seen, answer) = self.shared.ask(node, &key, action.clone(), &tag).await;
-        let value = match (action, seen) {
+    async fn execute(&mut self, node: usize, key: String, action: ClientOp) {
+        let etag = self.cache.get(&key).map(|(_, etag)| etag.clone());
+        let etag = etag.unwrap_or_default();
+        let (outcome, response) = self.shared.execute(node, &key, action.clone(), &etag).await;
+        let value = match (action, outcome) {
             (ClientOp::Put(value) | ClientOp::Swap { value, .. }, ClientResult::Done) => {
                 Some(value)
             }
             (_, ClientResult::Value(value)) => value,
-            // Nobody was there, or nobody had time.
-            (_, ClientResult::Nothing) => {
+            // The node is down or overloaded, so back off.
+            (_, ClientResult::NoEffect) => {
                 tokio::time::sleep(std::time::Duration::from_millis(20)).await;
                 return;
             }
             _ => None,
         };
-        match (value, answer) {
-            (Some(value), Some(answer)) => self.known.insert(key, (value, answer.tag)),
-            _ => self.known.remove(&key),
+        match (value, response) {
+            (Some(value), Some(response)) => self.cache.insert(key, (value, response.etag)),
+            _ => self.cache.remove(&key),
         };
     }
 
-    /// A read that may be old, but not older than what the same node has shown before, nor invented.
-    async fn stale(&mut self, node: usize, key: &str) {
-        let life = || self.shared.lives[node].load(Ordering::Relaxed);
-        let before = life();
+    /// Performs a stale read. The value may be old, but it must have been written, and the node's
+    /// revision must not decrease.
+    async fn stale_read(&mut self, node: usize, key: &str) {
+        let incarnation = || self.shared.incarnations[node].load(Ordering::Relaxed);
+        let before = incarnation();
         let reply = self
             .shared
             .rest
             .get(node, &format!("{key}?consistency=stale"))
             .await;
-        let Reply::Answer(answer) = reply else { return };
-        if answer.status != 200 || life() != before {
+        let Reply::Response(response) = reply else {
+            return;
+        };
+        if response.status != 200 || incarnation() != before {
             return;
         }
-        if let Some((known, revision)) = self.seen.insert(node, (before, answer.revision))
-            && known == before
-            && answer.revision < revision
+        if let Some((previous, revision)) = self.revisions.insert(node, (before, response.revision))
+            && previous == before
+            && response.revision < revision
         {
-            let mut wrong = self.shared.wrong.lock().unwrap();
-            wrong.push(format!(
-                "node {node} showed revision {} after {revision}",
-                answer.revision
+            let mut violations = self.shared.violations.lock().unwrap();
+            violations.push(format!(
+                "node {node} returned revision {} after {revision}",
+                response.revision
             ));
         }
-        if let Some(value) = carried(&answer.body) {
-            let mut stale = self.shared.stale.lock().unwrap();
+        if let Some(value) = route_value(&response.body) {
+            let mut stale = self.shared.stale_values.lock().unwrap();
             stale.insert((key.to_owned(), value));
         }
     }

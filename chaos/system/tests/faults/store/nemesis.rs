@@ -1,4 +1,5 @@
-//! Faults of the global's nodes, one thing at a time. Clients get writes through during each, and after it.
+//! Injects faults into the global nodes, one at a time. Clients must complete writes during and
+//! after each fault.
 
 use std::time::Duration;
 
@@ -12,34 +13,35 @@ use crate::disk::SmallDisk;
 use crate::links::{Link, Links};
 use crate::run::Run;
 
-/// Log entries between two snapshots, and the settings that say so to a node.
+/// Number of log entries between snapshots. `SETTINGS` configures the nodes with the same value.
 const SNAPSHOT_EVERY: usize = 50;
 pub(super) const SETTINGS: &str = "snapshot-every=return(50)";
-/// Writes that show that the others go on.
-const SOME: usize = 8;
+/// Number of writes that show that the cluster makes progress.
+const PROGRESS_WRITES: usize = 8;
 
-/// Fault of one node.
+/// A fault that affects one node.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Fault {
-    /// SIGKILL by the node itself, at a fail point of the store.
+    /// The node sends itself SIGKILL at a store failpoint.
     KillAt(&'static str),
-    /// SIGKILL at any time.
+    /// SIGKILL at an arbitrary point.
     Kill,
-    /// SIGKILL, and as soon as the node is ready again the leader can ask nobody any more: a majority needs the node.
+    /// SIGKILL. As soon as the node is ready again, the leader's outbound links are cut, so a
+    /// quorum needs the restarted node.
     KillThenCutLeader,
-    /// SIGSTOP for longer than an election takes.
+    /// SIGSTOP for longer than an election.
     Freeze,
-    /// Fault of its connections to and from the others.
-    Around(Network),
-    /// Only what it asks others.
-    Outwards(Network),
-    /// Only what others ask it.
-    Inwards(Network),
-    /// Full disk, which then has room again.
+    /// Affects the node's connections to and from its peers.
+    Bidirectional(Network),
+    /// Affects only the node's outbound connections.
+    Outbound(Network),
+    /// Affects only the node's inbound connections.
+    Inbound(Network),
+    /// Fills the node's disk and then frees it.
     FullDisk,
 }
 
-/// Faults of one round.
+/// The faults of one round.
 pub(super) const FAULTS: [Fault; 20] = [
     Fault::KillAt("before-log-sync"),
     Fault::KillAt("after-log-sync"),
@@ -51,92 +53,92 @@ pub(super) const FAULTS: [Fault; 20] = [
     Fault::Kill,
     Fault::KillThenCutLeader,
     Fault::Freeze,
-    Fault::Around(Network::Cut),
-    Fault::Around(Network::Stall),
-    Fault::Around(Network::Reset),
-    Fault::Around(Network::CutAfter(20_000)),
-    Fault::Around(Network::Delay(Duration::from_millis(30))),
-    Fault::Outwards(Network::Cut),
-    Fault::Inwards(Network::Cut),
-    Fault::Inwards(Network::StallAnswers),
-    Fault::Inwards(Network::Slow(4_000)),
+    Fault::Bidirectional(Network::Cut),
+    Fault::Bidirectional(Network::Stall),
+    Fault::Bidirectional(Network::Reset),
+    Fault::Bidirectional(Network::CutAfter(20_000)),
+    Fault::Bidirectional(Network::Delay(Duration::from_millis(30))),
+    Fault::Outbound(Network::Cut),
+    Fault::Inbound(Network::Cut),
+    Fault::Inbound(Network::StallResponses),
+    Fault::Inbound(Network::Slow(4_000)),
     Fault::FullDisk,
 ];
 
-/// Does it.
+/// Fault injector.
 pub(super) struct Nemesis<'a> {
-    pub(super) site: &'a Playground,
+    pub(super) playground: &'a Playground,
     pub(super) links: &'a Links,
     pub(super) clients: &'a Clients,
     pub(super) run: &'a mut Run,
 }
 
 impl Nemesis<'_> {
-    /// Injects a fault, and returns when it is over and the node is ready again.
+    /// Injects a fault. Returns once it is healed and the node is ready again.
     pub(super) async fn inject(&mut self, fault: Fault) {
-        let node = self.run.below(self.site.globals().len());
-        let server = &self.site.globals()[node];
-        self.clients.next_season();
-        self.run.note(&fault, server.name());
+        let node = self.run.random_below(self.playground.globals().len());
+        let server = &self.playground.globals()[node];
+        self.clients.rotate_keys();
+        self.run.record(&fault, server.name());
         match fault {
-            Fault::KillAt(place) => self.kill_at(place, node).await,
+            Fault::KillAt(failpoint) => self.kill_at(failpoint, node).await,
             Fault::Kill => {
                 server.kill9().await;
-                self.clients.progress(SOME).await;
+                self.clients.wait_for_writes(PROGRESS_WRITES).await;
             }
             Fault::KillThenCutLeader => {
                 server.kill9().await;
-                self.clients.progress(SOME).await;
-                let leader = self.site.leader().await.unwrap();
+                self.clients.wait_for_writes(PROGRESS_WRITES).await;
+                let leader = self.playground.leader().await.unwrap();
                 self.start(node).await;
-                self.site.global_ready(node).await.unwrap();
+                self.playground.global_ready(node).await.unwrap();
                 self.network(Network::Cut, |from, _| from == leader).await;
             }
             Fault::Freeze => {
                 server.freeze(true).await;
-                self.clients.progress(SOME).await;
+                self.clients.wait_for_writes(PROGRESS_WRITES).await;
                 server.freeze(false).await;
             }
-            Fault::Around(network) => {
-                let around = |from, to| from == node || to == node;
-                self.network(network, around).await;
+            Fault::Bidirectional(network) => {
+                let involves_node = |from, to| from == node || to == node;
+                self.network(network, involves_node).await;
             }
-            Fault::Outwards(network) => self.network(network, |from, _| from == node).await,
-            Fault::Inwards(network) => self.network(network, |_, to| to == node).await,
+            Fault::Outbound(network) => self.network(network, |from, _| from == node).await,
+            Fault::Inbound(network) => self.network(network, |_, to| to == node).await,
             Fault::FullDisk => self.full_disk(node).await,
         }
         self.start(node).await;
-        self.site.global_ready(node).await.unwrap();
-        self.clients.progress(SOME).await;
+        self.playground.global_ready(node).await.unwrap();
+        self.clients.wait_for_writes(PROGRESS_WRITES).await;
     }
 
-    /// Starts a node unless it runs.
+    /// Starts a node unless it is running.
     async fn start(&self, node: usize) {
-        let server = &self.site.globals()[node];
+        let server = &self.playground.globals()[node];
         if !server.is_running().await {
-            self.clients.next_life(node);
+            self.clients.record_restart(node);
             server.start().await.unwrap();
         }
     }
 
-    async fn kill_at(&mut self, place: &str, node: usize) {
-        let server = &self.site.globals()[node];
+    async fn kill_at(&mut self, failpoint: &str, node: usize) {
+        let server = &self.playground.globals()[node];
         server.kill9().await;
-        let passes = match place {
-            "before-log-sync" | "after-log-sync" | "before-apply" => self.run.below(60),
+        let passes = match failpoint {
+            "before-log-sync" | "after-log-sync" | "before-apply" => self.run.random_below(60),
             _ => 0,
         };
-        if place == "snapshot-install" {
-            // It gets a snapshot only when the others' logs begin after its own end.
-            self.clients.progress(4 * SNAPSHOT_EVERY).await;
+        if failpoint == "snapshot-install" {
+            // The node receives a snapshot only if its peers have purged the entries that it needs.
+            self.clients.wait_for_writes(4 * SNAPSHOT_EVERY).await;
         }
-        let armed = format!("{SETTINGS};{place}={passes}*off->return");
-        self.links.arm(self.site, node, &armed);
+        let settings = format!("{SETTINGS};{failpoint}={passes}*off->return");
+        self.links.set_failpoints(self.playground, node, &settings);
         self.start(node).await;
-        let ended = ended(server, place).await;
-        assert!(ended.contains("signal: 9"), "{ended}");
-        self.links.arm(self.site, node, SETTINGS);
-        self.clients.progress(SOME).await;
+        let exit = wait_for_exit(server, failpoint).await;
+        assert!(exit.contains("signal: 9"), "{exit}");
+        self.links.set_failpoints(self.playground, node, SETTINGS);
+        self.clients.wait_for_writes(PROGRESS_WRITES).await;
     }
 
     async fn network(&self, fault: Network, chosen: impl Fn(usize, usize) -> bool) {
@@ -144,57 +146,58 @@ impl Nemesis<'_> {
             Link::Peer { from, to } => chosen(from, to),
             _ => false,
         });
-        self.clients.progress(SOME).await;
+        self.clients.wait_for_writes(PROGRESS_WRITES).await;
         self.links.heal();
     }
 
     async fn full_disk(&self, node: usize) {
-        let server = &self.site.globals()[node];
-        let own = self.site.layout().data_dir(server.name());
+        let server = &self.playground.globals()[node];
+        let data_dir = self.playground.layout().data_dir(server.name());
         server.stop().await;
-        let Some(disk) = SmallDisk::with(&own) else {
-            println!("        not injected: a file system cannot be mounted here");
+        let Some(disk) = SmallDisk::from_dir(&data_dir) else {
+            println!("        skipped: failed to mount a tmpfs");
             return;
         };
         server.set_flag("--data-dir", &disk.path().display().to_string());
         self.start(node).await;
-        self.site.global_ready(node).await.unwrap();
-        self.clients.progress(SOME).await;
+        self.playground.global_ready(node).await.unwrap();
+        self.clients.wait_for_writes(PROGRESS_WRITES).await;
         disk.fill();
         let metrics = format!(
             "http://{}:5680/metrics",
-            self.site.layout().node_address(node)
+            self.playground.layout().node_address(node)
         );
-        wait_until("the node says that its disk is full", DEADLINE, || async {
-            let answer = self.site.probe().get(&metrics, None).await?;
-            let mut lines = answer.body.lines();
+        wait_until("node reports a full disk", DEADLINE, || async {
+            let response = self.playground.probe().get(&metrics, None).await?;
+            let mut lines = response.body.lines();
             let full = lines.any(|line| line.starts_with(DISK_FULL) && line.ends_with(" 1"));
-            full.then_some(()).ok_or(answer.body)
+            full.then_some(()).ok_or(response.body)
         })
         .await
         .unwrap();
-        // A leader refuses writes until there is room; without a follower the others go on.
-        if self.site.leader().await.unwrap() != node {
-            self.clients.progress(SOME).await;
+        // A leader with a full disk rejects writes. If the node is a follower, the others continue
+        // without it.
+        if self.playground.leader().await.unwrap() != node {
+            self.clients.wait_for_writes(PROGRESS_WRITES).await;
         }
         server.check().await.unwrap();
         disk.free();
         self.start(node).await;
-        self.site.global_ready(node).await.unwrap();
-        self.clients.progress(SOME).await;
+        self.playground.global_ready(node).await.unwrap();
+        self.clients.wait_for_writes(PROGRESS_WRITES).await;
         server.stop().await;
-        disk.give_back(&own);
-        server.set_flag("--data-dir", &own.display().to_string());
+        disk.copy_back(&data_dir);
+        server.set_flag("--data-dir", &data_dir.display().to_string());
     }
 }
 
-/// Waits until a process has ended by itself; says how.
-async fn ended(server: &Server, place: &str) -> String {
-    let what = format!("{} ends at {place}", server.name());
-    wait_until(&what, DEADLINE, || async {
+/// Waits until a process exits by itself and returns a description of its exit status.
+async fn wait_for_exit(server: &Server, failpoint: &str) -> String {
+    let description = format!("{} exits at failpoint {failpoint}", server.name());
+    wait_until(&description, DEADLINE, || async {
         match server.check().await {
-            Ok(()) => Err("it runs".to_owned()),
-            Err(ended) => Ok(ended.to_string()),
+            Ok(()) => Err("still running".to_owned()),
+            Err(exit) => Ok(exit.to_string()),
         }
     })
     .await

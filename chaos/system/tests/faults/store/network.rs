@@ -1,55 +1,58 @@
-//! A network for a few nodes in which packets get lost: each node has a namespace of its own, and iptables there drops
-//! what others send. Only root can have it.
+//! A test network that can drop packets. Each node has its own network namespace, in which iptables
+//! drops packets from other nodes. Requires root.
 
 use std::net::Ipv4Addr;
 use std::process::Command;
 
-/// Addresses that are for tests of networks (RFC 2544); each network takes sixteen of them.
-const TESTS: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 0);
+/// Address range reserved for network tests (RFC 2544). Each network uses 16 addresses.
+const TEST_RANGE: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 0);
 const NETWORKS: u32 = 1 << 13;
 
-/// The namespaces; they go when dropped, and everything in them.
+/// The network namespaces. Dropping this deletes them and everything in them.
 pub(super) struct Network {
     id: u32,
     nodes: usize,
 }
 
 impl Network {
-    /// A network whose nodes, and this process, all reach each other; or why there can be none here.
-    pub(super) fn lay(nodes: usize) -> Result<Self, String> {
-        // From here on an error drops it, with what is there.
+    /// Creates a network in which all nodes and this process can reach each other.
+    pub(super) fn create(nodes: usize) -> Result<Self, String> {
+        // From here on, an error drops `network`, which removes whatever was created.
         let network = Self {
             id: std::process::id(),
             nodes,
         };
-        // Of a process that was killed and had the same number.
+        // Remove leftovers of a killed process that had the same PID.
         network.remove();
-        // The bridge has a namespace too: no rule of this machine is in its way.
+        // The bridge has its own namespace, so that the host's firewall rules do not apply to it.
         let hub = network.name("hub");
         ip(&format!("netns add {hub}"))?;
         ip(&format!("-n {hub} link add hub up type bridge"))?;
-        let way = network.way();
+        let interface = network.host_interface();
         ip(&format!(
-            "link add {way} type veth peer name out netns {hub}"
+            "link add {interface} type veth peer name out netns {hub}"
         ))?;
-        ip(&format!("address add {}/28 dev {way}", network.address(1)))?;
-        ip(&format!("link set {way} up"))?;
+        ip(&format!(
+            "address add {}/28 dev {interface}",
+            network.address(1)
+        ))?;
+        ip(&format!("link set {interface} up"))?;
         ip(&format!("-n {hub} link set out up master hub"))?;
         for node in 0..nodes {
-            let (own, address) = (network.namespace(node), network.node_address(node));
-            ip(&format!("netns add {own}"))?;
+            let (namespace, address) = (network.namespace(node), network.node_address(node));
+            ip(&format!("netns add {namespace}"))?;
             ip(&format!(
-                "-n {hub} link add n{node} up master hub type veth peer name eth0 netns {own}"
+                "-n {hub} link add n{node} up master hub type veth peer name eth0 netns {namespace}"
             ))?;
-            ip(&format!("-n {own} address add {address}/28 dev eth0"))?;
-            ip(&format!("-n {own} link set eth0 up"))?;
-            ip(&format!("-n {own} link set lo up"))?;
+            ip(&format!("-n {namespace} address add {address}/28 dev eth0"))?;
+            ip(&format!("-n {namespace} link set eth0 up"))?;
+            ip(&format!("-n {namespace} link set lo up"))?;
             network.rule(node, "--list-rules")?;
         }
         Ok(network)
     }
 
-    /// Network namespace of a node.
+    /// Returns the name of a node's network namespace.
     pub(super) fn namespace(&self, node: usize) -> String {
         self.name(&node.to_string())
     }
@@ -58,7 +61,7 @@ impl Network {
         self.address(2 + u32::try_from(node).unwrap())
     }
 
-    /// No packet of one node arrives at the other any more.
+    /// Drops all packets from node `from` to node `to`.
     pub(super) fn cut(&self, from: usize, to: usize) {
         let rule = format!(
             "--append INPUT --source {} --jump DROP",
@@ -67,7 +70,7 @@ impl Network {
         self.rule(to, &rule).unwrap();
     }
 
-    /// Everything arrives again.
+    /// Removes all drop rules.
     pub(super) fn heal(&self) {
         for node in 0..self.nodes {
             self.rule(node, "--flush").unwrap();
@@ -75,8 +78,8 @@ impl Network {
     }
 
     fn remove(&self) {
-        // What is not there cannot be removed: that is fine.
-        let _ = ip(&format!("link delete {}", self.way()));
+        // Ignore errors, because these may not exist.
+        let _ = ip(&format!("link delete {}", self.host_interface()));
         for node in 0..self.nodes {
             let _ = ip(&format!("netns delete {}", self.namespace(node)));
         }
@@ -84,21 +87,22 @@ impl Network {
     }
 
     fn rule(&self, node: usize, rule: &str) -> Result<(), String> {
-        let own = self.namespace(node);
-        ip(&format!("netns exec {own} iptables --wait {rule}"))
+        let namespace = self.namespace(node);
+        ip(&format!("netns exec {namespace} iptables --wait {rule}"))
     }
 
-    fn name(&self, what: &str) -> String {
-        format!("torii-{}-{what}", self.id)
+    fn name(&self, suffix: &str) -> String {
+        format!("torii-{}-{suffix}", self.id)
     }
 
-    /// Device by which this process gets in; the name of a device is short.
-    fn way(&self) -> String {
+    /// Returns the name of the interface that connects this process to the network. Interface names
+    /// must be short.
+    fn host_interface(&self) -> String {
         format!("torii{}", self.id)
     }
 
     fn address(&self, last: u32) -> Ipv4Addr {
-        Ipv4Addr::from(u32::from(TESTS) + self.id % NETWORKS * 16 + last)
+        Ipv4Addr::from(u32::from(TEST_RANGE) + self.id % NETWORKS * 16 + last)
     }
 }
 

@@ -1,5 +1,5 @@
-//! Three nodes of the global, each in a network of its own, and packets that never arrive: no connection ends by that, as
-//! it would at a proxy.
+//! Packet loss between three global nodes in separate network namespaces. Unlike a cut at a fault
+//! proxy, dropping packets does not close connections.
 
 use std::fs::File;
 use std::path::PathBuf;
@@ -17,22 +17,22 @@ use crate::run::Run;
 use crate::{DEADLINE, binary};
 
 const NODES: usize = 3;
-/// Writes that show that the others go on, and that all do.
-const SOME: usize = 8;
-const MANY: usize = 50;
+/// Numbers of writes that show progress during a partition, and with all nodes connected.
+const WRITES_DURING_FAULT: usize = 8;
+const WRITES_WHEN_HEALTHY: usize = 50;
 
-/// Packets between the leader and the others that get lost.
+/// Direction in which packets between the leader and its peers are dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Lost {
+enum PacketLoss {
     All,
     FromLeader,
     ToLeader,
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_whose_packets_get_lost_is_replaced_and_shows_nothing_old() {
+async fn partitioned_leader_is_replaced_and_serves_no_stale_reads() {
     torii_auth::tls::install_provider();
-    let network = match Network::lay(NODES) {
+    let network = match Network::create(NODES) {
         Ok(network) => network,
         Err(error) => {
             torii_testing::skip("iptables", error);
@@ -42,29 +42,33 @@ async fn a_leader_whose_packets_get_lost_is_replaced_and_shows_nothing_old() {
     let mut run = Run::begin().await;
     let nodes = Nodes::start(network).await;
     while let Some(round) = run.next_round() {
-        let clients = Clients::start(nodes.rest(), round, run.below(usize::MAX));
-        clients.progress(MANY).await;
-        for lost in run.shuffled(&[Lost::All, Lost::FromLeader, Lost::ToLeader]) {
-            clients.next_season();
+        let clients = Clients::start(nodes.rest(), round, run.random_below(usize::MAX));
+        clients.wait_for_writes(WRITES_WHEN_HEALTHY).await;
+        for loss in run.shuffled(&[
+            PacketLoss::All,
+            PacketLoss::FromLeader,
+            PacketLoss::ToLeader,
+        ]) {
+            clients.rotate_keys();
             let leader = nodes.leader().await;
-            run.note(&lost, &name(leader));
-            nodes.lose(lost, leader);
-            clients.progress(SOME).await;
-            clients.replaced(leader).await;
+            run.record(&loss, &name(leader));
+            nodes.drop_packets(loss, leader);
+            clients.wait_for_writes(WRITES_DURING_FAULT).await;
+            clients.assert_deposed(leader).await;
             nodes.network.heal();
-            nodes.ready().await;
-            clients.progress(MANY).await;
+            nodes.wait_until_ready().await;
+            clients.wait_for_writes(WRITES_WHEN_HEALTHY).await;
         }
-        clients.judge().await;
+        clients.verify().await;
     }
-    run.end();
+    run.finish();
 }
 
-/// The nodes, started as an operator does. In the order of their end.
+/// Nodes that are started the way an operator would. The fields are in drop order.
 struct Nodes {
     processes: Vec<Process>,
     network: Network,
-    folder: TempDir,
+    dir: TempDir,
 }
 
 struct Process(Child);
@@ -85,7 +89,7 @@ impl Nodes {
         let mut nodes = Self {
             processes: Vec::new(),
             network,
-            folder: tempfile::tempdir().unwrap(),
+            dir: tempfile::tempdir().unwrap(),
         };
         let mut init = nodes.torii(&[]);
         init.args(["global", "init", "--out"])
@@ -100,7 +104,7 @@ impl Nodes {
             let process = nodes.run(node);
             nodes.processes.push(process);
         }
-        nodes.ready().await;
+        nodes.wait_until_ready().await;
         nodes
     }
 
@@ -108,8 +112,9 @@ impl Nodes {
         let log = File::create(self.path(&format!("{}.log", name(node)))).unwrap();
         let parent = std::process::id().to_string();
         let namespace = self.network.namespace(node);
-        // So it ends with this process, however that ends.
-        let mut command = self.torii(&["exec-bound", &parent, "ip", "netns", "exec", &namespace]);
+        // The wrapper ensures that the node exits with this process, even if this process is
+        // killed.
+        let mut command = self.torii(&["exec-child", &parent, "ip", "netns", "exec", &namespace]);
         command.arg(binary()).args(["global", "run", "--dir"]);
         command.arg(self.path("global").join(name(node)));
         let address = self.network.node_address(node).to_string();
@@ -122,7 +127,7 @@ impl Nodes {
         Process(command.spawn().unwrap())
     }
 
-    /// A command with nothing of this process's environment but where programs are.
+    /// Returns a `torii` command that inherits only `PATH` from this process's environment.
     fn torii(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(binary());
         command.args(arguments).env_clear();
@@ -132,7 +137,7 @@ impl Nodes {
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.dir.path().join(name)
     }
 
     fn context(&self) -> PathBuf {
@@ -141,17 +146,17 @@ impl Nodes {
 
     fn rest(&self) -> Rest {
         let addresses = (0..NODES).map(|node| self.network.node_address(node));
-        Rest::at(self.context(), addresses)
+        Rest::new(self.context(), addresses)
     }
 
-    async fn ready(&self) {
+    async fn wait_until_ready(&self) {
         let probe = HttpProbe::new();
         for node in 0..NODES {
             let url = format!("http://{}:5680/ready", self.network.node_address(node));
             wait_until(&format!("{} is ready", name(node)), DEADLINE, || async {
-                let answer = probe.get(&url, None).await?;
-                let ready = answer.status.is_success();
-                ready.then_some(()).ok_or(answer.body)
+                let response = probe.get(&url, None).await?;
+                let ready = response.status.is_success();
+                ready.then_some(()).ok_or(response.body)
             })
             .await
             .unwrap();
@@ -164,10 +169,10 @@ impl Nodes {
             ..ConnectionFlags::default()
         });
         let client = RestClient::new(&target.unwrap()).unwrap();
-        wait_until("there is a leader", DEADLINE, || async {
+        wait_until("a leader is elected", DEADLINE, || async {
             let status = client.status().await.map_err(|error| error.to_string())?;
             let leader = status.nodes.iter().find(|node| node.leader);
-            let leader = leader.ok_or("no node says that it leads")?;
+            let leader = leader.ok_or("no node reports being the leader")?;
             let number = (0..NODES).find(|node| name(*node) == leader.name);
             number.ok_or_else(|| leader.name.clone())
         })
@@ -175,12 +180,12 @@ impl Nodes {
         .unwrap()
     }
 
-    fn lose(&self, lost: Lost, leader: usize) {
+    fn drop_packets(&self, loss: PacketLoss, leader: usize) {
         for other in (0..NODES).filter(|other| *other != leader) {
-            if lost != Lost::ToLeader {
+            if loss != PacketLoss::ToLeader {
                 self.network.cut(leader, other);
             }
-            if lost != Lost::FromLeader {
+            if loss != PacketLoss::FromLeader {
                 self.network.cut(other, leader);
             }
         }

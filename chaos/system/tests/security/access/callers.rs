@@ -1,4 +1,4 @@
-//! Callers of every sort: with which token, and how it was come by.
+//! Every kind of caller, and how its token is obtained.
 
 use std::path::Path;
 
@@ -12,44 +12,45 @@ use torii_client::context::{ConnectionFlags, ControlPlaneTarget};
 use torii_local::{Playground, wait_until};
 use torii_resource::Scope;
 
+use torii_system_tests::raw_client::{Port, full_body};
 use torii_system_tests::support::DEADLINE;
-use torii_system_tests::visitor::{Port, whole};
 
-/// The zone that calls, and the Dataplane that does.
+/// Names of the calling zone and the calling Dataplane.
 pub(crate) const ZONE: &str = "east";
 pub(crate) const PROXY: &str = "app-east";
 
 /// Caller of a route or RPC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Caller {
-    Nobody,
+    Anonymous,
     Malformed,
-    /// The operator of the global.
+    /// The admin of the global control plane.
     Admin,
-    /// A user of the global without any group.
+    /// A user of the global control plane who is in no group.
     User,
     ExpiredUser,
     RevokedUser,
-    /// The operator of the zone, whose users are its own.
+    /// The admin of the zone. A zone has its own users.
     ZoneAdmin,
-    /// The zone itself.
+    /// The zone with its own token.
     Zone,
-    /// Another zone, which says that it is this one.
+    /// Another zone that claims to be this one.
     OtherZone,
     ExpiredZone,
     RevokedZone,
-    /// An ingress of the zone: signed with the same keys, and for nothing else.
+    /// A zone ingress. Its token is signed with the zone token keys, but has only the ingress
+    /// scope.
     Ingress,
-    /// A data plane proxy itself.
+    /// The proxy with its own token.
     Proxy,
-    /// Another proxy, which says that it is this one.
+    /// Another proxy that claims to be this one.
     OtherProxy,
-    /// The proxy of the same name in another mesh.
+    /// A proxy with the same name in another mesh.
     OtherMesh,
     ExpiredProxy,
     RevokedProxy,
-    /// A machine that is invited to become a node.
-    Invited,
+    /// A host with a join token.
+    Joining,
 }
 
 /// Callers with their tokens.
@@ -61,33 +62,33 @@ impl Callers {
         callers.map(|(caller, token)| (*caller, token.as_deref()))
     }
 
-    pub(crate) fn token(&self, of: Caller) -> Option<&str> {
-        self.iter().find(|(caller, _)| *caller == of)?.1
+    pub(crate) fn token(&self, wanted: Caller) -> Option<&str> {
+        self.iter().find(|(caller, _)| *caller == wanted)?.1
     }
 
-    /// Makes all tokens as an operator does. When this returns, what has an end has ended and what is revoked is known
-    /// to be.
-    pub(crate) async fn make(site: &Playground, global: &Port) -> Self {
-        let admin = token_of(&site.layout().global_context());
+    /// Issues all tokens as an operator would. Returns once the short-lived tokens have expired and
+    /// the revocations have reached the zone.
+    pub(crate) async fn issue(playground: &Playground, global: &Port) -> Self {
+        let admin = context_token(&playground.layout().global_context());
         let other = "type: Mesh\nname: other\n";
-        site.apply(other).await.unwrap();
+        playground.apply(other).await.unwrap();
         let issuer = Issuer {
             port: global,
             admin: &admin,
         };
         let mut all = vec![
-            (Caller::Nobody, None),
+            (Caller::Anonymous, None),
             (Caller::Malformed, Some("nonsense".to_owned())),
             (
                 Caller::ZoneAdmin,
-                Some(token_of(&site.layout().zone_context(ZONE))),
+                Some(context_token(&playground.layout().zone_context(ZONE))),
             ),
         ];
-        let user = |life| json!({"name": "somebody", "groups": [], "validFor": life});
-        let zone = |name, life| json!({"zone": name, "scope": ["cp"], "validFor": life});
+        let user = |valid_for| json!({"name": "test-user", "groups": [], "validFor": valid_for});
+        let zone = |name, valid_for| json!({"zone": name, "scope": ["cp"], "validFor": valid_for});
         let ingress = json!({"zone": ZONE, "scope": ["ingress"], "validFor": "1h"});
-        let proxy = |mesh, name, life| json!({"mesh": mesh, "name": name, "type": "dataplane", "validFor": life});
-        // What ends within a second comes first: it has ended when the others are there.
+        let proxy = |mesh, name, valid_for| json!({"mesh": mesh, "name": name, "type": "dataplane", "validFor": valid_for});
+        // Issue the one-second tokens first, so that they expire while the others are being issued.
         for (caller, path, body) in [
             (Caller::ExpiredUser, "user", user("1s")),
             (Caller::ExpiredZone, "zone", zone(ZONE, "1s")),
@@ -117,19 +118,19 @@ impl Callers {
         ] {
             all.push((caller, Some(issuer.token(path, &body).await)));
         }
-        let invitation = site
-            .torii(&["global", "members", "add", "newcomer=127.0.0.99"], "")
+        let join_token = playground
+            .torii(&["global", "members", "add", "new-node=127.0.0.99"], "")
             .await
             .unwrap();
-        all.push((Caller::Invited, Some(invitation.trim().to_owned())));
+        all.push((Caller::Joining, Some(join_token.trim().to_owned())));
         all.push((Caller::Admin, Some(admin.clone())));
         let callers = Self(all);
-        callers.revoke(site).await;
-        callers.wait_for_the_end().await;
+        callers.revoke(playground).await;
+        callers.wait_for_expiry().await;
         callers
     }
 
-    async fn revoke(&self, site: &Playground) {
+    async fn revoke(&self, playground: &Playground) {
         let id = |caller| {
             let id = claims(self.token(caller).unwrap())["jti"].clone();
             STANDARD.encode(id.as_str().unwrap())
@@ -142,35 +143,40 @@ impl Callers {
             id(Caller::RevokedZone),
             id(Caller::RevokedProxy),
         );
-        site.apply(&lists).await.unwrap();
-        let zone = site.zone_client(ZONE).unwrap();
+        playground.apply(&lists).await.unwrap();
+        let zone = playground.zone_client(ZONE).unwrap();
         let secrets = torii_resource::registry::by_name("Secret").unwrap();
         assert_eq!(secrets.descriptor.scope, Scope::Mesh);
-        wait_until("the zone knows what is revoked", DEADLINE, || async {
-            let known = zone.list(&secrets.descriptor, Some("default")).await;
-            let known = known.map_err(|error| error.to_string())?;
-            let named = |item: &Value| item["name"] == "dataplane-token-revocations-default";
-            let found = known.iter().any(named);
-            found.then_some(()).ok_or_else(|| "not there".to_owned())
+        wait_until("the revocations reach the zone", DEADLINE, || async {
+            let items = zone.list(&secrets.descriptor, Some("default")).await;
+            let items = items.map_err(|error| error.to_string())?;
+            let is_revocation_list =
+                |item: &Value| item["name"] == "dataplane-token-revocations-default";
+            let found = items.iter().any(is_revocation_list);
+            found
+                .then_some(())
+                .ok_or_else(|| "revocation list not found".to_owned())
         })
         .await
         .unwrap();
     }
 
-    async fn wait_for_the_end(&self) {
-        let ended = [
+    async fn wait_for_expiry(&self) {
+        let expired = [
             Caller::ExpiredUser,
             Caller::ExpiredZone,
             Caller::ExpiredProxy,
         ];
-        let last = ended
+        let last = expired
             .map(|caller| claims(self.token(caller).unwrap())["exp"].as_f64().unwrap())
             .into_iter()
             .fold(0.0, f64::max);
-        wait_until("short tokens have ended", DEADLINE, || async {
+        wait_until("short-lived tokens expire", DEADLINE, || async {
             let now = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap();
-            let left = last + 1.0 - now.as_secs_f64();
-            (left < 0.0).then_some(()).ok_or_else(|| left.to_string())
+            let remaining = last + 1.0 - now.as_secs_f64();
+            (remaining < 0.0)
+                .then_some(())
+                .ok_or_else(|| remaining.to_string())
         })
         .await
         .unwrap();
@@ -184,31 +190,31 @@ struct Issuer<'a> {
 }
 
 impl Issuer<'_> {
-    async fn token(&self, sort: &str, body: &Value) -> String {
-        let visit = self.port.enter().await.unwrap();
-        let request = visit
-            .request(&Method::POST, &format!("/tokens/{sort}"))
+    async fn token(&self, kind: &str, body: &Value) -> String {
+        let connection = self.port.connect().await.unwrap();
+        let request = connection
+            .request(&Method::POST, &format!("/tokens/{kind}"))
             .header("authorization", format!("Bearer {}", self.admin))
             .header("content-type", "application/json")
-            .body(whole(body.to_string()))
+            .body(full_body(body.to_string()))
             .unwrap();
-        let response = visit.send(request).await.unwrap();
+        let response = connection.send(request).await.unwrap();
         let status = response.status();
         let text: Bytes = response.into_body().collect().await.unwrap().to_bytes();
         let text = String::from_utf8(text.to_vec()).unwrap();
-        assert!(status.is_success(), "{sort} {body}: {status} {text}");
+        assert!(status.is_success(), "{kind} {body}: {status} {text}");
         text
     }
 }
 
-/// Claims of a token.
+/// Decodes the claims of a token.
 fn claims(token: &str) -> Value {
     let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1).unwrap());
     serde_json::from_slice(&claims.unwrap()).unwrap()
 }
 
-/// The token in a context file.
-pub(crate) fn token_of(context: &Path) -> String {
+/// Reads the token from a context file.
+pub(crate) fn context_token(context: &Path) -> String {
     let flags = ConnectionFlags {
         config_file: Some(context.to_owned()),
         ..ConnectionFlags::default()

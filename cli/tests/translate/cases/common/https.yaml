@@ -1,4 +1,4 @@
-# The same listener with a certificate.
+# The listener from http.yaml, with a certificate.
 type: MeshGateway
 name: edge
 selectors: [{match: {kuma.io/service: edge}}]

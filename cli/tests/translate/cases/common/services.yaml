@@ -1,4 +1,4 @@
-# A gateway and four services with an instance each.
+# A gateway and four services with one instance each.
 type: Dataplane
 name: edge-1
 networking:

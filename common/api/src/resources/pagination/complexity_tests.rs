@@ -1,4 +1,4 @@
-//! Cost of a query: it grows with its length only.
+//! Checks that the cost of parsing a query is linear in its length.
 
 use axum::extract::Query;
 use http::Uri;
@@ -7,22 +7,22 @@ use super::*;
 use torii_complexity::{Bounds, Shape, filled, numbered};
 
 const QUERIES: &[Shape<String>] = &[
-    ("filters by label", |length| {
+    ("label filters", |length| {
         numbered(length, |number| format!("filter[labels.a{number}]=b&"))
     }),
-    ("filters by tag", |length| filled("tag=a:b&", length)),
-    ("filters by something else", |length| {
+    ("tag filters", |length| filled("tag=a:b&", length)),
+    ("unsupported filters", |length| {
         filled("filter[a]=b&", length)
     }),
     ("names", |length| filled("name=a&", length)),
     ("sizes", |length| filled("size=1&", length)),
-    ("a long offset", |length| {
+    ("long offset", |length| {
         format!("offset={}", "1".repeat(length))
     }),
-    ("a wrong gateway", |length| {
+    ("invalid gateway", |length| {
         format!("gateway={}", "a".repeat(length))
     }),
-    ("parameters that nobody knows", |length| {
+    ("unknown parameters", |length| {
         numbered(length, |number| format!("a{number}&"))
     }),
     ("nothing", |length| "&".repeat(length)),
@@ -30,16 +30,16 @@ const QUERIES: &[Shape<String>] = &[
 ];
 
 #[test]
-fn queries_cost_what_they_are_long() {
+fn query_parsing_cost_is_linear() {
     let bounds = Bounds {
-        // Four times as much is the longest URI.
+        // The longest allowed URI is four times this length.
         length: 15 * 1024,
-        held: 128,
+        peak: 128,
         allocated: 512,
-        words: 256 * 1024,
+        error_bytes: 256 * 1024,
         time: true,
     };
-    bounds.hold("queries", QUERIES, |text| {
+    bounds.assert_linear("queries", QUERIES, |text| {
         let uri: Uri = format!("/dataplanes?{text}").parse().unwrap();
         let Ok(Query(query)) = Query::<Vec<(String, String)>>::try_from_uri(&uri) else {
             return 0;

@@ -3,15 +3,16 @@ use torii_resource::kinds::{Mesh, MeshGateway};
 
 use super::*;
 
-fn query(text: &[(&str, &str)]) -> Vec<(String, String)> {
-    text.iter()
+fn query(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
+    pairs
+        .iter()
         .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
         .collect()
 }
 
-fn select(text: &[(&str, &str)]) -> Result<ListQuery, Problem> {
+fn select(pairs: &[(&str, &str)]) -> Result<ListQuery, Problem> {
     ListQuery::parse(
-        &query(text),
+        &query(pairs),
         &Dataplane::DESCRIPTOR,
         "/meshes/{mesh}/dataplanes",
     )
@@ -51,10 +52,10 @@ fn proxies() -> Vec<Resource> {
     ]
 }
 
-fn names(text: &[(&str, &str)]) -> Vec<String> {
+fn names(pairs: &[(&str, &str)]) -> Vec<String> {
     let all = proxies();
-    let selection = select(text).unwrap();
-    let page = selection.page(all.iter());
+    let list_query = select(pairs).unwrap();
+    let page = list_query.page(all.iter());
     page.items
         .iter()
         .map(|resource| resource.key.name.clone())
@@ -62,7 +63,7 @@ fn names(text: &[(&str, &str)]) -> Vec<String> {
 }
 
 #[test]
-fn filters_choose_by_name_tag_and_gateway() {
+fn filters_match_name_tag_and_gateway() {
     assert_eq!(names(&[]), ["blue-1", "blue-2", "gw", "kong"]);
     assert_eq!(names(&[("name", "ue-2")]), ["blue-2"]);
     assert_eq!(
@@ -82,7 +83,7 @@ fn filters_choose_by_name_tag_and_gateway() {
 }
 
 #[test]
-fn pages_follow_each_other_until_none_is_left() {
+fn next_offset_is_set_until_last_page() {
     let all = proxies();
     let first = select(&[("size", "3")]).unwrap();
     let page = first.page(all.iter());
@@ -96,7 +97,7 @@ fn pages_follow_each_other_until_none_is_left() {
 }
 
 #[test]
-fn a_bad_page_or_filter_names_the_field() {
+fn invalid_page_or_filter_error_names_field() {
     let cases = [
         (("size", "1001"), "Invalid page size", "size"),
         (("size", "a"), "Invalid page size", "size"),
@@ -130,24 +131,24 @@ fn only_dataplanes_have_gateway_and_tag_filters() {
 }
 
 #[test]
-fn the_next_query_is_sorted_and_escaped() {
-    let given = query(&[
+fn next_query_is_sorted_and_escaped() {
+    let pairs = query(&[
         ("size", "2"),
         ("offset", "2"),
         ("filter[labels.a/b]", "x y"),
     ]);
     assert_eq!(
-        next_query(&given, 4),
+        next_query(&pairs, 4),
         "filter%5Blabels.a%2Fb%5D=x+y&offset=4&size=2"
     );
 }
 
 #[test]
-fn a_list_takes_a_bounded_number_of_filters() {
-    let ways = [("tag", "kuma.io/service:b"), ("filter[labels.a]", "b")];
-    for way in ways {
-        assert!(select(&[way; MAXIMUM_FILTERS]).is_ok());
-        let refused = select(&[way; MAXIMUM_FILTERS + 1]).unwrap_err();
-        assert_eq!(refused.status, 400);
+fn filter_count_is_limited() {
+    let filters = [("tag", "kuma.io/service:b"), ("filter[labels.a]", "b")];
+    for filter in filters {
+        assert!(select(&[filter; MAX_FILTERS]).is_ok());
+        let error = select(&[filter; MAX_FILTERS + 1]).unwrap_err();
+        assert_eq!(error.status, 400);
     }
 }

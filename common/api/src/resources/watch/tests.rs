@@ -22,38 +22,39 @@ fn put(name: &str) -> Proposal {
     }
 }
 
-/// The store has its own runtime and real time; the reader's time stands still but for what a test adds.
+/// The store runs on its own runtime in real time. The reader's clock is paused and advanced by the
+/// test.
 #[test]
-fn a_caller_is_told_how_far_the_feed_is_each_second_however_many_other_changes_there_are() {
-    let folder = tempfile::tempdir().unwrap();
+fn progress_is_sent_once_per_second_despite_filtered_changes() {
+    let dir = tempfile::tempdir().unwrap();
     let real = Runtime::new().unwrap();
-    let mut still = Builder::new_current_thread();
-    let still = still.enable_time().start_paused(true).build().unwrap();
-    let store = real.block_on(Store::open(StoreConfig::single("n1", folder.path()), None));
+    let mut paused = Builder::new_current_thread();
+    let paused = paused.enable_time().start_paused(true).build().unwrap();
+    let store = real.block_on(Store::open(StoreConfig::single("n1", dir.path()), None));
     let store = store.unwrap();
     let watch = store.watch(Revision::ZERO);
-    let choice = Choice {
+    let filter = WatchFilter {
         kinds: Kinds::from(["MeshGateway"]),
-        keys: RedactionMode::Masked,
+        redaction: RedactionMode::Masked,
     };
-    let mut reader = still.block_on(async { Reader::new(watch, choice, Arc::default()) });
-    let mut marks = Vec::new();
+    let mut reader = paused.block_on(async { Reader::new(watch, filter, Arc::default()) });
+    let mut progress = Vec::new();
     for number in 1..=22 {
         real.block_on(store.propose(put(&format!("m{number}"))))
             .unwrap();
-        let line = still.block_on(async {
-            advance(PROGRESS / 4).await;
+        let line = paused.block_on(async {
+            advance(PROGRESS_INTERVAL / 4).await;
             reader.next().now_or_never()
         });
         if let Some(line) = line {
             let line: Value = serde_json::from_slice(&line.unwrap().unwrap()).unwrap();
             assert_eq!(line["changes"].as_array().unwrap().len(), 0);
-            marks.push((number, line["revision"].as_u64().unwrap()));
+            progress.push((number, line["revision"].as_u64().unwrap()));
         }
     }
-    let numbers: Vec<u64> = marks.iter().map(|(number, _)| *number).collect();
+    let numbers: Vec<u64> = progress.iter().map(|(number, _)| *number).collect();
     assert_eq!(numbers, [4, 8, 12, 16, 20]);
-    for (number, revision) in marks {
+    for (number, revision) in progress {
         assert!(
             revision == number || revision + 1 == number,
             "{revision} after change {number}"

@@ -1,4 +1,4 @@
-//! News of the keys in a store, for answers that last.
+//! Notifies long-lived responses of token key changes.
 
 use std::sync::Arc;
 
@@ -6,45 +6,45 @@ use tokio::sync::watch;
 use torii_auth::TokenFamily;
 use torii_store::{Store, StoreEvent, Watch};
 
-/// Tells when any key or revocation list of the store changes. The store's feed is read once for all who wait.
+/// Signals when a key or revocation list changes. One store watch serves all subscribers.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyChanges(Arc<watch::Receiver<()>>);
 
 impl KeyChanges {
-    /// Needs a tokio runtime.
-    pub(crate) fn of(store: &Store) -> Self {
-        let (tell, changes) = watch::channel(());
-        tokio::spawn(follow(store.watch(store.view().revision()), tell));
+    /// Spawns the watch task. Requires a Tokio runtime.
+    pub(crate) fn spawn(store: &Store) -> Self {
+        let (sender, changes) = watch::channel(());
+        tokio::spawn(watch_keys(store.watch(store.view().revision()), sender));
         Self(Arc::new(changes))
     }
 
-    /// Subscribes to the changes from now on.
+    /// Subscribes to future changes.
     pub(crate) fn subscribe(&self) -> watch::Receiver<()> {
         watch::Receiver::clone(&self.0)
     }
 
-    /// Whether nobody reads the feed any more: every answer that waits for this ends at once.
-    pub(crate) fn is_over(&self) -> bool {
+    /// Returns whether the watch task has stopped, which ends all subscribed responses.
+    pub(crate) fn is_closed(&self) -> bool {
         self.0.has_changed().is_err()
     }
 }
 
-async fn follow(mut feed: Watch, tell: watch::Sender<()>) {
+async fn watch_keys(mut events: Watch, sender: watch::Sender<()>) {
     loop {
         let event = tokio::select! {
-            event = feed.next() => event,
-            () = tell.closed() => return,
+            event = events.next() => event,
+            () = sender.closed() => return,
         };
-        let of_keys = match event {
+        let keys_changed = match event {
             Some(StoreEvent::Batch(batch)) => batch
                 .changes
                 .iter()
-                .any(|change| TokenFamily::of_resource(&change.key).is_some()),
+                .any(|change| TokenFamily::from_resource_key(&change.key).is_some()),
             Some(StoreEvent::Snapshot(_)) => true,
             None => return,
         };
-        if of_keys {
-            tell.send_replace(());
+        if keys_changed {
+            sender.send_replace(());
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Zones and proxies that may use a token, and those that may not.
+//! Tests for matching claims against zones and proxies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,19 +9,19 @@ use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::{Gateway, Inbound}
 use super::*;
 
 #[test]
-fn a_zone_token_opens_its_zone_and_its_scopes_only() {
+fn zone_token_is_limited_to_its_zone_and_scopes() {
     let east = ZoneClaims::control_plane("east");
-    let wrong = east.check("west", ZoneScope::ControlPlane).unwrap_err();
-    assert!(matches!(wrong, TokenError::WrongZone { .. }) && wrong.is_forbidden());
-    let wrong = east.check("east", ZoneScope::Ingress).unwrap_err();
-    assert!(matches!(wrong, TokenError::WrongScope { .. }) && wrong.is_forbidden());
-    assert!(wrong.to_string().contains("--scope ingress"), "{wrong}");
-    let anywhere = ZoneClaims {
+    let error = east.check("west", ZoneScope::ControlPlane).unwrap_err();
+    assert!(matches!(error, TokenError::WrongZone { .. }) && error.is_forbidden());
+    let error = east.check("east", ZoneScope::Ingress).unwrap_err();
+    assert!(matches!(error, TokenError::WrongScope { .. }) && error.is_forbidden());
+    assert!(error.to_string().contains("--scope ingress"), "{error}");
+    let any_zone = ZoneClaims {
         zone: String::new(),
         scope: vec!["ingress".to_owned(), "cp".to_owned()],
     };
-    assert_eq!(anywhere.check("east", ZoneScope::Ingress), Ok(()));
-    assert!(anywhere.check("east", ZoneScope::ControlPlane).is_err());
+    assert_eq!(any_zone.check("east", ZoneScope::Ingress), Ok(()));
+    assert!(any_zone.check("east", ZoneScope::ControlPlane).is_err());
 }
 
 fn tags<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
@@ -54,7 +54,7 @@ fn with_tag(tag: &str, values: &[&str]) -> DataplaneClaims {
 }
 
 #[test]
-fn every_value_of_the_proxy_must_be_allowed_by_the_token() {
+fn all_proxy_tag_values_must_be_allowed() {
     let check = |claims: &DataplaneClaims| {
         claims.check("default", "web-1", &CompactMap::default(), &dataplane())
     };
@@ -78,26 +78,26 @@ fn every_value_of_the_proxy_must_be_allowed_by_the_token() {
 }
 
 #[test]
-fn a_proxy_that_brings_its_dataplane_needs_a_token_that_names_its_service() {
+fn self_registration_requires_service_tag() {
     let by_name = DataplaneClaims {
         name: "web-1".to_owned(),
         ..DataplaneClaims::default()
     };
     for claims in [by_name, with_tag("version", &["1"]), with_tag(SERVICE, &[])] {
-        let refused = claims.check_brought(&dataplane()).unwrap_err();
-        assert!(refused.is_forbidden());
-        assert!(
-            refused.to_string().contains("[\"api\", \"web\"]"),
-            "{refused}"
+        let error = claims.check_self_registration(&dataplane()).unwrap_err();
+        assert!(error.is_forbidden());
+        assert!(error.to_string().contains("[\"api\", \"web\"]"), "{error}");
+        assert_eq!(
+            claims.check_self_registration(&Dataplane::default()),
+            Ok(())
         );
-        assert_eq!(claims.check_brought(&Dataplane::default()), Ok(()));
     }
-    let named = with_tag(SERVICE, &["web", "api"]);
-    assert_eq!(named.check_brought(&dataplane()), Ok(()));
+    let with_services = with_tag(SERVICE, &["web", "api"]);
+    assert_eq!(with_services.check_self_registration(&dataplane()), Ok(()));
 }
 
 #[test]
-fn a_gateways_tags_are_checked_too() {
+fn gateway_tags_are_checked() {
     let gateway = Dataplane {
         networking: Some(Networking {
             gateway: Some(Gateway {
@@ -115,7 +115,7 @@ fn a_gateways_tags_are_checked_too() {
 }
 
 #[test]
-fn name_mesh_type_and_workload_must_fit_where_the_token_has_them() {
+fn name_mesh_type_and_workload_must_match_when_set() {
     let base = DataplaneClaims::default();
     let labels = CompactMap::from_iter([("kuma.io/workload", "shop")]);
     let check = |claims: &DataplaneClaims| {
@@ -143,7 +143,7 @@ fn name_mesh_type_and_workload_must_fit_where_the_token_has_them() {
         ..base.clone()
     };
     assert!(matches!(check(&workload), TokenError::WrongWorkload { .. }));
-    let fits = DataplaneClaims {
+    let matching = DataplaneClaims {
         name: "web-1".to_owned(),
         mesh: "default".to_owned(),
         proxy_type: "dataplane".to_owned(),
@@ -151,7 +151,7 @@ fn name_mesh_type_and_workload_must_fit_where_the_token_has_them() {
         ..base
     };
     assert_eq!(
-        fits.check("default", "web-1", &labels, &dataplane()),
+        matching.check("default", "web-1", &labels, &dataplane()),
         Ok(())
     );
 }

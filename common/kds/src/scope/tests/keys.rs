@@ -1,13 +1,13 @@
-//! Keys and lists of revoked tokens on their way to zones.
+//! Tests for syncing signing keys and revocation lists to zones.
 
 use prost::Message as _;
 use torii_proto::kuma::system::v1alpha1::Secret;
 
-use super::{KUMA, OLD, TORII, body, resource, to_zone};
+use super::{KUMA, LEGACY_KUMA, TORII, body, resource, to_zone};
 use crate::scope::Variant;
 
 #[test]
-fn a_torii_zone_gets_the_public_key_of_a_mesh_and_kumas_the_one_that_they_can_use() {
+fn torii_zone_gets_public_mesh_key_and_kuma_zone_gets_private_key() {
     let key = resource("Secret", "m", "dataplane-token-signing-key-m-2", &[]);
     let sent = |variant| {
         let scope = to_zone(variant);
@@ -33,10 +33,11 @@ fn a_torii_zone_gets_the_public_key_of_a_mesh_and_kumas_the_one_that_they_can_us
     }
 }
 
-/// Keys with odd names: each signs whatever stands at the end of it, and a mesh that was copied has those of the other one too.
+/// A key signs regardless of its name's suffix, and a copied mesh also contains the keys of the
+/// original mesh.
 #[test]
-fn a_key_with_an_odd_name_leaves_as_a_public_one_or_not_at_all() {
-    for (name, wanted) in [
+fn key_with_unusual_name_is_sent_as_public_key_or_omitted() {
+    for (name, expected) in [
         ("dataplane-token-signing-key-m", Some("-m")),
         ("dataplane-token-signing-key-m-old", Some("-m-old")),
         ("dataplane-token-signing-key-m-2-old", Some("-m-2-old")),
@@ -51,27 +52,27 @@ fn a_key_with_an_odd_name_leaves_as_a_public_one_or_not_at_all() {
             let data = Secret::decode(spec.as_slice()).unwrap().data.unwrap();
             (entry.key.name.to_string(), String::from_utf8(data).unwrap())
         });
-        let wanted = wanted.map(|end| {
-            let name = format!("dataplane-token-signing-public-key{end}");
+        let expected = expected.map(|suffix| {
+            let name = format!("dataplane-token-signing-public-key{suffix}");
             (name, "public".to_owned())
         });
-        assert_eq!(sent, wanted, "{name}");
+        assert_eq!(sent, expected, "{name}");
     }
 }
 
 #[test]
-fn every_zone_knows_which_zone_tokens_are_revoked() {
+fn zone_token_revocations_are_sent_to_all_variants() {
     let revoked = resource("GlobalSecret", "", "zone-token-revocations", &[]);
-    for scope in [TORII, KUMA, OLD] {
+    for scope in [TORII, KUMA, LEGACY_KUMA] {
         let sent = scope.entry(&revoked).unwrap();
         assert_eq!(&*sent.key.name, revoked.key.name.as_str());
     }
 }
 
 #[test]
-fn private_zone_keys_leave_as_public_ones_or_not_at_all() {
+fn private_zone_token_key_is_never_sent() {
     let mut key = resource("GlobalSecret", "", "zone-token-signing-key-3", &[]);
-    for scope in [TORII, KUMA, OLD] {
+    for scope in [TORII, KUMA, LEGACY_KUMA] {
         let entry = scope.entry(&key).unwrap();
         let spec = body(&entry).spec.unwrap();
         assert_eq!(
@@ -90,13 +91,13 @@ fn private_zone_keys_leave_as_public_ones_or_not_at_all() {
     assert_eq!(
         TORII.entry(&key),
         None,
-        "a key that cannot be converted stays"
+        "a key that cannot be converted must not be sent"
     );
 }
 
 #[test]
-fn zones_of_early_kuma_get_no_newer_policy_that_they_cannot_read() {
-    let early = to_zone(Variant::HashedTargeted);
+fn older_kuma_zones_do_not_get_unsupported_policies() {
+    let kuma_2_8 = to_zone(Variant::HashedTargeted);
     let policy = |kind: &str, spec: &'static str| {
         let mut policy = resource(kind, "default", "p", &[]);
         policy.spec = spec.as_bytes().into();
@@ -108,10 +109,10 @@ fn zones_of_early_kuma_get_no_newer_policy_that_they_cannot_read() {
         policy("HostnameGenerator", hostnames),
     ] {
         assert!(KUMA.entry(&resource).is_some(), "{resource:?}");
-        assert!(early.entry(&resource).is_none(), "{resource:?}");
-        assert!(OLD.entry(&resource).is_none(), "{resource:?}");
+        assert!(kuma_2_8.entry(&resource).is_none(), "{resource:?}");
+        assert!(LEGACY_KUMA.entry(&resource).is_none(), "{resource:?}");
     }
-    let aimed = policy("MeshTimeout", r#"{"targetRef":{"kind":"Mesh"}}"#);
-    let hashed = KUMA.entry(&aimed).unwrap();
-    assert_eq!(early.entry(&aimed).unwrap().key, hashed.key);
+    let with_target_ref = policy("MeshTimeout", r#"{"targetRef":{"kind":"Mesh"}}"#);
+    let hashed = KUMA.entry(&with_target_ref).unwrap();
+    assert_eq!(kuma_2_8.entry(&with_target_ref).unwrap().key, hashed.key);
 }

@@ -1,4 +1,4 @@
-//! Texts of people as Envoy's messages.
+//! Tests for parsing user-written Envoy messages.
 
 use prost::Message as _;
 use serde_json::json;
@@ -10,7 +10,7 @@ use super::*;
 const CLUSTER: &str = "envoy.config.cluster.v3.Cluster";
 
 #[test]
-fn yaml_and_json_give_the_same_message_and_durations_are_go_s() {
+fn yaml_and_json_encode_identically_with_go_durations() {
     let yaml = message(
         CLUSTER,
         "name: 8080\nconnectTimeout: 1m300ms\ntype: STATIC\naltStatName: yes # text\nmetadata: {filterMetadata: {a: {fields: 5, d: 1s}}}",
@@ -32,7 +32,7 @@ fn yaml_and_json_give_the_same_message_and_durations_are_go_s() {
 }
 
 #[test]
-fn durations_inside_of_typed_configs_are_go_s_too() {
+fn typed_configs_accept_go_durations() {
     let name = "envoy.config.listener.v3.Filter";
     let bytes = message(
         name,
@@ -52,12 +52,12 @@ typedConfig:
 }
 
 #[test]
-fn resources_say_what_they_are() {
+fn resource_requires_supported_type() {
     let (name, bytes) =
         resource("'@type': type.googleapis.com/envoy.config.cluster.v3.Cluster\nname: a").unwrap();
     assert_eq!(name, CLUSTER);
     assert_eq!(Cluster::decode(bytes.as_slice()).unwrap().name, "a");
-    for (text, word) in [
+    for (text, expected) in [
         ("name: a", "@type is missing"),
         (
             "'@type': type.googleapis.com/envoy.config.listener.v3.Filter",
@@ -69,12 +69,12 @@ fn resources_say_what_they_are() {
         ),
     ] {
         let reason = resource(text).unwrap_err();
-        assert!(reason.contains(word), "{text}: {reason}");
+        assert!(reason.contains(expected), "{text}: {reason}");
     }
 }
 
 #[test]
-fn what_is_no_message_has_a_reason() {
+fn invalid_message_returns_reason() {
     for text in [
         "",
         "a",

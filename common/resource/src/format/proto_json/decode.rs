@@ -1,4 +1,4 @@
-//! JSON to a message, collecting every error with its path.
+//! Decodes JSON into a message, collecting every error with its path.
 
 use std::collections::BTreeMap;
 
@@ -13,12 +13,13 @@ use serde_json::Number;
 use super::{Strictness, duration, nearest};
 use crate::format::node::{DocumentKey, DocumentNode, ScalarForm};
 use crate::format::path::Path;
-use crate::violation::{Violations, cut};
+use crate::violation::{Violations, truncate};
 
-/// Length up to which a value that is none of an enum's is shown, in bytes.
-const MAX_SHOWN: usize = 64;
+/// Maximum length of an unknown enum value in an error message, in bytes.
+const MAX_ECHOED_BYTES: usize = 64;
 
-/// Walks one document. Wrong fields are noted and left unset, so that one pass finds them all.
+/// Decodes one document. Invalid fields are recorded and left unset, so that one pass finds them
+/// all.
 pub(crate) struct Decoder {
     strictness: Strictness,
     path: Path,
@@ -38,7 +39,7 @@ impl Decoder {
         self.violations
     }
 
-    /// The message of a node. `null` is the empty message (D7).
+    /// Decodes a node as a message. `null` is the empty message (D7).
     pub(crate) fn message(
         &mut self,
         descriptor: &MessageDescriptor,
@@ -47,7 +48,7 @@ impl Decoder {
         match descriptor.full_name() {
             "google.protobuf.Duration" => self.duration(descriptor, node),
             "google.protobuf.Timestamp" => self.timestamp(descriptor, node),
-            "google.protobuf.Struct" => self.open_object(descriptor, node),
+            "google.protobuf.Struct" => self.struct_message(descriptor, node),
             "google.protobuf.BoolValue"
             | "google.protobuf.BytesValue"
             | "google.protobuf.DoubleValue"
@@ -66,71 +67,73 @@ impl Decoder {
             DocumentNode::Map(entries) => self.fields(descriptor, entries, &[]),
             DocumentNode::Null => DynamicMessage::new(descriptor.clone()),
             other => {
-                self.note_type("an object", other);
+                self.report_type_mismatch("an object", other);
                 DynamicMessage::new(descriptor.clone())
             }
         }
     }
 
-    /// The message that has these fields. Keys among `passed_over` are none of it.
+    /// Decodes map entries as the fields of a message, skipping `ignored_keys`.
     pub(crate) fn fields(
         &mut self,
         descriptor: &MessageDescriptor,
         entries: &[(DocumentKey, DocumentNode)],
-        passed_over: &[&str],
+        ignored_keys: &[&str],
     ) -> DynamicMessage {
         let mut message = DynamicMessage::new(descriptor.clone());
-        // One look at each key, however many there are. The JSON name comes first.
+        // Look up each key only once. The JSON name takes precedence over the protobuf name.
         let mut values: BTreeMap<u32, (bool, &DocumentNode)> = BTreeMap::new();
         let mut unknown: Vec<&str> = Vec::new();
         for (key, value) in entries {
-            if passed_over.contains(&&**key) {
+            if ignored_keys.contains(&&**key) {
                 continue;
             }
             let by_json_name = descriptor.get_field_by_json_name(key);
-            let second = by_json_name.is_none();
+            let is_proto_name = by_json_name.is_none();
             match by_json_name.or_else(|| descriptor.get_field_by_name(key)) {
                 Some(field) => {
-                    let known = values.entry(field.number()).or_insert((second, value));
-                    if !second {
-                        *known = (second, value);
+                    let entry = values
+                        .entry(field.number())
+                        .or_insert((is_proto_name, value));
+                    if !is_proto_name {
+                        *entry = (is_proto_name, value);
                     }
                 }
                 None => unknown.push(key),
             }
         }
-        // Declaration order, so that of several members of a oneof the one declared last wins (D8).
-        for field in super::encode::declared(descriptor) {
+        // Use declaration order, so that the last declared member of a oneof wins (D8).
+        for field in super::encode::declared_fields(descriptor) {
             let value = values.get(&field.number()).map(|(_, value)| *value);
             if let Some(value) = value.filter(|value| **value != DocumentNode::Null) {
-                let here = self.path.field(field.json_name());
+                let parent = self.path.field(field.json_name());
                 self.field(&mut message, &field, value);
-                self.path.back(here);
+                self.path.truncate(parent);
             }
         }
         if self.strictness == Strictness::Strict {
             unknown
                 .into_iter()
-                .for_each(|key| self.unknown(descriptor, key));
+                .for_each(|key| self.report_unknown_field(descriptor, key));
         }
         message
     }
 
-    /// Notes a key that the message has not.
-    fn unknown(&mut self, descriptor: &MessageDescriptor, key: &str) {
-        let here = self.path.field(key);
-        self.note_with(|| {
+    /// Reports a key that is not a field of the message.
+    fn report_unknown_field(&mut self, descriptor: &MessageDescriptor, key: &str) {
+        let parent = self.path.field(key);
+        self.report_with(|| {
             let names: Vec<_> = descriptor
                 .fields()
                 .map(|field| field.json_name().to_owned())
                 .collect();
             match nearest(key, names.iter().map(String::as_str)) {
                 Some(name) => format!("unknown field, did you mean {name:?}?"),
-                None if names.is_empty() => "unknown field: nothing can be set here".to_owned(),
-                None => format!("unknown field; known here: {}", names.join(", ")),
+                None if names.is_empty() => "unknown field: this object has no fields".to_owned(),
+                None => format!("unknown field; known fields: {}", names.join(", ")),
             }
         });
-        self.path.back(here);
+        self.path.truncate(parent);
     }
 
     fn field(
@@ -149,42 +152,42 @@ impl Decoder {
         if let Some(value) = value
             && message.try_set_field(field, value).is_err()
         {
-            self.note("cannot be stored in this field");
+            self.report("cannot be stored in this field");
         }
     }
 
     fn list(&mut self, field: &FieldDescriptor, node: &DocumentNode) -> Option<Value> {
         let DocumentNode::List(items) = node else {
-            return self.wrong("a list", node);
+            return self.type_mismatch("a list", node);
         };
         let kind = field.kind();
         let mut values = Vec::with_capacity(items.len());
         for (index, item) in items.iter().enumerate() {
-            let here = self.path.index(index);
+            let parent = self.path.index(index);
             values.extend(self.value(&kind, item));
-            self.path.back(here);
+            self.path.truncate(parent);
         }
         Some(Value::List(values))
     }
 
     fn map(&mut self, field: &FieldDescriptor, node: &DocumentNode) -> Option<Value> {
         let DocumentNode::Map(entries) = node else {
-            return self.wrong("an object", node);
+            return self.type_mismatch("an object", node);
         };
         let Kind::Message(entry) = field.kind() else {
             return None;
         };
         if entry.map_entry_key_field().kind() != Kind::String {
-            self.note("maps with keys other than text are not supported");
+            self.report("maps with non-string keys are not supported");
             return None;
         }
         let kind = entry.map_entry_value_field().kind();
         let mut values = Vec::with_capacity(entries.len());
         for (key, item) in entries {
-            let here = self.path.key(key);
+            let parent = self.path.key(key);
             let value = self.value(&kind, item);
             values.extend(value.map(|value| (MapKey::String(key.to_string()), value)));
-            self.path.back(here);
+            self.path.truncate(parent);
         }
         Some(Value::Map(values.into_iter().collect()))
     }
@@ -197,12 +200,12 @@ impl Decoder {
             Kind::Bytes => self.bytes(node).map(|bytes| Value::Bytes(bytes.into())),
             Kind::Bool => match node {
                 DocumentNode::Bool(value, _) => Some(Value::Bool(*value)),
-                other => self.wrong("true or false", other),
+                other => self.type_mismatch("true or false", other),
             },
             Kind::Double => self.float(node).map(Value::F64),
             #[expect(
                 clippy::cast_possible_truncation,
-                reason = "a float field has this precision"
+                reason = "the field is single precision"
             )]
             Kind::Float => self.float(node).map(|value| Value::F32(value as f32)),
             Kind::Uint32 | Kind::Fixed32 => self.integer(node).map(Value::U32),
@@ -212,15 +215,15 @@ impl Decoder {
         }
     }
 
-    /// Text, or what an unquoted scalar of YAML says.
+    /// Decodes a string, or the source text of an unquoted YAML scalar.
     fn text(&mut self, node: &DocumentNode) -> Option<String> {
         match node.as_text() {
             Some(text) => Some(text.to_owned()),
             None if matches!(node, DocumentNode::Null) => {
-                self.note("must be text, not null: give a value, in quotes if it is one of null, ~ or empty");
+                self.report("must be a string, not null: set a value, and quote it if it is null, ~ or empty");
                 None
             }
-            None => self.wrong("text (put it in quotes)", node),
+            None => self.type_mismatch("a string (put it in quotes)", node),
         }
     }
 
@@ -229,8 +232,8 @@ impl Decoder {
         let text: String = text.chars().filter(|c| !matches!(c, '\r' | '\n')).collect();
         let bytes = BASE64.decode(text);
         if bytes.is_err() {
-            // Never the value: it may be a key.
-            self.note("must be base64 with padding");
+            // Do not include the value, which may be a private key.
+            self.report("must be base64 with padding");
         }
         bytes.ok()
     }
@@ -238,50 +241,47 @@ impl Decoder {
     fn enumeration(&mut self, descriptor: &EnumDescriptor, node: &DocumentNode) -> Option<i32> {
         match node {
             DocumentNode::Number(..) => self.integer(node),
-            DocumentNode::String(name) => self.named(descriptor, name),
-            DocumentNode::Bool(_, ScalarForm::As(name)) => self.named(descriptor, name),
-            other => self.wrong("the name of a value", other),
+            DocumentNode::String(name) => self.enum_by_name(descriptor, name),
+            DocumentNode::Bool(_, ScalarForm::Literal(name)) => self.enum_by_name(descriptor, name),
+            other => self.type_mismatch("an enum value name", other),
         }
     }
 
-    fn named(&mut self, descriptor: &EnumDescriptor, name: &str) -> Option<i32> {
+    fn enum_by_name(&mut self, descriptor: &EnumDescriptor, name: &str) -> Option<i32> {
         if let Some(value) = descriptor.get_value_by_name(name) {
             return Some(value.number());
         }
-        self.note_with(|| {
+        self.report_with(|| {
             let names: Vec<_> = descriptor
                 .values()
                 .map(|value| value.name().to_owned())
                 .collect();
-            let advice = nearest(name, names.iter().map(String::as_str))
+            let hint = nearest(name, names.iter().map(String::as_str))
                 .map_or_else(|| ";".to_owned(), |name| format!(", did you mean {name}?"));
-            let name = cut(name.to_owned(), MAX_SHOWN);
-            format!(
-                "unknown value {name:?}{advice} allowed: {}",
-                names.join(", ")
-            )
+            let name = truncate(name.to_owned(), MAX_ECHOED_BYTES);
+            format!("unknown value {name:?}{hint} allowed: {}", names.join(", "))
         });
         None
     }
 
-    /// A whole number, quoted or not (D4).
+    /// Decodes an integer, which may be quoted (D4).
     fn integer<T>(&mut self, node: &DocumentNode) -> Option<T>
     where
         T: TryFrom<i128>,
     {
         let number: Option<i128> = match node {
-            DocumentNode::Number(number, _) => whole(number),
-            DocumentNode::String(text) if leading_zero(text) => {
-                self.note("must be a number without leading zeros: YAML readers disagree on 017");
+            DocumentNode::Number(number, _) => as_integer(number),
+            DocumentNode::String(text) if has_leading_zero(text) => {
+                self.report("must be a number without leading zeros, because YAML parsers disagree on values such as 017");
                 return None;
             }
             DocumentNode::String(text) if !text.starts_with('+') => text.parse().ok(),
             DocumentNode::String(_) => None,
-            other => return self.wrong("a whole number", other),
+            other => return self.type_mismatch("a whole number", other),
         };
         let value = number.and_then(|number| T::try_from(number).ok());
         if value.is_none() {
-            self.note("must be a whole number in the range of this field");
+            self.report("must be a whole number in the range of this field");
         }
         value
     }
@@ -290,16 +290,16 @@ impl Decoder {
         let value = match node {
             DocumentNode::Number(number, _) => number.as_f64(),
             DocumentNode::String(text) => text.parse::<f64>().ok(),
-            other => return self.wrong("a number", other),
+            other => return self.type_mismatch("a number", other),
         };
         let value = value.filter(|value| value.is_finite());
         if value.is_none() {
-            self.note("must be a number");
+            self.report("must be a number");
         }
         value
     }
 
-    /// The wrappers of `google.protobuf`: the bare value.
+    /// Decodes a `google.protobuf` wrapper type from its bare value.
     fn wrapper(&mut self, descriptor: &MessageDescriptor, node: &DocumentNode) -> DynamicMessage {
         let mut message = DynamicMessage::new(descriptor.clone());
         if *node != DocumentNode::Null
@@ -313,9 +313,9 @@ impl Decoder {
     fn duration(&mut self, descriptor: &MessageDescriptor, node: &DocumentNode) -> DynamicMessage {
         let value = node.as_text().and_then(duration::parse);
         if value.is_none() {
-            self.note("must be a duration such as 300ms, 15s or 1h30m");
+            self.report("must be a duration such as 300ms, 15s or 1h30m");
         }
-        transcoded(descriptor, &value.unwrap_or_default())
+        transcode(descriptor, &value.unwrap_or_default())
     }
 
     fn timestamp(&mut self, descriptor: &MessageDescriptor, node: &DocumentNode) -> DynamicMessage {
@@ -323,10 +323,10 @@ impl Decoder {
             .as_text()
             .and_then(|text| text.parse::<Timestamp>().ok());
         if value.is_none() {
-            self.note("must be a time such as 2026-11-24T16:19:12Z");
+            self.report("must be a time such as 2026-11-24T16:19:12Z");
         }
         let value = value.unwrap_or_default();
-        transcoded(
+        transcode(
             descriptor,
             &prost_types::Timestamp {
                 seconds: value.as_second(),
@@ -335,25 +335,25 @@ impl Decoder {
         )
     }
 
-    /// `google.protobuf.Struct`: any object (D9).
-    fn open_object(
+    /// Decodes a `google.protobuf.Struct` from any object (D9).
+    fn struct_message(
         &mut self,
         descriptor: &MessageDescriptor,
         node: &DocumentNode,
     ) -> DynamicMessage {
         match node {
             DocumentNode::Map(_) | DocumentNode::Null => {}
-            other => self.note_type("an object", other),
+            other => self.report_type_mismatch("an object", other),
         }
-        transcoded(descriptor, &open_struct(node))
+        transcode(descriptor, &to_struct(node))
     }
 
-    fn note(&mut self, reason: &str) {
-        self.note_with(|| reason.to_owned());
+    fn report(&mut self, reason: &str) {
+        self.report_with(|| reason.to_owned());
     }
 
-    /// Notes something here. The words are made only if they will be read.
-    fn note_with(&mut self, reason: impl FnOnce() -> String) {
+    /// Records a violation at the current path. Skips building the message if the list is full.
+    fn report_with(&mut self, reason: impl FnOnce() -> String) {
         if self.violations.is_full() {
             self.violations.add("", "");
         } else {
@@ -361,46 +361,46 @@ impl Decoder {
         }
     }
 
-    fn note_type(&mut self, wanted: &str, node: &DocumentNode) {
-        self.note_with(|| format!("must be {wanted}, not {}", node.describe()));
+    fn report_type_mismatch(&mut self, expected: &str, node: &DocumentNode) {
+        self.report_with(|| format!("must be {expected}, not {}", node.describe()));
     }
 
-    fn wrong<T>(&mut self, wanted: &str, node: &DocumentNode) -> Option<T> {
-        self.note_type(wanted, node);
+    fn type_mismatch<T>(&mut self, expected: &str, node: &DocumentNode) -> Option<T> {
+        self.report_type_mismatch(expected, node);
         None
     }
 }
 
-fn whole(number: &Number) -> Option<i128> {
+fn as_integer(number: &Number) -> Option<i128> {
     number
         .as_i64()
         .map(i128::from)
         .or_else(|| number.as_u64().map(i128::from))
 }
 
-fn leading_zero(text: &str) -> bool {
+fn has_leading_zero(text: &str) -> bool {
     let digits = text.trim_start_matches(['-', '+']);
     digits.len() > 1 && digits.starts_with('0') && digits.bytes().all(|b| b.is_ascii_digit())
 }
 
-fn transcoded(descriptor: &MessageDescriptor, value: &impl prost::Message) -> DynamicMessage {
+fn transcode(descriptor: &MessageDescriptor, value: &impl prost::Message) -> DynamicMessage {
     let bytes = value.encode_to_vec();
     DynamicMessage::decode(descriptor.clone(), bytes.as_slice())
         .unwrap_or_else(|_| DynamicMessage::new(descriptor.clone()))
 }
 
-fn open_struct(node: &DocumentNode) -> prost_types::Struct {
+fn to_struct(node: &DocumentNode) -> prost_types::Struct {
     let fields = match node {
         DocumentNode::Map(entries) => entries
             .iter()
-            .map(|(key, value)| (key.to_string(), open_value(value)))
+            .map(|(key, value)| (key.to_string(), to_struct_value(value)))
             .collect(),
         _ => BTreeMap::new(),
     };
     prost_types::Struct { fields }
 }
 
-fn open_value(node: &DocumentNode) -> prost_types::Value {
+fn to_struct_value(node: &DocumentNode) -> prost_types::Value {
     use prost_types::value::Kind;
 
     let kind = match node {
@@ -409,9 +409,9 @@ fn open_value(node: &DocumentNode) -> prost_types::Value {
         DocumentNode::Number(number, _) => Kind::NumberValue(number.as_f64().unwrap_or_default()),
         DocumentNode::String(text) => Kind::StringValue(text.clone()),
         DocumentNode::List(items) => Kind::ListValue(prost_types::ListValue {
-            values: items.iter().map(open_value).collect(),
+            values: items.iter().map(to_struct_value).collect(),
         }),
-        DocumentNode::Map(_) => Kind::StructValue(open_struct(node)),
+        DocumentNode::Map(_) => Kind::StructValue(to_struct(node)),
     };
     prost_types::Value { kind: Some(kind) }
 }

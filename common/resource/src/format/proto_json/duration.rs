@@ -1,4 +1,5 @@
-//! Durations: Go's text on input, seconds on output (resources §1.3, D5 and E4).
+//! Durations are parsed from Go duration strings and printed in seconds (resources §1.3, D5 and
+//! E4).
 
 use prost_types::Duration;
 
@@ -6,7 +7,7 @@ use crate::duration::nanoseconds;
 
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
-/// Go's text.
+/// Parses a Go duration string.
 pub(crate) fn parse(text: &str) -> Option<Duration> {
     let total = nanoseconds(text).ok()?;
     Some(Duration {
@@ -15,7 +16,7 @@ pub(crate) fn parse(text: &str) -> Option<Duration> {
     })
 }
 
-/// `90s`, `0.500s`, `-1.000000001s`: 0, 3, 6 or 9 digits.
+/// Formats seconds with 0, 3, 6 or 9 fractional digits: `90s`, `0.500s`, `-1.000000001s`.
 pub(crate) fn print(seconds: i64, nanos: i32) -> String {
     let sign = if seconds < 0 || nanos < 0 { "-" } else { "" };
     let seconds = seconds.unsigned_abs();

@@ -1,4 +1,4 @@
-//! A message to JSON: declaration order, defaults left out, maps sorted.
+//! Encodes a message as JSON, with fields in declaration order, defaults omitted and maps sorted.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +13,10 @@ use serde_json::{Map, Number, Value as Json};
 
 use super::duration;
 
-/// The fields of a message in the order of its `.proto` file (E5).
-pub(crate) fn declared(descriptor: &MessageDescriptor) -> impl Iterator<Item = FieldDescriptor> {
+/// Returns the fields of a message in the order of its `.proto` file (E5).
+pub(crate) fn declared_fields(
+    descriptor: &MessageDescriptor,
+) -> impl Iterator<Item = FieldDescriptor> {
     descriptor
         .descriptor_proto()
         .field
@@ -22,11 +24,11 @@ pub(crate) fn declared(descriptor: &MessageDescriptor) -> impl Iterator<Item = F
         .filter_map(|field| descriptor.get_field(u32::try_from(field.number()).ok()?))
 }
 
-/// A message as an object, also when it is of a well-known type.
+/// Encodes a message as an object, even if it is a well-known type.
 pub(crate) fn object(message: &DynamicMessage) -> Map<String, Json> {
     let descriptor = message.descriptor();
     let mut map = Map::new();
-    for field in declared(&descriptor) {
+    for field in declared_fields(&descriptor) {
         if message.has_field(&field) {
             let value = json(&field.kind(), &message.get_field(&field));
             map.insert(field.json_name().to_owned(), value);
@@ -42,7 +44,7 @@ fn json(kind: &Kind, value: &Value) -> Json {
         Value::U32(value) => Json::from(*value),
         Value::I64(value) => Json::String(value.to_string()),
         Value::U64(value) => Json::String(value.to_string()),
-        // The shortest text that reads back the same: 0.1, not 0.10000000149011612.
+        // Use the shortest representation that round-trips: 0.1, not 0.10000000149011612.
         Value::F32(value) => float(
             value
                 .to_string()
@@ -106,7 +108,7 @@ fn well_known(message: &DynamicMessage) -> Option<Json> {
         }
         "Struct" => {
             let value: prost_types::Struct = message.transcode_to().ok()?;
-            Some(open_struct(&value))
+            Some(struct_to_json(&value))
         }
         "BoolValue" | "BytesValue" | "DoubleValue" | "FloatValue" | "Int32Value" | "Int64Value"
         | "StringValue" | "UInt32Value" | "UInt64Value" => {
@@ -117,7 +119,7 @@ fn well_known(message: &DynamicMessage) -> Option<Json> {
     }
 }
 
-/// UTC with 0, 3, 6 or 9 digits (E4).
+/// Formats a UTC timestamp with 0, 3, 6 or 9 fractional digits (E4).
 fn timestamp(value: &prost_types::Timestamp) -> Option<String> {
     let time = Timestamp::new(value.seconds, value.nanos).ok()?;
     let seconds = time.strftime("%Y-%m-%dT%H:%M:%S");
@@ -133,27 +135,27 @@ fn timestamp(value: &prost_types::Timestamp) -> Option<String> {
     })
 }
 
-/// Whole numbers without a fraction, as Go prints them.
+/// Prints integral values without a fraction, as Go does.
 fn float(value: f64) -> Json {
-    const EXACT: f64 = 9_007_199_254_740_992.0;
-    if value.fract() == 0.0 && value.abs() < EXACT {
-        #[expect(clippy::cast_possible_truncation, reason = "a whole number below 2^53")]
+    const MAX_EXACT_INTEGER: f64 = 9_007_199_254_740_992.0;
+    if value.fract() == 0.0 && value.abs() < MAX_EXACT_INTEGER {
+        #[expect(clippy::cast_possible_truncation, reason = "an integer below 2^53")]
         return Json::from(value as i64);
     }
     Number::from_f64(value).map_or_else(|| Json::String(value.to_string()), Json::Number)
 }
 
-fn open_struct(value: &prost_types::Struct) -> Json {
+fn struct_to_json(value: &prost_types::Struct) -> Json {
     Json::Object(
         value
             .fields
             .iter()
-            .map(|(key, value)| (key.clone(), open_value(value)))
+            .map(|(key, value)| (key.clone(), struct_value_to_json(value)))
             .collect(),
     )
 }
 
-fn open_value(value: &prost_types::Value) -> Json {
+fn struct_value_to_json(value: &prost_types::Value) -> Json {
     use prost_types::value::Kind;
 
     match &value.kind {
@@ -161,7 +163,9 @@ fn open_value(value: &prost_types::Value) -> Json {
         Some(Kind::BoolValue(value)) => Json::Bool(*value),
         Some(Kind::NumberValue(value)) => float(*value),
         Some(Kind::StringValue(value)) => Json::String(value.clone()),
-        Some(Kind::StructValue(value)) => open_struct(value),
-        Some(Kind::ListValue(value)) => Json::Array(value.values.iter().map(open_value).collect()),
+        Some(Kind::StructValue(value)) => struct_to_json(value),
+        Some(Kind::ListValue(value)) => {
+            Json::Array(value.values.iter().map(struct_value_to_json).collect())
+        }
     }
 }

@@ -1,7 +1,7 @@
-//! "Did you mean": the known name nearest to a mistyped one.
+//! "Did you mean" suggestions for mistyped names.
 
-/// The candidate that a person most likely meant, if one is near enough: case and underscores count nothing, other
-/// edits a third of the length at most.
+/// Returns the closest candidate whose edit distance is at most a third of its length. Ignores case
+/// and underscores.
 pub(crate) fn nearest<'a>(
     word: &str,
     candidates: impl IntoIterator<Item = &'a str>,
@@ -16,7 +16,7 @@ pub(crate) fn nearest<'a>(
 }
 
 fn fold(word: &str) -> Vec<char> {
-    // Longer words are never a slip of the finger, and bound the work.
+    // Longer words are not typos, and the limit bounds the work.
     word.chars()
         .filter(|c| *c != '_' && *c != '-')
         .take(64)
@@ -24,7 +24,7 @@ fn fold(word: &str) -> Vec<char> {
         .collect()
 }
 
-/// Edits (insert, delete, replace, swap neighbours) from one word to the other.
+/// Returns the edit distance (insertions, deletions, substitutions and adjacent transpositions).
 fn distance(a: &[char], b: &[char]) -> usize {
     let mut rows: [Vec<usize>; 3] = [Vec::new(), Vec::new(), (0..=b.len()).collect()];
     let cell = |row: &[usize], column: usize| row.get(column).copied().unwrap_or(usize::MAX / 2);

@@ -1,4 +1,4 @@
-//! The rules D1-D10 and E1-E5 of resources §1.3, on real messages.
+//! Tests rules D1-D10 and E1-E5 of resources §1.3 with real messages.
 
 use serde_json::{Value, json};
 
@@ -10,7 +10,7 @@ const DATAPLANE: &str = "kuma.mesh.v1alpha1.Dataplane";
 const MESH: &str = "kuma.mesh.v1alpha1.Mesh";
 const SECRET: &str = "kuma.system.v1alpha1.Secret";
 
-fn round(message: &str, json: &Value) -> Value {
+fn round_trip(message: &str, json: &Value) -> Value {
     let bytes = decode(message, json, Strictness::Strict).unwrap();
     Value::Object(encode(message, &bytes).unwrap())
 }
@@ -24,33 +24,39 @@ fn errors(message: &str, json: &Value) -> Vec<String> {
 }
 
 #[test]
-fn both_spellings_of_a_field_are_read_and_the_json_name_wins() {
+fn both_field_spellings_are_accepted_and_json_name_wins() {
     let both = json!({"networking": {"transparent_proxying": {"redirect_port_inbound": 1},
                                      "transparentProxying": {"redirectPortInbound": 2}}});
     assert_eq!(
-        round(DATAPLANE, &both),
+        round_trip(DATAPLANE, &both),
         json!({"networking": {"transparentProxying": {"redirectPortInbound": 2}}})
     );
 }
 
 #[test]
-fn an_unknown_field_is_named_with_its_path_and_the_nearest_known_one() {
-    let wrong = json!({"conf": {"listeners": [{"prot": 80, "protocol": "HTTP"}]}, "zzzzzz": 1});
+fn unknown_field_is_reported_with_path_and_suggestion() {
+    let invalid = json!({"conf": {"listeners": [{"prot": 80, "protocol": "HTTP"}]}, "zzzzzz": 1});
     assert_eq!(
-        errors(GATEWAY, &wrong),
+        errors(GATEWAY, &invalid),
         [
             "conf.listeners[0].prot: unknown field, did you mean \"port\"?",
-            "zzzzzz: unknown field; known here: selectors, tags, conf",
+            "zzzzzz: unknown field; known fields: selectors, tags, conf",
         ]
     );
-    assert!(decode(GATEWAY, &wrong, Strictness::Lenient).is_ok());
+    assert!(decode(GATEWAY, &invalid, Strictness::Lenient).is_ok());
 }
 
 #[test]
 fn enums_are_read_by_name_and_number_and_unknown_numbers_are_kept() {
     let listener = |protocol: Value| json!({"conf": {"listeners": [{"protocol": protocol}]}});
-    assert_eq!(round(GATEWAY, &listener(json!(4))), listener(json!("HTTP")));
-    assert_eq!(round(GATEWAY, &listener(json!(77))), listener(json!(77)));
+    assert_eq!(
+        round_trip(GATEWAY, &listener(json!(4))),
+        listener(json!("HTTP"))
+    );
+    assert_eq!(
+        round_trip(GATEWAY, &listener(json!(77))),
+        listener(json!(77))
+    );
     assert_eq!(
         errors(GATEWAY, &listener(json!("HTP"))),
         [
@@ -63,7 +69,7 @@ fn enums_are_read_by_name_and_number_and_unknown_numbers_are_kept() {
 #[test]
 fn numbers_may_be_quoted_but_not_fractional_or_out_of_range() {
     let port = |port: Value| json!({"conf": {"listeners": [{"port": port}]}});
-    assert_eq!(round(GATEWAY, &port(json!("8080"))), port(json!(8080)));
+    assert_eq!(round_trip(GATEWAY, &port(json!("8080"))), port(json!(8080)));
     for bad in [
         json!(1.5),
         json!(-1),
@@ -85,7 +91,7 @@ fn numbers_may_be_quoted_but_not_fractional_or_out_of_range() {
 }
 
 #[test]
-fn durations_are_go_text_in_and_seconds_out() {
+fn durations_parse_as_go_strings_and_print_as_seconds() {
     for (text, printed) in [
         ("300ms", "0.300s"),
         ("1h30m", "5400s"),
@@ -122,7 +128,7 @@ fn durations_are_go_text_in_and_seconds_out() {
         assert_eq!(duration::parse(bad), None, "{bad}");
     }
     let mesh = |text: &str| json!({"mtls": {"backends": [{"dpCert": {"requestTimeout": text}}]}});
-    assert_eq!(round(MESH, &mesh("1m")), mesh("60s"));
+    assert_eq!(round_trip(MESH, &mesh("1m")), mesh("60s"));
     assert_eq!(
         errors(MESH, &mesh("5 seconds")),
         ["mtls.backends[0].dpCert.requestTimeout: must be a duration such as 300ms, 15s or 1h30m"]
@@ -130,16 +136,19 @@ fn durations_are_go_text_in_and_seconds_out() {
 }
 
 #[test]
-fn wrappers_are_bare_values_and_open_objects_take_anything() {
+fn wrappers_are_bare_values_and_structs_accept_anything() {
     let mesh = json!({"networking": {"outbound": {"passthrough": false}},
         "metrics": {"backends": [{"name": "p", "type": "prometheus",
             "conf": {"aggregate": [{"name": "x", "port": 1.5}], "nothing": null, "port": 5670, "skipMTLS": true}}]}});
-    assert_eq!(round(MESH, &mesh), mesh);
+    assert_eq!(round_trip(MESH, &mesh), mesh);
     assert_eq!(
-        round(SECRET, &json!({"data": "AQI="})),
+        round_trip(SECRET, &json!({"data": "AQI="})),
         json!({"data": "AQI="})
     );
-    assert_eq!(round(SECRET, &json!({"data": ""})), json!({"data": ""}));
+    assert_eq!(
+        round_trip(SECRET, &json!({"data": ""})),
+        json!({"data": ""})
+    );
     assert_eq!(
         errors(SECRET, &json!({"data": "AQI"})),
         ["data: must be base64 with padding"]
@@ -147,57 +156,61 @@ fn wrappers_are_bare_values_and_open_objects_take_anything() {
 }
 
 #[test]
-fn null_is_unset_and_an_empty_object_is_set() {
-    assert_eq!(round(DATAPLANE, &Value::Null), json!({}));
+fn null_is_unset_and_empty_object_is_set() {
+    assert_eq!(round_trip(DATAPLANE, &Value::Null), json!({}));
     let inbound = |health: Value| json!({"networking": {"inbound": [{"health": health}]}});
     assert_eq!(
-        round(DATAPLANE, &inbound(Value::Null)),
+        round_trip(DATAPLANE, &inbound(Value::Null)),
         json!({"networking": {"inbound": [{}]}})
     );
-    assert_eq!(round(DATAPLANE, &inbound(json!({}))), inbound(json!({})));
     assert_eq!(
-        round(DATAPLANE, &json!({"networking": {"inbound": [null]}})),
+        round_trip(DATAPLANE, &inbound(json!({}))),
+        inbound(json!({}))
+    );
+    assert_eq!(
+        round_trip(DATAPLANE, &json!({"networking": {"inbound": [null]}})),
         json!({"networking": {"inbound": [{}]}})
     );
 }
 
 #[test]
-fn of_several_members_of_a_oneof_the_last_declared_wins() {
+fn last_declared_oneof_member_wins() {
     let both = json!({"conf": {"http": {}, "tcp": {}}});
-    assert_eq!(round(ROUTE, &both), json!({"conf": {"http": {}}}));
+    assert_eq!(round_trip(ROUTE, &both), json!({"conf": {"http": {}}}));
 }
 
 #[test]
-fn defaults_vanish_maps_are_sorted_and_fields_stand_in_declared_order() {
+fn output_omits_defaults_sorts_maps_and_keeps_declaration_order() {
     let gateway = json!({"tags": {"b": "1", "a": "2"}, "conf": {"listeners": [
         {"crossMesh": false, "hostname": "", "port": 80, "tls": {"mode": "NONE"}, "protocol": "HTTP"}]},
         "selectors": []});
     assert_eq!(
-        round(GATEWAY, &gateway).to_string(),
+        round_trip(GATEWAY, &gateway).to_string(),
         r#"{"tags":{"a":"2","b":"1"},"conf":{"listeners":[{"port":80,"protocol":"HTTP","tls":{}}]}}"#
     );
 }
 
 #[test]
-fn every_wrong_field_is_reported_in_one_pass() {
-    let wrong = json!({"selectors": {}, "tags": {"a": 1, "b": null},
+fn all_invalid_fields_are_reported_in_one_pass() {
+    let invalid = json!({"selectors": {}, "tags": {"a": 1, "b": null},
         "conf": {"listeners": ["x", {"crossMesh": "yes", "port": {}}]}});
     assert_eq!(
-        errors(GATEWAY, &wrong),
+        errors(GATEWAY, &invalid),
         [
             "selectors: must be a list, not an object",
-            "tags[\"a\"]: must be text (put it in quotes), not a number",
-            "tags[\"b\"]: must be text, not null: give a value, in quotes if it is one of null, ~ or empty",
-            "conf.listeners[0]: must be an object, not text",
+            "tags[\"a\"]: must be a string (put it in quotes), not a number",
+            "tags[\"b\"]: must be a string, not null: set a value, and quote it if it is null, ~ or empty",
+            "conf.listeners[0]: must be an object, not a string",
             "conf.listeners[1].port: must be a whole number, not an object",
-            "conf.listeners[1].crossMesh: must be true or false, not text",
+            "conf.listeners[1].crossMesh: must be true or false, not a string",
         ]
     );
 }
 
-/// A generated percentage that came back as its neighbour: serde_json rounds fast unless told otherwise.
+/// Regression test: a generated percentage came back as the adjacent float, because serde_json
+/// parses floats imprecisely by default.
 #[test]
-fn a_number_survives_its_text() {
+fn float_round_trips_through_json() {
     let number = 105_395.252_710_108_41_f64;
     let text = serde_json::to_string(&number).unwrap();
     assert_eq!(serde_json::from_str::<f64>(&text).unwrap(), number);

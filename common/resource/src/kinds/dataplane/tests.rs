@@ -1,4 +1,4 @@
-//! Rules and defaults of resources §3.5, §3.14.
+//! Tests the rules and defaults of resources §3.5 and §3.14.
 
 use torii_proto::kuma::mesh::v1alpha1::Dataplane as Spec;
 
@@ -14,7 +14,7 @@ fn networking(networking: &str) -> String {
 }
 
 #[test]
-fn sidecars_and_both_gateways_are_valid() {
+fn sidecars_and_both_gateway_types_are_valid() {
     for good in [
         "inbound: [{port: 80, servicePort: 8080, serviceAddress: 127.0.0.1, tags: {kuma.io/service: web, kuma.io/protocol: HTTP}}]",
         "inbound: [{port: 80, tags: {kuma.io/service: 8080}, serviceProbe: {interval: 1s, unhealthyThreshold: 3, tcp: {}}}]",
@@ -27,7 +27,7 @@ fn sidecars_and_both_gateways_are_valid() {
 }
 
 #[test]
-fn the_recorded_answer_of_kuma_is_ours() {
+fn violations_match_recorded_kuma_response() {
     assert_eq!(
         kuma("type: Dataplane\nname: d"),
         ["networking: cannot be empty"]
@@ -141,18 +141,18 @@ fn outbounds_probes_metrics_and_the_admin_port_are_checked() {
             "metrics.type",
         ]
     );
-    for taken in [
+    for conflicting in [
         "inbound: [{port: 9, address: 127.0.0.1, tags: {kuma.io/service: a}}]",
         "inbound: [{port: 8, servicePort: 9, serviceAddress: 127.0.0.1, tags: {kuma.io/service: a}}]",
         "inbound: [{port: 9, address: '::ffff:127.0.0.1', tags: {kuma.io/service: a}}]",
         "outbound: [{port: 9, tags: {kuma.io/service: a}}]",
     ] {
         assert_eq!(
-            kuma_fields(&networking(&format!("admin: {{port: 9}}, {taken}"))),
+            kuma_fields(&networking(&format!("admin: {{port: 9}}, {conflicting}"))),
             ["networking.admin.port"],
-            "{taken}"
+            "{conflicting}"
         );
-        let default = taken.replace("ort: 9,", "ort: 9901,");
+        let default = conflicting.replace("ort: 9,", "ort: 9901,");
         assert_eq!(
             kuma_fields(&networking(&default)),
             ["networking.admin.port"],
@@ -167,7 +167,7 @@ fn outbounds_probes_metrics_and_the_admin_port_are_checked() {
 }
 
 #[test]
-fn an_unusable_advertised_address_is_refused_at_the_door_only() {
+fn invalid_advertised_address_fails_only_strict_validation() {
     let yaml =
         networking("advertisedAddress: 'a b', gateway: {type: 7, tags: {kuma.io/service: a}}");
     assert_eq!(kuma(&yaml), NONE);
@@ -178,14 +178,14 @@ fn an_unusable_advertised_address_is_refused_at_the_door_only() {
 }
 
 #[test]
-fn a_zone_writes_its_tag_and_an_inbound_with_a_probe_that_nobody_runs_is_ready() {
+fn defaults_set_zone_tag_and_leave_probed_inbound_ready() {
     let yaml = networking(
         "inbound: [{port: 1, tags: {kuma.io/service: a, kuma.io/zone: other}, serviceProbe: {}}, {port: 2, serviceProbe: {}, health: {ready: true}}], \
          gateway: {tags: {kuma.io/service: g}}",
     );
     let documents = universal::parse(&yaml, "test.yaml").unwrap();
     let spec: Spec = prost::Message::decode(documents[0].resource.spec.clone()).unwrap();
-    let after = |mode: &Mode, create: bool| {
+    let with_defaults = |mode: &Mode, create: bool| {
         let mut spec = spec.clone();
         let context = AdmissionContext {
             mode,
@@ -197,7 +197,7 @@ fn a_zone_writes_its_tag_and_an_inbound_with_a_probe_that_nobody_runs_is_ready()
         spec.networking.unwrap()
     };
     let zone = Mode::Zone("east".to_owned());
-    let created = after(&zone, true);
+    let created = with_defaults(&zone, true);
     assert!(
         created
             .inbound
@@ -211,13 +211,16 @@ fn a_zone_writes_its_tag_and_an_inbound_with_a_probe_that_nobody_runs_is_ready()
         .map(|inbound| inbound.health.map(|h| h.ready))
         .collect();
     assert_eq!(ready, [None, Some(true)]);
-    let updated = after(&zone, false);
+    let updated = with_defaults(&zone, false);
     assert_eq!(updated.inbound[0].health, None);
-    assert_eq!(after(&Mode::Global, false), spec.networking.unwrap());
+    assert_eq!(
+        with_defaults(&Mode::Global, false),
+        spec.networking.unwrap()
+    );
 }
 
 #[test]
-fn redirection_needs_ports_that_can_be_listened_on() {
+fn transparent_proxying_requires_valid_distinct_ports() {
     let fields =
         |ports: &str| strict_fields(&networking(&format!("transparentProxying: {{{ports}}}")));
     assert_eq!(

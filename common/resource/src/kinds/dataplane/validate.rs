@@ -1,4 +1,5 @@
-//! Kuma's rules for a Dataplane (resources §3.5, as of 2.13: no inbound is required).
+//! Kuma's validation rules for a Dataplane (resources §3.5, as of 2.13, which does not require an
+//! inbound).
 
 use torii_proto::kuma::mesh::v1alpha1::Dataplane as Spec;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
@@ -12,8 +13,8 @@ use crate::kinds::Dataplane;
 use crate::kinds::mesh::check_metrics_backend;
 use crate::tags::{PROTOCOL, SERVICE};
 use crate::validation::{
-    CANNOT_BE_EMPTY, TagRules, address, check_protocol, check_tags, is_ip, is_local, is_url_path,
-    port, positive_duration,
+    CANNOT_BE_EMPTY, TagRules, address_error, check_protocol, check_tags, is_ip, is_local,
+    is_url_path, port, positive_duration,
 };
 use crate::violation::Violations;
 
@@ -75,17 +76,18 @@ pub(super) fn check(spec: &Spec) -> Violations {
     violations
 }
 
-/// The admin port, also the one that nobody named, against what listens on the same address.
+/// Checks that the admin port, explicit or default, does not conflict with a listener on the same
+/// address.
 fn check_admin(networking: &Networking, violations: &mut Violations) {
-    let named = networking.admin.as_ref().map(|admin| admin.port);
-    let port = named.unwrap_or(Dataplane::ADMIN_PORT);
-    let differ = |from: &str| match named {
-        Some(_) => format!("must differ from the ports of the {from}"),
-        None => format!("is {port} unless given, and must differ from the ports of the {from}"),
+    let explicit = networking.admin.as_ref().map(|admin| admin.port);
+    let port = explicit.unwrap_or(Dataplane::ADMIN_PORT);
+    let conflict_reason = |listeners: &str| match explicit {
+        Some(_) => format!("must differ from the ports of the {listeners}"),
+        None => format!("defaults to {port}, and must differ from the ports of the {listeners}"),
     };
     let inbound = networking.inbound.iter().any(|inbound| {
-        let address = or(&inbound.address, &networking.address);
-        let service_address = or(&inbound.service_address, address);
+        let address = or_default(&inbound.address, &networking.address);
+        let service_address = or_default(&inbound.service_address, address);
         let service_port = if inbound.service_port == 0 {
             inbound.port
         } else {
@@ -95,23 +97,22 @@ fn check_admin(networking: &Networking, violations: &mut Violations) {
             || (service_port == port && is_local(service_address))
     });
     if inbound {
-        violations.add("networking.admin.port", differ("inbounds"));
+        violations.add("networking.admin.port", conflict_reason("inbounds"));
     }
-    let outbound = networking
-        .outbound
-        .iter()
-        .any(|outbound| outbound.port == port && is_local(or(&outbound.address, LOCALHOST)));
+    let outbound = networking.outbound.iter().any(|outbound| {
+        outbound.port == port && is_local(or_default(&outbound.address, LOCALHOST))
+    });
     if outbound {
-        violations.add("networking.admin.port", differ("outbounds"));
+        violations.add("networking.admin.port", conflict_reason("outbounds"));
     }
 }
 
-fn or<'a>(text: &'a str, default: &'a str) -> &'a str {
+fn or_default<'a>(text: &'a str, default: &'a str) -> &'a str {
     if text.is_empty() { default } else { text }
 }
 
 fn check_networking(networking: &Networking, violations: &mut Violations) {
-    if let Some(reason) = address(&networking.address) {
+    if let Some(reason) = address_error(&networking.address) {
         violations.add("networking.address", reason);
     }
     for (index, inbound) in networking.inbound.iter().enumerate() {
@@ -208,7 +209,7 @@ fn check_outbound(path: &str, outbound: &Outbound, violations: &mut Violations) 
             "address has to be valid IP address",
         );
     }
-    // Since 2.7 an outbound names its destination by tags or by a reference.
+    // Since Kuma 2.7, an outbound selects its destination by tags or by a backend reference.
     if outbound.backend_ref.is_some() {
         return;
     }
@@ -219,7 +220,8 @@ fn check_outbound(path: &str, outbound: &Outbound, violations: &mut Violations) 
     check_tags(&format!("{path}.tags"), &outbound.tags, rules, violations);
 }
 
-/// Ports that Envoy could not listen on, and would refuse a whole update for. Kuma lets them pass.
+/// Rejects ports that Envoy cannot listen on, which would make it NACK the whole update. Kuma
+/// accepts them.
 pub(super) fn check_redirection(redirection: &TransparentProxying, violations: &mut Violations) {
     let path = "networking.transparentProxying";
     let (inbound, outbound) = (
@@ -237,14 +239,14 @@ pub(super) fn check_redirection(redirection: &TransparentProxying, violations: &
         if port > u32::from(u16::MAX) {
             violations.add(
                 format!("{path}.{name}"),
-                format!("{port} is not a port: use one from 1 to 65535, or 0 for none"),
+                format!("{port} is not a valid port: use 1 to 65535, or 0 for none"),
             );
         }
     }
     if outbound != 0 && [inbound, redirection.redirect_port_inbound_v6].contains(&outbound) {
         violations.add(
             format!("{path}.redirectPortOutbound"),
-            "must differ from the port for what comes in: `torii install transparent-proxy` leads to 15006 and 15001",
+            "must differ from the inbound redirect port: `torii install transparent-proxy` redirects to 15006 and 15001",
         );
     }
 }

@@ -1,4 +1,4 @@
-//! Rules of policies §4.2.
+//! Tests the rules of policies §4.2.
 
 use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
 
@@ -9,7 +9,7 @@ fn service(networking: &str, tags: &str) -> String {
 const TAGS: &str = "{kuma.io/service: ext}";
 
 #[test]
-fn whole_services_are_valid() {
+fn complete_services_are_valid() {
     for networking in [
         "{address: 'httpbin.example.com:443'}",
         "{address: '10.0.0.1:80', disableHostDNSEntry: true}",
@@ -26,14 +26,14 @@ fn whole_services_are_valid() {
 }
 
 #[test]
-fn an_address_is_host_and_port() {
+fn address_must_be_host_and_port() {
     let path = "networking.address";
     let cases: [(&str, &[&str]); 7] = [
         ("", &["address can't be empty"]),
         (
             "example.com",
             &[
-                "unable to parse address: write HOST:PORT",
+                "unable to parse address: use HOST:PORT",
                 "address has to be valid IP address or domain name",
                 "port must be in the range [1, 65535]",
             ],
@@ -54,7 +54,7 @@ fn an_address_is_host_and_port() {
         (
             "fd00::1:80",
             &[
-                "unable to parse address: write HOST:PORT",
+                "unable to parse address: use HOST:PORT",
                 "address has to be valid IP address or domain name",
                 "port must be in the range [1, 65535]",
             ],
@@ -73,7 +73,7 @@ fn an_address_is_host_and_port() {
 }
 
 #[test]
-fn missing_and_wrong_parts_are_named() {
+fn missing_and_invalid_fields_are_reported() {
     assert_eq!(
         kuma("type: ExternalService\nname: e"),
         [
@@ -100,7 +100,7 @@ fn missing_and_wrong_parts_are_named() {
 }
 
 #[test]
-fn what_is_never_used_is_refused_at_the_door_only() {
+fn unusable_tls_settings_fail_only_strict_validation() {
     for (tls, field) in [
         ("{clientCert: {secret: c}}", "networking.tls.clientKey"),
         ("{clientKey: {secret: c}}", "networking.tls.clientCert"),

@@ -1,4 +1,5 @@
-//! Kuma's rules for an ExternalService (policies §4.2), and what it stores that is never used.
+//! Kuma's validation rules for an ExternalService (policies §4.2), and strict rules for settings
+//! that Kuma stores but never uses.
 
 use torii_proto::kuma::mesh::v1alpha1::ExternalService as Spec;
 use torii_proto::kuma::mesh::v1alpha1::external_service::networking::Tls;
@@ -26,7 +27,7 @@ pub(super) fn check(spec: &Spec) -> Violations {
     violations
 }
 
-/// Parts are checked apart: one bad address may be named several times.
+/// Host and port are checked separately, so one invalid address can produce several violations.
 fn check_address(address: &str, violations: &mut Violations) {
     let path = "networking.address";
     if address.is_empty() {
@@ -35,7 +36,7 @@ fn check_address(address: &str, violations: &mut Violations) {
     }
     let parts = split_host_port(address);
     if parts.is_none() {
-        violations.add(path, "unable to parse address: write HOST:PORT");
+        violations.add(path, "unable to parse address: use HOST:PORT");
     }
     let (host, number) = parts.unwrap_or_default();
     if !is_host(host) {
@@ -90,7 +91,8 @@ fn check_source(path: &str, source: &DataSource, violations: &mut Violations) {
     }
 }
 
-/// A client certificate is used with its key only, and files are read nowhere.
+/// Rejects a client certificate without its key (and vice versa), and file sources, which are never
+/// read.
 pub(super) fn check_strict(spec: &Spec) -> Violations {
     let mut violations = Violations::new();
     let Some(tls) = spec
@@ -107,7 +109,7 @@ pub(super) fn check_strict(spec: &Spec) -> Violations {
         {
             violations.add(
                 format!("networking.tls.{field}.file"),
-                "files are not read for external services: put the certificate or key into a Secret",
+                "file sources are not supported for external services: put the certificate or key in a Secret",
             );
         }
     }

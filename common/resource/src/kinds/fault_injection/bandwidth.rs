@@ -1,8 +1,8 @@
-//! Limits such as `50 mbps` (policies §4.3).
+//! Parses bandwidth limits such as `50 mbps` (policies §4.3).
 
 const UNITS: [(&str, u64); 3] = [("kbps", 1), ("mbps", 1_000), ("gbps", 1_000_000)];
 
-/// The limit in kilobits per second: digits, at most one space, a unit.
+/// Returns the limit in kilobits per second. The syntax is digits, an optional space and a unit.
 pub(super) fn kbps(limit: &str) -> Option<u64> {
     let (number, factor) = UNITS
         .iter()
@@ -14,12 +14,12 @@ pub(super) fn kbps(limit: &str) -> Option<u64> {
     number.parse::<u64>().ok()?.checked_mul(factor)
 }
 
-/// Kuma's own test, which is not anchored: `\d*\s?[gmk]bps` anywhere.
+/// Applies Kuma's check, which is the unanchored pattern `\d*\s?[gmk]bps`.
 pub(super) fn has_unit(limit: &str) -> bool {
     UNITS.iter().any(|(unit, _)| limit.contains(unit))
 }
 
-/// Whether RE2's `\s` matches a character.
+/// Returns whether RE2's `\s` matches the character.
 fn is_space(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\n' | '\r' | '\u{c}')
 }
@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn limits_are_a_number_and_a_unit() {
+    fn limit_is_number_and_unit() {
         for (limit, expected) in [
             ("50mbps", 50_000),
             ("50 mbps", 50_000),

@@ -1,4 +1,4 @@
-//! Rules of policies §4.3 and §1.3.
+//! Tests the rules of policies §4.3 and §1.3.
 
 use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
 
@@ -10,7 +10,7 @@ destinations: [{{match: {{kuma.io/protocol: http}}}}]\n{conf}"
 }
 
 #[test]
-fn whole_faults_are_valid() {
+fn complete_faults_are_valid() {
     let yaml = conf(
         "conf: {delay: {percentage: 50.5, value: 5s}, abort: {percentage: 0, httpStatus: 500}, \
          responseBandwidth: {percentage: 100, limit: 50 mbps}}",
@@ -19,7 +19,7 @@ fn whole_faults_are_valid() {
 }
 
 #[test]
-fn destinations_name_an_http_protocol() {
+fn destinations_require_http_protocol() {
     let yaml = |destination: &str| {
         format!(
             "type: FaultInjection\nname: f\nsources: [{{match: {{v: '1'}}}}]\ndestinations: [{{match: {destination}}}]
@@ -46,10 +46,10 @@ conf: {{abort: {{percentage: 1, httpStatus: 500}}}}"
 }
 
 #[test]
-fn missing_and_wrong_values_are_named() {
-    let nothing = ["conf: must have at least one of the faults configured"];
-    assert_eq!(kuma(&conf("")), nothing);
-    assert_eq!(kuma(&conf("conf: {}")), nothing);
+fn missing_and_invalid_values_are_reported() {
+    let no_faults = ["conf: must have at least one of the faults configured"];
+    assert_eq!(kuma(&conf("")), no_faults);
+    assert_eq!(kuma(&conf("conf: {}")), no_faults);
     assert_eq!(
         kuma_fields(&conf("conf: {delay: {}, abort: {}}")),
         [
@@ -75,7 +75,7 @@ fn missing_and_wrong_values_are_named() {
 }
 
 #[test]
-fn what_envoy_refuses_is_refused_at_the_door_only() {
+fn values_invalid_for_envoy_fail_only_strict_validation() {
     for (text, field) in [
         ("delay: {percentage: 1, value: 0s}", "conf.delay.value"),
         ("delay: {percentage: 1, value: -1s}", "conf.delay.value"),

@@ -1,4 +1,5 @@
-//! Kuma's rules for a FaultInjection (policies §4.3), and what Envoy refuses beyond them.
+//! Kuma's validation rules for a FaultInjection (policies §4.3), and strict rules for values that
+//! Envoy rejects.
 
 use torii_proto::kuma::mesh::v1alpha1::FaultInjection as Spec;
 use torii_proto::kuma::mesh::v1alpha1::fault_injection::Conf;
@@ -53,7 +54,7 @@ fn check_conf(conf: Option<&Conf>, violations: &mut Violations) {
         percentage("conf.abort.percentage", abort.percentage, violations);
         match abort.http_status {
             None => violations.add("conf.abort.httpStatus", CANNOT_BE_EMPTY),
-            Some(status) if !has_phrase(status) => {
+            Some(status) if !has_reason_phrase(status) => {
                 violations.add("conf.abort.httpStatus", "http status code is incorrect");
             }
             Some(_) => {}
@@ -76,8 +77,8 @@ fn check_conf(conf: Option<&Conf>, violations: &mut Violations) {
     }
 }
 
-/// Statuses for which Go knows a reason phrase.
-fn has_phrase(status: u32) -> bool {
+/// Returns whether Go has a reason phrase for the status.
+fn has_reason_phrase(status: u32) -> bool {
     matches!(
         status,
         100..=103
@@ -98,7 +99,7 @@ fn has_phrase(status: u32) -> bool {
     )
 }
 
-/// Envoy refuses a delay of nothing, statuses below 200, and a limit below 1 kbps.
+/// Envoy rejects a zero delay, statuses below 200, and limits below 1 kbps.
 pub(super) fn check_strict(spec: &Spec) -> Violations {
     let mut violations = Violations::new();
     let Some(conf) = &spec.conf else {
@@ -111,10 +112,10 @@ pub(super) fn check_strict(spec: &Spec) -> Violations {
         &mut violations,
     );
     let status = conf.abort.as_ref().and_then(|abort| abort.http_status);
-    if status.is_some_and(|status| has_phrase(status) && status < 200) {
+    if status.is_some_and(|status| has_reason_phrase(status) && status < 200) {
         violations.add(
             "conf.abort.httpStatus",
-            "must be 200 or more: the answer of a request ends with it",
+            "must be 200 or greater, because it is the final status of the response",
         );
     }
     let limit = conf
@@ -126,7 +127,7 @@ pub(super) fn check_strict(spec: &Spec) -> Violations {
     }) {
         violations.add(
             "conf.responseBandwidth.limit",
-            "must be a whole number above zero and one of kbps, mbps, gbps, e.g. 50 mbps",
+            "must be a positive integer followed by kbps, mbps or gbps, e.g. 50 mbps",
         );
     }
     violations

@@ -1,4 +1,4 @@
-//! Rules of policies §4.4.
+//! Tests the rules of policies §4.4.
 
 use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
 
@@ -9,16 +9,16 @@ destinations: [{{match: {{kuma.io/service: '*'}}}}]\n{conf}"
     )
 }
 
-/// Conf with the fields that are needed, and more.
-fn with(more: &str) -> String {
+/// Returns a HealthCheck with the required fields plus `extra`.
+fn conf_with(extra: &str) -> String {
     conf(&format!(
-        "conf: {{interval: 10s, timeout: 2s, unhealthyThreshold: 3, healthyThreshold: 1, {more}}}"
+        "conf: {{interval: 10s, timeout: 2s, unhealthyThreshold: 3, healthyThreshold: 1, {extra}}}"
     ))
 }
 
 #[test]
-fn whole_checks_are_valid() {
-    for more in [
+fn complete_checks_are_valid() {
+    for extra in [
         "",
         "tcp: {}",
         "tcp: {send: Zm9v, receive: [YmFy, YmF6]}",
@@ -26,13 +26,13 @@ fn whole_checks_are_valid() {
         "initialJitter: 1s, intervalJitter: 1s, intervalJitterPercent: 10, healthyPanicThreshold: 12.5, failTrafficOnPanic: true, \
          eventLogPath: /tmp/log, alwaysLogHealthCheckFailures: true, noTrafficInterval: 60s, reuseConnection: false",
     ] {
-        assert!(kuma(&with(more)).is_empty(), "{more}");
-        assert!(strict(&with(more)).is_empty(), "{more}");
+        assert!(kuma(&conf_with(extra)).is_empty(), "{extra}");
+        assert!(strict(&conf_with(extra)).is_empty(), "{extra}");
     }
 }
 
 #[test]
-fn missing_parts_are_named() {
+fn missing_fields_are_reported() {
     assert_eq!(kuma(&conf("")), ["conf: cannot be empty"]);
     assert_eq!(
         kuma(&conf("conf: {}")),
@@ -46,8 +46,8 @@ fn missing_parts_are_named() {
 }
 
 #[test]
-fn wrong_values_are_named() {
-    for (more, field) in [
+fn invalid_values_are_reported() {
+    for (extra, field) in [
         ("initialJitter: 0s", "conf.initialJitter"),
         ("intervalJitter: 0s", "conf.intervalJitter"),
         ("noTrafficInterval: 0s", "conf.noTrafficInterval"),
@@ -72,20 +72,20 @@ fn wrong_values_are_named() {
         ),
         ("tcp: {}, http: {path: /}", "conf"),
     ] {
-        assert_eq!(kuma_fields(&with(more)), [field], "{more}");
+        assert_eq!(kuma_fields(&conf_with(extra)), [field], "{extra}");
     }
 }
 
 #[test]
-fn a_probe_can_say_which_host_it_asks_for() {
+fn host_header_is_allowed() {
     let host =
         "http: {path: /, requestHeadersToAdd: [{header: {key: Host, value: shop.example.com}}]}";
-    assert!(strict(&with(host)).is_empty());
+    assert!(strict(&conf_with(host)).is_empty());
 }
 
 #[test]
-fn what_envoy_refuses_is_refused_at_the_door_only() {
-    for (more, field) in [
+fn values_invalid_for_envoy_fail_only_strict_validation() {
+    for (extra, field) in [
         ("initialJitter: -1s", "conf.initialJitter"),
         ("noTrafficInterval: 1us", "conf.noTrafficInterval"),
         ("tcp: {send: ''}", "conf.tcp.send"),
@@ -100,7 +100,7 @@ fn what_envoy_refuses_is_refused_at_the_door_only() {
             "conf.http.requestHeadersToAdd[0].header.key",
         ),
     ] {
-        assert!(kuma(&with(more)).is_empty(), "{more}");
-        assert_eq!(strict_fields(&with(more)), [field], "{more}");
+        assert!(kuma(&conf_with(extra)).is_empty(), "{extra}");
+        assert_eq!(strict_fields(&conf_with(extra)), [field], "{extra}");
     }
 }

@@ -1,4 +1,4 @@
-//! Kuma's rules for a HealthCheck (policies §4.4).
+//! Kuma's validation rules for a HealthCheck (policies §4.4).
 
 use torii_proto::kuma::mesh::v1alpha1::HealthCheck as Spec;
 use torii_proto::kuma::mesh::v1alpha1::health_check::Conf;

@@ -1,4 +1,4 @@
-//! HealthChecks that Kuma stores although Envoy refuses them (policies §4.4).
+//! Rejects HealthChecks that Kuma accepts but Envoy does not (policies §4.4).
 
 use torii_proto::kuma::mesh::v1alpha1::HealthCheck as Spec;
 use torii_proto::kuma::mesh::v1alpha1::health_check::conf::{Http, Tcp};
@@ -6,7 +6,7 @@ use torii_proto::kuma::mesh::v1alpha1::health_check::conf::{Http, Tcp};
 use crate::validation::{CANNOT_BE_EMPTY, envoy_duration, envoy_header, is_zero};
 use crate::violation::Violations;
 
-/// Most headers that Envoy adds to a probe.
+/// Maximum number of headers that Envoy adds to a health check request.
 const MAX_HEADERS: usize = 1_000;
 
 pub(super) fn check(spec: &Spec) -> Violations {
@@ -21,7 +21,7 @@ pub(super) fn check(spec: &Spec) -> Violations {
         ("conf.intervalJitter", &conf.interval_jitter),
         ("conf.noTrafficInterval", &conf.no_traffic_interval),
     ] {
-        // Zero is Kuma's own rule.
+        // Kuma's rules already reject zero.
         let duration = duration.as_ref().filter(|duration| !is_zero(duration));
         envoy_duration(field, duration, 1, &mut violations);
     }
@@ -65,7 +65,7 @@ fn check_http(http: &Http, violations: &mut Violations) {
     for (index, entry) in http.request_headers_to_add.iter().enumerate() {
         if let Some(header) = &entry.header {
             let path = format!("conf.http.requestHeadersToAdd[{index}].header");
-            // The one that Envoy has a field of its own for.
+            // `Host` is allowed, because Envoy has a dedicated field for it.
             let is_host = header.key.eq_ignore_ascii_case("host");
             if is_host && header.value.is_empty() {
                 violations.add(format!("{path}.value"), CANNOT_BE_EMPTY);

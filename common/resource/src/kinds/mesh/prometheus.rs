@@ -1,4 +1,4 @@
-//! `conf` of a Prometheus backend: its rules, and the defaults that are written out (resources §3.4, §3.14).
+//! Validation and defaults for the `conf` of a Prometheus backend (resources §3.4, §3.14).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ const DEFAULT_PORT: u32 = 5670;
 const DEFAULT_PATH: &str = "/metrics";
 const DEFAULT_SERVICE: &str = "dataplane-metrics";
 
-/// Keys of the typed configuration; others get lost when the defaults are written, as in Kuma.
+/// Known configuration keys. As in Kuma, other keys are dropped when defaults are applied.
 const KEYS: [&str; 7] = [
     "port",
     "path",
@@ -32,17 +32,17 @@ const MODES: [&str; 3] = [MODE_MTLS, "providedTLS", MODE_DISABLED];
 const MODE_MTLS: &str = "activeMTLSBackend";
 const MODE_DISABLED: &str = "disabled";
 
-/// Settings that the rules and defaults look at.
+/// The settings that validation and defaulting use.
 struct Conf<'a> {
     port: u32,
     path: &'a str,
     skip_mtls: Option<bool>,
-    /// Mode of `tls`, when that is set.
+    /// `tls.mode`, if `tls` is set.
     tls: Option<&'a str>,
     has_tags: bool,
 }
 
-fn read(conf: Option<&Struct>) -> Result<Conf<'_>, String> {
+fn parse_conf(conf: Option<&Struct>) -> Result<Conf<'_>, String> {
     let tls = proto_struct::object(conf, "tls")?;
     let mode = match proto_struct::text(tls, "mode")? {
         "" => MODE_MTLS,
@@ -64,18 +64,18 @@ fn read(conf: Option<&Struct>) -> Result<Conf<'_>, String> {
 
 pub(super) fn check(path: &str, backend: &MetricsBackend, violations: &mut Violations) {
     let conf = backend.conf.as_ref();
-    let (read, aggregate, envoy) = match (
-        read(conf),
+    let (parsed, aggregate, envoy) = match (
+        parse_conf(conf),
         proto_struct::objects(conf, "aggregate"),
         proto_struct::object(conf, "envoy"),
     ) {
-        (Ok(read), Ok(aggregate), Ok(envoy)) => (read, aggregate, envoy),
+        (Ok(parsed), Ok(aggregate), Ok(envoy)) => (parsed, aggregate, envoy),
         (Err(reason), ..) | (_, Err(reason), _) | (.., Err(reason)) => {
             violations.add(path, reason);
             return;
         }
     };
-    let consistent = match (read.skip_mtls, read.tls) {
+    let consistent = match (parsed.skip_mtls, parsed.tls) {
         (Some(skip), Some(mode)) => mode == if skip { MODE_DISABLED } else { MODE_MTLS },
         _ => true,
     };
@@ -114,9 +114,10 @@ pub(super) fn check(path: &str, backend: &MetricsBackend, violations: &mut Viola
     }
 }
 
-/// Rules (a) to (g) of resources §3.14. A configuration that cannot be read stays as it is: its validation tells.
+/// Applies rules (a) to (g) of resources §3.14. Leaves a malformed configuration unchanged, because
+/// validation reports it.
 pub(super) fn set_defaults(backend: &mut MetricsBackend) {
-    let Ok(conf) = read(backend.conf.as_ref()) else {
+    let Ok(conf) = parse_conf(backend.conf.as_ref()) else {
         return;
     };
     let mut fields: BTreeMap<String, Value> = backend

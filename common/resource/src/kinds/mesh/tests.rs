@@ -1,4 +1,4 @@
-//! Rules and defaults of resources §3.4, §3.14.
+//! Tests the rules and defaults of resources §3.4 and §3.14.
 
 use serde_json::{Value, json};
 
@@ -15,7 +15,7 @@ fn mesh(fields: &str) -> String {
 }
 
 #[test]
-fn an_empty_and_a_full_mesh_are_valid() {
+fn empty_and_full_meshes_are_valid() {
     let full = "mtls: {enabledBackend: ca-1, backends: [{name: ca-1, type: builtin, dpCert: {rotation: {expiration: 1d}}}]}
 logging: {defaultBackend: f, backends: [{name: f, type: file, conf: {path: /tmp/log}}, {name: t, type: tcp, conf: {address: '[::1]:5000'}}]}
 tracing: {backends: [{name: z, type: zipkin, sampling: 99.5, conf: {url: 'http://z:9411/api/v2/spans'}}, {name: d, type: datadog, conf: {address: d, port: 8126}}]}
@@ -29,7 +29,7 @@ routing: {zoneEgress: true}";
 }
 
 #[test]
-fn wrong_backends_are_named_with_kumas_paths() {
+fn invalid_backends_are_reported_with_kuma_paths() {
     let cases: [(&str, &[&str]); 17] = [
         (
             "mtls: {enabledBackend: x, backends: [{name: a, type: builtin}, {name: a, type: builtin}]}",
@@ -113,7 +113,7 @@ fn wrong_backends_are_named_with_kumas_paths() {
 }
 
 #[test]
-fn an_unknown_authority_is_refused_in_the_words_of_kuma() {
+fn unknown_ca_type_is_rejected_with_kuma_message() {
     assert_eq!(
         strict(&mesh("mtls: {backends: [{name: ca-1, type: nope}]}")),
         ["mtls.backends[0].type: could not find installed plugin for this type"]
@@ -134,13 +134,13 @@ fn conf_with_defaults(conf: &str) -> Value {
         create: true,
     };
     let kind = registry::by_name(Mesh::DESCRIPTOR.name).unwrap();
-    let spec = kind.judge(spec, &context).unwrap().spec;
+    let spec = kind.validate(spec, &context).unwrap().spec;
     let json = proto_json::encode(Mesh::DESCRIPTOR.message, &spec).unwrap();
     json["metrics"]["backends"][0]["conf"].clone()
 }
 
 #[test]
-fn prometheus_backends_get_their_defaults() {
+fn prometheus_backends_get_defaults() {
     let tags = json!({"kuma.io/service": "dataplane-metrics"});
     let cases = [
         (

@@ -1,5 +1,5 @@
-//! Kuma's rules for the spec of a Mesh (resources §3.4, first stage, as of 2.13: access log formats are not looked at).
-//! Paths as there: `dpcert` and `config` are Kuma's.
+//! Kuma's validation rules for a Mesh (resources §3.4, first stage, as of 2.13, which does not
+//! check access log formats). The field paths, including `dpcert` and `config`, match Kuma's.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use super::prometheus;
 use crate::format::proto_struct;
 use crate::validation::{
     CANNOT_BE_EMPTY, TagRules, check_tags, is_host_port, is_simple_duration, port_in_range,
-    url_with_port,
+    url_with_port_error,
 };
 use crate::violation::Violations;
 
@@ -74,7 +74,7 @@ fn check_mtls(mtls: &Mtls, violations: &mut Violations) {
         if !is_simple_duration(expiration) {
             violations.add(
                 "mtls.dpcert.rotation.expiration",
-                "has to be a valid format: a number and one of y, w, d, h, m, s, ms",
+                "has to be a valid format: a number followed by y, w, d, h, m, s or ms",
             );
         }
     }
@@ -169,7 +169,7 @@ fn check_zipkin(
             "has to be one of: httpJsonV1, httpJson, httpProto",
         );
     }
-    if let Some(reason) = url_with_port(url) {
+    if let Some(reason) = url_with_port_error(url) {
         violations.add(format!("{path}.config.url"), reason);
     }
     Ok(())
@@ -210,7 +210,7 @@ fn check_metrics(metrics: &Metrics, violations: &mut Violations) {
     );
 }
 
-/// A metrics backend of a Mesh or of a Dataplane.
+/// Validates a metrics backend of a Mesh or a Dataplane.
 pub(crate) fn check_metrics_backend(
     path: &str,
     backend: &MetricsBackend,
@@ -273,7 +273,7 @@ fn check_reference<'a>(
     mut names: impl Iterator<Item = &'a str>,
     violations: &mut Violations,
 ) {
-    if !name.is_empty() && !names.any(|known| known == name) {
+    if !name.is_empty() && !names.any(|candidate| candidate == name) {
         violations.add(path, "has to be set to one of the backends in the mesh");
     }
 }

@@ -1,4 +1,4 @@
-//! Rules of resources §3.8 and §3.12.
+//! Tests the rules of resources §3.8 and §3.12.
 
 use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
 
@@ -9,7 +9,7 @@ fn listeners(listeners: &str) -> String {
 }
 
 #[test]
-fn a_usual_gateway_is_valid() {
+fn typical_gateway_is_valid() {
     let yaml = format!(
         "{HEAD}tags: {{team: '*'}}
 conf:
@@ -28,7 +28,7 @@ conf:
 }
 
 #[test]
-fn missing_parts_are_named() {
+fn missing_fields_are_reported() {
     assert_eq!(
         kuma("type: MeshGateway\nname: x"),
         [
@@ -54,7 +54,7 @@ fn missing_parts_are_named() {
 }
 
 #[test]
-fn reserved_and_malformed_tags_are_named_by_key() {
+fn reserved_and_malformed_tags_are_reported_by_key() {
     let yaml = format!(
         "{HEAD}tags: {{kuma.io/service: x, kuma.io/protocol: x, 'a b': x, c: 'x y', d: ''}}
 conf: {{listeners: [{{port: 1, protocol: HTTP, tags: {{kuma.io/zone: x, kuma.io/external-service-name: x}}}}]}}"
@@ -123,7 +123,7 @@ fn tls_rules_depend_on_protocol_and_mode() {
 }
 
 #[test]
-fn listeners_that_share_a_port_must_agree() {
+fn listeners_on_same_port_must_agree() {
     assert_eq!(
         kuma(&listeners(
             "{port: 80, protocol: HTTP}, {port: 80, protocol: HTTP, hostname: '*'}"
@@ -156,7 +156,7 @@ fn listeners_that_share_a_port_must_agree() {
 }
 
 #[test]
-fn a_cross_mesh_gateway_has_one_selector() {
+fn cross_mesh_gateway_allows_one_selector() {
     let yaml = "type: MeshGateway\nname: x
 selectors: [{match: {kuma.io/service: a}}, {match: {kuma.io/service: b}}]
 conf: {listeners: [{port: 1, protocol: HTTP, crossMesh: true}]}";
@@ -167,7 +167,7 @@ conf: {listeners: [{port: 1, protocol: HTTP, crossMesh: true}]}";
 }
 
 #[test]
-fn what_kuma_takes_and_cannot_serve_is_refused_at_the_door_only() {
+fn unservable_gateways_fail_only_strict_validation() {
     let cases = [
         (
             "{port: 1, protocol: TCP, crossMesh: true}",
@@ -221,11 +221,11 @@ fn what_kuma_takes_and_cannot_serve_is_refused_at_the_door_only() {
 }
 
 #[test]
-fn an_inline_certificate_has_the_structure_of_one() {
+fn inline_certificate_must_be_valid_pem() {
     let block = |label: &str| format!("-----BEGIN {label}-----\nAAAA\n-----END {label}-----\n");
     let certificate = block("CERTIFICATE");
     let key = block("EC PRIVATE KEY");
-    let judge = |pem: &str| {
+    let validate = |pem: &str| {
         let pem = pem.replace('\n', "\\n");
         let yaml = listeners(&format!(
             "{{port: 1, protocol: HTTPS, tls: {{mode: TERMINATE, certificates: [{{inlineString: \"{pem}\"}}]}}}}"
@@ -233,7 +233,7 @@ fn an_inline_certificate_has_the_structure_of_one() {
         strict(&yaml)
     };
     let good = format!("a comment\n{key}{certificate}{certificate}");
-    assert_eq!(judge(&good), Vec::<String>::new());
+    assert_eq!(validate(&good), Vec::<String>::new());
     let cases = [
         (certificate.clone(), "exactly one private key"),
         (
@@ -259,7 +259,7 @@ fn an_inline_certificate_has_the_structure_of_one() {
         ),
     ];
     for (pem, reason) in cases {
-        let found = judge(&pem);
+        let found = validate(&pem);
         assert_eq!(found.len(), 1, "{pem}: {found:?}");
         assert!(found[0].contains(reason), "{pem}: {found:?}");
         assert!(found[0].starts_with("conf.listeners[0].tls.certificates[0].inlineString"));
@@ -267,7 +267,7 @@ fn an_inline_certificate_has_the_structure_of_one() {
 }
 
 #[test]
-fn the_same_certificate_twice_is_refused_at_the_door_only() {
+fn duplicate_certificate_fails_only_strict_validation() {
     let yaml = listeners(
         "{port: 1, protocol: TLS, tls: {mode: TERMINATE, certificates: [{secret: a}, {secret: a}]}}",
     );

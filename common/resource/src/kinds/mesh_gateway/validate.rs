@@ -1,4 +1,5 @@
-//! Kuma's rules for a MeshGateway (resources §3.8, gateway-xds §1.2); violations in order of document.
+//! Kuma's validation rules for a MeshGateway (resources §3.8, gateway-xds §1.2). Violations are in
+//! document order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,13 +9,15 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::tls::Mode;
 
 use crate::tags;
-use crate::validation::{CANNOT_BE_EMPTY, TagRules, check_selectors, check_tags, hostname, port};
+use crate::validation::{
+    CANNOT_BE_EMPTY, TagRules, check_selectors, check_tags, hostname_error, port,
+};
 use crate::violation::Violations;
 
-/// Most certificates of a listener: one for each type of key.
+/// Maximum number of certificates per listener: one per key type.
 const MAX_CERTIFICATES: usize = 2;
 
-/// Keys that tags of gateways and listeners may not have.
+/// Tag keys that gateways and listeners must not use.
 const RESERVED: TagRules<'static> = TagRules {
     selector: true,
     at_least_one: false,
@@ -59,14 +62,14 @@ pub(super) fn check(spec: &Spec) -> Violations {
     violations
 }
 
-/// Path of a listener.
+/// Returns the field path of a listener.
 pub(super) fn path(index: usize) -> String {
     format!("conf.listeners[{index}]")
 }
 
 fn check_listener(path: &str, listener: &Listener, violations: &mut Violations) {
     if !listener.hostname.is_empty()
-        && let Some(reason) = hostname(&listener.hostname)
+        && let Some(reason) = hostname_error(&listener.hostname)
     {
         violations.add(format!("{path}.hostname"), reason);
     }
@@ -124,7 +127,8 @@ fn check_tls(path: &str, listener: &Listener, violations: &mut Violations) {
     }
 }
 
-/// Listeners that share a port: one protocol, distinct hostnames, one connection limit. Reported for each of them.
+/// Listeners on the same port must have the same protocol and connection limit, and distinct
+/// hostnames. A conflict is reported for each listener.
 fn check_ports(listeners: &[Listener], violations: &mut Violations) {
     let mut ports: BTreeMap<u32, Vec<(usize, &Listener)>> = BTreeMap::new();
     for (index, listener) in listeners.iter().enumerate() {
@@ -174,7 +178,7 @@ fn limit(listener: &Listener) -> u32 {
         .map_or(0, |resources| resources.connection_limit)
 }
 
-/// Empty and `*` are one hostname.
+/// An empty hostname is equivalent to `*`.
 fn host(listener: &Listener) -> &str {
     if listener.hostname.is_empty() {
         tags::ANY

@@ -1,4 +1,5 @@
-//! MeshGateways that Kuma stores although they cannot be served (resources §3.12, gateway-xds §1.2 "Gaps").
+//! Rejects MeshGateways that Kuma accepts but cannot serve (resources §3.12, gateway-xds §1.2
+//! "Gaps").
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,7 @@ use super::validate::path;
 use crate::validation::CANNOT_BE_EMPTY;
 use crate::violation::Violations;
 
-/// Ends of the labels of PEM blocks.
+/// Suffixes of PEM block labels.
 const CERTIFICATE: &str = "CERTIFICATE";
 const PRIVATE_KEY: &str = "PRIVATE KEY";
 
@@ -25,7 +26,8 @@ pub(super) fn check(spec: &Spec) -> Violations {
         .conf
         .as_ref()
         .map_or(&[][..], |conf| conf.listeners.as_slice());
-    // Port to whether its first listener is crossMesh: Kuma lets the first decide for all.
+    // Whether the first listener on each port is cross-mesh. Kuma applies that setting to the whole
+    // port.
     let mut cross_mesh: BTreeMap<u32, bool> = BTreeMap::new();
     for (index, listener) in listeners.iter().enumerate() {
         check_listener(&path(index), listener, &mut violations);
@@ -36,7 +38,7 @@ pub(super) fn check(spec: &Spec) -> Violations {
         {
             violations.add(
                 format!("{}.crossMesh", path(index)),
-                "must be the same for all listeners on this port: give the crossMesh listener a port of its own",
+                "must be the same for all listeners on this port: use a separate port for the crossMesh listener",
             );
         }
     }
@@ -75,7 +77,7 @@ fn check_listener(path: &str, listener: &Listener, violations: &mut Violations) 
                     violations,
                 );
             }
-            check_twice(
+            check_duplicates(
                 &format!("{path}.tls.certificates"),
                 &tls.certificates,
                 violations,
@@ -89,18 +91,18 @@ fn check_listener(path: &str, listener: &Listener, violations: &mut Violations) 
     }
 }
 
-/// Envoy takes one certificate for each type of key, so the same one twice costs the listener.
-fn check_twice(path: &str, certificates: &[DataSource], violations: &mut Violations) {
+/// Envoy accepts one certificate per key type, so a duplicate makes it reject the listener.
+fn check_duplicates(path: &str, certificates: &[DataSource], violations: &mut Violations) {
     for (index, certificate) in certificates.iter().enumerate().skip(1) {
         if certificate.r#type.is_some()
             && certificates
                 .iter()
                 .take(index)
-                .any(|one| one == certificate)
+                .any(|earlier| earlier == certificate)
         {
             violations.add(
                 format!("{path}[{index}]"),
-                "must differ from the others: one certificate for each type of key, RSA and ECDSA",
+                "must differ from the other certificates: use one per key type (RSA and ECDSA)",
             );
         }
     }
@@ -115,7 +117,7 @@ fn check_certificate(path: &str, source: &DataSource, violations: &mut Violation
         Some(Type::Secret(_)) => {}
         Some(Type::File(_)) => violations.add(
             format!("{path}.file"),
-            "files are not read for listener certificates: put certificate and key into a Secret",
+            "file sources are not supported for listener certificates: put the certificate and key in a Secret",
         ),
         Some(Type::Inline(pem)) => check_pem(format!("{path}.inline"), pem, violations),
         Some(Type::InlineString(pem)) => {
@@ -124,7 +126,8 @@ fn check_certificate(path: &str, source: &DataSource, violations: &mut Violation
     }
 }
 
-/// The blocks that must be there, and no others (gateway-xds §7.1); whether they fit is seen where they are loaded.
+/// Checks for the required PEM blocks and rejects all others (gateway-xds §7.1). Whether the key
+/// matches the certificate is checked when they are loaded.
 fn check_pem(path: String, pem: &[u8], violations: &mut Violations) {
     let text = String::from_utf8_lossy(pem);
     let labels = match pem_labels(&text) {
@@ -144,17 +147,18 @@ fn check_pem(path: String, pem: &[u8], violations: &mut Violations) {
     if certificates == 0 || keys != 1 {
         violations.add(
             path,
-            "must be PEM with at least one certificate (the server's first) and exactly one private key",
+            "must be PEM with at least one certificate (leaf first) and exactly one private key",
         );
     } else if certificates + keys < labels.len() {
         violations.add(
             path,
-            "must have no PEM blocks but certificates and one private key: remove e.g. EC PARAMETERS",
+            "must contain only certificates and one private key: remove other PEM blocks such as EC PARAMETERS",
         );
     }
 }
 
-/// Labels of the blocks of a PEM text, in order; or why it is none. What stands between blocks is a comment.
+/// Returns the labels of the PEM blocks in order, or why the text is not valid PEM. Text between
+/// blocks is ignored.
 fn pem_labels(text: &str) -> Result<Vec<&str>, String> {
     let mut labels = Vec::new();
     let mut lines = text.lines().map(str::trim);
@@ -184,6 +188,6 @@ fn pem_labels(text: &str) -> Result<Vec<&str>, String> {
     Ok(labels)
 }
 
-fn boundary<'a>(line: &'a str, begin: &str) -> Option<&'a str> {
-    line.strip_prefix(begin)?.strip_suffix("-----")
+fn boundary<'a>(line: &'a str, marker: &str) -> Option<&'a str> {
+    line.strip_prefix(marker)?.strip_suffix("-----")
 }

@@ -1,14 +1,15 @@
-//! Header edits that Envoy refuses, one of which costs the whole route table (gateway-xds §3.5, §11.2).
+//! Rejects header modifications that would make Envoy reject the whole route configuration
+//! (gateway-xds §3.5, §11.2).
 
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::filter::{
     HeaderFilter, header_filter,
 };
 
-use super::validate_strict::MAX_TEXT;
+use super::validate_strict::MAX_VALUE_BYTES;
 use crate::validation::{CANNOT_BE_EMPTY, is_header_name};
 use crate::violation::Violations;
 
-/// Direction of the headers.
+/// Whether a filter modifies request or response headers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Direction {
     Request,
@@ -54,7 +55,7 @@ fn check_edits(
     violations: &mut Violations,
 ) {
     for (index, header) in headers.iter().enumerate() {
-        // These three set the host that the backend sees; in another spelling Envoy refuses them.
+        // These three names rewrite the upstream host. Envoy rejects any other spelling.
         let host = host_allowed && [":authority", "Host", "host"].contains(&header.name.as_str());
         if !host {
             check_name(
@@ -67,9 +68,9 @@ fn check_edits(
         if header.value.bytes().any(|b| matches!(b, b'\r' | b'\n' | 0)) {
             violations.add(
                 format!("{path}[{index}].value"),
-                "must not have line breaks or zero bytes",
+                "must not contain line breaks or NUL bytes",
             );
-        } else if header.value.len() > MAX_TEXT {
+        } else if header.value.len() > MAX_VALUE_BYTES {
             violations.add(
                 format!("{path}[{index}].value"),
                 "must be at most 16384 bytes",
@@ -78,7 +79,7 @@ fn check_edits(
     }
 }
 
-/// Empty names of a request are refused by Kuma's own rules already.
+/// Kuma's rules already reject empty request header names.
 fn check_name(field: String, name: &str, direction: Direction, violations: &mut Violations) {
     if name.is_empty() {
         if direction == Direction::Response {
@@ -87,9 +88,9 @@ fn check_name(field: String, name: &str, direction: Direction, violations: &mut 
     } else if name.starts_with(':') || name.eq_ignore_ascii_case("host") {
         violations.add(
             field,
-            format!("{name:?} cannot be edited here: use request_header.set with the name host"),
+            format!("{name:?} cannot be modified here: use request_header.set with the name host"),
         );
-    } else if name.len() > MAX_TEXT {
+    } else if name.len() > MAX_VALUE_BYTES {
         violations.add(field, "must be at most 16384 bytes");
     } else if !is_header_name(name) {
         violations.add(

@@ -1,4 +1,4 @@
-//! Rules of resources §3.9 and §3.12.
+//! Tests the rules of resources §3.9 and §3.12.
 
 use crate::kinds::test_util::{kuma, strict, strict_fields, warned_fields};
 
@@ -6,7 +6,7 @@ const HEAD: &str =
     "type: MeshGatewayRoute\nname: r\nselectors: [{match: {kuma.io/service: edge}}]\n";
 const NONE: [&str; 0] = [];
 
-/// Rule with these filters and a usual match and backend.
+/// Returns a route whose rule has these filters and a typical match and backend.
 fn filters(filters: &str) -> String {
     rule(&format!(
         "matches: [{{path: {{value: /a}}}}], backends: [{{destination: {{kuma.io/service: b}}}}], filters: [{filters}]"
@@ -24,7 +24,7 @@ fn rule(rule: &str) -> String {
 }
 
 #[test]
-fn a_route_with_everything_is_valid() {
+fn route_using_all_features_is_valid() {
     let yaml = format!(
         "{HEAD}conf:
   http:
@@ -50,7 +50,7 @@ fn a_route_with_everything_is_valid() {
 }
 
 #[test]
-fn missing_parts_are_named() {
+fn missing_fields_are_reported() {
     assert_eq!(
         kuma("type: MeshGatewayRoute\nname: r"),
         [
@@ -86,7 +86,7 @@ fn missing_parts_are_named() {
 }
 
 #[test]
-fn matches_are_checked_by_kind() {
+fn matches_are_validated_by_match_type() {
     let cases: [(&str, &[&str]); 8] = [
         ("{path: {value: api}}", &["value: must be an absolute path"]),
         (
@@ -128,7 +128,7 @@ fn matches_are_checked_by_kind() {
 }
 
 #[test]
-fn filters_are_checked_with_kumas_paths() {
+fn invalid_filters_are_reported_with_kuma_paths() {
     let cases: [(&str, &[&str]); 10] = [
         (
             "{requestHeader: {}}",
@@ -144,7 +144,7 @@ fn filters_are_checked_with_kumas_paths() {
             ],
         ),
         (
-            // The rewrite is taken out before numbering.
+            // The rewrite is removed before the filters are indexed.
             "{rewrite: {hostToBackendHostname: true}}, {requestHeader: {set: [{name: host, value: a}]}}",
             &[
                 "filters[0].request_header.set[0]: cannot modify 'host' header, when route has set \
@@ -197,7 +197,7 @@ fn filters_are_checked_with_kumas_paths() {
 }
 
 #[test]
-fn what_envoy_refuses_is_refused_at_the_door_only() {
+fn values_invalid_for_envoy_fail_only_strict_validation() {
     let cases = [
         (
             "{requestHeader: {add: [{name: Host, value: a}]}}",
@@ -266,7 +266,7 @@ fn what_envoy_refuses_is_refused_at_the_door_only() {
 }
 
 #[test]
-fn redirect_codes_are_the_five_that_envoy_has() {
+fn redirect_codes_are_limited_to_those_envoy_supports() {
     for code in 300..=308 {
         let yaml = rule(&format!(
             "matches: [{{method: GET}}], filters: [{{redirect: {{statusCode: {code}}}}}]"
@@ -281,7 +281,7 @@ fn redirect_codes_are_the_five_that_envoy_has() {
 }
 
 #[test]
-fn hostnames_are_lower_case_domains() {
+fn hostnames_must_be_lowercase_domains() {
     let route = |name: &str| {
         format!(
             "{HEAD}conf: {{http: {{hostnames: ['{name}'], rules: [{{matches: [{{method: GET}}], backends: [{{destination: {{kuma.io/service: b}}}}]}}]}}}}"
@@ -290,7 +290,7 @@ fn hostnames_are_lower_case_domains() {
     assert_eq!(strict(&route("a.com")), NONE);
     assert_eq!(
         strict(&route("FOO.com")),
-        ["conf.http.hostnames[0]: invalid hostname: write it in lower case"]
+        ["conf.http.hostnames[0]: invalid hostname: use lowercase"]
     );
     assert_eq!(
         strict(&route("a.*.com")),
@@ -300,7 +300,7 @@ fn hostnames_are_lower_case_domains() {
 }
 
 #[test]
-fn tcp_routes_need_backends_with_a_service() {
+fn tcp_routes_require_backends_with_service_tag() {
     let tcp = |rules: &str| format!("{HEAD}conf: {{tcp: {{rules: [{rules}]}}}}");
     for (rules, expected) in [
         ("", &["conf.tcp.rules"][..]),
@@ -321,14 +321,14 @@ fn tcp_routes_need_backends_with_a_service() {
 }
 
 #[test]
-fn what_replaces_a_path_is_a_path() {
+fn replacement_must_be_valid_path() {
     let redirect = |path: &str| {
         rule(&format!(
             "matches: [{{path: {{value: /a}}}}], filters: [{{redirect: {{statusCode: 302, path: {path}}}}}]"
         ))
     };
     let rewrite = |path: &str| filters(&format!("{{rewrite: {path}}}"));
-    let of_path = |field: &str| format!("conf.http.rules[0].filters[0].{field}");
+    let filter_field = |field: &str| format!("conf.http.rules[0].filters[0].{field}");
     for good in [
         "{replaceFull: /a}",
         "{replaceFull: ''}",
@@ -342,27 +342,31 @@ fn what_replaces_a_path_is_a_path() {
         ("{replaceFull: \"/a\\nb\"}", "replaceFull"),
     ] {
         let found = strict_fields(&rewrite(bad));
-        assert_eq!(found, [of_path(&format!("rewrite.{field}"))], "{bad}");
+        assert_eq!(found, [filter_field(&format!("rewrite.{field}"))], "{bad}");
         let yaml = redirect(bad);
         assert_eq!(kuma(&yaml), NONE, "{bad}");
         let found = strict_fields(&yaml);
-        assert_eq!(found, [of_path(&format!("redirect.path.{field}"))], "{bad}");
+        assert_eq!(
+            found,
+            [filter_field(&format!("redirect.path.{field}"))],
+            "{bad}"
+        );
     }
     let long = format!("{{replaceFull: '/{}'}}", "a".repeat(16_384));
     assert_eq!(
         strict_fields(&rewrite(&long)),
-        [of_path("rewrite.replaceFull")]
+        [filter_field("rewrite.replaceFull")]
     );
 }
 
 #[test]
-fn a_redirect_replaces_a_prefix_only_where_one_is_matched() {
+fn redirect_prefix_replacement_requires_prefix_match() {
     let redirect = |entry: &str, path: &str| {
         rule(&format!(
             "matches: [{entry}], filters: [{{redirect: {{statusCode: 302, path: {path}}}}}]"
         ))
     };
-    let of_path = |field: &str| {
+    let filter_field = |field: &str| {
         [format!(
             "conf.http.rules[0].filters[0].redirect.path.{field}"
         )]
@@ -374,13 +378,13 @@ fn a_redirect_replaces_a_prefix_only_where_one_is_matched() {
     assert_eq!(strict(&prefix), NONE);
     let exact = redirect("{path: {value: /}}", "{replacePrefixMatch: /a}");
     assert_eq!(kuma(&exact), NONE);
-    assert_eq!(strict_fields(&exact), of_path("replacePrefixMatch"));
+    assert_eq!(strict_fields(&exact), filter_field("replacePrefixMatch"));
     let host = redirect("{method: GET}", "{hostToBackendHostname: true}");
-    assert_eq!(strict_fields(&host), of_path("hostToBackendHostname"));
+    assert_eq!(strict_fields(&host), filter_field("hostToBackendHostname"));
 }
 
 #[test]
-fn texts_that_are_too_long_for_envoy_are_refused_at_the_door_only() {
+fn values_too_long_for_envoy_fail_only_strict_validation() {
     let long = "a".repeat(16_385);
     for (edit, field) in [
         (format!("{{name: {long}, value: a}}"), "name"),
@@ -407,7 +411,7 @@ fn texts_that_are_too_long_for_envoy_are_refused_at_the_door_only() {
 }
 
 #[test]
-fn a_match_that_no_request_comes_to_is_told_at_the_door() {
+fn unreachable_match_produces_warning() {
     let yaml = matches(
         "{path: {match: REGEX, value: '/api/[0-9]+'}}, {path: {match: PREFIX, value: /}}, {path: {value: /a/../b}}",
     );

@@ -1,4 +1,5 @@
-//! Kuma's rules for a MeshGatewayRoute (resources §3.9, gateway-xds §3.8), its paths and quirks included.
+//! Kuma's validation rules for a MeshGatewayRoute (resources §3.9, gateway-xds §3.8), including its
+//! field paths and quirks.
 
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::conf::Route;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::filter::{
@@ -27,7 +28,7 @@ pub(super) fn check(spec: &Spec) -> Violations {
     violations
 }
 
-/// Path of a rule of an HTTP route.
+/// Returns the field path of an HTTP route rule.
 pub(super) fn rule_path(index: usize) -> String {
     format!("conf.http.rules[{index}]")
 }
@@ -71,7 +72,7 @@ fn check_rule(path: &str, rule: &Rule, violations: &mut Violations) {
     }
 }
 
-/// A backend's destination; the path is the backend's own.
+/// Validates a backend's destination. Violations are reported at the backend's path.
 pub(super) fn check_backend(path: &str, backend: &Backend, violations: &mut Violations) {
     check_tags(
         path,
@@ -128,7 +129,7 @@ fn check_header_match(path: &str, entry: &Header, violations: &mut Violations) {
     }
 }
 
-/// Rewrites to the backend's hostname are taken out of the list before it is numbered, as in Kuma.
+/// As in Kuma, `hostToBackendHostname` rewrites are removed before the filters are indexed.
 fn check_filters(path: &str, rule: &Rule, violations: &mut Violations) {
     let host_rewrite = rule.filters.iter().any(is_host_rewrite);
     let filters = rule
@@ -236,7 +237,7 @@ fn require(field: String, value: &str, violations: &mut Violations) {
     }
 }
 
-/// Whether the rule matches some path by prefix.
+/// Returns whether the rule has a path prefix match.
 pub(super) fn has_prefix_match(rule: &Rule) -> bool {
     rule.matches
         .iter()

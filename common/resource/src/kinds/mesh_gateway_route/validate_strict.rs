@@ -1,5 +1,5 @@
-//! MeshGatewayRoutes that Kuma stores although Envoy refuses them or they are never served (resources §3.12,
-//! gateway-xds §11.2).
+//! Rejects MeshGatewayRoutes that Kuma accepts but that Envoy rejects or never serves
+//! (resources §3.12, gateway-xds §11.2).
 
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::conf::Route;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::filter::{
@@ -15,16 +15,16 @@ use torii_proto::kuma::mesh::v1alpha1::{HttpMethod, MeshGatewayRoute as Spec};
 use super::header::{self as header_edit, Direction};
 use super::validate::{check_backend, has_prefix_match, rule_path};
 use crate::re2;
-use crate::validation::{CANNOT_BE_EMPTY, hostname, is_header_name};
+use crate::validation::{CANNOT_BE_EMPTY, hostname_error, is_header_name};
 use crate::violation::Violations;
 
-/// Codes that Envoy can answer a redirect with.
+/// Redirect status codes that Envoy supports.
 const REDIRECT_CODES: [u32; 5] = [301, 302, 303, 307, 308];
-/// Longest text of a header or path that Envoy takes, in bytes.
-pub(super) const MAX_TEXT: usize = 16_384;
-/// Longest name of a query parameter that Envoy takes, in bytes.
-const MAX_QUERY_NAME: usize = 1_024;
-/// Pseudo headers that a match may look at.
+/// Maximum length that Envoy accepts for a header name, header value or path, in bytes.
+pub(super) const MAX_VALUE_BYTES: usize = 16_384;
+/// Maximum length that Envoy accepts for a query parameter name, in bytes.
+const MAX_QUERY_NAME_BYTES: usize = 1_024;
+/// Pseudo-headers that a match may use.
 const PSEUDO_HEADERS: [&str; 4] = [":authority", ":method", ":path", ":scheme"];
 
 pub(super) fn check(spec: &Spec) -> Violations {
@@ -55,13 +55,13 @@ fn check_tcp(tcp: &TcpRoute, violations: &mut Violations) {
 
 fn check_http(http: &HttpRoute, violations: &mut Violations) {
     for (index, name) in http.hostnames.iter().enumerate() {
-        if let Some(reason) = hostname(name) {
-            let advice = if hostname(&name.to_ascii_lowercase()).is_none() {
-                format!("{reason}: write it in lower case")
+        if let Some(reason) = hostname_error(name) {
+            let message = if hostname_error(&name.to_ascii_lowercase()).is_none() {
+                format!("{reason}: use lowercase")
             } else {
                 reason
             };
-            violations.add(format!("conf.http.hostnames[{index}]"), advice);
+            violations.add(format!("conf.http.hostnames[{index}]"), message);
         }
     }
     for (index, rule) in http.rules.iter().enumerate() {
@@ -102,7 +102,8 @@ fn check_rule(path: &str, rule: &Rule, violations: &mut Violations) {
     check_weights(format!("{path}.backends"), &rule.backends, violations);
 }
 
-/// Envoy adds weights in 32 bits. Absent everywhere means one each, so that a sum of zero is no mistake.
+/// Envoy sums weights in 32 bits. A sum of zero is valid, because all backends get weight 1 if none
+/// has a weight.
 fn check_weights(field: String, backends: &[Backend], violations: &mut Violations) {
     let sum: u64 = backends
         .iter()
@@ -161,7 +162,7 @@ fn check_match(path: &str, entry: &Match, violations: &mut Violations) {
     }
     for (index, value) in entry.query_parameters.iter().enumerate() {
         let path = format!("{path}.query_parameters[{index}]");
-        if value.name.len() > MAX_QUERY_NAME {
+        if value.name.len() > MAX_QUERY_NAME_BYTES {
             violations.add(format!("{path}.name"), "must be at most 1024 bytes");
         }
         match query::MatchType::try_from(value.r#match) {
@@ -174,17 +175,17 @@ fn check_match(path: &str, entry: &Match, violations: &mut Violations) {
     }
 }
 
-/// Empty patterns are Kuma's own rule.
+/// Kuma's rules already reject empty patterns.
 fn check_regex(field: String, pattern: &str, violations: &mut Violations) {
     if let Err(reason) = re2::check(pattern) {
         violations.add(
             field,
-            format!("must be a regular expression of RE2, Envoy's engine: {reason}"),
+            format!("must be a valid RE2 regular expression: {reason}"),
         );
     }
 }
 
-/// Kuma looks at the path of a rewrite alone, and not at that of a redirect.
+/// Kuma validates the path of a rewrite, but not the path of a redirect.
 fn check_redirect_path(path: &str, rule: &Rule, redirect: &Redirect, violations: &mut Violations) {
     let Some(rewrite) = &redirect.path else {
         return;
@@ -205,7 +206,8 @@ fn check_redirect_path(path: &str, rule: &Rule, redirect: &Redirect, violations:
     check_replacement(path, rewrite, violations);
 }
 
-/// Checks the text that a path is replaced with: Envoy puts it on the request line as it is. Nothing at all is the root.
+/// Validates a replacement path, which Envoy copies verbatim into the request line. An empty string
+/// means the root.
 fn check_replacement(path: &str, rewrite: &Rewrite, violations: &mut Violations) {
     let (field, value) = match &rewrite.path {
         Some(rewrite::Path::ReplaceFull(value)) => ("replaceFull", value),
@@ -218,8 +220,8 @@ fn check_replacement(path: &str, rewrite: &Rewrite, violations: &mut Violations)
         .bytes()
         .any(|b| b.is_ascii_control() || matches!(b, b' ' | b'#'))
     {
-        "must not have spaces, control characters or a '#': write them as %20, %23 and the like"
-    } else if value.len() > MAX_TEXT {
+        "must not contain spaces, control characters or '#': percent-encode them (%20, %23)"
+    } else if value.len() > MAX_VALUE_BYTES {
         "must be at most 16384 bytes"
     } else {
         return;
@@ -232,17 +234,18 @@ fn check_redirect(path: &str, redirect: &Redirect, violations: &mut Violations) 
     if (300..=308).contains(&code) && !REDIRECT_CODES.contains(&code) {
         violations.add(
             format!("{path}.status_code"),
-            "must be one of 301, 302, 303, 307, 308: Envoy redirects with no other",
+            "must be one of 301, 302, 303, 307, 308: Envoy supports no other redirect codes",
         );
     }
     if !["", "http", "https"].contains(&redirect.scheme.as_str()) {
         violations.add(format!("{path}.scheme"), "must be http or https");
     }
-    let bad = |b: u8| b.is_ascii_control() || matches!(b, b' ' | b'/' | b'?' | b'#' | b'@' | b'*');
-    if redirect.hostname.bytes().any(bad) {
+    let is_forbidden =
+        |b: u8| b.is_ascii_control() || matches!(b, b' ' | b'/' | b'?' | b'#' | b'@' | b'*');
+    if redirect.hostname.bytes().any(is_forbidden) {
         violations.add(
             format!("{path}.hostname"),
-            "must be a host name or address alone",
+            "must be a hostname or an IP address only",
         );
     }
 }

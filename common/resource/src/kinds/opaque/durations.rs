@@ -1,5 +1,5 @@
-//! Durations in the specs of carried kinds, known by the names of their fields. Torii does not read them, so the writer would hear from
-//! nobody that one is wrong.
+//! Validates the durations in opaque specs, which are recognized by field name. Torii never parses
+//! them otherwise, so an invalid value would go unreported.
 
 use serde_json::{Map, Value};
 
@@ -7,57 +7,62 @@ use crate::duration;
 use crate::format::path::Path;
 use crate::violation::Violations;
 
-/// Last words in the names of durations.
-const ENDINGS: [&str; 7] = [
+/// Name suffixes of duration fields.
+const DURATION_SUFFIXES: [&str; 7] = [
     "duration", "expiry", "interval", "jitter", "time", "timeout", "ttl",
 ];
-/// Last words in the names of objects whose keys anybody may choose.
-const FREE: [&str; 5] = ["body", "config", "labels", "tags", "value"];
+/// Name suffixes of objects with user-defined keys.
+const FREE_FORM_SUFFIXES: [&str; 5] = ["body", "config", "labels", "tags", "value"];
 
-/// Adds a violation for each duration that is none.
+/// Adds a violation for each invalid duration.
 pub(super) fn check(spec: &Map<String, Value>, violations: &mut Violations) {
     let mut path = Path::default();
     path.field("spec");
     check_fields("spec", spec, &mut path, violations);
 }
 
-fn check_fields(above: &str, fields: &Map<String, Value>, path: &mut Path, found: &mut Violations) {
+fn check_fields(
+    parent: &str,
+    fields: &Map<String, Value>,
+    path: &mut Path,
+    violations: &mut Violations,
+) {
     for (name, value) in fields.iter().filter(|(_, value)| !value.is_null()) {
-        let here = path.field(name);
-        if is_duration(above, name) {
-            let text = value.as_str().ok_or("write it with a unit");
-            if let Err(why) = text.and_then(duration::nanoseconds) {
-                let reason = format!("must be a duration such as 5s or 1h30m: {why}");
-                found.add(path.as_str(), reason);
+        let parent_len = path.field(name);
+        if is_duration(parent, name) {
+            let text = value.as_str().ok_or("a unit is missing");
+            if let Err(cause) = text.and_then(duration::nanoseconds) {
+                let reason = format!("must be a duration such as 5s or 1h30m: {cause}");
+                violations.add(path.as_str(), reason);
             }
-        } else if !ends_with_any(name, &FREE) {
-            check_below(name, value, path, found);
+        } else if !ends_with_any(name, &FREE_FORM_SUFFIXES) {
+            check_value(name, value, path, violations);
         }
-        path.back(here);
+        path.truncate(parent_len);
     }
 }
 
-fn check_below(name: &str, value: &Value, path: &mut Path, found: &mut Violations) {
+fn check_value(name: &str, value: &Value, path: &mut Path, violations: &mut Violations) {
     match value {
-        Value::Object(fields) => check_fields(name, fields, path, found),
+        Value::Object(fields) => check_fields(name, fields, path, violations),
         Value::Array(items) => {
             for (index, item) in items.iter().enumerate() {
-                let here = path.index(index);
-                check_below(name, item, path, found);
-                path.back(here);
+                let parent_len = path.index(index);
+                check_value(name, item, path, violations);
+                path.truncate(parent_len);
             }
         }
         _ => {}
     }
 }
 
-fn is_duration(above: &str, name: &str) -> bool {
-    ends_with_any(name, &ENDINGS) || (above, name) == ("delay", "value")
+fn is_duration(parent: &str, name: &str) -> bool {
+    ends_with_any(name, &DURATION_SUFFIXES) || (parent, name) == ("delay", "value")
 }
 
-fn ends_with_any(name: &str, endings: &[&str]) -> bool {
+fn ends_with_any(name: &str, suffixes: &[&str]) -> bool {
     let name = name.to_ascii_lowercase();
-    endings.iter().any(|ending| name.ends_with(ending))
+    suffixes.iter().any(|suffix| name.ends_with(suffix))
 }
 
 #[cfg(test)]
@@ -66,7 +71,7 @@ mod tests {
     use crate::kinds::test_util::kuma;
 
     #[test]
-    fn a_duration_has_a_unit_and_a_tag_is_none() {
+    fn duration_requires_unit_and_tags_are_ignored() {
         let policy = |target: &str, conf: &str| {
             kuma(&format!(
                 "type: MeshTimeout\nname: t\nspec: {{to: [{{targetRef: {target}, default: {conf}}}]}}"
@@ -77,22 +82,25 @@ mod tests {
         assert_eq!(
             policy("{kind: Mesh}", "{http: {requestTimeout: 30}}"),
             [
-                "spec.to[0].default.http.requestTimeout: must be a duration such as 5s or 1h30m: write it with a unit"
+                "spec.to[0].default.http.requestTimeout: must be a duration such as 5s or 1h30m: a unit is missing"
             ]
         );
     }
 
-    /// Counts the durations below a schema, and holds the names of its fields against what they are.
-    fn durations(above: &str, schema: &Value) -> usize {
+    /// Counts the duration fields in a schema, and asserts that field names match the field types.
+    fn count_durations(parent: &str, schema: &Value) -> usize {
         let schema = schema.get("items").unwrap_or(schema);
         let is_open = schema["x-kubernetes-preserve-unknown-fields"] == true;
         if is_open || schema["additionalProperties"].is_object() {
-            assert!(ends_with_any(above, &FREE), "{above} has any keys");
+            assert!(
+                ends_with_any(parent, &FREE_FORM_SUFFIXES),
+                "{parent} has user-defined keys"
+            );
         }
         let fields = schema["properties"].as_object().into_iter().flatten();
         let counts = fields.map(|(name, field)| {
-            if !is_duration(above, name) {
-                return durations(name, field);
+            if !is_duration(parent, name) {
+                return count_durations(name, field);
             }
             assert!(
                 field["type"] == "string" && field["enum"].is_null(),
@@ -104,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_else_in_kumas_schemas_is_called_as_a_duration() {
+    fn duration_suffixes_match_only_durations_in_kuma_schemas() {
         let Some(shared) = torii_testing::shared() else {
             return;
         };
@@ -114,7 +122,7 @@ mod tests {
         let counts = schemas.map(|file| {
             let text = std::fs::read_to_string(file).unwrap();
             let schema: Value = serde_saphyr::from_str(&text).unwrap();
-            durations("spec", &schema["properties"]["spec"])
+            count_durations("spec", &schema["properties"]["spec"])
         });
         assert!(counts.sum::<usize>() > 40);
     }

@@ -1,4 +1,4 @@
-//! Rules of policies §4.5.
+//! Tests the rules of policies §4.5.
 
 use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
 
@@ -10,7 +10,7 @@ fn modification(text: &str) -> String {
 }
 
 #[test]
-fn whole_templates_are_valid() {
+fn complete_templates_are_valid() {
     let yaml = format!(
         "{HEAD}  imports: [gateway-proxy, default-proxy]
   resources:
@@ -42,7 +42,7 @@ fn whole_templates_are_valid() {
 }
 
 #[test]
-fn missing_and_wrong_parts_are_named() {
+fn missing_and_invalid_fields_are_reported() {
     let yaml = format!(
         "{}  imports: ['', nope]\n  resources: [{{}}, {{name: a, version: b, resource: '['}}]",
         HEAD.replace("kuma.io/service: edge", "a: b")
@@ -62,7 +62,7 @@ fn missing_and_wrong_parts_are_named() {
 }
 
 #[test]
-fn operations_have_their_own_needs() {
+fn each_operation_validates_its_required_fields() {
     for (text, field) in [
         ("cluster: {operation: addFirst}", "cluster.operation"),
         ("cluster: {operation: Add}", "cluster.operation"),
@@ -109,7 +109,7 @@ fn operations_have_their_own_needs() {
 }
 
 #[test]
-fn values_are_messages_of_envoy_at_the_door() {
+fn strict_validation_requires_envoy_messages() {
     for (text, field) in [
         ("{}", ""),
         (

@@ -1,5 +1,6 @@
-//! Kuma's rules for a ProxyTemplate (policies §4.5): names, operations, and that values are documents. Whether they
-//! are Envoy's messages is in `strict`: Envoy's API grows.
+//! Kuma's validation rules for a ProxyTemplate (policies §4.5): names, operations, and that values
+//! parse as documents. Values are checked against Envoy's API only in `validate_strict`, because
+//! that API keeps growing.
 
 use torii_proto::kuma::mesh::v1alpha1::ProxyTemplate as Spec;
 use torii_proto::kuma::mesh::v1alpha1::proxy_template::modifications::Type;
@@ -28,21 +29,21 @@ const FILTER_OPERATIONS: &[&str] = &[
 pub(super) const HTTP_FILTER: &str =
     "envoy.extensions.filters.network.http_connection_manager.v3.HttpFilter";
 
-/// A modification, whatever it modifies.
+/// A uniform view of any type of modification.
 pub(super) struct Change<'a> {
-    /// Name of the member, as in JSON.
+    /// JSON name of the oneof member.
     pub(super) member: &'static str,
-    /// Full name of Envoy's message that `value` is.
+    /// Full name of the Envoy message in `value`.
     pub(super) message: &'static str,
     pub(super) operation: &'a str,
     pub(super) value: &'a str,
-    matched: bool,
+    has_match: bool,
     name: &'a str,
-    filter: bool,
+    is_filter: bool,
 }
 
 impl<'a> Change<'a> {
-    pub(super) fn of(modification: &'a Modifications) -> Option<Self> {
+    pub(super) fn from_modification(modification: &'a Modifications) -> Option<Self> {
         macro_rules! change {
             ($entry:expr, $member:expr, $message:expr, $filter:expr) => {
                 Self {
@@ -50,12 +51,12 @@ impl<'a> Change<'a> {
                     message: $message,
                     operation: &$entry.operation,
                     value: &$entry.value,
-                    matched: $entry.r#match.is_some(),
+                    has_match: $entry.r#match.is_some(),
                     name: $entry
                         .r#match
                         .as_ref()
                         .map_or("", |found| found.name.as_str()),
-                    filter: $filter,
+                    is_filter: $filter,
                 }
             };
         }
@@ -91,13 +92,13 @@ impl<'a> Change<'a> {
         })
     }
 
-    /// Whether `value` means anything.
+    /// Returns whether the operation uses `value`.
     pub(super) fn has_value(&self) -> bool {
         self.operations().contains(&self.operation) && self.operation != "remove"
     }
 
     fn operations(&self) -> &'static [&'static str] {
-        if self.filter {
+        if self.is_filter {
             FILTER_OPERATIONS
         } else {
             RESOURCE_OPERATIONS
@@ -144,8 +145,8 @@ fn check_conf(conf: &Conf, violations: &mut Violations) {
         check_document(format!("{path}.resource"), &resource.resource, violations);
     }
     for (index, modification) in conf.modifications.iter().enumerate() {
-        // One without a member is refused at the door only.
-        if let Some(change) = Change::of(modification) {
+        // Only strict validation rejects a modification without a member.
+        if let Some(change) = Change::from_modification(modification) {
             let path = format!("conf.modifications[{index}].{}", change.member);
             check_change(&path, &change, violations);
         }
@@ -157,10 +158,10 @@ fn check_change(path: &str, change: &Change<'_>, violations: &mut Violations) {
         "add" if change.member == "virtualHost" && !change.name.is_empty() => {
             violations.add(format!("{path}.match.name"), "cannot be defined");
         }
-        "add" if !change.filter && change.member != "virtualHost" && change.matched => {
+        "add" if !change.is_filter && change.member != "virtualHost" && change.has_match => {
             violations.add(format!("{path}.match"), "cannot be defined");
         }
-        "addBefore" | "addAfter" | "patch" if change.filter && change.name.is_empty() => {
+        "addBefore" | "addAfter" | "patch" if change.is_filter && change.name.is_empty() => {
             violations.add(
                 format!("{path}.match.name"),
                 "cannot be empty. You need to pick a filter",

@@ -1,4 +1,5 @@
-//! ProxyTemplates that Kuma may store although Envoy 1.40 does not know what they say: values are held against its API.
+//! Validates the values of a ProxyTemplate against the Envoy 1.40 API. Kuma may accept values that
+//! this Envoy version does not.
 
 use torii_proto::kuma::mesh::v1alpha1::ProxyTemplate as Spec;
 
@@ -18,13 +19,13 @@ pub(super) fn check(spec: &Spec) -> Violations {
         if let Err(reason) = envoy::resource(&resource.resource) {
             violations.add(
                 format!("conf.resources[{index}].resource"),
-                format!("not a resource that Envoy knows: {reason}"),
+                format!("invalid Envoy resource: {reason}"),
             );
         }
     }
     for (index, modification) in conf.modifications.iter().enumerate() {
         let path = format!("conf.modifications[{index}]");
-        let Some(change) = Change::of(modification) else {
+        let Some(change) = Change::from_modification(modification) else {
             violations.add(
                 path,
                 "must have one of cluster, listener, networkFilter, httpFilter, virtualHost",
@@ -37,7 +38,7 @@ pub(super) fn check(spec: &Spec) -> Violations {
         if let Err(reason) = envoy::message(change.message, change.value) {
             violations.add(
                 format!("{path}.{}.value", change.member),
-                format!("not a {} that Envoy knows: {reason}", change.message),
+                format!("invalid {}: {reason}", change.message),
             );
         }
     }

@@ -1,4 +1,4 @@
-//! Rules of policies §4.6.
+//! Tests the rules of policies §4.6.
 
 use torii_proto::kuma::mesh::v1alpha1::{RateLimit as Spec, Selector};
 
@@ -13,7 +13,7 @@ destinations: [{{match: {{version: '2'}}}}]\n{conf}"
 }
 
 #[test]
-fn whole_limits_are_valid() {
+fn complete_limits_are_valid() {
     for good in [
         "conf: {}",
         "conf: {http: {requests: 1, interval: 50ms}}",
@@ -26,7 +26,7 @@ fn whole_limits_are_valid() {
 }
 
 #[test]
-fn missing_values_are_named() {
+fn missing_values_are_reported() {
     assert_eq!(kuma_fields(&conf("")), ["conf"]);
     assert_eq!(
         kuma_fields(&conf(
@@ -42,7 +42,7 @@ fn missing_values_are_named() {
 }
 
 #[test]
-fn what_envoy_refuses_is_refused_at_the_door_only() {
+fn values_invalid_for_envoy_fail_only_strict_validation() {
     for (text, field) in [
         ("interval: 49ms", "conf.http.interval"),
         ("interval: 0s", "conf.http.interval"),
@@ -73,7 +73,7 @@ fn what_envoy_refuses_is_refused_at_the_door_only() {
 }
 
 #[test]
-fn destinations_with_more_than_the_service_exclude_an_external_one() {
+fn destinations_with_extra_tags_conflict_with_external_service() {
     for (pairs, expected) in [
         (&[("kuma.io/service", "ext")][..], false),
         (&[("kuma.io/service", "ext"), ("version", "1")], true),
@@ -90,6 +90,9 @@ fn destinations_with_more_than_the_service_exclude_an_external_one() {
             }],
             ..Spec::default()
         };
-        assert_eq!(RateLimit::excludes_external(&spec, "ext"), expected);
+        assert_eq!(
+            RateLimit::conflicts_with_external_service(&spec, "ext"),
+            expected
+        );
     }
 }

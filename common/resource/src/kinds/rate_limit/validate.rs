@@ -1,20 +1,21 @@
-//! Kuma's rules for a RateLimit (policies §4.6), and what Envoy refuses beyond them.
+//! Kuma's validation rules for a RateLimit (policies §4.6), and strict rules for values that Envoy
+//! rejects.
 
 use torii_proto::envoy::r#type::v3::StatusCode;
 use torii_proto::kuma::mesh::v1alpha1::RateLimit as Spec;
 use torii_proto::kuma::mesh::v1alpha1::rate_limit::conf::Http;
 
-use crate::validation::{CANNOT_BE_EMPTY, check_free_connection, envoy_duration, envoy_header};
+use crate::validation::{CANNOT_BE_EMPTY, check_connection_any_tags, envoy_duration, envoy_header};
 use crate::violation::Violations;
 
-/// Envoy refills no bucket more often, in milliseconds (gateway-xds §11.2).
-const MIN_INTERVAL: u32 = 50;
-/// Most headers that Envoy adds to its answer.
+/// Envoy's minimum token bucket fill interval, in milliseconds (gateway-xds §11.2).
+const MIN_INTERVAL_MS: u32 = 50;
+/// Maximum number of headers that Envoy adds to a rate-limited response.
 const MAX_HEADERS: usize = 10;
 
 pub(super) fn check(spec: &Spec) -> Violations {
     let mut violations = Violations::new();
-    check_free_connection(&spec.sources, &spec.destinations, &mut violations);
+    check_connection_any_tags(&spec.sources, &spec.destinations, &mut violations);
     match &spec.conf {
         None => violations.add("conf", "must have conf"),
         Some(conf) => {
@@ -33,9 +34,12 @@ fn check_http(http: &Http, violations: &mut Violations) {
     if http.interval.is_none() {
         violations.add("conf.http.interval", "interval must be set");
     }
-    let headers = http.on_rate_limit.iter().flat_map(|on| &on.headers);
+    let headers = http
+        .on_rate_limit
+        .iter()
+        .flat_map(|on_limit| &on_limit.headers);
     for (index, header) in headers.enumerate() {
-        // Not the JSON name: Kuma's path.
+        // Kuma's path uses `header` instead of the JSON name `headers`.
         let path = format!("conf.http.onRateLimit.header[\"{index}\"]");
         if header.key.is_empty() {
             violations.add(path.as_str(), format!("key {CANNOT_BE_EMPTY}"));
@@ -54,26 +58,29 @@ pub(super) fn check_strict(spec: &Spec) -> Violations {
     envoy_duration(
         "conf.http.interval",
         http.interval.as_ref(),
-        MIN_INTERVAL,
+        MIN_INTERVAL_MS,
         &mut violations,
     );
-    let Some(on) = &http.on_rate_limit else {
+    let Some(on_limit) = &http.on_rate_limit else {
         return violations;
     };
-    // Zero is "not set".
-    if on.status.is_some_and(|status| !is_envoy_status(status)) {
+    // Zero means unset.
+    if on_limit
+        .status
+        .is_some_and(|status| !is_envoy_status(status))
+    {
         violations.add(
             "conf.http.onRateLimit.status",
-            "must be an HTTP status that Envoy knows, e.g. 429",
+            "must be an HTTP status that Envoy supports, e.g. 429",
         );
     }
-    if on.headers.len() > MAX_HEADERS {
+    if on_limit.headers.len() > MAX_HEADERS {
         violations.add(
             "conf.http.onRateLimit.headers",
             format!("must have at most {MAX_HEADERS} headers"),
         );
     }
-    for (index, header) in on.headers.iter().enumerate() {
+    for (index, header) in on_limit.headers.iter().enumerate() {
         let path = format!("conf.http.onRateLimit.headers[{index}]");
         envoy_header(
             format!("{path}.key"),

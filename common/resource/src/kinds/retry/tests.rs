@@ -1,4 +1,4 @@
-//! Rules of policies §4.7 and gateway-xds §11.2.
+//! Tests the rules of policies §4.7 and gateway-xds §11.2.
 
 use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
 
@@ -10,7 +10,7 @@ destinations: [{{match: {{kuma.io/service: '*'}}}}]\n{conf}"
 }
 
 #[test]
-fn a_whole_retry_is_valid() {
+fn complete_retry_is_valid() {
     let yaml = conf(
         "conf:
   http:
@@ -28,7 +28,7 @@ fn a_whole_retry_is_valid() {
 }
 
 #[test]
-fn missing_parts_are_named() {
+fn missing_fields_are_reported() {
     assert_eq!(kuma(&conf("")), ["conf: cannot be empty"]);
     assert_eq!(kuma_fields(&conf("conf: {}")), ["conf"]);
     assert_eq!(
@@ -44,7 +44,7 @@ fn missing_parts_are_named() {
 }
 
 #[test]
-fn a_back_off_takes_time_and_retries_can_be_turned_off() {
+fn backoff_must_be_positive_and_retries_can_be_disabled() {
     for section in ["http", "grpc"] {
         let fields = |text: &str| kuma_fields(&conf(&format!("conf: {{{section}: {text}}}")));
         let path = |field: &str| format!("conf.{section}.{field}");
@@ -67,7 +67,7 @@ fn a_back_off_takes_time_and_retries_can_be_turned_off() {
 }
 
 #[test]
-fn conditions_and_methods_must_make_sense() {
+fn invalid_conditions_and_methods_are_rejected() {
     assert_eq!(
         kuma(&conf(
             "conf: {http: {retriableMethods: [GET, NONE], retryOn: [reset, retriable_status_codes]}, \
@@ -83,7 +83,7 @@ fn conditions_and_methods_must_make_sense() {
 }
 
 #[test]
-fn what_envoy_refuses_is_refused_at_the_door_only() {
+fn values_invalid_for_envoy_fail_only_strict_validation() {
     for section in ["http", "grpc"] {
         let path = |field: &str| format!("conf.{section}.{field}");
         for (text, field) in [

@@ -1,5 +1,6 @@
-//! Kuma's rules for a Retry (policies §4.7), but for zeros: `numRetries: 0` is "none" and `perTryTimeout: 0s` "no limit", which else
-//! nobody could say where a more general policy has some.
+//! Kuma's validation rules for a Retry (policies §4.7), except that zeros are allowed.
+//! `numRetries: 0` disables retries and `perTryTimeout: 0s` disables the timeout, which is the only
+//! way to override a more general policy that sets them.
 
 use std::collections::BTreeMap;
 
@@ -48,8 +49,8 @@ fn check_http(http: &Http, violations: &mut Violations) {
             );
         }
     }
-    for (index, on) in http.retry_on.iter().enumerate() {
-        if *on == i32::from(HttpRetryOn::RetriableStatusCodes)
+    for (index, condition) in http.retry_on.iter().enumerate() {
+        if *condition == i32::from(HttpRetryOn::RetriableStatusCodes)
             && http.retriable_status_codes.is_empty()
         {
             violations.add(
@@ -65,16 +66,21 @@ fn check_grpc(grpc: &Grpc, violations: &mut Violations) {
         violations.add("conf.grpc", CANNOT_BE_EMPTY);
         return;
     }
-    let mut places: BTreeMap<i32, Vec<String>> = BTreeMap::new();
-    for (index, on) in grpc.retry_on.iter().enumerate() {
-        places.entry(*on).or_default().push(index.to_string());
+    let mut positions: BTreeMap<i32, Vec<String>> = BTreeMap::new();
+    for (index, condition) in grpc.retry_on.iter().enumerate() {
+        positions
+            .entry(*condition)
+            .or_default()
+            .push(index.to_string());
     }
-    let mut repeated: Vec<String> = places
+    let mut repeated: Vec<String> = positions
         .iter()
         .filter(|(_, indexes)| indexes.len() > 1)
-        .map(|(on, indexes)| {
-            let name = grpc::RetryOn::try_from(*on)
-                .map_or_else(|_| on.to_string(), |on| on.as_str_name().to_owned());
+        .map(|(condition, indexes)| {
+            let name = grpc::RetryOn::try_from(*condition).map_or_else(
+                |_| condition.to_string(),
+                |condition| condition.as_str_name().to_owned(),
+            );
             format!(
                 "repeated value {name:?} at indexes [{}]",
                 indexes.join(", ")

@@ -1,4 +1,4 @@
-//! Retries that Kuma stores although Envoy refuses them (gateway-xds §11.2).
+//! Rejects Retry policies that Kuma accepts but Envoy does not (gateway-xds §11.2).
 
 use prost_types::Duration;
 use torii_proto::kuma::mesh::v1alpha1::retry::conf::{BackOff, grpc};
@@ -13,7 +13,7 @@ pub(super) fn check(spec: &Spec) -> Violations {
         return violations;
     };
     if let Some(http) = &conf.http {
-        check_times(
+        check_durations(
             "conf.http",
             http.per_try_timeout.as_ref(),
             http.back_off.as_ref(),
@@ -27,27 +27,27 @@ pub(super) fn check(spec: &Spec) -> Violations {
                 );
             }
         }
-        let known = |on| HttpRetryOn::try_from(on).is_ok();
-        check_on(
+        let is_known = |condition| HttpRetryOn::try_from(condition).is_ok();
+        check_retry_on(
             "conf.http.retryOn",
             &http.retry_on,
-            known,
+            is_known,
             "gateway_error",
             &mut violations,
         );
     }
     if let Some(grpc) = &conf.grpc {
-        check_times(
+        check_durations(
             "conf.grpc",
             grpc.per_try_timeout.as_ref(),
             grpc.back_off.as_ref(),
             &mut violations,
         );
-        let known = |on| grpc::RetryOn::try_from(on).is_ok();
-        check_on(
+        let is_known = |condition| grpc::RetryOn::try_from(condition).is_ok();
+        check_retry_on(
             "conf.grpc.retryOn",
             &grpc.retry_on,
-            known,
+            is_known,
             "unavailable",
             &mut violations,
         );
@@ -55,14 +55,18 @@ pub(super) fn check(spec: &Spec) -> Violations {
     violations
 }
 
-fn check_on(
+fn check_retry_on(
     path: &str,
     list: &[i32],
-    known: impl Fn(i32) -> bool,
+    is_known: impl Fn(i32) -> bool,
     example: &str,
     violations: &mut Violations,
 ) {
-    for (index, _) in list.iter().enumerate().filter(|(_, on)| !known(**on)) {
+    for (index, _) in list
+        .iter()
+        .enumerate()
+        .filter(|(_, condition)| !is_known(**condition))
+    {
         violations.add(
             format!("{path}[{index}]"),
             format!("must be the name of a condition, e.g. {example}"),
@@ -70,8 +74,8 @@ fn check_on(
     }
 }
 
-/// Zero is Kuma's own rule.
-fn check_times(
+/// Zero durations are left to the non-strict rules.
+fn check_durations(
     path: &str,
     per_try: Option<&Duration>,
     back_off: Option<&BackOff>,

@@ -1,4 +1,4 @@
-//! Kuma's rules for the HTTP part of a TrafficRoute (policies §4.9).
+//! Kuma's validation rules for the `http` section of a TrafficRoute (policies §4.9).
 
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::Http;
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::r#match::StringMatcher;
@@ -25,28 +25,28 @@ pub(super) fn check(path: &str, http: &Http, violations: &mut Violations) {
     check_target(path, &http.split, &http.destination, violations);
 }
 
-fn has_prefix(found: Option<&Match>) -> bool {
-    let path = found.and_then(|found| found.path.as_ref());
+fn has_prefix(http_match: Option<&Match>) -> bool {
+    let path = http_match.and_then(|http_match| http_match.path.as_ref());
     matches!(
         path.and_then(|path| path.matcher_type.as_ref()),
         Some(MatcherType::Prefix(_))
     )
 }
 
-fn check_match(path: &str, found: Option<&Match>, violations: &mut Violations) {
-    let Some(found) = found.filter(|found| **found != Match::default()) else {
+fn check_match(path: &str, http_match: Option<&Match>, violations: &mut Violations) {
+    let Some(http_match) = http_match.filter(|http_match| **http_match != Match::default()) else {
         violations.add(
             path,
             "must be present and contain at least one of: \"method\", \"path\" or \"headers\"",
         );
         return;
     };
-    for (field, matcher) in [("method", &found.method), ("path", &found.path)] {
+    for (field, matcher) in [("method", &http_match.method), ("path", &http_match.path)] {
         if let Some(matcher) = matcher {
             check_matcher(&format!("{path}.{field}"), matcher, violations);
         }
     }
-    for (name, matcher) in &found.headers {
+    for (name, matcher) in &http_match.headers {
         if name.is_empty() {
             violations.add(format!("{path}.headers"), "header name cannot be empty");
         }

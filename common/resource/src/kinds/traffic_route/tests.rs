@@ -1,4 +1,4 @@
-//! Rules of policies §4.9.
+//! Tests the rules of policies §4.9.
 
 use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
 
@@ -9,7 +9,7 @@ destinations: [{{match: {{kuma.io/service: '*'}}}}]\n{conf}"
     )
 }
 
-/// HTTP item with a usual target.
+/// Returns a route with one HTTP item that has a typical destination.
 fn http(item: &str) -> String {
     conf(&format!(
         "conf: {{destination: {{kuma.io/service: a}}, http: [{{destination: {{kuma.io/service: b}}, {item}}}]}}"
@@ -17,7 +17,7 @@ fn http(item: &str) -> String {
 }
 
 #[test]
-fn whole_routes_are_valid() {
+fn complete_routes_are_valid() {
     for good in [
         "conf: {destination: {kuma.io/service: '*'}, loadBalancer: {roundRobin: {}}}",
         "conf: {split: [{weight: 90, destination: {kuma.io/service: a, v: '1'}}, {weight: 0, destination: {kuma.io/service: b}}], \
@@ -36,7 +36,7 @@ fn whole_routes_are_valid() {
 }
 
 #[test]
-fn there_is_one_target() {
+fn exactly_one_valid_target_is_required() {
     assert_eq!(kuma(&conf("")), ["conf: cannot be empty"]);
     assert_eq!(kuma_fields(&conf("conf: {}")), ["conf"]);
     assert_eq!(
@@ -115,7 +115,7 @@ fn http_items_are_checked() {
 }
 
 #[test]
-fn what_envoy_refuses_is_refused_at_the_door_only() {
+fn values_invalid_for_envoy_fail_only_strict_validation() {
     for (item, field) in [
         ("match: {path: {regex: '('}}", "match.path.regex"),
         (

@@ -1,5 +1,5 @@
-//! Kuma's rules for a TrafficRoute (policies §4.9): where requests go. What of a request is matched and changed is in
-//! `http`.
+//! Kuma's validation rules for the destinations of a TrafficRoute (policies §4.9). Request matching
+//! and modification are in `http`.
 
 use torii_proto::kuma::mesh::v1alpha1::TrafficRoute as Spec;
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::load_balancer::LbType;
@@ -29,7 +29,7 @@ pub(super) fn check(spec: &Spec) -> Violations {
     violations
 }
 
-/// Exactly one of the two.
+/// Requires exactly one of `split` and `destination`.
 pub(super) fn check_target(
     path: &str,
     split: &[Split],

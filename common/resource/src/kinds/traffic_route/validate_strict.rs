@@ -1,4 +1,4 @@
-//! TrafficRoutes that Kuma stores although Envoy refuses them (gateway-xds §11.2).
+//! Rejects TrafficRoutes that Kuma accepts but Envoy does not (gateway-xds §11.2).
 
 use torii_proto::kuma::mesh::v1alpha1::TrafficRoute as Spec;
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::r#match::StringMatcher;
@@ -25,15 +25,15 @@ pub(super) fn check(spec: &Spec) -> Violations {
 }
 
 fn check_http(path: &str, http: &Http, violations: &mut Violations) {
-    if let Some(found) = &http.r#match {
-        for (field, matcher) in [("method", &found.method), ("path", &found.path)] {
+    if let Some(http_match) = &http.r#match {
+        for (field, matcher) in [("method", &http_match.method), ("path", &http_match.path)] {
             check_matcher(
                 &format!("{path}.match.{field}"),
                 matcher.as_ref(),
                 violations,
             );
         }
-        for (name, matcher) in &found.headers {
+        for (name, matcher) in &http_match.headers {
             check_matcher(
                 &format!("{path}.match.headers[{name:?}]"),
                 Some(matcher),
@@ -80,16 +80,20 @@ fn check_pattern(field: String, pattern: &str, violations: &mut Violations) {
     if let Err(reason) = re2::check(pattern) {
         violations.add(
             field,
-            format!("must be a regular expression of RE2, Envoy's engine: {reason}"),
+            format!("must be a valid RE2 regular expression: {reason}"),
         );
     }
 }
 
-/// The host is refused by Kuma's own rules where it is written in its usual ways.
+/// Kuma's rules already reject pseudo-headers and the usual spellings of `Host`.
 fn check_headers(path: &str, headers: &Headers, violations: &mut Violations) {
-    let ours = |name: &str| !name.starts_with(':') && name != "host" && name != "Host";
+    let needs_check = |name: &str| !name.starts_with(':') && name != "host" && name != "Host";
     for (index, header) in headers.add.iter().enumerate() {
-        let name = if ours(&header.name) { &header.name } else { "" };
+        let name = if needs_check(&header.name) {
+            &header.name
+        } else {
+            ""
+        };
         let path = format!("{path}.add[{index}]");
         envoy_header(
             format!("{path}.name"),
@@ -100,14 +104,14 @@ fn check_headers(path: &str, headers: &Headers, violations: &mut Violations) {
         );
     }
     for (index, header) in headers.remove.iter().enumerate() {
-        if ours(&header.name) {
+        if needs_check(&header.name) {
             let field = format!("{path}.remove[{index}].name");
             envoy_header(field, &header.name, "", "", violations);
         }
     }
 }
 
-/// Envoy adds weights in 32 bits.
+/// Envoy sums weights in 32 bits.
 fn check_weights(field: &str, split: &[Split], violations: &mut Violations) {
     let sum: u64 = split
         .iter()

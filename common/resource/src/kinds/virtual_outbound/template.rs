@@ -1,35 +1,35 @@
-//! The part of Go's templates that people use in a VirtualOutbound: text, and `{{.name}}`.
+//! The subset of Go templates that VirtualOutbounds use in practice: literal text and `{{.name}}`.
 
 use std::collections::BTreeMap;
 
-/// Go's text for a key that is not there.
+/// What Go prints for a missing key.
 const MISSING: &str = "<no value>";
 
-/// Result of a template.
+/// The result of rendering a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Rendered {
-    /// The text.
+    /// The rendered text.
     Text(String),
-    /// Functions or pipelines: legal in Kuma, not known here.
-    Unknown,
-    /// Not a template, with the reason.
-    Broken(String),
+    /// The template uses functions or pipelines, which Kuma supports and Torii does not.
+    Unsupported,
+    /// The template is malformed, for this reason.
+    Invalid(String),
 }
 
-/// The text with every name replaced by its value.
+/// Replaces each parameter with its value.
 pub(super) fn render<'a>(template: &str, value: impl Fn(&str) -> Option<&'a str>) -> Rendered {
     let (mut text, mut rest) = (String::new(), template);
     while let Some((before, after)) = rest.split_once("{{") {
         text.push_str(before);
         let Some((action, after)) = after.split_once("}}") else {
-            return Rendered::Broken("has {{ without }}".to_owned());
+            return Rendered::Invalid("has {{ without }}".to_owned());
         };
         let action = action.trim();
         let Some(name) = action.strip_prefix('.').filter(|name| is_name(name)) else {
             return if action.is_empty() {
-                Rendered::Broken("has {{}} without a name".to_owned())
+                Rendered::Invalid("has {{}} without a name".to_owned())
             } else {
-                Rendered::Unknown
+                Rendered::Unsupported
             };
         };
         text.push_str(value(name).unwrap_or(MISSING));
@@ -39,26 +39,32 @@ pub(super) fn render<'a>(template: &str, value: impl Fn(&str) -> Option<&'a str>
     Rendered::Text(text)
 }
 
-/// The values with which a template gives a text, by name; none when it does with none, or with more than one set of them.
-pub(super) fn values<'a>(template: &'a str, text: &'a str) -> Option<BTreeMap<&'a str, &'a str>> {
+/// Returns the parameter values for which `template` renders to `text`. Returns `None` if there are
+/// none or they are ambiguous.
+pub(super) fn extract_values<'a>(
+    template: &'a str,
+    text: &'a str,
+) -> Option<BTreeMap<&'a str, &'a str>> {
     let (first, mut rest) = template.split_once("{{").unwrap_or((template, ""));
     let mut text = text.strip_prefix(first)?;
     let mut values = BTreeMap::new();
     while !rest.is_empty() {
         let (name, after) = rest.split_once("}}")?;
         let name = name.trim().strip_prefix('.').filter(|name| is_name(name))?;
-        let (between, next) = after.split_once("{{").unwrap_or((after, ""));
+        let (separator, next) = after.split_once("{{").unwrap_or((after, ""));
         let value = if next.is_empty() {
-            std::mem::take(&mut text).strip_suffix(between)?
+            std::mem::take(&mut text).strip_suffix(separator)?
         } else {
-            // What is between two values may be in one of them, too.
-            let (value, left) = text.split_once(between).filter(|_| !between.is_empty())?;
+            // The separator may also occur inside a value, which would be ambiguous.
+            let (value, remaining) = text
+                .split_once(separator)
+                .filter(|_| !separator.is_empty())?;
             let texts = next.split("{{").filter_map(|part| part.split_once("}}"));
-            let again: usize = texts.map(|(_, text)| text.matches(between).count()).sum();
-            if left.matches(between).count() != again {
+            let expected: usize = texts.map(|(_, text)| text.matches(separator).count()).sum();
+            if remaining.matches(separator).count() != expected {
                 return None;
             }
-            text = left;
+            text = remaining;
             value
         };
         if *values.entry(name).or_insert(value) != value {
@@ -69,7 +75,7 @@ pub(super) fn values<'a>(template: &'a str, text: &'a str) -> Option<BTreeMap<&'
     text.is_empty().then_some(values)
 }
 
-/// Letters and digits.
+/// Returns whether `text` is a valid parameter name (ASCII letters and digits).
 pub(super) fn is_name(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric())
 }
@@ -85,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_replaced() {
+    fn parameters_are_substituted() {
         for (template, text) in [
             ("{{.service}}.mesh", "dummy.mesh"),
             ("{{ .service }}.{{.port}}", "dummy.dummy"),
@@ -102,9 +108,9 @@ mod tests {
     }
 
     #[test]
-    fn values_are_found_again_where_only_one_fits() {
+    fn values_are_extracted_only_if_unambiguous() {
         let found = |template, text| {
-            let values = values(template, text)?;
+            let values = extract_values(template, text)?;
             let texts = values.iter().map(|(name, value)| format!("{name}={value}"));
             Some(texts.collect::<Vec<_>>().join(" "))
         };
@@ -131,17 +137,17 @@ mod tests {
     }
 
     #[test]
-    fn other_actions_are_unknown_and_half_ones_broken() {
+    fn other_actions_are_unsupported_and_incomplete_ones_invalid() {
         for template in [
             "{{.service | lower}}",
             "{{- .service}}",
             "{{if .a}}x{{end}}",
         ] {
-            assert_eq!(rendered(template), Rendered::Unknown, "{template}");
+            assert_eq!(rendered(template), Rendered::Unsupported, "{template}");
         }
         for template in ["{{.service", "{{}}"] {
             assert!(
-                matches!(rendered(template), Rendered::Broken(_)),
+                matches!(rendered(template), Rendered::Invalid(_)),
                 "{template}"
             );
         }

@@ -1,4 +1,4 @@
-//! Rules of policies §4.13.
+//! Tests the rules of policies §4.13.
 
 use crate::kinds::HostnameError;
 use crate::kinds::test_util::{kuma, kuma_fields, strict};
@@ -10,7 +10,7 @@ fn conf(conf: &str) -> String {
 const SERVICE: &str = "{name: service, tagKey: kuma.io/service}";
 
 #[test]
-fn templates_of_declared_parameters_are_valid() {
+fn templates_with_declared_parameters_are_valid() {
     for (host, port) in [
         ("'{{.service}}.mesh'", "'80'"),
         ("'{{.service}}.{{.v}}.mesh'", "'{{.v}}'"),
@@ -25,7 +25,7 @@ fn templates_of_declared_parameters_are_valid() {
 }
 
 #[test]
-fn missing_and_wrong_parts_are_named() {
+fn missing_and_invalid_fields_are_reported() {
     assert_eq!(kuma(&conf("")), ["conf: cannot be empty"]);
     assert_eq!(
         kuma_fields(&conf("conf: {}")),
@@ -78,7 +78,7 @@ fn missing_and_wrong_parts_are_named() {
 }
 
 #[test]
-fn a_name_is_made_of_the_tags_that_its_parameters_are() {
+fn hostname_is_generated_from_parameter_tags() {
     use torii_proto::kuma::mesh::v1alpha1::Selector;
     use torii_proto::kuma::mesh::v1alpha1::virtual_outbound::Conf;
     use torii_proto::kuma::mesh::v1alpha1::virtual_outbound::conf::TemplateParameter;
@@ -116,17 +116,20 @@ fn a_name_is_made_of_the_tags_that_its_parameters_are() {
         ("port", "81"),
         ("team", "a"),
     ]);
-    let (_, given) = VirtualOutbound::name(&spec, &instance).unwrap();
-    let given = given.unwrap();
-    assert_eq!((given.host.as_str(), given.port), ("v1.web.virtual", 81));
-    let mut named = instance;
-    named.remove("team");
-    assert_eq!(given.tags, named);
-    // Without the tag of a parameter there is no name.
+    let (_, generated) = VirtualOutbound::generate_hostname(&spec, &instance).unwrap();
+    let generated = generated.unwrap();
+    assert_eq!(
+        (generated.host.as_str(), generated.port),
+        ("v1.web.virtual", 81)
+    );
+    let mut expected_tags = instance;
+    expected_tags.remove("team");
+    assert_eq!(generated.tags, expected_tags);
+    // No hostname is generated if a parameter's tag is missing.
     let plain = tags(&[("kuma.io/service", "web"), ("port", "81")]);
-    let (_, none) = VirtualOutbound::name(&spec, &plain).unwrap();
-    assert_eq!(none, Err(HostnameError::NoTag("version".to_owned())));
-    // What Kuma may know, and what is no port.
+    let (_, result) = VirtualOutbound::generate_hostname(&spec, &plain).unwrap();
+    assert_eq!(result, Err(HostnameError::NoTag("version".to_owned())));
+    // An unsupported template and an invalid port.
     for (host, port, reason) in [
         (
             "{{.service | lower}}",
@@ -138,17 +141,23 @@ fn a_name_is_made_of_the_tags_that_its_parameters_are() {
         let mut other = spec.clone();
         let conf = other.conf.as_mut().unwrap();
         (conf.host, conf.port) = (host.to_owned(), port.to_owned());
-        let (_, none) = VirtualOutbound::name(&other, &plain).unwrap();
-        assert_eq!(none, Err(reason));
+        let (_, result) = VirtualOutbound::generate_hostname(&other, &plain).unwrap();
+        assert_eq!(result, Err(reason));
     }
 }
 
 #[test]
-fn a_parameter_that_is_not_declared_is_named() {
+fn undeclared_parameter_is_reported() {
     let yaml = conf(&format!(
         "conf: {{host: '{{{{.nope}}}}.mesh', port: '{{{{.port}}}}', parameters: [{SERVICE}]}}"
     ));
-    let told = kuma(&yaml);
-    assert!(told[0].starts_with("conf.host: uses {{.nope}}"), "{told:?}");
-    assert!(told[1].starts_with("conf.port: uses {{.port}}"), "{told:?}");
+    let violations = kuma(&yaml);
+    assert!(
+        violations[0].starts_with("conf.host: uses {{.nope}}"),
+        "{violations:?}"
+    );
+    assert!(
+        violations[1].starts_with("conf.port: uses {{.port}}"),
+        "{violations:?}"
+    );
 }

@@ -1,4 +1,4 @@
-//! Kuma's rules for a VirtualOutbound (policies §4.13).
+//! Kuma's validation rules for a VirtualOutbound (policies §4.13).
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
@@ -38,23 +38,24 @@ fn check_conf(conf: &Conf, violations: &mut Violations) {
     check_template(
         "conf.host",
         &conf.host,
-        tried(&conf.host, &names, "dummy"),
+        render_sample(&conf.host, &names, "dummy"),
         |text| is_host(text) && !is_ip(text),
-        "must be a DNS name once its tags are filled in",
+        "must render to a DNS name",
         violations,
     );
     check_template(
         "conf.port",
         &conf.port,
-        tried(&conf.port, &names, "1"),
+        render_sample(&conf.port, &names, "1"),
         |text| text.parse().is_ok_and(port_in_range),
-        "must be a port from 1 to 65535 once its tags are filled in",
+        "must render to a port from 1 to 65535",
         violations,
     );
 }
 
-/// The template with this value for each of the parameters. One that uses any other is broken.
-fn tried(template: &str, parameters: &BTreeSet<&str>, value: &str) -> Rendered {
+/// Renders the template with `value` for every parameter. Using an undeclared parameter makes it
+/// invalid.
+fn render_sample(template: &str, parameters: &BTreeSet<&str>, value: &str) -> Rendered {
     let undeclared = OnceCell::new();
     let rendered = template::render(template, |name| {
         if !parameters.contains(name) {
@@ -63,8 +64,8 @@ fn tried(template: &str, parameters: &BTreeSet<&str>, value: &str) -> Rendered {
         Some(value)
     });
     match (rendered, undeclared.get()) {
-        (Rendered::Text(_), Some(name)) => Rendered::Broken(format!(
-            "uses {{{{.{name}}}}}, but conf.parameters has none of that name: declare it there"
+        (Rendered::Text(_), Some(name)) => Rendered::Invalid(format!(
+            "uses {{{{.{name}}}}}, which is not declared: add it to conf.parameters"
         )),
         (rendered, _) => rendered,
     }
@@ -111,16 +112,16 @@ fn check_template(
     field: &str,
     template: &str,
     rendered: Rendered,
-    good: impl Fn(&str) -> bool,
+    is_valid: impl Fn(&str) -> bool,
     reason: &str,
     violations: &mut Violations,
 ) {
     match rendered {
         _ if template.is_empty() => violations.add(field, CANNOT_BE_EMPTY),
-        Rendered::Text(text) if !good(&text) => {
-            violations.add(field, format!("{reason}, and is {text:?}"));
+        Rendered::Text(text) if !is_valid(&text) => {
+            violations.add(field, format!("{reason}, but renders to {text:?}"));
         }
-        Rendered::Text(_) | Rendered::Unknown => {}
-        Rendered::Broken(reason) => violations.add(field, reason),
+        Rendered::Text(_) | Rendered::Unsupported => {}
+        Rendered::Invalid(reason) => violations.add(field, reason),
     }
 }

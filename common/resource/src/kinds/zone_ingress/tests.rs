@@ -1,4 +1,4 @@
-//! Rules of resources §3.6.
+//! Tests the rules of resources §3.6.
 
 use crate::kinds::test_util::{kuma, kuma_fields, strict_fields};
 
@@ -9,7 +9,7 @@ fn ingress(networking: &str) -> String {
 }
 
 #[test]
-fn an_ingress_with_or_without_an_advertised_address_is_valid() {
+fn ingress_is_valid_with_or_without_advertised_address() {
     for good in [
         "address: 10.0.0.1, port: 10001",
         "address: ingress.internal, port: 10001, advertisedAddress: 203.0.113.7, advertisedPort: 443, admin: {port: 9901}",
@@ -22,7 +22,7 @@ fn an_ingress_with_or_without_an_advertised_address_is_valid() {
 }
 
 #[test]
-fn wrong_parts_are_named_as_kuma_names_them() {
+fn invalid_fields_are_reported_with_kuma_paths() {
     let cases: &[(&str, &[&str])] = &[
         ("", &["networking.port"]),
         ("address: 0.0.0.0, port: 1", &["networking.address.address"]),
@@ -65,27 +65,27 @@ fn wrong_parts_are_named_as_kuma_names_them() {
 }
 
 #[test]
-fn an_ingress_without_an_address_is_refused_at_the_door_only() {
+fn missing_address_fails_only_strict_validation() {
     let yaml = ingress("port: 1");
     assert_eq!(kuma(&yaml), NONE);
     assert_eq!(strict_fields(&yaml), ["networking.address"]);
 }
 
 #[test]
-fn an_ingress_tells_others_an_address_that_leads_to_it() {
-    let told = |own: &str, told: &str| {
+fn advertised_address_must_be_reachable() {
+    let check = |address: &str, advertised: &str| {
         strict_fields(&ingress(&format!(
-            "address: '{own}', port: 1, advertisedAddress: '{told}', advertisedPort: 1"
+            "address: '{address}', port: 1, advertisedAddress: '{advertised}', advertisedPort: 1"
         )))
     };
-    for (own, good) in [
+    for (address, good) in [
         ("10.0.0.1", "203.0.113.7"),
         ("10.0.0.1", "ingress.example.com"),
         ("127.0.1.1", "127.0.1.1"),
         ("fd00::1", "fd00::1"),
         ("240.10.0.7", "240.10.0.8"),
     ] {
-        assert_eq!(told(own, good), NONE, "{good}");
+        assert_eq!(check(address, good), NONE, "{good}");
     }
     for bad in [
         "127.0.0.1",
@@ -97,7 +97,7 @@ fn an_ingress_tells_others_an_address_that_leads_to_it() {
         "240.1.2.3",
     ] {
         assert_eq!(
-            told("10.0.0.1", bad),
+            check("10.0.0.1", bad),
             ["networking.advertisedAddress"],
             "{bad}"
         );

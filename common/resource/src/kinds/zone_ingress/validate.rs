@@ -1,9 +1,10 @@
-//! Kuma's rules for a ZoneIngress (resources §3.6). Paths as there: `address.address` and `availableService` are Kuma's.
+//! Kuma's validation rules for a ZoneIngress (resources §3.6). The field paths, including
+//! `address.address` and `availableService`, match Kuma's.
 
 use torii_proto::kuma::mesh::v1alpha1::ZoneIngress as Spec;
 use torii_proto::kuma::mesh::v1alpha1::zone_ingress::Networking;
 
-use crate::validation::{TagRules, check_admin_port, check_tags, optional_address, port};
+use crate::validation::{TagRules, check_admin_port, check_optional_address, check_tags, port};
 use crate::violation::Violations;
 
 pub(super) fn check(spec: &Spec) -> Violations {
@@ -40,8 +41,8 @@ fn check_networking(networking: &Networking, violations: &mut Violations) {
             "has to be defined with advertisedAddress",
         );
     }
-    optional_address("networking.address", &networking.address, violations);
-    optional_address(
+    check_optional_address("networking.address", &networking.address, violations);
+    check_optional_address(
         "networking.advertisedAddress",
         &networking.advertised_address,
         violations,

@@ -1,4 +1,4 @@
-//! A spec of each source/destination policy with every field set, as JSON.
+//! JSON specs of every source/destination policy, with every field set.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,10 +9,10 @@ use torii_resource::ParsedResource;
 use torii_resource::format::{spec, universal};
 use torii_resource::registry;
 
-/// The examples of the repository, by path.
-pub(crate) fn of_repository() -> BTreeMap<PathBuf, ParsedResource> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/examples/policies");
-    let files = std::fs::read_dir(folder).unwrap();
+/// Returns the repository's policy examples, by path.
+pub(crate) fn repository_examples() -> BTreeMap<PathBuf, ParsedResource> {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/examples/policies");
+    let files = std::fs::read_dir(dir).unwrap();
     let examples = files.map(|file| {
         let path = file.unwrap().path();
         let text = std::fs::read_to_string(&path).unwrap();
@@ -23,7 +23,7 @@ pub(crate) fn of_repository() -> BTreeMap<PathBuf, ParsedResource> {
     examples.collect()
 }
 
-/// Kuma's.
+/// Kuma's source/destination policy kinds.
 pub(crate) const KINDS: [&str; 13] = [
     "CircuitBreaker",
     "ExternalService",
@@ -61,7 +61,7 @@ pub(crate) fn example(kind: &str) -> Value {
         "TrafficRoute" => traffic_route(),
         "VirtualOutbound" => json!({"host": "{{.service}}.mesh", "port": "{{.port}}",
             "parameters": [{"name": "service", "tagKey": "kuma.io/service"}, {"name": "port"}]}),
-        other => return written(other),
+        other => return repository_spec(other),
     };
     let selectors = json!([{"match": {"kuma.io/service": "edge", "b": "1", "a": "*"}}, {}]);
     let mut spec = match kind {
@@ -74,12 +74,12 @@ pub(crate) fn example(kind: &str) -> Value {
     spec
 }
 
-/// Spec of the repository's example of a kind.
-fn written(kind: &str) -> Value {
-    let examples = of_repository();
+/// Returns the spec of the repository's example for a kind.
+fn repository_spec(kind: &str) -> Value {
+    let examples = repository_examples();
     let mut examples = examples.values();
     let example = examples
-        .find(|one| one.key.kind.as_str() == kind)
+        .find(|resource| resource.key.kind.as_str() == kind)
         .unwrap_or_else(|| panic!("{kind} has no example in deploy/examples/policies"));
     let entry = registry::by_name(kind).unwrap();
     Value::Object(spec::fields(entry, &example.spec).unwrap())

@@ -18,22 +18,22 @@ fn node(id: u64) -> Node {
 }
 
 #[test]
-fn the_one_that_stands_alone_is_named() {
+fn minority_node_is_reported() {
     let [a, b, c] = [1, 2, 3].map(node);
-    let named = |b_same, c_same| -> Vec<u64> {
-        let differing = differing(Some(&a), &[(&b, b_same), (&c, c_same)]);
-        differing.iter().map(|node| node.id).collect()
+    let reported = |b_same, c_same| -> Vec<u64> {
+        let inconsistent = inconsistent_nodes(Some(&a), &[(&b, b_same), (&c, c_same)]);
+        inconsistent.iter().map(|node| node.id).collect()
     };
-    assert!(named(true, true).is_empty());
-    assert_eq!(named(true, false), [3]);
-    assert_eq!(named(false, false), [1]);
+    assert!(reported(true, true).is_empty());
+    assert_eq!(reported(true, false), [3]);
+    assert_eq!(reported(false, false), [1]);
 }
 
 #[test]
-fn of_two_it_is_the_one_that_does_not_lead() {
+fn follower_is_reported_on_tie() {
     let [a, b] = [1, 2].map(node);
-    let named = differing(Some(&a), &[(&b, false)]);
-    assert_eq!(named, std::slice::from_ref(&b));
+    let reported = inconsistent_nodes(Some(&a), &[(&b, false)]);
+    assert_eq!(reported, std::slice::from_ref(&b));
 }
 
 fn view(epoch: u64) -> View {
@@ -44,50 +44,53 @@ fn view(epoch: u64) -> View {
     })
 }
 
-/// Node 2 has what node 1 has, node 3 has not.
-struct Others;
+/// Fake peers: node 2 matches node 1, and node 3 does not.
+struct FakePeers;
 
-impl Messages for Others {
+impl Messages for FakePeers {
     fn call(&self, peer: &Member, call: PeerRpc) -> CallFuture {
         assert!(matches!(call, PeerRpc::Digest(_)));
-        let answer = Some((Revision(5), view(peer.id / 3).digest()));
-        let answer = codec::encode(&answer).unwrap();
-        Box::pin(async move { Ok(answer) })
+        let response = Some((Revision(5), view(peer.id / 3).digest()));
+        let response = codec::encode(&response).unwrap();
+        Box::pin(async move { Ok(response) })
     }
 }
 
 #[tokio::test]
-async fn a_leader_finds_the_replica_that_differs_and_says_so() {
-    let feed = WatchHub::new(RetentionLimits {
+async fn leader_detects_and_reports_inconsistent_replica() {
+    let watch_hub = WatchHub::new(RetentionLimits {
         batches: 1,
         bytes: 1,
         age: None,
     });
-    feed.publish(view(0), Vec::new());
+    watch_hub.publish(view(0), Vec::new());
     let members = Membership {
         nodes: [1, 2, 3].map(node).into(),
         leader: Some(1),
         term: 1,
         this: 1,
     };
-    let (end, ends) = watch::channel(StopReason::Running);
-    let (differing, mut seen) = watch::channel(Vec::new());
-    let comparison = ConsistencyCheck {
-        feed,
+    let (stop_tx, stop_rx) = watch::channel(StopReason::Running);
+    let (inconsistent, mut inconsistent_rx) = watch::channel(Vec::new());
+    let check = ConsistencyCheck {
+        watch_hub,
         peers: Arc::new(Peers::new(
-            Some(PeerTransport::messages(Others)),
+            Some(PeerTransport::messages(FakePeers)),
             Vec::new(),
             &RaftTimeouts::default(),
         )),
         members: watch::channel(members).1,
-        end: ends,
-        every: Duration::from_millis(1),
-        differing,
+        stop_reason: stop_rx,
+        interval: Duration::from_millis(1),
+        inconsistent,
     };
-    let running = tokio::spawn(comparison.run());
-    let named = seen.wait_for(|nodes| !nodes.is_empty()).await.unwrap();
-    assert_eq!(*named, [node(3)]);
-    drop(named);
-    end.send_replace(StopReason::Asked);
+    let running = tokio::spawn(check.run());
+    let reported = inconsistent_rx
+        .wait_for(|nodes| !nodes.is_empty())
+        .await
+        .unwrap();
+    assert_eq!(*reported, [node(3)]);
+    drop(reported);
+    stop_tx.send_replace(StopReason::Shutdown);
     running.await.unwrap();
 }

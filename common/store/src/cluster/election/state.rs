@@ -1,4 +1,4 @@
-//! PURE: what a node makes of where it stands.
+//! Election decisions, computed from a snapshot of the node's Raft state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,113 +10,130 @@ use crate::config::RaftTimeouts;
 use crate::raft::log::LogReader;
 use crate::raft::types::{LogId, Peer, Raft, Vote};
 
-/// Longest election time-outs after which a leader without a majority's answer asks who is there.
-const UNANSWERED: u32 = 2;
+/// A leader checks its quorum after this many maximum election timeouts without a quorum response.
+const CHECK_QUORUM_TIMEOUTS: u32 = 2;
 
-/// Election state of a node in the present term.
+/// Election state of a node in the current term.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ElectionState {
-    /// The vote that it goes by.
+    /// The node's current vote.
     pub(super) vote: Vote,
-    /// Time at which it last heard from the one that the vote is for; for a leader, at which it was elected. `None`: not since
-    /// the node was started.
-    pub(super) heard: Option<Instant>,
-    /// The end of its log.
-    pub(super) last: Option<LogId>,
-    /// Whether it leads.
-    pub(super) leads: bool,
-    /// Voters; several sets while the membership changes.
+    /// Time of the last contact with the node voted for, or the election time on a leader. `None`
+    /// if there has been none since startup.
+    pub(super) last_contact: Option<Instant>,
+    /// Last log id.
+    pub(super) last_log_id: Option<LogId>,
+    /// Whether this node is the leader.
+    pub(super) is_leader: bool,
+    /// Voter sets. There are several during joint consensus.
     pub(super) voters: Vec<BTreeSet<u64>>,
     /// Names and addresses of the voters.
     pub(super) nodes: BTreeMap<u64, Peer>,
 }
 
-/// Next step of a node in elections.
+/// Next election step for a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ElectionAction {
-    /// Nothing before that.
-    Rest(Instant),
-    /// Ask who would vote for this node, and stand for election if a majority would.
+    /// Do nothing until this time.
+    Wait(Instant),
+    /// Run a pre-vote, and campaign if a quorum grants it.
     Campaign,
-    /// Ask who is there: no majority has answered this leader for long.
+    /// Probe the peers, because no quorum has responded to this leader for a long time.
     CheckQuorum,
 }
 
 impl ElectionState {
-    /// Reads the present stance of this node; `None` when Raft has stopped.
-    pub(crate) async fn of(raft: &Raft, log: &LogReader) -> Option<Self> {
-        let (_, last) = log.end();
-        let stance = raft.with_raft_state(move |state| {
+    /// Reads this node's current election state. Returns `None` if Raft has stopped.
+    pub(crate) async fn read(raft: &Raft, log: &LogReader) -> Option<Self> {
+        let (_, last) = log.vote_and_last_log_id();
+        let election_state = raft.with_raft_state(move |state| {
             let membership = state.membership_state.effective().membership();
             let nodes = membership.voter_ids();
             let nodes = nodes.filter_map(|id| Some((id, membership.get_node(&id)?.clone())));
             Self {
                 vote: *state.vote_ref(),
-                heard: state.vote_last_modified(),
-                last,
-                leads: state.server_state == ServerState::Leader,
+                last_contact: state.vote_last_modified(),
+                last_log_id: last,
+                is_leader: state.server_state == ServerState::Leader,
                 voters: membership.get_joint_config().clone(),
                 nodes: nodes.collect(),
             }
         });
-        stance.await.ok()
+        election_state.await.ok()
     }
 
-    /// Whether this node would vote for one whose log ends there. `lease` is how long a leader counts as alive.
-    pub(crate) fn favours(&self, last: Option<LogId>, lease: Duration, now: Instant) -> bool {
-        !self.leads && !self.is_led(lease, now) && last >= self.last
+    /// Returns whether this node would vote for a candidate whose log ends at `last`. `lease` is
+    /// how long a leader is presumed alive.
+    pub(crate) fn grants_pre_vote(
+        &self,
+        last: Option<LogId>,
+        lease: Duration,
+        now: Instant,
+    ) -> bool {
+        !self.is_leader && !self.has_live_leader(lease, now) && last >= self.last_log_id
     }
 
-    /// Whether this node has heard from a leader within the lease.
-    pub(super) fn is_led(&self, lease: Duration, now: Instant) -> bool {
-        self.vote.committed && self.heard.is_some_and(|heard| now <= heard + lease)
+    /// Returns whether a leader has contacted this node within the lease.
+    pub(super) fn has_live_leader(&self, lease: Duration, now: Instant) -> bool {
+        self.vote.committed
+            && self
+                .last_contact
+                .is_some_and(|last_contact| now <= last_contact + lease)
     }
 
-    /// The vote that this node goes by.
+    /// Returns the node's current vote.
     pub(crate) fn vote(&self) -> Vote {
         self.vote
     }
 
-    /// Names and addresses of the voters.
+    /// Returns the names and addresses of the voters.
     pub(crate) fn nodes(self) -> BTreeMap<u64, Peer> {
         self.nodes
     }
 
-    /// Decides on the duty of a follower that last stood, or was started, `since`, and has drawn `pause` for this time.
-    pub(super) fn follow(
+    /// Returns a follower's next action. `since` is when it last campaigned or started, and
+    /// `timeout` is its randomized election timeout for this round.
+    pub(super) fn follower_action(
         &self,
         this: u64,
-        timing: &RaftTimeouts,
-        (since, pause): (Instant, Duration),
+        timeouts: &RaftTimeouts,
+        (since, timeout): (Instant, Duration),
         now: Instant,
     ) -> ElectionAction {
         if !self.nodes.contains_key(&this) {
-            return ElectionAction::Rest(now + timing.election_max);
+            return ElectionAction::Wait(now + timeouts.election_max);
         }
         let lease = if self.vote.committed {
-            timing.election_max
+            timeouts.election_max
         } else {
             Duration::ZERO
         };
-        let heard = self.heard.map_or(since, |heard| heard + lease);
-        due(heard.max(since) + pause, now, ElectionAction::Campaign)
+        let last_contact = self
+            .last_contact
+            .map_or(since, |last_contact| last_contact + lease);
+        action_at(
+            last_contact.max(since) + timeout,
+            now,
+            ElectionAction::Campaign,
+        )
     }
 
-    /// Decides on the duty of a leader that a majority answered last at `answered`, or that has asked at that time who is
-    /// there.
-    pub(super) fn lead(
+    /// Returns a leader's next action. `last_ack` is the time of the last quorum response or the
+    /// last quorum check.
+    pub(super) fn leader_action(
         &self,
-        timing: &RaftTimeouts,
-        answered: Option<Instant>,
+        timeouts: &RaftTimeouts,
+        last_ack: Option<Instant>,
         now: Instant,
     ) -> ElectionAction {
-        let answered = answered.max(self.heard).unwrap_or(now);
-        let end = answered + timing.election_max * UNANSWERED;
-        due(end, now, ElectionAction::CheckQuorum)
+        let last_ack = last_ack.max(self.last_contact).unwrap_or(now);
+        let deadline = last_ack + timeouts.election_max * CHECK_QUORUM_TIMEOUTS;
+        action_at(deadline, now, ElectionAction::CheckQuorum)
     }
 
-    /// The smallest vote that is not this node's: with it a leader leads no more, and follows whoever is elected next.
-    pub(super) fn given_up(&self) -> Vote {
+    /// Returns the smallest vote greater than this leader's own. Adopting it makes the leader step
+    /// down and follow the next elected leader.
+    pub(super) fn step_down_vote(&self) -> Vote {
         let elected = self.vote.leader_id;
         match elected.node_id.checked_add(1) {
             Some(next) => Vote::new(elected.term, next),
@@ -125,10 +142,10 @@ impl ElectionState {
     }
 }
 
-fn due(at: Instant, now: Instant, duty: ElectionAction) -> ElectionAction {
-    if now < at {
-        ElectionAction::Rest(at)
+fn action_at(deadline: Instant, now: Instant, action: ElectionAction) -> ElectionAction {
+    if now < deadline {
+        ElectionAction::Wait(deadline)
     } else {
-        duty
+        action
     }
 }

@@ -1,4 +1,4 @@
-//! Watches over a node's part in elections, as long as the node runs.
+//! Background task that drives pre-vote and check quorum for the lifetime of the node.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::cluster::election::state::ElectionAction;
 use crate::cluster::election::{ElectionState, PreVoteResponse, adopt_vote};
 use crate::cluster::peer::client::Peers;
 use crate::cluster::peer::rpc::PeerRpc;
-use crate::cluster::status::lose;
+use crate::cluster::status::set_lost_leader;
 use crate::config::RaftTimeouts;
 use crate::disk::codec;
 use crate::raft::log::LogReader;
@@ -20,84 +20,91 @@ use crate::raft::quorum::majority;
 use crate::raft::runtime::random;
 use crate::raft::types::{Raft, Vote};
 
-/// Elections as one node takes part in them: pre-vote and check quorum.
+/// Runs pre-vote and check quorum for one node.
 pub(crate) struct Elections {
     pub(crate) this: u64,
     pub(crate) raft: Raft,
     pub(crate) log: LogReader,
     pub(crate) peers: Arc<Peers>,
-    /// The vote whose leader this node has not heard from for long.
-    pub(crate) lost: watch::Sender<Option<Vote>>,
-    pub(crate) timing: RaftTimeouts,
+    /// Vote of the leader that this node has lost contact with, if any.
+    pub(crate) lost_leader: watch::Sender<Option<Vote>>,
+    pub(crate) timeouts: RaftTimeouts,
 }
 
 impl Elections {
-    /// Runs until Raft has stopped. To be started when the node may do everything.
+    /// Runs until Raft stops. Must be started only once the node is allowed to vote and campaign.
     pub(crate) async fn run(self) {
-        let (mut since, mut pause) = (Instant::now(), self.pause());
-        while let Some(stance) = ElectionState::of(&self.raft, &self.log).await {
+        let (mut since, mut timeout) = (Instant::now(), self.random_timeout());
+        while let Some(state) = ElectionState::read(&self.raft, &self.log).await {
             let now = Instant::now();
-            if stance.is_led(self.timing.election_max, now) {
-                lose(&self.lost, None);
+            if state.has_live_leader(self.timeouts.election_max, now) {
+                set_lost_leader(&self.lost_leader, None);
             }
-            let duty = if stance.leads {
-                stance.lead(&self.timing, self.answered(now).max(Some(since)), now)
+            let action = if state.is_leader {
+                state.leader_action(
+                    &self.timeouts,
+                    self.last_quorum_ack(now).max(Some(since)),
+                    now,
+                )
             } else {
-                stance.follow(self.this, &self.timing, (since, pause), now)
+                state.follower_action(self.this, &self.timeouts, (since, timeout), now)
             };
-            match duty {
-                ElectionAction::Rest(until) => {
+            match action {
+                ElectionAction::Wait(until) => {
                     sleep_until(until).await;
                     continue;
                 }
                 ElectionAction::Campaign => {
-                    self.campaign(&stance).await;
-                    // When it was in vain the leader may be alive, but not for this node: it may have been removed.
-                    lose(&self.lost, Some(stance.vote));
+                    self.campaign(&state).await;
+                    // If the campaign failed, the leader may be alive but not contacting this node,
+                    // which may have been removed.
+                    set_lost_leader(&self.lost_leader, Some(state.vote));
                 }
-                ElectionAction::CheckQuorum => self.check_quorum(&stance).await,
+                ElectionAction::CheckQuorum => self.check_quorum(&state).await,
             }
-            (since, pause) = (Instant::now(), self.pause());
+            (since, timeout) = (Instant::now(), self.random_timeout());
         }
     }
 
-    /// A random election time-out: two nodes should not stand at the same time.
-    fn pause(&self) -> Duration {
+    /// Returns a random election timeout, so that two nodes rarely campaign at the same time.
+    fn random_timeout(&self) -> Duration {
         let RaftTimeouts {
             election_min,
             election_max,
             ..
-        } = self.timing;
-        let share = f64::from(u16::from_le_bytes(random())) / f64::from(u16::MAX);
-        election_min + (election_max - election_min).mul_f64(share)
+        } = self.timeouts;
+        let fraction = f64::from(u16::from_le_bytes(random())) / f64::from(u16::MAX);
+        election_min + (election_max - election_min).mul_f64(fraction)
     }
 
-    /// Returns when a majority last answered this leader. It may have been a little earlier: openraft looks now and then.
-    fn answered(&self, now: Instant) -> Option<Instant> {
-        let silence = self.raft.data_metrics().borrow().millis_since_quorum_ack;
-        silence.and_then(|millis| now.checked_sub(Duration::from_millis(millis)))
+    /// Returns when a quorum last responded to this leader. The actual time may be slightly
+    /// earlier, because openraft updates its metrics periodically.
+    fn last_quorum_ack(&self, now: Instant) -> Option<Instant> {
+        let elapsed = self.raft.data_metrics().borrow().millis_since_quorum_ack;
+        elapsed.and_then(|millis| now.checked_sub(Duration::from_millis(millis)))
     }
 
-    /// Campaigns if a majority would vote for this node.
-    async fn campaign(&self, stance: &ElectionState) {
-        let Ok(question) = codec::encode(&stance.last) else {
+    /// Campaigns if a quorum grants the pre-vote.
+    async fn campaign(&self, state: &ElectionState) {
+        let Ok(request) = codec::encode(&state.last_log_id) else {
             return;
         };
-        let call = PeerRpc::PreVote(question.into());
+        let call = PeerRpc::PreVote(request.into());
         let won = |responses: &BTreeMap<u64, PreVoteResponse>| {
             let granted = |id| responses.get(&id).is_some_and(|response| response.granted);
-            majority(&stance.voters, |id| id == self.this || granted(id))
+            majority(&state.voters, |id| id == self.this || granted(id))
         };
-        let responses = self.ask(stance, &call, won).await;
+        let responses = self.broadcast(state, &call, won).await;
         if !won(&responses) {
             return;
         }
-        match ElectionState::of(&self.raft, &self.log).await {
-            // Nobody was heard of in the meantime.
-            Some(now) if now.vote == stance.vote && now.heard == stance.heard => {}
+        match ElectionState::read(&self.raft, &self.log).await {
+            // Proceed only if no leader or candidate made contact in the meantime.
+            Some(current)
+                if current.vote == state.vote && current.last_contact == state.last_contact => {}
             _ => return,
         }
-        let next = Vote::new(stance.vote.leader_id.term + 1, self.this);
+        let next = Vote::new(state.vote.leader_id.term + 1, self.this);
         let votes = responses.values().map(|response| response.vote.leader_id);
         if let Some(greater) = votes.max().filter(|vote| *vote > next.leader_id) {
             let vote = Vote::new(greater.term, greater.node_id);
@@ -108,31 +115,36 @@ impl Elections {
         }
     }
 
-    /// Steps down if no majority is there.
-    async fn check_quorum(&self, stance: &ElectionState) {
-        let enough = |there: &BTreeMap<u64, ()>| {
-            majority(&stance.voters, |id| {
-                id == self.this || there.contains_key(&id)
+    /// Steps down if no quorum responds.
+    async fn check_quorum(&self, state: &ElectionState) {
+        let has_quorum = |reachable: &BTreeMap<u64, ()>| {
+            majority(&state.voters, |id| {
+                id == self.this || reachable.contains_key(&id)
             })
         };
-        let there = self.ask(stance, &PeerRpc::Presence, enough).await;
-        if enough(&there) {
+        let reachable = self.broadcast(state, &PeerRpc::Ping, has_quorum).await;
+        if has_quorum(&reachable) {
             return;
         }
-        let term = stance.vote.leader_id.term;
-        tracing::warn!(term, "no majority answers: this node leads no more");
-        adopt_vote(&self.raft, stance.given_up()).await;
+        let term = state.vote.leader_id.term;
+        tracing::warn!(
+            term,
+            "lost contact with the quorum; stepping down as leader"
+        );
+        adopt_vote(&self.raft, state.step_down_vote()).await;
     }
 
-    /// Asks all other voters.
-    async fn ask<T: DeserializeOwned>(
+    /// Sends `call` to all other voters.
+    async fn broadcast<T: DeserializeOwned>(
         &self,
-        stance: &ElectionState,
+        state: &ElectionState,
         call: &PeerRpc,
-        enough: impl Fn(&BTreeMap<u64, T>) -> bool,
+        has_quorum: impl Fn(&BTreeMap<u64, T>) -> bool,
     ) -> BTreeMap<u64, T> {
-        let others = stance.nodes.iter().filter(|(id, _)| **id != self.this);
-        let patience = self.timing.election_max;
-        self.peers.ask(others, call, patience, enough).await
+        let others = state.nodes.iter().filter(|(id, _)| **id != self.this);
+        let timeout = self.timeouts.election_max;
+        self.peers
+            .broadcast(others, call, timeout, has_quorum)
+            .await
     }
 }

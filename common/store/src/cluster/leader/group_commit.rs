@@ -1,6 +1,8 @@
-//! Group commit at the leader: commands that arrive while an entry of the log is under way share the next one.
+//! Group commit on the leader: commands that arrive while a log entry is in flight share the next
+//! entry.
 //!
-//! Each command keeps its own answer. An entry's cost, from its encoding to its place in every log, is shared.
+//! Each command gets its own result, but the cost of encoding, replicating and storing the entry is
+//! shared.
 
 use std::time::Duration;
 
@@ -8,164 +10,181 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::cluster::leader::{Proposed, propose, uncommitted};
+use crate::cluster::leader::{ProposeResult, commit_timed_out, propose};
 use crate::config::StoreConfig;
 use crate::env::DiskReserve;
-use crate::raft::types::{Raft, Sealed};
+use crate::raft::types::{EncryptedCommand, Raft};
 use crate::supervisor::StoreSupervisor;
 
-/// Bytes of commands in one entry; a single larger command travels alone. Below what a leader's log takes early.
-const BYTES: usize = 96 << 10;
-/// Entries under way, at most. A second one starts only when it is full.
-const UNDER_WAY: usize = 16;
-/// Commands that wait for a place in an entry. Who comes later waits for a place here.
-const WAITING: usize = 1024;
+/// Maximum size of the commands in one entry. A single larger command gets its own entry. Must be
+/// below the size that the leader's log acknowledges early.
+const MAX_ENTRY_BYTES: usize = 96 << 10;
+/// Maximum number of entries in flight. While one is in flight, another starts only once it is
+/// full.
+const MAX_IN_FLIGHT: usize = 16;
+/// Capacity of the command queue. Further callers wait for space.
+const QUEUE_CAPACITY: usize = 1024;
 
-/// A command and where its answer goes.
-struct Waiting {
-    command: Sealed,
-    answer: oneshot::Sender<Proposed>,
+/// A command and the channel for its result.
+struct QueuedCommand {
+    command: EncryptedCommand,
+    reply: oneshot::Sender<ProposeResult>,
 }
 
-/// The way to the log. A clone is another handle; its task ends with the last one.
+/// Batches proposals into log entries. Clones share one task, which exits when the last clone is
+/// dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct ProposalBatcher {
-    waiting: mpsc::Sender<Waiting>,
+    sender: mpsc::Sender<QueuedCommand>,
 }
 
 impl ProposalBatcher {
-    /// Starts the task. An entry that is under way for longer than the configured patience has an unknown outcome.
+    /// Starts the batching task. An entry that stays in flight beyond the request timeout has an
+    /// unknown outcome.
     pub(crate) fn start(
         raft: Raft,
         reserve: DiskReserve,
         config: &StoreConfig,
-        lifelong: &StoreSupervisor,
+        supervisor: &StoreSupervisor,
     ) -> Self {
-        let patience = config.patience;
-        let (this, task) = Self::over(config.entry_commands, move |commands| {
+        let time_limit = config.request_timeout;
+        let (this, task) = Self::with_proposer(config.max_commands_per_entry, move |commands| {
             let (raft, reserve) = (raft.clone(), reserve.clone());
-            async move { propose(&raft, &reserve, commands, patience).await }
+            async move { propose(&raft, &reserve, commands, time_limit).await }
         });
-        lifelong.spawn("store-gather", task);
+        supervisor.spawn("store-gather", task);
         this
     }
 
-    /// Over anything that takes a group of commands and has an outcome for each; and the task that does it.
-    fn over<F>(
-        most: usize,
-        propose: impl Fn(Vec<Sealed>) -> F + Send + 'static,
+    /// Creates a batcher and its task around `propose`, which must return one result per command.
+    fn with_proposer<F>(
+        max_commands: usize,
+        propose: impl Fn(Vec<EncryptedCommand>) -> F + Send + 'static,
     ) -> (Self, impl Future<Output = ()> + Send + 'static)
     where
-        F: Future<Output = Vec<Proposed>> + Send + 'static,
+        F: Future<Output = Vec<ProposeResult>> + Send + 'static,
     {
-        let (waiting, queue) = mpsc::channel(WAITING);
-        (Self { waiting }, run(queue, Group::new(most), propose))
+        let (sender, queue) = mpsc::channel(QUEUE_CAPACITY);
+        (
+            Self { sender },
+            run(queue, Group::new(max_commands), propose),
+        )
     }
 
-    /// Proposes a command if this node leads.
-    pub(crate) async fn propose(&self, command: Sealed, patience: Duration) -> Proposed {
-        let (answer, answered) = oneshot::channel();
+    /// Proposes a command if this node is the leader.
+    pub(crate) async fn propose(
+        &self,
+        command: EncryptedCommand,
+        time_limit: Duration,
+    ) -> ProposeResult {
+        let (reply, reply_rx) = oneshot::channel();
         let proposed = async {
-            match self.waiting.send(Waiting { command, answer }).await {
-                Ok(()) => answered.await.unwrap_or_else(|_| {
-                    Proposed::Unknown("the store stopped while it was written".into())
+            match self.sender.send(QueuedCommand { command, reply }).await {
+                Ok(()) => reply_rx.await.unwrap_or_else(|_| {
+                    ProposeResult::Unknown("the store stopped during the write".into())
                 }),
-                Err(_) => Proposed::Stopped("its runtime has ended".into()),
+                Err(_) => ProposeResult::Stopped("its runtime has shut down".into()),
             }
         };
-        let proposed = timeout(patience, proposed).await;
-        proposed.unwrap_or_else(|_| uncommitted(patience))
+        let proposed = timeout(time_limit, proposed).await;
+        proposed.unwrap_or_else(|_| commit_timed_out(time_limit))
     }
 }
 
-/// Commands that become one entry.
+/// Commands that will form one entry.
 struct Group {
-    /// Commands that it takes, at most.
-    most: usize,
-    commands: Vec<Sealed>,
-    answers: Vec<oneshot::Sender<Proposed>>,
+    /// Maximum number of commands.
+    max_commands: usize,
+    commands: Vec<EncryptedCommand>,
+    replies: Vec<oneshot::Sender<ProposeResult>>,
     bytes: usize,
-    /// The first command that had no room.
-    next: Option<Waiting>,
+    /// First command that did not fit.
+    overflow: Option<QueuedCommand>,
 }
 
 impl Group {
-    fn new(most: usize) -> Self {
+    fn new(max_commands: usize) -> Self {
         Self {
-            most,
+            max_commands,
             commands: Vec::new(),
-            answers: Vec::new(),
+            replies: Vec::new(),
             bytes: 0,
-            next: None,
+            overflow: None,
         }
     }
 
-    fn add(&mut self, waiting: Waiting) {
-        if waiting.answer.is_closed() {
-            // Nobody waits any more, and who did was told that the outcome is unknown.
+    fn add(&mut self, queued: QueuedCommand) {
+        if queued.reply.is_closed() {
+            // The caller is gone and already treats the outcome as unknown, so the proposal can be
+            // dropped.
             return;
         }
-        let bytes = self.bytes + waiting.command.bytes().len();
-        if bytes > BYTES && !self.commands.is_empty() {
-            self.next = Some(waiting);
+        let bytes = self.bytes + queued.command.bytes().len();
+        if bytes > MAX_ENTRY_BYTES && !self.commands.is_empty() {
+            self.overflow = Some(queued);
             return;
         }
         self.bytes = bytes;
-        self.commands.push(waiting.command);
-        self.answers.push(waiting.answer);
+        self.commands.push(queued.command);
+        self.replies.push(queued.reply);
     }
 
     fn is_full(&self) -> bool {
-        self.commands.len() >= self.most || self.bytes >= BYTES || self.next.is_some()
+        self.commands.len() >= self.max_commands
+            || self.bytes >= MAX_ENTRY_BYTES
+            || self.overflow.is_some()
     }
 
-    /// Commands and answers, in order. What had no room begins the next group.
-    fn take(&mut self) -> (Vec<Sealed>, Vec<oneshot::Sender<Proposed>>) {
-        let mut taken = std::mem::replace(self, Self::new(self.most));
-        if let Some(next) = taken.next.take() {
-            self.add(next);
+    /// Takes the commands and their reply channels, in order. An overflowing command starts the
+    /// next group.
+    fn take(&mut self) -> (Vec<EncryptedCommand>, Vec<oneshot::Sender<ProposeResult>>) {
+        let mut taken = std::mem::replace(self, Self::new(self.max_commands));
+        if let Some(overflow) = taken.overflow.take() {
+            self.add(overflow);
         }
-        (taken.commands, taken.answers)
+        (taken.commands, taken.replies)
     }
 }
 
 async fn run<F>(
-    mut queue: mpsc::Receiver<Waiting>,
+    mut queue: mpsc::Receiver<QueuedCommand>,
     mut group: Group,
-    propose: impl Fn(Vec<Sealed>) -> F,
+    propose: impl Fn(Vec<EncryptedCommand>) -> F,
 ) where
-    F: Future<Output = Vec<Proposed>> + Send + 'static,
+    F: Future<Output = Vec<ProposeResult>> + Send + 'static,
 {
-    let mut under_way = JoinSet::new();
+    let mut in_flight = JoinSet::new();
     loop {
         tokio::select! {
             biased;
-            Some(_) = under_way.join_next() => {}
-            waiting = queue.recv(), if !group.is_full() => match waiting {
-                Some(waiting) => group.add(waiting),
+            Some(_) = in_flight.join_next() => {}
+            queued = queue.recv(), if !group.is_full() => match queued {
+                Some(queued) => group.add(queued),
                 None => return,
             },
         }
-        if under_way.is_empty() {
-            // Whoever is about to ask, because it was answered together with others, comes along.
+        if in_flight.is_empty() {
+            // Yield once, so that clients answered by the previous batch can add their next
+            // proposal to this one.
             tokio::task::yield_now().await;
         }
         loop {
             while !group.is_full()
-                && let Ok(waiting) = queue.try_recv()
+                && let Ok(queued) = queue.try_recv()
             {
-                group.add(waiting);
+                group.add(queued);
             }
-            let may_go = under_way.is_empty() || group.is_full() && under_way.len() < UNDER_WAY;
-            if !may_go || group.commands.is_empty() {
+            let can_start =
+                in_flight.is_empty() || group.is_full() && in_flight.len() < MAX_IN_FLIGHT;
+            if !can_start || group.commands.is_empty() {
                 break;
             }
-            let (commands, answers) = group.take();
+            let (commands, replies) = group.take();
             let proposed = propose(commands);
-            under_way.spawn(async move {
-                for (answer, proposed) in answers.into_iter().zip(proposed.await) {
-                    // Whoever waited may have gone.
-                    let _ = answer.send(proposed);
+            in_flight.spawn(async move {
+                for (reply, proposed) in replies.into_iter().zip(proposed.await) {
+                    // The caller may have gone away.
+                    let _ = reply.send(proposed);
                 }
             });
         }

@@ -1,8 +1,8 @@
-//! Entries for a peer, one append after another on one stream.
+//! Sends `AppendEntries` RPCs to a peer sequentially over one gRPC stream.
 //!
-//! A call of its own for each would pay for headers, a task and several wake-ups on both sides, twice a commit and peer.
-//! After a failure, or when the caller has not waited for the answer, the line is dropped: it would take the answer to one
-//! question for that to the next.
+//! A unary call per append would cost headers, a task and several wakeups on both sides, twice per
+//! commit and peer. The stream is dropped after a failure or a canceled call, because a late
+//! response would otherwise be matched to the next request.
 
 use futures::SinkExt as _;
 use futures::channel::mpsc;
@@ -14,32 +14,36 @@ use torii_proto::torii::peer::v1::raft_peer_client::RaftPeerClient;
 /// An open stream to one peer.
 #[derive(Debug)]
 pub(crate) struct AppendStream {
-    questions: mpsc::Sender<pb::RaftRequest>,
-    answers: Streaming<pb::RaftReply>,
+    requests: mpsc::Sender<pb::RaftRequest>,
+    responses: Streaming<pb::RaftReply>,
 }
 
 impl AppendStream {
-    /// Asks on a line, which is opened when there is none, and waits for the answer. Only with an answer the line stays.
-    pub(super) async fn ask(
-        line: &mut Option<Self>,
+    /// Sends a request and waits for the response, opening the stream if necessary. The stream is
+    /// kept only on success.
+    pub(super) async fn send(
+        slot: &mut Option<Self>,
         client: RaftPeerClient<Channel>,
-        question: pb::RaftRequest,
+        request: pb::RaftRequest,
     ) -> Result<Vec<u8>, Status> {
-        let mut open = match line.take() {
-            Some(open) => open,
+        let mut stream = match slot.take() {
+            Some(stream) => stream,
             None => Self::open(client).await?,
         };
-        // If the stream has ended, it says why below.
-        let _ = open.questions.send(question).await;
-        let answer = open.answers.message().await?;
-        let answer = answer.ok_or_else(|| Status::unavailable("it has ended the stream"))?;
-        *line = Some(open);
-        Ok(answer.result)
+        // If the stream has closed, the read below returns the error.
+        let _ = stream.requests.send(request).await;
+        let response = stream.responses.message().await?;
+        let response = response.ok_or_else(|| Status::unavailable("the peer closed the stream"))?;
+        *slot = Some(stream);
+        Ok(response.result)
     }
 
     async fn open(mut client: RaftPeerClient<Channel>) -> Result<Self, Status> {
-        let (questions, queue) = mpsc::channel(1);
-        let answers = client.follow(queue).await?.into_inner();
-        Ok(Self { questions, answers })
+        let (requests, queue) = mpsc::channel(1);
+        let responses = client.append_stream(queue).await?.into_inner();
+        Ok(Self {
+            requests,
+            responses,
+        })
     }
 }

@@ -1,4 +1,4 @@
-//! Calls peers. One channel a peer, shared by everything that talks to it.
+//! Client side of the peer RPCs. Keeps one shared channel per peer.
 
 use std::collections::BTreeMap;
 use std::error::Error as _;
@@ -16,9 +16,9 @@ use torii_proto::torii::peer::v1 as pb;
 use torii_proto::torii::peer::v1::raft_peer_client::RaftPeerClient;
 use torii_resource::Revision;
 
-use crate::cluster::leader::{Proposed, ReadIndex};
+use crate::cluster::leader::{ProposeResult, ReadIndex};
 use crate::cluster::members::{Member, Node};
-use crate::cluster::peer::MAX_MESSAGE;
+use crate::cluster::peer::MAX_MESSAGE_BYTES;
 use crate::cluster::peer::append_stream::AppendStream;
 use crate::cluster::peer::liveness::PeerLiveness;
 use crate::cluster::peer::rpc::{PeerRpc, RpcError};
@@ -26,12 +26,12 @@ use crate::cluster::peer::transport::{Messages, PeerLink, PeerTransport};
 use crate::cluster::rollback_check::{RollbackCheckRequest, RollbackCheckResponse};
 use crate::config::RaftTimeouts;
 use crate::disk::codec;
-use crate::raft::types::{Peer, Sealed};
+use crate::raft::types::{EncryptedCommand, Peer};
 use crate::state::digest::Digest;
 
-/// Longest election time-outs between two questions to a node that are one wait. A leader, and a node that looks for one,
-/// pause for less.
-const PAUSE: u32 = 3;
+/// Maximum gap between two RPCs that count as one continuous wait, in maximum election timeouts.
+/// Leaders and candidates send more often than this.
+const MAX_RPC_GAP_TIMEOUTS: u32 = 3;
 
 /// Client for one peer.
 #[derive(Clone)]
@@ -40,32 +40,33 @@ enum Client {
     Messages(Arc<dyn Messages>),
 }
 
-/// The channels to all peers.
+/// Clients for all peers.
 pub(crate) struct Peers {
     transport: Option<PeerTransport>,
-    /// Addresses that the operator gave. They win over those in the replicated membership, until that one changes.
+    /// Addresses configured by the operator. Each overrides the replicated membership until the
+    /// node's address changes there.
     configured: Vec<Member>,
-    places: Mutex<Places>,
+    addresses: Mutex<PeerAddresses>,
     channels: Mutex<BTreeMap<u64, (Member, Client)>>,
-    /// Waits for a sign of life of each node.
-    silent: PeerLiveness,
-    /// Waits for each node to do what it is asked.
-    idle: PeerLiveness,
+    /// Tracks how long each peer has not responded at all.
+    unresponsive: PeerLiveness,
+    /// Tracks how long each peer has not completed a request.
+    failing: PeerLiveness,
 }
 
-/// Addresses of the nodes, as the replicated membership has them.
+/// Node addresses from the replicated membership.
 #[derive(Default)]
-struct Places {
-    /// Newest address of each node.
-    now: BTreeMap<u64, String>,
-    /// Nodes that have moved since this one has started.
+struct PeerAddresses {
+    /// Current address of each node.
+    current: BTreeMap<u64, String>,
+    /// Addresses that have changed since this node started.
     moved: BTreeMap<u64, String>,
 }
 
-impl Places {
-    fn learn(&mut self, nodes: &[Node]) {
+impl PeerAddresses {
+    fn update(&mut self, nodes: &[Node]) {
         for node in nodes {
-            let before = self.now.insert(node.id, node.address.clone());
+            let before = self.current.insert(node.id, node.address.clone());
             if before.is_some_and(|before| before != node.address) {
                 self.moved.insert(node.id, node.address.clone());
             }
@@ -85,20 +86,20 @@ impl Peers {
     pub(crate) fn new(
         transport: Option<PeerTransport>,
         configured: Vec<Member>,
-        timing: &RaftTimeouts,
+        timeouts: &RaftTimeouts,
     ) -> Self {
-        let pause = timing.election_max * PAUSE;
+        let max_gap = timeouts.election_max * MAX_RPC_GAP_TIMEOUTS;
         Self {
             transport,
             configured,
-            places: Mutex::default(),
+            addresses: Mutex::default(),
             channels: Mutex::new(BTreeMap::new()),
-            silent: PeerLiveness::new(pause),
-            idle: PeerLiveness::new(pause),
+            unresponsive: PeerLiveness::new(max_gap),
+            failing: PeerLiveness::new(max_gap),
         }
     }
 
-    /// Asks a node.
+    /// Sends an RPC to a node.
     ///
     /// # Errors
     /// See [`RpcError`].
@@ -109,38 +110,38 @@ impl Peers {
         call: PeerRpc,
     ) -> Result<Vec<u8>, RpcError> {
         let (member, client) = self.client(id, peer)?;
-        let answer = async {
+        let response = async {
             match client {
-                Client::Grpc(client) => grpc(client, id, call)
+                Client::Grpc(client) => call_grpc(client, id, call)
                     .await
-                    .map_err(|status| failed(peer, &status)),
+                    .map_err(|status| classify_error(peer, &status)),
                 Client::Messages(messages) => messages.call(&member, call).await,
             }
         };
-        self.noting(id, answer).await
+        self.track_liveness(id, response).await
     }
 
-    /// Sends entries to a node on a stream of the caller, which is opened when there is none.
+    /// Sends entries to a node on the caller's stream, opening it if necessary.
     ///
     /// # Errors
     /// See [`RpcError`].
     pub(crate) async fn append(
         &self,
-        line: &mut Option<AppendStream>,
+        stream: &mut Option<AppendStream>,
         id: u64,
         peer: &Peer,
         payload: Vec<u8>,
     ) -> Result<Vec<u8>, RpcError> {
         let (member, client) = self.client(id, peer)?;
-        let answer = async {
+        let response = async {
             match client {
                 Client::Grpc(client) => {
-                    let question = pb::RaftRequest {
+                    let request = pb::RaftRequest {
                         payload,
                         target: id,
                     };
-                    let answer = AppendStream::ask(line, client, question).await;
-                    answer.map_err(|status| failed(peer, &status))
+                    let response = AppendStream::send(stream, client, request).await;
+                    response.map_err(|status| classify_error(peer, &status))
                 }
                 Client::Messages(messages) => {
                     messages
@@ -149,81 +150,86 @@ impl Peers {
                 }
             }
         };
-        self.noting(id, answer).await
+        self.track_liveness(id, response).await
     }
 
-    /// Waits for an answer, and notes for how long.
-    async fn noting<T>(
+    /// Awaits a response and records the wait for liveness tracking.
+    async fn track_liveness<T>(
         &self,
         id: u64,
-        answer: impl Future<Output = Result<T, RpcError>>,
+        response: impl Future<Output = Result<T, RpcError>>,
     ) -> Result<T, RpcError> {
-        let (sign, deed) = (self.silent.ask(id), self.idle.ask(id));
-        let answer = answer.await;
-        sign.end(matches!(answer, Ok(_) | Err(RpcError::Refused { .. })));
-        deed.end(answer.is_ok());
-        answer
+        let (liveness, progress) = (self.unresponsive.begin_rpc(id), self.failing.begin_rpc(id));
+        let response = response.await;
+        liveness.finish(matches!(response, Ok(_) | Err(RpcError::Rejected { .. })));
+        progress.finish(response.is_ok());
+        response
     }
 
-    /// Asks several nodes the same, until there are enough answers or `patience` is over. Who gives no answer is missing.
-    pub(crate) async fn ask<'a, T: DeserializeOwned>(
+    /// Sends the same RPC to several nodes and collects responses until `enough` holds or
+    /// `time_limit` elapses. Nodes that fail or do not respond are absent from the result.
+    pub(crate) async fn broadcast<'a, T: DeserializeOwned>(
         self: &Arc<Self>,
         nodes: impl IntoIterator<Item = (&'a u64, &'a Peer)>,
         call: &PeerRpc,
-        patience: Duration,
+        time_limit: Duration,
         enough: impl Fn(&BTreeMap<u64, T>) -> bool,
     ) -> BTreeMap<u64, T> {
-        let mut questions = JoinSet::new();
+        let mut requests = JoinSet::new();
         for (&id, peer) in nodes {
             let (peers, peer, call) = (Arc::clone(self), peer.clone(), call.clone());
-            questions.spawn(async move { (id, peers.call(id, &peer, call).await) });
+            requests.spawn(async move { (id, peers.call(id, &peer, call).await) });
         }
-        let mut answers = BTreeMap::new();
-        let end = Instant::now() + patience;
-        while !enough(&answers)
-            && let Ok(Some(answered)) = timeout_at(end, questions.join_next()).await
+        let mut responses = BTreeMap::new();
+        let deadline = Instant::now() + time_limit;
+        while !enough(&responses)
+            && let Ok(Some(joined)) = timeout_at(deadline, requests.join_next()).await
         {
-            if let Ok((id, Ok(bytes))) = answered
-                && let Ok(answer) = codec::decode(&bytes)
+            if let Ok((id, Ok(bytes))) = joined
+                && let Ok(response) = codec::decode(&bytes)
             {
-                answers.insert(id, answer);
+                responses.insert(id, response);
             }
         }
-        answers
+        responses
     }
 
-    /// Learns where the members are. What is asked next goes there, whatever address the one that asks has.
-    pub(crate) fn locate(&self, nodes: &[Node]) {
-        self.places().learn(nodes);
+    /// Updates the member addresses. Later RPCs use a changed address regardless of the one that
+    /// the caller passes.
+    pub(crate) fn update_addresses(&self, nodes: &[Node]) {
+        self.addresses().update(nodes);
     }
 
-    fn places(&self) -> MutexGuard<'_, Places> {
-        self.places.lock().unwrap_or_else(PoisonError::into_inner)
+    fn addresses(&self) -> MutexGuard<'_, PeerAddresses> {
+        self.addresses
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Opens new connections for what is asked from now on.
+    /// Drops all channels, so that later RPCs use new connections.
     pub(crate) fn reconnect(&self) {
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
         channels.clear();
     }
 
-    /// For how long each node has been asked without a sign of life.
-    pub(crate) fn silence(&self) -> BTreeMap<u64, Duration> {
-        self.silent.lengths()
+    /// Returns how long each node has not responded to RPCs.
+    pub(crate) fn unresponsive_for(&self) -> BTreeMap<u64, Duration> {
+        self.unresponsive.durations()
     }
 
-    /// For how long each node has done nothing that it was asked: it is silent, or refuses, e.g. for want of room.
-    pub(crate) fn idleness(&self) -> BTreeMap<u64, Duration> {
-        self.idle.lengths()
+    /// Returns how long each node has not completed an RPC, either because it is unresponsive or
+    /// because it rejects them, for example on a full disk.
+    pub(crate) fn failing_for(&self) -> BTreeMap<u64, Duration> {
+        self.failing.durations()
     }
 
-    /// A client for a node; connects when it is used. Fails when the node's address makes no sense, or this store was
-    /// opened without a transport.
+    /// Returns a client that connects lazily. Fails if the node's address is invalid or the store
+    /// has no transport.
     fn client(&self, id: u64, peer: &Peer) -> Result<(Member, Client), RpcError> {
-        let member = self.locate_one(id, peer);
+        let member = self.resolve(id, peer);
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((known, client)) = channels.get(&id)
-            && *known == member
+        if let Some((cached, client)) = channels.get(&id)
+            && *cached == member
         {
             return Ok((member, client.clone()));
         }
@@ -233,15 +239,15 @@ impl Peers {
         };
         let transport = self.transport.as_ref();
         let transport =
-            transport.ok_or_else(|| not_sent("this node has no transport to peers".into()))?;
+            transport.ok_or_else(|| not_sent("this node has no peer transport".into()))?;
         let opened = transport
             .open(&member)
             .map_err(|error| not_sent(format!("{}: {error}", member.address)))?;
         let client = match opened {
             PeerLink::Channel(channel) => Client::Grpc(
                 RaftPeerClient::new(channel)
-                    .max_decoding_message_size(MAX_MESSAGE)
-                    .max_encoding_message_size(MAX_MESSAGE),
+                    .max_decoding_message_size(MAX_MESSAGE_BYTES)
+                    .max_encoding_message_size(MAX_MESSAGE_BYTES),
             ),
             PeerLink::Messages(messages) => Client::Messages(messages),
         };
@@ -249,8 +255,8 @@ impl Peers {
         Ok((member, client))
     }
 
-    fn locate_one(&self, id: u64, peer: &Peer) -> Member {
-        let moved = self.places().moved.get(&id).cloned();
+    fn resolve(&self, id: u64, peer: &Peer) -> Member {
+        let moved = self.addresses().moved.get(&id).cloned();
         let configured = self.configured.iter().find(|member| member.id == id);
         let configured = configured.map(|member| member.address.clone());
         Member {
@@ -260,7 +266,7 @@ impl Peers {
         }
     }
 
-    /// Asks a node, which should be the leader, to propose a command.
+    /// Forwards a command to the presumed leader.
     ///
     /// # Errors
     /// See [`RpcError`].
@@ -268,13 +274,13 @@ impl Peers {
         &self,
         id: u64,
         peer: &Peer,
-        command: &Sealed,
-    ) -> Result<Proposed, RpcError> {
+        command: &EncryptedCommand,
+    ) -> Result<ProposeResult, RpcError> {
         let call = PeerRpc::Forward(command.bytes().clone());
         decode(peer, &self.call(id, peer, call).await?)
     }
 
-    /// Asks a node, which should be the leader, for the read index.
+    /// Requests the read index from the presumed leader.
     ///
     /// # Errors
     /// See [`RpcError`].
@@ -282,21 +288,24 @@ impl Peers {
         decode(peer, &self.call(id, peer, PeerRpc::ReadIndex).await?)
     }
 
-    /// Asks a node what it remembers of this one, and tells it what this one remembers.
+    /// Exchanges with a peer what each node has acknowledged to the other.
     ///
     /// # Errors
     /// See [`RpcError`].
-    pub(crate) async fn recall(
+    pub(crate) async fn rollback_check(
         &self,
         id: u64,
         peer: &Peer,
-        question: &RollbackCheckRequest,
+        request: &RollbackCheckRequest,
     ) -> Result<RollbackCheckResponse, RpcError> {
-        let question = encode(peer, question)?;
-        decode(peer, &self.call(id, peer, PeerRpc::Recall(question)).await?)
+        let request = encode(peer, request)?;
+        decode(
+            peer,
+            &self.call(id, peer, PeerRpc::RollbackCheck(request)).await?,
+        )
     }
 
-    /// Asks a node for its state's fingerprint at a revision, or at its newest one before that.
+    /// Requests a node's state hash at `revision`, or at its newest revision if that is lower.
     ///
     /// # Errors
     /// See [`RpcError`].
@@ -306,26 +315,26 @@ impl Peers {
         peer: &Peer,
         revision: Revision,
     ) -> Result<Option<(Revision, Digest)>, RpcError> {
-        let question = encode(peer, &revision)?;
-        decode(peer, &self.call(id, peer, PeerRpc::Digest(question)).await?)
+        let request = encode(peer, &revision)?;
+        decode(peer, &self.call(id, peer, PeerRpc::Digest(request)).await?)
     }
 }
 
-/// Asks one question by gRPC.
-async fn grpc(
+/// Sends one RPC over gRPC.
+async fn call_grpc(
     mut client: RaftPeerClient<Channel>,
     target: u64,
     call: PeerRpc,
 ) -> Result<Vec<u8>, Status> {
     let payload = call.to_bytes();
-    // Its contents are in the payload.
+    // Free the memory early, since `payload` holds a copy.
     drop(call);
-    let reply = client.ask(pb::RaftRequest { payload, target }).await?;
+    let reply = client.call(pb::RaftRequest { payload, target }).await?;
     Ok(reply.into_inner().result)
 }
 
-fn encode<T: Serialize>(peer: &Peer, question: &T) -> Result<Bytes, RpcError> {
-    codec::encode(question)
+fn encode<T: Serialize>(peer: &Peer, request: &T) -> Result<Bytes, RpcError> {
+    codec::encode(request)
         .map(Bytes::from)
         .map_err(|error| RpcError::NotSent {
             peer: peer.name.clone(),
@@ -334,14 +343,14 @@ fn encode<T: Serialize>(peer: &Peer, question: &T) -> Result<Bytes, RpcError> {
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(peer: &Peer, bytes: &[u8]) -> Result<T, RpcError> {
-    codec::decode(bytes).map_err(|error| RpcError::Lost {
+    codec::decode(bytes).map_err(|error| RpcError::NoResponse {
         peer: peer.name.clone(),
-        reason: format!("its answer makes no sense: {error}"),
+        reason: format!("failed to decode response: {error}"),
     })
 }
 
-/// Sorts a failed call by whether the peer can have acted on it.
-fn failed(peer: &Peer, status: &Status) -> RpcError {
+/// Classifies a failed RPC by whether the peer may have acted on it.
+fn classify_error(peer: &Peer, status: &Status) -> RpcError {
     let mut cause = status.source();
     let mut connecting = false;
     while let Some(error) = cause {
@@ -349,8 +358,9 @@ fn failed(peer: &Peer, status: &Status) -> RpcError {
         cause = error.source();
     }
     let (peer, reason) = (peer.name.clone(), status.message().to_owned());
-    // A peer that is another node, or that does not know the service or this node, refuses before it acts.
-    let refused = matches!(
+    // A peer returns these codes before acting: it is the wrong node, lacks the service, or does
+    // not recognize this node.
+    let rejected = matches!(
         status.code(),
         tonic::Code::FailedPrecondition
             | tonic::Code::Unimplemented
@@ -359,10 +369,10 @@ fn failed(peer: &Peer, status: &Status) -> RpcError {
     );
     if connecting {
         RpcError::NotSent { peer, reason }
-    } else if refused {
-        RpcError::Refused { peer, reason }
+    } else if rejected {
+        RpcError::Rejected { peer, reason }
     } else {
-        RpcError::Lost { peer, reason }
+        RpcError::NoResponse { peer, reason }
     }
 }
 

@@ -1,7 +1,8 @@
-//! Waits for peers: for how long each has been asked in vain.
+//! Tracks how long each peer has been unresponsive.
 //!
-//! Only time in which somebody asks counts. Else one question that was dropped, of a node that asks that peer no more, would
-//! become a silence of hours; and a node that starts does not wait for a voter that is silent.
+//! Only time spent actively sending RPCs counts. Otherwise one dropped RPC to a peer that is never
+//! contacted again would look like hours of silence, and a starting node does not wait for an
+//! unresponsive voter.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,77 +10,81 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Waits for all peers.
+/// Ongoing waits for all peers.
 #[derive(Debug)]
 pub(super) struct PeerLiveness {
-    /// Longest time between two questions that belong to the same wait.
-    pause: Duration,
+    /// Maximum gap between two RPCs that belong to the same wait.
+    max_gap: Duration,
     peers: Mutex<BTreeMap<u64, Wait>>,
 }
 
-/// Wait for one peer: a question without an answer, or several, one soon after another.
+/// An ongoing wait for one peer: one unanswered RPC, or a series of closely spaced ones.
 #[derive(Debug)]
 struct Wait {
     since: Instant,
-    /// Number of questions that are under way.
-    open: usize,
-    /// Time at which the last question began or ended.
-    until: Instant,
+    /// Number of RPCs in flight.
+    in_flight: usize,
+    /// Time at which the last RPC started or finished.
+    last_activity: Instant,
 }
 
 impl Wait {
-    /// Time up to which somebody has waited.
+    /// Returns the end of the wait so far.
     fn end(&self, now: Instant) -> Instant {
-        if self.open > 0 { now } else { self.until }
+        if self.in_flight > 0 {
+            now
+        } else {
+            self.last_activity
+        }
     }
 }
 
-/// Question that is under way. Dropped without an answer, it was in vain.
+/// Guard for an in-flight RPC. The RPC counts as failed if the guard is dropped without a response.
 pub(super) struct PendingRpc<'a> {
-    waits: &'a PeerLiveness,
+    liveness: &'a PeerLiveness,
     peer: u64,
-    answered: bool,
+    responded: bool,
 }
 
 impl PeerLiveness {
-    pub(super) fn new(pause: Duration) -> Self {
+    pub(super) fn new(max_gap: Duration) -> Self {
         Self {
-            pause,
+            max_gap,
             peers: Mutex::default(),
         }
     }
 
-    /// Begins a question.
-    pub(super) fn ask(&self, peer: u64) -> PendingRpc<'_> {
+    /// Records the start of an RPC.
+    pub(super) fn begin_rpc(&self, peer: u64) -> PendingRpc<'_> {
         let now = Instant::now();
         let mut peers = self.lock();
         let wait = peers.entry(peer).or_insert(Wait {
             since: now,
-            open: 0,
-            until: now,
+            in_flight: 0,
+            last_activity: now,
         });
-        if now > wait.end(now) + self.pause {
+        if now > wait.end(now) + self.max_gap {
             wait.since = now;
         }
-        wait.open += 1;
-        wait.until = now;
+        wait.in_flight += 1;
+        wait.last_activity = now;
         drop(peers);
         PendingRpc {
-            waits: self,
+            liveness: self,
             peer,
-            answered: false,
+            responded: false,
         }
     }
 
-    /// For how long each peer has been asked in vain, up to now.
-    pub(super) fn lengths(&self) -> BTreeMap<u64, Duration> {
+    /// Returns how long each peer has currently been unresponsive.
+    pub(super) fn durations(&self) -> BTreeMap<u64, Duration> {
         let now = Instant::now();
         let peers = self.lock();
-        let lengths = peers.iter().filter_map(|(peer, wait)| {
+        let durations = peers.iter().filter_map(|(peer, wait)| {
             let end = wait.end(now);
-            (now <= end + self.pause).then(|| (*peer, end - wait.since))
+            (now <= end + self.max_gap).then(|| (*peer, end - wait.since))
         });
-        lengths.collect()
+        durations.collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Wait>> {
@@ -88,25 +93,25 @@ impl PeerLiveness {
 }
 
 impl PendingRpc<'_> {
-    /// Ends the question, and with it the wait, if the peer has answered.
-    pub(super) fn end(mut self, answered: bool) {
-        self.answered = answered;
+    /// Records the end of the RPC. A response also ends the wait.
+    pub(super) fn finish(mut self, responded: bool) {
+        self.responded = responded;
     }
 }
 
 impl Drop for PendingRpc<'_> {
     fn drop(&mut self) {
         let now = Instant::now();
-        let mut peers = self.waits.lock();
+        let mut peers = self.liveness.lock();
         let Some(wait) = peers.get_mut(&self.peer) else {
             return;
         };
-        wait.open -= 1;
-        wait.until = now;
-        if self.answered {
-            // Other questions wait from now on.
+        wait.in_flight -= 1;
+        wait.last_activity = now;
+        if self.responded {
+            // Any other in-flight RPCs start a new wait now.
             wait.since = now;
-            if wait.open == 0 {
+            if wait.in_flight == 0 {
                 peers.remove(&self.peer);
             }
         }

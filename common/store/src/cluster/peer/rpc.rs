@@ -1,4 +1,4 @@
-//! Questions of a node to another. The contents are bytes that only the two stores read.
+//! Peer RPC envelope. Payloads are opaque to the transport.
 
 use std::fmt;
 
@@ -7,50 +7,50 @@ use serde::{Deserialize, Serialize};
 
 use crate::disk::codec;
 
-/// Question to a peer; its answer is bytes too.
+/// Request to a peer. The response is opaque bytes.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PeerRpc {
-    /// Raft: entries, or a sign of life.
+    /// Raft `AppendEntries`, with entries or as a heartbeat.
     Append(Bytes),
-    /// Raft: a request for a vote.
+    /// Raft `RequestVote`.
     Vote(Bytes),
-    /// Raft: a part of a snapshot.
+    /// One chunk of a Raft snapshot.
     Snapshot {
-        /// The request without its data.
+        /// The encoded request, without the chunk.
         header: Bytes,
-        /// The data.
+        /// The chunk.
         data: Bytes,
     },
-    /// A write, for the leader to propose.
+    /// A write for the leader to propose.
     Forward(Bytes),
-    /// Read index: how far a reader has to wait, for the leader to say.
+    /// Asks the leader for the read index.
     ReadIndex,
-    /// Learn these keys (the text of a key file), but go on with the one in use.
-    LearnKeys(String),
-    /// Encrypt with this key from now on.
-    PreferKey(u64),
-    /// Newest promise that a node remembers of the one that asks.
-    Recall(Bytes),
-    /// The fingerprint of a node's state at a revision.
+    /// Adds keys (in key file format) without changing the active key.
+    AddKeys(String),
+    /// Activates the key with this ID.
+    ActivateKey(u64),
+    /// Asks for the latest vote and log id that the sender acknowledged to the peer.
+    RollbackCheck(Bytes),
+    /// Asks for the peer's state hash at a revision.
     Digest(Bytes),
-    /// Whether the peer would vote for this node.
+    /// Asks whether the peer would vote for the sender.
     PreVote(Bytes),
-    /// Nothing but whether the peer is there.
-    Presence,
-    /// Voters that the peer reaches.
-    Reach,
-    /// Campaign at once: this node leads, and transfers its leadership.
+    /// Checks that the peer is reachable.
+    Ping,
+    /// Asks which voters the peer can reach.
+    ReachableVoters,
+    /// Makes the peer campaign immediately. Sent by the leader to transfer leadership.
     TimeoutNow,
-    /// To the leader: make a new key, and have every node use it.
+    /// Asks the leader to rotate the encryption key.
     RotateKeys,
-    /// To the leader: which nodes hold something else than the others.
-    Differing,
-    /// To the leader: which voters it does not reach.
-    Unreached,
+    /// Asks the leader which nodes are inconsistent.
+    InconsistentNodes,
+    /// Asks the leader which voters it cannot reach.
+    UnreachableVoters,
 }
 
 impl fmt::Debug for PeerRpc {
-    // Entries and commands may carry secrets.
+    // Payloads are omitted because entries and commands may contain secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (name, length) = match self {
             Self::Append(bytes) => ("Append", bytes.len()),
@@ -58,37 +58,37 @@ impl fmt::Debug for PeerRpc {
             Self::Snapshot { data, .. } => ("Snapshot", data.len()),
             Self::Forward(bytes) => ("Forward", bytes.len()),
             Self::ReadIndex => ("ReadIndex", 0),
-            Self::LearnKeys(text) => ("LearnKeys", text.len()),
-            Self::PreferKey(_) => ("PreferKey", 8),
-            Self::Recall(bytes) => ("Recall", bytes.len()),
+            Self::AddKeys(text) => ("AddKeys", text.len()),
+            Self::ActivateKey(_) => ("ActivateKey", 8),
+            Self::RollbackCheck(bytes) => ("RollbackCheck", bytes.len()),
             Self::Digest(bytes) => ("Digest", bytes.len()),
             Self::PreVote(bytes) => ("PreVote", bytes.len()),
-            Self::Presence => ("Presence", 0),
-            Self::Reach => ("Reach", 0),
+            Self::Ping => ("Ping", 0),
+            Self::ReachableVoters => ("ReachableVoters", 0),
             Self::TimeoutNow => ("TimeoutNow", 0),
             Self::RotateKeys => ("RotateKeys", 0),
-            Self::Differing => ("Differing", 0),
-            Self::Unreached => ("Unreached", 0),
+            Self::InconsistentNodes => ("InconsistentNodes", 0),
+            Self::UnreachableVoters => ("UnreachableVoters", 0),
         };
         write!(f, "{name}({length} bytes)")
     }
 }
 
 impl PeerRpc {
-    /// Encodes the call, for a transport that carries messages. What may be large stands at the end as it is: to encode it
-    /// would read each byte of it once more.
+    /// Encodes the RPC for a message transport. A large payload is appended verbatim, because
+    /// encoding it would process every byte again.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut head = self.clone();
         let bulk = head.bulk().map(std::mem::take).unwrap_or_default();
-        // None of these shapes can fail to encode.
+        // These types always encode.
         let mut bytes = codec::encode(&head).unwrap_or_default();
         bytes.extend_from_slice(&bulk);
         bytes
     }
 
-    /// Decodes what [`PeerRpc::to_bytes`] made; `None` for anything else.
+    /// Decodes the output of [`PeerRpc::to_bytes`]. Returns `None` for invalid input.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        let (mut call, rest) = codec::decode_first::<Self>(bytes).ok()?;
+        let (mut call, rest) = codec::decode_prefix::<Self>(bytes).ok()?;
         match call.bulk() {
             Some(bulk) => *bulk = Bytes::copy_from_slice(rest),
             None if rest.is_empty() => {}
@@ -97,7 +97,7 @@ impl PeerRpc {
         Some(call)
     }
 
-    /// The part that may be large.
+    /// Returns the payload that may be large, if any.
     fn bulk(&mut self) -> Option<&mut Bytes> {
         match self {
             Self::Append(bytes) | Self::Forward(bytes) | Self::Snapshot { data: bytes, .. } => {
@@ -108,28 +108,28 @@ impl PeerRpc {
     }
 }
 
-/// Why a call to a peer gave no answer.
+/// Failure of a peer RPC.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum RpcError {
-    /// The peer has certainly not acted on the request.
-    #[error("{peer} is not reachable: {reason}")]
+    /// The request definitely did not reach the peer.
+    #[error("{peer} is unreachable: {reason}")]
     NotSent {
         /// Name of the peer.
         peer: String,
         /// Error message.
         reason: String,
     },
-    /// The peer is there, and has not acted on the request.
-    #[error("{peer} refuses: {reason}")]
-    Refused {
+    /// The peer rejected the request without acting on it.
+    #[error("{peer} rejected the request: {reason}")]
+    Rejected {
         /// Name of the peer.
         peer: String,
-        /// Reason of the refusal.
+        /// Reason for the rejection.
         reason: String,
     },
     /// The peer may have acted on the request.
-    #[error("no answer from {peer}: {reason}")]
-    Lost {
+    #[error("no response from {peer}: {reason}")]
+    NoResponse {
         /// Name of the peer.
         peer: String,
         /// Error message.
@@ -142,28 +142,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_question_arrives_as_it_was_asked() {
-        let some = || Bytes::from_static(b"some");
+    fn rpc_round_trips() {
+        let payload = || Bytes::from_static(b"some");
         for call in [
-            PeerRpc::Append(some()),
+            PeerRpc::Append(payload()),
             PeerRpc::Append(Bytes::new()),
-            PeerRpc::Vote(some()),
+            PeerRpc::Vote(payload()),
             PeerRpc::Snapshot {
-                header: some(),
+                header: payload(),
                 data: Bytes::from_static(b"more"),
             },
-            PeerRpc::Forward(some()),
+            PeerRpc::Forward(payload()),
             PeerRpc::ReadIndex,
-            PeerRpc::PreferKey(7),
+            PeerRpc::ActivateKey(7),
         ] {
             assert!(
                 PeerRpc::from_bytes(&call.to_bytes()) == Some(call.clone()),
                 "{call:?}"
             );
         }
-        let mut more = PeerRpc::ReadIndex.to_bytes();
-        more.push(1);
-        assert!(PeerRpc::from_bytes(&more).is_none());
+        let mut trailing = PeerRpc::ReadIndex.to_bytes();
+        trailing.push(1);
+        assert!(PeerRpc::from_bytes(&trailing).is_none());
         assert!(PeerRpc::from_bytes(b"").is_none());
     }
 }

@@ -1,4 +1,4 @@
-//! Connections to peers. The caller brings TLS; the store brings the tuning.
+//! Transport to peers. The caller configures TLS, and the store provides connection tuning.
 
 use std::fmt;
 use std::pin::Pin;
@@ -12,26 +12,26 @@ use crate::cluster::peer::rpc::{PeerRpc, RpcError};
 
 type Connect = dyn Fn(&Member) -> Result<Channel, Error> + Send + Sync;
 
-/// The answer to a [`PeerRpc`], when it comes.
+/// Future that resolves to the response to a [`PeerRpc`].
 pub type CallFuture = Pin<Box<dyn Future<Output = Result<Vec<u8>, RpcError>> + Send>>;
 
-/// Carries single questions and answers, e.g. over a simulated network.
+/// Transport for individual requests and responses, such as a simulated network.
 pub trait Messages: Send + Sync + 'static {
-    /// Asks a peer. The future may be dropped at any time: nobody waits for the answer then.
+    /// Sends an RPC to a peer. The future may be dropped at any time, which abandons the response.
     fn call(&self, peer: &Member, call: PeerRpc) -> CallFuture;
 }
 
-/// The way to peers: gRPC over channels that the caller opens, or single messages.
+/// How a store reaches its peers: gRPC over caller-provided channels, or individual messages.
 #[derive(Clone)]
-pub struct PeerTransport(Way);
+pub struct PeerTransport(TransportKind);
 
 #[derive(Clone)]
-enum Way {
+enum TransportKind {
     Channels(Arc<Connect>),
     Messages(Arc<dyn Messages>),
 }
 
-/// Link to one peer: a gRPC channel, or single messages.
+/// Connection to one peer: a gRPC channel or a message transport.
 pub(crate) enum PeerLink {
     Channel(Channel),
     Messages(Arc<dyn Messages>),
@@ -44,37 +44,39 @@ impl fmt::Debug for PeerTransport {
 }
 
 impl PeerTransport {
-    /// From a function that makes a channel without waiting for the connection ([`Endpoint::connect_lazy`]); it is
-    /// called again when a member's address changes. Pass endpoints through [`tuned`].
+    /// Creates a gRPC transport. `connect` must create a channel lazily
+    /// ([`Endpoint::connect_lazy`]) and is called again when a member's address changes. Pass
+    /// endpoints through [`tune_endpoint`].
     pub fn new(
         connect: impl Fn(&Member) -> Result<Channel, Error> + Send + Sync + 'static,
     ) -> Self {
-        Self(Way::Channels(Arc::new(connect)))
+        Self(TransportKind::Channels(Arc::new(connect)))
     }
 
-    /// Without gRPC: each question and each answer is one message.
+    /// Creates a transport that sends each request and response as one message, without gRPC.
     pub fn messages(messages: impl Messages) -> Self {
-        Self(Way::Messages(Arc::new(messages)))
+        Self(TransportKind::Messages(Arc::new(messages)))
     }
 
-    /// Without TLS: tests and simulation only.
+    /// Creates a gRPC transport without TLS, for tests and simulation only.
     pub fn plaintext() -> Self {
         Self::new(|member| {
             let endpoint = Endpoint::from_shared(format!("http://{}", member.address))?;
-            Ok(tuned(endpoint).connect_lazy())
+            Ok(tune_endpoint(endpoint).connect_lazy())
         })
     }
 
     pub(crate) fn open(&self, member: &Member) -> Result<PeerLink, Error> {
         match &self.0 {
-            Way::Channels(connect) => connect(member).map(PeerLink::Channel),
-            Way::Messages(messages) => Ok(PeerLink::Messages(Arc::clone(messages))),
+            TransportKind::Channels(connect) => connect(member).map(PeerLink::Channel),
+            TransportKind::Messages(messages) => Ok(PeerLink::Messages(Arc::clone(messages))),
         }
     }
 }
 
-/// Settings that Raft needs of a connection: no delay, dead peers noticed in seconds, room for large entries.
-pub fn tuned(endpoint: Endpoint) -> Endpoint {
+/// Applies the connection settings that Raft needs: `TCP_NODELAY`, dead peer detection within
+/// seconds, and windows large enough for big entries.
+pub fn tune_endpoint(endpoint: Endpoint) -> Endpoint {
     endpoint
         .tcp_nodelay(true)
         .connect_timeout(Duration::from_secs(1))

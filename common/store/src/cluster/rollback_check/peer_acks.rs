@@ -1,4 +1,4 @@
-//! Promises of this node's peers since it was started.
+//! Votes and log ids that peers have acknowledged to this node since it started.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -7,41 +7,48 @@ use crate::cluster::members::Node;
 use crate::cluster::rollback_check::AckedState;
 use crate::raft::types::{LogId, Vote};
 
-/// The newest promise of each peer.
+/// The latest acknowledgment from each peer.
 #[derive(Debug, Default)]
 pub(crate) struct PeerAcks(Mutex<BTreeMap<u64, AckedState>>);
 
 impl PeerAcks {
-    /// A peer has said that it goes by this vote, and that its log holds this entry.
-    pub(crate) fn note(&self, peer: u64, vote: Vote, last: Option<LogId>) {
-        let mut promises = self.lock();
-        let known = promises.entry(peer).or_insert(AckedState { vote, last });
-        if vote.leader_id > known.vote.leader_id {
-            *known = AckedState { vote, last };
-        } else if vote.leader_id == known.vote.leader_id {
-            known.last = known.last.max(last);
+    /// Records that `peer` accepted `vote` and has the log up to `last`.
+    pub(crate) fn record(&self, peer: u64, vote: Vote, last: Option<LogId>) {
+        let mut acks = self.lock();
+        let acked = acks.entry(peer).or_insert(AckedState { vote, last });
+        if vote.leader_id > acked.vote.leader_id {
+            *acked = AckedState { vote, last };
+        } else if vote.leader_id == acked.vote.leader_id {
+            acked.last = acked.last.max(last);
         }
     }
 
-    /// Forgets the promises of all but these: a node that has left counts for nothing, and may come back with nothing.
-    pub(crate) fn keep(&self, members: &[Node]) {
-        let member = |id: &u64| members.iter().any(|node| node.id == *id);
-        self.lock().retain(|id, _| member(id));
+    /// Drops the acknowledgments of non-members. A removed node no longer counts and may rejoin
+    /// with an empty log.
+    pub(crate) fn retain_members(&self, members: &[Node]) {
+        let is_member = |id: &u64| members.iter().any(|node| node.id == *id);
+        self.lock().retain(|id, _| is_member(id));
     }
 
-    /// The newest promise of a peer.
-    pub(crate) fn of(&self, peer: u64) -> Option<AckedState> {
+    /// Returns the latest acknowledgment from `peer`.
+    pub(crate) fn get(&self, peer: u64) -> Option<AckedState> {
         self.lock().get(&peer).copied()
     }
 
-    /// The promise that a peer breaks when it says to the leader of this vote that it has no such entry.
-    pub(crate) fn denied(&self, peer: u64, vote: Vote, entry: Option<LogId>) -> Option<AckedState> {
-        let known = self.of(peer)?;
-        (known.vote.leader_id == vote.leader_id && entry <= known.last).then_some(known)
+    /// Returns the acknowledgment that `peer` contradicts by reporting to the leader of `vote` that
+    /// it lacks `entry`.
+    pub(crate) fn contradicted(
+        &self,
+        peer: u64,
+        vote: Vote,
+        entry: Option<LogId>,
+    ) -> Option<AckedState> {
+        let acked = self.get(peer)?;
+        (acked.vote.leader_id == vote.leader_id && entry <= acked.last).then_some(acked)
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, AckedState>> {
-        // Only whole values are put in.
+        // Ignoring lock poisoning is safe because values are only ever replaced whole.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

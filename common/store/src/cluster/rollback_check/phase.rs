@@ -1,4 +1,4 @@
-//! Whether this node may take part, for those who answer its peers.
+//! Startup phase of a node, which determines the peer RPCs that it may accept.
 
 use std::sync::Arc;
 
@@ -6,63 +6,63 @@ use tokio::sync::watch;
 
 use crate::raft::types::LogId;
 
-/// Stage of a node after its start: how far it is trusted, by itself.
+/// How far a starting node may participate in Raft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StartupPhase {
-    /// Start: it has not heard what others remember, and neither takes entries nor votes.
-    Asking,
-    /// Catching up: it takes entries, and votes for candidates whose log reaches that far.
-    Behind(LogId),
-    /// Full trust: it does everything.
-    Full,
+    /// The rollback check is in progress. The node neither accepts entries nor votes.
+    Checking,
+    /// The node accepts entries, and votes only for candidates whose log reaches this log id.
+    CatchingUp(LogId),
+    /// The node participates without restriction.
+    Active,
 }
 
-/// The stage of a node. A clone is another handle.
+/// Shared handle on a node's [`StartupPhase`].
 #[derive(Clone, Debug)]
 pub(crate) struct StartupPhaseHandle(Arc<watch::Sender<StartupPhase>>);
 
 impl StartupPhaseHandle {
-    /// Of a node that has just started, and has to ask unless it is alone.
-    pub(crate) fn new(alone: bool) -> Self {
-        let stage = if alone {
-            StartupPhase::Full
+    /// Creates the handle for a starting node. A sole voter skips the rollback check.
+    pub(crate) fn new(is_only_voter: bool) -> Self {
+        let phase = if is_only_voter {
+            StartupPhase::Active
         } else {
-            StartupPhase::Asking
+            StartupPhase::Checking
         };
-        Self(Arc::new(watch::Sender::new(stage)))
+        Self(Arc::new(watch::Sender::new(phase)))
     }
 
-    pub(super) fn set(&self, stage: StartupPhase) {
-        self.0.send_replace(stage);
+    pub(super) fn set(&self, phase: StartupPhase) {
+        self.0.send_replace(phase);
     }
 
-    /// Whether the node may take entries and snapshots.
-    pub(crate) fn follows(&self) -> bool {
-        *self.0.borrow() != StartupPhase::Asking
+    /// Returns whether the node may accept entries and snapshots.
+    pub(crate) fn can_follow(&self) -> bool {
+        *self.0.borrow() != StartupPhase::Checking
     }
 
-    /// Whether the node may vote for a candidate whose log ends there.
-    pub(crate) fn votes_for(&self, last: Option<LogId>) -> bool {
+    /// Returns whether the node may vote for a candidate whose log ends at `last`.
+    pub(crate) fn can_vote_for(&self, last: Option<LogId>) -> bool {
         match *self.0.borrow() {
-            StartupPhase::Asking => false,
-            StartupPhase::Behind(floor) => last >= Some(floor),
-            StartupPhase::Full => true,
+            StartupPhase::Checking => false,
+            StartupPhase::CatchingUp(floor) => last >= Some(floor),
+            StartupPhase::Active => true,
         }
     }
 
-    /// Waits until the node may do everything.
-    pub(crate) async fn full(&self) {
-        // The sender is this value's own.
+    /// Waits until the node participates without restriction.
+    pub(crate) async fn wait_until_active(&self) {
+        // Cannot fail, because `self` holds the sender.
         let _ = self
             .0
             .subscribe()
-            .wait_for(|stage| *stage == StartupPhase::Full)
+            .wait_for(|phase| *phase == StartupPhase::Active)
             .await;
     }
 
-    /// Whether the node may do everything.
+    /// Returns whether the node participates without restriction.
     #[cfg(feature = "simulation")]
-    pub(crate) fn is_full(&self) -> bool {
-        *self.0.borrow() == StartupPhase::Full
+    pub(crate) fn is_active(&self) -> bool {
+        *self.0.borrow() == StartupPhase::Active
     }
 }

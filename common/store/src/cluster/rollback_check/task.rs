@@ -1,4 +1,4 @@
-//! Asks the other voters, from the start of a node until it may do everything.
+//! Queries the other voters from startup until the node may participate without restriction.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,113 +15,118 @@ use crate::cluster::rollback_check::phase::StartupPhase;
 use crate::cluster::rollback_check::{
     NodePosition, PeerAcks, RollbackCheckRequest, RollbackCheckResponse, StartupPhaseHandle,
 };
-use crate::cluster::status::{StopReason, lose};
+use crate::cluster::status::{StopReason, set_lost_leader};
 use crate::config::RaftTimeouts;
 use crate::raft::log::LogReader;
 use crate::raft::types::{LogId, Peer, Raft, Vote};
 use crate::supervisor::stop;
 
-/// Longest election time-outs after which a voter that says nothing is taken to be absent.
-const ABSENCE: u32 = 10;
+/// Silence after which a voter is considered absent, in maximum election timeouts.
+const ABSENCE_TIMEOUTS: u32 = 10;
 
-/// A node that has started, and has to hear what the others remember.
+/// The startup rollback check of one node.
 pub(crate) struct RollbackCheck {
     pub(crate) this: u64,
     pub(crate) raft: Raft,
     pub(crate) log: LogReader,
     pub(crate) peers: Arc<Peers>,
-    pub(crate) promises: Arc<PeerAcks>,
-    pub(crate) standing: StartupPhaseHandle,
-    pub(crate) end: watch::Sender<StopReason>,
-    /// See [`lose`].
-    pub(crate) lost: watch::Sender<Option<Vote>>,
-    pub(crate) timing: RaftTimeouts,
-    /// The nodes that the operator named.
+    pub(crate) peer_acks: Arc<PeerAcks>,
+    pub(crate) phase: StartupPhaseHandle,
+    pub(crate) stop_tx: watch::Sender<StopReason>,
+    /// See [`set_lost_leader`].
+    pub(crate) lost_leader: watch::Sender<Option<Vote>>,
+    pub(crate) timeouts: RaftTimeouts,
+    /// Members from the node's configuration.
     pub(crate) contacts: Vec<Member>,
 }
 
 impl RollbackCheck {
-    /// Runs until the node may do everything, or Raft has stopped.
+    /// Runs until the node is active or Raft stops.
     pub(crate) async fn run(self) {
-        let absence = self.timing.election_max * ABSENCE;
+        let absence_timeout = self.timeouts.election_max * ABSENCE_TIMEOUTS;
         let contacts = self.contacts.iter();
         let contacts = contacts.map(|member| (member.id, member.into())).collect();
-        let mut answers = Responses::new(self.this, Instant::now(), absence, contacts);
-        let mut greeted = false;
-        let mut asked = BTreeSet::new();
-        let mut waiting = BTreeSet::new();
-        let mut questions = JoinSet::new();
-        while let Some(own) = NodePosition::of(&self.raft, &self.log).await {
-            match answers.verdict(&own, Instant::now()) {
+        let mut responses = Responses::new(self.this, Instant::now(), absence_timeout, contacts);
+        let mut vote_adopted = false;
+        let mut queried = BTreeSet::new();
+        let mut in_flight = BTreeSet::new();
+        let mut requests = JoinSet::new();
+        while let Some(own) = NodePosition::read(&self.raft, &self.log).await {
+            match responses.decide(&own, Instant::now()) {
                 Decision::Wait => {}
                 Decision::Follow { vote, floor } => {
-                    if !greeted || vote.leader_id > own.vote.leader_id {
-                        // If the one that it is for leads, this node has heard from it just now, and does not stand
-                        // against it at once.
-                        greeted = adopt_vote(&self.raft, vote).await;
+                    if !vote_adopted || vote.leader_id > own.vote.leader_id {
+                        // Adopting the vote of a live leader also starts its lease, so this node
+                        // does not immediately campaign against it.
+                        vote_adopted = adopt_vote(&self.raft, vote).await;
                     }
-                    // It may have cast that vote itself, and must not forget it.
-                    if !greeted {
-                        // As long as it hears from the leader of an older one, Raft does not take the vote over.
-                        self.standing.set(StartupPhase::Asking);
-                    } else if self.follow(own.last, floor) {
+                    // The node may have cast this vote before a rollback, so it must not proceed
+                    // without it.
+                    if !vote_adopted {
+                        // Raft rejects the vote as long as an older leader keeps contacting this
+                        // node, so stop accepting its messages.
+                        self.phase.set(StartupPhase::Checking);
+                    } else if self.advance_phase(own.last, floor) {
                         return;
                     }
                 }
                 Decision::Outdated(reason) => {
-                    return stop(&self.raft, &self.end, StopReason::Outdated(reason)).await;
+                    return stop(&self.raft, &self.stop_tx, StopReason::Outdated(reason)).await;
                 }
             }
-            lose(&self.lost, answers.removed(&own).then_some(own.vote));
-            for (id, peer) in answers.voters(&own) {
-                if waiting.insert(id) {
-                    let again = !asked.insert(id);
-                    questions.spawn(self.ask(id, peer, again));
+            set_lost_leader(
+                &self.lost_leader,
+                responses.is_removed(&own).then_some(own.vote),
+            );
+            for (id, peer) in responses.voters(&own) {
+                if in_flight.insert(id) {
+                    let is_retry = !queried.insert(id);
+                    requests.spawn(self.query(id, peer, is_retry));
                 }
             }
-            match questions.join_next().await {
-                Some(Ok((id, answer))) => {
-                    waiting.remove(&id);
-                    match answer {
-                        Some(memory) => answers.hear(id, memory, Instant::now()),
-                        None => answers.miss(id),
+            match requests.join_next().await {
+                Some(Ok((id, response))) => {
+                    in_flight.remove(&id);
+                    match response {
+                        Some(response) => responses.record(id, response, Instant::now()),
+                        None => responses.record_failure(id),
                     }
                 }
-                // The others vote no more: what they said grows old.
-                None | Some(Err(_)) => sleep(self.timing.heartbeat).await,
+                // There are no other voters to query. Wait for their earlier responses to expire.
+                None | Some(Err(_)) => sleep(self.timeouts.heartbeat).await,
             }
         }
     }
 
-    /// Asks one peer, after a pause when it is asked again; `None`: it did not answer.
-    fn ask(
+    /// Queries one peer, after a delay if this is a retry. The response is `None` on failure.
+    fn query(
         &self,
         id: u64,
         peer: Peer,
-        again: bool,
+        is_retry: bool,
     ) -> impl Future<Output = (u64, Option<RollbackCheckResponse>)> + Send + use<> {
-        let pause = self.timing.heartbeat;
+        let delay = self.timeouts.heartbeat;
         let peers = Arc::clone(&self.peers);
-        let question = RollbackCheckRequest {
+        let request = RollbackCheckRequest {
             from: self.this,
-            remembered: self.promises.of(id),
+            acked: self.peer_acks.get(id),
         };
         async move {
-            if again {
-                sleep(pause).await;
+            if is_retry {
+                sleep(delay).await;
             }
-            let answer = timeout(pause * 4, peers.recall(id, &peer, &question)).await;
-            (id, answer.ok().and_then(Result::ok))
+            let response = timeout(delay * 4, peers.rollback_check(id, &peer, &request)).await;
+            (id, response.ok().and_then(Result::ok))
         }
     }
 
-    /// Takes part as far as the answers allow. Whether that is everything.
-    fn follow(&self, last: Option<LogId>, floor: Option<LogId>) -> bool {
+    /// Advances the startup phase as far as `floor` allows. Returns whether the node is now active.
+    fn advance_phase(&self, last: Option<LogId>, floor: Option<LogId>) -> bool {
         if let Some(floor) = floor.filter(|floor| last < Some(*floor)) {
-            self.standing.set(StartupPhase::Behind(floor));
+            self.phase.set(StartupPhase::CatchingUp(floor));
             return false;
         }
-        self.standing.set(StartupPhase::Full);
+        self.phase.set(StartupPhase::Active);
         true
     }
 }

@@ -9,7 +9,7 @@ use crate::raft::types::Peer;
 
 use super::*;
 
-const ABSENCE: Duration = Duration::from_secs(3);
+const ABSENCE_TIMEOUT: Duration = Duration::from_secs(3);
 
 fn id(term: u64, leader: u64, index: u64) -> LogId {
     LogId::new(CommittedLeaderId::new(term, leader), index)
@@ -18,11 +18,11 @@ fn id(term: u64, leader: u64, index: u64) -> LogId {
 fn voters(all: &[u64]) -> StoredMembership {
     let nodes: BTreeMap<u64, Peer> = all.iter().map(|id| (*id, Peer::default())).collect();
     let voters: BTreeSet<u64> = all.iter().copied().collect();
-    let made = id(1, 1, all.len() as u64);
-    StoredMembership::new(Some(made), Membership::new(vec![voters], nodes))
+    let log_id = id(1, 1, all.len() as u64);
+    StoredMembership::new(Some(log_id), Membership::new(vec![voters], nodes))
 }
 
-fn at(vote: Vote, last: LogId) -> NodePosition {
+fn position_at(vote: Vote, last: LogId) -> NodePosition {
     NodePosition {
         vote,
         last: Some(last),
@@ -30,15 +30,15 @@ fn at(vote: Vote, last: LogId) -> NodePosition {
     }
 }
 
-fn memory(position: NodePosition, remembered: Option<AckedState>) -> RollbackCheckResponse {
+fn response(position: NodePosition, remembered: Option<AckedState>) -> RollbackCheckResponse {
     RollbackCheckResponse {
-        remembered,
+        acked: remembered,
         position,
-        silence: BTreeMap::new(),
+        unresponsive_for: BTreeMap::new(),
     }
 }
 
-fn promise(vote: Vote, last: LogId) -> AckedState {
+fn acked(vote: Vote, last: LogId) -> AckedState {
     AckedState {
         vote,
         last: Some(last),
@@ -46,186 +46,199 @@ fn promise(vote: Vote, last: LogId) -> AckedState {
 }
 
 #[test]
-fn a_promise_is_kept_by_a_longer_log_of_the_same_leader_or_by_a_later_vote() {
-    let made = promise(Vote::new_committed(2, 1), id(2, 1, 10));
-    let own = |term, last| at(Vote::new(term, 1), last);
-    assert!(made.kept(&own(2, id(2, 1, 10))));
-    assert!(made.kept(&own(2, id(2, 1, 11))));
-    assert!(!made.kept(&own(2, id(2, 1, 9))));
-    assert!(!made.kept(&own(1, id(1, 1, 20))));
-    // The next leader has cut the log.
-    assert!(made.kept(&own(3, id(1, 1, 5))));
+fn ack_is_satisfied_by_longer_log_or_greater_vote() {
+    let ack = acked(Vote::new_committed(2, 1), id(2, 1, 10));
+    let own = |term, last| position_at(Vote::new(term, 1), last);
+    assert!(ack.is_satisfied_by(&own(2, id(2, 1, 10))));
+    assert!(ack.is_satisfied_by(&own(2, id(2, 1, 11))));
+    assert!(!ack.is_satisfied_by(&own(2, id(2, 1, 9))));
+    assert!(!ack.is_satisfied_by(&own(1, id(1, 1, 20))));
+    // The next leader truncated the log.
+    assert!(ack.is_satisfied_by(&own(3, id(1, 1, 5))));
 }
 
 #[test]
-fn a_peer_that_denies_what_it_acknowledged_to_this_leader_is_found_out() {
-    let promises = PeerAcks::default();
+fn conflict_on_acked_entry_is_detected() {
+    let acks = PeerAcks::default();
     let vote = Vote::new_committed(2, 1);
-    promises.note(3, vote, Some(id(2, 1, 10)));
-    promises.note(3, vote, Some(id(2, 1, 8)));
-    let denied = |vote, index| promises.denied(3, vote, Some(id(2, 1, index))).is_some();
-    assert!(denied(vote, 10));
-    assert!(!denied(vote, 11));
-    assert!(!denied(Vote::new_committed(3, 1), 10));
-    promises.note(3, Vote::new(4, 2), None);
-    assert_eq!(promises.of(3).unwrap().last, None);
+    acks.record(3, vote, Some(id(2, 1, 10)));
+    acks.record(3, vote, Some(id(2, 1, 8)));
+    let contradicts = |vote, index| acks.contradicted(3, vote, Some(id(2, 1, index))).is_some();
+    assert!(contradicts(vote, 10));
+    assert!(!contradicts(vote, 11));
+    assert!(!contradicts(Vote::new_committed(3, 1), 10));
+    acks.record(3, Vote::new(4, 2), None);
+    assert_eq!(acks.get(3).unwrap().last, None);
 }
 
 #[test]
-fn a_node_waits_for_all_others_or_until_a_majority_has_been_alone_for_long() {
-    let begin = Instant::now();
+fn waits_for_all_voters_or_quorum_after_timeout() {
+    let start = Instant::now();
     let vote = Vote::new_committed(2, 2);
-    let own = at(vote, id(2, 2, 5));
-    let mut answers = Responses::new(1, begin, ABSENCE, BTreeMap::new());
-    assert_eq!(answers.verdict(&own, begin), Decision::Wait);
-    assert_eq!(answers.verdict(&own, begin + ABSENCE), Decision::Wait);
+    let own = position_at(vote, id(2, 2, 5));
+    let mut responses = Responses::new(1, start, ABSENCE_TIMEOUT, BTreeMap::new());
+    assert_eq!(responses.decide(&own, start), Decision::Wait);
+    assert_eq!(
+        responses.decide(&own, start + ABSENCE_TIMEOUT),
+        Decision::Wait
+    );
 
-    answers.hear(2, memory(at(vote, id(2, 2, 7)), None), begin);
-    assert_eq!(answers.verdict(&own, begin), Decision::Wait);
+    responses.record(2, response(position_at(vote, id(2, 2, 7)), None), start);
+    assert_eq!(responses.decide(&own, start), Decision::Wait);
     let follow = Decision::Follow {
         vote,
         floor: Some(id(2, 2, 7)),
     };
-    answers.hear(3, memory(at(vote, id(2, 2, 6)), None), begin);
-    assert_eq!(answers.verdict(&own, begin), follow);
+    responses.record(3, response(position_at(vote, id(2, 2, 6)), None), start);
+    assert_eq!(responses.decide(&own, start), follow);
 
-    let mut answers = Responses::new(1, begin, ABSENCE, BTreeMap::new());
-    let later = begin + ABSENCE;
-    answers.hear(2, memory(at(vote, id(2, 2, 7)), None), later);
-    assert_eq!(answers.verdict(&own, later), follow);
-    // Then the other one falls silent as well.
-    assert_eq!(answers.verdict(&own, later + ABSENCE), Decision::Wait);
+    let mut responses = Responses::new(1, start, ABSENCE_TIMEOUT, BTreeMap::new());
+    let later = start + ABSENCE_TIMEOUT;
+    responses.record(2, response(position_at(vote, id(2, 2, 7)), None), later);
+    assert_eq!(responses.decide(&own, later), follow);
+    // The remaining peer then becomes unresponsive too.
+    assert_eq!(
+        responses.decide(&own, later + ABSENCE_TIMEOUT),
+        Decision::Wait
+    );
 }
 
 #[test]
-fn a_voter_that_others_have_waited_for_is_asked_once_and_not_awaited() {
-    let begin = Instant::now();
+fn voter_reported_absent_by_peer_is_tried_only_once() {
+    let start = Instant::now();
     let vote = Vote::new_committed(2, 2);
-    let own = at(vote, id(2, 2, 5));
-    let mut answers = Responses::new(1, begin, ABSENCE, BTreeMap::new());
-    let mut other = memory(own.clone(), None);
-    other.silence.insert(3, ABSENCE - Duration::from_millis(1));
-    answers.hear(2, other.clone(), begin);
-    answers.miss(3);
-    assert_eq!(answers.verdict(&own, begin), Decision::Wait);
-    other.silence.insert(3, ABSENCE);
-    answers.hear(2, other.clone(), begin);
+    let own = position_at(vote, id(2, 2, 5));
+    let mut responses = Responses::new(1, start, ABSENCE_TIMEOUT, BTreeMap::new());
+    let mut other = response(own.clone(), None);
+    other
+        .unresponsive_for
+        .insert(3, ABSENCE_TIMEOUT - Duration::from_millis(1));
+    responses.record(2, other.clone(), start);
+    responses.record_failure(3);
+    assert_eq!(responses.decide(&own, start), Decision::Wait);
+    other.unresponsive_for.insert(3, ABSENCE_TIMEOUT);
+    responses.record(2, other.clone(), start);
     assert!(matches!(
-        answers.verdict(&own, begin),
+        responses.decide(&own, start),
         Decision::Follow { .. }
     ));
-    // This node has not asked it yet: it may reach it where the other does not.
-    let mut answers = Responses::new(1, begin, ABSENCE, BTreeMap::new());
-    answers.hear(2, other, begin);
-    assert_eq!(answers.verdict(&own, begin), Decision::Wait);
+    // This node has not tried the voter yet, and may reach it even though the peer cannot.
+    let mut responses = Responses::new(1, start, ABSENCE_TIMEOUT, BTreeMap::new());
+    responses.record(2, other, start);
+    assert_eq!(responses.decide(&own, start), Decision::Wait);
 }
 
 #[test]
-fn a_node_need_not_have_what_it_has_just_heard_of() {
-    let begin = Instant::now();
+fn catch_up_floor_lags_one_response() {
+    let start = Instant::now();
     let vote = Vote::new_committed(2, 2);
-    let own = at(vote, id(2, 2, 5));
-    let mut answers = Responses::new(1, begin, ABSENCE, BTreeMap::new());
-    let floor = |answers: &Responses| match answers.verdict(&own, begin) {
+    let own = position_at(vote, id(2, 2, 5));
+    let mut responses = Responses::new(1, start, ABSENCE_TIMEOUT, BTreeMap::new());
+    let floor = |responses: &Responses| match responses.decide(&own, start) {
         Decision::Follow { floor, .. } => floor.unwrap().index,
         other => panic!("{other:?}"),
     };
-    answers.hear(2, memory(at(vote, id(2, 2, 7)), None), begin);
-    answers.hear(3, memory(at(vote, id(2, 2, 6)), None), begin);
-    assert_eq!(floor(&answers), 7);
-    // People go on writing, and the leader is always a little ahead.
-    answers.hear(2, memory(at(vote, id(2, 2, 90)), None), begin);
-    answers.hear(3, memory(at(vote, id(2, 2, 89)), None), begin);
-    assert_eq!(floor(&answers), 7);
-    answers.hear(2, memory(at(vote, id(2, 2, 99)), None), begin);
-    assert_eq!(floor(&answers), 90);
+    responses.record(2, response(position_at(vote, id(2, 2, 7)), None), start);
+    responses.record(3, response(position_at(vote, id(2, 2, 6)), None), start);
+    assert_eq!(floor(&responses), 7);
+    // Writes continue, so the leader is always slightly ahead.
+    responses.record(2, response(position_at(vote, id(2, 2, 90)), None), start);
+    responses.record(3, response(position_at(vote, id(2, 2, 89)), None), start);
+    assert_eq!(floor(&responses), 7);
+    responses.record(2, response(position_at(vote, id(2, 2, 99)), None), start);
+    assert_eq!(floor(&responses), 90);
 }
 
 #[test]
-fn a_node_goes_by_the_greatest_vote_that_anybody_knows() {
-    let begin = Instant::now();
-    let own = at(Vote::new(1, 1), id(1, 1, 5));
-    let mut answers = Responses::new(1, begin, ABSENCE, BTreeMap::new());
-    let position = |vote| memory(at(vote, id(1, 1, 5)), None);
-    // Node 3 has heard that 2 led: it may do so no more.
-    answers.hear(3, position(Vote::new_committed(2, 2)), begin);
-    answers.hear(2, position(Vote::new(1, 2)), begin);
-    let Decision::Follow { vote, .. } = answers.verdict(&own, begin) else {
-        panic!("all have answered");
+fn adopts_greatest_reported_vote() {
+    let start = Instant::now();
+    let own = position_at(Vote::new(1, 1), id(1, 1, 5));
+    let mut responses = Responses::new(1, start, ABSENCE_TIMEOUT, BTreeMap::new());
+    let position = |vote| response(position_at(vote, id(1, 1, 5)), None);
+    // Node 3 reports node 2 as the leader, but that may no longer be true.
+    responses.record(3, position(Vote::new_committed(2, 2)), start);
+    responses.record(2, position(Vote::new(1, 2)), start);
+    let Decision::Follow { vote, .. } = responses.decide(&own, start) else {
+        panic!("expected Follow once all voters have responded");
     };
     assert_eq!(vote, Vote::new(2, 2));
-    answers.hear(2, position(Vote::new_committed(2, 2)), begin);
-    let Decision::Follow { vote, .. } = answers.verdict(&own, begin) else {
-        panic!("all have answered");
+    responses.record(2, position(Vote::new_committed(2, 2)), start);
+    let Decision::Follow { vote, .. } = responses.decide(&own, start) else {
+        panic!("expected Follow once all voters have responded");
     };
     assert_eq!(vote, Vote::new_committed(2, 2));
 }
 
 #[test]
-fn one_that_remembers_more_than_the_data_say_is_enough() {
-    let begin = Instant::now();
+fn single_unsatisfied_ack_means_outdated() {
+    let start = Instant::now();
     let vote = Vote::new_committed(2, 2);
-    let mut answers = Responses::new(1, begin, ABSENCE, BTreeMap::new());
-    let said = promise(vote, id(2, 2, 7));
-    answers.hear(2, memory(at(vote, id(2, 2, 7)), Some(said)), begin);
-    let older = at(vote, id(2, 2, 6));
+    let mut responses = Responses::new(1, start, ABSENCE_TIMEOUT, BTreeMap::new());
+    let ack = acked(vote, id(2, 2, 7));
+    responses.record(
+        2,
+        response(position_at(vote, id(2, 2, 7)), Some(ack)),
+        start,
+    );
+    let older = position_at(vote, id(2, 2, 6));
     assert!(matches!(
-        answers.verdict(&older, begin),
+        responses.decide(&older, start),
         Decision::Outdated(_)
     ));
-    let whole = at(vote, id(2, 2, 7));
-    assert_eq!(answers.verdict(&whole, begin), Decision::Wait);
+    let current = position_at(vote, id(2, 2, 7));
+    assert_eq!(responses.decide(&current, start), Decision::Wait);
 }
 
 #[test]
-fn voters_that_only_others_know_of_are_asked_as_well() {
-    let begin = Instant::now();
+fn queries_voters_known_only_to_peers() {
+    let start = Instant::now();
     let vote = Vote::new_committed(2, 2);
-    let own = at(vote, id(2, 2, 7));
-    let mut answers = Responses::new(1, begin, ABSENCE, BTreeMap::new());
+    let own = position_at(vote, id(2, 2, 7));
+    let mut responses = Responses::new(1, start, ABSENCE_TIMEOUT, BTreeMap::new());
     let newer = NodePosition {
         membership: voters(&[1, 2, 3, 4, 5]),
         ..own
     };
-    answers.hear(2, memory(newer, None), begin);
-    answers.hear(3, memory(own.clone(), None), begin);
-    assert_eq!(answers.verdict(&own, begin), Decision::Wait);
-    let asked: Vec<u64> = answers.voters(&own).into_keys().collect();
-    assert_eq!(asked, [2, 3, 4, 5]);
+    responses.record(2, response(newer, None), start);
+    responses.record(3, response(own.clone(), None), start);
+    assert_eq!(responses.decide(&own, start), Decision::Wait);
+    let queried: Vec<u64> = responses.voters(&own).into_keys().collect();
+    assert_eq!(queried, [2, 3, 4, 5]);
 }
 
 #[test]
-fn a_node_that_has_nothing_asks_those_that_it_was_told_of() {
-    let begin = Instant::now();
+fn empty_node_queries_configured_contacts() {
+    let start = Instant::now();
     let own = NodePosition {
         vote: Vote::default(),
         last: None,
         membership: StoredMembership::default(),
     };
     let contacts = BTreeMap::from([(1, Peer::default()), (2, Peer::default())]);
-    let mut answers = Responses::new(1, begin, ABSENCE, contacts);
-    assert_eq!(answers.voters(&own).into_keys().collect::<Vec<_>>(), [2]);
-    assert_eq!(answers.verdict(&own, begin), Decision::Wait);
+    let mut responses = Responses::new(1, start, ABSENCE_TIMEOUT, contacts);
+    assert_eq!(responses.voters(&own).into_keys().collect::<Vec<_>>(), [2]);
+    assert_eq!(responses.decide(&own, start), Decision::Wait);
     let vote = Vote::new_committed(2, 2);
-    answers.hear(2, memory(at(vote, id(2, 2, 7)), None), begin);
-    // It is a voter that has lost everything: node 3 may remember it.
-    assert_eq!(answers.verdict(&own, begin), Decision::Wait);
-    assert!(answers.voters(&own).contains_key(&3));
+    responses.record(2, response(position_at(vote, id(2, 2, 7)), None), start);
+    // The node is a voter that lost its data, so node 3 may hold one of its acknowledgments.
+    assert_eq!(responses.decide(&own, start), Decision::Wait);
+    assert!(responses.voters(&own).contains_key(&3));
 }
 
 #[test]
-fn a_node_learns_from_the_others_that_it_was_removed_while_it_asked() {
+fn detects_own_removal_from_peer_membership() {
     let now = Instant::now();
     let vote = Vote::new_committed(2, 2);
-    let own = at(vote, id(2, 2, 5));
-    let mut answers = Responses::new(1, now, ABSENCE, BTreeMap::new());
-    answers.hear(3, memory(at(vote, id(2, 2, 6)), None), now);
-    assert!(!answers.removed(&own));
-    let mut after = at(vote, id(2, 2, 7));
-    let left = voters(&[2, 3]).membership().clone();
-    after.membership = StoredMembership::new(after.last, left);
-    answers.hear(2, memory(after.clone(), None), now);
-    assert!(answers.removed(&own));
-    // Its own data say so too: the cluster is asked anyway, as by any node without a place.
-    assert!(!answers.removed(&after));
+    let own = position_at(vote, id(2, 2, 5));
+    let mut responses = Responses::new(1, now, ABSENCE_TIMEOUT, BTreeMap::new());
+    responses.record(3, response(position_at(vote, id(2, 2, 6)), None), now);
+    assert!(!responses.is_removed(&own));
+    let mut after = position_at(vote, id(2, 2, 7));
+    let remaining = voters(&[2, 3]).membership().clone();
+    after.membership = StoredMembership::new(after.last, remaining);
+    responses.record(2, response(after.clone(), None), now);
+    assert!(responses.is_removed(&own));
+    // Once the local membership shows the removal, the node queries the cluster like any
+    // non-member.
+    assert!(!responses.is_removed(&after));
 }

@@ -1,4 +1,4 @@
-//! A folder in memory that loses what was not synced: contents of files, and names.
+//! In-memory directory that loses unsynced file contents and directory entries on a crash.
 
 use std::collections::BTreeMap;
 use std::io::{self, SeekFrom};
@@ -9,16 +9,16 @@ use rand08::rngs::SmallRng;
 
 use crate::disk::fs::{File, StoreDir};
 
-/// Contents of a file, under whatever names.
+/// Contents of a file, shared by all its hard links.
 #[derive(Debug, Default)]
 struct Inode {
     visible: Vec<u8>,
     durable: Vec<u8>,
 }
 
-/// A change of names.
+/// A change to the directory entries.
 #[derive(Clone, Debug)]
-enum Naming {
+enum DirChange {
     Put(String, u64),
     Remove(String),
 }
@@ -28,12 +28,12 @@ struct State {
     inodes: BTreeMap<u64, Inode>,
     visible: BTreeMap<String, u64>,
     durable: BTreeMap<String, u64>,
-    pending: Vec<Naming>,
-    next: u64,
+    pending: Vec<DirChange>,
+    next_inode: u64,
     full: bool,
 }
 
-/// The folder itself; it outlives the processes that use it. A clone is another handle.
+/// The simulated directory. Outlives the processes that use it. Clones share state.
 #[derive(Clone, Debug)]
 pub(crate) struct SimDir {
     state: Arc<Mutex<State>>,
@@ -43,15 +43,15 @@ pub(crate) struct SimDir {
 /// An open file.
 #[derive(Debug)]
 pub(crate) struct SimFile {
-    folder: SimDir,
+    dir: SimDir,
     inode: u64,
     position: u64,
 }
 
 impl State {
-    fn name(&mut self, naming: Naming) {
-        apply(&mut self.visible, &naming);
-        self.pending.push(naming);
+    fn record_change(&mut self, change: DirChange) {
+        apply(&mut self.visible, &change);
+        self.pending.push(change);
     }
 
     fn find(&self, name: &str) -> io::Result<u64> {
@@ -60,10 +60,10 @@ impl State {
     }
 }
 
-fn apply(names: &mut BTreeMap<String, u64>, naming: &Naming) {
-    match naming {
-        Naming::Put(name, inode) => drop(names.insert(name.clone(), *inode)),
-        Naming::Remove(name) => drop(names.remove(name)),
+fn apply(names: &mut BTreeMap<String, u64>, change: &DirChange) {
+    match change {
+        DirChange::Put(name, inode) => drop(names.insert(name.clone(), *inode)),
+        DirChange::Remove(name) => drop(names.remove(name)),
     }
 }
 
@@ -75,15 +75,16 @@ impl SimDir {
         }
     }
 
-    /// Power loss: some of the last changes of names are lost, and of the contents that were not synced any part.
+    /// Simulates a power loss, which drops some of the latest directory changes and any part of the
+    /// unsynced file contents.
     pub(crate) fn crash(&self) {
         let mut guard = self.state();
         let state = &mut *guard;
         let mut random = lock(&self.random);
         let pending = std::mem::take(&mut state.pending);
-        let kept = random.gen_range(0..=pending.len());
-        for naming in pending.iter().take(kept) {
-            apply(&mut state.durable, naming);
+        let survived = random.gen_range(0..=pending.len());
+        for change in pending.iter().take(survived) {
+            apply(&mut state.durable, change);
         }
         state.visible = state.durable.clone();
         for inode in state.inodes.values_mut() {
@@ -95,40 +96,40 @@ impl SimDir {
                 inode.visible = inode.durable.clone();
             }
         }
-        let named: Vec<u64> = state.durable.values().copied().collect();
-        state.inodes.retain(|number, _| named.contains(number));
+        let linked: Vec<u64> = state.durable.values().copied().collect();
+        state.inodes.retain(|number, _| linked.contains(number));
     }
 
-    /// Copies what a power loss would certainly leave.
+    /// Returns a copy that contains only the durable state.
     pub(crate) fn after_power_loss(&self) -> Self {
         let state = self.state();
         let names = state.durable.clone();
-        // Removed files stay among the inodes as long as the process lives: it may have them open.
+        // Unlinked files stay in `inodes` while the process lives, because it may have them open.
         let inodes = names.values().filter_map(|number| {
             let durable = state.inodes.get(number)?.durable.clone();
             let visible = durable.clone();
             Some((*number, Inode { visible, durable }))
         });
-        let left = State {
+        let remaining = State {
             inodes: inodes.collect(),
             visible: names.clone(),
             durable: names,
             ..State::default()
         };
         Self {
-            state: Arc::new(Mutex::new(left)),
+            state: Arc::new(Mutex::new(remaining)),
             random: Arc::clone(&self.random),
         }
     }
 
-    /// Replaces everything by what another folder holds.
-    pub(crate) fn put_back(&self, image: &Self) {
+    /// Replaces the contents with the durable state of `image`.
+    pub(crate) fn restore(&self, image: &Self) {
         let copy = image.after_power_loss();
         let mut copied = copy.state();
         let mut state = self.state();
-        // A process that is gone may still hold files of this one: its numbers are not used again.
-        let offset = state.next;
-        let moved = |names: &BTreeMap<String, u64>| {
+        // A crashed process may still hold open files, so inode numbers are never reused.
+        let offset = state.next_inode;
+        let renumber = |names: &BTreeMap<String, u64>| {
             let names = names.iter();
             names
                 .map(|(name, inode)| (name.clone(), inode + offset))
@@ -136,9 +137,9 @@ impl SimDir {
         };
         let inodes = std::mem::take(&mut copied.inodes);
         *state = State {
-            next: offset + inodes.keys().next_back().map_or(0, |last| last + 1),
-            visible: moved(&copied.visible),
-            durable: moved(&copied.durable),
+            next_inode: offset + inodes.keys().next_back().map_or(0, |last| last + 1),
+            visible: renumber(&copied.visible),
+            durable: renumber(&copied.durable),
             inodes: inodes
                 .into_iter()
                 .map(|(number, inode)| (number + offset, inode))
@@ -147,11 +148,11 @@ impl SimDir {
         };
     }
 
-    /// Forgets everything: the folder was moved away.
+    /// Erases everything, as if the directory had been moved away.
     pub(crate) fn wipe(&self) {
-        let next = self.state().next;
+        let next_inode = self.state().next_inode;
         *self.state() = State {
-            next,
+            next_inode,
             ..State::default()
         };
     }
@@ -166,7 +167,7 @@ impl SimDir {
 
     fn file(&self, inode: u64) -> File {
         File::Simulated(SimFile {
-            folder: self.clone(),
+            dir: self.clone(),
             inode,
             position: 0,
         })
@@ -174,11 +175,11 @@ impl SimDir {
 }
 
 impl StoreDir for SimDir {
-    fn prepare(&self) -> io::Result<()> {
+    fn ensure_exists(&self) -> io::Result<()> {
         Ok(())
     }
 
-    fn names(&self) -> io::Result<Vec<String>> {
+    fn list(&self) -> io::Result<Vec<String>> {
         Ok(self.state().visible.keys().cloned().collect())
     }
 
@@ -187,10 +188,10 @@ impl StoreDir for SimDir {
         if state.full {
             return Err(io::ErrorKind::StorageFull.into());
         }
-        let inode = state.next;
-        state.next += 1;
+        let inode = state.next_inode;
+        state.next_inode += 1;
         state.inodes.insert(inode, Inode::default());
-        state.name(Naming::Put(name.to_owned(), inode));
+        state.record_change(DirChange::Put(name.to_owned(), inode));
         drop(state);
         Ok(self.file(inode))
     }
@@ -203,8 +204,8 @@ impl StoreDir for SimDir {
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let mut state = self.state();
         let inode = state.find(from)?;
-        state.name(Naming::Put(to.to_owned(), inode));
-        state.name(Naming::Remove(from.to_owned()));
+        state.record_change(DirChange::Put(to.to_owned(), inode));
+        state.record_change(DirChange::Remove(from.to_owned()));
         Ok(())
     }
 
@@ -214,22 +215,22 @@ impl StoreDir for SimDir {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
         let inode = state.find(from)?;
-        state.name(Naming::Put(to.to_owned(), inode));
+        state.record_change(DirChange::Put(to.to_owned(), inode));
         Ok(())
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
         let mut state = self.state();
         state.find(name)?;
-        state.name(Naming::Remove(name.to_owned()));
+        state.record_change(DirChange::Remove(name.to_owned()));
         Ok(())
     }
 
     fn sync(&self) -> io::Result<()> {
         let mut guard = self.state();
         let state = &mut *guard;
-        for naming in std::mem::take(&mut state.pending) {
-            apply(&mut state.durable, &naming);
+        for change in std::mem::take(&mut state.pending) {
+            apply(&mut state.durable, &change);
         }
         Ok(())
     }
@@ -237,16 +238,16 @@ impl StoreDir for SimDir {
 
 impl SimFile {
     pub(crate) fn sync(&self) -> io::Result<()> {
-        self.inode(|inode| inode.durable = inode.visible.clone())
+        self.with_inode(|inode| inode.durable = inode.visible.clone())
     }
 
     pub(crate) fn length(&self) -> io::Result<u64> {
-        self.inode(|inode| inode.visible.len() as u64)
+        self.with_inode(|inode| inode.visible.len() as u64)
     }
 
     pub(crate) fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let position = self.position();
-        let read = self.inode(|inode| {
+        let read = self.with_inode(|inode| {
             let rest = inode.visible.get(position..).unwrap_or(&[]);
             let length = rest.len().min(buffer.len());
             if let (Some(to), Some(from)) = (buffer.get_mut(..length), rest.get(..length)) {
@@ -259,11 +260,11 @@ impl SimFile {
     }
 
     pub(crate) fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.folder.state().full {
+        if self.dir.state().full {
             return Err(io::ErrorKind::StorageFull.into());
         }
         let position = self.position();
-        self.inode(|inode| {
+        self.with_inode(|inode| {
             let end = position + bytes.len();
             if inode.visible.len() < end {
                 inode.visible.resize(end, 0);
@@ -294,12 +295,12 @@ impl SimFile {
         usize::try_from(self.position).unwrap_or(usize::MAX)
     }
 
-    fn inode<T>(&self, work: impl FnOnce(&mut Inode) -> T) -> io::Result<T> {
-        let mut state = self.folder.state();
+    fn with_inode<T>(&self, f: impl FnOnce(&mut Inode) -> T) -> io::Result<T> {
+        let mut state = self.dir.state();
         let inode = state.inodes.get_mut(&self.inode);
         inode
-            .map(work)
-            .ok_or_else(|| io::Error::other("the machine has crashed"))
+            .map(f)
+            .ok_or_else(|| io::Error::other("the host has crashed"))
     }
 }
 

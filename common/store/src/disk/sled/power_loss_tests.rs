@@ -1,15 +1,17 @@
-//! Power loss on the real engine: what was synced stays, whatever part of the later writes reached the disk.
+//! Power-loss tests against real sled. Synced data must survive however much of a later write
+//! reached the disk.
 //!
-//! The database file is kept as it was at a sync and as it was after the next write. After a power loss each page of it
-//! may be the one or the other: a disk writes pages in any order. More than one write must not come between two syncs:
-//! sled takes its own flush for a sync, and may then write over what the first of them replaced.
+//! The tests capture the database file at a sync and after the next write. After a power loss, each
+//! page may come from either version, because a disk writes pages in any order. At most one write
+//! may occur between two syncs: sled treats its own flush as a sync and may then overwrite data
+//! that the first write replaced.
 
 use std::path::{Path, PathBuf};
 
 use super::*;
 use crate::disk::power_loss::{Random, mix};
 
-const PAGE: usize = 4096;
+const PAGE_BYTES: usize = 4096;
 
 fn record(index: u64, version: u64) -> Bytes {
     let length = 20 + (index * 7919 + version * 31) % 6000;
@@ -20,68 +22,73 @@ fn record(index: u64, version: u64) -> Bytes {
 }
 
 impl SledDisk {
-    /// Takes so many portions of changes, and one more that nobody syncs. Returns how many came before that one, and the
-    /// database file as it was then.
-    pub(crate) fn take_some(
+    /// Writes and syncs up to `batches` batches of `changes`, then writes one more without syncing.
+    /// Returns the number of synced batches and the database file as of the last sync.
+    pub(crate) fn write_partially(
         &self,
-        folder: &Path,
+        dir: &Path,
         changes: &[DiskWrite],
-        portions: usize,
+        batches: usize,
     ) -> (usize, Vec<u8>) {
-        let mut all = self.portions(changes).unwrap();
-        let last = portions.min(all.len() - 1);
-        for portion in all.drain(..last) {
-            self.tree.apply_batch(portion).unwrap();
+        let mut all = self.split_batches(changes).unwrap();
+        let last = batches.min(all.len() - 1);
+        for batch in all.drain(..last) {
+            self.tree.apply_batch(batch).unwrap();
             self.sync().unwrap();
         }
-        let old = std::fs::read(folder.join("db")).unwrap();
+        let old = std::fs::read(dir.join("db")).unwrap();
         self.tree.apply_batch(all.swap_remove(0)).unwrap();
         self.db.flush().unwrap();
         (last, old)
     }
 }
 
-/// All files of a folder but the database file, and that file.
-fn image(folder: &Path) -> (Vec<(PathBuf, Vec<u8>)>, Vec<u8>) {
+/// Returns the other files in `dir` and, separately, the database file.
+fn image(dir: &Path) -> (Vec<(PathBuf, Vec<u8>)>, Vec<u8>) {
     let mut others = Vec::new();
-    let mut folders = vec![folder.to_owned()];
-    while let Some(next) = folders.pop() {
+    let mut dirs = vec![dir.to_owned()];
+    while let Some(next) = dirs.pop() {
         for entry in std::fs::read_dir(next).unwrap() {
             let path = entry.unwrap().path();
             if path.is_dir() {
-                folders.push(path);
-            } else if path != folder.join("db") {
-                let relative = path.strip_prefix(folder).unwrap().to_owned();
+                dirs.push(path);
+            } else if path != dir.join("db") {
+                let relative = path.strip_prefix(dir).unwrap().to_owned();
                 others.push((relative, std::fs::read(&path).unwrap()));
             }
         }
     }
-    (others, std::fs::read(folder.join("db")).unwrap())
+    (others, std::fs::read(dir.join("db")).unwrap())
 }
 
-/// Puts a folder there that [`image`] took apart.
-fn restore(folder: &Path, others: Vec<(PathBuf, Vec<u8>)>, database: Vec<u8>) {
+/// Recreates a directory from the output of [`image`].
+fn restore(dir: &Path, others: Vec<(PathBuf, Vec<u8>)>, database: Vec<u8>) {
     for (path, bytes) in others {
-        let path = folder.join(path);
+        let path = dir.join(path);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path, bytes).unwrap();
     }
-    std::fs::write(folder.join("db"), database).unwrap();
+    std::fs::write(dir.join("db"), database).unwrap();
 }
 
-/// A log at work: appends and purges, each synced, so that sled moves and reuses its segments. Returns its range.
-fn work(disk: &SledDisk, random: &mut Random) -> std::ops::Range<u64> {
+/// Performs random synced appends and purges, so that sled moves and reuses its segments. Returns
+/// the log range.
+fn write_random_log(disk: &SledDisk, random: &mut Random) -> std::ops::Range<u64> {
     let (mut first, mut end) = (0, 0);
     for _ in 0..random.below(120) {
-        let (changes, range) = step(first, end, random);
+        let (changes, range) = random_write(first, end, random);
         (first, end) = (range.start, range.end);
-        disk.take(&changes).unwrap();
+        disk.write_synced(&changes).unwrap();
     }
     first..end
 }
 
-/// Draws one write, and returns it with the range of the log after it.
-fn step(first: u64, end: u64, random: &mut Random) -> (Vec<DiskWrite>, std::ops::Range<u64>) {
+/// Generates a random write and returns it with the resulting log range.
+fn random_write(
+    first: u64,
+    end: u64,
+    random: &mut Random,
+) -> (Vec<DiskWrite>, std::ops::Range<u64>) {
     if end > first + 60 && random.below(3) == 0 {
         let to = first + random.below(40);
         return (vec![DiskWrite::Purge { to }], to + 1..end);
@@ -95,24 +102,24 @@ fn step(first: u64, end: u64, random: &mut Random) -> (Vec<DiskWrite>, std::ops:
 }
 
 #[test]
-fn what_was_synced_survives_a_power_loss_that_keeps_any_part_of_the_write_after_it() {
-    let mut kept = 0;
+fn synced_data_survives_torn_write() {
+    let mut survived = 0;
     for seed in 0..40 {
         let mut random = Random(seed);
-        let folder = tempfile::tempdir().unwrap();
-        let disk = SledDisk::open(folder.path()).unwrap();
-        let synced = work(&disk, &mut random);
-        let (changes, after) = step(synced.start, synced.end, &mut random);
-        let (_, old) = disk.take_some(folder.path(), &changes, random.below(2) as usize);
-        let (others, new) = image(folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        let disk = SledDisk::open(dir.path()).unwrap();
+        let synced = write_random_log(&disk, &mut random);
+        let (changes, after) = random_write(synced.start, synced.end, &mut random);
+        let (_, old) = disk.write_partially(dir.path(), &changes, random.below(2) as usize);
+        let (others, new) = image(dir.path());
         drop(disk);
 
         let crashed = tempfile::tempdir().unwrap();
-        let share = [5, 50, 95][usize::try_from(seed % 3).unwrap()];
+        let old_percent = [5, 50, 95][usize::try_from(seed % 3).unwrap()];
         restore(
             crashed.path(),
             others,
-            mix(&old, &new, PAGE, &mut random, share),
+            mix(&old, &new, PAGE_BYTES, &mut random, old_percent),
         );
         let disk = SledDisk::open(crashed.path()).unwrap();
         let found = match disk.scan() {
@@ -131,19 +138,19 @@ fn what_was_synced_survives_a_power_loss_that_keeps_any_part_of_the_write_after_
         for index in range.clone() {
             assert_eq!(disk.read(index).unwrap(), Some(record(index, 0)));
         }
-        kept += u64::from(range == after);
+        survived += u64::from(range == after);
     }
-    // Not a test of nothing: some crashes kept the write, some lost it.
-    assert!(kept > 0 && kept < 40, "{kept}");
+    // Check that both cases occurred: some crashes kept the write and some lost it.
+    assert!(survived > 0 && survived < 40, "{survived}");
 }
 
-/// Purge of megabytes, as the journal hands it over after a snapshot.
+/// Purges megabytes in one call, as a WAL flush does after a snapshot.
 #[test]
-fn a_long_purge_or_cut_that_a_power_loss_interrupts_loses_nothing_else() {
+fn interrupted_large_purge_or_truncate_keeps_other_records() {
     for seed in 0..5 {
         let mut random = Random(seed);
-        let folder = tempfile::tempdir().unwrap();
-        let disk = SledDisk::open(folder.path()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let disk = SledDisk::open(dir.path()).unwrap();
         let mut log = 1..1;
         let append = |index| DiskWrite::Append {
             index,
@@ -152,38 +159,39 @@ fn a_long_purge_or_cut_that_a_power_loss_interrupts_loses_nothing_else() {
         // The first round leaves free segments.
         for _ in 0..2 {
             if !log.is_empty() {
-                disk.take(&[DiskWrite::Purge { to: log.end - 3 }]).unwrap();
+                disk.write_synced(&[DiskWrite::Purge { to: log.end - 3 }])
+                    .unwrap();
                 log.start = log.end - 2;
             }
             let end = log.end + 150 + random.below(100);
-            disk.take(&(log.end..end).map(append).collect::<Vec<_>>())
+            disk.write_synced(&(log.end..end).map(append).collect::<Vec<_>>())
                 .unwrap();
             log.end = end;
         }
-        let (change, least) = if random.below(3) == 0 {
+        let (change, required) = if random.below(3) == 0 {
             let from = log.start + 4;
             (DiskWrite::Truncate { from }, log.start..from)
         } else {
             let to = log.end - 4;
             (DiskWrite::Purge { to }, to + 1..log.end)
         };
-        let whole = random.below(30) as usize;
-        let (_, old) = disk.take_some(folder.path(), &[change], whole);
-        let (others, new) = image(folder.path());
+        let synced_batches = random.below(30) as usize;
+        let (_, old) = disk.write_partially(dir.path(), &[change], synced_batches);
+        let (others, new) = image(dir.path());
         drop(disk);
         let crashed = tempfile::tempdir().unwrap();
-        let share = [5, 50, 95][usize::try_from(seed % 3).unwrap()];
+        let old_percent = [5, 50, 95][usize::try_from(seed % 3).unwrap()];
         restore(
             crashed.path(),
             others,
-            mix(&old, &new, PAGE, &mut random, share),
+            mix(&old, &new, PAGE_BYTES, &mut random, old_percent),
         );
         let disk = SledDisk::open(crashed.path()).unwrap();
         let found = disk.scan().unwrap().indexes;
         let found = found.map_or(0..0, |range| *range.start()..range.end() + 1);
         assert!(
-            found.start <= least.start && found.end >= least.end,
-            "seed {seed}: {found:?} instead of at least {least:?}"
+            found.start <= required.start && found.end >= required.end,
+            "seed {seed}: {found:?} instead of at least {required:?}"
         );
         for index in found {
             assert!(
@@ -198,11 +206,11 @@ fn a_long_purge_or_cut_that_a_power_loss_interrupts_loses_nothing_else() {
 }
 
 #[test]
-fn no_portion_makes_sled_write_as_much_as_a_segment() {
-    const SEGMENT: usize = 512 << 10;
+fn no_batch_makes_sled_write_full_segment() {
+    const SEGMENT_BYTES: usize = 512 << 10;
     for length in [10, 300, 1300, 10_000] {
-        let folder = tempfile::tempdir().unwrap();
-        let disk = SledDisk::open(folder.path()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let disk = SledDisk::open(dir.path()).unwrap();
         let append = |index| DiskWrite::Append {
             index,
             record: vec![index as u8; length].into(),
@@ -215,16 +223,20 @@ fn no_portion_makes_sled_write_as_much_as_a_segment() {
             vec![DiskWrite::Truncate { from: count + 2 }],
         ];
         for (step, changes) in steps.iter().enumerate() {
-            for portion in disk.portions(changes).unwrap() {
-                let (_, old) = image(folder.path());
-                disk.tree.apply_batch(portion).unwrap();
+            for batch in disk.split_batches(changes).unwrap() {
+                let (_, old) = image(dir.path());
+                disk.tree.apply_batch(batch).unwrap();
                 disk.sync().unwrap();
-                let (_, new) = image(folder.path());
-                let pages = new.chunks(PAGE).enumerate();
-                let pages = pages
-                    .filter(|(at, page)| old.get(at * PAGE..at * PAGE + page.len()) != Some(*page));
-                let bytes = pages.count() * PAGE;
-                assert!(bytes < SEGMENT, "records of {length}, step {step}: {bytes}");
+                let (_, new) = image(dir.path());
+                let pages = new.chunks(PAGE_BYTES).enumerate();
+                let pages = pages.filter(|(at, page)| {
+                    old.get(at * PAGE_BYTES..at * PAGE_BYTES + page.len()) != Some(*page)
+                });
+                let bytes = pages.count() * PAGE_BYTES;
+                assert!(
+                    bytes < SEGMENT_BYTES,
+                    "records of {length}, step {step}: {bytes}"
+                );
             }
         }
     }

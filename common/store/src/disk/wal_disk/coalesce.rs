@@ -1,4 +1,4 @@
-//! PURE: what is left to say of some changes when all of them have been made.
+//! Reduces a sequence of disk writes to its net effect.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -7,10 +7,10 @@ use crate::disk::codec;
 use crate::disk::frame::invalid;
 use crate::disk::{DiskWrite, Slot};
 
-/// Reduces changes for sled to what remains of them, and adds the number of the last frame that they were in. That comes last:
-/// after an interruption all come again, and lead to the same.
-pub(super) fn up_to(changes: &[DiskWrite], last: u64) -> io::Result<Vec<DiskWrite>> {
-    let mut changes = remains(changes);
+/// Coalesces `changes` for sled and appends the number of the last frame that they came from. The
+/// frame number comes last, so an interrupted flush is replayed in full with the same result.
+pub(super) fn flush_batch(changes: &[DiskWrite], last: u64) -> io::Result<Vec<DiskWrite>> {
+    let mut changes = coalesce(changes);
     let value = codec::encode(&last).map_err(|error| invalid(error.to_string()))?;
     changes.push(DiskWrite::Set {
         slot: Slot::Frame,
@@ -19,15 +19,16 @@ pub(super) fn up_to(changes: &[DiskWrite], last: u64) -> io::Result<Vec<DiskWrit
     Ok(changes)
 }
 
-/// Reduces changes to what they come to: the same for a log that has none of them, and for one that has them already.
-pub(super) fn remains(changes: &[DiskWrite]) -> Vec<DiskWrite> {
-    let (mut cut, mut purged) = (None::<u64>, None::<u64>);
+/// Returns the net effect of `changes`. The result is idempotent: it gives the same log whether or
+/// not the changes were already applied.
+pub(super) fn coalesce(changes: &[DiskWrite]) -> Vec<DiskWrite> {
+    let (mut truncate, mut purged) = (None::<u64>, None::<u64>);
     let (mut records, mut slots) = (BTreeMap::new(), BTreeMap::new());
     for change in changes {
         match change {
             DiskWrite::Append { index, record } => drop(records.insert(*index, record)),
             DiskWrite::Truncate { from } => {
-                cut = Some(cut.map_or(*from, |cut| cut.min(*from)));
+                truncate = Some(truncate.map_or(*from, |truncate| truncate.min(*from)));
                 drop(records.split_off(from));
             }
             DiskWrite::Purge { to } => {
@@ -37,7 +38,7 @@ pub(super) fn remains(changes: &[DiskWrite]) -> Vec<DiskWrite> {
             DiskWrite::Set { slot, value } => drop(slots.insert(*slot, value)),
         }
     }
-    let cut = cut.map(|from| DiskWrite::Truncate { from });
+    let truncate = truncate.map(|from| DiskWrite::Truncate { from });
     let purged = purged.map(|to| DiskWrite::Purge { to });
     let records = records
         .into_iter()
@@ -49,9 +50,9 @@ pub(super) fn remains(changes: &[DiskWrite]) -> Vec<DiskWrite> {
         slot,
         value: value.clone(),
     });
-    // How far a log was purged must never be older than the purge.
-    let gone = slots.chain(cut).chain(purged);
-    gone.chain(records).collect()
+    // Slots go first, so that the stored purge position is never behind the purge itself.
+    let prefix = slots.chain(truncate).chain(purged);
+    prefix.chain(records).collect()
 }
 
 #[cfg(test)]
@@ -79,7 +80,7 @@ mod tests {
 
     type Log = (BTreeMap<u64, Bytes>, Option<Vec<u8>>);
 
-    /// Applies changes to a log, one by one.
+    /// Applies changes to a model log in order.
     fn apply(log: &mut Log, changes: &[DiskWrite]) {
         for change in changes {
             match change.clone() {
@@ -93,7 +94,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_remains_of_changes_comes_to_the_same(
+        fn coalesced_changes_have_same_effect(
             before in vec(change(), 0..12),
             changes in vec(change(), 0..12),
         ) {
@@ -101,7 +102,7 @@ mod tests {
             apply(&mut expected, &before);
             let mut found = expected.clone();
             apply(&mut expected, &changes);
-            apply(&mut found, &remains(&changes));
+            apply(&mut found, &coalesce(&changes));
             prop_assert_eq!(&found, &expected);
         }
     }

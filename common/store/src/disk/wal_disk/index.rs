@@ -1,4 +1,5 @@
-//! PURE: what the frames of a journal come to, for whoever reads a log that is partly there and partly in a database.
+//! Index of the net effect of WAL frames, for reading a log that is split between the WAL and the
+//! database.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -8,39 +9,39 @@ use crate::disk::DiskWrite;
 use crate::disk::frame::invalid;
 use crate::disk::wal::FrameLocation;
 
-/// Place of a record: journal, database, or none.
+/// Where a record is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RecordLocation {
     /// In this frame.
     Frame(FrameLocation),
-    /// In the database, if anywhere.
+    /// In the database, if it exists.
     Database,
-    /// Nowhere: whatever the database has of it was purged or cut since.
-    Gone,
+    /// Purged or truncated. Any copy in the database is stale.
+    Deleted,
 }
 
-/// Index of the frames that the database has not taken yet.
+/// Index of the frames that have not been flushed to the database.
 #[derive(Debug, Default)]
 pub(super) struct WalIndex {
-    /// The newest frame of each record, and the record's length in bytes.
+    /// Newest frame of each record, and the record's length in bytes.
     records: BTreeMap<u64, (FrameLocation, usize)>,
-    /// Records up to this one are gone for good.
+    /// Records up to and including this index are permanently deleted.
     purged: Option<u64>,
-    /// Number of the frame, and the first record that it cut.
-    cuts: Vec<(u64, u64)>,
+    /// Truncations, as (frame number, first removed index).
+    truncations: Vec<(u64, u64)>,
 }
 
 impl WalIndex {
     /// Adds the changes of the next frame.
-    pub(super) fn note(&mut self, place: FrameLocation, changes: &[DiskWrite]) {
+    pub(super) fn add_frame(&mut self, location: FrameLocation, changes: &[DiskWrite]) {
         for change in changes {
             match change {
                 DiskWrite::Append { index, record } => {
-                    self.records.insert(*index, (place, record.len()));
+                    self.records.insert(*index, (location, record.len()));
                 }
                 DiskWrite::Truncate { from } => {
                     self.records.split_off(from);
-                    self.cuts.push((place.number, *from));
+                    self.truncations.push((location.number, *from));
                 }
                 DiskWrite::Purge { to } => {
                     self.purged = self.purged.max(Some(*to));
@@ -51,57 +52,58 @@ impl WalIndex {
         }
     }
 
-    /// Up to where records are gone.
+    /// Returns the highest purged index.
     pub(super) fn purged(&self) -> Option<u64> {
         self.purged
     }
 
     pub(super) fn find(&self, index: u64) -> RecordLocation {
-        if let Some((place, _)) = self.records.get(&index) {
-            return RecordLocation::Frame(*place);
+        if let Some((location, _)) = self.records.get(&index) {
+            return RecordLocation::Frame(*location);
         }
-        let cut = self.cuts.iter().any(|(_, from)| *from <= index);
-        if cut || self.purged >= Some(index) {
-            RecordLocation::Gone
+        let truncated = self.truncations.iter().any(|(_, from)| *from <= index);
+        if truncated || self.purged >= Some(index) {
+            RecordLocation::Deleted
         } else {
             RecordLocation::Database
         }
     }
 
-    /// Whether a change still matters that a frame with this number made: no later one has undone it.
-    pub(super) fn matters(&self, number: u64, change: &DiskWrite) -> bool {
+    /// Returns whether a change in frame `number` has not been superseded by a later one.
+    pub(super) fn is_live(&self, number: u64, change: &DiskWrite) -> bool {
         let DiskWrite::Append { index, .. } = change else {
             return true;
         };
         let newest = self.records.get(index);
-        newest.is_some_and(|(place, _)| place.number == number)
+        newest.is_some_and(|(location, _)| location.number == number)
     }
 
-    /// Bytes of records in a part of the journal that the database would have to take.
-    pub(super) fn live(&self, part: usize) -> usize {
-        let here = self.records.values();
-        let here = here.filter(|(place, _)| place.part() == part);
-        here.map(|(_, length)| length).sum()
+    /// Returns the size of the records in `segment` that would have to be flushed.
+    pub(super) fn live_bytes(&self, segment: usize) -> usize {
+        let records = self.records.values();
+        let records = records.filter(|(location, _)| location.segment() == segment);
+        records.map(|(_, length)| length).sum()
     }
 
-    /// The database has everything up to this frame.
-    pub(super) fn taken(&mut self, number: u64) {
-        self.records.retain(|_, (place, _)| place.number > number);
-        self.cuts.retain(|(cut, _)| *cut > number);
+    /// Records that all frames up to and including `number` have been flushed.
+    pub(super) fn mark_flushed(&mut self, number: u64) {
+        self.records
+            .retain(|_, (location, _)| location.number > number);
+        self.truncations.retain(|(frame, _)| *frame > number);
     }
 
-    /// The records of the whole log, when the database has these.
+    /// Returns the index range of the whole log, given the range in the database.
     ///
     /// # Errors
-    /// `InvalidData` when some are missing in between.
+    /// Returns `InvalidData` if the log has a gap.
     pub(super) fn indexes(
         &self,
         database: Option<RangeInclusive<u64>>,
     ) -> io::Result<Option<RangeInclusive<u64>>> {
         let first = self.purged.map_or(0, |to| to.saturating_add(1));
-        let cut = self.cuts.iter().map(|(_, from)| *from).min();
+        let truncated_from = self.truncations.iter().map(|(_, from)| *from).min();
         let rest = database.and_then(|range| {
-            let last = match cut {
+            let last = match truncated_from {
                 Some(from) => from.checked_sub(1)?.min(*range.end()),
                 None => *range.end(),
             };
@@ -114,14 +116,14 @@ impl WalIndex {
         ) else {
             return Ok(rest);
         };
-        let whole = (end - start) as usize + 1 == self.records.len();
+        let contiguous = (end - start) as usize + 1 == self.records.len();
         match rest {
-            None if whole => Ok(Some(start..=end)),
-            Some(rest) if whole && start <= rest.end() + 1 && *rest.start() <= end + 1 => {
+            None if contiguous => Ok(Some(start..=end)),
+            Some(rest) if contiguous && start <= rest.end() + 1 && *rest.start() <= end + 1 => {
                 Ok(Some(start.min(*rest.start())..=end.max(*rest.end())))
             }
             rest => Err(invalid(format!(
-                "records are missing between {rest:?} in the database and {start}..={end} in the journal"
+                "records are missing between {rest:?} in the database and {start}..={end} in the WAL"
             ))),
         }
     }
@@ -135,17 +137,17 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::disk::wal_disk::coalesce::remains;
+    use crate::disk::wal_disk::coalesce::coalesce;
 
-    /// Event in the life of a log: a write, or the database takes a frame.
+    /// A write to the log, or a flush of one frame.
     #[derive(Clone, Debug)]
     enum Event {
         Append(u64),
-        /// Cuts so many records, and adds one.
+        /// Truncates this many records, then appends one.
         Replace(u64),
-        /// Purges so many records, or all.
+        /// Purges up to this many records.
         Purge(u64),
-        /// The database takes the oldest frame.
+        /// Flushes the oldest frame to the database.
         Take,
     }
 
@@ -163,7 +165,7 @@ mod tests {
         DiskWrite::Append { index, record }
     }
 
-    /// The changes of an event, and the log after it.
+    /// Returns the changes for an event and the resulting log range.
     fn changes(
         event: &Event,
         log: &std::ops::Range<u64>,
@@ -190,19 +192,19 @@ mod tests {
 
     proptest! {
         #[test]
-        fn journal_and_database_are_one_log(events in vec(event(), 0..40)) {
+        fn wal_and_database_form_one_log(events in vec(event(), 0..40)) {
             let (mut contents, mut log) = (WalIndex::default(), 1..1);
             let (mut frames, mut database) = (Vec::new(), BTreeSet::new());
             for (number, event) in (1..).zip(&events) {
                 let (changes, after) = changes(event, &log);
                 log = after;
-                contents.note(FrameLocation::of(number), &changes);
+                contents.add_frame(FrameLocation::with_number(number), &changes);
                 frames.push((number, changes));
                 if matches!(event, Event::Take) {
                     let (number, mut changes) = frames.remove(0);
-                    changes.retain(|change| contents.matters(number, change));
+                    changes.retain(|change| contents.is_live(number, change));
                     changes.extend(contents.purged().map(|to| DiskWrite::Purge { to }));
-                    for change in remains(&changes) {
+                    for change in coalesce(&changes) {
                         match change {
                             DiskWrite::Append { index, .. } => drop(database.insert(index)),
                             DiskWrite::Truncate { from } => database.retain(|index| *index < from),
@@ -210,19 +212,19 @@ mod tests {
                             DiskWrite::Set { .. } => {}
                         }
                     }
-                    contents.taken(number);
+                    contents.mark_flushed(number);
                 }
                 for index in 1..log.end + 5 {
-                    let there = match contents.find(index) {
+                    let exists = match contents.find(index) {
                         RecordLocation::Frame(_) => true,
                         RecordLocation::Database => database.contains(&index),
-                        RecordLocation::Gone => false,
+                        RecordLocation::Deleted => false,
                     };
-                    prop_assert_eq!(there, log.contains(&index), "{} of {:?}", index, &log);
+                    prop_assert_eq!(exists, log.contains(&index), "{} of {:?}", index, &log);
                 }
                 let known = database.first().zip(database.last());
                 let range = known.map(|(first, last)| *first..=*last);
-                prop_assert!(range.is_none_or(|range| range.count() == database.len()), "a hole");
+                prop_assert!(range.is_none_or(|range| range.count() == database.len()), "gap in the database");
                 let range = known.map(|(first, last)| *first..=*last);
                 let whole = contents.indexes(range).unwrap();
                 let expected = (!log.is_empty()).then(|| log.start..=log.end - 1);

@@ -1,18 +1,18 @@
-//! Power loss: what was synced stays, whatever part of the later write reached the disk, also while sled takes a part of
-//! the journal.
+//! Power-loss tests. Synced data must survive however much of a later write reached the disk,
+//! including during a flush to sled.
 
 use std::ops::Range;
 
-use super::tests::copy_folder;
+use super::tests::copy_dir;
 use super::*;
 use crate::disk::power_loss::{Random, mix};
 
-/// Records that fill a part of the journal but for a few kilobytes.
-const LARGE: usize = PART / 3 - 4000;
+/// Record size such that three records fill a segment except for a few kilobytes.
+const LARGE_RECORD_BYTES: usize = SEGMENT_BYTES / 3 - 4000;
 
 fn record(index: u64, random: &mut Random) -> DiskWrite {
     let length = if index.is_multiple_of(40) {
-        LARGE
+        LARGE_RECORD_BYTES
     } else {
         1 + random.below(3000) as usize
     };
@@ -20,8 +20,8 @@ fn record(index: u64, random: &mut Random) -> DiskWrite {
     DiskWrite::Append { index, record }
 }
 
-/// Draws one write, and returns it with the range of the log after it.
-fn step(log: &Range<u64>, random: &mut Random) -> (Vec<DiskWrite>, Range<u64>) {
+/// Generates a random write and returns it with the resulting log range.
+fn random_write(log: &Range<u64>, random: &mut Random) -> (Vec<DiskWrite>, Range<u64>) {
     if log.end > log.start + 60 && random.below(3) == 0 {
         let to = log.start + random.below(40);
         return (vec![DiskWrite::Purge { to }], to + 1..log.end);
@@ -36,28 +36,37 @@ fn step(log: &Range<u64>, random: &mut Random) -> (Vec<DiskWrite>, Range<u64>) {
     (changes.collect(), log.start..end)
 }
 
-/// Ends the thread that moves parts, once nothing is left to do.
-fn stop_mover(disk: &mut WalDisk) {
+/// Stops the flusher thread once it is idle.
+fn stop_flusher(disk: &mut WalDisk) {
     let state = disk.shared.lock();
-    let rest = disk.shared.wait(state, |state| state.chore().is_some());
-    rest.unwrap().ended = true;
+    let idle = disk
+        .shared
+        .wait_while(state, |state| state.next_job().is_some());
+    idle.unwrap().stopped = true;
     disk.shared.changed.notify_all();
-    disk.mover.take().unwrap().join().unwrap();
+    disk.flusher.take().unwrap().join().unwrap();
 }
 
-/// Replaces a file by pieces of what it was and of what it is.
-fn interrupt(folder: &Path, name: &str, old: &[u8], piece: usize, random: &mut Random, seed: u64) {
-    let new = std::fs::read(folder.join(name)).unwrap();
-    let share = [2, 50, 95][usize::try_from(seed % 3).unwrap()];
-    let mixed = mix(old, &new, piece, random, share);
-    std::fs::write(folder.join(name), mixed).unwrap();
+/// Replaces a file with a random mix of its old and current blocks.
+fn tear_file(
+    dir: &Path,
+    name: &str,
+    old: &[u8],
+    block_size: usize,
+    random: &mut Random,
+    seed: u64,
+) {
+    let new = std::fs::read(dir.join(name)).unwrap();
+    let old_percent = [2, 50, 95][usize::try_from(seed % 3).unwrap()];
+    let mixed = mix(old, &new, block_size, random, old_percent);
+    std::fs::write(dir.join(name), mixed).unwrap();
 }
 
-/// A log at work, of which the journal holds a part. Returns its range.
-fn work(disk: &WalDisk, random: &mut Random) -> Range<u64> {
+/// Performs random synced writes, some of which remain in the WAL. Returns the log range.
+fn write_random_log(disk: &WalDisk, random: &mut Random) -> Range<u64> {
     let mut log = 1..1;
     for _ in 0..random.below(40) {
-        let (changes, after) = step(&log, random);
+        let (changes, after) = random_write(&log, random);
         disk.write(&changes).unwrap();
         disk.sync().unwrap();
         log = after;
@@ -65,9 +74,9 @@ fn work(disk: &WalDisk, random: &mut Random) -> Range<u64> {
     log
 }
 
-/// Whether a start finds a log with this range, and all of its records.
-fn holds(folder: &Path, log: &Range<u64>, seed: u64) -> bool {
-    let (disk, found) = match WalDisk::open(folder) {
+/// Returns whether reopening finds exactly this log range. Panics if a record is corrupt.
+fn recovers_range(dir: &Path, log: &Range<u64>, seed: u64) -> bool {
+    let (disk, found) = match WalDisk::open(dir) {
         Ok(opened) => opened,
         Err(error) => panic!("seed {seed}: {error}"),
     };
@@ -84,54 +93,65 @@ fn holds(folder: &Path, log: &Range<u64>, seed: u64) -> bool {
 }
 
 #[test]
-fn what_was_synced_survives_a_power_loss_that_keeps_any_part_of_the_write_after_it() {
+fn synced_data_survives_torn_write() {
     const SEEDS: u64 = 12;
-    let mut kept = 0;
+    let mut survived = 0;
     for seed in 0..SEEDS {
         let mut random = Random(seed);
-        let (folder, crashed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let (mut disk, _) = WalDisk::open(folder.path()).unwrap();
-        let synced = work(&disk, &mut random);
-        stop_mover(&mut disk);
+        let (dir, crashed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (mut disk, _) = WalDisk::open(dir.path()).unwrap();
+        let synced = write_random_log(&disk, &mut random);
+        stop_flusher(&mut disk);
         if seed.is_multiple_of(4) {
-            // The write goes to another part.
-            disk.shared.lock().close();
+            // Make the write go to a new segment.
+            disk.shared.lock().close_segment();
         }
-        let old = std::fs::read(folder.path().join(JOURNAL)).unwrap();
-        let (changes, after) = step(&synced, &mut random);
+        let old = std::fs::read(dir.path().join(WAL_FILE)).unwrap();
+        let (changes, after) = random_write(&synced, &mut random);
         disk.write(&changes).unwrap();
-        copy_folder(folder.path(), crashed.path());
-        interrupt(crashed.path(), JOURNAL, &old, 512, &mut random, seed);
-        let lost = holds(crashed.path(), &synced, seed);
-        assert!(lost || holds(crashed.path(), &after, seed), "seed {seed}");
-        kept += u64::from(!lost);
+        copy_dir(dir.path(), crashed.path());
+        tear_file(crashed.path(), WAL_FILE, &old, 512, &mut random, seed);
+        let lost = recovers_range(crashed.path(), &synced, seed);
+        assert!(
+            lost || recovers_range(crashed.path(), &after, seed),
+            "seed {seed}"
+        );
+        survived += u64::from(!lost);
     }
-    // Not a test of nothing: some crashes kept the write, some lost it.
-    assert!(kept > 0 && kept < SEEDS, "{kept}");
+    // Check that both cases occurred: some crashes kept the write and some lost it.
+    assert!(survived > 0 && survived < SEEDS, "{survived}");
 }
 
 #[test]
-fn nothing_is_lost_when_the_power_goes_while_sled_takes_a_part() {
-    let (mut portions, mut moved) = (0, 0);
+fn no_data_is_lost_on_power_loss_during_flush() {
+    let (mut batches, mut flushes) = (0, 0);
     for seed in 0..12 {
         let mut random = Random(seed);
-        let (folder, crashed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let (mut disk, _) = WalDisk::open(folder.path()).unwrap();
-        // Some may not grow: then sled had to take parts before.
-        disk.shared.lock().most = if seed.is_multiple_of(2) { MOST } else { 2 };
-        let log = work(&disk, &mut random);
-        stop_mover(&mut disk);
-        disk.shared.lock().close();
+        let (dir, crashed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (mut disk, _) = WalDisk::open(dir.path()).unwrap();
+        // Cap the WAL size in some runs, so that earlier segments have already been flushed.
+        disk.shared.lock().max_segments = if seed.is_multiple_of(2) {
+            MAX_SEGMENTS
+        } else {
+            2
+        };
+        let log = write_random_log(&disk, &mut random);
+        stop_flusher(&mut disk);
+        disk.shared.lock().close_segment();
         let oldest = disk.shared.lock().full.front().copied();
-        let Some((part, last)) = oldest else { continue };
-        let rest = disk.shared.rest_of(part, last).unwrap();
-        let whole = random.below(5) as usize;
-        let (taken, old) = disk.sled.take_some(folder.path(), &rest, whole);
-        copy_folder(folder.path(), crashed.path());
-        interrupt(crashed.path(), "db", &old, 4096, &mut random, seed);
-        assert!(holds(crashed.path(), &log, seed), "seed {seed}");
-        portions += taken;
-        moved += 1;
+        let Some((segment, last)) = oldest else {
+            continue;
+        };
+        let changes = disk.shared.live_changes(segment, last).unwrap();
+        let complete_batches = random.below(5) as usize;
+        let (written, old) = disk
+            .sled
+            .write_partially(dir.path(), &changes, complete_batches);
+        copy_dir(dir.path(), crashed.path());
+        tear_file(crashed.path(), "db", &old, 4096, &mut random, seed);
+        assert!(recovers_range(crashed.path(), &log, seed), "seed {seed}");
+        batches += written;
+        flushes += 1;
     }
-    assert!(moved > 6 && portions > 0, "{moved} {portions}");
+    assert!(flushes > 6 && batches > 0, "{flushes} {batches}");
 }

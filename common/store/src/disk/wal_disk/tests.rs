@@ -1,11 +1,11 @@
 use std::path::PathBuf;
 
 use super::*;
-use crate::state::command::MAX_COMMAND;
+use crate::state::command::MAX_COMMAND_BYTES;
 
-/// A record with contents that follow from its index.
+/// Builds an append whose contents are derived from its index.
 fn append(index: u64, length: usize) -> DiskWrite {
-    let record = (0..length).map(|at| (at as u64 * 31 + index) as u8);
+    let record = (0..length).map(|offset| (offset as u64 * 31 + index) as u8);
     let record = record.collect::<Vec<_>>().into();
     DiskWrite::Append { index, record }
 }
@@ -17,11 +17,11 @@ fn vote(value: &[u8]) -> DiskWrite {
     }
 }
 
-fn reopen(folder: &Path) -> (WalDisk, LogScan) {
-    WalDisk::open(folder).unwrap()
+fn reopen(dir: &Path) -> (WalDisk, LogScan) {
+    WalDisk::open(dir).unwrap()
 }
 
-/// A write of its own for each change, synced.
+/// Writes and syncs each change separately.
 fn write(disk: &WalDisk, changes: impl IntoIterator<Item = DiskWrite>) {
     for change in changes {
         disk.write(&[change]).unwrap();
@@ -38,141 +38,143 @@ fn length(disk: &WalDisk, index: u64) -> Option<usize> {
 }
 
 #[test]
-fn what_was_written_is_there_after_reopening() {
-    let folder = tempfile::tempdir().unwrap();
-    let (disk, found) = reopen(folder.path());
-    assert_eq!(found, LogScan::default());
+fn writes_survive_reopen() {
+    let dir = tempfile::tempdir().unwrap();
+    let (disk, scan) = reopen(dir.path());
+    assert_eq!(scan, LogScan::default());
     write(&disk, [append(5, 10), append(6, 100_000), append(7, 0)]);
     write(&disk, [vote(&[7]), DiskWrite::Purge { to: 5 }]);
     drop(disk);
     for _ in 0..2 {
-        let (disk, found) = reopen(folder.path());
-        assert_eq!(found.indexes, Some(6..=7));
-        assert_eq!(found.vote, Some(vec![7]));
+        let (disk, scan) = reopen(dir.path());
+        assert_eq!(scan.indexes, Some(6..=7));
+        assert_eq!(scan.vote, Some(vec![7]));
         assert_eq!(length(&disk, 5), None);
         assert_eq!(length(&disk, 6), Some(100_000));
         assert_eq!(length(&disk, 7), Some(0));
     }
 }
 
-/// Lets sled take everything, as when no part of the journal is free.
+/// Forces the whole WAL to be flushed to sled, as if no segment were free.
 pub(super) fn drain(disk: &WalDisk) {
     let mut state = disk.shared.lock();
-    state.close();
-    let most = std::mem::replace(&mut state.most, 0);
+    state.close_segment();
+    let max_segments = std::mem::replace(&mut state.max_segments, 0);
     let mut free = Vec::new();
     while !state.full.is_empty() {
         free.append(&mut state.free);
         disk.shared.changed.notify_all();
-        let waited = disk.shared.wait(state, |state| state.free.is_empty());
+        let waited = disk.shared.wait_while(state, |state| state.free.is_empty());
         state = waited.unwrap();
     }
     state.free.append(&mut free);
-    state.most = most;
+    state.max_segments = max_segments;
 }
 
-/// More than a new journal holds, with the largest record that there may be.
+/// Writes more than a new WAL holds, including a record of the maximum size.
 #[test]
-fn a_log_larger_than_the_journal_can_be_read_at_any_time() {
+fn log_larger_than_wal_stays_readable() {
     const LENGTH: usize = 300_000;
-    let folder = tempfile::tempdir().unwrap();
-    let (disk, _) = reopen(folder.path());
+    let dir = tempfile::tempdir().unwrap();
+    let (disk, _) = reopen(dir.path());
     for index in 1..=70 {
         write(&disk, [append(index, LENGTH)]);
         assert_eq!(length(&disk, index), Some(LENGTH));
         assert_eq!(length(&disk, index.div_ceil(2)), Some(LENGTH));
     }
-    write(&disk, [append(71, MAX_COMMAND), append(72, 10)]);
+    write(&disk, [append(71, MAX_COMMAND_BYTES), append(72, 10)]);
     write(&disk, [DiskWrite::Truncate { from: 72 }, append(72, 9)]);
     write(&disk, [DiskWrite::Purge { to: 20 }]);
     for (index, expected) in [
         (20, None),
         (21, Some(LENGTH)),
-        (71, Some(MAX_COMMAND)),
+        (71, Some(MAX_COMMAND_BYTES)),
         (72, Some(9)),
     ] {
         assert_eq!(length(&disk, index), expected);
     }
     drop(disk);
-    let (disk, found) = reopen(folder.path());
-    assert_eq!(found.indexes, Some(21..=72));
-    assert_eq!(length(&disk, 71), Some(MAX_COMMAND));
+    let (disk, scan) = reopen(dir.path());
+    assert_eq!(scan.indexes, Some(21..=72));
+    assert_eq!(length(&disk, 71), Some(MAX_COMMAND_BYTES));
     assert_eq!(length(&disk, 72), Some(9));
 }
 
 #[test]
-fn a_record_that_was_read_does_not_stay_in_memory() {
-    let folder = tempfile::tempdir().unwrap();
-    let (disk, _) = reopen(folder.path());
+fn read_record_is_evicted_from_cache() {
+    let dir = tempfile::tempdir().unwrap();
+    let (disk, _) = reopen(dir.path());
     disk.write(&[append(1, 100), append(2, 100)]).unwrap();
-    for (index, kept) in [(1, 1), (2, 0), (1, 1), (1, 1)] {
+    for (index, cached) in [(1, 1), (2, 0), (1, 1), (1, 1)] {
         assert_eq!(length(&disk, index), Some(100));
         let state = disk.shared.lock();
-        let rest = state.recent.as_ref().map_or(0, |(_, rest)| rest.len());
-        assert_eq!(rest, kept, "{index}");
+        let rest = state.cached.as_ref().map_or(0, |(_, rest)| rest.len());
+        assert_eq!(rest, cached, "{index}");
     }
 }
 
-/// The journal, and where its frames begin.
-fn frames(folder: &Path) -> (PathBuf, Vec<u8>, Vec<usize>) {
-    let path = folder.join(JOURNAL);
+/// Returns the WAL's path, contents and frame offsets.
+fn frames(dir: &Path) -> (PathBuf, Vec<u8>, Vec<usize>) {
+    let path = dir.join(WAL_FILE);
     let file = std::fs::read(&path).unwrap();
     let starts = (0..file.len()).step_by(512);
-    let starts = starts.filter(|&at| file[at..at + 4] != [0; 4]).collect();
+    let starts = starts
+        .filter(|&offset| file[offset..offset + 4] != [0; 4])
+        .collect();
     (path, file, starts)
 }
 
 #[test]
-fn a_flipped_bit_is_damage_in_the_middle_and_an_interrupted_write_at_the_end() {
-    let folder = tempfile::tempdir().unwrap();
-    let (disk, _) = reopen(folder.path());
+fn bit_flip_is_corruption_mid_log_and_torn_write_at_end() {
+    let dir = tempfile::tempdir().unwrap();
+    let (disk, _) = reopen(dir.path());
     write(&disk, (1..=4).map(|index| append(index, 300)));
     drop(disk);
-    let (path, good, starts) = frames(folder.path());
+    let (path, good, starts) = frames(dir.path());
     assert_eq!(starts.len(), 4);
     for (number, start) in (1..).zip(starts) {
-        for at in [start, start + 5, start + 9, start + 200] {
+        for offset in [start, start + 5, start + 9, start + 200] {
             let mut bad = good.clone();
-            bad[at] ^= 4;
+            bad[offset] ^= 4;
             let copy = tempfile::tempdir().unwrap();
-            copy_folder(folder.path(), copy.path());
+            copy_dir(dir.path(), copy.path());
             std::fs::write(copy.path().join(path.file_name().unwrap()), bad).unwrap();
             match WalDisk::open(copy.path()) {
-                Err(OpenError::Damaged { reason, .. }) => assert!(number < 4, "{reason}"),
+                Err(OpenError::Corrupt { reason, .. }) => assert!(number < 4, "{reason}"),
                 Err(error) => panic!("{error}"),
-                Ok((disk, found)) => {
+                Ok((disk, scan)) => {
                     assert_eq!(number, 4);
-                    assert_eq!(found.indexes, Some(1..=3));
-                    // What replaces it may be shorter.
+                    assert_eq!(scan.indexes, Some(1..=3));
+                    // The replacement frame may be shorter.
                     write(&disk, [append(4, 1)]);
                     drop(disk);
-                    let (_, found) = reopen(copy.path());
-                    assert_eq!(found.indexes, Some(1..=4));
+                    let (_, scan) = reopen(copy.path());
+                    assert_eq!(scan.indexes, Some(1..=4));
                 }
             }
         }
     }
 }
 
-/// A start reads the journal piece by piece.
+/// Startup reads the WAL one buffer at a time.
 #[test]
-fn a_frame_longer_than_what_is_read_together_is_verified_whole() {
+fn frame_larger_than_read_buffer_is_fully_verified() {
     const LENGTH: usize = 700_000;
-    let folder = tempfile::tempdir().unwrap();
-    let (disk, _) = reopen(folder.path());
+    let dir = tempfile::tempdir().unwrap();
+    let (disk, _) = reopen(dir.path());
     write(&disk, [append(1, 10), append(2, LENGTH)]);
     drop(disk);
-    let (disk, found) = reopen(folder.path());
-    assert_eq!(found.indexes, Some(1..=2));
+    let (disk, scan) = reopen(dir.path());
+    assert_eq!(scan.indexes, Some(1..=2));
     assert_eq!(length(&disk, 2), Some(LENGTH));
     drop(disk);
-    let (path, mut file, starts) = frames(folder.path());
+    let (path, mut file, starts) = frames(dir.path());
     file[starts[1] + LENGTH] ^= 4;
     std::fs::write(path, file).unwrap();
-    assert_eq!(reopen(folder.path()).1.indexes, Some(1..=1));
+    assert_eq!(reopen(dir.path()).1.indexes, Some(1..=1));
 }
 
-pub(super) fn copy_folder(from: &Path, to: &Path) {
+pub(super) fn copy_dir(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap() {
         let (path, to) = {
@@ -180,7 +182,7 @@ pub(super) fn copy_folder(from: &Path, to: &Path) {
             (entry.path(), to.join(entry.file_name()))
         };
         if path.is_dir() {
-            copy_folder(&path, &to);
+            copy_dir(&path, &to);
         } else {
             std::fs::copy(path, to).unwrap();
         }
@@ -188,173 +190,184 @@ pub(super) fn copy_folder(from: &Path, to: &Path) {
 }
 
 #[test]
-fn a_journal_that_is_missing_or_cut_is_damage() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join(JOURNAL);
-    let (disk, _) = reopen(folder.path());
+fn missing_or_truncated_wal_is_corruption() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join(WAL_FILE);
+    let (disk, _) = reopen(dir.path());
     write(&disk, [append(1, 10)]);
     drop(disk);
-    let (disk, _) = reopen(folder.path());
+    let (disk, _) = reopen(dir.path());
     drain(&disk);
     write(&disk, [append(2, 10)]);
     drop(disk);
-    let damaged = || matches!(WalDisk::open(folder.path()), Err(OpenError::Damaged { .. }));
-    let journal = std::fs::read(&path).unwrap();
+    let is_corrupt = || matches!(WalDisk::open(dir.path()), Err(OpenError::Corrupt { .. }));
+    let wal = std::fs::read(&path).unwrap();
     std::fs::remove_file(&path).unwrap();
-    assert!(damaged());
-    std::fs::write(&path, &journal[..journal.len() / 2]).unwrap();
-    assert!(damaged());
-    std::fs::write(&path, &journal).unwrap();
-    assert_eq!(reopen(folder.path()).1.indexes, Some(1..=2));
+    assert!(is_corrupt());
+    std::fs::write(&path, &wal[..wal.len() / 2]).unwrap();
+    assert!(is_corrupt());
+    std::fs::write(&path, &wal).unwrap();
+    assert_eq!(reopen(dir.path()).1.indexes, Some(1..=2));
 }
 
-/// sled cuts what it cannot read from its end: it may come back with far less than it had.
+/// sled truncates an unreadable tail, so it can reopen with much less data than it had.
 #[test]
-fn a_database_that_lacks_what_the_journal_has_no_more_is_damage() {
-    let folder = tempfile::tempdir().unwrap();
+fn database_missing_overwritten_frames_is_corruption() {
+    let dir = tempfile::tempdir().unwrap();
     let old = tempfile::tempdir().unwrap();
-    drop(reopen(folder.path()));
-    copy_folder(folder.path(), old.path());
-    let (disk, _) = reopen(folder.path());
+    drop(reopen(dir.path()));
+    copy_dir(dir.path(), old.path());
+    let (disk, _) = reopen(dir.path());
     write(&disk, [append(1, 10)]);
     drain(&disk);
-    // Over the first frame.
-    disk.shared.lock().journal.begin(0);
+    // Overwrite the first frame.
+    disk.shared.lock().wal.begin_segment(0);
     write(&disk, [append(2, 10)]);
     drop(disk);
-    std::fs::copy(folder.path().join(JOURNAL), old.path().join(JOURNAL)).unwrap();
+    std::fs::copy(dir.path().join(WAL_FILE), old.path().join(WAL_FILE)).unwrap();
     let opened = WalDisk::open(old.path());
-    assert!(matches!(opened, Err(OpenError::Damaged { .. })));
+    assert!(matches!(opened, Err(OpenError::Corrupt { .. })));
 }
 
 #[test]
-fn a_flipped_byte_in_sleds_file_never_opens_as_good_data() {
-    let folder = tempfile::tempdir().unwrap();
+fn corrupt_byte_in_sled_file_is_never_served() {
+    let dir = tempfile::tempdir().unwrap();
     let marker = b"a value that is easy to find in the file";
-    let (disk, _) = reopen(folder.path());
+    let (disk, _) = reopen(dir.path());
     let record = Bytes::from_static(marker);
     write(&disk, [DiskWrite::Append { index: 1, record }]);
     drain(&disk);
     drop(disk);
-    let path = folder.path().join("db");
+    let path = dir.path().join("db");
     let mut bytes = std::fs::read(&path).unwrap();
-    let places = 0..=bytes.len() - marker.len();
-    let places: Vec<usize> = places
-        .filter(|&at| bytes[at..].starts_with(marker))
+    let offsets = 0..=bytes.len() - marker.len();
+    let offsets: Vec<usize> = offsets
+        .filter(|&offset| bytes[offset..].starts_with(marker))
         .collect();
-    assert!(!places.is_empty());
-    places.iter().for_each(|&at| bytes[at + 3] ^= 1);
+    assert!(!offsets.is_empty());
+    offsets.iter().for_each(|&offset| bytes[offset + 3] ^= 1);
     std::fs::write(&path, bytes).unwrap();
-    // sled itself cuts what its own checksum refuses, and the journal may still have it; what sled lets through, ours
-    // refuses.
-    if let Ok((disk, found)) = WalDisk::open(folder.path()) {
+    // sled truncates data that fails its own checksum, and the WAL may still have that data. Our
+    // checksum rejects any corruption that sled misses.
+    if let Ok((disk, scan)) = WalDisk::open(dir.path()) {
         let record = disk.read(1).unwrap();
-        assert_eq!(found.indexes.is_some(), record.is_some());
+        assert_eq!(scan.indexes.is_some(), record.is_some());
         assert!(record.is_none_or(|record| record == marker[..]));
     }
 }
 
 #[test]
-fn a_second_process_cannot_open_the_folder() {
-    let folder = tempfile::tempdir().unwrap();
-    let (_disk, _) = reopen(folder.path());
-    let second = WalDisk::open(folder.path());
+fn open_fails_when_data_dir_is_locked() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_disk, _) = reopen(dir.path());
+    let second = WalDisk::open(dir.path());
     assert!(matches!(second, Err(OpenError::Io { .. })));
 }
 
-/// Entries that a snapshot has replaced by the time their part is needed again cost sled nothing.
+/// Entries that are purged before their segment is reused are never written to sled.
 #[test]
-fn a_log_that_is_purged_in_time_never_grows_in_sled() {
-    let folder = tempfile::tempdir().unwrap();
-    let (disk, _) = reopen(folder.path());
+fn promptly_purged_log_does_not_grow_sled() {
+    let dir = tempfile::tempdir().unwrap();
+    let (disk, _) = reopen(dir.path());
     for index in 1..=400 {
         write(&disk, [append(index, 100_000)]);
         if index.is_multiple_of(50) {
             write(&disk, [DiskWrite::Purge { to: index - 5 }]);
         }
     }
-    assert!(disk.shared.lock().parts < 4);
+    assert!(disk.shared.lock().segments < 4);
     assert_eq!(length(&disk, 396), Some(100_000));
     drop(disk);
-    let sled = std::fs::metadata(folder.path().join("db")).unwrap().len();
+    let sled = std::fs::metadata(dir.path().join("db")).unwrap().len();
     assert!(sled < 8 << 20, "{sled}");
-    assert_eq!(reopen(folder.path()).1.indexes, Some(396..=400));
+    assert_eq!(reopen(dir.path()).1.indexes, Some(396..=400));
 }
 
 #[test]
-fn a_start_goes_on_in_the_part_that_was_written_last() {
+fn reopen_continues_in_last_segment() {
     const STARTS: u8 = 12;
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     for start in 1..=STARTS {
-        let (disk, found) = reopen(folder.path());
+        let (disk, scan) = reopen(dir.path());
         let index = u64::from(start);
-        assert_eq!(found.indexes, (index > 1).then(|| 1..=index - 1));
+        assert_eq!(scan.indexes, (index > 1).then(|| 1..=index - 1));
         write(&disk, [append(index, 700), vote(&[start])]);
         let state = disk.shared.lock();
         assert_eq!((state.free.len(), state.full.len()), (1, 0));
     }
-    let (disk, found) = reopen(folder.path());
-    assert_eq!(found.vote, Some(vec![STARTS]));
+    let (disk, scan) = reopen(dir.path());
+    assert_eq!(scan.vote, Some(vec![STARTS]));
     for index in 1..=u64::from(STARTS) {
         assert_eq!(length(&disk, index), Some(700));
     }
 }
 
 #[test]
-fn a_write_that_waits_for_a_full_disk_ends_with_the_store() {
-    let folder = tempfile::tempdir().unwrap();
-    let (disk, _) = reopen(folder.path());
+fn write_blocked_on_full_disk_fails_on_shutdown() {
+    let dir = tempfile::tempdir().unwrap();
+    let (disk, _) = reopen(dir.path());
     {
         let mut state = disk.shared.lock();
-        (state.most, state.room) = (2, u64::MAX);
+        (state.max_segments, state.min_free_bytes) = (2, u64::MAX);
     }
-    write(&disk, [append(1, MAX_COMMAND), append(2, MAX_COMMAND)]);
+    write(
+        &disk,
+        [append(1, MAX_COMMAND_BYTES), append(2, MAX_COMMAND_BYTES)],
+    );
     std::thread::scope(|scope| {
-        let third = scope.spawn(|| disk.write(&[append(3, MAX_COMMAND)]));
+        let third = scope.spawn(|| disk.write(&[append(3, MAX_COMMAND_BYTES)]));
         let state = disk.shared.lock();
-        drop(disk.shared.wait(state, |state| !state.scarce).unwrap());
-        disk.hurry();
+        drop(
+            disk.shared
+                .wait_while(state, |state| !state.low_space)
+                .unwrap(),
+        );
+        disk.begin_shutdown();
         let error = third.join().unwrap().unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::StorageFull);
     });
     drop(disk);
-    assert_eq!(reopen(folder.path()).1.indexes, Some(1..=2));
+    assert_eq!(reopen(dir.path()).1.indexes, Some(1..=2));
 }
 
-/// Linux tells an error of a sync once to those who share an open file; and they share its position.
+/// Linux reports a sync error only once per open file description. Handles that share a description
+/// also share its position, which is what this test checks.
 #[test]
-fn writer_and_mover_each_learn_of_an_error() {
+fn writer_and_flusher_have_separate_error_state() {
     use std::io::{Seek as _, SeekFrom};
-    let folder = tempfile::tempdir().unwrap();
-    let (disk, _) = reopen(folder.path());
+    let dir = tempfile::tempdir().unwrap();
+    let (disk, _) = reopen(dir.path());
     (&*disk.file).seek(SeekFrom::Start(7)).unwrap();
     assert_eq!((&disk.shared.file).stream_position().unwrap(), 0);
 }
 
-/// A later build has to say so and leave them alone: damaged data are set aside.
+/// A build that finds another format version must report it and leave the data alone, because
+/// corrupt data is quarantined.
 #[test]
-fn a_log_of_another_version_is_not_damaged() {
-    use crate::disk::frame::{HEADER, seal_record};
+fn log_with_other_format_version_is_not_corrupt() {
+    use crate::disk::frame::{HEADER_BYTES, encode_record};
     for in_database in [true, false] {
-        let folder = tempfile::tempdir().unwrap();
-        let (disk, _) = reopen(folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        let (disk, _) = reopen(dir.path());
         write(&disk, [append(1, 10)]);
         if in_database {
             let (slot, value) = (Slot::Frame, vec![2, 0]);
-            disk.sled.take(&[DiskWrite::Set { slot, value }]).unwrap();
+            disk.sled
+                .write_synced(&[DiskWrite::Set { slot, value }])
+                .unwrap();
         }
         drop(disk);
         if !in_database {
-            let (path, mut file, starts) = frames(folder.path());
+            let (path, mut file, starts) = frames(dir.path());
             let frame = &file[starts[0]..];
             let length = u32::from_le_bytes(frame[4..8].try_into().unwrap()) as usize;
-            let mut contents = frame[HEADER..HEADER + length].to_vec();
+            let mut contents = frame[HEADER_BYTES..HEADER_BYTES + length].to_vec();
             contents[0] += 1;
-            let sealed = seal_record(1, &contents);
-            file[starts[0]..starts[0] + sealed.len()].copy_from_slice(&sealed);
+            let encoded = encode_record(1, &contents);
+            file[starts[0]..starts[0] + encoded.len()].copy_from_slice(&encoded);
             std::fs::write(path, file).unwrap();
         }
-        let error = WalDisk::open(folder.path()).unwrap_err();
+        let error = WalDisk::open(dir.path()).unwrap_err();
         assert!(matches!(error, OpenError::Config(_)), "{error}");
         assert!(error.to_string().contains("another version"), "{error}");
     }

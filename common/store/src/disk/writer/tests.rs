@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use super::*;
 
-/// Records what happens to it; holds every sync while `hold` is set.
+/// A disk that records its calls and blocks syncs while `hold` is set.
 #[derive(Debug, Default)]
 struct Recorder {
     calls: Mutex<Vec<String>>,
@@ -62,20 +62,23 @@ fn change() -> Vec<DiskWrite> {
 fn join(task: DiskTask) {
     match task.task {
         Task::Thread(thread) => thread.join().unwrap(),
-        Task::Simulated(_) => panic!("it is simulated"),
+        Task::Simulated(_) => panic!("expected a real disk thread"),
     }
 }
 
 fn wait_for(condition: impl Fn() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(20);
     while !condition() {
-        assert!(Instant::now() < deadline, "the condition did not come true");
+        assert!(
+            Instant::now() < deadline,
+            "timed out waiting for the condition"
+        );
         std::thread::yield_now();
     }
 }
 
 #[test]
-fn jobs_that_wait_share_one_sync_and_none_is_done_before_it() {
+fn queued_jobs_share_one_sync_and_complete_after_it() {
     let disk = Arc::new(Recorder::default());
     *disk.hold.lock().unwrap() = true;
     let (writer, task) = DiskWriter::start(disk.clone()).unwrap();
@@ -90,7 +93,7 @@ fn jobs_that_wait_share_one_sync_and_none_is_done_before_it() {
     submit(1);
     wait_for(|| disk.calls() == ["write 1", "sync"]);
     (2..=5).for_each(submit);
-    writer.write_lazily(change());
+    writer.write_detached(change());
     assert!(done.try_recv().is_err());
     disk.release();
     let order: Vec<_> = (1..=5).map(|_| done.recv().unwrap()).collect();
@@ -105,7 +108,7 @@ fn jobs_that_wait_share_one_sync_and_none_is_done_before_it() {
 }
 
 #[test]
-fn after_a_failed_sync_nothing_is_written_any_more() {
+fn nothing_is_written_after_failed_sync() {
     let disk = Arc::new(Recorder::default());
     *disk.broken.lock().unwrap() = true;
     let (writer, task) = DiskWriter::start(disk.clone()).unwrap();
@@ -124,7 +127,7 @@ fn after_a_failed_sync_nothing_is_written_any_more() {
 }
 
 #[test]
-fn changes_that_nobody_waits_for_come_along_with_others() {
+fn detached_writes_are_batched_with_others() {
     let disk = Arc::new(Recorder::default());
     *disk.hold.lock().unwrap() = true;
     let (writer, task) = DiskWriter::start(disk.clone()).unwrap();
@@ -134,7 +137,7 @@ fn changes_that_nobody_waits_for_come_along_with_others() {
         writer.write(change(), Box::new(move |_| sender.send(()).unwrap()));
         if calls == 1 {
             wait_for(|| disk.calls() == ["write 1", "sync"]);
-            writer.write_lazily(change());
+            writer.write_detached(change());
         }
     }
     disk.release();

@@ -1,4 +1,4 @@
-//! End of a log; and all ends of it, for a simulation.
+//! Accessors for the vote and the last log id, and for all log pointers in simulations.
 
 use crate::raft::log::LogReader;
 use crate::raft::log::tail::lock;
@@ -6,7 +6,7 @@ use crate::raft::log::tail::lock;
 use crate::raft::types::Entry;
 use crate::raft::types::{LogId, Vote};
 
-/// The ends of a log.
+/// The vote and the main positions in a log.
 #[cfg(feature = "simulation")]
 pub(crate) struct LogPointers {
     pub(crate) vote: Option<Vote>,
@@ -16,9 +16,9 @@ pub(crate) struct LogPointers {
 }
 
 impl LogReader {
-    /// The vote, and the last entry. Everything that this node has told others is in them, and everything that it has
-    /// sent as a leader.
-    pub(crate) fn end(&self) -> (Vote, Option<LogId>) {
+    /// Returns the vote and the last log id. They cover everything that this node has acknowledged,
+    /// or has replicated as the leader.
+    pub(crate) fn vote_and_last_log_id(&self) -> (Vote, Option<LogId>) {
         let tail = lock(&self.tail);
         (tail.vote.unwrap_or_default(), tail.last)
     }
@@ -26,8 +26,8 @@ impl LogReader {
 
 #[cfg(feature = "simulation")]
 impl LogReader {
-    /// Looks without changing anything.
-    pub(crate) fn look(&self) -> LogPointers {
+    /// Returns the current log pointers.
+    pub(crate) fn pointers(&self) -> LogPointers {
         let tail = lock(&self.tail);
         LogPointers {
             vote: tail.vote,
@@ -37,10 +37,10 @@ impl LogReader {
         }
     }
 
-    /// All entries from an index on that can be read.
+    /// Returns the entries from index `from` on, or nothing if they cannot be read.
     pub(crate) fn entries_from(&self, from: u64) -> Vec<Entry> {
-        let known = lock(&self.tail).indexes();
-        self.read(known.start.max(from), known.end, usize::MAX)
+        let indexes = lock(&self.tail).indexes();
+        self.read(indexes.start.max(from), indexes.end, usize::MAX)
             .unwrap_or_default()
     }
 }

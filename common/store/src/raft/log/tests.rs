@@ -7,8 +7,8 @@ use tempfile::TempDir;
 
 use crate::disk::encryption::StoreKeys;
 use crate::disk::fs::OsDir;
-use crate::raft::log::tail::{CACHE_BYTES_ALONE, EARLY_BYTES};
-use crate::raft::types::{Payload, Peer, Sealed};
+use crate::raft::log::tail::{MAX_EARLY_ACK_BYTES, SOLE_VOTER_CACHE_BYTES};
+use crate::raft::types::{EncryptedCommand, Payload, Peer};
 
 use super::*;
 
@@ -16,22 +16,22 @@ const THIS: u64 = 1;
 const OTHER: u64 = 2;
 
 #[derive(Clone, Copy, Debug, Default)]
-enum Sync {
+enum SyncBehavior {
     #[default]
-    Works,
-    Waits,
-    Fails,
+    Succeed,
+    Block,
+    Fail,
 }
 
-/// A disk whose syncs do as they are told.
+/// A disk whose syncs succeed, block or fail on demand.
 #[derive(Debug, Default)]
 struct TestDisk {
-    sync: Mutex<Sync>,
+    sync: Mutex<SyncBehavior>,
     changed: Condvar,
 }
 
 impl TestDisk {
-    fn set(&self, sync: Sync) {
+    fn set(&self, sync: SyncBehavior) {
         *self.sync.lock().unwrap() = sync;
         self.changed.notify_all();
     }
@@ -44,10 +44,10 @@ impl Disk for TestDisk {
 
     fn sync(&self) -> io::Result<()> {
         let sync = self.sync.lock().unwrap();
-        let waits = |sync: &mut Sync| matches!(sync, Sync::Waits);
-        match *self.changed.wait_while(sync, waits).unwrap() {
-            Sync::Fails => Err(io::Error::other("no space")),
-            Sync::Works | Sync::Waits => Ok(()),
+        let is_blocked = |sync: &mut SyncBehavior| matches!(sync, SyncBehavior::Block);
+        match *self.changed.wait_while(sync, is_blocked).unwrap() {
+            SyncBehavior::Fail => Err(io::Error::other("no space")),
+            SyncBehavior::Succeed | SyncBehavior::Block => Ok(()),
         }
     }
 
@@ -56,52 +56,45 @@ impl Disk for TestDisk {
     }
 }
 
-fn open(found: &LogScan) -> (TempDir, Arc<TestDisk>, LogStore) {
-    let folder = tempfile::tempdir().unwrap();
+fn open(scan: &LogScan) -> (TempDir, Arc<TestDisk>, LogStore) {
+    let dir = tempfile::tempdir().unwrap();
     let disk = Arc::new(TestDisk::default());
     let (writer, _thread) = DiskWriter::start(disk.clone()).unwrap();
     let (snapshots, _) = SnapshotStore::open(
-        Arc::new(OsDir::new(folder.path())),
+        Arc::new(OsDir::new(dir.path())),
         None,
         StoreKeys::generate(),
     )
     .unwrap();
-    let log = LogStore::new(
-        THIS,
-        disk.clone(),
-        found,
-        writer,
-        Arc::new(snapshots),
-        false,
-    )
-    .unwrap();
-    (folder, disk, log)
+    let log = LogStore::new(THIS, disk.clone(), scan, writer, Arc::new(snapshots), false).unwrap();
+    (dir, disk, log)
 }
 
-/// The log of one of three voters in term 1 of this leader.
+/// Returns the log of one of three voters, in term 1 of `leader`.
 async fn log_in_term_of(leader: u64) -> (TempDir, Arc<TestDisk>, LogStore) {
-    let (folder, disk, mut log) = open(&LogScan::default());
-    log.durable().vote_by(&[[1, 2, 3].into()]);
+    let (dir, disk, mut log) = open(&LogScan::default());
+    log.flush_progress().set_voters(&[[1, 2, 3].into()]);
     let vote = Vote::new_committed(1, leader);
     log.save_vote(&vote).await.unwrap();
-    (folder, disk, log)
+    (dir, disk, log)
 }
 
 fn entry(index: u64, leader: u64, bytes: usize) -> Entry {
     Entry {
         log_id: LogId::new(CommittedLeaderId::new(1, leader), index),
-        payload: EntryPayload::Normal(Payload::new(vec![Sealed::from_bytes(
+        payload: EntryPayload::Normal(Payload::new(vec![EncryptedCommand::from_bytes(
             vec![7; bytes].into(),
         )])),
     }
 }
 
-/// Appends while the disk waits, then lets it go on. Whether the callback came before that.
-async fn is_early(disk: &TestDisk, log: &mut LogStore, entry: Entry) -> bool {
-    disk.set(Sync::Waits);
-    let (index, durable) = (entry.log_id.index, log.durable());
+/// Appends while the disk is blocked, then unblocks it. Returns whether the callback ran before the
+/// disk was unblocked.
+async fn acks_early(disk: &TestDisk, log: &mut LogStore, entry: Entry) -> bool {
+    disk.set(SyncBehavior::Block);
+    let (index, progress) = (entry.log_id.index, log.flush_progress());
     let mut append = std::pin::pin!(log.blocking_append([entry]));
-    // One poll is all that an early append needs.
+    // An early-acked append completes on the first poll.
     let early = tokio::select! {
         biased;
         done = &mut append => {
@@ -110,49 +103,53 @@ async fn is_early(disk: &TestDisk, log: &mut LogStore, entry: Entry) -> bool {
         }
         () = std::future::ready(()) => false,
     };
-    assert_eq!(durable.next(), index, "it cannot be on the disk yet");
-    disk.set(Sync::Works);
+    assert_eq!(
+        progress.next_index(),
+        index,
+        "the entry must not be durable yet"
+    );
+    disk.set(SyncBehavior::Succeed);
     if !early {
         append.await.unwrap();
     }
-    assert!(durable.wait(index).await);
+    assert!(progress.wait(index).await);
     early
 }
 
 #[tokio::test]
-async fn a_leader_is_called_back_before_its_small_entries_are_durable() {
-    let (_folder, disk, mut log) = log_in_term_of(THIS).await;
-    assert!(is_early(&disk, &mut log, entry(0, THIS, 100)).await);
-    assert!(!is_early(&disk, &mut log, entry(1, THIS, EARLY_BYTES)).await);
+async fn leader_acks_small_entries_before_they_are_durable() {
+    let (_dir, disk, mut log) = log_in_term_of(THIS).await;
+    assert!(acks_early(&disk, &mut log, entry(0, THIS, 100)).await);
+    assert!(!acks_early(&disk, &mut log, entry(1, THIS, MAX_EARLY_ACK_BYTES)).await);
 }
 
 #[tokio::test]
-async fn a_leader_that_is_a_majority_alone_is_called_back_after_its_disk() {
-    let (_folder, disk, mut log) = log_in_term_of(THIS).await;
-    let alone: BTreeMap<u64, Peer> = BTreeMap::from([(THIS, Peer::default())]);
+async fn sole_voter_acks_after_sync() {
+    let (_dir, disk, mut log) = log_in_term_of(THIS).await;
+    let sole_voter: BTreeMap<u64, Peer> = BTreeMap::from([(THIS, Peer::default())]);
     let membership = Entry {
-        payload: EntryPayload::Membership(Membership::from(alone)),
+        payload: EntryPayload::Membership(Membership::from(sole_voter)),
         ..entry(0, THIS, 0)
     };
-    assert!(!is_early(&disk, &mut log, membership).await);
-    assert!(!is_early(&disk, &mut log, entry(1, THIS, 100)).await);
+    assert!(!acks_early(&disk, &mut log, membership).await);
+    assert!(!acks_early(&disk, &mut log, entry(1, THIS, 100)).await);
 }
 
 #[tokio::test]
-async fn a_follower_is_called_back_after_its_disk() {
-    let (_folder, disk, mut log) = log_in_term_of(OTHER).await;
-    assert!(!is_early(&disk, &mut log, entry(0, OTHER, 100)).await);
-    // An entry that it made as a leader and that another one gives back to it.
-    assert!(!is_early(&disk, &mut log, entry(1, THIS, 100)).await);
+async fn follower_acks_after_sync() {
+    let (_dir, disk, mut log) = log_in_term_of(OTHER).await;
+    assert!(!acks_early(&disk, &mut log, entry(0, OTHER, 100)).await);
+    // An entry that this node created as the leader and now receives from another leader.
+    assert!(!acks_early(&disk, &mut log, entry(1, THIS, 100)).await);
 }
 
 #[tokio::test]
-async fn after_its_disk_has_failed_a_leader_neither_sends_nor_appends() {
-    let (_folder, disk, mut log) = log_in_term_of(THIS).await;
-    disk.set(Sync::Waits);
+async fn leader_cannot_read_or_append_after_disk_failure() {
+    let (_dir, disk, mut log) = log_in_term_of(THIS).await;
+    disk.set(SyncBehavior::Block);
     log.blocking_append([entry(0, THIS, 100)]).await.unwrap();
-    disk.set(Sync::Fails);
-    assert!(!log.durable().wait(0).await);
+    disk.set(SyncBehavior::Fail);
+    assert!(!log.flush_progress().wait(0).await);
     assert!(
         log.log_reader()
             .limited_get_log_entries(0, 1)
@@ -164,28 +161,29 @@ async fn after_its_disk_has_failed_a_leader_neither_sends_nor_appends() {
 }
 
 #[tokio::test]
-async fn a_node_that_led_does_not_start_as_leader_of_the_same_term() {
+async fn restarted_leader_does_not_resume_its_term() {
     for (leader, committed) in [(THIS, false), (OTHER, true)] {
         let vote = codec::encode(&Vote::new_committed(3, leader)).unwrap();
-        let found = LogScan {
+        let scan = LogScan {
             vote: Some(vote),
             ..LogScan::default()
         };
-        let (_folder, _disk, mut log) = open(&found);
+        let (_dir, _disk, mut log) = open(&scan);
         let vote = log.read_vote().await.unwrap().unwrap();
         assert_eq!((vote.committed, vote.leader_id.term), (committed, 3));
     }
 }
 
 #[tokio::test]
-async fn a_node_keeps_more_of_its_log_in_memory_when_peers_may_ask_for_it() {
-    for (voters, kept) in [(vec![THIS], 1), (vec![THIS, OTHER, 3], 4)] {
-        let (_folder, _disk, mut log) = open(&LogScan::default());
-        log.durable().vote_by(&[voters.into_iter().collect()]);
+async fn cache_is_larger_with_peers() {
+    for (voters, cached) in [(vec![THIS], 1), (vec![THIS, OTHER, 3], 4)] {
+        let (_dir, _disk, mut log) = open(&LogScan::default());
+        log.flush_progress()
+            .set_voters(&[voters.into_iter().collect()]);
         for index in 0..4 {
-            let entry = entry(index, THIS, CACHE_BYTES_ALONE / 2);
+            let entry = entry(index, THIS, SOLE_VOTER_CACHE_BYTES / 2);
             log.blocking_append([entry]).await.unwrap();
         }
-        assert_eq!(lock(&log.tail).cached.len(), kept);
+        assert_eq!(lock(&log.tail).cached.len(), cached);
     }
 }

@@ -1,4 +1,5 @@
-//! Sends a snapshot to a peer, from where that one has it. See [`SnapshotReceiver`](crate::raft::snapshot::Arriving).
+//! Resumable snapshot upload to a peer. See
+//! [`SnapshotReceiver`](crate::raft::snapshot::SnapshotReceiver).
 
 use std::io::{self, SeekFrom};
 
@@ -12,18 +13,18 @@ use tokio::time::{sleep, timeout};
 use crate::cluster::peer::client::decode;
 use crate::cluster::peer::rpc::PeerRpc;
 use crate::disk::codec;
-use crate::raft::network::{PAUSE, PeerNetwork};
+use crate::raft::network::{PeerNetwork, RETRY_DELAY};
 use crate::raft::snapshot::{Chunk, ChunkAck, SnapshotFile, SnapshotIdentity};
 use crate::raft::types::{Snapshot, Types, Vote, any_error, storage_error};
 
-/// Questions in a row after which nothing more has arrived, before the transfer is given up. openraft begins another
-/// one then, which goes on where this one stopped.
-const TRIES: u32 = 10;
+/// Number of consecutive RPCs without progress after which the transfer is aborted. openraft then
+/// starts another transfer, which resumes at the same offset.
+const MAX_ATTEMPTS: u32 = 10;
 
 pub(super) type SendOutcome = Result<SnapshotResponse<u64>, StreamingError<Types, Fatal<u64>>>;
 
 impl PeerNetwork {
-    /// Sends until the peer has installed the snapshot, or goes by a greater vote.
+    /// Sends the snapshot until the peer has installed it or reports a greater vote.
     pub(super) async fn send_snapshot(
         &self,
         vote: Vote,
@@ -33,12 +34,12 @@ impl PeerNetwork {
         let failed =
             |error: io::Error| storage_error(ErrorSubject::Snapshot(None), ErrorVerb::Read, &error);
         let mut source = snapshot.snapshot;
-        let file = SnapshotIdentity::of(snapshot.meta, &mut source)
+        let file = SnapshotIdentity::read(snapshot.meta, &mut source)
             .await
             .map_err(failed)?;
         let size = option.snapshot_chunk_size().unwrap_or(1 << 20);
         let (mut offset, mut data) = (0, Vec::new());
-        let mut vain = 0;
+        let mut attempts = 0;
         loop {
             let chunk = Chunk {
                 vote,
@@ -46,44 +47,49 @@ impl PeerNetwork {
                 offset,
                 checksum: crc32fast::hash(&data),
             };
-            // The answer to the first question, which brings nothing, says where to begin.
-            let begins = data.is_empty();
-            let asked = timeout(option.hard_ttl(), self.chunk(&chunk, data)).await;
-            let answer = asked.unwrap_or_else(|_| Err("it did not answer in time".into()));
-            vain += 1;
-            let reason = match answer {
-                Ok(arrived) if arrived.vote > vote => {
-                    return Ok(SnapshotResponse::new(arrived.vote));
+            // The first request carries no data. Its response gives the offset to resume from.
+            let is_probe = data.is_empty();
+            let result = timeout(option.hard_ttl(), self.send_chunk(&chunk, data)).await;
+            let response = result.unwrap_or_else(|_| Err("timed out".into()));
+            attempts += 1;
+            let reason = match response {
+                Ok(ack) if ack.vote > vote => {
+                    return Ok(SnapshotResponse::new(ack.vote));
                 }
-                Ok(arrived) if arrived.bytes >= file.length => {
+                Ok(ack) if ack.bytes >= file.length => {
                     let last = file.meta.last_log_id;
-                    self.promises.note(self.link.target, vote, last);
+                    self.peer_acks.record(self.link.target, vote, last);
                     return Ok(SnapshotResponse::new(vote));
                 }
-                Ok(arrived) => {
-                    if !begins && arrived.bytes < offset {
-                        // It was restarted, or the file has arrived whole and is damaged.
-                        return Err(NetworkError::new(&any_error(&"the peer begins anew")).into());
+                Ok(ack) => {
+                    if !is_probe && ack.bytes < offset {
+                        // The peer restarted, or the complete file failed its checksum.
+                        return Err(NetworkError::new(&any_error(
+                            &"the peer restarted the snapshot transfer",
+                        ))
+                        .into());
                     }
-                    if begins || arrived.bytes > offset {
-                        vain = 0;
+                    if is_probe || ack.bytes > offset {
+                        attempts = 0;
                     }
-                    offset = arrived.bytes;
-                    "nothing more arrives whole".to_owned()
+                    offset = ack.bytes;
+                    "the peer is not accepting snapshot chunks".to_owned()
                 }
                 Err(reason) => {
-                    sleep(PAUSE).await;
+                    sleep(RETRY_DELAY).await;
                     reason
                 }
             };
-            if vain >= TRIES {
+            if attempts >= MAX_ATTEMPTS {
                 return Err(NetworkError::new(&any_error(&reason)).into());
             }
-            data = read(&mut source, offset, size).await.map_err(failed)?;
+            data = read_chunk(&mut source, offset, size)
+                .await
+                .map_err(failed)?;
         }
     }
 
-    async fn chunk(&self, chunk: &Chunk, data: Vec<u8>) -> Result<ChunkAck, String> {
+    async fn send_chunk(&self, chunk: &Chunk, data: Vec<u8>) -> Result<ChunkAck, String> {
         let header = codec::encode(chunk).map_err(|error| error.to_string())?;
         let call = PeerRpc::Snapshot {
             header: header.into(),
@@ -91,12 +97,12 @@ impl PeerNetwork {
         };
         let peer = &self.link.peer;
         let reply = self.link.peers.call(self.link.target, peer, call).await;
-        let answer = reply.and_then(|reply| decode(peer, &reply));
-        answer.map_err(|error| error.to_string())
+        let response = reply.and_then(|reply| decode(peer, &reply));
+        response.map_err(|error| error.to_string())
     }
 }
 
-async fn read(file: &mut SnapshotFile, offset: u64, size: usize) -> io::Result<Vec<u8>> {
+async fn read_chunk(file: &mut SnapshotFile, offset: u64, size: usize) -> io::Result<Vec<u8>> {
     file.seek(SeekFrom::Start(offset)).await?;
     let mut data = Vec::with_capacity(size);
     file.take(size as u64).read_to_end(&mut data).await?;

@@ -16,33 +16,34 @@ use crate::config::RaftTimeouts;
 
 use super::*;
 
-/// A peer that takes every entry and says when it has, but denies later that it has any.
-struct Willing(tokio::sync::mpsc::UnboundedSender<()>);
+/// A peer that acknowledges every entry but later reports a conflict for it. Signals each request
+/// on the channel.
+struct ForgetfulPeer(tokio::sync::mpsc::UnboundedSender<()>);
 
-impl Willing {
+impl ForgetfulPeer {
     fn append(&self, payload: &[u8]) -> pb::RaftReply {
         let request: AppendEntriesRequest<Types> = codec::decode(payload).unwrap();
-        let denies = request.entries.is_empty() && request.prev_log_id.is_some();
-        let answer: Result<_, RaftError<u64>> = Ok(if denies {
+        let conflict = request.entries.is_empty() && request.prev_log_id.is_some();
+        let response: Result<_, RaftError<u64>> = Ok(if conflict {
             AppendEntriesResponse::<u64>::Conflict
         } else {
             AppendEntriesResponse::Success
         });
-        let result = codec::encode(&answer).unwrap();
+        let result = codec::encode(&response).unwrap();
         self.0.send(()).unwrap();
         pb::RaftReply { result }
     }
 }
 
 #[tonic::async_trait]
-impl RaftPeer for Willing {
-    async fn ask(
+impl RaftPeer for ForgetfulPeer {
+    async fn call(
         &self,
         request: Request<pb::RaftRequest>,
     ) -> Result<Response<pb::RaftReply>, Status> {
         match PeerRpc::from_bytes(&request.into_inner().payload).unwrap() {
             PeerRpc::Append(payload) => Ok(Response::new(self.append(&payload))),
-            PeerRpc::Recall(_) => {
+            PeerRpc::RollbackCheck(_) => {
                 self.0.send(()).unwrap();
                 Err(Status::unimplemented(""))
             }
@@ -50,20 +51,21 @@ impl RaftPeer for Willing {
         }
     }
 
-    type FollowStream = BoxStream<'static, Result<pb::RaftReply, Status>>;
+    type AppendStreamStream = BoxStream<'static, Result<pb::RaftReply, Status>>;
 
-    async fn follow(
+    async fn append_stream(
         &self,
         request: Request<Streaming<pb::RaftRequest>>,
-    ) -> Result<Response<Self::FollowStream>, Status> {
+    ) -> Result<Response<Self::AppendStreamStream>, Status> {
         let this = Self(self.0.clone());
-        let answers = request.into_inner();
-        let answers = answers.map(move |question| Ok(this.append(&question?.payload)));
-        Ok(Response::new(answers.boxed()))
+        let responses = request.into_inner();
+        let responses = responses.map(move |request| Ok(this.append(&request?.payload)));
+        Ok(Response::new(responses.boxed()))
     }
 }
 
-/// A network to one peer, of a node whose log is durable up to index 4 and which counts an append of index 5 early.
+/// Returns a network to one peer, for a node whose log is durable up to index 4 and has early-acked
+/// index 5.
 async fn network() -> (
     FlushProgress,
     PeerNetwork,
@@ -72,28 +74,28 @@ async fn network() -> (
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address: SocketAddr = listener.local_addr().unwrap();
     let (sender, received) = tokio::sync::mpsc::unbounded_channel();
-    let service = RaftPeerServer::new(Willing(sender));
+    let service = RaftPeerServer::new(ForgetfulPeer(sender));
     let server = Server::builder().add_service(service);
     tokio::spawn(server.serve_with_incoming(TcpIncoming::from(listener)));
     let member = Member::new("peer", &address.to_string());
-    let durable = FlushProgress::new(5);
+    let progress = FlushProgress::new(5);
     let mut network = Network {
         this: 1,
-        promises: Arc::default(),
+        peer_acks: Arc::default(),
         peers: Arc::new(Peers::new(
             Some(PeerTransport::plaintext()),
             vec![member.clone()],
             &RaftTimeouts::default(),
         )),
-        durable: durable.clone(),
-        longest_stall: Duration::from_secs(3600),
+        flush_progress: progress.clone(),
+        max_stall: Duration::from_secs(3600),
         #[cfg(feature = "mutants")]
         acknowledged: Arc::default(),
     };
     let peer = Peer::from(&member);
     let network = network.new_client(member.id, &peer).await;
-    durable.note_early(6);
-    (durable, network, received)
+    progress.record_early_ack(6);
+    (progress, network, received)
 }
 
 fn append() -> (AppendEntriesRequest<Types>, RPCOption) {
@@ -112,55 +114,58 @@ fn append() -> (AppendEntriesRequest<Types>, RPCOption) {
 }
 
 #[tokio::test]
-async fn a_peers_answer_counts_only_once_the_entry_is_on_this_nodes_disk_too() {
-    let (durable, mut network, mut received) = network().await;
+async fn peer_response_is_held_until_entry_is_locally_durable() {
+    let (progress, mut network, mut received) = network().await;
     let (request, option) = append();
-    let mut answer = std::pin::pin!(network.append_entries(request, option));
-    // The peer has it and has answered, but the answer does not come out.
+    let mut response = std::pin::pin!(network.append_entries(request, option));
+    // The peer has responded, but the response must be held back.
     tokio::select! {
         biased;
-        answer = &mut answer => panic!("{answer:?}"),
+        response = &mut response => panic!("{response:?}"),
         got = received.recv() => assert_eq!(got, Some(())),
     }
     for _ in 0..100 {
         tokio::select! {
             biased;
-            answer = &mut answer => panic!("{answer:?}"),
+            response = &mut response => panic!("{response:?}"),
             () = tokio::task::yield_now() => {}
         }
     }
-    durable.reached(6);
-    assert!(matches!(answer.await, Ok(AppendEntriesResponse::Success)));
+    progress.advance(6);
+    assert!(matches!(response.await, Ok(AppendEntriesResponse::Success)));
 }
 
 #[tokio::test]
-async fn with_a_failed_disk_no_peers_answer_counts() {
-    let (durable, mut network, _received) = network().await;
-    durable.fail();
+async fn peer_response_is_rejected_after_disk_failure() {
+    let (progress, mut network, _received) = network().await;
+    progress.fail();
     let (request, option) = append();
-    let answer = network.append_entries(request, option).await;
-    assert!(matches!(answer, Err(RPCError::Network(_))), "{answer:?}");
+    let response = network.append_entries(request, option).await;
+    assert!(
+        matches!(response, Err(RPCError::Network(_))),
+        "{response:?}"
+    );
 }
 
 #[tokio::test]
-async fn a_leader_whose_disk_hangs_gives_no_sign_of_life() {
-    let (_durable, mut network, mut received) = network().await;
-    network.longest_stall = Duration::ZERO;
+async fn leader_with_stalled_disk_sends_no_heartbeat() {
+    let (_progress, mut network, mut received) = network().await;
+    network.max_stall = Duration::ZERO;
     let (mut request, option) = append();
     request.entries.clear();
-    let answer = network.append_entries(request, option).await;
+    let response = network.append_entries(request, option).await;
     assert!(
-        matches!(answer, Err(RPCError::Unreachable(_))),
-        "{answer:?}"
+        matches!(response, Err(RPCError::Unreachable(_))),
+        "{response:?}"
     );
     assert!(received.try_recv().is_err());
 }
 
-/// openraft asserts that a follower keeps what it has acknowledged.
+/// openraft asserts that a follower never loses acknowledged entries.
 #[tokio::test]
-async fn a_peer_that_takes_back_what_it_acknowledged_is_not_believed_and_is_told() {
-    let (durable, mut network, mut received) = network().await;
-    durable.reached(6);
+async fn follower_log_reversion_is_rejected_and_reported() {
+    let (progress, mut network, mut received) = network().await;
+    progress.advance(6);
     let (request, option) = append();
     network
         .append_entries(request, option.clone())
@@ -169,12 +174,12 @@ async fn a_peer_that_takes_back_what_it_acknowledged_is_not_believed_and_is_told
     received.recv().await.unwrap();
     let (mut request, _) = append();
     request.prev_log_id = request.entries.pop().map(|entry| entry.log_id);
-    let answer = network.append_entries(request, option).await;
+    let response = network.append_entries(request, option).await;
     assert!(
-        matches!(answer, Err(RPCError::Unreachable(_))),
-        "{answer:?}"
+        matches!(response, Err(RPCError::Unreachable(_))),
+        "{response:?}"
     );
-    // One for the append, one for what it was told.
+    // One request is the append, and the other is the rollback check.
     received.recv().await.unwrap();
     received.recv().await.unwrap();
 }

@@ -1,4 +1,4 @@
-//! A snapshot as openraft moves it between nodes: bytes that can be read, written and sought.
+//! Snapshot data type for openraft: a readable, writable and seekable file.
 
 use std::io::{self, SeekFrom};
 use std::pin::Pin;
@@ -9,20 +9,20 @@ use tokio::io::{AsyncRead, AsyncSeek, AsyncWrite, ReadBuf};
 
 use crate::disk::fs::{AsyncFile, StoreDir};
 
-/// A snapshot that is read for, or written by, a peer.
+/// A snapshot file that is being sent to or received from a peer.
 #[derive(Debug)]
 pub(crate) struct SnapshotFile {
     pub(super) file: AsyncFile,
     pub(super) name: String,
-    pub(super) folder: Arc<dyn StoreDir>,
+    pub(super) dir: Arc<dyn StoreDir>,
 }
 
 impl SnapshotFile {
-    /// Waits until everything that was written has reached the system.
+    /// Waits until all writes have reached the operating system.
     ///
     /// # Errors
-    /// When the disk refuses.
-    pub(crate) async fn settle(&mut self) -> io::Result<()> {
+    /// Returns any file system error.
+    pub(crate) async fn flush_writes(&mut self) -> io::Result<()> {
         tokio::io::AsyncWriteExt::flush(&mut self.file).await
     }
 }

@@ -1,6 +1,8 @@
-//! The file of a snapshot: magic, length of the header, header, one encrypted LZ4 frame of length-prefixed parts (a table
-//! of contents, then resources, answered idempotency keys, audit records, a backup that is being restored, recent
-//! batches), CRC-32 of all of it.
+//! Snapshot file format.
+//!
+//! A file consists of a magic number, a length-prefixed header, one encrypted LZ4 frame, and a
+//! CRC-32 of all of these. The frame holds length-prefixed parts: a table of contents, resources,
+//! cached idempotent results, audit records, any staged restore, and recent batches.
 
 use std::io::{self, BufReader, BufWriter, Read, Seek as _, SeekFrom, Write};
 use std::sync::Arc;
@@ -25,82 +27,82 @@ use crate::watch::RetainedBatches;
 
 const MAGIC: &[u8; 8] = b"TORIISN4";
 
-/// State and history in a snapshot.
+/// Contents of a snapshot: the state and its history.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Saved {
+pub(crate) struct SnapshotContents {
     /// The replicated state.
     pub(crate) state: State,
-    /// The batches that led to it, as far as they are kept.
+    /// Retained batches that lead to `state`.
     pub(crate) history: RetainedBatches,
 }
 
-/// Table of contents, in front of the other parts.
+/// Table of contents, which precedes the other parts.
 #[derive(Serialize, Deserialize)]
-struct Contents {
+struct TableOfContents {
     revision: Revision,
     epoch: u64,
-    marks: Vec<(String, Bytes)>,
+    metadata: Vec<(String, Bytes)>,
     resources: u64,
-    answered: u64,
-    /// Chain value in front of the oldest audit record.
-    audited_before: Digest,
-    audited: u64,
-    /// Restore, parts, resources.
+    cached_results: u64,
+    /// Chain hash that precedes the oldest audit record.
+    audit_chain_start: Digest,
+    audit_records: u64,
+    /// Restore ID, part count and resource count of a staged restore.
     staged: Option<(u64, u32, u64)>,
     batches: u64,
     digest: Digest,
 }
 
-impl Contents {
-    fn of(saved: &Saved) -> Self {
-        let state = &saved.state;
-        let marks = state.marks.iter();
+impl TableOfContents {
+    fn new(data: &SnapshotContents) -> Self {
+        let state = &data.state;
+        let metadata = state.metadata.iter();
         Self {
             revision: state.revision,
             epoch: state.epoch,
-            marks: marks
+            metadata: metadata
                 .map(|(name, value)| (name.clone(), value.clone()))
                 .collect(),
             resources: state.resources.len() as u64,
-            answered: state.answered.iter().count() as u64,
-            audited_before: state.trail.before(),
-            audited: state.trail.records().len() as u64,
+            cached_results: state.idempotency_cache.iter().count() as u64,
+            audit_chain_start: state.audit_log.before(),
+            audit_records: state.audit_log.records().len() as u64,
             staged: state
                 .staged
                 .as_ref()
                 .map(|staged| (staged.restore, staged.parts, staged.resources.len() as u64)),
-            batches: saved.history.recent.len() as u64,
+            batches: data.history.recent.len() as u64,
             digest: state.digest(),
         }
     }
 }
 
-/// Writes a snapshot and makes its contents durable.
+/// Writes a snapshot file and syncs its contents.
 ///
 /// # Errors
-/// When the disk refuses.
+/// Returns any file system error.
 pub(super) fn write(
-    folder: &dyn StoreDir,
+    dir: &dyn StoreDir,
     name: &str,
     meta: &SnapshotMeta,
-    saved: &Saved,
+    data: &SnapshotContents,
     keys: &StoreKeys,
 ) -> io::Result<()> {
-    let mut output = Summing {
-        inner: BufWriter::new(Sparing {
-            file: folder.create(name)?,
-            folder,
+    let mut output = ChecksumWriter {
+        inner: BufWriter::new(SpaceCheckingWriter {
+            file: dir.create(name)?,
+            dir,
         }),
-        sum: crc32fast::Hasher::new(),
+        hasher: crc32fast::Hasher::new(),
     };
     output.write_all(MAGIC)?;
     write_part(&mut output, meta)?;
-    let sealing = EncryptingWriter::new(&mut output, keys, &stream(meta)?);
-    let mut frame = FrameEncoder::new(sealing);
-    write_parts(&mut frame, saved)?;
-    failpoint::reach("snapshot-write");
+    let encryptor = EncryptingWriter::new(&mut output, keys, &encryption_context(meta)?);
+    let mut frame = FrameEncoder::new(encryptor);
+    write_parts(&mut frame, data)?;
+    failpoint::kill_if_enabled("snapshot-write");
     frame.finish()?.finish()?;
-    let sum = output.sum.finalize();
+    let sum = output.hasher.finalize();
     let mut file = output.inner;
     file.write_all(&sum.to_le_bytes())?;
     file.into_inner()
@@ -109,16 +111,16 @@ pub(super) fn write(
         .sync()
 }
 
-fn write_parts(output: &mut impl Write, saved: &Saved) -> io::Result<()> {
-    let state = &saved.state;
-    write_part(output, &Contents::of(saved))?;
+fn write_parts(output: &mut impl Write, data: &SnapshotContents) -> io::Result<()> {
+    let state = &data.state;
+    write_part(output, &TableOfContents::new(data))?;
     for resource in state.resources.iter() {
         write_part(output, &**resource)?;
     }
-    for answer in state.answered.iter() {
-        write_part(output, answer)?;
+    for result in state.idempotency_cache.iter() {
+        write_part(output, result)?;
     }
-    for record in state.trail.records() {
+    for record in state.audit_log.records() {
         write_part(output, &**record)?;
     }
     for resource in state
@@ -128,75 +130,84 @@ fn write_parts(output: &mut impl Write, saved: &Saved) -> io::Result<()> {
     {
         write_part(output, &**resource)?;
     }
-    let history = &saved.history;
+    let history = &data.history;
     for batch in &history.recent {
         write_part(output, &**batch)?;
     }
-    // An earlier version reads up to here.
+    // Earlier versions stop reading here.
     write_part(
         output,
-        &(history.written_since, history.written.len() as u64),
+        &(
+            history.user_batches_since,
+            history.user_batches.len() as u64,
+        ),
     )?;
-    for batch in &history.written {
+    for batch in &history.user_batches {
         write_part(output, &**batch)?;
     }
     Ok(())
 }
 
-/// Returns the context that the encrypted part is sealed in: it belongs to this snapshot only.
-fn stream(meta: &SnapshotMeta) -> io::Result<Vec<u8>> {
+/// Returns the encryption context, which binds the encrypted section to this snapshot's metadata.
+fn encryption_context(meta: &SnapshotMeta) -> io::Result<Vec<u8>> {
     let meta = codec::encode(meta).map_err(io::Error::other)?;
-    Ok(Digest::of(&[b"snapshot", &meta]).as_bytes().to_vec())
+    Ok(Digest::from_parts(&[b"snapshot", &meta])
+        .as_bytes()
+        .to_vec())
 }
 
-/// Verifies a snapshot and reads it.
+/// Verifies and reads a snapshot.
 ///
 /// # Errors
-/// `InvalidData` when it is damaged.
+/// Returns `InvalidData` if the snapshot is corrupt.
 pub(super) fn load(
-    folder: &dyn StoreDir,
+    dir: &dyn StoreDir,
     name: &str,
     keys: &StoreKeys,
-) -> io::Result<(SnapshotMeta, Saved)> {
-    let (meta, input) = open(folder, name)?;
-    let mut frame = FrameDecoder::new(DecryptingReader::new(input, keys, &stream(&meta)?));
+) -> io::Result<(SnapshotMeta, SnapshotContents)> {
+    let (meta, input) = open(dir, name)?;
+    let mut frame = FrameDecoder::new(DecryptingReader::new(
+        input,
+        keys,
+        &encryption_context(&meta)?,
+    ));
     Ok((meta, read_parts(&mut frame)?))
 }
 
-/// Verifies a snapshot's checksum and reads what can be read without a key.
+/// Verifies a snapshot's checksum and reads its unencrypted header.
 ///
 /// # Errors
-/// `InvalidData` when it is damaged.
+/// Returns `InvalidData` if the snapshot is corrupt.
 pub(super) fn open(
-    folder: &dyn StoreDir,
+    dir: &dyn StoreDir,
     name: &str,
 ) -> io::Result<(SnapshotMeta, impl Read + use<>)> {
-    let mut input = BufReader::new(folder.open(name)?);
+    let mut input = BufReader::new(dir.open(name)?);
     let length = verify(&mut input)?;
     input.seek(SeekFrom::Start(MAGIC.len() as u64))?;
     let mut input = input.take(length - MAGIC.len() as u64);
     Ok((read_part(&mut input)?, input))
 }
 
-fn read_parts(input: &mut impl Read) -> io::Result<Saved> {
-    let contents: Contents = read_part(input)?;
+fn read_parts(input: &mut impl Read) -> io::Result<SnapshotContents> {
+    let toc: TableOfContents = read_part(input)?;
     let mut state = State {
-        revision: contents.revision,
-        epoch: contents.epoch,
-        marks: contents.marks.into_iter().collect(),
-        trail: AuditLog::starting_at(contents.audited_before),
+        revision: toc.revision,
+        epoch: toc.epoch,
+        metadata: toc.metadata.into_iter().collect(),
+        audit_log: AuditLog::starting_at(toc.audit_chain_start),
         ..State::default()
     };
-    for _ in 0..contents.resources {
+    for _ in 0..toc.resources {
         state.resources.put(Arc::new(read_part(input)?));
     }
-    for _ in 0..contents.answered {
-        state.answered.push(read_part(input)?);
+    for _ in 0..toc.cached_results {
+        state.idempotency_cache.push(read_part(input)?);
     }
-    for _ in 0..contents.audited {
-        state.trail.push(Arc::new(read_part(input)?));
+    for _ in 0..toc.audit_records {
+        state.audit_log.push(Arc::new(read_part(input)?));
     }
-    if let Some((restore, parts, resources)) = contents.staged {
+    if let Some((restore, parts, resources)) = toc.staged {
         let mut staged = Staged {
             restore,
             parts,
@@ -209,63 +220,65 @@ fn read_parts(input: &mut impl Read) -> io::Result<Saved> {
         }
         state.staged = Some(staged);
     }
-    if state.digest() != contents.digest {
-        return Err(invalid("the snapshot does not hold what was put into it"));
+    if state.digest() != toc.digest {
+        return Err(invalid("the snapshot contents do not match its state hash"));
     }
     let mut history = RetainedBatches::default();
-    for _ in 0..contents.batches {
+    for _ in 0..toc.batches {
         history.recent.push(Arc::new(read_part(input)?));
     }
-    let written: (Option<Revision>, u64) = match read_part(input) {
-        // An earlier version wrote it: the checksum says that nothing is missing.
+    let user_history: (Option<Revision>, u64) = match read_part(input) {
+        // Written by an earlier version. The checksum has already ruled out truncation.
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => (None, 0),
-        written => written?,
+        user_history => user_history?,
     };
-    history.written_since = written.0;
-    for _ in 0..written.1 {
-        history.written.push(Arc::new(read_part(input)?));
+    history.user_batches_since = user_history.0;
+    for _ in 0..user_history.1 {
+        history.user_batches.push(Arc::new(read_part(input)?));
     }
-    Ok(Saved { state, history })
+    Ok(SnapshotContents { state, history })
 }
 
-/// Checks magic and checksum; the length without the checksum.
+/// Verifies the magic number and checksum. Returns the file length without the checksum.
 fn verify(input: &mut BufReader<File>) -> io::Result<u64> {
     let length = input.get_ref().length()?;
     let Some(length) = length
         .checked_sub(4)
         .filter(|length| *length > MAGIC.len() as u64)
     else {
-        return Err(invalid("the snapshot is cut"));
+        return Err(invalid("the snapshot is truncated"));
     };
-    let mut sum = Summing {
+    let mut sum = ChecksumWriter {
         inner: io::sink(),
-        sum: crc32fast::Hasher::new(),
+        hasher: crc32fast::Hasher::new(),
     };
     let mut magic = [0; 8];
     input.read_exact(&mut magic)?;
     if &magic != MAGIC {
-        return Err(invalid("the file is not a snapshot of this version"));
+        return Err(invalid(
+            "the file is not a snapshot, or its format is not supported by this version",
+        ));
     }
     sum.write_all(&magic)?;
     io::copy(&mut input.take(length - MAGIC.len() as u64), &mut sum)?;
     let mut expected = [0; 4];
     input.read_exact(&mut expected)?;
-    if u32::from_le_bytes(expected) == sum.sum.finalize() {
+    if u32::from_le_bytes(expected) == sum.hasher.finalize() {
         Ok(length)
     } else {
-        Err(invalid("the snapshot has a wrong checksum"))
+        Err(invalid("the snapshot has an invalid checksum"))
     }
 }
 
-/// Stops before the disk is full: the log's part of this node could not go on with a full one.
-struct Sparing<'a> {
+/// Fails writes before the disk is full, so that the log still has space.
+struct SpaceCheckingWriter<'a> {
     file: File,
-    folder: &'a dyn StoreDir,
+    dir: &'a dyn StoreDir,
 }
 
-impl Write for Sparing<'_> {
+impl Write for SpaceCheckingWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.folder.check_room()?;
+        self.dir.check_free_space()?;
         self.file.write(bytes)
     }
 
@@ -274,16 +287,16 @@ impl Write for Sparing<'_> {
     }
 }
 
-/// Computes the checksum of what passes.
-struct Summing<W> {
+/// Computes the CRC-32 of all bytes written through it.
+struct ChecksumWriter<W> {
     inner: W,
-    sum: crc32fast::Hasher,
+    hasher: crc32fast::Hasher,
 }
 
-impl<W: Write> Write for Summing<W> {
+impl<W: Write> Write for ChecksumWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let written = self.inner.write(bytes)?;
-        self.sum.update(&bytes[..written]);
+        self.hasher.update(&bytes[..written]);
         Ok(written)
     }
 

@@ -1,4 +1,4 @@
-//! Values one after another, as snapshots and backups hold them.
+//! Length-prefixed framing for the values in snapshots and backups.
 
 use std::io::{self, Read, Write};
 
@@ -7,13 +7,13 @@ use serde::de::DeserializeOwned;
 
 use crate::disk::codec;
 
-/// Most bytes for which a reader makes room before it has them: the length in front may be anything.
-const BELIEVED: usize = 64 << 10;
+/// Maximum preallocation for a value. The length prefix is untrusted.
+const MAX_PREALLOC_BYTES: usize = 64 << 10;
 
-/// Writes a value with its length in front.
+/// Writes a length-prefixed value.
 ///
 /// # Errors
-/// When the output does not take it.
+/// Returns an error if writing to `output` fails.
 pub(crate) fn write_part<T: Serialize>(output: &mut impl Write, part: &T) -> io::Result<()> {
     let bytes = codec::encode(part).map_err(io::Error::other)?;
     let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
@@ -21,16 +21,16 @@ pub(crate) fn write_part<T: Serialize>(output: &mut impl Write, part: &T) -> io:
     output.write_all(&bytes)
 }
 
-/// Reads what [`write_part`] wrote.
+/// Reads a value written by [`write_part`].
 ///
 /// # Errors
-/// `InvalidData` for anything else.
+/// Returns `InvalidData` if the value cannot be decoded, and `UnexpectedEof` if it is truncated.
 pub(crate) fn read_part<T: DeserializeOwned>(input: &mut impl Read) -> io::Result<T> {
     let mut length = [0; 4];
     input.read_exact(&mut length)?;
     let length = u32::from_le_bytes(length);
-    // A batch holds all that it has removed: a whole mesh can be any number of bytes.
-    let mut bytes = Vec::with_capacity(BELIEVED.min(length as usize));
+    // There is no size limit, because a batch that deletes a mesh contains all its resources.
+    let mut bytes = Vec::with_capacity(MAX_PREALLOC_BYTES.min(length as usize));
     let read = input.take(length.into()).read_to_end(&mut bytes)?;
     if read < length as usize {
         return Err(io::ErrorKind::UnexpectedEof.into());
@@ -38,7 +38,7 @@ pub(crate) fn read_part<T: DeserializeOwned>(input: &mut impl Read) -> io::Resul
     codec::decode(&bytes).map_err(|error| invalid(&error.to_string()))
 }
 
-/// Makes the error for data that a reader does not believe.
+/// Builds an `InvalidData` error.
 pub(crate) fn invalid(reason: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
 }
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_written_is_read_however_long_it_is() {
+    fn large_value_round_trips() {
         let mut written = Vec::new();
         let part = "a".repeat(65 << 20);
         write_part(&mut written, &part).unwrap();
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_alone_takes_no_memory() {
+    fn huge_length_prefix_does_not_preallocate() {
         let mut input: &[u8] = &[0xff, 0xff, 0xff, 0xff, 1, 2];
         let error = read_part::<String>(&mut input).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);

@@ -1,7 +1,9 @@
-//! A snapshot on its way from a leader: in chunks, each with a checksum. A transfer that broke off goes on where it
-//! stopped, also from another leader, if that one sends the same file: a node that was itself given a snapshot passes on
-//! the file that it got, but two nodes that wrote their snapshots themselves have different ones, since each encrypts its
-//! own. What has arrived does not survive a restart of the node that gets it.
+//! Resumable snapshot download from the leader, in checksummed chunks.
+//!
+//! An interrupted transfer resumes where it stopped, even under a new leader if that leader sends
+//! the same file. A node that received its snapshot forwards the identical file, but independently
+//! written snapshots differ because each is encrypted separately. A partial download does not
+//! survive a restart of the receiver.
 
 use std::io;
 use std::sync::Arc;
@@ -13,27 +15,27 @@ use tokio::sync::Mutex;
 use crate::raft::snapshot::{SnapshotFile, SnapshotStore};
 use crate::raft::types::{Raft, Snapshot, SnapshotMeta, Vote};
 
-/// Bytes at the end of a snapshot that hold the checksum of all before them.
-const FOOTER: u64 = 4;
+/// Size of the checksum at the end of a snapshot file.
+const FOOTER_BYTES: u64 = 4;
 
-/// Identity of a snapshot's file: a transfer goes on only with the same one.
+/// Identifies a snapshot file. A transfer resumes only for the same file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SnapshotIdentity {
     pub(crate) meta: SnapshotMeta,
-    /// Bytes.
+    /// File size in bytes.
     pub(crate) length: u64,
-    /// The file's own checksum, from its end.
+    /// Checksum from the file's footer.
     checksum: u32,
 }
 
 impl SnapshotIdentity {
-    /// Of a snapshot that is to be sent.
+    /// Reads the identity of a snapshot that is about to be sent.
     ///
     /// # Errors
-    /// When the disk refuses.
-    pub(crate) async fn of(meta: SnapshotMeta, file: &mut SnapshotFile) -> io::Result<Self> {
+    /// Returns any file system error.
+    pub(crate) async fn read(meta: SnapshotMeta, file: &mut SnapshotFile) -> io::Result<Self> {
         let length = file.seek(io::SeekFrom::End(0)).await?;
-        let end = length.saturating_sub(FOOTER);
+        let end = length.saturating_sub(FOOTER_BYTES);
         file.seek(io::SeekFrom::Start(end)).await?;
         Ok(Self {
             meta,
@@ -43,72 +45,72 @@ impl SnapshotIdentity {
     }
 }
 
-/// Header of a chunk, in front of its bytes. Without bytes it asks how much has arrived.
+/// Header of a snapshot chunk. A chunk without data queries how many bytes have been received.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Chunk {
     /// The leader's vote.
     pub(crate) vote: Vote,
     pub(crate) file: SnapshotIdentity,
-    /// Offset of the bytes in the file.
+    /// Offset of the data in the file.
     pub(crate) offset: u64,
-    /// CRC-32 of the bytes.
+    /// CRC-32 of the data.
     pub(crate) checksum: u32,
 }
 
-/// The answer to a chunk.
+/// Response to a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ChunkAck {
-    /// The vote that the node goes by. When it is greater than the leader's, nothing was taken.
+    /// The receiver's vote. If it is greater than the leader's, the chunk was rejected.
     pub(crate) vote: Vote,
-    /// Number of bytes of the file that the node has. When it has all, the snapshot is installed.
+    /// Number of bytes received so far. If this is the whole file, the snapshot is installed.
     pub(crate) bytes: u64,
 }
 
-/// Part of a snapshot that a node has.
+/// A partially received snapshot.
 #[derive(Debug)]
-struct Part {
+struct PartialSnapshot {
     identity: SnapshotIdentity,
     file: Box<SnapshotFile>,
     bytes: u64,
-    /// Checksum of all but the footer.
-    sum: crc32fast::Hasher,
+    /// Running checksum, excluding the footer.
+    hasher: crc32fast::Hasher,
 }
 
-/// Receiver of snapshots: joins the chunks, and installs what is complete.
+/// Assembles snapshot chunks and installs the complete snapshot.
 #[derive(Debug)]
 pub(crate) struct SnapshotReceiver {
-    folder: Arc<SnapshotStore>,
+    snapshots: Arc<SnapshotStore>,
     state: Mutex<State>,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    part: Option<Part>,
-    /// The last one that was installed: its leader may not have heard of it.
+    partial: Option<PartialSnapshot>,
+    /// The last installed snapshot, in case the leader missed the final response.
     installed: Option<SnapshotIdentity>,
 }
 
 impl SnapshotReceiver {
-    /// Nothing has arrived yet.
-    pub(crate) fn new(folder: Arc<SnapshotStore>) -> Self {
+    pub(crate) fn new(snapshots: Arc<SnapshotStore>) -> Self {
         Self {
-            folder,
+            snapshots,
             state: Mutex::default(),
         }
     }
 
-    /// Takes a chunk if it is whole and the next one; installs the snapshot when it is complete.
+    /// Accepts a chunk if it is intact and at the expected offset. Installs the snapshot once it is
+    /// complete.
     ///
     /// # Errors
-    /// When the disk has no room, or Raft has stopped. The leader may try again later.
-    pub(crate) async fn take(
+    /// Returns an error if the disk is full or Raft has stopped. The leader may retry later.
+    pub(crate) async fn receive(
         &self,
         raft: &Raft,
         chunk: Chunk,
         data: &[u8],
     ) -> io::Result<ChunkAck> {
-        let own = raft.with_raft_state(|state| *state.vote_ref()).await;
-        let vote = own.map_err(io::Error::other)?;
+        let local_vote = raft.with_raft_state(|state| *state.vote_ref()).await;
+        let vote = local_vote.map_err(io::Error::other)?;
         if vote > chunk.vote {
             return Ok(ChunkAck { vote, bytes: 0 });
         }
@@ -118,37 +120,39 @@ impl SnapshotReceiver {
             let bytes = chunk.file.length;
             return Ok(ChunkAck { vote, bytes });
         }
-        let known = state.part.take_if(|part| part.identity == chunk.file);
-        let mut part = match known {
-            Some(part) => part,
+        let resumed = state
+            .partial
+            .take_if(|partial| partial.identity == chunk.file);
+        let mut partial = match resumed {
+            Some(partial) => partial,
             None => {
-                state.part.take().inspect(Part::discard);
-                Part {
+                state.partial.take().inspect(PartialSnapshot::discard);
+                PartialSnapshot {
                     identity: chunk.file.clone(),
-                    file: Box::new(self.folder.receive()?),
+                    file: Box::new(self.snapshots.begin_receive()?),
                     bytes: 0,
-                    sum: crc32fast::Hasher::new(),
+                    hasher: crc32fast::Hasher::new(),
                 }
             }
         };
-        if let Err(error) = part.take(&chunk, data).await {
-            // Nobody knows what of the chunk has been written.
-            part.discard();
+        if let Err(error) = partial.append(&chunk, data).await {
+            // It is unknown how much of the chunk was written.
+            partial.discard();
             return Err(error);
         }
-        let bytes = part.bytes;
+        let bytes = partial.bytes;
         if bytes < chunk.file.length {
-            state.part = Some(part);
+            state.partial = Some(partial);
             return Ok(ChunkAck { vote, bytes });
         }
-        if part.sum.clone().finalize() != chunk.file.checksum {
-            tracing::warn!("a snapshot has arrived damaged; it is asked for again");
-            part.discard();
+        if partial.hasher.clone().finalize() != chunk.file.checksum {
+            tracing::warn!("received snapshot is corrupt; restarting the transfer");
+            partial.discard();
             return Ok(ChunkAck { vote, bytes: 0 });
         }
         let snapshot = Snapshot {
             meta: chunk.file.meta.clone(),
-            snapshot: part.file,
+            snapshot: partial.file,
         };
         let installed = raft.install_full_snapshot(vote, snapshot).await;
         let vote = installed.map_err(io::Error::other)?.vote;
@@ -160,34 +164,31 @@ impl SnapshotReceiver {
     }
 }
 
-impl Part {
-    /// Gives its room on the disk back.
+impl PartialSnapshot {
+    /// Deletes the file to free its disk space.
     fn discard(&self) {
-        if let Err(error) = self.file.folder.remove(&self.file.name) {
-            tracing::debug!(%error, "a part of a snapshot stays until the next start");
+        if let Err(error) = self.file.dir.remove(&self.file.name) {
+            tracing::debug!(%error, "failed to remove partial snapshot; it will be removed at the next start");
         }
     }
 
-    async fn take(&mut self, chunk: &Chunk, data: &[u8]) -> io::Result<()> {
+    async fn append(&mut self, chunk: &Chunk, data: &[u8]) -> io::Result<()> {
         let fits =
             chunk.offset == self.bytes && self.bytes + data.len() as u64 <= chunk.file.length;
         if data.is_empty() || !fits {
             return Ok(());
         }
         if crc32fast::hash(data) != chunk.checksum {
-            tracing::warn!(
-                offset = chunk.offset,
-                "a chunk of a snapshot has arrived damaged"
-            );
+            tracing::warn!(offset = chunk.offset, "received a corrupt snapshot chunk");
             return Ok(());
         }
-        self.file.folder.check_room()?;
+        self.file.dir.check_free_space()?;
         self.file.write_all(data).await?;
-        // The system's file says only now whether there was room.
+        // A real file reports a full disk only on flush.
         self.file.flush().await?;
-        let body = chunk.file.length.saturating_sub(FOOTER + self.bytes);
+        let body = chunk.file.length.saturating_sub(FOOTER_BYTES + self.bytes);
         let body = usize::try_from(body).unwrap_or(usize::MAX).min(data.len());
-        self.sum.update(data.get(..body).unwrap_or_default());
+        self.hasher.update(data.get(..body).unwrap_or_default());
         self.bytes += data.len() as u64;
         Ok(())
     }

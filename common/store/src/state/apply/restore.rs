@@ -1,11 +1,12 @@
-//! PURE: a backup replaces the state, in steps: parts are laid aside first, then all of them become the state at once.
+//! Restores a backup in steps: its parts are staged first, then installed atomically as the new
+//! state.
 
 use std::sync::Arc;
 
 use imbl::OrdMap;
 use torii_resource::{ResourceKey, Revision};
 
-use super::{AppliedCommand, Effect, done};
+use super::{AppliedCommand, Effect, applied_command};
 use crate::error::Error;
 use crate::state::audit::AuditRecord;
 use crate::state::command::{LogCommand, RestoreStep};
@@ -24,9 +25,9 @@ pub(super) fn apply(
             part,
             resources,
         } => {
-            let staged = staged(state.staged.clone(), *restore, *part)?;
+            let staged = staged_before(state.staged.clone(), *restore, *part)?;
             state.staged = Some(match staged {
-                // Sent again.
+                // Duplicate of a part that is already staged.
                 Staged { parts, .. } if parts > *part => staged,
                 mut staged => {
                     for resource in resources {
@@ -49,33 +50,33 @@ pub(super) fn apply(
             note,
         } => {
             let staged = state.staged.clone().filter(|staged| {
-                // Another restore may have begun in between: that one is not touched.
+                // Another restore may have started in the meantime. Leave that one alone.
                 staged.restore == *restore && staged.parts == *parts
             });
             let Some(staged) = staged else {
-                return Err(Error::Refused(
-                    "the backup has not arrived whole, or another one is being restored".into(),
+                return Err(Error::Rejected(
+                    "the backup upload is incomplete, or another restore is in progress".into(),
                 ));
             };
             if *epoch <= state.epoch {
-                return Err(Error::Refused(format!(
-                    "a restore needs an epoch after {}, not {epoch}",
+                return Err(Error::Rejected(format!(
+                    "invalid restore epoch: must be greater than {}, got {epoch}",
                     state.epoch
                 )));
             }
             state.staged = None;
             state.epoch = *epoch;
             state.revision = Revision(state.revision.0.max(after.0)).next();
-            let kept = keep.iter().map(|key| (key, state.resources.get(key)));
+            let preserved = keep.iter().map(|key| (key, state.resources.get(key)));
             let mut resources = staged.resources;
-            for (key, kept) in kept {
-                match kept {
-                    Some(kept) => resources.insert(key.clone(), Arc::clone(kept)),
+            for (key, preserved) in preserved {
+                match preserved {
+                    Some(preserved) => resources.insert(key.clone(), Arc::clone(preserved)),
                     None => resources.remove(key),
                 };
             }
-            replace(state, resources);
-            state.trail.append(AuditRecord {
+            replace_resources(state, resources);
+            state.audit_log.append(AuditRecord {
                 revision: state.revision,
                 time: command.time,
                 by: by.clone(),
@@ -87,18 +88,21 @@ pub(super) fn apply(
             Effect::Replaced
         }
     };
-    Ok(done(state, effect))
+    Ok(applied_command(state, effect))
 }
 
-fn replace(state: &mut State, resources: OrdMap<ResourceKey, Arc<torii_resource::Resource>>) {
+fn replace_resources(
+    state: &mut State,
+    resources: OrdMap<ResourceKey, Arc<torii_resource::Resource>>,
+) {
     state.resources = ResourceSet::default();
     for (_, resource) in resources {
         state.resources.put(resource);
     }
 }
 
-/// Returns the parts that have arrived before this one; part 0 of a new restore begins anew.
-fn staged(before: Option<Staged>, restore: u64, part: u32) -> Result<Staged, Error> {
+/// Returns the staged parts that precede `part`. Part 0 of a new restore starts from scratch.
+fn staged_before(before: Option<Staged>, restore: u64, part: u32) -> Result<Staged, Error> {
     match before {
         Some(staged) if staged.restore == restore && staged.parts >= part => Ok(staged),
         _ if part == 0 => Ok(Staged {
@@ -106,8 +110,8 @@ fn staged(before: Option<Staged>, restore: u64, part: u32) -> Result<Staged, Err
             parts: 0,
             resources: OrdMap::new(),
         }),
-        _ => Err(Error::Refused(format!(
-            "part {part} of the backup came before others, or another one is being restored: begin anew"
+        _ => Err(Error::Rejected(format!(
+            "backup part {part} arrived out of order, or another restore is in progress: restart the restore"
         ))),
     }
 }
@@ -119,7 +123,7 @@ mod tests {
     use torii_resource::{Resource, Stamp};
 
     use super::*;
-    use crate::state::apply::tests::{After, apply};
+    use crate::state::apply::tests::{ApplyResult, apply};
     use crate::state::command::Task;
 
     fn resource(name: &str) -> Resource {
@@ -132,12 +136,12 @@ mod tests {
         }
     }
 
-    fn run(state: &State, step: RestoreStep) -> Result<After, Error> {
+    fn run(state: &State, step: RestoreStep) -> Result<ApplyResult, Error> {
         let command = LogCommand {
             time: Timestamp::UNIX_EPOCH,
             node: 1,
             task: Task::Restore(step),
-            once: None,
+            idempotency_key: None,
         };
         apply(state, &command)
     }
@@ -163,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_becomes_the_state_at_once_with_a_new_epoch() {
+    fn install_replaces_state_atomically_with_new_epoch() {
         let mut state = State::default();
         state.resources.put(Arc::new(resource("old")));
         state.revision = Revision(5);
@@ -172,7 +176,7 @@ mod tests {
             let applied = run(&state, step).unwrap();
             assert_eq!(applied.effect, Effect::None);
             state = applied.state;
-            assert_eq!(state.digest(), before, "nobody sees what is laid aside");
+            assert_eq!(state.digest(), before, "staged parts must not be visible");
         }
         assert!(run(&state, install(1, 3, 2)).is_err());
         assert!(run(&state, install(1, 2, 1)).is_err());
@@ -187,7 +191,7 @@ mod tests {
             .collect();
         assert_eq!(names, ["a", "b", "old"]);
         assert_eq!((applied.state.epoch, &applied.state.staged), (2, &None));
-        let record = applied.state.trail.records().next_back().unwrap();
+        let record = applied.state.audit_log.records().next_back().unwrap();
         assert_eq!(
             (record.by.as_str(), record.note.as_str()),
             ("ann", "from a backup")
@@ -195,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_that_is_missing_or_of_another_restore_is_refused() {
+    fn rejects_missing_part_or_part_of_other_restore() {
         let state = run(&State::default(), stage(1, 0, "a")).unwrap().state;
         assert!(run(&state, stage(1, 2, "c")).is_err());
         assert!(run(&state, stage(2, 1, "c")).is_err());

@@ -10,19 +10,19 @@ use crate::state::audit;
 use crate::state::idempotency::IdempotencyKey;
 use crate::state::resources::ResourceSet;
 
-/// Result of a command, and the state afterwards.
+/// Result of a command and the resulting state.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct After {
+pub(super) struct ApplyResult {
     pub(super) state: State,
     pub(super) effect: Effect,
     pub(super) committed: Committed,
 }
 
-/// Applies a command to a copy; sees that a refused one changes nothing.
-pub(super) fn apply(before: &State, command: &LogCommand) -> Result<After, Error> {
+/// Applies a command to a copy of the state. Asserts that a rejected command changes nothing.
+pub(super) fn apply(before: &State, command: &LogCommand) -> Result<ApplyResult, Error> {
     let mut state = before.clone();
     match super::apply(&mut state, command) {
-        Ok(AppliedCommand { effect, committed }) => Ok(After {
+        Ok(AppliedCommand { effect, committed }) => Ok(ApplyResult {
             state,
             effect,
             committed,
@@ -67,29 +67,29 @@ fn command(second: i64, changes: Vec<Change>) -> LogCommand {
             by: "ann".into(),
             ..Proposal::default()
         }),
-        once: None,
+        idempotency_key: None,
     }
 }
 
-fn set_mark(command: &mut LogCommand, marks: BTreeMap<String, Option<Bytes>>) {
+fn set_metadata(command: &mut LogCommand, updates: BTreeMap<String, Option<Bytes>>) {
     if let Task::Propose(proposal) = &mut command.task {
-        proposal.marks = marks;
+        proposal.metadata = updates;
     }
 }
 
-fn batch_of(applied: &After) -> Batch {
+fn batch_of(applied: &ApplyResult) -> Batch {
     match &applied.effect {
         Effect::Batch(batch) => (**batch).clone(),
         other => panic!("{other:?}"),
     }
 }
 
-fn mark(name: &str, value: Option<&'static [u8]>) -> BTreeMap<String, Option<Bytes>> {
+fn metadata(name: &str, value: Option<&'static [u8]>) -> BTreeMap<String, Option<Bytes>> {
     BTreeMap::from([(name.to_owned(), value.map(Bytes::from_static))])
 }
 
 #[test]
-fn a_batch_is_one_revision_with_stamps_of_the_proposer() {
+fn batch_is_one_revision_stamped_by_proposer() {
     let state = State::default();
     let first = apply(
         &state,
@@ -107,8 +107,11 @@ fn a_batch_is_one_revision_with_stamps_of_the_proposer() {
         first.committed.outcomes,
         [Outcome::Created, Outcome::Created]
     );
-    let born = |name: &str| first.state.resources.get(&key(name)).unwrap().created;
-    assert!(born("a") < born("b"), "in order of the proposal");
+    let created_at = |name: &str| first.state.resources.get(&key(name)).unwrap().created;
+    assert!(
+        created_at("a") < created_at("b"),
+        "creation times must follow proposal order"
+    );
     let second = apply(
         &first.state,
         &command(
@@ -133,7 +136,7 @@ fn a_batch_is_one_revision_with_stamps_of_the_proposer() {
 }
 
 #[test]
-fn equal_content_and_absent_deletes_are_no_revision() {
+fn no_op_changes_create_no_revision() {
     let state = apply(
         &State::default(),
         &command(1, vec![put("a", b"1", KeyPrecondition::Any)]),
@@ -161,65 +164,71 @@ fn equal_content_and_absent_deletes_are_no_revision() {
 }
 
 #[test]
-fn one_failed_condition_refuses_the_whole_batch() {
+fn failed_precondition_rejects_whole_batch() {
     let state = apply(
         &State::default(),
         &command(1, vec![put("a", b"1", KeyPrecondition::Any)]),
     )
     .unwrap()
     .state;
-    let refused = |changes| apply(&state, &command(2, changes)).unwrap_err();
+    let rejected = |changes| apply(&state, &command(2, changes)).unwrap_err();
     let conflict = |name: &str, found| Error::Conflict {
         key: key(name),
         found: Revision(found),
     };
     assert_eq!(
-        refused(vec![
+        rejected(vec![
             put("b", b"1", KeyPrecondition::Any),
             put("a", b"2", KeyPrecondition::Absent)
         ]),
         conflict("a", 1)
     );
     assert_eq!(
-        refused(vec![put("a", b"1", KeyPrecondition::Modified(Revision(7)))]),
+        rejected(vec![put("a", b"1", KeyPrecondition::Modified(Revision(7)))]),
         conflict("a", 1)
     );
     assert_eq!(
-        refused(vec![delete("z", KeyPrecondition::Modified(Revision(1)))]),
+        rejected(vec![delete("z", KeyPrecondition::Modified(Revision(1)))]),
         conflict("z", 0)
     );
-    let twice = refused(vec![
+    let twice = rejected(vec![
         put("a", b"1", KeyPrecondition::Any),
         delete("a", KeyPrecondition::Any),
     ]);
     assert_eq!(
         twice,
-        Error::Refused("MeshGateway default/a is changed twice in one write".into())
+        Error::Rejected("MeshGateway default/a appears twice in one write".into())
     );
 }
 
 #[test]
-fn marks_change_with_the_batch_and_alone_make_no_revision() {
-    let mut with = command(1, vec![put("a", b"1", KeyPrecondition::Any)]);
-    set_mark(&mut with, mark("cursor", Some(b"7")));
-    let first = apply(&State::default(), &with).unwrap();
-    assert_eq!(batch_of(&first).marks, mark("cursor", Some(b"7")));
-    let mut alone = command(2, vec![]);
-    set_mark(&mut alone, mark("cursor", Some(b"8")));
-    let second = apply(&first.state, &alone).unwrap();
+fn metadata_is_updated_with_batch_and_creates_no_revision_alone() {
+    let mut with_change = command(1, vec![put("a", b"1", KeyPrecondition::Any)]);
+    set_metadata(&mut with_change, metadata("cursor", Some(b"7")));
+    let first = apply(&State::default(), &with_change).unwrap();
+    assert_eq!(batch_of(&first).metadata, metadata("cursor", Some(b"7")));
+    let mut metadata_only = command(2, vec![]);
+    set_metadata(&mut metadata_only, metadata("cursor", Some(b"8")));
+    let second = apply(&first.state, &metadata_only).unwrap();
     assert_eq!(second.effect, Effect::None);
     assert_eq!(second.committed.revision, Revision(1));
-    assert_eq!(second.state.marks.get("cursor").unwrap().as_ref(), b"8");
-    // A refused batch leaves its marks out too.
-    let mut refused = command(3, vec![put("a", b"1", KeyPrecondition::Absent)]);
-    set_mark(&mut refused, mark("cursor", None));
-    assert!(apply(&second.state, &refused).is_err());
-    set_mark(&mut alone, mark("cursor", None));
-    assert!(apply(&second.state, &alone).unwrap().state.marks.is_empty());
+    assert_eq!(second.state.metadata.get("cursor").unwrap().as_ref(), b"8");
+    // A rejected batch does not apply its metadata either.
+    let mut rejected = command(3, vec![put("a", b"1", KeyPrecondition::Absent)]);
+    set_metadata(&mut rejected, metadata("cursor", None));
+    assert!(apply(&second.state, &rejected).is_err());
+    set_metadata(&mut metadata_only, metadata("cursor", None));
+    assert!(
+        apply(&second.state, &metadata_only)
+            .unwrap()
+            .state
+            .metadata
+            .is_empty()
+    );
 }
 
 #[test]
-fn the_creation_of_a_synced_resource_is_that_of_its_origin() {
+fn synced_resource_keeps_origin_creation_stamp() {
     let origin = Stamp {
         revision: Revision(99),
         time: Timestamp::from_second(5).unwrap(),
@@ -240,7 +249,7 @@ fn the_creation_of_a_synced_resource_is_that_of_its_origin() {
             .effect,
         Effect::None
     );
-    // Without a creation of its own the resource keeps the one it has.
+    // A put without a creation stamp keeps the existing one.
     assert_eq!(
         apply(
             &first.state,
@@ -272,7 +281,7 @@ fn any_change() -> impl Strategy<Value = Change> {
 
 proptest! {
     #[test]
-    fn revisions_have_no_gap_and_batches_rebuild_the_state(
+    fn revisions_are_contiguous_and_batches_rebuild_state(
         commands in collection::vec((collection::vec(any_change(), 0..4), any::<u32>()), 0..30)
     ) {
         let mut state = State::default();
@@ -283,7 +292,7 @@ proptest! {
             prop_assert_eq!(&applied, &apply(&state, &command).unwrap());
             match &applied.effect {
                 Effect::None => prop_assert_eq!(&applied.state, &state),
-                Effect::Replaced | Effect::Compact(..) => prop_assert!(false, "nobody asked for it"),
+                Effect::Replaced | Effect::Compact(..) => prop_assert!(false, "unexpected effect"),
                 Effect::Batch(batch) => {
                     prop_assert_eq!(batch.revision, state.revision.next());
                     prop_assert_eq!(batch.digest, applied.state.digest());
@@ -301,19 +310,19 @@ proptest! {
             state = applied.state;
             prop_assert!(state.resources.iter().eq(model.values()));
         }
-        let mut anew = ResourceSet::default();
+        let mut rebuilt = ResourceSet::default();
         for resource in model.into_values() {
-            anew.put(resource);
+            rebuilt.put(resource);
         }
-        prop_assert_eq!(anew, state.resources);
-        let records = state.trail.records().map(Arc::as_ref);
+        prop_assert_eq!(rebuilt, state.resources);
+        let records = state.audit_log.records().map(Arc::as_ref);
         prop_assert_eq!(records.len() as u64, state.revision.0);
         prop_assert_eq!(audit::verify(Digest::default(), records), Ok(()));
     }
 }
 
 #[test]
-fn what_has_changed_between_two_moments_is_told_by_the_later_one() {
+fn changed_since_lists_keys_changed_between_views() {
     let after = |state: &State, changes| apply(state, &command(1, changes)).unwrap().state;
     let first = after(
         &State::default(),
@@ -329,57 +338,57 @@ fn what_has_changed_between_two_moments_is_told_by_the_later_one() {
     );
     let [first, second, third] = [first, second, third].map(View::new);
     let keys = |names: &[&str]| names.iter().map(|name| key(name)).collect::<BTreeSet<_>>();
-    let told = |now: &View, before: &View| {
-        let told = now.changed_since(before);
-        told.map(|told| told.into_iter().cloned().collect::<BTreeSet<_>>())
+    let changed_keys = |now: &View, before: &View| {
+        let changed = now.changed_since(before);
+        changed.map(|changed| changed.into_iter().cloned().collect::<BTreeSet<_>>())
     };
-    assert_eq!(told(&third, &third), Some(keys(&[])));
-    assert_eq!(told(&third, &second), Some(keys(&["a", "c"])));
-    assert_eq!(told(&third, &first), Some(keys(&["a", "b", "c"])));
-    assert_eq!(told(&first, &third), None, "it is not later");
+    assert_eq!(changed_keys(&third, &third), Some(keys(&[])));
+    assert_eq!(changed_keys(&third, &second), Some(keys(&["a", "c"])));
+    assert_eq!(changed_keys(&third, &first), Some(keys(&["a", "b", "c"])));
+    assert_eq!(changed_keys(&first, &third), None, "the view is older");
     let mut restored = third.state().clone();
     restored.epoch += 1;
-    assert_eq!(told(&View::new(restored), &third), None);
-    let mut forgotten = third.state().clone();
-    forgotten.trail = audit::AuditLog::starting_at(Digest::default());
-    assert_eq!(told(&View::new(forgotten), &first), None);
+    assert_eq!(changed_keys(&View::new(restored), &third), None);
+    let mut compacted = third.state().clone();
+    compacted.audit_log = audit::AuditLog::starting_at(Digest::default());
+    assert_eq!(changed_keys(&View::new(compacted), &first), None);
 }
 
 #[test]
-fn a_write_with_a_key_that_was_answered_is_not_done_again() {
+fn write_with_used_idempotency_key_is_not_reapplied() {
     let mut first = command(1, vec![put("a", b"1", KeyPrecondition::Absent)]);
-    first.once = IdempotencyKey::new("once", &[b"first"]).ok();
-    let done = apply(&State::default(), &first).unwrap();
+    first.idempotency_key = IdempotencyKey::new("once", &[b"first"]).ok();
+    let applied = apply(&State::default(), &first).unwrap();
     let between = apply(
-        &done.state,
+        &applied.state,
         &command(2, vec![delete("a", KeyPrecondition::Any)]),
     )
     .unwrap();
     let again = apply(&between.state, &first).unwrap();
-    assert_eq!(again.committed, done.committed);
+    assert_eq!(again.committed, applied.committed);
     assert_eq!(again.effect, Effect::None);
     assert_eq!(again.state, between.state);
     let mut other = command(1, vec![put("b", b"1", KeyPrecondition::Any)]);
-    other.once = IdempotencyKey::new("once", &[b"other"]).ok();
-    let refused = apply(&between.state, &other);
-    assert!(matches!(refused, Err(Error::Refused(_))), "{refused:?}");
+    other.idempotency_key = IdempotencyKey::new("once", &[b"other"]).ok();
+    let rejected = apply(&between.state, &other);
+    assert!(matches!(rejected, Err(Error::Rejected(_))), "{rejected:?}");
 }
 
 #[test]
-fn a_conflict_does_not_use_a_key_up() {
+fn conflict_does_not_consume_idempotency_key() {
     let mut write = command(
         1,
         vec![put("a", b"2", KeyPrecondition::Modified(Revision(1)))],
     );
-    write.once = IdempotencyKey::new("once", &[b"write"]).ok();
+    write.idempotency_key = IdempotencyKey::new("once", &[b"write"]).ok();
     assert!(apply(&State::default(), &write).is_err());
-    let made = apply(
+    let created = apply(
         &State::default(),
         &command(1, vec![put("a", b"1", KeyPrecondition::Any)]),
     )
     .unwrap();
-    let done = apply(&made.state, &write).unwrap();
-    assert_eq!(done.committed.outcomes, [Outcome::Updated]);
+    let applied = apply(&created.state, &write).unwrap();
+    assert_eq!(applied.committed.outcomes, [Outcome::Updated]);
 }
 
 fn task(task: Task) -> LogCommand {
@@ -390,33 +399,33 @@ fn task(task: Task) -> LogCommand {
 }
 
 #[test]
-fn what_is_done_to_the_store_itself_is_a_revision_of_the_audit_alone() {
+fn admin_operation_creates_audit_only_revision() {
     let before = apply(
         &State::default(),
         &command(1, vec![put("a", b"1", KeyPrecondition::Any)]),
     );
     let before = before.unwrap().state;
-    let deed = AdminOperation::new("ann", "StoreKey", "1", Outcome::Created);
-    let noted = apply(&before, &task(Task::Note(deed.clone()))).unwrap();
-    let forgotten = apply(&before, &task(Task::Forget(Revision(1), deed))).unwrap();
-    assert_eq!(noted.state, forgotten.state);
-    assert_eq!(noted.state.resources, before.resources);
-    assert_eq!(noted.committed.revision, Revision(2));
-    let Effect::Batch(batch) = noted.effect else {
-        panic!("{:?}", noted.effect);
+    let operation = AdminOperation::new("ann", "StoreKey", "1", Outcome::Created);
+    let audited = apply(&before, &task(Task::Audit(operation.clone()))).unwrap();
+    let compacted = apply(&before, &task(Task::AuditedCompact(Revision(1), operation))).unwrap();
+    assert_eq!(audited.state, compacted.state);
+    assert_eq!(audited.state.resources, before.resources);
+    assert_eq!(audited.committed.revision, Revision(2));
+    let Effect::Batch(batch) = audited.effect else {
+        panic!("{:?}", audited.effect);
     };
     assert_eq!((batch.revision, batch.changes.len()), (Revision(2), 0));
-    assert_eq!(batch.digest, noted.state.digest());
-    assert_eq!(forgotten.effect, Effect::Compact(Revision(1), Some(batch)));
-    let record = noted.state.trail.records().next_back().unwrap();
+    assert_eq!(batch.digest, audited.state.digest());
+    assert_eq!(compacted.effect, Effect::Compact(Revision(1), Some(batch)));
+    let record = audited.state.audit_log.records().next_back().unwrap();
     assert_eq!((record.revision, &*record.by), (Revision(2), "ann"));
     assert_eq!(record.changes[0].key.to_string(), "StoreKey 1");
-    let records = noted.state.trail.records().map(Arc::as_ref);
+    let records = audited.state.audit_log.records().map(Arc::as_ref);
     assert_eq!(audit::verify(Digest::default(), records), Ok(()));
 }
 
 #[test]
-fn a_compaction_in_the_log_of_an_earlier_build_is_still_read_and_does_the_same() {
+fn legacy_compact_command_still_decodes_and_applies() {
     let earlier: Task = crate::disk::codec::decode(&[3, 2, 70]).unwrap();
     assert_eq!(earlier, Task::Compact(Revision(70)));
     let after = apply(&State::default(), &task(earlier)).unwrap();

@@ -1,4 +1,5 @@
-# For `torii dp run --dataplane-file`: the proxy beside nginx.
+# The sidecar of nginx.
+# Pass this file to `torii dp run --dataplane-file`.
 type: Dataplane
 mesh: default
 name: nginx-1

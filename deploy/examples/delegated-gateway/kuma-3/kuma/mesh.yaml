@@ -1,4 +1,4 @@
-# Stands for Kuma's mesh, whose services have such names.
+# Simulates a Kuma 3 mesh by generating service hostnames in the same format.
 type: Mesh
 name: kuma
 ---

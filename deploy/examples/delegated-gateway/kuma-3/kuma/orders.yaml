@@ -1,4 +1,4 @@
-# The service, known to its zone.
+# Registers the backend service. Apply this file to a zone.
 type: Dataplane
 mesh: kuma
 name: orders-1

@@ -1,4 +1,5 @@
-# For `torii dp run --dataplane-file`: the gateway.
+# The gateway proxy.
+# Pass this file to `torii dp run --dataplane-file`.
 type: Dataplane
 mesh: default
 name: kuma-edge-1

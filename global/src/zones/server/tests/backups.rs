@@ -1,4 +1,4 @@
-//! Restored backups, and what becomes of zones then.
+//! Tests how restoring a backup affects zones.
 
 use tonic::Code;
 
@@ -12,98 +12,114 @@ use torii_runtime::clock;
 use torii_store::Restore;
 use torii_store::backup::{Backup, write_view};
 
-use super::world::{Down, Up, World};
-use crate::restore::{ours, staged};
-use crate::zones::{founded, holdings, mesh_placement, upkeep};
+use super::fixture::{Downstream, Fixture, Upstream};
+use crate::restore::{prepare_part, preserved_keys};
+use crate::zones::{create_marker, mesh_placement, reconcile_placements, secret_placements};
 
-/// Restores a backup into this state, but for what stays.
-async fn restore(world: &World, backup: Backup) {
-    let store = &world.zones.store;
-    let resources = staged(true, backup.resources, &store.view());
+/// Restores a backup, preserving the same resources as the restore endpoint.
+async fn restore(fixture: &Fixture, backup: Backup) {
+    let store = &fixture.zones.store;
+    let resources = prepare_part(true, backup.resources, &store.view());
     store.stage(1, 0, resources).await.unwrap();
     let restore = Restore {
-        number: 1,
+        id: 1,
         parts: 1,
         revision: backup.header.revision,
         epoch: backup.header.epoch,
-        keep: ours(&store.view()),
+        keep: preserved_keys(&store.view()),
         by: String::new(),
     };
     store.restore(restore).await.unwrap();
 }
 
-fn backup(world: &World) -> Backup {
+fn backup(fixture: &Fixture) -> Backup {
     let mut file = Vec::new();
-    write_view(&mut file, &world.zones.store.view(), clock::now()).unwrap();
+    write_view(&mut file, &fixture.zones.store.view(), clock::now()).unwrap();
     Backup::read(&*file, None).unwrap()
 }
 
 #[tokio::test]
-async fn a_restored_backup_does_not_forget_that_a_zone_is_toriis() {
-    let world = World::new().await;
-    let before = backup(&world);
-    Down::open(&world).await.unwrap().next().await.unwrap();
-    let after = backup(&world);
-    restore(&world, before).await;
-    // After a total loss.
-    let anew = World::new().await;
-    restore(&anew, after).await;
-    for world in [world, anew] {
-        let mut thief = Down::open_as_kuma(&world).await.unwrap();
-        let status = thief.next().await.expect_err("nothing is sent");
+async fn restore_keeps_zone_type() {
+    let fixture = Fixture::new().await;
+    let before = backup(&fixture);
+    Downstream::open(&fixture)
+        .await
+        .unwrap()
+        .next()
+        .await
+        .unwrap();
+    let after = backup(&fixture);
+    restore(&fixture, before).await;
+    // Restore into a new cluster, as after a total loss.
+    let new_cluster = Fixture::new().await;
+    restore(&new_cluster, after).await;
+    for fixture in [fixture, new_cluster] {
+        let mut attacker = Downstream::open_as_kuma(&fixture).await.unwrap();
+        let status = attacker.next().await.expect_err("nothing should be sent");
         assert!(status.message().contains("accept-kuma-zone"), "{status}");
-        world.end().await;
+        fixture.shutdown().await;
     }
 }
 
-/// Other zones would go on with the ingresses of the day of the backup.
+/// Otherwise, other zones would keep using the ingresses from the time of the backup.
 #[tokio::test]
-async fn a_zone_tells_everything_again_when_a_backup_has_replaced_what_it_had_told() {
-    let world = World::new().await;
-    let before = backup(&world);
-    let mut down = Down::open_as_kuma(&world).await.unwrap();
+async fn restore_forces_zone_resync() {
+    let fixture = Fixture::new().await;
+    let before = backup(&fixture);
+    let mut down = Downstream::open_as_kuma(&fixture).await.unwrap();
     down.next().await.unwrap();
-    let mut up = Up::open(&world).await;
-    restore(&world, before).await;
-    let status = up.ended().await;
+    let mut up = Upstream::open(&fixture).await;
+    restore(&fixture, before).await;
+    let status = up.closed().await;
     assert_eq!(status.code(), Code::Unavailable);
     assert!(status.message().contains("backup"), "{status}");
-    let shown = &world.zones.shared.zones(["east"].into_iter())[0];
-    assert_eq!(shown.connected, Some(true), "what is connected stays so");
-    world.end().await;
+    let reported = &fixture.zones.shared.zones(["east"].into_iter())[0];
+    assert_eq!(
+        reported.connected,
+        Some(true),
+        "the zone must stay connected"
+    );
+    fixture.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_zone_that_has_come_since_a_backup_keeps_the_keys_of_its_meshes() {
+async fn zone_added_after_backup_keeps_its_mesh_keys() {
     let mesh = |name| create(Resource::new::<Mesh>("", name, &kuma::Mesh::default()));
-    let world = World::new().await;
-    world.commit(vec![founded(), mesh("a"), mesh("b")]).await;
+    let fixture = Fixture::new().await;
+    fixture
+        .commit(vec![create_marker(), mesh("a"), mesh("b")])
+        .await;
     let zone = |name, enabled| {
         let enabled = Some(enabled);
         Resource::new::<Zone>("", name, &ZoneSpec { enabled })
     };
-    world.commit(vec![create(zone("west", false))]).await;
-    let before = backup(&world);
-    let view = || world.zones.store.view();
+    fixture.commit(vec![create(zone("west", false))]).await;
+    let before = backup(&fixture);
+    let view = || fixture.zones.store.view();
     let stored = |name| view().get(&zone(name, true).key).cloned().unwrap();
     let enabled = copy(zone("west", true), Some(&stored("west")));
     let changes = enabled.into_iter().chain([create(zone("east", true))]);
-    world.commit(changes.collect()).await;
-    let home = mesh_placement::vouched(&view(), "b", "east").unwrap();
-    world.commit(home.into_iter().collect()).await;
-    restore(&world, before).await;
-    // Before the zone has told again which proxies it has.
-    let (changes, _) = upkeep(&view(), clock::now());
-    world.commit(changes).await;
-    assert!(mesh_placement::is_home(&view(), "b", "east"));
+    fixture.commit(changes.collect()).await;
+    let placement = mesh_placement::attest(&view(), "b", "east").unwrap();
+    fixture.commit(placement.into_iter().collect()).await;
+    restore(&fixture, before).await;
+    // Reconcile before the zone has resent its proxies.
+    let (changes, _) = reconcile_placements(&view(), clock::now());
+    fixture.commit(changes).await;
+    assert!(mesh_placement::is_placed(&view(), "b", "east"));
     let west = stored("west").decode::<Zone>().unwrap();
-    assert_eq!(west.enabled, Some(false), "as the backup says");
-    world.end().await;
+    assert_eq!(
+        west.enabled,
+        Some(false),
+        "the Zone from the backup takes precedence"
+    );
+    fixture.shutdown().await;
 }
 
-/// A cluster that knows in which zones its meshes are would take them from all but one, until a proxy of each came with a token.
+/// Otherwise, a cluster with complete placement records would withhold the keys of the restored
+/// meshes until a proxy of each attests.
 #[tokio::test]
-async fn a_backup_of_an_earlier_build_leaves_every_mesh_where_its_proxies_are() {
+async fn restoring_legacy_backup_places_meshes_where_their_proxies_are() {
     let mesh = |name| create(Resource::new::<Mesh>("", name, &kuma::Mesh::default()));
     let key = |mesh: &str| create_secret(ResourceKey::of::<Secret>(mesh, "private"), "private");
     let proxy = |mesh: &str| {
@@ -111,9 +127,9 @@ async fn a_backup_of_an_earlier_build_leaves_every_mesh_where_its_proxies_are() 
         proxy.labels.insert(label::ZONE, "east");
         create(proxy)
     };
-    let earlier = World::new().await;
+    let legacy = Fixture::new().await;
     let east = Resource::new::<Zone>("", "east", &ZoneSpec::default());
-    let has = vec![
+    let resources = vec![
         create(east),
         mesh("a"),
         mesh("b"),
@@ -121,24 +137,33 @@ async fn a_backup_of_an_earlier_build_leaves_every_mesh_where_its_proxies_are() 
         key("b"),
         proxy("a"),
     ];
-    earlier.commit(has).await;
-    let before = backup(&earlier);
-    earlier.end().await;
+    legacy.commit(resources).await;
+    let before = backup(&legacy);
+    legacy.shutdown().await;
 
-    let world = World::new().await;
-    world.commit(vec![founded()]).await;
-    restore(&world, before).await;
-    // With its first answer it is known as Torii's.
-    Down::open(&world).await.unwrap().next().await.unwrap();
+    let fixture = Fixture::new().await;
+    fixture.commit(vec![create_marker()]).await;
+    restore(&fixture, before).await;
+    // The first response pins the zone as a Torii zone.
+    Downstream::open(&fixture)
+        .await
+        .unwrap()
+        .next()
+        .await
+        .unwrap();
     let meshes_in_east = || {
-        let held = holdings(&world.zones.store.view()).into_iter();
-        let held = held.filter(|it| it.name == "private" && it.zones == ["east"]);
-        held.map(|it| it.mesh).collect::<Vec<_>>()
+        let placements = secret_placements(&fixture.zones.store.view()).into_iter();
+        let placements = placements.filter(|it| it.name == "private" && it.zones == ["east"]);
+        placements.map(|it| it.mesh).collect::<Vec<_>>()
     };
     assert_eq!(meshes_in_east(), ["a"]);
-    let (records, _) = upkeep(&world.zones.store.view(), clock::now());
-    world.commit(records).await;
-    world.commit(vec![proxy("b")]).await;
-    assert_eq!(meshes_in_east(), ["a"], "nothing else comes that way");
-    world.end().await;
+    let (records, _) = reconcile_placements(&fixture.zones.store.view(), clock::now());
+    fixture.commit(records).await;
+    fixture.commit(vec![proxy("b")]).await;
+    assert_eq!(
+        meshes_in_east(),
+        ["a"],
+        "later proxies must not create placements"
+    );
+    fixture.shutdown().await;
 }

@@ -1,108 +1,111 @@
-//! Configurations of filters that come by themselves.
+//! Tests of extension configs (ECDS).
 
 use super::*;
 
-/// A listener with the extension `x`, which sends to `backend`; its route sends to `blue`.
+/// Builds a listener whose extension `x` routes to `backend` and whose route points to `blue`.
 fn with_extension(revision: u64, content: &str, backend: &str) -> Arc<DesiredConfig> {
-    let mut parts = vec![
-        extended(listener("l", "x", &["r"]), &["x"]),
+    let mut resources = vec![
+        with_extensions(listener("l", "x", &["r"]), &["x"]),
         extension("x", content, &[backend]),
     ];
-    parts.extend(rest(&["blue", backend]));
-    state(revision, &parts)
+    resources.extend(base_resources(&["blue", backend]));
+    config(revision, &resources)
 }
 
-fn rest(clusters: &[&str]) -> Vec<One> {
+fn base_resources(clusters: &[&str]) -> Vec<TypedResource> {
     let clusters = clusters
         .iter()
         .flat_map(|name| [cluster(name, ""), endpoints(name)]);
     clusters.chain([route("r", "", &["blue"])]).collect()
 }
 
-/// An Envoy that has the extension, with `blue`.
-fn started() -> Script {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+/// Returns an Envoy that has the extension, routing to `blue`.
+fn started() -> ScriptedEnvoy {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     envoy.desired(&with_extension(2, "", "blue"));
-    let listeners = envoy.only("L+l");
+    let listeners = envoy.expect_one("L+l");
     envoy.ack(&listeners);
-    assert!(envoy.standing().pending, "its extension is missing");
+    assert!(
+        envoy.progress().pending,
+        "the extension config has not been sent yet"
+    );
     envoy.subscribe(X, &["x"]);
-    let extensions = envoy.only("X+x");
+    let extensions = envoy.expect_one("X+x");
     envoy.ack(&extensions);
-    envoy.nothing();
-    assert_eq!(envoy.standing().acknowledged, Revision(2));
+    envoy.expect_none();
+    assert_eq!(envoy.progress().acknowledged, Revision(2));
     envoy
 }
 
 #[test]
-fn a_listener_waits_for_the_clusters_of_the_extension_that_it_brings() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+fn listener_waits_for_clusters_of_new_extension() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     envoy.desired(&with_extension(2, "", "green"));
-    let clusters = envoy.only("C+green");
+    let clusters = envoy.expect_one("C+green");
     envoy.ack(&clusters);
-    assert_eq!(envoy.words(), ["L+l"]);
+    assert_eq!(envoy.summaries(), ["L+l"]);
 }
 
 #[test]
-fn a_changed_extension_makes_before_it_breaks_and_no_listener_moves() {
+fn extension_update_is_make_before_break_without_listener_update() {
     let mut envoy = started();
     envoy.desired(&with_extension(3, "", "green"));
-    let clusters = envoy.only("C+green");
+    let clusters = envoy.expect_one("C+green");
     envoy.ack(&clusters);
-    let extensions = envoy.only("X+x");
+    let extensions = envoy.expect_one("X+x");
     envoy.ack(&extensions);
-    envoy.nothing();
-    assert_eq!(envoy.standing().acknowledged, Revision(3));
+    envoy.expect_none();
+    assert_eq!(envoy.progress().acknowledged, Revision(3));
     envoy.desired(&with_extension(4, "", "red"));
-    let clusters = envoy.only("C+red");
+    let clusters = envoy.expect_one("C+red");
     envoy.ack(&clusters);
-    let extensions = envoy.only("X+x");
-    envoy.nothing();
+    let extensions = envoy.expect_one("X+x");
+    envoy.expect_none();
     envoy.ack(&extensions);
-    let gone = envoy.only("C-green");
-    envoy.ack(&gone);
-    assert_eq!(envoy.standing().acknowledged, Revision(4));
+    let removal = envoy.expect_one("C-green");
+    envoy.ack(&removal);
+    assert_eq!(envoy.progress().acknowledged, Revision(4));
 }
 
 #[test]
-fn an_extension_without_a_listener_is_left_to_envoy_and_its_cluster_goes() {
+fn unused_extension_is_not_removed_but_its_cluster_is() {
     let mut envoy = started();
     envoy.desired(&with_extension(3, "", "green"));
-    let clusters = envoy.only("C+green");
+    let clusters = envoy.expect_one("C+green");
     envoy.ack(&clusters);
-    let extensions = envoy.only("X+x");
+    let extensions = envoy.expect_one("X+x");
     envoy.ack(&extensions);
     envoy.desired(&gateway(4, "", "blue", &["blue"]));
-    let listeners = envoy.only("L+l");
+    let listeners = envoy.expect_one("L+l");
     envoy.ack(&listeners);
-    // Connections of the listener before it still have it.
-    let gone = envoy.only("C-green");
-    envoy.ack(&gone);
-    assert_eq!(envoy.standing().acknowledged, Revision(4));
+    // Connections of the previous listener still use the extension config.
+    let removal = envoy.expect_one("C-green");
+    envoy.ack(&removal);
+    assert_eq!(envoy.progress().acknowledged, Revision(4));
     envoy.desired(&with_extension(5, "", "blue"));
     assert_eq!(
-        envoy.words(),
+        envoy.summaries(),
         ["X+x", "L+l"],
-        "it is not known what Envoy has"
+        "Envoy's version is unknown, so it must be resent"
     );
 }
 
 #[test]
-fn an_extension_that_does_not_exist_is_answered() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+fn missing_extension_is_reported_as_removed() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     envoy.subscribe(X, &["ghost"]);
-    assert_eq!(envoy.words(), ["X-ghost"]);
+    assert_eq!(envoy.summaries(), ["X-ghost"]);
 }
 
 #[test]
-fn a_rejected_extension_is_named_and_keeps_its_cluster() {
+fn rejected_extension_is_reported_and_keeps_its_cluster() {
     let mut envoy = started();
     envoy.desired(&with_extension(3, "bad", "blue"));
-    let extensions = envoy.only("X+x");
+    let extensions = envoy.expect_one("X+x");
     envoy.nack(&extensions);
-    envoy.nothing();
-    let [rejection] = &envoy.standing().rejections[..] else {
-        panic!("one")
+    envoy.expect_none();
+    let [rejection] = &envoy.progress().rejections[..] else {
+        panic!("expected one rejection")
     };
-    assert_eq!((rejection.of, rejection.resource.as_str()), (X, "x"));
+    assert_eq!((rejection.type_url, rejection.resource.as_str()), (X, "x"));
 }

@@ -1,4 +1,5 @@
-//! A model of Envoy against the session: random states, late answers, rejections, slow clusters, reconnects.
+//! Property test of the session against a model of Envoy, with random configurations, late ACKs,
+//! NACKs, slow clusters and reconnects.
 
 mod envoy;
 
@@ -6,34 +7,35 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::session::tests::model::Kind::{Bad, Fast, Slow, Unreadable};
-use envoy::{Envoy, asks, says};
+use envoy::{Envoy, body_contains, subscribe_request};
 
 const CLUSTERS: [&str; 4] = ["a", "b", "c", "d"];
-/// Route configurations: those of the listeners `l` and `m`, then those of the scopes of `n`.
+/// Route configurations of listeners `l` and `m`, followed by those of the scopes of listener `n`.
 const ROUTES: [&str; 4] = ["r", "s", "t", "u"];
 
-/// Reaction of Envoy to a resource.
+/// How Envoy reacts to a resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Fast,
     Slow,
-    /// Envoy names it and takes the rest of the response.
+    /// Envoy rejects this resource and accepts the rest of the response.
     Bad,
-    /// Envoy takes nothing of the response.
+    /// Envoy rejects the whole response.
     Unreadable,
 }
 
 #[derive(Clone, Debug)]
 struct Spec {
-    /// Per cluster: kind and content.
+    /// Kind and content of each cluster.
     clusters: Vec<(Kind, u8)>,
-    /// Per route: backends (bits), header, kind.
+    /// Backends (bit mask), header and kind of each route.
     routes: Vec<(u8, u8, Kind)>,
-    /// Listeners that there are (bits): two with a route each, and one with a scope for each other route.
+    /// Bit mask of listeners: two with one route each, and one with a scope for each remaining
+    /// route.
     listeners: u8,
-    /// Scopes of that listener that there are (bits).
+    /// Bit mask of the scoped listener's scopes.
     scopes: u8,
-    /// The extension of the first listener, if it has one: backends, content, kind.
+    /// Backends, content and kind of the first listener's extension config, if any.
     extension: Option<(u8, u8, Kind)>,
 }
 
@@ -45,7 +47,7 @@ enum Op {
     Warm(usize),
     Timer,
     Reconnect,
-    Again,
+    Resubscribe,
 }
 
 fn kind(bad: u32) -> impl Strategy<Value = Kind> {
@@ -55,9 +57,9 @@ fn kind(bad: u32) -> impl Strategy<Value = Kind> {
 fn spec() -> impl Strategy<Value = Spec> {
     let clusters = prop::collection::vec((kind(1), 0..2_u8), CLUSTERS.len());
     let route_kind = prop_oneof![12 => Just(Fast), 1 => Just(Bad), 1 => Just(Unreadable)];
-    let sender = (1..16_u8, 0..2_u8, route_kind);
-    let routes = prop::collection::vec(sender.clone(), ROUTES.len());
-    let extension = prop::option::of(sender);
+    let routing = (1..16_u8, 0..2_u8, route_kind);
+    let routes = prop::collection::vec(routing.clone(), ROUTES.len());
+    let extension = prop::option::of(routing);
     (clusters, routes, 0..8_u8, 0..4_u8, extension).prop_map(
         |(clusters, routes, listeners, scopes, extension)| Spec {
             clusters,
@@ -77,11 +79,11 @@ fn op() -> impl Strategy<Value = Op> {
         3 => (0..CLUSTERS.len()).prop_map(Op::Warm),
         1 => Just(Op::Timer),
         1 => Just(Op::Reconnect),
-        1 => Just(Op::Again),
+        1 => Just(Op::Resubscribe),
     ]
 }
 
-fn text(kind: Kind, content: u8) -> String {
+fn content_for(kind: Kind, content: u8) -> String {
     let word = match kind {
         Fast | Slow => "good",
         Bad => "bad",
@@ -91,35 +93,43 @@ fn text(kind: Kind, content: u8) -> String {
 }
 
 fn render(revision: u64, spec: &Spec) -> Arc<DesiredConfig> {
-    let mut parts = Vec::new();
+    let mut resources = Vec::new();
     let mut used = 0;
-    let mut sends = |backends: u8| {
+    let mut use_clusters = |backends: u8| {
         used |= backends;
         let bits = (0..CLUSTERS.len()).filter(|bit| backends & (1 << bit) != 0);
         bits.map(|bit| CLUSTERS[bit]).collect::<Vec<_>>()
     };
-    let scoped_too = spec.listeners & 4 != 0;
+    let has_scoped_listener = spec.listeners & 4 != 0;
     for (at, (backends, header, kind)) in spec.routes.iter().enumerate() {
-        let is_there = match at {
+        let exists = match at {
             0 | 1 => spec.listeners & (1 << at) != 0,
-            _ => scoped_too && spec.scopes & (1 << (at - 2)) != 0,
+            _ => has_scoped_listener && spec.scopes & (1 << (at - 2)) != 0,
         };
-        if !is_there {
+        if !exists {
             continue;
         }
         let name = ROUTES[at];
-        parts.push(route(name, &text(*kind, *header), &sends(*backends)));
+        resources.push(route(
+            name,
+            &content_for(*kind, *header),
+            &use_clusters(*backends),
+        ));
         match (at, spec.extension) {
             (0, Some((backends, content, kind))) => {
-                parts.push(extended(listener("l", "extended", &[name]), &["x"]));
-                parts.push(extension("x", &text(kind, content), &sends(backends)));
+                resources.push(with_extensions(listener("l", "extended", &[name]), &["x"]));
+                resources.push(extension(
+                    "x",
+                    &content_for(kind, content),
+                    &use_clusters(backends),
+                ));
             }
-            (0 | 1, _) => parts.push(listener(["l", "m"][at], "good", &[name])),
-            _ => parts.push(scope(["o", "p"][at - 2], name)),
+            (0 | 1, _) => resources.push(listener(["l", "m"][at], "good", &[name])),
+            _ => resources.push(scope(["o", "p"][at - 2], name)),
         }
     }
-    if scoped_too {
-        parts.push(scoped("n", "good"));
+    if has_scoped_listener {
+        resources.push(scoped_listener("n", "good"));
     }
     for (bit, (kind, content)) in spec
         .clusters
@@ -127,30 +137,30 @@ fn render(revision: u64, spec: &Spec) -> Arc<DesiredConfig> {
         .enumerate()
         .filter(|(bit, _)| used & (1 << bit) != 0)
     {
-        let make = if *kind == Slow { slow } else { cluster };
-        parts.push(make(CLUSTERS[bit], &text(*kind, *content)));
+        let make = if *kind == Slow { slow_cluster } else { cluster };
+        resources.push(make(CLUSTERS[bit], &content_for(*kind, *content)));
         if *kind != Slow {
-            parts.push(endpoints(CLUSTERS[bit]));
+            resources.push(endpoints(CLUSTERS[bit]));
         }
     }
-    state(revision, &parts)
+    config(revision, &resources)
 }
 
-struct World {
+struct Fixture {
     envoy: Envoy,
-    server: Script,
+    server: ScriptedEnvoy,
     desired: Option<Arc<DesiredConfig>>,
     revision: u64,
     reconnected: bool,
 }
 
-impl World {
+impl Fixture {
     fn new() -> Self {
         let mut envoy = Envoy::default();
         envoy.reconnect();
         Self {
             envoy,
-            server: Script::new(XdsVariant::Delta),
+            server: ScriptedEnvoy::new(XdsVariant::Delta),
             desired: None,
             revision: 0,
             reconnected: false,
@@ -165,7 +175,7 @@ impl World {
                 self.server.desired(&desired);
                 self.desired = Some(desired);
             }
-            Op::Envoy => self.envoy.take()?,
+            Op::Envoy => self.envoy.handle_response()?,
             Op::Deliver => {
                 if let Some(request) = self.envoy.outbox.pop_front() {
                     self.server.event(SessionEvent::Request(request));
@@ -173,25 +183,25 @@ impl World {
             }
             Op::Warm(at) => self.warm(CLUSTERS[*at]),
             Op::Timer => {
-                for id in std::mem::take(&mut self.server.timers) {
-                    self.envoy.excused.extend(CLUSTERS.map(ToOwned::to_owned));
-                    self.server.event(SessionEvent::Expired(Timer::Hold(id)));
+                for id in std::mem::take(&mut self.server.warming_timers) {
+                    self.envoy.exempt.extend(CLUSTERS.map(ToOwned::to_owned));
+                    self.server.event(SessionEvent::Expired(Timer::Warming(id)));
                 }
-                for timer in std::mem::take(&mut self.server.wake) {
+                for timer in std::mem::take(&mut self.server.other_timers) {
                     self.server.event(SessionEvent::Expired(timer));
                 }
             }
             Op::Reconnect => {
                 self.envoy.reconnect();
                 self.reconnected = true;
-                self.server = Script::new(XdsVariant::Delta);
+                self.server = ScriptedEnvoy::new(XdsVariant::Delta);
                 if let Some(desired) = &self.desired {
                     self.server.desired(desired);
                 }
             }
-            Op::Again => {
-                if let Some(name) = self.envoy.asked_endpoints.first() {
-                    let request = asks(E, name);
+            Op::Resubscribe => {
+                if let Some(name) = self.envoy.subscribed_endpoints.first() {
+                    let request = subscribe_request(E, name);
                     self.envoy.outbox.push_back(request);
                 }
             }
@@ -202,18 +212,18 @@ impl World {
     }
 
     fn warm(&mut self, name: &str) {
-        if let Some(one) = self.envoy.clusters.get_mut(name)
-            && one
-                .part
+        if let Some(cluster) = self.envoy.clusters.get_mut(name)
+            && cluster
+                .resource
                 .as_ref()
-                .is_some_and(|part| !crate::session::warming::warm_with_endpoints(part))
+                .is_some_and(|resource| !crate::session::warming::warms_on_endpoints(resource))
         {
-            (one.active, one.warming) = (true, false);
+            (cluster.active, cluster.warming) = (true, false);
         }
         self.envoy.release();
     }
 
-    fn settle(&mut self) -> Result<(), TestCaseError> {
+    fn converge(&mut self) -> Result<(), TestCaseError> {
         for _ in 0..2_000 {
             for at in 0..CLUSTERS.len() {
                 self.apply(&Op::Warm(at))?;
@@ -224,7 +234,7 @@ impl World {
             self.apply(&Op::Envoy)?;
             self.apply(&Op::Deliver)?;
         }
-        prop_assert!(false, "it never comes to rest");
+        prop_assert!(false, "session and Envoy did not converge");
         Ok(())
     }
 
@@ -232,28 +242,38 @@ impl World {
         let Some(desired) = &self.desired else {
             return Ok(());
         };
-        let good = |part: &XdsResource| !says(part, "bad") && !says(part, "unreadable");
-        let parts = &desired.parts;
-        for part in parts.of_type(C).filter(|part| good(part)) {
-            let held = self.envoy.clusters.get(&part.name);
+        let is_valid = |resource: &XdsResource| {
+            !body_contains(resource, "bad") && !body_contains(resource, "unreadable")
+        };
+        let snapshot = &desired.snapshot;
+        for resource in snapshot.of_type(C).filter(|resource| is_valid(resource)) {
+            let actual = self.envoy.clusters.get(&resource.name);
             prop_assert!(
-                held.is_some_and(|one| one.active && one.part.as_ref() == Some(part)),
+                actual.is_some_and(
+                    |cluster| cluster.active && cluster.resource.as_ref() == Some(resource)
+                ),
                 "cluster {}",
-                part.name
+                resource.name
             );
         }
-        let rejected = parts.iter().filter(|(_, part)| !good(part)).count();
-        // A rejected successor of what Envoy brought along from before a reconnect, or may or may not have got before it let
-        // go of it: what that uses stays until it is mended.
-        let doubtful = [R, X]
+        let rejected = snapshot
             .iter()
-            .any(|of| !self.server.session.books[*of as usize].doubtful.is_empty());
-        let blind = rejected > 0 && (self.reconnected || doubtful);
+            .filter(|(_, resource)| !is_valid(resource))
+            .count();
+        // Unused clusters may remain until a rejected resource is fixed, if the session does not
+        // know Envoy's previous version. That happens after a reconnect, or if Envoy unsubscribed
+        // while a version was in flight.
+        let uncertain = [R, X].iter().any(|type_url| {
+            !self.server.session.types[*type_url as usize]
+                .uncertain
+                .is_empty()
+        });
+        let may_keep_unused = rejected > 0 && (self.reconnected || uncertain);
         for name in self
             .envoy
             .clusters
             .keys()
-            .filter(|name| parts.get(C, name).is_none())
+            .filter(|name| snapshot.get(C, name).is_none())
         {
             let users = self
                 .envoy
@@ -262,30 +282,30 @@ impl World {
                 .chain(self.envoy.extensions.values());
             let mut uses = users.flat_map(|user| &user.clusters);
             prop_assert!(
-                blind || uses.any(|used| used.as_ref() == name),
-                "cluster {name} is left over"
+                may_keep_unused || uses.any(|used| used.as_ref() == name),
+                "unused cluster {name} was not removed"
             );
         }
-        let listeners: Vec<_> = parts.of_type(L).collect();
+        let listeners: Vec<_> = snapshot.of_type(L).collect();
         prop_assert_eq!(self.envoy.listeners.values().collect::<Vec<_>>(), listeners);
-        for part in parts.of_type(R).filter(|part| good(part)) {
-            prop_assert_eq!(self.envoy.routes.get(&part.name), Some(part));
+        for resource in snapshot.of_type(R).filter(|resource| is_valid(resource)) {
+            prop_assert_eq!(self.envoy.routes.get(&resource.name), Some(resource));
         }
-        for part in parts.of_type(X).filter(|part| good(part)) {
-            prop_assert_eq!(self.envoy.extensions.get(&part.name), Some(part));
+        for resource in snapshot.of_type(X).filter(|resource| is_valid(resource)) {
+            prop_assert_eq!(self.envoy.extensions.get(&resource.name), Some(resource));
         }
-        let scopes: Vec<_> = parts.of_type(H).collect();
+        let scopes: Vec<_> = snapshot.of_type(H).collect();
         prop_assert_eq!(self.envoy.scopes.values().collect::<Vec<_>>(), scopes);
-        let standing = self.server.standing();
-        prop_assert!(!standing.pending, "pending: {standing:?}");
-        prop_assert_eq!(standing.rejections.len(), rejected);
+        let progress = self.server.progress();
+        prop_assert!(!progress.pending, "pending: {progress:?}");
+        prop_assert_eq!(progress.rejections.len(), rejected);
         prop_assert_eq!(
-            standing.acknowledged == desired.revision,
+            progress.acknowledged == desired.revision,
             rejected == 0,
             "{:?}",
-            standing
+            progress
         );
-        prop_assert_eq!(standing.sent, desired.revision);
+        prop_assert_eq!(progress.sent, desired.revision);
         Ok(())
     }
 }
@@ -294,12 +314,12 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: ProptestConfig::default().cases.max(1_000), ..ProptestConfig::default() })]
 
     #[test]
-    fn after_anything_envoy_has_what_is_desired_and_nothing_broke_on_the_way(ops in prop::collection::vec(op(), 0..120)) {
-        let mut world = World::new();
+    fn envoy_converges_without_ordering_violations(ops in prop::collection::vec(op(), 0..120)) {
+        let mut world = Fixture::new();
         for op in &ops {
             world.apply(op)?;
         }
-        world.settle()?;
+        world.converge()?;
         world.check()?;
     }
 }

@@ -1,61 +1,64 @@
-//! Make before break.
+//! Tests of make-before-break ordering.
 
 use super::*;
 
 #[test]
-fn a_header_change_sends_one_route_configuration() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+fn header_change_sends_only_route_config() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     envoy.desired(&gateway(2, "x-header", "blue", &["blue"]));
-    let routes = envoy.only("R+r");
-    assert!(envoy.timers.is_empty(), "it waits for nothing");
+    let routes = envoy.expect_one("R+r");
+    assert!(
+        envoy.warming_timers.is_empty(),
+        "no warming timer is needed"
+    );
     envoy.ack(&routes);
-    envoy.nothing();
-    assert_eq!(envoy.standing().acknowledged, Revision(2));
+    envoy.expect_none();
+    assert_eq!(envoy.progress().acknowledged, Revision(2));
 }
 
 #[test]
-fn a_backend_change_makes_before_it_breaks() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+fn backend_change_is_make_before_break() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     envoy.desired(&gateway(2, "", "green", &["green"]));
-    let clusters = envoy.only("C+green");
-    assert_eq!(envoy.timers.len(), 1);
-    assert_eq!(envoy.standing().waiting.as_deref(), Some("green"));
+    let clusters = envoy.expect_one("C+green");
+    assert_eq!(envoy.warming_timers.len(), 1);
+    assert_eq!(envoy.progress().warming_cluster.as_deref(), Some("green"));
     envoy.subscribe(E, &["green"]);
-    let endpoints = envoy.only("E+green");
+    let endpoints = envoy.expect_one("E+green");
     envoy.ack(&endpoints);
-    let routes = envoy.only("R+r");
-    assert_eq!(envoy.standing().waiting, None);
+    let routes = envoy.expect_one("R+r");
+    assert_eq!(envoy.progress().warming_cluster, None);
     envoy.ack(&clusters);
-    envoy.nothing();
+    envoy.expect_none();
     envoy.ack(&routes);
-    let gone = envoy.only("C-blue");
-    assert_eq!(envoy.standing().acknowledged, Revision(1));
+    let removal = envoy.expect_one("C-blue");
+    assert_eq!(envoy.progress().acknowledged, Revision(1));
     envoy.unsubscribe(E, &["blue"]);
-    envoy.ack(&gone);
-    envoy.nothing();
-    assert_eq!(envoy.standing().acknowledged, Revision(2));
-    assert!(!envoy.standing().pending);
+    envoy.ack(&removal);
+    envoy.expect_none();
+    assert_eq!(envoy.progress().acknowledged, Revision(2));
+    assert!(!envoy.progress().pending);
 }
 
 #[test]
-fn the_acknowledgement_of_the_cluster_is_a_warm_signal_too() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+fn cds_ack_marks_cluster_warm() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     let green = [
         listener("l", "", &["r"]),
         route("r", "", &["green"]),
-        slow("green", ""),
+        slow_cluster("green", ""),
     ];
-    envoy.desired(&state(2, &green));
-    let clusters = envoy.only("C+green");
-    envoy.nothing();
+    envoy.desired(&config(2, &green));
+    let clusters = envoy.expect_one("C+green");
+    envoy.expect_none();
     envoy.ack(&clusters);
-    assert_eq!(envoy.words(), ["R+r"]);
+    assert_eq!(envoy.summaries(), ["R+r"]);
 }
 
 #[test]
-fn a_changed_cluster_goes_before_the_route_and_its_endpoints_are_sent_again() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
-    envoy.desired(&state(
+fn changed_cluster_precedes_route_and_resends_endpoints() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
+    envoy.desired(&config(
         2,
         &[
             listener("l", "", &["r"]),
@@ -64,18 +67,18 @@ fn a_changed_cluster_goes_before_the_route_and_its_endpoints_are_sent_again() {
             endpoints("blue"),
         ],
     ));
-    let [clusters, endpoints] = envoy.all(["C+blue", "E+blue"]);
+    let [clusters, endpoints] = envoy.expect_all(["C+blue", "E+blue"]);
     envoy.ack(&clusters);
-    let routes = envoy.only("R+r");
+    let routes = envoy.expect_one("R+r");
     envoy.ack(&endpoints);
     envoy.ack(&routes);
-    envoy.nothing();
-    assert_eq!(envoy.standing().acknowledged, Revision(2));
+    envoy.expect_none();
+    assert_eq!(envoy.progress().acknowledged, Revision(2));
 }
 
 #[test]
-fn a_new_listener_comes_with_its_clusters_and_its_route_after_them() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+fn new_listener_is_sent_with_clusters_and_route_follows() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     let old = [
         listener("l", "", &["r"]),
         route("r", "", &["blue"]),
@@ -88,42 +91,42 @@ fn a_new_listener_comes_with_its_clusters_and_its_route_after_them() {
         cluster("green", ""),
         endpoints("green"),
     ];
-    envoy.desired(&state(2, &[old, new].concat()));
-    let [clusters, listeners] = envoy.all(["C+green", "L+m"]);
+    envoy.desired(&config(2, &[old, new].concat()));
+    let [clusters, listeners] = envoy.expect_all(["C+green", "L+m"]);
     envoy.ack(&listeners);
     envoy.subscribe(R, &["s"]);
-    envoy.nothing();
+    envoy.expect_none();
     envoy.subscribe(E, &["green"]);
-    let [endpoints, routes] = envoy.all(["E+green", "R+s"]);
+    let [endpoints, routes] = envoy.expect_all(["E+green", "R+s"]);
     envoy.ack(&endpoints);
     envoy.ack(&routes);
     assert_eq!(
-        envoy.standing().acknowledged,
+        envoy.progress().acknowledged,
         Revision(1),
         "the clusters were not acknowledged"
     );
     envoy.ack(&clusters);
-    assert_eq!(envoy.standing().acknowledged, Revision(2));
+    assert_eq!(envoy.progress().acknowledged, Revision(2));
 }
 
 #[test]
-fn a_removed_listener_goes_before_its_route_and_that_before_its_cluster() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
-    envoy.desired(&state(2, &[]));
-    let listeners = envoy.only("L-l");
+fn removal_order_is_listener_route_cluster() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
+    envoy.desired(&config(2, &[]));
+    let listeners = envoy.expect_one("L-l");
     envoy.ack(&listeners);
-    let routes = envoy.only("R-r");
-    envoy.nothing();
+    let routes = envoy.expect_one("R-r");
+    envoy.expect_none();
     envoy.ack(&routes);
-    let clusters = envoy.only("C-blue");
+    let clusters = envoy.expect_one("C-blue");
     envoy.ack(&clusters);
-    envoy.nothing();
-    assert_eq!(envoy.standing().acknowledged, Revision(2));
+    envoy.expect_none();
+    assert_eq!(envoy.progress().acknowledged, Revision(2));
 }
 
 #[test]
-fn a_listener_that_takes_an_address_over_comes_in_the_response_that_removes_the_old_one() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+fn replacement_listener_is_sent_with_removal_of_old_one() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     let rest = [
         cluster("green", ""),
         endpoints("green"),
@@ -131,21 +134,21 @@ fn a_listener_that_takes_an_address_over_comes_in_the_response_that_removes_the_
         endpoints("blue"),
     ];
     let new = [listener("renamed", "", &["s"]), route("s", "", &["green"])];
-    envoy.desired(&state(2, &[rest.to_vec(), new.to_vec()].concat()));
-    envoy.only("C+green");
-    envoy.nothing();
+    envoy.desired(&config(2, &[rest.to_vec(), new.to_vec()].concat()));
+    envoy.expect_one("C+green");
+    envoy.expect_none();
     envoy.subscribe(E, &["green"]);
-    let endpoints = envoy.only("E+green");
+    let endpoints = envoy.expect_one("E+green");
     envoy.ack(&endpoints);
-    envoy.only("L+renamed-l");
+    envoy.expect_one("L+renamed-l");
 }
 
 #[test]
-fn secrets_go_before_what_uses_them() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+fn secrets_precede_their_users() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     envoy.subscribe(S, &["key"]);
-    let answer = envoy.only("S-key");
-    envoy.ack(&answer);
+    let response = envoy.expect_one("S-key");
+    envoy.ack(&response);
     let used = [
         secret("key"),
         cluster("blue", "tls"),
@@ -153,39 +156,39 @@ fn secrets_go_before_what_uses_them() {
         listener("l", "tls", &["r"]),
         route("r", "", &["blue"]),
     ];
-    envoy.desired(&state(2, &used));
-    assert_eq!(envoy.words(), ["S+key", "C+blue", "E+blue", "L+l"]);
+    envoy.desired(&config(2, &used));
+    assert_eq!(envoy.summaries(), ["S+key", "C+blue", "E+blue", "L+l"]);
 }
 
 #[test]
-fn an_older_state_is_ignored_and_of_several_the_newest_is_sent() {
-    let mut envoy = Script::started(&gateway(5, "", "blue", &["blue"]));
+fn older_revision_is_ignored_and_updates_are_coalesced() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(5, "", "blue", &["blue"]));
     envoy.desired(&gateway(4, "old", "blue", &["blue"]));
-    envoy.nothing();
+    envoy.expect_none();
     envoy.desired(&gateway(6, "six", "blue", &["blue"]));
-    let six = envoy.only("R+r");
+    let six = envoy.expect_one("R+r");
     envoy.desired(&gateway(7, "seven", "blue", &["blue"]));
     envoy.desired(&gateway(8, "eight", "blue", &["blue"]));
-    envoy.nothing();
+    envoy.expect_none();
     envoy.ack(&six);
-    assert_eq!(envoy.standing().acknowledged, Revision(6));
-    let eight = envoy.only("R+r");
+    assert_eq!(envoy.progress().acknowledged, Revision(6));
+    let eight = envoy.expect_one("R+r");
     assert_eq!(
         eight.upserts[0].version,
         gateway(8, "eight", "blue", &["blue"])
-            .parts
+            .snapshot
             .get(R, "r")
-            .expect("it is there")
+            .expect("route exists")
             .version
     );
     envoy.ack(&eight);
-    envoy.nothing();
-    assert_eq!(envoy.standing().acknowledged, Revision(8));
+    envoy.expect_none();
+    assert_eq!(envoy.progress().acknowledged, Revision(8));
 }
 
 #[test]
-fn a_route_to_a_cluster_that_does_not_exist_waits_for_nothing() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+fn route_to_missing_cluster_is_sent_immediately() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     envoy.desired(&gateway(2, "", "ghost", &["blue"]));
-    assert_eq!(envoy.words(), ["R+r"]);
+    assert_eq!(envoy.summaries(), ["R+r"]);
 }

@@ -1,4 +1,4 @@
-//! A refused resource costs itself only.
+//! Tests that a rejected resource does not block other resources.
 
 use prost::Message as _;
 use torii_proto::envoy::config::accesslog::v3::AccessLog;
@@ -7,7 +7,7 @@ use torii_proto::envoy::config::core::v3::HealthCheck;
 use super::*;
 
 fn with_bad_cluster(revision: u64, content: &str) -> Arc<DesiredConfig> {
-    let parts = [
+    let resources = [
         listener("l", "", &["r"]),
         route("r", "", &["blue", "bad", "green"]),
         cluster("blue", ""),
@@ -17,113 +17,113 @@ fn with_bad_cluster(revision: u64, content: &str) -> Arc<DesiredConfig> {
         cluster("green", ""),
         endpoints("green"),
     ];
-    state(revision, &parts)
+    config(revision, &resources)
 }
 
 #[test]
-fn a_rejected_batch_is_sent_one_by_one_and_only_the_guilty_stays_behind() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+fn rejected_batch_is_resent_individually_to_isolate_invalid_resource() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     envoy.desired(&with_bad_cluster(2, "x"));
-    let both = envoy.only("C+bad+green");
+    let both = envoy.expect_one("C+bad+green");
     envoy.nack(&both);
-    let [bad, green] = envoy.all(["C+bad", "C+green"]);
+    let [bad, green] = envoy.expect_all(["C+bad", "C+green"]);
     envoy.nack(&bad);
-    envoy.nothing();
+    envoy.expect_none();
     envoy.ack(&green);
-    let routes = envoy.only("R+r");
+    let routes = envoy.expect_one("R+r");
     envoy.ack(&routes);
-    envoy.nothing();
-    let standing = envoy.standing();
+    envoy.expect_none();
+    let progress = envoy.progress();
     assert_eq!(
-        (standing.sent, standing.acknowledged, standing.pending),
+        (progress.sent, progress.acknowledged, progress.pending),
         (Revision(2), Revision(1), false)
     );
-    assert_eq!(standing.rejections.len(), 1);
+    assert_eq!(progress.rejections.len(), 1);
     assert_eq!(
         (
-            standing.rejections[0].of,
-            standing.rejections[0].resource.as_str()
+            progress.rejections[0].type_url,
+            progress.rejections[0].resource.as_str()
         ),
         (C, "bad")
     );
-    assert_eq!(standing.rejections[0].message, "no, said Envoy");
-    assert_eq!(standing.rejections[0].revision, Revision(2));
+    assert_eq!(progress.rejections[0].message, "rejected by Envoy");
+    assert_eq!(progress.rejections[0].revision, Revision(2));
 }
 
 #[test]
-fn a_rejected_version_is_not_sent_again_until_its_content_changes() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+fn rejected_version_is_not_resent_until_changed() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     envoy.desired(&gateway(2, "bad", "blue", &["blue"]));
-    let routes = envoy.only("R+r");
+    let routes = envoy.expect_one("R+r");
     envoy.nack(&routes);
-    envoy.nothing();
+    envoy.expect_none();
     envoy.desired(&gateway(3, "bad", "blue", &["blue"]));
-    envoy.nothing();
-    assert_eq!(envoy.standing().rejections[0].revision, Revision(2));
+    envoy.expect_none();
+    assert_eq!(envoy.progress().rejections[0].revision, Revision(2));
     envoy.desired(&gateway(4, "good", "blue", &["blue"]));
-    let routes = envoy.only("R+r");
-    assert!(envoy.standing().rejections.is_empty());
+    let routes = envoy.expect_one("R+r");
+    assert!(envoy.progress().rejections.is_empty());
     envoy.ack(&routes);
-    assert_eq!(envoy.standing().acknowledged, Revision(4));
+    assert_eq!(envoy.progress().acknowledged, Revision(4));
 }
 
 #[test]
-fn going_back_to_what_envoy_kept_sends_nothing_and_is_acknowledged_at_once() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+fn revert_to_acked_version_is_acknowledged_without_response() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     envoy.desired(&gateway(2, "bad", "blue", &["blue"]));
-    let routes = envoy.only("R+r");
+    let routes = envoy.expect_one("R+r");
     envoy.nack(&routes);
     envoy.desired(&gateway(3, "", "blue", &["blue"]));
-    envoy.nothing();
-    assert_eq!(envoy.standing().acknowledged, Revision(3));
+    envoy.expect_none();
+    assert_eq!(envoy.progress().acknowledged, Revision(3));
 }
 
 #[test]
-fn a_rejected_route_keeps_its_old_cluster() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+fn rejected_route_keeps_old_cluster() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     envoy.desired(&gateway(2, "", "green", &["green"]));
-    let clusters = envoy.only("C+green");
+    let clusters = envoy.expect_one("C+green");
     envoy.ack(&clusters);
-    let routes = envoy.only("R+r");
+    let routes = envoy.expect_one("R+r");
     envoy.nack(&routes);
-    envoy.nothing();
+    envoy.expect_none();
     assert!(
-        !envoy.standing().pending,
-        "nothing will move until it is mended"
+        !envoy.progress().pending,
+        "nothing can be sent until the route is fixed"
     );
-    assert_eq!(envoy.standing().sent, Revision(2));
+    assert_eq!(envoy.progress().sent, Revision(2));
     envoy.desired(&gateway(3, "fixed", "green", &["green"]));
-    let routes = envoy.only("R+r");
+    let routes = envoy.expect_one("R+r");
     envoy.ack(&routes);
-    assert_eq!(envoy.words(), ["C-blue"]);
+    assert_eq!(envoy.summaries(), ["C-blue"]);
 }
 
 #[test]
-fn the_last_good_version_of_a_rejected_cluster_is_as_warm_as_before() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+fn previous_version_of_rejected_cluster_stays_warm() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     let changed = [
         listener("l", "", &["r"]),
         route("r", "x", &["blue"]),
         cluster("blue", "bad"),
         endpoints("blue"),
     ];
-    envoy.desired(&state(2, &changed));
-    let [clusters, _] = envoy.all(["C+blue", "E+blue"]);
+    envoy.desired(&config(2, &changed));
+    let [clusters, _] = envoy.expect_all(["C+blue", "E+blue"]);
     envoy.nack(&clusters);
-    envoy.only("R+r");
+    envoy.expect_one("R+r");
     envoy.desired(&gateway(3, "y", "blue", &["blue"]));
-    assert!(envoy.standing().rejections.is_empty());
+    assert!(envoy.progress().rejections.is_empty());
 }
 
 #[test]
-fn a_rejected_listener_response_loses_no_removal() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+fn removals_in_rejected_listener_response_are_resent() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     let rest = [
         cluster("blue", ""),
         endpoints("blue"),
         route("r", "", &["blue"]),
     ];
-    envoy.desired(&state(
+    envoy.desired(&config(
         2,
         &[
             rest.to_vec(),
@@ -131,94 +131,99 @@ fn a_rejected_listener_response_loses_no_removal() {
         ]
         .concat(),
     ));
-    let listeners = envoy.only("L+bad+good-l");
+    let listeners = envoy.expect_one("L+bad+good-l");
     envoy.nack(&listeners);
-    let [removal, bad, good] = envoy.all(["L-l", "L+bad", "L+good"]);
+    let [removal, bad, good] = envoy.expect_all(["L-l", "L+bad", "L+good"]);
     envoy.ack(&removal);
     envoy.nack(&bad);
     envoy.ack(&good);
-    envoy.nothing();
-    assert_eq!(envoy.standing().rejections.len(), 1);
-    assert!(!envoy.standing().pending);
+    envoy.expect_none();
+    assert_eq!(envoy.progress().rejections.len(), 1);
+    assert!(!envoy.progress().pending);
 }
 
 #[test]
-fn a_rejected_secret_or_endpoint_is_quarantined_too() {
-    let mut envoy = Script::new(XdsVariant::Delta);
-    envoy.desired(&state(
+fn rejected_endpoints_are_quarantined() {
+    let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
+    envoy.desired(&config(
         1,
         &[cluster("blue", ""), endpoints("blue"), secret("key")],
     ));
     envoy.subscribe(C, &[]);
-    let clusters = envoy.only("C+blue");
+    let clusters = envoy.expect_one("C+blue");
     envoy.subscribe(E, &["blue"]);
-    let first = envoy.only("E+blue");
+    let first = envoy.expect_one("E+blue");
     envoy.nack(&first);
     envoy.ack(&clusters);
-    envoy.nothing();
+    envoy.expect_none();
     envoy.subscribe(E, &["blue"]);
     assert_eq!(
-        envoy.words(),
+        envoy.summaries(),
         ["E"],
-        "asked again it is answered, but not with the same"
+        "a resubscription gets a response without the rejected version"
     );
 }
 
 #[test]
-fn an_empty_response_that_is_rejected_is_not_repeated() {
-    let mut envoy = Script::new(XdsVariant::Delta);
-    envoy.desired(&state(1, &[]));
+fn rejected_empty_response_is_not_resent() {
+    let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
+    envoy.desired(&config(1, &[]));
     envoy.subscribe(L, &[]);
-    let empty = envoy.only("L");
+    let empty = envoy.expect_one("L");
     envoy.nack(&empty);
-    envoy.nothing();
+    envoy.expect_none();
 }
 
 #[test]
-fn what_envoy_says_is_shown_without_the_resource_and_never_about_a_secret() {
-    // Clusters: with the place before it, as Envoy has it for those and for listeners; or without.
-    let place = "Error adding/updating cluster(s) blue: ";
-    let printed = "goo.gle/debugproto \nname: \"blue\"\nconnect_timeout {\n}\n: ";
+fn error_detail_omits_resource_dumps_and_secrets() {
+    // Envoy prefixes cluster and listener errors with the resource name. Test with and without the
+    // prefix.
+    let prefix = "Error adding/updating cluster(s) blue: ";
+    let dump = "goo.gle/debugproto \nname: \"blue\"\nconnect_timeout {\n}\n: ";
     let reason = "Proto constraint validation failed";
-    for place in [place, ""] {
-        let mut envoy = Script::new(XdsVariant::Delta);
-        envoy.desired(&state(1, &[cluster("blue", "")]));
+    for prefix in [prefix, ""] {
+        let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
+        envoy.desired(&config(1, &[cluster("blue", "")]));
         envoy.subscribe(C, &[]);
-        let clusters = envoy.only("C+blue");
-        envoy.answer(&clusters, Some(&format!("{place}{printed}{reason}")));
-        let told = &envoy.standing().rejections[0].message;
-        assert_eq!(*told, format!("{place}{reason}"));
+        let clusters = envoy.expect_one("C+blue");
+        envoy.respond(&clusters, Some(&format!("{prefix}{dump}{reason}")));
+        let detail = &envoy.progress().rejections[0].message;
+        assert_eq!(*detail, format!("{prefix}{reason}"));
     }
-    let mut envoy = Script::new(XdsVariant::Delta);
-    envoy.desired(&state(1, &[secret("key")]));
+    let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
+    envoy.desired(&config(1, &[secret("key")]));
     envoy.subscribe(S, &["key"]);
-    let secrets = envoy.only("S+key");
-    envoy.answer(&secrets, Some("cannot use PRIVATE KEY"));
-    let told = &envoy.standing().rejections[0].message;
-    assert!(!told.contains("PRIVATE"), "{told}");
+    let secrets = envoy.expect_one("S+key");
+    envoy.respond(&secrets, Some("cannot use PRIVATE KEY"));
+    let detail = &envoy.progress().rejections[0].message;
+    assert!(!detail.contains("PRIVATE"), "{detail}");
 }
 
-/// Envoy says 4 KiB at most, and prints first: the reason may be missing.
+/// Envoy truncates the error detail to 4 KiB and prints the resource first, so the reason may be
+/// missing.
 #[test]
-fn a_resource_that_envoy_prints_is_not_shown_without_a_reason_either() {
-    let place = "Error adding/updating cluster(s) blue: ";
-    let printed = "goo.gle/debugproto \nname: \"blue\"\nprivate_key {\n  inline_string: \"KEY\"\n";
+fn truncated_error_detail_omits_resource_dump() {
+    let prefix = "Error adding/updating cluster(s) blue: ";
+    let dump = "goo.gle/debugproto \nname: \"blue\"\nprivate_key {\n  inline_string: \"KEY\"\n";
     for message in [
-        format!("{place}{printed}...(truncated)"),
-        format!("{place}{printed}}}\n: wrong, green: {printed}...(truncated)"),
+        format!("{prefix}{dump}...(truncated)"),
+        format!("{prefix}{dump}}}\n: wrong, green: {dump}...(truncated)"),
     ] {
-        let mut envoy = Script::new(XdsVariant::Delta);
-        envoy.desired(&state(1, &[cluster("blue", "")]));
+        let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
+        envoy.desired(&config(1, &[cluster("blue", "")]));
         envoy.subscribe(C, &[]);
-        let clusters = envoy.only("C+blue");
-        envoy.answer(&clusters, Some(&message));
-        let told = &envoy.standing().rejections[0].message;
-        assert!(told.starts_with(place) && !told.contains("KEY"), "{told}");
+        let clusters = envoy.expect_one("C+blue");
+        envoy.respond(&clusters, Some(&message));
+        let detail = &envoy.progress().rejections[0].message;
+        assert!(
+            detail.starts_with(prefix) && !detail.contains("KEY"),
+            "{detail}"
+        );
     }
 }
 
-/// A listener that writes its log to a file.
-fn logging(revision: u64, file: &str) -> Arc<DesiredConfig> {
+/// Builds a configuration whose listener writes an access log to `file`.
+fn with_access_log(revision: u64, file: &str) -> Arc<DesiredConfig> {
     let log = AccessLog {
         name: file.to_owned(),
         ..AccessLog::default()
@@ -231,49 +236,49 @@ fn logging(revision: u64, file: &str) -> Arc<DesiredConfig> {
     };
     let route = route("r", "", &["blue"]);
     let all = [
-        one("l", &listener),
+        typed("l", &listener),
         route,
         cluster("blue", ""),
         endpoints("blue"),
     ];
-    state(revision, &all)
+    config(revision, &all)
 }
 
 #[test]
-fn a_listener_that_is_rejected_with_its_log_is_served_without() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
-    envoy.desired(&logging(2, "/nowhere"));
-    let with_log = envoy.only("L+l");
+fn rejected_listener_falls_back_to_version_without_access_log() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
+    envoy.desired(&with_access_log(2, "/nowhere"));
+    let with_log = envoy.expect_one("L+l");
     envoy.nack(&with_log);
-    let without = envoy.only("L+l");
+    let without = envoy.expect_one("L+l");
     assert_ne!(without.upserts[0].version, with_log.upserts[0].version);
     let message = Listener::decode(without.upserts[0].body.clone()).unwrap();
     assert_eq!((message.name.as_str(), message.access_log.len()), ("l", 0));
     envoy.ack(&without);
-    envoy.nothing();
-    let rejections = &envoy.standing().rejections;
+    envoy.expect_none();
+    let rejections = &envoy.progress().rejections;
     assert!(
-        rejections[0].message.contains("without logs"),
+        rejections[0].message.contains("without access logs"),
         "{rejections:?}"
     );
 
-    // The file may be there some time.
-    let retry = envoy.wake.pop().unwrap();
+    // The original version is retried, because the file may become available.
+    let retry = envoy.other_timers.pop().unwrap();
     envoy.event(SessionEvent::Expired(retry));
-    let again = envoy.only("L+l");
-    assert_eq!(again.upserts, with_log.upserts);
-    envoy.nack(&again);
-    envoy.nothing();
-    let retry = envoy.wake.pop().unwrap();
+    let retried = envoy.expect_one("L+l");
+    assert_eq!(retried.upserts, with_log.upserts);
+    envoy.nack(&retried);
+    envoy.expect_none();
+    let retry = envoy.other_timers.pop().unwrap();
     envoy.event(SessionEvent::Expired(retry));
-    let again = envoy.only("L+l");
-    envoy.ack(&again);
-    envoy.nothing();
-    assert_eq!(envoy.standing().acknowledged, Revision(2));
+    let retried = envoy.expect_one("L+l");
+    envoy.ack(&retried);
+    envoy.expect_none();
+    assert_eq!(envoy.progress().acknowledged, Revision(2));
 }
 
 #[test]
-fn a_cluster_that_is_rejected_with_the_log_of_its_checks_is_served_without() {
+fn rejected_cluster_falls_back_to_version_without_health_check_log() {
     let check = HealthCheck {
         event_logger: vec![TypedExtensionConfig::default()],
         ..HealthCheck::default()
@@ -286,70 +291,74 @@ fn a_cluster_that_is_rejected_with_the_log_of_its_checks_is_served_without() {
     let all = [
         listener("l", "", &["r"]),
         route("r", "", &["blue"]),
-        one("blue", &checked),
+        typed("blue", &checked),
     ];
-    let mut envoy = Script::new(XdsVariant::Delta);
-    envoy.desired(&state(1, &all));
+    let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
+    envoy.desired(&config(1, &all));
     envoy.subscribe(C, &[]);
-    let with_log = envoy.only("C+blue");
+    let with_log = envoy.expect_one("C+blue");
     envoy.subscribe(L, &[]);
-    let listeners = envoy.only("L+l");
+    let listeners = envoy.expect_one("L+l");
     envoy.ack(&listeners);
     envoy.subscribe(R, &["r"]);
-    envoy.nothing();
+    envoy.expect_none();
     envoy.nack(&with_log);
-    // What sends to it waits for it as for any other.
-    let without = envoy.only("C+blue");
+    // Routes wait for the fallback to warm, like for any other cluster.
+    let without = envoy.expect_one("C+blue");
     let message = Cluster::decode(without.upserts[0].body.clone()).unwrap();
     assert_eq!(message.health_checks, [HealthCheck::default()]);
-    let timers = envoy.timers.len();
-    envoy.desired(&state(2, &all));
-    envoy.nothing();
-    assert_eq!(envoy.timers.len(), timers, "it is not waited for anew");
+    let timers = envoy.warming_timers.len();
+    envoy.desired(&config(2, &all));
+    envoy.expect_none();
+    assert_eq!(
+        envoy.warming_timers.len(),
+        timers,
+        "the wait must not restart"
+    );
     envoy.ack(&without);
-    envoy.only("R+r");
-    let rejections = &envoy.standing().rejections;
+    envoy.expect_one("R+r");
+    let rejections = &envoy.progress().rejections;
     assert!(
-        rejections[0].message.contains("without logs"),
+        rejections[0].message.contains("without access logs"),
         "{rejections:?}"
     );
 }
 
 #[test]
-fn a_listener_that_is_rejected_without_its_log_too_stays_as_it_was() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
-    envoy.desired(&logging(2, "/nowhere"));
-    let with_log = envoy.only("L+l");
+fn listener_keeps_previous_version_when_fallback_is_rejected() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
+    envoy.desired(&with_access_log(2, "/nowhere"));
+    let with_log = envoy.expect_one("L+l");
     envoy.nack(&with_log);
-    let without = envoy.only("L+l");
+    let without = envoy.expect_one("L+l");
     envoy.nack(&without);
-    envoy.nothing();
-    assert_eq!(envoy.standing().rejections[0].message, "no, said Envoy");
+    envoy.expect_none();
+    assert_eq!(envoy.progress().rejections[0].message, "rejected by Envoy");
     envoy.desired(&gateway(3, "", "blue", &["blue"]));
-    envoy.nothing();
-    assert_eq!(envoy.standing().acknowledged, Revision(3));
+    envoy.expect_none();
+    assert_eq!(envoy.progress().acknowledged, Revision(3));
 }
 
 #[test]
-fn an_envoy_that_comes_back_without_its_log_gives_its_old_clusters_up() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
-    envoy.desired(&logging(2, "/nowhere"));
-    let with_log = envoy.only("L+l");
+fn unused_clusters_are_removed_after_reconnect_with_fallback() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
+    envoy.desired(&with_access_log(2, "/nowhere"));
+    let with_log = envoy.expect_one("L+l");
     envoy.nack(&with_log);
-    let without = envoy.only("L+l");
+    let without = envoy.expect_one("L+l");
     envoy.ack(&without);
 
-    let desired = logging(2, "/nowhere");
-    let held = |of, name: &str| desired.parts.get(of, name).unwrap().clone();
-    let mut envoy = Script::new(XdsVariant::Delta);
+    let desired = with_access_log(2, "/nowhere");
+    let resource = |type_url, name: &str| desired.snapshot.get(type_url, name).unwrap().clone();
+    let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
     envoy.desired(&desired);
     let old = cluster("old", "").1;
-    envoy.reconnect(C, &[], &[&held(C, "blue"), &old]);
+    envoy.reconnect(C, &[], &[&resource(C, "blue"), &old]);
     envoy.reconnect(L, &[], &[&without.upserts[0]]);
-    envoy.reconnect(R, &["r"], &[&held(R, "r")]);
+    envoy.reconnect(R, &["r"], &[&resource(R, "r")]);
     let sent = envoy.sent();
-    let offered = sent.iter().find(|response| response.of == L).unwrap();
-    envoy.nack(offered);
-    let sent = envoy.words();
+    let listeners = sent.iter().find(|response| response.type_url == L).unwrap();
+    envoy.nack(listeners);
+    let sent = envoy.summaries();
     assert!(sent.contains(&"C-old".to_owned()), "{sent:?}");
 }

@@ -1,16 +1,16 @@
-//! A table for each scope, and listeners that find them there.
+//! Tests of scoped routes (SRDS).
 
 use super::*;
 
-/// A listener with a table for each host: name, content, cluster.
+/// Builds a scoped listener with one route configuration per `(name, content, cluster)` host.
 fn hosts(revision: u64, hosts: &[(&str, &str, &str)]) -> Arc<DesiredConfig> {
-    let mut parts = vec![scoped("l", "")];
-    parts.extend(tables(hosts));
-    state(revision, &parts)
+    let mut resources = vec![scoped_listener("l", "")];
+    resources.extend(host_resources(hosts));
+    config(revision, &resources)
 }
 
-fn tables(hosts: &[(&str, &str, &str)]) -> Vec<One> {
-    let parts = hosts.iter().flat_map(|(name, content, backend)| {
+fn host_resources(hosts: &[(&str, &str, &str)]) -> Vec<TypedResource> {
+    let resources = hosts.iter().flat_map(|(name, content, backend)| {
         [
             scope(name, name),
             route(name, content, &[backend]),
@@ -18,154 +18,161 @@ fn tables(hosts: &[(&str, &str, &str)]) -> Vec<One> {
             endpoints(backend),
         ]
     });
-    parts.collect()
+    resources.collect()
 }
 
-/// An Envoy that has this state, with one cluster, `blue`.
-fn started(desired: &Arc<DesiredConfig>, tables: &[&str]) -> Script {
-    started_with(XdsVariant::Delta, desired, tables)
+/// Returns an Envoy that has this configuration, whose only cluster must be `blue`.
+fn started(desired: &Arc<DesiredConfig>, route_configs: &[&str]) -> ScriptedEnvoy {
+    started_with(XdsVariant::Delta, desired, route_configs)
 }
 
-fn started_with(dialect: XdsVariant, desired: &Arc<DesiredConfig>, tables: &[&str]) -> Script {
-    let mut envoy = Script::new(dialect);
+fn started_with(
+    variant: XdsVariant,
+    desired: &Arc<DesiredConfig>,
+    route_configs: &[&str],
+) -> ScriptedEnvoy {
+    let mut envoy = ScriptedEnvoy::new(variant);
     envoy.desired(desired);
-    for (of, names) in [
+    for (type_url, names) in [
         (C, &[][..]),
         (E, &["blue"]),
         (L, &[]),
         (H, &[]),
-        (R, tables),
+        (R, route_configs),
     ] {
-        envoy.subscribe(of, names);
+        envoy.subscribe(type_url, names);
         for response in envoy.sent() {
             envoy.ack(&response);
         }
     }
-    envoy.nothing();
-    assert_eq!(envoy.standing().acknowledged, desired.revision);
+    envoy.expect_none();
+    assert_eq!(envoy.progress().acknowledged, desired.revision);
     envoy
 }
 
 #[test]
-fn envoy_gets_all_scopes_when_it_asks_for_none_by_name() {
+fn wildcard_subscription_receives_all_scopes() {
     let desired = hosts(1, &[("one", "", "blue"), ("two", "", "blue")]);
-    let mut envoy = Script::new(XdsVariant::Delta);
+    let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
     envoy.desired(&desired);
     envoy.subscribe(C, &[]);
-    let clusters = envoy.only("C+blue");
+    let clusters = envoy.expect_one("C+blue");
     envoy.subscribe(E, &["blue"]);
-    let endpoints = envoy.only("E+blue");
+    let endpoints = envoy.expect_one("E+blue");
     envoy.ack(&endpoints);
     envoy.ack(&clusters);
     envoy.subscribe(L, &[]);
-    let listeners = envoy.only("L+l");
+    let listeners = envoy.expect_one("L+l");
     envoy.ack(&listeners);
-    assert!(envoy.standing().pending, "its scopes are missing");
+    assert!(envoy.progress().pending, "scopes have not been sent yet");
     envoy.subscribe(H, &[]);
-    let scopes = envoy.only("H+one+two");
+    let scopes = envoy.expect_one("H+one+two");
     envoy.ack(&scopes);
-    assert!(envoy.standing().pending, "their tables are missing");
+    assert!(
+        envoy.progress().pending,
+        "route configurations have not been sent yet"
+    );
     envoy.subscribe(R, &["one", "two"]);
-    let routes = envoy.only("R+one+two");
+    let routes = envoy.expect_one("R+one+two");
     envoy.ack(&routes);
-    assert_eq!(envoy.standing().acknowledged, Revision(1));
+    assert_eq!(envoy.progress().acknowledged, Revision(1));
 }
 
 #[test]
-fn a_change_of_one_host_sends_its_table() {
+fn host_change_sends_only_its_route_config() {
     let before = hosts(1, &[("one", "", "blue"), ("two", "", "blue")]);
     let mut envoy = started(&before, &["one", "two"]);
     envoy.desired(&hosts(2, &[("one", "", "blue"), ("two", "header", "blue")]));
-    let routes = envoy.only("R+two");
+    let routes = envoy.expect_one("R+two");
     envoy.ack(&routes);
-    assert_eq!(envoy.standing().acknowledged, Revision(2));
+    assert_eq!(envoy.progress().acknowledged, Revision(2));
 }
 
 #[test]
-fn a_new_scope_waits_for_the_clusters_of_its_table() {
+fn new_scope_waits_for_clusters_of_its_route_config() {
     let mut envoy = started(&hosts(1, &[("one", "", "blue")]), &["one"]);
     envoy.desired(&hosts(2, &[("one", "", "blue"), ("two", "", "green")]));
-    let clusters = envoy.only("C+green");
+    let clusters = envoy.expect_one("C+green");
     envoy.subscribe(E, &["green"]);
-    let endpoints = envoy.only("E+green");
+    let endpoints = envoy.expect_one("E+green");
     envoy.ack(&endpoints);
     envoy.ack(&clusters);
-    let scopes = envoy.only("H+two");
+    let scopes = envoy.expect_one("H+two");
     envoy.ack(&scopes);
     envoy.subscribe(R, &["two"]);
-    let routes = envoy.only("R+two");
+    let routes = envoy.expect_one("R+two");
     envoy.ack(&routes);
-    assert_eq!(envoy.standing().acknowledged, Revision(2));
+    assert_eq!(envoy.progress().acknowledged, Revision(2));
 }
 
 #[test]
-fn a_scope_stays_until_what_replaces_it_is_there_and_takes_its_table_and_cluster_along() {
+fn scope_and_its_route_config_are_removed_after_replacement_is_acked() {
     let before = hosts(1, &[("all", "", "blue"), ("one", "", "blue")]);
     let mut envoy = started(&before, &["all", "one"]);
     envoy.desired(&hosts(2, &[("all", "has one", "blue")]));
-    let routes = envoy.only("R+all");
+    let routes = envoy.expect_one("R+all");
     envoy.ack(&routes);
-    let scopes = envoy.only("H-one");
-    assert!(envoy.standing().pending);
+    let scopes = envoy.expect_one("H-one");
+    assert!(envoy.progress().pending);
     envoy.ack(&scopes);
-    let routes = envoy.only("R-one");
+    let routes = envoy.expect_one("R-one");
     envoy.ack(&routes);
-    envoy.nothing();
-    assert_eq!(envoy.standing().acknowledged, Revision(2));
+    envoy.expect_none();
+    assert_eq!(envoy.progress().acknowledged, Revision(2));
 }
 
 #[test]
-fn busy_tables_do_not_keep_a_scope_for_ever() {
+fn frequent_route_updates_do_not_block_scope_removal() {
     let before = hosts(1, &[("all", "", "blue"), ("one", "", "blue")]);
     let mut envoy = started(&before, &["all", "one"]);
     envoy.desired(&hosts(2, &[("all", "2", "blue")]));
-    let two = envoy.only("R+all");
+    let two = envoy.expect_one("R+all");
     envoy.desired(&hosts(3, &[("all", "3", "blue")]));
-    envoy.nothing();
+    envoy.expect_none();
     envoy.ack(&two);
-    assert_eq!(envoy.words(), ["R+all", "H-one"]);
+    assert_eq!(envoy.summaries(), ["R+all", "H-one"]);
 }
 
 #[test]
-fn another_listener_waits_for_the_tables_of_its_scopes() {
+fn second_scoped_listener_waits_for_route_configs() {
     let mut envoy = started(&hosts(1, &[("one", "", "blue")]), &["one"]);
-    let mut parts = vec![scoped("l", ""), scoped("m", "")];
-    parts.extend(tables(&[("one", "", "blue"), ("two", "", "blue")]));
-    envoy.desired(&state(2, &parts));
-    let scopes = envoy.only("H+two");
+    let mut resources = vec![scoped_listener("l", ""), scoped_listener("m", "")];
+    resources.extend(host_resources(&[("one", "", "blue"), ("two", "", "blue")]));
+    envoy.desired(&config(2, &resources));
+    let scopes = envoy.expect_one("H+two");
     envoy.subscribe(R, &["two"]);
     envoy.ack(&scopes);
-    let routes = envoy.only("R+two");
+    let routes = envoy.expect_one("R+two");
     envoy.ack(&routes);
-    let listeners = envoy.only("L+m");
+    let listeners = envoy.expect_one("L+m");
     envoy.ack(&listeners);
-    assert_eq!(envoy.standing().acknowledged, Revision(2));
+    assert_eq!(envoy.progress().acknowledged, Revision(2));
 }
 
 #[test]
-fn scopes_are_sent_again_to_the_first_listener_after_the_last() {
+fn scopes_are_resent_when_scoped_listener_is_added_again() {
     let desired = hosts(1, &[("one", "", "blue")]);
     let mut envoy = started(&desired, &["one"]);
-    envoy.desired(&state(2, &[cluster("blue", ""), endpoints("blue")]));
+    envoy.desired(&config(2, &[cluster("blue", ""), endpoints("blue")]));
     for _ in 0..3 {
         for response in envoy.sent() {
             envoy.ack(&response);
         }
     }
-    assert_eq!(envoy.standing().acknowledged, Revision(2));
+    assert_eq!(envoy.progress().acknowledged, Revision(2));
     envoy.unsubscribe(R, &["one"]);
     envoy.desired(&hosts(3, &[("one", "", "blue")]));
-    let [in_vain, listeners] = envoy.all(["H+one", "L+l"]);
-    envoy.ack(&in_vain);
+    let [ignored, listeners] = envoy.expect_all(["H+one", "L+l"]);
+    envoy.ack(&ignored);
     envoy.ack(&listeners);
-    let scopes = envoy.only("H+one");
+    let scopes = envoy.expect_one("H+one");
     envoy.ack(&scopes);
     envoy.subscribe(R, &["one"]);
-    assert_eq!(envoy.words(), ["R+one"]);
+    assert_eq!(envoy.summaries(), ["R+one"]);
 }
 
 #[test]
-fn the_state_of_the_world_has_all_scopes_each_time() {
+fn sotw_response_contains_all_scopes() {
     let before = hosts(1, &[("one", "", "blue"), ("two", "", "blue")]);
     let mut envoy = started_with(XdsVariant::Sotw, &before, &["one", "two"]);
     let after = [
@@ -174,8 +181,10 @@ fn the_state_of_the_world_has_all_scopes_each_time() {
         ("three", "", "blue"),
     ];
     envoy.desired(&hosts(2, &after));
-    let scopes = envoy.only("H+three");
-    let set = scopes.set.expect("of this protocol");
-    let names: Vec<_> = set.iter().map(|part| part.name.as_str()).collect();
+    let scopes = envoy.expect_one("H+three");
+    let set = scopes
+        .full_set
+        .expect("state-of-the-world responses have a full set");
+    let names: Vec<_> = set.iter().map(|resource| resource.name.as_str()).collect();
     assert_eq!(names, ["one", "three", "two"]);
 }

@@ -1,70 +1,70 @@
-//! Status: all that is said about the progress of a proxy.
+//! Tests of proxy progress reporting.
 
 use super::*;
 
 #[test]
-fn a_state_that_changes_nothing_is_acknowledged_at_once() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+fn unchanged_config_is_acknowledged_immediately() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     envoy.desired(&gateway(9, "", "blue", &["blue"]));
-    envoy.nothing();
-    assert_eq!(envoy.standing().acknowledged, Revision(9));
-    assert_eq!(envoy.standing().sent, Revision(9));
+    envoy.expect_none();
+    assert_eq!(envoy.progress().acknowledged, Revision(9));
+    assert_eq!(envoy.progress().sent, Revision(9));
 }
 
 #[test]
-fn nothing_is_acknowledged_before_envoy_has_asked() {
-    let mut envoy = Script::new(XdsVariant::Delta);
+fn nothing_is_acknowledged_before_subscription() {
+    let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
     envoy.desired(&gateway(3, "", "blue", &["blue"]));
-    assert_eq!(envoy.standing().acknowledged, Revision::ZERO);
-    assert!(envoy.standing().pending);
+    assert_eq!(envoy.progress().acknowledged, Revision::ZERO);
+    assert!(envoy.progress().pending);
 }
 
 #[test]
-fn a_listener_without_its_route_is_not_acknowledged() {
-    let mut envoy = Script::new(XdsVariant::Delta);
+fn revision_is_not_acknowledged_until_listener_has_route() {
+    let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
     envoy.desired(&gateway(3, "", "blue", &["blue"]));
-    for (of, names) in [(C, &[][..]), (E, &["blue"]), (L, &[])] {
-        envoy.subscribe(of, names);
+    for (type_url, names) in [(C, &[][..]), (E, &["blue"]), (L, &[])] {
+        envoy.subscribe(type_url, names);
         for response in envoy.sent() {
             envoy.ack(&response);
         }
     }
-    assert_eq!(envoy.standing().acknowledged, Revision::ZERO);
+    assert_eq!(envoy.progress().acknowledged, Revision::ZERO);
     envoy.subscribe(R, &["r"]);
-    let routes = envoy.only("R+r");
-    assert_eq!(envoy.standing().sent, Revision(3));
+    let routes = envoy.expect_one("R+r");
+    assert_eq!(envoy.progress().sent, Revision(3));
     envoy.ack(&routes);
-    assert_eq!(envoy.standing().acknowledged, Revision(3));
+    assert_eq!(envoy.progress().acknowledged, Revision(3));
 }
 
 #[test]
-fn a_listener_without_its_new_certificate_is_not_acknowledged() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
-    let (of, part) = listener("l", "tls", &["r"]);
+fn revision_is_not_acknowledged_until_listener_has_certificate() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
+    let (type_url, resource) = listener("l", "tls", &["r"]);
     let used = [
         secret("new"),
         cluster("blue", ""),
         endpoints("blue"),
-        (of, part.with_secrets(arcs(&["new"]))),
+        (type_url, resource.with_secrets(arcs(&["new"]))),
         route("r", "", &["blue"]),
     ];
-    envoy.desired(&state(2, &used));
-    let listeners = envoy.only("L+l");
-    // Envoy accepts the listener first, and serves the old one until it has what the new one needs.
+    envoy.desired(&config(2, &used));
+    let listeners = envoy.expect_one("L+l");
+    // Envoy ACKs the listener first, but serves the old one until the new one has its dependencies.
     envoy.ack(&listeners);
-    assert_eq!(envoy.standing().acknowledged, Revision(1));
-    assert!(envoy.standing().pending);
+    assert_eq!(envoy.progress().acknowledged, Revision(1));
+    assert!(envoy.progress().pending);
     envoy.subscribe(S, &["new"]);
-    let secrets = envoy.only("S+new");
-    assert_eq!(envoy.standing().acknowledged, Revision(1));
+    let secrets = envoy.expect_one("S+new");
+    assert_eq!(envoy.progress().acknowledged, Revision(1));
     envoy.ack(&secrets);
-    assert_eq!(envoy.standing().acknowledged, Revision(2));
-    assert!(!envoy.standing().pending);
+    assert_eq!(envoy.progress().acknowledged, Revision(2));
+    assert!(!envoy.progress().pending);
 }
 
 #[test]
-fn a_revision_is_acknowledged_though_newer_ones_keep_coming() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+fn revisions_are_acknowledged_during_continuous_updates() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     let mut revision = 1;
     for _ in 0..5 {
         envoy.desired(&gateway(
@@ -73,7 +73,7 @@ fn a_revision_is_acknowledged_though_newer_ones_keep_coming() {
             "blue",
             &["blue"],
         ));
-        let routes = envoy.only("R+r");
+        let routes = envoy.expect_one("R+r");
         envoy.desired(&gateway(
             revision + 2,
             &format!("g{revision}"),
@@ -81,21 +81,21 @@ fn a_revision_is_acknowledged_though_newer_ones_keep_coming() {
             &["blue"],
         ));
         envoy.ack(&routes);
-        assert_eq!(envoy.standing().acknowledged, Revision(revision + 1));
-        let routes = envoy.only("R+r");
+        assert_eq!(envoy.progress().acknowledged, Revision(revision + 1));
+        let routes = envoy.expect_one("R+r");
         envoy.ack(&routes);
         revision += 2;
     }
 }
 
 #[test]
-fn standing_is_reported_only_when_it_changed() {
+fn progress_is_reported_only_on_change() {
     let mut session = Session::new(XdsVariant::Delta);
     let first = session.handle(SessionEvent::Desired(gateway(1, "", "blue", &["blue"])));
     assert_eq!(first.len(), 1);
     assert!(
         session
-            .handle(SessionEvent::Expired(Timer::Hold(77)))
+            .handle(SessionEvent::Expired(Timer::Warming(77)))
             .is_empty()
     );
 }

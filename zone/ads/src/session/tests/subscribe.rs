@@ -1,130 +1,142 @@
-//! Every (re)subscription is answered, and only what is needed is sent.
+//! Tests that every subscription gets a response with only the necessary resources.
 
 use super::*;
 
 #[test]
-fn runtime_is_answered_at_once_and_alone() {
-    let mut envoy = Script::new(XdsVariant::Delta);
-    envoy.desired(&state(
+fn runtime_is_sent_immediately_and_independently() {
+    let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
+    envoy.desired(&config(
         1,
         &[runtime(), cluster("blue", ""), listener("l", "", &[])],
     ));
     envoy.subscribe(T, &["gateway.listeners"]);
-    assert_eq!(envoy.words(), ["T+gateway.listeners"]);
+    assert_eq!(envoy.summaries(), ["T+gateway.listeners"]);
 }
 
 #[test]
-fn a_request_that_comes_before_the_state_is_answered_with_it() {
-    let mut envoy = Script::new(XdsVariant::Delta);
+fn early_request_gets_response_when_config_arrives() {
+    let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
     envoy.subscribe(T, &["gateway.listeners"]);
-    envoy.nothing();
-    envoy.desired(&state(1, &[runtime()]));
-    assert_eq!(envoy.words(), ["T+gateway.listeners"]);
+    envoy.expect_none();
+    envoy.desired(&config(1, &[runtime()]));
+    assert_eq!(envoy.summaries(), ["T+gateway.listeners"]);
 }
 
 #[test]
-fn endpoints_and_secrets_are_answered_while_everything_else_is_pending() {
-    let mut envoy = Script::new(XdsVariant::Delta);
-    envoy.desired(&state(
+fn endpoints_and_secrets_are_sent_while_clusters_are_unacked() {
+    let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
+    envoy.desired(&config(
         1,
         &[cluster("blue", ""), endpoints("blue"), secret("key")],
     ));
     envoy.subscribe(C, &[]);
-    assert_eq!(envoy.words(), ["C+blue"]);
+    assert_eq!(envoy.summaries(), ["C+blue"]);
     envoy.subscribe(E, &["blue"]);
-    assert_eq!(envoy.words(), ["E+blue"]);
+    assert_eq!(envoy.summaries(), ["E+blue"]);
     envoy.subscribe(E, &["blue"]);
     assert_eq!(
-        envoy.words(),
+        envoy.summaries(),
         ["E+blue"],
-        "again, though the first was not answered"
+        "resent although the first response was not ACKed"
     );
     envoy.subscribe(S, &["key"]);
-    assert_eq!(envoy.words(), ["S+key"]);
+    assert_eq!(envoy.summaries(), ["S+key"]);
 }
 
 #[test]
-fn a_subscription_to_what_does_not_exist_is_answered() {
-    let mut envoy = Script::new(XdsVariant::Delta);
-    envoy.desired(&state(1, &[]));
+fn subscription_to_missing_resource_gets_response() {
+    let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
+    envoy.desired(&config(1, &[]));
     envoy.subscribe(E, &["ghost"]);
-    assert_eq!(envoy.words(), ["E-ghost"]);
+    assert_eq!(envoy.summaries(), ["E-ghost"]);
     envoy.subscribe(C, &[]);
-    assert_eq!(envoy.words(), ["C"]);
+    assert_eq!(envoy.summaries(), ["C"]);
     envoy.subscribe(L, &[]);
-    assert_eq!(envoy.words(), ["L"]);
+    assert_eq!(envoy.summaries(), ["L"]);
 }
 
 #[test]
-fn a_reconnect_with_everything_gets_empty_answers_and_its_endpoints() {
+fn up_to_date_reconnect_gets_only_endpoints_and_empty_responses() {
     let desired = gateway(7, "", "blue", &["blue"]);
-    let part = |of, name| desired.parts.get(of, name).expect("it is there").as_ref();
-    let mut envoy = Script::new(XdsVariant::Delta);
+    let resource = |type_url, name| {
+        desired
+            .snapshot
+            .get(type_url, name)
+            .expect("resource exists")
+            .as_ref()
+    };
+    let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
     envoy.desired(&desired);
-    envoy.reconnect(C, &[], &[part(C, "blue")]);
-    envoy.reconnect(E, &["blue"], &[part(E, "blue")]);
-    envoy.reconnect(L, &[], &[part(L, "l")]);
-    envoy.reconnect(R, &["r"], &[part(R, "r")]);
-    let answers = envoy.all(["C", "E+blue", "L", "R"]);
-    assert!(envoy.standing().pending);
-    for answer in &answers {
-        envoy.ack(answer);
+    envoy.reconnect(C, &[], &[resource(C, "blue")]);
+    envoy.reconnect(E, &["blue"], &[resource(E, "blue")]);
+    envoy.reconnect(L, &[], &[resource(L, "l")]);
+    envoy.reconnect(R, &["r"], &[resource(R, "r")]);
+    let responses = envoy.expect_all(["C", "E+blue", "L", "R"]);
+    assert!(envoy.progress().pending);
+    for response in &responses {
+        envoy.ack(response);
     }
-    assert_eq!(envoy.standing().acknowledged, Revision(7));
+    assert_eq!(envoy.progress().acknowledged, Revision(7));
 }
 
 #[test]
-fn a_reconnect_gets_what_changed_and_loses_what_is_gone_last() {
+fn reconnect_sends_changes_before_removals() {
     let before = gateway(1, "", "blue", &["blue"]);
-    let held = |of, name| before.parts.get(of, name).expect("it is there").as_ref();
-    let mut envoy = Script::new(XdsVariant::Delta);
+    let resource = |type_url, name| {
+        before
+            .snapshot
+            .get(type_url, name)
+            .expect("resource exists")
+            .as_ref()
+    };
+    let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
     envoy.desired(&gateway(2, "", "green", &["green"]));
-    envoy.reconnect(C, &[], &[held(C, "blue")]);
-    let clusters = envoy.only("C+green");
-    envoy.reconnect(E, &["blue"], &[held(E, "blue")]);
-    let same_endpoints = envoy.only("E-blue");
-    envoy.reconnect(L, &[], &[held(L, "l")]);
-    let same = envoy.only("L");
-    envoy.reconnect(R, &["r"], &[held(R, "r")]);
-    envoy.nothing();
+    envoy.reconnect(C, &[], &[resource(C, "blue")]);
+    let clusters = envoy.expect_one("C+green");
+    envoy.reconnect(E, &["blue"], &[resource(E, "blue")]);
+    let same_endpoints = envoy.expect_one("E-blue");
+    envoy.reconnect(L, &[], &[resource(L, "l")]);
+    let same = envoy.expect_one("L");
+    envoy.reconnect(R, &["r"], &[resource(R, "r")]);
+    envoy.expect_none();
     envoy.subscribe(E, &["green"]);
-    let endpoints = envoy.only("E+green");
-    for answer in [&same_endpoints, &same, &endpoints, &clusters] {
-        envoy.ack(answer);
+    let endpoints = envoy.expect_one("E+green");
+    for response in [&same_endpoints, &same, &endpoints, &clusters] {
+        envoy.ack(response);
     }
-    let routes = envoy.only("R+r");
+    let routes = envoy.expect_one("R+r");
     envoy.ack(&routes);
     assert_eq!(
-        envoy.words(),
+        envoy.summaries(),
         ["C-blue"],
-        "the old route's content was not known: its cluster stayed until it was replaced"
+        "the old route's content is unknown, so its cluster must stay until the route is replaced"
     );
 }
 
 #[test]
-fn an_acknowledgement_is_not_a_subscription() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+fn empty_request_does_not_resubscribe() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     envoy.event(SessionEvent::Request(SessionRequest::new(C)));
-    envoy.nothing();
+    envoy.expect_none();
 }
 
 #[test]
-fn a_stale_nonce_means_nothing() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+fn stale_nonce_is_ignored() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     envoy.desired(&gateway(2, "new", "blue", &["blue"]));
-    let routes = envoy.only("R+r");
+    let routes = envoy.expect_one("R+r");
     let mut stale = routes.clone();
     stale.nonce = 1;
     envoy.nack(&stale);
-    assert!(envoy.standing().rejections.is_empty());
-    assert_eq!(envoy.standing().acknowledged, Revision(1));
+    assert!(envoy.progress().rejections.is_empty());
+    assert_eq!(envoy.progress().acknowledged, Revision(1));
     envoy.ack(&routes);
-    assert_eq!(envoy.standing().acknowledged, Revision(2));
+    assert_eq!(envoy.progress().acknowledged, Revision(2));
 }
 
 #[test]
-fn nonces_count_over_all_types() {
-    let mut envoy = Script::new(XdsVariant::Delta);
+fn nonce_counter_is_shared_by_all_types() {
+    let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
     envoy.desired(&gateway(1, "", "blue", &["blue"]));
     envoy.subscribe(C, &[]);
     envoy.subscribe(E, &["blue"]);
@@ -139,34 +151,34 @@ fn nonces_count_over_all_types() {
 }
 
 #[test]
-fn what_envoy_unsubscribed_is_not_sent() {
-    let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
+fn unsubscribed_resource_is_not_sent() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
     envoy.unsubscribe(R, &["r"]);
     envoy.desired(&gateway(2, "new", "blue", &["blue"]));
-    envoy.nothing();
+    envoy.expect_none();
     assert!(
-        envoy.standing().pending,
-        "the listener uses it: Envoy will ask again"
+        envoy.progress().pending,
+        "the listener uses the route, so Envoy will resubscribe"
     );
     envoy.subscribe(R, &["r"]);
-    assert_eq!(envoy.words(), ["R+r"]);
+    assert_eq!(envoy.summaries(), ["R+r"]);
 }
 
-/// A token of one application is enough for a stream, and its zone has all the others.
+/// One workload's token is enough to open a stream, and the zone also serves all other workloads.
 #[test]
-fn nobody_fills_the_zone_with_names_and_asking_again_costs_nothing() {
-    let ends = |names: &mut dyn Iterator<Item = String>| {
+fn subscription_limit_counts_distinct_names() {
+    let exceeds_limit = |names: &mut dyn Iterator<Item = String>| {
         let mut session = Session::new(XdsVariant::Delta);
-        let mut ends = names.map(|name| {
+        let mut results = names.map(|name| {
             let mut request = SessionRequest::new(E);
             request.subscribe = vec![name];
             session.handle(SessionEvent::Request(request));
-            session.is_overfull()
+            session.exceeds_subscription_limit()
         });
-        ends.any(|ends| ends)
+        results.any(|exceeded| exceeded)
     };
     let long = |number: usize| format!("{number}{}", "x".repeat(1 << 20));
-    assert!(ends(&mut (0..100).map(long)));
-    assert!(!ends(&mut (0..100).map(|_| long(0))));
-    assert!(!ends(&mut (0..50).map(long)));
+    assert!(exceeds_limit(&mut (0..100).map(long)));
+    assert!(!exceeds_limit(&mut (0..100).map(|_| long(0))));
+    assert!(!exceeds_limit(&mut (0..50).map(long)));
 }

@@ -11,22 +11,23 @@ use tokio::sync::watch;
 use torii_auth::tls::Ca;
 
 use super::*;
-use crate::failover::first_pod;
+use crate::failover::initial_leader_flags;
 use crate::fakes::FakeApiServer;
 
 type Revision = watch::Receiver<u64>;
 
-/// A control plane whose store is no more than its revision.
-async fn leader(revision: Revision) -> Uri {
+/// Starts a fake leader whose snapshot contains only its revision.
+async fn start_leader(revision: Revision) -> Uri {
     let standby = |State(revision): State<Revision>| async move {
         let revision = *revision.borrow();
-        let stamp = [("x-torii-revision", revision.to_string())];
-        (stamp, format!("as at {revision}"))
+        let headers = [("x-torii-revision", revision.to_string())];
+        (headers, format!("as at {revision}"))
     };
-    let watch = |State(mut revision): State<Revision>, Query(asked): Query<Vec<(String, u64)>>| async move {
-        let newer = revision.wait_for(|revision| *revision > asked[0].1).await;
+    let watch = |State(mut revision): State<Revision>, Query(query): Query<Vec<(String, u64)>>| async move {
+        let newer = revision.wait_for(|revision| *revision > query[0].1).await;
         let revision = *newer.unwrap();
-        // What has changed is nobody's to read, as whose an address is. The feed goes on.
+        // The change list is empty when only internal state changes, such as a VIP allocation. The
+        // stream stays open.
         let line = json!({ "revision": revision, "epoch": 1, "changes": [] });
         let line = stream::iter([Ok::<_, Infallible>(format!("{line}\n"))]);
         Body::from_stream(line.chain(stream::pending()))
@@ -42,20 +43,20 @@ async fn leader(revision: Revision) -> Uri {
 }
 
 #[test]
-fn nothing_is_left_of_a_copy_that_was_half_written() {
-    let folder = tempfile::tempdir().unwrap();
-    let part = folder.path().join(format!(".{FILE}.0a1b.tmp"));
-    let other = folder.path().join("ca.key");
-    fs::write(&part, "keys").unwrap();
+fn remove_snapshot_deletes_temporary_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let temp_file = dir.path().join(format!(".{SNAPSHOT_FILE}.0a1b.tmp"));
+    let other = dir.path().join("ca.key");
+    fs::write(&temp_file, "keys").unwrap();
     fs::write(&other, "key").unwrap();
-    forget_copy(folder.path()).unwrap();
-    assert!(!part.exists() && other.exists());
+    remove_snapshot(dir.path()).unwrap();
+    assert!(!temp_file.exists() && other.exists());
 }
 
 #[tokio::test]
-async fn whoever_stands_by_has_what_the_leader_has() {
+async fn standby_replicates_leader_snapshot() {
     let _ = rustls::crypto::ring::default_provider().install_default();
-    let (cluster, api) = FakeApiServer::open().await;
+    let (cluster, api) = FakeApiServer::start().await;
     let ca = Ca::generate("zone", Timestamp::now()).unwrap();
     let data = [
         ("ca.crt", ca.certificate_pem()),
@@ -70,55 +71,58 @@ async fn whoever_stands_by_has_what_the_leader_has() {
         json!({ "metadata": { "name": "torii-zone", "namespace": "system" }, "data": data }),
     );
 
-    let folder = tempfile::tempdir().unwrap();
-    let (revision, seen) = watch::channel(1);
+    let dir = tempfile::tempdir().unwrap();
+    let (revision, revision_rx) = watch::channel(1);
     let flags = FailoverFlags {
-        leader_address: Some(leader(seen).await),
-        ..first_pod(&folder.path().join("of a pod that has never led"))
+        leader_address: Some(start_leader(revision_rx).await),
+        ..initial_leader_flags(&dir.path().join("missing-dir"))
     };
-    let copy = StandbySnapshot::new(api, &flags);
-    let file = flags.data_dir.join(FILE);
-    let has = async |wanted: &str| {
-        while fs::read_to_string(&file).unwrap_or_default() != wanted {
+    let snapshot = StandbySnapshot::new(api, &flags);
+    let file = flags.data_dir.join(SNAPSHOT_FILE);
+    let wait_for = async |expected: &str| {
+        while fs::read_to_string(&file).unwrap_or_default() != expected {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
     let changes = async {
-        has("as at 1").await;
+        wait_for("as at 1").await;
         revision.send_replace(2);
-        has("as at 2").await;
+        wait_for("as at 2").await;
     };
     let limit = tokio::time::timeout(Duration::from_secs(60), changes);
     tokio::select! {
-        never = copy.keep() => match never {},
+        never = snapshot.run() => match never {},
         changed = limit => changed.unwrap(),
     }
     use std::os::unix::fs::PermissionsExt as _;
     let mode = fs::metadata(&file).unwrap().permissions().mode();
-    assert_eq!(mode & 0o077, 0, "it holds private keys");
+    assert_eq!(mode & 0o077, 0, "the snapshot contains private keys");
 }
 
 #[tokio::test]
-async fn a_copy_is_good_if_its_leader_has_not_gone_on_for_long_without_this_pod() {
-    let (_cluster, api) = FakeApiServer::open().await;
-    let folder = tempfile::tempdir().unwrap();
-    let flags = first_pod(folder.path());
-    let file = folder.path().join(FILE);
+async fn snapshot_is_discarded_only_after_max_staleness() {
+    let (_cluster, api) = FakeApiServer::start().await;
+    let dir = tempfile::tempdir().unwrap();
+    let flags = initial_leader_flags(dir.path());
+    let file = dir.path().join(SNAPSHOT_FILE);
     fs::write(&file, "copy").unwrap();
     let at = |seconds| Some(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds));
 
-    let copy = StandbySnapshot::new(api.clone(), &flags);
-    copy.contact().is_followed = true;
-    // Nothing has changed for long: it is as new as the leader's last word.
-    copy.another_leads(at(1_000_000)).unwrap();
-    // This pod was away since, and the leader is gone, soon after or much later.
-    let copy = StandbySnapshot::new(api, &flags);
-    copy.another_leads(at(1_000_000 + MISSED.as_secs()))
+    let snapshot = StandbySnapshot::new(api.clone(), &flags);
+    snapshot.contact().is_replicating = true;
+    // While replication works, the snapshot is as recent as the last Lease renewal even if nothing
+    // changed.
+    snapshot.on_leader_renewal(at(1_000_000)).unwrap();
+    // This pod restarts. The leader's last renewal is first within the limit and then beyond it.
+    let snapshot = StandbySnapshot::new(api, &flags);
+    snapshot
+        .on_leader_renewal(at(1_000_000 + MAX_STALENESS.as_secs()))
         .unwrap();
-    copy.forget_if_old().unwrap();
+    snapshot.remove_if_stale().unwrap();
     assert!(file.exists());
-    copy.another_leads(at(1_000_001 + MISSED.as_secs()))
+    snapshot
+        .on_leader_renewal(at(1_000_001 + MAX_STALENESS.as_secs()))
         .unwrap();
-    copy.forget_if_old().unwrap();
+    snapshot.remove_if_stale().unwrap();
     assert!(!file.exists());
 }

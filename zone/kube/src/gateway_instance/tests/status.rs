@@ -1,24 +1,31 @@
-//! Status of an instance: whether it is ready, and why not.
+//! Tests the `Ready` condition of an instance.
 
 use serde_json::{Value, json};
 
-use super::{applied, edge, now, plain, ready, settings, wished};
-use crate::gateway_instance::desired::{InstanceError, ObservedInstance, wish};
+use super::{applied, desired_for, edge, now, plain, ready, settings};
+use crate::gateway_instance::desired::{InstanceError, ObservedInstance, desired_state};
 
 #[test]
-fn without_a_gateway_everything_stays_and_is_said() {
-    let live = applied(&wished(&plain(), &ObservedInstance::default()), json!({}));
-    for live in [ObservedInstance::default(), live] {
-        let lost = wish((&plain(), None), &[], &settings(), &live, None, now());
-        assert!(lost.service.is_none() && lost.deployment.is_none() && lost.token.is_none());
+fn missing_gateway_keeps_objects_and_is_reported() {
+    let observed = applied(
+        &desired_for(&plain(), &ObservedInstance::default()),
+        json!({}),
+    );
+    for observed in [ObservedInstance::default(), observed] {
+        let unmatched = desired_state((&plain(), None), &[], &settings(), &observed, None, now());
+        assert!(
+            unmatched.service.is_none()
+                && unmatched.deployment.is_none()
+                && unmatched.token.is_none()
+        );
         let expected = (
             "False",
             "NoGatewayMatched",
             "No Gateway matched by tags in mesh: 'default'",
         );
-        assert_eq!(ready(&lost.status), expected);
+        assert_eq!(ready(&unmatched.status), expected);
     }
-    let bare = wish(
+    let bare = desired_state(
         (&plain(), None),
         &[edge(&[])],
         &settings(),
@@ -28,42 +35,38 @@ fn without_a_gateway_everything_stays_and_is_said() {
     );
     assert_eq!(
         ready(&bare.status).2,
-        "MeshGateway default/edge-gateway has no listener"
+        "MeshGateway default/edge-gateway has no listeners"
     );
 }
 
 #[test]
-fn ready_follows_the_deployment_and_the_address() {
-    let first = wished(&plain(), &ObservedInstance::default());
+fn ready_requires_available_deployment_and_address() {
+    let first = desired_for(&plain(), &ObservedInstance::default());
     let available = |status: &str| {
         let condition = json!({ "type": "Available", "status": status, "message": "too few" });
         json!({ "replicas": 1, "readyReplicas": 1, "conditions": [condition] })
     };
-    let said = |deployment: Value, address: bool| {
-        let mut live = applied(&first, deployment);
+    let status_for = |deployment: Value, address: bool| {
+        let mut observed = applied(&first, deployment);
         if address {
             let balancer = json!({ "loadBalancer": { "ingress": [{ "ip": "192.0.2.7" }] } });
-            live.service.as_mut().unwrap().status = serde_json::from_value(balancer).unwrap();
+            observed.service.as_mut().unwrap().status = serde_json::from_value(balancer).unwrap();
         }
-        wished(&plain(), &live).status
+        desired_for(&plain(), &observed).status
     };
     assert_eq!(
-        ready(&said(json!({}), true)),
-        (
-            "Unknown",
-            "DeploymentNotAvailable",
-            "its pods are being started"
-        )
+        ready(&status_for(json!({}), true)),
+        ("Unknown", "DeploymentNotAvailable", "pods are starting")
     );
     assert_eq!(
-        ready(&said(available("False"), true)),
+        ready(&status_for(available("False"), true)),
         ("False", "DeploymentNotAvailable", "too few")
     );
     assert_eq!(
-        ready(&said(available("True"), false)).1,
+        ready(&status_for(available("True"), false)).1,
         "LoadBalancerAddressNotReady"
     );
-    let good = said(available("True"), true);
+    let good = status_for(available("True"), true);
     assert_eq!(ready(&good), ("True", "Ready", ""));
     assert_eq!(
         (&good["address"], &good["serving"]),
@@ -73,27 +76,30 @@ fn ready_follows_the_deployment_and_the_address() {
         (&good["gateway"], &good["selector"]),
         (&"default/edge-gateway".into(), &"app=edge-gateway".into())
     );
-    // A status that was written says the same again: nothing is written twice.
+    // Recomputing a written status gives the same result, so it is not written again.
     let mut again = plain();
-    again.status = said(json!({}), true);
-    let live = applied(&first, json!({}));
+    again.status = status_for(json!({}), true);
+    let observed = applied(&first, json!({}));
     assert_eq!(
-        wished(&again, &live).status["conditions"],
+        desired_for(&again, &observed).status["conditions"],
         again.status["conditions"]
     );
 }
 
 #[test]
-fn trouble_of_the_last_try_is_said() {
-    let taken = InstanceError::NameTaken("Service");
-    let wish = wish(
+fn last_reconcile_error_is_reported() {
+    let conflict = InstanceError::NameConflict("Service");
+    let desired = desired_state(
         (&plain(), None),
         &[edge(&[80])],
         &settings(),
         &ObservedInstance::default(),
-        Some(&taken),
+        Some(&conflict),
         now(),
     );
-    assert_eq!(ready(&wish.status).1, "NameTaken");
-    assert!(wish.service.is_some(), "it is tried again");
+    assert_eq!(ready(&desired.status).1, "NameConflict");
+    assert!(
+        desired.service.is_some(),
+        "the Service should be applied again"
+    );
 }

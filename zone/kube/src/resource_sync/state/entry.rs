@@ -1,4 +1,4 @@
-//! An object of the cluster with its resource, and what its status says.
+//! Sync state and status of a single object.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,150 +10,156 @@ use torii_resource::kinds::{GlobalSecret, Mesh, Secret};
 use torii_resource::{Descriptor, Kind as _, ResourceKey, Scope};
 
 use super::Id;
-use crate::conditions::{ConditionStatus, StatusCondition, settled};
+use crate::conditions::{ConditionStatus, StatusCondition, merge_conditions};
 use crate::control_plane::{ControlPlaneStatus, ErrorResponse};
 use crate::events::InvolvedObject;
 use crate::resource_sync::convert::ConvertedObject;
 use crate::resource_sync::secret_type;
 use crate::resource_sync::served_condition::{SERVED, problems, served, unserved};
 
-/// The first pause after a refusal, which may be over soon (the mesh comes), and the longest.
-const PAUSE: Duration = Duration::from_secs(1);
-pub(super) const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+/// Initial and maximum backoff after a rejection. The initial backoff is short because the cause,
+/// such as a missing mesh, is often temporary.
+const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
+pub(super) const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
-/// Returns the pause before the next try after so many others.
-pub(super) fn pause(others: u32) -> Duration {
-    let doubled = 1_u32.checked_shl(others).unwrap_or(u32::MAX);
-    PAUSE.saturating_mul(doubled).min(LONGEST_PAUSE)
+/// Returns the backoff delay after `attempts` earlier attempts.
+pub(super) fn backoff_delay(attempts: u32) -> Duration {
+    let doubled = 1_u32.checked_shl(attempts).unwrap_or(u32::MAX);
+    INITIAL_BACKOFF.saturating_mul(doubled).min(MAX_BACKOFF)
 }
 
-/// An object and its resource.
+/// A Kubernetes object and the sync state of its resource.
 pub(super) struct Entry {
     pub(super) kind: &'static Descriptor,
-    pub(super) held: ConvertedObject,
+    pub(super) converted: ConvertedObject,
     pub(super) key: Option<ResourceKey>,
-    /// The revision at which the plane has it.
+    /// Control plane revision at which the object was stored.
     pub(super) revision: Option<u64>,
-    /// Whether the plane has had it from us at some time. Else a resource of its name is somebody else's, and stays.
-    pub(super) taken: bool,
-    /// Whether the last write has made it.
+    /// Whether this controller has ever stored the resource. If not, a resource with the same name
+    /// has another owner and must not be deleted.
+    pub(super) stored: bool,
+    /// Whether the last write created the resource.
     pub(super) is_new: bool,
-    /// Refusal by the door; `None`: it has taken the object, or was not asked yet.
-    pub(super) refused: Option<ErrorResponse>,
-    /// Time of the next write; `None`: the object is written, or never will be.
+    /// Error response to the last write. `None` if the write succeeded or has not been attempted.
+    pub(super) rejection: Option<ErrorResponse>,
+    /// Time of the next write. `None` if no write is scheduled.
     pub(super) due: Option<Instant>,
     pub(super) failures: u32,
-    /// Time at which the plane has taken it last.
-    pub(super) written: Option<Instant>,
-    /// Times that it was put back lately because somebody else had changed the resource, and the last of them.
-    pub(super) put_back: Option<(u32, Instant)>,
+    /// Time of the last successful write.
+    pub(super) written_at: Option<Instant>,
+    /// Number of recent reverts of other writers' changes, and the time of the last one.
+    pub(super) reverts: Option<(u32, Instant)>,
 }
 
 impl Entry {
-    pub(super) fn subject(&self, (kind, namespace, name): &Id) -> InvolvedObject {
-        let subject = InvolvedObject::ours(kind, (namespace, name, &self.held.uid));
+    pub(super) fn involved_object(&self, (kind, namespace, name): &Id) -> InvolvedObject {
+        let involved = InvolvedObject::custom(kind, (namespace, name, &self.converted.uid));
         if !self.is_secret() {
-            return subject;
+            return involved;
         }
         InvolvedObject {
             api_version: "v1".to_owned(),
             kind: Secret::DESCRIPTOR.name.to_owned(),
-            ..subject
+            ..involved
         }
     }
 
-    /// Whether a change of these resources is a reason to write it again: somebody else has changed its own, or what it waits for may have come.
-    pub(super) fn is_concerned(&self, changed: &BTreeSet<ResourceKey>) -> bool {
+    /// Returns `true` if `changed` requires a rewrite: it contains this resource, or the mesh that
+    /// a rejected object may be waiting for.
+    pub(super) fn is_affected_by(&self, changed: &BTreeSet<ResourceKey>) -> bool {
         let Some(key) = &self.key else { return false };
-        let waits =
-            || self.refused.is_some() && changed.contains(&ResourceKey::of::<Mesh>("", &key.mesh));
-        changed.contains(key) || waits()
+        let mesh_changed = || {
+            self.rejection.is_some() && changed.contains(&ResourceKey::of::<Mesh>("", &key.mesh))
+        };
+        changed.contains(key) || mesh_changed()
     }
 
-    /// Has it written again soon. Whoever changes its resource time and again, such as another program that has another version of it, finds it put
-    /// back after longer and longer pauses: else both would do nothing else.
-    pub(super) fn put_back(&mut self, now: Instant) {
-        let lately = self
-            .put_back
-            .filter(|(_, last)| now.duration_since(*last) < 2 * LONGEST_PAUSE);
-        let times = lately.map_or(0, |(times, _)| times.saturating_add(1));
-        self.put_back = Some((times, now));
+    /// Schedules a rewrite to revert another writer's change. Repeated reverts back off
+    /// exponentially, so that two controllers with different
+    /// desired states do not overwrite each other in a tight loop.
+    pub(super) fn schedule_revert(&mut self, now: Instant) {
+        let recent = self
+            .reverts
+            .filter(|(_, last)| now.duration_since(*last) < 2 * MAX_BACKOFF);
+        let times = recent.map_or(0, |(times, _)| times.saturating_add(1));
+        self.reverts = Some((times, now));
         let due = match times {
             0 => now,
-            _ => now + pause(times - 1),
+            _ => now + backoff_delay(times - 1),
         };
-        self.due = Some(self.due.map_or(due, |known| known.min(due)));
+        self.due = Some(self.due.map_or(due, |scheduled| scheduled.min(due)));
     }
 
-    /// Core Secrets have no place for it.
+    /// Returns `true` for resources backed by a core Secret, which has no status subresource.
     pub(super) fn is_secret(&self) -> bool {
         [Secret::DESCRIPTOR.name, GlobalSecret::DESCRIPTOR.name].contains(&self.kind.name)
     }
 
-    /// Whether proxies have something of it.
-    fn is_served(&self) -> bool {
-        self.kind.scope == Scope::Mesh && !self.kind.is_carried() && !self.is_secret()
+    /// Returns `true` if resources of this kind affect proxy configuration.
+    fn is_servable(&self) -> bool {
+        self.kind.scope == Scope::Mesh && !self.kind.is_opaque() && !self.is_secret()
     }
 
-    /// Whether every proxy had it when that was said last.
+    /// Returns `true` if the last reported `Served` condition was true.
     pub(super) fn was_served(&self) -> bool {
-        let conditions = self.held.status["conditions"].as_array();
+        let conditions = self.converted.status["conditions"].as_array();
         let mut conditions = conditions.into_iter().flatten();
-        conditions.any(|one| one["type"] == SERVED && one["status"] == "True")
+        conditions.any(|condition| condition["type"] == SERVED && condition["status"] == "True")
     }
 
-    /// The Secret for want of which it is not served.
-    pub(super) fn lacks_secret(&self, plane: &ControlPlaneStatus) -> Option<&str> {
-        let spec = &self.held.document["spec"];
-        problems(plane, self.key.as_ref()?)
-            .find_map(|problem| secret_type::named(spec, &problem.field))
+    /// Returns the name of the missing Secret that prevents this resource from being served.
+    pub(super) fn missing_secret(&self, cp_status: &ControlPlaneStatus) -> Option<&str> {
+        let spec = &self.converted.document["spec"];
+        problems(cp_status, self.key.as_ref()?)
+            .find_map(|problem| secret_type::referenced_secret(spec, &problem.field))
     }
 
-    /// Builds the status of the object, with `advice` for what is not served; returns also whether it will be otherwise soon.
+    /// Builds the object's status, appending `hint` to the `Served` message. Also returns whether
+    /// propagation is still pending.
     pub(super) fn status(
         &self,
-        plane: &ControlPlaneStatus,
-        advice: &str,
+        cp_status: &ControlPlaneStatus,
+        hint: &str,
         now: Timestamp,
     ) -> (Value, bool) {
         const ACCEPTED: &str = "Accepted";
-        let (generation, status) = (self.held.generation, &self.held.status);
-        if let Some(problem) = &self.refused {
+        let (generation, status) = (self.converted.generation, &self.converted.status);
+        if let Some(problem) = &self.rejection {
             let reason = match problem.status {
-                405 => "OwnedElsewhere",
+                405 => "ReadOnly",
                 409 => "Conflict",
-                404 => "NoMesh",
+                404 => "MeshNotFound",
                 _ => "Invalid",
             };
-            let mut findings = vec![StatusCondition::new(
+            let mut updates = vec![StatusCondition::new(
                 ACCEPTED,
                 ConditionStatus::False,
                 reason,
                 problem.to_string(),
             )];
-            findings.extend(self.is_served().then(|| unserved(reason)));
-            let conditions = settled(status, &findings, generation, now);
+            updates.extend(self.is_servable().then(|| unserved(reason)));
+            let conditions = merge_conditions(status, &updates, generation, now);
             return (json!({ "served": null, "conditions": conditions }), false);
         }
         let Some(revision) = self.revision else {
             return (json!({}), false);
         };
-        let mut findings = vec![StatusCondition::new(
+        let mut updates = vec![StatusCondition::new(
             ACCEPTED,
             ConditionStatus::True,
             ACCEPTED,
             "",
         )];
-        let mut said = json!({ "revision": revision });
-        let mut moving = false;
-        if let Some(key) = self.key.as_ref().filter(|_| self.is_served()) {
-            let (count, mut finding) = served(plane, key, revision);
-            finding.message += advice;
-            moving = finding.reason == "Pending";
-            said["served"] = count.into();
-            findings.push(finding);
+        let mut patch = json!({ "revision": revision });
+        let mut pending = false;
+        if let Some(key) = self.key.as_ref().filter(|_| self.is_servable()) {
+            let (count, mut condition) = served(cp_status, key, revision);
+            condition.message += hint;
+            pending = condition.reason == "Pending";
+            patch["served"] = count.into();
+            updates.push(condition);
         }
-        said["conditions"] = settled(status, &findings, generation, now);
-        (said, moving)
+        patch["conditions"] = merge_conditions(status, &updates, generation, now);
+        (patch, pending)
     }
 }

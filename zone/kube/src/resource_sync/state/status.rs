@@ -1,4 +1,4 @@
-//! Status of objects: what the door has said, and who serves them.
+//! Writes the `Accepted` and `Served` conditions to object statuses.
 
 use std::time::Duration;
 
@@ -14,104 +14,121 @@ use crate::crds::plural;
 use crate::events::EventRecorder;
 use crate::resource_sync::secret_type;
 
-/// Statuses that are written at a time, and in a round: what is written meanwhile does not wait for all.
-const AT_ONCE: usize = 8;
-const ROUND: usize = 64;
-/// Time for proxies to come or go before that is said on objects that are served: two words on each of thousands would be one too many.
-pub(super) const SETTLED: Duration = Duration::from_secs(10);
-/// For so long after a write somebody looks at an object.
-const NEW: Duration = Duration::from_secs(30);
+/// Maximum number of concurrent status updates, and of updates per round. The round limit keeps
+/// status updates from delaying new writes.
+const MAX_CONCURRENT_UPDATES: usize = 8;
+const MAX_UPDATES_PER_ROUND: usize = 64;
+/// Delay before refreshing the status of served objects after a proxy change. It avoids updating
+/// thousands of objects twice while a proxy
+/// connects or disconnects.
+pub(super) const REFRESH_ALL_DELAY: Duration = Duration::from_secs(10);
+/// For this long after a write, an object's status is refreshed without delay because a user is
+/// probably watching it.
+const RECENT_WRITE_WINDOW: Duration = Duration::from_secs(30);
 
 impl SyncState {
-    /// The plane tells otherwise of its proxies: something may have to be said on every object, and first on those that are not served yet, or
-    /// were written just now: somebody looks at them.
-    pub(crate) fn look_again(&mut self) {
+    /// Schedules status updates after the control plane's proxy status changed. Objects that are
+    /// unserved or recently written are queued now, and
+    /// all others after `REFRESH_ALL_DELAY`.
+    pub(crate) fn on_status_change(&mut self) {
         let now = Instant::now();
-        let waiting = self.entries.iter().filter(|(_, entry)| {
-            let is_new = |written: Instant| now.duration_since(written) < NEW;
-            !entry.was_served() || entry.written.is_some_and(is_new)
+        let urgent = self.entries.iter().filter(|(_, entry)| {
+            let is_recent = |written: Instant| now.duration_since(written) < RECENT_WRITE_WINDOW;
+            !entry.was_served() || entry.written_at.is_some_and(is_recent)
         });
-        self.unsaid.extend(waiting.map(|(id, _)| id.clone()));
-        self.all_unsaid.get_or_insert(now + SETTLED);
+        self.status_queue.extend(urgent.map(|(id, _)| id.clone()));
+        self.refresh_all_at.get_or_insert(now + REFRESH_ALL_DELAY);
     }
 
-    pub(super) fn look_at_others(&mut self, now: Instant) {
-        if self.all_unsaid.take_if(|from| *from <= now).is_some() {
-            self.unsaid.extend(self.entries.keys().cloned());
+    pub(super) fn queue_all_if_due(&mut self, now: Instant) {
+        if self.refresh_all_at.take_if(|from| *from <= now).is_some() {
+            self.status_queue.extend(self.entries.keys().cloned());
         }
     }
 
-    /// The plane is asked who serves: what the door has said until now can be said on the objects then.
-    pub(crate) fn settle(&mut self) {
-        for id in std::mem::take(&mut self.news) {
-            self.unsaid.insert(id);
+    /// Queues status updates for objects with new write results. Call this just before polling the
+    /// control plane's status.
+    pub(crate) fn queue_new_results(&mut self) {
+        for id in std::mem::take(&mut self.new_results) {
+            self.status_queue.insert(id);
         }
     }
 
-    /// Says on objects what has become of them. Returns whether there will be more to say soon.
-    pub(crate) async fn say(
+    /// Writes one round of queued status updates. Returns `true` if any change is still
+    /// propagating.
+    pub(crate) async fn update_statuses(
         &mut self,
         (api, events): (&ClusterApi, &EventRecorder),
-        plane: &ControlPlaneStatus,
+        cp_status: &ControlPlaneStatus,
         now: Timestamp,
     ) -> bool {
-        self.look_at_others(Instant::now());
-        let (mut reports, mut moving) = (Vec::new(), false);
-        while reports.len() < ROUND
-            && let Some(id) = self.unsaid.next(Instant::now())
+        self.queue_all_if_due(Instant::now());
+        let (mut updates, mut pending) = (Vec::new(), false);
+        while updates.len() < MAX_UPDATES_PER_ROUND
+            && let Some(id) = self.status_queue.pop(Instant::now())
         {
             let Some(entry) = self.entries.get_mut(&id) else {
                 continue;
             };
-            let advice = match entry.lacks_secret(plane) {
-                Some(name) => secret_type::advice(api, &self.home.namespace, name).await,
+            let hint = match entry.missing_secret(cp_status) {
+                Some(name) => secret_type::wrong_type_hint(api, &self.origin.namespace, name).await,
                 None => String::new(),
             };
-            let (status, more) = entry.status(plane, &advice, now);
-            moving |= more;
+            let (status, is_pending) = entry.status(cp_status, &hint, now);
+            pending |= is_pending;
             if entry.is_secret() {
-                // Those of the cluster's own kind have no place for it: why one is refused is told by an event.
-                if entry.refused.is_some() {
-                    events.tell_turns(&entry.subject(&id), &entry.held.status, &status);
+                // Core Secrets have no status subresource, so a rejection is reported as an Event.
+                if entry.rejection.is_some() {
+                    events.record_transitions(
+                        &entry.involved_object(&id),
+                        &entry.converted.status,
+                        &status,
+                    );
                 }
-                entry.held.say(status);
+                entry.converted.merge_status(status);
                 continue;
             }
-            let differs = |(field, value): (&String, &Value)| entry.held.status[field] != *value;
+            let differs =
+                |(field, value): (&String, &Value)| entry.converted.status[field] != *value;
             if status.as_object().into_iter().flatten().any(differs) {
-                reports.push((id, plural(entry.kind), status));
+                updates.push((id, plural(entry.kind), status));
             }
         }
-        let reports: Vec<_> = reports
+        let updates: Vec<_> = updates
             .into_iter()
             .map(|(id, plural, status)| {
                 let api = api.clone();
                 async move {
                     let namespace = Some(id.1.as_str()).filter(|namespace| !namespace.is_empty());
-                    let reported = api
-                        .report(&Collection::ours(&plural, namespace), &id.2, &status)
+                    let result = api
+                        .patch_status(&Collection::custom(&plural, namespace), &id.2, &status)
                         .await;
-                    (id, status, reported)
+                    (id, status, result)
                 }
             })
             .collect();
-        let mut reports = futures::stream::iter(reports).buffer_unordered(AT_ONCE);
-        while let Some((id, status, reported)) = reports.next().await {
-            match reported {
+        let mut updates = futures::stream::iter(updates).buffer_unordered(MAX_CONCURRENT_UPDATES);
+        while let Some((id, status, result)) = updates.next().await {
+            match result {
                 Ok(()) => {
                     if let Some(entry) = self.entries.get_mut(&id) {
-                        // Now, and once: each is an object of the cluster.
-                        events.tell_turns(&entry.subject(&id), &entry.held.status, &status);
-                        entry.held.say(status);
+                        // Emit Events only after the status is written, so that retries do not
+                        // create duplicates.
+                        events.record_transitions(
+                            &entry.involved_object(&id),
+                            &entry.converted.status,
+                            &status,
+                        );
+                        entry.converted.merge_status(status);
                     }
                 }
-                Err(error) if error.is_absent() => {}
+                Err(error) if error.is_not_found() => {}
                 Err(error) => {
-                    tracing::debug!(%error, object = id.2, "a status is not written: trying again");
-                    self.unsaid.fail(id, &error, Instant::now());
+                    tracing::debug!(%error, object = id.2, "failed to update object status; retrying");
+                    self.status_queue.requeue(id, &error, Instant::now());
                 }
             }
         }
-        moving
+        pending
     }
 }

@@ -42,7 +42,7 @@ require (
 	sigs.k8s.io/gateway-api/conformance v1.6.3 // indirect
 )
 
-// The suite's module finds this one in the folder above it, which nobody else has.
+// The conformance module resolves this dependency to its parent directory, which exists only in its own repository.
 replace sigs.k8s.io/gateway-api => sigs.k8s.io/gateway-api v1.6.3
 
 tool sigs.k8s.io/gateway-api/conformance/echo-basic

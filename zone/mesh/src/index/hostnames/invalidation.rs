@@ -1,21 +1,21 @@
-//! Names that have to be looked at again. A service that comes or goes has to do with its own name and those that are written
-//! much alike; who gives names to others, with all.
+//! Tracks which hostnames must be recomputed. A service change affects only its own hostname and
+//! those that can collide with it. A change of any other hostname source affects all hostnames.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use torii_vip::validation;
 
-/// Possible changes of names or their addresses.
+/// The hostnames whose targets or VIPs may have changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::index) struct NameChanges {
+pub(in crate::index) struct HostnameChanges {
     everything: bool,
-    /// Names as they are written where they are given.
+    /// Hostnames before normalization.
     hosts: BTreeSet<Arc<str>>,
 }
 
-impl NameChanges {
-    /// Any name may be given by others, or by nobody.
+impl HostnameChanges {
+    /// Returns a change that affects all hostnames.
     pub(in crate::index) fn all() -> Self {
         Self {
             everything: true,
@@ -23,26 +23,26 @@ impl NameChanges {
         }
     }
 
-    /// A service has come, gone, or has other tags.
-    pub(in crate::index) fn of_service(service: &str) -> Self {
+    /// Returns the change for a service that was added, removed or retagged.
+    pub(in crate::index) fn for_service(service: &str) -> Self {
         Self {
             everything: false,
-            hosts: [validation::of_service(service).into()].into(),
+            hosts: [validation::service_hostname(service).into()].into(),
         }
     }
 
-    /// The same of several.
-    pub(in crate::index) fn services<'a>(
+    /// Adds the hostnames of `services`.
+    pub(in crate::index) fn add_services<'a>(
         &mut self,
         services: impl IntoIterator<Item = &'a Arc<str>>,
     ) {
         for service in services {
-            self.add(Self::of_service(service));
+            self.add(Self::for_service(service));
         }
     }
 
-    /// The address of a name is another.
-    pub(super) fn host(&mut self, host: &Arc<str>) {
+    /// Adds a hostname whose VIP changed.
+    pub(super) fn add_host(&mut self, host: &Arc<str>) {
         self.add(Self {
             everything: false,
             hosts: [host.clone()].into(),
@@ -61,61 +61,66 @@ impl NameChanges {
         }
     }
 
-    /// The names that changed; none when all may have.
+    /// Returns the changed hostnames, or `None` if all may have changed.
     pub(super) fn hosts(&self) -> Option<&BTreeSet<Arc<str>>> {
         (!self.everything).then_some(&self.hosts)
     }
 }
 
-/// Names that are written otherwise than their stems, by these: most have no other.
+/// Pairs of a collision key and a hostname that differs from it. Most hostnames equal their key and
+/// need no entry.
 #[derive(Debug, Default)]
 pub(super) struct HostnameVariants(BTreeSet<(Arc<str>, Arc<str>)>);
 
 impl HostnameVariants {
     pub(super) fn add(&mut self, host: &str) {
-        let stem = validation::stem(host).filter(|stem| stem != host);
+        let key = validation::collision_key(host).filter(|key| key != host);
         self.0
-            .extend(stem.map(|stem| (Arc::from(stem), Arc::from(host))));
+            .extend(key.map(|key| (Arc::from(key), Arc::from(host))));
     }
 
-    /// Finds the names that may take each other's place with one of these.
-    pub(super) fn alike<'a>(&self, hosts: impl IntoIterator<Item = &'a Arc<str>>) -> HostnameGroup {
-        let mut alike = HostnameGroup::default();
+    /// Returns the hostnames that can collide with any of `hosts`.
+    pub(super) fn colliding_with<'a>(
+        &self,
+        hosts: impl IntoIterator<Item = &'a Arc<str>>,
+    ) -> HostnameGroup {
+        let mut group = HostnameGroup::default();
         for host in hosts {
-            let Some(stem) = validation::stem(host).map(Arc::<str>::from) else {
+            let Some(key) = validation::collision_key(host).map(Arc::<str>::from) else {
                 continue;
             };
-            let first = (stem.clone(), Arc::from(""));
-            let written = self.0.range(first..);
-            let written = written.take_while(|(of, _)| *of == stem);
-            for host in written.map(|(_, host)| host).chain([host, &stem]) {
-                alike.add(host);
+            let first = (key.clone(), Arc::from(""));
+            let variants = self.0.range(first..);
+            let variants = variants.take_while(|(other_key, _)| *other_key == key);
+            for host in variants.map(|(_, host)| host).chain([host, &key]) {
+                group.add(host);
             }
         }
-        alike
+        group
     }
 
-    /// Forgets a name that nobody gives.
+    /// Removes a hostname that is no longer defined.
     pub(super) fn remove(&mut self, host: &str) {
-        if let Some(stem) = validation::stem(host) {
-            self.0.remove(&(Arc::from(stem), Arc::from(host)));
+        if let Some(key) = validation::collision_key(host) {
+            self.0.remove(&(Arc::from(key), Arc::from(host)));
         }
     }
 }
 
-/// Names that have to do with nothing but each other.
+/// A set of hostnames that can conflict only with each other.
 #[derive(Debug, Default)]
 pub(super) struct HostnameGroup {
-    /// Names as DNS has them.
+    /// The normalized hostnames.
     pub(super) names: BTreeSet<Arc<str>>,
-    /// Services that may have one of them.
+    /// The services that may own one of the hostnames.
     pub(super) services: BTreeSet<Arc<str>>,
 }
 
 impl HostnameGroup {
     fn add(&mut self, host: &Arc<str>) {
-        self.names.extend(validation::name(host).map(Arc::from));
+        self.names
+            .extend(validation::normalize(host).map(Arc::from));
         self.services
-            .extend(validation::service(host).map(Arc::from));
+            .extend(validation::service_name(host).map(Arc::from));
     }
 }

@@ -10,25 +10,25 @@ use super::*;
 use crate::index::Index;
 
 const MESHES: [&str; 2] = ["default", "beta"];
-/// Some that DNS takes for one, some of which one is the other's second name.
+/// Includes names that normalize to the same hostname, and names where one is an alias of another.
 const SERVICES: [&str; 5] = ["a_b", "a.b", "A_b", "c", "-"];
-/// Hosts that the services are called, and others.
+/// Hostnames of the services, and some others.
 const HOSTS: [&str; 5] = ["a_b.mesh", "a.b.mesh", "c.mesh", "db.example", "x.a_b"];
 
 #[derive(Clone, Debug)]
 enum Event {
-    /// The Dataplane of this number is an instance of this service, or gone.
+    /// Sets the service of the Dataplane with this mesh and number, or deletes it.
     Instance(usize, usize, Option<usize>),
-    /// An address has this name, which is used or not, and told of or not.
+    /// Sets the lease of a VIP (hostname, in use, lingering), or deletes it.
     Lease(u8, Option<(usize, bool, bool)>),
-    /// Another zone has these services.
-    Elsewhere(Vec<(usize, usize)>),
-    /// An ExternalService.
+    /// Sets the services of another zone.
+    RemoteServices(Vec<(usize, usize)>),
+    /// Sets or deletes an ExternalService.
     External(usize, Option<(usize, usize)>),
-    /// A gateway that is open to all meshes, with a name of its own.
+    /// Sets or deletes a cross-mesh gateway with a custom hostname.
     Gateway(usize, Option<usize>),
-    /// A VirtualOutbound that gives names to all services of its mesh.
-    Rule(usize, bool),
+    /// Sets or deletes a VirtualOutbound that selects all services in its mesh.
+    VirtualOutbound(usize, bool),
 }
 
 fn event() -> impl Strategy<Value = Event> {
@@ -41,17 +41,17 @@ fn event() -> impl Strategy<Value = Event> {
             .prop_map(|(mesh, number, service)| Event::Instance(mesh, number, service)),
         8 => (1..7_u8, proptest::option::of((host.clone(), any::<bool>(), any::<bool>())))
             .prop_map(|(address, lease)| Event::Lease(address, lease)),
-        2 => proptest::collection::vec((mesh.clone(), service.clone()), 0..3).prop_map(Event::Elsewhere),
+        2 => proptest::collection::vec((mesh.clone(), service.clone()), 0..3).prop_map(Event::RemoteServices),
         1 => (mesh.clone(), proptest::option::of((service, host.clone())))
             .prop_map(|(mesh, external)| Event::External(mesh, external)),
         1 => (mesh.clone(), maybe(host)).prop_map(|(mesh, host)| Event::Gateway(mesh, host)),
-        1 => (mesh, any::<bool>()).prop_map(|(mesh, there)| Event::Rule(mesh, there)),
+        1 => (mesh, any::<bool>()).prop_map(|(mesh, present)| Event::VirtualOutbound(mesh, present)),
     ]
 }
 
 type Change = (ResourceKey, Option<Arc<Resource>>);
 
-fn change(document: &str, there: bool) -> Change {
+fn change(document: &str, present: bool) -> Change {
     let parsed = universal::parse(document, "test").unwrap().remove(0);
     let resource = Resource {
         key: parsed.resource.key,
@@ -60,7 +60,7 @@ fn change(document: &str, there: bool) -> Change {
         created: Stamp::default(),
         modified: Stamp::default(),
     };
-    (resource.key.clone(), there.then(|| Arc::new(resource)))
+    (resource.key.clone(), present.then(|| Arc::new(resource)))
 }
 
 fn client(mesh: &str) -> Change {
@@ -71,7 +71,7 @@ fn client(mesh: &str) -> Change {
     change(&document, true)
 }
 
-fn made(event: &Event) -> Change {
+fn change_for(event: &Event) -> Change {
     match event {
         Event::Instance(mesh, number, service) => {
             let name = SERVICES[service.unwrap_or(0)];
@@ -91,11 +91,11 @@ fn made(event: &Event) -> Change {
                     lingers: lingers && !used,
                     origin: torii_vip::HostnameOrigin::default(),
                 };
-                Arc::new(lease.resource(address))
+                Arc::new(lease.to_resource(address))
             });
             (VipLeases::key(address), resource)
         }
-        Event::Elsewhere(services) => {
+        Event::RemoteServices(services) => {
             let services = services.iter().map(|(mesh, service)| {
                 let (mesh, service) = (MESHES[*mesh], SERVICES[*service]);
                 format!("{{mesh: {mesh}, instances: 1, tags: {{kuma.io/service: {service:?}}}}}")
@@ -125,26 +125,27 @@ fn made(event: &Event) -> Change {
             );
             change(&document, host.is_some())
         }
-        Event::Rule(mesh, there) => {
+        Event::VirtualOutbound(mesh, present) => {
             let document = format!(
                 "{{type: VirtualOutbound, mesh: {}, name: v, selectors: [{{match: {{kuma.io/service: '*'}}}}], conf: {{host: 'x.{{{{.s}}}}', \
                  port: '80', parameters: [{{name: s, tagKey: kuma.io/service}}]}}}}",
                 MESHES[*mesh]
             );
-            change(&document, *there)
+            change(&document, *present)
         }
     }
 }
 
-/// Checks that the known names are those that there would be if all were looked at now.
+/// Checks that the incrementally updated hostnames equal those computed from scratch.
 fn check(index: &Index) -> Result<(), TestCaseError> {
-    let (sources, leases) = given(&index.names.leases, &index.meshes, &index.around, None);
-    for (mesh, known) in &index.names.by_mesh {
-        let mut anew = AllocatedHostnames::default();
-        anew.settle(outbounds(&sources.directory(mesh), &leases), None);
-        prop_assert_eq!(&known.all, &anew.all);
-        prop_assert_eq!(&known.leading, &anew.leading);
-        prop_assert_eq!(&known.crossing, &anew.crossing);
+    let (sources, leases) =
+        sources_and_leases(&index.hostnames.leases, &index.meshes, &index.context, None);
+    for (mesh, incremental) in &index.hostnames.by_mesh {
+        let mut recomputed = AllocatedHostnames::default();
+        recomputed.replace(vip_outbounds(&sources.hostname_table(mesh), &leases), None);
+        prop_assert_eq!(&incremental.all, &recomputed.all);
+        prop_assert_eq!(&incremental.by_service, &recomputed.by_service);
+        prop_assert_eq!(&incremental.cross_mesh, &recomputed.cross_mesh);
     }
     Ok(())
 }
@@ -152,51 +153,55 @@ fn check(index: &Index) -> Result<(), TestCaseError> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
     #[test]
-    fn what_is_known_of_names_does_not_depend_on_how_it_came(
+    fn incremental_hostnames_match_full_recomputation(
         batches in proptest::collection::vec(proptest::collection::vec(event(), 1..4), 1..40),
     ) {
         let mut index = Index::new("east");
         index.apply(MESHES.map(client));
         for batch in &batches {
-            index.apply(batch.iter().map(made));
+            index.apply(batch.iter().map(change_for));
             check(&index)?;
         }
     }
 }
 
-/// The names that are told after these resources were there and have gone, and the global has said so of their addresses.
-fn told_after(staying: &[&str], going: &[&str]) -> Vec<String> {
+/// Returns the hostnames that still resolve after the `removed` resources were created and deleted,
+/// and the leases were updated.
+fn hostnames_after(retained: &[&str], removed: &[&str]) -> Vec<String> {
     let mut index = Index::new("east");
     index.apply([client("default")]);
     let mut leases: BTreeMap<ResourceKey, Arc<Resource>> = BTreeMap::new();
-    for there in [true, false] {
-        let staying = staying.iter().map(|document| change(document, true));
-        let going = going.iter().map(|document| change(document, there));
-        let changes: Vec<_> = staying.chain(going).collect();
-        let state = changes.iter().filter_map(|(_, one)| one.as_deref());
-        let is_rule = |one: &&Resource| one.key.kind.as_str() == "VirtualOutbound";
-        let (rules, others): (Vec<_>, Vec<_>) = state.partition(is_rule);
-        let mut book = VipTracker::new(rules);
-        for resource in others.into_iter().chain(leases.values().map(|one| &**one)) {
-            book.change(None, Some(resource));
+    for present in [true, false] {
+        let retained = retained.iter().map(|document| change(document, true));
+        let removed = removed.iter().map(|document| change(document, present));
+        let changes: Vec<_> = retained.chain(removed).collect();
+        let state = changes.iter().filter_map(|(_, entry)| entry.as_deref());
+        let is_virtual_outbound = |entry: &&Resource| entry.key.kind.as_str() == "VirtualOutbound";
+        let (virtual_outbounds, others): (Vec<_>, Vec<_>) = state.partition(is_virtual_outbound);
+        let mut tracker = VipTracker::new(virtual_outbounds);
+        for resource in others
+            .into_iter()
+            .chain(leases.values().map(|entry| &**entry))
+        {
+            tracker.apply_change(None, Some(resource));
         }
-        let need = |_: &Arc<str>, _: &VipLeases| VipDemand::Yes;
-        let wanted = book.settle(VipAllocator::Global, Timestamp::UNIX_EPOCH, need);
-        for (address, lease) in wanted.changes {
-            let resource = lease.unwrap().resource(address);
+        let demand = |_: &Arc<str>, _: &VipLeases| VipDemand::Needed;
+        let plan = tracker.plan(VipAllocator::Global, Timestamp::UNIX_EPOCH, demand);
+        for (address, lease) in plan.changes {
+            let resource = lease.unwrap().to_resource(address);
             leases.insert(resource.key.clone(), Arc::new(resource));
         }
         index.apply(changes);
         let leases = leases.clone().into_iter();
         index.apply(leases.map(|(key, lease)| (key, Some(lease))));
     }
-    let names = index.names.of("default").unwrap().all.keys();
+    let names = index.hostnames.for_mesh("default").unwrap().all.keys();
     names.map(ToString::to_string).collect()
 }
 
 #[test]
-fn a_name_goes_with_the_virtual_outbound_or_gateway_that_gave_it() {
-    let rule = |name: &str, host: &str| {
+fn hostname_is_removed_with_its_virtual_outbound_or_gateway() {
+    let virtual_outbound = |name: &str, host: &str| {
         format!(
             "{{type: VirtualOutbound, mesh: default, name: {name}, selectors: [{{match: {{kuma.io/service: '*'}}}}], conf: {{host: \
              '{host}', port: '80', parameters: [{{name: s, tagKey: kuma.io/service}}, {{name: version}}]}}}}"
@@ -206,35 +211,47 @@ fn a_name_goes_with_the_virtual_outbound_or_gateway_that_gave_it() {
                {kuma.io/service: api, version: v1}}]}}";
     let gateway = "{type: MeshGateway, mesh: default, name: g, selectors: [{match: {kuma.io/service: g}}], conf: {listeners: [{port: \
                    8080, protocol: HTTP, crossMesh: true}]}}";
-    let up = rule("up", "UP.{{.s}}.Mesh.");
-    let versions = rule("versions", "{{.version}}.{{.s}}.mesh");
-    assert_eq!(told_after(&[api], &[&up, gateway]), ["api.mesh"]);
+    let up = virtual_outbound("up", "UP.{{.s}}.Mesh.");
+    let versions = virtual_outbound("versions", "{{.version}}.{{.s}}.mesh");
+    assert_eq!(hostnames_after(&[api], &[&up, gateway]), ["api.mesh"]);
     let both = ["api.mesh", "v1.api.mesh"];
     assert_eq!(
-        told_after(&[api, &versions], &[&up]),
+        hostnames_after(&[api, &versions], &[&up]),
         both,
-        "up is no version"
+        "`up` is not a version"
     );
-    assert_eq!(told_after(&[&versions], &[api]), both, "these are replaced");
+    assert_eq!(
+        hostnames_after(&[&versions], &[api]),
+        both,
+        "hostnames of a removed service linger"
+    );
 }
 
 #[test]
-fn the_name_of_a_deleted_external_service_is_told_without_a_gap_and_its_host_is_not() {
+fn deleted_external_service_keeps_mesh_hostname_but_not_host() {
     let mut index = Index::new("east");
     index.apply(MESHES.map(client));
-    let told = |index: &Index, mesh: &str| -> Vec<String> {
-        let names = index.names.of(mesh).unwrap().all.keys();
+    let hostnames = |index: &Index, mesh: &str| -> Vec<String> {
+        let names = index.hostnames.for_mesh(mesh).unwrap().all.keys();
         names.map(ToString::to_string).collect()
     };
-    // The service `c` at `db.example`, and the addresses of both names.
-    let there = Event::External(0, Some((3, 3)));
+    // Service `c` at `db.example`, with leases for both hostnames.
+    let external = Event::External(0, Some((3, 3)));
     let used = |address, host| Event::Lease(address, Some((host, true, false)));
-    index.apply([&there, &used(1, 2), &used(2, 3)].map(made));
-    assert_eq!(told(&index, "default"), ["c.mesh", "db.example"]);
-    index.apply([made(&Event::External(0, None))]);
-    assert_eq!(told(&index, "default"), ["c.mesh"], "the global is later");
-    index.apply([made(&Event::Lease(1, Some((2, false, true))))]);
-    assert_eq!(told(&index, "default"), ["c.mesh"]);
-    index.apply([&there, &used(1, 2)].map(made));
-    assert_eq!(told(&index, "beta"), [""; 0], "back, it is of one mesh");
+    index.apply([&external, &used(1, 2), &used(2, 3)].map(change_for));
+    assert_eq!(hostnames(&index, "default"), ["c.mesh", "db.example"]);
+    index.apply([change_for(&Event::External(0, None))]);
+    assert_eq!(
+        hostnames(&index, "default"),
+        ["c.mesh"],
+        "the lease is updated later"
+    );
+    index.apply([change_for(&Event::Lease(1, Some((2, false, true))))]);
+    assert_eq!(hostnames(&index, "default"), ["c.mesh"]);
+    index.apply([&external, &used(1, 2)].map(change_for));
+    assert_eq!(
+        hostnames(&index, "beta"),
+        [""; 0],
+        "the restored hostname exists only in its own mesh"
+    );
 }

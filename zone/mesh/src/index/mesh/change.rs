@@ -1,13 +1,14 @@
-//! Effects of a changed resource on the tables and the classes of its mesh, a kind a function; policies are in `policies`.
+//! Applies resource changes to the tables and gateway groups of a mesh, with one function per kind.
+//! Policies are handled in `policies`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use torii_resource::{Resource, ResourceKey, kinds};
 
-use crate::index::hostnames::NameChanges;
-use crate::index::mesh::members::{set_user, touch, touch_where};
-use crate::index::mesh::{Decoded, MeshIndex, is};
+use crate::index::hostnames::HostnameChanges;
+use crate::index::mesh::members::{invalidate_group, invalidate_groups, set_user};
+use crate::index::mesh::{Decoded, MeshIndex, is_kind};
 use crate::index::{AffectedProxies, split};
 use crate::model::{
     Gateway, IndexedDataplane, IndexedExternalService, IndexedMeshService, IndexedRoute,
@@ -16,65 +17,68 @@ use crate::model::{
 use crate::protocol::Protocol;
 
 impl MeshIndex {
-    /// Applies one change of a kind that the index reads; none for other kinds. A resource that cannot be decoded counts
-    /// as removed, and the error says so.
+    /// Applies one change, or returns `None` if the index does not use its kind. A resource that
+    /// fails to decode is treated as removed, and the error is returned.
     pub(in crate::index) fn apply(
         &mut self,
         key: &ResourceKey,
         resource: Option<&Resource>,
-        stand_in: Option<&Resource>,
-        touched: &mut AffectedProxies,
+        last_known_good: Option<&Resource>,
+        affected: &mut AffectedProxies,
     ) -> Option<Decoded> {
         let name = key.name.as_str();
         Some(match key.kind.as_str() {
-            kind if is::<kinds::Dataplane>(kind) => {
+            kind if is_kind::<kinds::Dataplane>(kind) => {
                 let (new, result) = split(resource.map(IndexedDataplane::decode));
-                self.put_dataplane(name, new, touched);
+                self.put_dataplane(name, new, affected);
                 result
             }
-            kind if is::<kinds::MeshGateway>(kind) => {
-                let (new, result) =
-                    versions((resource, stand_in), Gateway::decode, Gateway::set_stand_in);
-                self.put_gateway(name, new.map(Arc::new), touched);
+            kind if is_kind::<kinds::MeshGateway>(kind) => {
+                let (new, result) = decode_with_fallback(
+                    (resource, last_known_good),
+                    Gateway::decode,
+                    Gateway::set_last_known_good,
+                );
+                self.put_gateway(name, new.map(Arc::new), affected);
                 result
             }
-            kind if is::<kinds::MeshGatewayRoute>(kind) => {
-                let (new, result) = versions(
-                    (resource, stand_in),
+            kind if is_kind::<kinds::MeshGatewayRoute>(kind) => {
+                let (new, result) = decode_with_fallback(
+                    (resource, last_known_good),
                     IndexedRoute::decode,
-                    IndexedRoute::set_stand_in,
+                    IndexedRoute::set_last_known_good,
                 );
-                self.put_route(name, new.map(Arc::new), touched);
+                self.put_route(name, new.map(Arc::new), affected);
                 result
             }
-            kind if is::<kinds::ExternalService>(kind) => {
-                let (new, result) = versions(
-                    (resource, stand_in),
+            kind if is_kind::<kinds::ExternalService>(kind) => {
+                let (new, result) = decode_with_fallback(
+                    (resource, last_known_good),
                     IndexedExternalService::decode,
-                    IndexedExternalService::set_stand_in,
+                    IndexedExternalService::set_last_known_good,
                 );
-                self.put_external(name, new.map(Arc::new), touched);
+                self.put_external(name, new.map(Arc::new), affected);
                 result
             }
-            kind if is::<kinds::Secret>(kind) => {
-                let (new, result) = versions(
-                    (resource, stand_in),
+            kind if is_kind::<kinds::Secret>(kind) => {
+                let (new, result) = decode_with_fallback(
+                    (resource, last_known_good),
                     SecretData::decode,
-                    SecretData::set_stand_in,
+                    SecretData::set_last_known_good,
                 );
-                self.put_secret(name, new.map(Arc::new), touched);
+                self.put_secret(name, new.map(Arc::new), affected);
                 result
             }
-            kind if is::<kinds::Mesh>(kind) => {
+            kind if is_kind::<kinds::Mesh>(kind) => {
                 let (new, result) = split(resource.map(MeshSettings::decode));
-                self.put_settings(new.map(Arc::new), touched);
+                self.put_settings(new.map(Arc::new), affected);
                 result
             }
             _ if IndexedMeshService::is_multi_zone(key).is_some() => {
-                self.tables.declared.put(key, resource);
+                self.tables.mesh_services.put(key, resource);
                 Ok(())
             }
-            kind => return self.apply_policy(kind, name, resource, touched),
+            kind => return self.apply_policy(kind, name, resource, affected),
         })
     }
 
@@ -82,7 +86,7 @@ impl MeshIndex {
         &mut self,
         name: &str,
         new: Option<IndexedDataplane>,
-        touched: &mut AffectedProxies,
+        affected: &mut AffectedProxies,
     ) {
         let name: Arc<str> = match &new {
             Some(new) => new.name.clone(),
@@ -96,48 +100,48 @@ impl MeshIndex {
         let inbounds = before.as_ref().map_or(&[][..], |before| &before.inbounds);
         let after = tables.dataplanes.inbounds(&name);
         let changes = tables.services.put(&name, inbounds, after);
-        if changes.tags {
-            self.name_changes.services(&changes.services);
+        if changes.tag_sets_changed {
+            self.hostname_changes.add_services(&changes.services);
         }
         for service in changes.services {
             if !self.tables.services.contains(&service) {
-                // These were its last.
-                let last = inbounds.iter().filter(|one| one.service == service);
-                let spoke = Protocol::common(last.map(|one| one.protocol));
-                self.departed(&service, spoke);
+                // These were the service's last inbounds.
+                let last = inbounds.iter().filter(|inbound| inbound.service == service);
+                let protocol = Protocol::common(last.map(|inbound| inbound.protocol));
+                self.record_removed_service(&service, protocol);
             }
-            self.touch_users(&service, touched);
+            self.invalidate_service_users(&service, affected);
         }
 
         let id = self.id(&name);
-        let known = before.as_ref().and_then(|before| before.sidecar.as_ref());
-        if known != sidecar.as_ref() {
-            for (one, there) in [(known, false), (sidecar.as_ref(), true)] {
-                if let Some(client) = one.filter(|one| one.is_client) {
+        let previous = before.as_ref().and_then(|before| before.sidecar.as_ref());
+        if previous != sidecar.as_ref() {
+            for (version, present) in [(previous, false), (sidecar.as_ref(), true)] {
+                if let Some(client) = version.filter(|version| version.is_client) {
                     let client = client.unpack(id.clone());
-                    self.audience.put(&name, &client, there);
+                    self.dependents.put(&name, &client, present);
                 }
             }
         }
-        match (known, sidecar) {
-            (Some(_), None) => touched.removed(id),
-            (known, Some(sidecar)) => {
-                touched.gone.remove(&id);
-                if known != Some(&sidecar) {
-                    touched.sidecars.insert(id);
+        match (previous, sidecar) {
+            (Some(_), None) => affected.mark_removed(id),
+            (previous, Some(sidecar)) => {
+                affected.removed.remove(&id);
+                if previous != Some(&sidecar) {
+                    affected.sidecars.insert(id);
                 }
             }
             (None, None) => {}
         }
 
-        let was = before.and_then(|before| before.gateway);
-        if was == proxy {
+        let previous_gateway = before.and_then(|before| before.gateway);
+        if previous_gateway == proxy {
             return;
         }
-        self.leave(&name, touched);
-        match (proxy, was) {
-            (Some(proxy), _) => self.join(&name, proxy, touched),
-            (None, Some(was)) => touched.removed(was.id.clone()),
+        self.leave_group(&name, affected);
+        match (proxy, previous_gateway) {
+            (Some(proxy), _) => self.join_group(&name, proxy, affected),
+            (None, Some(previous_gateway)) => affected.mark_removed(previous_gateway.id.clone()),
             (None, None) => {}
         }
     }
@@ -146,20 +150,20 @@ impl MeshIndex {
         &mut self,
         name: &str,
         new: Option<Arc<Gateway>>,
-        touched: &mut AffectedProxies,
+        affected: &mut AffectedProxies,
     ) {
         let before = self.tables.gateways.put(name, new.clone());
         if before == new {
             return;
         }
-        self.overshadowed.take();
+        self.shadowed.take();
         let mut listeners = before
             .iter()
             .chain(&new)
             .flat_map(|gateway| &gateway.listeners);
-        // Its names are there before its proxies.
+        // Cross-mesh hostnames exist even before the gateway has proxies.
         if listeners.any(|listener| listener.cross_mesh) {
-            self.name_changes.add(NameChanges::all());
+            self.hostname_changes.add(HostnameChanges::all());
         }
         let mut candidates = BTreeSet::new();
         for gateway in before.iter().chain(&new) {
@@ -167,19 +171,19 @@ impl MeshIndex {
                 .candidates(&gateway.selectors, &mut candidates);
         }
         for name in candidates {
-            let Some(mut class) = self.classes.remove(&name) else {
+            let Some(mut group) = self.groups.remove(&name) else {
                 continue;
             };
-            let selected = self.tables.gateways.select(class.tags()).cloned();
-            if selected.as_ref() != class.gateway() {
-                self.unlink(&name, &class);
-                let was_open = class.crosses_meshes();
-                class.bind(selected, &self.tables.routes, &self.tables.policies);
-                self.link(&name, &class);
-                self.open_changes += u64::from(was_open || class.crosses_meshes());
-                touch(&mut class, touched);
+            let selected = self.tables.gateways.select(group.tags()).cloned();
+            if selected.as_ref() != group.gateway() {
+                self.unlink(&name, &group);
+                let was_cross_mesh = group.is_cross_mesh();
+                group.bind(selected, &self.tables.routes, &self.tables.policies);
+                self.link(&name, &group);
+                self.cross_mesh_version += u64::from(was_cross_mesh || group.is_cross_mesh());
+                invalidate_group(&mut group, affected);
             }
-            self.classes.insert(name, class);
+            self.groups.insert(name, group);
         }
     }
 
@@ -187,7 +191,7 @@ impl MeshIndex {
         &mut self,
         name: &str,
         new: Option<Arc<IndexedRoute>>,
-        touched: &mut AffectedProxies,
+        affected: &mut AffectedProxies,
     ) {
         let before = self.tables.routes.put(name, new.clone());
         if before == new {
@@ -198,20 +202,25 @@ impl MeshIndex {
             self.by_listener_tags
                 .candidates(&route.selectors, &mut candidates);
         }
-        let Some(route_name) = before.iter().chain(&new).map(|one| one.name.clone()).next() else {
+        let Some(route_name) = before
+            .iter()
+            .chain(&new)
+            .map(|route| route.name.clone())
+            .next()
+        else {
             return;
         };
         for name in candidates {
-            let Some(class) = self.classes.get_mut(&name) else {
+            let Some(group) = self.groups.get_mut(&name) else {
                 continue;
             };
-            let change = class.put_route(&route_name, new.as_ref());
-            if change.touched {
-                touch(class, touched);
+            let change = group.put_route(&route_name, new.as_ref());
+            if change.affected {
+                invalidate_group(group, affected);
             }
             for service in change.services {
-                let uses = class.uses(&service);
-                set_user(&mut self.users, &service, &name, uses);
+                let uses = group.uses(&service);
+                set_user(&mut self.groups_by_service, &service, &name, uses);
             }
         }
     }
@@ -220,20 +229,23 @@ impl MeshIndex {
         &mut self,
         name: &str,
         new: Option<Arc<IndexedExternalService>>,
-        touched: &mut AffectedProxies,
+        affected: &mut AffectedProxies,
     ) {
         let before = self.tables.externals.put(name, new.clone());
         if before == new {
             return;
         }
-        self.name_changes.add(NameChanges::all());
+        self.hostname_changes.add(HostnameChanges::all());
         for external in before.iter().chain(&new) {
             let (service, tables) = (&external.service, &self.tables);
-            // Its name stays as that of any service. What instances of the same name once spoke is not forgotten for that.
-            if !tables.externals.has(service) && !tables.departed.all().contains_key(service) {
-                self.departed(service, None);
+            // Its hostname lingers like that of any service. Do not overwrite a protocol recorded
+            // for mesh instances of the same service.
+            if !tables.externals.contains(service)
+                && !tables.last_protocols.all().contains_key(service)
+            {
+                self.record_removed_service(service, None);
             }
-            self.touch_users(service, touched);
+            self.invalidate_service_users(service, affected);
         }
     }
 
@@ -241,7 +253,7 @@ impl MeshIndex {
         &mut self,
         name: &str,
         new: Option<Arc<SecretData>>,
-        touched: &mut AffectedProxies,
+        affected: &mut AffectedProxies,
     ) {
         let secrets = &mut self.tables.secrets;
         let before = secrets.remove(name);
@@ -252,40 +264,40 @@ impl MeshIndex {
             return;
         }
         let settings = self.tables.settings.as_ref();
-        if settings.is_some_and(|settings| settings.signs_with(name)) {
-            // Who waits for a certificate of his own can have one now.
-            self.ca_changed(touched);
+        if settings.is_some_and(|settings| settings.is_ca_secret(name)) {
+            // Proxies that are waiting for a workload certificate can now get one.
+            self.ca_changed(affected);
         }
-        if self.tables.externals.use_secret(name) {
-            self.touch_clients(touched);
+        if self.tables.externals.uses_secret(name) {
+            self.invalidate_clients(affected);
         }
         let tables = &self.tables;
-        touch_where(
-            &mut self.classes,
-            |class| class.uses_secret(name, tables),
-            touched,
+        invalidate_groups(
+            &mut self.groups,
+            |group| group.uses_secret(name, tables),
+            affected,
         );
     }
 
-    fn put_settings(&mut self, new: Option<Arc<MeshSettings>>, touched: &mut AffectedProxies) {
+    fn put_settings(&mut self, new: Option<Arc<MeshSettings>>, affected: &mut AffectedProxies) {
         let before = std::mem::replace(&mut self.tables.settings, new);
         if before == self.tables.settings {
             return;
         }
-        self.touch_sidecars(touched);
-        touch_where(&mut self.classes, |_| true, touched);
+        self.invalidate_sidecars(affected);
+        invalidate_groups(&mut self.groups, |_| true, affected);
     }
 }
 
-/// A resource with its last good version, if there is one.
-fn versions<T>(
-    (resource, stand_in): (Option<&Resource>, Option<&Resource>),
+/// Decodes a resource and attaches its last known good version, if any.
+fn decode_with_fallback<T>(
+    (resource, last_known_good): (Option<&Resource>, Option<&Resource>),
     decode: fn(&Resource) -> Result<T, prost::DecodeError>,
-    set_stand_in: fn(&mut T, &Resource),
+    set_last_known_good: fn(&mut T, &Resource),
 ) -> (Option<T>, Decoded) {
     let (mut new, result) = split(resource.map(decode));
-    if let (Some(new), Some(stand_in)) = (&mut new, stand_in) {
-        set_stand_in(new, stand_in);
+    if let (Some(new), Some(last_known_good)) = (&mut new, last_known_good) {
+        set_last_known_good(new, last_known_good);
     }
     (new, result)
 }

@@ -1,4 +1,4 @@
-//! Proxies beside applications that may send to a service, and so hear of what becomes of it.
+//! Tracks which sidecars may send to a service, and must therefore be updated when it changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,53 +6,59 @@ use std::sync::Arc;
 use crate::index::mesh::members::set_user;
 use crate::model::SidecarProxy;
 
-/// Names of proxies beside applications, by what they may send to.
+/// Sidecar names, indexed by the services that they may send to.
 #[derive(Debug, Default)]
 pub(super) struct ServiceDependents {
-    /// By the services that outbounds name, or that may be reached by virtual addresses.
+    /// Sidecars by the services in their outbounds or `reachableServices`.
     by_service: BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
-    /// Proxies that may reach every service by a virtual address.
-    of_all: BTreeSet<Arc<str>>,
-    /// All beside which applications use virtual addresses.
-    named: BTreeSet<Arc<str>>,
+    /// Sidecars that may reach every service through a VIP.
+    unrestricted: BTreeSet<Arc<str>>,
+    /// All sidecars whose applications use VIPs.
+    vip_users: BTreeSet<Arc<str>>,
 }
 
 impl ServiceDependents {
-    /// A proxy has come, or goes as it is.
-    pub(super) fn put(&mut self, name: &Arc<str>, proxy: &SidecarProxy, there: bool) {
-        for (service, _) in proxy.named() {
-            set_user(&mut self.by_service, &Arc::from(service), name, there);
+    /// Adds a proxy, or removes it if `present` is false. Removal must pass the version that was
+    /// added.
+    pub(super) fn put(&mut self, name: &Arc<str>, proxy: &SidecarProxy, present: bool) {
+        for (service, _) in proxy.outbound_services() {
+            set_user(&mut self.by_service, &Arc::from(service), name, present);
         }
-        for service in proxy.reachable().into_iter().flatten() {
-            set_user(&mut self.by_service, &Arc::from(&**service), name, there);
+        for service in proxy.reachable_services().into_iter().flatten() {
+            set_user(&mut self.by_service, &Arc::from(&**service), name, present);
         }
-        set(&mut self.of_all, name, there && proxy.reachable().is_none());
-        set(&mut self.named, name, there && proxy.has_names());
+        set_membership(
+            &mut self.unrestricted,
+            name,
+            present && proxy.reachable_services().is_none(),
+        );
+        set_membership(&mut self.vip_users, name, present && proxy.uses_vips());
     }
 
-    /// Proxies that may reach every service by a virtual address.
-    pub(super) fn of_all(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.of_all.iter()
+    /// Returns the sidecars that may reach every service through a VIP.
+    pub(super) fn unrestricted(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.unrestricted.iter()
     }
 
-    /// Proxies that name a service; some are among those that may reach all.
-    pub(super) fn naming(&self, service: &str) -> impl Iterator<Item = &Arc<str>> {
+    /// Returns the sidecars that list `service` explicitly. May overlap with
+    /// [`Self::unrestricted`].
+    pub(super) fn explicit(&self, service: &str) -> impl Iterator<Item = &Arc<str>> {
         self.by_service.get(service).into_iter().flatten()
     }
 
-    /// Proxies that may send to a service; some more than once.
-    pub(super) fn of(&self, service: &str) -> impl Iterator<Item = &Arc<str>> {
-        self.naming(service).chain(&self.of_all)
+    /// Returns the sidecars that may send to `service`, possibly with duplicates.
+    pub(super) fn for_service(&self, service: &str) -> impl Iterator<Item = &Arc<str>> {
+        self.explicit(service).chain(&self.unrestricted)
     }
 
-    /// Whether any application uses virtual addresses.
-    pub(super) fn uses_names(&self) -> bool {
-        !self.named.is_empty()
+    /// Returns whether any application uses VIPs.
+    pub(super) fn uses_vips(&self) -> bool {
+        !self.vip_users.is_empty()
     }
 }
 
-fn set(names: &mut BTreeSet<Arc<str>>, name: &Arc<str>, there: bool) {
-    if there {
+fn set_membership(names: &mut BTreeSet<Arc<str>>, name: &Arc<str>, present: bool) {
+    if present {
         names.insert(name.clone());
     } else {
         names.remove(name);

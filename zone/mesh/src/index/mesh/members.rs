@@ -1,4 +1,4 @@
-//! Membership of gateway proxies in classes, and who is told when a class may see a difference.
+//! Maintains the membership of gateway groups, and invalidates their members when a group changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,135 +7,139 @@ use crate::index::AffectedProxies;
 use crate::index::group::GatewayGroup;
 use crate::index::mesh::MeshIndex;
 use crate::index::port_conflicts::GatewayAddressChange;
-use crate::model::{GatewayProxy, address_of};
+use crate::model::{GatewayProxy, parse_ip};
 
 impl MeshIndex {
-    pub(in crate::index) fn touch_users(&mut self, service: &str, touched: &mut AffectedProxies) {
-        for user in self.users.get(service).into_iter().flatten() {
-            if let Some(class) = self.classes.get_mut(user) {
-                touch(class, touched);
+    pub(in crate::index) fn invalidate_service_users(
+        &mut self,
+        service: &str,
+        affected: &mut AffectedProxies,
+    ) {
+        for user in self.groups_by_service.get(service).into_iter().flatten() {
+            if let Some(group) = self.groups.get_mut(user) {
+                invalidate_group(group, affected);
             }
         }
-        self.touch_clients_for(service, touched);
+        self.invalidate_service_clients(service, affected);
     }
 
-    pub(in crate::index) fn touch_sidecars(&self, touched: &mut AffectedProxies) {
+    pub(in crate::index) fn invalidate_sidecars(&self, affected: &mut AffectedProxies) {
         let sidecars = self.tables.dataplanes.sidecars();
-        touched
+        affected
             .sidecars
             .extend(sidecars.map(|(name, _)| self.id(name)));
     }
 
-    pub(super) fn join(
+    pub(super) fn join_group(
         &mut self,
         name: &Arc<str>,
         proxy: Arc<GatewayProxy>,
-        touched: &mut AffectedProxies,
+        affected: &mut AffectedProxies,
     ) {
-        touched.changed(proxy.id.clone());
-        let class_name = GatewayGroup::name_of(&proxy);
-        if !self.classes.contains_key(&class_name) {
-            let mut class = GatewayGroup::new(&proxy);
+        affected.mark_changed(proxy.id.clone());
+        let group_name = GatewayGroup::name_for(&proxy);
+        if !self.groups.contains_key(&group_name) {
+            let mut group = GatewayGroup::new(&proxy);
             let gateway = self.tables.gateways.select(&proxy.tags).cloned();
-            class.bind(gateway, &self.tables.routes, &self.tables.policies);
-            self.link(&class_name, &class);
-            self.classes.insert(class_name.clone(), class);
+            group.bind(gateway, &self.tables.routes, &self.tables.policies);
+            self.link(&group_name, &group);
+            self.groups.insert(group_name.clone(), group);
         }
-        if let Some(class) = self.classes.get_mut(&class_name) {
-            let new_place = class.add(name.clone(), proxy.clone());
-            if class.is_first(name) {
-                self.overshadowed.take();
+        if let Some(group) = self.groups.get_mut(&group_name) {
+            let is_new_address = group.add(name.clone(), proxy.clone());
+            if group.is_first(name) {
+                self.shadowed.take();
             }
-            self.open_changes += u64::from(class.crosses_meshes());
-            if new_place && self.tables.leads_to(&proxy) {
-                touch(class, touched);
+            self.cross_mesh_version += u64::from(group.is_cross_mesh());
+            if is_new_address && self.tables.may_target(&proxy) {
+                invalidate_group(group, affected);
             }
         }
-        self.note_move(&proxy, &class_name, true);
-        self.proxies.insert(name.clone(), (proxy, class_name));
+        self.record_address_change(&proxy, &group_name, true);
+        self.proxies.insert(name.clone(), (proxy, group_name));
     }
 
-    pub(super) fn leave(&mut self, name: &Arc<str>, touched: &mut AffectedProxies) {
-        let Some((proxy, class_name)) = self.proxies.remove(name) else {
+    pub(super) fn leave_group(&mut self, name: &Arc<str>, affected: &mut AffectedProxies) {
+        let Some((proxy, group_name)) = self.proxies.remove(name) else {
             return;
         };
-        self.note_move(&proxy, &class_name, false);
-        let emptied = self.classes.get_mut(&class_name).is_some_and(|class| {
-            self.open_changes += u64::from(class.crosses_meshes());
-            if class.is_first(name) {
-                self.overshadowed.take();
+        self.record_address_change(&proxy, &group_name, false);
+        let emptied = self.groups.get_mut(&group_name).is_some_and(|group| {
+            self.cross_mesh_version += u64::from(group.is_cross_mesh());
+            if group.is_first(name) {
+                self.shadowed.take();
             }
-            if class.remove(name) && self.tables.leads_to(&proxy) {
-                touch(class, touched);
+            if group.remove(name) && self.tables.may_target(&proxy) {
+                invalidate_group(group, affected);
             }
-            class.is_empty()
+            group.is_empty()
         });
-        if emptied && let Some(class) = self.classes.remove(&class_name) {
-            self.unlink(&class_name, &class);
+        if emptied && let Some(group) = self.groups.remove(&group_name) {
+            self.unlink(&group_name, &group);
         }
     }
 
-    fn note_move(&mut self, proxy: &GatewayProxy, class: &Arc<str>, came: bool) {
-        if let Some(address) = address_of(&proxy.address) {
-            let class = class.clone();
-            self.moves.push(GatewayAddressChange {
+    fn record_address_change(&mut self, proxy: &GatewayProxy, group: &Arc<str>, added: bool) {
+        if let Some(address) = parse_ip(&proxy.address) {
+            let group = group.clone();
+            self.address_changes.push(GatewayAddressChange {
                 address,
-                class,
-                came,
+                group,
+                added,
             });
         }
     }
 
-    pub(super) fn link(&mut self, name: &Arc<str>, class: &GatewayGroup) {
-        self.by_proxy_tags.insert(name, [&**class.tags()]);
-        self.by_listener_tags.insert(name, class.listener_tags());
-        for service in class.services() {
-            set_user(&mut self.users, service, name, true);
+    pub(super) fn link(&mut self, name: &Arc<str>, group: &GatewayGroup) {
+        self.by_proxy_tags.insert(name, [&**group.tags()]);
+        self.by_listener_tags.insert(name, group.listener_tags());
+        for service in group.services() {
+            set_user(&mut self.groups_by_service, service, name, true);
         }
     }
 
-    pub(super) fn unlink(&mut self, name: &Arc<str>, class: &GatewayGroup) {
-        self.by_proxy_tags.remove(name, [&**class.tags()]);
-        self.by_listener_tags.remove(name, class.listener_tags());
-        for service in class.services() {
-            set_user(&mut self.users, service, name, false);
+    pub(super) fn unlink(&mut self, name: &Arc<str>, group: &GatewayGroup) {
+        self.by_proxy_tags.remove(name, [&**group.tags()]);
+        self.by_listener_tags.remove(name, group.listener_tags());
+        for service in group.services() {
+            set_user(&mut self.groups_by_service, service, name, false);
         }
     }
 }
 
-/// The members of a class may see a difference.
-pub(super) fn touch(class: &mut GatewayGroup, touched: &mut AffectedProxies) {
-    class.stale();
-    for proxy in class.members() {
-        touched.changed(proxy.id.clone());
+/// Drops the group's cached view and marks its members as affected.
+pub(super) fn invalidate_group(group: &mut GatewayGroup, affected: &mut AffectedProxies) {
+    group.invalidate_view();
+    for proxy in group.members() {
+        affected.mark_changed(proxy.id.clone());
     }
 }
 
-/// The members of these classes may see a difference.
-pub(super) fn touch_where(
-    classes: &mut BTreeMap<Arc<str>, GatewayGroup>,
-    concerned: impl Fn(&GatewayGroup) -> bool,
-    touched: &mut AffectedProxies,
+/// Invalidates the groups that match `predicate`.
+pub(super) fn invalidate_groups(
+    groups: &mut BTreeMap<Arc<str>, GatewayGroup>,
+    predicate: impl Fn(&GatewayGroup) -> bool,
+    affected: &mut AffectedProxies,
 ) {
-    for class in classes.values_mut().filter(|class| concerned(class)) {
-        touch(class, touched);
+    for group in groups.values_mut().filter(|group| predicate(group)) {
+        invalidate_group(group, affected);
     }
 }
 
 pub(super) fn set_user(
     users: &mut BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
     service: &Arc<str>,
-    class: &Arc<str>,
+    group: &Arc<str>,
     uses: bool,
 ) {
     if uses {
         users
             .entry(service.clone())
             .or_default()
-            .insert(class.clone());
-    } else if let Some(classes) = users.get_mut(service) {
-        classes.remove(class);
-        if classes.is_empty() {
+            .insert(group.clone());
+    } else if let Some(groups) = users.get_mut(service) {
+        groups.remove(group);
+        if groups.is_empty() {
             users.remove(service);
         }
     }

@@ -1,4 +1,5 @@
-//! Proxies beside applications as clients: what their outbounds lead to, and who is told when that changes.
+//! Builds the outbound view of sidecars, and invalidates the sidecars that are affected when
+//! upstreams change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,108 +18,120 @@ use crate::model::{
 };
 use crate::view::{CrossMeshGateways, OutboundView, UpstreamView, VipOutbounds};
 
-/// The endpoints of a mesh's gateways of one service that are open to all meshes; none when there is no such mesh.
-pub(in crate::index) type OpenGateways<'a> = dyn Fn(&str, &str) -> Option<Service> + 'a;
+/// Looks up the endpoints of cross-mesh gateways by mesh and service. Returns `None` if the mesh
+/// does not exist.
+pub(in crate::index) type CrossMeshLookup<'a> = dyn Fn(&str, &str) -> Option<Service> + 'a;
 
 impl MeshIndex {
-    /// View of a proxy as a client: all that its outbounds depend on; none when it has neither outbounds nor virtual addresses.
-    pub(super) fn client(
+    /// Returns everything that the proxy's outbounds depend on, or `None` if it has no outbounds
+    /// and uses no VIPs.
+    pub(super) fn outbound_view(
         &self,
         proxy: &SidecarProxy,
-        around: &CrossMeshContext,
-        open_gateways: &OpenGateways<'_>,
+        context: &CrossMeshContext,
+        cross_mesh_gateways: &CrossMeshLookup<'_>,
         names: Option<&AllocatedHostnames>,
     ) -> Option<OutboundView> {
-        if proxy.outbounds().is_empty() && !proxy.has_names() {
+        if proxy.outbounds().is_empty() && !proxy.uses_vips() {
             return None;
         }
-        let known = names.filter(|_| proxy.has_names());
-        let names = known.map_or_else(OrdMap::new, |known| known.reachable(proxy));
-        let elsewhere = known.into_iter().flat_map(AllocatedHostnames::crossing);
-        let elsewhere = elsewhere.filter_map(|name| names.get(name));
-        let elsewhere = elsewhere.flat_map(|one| one.leads());
-        let named = proxy.named().chain(elsewhere);
-        let crossing = named.filter_map(|(service, mesh)| Some((service, mesh?)));
-        let crossing: BTreeSet<_> = crossing.collect();
-        let reach = self.reach(proxy, &names, around);
+        let allocated = names.filter(|_| proxy.uses_vips());
+        let names = allocated.map_or_else(OrdMap::new, |allocated| allocated.reachable(proxy));
+        let cross_mesh_targets = allocated
+            .into_iter()
+            .flat_map(AllocatedHostnames::cross_mesh);
+        let cross_mesh_targets = cross_mesh_targets.filter_map(|name| names.get(name));
+        let cross_mesh_targets = cross_mesh_targets.flat_map(|outbound| outbound.target_services());
+        let destinations = proxy.outbound_services().chain(cross_mesh_targets);
+        let cross_mesh = destinations.filter_map(|(service, mesh)| Some((service, mesh?)));
+        let cross_mesh: BTreeSet<_> = cross_mesh.collect();
+        let upstreams = self.upstreams(proxy, &names, context);
         Some(OutboundView {
-            across: across(&crossing, &reach, around, open_gateways),
-            names: names.clone(),
-            reach,
+            cross_mesh: cross_mesh_upstreams(&cross_mesh, &upstreams, context, cross_mesh_gateways),
+            hostnames: names.clone(),
+            upstreams,
             policies: self.tables.policies.clone(),
         })
     }
 
-    /// Reach of a proxy within this mesh: all that is behind the services that it may send to.
-    fn reach(
+    /// Returns the upstreams of all services in this mesh that the proxy may send to.
+    fn upstreams(
         &self,
         proxy: &SidecarProxy,
         names: &VipOutbounds,
-        around: &CrossMeshContext,
+        context: &CrossMeshContext,
     ) -> UpstreamView {
         let tag_sets = proxy.tag_sets();
-        let place = (proxy.home(), proxy.is_ipv6());
-        let many = 2 * proxy.outbounds().len() >= self.tables.services.settled().len();
-        if many || proxy.reachable().is_none() {
-            return self.tables.reach_all(&tag_sets, place, around);
+        let local = (proxy.local_addresses(), proxy.is_ipv6());
+        let uses_most_services =
+            2 * proxy.outbounds().len() >= self.tables.services.snapshot().len();
+        if uses_most_services || proxy.reachable_services().is_none() {
+            return self.tables.all_upstreams(&tag_sets, local, context);
         }
-        let by_name = names.values().flat_map(|one| one.leads());
-        let own = proxy.named().chain(by_name);
-        let own = own.filter(|(_, mesh)| mesh.is_none());
-        let own = own.map(|(service, _)| Arc::from(service));
-        let services: BTreeSet<Arc<str>> = own.chain(self.routed_to()).collect();
+        let by_name = names
+            .values()
+            .flat_map(|outbound| outbound.target_services());
+        let destinations = proxy.outbound_services().chain(by_name);
+        let destinations = destinations.filter(|(_, mesh)| mesh.is_none());
+        let destinations = destinations.map(|(service, _)| Arc::from(service));
+        let services: BTreeSet<Arc<str>> = destinations.chain(self.routed_services()).collect();
         let externals = &self.tables.externals;
-        let wanted = ReferencedNames {
+        let referenced = ReferencedNames {
             services: services.iter(),
             secrets: services
                 .iter()
                 .flat_map(|service| externals.secrets(service).cloned())
                 .collect(),
         };
-        self.tables.reach(wanted, &tag_sets, place, around)
+        self.tables.upstreams(referenced, &tag_sets, local, context)
     }
 
-    /// Tags of the destinations of all TrafficRoutes.
-    pub(in crate::index) fn split_to(&self) -> impl Iterator<Item = &Tags> {
-        let routes = self.tables.policies.of::<TrafficRoute>();
+    /// Returns the destination tags of all TrafficRoutes.
+    pub(in crate::index) fn route_destinations(&self) -> impl Iterator<Item = &Tags> {
+        let routes = self.tables.policies.of_kind::<TrafficRoute>();
         let confs = routes.filter_map(|route| route.spec.conf.as_ref());
         confs.flat_map(|conf| {
             let rules = conf.http.iter();
             let rules = rules.map(|rule| (&rule.split, &rule.destination));
             rules
                 .chain([(&conf.split, &conf.destination)])
-                .flat_map(|(split, one)| split.iter().map(|one| &one.destination).chain([one]))
+                .flat_map(|(split, destination)| {
+                    split
+                        .iter()
+                        .map(|destination| &destination.destination)
+                        .chain([destination])
+                })
         })
     }
 
-    /// Services that TrafficRoutes lead to, some more than once.
-    fn routed_to(&self) -> impl Iterator<Item = Arc<str>> {
-        let destinations = self.split_to();
+    /// Returns the services that TrafficRoutes route to, possibly with duplicates.
+    fn routed_services(&self) -> impl Iterator<Item = Arc<str>> {
+        let destinations = self.route_destinations();
         let services = destinations.filter_map(|destination| destination.get(SERVICE));
         services
             .filter(|service| *service != ANY)
             .map(|service| Arc::from(service.as_str()))
     }
 
-    /// Services of this mesh's gateways that are open to all meshes.
-    pub(in crate::index) fn open_services(&self) -> impl Iterator<Item = &str> {
-        let open = self.classes.values().filter(|class| class.crosses_meshes());
-        open.filter_map(|class| class.tags().get(SERVICE).map(String::as_str))
+    /// Returns the services of this mesh's cross-mesh gateways.
+    pub(in crate::index) fn cross_mesh_services(&self) -> impl Iterator<Item = &str> {
+        let cross_mesh = self.groups.values().filter(|group| group.is_cross_mesh());
+        cross_mesh.filter_map(|group| group.tags().get(SERVICE).map(String::as_str))
     }
 
-    /// The endpoints of this mesh's gateways of a service that are open to all meshes (mesh-traffic §5.3).
-    pub(in crate::index) fn open_gateways(&self, service: &str) -> Service {
-        let (classes, lost) = (self.classes.values(), &self.lost);
-        let of_service = classes.filter(|class| {
-            let own = class.tags().get(SERVICE);
-            own.is_some_and(|own| own == service)
+    /// Returns the endpoints of this mesh's cross-mesh gateways for `service` (mesh-traffic §5.3).
+    pub(in crate::index) fn cross_mesh_gateways(&self, service: &str) -> Service {
+        let (groups, disconnected) = (self.groups.values(), &self.disconnected);
+        let service_groups = groups.filter(|group| {
+            let group_service = group.tags().get(SERVICE);
+            group_service.is_some_and(|group_service| group_service == service)
         });
-        let mut endpoints: Vec<_> = of_service
-            .flat_map(|class| {
-                class.open_listeners().flat_map(|(port, tags)| {
-                    let members = class.members();
-                    let here = members.filter(|proxy| !lost.contains(&*proxy.id.name));
-                    here.map(move |proxy| {
+        let mut endpoints: Vec<_> = service_groups
+            .flat_map(|group| {
+                group.cross_mesh_listeners().flat_map(|(port, tags)| {
+                    let members = group.members();
+                    let connected = members.filter(|proxy| !disconnected.contains(&*proxy.id.name));
+                    connected.map(move |proxy| {
                         Arc::new(Endpoint {
                             address: proxy.address.clone(),
                             port,
@@ -132,37 +145,45 @@ impl MeshIndex {
         endpoints.sort();
         Service {
             name: Arc::from(service),
-            inbounds: endpoints.len(),
+            inbound_count: endpoints.len(),
             endpoints,
             protocol: None,
         }
     }
 
-    /// Clients whose outbounds lead to gateways of this mesh.
-    pub(in crate::index) fn touch_clients_of(&self, mesh: &str, touched: &mut AffectedProxies) {
+    /// Invalidates the clients that may send to the gateways of `mesh`.
+    pub(in crate::index) fn invalidate_cross_mesh_clients(
+        &self,
+        mesh: &str,
+        affected: &mut AffectedProxies,
+    ) {
         let clients = self.clients().filter(|(id, client)| {
-            client.has_names || {
+            client.uses_vips || {
                 let client = client.unpack(id.clone());
-                let mut named = client.named();
-                named.any(|(_, other)| other == Some(mesh))
+                let mut destinations = client.outbound_services();
+                destinations.any(|(_, other)| other == Some(mesh))
             }
         });
-        touched.sidecars.extend(clients.map(|(id, _)| id));
+        affected.sidecars.extend(clients.map(|(id, _)| id));
     }
 
-    /// All clients.
-    pub(in crate::index) fn touch_clients(&self, touched: &mut AffectedProxies) {
-        touched.sidecars.extend(self.clients().map(|(id, _)| id));
+    /// Invalidates all clients.
+    pub(in crate::index) fn invalidate_clients(&self, affected: &mut AffectedProxies) {
+        affected.sidecars.extend(self.clients().map(|(id, _)| id));
     }
 
-    /// Clients that a service's endpoints are of interest to. A TrafficRoute may lead any of them to what it names.
-    pub(super) fn touch_clients_for(&self, service: &str, touched: &mut AffectedProxies) {
-        if self.routed_to().any(|routed| *routed == *service) {
-            self.touch_clients(touched);
+    /// Invalidates the clients that may send to `service`. If a TrafficRoute routes to it, that can
+    /// be any client.
+    pub(super) fn invalidate_service_clients(&self, service: &str, affected: &mut AffectedProxies) {
+        if self.routed_services().any(|routed| *routed == *service) {
+            self.invalidate_clients(affected);
             return;
         }
-        let clients = self.audience.of(service).map(|name| self.id(name));
-        touched.sidecars.extend(clients);
+        let clients = self
+            .dependents
+            .for_service(service)
+            .map(|name| self.id(name));
+        affected.sidecars.extend(clients);
     }
 
     fn clients(&self) -> impl Iterator<Item = (ProxyId, &PackedSidecar)> {
@@ -172,44 +193,49 @@ impl MeshIndex {
     }
 }
 
-/// Gateways that a client names in other meshes, by mesh.
-fn across(
-    named: &BTreeSet<(&str, &str)>,
-    own: &UpstreamView,
-    around: &CrossMeshContext,
-    open_gateways: &OpenGateways<'_>,
+/// Returns the cross-mesh gateways that a client references, by mesh.
+fn cross_mesh_upstreams(
+    destinations: &BTreeSet<(&str, &str)>,
+    base: &UpstreamView,
+    context: &CrossMeshContext,
+    cross_mesh_gateways: &CrossMeshLookup<'_>,
 ) -> BTreeMap<Arc<str>, CrossMeshGateways> {
-    let mut found: BTreeMap<Arc<str>, CrossMeshGateways> = BTreeMap::new();
-    for &(service, mesh) in named {
-        let across = found
-            .entry(Arc::from(mesh))
-            .or_insert_with_key(|mesh| CrossMeshGateways {
-                reach: UpstreamView {
-                    mesh: Arc::new(MeshSettings {
-                        name: mesh.clone(),
-                        spec: own.mesh.spec.clone(),
-                    }),
-                    services: OrdMap::new(),
-                    departed: OrdMap::new(),
-                    externals: BTreeMap::new(),
-                    elsewhere: OrdMap::new(),
-                    secrets: BTreeMap::new(),
-                    ..own.clone()
-                },
-                ca: around.cas.get(&**mesh).cloned(),
-            });
+    let mut by_mesh: BTreeMap<Arc<str>, CrossMeshGateways> = BTreeMap::new();
+    for &(service, mesh) in destinations {
+        let gateways =
+            by_mesh
+                .entry(Arc::from(mesh))
+                .or_insert_with_key(|mesh| CrossMeshGateways {
+                    upstreams: UpstreamView {
+                        mesh: Arc::new(MeshSettings {
+                            name: mesh.clone(),
+                            spec: base.mesh.spec.clone(),
+                        }),
+                        services: OrdMap::new(),
+                        last_protocols: OrdMap::new(),
+                        externals: BTreeMap::new(),
+                        remote_services: OrdMap::new(),
+                        secrets: BTreeMap::new(),
+                        ..base.clone()
+                    },
+                    ca: context.cas.get(&**mesh).cloned(),
+                });
         let name: Arc<str> = Arc::from(service);
-        let reach = &mut across.reach;
-        let here = open_gateways(mesh, service).map(Arc::new);
-        reach.services.extend(here.map(|here| (name.clone(), here)));
-        let open = around.elsewhere(mesh, service).and_then(|all| {
+        let upstreams = &mut gateways.upstreams;
+        let local = cross_mesh_gateways(mesh, service).map(Arc::new);
+        upstreams
+            .services
+            .extend(local.map(|local| (name.clone(), local)));
+        let cross_mesh = context.remote_service(mesh, service).and_then(|all| {
             let remotes = all.remotes.iter();
-            // Others of the service are for their own mesh alone.
-            let open = remotes.filter(|remote| remote.tags.contains_key(tags::MESH));
-            let remotes: Vec<_> = open.cloned().collect();
+            // The service's other endpoints serve only their own mesh.
+            let cross_mesh = remotes.filter(|remote| remote.tags.contains_key(tags::MESH));
+            let remotes: Vec<_> = cross_mesh.cloned().collect();
             (!remotes.is_empty()).then(|| Arc::new(RemoteService { remotes }))
         });
-        reach.elsewhere.extend(open.map(|open| (name, open)));
+        upstreams
+            .remote_services
+            .extend(cross_mesh.map(|cross_mesh| (name, cross_mesh)));
     }
-    found
+    by_mesh
 }

@@ -1,23 +1,24 @@
-//! Effects of a changed policy: whoever has what its kind governs, and is selected before or after, may see a difference.
+//! Applies policy changes. A proxy is affected if the policy's kind applies to it and the old or
+//! new version selects it.
 
 use torii_resource::kinds::VirtualOutbound;
 use torii_resource::policy::AttachmentPoint;
 use torii_resource::{Resource, registry};
 
 use crate::index::group::GatewayGroup;
-use crate::index::hostnames::NameChanges;
-use crate::index::mesh::members::{touch, touch_where};
-use crate::index::mesh::{Decoded, MeshIndex, is};
+use crate::index::hostnames::HostnameChanges;
+use crate::index::mesh::members::{invalidate_group, invalidate_groups};
+use crate::index::mesh::{Decoded, MeshIndex, is_kind};
 use crate::index::{AffectedProxies, split};
 
 impl MeshIndex {
-    /// Applies one change of a policy; none for other kinds.
+    /// Applies one policy change, or returns `None` if `kind` is not a policy kind.
     pub(super) fn apply_policy(
         &mut self,
         kind: &str,
         name: &str,
         resource: Option<&Resource>,
-        touched: &mut AffectedProxies,
+        affected: &mut AffectedProxies,
     ) -> Option<Decoded> {
         let entry = registry::by_name(kind)?;
         let policy = entry.policy?;
@@ -26,30 +27,31 @@ impl MeshIndex {
         let Some(changed) = self.tables.policies.put(kind, name, new) else {
             return Some(result);
         };
-        if is::<VirtualOutbound>(kind) {
-            self.name_changes.add(NameChanges::all());
+        if is_kind::<VirtualOutbound>(kind) {
+            self.hostname_changes.add(HostnameChanges::all());
         }
-        for side in policy.governs {
-            match side {
+        for point in policy.attachment_points {
+            match point {
                 AttachmentPoint::Listener => {
-                    for class in self.classes.values_mut() {
-                        if class.put_policy(kind, &changed, &self.tables.policies) {
-                            touch(class, touched);
+                    for group in self.groups.values_mut() {
+                        if group.put_policy(kind, &changed, &self.tables.policies) {
+                            invalidate_group(group, affected);
                         }
                     }
                 }
                 AttachmentPoint::Gateway => {
-                    let concerned = |class: &GatewayGroup| changed.selects(class.tags());
-                    touch_where(&mut self.classes, concerned, touched);
+                    let is_affected = |group: &GatewayGroup| changed.selects(group.tags());
+                    invalidate_groups(&mut self.groups, is_affected, affected);
                 }
-                AttachmentPoint::Sidecar => self.touch_sidecars(touched),
-                AttachmentPoint::Client => self.touch_clients(touched),
+                AttachmentPoint::Sidecar => self.invalidate_sidecars(affected),
+                AttachmentPoint::Client => self.invalidate_clients(affected),
                 AttachmentPoint::External => {
-                    self.touch_clients(touched);
+                    self.invalidate_clients(affected);
                     let externals = &self.tables.externals;
-                    let concerned =
-                        |class: &GatewayGroup| class.services().any(|name| externals.has(name));
-                    touch_where(&mut self.classes, concerned, touched);
+                    let is_affected = |group: &GatewayGroup| {
+                        group.services().any(|name| externals.contains(name))
+                    };
+                    invalidate_groups(&mut self.groups, is_affected, affected);
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! MeshGateways that select proxies and are not served by them, because another one is.
+//! Finds MeshGateways that select a proxy but lose to another MeshGateway.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,39 +6,42 @@ use crate::index::ShadowedGateway;
 use crate::index::mesh::MeshIndex;
 
 impl MeshIndex {
-    /// MeshGateways that lost a proxy by age or name alone, and those that no proxy of the zone uses though some have their
-    /// tags; in order of name.
-    pub(in crate::index) fn overshadowed(&self) -> &[ShadowedGateway] {
-        self.overshadowed.get_or_init(|| self.find_overshadowed())
+    /// Returns, sorted by name, the MeshGateways that lost a proxy only by creation time or name,
+    /// and those that select proxies in this zone but are used by none.
+    pub(in crate::index) fn shadowed_gateways(&self) -> &[ShadowedGateway] {
+        self.shadowed.get_or_init(|| self.find_shadowed())
     }
 
-    fn find_overshadowed(&self) -> Vec<ShadowedGateway> {
+    fn find_shadowed(&self) -> Vec<ShadowedGateway> {
         let mut used = BTreeSet::new();
-        let mut lost: BTreeMap<_, ShadowedGateway> = BTreeMap::new();
-        for class in self.classes.values() {
-            let Some(winner) = class.gateway() else {
+        let mut shadowed: BTreeMap<_, ShadowedGateway> = BTreeMap::new();
+        for group in self.groups.values() {
+            let Some(winner) = group.gateway() else {
                 continue;
             };
             used.insert(&winner.key);
-            let Some(proxy) = class.members().next() else {
+            let Some(proxy) = group.members().next() else {
                 continue;
             };
-            for (loser, by_chance) in self.tables.gateways.overshadowed(class.tags(), winner) {
-                let found = lost.entry(&loser.key).or_insert_with(|| ShadowedGateway {
-                    gateway: loser.key.clone(),
-                    by: winner.key.clone(),
-                    proxy: proxy.id.clone(),
-                    by_chance,
-                });
-                if by_chance && !found.by_chance {
-                    found.by = winner.key.clone();
-                    found.proxy = proxy.id.clone();
-                    found.by_chance = true;
+            for (loser, is_tie) in self.tables.gateways.shadowed(group.tags(), winner) {
+                let entry = shadowed
+                    .entry(&loser.key)
+                    .or_insert_with(|| ShadowedGateway {
+                        gateway: loser.key.clone(),
+                        by: winner.key.clone(),
+                        proxy: proxy.id.clone(),
+                        is_tie,
+                    });
+                if is_tie && !entry.is_tie {
+                    entry.by = winner.key.clone();
+                    entry.proxy = proxy.id.clone();
+                    entry.is_tie = true;
                 }
             }
         }
-        lost.into_values()
-            .filter(|found| found.by_chance || !used.contains(&found.gateway))
+        shadowed
+            .into_values()
+            .filter(|entry| entry.is_tie || !used.contains(&entry.gateway))
             .collect()
     }
 }

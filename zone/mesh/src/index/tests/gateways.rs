@@ -1,99 +1,104 @@
-//! MeshGateways that take proxies from each other.
+//! Tests MeshGateway selection, shadowing and port conflicts.
 
-use super::around::resource;
+use super::dependencies::resource;
 use super::{delete, id, mesh_gateway, only, proxy, put, two_gateways, view};
 use crate::ProxyId;
 use crate::index::Index;
 
 #[test]
-fn a_newer_mesh_gateway_takes_over_and_gives_back() {
+fn newer_mesh_gateway_wins_until_deleted() {
     let mut index = two_gateways();
     let newer = mesh_gateway("newer", "a", 2);
     assert_eq!(put(&mut index, newer.clone()), only(&["a"]));
     assert_eq!(
-        view(&index, "a").shape.gateway.as_ref().unwrap().key.name,
+        view(&index, "a").group.gateway.as_ref().unwrap().key.name,
         "newer"
     );
     assert!(put(&mut index, mesh_gateway("older", "a", 0)).is_empty());
     assert_eq!(delete(&mut index, &newer), only(&["a"]));
     assert_eq!(
-        view(&index, "a").shape.gateway.as_ref().unwrap().key.name,
+        view(&index, "a").group.gateway.as_ref().unwrap().key.name,
         "mg-a"
     );
 }
 
 #[test]
-fn a_mesh_gateway_that_another_one_takes_the_proxies_from_is_known() {
-    let overshadowed = |index: &Index| -> Vec<_> {
-        let words = index.overshadowed().map(|one| {
-            let how = if one.by_chance { "chance" } else { "rank" };
-            format!("{} by {}, {how}", one.gateway.name, one.by.name)
+fn shadowed_mesh_gateway_is_reported() {
+    let shadowed = |index: &Index| -> Vec<_> {
+        let lines = index.shadowed_gateways().map(|entry| {
+            let how = if entry.is_tie { "tie" } else { "rank" };
+            format!("{} by {}, {how}", entry.gateway.name, entry.by.name)
         });
-        words.collect()
+        lines.collect()
     };
     let mut index = two_gateways();
-    assert!(overshadowed(&index).is_empty());
+    assert!(shadowed(&index).is_empty());
     let newer = mesh_gateway("newer", "a", 2);
     put(&mut index, newer.clone());
-    assert_eq!(overshadowed(&index), ["mg-a by newer, chance"]);
+    assert_eq!(shadowed(&index), ["mg-a by newer, tie"]);
     delete(&mut index, &newer);
-    assert!(overshadowed(&index).is_empty());
+    assert!(shadowed(&index).is_empty());
 
-    // One that selects everything loses to more specific ones, as it is meant to, as long as anybody uses it.
+    // A wildcard gateway is expected to lose to more specific ones, so it is reported only while no
+    // proxy uses it.
     let general = mesh_gateway("general", "*", 3);
     put(&mut index, general.clone());
-    assert_eq!(overshadowed(&index), ["general by mg-a, rank"]);
+    assert_eq!(shadowed(&index), ["general by mg-a, rank"]);
     put(&mut index, proxy("c", "c"));
-    assert!(overshadowed(&index).is_empty());
-    // The loser goes, which changes nothing for any proxy.
+    assert!(shadowed(&index).is_empty());
+    // Deleting the shadowed gateway affects no proxy.
     delete(&mut index, &proxy("c", "c"));
-    assert_eq!(overshadowed(&index), ["general by mg-a, rank"]);
+    assert_eq!(shadowed(&index), ["general by mg-a, rank"]);
     assert!(delete(&mut index, &general).is_empty());
-    assert!(overshadowed(&index).is_empty());
+    assert!(shadowed(&index).is_empty());
 }
 
 #[test]
-fn gateways_of_two_sorts_with_one_port_of_an_address_are_known() {
+fn port_conflict_between_mesh_gateways_is_reported() {
     let mut index = two_gateways();
-    let contested = |index: &Index, away: &str| -> Vec<_> {
-        let found = index.contested(|id| id.name != away);
-        let words = found.iter().map(|one| {
-            let sides = one.sides.each_ref();
-            let [one_side, other] =
+    let conflicts = |index: &Index, disconnected: &str| -> Vec<_> {
+        let found = index.port_conflicts(|id| id.name != disconnected);
+        let lines = found.iter().map(|entry| {
+            let sides = entry.proxies.each_ref();
+            let [first, other] =
                 sides.map(|(proxy, gateway)| format!("{} {}", proxy.name, gateway.name));
-            format!("{}:{}: {one_side}, {other}", one.address, one.port)
+            format!("{}:{}: {first}, {other}", entry.address, entry.port)
         });
-        words.collect()
+        lines.collect()
     };
-    let port = view(&index, "a").shape.listeners[0].spec.port;
+    let port = view(&index, "a").group.listeners[0].spec.port;
     let both = format!("127.0.0.1:{port}: a mg-a, b mg-b");
-    assert_eq!(contested(&index, ""), [both.as_str()]);
-    assert!(contested(&index, "b").is_empty(), "it is not there");
-    // One more of the same sort shares the visitors out, and serves them all.
+    assert_eq!(conflicts(&index, ""), [both.as_str()]);
+    assert!(
+        conflicts(&index, "b").is_empty(),
+        "a disconnected proxy does not conflict"
+    );
+    // Another proxy of the same MeshGateway shares the port and serves the same routes, so it adds
+    // no conflict.
     put(&mut index, proxy("a2", "a"));
-    assert_eq!(contested(&index, ""), [both.as_str()]);
+    assert_eq!(conflicts(&index, ""), [both.as_str()]);
     delete(&mut index, &proxy("a", "a"));
-    let left = both.replace("a mg-a", "a2 mg-a");
-    assert_eq!(contested(&index, ""), [left.as_str()]);
+    let remaining = both.replace("a mg-a", "a2 mg-a");
+    assert_eq!(conflicts(&index, ""), [remaining.as_str()]);
     delete(&mut index, &proxy("b", "b"));
-    assert!(contested(&index, "").is_empty());
+    assert!(conflicts(&index, "").is_empty());
 }
 
 #[test]
-fn a_mesh_gateway_that_is_made_anew_touches_its_proxies() {
+fn recreated_mesh_gateway_affects_its_proxies() {
     let mut index = two_gateways();
     assert_eq!(
         delete(&mut index, &mesh_gateway("mg-a", "a", 1)),
         only(&["a"])
     );
-    assert!(view(&index, "a").shape.listeners.is_empty());
+    assert!(view(&index, "a").group.listeners.is_empty());
     assert_eq!(put(&mut index, mesh_gateway("mg-a", "a", 5)), only(&["a"]));
-    assert_eq!(view(&index, "a").shape.listeners[0].routes.len(), 1);
+    assert_eq!(view(&index, "a").group.listeners[0].routes.len(), 1);
 }
 
-/// Applications get nothing either: their inbounds are out of use then.
+/// Disconnected applications get no traffic either, because their inbounds are marked as not ready.
 #[test]
-fn a_gateway_that_is_open_to_all_meshes_gets_nothing_while_it_is_lost() {
+fn disconnected_cross_mesh_gateway_is_removed_from_endpoints() {
     let mut index = Index::new("east");
     for document in [
         "{type: MeshGateway, mesh: beta, name: g, selectors: [{match: {kuma.io/service: g}}], conf: {listeners: [{port: 9080, protocol: \
@@ -106,18 +111,28 @@ fn a_gateway_that_is_open_to_all_meshes_gets_nothing_while_it_is_lost() {
     ] {
         put(&mut index, resource(document));
     }
-    let (one, ingress) = (id("one"), ProxyId::ingress("in"));
-    let gone = ProxyId {
+    let (client, ingress) = (id("one"), ProxyId::ingress("in"));
+    let gateway = ProxyId {
         mesh: "beta".to_owned(),
         name: "g-1".to_owned(),
     };
-    for (is_lost, left) in [(true, 1), (false, 2)] {
-        let touched = index.lose([(gone.clone(), is_lost), (one.clone(), is_lost)]);
-        assert_eq!(touched, [one.clone(), ingress.clone()].into());
-        assert_eq!(index.lost().len(), if is_lost { 2 } else { 0 });
-        let across = index.sidecar(&one).unwrap().client.unwrap().across;
-        assert_eq!(across["beta"].reach.services["g"].endpoints.len(), left);
-        assert_eq!(index.available()[0].instances as usize, left);
-        assert!(index.lose([(gone.clone(), is_lost)]).is_empty());
+    for (disconnected, remaining) in [(true, 1), (false, 2)] {
+        let affected = index.set_disconnected([
+            (gateway.clone(), disconnected),
+            (client.clone(), disconnected),
+        ]);
+        assert_eq!(affected, [client.clone(), ingress.clone()].into());
+        assert_eq!(index.disconnected().len(), if disconnected { 2 } else { 0 });
+        let cross_mesh = index.sidecar(&client).unwrap().outbound.unwrap().cross_mesh;
+        assert_eq!(
+            cross_mesh["beta"].upstreams.services["g"].endpoints.len(),
+            remaining
+        );
+        assert_eq!(index.available()[0].instances as usize, remaining);
+        assert!(
+            index
+                .set_disconnected([(gateway.clone(), disconnected)])
+                .is_empty()
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Whether a rule of a TrafficRoute matches a request. `outbound::http` writes the same as Envoy's message.
+//! Matches a request against a TrafficRoute rule. `outbound::http` renders the same logic as Envoy
+//! configuration.
 
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::Http;
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::r#match::StringMatcher;
@@ -7,29 +8,36 @@ use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::r#match::string_matc
 use crate::explain::pattern;
 use crate::explain::request::GatewayRequest;
 
-/// Whether the rule is for the request. One that cannot be tried here is not.
+/// Returns whether the rule matches the request. A rule that cannot be evaluated does not match.
 pub(super) fn matches(rule: &Http, request: &GatewayRequest) -> bool {
-    let Some(wanted) = &rule.r#match else {
+    let Some(criteria) = &rule.r#match else {
         return true;
     };
     let path = request.target.split(['?', '#']).next().unwrap_or_default();
     let method = &request.method;
-    let is = |matcher: &Option<StringMatcher>, text: &str| {
-        matcher.as_ref().is_none_or(|one| fits(one, text))
+    let field_matches = |matcher: &Option<StringMatcher>, text: &str| {
+        matcher
+            .as_ref()
+            .is_none_or(|matcher| string_matches(matcher, text))
     };
-    let has = |name: &str, value: &StringMatcher| {
+    let header_matches = |name: &str, value: &StringMatcher| {
         let mut lines = request.headers.iter();
-        // The pseudo header's name, too.
+        // `:authority` is the pseudo-header for Host.
         let host = name.eq_ignore_ascii_case("host") || name == ":authority";
-        host && fits(value, &request.authority)
-            || lines.any(|(own, line)| own.eq_ignore_ascii_case(name) && fits(value, line))
+        host && string_matches(value, &request.authority)
+            || lines.any(|(header, line)| {
+                header.eq_ignore_ascii_case(name) && string_matches(value, line)
+            })
     };
-    is(&wanted.path, path)
-        && is(&wanted.method, method)
-        && wanted.headers.iter().all(|(name, value)| has(name, value))
+    field_matches(&criteria.path, path)
+        && field_matches(&criteria.method, method)
+        && criteria
+            .headers
+            .iter()
+            .all(|(name, value)| header_matches(name, value))
 }
 
-fn fits(matcher: &StringMatcher, text: &str) -> bool {
+fn string_matches(matcher: &StringMatcher, text: &str) -> bool {
     match &matcher.matcher_type {
         None => true,
         Some(MatcherType::Prefix(prefix)) => text.starts_with(prefix.as_str()),

@@ -1,7 +1,7 @@
 use torii_mesh::Index;
 
 use super::{
-    OutboundExplanation, OutboundOutcome, OutboundQuery, OutboundQueryError, explain_client,
+    OutboundExplanation, OutboundOutcome, OutboundQuery, OutboundQueryError, explain_outbound,
 };
 use crate::dp_features::DataplaneFeatures;
 use crate::explain::request::GatewayRequest;
@@ -14,7 +14,7 @@ const CLIENT: &str = "{type: Dataplane, name: web, networking: {address: 10.0.0.
     {kuma.io/service: web}}], transparentProxying: {redirectPortInbound: 15006, redirectPortOutbound: 15001}}}";
 const PLAIN: &str = "{type: Dataplane, name: plain, networking: {address: 10.0.0.4, inbound: [{port: 80, tags: \
     {kuma.io/service: plain}}], outbound: [{port: 33033, tags: {kuma.io/service: my_backend}}]}}";
-const SITE: &str = "
+const RESOURCES: &str = "
 {type: Dataplane, name: backend, networking: {address: 10.0.0.2, inbound: [{port: 80, tags: {kuma.io/service: my_backend,
   kuma.io/protocol: http, kuma.io/zone: east}}]}}
 ---
@@ -35,15 +35,15 @@ const SITE: &str = "
   {kuma.io/service: xgw}}}}
 ";
 
-fn index(more: &[&str]) -> Index {
+fn index(extra: &[&str]) -> Index {
     let mut index = Index::new("east").with_placeholders();
-    let all = SITE.split("\n---\n").chain([CLIENT, PLAIN]);
-    let all = all.chain(more.iter().copied()).map(resource);
-    index.apply(all.map(|one| (one.key.clone(), Some(one))));
+    let documents = RESOURCES.split("\n---\n").chain([CLIENT, PLAIN]);
+    let documents = documents.chain(extra.iter().copied()).map(resource);
+    index.apply(documents.map(|resource| (resource.key.clone(), Some(resource))));
     index
 }
 
-fn question(proxy: &str, url: &str) -> OutboundQuery {
+fn build_query(proxy: &str, url: &str) -> OutboundQuery {
     let request = GatewayRequest::get(url).unwrap();
     OutboundQuery {
         mesh: "default".to_owned(),
@@ -53,19 +53,19 @@ fn question(proxy: &str, url: &str) -> OutboundQuery {
     }
 }
 
-fn asked(index: &Index, proxy: &str, url: &str) -> OutboundExplanation {
-    let question = question(proxy, url);
-    explain_client(&question.scene(index).unwrap(), &question)
+fn explain_url(index: &Index, proxy: &str, url: &str) -> OutboundExplanation {
+    let query = build_query(proxy, url);
+    explain_outbound(&query.context(index).unwrap(), &query)
 }
 
-fn sent(explanation: &OutboundExplanation) -> &[BackendTrace] {
+fn backends_of(explanation: &OutboundExplanation) -> &[BackendTrace] {
     match &explanation.outcome {
         OutboundOutcome::Sent { backends } => backends,
         other => panic!("{other:?}"),
     }
 }
 
-fn refused(explanation: &OutboundExplanation) -> &str {
+fn failure_reason(explanation: &OutboundExplanation) -> &str {
     match &explanation.outcome {
         OutboundOutcome::Refused { reason } => reason,
         other => panic!("{other:?}"),
@@ -73,20 +73,26 @@ fn refused(explanation: &OutboundExplanation) -> &str {
 }
 
 #[test]
-fn the_way_of_a_name_is_that_of_the_proxys_configuration() {
+fn explanation_matches_rendered_sidecar_config() {
     let index = index(&[]);
-    let view = index.sidecar(&question("web", "http://a/").id()).unwrap();
-    let parts = render_sidecar(&view, None, &DataplaneFeatures::default()).parts;
-    let has = |kind, name: &str| parts.of_type(kind).any(|part| part.name == name);
+    let view = index
+        .sidecar(&build_query("web", "http://a/").id())
+        .unwrap();
+    let resources = render_sidecar(&view, None, &DataplaneFeatures::default()).resources;
+    let has = |kind, name: &str| {
+        resources
+            .of_type(kind)
+            .any(|resource| resource.name == name)
+    };
     for (url, service, zone) in [
         ("http://MY.backend.mesh./x", "my_backend", ""),
         ("http://my_backend.mesh", "my_backend", ""),
         ("http://far.mesh", "far", "west"),
         ("http://default.mesh:9080", "xgw", ""),
     ] {
-        let said = asked(&index, "web", url);
-        let [backend] = sent(&said) else {
-            panic!("{said:?}")
+        let explanation = explain_url(&index, "web", url);
+        let [backend] = backends_of(&explanation) else {
+            panic!("{explanation:?}")
         };
         assert_eq!(
             (&*backend.service, &backend.problem),
@@ -95,35 +101,35 @@ fn the_way_of_a_name_is_that_of_the_proxys_configuration() {
         );
         assert_eq!(backend.addresses[0].zone, zone);
         assert!(
-            has(TypeUrl::Listener, said.listener.as_ref().unwrap()),
-            "{said:?}"
+            has(TypeUrl::Listener, explanation.listener.as_ref().unwrap()),
+            "{explanation:?}"
         );
-        assert!(has(TypeUrl::Cluster, &backend.cluster), "{said:?}");
-        assert!(said.outcome.answers());
+        assert!(has(TypeUrl::Cluster, &backend.cluster), "{explanation:?}");
+        assert!(explanation.outcome.is_served());
     }
 }
 
 #[test]
-fn what_leads_nowhere_says_why_and_what_to_do() {
-    let few = CLIENT.replace("name: web", "name: few");
-    let few = few.replace("15001}", "15001, reachableServices: [far]}");
-    let index = index(&[&few]);
+fn unreachable_destination_reports_cause_and_fix() {
+    let restricted = CLIENT.replace("name: web", "name: few");
+    let restricted = restricted.replace("15001}", "15001, reachableServices: [far]}");
+    let index = index(&[&restricted]);
     for (proxy, url, reason) in [
         (
             "web",
             "http://far.mesh:81",
-            "the name has no port 81: ask port 80",
+            "the hostname has no port 81; use port 80",
         ),
         (
             "web",
             "http://240.9.9.9",
-            "no name has this address with this port",
+            "no mesh hostname uses this VIP and port",
         ),
-        ("web", "https://my.backend.mesh:80", "ask with http://"),
+        ("web", "https://my.backend.mesh:80", "use http://"),
         (
             "few",
             "http://my_backend.mesh",
-            "reachableServices leave out",
+            "not in the proxy's transparentProxying.reachableServices",
         ),
         (
             "plain",
@@ -131,49 +137,55 @@ fn what_leads_nowhere_says_why_and_what_to_do() {
             "has no transparentProxying",
         ),
     ] {
-        let said = asked(&index, proxy, url);
-        assert!(refused(&said).contains(reason), "{url}: {said:?}");
-        assert!(!said.outcome.answers());
+        let explanation = explain_url(&index, proxy, url);
+        assert!(
+            failure_reason(&explanation).contains(reason),
+            "{url}: {explanation:?}"
+        );
+        assert!(!explanation.outcome.is_served());
     }
-    let said = asked(&index, "plain", "http://my_backend.mesh");
-    assert_eq!(said.notes, ["127.0.0.1:33033 leads to service my_backend"]);
-    let said = asked(&index, "plain", "http://localhost:33033");
-    assert_eq!(sent(&said)[0].endpoints, 1);
-    let said = asked(&index, "web", "http://example.com");
+    let explanation = explain_url(&index, "plain", "http://my_backend.mesh");
+    assert_eq!(
+        explanation.notes,
+        ["127.0.0.1:33033 routes to service my_backend"]
+    );
+    let explanation = explain_url(&index, "plain", "http://localhost:33033");
+    assert_eq!(backends_of(&explanation)[0].endpoints, 1);
+    let explanation = explain_url(&index, "web", "http://example.com");
     assert!(
-        matches!(said.outcome, OutboundOutcome::Past { .. }),
-        "{said:?}"
+        matches!(explanation.outcome, OutboundOutcome::Passthrough { .. }),
+        "{explanation:?}"
     );
 }
 
 #[test]
-fn a_mesh_without_passthrough_lets_nobody_out() {
+fn external_traffic_is_blocked_without_passthrough() {
     let closed = "{type: Mesh, name: default, networking: {outbound: {passthrough: false}}}";
     let index = index(&[closed]);
     for url in ["http://example.com", "http://10.1.2.3"] {
-        let said = asked(&index, "web", url);
-        refused(&said);
+        let explanation = explain_url(&index, "web", url);
+        failure_reason(&explanation);
     }
 }
 
 #[test]
-fn an_instance_that_lets_nobody_in_is_no_way() {
+fn traffic_permission_denial_is_reported_as_503() {
     let only = "{type: TrafficPermission, name: only, sources: [{match: {kuma.io/service: plain}}], destinations: \
                 [{match: {kuma.io/service: my_backend}}]}";
     let index = index(&[only]);
-    let said = asked(&index, "web", "http://my_backend.mesh");
-    let problem = sent(&said)[0].problem.as_ref().unwrap();
+    let explanation = explain_url(&index, "web", "http://my_backend.mesh");
+    let problem = backends_of(&explanation)[0].problem.as_ref().unwrap();
     assert_eq!(problem.status, Some(503));
     assert!(
         problem.reason.contains("TrafficPermission default/only"),
         "{problem:?}"
     );
-    let said = asked(&index, "plain", "http://127.0.0.1:33033");
-    assert!(said.outcome.answers(), "{said:?}");
+    let explanation = explain_url(&index, "plain", "http://127.0.0.1:33033");
+    assert!(explanation.outcome.is_served(), "{explanation:?}");
 }
 
 #[test]
-fn a_traffic_route_decides_by_path() {
+fn traffic_route_rule_is_selected_by_path() {
     let route = "{type: TrafficRoute, name: split, sources: [{match: {kuma.io/service: '*'}}], destinations: [{match: \
                  {kuma.io/service: my_backend}}], conf: {http: [{match: {path: {prefix: /far}, method: {exact: GET}}, \
                  destination: {kuma.io/service: far}}], destination: {kuma.io/service: '*'}}}";
@@ -186,21 +198,21 @@ fn a_traffic_route_decides_by_path() {
         ),
         ("/near", "my_backend", "TrafficRoute default/split"),
     ] {
-        let said = asked(&index, "web", &format!("http://my_backend.mesh{path}"));
-        assert_eq!(sent(&said)[0].service, service);
-        assert_eq!(said.route.as_deref(), Some(rule));
+        let explanation = explain_url(&index, "web", &format!("http://my_backend.mesh{path}"));
+        assert_eq!(backends_of(&explanation)[0].service, service);
+        assert_eq!(explanation.route.as_deref(), Some(rule));
     }
 }
 
 #[test]
-fn only_a_proxy_beside_an_application_is_asked() {
+fn query_rejects_gateway_and_unknown_proxy() {
     let index = index(&[]);
-    let mut gateway = question("xgw-1", "http://a");
+    let mut gateway = build_query("xgw-1", "http://a");
     gateway.mesh = "beta".to_owned();
     assert!(matches!(
-        gateway.scene(&index),
+        gateway.context(&index),
         Err(OutboundQueryError::Gateway(_))
     ));
-    let nobody = question("nobody", "http://a").scene(&index);
-    assert!(matches!(nobody, Err(OutboundQueryError::Nobody(_))));
+    let missing = build_query("missing", "http://a").context(&index);
+    assert!(matches!(missing, Err(OutboundQueryError::NotFound(_))));
 }

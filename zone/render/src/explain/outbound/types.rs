@@ -1,4 +1,4 @@
-//! Question and answer, for people and, written down by serde, for programs. Decides nothing.
+//! Request and response types for explaining an outbound request.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,42 +7,42 @@ use torii_mesh::{Index, ProxyId, SidecarView, UnresolvedReason};
 use crate::explain::request::GatewayRequest;
 use crate::explain::trace::{BackendTrace, NormalizedRequest};
 
-/// A question about a request of an application, as it goes over REST.
+/// REST request to explain an application's outbound request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OutboundQuery {
-    /// Mesh of the proxy beside the application.
+    /// Mesh of the sidecar.
     pub mesh: String,
-    /// Name of its Dataplane.
+    /// Name of the sidecar's Dataplane.
     pub proxy: String,
-    /// Host that the application connects to: that of its URL, whatever its Host header says.
+    /// Host in the URL, which the application connects to regardless of the Host header.
     pub host: String,
-    /// The request. Its port is that of its scheme when it has none.
+    /// The HTTP request. The port defaults to that of the scheme.
     pub request: GatewayRequest,
 }
 
-/// Why a question about an application has no answer.
+/// Error returned when an [`OutboundQuery`] does not refer to a sidecar.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OutboundQueryError {
-    /// The proxy is a gateway of ours.
-    #[error("{0} is a builtin gateway, which has no application beside it: ask with --proxy {0}")]
+    /// The proxy is a builtin gateway.
+    #[error("{0} is a builtin gateway, not a sidecar; use --proxy {0}")]
     Gateway(ProxyId),
-    /// No such proxy exists.
-    #[error("there is no Dataplane {0} here: `torii get dataplanes` shows those that there are")]
-    Nobody(ProxyId),
+    /// The proxy does not exist.
+    #[error("Dataplane {0} not found. Run `torii get dataplanes` to list Dataplanes")]
+    NotFound(ProxyId),
 }
 
-/// Scene of a question: all that its answer depends on.
+/// All inputs needed to explain an outbound request.
 #[derive(Clone, Debug)]
 pub struct OutboundContext {
-    /// The proxy as its generator sees it.
+    /// The renderer's view of the sidecar.
     pub view: SidecarView,
-    /// Why the proxy does not know the name, if it does not and somebody wants it.
-    pub absence: Option<UnresolvedReason>,
+    /// Why the sidecar cannot resolve the hostname, if a resource requests that hostname.
+    pub unresolved: Option<UnresolvedReason>,
 }
 
 impl OutboundQuery {
-    /// The proxy that is meant.
+    /// Returns the ID of the sidecar.
     pub fn id(&self) -> ProxyId {
         ProxyId {
             mesh: self.mesh.clone(),
@@ -50,51 +50,53 @@ impl OutboundQuery {
         }
     }
 
-    /// The host as DNS compares it.
-    pub(super) fn name(&self) -> String {
+    /// Returns the host in lowercase and without a trailing dot.
+    pub(super) fn hostname(&self) -> String {
         self.host.trim_end_matches('.').to_ascii_lowercase()
     }
 
-    /// Gathers all that the answer depends on.
+    /// Collects the inputs for this query from `index`.
     ///
     /// # Errors
-    /// When no application is beside such a proxy.
-    pub fn scene(&self, index: &Index) -> Result<OutboundContext, OutboundQueryError> {
+    /// Returns an error if the proxy does not exist or is not a sidecar.
+    pub fn context(&self, index: &Index) -> Result<OutboundContext, OutboundQueryError> {
         let id = self.id();
         let Some(view) = index.sidecar(&id) else {
             return Err(match index.view(&id) {
                 Some(_) => OutboundQueryError::Gateway(id),
-                None => OutboundQueryError::Nobody(id),
+                None => OutboundQueryError::NotFound(id),
             });
         };
         Ok(OutboundContext {
-            absence: index.name_absence(&id, &self.name()),
+            unresolved: index.unresolved_reason(&id, &self.hostname()),
             view,
         })
     }
 }
 
-/// The way of a request from an application, step by step.
+/// Step-by-step explanation of an application's outbound request.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OutboundExplanation {
-    /// The proxy beside the application, `MESH/NAME`.
+    /// The sidecar, as `MESH/NAME`.
     pub proxy: String,
-    /// The request.
+    /// The request being explained.
     pub request: NormalizedRequest,
-    /// Name in the mesh of what the application asks for; none: it asks for an address, or for a name that is not the mesh's.
+    /// The requested mesh hostname. `None` for an IP address or a hostname outside the mesh.
     pub name: Option<String>,
-    /// Address and port that the application connects to; none: only its machine's DNS knows.
+    /// Address and port that the application connects to. `None` if the sidecar does not resolve
+    /// the hostname.
     pub address: Option<String>,
-    /// The proxy's listener that takes the connection; none: none is for it.
+    /// The sidecar listener that accepts the connection, if any.
     pub listener: Option<String>,
-    /// Protocol that the proxy takes the connection for: `http`, `tcp`, …
+    /// Protocol that the listener uses for the connection: `http`, `tcp`, …
     pub protocol: Option<String>,
-    /// The TrafficRoute that decides, and its rule; none: the connection goes where the name says.
+    /// The TrafficRoute and rule that apply. `None` if the connection goes directly to the
+    /// hostname's service.
     pub route: Option<String>,
     /// Outcome of the request.
     pub outcome: OutboundOutcome,
-    /// Notes on whatever else is worth knowing.
+    /// Additional notes and configuration errors.
     pub notes: Vec<String>,
 }
 
@@ -102,19 +104,20 @@ pub struct OutboundExplanation {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "camelCase")]
 pub enum OutboundOutcome {
-    /// The request goes to services.
+    /// The request is routed to services.
     Sent {
-        /// Each with its share. One with a problem does not answer.
+        /// The backends with their traffic shares. Requests to a backend that has a problem fail.
         backends: Vec<BackendTrace>,
     },
-    /// The request leaves as if there were no mesh.
-    Past {
-        /// Why.
+    /// The request bypasses the mesh.
+    #[serde(rename = "past")]
+    Passthrough {
+        /// Why the mesh does not handle the request.
         reason: String,
     },
-    /// No connection is made.
+    /// The connection fails.
     Refused {
-        /// Why.
+        /// Why the connection fails.
         reason: String,
     },
 }
@@ -128,8 +131,8 @@ impl Default for OutboundOutcome {
 }
 
 impl OutboundOutcome {
-    /// Whether a service can answer.
-    pub fn answers(&self) -> bool {
+    /// Returns `true` if at least one backend can serve the request.
+    pub fn is_served(&self) -> bool {
         let Self::Sent { backends } = self else {
             return false;
         };

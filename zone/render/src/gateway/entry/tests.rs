@@ -15,7 +15,7 @@ use torii_resource::tags::Tags;
 use torii_resource::{ResourceKey, Stamp};
 
 use super::{
-    Match, PathMatch, PathRewrite, PathType, RewriteSpec, RuleSpec, entries, read_backends,
+    Match, PathMatch, PathRewrite, PathType, RewriteSpec, RuleSpec, entries, parse_backends,
 };
 use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 
@@ -30,8 +30,8 @@ fn route(rules: Vec<RuleSpec>) -> IndexedRoute {
             ..HttpRoute::default()
         })),
         services: BTreeSet::new(),
-        refused_patterns: BTreeMap::new(),
-        stand_in: None,
+        invalid_patterns: BTreeMap::new(),
+        last_known_good: None,
     }
 }
 
@@ -53,9 +53,9 @@ fn matching(kind: PathType, value: &str) -> Match {
     }
 }
 
-fn rule(one: Match, filters: Vec<Kind>) -> RuleSpec {
+fn rule(criteria: Match, filters: Vec<Kind>) -> RuleSpec {
     RuleSpec {
-        matches: vec![one],
+        matches: vec![criteria],
         filters: filters
             .into_iter()
             .map(|filter| Filter {
@@ -73,15 +73,15 @@ fn rewrite(path: RewriteSpec) -> Kind {
     })
 }
 
-/// Reads rules: path and rewrite of each entry that they give; and the fields at fault.
-fn given(rules: Vec<RuleSpec>) -> (Vec<(PathMatch, Option<PathRewrite>)>, Vec<String>) {
+/// Parses the rules. Returns the path and rewrite of each entry, and the fields that have errors.
+fn parse_rules(rules: Vec<RuleSpec>) -> (Vec<(PathMatch, Option<PathRewrite>)>, Vec<String>) {
     let route = route(rules);
     let mut report = RenderDiagnostics::default();
-    let place = DiagnosticLocation {
-        part: "part",
+    let location = DiagnosticLocation {
+        xds_name: "part",
         resource: &route.key,
     };
-    let found = entries(&route, place, &mut report)
+    let found = entries(&route, location, &mut report)
         .into_iter()
         .map(|entry| (entry.path, entry.rewrite))
         .collect();
@@ -102,68 +102,72 @@ fn prefix(path: &str) -> PathMatch {
     PathMatch::Prefix(path.to_owned())
 }
 
-fn full(path: &str) -> Option<PathRewrite> {
+fn full_rewrite(path: &str) -> Option<PathRewrite> {
     Some(PathRewrite::Full(path.to_owned()))
 }
 
-fn below(path: &str) -> Option<PathRewrite> {
+fn prefix_rewrite(path: &str) -> Option<PathRewrite> {
     Some(PathRewrite::Prefix(path.to_owned()))
 }
 
 #[test]
-fn a_prefix_is_one_entry_without_the_slashes_at_its_end() {
-    let (found, _) = given(vec![rule(matching(PathType::Prefix, "/api//"), vec![])]);
+fn prefix_yields_one_entry_without_trailing_slashes() {
+    let (found, _) = parse_rules(vec![rule(matching(PathType::Prefix, "/api//"), vec![])]);
     assert_eq!(found, [(prefix("/api"), None)]);
-    let (found, _) = given(vec![rule(matching(PathType::Prefix, "/"), vec![])]);
+    let (found, _) = parse_rules(vec![rule(matching(PathType::Prefix, "/"), vec![])]);
     assert_eq!(found, [(prefix(""), None)]);
 }
 
 #[test]
-fn a_replacement_of_a_prefix_has_no_slash_at_its_end() {
-    for (path, new, wanted) in [
-        ("/prefix/a", "/a/", (prefix("/prefix/a"), below("/a"))),
-        ("/prefix", "/", (prefix("/prefix"), below(""))),
-        ("/", "/a/b", (prefix(""), below("/a/b"))),
+fn prefix_replacement_has_no_trailing_slash() {
+    for (path, new, expected) in [
+        (
+            "/prefix/a",
+            "/a/",
+            (prefix("/prefix/a"), prefix_rewrite("/a")),
+        ),
+        ("/prefix", "/", (prefix("/prefix"), prefix_rewrite(""))),
+        ("/", "/a/b", (prefix(""), prefix_rewrite("/a/b"))),
     ] {
         let filters = vec![rewrite(RewriteSpec::ReplacePrefixMatch(new.to_owned()))];
-        let (found, _) = given(vec![rule(matching(PathType::Prefix, path), filters)]);
-        assert_eq!(found, [wanted]);
+        let (found, _) = parse_rules(vec![rule(matching(PathType::Prefix, path), filters)]);
+        assert_eq!(found, [expected]);
     }
 }
 
 #[test]
-fn a_replacement_does_not_leak_from_a_prefix_to_the_other_matches_of_its_rule() {
+fn prefix_replacement_does_not_leak_into_other_matches_of_rule() {
     let mut spec = rule(
         matching(PathType::Prefix, "/p"),
         vec![rewrite(RewriteSpec::ReplacePrefixMatch("/r".to_owned()))],
     );
     spec.matches.push(matching(PathType::Exact, "/e"));
-    let (found, _) = given(vec![spec]);
-    assert_eq!(found[1], (exact("/e"), below("/r")));
+    let (found, _) = parse_rules(vec![spec]);
+    assert_eq!(found[1], (exact("/e"), prefix_rewrite("/r")));
 }
 
 #[test]
-fn a_full_replacement_is_for_all_below_a_prefix() {
+fn full_replacement_applies_to_all_paths_below_prefix() {
     let filters = vec![rewrite(RewriteSpec::ReplaceFull("/new".to_owned()))];
-    let (found, _) = given(vec![rule(matching(PathType::Prefix, "/p"), filters)]);
-    assert_eq!(found, [(prefix("/p"), full("/new"))]);
+    let (found, _) = parse_rules(vec![rule(matching(PathType::Prefix, "/p"), filters)]);
+    assert_eq!(found, [(prefix("/p"), full_rewrite("/new"))]);
 }
 
 #[test]
-fn a_match_without_a_path_is_one_of_the_prefix_of_all() {
-    let (found, _) = given(vec![rule(Match::default(), vec![])]);
+fn match_without_path_uses_root_prefix() {
+    let (found, _) = parse_rules(vec![rule(Match::default(), vec![])]);
     assert_eq!(found, [(prefix(""), None)]);
 }
 
 #[test]
-fn a_bad_match_leaves_the_other_matches_of_its_rule() {
+fn invalid_match_does_not_affect_other_matches_of_rule() {
     let mut spec = rule(matching(PathType::Exact, "relative"), vec![]);
     spec.matches.push(matching(PathType::Exact, "/fine"));
     spec.matches.push(Match {
         method: 99,
         ..Match::default()
     });
-    let (found, errors) = given(vec![spec]);
+    let (found, errors) = parse_rules(vec![spec]);
     assert_eq!(found, [(exact("/fine"), None)]);
     assert_eq!(
         errors,
@@ -175,7 +179,7 @@ fn a_bad_match_leaves_the_other_matches_of_its_rule() {
 }
 
 #[test]
-fn a_bad_filter_leaves_out_its_rule_and_no_other() {
+fn invalid_filter_drops_only_its_rule() {
     let header = Header {
         name: "Host".to_owned(),
         value: "x".to_owned(),
@@ -184,7 +188,7 @@ fn a_bad_filter_leaves_out_its_rule_and_no_other() {
         add: vec![header],
         ..HeaderFilter::default()
     });
-    let (found, errors) = given(vec![
+    let (found, errors) = parse_rules(vec![
         rule(matching(PathType::Exact, "/bad"), vec![add]),
         rule(matching(PathType::Exact, "/fine"), vec![]),
     ]);
@@ -196,15 +200,15 @@ fn a_bad_filter_leaves_out_its_rule_and_no_other() {
 }
 
 #[test]
-fn weights_are_one_each_when_none_is_given_and_as_given_otherwise() {
-    let weights = |given: &[u32]| {
+fn weights_default_to_one_only_when_none_is_set() {
+    let weights = |configured: &[u32]| {
         let mut spec = rule(matching(PathType::Exact, "/"), vec![]);
-        spec.backends = given
+        spec.backends = configured
             .iter()
             .map(|weight| backend("blue", *weight))
             .collect();
-        let mut faults = Vec::new();
-        let backends = read_backends(&spec, &mut faults);
+        let mut errors = Vec::new();
+        let backends = parse_backends(&spec, &mut errors);
         backends.map(|backends| {
             backends
                 .iter()
@@ -218,7 +222,7 @@ fn weights_are_one_each_when_none_is_given_and_as_given_otherwise() {
     assert_eq!(
         weights(&[u32::MAX, 1]),
         None,
-        "Envoy adds weights in 32 bits"
+        "Envoy sums weights in 32 bits"
     );
     assert_eq!(weights(&[]), None);
 }

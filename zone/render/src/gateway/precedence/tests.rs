@@ -16,13 +16,13 @@ use torii_resource::{Resource, ResourceKey, Revision, Stamp, kinds};
 
 use super::compare;
 use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
-use crate::gateway::entry::{RouteEntry, served};
+use crate::gateway::entry::{RouteEntry, served_entries};
 
 fn service(name: &str) -> Tags {
     Tags::from([("kuma.io/service".to_owned(), name.to_owned())])
 }
 
-/// Routes as the index decodes them.
+/// Returns the routes as the index decodes them.
 fn decoded(specs: &[(u64, Vec<Vec<Match>>)]) -> Vec<Arc<IndexedRoute>> {
     let gateway = kuma::Dataplane {
         networking: Some(dataplane::Networking {
@@ -83,25 +83,25 @@ fn decoded(specs: &[(u64, Vec<Vec<Match>>)]) -> Vec<Arc<IndexedRoute>> {
     index.apply(
         resources
             .into_iter()
-            .map(|one| (one.key.clone(), Some(Arc::new(one)))),
+            .map(|resource| (resource.key.clone(), Some(Arc::new(resource)))),
     );
     let id = ProxyId {
         mesh: "default".to_owned(),
         name: "gw".to_owned(),
     };
-    index.view(&id).unwrap().shape.listeners[0].routes.clone()
+    index.view(&id).unwrap().group.listeners[0].routes.clone()
 }
 
-fn all<'a>(routes: &'a [Arc<IndexedRoute>]) -> Vec<RouteEntry<'a>> {
+fn all_entries<'a>(routes: &'a [Arc<IndexedRoute>]) -> Vec<RouteEntry<'a>> {
     let key = ResourceKey::new("MeshGatewayRoute", "default", "any");
-    let place = DiagnosticLocation {
-        part: "p",
+    let location = DiagnosticLocation {
+        xds_name: "p",
         resource: &key,
     };
     let mut report = RenderDiagnostics::default();
     routes
         .iter()
-        .flat_map(|route| served(route, place, &mut report))
+        .flat_map(|route| served_entries(route, location, &mut report))
         .collect()
 }
 
@@ -114,7 +114,7 @@ fn identity(entry: &RouteEntry<'_>) -> Identity {
 
 fn sorted(entries: &[RouteEntry<'_>]) -> Vec<Identity> {
     let mut references: Vec<&RouteEntry<'_>> = entries.iter().collect();
-    references.sort_unstable_by(|one, other| compare(one, other));
+    references.sort_unstable_by(|left, right| compare(left, right));
     references.into_iter().map(identity).collect()
 }
 
@@ -155,34 +155,34 @@ fn any_routes() -> impl Strategy<Value = Vec<(u64, Vec<Vec<Match>>)>> {
 
 proptest! {
     #[test]
-    fn the_order_is_total(specs in any_routes()) {
+    fn order_is_total(specs in any_routes()) {
         let routes = decoded(&specs);
-        let entries = all(&routes);
-        for one in &entries {
-            for other in &entries {
-                let order = compare(one, other);
-                prop_assert_eq!(order, compare(other, one).reverse());
+        let entries = all_entries(&routes);
+        for left in &entries {
+            for right in &entries {
+                let order = compare(left, right);
+                prop_assert_eq!(order, compare(right, left).reverse());
                 if order == Ordering::Equal {
-                    prop_assert_eq!(identity(one), identity(other));
+                    prop_assert_eq!(identity(left), identity(right));
                 }
             }
         }
     }
 
     #[test]
-    fn the_order_does_not_depend_on_where_entries_stand(specs in any_routes(), seed in any::<u64>()) {
+    fn order_is_independent_of_input_order(specs in any_routes(), seed in any::<u64>()) {
         let routes = decoded(&specs);
-        let mut entries = all(&routes);
+        let mut entries = all_entries(&routes);
         let before = sorted(&entries);
-        let turn = usize::try_from(seed % 7).unwrap() % entries.len().max(1);
-        entries.rotate_left(turn);
+        let rotation = usize::try_from(seed % 7).unwrap() % entries.len().max(1);
+        entries.rotate_left(rotation);
         entries.reverse();
         prop_assert_eq!(before, sorted(&entries));
     }
 }
 
 #[test]
-fn an_exact_match_wins_over_a_prefix_of_the_same_path_even_with_a_method() {
+fn exact_match_precedes_prefix_with_same_path_and_method() {
     let mut with_method = Match {
         path: path(1, "/api"),
         ..Match::default()
@@ -193,44 +193,50 @@ fn an_exact_match_wins_over_a_prefix_of_the_same_path_even_with_a_method() {
         ..Match::default()
     };
     let routes = decoded(&[(1, vec![vec![with_method], vec![exact]])]);
-    let order: Vec<_> = sorted(&all(&routes)).into_iter().map(|one| one.1).collect();
+    let order: Vec<_> = sorted(&all_entries(&routes))
+        .into_iter()
+        .map(|id| id.1)
+        .collect();
     assert_eq!(order, [1, 0]);
 }
 
 #[test]
-fn of_equal_matches_the_oldest_route_wins_then_the_name_then_the_rule() {
-    let one = || {
+fn equal_matches_are_ordered_by_age_then_name_then_rule() {
+    let single_rule = || {
         vec![vec![Match {
             path: path(0, "/same"),
             ..Match::default()
         }]]
     };
-    let mut twice = one();
-    twice.extend(one());
-    let routes = decoded(&[(2, one()), (1, one()), (1, twice)]);
-    let order: Vec<_> = sorted(&all(&routes))
+    let mut twice = single_rule();
+    twice.extend(single_rule());
+    let routes = decoded(&[(2, single_rule()), (1, single_rule()), (1, twice)]);
+    let order: Vec<_> = sorted(&all_entries(&routes))
         .into_iter()
-        .map(|one| (one.0, one.1))
+        .map(|id| (id.0, id.1))
         .collect();
-    let wanted =
+    let expected =
         [("r1", 0), ("r2", 0), ("r2", 1), ("r0", 0)].map(|(name, rule)| (name.to_owned(), rule));
-    assert_eq!(order, wanted);
+    assert_eq!(order, expected);
 }
 
 #[test]
-fn a_regular_expression_with_a_method_comes_before_one_without_of_equal_length() {
+fn regex_with_method_precedes_regex_of_equal_length_without_method() {
     let regex = |value: &str, method: i32| Match {
         path: path(2, value),
         method,
         ..Match::default()
     };
     let routes = decoded(&[(1, vec![vec![regex("/a.*", 0), regex("/b.*", 3)]])]);
-    let order: Vec<_> = sorted(&all(&routes)).into_iter().map(|one| one.2).collect();
+    let order: Vec<_> = sorted(&all_entries(&routes))
+        .into_iter()
+        .map(|id| id.2)
+        .collect();
     assert_eq!(order, [1, 0]);
 }
 
 #[test]
-fn a_match_by_header_alone_comes_before_the_one_for_every_path() {
+fn header_only_match_precedes_catch_all_path() {
     let canary = Match {
         headers: vec![Header {
             name: "x-canary".to_owned(),
@@ -239,11 +245,17 @@ fn a_match_by_header_alone_comes_before_the_one_for_every_path() {
         }],
         ..Match::default()
     };
-    let every = |kind: i32, value: &str| Match {
+    let path_match = |kind: i32, value: &str| Match {
         path: path(kind, value),
         ..Match::default()
     };
-    let routes = decoded(&[(1, vec![vec![every(1, "/"), every(2, "/.*"), canary]])]);
-    let order: Vec<_> = sorted(&all(&routes)).into_iter().map(|one| one.2).collect();
+    let routes = decoded(&[(
+        1,
+        vec![vec![path_match(1, "/"), path_match(2, "/.*"), canary]],
+    )]);
+    let order: Vec<_> = sorted(&all_entries(&routes))
+        .into_iter()
+        .map(|id| id.2)
+        .collect();
     assert_eq!(order, [2, 0, 1]);
 }

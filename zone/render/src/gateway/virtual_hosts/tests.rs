@@ -18,17 +18,18 @@ fn route(name: &str, hostnames: &[&str]) -> Arc<IndexedRoute> {
         created: Stamp::default(),
         selectors: Vec::new(),
         conf: Some(conf::Route::Http(HttpRoute {
-            hostnames: hostnames.iter().map(|one| (*one).to_owned()).collect(),
+            hostnames: hostnames.iter().map(|entry| (*entry).to_owned()).collect(),
             ..HttpRoute::default()
         })),
         services: std::collections::BTreeSet::new(),
-        refused_patterns: BTreeMap::new(),
-        stand_in: None,
+        invalid_patterns: BTreeMap::new(),
+        last_known_good: None,
     })
 }
 
-/// The hosts of these listeners of one group and the names of their routes, `421` for another listener's; and the errors.
-fn of_group(
+/// Returns the virtual hosts of one listener group with their route names (`421` for another
+/// listener's host), and the number of errors.
+fn group_hosts(
     hostname: &str,
     served: &[&str],
     listeners: &[(&str, &[Arc<IndexedRoute>])],
@@ -71,27 +72,27 @@ fn of_group(
     (found, report.finish().0.len())
 }
 
-/// The same of listeners that clients cannot tell apart.
-fn given(listeners: &[(&str, &[Arc<IndexedRoute>])]) -> (Vec<(String, String)>, usize) {
-    of_group("*", &["*"], listeners)
+/// Like `group_hosts`, for listeners that are not distinguished by SNI.
+fn hosts_without_sni(listeners: &[(&str, &[Arc<IndexedRoute>])]) -> (Vec<(String, String)>, usize) {
+    group_hosts("*", &["*"], listeners)
 }
 
-fn assert_hosts(listeners: &[(&str, &[Arc<IndexedRoute>])], wanted: &[(&str, &str)]) {
-    let wanted: Vec<_> = wanted
+fn assert_hosts(listeners: &[(&str, &[Arc<IndexedRoute>])], expected: &[(&str, &str)]) {
+    let expected: Vec<_> = expected
         .iter()
         .map(|(host, routes)| ((*host).to_owned(), (*routes).to_owned()))
         .collect();
-    assert_eq!(given(listeners).0, wanted);
+    assert_eq!(hosts_without_sni(listeners).0, expected);
     let reversed: Vec<_> = listeners.iter().copied().rev().collect();
     assert_eq!(
-        given(&reversed).0,
-        wanted,
+        hosts_without_sni(&reversed).0,
+        expected,
         "the order of listeners must not matter"
     );
 }
 
 #[test]
-fn a_route_without_hostnames_stays_on_the_wildcard_host() {
+fn route_without_hostnames_stays_on_wildcard_host() {
     assert_hosts(
         &[("*", &[route("any", &[])]), ("a.com", &[])],
         &[("a.com", ""), ("*", "any")],
@@ -99,7 +100,7 @@ fn a_route_without_hostnames_stays_on_the_wildcard_host() {
 }
 
 #[test]
-fn a_route_with_hostnames_leaves_the_wildcard_host_and_makes_hosts() {
+fn route_with_hostnames_creates_hosts_and_skips_wildcard_host() {
     assert_hosts(
         &[("*", &[route("named", &["foo.com", "bar.com"])])],
         &[("foo.com", "named"), ("bar.com", "named"), ("*", "")],
@@ -107,7 +108,7 @@ fn a_route_with_hostnames_leaves_the_wildcard_host_and_makes_hosts() {
 }
 
 #[test]
-fn a_wildcard_hostname_reaches_every_host_below_it_whichever_route_made_it() {
+fn wildcard_hostname_attaches_to_all_covered_hosts() {
     let wild = route("a-wild", &["*.com"]);
     let named = route("b-named", &["x.foo.com"]);
     assert_hosts(
@@ -123,7 +124,7 @@ fn a_wildcard_hostname_reaches_every_host_below_it_whichever_route_made_it() {
 }
 
 #[test]
-fn a_route_on_a_named_listener_is_kept_when_its_hostnames_meet_it() {
+fn route_on_named_listener_is_kept_when_hostnames_overlap() {
     let routes = [
         route("equal", &["foo.com"]),
         route("covers", &["*.com"]),
@@ -134,7 +135,7 @@ fn a_route_on_a_named_listener_is_kept_when_its_hostnames_meet_it() {
 }
 
 #[test]
-fn a_wildcard_listener_serves_all_its_names_for_a_narrower_route() {
+fn wildcard_listener_serves_narrower_route_on_all_its_hostnames() {
     assert_hosts(
         &[("*.com", &[route("narrow", &["deep.foo.com"])])],
         &[("*.com", "narrow")],
@@ -142,7 +143,7 @@ fn a_wildcard_listener_serves_all_its_names_for_a_narrower_route() {
 }
 
 #[test]
-fn hostnames_are_compared_in_lower_case() {
+fn hostnames_are_case_insensitive() {
     assert_hosts(
         &[(
             "*",
@@ -153,14 +154,14 @@ fn hostnames_are_compared_in_lower_case() {
 }
 
 #[test]
-fn a_route_whose_hostnames_are_all_unusable_is_not_served_on_every_host() {
-    let (found, errors) = given(&[("*", &[route("bad", &["bad host"])])]);
+fn route_with_only_invalid_hostnames_does_not_become_catch_all() {
+    let (found, errors) = hosts_without_sni(&[("*", &[route("bad", &["bad host"])])]);
     assert_eq!(found, [("*".to_owned(), String::new())]);
     assert_eq!(errors, 1);
 }
 
 #[test]
-fn a_route_from_two_listeners_is_on_a_host_once() {
+fn route_from_two_listeners_appears_once_per_host() {
     let both = [route("both", &["foo.com"])];
     assert_hosts(
         &[("*", &both), ("foo.com", &both)],
@@ -169,10 +170,10 @@ fn a_route_from_two_listeners_is_on_a_host_once() {
 }
 
 #[test]
-fn the_table_of_a_server_name_sends_clients_of_all_others_away() {
+fn route_table_returns_421_for_hostnames_of_other_listeners() {
     let served = ["shop.a.com", "*.a.com", "*"];
     let any = [route("any", &[])];
-    for (own, wanted) in [
+    for (sni, expected) in [
         ("shop.a.com", &[("shop.a.com", "any"), ("*", "421")][..]),
         (
             "*.a.com",
@@ -183,20 +184,20 @@ fn the_table_of_a_server_name_sends_clients_of_all_others_away() {
             &[("shop.a.com", "421"), ("*.a.com", "421"), ("*", "any")],
         ),
     ] {
-        let (found, _) = of_group(own, &served, &[(own, &any)]);
-        let wanted: Vec<_> = wanted
+        let (found, _) = group_hosts(sni, &served, &[(sni, &any)]);
+        let expected: Vec<_> = expected
             .iter()
             .map(|(host, routes)| ((*host).to_owned(), (*routes).to_owned()))
             .collect();
-        assert_eq!(found, wanted, "{own}");
+        assert_eq!(found, expected, "{sni}");
     }
 }
 
 #[test]
-fn a_hostname_of_a_route_is_another_listeners_where_clients_come_to_that_one() {
+fn route_hostname_returns_421_when_sni_selects_another_listener() {
     let named = [route("named", &["x.a.com", "*.y.a.com", "b.com"])];
-    let (found, _) = of_group("*", &["*.a.com", "*"], &[("*", &named)]);
-    let routes = |host: &str| &found.iter().find(|one| one.0 == host).unwrap().1;
+    let (found, _) = group_hosts("*", &["*.a.com", "*"], &[("*", &named)]);
+    let routes = |host: &str| &found.iter().find(|entry| entry.0 == host).unwrap().1;
     assert_eq!([routes("x.a.com"), routes("*.y.a.com")], ["421", "421"]);
     assert_eq!(routes("b.com"), "named");
 }

@@ -1,4 +1,4 @@
-//! The header's pattern, compared with headers as proxies write them.
+//! Tests the `x-kuma-tags` regex against headers in the format that proxies send.
 
 use torii_resource::tags::SERVICE;
 
@@ -24,7 +24,7 @@ fn regex(sources: &[Selector]) -> String {
 }
 
 #[test]
-fn a_source_is_a_pattern_of_its_tags_in_order() {
+fn source_regex_lists_tags_in_order() {
     for (pairs, expected) in [
         (&[][..], ".*"),
         (
@@ -48,9 +48,9 @@ fn a_source_is_a_pattern_of_its_tags_in_order() {
     assert_eq!(matcher(&[selector(&[])]).unwrap().name, "x-kuma-tags");
 }
 
-/// RE2 and this crate agree on all that is in these patterns.
+/// RE2 and the `regex` crate agree on all syntax used in these patterns.
 #[test]
-fn a_pattern_matches_the_headers_of_its_source_and_no_other() {
+fn source_regex_matches_only_its_source() {
     let header = "&kuma.io/protocol=http&&kuma.io/service=web,api&&version=1.0,2&";
     for (pairs, expected) in [
         (&[(SERVICE, "web")][..], true),
@@ -58,7 +58,7 @@ fn a_pattern_matches_the_headers_of_its_source_and_no_other() {
         (&[(SERVICE, "api"), ("version", "2")], true),
         (&[(SERVICE, "*"), ("kuma.io/protocol", "http")], true),
         (&[], true),
-        // Ends of values are not values.
+        // Partial values and keys must not match.
         (&[(SERVICE, "b")], false),
         (&[(SERVICE, "pi")], false),
         (&[("version", "0")], false),

@@ -1,46 +1,46 @@
-//! Formats of access logs: operators are checked, `KUMA_…` placeholders replaced (policies §6.5).
+//! Validates the operators of an access log format and substitutes the `KUMA_*` placeholders
+//! (policies §6.5).
 //!
-//! What Envoy would refuse is a fault here: it would refuse the whole listener.
+//! Invalid formats are caught here because Envoy would reject the whole listener.
 
 use std::net::IpAddr;
 
 use crate::policy::access_log::LogOrigin;
 use crate::upstream::format::{Operator, literal};
 
-/// The format as Envoy should read it, without the newline at the end.
-pub(super) fn text(format: &str, origin: &LogOrigin<'_>) -> Result<String, String> {
+/// Converts a format to an Envoy format string, without the trailing newline.
+pub(super) fn render(format: &str, origin: &LogOrigin<'_>) -> Result<String, String> {
     let mut out = String::with_capacity(format.len());
     let mut rest = format;
     while let Some(at) = rest.find('%') {
         out.push_str(&rest[..at]);
-        let operator = read(&rest[at..])?;
-        out.push_str(&written(&operator, origin)?);
+        let operator = parse_operator(&rest[at..])?;
+        out.push_str(&render_operator(&operator, origin)?);
         rest = &rest[at + operator.text.len()..];
     }
     out.push_str(rest);
     Ok(out)
 }
 
-/// The operator at the start of `text`, which begins with `%`.
-fn read(text: &str) -> Result<Operator<'_>, String> {
-    Operator::read(text).ok_or_else(|| {
-        let shown: String = text.chars().take(32).collect();
+/// Parses the operator at the start of `text`, which must begin with `%`.
+fn parse_operator(text: &str) -> Result<Operator<'_>, String> {
+    Operator::parse(text).ok_or_else(|| {
+        let excerpt: String = text.chars().take(32).collect();
         format!(
-            "expected an operator such as %RESPONSE_CODE% or %REQ(user-agent)% at '{shown}': a percent sign cannot stand \
-             alone"
+            "expected an operator such as %RESPONSE_CODE% or %REQ(user-agent)% at '{excerpt}': a literal percent sign is not allowed"
         )
     })
 }
 
-/// Writes an operator as it has to stand in Envoy's format.
-fn written(operator: &Operator<'_>, origin: &LogOrigin<'_>) -> Result<String, String> {
+/// Renders an operator in Envoy's format syntax.
+fn render_operator(operator: &Operator<'_>, origin: &LogOrigin<'_>) -> Result<String, String> {
     let checked = match placeholder(operator.name, origin) {
         Some(value) if operator.is_bare() => return Ok(literal(&value)),
-        Some(_) => Err("takes no argument and no length"),
+        Some(_) => Err("does not accept an argument or a length"),
         None => operator.check(),
     };
     checked.map_err(|reason| format!("{}: {reason}", operator.text))?;
-    if !operator.is_of_header() {
+    if !operator.takes_header_name() {
         return Ok(operator.text.to_owned());
     }
     let argument = operator.argument.unwrap_or_default();
@@ -53,7 +53,7 @@ fn written(operator: &Operator<'_>, origin: &LogOrigin<'_>) -> Result<String, St
     ))
 }
 
-/// The value of a placeholder of the control plane.
+/// Returns the value of a `KUMA_*` placeholder, or `None` for any other name.
 fn placeholder(name: &str, origin: &LogOrigin<'_>) -> Option<String> {
     Some(match name {
         "KUMA_SOURCE_ADDRESS" => match origin.address.parse() {

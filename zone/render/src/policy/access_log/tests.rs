@@ -1,4 +1,4 @@
-//! Rows of policies §6.5 and §6.6.
+//! Tests for policies §6.5 and §6.6.
 
 use prost::Message as _;
 use prost_types::value::Kind;
@@ -36,8 +36,8 @@ fn backend(r#type: &str, format: &str, conf: &[(&str, &str)]) -> LoggingBackend 
     }
 }
 
-/// Path and format of a logger.
-fn parts(log: &AccessLog) -> (String, String) {
+/// Returns the path and format of a logger.
+fn path_and_format(log: &AccessLog) -> (String, String) {
     let Some(ConfigType::TypedConfig(any)) = &log.config_type else {
         panic!("no config");
     };
@@ -57,13 +57,13 @@ fn parts(log: &AccessLog) -> (String, String) {
 
 fn formatted(format: &str) -> Result<String, String> {
     let backend = backend("file", format, &[("path", "/l")]);
-    http(&backend, &ORIGIN).map(|log| parts(&log).1)
+    http(&backend, &ORIGIN).map(|log| path_and_format(&log).1)
 }
 
 #[test]
-fn a_file_backend_logs_requests_in_the_default_format_with_lower_case_headers() {
+fn file_backend_uses_default_format_with_lowercase_headers() {
     let (path, text) =
-        parts(&http(&backend("file", "", &[("path", "/dev/stdout")]), &ORIGIN).unwrap());
+        path_and_format(&http(&backend("file", "", &[("path", "/dev/stdout")]), &ORIGIN).unwrap());
     assert_eq!(path, "/dev/stdout");
     assert_eq!(
         text,
@@ -75,9 +75,9 @@ fn a_file_backend_logs_requests_in_the_default_format_with_lower_case_headers() 
 }
 
 #[test]
-fn a_tcp_backend_goes_to_the_pipe_with_its_address_before_each_line() {
+fn tcp_backend_writes_to_pipe_with_address_prefix() {
     let backend = backend("tcp", "", &[("address", "logs.example.com:5000")]);
-    let (path, text) = parts(&tcp(&backend, &ORIGIN).unwrap());
+    let (path, text) = path_and_format(&tcp(&backend, &ORIGIN).unwrap());
     assert_eq!(path, "/run/al.sock");
     assert_eq!(
         text,
@@ -87,14 +87,14 @@ fn a_tcp_backend_goes_to_the_pipe_with_its_address_before_each_line() {
 }
 
 #[test]
-fn every_line_of_an_entry_goes_to_the_address() {
+fn every_line_of_entry_has_address_prefix() {
     let backend = backend("tcp", "%PROTOCOL%\n%DURATION%", &[("address", "a:1")]);
-    let (_, text) = parts(&http(&backend, &ORIGIN).unwrap());
+    let (_, text) = path_and_format(&http(&backend, &ORIGIN).unwrap());
     assert_eq!(text, "a:1;%PROTOCOL%\na:1;%DURATION%\n");
 }
 
 #[test]
-fn a_tcp_backend_without_a_pipe_is_a_fault_that_says_what_to_do() {
+fn tcp_backend_without_pipe_fails_with_hint() {
     let origin = LogOrigin {
         pipe: None,
         ..ORIGIN
@@ -105,24 +105,27 @@ fn a_tcp_backend_without_a_pipe_is_a_fault_that_says_what_to_do() {
 }
 
 #[test]
-fn placeholders_are_replaced_by_what_is_known_of_the_traffic() {
+fn kuma_placeholders_are_substituted() {
     let format = "%KUMA_MESH%|%KUMA_SOURCE_SERVICE%|%KUMA_DESTINATION_SERVICE%|%KUMA_SOURCE_ADDRESS%|\
                   %KUMA_SOURCE_ADDRESS_WITHOUT_PORT%|%KUMA_TRAFFIC_DIRECTION%";
     assert_eq!(
         formatted(format).unwrap(),
         "default|edge|*|10.0.0.7:0|10.0.0.7|INBOUND\n"
     );
-    let six = LogOrigin {
+    let ipv6 = LogOrigin {
         address: "fd00::1",
         ..ORIGIN
     };
     let backend = backend("file", "%KUMA_SOURCE_ADDRESS%", &[("path", "/l")]);
-    assert_eq!(parts(&http(&backend, &six).unwrap()).1, "[fd00::1]:0\n");
+    assert_eq!(
+        path_and_format(&http(&backend, &ipv6).unwrap()).1,
+        "[fd00::1]:0\n"
+    );
 }
 
 #[test]
-fn operators_with_arguments_are_kept_and_header_names_get_lower_case() {
-    for (given, wanted) in [
+fn operator_arguments_are_kept_and_header_names_lowercased() {
+    for (input, expected) in [
         ("%REQ(User-Agent):12%", "%REQ(user-agent):12%"),
         ("%RESP(A?B)%", "%RESP(a?b)%"),
         ("%TRAILER(Grpc-Status)%", "%TRAILER(grpc-status)%"),
@@ -138,13 +141,13 @@ fn operators_with_arguments_are_kept_and_header_names_get_lower_case() {
         ("a%PROTOCOL%b", "a%PROTOCOL%b"),
         ("plain ü", "plain ü"),
     ] {
-        assert_eq!(formatted(given).unwrap(), format!("{wanted}\n"));
+        assert_eq!(formatted(input).unwrap(), format!("{expected}\n"));
     }
 }
 
 #[test]
-fn what_envoy_would_refuse_is_a_fault_that_names_the_operator() {
-    for given in [
+fn invalid_operators_are_rejected() {
+    for input in [
         "100%",
         "%%",
         "%req(a)%",
@@ -175,13 +178,13 @@ fn what_envoy_would_refuse_is_a_fault_that_names_the_operator() {
         "%(x)%",
         "ü%ü",
     ] {
-        let reason = formatted(given).unwrap_err();
-        assert!(reason.starts_with("format: "), "{given}: {reason}");
+        let reason = formatted(input).unwrap_err();
+        assert!(reason.starts_with("format: "), "{input}: {reason}");
     }
 }
 
 #[test]
-fn wrong_settings_are_faults_with_their_field() {
+fn invalid_settings_report_their_field() {
     for (r#type, conf, field) in [
         ("file", &[][..], "conf.path"),
         ("file", &[("path", "a\nb")], "conf.path"),
@@ -195,7 +198,7 @@ fn wrong_settings_are_faults_with_their_field() {
 }
 
 #[test]
-fn the_operators_are_sorted_and_without_those_that_take_arguments() {
+fn plain_operators_are_sorted_and_exclude_those_with_arguments() {
     assert!(PLAIN.is_sorted());
     for name in ["REQ", "RESP", "TRAILER", "START_TIME", "FILTER_STATE"] {
         assert!(!PLAIN.contains(&name));
@@ -207,9 +210,9 @@ fn json(log: &AccessLog) -> serde_json::Value {
 }
 
 #[test]
-fn envoy_takes_every_operator_and_both_defaults_for_http_and_tcp() {
+fn envoy_accepts_all_operators_and_default_formats() {
     let all: Vec<String> = PLAIN.iter().map(|name| format!("%{name}%")).collect();
-    let every = format!(
+    let format_with_all = format!(
         "{} %START_TIME% %START_TIME(%Y.%3f)% %START_TIME()% %REQ(a?B):3% %REQ(?b)% %RESP(:a!#$&'*+-.^_`|~)% \
          %TRAILER(c):0% %DYNAMIC_METADATA(a:b):2% %DYNAMIC_METADATA(a)% %FILTER_STATE(a)% %FILTER_STATE(a:TYPED):1% \
          %FILTER_STATE(a:FIELD:b)% %KUMA_MESH%",
@@ -217,15 +220,15 @@ fn envoy_takes_every_operator_and_both_defaults_for_http_and_tcp() {
     );
     let backends = [
         backend("file", "", &[("path", "/dev/null")]),
-        backend("file", &every, &[("path", "/dev/null")]),
+        backend("file", &format_with_all, &[("path", "/dev/null")]),
         backend("tcp", "", &[("address", "[::1]:50%00")]),
     ];
     let http = backends
         .each_ref()
-        .map(|one| json(&http(one, &ORIGIN).unwrap()));
+        .map(|logging| json(&http(logging, &ORIGIN).unwrap()));
     let tcp = backends
         .each_ref()
-        .map(|one| json(&tcp(one, &ORIGIN).unwrap()));
+        .map(|logging| json(&tcp(logging, &ORIGIN).unwrap()));
     let proxy = serde_json::json!({
         "@type": "type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy",
         "statPrefix": "edge",

@@ -1,4 +1,4 @@
-//! The tables of policies §4.1 and gateway-xds §4.8.
+//! Tests for the tables in policies §4.1 and gateway-xds §4.8.
 
 use serde_json::{Value, json};
 
@@ -8,7 +8,7 @@ use torii_resource::kinds;
 use super::apply;
 use crate::policy::tests::{json as message, spec};
 
-/// Under policies with these contents, the most specific first.
+/// Returns the cluster that results from these policy confs, ordered from most to least specific.
 fn applied(confs: &[&str]) -> Value {
     let specs: Vec<_> = confs
         .iter()
@@ -19,8 +19,8 @@ fn applied(confs: &[&str]) -> Value {
     message(&cluster)
 }
 
-/// All detectors off.
-fn nobody() -> Value {
+/// Outlier detection with all detectors disabled.
+fn detectors_disabled() -> Value {
     json!({
         "enforcingConsecutive5xx": 0,
         "enforcingConsecutiveGatewayFailure": 0,
@@ -30,8 +30,8 @@ fn nobody() -> Value {
     })
 }
 
-/// Three connections in a row that fail.
-fn dead() -> Value {
+/// The default outlier detection: eject after three consecutive connection failures.
+fn default_detection() -> Value {
     json!({
         "splitExternalLocalOriginErrors": true,
         "consecutiveLocalOriginFailure": 3,
@@ -46,26 +46,26 @@ fn dead() -> Value {
     })
 }
 
-/// Outlier detection with these fields besides the detectors that are off.
-fn outliers(conf: &str, more: &Value) {
-    let mut expected = nobody();
+/// Asserts that `conf` yields the baseline outlier detection plus the `extra` fields.
+fn assert_outlier_detection(conf: &str, extra: &Value) {
+    let mut expected = detectors_disabled();
     expected["alwaysEjectOneHost"] = true.into();
     if !conf.contains("detectors") {
-        expected = dead();
+        expected = default_detection();
     }
-    for (key, value) in more.as_object().unwrap() {
+    for (key, value) in extra.as_object().unwrap() {
         expected[key] = value.clone();
     }
     assert_eq!(applied(&[conf])["outlierDetection"], expected);
 }
 
-/// The limits of a cluster.
+/// Returns the thresholds of the resulting cluster.
 fn limits(confs: &[&str]) -> Value {
     applied(confs)["circuitBreakers"]["thresholds"][0].take()
 }
 
 #[test]
-fn without_detectors_whoever_takes_no_connections_gets_nothing_while_there_are_others() {
+fn connection_failures_eject_endpoints_by_default() {
     assert_eq!(
         applied(&[
             "{thresholds: {maxConnections: 1, maxPendingRequests: 2, maxRetries: 3, maxRequests: 4}}"
@@ -74,15 +74,16 @@ fn without_detectors_whoever_takes_no_connections_gets_nothing_while_there_are_o
             "circuitBreakers": { "thresholds": [
                 { "maxConnections": 1, "maxPendingRequests": 2, "maxRequests": 4, "maxRetries": 3 },
             ] },
-            "outlierDetection": dead(),
+            "outlierDetection": default_detection(),
             "commonLbConfig": { "healthyPanicThreshold": { "value": 1.0 } },
         })
     );
 }
 
-/// Envoy's own let three requests at a time be repeated, and the 1,025th WebSocket made a service unreachable.
+/// Envoy's defaults allow only three concurrent retries, and the 1,025th WebSocket would make a
+/// service unreachable.
 #[test]
-fn a_limit_comes_from_the_first_policy_that_has_it_and_else_from_the_defaults() {
+fn threshold_comes_from_first_policy_that_sets_it_or_defaults() {
     let defaults = json!({
         "maxConnections": 50_000,
         "maxPendingRequests": 50_000,
@@ -90,7 +91,7 @@ fn a_limit_comes_from_the_first_policy_that_has_it_and_else_from_the_defaults() 
         "maxRetries": 1_024,
     });
     assert_eq!(limits(&[]), defaults);
-    assert_eq!(applied(&[])["outlierDetection"], dead());
+    assert_eq!(applied(&[])["outlierDetection"], default_detection());
     assert_eq!(limits(&["{detectors: {totalErrors: {}}}"]), defaults);
     assert_eq!(
         limits(&[
@@ -107,31 +108,34 @@ fn a_limit_comes_from_the_first_policy_that_has_it_and_else_from_the_defaults() 
 }
 
 #[test]
-fn detectors_are_those_of_the_first_policy_that_has_any() {
-    let all = applied(&[
+fn detectors_come_from_first_policy_that_has_any() {
+    let cluster = applied(&[
         "{thresholds: {maxRetries: 1}, interval: 2s}",
         "{detectors: {gatewayErrors: {consecutive: 4}}, interval: 3s, splitExternalAndLocalErrors: true}",
         "{detectors: {totalErrors: {consecutive: 5}}, maxEjectionPercent: 50}",
     ]);
-    let found = &all["outlierDetection"];
-    assert_eq!(found["consecutiveGatewayFailure"], 4);
-    assert_eq!(found["enforcingConsecutive5xx"], 0);
-    assert_eq!(found["interval"], "2s");
-    assert_eq!(found["maxEjectionPercent"], 50);
-    assert_eq!(found["splitExternalLocalOriginErrors"], true);
+    let detection = &cluster["outlierDetection"];
+    assert_eq!(detection["consecutiveGatewayFailure"], 4);
+    assert_eq!(detection["enforcingConsecutive5xx"], 0);
+    assert_eq!(detection["interval"], "2s");
+    assert_eq!(detection["maxEjectionPercent"], 50);
+    assert_eq!(detection["splitExternalLocalOriginErrors"], true);
 }
 
-/// Half of two endpoints is more than Envoy's 10 %.
+/// Ejecting one of two endpoints exceeds Envoy's default limit of 10%.
 #[test]
-fn whoever_is_detected_is_ejected_however_few_there_are_and_gets_nothing_while_there_are_others() {
-    let all = applied(&["{detectors: {totalErrors: {}}}"]);
-    assert_eq!(all["outlierDetection"]["alwaysEjectOneHost"], true);
-    assert_eq!(all["commonLbConfig"]["healthyPanicThreshold"]["value"], 1.0);
+fn outlier_is_ejected_even_in_small_cluster() {
+    let cluster = applied(&["{detectors: {totalErrors: {}}}"]);
+    assert_eq!(cluster["outlierDetection"]["alwaysEjectOneHost"], true);
+    assert_eq!(
+        cluster["commonLbConfig"]["healthyPanicThreshold"]["value"],
+        1.0
+    );
 }
 
 #[test]
 fn general_fields_are_copied() {
-    outliers(
+    assert_outlier_detection(
         "{interval: 6s, baseEjectionTime: 1.5s, maxEjectionPercent: 20}",
         &json!({
             "interval": "6s",
@@ -142,8 +146,8 @@ fn general_fields_are_copied() {
 }
 
 #[test]
-fn errors_in_a_row_have_their_count_and_are_enforced() {
-    outliers(
+fn consecutive_error_detectors_are_enforced_with_their_count() {
+    assert_outlier_detection(
         "{detectors: {totalErrors: {consecutive: 3}, gatewayErrors: {consecutive: 4}, localErrors: {consecutive: 5}}}",
         &json!({
             "consecutive5xx": 3,
@@ -157,16 +161,16 @@ fn errors_in_a_row_have_their_count_and_are_enforced() {
 }
 
 #[test]
-fn a_detector_without_a_count_is_enforced_with_the_count_of_envoy() {
-    outliers(
+fn detector_without_count_uses_envoy_default() {
+    assert_outlier_detection(
         "{detectors: {totalErrors: {}}}",
         &json!({ "enforcingConsecutive5xx": 100 }),
     );
 }
 
 #[test]
-fn the_standard_deviation_is_in_thousandths_and_enforces_local_errors_too() {
-    outliers(
+fn standard_deviation_uses_thousandths_and_covers_local_errors() {
+    assert_outlier_detection(
         "{detectors: {standardDeviation: {requestVolume: 10, minimumHosts: 5, factor: 1.9999}}}",
         &json!({
             "successRateRequestVolume": 10,
@@ -179,8 +183,8 @@ fn the_standard_deviation_is_in_thousandths_and_enforces_local_errors_too() {
 }
 
 #[test]
-fn the_failure_percentage_enforces_local_errors_too() {
-    outliers(
+fn failure_percentage_covers_local_errors() {
+    assert_outlier_detection(
         "{detectors: {failure: {requestVolume: 10, minimumHosts: 5, threshold: 85}}}",
         &json!({
             "failurePercentageRequestVolume": 10,
@@ -193,8 +197,8 @@ fn the_failure_percentage_enforces_local_errors_too() {
 }
 
 #[test]
-fn what_envoy_refuses_is_left_out_or_cut_to_what_it_takes() {
-    outliers(
+fn invalid_values_are_omitted_or_clamped() {
+    assert_outlier_detection(
         "{interval: 0s, baseEjectionTime: -1s, maxEjectionPercent: 101, \
          detectors: {standardDeviation: {factor: -1}, failure: {threshold: 101}}}",
         &json!({
@@ -209,7 +213,7 @@ fn what_envoy_refuses_is_left_out_or_cut_to_what_it_takes() {
 }
 
 #[test]
-fn a_factor_that_is_no_number_of_thousandths_is_left_to_envoy() {
+fn out_of_range_factor_is_omitted() {
     for factor in [-0.001, 4_294_968.0, 1e300, f64::INFINITY, f64::NAN] {
         assert_eq!(super::thousandths(factor), None, "{factor}");
     }

@@ -1,4 +1,4 @@
-//! The tables of policies §4.3.
+//! Tests for the tables in policies §4.3.
 
 use serde_json::{Value, json};
 
@@ -6,14 +6,14 @@ use torii_proto::kuma::mesh::v1alpha1::FaultInjection;
 use torii_resource::kinds;
 
 use super::{filter, per_route};
-use crate::policy::tests::{json as message, opened, spec};
+use crate::policy::tests::{any_to_json, json as message, spec};
 
 fn rendered(conf: &str) -> Result<Option<Value>, String> {
-    per_route(&spec::<kinds::FaultInjection>(conf)).map(|any| any.as_ref().map(opened))
+    per_route(&spec::<kinds::FaultInjection>(conf)).map(|any| any.as_ref().map(any_to_json))
 }
 
 #[test]
-fn a_route_has_all_faults_of_the_policy_and_no_header_matcher() {
+fn route_has_all_faults_and_no_header_matcher() {
     assert_eq!(
         rendered(
             "{delay: {percentage: 50, value: 5s}, abort: {percentage: 0.5, httpStatus: 503}, \
@@ -36,12 +36,12 @@ fn a_route_has_all_faults_of_the_policy_and_no_header_matcher() {
 }
 
 #[test]
-fn units_of_bandwidth_are_thousands() {
+fn bandwidth_units_are_powers_of_1000() {
     for (limit, kbps) in [
         ("7 kbps", "7"),
         ("7mbps", "7000"),
         ("7 gbps", "7000000"),
-        // More than Envoy can multiply.
+        // Would overflow in Envoy, so it is clamped.
         ("18446744073709551615kbps", "4294967295"),
     ] {
         let conf = format!("{{responseBandwidth: {{percentage: 1, limit: {limit}}}}}");
@@ -54,7 +54,7 @@ fn units_of_bandwidth_are_thousands() {
 }
 
 #[test]
-fn faults_that_never_happen_are_left_out() {
+fn faults_with_zero_probability_are_omitted() {
     assert_eq!(
         rendered(
             "{delay: {percentage: 0, value: 5s}, abort: {percentage: -1, httpStatus: 503}, \
@@ -67,7 +67,7 @@ fn faults_that_never_happen_are_left_out() {
 }
 
 #[test]
-fn a_fault_that_envoy_refuses_is_reported_and_no_other_is_injected() {
+fn invalid_fault_is_reported_and_disables_all_faults() {
     for (fault, field) in [
         ("delay: {percentage: 1}", "conf.delay.value: "),
         ("delay: {percentage: 1, value: 0s}", "conf.delay.value: "),
@@ -106,7 +106,7 @@ fn a_fault_that_envoy_refuses_is_reported_and_no_other_is_injected() {
 }
 
 #[test]
-fn the_filter_does_nothing_by_itself() {
+fn filter_has_no_faults_by_default() {
     assert_eq!(
         message(&filter()),
         json!({

@@ -1,4 +1,4 @@
-//! The tables of policies §4.4 and gateway-xds §4.9.
+//! Tests for the tables in policies §4.4 and gateway-xds §4.9.
 
 use serde_json::{Value, json};
 
@@ -13,27 +13,27 @@ use torii_resource::kinds;
 use super::apply;
 use crate::policy::tests::{json as message, spec};
 
-fn applied(more: &str, protocol: Protocol) -> Value {
+fn applied(yaml: &str, protocol: Protocol) -> Value {
     let mut cluster = Cluster::default();
-    apply(&spec::<kinds::HealthCheck>(more), protocol, &mut cluster);
+    apply(&spec::<kinds::HealthCheck>(yaml), protocol, &mut cluster);
     message(&cluster)
 }
 
-/// A conf with what is needed, and more.
-fn with(more: &str) -> String {
-    format!("{{interval: 10s, timeout: 2s, unhealthyThreshold: 3, healthyThreshold: 1, {more}}}")
+/// Returns a conf with the required fields plus `extra`.
+fn conf_with(extra: &str) -> String {
+    format!("{{interval: 10s, timeout: 2s, unhealthyThreshold: 3, healthyThreshold: 1, {extra}}}")
 }
 
-/// The check of a conf with what is needed, and more.
-fn check(more: &str) -> Value {
-    let applied = applied(&with(more), Protocol::Http);
+/// Returns the health check rendered from the required fields plus `extra`.
+fn check(extra: &str) -> Value {
+    let applied = applied(&conf_with(extra), Protocol::Http);
     let checks = applied["healthChecks"].as_array().unwrap();
     assert_eq!(checks.len(), 1);
     checks[0].clone()
 }
 
 #[test]
-fn without_a_section_it_is_enough_that_a_connection_is_accepted() {
+fn default_check_is_tcp_connect() {
     assert_eq!(
         check(""),
         json!({
@@ -65,7 +65,7 @@ fn general_fields_are_copied() {
 }
 
 #[test]
-fn events_go_to_a_file_through_the_sink_and_not_through_the_deprecated_path() {
+fn event_log_uses_file_sink_instead_of_deprecated_path() {
     let check = check("eventLogPath: /tmp/events.log");
     assert_eq!(
         check["eventLogger"],
@@ -81,7 +81,7 @@ fn events_go_to_a_file_through_the_sink_and_not_through_the_deprecated_path() {
 }
 
 #[test]
-fn tcp_payloads_are_lower_hex_and_empty_ones_are_left_out() {
+fn tcp_payloads_are_lowercase_hex_and_empty_ones_are_skipped() {
     assert_eq!(
         check("tcp: {send: 'AP8=', receive: [Zm9v, '']}")["tcpHealthCheck"],
         json!({ "send": { "text": "00ff" }, "receive": [{ "text": "666f6f" }] })
@@ -114,7 +114,7 @@ fn http_checks_have_path_headers_and_statuses() {
 }
 
 #[test]
-fn http_checks_speak_what_the_cluster_speaks() {
+fn http_check_uses_cluster_protocol() {
     for (protocol, expected) in [
         (Protocol::Http, None),
         (Protocol::Tcp, None),
@@ -122,14 +122,14 @@ fn http_checks_speak_what_the_cluster_speaks() {
         (Protocol::Http2, Some("HTTP2")),
         (Protocol::Grpc, Some("HTTP2")),
     ] {
-        let applied = applied(&with("http: {path: /}"), protocol);
+        let applied = applied(&conf_with("http: {path: /}"), protocol);
         let codec = applied["healthChecks"][0]["httpHealthCheck"].get("codecClientType");
         assert_eq!(codec.and_then(Value::as_str), expected, "{protocol:?}");
     }
 }
 
 #[test]
-fn headers_and_statuses_that_envoy_refuses_are_left_out() {
+fn invalid_headers_and_statuses_are_skipped() {
     let check = check(
         "http: {path: /, expectedStatuses: [99, 600], requestHeadersToAdd: [{}, \
          {header: {key: ':path', value: a}}, {header: {key: Host, value: \"a\\nb\"}}]}",
@@ -137,9 +137,10 @@ fn headers_and_statuses_that_envoy_refuses_are_left_out() {
     assert_eq!(check["httpHealthCheck"], json!({ "path": "/" }));
 }
 
-/// The cluster's name, which Envoy sends, is 400 for services that know their host names.
+/// By default Envoy sends the cluster name, and services that check the Host header respond with
+/// 400.
 #[test]
-fn a_probe_asks_for_the_host_that_the_policy_names() {
+fn http_check_uses_host_header_from_policy() {
     let headers = "[{header: {key: HOST, value: shop.example.com}}, {header: {key: a, value: b}}]";
     let check = check(&format!(
         "http: {{path: /, requestHeadersToAdd: {headers}}}"
@@ -150,7 +151,7 @@ fn a_probe_asks_for_the_host_that_the_policy_names() {
 }
 
 #[test]
-fn a_check_that_envoy_refuses_is_left_out_alone() {
+fn invalid_check_is_omitted_but_other_settings_apply() {
     let panic = json!({
         "commonLbConfig": { "healthyPanicThreshold": { "value": 10.0 } },
         "ignoreHealthOnHostRemoval": true,
@@ -184,20 +185,20 @@ fn thresholds_are_at_least_one_and_jitters_are_never_negative() {
 }
 
 #[test]
-fn without_a_word_about_panic_dead_endpoints_get_requests_only_when_there_are_no_others() {
-    let balancing = |more: &str| {
-        applied(&with(more), Protocol::Http)
+fn panic_threshold_defaults_to_one_percent() {
+    let lb_config = |extra: &str| {
+        applied(&conf_with(extra), Protocol::Http)
             .get("commonLbConfig")
             .cloned()
     };
-    let none_left = json!({ "healthyPanicThreshold": { "value": 1.0 } });
-    assert_eq!(balancing(""), Some(none_left));
+    let default_threshold = json!({ "healthyPanicThreshold": { "value": 1.0 } });
+    assert_eq!(lb_config(""), Some(default_threshold));
     assert_eq!(
-        balancing("healthyPanicThreshold: 0, failTrafficOnPanic: false"),
+        lb_config("healthyPanicThreshold: 0, failTrafficOnPanic: false"),
         Some(json!({ "healthyPanicThreshold": {}, "zoneAwareLbConfig": {} }))
     );
     assert_eq!(
-        balancing("healthyPanicThreshold: 12.5, failTrafficOnPanic: true"),
+        lb_config("healthyPanicThreshold: 12.5, failTrafficOnPanic: true"),
         Some(json!({
             "healthyPanicThreshold": { "value": 12.5 },
             "zoneAwareLbConfig": { "failTrafficOnPanic": true },
@@ -206,19 +207,19 @@ fn without_a_word_about_panic_dead_endpoints_get_requests_only_when_there_are_no
 }
 
 #[test]
-fn a_panic_threshold_that_is_no_percentage_is_one_that_is_left_out() {
-    for refused in [100.5, -1.0, f32::NAN, f32::INFINITY] {
+fn invalid_panic_threshold_falls_back_to_default() {
+    for invalid in [100.5, -1.0, f32::NAN, f32::INFINITY] {
         let mut spec = spec::<kinds::HealthCheck>("{}");
-        spec.conf.as_mut().unwrap().healthy_panic_threshold = Some(refused);
+        spec.conf.as_mut().unwrap().healthy_panic_threshold = Some(invalid);
         let mut cluster = Cluster::default();
         apply(&spec, Protocol::Http, &mut cluster);
         let panic = &message(&cluster)["commonLbConfig"]["healthyPanicThreshold"];
-        assert_eq!(panic["value"], 1.0, "{refused}");
+        assert_eq!(panic["value"], 1.0, "{invalid}");
     }
 }
 
 #[test]
-fn a_cluster_weighted_by_localities_keeps_its_balancing() {
+fn locality_weighted_cluster_keeps_its_lb_config() {
     let weighted =
         LocalityConfigSpecifier::LocalityWeightedLbConfig(LocalityWeightedLbConfig::default());
     let mut cluster = Cluster {
@@ -230,7 +231,7 @@ fn a_cluster_weighted_by_localities_keeps_its_balancing() {
     };
     let spec = spec::<kinds::HealthCheck>("{failTrafficOnPanic: true}");
     apply(&spec, Protocol::Http, &mut cluster);
-    let balancing = &message(&cluster)["commonLbConfig"];
-    assert_eq!(balancing["localityWeightedLbConfig"], json!({}));
-    assert_eq!(balancing.get("zoneAwareLbConfig"), None);
+    let lb_config = &message(&cluster)["commonLbConfig"];
+    assert_eq!(lb_config["localityWeightedLbConfig"], json!({}));
+    assert_eq!(lb_config.get("zoneAwareLbConfig"), None);
 }

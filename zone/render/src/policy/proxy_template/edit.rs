@@ -1,4 +1,5 @@
-//! The parts under a template's hands: who they come from, and their exchange with dependencies made anew.
+//! Edits a snapshot for a ProxyTemplate. Tracks the origin of each resource and recomputes the
+//! dependencies of changed resources.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,22 +24,22 @@ use crate::policy::tracing::CLUSTER_PREFIX;
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::wire;
 
-/// Origin of a template's `resources`.
-pub(super) const RAW: &str = "proxy-template-raw";
-/// Origin of what its modifications add.
-pub(super) const ADDED: &str = "proxy-template-modifications";
+/// Origin of resources from a template's `resources` list.
+pub(super) const ORIGIN_RAW: &str = "proxy-template-raw";
+/// Origin of resources that a modification adds.
+pub(super) const ORIGIN_MODIFICATIONS: &str = "proxy-template-modifications";
 
-/// The parts of a proxy while a template changes them.
+/// A proxy's snapshot while a template is applied to it.
 pub(super) struct Edit<'p> {
-    parts: &'p mut XdsSnapshot,
-    /// Origins of what the template brought.
-    brought: BTreeMap<(TypeUrl, String), &'static str>,
+    snapshot: &'p mut XdsSnapshot,
+    /// Origins of the resources that the template added.
+    origins: BTreeMap<(TypeUrl, String), &'static str>,
 }
 
-/// Parts with their new bodies.
+/// Resources paired with their new bodies.
 pub(super) type PatchedResources = Vec<(Arc<XdsResource>, Vec<u8>)>;
 
-/// Conditions of a modification on a part: nothing where empty.
+/// Selects the resources that a modification applies to. An empty field matches everything.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct PatchMatch<'a> {
     pub(super) origin: &'a str,
@@ -46,52 +47,64 @@ pub(super) struct PatchMatch<'a> {
 }
 
 impl<'p> Edit<'p> {
-    pub(super) fn new(parts: &'p mut XdsSnapshot) -> Self {
+    pub(super) fn new(snapshot: &'p mut XdsSnapshot) -> Self {
         Self {
-            parts,
-            brought: BTreeMap::new(),
+            snapshot,
+            origins: BTreeMap::new(),
         }
     }
 
-    /// The parts of a type that a modification means, in order of name.
-    pub(super) fn matching(&self, of: TypeUrl, wanted: PatchMatch<'_>) -> Vec<Arc<XdsResource>> {
-        self.parts
-            .of_type(of)
-            .filter(|part| wanted.name.is_empty() || part.name == wanted.name)
-            .filter(|part| wanted.origin.is_empty() || self.origin(of, &part.name) == wanted.origin)
+    /// Returns the matching resources of one type, sorted by name.
+    pub(super) fn matching(
+        &self,
+        type_url: TypeUrl,
+        matcher: PatchMatch<'_>,
+    ) -> Vec<Arc<XdsResource>> {
+        self.snapshot
+            .of_type(type_url)
+            .filter(|resource| matcher.name.is_empty() || resource.name == matcher.name)
+            .filter(|resource| {
+                matcher.origin.is_empty() || self.origin(type_url, &resource.name) == matcher.origin
+            })
             .cloned()
             .collect()
     }
 
-    /// Origin of a part (policies §4.5). Secrets, which are never asked for, would have one of their own.
-    fn origin(&self, of: TypeUrl, name: &str) -> &'static str {
-        let brought = self.brought.get(&(of, name.to_owned()));
-        brought.copied().unwrap_or_else(|| match of {
+    /// Returns the origin of a resource (policies §4.5). Secrets have a different origin, but no
+    /// modification matches on them.
+    fn origin(&self, type_url: TypeUrl, name: &str) -> &'static str {
+        let recorded = self.origins.get(&(type_url, name.to_owned()));
+        recorded.copied().unwrap_or_else(|| match type_url {
             TypeUrl::Cluster if name.starts_with(CLUSTER_PREFIX) => "tracing",
             _ => "gateway",
         })
     }
 
-    /// Adds a part, in the place of one of the same name.
+    /// Adds a resource, replacing any with the same name.
     pub(super) fn add(
         &mut self,
-        of: TypeUrl,
+        type_url: TypeUrl,
         body: Vec<u8>,
         origin: &'static str,
     ) -> Result<Effect, String> {
-        let part = part(of, body)?;
-        self.brought.insert((of, part.name.clone()), origin);
-        let version = part.version.clone();
-        let before = self.parts.insert(of, part);
+        let resource = build_resource(type_url, body)?;
+        self.origins
+            .insert((type_url, resource.name.clone()), origin);
+        let version = resource.version.clone();
+        let before = self.snapshot.insert(type_url, resource);
         let same = before.is_some_and(|before| before.version == version);
-        Ok(Effect::of(!same))
+        Ok(Effect::from_changed(!same))
     }
 
-    /// Exchanges the bodies of parts, all or none.
-    pub(super) fn replace(&mut self, of: TypeUrl, bodies: PatchedResources) -> Result<(), String> {
+    /// Replaces the bodies of resources. If one is invalid, none is replaced.
+    pub(super) fn replace(
+        &mut self,
+        type_url: TypeUrl,
+        bodies: PatchedResources,
+    ) -> Result<(), String> {
         let mut changed = Vec::with_capacity(bodies.len());
         for (before, body) in bodies {
-            let after = part(of, body)?;
+            let after = build_resource(type_url, body)?;
             if after.name != before.name {
                 return Err(format!("must not change the name '{}'", before.name));
             }
@@ -99,72 +112,78 @@ impl<'p> Edit<'p> {
                 changed.push(after);
             }
         }
-        for part in changed {
-            self.parts.insert(of, part);
+        for resource in changed {
+            self.snapshot.insert(type_url, resource);
         }
         Ok(())
     }
 
-    /// Takes a part out, and what only it asked for.
-    pub(super) fn remove(&mut self, of: TypeUrl, part: &XdsResource) {
-        self.parts.remove(of, &part.name);
-        if of == TypeUrl::Cluster {
-            self.parts.remove(TypeUrl::Endpoint, &part.name);
+    /// Removes a resource and the dependencies that nothing else references.
+    pub(super) fn remove(&mut self, type_url: TypeUrl, resource: &XdsResource) {
+        self.snapshot.remove(type_url, &resource.name);
+        if type_url == TypeUrl::Cluster {
+            self.snapshot.remove(TypeUrl::Endpoint, &resource.name);
         }
         let users = [TypeUrl::Listener, TypeUrl::ScopedRoute];
-        self.remove_unused(TypeUrl::Route, &part.routes, &users, |user| &user.routes);
-        let users = [TypeUrl::Listener, TypeUrl::Route];
-        self.remove_unused(TypeUrl::ExtensionConfig, &part.extensions, &users, |user| {
-            &user.extensions
+        self.remove_unused(TypeUrl::Route, &resource.routes, &users, |user| {
+            &user.routes
         });
+        let users = [TypeUrl::Listener, TypeUrl::Route];
+        self.remove_unused(
+            TypeUrl::ExtensionConfig,
+            &resource.extensions,
+            &users,
+            |user| &user.extensions,
+        );
         let scoped = |listener: &Arc<XdsResource>| listener.scoped;
-        if part.scoped && !self.parts.of_type(TypeUrl::Listener).any(scoped) {
+        if resource.scoped && !self.snapshot.of_type(TypeUrl::Listener).any(scoped) {
             for scope in self.matching(TypeUrl::ScopedRoute, PatchMatch::default()) {
                 self.remove(TypeUrl::ScopedRoute, &scope);
             }
         }
     }
 
-    /// Takes those of `names` out that none of the users asks for any more.
+    /// Removes each resource in `names` that no resource of the `users` types references.
     fn remove_unused(
         &mut self,
-        of: TypeUrl,
+        type_url: TypeUrl,
         names: &[Arc<str>],
         users: &[TypeUrl],
-        asks: impl Fn(&XdsResource) -> &[Arc<str>],
+        dependencies: impl Fn(&XdsResource) -> &[Arc<str>],
     ) {
         for name in names {
-            let asked = users
+            let referenced = users
                 .iter()
-                .flat_map(|of| self.parts.of_type(*of))
-                .any(|user| asks(user).contains(name));
-            if !asked {
-                self.parts.remove(of, name);
+                .flat_map(|type_url| self.snapshot.of_type(*type_url))
+                .any(|user| dependencies(user).contains(name));
+            if !referenced {
+                self.snapshot.remove(type_url, name);
             }
         }
     }
 
-    /// The new bodies of the listeners that a modification changes; `change` tells what it does to one.
+    /// Runs `change` on each matching listener. Returns the combined effect and the new bodies of
+    /// the changed listeners.
     pub(super) fn changed_listeners(
         &self,
-        wanted: PatchMatch<'_>,
+        matcher: PatchMatch<'_>,
         mut change: impl FnMut(&mut Listener) -> Result<Effect, String>,
     ) -> Result<(Effect, PatchedResources), String> {
-        let mut all = Effect::Missed;
+        let mut combined = Effect::NoMatch;
         let mut bodies = Vec::new();
-        for part in self.matching(TypeUrl::Listener, wanted) {
-            let mut listener: Listener = decode(&part.body)?;
+        for resource in self.matching(TypeUrl::Listener, matcher) {
+            let mut listener: Listener = decode(&resource.body)?;
             let effect = change(&mut listener)?;
             if effect == Effect::Changed {
-                bodies.push((part, canonical(TypeUrl::Listener, &listener)?));
+                bodies.push((resource, canonical(TypeUrl::Listener, &listener)?));
             }
-            all = all.max(effect);
+            combined = combined.max(effect);
         }
-        Ok((all, bodies))
+        Ok((combined, bodies))
     }
 }
 
-/// Every network filter of a listener's chains.
+/// Returns the network filter list of each of the listener's filter chains.
 pub(super) fn filter_lists(listener: &mut Listener) -> impl Iterator<Item = &mut Vec<Filter>> {
     listener
         .filter_chains
@@ -173,12 +192,12 @@ pub(super) fn filter_lists(listener: &mut Listener) -> impl Iterator<Item = &mut
         .map(|chain| &mut chain.filters)
 }
 
-/// Changes each HTTP connection manager of a listener; `change` tells what it does to one.
-pub(super) fn each_manager(
+/// Runs `change` on each HTTP connection manager of a listener and returns the combined effect.
+pub(super) fn for_each_manager(
     listener: &mut Listener,
     mut change: impl FnMut(&mut HttpConnectionManager) -> Result<Effect, String>,
 ) -> Result<Effect, String> {
-    let mut all = Effect::Missed;
+    let mut combined = Effect::NoMatch;
     for filter in filter_lists(listener).flatten() {
         let Some(ConfigType::TypedConfig(config)) = &mut filter.config_type else {
             continue;
@@ -191,30 +210,31 @@ pub(super) fn each_manager(
         if effect == Effect::Changed {
             *config = wire::any(&manager);
         }
-        all = all.max(effect);
+        combined = combined.max(effect);
     }
-    Ok(all)
+    Ok(combined)
 }
 
-/// A message of the generator or of the pool.
+/// Decodes a message that was encoded by the renderer or through the descriptor pool.
 pub(super) fn decode<M: Message + Default>(bytes: &[u8]) -> Result<M, String> {
     M::decode(bytes).map_err(|error| error.to_string())
 }
 
-/// The body of a changed message.
-pub(super) fn canonical(of: TypeUrl, message: &impl Message) -> Result<Vec<u8>, String> {
-    descriptor::canonical(of.as_str(), &message.encode_to_vec()).map_err(|error| error.to_string())
+/// Returns the canonical encoding of a changed message.
+pub(super) fn canonical(type_url: TypeUrl, message: &impl Message) -> Result<Vec<u8>, String> {
+    descriptor::canonical(type_url.as_str(), &message.encode_to_vec())
+        .map_err(|error| error.to_string())
 }
 
-/// A part with its dependencies, under the name that the message has.
-fn part(of: TypeUrl, mut body: Vec<u8>) -> Result<XdsResource, String> {
-    let name = match of {
+/// Builds a resource from an encoded message, taking its name and dependencies from the message.
+fn build_resource(type_url: TypeUrl, mut body: Vec<u8>) -> Result<XdsResource, String> {
+    let name = match type_url {
         TypeUrl::Cluster => decode::<Cluster>(&body)?.name,
         TypeUrl::Endpoint => decode::<ClusterLoadAssignment>(&body)?.cluster_name,
         TypeUrl::Listener => {
             let mut listener: Listener = decode(&body)?;
-            if order::read_proxy_protocol_first(&mut listener) {
-                body = canonical(of, &listener)?;
+            if order::move_proxy_protocol_first(&mut listener) {
+                body = canonical(type_url, &listener)?;
             }
             listener.name
         }
@@ -227,6 +247,6 @@ fn part(of: TypeUrl, mut body: Vec<u8>) -> Result<XdsResource, String> {
     if name.is_empty() {
         return Err("the resource has no name".to_owned());
     }
-    let uses = references::of(of, &body).map_err(|error| error.to_string())?;
-    Ok(uses.of_part(XdsResource::from_body(name, Bytes::from(body))))
+    let dependencies = references::find(type_url, &body).map_err(|error| error.to_string())?;
+    Ok(dependencies.attach_to(XdsResource::from_body(name, Bytes::from(body))))
 }

@@ -1,10 +1,10 @@
-//! Effects of modifications: one without effect is told to whoever wrote it.
+//! Tracks whether a modification changed anything, so that ineffective ones can be reported.
 
 use torii_proto::kuma::mesh::v1alpha1::proxy_template::Modifications;
 use torii_proto::kuma::mesh::v1alpha1::proxy_template::modifications::Type;
 
-/// Origins of what only other proxies have: those beside applications, ingresses and egresses.
-const OF_OTHERS: [&str; 10] = [
+/// Origins of resources that only sidecars, zone ingresses and zone egresses have.
+const NON_GATEWAY_ORIGINS: [&str; 10] = [
     "admin",
     "direct-access",
     "dns",
@@ -17,39 +17,45 @@ const OF_OTHERS: [&str; 10] = [
     "transparent",
 ];
 
-/// Effect of a modification; of several the greatest counts.
+/// The effect of a modification. Effects on several resources are combined by taking the maximum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Effect {
-    /// Nothing is there that the modification means.
-    Missed,
-    /// Everything is as it says already.
-    Same,
+    /// The modification matched nothing.
+    NoMatch,
+    /// The matched resources already had the requested values.
+    Unchanged,
     Changed,
 }
 
 impl Effect {
-    /// `Changed` or `Same`.
-    pub(super) fn of(changed: bool) -> Self {
-        if changed { Self::Changed } else { Self::Same }
+    /// Returns `Changed` if `changed` is true, and `Unchanged` otherwise.
+    pub(super) fn from_changed(changed: bool) -> Self {
+        if changed {
+            Self::Changed
+        } else {
+            Self::Unchanged
+        }
     }
 
-    /// Why nothing has changed; none when something has.
+    /// Returns why the modification had no effect, or `None` if it had one.
     pub(super) fn reason(self) -> Option<&'static str> {
         match self {
-            Self::Missed => Some(
-                "changes nothing: this gateway has nothing that its 'match' means; `torii inspect` shows what it has",
+            Self::NoMatch => Some(
+                "has no effect: 'match' selects no resource of this gateway. Run `torii inspect` to list its resources",
             ),
-            Self::Same => Some("changes nothing: everything is as it says already"),
+            Self::Unchanged => {
+                Some("has no effect: the matched resources already have these values")
+            }
             Self::Changed => None,
         }
     }
 }
 
-/// Whether a modification is meant for other kinds of proxies that the template selects too.
-pub(super) fn is_for_others(modification: &Modifications) -> bool {
+/// Returns whether a modification targets another proxy type that the template also selects.
+pub(super) fn targets_other_proxy_type(modification: &Modifications) -> bool {
     macro_rules! origin {
         ($change:expr) => {
-            $change.r#match.as_ref().map(|wanted| &wanted.origin)
+            $change.r#match.as_ref().map(|matcher| &matcher.origin)
         };
     }
     let origin = match &modification.r#type {
@@ -60,5 +66,5 @@ pub(super) fn is_for_others(modification: &Modifications) -> bool {
         Some(Type::VirtualHost(change)) => origin!(change),
         None => None,
     };
-    origin.is_some_and(|origin| OF_OTHERS.contains(&origin.as_str()))
+    origin.is_some_and(|origin| NON_GATEWAY_ORIGINS.contains(&origin.as_str()))
 }

@@ -1,4 +1,4 @@
-//! Changes of the filters of every chain: network filters, and those of HTTP connection managers.
+//! Applies ProxyTemplate modifications to network filters and HTTP filters.
 
 use torii_proto::descriptor::Patch;
 use torii_proto::envoy::config::listener::v3::filter::ConfigType as NetworkConfig;
@@ -12,14 +12,16 @@ use torii_proto::kuma::mesh::v1alpha1::proxy_template::modifications::{
 use torii_resource::format::envoy;
 use torii_resource::tags::Tags;
 
-use crate::policy::proxy_template::edit::{Edit, PatchMatch, decode, each_manager, filter_lists};
+use crate::policy::proxy_template::edit::{
+    Edit, PatchMatch, decode, filter_lists, for_each_manager,
+};
 use crate::policy::proxy_template::effect::Effect;
 use crate::policy::proxy_template::order;
 use crate::policy::proxy_template::resource::has_tags;
-use crate::policy::proxy_template::{Fault, bad_value, unknown_operation};
+use crate::policy::proxy_template::{TemplateError, bad_value, unknown_operation};
 use crate::resource::TypeUrl;
 
-/// A filter of either kind.
+/// A network filter or an HTTP filter.
 trait AnyFilter: prost::Message + prost::Name + Clone + Default {
     fn name(&self) -> &str;
     fn config(&mut self) -> Option<&mut Any>;
@@ -51,19 +53,19 @@ impl AnyFilter for HttpFilter {
     }
 }
 
-/// Operation on a list of filters.
+/// An operation on a list of filters.
 enum Operation<F> {
     AddFirst(F),
     AddLast(F),
     AddBefore(F),
     AddAfter(F),
     Remove,
-    /// Changes of the filter's configuration. Nothing else of a filter is patched.
+    /// Patches the filter's typed configuration. Other fields of a filter cannot be patched.
     Patch(Box<Patch>),
 }
 
 impl<F: AnyFilter> Operation<F> {
-    fn parse(name: &str, value: &str) -> Result<Self, Fault> {
+    fn parse(name: &str, value: &str) -> Result<Self, TemplateError> {
         let make = match name {
             "addFirst" => Self::AddFirst,
             "addLast" => Self::AddLast,
@@ -75,28 +77,33 @@ impl<F: AnyFilter> Operation<F> {
             }
             "remove" => return Ok(Self::Remove),
             other => {
-                let known = "addFirst, addLast, addBefore, addAfter, remove, patch";
-                return Err(unknown_operation(other, known));
+                let supported = "addFirst, addLast, addBefore, addAfter, remove, patch";
+                return Err(unknown_operation(other, supported));
             }
         };
         let bytes = envoy::message(&F::full_name(), value).map_err(bad_value)?;
         Ok(make(decode(&bytes).map_err(bad_value)?))
     }
 
-    /// Does it to the filters of this name, all filters when it is empty.
+    /// Applies the operation to the filters named `name`, or to all filters if `name` is empty.
     fn apply(&self, filters: &mut Vec<F>, name: &str) -> Result<Effect, String> {
         let found = filters.iter().position(|filter| filter.name() == name);
         match self {
             Self::AddFirst(new) => filters.insert(0, new.clone()),
             Self::AddLast(new) => {
-                // Envoy refuses a list that goes on behind the filter which ends it.
-                let ends = |filter: &mut F| filter.config().is_some_and(|one| order::ends(one));
-                let before = filters.last_mut().is_some_and(ends) && !ends(&mut new.clone());
+                // Envoy rejects any filter after a terminal filter.
+                let is_terminal = |filter: &mut F| {
+                    filter
+                        .config()
+                        .is_some_and(|config| order::is_terminal(config))
+                };
+                let before =
+                    filters.last_mut().is_some_and(is_terminal) && !is_terminal(&mut new.clone());
                 filters.insert(filters.len() - usize::from(before), new.clone());
             }
             Self::AddBefore(new) | Self::AddAfter(new) => {
                 let Some(found) = found else {
-                    return Ok(Effect::Missed);
+                    return Ok(Effect::NoMatch);
                 };
                 let after = usize::from(matches!(self, Self::AddAfter(_)));
                 filters.insert(found + after, new.clone());
@@ -105,110 +112,112 @@ impl<F: AnyFilter> Operation<F> {
                 let before = filters.len();
                 filters.retain(|filter| !name.is_empty() && filter.name() != name);
                 if filters.len() == before {
-                    return Ok(Effect::Missed);
+                    return Ok(Effect::NoMatch);
                 }
             }
             Self::Patch(patch) => {
-                let meant = filters
+                let matched = filters
                     .iter_mut()
                     .filter(|filter| name.is_empty() || filter.name() == name);
-                return meant
+                return matched
                     .map(|filter| patch_config(filter, patch))
-                    .try_fold(Effect::Missed, |all, one| one.map(|effect| all.max(effect)));
+                    .try_fold(Effect::NoMatch, |combined, result| {
+                        result.map(|effect| combined.max(effect))
+                    });
             }
         }
         Ok(Effect::Changed)
     }
 }
 
-/// Changes the configuration, which must be of the patch's type.
+/// Patches a filter's configuration, which must have the same type as the patch.
 fn patch_config<F: AnyFilter>(filter: &mut F, patch: &Patch) -> Result<Effect, String> {
     let name = filter.name().to_owned();
     let Some(config) = filter.config() else {
-        return Err(format!("filter '{name}' has no typedConfig to be patched"));
+        return Err(format!("filter '{name}' has no typedConfig to patch"));
     };
-    let of = patch.type_name();
-    if config.type_url.rsplit_once('/').map(|(_, held)| held) != Some(of.as_str()) {
+    let patch_type = patch.type_name();
+    if config.type_url.rsplit_once('/').map(|(_, actual)| actual) != Some(patch_type.as_str()) {
         return Err(format!(
-            "typedConfig of filter '{name}' is {}, not type.googleapis.com/{of}",
+            "typedConfig of filter '{name}' is {}, not type.googleapis.com/{patch_type}",
             config.type_url
         ));
     }
     let body = patch.apply(&config.value);
     let body = body.map_err(|error| error.to_string())?;
-    let effect = Effect::of(body.is_some());
+    let effect = Effect::from_changed(body.is_some());
     if let Some(body) = body {
         config.value = body;
     }
     Ok(effect)
 }
 
-/// Changes network filters.
+/// Applies a `networkFilter` modification.
 pub(super) fn network(
     edit: &mut Edit<'_>,
-    wanted: Option<&network_filter::Match>,
+    matcher: Option<&network_filter::Match>,
     operation: &str,
     value: &str,
-) -> Result<Effect, Fault> {
-    let absent = network_filter::Match::default();
-    let wanted = wanted.unwrap_or(&absent);
+) -> Result<Effect, TemplateError> {
+    let match_all = network_filter::Match::default();
+    let matcher = matcher.unwrap_or(&match_all);
     let operation = Operation::<Filter>::parse(operation, value)?;
-    let listeners = Listeners {
-        origin: &wanted.origin,
-        name: &wanted.listener_name,
-        tags: &wanted.listener_tags,
+    let listeners = ListenerMatch {
+        origin: &matcher.origin,
+        name: &matcher.listener_name,
+        tags: &matcher.listener_tags,
     };
     listeners.change(edit, |listener| {
-        filter_lists(listener).try_fold(Effect::Missed, |all, filters| {
-            Ok(all.max(operation.apply(filters, &wanted.name)?))
+        filter_lists(listener).try_fold(Effect::NoMatch, |combined, filters| {
+            Ok(combined.max(operation.apply(filters, &matcher.name)?))
         })
     })
 }
 
-/// Changes filters of HTTP connection managers.
+/// Applies an `httpFilter` modification.
 pub(super) fn http(
     edit: &mut Edit<'_>,
-    wanted: Option<&http_filter::Match>,
+    matcher: Option<&http_filter::Match>,
     operation: &str,
     value: &str,
-) -> Result<Effect, Fault> {
-    let absent = http_filter::Match::default();
-    let wanted = wanted.unwrap_or(&absent);
+) -> Result<Effect, TemplateError> {
+    let match_all = http_filter::Match::default();
+    let matcher = matcher.unwrap_or(&match_all);
     let operation = Operation::<HttpFilter>::parse(operation, value)?;
-    let listeners = Listeners {
-        origin: &wanted.origin,
-        name: &wanted.listener_name,
-        tags: &wanted.listener_tags,
+    let listeners = ListenerMatch {
+        origin: &matcher.origin,
+        name: &matcher.listener_name,
+        tags: &matcher.listener_tags,
     };
     listeners.change(edit, |listener| {
-        each_manager(listener, |manager| {
-            operation.apply(&mut manager.http_filters, &wanted.name)
+        for_each_manager(listener, |manager| {
+            operation.apply(&mut manager.http_filters, &matcher.name)
         })
     })
 }
 
-/// The listeners that a modification of filters means.
-struct Listeners<'a> {
+/// Selects the listeners that a filter modification applies to.
+struct ListenerMatch<'a> {
     origin: &'a str,
     name: &'a str,
     tags: &'a Tags,
 }
 
-impl Listeners<'_> {
+impl ListenerMatch<'_> {
     fn change(
         &self,
         edit: &mut Edit<'_>,
         mut change: impl FnMut(&mut Listener) -> Result<Effect, String>,
-    ) -> Result<Effect, Fault> {
-        let wanted = PatchMatch {
+    ) -> Result<Effect, TemplateError> {
+        let matcher = PatchMatch {
             origin: self.origin,
             name: self.name,
         };
-        let changed = edit.changed_listeners(wanted, |listener| {
+        let changed = edit.changed_listeners(matcher, |listener| {
             if has_tags(listener, self.tags) {
                 change(listener)
             } else {
-                Ok(Effect::Missed)
+                Ok(Effect::NoMatch)
             }
         });
         changed

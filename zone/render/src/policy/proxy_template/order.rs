@@ -1,4 +1,4 @@
-//! The order that filters need, whichever way they came into their list.
+//! Ordering constraints on filters, which apply however a filter was added.
 
 use torii_proto::envoy::config::listener::v3::listener_filter::ConfigType;
 use torii_proto::envoy::config::listener::v3::{Listener, ListenerFilter};
@@ -11,30 +11,30 @@ const INSPECTORS: [&str; 2] = [
     "type.googleapis.com/envoy.extensions.filters.listener.http_inspector.v3.HttpInspector",
 ];
 
-/// Filters that answer or send on, and have nothing behind them.
-const LAST: [&str; 3] = [
+/// Terminal filters, which must be last in their list.
+const TERMINAL_FILTERS: [&str; 3] = [
     "type.googleapis.com/envoy.extensions.filters.http.router.v3.Router",
     "type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager",
     "type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy",
 ];
 
-/// Whether a filter with this configuration ends its list.
-pub(super) fn ends(config: &Any) -> bool {
-    LAST.contains(&config.type_url.as_str())
+/// Returns whether this is the configuration of a terminal filter.
+pub(super) fn is_terminal(config: &Any) -> bool {
+    TERMINAL_FILTERS.contains(&config.type_url.as_str())
 }
 
-/// Puts what reads the PROXY protocol before what inspects the client's first bytes: these come behind its header. Tells
-/// whether anything has moved.
-pub(super) fn read_proxy_protocol_first(listener: &mut Listener) -> bool {
+/// Moves the PROXY protocol filter before the TLS and HTTP inspectors, because the PROXY header
+/// precedes the bytes that they inspect. Returns whether the order changed.
+pub(super) fn move_proxy_protocol_first(listener: &mut Listener) -> bool {
     let filters = &mut listener.listener_filters;
-    let position = |wanted: &[&str]| {
+    let position = |type_urls: &[&str]| {
         filters
             .iter()
-            .position(|filter| wanted.contains(&type_url(filter)))
+            .position(|filter| type_urls.contains(&type_url(filter)))
     };
     match (position(&INSPECTORS), position(&[PROXY_PROTOCOL])) {
-        (Some(inspector), Some(reader)) if inspector < reader => {
-            let filter = filters.remove(reader);
+        (Some(inspector), Some(proxy_protocol)) if inspector < proxy_protocol => {
+            let filter = filters.remove(proxy_protocol);
             filters.insert(inspector, filter);
             true
         }

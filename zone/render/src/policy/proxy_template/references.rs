@@ -1,4 +1,5 @@
-//! The names in a message that mean other resources: what has to be there before it.
+//! Extracts the dependencies of an encoded xDS resource: the names of the resources that must be
+//! sent before it.
 
 use std::sync::Arc;
 
@@ -7,7 +8,8 @@ use torii_proto::descriptor::{self, DescriptorError};
 use crate::resource::{TypeUrl, XdsResource};
 use crate::upstream::cluster::UNRESOLVED;
 
-/// Fields with names of clusters that a listener, route or extension sends to: message, field.
+/// `(message, field)` pairs that hold the name of a cluster that a listener, route or extension
+/// sends traffic to.
 const CLUSTERS: [(&str, &str); 9] = [
     ("envoy.config.core.v3.GrpcService.EnvoyGrpc", "cluster_name"),
     ("envoy.config.core.v3.HttpUri", "cluster"),
@@ -31,7 +33,7 @@ const CLUSTERS: [(&str, &str); 9] = [
         "name",
     ),
 ];
-/// Fields with names of route configurations.
+/// `(message, field)` pairs that hold the name of a route configuration.
 const ROUTES: [(&str, &str); 2] = [
     (
         "envoy.extensions.filters.network.http_connection_manager.v3.Rds",
@@ -51,7 +53,7 @@ const SCOPES: (&str, &str) = (
     "name",
 );
 
-/// Names of other resources, as they come.
+/// Names of the referenced resources, in order of appearance.
 #[derive(Debug, Default)]
 pub(super) struct References {
     pub(super) clusters: Vec<Arc<str>>,
@@ -62,9 +64,10 @@ pub(super) struct References {
 }
 
 impl References {
-    /// The same part, which uses these.
-    pub(super) fn of_part(self, part: XdsResource) -> XdsResource {
-        part.with_clusters(self.clusters)
+    /// Sets these references as the dependencies of `resource`.
+    pub(super) fn attach_to(self, resource: XdsResource) -> XdsResource {
+        resource
+            .with_clusters(self.clusters)
             .with_routes(self.routes)
             .with_extensions(self.extensions)
             .with_secrets(self.secrets)
@@ -72,37 +75,39 @@ impl References {
     }
 }
 
-/// Finds the resources that this one uses. Only what requests pass waits for clusters.
-pub(super) fn of(of: TypeUrl, body: &[u8]) -> Result<References, DescriptorError> {
+/// Finds the resources that an encoded resource references. Only listeners, routes and extensions
+/// depend on clusters, because they carry traffic.
+pub(super) fn find(type_url: TypeUrl, body: &[u8]) -> Result<References, DescriptorError> {
     let mut found = References::default();
-    let sends = matches!(
-        of,
+    let carries_traffic = matches!(
+        type_url,
         TypeUrl::Listener | TypeUrl::Route | TypeUrl::ExtensionConfig
     );
-    descriptor::texts(of.as_str(), body, |place, text| {
-        let is_one_of = |places: &[(&str, &str)]| {
-            places
+    descriptor::visit_strings(type_url.as_str(), body, |location, text| {
+        let is_one_of = |fields: &[(&str, &str)]| {
+            fields
                 .iter()
-                .any(|(message, field)| place.is(message, field))
+                .any(|(message, field)| location.is(message, field))
         };
-        let names = if sends && is_one_of(&CLUSTERS) {
+        let names = if carries_traffic && is_one_of(&CLUSTERS) {
             &mut found.clusters
         } else if is_one_of(&ROUTES) {
-            // The table of a scope `on_demand` is asked for when there is a request for it: nobody waits for that.
-            if place.beside("on_demand") {
+            // The route configuration of an `on_demand` scope is fetched on the first request, so
+            // it is not a dependency.
+            if location.has_sibling("on_demand") {
                 return;
             }
             &mut found.routes
         } else if is_one_of(&[SECRETS]) {
             &mut found.secrets
-        } else if place.beside("config_discovery") {
-            // Filters of every kind.
+        } else if location.has_sibling("config_discovery") {
+            // Any kind of filter can use ECDS.
             &mut found.extensions
         } else {
-            found.scoped |= is_one_of(&[SCOPES]) && place.beside("scoped_rds");
+            found.scoped |= is_one_of(&[SCOPES]) && location.has_sibling("scoped_rds");
             return;
         };
-        // There is no such cluster, on purpose.
+        // This cluster intentionally does not exist.
         if text != UNRESOLVED {
             names.push(Arc::from(text));
         }

@@ -1,4 +1,5 @@
-//! Whole resources: raw ones, and changes of clusters and listeners.
+//! Applies the ProxyTemplate operations on whole resources: raw resources, and cluster and listener
+//! modifications.
 
 use torii_proto::envoy::config::listener::v3::Listener;
 use torii_proto::envoy::google::protobuf::value::Kind;
@@ -6,37 +7,39 @@ use torii_proto::kuma::mesh::v1alpha1::proxy_template::modifications::{cluster, 
 use torii_resource::format::envoy;
 use torii_resource::tags::Tags;
 
-use crate::policy::proxy_template::edit::{ADDED, Edit, PatchMatch, RAW, decode};
+use crate::policy::proxy_template::edit::{
+    Edit, ORIGIN_MODIFICATIONS, ORIGIN_RAW, PatchMatch, decode,
+};
 use crate::policy::proxy_template::effect::Effect;
-use crate::policy::proxy_template::{Fault, bad_value, unknown_operation};
+use crate::policy::proxy_template::{TemplateError, bad_value, unknown_operation};
 use crate::resource::{TypeUrl, XdsResource};
 
-/// Namespace of listener metadata in which its tags are.
-const TAGS: &str = "io.kuma.tags";
+/// The listener metadata namespace that holds the listener's tags.
+const TAGS_NAMESPACE: &str = "io.kuma.tags";
 
-/// Adds a resource given with its `@type`.
+/// Adds a raw resource, whose type is given by its `@type` field.
 pub(super) fn add_raw(edit: &mut Edit<'_>, text: &str) -> Result<(), String> {
     let (name, body) = envoy::resource(text)?;
-    let of = TypeUrl::parse(&format!("type.googleapis.com/{name}"))
+    let type_url = TypeUrl::parse(&format!("type.googleapis.com/{name}"))
         .ok_or_else(|| format!("{name} is not served over xDS"))?;
-    edit.add(of, body, RAW).map(drop)
+    edit.add(type_url, body, ORIGIN_RAW).map(drop)
 }
 
 /// Adds, removes or patches clusters.
 pub(super) fn cluster(
     edit: &mut Edit<'_>,
-    wanted: Option<&cluster::Match>,
+    matcher: Option<&cluster::Match>,
     operation: &str,
     value: &str,
-) -> Result<Effect, Fault> {
-    let wanted = wanted.map_or_else(PatchMatch::default, |wanted| PatchMatch {
-        origin: &wanted.origin,
-        name: &wanted.name,
+) -> Result<Effect, TemplateError> {
+    let matcher = matcher.map_or_else(PatchMatch::default, |matcher| PatchMatch {
+        origin: &matcher.origin,
+        name: &matcher.name,
     });
     change(
         edit,
         TypeUrl::Cluster,
-        wanted,
+        matcher,
         |_| Ok(true),
         operation,
         value,
@@ -46,86 +49,88 @@ pub(super) fn cluster(
 /// Adds, removes or patches listeners.
 pub(super) fn listener(
     edit: &mut Edit<'_>,
-    wanted: Option<&listener::Match>,
+    matcher: Option<&listener::Match>,
     operation: &str,
     value: &str,
-) -> Result<Effect, Fault> {
-    let none = Tags::new();
-    let tags = wanted.map_or(&none, |wanted| &wanted.tags);
-    let wanted = wanted.map_or_else(PatchMatch::default, |wanted| PatchMatch {
-        origin: &wanted.origin,
-        name: &wanted.name,
+) -> Result<Effect, TemplateError> {
+    let no_tags = Tags::new();
+    let tags = matcher.map_or(&no_tags, |matcher| &matcher.tags);
+    let matcher = matcher.map_or_else(PatchMatch::default, |matcher| PatchMatch {
+        origin: &matcher.origin,
+        name: &matcher.name,
     });
-    let tagged = |part: &XdsResource| Ok(tags.is_empty() || has_tags(&decode(&part.body)?, tags));
-    change(edit, TypeUrl::Listener, wanted, tagged, operation, value)
+    let tagged =
+        |resource: &XdsResource| Ok(tags.is_empty() || has_tags(&decode(&resource.body)?, tags));
+    change(edit, TypeUrl::Listener, matcher, tagged, operation, value)
 }
 
 fn change(
     edit: &mut Edit<'_>,
-    of: TypeUrl,
-    wanted: PatchMatch<'_>,
-    also: impl Fn(&XdsResource) -> Result<bool, String>,
+    type_url: TypeUrl,
+    matcher: PatchMatch<'_>,
+    predicate: impl Fn(&XdsResource) -> Result<bool, String>,
     operation: &str,
     value: &str,
-) -> Result<Effect, Fault> {
+) -> Result<Effect, TemplateError> {
     if operation == "add" {
-        let added = envoy::message(message_name(of), value);
+        let added = envoy::message(message_name(type_url), value);
         return added
-            .and_then(|body| edit.add(of, body, ADDED))
+            .and_then(|body| edit.add(type_url, body, ORIGIN_MODIFICATIONS))
             .map_err(bad_value);
     }
-    let mut meant = Vec::new();
-    for part in edit.matching(of, wanted) {
-        if also(&part).map_err(|reason| ("match".to_owned(), reason))? {
-            meant.push(part);
+    let mut matched = Vec::new();
+    for resource in edit.matching(type_url, matcher) {
+        if predicate(&resource).map_err(|reason| ("match".to_owned(), reason))? {
+            matched.push(resource);
         }
     }
-    let found = !meant.is_empty();
+    let found = !matched.is_empty();
     match operation {
         "remove" => {
-            for part in meant {
-                edit.remove(of, &part);
+            for resource in matched {
+                edit.remove(type_url, &resource);
             }
             Ok(if found {
                 Effect::Changed
             } else {
-                Effect::Missed
+                Effect::NoMatch
             })
         }
         "patch" => {
-            let patch = envoy::patch(message_name(of), value).map_err(bad_value)?;
-            let mut bodies = Vec::with_capacity(meant.len());
-            for part in meant {
+            let patch = envoy::patch(message_name(type_url), value).map_err(bad_value)?;
+            let mut bodies = Vec::with_capacity(matched.len());
+            for resource in matched {
                 let body = patch
-                    .apply(&part.body)
+                    .apply(&resource.body)
                     .map_err(|error| bad_value(error.to_string()))?;
-                bodies.extend(body.map(|body| (part, body)));
+                bodies.extend(body.map(|body| (resource, body)));
             }
             let changed = !bodies.is_empty();
-            edit.replace(of, bodies).map_err(bad_value)?;
+            edit.replace(type_url, bodies).map_err(bad_value)?;
             Ok(if found {
-                Effect::of(changed)
+                Effect::from_changed(changed)
             } else {
-                Effect::Missed
+                Effect::NoMatch
             })
         }
         other => Err(unknown_operation(other, "add, remove, patch")),
     }
 }
 
-fn message_name(of: TypeUrl) -> &'static str {
-    let url = of.as_str();
+fn message_name(type_url: TypeUrl) -> &'static str {
+    let url = type_url.as_str();
     url.rsplit_once('/').map_or(url, |(_, name)| name)
 }
 
-/// Whether a listener's metadata has these tags; `*` is any value. Listeners of gateways have none.
+/// Returns whether a listener's metadata has all of these tags. `*` matches any value. Gateway
+/// listeners have no tags.
 pub(super) fn has_tags(listener: &Listener, tags: &Tags) -> bool {
     let metadata = listener.metadata.as_ref();
-    let known = metadata.and_then(|metadata| metadata.filter_metadata.get(TAGS));
-    tags.iter().all(|(key, wanted)| {
-        let value = known.and_then(|known| known.fields.get(key));
+    let listener_tags = metadata.and_then(|metadata| metadata.filter_metadata.get(TAGS_NAMESPACE));
+    tags.iter().all(|(key, expected)| {
+        let value = listener_tags.and_then(|listener_tags| listener_tags.fields.get(key));
         match value.and_then(|value| value.kind.as_ref()) {
-            Some(Kind::StringValue(value)) => wanted == "*" || value == wanted,
+            Some(Kind::StringValue(value)) => expected == "*" || value == expected,
             _ => false,
         }
     })

@@ -1,4 +1,4 @@
-//! Rows of policies §4.5 on the parts of a small gateway.
+//! Tests for policies §4.5, using the snapshot of a small gateway.
 
 mod effects;
 mod filters;
@@ -22,15 +22,17 @@ const ROUTER: &str = "type.googleapis.com/envoy.extensions.filters.http.router.v
 const TCP_PROXY: &str =
     "type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy";
 
-fn part(of: TypeUrl, name: &str, json: &Value) -> XdsResource {
+fn encode(type_url: TypeUrl, name: &str, json: &Value) -> XdsResource {
     XdsResource::from_body(
         name,
-        descriptor::from_json(of.as_str(), json).unwrap().into(),
+        descriptor::from_json(type_url.as_str(), json)
+            .unwrap()
+            .into(),
     )
 }
 
-/// A gateway's listener, route configuration and clusters, a collector's cluster, and a listener of a sidecar's kind
-/// with its route table inside.
+/// Returns a snapshot with a gateway's listener, route configuration and clusters, a tracing
+/// cluster, and a sidecar-style listener with an inline route configuration.
 fn gateway() -> XdsSnapshot {
     let manager = |route_specifier: (&str, Value)| {
         json!({ "filters": [{
@@ -52,7 +54,7 @@ fn gateway() -> XdsSnapshot {
             { "match": { "prefix": "/" }, "route": { "cluster": cluster } },
         ] }] })
     };
-    let mut parts = XdsSnapshot::new();
+    let mut snapshot = XdsSnapshot::new();
     let rds = (
         "rds",
         json!({ "configSource": { "ads": {} }, "routeConfigName": ROUTES }),
@@ -62,27 +64,30 @@ fn gateway() -> XdsSnapshot {
         "address": { "socketAddress": { "address": "127.0.0.1", "portValue": 8080 } },
         "filterChains": [manager(rds.clone()), manager(rds)],
     });
-    let edge = part(TypeUrl::Listener, EDGE, &edge).with_routes([ROUTES.into()]);
-    parts.insert(TypeUrl::Listener, edge);
+    let edge = encode(TypeUrl::Listener, EDGE, &edge).with_routes([ROUTES.into()]);
+    snapshot.insert(TypeUrl::Listener, edge);
     let inbound = json!({
         "name": "inbound",
         "address": { "socketAddress": { "address": "127.0.0.1", "portValue": 8081 } },
         "metadata": { "filterMetadata": { "io.kuma.tags": { "kuma.io/service": "web", "version": "1" } } },
         "filterChains": [manager(("routeConfig", hosts("inbound:web", "local")))],
     });
-    parts.insert(
+    snapshot.insert(
         TypeUrl::Listener,
-        part(TypeUrl::Listener, "inbound", &inbound).with_clusters(["local".into()]),
+        encode(TypeUrl::Listener, "inbound", &inbound).with_clusters(["local".into()]),
     );
-    let routes = part(TypeUrl::Route, ROUTES, &hosts(ROUTES, "blue"));
-    parts.insert(TypeUrl::Route, routes.with_clusters(["blue".into()]));
+    let routes = encode(TypeUrl::Route, ROUTES, &hosts(ROUTES, "blue"));
+    snapshot.insert(TypeUrl::Route, routes.with_clusters(["blue".into()]));
     for name in ["blue", "local", "tracing:zipkin"] {
         let cluster = json!({ "name": name, "type": "STATIC", "connectTimeout": "1.5s" });
-        parts.insert(TypeUrl::Cluster, part(TypeUrl::Cluster, name, &cluster));
+        snapshot.insert(TypeUrl::Cluster, encode(TypeUrl::Cluster, name, &cluster));
         let endpoints = json!({ "clusterName": name });
-        parts.insert(TypeUrl::Endpoint, part(TypeUrl::Endpoint, name, &endpoints));
+        snapshot.insert(
+            TypeUrl::Endpoint,
+            encode(TypeUrl::Endpoint, name, &endpoints),
+        );
     }
-    parts
+    snapshot
 }
 
 fn template(conf: &str) -> ProxyTemplate {
@@ -99,43 +104,56 @@ fn modifications(list: &str) -> ProxyTemplate {
     ))
 }
 
-/// The gateway after these modifications, all of which work.
+/// Applies these modifications to the gateway and asserts that none fails.
 fn modified(list: &str) -> XdsSnapshot {
-    let mut parts = gateway();
-    let outcome = apply(&mut parts, &modifications(list));
-    assert_eq!(outcome.faults, Vec::new(), "{list}");
-    parts
+    let mut snapshot = gateway();
+    let outcome = apply(&mut snapshot, &modifications(list));
+    assert_eq!(outcome.errors, Vec::new(), "{list}");
+    snapshot
 }
 
-/// Why the last of these modifications, all of which work, changes nothing; empty: it does.
-fn idle(list: &str) -> String {
+/// Returns why the last modification has no effect, or an empty string if it has one. Asserts that
+/// none fails.
+fn no_effect_reason(list: &str) -> String {
     let outcome = apply(&mut gateway(), &modifications(list));
-    assert_eq!(outcome.faults, Vec::new(), "{list}");
+    assert_eq!(outcome.errors, Vec::new(), "{list}");
     let last = format!("conf.modifications[{}]", list.matches("  - ").count() - 1);
-    let found = outcome.idle.into_iter().find(|(field, _)| *field == last);
+    let found = outcome
+        .ineffective
+        .into_iter()
+        .find(|(field, _)| *field == last);
     found.map(|(_, reason)| reason).unwrap_or_default()
 }
 
-/// The one fault of these modifications.
-fn fault(list: &str) -> Fault {
-    let mut parts = gateway();
-    let mut faults = apply(&mut parts, &modifications(list)).faults;
-    assert_eq!(faults.len(), 1, "{faults:?}");
-    assert_eq!(parts, gateway(), "a fault changes nothing");
-    faults.remove(0)
+/// Returns the only error that these modifications cause.
+fn single_error(list: &str) -> TemplateError {
+    let mut snapshot = gateway();
+    let mut errors = apply(&mut snapshot, &modifications(list)).errors;
+    assert_eq!(errors.len(), 1, "{errors:?}");
+    assert_eq!(
+        snapshot,
+        gateway(),
+        "a failed modification must not change the snapshot"
+    );
+    errors.remove(0)
 }
 
-fn json_of(parts: &XdsSnapshot, of: TypeUrl, name: &str) -> Value {
-    let part = parts.get(of, name).unwrap_or_else(|| panic!("no {name}"));
-    descriptor::to_json(of.as_str(), &part.body).unwrap()
+fn json_of(snapshot: &XdsSnapshot, type_url: TypeUrl, name: &str) -> Value {
+    let resource = snapshot
+        .get(type_url, name)
+        .unwrap_or_else(|| panic!("no {name}"));
+    descriptor::to_json(type_url.as_str(), &resource.body).unwrap()
 }
 
-fn names(parts: &XdsSnapshot, of: TypeUrl) -> Vec<&str> {
-    parts.of_type(of).map(|part| part.name.as_str()).collect()
+fn names(snapshot: &XdsSnapshot, type_url: TypeUrl) -> Vec<&str> {
+    snapshot
+        .of_type(type_url)
+        .map(|resource| resource.name.as_str())
+        .collect()
 }
 
 #[test]
-fn only_an_import_of_the_gateways_profile_keeps_its_parts() {
+fn gateway_resources_require_gateway_profile_import() {
     assert!(imports_gateway(&template(
         "  imports: [default-proxy, gateway-proxy]"
     )));
@@ -145,18 +163,18 @@ fn only_an_import_of_the_gateways_profile_keeps_its_parts() {
 }
 
 #[test]
-fn a_template_that_says_nothing_changes_nothing() {
-    let mut parts = gateway();
+fn empty_template_changes_nothing() {
+    let mut snapshot = gateway();
     assert_eq!(
-        apply(&mut parts, &ProxyTemplate::default()),
+        apply(&mut snapshot, &ProxyTemplate::default()),
         TemplateOutcome::default()
     );
-    assert_eq!(parts, gateway());
+    assert_eq!(snapshot, gateway());
 }
 
 #[test]
-fn what_fails_is_reported_with_its_path_and_the_rest_applies() {
-    let mut parts = gateway();
+fn failed_changes_are_reported_by_path_and_others_apply() {
+    let mut snapshot = gateway();
     let template = template(
         "  resources:
   - {name: a, version: v, resource: 'name: a'}
@@ -168,8 +186,8 @@ fn what_fails_is_reported_with_its_path_and_the_rest_applies() {
   - cluster: {operation: add, value: 'connectTimeout: 1s'}
   - cluster: {operation: add, value: 'name: c'}",
     );
-    let faults = apply(&mut parts, &template).faults;
-    let fields: Vec<_> = faults.iter().map(|(field, _)| field.as_str()).collect();
+    let errors = apply(&mut snapshot, &template).errors;
+    let fields: Vec<_> = errors.iter().map(|(field, _)| field.as_str()).collect();
     assert_eq!(
         fields,
         [
@@ -181,7 +199,7 @@ fn what_fails_is_reported_with_its_path_and_the_rest_applies() {
         ]
     );
     assert_eq!(
-        names(&parts, TypeUrl::Cluster),
+        names(&snapshot, TypeUrl::Cluster),
         ["b", "blue", "c", "local", "tracing:zipkin"]
     );
 }

@@ -1,5 +1,8 @@
-//! Changes of virtual hosts: in route configurations of their own, which gateways have, and in those inside of HTTP
-//! connection managers. Kuma changes only the latter; ours reach gateways (policies §4.5).
+//! Applies ProxyTemplate modifications to virtual hosts, both in RDS route configurations and
+//! inline in HTTP connection managers.
+//!
+//! Kuma modifies only inline ones. Torii also modifies RDS route configurations, so that the
+//! modifications apply to gateways (policies §4.5).
 
 use std::collections::BTreeSet;
 
@@ -12,15 +15,15 @@ use torii_proto::kuma::mesh::v1alpha1::proxy_template::modifications::virtual_ho
 use torii_resource::format::envoy;
 
 use crate::policy::proxy_template::edit::{
-    Edit, PatchMatch, PatchedResources, canonical, decode, each_manager,
+    Edit, PatchMatch, PatchedResources, canonical, decode, for_each_manager,
 };
 use crate::policy::proxy_template::effect::Effect;
-use crate::policy::proxy_template::{Fault, bad_value, unknown_operation};
+use crate::policy::proxy_template::{TemplateError, bad_value, unknown_operation};
 use crate::resource::TypeUrl;
 
 const MESSAGE: &str = "envoy.config.route.v3.VirtualHost";
 
-/// Operation on the virtual hosts of a route configuration.
+/// An operation on the virtual hosts of a route configuration.
 enum Operation {
     Add(Box<VirtualHost>),
     Remove,
@@ -28,8 +31,8 @@ enum Operation {
 }
 
 impl Operation {
-    fn parse(name: &str, value: &str) -> Result<Self, Fault> {
-        let made = match name {
+    fn parse(name: &str, value: &str) -> Result<Self, TemplateError> {
+        let parsed = match name {
             "add" => envoy::message(MESSAGE, value)
                 .and_then(|bytes| decode(&bytes))
                 .map(|host| Self::Add(Box::new(host))),
@@ -37,15 +40,15 @@ impl Operation {
             "patch" => envoy::patch(MESSAGE, value).map(|patch| Self::Patch(Box::new(patch))),
             other => return Err(unknown_operation(other, "add, remove, patch")),
         };
-        made.map_err(bad_value)
+        parsed.map_err(bad_value)
     }
 
-    /// Does it to the hosts of this name, all hosts when it is empty.
+    /// Applies the operation to the hosts named `name`, or to all hosts if `name` is empty.
     fn apply(&self, config: &mut RouteConfiguration, name: &str) -> Result<Effect, String> {
         let hosts = &mut config.virtual_hosts;
-        let meant = |host: &VirtualHost| name.is_empty() || host.name == name;
-        if !matches!(self, Self::Add(_)) && !hosts.iter().any(meant) {
-            return Ok(Effect::Missed);
+        let is_match = |host: &VirtualHost| name.is_empty() || host.name == name;
+        if !matches!(self, Self::Add(_)) && !hosts.iter().any(is_match) {
+            return Ok(Effect::NoMatch);
         }
         let changed = match self {
             Self::Add(host) => {
@@ -53,12 +56,12 @@ impl Operation {
                 true
             }
             Self::Remove => {
-                hosts.retain(|host| !meant(host));
+                hosts.retain(|host| !is_match(host));
                 true
             }
             Self::Patch(patch) => {
                 let mut changed = false;
-                for host in hosts.iter_mut().filter(|host| meant(host)) {
+                for host in hosts.iter_mut().filter(|host| is_match(host)) {
                     let body = patch.apply(&host.encode_to_vec());
                     if let Some(body) = body.map_err(|error| error.to_string())? {
                         *host = decode(&body)?;
@@ -71,17 +74,18 @@ impl Operation {
         if changed {
             check_unique(config)?;
         }
-        Ok(Effect::of(changed))
+        Ok(Effect::from_changed(changed))
     }
 }
 
-/// Envoy refuses the whole configuration for two hosts of one name or one domain.
+/// Checks for duplicate host names and domains, for which Envoy would reject the whole route
+/// configuration.
 fn check_unique(config: &RouteConfiguration) -> Result<(), String> {
     let (mut names, mut domains) = (BTreeSet::new(), BTreeSet::new());
     for host in &config.virtual_hosts {
         if !names.insert(&host.name) {
             return Err(format!(
-                "route configuration '{}' would have two virtual hosts of name '{}'",
+                "route configuration '{}' would have two virtual hosts named '{}'",
                 config.name, host.name
             ));
         }
@@ -100,63 +104,63 @@ fn check_unique(config: &RouteConfiguration) -> Result<(), String> {
 /// Adds, removes or patches virtual hosts.
 pub(super) fn change(
     edit: &mut Edit<'_>,
-    wanted: Option<&Match>,
+    matcher: Option<&Match>,
     operation: &str,
     value: &str,
-) -> Result<Effect, Fault> {
-    let absent = Match::default();
-    let wanted = wanted.unwrap_or(&absent);
+) -> Result<Effect, TemplateError> {
+    let match_all = Match::default();
+    let matcher = matcher.unwrap_or(&match_all);
     let operation = Operation::parse(operation, value)?;
-    let mut all = || {
-        let (of_routes, routes) = route_configurations(edit, wanted, &operation)?;
-        let (of_listeners, listeners) = listeners(edit, wanted, &operation)?;
+    let mut apply_all = || {
+        let (routes_effect, routes) = route_configurations(edit, matcher, &operation)?;
+        let (listeners_effect, listeners) = listeners(edit, matcher, &operation)?;
         edit.replace(TypeUrl::Route, routes)?;
         edit.replace(TypeUrl::Listener, listeners)?;
-        Ok(of_routes.max(of_listeners))
+        Ok(routes_effect.max(listeners_effect))
     };
-    all().map_err(bad_value)
+    apply_all().map_err(bad_value)
 }
 
 fn route_configurations(
     edit: &Edit<'_>,
-    wanted: &Match,
+    matcher: &Match,
     operation: &Operation,
 ) -> Result<(Effect, PatchedResources), String> {
-    let meant = PatchMatch {
-        origin: &wanted.origin,
-        name: &wanted.route_configuration_name,
+    let selector = PatchMatch {
+        origin: &matcher.origin,
+        name: &matcher.route_configuration_name,
     };
-    let mut all = Effect::Missed;
+    let mut combined = Effect::NoMatch;
     let mut bodies = Vec::new();
-    for part in edit.matching(TypeUrl::Route, meant) {
-        let mut config: RouteConfiguration = decode(&part.body)?;
-        let effect = operation.apply(&mut config, &wanted.name)?;
+    for resource in edit.matching(TypeUrl::Route, selector) {
+        let mut config: RouteConfiguration = decode(&resource.body)?;
+        let effect = operation.apply(&mut config, &matcher.name)?;
         if effect == Effect::Changed {
-            bodies.push((part, canonical(TypeUrl::Route, &config)?));
+            bodies.push((resource, canonical(TypeUrl::Route, &config)?));
         }
-        all = all.max(effect);
+        combined = combined.max(effect);
     }
-    Ok((all, bodies))
+    Ok((combined, bodies))
 }
 
 fn listeners(
     edit: &Edit<'_>,
-    wanted: &Match,
+    matcher: &Match,
     operation: &Operation,
 ) -> Result<(Effect, PatchedResources), String> {
-    let meant = PatchMatch {
-        origin: &wanted.origin,
+    let selector = PatchMatch {
+        origin: &matcher.origin,
         name: "",
     };
-    let named = &wanted.route_configuration_name;
-    edit.changed_listeners(meant, |listener| {
-        each_manager(listener, |manager| match &mut manager.route_specifier {
+    let config_name = &matcher.route_configuration_name;
+    edit.changed_listeners(selector, |listener| {
+        for_each_manager(listener, |manager| match &mut manager.route_specifier {
             Some(RouteSpecifier::RouteConfig(config))
-                if named.is_empty() || config.name == *named =>
+                if config_name.is_empty() || config.name == *config_name =>
             {
-                operation.apply(config, &wanted.name)
+                operation.apply(config, &matcher.name)
             }
-            _ => Ok(Effect::Missed),
+            _ => Ok(Effect::NoMatch),
         })
     })
 }

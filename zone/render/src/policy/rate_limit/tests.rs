@@ -1,4 +1,4 @@
-//! The tables of policies §4.6 and gateway-xds §6.5.
+//! Tests for the tables in policies §4.6 and gateway-xds §6.5.
 
 use serde_json::{Value, json};
 
@@ -6,20 +6,20 @@ use torii_proto::kuma::mesh::v1alpha1::RateLimit;
 use torii_resource::kinds;
 
 use super::per_route;
-use crate::policy::tests::{opened, spec};
+use crate::policy::tests::{any_to_json, spec};
 
 fn rendered(conf: &str) -> Result<Option<Value>, String> {
-    per_route(&spec::<kinds::RateLimit>(conf)).map(|any| any.as_ref().map(opened))
+    per_route(&spec::<kinds::RateLimit>(conf)).map(|any| any.as_ref().map(any_to_json))
 }
 
-/// Renders a limit of five requests in ten seconds with this answer.
-fn answering(on: &str) -> Value {
-    let conf = format!("{{http: {{requests: 5, interval: 10s, onRateLimit: {on}}}}}");
+/// Renders a limit of five requests per ten seconds with this `onRateLimit` section.
+fn with_response(on_rate_limit: &str) -> Value {
+    let conf = format!("{{http: {{requests: 5, interval: 10s, onRateLimit: {on_rate_limit}}}}}");
     rendered(&conf).unwrap().unwrap()
 }
 
 #[test]
-fn a_limit_is_a_bucket_for_all_requests() {
+fn limit_is_token_bucket_for_all_requests() {
     assert_eq!(
         rendered("{http: {requests: 5, interval: 10s}}")
             .unwrap()
@@ -41,14 +41,14 @@ fn a_limit_is_a_bucket_for_all_requests() {
 }
 
 #[test]
-fn without_an_http_section_nothing_is_limited() {
+fn policy_without_http_section_limits_nothing() {
     assert_eq!(rendered("{}"), Ok(None));
     assert_eq!(per_route(&RateLimit::default()), Ok(None));
 }
 
 #[test]
-fn the_answer_has_the_status_and_headers_of_the_policy() {
-    let limit = answering(
+fn response_has_status_and_headers_from_policy() {
+    let limit = with_response(
         "{status: 423, headers: [{key: a, value: 5%}, {key: b, value: x, append: true}, \
          {key: c, value: y, append: false}]}",
     );
@@ -64,24 +64,24 @@ fn the_answer_has_the_status_and_headers_of_the_policy() {
 }
 
 #[test]
-fn a_status_that_is_none_leaves_the_one_of_envoy() {
+fn unknown_status_falls_back_to_envoy_default() {
     for status in ["0", "299", "4294967295"] {
-        let limit = answering(&format!("{{status: {status}}}"));
+        let limit = with_response(&format!("{{status: {status}}}"));
         assert_eq!(limit.get("status"), None, "{status}");
     }
 }
 
 #[test]
-fn headers_that_envoy_refuses_are_left_out_and_ten_are_the_most() {
-    let limit = answering("{headers: [{key: host, value: a}, {key: ':status', value: a}, {}]}");
+fn invalid_headers_are_skipped_and_at_most_ten_are_kept() {
+    let limit = with_response("{headers: [{key: host, value: a}, {key: ':status', value: a}, {}]}");
     assert_eq!(limit.get("responseHeadersToAdd"), None);
     let many = "{key: a, value: b}, ".repeat(11);
-    let limit = answering(&format!("{{headers: [{many}]}}"));
+    let limit = with_response(&format!("{{headers: [{many}]}}"));
     assert_eq!(limit["responseHeadersToAdd"].as_array().unwrap().len(), 10);
 }
 
 #[test]
-fn a_bucket_that_envoy_refuses_is_reported_and_not_changed() {
+fn invalid_bucket_is_reported_instead_of_adjusted() {
     for (section, field) in [
         ("{interval: 1s}", "conf.http.requests: "),
         ("{requests: 1}", "conf.http.interval: "),

@@ -1,48 +1,48 @@
-//! The tables of policies §4.7 and gateway-xds §6.3.
+//! Tests for the tables in policies §4.7 and gateway-xds §6.3.
 
 use serde_json::{Value, json};
 
 use torii_mesh::Protocol;
 use torii_resource::kinds;
 
-use super::{Retries, max_connect_attempts, of_route};
+use super::{Retries, for_route, max_connect_attempts};
 use crate::policy::tests::{json as message, spec};
 
-/// Under policies with these contents, the most specific first.
+/// Returns the retries that result from these policy confs, ordered from most to least specific.
 fn retries(confs: &[&str], protocol: Protocol) -> Option<Retries> {
     let specs: Vec<_> = confs
         .iter()
         .map(|conf| spec::<kinds::Retry>(conf))
         .collect();
-    of_route(&specs.iter().collect::<Vec<_>>(), protocol)
+    for_route(&specs.iter().collect::<Vec<_>>(), protocol)
 }
 
-/// The policy, without what all have.
+/// Returns the retry policy as JSON, without the host selection fields that every policy has.
 fn route(conf: &str, protocol: Protocol) -> Option<Value> {
     let retries = retries(&[conf], protocol)?;
     let mut policy = message(&retries.policy);
     let fields = policy.as_object_mut().unwrap();
-    let elsewhere = fields.remove("retryHostPredicate").unwrap();
+    let predicates = fields.remove("retryHostPredicate").unwrap();
     assert_eq!(
-        elsewhere[0]["name"],
+        predicates[0]["name"],
         "envoy.retry_host_predicates.previous_hosts"
     );
     fields.remove("hostSelectionRetryMaxAttempts").unwrap();
     Some(policy)
 }
 
-/// Renders the section `http`.
+/// Renders an `http` section.
 fn http(section: &str) -> Value {
     route(&format!("{{http: {section}}}"), Protocol::Http).unwrap()
 }
 
-/// Renders the section `grpc`.
+/// Renders a `grpc` section.
 fn grpc(section: &str) -> Value {
     route(&format!("{{grpc: {section}}}"), Protocol::Grpc).unwrap()
 }
 
 #[test]
-fn a_protocol_has_its_section_and_http2_is_http() {
+fn protocol_selects_section_and_http2_uses_http() {
     let both = "{http: {numRetries: 1}, grpc: {numRetries: 2}, tcp: {maxConnectAttempts: 3}}";
     for (protocol, retries) in [
         (Protocol::Http, Some(1)),
@@ -57,16 +57,16 @@ fn a_protocol_has_its_section_and_http2_is_http() {
 }
 
 #[test]
-fn without_its_section_a_route_has_no_retries() {
+fn route_has_no_retries_without_section_for_its_protocol() {
     assert_eq!(route("{grpc: {numRetries: 1}}", Protocol::Http), None);
     assert_eq!(route("{grpc: {numRetries: 1}}", Protocol::Http2), None);
     assert_eq!(route("{http: {numRetries: 1}}", Protocol::Grpc), None);
     assert_eq!(route("{}", Protocol::Http), None);
 }
 
-/// A payment that was sent may have been booked, whatever became of the answer.
+/// A payment request may have been processed even if its response was lost.
 #[test]
-fn without_a_word_about_conditions_only_safe_requests_are_repeated_after_they_were_sent() {
+fn sent_requests_are_retried_only_for_safe_methods_by_default() {
     let back_off = "backOff: {baseInterval: 0.025s, maxInterval: 0.250s}";
     let section = format!("{{numRetries: 5, perTryTimeout: 16s, {back_off}}}");
     let expected = json!({
@@ -89,7 +89,7 @@ fn without_a_word_about_conditions_only_safe_requests_are_repeated_after_they_we
 }
 
 #[test]
-fn what_a_policy_leaves_out_is_said_by_the_next_more_general_one() {
+fn unset_fields_are_inherited_from_less_specific_policies() {
     let confs = [
         "{http: {numRetries: 2}}",
         "{tcp: {maxConnectAttempts: 3}}",
@@ -99,7 +99,11 @@ fn what_a_policy_leaves_out_is_said_by_the_next_more_general_one() {
     ];
     let policy = message(&retries(&confs, Protocol::Http).unwrap().policy);
     assert_eq!(policy["numRetries"], 2);
-    assert_eq!(policy.get("perTryTimeout"), None, "zero is no limit");
+    assert_eq!(
+        policy.get("perTryTimeout"),
+        None,
+        "zero disables the timeout"
+    );
     assert_eq!(policy["retryOn"], "reset,retriable-status-codes");
     assert_eq!(policy["retriableStatusCodes"], json!([418]));
     assert_eq!(
@@ -113,7 +117,7 @@ fn what_a_policy_leaves_out_is_said_by_the_next_more_general_one() {
 }
 
 #[test]
-fn no_retries_are_no_retries() {
+fn zero_retries_disables_retry_policy() {
     let general = "{http: {numRetries: 5}, grpc: {numRetries: 5}}";
     let none = "{http: {numRetries: 0}, grpc: {numRetries: 0}}";
     for protocol in [Protocol::Http, Protocol::Grpc] {
@@ -124,7 +128,7 @@ fn no_retries_are_no_retries() {
 }
 
 #[test]
-fn conditions_that_are_given_replace_the_default_ones_in_envoys_spelling() {
+fn explicit_conditions_replace_defaults_using_envoy_names() {
     assert_eq!(
         http(
             "{retryOn: [all_5xx, gateway_error, reset, connect_failure, envoy_ratelimited, retriable_4xx, \
@@ -146,7 +150,7 @@ fn conditions_that_are_given_replace_the_default_ones_in_envoys_spelling() {
 }
 
 #[test]
-fn statuses_bring_their_condition_once() {
+fn status_codes_add_their_condition_once() {
     assert_eq!(
         http("{retriableStatusCodes: [418, 500]}"),
         json!({
@@ -161,7 +165,7 @@ fn statuses_bring_their_condition_once() {
 }
 
 #[test]
-fn methods_are_matched_exactly_and_an_unknown_one_matches_nothing() {
+fn methods_match_exactly_and_unknown_methods_match_nothing() {
     let matcher = |name: &str| json!({ "name": ":method", "stringMatch": { "exact": name } });
     assert_eq!(
         http("{retriableMethods: [GET, NONE, 77]}")["retriableRequestHeaders"],
@@ -170,18 +174,18 @@ fn methods_are_matched_exactly_and_an_unknown_one_matches_nothing() {
 }
 
 #[test]
-fn unknown_conditions_are_left_out() {
+fn unknown_conditions_are_skipped() {
     assert_eq!(
         http("{retryOn: [77, reset]}"),
         json!({ "retryOn": "reset" })
     );
-    assert_eq!(http("{retryOn: [77]}")["retryOn"], super::NOTHING_SENT);
-    assert_eq!(grpc("{retryOn: [77]}")["retryOn"], super::NOTHING_SENT);
+    assert_eq!(http("{retryOn: [77]}")["retryOn"], super::RETRY_ON_UNSENT);
+    assert_eq!(grpc("{retryOn: [77]}")["retryOn"], super::RETRY_ON_UNSENT);
 }
 
 #[test]
-fn a_back_off_is_one_that_envoy_takes() {
-    for (given, expected) in [
+fn invalid_backoff_is_corrected_or_omitted() {
+    for (back_off, expected) in [
         (
             "{baseInterval: 2s, maxInterval: 1s}",
             Some(json!({ "baseInterval": "2s", "maxInterval": "2s" })),
@@ -194,15 +198,15 @@ fn a_back_off_is_one_that_envoy_takes() {
         ("{baseInterval: -1s}", None),
         ("{maxInterval: 1s}", None),
     ] {
-        let section = format!("{{backOff: {given}}}");
+        let section = format!("{{backOff: {back_off}}}");
         for policy in [http(&section), grpc(&section)] {
-            assert_eq!(policy.get("retryBackOff"), expected.as_ref(), "{given}");
+            assert_eq!(policy.get("retryBackOff"), expected.as_ref(), "{back_off}");
         }
     }
 }
 
 #[test]
-fn a_try_without_a_usable_timeout_has_none() {
+fn invalid_per_try_timeout_is_omitted() {
     for timeout in ["0s", "-1s", "0.0005s"] {
         let section = format!("{{perTryTimeout: {timeout}}}");
         assert_eq!(http(&section).get("perTryTimeout"), None, "{timeout}");
@@ -210,7 +214,7 @@ fn a_try_without_a_usable_timeout_has_none() {
 }
 
 #[test]
-fn a_tcp_chain_tries_to_connect_at_least_once() {
+fn max_connect_attempts_is_at_least_one_or_unset() {
     let attempts = |conf: &str| max_connect_attempts(&[&spec::<kinds::Retry>(conf)]);
     assert_eq!(attempts("{tcp: {maxConnectAttempts: 5}}"), Some(5));
     assert_eq!(attempts("{tcp: {}}"), None);

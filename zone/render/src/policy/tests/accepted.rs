@@ -1,6 +1,8 @@
-//! Envoy takes whatever the policies render, with the most extreme values, without a word about deprecated fields.
+//! Checks that Envoy accepts everything that the policies render, even for extreme values, without
+//! deprecation warnings.
 //!
-//! One static bootstrap: in `clusters` what is applied to clusters, in `routes` what is applied to routes.
+//! All cases share one static bootstrap. `clusters` builds the cluster settings and `routes` builds
+//! the route settings.
 
 mod clusters;
 mod routes;
@@ -18,10 +20,10 @@ use super::{json as message, spec};
 use crate::policy::envoy_validate::envoy;
 use crate::policy::{fault_injection, rate_limit, retry};
 
-const U32: u32 = u32::MAX;
+const U32_MAX: u32 = u32::MAX;
 
-/// Durations at and beyond every border.
-const TIMES: [Given; 9] = [
+/// Durations at and beyond each boundary.
+const DURATIONS: [Given; 9] = [
     Given {
         seconds: 0,
         nanos: 0,
@@ -60,7 +62,7 @@ const TIMES: [Given; 9] = [
     },
 ];
 
-/// Percentages and factors at and beyond every border.
+/// Percentages and factors at and beyond each boundary.
 const FRACTIONS: [f64; 10] = [
     0.0,
     -1.0,
@@ -74,9 +76,9 @@ const FRACTIONS: [f64; 10] = [
     f64::NAN,
 ];
 
-/// Timeouts with every border in every place.
+/// Returns one Timeout per boundary duration, with all fields set to it, and an empty Timeout.
 fn timeouts() -> Vec<kuma::Timeout> {
-    let of = |time| {
+    let with_duration = |time| {
         let mut spec = spec::<kinds::Timeout>("{http: {}, grpc: {}}");
         let conf = spec.conf.as_mut().unwrap();
         conf.connect_timeout = Some(time);
@@ -91,7 +93,11 @@ fn timeouts() -> Vec<kuma::Timeout> {
         spec
     };
     let empty = kuma::Timeout::default();
-    TIMES.into_iter().map(of).chain([empty]).collect()
+    DURATIONS
+        .into_iter()
+        .map(with_duration)
+        .chain([empty])
+        .collect()
 }
 
 fn bootstrap(log: &Path) -> Value {
@@ -126,7 +132,7 @@ fn bootstrap(log: &Path) -> Value {
             "{{tcp: {{maxConnectAttempts: {n}}}}}"
         ))])
     };
-    let tcp = [0, 1, U32].map(|n| {
+    let tcp = [0, 1, U32_MAX].map(|n| {
         let mut proxy = json!({
             "@type": "type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy",
             "statPrefix": "tcp",
@@ -155,18 +161,21 @@ fn bootstrap(log: &Path) -> Value {
 }
 
 #[test]
-fn the_most_extreme_policies_are_accepted_by_envoy() {
+fn envoy_accepts_policies_with_extreme_values() {
     let Some(envoy) = envoy() else { return };
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("bootstrap.json");
-    let bootstrap = bootstrap(&folder.path().join("events.log"));
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("bootstrap.json");
+    let bootstrap = bootstrap(&dir.path().join("events.log"));
     std::fs::write(&file, bootstrap.to_string()).unwrap();
     let output = Command::new(envoy)
         .args(["--mode", "validate", "--log-level", "warning", "-c"])
         .arg(&file)
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "Envoy refuses it: {said}");
-    assert!(!said.contains("deprecated"), "{said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        output.status.success(),
+        "Envoy rejected the bootstrap: {stderr}"
+    );
+    assert!(!stderr.contains("deprecated"), "{stderr}");
 }

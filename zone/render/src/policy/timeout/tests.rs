@@ -1,4 +1,4 @@
-//! The table of policies §4.12, and what a time that is left out means.
+//! Tests for the table in policies §4.12 and for unset timeouts.
 
 use torii_mesh::Protocol;
 use torii_proto::envoy::google::protobuf::Duration;
@@ -21,17 +21,17 @@ fn seconds(seconds: i64) -> Duration {
     Duration { seconds, nanos: 0 }
 }
 
-/// At a gateway, under policies with these contents, the most specific first.
-fn at_gateway(confs: &[&str], protocol: Protocol) -> Timeouts {
+/// Returns a gateway's timeouts for these policy confs, ordered from most to least specific.
+fn gateway_timeouts(confs: &[&str], protocol: Protocol) -> Timeouts {
     let specs: Vec<Timeout> = confs
         .iter()
         .map(|conf| tests::spec::<kinds::Timeout>(conf))
         .collect();
-    Timeouts::at_gateway(&specs.iter().collect::<Vec<_>>(), protocol)
+    Timeouts::for_gateway(&specs.iter().collect::<Vec<_>>(), protocol)
 }
 
 #[test]
-fn without_a_policy_a_gateway_has_the_defaults_and_a_sidecar_no_limits() {
+fn gateway_uses_defaults_and_sidecar_has_no_limits_without_policy() {
     for protocol in PROTOCOLS {
         let defaults = Timeouts {
             connect: seconds(2),
@@ -41,8 +41,8 @@ fn without_a_policy_a_gateway_has_the_defaults_and_a_sidecar_no_limits() {
             stream_idle: seconds(1_800),
             max_stream: ZERO,
         };
-        assert_eq!(at_gateway(&[], protocol), defaults);
-        assert_eq!(at_gateway(&["{}"], protocol), defaults);
+        assert_eq!(gateway_timeouts(&[], protocol), defaults);
+        assert_eq!(gateway_timeouts(&["{}"], protocol), defaults);
         let sidecar = Timeouts {
             connect: seconds(2),
             tcp_idle: ZERO,
@@ -51,14 +51,15 @@ fn without_a_policy_a_gateway_has_the_defaults_and_a_sidecar_no_limits() {
             stream_idle: ZERO,
             max_stream: ZERO,
         };
-        assert_eq!(Timeouts::beside_application(&[], protocol), sidecar);
+        assert_eq!(Timeouts::for_sidecar(&[], protocol), sidecar);
     }
 }
 
-/// A page that takes 50 s was cut after 5 s by a constant that nobody had written.
+/// Regression test: a 50 s response was cut off after 5 s by a built-in timeout that no policy had
+/// set.
 #[test]
-fn what_a_policy_leaves_out_is_said_by_the_next_more_general_one() {
-    let times = at_gateway(
+fn unset_timeouts_are_inherited_from_less_specific_policies() {
+    let timeouts = gateway_timeouts(
         &[
             "{http: {requestTimeout: 60s}}",
             "{connectTimeout: 1s, http: {requestTimeout: 7s, streamIdleTimeout: 8s}}",
@@ -74,11 +75,11 @@ fn what_a_policy_leaves_out_is_said_by_the_next_more_general_one() {
         stream_idle: seconds(8),
         max_stream: ZERO,
     };
-    assert_eq!(times, expected);
+    assert_eq!(timeouts, expected);
 }
 
 #[test]
-fn zero_is_no_limit_and_nothing_more_general_sets_one() {
+fn zero_disables_timeout_and_overrides_less_specific_policies() {
     let general = "{tcp: {idleTimeout: 1s}, http: {requestTimeout: 1s, idleTimeout: 1s, streamIdleTimeout: 1s, maxStreamDuration: 1s}}";
     let none = "{connectTimeout: 0s, tcp: {idleTimeout: 0s}, http: {requestTimeout: 0s, idleTimeout: 0s, \
                 streamIdleTimeout: 0s, maxStreamDuration: 0s}}";
@@ -90,38 +91,38 @@ fn zero_is_no_limit_and_nothing_more_general_sets_one() {
         stream_idle: ZERO,
         max_stream: ZERO,
     };
-    assert_eq!(at_gateway(&[none, general], Protocol::Http), expected);
+    assert_eq!(gateway_timeouts(&[none, general], Protocol::Http), expected);
 }
 
 #[test]
-fn the_grpc_section_is_for_grpc_alone_and_more_specific_than_another_policy() {
+fn grpc_section_applies_only_to_grpc_and_overrides_less_specific_policies() {
     let confs = [
         "{grpc: {streamIdleTimeout: 40s, maxStreamDuration: 50s}}",
         "{http: {streamIdleTimeout: 30s, maxStreamDuration: 60s}}",
     ];
     for protocol in PROTOCOLS {
-        let times = at_gateway(&confs, protocol);
+        let timeouts = gateway_timeouts(&confs, protocol);
         let expected = if protocol == Protocol::Grpc {
             (seconds(40), seconds(50))
         } else {
             (seconds(30), seconds(60))
         };
-        assert_eq!((times.stream_idle, times.max_stream), expected);
+        assert_eq!((timeouts.stream_idle, timeouts.max_stream), expected);
     }
     let both = "{http: {streamIdleTimeout: 30s, maxStreamDuration: 0s}, grpc: {streamIdleTimeout: 40s, maxStreamDuration: 50s}}";
-    let times = at_gateway(&[both], Protocol::Grpc);
+    let timeouts = gateway_timeouts(&[both], Protocol::Grpc);
     assert_eq!(
-        (times.stream_idle, times.max_stream),
+        (timeouts.stream_idle, timeouts.max_stream),
         (seconds(30), seconds(50))
     );
 }
 
 #[test]
-fn a_time_that_envoy_refuses_is_one_that_is_left_out() {
-    let refused = "{connectTimeout: -1s, tcp: {idleTimeout: -1s}, http: {requestTimeout: -1s, idleTimeout: -1s, \
+fn invalid_timeout_is_treated_as_unset() {
+    let invalid = "{connectTimeout: -1s, tcp: {idleTimeout: -1s}, http: {requestTimeout: -1s, idleTimeout: -1s, \
                    streamIdleTimeout: -1s, maxStreamDuration: -1s}, grpc: {maxStreamDuration: -1s}}";
     assert_eq!(
-        at_gateway(&[refused], Protocol::Grpc),
-        at_gateway(&[], Protocol::Grpc)
+        gateway_timeouts(&[invalid], Protocol::Grpc),
+        gateway_timeouts(&[], Protocol::Grpc)
     );
 }

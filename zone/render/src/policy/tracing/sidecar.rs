@@ -1,4 +1,4 @@
-//! Tracing of a proxy beside an application, a direction of its traffic at a time.
+//! Builds the tracing configuration of a sidecar, per traffic direction.
 
 use std::sync::Arc;
 
@@ -11,58 +11,60 @@ use torii_resource::policy;
 
 use crate::policy::tracing;
 
-/// Settings that HTTP connection managers need to trace.
+/// The tracing settings of an HTTP connection manager.
 #[derive(Clone, Debug)]
 pub(crate) struct TracingSettings {
     pub(crate) tracing: Tracing,
-    /// Cluster of the collector.
+    /// Name of the collector's cluster.
     pub(crate) collector: Arc<str>,
 }
 
-/// The backend of a proxy.
+/// The tracing backend that applies to a sidecar.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Tracer<'a> {
     backend: &'a TracingBackend,
-    /// Whether its collector is the proxy itself.
-    led_back: bool,
+    /// Whether the collector address points to the proxy itself.
+    is_loop: bool,
 }
 
 impl<'a> Tracer<'a> {
-    /// None when no TrafficTrace selects the proxy, or the mesh does not have its backend.
-    pub(crate) fn of(view: &'a SidecarView) -> Option<Self> {
+    /// Returns the sidecar's tracer, or `None` if no TrafficTrace selects it or the mesh does not
+    /// define the backend.
+    pub(crate) fn for_sidecar(view: &'a SidecarView) -> Option<Self> {
         let traces = view.policies::<TrafficTrace>();
-        let governing = policy::for_proxy(traces, &view.proxy.tag_sets())?;
-        let backend = tracing::backend(&governing.spec, &view.mesh)?;
+        let selected = policy::for_proxy(traces, &view.proxy.tag_sets())?;
+        let backend = tracing::backend(&selected.spec, &view.mesh)?;
         Some(Self {
             backend,
-            led_back: tracing::leads_back(backend, &view.proxy.home()),
+            is_loop: tracing::points_to_proxy(backend, &view.proxy.local_addresses()),
         })
     }
 
-    /// The tracing of one direction, e.g. `INBOUND`; none when the backend is of no use, which [`Self::cluster`] tells.
-    pub(crate) fn traced(&self, service: &str, direction: &str) -> Option<TracingSettings> {
-        if self.led_back {
+    /// Returns the settings for one direction, such as `INBOUND`. Returns `None` if the backend is
+    /// unusable, in which case [`Self::cluster`] gives the reason.
+    pub(crate) fn settings(&self, service: &str, direction: &str) -> Option<TracingSettings> {
+        if self.is_loop {
             return None;
         }
-        let service = tracing::service_in(self.backend, service, direction);
+        let service = tracing::span_service_name(self.backend, service, direction);
         Some(TracingSettings {
             tracing: tracing::tracing(self.backend, &service).ok()?,
             collector: Arc::from(self.collector()),
         })
     }
 
-    /// Name of the cluster of the collector.
+    /// Returns the name of the collector's cluster.
     pub(crate) fn collector(&self) -> String {
         tracing::cluster_name(self.backend)
     }
 
-    /// The cluster of the collector.
+    /// Builds the collector's cluster.
     ///
     /// # Errors
-    /// The reason why the backend is of no use.
+    /// Returns the reason why the backend is unusable.
     pub(crate) fn cluster(&self) -> Result<Cluster, String> {
-        if self.led_back {
-            return Err(tracing::led_back());
+        if self.is_loop {
+            return Err(tracing::loop_error());
         }
         tracing::tracing(self.backend, "")?;
         tracing::cluster(self.backend)

@@ -1,4 +1,4 @@
-//! Rows of policies §4.11 and gateway-xds §8.3.
+//! Tests for policies §4.11 and gateway-xds §8.3.
 
 use prost_types::value::Kind;
 use prost_types::{Struct, Value};
@@ -39,7 +39,7 @@ fn json<M: prost::Message + prost::Name>(message: &M) -> serde_json::Value {
 }
 
 #[test]
-fn zipkin_gets_every_setting_and_an_upstream_span() {
+fn zipkin_config_has_all_settings_and_upstream_span() {
     let mut backend = backend(
         "zipkin",
         &[
@@ -72,18 +72,18 @@ fn zipkin_gets_every_setting_and_an_upstream_span() {
 }
 
 #[test]
-fn a_sampling_of_nothing_is_said_and_none_is_left_out() {
+fn zero_sampling_is_rendered_and_unset_sampling_is_omitted() {
     let mut backend = zipkin_at("http://z:9411/s");
     assert_eq!(tracing(&backend, "edge").unwrap().overall_sampling, None);
     backend.sampling = Some(0.0);
     let sampling = tracing(&backend, "edge").unwrap().overall_sampling;
-    assert_eq!(sampling.map(|share| share.value), Some(0.0));
+    assert_eq!(sampling.map(|percent| percent.value), Some(0.0));
     backend.sampling = Some(f64::NAN);
     assert!(tracing(&backend, "edge").is_err());
 }
 
 #[test]
-fn every_other_version_of_the_api_is_json() {
+fn zipkin_api_version_defaults_to_json() {
     for version in ["", "httpJson", "httpJsonV1"] {
         let conf = [
             ("url", text("http://z:9411/s")),
@@ -96,7 +96,7 @@ fn every_other_version_of_the_api_is_json() {
 }
 
 #[test]
-fn a_plain_cluster_resolves_the_collectors_name() {
+fn plaintext_cluster_resolves_collector_hostname() {
     assert_eq!(
         json(&cluster(&zipkin_at("http://zipkin.example.com:9411/s?a=b")).unwrap()),
         json!({
@@ -116,7 +116,7 @@ fn a_plain_cluster_resolves_the_collectors_name() {
 }
 
 #[test]
-fn https_gives_tls_with_the_collectors_name() {
+fn https_collector_uses_tls_with_sni() {
     let secure = json(&cluster(&zipkin_at("https://zipkin.example.com:443/s")).unwrap());
     assert_eq!(
         secure["transportSocket"],
@@ -132,9 +132,9 @@ fn https_gives_tls_with_the_collectors_name() {
 }
 
 #[test]
-fn an_ip_address_needs_no_dns_and_is_no_server_name() {
-    let six = cluster(&zipkin_at("https://[fd00::1]:9411/s")).unwrap();
-    let json = json(&six);
+fn ip_collector_uses_static_cluster_without_sni() {
+    let ipv6 = cluster(&zipkin_at("https://[fd00::1]:9411/s")).unwrap();
+    let json = json(&ipv6);
     assert_eq!(json["type"], "STATIC");
     assert_eq!(json["dnsLookupFamily"], serde_json::Value::Null);
     assert_eq!(
@@ -146,18 +146,18 @@ fn an_ip_address_needs_no_dns_and_is_no_server_name() {
 }
 
 #[test]
-fn credentials_of_the_url_go_nowhere() {
+fn url_credentials_are_not_rendered() {
     let backend = zipkin_at("http://user:secret@z:9411/s");
-    let said = format!(
+    let rendered = format!(
         "{:?}{:?}",
         json(&tracing(&backend, "edge").unwrap()),
         json(&cluster(&backend).unwrap())
     );
-    assert!(!said.contains("secret"), "{said}");
+    assert!(!rendered.contains("secret"), "{rendered}");
 }
 
 #[test]
-fn datadog_gets_the_gateways_service_whether_split_or_not() {
+fn datadog_uses_gateway_service_regardless_of_split() {
     for split in [false, true] {
         let backend = backend(
             "datadog",
@@ -183,7 +183,7 @@ fn datadog_gets_the_gateways_service_whether_split_or_not() {
 }
 
 #[test]
-fn wrong_settings_are_faults_with_their_field() {
+fn invalid_settings_report_their_field() {
     for (backend, field) in [
         (backend("smoke", &[]), "type"),
         (backend("zipkin", &[]), "conf.url"),
@@ -211,7 +211,7 @@ fn wrong_settings_are_faults_with_their_field() {
 }
 
 #[test]
-fn envoy_takes_every_tracer_and_its_cluster() {
+fn envoy_accepts_all_tracers_and_their_clusters() {
     let mut zipkin = zipkin_at("https://[fd00::1]:9411/s?a=b");
     zipkin.sampling = Some(0.0);
     let named = zipkin_at("http://127.0.0.1:9411/api/v2/spans");

@@ -1,6 +1,6 @@
-//! The clusters that a gateway's routes use, counted, with what is known of each.
+//! Caches the clusters that a gateway's routes reference, with reference counts.
 //!
-//! Which routes use them is not known here.
+//! The cache does not record which routes hold the references.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,53 +9,53 @@ use torii_mesh::{GatewayGroupView, ListenerPolicies};
 use torii_resource::tags::{SERVICE, Tags};
 
 use crate::diagnostics::RenderDiagnostics;
-use crate::proxy::renderer::put;
+use crate::proxy::renderer::upsert;
 use crate::resource::{TypeUrl, XdsResourceError, XdsSnapshot};
 use crate::upstream::backend::{self, DestinationInfo, UpstreamKind};
 use crate::upstream::cluster::{self, ClusterResources, ClusterSpec};
 use crate::upstream::policies::PolicySource;
 use crate::upstream::resolve::NoEndpointsReason;
 
-/// All clusters of a class by name.
+/// All clusters of a gateway group, by name.
 #[derive(Debug, Default)]
 pub(super) struct ClusterCache {
-    by_name: BTreeMap<Arc<str>, KnownCluster>,
-    /// Names that something has happened to since the parts were made.
-    unsettled: BTreeSet<Arc<str>>,
-    ambiguous: bool,
+    by_name: BTreeMap<Arc<str>, CachedCluster>,
+    /// Clusters that must be rendered again or removed.
+    dirty: BTreeSet<Arc<str>>,
+    name_conflict: bool,
 }
 
 #[derive(Debug)]
-struct KnownCluster {
+struct CachedCluster {
     destination: Tags,
-    /// Merged tags of the listeners whose routes name it.
+    /// Merged tags of the listeners whose routes reference the cluster.
     tags: Arc<Tags>,
-    facts: DestinationInfo,
-    /// Number of places in HTTP routes that name it.
+    info: DestinationInfo,
+    /// Number of references from HTTP routes.
     http: usize,
-    /// Number of places in TCP routes that name it.
+    /// Number of references from TCP routes.
     tcp: usize,
-    /// Why there are no endpoints.
-    nobody: Option<NoEndpointsReason>,
+    /// Why the cluster has no endpoints, if it has none.
+    no_endpoints: Option<NoEndpointsReason>,
     errors: Vec<XdsResourceError>,
 }
 
-/// A place that names a cluster.
+/// The kind of route that references a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ClusterUse {
-    /// In an HTTP route.
+    /// An HTTP route.
     Http,
-    /// In a TCP route.
+    /// A TCP route.
     Tcp,
 }
 
-impl KnownCluster {
+impl CachedCluster {
     fn service(&self) -> &str {
         self.destination.get(SERVICE).map_or("", String::as_str)
     }
 
-    fn count(&mut self, of: ClusterUse) -> &mut usize {
-        match of {
+    fn count(&mut self, usage: ClusterUse) -> &mut usize {
+        match usage {
             ClusterUse::Http => &mut self.http,
             ClusterUse::Tcp => &mut self.tcp,
         }
@@ -63,169 +63,173 @@ impl KnownCluster {
 }
 
 impl ClusterCache {
-    /// Counts a use of the cluster of this name, which is the destination's on a host with these tags.
-    pub(super) fn take(
+    /// Adds a reference to the cluster `name`, which serves `destination` on a virtual host with
+    /// these tags.
+    pub(super) fn acquire(
         &mut self,
-        (name, of): (&Arc<str>, ClusterUse),
+        (name, usage): (&Arc<str>, ClusterUse),
         destination: &Tags,
         tags: &Arc<Tags>,
-        shape: &GatewayGroupView,
+        view: &GatewayGroupView,
     ) {
-        let known = self
+        let cached = self
             .by_name
             .entry(name.clone())
-            .or_insert_with(|| KnownCluster {
+            .or_insert_with(|| CachedCluster {
                 destination: destination.clone(),
                 tags: tags.clone(),
-                facts: backend::facts(&shape.reach, destination),
+                info: backend::destination_info(&view.upstreams, destination),
                 http: 0,
                 tcp: 0,
-                nobody: None,
+                no_endpoints: None,
                 errors: Vec::new(),
             });
-        if known.destination != *destination || known.tags != *tags {
-            // The first one has it, in the order in which a new memory meets them.
-            self.ambiguous = true;
+        if cached.destination != *destination || cached.tags != *tags {
+            // The first destination that a render with an empty cache encounters keeps the name.
+            self.name_conflict = true;
         }
-        let count = known.count(of);
+        let count = cached.count(usage);
         if *count == 0 {
-            self.unsettled.insert(name.clone());
+            self.dirty.insert(name.clone());
         }
         *count += 1;
     }
 
-    /// Takes one use back.
-    pub(super) fn release(&mut self, name: &Arc<str>, of: ClusterUse) {
-        if let Some(known) = self.by_name.get_mut(name) {
-            let count = known.count(of);
+    /// Removes one reference.
+    pub(super) fn release(&mut self, name: &Arc<str>, usage: ClusterUse) {
+        if let Some(cached) = self.by_name.get_mut(name) {
+            let count = cached.count(usage);
             *count -= 1;
             if *count == 0 {
-                self.unsettled.insert(name.clone());
+                self.dirty.insert(name.clone());
             }
         }
     }
 
-    /// Whether one name has stood for two destinations: then who has it depends on what was known before.
-    pub(super) fn are_ambiguous(&self) -> bool {
-        self.ambiguous
+    /// Returns whether two destinations mapped to the same cluster name. The result then depends on
+    /// the cache's history.
+    pub(super) fn has_name_conflict(&self) -> bool {
+        self.name_conflict
     }
 
-    /// The clusters of these services, or all, may be others now; those of whom a route has to know something new.
-    pub(super) fn changed(
+    /// Marks the clusters of `services` as dirty, or all clusters if it is `None`. Returns the
+    /// clusters whose routes must be rendered again because the destination's properties changed.
+    pub(super) fn invalidate_services(
         &mut self,
         services: Option<&BTreeSet<Arc<str>>>,
-        shape: &GatewayGroupView,
+        view: &GatewayGroupView,
     ) -> BTreeSet<Arc<str>> {
-        let mut told = BTreeSet::new();
-        for (name, known) in &mut self.by_name {
-            if services.is_some_and(|services| !services.contains(known.service())) {
+        let mut changed_clusters = BTreeSet::new();
+        for (name, cached) in &mut self.by_name {
+            if services.is_some_and(|services| !services.contains(cached.service())) {
                 continue;
             }
-            self.unsettled.insert(name.clone());
-            let facts = backend::facts(&shape.reach, &known.destination);
-            if facts != known.facts {
-                known.facts = facts;
-                told.insert(name.clone());
+            self.dirty.insert(name.clone());
+            let info = backend::destination_info(&view.upstreams, &cached.destination);
+            if info != cached.info {
+                cached.info = info;
+                changed_clusters.insert(name.clone());
             }
         }
-        told
+        changed_clusters
     }
 
-    /// Other policies govern what listeners with these tags send.
-    pub(super) fn governed_otherwise(&mut self, tags: &Tags) {
-        let concerned = self
+    /// Marks the clusters of listeners with these tags as dirty, because their policies changed.
+    pub(super) fn invalidate_policies(&mut self, tags: &Tags) {
+        let affected = self
             .by_name
             .iter()
-            .filter(|(_, known)| *known.tags == *tags);
-        self.unsettled
-            .extend(concerned.map(|(name, _)| name.clone()));
+            .filter(|(_, cached)| *cached.tags == *tags);
+        self.dirty.extend(affected.map(|(name, _)| name.clone()));
     }
 
-    /// Brings the parts up to date.
-    pub(super) fn settle(
+    /// Renders or removes all dirty clusters in `snapshot`.
+    pub(super) fn flush(
         &mut self,
-        shape: &GatewayGroupView,
+        view: &GatewayGroupView,
         policies: &BTreeMap<Arc<Tags>, Arc<ListenerPolicies>>,
-        parts: &mut XdsSnapshot,
+        snapshot: &mut XdsSnapshot,
     ) {
-        for name in std::mem::take(&mut self.unsettled) {
-            self.settle_one(shape, policies, &name, parts);
+        for name in std::mem::take(&mut self.dirty) {
+            self.flush_cluster(view, policies, &name, snapshot);
         }
     }
 
-    fn settle_one(
+    fn flush_cluster(
         &mut self,
-        shape: &GatewayGroupView,
+        view: &GatewayGroupView,
         policies: &BTreeMap<Arc<Tags>, Arc<ListenerPolicies>>,
         name: &Arc<str>,
-        parts: &mut XdsSnapshot,
+        snapshot: &mut XdsSnapshot,
     ) {
-        let Some(known) = self.by_name.get_mut(name) else {
+        let Some(cached) = self.by_name.get_mut(name) else {
             return;
         };
-        if known.http + known.tcp == 0 {
+        if cached.http + cached.tcp == 0 {
             self.by_name.remove(name);
-            parts.remove(TypeUrl::Cluster, name);
-            parts.remove(TypeUrl::Endpoint, name);
+            snapshot.remove(TypeUrl::Cluster, name);
+            snapshot.remove(TypeUrl::Endpoint, name);
             return;
         }
-        let Some(policies) = policies.get(&known.tags) else {
+        let Some(policies) = policies.get(&cached.tags) else {
             return;
         };
         let mut report = RenderDiagnostics::default();
-        let wanted = ClusterSpec {
+        let spec = ClusterSpec {
             name,
-            destination: &known.destination,
-            facts: known.facts,
-            http: known.http > 0,
-            governing: PolicySource::Listener(policies),
+            destination: &cached.destination,
+            info: cached.info,
+            http: cached.http > 0,
+            policy_source: PolicySource::Listener(policies),
         };
-        match cluster::build(&shape.reach, wanted, &mut report) {
+        match cluster::build(&view.upstreams, spec, &mut report) {
             Some(ClusterResources {
                 cluster,
                 endpoints,
-                nobody,
+                no_endpoints,
             }) => {
-                put(parts, TypeUrl::Cluster, cluster);
+                upsert(snapshot, TypeUrl::Cluster, cluster);
                 match endpoints {
-                    Some(endpoints) => put(parts, TypeUrl::Endpoint, endpoints),
+                    Some(endpoints) => upsert(snapshot, TypeUrl::Endpoint, endpoints),
                     None => {
-                        parts.remove(TypeUrl::Endpoint, name);
+                        snapshot.remove(TypeUrl::Endpoint, name);
                     }
                 }
-                known.nobody = nobody;
+                cached.no_endpoints = no_endpoints;
             }
             None => {
-                parts.remove(TypeUrl::Cluster, name);
-                parts.remove(TypeUrl::Endpoint, name);
-                known.nobody = None;
+                snapshot.remove(TypeUrl::Cluster, name);
+                snapshot.remove(TypeUrl::Endpoint, name);
+                cached.no_endpoints = None;
             }
         }
-        (known.errors, _) = report.finish();
+        (cached.errors, _) = report.finish();
     }
 
-    /// Whether any cluster sends to the mesh.
+    /// Returns whether any cluster sends traffic into the mesh.
     pub(super) fn any_in_mesh(&self) -> bool {
         self.by_name
             .values()
-            .any(|known| known.facts.way != UpstreamKind::External)
+            .any(|cached| cached.info.kind != UpstreamKind::External)
     }
 
-    /// Whether anybody wants to know about clusters without endpoints.
-    pub(super) fn some_have_nobody(&self) -> bool {
-        self.by_name.values().any(|known| known.nobody.is_some())
+    /// Returns whether any cluster has no endpoints.
+    pub(super) fn any_without_endpoints(&self) -> bool {
+        self.by_name
+            .values()
+            .any(|cached| cached.no_endpoints.is_some())
     }
 
-    /// The cluster's service, and why nobody serves it, if nobody does.
-    pub(super) fn nobody(&self, name: &str) -> Option<(&str, NoEndpointsReason)> {
-        let known = self.by_name.get(name)?;
-        Some((known.service(), known.nobody?))
+    /// Returns the cluster's service and the reason if the cluster has no endpoints.
+    pub(super) fn no_endpoints_reason(&self, name: &str) -> Option<(&str, NoEndpointsReason)> {
+        let cached = self.by_name.get(name)?;
+        Some((cached.service(), cached.no_endpoints?))
     }
 
-    /// Repeats what was wrong with clusters and endpoints.
+    /// Copies the cached errors of all clusters and endpoints into `report`.
     pub(super) fn report(&self, report: &mut RenderDiagnostics) {
-        for known in self.by_name.values() {
-            report.repeat(&known.errors);
+        for cached in self.by_name.values() {
+            report.extend_errors(&cached.errors);
         }
     }
 }

@@ -1,23 +1,23 @@
-//! Differences between two sorted tables of shared values.
+//! Diffs two sorted tables of `Arc` values.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// The names whose values are not the same `Arc` in both, in order, with their new value if there is one. Both are in
-/// order of name, each name once.
+/// Returns, in order, the names whose values are not the same `Arc` in both tables, each with its
+/// new value if it has one. Both inputs must be sorted by name and free of duplicates.
 pub(super) fn difference<'b, 'a, V: 'a + 'b>(
     before: impl IntoIterator<Item = (&'b Arc<str>, &'b Arc<V>)>,
     after: impl IntoIterator<Item = (&'a Arc<str>, &'a Arc<V>)>,
 ) -> Vec<(Arc<str>, Option<&'a Arc<V>>)> {
     let mut before = before.into_iter().peekable();
     let mut after = after.into_iter().peekable();
-    let mut different = Vec::new();
+    let mut changes = Vec::new();
     loop {
         let order = match (before.peek(), after.peek()) {
-            (None, None) => return different,
+            (None, None) => return changes,
             (Some(_), None) => Ordering::Less,
             (None, Some(_)) => Ordering::Greater,
-            // Most names are the very same text: nothing has to be read.
+            // Most names share the same allocation, which avoids comparing the strings.
             (Some((old, _)), Some((new, _))) if Arc::ptr_eq(old, new) => Ordering::Equal,
             (Some((old, _)), Some((new, _))) => old.cmp(new),
         };
@@ -27,7 +27,7 @@ pub(super) fn difference<'b, 'a, V: 'a + 'b>(
             .zip(new)
             .is_some_and(|((_, old), (_, new))| Arc::ptr_eq(old, new));
         if let Some((name, _)) = old.or(new).filter(|_| !same) {
-            different.push((name.clone(), new.map(|(_, value)| value)));
+            changes.push((name.clone(), new.map(|(_, value)| value)));
         }
     }
 }
@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn new_changed_and_removed_names_differ_and_shared_values_do_not() {
+    fn diff_lists_added_changed_and_removed_names_only() {
         let [one, two] = [Arc::new(1), Arc::new(1)];
         let before = table(&[("b", &one), ("c", &one), ("d", &one)]);
         let after = table(&[("a", &one), ("b", &one), ("c", &two), ("e", &one)]);

@@ -1,5 +1,5 @@
-//! Parts of each proxy of a class beside what they share: listeners at its address, limits, its identity, and what its
-//! ProxyTemplate makes of all of it.
+//! Renders the resources that differ between the proxies of a gateway group: listeners, connection
+//! limits and the identity certificate. Then applies the ProxyTemplate to the complete snapshot.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -11,23 +11,23 @@ use crate::ecds::{EcdsListeners, EcdsRouteTables};
 use crate::gateway::plan::{GatewayPlan, ListenerOwner};
 use crate::gateway::{policies, runtime};
 use crate::policy::proxy_template;
-use crate::proxy::renderer::{SharedResources, put_shared};
+use crate::proxy::renderer::{SharedResources, upsert_shared};
 use crate::proxy::sidecar::SidecarRenderer;
 use crate::resource::{Rendered, TypeUrl, XdsResource, XdsResourceError, XdsSnapshot};
 use crate::scoped_routes::{ScopedListeners, ScopedRouteTables};
 use crate::tls::{SecretString, secret};
 
-/// A proxy's own certificate in its mesh.
+/// A proxy's mesh mTLS certificate and key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProxyIdentity {
-    /// The certificate and its chain, in PEM.
+    /// The certificate chain in PEM format.
     pub chain: String,
-    /// The private key, in PEM.
+    /// The private key in PEM format.
     pub key: SecretString,
 }
 
 impl ProxyIdentity {
-    /// Placeholder for an identity that nobody has offline.
+    /// Returns a placeholder for offline rendering, where no certificate is issued.
     pub fn placeholder() -> Self {
         Self {
             chain: "<certificate of the proxy>".to_owned(),
@@ -36,153 +36,158 @@ impl ProxyIdentity {
     }
 }
 
-/// Facts of a single proxy of a class.
+/// The inputs that are specific to one proxy of a group.
 #[derive(Clone, Debug)]
 pub struct PerProxyInput {
     /// The proxy.
     pub proxy: Arc<GatewayProxy>,
-    /// Identity of the proxy; none: it has none (yet).
+    /// The proxy's certificate, or `None` if none has been issued.
     pub identity: Option<Arc<ProxyIdentity>>,
-    /// Path of the pipe where its data plane reads access logs.
+    /// Path of the pipe from which the data plane agent reads access logs.
     pub log_pipe: Option<Arc<str>>,
-    /// More addresses at which it listens.
-    pub also_at: Arc<[IpAddr]>,
+    /// Additional listen addresses.
+    pub extra_addresses: Arc<[IpAddr]>,
 }
 
 impl PerProxyInput {
-    /// A proxy with nothing but its address.
+    /// Creates an input without an identity, log pipe or additional addresses.
     pub fn new(proxy: Arc<GatewayProxy>) -> Self {
         Self {
             proxy,
             identity: None,
             log_pipe: None,
-            also_at: Arc::default(),
+            extra_addresses: Arc::default(),
         }
     }
 }
 
-/// Completes, again and again, what one proxy gets, and writes only what differs from the last time.
+/// Incrementally combines a group's shared resources with those of one proxy.
 #[derive(Debug, Default)]
 pub struct PerProxyRenderer {
-    last: Option<Last>,
-    lasting: EcdsListeners,
+    last: Option<CachedProxy>,
+    ecds: EcdsListeners,
     scoped: ScopedListeners,
     sidecar: SidecarRenderer,
 }
 
 #[derive(Debug)]
-struct Last {
-    own: PerProxyInput,
+struct CachedProxy {
+    input: PerProxyInput,
     plan: Arc<GatewayPlan>,
-    /// Listeners and limits.
-    parts: XdsSnapshot,
+    /// The listeners and the runtime layer.
+    snapshot: XdsSnapshot,
     errors: Vec<XdsResourceError>,
-    /// The secret with the identity.
+    /// The SDS secret with the proxy's certificate.
     identity: Option<Arc<XdsResource>>,
 }
 
 impl PerProxyRenderer {
-    /// Renders everything that the proxy gets.
-    pub fn render(&mut self, shared: &SharedResources, own: &PerProxyInput) -> Rendered {
+    /// Renders the complete configuration of the proxy.
+    pub fn render(&mut self, shared: &SharedResources, input: &PerProxyInput) -> Rendered {
         let last = match self.last.take() {
-            Some(last) if last.is_of(shared, own) => last,
-            _ => Last::new(shared, own),
+            Some(last) if last.is_current(shared, input) => last,
+            _ => CachedProxy::new(shared, input),
         };
-        let mut parts = shared.parts.clone();
-        parts.take_type(TypeUrl::Listener, &last.parts);
-        parts.take_type(TypeUrl::Runtime, &last.parts);
-        if let Some(identity) = last.identity.as_ref().filter(|_| shared.identity) {
-            put_shared(&mut parts, TypeUrl::Secret, identity.clone());
+        let mut snapshot = shared.snapshot.clone();
+        snapshot.copy_type_from(TypeUrl::Listener, &last.snapshot);
+        snapshot.copy_type_from(TypeUrl::Runtime, &last.snapshot);
+        if let Some(identity) = last.identity.as_ref().filter(|_| shared.needs_identity) {
+            upsert_shared(&mut snapshot, TypeUrl::Secret, identity.clone());
         }
         let mut report = RenderDiagnostics::default();
-        report.repeat(&shared.errors);
-        report.repeat_notes(&shared.notes);
-        report.repeat(&last.errors);
-        if let Some(template) = policies::template(&shared.shape) {
+        report.extend_errors(&shared.errors);
+        report.extend_notes(&shared.notes);
+        report.extend_errors(&last.errors);
+        if let Some(template) = policies::template(&shared.view) {
             if !proxy_template::imports_gateway(&template.spec) {
-                // Limits stay: Envoy's start waits for them (gateway-xds §0.4).
-                parts = XdsSnapshot::new();
-                parts.take_type(TypeUrl::Runtime, &last.parts);
+                // Keep the runtime layer, because Envoy waits for it at startup (gateway-xds §0.4).
+                snapshot = XdsSnapshot::new();
+                snapshot.copy_type_from(TypeUrl::Runtime, &last.snapshot);
             }
-            let place = DiagnosticLocation {
-                part: "all parts",
+            let location = DiagnosticLocation {
+                xds_name: "all resources",
                 resource: &template.key,
             };
-            let outcome = proxy_template::apply(&mut parts, &template.spec);
-            for (field, reason) in outcome.faults {
-                report.error(place, field, reason);
+            let outcome = proxy_template::apply(&mut snapshot, &template.spec);
+            for (field, reason) in outcome.errors {
+                report.error(location, field, reason);
             }
-            for (field, reason) in outcome.idle {
-                report.note(place, field, reason);
+            for (field, reason) in outcome.ineffective {
+                report.note(location, field, reason);
             }
         }
         self.last = Some(last);
         let (errors, notes) = report.finish();
         Rendered {
-            parts,
+            resources: snapshot,
             errors,
             notes,
         }
     }
 
-    /// Brings what it rendered into a form that keeps counters and connections when something else changes; `tables` is the
-    /// memory of its class.
-    pub fn lasting(
+    /// Converts a rendered snapshot to its ECDS form, in which updates preserve connections and
+    /// rate limit counters. `tables` is the cache of the proxy's group.
+    pub fn convert_to_ecds(
         &mut self,
         shared: &SharedResources,
-        parts: &XdsSnapshot,
+        snapshot: &XdsSnapshot,
         tables: &mut EcdsRouteTables,
     ) -> XdsSnapshot {
-        tables.convert(parts, &shared.counters, &mut self.lasting)
+        tables.convert(snapshot, &shared.rate_limits, &mut self.ecds)
     }
 
-    /// Renderer of the proxy for when it is beside an application instead.
+    /// Returns the renderer to use if the proxy is a sidecar.
     pub fn sidecar(&mut self) -> &mut SidecarRenderer {
         &mut self.sidecar
     }
 
-    /// Divides what it rendered, with a table for each host; `tables` is the memory of its class.
-    pub fn divide(&mut self, parts: &XdsSnapshot, tables: &mut ScopedRouteTables) -> XdsSnapshot {
-        tables.divide(parts, &mut self.scoped)
+    /// Converts a rendered snapshot to scoped routes, with one route configuration per virtual
+    /// host. `tables` is the cache of the proxy's group.
+    pub fn convert_to_scoped_routes(
+        &mut self,
+        snapshot: &XdsSnapshot,
+        tables: &mut ScopedRouteTables,
+    ) -> XdsSnapshot {
+        tables.convert(snapshot, &mut self.scoped)
     }
 }
 
-impl Last {
-    fn new(shared: &SharedResources, own: &PerProxyInput) -> Self {
+impl CachedProxy {
+    fn new(shared: &SharedResources, input: &PerProxyInput) -> Self {
         let mut report = RenderDiagnostics::default();
-        let mut parts = XdsSnapshot::new();
+        let mut snapshot = XdsSnapshot::new();
         let owner = ListenerOwner {
-            proxy: &own.proxy,
-            log_pipe: own.log_pipe.as_deref(),
-            also_at: &own.also_at,
+            proxy: &input.proxy,
+            log_pipe: input.log_pipe.as_deref(),
+            extra_addresses: &input.extra_addresses,
         };
-        for part in shared.plan.listeners(owner, &mut report) {
-            parts.insert(TypeUrl::Listener, part);
+        for listener in shared.plan.listeners(owner, &mut report) {
+            snapshot.insert(TypeUrl::Listener, listener);
         }
-        parts.insert(TypeUrl::Runtime, runtime::part(&shared.plan.limits));
+        snapshot.insert(TypeUrl::Runtime, runtime::render(&shared.plan.limits));
         let placeholder = || {
-            (shared.shape.reach.absent == MissingSecretPolicy::Placeholder)
+            (shared.view.upstreams.missing_secrets == MissingSecretPolicy::Placeholder)
                 .then(|| Arc::new(ProxyIdentity::placeholder()))
         };
-        let identity = own.identity.clone().or_else(placeholder);
+        let identity = input.identity.clone().or_else(placeholder);
         Self {
             plan: shared.plan.clone(),
-            parts,
+            snapshot,
             errors: report.finish().0,
             identity: identity.map(|identity| {
-                let mesh = &own.proxy.id.mesh;
+                let mesh = &input.proxy.id.mesh;
                 Arc::new(secret::identity(mesh, &identity.chain, &identity.key))
             }),
-            own: own.clone(),
+            input: input.clone(),
         }
     }
 
-    /// Whether nothing of it differs.
-    fn is_of(&self, shared: &SharedResources, own: &PerProxyInput) -> bool {
+    /// Returns whether this cached state was built from the same inputs.
+    fn is_current(&self, shared: &SharedResources, input: &PerProxyInput) -> bool {
         Arc::ptr_eq(&self.plan, &shared.plan)
-            && self.own.proxy == own.proxy
-            && self.own.identity == own.identity
-            && self.own.log_pipe == own.log_pipe
-            && self.own.also_at == own.also_at
+            && self.input.proxy == input.proxy
+            && self.input.identity == input.identity
+            && self.input.log_pipe == input.log_pipe
+            && self.input.extra_addresses == input.extra_addresses
     }
 }

@@ -1,4 +1,5 @@
-//! A port: its route tables or targets brought up to date, and the filter chains that name them.
+//! Updates the route configurations and TCP targets of one listener port, and plans the filter
+//! chains that reference them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,24 +14,24 @@ use crate::gateway::listener::{Group, ListenerPort};
 use crate::gateway::plan::{Chain, ChainTarget, ChainTransport, PortPlan};
 use crate::gateway::{certificate, virtual_hosts};
 use crate::proxy::renderer::virtual_host::Context;
-use crate::proxy::renderer::{Differences, GroupRenderer};
+use crate::proxy::renderer::{GroupRenderer, ViewChanges};
 use crate::resource::{TypeUrl, XdsResource};
-use crate::tls::{SecretName, are_for};
+use crate::tls::{SecretName, covers_hostname};
 
 impl GroupRenderer {
-    /// The plan of a port; none when none of its chains can be served.
-    pub(super) fn port(
+    /// Returns the plan of a port, or `None` if none of its filter chains can be served.
+    pub(super) fn plan_port(
         &mut self,
-        shape: &GatewayGroupView,
+        view: &GatewayGroupView,
         port: &ListenerPort<'_>,
-        differences: &Differences,
+        changes: &ViewChanges,
         secrets: &mut BTreeMap<SecretName, Arc<XdsResource>>,
         report: &mut RenderDiagnostics,
     ) -> Option<PortPlan> {
         let mut chains = Vec::new();
         let transports = port.groups.iter();
         let transports: Vec<Option<ChainTransport>> = transports
-            .map(|group| self.transport(shape, port, group, secrets, report))
+            .map(|group| self.transport(view, port, group, secrets, report))
             .collect();
         let served = port.groups.iter().zip(&transports);
         let served: BTreeSet<&str> = served
@@ -39,31 +40,32 @@ impl GroupRenderer {
             .collect();
         for (group, transport) in port.groups.iter().zip(transports) {
             let target = if transport.is_none() {
-                self.forget(&group.routes);
+                self.remove_group(&group.routes);
                 None
             } else if port.is_http() {
                 let hosts = virtual_hosts::hosts(group, &served, report);
                 let context = Context {
-                    part: &group.routes,
-                    shape,
+                    config_name: &group.routes,
+                    view,
                     secure: port.is_secure(),
-                    told: &differences.told,
-                    policies: &differences.policies,
+                    changed_clusters: &changes.changed_clusters,
+                    policies: &changes.policies,
                 };
                 let table = self.tables.entry(group.routes.clone()).or_default();
-                if let Some(part) = table.update(context, &hosts, &mut self.clusters) {
-                    self.parts.insert(TypeUrl::Route, part);
+                if let Some(resource) = table.update(context, &hosts, &mut self.clusters) {
+                    self.snapshot.insert(TypeUrl::Route, resource);
                 }
                 Some(ChainTarget::Routes(group.routes.clone()))
             } else {
                 let target = self.targets.entry(group.routes.clone()).or_default();
-                let target = target.update(group, shape, &mut self.clusters, report);
-                // Envoy would take a chain that sends nowhere and close every connection (gateway-xds §5.2).
-                let somewhere = !target.weights.is_empty();
-                if !somewhere {
-                    note_no_route(shape, port, group, report);
+                let target = target.update(group, view, &mut self.clusters, report);
+                // Envoy would accept a chain without upstreams and then close every connection
+                // (gateway-xds §5.2).
+                let has_backends = !target.weights.is_empty();
+                if !has_backends {
+                    report_no_route(view, port, group, report);
                 }
-                somewhere.then_some(ChainTarget::Clusters(target))
+                has_backends.then_some(ChainTarget::Clusters(target))
             };
             if let (Some(transport), Some(target)) = (transport, target) {
                 chains.push(Chain {
@@ -80,10 +82,11 @@ impl GroupRenderer {
         })
     }
 
-    /// Transport that clients of a group speak below its protocol; none when it cannot be served.
+    /// Returns the downstream transport of a listener group, or `None` if the group cannot be
+    /// served.
     fn transport(
         &mut self,
-        shape: &GatewayGroupView,
+        view: &GatewayGroupView,
         port: &ListenerPort<'_>,
         group: &Group<'_>,
         secrets: &mut BTreeMap<SecretName, Arc<XdsResource>>,
@@ -103,72 +106,72 @@ impl GroupRenderer {
             (Protocol::Tls, Mode::Passthrough) => return Some(ChainTransport::Passthrough),
             _ => return Some(ChainTransport::Plain),
         }
-        let gateway = shape.gateway.as_ref()?;
-        let place = DiagnosticLocation {
-            part: &port.name,
+        let gateway = view.gateway.as_ref()?;
+        let location = DiagnosticLocation {
+            xds_name: &port.name,
             resource: &gateway.key,
         };
         let field = format!("conf.listeners[{}].tls.certificates", listener.index);
-        let (mut names, mut faults, mut hosts) = (Vec::new(), Vec::new(), Vec::new());
-        let former = gateway.last_good(&listener.spec);
-        let former = former.map_or(&[][..], certificate::sources);
+        let (mut names, mut errors, mut hosts) = (Vec::new(), Vec::new(), Vec::new());
+        let previous = gateway.last_known_good_listener(&listener.spec);
+        let previous = previous.map_or(&[][..], certificate::sources);
         for (n, source) in certificate::sources(&listener.spec).iter().enumerate() {
             let group = (&*group.routes, &*group.hostname);
-            let source = (n, source, former.get(n));
-            let (found, fault) = self.certificates.find(shape, group, source);
-            faults.extend(fault.map(|reason| (format!("{field}[{n}]"), reason)));
+            let source = (n, source, previous.get(n));
+            let (found, error) = self.certificates.resolve(view, group, source);
+            errors.extend(error.map(|reason| (format!("{field}[{n}]"), reason)));
             if let Some(found) = found {
-                secrets.insert(found.name.clone(), found.part);
+                secrets.insert(found.name.clone(), found.resource);
                 names.push(found.name);
                 hosts.extend_from_slice(&found.hosts);
             }
         }
-        for (field, reason) in faults {
+        for (field, reason) in errors {
             if names.is_empty() {
-                report.left_out(place, field, reason);
+                report.outage(location, field, reason);
             } else {
-                report.error(place, field, reason);
+                report.error(location, field, reason);
             }
         }
         if names.is_empty() {
-            let reason = "there is no usable certificate: the listener is left out";
-            report.left_out(place, field, reason);
+            let reason = "the listener is not served because it has no usable certificate";
+            report.outage(location, field, reason);
             return None;
         }
-        if !are_for(&hosts, &group.hostname) {
+        if !covers_hostname(&hosts, &group.hostname) {
             hosts.sort();
             hosts.dedup();
-            let known = match hosts.join(", ") {
-                none if none.is_empty() => "no host: it has no alternative names".to_owned(),
+            let covered = match hosts.join(", ") {
+                none if none.is_empty() => "none (no subject alternative names)".to_owned(),
                 hosts => hosts,
             };
             let reason = format!(
-                "no certificate is for {}, so that clients refuse the connection: it is for {known}",
+                "no certificate matches {}, so clients will reject the connection; certificate hostnames: {covered}",
                 group.hostname
             );
-            report.note_as(Severity::Degraded, place, field, reason);
+            report.note_as(Severity::Degraded, location, field, reason);
         }
         Some(ChainTransport::Terminate(names))
     }
 }
 
-/// Tells that a group of TCP listeners has nowhere to send to.
-fn note_no_route(
-    shape: &GatewayGroupView,
+/// Reports that a group of TCP listeners has no backends.
+fn report_no_route(
+    view: &GatewayGroupView,
     port: &ListenerPort<'_>,
     group: &Group<'_>,
     report: &mut RenderDiagnostics,
 ) {
-    let Some(gateway) = &shape.gateway else {
+    let Some(gateway) = &view.gateway else {
         return;
     };
-    let place = DiagnosticLocation {
-        part: &port.name,
+    let location = DiagnosticLocation {
+        xds_name: &port.name,
         resource: &gateway.key,
     };
     for (_, listener) in &group.listeners {
         let field = format!("conf.listeners[{}]", listener.index);
-        let reason = "no TCP route sends anywhere: the listener is left out";
-        report.note_as(Severity::Outage, place, field, reason);
+        let reason = "the listener is not served because it has no TCP route with a backend";
+        report.note_as(Severity::Outage, location, field, reason);
     }
 }

@@ -1,4 +1,5 @@
-//! The secrets that all proxies of a class get: certificates of listeners, and authorities (gateway-xds §7.2).
+//! Renders the SDS secrets shared by all proxies of a gateway group: listener certificates and CA
+//! bundles (gateway-xds §7.2).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,80 +9,82 @@ use torii_resource::{ResourceKey, kinds};
 
 use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 use crate::last_known_good;
-use crate::proxy::renderer::put_shared;
+use crate::proxy::renderer::upsert_shared;
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
-use crate::tls::secret::trusted;
+use crate::tls::secret::trust_bundle;
 use crate::tls::{CaBundle, SecretName};
 
-/// Authorities that something asks for.
+/// The CA bundles that the group's resources reference.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReferencedCas {
     pub(super) own_mesh: bool,
     pub(super) all_meshes: bool,
 }
 
-/// Makes the secrets of the parts these certificates, and the authorities that are asked for. An authority that cannot
-/// be read is reported.
-pub(super) fn put(
-    shape: &GatewayGroupView,
-    asked: ReferencedCas,
-    mut wanted: BTreeMap<SecretName, Arc<XdsResource>>,
-    parts: &mut XdsSnapshot,
+/// Replaces the secrets in `snapshot` with the listener certificates in `secrets` and the
+/// referenced CA bundles. Invalid CAs are reported.
+pub(super) fn update(
+    view: &GatewayGroupView,
+    referenced: ReferencedCas,
+    mut secrets: BTreeMap<SecretName, Arc<XdsResource>>,
+    snapshot: &mut XdsSnapshot,
     report: &mut RenderDiagnostics,
 ) {
-    let own = || shape.ca.as_slice();
-    let mut add = |name: SecretName, all: &[Arc<SecretData>], report: &mut RenderDiagnostics| {
-        let bundles = read(shape, &name, all, report);
+    let mesh_ca = || view.ca.as_slice();
+    let mut add = |name: SecretName, cas: &[Arc<SecretData>], report: &mut RenderDiagnostics| {
+        let bundles = parse_bundles(view, &name, cas, report);
         if !bundles.is_empty() {
-            let part = Arc::new(trusted(&name, &bundles));
-            wanted.insert(name, part);
+            let resource = Arc::new(trust_bundle(&name, &bundles));
+            secrets.insert(name, resource);
         }
     };
-    if asked.own_mesh {
-        add(SecretName::ca(&shape.reach.mesh.name), own(), report);
+    if referenced.own_mesh {
+        add(SecretName::ca(&view.upstreams.mesh.name), mesh_ca(), report);
     }
-    if asked.all_meshes {
-        add(SecretName::ca_of_all_meshes(), &shape.all_cas, report);
+    if referenced.all_meshes {
+        add(SecretName::ca_of_all_meshes(), &view.all_cas, report);
     }
-    let names: BTreeSet<&str> = wanted.keys().map(SecretName::as_str).collect();
-    let known = parts.of_type(TypeUrl::Secret).map(|part| &part.name);
-    let gone: Vec<String> = known
-        .filter(|known| !names.contains(known.as_str()))
+    let names: BTreeSet<&str> = secrets.keys().map(SecretName::as_str).collect();
+    let existing = snapshot
+        .of_type(TypeUrl::Secret)
+        .map(|resource| &resource.name);
+    let stale: Vec<String> = existing
+        .filter(|existing| !names.contains(existing.as_str()))
         .cloned()
         .collect();
-    for name in gone {
-        parts.remove(TypeUrl::Secret, &name);
+    for name in stale {
+        snapshot.remove(TypeUrl::Secret, &name);
     }
-    for part in wanted.into_values() {
-        put_shared(parts, TypeUrl::Secret, part);
+    for resource in secrets.into_values() {
+        upsert_shared(snapshot, TypeUrl::Secret, resource);
     }
 }
 
-/// The authorities that can be read.
-fn read(
-    shape: &GatewayGroupView,
+/// Parses the CA bundles, reporting and skipping invalid ones.
+fn parse_bundles(
+    view: &GatewayGroupView,
     name: &SecretName,
-    all: &[Arc<SecretData>],
+    cas: &[Arc<SecretData>],
     report: &mut RenderDiagnostics,
 ) -> Vec<CaBundle> {
-    if all.is_empty() && shape.reach.absent == MissingSecretPolicy::Placeholder {
+    if cas.is_empty() && view.upstreams.missing_secrets == MissingSecretPolicy::Placeholder {
         return vec![CaBundle::placeholder()];
     }
-    let mesh = ResourceKey::of::<kinds::Mesh>("", &shape.reach.mesh.name);
-    let place = DiagnosticLocation {
-        part: name.as_str(),
+    let mesh = ResourceKey::of::<kinds::Mesh>("", &view.upstreams.mesh.name);
+    let location = DiagnosticLocation {
+        xds_name: name.as_str(),
         resource: &mesh,
     };
-    if all.is_empty() {
+    if cas.is_empty() {
         let reason =
-            "the certificates of the CA are not there yet: nobody is trusted until they are";
-        report.error(place, "mtls.backends", reason);
+            "the CA certificates are not available yet, so no peer is trusted until they arrive";
+        report.error(location, "mtls.backends", reason);
     }
-    all.iter()
+    cas.iter()
         .filter_map(|data| {
-            let (bundle, fault) = last_known_good::read(data, |pem| CaBundle::parse(pem));
-            if let Some(reason) = fault {
-                report.error(place, "mtls.backends", reason);
+            let (bundle, error) = last_known_good::parse_secret(data, |pem| CaBundle::parse(pem));
+            if let Some(reason) = error {
+                report.error(location, "mtls.backends", reason);
             }
             bundle
         })

@@ -1,4 +1,5 @@
-//! A route table: its virtual hosts, and the route configuration that is put together from their rows.
+//! Caches the virtual hosts of a route configuration and assembles the encoded resource from their
+//! rows.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,68 +14,71 @@ use crate::proxy::renderer::virtual_host::{CachedVirtualHost, ClusterRefCounts, 
 use crate::resource::XdsResource;
 use crate::wire;
 
-/// The table of one group of listeners.
+/// The cached route configuration of one listener group.
 #[derive(Debug, Default)]
 pub(super) struct CachedRouteTable {
-    /// Whether it was put together before.
-    written: bool,
+    /// Whether the route configuration has been encoded at least once.
+    encoded: bool,
     secure: bool,
-    /// By hostname.
+    /// Keyed by hostname.
     hosts: BTreeMap<String, CachedVirtualHost>,
-    /// Clusters that the route configuration uses, and how often.
-    used: BTreeMap<Arc<str>, usize>,
+    /// Reference counts of the clusters that the route configuration uses.
+    cluster_counts: BTreeMap<Arc<str>, usize>,
 }
 
 impl CachedRouteTable {
-    /// Makes the hosts these; the route configuration, unless it is what it was.
+    /// Updates the virtual hosts to match `hosts`. Returns the new route configuration if it
+    /// changed.
     pub(super) fn update(
         &mut self,
         context: Context<'_>,
         hosts: &[Host<'_>],
         clusters: &mut ClusterCache,
     ) -> Option<XdsResource> {
-        let mut uses = ClusterRefCounts {
-            all: clusters,
-            here: &mut self.used,
+        let mut ref_counts = ClusterRefCounts {
+            group: clusters,
+            table: &mut self.cluster_counts,
         };
-        let anew = self.secure != context.secure;
-        let mut changed = !self.written || anew;
-        self.written = true;
+        let tls_changed = self.secure != context.secure;
+        let mut changed = !self.encoded || tls_changed;
+        self.encoded = true;
         self.secure = context.secure;
-        let gone = self.hosts.extract_if(.., |hostname, known| {
-            // In descending order, see `hosts`.
+        let removed = self.hosts.extract_if(.., |hostname, cached| {
+            // `hosts` is sorted in descending order.
             let host = hosts.binary_search_by(|host| hostname.cmp(&host.hostname));
-            anew || !host.is_ok_and(|i| known.is(&hosts[i]))
+            tls_changed || !host.is_ok_and(|i| cached.matches(&hosts[i]))
         });
-        for (_, host) in gone {
-            host.forget(&mut uses);
+        for (_, host) in removed {
+            host.release_clusters(&mut ref_counts);
             changed = true;
         }
         for host in hosts {
-            if let Some(known) = self.hosts.get_mut(&host.hostname) {
-                changed |= known.update(host, context, &mut uses);
+            if let Some(cached) = self.hosts.get_mut(&host.hostname) {
+                changed |= cached.update(host, context, &mut ref_counts);
             } else {
-                let mut known = CachedVirtualHost::new(host);
-                known.update(host, context, &mut uses);
-                self.hosts.insert(host.hostname.clone(), known);
+                let mut cached = CachedVirtualHost::new(host);
+                cached.update(host, context, &mut ref_counts);
+                self.hosts.insert(host.hostname.clone(), cached);
                 changed = true;
             }
         }
         changed.then(|| {
-            let body = self.write(context);
-            XdsResource::from_body(context.part, body).with_clusters(self.used.keys().cloned())
+            let body = self.encode(context);
+            XdsResource::from_body(context.config_name, body)
+                .with_clusters(self.cluster_counts.keys().cloned())
         })
     }
 
-    /// Puts the route configuration together. The rows become slices of it, so that nothing is in memory twice.
-    fn write(&mut self, context: Context<'_>) -> Bytes {
-        let mut body = route::head(context.part, &context.shape.tags);
+    /// Encodes the route configuration. The rows are replaced by slices of the result, so that the
+    /// bytes are stored only once.
+    fn encode(&mut self, context: Context<'_>) -> Bytes {
+        let mut body = route::encode_config_head(context.config_name, &context.view.tags);
         let mut starts = Vec::new();
         for (hostname, host) in self.hosts.iter().rev() {
             let head = head(hostname, host, self.secure);
             let rows: usize = host.rows().iter().map(|row| row.body.len()).sum();
             body.reserve(head.len() + rows + 16);
-            wire::open(&mut body, route::VIRTUAL_HOSTS, head.len() + rows);
+            wire::append_header(&mut body, route::VIRTUAL_HOSTS, head.len() + rows);
             body.extend_from_slice(&head);
             for row in host.rows() {
                 starts.push(body.len());
@@ -93,43 +97,44 @@ impl CachedRouteTable {
         body
     }
 
-    /// Takes back all uses of clusters.
-    pub(super) fn forget(mut self, clusters: &mut ClusterCache) {
-        let mut uses = ClusterRefCounts {
-            all: clusters,
-            here: &mut self.used,
+    /// Releases all cluster references.
+    pub(super) fn release_clusters(mut self, clusters: &mut ClusterCache) {
+        let mut ref_counts = ClusterRefCounts {
+            group: clusters,
+            table: &mut self.cluster_counts,
         };
         for host in self.hosts.into_values() {
-            host.forget(&mut uses);
+            host.release_clusters(&mut ref_counts);
         }
     }
 
-    /// Repeats what is wrong or surprising; `name` is the route configuration's.
+    /// Copies the cached diagnostics into `report`. `name` is the name of the route configuration.
     pub(super) fn report(
         &self,
         name: &str,
         clusters: &ClusterCache,
         report: &mut RenderDiagnostics,
     ) {
-        let nobody = clusters.some_have_nobody();
+        let any_without_endpoints = clusters.any_without_endpoints();
         for host in self.hosts.values() {
             host.report(report);
-            if nobody {
-                host.report_nobody(name, clusters, report);
+            if any_without_endpoints {
+                host.report_no_endpoints(name, clusters, report);
             }
         }
     }
 }
 
-/// A virtual host but for its rows, or with what it has instead of them.
+/// Encodes a virtual host without its rows. A host that has no rows gets its 404 or 421 route
+/// instead.
 fn head(hostname: &str, host: &CachedVirtualHost, secure: bool) -> Vec<u8> {
     if host.misdirected {
-        return route::misdirected(hostname);
+        return route::encode_misdirected_host(hostname);
     }
     if host.rows().is_empty() {
-        let mut head = route::host_head(hostname, secure, None);
+        let mut head = route::encode_host_head(hostname, secure, None);
         route::write_no_routes(&mut head);
         return head;
     }
-    route::host_head(hostname, secure, host.retry.as_ref())
+    route::encode_host_head(hostname, secure, host.retry.as_ref())
 }

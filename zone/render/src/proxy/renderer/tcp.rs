@@ -1,4 +1,5 @@
-//! Targets of a TCP or TLS listener: the destinations of all its routes, by weight (gateway-xds §5.1, §5.2).
+//! Computes the target of a TCP or TLS listener: the weighted destinations of all its routes
+//! (gateway-xds §5.1, §5.2).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,109 +15,112 @@ use crate::gateway::policies::{self, TcpPolicies};
 use crate::proxy::renderer::clusters::{ClusterCache, ClusterUse};
 use crate::upstream::name;
 
-/// The target of one group of listeners, and what it was made of.
+/// The cluster references held by one group of TCP or TLS listeners.
 #[derive(Debug, Default)]
 pub(super) struct CachedTcpTarget {
-    /// Clusters that were counted.
-    uses: Vec<Arc<str>>,
+    /// The referenced clusters, once per reference.
+    cluster_refs: Vec<Arc<str>>,
 }
 
-/// A backend of a TCP route, where it is written.
+/// A backend of a TCP route and its position in that route.
 struct Backend<'a> {
     listener: &'a ListenerView,
     destination: &'a Tags,
     weight: u32,
-    place: DiagnosticLocation<'a>,
-    spot: ClusterRefSite,
+    location: DiagnosticLocation<'a>,
+    site: ClusterRefSite,
 }
 
 impl CachedTcpTarget {
-    /// Finds where the group sends now; nothing when nowhere.
+    /// Returns the group's current target and updates its cluster references. The target has no
+    /// weights if there are no backends.
     pub(super) fn update(
         &mut self,
         group: &Group<'_>,
-        shape: &GatewayGroupView,
+        view: &GatewayGroupView,
         clusters: &mut ClusterCache,
         report: &mut RenderDiagnostics,
     ) -> TcpTarget {
-        let before = std::mem::take(&mut self.uses);
+        let before = std::mem::take(&mut self.cluster_refs);
         let mut weights: BTreeMap<Arc<str>, u32> = BTreeMap::new();
         let backends = backends(group, report);
-        for one in &backends {
-            let Some(service) = name::service(one.destination) else {
+        for backend in &backends {
+            let Some(service) = name::service(backend.destination) else {
                 continue;
             };
-            let tags = &one.listener.tags;
-            let cluster: Arc<str> = Arc::from(name::cluster(service, one.destination, tags));
-            clusters.take((&cluster, ClusterUse::Tcp), one.destination, tags, shape);
-            self.uses.push(cluster.clone());
+            let tags = &backend.listener.tags;
+            let cluster: Arc<str> = Arc::from(name::cluster(service, backend.destination, tags));
+            clusters.acquire((&cluster, ClusterUse::Tcp), backend.destination, tags, view);
+            self.cluster_refs.push(cluster.clone());
             let weight = weights.entry(cluster).or_default();
-            *weight = weight.saturating_add(one.weight);
+            *weight = weight.saturating_add(backend.weight);
         }
-        // After the new ones are counted, so that nothing that stays goes and comes back.
+        // Release the old references after acquiring the new ones, so that clusters still in use
+        // are not removed and recreated.
         for cluster in before {
             clusters.release(&cluster, ClusterUse::Tcp);
         }
         TcpTarget {
             weights: weights.into_iter().collect(),
-            connections: connections(&backends),
+            connections: connection_settings(&backends),
         }
     }
 
-    /// Reports backends that nobody serves.
-    pub(super) fn report_nobody(
+    /// Reports backends without endpoints.
+    pub(super) fn report_no_endpoints(
         group: &Group<'_>,
         clusters: &ClusterCache,
         report: &mut RenderDiagnostics,
     ) {
-        for one in backends(group, &mut RenderDiagnostics::default()) {
-            let Some(service) = name::service(one.destination) else {
+        for backend in backends(group, &mut RenderDiagnostics::default()) {
+            let Some(service) = name::service(backend.destination) else {
                 continue;
             };
-            let cluster = name::cluster(service, one.destination, &one.listener.tags);
-            if let Some((service, nobody)) = clusters.nobody(&cluster) {
-                one.spot.note(one.place, service, nobody, report);
+            let cluster = name::cluster(service, backend.destination, &backend.listener.tags);
+            if let Some((service, reason)) = clusters.no_endpoints_reason(&cluster) {
+                backend
+                    .site
+                    .report_no_endpoints(backend.location, service, reason, report);
             }
         }
     }
 
-    /// Takes back all uses of clusters.
-    pub(super) fn forget(self, clusters: &mut ClusterCache) {
-        for cluster in self.uses {
+    /// Releases all cluster references.
+    pub(super) fn release_clusters(self, clusters: &mut ClusterCache) {
+        for cluster in self.cluster_refs {
             clusters.release(&cluster, ClusterUse::Tcp);
         }
     }
 }
 
-/// The backends of all routes of a group that get any traffic. Absent weights are 1 each where all are absent, in a
-/// rule; a zero among others gets nothing (choices §1).
+/// Returns the backends of the group's routes that receive traffic. If no backend of a rule has a
+/// weight, each gets weight 1. Otherwise backends with weight 0 are skipped (choices §1).
 fn backends<'a>(group: &'a Group<'_>, report: &mut RenderDiagnostics) -> Vec<Backend<'a>> {
     let mut found = Vec::new();
     for (_, listener) in &group.listeners {
         for route in &listener.routes {
-            let place = DiagnosticLocation {
-                part: &group.routes,
+            let location = DiagnosticLocation {
+                xds_name: &group.routes,
                 resource: &route.key,
             };
             let rules = route.tcp().map_or(&[][..], |tcp| &tcp.rules);
             for (i, rule) in rules.iter().enumerate() {
-                let all_absent = rule.backends.iter().all(|backend| backend.weight == 0);
+                let all_unset = rule.backends.iter().all(|backend| backend.weight == 0);
                 for (n, backend) in rule.backends.iter().enumerate() {
                     let destination = &backend.destination;
                     if name::service(destination).is_none() {
                         let field = format!("conf.tcp.rules[{i}].backends[{n}]");
-                        let reason =
-                            "mandatory tag \"kuma.io/service\" is missing: it gets no connections";
-                        report.error(place, field, reason);
+                        let reason = "mandatory tag \"kuma.io/service\" is missing: this backend receives no connections";
+                        report.error(location, field, reason);
                     }
-                    let weight = if all_absent { 1 } else { backend.weight };
+                    let weight = if all_unset { 1 } else { backend.weight };
                     if weight > 0 {
                         found.push(Backend {
                             listener,
                             destination,
                             weight,
-                            place,
-                            spot: ClusterRefSite::Tcp(i, n),
+                            location,
+                            site: ClusterRefSite::Tcp(i, n),
                         });
                     }
                 }
@@ -126,8 +130,11 @@ fn backends<'a>(group: &'a Group<'_>, report: &mut RenderDiagnostics) -> Vec<Bac
     found
 }
 
-/// From the policy that governs all destinations of the group (policies §3.4).
-fn connections(backends: &[Backend<'_>]) -> TcpPolicies {
+/// Returns the connection settings of the policy that applies to all destinations of the group
+/// (policies §3.4).
+fn connection_settings(backends: &[Backend<'_>]) -> TcpPolicies {
     let backends = backends.iter();
-    policies::connections(backends.map(|one| (one.destination, &*one.listener.policies)))
+    policies::tcp_policies(
+        backends.map(|backend| (backend.destination, &*backend.listener.policies)),
+    )
 }

@@ -1,4 +1,4 @@
-//! A virtual host: its routes as they were written, in their order.
+//! Caches the encoded routes of one virtual host in precedence order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,95 +19,96 @@ use crate::proxy::renderer::clusters::{ClusterCache, ClusterUse};
 use crate::proxy::renderer::diff::difference;
 use crate::resource::XdsResourceError;
 
-/// So many rows are put among many others one by one: a sort would read all of them.
-const FEW: usize = 16;
+/// Maximum number of new rows that are inserted one at a time, which avoids a sort that would read
+/// all rows.
+const MAX_SINGLE_INSERTS: usize = 16;
 
-/// Context of what is written, besides route and host.
+/// The rendering inputs other than the route and the virtual host.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Context<'c> {
     /// Name of the route configuration.
-    pub(super) part: &'c str,
-    pub(super) shape: &'c GatewayGroupView,
-    /// Whether clients speak TLS with the listener.
+    pub(super) config_name: &'c str,
+    pub(super) view: &'c GatewayGroupView,
+    /// Whether the listener terminates TLS.
     pub(super) secure: bool,
-    /// Clusters of whom a route has to know something new.
-    pub(super) told: &'c BTreeSet<Arc<str>>,
-    /// By merged tags of listeners.
+    /// Clusters whose destination properties changed, so that their routes must be rendered again.
+    pub(super) changed_clusters: &'c BTreeSet<Arc<str>>,
+    /// Policies keyed by merged listener tags.
     pub(super) policies: &'c BTreeMap<Arc<Tags>, Arc<ListenerPolicies>>,
 }
 
-/// Counts of the uses of clusters.
+/// Reference counts of clusters.
 #[derive(Debug)]
 pub(super) struct ClusterRefCounts<'c> {
-    /// By the class.
-    pub(super) all: &'c mut ClusterCache,
-    /// By the route configuration.
-    pub(super) here: &'c mut BTreeMap<Arc<str>, usize>,
+    /// Counts for the whole gateway group.
+    pub(super) group: &'c mut ClusterCache,
+    /// Counts for this route configuration.
+    pub(super) table: &'c mut BTreeMap<Arc<str>, usize>,
 }
 
 impl ClusterRefCounts<'_> {
-    fn take(
+    fn acquire(
         &mut self,
         cluster: &Arc<str>,
         destination: &Tags,
         tags: &Arc<Tags>,
-        shape: &GatewayGroupView,
+        view: &GatewayGroupView,
     ) {
-        self.all
-            .take((cluster, ClusterUse::Http), destination, tags, shape);
-        *self.here.entry(cluster.clone()).or_default() += 1;
+        self.group
+            .acquire((cluster, ClusterUse::Http), destination, tags, view);
+        *self.table.entry(cluster.clone()).or_default() += 1;
     }
 
     fn release(&mut self, cluster: &Arc<str>) {
-        self.all.release(cluster, ClusterUse::Http);
-        if let Some(uses) = self.here.get_mut(cluster) {
-            *uses -= 1;
-            if *uses == 0 {
-                self.here.remove(cluster);
+        self.group.release(cluster, ClusterUse::Http);
+        if let Some(count) = self.table.get_mut(cluster) {
+            *count -= 1;
+            if *count == 0 {
+                self.table.remove(cluster);
             }
         }
     }
 }
 
-/// A virtual host of a listener with these merged tags.
+/// The cached state of one virtual host of a listener.
 #[derive(Debug)]
 pub(super) struct CachedVirtualHost {
     tags: Arc<Tags>,
-    /// Another listener serves it.
+    /// Whether the hostname belongs to another listener.
     pub(super) misdirected: bool,
-    /// The policies that its rows were written with.
+    /// The policies that the rows were rendered with.
     policies: Arc<ListenerPolicies>,
     /// Retry policy of the host.
     pub(super) retry: Option<RetryPolicy>,
-    routes: BTreeMap<Arc<str>, Attached>,
-    /// The entries of all routes, in their order.
+    routes: BTreeMap<Arc<str>, AttachedRoute>,
+    /// The entries of all routes, in precedence order.
     rows: Vec<CachedRoute>,
-    /// Matches that no request comes to, and redirects that lead clients in a circle.
+    /// Warnings about shadowed matches and redirect loops.
     notes: Vec<XdsResourceError>,
 }
 
-/// An entry of the route table.
+/// An encoded route entry.
 #[derive(Debug)]
 pub(super) struct CachedRoute {
     key: SortKey,
-    /// Whether it leads clients back to where they come from.
-    leads_back: bool,
-    /// The entry as it stands in the virtual host.
+    /// Whether the entry redirects requests to their own URL.
+    is_loop: bool,
+    /// The entry as encoded in the virtual host.
     pub(super) body: Bytes,
 }
 
-/// A route, and what it is about apart from its rows.
+/// A route attached to the virtual host, with its diagnostics and cluster references.
 #[derive(Debug)]
-struct Attached {
+struct AttachedRoute {
     route: Arc<IndexedRoute>,
     errors: Vec<XdsResourceError>,
     notes: Vec<XdsResourceError>,
-    /// Clusters by where they are named; each once.
-    uses: Vec<(Arc<str>, ClusterRefSite)>,
+    /// Referenced clusters and where the route references them, without duplicates.
+    cluster_refs: Vec<(Arc<str>, ClusterRefSite)>,
 }
 
 impl CachedVirtualHost {
-    /// A host that has no routes yet.
+    /// Creates a virtual host without routes.
     pub(super) fn new(host: &Host<'_>) -> Self {
         Self {
             tags: host.tags.clone(),
@@ -120,44 +121,46 @@ impl CachedVirtualHost {
         }
     }
 
-    /// Whether this is the host, with whatever routes.
-    pub(super) fn is(&self, host: &Host<'_>) -> bool {
+    /// Returns whether this cache entry is valid for `host`, ignoring its routes.
+    pub(super) fn matches(&self, host: &Host<'_>) -> bool {
         self.tags == *host.tags && self.misdirected == host.misdirected
     }
 
-    /// Makes the rows those of the host's routes; whether any differs.
+    /// Updates the rows to match the routes of `host`. Returns whether any row changed.
     pub(super) fn update(
         &mut self,
         host: &Host<'_>,
         context: Context<'_>,
-        uses: &mut ClusterRefCounts<'_>,
+        ref_counts: &mut ClusterRefCounts<'_>,
     ) -> bool {
         let policies = context
             .policies
             .get(&self.tags)
             .cloned()
             .unwrap_or_default();
-        let anew = !Arc::ptr_eq(&self.policies, &policies);
-        if anew {
-            self.retry = policies::retries_of_host(&policies);
+        let policies_changed = !Arc::ptr_eq(&self.policies, &policies);
+        if policies_changed {
+            self.retry = policies::host_retry_policy(&policies);
             self.policies = policies;
         }
         let before = self
             .routes
             .iter()
-            .filter(|(_, attached)| !anew && !attached.is_told(context.told))
+            .filter(|(_, attached)| {
+                !policies_changed && !attached.references_any(context.changed_clusters)
+            })
             .map(|(name, attached)| (name, &attached.route));
         let after = host.routes.iter().map(|route| (&route.name, *route));
         let mut changes = difference(before, after);
-        if anew || !context.told.is_empty() {
-            // Routes that are gone and were passed over above.
-            let gone = self.routes.keys().filter(|name| {
-                let of_host = host.routes.binary_search_by(|route| route.name.cmp(name));
-                of_host.is_err() && !changes.iter().any(|(changed, _)| changed == *name)
+        if policies_changed || !context.changed_clusters.is_empty() {
+            // Add the removed routes that the filter above excluded from the diff.
+            let removed = self.routes.keys().filter(|name| {
+                let position = host.routes.binary_search_by(|route| route.name.cmp(name));
+                position.is_err() && !changes.iter().any(|(changed, _)| changed == *name)
             });
-            let gone: Vec<_> = gone.map(|name| (name.clone(), None)).collect();
-            changes.extend(gone);
-            changes.sort_by(|(one, _), (other, _)| one.cmp(other));
+            let removed: Vec<_> = removed.map(|name| (name.clone(), None)).collect();
+            changes.extend(removed);
+            changes.sort_by(|(left, _), (right, _)| left.cmp(right));
         }
         if changes.is_empty() {
             return false;
@@ -167,102 +170,105 @@ impl CachedVirtualHost {
                 .binary_search_by(|(name, _)| name.cmp(&row.key.name))
                 .is_err()
         });
-        let kept = self.rows.len();
+        let sorted = self.rows.len();
         for (name, route) in changes {
             if let Some(attached) = self.routes.remove(&name) {
-                attached.release(uses);
+                attached.release(ref_counts);
             }
             if let Some(route) = route {
-                let attached = self.attach(route, &host.hostname, context, uses);
+                let attached = self.attach(route, &host.hostname, context, ref_counts);
                 self.routes.insert(name, attached);
             }
         }
-        self.bring_into_order(kept);
+        self.sort_new_rows(sorted);
         self.notes = self.find_notes(host, context);
         true
     }
 
-    /// The matches that another one takes everything from, and of each route a redirect that leads back.
+    /// Returns warnings for shadowed matches and for the first redirect loop of each route.
     fn find_notes(&self, host: &Host<'_>, context: Context<'_>) -> Vec<XdsResourceError> {
         let keys: Vec<&SortKey> = self.rows.iter().map(|row| &row.key).collect();
-        let criteria = |place: usize| {
-            let key = keys[place];
+        let criteria = |index: usize| {
+            let key = keys[index];
             key.find(self.routes.get(&key.name)?.route.served())
         };
-        let hidden = shadowed::find(&host.hostname, &keys, criteria);
-        // Those lead nobody anywhere.
-        let idle: BTreeSet<&SortKey> = hidden.iter().map(|(key, _)| *key).collect();
-        let mut back = BTreeMap::new();
+        let shadowed_matches = shadowed::find(&host.hostname, &keys, criteria);
+        // A shadowed redirect never runs, so it cannot loop.
+        let shadowed_keys: BTreeSet<&SortKey> =
+            shadowed_matches.iter().map(|(key, _)| *key).collect();
+        let mut loops = BTreeMap::new();
         for row in &self.rows {
-            if row.leads_back && !idle.contains(&row.key) {
-                back.entry(&row.key.name).or_insert(&row.key);
+            if row.is_loop && !shadowed_keys.contains(&row.key) {
+                loops.entry(&row.key.name).or_insert(&row.key);
             }
         }
-        // Without the host: it is one mistake, however many hosts the listeners have.
-        let by = if context.secure { "HTTPS" } else { "HTTP" };
-        let back = back.into_values().map(|key| {
+        // The message omits the hostname so that the mistake is reported once, not once per virtual
+        // host.
+        let scheme = if context.secure { "HTTPS" } else { "HTTP" };
+        let loops = loops.into_values().map(|key| {
             let reason = format!(
-                "leads clients that come by {by} back to where they come from, for ever: let selectors choose the other listeners \
-                 only, or name another scheme, hostname, port or path"
+                "redirect loop: {scheme} requests are redirected to their own URL. Restrict the selectors to the other listeners, or set a different scheme, hostname, port or path"
             );
             (key, reason)
         });
         let mut report = RenderDiagnostics::default();
-        for (key, reason) in hidden.into_iter().chain(back) {
+        for (key, reason) in shadowed_matches.into_iter().chain(loops) {
             if let Some(attached) = self.routes.get(&key.name) {
-                let place = DiagnosticLocation {
-                    part: context.part,
+                let location = DiagnosticLocation {
+                    xds_name: context.config_name,
                     resource: &attached.route.key,
                 };
-                report.note(place, key.field(), reason);
+                report.note(location, key.field(), reason);
             }
         }
         report.finish().1
     }
 
-    /// Entries that Envoy gets, in its order.
+    /// Returns the encoded entries in precedence order.
     pub(super) fn rows(&self) -> &[CachedRoute] {
         &self.rows
     }
 
-    /// The same, to be changed.
+    /// Returns the encoded entries for modification.
     pub(super) fn rows_mut(&mut self) -> &mut [CachedRoute] {
         &mut self.rows
     }
 
-    /// Brings the rows after the first `kept`, which are in order, to their places.
-    fn bring_into_order(&mut self, kept: usize) {
-        if self.rows.len() - kept > FEW {
-            self.rows.sort_by(|one, other| one.key.cmp(&other.key));
+    /// Moves the new rows into position. The first `sorted` rows must already be in order.
+    fn sort_new_rows(&mut self, sorted: usize) {
+        if self.rows.len() - sorted > MAX_SINGLE_INSERTS {
+            self.rows.sort_by(|left, right| left.key.cmp(&right.key));
             return;
         }
-        for row in self.rows.split_off(kept) {
-            let at = self.rows.partition_point(|known| known.key <= row.key);
+        for row in self.rows.split_off(sorted) {
+            let at = self
+                .rows
+                .partition_point(|existing| existing.key <= row.key);
             self.rows.insert(at, row);
         }
     }
 
-    /// Writes the rows of a route at the end.
+    /// Renders a route and appends its rows.
     fn attach(
         &mut self,
         route: &Arc<IndexedRoute>,
         hostname: &str,
         context: Context<'_>,
-        uses: &mut ClusterRefCounts<'_>,
-    ) -> Attached {
+        ref_counts: &mut ClusterRefCounts<'_>,
+    ) -> AttachedRoute {
         let mut report = RenderDiagnostics::default();
-        let place = DiagnosticLocation {
-            part: context.part,
+        let location = DiagnosticLocation {
+            xds_name: context.config_name,
             resource: &route.key,
         };
-        let entries = entry::served(route, place, &mut report);
-        let uses = self.write(&entries, hostname, context, uses, &mut report);
+        let entries = entry::served_entries(route, location, &mut report);
+        let cluster_refs = self.write(&entries, hostname, context, ref_counts, &mut report);
         let (errors, notes) = report.finish();
-        Attached {
+        AttachedRoute {
             route: route.clone(),
             errors,
             notes,
-            uses,
+            cluster_refs,
         }
     }
 
@@ -271,11 +277,11 @@ impl CachedVirtualHost {
         entries: &[RouteEntry<'_>],
         hostname: &str,
         context: Context<'_>,
-        uses: &mut ClusterRefCounts<'_>,
+        ref_counts: &mut ClusterRefCounts<'_>,
         report: &mut RenderDiagnostics,
     ) -> Vec<(Arc<str>, ClusterRefSite)> {
-        let mut forwarding = RouteContext::new(context.shape);
-        let scene = RouteHost {
+        let mut route_context = RouteContext::new(context.view);
+        let route_host = RouteHost {
             tags: &self.tags,
             policies: &self.policies,
             retry: self.retry.as_ref(),
@@ -283,80 +289,91 @@ impl CachedVirtualHost {
         };
         for entry in entries {
             let mut body = Vec::new();
-            route::write(entry, scene, &mut forwarding, &mut body);
+            route::write(entry, route_host, &mut route_context, &mut body);
             self.rows.push(CachedRoute {
                 key: precedence::key(entry),
-                leads_back: redirect::leads_back(entry, hostname, context.secure),
+                is_loop: redirect::is_loop(entry, hostname, context.secure),
                 body: Bytes::from(body),
             });
         }
-        for (policy, reason) in forwarding.faults {
-            let place = DiagnosticLocation {
-                part: context.part,
+        for (policy, reason) in route_context.policy_errors {
+            let location = DiagnosticLocation {
+                xds_name: context.config_name,
                 resource: &policy,
             };
-            report.error(place, "conf", reason);
+            report.error(location, "conf", reason);
         }
-        let mut named = forwarding.uses;
-        named.sort_unstable_by(|one, other| {
-            (&one.cluster, one.spot).cmp(&(&other.cluster, other.spot))
+        let mut references = route_context.cluster_refs;
+        references.sort_unstable_by(|left, right| {
+            (&left.cluster, left.site).cmp(&(&right.cluster, right.site))
         });
-        named.dedup_by(|one, other| one.cluster == other.cluster && one.spot == other.spot);
-        for one in &named {
-            uses.take(&one.cluster, one.destination, &self.tags, context.shape);
+        references.dedup_by(|cluster_ref, right| {
+            cluster_ref.cluster == right.cluster && cluster_ref.site == right.site
+        });
+        for cluster_ref in &references {
+            ref_counts.acquire(
+                &cluster_ref.cluster,
+                cluster_ref.destination,
+                &self.tags,
+                context.view,
+            );
         }
-        named
+        references
             .into_iter()
-            .map(|one| (one.cluster, one.spot))
+            .map(|cluster_ref| (cluster_ref.cluster, cluster_ref.site))
             .collect()
     }
 
-    /// Takes back all uses of clusters.
-    pub(super) fn forget(self, uses: &mut ClusterRefCounts<'_>) {
+    /// Releases all cluster references.
+    pub(super) fn release_clusters(self, ref_counts: &mut ClusterRefCounts<'_>) {
         for attached in self.routes.into_values() {
-            attached.release(uses);
+            attached.release(ref_counts);
         }
     }
 
-    /// Repeats what was wrong with routes.
+    /// Copies the cached diagnostics of all routes into `report`.
     pub(super) fn report(&self, report: &mut RenderDiagnostics) {
         for attached in self.routes.values() {
-            report.repeat(&attached.errors);
-            report.repeat_notes(&attached.notes);
+            report.extend_errors(&attached.errors);
+            report.extend_notes(&attached.notes);
         }
-        report.repeat_notes(&self.notes);
+        report.extend_notes(&self.notes);
     }
 
-    /// Reports backends that nobody serves.
-    pub(super) fn report_nobody(
+    /// Reports backends without endpoints.
+    pub(super) fn report_no_endpoints(
         &self,
-        part: &str,
+        config_name: &str,
         clusters: &ClusterCache,
         report: &mut RenderDiagnostics,
     ) {
         for attached in self.routes.values() {
-            let place = DiagnosticLocation {
-                part,
+            let location = DiagnosticLocation {
+                xds_name: config_name,
                 resource: &attached.route.key,
             };
-            for (cluster, spot) in &attached.uses {
-                if let Some((service, nobody)) = clusters.nobody(cluster) {
-                    spot.note(place, service, nobody, report);
+            for (cluster, site) in &attached.cluster_refs {
+                if let Some((service, reason)) = clusters.no_endpoints_reason(cluster) {
+                    site.report_no_endpoints(location, service, reason, report);
                 }
             }
         }
     }
 }
 
-impl Attached {
-    fn release(&self, uses: &mut ClusterRefCounts<'_>) {
-        for (cluster, _) in &self.uses {
-            uses.release(cluster);
+impl AttachedRoute {
+    fn release(&self, ref_counts: &mut ClusterRefCounts<'_>) {
+        for (cluster, _) in &self.cluster_refs {
+            ref_counts.release(cluster);
         }
     }
 
-    /// Whether one of its clusters is told of.
-    fn is_told(&self, told: &BTreeSet<Arc<str>>) -> bool {
-        !told.is_empty() && self.uses.iter().any(|(cluster, _)| told.contains(cluster))
+    /// Returns whether the route references any of these clusters.
+    fn references_any(&self, changed_clusters: &BTreeSet<Arc<str>>) -> bool {
+        !changed_clusters.is_empty()
+            && self
+                .cluster_refs
+                .iter()
+                .any(|(cluster, _)| changed_clusters.contains(cluster))
     }
 }

@@ -1,5 +1,5 @@
-//! Rendering one proxy beside an application again and again: what a changed service costs does not grow with the number of
-//! services that the proxy knows.
+//! Renders a sidecar incrementally, so that the cost of a change to one service does not grow with
+//! the number of services.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,338 +7,373 @@ use std::sync::Arc;
 use torii_mesh::{SidecarView, UpstreamView};
 
 use crate::dp_features::DataplaneFeatures;
-use crate::ecds::{divided, lasting_sidecar};
+use crate::ecds::{split_listener, split_sidecar_listeners};
 use crate::interner::XdsInterner;
 use crate::proxy::outbound;
 use crate::proxy::outbound_cache::{OutboundKey, RenderedOutbound};
 use crate::proxy::renderer::ProxyIdentity;
-use crate::proxy::sidecar::WholeSidecar;
+use crate::proxy::sidecar::RenderedSidecar;
 use crate::resource::{Rendered, TypeUrl, XdsResource, XdsSnapshot};
 
-/// Renders what one proxy beside an application gets, in a form that keeps connections, and makes anew only the outbounds that
-/// lead to services with other instances than the last time. Whatever else is new: everything.
+/// Incrementally renders one sidecar in ECDS form, which preserves connections across updates.
+///
+/// If only services or hostnames changed, only the affected outbounds are rendered again. Any other
+/// change causes a full render.
 #[derive(Debug, Default)]
 pub struct SidecarRenderer {
-    last: Option<Box<Last>>,
+    last: Option<Box<CachedSidecar>>,
     interner: XdsInterner,
 }
 
 #[derive(Debug)]
-struct Last {
+struct CachedSidecar {
     view: SidecarView,
     identity: Option<Arc<ProxyIdentity>>,
-    program: DataplaneFeatures,
-    /// Configuration of the proxy, whose parts are in the lasting form.
-    whole: WholeSidecar,
+    features: DataplaneFeatures,
+    /// The proxy's configuration, in ECDS form.
+    sidecar: RenderedSidecar,
     interner: XdsInterner,
 }
 
 impl SidecarRenderer {
-    /// The same; what other proxies have alike is kept once.
-    pub fn sharing(&mut self, interner: &XdsInterner) -> &mut Self {
+    /// Deduplicates resources with other proxies through `interner`.
+    pub fn with_interner(&mut self, interner: &XdsInterner) -> &mut Self {
         self.interner = interner.clone();
         self
     }
 
-    /// The same as [`lasting_sidecar`] of [`render_sidecar`].
+    /// Returns the result of [`render_sidecar`], converted to ECDS form.
     ///
     /// [`render_sidecar`]: crate::render_sidecar
     pub fn render(
         &mut self,
         view: SidecarView,
         identity: Option<Arc<ProxyIdentity>>,
-        program: DataplaneFeatures,
+        features: DataplaneFeatures,
     ) -> Rendered {
-        let known = self.last.take().and_then(|mut last| {
-            let same = last.identity == identity && last.program == program;
-            (same && last.follow(&view)).then_some(last)
+        let updated = self.last.take().and_then(|mut last| {
+            let same = last.identity == identity && last.features == features;
+            (same && last.update(&view)).then_some(last)
         });
-        let last = match known {
+        let last = match updated {
             Some(mut last) => {
                 last.view = view;
                 last
             }
             None => {
-                let mut whole = WholeSidecar::new(&view, identity.as_deref(), &program);
-                whole.parts = self.interner.all(&lasting_sidecar(&whole.parts));
-                Box::new(Last {
+                let mut sidecar = RenderedSidecar::new(&view, identity.as_deref(), &features);
+                sidecar.snapshot = self
+                    .interner
+                    .intern_snapshot(&split_sidecar_listeners(&sidecar.snapshot));
+                Box::new(CachedSidecar {
                     view,
                     identity,
-                    program,
-                    whole,
+                    features,
+                    sidecar,
                     interner: self.interner.clone(),
                 })
             }
         };
-        let (errors, notes) = last.whole.faults();
+        let (errors, notes) = last.sidecar.diagnostics();
         let rendered = Rendered {
-            parts: last.whole.parts.clone(),
+            resources: last.sidecar.snapshot.clone(),
             errors,
             notes,
         };
-        self.last = Some(last).filter(|last| last.whole.complete);
+        self.last = Some(last).filter(|last| last.sidecar.conflict_free);
         rendered
     }
 }
 
-impl Last {
-    /// Makes those outbounds anew that differ; false when that is not enough, and this is of no use any more.
-    fn follow(&mut self, view: &SidecarView) -> bool {
+impl CachedSidecar {
+    /// Renders the outbounds that changed. Returns `false` if a full render is needed, in which
+    /// case this state must be discarded.
+    fn update(&mut self, view: &SidecarView) -> bool {
         let Some(changes) = view.changes_since(&self.view) else {
             return false;
         };
-        let gone = outbound::places(&self.view, &changes.names);
-        let new = outbound::places(view, &changes.names);
-        let outbounds = &self.whole.outbounds;
-        let Some(mut places) = outbounds
-            .leading_to(&changes.services)
-            .filter(|places| outbounds.are_few(places.len() + gone.len() + new.len()))
+        let removed = outbound::keys_for_hostnames(&self.view, &changes.names);
+        let added = outbound::keys_for_hostnames(view, &changes.names);
+        let outbounds = &self.sidecar.outbounds;
+        let Some(mut keys) = outbounds
+            .keys_for_services(&changes.services)
+            .filter(|keys| outbounds.prefers_incremental(keys.len() + removed.len() + added.len()))
         else {
             return false;
         };
-        places.retain(|place| !gone.contains(place));
-        let others_only =
-            changes.names.is_empty() && have_other_instances(&self.view, view, &changes.services);
-        if others_only && self.follow_instances(view, &places) {
+        keys.retain(|key| !removed.contains(key));
+        let endpoints_only =
+            changes.names.is_empty() && only_endpoints_changed(&self.view, view, &changes.services);
+        if endpoints_only && self.update_endpoints(view, &keys) {
             return true;
         }
-        // What they were is not kept: a few are made quickly.
-        let before = outbound::made(&self.view, &self.program, &places);
-        let now = outbound::made(view, &self.program, &places);
-        let mut all = places.into_iter().zip(before.into_iter().zip(now));
-        let replaced = all.all(|(place, (before, now))| {
-            let fits = now.has_places_of(&before);
-            if fits {
-                self.replace(&place, before, now);
+        // The previous resources are not cached, because rendering a few outbounds is cheap.
+        let before = outbound::render_keys(&self.view, &self.features, &keys);
+        let after = outbound::render_keys(view, &self.features, &keys);
+        let mut all = keys.into_iter().zip(before.into_iter().zip(after));
+        let replaced = all.all(|(key, (before, after))| {
+            let same_layout = after.has_same_layout(&before);
+            if same_layout {
+                self.replace(&key, before, after);
             }
-            fits
+            same_layout
         });
-        replaced && (changes.names.is_empty() || self.follow_names(view, &gone, &new))
+        replaced && (changes.names.is_empty() || self.update_hostnames(view, &removed, &added))
     }
 
-    /// Makes only the assignments of these outbounds anew; false when that is not all there is to say of them.
-    fn follow_instances(&mut self, view: &SidecarView, places: &Places) -> bool {
-        let WholeSidecar {
-            parts, outbounds, ..
-        } = &mut self.whole;
-        if places.iter().any(|place| outbounds.has_faults(place)) {
+    /// Renders only the load assignments of these outbounds. Returns `false` if that is not
+    /// sufficient.
+    fn update_endpoints(&mut self, view: &SidecarView, keys: &OutboundKeys) -> bool {
+        let RenderedSidecar {
+            snapshot,
+            outbounds,
+            ..
+        } = &mut self.sidecar;
+        if keys.iter().any(|key| outbounds.has_diagnostics(key)) {
             return false;
         }
-        let Some(made) = outbound::assignments(view, &self.program, places) else {
+        let Some(assignments) = outbound::assignments(view, &self.features, keys) else {
             return false;
         };
-        let of = TypeUrl::Endpoint;
-        for (place, now) in made {
-            let known = parts.get(of, &now.name);
-            if outbounds.is_of(place, of, &now.name) && known.is_none_or(|known| **known != now) {
-                parts.insert(of, self.interner.one(of, Arc::new(now)));
+        let type_url = TypeUrl::Endpoint;
+        for (key, after) in assignments {
+            let existing = snapshot.get(type_url, &after.name);
+            if outbounds.is_owned_by(key, type_url, &after.name)
+                && existing.is_none_or(|existing| **existing != after)
+            {
+                snapshot.insert(type_url, self.interner.intern(type_url, Arc::new(after)));
             }
         }
         true
     }
 
-    fn replace(&mut self, place: &OutboundKey, before: RenderedOutbound, now: RenderedOutbound) {
+    fn replace(&mut self, key: &OutboundKey, before: RenderedOutbound, after: RenderedOutbound) {
         let interner = &self.interner;
-        let WholeSidecar {
-            parts, outbounds, ..
-        } = &mut self.whole;
-        outbounds.note(place, now.report);
-        for ((of, before), (_, now)) in before.parts.into_iter().zip(now.parts) {
-            if before == now || !outbounds.is_of(place, of, &now.name) {
+        let RenderedSidecar {
+            snapshot,
+            outbounds,
+            ..
+        } = &mut self.sidecar;
+        outbounds.set_diagnostics(key, after.report);
+        for ((type_url, before), (_, after)) in before.resources.into_iter().zip(after.resources) {
+            if before == after || !outbounds.is_owned_by(key, type_url, &after.name) {
                 continue;
             }
-            if of == TypeUrl::Listener {
-                replace_listener((&mut *parts, interner), Some(before), Some(now));
+            if type_url == TypeUrl::Listener {
+                replace_listener((&mut *snapshot, interner), Some(before), Some(after));
             } else {
-                parts.insert(of, interner.one(of, Arc::new(now)));
+                snapshot.insert(type_url, interner.intern(type_url, Arc::new(after)));
             }
         }
     }
 
-    /// Takes the outbounds of names out that are not there any more, and puts new ones in. False as above.
-    fn follow_names(&mut self, view: &SidecarView, gone: &Places, new: &Places) -> bool {
-        let before = outbound::made(&self.view, &self.program, gone);
-        let now = outbound::made(view, &self.program, new);
-        let outbounds = &mut self.whole.outbounds;
-        let mut leaving = gone.iter().zip(&before);
-        if !leaving.all(|(place, made)| outbounds.leave(place, made)) {
+    /// Removes the outbounds of deleted hostnames and adds those of new ones. Returns `false` if a
+    /// full render is needed.
+    fn update_hostnames(
+        &mut self,
+        view: &SidecarView,
+        removed: &OutboundKeys,
+        added: &OutboundKeys,
+    ) -> bool {
+        let before = outbound::render_keys(&self.view, &self.features, removed);
+        let after = outbound::render_keys(view, &self.features, added);
+        let outbounds = &mut self.sidecar.outbounds;
+        let mut removed_outbounds = removed.iter().zip(&before);
+        if !removed_outbounds.all(|(key, rendered)| outbounds.untrack(key, rendered)) {
             return false;
         }
         let mut all = before.into_iter();
-        if !all.all(|made| self.take_out(view, made)) {
+        if !all.all(|rendered| self.remove_outbound(view, rendered)) {
             return false;
         }
-        let mut all = new.iter().zip(now);
-        if !all.all(|(place, made)| self.put_in(view, place, made)) {
+        let mut all = added.iter().zip(after);
+        if !all.all(|(key, rendered)| self.add_outbound(view, key, rendered)) {
             return false;
         }
-        let [before, now] = [&self.view, view].map(|view| outbound::resolver(view, &self.program));
-        replace_listener((&mut self.whole.parts, &self.interner), before, now);
+        let [before, after] =
+            [&self.view, view].map(|view| outbound::dns_table_resource(view, &self.features));
+        replace_listener((&mut self.sidecar.snapshot, &self.interner), before, after);
         true
     }
 
-    /// Takes out what an outbound had that is not there any more. Of what others have too, the last one's counts.
-    fn take_out(&mut self, view: &SidecarView, made: RenderedOutbound) -> bool {
+    /// Removes the resources of a deleted outbound. For a resource that other outbounds also
+    /// define, the last one's version is kept.
+    fn remove_outbound(&mut self, view: &SidecarView, rendered: RenderedOutbound) -> bool {
         let mut others = None;
-        for ((of, name), part) in by_name(made.parts) {
-            let WholeSidecar {
-                parts, outbounds, ..
-            } = &mut self.whole;
-            if outbounds.owner(of, &name).is_none() {
-                if of == TypeUrl::Listener {
-                    replace_listener((parts, &self.interner), Some(part), None);
+        for ((type_url, name), resource) in by_name(rendered.resources) {
+            let RenderedSidecar {
+                snapshot,
+                outbounds,
+                ..
+            } = &mut self.sidecar;
+            if outbounds.owner(type_url, &name).is_none() {
+                if type_url == TypeUrl::Listener {
+                    replace_listener((snapshot, &self.interner), Some(resource), None);
                 } else {
-                    parts.remove(of, &name);
+                    snapshot.remove(type_url, &name);
                 }
                 continue;
             }
-            if of == TypeUrl::Listener {
+            if type_url == TypeUrl::Listener {
                 return false;
             }
             let others = match &mut others {
                 Some(others) => others,
                 None => {
-                    let Some(places) = outbounds.leading_to(&made.services) else {
+                    let Some(keys) = outbounds.keys_for_services(&rendered.services) else {
                         return false;
                     };
-                    let others_made = outbound::made(view, &self.program, &places);
-                    others.insert(having(places, others_made))
+                    let others_rendered = outbound::render_keys(view, &self.features, &keys);
+                    others.insert(owners_by_resource(keys, others_rendered))
                 }
             };
-            let owners = others.remove(&(of, name.clone())).unwrap_or_default();
+            let owners = others.remove(&(type_url, name.clone())).unwrap_or_default();
             match owners.into_iter().next_back() {
-                Some((owner, part)) => {
-                    // Also of one that is left alone with it: another one that goes now had it too, and must not take it along.
-                    outbounds.own(of, &name, Some(owner));
-                    parts.insert(of, self.interner.one(of, Arc::new(part)));
+                Some((owner, resource)) => {
+                    // Record the owner even if only one remains. Another outbound that is removed
+                    // in this update may also define the resource and must not delete it.
+                    outbounds.set_owner(type_url, &name, Some(owner));
+                    snapshot.insert(type_url, self.interner.intern(type_url, Arc::new(resource)));
                 }
                 None => {
-                    outbounds.own(of, &name, None);
-                    parts.remove(of, &name);
+                    outbounds.set_owner(type_url, &name, None);
+                    snapshot.remove(type_url, &name);
                 }
             }
         }
         true
     }
 
-    /// Puts in what a new outbound has.
-    fn put_in(&mut self, view: &SidecarView, place: &OutboundKey, made: RenderedOutbound) -> bool {
-        let outbounds = &mut self.whole.outbounds;
-        let Some(places) = outbounds.leading_to(&made.services) else {
+    /// Adds the resources of a new outbound. Returns `false` if a full render is needed.
+    fn add_outbound(
+        &mut self,
+        view: &SidecarView,
+        key: &OutboundKey,
+        rendered: RenderedOutbound,
+    ) -> bool {
+        let outbounds = &mut self.sidecar.outbounds;
+        let Some(keys) = outbounds.keys_for_services(&rendered.services) else {
             return false;
         };
-        if !outbounds.join(place, &made) {
+        if !outbounds.track(key, &rendered) {
             return false;
         }
         let mut others = None;
-        outbounds.note(place, made.report);
-        for ((of, name), part) in by_name(made.parts) {
-            let WholeSidecar {
-                parts, outbounds, ..
-            } = &mut self.whole;
-            if parts.get(of, &name).is_none() {
-                if of == TypeUrl::Listener {
-                    replace_listener((parts, &self.interner), None, Some(part));
+        outbounds.set_diagnostics(key, rendered.report);
+        for ((type_url, name), resource) in by_name(rendered.resources) {
+            let RenderedSidecar {
+                snapshot,
+                outbounds,
+                ..
+            } = &mut self.sidecar;
+            if snapshot.get(type_url, &name).is_none() {
+                if type_url == TypeUrl::Listener {
+                    replace_listener((snapshot, &self.interner), None, Some(resource));
                 } else {
-                    parts.insert(of, self.interner.one(of, Arc::new(part)));
+                    snapshot.insert(type_url, self.interner.intern(type_url, Arc::new(resource)));
                 }
                 continue;
             }
             let others = others.get_or_insert_with(|| {
-                let others = outbound::made(view, &self.program, &places);
-                having(places.clone(), others)
+                let others = outbound::render_keys(view, &self.features, &keys);
+                owners_by_resource(keys.clone(), others)
             });
-            let owners = others.remove(&(of, name.clone())).unwrap_or_default();
-            // What is there for another reason is told apart from what outbounds have in common by whoever makes everything.
+            let owners = others.remove(&(type_url, name.clone())).unwrap_or_default();
+            // The existing resource does not belong to an outbound. Only a full render can resolve
+            // that conflict.
             let Some((owner, _)) = owners.into_iter().next_back() else {
                 return false;
             };
-            if of == TypeUrl::Listener {
+            if type_url == TypeUrl::Listener {
                 return false;
             }
-            if owner < *place {
-                parts.insert(of, self.interner.one(of, Arc::new(part)));
+            if owner < *key {
+                snapshot.insert(type_url, self.interner.intern(type_url, Arc::new(resource)));
             }
-            outbounds.own(of, &name, Some(owner.max(place.clone())));
+            outbounds.set_owner(type_url, &name, Some(owner.max(key.clone())));
         }
         true
     }
 }
 
-/// Whether each of these services has instances as before, and nothing but those may be others: listeners and clusters depend on what
-/// they speak, and on where there are any.
-fn have_other_instances(
+/// Returns whether only the endpoints of these services changed. Listeners and clusters also depend
+/// on a service's protocol and on where it has endpoints, so those must be unchanged.
+fn only_endpoints_changed(
     before: &SidecarView,
-    now: &SidecarView,
+    after: &SidecarView,
     services: &BTreeSet<Arc<str>>,
 ) -> bool {
-    let (Some(before), Some(now)) = (&before.client, &now.client) else {
+    let (Some(before), Some(after)) = (&before.outbound, &after.outbound) else {
         return false;
     };
-    let apart = before.across.is_empty() && now.across.is_empty();
-    let (before, now) = (&before.reach, &now.reach);
-    let spoken = |reach: &UpstreamView, name: &str| {
-        let service = reach.services.get(name)?;
+    let no_cross_mesh = before.cross_mesh.is_empty() && after.cross_mesh.is_empty();
+    let (before, after) = (&before.upstreams, &after.upstreams);
+    let protocol = |upstream: &UpstreamView, name: &str| {
+        let service = upstream.services.get(name)?;
         (!service.endpoints.is_empty()).then_some(service.protocol)
     };
-    apart
+    no_cross_mesh
         && services.iter().all(|name| {
-            spoken(now, name).is_some()
-                && spoken(before, name) == spoken(now, name)
-                && before.departed.get(name) == now.departed.get(name)
-                && before.elsewhere.get(name) == now.elsewhere.get(name)
-                && before.externals.get(name) == now.externals.get(name)
+            protocol(after, name).is_some()
+                && protocol(before, name) == protocol(after, name)
+                && before.last_protocols.get(name) == after.last_protocols.get(name)
+                && before.remote_services.get(name) == after.remote_services.get(name)
+                && before.externals.get(name) == after.externals.get(name)
         })
 }
 
-type Places = BTreeSet<OutboundKey>;
-type PartKey = (TypeUrl, String);
+type OutboundKeys = BTreeSet<OutboundKey>;
+type XdsResourceKey = (TypeUrl, String);
 
-/// The parts of an outbound: of several with one name the last one counts.
-fn by_name(parts: Vec<(TypeUrl, XdsResource)>) -> BTreeMap<PartKey, XdsResource> {
-    let named = parts.into_iter();
+/// Indexes the resources of an outbound by type and name. The last of several with the same name
+/// wins.
+fn by_name(resources: Vec<(TypeUrl, XdsResource)>) -> BTreeMap<XdsResourceKey, XdsResource> {
+    let named = resources.into_iter();
     named
-        .map(|(of, part)| ((of, part.name.clone()), part))
+        .map(|(type_url, resource)| ((type_url, resource.name.clone()), resource))
         .collect()
 }
 
-/// Outbounds that have each part, and as what.
-fn having(
-    places: Places,
-    made: Vec<RenderedOutbound>,
-) -> BTreeMap<PartKey, BTreeMap<OutboundKey, XdsResource>> {
+/// Maps each resource to the outbounds that define it and their versions of it.
+fn owners_by_resource(
+    keys: OutboundKeys,
+    rendered: Vec<RenderedOutbound>,
+) -> BTreeMap<XdsResourceKey, BTreeMap<OutboundKey, XdsResource>> {
     let mut all: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
-    for (place, made) in places.into_iter().zip(made) {
-        for (key, part) in by_name(made.parts) {
-            all.entry(key).or_default().insert(place.clone(), part);
+    for (outbound_key, rendered) in keys.into_iter().zip(rendered) {
+        for (key, resource) in by_name(rendered.resources) {
+            all.entry(key)
+                .or_default()
+                .insert(outbound_key.clone(), resource);
         }
     }
     all
 }
 
-/// Puts what a listener has become into the place of what the former one had. What is the same stays.
+/// Replaces the ECDS-form resources of the listener `before` with those of `after`. Unchanged
+/// resources are kept.
 fn replace_listener(
-    (parts, interner): (&mut XdsSnapshot, &XdsInterner),
+    (snapshot, interner): (&mut XdsSnapshot, &XdsInterner),
     before: Option<XdsResource>,
-    now: Option<XdsResource>,
+    after: Option<XdsResource>,
 ) {
-    let lasting = |whole: Option<XdsResource>| {
-        let Some(whole) = whole else {
+    let to_ecds = |listener: Option<XdsResource>| {
+        let Some(listener) = listener else {
             return Vec::new();
         };
-        let made = divided(&whole);
-        made.unwrap_or_else(|| vec![(TypeUrl::Listener, Arc::new(whole))])
+        let split = split_listener(&listener);
+        split.unwrap_or_else(|| vec![(TypeUrl::Listener, Arc::new(listener))])
     };
-    let (before, now) = (lasting(before), lasting(now));
-    for (of, part) in &before {
-        let mut others = now.iter();
-        if !others.any(|(other, now)| (other, &now.name) == (of, &part.name)) {
-            parts.remove(*of, &part.name);
+    let (before, after) = (to_ecds(before), to_ecds(after));
+    for (type_url, resource) in &before {
+        let mut others = after.iter();
+        if !others.any(|(other, after)| (other, &after.name) == (type_url, &resource.name)) {
+            snapshot.remove(*type_url, &resource.name);
         }
     }
-    for new in now {
-        if !before.contains(&new) {
-            parts.insert(new.0, interner.one(new.0, new.1));
+    for entry in after {
+        if !before.contains(&entry) {
+            snapshot.insert(entry.0, interner.intern(entry.0, entry.1));
         }
     }
 }

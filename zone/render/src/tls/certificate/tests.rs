@@ -1,4 +1,5 @@
-//! Every rule of gateway-xds §7.1, and what Envoy refuses beyond them. The files are made by `tests/tls/make.sh`.
+//! Tests every rule of gateway-xds §7.1 and Envoy's additional requirements. `tests/tls/make.sh`
+//! generates the fixtures.
 
 use super::*;
 
@@ -18,12 +19,12 @@ fn parse(parts: &[&str]) -> Result<ServerCertificate, String> {
 }
 
 #[track_caller]
-fn refused(parts: &[&str], reason: &str) {
+fn assert_rejected(parts: &[&str], reason: &str) {
     let error = parse(parts).unwrap_err();
     assert!(error.contains(reason), "{error}");
 }
 
-fn relabelled(pem: &str, label: &str) -> String {
+fn with_label(pem: &str, label: &str) -> String {
     pem.lines()
         .map(|line| match line.strip_suffix("-----") {
             Some(first) if first.starts_with("-----BEGIN") => format!("-----BEGIN {label}-----\n"),
@@ -34,7 +35,7 @@ fn relabelled(pem: &str, label: &str) -> String {
 }
 
 #[test]
-fn a_key_may_be_pkcs8_pkcs1_or_sec1() {
+fn accepts_pkcs8_pkcs1_and_sec1_keys() {
     for (key, certificate, key_type, first) in [
         (RSA_KEY, RSA, KeyType::Rsa, "-----BEGIN PRIVATE KEY-----\n"),
         (
@@ -56,15 +57,15 @@ fn a_key_may_be_pkcs8_pkcs1_or_sec1() {
             "-----BEGIN PRIVATE KEY-----\n",
         ),
     ] {
-        let read = parse(&[key, certificate]).unwrap();
-        assert_eq!(read.key_type, key_type);
-        assert_eq!(read.key.expose(), key);
-        assert!(read.key.expose().starts_with(first));
+        let parsed = parse(&[key, certificate]).unwrap();
+        assert_eq!(parsed.key_type, key_type);
+        assert_eq!(parsed.key.expose(), key);
+        assert!(parsed.key.expose().starts_with(first));
     }
 }
 
 #[test]
-fn every_curve_that_envoy_takes_is_taken() {
+fn accepts_all_curves_supported_by_envoy() {
     for (key, certificate) in [
         (P256_KEY, P256),
         (file!("prime256v1-no-public.key"), P256),
@@ -81,98 +82,98 @@ fn every_curve_that_envoy_takes_is_taken() {
 }
 
 #[test]
-fn blocks_stand_in_any_order_and_certificates_keep_theirs() {
+fn accepts_blocks_in_any_order_and_keeps_chain_order() {
     let expected = format!("{RSA}\n{P256}\n");
     for parts in [
         [RSA_KEY, RSA, P256],
         [RSA, RSA_KEY, P256],
         [RSA, P256, RSA_KEY],
     ] {
-        let read = parse(&parts).unwrap();
-        assert_eq!(read.chain, expected);
-        assert_eq!(read.key.expose(), RSA_KEY);
+        let parsed = parse(&parts).unwrap();
+        assert_eq!(parsed.chain, expected);
+        assert_eq!(parsed.key.expose(), RSA_KEY);
     }
-    refused(&[RSA_KEY, P256, RSA], "do not belong together");
+    assert_rejected(&[RSA_KEY, P256, RSA], "does not match");
 }
 
 #[test]
-fn text_outside_of_blocks_is_ignored_and_line_ends_become_line_feeds() {
+fn ignores_text_outside_blocks_and_normalizes_line_endings() {
     let text = format!("subject=CN\n{RSA}\nsome words\n\n{RSA_KEY}the end");
     let windows = text.replace('\n', "\r\n");
     let plain = parse(&[RSA, RSA_KEY]).unwrap();
     assert_eq!(parse(&[&text]).unwrap(), plain);
     assert_eq!(parse(&[&windows]).unwrap(), plain);
-    let long_lines = relabelled(&RSA.replace("-----\n", "-----\n "), "CERTIFICATE");
+    let long_lines = with_label(&RSA.replace("-----\n", "-----\n "), "CERTIFICATE");
     assert_eq!(parse(&[&long_lines, RSA_KEY]).unwrap(), plain);
-    // Bytes that are no text at all.
+    // Bytes that are not valid UTF-8.
     let mut bytes = vec![0xff, 0xfe, b'\n'];
     bytes.extend_from_slice(text.as_bytes());
     assert_eq!(ServerCertificate::parse(&bytes).unwrap(), plain);
 }
 
 #[test]
-fn block_types_that_only_end_as_they_should_are_written_as_what_they_are() {
+fn normalizes_block_labels() {
     let plain = parse(&[RSA, RSA_KEY]).unwrap();
-    let odd = [
-        relabelled(RSA, "X509 CERTIFICATE"),
-        relabelled(RSA_KEY, "RSA PRIVATE KEY"),
+    let mislabeled = [
+        with_label(RSA, "X509 CERTIFICATE"),
+        with_label(RSA_KEY, "RSA PRIVATE KEY"),
     ];
-    assert_eq!(parse(&[&odd[0], &odd[1]]).unwrap(), plain);
+    assert_eq!(parse(&[&mislabeled[0], &mislabeled[1]]).unwrap(), plain);
 }
 
 #[test]
-fn a_second_private_key_is_refused_at_its_position() {
-    refused(
+fn rejects_second_private_key_with_its_index() {
+    assert_rejected(
         &[RSA_KEY, RSA, P256_KEY],
         "secret[2]: secret contains multiple private keys",
     );
-    refused(
+    assert_rejected(
         &[RSA_KEY, RSA_KEY, RSA],
         "secret[1]: secret contains multiple",
     );
 }
 
 #[test]
-fn a_secret_without_key_or_certificate_is_refused() {
-    refused(&[RSA], "missing private key");
-    refused(&[RSA_KEY], "missing server certificate");
-    refused(&[], "missing private key");
-    refused(&["no blocks at all"], "missing private key");
+fn rejects_missing_key_or_certificate() {
+    assert_rejected(&[RSA], "missing private key");
+    assert_rejected(&[RSA_KEY], "missing server certificate");
+    assert_rejected(&[], "missing private key");
+    assert_rejected(&["no blocks at all"], "missing private key");
 }
 
 #[test]
-fn another_kind_of_block_is_refused_with_its_type_and_position() {
-    let request = relabelled(RSA, "CERTIFICATE REQUEST");
-    refused(
+fn rejects_unsupported_block_with_its_type_and_index() {
+    let request = with_label(RSA, "CERTIFICATE REQUEST");
+    assert_rejected(
         &[RSA, RSA_KEY, &request],
         "secret[2]: unsupported PEM block \"CERTIFICATE REQUEST\"",
     );
-    let parameters = relabelled(P256, "EC PARAMETERS");
-    refused(
+    let parameters = with_label(P256, "EC PARAMETERS");
+    assert_rejected(
         &[&parameters, P256_KEY, P256],
         "secret[0]: unsupported PEM block \"EC PARAMETERS\"",
     );
-    refused(
-        &[&relabelled(RSA_KEY, "PUBLIC KEY")],
+    assert_rejected(
+        &[&with_label(RSA_KEY, "PUBLIC KEY")],
         "unsupported PEM block \"PUBLIC KEY\"",
     );
 }
 
 #[test]
-fn a_key_that_is_neither_rsa_nor_ecdsa_is_refused() {
-    refused(
+fn rejects_key_that_is_neither_rsa_nor_ecdsa() {
+    assert_rejected(
         &[file!("ed25519.crt"), file!("ed25519.key")],
         "secret[1]: unsupported private key type Ed25519",
     );
-    refused(
+    assert_rejected(
         &[file!("rsa-pss.crt"), file!("rsa-pss.key")],
         "unsupported private key type 1.2.840.113549.1.1.10",
     );
 }
 
 #[test]
-fn a_key_that_envoy_would_refuse_is_refused() {
-    refused(
+fn rejects_short_rsa_keys_and_unsupported_curves() {
+    assert_rejected(
         &[file!("rsa-1024.crt"), file!("rsa-1024.key")],
         "the RSA key has 1024 bits",
     );
@@ -180,96 +181,96 @@ fn a_key_that_envoy_would_refuse_is_refused() {
         (file!("secp224r1.crt"), file!("secp224r1.key")),
         (file!("secp256k1.crt"), file!("secp256k1.key")),
     ] {
-        refused(&[certificate, key], "on a curve that Envoy does not take");
+        assert_rejected(
+            &[certificate, key],
+            "uses a curve that Envoy does not support",
+        );
     }
-    refused(
+    assert_rejected(
         &[file!("explicit.crt"), file!("explicit.key")],
-        "cannot be read",
+        "failed to parse private key",
     );
 }
 
 #[test]
-fn an_encrypted_key_is_refused_for_being_so() {
-    refused(&[RSA, file!("rsa-2048-encrypted.key")], "is encrypted");
-    let modern = relabelled(RSA_KEY, "ENCRYPTED PRIVATE KEY");
-    refused(&[RSA, &modern], "is encrypted");
+fn rejects_encrypted_key() {
+    assert_rejected(&[RSA, file!("rsa-2048-encrypted.key")], "is encrypted");
+    let pkcs8 = with_label(RSA_KEY, "ENCRYPTED PRIVATE KEY");
+    assert_rejected(&[RSA, &pkcs8], "is encrypted");
 }
 
 #[test]
-fn key_and_first_certificate_belong_together() {
-    refused(&[RSA, P256_KEY], "do not belong together");
-    refused(&[P256, RSA_KEY], "do not belong together");
-    refused(&[P256, file!("secp384r1.key")], "do not belong together");
-    refused(
-        &[P256, file!("prime256v1-other.key")],
-        "do not belong together",
-    );
+fn rejects_key_that_does_not_match_first_certificate() {
+    assert_rejected(&[RSA, P256_KEY], "does not match");
+    assert_rejected(&[P256, RSA_KEY], "does not match");
+    assert_rejected(&[P256, file!("secp384r1.key")], "does not match");
+    assert_rejected(&[P256, file!("prime256v1-other.key")], "does not match");
 }
 
 #[test]
-fn a_certificate_that_envoy_would_refuse_is_refused() {
-    refused(&[file!("must-staple.crt"), RSA_KEY], "must-staple");
-    refused(
+fn rejects_certificates_that_envoy_rejects() {
+    assert_rejected(&[file!("must-staple.crt"), RSA_KEY], "must-staple");
+    assert_rejected(
         &[file!("ec-signs-certificates-only.crt"), P256_KEY],
         "lacks digitalSignature",
     );
     parse(&[file!("rsa-signs-certificates-only.crt"), RSA_KEY]).unwrap();
-    let nonsense = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
-    refused(
-        &[nonsense, RSA_KEY],
-        "secret[0]: the certificate cannot be read",
+    let invalid = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+    assert_rejected(
+        &[invalid, RSA_KEY],
+        "secret[0]: failed to parse certificate",
     );
-    refused(
-        &[RSA, RSA_KEY, nonsense],
-        "secret[2]: the certificate cannot be read",
+    assert_rejected(
+        &[RSA, RSA_KEY, invalid],
+        "secret[2]: failed to parse certificate",
     );
     let mut der = pem::blocks(RSA.as_bytes()).unwrap().remove(0).der;
     der.extend_from_slice(b"more");
-    refused(
+    assert_rejected(
         &[&pem::encode("CERTIFICATE", der), RSA_KEY],
-        "has other data behind it",
+        "has trailing data",
     );
 }
 
 #[test]
-fn a_damaged_block_is_refused_and_not_skipped() {
-    refused(
+fn rejects_malformed_block() {
+    assert_rejected(
         &[RSA, &RSA_KEY.replace("-----END PRIVATE KEY-----", "")],
-        "has no end",
+        "unterminated PEM block",
     );
-    refused(
+    assert_rejected(
         &[RSA, RSA_KEY, "-----BEGIN CERTIFICATE-----\nMIIB"],
-        "has no end",
+        "unterminated PEM block",
     );
-    refused(&[RSA, &RSA_KEY.replacen('A', "*", 1)], "damaged");
+    assert_rejected(&[RSA, &RSA_KEY.replacen('A', "*", 1)], "malformed");
 }
 
 #[test]
-fn reasons_and_debug_output_hold_nothing_of_a_key() {
+fn errors_and_debug_output_do_not_leak_key() {
     let secret = RSA_KEY.lines().nth(1).unwrap();
-    let damaged = RSA_KEY.replacen(&secret[10..14], "*!*!", 1);
+    let corrupt = RSA_KEY.replacen(&secret[10..14], "*!*!", 1);
     for parts in [
-        vec![RSA, &damaged],
+        vec![RSA, &corrupt],
         vec![P256, RSA_KEY],
         vec![RSA_KEY, RSA_KEY],
     ] {
         assert!(!parse(&parts).unwrap_err().contains(&secret[..8]));
     }
-    let shown = format!("{:?}", parse(&[RSA, RSA_KEY]).unwrap());
-    assert!(!shown.contains(secret), "{shown}");
+    let debug_output = format!("{:?}", parse(&[RSA, RSA_KEY]).unwrap());
+    assert!(!debug_output.contains(secret), "{debug_output}");
 }
 
 #[test]
-fn a_client_certificate_and_its_key_come_in_two_texts() {
+fn parses_client_certificate_and_key_separately() {
     let client = |certificate: &str, key: &str| {
         ServerCertificate::parse_client(certificate.as_bytes(), key.as_bytes())
     };
     let plain = parse(&[RSA, RSA_KEY]).unwrap();
     assert_eq!(client(RSA, RSA_KEY).unwrap(), plain);
-    // The same text for both, and what OpenSSL writes before a key.
+    // The same input can hold both, and OpenSSL's EC PARAMETERS block is ignored.
     let both = format!("{RSA_KEY}{RSA}");
     assert_eq!(client(&both, &both).unwrap(), plain);
-    let parameters = relabelled(P256, "EC PARAMETERS");
+    let parameters = with_label(P256, "EC PARAMETERS");
     client(P256, &format!("{parameters}{P256_KEY}")).unwrap();
     assert_eq!(client(RSA, RSA).unwrap_err().0, "clientKey");
     assert_eq!(client(RSA_KEY, RSA_KEY).unwrap_err().0, "clientCert");
@@ -281,7 +282,7 @@ fn a_client_certificate_and_its_key_come_in_two_texts() {
 }
 
 #[test]
-fn a_bundle_of_authorities_has_at_least_one_certificate_and_is_left_as_it_is() {
+fn ca_bundle_requires_certificate_and_is_kept_verbatim() {
     let bundle = format!("Root CA\n{RSA}{P256}# end");
     assert_eq!(CaBundle::parse(bundle.as_bytes()).unwrap().as_str(), bundle);
     CaBundle::parse(file!("rsa-1024.crt").as_bytes()).unwrap();
@@ -291,7 +292,7 @@ fn a_bundle_of_authorities_has_at_least_one_certificate_and_is_left_as_it_is() {
         (RSA_KEY, "no certificate"),
         (
             "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n",
-            "cannot be read",
+            "failed to parse certificate",
         ),
     ] {
         let error = CaBundle::parse(text.as_bytes()).unwrap_err();
@@ -301,7 +302,7 @@ fn a_bundle_of_authorities_has_at_least_one_certificate_and_is_left_as_it_is() {
 }
 
 #[test]
-fn a_certificate_is_for_the_hosts_that_it_names() {
+fn covers_hostname_follows_dns_sans() {
     let hosts = ["shop.example.com", "*.dev.example.com"].map(str::to_owned);
     for (listener, expected) in [
         ("*", true),
@@ -316,7 +317,7 @@ fn a_certificate_is_for_the_hosts_that_it_names() {
         ("*.hop.example.com", false),
         ("*.example.org", false),
     ] {
-        assert_eq!(are_for(&hosts, listener), expected, "{listener}");
+        assert_eq!(covers_hostname(&hosts, listener), expected, "{listener}");
     }
-    assert!(!are_for(&[], "shop.example.com"));
+    assert!(!covers_hostname(&[], "shop.example.com"));
 }

@@ -1,4 +1,4 @@
-//! Contexts as JSON, as the reference has them.
+//! Compares TLS contexts, as JSON, with those in the Kuma spec.
 
 use serde_json::{Value, json};
 
@@ -13,7 +13,7 @@ const CA: &str = include_str!("../../../tests/tls/secp384r1.crt");
 const CERTIFICATE: &str = include_str!("../../../tests/tls/prime256v1.crt");
 const KEY: &str = include_str!("../../../tests/tls/prime256v1.key");
 
-fn written(socket: &TransportSocket) -> Value {
+fn config_json(socket: &TransportSocket) -> Value {
     let type_url = "envoy.config.core.v3.TransportSocket";
     let mut json = descriptor::to_json(type_url, &socket.encode_to_vec()).unwrap();
     assert_eq!(json["name"], "envoy.transport_sockets.tls");
@@ -32,16 +32,16 @@ fn downstream_context(mut context: Value) -> Value {
     context
 }
 
-fn over_ads(name: &str) -> Value {
+fn sds_config(name: &str) -> Value {
     json!({"name": name, "sdsConfig": {"ads": {}, "resourceApiVersion": "V3"}})
 }
 
-fn names(socket: &TlsSocket) -> Vec<&str> {
+fn secret_names(socket: &TlsSocket) -> Vec<&str> {
     socket.secrets.iter().map(|name| &**name).collect()
 }
 
 #[test]
-fn https_offers_http2_from_tls_1_2_and_asks_for_no_client_certificate() {
+fn https_offers_http2_from_tls_1_2_without_client_auth() {
     let certificates = [
         SecretName::ca("b"),
         SecretName::ca("a"),
@@ -51,19 +51,22 @@ fn https_offers_http2_from_tls_1_2_and_asks_for_no_client_certificate() {
     let expected = downstream_context(json!({
         "commonTlsContext": {
             "alpnProtocols": ["h2", "http/1.1"],
-            "tlsCertificateSdsSecretConfigs": [over_ads("mesh_ca:secret:b"), over_ads("mesh_ca:secret:a")],
+            "tlsCertificateSdsSecretConfigs": [sds_config("mesh_ca:secret:b"), sds_config("mesh_ca:secret:a")],
             "tlsParams": {"tlsMinimumProtocolVersion": "TLSv1_2"},
         },
         "requireClientCertificate": false,
     }));
-    assert_eq!(written(&socket.socket), expected);
-    assert_eq!(names(&socket), ["mesh_ca:secret:a", "mesh_ca:secret:b"]);
+    assert_eq!(config_json(&socket.socket), expected);
+    assert_eq!(
+        secret_names(&socket),
+        ["mesh_ca:secret:a", "mesh_ca:secret:b"]
+    );
 }
 
 #[test]
-fn tls_that_is_not_https_negotiates_nothing() {
+fn tls_listener_has_no_alpn() {
     let socket = downstream(&[SecretName::ca("a")], false).unwrap();
-    let context = written(&socket.socket);
+    let context = config_json(&socket.socket);
     assert_eq!(context["commonTlsContext"].get("alpnProtocols"), None);
     assert_eq!(
         context["commonTlsContext"]["tlsParams"],
@@ -72,32 +75,32 @@ fn tls_that_is_not_https_negotiates_nothing() {
 }
 
 #[test]
-fn tls_without_a_certificate_is_an_error() {
+fn downstream_fails_without_certificate() {
     assert!(downstream(&[], true).is_err());
 }
 
 #[test]
-fn a_cross_mesh_listener_takes_any_identity_of_any_mesh() {
+fn cross_mesh_listener_accepts_identities_of_all_meshes() {
     let socket = cross_mesh("m");
     let expected = downstream_context(json!({
         "commonTlsContext": {
             "combinedValidationContext": {
                 "defaultValidationContext": {},
-                "validationContextSdsSecretConfig": over_ads("mesh_ca:secret:all"),
+                "validationContextSdsSecretConfig": sds_config("mesh_ca:secret:all"),
             },
-            "tlsCertificateSdsSecretConfigs": [over_ads("identity_cert:secret:m")],
+            "tlsCertificateSdsSecretConfigs": [sds_config("identity_cert:secret:m")],
         },
         "requireClientCertificate": true,
     }));
-    assert_eq!(written(&socket.socket), expected);
+    assert_eq!(config_json(&socket.socket), expected);
     assert_eq!(
-        names(&socket),
+        secret_names(&socket),
         ["identity_cert:secret:m", "mesh_ca:secret:all"]
     );
 }
 
 #[test]
-fn a_sidecar_takes_any_identity_of_its_mesh_and_negotiates_nothing() {
+fn sidecar_accepts_own_mesh_identities_without_alpn() {
     let socket = downstream_mesh("m");
     let expected = downstream_context(json!({
         "commonTlsContext": {
@@ -105,21 +108,21 @@ fn a_sidecar_takes_any_identity_of_its_mesh_and_negotiates_nothing() {
                 "defaultValidationContext": {"matchTypedSubjectAltNames": [
                     {"sanType": "URI", "matcher": {"prefix": "spiffe://m/"}},
                 ]},
-                "validationContextSdsSecretConfig": over_ads("mesh_ca:secret:m"),
+                "validationContextSdsSecretConfig": sds_config("mesh_ca:secret:m"),
             },
-            "tlsCertificateSdsSecretConfigs": [over_ads("identity_cert:secret:m")],
+            "tlsCertificateSdsSecretConfigs": [sds_config("identity_cert:secret:m")],
         },
         "requireClientCertificate": true,
     }));
-    assert_eq!(written(&socket.socket), expected);
+    assert_eq!(config_json(&socket.socket), expected);
     assert_eq!(
-        names(&socket),
+        secret_names(&socket),
         ["identity_cert:secret:m", "mesh_ca:secret:m"]
     );
 }
 
 #[test]
-fn a_service_of_the_mesh_is_known_by_its_identity() {
+fn mesh_upstream_verifies_spiffe_id() {
     let tags = Tags::from([
         (SERVICE.to_owned(), "echo".to_owned()),
         ("version".to_owned(), "1".to_owned()),
@@ -132,30 +135,33 @@ fn a_service_of_the_mesh_is_known_by_its_identity() {
                     "defaultValidationContext": {"matchTypedSubjectAltNames": [
                         {"sanType": "URI", "matcher": {"exact": peer}},
                     ]},
-                    "validationContextSdsSecretConfig": over_ads("mesh_ca:secret:m"),
+                    "validationContextSdsSecretConfig": sds_config("mesh_ca:secret:m"),
                 },
-                "tlsCertificateSdsSecretConfigs": [over_ads("identity_cert:secret:m")],
+                "tlsCertificateSdsSecretConfigs": [sds_config("identity_cert:secret:m")],
             },
             "sni": "echo{mesh=m,version=1}",
         }))
     };
     let direct = upstream_mesh(("m", "m"), "echo", &tags, false).unwrap();
-    assert_eq!(written(&direct.socket), expected("spiffe://m/echo"));
+    assert_eq!(config_json(&direct.socket), expected("spiffe://m/echo"));
     assert_eq!(
-        names(&direct),
+        secret_names(&direct),
         ["identity_cert:secret:m", "mesh_ca:secret:m"]
     );
     let egress = upstream_mesh(("m", "m"), "echo", &tags, true).unwrap();
-    assert_eq!(written(&egress.socket), expected("spiffe://m/zone-egress"));
+    assert_eq!(
+        config_json(&egress.socket),
+        expected("spiffe://m/zone-egress")
+    );
     assert!(upstream_mesh(("m", "m"), &"a".repeat(250), &tags, false).is_err());
 }
 
 fn external(tls: &ExternalTls<'_>) -> Value {
-    written(&upstream_external(tls).unwrap())
+    config_json(&upstream_external(tls).unwrap())
 }
 
 #[test]
-fn an_external_server_without_an_authority_is_only_named() {
+fn external_upstream_without_ca_only_sets_sni() {
     let tls = ExternalTls {
         host: "httpbin.com",
         ..ExternalTls::default()
@@ -179,7 +185,7 @@ fn an_external_server_without_an_authority_is_only_named() {
 }
 
 #[test]
-fn an_external_server_has_a_name_that_its_authority_vouches_for() {
+fn external_upstream_with_ca_verifies_san() {
     let tls = ExternalTls {
         host: "httpbin.com",
         ca: Some(Pem::Given(CA.as_bytes())),
@@ -227,7 +233,7 @@ fn an_external_server_has_a_name_that_its_authority_vouches_for() {
 }
 
 #[test]
-fn an_external_server_is_shown_a_client_certificate() {
+fn external_upstream_presents_client_certificate() {
     let tls = ExternalTls {
         host: "httpbin.com",
         client: Some((
@@ -250,7 +256,7 @@ fn an_external_server_is_shown_a_client_certificate() {
 }
 
 #[test]
-fn placeholders_stand_for_secrets_that_nobody_has_offline() {
+fn absent_secrets_are_replaced_by_placeholders() {
     let tls = ExternalTls {
         host: "httpbin.com",
         ca: Some(Pem::Absent),
@@ -276,7 +282,7 @@ fn placeholders_stand_for_secrets_that_nobody_has_offline() {
 }
 
 #[test]
-fn what_envoy_would_refuse_names_its_field() {
+fn invalid_external_tls_reports_field() {
     let plain = ExternalTls {
         host: "httpbin.com",
         ..ExternalTls::default()
@@ -317,7 +323,7 @@ fn what_envoy_would_refuse_names_its_field() {
 }
 
 #[test]
-fn a_socket_is_chosen_by_the_tags_of_an_endpoint() {
+fn socket_match_selects_by_endpoint_tags() {
     let tags: Tags = ["c", "a", "b"]
         .map(|key| (key.to_owned(), "1".to_owned()))
         .into();
@@ -331,8 +337,8 @@ fn a_socket_is_chosen_by_the_tags_of_an_endpoint() {
         ..Cluster::default()
     }
     .encode_to_vec();
-    let one = socket_match("httpbin.com", &tags, &socket);
-    wire::append(&mut cluster, SOCKET_MATCHES, &one);
+    let encoded = socket_match("httpbin.com", &tags, &socket);
+    wire::append(&mut cluster, SOCKET_MATCHES_FIELD, &encoded);
     let json = descriptor::to_json(TypeUrl::Cluster.as_str(), &cluster).unwrap();
     let expected = json!([{
         "name": "httpbin.com",

@@ -1,4 +1,4 @@
-//! Names and messages of secrets.
+//! Tests the names and contents of SDS secrets.
 
 use serde_json::{Value, json};
 
@@ -16,12 +16,12 @@ fn certificate(certificate: &str, key: &str) -> ServerCertificate {
     ServerCertificate::parse(format!("{certificate}{key}").as_bytes()).unwrap()
 }
 
-fn written(part: &XdsResource) -> Value {
-    descriptor::to_json(TypeUrl::Secret.as_str(), &part.body).unwrap()
+fn secret_json(resource: &XdsResource) -> Value {
+    descriptor::to_json(TypeUrl::Secret.as_str(), &resource.body).unwrap()
 }
 
 fn base64(text: &str) -> String {
-    // The one encoder at hand is that of JSON.
+    // Use the protobuf JSON mapping, because no other base64 encoder is available here.
     let secret = Secret {
         name: String::new(),
         r#type: Some(Type::TlsCertificate(TlsCertificate {
@@ -29,7 +29,7 @@ fn base64(text: &str) -> String {
             ..TlsCertificate::default()
         })),
     };
-    let json = written(&XdsResource::new("x", &secret));
+    let json = secret_json(&XdsResource::new("x", &secret));
     json["tlsCertificate"]["privateKey"]["inlineBytes"]
         .as_str()
         .unwrap()
@@ -37,7 +37,7 @@ fn base64(text: &str) -> String {
 }
 
 #[test]
-fn names_say_key_kind_and_origin() {
+fn secret_name_includes_key_type_and_source() {
     let (rsa, ecdsa) = (certificate(RSA, RSA_KEY), certificate(P256, P256_KEY));
     let name = |source| SecretName::server(&source, &rsa).to_string();
     assert_eq!(
@@ -72,23 +72,26 @@ fn names_say_key_kind_and_origin() {
 }
 
 #[test]
-fn two_inline_certificates_of_one_hostname_have_two_names() {
+fn different_inline_certificates_get_different_names() {
     let hosts = CertificateSource::Inline(&["a.com"]);
-    let one = SecretName::server(&hosts, &certificate(RSA, RSA_KEY));
+    let first = SecretName::server(&hosts, &certificate(RSA, RSA_KEY));
     let other = certificate(
         include_str!("../../../tests/tls/rsa-signs-certificates-only.crt"),
         RSA_KEY,
     );
-    assert_ne!(one, SecretName::server(&hosts, &other));
-    assert_eq!(one, SecretName::server(&hosts, &certificate(RSA, RSA_KEY)));
+    assert_ne!(first, SecretName::server(&hosts, &other));
+    assert_eq!(
+        first,
+        SecretName::server(&hosts, &certificate(RSA, RSA_KEY))
+    );
 }
 
 #[test]
-fn a_server_certificate_is_inline_text() {
+fn server_certificate_uses_inline_string() {
     let certificate = certificate(RSA, RSA_KEY);
     let name = SecretName::server(&CertificateSource::Secret("s"), &certificate);
-    let part = server(&name, &certificate);
-    assert_eq!(part.name, "cert.rsa:secret:s");
+    let resource = server(&name, &certificate);
+    assert_eq!(resource.name, "cert.rsa:secret:s");
     let expected = json!({
         "name": "cert.rsa:secret:s",
         "tlsCertificate": {
@@ -96,11 +99,11 @@ fn a_server_certificate_is_inline_text() {
             "privateKey": {"inlineString": RSA_KEY},
         },
     });
-    assert_eq!(written(&part), expected);
+    assert_eq!(secret_json(&resource), expected);
 }
 
 #[test]
-fn an_identity_is_inline_bytes() {
+fn identity_uses_inline_bytes() {
     let expected = json!({
         "name": "identity_cert:secret:m",
         "tlsCertificate": {
@@ -108,13 +111,13 @@ fn an_identity_is_inline_bytes() {
             "privateKey": {"inlineBytes": base64(RSA_KEY)},
         },
     });
-    let part = identity("m", RSA, &SecretString::new(RSA_KEY));
-    assert_eq!(part.name, "identity_cert:secret:m");
-    assert_eq!(written(&part), expected);
+    let resource = identity("m", RSA, &SecretString::new(RSA_KEY));
+    assert_eq!(resource.name, "identity_cert:secret:m");
+    assert_eq!(secret_json(&resource), expected);
 }
 
 #[test]
-fn authorities_of_all_meshes_are_those_of_the_others_and_then_the_own() {
+fn combined_ca_bundle_lists_own_mesh_last() {
     let (rsa, p256) = (
         CaBundle::parse(RSA.as_bytes()).unwrap(),
         CaBundle::parse(P256.as_bytes()).unwrap(),
@@ -125,9 +128,12 @@ fn authorities_of_all_meshes_are_those_of_the_others_and_then_the_own() {
             "validationContext": {"trustedCa": {"inlineBytes": base64(text)}},
         })
     };
-    assert_eq!(written(&ca("m", &rsa)), expected("mesh_ca:secret:m", RSA));
     assert_eq!(
-        written(&ca_of_all_meshes([&rsa], &p256)),
+        secret_json(&ca("m", &rsa)),
+        expected("mesh_ca:secret:m", RSA)
+    );
+    assert_eq!(
+        secret_json(&ca_of_all_meshes([&rsa], &p256)),
         expected("mesh_ca:secret:all", &format!("{RSA}\n{P256}"))
     );
 }

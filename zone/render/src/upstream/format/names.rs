@@ -1,6 +1,7 @@
-//! Names of operators, as data.
+//! The names of Envoy's format string operators.
 
-/// Operators of Envoy 1.40 that need no argument, in order. Tests ask Envoy for each, in headers and in access logs.
+/// The Envoy 1.40 operators that need no argument, sorted. Tests check each with Envoy, in headers
+/// and in access logs.
 pub(crate) const PLAIN: &[&str] = &[
     "ACCESS_LOG_TYPE",
     "BYTES_RECEIVED",

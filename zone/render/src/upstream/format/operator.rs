@@ -1,12 +1,12 @@
-//! Operators in Envoy's format strings, `%NAME(argument):length%`. For one that it does not take, Envoy refuses the whole resource
-//! that the string is in.
+//! Parses and validates operators in Envoy format strings: `%NAME(argument):length%`. One invalid
+//! operator makes Envoy reject the whole resource that contains the string.
 
 use crate::upstream::format::names::PLAIN;
 
-/// An operator as it is written.
+/// A parsed operator.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Operator<'a> {
-    /// The whole text, with its percent signs.
+    /// The full text, including the percent signs.
     pub(crate) text: &'a str,
     pub(crate) name: &'a str,
     pub(crate) argument: Option<&'a str>,
@@ -14,8 +14,8 @@ pub(crate) struct Operator<'a> {
 }
 
 impl<'a> Operator<'a> {
-    /// Reads the operator at the start of `text`, which begins with `%`.
-    pub(crate) fn read(text: &'a str) -> Option<Self> {
+    /// Parses the operator at the start of `text`, which must begin with `%`.
+    pub(crate) fn parse(text: &'a str) -> Option<Self> {
         let inside = text.strip_prefix('%')?;
         let end =
             inside.find(|c: char| !(c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_'))?;
@@ -42,66 +42,68 @@ impl<'a> Operator<'a> {
         })
     }
 
-    /// Whether there is nothing but its name.
+    /// Returns whether the operator has neither an argument nor a length.
     pub(crate) fn is_bare(&self) -> bool {
         self.argument.is_none() && self.length.is_none()
     }
 
-    /// Whether its argument is the name of a header.
-    pub(crate) fn is_of_header(&self) -> bool {
+    /// Returns whether the operator's argument is a header name.
+    pub(crate) fn takes_header_name(&self) -> bool {
         matches!(self.name, "REQ" | "RESP" | "TRAILER")
     }
 
-    /// Finds why Envoy would not take it.
+    /// Checks that Envoy accepts the operator, and returns the reason if it does not.
     pub(crate) fn check(&self) -> Result<(), &'static str> {
         let argument = self.argument.unwrap_or_default();
         if self
             .length
             .is_some_and(|digits| digits.parse::<u32>().is_err())
         {
-            return Err("the length is too great");
+            return Err("the length is too large");
         }
         match self.name {
-            _ if self.is_of_header() => check_header(argument),
+            _ if self.takes_header_name() => check_header(argument),
             "DYNAMIC_METADATA" if argument.is_empty() => {
-                Err("name the metadata, e.g. %DYNAMIC_METADATA(namespace:key)%")
+                Err("requires a metadata key, e.g. %DYNAMIC_METADATA(namespace:key)%")
             }
-            "FILTER_STATE" if !is_filter_state(argument) => {
-                Err("name the state, e.g. %FILTER_STATE(key)% or %FILTER_STATE(key:PLAIN)%")
-            }
-            "START_TIME" if self.length.is_some() || has_newline(argument) => {
-                Err("takes a time format in one line and no length, e.g. %START_TIME(%Y-%m-%d)%")
-            }
+            "FILTER_STATE" if !is_filter_state(argument) => Err(
+                "requires a filter state key, e.g. %FILTER_STATE(key)% or %FILTER_STATE(key:PLAIN)%",
+            ),
+            "START_TIME" if self.length.is_some() || has_newline(argument) => Err(
+                "accepts only a single-line time format and no length, e.g. %START_TIME(%Y-%m-%d)%",
+            ),
             "DYNAMIC_METADATA" | "FILTER_STATE" | "START_TIME" => Ok(()),
-            name if !PLAIN.contains(&name) => Err("Envoy has no such operator"),
-            _ if !self.is_bare() => Err("takes no argument and no length"),
+            name if !PLAIN.contains(&name) => Err("unknown Envoy operator"),
+            _ if !self.is_bare() => Err("does not accept an argument or a length"),
             _ => Ok(()),
         }
     }
 }
 
-/// `name`, or `name?alternative`; either may be empty, not both.
+/// Checks an argument of the form `name` or `name?alternative`. At most one of the two may be
+/// empty.
 fn check_header(argument: &str) -> Result<(), &'static str> {
     let (name, alternative) = argument.split_once('?').unwrap_or((argument, ""));
     if name.is_empty() && alternative.is_empty() {
-        return Err("name a header, e.g. %REQ(user-agent)%");
+        return Err("requires a header name, e.g. %REQ(user-agent)%");
     }
     if alternative.contains('?') {
-        return Err("takes one alternative header only");
+        return Err("accepts only one alternative header");
     }
-    let of_token = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$&'*+-.^_`|~".contains(&byte);
-    // Pseudo headers begin with a colon, and no header has one elsewhere.
+    let is_token_char =
+        |byte: u8| byte.is_ascii_alphanumeric() || b"!#$&'*+-.^_`|~".contains(&byte);
+    // A colon is allowed only at the start of a pseudo-header.
     let is_name = |name: &str| {
         let token = name.strip_prefix(':').unwrap_or(name);
-        name.is_empty() || !token.is_empty() && token.bytes().all(of_token)
+        name.is_empty() || !token.is_empty() && token.bytes().all(is_token_char)
     };
     if !is_name(name) || !is_name(alternative) {
-        return Err("this is no header name");
+        return Err("invalid header name");
     }
     Ok(())
 }
 
-/// `key`, `key:PLAIN`, `key:TYPED` or `key:FIELD:name`.
+/// Returns whether the argument has the form `key`, `key:PLAIN`, `key:TYPED` or `key:FIELD:name`.
 fn is_filter_state(argument: &str) -> bool {
     let mut parts = argument.splitn(3, ':');
     !parts.next().unwrap_or_default().is_empty()
@@ -112,7 +114,8 @@ fn is_filter_state(argument: &str) -> bool {
         }
 }
 
-/// Whether a time format writes a line break: as itself, or as `%n` with flags and width.
+/// Returns whether a time format contains a line break, either literally or as `%n` with optional
+/// flags and width.
 fn has_newline(format: &str) -> bool {
     format.contains('\n')
         || format.split('%').skip(1).any(|specifier| {

@@ -1,4 +1,5 @@
-//! Proxies beside applications: what is remembered of the last rendering changes nothing.
+//! Property test: rendering a sidecar incrementally gives the same result as rendering it from
+//! scratch.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -9,17 +10,19 @@ use proptest::prelude::*;
 use torii_mesh::{AffectedProxies, HostAddresses, Index, ProxyId, SidecarView};
 use torii_render::tls::SecretString;
 use torii_render::{
-    DataplaneFeatures, DnsMode, ProxyIdentity, SidecarRenderer, lasting_sidecar, render_sidecar,
+    DataplaneFeatures, DnsMode, ProxyIdentity, SidecarRenderer, render_sidecar,
+    split_sidecar_listeners,
 };
 use torii_resource::{Resource, ResourceKey};
 use torii_vip::{ActiveVipCidrs, VipCidrs, VipLease, VipLeases};
 
-use super::{around, parts, resource};
+use super::{dependencies, resource, xds_resources};
 use crate::support::changes;
 
-/// The world in which the changes happen: a mesh where everything leads somewhere. One service has the name of a cluster that
-/// is there for something else. A proxy knows so many others by names that a few which come and go are made anew alone.
-const BEGINNING: [&str; 10] = [
+/// The initial resources, in which every destination has endpoints. One service has the same name
+/// as an internal cluster. One proxy has enough hostnames that adding or removing a few is rendered
+/// incrementally.
+const INITIAL_RESOURCES: [&str; 10] = [
     "{type: Mesh, name: default, mtls: {enabledBackend: ca-1, backends: [{name: ca-1, type: builtin}]}, tracing: \
      {defaultBackend: z, backends: [{name: z, type: zipkin, conf: {url: 'http://10.0.0.9:9411/s'}}]}}",
     "{type: TrafficTrace, name: trace, selectors: [{match: {kuma.io/service: app}}]}",
@@ -42,7 +45,7 @@ const BEGINNING: [&str; 10] = [
     "{type: Mesh, name: beta, mtls: {enabledBackend: ca-1, backends: [{name: ca-1, type: builtin}]}}",
 ];
 
-/// A proxy that knows some services by ports, others by names, or all by both.
+/// Generates a sidecar that reaches services through outbound ports, hostnames or both.
 fn client() -> impl Strategy<Value = String> {
     let outbound = (
         1..5u16,
@@ -72,7 +75,7 @@ fn client() -> impl Strategy<Value = String> {
     })
 }
 
-/// An instance of a service; some are where nobody may connect to.
+/// Generates a service instance. Some have an address that proxies must not connect to.
 fn instance() -> impl Strategy<Value = String> {
     let address = prop_oneof![6 => Just("10.0.1.1"), 2 => Just("10.0.1.2"), 1 => Just("a.host"), 1 => Just("127.0.0.1")];
     let tag = prop::sample::select(vec!["", ", version: v1", ", version: v2", ", a: bc"]);
@@ -108,11 +111,11 @@ fn traffic_route() -> impl Strategy<Value = String> {
     )
 }
 
-/// Services that another zone has, and names.
-fn beyond() -> impl Strategy<Value = String> {
-    let offered = prop::collection::vec(("svc-[abc]", "http|tcp", 1..3u8), 0..3);
-    let ingress = ("west|north", offered).prop_map(|(name, offered)| {
-        let offered: Vec<String> = offered
+/// Generates remote services, hostname sources and observability policies.
+fn other_document() -> impl Strategy<Value = String> {
+    let services = prop::collection::vec(("svc-[abc]", "http|tcp", 1..3u8), 0..3);
+    let ingress = ("west|north", services).prop_map(|(name, services)| {
+        let services: Vec<String> = services
             .into_iter()
             .map(|(service, protocol, instances)| {
                 format!(
@@ -123,7 +126,7 @@ fn beyond() -> impl Strategy<Value = String> {
         format!(
             "{{type: ZoneIngress, name: {name}, zone: {name}, networking: {{address: 10.1.0.1, port: 10001, advertisedAddress: \
              10.1.0.1, advertisedPort: 10001}}, availableServices: [{}]}}",
-            offered.join(", ")
+            services.join(", ")
         )
     });
     let other = vec![
@@ -145,18 +148,18 @@ fn beyond() -> impl Strategy<Value = String> {
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// A document is written or deleted.
+    /// Applies or deletes a document.
     Document(String, bool),
-    /// `a.host` has this address.
+    /// Sets the address that `a.host` resolves to.
     Host(&'static str),
-    /// The proxies have another identity.
+    /// Changes the identity of the proxies.
     Identity(u8),
-    /// Their programs answer questions.
+    /// Enables or disables DNS in the data plane agent.
     Resolver(bool),
-    /// An address has this name, or none; whether the name is one that nothing gives.
+    /// Sets the lease of a VIP (hostname, unused), or deletes it.
     Lease(u8, Option<(&'static str, bool)>),
-    /// The operator wants addresses in other networks; whether those of before lead to names too.
-    Range(&'static str, bool),
+    /// Switches the VIP CIDR. The flag says whether the previous CIDR stays active.
+    Cidr(&'static str, bool),
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -164,8 +167,8 @@ fn step() -> impl Strategy<Value = Step> {
         12 => instance(),
         2 => client(),
         2 => traffic_route(),
-        4 => beyond(),
-        2 => around::document(),
+        4 => other_document(),
+        2 => dependencies::document(),
     ];
     prop_oneof![
         20 => (document, prop::bool::weighted(0.2)).prop_map(|(text, delete)| Step::Document(text, delete)),
@@ -174,7 +177,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => any::<bool>().prop_map(Step::Resolver),
         4 => lease(),
         1 => (prop::sample::select(vec!["198.18.0.0/15", "fd00:240::/64"]), any::<bool>())
-            .prop_map(|(range, were_used)| Step::Range(range, were_used)),
+            .prop_map(|(range, were_used)| Step::Cidr(range, were_used)),
     ]
 }
 
@@ -193,7 +196,7 @@ fn lease() -> impl Strategy<Value = Step> {
         .prop_map(|(address, lease)| Step::Lease(address, lease))
 }
 
-fn change_of(address: u8, lease: Option<(&str, bool)>) -> (ResourceKey, Option<Arc<Resource>>) {
+fn lease_change(address: u8, lease: Option<(&str, bool)>) -> (ResourceKey, Option<Arc<Resource>>) {
     let address = match address {
         6.. => Ipv4Addr::new(198, 18, 0, address),
         _ => Ipv4Addr::new(240, 0, 0, address),
@@ -204,31 +207,32 @@ fn change_of(address: u8, lease: Option<(&str, bool)>) -> (ResourceKey, Option<A
         lingers: unused,
         origin: torii_vip::HostnameOrigin::default(),
     });
-    let resource = lease.map(|lease| Arc::new(lease.resource(address)));
+    let resource = lease.map(|lease| Arc::new(lease.to_resource(address)));
     (VipLeases::key(address), resource)
 }
 
-fn chosen(range: &str, were_used: bool) -> (ResourceKey, Option<Arc<Resource>>) {
-    let chosen = VipCidrs::read([range]).unwrap();
+fn cidr_change(range: &str, were_used: bool) -> (ResourceKey, Option<Arc<Resource>>) {
+    let configured = VipCidrs::parse([range]).unwrap();
     let ranges = ActiveVipCidrs::default();
-    let ranges = ranges.succeeded_by(chosen, were_used, jiff::Timestamp::UNIX_EPOCH);
-    (ActiveVipCidrs::key(), Some(Arc::new(ranges.resource())))
+    let ranges = ranges.switch_to(configured, were_used, jiff::Timestamp::UNIX_EPOCH);
+    (ActiveVipCidrs::key(), Some(Arc::new(ranges.to_resource())))
 }
 
-/// View of a proxy in an index that has seen nothing else but instances of services that have gone since.
+/// Builds the proxy's view from a fresh index. Replays only the removed services, to restore their
+/// last known protocols.
 fn from_scratch(
     state: &BTreeMap<ResourceKey, Arc<Resource>>,
     (hosts, placeholders): (&HostAddresses, bool),
-    known: &SidecarView,
+    view: &SidecarView,
 ) -> SidecarView {
     let mut index = Index::new("east");
     if placeholders {
         index = index.with_placeholders();
     }
     index.replace(state.values().cloned());
-    let departed = known.client.iter();
-    for (service, spoke) in departed.flat_map(|client| &client.reach.departed) {
-        let protocol = spoke.map_or("", |spoke| spoke.as_str());
+    let outbounds = view.outbound.iter();
+    for (service, last_protocol) in outbounds.flat_map(|client| &client.upstreams.last_protocols) {
+        let protocol = last_protocol.map_or("", |last_protocol| last_protocol.as_str());
         let last = resource(
             &format!(
                 "{{type: Dataplane, name: last, networking: {{address: 10.0.9.9, inbound: [{{port: 1, tags: {{kuma.io/service: \
@@ -239,8 +243,8 @@ fn from_scratch(
         index.apply([(last.key.clone(), Some(last.clone()))]);
         index.apply([(last.key.clone(), None)]);
     }
-    index.resolve(hosts.clone());
-    index.sidecar(&known.proxy.id).unwrap()
+    index.set_host_addresses(hosts.clone());
+    index.sidecar(&view.proxy.id).unwrap()
 }
 
 fn put(
@@ -268,48 +272,48 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn a_sidecar_renderer_gives_what_is_given_without_a_memory(
+    fn incremental_sidecar_render_matches_full_render(
         steps in prop::collection::vec((step(), prop::bool::weighted(0.8)), 1..32),
         placeholders in any::<bool>(),
     ) {
         let mut index = Index::new("east");
         if placeholders {
-            // Names have addresses then, too.
+            // With placeholders, every hostname has a VIP.
             index = index.with_placeholders();
         }
-        let beginning = BEGINNING.map(|document| resource(document, 1));
-        index.apply(changes(&beginning));
-        let beginning = beginning.into_iter().map(|one| (one.key.clone(), one));
-        let mut state: BTreeMap<_, _> = beginning.collect();
+        let initial = INITIAL_RESOURCES.map(|document| resource(document, 1));
+        index.apply(changes(&initial));
+        let initial = initial.into_iter().map(|item| (item.key.clone(), item));
+        let mut state: BTreeMap<_, _> = initial.collect();
         let mut hosts = HostAddresses::new();
         let mut renderers: BTreeMap<ProxyId, SidecarRenderer> = BTreeMap::new();
-        let (mut number, mut program) = (1, DataplaneFeatures::default());
-        // What each proxy was given last, as long as nobody says that it may get something else.
-        let mut untouched = BTreeMap::new();
+        let (mut number, mut features) = (1, DataplaneFeatures::default());
+        // The last configuration of each proxy that has not been reported as affected since.
+        let mut unaffected = BTreeMap::new();
         for (step, render) in steps {
-            let touched = match step {
+            let affected = match step {
                 Step::Document(text, delete) => {
                     let resource = resource(&text, 1);
                     put(&mut state, &mut index, (resource.key.clone(), (!delete).then_some(resource)))
                 }
-                Step::Lease(address, lease) => put(&mut state, &mut index, change_of(address, lease)),
-                Step::Range(range, were_used) => put(&mut state, &mut index, chosen(range, were_used)),
+                Step::Lease(address, lease) => put(&mut state, &mut index, lease_change(address, lease)),
+                Step::Cidr(range, were_used) => put(&mut state, &mut index, cidr_change(range, were_used)),
                 Step::Host(address) => {
                     hosts = [("a.host".into(), address.into())].into();
-                    index.resolve(hosts.clone())
+                    index.set_host_addresses(hosts.clone())
                 }
                 Step::Identity(other) => {
                     number = other;
-                    untouched.clear();
+                    unaffected.clear();
                     AffectedProxies::default()
                 }
-                Step::Resolver(there) => {
-                    program.resolver = there.then_some(DnsMode::Port(15_053));
-                    untouched.clear();
+                Step::Resolver(enabled) => {
+                    features.dns = enabled.then_some(DnsMode::Port(15_053));
+                    unaffected.clear();
                     AffectedProxies::default()
                 }
             };
-            untouched.retain(|id, _| !touched.sidecars.contains(id) && !touched.gone.contains(id));
+            unaffected.retain(|id, _| !affected.sidecars.contains(id) && !affected.removed.contains(id));
             if !render {
                 continue;
             }
@@ -318,13 +322,13 @@ proptest! {
                 let Some(view) = index.sidecar(&id) else { continue };
                 let identity = identity(number);
                 let fresh = from_scratch(&state, (&hosts, placeholders), &view);
-                let mut expected = render_sidecar(&fresh, identity.as_deref(), &program);
-                expected.parts = lasting_sidecar(&expected.parts);
+                let mut expected = render_sidecar(&fresh, identity.as_deref(), &features);
+                expected.resources = split_sidecar_listeners(&expected.resources);
                 let renderer = renderers.entry(id.clone()).or_default();
-                let rendered = renderer.render(view, identity, program.clone());
-                prop_assert_eq!(parts(&rendered), parts(&expected));
-                if let Some(before) = untouched.insert(id, rendered.parts.clone()) {
-                    prop_assert_eq!(before, rendered.parts, "nobody was told");
+                let rendered = renderer.render(view, identity, features.clone());
+                prop_assert_eq!(xds_resources(&rendered), xds_resources(&expected));
+                if let Some(before) = unaffected.insert(id, rendered.resources.clone()) {
+                    prop_assert_eq!(before, rendered.resources, "configuration changed, but the proxy was not reported as affected");
                 }
                 prop_assert_eq!(&rendered.errors, &expected.errors);
                 prop_assert_eq!(&rendered.notes, &expected.notes);

@@ -1,4 +1,5 @@
-//! Ingresses and egresses: changing an index is building it anew, and whoever's configuration changed was touched.
+//! Property test for zone ingresses and egresses: an incrementally updated index equals a rebuilt
+//! one, and every proxy whose configuration changes is reported as affected.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,21 +10,22 @@ use torii_mesh::{Index, ProxyId};
 use torii_render::{Rendered, render_egress, render_ingress};
 use torii_resource::{Resource, ResourceKey};
 
-use super::{around, resource};
+use super::{dependencies, resource};
 use crate::support::changes;
 
-const BEGINNING: [&str; 4] = [
+const INITIAL_RESOURCES: [&str; 4] = [
     "{type: Mesh, name: default, mtls: {enabledBackend: ca-1, backends: [{name: ca-1, type: builtin}]}, routing: {zoneEgress: true}}",
     "{type: ZoneIngress, name: in, networking: {address: 10.0.0.8, port: 10001, advertisedAddress: 192.0.2.8, advertisedPort: 10001}}",
     "{type: ZoneEgress, name: out, networking: {address: 10.0.0.9, port: 10002}}",
-    NAMES,
+    VIRTUAL_OUTBOUND,
 ];
 
-/// Gives names because of a tag that they do not lead to: others have what they are made of, too.
-const NAMES: &str = "{type: VirtualOutbound, name: vo, selectors: [{match: {team: a}}], conf: {host: '{{.v}}.{{.s}}.virtual', port: \
+/// A VirtualOutbound that selects by a tag that is not part of the target, so its hostnames also
+/// route to instances that it does not select.
+const VIRTUAL_OUTBOUND: &str = "{type: VirtualOutbound, name: vo, selectors: [{match: {team: a}}], conf: {host: '{{.v}}.{{.s}}.virtual', port: \
                      '80', parameters: [{name: s, tagKey: kuma.io/service}, {name: v, tagKey: version}]}}";
 
-/// Tags of an instance, wherever it is.
+/// Generates the tags of a local or remote instance.
 fn tags() -> impl Strategy<Value = String> {
     ("svc-[ab]", "v[12]", prop::option::of("[ab]")).prop_map(|(service, version, team)| {
         let team = team
@@ -42,16 +44,16 @@ fn instance() -> impl Strategy<Value = String> {
     })
 }
 
-fn elsewhere() -> impl Strategy<Value = String> {
-    (1..3u8, prop::collection::vec(tags(), 0..3)).prop_map(|(zone, offered)| {
-        let offered: Vec<String> = offered
+fn remote_ingress() -> impl Strategy<Value = String> {
+    (1..3u8, prop::collection::vec(tags(), 0..3)).prop_map(|(zone, services)| {
+        let services: Vec<String> = services
             .into_iter()
             .map(|tags| format!("{{mesh: default, instances: 1, tags: {{{tags}}}}}"))
             .collect();
         format!(
             "{{type: ZoneIngress, name: far-{zone}, zone: far-{zone}, networking: {{address: 10.2.0.{zone}, port: 10001, \
              advertisedAddress: 10.2.0.{zone}, advertisedPort: 10001}}, availableServices: [{}]}}",
-            offered.join(", ")
+            services.join(", ")
         )
     })
 }
@@ -59,9 +61,9 @@ fn elsewhere() -> impl Strategy<Value = String> {
 fn document() -> impl Strategy<Value = String> {
     prop_oneof![
         4 => instance(),
-        4 => elsewhere(),
-        1 => Just(NAMES.to_owned()),
-        2 => around::document(),
+        4 => remote_ingress(),
+        1 => Just(VIRTUAL_OUTBOUND.to_owned()),
+        2 => dependencies::document(),
     ]
 }
 
@@ -81,31 +83,31 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
     #[test]
-    fn zone_proxies_are_touched_by_whatever_changes_what_they_get(
+    fn zone_proxies_are_reported_when_their_config_changes(
         steps in prop::collection::vec((document(), prop::bool::weighted(0.25)), 1..24),
     ) {
         let mut index = Index::new("east").with_placeholders();
-        let beginning = BEGINNING.map(|document| resource(document, 1));
-        index.apply(changes(&beginning));
-        let beginning = beginning.into_iter().map(|one| (one.key.clone(), one));
-        let mut held: BTreeMap<ResourceKey, Arc<Resource>> = beginning.collect();
+        let initial = INITIAL_RESOURCES.map(|document| resource(document, 1));
+        index.apply(changes(&initial));
+        let initial = initial.into_iter().map(|item| (item.key.clone(), item));
+        let mut state: BTreeMap<ResourceKey, Arc<Resource>> = initial.collect();
         let mut before = all_rendered(&index);
         for (document, delete) in steps {
             let resource = resource(&document, 1);
             let key = resource.key.clone();
             let change = (!delete).then_some(resource);
             match &change {
-                Some(resource) => held.insert(key.clone(), resource.clone()),
-                None => held.remove(&key),
+                Some(resource) => state.insert(key.clone(), resource.clone()),
+                None => state.remove(&key),
             };
-            let touched = index.apply([(key, change)]);
+            let affected = index.apply([(key, change)]);
             let after = all_rendered(&index);
-            let mut anew = Index::new("east").with_placeholders();
-            anew.replace(held.values().cloned());
-            prop_assert_eq!(&after, &all_rendered(&anew));
+            let mut rebuilt = Index::new("east").with_placeholders();
+            rebuilt.replace(state.values().cloned());
+            prop_assert_eq!(&after, &all_rendered(&rebuilt));
             for (id, now) in &after {
-                let told = before.get(id) == Some(now) || touched.sidecars.contains(id);
-                prop_assert!(told, "{} differs and is not in {:?}", id, touched);
+                let unchanged_or_reported = before.get(id) == Some(now) || affected.sidecars.contains(id);
+                prop_assert!(unchanged_or_reported, "{} differs and is not in {:?}", id, affected);
             }
             before = after;
         }

@@ -1,4 +1,4 @@
-//! The real Envoy takes inbounds, without a word about deprecated fields.
+//! Checks that a real Envoy accepts inbound configuration without deprecation warnings.
 
 use serde_json::{Value, json};
 
@@ -9,10 +9,10 @@ use torii_render::{Rendered, TypeUrl};
 use super::{ALLOW_WEB, DELAY, LIMIT, OFF, PERMISSIVE, STRICT, dataplane, rendered};
 use crate::support;
 
-/// A static bootstrap: secrets that are only named are static ones.
+/// Builds a static bootstrap in which the referenced secrets are static too.
 fn bootstrap(rendered: &Rendered) -> Value {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tls/");
-    let read = |name: &str| std::fs::read_to_string(format!("{folder}{name}")).unwrap();
+    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tls/");
+    let read = |name: &str| std::fs::read_to_string(format!("{dir}{name}")).unwrap();
     let ca = CaBundle::parse(read("rsa-2048.crt").as_bytes()).unwrap();
     let key = SecretString::new(read("prime256v1.key"));
     let secrets = [
@@ -21,9 +21,9 @@ fn bootstrap(rendered: &Rendered) -> Value {
     ];
     let secrets = secrets
         .each_ref()
-        .map(|part| descriptor::to_json(TypeUrl::Secret.as_str(), &part.body).unwrap());
-    let all = |of| {
-        support::of_type(&rendered.parts, of)
+        .map(|resource| descriptor::to_json(TypeUrl::Secret.as_str(), &resource.body).unwrap());
+    let all = |type_url| {
+        support::of_type(&rendered.resources, type_url)
             .into_iter()
             .map(|(_, json)| json)
             .collect::<Vec<_>>()
@@ -39,7 +39,7 @@ fn bootstrap(rendered: &Rendered) -> Value {
 }
 
 #[test]
-fn envoy_takes_inbounds_of_every_protocol_and_mode() {
+fn envoy_accepts_inbounds_of_every_protocol_and_mode() {
     let Some(envoy) = support::envoy() else {
         return;
     };
@@ -73,8 +73,8 @@ fn envoy_takes_inbounds_of_every_protocol_and_mode() {
             let documents = [&[mesh, dataplane, DELAY, &odd, LIMIT], permissions].concat();
             let rendered = rendered(&documents);
             assert_eq!(rendered.errors, []);
-            let served = rendered.parts.of_type(TypeUrl::Listener);
-            let served = served.filter(|part| part.name.starts_with("inbound:127."));
+            let served = rendered.resources.of_type(TypeUrl::Listener);
+            let served = served.filter(|resource| resource.name.starts_with("inbound:127."));
             assert_eq!(served.count(), 5);
             assert_eq!(support::refusal(&envoy, bootstrap(&rendered)), None);
         }

@@ -1,14 +1,16 @@
-//! Inbounds of applications that speak HTTP.
+//! Tests HTTP and gRPC inbounds.
 
 use serde_json::json;
 
 use torii_render::TypeUrl;
 
-use super::{DELAY, LIMIT, OFF, inbound, inert_fault, inert_limit, manager, rendered, typed};
+use super::{
+    DELAY, LIMIT, OFF, inbound, manager, noop_fault_filter, noop_rate_limit_filter, rendered, typed,
+};
 use crate::support::of_type;
 
 #[test]
-fn http_has_faults_and_limits_for_its_sources() {
+fn http_inbound_applies_faults_and_rate_limits_by_source() {
     let manager = manager(&[OFF, &inbound("http"), DELAY, LIMIT]);
     let from_web = json!([{
         "name": "x-kuma-tags",
@@ -39,8 +41,8 @@ fn http_has_faults_and_limits_for_its_sources() {
         "setCurrentClientCertDetails": {"uri": true},
         "upgradeConfigs": [{"upgradeType": "websocket"}],
         "httpFilters": [
-            inert_fault(),
-            inert_limit(),
+            noop_fault_filter(),
+            noop_rate_limit_filter(),
             typed("envoy.filters.http.router", "envoy.extensions.filters.http.router.v3.Router", json!({})),
         ],
         "routeConfig": {
@@ -70,7 +72,7 @@ fn http_has_faults_and_limits_for_its_sources() {
 }
 
 #[test]
-fn grpc_is_counted_and_spoken_as_http2() {
+fn grpc_inbound_has_stats_filter_and_uses_http2() {
     let documents = [OFF, &inbound("GRPC")];
     let manager = manager(&documents);
     assert_eq!(
@@ -81,8 +83,8 @@ fn grpc_is_counted_and_spoken_as_http2() {
                 "envoy.extensions.filters.http.grpc_stats.v3.FilterConfig",
                 json!({"emitFilterState": true}),
             ),
-            inert_fault(),
-            inert_limit(),
+            noop_fault_filter(),
+            noop_rate_limit_filter(),
             typed(
                 "envoy.filters.http.router",
                 "envoy.extensions.filters.http.router.v3.Router",
@@ -90,7 +92,7 @@ fn grpc_is_counted_and_spoken_as_http2() {
             ),
         ])
     );
-    let cluster = &of_type(&rendered(&documents).parts, TypeUrl::Cluster)["localhost:9090"];
+    let cluster = &of_type(&rendered(&documents).resources, TypeUrl::Cluster)["localhost:9090"];
     let options = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
     assert_eq!(
         cluster["typedExtensionProtocolOptions"][options],

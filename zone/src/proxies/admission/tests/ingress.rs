@@ -1,4 +1,4 @@
-//! ZoneIngresses, and what they say that their zone has.
+//! Tests of ZoneIngress admission and `availableServices`.
 
 use std::time::Duration;
 
@@ -9,75 +9,77 @@ use torii_mesh::ProxyId;
 use torii_proto::envoy::google::protobuf::{Value, value::Kind};
 use torii_runtime::clock;
 
-use super::{APPLICATION, Call, admit, apply_text, brings, call, stops};
+use super::{APPLICATION, Call, admit, apply_text, call, register, stop_gracefully};
 use crate::cross_zone::ingress::AdvertisedServices;
 use crate::engine::Engine;
 use crate::engine::snapshot_cache::SnapshotCache;
 use crate::health::endpoint_health::EndpointHealthTracker;
 use crate::pki::certificates::ProxyCertificates;
-use crate::proxies::grace_period::{INGRESS_EXCUSED, RETURN};
+use crate::proxies::grace_period::{MAX_INGRESS_GRACE_PERIOD, RECONNECT_WINDOW};
 use crate::testing::{TestZone, gateway, token, zone_token};
 
 const INGRESS: &str = "{type: ZoneIngress, name: in, networking: {address: 127.0.0.1, port: 10001, advertisedAddress: \
     192.0.2.1, advertisedPort: 10001}}";
 
-/// A call of the ingress `in`, with the ZoneIngress that it brings.
+/// Builds a request of the ingress `in` that submits its ZoneIngress.
 fn ingress_call(token: &str) -> Call {
     let mut call = call("in", Some(token), Some(INGRESS));
     call.first.node_id = ".in".to_owned();
-    let sort = Value {
+    let proxy_type = Value {
         kind: Some(Kind::StringValue("ingress".to_owned())),
     };
     let metadata = call.first.metadata.as_mut().unwrap();
     metadata
         .fields
-        .insert("dataplane.proxyType".to_owned(), sort);
+        .insert("dataplane.proxyType".to_owned(), proxy_type);
     call
 }
 
-/// Services that the ingress `in` says its zone has, each with the number of its instances; none without that ingress.
-fn said(zone: &TestZone) -> Option<Vec<(String, u32)>> {
+/// Returns the services that the ingress `in` advertises, with instance counts, or `None` if it
+/// does not exist.
+fn advertised(zone: &TestZone) -> Option<Vec<(String, u32)>> {
     let view = zone.store.view();
     let stored = view.get(&ProxyId::ingress("in").key())?;
     let spec = stored.decode::<torii_resource::kinds::ZoneIngress>();
     let services = spec.unwrap().available_services.into_iter();
-    let services = services.map(|one| (one.tags["kuma.io/service"].clone(), one.instances));
+    let services =
+        services.map(|service| (service.tags["kuma.io/service"].clone(), service.instances));
     Some(services.collect())
 }
 
-/// Waits until it says so.
-async fn says(zone: &TestZone, service: &str, instances: u32) {
+/// Waits until the ingress advertises exactly this service.
+async fn wait_for_advertised(zone: &TestZone, service: &str, instances: u32) {
     let expected = [(service.to_owned(), instances)];
-    zone.until(|| said(zone).is_some_and(|said| said == expected))
+    zone.wait_until(|| advertised(zone).is_some_and(|services| services == expected))
         .await;
 }
 
-/// Lets time pass at once. The clock runs on afterwards, for the store works on threads of its own.
-async fn pass(time: Duration) {
+/// Advances the clock, then resumes it because the store runs on its own threads.
+async fn advance_clock(time: Duration) {
     tokio::time::pause();
     tokio::time::advance(time).await;
     tokio::time::resume();
 }
 
 #[tokio::test]
-async fn an_ingress_needs_a_token_of_its_zone_for_ingresses() {
-    let zone = TestZone::following().await;
-    for (what, token, expected) in [
+async fn ingress_requires_zone_token_with_ingress_scope() {
+    let zone = TestZone::synced().await;
+    for (case, token, expected) in [
         (
-            "for egresses",
+            "egress token",
             zone_token("east", "egress"),
             Some(Code::Unauthenticated),
         ),
         (
-            "of another zone",
+            "token for another zone",
             zone_token("west", "ingress"),
             Some(Code::Unauthenticated),
         ),
-        ("a data plane's", token("in"), Some(Code::Unauthenticated)),
-        ("its own", zone_token("east", "ingress"), None),
+        ("dataplane token", token("in"), Some(Code::Unauthenticated)),
+        ("ingress token", zone_token("east", "ingress"), None),
     ] {
         let admitted = admit(&zone, &ingress_call(&token)).await;
-        assert_eq!(admitted.err(), expected, "{what}");
+        assert_eq!(admitted.err(), expected, "{case}");
     }
     let call = call(
         "gw",
@@ -85,40 +87,40 @@ async fn an_ingress_needs_a_token_of_its_zone_for_ingresses() {
         Some(&gateway("gw", "edge")),
     );
     assert_eq!(admit(&zone, &call).await.err(), Some(Code::Unauthenticated));
-    zone.end().await;
+    zone.shutdown().await;
 }
 
 #[tokio::test]
-async fn an_ingress_says_what_its_zone_has_until_it_is_lost_or_stopped() {
-    let zone = TestZone::following().await;
-    let said = || said(&zone);
+async fn ingress_advertises_services_until_disconnected() {
+    let zone = TestZone::synced().await;
+    let current = || advertised(&zone);
     let application = [("app".to_owned(), 1)];
     let call = call("app", Some(&token("app")), Some(APPLICATION));
-    let stays = admit(&zone, &call).await.unwrap();
+    let sidecar = admit(&zone, &call).await.unwrap();
     let call = ingress_call(&zone_token("east", "ingress"));
     let stream = admit(&zone, &call).await.unwrap();
-    zone.until(|| said().is_some_and(|said| said == application))
+    zone.wait_until(|| current().is_some_and(|services| services == application))
         .await;
 
     drop(stream);
-    zone.until(|| said().is_some_and(|said| said.is_empty()))
+    zone.wait_until(|| current().is_some_and(|services| services.is_empty()))
         .await;
     let stream = admit(&zone, &call).await.unwrap();
-    zone.until(|| said().is_some_and(|said| said == application))
+    zone.wait_until(|| current().is_some_and(|services| services == application))
         .await;
 
-    stops(&zone, stays);
-    zone.until(|| said().is_some_and(|said| said.is_empty()))
+    stop_gracefully(&zone, sidecar);
+    zone.wait_until(|| current().is_some_and(|services| services.is_empty()))
         .await;
-    stops(&zone, stream);
-    zone.until(|| said().is_none()).await;
-    zone.end().await;
+    stop_gracefully(&zone, stream);
+    zone.wait_until(|| current().is_none()).await;
+    zone.shutdown().await;
 }
 
-/// Resources that people wrote stay, but nobody may be led to a proxy that is not there.
+/// An operator-created resource is kept, but traffic must not be routed to a stopped proxy.
 #[tokio::test]
-async fn an_ingress_that_people_wrote_says_nothing_when_its_proxy_has_gone() {
-    let zone = TestZone::following().await;
+async fn operator_created_ingress_advertises_nothing_after_proxy_stops() {
+    let zone = TestZone::synced().await;
     apply_text(&zone, INGRESS).await;
     let services = || {
         let view = zone.store.view();
@@ -127,61 +129,69 @@ async fn an_ingress_that_people_wrote_says_nothing_when_its_proxy_has_gone() {
         spec.unwrap().available_services.len()
     };
     let call = call("app", Some(&token("app")), Some(APPLICATION));
-    let _stays = admit(&zone, &call).await.unwrap();
+    let _connected = admit(&zone, &call).await.unwrap();
     let call = ingress_call(&zone_token("east", "ingress"));
     let stream = admit(&zone, &call).await.unwrap();
-    zone.until(|| services() == 1).await;
-    stops(&zone, stream);
-    zone.until(|| services() == 0).await;
-    zone.end().await;
+    zone.wait_until(|| services() == 1).await;
+    stop_gracefully(&zone, stream);
+    zone.wait_until(|| services() == 0).await;
+    zone.shutdown().await;
 }
 
-/// At first it is rather the zone that is cut off (decision 063). That excuse was renewed for ever.
+/// A mass disconnect extends the grace period (decision 009). Regression test: it used to be
+/// extended forever.
 #[tokio::test]
-async fn a_zone_whose_proxies_have_all_died_is_not_offered_to_others_for_ever() {
-    let zone = TestZone::following().await;
+async fn extended_grace_period_of_ingress_is_bounded() {
+    let zone = TestZone::synced().await;
     let application = call("app", Some(&token("app")), Some(APPLICATION));
     let ingress = ingress_call(&zone_token("east", "ingress"));
     let streams = [
         admit(&zone, &application).await.unwrap(),
         admit(&zone, &ingress).await.unwrap(),
     ];
-    says(&zone, "app", 1).await;
+    wait_for_advertised(&zone, "app", 1).await;
 
     drop(streams);
-    let absences = &zone.door.absences;
-    zone.until(|| absences.next().is_some()).await;
-    pass(2 * RETURN).await;
-    zone.until(|| absences.next().is_some()).await;
-    assert_eq!(absences.overdue(|_| false).proxies, [], "both are excused");
-    assert_eq!(said(&zone).unwrap().len(), 1);
-
-    pass(INGRESS_EXCUSED).await;
-    zone.until(|| said(&zone).is_some_and(|said| said.is_empty()))
+    let disconnects = &zone.admission.disconnects;
+    zone.wait_until(|| disconnects.next_expiry().is_some())
         .await;
-    // The application is still in use: whoever is back first finds the others.
-    let _back = admit(&zone, &ingress).await.unwrap();
-    says(&zone, "app", 1).await;
-    zone.end().await;
+    advance_clock(2 * RECONNECT_WINDOW).await;
+    zone.wait_until(|| disconnects.next_expiry().is_some())
+        .await;
+    assert_eq!(
+        disconnects.take_expired(|_| false).proxies,
+        [],
+        "both grace periods are extended"
+    );
+    assert_eq!(advertised(&zone).unwrap().len(), 1);
+
+    advance_clock(MAX_INGRESS_GRACE_PERIOD).await;
+    zone.wait_until(|| advertised(&zone).is_some_and(|services| services.is_empty()))
+        .await;
+    // The application is still ready, so the first proxy to reconnect finds it.
+    let _reconnected = admit(&zone, &ingress).await.unwrap();
+    wait_for_advertised(&zone, "app", 1).await;
+    zone.shutdown().await;
 }
 
-/// A gateway has no inbounds that could be taken out of use: only its mark changes, which makes no batch, and the engine never heard of it.
+/// Regression test. A gateway has no inbounds to mark not ready, so only its metadata changes. That
+/// produces no watch event, and the engine used to miss it.
 #[tokio::test]
-async fn a_gateway_that_is_open_to_all_meshes_is_not_offered_while_it_is_lost() {
-    const OPEN: &str = "{type: MeshGateway, name: open, selectors: [{match: {kuma.io/service: edge}}], conf: {listeners: [{port: \
+async fn disconnected_cross_mesh_gateway_is_not_advertised() {
+    const CROSS_MESH_GATEWAY: &str = "{type: MeshGateway, name: open, selectors: [{match: {kuma.io/service: edge}}], conf: {listeners: [{port: \
         9080, protocol: HTTP, crossMesh: true}]}}";
-    let zone = TestZone::following().await;
-    apply_text(&zone, OPEN).await;
+    let zone = TestZone::synced().await;
+    apply_text(&zone, CROSS_MESH_GATEWAY).await;
     let call = ingress_call(&zone_token("east", "ingress"));
     let _ingress = admit(&zone, &call).await.unwrap();
-    let _stays = brings(&zone, "a", &token("a"), "edge").await.unwrap();
-    let stream = brings(&zone, "b", &token("b"), "edge").await.unwrap();
-    says(&zone, "edge", 2).await;
+    let _connected = register(&zone, "a", &token("a"), "edge").await.unwrap();
+    let stream = register(&zone, "b", &token("b"), "edge").await.unwrap();
+    wait_for_advertised(&zone, "edge", 2).await;
     drop(stream);
-    says(&zone, "edge", 1).await;
+    wait_for_advertised(&zone, "edge", 1).await;
 
-    // An engine that starts now has not seen it go.
-    let (offer, stop) = (AdvertisedServices::default(), CancellationToken::new());
+    // A new engine has not observed the disconnect.
+    let (advertised_services, stop) = (AdvertisedServices::default(), CancellationToken::new());
     let (engine, _handle) = Engine::new(
         "east",
         zone.store.clone(),
@@ -189,12 +199,17 @@ async fn a_gateway_that_is_open_to_all_meshes_is_not_offered_while_it_is_lost() 
         ProxyCertificates::new(clock::now),
         EndpointHealthTracker::default(),
     );
-    tokio::spawn(engine.with_offer(offer.clone()).run(stop.clone()));
-    zone.until(|| offer.services().is_some()).await;
-    assert_eq!(offer.services().unwrap()[0].instances, 1);
+    tokio::spawn(
+        engine
+            .with_advertised_services(advertised_services.clone())
+            .run(stop.clone()),
+    );
+    zone.wait_until(|| advertised_services.services().is_some())
+        .await;
+    assert_eq!(advertised_services.services().unwrap()[0].instances, 1);
     stop.cancel();
 
-    let _back = brings(&zone, "b", &token("b"), "edge").await.unwrap();
-    says(&zone, "edge", 2).await;
-    zone.end().await;
+    let _reconnected = register(&zone, "b", &token("b"), "edge").await.unwrap();
+    wait_for_advertised(&zone, "edge", 2).await;
+    zone.shutdown().await;
 }

@@ -19,20 +19,20 @@ fn request() -> BootstrapRequest {
     .unwrap()
 }
 
-fn settings(host: &str, sort: BootstrapProxyType) -> Settings<'_> {
+fn settings(host: &str, proxy_type: BootstrapProxyType) -> Settings<'_> {
     Settings {
         xds_host: host,
         xds_port: 5678,
         service: "edge-gateway",
-        sort,
+        proxy_type,
         admin_port: 9901,
-        probed: false,
+        has_service_probe: false,
         trusted_ca_base64: "Q0E=",
     }
 }
 
 #[test]
-fn a_gateway_gets_the_runtime_layer_of_its_listeners_and_the_connection_limit() {
+fn gateway_gets_listener_runtime_layer_and_connection_limit() {
     let document = document(
         &request(),
         &settings("127.0.0.21", BootstrapProxyType::Gateway),
@@ -49,7 +49,7 @@ fn a_gateway_gets_the_runtime_layer_of_its_listeners_and_the_connection_limit() 
 }
 
 #[test]
-fn delta_is_used_by_those_who_announce_it() {
+fn delta_xds_is_used_when_agent_announces_feature() {
     let mut request = request();
     let api = |request: &BootstrapRequest| {
         document(
@@ -64,7 +64,7 @@ fn delta_is_used_by_those_who_announce_it() {
 }
 
 #[test]
-fn a_host_name_is_resolved_and_an_address_is_not() {
+fn ads_cluster_uses_dns_only_for_hostnames() {
     let kind = |host| {
         document(&request(), &settings(host, BootstrapProxyType::Gateway))["staticResources"]["clusters"][1]
             ["type"]
@@ -75,8 +75,8 @@ fn a_host_name_is_resolved_and_an_address_is_not() {
 }
 
 #[test]
-fn only_proxies_that_are_no_gateways_get_kumas_stats_tags() {
-    let document = |sort| document(&request(), &settings("127.0.0.21", sort));
+fn only_sidecars_get_stats_tags() {
+    let document = |proxy_type| document(&request(), &settings("127.0.0.21", proxy_type));
     assert!(
         document(BootstrapProxyType::Gateway)
             .get("statsConfig")
@@ -86,7 +86,7 @@ fn only_proxies_that_are_no_gateways_get_kumas_stats_tags() {
 }
 
 #[test]
-fn an_ingress_belongs_to_no_mesh_and_says_what_it_is() {
+fn ingress_has_no_mesh_and_sets_proxy_type() {
     let document = document(
         &request(),
         &settings("127.0.0.21", BootstrapProxyType::Ingress),
@@ -106,12 +106,12 @@ fn an_ingress_belongs_to_no_mesh_and_says_what_it_is() {
     assert!(document.get("statsConfig").is_none());
 }
 
-/// `kuma-dp` reads the document before Envoy does, and knows no extensions for tunnels.
+/// `kuma-dp` decodes the bootstrap before Envoy does, and does not know the tunnel extensions.
 #[test]
-fn an_ingress_can_have_tunnels_from_its_start_where_its_program_knows_them() {
+fn ingress_gets_tunnel_extensions_when_agent_and_envoy_support_them() {
     let mut request = request();
-    let extensions = |request: &BootstrapRequest, sort| {
-        document(request, &settings("127.0.0.21", sort))["bootstrapExtensions"].clone()
+    let extensions = |request: &BootstrapRequest, proxy_type| {
+        document(request, &settings("127.0.0.21", proxy_type))["bootstrapExtensions"].clone()
     };
     assert!(extensions(&request, BootstrapProxyType::Ingress).is_null());
     request.features.push("torii-tunnels".to_owned());
@@ -124,8 +124,8 @@ fn an_ingress_can_have_tunnels_from_its_start_where_its_program_knows_them() {
         &settings("127.0.0.21", BootstrapProxyType::Ingress),
     );
     assert_eq!(document["bootstrapExtensions"].as_array().unwrap().len(), 3);
-    let opener = &document["bootstrapExtensions"][0]["typedConfig"];
-    assert_eq!(opener["maintainInterval"], "1s");
+    let initiator = &document["bootstrapExtensions"][0]["typedConfig"];
+    assert_eq!(initiator["maintainInterval"], "1s");
     torii_proto::descriptor::from_json(
         "type.googleapis.com/envoy.config.bootstrap.v3.Bootstrap",
         &document,
@@ -134,12 +134,12 @@ fn an_ingress_can_have_tunnels_from_its_start_where_its_program_knows_them() {
 }
 
 #[test]
-fn the_token_is_in_no_debug_output() {
+fn debug_output_omits_token() {
     assert!(!format!("{:?}", request()).contains("a.b.c"));
 }
 
 #[test]
-fn envoys_own_schema_takes_the_document() {
+fn bootstrap_matches_envoy_schema() {
     let document = document(
         &request(),
         &settings("127.0.0.21", BootstrapProxyType::Gateway),
@@ -152,7 +152,7 @@ fn envoys_own_schema_takes_the_document() {
 }
 
 #[test]
-fn where_the_access_log_is_read_comes_back_in_the_nodes_metadata() {
+fn access_log_socket_path_is_set_in_node_metadata() {
     let mut request = request();
     let node = |request: &BootstrapRequest| {
         document(
@@ -171,7 +171,7 @@ fn where_the_access_log_is_read_comes_back_in_the_nodes_metadata() {
 }
 
 #[test]
-fn an_admin_port_neither_shows_the_token_nor_ends_envoy() {
+fn admin_api_blocks_config_dump_and_quit() {
     let mut request = request();
     let paths = |request: &BootstrapRequest| {
         let document = document(
@@ -180,7 +180,7 @@ fn an_admin_port_neither_shows_the_token_nor_ends_envoy() {
         );
         document["admin"]["allowPaths"].to_string()
     };
-    // It would not start.
+    // An older Envoy would fail to start with `allowPaths`.
     for old in [
         json!({}),
         json!({"envoy": {"version": "1.31.2"}}),

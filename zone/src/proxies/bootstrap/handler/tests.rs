@@ -6,25 +6,25 @@ use http_body_util::BodyExt as _;
 use serde_json::{Value, json};
 use tower::ServiceExt as _;
 
-use super::{Bootstrap, RejectionLog, is_good_for, router};
-use crate::testing::{TestZone, expired, forged, gateway, id, token};
+use super::{Bootstrap, RejectionLog, router, san_matches};
+use crate::testing::{TestZone, expired_token, forged_token, gateway, id, token};
 
-struct Answer {
+struct TestResponse {
     status: StatusCode,
     body: String,
 }
 
-async fn send(zone: &TestZone, host: &str, accept: &str, body: impl Into<Body>) -> Answer {
+async fn send(zone: &TestZone, host: &str, accept: &str, body: impl Into<Body>) -> TestResponse {
     let bootstrap = Bootstrap {
-        door: zone.door.clone(),
-        ca_pem: "the zone's CA".to_owned(),
-        names: vec![
+        admission: zone.admission.clone(),
+        ca_pem: "test CA".to_owned(),
+        sans: vec![
             "127.0.0.21".to_owned(),
             "::1".to_owned(),
             "localhost".to_owned(),
         ],
         port: 5678,
-        bodies: Bootstrap::bodies(),
+        body_reader: Bootstrap::body_reader(),
     };
     let request = Request::post("/bootstrap")
         .header("host", host)
@@ -37,13 +37,13 @@ async fn send(zone: &TestZone, host: &str, accept: &str, body: impl Into<Body>) 
         .unwrap();
     let status = response.status();
     let body = response.into_body().collect().await.unwrap().to_bytes();
-    Answer {
+    TestResponse {
         status,
         body: String::from_utf8(body.to_vec()).unwrap(),
     }
 }
 
-async fn ask(zone: &TestZone, body: &Value) -> Answer {
+async fn post(zone: &TestZone, body: &Value) -> TestResponse {
     send(
         zone,
         "127.0.0.21:5678",
@@ -68,102 +68,107 @@ fn with(mut body: Value, field: &str, value: Value) -> Value {
 }
 
 #[tokio::test]
-async fn a_proxy_gets_the_document_as_kuma_dp_reads_it() {
-    let zone = TestZone::following().await;
-    let answer = ask(&zone, &body(&token("gw"))).await;
-    assert_eq!(answer.status, 200, "{}", answer.body);
-    let answer: Value = serde_json::from_str(&answer.body).unwrap();
-    assert!(answer["bootstrap"].is_string());
-    let networking = &answer["kumaSidecarConfiguration"]["networking"];
+async fn response_uses_kuma_dp_json_format() {
+    let zone = TestZone::synced().await;
+    let reply = post(&zone, &body(&token("gw"))).await;
+    assert_eq!(reply.status, 200, "{}", reply.body);
+    let reply: Value = serde_json::from_str(&reply.body).unwrap();
+    assert!(reply["bootstrap"].is_string());
+    let networking = &reply["kumaSidecarConfiguration"]["networking"];
     assert_eq!(networking["address"], "127.0.0.1");
     assert!(
         zone.store.view().get(&id("gw").key()).is_none(),
-        "only ADS registers"
+        "only ADS may register a Dataplane"
     );
-    zone.end().await;
+    zone.shutdown().await;
 }
 
 #[tokio::test]
-async fn an_old_proxy_gets_the_document_alone() {
-    let zone = TestZone::following().await;
-    let answer = send(&zone, "localhost", "*/*", body(&token("gw")).to_string()).await;
-    assert_eq!(answer.status, 200);
-    let document: Value = serde_json::from_str(&answer.body).unwrap();
+async fn legacy_client_gets_bare_bootstrap() {
+    let zone = TestZone::synced().await;
+    let reply = send(&zone, "localhost", "*/*", body(&token("gw")).to_string()).await;
+    assert_eq!(reply.status, 200);
+    let document: Value = serde_json::from_str(&reply.body).unwrap();
     assert_eq!(document["node"]["id"], "default.gw");
-    zone.end().await;
+    zone.shutdown().await;
 }
 
-/// control-plane-api §11.4.
+/// Covers the status codes of control-plane-api §11.4.
 #[tokio::test]
-async fn what_is_wrong_decides_whether_a_proxy_gives_up_or_asks_again() {
-    let zone = TestZone::following().await;
-    let good = || body(&token("gw"));
+async fn status_code_indicates_whether_to_retry() {
+    let zone = TestZone::synced().await;
+    let valid = || body(&token("gw"));
     let leaf = leaf_certificate();
     let rows = [
         (
             "no token",
-            with(good(), "dataplaneToken", json!("")),
+            with(valid(), "dataplaneToken", json!("")),
             422,
             "token",
         ),
         (
             "another mesh",
-            with(good(), "mesh", json!("x")),
+            with(valid(), "mesh", json!("x")),
             403,
             "valid",
         ),
         (
             "another name",
-            with(good(), "name", json!("x")),
+            with(valid(), "name", json!("x")),
             403,
             "for the proxy",
         ),
         (
             "no resource",
-            with(good(), "dataplaneResource", json!("[]")),
+            with(valid(), "dataplaneResource", json!("[]")),
             422,
             "object",
         ),
         (
-            "something else",
-            with(good(), "proxyType", json!("sidecar")),
+            "unknown proxy type",
+            with(valid(), "proxyType", json!("sidecar")),
             422,
             "egress",
         ),
         (
-            "an ingress with a data plane's token",
-            with(good(), "proxyType", json!("ingress")),
+            "ingress with a dataplane token",
+            with(valid(), "proxyType", json!("ingress")),
             403,
             "zone token",
         ),
         (
-            "nothing stored",
-            with(good(), "dataplaneResource", json!("")),
+            "no stored Dataplane",
+            with(valid(), "dataplaneResource", json!("")),
             404,
             "",
         ),
         ("another proxy's token", body(&token("other")), 403, "other"),
-        ("a forged token", body(&forged("gw")), 403, "token"),
-        ("an expired token", body(&expired("gw")), 403, "expired"),
+        ("a forged token", body(&forged_token("gw")), 403, "token"),
         (
-            "a certificate that is no CA",
-            with(good(), "caCert", json!(leaf)),
+            "an expired token",
+            body(&expired_token("gw")),
+            403,
+            "expired",
+        ),
+        (
+            "certificate that is not a CA",
+            with(valid(), "caCert", json!(leaf)),
             400,
             "CA",
         ),
     ];
-    for (what, body, status, word) in rows {
-        let answer = ask(&zone, &body).await;
-        assert_eq!(answer.status, status, "{what}: {}", answer.body);
-        assert!(answer.body.contains(word), "{what}: {}", answer.body);
+    for (case, body, status, expected_text) in rows {
+        let reply = post(&zone, &body).await;
+        assert_eq!(reply.status, status, "{case}: {}", reply.body);
+        assert!(reply.body.contains(expected_text), "{case}: {}", reply.body);
         assert_eq!(
-            word.is_empty(),
-            answer.body.is_empty(),
-            "{what}: {}",
-            answer.body
+            expected_text.is_empty(),
+            reply.body.is_empty(),
+            "{case}: {}",
+            reply.body
         );
     }
-    zone.end().await;
+    zone.shutdown().await;
 }
 
 fn leaf_certificate() -> String {
@@ -176,91 +181,91 @@ fn leaf_certificate() -> String {
 }
 
 #[tokio::test]
-async fn what_ads_would_refuse_is_refused_at_the_start() {
-    let zone = TestZone::following().await;
+async fn rejects_dataplane_that_ads_would_reject() {
+    let zone = TestZone::synced().await;
     for name in ["gw_1", "GW"] {
-        let brought = with(body(&token(name)), "name", json!(name));
-        let brought = with(brought, "dataplaneResource", json!(gateway(name, "edge")));
-        let answer = ask(&zone, &brought).await;
-        assert_eq!(answer.status, 422, "{name}: {}", answer.body);
-        assert!(answer.body.contains("name: "), "{name}: {}", answer.body);
+        let request = with(body(&token(name)), "name", json!(name));
+        let request = with(request, "dataplaneResource", json!(gateway(name, "edge")));
+        let reply = post(&zone, &request).await;
+        assert_eq!(reply.status, 422, "{name}: {}", reply.body);
+        assert!(reply.body.contains("name: "), "{name}: {}", reply.body);
     }
-    zone.end().await;
+    zone.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_zone_that_has_never_followed_a_global_asks_for_patience() {
+async fn returns_404_before_initial_sync() {
     let zone = TestZone::new().await;
-    let answer = ask(&zone, &body(&token("gw"))).await;
-    assert_eq!((answer.status.as_u16(), answer.body.as_str()), (404, ""));
-    zone.end().await;
+    let reply = post(&zone, &body(&token("gw"))).await;
+    assert_eq!((reply.status.as_u16(), reply.body.as_str()), (404, ""));
+    zone.shutdown().await;
 }
 
 #[tokio::test]
-async fn what_is_not_json_is_a_400_without_words() {
-    let zone = TestZone::following().await;
-    let wrong = with(body(&token("gw")), "dnsPort", json!(-1)).to_string();
-    for text in ["", "{", "[]", "\u{0}", &wrong] {
-        let answer = send(&zone, "localhost", "application/json", text.to_owned()).await;
+async fn malformed_json_returns_empty_400() {
+    let zone = TestZone::synced().await;
+    let invalid = with(body(&token("gw")), "dnsPort", json!(-1)).to_string();
+    for text in ["", "{", "[]", "\u{0}", &invalid] {
+        let reply = send(&zone, "localhost", "application/json", text.to_owned()).await;
         assert_eq!(
-            (answer.status.as_u16(), answer.body.as_str()),
+            (reply.status.as_u16(), reply.body.as_str()),
             (400, ""),
             "{text:?}"
         );
     }
-    zone.end().await;
+    zone.shutdown().await;
 }
 
 #[tokio::test]
-async fn nothing_of_a_stranger_is_read_but_his_token_and_he_learns_no_names() {
-    let zone = TestZone::following().await;
-    let expected = ask(&zone, &body(&forged("gw"))).await;
+async fn response_to_invalid_token_is_independent_of_other_fields() {
+    let zone = TestZone::synced().await;
+    let expected = post(&zone, &body(&forged_token("gw"))).await;
     assert_eq!(expected.status, 403);
     for (field, value) in [
         ("mesh", json!("nowhere")),
-        ("name", json!("nobody")),
+        ("name", json!("unknown")),
         ("dataplaneResource", json!("[")),
         ("dataplaneResource", json!("")),
         ("dnsPort", json!(-1)),
         ("caCert", json!(leaf_certificate())),
     ] {
-        let answer = ask(&zone, &with(body(&forged("gw")), field, value)).await;
-        let same = (answer.status, &answer.body) == (expected.status, &expected.body);
-        assert!(same, "{field}: {} {}", answer.status, answer.body);
+        let reply = post(&zone, &with(body(&forged_token("gw")), field, value)).await;
+        let same = (reply.status, &reply.body) == (expected.status, &expected.body);
+        assert!(same, "{field}: {} {}", reply.status, reply.body);
     }
     let long = with(body(&token("gw")), "workdir", json!("x".repeat(300 << 10)));
-    assert_eq!(ask(&zone, &long).await.status, 400);
-    zone.end().await;
+    assert_eq!(post(&zone, &long).await.status, 400);
+    zone.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_host_that_the_certificate_does_not_name_is_refused_with_the_flag_that_helps() {
-    let zone = TestZone::following().await;
-    let asked = body(&token("gw")).to_string();
+async fn unknown_host_is_rejected_with_san_hint() {
+    let zone = TestZone::synced().await;
+    let request = body(&token("gw")).to_string();
     for (host, status) in [
         ("[::1]:5678", 200),
         ("localhost:5678", 200),
         ("elsewhere:5678", 400),
     ] {
-        let answer = send(&zone, host, "application/json", asked.clone()).await;
-        assert_eq!(answer.status, status, "{host}: {}", answer.body);
+        let reply = send(&zone, host, "application/json", request.clone()).await;
+        assert_eq!(reply.status, status, "{host}: {}", reply.body);
         assert_eq!(
-            answer.body.contains("--san elsewhere"),
+            reply.body.contains("--san elsewhere"),
             status == 400,
             "{host}"
         );
     }
-    zone.end().await;
+    zone.shutdown().await;
 }
 
 proptest::proptest! {
     #[test]
-    fn no_body_breaks_the_reader(body in proptest::collection::vec(0_u8.., 0..400)) {
+    fn parser_does_not_panic_on_arbitrary_body(body in proptest::collection::vec(0_u8.., 0..400)) {
         crate::proxies::bootstrap::fuzz(&body);
     }
 
     #[test]
-    fn no_changed_body_breaks_the_reader(at in 0_usize..300, byte in 0_u8..) {
+    fn parser_does_not_panic_on_mutated_body(at in 0_usize..300, byte in 0_u8..) {
         let mut body = body("a.b.c").to_string().into_bytes();
         let at = at % body.len();
         body[at] = byte;
@@ -269,23 +274,23 @@ proptest::proptest! {
 }
 
 #[test]
-fn a_host_is_good_however_it_is_written() {
-    let good = [
+fn san_matching_follows_rfc_9525() {
+    let matching = [
         ("cp.example.com", "CP.Example.com"),
         ("*.example.com", "cp.example.com"),
         ("2001:db8::1", "2001:DB8:0::1"),
         ("127.0.0.1", "127.0.0.1"),
     ];
-    for (name, host) in good {
-        assert!(is_good_for(name, host), "{name} for {host}");
+    for (name, host) in matching {
+        assert!(san_matches(name, host), "{name} for {host}");
     }
-    let bad = [
+    let mismatching = [
         ("cp.example.com", "example.com"),
         ("*.example.com", "example.com"),
         ("*.example.com", "a.cp.example.com"),
         ("127.0.0.1", "127.0.0.2"),
     ];
-    for (name, host) in bad {
-        assert!(!is_good_for(name, host), "{name} for {host}");
+    for (name, host) in mismatching {
+        assert!(!san_matches(name, host), "{name} for {host}");
     }
 }

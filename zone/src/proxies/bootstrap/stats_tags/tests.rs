@@ -9,10 +9,10 @@ use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
 use serde_json::{Value, json};
 
-use super::{all, written};
+use super::{all, to_json};
 
-/// Tags of Kuma's own bootstrap (control-plane-api §11.5).
-const KUMAS: [(&str, &str); 6] = [
+/// The tags in Kuma's bootstrap (control-plane-api §11.5).
+const KUMA_TAGS: [(&str, &str); 6] = [
     ("name", r"^grpc\.((.+)\.)"),
     ("status", r"^grpc.*streams_closed(_([0-9]+))"),
     ("kafka_name", r"^kafka(\.(\S*[0-9]))\."),
@@ -21,16 +21,17 @@ const KUMAS: [(&str, &str); 6] = [
     ("listener", r"((.+?)\.)rbac\."),
 ];
 
-struct Running(Child);
+struct KillOnDrop(Child);
 
-impl Drop for Running {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-/// A bootstrap with statistics of each kind that has one of the tags. The filter for permissions writes any name in front of its own.
+/// Builds a bootstrap that produces stats for every tag. The RBAC filter accepts any stat prefix,
+/// so it also stands in for Kafka.
 fn bootstrap(tags: &Value) -> Value {
     let any = |name: &str| format!("type.googleapis.com/envoy.extensions.filters.{name}");
     let prefixes = [
@@ -66,7 +67,7 @@ fn bootstrap(tags: &Value) -> Value {
         "dynamicResources": { "adsConfig": {
             "apiType": "GRPC",
             "transportApiVersion": "V3",
-            // The only client of gRPC that has statistics of its own. Nobody listens there.
+            // The only gRPC client that has its own stats. Nothing listens on this port.
             "grpcServices": [{ "googleGrpc": { "targetUri": "127.0.0.1:1", "statPrefix": "zone" } }],
         }},
         "staticResources": {
@@ -76,9 +77,9 @@ fn bootstrap(tags: &Value) -> Value {
     })
 }
 
-/// Returns the statistic of a line with its tags in order: the order of the regexes changes theirs, and says nothing. Neither does an
-/// empty `listener`.
-fn sorted(line: &str) -> Option<String> {
+/// Normalizes a stat line by sorting its tags, whose order depends on the regex order, and dropping
+/// an empty `listener`.
+fn normalize(line: &str) -> Option<String> {
     let (name, tags) = line.rsplit_once(' ')?.0.split_once('{')?;
     let mut tags: Vec<&str> = tags.trim_end_matches('}').split(',').collect();
     tags.retain(|tag| !["", "listener=\"\""].contains(tag));
@@ -86,11 +87,11 @@ fn sorted(line: &str) -> Option<String> {
     Some(format!("{name} {}", tags.join(",")))
 }
 
-/// Returns each statistic that an Envoy with these tags has, without its value, once those are there that come last: of gRPC, and of its
-/// worker's watchdog.
-async fn statistics(envoy: &Path, tags: &Value) -> BTreeSet<String> {
-    let folder = tempfile::tempdir().unwrap();
-    let [config, address] = ["bootstrap.json", "address"].map(|name| folder.path().join(name));
+/// Starts Envoy with these tags and returns its stat names, after waiting for the gRPC and worker
+/// watchdog stats, which appear last.
+async fn collect_stats(envoy: &Path, tags: &Value) -> BTreeSet<String> {
+    let dir = tempfile::tempdir().unwrap();
+    let [config, address] = ["bootstrap.json", "address"].map(|name| dir.path().join(name));
     std::fs::write(&config, bootstrap(tags).to_string()).unwrap();
     let mut command = Command::new(envoy);
     command.arg("--config-path").arg(&config);
@@ -102,40 +103,40 @@ async fn statistics(envoy: &Path, tags: &Value) -> BTreeSet<String> {
         "error",
         "--use-dynamic-base-id",
     ]);
-    let _running = Running(command.stdout(Stdio::null()).spawn().unwrap());
+    let _running = KillOnDrop(command.stdout(Stdio::null()).spawn().unwrap());
     let client = Client::builder(TokioExecutor::new()).build_http::<Empty<Bytes>>();
-    let ask = || async {
+    let scrape = || async {
         let address = std::fs::read_to_string(&address).ok()?;
         let page = format!("http://{}/stats?format=prometheus", address.trim());
-        let answer = client.get(page.parse().ok()?).await.ok()?;
-        let body = answer.into_body().collect().await.ok()?.to_bytes();
+        let response = client.get(page.parse().ok()?).await.ok()?;
+        let body = response.into_body().collect().await.ok()?.to_bytes();
         let text = String::from_utf8(body.into()).ok()?;
         let lines = text.lines().filter(|line| !line.starts_with('#'));
-        let found: BTreeSet<String> = lines.filter_map(sorted).collect();
-        let has = |words: &str| found.iter().any(|line| line.contains(words));
+        let found: BTreeSet<String> = lines.filter_map(normalize).collect();
+        let has = |needle: &str| found.iter().any(|line| line.contains(needle));
         (has("status=\"14\"") && has("watchdog_mega_miss envoy_worker_id")).then_some(found)
     };
     let started = Instant::now();
     while started.elapsed() < Duration::from_secs(60) {
-        if let Some(found) = ask().await {
+        if let Some(found) = scrape().await {
             return found;
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    panic!("no statistics of gRPC or of a worker within a minute");
+    panic!("timed out waiting for gRPC and worker stats");
 }
 
 #[tokio::test]
-async fn a_real_envoy_finds_the_same_tags_as_with_kumas_regexes() {
+async fn envoy_extracts_same_tags_as_with_kuma_regexes() {
     let Some(envoy) = torii_testing::envoy() else {
         return;
     };
-    let (ours, kumas) = (all(), written(&KUMAS));
-    let (ours, kumas) = tokio::join!(statistics(&envoy, &ours), statistics(&envoy, &kumas));
-    let differ = ours.symmetric_difference(&kumas);
-    assert_eq!(differ.collect::<Vec<_>>(), Vec::<&String>::new());
+    let (torii, kuma) = (all(), to_json(&KUMA_TAGS));
+    let (torii, kuma) = tokio::join!(collect_stats(&envoy, &torii), collect_stats(&envoy, &kuma));
+    let difference = torii.symmetric_difference(&kuma);
+    assert_eq!(difference.collect::<Vec<_>>(), Vec::<&String>::new());
     for tag in ["name", "kafka_name", "kafka_type", "worker", "listener"] {
         let tag = format!("{tag}=\"");
-        assert!(ours.iter().any(|line| line.contains(&tag)), "no {tag}");
+        assert!(torii.iter().any(|line| line.contains(&tag)), "no {tag}");
     }
 }

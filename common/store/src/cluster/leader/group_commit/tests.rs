@@ -3,14 +3,17 @@ use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::*;
 
-/// A group that was proposed: the sizes of its commands, and where its outcome is told.
+/// A proposed group: the sizes of its commands, and a channel that commits it.
 type Proposal = (Vec<usize>, oneshot::Sender<()>);
 
-/// A log that takes a group when the test says so. The outcome of a command is its size.
-fn gatherer() -> (ProposalBatcher, UnboundedReceiver<Proposal>) {
+/// Returns a batcher whose groups commit when the test signals. Each command's result is its size.
+fn batcher() -> (ProposalBatcher, UnboundedReceiver<Proposal>) {
     let (groups, proposed) = mpsc::unbounded_channel();
-    let (gatherer, task) = ProposalBatcher::over(512, move |commands| {
-        let sizes: Vec<usize> = commands.iter().map(|one| one.bytes().len()).collect();
+    let (batcher, task) = ProposalBatcher::with_proposer(512, move |commands| {
+        let sizes: Vec<usize> = commands
+            .iter()
+            .map(|command| command.bytes().len())
+            .collect();
         let (commit, committed) = oneshot::channel();
         groups.send((sizes.clone(), commit)).unwrap();
         async move {
@@ -19,69 +22,72 @@ fn gatherer() -> (ProposalBatcher, UnboundedReceiver<Proposal>) {
         }
     });
     tokio::spawn(task);
-    (gatherer, proposed)
+    (batcher, proposed)
 }
 
-fn outcome(size: usize) -> Proposed {
-    Proposed::Unknown(size.to_string())
+fn outcome(size: usize) -> ProposeResult {
+    ProposeResult::Unknown(size.to_string())
 }
 
-/// Commands of these sizes, one after another; returns when all wait.
-async fn ask(gatherer: &ProposalBatcher, sizes: &[usize]) -> Vec<oneshot::Receiver<Proposed>> {
-    let mut answers = Vec::new();
+/// Queues commands of these sizes in order and returns their result channels.
+async fn enqueue(
+    batcher: &ProposalBatcher,
+    sizes: &[usize],
+) -> Vec<oneshot::Receiver<ProposeResult>> {
+    let mut results = Vec::new();
     for size in sizes {
-        let command = Sealed::from_bytes(Bytes::from(vec![0; *size]));
-        let (answer, answered) = oneshot::channel();
-        let waiting = Waiting { command, answer };
-        assert!(gatherer.waiting.send(waiting).await.is_ok());
-        answers.push(answered);
+        let command = EncryptedCommand::from_bytes(Bytes::from(vec![0; *size]));
+        let (reply, reply_rx) = oneshot::channel();
+        let queued = QueuedCommand { command, reply };
+        assert!(batcher.sender.send(queued).await.is_ok());
+        results.push(reply_rx);
     }
-    answers
+    results
 }
 
 #[tokio::test]
-async fn commands_that_wait_share_the_next_entry_and_each_gets_its_own_answer() {
-    let (gatherer, mut proposed) = gatherer();
-    let first = ask(&gatherer, &[1]).await;
+async fn queued_commands_share_next_entry_and_get_own_results() {
+    let (batcher, mut proposed) = batcher();
+    let first = enqueue(&batcher, &[1]).await;
     let (group, commit_first) = proposed.recv().await.unwrap();
     assert_eq!(group, [1]);
-    let rest = ask(&gatherer, &[2, 3, 4]).await;
+    let rest = enqueue(&batcher, &[2, 3, 4]).await;
     commit_first.send(()).unwrap();
     let (group, commit_rest) = proposed.recv().await.unwrap();
     assert_eq!(group, [2, 3, 4]);
     commit_rest.send(()).unwrap();
-    for (answer, size) in first.into_iter().chain(rest).zip(1..) {
-        assert_eq!(answer.await.unwrap(), outcome(size));
+    for (reply, size) in first.into_iter().chain(rest).zip(1..) {
+        assert_eq!(reply.await.unwrap(), outcome(size));
     }
 }
 
 #[tokio::test]
-async fn a_full_entry_does_not_wait_and_a_large_command_travels_alone() {
-    let (gatherer, mut proposed) = gatherer();
-    let _first = ask(&gatherer, &[1]).await;
-    let (_, _under_way) = proposed.recv().await.unwrap();
-    let _rest = ask(&gatherer, &[2, 10 * BYTES, 3]).await;
+async fn full_entry_starts_immediately_and_large_command_is_alone() {
+    let (batcher, mut proposed) = batcher();
+    let _first = enqueue(&batcher, &[1]).await;
+    let (_, _in_flight) = proposed.recv().await.unwrap();
+    let _rest = enqueue(&batcher, &[2, 10 * MAX_ENTRY_BYTES, 3]).await;
     let (group, _commit) = proposed.recv().await.unwrap();
     assert_eq!(group, [2]);
     let (group, _commit) = proposed.recv().await.unwrap();
-    assert_eq!(group, [10 * BYTES]);
+    assert_eq!(group, [10 * MAX_ENTRY_BYTES]);
 }
 
 #[tokio::test]
-async fn a_command_that_nobody_waits_for_any_more_is_not_proposed() {
-    let (gatherer, mut proposed) = gatherer();
-    let _first = ask(&gatherer, &[1]).await;
+async fn abandoned_command_is_not_proposed() {
+    let (batcher, mut proposed) = batcher();
+    let _first = enqueue(&batcher, &[1]).await;
     let (_, commit) = proposed.recv().await.unwrap();
-    drop(ask(&gatherer, &[2]).await);
-    let _third = ask(&gatherer, &[3]).await;
+    drop(enqueue(&batcher, &[2]).await);
+    let _third = enqueue(&batcher, &[3]).await;
     commit.send(()).unwrap();
     assert_eq!(proposed.recv().await.unwrap().0, [3]);
 }
 
 #[tokio::test]
-async fn whoever_is_not_answered_in_time_is_told_that_the_outcome_is_unknown() {
-    let (gatherer, _proposed) = gatherer();
-    let command = Sealed::from_bytes(Bytes::from_static(b"x"));
-    let late = gatherer.propose(command, Duration::ZERO).await;
-    assert!(matches!(late, Proposed::Unknown(_)), "{late:?}");
+async fn timeout_reports_unknown_outcome() {
+    let (batcher, _proposed) = batcher();
+    let command = EncryptedCommand::from_bytes(Bytes::from_static(b"x"));
+    let result = batcher.propose(command, Duration::ZERO).await;
+    assert!(matches!(result, ProposeResult::Unknown(_)), "{result:?}");
 }

@@ -6,76 +6,76 @@ use crate::cluster::peer::transport::CallFuture;
 
 use super::*;
 
-/// A peer that answers nothing, or refuses everything.
-struct Useless {
-    refuses: bool,
+/// A peer that either never responds or rejects every request.
+struct FailingPeer {
+    rejects: bool,
 }
 
-impl Messages for Useless {
+impl Messages for FailingPeer {
     fn call(&self, peer: &Member, _call: PeerRpc) -> CallFuture {
-        let refused = RpcError::Refused {
+        let rejected = RpcError::Rejected {
             peer: peer.name.clone(),
             reason: "its disk is full".into(),
         };
-        if self.refuses {
-            return Box::pin(async { Err(refused) });
+        if self.rejects {
+            return Box::pin(async { Err(rejected) });
         }
         Box::pin(pending())
     }
 }
 
-fn peers(refuses: bool) -> Peers {
+fn peers(rejects: bool) -> Peers {
     Peers::new(
-        Some(PeerTransport::messages(Useless { refuses })),
+        Some(PeerTransport::messages(FailingPeer { rejects })),
         Vec::new(),
         &RaftTimeouts::default(),
     )
 }
 
-/// Asks node 7 as somebody who does not wait for long.
-async fn ask(peers: &Peers) {
+/// Pings node 7 with a short timeout.
+async fn ping(peers: &Peers) {
     let peer = Peer::default();
-    let asked = peers.call(7, &peer, PeerRpc::Presence);
-    let _ = timeout(Duration::from_millis(50), asked).await;
+    let request = peers.call(7, &peer, PeerRpc::Ping);
+    let _ = timeout(Duration::from_millis(50), request).await;
 }
 
-/// A follower asks others at elections only. A node that starts would take one of them for absent, and not wait for what
-/// that one remembers.
+/// A follower contacts other nodes only during elections. If one failed RPC counted forever, a
+/// starting node would consider that peer down and skip it in the rollback check.
 #[tokio::test(start_paused = true)]
-async fn a_peer_that_was_asked_once_in_vain_is_not_silent_since_then() {
+async fn single_failed_rpc_does_not_count_as_ongoing_silence() {
     let peers = peers(false);
-    ask(&peers).await;
+    ping(&peers).await;
     sleep(Duration::from_secs(3600)).await;
-    assert_eq!(peers.silence(), BTreeMap::new());
-    ask(&peers).await;
-    assert!(peers.silence()[&7] < Duration::from_secs(1));
+    assert_eq!(peers.unresponsive_for(), BTreeMap::new());
+    ping(&peers).await;
+    assert!(peers.unresponsive_for()[&7] < Duration::from_secs(1));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_peer_is_silent_for_as_long_as_it_is_asked_in_vain() {
+async fn peer_is_unresponsive_while_rpcs_keep_failing() {
     let peers = peers(false);
-    let begin = Instant::now();
+    let start = Instant::now();
     for _ in 0..100 {
-        ask(&peers).await;
+        ping(&peers).await;
         sleep(Duration::from_millis(300)).await;
     }
-    ask(&peers).await;
-    assert_eq!(peers.silence()[&7], begin.elapsed());
-    // One question may take long.
+    ping(&peers).await;
+    assert_eq!(peers.unresponsive_for()[&7], start.elapsed());
+    // A single RPC may be pending for a long time.
     let peer = Peer::default();
-    let question = peers.call(7, &peer, PeerRpc::Presence);
-    let _ = timeout(Duration::from_secs(9), question).await;
-    assert_eq!(peers.silence()[&7], begin.elapsed());
+    let request = peers.call(7, &peer, PeerRpc::Ping);
+    let _ = timeout(Duration::from_secs(9), request).await;
+    assert_eq!(peers.unresponsive_for()[&7], start.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_peer_that_refuses_is_there_but_does_nothing() {
+async fn rejecting_peer_is_responsive_but_failing() {
     let peers = peers(true);
-    let begin = Instant::now();
+    let start = Instant::now();
     for _ in 0..100 {
         sleep(Duration::from_millis(100)).await;
-        ask(&peers).await;
+        ping(&peers).await;
     }
-    assert_eq!(peers.silence(), BTreeMap::new());
-    assert!(peers.idleness()[&7] > begin.elapsed() / 2);
+    assert_eq!(peers.unresponsive_for(), BTreeMap::new());
+    assert!(peers.failing_for()[&7] > start.elapsed() / 2);
 }

@@ -1,4 +1,4 @@
-//! A node that has started, between two others that the tests play.
+//! Tests a starting node against two fake peers.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -19,81 +19,81 @@ use crate::sim::simulated::SimMachine;
 
 use super::*;
 
-/// Answers of the others, and how often they were asked. Those that are not in it are away.
+/// Each peer's canned response and request count. Peers without an entry are unreachable.
 #[derive(Clone, Default)]
-struct Others(Arc<Mutex<BTreeMap<u64, (RollbackCheckResponse, u32)>>>);
+struct FakePeers(Arc<Mutex<BTreeMap<u64, (RollbackCheckResponse, u32)>>>);
 
-impl Others {
-    fn come(&self, node: &Member, answer: RollbackCheckResponse) {
-        self.0.lock().unwrap().insert(node.id, (answer, 0));
+impl FakePeers {
+    fn set_response(&self, node: &Member, response: RollbackCheckResponse) {
+        self.0.lock().unwrap().insert(node.id, (response, 0));
     }
 
-    fn asked(&self, node: &Member) -> u32 {
+    fn request_count(&self, node: &Member) -> u32 {
         self.0.lock().unwrap()[&node.id].1
     }
 }
 
-impl Messages for Others {
+impl Messages for FakePeers {
     fn call(&self, peer: &Member, call: PeerRpc) -> CallFuture {
-        let mut others = self.0.lock().unwrap();
-        let answer = match (call, others.get_mut(&peer.id)) {
-            (PeerRpc::Recall(_), Some((answer, asked))) => {
-                *asked += 1;
-                Ok(codec::encode(answer).unwrap())
+        let mut peers = self.0.lock().unwrap();
+        let response = match (call, peers.get_mut(&peer.id)) {
+            (PeerRpc::RollbackCheck(_), Some((response, count))) => {
+                *count += 1;
+                Ok(codec::encode(response).unwrap())
             }
             _ => Err(RpcError::NotSent {
                 peer: peer.name.clone(),
-                reason: "it is away".into(),
+                reason: "the peer is down".into(),
             }),
         };
-        Box::pin(async { answer })
+        Box::pin(async { response })
     }
 }
 
-/// Sends entries as a leader. What the node says to that; `None` when it refuses to hear them.
+/// Sends an append as a leader. Returns the response, or `None` if the node rejects the RPC.
 async fn append(
     store: &Store,
     node: &Member,
     request: AppendEntriesRequest<Types>,
 ) -> Option<AppendEntriesResponse<u64>> {
     let call = PeerRpc::Append(codec::encode(&request).unwrap().into());
-    let answer = store.answer(node.id, call).await.ok()?;
-    let answer: Result<_, RaftError<u64>> = codec::decode(&answer).unwrap();
-    Some(answer.unwrap())
+    let response = store.handle_rpc(node.id, call).await.ok()?;
+    let response: Result<_, RaftError<u64>> = codec::decode(&response).unwrap();
+    Some(response.unwrap())
 }
 
-/// The node may have cast that vote itself, before it got an old copy of its data. With an older one it could help another leader
-/// to commit what the one that it voted for has replaced.
+/// The node may have cast the greater vote before its data was rolled back. With an older vote, it
+/// could help a deposed leader commit entries that the newer leader has replaced.
 #[tokio::test(start_paused = true)]
-async fn a_greater_vote_that_comes_late_is_adopted_before_the_node_takes_part() {
+async fn late_greater_vote_is_adopted_before_node_becomes_active() {
     let [a, b, c] = ["a", "b", "c"].map(|name| Member::new(name, name));
-    let others = Others::default();
+    let peers = FakePeers::default();
     let members = vec![a.clone(), b.clone(), c.clone()];
     let config =
         StoreConfig::replicated(&a, members, "/simulated", StoreKeys::from_secret([7; 32]));
-    let transport = PeerTransport::messages(others.clone());
+    let transport = PeerTransport::messages(peers.clone());
     let machine = SimMachine::new(1);
     let store = Store::open_simulated(config, transport, &machine);
     let store = store.await.unwrap();
-    let question = RollbackCheckRequest {
+    let query = RollbackCheckRequest {
         from: b.id,
-        remembered: None,
+        acked: None,
     };
-    let question = PeerRpc::Recall(codec::encode(&question).unwrap().into());
-    let own = store.answer(a.id, question).await.unwrap();
+    let query = PeerRpc::RollbackCheck(codec::encode(&query).unwrap().into());
+    let own = store.handle_rpc(a.id, query).await.unwrap();
     let own: RollbackCheckResponse = codec::decode(&own).unwrap();
     let start = own.position.last;
 
-    // Node b leads, and has an entry more. It has waited for c for long.
-    let leads = Vote::new_committed(2, b.id);
+    // Node b is the leader and has one more entry. It has found c unresponsive for a long time.
+    let leader_vote = Vote::new_committed(2, b.id);
     let entry = LogId::new(CommittedLeaderId::new(2, b.id), 1);
-    let mut memory = own.clone();
-    memory.position.vote = leads;
-    memory.position.last = Some(entry);
-    memory.silence = BTreeMap::from([(c.id, Duration::from_secs(3600))]);
-    others.come(&b, memory);
+    let mut response = own.clone();
+    response.position.vote = leader_vote;
+    response.position.last = Some(entry);
+    response.unresponsive_for = BTreeMap::from([(c.id, Duration::from_secs(3600))]);
+    peers.set_response(&b, response);
     let request = |entries| AppendEntriesRequest::<Types> {
-        vote: leads,
+        vote: leader_vote,
         prev_log_id: start,
         entries,
         leader_commit: None,
@@ -103,11 +103,12 @@ async fn a_greater_vote_that_comes_late_is_adopted_before_the_node_takes_part() 
         pause().await;
     }
 
-    // Now c is back, and goes by another vote. The second question says that the node has heard its answer.
-    let mut memory = own.clone();
-    memory.position.vote = Vote::new(9, c.id);
-    others.come(&c, memory);
-    while others.asked(&c) < 2 {
+    // Node c returns with a greater vote. A second request to c shows that the first response was
+    // processed.
+    let mut response = own.clone();
+    response.position.vote = Vote::new(9, c.id);
+    peers.set_response(&c, response);
+    while peers.request_count(&c) < 2 {
         append(&store, &a, request(Vec::new())).await;
         pause().await;
     }
@@ -115,8 +116,8 @@ async fn a_greater_vote_that_comes_late_is_adopted_before_the_node_takes_part() 
         log_id: entry,
         payload: EntryPayload::Blank,
     };
-    let end = Instant::now() + Duration::from_secs(60);
-    while !store.probe().full && Instant::now() < end {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !store.probe().active && Instant::now() < deadline {
         append(&store, &a, request(vec![blank()])).await;
         pause().await;
     }

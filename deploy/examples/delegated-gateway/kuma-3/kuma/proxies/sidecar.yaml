@@ -1,4 +1,4 @@
-# The sidecar beside the gateway: for `torii dp run --dataplane-file`, or Kuma's `kuma-dp run`.
+# The gateway's sidecar. Pass this file to `torii dp run --dataplane-file` or to Kuma's `kuma-dp run`.
 type: Dataplane
 mesh: kuma
 name: torii-1

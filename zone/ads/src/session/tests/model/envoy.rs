@@ -1,267 +1,285 @@
-//! Model of Envoy on a delta stream, as far as it matters to the session; it complains when something breaks.
+//! Model of Envoy on a delta stream. Fails the test if the session violates make-before-break
+//! ordering.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use proptest::prelude::*;
 
 use super::super::*;
-use crate::session::warming::warm_with_endpoints;
+use crate::session::warming::warms_on_endpoints;
 
-pub(super) fn says(part: &XdsResource, word: &str) -> bool {
-    part.body
+pub(super) fn body_contains(resource: &XdsResource, word: &str) -> bool {
+    resource
+        .body
         .windows(word.len())
         .any(|window| window == word.as_bytes())
 }
 
 #[derive(Default)]
-pub(super) struct OneCluster {
+pub(super) struct ClusterState {
     pub(super) active: bool,
     pub(super) warming: bool,
-    pub(super) part: Option<Arc<XdsResource>>,
+    pub(super) resource: Option<Arc<XdsResource>>,
 }
 
-/// An Envoy on a stream, as far as it matters here.
+/// The parts of Envoy's state that matter to the session.
 #[derive(Default)]
 pub(super) struct Envoy {
-    pub(super) clusters: BTreeMap<String, OneCluster>,
+    pub(super) clusters: BTreeMap<String, ClusterState>,
     pub(super) endpoints: BTreeMap<String, Arc<XdsResource>>,
     pub(super) listeners: BTreeMap<String, Arc<XdsResource>>,
     pub(super) routes: BTreeMap<String, Arc<XdsResource>>,
-    pub(super) asked_endpoints: BTreeSet<String>,
-    pub(super) asked_routes: BTreeSet<String>,
+    pub(super) subscribed_endpoints: BTreeSet<String>,
+    pub(super) subscribed_routes: BTreeSet<String>,
     pub(super) scopes: BTreeMap<String, Arc<XdsResource>>,
-    pub(super) asked_scopes: bool,
-    /// Whether it has asked for them on this stream.
-    pub(super) knows_scopes: bool,
+    pub(super) uses_scopes: bool,
+    /// Whether Envoy has subscribed to scopes on this stream.
+    pub(super) subscribed_to_scopes: bool,
     pub(super) extensions: BTreeMap<String, Arc<XdsResource>>,
-    pub(super) asked_extensions: BTreeSet<String>,
-    /// Clusters of which a version was rejected, or whose warming nobody has to wait for.
-    pub(super) excused: BTreeSet<String>,
+    pub(super) subscribed_extensions: BTreeSet<String>,
+    /// Clusters that may be used while not warm, because a version was rejected or the session need
+    /// not wait for them.
+    pub(super) exempt: BTreeSet<String>,
     pub(super) inbox: VecDeque<SessionResponse>,
     pub(super) outbox: VecDeque<SessionRequest>,
-    pub(super) held_back: VecDeque<SessionRequest>,
+    pub(super) delayed_acks: VecDeque<SessionRequest>,
 }
 
 impl Envoy {
-    pub(super) fn take(&mut self) -> Result<(), TestCaseError> {
+    pub(super) fn handle_response(&mut self) -> Result<(), TestCaseError> {
         let Some(response) = self.inbox.pop_front() else {
             return Ok(());
         };
-        let unreadable = response.upserts.iter().any(|part| says(part, "unreadable"));
-        let mut error = unreadable.then(|| "cannot read it".to_owned());
-        let mut late = Vec::new();
-        if unreadable && response.of == C {
-            self.excused.extend(
+        let unreadable = response
+            .upserts
+            .iter()
+            .any(|resource| body_contains(resource, "unreadable"));
+        let mut error = unreadable.then(|| "failed to parse response".to_owned());
+        let mut follow_ups = Vec::new();
+        if unreadable && response.type_url == C {
+            self.exempt.extend(
                 response
                     .upserts
                     .iter()
-                    .filter(|part| says(part, "unreadable"))
-                    .map(|part| part.name.clone()),
+                    .filter(|resource| body_contains(resource, "unreadable"))
+                    .map(|resource| resource.name.clone()),
             );
         }
         if !unreadable {
             for name in &response.removals {
-                self.remove(response.of, name, &mut late)?;
+                self.remove(response.type_url, name, &mut follow_ups)?;
             }
-            for part in &response.upserts {
-                if says(part, "bad") {
-                    error = Some(format!("{} is bad", part.name));
-                    if response.of == C {
-                        self.excused.insert(part.name.clone());
+            for resource in &response.upserts {
+                if body_contains(resource, "bad") {
+                    error = Some(format!("{} is invalid", resource.name));
+                    if response.type_url == C {
+                        self.exempt.insert(resource.name.clone());
                     }
                     continue;
                 }
-                self.upsert(response.of, part, &mut late)?;
+                self.upsert(response.type_url, resource, &mut follow_ups)?;
             }
         }
-        let mut answer = SessionRequest::new(response.of);
-        answer.answer = Some(Acknowledgement {
+        let mut ack = SessionRequest::new(response.type_url);
+        ack.ack = Some(Acknowledgement {
             nonce: response.nonce,
             error,
         });
-        let queue = if response.of == C {
-            &mut self.held_back
+        let queue = if response.type_url == C {
+            &mut self.delayed_acks
         } else {
             &mut self.outbox
         };
-        queue.push_back(answer);
-        self.outbox.extend(late);
+        queue.push_back(ack);
+        self.outbox.extend(follow_ups);
         self.release();
         Ok(())
     }
 
-    /// CDS answers wait for the clusters to be warm.
+    /// Releases the delayed CDS ACKs once all clusters are warm.
     pub(super) fn release(&mut self) {
-        if !self.clusters.values().any(|one| one.warming) {
-            self.outbox.append(&mut self.held_back);
+        if !self.clusters.values().any(|cluster| cluster.warming) {
+            self.outbox.append(&mut self.delayed_acks);
         }
     }
 
     fn upsert(
         &mut self,
-        of: TypeUrl,
-        part: &Arc<XdsResource>,
-        late: &mut Vec<SessionRequest>,
+        type_url: TypeUrl,
+        resource: &Arc<XdsResource>,
+        follow_ups: &mut Vec<SessionRequest>,
     ) -> Result<(), TestCaseError> {
-        match of {
+        match type_url {
             C => {
-                let one = self.clusters.entry(part.name.clone()).or_default();
-                if one
-                    .part
+                let cluster = self.clusters.entry(resource.name.clone()).or_default();
+                if cluster
+                    .resource
                     .as_ref()
-                    .is_some_and(|held| held.version == part.version)
+                    .is_some_and(|current| current.version == resource.version)
                 {
                     return Ok(());
                 }
-                one.warming = true;
-                one.part = Some(Arc::clone(part));
-                if warm_with_endpoints(part) && self.asked_endpoints.insert(part.name.clone()) {
-                    late.push(asks(E, &part.name));
+                cluster.warming = true;
+                cluster.resource = Some(Arc::clone(resource));
+                if warms_on_endpoints(resource)
+                    && self.subscribed_endpoints.insert(resource.name.clone())
+                {
+                    follow_ups.push(subscribe_request(E, &resource.name));
                 }
             }
             E => {
-                if let Some(one) = self.clusters.get_mut(&part.name) {
-                    self.endpoints.insert(part.name.clone(), Arc::clone(part));
-                    if one
-                        .part
+                if let Some(cluster) = self.clusters.get_mut(&resource.name) {
+                    self.endpoints
+                        .insert(resource.name.clone(), Arc::clone(resource));
+                    if cluster
+                        .resource
                         .as_ref()
-                        .is_some_and(|part| warm_with_endpoints(part))
+                        .is_some_and(|resource| warms_on_endpoints(resource))
                     {
-                        (one.active, one.warming) = (true, false);
+                        (cluster.active, cluster.warming) = (true, false);
                     }
                 }
             }
             L => {
-                let before = self.listeners.insert(part.name.clone(), Arc::clone(part));
-                for route in &part.routes {
-                    self.ask_for_route(route, late);
+                let before = self
+                    .listeners
+                    .insert(resource.name.clone(), Arc::clone(resource));
+                for route in &resource.routes {
+                    self.subscribe_route(route, follow_ups);
                 }
-                for name in &part.extensions {
-                    if self.asked_extensions.insert(name.to_string()) {
-                        late.push(asks(X, name));
+                for name in &resource.extensions {
+                    if self.subscribed_extensions.insert(name.to_string()) {
+                        follow_ups.push(subscribe_request(X, name));
                     }
                 }
-                if part.scoped && !self.asked_scopes {
-                    self.asked_scopes = true;
-                    // Later ones wait for what it has asked for already.
-                    if !std::mem::replace(&mut self.knows_scopes, true) {
-                        late.push(SessionRequest::new(H));
+                if resource.scoped && !self.uses_scopes {
+                    self.uses_scopes = true;
+                    // Later listeners reuse the existing subscription.
+                    if !std::mem::replace(&mut self.subscribed_to_scopes, true) {
+                        follow_ups.push(SessionRequest::new(H));
                     }
                 }
-                self.let_go(before.as_ref(), late);
+                self.unsubscribe_extensions(before.as_ref(), follow_ups);
             }
-            H if !self.asked_scopes => {}
+            H if !self.uses_scopes => {}
             H => {
-                self.scopes.insert(part.name.clone(), Arc::clone(part));
-                for route in &part.routes {
-                    self.ask_for_route(route, late);
+                self.scopes
+                    .insert(resource.name.clone(), Arc::clone(resource));
+                for route in &resource.routes {
+                    self.subscribe_route(route, follow_ups);
                 }
             }
             X => {
-                if self.asked_extensions.contains(&part.name) {
-                    self.check_warm(part)?;
-                    self.extensions.insert(part.name.clone(), Arc::clone(part));
+                if self.subscribed_extensions.contains(&resource.name) {
+                    self.check_warm(resource)?;
+                    self.extensions
+                        .insert(resource.name.clone(), Arc::clone(resource));
                 }
             }
             R => {
-                if !self.asked_routes.contains(&part.name) {
+                if !self.subscribed_routes.contains(&resource.name) {
                     return Ok(());
                 }
-                self.check_warm(part)?;
-                self.routes.insert(part.name.clone(), Arc::clone(part));
+                self.check_warm(resource)?;
+                self.routes
+                    .insert(resource.name.clone(), Arc::clone(resource));
             }
             S | T => {}
         }
         Ok(())
     }
 
-    fn ask_for_route(&mut self, name: &str, late: &mut Vec<SessionRequest>) {
-        if self.asked_routes.insert(name.to_owned()) {
-            late.push(asks(R, name));
+    fn subscribe_route(&mut self, name: &str, follow_ups: &mut Vec<SessionRequest>) {
+        if self.subscribed_routes.insert(name.to_owned()) {
+            follow_ups.push(subscribe_request(R, name));
         }
     }
 
-    fn check_warm(&self, part: &XdsResource) -> Result<(), TestCaseError> {
-        for name in &part.clusters {
-            let one = self.clusters.get(name.as_ref());
-            let excused = self.excused.contains(name.as_ref());
+    fn check_warm(&self, resource: &XdsResource) -> Result<(), TestCaseError> {
+        for name in &resource.clusters {
+            let cluster = self.clusters.get(name.as_ref());
+            let exempt = self.exempt.contains(name.as_ref());
             prop_assert!(
-                excused || one.is_some_and(|one| one.active),
+                exempt || cluster.is_some_and(|cluster| cluster.active),
                 "{} uses {name}, which is not warm",
-                part.name
+                resource.name
             );
         }
         Ok(())
     }
 
-    /// Lets go of what only this listener asked for.
-    fn let_go(&mut self, listener: Option<&Arc<XdsResource>>, late: &mut Vec<SessionRequest>) {
-        for name in listener.iter().flat_map(|gone| &gone.extensions) {
+    /// Unsubscribes from the extension configs that only this listener used.
+    fn unsubscribe_extensions(
+        &mut self,
+        listener: Option<&Arc<XdsResource>>,
+        follow_ups: &mut Vec<SessionRequest>,
+    ) {
+        for name in listener.iter().flat_map(|removed| &removed.extensions) {
             let mut others = self.listeners.values();
             if !others.any(|other| other.extensions.contains(name)) {
                 self.extensions.remove(name.as_ref());
-                self.asked_extensions.remove(name.as_ref());
-                late.push(drops(X, name));
+                self.subscribed_extensions.remove(name.as_ref());
+                follow_ups.push(unsubscribe_request(X, name));
             }
         }
     }
 
-    fn let_go_of_route(&mut self, name: &str, late: &mut Vec<SessionRequest>) {
+    fn unsubscribe_route(&mut self, name: &str, follow_ups: &mut Vec<SessionRequest>) {
         self.routes.remove(name);
-        self.asked_routes.remove(name);
-        late.push(drops(R, name));
+        self.subscribed_routes.remove(name);
+        follow_ups.push(unsubscribe_request(R, name));
     }
 
     fn remove(
         &mut self,
-        of: TypeUrl,
+        type_url: TypeUrl,
         name: &str,
-        late: &mut Vec<SessionRequest>,
+        follow_ups: &mut Vec<SessionRequest>,
     ) -> Result<(), TestCaseError> {
-        match of {
+        match type_url {
             C => {
                 let mut users = self.routes.values().chain(self.extensions.values());
                 let used = users.any(|user| user.clusters.iter().any(|used| used.as_ref() == name));
-                prop_assert!(!used, "cluster {name} goes while something uses it");
+                prop_assert!(!used, "cluster {name} was removed while in use");
                 self.clusters.remove(name);
                 self.endpoints.remove(name);
-                if self.asked_endpoints.remove(name) {
-                    late.push(drops(E, name));
+                if self.subscribed_endpoints.remove(name) {
+                    follow_ups.push(unsubscribe_request(E, name));
                 }
             }
             L => {
-                let gone = self.listeners.remove(name);
-                self.let_go(gone.as_ref(), late);
-                for route in gone.iter().flat_map(|gone| &gone.routes) {
-                    self.let_go_of_route(route, late);
+                let removed = self.listeners.remove(name);
+                self.unsubscribe_extensions(removed.as_ref(), follow_ups);
+                for route in removed.iter().flat_map(|removed| &removed.routes) {
+                    self.unsubscribe_route(route, follow_ups);
                 }
-                if gone.is_some_and(|gone| gone.scoped) {
-                    self.asked_scopes = false;
+                if removed.is_some_and(|removed| removed.scoped) {
+                    self.uses_scopes = false;
                     for scope in std::mem::take(&mut self.scopes).into_values() {
                         for route in &scope.routes {
-                            self.let_go_of_route(route, late);
+                            self.unsubscribe_route(route, follow_ups);
                         }
                     }
                 }
             }
             H => {
-                let gone = self.scopes.remove(name);
-                for route in gone.iter().flat_map(|gone| &gone.routes) {
-                    self.let_go_of_route(route, late);
+                let removed = self.scopes.remove(name);
+                for route in removed.iter().flat_map(|removed| &removed.routes) {
+                    self.unsubscribe_route(route, follow_ups);
                 }
             }
             X => {
                 self.extensions.remove(name);
             }
-            // "There are none": the cluster is warm without endpoints.
+            // A removal means that there are no endpoints, so the cluster is warm without them.
             E => {
-                if let Some(one) = self.clusters.get_mut(name)
-                    && one
-                        .part
+                if let Some(cluster) = self.clusters.get_mut(name)
+                    && cluster
+                        .resource
                         .as_ref()
-                        .is_some_and(|part| warm_with_endpoints(part))
+                        .is_some_and(|resource| warms_on_endpoints(resource))
                 {
-                    (one.active, one.warming) = (true, false);
+                    (cluster.active, cluster.warming) = (true, false);
                 }
             }
             // Envoy ignores these.
@@ -270,63 +288,63 @@ impl Envoy {
         Ok(())
     }
 
-    /// A new stream: what was under way is lost, what was accepted is stated.
+    /// Starts a new stream: drops in-flight messages and reports the accepted versions.
     pub(super) fn reconnect(&mut self) {
         self.inbox.clear();
         self.outbox.clear();
-        self.held_back.clear();
+        self.delayed_acks.clear();
         // The new session cannot know that they are still warming.
-        self.excused.extend(
+        self.exempt.extend(
             self.clusters
                 .iter()
-                .filter(|(_, one)| one.warming)
+                .filter(|(_, cluster)| cluster.warming)
                 .map(|(name, _)| name.clone()),
         );
-        let stated = |parts: Vec<&Arc<XdsResource>>| {
-            parts
+        let versions = |resources: Vec<&Arc<XdsResource>>| {
+            resources
                 .iter()
-                .map(|part| (part.name.clone(), part.version.to_string()))
+                .map(|resource| (resource.name.clone(), resource.version.to_string()))
                 .collect()
         };
         let mut clusters = SessionRequest::new(C);
-        clusters.initial = stated(
+        clusters.initial_versions = versions(
             self.clusters
                 .values()
-                .filter_map(|one| one.part.as_ref())
+                .filter_map(|cluster| cluster.resource.as_ref())
                 .collect(),
         );
         let mut endpoints = SessionRequest::new(E);
-        endpoints.initial = stated(self.endpoints.values().collect());
-        endpoints.subscribe = self.asked_endpoints.iter().cloned().collect();
+        endpoints.initial_versions = versions(self.endpoints.values().collect());
+        endpoints.subscribe = self.subscribed_endpoints.iter().cloned().collect();
         let mut listeners = SessionRequest::new(L);
-        listeners.initial = stated(self.listeners.values().collect());
+        listeners.initial_versions = versions(self.listeners.values().collect());
         let mut routes = SessionRequest::new(R);
-        routes.initial = stated(self.routes.values().collect());
-        routes.subscribe = self.asked_routes.iter().cloned().collect();
+        routes.initial_versions = versions(self.routes.values().collect());
+        routes.subscribe = self.subscribed_routes.iter().cloned().collect();
         self.outbox.extend([clusters, endpoints, listeners, routes]);
-        self.knows_scopes = self.asked_scopes;
-        if self.asked_scopes {
+        self.subscribed_to_scopes = self.uses_scopes;
+        if self.uses_scopes {
             let mut scopes = SessionRequest::new(H);
-            scopes.initial = stated(self.scopes.values().collect());
+            scopes.initial_versions = versions(self.scopes.values().collect());
             self.outbox.push_back(scopes);
         }
-        if !self.asked_extensions.is_empty() {
+        if !self.subscribed_extensions.is_empty() {
             let mut extensions = SessionRequest::new(X);
-            extensions.initial = stated(self.extensions.values().collect());
-            extensions.subscribe = self.asked_extensions.iter().cloned().collect();
+            extensions.initial_versions = versions(self.extensions.values().collect());
+            extensions.subscribe = self.subscribed_extensions.iter().cloned().collect();
             self.outbox.push_back(extensions);
         }
     }
 }
 
-pub(super) fn asks(of: TypeUrl, name: &str) -> SessionRequest {
-    let mut request = SessionRequest::new(of);
+pub(super) fn subscribe_request(type_url: TypeUrl, name: &str) -> SessionRequest {
+    let mut request = SessionRequest::new(type_url);
     request.subscribe.push(name.to_owned());
     request
 }
 
-fn drops(of: TypeUrl, name: &str) -> SessionRequest {
-    let mut request = SessionRequest::new(of);
+fn unsubscribe_request(type_url: TypeUrl, name: &str) -> SessionRequest {
+    let mut request = SessionRequest::new(type_url);
     request.unsubscribe.push(name.to_owned());
     request
 }

@@ -1,4 +1,5 @@
-// CoreDNS with the plugins that the suite's pod names, and no others: those would bring the libraries of three clouds to compile.
+// CoreDNS with only the plugins that the conformance suite's pod uses. The full plugin set would also compile the SDKs
+// of three cloud providers.
 package main
 
 import (

@@ -1,4 +1,5 @@
-//! Every value can be given, every list ordered, and what has no effect says so.
+//! Tests that patches can set any value and reorder any list, and that ineffective modifications
+//! are reported.
 
 use super::*;
 
@@ -12,14 +13,14 @@ fn manager(change: &str) -> String {
     )
 }
 
-/// Protobuf cannot tell them from nothing.
+/// Protobuf does not distinguish default values from unset fields.
 #[test]
-fn values_that_are_the_default_of_their_type_are_given_too() {
-    let given = manager(
+fn patch_can_set_default_values() {
+    let set = manager(
         "mergeSlashes: true, http2ProtocolOptions: {allowConnect: true}, commonHttpProtocolOptions: \
          {headersWithUnderscoresAction: REJECT_REQUEST, idleTimeout: 5s}",
     );
-    let taken = manager(
+    let reset = manager(
         "mergeSlashes: false, http2ProtocolOptions: {allowConnect: false}, commonHttpProtocolOptions: \
          {headersWithUnderscoresAction: ALLOW}",
     );
@@ -27,9 +28,9 @@ fn values_that_are_the_default_of_their_type_are_given_too() {
         let listener = json_of(&modified(list), TypeUrl::Listener, EDGE);
         listener["filterChains"][0]["filters"][0]["typedConfig"].clone()
     };
-    let before = listener(&given);
+    let before = listener(&set);
     assert_eq!(before["mergeSlashes"], true);
-    let after = listener(&(given + &taken));
+    let after = listener(&(set + &reset));
     let mut expected = before;
     expected["http2ProtocolOptions"] = json!({});
     expected["commonHttpProtocolOptions"] = json!({ "idleTimeout": "5s" });
@@ -38,21 +39,21 @@ fn values_that_are_the_default_of_their_type_are_given_too() {
 }
 
 #[test]
-fn defaults_are_given_to_clusters_and_virtual_hosts_too() {
-    let parts = modified(
+fn patch_can_set_default_values_on_clusters_and_virtual_hosts() {
+    let snapshot = modified(
         "  - cluster: {match: {name: blue}, operation: patch, value: '{respectDnsTtl: true, dnsLookupFamily: V4_ONLY}'}
   - cluster: {match: {name: blue}, operation: patch, value: '{respectDnsTtl: false, dnsLookupFamily: AUTO}'}
   - virtualHost: {operation: patch, value: '{requireTls: ALL}'}
   - virtualHost: {operation: patch, value: '{requireTls: NONE}'}",
     );
-    let blue = json_of(&parts, TypeUrl::Cluster, "blue");
+    let blue = json_of(&snapshot, TypeUrl::Cluster, "blue");
     assert_eq!(blue, json_of(&gateway(), TypeUrl::Cluster, "blue"));
-    let routes = json_of(&parts, TypeUrl::Route, ROUTES);
+    let routes = json_of(&snapshot, TypeUrl::Route, ROUTES);
     assert_eq!(routes, json_of(&gateway(), TypeUrl::Route, ROUTES));
 }
 
 #[test]
-fn a_list_is_emptied_by_null_and_written_anew_in_any_order() {
+fn null_clears_list_so_it_can_be_reordered() {
     let filters = |list: &str| {
         let routes = json_of(&modified(list), TypeUrl::Route, ROUTES);
         let routes = routes["virtualHosts"][0]["routes"]
@@ -69,13 +70,13 @@ fn a_list_is_emptied_by_null_and_written_anew_in_any_order() {
     };
     let appended = host(&format!("{{routes: [{}]}}", route("/new")));
     assert_eq!(filters(&appended), ["/", "/new"]);
-    let anew = host("{routes: null}") + &host(&format!("{{routes: [{all}]}}"));
-    assert_eq!(filters(&anew), ["/new", "/"]);
+    let replaced = host("{routes: null}") + &host(&format!("{{routes: [{all}]}}"));
+    assert_eq!(filters(&replaced), ["/new", "/"]);
 }
 
-/// A balancer sends its header before the client's first bytes.
+/// A load balancer sends the PROXY header before the client's first bytes.
 #[test]
-fn the_proxy_protocol_is_read_before_anything_inspects() {
+fn proxy_protocol_filter_precedes_inspectors() {
     let filter = |name: &str, message: &str| {
         let url = format!("type.googleapis.com/envoy.extensions.filters.listener.{message}");
         format!("{{name: {name}, typedConfig: {{\"@type\": {url}}}}}")
@@ -88,33 +89,30 @@ fn the_proxy_protocol_is_read_before_anything_inspects() {
     let address = patch(&filter("address", "original_dst.v3.OriginalDst"));
     let tls = patch(&filter("tls", "tls_inspector.v3.TlsInspector"));
     let proxy = patch(&filter("proxy", "proxy_protocol.v3.ProxyProtocol"));
-    for (list, wanted) in [
+    for (list, expected) in [
         (address.clone() + &tls + &proxy, ["address", "proxy", "tls"]),
         (address + &proxy + &tls, ["address", "proxy", "tls"]),
     ] {
         let listener = json_of(&modified(&list), TypeUrl::Listener, EDGE);
         let filters = listener["listenerFilters"].as_array().unwrap();
         let names: Vec<_> = filters.iter().map(|filter| &filter["name"]).collect();
-        assert_eq!(names, wanted);
+        assert_eq!(names, expected);
     }
 }
 
 #[test]
-fn what_changes_nothing_says_why() {
-    let nothing_there = "this gateway has nothing";
-    let as_it_is = "as it says already";
+fn ineffective_modification_reports_reason() {
+    let no_match = "'match' selects no resource";
+    let unchanged = "already have these values";
     for (modification, reason) in [
-        (
-            "cluster: {match: {name: blu}, operation: remove}",
-            nothing_there,
-        ),
+        ("cluster: {match: {name: blu}, operation: remove}", no_match),
         (
             "cluster: {match: {name: blue}, operation: patch, value: 'type: STATIC'}",
-            as_it_is,
+            unchanged,
         ),
         (
             "cluster: {match: {name: blue}, operation: patch, value: 'respectDnsTtl: false'}",
-            as_it_is,
+            unchanged,
         ),
         (
             "cluster: {match: {name: blue}, operation: patch, value: 'type: EDS'}",
@@ -122,15 +120,15 @@ fn what_changes_nothing_says_why() {
         ),
         (
             "listener: {match: {name: 'edge:HTTP:80'}, operation: patch, value: 'statPrefix: a'}",
-            nothing_there,
+            no_match,
         ),
         (
             "listener: {match: {tags: {a: b}}, operation: patch, value: 'statPrefix: a'}",
-            nothing_there,
+            no_match,
         ),
         (
             "httpFilter: {match: {name: gzip}, operation: addAfter, value: 'name: a'}",
-            nothing_there,
+            no_match,
         ),
         (
             "httpFilter: {match: {name: gzip-compress}, operation: addAfter, value: 'name: a'}",
@@ -138,29 +136,33 @@ fn what_changes_nothing_says_why() {
         ),
         (
             "networkFilter: {match: {name: tcp}, operation: remove}",
-            nothing_there,
+            no_match,
         ),
         (
             "virtualHost: {match: {name: other}, operation: remove}",
-            nothing_there,
+            no_match,
         ),
         (
             "virtualHost: {operation: patch, value: 'requireTls: NONE'}",
-            as_it_is,
+            unchanged,
         ),
         (
             "virtualHost: {operation: patch, value: 'requireTls: ALL'}",
             "",
         ),
-        // For the proxies beside applications that the template selects too.
+        // Targets the sidecars that the template also selects.
         ("cluster: {match: {origin: inbound}, operation: remove}", ""),
         (
             "cluster: {match: {origin: gatway}, operation: remove}",
-            nothing_there,
+            no_match,
         ),
     ] {
-        let told = idle(&format!("  - {modification}"));
-        assert!(told.contains(reason), "{modification}: {told}");
-        assert_eq!(told.is_empty(), reason.is_empty(), "{modification}: {told}");
+        let message = no_effect_reason(&format!("  - {modification}"));
+        assert!(message.contains(reason), "{modification}: {message}");
+        assert_eq!(
+            message.is_empty(),
+            reason.is_empty(),
+            "{modification}: {message}"
+        );
     }
 }

@@ -1,11 +1,11 @@
-//! Network filters and HTTP filters.
+//! Tests for network filter and HTTP filter modifications.
 
 use super::*;
 use crate::policy::envoy_validate;
 
-/// Names of the network filters of each chain.
-fn network(parts: &XdsSnapshot, listener: &str) -> Vec<Vec<String>> {
-    let json = json_of(parts, TypeUrl::Listener, listener);
+/// Returns the network filter names of each chain.
+fn network(snapshot: &XdsSnapshot, listener: &str) -> Vec<Vec<String>> {
+    let json = json_of(snapshot, TypeUrl::Listener, listener);
     let chains = json["filterChains"].as_array().unwrap();
     chains
         .iter()
@@ -13,9 +13,9 @@ fn network(parts: &XdsSnapshot, listener: &str) -> Vec<Vec<String>> {
         .collect()
 }
 
-/// Names of the HTTP filters of each chain.
-fn http(parts: &XdsSnapshot, listener: &str) -> Vec<Vec<String>> {
-    let json = json_of(parts, TypeUrl::Listener, listener);
+/// Returns the HTTP filter names of each chain.
+fn http(snapshot: &XdsSnapshot, listener: &str) -> Vec<Vec<String>> {
+    let json = json_of(snapshot, TypeUrl::Listener, listener);
     let chains = json["filterChains"].as_array().unwrap();
     let filters = chains
         .iter()
@@ -40,9 +40,9 @@ fn network_filters_are_added_and_removed_in_every_chain() {
         )
     };
     let manager = "envoy.filters.network.http_connection_manager";
-    for (operation, name, wanted) in [
+    for (operation, name, expected) in [
         ("addFirst", "", &["new", "http_connection_manager"][..]),
-        // Envoy wants the manager last.
+        // Envoy requires the connection manager to be last.
         ("addLast", "", &["new", "http_connection_manager"]),
         ("addBefore", manager, &["new", "http_connection_manager"]),
         ("addAfter", manager, &["http_connection_manager", "new"]),
@@ -51,19 +51,19 @@ fn network_filters_are_added_and_removed_in_every_chain() {
         ("remove", "", &[]),
         ("remove", "nothing", &["http_connection_manager"]),
     ] {
-        let parts = modified(&filter(operation, name));
+        let snapshot = modified(&filter(operation, name));
         assert_eq!(
-            network(&parts, EDGE),
-            [wanted, wanted],
+            network(&snapshot, EDGE),
+            [expected, expected],
             "{operation} {name}"
         );
-        assert_eq!(network(&parts, "inbound"), [["http_connection_manager"]]);
+        assert_eq!(network(&snapshot, "inbound"), [["http_connection_manager"]]);
     }
 }
 
 #[test]
 fn http_filters_are_added_and_removed_in_every_manager() {
-    for (operation, name, wanted) in [
+    for (operation, name, expected) in [
         ("addFirst", "", &["new", "gzip-compress", "router"][..]),
         ("addLast", "", &["gzip-compress", "new", "router"]),
         (
@@ -80,31 +80,35 @@ fn http_filters_are_added_and_removed_in_every_manager() {
         ("remove", "gzip-compress", &["router"]),
         ("remove", "", &[]),
     ] {
-        let parts = modified(&format!(
+        let snapshot = modified(&format!(
             "  - httpFilter: {{match: {{name: '{name}'}}, operation: {operation}, value: 'name: new'}}"
         ));
-        assert_eq!(http(&parts, EDGE), [wanted, wanted], "{operation} {name}");
-        assert_eq!(http(&parts, "inbound"), [wanted], "{operation} {name}");
+        assert_eq!(
+            http(&snapshot, EDGE),
+            [expected, expected],
+            "{operation} {name}"
+        );
+        assert_eq!(http(&snapshot, "inbound"), [expected], "{operation} {name}");
     }
 }
 
 #[test]
-fn filters_are_matched_by_origin_and_tags_of_their_listener() {
-    let with = |wanted: &str| {
+fn filters_are_matched_by_listener_origin_and_tags() {
+    let with = |matcher: &str| {
         modified(&format!(
-            "  - httpFilter: {{match: {{{wanted}}}, operation: addFirst, value: 'name: new'}}"
+            "  - httpFilter: {{match: {{{matcher}}}, operation: addFirst, value: 'name: new'}}"
         ))
     };
-    let parts = with("listenerTags: {kuma.io/service: web}");
-    assert_eq!(http(&parts, EDGE), http(&gateway(), EDGE));
-    assert_eq!(http(&parts, "inbound")[0][0], "new");
+    let snapshot = with("listenerTags: {kuma.io/service: web}");
+    assert_eq!(http(&snapshot, EDGE), http(&gateway(), EDGE));
+    assert_eq!(http(&snapshot, "inbound")[0][0], "new");
     assert_eq!(with("origin: inbound"), gateway());
     assert_ne!(with("origin: gateway"), gateway());
 }
 
 #[test]
-fn a_patch_merges_the_configuration_of_a_filter() {
-    let parts = modified(
+fn patch_merges_filter_config() {
+    let snapshot = modified(
         "  - networkFilter:
       match: {name: envoy.filters.network.http_connection_manager, listenerName: 'edge:HTTP:8080'}
       operation: patch
@@ -125,26 +129,29 @@ fn a_patch_merges_the_configuration_of_a_filter() {
           dynamicStats: false
           suppressEnvoyHeaders: true",
     );
-    let json = json_of(&parts, TypeUrl::Listener, EDGE);
+    let json = json_of(&snapshot, TypeUrl::Listener, EDGE);
     let manager = &json["filterChains"][1]["filters"][0]["typedConfig"];
     assert_eq!(manager["streamIdleTimeout"], "3600s");
     assert_eq!(manager["statPrefix"], "other");
     assert_eq!(manager["rds"]["routeConfigName"], ROUTES);
-    assert_eq!(http(&parts, EDGE)[1], ["gzip-compress", "router", "more"]);
+    assert_eq!(
+        http(&snapshot, EDGE)[1],
+        ["gzip-compress", "router", "more"]
+    );
     assert_eq!(
         manager["httpFilters"][1]["typedConfig"],
         json!({ "@type": ROUTER, "dynamicStats": false, "suppressEnvoyHeaders": true })
     );
     assert_eq!(
-        parts.get(TypeUrl::Listener, EDGE).unwrap().routes,
+        snapshot.get(TypeUrl::Listener, EDGE).unwrap().routes,
         [ROUTES.into()]
     );
 }
 
 #[test]
-fn a_patch_of_another_type_or_of_nothing_is_a_fault() {
+fn patch_fails_when_config_type_differs_or_is_missing() {
     let patch = |member: &str, name: &str, value: &str| {
-        fault(&format!(
+        single_error(&format!(
             "  - {member}: {{match: {{name: {name}}}, operation: patch, value: '{value}'}}"
         ))
     };
@@ -165,8 +172,8 @@ fn a_patch_of_another_type_or_of_nothing_is_a_fault() {
 }
 
 #[test]
-fn a_filter_that_calls_a_cluster_makes_its_listener_depend_on_it() {
-    let parts = modified(
+fn filter_cluster_becomes_listener_dependency() {
+    let snapshot = modified(
         "  - httpFilter:
       operation: addFirst
       value: |
@@ -176,16 +183,16 @@ fn a_filter_that_calls_a_cluster_makes_its_listener_depend_on_it() {
           grpcService: {envoyGrpc: {clusterName: blue}}",
     );
     assert_eq!(
-        parts.get(TypeUrl::Listener, EDGE).unwrap().clusters,
+        snapshot.get(TypeUrl::Listener, EDGE).unwrap().clusters,
         ["blue".into()]
     );
-    let inbound = parts.get(TypeUrl::Listener, "inbound").unwrap();
+    let inbound = snapshot.get(TypeUrl::Listener, "inbound").unwrap();
     assert_eq!(inbound.clusters, ["blue".into(), "local".into()]);
 }
 
 #[test]
-fn envoy_takes_a_patched_listener() {
-    let parts = modified(
+fn envoy_accepts_patched_listener() {
+    let snapshot = modified(
         "  - httpFilter: {match: {name: gzip-compress}, operation: remove}
   - httpFilter:
       match: {name: envoy.filters.http.router}
@@ -207,6 +214,9 @@ fn envoy_takes_a_patched_listener() {
   - virtualHost: {operation: add, value: '{name: added, domains: [added.example.com]}'}
   - cluster: {match: {origin: gateway}, operation: patch, value: '{circuitBreakers: {thresholds: [{maxRetries: 7}]}}'}",
     );
-    let clusters = ["blue", "local"].map(|name| json_of(&parts, TypeUrl::Cluster, name));
-    envoy_validate::assert_accepted(&[json_of(&parts, TypeUrl::Listener, "inbound")], &clusters);
+    let clusters = ["blue", "local"].map(|name| json_of(&snapshot, TypeUrl::Cluster, name));
+    envoy_validate::assert_accepted(
+        &[json_of(&snapshot, TypeUrl::Listener, "inbound")],
+        &clusters,
+    );
 }

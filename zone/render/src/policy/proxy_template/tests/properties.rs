@@ -1,4 +1,5 @@
-//! Whatever a template does: the same bytes each time, and dependencies that are those of the bytes.
+//! Property tests: every template produces deterministic bytes, and dependencies that match those
+//! bytes.
 
 use std::sync::Arc;
 
@@ -26,32 +27,32 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn any_sequence_of_changes_is_deterministic_and_keeps_dependencies_right(
+    fn modifications_are_deterministic_and_keep_dependencies_correct(
         picks in prop::collection::vec(0..CHANGES.len(), 1..8),
     ) {
         let list: String = picks.iter().map(|pick| format!("  - {}\n", CHANGES[*pick])).collect();
         let template = modifications(&list);
-        let mut one = gateway();
-        let faults = apply(&mut one, &template);
-        let mut other = gateway();
-        prop_assert_eq!(&faults, &apply(&mut other, &template));
-        for ((of, part), (_, again)) in one.iter().zip(other.iter()) {
-            prop_assert_eq!(&part.body, &again.body);
-            let uses = references::of(of, &part.body).unwrap();
-            let known = uses.of_part(XdsResource::from_body(&part.name, part.body.clone()));
-            prop_assert_eq!(&**part, &known);
+        let mut first = gateway();
+        let outcome = apply(&mut first, &template);
+        let mut second = gateway();
+        prop_assert_eq!(&outcome, &apply(&mut second, &template));
+        for ((type_url, resource), (_, repeated)) in first.iter().zip(second.iter()) {
+            prop_assert_eq!(&resource.body, &repeated.body);
+            let dependencies = references::find(type_url, &resource.body).unwrap();
+            let rebuilt = dependencies.attach_to(XdsResource::from_body(&resource.name, resource.body.clone()));
+            prop_assert_eq!(&**resource, &rebuilt);
         }
-        prop_assert_eq!(one.len(), other.len());
+        prop_assert_eq!(first.len(), second.len());
     }
 
     #[test]
-    fn parts_that_a_template_does_not_mean_stay_the_same(pick in 0..CHANGES.len()) {
-        let given = gateway();
-        let mut parts = given.clone();
-        apply(&mut parts, &modifications(&format!("  - {}\n", CHANGES[pick])));
-        for (of, part) in parts.iter() {
-            if let Some(before) = given.get(of, &part.name) {
-                prop_assert!(Arc::ptr_eq(before, part) || before.version != part.version);
+    fn unchanged_resources_stay_shared(pick in 0..CHANGES.len()) {
+        let original = gateway();
+        let mut snapshot = original.clone();
+        apply(&mut snapshot, &modifications(&format!("  - {}\n", CHANGES[pick])));
+        for (type_url, resource) in snapshot.iter() {
+            if let Some(before) = original.get(type_url, &resource.name) {
+                prop_assert!(Arc::ptr_eq(before, resource) || before.version != resource.version);
             }
         }
     }

@@ -1,10 +1,10 @@
-//! Raw resources, clusters and listeners.
+//! Tests for raw resources and for cluster and listener modifications.
 
 use super::*;
 
 #[test]
-fn raw_resources_of_every_type_are_added_under_their_own_name_or_replace() {
-    let mut parts = gateway();
+fn raw_resources_are_added_or_replaced_by_their_own_name() {
+    let mut snapshot = gateway();
     let mut conf = "  resources:\n".to_owned();
     for (message, body) in [
         (
@@ -31,53 +31,57 @@ fn raw_resources_of_every_type_are_added_under_their_own_name_or_replace() {
         );
     }
     assert_eq!(
-        apply(&mut parts, &template(&conf)),
+        apply(&mut snapshot, &template(&conf)),
         TemplateOutcome::default()
     );
     assert_eq!(
-        json_of(&parts, TypeUrl::Cluster, "blue"),
+        json_of(&snapshot, TypeUrl::Cluster, "blue"),
         json!({ "name": "blue", "connectTimeout": "0.300s" })
     );
     assert_eq!(
-        names(&parts, TypeUrl::Endpoint),
+        names(&snapshot, TypeUrl::Endpoint),
         ["blue", "green", "local", "tracing:zipkin"]
     );
-    assert_eq!(names(&parts, TypeUrl::Listener), [EDGE, "extra", "inbound"]);
-    assert_eq!(names(&parts, TypeUrl::Route), [ROUTES, "extra"]);
-    assert_eq!(names(&parts, TypeUrl::Secret), ["key"]);
-    assert_eq!(names(&parts, TypeUrl::Runtime), ["gateway.listeners"]);
+    assert_eq!(
+        names(&snapshot, TypeUrl::Listener),
+        [EDGE, "extra", "inbound"]
+    );
+    assert_eq!(names(&snapshot, TypeUrl::Route), [ROUTES, "extra"]);
+    assert_eq!(names(&snapshot, TypeUrl::Secret), ["key"]);
+    assert_eq!(names(&snapshot, TypeUrl::Runtime), ["gateway.listeners"]);
 }
 
 #[test]
-fn an_added_cluster_replaces_one_of_the_same_name() {
-    let parts = modified("  - cluster: {operation: add, value: '{name: blue, type: STRICT_DNS}'}");
+fn added_cluster_replaces_cluster_with_same_name() {
+    let snapshot =
+        modified("  - cluster: {operation: add, value: '{name: blue, type: STRICT_DNS}'}");
     assert_eq!(
-        json_of(&parts, TypeUrl::Cluster, "blue"),
+        json_of(&snapshot, TypeUrl::Cluster, "blue"),
         json!({ "name": "blue", "type": "STRICT_DNS" })
     );
 }
 
 #[test]
-fn a_patch_of_clusters_merges_and_replaces_durations_as_a_whole() {
-    let parts = modified(
+fn cluster_patch_merges_fields_and_replaces_whole_durations() {
+    let snapshot = modified(
         "  - cluster: {match: {name: blue}, operation: patch, value: '{connectTimeout: 2s, altStatName: b}'}",
     );
     assert_eq!(
-        json_of(&parts, TypeUrl::Cluster, "blue"),
+        json_of(&snapshot, TypeUrl::Cluster, "blue"),
         json!({ "name": "blue", "type": "STATIC", "connectTimeout": "2s", "altStatName": "b" })
     );
-    let others = gateway();
+    let original = gateway();
     for name in ["local", "tracing:zipkin"] {
         assert_eq!(
-            parts.get(TypeUrl::Cluster, name),
-            others.get(TypeUrl::Cluster, name)
+            snapshot.get(TypeUrl::Cluster, name),
+            original.get(TypeUrl::Cluster, name)
         );
     }
 }
 
 #[test]
-fn origins_tell_apart_who_made_a_cluster() {
-    let given = "
+fn clusters_are_matched_by_origin() {
+    let conf = "
   resources:
   - {name: raw, version: v, resource: '{\"@type\": type.googleapis.com/envoy.config.cluster.v3.Cluster, name: raw}'}
   modifications:
@@ -90,21 +94,24 @@ fn origins_tell_apart_who_made_a_cluster() {
         ("proxy-template-modifications", &["added"]),
         ("inbound", &[]),
     ] {
-        let mut parts = gateway();
-        let outcome = apply(&mut parts, &template(&given.replace("ORIGIN", origin)));
+        let mut snapshot = gateway();
+        let outcome = apply(&mut snapshot, &template(&conf.replace("ORIGIN", origin)));
         assert_eq!(outcome, TemplateOutcome::default());
-        let mut found = names(&parts, TypeUrl::Cluster);
-        found.retain(|name| json_of(&parts, TypeUrl::Cluster, name)["altStatName"] == "hit");
+        let mut found = names(&snapshot, TypeUrl::Cluster);
+        found.retain(|name| json_of(&snapshot, TypeUrl::Cluster, name)["altStatName"] == "hit");
         assert_eq!(found, hit, "{origin}");
     }
 }
 
 #[test]
-fn a_removed_cluster_takes_its_endpoints_with_it() {
-    let parts = modified("  - cluster: {match: {name: blue}, operation: remove}");
-    assert_eq!(names(&parts, TypeUrl::Cluster), ["local", "tracing:zipkin"]);
+fn removing_cluster_removes_its_endpoints() {
+    let snapshot = modified("  - cluster: {match: {name: blue}, operation: remove}");
     assert_eq!(
-        names(&parts, TypeUrl::Endpoint),
+        names(&snapshot, TypeUrl::Cluster),
+        ["local", "tracing:zipkin"]
+    );
+    assert_eq!(
+        names(&snapshot, TypeUrl::Endpoint),
         ["local", "tracing:zipkin"]
     );
     let none = modified("  - cluster: {operation: remove}");
@@ -112,10 +119,10 @@ fn a_removed_cluster_takes_its_endpoints_with_it() {
 }
 
 #[test]
-fn a_removed_listener_takes_routes_with_it_that_no_other_asks_for() {
-    let parts = modified("  - listener: {match: {name: 'edge:HTTP:8080'}, operation: remove}");
-    assert_eq!(names(&parts, TypeUrl::Listener), ["inbound"]);
-    assert_eq!(names(&parts, TypeUrl::Route), [""; 0]);
+fn removing_listener_removes_unreferenced_routes() {
+    let snapshot = modified("  - listener: {match: {name: 'edge:HTTP:8080'}, operation: remove}");
+    assert_eq!(names(&snapshot, TypeUrl::Listener), ["inbound"]);
+    assert_eq!(names(&snapshot, TypeUrl::Route), [""; 0]);
     let shared = modified(
         "  - listener:
       operation: add
@@ -133,25 +140,25 @@ fn a_removed_listener_takes_routes_with_it_that_no_other_asks_for() {
 }
 
 #[test]
-fn tags_of_listeners_are_matched_against_their_metadata() {
+fn listener_tags_are_matched_against_metadata() {
     for (tags, hit) in [
         ("kuma.io/service: web", &["inbound"][..]),
         ("kuma.io/service: '*', version: '1'", &["inbound"]),
         ("kuma.io/service: web, version: '2'", &[]),
         ("zone: '*'", &[]),
     ] {
-        let parts = modified(&format!(
+        let snapshot = modified(&format!(
             "  - listener: {{match: {{tags: {{{tags}}}}}, operation: patch, value: 'statPrefix: hit'}}"
         ));
-        let mut found = names(&parts, TypeUrl::Listener);
-        found.retain(|name| json_of(&parts, TypeUrl::Listener, name)["statPrefix"] == "hit");
+        let mut found = names(&snapshot, TypeUrl::Listener);
+        found.retain(|name| json_of(&snapshot, TypeUrl::Listener, name)["statPrefix"] == "hit");
         assert_eq!(found, hit, "{tags}");
     }
 }
 
 #[test]
-fn a_listener_that_is_added_names_what_it_needs() {
-    let parts = modified(
+fn added_listener_records_its_dependencies() {
+    let snapshot = modified(
         "  - listener:
       operation: add
       value: |
@@ -170,29 +177,29 @@ fn a_listener_that_is_added_names_what_it_needs() {
               '@type': type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy
               weightedClusters: {clusters: [{name: local, weight: 1}, {name: blue, weight: 2}]}",
     );
-    let part = parts.get(TypeUrl::Listener, "tls").unwrap();
-    assert_eq!(part.clusters, ["blue".into(), "local".into()]);
-    assert_eq!(part.secrets, ["ca".into(), "cert".into()]);
-    assert!(part.routes.is_empty());
+    let listener = snapshot.get(TypeUrl::Listener, "tls").unwrap();
+    assert_eq!(listener.clusters, ["blue".into(), "local".into()]);
+    assert_eq!(listener.secrets, ["ca".into(), "cert".into()]);
+    assert!(listener.routes.is_empty());
 }
 
 #[test]
-fn a_patch_may_not_change_a_name() {
+fn patch_cannot_rename_resource() {
     let (field, reason) =
-        fault("  - cluster: {match: {name: blue}, operation: patch, value: 'name: red'}");
+        single_error("  - cluster: {match: {name: blue}, operation: patch, value: 'name: red'}");
     assert_eq!(field, "conf.modifications[0].cluster.value");
     assert!(reason.contains("'blue'"), "{reason}");
 }
 
 #[test]
-fn later_modifications_see_the_results_of_earlier_ones() {
-    let parts = modified(
+fn modifications_apply_in_order() {
+    let snapshot = modified(
         "  - cluster: {operation: add, value: 'name: red'}
   - cluster: {match: {name: red}, operation: patch, value: 'altStatName: one'}
   - cluster: {match: {name: red}, operation: patch, value: 'altStatName: two'}",
     );
     assert_eq!(
-        json_of(&parts, TypeUrl::Cluster, "red")["altStatName"],
+        json_of(&snapshot, TypeUrl::Cluster, "red")["altStatName"],
         "two"
     );
 }

@@ -1,13 +1,13 @@
-//! Virtual hosts, wherever their route configuration is.
+//! Tests for virtual host modifications, in both RDS and inline route configurations.
 
 use super::*;
 
-fn hosts(parts: &XdsSnapshot) -> Vec<String> {
-    names_of(&json_of(parts, TypeUrl::Route, ROUTES))
+fn hosts(snapshot: &XdsSnapshot) -> Vec<String> {
+    names_of(&json_of(snapshot, TypeUrl::Route, ROUTES))
 }
 
-fn inline_hosts(parts: &XdsSnapshot) -> Vec<String> {
-    let listener = json_of(parts, TypeUrl::Listener, "inbound");
+fn inline_hosts(snapshot: &XdsSnapshot) -> Vec<String> {
+    let listener = json_of(snapshot, TypeUrl::Listener, "inbound");
     names_of(&listener["filterChains"][0]["filters"][0]["typedConfig"]["routeConfig"])
 }
 
@@ -25,33 +25,39 @@ fn names_of(config: &Value) -> Vec<String> {
 const ADDED: &str = "'{name: added, domains: [a.example.com], routes: [{match: {prefix: /}, route: {cluster: local}}]}'";
 
 #[test]
-fn a_host_is_added_to_route_configurations_of_gateways_and_inside_of_listeners() {
-    let parts = modified(&format!(
+fn host_is_added_to_rds_and_inline_route_configurations() {
+    let snapshot = modified(&format!(
         "  - virtualHost: {{operation: add, value: {ADDED}}}"
     ));
-    assert_eq!(hosts(&parts), ["*", "added"]);
-    assert_eq!(inline_hosts(&parts), ["*", "added"]);
-    let part = parts.get(TypeUrl::Route, ROUTES).unwrap();
-    assert_eq!(part.clusters, ["blue".into(), "local".into()]);
+    assert_eq!(hosts(&snapshot), ["*", "added"]);
+    assert_eq!(inline_hosts(&snapshot), ["*", "added"]);
+    let routes = snapshot.get(TypeUrl::Route, ROUTES).unwrap();
+    assert_eq!(routes.clusters, ["blue".into(), "local".into()]);
 }
 
 #[test]
-fn a_route_configuration_is_chosen_by_name_or_origin() {
-    let only = |wanted: &str| {
+fn route_configuration_is_matched_by_name_or_origin() {
+    let only = |matcher: &str| {
         modified(&format!(
-            "  - virtualHost: {{match: {{{wanted}}}, operation: add, value: {ADDED}}}"
+            "  - virtualHost: {{match: {{{matcher}}}, operation: add, value: {ADDED}}}"
         ))
     };
-    let parts = only("routeConfigurationName: 'edge:HTTP:8080:*'");
-    assert_eq!((hosts(&parts).len(), inline_hosts(&parts).len()), (2, 1));
-    let parts = only("routeConfigurationName: 'inbound:web'");
-    assert_eq!((hosts(&parts).len(), inline_hosts(&parts).len()), (1, 2));
+    let snapshot = only("routeConfigurationName: 'edge:HTTP:8080:*'");
+    assert_eq!(
+        (hosts(&snapshot).len(), inline_hosts(&snapshot).len()),
+        (2, 1)
+    );
+    let snapshot = only("routeConfigurationName: 'inbound:web'");
+    assert_eq!(
+        (hosts(&snapshot).len(), inline_hosts(&snapshot).len()),
+        (1, 2)
+    );
     assert_eq!(only("origin: inbound"), gateway());
 }
 
 #[test]
-fn a_patch_of_hosts_merges_and_appends_routes() {
-    let parts = modified(
+fn host_patch_merges_fields_and_appends_routes() {
+    let snapshot = modified(
         "  - virtualHost:
       match: {name: '*', routeConfigurationName: 'edge:HTTP:8080:*'}
       operation: patch
@@ -62,21 +68,21 @@ fn a_patch_of_hosts_merges_and_appends_routes() {
           b: {'@type': type.googleapis.com/envoy.config.route.v3.FilterConfig, disabled: true}
           a: {'@type': type.googleapis.com/envoy.config.route.v3.FilterConfig, disabled: true}",
     );
-    let json = json_of(&parts, TypeUrl::Route, ROUTES);
+    let json = json_of(&snapshot, TypeUrl::Route, ROUTES);
     let host = &json["virtualHosts"][0];
     assert_eq!(host["retryPolicy"]["retryOn"], "5xx");
     assert_eq!(host["routes"].as_array().unwrap().len(), 2);
     assert_eq!(host["domains"], json!(["*"]));
-    let part = parts.get(TypeUrl::Route, ROUTES).unwrap();
+    let routes = snapshot.get(TypeUrl::Route, ROUTES).unwrap();
     assert_eq!(
-        part.clusters,
+        routes.clusters,
         ["blue".into()],
-        "the unresolved backend is no cluster"
+        "the unresolved backend must not be a dependency"
     );
 }
 
 #[test]
-fn hosts_are_removed_by_name_or_all() {
+fn remove_deletes_named_host_or_all_hosts() {
     let none: [String; 0] = [];
     assert_eq!(
         hosts(&modified(
@@ -90,9 +96,10 @@ fn hosts_are_removed_by_name_or_all() {
     );
     let other = modified("  - virtualHost: {match: {name: other}, operation: remove}");
     assert_eq!(other, gateway());
-    let part = modified("  - virtualHost: {operation: remove}");
+    let emptied = modified("  - virtualHost: {operation: remove}");
     assert!(
-        part.get(TypeUrl::Route, ROUTES)
+        emptied
+            .get(TypeUrl::Route, ROUTES)
             .unwrap()
             .clusters
             .is_empty()
@@ -100,13 +107,13 @@ fn hosts_are_removed_by_name_or_all() {
 }
 
 #[test]
-fn a_second_host_of_one_name_or_domain_is_a_fault_and_changes_nothing() {
+fn duplicate_host_name_or_domain_fails_without_changes() {
     for value in [
         "{name: \"*\", domains: [b.com]}",
         "{name: b, domains: [a.com, A.com]}",
         "{name: b, domains: [\"*\"]}",
     ] {
-        let (field, reason) = fault(&format!(
+        let (field, reason) = single_error(&format!(
             "  - virtualHost: {{operation: add, value: '{value}'}}"
         ));
         assert_eq!(field, "conf.modifications[0].virtualHost.value");

@@ -1,4 +1,4 @@
-//! Clusters with CircuitBreakers, HealthChecks and Timeouts.
+//! Builds clusters with CircuitBreaker, HealthCheck and Timeout policies.
 
 use std::path::Path;
 
@@ -14,13 +14,13 @@ use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_resource::kinds;
 
-use super::{FRACTIONS, TIMES, U32, timeouts};
+use super::{DURATIONS, FRACTIONS, U32_MAX, timeouts};
 use crate::policy::tests::spec;
 use crate::policy::timeout::Timeouts;
 use crate::policy::{circuit_breaker, health_check};
 use crate::wire;
 
-/// Clusters with a name of their own.
+/// Collects clusters and gives each a unique name.
 #[derive(Default)]
 struct Clusters(Vec<Cluster>);
 
@@ -36,20 +36,20 @@ impl Clusters {
     }
 }
 
-/// A cluster for each policy and border.
+/// Returns one cluster per policy and boundary value.
 pub(super) fn all(log: &Path) -> Vec<Cluster> {
     let mut clusters = Clusters::default();
-    breakers(&mut clusters);
-    checks(&mut clusters, log);
-    timed(&mut clusters);
+    add_circuit_breakers(&mut clusters);
+    add_health_checks(&mut clusters, log);
+    add_timeouts(&mut clusters);
     clusters.0
 }
 
-fn breakers(clusters: &mut Clusters) {
+fn add_circuit_breakers(clusters: &mut Clusters) {
     let mut add = |spec: &kuma::CircuitBreaker| {
         clusters.add(|cluster| circuit_breaker::apply(&[spec], cluster));
     };
-    for number in [0, 1, 100, 101, U32] {
+    for number in [0, 1, 100, 101, U32_MAX] {
         let errors = format!("{{consecutive: {number}}}");
         let hosts = format!("requestVolume: {number}, minimumHosts: {number}");
         let mut spec = spec::<kinds::CircuitBreaker>(&format!(
@@ -65,9 +65,9 @@ fn breakers(clusters: &mut Clusters) {
             add(&spec);
         }
     }
-    // The second one leaves the detection to the defaults.
+    // The second conf uses the default outlier detection.
     for conf in ["{detectors: {}}", "{thresholds: {maxRetries: 1}}"] {
-        for time in TIMES {
+        for time in DURATIONS {
             let mut spec = spec::<kinds::CircuitBreaker>(conf);
             let conf = spec.conf.as_mut().unwrap();
             conf.interval = Some(time);
@@ -78,15 +78,15 @@ fn breakers(clusters: &mut Clusters) {
     add(&kuma::CircuitBreaker::default());
 }
 
-fn checks(clusters: &mut Clusters, log: &Path) {
+fn add_health_checks(clusters: &mut Clusters, log: &Path) {
     let mut add = |spec: &kuma::HealthCheck, protocol| {
         clusters.add(|cluster| health_check::apply(spec, protocol, cluster));
     };
-    let needed = "interval: 1s, timeout: 1s";
+    let required = "interval: 1s, timeout: 1s";
     let headers = "{header: {key: host, value: a}}, {header: {key: ':path', value: a}}, {}, \
         {header: {key: 'a b', value: ''}}, {header: {key: a, value: '100% %REQ(x)% %NO%'}}, "
         .repeat(600);
-    for more in [
+    for extra in [
         String::new(),
         "tcp: {send: '', receive: ['', AA==]}".to_owned(),
         "tcp: {send: AA==}, http: {path: /}".to_owned(),
@@ -94,20 +94,22 @@ fn checks(clusters: &mut Clusters, log: &Path) {
         "http: {path: \"/\\u0001\"}".to_owned(),
         "http: {path: '/ä b%\t'}".to_owned(),
         format!("http: {{path: /, requestHeadersToAdd: [{headers}]}}"),
-        format!("http: {{path: /, expectedStatuses: [0, 99, 100, 200, 200, 599, 600, {U32}]}}"),
-        format!("unhealthyThreshold: {U32}, healthyThreshold: {U32}, intervalJitterPercent: {U32}"),
+        format!("http: {{path: /, expectedStatuses: [0, 99, 100, 200, 200, 599, 600, {U32_MAX}]}}"),
+        format!(
+            "unhealthyThreshold: {U32_MAX}, healthyThreshold: {U32_MAX}, intervalJitterPercent: {U32_MAX}"
+        ),
         format!(
             "eventLogPath: {}, alwaysLogHealthCheckFailures: true, reuseConnection: false",
             log.display()
         ),
     ] {
         for protocol in [Protocol::Http, Protocol::Grpc, Protocol::Tcp] {
-            let conf = format!("{{{needed}, {more}}}");
+            let conf = format!("{{{required}, {extra}}}");
             add(&spec::<kinds::HealthCheck>(&conf), protocol);
         }
     }
-    for time in TIMES {
-        let mut all = spec::<kinds::HealthCheck>(&format!("{{{needed}}}"));
+    for time in DURATIONS {
+        let mut all = spec::<kinds::HealthCheck>(&format!("{{{required}}}"));
         let conf = all.conf.as_mut().unwrap();
         conf.initial_jitter = Some(time);
         conf.interval_jitter = Some(time);
@@ -120,7 +122,7 @@ fn checks(clusters: &mut Clusters, log: &Path) {
     }
     for fraction in FRACTIONS {
         for fail in [false, true] {
-            let mut spec = spec::<kinds::HealthCheck>(&format!("{{{needed}}}"));
+            let mut spec = spec::<kinds::HealthCheck>(&format!("{{{required}}}"));
             let conf = spec.conf.as_mut().unwrap();
             conf.healthy_panic_threshold = Some(fraction as f32);
             conf.fail_traffic_on_panic = Some(fail);
@@ -130,10 +132,10 @@ fn checks(clusters: &mut Clusters, log: &Path) {
     add(&kuma::HealthCheck::default(), Protocol::Http);
 }
 
-fn timed(clusters: &mut Clusters) {
+fn add_timeouts(clusters: &mut Clusters) {
     for spec in timeouts() {
         clusters.add(|cluster| {
-            let times = Timeouts::at_gateway(&[&spec], Protocol::Grpc);
+            let times = Timeouts::for_gateway(&[&spec], Protocol::Grpc);
             cluster.connect_timeout = Some(times.connect);
             let options = HttpProtocolOptions {
                 common_http_protocol_options: Some(Common {

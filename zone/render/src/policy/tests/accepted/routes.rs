@@ -1,4 +1,4 @@
-//! Routes with Timeouts, Retries, RateLimits and FaultInjections.
+//! Builds routes with Timeout, Retry, RateLimit and FaultInjection policies.
 
 use torii_mesh::Protocol;
 use torii_proto::envoy::config::route::v3::route::Action;
@@ -13,23 +13,23 @@ use torii_proto::kuma::mesh::v1alpha1::fault_injection::Conf;
 use torii_proto::kuma::mesh::v1alpha1::fault_injection::conf::{Abort, Delay, ResponseBandwidth};
 use torii_resource::kinds;
 
-use super::{FRACTIONS, TIMES, U32, timeouts};
+use super::{DURATIONS, FRACTIONS, U32_MAX, timeouts};
 use crate::policy::tests::spec;
 use crate::policy::timeout::Timeouts;
 use crate::policy::{fault_injection, rate_limit, retry};
 
 fn retries() -> Vec<kuma::Retry> {
-    let all = format!("numRetries: {U32}, retryOn: [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 77, 0]");
+    let all = format!("numRetries: {U32_MAX}, retryOn: [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 77, 0]");
     let http = format!(
-        "{{http: {{{all}, retriableStatusCodes: [0, 200, {U32}], retriableMethods: [GET, NONE, 77]}}, grpc: {{{all}}}}}"
+        "{{http: {{{all}, retriableStatusCodes: [0, 200, {U32_MAX}], retriableMethods: [GET, NONE, 77]}}, grpc: {{{all}}}}}"
     );
     let mut specs = vec![
         spec::<kinds::Retry>(&http),
         spec::<kinds::Retry>("{http: {}, grpc: {}}"),
         spec::<kinds::Retry>("{http: {numRetries: 0}}"),
     ];
-    for base in TIMES {
-        for max in TIMES {
+    for base in DURATIONS {
+        for max in DURATIONS {
             let mut spec = spec::<kinds::Retry>("{http: {backOff: {}}}");
             let http = spec.conf.as_mut().unwrap().http.as_mut().unwrap();
             http.per_try_timeout = Some(max);
@@ -50,12 +50,12 @@ fn limits() -> Vec<Any> {
         .into_iter()
         .map(|status| {
             spec::<kinds::RateLimit>(&format!(
-                "{{http: {{requests: {U32}, interval: 1s, onRateLimit: {{status: {status}, headers: [{headers}]}}}}}}"
+                "{{http: {{requests: {U32_MAX}, interval: 1s, onRateLimit: {{status: {status}, headers: [{headers}]}}}}}}"
             ))
         })
         .collect();
-    for time in TIMES {
-        for requests in [0, 1, U32] {
+    for time in DURATIONS {
+        for requests in [0, 1, U32_MAX] {
             let mut spec = spec::<kinds::RateLimit>("{http: {}}");
             let http = spec.conf.as_mut().unwrap().http.as_mut().unwrap();
             http.requests = requests;
@@ -74,7 +74,7 @@ fn faults() -> Vec<Any> {
     let mut add = |spec: kuma::FaultInjection| specs.push(spec);
     for fraction in FRACTIONS {
         let percentage = Some(fraction);
-        for http_status in [0, 199, 200, 599, 600, U32] {
+        for http_status in [0, 199, 200, 599, 600, U32_MAX] {
             let abort = Abort {
                 percentage,
                 http_status: Some(http_status),
@@ -100,7 +100,7 @@ fn faults() -> Vec<Any> {
                 ..Conf::default()
             }));
         }
-        for time in TIMES {
+        for time in DURATIONS {
             let delay = Delay {
                 percentage,
                 value: Some(time),
@@ -124,7 +124,7 @@ fn injection(conf: Conf) -> kuma::FaultInjection {
     }
 }
 
-/// A route to some cluster.
+/// Builds a route to an arbitrary cluster.
 fn route(fill: impl FnOnce(&mut RouteAction)) -> Route {
     let mut action = RouteAction {
         cluster_specifier: Some(ClusterSpecifier::Cluster("cluster-0".to_owned())),
@@ -141,12 +141,12 @@ fn route(fill: impl FnOnce(&mut RouteAction)) -> Route {
     }
 }
 
-/// A table with a route for each policy and border.
+/// Returns a route configuration with one route per policy and boundary value.
 pub(super) fn all() -> RouteConfiguration {
     let mut routes = Vec::new();
     for spec in timeouts() {
         routes.push(route(|action| {
-            let times = Timeouts::at_gateway(&[&spec], Protocol::Grpc);
+            let times = Timeouts::for_gateway(&[&spec], Protocol::Grpc);
             action.timeout = Some(times.request);
             action.idle_timeout = Some(times.stream_idle);
         }));
@@ -155,7 +155,7 @@ pub(super) fn all() -> RouteConfiguration {
         for protocol in [Protocol::Http, Protocol::Http2, Protocol::Grpc] {
             routes.push(route(|action| {
                 action.retry_policy =
-                    retry::of_route(&[&spec], protocol).map(|retries| retries.policy);
+                    retry::for_route(&[&spec], protocol).map(|retries| retries.policy);
             }));
         }
     }

@@ -1,0 +1,89 @@
+"""Installs the Helm chart and provides the shared fixture: a gateway, its route and a backend application."""
+
+import pathlib
+
+import observations
+from clients import http_get
+
+OBJECTS = (pathlib.Path(__file__).with_name("objects.yaml")).read_text()
+INSTANCE, GATEWAY, ROUTE, *APPLICATION = OBJECTS.split("---\n")
+SYSTEM_NAMESPACE = "torii-system"
+KUMA_API = "/apis/kuma.io/v1alpha1"
+INSTANCES_PATH = f"{KUMA_API}/namespaces/default/meshgatewayinstances"
+
+
+def install(cluster, *values, action="install", chart=None):
+    chart = chart or cluster.shared.repo_root / "deploy/helm/torii"
+    settings = [arg for value in values for arg in ("--set", value)]
+    cluster.helm(action, "torii", chart, "--namespace", SYSTEM_NAMESPACE, "--create-namespace", *settings)
+
+
+def is_pod_ready(cluster, pod, namespace=SYSTEM_NAMESPACE):
+    return cluster.condition(f"/api/v1/namespaces/{namespace}/pods/{pod}", "Ready")[0] == "True"
+
+
+@observations.recorded
+def torii(cluster, arguments, container="global", pod="torii-control-plane-0"):
+    """Runs `torii` in a control plane pod, like `kubectl exec`, and returns its output."""
+    return cluster.node.pod(SYSTEM_NAMESPACE, pod).container(container).exec(["torii", *arguments.split()])
+
+
+def install_standalone(cluster, chart=None):
+    install(cluster, "mode=standalone", chart=chart)
+    cluster.wait_until("the control plane is ready", lambda: is_pod_ready(cluster, "torii-control-plane-0"))
+    # The CRDs and the webhook become available shortly after the pod is ready.
+    cluster.wait_until(
+        "kubectl apply succeeds", lambda: cluster.kubectl("apply -f -", OBJECTS, check=False).returncode == 0
+    )
+    cluster.wait_until("the gateway responds", lambda: http_get(gateway_address(cluster)) == "first")
+
+
+def is_rejected(cluster, manifest, reason):
+    """Returns whether the webhook rejects `manifest` with an error that contains `reason`.
+
+    If the webhook times out, the API server stores the object. In that case this function deletes it again.
+    """
+    result = cluster.kubectl("apply -f -", manifest, check=False)
+    if not result.returncode:
+        cluster.kubectl("delete -f -", manifest)
+    return reason in result.stderr
+
+
+def generate_certificate(cluster, name):
+    """Writes `<name>.key` and `<name>.crt` for foo.example.com to the cluster's directory and returns both as PEM."""
+    cluster.run_command(
+        [
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "rsa:2048",
+            "-nodes",
+            "-subj",
+            "/CN=foo.example.com",
+            "-addext",
+            "subjectAltName=DNS:foo.example.com",
+            "-keyout",
+            f"{name}.key",
+            "-out",
+            f"{name}.crt",
+        ]
+    )
+    return "".join((cluster.dir / f"{name}.{suffix}").read_text() for suffix in ("key", "crt"))
+
+
+def gateway_address(cluster, name="edge-gateway"):
+    """Returns the address that a MeshGatewayInstance reports in its status."""
+    return cluster.api.get(f"{INSTANCES_PATH}/{name}")["status"]["address"]
+
+
+def ready_condition(cluster, name="edge-gateway"):
+    """Returns the status, reason and message of a MeshGatewayInstance's `Ready` condition."""
+    return cluster.condition(f"{INSTANCES_PATH}/{name}", "Ready")
+
+
+@observations.recorded
+def event_reasons(cluster, name, namespace="default"):
+    """Returns the reasons of all Events that involve the named object."""
+    events = cluster.api.get(f"/api/v1/namespaces/{namespace}/events?fieldSelector=involvedObject.name={name}")
+    return {event["reason"] for event in events["items"]}

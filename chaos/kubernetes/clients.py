@@ -1,0 +1,56 @@
+"""HTTP clients that send requests to a gateway."""
+
+import threading
+import time
+import urllib.error
+import urllib.request
+
+import observations
+from network import url_host
+
+
+@observations.recorded
+def http_get(address, path="/", timeout=5, port=8080):
+    """Returns the response body, the status code of an HTTP error, or a description of a connection error."""
+    request = urllib.request.Request(f"http://{url_host(address)}:{port}{path}", headers={"Host": "foo.example.com"})
+    try:
+        return urllib.request.urlopen(request, timeout=timeout).read().decode().strip()
+    except urllib.error.HTTPError as error:
+        return str(error.code)
+    except OSError as error:
+        return f"no response: {error}"
+
+
+class BackgroundTraffic:
+    """Context manager that sends requests continuously and asserts on exit that each got an expected response."""
+
+    def __init__(self, address, *expected):
+        self.expected = expected or ("first",)
+        self.address, self.succeeded, self.failures, self.stopping = address, 0, [], threading.Event()
+        self.threads = [threading.Thread(target=self.send_requests) for _ in range(4)]
+
+    def __enter__(self):
+        for thread in self.threads:
+            thread.start()
+        return self
+
+    def send_requests(self):
+        while not self.stopping.is_set():
+            sent_at = time.strftime("%H:%M:%S")
+            response = http_get(self.address, timeout=20)
+            if response in self.expected:
+                self.succeeded += 1
+            else:
+                self.failures.append(f"{sent_at}: {response}")
+            time.sleep(0.05)
+
+    def __exit__(self, exception_type, *_):
+        self.stopping.set()
+        for thread in self.threads:
+            thread.join()
+        print(
+            f"  background requests: {self.succeeded} succeeded, {len(self.failures)} failed {self.failures[:3]}",
+            flush=True,
+        )
+        if exception_type is None:
+            assert self.succeeded and not self.failures

@@ -1,0 +1,26 @@
+"""Gateways keep serving during a one-minute API server outage, and the controllers resume afterward."""
+
+import time
+
+from chart import ROUTE, SYSTEM_NAMESPACE, gateway_address, ready_condition
+from clients import BackgroundTraffic, http_get
+
+OUTAGE_SECONDS = 60
+
+
+def run(cluster):
+    address = gateway_address(cluster)
+    route = ROUTE.replace("edge-gateway-route", "after-outage").replace("value: /", "value: /after-outage")
+    with BackgroundTraffic(address):
+        cluster.stop_api_server()
+        time.sleep(OUTAGE_SECONDS / 2)
+        # A `torii-kube` that starts during the outage must wait for the API server.
+        cluster.node.pod(SYSTEM_NAMESPACE, "torii-control-plane-0").container("kube").crash()
+        time.sleep(OUTAGE_SECONDS / 2)
+        cluster.start_api_server()
+        cluster.kubectl("apply -f -", route)
+        cluster.wait_until(
+            "a route created after the outage is served", lambda: http_get(address, "/after-outage") == "first"
+        )
+        cluster.wait_until("the instance is ready", lambda: ready_condition(cluster)[0] == "True")
+    cluster.kubectl("delete -f -", route)

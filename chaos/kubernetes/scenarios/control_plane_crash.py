@@ -1,0 +1,47 @@
+"""A control plane that is killed in the middle of a reconciliation completes it after the restart."""
+
+from chart import INSTANCE, ROUTE, SYSTEM_NAMESPACE, gateway_address, ready_condition, torii
+from clients import BackgroundTraffic, http_get
+
+# The objects that the controller creates for an instance, in order.
+STEPS = [
+    "/api/v1/namespaces/default/services/{}",
+    "/api/v1/namespaces/default/secrets/{}-torii-proxy",
+    "/apis/apps/v1/namespaces/default/deployments/{}",
+]
+
+
+def run(cluster):
+    control_plane = cluster.node.pod(SYSTEM_NAMESPACE, "torii-control-plane-0")
+    address = gateway_address(cluster)
+    with BackgroundTraffic(address):
+        for number, step in enumerate(STEPS):
+            name = f"step-{number}"
+            cluster.kubectl("apply -f -", INSTANCE.replace("  name: edge-gateway", f"  name: {name}"))
+            cluster.wait_until(
+                f"step {number + 1} of {len(STEPS)} is done", lambda: cluster.api.get(step.format(name)), interval=0.001
+            )
+            control_plane.container("kube").crash()
+            cluster.wait_until(
+                "the restarted torii-kube completes the instance", lambda: ready_condition(cluster, name)[0] == "True"
+            )
+        for container in ("global", "zone", "kube"):
+            route = ROUTE.replace("edge-gateway-route", f"after-{container}").replace(
+                "value: /", f"value: /{container}"
+            )
+            cluster.kubectl("apply -f -", route)
+            control_plane.container(container).crash()
+            cluster.wait_until(
+                f"a route written before the {container} container crashed is served",
+                lambda: http_get(address, f"/{container}") == "first",
+            )
+            cluster.kubectl("delete -f -", route)
+            cluster.wait_until(
+                "the route is deleted from the control plane",
+                lambda: len(torii(cluster, "get meshgatewayroutes").splitlines()) == 2,
+            )
+    cluster.kubectl(["delete", "meshgatewayinstance", *(f"step-{number}" for number in range(len(STEPS)))])
+    cluster.wait_until(
+        "the objects of a deleted instance are removed",
+        lambda: not any(cluster.api.get(step.format("step-2")) for step in STEPS),
+    )

@@ -1,0 +1,8 @@
+# Cross-zone traffic requires mutual TLS.
+apiVersion: kuma.io/v1alpha1
+kind: Mesh
+metadata: { name: default }
+spec:
+  mtls:
+    enabledBackend: ca-1
+    backends: [{ name: ca-1, type: builtin }]

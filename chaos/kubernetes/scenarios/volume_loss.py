@@ -1,0 +1,50 @@
+"""After a CA rotation, the first node of a global control plane loses its volume and rejoins the cluster."""
+
+import json
+
+from chart import KUMA_API, SYSTEM_NAMESPACE, install, is_pod_ready, torii
+
+NODES = [f"torii-control-plane-{number}" for number in range(3)]
+MESH = "apiVersion: kuma.io/v1alpha1\nkind: Mesh\nmetadata: { name: %s }\n"
+# Every pod has this context file, including pods that joined an existing cluster.
+CONTEXT_FLAG = "--config-file /data/.local/share/torii/global/kube.yaml"
+
+
+def run(clusters):
+    cluster = clusters.start()
+    install(cluster, "mode=global", f"controlPlane.replicas={len(NODES)}")
+    all_ready = lambda: all(is_pod_ready(cluster, node) for node in NODES)
+    cluster.wait_until("all three global nodes are ready", all_ready)
+    # The rotation waits for each pod's `torii-kube` token, and fails unless all of them acknowledge the new CA.
+    torii(cluster, "global ca --rotate --timeout 120")
+    create_mesh(cluster, "before")
+
+    pod = cluster.node.pod(SYSTEM_NAMESPACE, NODES[0])
+    pod.container("global").exec(["find", "/data", "-mindepth", "1", "-delete"])
+    for container in ("global", "kube"):
+        pod.container(container).crash()
+    cluster.wait_until("the first node is down", lambda: not is_pod_ready(cluster, NODES[0]))
+    join_tokens = lambda: cluster.api.get(f"/api/v1/namespaces/{SYSTEM_NAMESPACE}/secrets/torii-join-tokens")["data"]
+    # This step needs its own timeout, because the other nodes wait for more than a minute before issuing the token.
+    cluster.wait_until("the first node has a join token", lambda: NODES[0] in join_tokens())
+    cluster.wait_until("all nodes are ready again", all_ready)
+    # Check the membership, because a node that bootstrapped a new cluster would also be ready.
+    members = lambda: json.loads(torii(cluster, f"global members -o json {CONTEXT_FLAG}"))["members"]
+    cluster.wait_until(
+        "the first node is one of three voters",
+        lambda: [member["voter"] and member["reachable"] for member in members()] == [True] * len(NODES),
+    )
+    create_mesh(cluster, "after")
+    cluster.wait_until(
+        "the first node has the meshes from before and after the loss",
+        lambda: {"before", "after"} <= set(torii(cluster, f"get meshes {CONTEXT_FLAG}").split()),
+    )
+
+
+def create_mesh(cluster, mesh):
+    cluster.wait_until(
+        "kubectl apply succeeds", lambda: cluster.kubectl("apply -f -", MESH % mesh, check=False).returncode == 0
+    )
+    cluster.wait_until(
+        f"mesh {mesh} is accepted", lambda: cluster.condition(f"{KUMA_API}/meshes/{mesh}", "Accepted")[0] == "True"
+    )

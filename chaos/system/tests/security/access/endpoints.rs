@@ -1,0 +1,542 @@
+//! The access table: every endpoint and the permission that it requires.
+//!
+//! The table is written out independently, because the product's own permission table in
+//! `torii_auth` is what is under test.
+
+use http::Method;
+use torii_auth::Action;
+use torii_resource::registry::KINDS;
+use torii_resource::{Access, Scope};
+
+/// The ports of a deployment, by purpose.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ServerPort {
+    /// REST API of the global control plane, with or without TLS.
+    Global(Transport),
+    /// REST API of the zone, with or without TLS.
+    Zone(Transport),
+    /// KDS port of the global control plane, for zones.
+    Kds,
+    /// xDS port of a zone, for proxies.
+    Proxies,
+    /// Peer port of the global nodes.
+    Peers,
+    /// Health and metrics port of either control plane.
+    Diagnostics,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Transport {
+    Secure,
+    Plain,
+}
+
+/// Ports of a global node.
+pub(crate) const NODE_PORTS: [u16; 5] = [5680, 5681, 5682, 5685, 5686];
+/// Ports of a zone.
+pub(crate) const ZONE_PORTS: [u16; 4] = [5678, 5680, 5681, 5682];
+
+/// gRPC services and the ports that serve them.
+pub(crate) const SERVICES: &[(&str, ServerPort)] = &[
+    ("kuma.mesh.v1alpha1.GlobalKDSService", ServerPort::Kds),
+    ("kuma.mesh.v1alpha1.KDSSyncService", ServerPort::Kds),
+    ("torii.status.v1.ZoneStatus", ServerPort::Kds),
+    ("torii.status.v1.StatusPeer", ServerPort::Peers),
+    ("torii.status.v1.QuestionPeer", ServerPort::Peers),
+    ("torii.peer.v1.RaftPeer", ServerPort::Peers),
+    ("torii.members.v1.MemberPeer", ServerPort::Peers),
+    (ADS, ServerPort::Proxies),
+    (LRS, ServerPort::Proxies),
+    (HDS, ServerPort::Proxies),
+];
+
+/// Services that Envoy defines.
+pub(crate) const ADS: &str = "envoy.service.discovery.v3.AggregatedDiscoveryService";
+pub(crate) const LRS: &str = "envoy.service.load_stats.v3.LoadReportingService";
+pub(crate) const HDS: &str = "envoy.service.health.v3.HealthDiscoveryService";
+
+/// Routes outside the REST API: the bootstrap, which authenticates proxies, and the public
+/// diagnostics routes.
+pub(crate) const OTHER_ROUTES: &[&str] = &["/bootstrap", "/healthy", "/ready", "/metrics"];
+
+/// REST routes other than the per-kind routes, as (control planes, method, route, required action).
+pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
+    (ServedBy::Both, Method::GET, "/", Action::ReadIndex),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/config",
+        Action::ReadControlPlaneConfig,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/dataplanes/_overview",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/dataplanes+insights",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/meshes/{mesh}/dataplanes/_overview",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/meshes/{mesh}/dataplanes+insights",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/meshes/{mesh}/dataplanes/{name}/_overview",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/meshes/{mesh}/dataplanes+insights/{name}",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/zones/_overview",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/zones+insights",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/zones/{name}/_overview",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/zones+insights/{name}",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/zoneingresses/_overview",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/zoneingresses+insights",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/zoneegresses/_overview",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/zoneegressoverviews",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/mesh-insights",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/mesh-insights/{name}",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/service-insights",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/meshes/{mesh}/service-insights",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/meshes/{mesh}/service-insights/{name}",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/meshes/{mesh}/meshgateways/{name}/dataplanes",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/meshes/{mesh}/{kind}/{name}/dataplanes",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/meshes/{mesh}/dataplanes/{name}/policies",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/meshes/{mesh}/dataplanes/{name}/xds",
+        Action::ReadProxyConfig,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/meshes/{mesh}/dataplanes/{name}/_config",
+        Action::ReadProxyConfig,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/meshes/{mesh}/dataplanes/{name}/stats",
+        Action::ReadProxyConfig,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/meshes/{mesh}/dataplanes/{name}/clusters",
+        Action::ReadProxyConfig,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/zoneingresses/{name}/xds",
+        Action::ReadProxyConfig,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/zoneingresses/{name}/stats",
+        Action::ReadProxyConfig,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/zoneingresses/{name}/clusters",
+        Action::ReadProxyConfig,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/zoneegresses/{name}/xds",
+        Action::ReadProxyConfig,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/zoneegresses/{name}/stats",
+        Action::ReadProxyConfig,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/zoneegresses/{name}/clusters",
+        Action::ReadProxyConfig,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/meshes/{mesh}/dataplanes/{name}/rules",
+        Action::ReadStatus,
+    ),
+    (ServedBy::Both, Method::GET, "/who-am-i", Action::ReadIndex),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/_resources",
+        Action::ReadIndex,
+    ),
+    (
+        ServedBy::Both,
+        Method::POST,
+        "/tokens/dataplane",
+        Action::GenerateDataplaneToken,
+    ),
+    (
+        ServedBy::Both,
+        Method::POST,
+        "/tokens/zone",
+        Action::GenerateZoneToken,
+    ),
+    (
+        ServedBy::Both,
+        Method::POST,
+        "/tokens/user",
+        Action::GenerateUserToken,
+    ),
+    (
+        ServedBy::Both,
+        Method::PUT,
+        "/torii/resources",
+        Action::WriteResource(Access::Open),
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/watch",
+        Action::ReadResource(Access::Open),
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/changes/{revisions}",
+        Action::ReadResource(Access::Open),
+    ),
+    (
+        ServedBy::Both,
+        Method::POST,
+        "/torii/undo/{revisions}",
+        Action::WriteResource(Access::Open),
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/audit",
+        Action::ReadAudit,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/snapshot",
+        Action::ManageStore,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/keys",
+        Action::ManageStore,
+    ),
+    (
+        ServedBy::Both,
+        Method::POST,
+        "/torii/keys",
+        Action::ManageStore,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/tokens",
+        Action::ReadAudit,
+    ),
+    (
+        ServedBy::Both,
+        Method::POST,
+        "/torii/tokens/revoke",
+        Action::GenerateUserToken,
+    ),
+    (
+        ServedBy::Both,
+        Method::POST,
+        "/torii/tokens/keys",
+        Action::GenerateUserToken,
+    ),
+    (
+        ServedBy::Both,
+        Method::POST,
+        "/torii/compact",
+        Action::ManageStore,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/hostnames",
+        Action::ReadResource(Access::Open),
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/status",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Global,
+        Method::GET,
+        "/torii/propagation/{revision}",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Global,
+        Method::GET,
+        "/torii/members",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Global,
+        Method::POST,
+        "/torii/members",
+        Action::ManageMembers,
+    ),
+    (
+        ServedBy::Global,
+        Method::POST,
+        "/torii/members/join",
+        Action::Join,
+    ),
+    (
+        ServedBy::Global,
+        Method::DELETE,
+        "/torii/members/{name}",
+        Action::ManageMembers,
+    ),
+    (
+        ServedBy::Global,
+        Method::POST,
+        "/torii/members/{name}/transfer-leader",
+        Action::ManageMembers,
+    ),
+    (
+        ServedBy::Global,
+        Method::PUT,
+        "/torii/snapshot/{number}/{part}",
+        Action::ManageStore,
+    ),
+    (
+        ServedBy::Global,
+        Method::POST,
+        "/torii/snapshot/{number}",
+        Action::ManageStore,
+    ),
+    (
+        ServedBy::Global,
+        Method::GET,
+        "/torii/secrets",
+        Action::ReadResource(Access::Admin),
+    ),
+    (
+        ServedBy::Global,
+        Method::GET,
+        "/torii/ca",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Global,
+        Method::POST,
+        "/torii/ca",
+        Action::ManageMembers,
+    ),
+    (
+        ServedBy::Global,
+        Method::POST,
+        "/torii/ca/ack",
+        Action::ReadStatus,
+    ),
+    (
+        ServedBy::Global,
+        Method::POST,
+        "/torii/zones/{name}/kuma",
+        Action::AcceptZone,
+    ),
+    (
+        ServedBy::Zone,
+        Method::POST,
+        "/torii/accept-global",
+        Action::AcceptGlobal,
+    ),
+    (
+        ServedBy::Zone,
+        Method::GET,
+        "/torii/standby",
+        Action::ManageStore,
+    ),
+    (
+        ServedBy::Zone,
+        Method::PUT,
+        "/torii/standby",
+        Action::ManageStore,
+    ),
+    (
+        ServedBy::Zone,
+        Method::POST,
+        "/torii/standby",
+        Action::ManageStore,
+    ),
+    (
+        ServedBy::Both,
+        Method::POST,
+        "/torii/explain",
+        Action::ReadProxyConfig,
+    ),
+    (
+        ServedBy::Both,
+        Method::POST,
+        "/torii/explain/client",
+        Action::ReadProxyConfig,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/proxies/{mesh}/{name}/config",
+        Action::ReadProxyConfig,
+    ),
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ServedBy {
+    Both,
+    Global,
+    Zone,
+}
+
+impl ServedBy {
+    pub(crate) fn includes(self, port: ServerPort) -> bool {
+        match port {
+            ServerPort::Global(_) => self != Self::Zone,
+            ServerPort::Zone(_) => self != Self::Global,
+            _ => false,
+        }
+    }
+}
+
+/// Returns the REST routes of every served resource kind.
+pub(crate) fn kind_routes() -> Vec<(Method, String, Action)> {
+    let mut routes = Vec::new();
+    let served = KINDS.iter().map(|kind| &kind.descriptor);
+    for kind in served.filter(|kind| kind.access != Access::Internal) {
+        let (read, write) = (
+            Action::ReadResource(kind.access),
+            Action::WriteResource(kind.access),
+        );
+        for path in std::iter::once(&kind.plural).chain(kind.aliases) {
+            let collection = format!("/{path}");
+            let item = match kind.scope {
+                Scope::Global => format!("{collection}/{{name}}"),
+                Scope::Mesh => {
+                    routes.push((Method::GET, format!("/meshes/{{mesh}}{collection}"), read));
+                    format!("/meshes/{{mesh}}{collection}/{{name}}")
+                }
+            };
+            routes.push((Method::GET, collection, read));
+            routes.push((Method::GET, item.clone(), read));
+            routes.push((Method::PUT, item.clone(), write));
+            routes.push((Method::DELETE, item, write));
+        }
+    }
+    routes
+}

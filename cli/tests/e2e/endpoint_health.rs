@@ -1,0 +1,244 @@
+//! Endpoint health: `status`, `explain` and `--wait` report an unreachable endpoint until it
+//! recovers.
+
+use std::net::Ipv4Addr;
+use std::process::Stdio;
+
+use tokio::io::AsyncReadExt as _;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::process::{Child, Command};
+use torii_local::{Playground, PlaygroundError, gateway, route_with_header, wait_until};
+
+use crate::wait_status::expect_exit_code;
+use crate::{DEADLINE, with_envoy};
+use torii_system_tests::support::binary;
+
+/// Port of the second application instance.
+const SECOND_PORT: u16 = 5001;
+
+/// Starts a second instance of the demo application, which runs until the child is dropped.
+async fn start_second_instance(site: &Playground) -> Child {
+    let address = site.layout().zone_address(0);
+    let dataplane = format!(
+        "type: Dataplane\nmesh: default\nname: app-two\nnetworking:\n  address: {address}\n  inbound:\n  - port: {SECOND_PORT}\n    \
+         tags: {{kuma.io/service: demo-app_kuma-demo_svc_5000, kuma.io/protocol: http}}\n"
+    );
+    let server = Command::new(binary())
+        .args(["demo-app", "--message", "two", "--address"])
+        .arg(format!("{address}:{SECOND_PORT}"))
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    site.torii_in("east", &["apply", "-f", "-"], &dataplane)
+        .await
+        .unwrap();
+    server
+}
+
+/// Sends requests to the gateway in zone `east` until the output of `command` contains `expected`,
+/// and returns that output.
+pub(crate) async fn wait_for_output(
+    site: &Playground,
+    zone: Option<&str>,
+    command: &[&str],
+    expected: &str,
+) -> String {
+    wait_until(expected, DEADLINE, || async {
+        for _ in 0..6 {
+            // The request may fail if it is routed to the unreachable endpoint.
+            let _ = site.request("east", "/").await;
+        }
+        let output = match zone {
+            Some(zone) => site.torii_in(zone, command, "").await,
+            None => site.torii(command, "").await,
+        };
+        let output = output.map_err(|error| error.to_string())?;
+        if output.contains(expected) {
+            Ok(output)
+        } else {
+            Err(output)
+        }
+    })
+    .await
+    .unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn killed_endpoint_is_reported_until_it_recovers() {
+    let Some(options) = with_envoy() else { return };
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    let _second = start_second_instance(&site).await;
+    let explain = ["explain", "http://foo.example.com:8080/"];
+    let explanation =
+        wait_for_output(&site, Some("east"), &explain, " reachable; last report").await;
+    assert!(
+        explanation.contains("2 endpoints registered"),
+        "{explanation}"
+    );
+
+    let app = site.zone("east").unwrap().app.as_ref().unwrap();
+    app.kill9().await;
+    let status = wait_for_output(&site, None, &["status"], "is unreachable").await;
+    let line = status.lines().find(|line| line.contains("is unreachable"));
+    let line = line.unwrap();
+    for part in [
+        "problem: zone east, default/gateway-east: Dataplane default/app-east: ",
+        ":5000 of service demo-app_kuma-demo_svc_5000 ",
+        "(1 of 2 endpoints): check that the application is running",
+    ] {
+        assert!(line.contains(part), "{part}: {line}");
+    }
+    wait_for_output(&site, Some("east"), &explain, "unreachable since").await;
+    let checked = site.torii(&["status", "--check"], "").await;
+    let exits_with_3 = |error: &PlaygroundError| matches!(error, PlaygroundError::Command { status, .. } if status.ends_with(" 3"));
+    assert!(checked.as_ref().is_err_and(exits_with_3), "{checked:?}");
+
+    app.start().await.unwrap();
+    wait_for_output(&site, None, &["status", "--check"], "gateway-east").await;
+    site.stop().await;
+}
+
+/// Service name, gateway port and backend port. Client connections reveal that the first service is
+/// down. The second has an active health check.
+const TCP_SERVICES: [(&str, u16, u16); 2] = [("redis", 8081, 6379), ("cache", 8082, 6380)];
+
+/// Returns the gateway, TCP routes and health check for [`TCP_SERVICES`].
+fn tcp_resources() -> String {
+    let mut documents = gateway();
+    for (_, port, _) in TCP_SERVICES {
+        documents.push_str(&format!(
+            "    - port: {port}\n      protocol: TCP\n      tags: {{port: tcp-{port}}}\n"
+        ));
+    }
+    for (service, port, _) in TCP_SERVICES {
+        documents.push_str(&format!(
+            "---\ntype: MeshGatewayRoute\nmesh: default\nname: {service}\nselectors:\n- match: {{kuma.io/service: edge-gateway, \
+             port: tcp-{port}}}\nconf:\n  tcp:\n    rules:\n    - backends:\n      - destination: {{kuma.io/service: {service}}}\n"
+        ));
+    }
+    documents.push_str(
+        "---\ntype: HealthCheck\nmesh: default\nname: cache\nsources:\n- match: {kuma.io/service: '*'}\ndestinations:\n\
+         - match: {kuma.io/service: cache}\nconf: {interval: 1s, timeout: 1s, unhealthyThreshold: 1, healthyThreshold: 1, tcp: {}}\n",
+    );
+    documents
+}
+
+fn tcp_dataplanes(address: Ipv4Addr) -> String {
+    let dataplanes = TCP_SERVICES.map(|(service, _, port)| {
+        format!(
+            "type: Dataplane\nmesh: default\nname: {service}\nnetworking:\n  address: {address}\n  inbound:\n  - port: {port}\n    \
+             tags: {{kuma.io/service: {service}, kuma.io/protocol: tcp}}\n"
+        )
+    });
+    dataplanes.join("---\n")
+}
+
+/// Connects to the first TCP service until the output of `command` on the global control plane
+/// matches, and returns that output.
+async fn wait_for_status(
+    site: &Playground,
+    command: &[&str],
+    matches: impl Fn(&str) -> bool,
+) -> String {
+    let address = site.layout().zone_address(0);
+    wait_until(
+        "status reports the expected endpoint health",
+        DEADLINE,
+        || async {
+            for _ in 0..3 {
+                let client = TcpStream::connect((address, TCP_SERVICES[0].1)).await;
+                let mut client = client.map_err(|error| error.to_string())?;
+                // Wait for the gateway or the server to close the connection.
+                let _ = client.read(&mut [0; 16]).await;
+            }
+            let output = site.torii(command, "").await;
+            let output = output.map_err(|error| error.to_string())?;
+            if matches(&output) {
+                Ok(output)
+            } else {
+                Err(output)
+            }
+        },
+    )
+    .await
+    .unwrap()
+}
+
+/// Envoy's load reports include neither failed TCP connections nor endpoints excluded by health
+/// checks.
+#[tokio::test(flavor = "multi_thread")]
+async fn unreachable_tcp_endpoints_and_failed_health_checks_are_reported() {
+    let Some(options) = with_envoy() else { return };
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    let address = site.layout().zone_address(0);
+    site.torii_in("east", &["apply", "-f", "-"], &tcp_dataplanes(address))
+        .await
+        .unwrap();
+    site.apply_and_wait(&tcp_resources()).await.unwrap();
+    let unhealthy = [
+        format!("{address}:6379 of service redis is unreachable since"),
+        format!("{address}:6380 of service cache is failing health checks since"),
+    ];
+    let reports_both = |output: &str| unhealthy.iter().all(|expected| output.contains(expected));
+    let output = wait_for_status(&site, &["status"], reports_both).await;
+    assert!(output.contains("(its only endpoint)"), "{output}");
+    let change = route_with_header("x-change", "with unhealthy endpoints");
+    let waited = site
+        .torii(&["apply", "-f", "-", "--wait=60s"], &change)
+        .await;
+    assert!(reports_both(&expect_exit_code(3, waited)));
+
+    let servers = TCP_SERVICES.map(|(_, _, port)| {
+        tokio::spawn(async move {
+            let listener = TcpListener::bind((address, port)).await.unwrap();
+            while listener.accept().await.is_ok() {}
+        })
+    });
+    wait_for_status(&site, &["status", "--check"], |_| true).await;
+    for server in servers {
+        server.abort();
+    }
+    site.stop().await;
+}
+
+/// Envoy discards what a new cluster counted before its first load report, including the successful
+/// connection.
+#[tokio::test(flavor = "multi_thread")]
+async fn late_starting_endpoint_is_healthy_after_successful_connection() {
+    let Some(options) = with_envoy() else { return };
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    let address = site.layout().zone_address(0);
+    site.torii_in("east", &["apply", "-f", "-"], &tcp_dataplanes(address))
+        .await
+        .unwrap();
+    site.apply_and_wait(&tcp_resources()).await.unwrap();
+    let [(_, gateway_port, backend_port), _] = TCP_SERVICES;
+    for _ in 0..3 {
+        let mut client = TcpStream::connect((address, gateway_port)).await.unwrap();
+        let _ = client.read(&mut [0; 16]).await;
+    }
+    let server = TcpListener::bind((address, backend_port)).await.unwrap();
+    let _client = TcpStream::connect((address, gateway_port)).await.unwrap();
+    let accepted = tokio::time::timeout(DEADLINE, server.accept()).await;
+    let _accepted = accepted.unwrap().unwrap();
+    // No further connections are made. Once the other service is reported, a load report has been
+    // processed.
+    wait_until("a load report is processed", DEADLINE, || async {
+        let output = site.torii(&["status"], "").await;
+        let output = output.map_err(|error| error.to_string())?;
+        let is_expected =
+            output.contains("is failing health checks") && !output.contains("is unreachable");
+        if is_expected { Ok(()) } else { Err(output) }
+    })
+    .await
+    .unwrap();
+    site.stop().await;
+}

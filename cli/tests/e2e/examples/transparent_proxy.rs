@@ -1,0 +1,38 @@
+//! Examples that install the transparent proxy. They run in their own network namespace, which
+//! requires root.
+
+use torii_local::Playground;
+
+use super::runner::ExampleRunner;
+use super::stop_site;
+use crate::transparent_proxy::{rerun_in_namespace, supports_namespaces};
+use crate::with_envoy;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn applications_and_nginx_reach_services_by_hostname() {
+    const NAME: &str =
+        "examples::transparent_proxy::applications_and_nginx_reach_services_by_hostname";
+    const INSIDE: &str = "TORII_TEST_EXAMPLES_INSIDE";
+    let Some(options) = with_envoy() else { return };
+    let envoy = options.envoy.clone().unwrap();
+    if std::env::var_os(INSIDE).is_none() {
+        if supports_namespaces() {
+            rerun_in_namespace(NAME, INSIDE, &envoy);
+        }
+        return;
+    }
+    let site = Playground::start(options.nodes(1).without_gateways().zones(&["east"]));
+    let site = site.await.unwrap();
+    let mut runner = ExampleRunner::new(&site, &envoy);
+    runner.install_fake_sudo();
+    runner.run_example("hostnames-dns").await;
+    runner.kill("proxies/visitor.yaml").await;
+    if let Err(error) = std::process::Command::new("nginx").arg("-v").output() {
+        torii_testing::skip("nginx", error);
+    } else {
+        runner.run_example("delegated-gateway/by-name").await;
+        runner.kill("proxies/nginx.yaml").await;
+    }
+    runner.run_example("delegated-gateway/kuma-3").await;
+    stop_site(site, runner).await;
+}

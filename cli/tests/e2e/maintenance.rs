@@ -1,0 +1,151 @@
+//! Maintenance of a running global control plane: audit log, backup, key rotation and restore.
+
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use torii_api::admin::audit::AuditPage;
+use torii_local::{Playground, route_with_header};
+use torii_resource::Revision;
+
+use crate::{wait_for_change_header, with_envoy, without_envoy};
+
+/// Returns whether any file under `dir` contains `text`.
+fn any_file_contains(dir: &Path, text: &str) -> bool {
+    let entries = std::fs::read_dir(dir).unwrap().flatten();
+    entries.into_iter().any(|entry| {
+        let path = entry.path();
+        if path.is_dir() {
+            return any_file_contains(&path, text);
+        }
+        // Running nodes may delete a file during the scan.
+        let bytes = std::fs::read(&path).unwrap_or_default();
+        let mut windows = bytes.windows(text.len());
+        windows.any(|window| window == text.as_bytes())
+    })
+}
+
+async fn apply_change(site: &Playground, value: &str) {
+    let route = route_with_header("x-change", value);
+    site.apply_and_wait(&route).await.unwrap();
+    wait_for_change_header(site, "the change is served", value).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
+    let Some(options) = with_envoy() else { return };
+    let site = Playground::start(options.zones(&["east"])).await.unwrap();
+    const SECRET: &str = "dmVyeS1wcml2YXRlLXRleHQ=";
+    let secret = format!("type: Secret\nmesh: default\nname: hidden\ndata: {SECRET}\n");
+    site.apply(&secret).await.unwrap();
+    apply_change(&site, "before").await;
+
+    let dir = tempfile::tempdir().unwrap();
+    let (file, keys) = (dir.path().join("a.backup"), dir.path().join("a.keys"));
+    let (file, keys) = (file.to_str().unwrap(), keys.to_str().unwrap());
+    let torii = async |arguments: &[&str]| site.torii(arguments, "").await;
+    let snapshot = async |verb: &str, extra: &[&str]| {
+        let with_key = ["global", "snapshot", verb, file, "--key-file", keys];
+        torii(&[&with_key, extra].concat()).await
+    };
+    snapshot("save", &[]).await.unwrap();
+    assert!(
+        snapshot("save", &[]).await.is_err(),
+        "an existing backup must not be overwritten"
+    );
+    assert!(snapshot("verify", &[]).await.unwrap().contains("encrypted"));
+    let verify = ["global", "snapshot", "verify", file];
+    assert!(
+        torii(&verify).await.is_err(),
+        "verifying an encrypted backup must require its key"
+    );
+    torii(&["global", "keys", "--rotate"]).await.unwrap();
+
+    apply_change(&site, "after").await;
+    assert!(
+        snapshot("restore", &[]).await.is_err(),
+        "restore must require --yes"
+    );
+    snapshot("restore", &["--yes"]).await.unwrap();
+    wait_for_change_header(&site, "the restored route is served", "before").await;
+    let stored = torii(&["get", "secret", "hidden", "-o", "json"])
+        .await
+        .unwrap();
+    assert!(stored.contains(SECRET), "{stored}");
+
+    let audit = torii(&["audit", "--limit", "100"]).await.unwrap();
+    assert!(audit.contains("restored from a backup"), "{audit}");
+    assert!(audit.contains("user mesh-system:admin"), "{audit}");
+    assert!(audit.contains("StoreKey"), "{audit}");
+    let resource_audit = torii(&["audit", "secret", "hidden"]).await.unwrap();
+    let latest = resource_audit.trim_end().lines().last().unwrap();
+    assert!(
+        latest.contains("restored from a backup"),
+        "{resource_audit}"
+    );
+    // Writes made by a control plane itself also have an actor.
+    let audit_json = ["audit", "-o", "json"];
+    let zone_audit = site.torii_in("east", &audit_json, "").await.unwrap();
+    for audit in [torii(&audit_json).await.unwrap(), zone_audit] {
+        let records: Vec<Value> = serde_json::from_str(&audit).unwrap();
+        let without_actor: Vec<_> = records.iter().filter(|record| record["by"] == "").collect();
+        assert!(
+            records.len() > 3 && without_actor.is_empty(),
+            "{without_actor:#?}"
+        );
+    }
+    for node in site.globals() {
+        let node_dir = site.layout().cluster_dir().join(node.name());
+        assert!(node_dir.join("node.key").exists() && !node_dir.join("seed.yaml").exists());
+        let data = site.layout().data_dir(node.name());
+        for text in ["very-private-text", SECRET, "PRIVATE KEY"] {
+            assert!(
+                !any_file_contains(&data, text),
+                "{text} is readable in {}",
+                data.display()
+            );
+        }
+    }
+    // Nodes restart from their own data, which is encrypted with the new key.
+    let epoch = site.status().await.unwrap().epoch;
+    assert!(epoch > 1);
+    for (index, node) in site.globals().iter().enumerate() {
+        node.kill9().await;
+        node.start().await.unwrap();
+        site.global_ready(index).await.unwrap();
+    }
+    assert_eq!(site.status().await.unwrap().epoch, epoch);
+    apply_change(&site, "later").await;
+
+    // Without a quorum, one node's local state can still be read, and the error suggests `--stale`.
+    for node in &site.globals()[1..] {
+        node.kill9().await;
+    }
+    let stale_backup = dir.path().join("rest.backup");
+    let save = ["global", "snapshot", "save", stale_backup.to_str().unwrap()];
+    for command in [&["get", "meshes"][..], &["audit"], &save] {
+        torii(&[command, &["--stale"]].concat()).await.unwrap();
+    }
+    let client = site.client().unwrap().with_retry_timeout(Duration::ZERO);
+    let error = client
+        .audit::<AuditPage>(Revision::ZERO)
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(error.contains("--stale"), "{error}");
+    site.stop().await;
+
+    // Disaster recovery: restore into a new cluster that has different keys. The context used for
+    // the restore keeps working.
+    let new_cluster = Playground::start(without_envoy().nodes(1).zones(&[])).await;
+    let new_cluster = new_cluster.unwrap();
+    let restore = ["global", "snapshot", "restore", file, "--yes", "--key-file"];
+    new_cluster
+        .torii(&[&restore[..], &[keys]].concat(), "")
+        .await
+        .unwrap();
+    let stored = new_cluster.torii(&["get", "secret", "hidden", "-o", "json"], "");
+    assert!(stored.await.unwrap().contains(SECRET));
+    new_cluster.stop().await;
+}

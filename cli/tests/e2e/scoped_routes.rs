@@ -1,0 +1,186 @@
+//! `torii zone run --scoped-routes`: gateways with one route configuration per host route requests
+//! like any other gateway. `make test-clients` also runs all client cases in this mode.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tokio::task::JoinHandle;
+use torii_local::{Playground, wait_until};
+
+use crate::{DEADLINE, with_envoy};
+
+const GATEWAY: &str = "{type: MeshGateway, mesh: default, name: edge-gateway, selectors: [{match: {kuma.io/service: edge-gateway}}], \
+                       conf: {listeners: [{port: 8080, protocol: HTTP}]}}\n---\n";
+/// The marker for requests that match no route.
+const NO_ROUTE: &str = "404";
+
+/// Returns a route for `hostnames` that sets `marker` in a response header.
+///
+/// A route for a single host matches only `/`. If two routes matched the same paths, the older one
+/// would win, even with a wildcard hostname.
+fn route(name: &str, hostnames: &str, marker: &str) -> String {
+    let kind = if hostnames.contains(['*', ',']) {
+        "PREFIX"
+    } else {
+        "EXACT"
+    };
+    format!(
+        "{{type: MeshGatewayRoute, mesh: default, name: {name}, selectors: [{{match: {{kuma.io/service: edge-gateway}}}}], conf: \
+         {{http: {{hostnames: [{hostnames}], rules: [{{matches: [{{path: {{match: {kind}, value: /}}}}], filters: [{{responseHeader: \
+         {{set: [{{name: x-mark, value: {marker}}}]}}}}], backends: [{{destination: {{kuma.io/service: \
+         demo-app_kuma-demo_svc_5000}}}}]}}]}}}}}}\n---\n"
+    )
+}
+
+/// Returns the marker in the response for `host`, or the status code if it is not 200.
+async fn request_marker(site: &Playground, host: &str) -> Result<String, String> {
+    let url = site.layout().gateway_url(0);
+    let response = site.probe().get(&url, Some(host)).await?;
+    Ok(match response.status.as_u16() {
+        200 => response.header("x-mark").to_owned(),
+        status => status.to_string(),
+    })
+}
+
+/// Waits until each host is served by its expected route, in mixed case and with or without a
+/// trailing dot or port.
+async fn wait_for_markers(site: &Playground, phase: &str, hosts: &[(&str, &str)]) {
+    let port = ["", ":8080"];
+    let mixed_case = |host: &str| host[..1].to_uppercase() + &host[1..].replace(".e", ".E");
+    for (host, marker) in hosts {
+        let spellings = [(*host).to_owned(), mixed_case(host), host.to_uppercase()];
+        let trailing_dot = format!("{host}.");
+        for host in spellings.iter().chain([&trailing_dot]) {
+            for port in port {
+                let host = format!("{host}{port}");
+                wait_until(
+                    &format!("{phase}: {host} returns {marker}"),
+                    DEADLINE,
+                    || async {
+                        let actual = request_marker(site, &host).await?;
+                        (actual == *marker).then_some(()).ok_or(actual)
+                    },
+                )
+                .await
+                .unwrap();
+            }
+        }
+    }
+}
+
+/// Continuously sends requests to a host whose route does not change.
+struct BackgroundClient {
+    stop: Arc<AtomicBool>,
+    /// Returns the number of requests and the unexpected results.
+    task: JoinHandle<(usize, Vec<String>)>,
+}
+
+impl BackgroundClient {
+    fn start(site: &Arc<Playground>, host: &'static str, marker: &'static str) -> Self {
+        let stop = Arc::<AtomicBool>::default();
+        let (site, stopped) = (site.clone(), stop.clone());
+        let task = tokio::spawn(async move {
+            let (mut total, mut failures) = (0, Vec::new());
+            while !stopped.load(Ordering::Relaxed) {
+                total += 1;
+                match request_marker(&site, host).await {
+                    Ok(actual) if actual == marker => {}
+                    Ok(other) | Err(other) => failures.push(other),
+                }
+                tokio::task::yield_now().await;
+            }
+            (total, failures)
+        });
+        Self { stop, task }
+    }
+
+    async fn finish(self) {
+        self.stop.store(true, Ordering::Relaxed);
+        let (total, failures) = self.task.await.unwrap();
+        assert!(
+            total > 0 && failures.is_empty(),
+            "{} of {total} requests failed: {failures:?}",
+            failures.len()
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scoped_routes_are_added_updated_and_removed() {
+    let Some(mut options) = with_envoy() else {
+        return;
+    };
+    options.zone_arguments = vec!["--scoped-routes".to_owned()];
+    let site = Arc::new(
+        Playground::start(options.nodes(1).zones(&["east"]))
+            .await
+            .unwrap(),
+    );
+    let delete = async |name: &str| {
+        let command = ["delete", "meshgatewayroute", name, "--wait=60s"];
+        site.torii(&command, "").await.unwrap();
+    };
+    delete("edge-gateway-route").await;
+    let initial_resources = [
+        GATEWAY.to_owned(),
+        route("one", "one.example.com", "first"),
+        route("wild", "'*.example.com'", "wild"),
+        route("many", "two.example.org, three.example.org", "many"),
+    ];
+    site.apply_and_wait(&initial_resources.concat())
+        .await
+        .unwrap();
+    let expected = [
+        ("one.example.com", "first"),
+        ("other.example.com", "wild"),
+        ("a.one.example.com", "wild"),
+        ("two.example.org", "many"),
+        ("three.example.org", "many"),
+        ("four.example.org", NO_ROUTE),
+        ("example.com", NO_ROUTE),
+    ];
+    wait_for_markers(&site, "initially", &expected).await;
+    let config_dump = site.envoy("east", "/config_dump").await.unwrap();
+    for suffix in ["/*", "/one.example.com", "/two.example.org"] {
+        let scope = format!("\"edge-gateway/HTTP/8080{suffix}\"");
+        assert!(config_dump.contains(&scope), "{scope}: {config_dump}");
+    }
+
+    let clients = [
+        BackgroundClient::start(&site, "other.example.com", "wild"),
+        BackgroundClient::start(&site, "Three.Example.org:8080", "many"),
+    ];
+    let changed = route("one", "one.example.com", "second");
+    site.apply_and_wait(&changed).await.unwrap();
+    wait_for_markers(&site, "changed", &[("one.example.com", "second")]).await;
+    delete("one").await;
+    wait_for_markers(&site, "removed", &[("one.example.com", "wild")]).await;
+
+    // After a restart, the zone does not know which route configurations its gateways have, so it
+    // resends all of them.
+    let zone = &site.zone("east").unwrap().control_plane;
+    zone.kill9().await;
+    zone.start().await.unwrap();
+    site.zone_ready("east").await.unwrap();
+    let new_routes = [
+        route("one", "one.example.com", "third"),
+        route("four", "four.example.org", "fourth"),
+    ];
+    site.apply_and_wait(&new_routes.concat()).await.unwrap();
+    let expected_after_restart = [
+        ("one.example.com", "third"),
+        ("other.example.com", "wild"),
+        ("three.example.org", "many"),
+        ("four.example.org", "fourth"),
+        ("five.example.org", NO_ROUTE),
+    ];
+    wait_for_markers(&site, "after the zone restart", &expected_after_restart).await;
+    for client in clients {
+        client.finish().await;
+    }
+
+    site.gateway("east").unwrap().restart().await.unwrap();
+    wait_for_markers(&site, "after the gateway restart", &expected_after_restart).await;
+    let site = Arc::into_inner(site).unwrap();
+    site.stop().await;
+}

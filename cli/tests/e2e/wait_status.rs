@@ -1,0 +1,306 @@
+//! `torii status` and `--wait` must not report a change as served when a gateway is down or hung,
+//! or its configuration is incomplete or rejected.
+
+use std::collections::BTreeSet;
+
+use torii_local::{HttpProbe, Playground, PlaygroundError, gateway, route_with_header, wait_until};
+
+use crate::{DEADLINE, wait_for_change_header, with_envoy};
+
+/// Asserts that a command exited with `code` and returns its standard error.
+#[track_caller]
+pub(crate) fn expect_exit_code(code: u8, result: Result<String, PlaygroundError>) -> String {
+    match result {
+        Err(PlaygroundError::Command { status, stderr, .. })
+            if status.ends_with(&format!(" {code}")) =>
+        {
+            stderr
+        }
+        other => panic!("expected exit code {code}: {other:?}"),
+    }
+}
+
+async fn check_status(site: &Playground) -> Result<String, PlaygroundError> {
+    site.torii(&["status", "--check"], "").await
+}
+
+/// Applies a route change with `--wait`.
+async fn apply_change(
+    site: &Playground,
+    value: &str,
+    wait: &str,
+) -> Result<String, PlaygroundError> {
+    let wait = format!("--wait={wait}");
+    let route = route_with_header("x-change", value);
+    site.torii(&["apply", "-f", "-", &wait], &route).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn killed_gateway_is_disconnected_until_its_dataplane_is_deleted() {
+    let Some(options) = with_envoy() else { return };
+    let site = Playground::start(options.nodes(1).zones(&["east", "west"]))
+        .await
+        .unwrap();
+    let output = apply_change(&site, "before", "60s").await.unwrap();
+    assert!(output.contains("east default/gateway-east"), "{output}");
+    check_status(&site).await.unwrap();
+
+    site.gateway("west").unwrap().kill9().await;
+    let stderr = expect_exit_code(3, apply_change(&site, "one", "15s").await);
+    assert!(
+        stderr.contains("disconnected: zone west, default/gateway-west"),
+        "{stderr}"
+    );
+    expect_exit_code(3, check_status(&site).await);
+
+    // The state survives a restart of both the zone and the global control plane.
+    site.zone("west")
+        .unwrap()
+        .control_plane
+        .restart()
+        .await
+        .unwrap();
+    site.global(0).unwrap().restart().await.unwrap();
+    site.zone_ready("west").await.unwrap();
+    site.global_ready(0).await.unwrap();
+    let stderr = expect_exit_code(3, apply_change(&site, "two", "15s").await);
+    assert!(
+        stderr.contains("disconnected: zone west, default/gateway-west"),
+        "{stderr}"
+    );
+
+    let delete = ["delete", "dataplane", "gateway-west"];
+    site.torii_in("west", &delete, "").await.unwrap();
+    let output = apply_change(&site, "three", "60s").await.unwrap();
+    assert!(!output.contains("gateway-west"), "{output}");
+    check_status(&site).await.unwrap();
+    site.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn gracefully_stopped_gateway_is_not_expected() {
+    let Some(options) = with_envoy() else { return };
+    let site = Playground::start(options.nodes(1).zones(&["east", "west"]))
+        .await
+        .unwrap();
+    site.gateway("west").unwrap().stop().await;
+    let output = apply_change(&site, "one", "60s").await.unwrap();
+    assert!(!output.contains("gateway-west"), "{output}");
+    check_status(&site).await.unwrap();
+    site.gateway("east").unwrap().stop().await;
+    let stderr = expect_exit_code(3, apply_change(&site, "two", "20s").await);
+    assert!(stderr.contains("no gateway serves"), "{stderr}");
+    site.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hung_envoy_fails_wait_until_it_resumes() {
+    let Some(options) = with_envoy() else { return };
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    let gateway = site.gateway("east").unwrap();
+    gateway.freeze(true).await;
+    let stderr = expect_exit_code(3, apply_change(&site, "one", "12s").await);
+    assert!(stderr.contains("has not responded"), "{stderr}");
+    expect_exit_code(3, check_status(&site).await);
+    gateway.freeze(false).await;
+    apply_change(&site, "two", "60s").await.unwrap();
+    wait_for_change_header(&site, "the resumed gateway serves the change", "two").await;
+    site.stop().await;
+}
+
+/// Regression test: an Envoy crash was treated as a graceful stop, so the gateway was not reported.
+#[tokio::test(flavor = "multi_thread")]
+async fn crashed_envoy_is_reported_as_disconnected() {
+    let Some(options) = with_envoy() else { return };
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    let log = std::fs::read_to_string(site.gateway("east").unwrap().log()).unwrap();
+    let started = log.lines().find(|line| line.contains("started Envoy"));
+    let digits = |text: &str| {
+        text.chars()
+            .filter(char::is_ascii_digit)
+            .collect::<String>()
+    };
+    let (_, pid) = started.unwrap().split_once("pid").unwrap();
+    let pid = digits(pid.split(',').next().unwrap());
+    let killed = std::process::Command::new("kill")
+        .args(["-9", &pid])
+        .status();
+    assert!(killed.unwrap().success());
+    wait_until("status reports the lost connection", DEADLINE, || async {
+        let status = site.torii(&["status"], "").await;
+        let status = status.map_err(|error| error.to_string())?;
+        let is_reported = status.contains("connection lost: ");
+        is_reported.then_some(()).ok_or(status)
+    })
+    .await
+    .unwrap();
+    site.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unserved_listener_fails_every_wait() {
+    let Some(options) = with_envoy() else { return };
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    let secure = format!(
+        "{}    - {{port: 8443, protocol: HTTPS, tls: {{mode: TERMINATE, certificates: [{{secret: no-such-secret}}]}}}}\n",
+        gateway()
+    );
+    for _ in 0..2 {
+        let applied = site
+            .torii(&["apply", "-f", "-", "--wait=30s"], &secure)
+            .await;
+        let stderr = expect_exit_code(3, applied);
+        assert!(stderr.contains("the listener is not served"), "{stderr}");
+        assert!(
+            stderr.contains("no-such-secret"),
+            "the error must name the Secret: {stderr}"
+        );
+    }
+    expect_exit_code(3, check_status(&site).await);
+
+    // Deleting the gateway's Dataplane clears its problems.
+    site.gateway("east").unwrap().kill9().await;
+    let delete = ["delete", "dataplane", "gateway-east"];
+    site.torii_in("east", &delete, "").await.unwrap();
+    wait_until("status --check succeeds", DEADLINE, || async {
+        let checked = check_status(&site).await;
+        checked.map(drop).map_err(|error| error.to_string())
+    })
+    .await
+    .unwrap();
+    site.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn shadowed_mesh_gateway_is_reported() {
+    let Some(options) = with_envoy() else { return };
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    let second = gateway()
+        .replace("name: edge-gateway", "name: second")
+        .replace("port: 8080", "port: 8090");
+    let applied = site
+        .torii(&["apply", "-f", "-", "--wait=30s"], &second)
+        .await;
+    let stderr = expect_exit_code(3, applied);
+    let expected = "MeshGateway default/edge-gateway: selectors: is shadowed by second";
+    assert!(stderr.contains(expected), "{stderr}");
+    site.torii(&["delete", "meshgateway", "second", "--wait"], "")
+        .await
+        .unwrap();
+    check_status(&site).await.unwrap();
+    site.stop().await;
+}
+
+/// Both Envoys bind the port, and the kernel distributes connections between them.
+#[tokio::test(flavor = "multi_thread")]
+async fn port_conflict_is_reported_while_both_gateways_run() {
+    let Some(options) = with_envoy() else { return };
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    let address = site.layout().zone_address(0);
+    let other = |text: &str| text.replace("edge-gateway", "other-gateway");
+    let resources = route_with_header("x-change", "other");
+    let resources = format!("{}---\n{}", other(&gateway()), other(&resources));
+    site.apply(&resources).await.unwrap();
+    check_status(&site).await.unwrap();
+    let dataplane = format!(
+        "type: Dataplane\nmesh: default\nname: gateway-other\nnetworking:\n  address: {address}\n  gateway:\n    \
+         type: BUILTIN\n    tags: {{kuma.io/service: other-gateway}}\n"
+    );
+    let second = site.proxy("east", "gateway-other", &dataplane).await;
+    let second = second.unwrap();
+    let url = format!("http://{address}:8080/");
+    wait_until("both gateways receive requests", DEADLINE, || async {
+        let mut markers = BTreeSet::new();
+        for _ in 0..20 {
+            // Use a new connection for each request.
+            let response = HttpProbe::new().get(&url, Some("foo.example.com")).await?;
+            markers.insert(response.header("x-change").to_owned());
+        }
+        (markers.len() == 2)
+            .then_some(())
+            .ok_or_else(|| format!("{markers:?}"))
+    })
+    .await
+    .unwrap();
+    let expected = format!("also listens on port 8080 of {address}");
+    wait_until("status reports the port conflict", DEADLINE, || async {
+        let status = site.torii(&["status"], "").await;
+        let status = status.map_err(|error| error.to_string())?;
+        status.contains(&expected).then_some(()).ok_or(status)
+    })
+    .await
+    .unwrap();
+    expect_exit_code(3, check_status(&site).await);
+
+    second.stop().await;
+    wait_until("status --check succeeds", DEADLINE, || async {
+        let checked = check_status(&site).await;
+        checked.map(drop).map_err(|error| error.to_string())
+    })
+    .await
+    .unwrap();
+    site.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn listener_binds_without_new_change_once_port_is_free() {
+    let Some(options) = with_envoy() else { return };
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    let address = site.layout().zone_address(0);
+    let blocker = std::net::TcpListener::bind((address, 8090)).unwrap();
+    let conflicting = format!("{}    - {{port: 8090, protocol: HTTP}}\n", gateway());
+    let applied = site
+        .torii(&["apply", "-f", "-", "--wait=30s"], &conflicting)
+        .await;
+    let stderr = expect_exit_code(3, applied);
+    assert!(stderr.contains("cannot bind"), "{stderr}");
+    drop(blocker);
+    wait_until(
+        "the listener binds and status --check succeeds",
+        DEADLINE,
+        || async {
+            let status = site.torii(&["status", "--check"], "").await;
+            status.map(|_| ()).map_err(|error| error.to_string())
+        },
+    )
+    .await
+    .unwrap();
+    std::net::TcpStream::connect((address, 8090)).unwrap();
+    site.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn zone_reports_its_gateways_while_global_is_down() {
+    let Some(options) = with_envoy() else { return };
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    site.global(0).unwrap().stop().await;
+    wait_until(
+        "the zone reports that it is disconnected",
+        DEADLINE,
+        || async {
+            let status = site.torii_in("east", &["status"], "").await;
+            let status = status.map_err(|error| error.to_string())?;
+            (status.contains("is not syncing from the global control plane")
+                && status.contains("acknowledged"))
+            .then_some(())
+            .ok_or(status)
+        },
+    )
+    .await
+    .unwrap();
+    site.stop().await;
+}

@@ -1,0 +1,260 @@
+//! Zone-owned resources: recovery after data loss, and name conflicts with global resources.
+
+use torii_local::{Playground, wait_until};
+use torii_store::backup::Backup;
+
+use crate::{DEADLINE, without_envoy};
+
+const BLUE: &str = "
+type: Dataplane
+mesh: default
+name: blue
+networking:
+  address: 127.0.0.1
+  inbound: [{port: 9001, tags: {kuma.io/service: blue}}]
+";
+
+fn secret(value: &str) -> String {
+    let data = match value {
+        "old" => "b2xk",
+        _ => "bmV3",
+    };
+    format!("type: Secret\nmesh: default\nname: shop\ndata: {data}\n")
+}
+
+/// Waits until the output of `command` contains `expected`. Runs it against `zone`, or the global
+/// control plane if `None`.
+async fn wait_for_output(site: &Playground, zone: Option<&str>, command: &[&str], expected: &str) {
+    wait_for_match(site, zone, command, |output| output.contains(expected)).await;
+}
+
+/// Waits until the output of `command` no longer contains `unexpected`.
+async fn wait_for_absence(
+    site: &Playground,
+    zone: Option<&str>,
+    command: &[&str],
+    unexpected: &str,
+) {
+    wait_for_match(site, zone, command, |output| !output.contains(unexpected)).await;
+}
+
+async fn wait_for_match(
+    site: &Playground,
+    zone: Option<&str>,
+    command: &[&str],
+    matches: impl Fn(&str) -> bool,
+) {
+    wait_until(&format!("{command:?}"), DEADLINE, || async {
+        let output = match zone {
+            Some(zone) => site.torii_in(zone, command, "").await,
+            None => site.torii(command, "").await,
+        };
+        let output = output.map_err(|error| error.to_string())?;
+        matches(&output).then_some(()).ok_or(output)
+    })
+    .await
+    .unwrap();
+}
+
+/// Regression test: a zone that lost its data reported no Dataplanes, and the global control plane
+/// deleted its copies.
+#[tokio::test(flavor = "multi_thread")]
+async fn zone_recovers_dataplanes_from_global_after_disk_loss() {
+    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    site.torii_in("east", &["apply", "-f", "-"], BLUE)
+        .await
+        .unwrap();
+    wait_for_output(&site, None, &["get", "dataplanes"], "blue").await;
+
+    let zone = &site.zone("east").unwrap().control_plane;
+    zone.kill9().await;
+    std::fs::remove_dir_all(site.layout().data_dir("east")).unwrap();
+    zone.start().await.unwrap();
+    site.zone_ready("east").await.unwrap();
+    wait_for_output(&site, Some("east"), &["get", "dataplanes"], "blue").await;
+    // The zone owns the recovered Dataplane again, so a change syncs to the global control plane.
+    let changed = BLUE.replace("9001", "9002");
+    site.torii_in("east", &["apply", "-f", "-"], &changed)
+        .await
+        .unwrap();
+    let get = ["get", "dataplane", "blue", "-o", "yaml"];
+    wait_for_output(&site, None, &get, "9002").await;
+    site.stop().await;
+}
+
+/// Regression test: losing the store deleted the zone's Secrets, including the signing keys for all
+/// tokens that it had issued.
+#[tokio::test(flavor = "multi_thread")]
+async fn zone_keeps_its_secrets_after_store_loss() {
+    const KEY: &str = "dataplane-token-signing-key-default-1000000";
+    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    site.torii_in("east", &["apply", "-f", "-"], &secret("old"))
+        .await
+        .unwrap();
+    let get = ["get", "secret", "shop", "-o", "yaml"];
+    let before = site.torii_in("east", &get, "").await.unwrap();
+    let dir = site.layout().data_dir("east");
+    site.torii_in("east", &["generate", "dataplane-token", "--name", "a"], "")
+        .await
+        .unwrap();
+    wait_until(
+        "the new key is in the local state file",
+        DEADLINE,
+        || async {
+            let backup = std::fs::read(dir.join("own.backup")).unwrap_or_default();
+            let backup = Backup::read(&*backup, None).map_err(|error| error.to_string())?;
+            let mut names = backup.resources.iter().map(|resource| &resource.key.name);
+            let has_key = names.any(|name| name == KEY);
+            has_key
+                .then_some(())
+                .ok_or_else(|| "key not found".to_owned())
+        },
+    )
+    .await
+    .unwrap();
+
+    let zone = &site.zone("east").unwrap().control_plane;
+    zone.kill9().await;
+    std::fs::remove_dir_all(dir.join("store")).unwrap();
+    zone.start().await.unwrap();
+    site.zone_ready("east").await.unwrap();
+    // The existing admin token still works.
+    let after = site.torii_in("east", &get, "").await.unwrap();
+    assert_eq!(secret_data(&after), secret_data(&before));
+    let keys = site.torii_in("east", &["get", "secrets"], "").await;
+    let keys = keys.unwrap();
+    assert!(keys.contains(KEY), "{keys}");
+    site.stop().await;
+}
+
+/// Regression test: a standby had only the CA and keys, so it could serve nothing until it reached
+/// the global control plane.
+#[tokio::test(flavor = "multi_thread")]
+async fn zone_without_store_or_global_starts_from_standby_snapshot() {
+    const GATEWAY: &str = "type: MeshGateway
+mesh: default
+name: old
+selectors: [{match: {kuma.io/service: edge}}]
+conf: {listeners: [{port: 9999, protocol: HTTP}]}
+";
+    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    let (dir, layout) = (site.layout().data_dir("east"), site.layout());
+    site.apply(GATEWAY).await.unwrap();
+    site.torii_in("east", &["apply", "-f", "-"], BLUE)
+        .await
+        .unwrap();
+    wait_for_output(&site, Some("east"), &["get", "meshgateways"], "old").await;
+    wait_for_output(&site, None, &["get", "dataplanes"], "blue").await;
+    // Fetch the standby snapshot, as `torii-kube failover` does.
+    let token = std::fs::read_to_string(dir.join("admin-token")).unwrap();
+    let curl = tokio::process::Command::new("curl")
+        .args(["--fail", "--silent", "--show-error", "--cacert"])
+        .arg(layout.zone_ca("east"))
+        .args(["--header", &format!("Authorization: Bearer {token}")])
+        .arg(format!(
+            "https://{}:5682/torii/standby",
+            layout.zone_address(0)
+        ))
+        .output();
+    let snapshot = curl.await.unwrap();
+    assert!(snapshot.status.success(), "{snapshot:?}");
+
+    let (global, zone) = (site.global(0).unwrap(), site.zone("east").unwrap());
+    zone.control_plane.kill9().await;
+    // The snapshot predates this deletion, so the zone has the gateway again while the global
+    // control plane is down.
+    site.torii(&["delete", "meshgateway", "old"], "")
+        .await
+        .unwrap();
+    global.stop().await;
+    std::fs::remove_dir_all(dir.join("store")).unwrap();
+    std::fs::write(dir.join("standby.backup"), snapshot.stdout).unwrap();
+    zone.control_plane.start().await.unwrap();
+    site.zone_ready("east").await.unwrap();
+    wait_for_output(&site, Some("east"), &["get", "meshgateways"], "old").await;
+    wait_for_output(
+        &site,
+        Some("east"),
+        &["status"],
+        "serving the previous control plane's state",
+    )
+    .await;
+    let green = BLUE.replace("blue", "green");
+    site.torii_in("east", &["apply", "-f", "-"], &green)
+        .await
+        .unwrap();
+    site.torii_in("east", &["delete", "dataplane", "blue"], "")
+        .await
+        .unwrap();
+
+    global.start().await.unwrap();
+    site.global_ready(0).await.unwrap();
+    // The zone is authoritative for its own resources, and the global control plane for the rest.
+    wait_for_output(&site, None, &["get", "dataplanes"], "green").await;
+    wait_for_absence(&site, None, &["get", "dataplanes"], "blue").await;
+    wait_for_absence(&site, Some("east"), &["get", "meshgateways"], "old").await;
+    wait_for_absence(&site, Some("east"), &["get", "dataplanes"], "blue").await;
+    wait_for_absence(
+        &site,
+        Some("east"),
+        &["status"],
+        "serving the previous control plane's state",
+    )
+    .await;
+    site.stop().await;
+}
+
+/// Returns the `data` line of a Secret's YAML.
+fn secret_data(secret: &str) -> Option<&str> {
+    secret.lines().find(|line| line.starts_with("data:"))
+}
+
+/// Regression test: a zone Secret silently shadowed a global Secret with the same name.
+#[tokio::test(flavor = "multi_thread")]
+async fn secret_name_conflict_is_reported_until_zone_secret_is_deleted() {
+    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    site.torii_in("east", &["apply", "-f", "-"], &secret("old"))
+        .await
+        .unwrap();
+    site.apply(&secret("new")).await.unwrap();
+    wait_until(
+        "the global status reports the conflict",
+        DEADLINE,
+        || async {
+            let status = site.status().await.map_err(|error| error.to_string())?;
+            let problems = &status.zones[0].problems;
+            let is_reported = problems.iter().any(|problem| {
+                problem.resource == "Secret default/shop" && problem.reason.contains("same name")
+            });
+            is_reported
+                .then_some(())
+                .ok_or_else(|| format!("{problems:?}"))
+        },
+    )
+    .await
+    .unwrap();
+    site.torii_in("east", &["delete", "secret", "shop"], "")
+        .await
+        .unwrap();
+    let get = ["get", "secret", "shop", "-o", "yaml"];
+    wait_for_output(&site, Some("east"), &get, "bmV3").await;
+    wait_until("status reports no problems", DEADLINE, || async {
+        let status = site.status().await.map_err(|error| error.to_string())?;
+        let problems = &status.zones[0].problems;
+        problems
+            .is_empty()
+            .then_some(())
+            .ok_or_else(|| format!("{problems:?}"))
+    })
+    .await
+    .unwrap();
+    site.stop().await;
+}

@@ -1,0 +1,263 @@
+//! Scoping meshes and Secrets to zones, tested with real control planes.
+
+use std::net::SocketAddr;
+
+use tokio_stream::StreamExt as _;
+use torii_local::{Playground, wait_until};
+use torii_proto::envoy::config::core::v3::Node;
+use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryRequest;
+use torii_proto::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
+
+use crate::access::{channel, request_with_headers};
+use crate::{DEADLINE, without_envoy};
+
+fn mesh(name: &str, zones: &str) -> String {
+    format!("{{type: Mesh, name: {name}, labels: {{torii.io/zones: '{zones}'}}}}")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mesh_syncs_only_to_labeled_zones_and_scope_cannot_exclude_its_proxies() {
+    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    site.apply(&mesh("closed", "west")).await.unwrap();
+    site.apply(&mesh("open", "east,west")).await.unwrap();
+    let get = ["get", "secrets", "--mesh", "closed"];
+    wait_until("the zone receives the second mesh", DEADLINE, || async {
+        let meshes = site.torii_in("east", &["get", "meshes"], "").await;
+        let meshes = meshes.map_err(|error| error.to_string())?;
+        assert!(!meshes.contains("closed"), "{meshes}");
+        meshes.contains("open").then_some(()).ok_or(meshes)
+    })
+    .await
+    .unwrap();
+    let output = site.torii(&["describe", "mesh", "closed"], "").await;
+    assert!(output.unwrap().contains("private keys: none"));
+
+    site.apply(&mesh("closed", "west,east")).await.unwrap();
+    wait_until("the zone receives the mesh's keys", DEADLINE, || async {
+        let secrets = site.torii_in("east", &get, "").await;
+        let secrets = secrets.map_err(|error| error.to_string())?;
+        let key = "dataplane-token-signing-public-key-closed-1";
+        secrets.contains(key).then_some(()).ok_or(secrets)
+    })
+    .await
+    .unwrap();
+    site.apply(&mesh("closed", "west")).await.unwrap();
+    wait_until("the mesh is removed from the zone", DEADLINE, || async {
+        let meshes = site.torii_in("east", &["get", "meshes"], "").await;
+        let meshes = meshes.map_err(|error| error.to_string())?;
+        (!meshes.contains("closed")).then_some(()).ok_or(meshes)
+    })
+    .await
+    .unwrap();
+
+    // The demo application runs in zone east.
+    let error = site.apply(&mesh("default", "west")).await.unwrap_err();
+    let error = error.to_string();
+    assert!(error.contains("app-east"), "{error}");
+    let accept = ["global", "accept-kuma-zone", "east"];
+    let error = site.torii(&accept, "").await.unwrap_err().to_string();
+    assert!(error.contains("Stop the zone first"), "{error}");
+    site.zone("east").unwrap().control_plane.stop().await;
+    wait_until("accept-kuma-zone succeeds", DEADLINE, || async {
+        let accepted = site.torii(&accept, "").await;
+        accepted.map_err(|error| error.to_string())
+    })
+    .await
+    .unwrap();
+    let audit = site.torii(&["audit"], "").await.unwrap();
+    assert!(audit.contains("KumaZone east created"), "{audit}");
+    site.stop().await;
+}
+
+/// Returns a MeshGateway that selects proxies in `zone` (`*` for all zones), and its certificate
+/// Secret.
+fn gateway_with_secret(zone: &str) -> String {
+    format!(
+        "type: MeshGateway
+mesh: default
+name: site
+selectors:
+- match:
+    kuma.io/service: site
+    kuma.io/zone: '{zone}'
+conf:
+  listeners:
+  - port: 8443
+    protocol: HTTPS
+    tls: {{mode: TERMINATE, certificates: [{{secret: site}}]}}
+---
+type: Secret
+mesh: default
+name: site
+data: c2VjcmV0
+"
+    )
+}
+
+fn find_row<'a>(table: &'a str, secret: &str) -> Option<&'a str> {
+    let names_secret = |find_row: &&str| find_row.split_whitespace().any(|word| word == secret);
+    table.lines().find(names_secret)
+}
+
+/// Waits until `zone` has synced the current revision and the Secret's presence there matches
+/// `expected`.
+async fn wait_for_secret(site: &Playground, zone: &str, mesh: &str, secret: &str, expected: bool) {
+    let latest = site.status().await.unwrap().revision;
+    wait_until("the zone has the expected Secrets", DEADLINE, || async {
+        let status = site.status().await.map_err(|error| error.to_string())?;
+        let mut zones = status.zones.iter();
+        let is_synced = zones.any(|it| it.name == zone && it.revision >= latest);
+        let get = ["get", "secrets", "--mesh", mesh];
+        let secrets = site.torii_in(zone, &get, "").await;
+        let secrets = secrets.map_err(|error| error.to_string())?;
+        (is_synced && find_row(&secrets, secret).is_some() == expected)
+            .then_some(())
+            .ok_or(secrets)
+    })
+    .await
+    .unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn certificate_syncs_only_to_zones_selected_by_its_gateway() {
+    let site = Playground::start(without_envoy().nodes(1).zones(&["east", "west"]))
+        .await
+        .unwrap();
+    for (zones, east, west) in [
+        ("west", false, true),
+        ("*", true, true),
+        ("east", true, false),
+    ] {
+        site.apply(&gateway_with_secret(zones)).await.unwrap();
+        wait_for_secret(&site, "east", "default", "site", east).await;
+        wait_for_secret(&site, "west", "default", "site", west).await;
+        let output = site.torii(&["get", "secrets"], "").await.unwrap();
+        let output = find_row(&output, "site").unwrap();
+        assert_eq!(
+            (output.contains("east"), output.contains("west")),
+            (east, west)
+        );
+    }
+    let output = site
+        .torii(&["describe", "secret", "site"], "")
+        .await
+        .unwrap();
+    assert!(output.contains("private keys:\n  east\n"), "{output}");
+    site.stop().await;
+}
+
+/// Opens an ADS stream to zone east. The stream stays open until the result is dropped.
+async fn open_ads_stream(site: &Playground, node: &str, token: &str) -> impl Sized + use<> {
+    let address = SocketAddr::from((site.layout().zone_address(0), 5678));
+    let channel = channel(address, &site.layout().zone_ca("east")).await;
+    let first = DeltaDiscoveryRequest {
+        node: Some(Node {
+            id: node.to_owned(),
+            ..Node::default()
+        }),
+        type_url: "type.googleapis.com/envoy.config.cluster.v3.Cluster".to_owned(),
+        ..DeltaDiscoveryRequest::default()
+    };
+    let requests = tokio_stream::once(first).chain(tokio_stream::pending());
+    let request = request_with_headers(requests, None, Some(token));
+    let mut client = AggregatedDiscoveryServiceClient::new(channel);
+    let responses = client.delta_aggregated_resources(request).await;
+    (responses.unwrap().into_inner(), client)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mesh_ca_key_syncs_only_to_zones_with_attested_proxies() {
+    let site = Playground::start(without_envoy().nodes(1).zones(&["east", "west"]))
+        .await
+        .unwrap();
+    let mesh = "{type: Mesh, name: vault, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}";
+    site.apply(mesh).await.unwrap();
+    let (certificate, key) = ("vault.ca-builtin-cert-ca", "vault.ca-builtin-key-ca");
+    for zone in ["east", "west"] {
+        wait_for_secret(&site, zone, "vault", certificate, true).await;
+        wait_for_secret(&site, zone, "vault", key, false).await;
+    }
+    // A zone cannot obtain a Secret by referencing it from one of its own resources.
+    let thief = "{type: MeshGateway, mesh: vault, name: thief, selectors: [{match: {kuma.io/service: x}}], conf: {listeners: [{port: \
+                 1, protocol: HTTPS, tls: {mode: TERMINATE, certificates: [{secret: vault.ca-builtin-key-ca}]}}]}}";
+    site.torii_in("west", &["apply", "-f", "-"], thief)
+        .await
+        .unwrap();
+    wait_until("status reports the Secret reference", DEADLINE, || async {
+        let status = site.torii(&["status"], "").await;
+        let status = status.map_err(|error| error.to_string())?;
+        let is_reported = status.contains("which is not sent to zone west");
+        is_reported.then_some(()).ok_or(status)
+    })
+    .await
+    .unwrap();
+
+    let proxy = "{type: Dataplane, mesh: vault, name: one, networking: {address: 10.0.0.1, inbound: [{port: 80, tags: \
+                 {kuma.io/service: one}}]}}";
+    site.torii_in("east", &["apply", "-f", "-"], proxy)
+        .await
+        .unwrap();
+    // An attacker with a stolen zone token could also create this Dataplane, so it does not unlock
+    // the key.
+    wait_until(
+        "status reports the unattested proxies",
+        DEADLINE,
+        || async {
+            let status = site.torii(&["status"], "").await;
+            let status = status.map_err(|error| error.to_string())?;
+            let is_reported = status.contains("zone east reports proxies of this mesh");
+            is_reported.then_some(()).ok_or(status)
+        },
+    )
+    .await
+    .unwrap();
+    wait_for_secret(&site, "east", "vault", key, false).await;
+
+    let generate = [
+        "generate",
+        "dataplane-token",
+        "--name",
+        "one",
+        "--mesh",
+        "vault",
+    ];
+    let zone_issued = site.torii_in("east", &generate, "").await.unwrap();
+    let global_issued = site.torii(&generate, "").await.unwrap();
+    let _first = open_ads_stream(&site, "vault.one", &zone_issued).await;
+    wait_for_secret(&site, "east", "vault", key, false).await;
+    let second = open_ads_stream(&site, "vault.one", &global_issued).await;
+    wait_until("the zone receives the key", DEADLINE, || async {
+        let get = ["get", "secrets", "--mesh", "vault"];
+        let secrets = site.torii_in("east", &get, "").await;
+        let secrets = secrets.map_err(|error| error.to_string())?;
+        find_row(&secrets, key).map(|_| ()).ok_or(secrets)
+    })
+    .await
+    .unwrap();
+    wait_for_secret(&site, "west", "vault", key, false).await;
+    drop(second);
+
+    // The zone keeps the key after the proxy is deleted, and across a restart while the global
+    // control plane is down.
+    let delete = ["delete", "dataplane", "one", "--mesh", "vault"];
+    site.torii_in("east", &delete, "").await.unwrap();
+    wait_for_secret(&site, "east", "vault", key, true).await;
+    site.global(0).unwrap().stop().await;
+    site.zone("east")
+        .unwrap()
+        .control_plane
+        .restart()
+        .await
+        .unwrap();
+    wait_until("the restarted zone still has the key", DEADLINE, || async {
+        let get = ["get", "secrets", "--mesh", "vault"];
+        let secrets = site.torii_in("east", &get, "").await;
+        let secrets = secrets.map_err(|error| error.to_string())?;
+        find_row(&secrets, key).map(|_| ()).ok_or(secrets)
+    })
+    .await
+    .unwrap();
+    site.stop().await;
+}

@@ -1,8 +1,0 @@
-# From one zone to another only mutual TLS goes.
-apiVersion: kuma.io/v1alpha1
-kind: Mesh
-metadata: { name: default }
-spec:
-  mtls:
-    enabledBackend: ca-1
-    backends: [{ name: ca-1, type: builtin }]

@@ -1,0 +1,407 @@
+//! Generates random gateways. Hostnames, paths and headers come from small sets, so that routes
+//! overlap.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use torii_mesh::{GatewayView, Index, ProxyId};
+use torii_resource::format::universal;
+use torii_resource::{Resource, Revision, Stamp};
+
+use crate::seed::Seed;
+use crate::{echo, tls};
+
+pub(crate) const HTTPS_PORT: u16 = 8443;
+
+/// Name, service and version of each backend.
+const BACKENDS: [(&str, &str, &str); 4] = [
+    ("red-1", "red", "v1"),
+    ("red-2", "red", "v2"),
+    ("green-1", "green", "v1"),
+    ("blue-1", "blue", "v1"),
+];
+
+pub(crate) const HOSTS: [&str; 8] = [
+    "*",
+    "a.com",
+    "b.com",
+    "*.a.com",
+    "x.a.com",
+    "*.x.a.com",
+    "*.com",
+    "A.Com",
+];
+pub(crate) const PATHS: [&str; 16] = [
+    "/", "/a", "/a/", "/ab", "/a/b", "/a/b/", "/a/b/c", "/A", "/b", "/a%20b", "/a//b", "/c/d",
+    "/~a", "/%7Ea", "/a.b", "/ab/c",
+];
+const PATTERNS: [&str; 16] = [
+    "/a.*",
+    "/[ab]+",
+    "/a(/b)?",
+    "/\\w",
+    ".*",
+    "/(?i:A)",
+    "/a/b|/b",
+    "^/a$",
+    "/[^/]+/b",
+    "/a\\b.*",
+    "/\\D{1,3}",
+    "/a/?",
+    "(/a|/a/b)+",
+    "/\\Qa.b\\E",
+    "/a[[:alpha:]]",
+    "/.{2}",
+];
+pub(crate) const HEADERS: [&str; 8] = [
+    "x-a",
+    "X-B",
+    "x-c-d",
+    "accept",
+    "user-agent",
+    "x-\u{7e}",
+    "host",
+    "x-forwarded-proto",
+];
+pub(crate) const VALUES: [&str; 10] =
+    ["1", "2", "1,2", "a b", "é", "12", "A", "a", "x%20y", "http"];
+const VALUE_PATTERNS: [&str; 8] = ["[12]", "1.*", ".*", "..", "(?i)a", "\\d+", "é", "a.b|2"];
+pub(crate) const PARAMETERS: [&str; 4] = ["q", "r", "Q", "x%20y"];
+pub(crate) const METHODS: [&str; 5] = ["GET", "POST", "DELETE", "HEAD", "OPTIONS"];
+const NEW_PATHS: [&str; 8] = [
+    "/",
+    "/new",
+    "/new/",
+    "/n?x=1",
+    "/back\\1slash",
+    "/n/%20",
+    "/a",
+    "/new/deep",
+];
+const EDITED: [&str; 8] = [
+    "x-a",
+    "X-B",
+    "x-new",
+    "X-New",
+    "accept",
+    "x-up-1",
+    "x-c-d",
+    "strict-transport-security",
+];
+const TEMPLATES: [&str; 11] = [
+    "v",
+    "w",
+    "50%",
+    "%REQ(x-a)%",
+    "%REQ(:path)%|",
+    "%REQ(x-none)%",
+    "<%REQ(X-B):1%>",
+    "%%",
+    "é",
+    "%REQ(host)%",
+    "%REQ(:method)%-%NONE%",
+];
+
+/// A generated gateway.
+#[derive(Debug)]
+pub(crate) struct Gateway {
+    pub(crate) view: GatewayView,
+    pub(crate) address: Ipv4Addr,
+    pub(crate) ports: Vec<u16>,
+    /// The documents that the gateway was built from.
+    pub(crate) documents: Vec<Value>,
+}
+
+impl Gateway {
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
+        let ports = self.ports.iter();
+        ports.map(|port| SocketAddr::from((self.address, *port)))
+    }
+}
+
+/// The running echo backends.
+#[derive(Debug)]
+pub(crate) struct Backends(Vec<Value>);
+
+impl Backends {
+    pub(crate) fn start() -> Self {
+        let documents = BACKENDS.map(|(name, service, version)| {
+            json!({
+                "type": "Dataplane", "mesh": "default", "name": name,
+                "networking": { "address": "127.0.0.1", "inbound": [{
+                    "port": echo::start(name),
+                    "tags": { "kuma.io/service": service, "version": version, "kuma.io/protocol": "http" },
+                }] },
+            })
+        });
+        Self(documents.into())
+    }
+
+    /// Returns the Dataplanes of all backends.
+    pub(crate) fn documents(&self) -> &[Value] {
+        &self.0
+    }
+
+    /// Returns the backends that match a service and a list of `key=value` tags.
+    pub(crate) fn matching<'a>(
+        service: &'a str,
+        tags: &'a [String],
+    ) -> impl Iterator<Item = &'static str> + 'a {
+        let matching = BACKENDS
+            .iter()
+            .filter(move |(_, backend_service, version)| {
+                *backend_service == service
+                    && tags.iter().all(|tag| {
+                        *tag == format!("version={version}") || *tag == "kuma.io/protocol=http"
+                    })
+            });
+        matching.map(|(name, _, _)| *name)
+    }
+}
+
+/// Returns the address of gateway `number`. The subnet depends on the process id, so that
+/// concurrent test runs do not collide.
+pub(crate) fn address(number: usize) -> Ipv4Addr {
+    let [low, high] = [number % 250, number / 250].map(|part| u8::try_from(part).unwrap());
+    let network = 64 + u8::try_from(std::process::id() % 128).unwrap();
+    Ipv4Addr::new(127, network, high, low + 1)
+}
+
+/// Generates a gateway from `seed`. `number` distinguishes the gateways in one Envoy.
+pub(crate) fn gateway(seed: &mut Seed, number: usize, backends: &Backends) -> Gateway {
+    let address = address(number);
+    let service = format!("gw-{number}");
+    let ports = match seed.below(10) {
+        0..5 => vec![8080],
+        5..7 => vec![8080, 8081],
+        _ => vec![8080, HTTPS_PORT],
+    };
+    let mut documents = vec![json!({
+        "type": "Dataplane", "mesh": "default", "name": service,
+        "networking": { "address": address.to_string(), "gateway": {
+            "type": "BUILTIN", "tags": { "kuma.io/service": service },
+        } },
+    })];
+    documents.push(mesh_gateway(seed, number, &service, &ports));
+    let routes = seed.between(1, 5);
+    documents.extend((0..routes).map(|n| route(seed, n, number, &service)));
+    // The older of two equal matches wins, so use mixed ages with some ties.
+    let ages: Vec<u64> = documents.iter().map(|_| seed.below(3) as u64).collect();
+    let mut index = Index::new("");
+    let all = backends
+        .0
+        .iter()
+        .map(|item| (item, 0))
+        .chain(documents.iter().zip(ages));
+    let all = all.map(|(document, age)| resource(document, age));
+    index.apply(
+        all.map(|item| (item.key.clone(), Some(item)))
+            .collect::<Vec<_>>(),
+    );
+    let id = ProxyId {
+        mesh: "default".to_owned(),
+        name: service,
+    };
+    Gateway {
+        view: index.view(&id).unwrap(),
+        address,
+        ports,
+        documents,
+    }
+}
+
+/// Parses a document into a resource created at revision `age`.
+pub(crate) fn resource(document: &Value, age: u64) -> Arc<Resource> {
+    let parsed = universal::parse(&document.to_string(), "generated")
+        .unwrap_or_else(|error| panic!("{error}: {document:#}"))
+        .remove(0)
+        .resource;
+    let created = Stamp {
+        revision: Revision(age),
+        time: Timestamp::UNIX_EPOCH,
+    };
+    Arc::new(Resource {
+        key: parsed.key,
+        labels: parsed.labels,
+        spec: parsed.spec,
+        created,
+        modified: created,
+    })
+}
+
+fn mesh_gateway(seed: &mut Seed, number: usize, service: &str, ports: &[u16]) -> Value {
+    let mut listeners = Vec::new();
+    for port in ports {
+        let mut hostnames = seed.pick_many(&HOSTS[..7], 1, 4);
+        hostnames.sort_unstable();
+        hostnames.dedup();
+        for hostname in hostnames {
+            let tags = if seed.percent(30) {
+                json!({ "side": seed.pick(&["in", "out"]) })
+            } else {
+                json!({})
+            };
+            let mut listener =
+                json!({ "port": port, "protocol": "HTTP", "hostname": hostname, "tags": tags });
+            if *port == HTTPS_PORT {
+                listener["protocol"] = json!("HTTPS");
+                let certificate = json!({ "inlineString": tls::PEM.as_str() });
+                listener["tls"] = json!({ "mode": "TERMINATE", "certificates": [certificate] });
+            }
+            listeners.push(listener);
+        }
+    }
+    json!({
+        "type": "MeshGateway", "mesh": "default", "name": format!("g{number}"),
+        "selectors": [{ "match": { "kuma.io/service": service } }],
+        "conf": { "listeners": listeners },
+    })
+}
+
+fn route(seed: &mut Seed, n: usize, number: usize, service: &str) -> Value {
+    let name = format!("r{n}-{number}");
+    let mut selector = json!({ "kuma.io/service": service });
+    if seed.percent(15) {
+        selector["side"] = json!(seed.pick(&["in", "out"]));
+    }
+    let hostnames = if seed.percent(50) {
+        Vec::new()
+    } else {
+        seed.pick_many(&HOSTS[1..], 1, 3)
+    };
+    let rules = seed.between(1, 4);
+    let rules: Vec<Value> = (0..rules)
+        .map(|rule| self::rule(seed, &format!("{name}/{rule}")))
+        .collect();
+    json!({
+        "type": "MeshGatewayRoute", "mesh": "default", "name": name,
+        "selectors": [{ "match": selector }],
+        "conf": { "http": { "hostnames": hostnames, "rules": rules } },
+    })
+}
+
+fn rule(seed: &mut Seed, label: &str) -> Value {
+    let matches = seed.between(1, 3);
+    let matches: Vec<Value> = (0..matches).map(|_| r#match(seed)).collect();
+    // The response header identifies the matched rule.
+    let mut filters =
+        vec![json!({ "responseHeader": { "set": [{ "name": "x-route", "value": label }] } })];
+    if seed.percent(40) {
+        filters.push(json!({ "requestHeader": edits(seed, true) }));
+    }
+    if seed.percent(30) {
+        filters.push(json!({ "responseHeader": edits(seed, false) }));
+    }
+    if seed.percent(20) {
+        filters.push(json!({ "redirect": redirect(seed) }));
+        return json!({ "matches": matches, "filters": filters });
+    }
+    if seed.percent(35) {
+        filters.push(json!({ "rewrite": rewrite(seed) }));
+    }
+    if seed.percent(5) {
+        filters.push(json!({ "mirror": { "percentage": 50, "backend": { "destination": { "kuma.io/service": "blue" } } } }));
+    }
+    let backends = seed.between(1, 3);
+    let backends: Vec<Value> = (0..backends).map(|_| backend(seed)).collect();
+    json!({ "matches": matches, "filters": filters, "backends": backends })
+}
+
+fn r#match(seed: &mut Seed) -> Value {
+    let mut matcher = json!({});
+    match seed.below(10) {
+        0..4 => matcher["path"] = json!({ "match": "PREFIX", "value": seed.pick(&PATHS) }),
+        4..7 => matcher["path"] = json!({ "match": "EXACT", "value": seed.pick(&PATHS) }),
+        7..9 => matcher["path"] = json!({ "match": "REGEX", "value": seed.pick(&PATTERNS) }),
+        _ => matcher["method"] = json!("GET"),
+    }
+    if seed.percent(20) {
+        matcher["method"] = json!(seed.pick(&METHODS));
+    }
+    if seed.percent(30) {
+        let headers = seed.between(1, 2);
+        let headers: Vec<Value> = (0..headers).map(|_| header_match(seed)).collect();
+        matcher["headers"] = json!(headers);
+    }
+    if seed.percent(20) {
+        let name = *seed.pick(&PARAMETERS);
+        matcher["queryParameters"] = if seed.percent(60) {
+            json!([{ "name": name, "match": "EXACT", "value": seed.pick(&VALUES) }])
+        } else {
+            json!([{ "name": name, "match": "REGEX", "value": seed.pick(&VALUE_PATTERNS) }])
+        };
+    }
+    matcher
+}
+
+fn header_match(seed: &mut Seed) -> Value {
+    let name = *seed.pick(&HEADERS);
+    match seed.below(6) {
+        0..2 => json!({ "name": name, "match": "EXACT", "value": seed.pick(&VALUES) }),
+        2..4 => json!({ "name": name, "match": "REGEX", "value": seed.pick(&VALUE_PATTERNS) }),
+        4 => json!({ "name": name, "match": "PRESENT" }),
+        _ => json!({ "name": name, "match": "ABSENT" }),
+    }
+}
+
+fn edits(seed: &mut Seed, request: bool) -> Value {
+    let header =
+        |seed: &mut Seed| json!({ "name": seed.pick(&EDITED), "value": seed.pick(&TEMPLATES) });
+    let mut edits = json!({});
+    for list in ["set", "add"] {
+        if seed.percent(60) {
+            let count = seed.between(1, 2);
+            edits[list] = (0..count).map(|_| header(seed)).collect();
+        }
+    }
+    if request && seed.percent(10) {
+        edits["set"] = json!([{ "name": "Host", "value": "other.org" }]);
+    }
+    if seed.percent(40) || edits == json!({}) {
+        edits["remove"] = json!([seed.pick(&EDITED)]);
+    }
+    edits
+}
+
+fn rewrite(seed: &mut Seed) -> Value {
+    let path = *seed.pick(&NEW_PATHS);
+    match seed.below(8) {
+        0..3 => json!({ "replaceFull": path }),
+        3..7 => json!({ "replacePrefixMatch": path }),
+        _ => json!({ "hostToBackendHostname": true }),
+    }
+}
+
+fn redirect(seed: &mut Seed) -> Value {
+    let mut redirect = json!({ "status_code": seed.pick(&[301, 302, 303, 307, 308]) });
+    if seed.percent(50) {
+        redirect["scheme"] = json!("https");
+    }
+    if seed.percent(50) {
+        redirect["hostname"] = json!(seed.pick(&["other.org", "A.com"]));
+    }
+    if seed.percent(50) {
+        redirect["port"] = json!(seed.pick(&[443, 80, 8443]));
+    }
+    if seed.percent(50) {
+        let path = *seed.pick(&NEW_PATHS);
+        let kind = if seed.percent(50) {
+            "replaceFull"
+        } else {
+            "replacePrefixMatch"
+        };
+        redirect["path"] = json!({ kind: path });
+    }
+    redirect
+}
+
+fn backend(seed: &mut Seed) -> Value {
+    let mut destination = json!({ "kuma.io/service": seed.pick(&["red", "red", "green", "blue", "nobody", "kuma.io/unresolved-backend"]) });
+    if seed.percent(30) {
+        destination["version"] = json!(seed.pick(&["v1", "v2"]));
+    }
+    json!({ "weight": seed.pick(&[0, 1, 1, 100]), "destination": destination })
+}
